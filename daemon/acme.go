@@ -53,16 +53,19 @@ func (sec *security) orderCertificate() error {
 	return nil
 }
 
-// checkChallengePort only stops a founding member, because another may have a certificate already.
+// checkChallengePort tests the address for ACME challenges. If the system refuses it, only a founding member fails to
+// start, because any other may have a certificate already. A failure on the default address is only a warning.
 func (sec *security) checkChallengePort(address string) error {
 	err := tryListen(sec.ctx, address)
 	if err == nil {
 		return nil
 	}
+
 	explicit := sec.host.Config.ClientTLS.ACME.Listen != ""
 	if explicit && (sec.host.Founds() || !refusedBySystem(err)) {
 		return fmt.Errorf("--listen-acme %s: %w; specify an address and port that this process can listen on", address, err)
 	}
+
 	// It is only a note, because an ACME server that has authorized the names in advance needs no port.
 	n := health.ACMEPortClosed.New(health.Args{"error": err}).Notice()
 	sec.board.Post(n)

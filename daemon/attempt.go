@@ -104,11 +104,13 @@ func newAttempt(process *Daemon, h *host.Host, from handover) *attempt {
 		ready: make(chan struct{}), fatal: make(chan error, 1), began: time.Now(),
 	}
 	a.stepTimeout = stepTimeout(h.Config)
+
 	a.security, a.gate, a.watcher, a.reporter = &security{attempt: a}, &gate{attempt: a}, newWatcher(a), &reporter{attempt: a}
 	a.mover = &mover{host: h, log: a.log, table: a.table.Load, nameOf: a.nameOf}
 	a.restorer = &restorer{host: h, log: a.log, missing: a.status.setMissing, memberLabel: a.memberLabel, background: a.background}
 	a.backups = &backups{host: h, log: a.log, registry: a.registry, ready: a.ready}
 	a.repairer = &repairer{attempt: a, unseen: from.unseen}
+
 	a.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	a.registry.MustRegister(processMetrics(h.Config)...)
 	a.registry.MustRegister(placeholderMetrics()...)
@@ -129,6 +131,7 @@ func (a *attempt) run(ctx context.Context) (next *handover, err error) {
 		case err = <-a.fatal:
 		}
 	}
+
 	hung := a.abandoned.Load()
 	if !hung && ctx.Err() == nil {
 		next = a.next(err)
@@ -136,6 +139,7 @@ func (a *attempt) run(ctx context.Context) (next *handover, err error) {
 	if errors.Is(err, raftstore.ErrDiverged) {
 		err = errors.Join(err, a.host.Record(func(id *datadir.Identity) { id.Diverged = true }))
 	}
+
 	removed := a.isReady() && start.CauseOf(err) == start.WasRemoved
 	if removed {
 		a.onClose("member", a.stopMemberFirst)

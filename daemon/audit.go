@@ -29,6 +29,7 @@ func (a *attempt) openAudit(context.Context) error {
 		a.repairer.repairs().AuditTo(a.repairer.auditRepair)
 		return nil
 	}
+
 	level, err := audit.ParseLevel(a.host.Config.AuditLevel)
 	if err != nil {
 		return err

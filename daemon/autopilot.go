@@ -45,9 +45,11 @@ func (a *attempt) recordActions() func(autopilot.Action) {
 	for _, kind := range []autopilot.Kind{autopilot.Add, autopilot.Promote, autopilot.Remove, autopilot.Transfer} {
 		actions.WithLabelValues(string(kind))
 	}
+
 	a.registry.MustRegister(actions, gaugeFunc("conclave_autopilot_target_size", "Number of voters that autopilot keeps, or 0 if none is set.",
 		func() float64 { return float64(a.table.Load().View().Members.Size()) }))
 	a.registry.MustRegister(a.process.healingMetric())
+
 	return func(action autopilot.Action) {
 		actions.WithLabelValues(string(action.Kind)).Inc()
 		a.auditAutomatic(time.Now(), "/conclave.Member/Autopilot", []audit.Fact{

@@ -165,6 +165,7 @@ func (z *memberZone) find(m dnssrv.Member, host string) []netip.Addr {
 	if err != nil {
 		addrs = z.last[host]
 	}
+
 	var observed []netip.Addr
 	if m.ID == z.host.ID.MemberID {
 		observed = z.ownAddrs()
@@ -174,6 +175,7 @@ func (z *memberZone) find(m dnssrv.Member, host string) []netip.Addr {
 	if len(observed) > 0 && !slices.ContainsFunc(addrs, func(a netip.Addr) bool { return slices.Contains(observed, a) }) {
 		addrs = observed[:1]
 	}
+
 	z.last[host] = addrs
 	return addrs
 }

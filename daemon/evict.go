@@ -39,10 +39,12 @@ func (sec *security) hostName(id uint64) string {
 	if !listed && !members.Removed(id) {
 		return ""
 	}
+
 	initial := sec.host.ID.InitialName(id)
 	if initial == hex(id) {
 		initial = ""
 	}
+
 	former := members.Formers()[id]
 	urls := slices.Concat(current.PeerURLs, former.PeerURLs)
 	readmitted, _ := members.LastRemoved(func(f fsm.Former) bool { return f.Name != "" && slices.Equal(f.PeerURLs, urls) })

@@ -53,6 +53,7 @@ func (a *attempt) saveAddresses(ctx context.Context, cache *addrcache.Cache) {
 		}
 		failing = err != nil
 
+		// After a failure, wait only for the timer, so that frequent changes do not cause a burst of retries.
 		var retry <-chan time.Time
 		if failing {
 			linksChanged, membersChanged = nil, nil

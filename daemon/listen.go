@@ -19,6 +19,7 @@ func (a *attempt) bind(ctx context.Context) (err error) {
 	if a.peers, err = a.listenForPeers(ctx, a.host.Config.ListenPeerURLs); err != nil {
 		return err
 	}
+
 	ports := api.ListenConfig{
 		ClientURLs:  a.host.Config.ListenClientURLs,
 		HTTPURLs:    a.host.Config.ListenClientHTTPURLs,
@@ -35,6 +36,7 @@ func (a *attempt) bind(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	a.clients = clients
 	a.onClose("client port", func() {
 		if a.server == nil {
@@ -46,6 +48,7 @@ func (a *attempt) bind(ctx context.Context) (err error) {
 
 // withoutUnavailable removes the ports of side features that cannot be opened.
 func (a *attempt) withoutUnavailable(ports api.ListenConfig) api.ListenConfig {
+	// Each URL is tried alone, in the same field of an otherwise empty configuration.
 	var trial api.ListenConfig
 	for _, side := range []struct{ urls, tried *[]url.URL }{
 		{&ports.MetricsURLs, &trial.MetricsURLs},

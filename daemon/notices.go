@@ -70,6 +70,7 @@ func (a *attempt) watchNames() *notice.Names {
 	if port == nil {
 		return nil
 	}
+
 	names := notice.NewNames(func(ctx context.Context) []string {
 		self, _ := a.machine.View().Members.Get(a.host.ID.MemberID)
 		return a.host.PublishedNames(ctx, self.PeerURLs)

@@ -25,9 +25,9 @@ const overviewAge = 500 * time.Millisecond
 // query.
 func reuse[T any](query func(context.Context) *T) func(context.Context) *T {
 	var (
-		mu   sync.Mutex // held while the members are queried
-		cached *T
-		cachedAt   time.Time
+		mu       sync.Mutex // held while the members are queried
+		cached   *T
+		cachedAt time.Time
 	)
 	return func(ctx context.Context) *T {
 		mu.Lock()
@@ -49,6 +49,7 @@ func queryMembers[T any](ctx context.Context, rep *reporter, entries []fsm.Membe
 	for _, p := range links {
 		rep.followLink(client, p)
 	}
+
 	slots := make(chan struct{}, host.MaxParallelRequests)
 	var wait sync.WaitGroup
 	for i, e := range entries {
@@ -147,7 +148,7 @@ func (rep *reporter) memberStats(m *member.Member) *conclavepb.MemberFigures {
 		}
 	}
 
-	if rep.isReady() { // only then the server exists
+	if rep.isReady() { // the server exists only once the member is ready
 		count, took := rep.server.Writes()
 		f.Writes = count
 		f.WriteSeconds = took.Seconds()
@@ -167,6 +168,7 @@ func (rep *reporter) report(m *member.Member) doctor.Member {
 		rep.server.ReportFollowing(r)
 		r.ClientTrouble = rep.server.ClientTrouble()
 	}
+
 	levels := &conclavepb.UpgradeStatusResponse{Level: view.Level, Capable: view.Members.Capable()}
 	for _, e := range view.Members.All() {
 		levels.Members = append(levels.Members, &conclavepb.MemberLevel{Id: e.ID, Name: e.Name, Level: e.Level})

@@ -37,6 +37,7 @@ func quotaAdvice(quota, used, capacity int64) string {
 	}
 	advice := fmt.Sprintf("the disk has space for a database of %d MiB, including the copy that defragmentation needs, but --quota-backend-bytes allows %d MiB: use a larger disk", capacity>>20, quota>>20)
 	if capacity >= max(minSuggestedQuota, 2*used) {
+		// The suggestion is rounded down to whole MiB.
 		advice += fmt.Sprintf(", or set --quota-backend-bytes %d on all members", capacity>>20<<20)
 	}
 	return advice

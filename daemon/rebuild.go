@@ -57,6 +57,7 @@ func (rp *repairer) handOver(cause error) (found *damage, unseen uint64) {
 	if !rp.needsRepair(cause) {
 		return nil, unseen
 	}
+
 	found = &damage{cause: cause}
 	if rp.machine != nil {
 		found.members = rp.machine.View().Members

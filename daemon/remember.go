@@ -26,7 +26,7 @@ func (a *attempt) incarnation() string {
 func (a *attempt) rememberCluster() {
 	incarnationRecorded := a.host.Recorded().StateHasIncarnation
 	path := a.host.MembershipPath(a.host.ID.Name)
-	var savedMembers *fsm.Members
+	var savedMembers *fsm.Members // as last written to the host record; nil forces another write
 	hadLeader := false
 	ready := a.ready
 

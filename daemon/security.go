@@ -29,7 +29,7 @@ type security struct {
 	oldPeers pki.Settings  // of a pending adoption; nil: plaintext
 	renewing bool          // the renewer is running
 	joins    *pki.Joins    // nil without the built-in CA
-	logins   *oidc.Service // the same
+	logins   *oidc.Service // nil without the built-in CA
 
 	uses       *certuse.Tracker // nil without the built-in CA
 	adoption   *adoption.Service

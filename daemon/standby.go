@@ -50,6 +50,7 @@ func (a *attempt) serveStandbyProbes(ctx context.Context) (stop func()) {
 		}
 		serving.Go(func() { _ = server.Serve(ln) }) // it closes ln, and returns after Close
 	}
+
 	return func() {
 		_ = server.Close()
 		serving.Wait()

@@ -13,8 +13,7 @@ import (
 // longUnsaved is the time without a snapshot after which a nightly backup must have failed.
 const longUnsaved = 26 * time.Hour
 
-// backups finds a cluster that is not backed up: by its members, or else by somebody who
-// saves snapshots.
+// backups checks that the cluster is backed up, either automatically by its members or by a client that saves snapshots.
 func backups(all []Member) Finding {
 	a := restorable.Assess(reportsOf(all))
 	if !a.Enabled {
@@ -66,6 +65,7 @@ func lastSnapshot(all []Member) (f Finding) {
 			savedRecently = savedRecently || (!m.Raft.NeverSaved && s <= longUnsaved.Seconds())
 		}
 	}
+
 	switch {
 	case sinceSnapshot == math.MaxInt64:
 		return Finding{Skipped: "no member reports when a snapshot was last saved"}

@@ -19,7 +19,7 @@ type Reader uint8
 // The readers.
 const (
 	Command Reader = 1 << iota // conclave doctor
-	Start                      // a start of the server that waits long; the same functions also check what it refuses at once
+	Start                      // a server whose start is taking long
 	Debug                      // conclave debug raft, for several members
 	Ready                      // /readyz
 	Live                       // /livez
@@ -39,24 +39,24 @@ const (
 	Clients      = "service to clients"
 )
 
-// Check is one thing that can be wrong.
+// Check describes one diagnostic check.
 type Check struct {
 	Name, Group string
 	Readers     Reader
-	// One of these is set, by what the check looks at.
+	// Exactly one of these is set, depending on what the check examines.
 	Host    func(context.Context, Host) Finding
 	Members func([]Member) Finding
 	Service func(context.Context, Service) error
-	// First: if it fails, the other checks cannot run.
+	// First marks a prerequisite: if it fails, the other checks cannot run.
 	First bool
-	// Here: it applies only if this host has a member.
+	// Here marks a check that applies only if this host has a member.
 	Here bool
-	// Each: it looks at each member, so it is incomplete without the report of one.
+	// Each marks a check that examines every member, and is incomplete if a report is missing.
 	Each bool
 
-	// liveness: it asks which members are up. A status knows that better, from its table of members.
+	// liveness marks a check of which members are up. A status skips it, and uses its own table of members.
 	liveness bool
-	// optional: a cluster can be healthy although the check could not run.
+	// optional means that a cluster can be healthy although the check could not run.
 	optional bool
 }
 
@@ -177,7 +177,7 @@ func All() []Check {
 // server. Members asks every known member once.
 type Patient struct {
 	Host Host
-	// Elsewhere: this host will not be a member.
+	// Elsewhere is set if this host will not be a member.
 	Elsewhere bool
 	Members   func(context.Context) []Member
 }

@@ -19,14 +19,14 @@ type Keys struct {
 	SecretFile, RecoveryKeyFile string
 	// HostKeyFile is the path of the host key. Its default depends on SecretFile.
 	HostKeyFile string
-	// BuiltIn: the member uses the built-in CA. HasCAs: its data directory has the CAs. The other
-	// fields are set only then.
+	// BuiltIn is set if the member uses the built-in CA, and HasCAs if its data directory has the CAs. The fields
+	// below are valid only then.
 	BuiltIn, HasCAs bool
-	// ClusterHasSecret: the cluster accepts a secret. Revived: that secret had been replaced.
+	// ClusterHasSecret is set if the cluster accepts a secret, and Revived if that secret had once been replaced.
 	ClusterHasSecret, Revived bool
-	// SecretCurrent: SecretFile has that secret. SecretReplaced: it is known to have an earlier one.
+	// SecretCurrent is set if SecretFile has that secret, and SecretReplaced if it is known to have an earlier one.
 	SecretCurrent, SecretReplaced bool
-	// Opens: one of the host's keys decrypts the keys of the CAs. HostKeyOpens: its host key does.
+	// Opens is set if any of the host's keys decrypts the keys of the CAs, and HostKeyOpens if its host key does.
 	Opens, HostKeyOpens bool
 }
 

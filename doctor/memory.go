@@ -29,7 +29,7 @@ func memories(all []Member) (f Finding) {
 		}
 
 		needed := memory.GetKeys() * keyMemory
-		tooManyKeys := needed > limit/5*4
+		tooManyKeys := needed > limit/5*4 // over 80% of the limit
 		if tooManyKeys {
 			f.Add(health.TooManyKeys.New(health.Args{
 				"member": m.label(),

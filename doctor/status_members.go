@@ -56,12 +56,15 @@ func (s *summary) leader() string {
 			latest = r
 		}
 	}
+
+	// The leader's own report, if there is one, shows whether it has resigned.
 	id := latest.GetLeader()
 	for _, r := range s.reports {
 		if r.GetMemberId() == id {
 			return r.GetLeader()
 		}
 	}
+
 	if !s.running(id) {
 		return ""
 	}
@@ -125,6 +128,7 @@ func (s *summary) member(m *conclavepb.OverviewMember) *conclavepb.MemberStatus 
 			learner = server.GetSuffrage() != roleVoter
 		}
 	}
+
 	switch {
 	case learner:
 		out.Role = roleLearner

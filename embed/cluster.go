@@ -202,7 +202,8 @@ func (c *Cluster) stop() error {
 	}
 
 	var errs []error
-	// The leader stops last, so that no election is held on the way.
+	// The first pass skips the leader, so that the shutdown causes no election. The final pass stops it too, and
+	// collects the errors of all members.
 	for _, finalPass := range []bool{false, true} {
 		for i, m := range c.members {
 			if !finalPass && c.client != nil && m.Leader() == m.ID() {

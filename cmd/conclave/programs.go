@@ -40,6 +40,7 @@ func newProgram(name string, std cmdline.Streams) *cli.App {
 	if name == cmdline.Etcdutl {
 		all = append(all, commands.SnapshotHashKVCommand())
 	}
+
 	app := cmdline.NewApp(std, all)
 	app.Name = name
 	if name != cmdline.Conclave {
@@ -51,7 +52,7 @@ func newProgram(name string, std cmdline.Streams) *cli.App {
 	return app
 }
 
-// chosen returns the commands that words name.
+// chosen prunes a command tree to the allowed paths, such as "snapshot status". prefix is the path of the parent command.
 func chosen(all []*cli.Command, prefix string, allowed []string) []*cli.Command {
 	var out []*cli.Command
 	for _, c := range all {

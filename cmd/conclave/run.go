@@ -14,7 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
-// runAs executes one command line under one of the names that the program answers to, and returns
+// runAs executes a command line as the named program (conclave, etcd, etcdctl or etcdutl), and returns
 // the exit code. An error is one line on standard error, followed by its remedies.
 func runAs(name string, args []string, std cmdline.Streams) int {
 	if name == cmdline.Conclave { // etcd's programs print the same bytes everywhere

@@ -28,10 +28,12 @@ func raiseTimerSlack() {
 	if errno != 0 || time.Duration(current) != defaultSlack || runtime.GOMAXPROCS(0) == 1 {
 		return
 	}
+
 	_, _, errno = syscall.AllThreadsSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, uintptr(timerSlack), 0)
 	if errno != syscall.ENOTSUP {
 		return
 	}
+
 	// Unlike the releases, this binary uses cgo. It can reach other threads only with CAP_SYS_NICE.
 	threads, _ := os.ReadDir("/proc/self/task")
 	for _, thread := range slices.Backward(threads) {

@@ -11,18 +11,18 @@ import (
 	"time"
 )
 
-// entry is a file, a directory or, with link, a link of an archive.
+// entry is a file, a directory or a link in an archive. The name of a directory ends with a slash.
 type entry struct {
 	name string
 	mode int64
 	from string // file with the content
-	text []byte // the content, without from
+	text []byte // the content, if from is empty
 	link string
 	hard bool // the link is not symbolic
 	uid  int  // owner and group
 }
 
-// writeTar writes entries in their order. Nothing but their content, and at, counts.
+// writeTar writes the entries in order. The archive is reproducible: it depends only on the entries and modTime.
 func writeTar(w io.Writer, modTime time.Time, entries []entry) error {
 	archive := tar.NewWriter(w)
 	for _, e := range entries {
@@ -98,7 +98,7 @@ func writeArchive(src source, b binary, out string) error {
 	return writeCompressed(filepath.Join(out, name+".tar.gz"), gzip.BestCompression, src.time, entries)
 }
 
-// writeEtcdArchive writes an archive with the directory and the programs of etcd's. They are copies,
+// writeEtcdArchive writes an archive with the layout and program names of an etcd release. The programs are copies,
 // not links, because installers extract or move single files.
 func writeEtcdArchive(src source, b binary, out string) error {
 	name := "etcd-v" + src.etcd + "-" + b.os + "-" + b.arch

@@ -112,7 +112,7 @@ func writeImage(src source, v variant, binaries []binary, work, out string) erro
 	return writeLayout(src, dir, filepath.Join(out, v.file))
 }
 
-// newImage is the image for one processor: the binary, its links, users and the public CAs.
+// newImage builds the image for one architecture: the binary, its links, users and the public CAs.
 func newImage(src source, v variant, b binary) (v1.Image, error) {
 	entries := slices.Concat([]entry{
 		{name: "etc/", mode: 0o755},

@@ -10,7 +10,7 @@ import (
 	"regexp"
 )
 
-// noticesName is the file with the licences of what is built in, which have to go with it.
+// noticesName is the file with the licences of the binary's dependencies, which must be distributed with it.
 const noticesName = "THIRD-PARTY-LICENSES"
 
 var licencePattern = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([.-].*)?$`)
@@ -52,8 +52,7 @@ func licences(src source, b binary) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// addLicences adds the files of a module's directory that say how it may be used. Nothing may
-// be released without.
+// addLicences appends the licence and notice files in a module's directory to out. It fails if there are none.
 func addLicences(out *bytes.Buffer, title, dir string) error {
 	files, err := os.ReadDir(dir)
 	if err != nil {

@@ -35,12 +35,12 @@ func main() {
 	}
 }
 
-// release makes all files for the targets in out. The chart defaults to the image in registry.
+// release builds all release files for the targets in out. The chart defaults to the image in registry.
 func release(root, out string, targets []string, key, registry string) error {
 	if err := checkRegistry(registry); err != nil {
 		return err
 	}
-	signer, err := readKey(key) // before minutes of work
+	signer, err := readKey(key) // first, so that a bad key fails before the slow build
 	if err != nil {
 		return err
 	}
@@ -65,12 +65,14 @@ func release(root, out string, targets []string, key, registry string) error {
 		return err
 	}
 	defer os.RemoveAll(work) //nolint:errcheck // the system's directory for what may stay
+
 	var linux []binary
 	for _, target := range targets {
 		b, err := build(src, work, target)
 		if err != nil {
 			return err
 		}
+
 		steps := []func(source, binary, string) error{writeArchive, writeSBOM}
 		if b.os == "linux" {
 			linux = append(linux, b)
@@ -82,6 +84,7 @@ func release(root, out string, targets []string, key, registry string) error {
 			}
 		}
 	}
+
 	if len(linux) > 0 {
 		if err := writeLinks(src, work, out); err != nil {
 			return err
@@ -95,7 +98,7 @@ func release(root, out string, targets []string, key, registry string) error {
 	return writeSums(out, signer)
 }
 
-// clean makes out, and removes the files of an earlier release from it.
+// clean creates the directory out, and removes the files of an earlier release from it.
 func clean(out string) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err

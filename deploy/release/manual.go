@@ -12,7 +12,8 @@ import (
 
 const repository = "https://github.com/conclave-kv/conclave"
 
-// manual lists the pages, their pictures, and the examples that they link to. They keep their paths in a release, because messages and links use them.
+// manual lists the pages, their pictures, and the examples that they link to. They keep their paths in a release,
+// because messages and links use them.
 func (s source) manual() (names []string) {
 	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "docs/*.png", "docs/*.svg"} {
 		found, _ := fs.Glob(os.DirFS(s.root), pattern) // fails only for an invalid pattern

@@ -13,8 +13,8 @@ import (
 	_ "github.com/goreleaser/nfpm/v2/rpm" // registers the format
 )
 
-// units are the files of deploy/systemd and where a package has them. Those in /etc are the
-// operator's: an upgrade keeps them.
+// units lists the files of deploy/systemd and their install directories. Those in /etc are configuration files,
+// which an upgrade does not replace.
 var units = []struct {
 	name, to string
 	mode     os.FileMode
@@ -27,16 +27,15 @@ var units = []struct {
 	{"conclave.env", "/etc/conclave/", 0o600}, // it may have a password
 }
 
-// completions are the scripts of each shell, in the source for the name conclave, and where
-// packages have them.
+// completions lists the install path of each shell's completion script. %s stands for the program name.
 var completions = []struct{ shell, deb, rpm string }{
 	{"bash", "/usr/share/bash-completion/completions/%s", "/usr/share/bash-completion/completions/%s"},
 	{"zsh", "/usr/share/zsh/vendor-completions/_%s", "/usr/share/zsh/site-functions/_%s"},
 	{"fish", "/usr/share/fish/vendor_completions.d/%s.fish", "/usr/share/fish/vendor_completions.d/%s.fish"},
 }
 
-// completionsFor writes the scripts for a program's name to work, and returns them as a
-// package of the format has them.
+// completionsFor writes the completion scripts for a program name to the directory work, and returns their package
+// entries for format (deb or rpm).
 func completionsFor(src source, name, format, work string) (files.Contents, error) {
 	var out files.Contents
 	for _, c := range completions {
@@ -54,7 +53,7 @@ func completionsFor(src source, name, format, work string) (files.Contents, erro
 	return out, nil
 }
 
-// manualFor writes the manual to work, and returns it as a package has it.
+// manualFor writes the manual to the directory work, and returns its package entries.
 func manualFor(src source, work string) (files.Contents, error) {
 	manual, err := src.readManual()
 	if err != nil {
@@ -118,7 +117,7 @@ func writePackages(src source, b binary, out string) error {
 	return nil
 }
 
-// writeLinks writes the packages that have conclave answer to the names of etcd's programs.
+// writeLinks writes the conclave-etcd-compat packages, which install etcd, etcdctl and etcdutl as links to conclave.
 func writeLinks(src source, work, out string) error {
 	for _, format := range []string{"deb", "rpm"} {
 		info := src.describe("conclave-etcd-compat", "all")
@@ -161,7 +160,7 @@ func replaceService(info *nfpm.Info, src source) {
 	}
 }
 
-// etcdNames are the names of etcd's programs, which the program answers to.
+// etcdNames are the names of etcd's programs, under which the binary can also run.
 var etcdNames = []string{"etcd", "etcdctl", "etcdutl"}
 
 // describe returns the fields that all packages have in common.

@@ -102,6 +102,7 @@ func (p Policy) shrink(c Cluster) Action {
 		return wait("waiting for discovery before removing a voter: %s", reason)
 	}
 
+	// Prefer a voter that has left discovery, then one in the most crowded zone, then the lowest priority.
 	// The order does not depend on who leads, because a leader hands over before it is removed.
 	surplus := slices.MinFunc(voters, func(a, b Member) int {
 		return cmp.Or(first(a.Unlisted > 0, b.Unlisted > 0), cmp.Compare(c.inZone(b.Zone), c.inZone(a.Zone)),
@@ -119,6 +120,8 @@ func (p Policy) substitute(c Cluster) (best Member, found bool) {
 	if len(learners) == 0 {
 		return best, false
 	}
+
+	// Prefer a learner that is in discovery, then one in the least crowded zone, then the highest priority.
 	return slices.MinFunc(learners, func(a, b Member) int {
 		return cmp.Or(first(a.Unlisted == 0, b.Unlisted == 0), cmp.Compare(c.inZone(a.Zone), c.inZone(b.Zone)),
 			cmp.Compare(b.Priority, a.Priority), CompareNames(a.Name, b.Name))
@@ -132,6 +135,7 @@ func (p Policy) fill(c Cluster) Action {
 	if c.Seats() >= c.Size || len(learners) == 0 {
 		return Action{}
 	}
+
 	best, found := p.substitute(c)
 	switch {
 	case !found:
@@ -151,6 +155,7 @@ func (p Policy) replace(c Cluster) Action {
 		return Action{}
 	}
 
+	// Consider a dead member first, then the one that has been down longest.
 	m := slices.MinFunc(down, func(a, b Member) int { return cmp.Or(first(p.dead(a), p.dead(b)), cmp.Compare(b.Down, a.Down)) })
 	best, found := p.substitute(c)
 	switch learners := filter(c.with(Learner), func(m Member) bool { return m.Connected || !m.Started }); {
@@ -201,6 +206,7 @@ func (p Policy) admit(c Cluster) Action {
 		return Action{}
 	}
 
+	// Prefer the host with the fewest recent additions, then one in the least crowded zone.
 	best := slices.MinFunc(hosts, func(a, b Host) int {
 		return cmp.Or(cmp.Compare(a.Additions, b.Additions), cmp.Compare(c.inZone(a.Zone), c.inZone(b.Zone)), CompareNames(a.Name, b.Name))
 	})
@@ -256,12 +262,14 @@ func (p Policy) transfer(c Cluster) Action {
 	if i < 0 {
 		return Action{}
 	}
+
 	preferred := filter(voters, func(m Member) bool {
 		return m.Priority > voters[i].Priority && m.Ready && m.Stable >= p.Hold<<min(m.Terms, maxDoublings)
 	})
 	if len(preferred) == 0 {
 		return Action{}
 	}
+
 	best := slices.MaxFunc(preferred, func(a, b Member) int { return cmp.Compare(a.Priority, b.Priority) })
 	return Action{Kind: Transfer, Member: best, Reason: fmt.Sprintf("its leader priority is %d, and the leader's is %d", best.Priority, voters[i].Priority)}
 }

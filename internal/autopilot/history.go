@@ -58,7 +58,7 @@ func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster)
 	h.acted = false
 	c.Manual = h.manual
 
-	// An answer without any connected member may be for another cluster, or be incomplete.
+	// A discovery result without any connected member may be for another cluster, or be incomplete.
 	credible := c.Discovery == "" && slices.ContainsFunc(c.Members, func(m Member) bool { return m.Listed && m.Connected })
 	previous := h.members
 	h.last = now
@@ -68,6 +68,7 @@ func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster)
 	for i := range c.Members {
 		m := &c.Members[i]
 		old := previous[m.ID]
+		// lasted extends the duration of a condition that still holds, and otherwise resets it.
 		lasted := func(holds bool, d time.Duration) time.Duration {
 			if !holds {
 				return 0

@@ -71,10 +71,12 @@ func checkMember(ctx context.Context, cl *clientv3.Client) error {
 	if _, err := cl.Get(ctx, "health"); err != nil && !errors.Is(err, rpctypes.ErrPermissionDenied) {
 		return err
 	}
+
 	resp, err := cl.AlarmList(ctx)
 	if err != nil {
 		return err
 	}
+
 	memberID := (*pb.AlarmResponse)(resp).GetHeader().GetMemberId()
 	if slices.ContainsFunc(resp.Alarms, func(a *pb.AlarmMember) bool {
 		return a.GetMemberID() == memberID && a.GetAlarm() == pb.AlarmType_CORRUPT

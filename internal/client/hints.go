@@ -218,6 +218,7 @@ func (h hints) classify(first []byte, err error) *cause {
 	case speaksHTTP2(first):
 		return nil
 	case bytes.HasPrefix(first, []byte("HTTP/1")):
+		// Byte 9 is the first digit of the status code, so only a 4xx response is permanent.
 		return &cause{reason: "the server uses HTTP/1, not gRPC", permanent: len(first) > 9 && first[9] == '4',
 			hint: clientPort}
 	case len(first) > 1 && first[0] == 21 && first[1] == 3: // a TLS alert

@@ -117,10 +117,12 @@ func (o *Options) Open(cfg *clientv3.Config, dial DialFunc) (*clientv3.Client, *
 	if secure && cfg.TLS != nil && fromCAFile {
 		creds = reloading(cfg.TLS, o.TLS.Cacert)
 	}
+
 	monitor := newMonitor(cfg.Endpoints, hints{secure: o.TLS, tls: secure, local: o.LocalTLS != nil})
 	monitor.warn = func(err error) { o.printf("Warning: %v; still trying\n", err) }
 	cfg.DialOptions = append(cfg.DialOptions, monitor.options(dial, creds)...)
 	cfg.DialOptions = append(cfg.DialOptions, grpc.WithChainUnaryInterceptor(sizeHints(cfg)))
+
 	cl, err := clientv3.New(*cfg)
 	if errors.Is(err, rpctypes.ErrAuthFailed) && o.PasswordHadBOM != nil && o.PasswordHadBOM() {
 		cfg.Password = "\ufeff" + cfg.Password
@@ -135,6 +137,7 @@ func (o *Options) Dial(ctx context.Context, network, address string) (net.Conn, 
 		o.BeforeDial()
 	}
 
+	// Bound the wait for DNS by the shortest timeout that is set.
 	for _, timeout := range []time.Duration{o.CommandTimeout, o.DialTimeout} {
 		timeoutAt := time.Now().Add(timeout)
 		deadline, ok := dnswait.Deadline(ctx)

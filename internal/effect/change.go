@@ -18,6 +18,7 @@ import (
 // Changes returns those of the requests that change access, in the form that State.After and members accept.
 func Changes(requests ...proto.Message) (list []*pb.AccessChange) {
 	for _, request := range requests {
+		// Find the field of the oneof whose message type is that of the request.
 		change := &pb.AccessChange{}
 		fields := change.ProtoReflect().Descriptor().Fields()
 		for i := range fields.Len() {
@@ -40,6 +41,7 @@ func (s *State) After(changes []*pb.AccessChange) (*State, error) {
 		users: map[string]bool{}, holders: map[string]bool{}, revoked: map[string]bool{},
 		rules: map[string]bool{}, serials: map[string]bool{}, members: map[uint64]bool{},
 	}
+
 	for _, change := range changes {
 		if err := next.apply(store, change); err != nil {
 			return nil, err
@@ -85,7 +87,7 @@ func (s *State) apply(store *auth.Store, change *pb.AccessChange) error {
 	return errors.New("a change is empty, or this version does not support it")
 }
 
-// deleteUser follows Ledger.DeleteUser.
+// deleteUser simulates Ledger.DeleteUser.
 func (s *State) deleteUser(store *auth.Store, r *etcdserverpb.AuthUserDeleteRequest) error {
 	s.ended.users[r.GetName()] = true
 	s.ended.holders[subjectOf(r.GetName())] = true
@@ -93,7 +95,7 @@ func (s *State) deleteUser(store *auth.Store, r *etcdserverpb.AuthUserDeleteRequ
 	return store.UserDelete(r)
 }
 
-// changeRule follows Ledger.ChangeLoginRule.
+// changeRule simulates Ledger.ChangeLoginRule.
 func (s *State) changeRule(users *auth.View, c *pb.LoginRuleChange) error {
 	name := cmp.Or(c.GetSet().GetName(), c.GetRemove())
 	old := s.rule(name)
@@ -119,7 +121,7 @@ func (s *State) changeRule(users *auth.View, c *pb.LoginRuleChange) error {
 	return nil
 }
 
-// revoke follows Issuer.Revoke.
+// revoke simulates Issuer.Revoke.
 func (s *State) revoke(r *pb.RevokeRequest) error {
 	switch {
 	case r.GetCertificate() != nil:

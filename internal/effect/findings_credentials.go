@@ -20,6 +20,7 @@ func (r *report) promoted() {
 	if len(list) == 0 || r.disables() {
 		return
 	}
+
 	f := r.add(KindGain, "these existing certificates get their user's new access")
 	f.Details = r.certificateLines(list)
 	f.Surprise = r.before.Auth.Enabled() && slices.ContainsFunc(list, func(c *pb.CertificateRecord) bool {
@@ -28,7 +29,8 @@ func (r *report) promoted() {
 	})
 }
 
-// unrevoked advises no command that revokes the caller's certificate, or that of a new user with the same name.
+// unrevoked reports the certificates of deleted users that are not revoked. Its suggested commands never revoke
+// the caller's certificate, or that of a new user with the same name.
 func (r *report) unrevoked() {
 	if len(r.Unrevoked) == 0 {
 		return
@@ -130,7 +132,7 @@ func (r *report) leftByRevocation(o Obtained) {
 	}
 }
 
-// oldAccess keeps a revocation or deletion from reading as the end of access that the built-in CA does not control.
+// oldAccess warns that a revocation or deletion does not affect access that the built-in CA does not control.
 func (r *report) oldAccess() {
 	ended := r.after.ended
 	if len(ended.holders)+len(ended.serials)+len(ended.members)+len(ended.rules) == 0 {
@@ -141,7 +143,7 @@ func (r *report) oldAccess() {
 	}
 }
 
-// unknown keeps a misspelled name from reading as if nothing were left to revoke.
+// unknown warns about a name that matches nothing, so that a typo does not suggest that nothing is left to revoke.
 func (r *report) unknown(user string) {
 	if !r.before.knows(user) {
 		const text = "no certificate, join token or user is named %q: check the name with conclave cert list"

@@ -9,7 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// authMessage is an answer of the Auth service.
+// authMessage is a response of the Auth service.
 type authMessage interface {
 	proto.Message
 	GetHeader() *pb.ResponseHeader

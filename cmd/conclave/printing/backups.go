@@ -22,10 +22,10 @@ type Backup struct {
 	Incomplete bool `json:"incomplete,omitempty"`
 	// Incarnation is empty for a backup that was taken below feature level 5.
 	Incarnation string `json:"incarnation,omitempty"`
-	// Keys are the abbreviated public keys whose private keys open it, if its name has them. It is a
-	// pointer, because two Backups can be compared.
+	// Keys are the abbreviated public keys that the backup is encrypted to, if its name lists them. It is a
+	// pointer so that Backup stays comparable.
 	Keys *[]string `json:"keys,omitempty"`
-	// Window is set if continuous backup continues it.
+	// Window is set if the backup is a base for continuous backup.
 	Window *BackupWindow `json:"window,omitempty"`
 }
 
@@ -37,7 +37,7 @@ type BackupWindow struct {
 	LastRevision  int64     `json:"last_revision"`
 }
 
-// key says which key opens the backup.
+// key names the keys that can decrypt the backup. It is empty if the backup is not encrypted.
 func (b Backup) key() string {
 	switch {
 	case b.Keys != nil:

@@ -9,15 +9,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// fieldsPrinter writes one `"Name" : value` line per field. As etcdctl it has no
-// form for changes of the membership.
+// fieldsPrinter writes one `"Name" : value` line per field. Like etcdctl, it does not support membership changes.
 type fieldsPrinter struct {
 	unsupported
 	out io.Writer
 	hex bool
 }
 
-// field writes one line with a value as it is; text quotes it.
+// field writes one line with an unquoted value.
 func (p *fieldsPrinter) field(name string, value any) {
 	fmt.Fprintf(p.out, "%q : %v\n", name, value)
 }
@@ -35,8 +34,7 @@ func (p *fieldsPrinter) id(name string, id uint64) {
 	}
 }
 
-// header leaves out a revision of zero, which answers that are not about keys
-// have.
+// header writes a response header. It omits the revision if that is zero, as in responses that do not involve keys.
 func (p *fieldsPrinter) header(h *pb.ResponseHeader) {
 	p.id("ClusterID", h.GetClusterId())
 	p.id("MemberID", h.GetMemberId())

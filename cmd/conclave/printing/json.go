@@ -9,10 +9,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// jsonPrinter writes the responses as encoding/json sees their Go types: ids
-// are numbers, bytes base64. With --hex the ids in answers about members are
-// hexadecimal text (json_members.go); etcdctl leaves the others alone,
-// and so does this.
+// jsonPrinter writes responses with encoding/json, so IDs are numbers and bytes are base64. As in etcdctl,
+// --hex changes only the IDs in membership responses (see json_members.go).
 type jsonPrinter struct {
 	out io.Writer
 	hex bool

@@ -38,8 +38,7 @@ func (p *jsonPrinter) MoveLeader(_, _ uint64, r *clientv3.MoveLeaderResponse) er
 	return p.write((*pb.MoveLeaderResponse)(r))
 }
 
-// writeMembers writes an answer that is a header and members: plain as it is,
-// with --hex from its parts.
+// writeMembers writes a membership response. With --hex, it rebuilds resp from header and members, with hexadecimal IDs.
 func (p *jsonPrinter) writeMembers(resp any, header *pb.ResponseHeader, members []*pb.Member) error {
 	if !p.hex {
 		return p.write(resp)

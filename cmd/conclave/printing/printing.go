@@ -63,8 +63,7 @@ func New(format string, hex bool, out, errOut io.Writer) (Printer, error) {
 	return nil, exit.Failf(exit.BadFeature, "unsupported output format: --write-out %q: write fields, json, protobuf, simple or table", format)
 }
 
-// unsupported refuses everything; a format that shows only some things
-// embeds it.
+// unsupported returns an error for every result. A printer embeds it, and overrides the methods that its format supports.
 type unsupported struct{ format string }
 
 func (u unsupported) refuse() error {
@@ -169,8 +168,7 @@ func hashKVRows(list []EndpointHashKV) [][]string {
 	return rows
 }
 
-// unusedPercent is the part of the file that holds nothing. A server that
-// reports no size has none (etcdctl divides by it).
+// unusedPercent returns the percentage of the database file that is not in use, or 0 if the server reports no size.
 func unusedPercent(r *pb.StatusResponse) int64 {
 	if r.GetDbSize() == 0 {
 		return 0

@@ -35,8 +35,8 @@ func (p *protobufPrinter) Del(r *clientv3.DeleteResponse) error {
 	return p.write((*pb.DeleteRangeResponse)(r))
 }
 
-// The lease responses are not protobuf messages in etcd's client. etcdctl
-// writes the header of those that have one in them, and refuses the other.
+// The lease responses are not protobuf messages in etcd's client. Like etcdctl, this printer writes only their
+// embedded header, and does not support LeaseRevoke.
 
 func (p *protobufPrinter) LeaseGrant(r *clientv3.LeaseGrantResponse) error {
 	return p.write(r.ResponseHeader)

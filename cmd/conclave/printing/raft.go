@@ -14,7 +14,7 @@ var raftHeader = []string{"endpoint", "ID", "name", "role", "ready", "term", "le
 
 func (p *jsonPrinter) RaftReports(list []RaftAnswer) error { return p.write(list) }
 
-// A table has a row for each member; the rest is in the other formats.
+// RaftReports prints a summary row for each member. The other formats have the details.
 func (p *tablePrinter) RaftReports(list []RaftAnswer) error {
 	var rows [][]string
 	for _, a := range list {
@@ -41,7 +41,7 @@ func (p *tablePrinter) RaftReports(list []RaftAnswer) error {
 	return writeTable(p.out, raftHeader, rows)
 }
 
-// The simple form is a paragraph for each member.
+// RaftReports prints a paragraph for each member.
 func (p *simplePrinter) RaftReports(list []RaftAnswer) error {
 	for i, a := range list {
 		if paragraph(p.Out, i, a.Endpoint, a.Error) {
@@ -51,7 +51,7 @@ func (p *simplePrinter) RaftReports(list []RaftAnswer) error {
 	return nil
 }
 
-// paragraph begins that of member number i. It returns false if the member gave no answer.
+// paragraph prints the heading for the i-th endpoint, and its failure, if any. It reports whether the endpoint responded.
 func paragraph(w io.Writer, i int, endpoint, failure string) bool {
 	if i > 0 {
 		fmt.Fprintln(w)
@@ -63,8 +63,7 @@ func paragraph(w io.Writer, i int, endpoint, failure string) bool {
 	return failure == ""
 }
 
-// reportLine writes one line of a paragraph; a further one under the same
-// heading has none.
+// reportLine writes one line of a paragraph. An empty heading continues the previous one.
 func reportLine(w io.Writer, heading, format string, args ...any) {
 	label := term.Plain.Text(fmt.Sprintf("  %-9s ", heading))
 	text := fmt.Sprintf(format, args...)
@@ -149,6 +148,7 @@ func printLog(w io.Writer, r *conclavepb.RaftReport) {
 	default:
 		reportLine(w, "log", "empty")
 	}
+
 	applied := fmt.Sprintf("applied to %d, ", r.AppliedIndex)
 	if r.Role == "stopped" {
 		applied = ""
@@ -205,7 +205,7 @@ func clock(ahead float64) string {
 	return "clock " + span(ahead) + " ahead"
 }
 
-// called is a member's name and id, as far as the report knows them.
+// called formats a member as "name (id)", or as its ID alone if the report has no name for it.
 func called(r *conclavepb.RaftReport, id string) string {
 	name := ""
 	if id == r.MemberId {
@@ -222,7 +222,7 @@ func called(r *conclavepb.RaftReport, id string) string {
 	return name + " (" + id + ")"
 }
 
-// span writes a duration in few digits.
+// span formats a number of seconds as a rounded duration, such as 12.3ms.
 func span(seconds float64) string {
 	d := time.Duration(seconds * float64(time.Second))
 	for _, unit := range []time.Duration{time.Second, time.Millisecond, time.Microsecond} {

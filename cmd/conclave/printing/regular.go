@@ -43,6 +43,7 @@ func (r regular) MarshalJSON() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var empty []field
 	if m, ok := r.released.(proto.Message); ok {
 		all := m.ProtoReflect().Descriptor().Fields()
@@ -67,6 +68,7 @@ func addRegular(text json.RawMessage, parent string, extra []field) (json.RawMes
 		return nil, err
 	}
 
+	// Decode the members in their original order. The elements of an array inherit the array's name.
 	var fields []field
 	for in.More() {
 		f := field{name: parent}
@@ -96,11 +98,13 @@ func addRegular(text json.RawMessage, parent string, extra []field) (json.RawMes
 		return slices.Concat([]byte("["), bytes.Join(parts, []byte(",")), []byte("]")), nil
 	}
 
+	// A released field takes precedence over a regular one with the same name.
 	for _, f := range fields {
 		if added, ok := regularField(f, parent); ok && !slices.ContainsFunc(fields, func(f field) bool { return f.name == added.name }) {
 			fields = append(fields, added)
 		}
 	}
+
 	for _, f := range append(fields, extra...) {
 		parts = append(parts, slices.Concat(quote(f.name), []byte(":"), f.value))
 	}
@@ -116,7 +120,7 @@ func regularField(f field, parent string) (field, bool) {
 	var token []byte
 
 	switch {
-	case parent == "claims": // the names are a user's
+	case parent == "claims": // claim names are user data, so they are not renamed
 		return f, false
 	case isNumber && idFields[name] != "":
 		return field{idFields[name], quote(ID(number))}, number != 0

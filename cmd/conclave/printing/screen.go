@@ -139,10 +139,12 @@ func (p *simplePrinter) table(header []string, rows ...[]string) error {
 	if !term.IsScreen(p.Out) || len(rows) == 0 {
 		return p.rows(rows)
 	}
+
 	columns := make([]term.Column, len(header))
 	for i, name := range header {
 		columns[i].Name = name
 	}
+
 	t := term.NewTable(columns...)
 	for _, row := range rows {
 		cells := make([]any, len(row))

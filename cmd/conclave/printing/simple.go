@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
-// simplePrinter is the default format: one line per thing.
+// simplePrinter writes the default format: plain text, with one item per line.
 type simplePrinter struct {
 	Out, errOut    io.Writer
 	hex, valueOnly bool
@@ -154,9 +154,8 @@ func (p *simplePrinter) EndpointHealth(list []EndpointHealth) error {
 	return nil
 }
 
-// Alarm writes what etcdctl 3.7 writes, with one space: it prints the message's
-// debug form, in which protobuf puts one or two depending on the build. With --hex
-// the id is the one of member list.
+// Alarm prints alarms as etcdctl 3.7 does. etcdctl uses protobuf's debug format, which separates fields with one or two
+// spaces depending on the build; this always uses one. With --hex, the ID is formatted as in member list.
 func (p *simplePrinter) Alarm(r *clientv3.AlarmResponse) error {
 	format := "memberID:%d alarm:%s\n"
 	if p.hex {

@@ -37,7 +37,7 @@ type RaftAnswer struct {
 	Advised  bool                   `json:"-"` // Error says what to do
 }
 
-// SnapshotStatus is a offline.SnapshotStatus in the form of etcdutl's JSON.
+// SnapshotStatus is an offline.SnapshotStatus in the form of etcdutl's JSON.
 type SnapshotStatus struct {
 	Hash      uint32 `json:"hash"`
 	Revision  int64  `json:"revision"`

@@ -18,7 +18,7 @@ var watchHeader = []string{"endpoint", "key", "range end", "user", "client", "st
 
 func (p *jsonPrinter) WatchReports(list []WatchAnswer) error { return p.write(list) }
 
-// A table has a row for each watch.
+// WatchReports prints a row for each watch, and for each endpoint that failed.
 func (p *tablePrinter) WatchReports(list []WatchAnswer) error {
 	var rows [][]string
 	for _, a := range list {
@@ -37,7 +37,7 @@ func (p *tablePrinter) WatchReports(list []WatchAnswer) error {
 	return writeTable(p.out, watchHeader, rows)
 }
 
-// The simple form is a paragraph for each member, with two lines for each watch.
+// WatchReports prints a paragraph for each member, with two lines for each watch.
 func (p *simplePrinter) WatchReports(list []WatchAnswer) error {
 	for i, a := range list {
 		if !paragraph(p.Out, i, a.Endpoint, a.Error) {
@@ -61,7 +61,7 @@ func (p *simplePrinter) WatchReports(list []WatchAnswer) error {
 	return nil
 }
 
-// watchedRange writes a range for people.
+// watchedRange formats the key range of a watch.
 func watchedRange(w *conclavepb.WatchReport) string {
 	key := strconv.Quote(string(w.Key))
 	switch end := string(w.RangeEnd); end {

@@ -19,8 +19,7 @@ import (
 // maxConfigFile bounds --config-file, in bytes; etcd's own sample has 6 KiB.
 const maxConfigFile = 1 << 20
 
-// fileSections are the parts of a configuration file with an inner level, and
-// what each inner key is as a flag.
+// fileSections maps the keys of each nested section of a configuration file to flag names.
 var fileSections = map[string]map[string]string{
 	"client-transport-security": {
 		"cert-file": "cert-file", "key-file": "key-file",
@@ -38,8 +37,7 @@ var fileSections = map[string]map[string]string{
 	"socket-options": {"reuse-port": "socket-reuse-port", "reuse-address": "socket-reuse-address"},
 }
 
-// fileIgnores are keys that etcd's own sample file still has, and etcd 3.7 itself
-// reads no more: they chose what the proxy that it removed did.
+// fileIgnores are the keys for etcd's removed proxy. etcd's sample file still has them, but etcd 3.7 ignores them.
 var fileIgnores = []string{
 	"discovery-fallback", "proxy", "proxy-dial-timeout", "proxy-failure-wait", "proxy-read-timeout", "proxy-refresh-interval", "proxy-write-timeout",
 }
@@ -51,9 +49,8 @@ type settingsFile struct {
 	to   *Settings
 }
 
-// readFile applies a configuration file, YAML or JSON, whose keys are flag
-// names. As in etcd a key nobody knows is ignored, with a warning here; a key
-// of etcd that conclave does not honour is refused like the flag.
+// readFile applies a configuration file, YAML or JSON, whose keys are flag names. As in etcd, an unknown key is
+// ignored, but with a warning. A key of etcd that conclave does not support is refused like its flag.
 func (s *Settings) readFile(path string) error {
 	data, err := readBounded(path)
 	if err != nil {
@@ -78,6 +75,7 @@ func (s *Settings) readFile(path string) error {
 		return fmt.Errorf("--config-file %s: %w", path, err) // it is valid YAML only by accident
 	}
 
+	// Only the first YAML document is applied, so report any settings in a second one.
 	if err := documents.Decode(&secondDocument); !errors.Is(err, io.EOF) && (err != nil || len(secondDocument) > 0) {
 		if err := outdented(f.text); err != nil {
 			return fmt.Errorf("--config-file %s: %w", path, err)
@@ -186,8 +184,8 @@ func (f *settingsFile) setSection(name string, section map[string]string, value 
 	return nil
 }
 
-// unknownKey notes an unknown key. It refuses one that would be known without its pasted
-// characters: otherwise the member would ignore a setting that the file has.
+// unknownKey reports an unknown key. It refuses one that differs from a known key only by characters from copying and
+// pasting, such as typographic quotes: otherwise the member would ignore a setting that the file appears to have.
 func (f *settingsFile) unknownKey(key string, value yaml.Node, section string, known []string) error {
 	if plain := strings.TrimSpace(textfile.Plain(key)); plain != key && slices.Contains(known, strings.Trim(plain, `"'`)) {
 		odd, _ := textfile.RuneAt(key, strings.IndexFunc(key, textfile.IsOdd))

@@ -10,14 +10,14 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// The tags of values without quotes that YAML takes for something else than text.
+// YAML's tags for unquoted values that are not strings.
 const (
 	nullTag = "!!null"
 	intTag  = "!!int"
 )
 
-// flagText writes a scalar, or a list of scalars joined by commas, as a flag would
-// have it. Text is as it was written: 007 and 1.10 are names like others.
+// flagText converts a scalar, or a list of scalars, to a flag value. Lists are joined with commas. Strings keep their
+// original spelling, so that a name such as 007 or 1.10 is not read as a number.
 func (f *settingsFile) flagText(flag Flag, value *yaml.Node) (string, error) {
 	switch value.Kind {
 	case yaml.AliasNode:
@@ -85,7 +85,7 @@ func yamlBool(s string) string {
 	return s
 }
 
-// yamlNumber writes 1e4 and 10_000 as 10000. Other text stays, to be refused.
+// yamlNumber normalizes numbers such as 1e4 and 10_000 to 10000. It leaves other text for the flag's parser to reject.
 func yamlNumber(value *yaml.Node) string {
 	var number any
 	if err := value.Decode(&number); err != nil {

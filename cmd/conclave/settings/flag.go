@@ -21,9 +21,9 @@ type Flag struct {
 	// nothing happens.
 	Default     string
 	Boolean     bool
-	duration    bool              // a file may say it in nanoseconds
+	duration    bool              // a configuration file may specify it in nanoseconds
 	number      bool              // a file may have a number in any of YAML's forms
-	meaningless bool              // what it accepts changes nothing
+	meaningless bool              // it is accepted, but has no effect
 	ignores     func(string) bool // reports whether a value changes nothing; may be nil
 	set         func(*daemon.Config, string) error
 }
@@ -64,7 +64,7 @@ func Names() []string {
 	return out
 }
 
-// defaults is the configuration of a member that was given nothing.
+// defaults returns the configuration of a member without any settings.
 var defaults = sync.OnceValue(func() *daemon.Config {
 	c := daemon.NewConfig().WithDefaults()
 	return &c
@@ -85,7 +85,7 @@ func formatDefault(value any) string {
 	return fmt.Sprint(value)
 }
 
-// shortDuration leaves out the units that say zero: 5m for 5m0s.
+// shortDuration omits trailing zero units: 5m for 5m0s.
 func shortDuration(d time.Duration) string {
 	if d == 0 {
 		return "0"
@@ -106,7 +106,7 @@ func (f Flag) absent(description string) Flag {
 	return f
 }
 
-// bind makes f set a field of daemon.Config, which has its default too.
+// bind makes f set a field of daemon.Config, and takes the flag's default from that field.
 func bind[T any](f Flag, field func(*daemon.Config) *T, parse func(string) (T, error)) Flag {
 	f.Default = formatDefault(*field(defaults()))
 	f.set = func(c *daemon.Config, s string) error {

@@ -8,9 +8,8 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 )
 
-// The flags here choose how etcd does something, for which conclave has one way, or
-// ask for less than it does anyway. They are taken with any value that etcd takes,
-// and named in one line of the log.
+// Idle flags are flags of etcd that have no effect in conclave, such as those that tune etcd's implementation.
+// They accept any value that etcd accepts, and are listed in one log line.
 
 func idle(name string, check func(string) error) Flag {
 	return Flag{Name: name, meaningless: true, set: func(_ *daemon.Config, s string) error {
@@ -38,7 +37,7 @@ func idleBool(name string) Flag     { return idleAs(boolFlag(name, "", discard[b
 func idleCount(name string) Flag    { return idleAs(numberFlag(name, "", discard[int64])) }
 func idleDuration(name string) Flag { return idleAs(durationFlag(name, "", discard[time.Duration])) }
 
-// idleFlags are such flags of etcd 3.4 to 3.7.
+// idleFlags are the flags of etcd 3.4 to 3.7 that are accepted, but have no effect.
 var idleFlags = []Flag{
 	idleBool("initial-election-tick-advance"), idleDuration("raft-read-timeout"), idleDuration("raft-write-timeout"),
 	idleCount("max-snapshots"), idleCount("max-wals"),
@@ -54,8 +53,8 @@ var idleFlags = []Flag{
 	idleText("distributed-tracing-instance-id"), idleCount("distributed-tracing-sampling-rate"),
 }
 
-// idleGates are feature gates of etcd that choose an implementation, as those flags.
-// AllAlpha and AllBeta stand for the gates that were not given, which stay as they are.
+// idleGates are the feature gates of etcd that are accepted, but have no effect. AllAlpha and AllBeta do not change
+// the other gates.
 var idleGates = []string{
 	"AllAlpha", "AllBeta", "FastLeaseKeepAlive", "LeaseCheckpoint", "LeaseCheckpointPersist",
 	"PriorityRequest", "SetMemberLocalAddr", "StopGRPCServiceOnDefrag", "TxnModeWriteWithSharedBuffer",
@@ -65,7 +64,7 @@ var idleGates = []string{
 // everything that a unit writes to stderr.
 const journal = "systemd/journal"
 
-// logOutputs is --log-outputs, which takes stderr for the journal.
+// logOutputs makes --log-outputs treat systemd/journal as stderr.
 func logOutputs(f Flag) Flag {
 	set := f.set
 	f.set = func(c *daemon.Config, s string) error { return set(c, strings.ReplaceAll(s, journal, "stderr")) }

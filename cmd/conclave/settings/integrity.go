@@ -32,12 +32,12 @@ func integrityFlags() []Flag {
 	}
 }
 
-// setGate is a flag of an earlier etcd that a gate took the place of.
+// setGate returns the setter for an old flag of etcd that the named feature gate has replaced.
 func setGate(name string) func(*daemon.Config, string) error {
 	return func(c *daemon.Config, value string) error { return setGates(c, name+"="+value) }
 }
 
-// setGates is --feature-gates.
+// setGates applies the value of --feature-gates, a list of NAME=BOOL.
 func setGates(c *daemon.Config, list string) error {
 	for gate := range strings.SplitSeq(list, ",") {
 		name, value, _ := strings.Cut(gate, "=")

@@ -47,6 +47,7 @@ func DidYouMean(word, prefix string, candidates []string) string {
 		return ""
 	}
 
+	// Allow one edit for every three characters, and at least one.
 	best, distance := "", 1+max(1, len(word)/3)
 	for _, c := range slices.Sorted(slices.Values(candidates)) {
 		if d := editDistance(word, c); d < distance {
@@ -54,6 +55,7 @@ func DidYouMean(word, prefix string, candidates []string) string {
 		}
 	}
 
+	// Otherwise the word may be an abbreviation. One or two characters would match too many candidates.
 	if best == "" && len(word) > 2 {
 		i := slices.IndexFunc(candidates, func(c string) bool { return strings.Contains(c, word) })
 		if i >= 0 {
@@ -75,6 +77,7 @@ func Misspells(word, name string) bool {
 // editDistance counts the insertions, deletions, replacements and swaps of
 // neighbours that turn a into b (optimal string alignment).
 func editDistance(a, b string) int {
+	// rows[i][j] is the distance between a[:i] and b[:j].
 	rows := make([][]int, len(a)+1)
 	for i := range rows {
 		rows[i] = make([]int, len(b)+1)

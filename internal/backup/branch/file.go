@@ -38,12 +38,14 @@ func (t *Tree) addFile() {
 	if f == nil {
 		return
 	}
+
 	b := t.named(f.Record.ID, 0)
 	if f.Record.Cause != "" {
 		b.Record = f.Record
 	} else if b.First == 0 {
 		b.First = f.End.Revision
 	}
+
 	if !b.restorable() {
 		b.onlyFile = f
 	}

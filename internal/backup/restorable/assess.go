@@ -95,6 +95,8 @@ func bestInformed(sharing []*conclavepb.RaftReport) *conclavepb.RaftReport {
 	if i := slices.IndexFunc(sharing, TakesBackups); i >= 0 && (seconds(sharing[i].LeaderSeconds) > handoverGrace || stored(sharing[i]).Name != "") {
 		return sharing[i]
 	}
+
+	// Otherwise use the report with the newest snapshot. Reports without one sort last.
 	return slices.MinFunc(sharing, func(a, b *conclavepb.RaftReport) int {
 		x, y := stored(a), stored(b)
 		if x.Name == "" || y.Name == "" {

@@ -18,10 +18,12 @@ func download(ctx context.Context, from segment.Reader, name backup.Name, path s
 	for failures := 1; ; failures++ {
 		err := downloadOnce(ctx, from, name, path)
 		if errors.Is(err, fs.ErrNotExist) {
+			// An unavailable store can also cause ErrNotExist, so confirm it before treating it as permanent.
 			if err = segment.Available(ctx, from.Store); err == nil { // it is available, at least now
 				err = downloadOnce(ctx, from, name, path)
 			}
 		}
+
 		pathErr, ok := errors.AsType[*fs.PathError](err)
 		final := err == nil || permanent(err)
 		diskFailed := ok && pathErr.Path == path
@@ -46,6 +48,7 @@ func writePlain(ctx context.Context, body io.Reader, keyFile, path string) error
 	if err != nil {
 		return err
 	}
+
 	t := &transfer{ctx: ctx, from: body, to: file}
 	err = t.run(keyFile)
 	switch {

@@ -32,6 +32,7 @@ func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, be
 	successor := b != r.Source
 	defer func() { err = errors.Join(err, durable.Remove(newestPath)) }()
 
+	// Start with the newest window, and fall back to an earlier one if it has no usable snapshot.
 	for _, w := range slices.Backward(b.Windows()) {
 		if !successor && w.Last.Revision < r.At.Revision {
 			break

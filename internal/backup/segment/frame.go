@@ -100,7 +100,7 @@ func (h header) keys() string { return strings.TrimRight(string(h.Keys[:]), "\x0
 // frame is a frame whose checksum is correct.
 type frame struct {
 	header
-	raw []byte // all of it
+	raw []byte // the entire encoded frame
 }
 
 func (f frame) body() []byte { return f.raw[headerSize+4 : len(f.raw)-4] }
@@ -116,6 +116,7 @@ func readFrame(r io.Reader, buf *bytes.Buffer) (f frame, err error) {
 		return err
 	}
 
+	// Read the header and the 4-byte size of the body.
 	if err := fill(int64(headerSize) + 4); err != nil {
 		return f, err
 	}
@@ -123,6 +124,7 @@ func readFrame(r io.Reader, buf *bytes.Buffer) (f frame, err error) {
 		return f, damaged("unknown format; it may be from a newer version of conclave")
 	}
 
+	// Read the body and the 4-byte checksum.
 	if err := fill(int64(binary.BigEndian.Uint32(buf.Bytes()[headerSize:])) + 4); err != nil {
 		return f, err
 	}
@@ -163,6 +165,7 @@ func (s *Summary) add(f frame) error {
 		s.To = time.Unix(0, f.Last.Time).UTC().Truncate(time.Second)
 	}
 
+	// Chain the frame's checksum, its last 4 bytes, into the segment's sum.
 	sum := fnv.New64a()
 	sum.Write(binary.BigEndian.AppendUint64(nil, s.Sum))
 	sum.Write(f.raw[len(f.raw)-4:])

@@ -41,7 +41,8 @@ func ParseName(s string) (n Name, ok bool) {
 	if m == nil {
 		return n, false
 	}
-	// A field that does not parse is formatted differently below.
+
+	// Parse errors are ignored, because the final comparison of n.String() with s rejects such a name.
 	number := func(i, base, bits int) uint64 {
 		v, _ := strconv.ParseUint(m[i], base, bits)
 		return v

@@ -58,7 +58,7 @@ func Sort(list []Stored) {
 	})
 }
 
-// Run is a series of segments without a gap, none of which is needless. It is never empty.
+// Run is a series of segments without gaps or redundant segments. It is never empty.
 type Run []Stored
 
 // End returns the last segment.
@@ -68,6 +68,7 @@ func (r Run) End() Stored { return r[len(r)-1] }
 func Runs(list []Stored) (runs []Run) {
 	for i := 0; i < len(list); {
 		run := Run{list[i]}
+		// Of the segments that overlap or adjoin the run, append the one that reaches furthest, until none extends it.
 		for i++; ; {
 			furthest := run.End()
 			for ; i < len(list) && list[i].First <= run.End().Last+1; i++ {

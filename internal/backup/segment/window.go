@@ -68,6 +68,7 @@ func (c Catalog) windows() (all []Window) {
 			continue
 		}
 
+		// Begin a new window, with the segments of the snapshot's run that come after it.
 		w := Window{Cluster: b.Cluster, Incarnation: b.Incarnation, Bases: []backup.Stored{b}, First: pointOf(b), Last: pointOf(b)}
 		if runIndex >= 0 && runs[runIndex].End().Last > b.Index {
 			end := runs[runIndex].End()
@@ -80,6 +81,7 @@ func (c Catalog) windows() (all []Window) {
 		all = append(all, w)
 	}
 
+	// Find the newest state in the store. Its segments may lie beyond a gap, outside every window.
 	newest := all[len(all)-1].Last
 	if len(runs) > 0 {
 		if end := runs[len(runs)-1].End(); end.Last > newest.Index && (newest.Index > 0 || end.Revision > newest.Revision) {
@@ -96,8 +98,8 @@ func (c Catalog) windows() (all []Window) {
 	return all
 }
 
-// continues reports whether a later snapshot belongs to the window. at is the run that contains
-// the snapshot, -1 if none does.
+// continues reports whether a later snapshot belongs to the window. runIndex identifies the run that contains
+// the snapshot, and is -1 if none does.
 func (w Window) continues(b backup.Stored, runs []Run, runIndex int) bool {
 	switch {
 	case b.Index == 0 || w.Last.Index == 0 || b.Revision < w.First.Revision:
@@ -155,6 +157,7 @@ func Find(windows []Window, t Target) (Window, error) {
 		}
 	}
 
+	// No window contains the target. Name the nearest restorable point in the error.
 	for i, w := range slices.Backward(windows) {
 		switch {
 		case t.compare(w.Last) <= 0:

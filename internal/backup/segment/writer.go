@@ -57,6 +57,8 @@ func (w *Writer) Write(out io.Writer, from, to Position, entries iter.Seq2[Entry
 		w.plain = binary.AppendVarint(w.plain, id.Time-h.Last.Time)
 		w.plain = append(binary.AppendUvarint(w.plain, uint64(len(e.Data))), e.Data...)
 		h.Last = id
+
+		// A frame ends at the last entry, or when it is full.
 		if e.Index == to.Index {
 			h.Revision = to.Revision
 		} else if len(w.plain) < frameBytes {
@@ -100,7 +102,7 @@ func (w *Writer) seal(h header) (f frame, err error) {
 
 	w.out.Reset()
 	w.out.Write(w.plain[:headerSize])
-	w.out.Write([]byte{0, 0, 0, 0})
+	w.out.Write([]byte{0, 0, 0, 0}) // placeholder for the size of the body
 	if len(w.To) == 0 {
 		w.out.Write(w.packed)
 	} else if err := encrypt(&w.out, w.packed, w.To); err != nil {

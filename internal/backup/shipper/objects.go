@@ -108,6 +108,7 @@ func (s *Shipper) pruneCopies(list []segment.Stored) {
 	for _, stored := range list {
 		listed[stored.Name] = true
 	}
+
 	for _, e := range entries {
 		name, ok := segment.ParseName(e.Name())
 		needed := ok && (listed[name] || s.storedRecently(name))

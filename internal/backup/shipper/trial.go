@@ -95,7 +95,7 @@ func (s *Shipper) try(ctx context.Context) (replayed int, err error) {
 	return len(run), s.o.Member.Replay(ctx, snapshot, segment.Reader{Store: store}, run)
 }
 
-// copyWith begins or ends the copying. It returns the error that has ended it before, if any.
+// copyWith starts copying segments with w, or stops if w is nil. It returns and clears the previous copying error.
 func (t *trial) copyWith(w *segment.Writer) (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -54,6 +54,7 @@ func (s *Shipper) keepUp(ctx context.Context) {
 			continue
 		}
 
+		// Half a tick of tolerance keeps timer jitter from delaying the pass by a whole tick.
 		idle := progress.Tip.Index == tip && time.Since(lastPass) < idleEvery-upkeepEvery/2
 		if idle && u.broken.IsZero() && len(duplicates(u.intact())) == 0 {
 			continue
@@ -272,6 +273,7 @@ func (u *upkeep) removeExpired(ctx context.Context) error {
 	if err != nil || !complete {
 		return err
 	}
+
 	for _, stored := range expired(c, u.o.Keep, time.Now()) {
 		if err := u.remove(ctx, stored.Name); err != nil {
 			return err

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// roomInterval is how long AwaitRoom relies on a measurement that found room.
+// roomInterval is how long AwaitRoom skips measuring the heap after it has found enough free memory.
 const roomInterval = time.Millisecond
 
 // A Heap is the memory that Go manages.
@@ -41,7 +41,8 @@ func (b *Budget) safeHeap() int64 {
 	return system - system/8 - min(sockets, system/16)
 }
 
-// grew makes room for a hold each time that it passes another thirty-second of the limit. b.mu is not held.
+// grew collects garbage if the heap is nearly full. It checks each time that a hold grows past a multiple of 1/32
+// of the limit. b.mu is not held.
 func (b *Budget) grew(oldSize, newSize int64) {
 	if newSize <= smallHold {
 		return

@@ -50,7 +50,7 @@ func (h *Hold) TryGrow(n int64) bool {
 	return ok
 }
 
-// growNow is TryGrow without regard to garbage. It also returns the resulting size.
+// growNow is TryGrow without the garbage collection. It also returns the resulting size.
 func (h *Hold) growNow(n int64) (size int64, ok bool) {
 	b := h.budget
 	b.mu.Lock()
@@ -78,7 +78,7 @@ func (h *Hold) Grow(ctx context.Context, n int64) error {
 	return nil
 }
 
-// await is Grow without regard to garbage.
+// await is Grow without the garbage collection.
 func (h *Hold) await(ctx context.Context, n int64) error {
 	w, err := h.growOrEnqueue(n)
 	if w == nil {
@@ -122,6 +122,7 @@ func (h *Hold) Shrink(n int64) {
 	if h.bytes == 0 || n <= 0 {
 		return
 	}
+
 	h.count(-1)
 	h.bytes = max(h.bytes-n, 0)
 	h.account = h.accountAfter(0)
@@ -154,8 +155,11 @@ func (h *Hold) grow(n int64) bool {
 	b := h.budget
 	a := h.accountAfter(n)
 	size := h.bytes + n
+
+	// Take the hold out of the sums while its new size is checked, so that it is not counted twice.
 	h.count(-1)
 	defer h.count(+1)
+
 	fits := b.fits(a, size)
 	if !fits && !h.allowsOversize(a, size) {
 		return false
@@ -163,6 +167,7 @@ func (h *Hold) grow(n int64) bool {
 	if !fits && !h.oversize && a.kind == Responses {
 		b.oversizeResponseBegan()
 	}
+
 	h.account = a
 	h.bytes = size
 	h.oversize = !fits

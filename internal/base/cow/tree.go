@@ -42,10 +42,11 @@ func (n *node[V]) len() int {
 
 func (n *node[V]) weight() int { return n.len() + 1 }
 
-// with returns the entry of n with other children.
+// with returns a copy of n that has the given children.
 func (n *node[V]) with(left, right *node[V]) *node[V] { return newNode(n.key, n.value, left, right) }
 
-// balanced is with for children that were in balance before one of them gained or lost an entry.
+// balanced is like n.with, but rotates the result if necessary. The children must have been in balance before one
+// of them gained or lost an entry.
 func (n *node[V]) balanced(left, right *node[V]) *node[V] {
 	switch {
 	case right.weight() > delta*left.weight():
@@ -129,6 +130,7 @@ func (n *node[V]) delete(key string) *node[V] {
 	case n.right == nil:
 		return n.left
 	}
+
 	successor := n.right
 	for successor.left != nil {
 		successor = successor.left

@@ -36,7 +36,7 @@ func originOf(f *os.File) origin {
 	return o
 }
 
-// compare reports whether now is certainly the same file, or has certainly replaced it.
+// compare reports whether current is certainly the same file as o, or has certainly replaced it.
 func (o origin) compare(current origin) (same, replaced bool) {
 	return o.File == current.File && o.File.Born != 0, o.Dir == current.Dir && o.File != current.File
 }

@@ -35,6 +35,7 @@ func CreateFileFunc(path string, write func(io.Writer) error, perm fs.FileMode) 
 	if _, err := os.Lstat(path); err == nil {
 		return &fs.PathError{Op: "create", Path: path, Err: fs.ErrExist}
 	}
+
 	tmp, err := writeTempFunc(path, write, perm)
 	if err != nil {
 		return err
@@ -65,7 +66,7 @@ const special = fs.ModeDevice | fs.ModeNamedPipe | fs.ModeSocket | fs.ModeIrregu
 
 var errSpecial = errors.New("it is a device, a pipe or a socket; specify a regular file")
 
-// writeTemp writes and fsyncs data in a new file beside path, if one may take its place.
+// writeTemp writes and fsyncs data in a new file beside path. It fails if path is a special file.
 func writeTemp(path string, data []byte, perm fs.FileMode) (name string, err error) {
 	return writeTempFunc(path, writeBytes(data), perm)
 }
@@ -123,6 +124,7 @@ func MkdirAll(path string, perm fs.FileMode) error {
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
+
 	parent := filepath.Dir(path)
 	if err := MkdirAll(parent, perm); err != nil {
 		return err

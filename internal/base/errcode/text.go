@@ -146,6 +146,7 @@ func InsertFlags(prose, flags string, isCommand func(words []string) bool) strin
 // GlueCommands replaces the spaces within the commands in prose.
 func GlueCommands(prose, glue string) string {
 	return pasted.ReplaceAllStringFunc(prose, func(command string) string {
+		// A match may end with the space after the command, which must stay a space.
 		last := len(command) - 1
 		return strings.ReplaceAll(command[:last], " ", glue) + command[last:]
 	})

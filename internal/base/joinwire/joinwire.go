@@ -52,6 +52,8 @@ func Exchange(ctx context.Context, dial func(ctx context.Context, network, addr 
 		return err
 	}
 	defer raw.Close() //nolint:errcheck // the exchange is over
+
+	// A deadline in the past interrupts a blocked read or write.
 	defer context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })()
 
 	config = config.Clone()
@@ -78,7 +80,7 @@ func Exchange(ctx context.Context, dial func(ctx context.Context, network, addr 
 	return nil
 }
 
-// Write sends one message.
+// Write sends one message, preceded by its length as a 4-byte big-endian integer.
 func Write(w io.Writer, m proto.Message) error {
 	b, err := proto.Marshal(m)
 	if err != nil {
@@ -94,10 +96,12 @@ func Read(r io.Reader, limit uint32, m proto.Message) error {
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return err
 	}
+
 	n := binary.BigEndian.Uint32(head[:])
 	if n > limit {
 		return fmt.Errorf("message of %d bytes exceeds the limit of %d", n, limit)
 	}
+
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {
 		return err

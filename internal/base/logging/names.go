@@ -35,6 +35,7 @@ func (n *Names) add(line []byte) []byte {
 	var out []byte
 	copied := 0
 	for _, match := range memberField.FindAllSubmatchIndex(line, -1) {
+		// match has pairs of offsets: those of the whole field, of its key, and of its value.
 		key := `,"` + nameKey(string(line[match[2]:match[3]])) + `":`
 		if bytes.Contains(line, []byte(key)) || bytes.Contains(out, []byte(key)) {
 			continue
@@ -54,6 +55,7 @@ func (n *Names) of(value string) string {
 	if lookup == nil {
 		return ""
 	}
+
 	names := memberID.FindAllString(value, -1)
 	for i, text := range names {
 		id, _ := strconv.ParseUint(text, 16, 64) // the pattern matches only valid ones

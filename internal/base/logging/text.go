@@ -79,6 +79,8 @@ func textParts(fields []field) []any {
 		if f.value == "" || slices.Contains(skip, f.key) || slices.Contains(skip, nameKey(f.key)) {
 			continue
 		}
+
+		// Replace a member ID with its name, and skip the separate field with that name.
 		if name := values[nameKey(f.key)]; name != "" {
 			skip = append(skip, nameKey(f.key))
 			if strings.HasSuffix(f.key, "member-id") { // a member and its replacement have the same name

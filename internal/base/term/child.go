@@ -67,10 +67,12 @@ func (c Command) start() (*child, error) {
 	cmd.Stderr = unwrap(c.Stderr)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	tty.handOver(cmd.SysProcAttr)
+
 	if err := cmd.Start(); err != nil {
 		tty.reclaim()
 		return nil, err
 	}
+
 	ch := &child{cmd: cmd, exited: make(chan error, 1), tty: tty}
 	go func() { ch.exited <- cmd.Wait() }()
 	return ch, nil

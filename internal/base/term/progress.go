@@ -49,6 +49,7 @@ func (p *Progress) line(done, total int64, elapsed time.Duration) string {
 	}
 	filled := int(fraction * progressWidth)
 	rate := int64(float64(done) / max(elapsed.Seconds(), 0.001))
+
 	bar := fmt.Sprintf("[%s%s] ", strings.Repeat("=", filled), strings.Repeat(" ", progressWidth-filled))
 	numbers := fmt.Sprintf("%3.0f%% %s of %s, %s/s", 100*fraction, p.Unit(done), p.Unit(total), p.Unit(rate))
 	if width := Width(p.out); width > 0 && len(p.label)+len(bar)+len(numbers)+1 >= width {

@@ -32,7 +32,7 @@ func UntilQuit(ctx context.Context, in io.Reader) (_ context.Context, restore fu
 
 	keyMode := *original
 	keyMode.Lflag &^= unix.ECHO | unix.ICANON
-	keyMode.Cc[unix.VMIN], keyMode.Cc[unix.VTIME] = 1, 0
+	keyMode.Cc[unix.VMIN], keyMode.Cc[unix.VTIME] = 1, 0 // a read returns after one byte, with no timeout
 	setMode := func(mode *unix.Termios) {
 		if !inBackground(fd) {
 			_ = unix.IoctlSetTermios(fd, setTermios, mode) // the terminal may be gone

@@ -171,6 +171,7 @@ func Fprint(w io.Writer, operands ...any) error {
 		}
 		b.WriteString(text)
 	}
+
 	if s != nil {
 		w = s.out
 	}

@@ -34,6 +34,7 @@ func (l *LineReader) ReadLine() (line string, err error) {
 	for b := make([]byte, 1); err == nil && !l.complete(raw); {
 		var n int
 		n, err = l.r.Read(b)
+		// The first two bytes of the stream determine its encoding.
 		if raw = append(raw, b[:n]...); !l.started && len(raw) == 2 {
 			l.order = utf16Order(raw)
 		}

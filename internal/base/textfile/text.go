@@ -124,6 +124,7 @@ func SecretLines(data []byte) (values []string, count int) {
 			values = append(values, exact)
 		}
 	}
+
 	count = max(len(values), min(len(blank), 1))
 	values = append(values, blank...)
 	for line := range strings.SplitSeq(Text(data), "\n") {
@@ -135,11 +136,13 @@ func SecretLines(data []byte) (values []string, count int) {
 // withoutUTF16 removes what UTF-16 adds to an empty line.
 var withoutUTF16 = strings.NewReplacer("\xff\xfe", "", "\xfe\xff", "", "\x00", "")
 
+// readings returns text unchanged, then trimmed, and then also with pasted characters replaced.
 func readings(text string) []string {
 	trimmed := strings.TrimFunc(text, isBlank)
 	return []string{text, trimmed, Plain(trimmed)}
 }
 
+// distinct removes duplicates and empty strings, and keeps the order.
 func distinct(values []string) []string {
 	seen := map[string]bool{"": true}
 	return slices.DeleteFunc(values, func(v string) bool {

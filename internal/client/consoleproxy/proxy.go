@@ -107,6 +107,7 @@ func (p *Proxy) Close() error {
 	err := p.server.Close()
 	<-p.served
 	p.members.transport.CloseIdleConnections()
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return errors.Join(err, p.removeLauncher())
@@ -168,6 +169,7 @@ func (p *Proxy) signIn(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusForbidden, codeFailedPrecondition, "This link is invalid or was already used. For a new one, run conclave console.")
 		return
 	}
+
 	user := ""
 	if auth := p.o.Cluster.Auth; auth != nil {
 		user = auth.Username

@@ -317,6 +317,7 @@ func (s Store) unused(path string) bool {
 	if err != nil {
 		return false
 	}
+
 	list, _ := s.List() // as in Remove
 	for _, c := range list {
 		for _, used := range c.files() {

@@ -106,6 +106,7 @@ func (r *replicator) copy(ctx context.Context, st *conclavepb.FollowStatusRespon
 func (r *replicator) checkQuota(ctx context.Context) error {
 	ctx, cancel := r.withTimeout(ctx)
 	defer cancel()
+
 	src, err := r.maintenance().Status(ctx, &pb.StatusRequest{}, client.WaitForReady)
 	if err != nil {
 		return r.sourceError(rpctypes.Error(err))
@@ -114,6 +115,7 @@ func (r *replicator) checkQuota(ctx context.Context) error {
 	if err != nil {
 		return r.clusterError(err)
 	}
+
 	if size, quota := src.GetDbSizeInUse(), dst.GetDbSizeQuota(); quota > 0 && size > quota {
 		return fmt.Errorf("the source's database (%s) exceeds the new cluster's quota (%s): restart its members with a higher --quota-backend-bytes",
 			humanize.Bytes(uint64(size)), humanize.Bytes(uint64(quota)))
@@ -123,6 +125,7 @@ func (r *replicator) checkQuota(ctx context.Context) error {
 
 // newCopy starts a copy, which supersedes any copy in progress.
 func (r *replicator) newCopy(ctx context.Context, st *conclavepb.FollowStatusResponse) (*copier, error) {
+	// The high 32 bits count the copies. The low 32 bits are random, to distinguish replicators that start concurrently.
 	c := &copier{replicator: r, number: (st.GetState().GetCopy()>>32+1)<<32 | uint64(rand.Uint32())}
 	r.copies.Store(c.number)
 	_, err := r.proposeStep(ctx, &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Copy{Copy: &conclavepb.FollowCopy{Number: c.number}}})
@@ -169,10 +172,12 @@ func (r *replicator) fetchSnapshot(ctx context.Context) (from *offline.Source, e
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+
 	file, err := os.OpenFile(filepath.Join(dir, "snapshot"), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return nil, err
 	}
+
 	err = r.downloadSnapshot(ctx, file)
 	if err = errors.Join(err, file.Close()); err != nil {
 		return nil, err
@@ -205,6 +210,7 @@ func (c *copier) leases(ctx context.Context, st *conclavepb.FollowStatusResponse
 	if err != nil {
 		return err
 	}
+
 	stale := make(map[int64]bool)
 	for _, id := range st.GetLeases() {
 		stale[id] = true
@@ -244,6 +250,7 @@ func (c *copier) records(ctx context.Context, st *conclavepb.FollowStatusRespons
 		tombstoneRev = c.main
 		nextSub = c.sub + 1
 	}
+
 	if err := c.sendUpTo(ctx, tombstoneRev); err != nil {
 		return err
 	}

@@ -109,6 +109,7 @@ func (r *replicator) replicateEvents(ctx context.Context, w *source.Watch, after
 	defer work.Wait()
 	defer cancel(nil)
 	work.Go(func() { cancel(r.receiveEvents(ctx, w, after, q)) })
+
 	for {
 		select {
 		case <-ctx.Done():
@@ -137,6 +138,7 @@ func (r *replicator) receiveEvents(ctx context.Context, w *source.Watch, after i
 // sendRevisions sends complete revisions in batches, and returns the last one that was sent.
 func (r *replicator) sendRevisions(ctx context.Context, after int64, records []*conclavepb.FollowRecord) (int64, error) {
 	for len(records) > 0 {
+		// Take as many complete revisions as fit in maxStepBytes, and always at least one.
 		n, size := 0, 0 // of complete revisions
 		for i, revisionSize := 0, 0; i < len(records); i++ {
 			revisionSize += recordSize(records[i])

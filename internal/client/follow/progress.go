@@ -34,6 +34,7 @@ func (p *reporter) observeSource(revision int64) { raise(&p.newest, revision) }
 // observeCopy records a revision that the new cluster has.
 func (p *reporter) observeCopy(revision int64) { raise(&p.replicated, revision) }
 
+// raise atomically sets highest to revision, unless it is already at least that high.
 func raise(highest *atomic.Int64, revision int64) {
 	for current := highest.Load(); revision > current && !highest.CompareAndSwap(current, revision); current = highest.Load() {
 	}
@@ -70,10 +71,12 @@ func (p *reporter) show() {
 	replicated := p.replicated.Load()
 	newest := p.newest.Load()
 	lag := max(newest-replicated, 0)
+
 	p.mu.Lock()
 	justCaughtUp := lag == 0 && !p.caughtUp
 	p.caughtUp = p.caughtUp || justCaughtUp
 	p.mu.Unlock()
+
 	if justCaughtUp {
 		p.printf("Caught up with the source at revision %d: clients can move to the new cluster", replicated)
 		return

@@ -129,6 +129,7 @@ func (r *relay) findAddresses(ctx context.Context, cl *clientv3.Client) (address
 			continue
 		}
 
+		// Dial a member's own URLs only from the second round on, because a stream to an endpoint may still reach it.
 		since, wasMissing := r.missing[m.ID]
 		if !wasMissing {
 			missing[m.ID] = time.Now()
@@ -162,6 +163,7 @@ func (r *relay) serve(ctx context.Context, address string) {
 			wait.For(ctx, reconnectDelay)
 		}
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.streams, address)

@@ -61,6 +61,8 @@ func (s *relayStream) respond(ctx context.Context, req *conclavepb.RelayRequest)
 		_ = s.send(&conclavepb.RelayAnswer{Number: req.GetNumber(), Code: uint32(st.Code()), Message: st.Message()}) // the member notices a broken stream
 		return
 	}
+
+	// Send at least one chunk, even for an empty response.
 	for more := true; more; {
 		part := resp[:min(len(resp), maxChunkBytes)]
 		resp = resp[len(part):]
@@ -111,6 +113,7 @@ func (s *relaySource) renew(ctx context.Context, req *conclavepb.RelayRequest) (
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+
 	select {
 	case res := <-r.result:
 		return res.data, res.err

@@ -74,6 +74,7 @@ func (r *replicator) compare(ctx context.Context) error {
 	if st.GetState().GetPhase() == conclavepb.FollowPhase_FOLLOW_PHASE_ENDED {
 		return errCutOver
 	}
+
 	compared, err := r.compareHashes(ctx, st.GetRevision())
 	if !compared && err == nil {
 		err = r.compareKeys(ctx, st.GetRevision())
@@ -91,6 +92,7 @@ func (r *replicator) compareHashes(ctx context.Context, revision int64) (compare
 	if err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
 		return false, r.sourceError(err)
 	}
+
 	dst, dstErr := hashAt(ctx, pb.NewMaintenanceClient(r.cluster.ActiveConnection()), revision)
 	switch {
 	case dstErr != nil && !errors.Is(dstErr, rpctypes.ErrCompacted):
@@ -164,6 +166,7 @@ func (r *replicator) compareKeys(ctx context.Context, revision int64) error {
 			return nil
 		}
 
+		// Size the next page to about compareBytes. size starts at 1 to avoid a division by zero.
 		size := 1
 		for _, kv := range dst.Kvs {
 			size += len(kv.Key) + len(kv.Value)

@@ -66,6 +66,7 @@ func (c Cluster) renewIfDue(ctx context.Context, saved contexts.Context) error {
 	remaining := time.Until(cert.NotAfter)
 	expiring := &ExpiryError{Context: saved, Cert: cert}
 	report := certificate.ExpiresSoon(cert, time.Now())
+	// Renewal is due in the last third of the lifetime.
 	if automatic && 0 < remaining && remaining <= request.Lifetime/3 {
 		expiring.Cause = c.renew(ctx, saved, cert, request)
 		report = expiring.Cause != nil

@@ -193,6 +193,7 @@ func (m *mirror) destValues(ctx context.Context, page []*mvccpb.KeyValue) (map[s
 	for _, kv := range page {
 		pageKeys[m.destKey(kv.Key)] = nil
 	}
+
 	found := make(map[string][]byte, len(page))
 	from := max(m.destKey(page[0].Key), "\x00")
 	end := m.destKey(page[len(page)-1].Key) + "\x00"

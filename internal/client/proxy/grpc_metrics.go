@@ -83,10 +83,12 @@ func (p *grpcProxy) proxyMetrics(w http.ResponseWriter, _ *http.Request) {
 func (p *grpcProxy) health(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), connectTimeout)
 	defer cancel()
+
 	err := p.guard.err()
 	if err == nil {
 		_, err = p.members.Get(ctx, "health")
 	}
+
 	w.Header().Set("Content-Type", "application/json")
 	if err != nil && !errors.Is(err, rpctypes.ErrPermissionDenied) && !errors.Is(err, rpctypes.ErrUserEmpty) {
 		w.WriteHeader(http.StatusServiceUnavailable)

@@ -21,6 +21,8 @@ const (
 func Diff(a, b []string) []Line {
 	head, tail := commonEnds(a, b)
 	all := slices.Concat(marked(' ', a[:head]), edits(a[head:len(a)-tail], b[head:len(b)-tail]), marked(' ', a[len(a)-tail:]))
+
+	// Keep the changes and their context, and collapse each other run of lines into one Omitted mark.
 	var out []Line
 	for i, line := range all {
 		near := all[max(0, i-contextLines):min(len(all), i+contextLines+1)]
@@ -55,7 +57,8 @@ func marked(mark byte, texts []string) (lines []Line) {
 func edits(a, b []string) (lines []Line) {
 	i, j := 0, 0
 	if width := len(b) + 1; len(a) < maxCells/width {
-		common := make([]int32, (len(a)+1)*width) // of a[i:] and b[j:]
+		// common[i*width+j] is the length of the longest common subsequence of a[i:] and b[j:].
+		common := make([]int32, (len(a)+1)*width) // the extra row and column are for empty suffixes
 		for i := len(a) - 1; i >= 0; i-- {
 			for j := len(b) - 1; j >= 0; j-- {
 				cell := i*width + j
@@ -67,6 +70,7 @@ func edits(a, b []string) (lines []Line) {
 			}
 		}
 
+		// Walk the table from the start, and at each difference take the edit that keeps more common lines.
 		for i < len(a) && j < len(b) {
 			switch cell := i*width + j; {
 			case a[i] == b[j]:

@@ -42,6 +42,7 @@ func (c *Cluster) checkProgress(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	status, _ := pb.NewMaintenanceClient(c.Client.ActiveConnection()).Status(ctx, &pb.StatusRequest{}) // later versions may require root
+
 	var minor, patch int
 	parsed, _ := fmt.Sscanf(status.GetVersion(), "3.%d.%d", &minor, &patch)
 	tooOld := minor < 4 || (minor == 4 && patch < 31) || (minor == 5 && patch < 13)
@@ -97,7 +98,7 @@ func (c *Cluster) replay(ctx context.Context, keys Keys, first, last int64, prev
 			if err := each(slices.DeleteFunc(events, func(e *mvccpb.Event) bool { return e.Kv.ModRevision > last })); err != nil {
 				return err
 			}
-		case !resp.Created:
+		case !resp.Created: // a progress notification
 			reached = resp.Header.Revision
 		}
 	}

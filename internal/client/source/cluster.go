@@ -56,11 +56,13 @@ func Connect(ctx context.Context, from, to *Cluster, do func(source, dest *clien
 		return from.Wrap(err)
 	}
 	defer source.Close()
+
 	dest, err := to.ConnectReady(ctx)
 	if err != nil {
 		return to.Wrap(err)
 	}
 	defer dest.Close()
+
 	for _, c := range []*Cluster{from, to} {
 		if err := c.RequireOneCluster(ctx); err != nil {
 			return c.Wrap(err)

@@ -33,11 +33,13 @@ func WithWatch(ctx context.Context, source *clientv3.Client, prefix string, do f
 	var receiving sync.WaitGroup
 	defer receiving.Wait()
 	defer cancel(nil)
+
 	w := &Watch{key: []byte(max(prefix, "\x00")), end: []byte(clientv3.GetPrefixRangeEnd(prefix)), responses: make(chan *pb.WatchResponse)}
 	if err := w.open(ctx, source); err != nil {
 		return err
 	}
 	receiving.Go(func() { cancel(w.receive(ctx)) })
+
 	err := do(ctx, w)
 	if ctx.Err() != nil && (errors.Is(err, context.Canceled) || status.Code(err) == codes.Canceled) {
 		return context.Cause(ctx)

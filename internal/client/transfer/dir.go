@@ -74,8 +74,8 @@ func (s *Set) writeDir(dir string) error {
 	return errors.Join(err, os.Remove(stage))
 }
 
-// createFile creates each file and directory exclusively, so that it fails where a file system
-// takes two names for the same.
+// createFile creates each file and directory exclusively, so that it fails if the file system treats two
+// different names as equal, as a case-insensitive one does.
 func createFile(dir, name, value string, isParent bool, created map[string]bool) error {
 	segments := strings.Split(name, "/")
 	for _, segment := range segments[:len(segments)-1] {
@@ -86,6 +86,7 @@ func createFile(dir, name, value string, isParent bool, created map[string]bool)
 			created[dir] = true
 		}
 	}
+
 	file, err := os.OpenFile(filepath.Join(dir, fileName(segments[len(segments)-1], isParent)), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err

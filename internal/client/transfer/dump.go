@@ -51,6 +51,7 @@ func (d *etcdDump) add(item []byte) error {
 	if json.Unmarshal(item, &e) != nil || len(e.Key) == 0 {
 		return fmt.Errorf("entry %d of the etcdctl dump is invalid: its key and value must be in base64", d.entries)
 	}
+
 	d.hasValues = d.hasValues || len(e.Value) > 0
 	key := string(e.Key)
 	lease := cmp.Or(e.Lease.String(), "0")
@@ -60,7 +61,7 @@ func (d *etcdDump) add(item []byte) error {
 	return d.keys.addLeased(key, string(e.Value), spellsID(lease, leaseInKey(key)))
 }
 
-// spellsID reports whether a JSON number is an ID, or what a program makes of it that reads numbers as float64.
+// spellsID reports whether a JSON number equals id, either exactly or after a program such as jq has rounded it to float64.
 func spellsID(number string, id int64) bool {
 	spellings := []string{strconv.FormatInt(id, 10), strconv.FormatFloat(float64(id), 'f', -1, 64), strconv.FormatFloat(float64(id), 'e', -1, 64)}
 	return slices.Contains(spellings, strings.TrimSuffix(number, ".0"))

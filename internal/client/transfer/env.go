@@ -12,6 +12,8 @@ import (
 
 // .env files have no specification. These are the rules of Docker Compose, without variables.
 var (
+	// envValue matches a single-quoted, double-quoted or unquoted value. envLine matches a blank line, a comment,
+	// or "[export] NAME=VALUE [# comment]", and captures the name and the value.
 	envValue   = `'[^']*'|"(?s:[^"\\]|\\.)*"|[^'"\s].*?`
 	envLine    = regexp.MustCompile(`^[ \t]*(?:#.*|(?:export[ \t]+)?([\w.-]+)[ \t]*=(?:[ \t]*(` + envValue + `))??(?:[ \t]+(?:#.*)?)?)?(?:\n|$)`)
 	envEscapes = strings.NewReplacer(`\n`, "\n", `\r`, "\r", `\t`, "\t", `\"`, `"`, `\\`, `\`, `\$`, `$`)
@@ -62,6 +64,7 @@ func (s *Set) encodeEnv(out *bufio.Writer) error {
 		} else if strings.Contains(value, "'") {
 			quote = `"`
 		}
+
 		switch {
 		case !envName.MatchString(name):
 			return fmt.Errorf("key %q is not a valid variable name; a JSON file can store any key", name)

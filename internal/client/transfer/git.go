@@ -82,7 +82,7 @@ func nestedWorkTrees(root string) (dirs []string, err error) {
 	return dirs, err
 }
 
-// inWorkTree does not run Git, which only the users of a repository need to have.
+// inWorkTree reports whether dir or one of its parents contains .git. It does not run Git, which may not be installed.
 func inWorkTree(dir string) bool {
 	for child := ""; dir != child; child, dir = dir, filepath.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(dir, ".git")); err == nil {

@@ -93,6 +93,8 @@ func (s *Set) encodeYAML(out *bufio.Writer) error {
 		if len(key) >= maxSimpleKey {
 			key = "? " + key + "\n"
 		}
+
+		// Write printable text of several lines as a literal block: "|" keeps the final newline, and "|-" has none.
 		body, endsInNewline := strings.CutSuffix(s.Values[name], "\n")
 		if lines := strings.Split(body, "\n"); len(lines) > 1 && body == strings.TrimSpace(body) && term.IsPrintable(strings.Join(lines, " ")) {
 			value = map[bool]string{true: "|", false: "|-"}[endsInNewline] + "\n  " + strings.Join(lines, "\n  ")
@@ -102,7 +104,7 @@ func (s *Set) encodeYAML(out *bufio.Writer) error {
 	return nil
 }
 
-// Other programs also read a word as text, unless it is a keyword of YAML 1.1.
+// A yamlWord needs no quotes, unless it is a yamlKeyword, which YAML 1.1 reads as a boolean or null.
 var yamlWord, yamlKeyword = regexp.MustCompile(`^[A-Za-z/][\w./-]*$`), regexp.MustCompile(`(?i)^(y|n|yes|no|on|off|true|false|null)$`)
 
 // yamlScalar returns text on one line. The library's encoder would lose leading line breaks and tabs.

@@ -96,6 +96,7 @@ func (t *Tree) read(ctx context.Context, c *revert.Cluster, oldest int64) (err e
 		err = t.scan(ctx, c, t.Revision, t.add)
 	}
 
+	// The totals so far include the current versions, which are not history.
 	t.HistoryVersions -= t.Keys
 	t.HistoryBytes -= t.Bytes
 	t.link()
@@ -110,6 +111,7 @@ func (t *Tree) scan(ctx context.Context, c *revert.Cluster, revision int64, each
 	if err != nil {
 		return err
 	}
+
 	next := c.Scan(ctx, keys, revision)
 	progress := t.opts.Progress("key", resp.Count)
 	for done := int64(1); ; done++ {
@@ -130,6 +132,8 @@ func (t *Tree) add(kv *mvccpb.KeyValue) {
 	for t.last != &t.Entry && !t.last.contains(kv.Key) {
 		t.closeLast()
 	}
+
+	// Open an entry for each further level of the key, down to the maximum depth.
 	for t.last.depth < t.opts.Depth && (t.last == &t.Entry || len(t.last.Name) < len(kv.Key)) {
 		name := kv.Key
 		from := min(len(t.last.Name)+1, len(kv.Key))
@@ -138,6 +142,7 @@ func (t *Tree) add(kv *mvccpb.KeyValue) {
 		}
 		t.last = &Entry{Name: name, parent: t.last, depth: t.last.depth + 1}
 	}
+
 	for e := t.last; e != nil; e = e.parent {
 		e.Keys++
 		e.Bytes += size(kv)
@@ -152,6 +157,7 @@ func (e *Entry) contains(key []byte) bool {
 func (t *Tree) closeLast() {
 	t.largest = append(t.largest, t.last)
 	t.last = t.last.parent
+	// Trim only at twice the limit, to amortize the sorting.
 	if len(t.largest)/2 > t.opts.Limit {
 		t.trim()
 	}

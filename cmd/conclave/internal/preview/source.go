@@ -30,7 +30,7 @@ const maxResponse = 256 << 20
 type source struct {
 	s  *session.Session
 	cl *clientv3.Client
-	// quick is for a real run, which needs only the surprises, and must not become slow for them.
+	// quick is set outside a dry run. Only unexpected effects matter then, and finding them must not slow the command.
 	quick bool
 }
 
@@ -100,6 +100,7 @@ func (from source) state(ctx context.Context) (*effect.State, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	current := &effect.State{Now: time.Now().Unix()}
 	current.NoInventory = from.readInventory(ctx, current)
 	current.Auth, err = effect.ViewOf(list)

@@ -34,10 +34,12 @@ func memberSettings(app *cli.App, argv, environ []string) *settings.Settings {
 	if !cmdline.Serves(program) {
 		return nil
 	}
+
 	line, err := cmdline.Arrange(app, argv[1:])
 	if err != nil || len(line.Words) > 0 {
 		return nil
 	}
+
 	server := settings.Read(line.Flags, environ, cmdline.DefaultsOf(program))
 	if len(server.Refusals()) > 0 {
 		return nil

@@ -25,6 +25,7 @@ func findMember(ctx context.Context, cl *clientv3.Client, nameOrID string) (*pb.
 			return m, nil
 		}
 	}
+
 	list, err := cl.MemberList(ctx)
 	if err != nil {
 		return nil, err

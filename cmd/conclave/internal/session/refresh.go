@@ -31,6 +31,7 @@ func (s *Session) RefreshCertificate(force bool) error {
 	if saved.Cert == "" || saved.Cert != s.TLS.Cert {
 		return nil
 	}
+
 	cluster := login.Cluster{Options: s.Options}
 	refresh, ok := c.App.Metadata[refresherKey].(func())
 	if !ok {
@@ -38,6 +39,7 @@ func (s *Session) RefreshCertificate(force bool) error {
 		remember(c, refresherKey, refresh)
 	}
 	s.BeforeDial = refresh
+
 	if saved.IDTokenCommand != "" {
 		return cluster.Refresh(c.Context, saved, force)
 	}

@@ -46,7 +46,7 @@ func Remind(c *cli.Context, text string) {
 // AddsJSON is WantsJSON for output that etcd's programs print as text in every format. Under their names it stays text.
 func AddsJSON(c *cli.Context) bool { return c.App.Name == cmdline.Conclave && WantsJSON(c) }
 
-// PrintTextOrJSON is PrintResult for such output.
+// PrintTextOrJSON is PrintResult for output that stays text under the names of etcd's programs; see AddsJSON.
 func PrintTextOrJSON(c *cli.Context, text string, value Fields) error {
 	if AddsJSON(c) {
 		return PrintResult(c, text, value)

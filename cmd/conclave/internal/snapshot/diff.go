@@ -40,7 +40,7 @@ func snapshotDiffCommand() *cli.Command {
 	}
 }
 
-// errDiffers: there are differences, which were printed.
+// errDiffers sets the exit code after differences were printed. It adds no message.
 var errDiffers = exit.With(exit.Failed, exit.ErrSilent)
 
 func runSnapshotDiff(c *cli.Context) error {
@@ -173,6 +173,7 @@ func printDiff(s *session.Session, before, after revert.Scan) error {
 			}
 		}
 
+		// Advance each side whose key was just compared.
 		if d.Before != nil {
 			a, errA = before()
 		}

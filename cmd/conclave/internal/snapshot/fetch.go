@@ -69,7 +69,7 @@ func (s *trackedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// readBackup starts again if the download is interrupted.
+// readBackup downloads a backup to a temporary file and verifies it. It retries if the download is interrupted.
 func readBackup(ctx context.Context, c *cli.Context, store backup.Store, name backup.Name) (plain string, done func(), err error) {
 	from := &trackedReader{} // keeps its error while the store cannot be reached
 	for failures := 1; ; failures++ {

@@ -43,7 +43,7 @@ func continuousWindows(b *branch.Branch) []segment.Window {
 	return slices.DeleteFunc(b.Windows(), func(w segment.Window) bool { return w.First.Index == 0 })
 }
 
-// describeTree prints the branches, their windows that are more than an old snapshot, and the choice of a restore.
+// describeTree prints each branch with its restorable periods, and the branch that a restore would use.
 func describeTree(out io.Writer, tree *branch.Tree) {
 	for _, b := range tree.Branches {
 		fmt.Fprintf(out, "Incarnation %s: %s\n", cmp.Or(tree.Selector(b), "unknown"), tree.Describe(b))

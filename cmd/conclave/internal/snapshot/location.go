@@ -61,7 +61,7 @@ func (s source) describeFiles() string {
 		"that read a file, or start the hosts with --restore-from and the directory", s.path, paths)
 }
 
-// snapshots returns those of all branches.
+// snapshots returns the snapshots of all branches.
 func (s source) snapshots() (all []backup.Stored) {
 	for _, b := range s.tree.Branches {
 		all = append(all, b.Snapshots...)
@@ -69,7 +69,7 @@ func (s source) snapshots() (all []backup.Stored) {
 	return all
 }
 
-// continuous reports whether continuous backup continues any of the snapshots.
+// continuous reports whether any of the snapshots is a base for continuous backup.
 func continuous(snapshots []backup.Stored) bool {
 	return slices.ContainsFunc(snapshots, func(b backup.Stored) bool { return b.Index > 0 })
 }

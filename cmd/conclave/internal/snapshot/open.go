@@ -38,6 +38,7 @@ func (s source) open(c *cli.Context, b *branch.Branch) (plain string, done func(
 	if s.store != nil {
 		return s.fetch(c, b)
 	}
+
 	path := s.path
 	f, err := os.Open(path)
 	if err != nil {
@@ -47,6 +48,7 @@ func (s source) open(c *cli.Context, b *branch.Branch) (plain string, done func(
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return path, func() {}, nil //nolint:nilerr // the reader of the file reports the error
 	}
+
 	r, encrypted, err := decrypted(c, path, f)
 	if err != nil || !encrypted {
 		return path, func() {}, err

@@ -173,6 +173,7 @@ func printInvalidated(w io.Writer, list []*conclavepb.Issued) {
 	if len(names) == 0 {
 		return
 	}
+
 	slices.Sort(names)
 	more := ""
 	if n := len(names) - maxNamed; n > 0 {
