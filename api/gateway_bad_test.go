@@ -2,12 +2,12 @@ package api
 
 import (
 	"bufio"
-	"context"
 	"crypto/tls"
 	"errors"
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -48,7 +48,7 @@ func TestGateway_slowBodies(t *testing.T) {
 			if resp.StatusCode != http.StatusRequestTimeout || !strings.Contains(string(out), `{"code":4,"message":"the body of the request did not come in time"}`) {
 				t.Errorf("%s %s", resp.Status, out)
 			}
-			if _, err := io.Copy(io.Discard, c); err != nil && errors.Is(err, context.DeadlineExceeded) {
+			if _, err := io.Copy(io.Discard, c); errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Error("the server did not close the connection")
 			}
 

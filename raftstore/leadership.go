@@ -28,7 +28,7 @@ const retryOpen = 100 * time.Millisecond
 type leadership struct {
 	node        *Node
 	events      chan struct{} // with room for one: run has to check again
-	changes     atomic.Uint64 // leaders seen after the first
+	changes     atomic.Uint64 // leaders seen, including the first
 	opening     sync.WaitGroup
 	openingTerm atomic.Bool // a term is being opened
 

@@ -32,7 +32,7 @@ func TestCheck_anyByte(t *testing.T) {
 			tried++
 			original := byte(0)
 			change := func(b []byte) []byte {
-				for offset >= len(b) {
+				if offset >= len(b) {
 					return b
 				}
 				original = b[offset]

@@ -70,7 +70,7 @@ func TestReadmit_lostDisk(t *testing.T) {
 				launchAll(lost)
 
 				if id := idOf(t, cl, lost); r.Removed != oldID || id != r.Added || id == oldID || lost.Daemon.ID() != id {
-					t.Errorf("listed ID %x, old ID %x, running ID %x: %v", lost.Daemon.ID(), oldID, id, r)
+					t.Errorf("listed ID %x, old ID %x, running ID %x: %v", id, oldID, lost.Daemon.ID(), r)
 				}
 				if list, err := cl.MemberList(testContext(t)); err != nil || len(list.Members) != 3 {
 					t.Errorf("%v, %v", list, err)

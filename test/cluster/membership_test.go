@@ -106,7 +106,7 @@ func TestMembership_growAndLeave(t *testing.T) {
 
 				resp, err := survivors.Get(testContext(t), "", withAll()...)
 				if err != nil || resp.Count != 102 {
-					t.Fatalf("%d keys, %v", resp.Count, err)
+					t.Fatalf("got %v, %v", resp, err)
 				}
 
 				// The removed member cannot rejoin.
@@ -276,7 +276,7 @@ func TestMembership_interruptedJoin(t *testing.T) {
 		launchAll(m)
 		resp, err := client(t, m.ClientURL).Get(testContext(t), "", withAll()...)
 		if err != nil || resp.Count != 200 {
-			t.Fatalf("%d keys, %v", resp.Count, err)
+			t.Fatalf("got %v, %v", resp, err)
 		}
 	})
 }
