@@ -63,11 +63,13 @@ func load(tx *bbolt.Tx) (all []dictionary, err error) {
 	if b == nil {
 		return nil, nil
 	}
-	return all, b.ForEach(func(k, v []byte) error {
+
+	err = b.ForEach(func(k, v []byte) error {
 		d, err := decodeDictionary(k, v)
 		all = append(all, d)
 		return err
 	})
+	return all, err
 }
 
 // groupOf returns the name of a key's group: the key up to its second slash, not counting one at

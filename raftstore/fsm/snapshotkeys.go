@@ -58,10 +58,11 @@ func (s *Snapshot) Range(r *pb.RangeRequest) (resp *pb.RangeResponse, err error)
 		return nil, err
 	}
 	defer keys.Close()
-	return resp, s.guarded(func() (err error) {
+	err = s.guarded(func() (err error) {
 		resp, err = keys.View().Range(r)
 		return err
 	})
+	return resp, err
 }
 
 // keys loads the keys in the range of a request, or all keys if within is nil.
@@ -115,8 +116,9 @@ func HashSnapshot(path string, revision int64) (h kv.Hash, err error) {
 	}
 	defer keys.Close()
 
-	return h, s.guarded(func() (err error) {
+	err = s.guarded(func() (err error) {
 		h, err = keys.HashKV(revision)
 		return err
 	})
+	return h, err
 }
