@@ -107,6 +107,9 @@ func Decide(self Status, peers []Status, majority bool) Decision {
 	if p, ok := find(present, func(p Status) bool { return p.Time != 0 && p.Time != self.Time }); ok && self.Time != 0 && !self.Relative {
 		return Decision{Action: Refuse, Reason: timeConflict(self, p)}
 	}
+	if p, ok := find(present, func(p Status) bool { return p.Phase == Empty && p.Time == 0 }); ok && self.Time != 0 {
+		return Decision{Reason: p.Host + " has not read --restore-to yet"}
+	}
 	if at := commonTime(self, present); at != self.Time {
 		return Decision{Action: Retime, Time: at}
 	}

@@ -50,7 +50,7 @@ func TestDecide(t *testing.T) {
 		"later reading":               {at(8), []Status{at(9)}, false, Refuse, "m8 reads --restore-to"},
 		"reading of a restored host":  {at(8), []Status{{Phase: Restored, Time: 9}}, false, Refuse, "conclave reset"},
 		"same reading":                {at(8), []Status{at(8)}, false, List, ""},
-		"peer has no reading":         {at(8), []Status{empty}, false, List, ""},
+		"peer has no reading":         {at(8), []Status{empty}, false, Wait, "has not read"},
 		"own time is invalid":         {empty, []Status{at(8)}, false, List, ""},
 		"peer has not listed":         {with(Empty, newer, ""), []Status{empty}, false, Wait, "listing"},
 		"own listing is stale":        {with(Empty, older, ""), []Status{built}, false, List, "same backups"},
