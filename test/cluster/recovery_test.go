@@ -202,12 +202,13 @@ func lostAllDisks(s *site) {
 	m := s.Members[0]
 	old := []string{"--cluster-secret-file", secretOf(m)}
 	s.encryptedBackup("backup.key")
+	testkit.Must(s.T, os.CopyFS(s.path("earlier-backups"), os.DirFS(s.path("backups")))) // the rotation adds a newer one
 	s.rotateSecret()
 	testkit.UntilNoError(s.T, serveTimeout, "a record of the rotation", func() error { return fileHas(hostKeyOf(m), "#replaced-key ") })
 
 	s.loseDisks(m)
 	s.diagnoses(old, "failed", "service", "docs/recovery.md")
-	contains(s.T, "restore", s.restore("backups", "--keep-cas", "--decrypt-key-file", "backup.key"), "undoes all revocations", "--revocations-from")
+	contains(s.T, "restore", s.restore("earlier-backups", "--keep-cas", "--decrypt-key-file", "backup.key"), "undoes all revocations", "--revocations-from")
 	s.diagnoses(old, "failed", "cluster-secret", "valid again")
 
 	s.loseKeys(m)
