@@ -24,7 +24,6 @@ func startTwin(t *testing.T, program, advertise string, flags ...string) string 
 	c.Program = program
 	c.Find = []string{"--initial-cluster", "m1=http://127.0.0.1:1"}
 	m.Launch(append(flags, "--advertise-client-urls", cmp.Or(advertise, m.ClientURL()), "--initial-advertise-peer-urls", "http://127.0.0.1:1")...)
-	// The cluster version is written a moment after the start; it is the last entry that etcd adds by itself.
-	awaitClusterVersion(t, m.ClientURL()+"/version")
+	awaitVersions(t, m.ClientURL()+"/version")
 	return m.IP + ":" + m.ClientPort
 }

@@ -31,15 +31,17 @@ func startEtcd(t *testing.T, advertise string) string {
 	return startTwin(t, realTool(t, "etcd"), advertise, "--log-level", "error")
 }
 
-func awaitClusterVersion(t *testing.T, url string) {
+// awaitVersions waits until a new member has stored its cluster version, which is the last entry that etcd adds
+// automatically, and its storage version. If etcd's first commit is late, it reports storage 3.5.0 for four seconds.
+func awaitVersions(t *testing.T, url string) {
 	t.Helper()
-	testkit.UntilNoError(t, time.Minute, "the cluster version", func() error {
+	testkit.UntilNoError(t, time.Minute, "the cluster and storage versions", func() error {
 		resp, err := http.Get(url)
 		if err != nil {
 			return err
 		}
 		defer resp.Body.Close()
-		if body, _ := io.ReadAll(resp.Body); !bytes.Contains(body, []byte(`"etcdcluster":"3.7`)) {
+		if body, _ := io.ReadAll(resp.Body); !bytes.Contains(body, []byte(`"etcdcluster":"3.7.0","storage":"3.7.0"`)) {
 			return fmt.Errorf("%s returns %s", url, body)
 		}
 		return nil
