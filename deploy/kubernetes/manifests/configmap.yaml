@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
   annotations:
     checksum/pod: cf647bf34ad61212cce296936a30ec88171b71d4426c8666b9263289e4c12bac # tells the next upgrade whether it restarts pods
 data:

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/version: "0.6.0"
   annotations:
     checksum/pod: cf647bf34ad61212cce296936a30ec88171b71d4426c8666b9263289e4c12bac # tells the next upgrade whether it restarts pods
 spec:
@@ -25,7 +25,7 @@ spec:
       labels:
         app.kubernetes.io/name: conclave
         app.kubernetes.io/instance: conclave
-        app.kubernetes.io/version: "0.5.0"
+        app.kubernetes.io/version: "0.6.0"
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: conclave-tmp
     spec:
@@ -57,7 +57,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: conclave
-          image: "localhost/conclave:0.5.0"
+          image: "localhost/conclave:0.6.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
