@@ -119,7 +119,7 @@ func TestFollow_leasesKeepTheirTime(t *testing.T) {
 	}
 
 	followSteps(t, all, &conclavepb.FollowSwitch{}, &conclavepb.FollowEnd{Revision: 5})
-	testkit.Until(t, "the leader looks after leases", managesLeases)
+	testkit.Until(t, "the leader manages leases", managesLeases)
 	if r, err := leader.LeaseTimeToLive(testContext(t), &pb.LeaseTimeToLiveRequest{ID: id, Keys: true}); err != nil || r.TTL < ttl || r.GrantedTTL != ttl || len(r.Keys) != 1 {
 		t.Errorf("the lease is %v (%v) after the switch", r, err)
 	}

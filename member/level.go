@@ -121,11 +121,14 @@ func (m *Member) UpgradeStatus(ctx context.Context) (*conclavepb.UpgradeStatusRe
 // proposal.
 func (m *Member) FinishUpgrade(ctx context.Context) (*conclavepb.UpgradeStatusResponse, error) {
 	status, err := m.UpgradeStatus(ctx)
-	if err != nil || (status.Capable <= status.Level && status.Capable > 0) {
+	if err != nil {
 		return status, err
 	}
 	if status.Capable == 0 {
 		return nil, ErrLevelNotReady
+	}
+	if status.Capable <= status.Level {
+		return status, nil
 	}
 	if err := m.proposeLevel(status.Capable); err != nil {
 		return nil, err

@@ -69,7 +69,7 @@ func (s *space) updateAlarms(ctx context.Context, now time.Time) {
 
 // state reports whether this member is full, and whether it is roomy: at least a twentieth of the quota is
 // free. In between it is neither, so that the alarm does not flap.
-func (s *space) state() (full, roomy bool) {
+func (s *space) state() (full, hasHeadroom bool) {
 	if s.m.node.LowSpace() && s.m.node.Full() {
 		return true, false
 	}

@@ -44,8 +44,8 @@ func InspectKeys(dataDir string, k vault.Keychain) (s KeyStatus, err error) {
 	if k.Secret != nil {
 		id := k.Secret.KeyID()
 		s.SecretCurrent = bytes.Equal(id, current)
-		s.SecretReplaced = !s.SecretCurrent && (replaced(id) ||
-			slices.ContainsFunc(known, func(g *roots) bool { return g.peerCross != nil && bytes.Equal(g.peerCross.AuthorityKeyId, id) }))
+		crossSigned := func(g *roots) bool { return g.peerCross != nil && bytes.Equal(g.peerCross.AuthorityKeyId, id) }
+		s.SecretReplaced = !s.SecretCurrent && (replaced(id) || slices.ContainsFunc(known, crossSigned))
 	}
 
 	if _, err = k.Open(ring.trust); errors.Is(err, vault.ErrLocked) {

@@ -82,11 +82,13 @@ func longExpired(notAfter int64, now time.Time) bool {
 func rejected(view *ledger.View, issued *pb.Issued) string {
 	generation := view.Trust().GetGenerations()[issued.GetGeneration()-1]
 	latest, _ := view.Certified(issued.GetMember())
+	peerStillInUse := issued.GetProfile() == string(certificate.ProfilePeer) && latest.GetGeneration() <= generation.GetNumber()
+
 	// A distrusted CA's certificate needs a recorded hash. A retired CA's peer certificate is valid until its member has a newer one.
 	switch {
 	case latest.GetEvicted(), generation.GetDistrusted() != 0 && len(issued.GetSha256()) == 0:
 		return "eviction"
-	case generation.GetRetired() != 0 && (issued.GetProfile() != string(certificate.ProfilePeer) || latest.GetGeneration() > generation.GetNumber()):
+	case generation.GetRetired() != 0 && !peerStillInUse:
 		return "ca-retired"
 	}
 	return ""

@@ -181,7 +181,8 @@ func (j *Joins) forward(ctx context.Context, req *pb.JoinRequest, peerPort bool)
 			return resp
 		}
 		// A decision about a login comes first. Another error in its place would reveal that a rule has matched.
-		if refusal == nil || (refusal.GetLogin() == nil && (member == self || resp.GetLogin() != nil)) {
+		preferred := member == self || resp.GetLogin() != nil
+		if refusal == nil || (refusal.GetLogin() == nil && preferred) {
 			refusal = resp
 		}
 	}
@@ -246,8 +247,9 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 
 	awaitReplication(ctx, *cluster, func(v *ledger.View) bool { return v.Token(use.GetId()) != nil })
 	t, err := (*cluster).Ledger().UsableToken(use, now.Unix())
+	wrongKind := (t.GetMember() != 0) != req.GetMember()
 	switch {
-	case t != nil && (!joinSignedBy(t.GetKey(), req) || (t.GetMember() != 0) != req.GetMember()): // the caller learns nothing about the token
+	case t != nil && (!joinSignedBy(t.GetKey(), req) || wrongKind): // the caller learns nothing about the token
 		return deny("the request is not signed by the token's key: copy the token file again")
 	case err != nil:
 		return deny("%s", tokenRefusal(t, err, now))

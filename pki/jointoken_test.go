@@ -41,8 +41,13 @@ func FuzzParseJoinToken(tf *testing.F) {
 		switch {
 		case err == nil && !reflect.DeepEqual(got, want):
 			t.Error("accepted as another token")
-		case err != nil && (bytes.Equal(text, good) || strings.Contains(err.Error(), "\n") || strings.Contains(err.Error(), base64.StdEncoding.EncodeToString(want.key.Seed())[:24])):
-			t.Error(err)
+		case err == nil:
+		case bytes.Equal(text, good):
+			t.Errorf("valid token rejected: %v", err)
+		case strings.Contains(err.Error(), "\n"):
+			t.Errorf("error spans several lines: %v", err)
+		case strings.Contains(err.Error(), base64.StdEncoding.EncodeToString(want.key.Seed())[:24]):
+			t.Errorf("error leaks the key: %v", err)
 		}
 	})
 }

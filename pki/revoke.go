@@ -158,7 +158,9 @@ func (i *Issuer) RevocationList(context.Context, *pb.RevocationListRequest) (*pb
 	signCRL := func(ca *certificate.Authority, coversProfile func(profile string) bool) ([]byte, error) {
 		var entries []x509.RevocationListEntry
 		for serial, r := range view.Revoked() {
-			if p := view.Record([]byte(serial)).GetProfile(); (p != "" && !coversProfile(p)) || longExpired(r.GetNotAfter(), now) {
+			profile := view.Record([]byte(serial)).GetProfile()
+			otherCA := profile != "" && !coversProfile(profile)
+			if otherCA || longExpired(r.GetNotAfter(), now) {
 				continue
 			}
 			e := x509.RevocationListEntry{SerialNumber: new(big.Int).SetBytes(r.GetSerial()), RevocationTime: time.Unix(r.GetAt(), 0), ReasonCode: reasonUnspecified}

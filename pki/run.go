@@ -189,8 +189,11 @@ func (r *Renewer) adopt(t *pb.Trust) error {
 	}
 
 	next, err := r.openRing(t)
-	if err != nil || (next.keys == nil && next.before(ring)) {
-		return err // a member that joined with a token replays old CAs first, and could not issue itself a certificate of those
+	if err != nil {
+		return err
+	}
+	if next.keys == nil && next.before(ring) {
+		return nil // a member that joined with a token replays old CAs first, and could not issue itself a certificate of those
 	}
 	if err := r.checkStolenCAs(next); err != nil {
 		if next.before(ring) {

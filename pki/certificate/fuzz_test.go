@@ -112,7 +112,13 @@ func FuzzNameOf(tf *testing.F) {
 			return
 		}
 		n, err := certificate.NameOf(&x509.Certificate{URIs: []*url.URL{u}})
-		if err == nil && (n.URI().String() != u.String() || !certificate.IsTrustDomain(n.TrustDomain) || (n.Member != 0) == (certificate.CheckUser(n.User) == nil)) {
+		if err != nil {
+			return
+		}
+
+		isMember := n.Member != 0
+		isUser := certificate.CheckUser(n.User) == nil
+		if n.URI().String() != u.String() || !certificate.IsTrustDomain(n.TrustDomain) || isMember == isUser {
 			t.Errorf("accepted as %#v", n)
 		}
 	})

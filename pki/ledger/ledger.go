@@ -195,7 +195,9 @@ func (l *Ledger) record(r *pb.RecordIssued, now int64) (bool, error) {
 func (l *Ledger) addIssued(list []*pb.Issued) bool {
 	added := false
 	for _, cert := range list {
-		if existing := l.current().Record(cert.GetSerial()); existing != nil && (len(existing.GetSha256()) > 0 || len(cert.GetSha256()) == 0) {
+		existing := l.current().Record(cert.GetSerial())
+		addsHash := len(existing.GetSha256()) == 0 && len(cert.GetSha256()) > 0
+		if existing != nil && !addsHash {
 			continue
 		}
 
@@ -213,7 +215,8 @@ func (l *Ledger) addIssued(list []*pb.Issued) bool {
 // dropExpired removes records that expired more than grace before now.
 func (l *Ledger) dropExpired(now int64) bool {
 	droppedTokens := l.dropTokens(now)
-	if now <= grace || (l.current().earliest >= now-grace && !l.hasSurplus(now)) {
+	noneExpired := l.current().earliest >= now-grace
+	if now <= grace || (noneExpired && !l.hasSurplus(now)) {
 		return droppedTokens
 	}
 

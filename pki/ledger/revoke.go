@@ -182,7 +182,9 @@ func isOf(i *pb.Issued, user string) bool {
 // markRevoked marks a certificate as Revoked or, with nameless, as UserDeleted. A revoked one stays
 // revoked.
 func (l *Ledger) markRevoked(serial []byte, notAfter, at int64, nameless bool) bool {
-	if old, ok := l.current().revoked[string(serial)]; ok && (nameless || !old.GetNameless()) {
+	old, exists := l.current().revoked[string(serial)]
+	stricter := old.GetNameless() && !nameless
+	if exists && !stricter {
 		return false
 	}
 	d := l.openDraft()
@@ -199,7 +201,8 @@ func (l *Ledger) markRevoked(serial []byte, notAfter, at int64, nameless bool) b
 // It starts a new revocation generation; below OriginLevel, only if the user's entry changes.
 func (l *Ledger) requireInventory(user string, nameless bool) bool {
 	old, exists := l.current().noted[user]
-	if exists && (nameless || !old.GetNameless()) {
+	stricter := old.GetNameless() && !nameless
+	if exists && !stricter {
 		if l.level < OriginLevel {
 			return false
 		}
