@@ -98,7 +98,7 @@ var (
 	ErrNotEmpty = fsm.ErrNotEmpty
 	// ErrFollowsOther: the cluster follows another cluster than the request names.
 	ErrFollowsOther = fsm.ErrFollowsOther
-	// ErrFollowStep: a step of following does not fit the state.
+	// ErrFollowStep: a replication step does not continue the current state.
 	ErrFollowStep = fsm.ErrFollowStep
 	// ErrFollowEnded: the cluster has replaced the one that it followed.
 	ErrFollowEnded = fsm.ErrFollowEnded

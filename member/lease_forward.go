@@ -46,7 +46,7 @@ type renewal struct {
 	ttl   int64
 	err   error
 	done  chan struct{}
-	begun []*begun // they continue with renewApart if this renewal fails
+	begun []*begun // they retry individually if this renewal fails
 }
 
 // renew renews a lease at the leader. Errors: kv.ErrLeaseNotFound, ErrTooManyRequests if the

@@ -186,7 +186,7 @@ type Member struct {
 	backups   atomic.Pointer[func() *conclavepb.BackupReport]
 	hashing   turns
 
-	started   atomic.Bool // node is there
+	started   atomic.Bool // node is set
 	installed atomic.Bool // a state came from the leader since the start
 
 	// Zero, except in tests. See defrag.Config.

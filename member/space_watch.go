@@ -67,7 +67,7 @@ func (s *space) updateAlarms(ctx context.Context, now time.Time) {
 	}
 }
 
-// state reports whether this member is full, and whether it is roomy: at least a twentieth of the quota is
+// state reports whether this member is full, and whether it has headroom: at least a twentieth of the quota is
 // free. In between it is neither, so that the alarm does not flap.
 func (s *space) state() (full, hasHeadroom bool) {
 	if s.m.node.LowSpace() && s.m.node.Full() {

@@ -31,7 +31,7 @@ const (
 	maxWaiters = 1000
 )
 
-// pace is how fast a file is copied. After each step there is a pause of rest times as long as
+// pace is how fast a file is copied. After each step there is a pause of pauseFactor times as long as
 // the step. The copy never exceeds rate bytes a second.
 type pace struct {
 	rest int
@@ -83,7 +83,7 @@ type Defragmenter struct {
 	noRoom   sync.Once  // logs that a conversion waits for disk space
 
 	mu      sync.Mutex
-	waiters []chan error // of callers; each has room for the answer
+	waiters []chan error // one buffered channel per waiting caller
 }
 
 // New makes a Defragmenter for the state file of a Machine.

@@ -37,7 +37,7 @@ func (l *Lessor) linger(last *batching) time.Duration {
 	return 0
 }
 
-// noteOverlap records whether the previous renewal still waits when that of t is queued. Held: mu.
+// noteOverlap records whether the previous renewal still waits when that of t is queued. The caller holds l.mu.
 func (l *Lessor) noteOverlap(t *promise) {
 	if previous := l.lastQueued; previous != nil && previous.renewing && !previous.gone {
 		l.batchUntil = l.since() + batchMemory

@@ -10,7 +10,7 @@ import (
 // A Host is the member that a Lessor works for. The Lessor's goroutines call it, several at
 // once.
 type Host interface {
-	// Term returns the term in which this member looks after leases, 0 if it does not, and
+	// Term returns the term in which this member manages leases, 0 if it does not, and
 	// a channel that is closed when another member leads. When the term changes without a
 	// new leader the Host calls Lessor.Wake.
 	Term() (term uint64, changed <-chan struct{})

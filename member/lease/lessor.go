@@ -56,7 +56,7 @@ type Lessor struct {
 	gaps    atomic.Uint64 // gaps noticed; written with mu held
 
 	mu         sync.Mutex
-	term       uint64 // in which this member looks after leases; 0: it does not
+	term       uint64 // in which this member manages leases; 0: it does not
 	confirmed  bool   // leadership was confirmed since the last gap
 	clock      int64  // at the last tick, in milliseconds
 	ticked     time.Duration
@@ -84,8 +84,8 @@ type promise struct {
 	granted    bool  // this leader has counted the TTL of the grant
 	kept       bool  // promised is from a renewal in this term
 	renewing   bool  // in Lessor.renewals, or in an entry in progress
-	expiring   bool  // its end is being replicated, and nothing renews it
-	gone       bool  // ended, and perhaps still in the queue
+	expiring   bool  // its expiry is being replicated, and nothing renews it
+	gone       bool  // revoked or expired, and perhaps still in the queue
 }
 
 // New makes a Lessor for a member. It begins its work with KeepClock.
@@ -108,12 +108,12 @@ func (l *Lessor) Renewed() uint64 { return l.renewed.Load() }
 // Expired returns how many expired leases this member has revoked.
 func (l *Lessor) Expired() uint64 { return l.expired.Load() }
 
-// now returns the clock. Held: mu.
+// now returns the clock. The caller holds l.mu.
 func (l *Lessor) now() int64 {
 	return l.clock + int64(min(l.since()-l.ticked, maxStep)/time.Millisecond)
 }
 
-// steady reports whether this member may promise anything. Held: mu.
+// steady reports whether this member may renew leases. The caller holds l.mu.
 func (l *Lessor) steady() bool { return l.confirmed && l.since()-l.ticked < maxStep }
 
 // beginTerm begins a term of this member. view returns a state that contains all earlier
@@ -164,7 +164,7 @@ func (l *Lessor) EndTerm() {
 	l.notifyAll()
 }
 
-// notifyAll wakes all callers that wait. Held: mu.
+// notifyAll wakes all callers that wait. The caller holds l.mu.
 func (l *Lessor) notifyAll() {
 	close(l.news)
 	l.news = make(chan struct{})
@@ -222,14 +222,14 @@ func (l *Lessor) Apply(changes []kv.LeaseChange) {
 }
 
 // replicateDeadline queues a renewal if the next leader would end the lease before the
-// promised deadline. Held: mu.
+// promised deadline. The caller holds l.mu.
 func (l *Lessor) replicateDeadline(t *promise) {
 	if t.promised-t.replicated > slack {
 		l.queueRenewal(t)
 	}
 }
 
-// queueRenewal puts the renewal of a lease into the next entry. Held: mu.
+// queueRenewal puts the renewal of a lease into the next entry. The caller holds l.mu.
 func (l *Lessor) queueRenewal(t *promise) {
 	if !t.renewing {
 		l.noteOverlap(t)
@@ -239,13 +239,13 @@ func (l *Lessor) queueRenewal(t *promise) {
 	}
 }
 
-// enqueue puts a lease into the queue by its promised deadline. Held: mu.
+// enqueue puts a lease into the queue by its promised deadline. The caller holds l.mu.
 func (l *Lessor) enqueue(t *promise) {
 	t.checkAt = t.promised
 	heap.Push(&l.byDeadline, t)
 }
 
-// tick advances the clock. It returns whether there are leases to look after, and whether
+// tick advances the clock. It returns whether there are leases to manage, and whether
 // leadership was confirmed since the last gap.
 func (l *Lessor) tick() (busy, confirmed bool) {
 	l.mu.Lock()

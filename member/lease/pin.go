@@ -47,7 +47,7 @@ func (l *Lessor) renewPinned(ctx context.Context, ids, ttls []int64, waited time
 }
 
 // pin renews a lease, and returns for how many seconds any later leader would keep it, or Unanswered. This
-// leader keeps it for its full TTL. Held: mu.
+// leader keeps it for its full TTL. The caller holds l.mu.
 func (l *Lessor) pin(t *promise, mayShorten bool) (ttl int64) {
 	now := l.now()
 	askedInTime := t.renewing || t.promised > now
@@ -76,7 +76,7 @@ func (l *Lessor) pin(t *promise, mayShorten bool) (ttl int64) {
 	return ttl
 }
 
-// stillPinned releases the leases that no longer need to be pinned, and returns the others. Held: mu.
+// stillPinned releases the leases that no longer need to be pinned, and returns the others. The caller holds l.mu.
 func (l *Lessor) stillPinned(now int64) (ids []int64) {
 	for t := range l.pinned {
 		covered := t.promised <= t.replicated+slack

@@ -72,7 +72,7 @@ func (l *Lessor) grantCovered(id int64) (remaining int64, leaseChanged, anyChang
 
 // find returns a lease and the clock, or a channel to wait for, or an error. It reports a missing
 // lease even if the clock is not steady, because that promises nothing, and without leases the
-// clock stands still. Callers check with the other members that the lease is missing. Held: mu.
+// clock stands still. Callers check with the other members that the lease is missing. The caller holds l.mu.
 func (l *Lessor) find(id int64) (t *promise, now int64, anyChanged <-chan struct{}, err error) {
 	t = l.leases[id]
 	switch {
@@ -86,7 +86,7 @@ func (l *Lessor) find(id int64) (t *promise, now int64, anyChanged <-chan struct
 	return t, l.now(), l.news, nil
 }
 
-// newsOf returns a channel that is closed when a lease has changed. Held: mu.
+// newsOf returns a channel that is closed when a lease has changed. The caller holds l.mu.
 func (l *Lessor) newsOf(id int64) <-chan struct{} {
 	ch := l.waiting[id]
 	if ch == nil {

@@ -75,7 +75,7 @@ func (l *Lessor) KeepClock(ctx context.Context) {
 	}
 }
 
-// currentTerm returns the term in which this member looks after leases, 0 if none.
+// currentTerm returns the term in which this member manages leases, 0 if none.
 func (l *Lessor) currentTerm() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -27,7 +27,7 @@ type batch struct {
 	begun   time.Time // of its oldest request; how long it may wait counts from here
 	payload []byte    // encoded requests without the entry's header
 	waiters []*waiter
-	weight  weight // of all
+	weight  weight // total of all requests
 
 	mu       sync.Mutex
 	term     uint64        // term of the newest attempt, 0 before the first
@@ -116,7 +116,7 @@ func (b *batch) fail(err error) {
 
 // A waiter waits for the result of one request, and may give up before it comes.
 type waiter struct {
-	result chan fsm.Result // with room for one
+	result chan fsm.Result // capacity 1
 	left   atomic.Bool
 	heavy  *shares.Semaphore // ends with the response; nil: none
 

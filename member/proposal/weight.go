@@ -27,7 +27,7 @@ type weight struct {
 	keys  int // looked at or written
 	bytes int // of old values written again
 
-	of       proto.Message // a client's request, whose keys say whose share it takes; nil: none
+	of       proto.Message // a client's request, whose keys select the flow for fair queuing; nil: none
 	together int           // the number of requests of ProposeTogether; 0 for a single request
 }
 
