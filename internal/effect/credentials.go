@@ -50,12 +50,13 @@ func hasOwner(r *pb.LoginRule) bool { return r.CheckOwner() == nil }
 
 // compareCertificates fills in Invalidated and Unrevoked.
 func (e *Effect) compareCertificates() {
-	disabled := !e.after.Auth.Enabled()
+	authDisabled := !e.after.Auth.Enabled()
 	for _, c := range e.after.Certificates {
 		invalidated := e.before.valid(c) && !e.after.valid(c)
 		switch {
-		case disabled && e.after.connects(c):
-			if invalidated || (e.disables() && c.GetNameless()) {
+		case authDisabled && e.after.connects(c):
+			regainsAccess := e.disables() && c.GetNameless()
+			if invalidated || regainsAccess {
 				e.Unrevoked = append(e.Unrevoked, c)
 			}
 		case invalidated, e.before.connects(c) && !e.after.connects(c):
@@ -121,14 +122,15 @@ const (
 
 func lockoutOf(before, after *State, caller Caller) Lockout {
 	callerCert := after.certificate(caller.Serial)
-	suspended := callerCert.GetLoginRule() != "" && !after.works(after.rule(callerCert.GetLoginRule()))
+	ruleInactive := callerCert.GetLoginRule() != "" && !after.works(after.rule(callerCert.GetLoginRule()))
 	byCertificate := !caller.Password && after.NoInventory == nil
 	userRevoked := after.ended.revoked[holderOf(callerCert)] || (byCertificate && after.ended.revoked[caller.User])
 	user := after.Auth.User(caller.User)
-	newlyChecked := after.ended.users[caller.User] || !before.Auth.Enabled() // otherwise the login has just worked
+	// This request has verified the caller's login, unless authentication was disabled or the user is recreated.
+	loginUnverified := after.ended.users[caller.User] || !before.Auth.Enabled()
 
 	switch {
-	case after.revokes(callerCert), userRevoked, suspended:
+	case after.revokes(callerCert), userRevoked, ruleInactive:
 		return CertificateInvalid
 	case !after.Auth.Enabled() && caller.NeedsLogin:
 		return LoginRequired
@@ -142,7 +144,7 @@ func lockoutOf(before, after *State, caller Caller) Lockout {
 		return CallerNotAUser
 	case byCertificate && after.ended.holders[subjectOf(caller.User)]:
 		return CertificateInvalid
-	case caller.Password && !user.HasPassword() && newlyChecked:
+	case caller.Password && !user.HasPassword() && loginUnverified:
 		return PasswordInvalid
 	case !isRoot(user):
 		return CallerNotRoot

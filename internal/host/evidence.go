@@ -88,7 +88,9 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 
 	// Detect a source of peers that was configured only after the member had formed a cluster alone.
 	onlySelf := h.Given.InitialCluster != "" && !strings.Contains(h.Given.InitialCluster, ",")
-	if id.Unconfigured && len(recorded.FormerMembers) == 0 && !onlySelf && (!e.Settings.Consent || (c.ClusterSize > 1 && config.OnlyLocal(id.PeerURLs))) {
+	formedAlone := id.Unconfigured && len(recorded.FormerMembers) == 0
+	cannotGrow := c.ClusterSize > 1 && config.OnlyLocal(id.PeerURLs)
+	if formedAlone && !onlySelf && (!e.Settings.Consent || cannotGrow) {
 		e.Dir.LateSource = config.PeerSourceOf(h.Given).Flag
 	}
 	e.Dir.Peers = slices.DeleteFunc(slices.Concat(id.Members, recorded.RejectedBy), func(m bootstrap.Member) bool { return m.ID == id.MemberID })

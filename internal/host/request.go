@@ -102,12 +102,12 @@ func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Pee
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 
-	var connected, distrusted atomic.Bool
+	var connected, handshakeRejected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		TLSHandshakeStart: func() { connected.Store(true) },
 		TLSHandshakeDone: func(_ tls.ConnectionState, err error) {
 			transportFailed := errors.As(err, new(net.Error)) || errors.Is(err, io.EOF) || errors.As(err, new(tls.RecordHeaderError))
-			distrusted.Store(err != nil && !transportFailed)
+			handshakeRejected.Store(err != nil && !transportFailed)
 		},
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 	})
@@ -122,8 +122,9 @@ func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Pee
 
 	p.Failure = config.SocketCause(err).Error()
 	op, _ := errors.AsType[*net.OpError](err)
+	receivedTLSAlert := op != nil && op.Op == "remote error"
 	switch {
-	case reply.Code == http.StatusForbidden, op != nil && op.Op == "remote error", distrusted.Load() && ctx.Err() == nil:
+	case reply.Code == http.StatusForbidden, receivedTLSAlert, handshakeRejected.Load() && ctx.Err() == nil:
 		p.Reach = start.Rejects
 	case connected.Load():
 		p.Reach = start.Mute
@@ -145,9 +146,12 @@ func (c *Client) ask(ctx context.Context, p *start.Peer, req Request) (Reply, er
 		return Reply{}, err
 	}
 	reply, err := c.send(ctx, http.MethodPost, p.URL, StatusPath, bytes.NewReader(body))
-	answered := err == nil && reply.Code == http.StatusOK && json.Unmarshal(reply.Body, &p.Answer) == nil
-	if err != nil || (answered && p.Phase != "") {
+	if err != nil {
 		return reply, err
+	}
+	decoded := reply.Code == http.StatusOK && json.Unmarshal(reply.Body, &p.Answer) == nil
+	if decoded && p.Phase != "" {
+		return reply, nil
 	}
 
 	// etcd, and versions before 0.3.0, only list their members.

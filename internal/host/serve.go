@@ -37,8 +37,9 @@ func ServePeers(listeners []net.Listener, settings func() *tls.Config, handler h
 // onlyHTTP refuses other protocols. A member that dials for a session must not see the certificate: it
 // would conclude that the address belongs to another member, and a founder would give up.
 func onlyHTTP(settings *tls.Config, hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	otherProtocol := len(hello.SupportedProtos) > 0 && !slices.Contains(hello.SupportedProtos, "http/1.1")
 	switch {
-	case settings == nil || (len(hello.SupportedProtos) > 0 && !slices.Contains(hello.SupportedProtos, "http/1.1")):
+	case settings == nil || otherProtocol:
 		return nil, errors.New("this host is not a member yet")
 	case settings.GetConfigForClient != nil:
 		return settings.GetConfigForClient(hello)

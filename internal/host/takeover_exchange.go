@@ -217,7 +217,13 @@ func (c *Client) getJSON(ctx context.Context, peerURL, path string, v any) (resp
 
 func (c *Client) runsConclave(ctx context.Context, peerURL string) bool {
 	reply, err := c.Get(ctx, peerURL, "/version")
-	var version struct{ Conclave string }
+	if err != nil {
+		return false
+	}
 	// A member of conclave may refuse /version to a host that it does not know yet.
-	return err == nil && (reply.Code == http.StatusForbidden || (json.Unmarshal(reply.Body, &version) == nil && version.Conclave != ""))
+	if reply.Code == http.StatusForbidden {
+		return true
+	}
+	var version struct{ Conclave string }
+	return json.Unmarshal(reply.Body, &version) == nil && version.Conclave != ""
 }

@@ -148,7 +148,8 @@ func (s *simulation) act(h *simHost, next Decision) {
 		// A current listing ends at revision 1000n+9. A stale one may end up to two revisions earlier.
 		revision := int64(1000*s.newest + 9)
 		stale := s.faults && s.rng.IntN(3) == 0
-		if (s.named != 0 && s.named != s.newest) || (stale && s.newest > 1 && s.rng.IntN(2) == 0) { // refused because of a record
+		namesOldCluster := s.named != 0 && s.named != s.newest
+		if namesOldCluster || (stale && s.newest > 1 && s.rng.IntN(2) == 0) { // refused because of a record
 			h.self.Phase = Failed
 			return
 		}

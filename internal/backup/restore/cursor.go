@@ -110,7 +110,9 @@ func (c *Cursor) Advance(ctx context.Context, target segment.Target) error {
 		}
 
 		timeCounts := byTime && e.Index > before && !e.Time.IsZero()
-		if timeCounts && (e.Time.Unix() > target.Time.Unix() || c.At.Time.Sub(e.Time) > clockJump) {
+		afterTarget := e.Time.Unix() > target.Time.Unix()
+		clockWentBack := c.At.Time.Sub(e.Time) > clockJump
+		if timeCounts && (afterTarget || clockWentBack) {
 			if before, err = c.lookAhead(ctx, e, target.Time); before == 0 {
 				return err
 			}
@@ -134,7 +136,8 @@ func (c *Cursor) Advance(ctx context.Context, target segment.Target) error {
 		}
 	}
 
-	if c.At.Revision < c.window.Last.Revision && (!byTime || target.Time.Unix() >= c.window.Last.Time.Unix()) {
+	needsWindowEnd := !byTime || target.Time.Unix() >= c.window.Last.Time.Unix()
+	if c.At.Revision < c.window.Last.Revision && needsWindowEnd {
 		return c.broken(fmt.Errorf("the segments up to revision %d are missing: %w", c.window.Last.Revision, fs.ErrNotExist))
 	}
 	return nil

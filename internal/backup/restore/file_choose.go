@@ -117,7 +117,8 @@ func compareFiles(a, b *file) int {
 // mayHaveLost reports whether f, whose revision is at least that of old, may be of a cluster that was formed empty
 // after the loss of old's cluster.
 func (f *file) mayHaveLost(old *file) bool {
-	if old.Record.ID == f.Record.ID || (old.Record.ID == "" && !isKept(old.Path)) { // such as etcd's, from before a migration
+	unidentified := old.Record.ID == "" && !isKept(old.Path) // such as etcd's, from before a migration
+	if old.Record.ID == f.Record.ID || unidentified {
 		return false
 	}
 	_, superseded := f.Record.Supersedes[old.Record.ID]

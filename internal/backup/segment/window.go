@@ -84,7 +84,9 @@ func (c Catalog) windows() (all []Window) {
 	// Find the newest state in the store. Its segments may lie beyond a gap, outside every window.
 	newest := all[len(all)-1].Last
 	if len(runs) > 0 {
-		if end := runs[len(runs)-1].End(); end.Last > newest.Index && (newest.Index > 0 || end.Revision > newest.Revision) {
+		end := runs[len(runs)-1].End()
+		hasIndex := newest.Index > 0
+		if end.Last > newest.Index && (hasIndex || end.Revision > newest.Revision) {
 			newest = Point{end.Last, end.Revision, end.To}
 		}
 	}

@@ -40,7 +40,10 @@ func (s *Shipper) catalog(ctx context.Context, series segment.Series) (c segment
 	if c.Snapshots, err = segment.ListSnapshots(ctx, s.o.Store, series.Cluster, time.Now()); err != nil {
 		return segment.Catalog{}, false, fmt.Errorf("list the backups: %w", err)
 	}
-	c.Snapshots = slices.DeleteFunc(c.Snapshots, func(b backup.Stored) bool { return b.Incarnation != series.ID || (s.o.Own && b.Member != s.o.ID) })
+	c.Snapshots = slices.DeleteFunc(c.Snapshots, func(b backup.Stored) bool {
+		ofOtherMember := s.o.Own && b.Member != s.o.ID
+		return b.Incarnation != series.ID || ofOtherMember
+	})
 	c.Segments, complete = s.known(series)
 	return c, complete, nil
 }

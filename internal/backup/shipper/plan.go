@@ -141,7 +141,9 @@ func expired(c segment.Catalog, keep backup.Keep, now time.Time) (out []segment.
 
 	for _, s := range c.Segments {
 		// A segment that is dated more than a day in the future counts as old too.
-		if age := now.Sub(s.To); s.Last <= horizon && (age > time.Duration(max(keep.Days-1, 1))*day || age < -day) {
+		age := now.Sub(s.To)
+		old := age > time.Duration(max(keep.Days-1, 1))*day || age < -day
+		if s.Last <= horizon && old {
 			out = append(out, s)
 		}
 	}

@@ -18,7 +18,10 @@ type oversizeHolds struct {
 func (h *Hold) allowsOversize(a account, size int64) bool {
 	b := h.budget
 	excluded := a.kind.lasts() || a.kind == Queued
-	if excluded || (b.kinds[a.kind].oversize > 0 && !h.passesSlowResponses(a, size)) {
+	if excluded {
+		return false
+	}
+	if b.kinds[a.kind].oversize > 0 && !h.passesSlowResponses(a, size) {
 		return false
 	}
 	return size > b.share(a) && size <= b.Largest() && b.hasRoomFor(size)

@@ -108,12 +108,13 @@ func forbidden(path string, isMkdir bool) string {
 
 	euid := os.Geteuid()
 	ownership := fmt.Sprintf("%s belongs to %s, mode %04o", existing, userName(int(stat.Uid)), info.Mode().Perm())
+	aboveParent := existing != path && existing != filepath.Dir(path)
 	switch {
 	case int(stat.Uid) == euid && info.Mode().Perm()&0o200 == 0:
 		return fmt.Sprintf("%s, and its owner has no write permission: run `chmod u+w %s`", ownership, existing)
 	case int(stat.Uid) == euid || euid == 0:
 		return fmt.Sprintf("%s, and this process runs as %s: access is denied by something else, such as SELinux, AppArmor or a mount option", ownership, userName(euid))
-	case isMkdir || (existing != path && existing != filepath.Dir(path)):
+	case isMkdir || aboveParent:
 		return fmt.Sprintf("%s, and this process runs as %s: use a directory that this user owns", ownership, userName(euid))
 	case info.IsDir(): // it may be shared, like /var/log or a home directory
 		return fmt.Sprintf("%s, and this process runs as %s: change its owner to that user if only conclave uses it; otherwise use another directory", ownership, userName(euid))

@@ -82,7 +82,9 @@ func (o *Output) add(name string, rotation *Rotation) error {
 
 // openFile opens a log file. A pipe or a device is never rotated.
 func openFile(name string, rotation *Rotation) (io.WriteCloser, error) {
-	if info, err := os.Stat(name); rotation == nil || (err == nil && !info.Mode().IsRegular()) {
+	info, statErr := os.Stat(name)
+	isSpecial := statErr == nil && !info.Mode().IsRegular()
+	if rotation == nil || isSpecial {
 		return openLog(name)
 	}
 	return openRotated(name, *rotation)

@@ -35,7 +35,10 @@ func NewProgress(out io.Writer, label string) *Progress {
 
 // Update reports that done of total units are finished.
 func (p *Progress) Update(done, total int64) {
-	if p.out == nil || (done < total && time.Since(p.drawn) < RedrawInterval) {
+	if p.out == nil {
+		return
+	}
+	if done < total && time.Since(p.drawn) < RedrawInterval {
 		return
 	}
 	p.drawn = time.Now()

@@ -181,7 +181,8 @@ func (m *members) send(r *http.Request, body []byte) (*http.Response, error) {
 		}
 
 		resp, err := m.transport.RoundTrip(out)
-		if r.Context().Err() == nil && (err != nil || resp.StatusCode == http.StatusServiceUnavailable) {
+		endpointFailed := err != nil || resp.StatusCode == http.StatusServiceUnavailable
+		if r.Context().Err() == nil && endpointFailed {
 			m.current.CompareAndSwap(i, (i+1)%n)
 		}
 

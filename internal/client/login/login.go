@@ -140,8 +140,12 @@ func (c Cluster) Renew(ctx context.Context, source Source, last *Certificate) (*
 	if err != nil {
 		return nil, err
 	}
-	if resp, err := c.send(ctx, config, &pb.JoinRequest{Check: last.Leaf.Raw}); err != nil || (resp.GetCurrent() && bytes.Equal(resp.GetIssued().GetCaPem(), last.CAPEM)) {
+	resp, err := c.send(ctx, config, &pb.JoinRequest{Check: last.Leaf.Raw})
+	if err != nil {
 		return last, err
+	}
+	if resp.GetCurrent() && bytes.Equal(resp.GetIssued().GetCaPem(), last.CAPEM) {
+		return last, nil
 	}
 	return c.Login(ctx, source)
 }

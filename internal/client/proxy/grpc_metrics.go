@@ -26,7 +26,8 @@ func (p *grpcProxy) listenMetrics(ctx context.Context) (net.Listener, error) {
 	if err != nil || u.Host == "" {
 		u = &url.URL{Scheme: "http", Host: addr}
 	}
-	if u.Scheme != "http" && (u.Scheme != "https" || p.TLS == nil) {
+	servesTLS := u.Scheme == "https" && p.TLS != nil
+	if u.Scheme != "http" && !servesTLS {
 		return nil, client.ConfigErrorf("invalid --metrics-addr %s: expected http://HOST:PORT, or https://HOST:PORT with --cert-file", addr)
 	}
 

@@ -237,7 +237,8 @@ func same(a, b *mvccpb.KeyValue) bool {
 
 func (p *Plan) applyLeasePolicy(ctx context.Context, c *Change) error {
 	lease := c.After.GetLease()
-	if p.opts.Leases == SkipLeased && (lease != 0 || c.Before.GetLease() != 0) {
+	hasLease := lease != 0 || c.Before.GetLease() != 0
+	if p.opts.Leases == SkipLeased && hasLease {
 		c.Skipped = Leased
 	}
 	if lease == 0 || c.Skipped != "" {

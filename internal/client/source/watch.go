@@ -89,7 +89,8 @@ func (w *Watch) receive(ctx context.Context) error {
 		if err != nil {
 			return streamError(err)
 		}
-		if !resp.GetCanceled() && (resp.GetCreated() || resp.GetWatchId() == w.idleID) {
+		isControl := resp.GetCreated() || resp.GetWatchId() == w.idleID
+		if !resp.GetCanceled() && isControl {
 			continue
 		}
 		select {

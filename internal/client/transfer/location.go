@@ -40,7 +40,9 @@ type Location struct{ Path, Format string }
 // Locate returns the location at a path. If format is empty, the path determines it.
 func Locate(path, format string) (Location, error) {
 	l := Location{path, cmp.Or(format, formatOf(path))}
-	if _, isFile := formats[l.Format]; !isFile && (l.Format != directory || path == Stream) {
+	_, isFile := formats[l.Format]
+	isDir := l.Format == directory && path != Stream
+	if !isFile && !isDir {
 		return l, fmt.Errorf("invalid --format %q: use json, yaml or env, or dir with a directory", format)
 	}
 	return l, nil

@@ -129,7 +129,8 @@ func ListenURLs(u URLs, h Network) URLs {
 	out := slices.Clone(u)
 	for i, v := range out {
 		addr, err := netip.ParseAddr(v.Hostname())
-		if IsLocal(v) || (err == nil && slices.Contains(h.Addrs, addr.Unmap())) {
+		isOwnAddr := err == nil && slices.Contains(h.Addrs, addr.Unmap())
+		if IsLocal(v) || isOwnAddr {
 			continue
 		}
 		out[i].Host = ":" + v.Port()

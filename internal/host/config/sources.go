@@ -84,7 +84,8 @@ func (c Config) validatePeerSource() error {
 	for _, s := range peerSources {
 		flags = append(flags, fmt.Sprintf("%q", s.Flag))
 		// With autopilot, the holder of a token needs discovery too, because it may become the leader.
-		if v := s.value(c); v != "" && (s.Flag != tokenPeers.Flag || !c.Autopilot) {
+		combinable := s.Flag == tokenPeers.Flag && c.Autopilot
+		if v := s.value(c); v != "" && !combinable {
 			chosen = append(chosen, fmt.Sprintf("--%s %q", s.Flag, v))
 		}
 	}

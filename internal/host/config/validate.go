@@ -264,7 +264,8 @@ func (c Config) validateOrigins() error {
 
 func checkHosts(flag string, hosts []string) error {
 	for _, h := range hosts {
-		if h == "" || (strings.ContainsAny(h, "/: \t") && net.ParseIP(h) == nil) {
+		malformed := strings.ContainsAny(h, "/: \t") && net.ParseIP(h) == nil
+		if h == "" || malformed {
 			return fmt.Errorf("--%s %q: expected host names or addresses without a scheme or port", flag, h)
 		}
 	}
