@@ -13,12 +13,14 @@ import (
 type RuleChange struct {
 	// Before is nil for a new rule, and After for a removed one.
 	Before, After *pb.LoginRule
-	// Worked and Works say whether members accept its certificates and, if it has an owner, its logins.
+	// Whether the rule is active before and after the change. Members accept an active rule's certificates
+	// and, if it has an owner, its logins.
 	Worked, Works bool
 	// StillAcceptedBy are the other rules that accept all tokens of a removed or narrowed one.
 	StillAcceptedBy []string
 }
 
+// compareRules returns the login rules that are added, changed, removed, activated or deactivated.
 func compareRules(before, after *State) (list []RuleChange) {
 	for _, old := range before.Rules {
 		next := after.rule(old.GetName())
@@ -45,7 +47,8 @@ func compareRules(before, after *State) (list []RuleChange) {
 	return list
 }
 
-// hasOwner is false for a stored rule that admits no new login, although its certificates stay valid.
+// hasOwner reports whether a rule passes CheckOwner. A stored rule that does not rejects new logins, but its
+// existing certificates stay valid.
 func hasOwner(r *pb.LoginRule) bool { return r.CheckOwner() == nil }
 
 // compareCertificates fills in Invalidated and Unrevoked.
@@ -65,8 +68,8 @@ func (e *Effect) compareCertificates() {
 	}
 }
 
-// OtherCredentials are the ways in which a user can still log in after its password is changed, or certificates of
-// it are revoked.
+// OtherCredentials are the ways in which a user can still log in after its password is changed, or some of its
+// certificates are revoked.
 type OtherCredentials struct {
 	User         string
 	Password     bool
@@ -74,6 +77,8 @@ type OtherCredentials struct {
 	Rules        []string
 }
 
+// otherCredentials returns the remaining credentials of each user whose password is changed or whose
+// certificates are revoked, sorted by name.
 func (e *Effect) otherCredentials() (list []OtherCredentials) {
 	users := maps.Clone(e.after.ended.revoked)
 	for _, c := range e.Invalidated {
@@ -120,6 +125,7 @@ const (
 	LoginRequired
 )
 
+// lockoutOf returns why the caller cannot administer the cluster after a change, or NoLockout.
 func lockoutOf(before, after *State, caller Caller) Lockout {
 	callerCert := after.certificate(caller.Serial)
 	ruleInactive := callerCert.GetLoginRule() != "" && !after.works(after.rule(callerCert.GetLoginRule()))

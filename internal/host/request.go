@@ -32,11 +32,12 @@ const (
 
 // Request is the body of a POST to StatusPath. The response is a start.Answer.
 type Request struct {
-	// Member is the ID that the sender has, or had; 0 for a host without data. Incarnation is that of
-	// this member's cluster.
+	// Member is the sender's current or former member ID, or 0 for a host without data.
+	// Incarnation is the incarnation ID of that member's cluster.
 	Member      uint64 `json:"member,omitempty"`
 	Incarnation string `json:"incarnation,omitempty"`
-	// Starts is set by a member that starts at a new address, so that its original notices a copy.
+	// Starts lists the sender's recent start IDs. A member sends it when it starts at a new address, so that
+	// the original member can detect a cloned data directory.
 	Starts string `json:"starts,omitempty"`
 	// Committed is set by a host whose member was rolled back. It asks for start.Answer.Leader.
 	Committed *start.Commit `json:"committed,omitempty"`
@@ -49,9 +50,9 @@ type Join struct {
 	Name     string   `json:"name"`
 	PeerURLs []string `json:"peer_urls"`
 	Zone     string   `json:"zone,omitempty"`
-	// HostKey is the public half of its host key, if it has one.
+	// HostKey is the host's public key, if it has one.
 	HostKey string `json:"host_key,omitempty"`
-	// Refused is the ID under which the cluster has refused this host's last start, or 0.
+	// Refused is the member ID under which the cluster rejected this host's last start, or 0.
 	Refused uint64 `json:"refused,omitempty"`
 	// Level is the highest feature level that it supports. It is 0 for versions up to 0.4.0.
 	Level uint32 `json:"level,omitempty"`
@@ -94,10 +95,10 @@ func ReadRequest(w http.ResponseWriter, r *http.Request) (req Request, ok bool) 
 // WriteAnswer responds to a Request.
 func WriteAnswer(w http.ResponseWriter, a start.Answer) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(a) // the sender asks again
+	_ = json.NewEncoder(w).Encode(a) // the sender retries if the write fails
 }
 
-// Ask asks the host at a peer URL which cluster it belongs to.
+// Ask requests the cluster membership of the host at a peer URL. If the request fails, the result says how.
 func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Peer {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
@@ -139,7 +140,7 @@ func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Pee
 	return p
 }
 
-// ask fills in the peer's answer, and returns the last reply.
+// ask stores the peer's status in p, and returns the last HTTP response.
 func (c *Client) ask(ctx context.Context, p *start.Peer, req Request) (Reply, error) {
 	body, err := json.Marshal(req)
 	if err != nil {
@@ -154,7 +155,7 @@ func (c *Client) ask(ctx context.Context, p *start.Peer, req Request) (Reply, er
 		return reply, nil
 	}
 
-	// etcd, and versions before 0.3.0, only list their members.
+	// Fall back to /members: etcd, and conclave before 0.3.0, do not serve StatusPath.
 	p.Answer = start.Answer{}
 	if reply, err = c.Get(ctx, p.URL, "/members"); err != nil {
 		return reply, err
