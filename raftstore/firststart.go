@@ -90,7 +90,8 @@ func (s FirstStart) Agree(ctx context.Context) error {
 
 	recorded, err := s.recordStart(ctx, s.quorum())
 	var refused *mesh.RefusedError
-	if errors.Is(err, ErrClaimed) || (errors.As(err, &refused) && !recorded) {
+	refusedBeforeRecorded := errors.As(err, &refused) && !recorded
+	if errors.Is(err, ErrClaimed) || refusedBeforeRecorded {
 		s.Undo()
 	}
 	return err

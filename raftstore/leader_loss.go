@@ -188,7 +188,11 @@ func (n *Node) excludedBy() []uint64 {
 // wantedBy requests pre-votes from the members in ids, and reports whether at least needed of them grant one.
 func (n *Node) wantedBy(ids []uint64, needed int) bool {
 	last := raft.Log{Index: n.logs.Start(), Term: firstTerm} // if the log is empty, as after a restore
-	if index, err := n.logs.LastIndex(); err != nil || (index > 0 && n.logs.GetLog(index, &last) != nil) {
+	index, err := n.logs.LastIndex()
+	if err == nil && index > 0 {
+		err = n.logs.GetLog(index, &last)
+	}
+	if err != nil {
 		return false
 	}
 

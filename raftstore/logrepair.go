@@ -426,7 +426,8 @@ func newestLog(self uint64, members raft.Configuration, statuses map[uint64]logS
 		}
 		completeLogs++
 		order := cmp.Or(cmp.Compare(s.Last.Term, newest.Last.Term), cmp.Compare(s.Last.Index, newest.Last.Index))
-		if order > 0 || (order == 0 && newest.Repairing) {
+		winsTie := order == 0 && newest.Repairing
+		if order > 0 || winsTie {
 			peer = id
 			newest = s
 		}

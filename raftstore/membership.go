@@ -148,7 +148,10 @@ func (n *Node) votersConfirmRemoval() bool {
 			confirming++
 		}
 	}
-	return confirming > len(voters)/2 || (confirming > 0 && n.logHasRemoval())
+	if confirming > len(voters)/2 {
+		return true
+	}
+	return confirming > 0 && n.logHasRemoval()
 }
 
 // logHasRemoval reports whether an entry that is not applied yet removes this member.

@@ -34,10 +34,11 @@ func CheckLogOwner(dir, owner string, isNew bool) error {
 func checkOwner(cfg Config, logs *wal.Log) (unowned bool, err error) {
 	owner, err := logs.Get(keyOwner)
 	_, last, _ := logs.Span()
+	unexpectedEntries := cfg.NewLog && last > 1
 	switch {
 	case err != nil || cfg.Owner == "" || string(owner) == cfg.Owner:
 		return false, err
-	case len(owner) > 0 || (cfg.NewLog && last > 1):
+	case len(owner) > 0 || unexpectedEntries:
 		return false, fmt.Errorf("the log in %s belongs to another data directory, for example from before a restore or a readmission: "+
 			"check --data-dir, --wal-dir and their mounts; if this member is meant to start without data, set that log aside with `conclave reset`", cfg.Dir)
 	}

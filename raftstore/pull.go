@@ -85,10 +85,11 @@ func download(ctx context.Context, m *Mesh, peer uint64, size int64, file *os.Fi
 		chunk := answer[:max(0, len(answer)-4)]
 		sum = crc32.Update(sum, castagnoli, chunk)
 		written += int64(len(chunk))
+		truncated := len(chunk) == 0 && written < size
 		switch {
 		case len(answer) < 4 || binary.BigEndian.Uint32(answer[len(chunk):]) != sum:
 			return errChecksum
-		case written > size || (len(chunk) == 0 && written < size):
+		case written > size || truncated:
 			return fmt.Errorf("%w: %d bytes of %d", errIncomplete, written, size)
 		case len(chunk) == 0:
 			return file.Sync()

@@ -127,7 +127,8 @@ func (s *simulation) checkLogs(i, j int, a, b *simDisk) {
 	for index := last; index >= first && index > 0; index-- {
 		l, r := x[index-x[0].Index], y[index-y[0].Index]
 		sameTerm := l.Term == r.Term
-		if (sameTerm && string(l.Data) != string(r.Data)) || (matchedLater && !sameTerm) {
+		dataConflict := sameTerm && string(l.Data) != string(r.Data)
+		if dataConflict || (matchedLater && !sameTerm) {
 			s.history.fail("the logs of members %d and %d agree after entry %d and differ in it", i+1, j+1, index)
 			return
 		}

@@ -138,7 +138,8 @@ func (p *pipeline) reserve(f *appendFuture) error {
 		}
 
 		belowDepth := len(p.sent)+len(p.yielded) < pipelineDepth
-		if belowDepth && (len(p.sent) == 0 || p.bytes+f.size <= pipelineLimit) {
+		withinByteLimit := len(p.sent) == 0 || p.bytes+f.size <= pipelineLimit
+		if belowDepth && withinByteLimit {
 			f.start = time.Now()
 			p.sent = append(p.sent, f)
 			p.bytes += f.size

@@ -89,8 +89,9 @@ func newAlarms(list []Alarm) *Alarms {
 // activate raises an alarm. If a member and a user both raise it, it counts as the user's.
 func (a *Alarms) activate(e Alarm) (*Alarms, error) {
 	i, found := a.find(e.Type, e.Member)
+	userTakesOver := found && a.list[i].Own && !e.Own
 	switch {
-	case found && (e.Own || !a.list[i].Own):
+	case found && !userTakesOver:
 		return a, nil
 	case !found && len(a.list) >= maxAlarms:
 		return a, ErrTooManyAlarms

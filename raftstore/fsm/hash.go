@@ -35,19 +35,20 @@ func (m *Machine) hash() (uint32, error) {
 	}
 
 	h := crc32.New(crc32.MakeTable(crc32.Castagnoli))
-	s := &fileScan{begin: func(name []byte) { h.Write(name) }}
-	s.record = func(name, k, v []byte) error {
-		if bytes.Equal(name, bucketMembersRemoved) {
+	s := &fileScan{begin: func(bucket []byte) { h.Write(bucket) }}
+	s.record = func(bucket, k, v []byte) error {
+		if bytes.Equal(bucket, bucketMembersRemoved) {
 			v = removedValue // versions store different values for the same removal
 		}
-		if !tellsPosition(name, k) {
+		if !tellsPosition(bucket, k) {
 			h.Write(k)
 			h.Write(v)
 		}
 		return nil
 	}
 
-	if err = b.scan(s, func() error { return nil }); err == nil {
+	unthrottled := func() error { return nil }
+	if err = b.scan(s, unthrottled); err == nil {
 		err = s.unreadable.of(kv.DamagedValue, kv.MissingValue).err()
 	}
 	return h.Sum32(), errors.Join(err, b.Close())

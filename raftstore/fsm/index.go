@@ -282,9 +282,14 @@ func (f *stateFile) openKeys(tx *bbolt.Tx, o kv.Options) (err error) {
 // use.
 func (m *Machine) IndexDue() bool {
 	v := m.View()
+	if v.Following.Copying() {
+		return false
+	}
+
 	x := &m.file.Load().index
-	return !v.Following.Copying() && (x.unsaved.Load() >= max(leastUnsaved, int64(v.KV.Len()/unsavedShare)) ||
-		x.bytes.Load() >= max(leastUnsavedBytes, unsavedTimes*x.last.Load()))
+	enoughRecords := x.unsaved.Load() >= max(leastUnsaved, int64(v.KV.Len()/unsavedShare))
+	enoughBytes := x.bytes.Load() >= max(leastUnsavedBytes, unsavedTimes*x.last.Load())
+	return enoughRecords || enoughBytes
 }
 
 // SaveIndex saves the index of the keys beside the state file, for the next start. name is a random

@@ -155,7 +155,10 @@ func (s *session) isOrphan() bool {
 	}
 	s.peer.mu.Lock()
 	defer s.peer.mu.Unlock()
-	return s.peer.removed || (s.control.endCause() != nil && !s.isRetired())
+	if s.peer.removed {
+		return true
+	}
+	return s.control.endCause() != nil && !s.isRetired()
 }
 
 // routeLane returns the connection for a frame of that lane, or nil. If it is the control connection only

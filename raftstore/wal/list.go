@@ -268,7 +268,8 @@ func (m *list) store(next listContent) error {
 func (m *list) close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.raw == nil || (m.kept.Closed && m.reached == m.kept.Reached) {
+	upToDate := m.kept.Closed && m.reached == m.kept.Reached
+	if m.raw == nil || upToDate {
 		return nil
 	}
 	next := m.kept

@@ -37,7 +37,9 @@ func (s *Log) Scrub(pace func(bytes int) error) error {
 		}
 		err := seg.scrub(filepath.Join(f.dir, seg.fileName()), pace)
 		// Ignore damage in a segment that was removed from the log during the scrub.
-		if _, current := f.segmentAt(filepath.Join(f.dir, seg.fileName())); err != nil && (current || !errors.Is(err, ErrCorrupt)) {
+		_, current := f.segmentAt(filepath.Join(f.dir, seg.fileName()))
+		obsoleteDamage := !current && errors.Is(err, ErrCorrupt)
+		if err != nil && !obsoleteDamage {
 			return err
 		}
 	}
