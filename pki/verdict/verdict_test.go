@@ -31,21 +31,21 @@ func TestJudge_files(t *testing.T) {
 		check, state string
 		words        string
 	}{
-		"good":           {alice, 0, "signature", verdict.OK, "by CA"},
-		"tampered":       {block("CERTIFICATE", tampered), 0, "signature", verdict.Failed, "modified after it was signed"},
-		"cut":            {block("CERTIFICATE", cut), 0, "certificate", verdict.Failed, "damaged or truncated"},
-		"cut text":       {alice[:300], 0, "certificate", verdict.Failed, "line 1 is damaged"},
-		"a key":          {block("EC PRIVATE KEY", []byte{1}), 0, "certificate", verdict.Failed, "a private key but no certificate"},
-		"not yet valid":  {alice, -time.Hour, "dates", verdict.Failed, "the clock of this host or of the issuing host is off by 55m0s"},
-		"expired":        {alice, certificate.ClientLifetime + time.Hour, "dates", verdict.Failed, "expired at "},
-		"ends soon":      {alice, certificate.ClientLifetime * 3 / 4, "dates", verdict.Warning, "in 22 days: renew it"},
-		"CA ends soon":   {alice, certificate.CALifetime * 3 / 4, "signature", verdict.Warning, "replace the CA before then"},
-		"CA has ended":   {alice, certificate.CALifetime + time.Hour, "signature", verdict.Failed, "its certificates are no longer valid"},
-		"the CA itself":  {ca, 0, "purpose", verdict.OK, "for use as a trusted CA"},
-		"with no lists":  {alice, 0, "revocation", verdict.OK, "not revoked by crl.pem"},
-		"with old lists": {alice, certificate.ListLifetime + time.Hour, "revocation", verdict.Warning, "out of date since "},
-		"nobody's":       {[]byte("hello"), 0, "certificate", verdict.Failed, "neither PEM nor DER"},
-		"without a user": {alice, 0, "key", verdict.Unknown, "--key-file"},
+		"good":            {alice, 0, "signature", verdict.OK, "by CA"},
+		"tampered":        {block("CERTIFICATE", tampered), 0, "signature", verdict.Failed, "modified after it was signed"},
+		"cut":             {block("CERTIFICATE", cut), 0, "certificate", verdict.Failed, "damaged or truncated"},
+		"cut text":        {alice[:300], 0, "certificate", verdict.Failed, "line 1 is damaged"},
+		"a key":           {block("EC PRIVATE KEY", []byte{1}), 0, "certificate", verdict.Failed, "a private key but no certificate"},
+		"not yet valid":   {alice, -time.Hour, "dates", verdict.Failed, "the clock of this host or of the issuing host is off by 55m0s"},
+		"expired":         {alice, certificate.ClientLifetime + time.Hour, "dates", verdict.Failed, "expired at "},
+		"ends soon":       {alice, certificate.ClientLifetime * 3 / 4, "dates", verdict.Warning, "in 22 days: renew it"},
+		"CA expires soon": {alice, certificate.CALifetime * 3 / 4, "signature", verdict.Warning, "replace the CA before then"},
+		"CA has expired":  {alice, certificate.CALifetime + time.Hour, "signature", verdict.Failed, "its certificates are no longer valid"},
+		"the CA itself":   {ca, 0, "purpose", verdict.OK, "for use as a trusted CA"},
+		"with no lists":   {alice, 0, "revocation", verdict.OK, "not revoked by crl.pem"},
+		"with old lists":  {alice, certificate.ListLifetime + time.Hour, "revocation", verdict.Warning, "out of date since "},
+		"nobody's":        {[]byte("hello"), 0, "certificate", verdict.Failed, "neither PEM nor DER"},
+		"without a user":  {alice, 0, "key", verdict.Unknown, "--key-file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			v, err := verdict.Verify(c.text, verdict.Evidence{Now: pkitest.Start.Add(c.after), CAs: ca, Lists: lists, ListsIn: "crl.pem"})

@@ -66,7 +66,7 @@ func TestPages_read(t *testing.T) {
 				if err := read(); !errors.Is(err, kv.ErrCorrupt) {
 					t.Errorf("%s: %v", operation, err)
 				}
-				x.wantDamage(x.m.CheckPages(func() error { return errors.New("it went on") }))
+				x.wantDamage(x.m.CheckPages(func() error { return errors.New("the check continued") }))
 				x.m.file.Load().close()
 			}
 		})

@@ -62,7 +62,7 @@ func peak(t *testing.T) int {
 	}
 	// Writing 5 resets VmHWM, the peak resident set size.
 	if err := os.WriteFile("/proc/self/clear_refs", []byte("5"), 0); err != nil {
-		testkit.SkipHost(t, "the kernel does not begin anew to look for the highest use of memory: %v", err)
+		testkit.SkipHost(t, "cannot reset the peak resident set size: %v", err)
 	}
 	for line := range strings.Lines(string(status)) {
 		var kib int

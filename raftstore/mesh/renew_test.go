@@ -104,7 +104,7 @@ func (ca *testCA) rotating(t *testing.T, id uint64, lifetime time.Duration) func
 func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	t.Parallel()
-	testkit.SkipIfShort(t, "the race detector is too slow for certificates that end after seconds")
+	testkit.SkipIfShort(t, "the race detector is too slow for certificates that expire within seconds")
 
 	for name, lifetimes := range map[string][2]time.Duration{
 		"the answering side's": {time.Hour, 6 * time.Second},
