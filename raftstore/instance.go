@@ -23,7 +23,7 @@ type instance struct {
 	ended     context.Context // canceled when raft has stopped
 	end       context.CancelFunc
 	stopping  sync.Once
-	stopped   error // set by stopping
+	stopped   error // the result of the first stop
 
 	// voteRequest is the last request for a vote that raft has begun to handle. Only its main loop uses it.
 	voteRequest raft.RequestVoteRequest

@@ -101,7 +101,7 @@ type LogRepair struct {
 	own *damagedLog // nil: not examined yet
 }
 
-// damagedLog is what a member still has.
+// damagedLog describes the intact parts of a damaged log.
 type damagedLog struct {
 	*wal.Survey
 	cause    error // nil: the log needs no repair

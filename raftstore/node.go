@@ -142,7 +142,7 @@ type Node struct {
 	resignedTerm atomic.Uint64              // the last term in which this member has resigned
 	resigned     atomic.Pointer[Leadership] // the last other leader that has resigned; see leaderLoss
 
-	// instances has room for one. It is held while one instance of raft replaces another.
+	// instances is a semaphore of size 1. It is held while one instance of raft replaces another.
 	instances chan struct{}
 	current   atomic.Pointer[instance]
 	transfer  transferWatch
@@ -158,7 +158,7 @@ type Node struct {
 	cancel  context.CancelFunc
 	work    sync.WaitGroup
 	closing sync.Once
-	closed  error // set by closing
+	closed  error // the result of the first Close
 }
 
 // Open opens the log, applies its entries to the Machine up to the highest recorded commit

@@ -38,7 +38,7 @@ type campaign struct {
 	promised time.Time // when this member last promised a vote
 	asked    time.Time // when it last asked for a pre-vote
 	voting   time.Time // until when its request for votes may be pending
-	yielded  bool      // whether it has yielded to another member since asked
+	yielded  bool      // whether it has yielded to another member since its last pre-vote request
 
 	rivalTerm  uint64    // the newest term for which another member has announced that it stands
 	rivalUntil time.Time // how long to wait for that member's request

@@ -63,7 +63,7 @@ func toyCluster(t *testing.T, net *faultNet, n int, commitTimeout time.Duration)
 	return members
 }
 
-// quietCluster is a toyCluster that pushes no commits by itself.
+// quietCluster is a toyCluster that does not push commits automatically.
 func quietCluster(t *testing.T, net *faultNet, n int, commitTimeout time.Duration) []*toyMember {
 	t.Helper()
 	var conf raft.Configuration

@@ -7,7 +7,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/verdict"
 )
 
-// WantFinding looks for a state and words in one finding.
+// WantFinding asserts that the finding of a check has the given state and contains the given text.
 func WantFinding(t *testing.T, v *verdict.Verdict, check, state, words string) {
 	t.Helper()
 	for _, f := range v.Findings {

@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// hashTries bounds how often Hash tries, as its copy may end early.
+// hashTries limits the attempts of Hash. Each one reads a Backup, which may be aborted (ErrBackupEnded).
 const hashTries = 3
 
 // Hash returns etcd's checksum of the whole state file, as of the last Commit: CRC-32C over the
@@ -27,7 +27,8 @@ func (m *Machine) Hash() (sum uint32, err error) {
 	return sum, err
 }
 
-// hash hashes one copy. A lost record counts without its value, as it does on all members.
+// hash opens a Backup and hashes it. A record whose value the whole cluster has lost is hashed without
+// the value, so all members still agree. A value that is damaged or missing only here is an error.
 func (m *Machine) hash() (uint32, error) {
 	b, err := m.Backup()
 	if err != nil {
@@ -38,7 +39,7 @@ func (m *Machine) hash() (uint32, error) {
 	s := &fileScan{begin: func(bucket []byte) { h.Write(bucket) }}
 	s.record = func(bucket, k, v []byte) error {
 		if bytes.Equal(bucket, bucketMembersRemoved) {
-			v = removedValue // versions store different values for the same removal
+			v = removedValue // normalize: the stored value depends on the version that wrote it
 		}
 		if !tellsPosition(bucket, k) {
 			h.Write(k)
@@ -66,7 +67,8 @@ func tellsPosition(bucket, key []byte) bool {
 	return false
 }
 
-// with runs fn guarded on the copy. The copy cannot end meanwhile, so fn must be short.
+// with runs fn in the backup's read transaction, and turns a panic on a damaged page into an error.
+// The backup cannot be aborted or closed during the call, so fn must return quickly.
 func (b *Backup) with(fn func(*bbolt.Tx) error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -67,7 +67,7 @@ func TestMakeBackup_lostValue(t *testing.T) {
 	}
 }
 
-// A placeholder that only waits for its removal is no reason for a warning.
+// A placeholder that only waits for its removal does not cause a warning.
 func TestImport_compactedLoss(t *testing.T) {
 	m, path := copySource(t, true, false)
 	id := revisionKey(1100, 0)

@@ -14,7 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// manyKeys is a snapshot where each of 250 keys was written four times, in turns.
+// manyKeys is a snapshot where each of 250 keys was written four times, round-robin.
 func manyKeys(t *testing.T) *Snapshot {
 	t.Helper()
 	path := etcdFile(t, 7)

@@ -71,7 +71,7 @@ type session struct {
 	cause    error
 	queue    sendQueue
 	handover handover
-	probed   chan struct{} // closed at the answer to a ping sent after asked; or nil
+	probed   chan struct{} // closed at the answer to a ping sent since the probe began; or nil
 	asked    time.Duration // since the mesh's start
 }
 

@@ -19,7 +19,7 @@ func (b *beforeRead) GetLog(index uint64, l *raft.Log) error {
 }
 
 // An entry may be replaced while it is read, because a deposed leader may still replicate. That
-// is no damage, and the process continues.
+// is not damage, and the process continues.
 func TestLog_replacedWhileRead(t *testing.T) {
 	b := &beforeRead{newMemoryDisk(), func() {}}
 	s := openMemory(t, b, true)

@@ -74,7 +74,7 @@ func playReleased(t *testing.T, program, dir, script string, killed bool) string
 	return string(b)
 }
 
-// The released version and today's use one log in turns, with crashes in between that tear the
+// The released version and the current one alternate on one log, with crashes in between that tear the
 // last write. Each reads what the other wrote.
 func TestReleased_takesTurns(t *testing.T) { released.Each(t, takeTurns) }
 
