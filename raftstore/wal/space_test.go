@@ -52,7 +52,7 @@ func TestLog_lowSpace(t *testing.T) {
 		time.Sleep(2 * lowSpaceEvery)
 		check("the disk hangs", false, 0)
 		must(t, s.Flush(nil))
-		check("still low", true, 1)
+		check("the disk recovers", true, 1)
 
 		queryErr = errors.New("no answer")
 		time.Sleep(lowSpaceEvery)
