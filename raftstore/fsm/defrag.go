@@ -82,7 +82,7 @@ type defragChanges struct {
 	over  bool // the limit was exceeded, and the sets were dropped
 }
 
-// add keeps committed change sets for the next step. The caller holds commits of the file.
+// add keeps committed change sets for the next step. The caller holds commitMu of the file.
 func (k *defragChanges) add(sets []*changeSet, bytes int64) {
 	if k == nil || k.over {
 		return
@@ -95,7 +95,7 @@ func (k *defragChanges) add(sets []*changeSet, bytes int64) {
 	k.bytes += bytes
 }
 
-// drain returns the kept change sets and removes them. The caller holds commits of the file.
+// drain returns the kept change sets and removes them. The caller holds commitMu of the file.
 func (k *defragChanges) drain() ([]*changeSet, error) {
 	if k.over {
 		return nil, ErrOutrun
@@ -259,7 +259,7 @@ func (d *Defrag) takeChanges() ([]*changeSet, error) {
 	return d.drain()
 }
 
-// drain returns the committed changes that the new file lacks. The caller holds commits.
+// drain returns the committed changes that the new file lacks. The caller holds commitMu.
 func (d *Defrag) drain() ([]*changeSet, error) {
 	sets, err := d.f.defragging.drain()
 	sets, d.later = append(d.later, sets...), nil

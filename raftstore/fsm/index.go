@@ -55,7 +55,7 @@ const (
 	maxMeanwhile = 64 << 20
 )
 
-// savedIndex is the index beside a stateFile. stateFile.commits guards the fields that are not atomic.
+// savedIndex is the index beside a stateFile. stateFile.commitMu guards the fields that are not atomic.
 type savedIndex struct {
 	unsaved atomic.Int64 // records that a start would read from the file
 	bytes   atomic.Int64 // of them, since this start

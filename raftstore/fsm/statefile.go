@@ -24,7 +24,7 @@ import (
 // never get into another.
 type stateFile struct {
 	path    string                   // its path, or the one that it gets when it is installed
-	db      atomic.Pointer[bbolt.DB] // replaced by a defragmentation, with commits held
+	db      atomic.Pointer[bbolt.DB] // replaced by a defragmentation, with commitMu held
 	keys    *kv.Store
 	queue   queue
 	synced  atomic.Pointer[position]
@@ -293,7 +293,7 @@ func (f *stateFile) commitNext(txBytes int64) ([]*changeSet, error) {
 	return sets, nil
 }
 
-// write writes sets in one transaction. The caller holds commits.
+// write writes sets in one transaction. The caller holds commitMu.
 func (f *stateFile) write(sets []*changeSet) error {
 	if u := f.index.unread.Load(); u != nil {
 		if err := checkSpans(sets, u.Check); err != nil {

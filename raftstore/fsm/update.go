@@ -21,7 +21,7 @@ type spanCheck = func(first, last int64) error
 
 // update runs fn in a write transaction of the file in use, and commits it. Each page is checked before
 // bbolt reads it: fn must call its spanCheck before it changes the key bucket, and package digest covers the
-// other buckets. The caller holds commits. Error: ErrCorrupt.
+// other buckets. The caller holds commitMu. Error: ErrCorrupt.
 func (f *stateFile) update(fn func(*bbolt.Tx, spanCheck) error) error {
 	db := f.db.Load()
 	// If the newest meta page is lost, bbolt falls back to the previous commit, whose digests all match. So check it here.
@@ -62,7 +62,7 @@ func checkSpans(sets []*changeSet, check spanCheck) error {
 
 // unmapAfter counts the bytes of a commit, and unmaps the pages after each unmapEvery. Commits and reads map
 // pages that are rarely needed again, so the resident memory would grow to the size of the file. The caller
-// holds commits.
+// holds commitMu.
 func (f *stateFile) unmapAfter(bytes int64) {
 	if f.written += bytes; f.written >= unmapEvery {
 		f.written = 0

@@ -36,7 +36,7 @@ func (f *stateFile) packs(tx *bbolt.Tx) bool {
 	return f.compress && len(level) == 4 && binary.BigEndian.Uint32(level) >= PackedLevel
 }
 
-// compressor returns the Compressor for a commit, or nil. The caller holds commits.
+// compressor returns the Compressor for a commit, or nil. The caller holds commitMu.
 func (f *stateFile) compressor(tx *bbolt.Tx) (*kv.Compressor, error) {
 	if !f.packs(tx) {
 		return nil, nil

@@ -99,7 +99,7 @@ func (f *files) StoreLogs(logs []*raft.Log) error {
 	return f.list.recordSynced(tail.last())
 }
 
-// write writes a batch to a segment, and syncs it. f.changes is held.
+// write writes a batch to a segment, and syncs it. f.writeMu is held.
 func (f *files) write(s *segment, logs []*raft.Log, seal bool) error {
 	b, err := s.encode(f.buf, logs, seal)
 	if err == nil {
@@ -127,7 +127,7 @@ func (f *files) write(s *segment, logs []*raft.Log, seal bool) error {
 	return nil
 }
 
-// tail returns the segment for the entry at index. It begins a new one if needed. f.changes is
+// tail returns the segment for the entry at index. It begins a new one if needed. f.writeMu is
 // held.
 func (f *files) tail(index uint64) (*segment, error) {
 	if f.opts.ReadOnly {
@@ -209,7 +209,7 @@ func (f *files) rotate() {
 }
 
 // replace replaces the segments of the log, durably. It adds a new segment that begins with the
-// entry next, unless next is 0. f.changes is held.
+// entry next, unless next is 0. f.writeMu is held.
 func (f *files) replace(segments []segment, next uint64) error {
 	now := time.Now()
 	for i := range segments {

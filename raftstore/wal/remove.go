@@ -121,7 +121,7 @@ func (s *Log) Reset(after uint64) error {
 	return err
 }
 
-// empty removes all entries. The log continues after the given index. s.changes is held.
+// empty removes all entries. The log continues after the given index. s.removeMu is held.
 func (s *Log) empty(after uint64) error {
 	s.mu.Lock()
 	s.pauseWriter()

@@ -157,7 +157,7 @@ func (s *Log) Repair(damage error, keep uint64) (string, error) {
 	return strings.Join(report, "; "), nil
 }
 
-// repairSegment replaces a damaged segment. s.changes is held.
+// repairSegment replaces a damaged segment. s.removeMu is held.
 func (s *Log) repairSegment(f *files, path string, keep uint64) (string, error) {
 	s.mu.Lock()
 	s.pauseWriter()
