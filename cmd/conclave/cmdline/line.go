@@ -188,11 +188,12 @@ func (l *Line) last() string {
 
 func (l *Line) takeWord(word string) error {
 	topics := []string{TopicCommands, TopicFlags, TopicOptions}
+	isTopic := word == TopicOptions || (l.Help && slices.Contains(topics, word))
 	switch {
 	case word == "help":
 		l.Help = true
 		return nil
-	case len(l.Words) == 0 && (word == TopicOptions || (l.Help && slices.Contains(topics, word))):
+	case len(l.Words) == 0 && isTopic:
 		l.Help = true
 		l.Topic = word
 		return nil

@@ -20,7 +20,10 @@ type unused struct {
 }
 
 func (u unused) appliesTo(path string) bool {
-	return (u.commands == nil && path != "doctor" && path != "reset") || slices.Contains(u.commands, path)
+	if u.commands == nil {
+		return path != "doctor" && path != "reset"
+	}
+	return slices.Contains(u.commands, path)
 }
 
 // connectionFlags returns the global flags that configure a connection, without the given ones.

@@ -73,7 +73,11 @@ func TestReportIgnored_commands(t *testing.T) {
 			if strings.Contains(got, "secret") {
 				t.Errorf("the warning has a secret: %s", got)
 			}
-			if (c.want == "" && got != "") || (c.want != "" && (!strings.HasPrefix(got, "Warning: ignoring "+c.want) || strings.Count(got, "\n") != 1)) {
+			matches := got == ""
+			if c.want != "" {
+				matches = strings.HasPrefix(got, "Warning: ignoring "+c.want) && strings.Count(got, "\n") == 1
+			}
+			if !matches {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})

@@ -16,7 +16,9 @@ func TestTTLSeconds_forms(t *testing.T) {
 		set := flag.NewFlagSet("", flag.ContinueOnError)
 		set.String("ttl", text, "")
 		got, err := ttlSeconds(cli.NewContext(nil, set, nil))
-		if (got != want && err == nil) || (err == nil) != (want > 0) || (err != nil && exit.Code(err) != exit.BadArgs) {
+		wrongValue := got != want && err == nil
+		wrongExitCode := err != nil && exit.Code(err) != exit.BadArgs
+		if wrongValue || (err == nil) != (want > 0) || wrongExitCode {
 			t.Errorf("%q: got %d, %v; want %d", text, got, err, want)
 		}
 	}

@@ -143,7 +143,9 @@ func (d *dev) removeAll(ctx context.Context) error {
 	}
 	// Report what remains, except the lock file and a bin directory with only the binary.
 	for _, e := range entries {
-		if files, _ := os.ReadDir(d.dir.path(e.Name())); e.Name() != ".lock" && (d.dir.path(e.Name()) != d.dir.binPath() || len(files) > 1) {
+		files, _ := os.ReadDir(d.dir.path(e.Name()))
+		onlyBinary := d.dir.path(e.Name()) == d.dir.binPath() && len(files) <= 1
+		if e.Name() != ".lock" && !onlyBinary {
 			d.out.line("", "not deleted, because conclave dev did not create it: %s", d.dir.path(e.Name()))
 		}
 	}

@@ -52,7 +52,11 @@ func contextName(store contexts.Store, dir devDir) (string, error) {
 		switch {
 		case err != nil && !errors.Is(err, contexts.ErrNotFound):
 			return "", err
-		case name != current && (err != nil || (c.DevDir != "" && missing(c.DevDir))):
+		case name == current:
+			continue
+		case errors.Is(err, contexts.ErrNotFound):
+			return name, nil
+		case c.DevDir != "" && missing(c.DevDir): // its cluster was deleted
 			return name, nil
 		}
 	}

@@ -61,7 +61,9 @@ func (f *settingsFile) scalarText(flag Flag, value *yaml.Node) string {
 // milliseconds: as nanoseconds it is below 10 ms, or not a whole number of milliseconds.
 func (f *settingsFile) checkNanoseconds(flag Flag, value *yaml.Node) {
 	n, err := strconv.ParseInt(yamlNumber(value), 10, 64)
-	if d := time.Duration(n); err == nil && d > 0 && (d < 10*time.Millisecond || d%time.Millisecond != 0) {
+	d := time.Duration(n)
+	implausible := d < 10*time.Millisecond || d%time.Millisecond != 0
+	if err == nil && d > 0 && implausible {
 		f.to.Warnings = append(f.to.Warnings, fmt.Sprintf("%s, line %d: %s: %d has no unit and means %[4]d nanoseconds, as in etcd; add the unit that you mean, as in %[4]ds or %[4]dms",
 			f.path, value.Line, flag.Name, n))
 	}

@@ -82,7 +82,8 @@ func runImport(c *cli.Context) error {
 
 	j := &importJob{planJob: job, from: from, set: set, full: set.FullKeys(prefix)}
 	j.KeepOthers = !c.Bool("prune")
-	j.values = j.values || (!c.IsSet("values") && !c.Bool("yes"))
+	diffByDefault := !c.IsSet("values") && !c.Bool("yes")
+	j.values = j.values || diffByDefault
 	j.resume = j.resumeLine
 	j.Report = j.check
 	return j.run(c, j.preview)

@@ -39,7 +39,8 @@ func TestCompareMembers(t *testing.T) {
 		for _, p := range missing {
 			missingNames = append(missingNames, p.Name)
 		}
-		if strings.Join(surplusNames, " ") != c.surplus || strings.Join(missingNames, " ") != c.missing || (err == nil) != (c.err == "") || (err != nil && !strings.Contains(err.Error(), c.err)) {
+		wrongMessage := err != nil && !strings.Contains(err.Error(), c.err)
+		if strings.Join(surplusNames, " ") != c.surplus || strings.Join(missingNames, " ") != c.missing || (err == nil) != (c.err == "") || wrongMessage {
 			t.Errorf("%s: surplus %q, missing %q, %v; want %q, %q, %q", c.desired, surplusNames, missingNames, err, c.surplus, c.missing, c.err)
 		}
 	}

@@ -80,8 +80,9 @@ func resolveReadmit(ctx context.Context, cl *clientv3.Client, arg string) (targe
 		}
 	}
 
+	tooShortForID := name == "" && len(arg) < minIDDigits
 	switch {
-	case nameCounts[arg] > 0 || (name == "" && len(arg) < minIDDigits):
+	case nameCounts[arg] > 0 || tooShortForID:
 		return arg, arg
 	case name != "" && nameCounts[name] == 1:
 		return name, name

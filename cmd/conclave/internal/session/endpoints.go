@@ -70,7 +70,8 @@ func (s *Session) findEndpoints() error {
 
 	// Certificate flags imply TLS. With etcdctl's default, a DNS response could downgrade the
 	// connection to plaintext.
-	if s.CLI.Bool("insecure-discovery") && (!s.hasCertificates() || s.CLI.IsSet("insecure-discovery")) {
+	plaintextAllowed := !s.hasCertificates() || s.CLI.IsSet("insecure-discovery")
+	if s.CLI.Bool("insecure-discovery") && plaintextAllowed {
 		s.Endpoints = found.Plain
 		return nil
 	}

@@ -30,8 +30,10 @@ type source struct {
 // findSource lists the store, if the argument is one.
 func findSource(c *cli.Context, arg string) (s source, err error) {
 	s.path = arg
-	if info, err := os.Stat(arg); !strings.Contains(arg, "://") && (err != nil || !info.IsDir()) {
-		return s, nil //nolint:nilerr // the reader of the file reports it
+	info, statErr := os.Stat(arg)
+	isDirectory := statErr == nil && info.IsDir()
+	if !isDirectory && !strings.Contains(arg, "://") {
+		return s, nil // the caller reports a missing file when it opens it
 	}
 	if s.store, s.name, err = session.StoreAccess(c).Find(arg); err != nil || s.name != (backup.Name{}) {
 		return s, err
