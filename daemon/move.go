@@ -71,6 +71,7 @@ func (mv *mover) announceMove(ctx context.Context) error {
 
 	// Members that exchange their addresses each wait for another one to free its own.
 	deadline := time.Now().Add(vacateTimeouts * mv.host.Config.ElectionTimeout)
+	mayBeReleased := func() bool { return mv.host.FoundByAddress() || time.Now().Before(deadline) || !mv.holderRuns() }
 	for first := true; ; first = false {
 		err := mv.commitMove(ctx)
 		if first && errors.Is(err, member.ErrPeerURLExists) {
@@ -82,7 +83,7 @@ func (mv *mover) announceMove(ctx context.Context) error {
 			return nil
 		case ctx.Err() != nil:
 			return nil
-		case errors.Is(err, member.ErrPeerURLExists) && (mv.host.FoundByAddress() || time.Now().Before(deadline) || !mv.holderRuns()):
+		case errors.Is(err, member.ErrPeerURLExists) && mayBeReleased():
 			// Another member holds the new URLs, but may still move. Release the old ones, and retry.
 			if err = mv.vacate(ctx); err == nil && wait.For(ctx, moveRetryInterval) {
 				continue

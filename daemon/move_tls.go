@@ -35,7 +35,9 @@ func (mv *mover) mayDialPlain(id uint64) bool {
 		return !config.AllSecure(mv.host.ID.PeerURLs) && !mv.plainPeers.Load()
 	}
 	members := table.View().Members
-	if self, ok := members.Get(mv.host.ID.MemberID); !config.AllSecure(mv.host.ID.PeerURLs) && (!ok || !config.AllSecure(self.PeerURLs)) {
+	self, ok := members.Get(mv.host.ID.MemberID)
+	publishedTLS := ok && config.AllSecure(self.PeerURLs)
+	if !config.AllSecure(mv.host.ID.PeerURLs) && !publishedTLS {
 		return true
 	}
 	m, ok := members.Get(id)

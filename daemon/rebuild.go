@@ -118,8 +118,11 @@ func (rp *repairer) checkState() (err error) {
 	}
 
 	log, err := raftstore.Extent(rp.host.Dir.WAL, rp.host.Dir.StatePath())
-	if err != nil || (log.After == 0 && log.Last > 0) {
+	if err != nil {
 		return nil //nolint:nilerr // opening the log reports it
+	}
+	if log.After == 0 && log.Last > 0 {
+		return nil // the log is complete, so replaying it rebuilds the state
 	}
 	return fmt.Errorf("%w: %w", raftstore.ErrLogAheadOfState, missing)
 }

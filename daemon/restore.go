@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -94,21 +93,25 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 	}()
 
 	r.self = *r.restoring.Load()
-	if r.request, r.invalid = restoreRequest(r.host); !r.request.Time.IsZero() {
+	r.request, r.invalid = restoreRequest(r.host)
+	if !r.request.Time.IsZero() {
 		r.self.Time = r.request.Time.Unix()
 	}
 
 	// Exchange status with the other hosts and take one step, until act returns an error. Success is errAgain.
-	for loggedReason := ""; ; {
+	var loggedReason string
+	for {
 		r.restoring.Store(new(r.self))
-		next := restore.Decide(r.self, r.askHosts(ctx, client), r.host.Config.RestoreIncarnation != "")
+		branchSelected := r.host.Config.RestoreIncarnation != ""
+		next := restore.Decide(r.self, r.askHosts(ctx, client), branchSelected)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 
-		waits := next.Action == restore.Wait || (next.Action == restore.List && next.Reason != "")
+		relisting := next.Action == restore.List && next.Reason != ""
+		waiting := next.Action == restore.Wait || relisting
 		r.missing(next.Reason)
-		if waits && next.Reason != loggedReason && r.self.Phase != restore.Failed {
+		if waiting && next.Reason != loggedReason && r.self.Phase != restore.Failed {
 			loggedReason = next.Reason
 			r.log.Info().Str("missing", next.Reason).Msg("waiting for the other hosts to restore")
 		}
@@ -147,7 +150,10 @@ func (r *restorer) act(ctx context.Context, next restore.Decision, candidate *jo
 		if err := candidate.Confirm(ctx); err != nil {
 			return err
 		}
-		return cmp.Or(r.host.Dir.CommitStaged(), fmt.Errorf("the data directory was restored; %w", errAgain))
+		if err := r.host.Dir.CommitStaged(); err != nil {
+			return err
+		}
+		return fmt.Errorf("the data directory was restored; %w", errAgain)
 	}
 
 	// Keep running after a local failure, so that the other hosts can read its reason.
@@ -163,9 +169,11 @@ func (r *restorer) list(ctx context.Context) error {
 	if r.invalid != nil {
 		return r.invalid
 	}
-	if r.self.Offer.Text != "" && !wait.For(ctx, relistPause) {
+	listedBefore := r.self.Offer.Text != ""
+	if listedBefore && !wait.For(ctx, relistPause) {
 		return ctx.Err()
 	}
+
 	plan, err := restore.Choose(ctx, r.request)
 	if err != nil {
 		return adviseKey(err)

@@ -163,7 +163,8 @@ func (a *attempt) openState(context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--data-dir %q: %w", a.host.Dir.Path, err)
 	}
-	if err := a.resolveFirstState(machine.View().ClusterVersion != "" || (a.host.ID.Incarnation != "" && a.ranBefore)); err != nil {
+	clusterFormed := machine.View().ClusterVersion != "" || (a.host.ID.Incarnation != "" && a.ranBefore)
+	if err := a.resolveFirstState(clusterFormed); err != nil {
 		return errors.Join(err, machine.Close())
 	}
 	if err := a.security.checkUnusedCAs(machine.View()); err != nil {
