@@ -70,7 +70,7 @@ func (a *attempt) withoutUnavailable(ports api.ListenConfig) api.ListenConfig {
 	return ports
 }
 
-// refusedBySystem tells a port that is not available from an address that is not valid.
+// refusedBySystem distinguishes an unavailable port from an invalid address.
 func refusedBySystem(err error) bool { return errors.As(err, new(syscall.Errno)) }
 
 // doWithoutPort handles the failure to open the port of a side feature. It only stops a founding member.

@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// restorePoll is the time between two rounds of questions to the other hosts.
+	// restorePoll is how often the status of the other hosts is polled.
 	restorePoll = 250 * time.Millisecond
 	// relistPause is the time between listings while the hosts see different backups.
 	relistPause = time.Second
@@ -32,7 +32,8 @@ const (
 	failureNotice = 30 * time.Second
 )
 
-// restoreStatus returns this host's answer to the others. The ID is complete before the peer port is served.
+// restoreStatus returns the status that this host reports to its peers. The identity is fully
+// initialized before the peer port accepts requests.
 func (r *restorer) restoreStatus() restore.Status {
 	id := r.host.Recorded()
 	switch current := r.restoring.Load(); {
@@ -49,26 +50,27 @@ func (r *restorer) restoreStatus() restore.Status {
 	return restore.Status{Phase: restore.Other, Reason: "it is starting, and does not restore with --restore-from"}
 }
 
-// A restorer carries out the decisions of restore.Decide, for an empty host with --restore-from.
+// A restorer restores an empty host from --restore-from. The hosts poll each other's status, agree on one
+// backup, stage it, and commit it once their state hashes match. restore.Decide chooses each step.
 type restorer struct {
 	host        *host.Host
 	log         zerolog.Logger
-	missing     func(string) // reports what the start waits for
+	missing     func(string) // reports what startup is waiting for
 	memberLabel func(id uint64) string
 	background  func(func(context.Context))
 
-	// restoring is the copy of self that other hosts receive. It is nil unless this attempt restores.
+	// restoring is the copy of the status that is served to peers. It is nil unless a restore is in progress.
 	restoring atomic.Pointer[restore.Status]
 	self      restore.Status
 	request   restore.Request
-	invalid   error // why the request cannot be made; it only matters if the hosts are to restore
+	invalid   error // from parsing the restore flags; reported only if a restore is needed
 	plan      restore.Plan
 	built     datadir.Restored
 	// failedAt is when the phase became Failed.
 	failedAt time.Time
 }
 
-// restoreBackup does nothing unless the decision was start.Restore.
+// restoreBackup runs the restorer if the startup action is start.Restore.
 func (a *attempt) restoreBackup(ctx context.Context) error {
 	if a.step.Action != start.Restore {
 		return nil
@@ -79,7 +81,8 @@ func (a *attempt) restoreBackup(ctx context.Context) error {
 // run restores a backup together with the other hosts, and then returns errAgain.
 func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err error) {
 	plan := r.host.ID.Plan()
-	plan.Self = ^plan.Self // members would refuse the ID that this host had before it lost its data
+	// Connect under a different ID: running members would reject the one that this host had before it lost its data.
+	plan.Self = ^plan.Self
 	client, err := r.host.Client(plan)
 	if err != nil {
 		return err
@@ -98,7 +101,7 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 		r.self.Time = r.request.Time.Unix()
 	}
 
-	// Exchange status with the other hosts and take one step, until act returns an error. Success is errAgain.
+	// Each iteration publishes this host's status, polls the others, and executes one step.
 	var loggedReason string
 	for {
 		r.restoring.Store(new(r.self))
@@ -122,7 +125,8 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 	}
 }
 
-// act takes one step. It returns an error to end the start.
+// act executes one step. A non-nil error ends the restore: after a successful commit it wraps errAgain,
+// which restarts the member from the restored data.
 func (r *restorer) act(ctx context.Context, next restore.Decision, candidate *join.Candidate) (err error) {
 	switch next.Action {
 	case restore.Wait:
@@ -165,6 +169,7 @@ func (r *restorer) act(ctx context.Context, next restore.Decision, candidate *jo
 	return nil
 }
 
+// list selects a backup from the store, and proposes it unless it is older than the current proposal.
 func (r *restorer) list(ctx context.Context) error {
 	if r.invalid != nil {
 		return r.invalid
@@ -186,6 +191,7 @@ func (r *restorer) list(ctx context.Context) error {
 	return nil
 }
 
+// build restores the selected backup into a staging directory, and records its state hash.
 func (r *restorer) build(ctx context.Context) (err error) {
 	r.log.Info().Str("backup", r.self.Offer.Text).Msg("the hosts are empty and agree on a backup; restoring it")
 	r.missing("this host is downloading and replaying the backup")
@@ -226,6 +232,7 @@ func (r *restorer) askHosts(ctx context.Context, client *host.Client) []restore.
 	return statuses
 }
 
+// askHost returns the status of one host. Only a host that accepts no connections is reported as Absent.
 func (r *restorer) askHost(ctx context.Context, client *host.Client, url string) (s restore.Status) {
 	requestCtx, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 	defer cancel()
@@ -238,7 +245,7 @@ func (r *restorer) askHost(ctx context.Context, client *host.Client, url string)
 			return restore.Status{Phase: restore.Absent, Reason: probeErr.Error()}
 		}
 		return restore.Status{Phase: restore.Other, Reason: "it accepts connections, but the request failed: " + err.Error()}
-	case reply.Code == http.StatusNotFound && reply.Header.Get(host.ClusterIDHeader) != "": // an earlier version
+	case reply.Code == http.StatusNotFound && reply.Header.Get(host.ClusterIDHeader) != "": // a member too old to have this endpoint
 		return restore.Status{Phase: restore.Member}
 	case reply.Code != http.StatusOK || json.Unmarshal(reply.Body, &s) != nil || s.Phase == restore.Absent:
 		return restore.Status{Phase: restore.Other, Reason: "it responds with " + reply.Status}

@@ -169,7 +169,7 @@ func (w *watcher) decideAgain(duplicate error, listed bool) {
 	}
 }
 
-// evidence returns what this member knows without asking anybody.
+// evidence returns this member's local state, without querying its peers.
 func (w *watcher) evidence() start.Evidence {
 	e := w.host.Evidence()
 	e.Discovery = w.discovery
