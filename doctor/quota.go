@@ -55,10 +55,11 @@ func quotas(all []Member) (f Finding) {
 			diskLimit = math.MaxInt64
 		}
 
+		diskFillsFirst := quota <= 0 || diskLimit < quota
 		switch {
 		case diskLimit == 0: // deleting keys cannot help
 			f.Add(health.NoSpaceForCopy.New(health.Args{"member": m.label()}))
-		case used > diskLimit/5*4 && (quota <= 0 || diskLimit < quota): // above 80% of the disk's limit, which is reached before the quota
+		case used > diskLimit/5*4 && diskFillsFirst: // above 80% of the disk's limit
 			f.Add(health.DatabaseNearDisk.New(health.Args{"member": m.label(), "used": sizeText(used), "limit": sizeText(diskLimit)}))
 		case quota > 0 && float64(used) > float64(quota)*nearlyFull:
 			limitText := "half of the space"

@@ -38,7 +38,7 @@ func (s *summary) collect() {
 		r := s.result(check)
 		s.results[check.Name] = r
 		for _, c := range r.Conditions {
-			s.conditions = append(s.conditions, found{c, check.Name})
+			s.conditions = append(s.conditions, found{Condition: c, check: check.Name})
 		}
 	}
 }
@@ -59,8 +59,9 @@ func (s *summary) result(check Check) Result {
 	f := s.finding(check.Name)
 	r := Result{State: f.GetState(), Note: f.GetNote()}
 
+	hasConditions := f != nil && len(f.GetConditions()) >= len(f.GetProblems())
 	switch {
-	case f != nil && len(f.GetConditions()) >= len(f.GetProblems()):
+	case hasConditions:
 		for _, c := range f.GetConditions() {
 			r.Conditions = append(r.Conditions, health.FromProto(c))
 		}
