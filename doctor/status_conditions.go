@@ -9,7 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// found is a condition with the name of the check that found it.
+// found is a condition and the name of the check that reported it.
 type found struct {
 	health.Condition
 	check string
@@ -27,7 +27,8 @@ func Findings(ctx context.Context, reports []Member) (out []*conclavepb.Overview
 	return out
 }
 
-// collect lists the conditions of the checks.
+// collect records the result and conditions of each member check. It skips the liveness checks,
+// which the member table already covers.
 func (s *summary) collect() {
 	s.results = map[string]Result{}
 	for _, check := range All() {
@@ -43,7 +44,7 @@ func (s *summary) collect() {
 	}
 }
 
-// finding returns what the overview says about a check, or nil.
+// finding returns the overview's finding for a check, or nil.
 func (s *summary) finding(check string) *conclavepb.OverviewFinding {
 	for _, f := range s.Overview.GetFindings() {
 		if f.GetCheck() == check {
@@ -53,8 +54,8 @@ func (s *summary) finding(check string) *conclavepb.OverviewFinding {
 	return nil
 }
 
-// result returns the outcome of a check. A starting member sends none, and version 0.2.0 sends problems without
-// a severity, so then the check runs here.
+// result returns the outcome of a check. It uses the server's finding if possible, and otherwise runs the
+// check locally: a starting member sends no findings, and version 0.2.0 sends problems without a severity.
 func (s *summary) result(check Check) Result {
 	f := s.finding(check.Name)
 	r := Result{State: f.GetState(), Note: f.GetNote()}
@@ -65,7 +66,7 @@ func (s *summary) result(check Check) Result {
 		for _, c := range f.GetConditions() {
 			r.Conditions = append(r.Conditions, health.FromProto(c))
 		}
-	case check.Name == "feature-level": // an overview does not have the levels
+	case check.Name == "feature-level": // cannot run locally: the overview lacks the feature levels
 		for _, text := range f.GetProblems() {
 			r.Add(health.UpgradeUnfinished.Text(text))
 		}
@@ -89,8 +90,8 @@ func (s *summary) withCode(kind health.Kind) (conditions []health.Condition) {
 	return conditions
 }
 
-// label returns the label of the condition's line among the details, or "" if it has none. A warning is a detail
-// too, so that older commands show it.
+// label returns the condition's label in the details section of conclave status, or "" if it is not shown
+// there. Warnings are included so that older clients display them.
 func (c found) label() string {
 	switch {
 	case c.Severity.LowersHealth(), c.Kind().Label == health.ClientsLabel:
@@ -103,10 +104,10 @@ func (c found) label() string {
 	return c.Kind().Label
 }
 
-// labelOrder is the order of the last details. Other labels precede them.
+// labelOrder is the display order of detail lines. Labels that are not listed sort first.
 var labelOrder = []string{"Upgrade", "Revocation", "Adoption", "Old clients", "Note", "Warning"}
 
-// labeled adds the conditions that have a line of their own.
+// labeled adds a detail line for each condition that has a label.
 func (s *summary) labeled() {
 	sorted := slices.SortedStableFunc(slices.Values(s.conditions), func(a, b found) int {
 		return slices.Index(labelOrder, a.label()) - slices.Index(labelOrder, b.label())
@@ -122,8 +123,8 @@ func (s *summary) conditionDetail(label string, c health.Condition) {
 	s.detail(label, Warning, c.Error()).Condition = c.Proto()
 }
 
-// faults adds the conditions that lower the health. Checks that could not run matter only if no other reason
-// explains that.
+// faults adds a reason for each condition that degrades the cluster's health. Required checks that could not
+// run are reported only if there is no other reason, since a known fault is their likely cause.
 func (s *summary) faults() {
 	for _, c := range s.conditions {
 		if c.Severity.LowersHealth() {
