@@ -25,10 +25,11 @@ func (w *world) complete(plan formation.Plan) bool {
 // consents to one plan, and a plan that was given up never gets all consents.
 func (w *world) checkDecision(h *host, d formation.Decision) {
 	v := h.round.view
-	if slices.ContainsFunc(v.Hosts, func(s formation.Status) bool {
+	outdated := func(s formation.Status) bool {
 		current := w.hostOf(s.Ticket)
 		return current.process == nil || current.status.Consented != s.Consented || !current.status.Plan.Equal(s.Plan)
-	}) {
+	}
+	if slices.ContainsFunc(v.Hosts, outdated) {
 		w.count("decision on an outdated status")
 	}
 
@@ -39,8 +40,9 @@ func (w *world) checkDecision(h *host, d formation.Decision) {
 		if old, used := w.consents[key]; used && !old.Equal(d.Plan) {
 			w.failf("%s consents to two plans with one ticket", h.name)
 		}
-		if len(v.Unknown) > 0 || len(v.Silent) > w.founders/2 || slices.ContainsFunc(v.Hosts, func(s formation.Status) bool { return s.Phase != formation.Blank }) {
-			w.failf("%s consents although the hosts that it asked may have a cluster", h.name)
+		peerKnowsCluster := slices.ContainsFunc(v.Hosts, func(s formation.Status) bool { return s.Phase != formation.Blank })
+		if len(v.Unknown) > 0 || len(v.Silent) > w.founders/2 || peerKnowsCluster {
+			w.failf("%s consents although its peers may already have formed a cluster", h.name)
 		}
 
 		if len(v.Silent) > 0 {
@@ -64,7 +66,7 @@ func (w *world) checkDecision(h *host, d formation.Decision) {
 	}
 
 	if slices.ContainsFunc(w.released, w.complete) {
-		w.failf("a plan that a host gave up has all consents")
+		w.failf("an abandoned plan has the consent of all its hosts")
 	}
 }
 
@@ -79,7 +81,7 @@ func (w *world) checkFounding(h *host, plan formation.Plan) {
 
 // track records what is true when the leader observes.
 func (w *world) track(discovered answer) {
-	useful := slices.ContainsFunc(w.seats, func(s *seat) bool { return discovered.listed.has(s.host) && w.connected(w.leader, s) })
+	credible := slices.ContainsFunc(w.seats, func(s *seat) bool { return discovered.listed.has(s.host) && w.connected(w.leader, s) })
 	for _, s := range w.seats {
 		if !w.healthy(s) {
 			s.lastUnhealthy = w.now
@@ -87,10 +89,10 @@ func (w *world) track(discovered answer) {
 		if w.connected(w.leader, s) {
 			s.lastConnected = w.now
 		}
-		if !useful || discovered.listed.has(s.host) {
+		if !credible || discovered.listed.has(s.host) {
 			s.lastListed = w.now
 		}
-		if !useful && w.now-s.lastConnected == w.policy.DeadAfter+w.policy.Pause {
+		if !credible && w.now-s.lastConnected == w.policy.DeadAfter+w.policy.Pause {
 			w.count("kept despite useless discovery")
 		}
 	}
@@ -110,8 +112,13 @@ func (w *world) checkAction(kind autopilot.Kind, h *host, discovered answer) {
 		if past := w.leader.additions; len(past) >= autopilot.MaxAdditions && w.now-past[len(past)-autopilot.MaxAdditions] < autopilot.AdditionWindow {
 			w.failf("adding %s exceeds the rate limit", h.name)
 		}
-		if s != nil || !discovered.listed.has(h) || len(w.with(autopilot.Learner)) >= w.policy.MaxLearners {
-			w.failf("%s is a member already, is not in discovery, or is one learner too many", h.name)
+		switch {
+		case s != nil:
+			w.failf("added %s, which is already a member", h.name)
+		case !discovered.listed.has(h):
+			w.failf("added %s, which is not in discovery", h.name)
+		case len(w.with(autopilot.Learner)) >= w.policy.MaxLearners:
+			w.failf("adding %s exceeds the learner limit", h.name)
 		}
 	case autopilot.Promote:
 		w.checkPromotion(s)
@@ -138,7 +145,7 @@ func (w *world) checkPromotion(s *seat) {
 	case len(voters) == w.size && w.relieves(s.host) && !slices.ContainsFunc(voters, func(v *seat) bool { return !w.healthy(v) }):
 		w.count("promote to spread")
 	default:
-		w.failf("%s is promoted beside %d voters, and the target size is %d", s.host.name, len(voters), w.size)
+		w.failf("%s was promoted with %d voters and a target size of %d", s.host.name, len(voters), w.size)
 	}
 }
 
@@ -158,9 +165,14 @@ func (w *world) relieves(h *host) bool {
 func (w *world) justifyRemoval(s *seat, discovered answer) string {
 	p := w.policy
 	voter := s.role == autopilot.Voter
-	waiting := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !(w.leader.standbys & discovered.listed).has(h) })
-	substitute := (!voter && len(waiting) > 0) ||
-		(voter && slices.ContainsFunc(w.with(autopilot.Learner), func(l *seat) bool { return w.healthyFor(l, p.Stable) }))
+	listedStandbys := w.leader.standbys & discovered.listed
+	waiting := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !listedStandbys.has(h) })
+
+	// A waiting host can replace a learner, but only a stable learner can replace a voter.
+	replaceable := len(waiting) > 0
+	if voter {
+		replaceable = slices.ContainsFunc(w.with(autopilot.Learner), func(l *seat) bool { return w.healthyFor(l, p.Stable) })
+	}
 	down := w.now - s.lastConnected
 	unlisted := w.now - s.lastListed
 
@@ -173,15 +185,15 @@ func (w *world) justifyRemoval(s *seat, discovered answer) string {
 		w.failf("%s is removed although it is running and reachable", s.host.name)
 	case s.lost && discovered.listed.has(s.host):
 		return "a wiped member"
-	case substitute && down >= p.DeadAfter:
+	case replaceable && down >= p.DeadAfter:
 		return "a dead member"
-	case substitute && min(down, unlisted) >= p.GoneAfter:
+	case replaceable && min(down, unlisted) >= p.GoneAfter:
 		return "a departed member"
 	case min(down, unlisted) >= p.DeadAfter:
 		return "without a substitute"
 	}
 
-	w.failf("%s is removed after %s down and %s missing from discovery; substitute: %t", s.host.name, down, unlisted, substitute)
+	w.failf("%s is removed after %s down and %s missing from discovery; replaceable: %t", s.host.name, down, unlisted, replaceable)
 	return ""
 }
 
@@ -196,7 +208,8 @@ func (w *world) checkQuorum(s *seat) {
 	marginAfter := func(up func(*seat) bool) int {
 		old := s.role
 		defer func() { s.role = old }()
-		if s.role = autopilot.Voter; old == autopilot.Voter {
+		s.role = autopilot.Voter
+		if old == autopilot.Voter {
 			s.role = autopilot.Learner
 		}
 		return w.margin(up)
@@ -205,10 +218,10 @@ func (w *world) checkQuorum(s *seat) {
 	up := func(o *seat) bool { return w.connected(w.leader, o) }
 	voters := len(w.with(autopilot.Voter))
 	if voters > 1 && marginAfter(w.healthy) < 0 {
-		w.failf("the healthy voters are no quorum after the change of %s", s.host.name)
+		w.failf("no healthy quorum after promoting or removing %s", s.host.name)
 	}
 	if current, next := w.margin(up), marginAfter(up); next < min(current, (w.size-1)/2) {
-		w.failf("the change of %s lowers the tolerated failures from %d to %d, and the target size is %d", s.host.name, current, next, w.size)
+		w.failf("promoting or removing %s lowers the failure tolerance from %d to %d, and the target size is %d", s.host.name, current, next, w.size)
 	}
 
 	for _, victim := range w.seats {
@@ -221,7 +234,7 @@ func (w *world) checkQuorum(s *seat) {
 		case voters == 3 && s.role == autopilot.Voter && w.size < 3:
 			w.count("inherent risk: 3 to 2 voters")
 		default:
-			w.failf("the change of %s costs the quorum if %s crashes", s.host.name, victim.host.name)
+			w.failf("promoting or removing %s loses the quorum if %s crashes", s.host.name, victim.host.name)
 		}
 		return
 	}
@@ -232,9 +245,11 @@ func (w *world) needsOperator() string {
 	lost := func(t formation.Ticket) bool { return w.destroyed[t.Instance] }
 	switch {
 	case !w.reckless:
+		return ""
 	case w.plan != nil && w.margin(func(s *seat) bool { return !s.lost }) < 0:
 		return "faults destroyed the disks of a quorum"
 	case w.term > 0 || w.now < w.healed+time.Minute:
+		return "" // the cluster has formed, or still has time to form
 	case slices.ContainsFunc(w.hosts, func(h *host) bool { return slices.ContainsFunc(w.load(h).Consent, lost) }):
 		return "a founder lost its disk before the first election"
 	}
@@ -257,8 +272,12 @@ func (w *world) unfinished() string {
 
 	learners := 0
 	for _, s := range w.seats {
-		switch voter := s.role == autopilot.Voter; {
-		case !s.running() && (voter || !s.host.terminated || (s.started && !s.host.lingers)):
+		voter := s.role == autopilot.Voter
+		// Autopilot prunes a terminated learner only if it had started and has left discovery.
+		prunable := s.started && !s.host.lingers
+		mayRemain := !voter && s.host.terminated && !prunable
+		switch {
+		case !s.running() && !mayRemain:
 			return s.host.name + " is still a member"
 		case voter && s.host.priority > w.leader.priority:
 			return s.host.name + " should lead"
@@ -269,7 +288,8 @@ func (w *world) unfinished() string {
 
 	living := w.living()
 	for _, h := range living {
-		if (h.seat == nil || h.seat.role != autopilot.Voter) && w.relieves(h) {
+		voter := h.seat != nil && h.seat.role == autopilot.Voter
+		if !voter && w.relieves(h) {
 			return h.name + " would spread the zones"
 		}
 	}

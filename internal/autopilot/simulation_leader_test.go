@@ -104,8 +104,12 @@ func (w *world) elect(h *host) {
 
 // stepRaft elects leaders. One that has lost its quorum may not notice for a while.
 func (w *world) stepRaft() {
-	if l := w.leader; l != nil && (l.seat == nil || !l.seat.running() || (!w.canLead(l) && w.oneIn(2))) {
-		w.leader = nil
+	if l := w.leader; l != nil {
+		stopped := l.seat == nil || !l.seat.running()
+		stepsDown := !stopped && !w.canLead(l) && w.oneIn(2)
+		if stopped || stepsDown {
+			w.leader = nil
+		}
 	}
 	if w.leader == nil && w.plan != nil {
 		if h := pick(w, w.seats...).host; w.canLead(h) {
@@ -130,7 +134,8 @@ func (w *world) request(member, h *host) {
 func (w *world) forgetObsolete(member, h *host) {
 	r := member.requests[h.index]
 	s := h.seat
-	if w.now-r.at > requestLifetime || (s != nil && (s != r.replaces || w.connected(member, s))) {
+	addressInUse := s != nil && (s != r.replaces || w.connected(member, s))
+	if w.now-r.at > requestLifetime || addressInUse {
 		member.standbys &^= h.bit()
 	}
 }
