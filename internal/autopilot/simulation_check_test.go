@@ -9,6 +9,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 )
 
+// This file checks the safety and liveness invariants of the simulation against its true state.
+
+// ticketKey is the comparable identity of a formation.Ticket, with which a host consents to one bootstrap plan.
 type ticketKey struct {
 	instance string
 	round    uint64
@@ -21,8 +24,8 @@ func (w *world) complete(plan formation.Plan) bool {
 	return !slices.ContainsFunc(plan, func(t formation.Ticket) bool { return !w.consents[keyOf(t)].Equal(plan) })
 }
 
-// checkDecision checks the two rules from which it follows that there is at most one cluster: a ticket
-// consents to one plan, and a plan that was given up never gets all consents.
+// checkDecision checks the two invariants that prevent a split brain at bootstrap: a ticket consents to at
+// most one plan, and an abandoned plan never gets the consent of all its hosts.
 func (w *world) checkDecision(h *host, d formation.Decision) {
 	v := h.round.view
 	outdated := func(s formation.Status) bool {
@@ -70,6 +73,7 @@ func (w *world) checkDecision(h *host, d formation.Decision) {
 	}
 }
 
+// checkFounding checks that only one cluster forms, and only with the consent of all initial members.
 func (w *world) checkFounding(h *host, plan formation.Plan) {
 	switch {
 	case w.plan != nil && !w.plan.Equal(plan):
@@ -79,7 +83,8 @@ func (w *world) checkFounding(h *host, plan formation.Plan) {
 	}
 }
 
-// track records what is true when the leader observes.
+// track records when each member was last unhealthy, connected and listed in discovery. A discovery
+// result is credible only if it lists at least one connected member.
 func (w *world) track(discovered answer) {
 	credible := slices.ContainsFunc(w.seats, func(s *seat) bool { return discovered.listed.has(s.host) && w.connected(w.leader, s) })
 	for _, s := range w.seats {
@@ -149,7 +154,8 @@ func (w *world) checkPromotion(s *seat) {
 	}
 }
 
-// relieves reports whether all zones are known, and the host's has two voters fewer than another.
+// relieves reports whether promoting h would even out the zones: all zones are known, and that of h
+// has at least two voters fewer than the largest.
 func (w *world) relieves(h *host) bool {
 	voters := map[string]int{}
 	largestZone := 0
@@ -160,8 +166,8 @@ func (w *world) relieves(h *host) bool {
 	return h.zone != "" && voters[""] == 0 && voters[h.zone]+2 <= largestZone
 }
 
-// justifyRemoval returns why a member may be removed. Discovery that fails, is empty, or lists no
-// connected member is never a reason.
+// justifyRemoval returns the reason that justifies removing s, and fails the test if there is none. A failed
+// or empty discovery result, or one without any connected member, never justifies a removal.
 func (w *world) justifyRemoval(s *seat, discovered answer) string {
 	p := w.policy
 	voter := s.role == autopilot.Voter
@@ -197,14 +203,14 @@ func (w *world) justifyRemoval(s *seat, discovered answer) string {
 	return ""
 }
 
-// checkQuorum checks a change that gives s a vote, or takes it away. A voter is up if it is running,
+// checkQuorum checks that promoting or removing s is safe. A voter is up if it is running,
 // and connected to the leader.
 //
-// If any one host crashes between the observation and the change, the change must not be what costs the
+// If any one host crashes between the observation and the change, the change must not cause the loss of
 // quorum. Two steps cannot have that property, because two voters tolerate no failure: from one voter
 // to two, and from three that are up to two. The second is only allowed if the target size is below three.
 func (w *world) checkQuorum(s *seat) {
-	// marginAfter returns the margin with the vote of s toggled.
+	// marginAfter returns the failure tolerance with the vote of s toggled.
 	marginAfter := func(up func(*seat) bool) int {
 		old := s.role
 		defer func() { s.role = old }()
@@ -240,7 +246,7 @@ func (w *world) checkQuorum(s *seat) {
 	}
 }
 
-// needsOperator returns why nothing can safely make progress, or "". Only reckless faults can cause that.
+// needsOperator returns why the cluster cannot recover without an operator, or "" if it can.
 func (w *world) needsOperator() string {
 	lost := func(t formation.Ticket) bool { return w.destroyed[t.Instance] }
 	switch {
@@ -256,7 +262,7 @@ func (w *world) needsOperator() string {
 	return ""
 }
 
-// unfinished returns how the cluster differs from its goal, or "".
+// unfinished returns how the cluster differs from the desired state, or "" if it has converged.
 func (w *world) unfinished() string {
 	if w.leader == nil || !w.canLead(w.leader) {
 		return "there is no leader"
