@@ -119,7 +119,8 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 	}
 
 	b := tree.Containing(last)
-	if b == nil || (last.Incarnation != "" && last.Incarnation != s.ID) {
+	fromOtherBranch := last.Incarnation != "" && last.Incarnation != s.ID
+	if b == nil || fromOtherBranch {
 		b = tree.Find(s.ID)
 	}
 	var f Finding
@@ -134,7 +135,9 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 		f.Note = strings.TrimSpace(f.Note + "\n" + futureNote(last))
 	}
 
-	if due = f.Superseded && (t.aliveAt.IsZero() || time.Since(t.aliveAt) > aliveEvery); due {
+	intervalElapsed := t.aliveAt.IsZero() || time.Since(t.aliveAt) > aliveEvery
+	due = f.Superseded && intervalElapsed
+	if due {
 		t.aliveAt = time.Now()
 	}
 	return f.Conflict, f.Note, due, nil

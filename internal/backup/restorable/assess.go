@@ -92,8 +92,12 @@ func shipsSooner(c, other *conclavepb.ContinuousReport) bool {
 // bestInformed returns the report that counts for a shared store. That is the leader's, since the
 // others still report a backup that it found missing. A new leader may not have asked them yet.
 func bestInformed(sharing []*conclavepb.RaftReport) *conclavepb.RaftReport {
-	if i := slices.IndexFunc(sharing, TakesBackups); i >= 0 && (seconds(sharing[i].LeaderSeconds) > handoverGrace || stored(sharing[i]).Name != "") {
-		return sharing[i]
+	if i := slices.IndexFunc(sharing, TakesBackups); i >= 0 {
+		leader := sharing[i]
+		established := seconds(leader.LeaderSeconds) > handoverGrace
+		if established || stored(leader).Name != "" {
+			return leader
+		}
 	}
 
 	// Otherwise use the report with the newest snapshot. Reports without one sort last.
