@@ -35,7 +35,7 @@ type repairer struct {
 	repairLog   *repairlog.History // use repairs
 }
 
-// damage is what a start that found damaged data passes on to the repair stage.
+// damage describes the corruption found at startup, for the repair stage.
 type damage struct {
 	cause      error
 	membership rebuild.Membership // of the state file; zero if that did not open

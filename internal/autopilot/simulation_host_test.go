@@ -42,7 +42,7 @@ type host struct {
 
 func (h *host) bit() set { return 1 << h.index }
 
-// disk is what survives a crash.
+// disk is a host's persistent state.
 type disk struct {
 	file    []byte // the formation.Record
 	id      uint64 // of its member, or 0 for a candidate
@@ -52,7 +52,7 @@ type disk struct {
 	sawCluster bool
 }
 
-// process is what a crash erases.
+// process is a host's in-memory state, which is lost in a crash.
 type process struct {
 	listening bool
 	status    formation.Status
@@ -81,7 +81,7 @@ type round struct {
 	offer *seat
 }
 
-// answer is what discovery tells a host instead of the truth.
+// answer is the result of a discovery lookup, which a fault may falsify.
 type answer struct {
 	listed set
 	failed bool

@@ -190,7 +190,7 @@ func TestTracker_twoRollbacks(t *testing.T) {
 	wantConflict(t, c, abandoned...)
 }
 
-// A backup that a deposed leader finishes late is no rollback. One from before the restart is, although
+// A backup that a deposed leader finishes late is not a rollback. One from before the restart is, although
 // the clients have written beyond it while the store was down.
 func TestTracker_backupBeyondTheFloor(t *testing.T) {
 	for age, rollback := range map[time.Duration]bool{0: false, time.Hour: true} {

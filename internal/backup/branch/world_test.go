@@ -16,7 +16,7 @@ import (
 // facts is a set of writes and revocations, one bit for each.
 type facts uint64
 
-// disks is what the members of a cluster have on their disks.
+// disks is the persistent state of a cluster's members.
 type disks struct {
 	State
 	cluster uint64

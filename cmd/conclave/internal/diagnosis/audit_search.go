@@ -114,7 +114,7 @@ func auditKinds(c *cli.Context) ([]string, error) {
 	return kinds, nil
 }
 
-// auditPeriod returns the first second to search, and the one after the last. 0 is no bound.
+// auditPeriod returns the first second to search, and the one after the last. 0 means unbounded.
 func auditPeriod(c *cli.Context) (since, until int64, err error) {
 	if c.IsSet("since") {
 		start, _, err := timeline.ParsePeriod(c.String("since"), time.Now())

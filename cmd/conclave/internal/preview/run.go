@@ -25,7 +25,7 @@ func Flag() cli.Flag {
 	return &cli.BoolFlag{Name: "dry-run", Usage: "show the effect on access, without changing anything"}
 }
 
-// A Change is what a command is about to request.
+// A Change holds the requests that a command is about to send.
 type Change struct {
 	// Requests must contain no password.
 	Requests []proto.Message
