@@ -66,7 +66,7 @@ func TestAutopilotAndZones(t *testing.T) {
 			Healthy, "autopilot warning: target size 3; inactive; --autopilot is not set on m1,", "autopilot failed",
 		},
 		{"no leader", func(o *observed) { o.stop("1") }, Unavailable, "autopilot warning: target size 3; inactive without a leader", "autopilot ok"},
-		{"a learner is no voter", func(o *observed) {
+		{"a learner is not a voter", func(o *observed) {
 			o.each(func(r *conclavepb.RaftReport) { r.Membership.Servers[2].Suffrage = roleLearner })
 			o.member("1").Raft.Autopilot.Standbys = []string{"m4", "`x`\n\x1b"}
 		}, Degraded, `standbys ok: 3 hosts: m3 (learner), m4, "\x60x\x60\n\x1b"`, "autopilot failed"},

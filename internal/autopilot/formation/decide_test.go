@@ -72,12 +72,12 @@ func TestDecide(t *testing.T) {
 		"a minority stays silent":  {a, View{Hosts: []Status{b, c}, Silent: []string{"x"}, SilenceLasted: true}, Consent, "abc", ""},
 		"a quorum could be silent": {a, View{Hosts: []Status{b, c}, Silent: []string{"x", "y"}, SilenceLasted: true}, Wait, "", "could be the quorum"},
 
-		"all have consented":       {promised, hosts(consented('b', "abc"), consented('c', "abc")), Found, "abc", ""},
-		"a founder has seen all":   {promised, hosts(founder), Found, "abc", ""},
-		"the cluster has moved on": {promised, hosts(formed), Join, "", ""},
-		"a proposal is no consent": {promised, hosts(consented('b', "abc"), c), Wait, "", "needs the consent of c"},
-		"silence proves nothing":   {promised, View{Silent: []string{"b", "c"}, SilenceLasted: true}, Wait, "", "needs the consent of b"},
-		"a new disk proves nothing": {
+		"all have consented":          {promised, hosts(consented('b', "abc"), consented('c', "abc")), Found, "abc", ""},
+		"a founder has seen all":      {promised, hosts(founder), Found, "abc", ""},
+		"the cluster has moved on":    {promised, hosts(formed), Join, "", ""},
+		"a proposal is not consent":   {promised, hosts(consented('b', "abc"), c), Wait, "", "needs the consent of c"},
+		"waits for unreachable hosts": {promised, View{Silent: []string{"b", "c"}, SilenceLasted: true}, Wait, "", "needs the consent of b"},
+		"a new disk does not void the plan": {
 			promised, hosts(edited(consented('b', "bde"), func(s *Status) { s.Instance = "new" })), Wait, "", "needs the consent of b",
 		},
 		"a ticket was used elsewhere": {promised, hosts(consented('c', "cde")), Release, "", "another plan"},
