@@ -143,8 +143,7 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 				err = fmt.Errorf("read %s: %w", s.Name, err)
 			}
 			// It is missing only if a listing has shown that the store is available.
-			confirmed := listCount > 0 || !errors.Is(err, fs.ErrNotExist)
-			if unusable(err) && confirmed {
+			if confirmed := listCount > 0 || !errors.Is(err, fs.ErrNotExist); confirmed && unusable(err) {
 				bad[s.Name] = true
 			}
 		} else if listCount >= listings || (listCount > 0 && !errors.Is(cause, fs.ErrNotExist)) {
