@@ -9,9 +9,9 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 )
 
-// Access is what a user may do, or a part of that.
+// Access is a set of permissions and privileges.
 type Access struct {
-	// Administer is what only root may do, and anybody while authentication is disabled.
+	// Administer covers root-only operations, which anybody may perform while authentication is disabled.
 	Administer  bool
 	Read, Write Keys
 	Rights      []string

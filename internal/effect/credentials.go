@@ -47,7 +47,7 @@ func compareRules(before, after *State) (list []RuleChange) {
 	return list
 }
 
-// hasOwner reports whether a rule passes CheckOwner. A stored rule that does not rejects new logins, but its
+// hasOwner reports whether a rule passes CheckOwner. If not, the stored rule rejects new logins, but its
 // existing certificates stay valid.
 func hasOwner(r *pb.LoginRule) bool { return r.CheckOwner() == nil }
 

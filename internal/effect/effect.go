@@ -21,7 +21,7 @@ type Effect struct {
 	Unrevoked []*pb.CertificateRecord
 	// Others are the credentials that remain to those who lose one.
 	Others []OtherCredentials
-	// Obtained is what deleted, revoked and demoted users have obtained for others.
+	// Obtained lists the credentials that deleted, revoked and demoted users have obtained for others.
 	Obtained []Obtained
 	Lockout  Lockout
 

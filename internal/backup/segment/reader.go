@@ -165,7 +165,7 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 			if alternatives, err = c.alternatives(ctx, remaining[0].Name, bad); err == nil {
 				listCount++
 			} else {
-				// The store is unavailable, so the earlier errors prove nothing about its content.
+				// The store is unavailable, so the earlier errors do not indicate damaged content.
 				bad = map[Name]bool{}
 				cause = nil
 				listCount = 0

@@ -7,7 +7,7 @@ import "fmt"
 type Fixed struct {
 	Err  error
 	Code Code
-	// Message is what a user reads instead of the text. It may be empty.
+	// Message is shown to users instead of the error text. It may be empty.
 	Message string
 }
 

@@ -67,7 +67,7 @@ func diagnose(t *testing.T, cfg config.Config, peerURLs []string, initial ...boo
 }
 
 // The running cluster's members count, not those of the first start. One that was added and has
-// never started is no failure.
+// never started is not a failure.
 func TestExamine_membersThatJoinedLater(t *testing.T) {
 	var c cluster
 	m1 := c.add(t, "m1")
