@@ -126,7 +126,8 @@ func addressBits(peerURL string) int {
 // found forms or restores a cluster: with the listed members, or with those that package formation chooses.
 func found(e Evidence) Step {
 	s := e.Settings
-	step := Step{Action: Found, All: e.Record != nil || (s.Auto && !s.Consent)}
+	autoWithStaticList := s.Auto && !s.Consent
+	step := Step{Action: Found, All: e.Record != nil || autoWithStaticList}
 	if s.Restore {
 		step.Action = Restore
 	}

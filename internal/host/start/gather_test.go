@@ -208,7 +208,8 @@ func (w *world) survey(e *start.Evidence, requester uint8) {
 		case h.phase == running:
 			p.Reach = start.Answers
 			p.Answer = w.memberAnswer(h)
-			p.Removed = h.disk.log.removed(requester) && (e.Dir.Cluster.Incarnation == "" || e.Dir.Cluster.Incarnation == p.Incarnation)
+			sameIncarnation := e.Dir.Cluster.Incarnation == "" || e.Dir.Cluster.Incarnation == p.Incarnation
+			p.Removed = h.disk.log.removed(requester) && sameIncarnation
 			if c := e.Rollback.Committed; c != nil && h.hasLeader {
 				p.Leader = w.leaderView(h, requester, *c)
 			}

@@ -222,12 +222,13 @@ func (w *world) checkPair(h, p *host) {
 		return slices.ContainsFunc(w.problems(h), func(p start.Problem) bool { return p.Cause == start.OtherCluster || p.Cause == start.Superseded })
 	}
 
+	discoverable := w.autopilot && w.listed.has(p.addr)
 	switch {
 	case c == peerCluster && p.disk.log.rejects(h.disk) && h.disk.peers().has(p.addr):
 		w.violate(copyRuns)
 	case succeeded && !continued:
 		w.violate(supersededRuns)
-	case c != peerCluster && h.hasLeader && (succeeded || (w.autopilot && w.listed.has(p.addr))) && !reported():
+	case c != peerCluster && h.hasLeader && (succeeded || discoverable) && !reported():
 		w.violate(conflictUnreported)
 	}
 }

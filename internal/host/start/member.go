@@ -65,7 +65,8 @@ func restoredForOthers(e Evidence) Step {
 // as a copy, and lists the member at another address.
 func stopCopy(e Evidence) Step {
 	const twoProcesses = "--data-dir %q: two processes run under one member id"
-	for _, p := range filter(e.Fellows(), func(p Peer) bool { return e.known(p) || e.Running == nil }) {
+	trusted := filter(e.Fellows(), func(p Peer) bool { return e.known(p) || e.Running == nil })
+	for _, p := range trusted {
 		r, rejected := copies.Find(p.Copies, e.Dir.Member, e.Dir.Starts)
 		m, isMember := find(p.Members, func(m bootstrap.Member) bool { return m.ID == e.Dir.Member })
 		isOriginal := e.hasLeader() && slices.ContainsFunc(m.PeerURLs, e.isSelf)
@@ -77,10 +78,10 @@ func stopCopy(e Evidence) Step {
 	}
 
 	startsAfterMove := e.Running == nil && len(e.Dir.MovedFrom) > 0
-	if twin, ok := e.Twin(); ok && (startsAfterMove || e.outdatedBy(twin)) {
-		step := e.isCopy(because(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, twin.URL).at(twin))
-		if twin.Serving { // the twin has seen this start's request, and its cluster will record the rejection
-			return step.rejectedBy(twin, cmp.Or(e.Dir.RejectedAs, copies.Current(e.Dir.Starts)))
+	if duplicate, ok := e.Twin(); ok && (startsAfterMove || e.outdatedBy(duplicate)) {
+		step := e.isCopy(because(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, duplicate.URL).at(duplicate))
+		if duplicate.Serving { // the duplicate has seen this start's request, and its cluster will record the rejection
+			return step.rejectedBy(duplicate, cmp.Or(e.Dir.RejectedAs, copies.Current(e.Dir.Starts)))
 		}
 		return step
 	}
@@ -91,10 +92,10 @@ func stopCopy(e Evidence) Step {
 	return Step{}
 }
 
-// outdatedBy reports whether a twin answers at this member's own name, and has newer data. The name alone does not
+// outdatedBy reports whether a duplicate answers at this member's own name, and has newer data. The name alone does not
 // decide, because it may have been pointed to an old copy.
-func (e Evidence) outdatedBy(twin Peer) bool {
-	return e.Running != nil && !e.Running.HasLeader && e.isSelf(twin.URL) && twin.QuorumAt.After(e.Running.QuorumAt)
+func (e Evidence) outdatedBy(duplicate Peer) bool {
+	return e.Running != nil && !e.Running.HasLeader && e.isSelf(duplicate.URL) && duplicate.QuorumAt.After(e.Running.QuorumAt)
 }
 
 // rejectedBy makes the copy record its rejection, unless the cluster has no other member that could lift it.
@@ -110,7 +111,8 @@ func (s Step) rejectedBy(p Peer, start string) Step {
 // majority has recorded the rejection, so any half of the members includes one that knows it.
 func awaitAcceptance(e Evidence) Step {
 	others := filter(e.Fellows(), func(p Peer) bool { return p.runs() && p.Member != e.Dir.Member })
-	if e.Dir.RejectedAs == "" || slices.ContainsFunc(others, func(p Peer) bool { return p.Serving || 2*len(others) >= len(p.Members) }) {
+	confirmsAcceptance := func(p Peer) bool { return p.Serving || 2*len(others) >= len(p.Members) }
+	if e.Dir.RejectedAs == "" || slices.ContainsFunc(others, confirmsAcceptance) {
 		return Step{}
 	}
 	step := e.isCopy(because(Copy, "--data-dir %q was rejected as a copy, and too few members respond to confirm that the cluster has accepted it since", e.Dir.Path).
@@ -136,7 +138,7 @@ func (e Evidence) isCopy(p Problem) Step {
 // leaveIfRemoved stops a member without a leader if another member reports its removal. That member may be one
 // that only discovery lists, because autopilot may have replaced all the known ones.
 func leaveIfRemoved(e Evidence) Step {
-	if _, twin := e.Twin(); twin || e.hasLeader() {
+	if _, duplicated := e.Twin(); duplicated || e.hasLeader() {
 		return Step{}
 	}
 	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Removed }); ok {
@@ -256,7 +258,8 @@ func (e Evidence) split() []Problem {
 		return slices.ContainsFunc(members, func(m bootstrap.Member) bool { return m.ID == id })
 	}
 	otherSide := filter(e.Fellows(), func(p Peer) bool {
-		return p.Serving && p.runs() && !hasMember(p.Members, e.Dir.Member) && !hasMember(e.Dir.Peers, p.Member) && p.Member != e.Dir.Member
+		unknownToEachOther := !hasMember(p.Members, e.Dir.Member) && !hasMember(e.Dir.Peers, p.Member)
+		return p.Serving && p.runs() && unknownToEachOther && p.Member != e.Dir.Member
 	})
 	if !e.hasLeader() || len(otherSide) == 0 {
 		return nil
@@ -340,8 +343,8 @@ func (e Evidence) contested() (all []Problem) {
 	if r := e.Running; r != nil {
 		names = slices.Clone(r.Contested)
 	}
-	hasDuplicate := e.Running != nil && e.Running.Duplicate != ""
-	if _, twin := e.Twin(); twin || hasDuplicate {
+	reportedByPeers := e.Running != nil && e.Running.Duplicate != ""
+	if _, responded := e.Twin(); responded || reportedByPeers {
 		names = append(names, e.Settings.Name)
 	}
 

@@ -250,7 +250,9 @@ func (x *explorer) remedy(w world) (next world, action string) {
 
 	next.elect()
 	// If there was intact data, a remedy must neither remove all of it nor lead to a second cluster beside it.
-	if next.settle(forward, x.idle); w.any(w.hasData) && ((next.exemption != 0 && next.exemption != joinedBlindly) || !next.any(next.hasData)) {
+	next.settle(forward, x.idle)
+	secondCluster := next.exemption != 0 && next.exemption != joinedBlindly
+	if w.any(w.hasData) && (secondCluster || !next.any(next.hasData)) {
 		next.violation = dataAbandoned
 	}
 	return next, action

@@ -260,12 +260,19 @@ func (w *world) hasDisk(c clusterRef, member uint8) bool {
 	return w.any(func(h *host) bool { return w.hasData(h) && h.disk.cluster == c && h.disk.member == member })
 }
 
+func (d disk) newerThan(other disk) bool {
+	if d.cluster != other.cluster {
+		return d.cluster > other.cluster
+	}
+	return d.log.index > other.log.index
+}
+
 // recoverSurvivor recovers the member with the newest data, if the disks of a majority are lost. With
 // force, it is enough that there is no leader.
 func (w *world) recoverSurvivor(force bool) {
 	var best *host
 	for h := range w.all() {
-		if w.hasData(h) && (best == nil || h.disk.cluster > best.disk.cluster || (h.disk.cluster == best.disk.cluster && h.disk.log.index > best.disk.log.index)) {
+		if w.hasData(h) && (best == nil || h.disk.newerThan(best.disk)) {
 			best = h
 		}
 	}

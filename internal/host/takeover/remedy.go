@@ -85,11 +85,11 @@ func (r Report) unconverted() bool { return r.Position != nil && r.Start == nil 
 func (c comparison) anyConverted() bool { return slices.ContainsFunc(c.all, Report.converted) }
 
 // excluded is the step of a member that has writes which a converted peer lacks. The remedy depends on which of the
-// two belongs to a majority, so it waits while silent voters could decide that.
+// two belongs to a majority, so it waits while unreachable voters could decide that.
 func (c comparison) excluded(reason string) Step {
-	settled := c.majority(filter(c.all, Report.converted)) || c.majority(filter(c.witnesses, Report.unconverted))
-	if silent := c.without(c.all); len(silent) > 0 && !settled {
-		return Step{Action: Wait, Reason: fmt.Sprintf("%s; no response from %v", reason, silent), Remedy: StartOthers}
+	majorityKnown := c.majority(filter(c.all, Report.converted)) || c.majority(filter(c.witnesses, Report.unconverted))
+	if unreachable := c.without(c.all); len(unreachable) > 0 && !majorityKnown {
+		return Step{Action: Wait, Reason: fmt.Sprintf("%s; no response from %v", reason, unreachable), Remedy: StartOthers}
 	}
 	return c.refuse(reason)
 }
@@ -98,10 +98,11 @@ func (c comparison) excluded(reason string) Step {
 func (c comparison) refuse(reason string) Step {
 	step := Step{Action: Refuse, Reason: reason, Remedy: JoinEmpty}
 	unconverted := filter(c.all, Report.unconverted)
+	hasRun := func(r Report) bool { return r.HasRun }
 	switch {
 	case !c.anyConverted():
 		step.Remedy = RestartEtcd
-	case c.majority(unconverted) && !slices.ContainsFunc(c.all, func(r Report) bool { return r.HasRun }):
+	case c.majority(unconverted) && !slices.ContainsFunc(c.all, hasRun):
 		step.Remedy = RollBack
 	case c.majority(filter(c.witnesses, Report.unconverted)):
 		var minority []string
@@ -126,15 +127,15 @@ func (c comparison) silenceRemedy() problem.Code {
 // not form a cluster while another one responds but opens no session.
 func (c comparison) withoutMajority() Step {
 	missing := c.without(c.witnesses)
-	silent := c.without(c.all)
+	unreachable := c.without(c.all)
 	reason := fmt.Sprintf("%d of %d voters must report from their etcd data directories, but %v do not", c.quorum(), c.voters(), missing)
-	if len(silent) < len(missing) {
+	if len(unreachable) < len(missing) {
 		reason += " (a directory that is empty or was restored separately does not count)"
 	}
 	switch {
 	case !c.anyConverted():
 		return Step{Action: Wait, Reason: reason, Remedy: StartOthersOrForce}
-	case len(silent) == 0:
+	case len(unreachable) == 0:
 		return c.refuse(reason)
 	}
 	return Step{Action: Wait, Reason: reason, Remedy: StartOthers}
