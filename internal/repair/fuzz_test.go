@@ -89,7 +89,8 @@ func FuzzAsk_response(tf *testing.F) {
 		}
 
 		for _, c := range a.Copies {
-			if r := string(c.Record); (r != "" && r != "first record" && r != "third record") || (a.Err != nil && c.State != Unknown) {
+			knownDespiteError := a.Err != nil && c.State != Unknown
+			if r := string(c.Record); (r != "" && r != "first record" && r != "third record") || knownDespiteError {
 				t.Errorf("copy %+v, error %v", c, a.Err)
 			}
 		}

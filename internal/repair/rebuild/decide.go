@@ -78,7 +78,8 @@ func decide(f facts) action {
 		return action{verb: stop, why: "this member was removed from the cluster"}
 	}
 
-	doneWaiting := f.settled || (f.certain && !f.some(silent))
+	allResponded := f.certain && !f.some(silent)
+	doneWaiting := f.settled || allResponded
 	if f.entry != nil {
 		return decideEntry(f, doneWaiting)
 	}
@@ -86,16 +87,18 @@ func decide(f facts) action {
 	source, found := f.source(f.needs)
 	downgrade := found && f.downgrades(source)
 	untried := found && source.failures == 0
+	preferReplay := f.replayable && downgrade
+	mergeDue := f.mayMerge && source.failures%mergeEvery == 0
 	switch {
 	case f.valueOnly && f.replayable:
 		return action{verb: replay}
 	case downgrade && !f.replayable && !doneWaiting:
 		return action{verb: await, why: "waiting for a member with checksums to connect"}
-	case untried && (!f.replayable || !downgrade):
+	case untried && !preferReplay:
 		return action{verb: pull, peer: source.id, atLeast: f.needs}
 	case f.replayable && (doneWaiting || found):
 		return action{verb: replay}
-	case found && (source.failures%mergeEvery != 0 || !f.mayMerge):
+	case found && !mergeDue:
 		return action{verb: pull, peer: source.id, atLeast: f.needs}
 	case !doneWaiting && !found:
 		return action{verb: await, why: "waiting for the other members to connect"}

@@ -105,7 +105,8 @@ func (r Running) stuck(q question) bool {
 		return false
 	}
 	log := r.Node.Report(func(uint64) string { return "" }).GetLog()
-	return r.Machine.AwaitBatch() < entry.Index && (log.GetFirstIndex() > 1 || log.GetStartIndex() > 0)
+	logIncomplete := log.GetFirstIndex() > 1 || log.GetStartIndex() > 0
+	return r.Machine.AwaitBatch() < entry.Index && logIncomplete
 }
 
 func (s *Stage) answerStatus(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
