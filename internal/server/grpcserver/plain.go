@@ -152,8 +152,9 @@ func (x *exchange) take(p []byte) (int, error) {
 
 	x.length -= int64(n)
 	atEOF := s.received && len(s.in) == 0
+	truncated := atEOF && x.length > 0
 	switch {
-	case x.sized && (x.length < 0 || (atEOF && x.length > 0)):
+	case x.sized && (x.length < 0 || truncated):
 		return 0, errBodyLength
 	case n > 0:
 		return n, nil

@@ -119,7 +119,8 @@ func (g *guard) refuse(r *http.Request) (status int, reason string) {
 		post.Method = http.MethodPost
 	}
 	origin, present := r.Header["Origin"]
-	if err := g.origins.Check(post); err != nil || (present && origin[0] == "") {
+	emptyOrigin := present && origin[0] == ""
+	if err := g.origins.Check(post); err != nil || emptyOrigin {
 		return http.StatusForbidden, fmt.Sprintf("request of a page of another origin, %q; name it in --cors to allow it", r.Header.Get("Origin"))
 	}
 

@@ -39,7 +39,8 @@ func (a *acceptor) tlsConfig(base *tls.Config) *tls.Config {
 			c.VerifyConnection = nil
 			c.VerifyPeerCertificate = nil
 		}
-		if a.socket.role == RoleConsole || (a.mux.opts.CertificateOptional && a.socket.role != RoleMetrics) {
+		optionalByConfig := a.mux.opts.CertificateOptional && a.socket.role != RoleMetrics
+		if a.socket.role == RoleConsole || optionalByConfig {
 			makeClientCertOptional(c)
 		}
 		return c
