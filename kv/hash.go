@@ -195,8 +195,9 @@ func (h *hasher) feed(r revision, k, enc []byte) error {
 
 // covers reports whether a record is part of the hash. It needs the key only of a compacted revision.
 func (h *hasher) covers(r revision, key []byte) bool {
+	deletedAtCompaction := r.tomb && r.main == h.v.compactRev
 	switch {
-	case r.main > h.at || (r.tomb && r.main == h.v.compactRev):
+	case r.main > h.at || deletedAtCompaction:
 		return false
 	case r.main > h.v.compactRev:
 		return true

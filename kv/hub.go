@@ -230,10 +230,10 @@ func (h *Hub) enqueue(w *watch, ev *Event) {
 	defer s.mu.Unlock()
 
 	l := &h.limits
-	// The watch falls behind if its stream is full, or if the hub is full and the stream exceeds its share.
-	switch {
-	case s.pendingEvents > 0 && (s.pendingEvents >= l.streamEvents || s.pendingBytes+size > l.streamBytes),
-		h.bytes.Load()+int64(size) > l.hub && int64(s.pendingBytes+s.handedBytes+size) > h.share():
+	streamFull := s.pendingEvents > 0 && (s.pendingEvents >= l.streamEvents || s.pendingBytes+size > l.streamBytes)
+	hubFull := h.bytes.Load()+int64(size) > l.hub
+	usage := int64(s.pendingBytes + s.handedBytes + size)
+	if streamFull || (hubFull && usage > h.share()) {
 		h.fallBehind(w, ev.rev.main)
 		return
 	}

@@ -88,7 +88,8 @@ type replayer struct {
 
 // fits reports whether a record still belongs in this step.
 func (r *replayer) fits(rev revision) bool {
-	if rev.main != r.last && (r.looked >= r.limits.revisions || r.size >= r.limits.bytes) {
+	limitReached := r.looked >= r.limits.revisions || r.size >= r.limits.bytes
+	if rev.main != r.last && limitReached {
 		r.full = true
 		return false
 	}

@@ -29,8 +29,9 @@ func (h *Hub) replay(v *View, w *watch, l replayLimits) (events []*Event, end in
 	// Other watches want recent history too, whatever key they watch. For older history of one key,
 	// the index is always faster.
 	if recent := v.rev-w.next < int64(l.revisions); w.single && !recent {
-		if !w.noPut && !w.noDelete && h.shared(w) {
-			return h.keys.replay(v, w, scope{w.key, true}, w.next, l.bytes)
+		unfiltered := !w.noPut && !w.noDelete
+		if unfiltered && h.shared(w) {
+			return h.keys.replay(v, w, scope{key: w.key, one: true}, w.next, l.bytes)
 		}
 		return v.replayKey(w, w.next, l)
 	}

@@ -110,7 +110,8 @@ func (s *state) load(hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (
 		}
 
 		enc := h.e.enc()
-		if !h.current() || (values && !h.e.whole()) {
+		valueMissing := values && !h.e.whole()
+		if !h.current() || valueMissing {
 			if !pendingLoaded {
 				pending = s.st.pending()
 				pendingLoaded = true

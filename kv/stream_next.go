@@ -68,7 +68,8 @@ func (s *Stream) poll() (u Update, ok bool, err error) {
 		return u, false, nil
 	}
 
-	if len(s.behind) > 0 && (s.behindNext || len(s.ready) == 0) {
+	preferBehind := s.behindNext || len(s.ready) == 0
+	if len(s.behind) > 0 && preferBehind {
 		w := s.behind[0]
 		if s.behind = s.behind[1:]; len(s.behind) == 0 {
 			s.behind = nil
