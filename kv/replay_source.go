@@ -1,7 +1,7 @@
 package kv
 
-// A watch is quiet if its range has at most quietKeys keys, which have at most quietRecords records
-// for it. Finding that out takes microseconds.
+// Limits of the initial index probe, which takes microseconds. A watch skips the archive if its range has
+// at most quietKeys keys, and it has at most quietRecords records left to read.
 const (
 	quietKeys    = 256
 	quietRecords = 4
@@ -14,20 +14,23 @@ func readCost(events []*Event) int {
 	return perRecord*len(events) + sizeOf(events)/bytesPerUnit
 }
 
-// A replayCredit decides when a watch that is behind uses the index. The archive is cheaper if the
-// watch needs much of the history, if others have read it already, or if the range is large and the
-// history short. None of that is known in advance. So a watch begins with the archive, and may spend
-// in the index what it has wasted there. The total is within a small factor of the better choice.
+// A replayCredit chooses between two sources of history for a watch that is behind: the archive, a shared
+// cache of the events of all keys, and the index, which locates only the records in the watched range.
+//
+// The archive is cheaper if the watch needs most events, if they are already cached, or if the range is large
+// and the history short. None of that is known in advance. So a watch starts with the archive, and adds up
+// the cost of the events that it skips. That sum limits how many keys it may scan in the index, which keeps
+// the total cost within a small factor of the better choice.
 type replayCredit struct {
-	wasted int // in the unit of readCost
-	tried  int // the range had more keys than this at the last attempt
+	wasted int // cost of the archive events that were skipped; see readCost
+	tried  int // key limit that the last failed index scan exceeded, or 0
 }
 
 // replay reads the next piece of a watch's history from the cheapest source. Only the consumer of
 // the watch calls it.
 func (h *Hub) replay(v *View, w *watch, l replayLimits) (events []*Event, end int64, err error) {
-	// Other watches want recent history too, whatever key they watch. For older history of one key,
-	// the index is always faster.
+	// Recent history goes through the archive, because other watches are likely to need it too. For older
+	// history of a single key, the index is always faster.
 	if recent := v.rev-w.next < int64(l.revisions); w.single && !recent {
 		unfiltered := !w.noPut && !w.noDelete
 		if unfiltered && h.shared(w) {
@@ -46,7 +49,7 @@ func (h *Hub) replay(v *View, w *watch, l replayLimits) (events []*Event, end in
 	return events, end, err
 }
 
-// affordablePlan returns a plan if the watch is quiet, or if its credit pays for one.
+// affordablePlan looks up the watch's next records in the index. ok is false if the archive is likely to be cheaper.
 func (w *watch) affordablePlan(v *View, l replayLimits) (p plan, ok bool) {
 	c := &w.credit
 	switch {
@@ -56,7 +59,7 @@ func (w *watch) affordablePlan(v *View, l replayLimits) (p plan, ok bool) {
 		} else {
 			c.tried = c.wasted
 		}
-	case c.tried == 0: // no attempt has failed yet: check whether the watch is quiet
+	case c.tried == 0: // no attempt has failed yet: probe for a small range with few changes
 		if p, ok = v.plan(w, w.next, quietRecords, quietKeys); !ok {
 			c.tried = quietKeys
 		}

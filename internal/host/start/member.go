@@ -35,8 +35,8 @@ func (e Evidence) Twin() (Peer, bool) {
 
 func (e Evidence) hasLeader() bool { return e.Running != nil && e.Running.HasLeader }
 
-// restoredForOthers refuses a directory that was restored for other members than discovery lists.
-// Clients would find two clusters.
+// restoredForOthers refuses to start if the directory was restored with a member list that differs from discovery's.
+// Starting it would create a second cluster.
 func restoredForOthers(e Evidence) Step {
 	if !e.Discovery.Differs {
 		return Step{}
@@ -92,8 +92,8 @@ func stopCopy(e Evidence) Step {
 	return Step{}
 }
 
-// outdatedBy reports whether a duplicate answers at this member's own name, and has newer data. The name alone does not
-// decide, because it may have been pointed to an old copy.
+// outdatedBy reports whether a duplicate process responds at this member's own peer URL, and has newer data.
+// The URL alone is not enough, because its DNS name may point to an old copy.
 func (e Evidence) outdatedBy(duplicate Peer) bool {
 	return e.Running != nil && !e.Running.HasLeader && e.isSelf(duplicate.URL) && duplicate.QuorumAt.After(e.Running.QuorumAt)
 }
@@ -121,6 +121,7 @@ func awaitAcceptance(e Evidence) Step {
 	return step
 }
 
+// isCopy refuses to run a copied data directory, and adds the remedies for that case to p.
 func (e Evidence) isCopy(p Problem) Step {
 	name := e.Settings.Name
 	urls := strings.Join(e.Settings.PeerURLs, ",")
@@ -193,8 +194,9 @@ func yieldToSuccessor(e Evidence) Step {
 var AdviceForgetSuccessor = problem.Do("only if all members of the new cluster are lost or permanently stopped, and you give up its writes and revocations, "+
 	"on that data directory").RunOnHost("conclave", "reset", "--forget-successor", "--keep-data")
 
-// supersededEarlier refuses a member that yieldToSuccessor has stopped. Otherwise a supervisor would restart the
-// old members until the successor was silent once. No peer can prove that the successor is gone, so an operator decides.
+// supersededEarlier refuses a member that yieldToSuccessor has stopped. Otherwise a supervisor would keep restarting
+// the old members, and they would resume during any outage of the new cluster. No peer can prove that the new
+// cluster is permanently lost, so an operator decides.
 func supersededEarlier(e Evidence) Step {
 	if e.Dir.Superseded == "" {
 		return Step{}
@@ -251,8 +253,8 @@ func resume(e Evidence) Step {
 	return Step{Action: Resume, Conflicts: slices.Concat(e.stillAlone(), e.otherClusters(), e.contested(), e.unlisted())}
 }
 
-// split reports hosts that serve as this cluster, while neither side counts the other as members. Old copies of
-// removed members do that. Neither side stops, because each can have removed the other.
+// split reports hosts that serve under this cluster's identity, although neither side lists the other as members.
+// This happens if removed members start from old copies. Neither side stops, because each may have removed the other.
 func (e Evidence) split() []Problem {
 	hasMember := func(members []bootstrap.Member, id uint64) bool {
 		return slices.ContainsFunc(members, func(m bootstrap.Member) bool { return m.ID == id })
@@ -269,7 +271,7 @@ func (e Evidence) split() []Problem {
 		or(StopHosts, "stop the hosts that were started from old copies, and keep them out of discovery")}
 }
 
-// otherClusters names each other cluster that discovery lists, or that claims to succeed this one.
+// otherClusters reports each other cluster that discovery lists, or that claims to succeed this one.
 func (e Evidence) otherClusters() (problems []Problem) {
 	successor, hasSuccessor := e.successor()
 	if hasSuccessor {
@@ -337,7 +339,7 @@ func (e Evidence) listedCluster(members []Peer) Problem {
 		then("keep the old data, which may have writes that the restored cluster lacks")
 }
 
-// contested names the members that run twice, if the cluster cannot stop either process.
+// contested reports the members that have two running processes, if the cluster cannot stop either process.
 func (e Evidence) contested() (all []Problem) {
 	var names []string
 	if r := e.Running; r != nil {
@@ -378,7 +380,7 @@ func (e Evidence) stillAlone() []Problem {
 		then("add each of those hosts, and start it with the settings that the command prints").run("member", "add", "NAME", "--peer-urls=URL")}
 }
 
-// unlisted names the running voters that discovery omits. Autopilot would remove such a voter soon after it
+// unlisted reports the running voters that discovery omits. Autopilot would remove such a voter soon after it
 // stops, and could not add it again.
 func (e Evidence) unlisted() (all []Problem) {
 	listed := e.Discovery.URLs

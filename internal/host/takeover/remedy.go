@@ -34,6 +34,7 @@ var (
 	startEmpty = problem.Then("start this member " + withEmptyDir)
 )
 
+// remedies maps each code to the instructions for the operator.
 var remedies = map[problem.Code][]problem.Remedy{
 	RestartEtcd: {problem.Do(AdviceRestartEtcd)},
 	RollBack: {
@@ -84,8 +85,8 @@ func (r Report) unconverted() bool { return r.Position != nil && r.Start == nil 
 
 func (c comparison) anyConverted() bool { return slices.ContainsFunc(c.all, Report.converted) }
 
-// excluded is the step of a member that has writes which a converted peer lacks. The remedy depends on which of the
-// two belongs to a majority, so it waits while unreachable voters could decide that.
+// excluded returns the step for a member that has writes which a converted peer lacks. The remedy depends on which
+// side has a majority, so the member waits while unreachable voters could still change the outcome.
 func (c comparison) excluded(reason string) Step {
 	majorityKnown := c.majority(filter(c.all, Report.converted)) || c.majority(filter(c.witnesses, Report.unconverted))
 	if unreachable := c.without(c.all); len(unreachable) > 0 && !majorityKnown {
@@ -123,8 +124,9 @@ func (c comparison) silenceRemedy() problem.Code {
 	return StartOthersOrEtcd
 }
 
-// withoutMajority is the step of a member that has too few witnesses. It gives way to converted members, which do
-// not form a cluster while another one responds but opens no session.
+// withoutMajority returns the step for a member that has usable etcd reports from fewer than a majority of the voters.
+// It waits, unless all voters have responded and some are converted. It then exits, because converted members do not
+// form a cluster while a peer responds without opening a session.
 func (c comparison) withoutMajority() Step {
 	missing := c.without(c.witnesses)
 	unreachable := c.without(c.all)
@@ -141,7 +143,7 @@ func (c comparison) withoutMajority() Step {
 	return Step{Action: Wait, Reason: reason, Remedy: StartOthers}
 }
 
-// A Conflict is a meeting of two initial members with different starting states, at least one of them from etcd.
+// A Conflict describes two initial members that have different starting states, at least one of them from etcd.
 // Decide avoids it, except with directories that were restored or empty, or converted by an earlier version.
 type Conflict struct {
 	Self, Peer string
@@ -150,8 +152,8 @@ type Conflict struct {
 	Leaderless bool // it has no leader now, so the peer may be the one with a majority
 }
 
-// Resolve returns the advice with which this member refuses the peer. If there is none, the member with the older
-// state exits, and the other one waits for that. yield says that this member is the older one.
+// Resolve returns the end of the error message with which this member rejects the peer. If advice is empty, the
+// member with the older state exits and the other waits; yield reports whether this member is the one to exit.
 func (c Conflict) Resolve() (advice string, yield bool) {
 	switch {
 	case c.Formed && c.Order >= 0:

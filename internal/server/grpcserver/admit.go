@@ -100,7 +100,7 @@ func (c *call) leaveLine() {
 	}
 }
 
-// serveLine admits calls until the line is empty. It refuses a call that has waited for the timeout without any
+// serveLine admits calls until the queue is empty. It refuses a call that has waited for the timeout without any
 // other call being admitted.
 func (c *conn) serveLine(l *line) {
 	var lastAdmission time.Time
@@ -121,7 +121,7 @@ func (c *conn) serveLine(l *line) {
 	}
 }
 
-// firstIn returns the oldest waiter. If there is none, the caller must stop serving the line.
+// firstIn returns the oldest waiter. If there is none, the caller must stop serving the queue.
 func (c *conn) firstIn(l *line) *waiter {
 	c.mu.Lock()
 	defer c.mu.Unlock()

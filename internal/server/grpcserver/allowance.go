@@ -20,10 +20,10 @@ var (
 	lean = &allowance{readBuffer: 2 << 10, fill: maxFrame, spare: 1 << 10, queued: 2 << 10}
 )
 
-// A sharedBuffer has room for a frame of a lean connection, and for the short frames around it.
+// A sharedBuffer has room for a frame of a small-allowance connection, and for the short frames around it.
 type sharedBuffer [maxFrame + 2<<10]byte
 
-// sharedBuffers are for the long writes of lean connections, which would otherwise allocate all that they send.
+// sharedBuffers are for the long writes of small-allowance connections, which would otherwise allocate all that they send.
 var sharedBuffers = sync.Pool{New: func() any { return new(sharedBuffer) }}
 
 // borrowBuffer prepares the output for n more bytes. c.mu is held.
@@ -43,7 +43,7 @@ func (c *conn) keepBuffer(b buffer) {
 	}
 }
 
-// maxAmple returns how many connections may have the ample allowance: 256 with a limit of 512 MiB.
+// maxAmple returns how many connections may have the large allowance: 256 with a limit of 512 MiB.
 func (s *Server) maxAmple() int64 {
 	const limitPerConnection, least = 2 << 20, 32
 
@@ -70,7 +70,7 @@ func (s *Server) returnAllowance(a *allowance) {
 	}
 }
 
-// takeExemption reports whether another call may exceed the budget. Lean connections share a limited number of
+// takeExemption reports whether another call may exceed the budget. Small-allowance connections share a limited number of
 // exemptions, because thousands of them may call at once.
 func (c *call) takeExemption() bool {
 	owner := c.conn
