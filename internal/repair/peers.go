@@ -42,7 +42,7 @@ const (
 	Lost    State = 4 // no member has a copy
 )
 
-// Copy is what one member has of a value.
+// Copy is one member's copy of a value.
 type Copy struct {
 	State  State
 	Record []byte // if Intact: the verified record, as an encoded mvccpb.KeyValue

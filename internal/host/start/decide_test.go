@@ -319,7 +319,7 @@ var memberDecisions = []decision{
 	{"discovery omits a voter", leaderless, func(e *Evidence) { e.Running.Voters, e.Discovery.URLs = abc, []string{urlA, urlB} }, Resume, Unlisted, ListHosts},
 }
 
-// withSurvivors makes the cluster one of five, so that two members are no quorum.
+// withSurvivors gives the cluster five voters, so that two members are not a quorum.
 func withSurvivors(e *Evidence, all ...Survivor) {
 	e.Recovery.Survivors = all
 	e.Recovery.Voters[0] = slices.Concat(abc, []bootstrap.Member{{ID: 4}, {ID: 5}})

@@ -161,7 +161,7 @@ type Discovery struct {
 // Reach is the result of a request to a peer URL.
 type Reach int
 
-// The results. The first three are silence, which proves nothing.
+// The results. The first three are inconclusive: the host may still exist and have data.
 const (
 	Silent     Reach = iota // there is no route, or no response
 	Closed                  // the host refuses the connection

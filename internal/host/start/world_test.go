@@ -87,7 +87,7 @@ type host struct {
 	process
 }
 
-// process is what a host forgets when its process exits.
+// process is the state that a host loses when its process exits.
 type process struct {
 	listens          bool
 	proposal         plan

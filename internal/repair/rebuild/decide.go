@@ -15,7 +15,7 @@ const (
 	running
 )
 
-// peer is what a round has learned about another member.
+// peer is the state of another member, as observed in one round.
 type peer struct {
 	id       uint64
 	presence presence
@@ -64,7 +64,7 @@ const (
 	stop                    // exit without a repair
 )
 
-// action is what to do next.
+// action is the next step of a repair.
 type action struct {
 	verb    verb
 	peer    uint64 // of pull

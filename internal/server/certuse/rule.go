@@ -33,7 +33,7 @@ func (u use) plus(other use) use {
 	}
 }
 
-// A history is what the ledger says about one certificate.
+// A history is the ledger's record of one certificate.
 type history struct {
 	*pb.Issued
 	// renewed is when it was last renewed (each copy is renewed separately) or, for a login, when its caller

@@ -323,7 +323,7 @@ func (r *rejection) badHeaders() bool {
 	return r != nil && (r.httpStatus == http.StatusBadRequest || r.httpStatus == http.StatusUnsupportedMediaType)
 }
 
-// accept registers the call's stream, and reports whether the caller should go on to start or refuse the call.
+// accept registers the call's stream, and reports whether the caller should then start or refuse the call.
 // invalid is the stream error of its headers, if any.
 func (c *conn) accept(call *call, invalid error, refused *rejection) (bool, error) {
 	c.mu.Lock()

@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
-// contents is what the file stores.
+// contents is the persisted part of a History.
 type contents struct {
 	Scrubbed  time.Time       `json:"scrubbed,omitzero"`
 	Totals    map[Kind]uint64 `json:"totals,omitempty"`

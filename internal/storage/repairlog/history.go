@@ -170,7 +170,7 @@ func (h *History) Scrubbed() {
 	h.save()
 }
 
-// Summary is what a History tells operators.
+// Summary describes a History for operators.
 type Summary struct {
 	Scrubbed    time.Time // when the last scrub completed; zero: never
 	Last        Repair    // zero: none

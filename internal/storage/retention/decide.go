@@ -19,7 +19,7 @@ const (
 	alarmGrace = 30 * time.Second
 )
 
-// State is what a member observes.
+// State holds the inputs for deciding on an early compaction.
 type State struct {
 	Leader bool
 	// Following: the compactions come from another cluster.
