@@ -94,7 +94,8 @@ func readsWith(t *testing.T, url, token string) codes.Code {
 	t.Helper()
 	_, err := pb.NewKVClient(raw(t, url)).Range(withToken(testContext(t), token), &pb.RangeRequest{Key: []byte("a/1")})
 	code, answer := post(t, nil, url, rangePath, token, getA)
-	if (err == nil) != (code == http.StatusOK) || (err != nil && !strings.Contains(answer, status.Convert(err).Message())) {
+	messagesDiffer := err != nil && !strings.Contains(answer, status.Convert(err).Message())
+	if (err == nil) != (code == http.StatusOK) || messagesDiffer {
 		t.Errorf("gRPC says %v, JSON %d %s", err, code, answer)
 	}
 	return status.Code(err)

@@ -136,7 +136,8 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 
 			isAllowed := results[0] == codes.OK
 			// For a range, checking the first key can only prove that access must be denied.
-			if isAllowed != want && (to == "" || isAllowed) {
+			conclusive := to == "" || isAllowed
+			if isAllowed != want && conclusive {
 				t.Fatalf("%s [%q, %q), prev_kv %t: allowed %t, and its permissions are %v", user, from, to, prevKV, isAllowed, userPerms[user])
 			}
 			if isAllowed {

@@ -74,7 +74,8 @@ func TestDoctor_healthy(t *testing.T) {
 				launchAll(c.Members...)
 				for _, r := range healthy(t, c.Members[0].Config(), false) {
 					optional := slices.Contains([]string{"last-snapshot", "memory", "autopilot", "zones", "nodes"}, r.Check) // not in use, or no limit
-					if r.State != doctor.OK && (r.State != doctor.Skipped || !optional) {
+					expectedSkip := optional && r.State == doctor.Skipped
+					if r.State != doctor.OK && !expectedSkip {
 						t.Errorf("%s is %s: %s", r.Check, r.State, r.Note)
 					}
 				}

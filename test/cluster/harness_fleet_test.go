@@ -251,7 +251,8 @@ func (f *fleet) awaitVoters(hosts ...*host) (ids []uint64) {
 				return err
 			}
 			voters := slices.DeleteFunc(list.Members, (*pb.Member).GetIsLearner)
-			if len(voters) != len(hosts) || !slices.ContainsFunc(voters, func(m *pb.Member) bool { return m.ID == status.Header.MemberId && f.runsOn(m, h) }) {
+			isSelf := func(m *pb.Member) bool { return m.ID == status.Header.MemberId && f.runsOn(m, h) }
+			if len(voters) != len(hosts) || !slices.ContainsFunc(voters, isSelf) {
 				return fmt.Errorf("%s is member %x at %s, and lists the voters %v", h.name, status.Header.MemberId, h.addr, voters)
 			}
 			ids = slices.Insert(ids, 0, status.Header.MemberId)

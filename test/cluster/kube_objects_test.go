@@ -144,7 +144,11 @@ func kubeCreateOnce(k *kube) {
 	}
 
 	for i, resp := range responses {
-		if i != winner && (resp.KV == nil || string(resp.KV.Value) != strconv.Itoa(winner) || resp.KV.ModRevision != responses[winner].Revision || resp.Revision < responses[winner].Revision) {
+		if i == winner {
+			continue
+		}
+		hasWinnersObject := resp.KV != nil && string(resp.KV.Value) == strconv.Itoa(winner) && resp.KV.ModRevision == responses[winner].Revision
+		if !hasWinnersObject || resp.Revision < responses[winner].Revision {
 			k.t.Errorf("client %d got %+v, but client %d created the object at revision %d", i, resp, winner, responses[winner].Revision)
 		}
 	}
@@ -265,7 +269,8 @@ func kubeFeatures(k *kube) {
 			k.t.Errorf("%s: version %q", e, s.Version)
 		}
 		// kube-apiserver requests progress only from etcd 3.4.31, 3.5.13 and later.
-		tooOld := v[0] < 3 || (v[0] == 3 && (v[1] < 4 || (v[1] == 4 && v[2] < 31) || (v[1] == 5 && v[2] < 13)))
+		patchTooOld := (v[1] == 4 && v[2] < 31) || (v[1] == 5 && v[2] < 13)
+		tooOld := v[0] < 3 || (v[0] == 3 && (v[1] < 4 || patchTooOld))
 		if tooOld || s.DbSize <= 0 || s.DbSizeInUse <= 0 || s.Leader == 0 || len(s.Errors) > 0 || s.IsLearner {
 			k.t.Errorf("%s: %v", e, s)
 		}

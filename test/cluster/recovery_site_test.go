@@ -265,7 +265,8 @@ func (s *site) diagnoses(flags []string, state, check, text string) {
 	testkit.UntilNoError(s.T, serveTimeout, "the doctor to say "+text, func() error {
 		out, err := s.try(append([]string{"doctor"}, s.serverFlags(s.Members[0], flags...)...)...)
 		for line := range strings.Lines(out) {
-			if f := strings.Fields(line); len(f) > 1 && f[0] == state && f[1] == check && strings.Contains(line, text) && (state == "ok" || err != nil) {
+			exitMatches := state == "ok" || err != nil
+			if f := strings.Fields(line); len(f) > 1 && f[0] == state && f[1] == check && strings.Contains(line, text) && exitMatches {
 				return nil
 			}
 		}

@@ -432,7 +432,8 @@ func TestCVE202015115_leastLengthOfPasswords(t *testing.T) {
 		cl := client(t, c.Members[0].ClientURL)
 		for password, want := range map[string]bool{"": false, "1234567": false, "12345678": true} {
 			_, err := cl.UserAdd(testContext(t), "u"+password, password)
-			if (err == nil) != want || (err != nil && !strings.Contains(err.Error(), "--auth-min-password-length")) {
+			wrongError := err != nil && !strings.Contains(err.Error(), "--auth-min-password-length")
+			if (err == nil) != want || wrongError {
 				t.Errorf("%q: %v", password, err)
 			}
 		}

@@ -98,7 +98,8 @@ func TestRebuild_fromAPeer(t *testing.T) {
 			launchAll(m)
 			awaitEqualHistory(t, c)
 			aside, err := os.Stat(path + ".damaged")
-			if n := log.Count("repaired damaged data", `"source":"member `); n != i+1 || m.Daemon.ID() != id || err != nil || (i > 0 && aside.Size() != 2*4096) {
+			keptDamagedFile := err == nil && (i == 0 || aside.Size() == 2*4096)
+			if n := log.Count("repaired damaged data", `"source":"member `); n != i+1 || m.Daemon.ID() != id || !keptDamagedFile {
 				t.Fatalf("damage %d: %d repairs, ID %x; the damaged file: %v, %v", i, n, m.Daemon.ID(), aside, err)
 			}
 		}

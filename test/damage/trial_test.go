@@ -111,7 +111,8 @@ func (c *trial) play(ctx context.Context) error {
 
 	// The victims are consecutive members, starting at the leader or at the member after it.
 	i := slices.Index(c.members, first)
-	if c.plan.victims == follower || (c.plan.victims == two && c.plan.seed/8%2 == 0) {
+	twoFollowers := c.plan.victims == two && c.plan.seed/8%2 == 0
+	if c.plan.victims == follower || twoFollowers {
 		i++
 	}
 	for n := range c.plan.faults {
@@ -346,7 +347,8 @@ func (c *trial) recovered(ctx context.Context) error {
 		for _, name := range slices.Sorted(maps.Keys(c.probes)) {
 			requestCtx, cancel := context.WithTimeout(ctx, *timeout/2) // some probes make a dozen requests
 			err := c.try(requestCtx, m, name, c.probes[name])
-			if cancel(); err != nil && (c.plan.recoverable() || !namesLostKey(err)) {
+			cancel()
+			if err != nil && (c.plan.recoverable() || !namesLostKey(err)) {
 				return err
 			}
 			c.lost = c.lost || err != nil

@@ -136,7 +136,8 @@ func (w *world) allVote(c *client, h *host) (uint64, error) {
 func (w *world) levelRaised(c *client, h *host) error {
 	var status struct{ Level, Capable int }
 	err := c.call(h, "conclave/upgrade/status", struct{}{}, &status)
-	if err == nil && (status.Level == 1 || (w.upgraded && status.Level != status.Capable)) {
+	raisePending := status.Level == 1 || (w.upgraded && status.Level != status.Capable)
+	if err == nil && raisePending {
 		err = fmt.Errorf("%s is at feature level %d of %d", h.name, status.Level, status.Capable)
 	}
 	return err

@@ -37,7 +37,8 @@ func ifRule(present ...rule) func(*model, string) bool {
 
 // allows reports whether the job of a user and a branch can log in.
 func (m *model) allows(user, branch string) bool {
-	return m.auth && (m.rules[user] == anyBranch || (m.rules[user] == mainBranch && branch == "main"))
+	ruleMatches := m.rules[user] == anyBranch || (m.rules[user] == mainBranch && branch == "main")
+	return m.auth && ruleMatches
 }
 
 // changeRule revokes all certificates of a rule that allows less than before.

@@ -27,7 +27,11 @@ func (m *model) mayStart(h *host) bool {
 	}
 
 	// With autopilot, a removed member responds as a host without data.
-	empty := m.all(func(o *host) bool { return (o == h || o.started) && (o.data == blank || (m.autopilot && !o.member)) })
+	empty := m.all(func(o *host) bool {
+		wouldRun := o == h || o.started
+		appearsEmpty := o.data == blank || (m.autopilot && !o.member)
+		return wouldRun && appearsEmpty
+	})
 	return !slices.ContainsFunc(empty, func(o *host) bool { return m.mayFormCluster(o, empty) })
 }
 

@@ -36,12 +36,20 @@ func parseSequence(text string) (s sequence, err error) {
 	for part := range strings.SplitSeq(text, ";") {
 		name, target, _ := strings.Cut(strings.TrimSpace(part), " ")
 		i := slices.IndexFunc(actions, func(a action) bool { return a.name == name })
-		if i < 0 || ((target != "" || actions[i].targets != nil) && !slices.Contains(actions[i].targets, target)) {
+		if i < 0 || !actions[i].acceptsTarget(target) {
 			return nil, fmt.Errorf("unknown step %q: see the table in actions_test.go", part)
 		}
 		s = append(s, step{&actions[i], target})
 	}
 	return s, nil
+}
+
+// acceptsTarget reports whether target is valid for the action. An action without targets accepts only "".
+func (a *action) acceptsTarget(target string) bool {
+	if a.targets == nil {
+		return target == ""
+	}
+	return slices.Contains(a.targets, target)
 }
 
 // source returns the next step that the model allows, or false at the end.

@@ -32,7 +32,13 @@ func (b *backup) state() shipment {
 }
 
 func (m *model) mayRestoreFromFile(cas string) bool {
-	return m.backup != nil && m.allUp() && (cas == newCAs || (m.mayKeepCAs() && m.backup.secret != ""))
+	if m.backup == nil || !m.allUp() {
+		return false
+	}
+	if cas == newCAs {
+		return true
+	}
+	return m.mayKeepCAs() && m.backup.secret != ""
 }
 
 // mayRestoreFromDirectory requires, with continuous backup, that the store continues all files.

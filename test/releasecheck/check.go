@@ -62,7 +62,8 @@ func runCheck(ctx context.Context, o options) (err error) {
 	}
 	c := &check{options: o}
 	for _, s := range o.table {
-		if (s.Check.Lane != "" && s.Check.Lane != laneCI) || slices.Contains(o.only, s.Name) {
+		runsByDefault := s.Check.Lane != "" && s.Check.Lane != laneCI
+		if runsByDefault || slices.Contains(o.only, s.Name) {
 			c.suites = append(c.suites, o.planned(s))
 		}
 	}

@@ -264,7 +264,9 @@ func TestChart_pairs(t *testing.T) {
 			seen := map[string]bool{}
 			for _, o := range r.all {
 				id := o.Kind + "/" + o.Metadata.Name
-				if limit := map[string]int{"CronJob": 52, "Job": 63, "Service": 63}[o.Kind]; seen[id] || (limit > 0 && len(o.Metadata.Name) > limit) {
+				maxNameLen := map[string]int{"CronJob": 52, "Job": 63, "Service": 63}[o.Kind]
+				tooLong := maxNameLen > 0 && len(o.Metadata.Name) > maxNameLen
+				if seen[id] || tooLong {
 					t.Errorf("%s: the name is too long or not unique", id)
 				}
 				seen[id] = true

@@ -57,7 +57,8 @@ func TestChart_upgradeKeepsQuorum(t *testing.T) {
 		{"-++++", values{"extraArgs": debug, "replicas": 3, "clientSecret": "c"}, true},
 	} {
 		_, err := render(t, c.values, installed(sets[len(c.pods)], c.pods)...)
-		if (err != nil) != c.refused || (err != nil && !strings.Contains(err.Error(), "would lose the quorum")) {
+		wrongError := err != nil && !strings.Contains(err.Error(), "would lose the quorum")
+		if (err != nil) != c.refused || wrongError {
 			t.Errorf("pods %s, values %v: %v", c.pods, c.values, err)
 		}
 	}

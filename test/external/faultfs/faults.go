@@ -41,7 +41,8 @@ type fault struct {
 }
 
 func (f fault) concerns(op operation) bool {
-	return f.kinds[op.kind] && (f.below == "" || op.path == f.below || strings.HasPrefix(op.path, f.below+"/"))
+	pathMatches := f.below == "" || op.path == f.below || strings.HasPrefix(op.path, f.below+"/")
+	return f.kinds[op.kind] && pathMatches
 }
 
 // reach records that the n-th operation has started.

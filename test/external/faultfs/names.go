@@ -29,7 +29,8 @@ func (d *disk) record(c change) {
 func (d *disk) syncedNames(ino uint64) {
 	durable := 0
 	for i, c := range d.names {
-		if slices.Contains(c.dirs, ino) || (!d.strictNames && c.subject == ino) {
+		syncedWithFile := !d.strictNames && c.subject == ino
+		if slices.Contains(c.dirs, ino) || syncedWithFile {
 			durable = i + 1
 		}
 	}

@@ -91,7 +91,8 @@ func (t *trust) forgetOldCAs() {
 func (t *trust) config(id *identity) (*tls.Config, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if id.ca == nil || (id.ca != t.ca && !id.pinned) {
+	needsRenewal := id.ca != t.ca && !id.pinned
+	if id.ca == nil || needsRenewal {
 		cert, err := issue(t.ca, certificate.Request{Profile: certificate.ProfileClient, CN: id.user})
 		if err != nil {
 			return nil, err
