@@ -202,7 +202,7 @@ func (s *stages) check(acked testproc.Writes) {
 	for i, m := range s.g.Members {
 		m.AwaitReady()
 		acked.Verify(s.t, m.Name, s.clients[i])
-		acked.Verify(s.t, m.Name+" by itself", s.clients[i], clientv3.WithSerializable())
+		acked.Verify(s.t, m.Name+" (serializable read)", s.clients[i], clientv3.WithSerializable())
 	}
 
 	ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)

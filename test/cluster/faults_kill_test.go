@@ -95,7 +95,7 @@ func killAll(t *testing.T, g *group, l *testproc.Load) {
 	g.Launch()
 	g.AwaitReady()
 	for _, m := range g.Members {
-		serializableRev := acked.Verify(t, m.Name+" by itself", m.Client(), clientv3.WithSerializable())
+		serializableRev := acked.Verify(t, m.Name+" (serializable read)", m.Client(), clientv3.WithSerializable())
 		linearizableRev := acked.Verify(t, m.Name+" after the restart", m.Client())
 		if serializableRev < highest || linearizableRev < highest {
 			t.Errorf("%s responds at revisions %d and %d, but %d was acknowledged", m.Name, serializableRev, linearizableRev, highest)

@@ -23,7 +23,7 @@ func says(t *testing.T, log *testkit.Buffer, texts ...string) {
 
 // A start that waits logs the reason repeatedly.
 func TestStart_saysWhatItWaitsFor(t *testing.T) {
-	t.Run("the other first members", func(t *testing.T) {
+	t.Run("the other initial members", func(t *testing.T) {
 		testcluster.Run(t, func(t *testing.T) {
 			var log testkit.Buffer
 			c := testcluster.New(t, 3, testcluster.Options{Log: &log})

@@ -51,7 +51,7 @@ func badImports(sources []source) (bad []string) {
 	return bad
 }
 
-// badDoors lists the third-party imports that the doors table does not allow.
+// badDoors lists the third-party imports that the libraryRules table does not allow.
 func badDoors(sources []source) []string {
 	var bad []string
 	for _, s := range sources {
@@ -68,7 +68,7 @@ func badDoors(sources []source) []string {
 			switch {
 			case !ok:
 				bad = append(bad, fmt.Sprintf("%s imports %s, which has no door: do without it, or name the one package "+
-					"that may import it in doors (test/floorplan/plan_test.go)", s.name, path))
+					"that may import it in libraryRules (test/floorplan/plan_test.go)", s.name, path))
 			case !anyCovers(d.packages, s.dir()):
 				bad = append(bad, fmt.Sprintf("%s imports %s: %s; its door is %s", s.name, path, d.reason, doorNames(d)))
 			}
@@ -77,10 +77,10 @@ func badDoors(sources []source) []string {
 	return bad
 }
 
-// doorOf returns the entry of doors whose library is the longest prefix of path.
+// doorOf returns the entry of libraryRules whose library is the longest prefix of path.
 func doorOf(path string) (door, bool) {
 	var best door
-	for _, d := range doors {
+	for _, d := range libraryRules {
 		if below(d.library, path) && len(d.library) > len(best.library) {
 			best = d
 		}
@@ -100,7 +100,7 @@ func TestPlan_namesExistingPackages(t *testing.T) {
 	for _, a := range slices.Concat(floors...) {
 		names = append(names, a.dir+"/...")
 	}
-	for _, d := range doors {
+	for _, d := range libraryRules {
 		names = append(names, d.packages...)
 	}
 	for _, name := range names {

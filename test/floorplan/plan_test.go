@@ -36,9 +36,9 @@ type door struct {
 // anyone, in door.packages, allows every package to import the library.
 const anyone = "*"
 
-// doors lists every third-party library the module imports directly. The
+// libraryRules lists every third-party library the module imports directly. The
 // longest matching library decides.
-var doors = []door{
+var libraryRules = []door{
 	{"github.com/hashicorp/raft", []string{"raftstore", "raftstore/wal", "bench/stages"}, "raftstore wraps the library, and wal stores its entries"},
 	{"github.com/hashicorp/go-hclog", []string{"raftstore"}, "raft's logger is bridged to zerolog in one place"},
 	{"github.com/hashicorp/go-metrics", []string{"raftstore"}, "raft's metrics are bridged to Prometheus in one place"},

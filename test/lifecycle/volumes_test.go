@@ -10,7 +10,7 @@ import (
 // rollBackVolume returns a member's data directory, but not its host record, to before its last start. Autopilot
 // heals that. Without it, the member exits with a remedy. Either way, it gets a new ID.
 func (w *world) rollBackVolume(h *host) {
-	formerID := w.memberID(h)
+	oldID := w.memberID(h)
 	w.awaitIncarnation(h)
 	w.halt(syscall.SIGTERM, h)
 	w.sh("cp -a --sparse=always %s %[1]s.earlier", h.dataDir())
@@ -26,7 +26,7 @@ func (w *world) rollBackVolume(h *host) {
 	}
 
 	w.settle()
-	if w.memberID(h) == formerID {
+	if w.memberID(h) == oldID {
 		fail(durable, "%s votes under its old ID after a rollback", h.name)
 	}
 }
@@ -37,7 +37,7 @@ func (w *world) restartAndRecord(h *host, dir string) {
 	w.settle()
 	w.eventually(available, func() error {
 		if w.jsonField(h.recordFile(), "start_count") != w.jsonField(dir+"/member/identity.json", "start_count") {
-			return errors.New("the record lacks the latest start")
+			return errors.New("the host record's start_count differs from the data directory's")
 		}
 		return nil
 	})
@@ -56,12 +56,12 @@ func (w *world) moveDirectory(h *host) {
 
 // stoppedTenant returns a member of another cluster that has run.
 func (w *world) stoppedTenant(h *host) *host {
-	t := w.newTenant(h)
-	w.startTenant(t)
-	w.awaitReady(t)
-	w.awaitIncarnation(t)
-	w.halt(syscall.SIGTERM, t)
-	return t
+	foreign := w.newTenant(h)
+	w.startTenant(foreign)
+	w.awaitReady(foreign)
+	w.awaitIncarnation(foreign)
+	w.halt(syscall.SIGTERM, foreign)
+	return foreign
 }
 
 func (w *world) foreignDatabase(h *host) {
@@ -70,6 +70,6 @@ func (w *world) foreignDatabase(h *host) {
 }
 
 func (w *world) foreignLog(h *host) {
-	const log = "/member/wal"
-	w.refusedInPlace(h, h.dataDir()+log, w.stoppedTenant(h).dataDir()+log, "belongs to another data directory")
+	const walDir = "/member/wal"
+	w.refusedInPlace(h, h.dataDir()+walDir, w.stoppedTenant(h).dataDir()+walDir, "belongs to another data directory")
 }

@@ -15,7 +15,7 @@ import (
 
 // These tests try each row of the two tables about web pages in docs/reference/security.md:
 //
-//	a form or plain text, JSON, a WebSocket, reading responses          TestOrigins_strangersGetNothing
+//	a form or plain text, JSON, a WebSocket, reading responses          TestOrigins_crossOriginIsBlocked
 //	DNS rebinding                                                       TestOrigins_rebinding
 //	showing the console in a frame                                      TestOrigins_frame
 //	markup or a script                                                  TestKeys_textStaysText, TestNames_textStaysText
@@ -68,9 +68,9 @@ func (p *page) assertOnlyRequested(urls ...string) {
 	}
 }
 
-// TestOrigins_strangersGetNothing loads a page of another origin, which tries what
+// TestOrigins_crossOriginIsBlocked loads a page of another origin, which tries what
 // docs/reference/security.md lists. The browser presents root's certificate without asking.
-func TestOrigins_strangersGetNothing(t *testing.T) {
+func TestOrigins_crossOriginIsBlocked(t *testing.T) {
 	a := newAuthority(t)
 	m, _ := a.launchMember()
 	m.run("put", "secret", "of-the-cluster")
@@ -114,7 +114,7 @@ func TestOrigins_strangersGetNothing(t *testing.T) {
 	}
 }
 
-func TestRights_lostWhileLooking(t *testing.T) {
+func TestRights_lostWhilePageIsOpen(t *testing.T) {
 	a := newAuthority(t)
 	m, _ := a.launchMember()
 	a.issue("alice", &x509.Certificate{KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})

@@ -7,8 +7,8 @@
 //
 // The console makes these promises, and these tests check them:
 //
-//	signs in by certificate or password; the token is only in memory     TestSignIn_*, TestLogin_endedWhileLooking
-//	offers nothing that the user may not do                              TestRights_lostWhileLooking
+//	signs in by certificate or password; the token is only in memory     TestSignIn_*, TestLogin_invalidatedWhilePageIsOpen
+//	offers nothing that the user may not do                              TestRights_lostWhilePageIsOpen
 //	greets a user with few permissions without an error                  TestAccess_firstPageOfUser
 //	says in red that authentication is off                               TestCluster_lostMembers
 //	shows a lost member within two seconds, and the other consoles       TestCluster_lostMembers
@@ -31,7 +31,7 @@
 //	previews values, and reads a limited amount for that                 TestPreviews_bounded
 //	refuses invalid JSON, keeps unsaved edits, and edits hex             TestEditor_*
 //	never overwrites a concurrent change                                 TestKeys_editConflict
-//	shows what changed, and restores an old value                        TestHistory_putBack
+//	shows what changed, and restores an old value                        TestHistory_restoreValue
 //	shows times beside revisions, and the recent changes of a prefix     TestKeys_times, TestChanges_*
 //	shows the sizes that conclave tree shows, in bounded memory          TestSizes_*
 //	shows what a deletion removes, and undoes it                         TestKeys_deletionUndone

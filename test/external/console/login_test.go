@@ -7,7 +7,7 @@ import (
 )
 
 // When a session expires, the console prompts for a new login and then returns to the same view.
-func TestLogin_endedWhileLooking(t *testing.T) {
+func TestLogin_invalidatedWhilePageIsOpen(t *testing.T) {
 	a := newAuthority(t)
 	m, console := a.launchMember()
 	m.run("user", "add", "eve:first-password")

@@ -47,7 +47,7 @@ func TestValues_forms(t *testing.T) {
 }
 
 // The history of a key shows what changed, and can restore an older value.
-func TestHistory_putBack(t *testing.T) {
+func TestHistory_restoreValue(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].ready()
 	for _, value := range []string{"one\nsame", "two\nsame", "three\nsame"} {
 		m.run("put", "/config/x", value)

@@ -128,7 +128,7 @@ func TestChart_quotesStrings(t *testing.T) {
 	decode(t, "true", text) // fails for a name or a label that is a boolean
 }
 
-var write = flag.Bool("write", false, "write the plain manifests anew")
+var write = flag.Bool("write", false, "regenerate the plain manifests")
 
 // checkGenerated compares a file with its text, after it has written it with -write.
 func checkGenerated(t *testing.T, file, text string) {
