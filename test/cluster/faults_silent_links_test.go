@@ -14,7 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// wire is a cluster on a lan, with what its clients need.
+// wire is a cluster in network namespaces, with its client credentials.
 type wire struct {
 	*lan
 	t           *testing.T

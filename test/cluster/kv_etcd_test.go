@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// rawSteps is how many requests each server is given, valid or not.
+// rawSteps is the number of requests sent to each server, valid or not.
 const rawSteps = 3000
 
 // Random requests, valid or not, get identical responses and errors from etcd and conclave, except for the IDs and

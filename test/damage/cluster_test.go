@@ -137,7 +137,7 @@ func (m *member) reportsDamage() error {
 
 var repairMetric = regexp.MustCompile(`^conclave_repairs_total\{kind="(\w+)"\} [1-9]`)
 
-// health is what the metrics of a member say about its disk.
+// health holds a member's scrub and repair metrics.
 type health struct {
 	scrubbed float64
 	repairs  []string // their kinds

@@ -49,7 +49,7 @@ const (
 	otherFile = diskdamage.OtherFile
 )
 
-// plan is what a seed determines.
+// plan describes one test case. It is derived from a seed.
 type plan struct {
 	variant
 	seed           uint64

@@ -7,8 +7,9 @@ import (
 	"syscall"
 )
 
-// rollBackVolume returns a member's data directory, but not its host record, to before its last start. Autopilot
-// heals that. Without it, the member exits with a remedy. Either way, it gets a new ID.
+// rollBackVolume simulates restoring a volume snapshot: the data directory reverts to its state before the last start,
+// while the host record stays current. With autopilot, the member rejoins automatically. Otherwise it exits and
+// prints recovery commands, which the test runs. In both cases it must get a new member ID.
 func (w *world) rollBackVolume(h *host) {
 	oldID := w.memberID(h)
 	w.awaitIncarnation(h)
@@ -43,7 +44,8 @@ func (w *world) restartAndRecord(h *host, dir string) {
 	})
 }
 
-// moveDirectory runs a member from another path, and moves it back. Neither needs any other step.
+// moveDirectory moves a member's data directory to another path and back. Each time, the member must start
+// with no change other than --data-dir.
 func (w *world) moveDirectory(h *host) {
 	moved := h.dataDir() + ".moved"
 	w.halt(syscall.SIGTERM, h)
@@ -54,7 +56,7 @@ func (w *world) moveDirectory(h *host) {
 	w.restartAndRecord(h, h.dataDir())
 }
 
-// stoppedTenant returns a member of another cluster that has run.
+// stoppedTenant forms a separate single-member cluster, stops it, and returns its host.
 func (w *world) stoppedTenant(h *host) *host {
 	foreign := w.newTenant(h)
 	w.startTenant(foreign)
@@ -64,11 +66,13 @@ func (w *world) stoppedTenant(h *host) *host {
 	return foreign
 }
 
+// foreignDatabase checks that a member refuses to start with another cluster's database file.
 func (w *world) foreignDatabase(h *host) {
 	w.awaitIncarnation(h)
 	w.refusedInPlace(h, h.database(), w.stoppedTenant(h).database(), "database of another cluster")
 }
 
+// foreignLog checks that a member refuses to start with another cluster's Raft log.
 func (w *world) foreignLog(h *host) {
 	const walDir = "/member/wal"
 	w.refusedInPlace(h, h.dataDir()+walDir, w.stoppedTenant(h).dataDir()+walDir, "belongs to another data directory")
