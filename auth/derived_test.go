@@ -14,12 +14,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// checkDerived compares what a View maintains incrementally with a computation from its records.
+// checkDerived recomputes the state that a View maintains incrementally, and fails if it differs: the merged
+// ranges of each role, the effective permissions of each user, and the index from roles to users.
 func checkDerived(t *testing.T, v *View) {
 	t.Helper()
 	for name, r := range v.roles.All() {
 		if want := grantOf(r.perms); !slices.Equal(r.grant.read, want.read) || !slices.Equal(r.grant.write, want.write) {
-			t.Fatalf("role %s has %q, want %q", name, r.grant, want)
+			t.Fatalf("merged ranges of role %s = %q, want %q", name, r.grant, want)
 		}
 	}
 
@@ -36,12 +37,12 @@ func checkDerived(t *testing.T, v *View) {
 		want := *u
 		v.derive(&want)
 		if !reflect.DeepEqual(*u, want) {
-			t.Fatalf("user %+v, want %+v", *u, want)
+			t.Fatalf("derived user = %+v, want %+v", *u, want)
 		}
 	}
 
 	if !reflect.DeepEqual(indexed, scanned) {
-		t.Fatalf("the users of roles are %v, want %v", indexed, scanned)
+		t.Fatalf("users by role = %v, want %v", indexed, scanned)
 	}
 }
 
@@ -55,11 +56,12 @@ func (b *fixture) writeTogether(list []*Changes) {
 	}))
 }
 
+// Derived state must stay correct through random changes, a reload, a restore and an import.
 func TestView_derivedMatchesRecords(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	b := newFixture(t)
-	follower := newFixture(t)
-	n := &naive{roles: map[string][]*authpb.Permission{}, users: map[string][]string{Root: {Root}}}
+	replica := newFixture(t)
+	model := &naive{roles: map[string][]*authpb.Permission{}, users: map[string][]string{Root: {Root}}}
 	b.enable()
 	b.commit()
 
@@ -67,31 +69,34 @@ func TestView_derivedMatchesRecords(t *testing.T) {
 		backup := b.View()
 		var pending []*Changes
 		for range 1 + rng.IntN(40) {
-			n.change(t, rng, b.Store)
+			model.change(t, rng, b.Store)
 			checkDerived(t, b.Current())
 			if _, changes := b.Freeze(); changes != nil {
 				pending = append(pending, changes)
 			}
 		}
 
+		// Persist the changes, and reload the store from the database.
 		b.writeTogether(pending)
 		want := dumpView(t, b.View())
 		b.Store = b.load()
 		if got := dumpView(t, b.View()); got != want {
-			t.Fatalf("the file holds\n%s\ninstead of\n%s", got, want)
+			t.Fatalf("state after reload:\n%s\nwant:\n%s", got, want)
 		}
 
+		// Restrict and Import build a View by other code paths.
 		restored := backup.Fork()
 		restored.Restrict(b.View())
-		must(t, b.db.View(func(tx *bbolt.Tx) error { return follower.Import(UsersIn(tx)) }))
-		for _, v := range []*View{backup, b.View(), restored.Current(), follower.Current()} {
+		must(t, b.db.View(func(tx *bbolt.Tx) error { return replica.Import(UsersIn(tx)) }))
+		for _, v := range []*View{backup, b.View(), restored.Current(), replica.Current()} {
 			checkDerived(t, v)
 		}
 	}
 }
 
+// The memory that a change allocates must not be proportional to the number of users.
 func TestStore_changeDoesNotCopyUsers(t *testing.T) {
-	cost := func(users int) uint64 {
+	allocatedBytes := func(users int) uint64 {
 		b := newFixture(t)
 		b.role("shared")
 		add := func(name string) {
@@ -113,8 +118,8 @@ func TestStore_changeDoesNotCopyUsers(t *testing.T) {
 		})
 	}
 
-	if few, many := cost(300), cost(3000); many > 2*few {
-		t.Errorf("%d bytes among 300 users, and %d among 3,000", few, many)
+	if few, many := allocatedBytes(300), allocatedBytes(3000); many > 2*few {
+		t.Errorf("allocated %d bytes with 300 users and %d with 3,000, want at most twice as many", few, many)
 	}
 }
 
@@ -122,21 +127,26 @@ func TestStore_changeDoesNotCopyUsers(t *testing.T) {
 func TestRoleGrantPermission_order(t *testing.T) {
 	rng := rand.New(rand.NewPCG(5, 6))
 	b := newFixture(t)
+
+	// Start from a stored role whose permissions are not sorted.
 	want := []*authpb.Permission{perm(read, "7", ""), perm(read, "2", "")}
 	record, err := (&Role{name: "r", perms: want}).encode()
 	must(t, err)
 	must(t, b.view.loadRole([]byte("r"), record))
+
 	for _, n := range rng.Perm(50) {
 		p := perm(both, fmt.Sprint(rng.IntN(10)), fmt.Sprint("end-", n))
 		must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: p}))
 		want = append(want, p)
 	}
+
 	slices.SortStableFunc(want, byKey)
 	if got := b.Current().Role("r").Permissions(); !slices.EqualFunc(got, want, samePermission) {
 		t.Errorf("permissions %v, want %v", got, want)
 	}
 }
 
+// Granting many permissions to one role must not rebuild or rewrite the role each time.
 func TestRoleGrantPermission_largeRole(t *testing.T) {
 	b := newFixture(t)
 	b.role("r")
@@ -148,12 +158,13 @@ func TestRoleGrantPermission_largeRole(t *testing.T) {
 		pending = append(pending, changes)
 	}
 	if first, later := testing.AllocsPerRun(20, grant), testing.AllocsPerRun(500, grant); later > 2*first {
-		t.Errorf("%v allocations for a permission of a small role, and %v of a large one", first, later)
+		t.Errorf("allocations per grant: %v for a small role and %v for a large one, want at most twice as many", first, later)
 	}
 
+	// WriteUpTo skips the second version of the role, because the third supersedes it.
 	b.writeTogether(pending[:1])
 	must(t, b.db.Update(func(tx *bbolt.Tx) error { return pending[1].WriteUpTo(tx, pending[2]) }))
 	if len(b.load().View().Role("r").Permissions()) != 1 {
-		t.Error("a role was written although the same transaction replaces it")
+		t.Error("WriteUpTo wrote a superseded version of the role")
 	}
 }
