@@ -126,7 +126,8 @@ func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool,
 	default:
 		r.Decision = audit.Failed
 	}
-	if !c.by.log.Records(c.level) || (c.covered && r.Decision != audit.RefusedRight) {
+	redundant := c.covered && r.Decision != audit.RefusedRight
+	if !c.by.log.Records(c.level) || redundant {
 		return
 	}
 

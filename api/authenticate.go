@@ -18,7 +18,10 @@ import (
 // It retries Unavailable only with a text that it does not know. It retries DeadlineExceeded with any text, up
 // to its MaxUnaryRetries. If it knows the text, the application then gets the usual error, whatever the code was.
 func retryableLogin(ctx context.Context, err error) error {
-	if !isGoClient(ctx) || (requiresLeader(ctx) && errors.Is(err, rpctypes.ErrGRPCNoLeader)) {
+	if !isGoClient(ctx) {
+		return err
+	}
+	if requiresLeader(ctx) && errors.Is(err, rpctypes.ErrGRPCNoLeader) {
 		return err
 	}
 	st := status.Convert(err)

@@ -81,8 +81,11 @@ func TestBulk_served(t *testing.T) {
 		must(t, err)
 		_, err = kv.Txn(t.Context(), txn)
 		code, body := f.post(t, c, "/v3/kv/txn", string(text))
-		if (round == 0 && (err != nil || code != http.StatusOK)) ||
-			(round == 1 && (!errors.Is(err, rpctypes.ErrGRPCDuplicateKey) || !strings.Contains(body, "duplicate key"))) {
+		ok := err == nil && code == http.StatusOK
+		if round == 1 {
+			ok = errors.Is(err, rpctypes.ErrGRPCDuplicateKey) && strings.Contains(body, "duplicate key")
+		}
+		if !ok {
 			t.Errorf("request %d: %v; as JSON %d %.200s", round, err, code, body)
 		}
 	}

@@ -51,7 +51,9 @@ func (c *certificates) refuseAnonymous(ctx context.Context, method string) error
 	if certified || slices.Contains(readOnlyPKI, method) {
 		return nil
 	}
-	if remaining, open := c.remainingAccess(); open || (proxied && len(remaining) > 0) {
+	remaining, open := c.remainingAccess()
+	mayBeOldClient := proxied && len(remaining) > 0
+	if open || mayBeOldClient {
 		return errCertificateRequired
 	}
 	return nil

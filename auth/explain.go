@@ -62,7 +62,8 @@ func cover(candidates []Reason, s span) []Reason {
 			return nil
 		}
 		picked = append(picked, candidates[best])
-		if reach == "" || (s.hi != "" && s.hi <= reach) {
+		reachesEnd := s.hi != "" && s.hi <= reach
+		if reach == "" || reachesEnd {
 			return picked
 		}
 		firstUncovered = reach

@@ -74,7 +74,8 @@ func FuzzRanges_model(tf *testing.F) {
 
 			// Merged ranges are non-empty and sorted, and do not touch.
 			for i, s := range merged {
-				if s.empty() || (i > 0 && (merged[i-1].hi == "" || merged[i-1].hi >= s.lo)) {
+				touchesPrevious := i > 0 && (merged[i-1].hi == "" || merged[i-1].hi >= s.lo)
+				if s.empty() || touchesPrevious {
 					t.Errorf("%v are merged into %v", perms, merged)
 				}
 			}

@@ -90,7 +90,8 @@ func (v *View) Succeeds(earlier *View) error {
 // Each change and each Restrict raises the revision, so if both have the same, nobody has changed a user or
 // a role since the first restore.
 func (v *View) AddsNothingTo(earlier *View) bool {
-	return v.revision == earlier.revision && v.floor == v.revision && (earlier.enabled || !v.enabled)
+	newlyEnabled := v.enabled && !earlier.enabled
+	return v.revision == earlier.revision && v.floor == v.revision && !newlyEnabled
 }
 
 // within returns r without the permissions and privileges that a later version of it lacks. Where

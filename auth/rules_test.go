@@ -33,7 +33,8 @@ func TestRules_everyMethodHasOne(t *testing.T) {
 	}
 
 	for method, r := range rules {
-		if r.who == 0 || (r.may != nil && r.who != user && r.privilege == "" && !r.anyPrivilege) {
+		unreachableCheck := r.may != nil && r.who != user && r.privilege == "" && !r.anyPrivilege
+		if r.who == 0 || unreachableCheck {
 			t.Errorf("%s: %+v", method, r)
 		}
 	}

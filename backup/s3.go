@@ -98,7 +98,12 @@ func newBucket(u *url.URL, a Access) (*bucket, error) {
 // parseServer parses an HTTP or HTTPS URL that has neither a path nor credentials.
 func parseServer(text string) (*url.URL, bool) {
 	u, err := url.Parse(text)
-	return u, err == nil && u.Host != "" && u.User == nil && strings.Trim(u.Path, "/") == "" && (u.Scheme == "https" || u.Scheme == "http")
+	if err != nil {
+		return u, false
+	}
+	isHTTP := u.Scheme == "https" || u.Scheme == "http"
+	hostOnly := u.Host != "" && u.User == nil && strings.Trim(u.Path, "/") == ""
+	return u, isHTTP && hostOnly
 }
 
 // client returns a client with the current credentials, since their file may have been renewed.

@@ -141,7 +141,7 @@ func (m *mockS3) RoundTrip(r *http.Request) (*http.Response, error) {
 	case m.losePart && q.Has("partNumber"):
 		m.losePart = false
 		return nil, net.ErrClosed
-	case m.loseOutcome && ((r.Method == http.MethodPost && q.Has("uploadId")) || (r.Method == http.MethodPut && len(q) == 0)):
+	case m.loseOutcome && createsObject(r.Method, q):
 		m.loseOutcome = false
 		return nil, net.ErrClosed
 	}
@@ -149,6 +149,14 @@ func (m *mockS3) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp := w.Result()
 	resp.Request = r
 	return resp, nil
+}
+
+// createsObject reports whether a request completes a multipart upload, or is a plain PUT.
+func createsObject(method string, q url.Values) bool {
+	if method == http.MethodPost {
+		return q.Has("uploadId")
+	}
+	return method == http.MethodPut && len(q) == 0
 }
 
 // serve writes a response, or returns the status and code of an error.

@@ -90,7 +90,9 @@ func TestProviders_faults(t *testing.T) {
 
 			err := b.Put(t.Context(), sample, from, 1000)
 			*tt.set = false
-			if object := m.objects[b.key(sample)]; (err == nil) != tt.stored || (object != nil) != tt.stored || (tt.stored && !bytes.Equal(object, data)) || len(m.uploads) > 0 {
+			object := m.objects[b.key(sample)]
+			wrongContent := tt.stored && !bytes.Equal(object, data)
+			if (err == nil) != tt.stored || (object != nil) != tt.stored || wrongContent || len(m.uploads) > 0 {
 				t.Errorf("%s: %v; %d bytes, %d unfinished uploads", fault, err, len(object), len(m.uploads))
 			}
 		}

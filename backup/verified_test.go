@@ -82,7 +82,7 @@ func TestKeeper_echoOfOldMember(t *testing.T) {
 
 		k.Heard(o.Member.Tell(ctx, k.Stats().Last))
 		if remaining := k.untilDue(); remaining <= 0 {
-			t.Errorf("the echo makes a backup due: %+v", k.Stats())
+			t.Errorf("the echoed report triggered a backup: %+v", k.Stats())
 		}
 	})
 }
@@ -191,7 +191,8 @@ func TestOptions_validate(t *testing.T) {
 		}
 
 		err = Options{Store: store}.Validate(t.Context())
-		if (err == nil) != (want == "") || (err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden"))) {
+		wrongMessage := err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden"))
+		if (err == nil) != (want == "") || wrongMessage {
 			t.Errorf("%s: %v", destination, err)
 		}
 	}

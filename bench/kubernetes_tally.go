@@ -78,7 +78,8 @@ func (t *tally) between(from, to time.Time, kind string) (f figures) {
 	within := func(at time.Time) bool { return !at.Before(from) && at.Before(to) }
 	var took []time.Duration
 	for k, all := range t.all {
-		if k != kind && (kind != "" || k == kindWatch || k == kindProgress) {
+		inTotal := kind == "" && k != kindWatch && k != kindProgress
+		if k != kind && !inTotal {
 			continue
 		}
 		for _, o := range all {

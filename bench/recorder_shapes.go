@@ -126,7 +126,8 @@ const rare = 0.03
 func summarize(seen map[shapeKey][]int, n int, resources ...string) (rows []recorded) {
 	for key, all := range seen {
 		times := math.Round(float64(len(all))/float64(n)*100) / 100
-		if times < rare || (len(resources) > 0 && !slices.Contains(resources, key.resource)) {
+		excluded := len(resources) > 0 && !slices.Contains(resources, key.resource)
+		if times < rare || excluded {
 			continue
 		}
 

@@ -35,7 +35,8 @@ func parseCluster(text string, running bool) ([]Peer, error) {
 		}
 
 		name = strings.TrimSpace(name)
-		if err := CheckName(name); err != nil && (name != "" || !running) {
+		unstarted := running && name == ""
+		if err := CheckName(name); err != nil && !unstarted {
 			return nil, Refusef("--initial-cluster: item %q: %w; use name=url%s", HideUsers(item), err, hintRunning(name))
 		}
 		u, err := parseURL(strings.TrimSpace(value))

@@ -229,7 +229,9 @@ func (t *Throttle) waitDelay(ctx context.Context, p *pair) error {
 		return nil
 	}
 
-	if deadline, bounded := ctx.Deadline(); delay > longestWait || (bounded && deadline.Before(allowedAt)) {
+	deadline, bounded := ctx.Deadline()
+	missesDeadline := bounded && deadline.Before(allowedAt)
+	if delay > longestWait || missesDeadline {
 		t.refused.Add(1)
 		return ErrSlowed
 	}

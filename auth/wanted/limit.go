@@ -67,7 +67,8 @@ func (p *parser) limit(n *yaml.Node) error {
 	subjects := 0
 	subject := func(key string, set func(string)) field {
 		return field{key, scalar("the "+key+" of a limit", func(n *yaml.Node, value string) error {
-			if (value == "" && key != "prefix") || len(value) > maxLimitName {
+			emptyName := value == "" && key != "prefix"
+			if emptyName || len(value) > maxLimitName {
 				return fault(n, "the %s of a limit must be 1 to %d bytes long, not %d", key, maxLimitName, len(value))
 			}
 			if key == "role" {

@@ -193,7 +193,8 @@ func (p *planner) pruneUsers() {
 			keep = p.want.Users[i].Roles
 		}
 		for _, role := range p.now.User(name).Roles() {
-			if !slices.Contains(keep, role) && (name != root || role != root) {
+			protected := name == root && role == root
+			if !slices.Contains(keep, role) && !protected {
 				p.addStep(&pb.AuthUserRevokeRoleRequest{Name: name, Role: role}, "revoke the role %q from user %q", role, name)
 			}
 		}

@@ -113,14 +113,14 @@ func TestCluster_badRegistries(t *testing.T) {
 		keys *registryKeys
 		text string
 	}{
-		"size 0":             {&registryKeys{size: "0"}, "size key is bad"},
-		"negative size":      {&registryKeys{size: "-3"}, "size key is bad"},
-		"huge size":          {&registryKeys{size: "4294967299"}, "size key is bad"},
-		"size is no number":  {&registryKeys{size: "three\n"}, "size key is bad"},
-		"a wrong member":     {&registryKeys{size: "3", members: []*mvccpb.KeyValue{registered("evil", "http://192.0.2.66:2380", "1")}}, "but its id is"},
-		"odd characters":     {&registryKeys{size: "3", members: []*mvccpb.KeyValue{registered("\x1b[2J\n", "http://192.0.2.66:2380", "")}}, "is not of the form name=URL"},
-		"two of one name":    {&registryKeys{size: "2", members: []*mvccpb.KeyValue{registered("m1", "http://192.0.2.66:2380", "")}}, `two initial members are named "m1"`},
-		"hundreds of others": {&registryKeys{size: "3", members: hundreds, more: true}, "cluster is full"},
+		"size 0":               {&registryKeys{size: "0"}, "size key is bad"},
+		"negative size":        {&registryKeys{size: "-3"}, "size key is bad"},
+		"huge size":            {&registryKeys{size: "4294967299"}, "size key is bad"},
+		"size is not a number": {&registryKeys{size: "three\n"}, "size key is bad"},
+		"a wrong member":       {&registryKeys{size: "3", members: []*mvccpb.KeyValue{registered("evil", "http://192.0.2.66:2380", "1")}}, "but its id is"},
+		"odd characters":       {&registryKeys{size: "3", members: []*mvccpb.KeyValue{registered("\x1b[2J\n", "http://192.0.2.66:2380", "")}}, "is not of the form name=URL"},
+		"two of one name":      {&registryKeys{size: "2", members: []*mvccpb.KeyValue{registered("m1", "http://192.0.2.66:2380", "")}}, `two initial members are named "m1"`},
+		"hundreds of others":   {&registryKeys{size: "3", members: hundreds, more: true}, "cluster is full"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

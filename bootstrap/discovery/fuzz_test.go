@@ -81,7 +81,8 @@ func FuzzService_form(tf *testing.F) {
 		refused := w.Code >= http.StatusBadRequest
 		creates := r.URL.Path == "/new"
 		onlyReads := r.Method == http.MethodGet && !creates
-		if w.Code >= http.StatusInternalServerError || ((refused || onlyReads) && k.r.View().Index() != before) {
+		unexpectedWrite := (refused || onlyReads) && k.r.View().Index() != before
+		if w.Code >= http.StatusInternalServerError || unexpectedWrite {
 			t.Fatalf("status %d at index %d, which was %d: %s", w.Code, k.r.View().Index(), before, w.Body)
 		}
 
@@ -144,7 +145,8 @@ func FuzzLookup_response(tf *testing.F) {
 			names[p.Name] = len(p.PeerURLs) > 0
 		}
 		unexplainedAbsence := a.Self < 0 && len(a.Missing) == 0
-		if len(names) != len(a.Peers) || len(names) > bootstrap.MaxPeers || (a.Self >= 0 && !slices.Equal(a.Peers[a.Self].PeerURLs, self.PeerURLs)) || unexplainedAbsence {
+		wrongSelf := a.Self >= 0 && !slices.Equal(a.Peers[a.Self].PeerURLs, self.PeerURLs)
+		if len(names) != len(a.Peers) || len(names) > bootstrap.MaxPeers || wrongSelf || unexplainedAbsence {
 			t.Errorf("answer %+v", a)
 		}
 	})

@@ -22,9 +22,11 @@ type board interface {
 	register(ctx context.Context, r registration) error
 }
 
-// looking configures a read-only lookup. only: do not register this member. elsewhere: this host will not be a
-// member, so a full cluster is not an error.
-type looking struct{ only, elsewhere bool }
+// looking configures a read-only lookup.
+type looking struct {
+	only      bool // do not register this member
+	elsewhere bool // this host will not be a member, so a full cluster is not an error
+}
 
 type registration struct{ id, value string }
 

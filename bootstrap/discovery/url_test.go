@@ -126,14 +126,14 @@ func TestURL_badServices(t *testing.T) {
 				}
 			}
 		}, "longer than"},
-		"no node":            {func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") }, "no key"},
-		"size 0":             {answers("0"), "size key is bad"},
-		"negative size":      {answers("-3"), "size key is bad"},
-		"huge size":          {answers("4294967299"), "size key is bad"},
-		"size is no number":  {answers("three\n"), "size key is bad"},
-		"a wrong member":     {answers("2", "1", "evil=http://192.0.2.66:2380"), "but its id is"},
-		"odd characters":     {answers("2", "1", "\x00<script>"), "is not of the form name=URL"},
-		"hundreds of others": {answers("3", hundreds...), "cluster is full"},
+		"no node":              {func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") }, "no key"},
+		"size 0":               {answers("0"), "size key is bad"},
+		"negative size":        {answers("-3"), "size key is bad"},
+		"huge size":            {answers("4294967299"), "size key is bad"},
+		"size is not a number": {answers("three\n"), "size key is bad"},
+		"a wrong member":       {answers("2", "1", "evil=http://192.0.2.66:2380"), "but its id is"},
+		"odd characters":       {answers("2", "1", "\x00<script>"), "is not of the form name=URL"},
+		"hundreds of others":   {answers("3", hundreds...), "cluster is full"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := httptest.NewServer(http.HandlerFunc(c.answer))

@@ -149,7 +149,8 @@ func (p policy) addresses(ctx context.Context, name string) ([]netip.Addr, error
 	for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA} {
 		go func() {
 			records, err := p.records(ctx, name, qtype)
-			if err == nil && (!p.strict || qtype == dns.TypeA) {
+			sufficient := !p.strict || qtype == dns.TypeA
+			if err == nil && sufficient {
 				markFound()
 				time.AfterFunc(addrGrace, cancel) // harmless once the lookup is over
 			}

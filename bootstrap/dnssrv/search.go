@@ -25,7 +25,8 @@ func (r *Resolver) search(ctx context.Context, domain string, try func(full stri
 	var lookupErr, notFoundErr error
 	var tried []string
 	for _, full := range domains {
-		if lookupErr != nil && (full != original || singleLabel) {
+		tryAfterFailure := full == original && !singleLabel
+		if lookupErr != nil && !tryAfterFailure {
 			continue
 		}
 		err := try(full)

@@ -21,7 +21,8 @@ func TestHashKV_asEtcdutl(t *testing.T) {
 		for _, line := range []string{"-w simple", "-w json", "-w fields", "-w table", "-w protobuf", "--rev 29", "--rev 5", "--rev 9999", "second"} {
 			want := call(t, realTool(t, "etcdutl"), "", "", append([]string{"hashkv", theirs}, words(line)...)...)
 			got := call(t, "etcdutl", "", "", append([]string{"hashkv", file}, words(line)...)...)
-			if got.code != want.code || (got.stdout != want.stdout && !strings.Contains(want.stdout, "Usage")) {
+			outputDiffers := got.stdout != want.stdout && !strings.Contains(want.stdout, "Usage")
+			if got.code != want.code || outputDiffers {
 				t.Errorf("%s %s: %+v, the real one answers %+v", place, line, got, want)
 			}
 		}

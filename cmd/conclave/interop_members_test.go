@@ -193,7 +193,8 @@ func TestMembers_sameBytesAsEtcdctl(t *testing.T) {
 	for _, line := range []string{"member add a --peer-urls=b:1", "member add a --peer-urls=http://b", "member add a --peer-urls=http://b:1/x"} {
 		var stderr bytes.Buffer
 		code := run(append([]string{"--endpoints", ours.endpoint}, strings.Fields(line)...), cmdline.Streams{In: strings.NewReader(""), Out: io.Discard, Err: &stderr})
-		if want := theirs.try(t, line); code != want.code || (!strings.Contains(stderr.String(), "; ") && !strings.Contains(stderr.String(), "use ")) {
+		lacksHint := !strings.Contains(stderr.String(), "; ") && !strings.Contains(stderr.String(), "use ")
+		if want := theirs.try(t, line); code != want.code || lacksHint {
 			t.Errorf("%s\nconclave: %d, %s\netcdctl:  %+v", line, code, stderr.String(), want)
 		}
 	}

@@ -203,7 +203,8 @@ func TestWatch_sameEndsAsEtcdctl(t *testing.T) {
 
 		want := startCall(t, etcdctl, endpoint, []string{s.env}, args...).end(0)
 		got := startCall(t, "conclave", endpoint, []string{s.env}, args...).end(0)
-		if got.code != want.code || got.stdout != want.stdout || (got.errors != want.errors && !strings.Contains(s.line, "--rev x")) {
+		errorsDiffer := got.errors != want.errors && !strings.Contains(s.line, "--rev x")
+		if got.code != want.code || got.stdout != want.stdout || errorsDiffer {
 			t.Errorf("%q %q\nconclave: %+v\netcdctl:  %+v", s.env, s.line, got, want)
 		}
 	}

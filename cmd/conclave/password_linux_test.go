@@ -34,7 +34,11 @@ func TestAskSecret_signal(t *testing.T) {
 			}
 			// On SIGQUIT, the Go runtime prints all stacks and exits with 2.
 			waitStatus := cmd.ProcessState.Sys().(syscall.WaitStatus)
-			if (sig == unix.SIGQUIT && waitStatus.ExitStatus() != 2) || (sig != unix.SIGQUIT && waitStatus.Signal() != sig) {
+			expectedExit := waitStatus.Signal() == sig
+			if sig == unix.SIGQUIT {
+				expectedExit = waitStatus.ExitStatus() == 2
+			}
+			if !expectedExit {
 				t.Errorf("ended with %s", cmd.ProcessState)
 			}
 		})
