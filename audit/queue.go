@@ -23,7 +23,7 @@ const (
 	keepRecords = 2 << 10
 )
 
-// queue has the records that wait for the writer.
+// queue buffers records for the writer.
 type queue struct {
 	records int           // capacity in records: maxRecords, except in tests
 	most    int64         // capacity in bytes: maxBytes, except in tests

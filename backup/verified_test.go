@@ -94,7 +94,7 @@ func (s unverifying) Put(ctx context.Context, name Name, from io.Reader, size in
 	return errors.Join(s.simStore.Put(ctx, name, from, size), errSim)
 }
 
-// An object that could not be verified is no reason to stop retrying or to clear the failure, also
+// An object that could not be verified is not a reason to stop retrying or to clear the failure, also
 // after a restart. It does not displace a verified backup, and is deleted once there is a newer one.
 func TestKeeper_unverifiedObject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

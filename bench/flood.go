@@ -127,7 +127,7 @@ func runFlood(ctx context.Context, _ []string) error {
 	return json.NewEncoder(os.Stdout).Encode([]int64{answered.Load(), refused.Load()})
 }
 
-// request returns what one client asks again and again.
+// request returns the request that one client repeats.
 func (s floodSpec) request(client int) (method string, request []byte) {
 	var m proto.Message
 	switch s.Kind {

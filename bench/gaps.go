@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// steady is how long writing goes on after the first success. Another, longer gap may follow;
+// steady is how long writing continues after the first success. Another, longer gap may follow;
 // then that one counts.
 const steady = time.Second
 
@@ -210,7 +210,7 @@ func freshRead(ctx context.Context, m *member, key string, revision int64) error
 	return nil
 }
 
-// hang makes every sync of the member's disk hang. The member may then stop by itself.
+// hang makes every sync of the member's disk hang. The member may then exit.
 func hang(_ *cluster, m *member) error {
 	m.proc.expected.Store(true)
 	_, err := m.disk.Do("hang", "sync")
@@ -221,7 +221,7 @@ func unhang(_ context.Context, k *cluster, m *member, _ string, _ int64) error {
 	if _, err := m.disk.Do("release"); err != nil {
 		return err
 	}
-	// The member goes on, or has stopped: both are correct.
+	// The member continues, or has stopped: both are correct.
 	if m.proc.Running() {
 		m.proc.expected.Store(false)
 		return nil

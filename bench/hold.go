@@ -63,7 +63,7 @@ func (w *watchers) serverMemory(ctx context.Context) (all servedMemory, err erro
 		var live float64
 		// The second collection frees objects in pools. The runtime keeps a tenth more than
 		// what was in use when the last one began. So this is the state after some minutes, in
-		// which the runtime collects by itself.
+		// which the runtime collects automatically.
 		for range 3 {
 			if live, err = liveMemory(ctx, &http.Client{Transport: transport, Timeout: opTimeout}, url); err != nil {
 				return all, err

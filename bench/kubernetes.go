@@ -174,7 +174,7 @@ func (l *kubeLoad) only(causes ...string) {
 	}
 }
 
-// run lets a cause come again and again, at random times around its pace.
+// run triggers a cause repeatedly, at random times around its pace.
 func (l *kubeLoad) run(ctx context.Context, p *pace) {
 	began := time.Now()
 	for n := 0; ctx.Err() == nil; n++ {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// demand is what one kind of cause asks of the store in a second.
+// demand is the load per second that one cause puts on the store.
 type demand struct{ times, writes, gets, bytes float64 }
 
 // demandOf returns the demand of all nodes for a cause that comes on each of them once every so

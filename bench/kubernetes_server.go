@@ -133,7 +133,7 @@ type watchCache struct {
 	advanced chan struct{} // closed when reached changes; nil: nobody waits for that
 }
 
-// keep follows the resource until ctx ends. If a watch ends, another one goes on after its last
+// keep follows the resource until ctx ends. If a watch ends, another one continues after its last
 // event.
 func (c *watchCache) keep(ctx context.Context) {
 	for {

@@ -29,7 +29,7 @@ func (o options) largeKey(n int) string {
 	return fmt.Sprintf("%spod-%08d", namespacePrefix(n%o.namespaces), n/o.namespaces)
 }
 
-// listRequests returns one request for a page of keys for each look. With -namespaces each lists another
+// listRequests returns one request for a page of keys for each sample. With -namespaces each lists another
 // namespace, while there are enough, and not one whose records share their pages with the one before.
 func (o options) listRequests() (pages []*pb.RangeRequest) {
 	first := rand.IntN(o.keys)

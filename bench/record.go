@@ -15,7 +15,7 @@ import (
 // compactEvery is the time between two compactions. The default is five minutes.
 const compactEvery = 15 * time.Second
 
-// runRecord writes down what a real kube-apiserver asks of its store.
+// runRecord records the requests of a real kube-apiserver to its store.
 func runRecord(ctx context.Context, args []string) error {
 	o, err := parseOptions("record", defaults{systems: conclaveSystem, rounds: 1, duration: 30 * time.Second, more: func(set *flag.FlagSet, o *options) {
 		set.StringVar(&o.kubernetes, "kubernetes", ".tools/kubernetes/bin", "directory with kube-apiserver, kube-controller-manager and kube-scheduler")
@@ -141,7 +141,7 @@ func (p *plane) serveRest(ctx context.Context) error {
 	})
 }
 
-// record has the cluster do what a large one does all the time, one cause of requests after the
+// record reproduces the routine activity of a large cluster, one cause of requests after the
 // other.
 func (p *plane) record(ctx context.Context, r *recorder) (result recording, err error) {
 	result.Causes = map[string][]recorded{}

@@ -38,7 +38,7 @@ const service = `{"apiVersion":"v1","kind":"Service","metadata":{"name":"web"},"
 // podResources are what changes because of a pod.
 var podResources = []string{"pods", "events", "endpointslices", "replicasets", "deployments", "serviceaccounts"}
 
-// pod is what kubelet needs to know of a pod.
+// pod has the fields of a Pod that kubelet uses.
 type pod struct {
 	object
 	Spec struct{ NodeName string }

@@ -40,7 +40,7 @@ const (
 	causeCompaction = "compaction" // an API server compacts the history
 )
 
-// recording says what a real kube-apiserver asks of its store, by cause.
+// recording lists the requests of a real kube-apiserver to its store, by cause.
 type recording struct {
 	Version     string
 	Connections int // of one API server

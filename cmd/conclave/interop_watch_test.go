@@ -179,7 +179,7 @@ func TestWatch_sameBytesAsEtcdctl(t *testing.T) {
 	}
 }
 
-// Some watches end by themselves, and some are refused.
+// Some watch commands exit without a signal, and some are rejected.
 func TestWatch_sameEndsAsEtcdctl(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
