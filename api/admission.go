@@ -27,7 +27,7 @@ func (s *Server) newAdmission() *admission.Controller {
 		Memory: o.Memory, Timeout: o.RequestTimeout, StallTimeout: budget.StallTimeout,
 		MaxMessageBytes: o.MaxRequestBytes + grpcOverhead,
 		Refusal:         errTooManyRequests,
-		Refused:         func(ctx context.Context, r refusal.Resource) { s.meter.refused(s.authn.presumeUser(ctx), r) },
+		Refused:         func(ctx context.Context, r refusal.Resource) { s.meter.reportRefusal(s.authn.presumeUser(ctx), r) },
 		Client:          s.authn.presumedClient,
 		Classify:        classOfPath,
 	})

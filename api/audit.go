@@ -43,7 +43,7 @@ func newAuditor(o Options, authn authenticator) *auditor {
 
 // pendingRecord is the audit record of a running request. It is nil if the request gets none.
 type pendingRecord struct {
-	by      *auditor
+	auditor *auditor
 	record  audit.Record
 	level   audit.Level // least level that records the request when it is allowed
 	covered bool        // see coveredByStream
@@ -60,7 +60,7 @@ func (a *auditor) startRecord(method string, req any, start time.Time) *pendingR
 		return nil
 	}
 	c := pendingRecords.Get().(*pendingRecord)
-	c.by = a
+	c.auditor = a
 	c.record.Method = method
 	c.record.Time = start
 	c.authOff = !a.authn.backend.AuthView().Enabled()
@@ -91,10 +91,10 @@ func (c *pendingRecord) coveredByStream(covered bool) {
 
 // ensureRecordable returns an error if the request needs a record and the log cannot take one.
 func (c *pendingRecord) ensureRecordable(ctx context.Context) error {
-	if c == nil || c.covered || !c.by.log.Records(c.level) {
+	if c == nil || c.covered || !c.auditor.log.Records(c.level) {
 		return nil
 	}
-	return c.by.log.Admit(ctx, &c.record)
+	return c.auditor.log.Admit(ctx, &c.record)
 }
 
 // finish adds the record to the audit log, if the log's level includes it. err is the error inside
@@ -116,18 +116,18 @@ func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool,
 
 	r := &c.record
 	id := auth.FromContext(ctx)
-	authEnabled := c.by.authn.backend.AuthView().Enabled()
+	authEnabled := c.auditor.authn.backend.AuthView().Enabled()
 	switch {
 	case err == nil, served:
 		r.Decision = audit.Allowed
-	case authEnabled && c.by.denied(id, err), isDenialCode(status.Code(clientErr)):
+	case authEnabled && c.auditor.denied(id, err), isDenialCode(status.Code(clientErr)):
 		r.Decision = audit.RefusedRight
 		c.level = audit.Denied
 	default:
 		r.Decision = audit.Failed
 	}
 	redundant := c.covered && r.Decision != audit.RefusedRight
-	if !c.by.log.Records(c.level) || redundant {
+	if !c.auditor.log.Records(c.level) || redundant {
 		return
 	}
 
@@ -143,8 +143,8 @@ func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool,
 	// Authentication may have been enabled meanwhile, even by this request.
 	admittedWhileOff := c.authOff && id == nil && r.Decision != audit.RefusedRight
 	r.AuthOff = !authEnabled || admittedWhileOff
-	c.by.identify(ctx, id, r)
-	c.by.log.Add(r)
+	c.auditor.identify(ctx, id, r)
+	c.auditor.log.Add(r)
 }
 
 // recordResponse adds to a record what the response says about the outcome.

@@ -12,7 +12,7 @@ import (
 )
 
 // A search would silently miss a method that changes something and has no kind.
-func TestAuditSearch_knowsEveryChange(t *testing.T) {
+func TestAuditSearch_coversEveryWriteMethod(t *testing.T) {
 	exempt := []string{"KV/Txn", "Auth/Authenticate", "Relay/Serve"}
 	for file := range protoregistry.GlobalFiles.RangeFiles {
 		for _, method := range methodsOfFile(file) {

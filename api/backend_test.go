@@ -32,8 +32,8 @@ type fakeBackend struct {
 	learner   bool
 	hub       *kv.Hub
 
-	snapshot member.Snapshot // if nil, snapshot requests are refused
-	natives  atomic.Int64    // number of requests for native snapshots
+	snapshot        member.Snapshot // if nil, snapshot requests are refused
+	nativeSnapshots atomic.Int64    // number of requests for native snapshots
 
 	leader  atomic.Uint64
 	stuck   atomic.Int64 // nanoseconds
@@ -217,7 +217,7 @@ func (b *fakeBackend) MoveLeader(_ context.Context, to uint64) error {
 }
 
 func (b *fakeBackend) NativeSnapshot(ctx context.Context) (member.Snapshot, error) {
-	b.natives.Add(1)
+	b.nativeSnapshots.Add(1)
 	return b.Snapshot(ctx)
 }
 

@@ -32,21 +32,21 @@ const (
 	elementBytes = 512
 )
 
-// bulk admits bulk requests. The budget accounts for decoded elements separately, because a request waits for that
+// bulkAdmitter admits bulk requests. The budget accounts for decoded elements separately, because a request waits for that
 // memory while it already holds the memory of its encoding.
-type bulk struct {
+type bulkAdmitter struct {
 	maxTxnOps int
 	timeout   time.Duration // for the wait
 	memory    *budget.Budget
 	authn     authenticator
 }
 
-func newBulk(o Options, authn authenticator) *bulk {
-	return &bulk{maxTxnOps: o.MaxTxnOps, timeout: o.RequestTimeout, memory: o.Memory, authn: authn}
+func newBulkAdmitter(o Options, authn authenticator) *bulkAdmitter {
+	return &bulkAdmitter{maxTxnOps: o.MaxTxnOps, timeout: o.RequestTimeout, memory: o.Memory, authn: authn}
 }
 
 // admit waits for the memory of a request with that many elements. The caller must release it.
-func (b *bulk) admit(ctx context.Context, elements int) (budget.Hold, error) {
+func (b *bulkAdmitter) admit(ctx context.Context, elements int) (budget.Hold, error) {
 	// Most elements are smaller than the estimate, so it must not rule out a request that runs alone.
 	size := min(int64(elements)*elementBytes, b.memory.Usage().Capacity/2)
 	waitCtx, cancel := context.WithTimeout(ctx, b.timeout)
@@ -83,7 +83,7 @@ func isBulk(b []byte, m proto.Message) bool {
 
 // finishDecoding decodes a bulk request when there is memory for it, and does nothing for other
 // requests. The caller must release the hold.
-func (b *bulk) finishDecoding(ctx context.Context, v any) (hold budget.Hold, err error) {
+func (b *bulkAdmitter) finishDecoding(ctx context.Context, v any) (hold budget.Hold, err error) {
 	m, ok := v.(proto.Message)
 	if !ok {
 		return hold, nil

@@ -39,8 +39,8 @@ func TestTooManyOps_agreesWithCheckTxn(t *testing.T) {
 	}
 }
 
-// allocated returns how many bytes fn allocates.
-func allocated(fn func()) uint64 {
+// allocatedBytes returns how many bytes fn allocates.
+func allocatedBytes(fn func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	fn()
@@ -49,12 +49,12 @@ func allocated(fn func()) uint64 {
 }
 
 func TestBulk_refusesBeforeDecoding(t *testing.T) {
-	b := newBulk(Options{MaxTxnOps: DefaultMaxTxnOps, RequestTimeout: time.Minute}, authenticator{})
+	b := newBulkAdmitter(Options{MaxTxnOps: DefaultMaxTxnOps, RequestTimeout: time.Minute}, authenticator{})
 	const n = 500_000
 	encoded := []byte(strings.Repeat("\x12\x00", n)) // n empty operations in the field success
 	r := &pb.TxnRequest{}
 	var err error
-	allocatedBytes := allocated(func() {
+	allocatedBytes := allocatedBytes(func() {
 		must(t, decodeRequest(encoded, r))
 		_, err = b.finishDecoding(t.Context(), r)
 	})
@@ -95,14 +95,14 @@ func TestBulk_served(t *testing.T) {
 		t.Errorf("invalid encoding: %v", err)
 	}
 
-	p, _ := f.open(t, "/v3/kv/txn", nil)
+	p, _ := f.openWebSocket(t, "/v3/kv/txn", nil)
 	p.send(`{"success":[` + strings.Repeat("{},", 5000) + `{}]}`)
 	p.expect(`"code":3`, "too many operations")
 }
 
 func TestBulk_waitsForMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBulk(Options{RequestTimeout: time.Second, Memory: budget.New(512 << 20)}, authenticator{})
+		b := newBulkAdmitter(Options{RequestTimeout: time.Second, Memory: budget.New(512 << 20)}, authenticator{})
 		const many = 1_000_000
 		huge, err := b.admit(t.Context(), many)
 		must(t, err)

@@ -63,7 +63,7 @@ func (c *certificates) Issue(ctx context.Context, r *conclavepb.IssueRequest) (*
 
 var errCallerRevoked = status.Error(codes.Unauthenticated, "the client certificate of this request was revoked")
 
-var errLoginIssues = fmt.Errorf("%w: a certificate that was issued for an OIDC token cannot request certificates or create join tokens", ErrCertificateRequest)
+var errLoginCannotIssue = fmt.Errorf("%w: a certificate that was issued for an OIDC token cannot request certificates or create join tokens", ErrCertificateRequest)
 
 // callerRevoked reports whether the caller's certificate was revoked. Its connection stays open for up
 // to a second after that, which must not be enough to obtain another credential.
@@ -141,7 +141,7 @@ func (c *certificates) Evict(ctx context.Context, r *conclavepb.EvictRequest) (*
 // callIssuer authorizes a request, and passes it to the issuer.
 func callIssuer[Req, Resp any](ctx context.Context, c *certificates, method string, r *Req, call func(context.Context, *Req) (*Resp, error)) (*Resp, error) {
 	if !c.available() {
-		return nil, errPending
+		return nil, errNoCAs
 	}
 	if err := cmp.Or(c.refuseAnonymous(ctx, method), c.requireTLS(ctx)); err != nil {
 		return nil, err
@@ -157,7 +157,7 @@ func callIssuer[Req, Resp any](ctx context.Context, c *certificates, method stri
 
 	issues := method == conclavepb.PKI_Issue_FullMethodName || method == conclavepb.PKI_CreateJoinToken_FullMethodName
 	if cert := c.authn.callerCertificate(ctx); issues && cert != nil && certificate.IsLogin(cert) {
-		return nil, issuerError(errLoginIssues)
+		return nil, issuerError(errLoginCannotIssue)
 	}
 
 	resp, err := call(ctx, r)

@@ -25,16 +25,16 @@ func (c *certificates) issueFor(ctx context.Context, caller ledger.Caller, r *co
 	if issuer, ok := c.issuer.(callerIssuer); ok {
 		return issuer.IssueFor(ctx, caller, r)
 	}
-	return c.issuer.Issue(context.WithValue(ctx, askerKey{}, caller), r)
+	return c.issuer.Issue(context.WithValue(ctx, callerKey{}, caller), r)
 }
 
-type askerKey struct{}
+type callerKey struct{}
 
 // AskerOf returns the caller of Issue, for an Options.Certificates that has no IssueFor method.
 //
 // Deprecated: implement IssueFor, which takes the caller as an argument.
 func AskerOf(ctx context.Context) ledger.Caller {
-	caller, _ := ctx.Value(askerKey{}).(ledger.Caller)
+	caller, _ := ctx.Value(callerKey{}).(ledger.Caller)
 	return caller
 }
 
@@ -51,7 +51,7 @@ func callerChain(ctx context.Context) []*x509.Certificate {
 // callerCertificate returns the caller's certificate, nil if it presented none. It is also nil for one of an old CA,
 // whose serial number and URI mean nothing to the inventory.
 func (i authenticator) callerCertificate(ctx context.Context) *x509.Certificate {
-	if chain := callerChain(ctx); len(chain) > 0 && i.old.IsBuiltIn(chain[0]) {
+	if chain := callerChain(ctx); len(chain) > 0 && i.oldClients.IsBuiltIn(chain[0]) {
 		return chain[0]
 	}
 	return nil

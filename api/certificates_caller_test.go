@@ -80,11 +80,11 @@ func TestCallerOf_quotas(t *testing.T) {
 // recordingIssuer remembers the caller that it was passed.
 type recordingIssuer struct {
 	conclavepb.UnimplementedPKIServer
-	by ledger.Caller
+	caller ledger.Caller
 }
 
 func (i *recordingIssuer) IssueFor(_ context.Context, caller ledger.Caller, _ *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
-	i.by = caller
+	i.caller = caller
 	return &conclavepb.IssueResponse{}, nil
 }
 
@@ -94,8 +94,8 @@ var _ callerIssuer = (*pki.Issuer)(nil)
 func TestIssueFor_passesTheCaller(t *testing.T) {
 	issuer := &recordingIssuer{}
 	_, err := (&certificates{issuer: issuer}).issueFor(t.Context(), ledger.Caller{Name: "ci"}, &conclavepb.IssueRequest{})
-	if err != nil || issuer.by.Name != "ci" {
-		t.Errorf("caller %q, %v", issuer.by.Name, err)
+	if err != nil || issuer.caller.Name != "ci" {
+		t.Errorf("caller %q, %v", issuer.caller.Name, err)
 	}
 }
 

@@ -14,26 +14,26 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// overtakenIssuer records its calls, so that a test can revoke the caller's certificate during Issue.
-type overtakenIssuer struct {
+// revokingIssuer records its calls, so that a test can revoke the caller's certificate during Issue.
+type revokingIssuer struct {
 	conclavepb.UnimplementedPKIServer
 	issued  int
 	revoked string
 }
 
-func (i *overtakenIssuer) Issue(context.Context, *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
+func (i *revokingIssuer) Issue(context.Context, *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
 	i.issued++
 	return &conclavepb.IssueResponse{Serial: "2"}, nil
 }
 
-func (i *overtakenIssuer) Revoke(_ context.Context, r *conclavepb.RevokeRequest) (*conclavepb.RevokeResponse, error) {
+func (i *revokingIssuer) Revoke(_ context.Context, r *conclavepb.RevokeRequest) (*conclavepb.RevokeResponse, error) {
 	i.revoked = r.GetSerial()
 	return new(conclavepb.RevokeResponse), nil
 }
 
 // A connection stays open briefly after its certificate is revoked. It cannot be used to obtain a new one.
 func TestCertificates_revokedCallerGetsNoCertificate(t *testing.T) {
-	issuer := new(overtakenIssuer)
+	issuer := new(revokingIssuer)
 	service := &certificates{issuer: issuer, backend: newFakeBackend(), revoked: func([]*x509.Certificate) error {
 		if issuer.issued > 0 {
 			return errors.New("revoked")

@@ -83,7 +83,7 @@ func TestCluster_changes(t *testing.T) {
 }
 
 // A member with damaged data refuses all requests for keys, but still serves Status and MemberList.
-func TestDamaged_answersNothingAboutKeys(t *testing.T) {
+func TestDamaged_rejectsKeyRequests(t *testing.T) {
 	f := start(t, "http", nil)
 	f.backend.damaged.Store(true)
 	cc := f.dialPlain(t)

@@ -17,7 +17,7 @@ const consoleDisabled = "This port does not require a client certificate, so it 
 // mountConsole adds the console to mux, if it is enabled.
 func (h *handlers) mountConsole(mux *http.ServeMux) {
 	if h.opts.Console != nil {
-		mux.Handle(consolePath, bounded(responseTimeout, h.opts.Console))
+		mux.Handle(consolePath, withDeadlines(responseTimeout, h.opts.Console))
 	}
 }
 

@@ -159,7 +159,7 @@ func TestConsole_bothPorts(t *testing.T) {
 
 // An anonymous WebSocket that was opened while authentication was enabled must not gain full access
 // when authentication is disabled.
-func TestConsole_nobodyStaysNobody(t *testing.T) {
+func TestConsole_anonymousStaysAnonymous(t *testing.T) {
 	f, b, _, console := consoleFixture(t)
 	open := func(path string) *websocket.Conn {
 		transport := &http.Transport{TLSClientConfig: f.withoutCertificate()}

@@ -21,9 +21,9 @@ var (
 	errNoResponse = status.Error(codes.DataLoss, "etcdserver: the request was applied, but a value for its response is damaged or lost")
 )
 
-// namingKeys is toGRPC for a request whose caller may read all keys that it has read. Its error names
+// toGRPCWithKeys is toGRPC for a request whose caller may read all keys that it has read. Its error names
 // the key of a damaged or lost value.
-func namingKeys(err error) error {
+func toGRPCWithKeys(err error) error {
 	damage, ok := errors.AsType[*kv.Damage](err)
 	if !ok || damage.Kind == kv.DamagedFile {
 		return toGRPC(err)
@@ -39,13 +39,13 @@ func withText(st *status.Status, format string, args ...any) error {
 	return status.ErrorProto(p)
 }
 
-// errorOf returns the client's error for a method. Requests of the KV service are authorized for all
+// clientError returns the client's error for a method. Requests of the KV service are authorized for all
 // keys that they read, and so is a snapshot, whose error lists the keys.
-func errorOf(method string, err error) error {
+func clientError(method string, err error) error {
 	switch damage, ok := errors.AsType[*kv.Damage](err); {
 	case !ok:
 	case strings.HasPrefix(method, "/"+pb.KV_ServiceDesc.ServiceName+"/"):
-		return namingKeys(err)
+		return toGRPCWithKeys(err)
 	case method == pb.Maintenance_Snapshot_FullMethodName && damage.Kind != kv.DamagedFile:
 		return withText(status.Convert(toGRPC(err)), "etcdserver: %.4000v", err)
 	}

@@ -30,7 +30,7 @@ func TestErrorOf_damage(t *testing.T) {
 		{pb.Maintenance_HashKV_FullMethodName, damage(kv.LostValue), codes.DataLoss, false},
 		{pb.Maintenance_Defragment_FullMethodName, damage(kv.DamagedValue), codes.Unavailable, false},
 	} {
-		if err := errorOf(c.method, c.err); status.Code(err) != c.code || strings.Contains(err.Error(), "secret") != c.named {
+		if err := clientError(c.method, c.err); status.Code(err) != c.code || strings.Contains(err.Error(), "secret") != c.named {
 			t.Errorf("%s with %v: %v", c.method, c.err, err)
 		}
 	}

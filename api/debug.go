@@ -30,7 +30,7 @@ type debugService struct {
 // Raft reports this member's view of the raft cluster.
 func (s *debugService) Raft(ctx context.Context, _ *conclavepb.RaftReportRequest) (*conclavepb.RaftReport, error) {
 	r := s.backend.RaftReport()
-	if r.Ready = wait.Passed(s.ready); !r.Ready {
+	if r.Ready = wait.IsClosed(s.ready); !r.Ready {
 		r.Troubles = append(r.Troubles, "this member is not ready: it does not accept clients yet")
 	}
 	if r.Integrity != nil {

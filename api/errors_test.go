@@ -169,7 +169,7 @@ func TestErrors_onlyOurOwnHaveADetail(t *testing.T) {
 		wantDetail(t, toGRPC(problem.Evicted.Mark(row.err)), want[row.err])
 	}
 
-	wantDetail(t, namingKeys(&kv.Damage{Kind: kv.DamagedValue}), problem.DataDamaged)
+	wantDetail(t, toGRPCWithKeys(&kv.Damage{Kind: kv.DamagedValue}), problem.DataDamaged)
 	wantDetail(t, toGRPC(fmt.Errorf("copy: %w", fsm.ErrOutrun)), problem.DefragOutrun)
 }
 

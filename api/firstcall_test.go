@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// onlyHTTP2 returns a client that offers only HTTP/2, as load balancers do.
-func (f *fixture) onlyHTTP2(t *testing.T) *http.Client {
+// http2OnlyClient returns a client that offers only HTTP/2, as load balancers do.
+func (f *fixture) http2OnlyClient(t *testing.T) *http.Client {
 	t.Helper()
 	var p http.Protocols
 	p.SetHTTP2(true)
@@ -39,16 +39,16 @@ func TestFirstCall_onlyHTTP2(t *testing.T) {
 		t.Run(scheme, func(t *testing.T) {
 			f := start(t, scheme, func(o *Options) { o.HandshakeTimeout = 10 * time.Minute }) // for a busy machine
 			for _, path := range []string{"/health", "/livez", "/readyz", "/version", "/debug/vars", "/metrics", "/nothing", "/v3/nothing"} {
-				code, protocol, body := f.ask(t, f.onlyHTTP2(t), path, "")
-				wantCode, _, wantBody := f.ask(t, f.httpClient(t, scheme == "https"), path, "")
+				code, protocol, body := f.request(t, f.http2OnlyClient(t), path, "")
+				wantCode, _, wantBody := f.request(t, f.httpClient(t, scheme == "https"), path, "")
 				stableBody := path != "/metrics" && path != "/debug/vars"
 				if code != wantCode || protocol != "HTTP/2.0" || (stableBody && body != wantBody) {
 					t.Errorf("%s: %s %d %s, want %d %s", path, protocol, code, body, wantCode, wantBody)
 				}
 			}
 
-			c := f.onlyHTTP2(t)
-			if code, _, body := f.ask(t, c, "/v3/kv/put", `{"key":"Zm9v","value":"YmFy"}`); code != http.StatusOK {
+			c := f.http2OnlyClient(t)
+			if code, _, body := f.request(t, c, "/v3/kv/put", `{"key":"Zm9v","value":"YmFy"}`); code != http.StatusOK {
 				t.Errorf("a first put: %d %s", code, body)
 			}
 
@@ -56,11 +56,11 @@ func TestFirstCall_onlyHTTP2(t *testing.T) {
 			// server's settings.
 			large := base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("x"), 500<<10))
 			var wg sync.WaitGroup
-			fresh := f.onlyHTTP2(t)
+			fresh := f.http2OnlyClient(t)
 			for i := range 5 {
 				wg.Go(func() {
 					key := base64.StdEncoding.EncodeToString([]byte(fmt.Sprint(i)))
-					if code, _, body := f.ask(t, fresh, "/v3/kv/put", fmt.Sprintf(`{"key":%q,"value":%q}`, key, large)); code != http.StatusOK {
+					if code, _, body := f.request(t, fresh, "/v3/kv/put", fmt.Sprintf(`{"key":%q,"value":%q}`, key, large)); code != http.StatusOK {
 						t.Errorf("a large put: %d %s", code, body)
 					}
 				})
@@ -72,8 +72,8 @@ func TestFirstCall_onlyHTTP2(t *testing.T) {
 	}
 }
 
-// ask sends a GET request, or a POST request if body is not empty.
-func (f *fixture) ask(t *testing.T, c *http.Client, path, body string) (code int, protocol, respBody string) {
+// request sends a GET request, or a POST request if body is not empty.
+func (f *fixture) request(t *testing.T, c *http.Client, path, body string) (code int, protocol, respBody string) {
 	t.Helper()
 	u := url.URL{Scheme: f.urls[0].Scheme, Host: f.urls[0].Host, Path: path}
 	method := http.MethodGet

@@ -84,13 +84,13 @@ func TestGuard_attacks(t *testing.T) {
 	}
 }
 
-type answer struct {
+type httpResponse struct {
 	*http.Response
 	text string
 }
 
 // send is like post, but takes the HTTP method.
-func (f *fixture) send(t *testing.T, c *http.Client, method, path, body string, header ...string) answer {
+func (f *fixture) send(t *testing.T, c *http.Client, method, path, body string, header ...string) httpResponse {
 	t.Helper()
 	if method == "" {
 		method = http.MethodPost
@@ -115,11 +115,11 @@ func (f *fixture) send(t *testing.T, c *http.Client, method, path, body string, 
 	defer func() { _ = resp.Body.Close() }()
 	text, err := io.ReadAll(resp.Body)
 	must(t, err)
-	return answer{resp, string(text)}
+	return httpResponse{resp, string(text)}
 }
 
 // Clients other than browsers may send any content type, and same-origin pages may send JSON.
-func TestGuard_letsPass(t *testing.T) {
+func TestGuard_allowedRequests(t *testing.T) {
 	for _, scheme := range []string{"http", "https"} {
 		f := start(t, scheme, func(o *Options) { o.Names = []string{"kv.example.com"} })
 		c := f.httpClient(t, false)

@@ -107,17 +107,17 @@ func TestGateway_notOnMetricsURL(t *testing.T) {
 	}
 }
 
-// seen describes a caller as the backend sees it.
-type seen struct {
+// observedCaller describes a caller as the backend sees it.
+type observedCaller struct {
 	name, addr string
 	md         metadata.MD
 }
 
-// observe makes puts report their callers.
-func (f *fixture) observe() <-chan seen {
-	out := make(chan seen, 1)
+// observeCallers makes puts report their callers.
+func (f *fixture) observeCallers() <-chan observedCaller {
+	out := make(chan observedCaller, 1)
 	hook := func(ctx context.Context, _ *pb.PutRequest) error {
-		var s seen
+		var s observedCaller
 		p, _ := peer.FromContext(ctx)
 		s.addr = p.Addr.String()
 		if info, ok := p.AuthInfo.(credentials.TLSInfo); ok {
@@ -136,7 +136,7 @@ func (f *fixture) observe() <-chan seen {
 func TestGateway_carriesTheIdentity(t *testing.T) {
 	for _, h2 := range []bool{false, true} {
 		f := start(t, "https", nil)
-		callers := f.observe()
+		callers := f.observeCallers()
 		for _, name := range []string{"alice", "bob"} {
 			c := f.httpClient(t, h2)
 			tr := c.Transport.(*http.Transport)
@@ -169,9 +169,9 @@ func TestGateway_carriesTheIdentity(t *testing.T) {
 }
 
 // A gRPC client cannot impersonate a gateway client by sending its ticket.
-func TestGateway_ticketsAreOfNoUseElsewhere(t *testing.T) {
+func TestGateway_ticketsInvalidElsewhere(t *testing.T) {
 	f := start(t, "http https", nil)
-	callers := f.observe()
+	callers := f.observeCallers()
 
 	release := make(chan struct{})
 	hook := *f.backend.onPut.Load()
@@ -317,7 +317,7 @@ func (b *fakeBackend) revision() int64 {
 }
 
 // A call is canceled when its HTTP client disconnects.
-func TestGateway_clientGoes(t *testing.T) {
+func TestGateway_clientDisconnects(t *testing.T) {
 	for _, h2 := range []bool{false, true} {
 		f := start(t, "https", nil)
 		started := f.backend.blockPuts(nil)
@@ -352,7 +352,7 @@ func TestGateway_clientGoes(t *testing.T) {
 }
 
 // Close waits for running JSON calls, as it does for gRPC calls.
-func TestClose_letsJSONCallsEnd(t *testing.T) {
+func TestClose_drainsJSONCalls(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.StopTimeout = time.Minute })
 	release := make(chan struct{})

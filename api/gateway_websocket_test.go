@@ -14,14 +14,14 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// page is a WebSocket client, such as a web page.
-type page struct {
+// wsClient is a WebSocket client, such as a web page.
+type wsClient struct {
 	t    *testing.T
 	conn *websocket.Conn
 }
 
-// open opens a WebSocket on a route. If the server refuses, it returns the HTTP response.
-func (f *fixture) open(t *testing.T, path string, o *websocket.DialOptions) (*page, *http.Response) {
+// openWebSocket opens a WebSocket on a route. If the server refuses, it returns the HTTP response.
+func (f *fixture) openWebSocket(t *testing.T, path string, o *websocket.DialOptions) (*wsClient, *http.Response) {
 	t.Helper()
 	if o == nil {
 		o = &websocket.DialOptions{}
@@ -35,10 +35,10 @@ func (f *fixture) open(t *testing.T, path string, o *websocket.DialOptions) (*pa
 		return nil, resp
 	}
 	t.Cleanup(func() { _ = conn.CloseNow() })
-	return &page{t: t, conn: conn}, nil
+	return &wsClient{t: t, conn: conn}, nil
 }
 
-func (p *page) send(messages ...string) {
+func (p *wsClient) send(messages ...string) {
 	p.t.Helper()
 	for _, m := range messages {
 		must(p.t, p.conn.Write(p.t.Context(), websocket.MessageText, []byte(m)))
@@ -46,7 +46,7 @@ func (p *page) send(messages ...string) {
 }
 
 // receive returns the next message, or the status with which the connection was closed.
-func (p *page) receive() (string, websocket.StatusCode) {
+func (p *wsClient) receive() (string, websocket.StatusCode) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
 	defer cancel()
@@ -58,7 +58,7 @@ func (p *page) receive() (string, websocket.StatusCode) {
 }
 
 // expect fails the test unless the next message contains all parts.
-func (p *page) expect(parts ...string) {
+func (p *wsClient) expect(parts ...string) {
 	p.t.Helper()
 	m, _ := p.receive()
 	for _, part := range parts {
@@ -74,13 +74,13 @@ func b64(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) 
 func TestWebSocket_calls(t *testing.T) {
 	l := startLockFixture(t, nil)
 	l.lease(t, 1)
-	watch, _ := l.open(t, "/v3/watch", nil)
+	watch, _ := l.openWebSocket(t, "/v3/watch", nil)
 	watch.send(`{"create_request":{"key":"YS8x"}}`)
 	watch.expect(`"created":true}}`)
 
-	observe, _ := l.open(t, "/v3/election/observe", nil)
+	observe, _ := l.openWebSocket(t, "/v3/election/observe", nil)
 	observe.send(`{"name":"YQ=="}`)
-	campaign, _ := l.open(t, "/v3/election/campaign", nil)
+	campaign, _ := l.openWebSocket(t, "/v3/election/campaign", nil)
 	campaign.send(`{"name":"YQ==","lease":1,"value":"Zmlyc3Q="}`)
 	campaign.expect(`"leader":{"name":"YQ=="`)
 	if m, status := campaign.receive(); m != "" || status != websocket.StatusNormalClosure {
@@ -96,16 +96,16 @@ func TestWebSocket_calls(t *testing.T) {
 	watch.expect(`"watch_id":"7","canceled":true}}`)
 	must(t, watch.conn.Close(websocket.StatusNormalClosure, ""))
 
-	keepAlive, _ := l.open(t, "/v3/lease/keepalive", nil)
+	keepAlive, _ := l.openWebSocket(t, "/v3/lease/keepalive", nil)
 	for range 3 {
 		keepAlive.send(`{"ID":5}`)
 		keepAlive.expect(`{"result":{"header":{`, `"ID":"5","TTL":"60"}}`)
 	}
 
-	unknownRoute, _ := l.open(t, "/v3/none", nil)
+	unknownRoute, _ := l.openWebSocket(t, "/v3/none", nil)
 	unknownRoute.send(`{}`)
 	unknownRoute.expect(`"message":"Not Found"`)
-	malformed, _ := l.open(t, "/v3/kv/range", nil)
+	malformed, _ := l.openWebSocket(t, "/v3/kv/range", nil)
 	malformed.send(`{"key":`)
 	malformed.expect(`"code":3`)
 }
@@ -115,7 +115,7 @@ func TestWebSocket_closedWhileWaiting(t *testing.T) {
 	l := startLockFixture(t, nil)
 	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	l.lease(t, 2)
-	p, _ := l.open(t, "/v3/lock/lock", nil)
+	p, _ := l.openWebSocket(t, "/v3/lock/lock", nil)
 	p.send(`{"name":"YQ==","lease":2}`)
 	testkit.Until(t, "the waiter's key", func() bool { return len(l.keys.keys(t, "a/")) == 2 })
 	must(t, p.conn.Close(websocket.StatusNormalClosure, ""))
@@ -126,8 +126,8 @@ func TestWebSocket_closedWhileWaiting(t *testing.T) {
 // subprotocols.
 func TestWebSocket_carriesTheIdentity(t *testing.T) {
 	f := start(t, "https", nil)
-	authn := f.observe()
-	p, _ := f.open(t, "/v3/kv/put", &websocket.DialOptions{Subprotocols: []string{"Bearer", "sesame.1"}})
+	authn := f.observeCallers()
+	p, _ := f.openWebSocket(t, "/v3/kv/put", &websocket.DialOptions{Subprotocols: []string{"Bearer", "sesame.1"}})
 	if got := p.conn.Subprotocol(); got != "Bearer" {
 		t.Errorf("subprotocol %q", got)
 	}
@@ -152,7 +152,7 @@ func TestWebSocket_foreignOrigin(t *testing.T) {
 				header.Set("Origin", origin)
 			}
 
-			p, refused := f.open(t, "/v3/watch", &websocket.DialOptions{HTTPHeader: header})
+			p, refused := f.openWebSocket(t, "/v3/watch", &websocket.DialOptions{HTTPHeader: header})
 			switch {
 			case allowed && p == nil:
 				t.Errorf("%s, origin %q: %d", scheme, origin, refused.StatusCode)
@@ -166,7 +166,7 @@ func TestWebSocket_foreignOrigin(t *testing.T) {
 // Messages are limited in size.
 func TestWebSocket_largeMessage(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.MaxRequestBytes = 1 << 10 })
-	p, _ := f.open(t, "/v3/kv/put", nil)
+	p, _ := f.openWebSocket(t, "/v3/kv/put", nil)
 	large := `{"key":"` + strings.Repeat("A", maxJSON(1<<10)) + `"}`
 	// The server may close the connection before it has received the whole message.
 	_ = p.conn.Write(t.Context(), websocket.MessageText, []byte(large))
@@ -185,13 +185,13 @@ func TestWebSocket_limits(t *testing.T) {
 	})
 
 	began := time.Now()
-	silent, _ := f.open(t, "/v3/kv/put", nil)
+	silent, _ := f.openWebSocket(t, "/v3/kv/put", nil)
 	if _, status := silent.receive(); status == websocket.StatusNormalClosure || time.Since(began) < 100*time.Millisecond {
 		t.Errorf("without a message: %v after %v", status, time.Since(began))
 	}
 
 	// An idle watch stays open as long as its client responds to pings.
-	watch, _ := f.open(t, "/v3/watch", nil)
+	watch, _ := f.openWebSocket(t, "/v3/watch", nil)
 	watch.send(`{"create_request":{"key":"YQ=="}}`)
 	watch.expect(`"created":true`)
 	ctx, cancel := context.WithTimeout(t.Context(), 700*time.Millisecond)
@@ -201,7 +201,7 @@ func TestWebSocket_limits(t *testing.T) {
 		t.Errorf("an idle watch: %v", err)
 	}
 
-	unresponsive, _ := f.open(t, "/v3/watch", &websocket.DialOptions{
+	unresponsive, _ := f.openWebSocket(t, "/v3/watch", &websocket.DialOptions{
 		OnPingReceived: func(context.Context, []byte) bool { return false },
 	})
 	unresponsive.send(`{"create_request":{"key":"YQ=="}}`)
@@ -216,17 +216,17 @@ func TestWebSocket_endsAtClose(t *testing.T) {
 	l := startLockFixture(t, func(o *Options) { o.StopTimeout = time.Minute })
 	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	l.lease(t, 2)
-	waiting, _ := l.open(t, "/v3/lock/lock", nil)
+	waiting, _ := l.openWebSocket(t, "/v3/lock/lock", nil)
 	waiting.send(`{"name":"YQ==","lease":2}`)
 	testkit.Until(t, "the waiter's key", func() bool { return len(l.keys.keys(t, "a/")) == 2 })
 
-	silent, _ := l.open(t, "/v3/watch", nil)
-	watch, _ := l.open(t, "/v3/watch", nil)
+	silent, _ := l.openWebSocket(t, "/v3/watch", nil)
+	watch, _ := l.openWebSocket(t, "/v3/watch", nil)
 	watch.send(`{"create_request":{"key":"YQ=="}}`)
 	watch.expect(`"created":true`)
 
 	received := make(chan string, 3)
-	for _, p := range []*page{waiting, silent, watch} {
+	for _, p := range []*wsClient{waiting, silent, watch} {
 		go func() { // a client must read to complete the close handshake
 			all := ""
 			for m, status := p.receive(); status == -1 && m != ""; m, status = p.receive() {

@@ -20,9 +20,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// renewing returns the TLS settings of a client that gets a new certificate every second, valid for
+// renewingTLSConfig returns the TLS settings of a client that gets a new certificate every second, valid for
 // at least nine. It presents the newest one on new connections.
-func (f *fixture) renewing(t *testing.T) *tls.Config {
+func (f *fixture) renewingTLSConfig(t *testing.T) *tls.Config {
 	var mu sync.Mutex
 	var cert tls.Certificate
 	var renewAt time.Time
@@ -68,17 +68,17 @@ func TestGoAway_noRequestFails(t *testing.T) {
 		}
 	}
 
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{f.urls[0].String()}, Logger: zap.NewNop(), TLS: f.renewing(t)})
+	client, err := clientv3.New(clientv3.Config{Endpoints: []string{f.urls[0].String()}, Logger: zap.NewNop(), TLS: f.renewingTLSConfig(t)})
 	must(t, err)
 	defer client.Close()
-	grpcOverHTTP := pb.NewKVClient(f.dialGRPC(t, bothProtocols{f.renewing(t)}))
+	grpcOverHTTP := pb.NewKVClient(f.dialGRPC(t, bothProtocols{f.renewingTLSConfig(t)}))
 
 	var running sync.WaitGroup
 	for name, put := range map[string]func() error{
 		"etcd's client": func() error { _, err := client.Put(t.Context(), "k", ""); return err },
 		"gRPC by HTTP":  func() error { _, err := grpcOverHTTP.Put(t.Context(), &pb.PutRequest{Key: []byte("k")}); return err },
-		"HTTP/1.1":      httpPut(protoHTTP1, f.renewing(t)),
-		"HTTP/2":        httpPut(protoH2, f.renewing(t)),
+		"HTTP/1.1":      httpPut(protoHTTP1, f.renewingTLSConfig(t)),
+		"HTTP/2":        httpPut(protoH2, f.renewingTLSConfig(t)),
 	} {
 		var completed atomic.Int64
 		for range 4 {
@@ -99,7 +99,7 @@ func TestGoAway_noRequestFails(t *testing.T) {
 }
 
 // A watch lasts until the certificate expires.
-func TestGoAway_streamsLiveOn(t *testing.T) {
+func TestGoAway_streamsSurvive(t *testing.T) {
 	t.Parallel()
 	f := start(t, "https", nil)
 	expiry := time.Now().Add(4 * time.Second)

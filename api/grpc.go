@@ -58,18 +58,18 @@ func (s *Server) newGRPC() {
 	o := s.opts
 	s.audit = newAuditor(o, s.authn)
 	i := &interceptor{
-		authn:   s.authn,
-		shares:  s.meter,
-		bulk:    newBulk(o, s.authn),
-		audit:   s.audit,
-		metrics: s.metrics,
-		backend: o.Backend,
-		streams: s.streams,
-		ready:   o.Ready,
-		log:     o.Log,
-		slowLog: o.Log.Sample(&zerolog.BurstSampler{Burst: slowLinesPerSecond, Period: time.Second}),
-		slow:    o.SlowRequest,
-		debug:   o.Log.GetLevel() <= zerolog.DebugLevel,
+		authn:         s.authn,
+		meter:         s.meter,
+		bulk:          newBulkAdmitter(o, s.authn),
+		audit:         s.audit,
+		metrics:       s.metrics,
+		backend:       o.Backend,
+		streams:       s.streams,
+		ready:         o.Ready,
+		log:           o.Log,
+		slowLog:       o.Log.Sample(&zerolog.BurstSampler{Burst: slowLinesPerSecond, Period: time.Second}),
+		slowThreshold: o.SlowRequest,
+		debug:         o.Log.GetLevel() <= zerolog.DebugLevel,
 
 		learnersServe: o.LearnersServe,
 		readReplica:   o.ReadReplica,
@@ -83,7 +83,7 @@ func (s *Server) newGRPC() {
 		s.loop = newLoop(o, i, enc, s.mux.LogClosed)
 		servers = append(servers, s.loop)
 	}
-	s.register(servers, enc, i.shares)
+	s.register(servers, enc, i.meter)
 	s.metrics.resolve(s.grpc.GetServiceInfo())
 }
 
@@ -99,12 +99,12 @@ func (s *Server) register(servers registrars, enc *accountingCodec, m *meter) {
 
 	pb.RegisterKVServer(servers, &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite, codec: enc})
 	leases := &leaseService{
-		backend: b, relay: s.relay, codec: enc, memory: o.Memory, authn: authn, audit: s.audit, receive: &s.wg,
+		backend: b, relay: s.relay, codec: enc, memory: o.Memory, authn: authn, audit: s.audit, receivers: &s.wg,
 	}
 	pb.RegisterLeaseServer(servers, leases)
 	locks.Register(servers, locks.Options{
 		KV: &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite}, Leases: leases,
-		Member: b, Status: toGRPC, CleanupTimeout: o.RequestTimeout, Memory: o.Memory, Grow: growSoon,
+		Member: b, Status: toGRPC, CleanupTimeout: o.RequestTimeout, Memory: o.Memory, Grow: growWithTimeout,
 		Client: authn.caller,
 		Track:  func(ctx context.Context) (context.Context, func()) { return s.streams.add(ctx, requiresLeader(ctx)) },
 	})
@@ -112,8 +112,8 @@ func (s *Server) register(servers registrars, enc *accountingCodec, m *meter) {
 	s.watchLog = newWatchLog(o.Log, s.metrics.canceled)
 	watches := &openWatches{streams: make(map[*watchStream]struct{})}
 	pb.RegisterWatchServer(servers, &watchService{
-		backend: b, authn: authn, audit: s.audit, fragment: o.MaxRequestBytes + grpcOverhead, notify: o.WatchProgressInterval, receive: &s.wg, open: watches,
-		times: s.metrics.watches, log: s.watchLog, mux: s.mux, memory: o.Memory, meter: s.meter,
+		backend: b, authn: authn, audit: s.audit, fragmentBytes: o.MaxRequestBytes + grpcOverhead, progressInterval: o.WatchProgressInterval, receivers: &s.wg, open: watches,
+		durations: s.metrics.watches, log: s.watchLog, mux: s.mux, memory: o.Memory, meter: s.meter,
 	})
 
 	pb.RegisterAuthServer(servers, authService{UserBackend: b, relay: s.relay})
@@ -155,8 +155,8 @@ func newLoop(o Options, i *interceptor, enc *accountingCodec, closed func(net.Ad
 		Codec: enc, Append: enc.appendShort, Decode: decodeRequest,
 		MaxMessage: o.MaxRequestBytes + grpcOverhead, MaxCalls: o.MaxStreams, MaxHeaders: listener.MaxHeaderList,
 		Workers: streamWorkers, PrefaceTimeout: o.HandshakeTimeout, CloseTimeout: drainCloseTimeout,
-		Pings: o.pings(), ClientPings: o.pingPolicy(),
-		Closed: closed, Memory: requestMemory(o, i.shares),
+		Pings: o.keepaliveParams(), ClientPings: o.keepalivePolicy(),
+		Closed: closed, Memory: requestMemory(o, i.meter),
 		Panicked: func(v any) {
 			o.Log.Error().Str("panic", fmt.Sprint(v)).Bytes("stack", debug.Stack()).Msg("an HTTP handler panicked")
 		},
@@ -181,8 +181,8 @@ func (s *Server) newGRPCServer(i *interceptor, enc *accountingCodec) *grpc.Serve
 		grpc.MaxConcurrentStreams(o.MaxStreams),
 		grpc.MaxHeaderListSize(listener.MaxHeaderList),
 		grpc.ConnectionTimeout(o.HandshakeTimeout),
-		grpc.KeepaliveEnforcementPolicy(o.pingPolicy()),
-		grpc.KeepaliveParams(o.pings()),
+		grpc.KeepaliveEnforcementPolicy(o.keepalivePolicy()),
+		grpc.KeepaliveParams(o.keepaliveParams()),
 		grpc.WaitForHandlers(true),
 		grpc.NumStreamWorkers(workers),
 		grpc.StaticStreamWindowSize(admission.Window), // grpc-go widens it for a message that a handler reads

@@ -11,14 +11,14 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// recorder stores the bytes that a connection received.
-type recorder struct {
+// recordingConn stores the bytes that a connection received.
+type recordingConn struct {
 	net.Conn
 	mu  sync.Mutex
 	got []byte
 }
 
-func (r *recorder) Read(b []byte) (int, error) {
+func (r *recordingConn) Read(b []byte) (int, error) {
 	n, err := r.Conn.Read(b)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -27,7 +27,7 @@ func (r *recorder) Read(b []byte) (int, error) {
 }
 
 // pings counts all frames received, and the PING frames that are not ACKs (RFC 9113, 4.1, 6.7).
-func (r *recorder) pings() (frames, pings int) {
+func (r *recordingConn) pings() (frames, pings int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	const header, typePing, ack = 9, 6, 1
@@ -45,12 +45,12 @@ func (r *recorder) pings() (frames, pings int) {
 // If gRPC sized its windows itself, nearly every request would cost a ping.
 func TestGRPC_requestsCostNoPings(t *testing.T) {
 	f := start(t, "http", func(*Options) {})
-	var r *recorder
+	var r *recordingConn
 	conn, err := grpc.NewClient("passthrough:///"+f.addr(),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			c, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
-			r = &recorder{Conn: c}
+			r = &recordingConn{Conn: c}
 			return r, err
 		}))
 	must(t, err)

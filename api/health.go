@@ -28,13 +28,13 @@ type healthResponse struct {
 // caller's own timeout may come first. Parameters: exclude=NOSPACE (repeatable) ignores that
 // alarm; serializable=true checks only this member.
 func (h *handlers) serveHealth(w http.ResponseWriter, r *http.Request) {
-	if !onlyGET(w, r) {
+	if !requireGET(w, r) {
 		return
 	}
 	q := r.URL.Query()
 	ctx, cancel := context.WithTimeout(r.Context(), h.opts.RequestTimeout)
 	defer cancel()
-	reason := h.unhealthy(ctx, q["exclude"], q.Get("serializable") == "true")
+	reason := h.unhealthyReason(ctx, q["exclude"], q.Get("serializable") == "true")
 
 	resp := healthResponse{Health: "true"}
 	code := http.StatusOK
@@ -49,8 +49,8 @@ func (h *handlers) serveHealth(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, code, resp)
 }
 
-// unhealthy returns why this member is not healthy, or "" if it is.
-func (h *handlers) unhealthy(ctx context.Context, exclude []string, serializable bool) string {
+// unhealthyReason returns why this member is not healthy, or "" if it is.
+func (h *handlers) unhealthyReason(ctx context.Context, exclude []string, serializable bool) string {
 	alarms, err := h.opts.Backend.Alarms(ctx)
 	if err != nil {
 		return "ALARM ERROR:" + errorText(err)
@@ -86,7 +86,7 @@ func (h *handlers) read(ctx context.Context, serializable bool) error {
 	}
 
 	err := probeRead(ctx, h.opts.Backend, serializable)
-	if err == nil && !serializable && !wait.Passed(h.opts.Ready) { // such as before it has its certificate
+	if err == nil && !serializable && !wait.IsClosed(h.opts.Ready) { // such as before it has its certificate
 		return status.Error(codes.Unavailable, "this member does not admit clients yet")
 	}
 	return err

@@ -11,17 +11,17 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 )
 
-// enforcing is a backend that applies the rules of package auth.
-type enforcing struct {
+// enforcingBackend is a backend that applies the rules of package auth.
+type enforcingBackend struct {
 	*switchableBackend
 	noQuorum error
 }
 
-func (e enforcing) Authorize(ctx context.Context, method string, req any) error {
+func (e enforcingBackend) Authorize(ctx context.Context, method string, req any) error {
 	return auth.Authorize(e.view, auth.FromContext(ctx), method, req, nil)
 }
 
-func (e enforcing) Confirm(ctx context.Context, method string, req any) error {
+func (e enforcingBackend) Confirm(ctx context.Context, method string, req any) error {
 	if e.noQuorum != nil {
 		return e.noQuorum
 	}
@@ -29,7 +29,7 @@ func (e enforcing) Confirm(ctx context.Context, method string, req any) error {
 }
 
 // call runs all authorization checks on a request from a certificate with the given name.
-func (e enforcing) call(ctx context.Context, name string, external bool, method string, req any) error {
+func (e enforcingBackend) call(ctx context.Context, name string, external bool, method string, req any) error {
 	authn := authenticator{
 		backend:             e,
 		certificateUser:     func(*x509.Certificate) string { return name },
@@ -43,7 +43,7 @@ func (e enforcing) call(ctx context.Context, name string, external bool, method 
 }
 
 func TestHealthChecks_certificateOfNoUser(t *testing.T) {
-	backend := enforcing{switchableBackend: newSwitchableBackend(t)}
+	backend := enforcingBackend{switchableBackend: newSwitchableBackend(t)}
 	certified := withCertificate(t, false)
 
 	for _, c := range []struct {
@@ -82,7 +82,7 @@ func TestHealthChecks_readWithoutName(t *testing.T) {
 		{"health", context.DeadlineExceeded, context.DeadlineExceeded},
 		{"other", nil, auth.ErrUserEmpty},
 	} {
-		backend := enforcing{newSwitchableBackend(t), c.noQuorum}
+		backend := enforcingBackend{newSwitchableBackend(t), c.noQuorum}
 		err := backend.call(withCertificate(t, false), "", true, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: []byte(c.key)})
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", c.key, err, c.want)

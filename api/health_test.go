@@ -29,7 +29,7 @@ func get(t *testing.T, method, host, path string) (code int, body string, header
 	return resp.StatusCode, strings.TrimSuffix(string(b), "\n"), resp.Header
 }
 
-func (b *fakeBackend) raise(alarms ...pb.AlarmType) {
+func (b *fakeBackend) raiseAlarms(alarms ...pb.AlarmType) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.alarms = nil
@@ -55,11 +55,11 @@ func TestHealth_forms(t *testing.T) {
 		body  string
 	}{
 		{"healthy", func() {}, "/health", 200, `{"health":"true","reason":""}`},
-		{"NOSPACE", func() { f.backend.raise(pb.AlarmType_NOSPACE) }, "/health", 503, `{"health":"false","reason":"ALARM NOSPACE"}`},
+		{"NOSPACE", func() { f.backend.raiseAlarms(pb.AlarmType_NOSPACE) }, "/health", 503, `{"health":"false","reason":"ALARM NOSPACE"}`},
 		{"NOSPACE excluded", func() {}, "/health?exclude=NOSPACE", 200, `{"health":"true","reason":""}`},
-		{"CORRUPT beside it", func() { f.backend.raise(pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT) }, "/health?exclude=NOSPACE", 503, `{"health":"false","reason":"ALARM CORRUPT"}`},
+		{"CORRUPT beside it", func() { f.backend.raiseAlarms(pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT) }, "/health?exclude=NOSPACE", 503, `{"health":"false","reason":"ALARM CORRUPT"}`},
 		{"both excluded", func() {}, "/health?exclude=NOSPACE&exclude=CORRUPT", 200, `{"health":"true","reason":""}`},
-		{"no leader", func() { f.backend.raise(); f.backend.leader.Store(0) }, "/health", 503, `{"health":"false","reason":"RAFT NO LEADER"}`},
+		{"no leader", func() { f.backend.raiseAlarms(); f.backend.leader.Store(0) }, "/health", 503, `{"health":"false","reason":"RAFT NO LEADER"}`},
 		{"no leader, local", func() {}, "/health?serializable=true", 200, `{"health":"true","reason":""}`},
 		{"read fails", func() { f.backend.leader.Store(7); f.backend.onRange.Store(&readTimesOut) }, "/health", 503,
 			`{"health":"false","reason":"RANGE ERROR:etcdserver: request timed out"}`},
@@ -119,9 +119,9 @@ func TestProbes_forms(t *testing.T) {
 		{"single failure", func() {}, "/readyz/linearizable_read", 503, "[-]linearizable_read failed: etcdserver: leader changed"},
 		{"failure excluded", func() {}, "/readyz?exclude=linearizable_read", 200, "ok"},
 		{"alive without leader", func() { f.backend.leader.Store(0) }, "/livez", 200, "ok"},
-		{"corrupt", func() { f.backend.onRange.Store(nil); f.backend.raise(pb.AlarmType_CORRUPT) }, "/readyz/data_corruption", 503, "[-]data_corruption failed: alarm activated: CORRUPT"},
-		{"ready despite NOSPACE", func() { f.backend.raise(pb.AlarmType_NOSPACE) }, "/readyz", 200, "ok"},
-		{"learner", func() { f.backend.raise(); f.backend.learner = true }, "/readyz/non_learner", 503, "[-]non_learner failed: not supported for learner"},
+		{"corrupt", func() { f.backend.onRange.Store(nil); f.backend.raiseAlarms(pb.AlarmType_CORRUPT) }, "/readyz/data_corruption", 503, "[-]data_corruption failed: alarm activated: CORRUPT"},
+		{"ready despite NOSPACE", func() { f.backend.raiseAlarms(pb.AlarmType_NOSPACE) }, "/readyz", 200, "ok"},
+		{"learner", func() { f.backend.raiseAlarms(); f.backend.learner = true }, "/readyz/non_learner", 503, "[-]non_learner failed: not supported for learner"},
 		{"learner lives", func() {}, "/livez", 200, "ok"},
 	} {
 		c.setup()
@@ -155,7 +155,7 @@ func TestHTTP_pathsAndMethods(t *testing.T) {
 	}
 }
 
-func TestHTTP_profilingOnlyWhenAsked(t *testing.T) {
+func TestHTTP_profilingIsOptIn(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.Profiling = true })
 	for _, path := range []string{"/debug/pprof/", "/debug/pprof/cmdline", "/debug/pprof/heap?debug=1"} {
 		if code, _, _ := get(t, http.MethodGet, f.addr(), path); code != http.StatusOK {

@@ -49,7 +49,7 @@ func newHandlers(o Options, g *grpc.Server, r *relay.Relay) (*handlers, error) {
 }
 
 // newHTTP returns an HTTP server for HTTP/1.1 and HTTP/2. It sets no timeout for a whole
-// request, because a gRPC stream may use it. bounded sets a timeout for everything else.
+// request, because a gRPC stream may use it. withDeadlines sets a timeout for everything else.
 func (s *Server) newHTTP(h http.Handler) *http.Server {
 	server := &http.Server{
 		Handler:           exemptHealthChecks(h, s.admission.Handler(h)),
@@ -70,18 +70,18 @@ func (s *Server) newHTTP(h http.Handler) *http.Server {
 
 func (h *handlers) client() http.Handler {
 	mux := h.common()
-	mux.Handle("/version", bounded(responseTimeout, http.HandlerFunc(h.version)))
-	mux.Handle("/debug/vars", bounded(responseTimeout, http.HandlerFunc(h.vars)))
+	mux.Handle("/version", withDeadlines(responseTimeout, http.HandlerFunc(h.version)))
+	mux.Handle("/debug/vars", withDeadlines(responseTimeout, http.HandlerFunc(h.vars)))
 	if h.opts.Profiling {
-		mux.Handle("/debug/pprof/", bounded(profileTimeout, h.profiling()))
+		mux.Handle("/debug/pprof/", withDeadlines(profileTimeout, h.profiling()))
 	}
 
 	if h.gateway != nil {
 		mux.Handle("/v3/", h.gateway)
 	}
 	if h.opts.Discovery == nil {
-		mux.Handle("/v2/", bounded(responseTimeout, http.HandlerFunc(discoveryDisabled)))
-		mux.Handle("/new", bounded(responseTimeout, http.HandlerFunc(discoveryDisabled)))
+		mux.Handle("/v2/", withDeadlines(responseTimeout, http.HandlerFunc(discoveryDisabled)))
+		mux.Handle("/new", withDeadlines(responseTimeout, http.HandlerFunc(discoveryDisabled)))
 	}
 	h.mountConsole(mux)
 
@@ -106,7 +106,7 @@ func (h *handlers) client() http.Handler {
 // discovery returns the handler for the discovery sockets. The client sockets use it too, for
 // its own paths.
 func (h *handlers) discovery() http.Handler {
-	return bounded(waitTimeout, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return withDeadlines(waitTimeout, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if h.opts.Discovery == nil || !h.opts.Discovery.Serves(r.URL.Path) {
 			http.NotFound(w, r)
 			return
@@ -128,14 +128,14 @@ func (h *handlers) common() *http.ServeMux {
 		"/livez":  h.serveLivez, "/livez/": h.serveLivez,
 		"/readyz": h.serveReadyz, "/readyz/": h.serveReadyz,
 	} {
-		mux.Handle(path, bounded(responseTimeout, f))
+		mux.Handle(path, withDeadlines(responseTimeout, f))
 	}
-	mux.Handle("/metrics", bounded(responseTimeout, h.scrapes))
+	mux.Handle("/metrics", withDeadlines(responseTimeout, h.scrapes))
 	return mux
 }
 
-// bounded limits the time for the request's body, and for the client to read the response.
-func bounded(timeout time.Duration, next http.Handler) http.Handler {
+// withDeadlines limits the time for the request's body, and for the client to read the response.
+func withDeadlines(timeout time.Duration, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := http.NewResponseController(w)
 		if r.Body != http.NoBody {
@@ -146,7 +146,7 @@ func bounded(timeout time.Duration, next http.Handler) http.Handler {
 	})
 }
 
-func onlyGET(w http.ResponseWriter, r *http.Request) bool {
+func requireGET(w http.ResponseWriter, r *http.Request) bool {
 	if r.Method == http.MethodGet {
 		return true
 	}

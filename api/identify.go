@@ -23,7 +23,7 @@ type authenticator struct {
 	certificateUser     func(*x509.Certificate) string // see Options.CertificateUser
 	externalCertificate func(*x509.Certificate) bool   // see Options.ExternalCertificate
 	certificateOptional bool                           // see Options.CertificateOptional
-	old                 *oldclients.Port               // may be nil
+	oldClients          *oldclients.Port               // may be nil
 	unknownUsers        *unknownUsers
 }
 
@@ -39,8 +39,8 @@ func (i authenticator) logDenial(id *auth.Identity) {
 	if id == nil || id.Revision != auth.Certified {
 		return
 	}
-	if v := i.backend.AuthView(); v.Enabled() && v.User(id.User) == nil && i.unknownUsers.warned.Due(shortened(id.User), 10*time.Minute, time.Now()) {
-		i.unknownUsers.log.Line().Str("user", shortened(id.User)).
+	if v := i.backend.AuthView(); v.Enabled() && v.User(id.User) == nil && i.unknownUsers.warned.Due(truncateName(id.User), 10*time.Minute, time.Now()) {
+		i.unknownUsers.log.Line().Str("user", truncateName(id.User)).
 			Msg(`denied a client whose certificate names an unknown user; create the user with "conclave user add NAME --no-password" ` +
 				"and grant it a role, or issue the client a certificate for an existing user")
 	}
@@ -91,7 +91,7 @@ func (i authenticator) needsLogin(ctx context.Context) bool {
 		return true
 	}
 	if chain := callerChain(ctx); len(chain) > 0 {
-		return certificate.IsLogin(chain[0]) && i.old.IsBuiltIn(chain[0])
+		return certificate.IsLogin(chain[0]) && i.oldClients.IsBuiltIn(chain[0])
 	}
 	return i.certificateOptional
 }
@@ -196,8 +196,8 @@ func (i authenticator) certificateName(ctx context.Context) string {
 
 // certificatesNameUsers reports whether any certificate can identify a user at present.
 func (i authenticator) certificatesNameUsers() bool {
-	if i.old.Pending() {
-		return i.old.OldCANamesUsers()
+	if i.oldClients.Pending() {
+		return i.oldClients.OldCANamesUsers()
 	}
 	return i.certificateUser != nil
 }

@@ -26,7 +26,7 @@ type versionResponse struct {
 }
 
 func (h *handlers) version(w http.ResponseWriter, r *http.Request) {
-	if !onlyGET(w, r) {
+	if !requireGET(w, r) {
 		return
 	}
 	v := versionResponse{
@@ -45,7 +45,7 @@ func (h *handlers) version(w http.ResponseWriter, r *http.Request) {
 // vars serves /debug/vars: the variables that the process publishes (command line and memory),
 // and its limit of file descriptors.
 func (h *handlers) vars(w http.ResponseWriter, r *http.Request) {
-	if !onlyGET(w, r) {
+	if !requireGET(w, r) {
 		return
 	}
 	all := make(map[string]json.RawMessage)

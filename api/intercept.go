@@ -32,19 +32,19 @@ const unknownAPIVersion = "unknown"
 // metadata, translates errors and logs slow calls. A chain of interceptors would cost
 // allocations on every put.
 type interceptor struct {
-	authn   authenticator
-	audit   *auditor // nil: nothing is recorded
-	metrics *rpcMetrics
-	backend StatusBackend
-	streams *streams
-	shares  *meter
-	bulk    *bulk
-	lists   *listings
-	ready   <-chan struct{} // nil: immediately
-	log     zerolog.Logger
-	slowLog zerolog.Logger // rate-limited, because an overload makes every call slow
-	slow    time.Duration  // 0: slow calls are not logged
-	debug   bool           // every call is logged
+	authn         authenticator
+	audit         *auditor // nil: nothing is recorded
+	metrics       *rpcMetrics
+	backend       StatusBackend
+	streams       *streams
+	meter         *meter
+	bulk          *bulkAdmitter
+	lists         *listings
+	ready         <-chan struct{} // nil: immediately
+	log           zerolog.Logger
+	slowLog       zerolog.Logger // rate-limited, because an overload makes every call slow
+	slowThreshold time.Duration  // 0: slow calls are not logged
+	debug         bool           // every call is logged
 
 	learnersServe bool
 	readReplica   bool
@@ -74,14 +74,14 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 		err = record.ensureRecordable(ctx)
 	}
 	if err == nil {
-		resp, err = i.shares.serve(ctx, req, start, i.lists.counted(info.FullMethod, handler))
+		resp, err = i.meter.serve(ctx, req, start, i.lists.counted(info.FullMethod, handler))
 	}
 
 	cause := err
 	if err != nil {
 		i.authn.logDenial(auth.FromContext(ctx))
-		i.shares.failed(ctx, req, err)
-		resp, err = nil, errorOf(info.FullMethod, err)
+		i.meter.reportIfRefusal(ctx, req, err)
+		resp, err = nil, clientError(info.FullMethod, err)
 		if info.FullMethod == pb.Auth_Authenticate_FullMethodName {
 			err = retryableLogin(ctx, err)
 		}
@@ -93,8 +93,8 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	took := time.Since(start)
 	code := status.Code(err)
 	mm.done(code, took)
-	mm.requests.done(req, code, took)
-	slow := i.slow > 0 && took > i.slow && !mayBlock(info.FullMethod)
+	mm.requests.observe(req, code, took)
+	slow := i.slowThreshold > 0 && took > i.slowThreshold && !mayBlock(info.FullMethod)
 	if i.debug || slow {
 		i.logUnary(ctx, info.FullMethod, start, took, req, resp, err)
 	}
@@ -105,7 +105,7 @@ func (i *interceptor) stream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 	mm := i.metrics.methods[info.FullMethod]()
 	start := time.Now()
 	mm.started.Inc()
-	err := errorOf(info.FullMethod, i.runStream(srv, ss, mm, info, handler))
+	err := clientError(info.FullMethod, i.runStream(srv, ss, mm, info, handler))
 	mm.done(status.Code(err), time.Since(start))
 	return err
 }
@@ -138,7 +138,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 	defer done()
 	stream.ctx = ctx
 	if info.FullMethod == pb.KV_RangeStream_FullMethodName || info.FullMethod == pb.Watch_Watch_FullMethodName {
-		stream.usage = &streamUsage{meter: i.shares, caller: i.authn.caller(ctx)}
+		stream.usage = &streamUsage{meter: i.meter, caller: i.authn.caller(ctx)}
 	}
 	if !selfAuthorized && !auth.OnState(info.FullMethod) {
 		stream.authorize = func(req any) error { return i.authn.authorize(ctx, info.FullMethod, req) }
@@ -147,7 +147,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 	err = handler(srv, stream)
 	if err != nil {
 		i.authn.logDenial(auth.FromContext(ctx))
-		i.shares.failed(ctx, nil, err)
+		i.meter.reportIfRefusal(ctx, nil, err)
 	}
 
 	// If this server ended the stream, the handler only knows that its context is done. The
@@ -164,7 +164,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 // its handover, and etcd's client cancels its watches and keep-alives at "no leader". A login waits too, because
 // that client logs in before each stream, with the stream's metadata.
 func (i *interceptor) admit(ctx context.Context, method string, req any, needsLeader bool) error {
-	if err := i.refusal(method, req); err != nil {
+	if err := i.checkCanServe(method, req); err != nil {
 		return err
 	}
 	if !needsLeader || i.backend.Leader() != 0 {
@@ -180,13 +180,13 @@ func (i *interceptor) admit(ctx context.Context, method string, req any, needsLe
 	if err := i.streams.awaitLeader(ctx); err != nil {
 		return err
 	}
-	return i.refusal(method, req) // the member's state may have changed meanwhile
+	return i.checkCanServe(method, req) // the member's state may have changed meanwhile
 }
 
-// refusal returns why this member cannot serve a call now, even with a leader.
-func (i *interceptor) refusal(method string, req any) error {
+// checkCanServe returns why this member cannot serve a call now, even with a leader.
+func (i *interceptor) checkCanServe(method string, req any) error {
 	switch {
-	case !wait.Passed(i.ready) && method != conclavepb.Debug_Raft_FullMethodName:
+	case !wait.IsClosed(i.ready) && method != conclavepb.Debug_Raft_FullMethodName:
 		return errNotReady
 	case i.refusesAsLearner(method, req):
 		return rpctypes.ErrGRPCNotSupportedForLearner
@@ -243,7 +243,7 @@ func requiresLeader(ctx context.Context) bool {
 // ones. It logs the size of the request, never its content.
 func (i *interceptor) logUnary(ctx context.Context, method string, start time.Time, took time.Duration, req, resp any, err error) {
 	level := zerolog.DebugLevel
-	if i.slow > 0 && took > i.slow {
+	if i.slowThreshold > 0 && took > i.slowThreshold {
 		level = zerolog.WarnLevel
 	}
 	log := &i.log
@@ -286,7 +286,7 @@ type serverStream struct {
 	grpc.ServerStream
 	ctx       context.Context
 	metrics   *methodMetrics
-	bulk      *bulk
+	bulk      *bulkAdmitter
 	authorize func(req any) error // nil: requests on the stream are authorized elsewhere
 	record    *pendingRecord      // record of the whole stream; must not be used after the call has ended
 	usage     *streamUsage        // nil: not counted

@@ -69,7 +69,7 @@ print("afterwards", code(lambda: get(field(1, b"k"), timeout=60)))
 func TestCCore_calls(t *testing.T) {
 	const want = "burst {'OK'}\nNoCompression True\nGzip True\nbomb RESOURCE_EXHAUSTED\nunknown UNIMPLEMENTED\n" +
 		"created True\nwatch CANCELLED\nwatch DEADLINE_EXCEEDED\nafterwards OK\n" //nolint:misspell // gRPC's name
-	bothServers(t, func(t *testing.T, choose func(*Options)) {
+	forEachServer(t, func(t *testing.T, choose func(*Options)) {
 		f := start(t, "http https", func(o *Options) { choose(o); o.MaxStreams = 4 })
 		for _, certificates := range []string{"", f.pki.dir} {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -145,7 +145,7 @@ func TestHAProxy_sharesConnections(t *testing.T) {
 		must(t, err)
 		// Each row has a path, a request body and a substring of the expected response.
 		for _, r := range [][3]string{{"/health", "", `"true"`}, {"/v3/kv/range", `{"key":"aw=="}`, `"dg=="`}} {
-			if code, _, answer := f.ask(t, web, r[0], r[1]); code != http.StatusOK || !strings.Contains(answer, r[2]) {
+			if code, _, answer := f.request(t, web, r[0], r[1]); code != http.StatusOK || !strings.Contains(answer, r[2]) {
 				t.Errorf("%s: %d %s", r[0], code, answer)
 			}
 		}

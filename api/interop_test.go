@@ -57,7 +57,7 @@ func TestEtcdctl_everyListener(t *testing.T) {
 
 func TestEtcdctl_errorTexts(t *testing.T) {
 	f := start(t, "http", nil)
-	f.backend.raise(pb.AlarmType_NOSPACE)
+	f.backend.raiseAlarms(pb.AlarmType_NOSPACE)
 	u := f.urls[0].String()
 
 	for _, c := range []struct {

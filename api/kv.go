@@ -27,7 +27,7 @@ type kvService struct {
 
 // tooLarge reports whether a write exceeds a limit that the backend does not check.
 func (s *kvService) tooLarge(r proto.Message) bool {
-	return s.maxWrite > 0 && !onlyReads(r) && proto.Size(r) > s.maxWrite
+	return s.maxWrite > 0 && !isReadOnlyTxn(r) && proto.Size(r) > s.maxWrite
 }
 
 // store returns the member, or the relay while this cluster follows another one.

@@ -44,7 +44,7 @@ func servedByReplicas(method string, req any) bool {
 	case pb.KV_Range_FullMethodName, pb.KV_RangeStream_FullMethodName, pb.Watch_Watch_FullMethodName, conclavepb.Timeline_Lookup_FullMethodName:
 		return true
 	case pb.KV_Txn_FullMethodName:
-		return onlyReads(req)
+		return isReadOnlyTxn(req)
 	case pb.Auth_Authenticate_FullMethodName: // a client may have no other endpoint
 		return true
 	case grpc_health_v1.Health_Check_FullMethodName, grpc_health_v1.Health_Watch_FullMethodName:

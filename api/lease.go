@@ -13,13 +13,13 @@ import (
 // leaseService is etcdserverpb.Lease.
 type leaseService struct {
 	pb.UnimplementedLeaseServer
-	backend LeaseBackend
-	relay   *relay.Relay
-	codec   *accountingCodec
-	memory  *budget.Budget
-	authn   authenticator
-	audit   *auditor        // nil: nothing is recorded
-	receive *sync.WaitGroup // for goroutines that outlive their calls
+	backend   LeaseBackend
+	relay     *relay.Relay
+	codec     *accountingCodec
+	memory    *budget.Budget
+	authn     authenticator
+	audit     *auditor        // nil: nothing is recorded
+	receivers *sync.WaitGroup // for goroutines that outlive their calls
 }
 
 // store returns the member, or the relay while this cluster follows another one.

@@ -12,9 +12,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/budget"
 )
 
-// maxRenewing bounds the running renewals of one stream. The client's next renewal waits in the
+// maxInFlightRenewals bounds the running renewals of one stream. The client's next renewal waits in the
 // connection.
-const maxRenewing = 1024
+const maxInFlightRenewals = 1024
 
 const (
 	// includedRenewals is how many renewals of a stream may run without memory from the budget. So a lack of
@@ -44,7 +44,7 @@ type keepAlive struct {
 	inFlight chan struct{} // one element for each running renewal
 	included chan struct{} // the same for includedRenewals
 	hold     budget.Hold   // for the other renewals
-	ended    error         // why the list has ended; read it after the last renewal
+	recvErr  error         // why the list has ended; read it after the last renewal
 }
 
 // LeaseKeepAlive runs renewals in parallel, and responds in the order of the requests. A client
@@ -54,12 +54,12 @@ type keepAlive struct {
 func (s *leaseService) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	k := &keepAlive{leaseService: s, Lease_LeaseKeepAliveServer: stream, inFlight: make(chan struct{}, maxRenewing)}
+	k := &keepAlive{leaseService: s, Lease_LeaseKeepAliveServer: stream, inFlight: make(chan struct{}, maxInFlightRenewals)}
 	k.included = make(chan struct{}, includedRenewals)
 	k.hold = s.memory.Hold(budget.Streams, s.authn.presumedClient(ctx))
 
 	first := newRenewal() // an empty renewal: the head of the list
-	s.receive.Go(func() {
+	s.receivers.Go(func() {
 		k.receiveAll(ctx, first)
 		<-ctx.Done() // responses may still wait for the client
 		k.hold.Release()
@@ -74,12 +74,12 @@ func (k *keepAlive) receiveAll(ctx context.Context, last *renewal) {
 	for {
 		req, err := k.Recv()
 		if err != nil {
-			k.ended = err
+			k.recvErr = err
 			return
 		}
 
 		r := newRenewal()
-		if k.ended = k.admit(ctx, r); k.ended != nil {
+		if k.recvErr = k.admit(ctx, r); k.recvErr != nil {
 			return
 		}
 
@@ -135,7 +135,7 @@ func (k *keepAlive) renewAsync(ctx context.Context, id int64, record *pendingRec
 	var resp *pb.LeaseKeepAliveResponse
 	var err error
 	done := make(chan struct{})
-	k.receive.Go(func() {
+	k.receivers.Go(func() {
 		defer close(done)
 		resp, err = k.renew(ctx, id, record)
 	})
@@ -173,10 +173,10 @@ func (k *keepAlive) sendAll(ctx context.Context, last *renewal) error {
 		select {
 		case r, more := <-last.next:
 			switch {
-			case !more && errors.Is(k.ended, io.EOF):
+			case !more && errors.Is(k.recvErr, io.EOF):
 				return nil
 			case !more:
-				return k.ended
+				return k.recvErr
 			}
 			last = r
 		case <-ctx.Done():

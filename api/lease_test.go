@@ -58,11 +58,11 @@ func (b *fakeBackend) LeaseLeases(context.Context) (*pb.LeaseLeasesResponse, err
 }
 
 func newLeaseService(b Backend) *leaseService {
-	return &leaseService{backend: b, relay: relay.New(relay.Options{Member: b}), authn: authenticator{backend: b}, receive: &sync.WaitGroup{}}
+	return &leaseService{backend: b, relay: relay.New(relay.Options{Member: b}), authn: authenticator{backend: b}, receivers: &sync.WaitGroup{}}
 }
 
 // Renewing an unknown lease returns a TTL of 0, and the stream stays open.
-func TestLease_keepAliveGoesOn(t *testing.T) {
+func TestLease_keepAliveContinues(t *testing.T) {
 	stream := &fakeKeepAlive{ctx: t.Context(), ids: []int64{5, 6, 5}}
 	s := newLeaseService(newFakeBackend())
 	must(t, s.LeaseKeepAlive(stream))
@@ -74,9 +74,9 @@ func TestLease_keepAliveGoesOn(t *testing.T) {
 // slowRenewals is a member whose renewals block until enough is closed.
 type slowRenewals struct {
 	Backend
-	begun  atomic.Int64
-	many   chan struct{} // closed when maxRenewing renewals are running
-	enough chan struct{}
+	started   atomic.Int64
+	saturated chan struct{} // closed when maxInFlightRenewals renewals are running
+	release   chan struct{}
 }
 
 func (b *slowRenewals) LeaseRenew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
@@ -84,12 +84,12 @@ func (b *slowRenewals) LeaseRenew(ctx context.Context, id int64) (*pb.LeaseKeepA
 }
 
 func (b *slowRenewals) BeginLeaseRenew(ctx context.Context, id int64) func() (*pb.LeaseKeepAliveResponse, error) {
-	if b.begun.Add(1) == maxRenewing {
-		close(b.many)
+	if b.started.Add(1) == maxInFlightRenewals {
+		close(b.saturated)
 	}
 	return func() (*pb.LeaseKeepAliveResponse, error) {
 		select {
-		case <-b.enough:
+		case <-b.release:
 			return &pb.LeaseKeepAliveResponse{ID: id, TTL: 10}, nil
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -99,8 +99,8 @@ func (b *slowRenewals) BeginLeaseRenew(ctx context.Context, id int64) func() (*p
 
 // Renewals of one stream run in parallel, up to a limit. They are answered in the order of the
 // requests.
-func TestLease_keepAlivesTogether(t *testing.T) {
-	ids := make([]int64, maxRenewing)
+func TestLease_concurrentKeepAlives(t *testing.T) {
+	ids := make([]int64, maxInFlightRenewals)
 	for i := range ids {
 		ids[i] = int64(i)
 	}
@@ -108,12 +108,12 @@ func TestLease_keepAlivesTogether(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	stream := &fakeKeepAlive{ctx: ctx, ids: ids}
-	// Both fields get the same channel, so no renewal finishes until maxRenewing are running.
+	// Both fields get the same channel, so no renewal finishes until maxInFlightRenewals are running.
 	allRunning := make(chan struct{})
-	s := newLeaseService(&slowRenewals{Backend: newFakeBackend(), many: allRunning, enough: allRunning})
+	s := newLeaseService(&slowRenewals{Backend: newFakeBackend(), saturated: allRunning, release: allRunning})
 
 	must(t, s.LeaseKeepAlive(stream))
-	s.receive.Wait()
+	s.receivers.Wait()
 	if len(stream.sent) != len(ids) {
 		t.Fatalf("got %d responses, want one for each request", len(stream.sent))
 	}
@@ -127,27 +127,27 @@ func TestLease_keepAlivesTogether(t *testing.T) {
 // If renewals block while the client keeps sending more, the server accepts no more than the limit.
 func TestLease_keepAlivesBounded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	stream := &fakeKeepAlive{ctx: ctx, ids: make([]int64, 10*maxRenewing)}
-	b := &slowRenewals{Backend: newFakeBackend(), many: make(chan struct{}), enough: make(chan struct{})}
+	stream := &fakeKeepAlive{ctx: ctx, ids: make([]int64, 10*maxInFlightRenewals)}
+	b := &slowRenewals{Backend: newFakeBackend(), saturated: make(chan struct{}), release: make(chan struct{})}
 	s := newLeaseService(b)
 
 	ended := make(chan error)
 	go func() { ended <- s.LeaseKeepAlive(stream) }()
-	<-b.many
+	<-b.saturated
 	cancel()
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("the stream ended with %v", err)
 	}
 
-	s.receive.Wait()
-	// The renewals hold maxRenewing slots. The test allows one more.
-	if n := b.begun.Load(); n > maxRenewing+1 {
-		t.Errorf("%d renewals were in flight, want at most %d", n, maxRenewing+1)
+	s.receivers.Wait()
+	// The renewals hold maxInFlightRenewals slots. The test allows one more.
+	if n := b.started.Load(); n > maxInFlightRenewals+1 {
+		t.Errorf("%d renewals were in flight, want at most %d", n, maxInFlightRenewals+1)
 	}
 }
 
 // A keep-alive stream is closed if its client requires a leader and there is none.
-func TestLease_keepAliveWantsLeader(t *testing.T) {
+func TestLease_keepAliveRequiresLeader(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.ElectionTimeout = 20 * time.Millisecond })
 	ctx := metadata.AppendToOutgoingContext(testContext(t), "hasleader", "true")
 	stream, err := pb.NewLeaseClient(f.dialPlain(t)).LeaseKeepAlive(ctx)

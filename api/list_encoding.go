@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// maxWholeList is the size, in bytes, up to which the response to Range is encoded into one buffer.
-	maxWholeList = 2 << 20
-	// listPart is the size at which a part of a longer one ends.
-	listPart = 256 << 10
+	// maxUnchunkedList is the size, in bytes, up to which the response to Range is encoded into one buffer.
+	maxUnchunkedList = 2 << 20
+	// listChunkBytes is the size at which a part of a longer one ends.
+	listChunkBytes = 256 << 10
 )
 
 // encodeList encodes a response in parts, and drops the records of each part, so that the list never exists
@@ -24,7 +24,7 @@ func encodeList(list *pb.RangeResponse, memory heldMemory) (mem.BufferSlice, err
 	var allocated int64
 
 	for remaining := list.Kvs; ; {
-		part := &pb.RangeResponse{Kvs: firstPart(remaining)}
+		part := &pb.RangeResponse{Kvs: nextChunk(remaining)}
 		remaining = remaining[len(part.Kvs):]
 		if len(parts) == 0 {
 			part.Header = list.Header
@@ -50,20 +50,20 @@ func encodeList(list *pb.RangeResponse, memory heldMemory) (mem.BufferSlice, err
 
 		if len(remaining) == 0 {
 			memory.Shrink(allocated)
-			return append(parts, releasing(buf, memory)), nil
+			return append(parts, newReleasingBuffer(buf, memory)), nil
 		}
 		parts = append(parts, mem.SliceBuffer(buf))
 	}
 }
 
-// firstPart returns the records that are encoded next.
-func firstPart(records []*mvccpb.KeyValue) []*mvccpb.KeyValue {
+// nextChunk returns the records that are encoded next.
+func nextChunk(records []*mvccpb.KeyValue) []*mvccpb.KeyValue {
 	const otherFields = 64 // an upper bound, with tags and lengths
 
 	size := 0
 	for i, record := range records {
 		size += len(record.Key) + len(record.Value) + otherFields
-		if size >= listPart {
+		if size >= listChunkBytes {
 			return records[:i+1]
 		}
 	}

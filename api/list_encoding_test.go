@@ -16,9 +16,9 @@ func (c *countedBytes) Shrink(to int64) { c.held = to }
 func (c *countedBytes) Sent()           { c.held = 0 }
 
 func TestCodec_longListNeverExistsTwice(t *testing.T) {
-	for _, valueSize := range []int{100, 5000, listPart, 2 * maxWholeList} {
+	for _, valueSize := range []int{100, 5000, listChunkBytes, 2 * maxUnchunkedList} {
 		list := &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 7}, More: true, Count: 1 << 30}
-		for i := range 2 * maxWholeList / valueSize {
+		for i := range 2 * maxUnchunkedList / valueSize {
 			value := bytes.Repeat([]byte{byte(i)}, valueSize)
 			list.Kvs = append(list.Kvs, &mvccpb.KeyValue{Key: fmt.Append(nil, i), Value: value, Lease: -1})
 		}
@@ -41,7 +41,7 @@ func TestCodec_longListNeverExistsTwice(t *testing.T) {
 			}
 		}
 		for _, part := range parts {
-			if part.Len() > maxWholeList+valueSize || memory.held < int64(len(want)) {
+			if part.Len() > maxUnchunkedList+valueSize || memory.held < int64(len(want)) {
 				t.Fatalf("a part has %d of %d bytes, and %d are counted", part.Len(), len(want), memory.held)
 			}
 			part.Free()

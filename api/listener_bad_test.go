@@ -34,7 +34,7 @@ func expectClosed(t *testing.T, what string, c net.Conn) {
 
 // A client that uses the wrong protocol for a port is disconnected at once, whatever the time
 // limits for silent clients are.
-func TestListener_wrongSpeakers(t *testing.T) {
+func TestListener_wrongProtocols(t *testing.T) {
 	const hello = "\x16\x03\x01\x00\xf8\x01\x00\x00\xf4\x03\x03" // the start of a TLS ClientHello
 	for name, port := range map[string]struct {
 		scheme   string
@@ -127,7 +127,7 @@ func TestListener_slowloris(t *testing.T) {
 }
 
 // A client that announces a body and does not send it is disconnected, whatever the path is.
-func TestListener_bodyThatDoesNotCome(t *testing.T) {
+func TestListener_bodyTimeout(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http", func(o *Options) { o.BodyTimeout = 200 * time.Millisecond })
 	for _, head := range []string{

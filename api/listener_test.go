@@ -134,7 +134,7 @@ func TestListener_clientWithoutCertificate(t *testing.T) {
 
 // gRPC clients drop a connection when a write fails, even if there is data to read. So the server
 // keeps reading from a rejected client until the client has read the TLS alert.
-func TestListener_tellsWhyBesideTalk(t *testing.T) {
+func TestListener_reportsRejectionReason(t *testing.T) {
 	f := start(t, "https", nil)
 	cfg := f.pki.client.Clone()
 	cfg.Certificates = nil
@@ -307,7 +307,7 @@ func TestGHSA6vchq96h7gc3_noHandshake(t *testing.T) {
 	})
 }
 
-func TestListener_connectionEndsWithItsCertificate(t *testing.T) {
+func TestListener_closesOnCertificateExpiry(t *testing.T) {
 	t.Parallel()
 	f := start(t, "https", nil)
 	cfg := f.pki.client.Clone()

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// listingSeats is how many listings are built at once. Their memory is counted only afterwards.
-	listingSeats = 4
+	// maxConcurrentListings is how many listings are built at once. Their memory is counted only afterwards.
+	maxConcurrentListings = 4
 	// listingWeight is the memory of a listing and its encoding, for each byte of the encoding.
 	listingWeight = 4
 )
@@ -47,7 +47,7 @@ type listings struct {
 func newListings(o Options, authn authenticator, codec *accountingCodec) *listings {
 	return &listings{
 		memory: o.Memory, timeout: o.RequestTimeout, caller: authn.caller, codec: codec,
-		building: shares.Semaphore{Seats: listingSeats},
+		building: shares.Semaphore{Seats: maxConcurrentListings},
 	}
 }
 

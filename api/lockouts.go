@@ -28,8 +28,8 @@ var lockedOutDesc = prometheus.NewDesc("conclave_client_certificate_rejected",
 
 // lockouts counts failed handshakes, and adds those of locked-out clients to the recent refusals.
 type lockouts struct {
-	total  *prometheus.CounterVec
-	recent *trouble.Recorder
+	total    *prometheus.CounterVec
+	recorder *trouble.Recorder
 }
 
 func newLockouts(registry prometheus.Registerer, recent *trouble.Recorder) *lockouts {
@@ -45,7 +45,7 @@ func newLockouts(registry prometheus.Registerer, recent *trouble.Recorder) *lock
 		total.WithLabelValues(string(cause))
 	}
 
-	l := &lockouts{total: total, recent: recent}
+	l := &lockouts{total: total, recorder: recent}
 	registry.MustRegister(total, l)
 	return l
 }
@@ -54,7 +54,7 @@ func (l *lockouts) add(r listener.Rejection) {
 	l.total.WithLabelValues(string(r.Cause)).Inc()
 
 	if code, warns := lockoutConditions[r.Cause]; warns {
-		l.recent.Add(code, r.Name, r.Address)
+		l.recorder.Add(code, r.Name, r.Address)
 	}
 }
 
@@ -62,7 +62,7 @@ func (l *lockouts) Describe(out chan<- *prometheus.Desc) { out <- lockedOutDesc 
 
 func (l *lockouts) Collect(out chan<- prometheus.Metric) {
 	for cause, code := range lockoutConditions {
-		names := l.recent.Users(code)
+		names := l.recorder.Users(code)
 		for _, name := range names[:min(len(names), maxLockedOutNames)] {
 			out <- prometheus.MustNewConstMetric(lockedOutDesc, prometheus.GaugeValue, 1, string(cause), name)
 		}

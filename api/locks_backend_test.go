@@ -68,7 +68,7 @@ func (b *keyBackend) Txn(ctx context.Context, r *pb.TxnRequest) (resp *pb.TxnRes
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if !onlyReads(r) {
+	if !isReadOnlyTxn(r) {
 		err = b.apply(func(batch *kv.Batch) (err error) {
 			resp, err = batch.Txn(r, kv.Full)
 			return err

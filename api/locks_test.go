@@ -109,7 +109,7 @@ func TestQueue_firstComeFirstServed(t *testing.T) {
 }
 
 // Canceling a waiting call deletes its key, and revokes the lease if it was granted for the call.
-func TestQueue_giveUp(t *testing.T) {
+func TestQueue_cancel(t *testing.T) {
 	l := startLockFixture(t, nil)
 	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	for name, lease := range map[string]int64{"with a lease": l.lease(t, 2), "without": 0} {
@@ -141,7 +141,7 @@ func TestQueue_giveUp(t *testing.T) {
 
 // If a waiting caller's key is deleted, the caller does not get the lock. It does not get the
 // leadership either, unlike in etcd.
-func TestQueue_placeLost(t *testing.T) {
+func TestQueue_waiterKeyLost(t *testing.T) {
 	l := startLockFixture(t, nil)
 	must(t, awaitResult(t, "the first", l.lock(t.Context(), t, l.lease(t, 1))))
 	lost := l.lock(t.Context(), t, l.lease(t, 2))

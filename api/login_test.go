@@ -32,7 +32,7 @@ func withCertificate(t *testing.T, login bool) context.Context {
 	return peer.NewContext(t.Context(), &peer.Peer{AuthInfo: credentials.TLSInfo{State: state}})
 }
 
-func namesRoot(*x509.Certificate) string { return auth.Root }
+func alwaysRoot(*x509.Certificate) string { return auth.Root }
 
 // A certificate from an OIDC login cannot obtain another credential, even if the caller is root.
 func TestLoginCertificate_issuesNothing(t *testing.T) {
@@ -73,7 +73,7 @@ func restrictedMethods(t *testing.T) (list []string) {
 // A login certificate is refused while authentication is disabled, even before the CA rejects it and
 // its connection is closed.
 func TestLoginCertificate_refusedWithoutAuthentication(t *testing.T) {
-	authn := authenticator{backend: newFakeBackend(), certificateUser: namesRoot}
+	authn := authenticator{backend: newFakeBackend(), certificateUser: alwaysRoot}
 	for login, want := range map[bool]error{true: auth.ErrUserEmpty, false: nil} {
 		ctx := withCertificate(t, login)
 		streamCtx, _ := authn.authenticateLongLived(ctx)
@@ -117,8 +117,8 @@ func TestLoginCertificate_losesAccessDuringRequest(t *testing.T) {
 		t.Error("disabling authentication must reject exactly the requests with a login certificate")
 	}
 
-	authn.backend = disabledOnSecondLook{backend}
-	if err := authn.authorize(login, pb.Cluster_MemberAdd_FullMethodName, nil); !errors.Is(err, errAskedBackend) {
+	authn.backend = authDisablingBackend{backend}
+	if err := authn.authorize(login, pb.Cluster_MemberAdd_FullMethodName, nil); !errors.Is(err, errBackendCalled) {
 		t.Errorf("authentication is disabled between two checks: %v", err)
 	}
 
@@ -128,17 +128,17 @@ func TestLoginCertificate_losesAccessDuringRequest(t *testing.T) {
 	}
 }
 
-var errAskedBackend = errors.New("the backend decides")
+var errBackendCalled = errors.New("the backend decides")
 
-// disabledOnSecondLook is a backend whose authentication is disabled after the first call of AuthView.
-type disabledOnSecondLook struct{ *switchableBackend }
+// authDisablingBackend is a backend whose authentication is disabled after the first call of AuthView.
+type authDisablingBackend struct{ *switchableBackend }
 
-func (b disabledOnSecondLook) AuthView() *auth.View {
+func (b authDisablingBackend) AuthView() *auth.View {
 	defer b.on.Store(false)
 	return b.switchableBackend.AuthView()
 }
 
-func (disabledOnSecondLook) Authorize(context.Context, string, any) error { return errAskedBackend }
+func (authDisablingBackend) Authorize(context.Context, string, any) error { return errBackendCalled }
 
 func TestAudit_omitsExplainedToken(t *testing.T) {
 	if target := fmt.Sprint(targetOf(&conclavepb.ExplainLoginRequest{IdToken: "the-token"})); strings.Contains(target, "the-token") {

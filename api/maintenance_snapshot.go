@@ -18,27 +18,27 @@ import (
 	"github.com/conclave-kv/conclave/member"
 )
 
-// snapshotBlob is the size of the data in one message of a snapshot, in bytes. etcd sends 32 KiB. But
+// snapshotChunkBytes is the size of the data in one message of a snapshot, in bytes. etcd sends 32 KiB. But
 // a Go client clears a buffer of 1 MiB for each message that is longer than that with its other fields.
-const snapshotBlob = 31 << 10
+const snapshotChunkBytes = 31 << 10
 
 // snapshotPace limits how slowly a client may read a snapshot, because every open snapshot
 // occupies disk space of the member.
 type snapshotPace struct {
 	// In every period `within`, the client must read at least `least` bytes.
-	least  int64
-	within time.Duration
+	minBytes int64
+	window   time.Duration
 	// A stream may last `base`, and one more second for every `rate` bytes.
-	base time.Duration
-	rate int64
+	baseTimeout time.Duration
+	rate        int64
 }
 
 // defaultPace allows more than three hours for 8 GiB.
-var defaultPace = snapshotPace{least: 1 << 20, within: 30 * time.Second, base: time.Hour, rate: 1 << 20}
+var defaultPace = snapshotPace{minBytes: 1 << 20, window: 30 * time.Second, baseTimeout: time.Hour, rate: 1 << 20}
 
-// longest returns how long a stream of size bytes may last.
-func (p snapshotPace) longest(size int64) time.Duration {
-	return p.base + time.Duration(size/p.rate)*time.Second
+// maxDuration returns how long a stream of size bytes may last.
+func (p snapshotPace) maxDuration(size int64) time.Duration {
+	return p.baseTimeout + time.Duration(size/p.rate)*time.Second
 }
 
 // Snapshot streams the state file and, in the last message, its SHA-256. As in etcd there is no
@@ -69,8 +69,8 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 	s.sending.Go(func() { done <- sendSnapshot(snap, srv, &sent) })
 
 	pace := s.pace
-	tick := time.Tick(pace.within)
-	deadline := time.After(pace.longest(snap.Size()))
+	tick := time.Tick(pace.window)
+	deadline := time.After(pace.maxDuration(snap.Size()))
 	for sentAtLastTick := int64(0); ; {
 		changed := s.authorizer.Changed()
 		// End the stream when its user loses the permission.
@@ -86,14 +86,14 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-deadline:
-			return status.Errorf(codes.DeadlineExceeded, "etcdserver: snapshot of %d bytes was not read within %v", snap.Size(), pace.longest(snap.Size()))
+			return status.Errorf(codes.DeadlineExceeded, "etcdserver: snapshot of %d bytes was not read within %v", snap.Size(), pace.maxDuration(snap.Size()))
 		case <-tick:
 		}
 
 		// A period has passed: abort if the client read too little in it.
 		sentNow := sent.Load()
-		if sentNow-sentAtLastTick < pace.least {
-			return status.Errorf(codes.DeadlineExceeded, "etcdserver: snapshot was ended at byte %d of %d: the client took less than %d bytes in %v", sentNow, snap.Size(), pace.least, pace.within)
+		if sentNow-sentAtLastTick < pace.minBytes {
+			return status.Errorf(codes.DeadlineExceeded, "etcdserver: snapshot was ended at byte %d of %d: the client took less than %d bytes in %v", sentNow, snap.Size(), pace.minBytes, pace.window)
 		}
 		sentAtLastTick = sentNow
 	}
@@ -102,9 +102,9 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 // sendSnapshot sends a whole snapshot, and counts the bytes that the transport has taken.
 func sendSnapshot(snap member.Snapshot, srv pb.Maintenance_SnapshotServer, sent *atomic.Int64) error {
 	sum := sha256.New()
-	buf := make([]byte, snapshotBlob) // both servers have encoded a message when Send returns
+	buf := make([]byte, snapshotChunkBytes) // both servers have encoded a message when Send returns
 	for remaining := snap.Size(); remaining > 0; {
-		blob := buf[:min(remaining, snapshotBlob)]
+		blob := buf[:min(remaining, snapshotChunkBytes)]
 		if _, err := io.ReadFull(snap, blob); err != nil {
 			return snapshotError(err)
 		}

@@ -55,7 +55,7 @@ func (s *fakeSnapshot) Read(p []byte) (int, error) {
 // message has a header.
 func TestSnapshot_streamsWithTrailer(t *testing.T) {
 	f := start(t, "http", nil)
-	snap := newFakeSnapshot(3*snapshotBlob + 4096)
+	snap := newFakeSnapshot(3*snapshotChunkBytes + 4096)
 	f.backend.snapshot = snap
 	f.backend.learner = true // learners serve it too
 	stream, err := pb.NewMaintenanceClient(f.dialPlain(t)).Snapshot(testContext(t), &pb.SnapshotRequest{})
@@ -103,8 +103,8 @@ func TestSnapshot_endsSlowReaders(t *testing.T) {
 		pace snapshotPace
 		text string
 	}{
-		{"stalled", snapshotPace{least: 1, within: 100 * time.Millisecond, base: time.Hour, rate: 1 << 40}, "the client took less than 1 bytes"},
-		{"endless", snapshotPace{least: 0, within: time.Hour, base: 200 * time.Millisecond, rate: 1 << 40}, "was not read within"},
+		{"stalled", snapshotPace{minBytes: 1, window: 100 * time.Millisecond, baseTimeout: time.Hour, rate: 1 << 40}, "the client took less than 1 bytes"},
+		{"endless", snapshotPace{minBytes: 0, window: time.Hour, baseTimeout: 200 * time.Millisecond, rate: 1 << 40}, "was not read within"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			f := start(t, "http", func(o *Options) { o.snapshotPace = tt.pace })
@@ -128,7 +128,7 @@ func TestSnapshot_endsSlowReaders(t *testing.T) {
 }
 
 // If the member aborts a snapshot, the client gets the reason and no checksum.
-func TestSnapshot_tellsWhyItEnds(t *testing.T) {
+func TestSnapshot_reportsAbortReason(t *testing.T) {
 	f := start(t, "http", nil)
 	c := pb.NewMaintenanceClient(f.dialPlain(t))
 	stream, err := c.Snapshot(testContext(t), &pb.SnapshotRequest{})
@@ -136,8 +136,8 @@ func TestSnapshot_tellsWhyItEnds(t *testing.T) {
 	_, err = stream.Recv()
 	wantStatus(t, "refused", err, codes.ResourceExhausted, "too many snapshots")
 
-	snap := newFakeSnapshot(10 * snapshotBlob)
-	snap.failAt = 2 * snapshotBlob
+	snap := newFakeSnapshot(10 * snapshotChunkBytes)
+	snap.failAt = 2 * snapshotChunkBytes
 	f.backend.snapshot = snap
 	stream, err = c.Snapshot(testContext(t), &pb.SnapshotRequest{})
 	must(t, err)
@@ -151,7 +151,7 @@ func TestSnapshot_tellsWhyItEnds(t *testing.T) {
 		}
 		got += len(m.Blob)
 	}
-	if got != 2*snapshotBlob {
+	if got != 2*snapshotChunkBytes {
 		t.Errorf("got %d bytes before the error", got)
 	}
 }
@@ -172,7 +172,7 @@ func TestSnapshot_nativeForm(t *testing.T) {
 			_, err = stream.Recv()
 		}
 		// The counter is cumulative, and only the third call increments it.
-		if got, want := f.backend.natives.Load(), int64(i/2); got != want || !errors.Is(err, io.EOF) {
+		if got, want := f.backend.nativeSnapshots.Load(), int64(i/2); got != want || !errors.Is(err, io.EOF) {
 			t.Errorf("call %d: %d native snapshots, want %d, %v", i, got, want, err)
 		}
 	}

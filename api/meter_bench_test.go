@@ -14,7 +14,7 @@ import (
 
 // BenchmarkMeter_serve measures what counting adds to each request, from all processors at once.
 func BenchmarkMeter_serve(b *testing.B) {
-	m := &meter{authn: authenticator{backend: withView{view: &auth.View{}}}}
+	m := &meter{authn: authenticator{backend: fixedViewBackend{view: &auth.View{}}}}
 	handler := func(context.Context, any) (any, error) { return &pb.PutResponse{}, nil }
 	ctx := peer.NewContext(b.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}})
 	b.ReportAllocs()

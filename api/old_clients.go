@@ -13,8 +13,8 @@ import (
 )
 
 var (
-	// errPending has the code of a member without the service, so that clients behave as they did before.
-	errPending = status.Error(codes.Unimplemented, "the cluster has no CAs yet: run conclave cert ca adopt")
+	// errNoCAs has the code of a member without the service, so that clients behave as they did before.
+	errNoCAs = status.Error(codes.Unimplemented, "the cluster has no CAs yet: run conclave cert ca adopt")
 
 	errCertificateRequired = status.Error(codes.PermissionDenied,
 		"while members serve old clients, this request requires https and a client certificate; "+
@@ -34,7 +34,7 @@ type adoptedIssuer interface {
 }
 
 // available reports whether the cluster uses the built-in CA. c may be nil.
-func (c *certificates) available() bool { return c != nil && !c.authn.old.Pending() }
+func (c *certificates) available() bool { return c != nil && !c.authn.oldClients.Pending() }
 
 func (c *certificates) remainingAccess() (warnings []string, open bool) {
 	if issuer, ok := c.issuer.(adoptedIssuer); ok {

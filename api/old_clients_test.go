@@ -42,7 +42,7 @@ func TestCertificates_oldClients(t *testing.T) {
 	issuer := &adoptingIssuer{pending: true, remaining: []string{"plaintext"}}
 	port := oldclients.New(oldclients.Options{})
 	port.Use(issuer, nil)
-	service := &certificates{issuer: issuer, backend: newFakeBackend(), authn: authenticator{old: port}}
+	service := &certificates{issuer: issuer, backend: newFakeBackend(), authn: authenticator{oldClients: port}}
 	state := tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{{{SerialNumber: big.NewInt(1)}}}}
 	certified := peer.NewContext(t.Context(), &peer.Peer{AuthInfo: credentials.TLSInfo{State: state}})
 	proxied := metadata.NewIncomingContext(certified, metadata.Pairs(listener.AnonymousKey, "true"))
@@ -54,7 +54,7 @@ func TestCertificates_oldClients(t *testing.T) {
 		}
 	}
 
-	wantJoinTokenError(certified, errPending)
+	wantJoinTokenError(certified, errNoCAs)
 	issuer.pending = false
 	wantJoinTokenError(certified, nil)
 	wantJoinTokenError(t.Context(), errCertificateRequired)

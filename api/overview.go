@@ -51,15 +51,17 @@ func (s *overviewService) maySeeClients(ctx context.Context) bool {
 // Writes returns the number of clients' writes that this member has served since its start,
 // and the total time that they took.
 func (s *Server) Writes() (count uint64, took time.Duration) {
-	return s.served("Put", "DeleteRange", "Txn")
+	return s.requestTotals("Put", "DeleteRange", "Txn")
 }
 
 // Reads returns the number of clients' reads that this member has served since its start, and the
 // total time that they took.
-func (s *Server) Reads() (count uint64, took time.Duration) { return s.served("Range", readonlyTxn) }
+func (s *Server) Reads() (count uint64, took time.Duration) {
+	return s.requestTotals("Range", readonlyTxn)
+}
 
-// served sums up the request histogram for some types, so requests need no further counter.
-func (s *Server) served(types ...string) (count uint64, took time.Duration) {
+// requestTotals sums up the request histogram for some types, so requests need no further counter.
+func (s *Server) requestTotals(types ...string) (count uint64, took time.Duration) {
 	series := make(chan prometheus.Metric)
 	go func() {
 		s.metrics.requests.Collect(series)

@@ -21,8 +21,8 @@ func (h *handlers) serveReadyz(w http.ResponseWriter, r *http.Request) {
 	h.probe(w, r, "readyz", doctor.Serving(doctor.Ready))
 }
 
-// service gives the checks access to the client API of this member.
-type service struct {
+// probeTarget gives the checks access to the client API of this member.
+type probeTarget struct {
 	StatusBackend
 	h        *handlers
 	liveness bool
@@ -30,20 +30,20 @@ type service struct {
 
 // Stuck returns how long a write to the log has been blocked. The liveness probe ignores a stall that the other
 // members share, because a supervisor would then restart all of them.
-func (s service) Stuck() time.Duration {
+func (s probeTarget) Stuck() time.Duration {
 	if member, ok := s.StatusBackend.(interface{ Hung() time.Duration }); ok && s.liveness {
 		return member.Hung()
 	}
 	return s.StatusBackend.Stuck()
 }
 
-func (s service) Read(ctx context.Context, serializable bool) error {
+func (s probeTarget) Read(ctx context.Context, serializable bool) error {
 	return s.h.read(ctx, serializable)
 }
 
-func (s service) Patience() time.Duration { return s.h.opts.ElectionTimeout }
+func (s probeTarget) Patience() time.Duration { return s.h.opts.ElectionTimeout }
 
-func (s service) Learner(ctx context.Context) (bool, error) {
+func (s probeTarget) Learner(ctx context.Context) (bool, error) {
 	st, err := s.h.opts.Backend.Status(ctx)
 	return st.GetIsLearner(), err
 }
@@ -52,7 +52,7 @@ func (s service) Learner(ctx context.Context) (bool, error) {
 // check. It lists every failed check with its reason. It also lists those that passed if one
 // failed, or with `verbose`.
 func (h *handlers) probe(w http.ResponseWriter, r *http.Request, kind string, checks []doctor.Check) {
-	if !onlyGET(w, r) {
+	if !requireGET(w, r) {
 		return
 	}
 	checks, known := h.selectChecks(r, kind, checks)
@@ -67,7 +67,7 @@ func (h *handlers) probe(w http.ResponseWriter, r *http.Request, kind string, ch
 	var report strings.Builder
 	failed := false
 	for _, c := range checks {
-		err := c.Service(ctx, service{StatusBackend: h.opts.Backend, h: h, liveness: kind == "livez"})
+		err := c.Service(ctx, probeTarget{StatusBackend: h.opts.Backend, h: h, liveness: kind == "livez"})
 		h.health.record(kind, c.Name, err)
 		if err == nil {
 			fmt.Fprintf(&report, "[+]%s ok\n", c.Name)

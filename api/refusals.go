@@ -53,8 +53,8 @@ var refusalConditions = map[refusal.Resource]problem.Code{
 	refusal.Handshakes:  health.HandshakesClosed.Code,
 }
 
-// lackingResource returns the resource for which err refuses a request, or "" if err is not a refusal.
-func lackingResource(err error) refusal.Resource {
+// exhaustedResource returns the resource for which err refuses a request, or "" if err is not a refusal.
+func exhaustedResource(err error) refusal.Resource {
 	if err == nil {
 		return ""
 	}
@@ -128,14 +128,14 @@ func (r *refusals) shouldLog(now time.Time, refused refusedCaller) bool {
 // ClientTrouble returns the recent refusals, with the clients' names and addresses.
 func (s *Server) ClientTrouble() []*conclavepb.ClientTrouble { return s.meter.refusals.recent.Recent() }
 
-// refused is the refusal.Reporter for whatever does not pass the interceptor as an error.
-func (m *meter) refused(ctx context.Context, r refusal.Resource) {
+// reportRefusal is the refusal.Reporter for whatever does not pass the interceptor as an error.
+func (m *meter) reportRefusal(ctx context.Context, r refusal.Resource) {
 	m.countRefusal(ctx, refusedCaller{m.authn.caller(ctx), r}, nil)
 }
 
-// failed reports the error of a call if it is a refusal. req is nil for a stream.
-func (m *meter) failed(ctx context.Context, req any, err error) {
-	if r := lackingResource(err); r != "" {
+// reportIfRefusal reports the error of a call if it is a refusal. req is nil for a stream.
+func (m *meter) reportIfRefusal(ctx context.Context, req any, err error) {
+	if r := exhaustedResource(err); r != "" {
 		u, _ := describeUsage(req)
 		m.countRefusal(ctx, refusedCaller{m.authn.caller(ctx), r}, u.key)
 	}

@@ -30,10 +30,10 @@ func TestRelay_health(t *testing.T) {
 		expect("/livez", http.StatusOK, "ok")
 	}
 
-	p := follow(t, f)
+	p := startReplicator(t, f)
 	go func() {
-		for q := range p.asked {
-			p.answer(q, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 1}})
+		for q := range p.requests {
+			p.respond(q, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 1}})
 		}
 	}()
 

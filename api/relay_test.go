@@ -19,14 +19,14 @@ import (
 
 // fakeReplicator stands in for "conclave follow". The test decides how it responds to each request.
 type fakeReplicator struct {
-	t      testing.TB
-	stream conclavepb.Relay_ServeClient
-	end    context.CancelFunc
-	asked  chan *conclavepb.RelayRequest
+	t        testing.TB
+	stream   conclavepb.Relay_ServeClient
+	cancel   context.CancelFunc
+	requests chan *conclavepb.RelayRequest
 }
 
-// follow makes a member follow another cluster, and connects a replicator to it.
-func follow(t testing.TB, f *fixture) *fakeReplicator {
+// startReplicator makes a member follow another cluster, and connects a replicator to it.
+func startReplicator(t testing.TB, f *fixture) *fakeReplicator {
 	t.Helper()
 	f.backend.following.Store(&member.Following{Name: "the source"})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -39,15 +39,15 @@ func follow(t testing.TB, f *fixture) *fakeReplicator {
 		t.Fatalf("the first message is %v", hello)
 	}
 
-	p := &fakeReplicator{t: t, stream: stream, end: cancel, asked: make(chan *conclavepb.RelayRequest, 1000)}
+	p := &fakeReplicator{t: t, stream: stream, cancel: cancel, requests: make(chan *conclavepb.RelayRequest, 1000)}
 	go func() {
-		defer close(p.asked)
+		defer close(p.requests)
 		for {
 			q, err := stream.Recv()
 			if err != nil {
 				return
 			}
-			p.asked <- q
+			p.requests <- q
 		}
 	}()
 	return p
@@ -57,7 +57,7 @@ func follow(t testing.TB, f *fixture) *fakeReplicator {
 func (p *fakeReplicator) next(method string) *conclavepb.RelayRequest {
 	p.t.Helper()
 	select {
-	case q := <-p.asked:
+	case q := <-p.requests:
 		if q.GetMethod() != method {
 			p.t.Fatalf("got request %v, want %s", q, method)
 		}
@@ -68,8 +68,8 @@ func (p *fakeReplicator) next(method string) *conclavepb.RelayRequest {
 	}
 }
 
-// answer sends a response in two parts.
-func (p *fakeReplicator) answer(q *conclavepb.RelayRequest, resp proto.Message) {
+// respond sends a response in two parts.
+func (p *fakeReplicator) respond(q *conclavepb.RelayRequest, resp proto.Message) {
 	p.t.Helper()
 	data, err := proto.Marshal(resp)
 	must(p.t, err)
@@ -82,8 +82,8 @@ func (p *fakeReplicator) refuse(q *conclavepb.RelayRequest, err error) error {
 	return p.stream.Send(&conclavepb.RelayAnswer{Number: q.GetNumber(), Code: uint32(s.Code()), Message: s.Message()})
 }
 
-// put starts a put.
-func put(t testing.TB, c *clientv3.Client) <-chan error {
+// startPut starts a put.
+func startPut(t testing.TB, c *clientv3.Client) <-chan error {
 	done := make(chan error, 1)
 	go func() {
 		_, err := c.Put(t.Context(), "k", "v")
@@ -98,7 +98,7 @@ func (b *fakeBackend) advance(revision int64) {
 	b.rev = revision
 }
 
-func (b *fakeBackend) has(key string) bool {
+func (b *fakeBackend) hasKey(key string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.keys[key] != nil
@@ -106,7 +106,7 @@ func (b *fakeBackend) has(key string) bool {
 
 func TestRelay_clientReadsItsOwnWrite(t *testing.T) {
 	f := start(t, "http", nil)
-	p := follow(t, f)
+	p := startReplicator(t, f)
 
 	type answered struct {
 		resp *clientv3.PutResponse
@@ -126,7 +126,7 @@ func TestRelay_clientReadsItsOwnWrite(t *testing.T) {
 		t.Fatalf("got request %v with a timeout of %d ms", &relayed, q.GetTimeoutMs())
 	}
 
-	p.answer(q, &pb.PutResponse{Header: &pb.ResponseHeader{ClusterId: 99, MemberId: 98, RaftTerm: 97, Revision: 5}})
+	p.respond(q, &pb.PutResponse{Header: &pb.ResponseHeader{ClusterId: 99, MemberId: 98, RaftTerm: 97, Revision: 5}})
 	select {
 	case result := <-done:
 		t.Fatalf("the put returned before this member reached revision 5: %v, %v", result.resp, result.err)
@@ -139,57 +139,57 @@ func TestRelay_clientReadsItsOwnWrite(t *testing.T) {
 	if h := result.resp.Header; h.ClusterId != 1 || h.MemberId != 7 || h.RaftTerm != 2 || h.Revision != 5 {
 		t.Fatalf("header %v", h)
 	}
-	if f.backend.has("k") {
+	if f.backend.hasKey("k") {
 		t.Fatal("the relayed put was also applied locally")
 	}
 }
 
 // A request that may have been sent is never sent again. One that still waits is sent later.
-func TestRelay_lostAnswer(t *testing.T) {
+func TestRelay_lostResponse(t *testing.T) {
 	f := start(t, "http", nil)
-	p := follow(t, f)
-	done := put(t, f.etcd(t, f.urls[0]))
+	p := startReplicator(t, f)
+	done := startPut(t, f.etcd(t, f.urls[0]))
 	p.next(pb.KV_Put_FullMethodName)
 
-	second := follow(t, f)
-	p.end()
+	second := startReplicator(t, f)
+	p.cancel()
 	if err := <-done; !errors.Is(err, rpctypes.ErrTimeoutDueToConnectionLost) {
 		t.Fatalf("error %v", err)
 	}
 
 	select {
-	case q := <-second.asked:
+	case q := <-second.requests:
 		t.Fatalf("sent again: %v", q)
 	case <-time.After(50 * time.Millisecond):
 	}
 }
 
-func TestRelay_processThatLeaves(t *testing.T) {
+func TestRelay_replicatorLeaves(t *testing.T) {
 	f := start(t, "http", nil)
-	p := follow(t, f)
+	p := startReplicator(t, f)
 	c := f.etcd(t, f.urls[0])
-	first := put(t, c)
+	first := startPut(t, c)
 	q := p.next(pb.KV_Put_FullMethodName)
 
 	must(t, p.stream.Send(&conclavepb.RelayAnswer{Leaving: true}))
-	next := follow(t, f)
+	next := startReplicator(t, f)
 	response := &pb.PutResponse{Header: &pb.ResponseHeader{Revision: 1}}
 	// Repeat the put until the member sends one to the new replicator.
 	for switched := false; !switched; {
-		second := put(t, c)
+		second := startPut(t, c)
 		select {
-		case late := <-p.asked: // the member does not know yet that p is leaving
-			p.answer(late, response)
-		case q := <-next.asked:
-			next.answer(q, response)
+		case late := <-p.requests: // the member does not know yet that p is leaving
+			p.respond(late, response)
+		case q := <-next.requests:
+			next.respond(q, response)
 			switched = true
 		}
 		must(t, <-second)
 	}
 
-	p.answer(q, response)
+	p.respond(q, response)
 	must(t, <-first)
-	if q, more := <-p.asked; more {
+	if q, more := <-p.requests; more {
 		t.Fatalf("the leaving replicator got another request: %v", q)
 	}
 }
@@ -200,19 +200,19 @@ func TestRelay_absent(t *testing.T) {
 	alone := start(t, "http", nil)
 	alone.backend.following.Store(&member.Following{})
 	served := start(t, "http", nil)
-	p := follow(t, served)
+	p := startReplicator(t, served)
 	go func() {
-		for q := range p.asked {
-			p.answer(q, &pb.PutResponse{Header: &pb.ResponseHeader{Revision: 1}})
+		for q := range p.requests {
+			p.respond(q, &pb.PutResponse{Header: &pb.ResponseHeader{Revision: 1}})
 		}
 	}()
 
 	c := alone.etcd(t, alone.urls[0])
 	c.SetEndpoints(alone.urls[0].String(), served.urls[0].String())
 	for range 4 {
-		must(t, <-put(t, c))
+		must(t, <-startPut(t, c))
 	}
-	if alone.backend.has("k") {
+	if alone.backend.hasKey("k") {
 		t.Fatal("a member that follows another cluster applied the put locally")
 	}
 }
@@ -221,10 +221,10 @@ func TestRelay_absent(t *testing.T) {
 func TestRelay_switch(t *testing.T) {
 	t.Parallel()
 	f := start(t, "http", nil)
-	p := follow(t, f)
+	p := startReplicator(t, f)
 	c := f.etcd(t, f.urls[0])
 
-	done := put(t, c)
+	done := startPut(t, c)
 	read := make(chan error, 1)
 	go func() {
 		_, err := c.Get(t.Context(), "k")
@@ -232,12 +232,12 @@ func TestRelay_switch(t *testing.T) {
 	}()
 
 	for refused := make(map[string]bool); len(refused) < 2; { // a put, and the request for the read's revision
-		q := <-p.asked
+		q := <-p.requests
 		must(t, p.refuse(q, rpctypes.ErrGRPCCorrupt))
 		refused[q.GetMethod()] = true
 	}
 	go func() { // the member retries periodically, in case the fence is removed
-		for q := range p.asked {
+		for q := range p.requests {
 			_ = p.refuse(q, rpctypes.ErrGRPCCorrupt) // the test may have ended
 		}
 	}()
@@ -253,15 +253,15 @@ func TestRelay_switch(t *testing.T) {
 	f.backend.following.Store(nil)
 	must(t, <-done)
 	must(t, <-read)
-	if !f.backend.has("k") {
+	if !f.backend.hasKey("k") {
 		t.Fatal("the put is lost")
 	}
 }
 
 // Waiting reads share one request for the newest revision. It is sent after they have begun.
-func TestRelay_readsAskTogether(t *testing.T) {
+func TestRelay_batchesReads(t *testing.T) {
 	f := start(t, "http", nil)
-	p := follow(t, f)
+	p := startReplicator(t, f)
 	c := f.etcd(t, f.urls[0])
 	const many = 50
 	done := make(chan error, many)
@@ -276,10 +276,10 @@ func TestRelay_readsAskTogether(t *testing.T) {
 		go read()
 	}
 	testkit.Until(t, "all reads", func() bool {
-		return value(t, f.opts.Registry, "grpc_server_started_total", "unary", "etcdserverpb.KV", "Range") == many
+		return metricValue(t, f.opts.Registry, "grpc_server_started_total", "unary", "etcdserverpb.KV", "Range") == many
 	})
 
-	p.answer(first, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 1}})
+	p.respond(first, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 1}})
 	must(t, <-done)
 	second := p.next(pb.KV_Range_FullMethodName)
 	select {
@@ -289,16 +289,16 @@ func TestRelay_readsAskTogether(t *testing.T) {
 	}
 
 	f.backend.advance(3)
-	p.answer(second, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 3}})
+	p.respond(second, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 3}})
 	revisionRequests := 2
 	for completed := 1; completed < many; {
 		select {
 		case err := <-done:
 			must(t, err)
 			completed++
-		case q := <-p.asked: // from reads that had started, but were not waiting yet
+		case q := <-p.requests: // from reads that had started, but were not waiting yet
 			revisionRequests++
-			p.answer(q, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 3}})
+			p.respond(q, &pb.RangeResponse{Header: &pb.ResponseHeader{Revision: 3}})
 		}
 	}
 	if revisionRequests > many/2 {
@@ -308,7 +308,7 @@ func TestRelay_readsAskTogether(t *testing.T) {
 	if _, err := c.Get(t.Context(), "k", clientv3.WithSerializable()); err != nil {
 		t.Fatal(err)
 	}
-	if len(p.asked) != 0 {
+	if len(p.requests) != 0 {
 		t.Error("a serializable read was relayed")
 	}
 }

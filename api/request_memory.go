@@ -21,7 +21,7 @@ func requestMemory(o Options, m *meter) grpcserver.MemoryOptions {
 		Client:    m.authn.presumedClient,
 		Timeout:   o.RequestTimeout,
 		Exhausted: status.Convert(errTooManyRequests),
-		Refused:   func(ctx context.Context, r refusal.Resource) { m.refused(m.authn.presumeUser(ctx), r) },
+		Refused:   func(ctx context.Context, r refusal.Resource) { m.reportRefusal(m.authn.presumeUser(ctx), r) },
 		Blocking:  mayBlock,
 		Paced:     []string{pb.Maintenance_Snapshot_FullMethodName},
 	}

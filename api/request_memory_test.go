@@ -48,21 +48,21 @@ func TestRequestMemory_renewalsAndStatusPassWithoutAny(t *testing.T) {
 func TestRequestMemory_boundsRunningRenewals(t *testing.T) {
 	backend := newFakeBackend()
 	synctest.Test(t, func(t *testing.T) {
-		stream := &fakeKeepAlive{ctx: t.Context(), ids: make([]int64, maxRenewing)}
-		b := &slowRenewals{Backend: backend, many: make(chan struct{}), enough: make(chan struct{})}
+		stream := &fakeKeepAlive{ctx: t.Context(), ids: make([]int64, maxInFlightRenewals)}
+		b := &slowRenewals{Backend: backend, saturated: make(chan struct{}), release: make(chan struct{})}
 		s := newLeaseService(b)
 		s.memory = budget.New(1 << 20)
 
 		time.AfterFunc(time.Second, func() {
-			if n := b.begun.Load(); n <= includedRenewals || n*renewalBytes > s.memory.Limit() {
+			if n := b.started.Load(); n <= includedRenewals || n*renewalBytes > s.memory.Limit() {
 				t.Errorf("%d renewals run at once", n)
 			}
-			close(b.enough)
+			close(b.release)
 		})
 
 		must(t, s.LeaseKeepAlive(stream))
-		s.receive.Wait()
-		if held := s.memory.Usage().Held[budget.Streams]; held != 0 || len(stream.sent) != maxRenewing {
+		s.receivers.Wait()
+		if held := s.memory.Usage().Held[budget.Streams]; held != 0 || len(stream.sent) != maxInFlightRenewals {
 			t.Errorf("%d bytes are held after %d responses", held, len(stream.sent))
 		}
 	})

@@ -28,15 +28,15 @@ var requestTypes = map[string]string{
 // readonlyTxn is etcd's name for a transaction that needs no log entry.
 const readonlyTxn = "ReadonlyTxn"
 
-// requestTimes are the durations of the requests of one method. As in etcd, a series begins
+// requestDurations are the durations of the requests of one method. As in etcd, a series begins
 // with its first request.
-type requestTimes struct {
+type requestDurations struct {
 	reads             bool // an error counts as a success for a write, but not for a read
 	succeeded, failed func() prometheus.Observer
 	readOnly          func() prometheus.Observer // for transactions that only read; nil for other methods
 }
 
-func newRequestTimes(vec *prometheus.HistogramVec, method string) *requestTimes {
+func newRequestDurations(vec *prometheus.HistogramVec, method string) *requestDurations {
 	name, known := requestTypes[method]
 	if !known {
 		return nil
@@ -44,7 +44,7 @@ func newRequestTimes(vec *prometheus.HistogramVec, method string) *requestTimes 
 	series := func(name, success string) func() prometheus.Observer {
 		return sync.OnceValue(func() prometheus.Observer { return vec.WithLabelValues(name, success) })
 	}
-	t := &requestTimes{reads: name == "Range", succeeded: series(name, "true"), failed: series(name, "false")}
+	t := &requestDurations{reads: name == "Range", succeeded: series(name, "true"), failed: series(name, "false")}
 	if t.reads {
 		t.succeeded() // so a member without requests has the metric, too
 	}
@@ -54,20 +54,20 @@ func newRequestTimes(vec *prometheus.HistogramVec, method string) *requestTimes 
 	return t
 }
 
-func (t *requestTimes) done(req any, c codes.Code, took time.Duration) {
+func (t *requestDurations) observe(req any, c codes.Code, took time.Duration) {
 	switch {
 	case t == nil:
 	case (t.reads && c != codes.OK) || outcomeUnknown(c):
 		t.failed().Observe(took.Seconds())
-	case t.readOnly != nil && onlyReads(req):
+	case t.readOnly != nil && isReadOnlyTxn(req):
 		t.readOnly().Observe(took.Seconds())
 	default:
 		t.succeeded().Observe(took.Seconds())
 	}
 }
 
-// onlyReads reports whether a request is a transaction that needs no log entry.
-func onlyReads(req any) bool {
+// isReadOnlyTxn reports whether a request is a transaction that needs no log entry.
+func isReadOnlyTxn(req any) bool {
 	txn, ok := req.(*pb.TxnRequest)
 	return ok && !anyOp(txn, func(op *pb.RequestOp) bool { return op.GetRequestRange() == nil })
 }
@@ -79,17 +79,17 @@ func newRequestVec() *prometheus.HistogramVec {
 		[]string{"type", "success"})
 }
 
-// watchTimes are the durations of sending on watch streams, by kind of message.
-type watchTimes struct {
+// watchDurations are the durations of sending on watch streams, by kind of message.
+type watchDurations struct {
 	events, perEvent, control, progress prometheus.Histogram
 }
 
-func newWatchTimes() *watchTimes {
+func newWatchDurations() *watchDurations {
 	h := func(name, help string) prometheus.Histogram {
 		return prometheus.NewHistogram(prometheus.HistogramOpts{Name: "etcd_debugging_server_watch_send_loop_" + name + "_duration_seconds",
 			Help: help, Buckets: prometheus.ExponentialBuckets(0.001, 2, 14)})
 	}
-	return &watchTimes{
+	return &watchDurations{
 		events:   h("watch_stream", "The total duration in seconds of running through the send loop watch stream response all events."),
 		control:  h("control_stream", "The total duration in seconds of running through the send loop control stream response."),
 		progress: h("progress", "The total duration in seconds of running through the progress loop control stream response."),
@@ -98,7 +98,7 @@ func newWatchTimes() *watchTimes {
 	}
 }
 
-func (w *watchTimes) sent(events int, took time.Duration) {
+func (w *watchDurations) observeSend(events int, took time.Duration) {
 	w.events.Observe(took.Seconds())
 	w.perEvent.Observe(took.Seconds() / float64(max(events, 1)))
 }

@@ -53,7 +53,7 @@ func withResponseMemory[Q any, T proto.Message](ctx context.Context, s *accounti
 	}
 	ctx, memory := newResponseMemory(ctx, request)
 	if _, isRange := any(request).(*pb.RangeRequest); isRange && jsongateway.CallerOf(ctx) == nil {
-		memory.Overlap(maxWholeList)
+		memory.Overlap(maxUnchunkedList)
 	}
 
 	resp, err := call(ctx, request)
@@ -87,7 +87,7 @@ func (s *accountingCodec) countUntilSent(ctx context.Context, resp any, memory h
 
 // sendCounted sends a message of a stream, and releases its memory when the server has written it.
 func (s *accountingCodec) sendCounted(stream grpc.ServerStream, message any, memory heldMemory) error {
-	s.add(stream.Context(), message, keptWhole{memory})
+	s.add(stream.Context(), message, unshrinkableMemory{memory})
 	err := stream.SendMsg(message)
 	if unsent := s.remove(message); unsent != nil {
 		unsent.Sent()
@@ -95,10 +95,10 @@ func (s *accountingCodec) sendCounted(stream grpc.ServerStream, message any, mem
 	return err
 }
 
-// keptWhole is the memory of a message that stays alive beside its encoding, because its sender is blocked.
-type keptWhole struct{ heldMemory }
+// unshrinkableMemory is the memory of a message that stays alive beside its encoding, because its sender is blocked.
+type unshrinkableMemory struct{ heldMemory }
 
-func (keptWhole) Shrink(int64) {}
+func (unshrinkableMemory) Shrink(int64) {}
 
 // add makes Marshal tie the memory of a response to its buffer.
 func (s *accountingCodec) add(ctx context.Context, resp any, memory heldMemory) {
@@ -136,7 +136,7 @@ func (s *accountingCodec) Marshal(v any) (mem.BufferSlice, error) {
 
 	m := v.(proto.Message)
 	size := proto.Size(m)
-	if list, ok := m.(*pb.RangeResponse); ok && size > maxWholeList {
+	if list, ok := m.(*pb.RangeResponse); ok && size > maxUnchunkedList {
 		return encodeList(list, memory)
 	}
 
@@ -150,28 +150,28 @@ func (s *accountingCodec) Marshal(v any) (mem.BufferSlice, error) {
 		memory.Sent()
 		return mem.BufferSlice{mem.SliceBuffer(buf)}, nil
 	}
-	return mem.BufferSlice{releasing(buf, memory)}, nil
+	return mem.BufferSlice{newReleasingBuffer(buf, memory)}, nil
 }
 
-// releasing returns a buffer that releases memory when gRPC is done with it. The capacity of buf must be
+// newReleasingBuffer returns a buffer that releases memory when gRPC is done with it. The capacity of buf must be
 // above gRPC's threshold for pooling.
-func releasing(buf []byte, memory heldMemory) mem.Buffer {
-	r := &release{sent: memory.Sent}
+func newReleasingBuffer(buf []byte, memory heldMemory) mem.Buffer {
+	r := &releasePool{sent: memory.Sent}
 	// If a connection ends, gRPC drops its buffers without returning them.
-	runtime.AddCleanup(&buf, (*release).once, r)
+	runtime.AddCleanup(&buf, (*releasePool).once, r)
 	return mem.NewBuffer(&buf, r)
 }
 
-// release is the pool to which gRPC returns a buffer.
-type release struct {
+// releasePool is the pool to which gRPC returns a buffer.
+type releasePool struct {
 	sent func()
 	done sync.Once
 }
 
-func (r *release) once()           { r.done.Do(r.sent) }
-func (r *release) Get(int) *[]byte { panic("api: this pool only accepts buffers") }
+func (r *releasePool) once()           { r.done.Do(r.sent) }
+func (r *releasePool) Get(int) *[]byte { panic("api: this pool only accepts buffers") }
 
-func (r *release) Put(buf *[]byte) {
+func (r *releasePool) Put(buf *[]byte) {
 	r.once()
 	reuseResponseBuffer(*buf)
 }

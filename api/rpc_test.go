@@ -44,7 +44,7 @@ func testContext(t *testing.T) context.Context {
 	return ctx
 }
 
-func TestKV_checksBeforeAsking(t *testing.T) {
+func TestKV_validatesBeforeBackend(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.MaxRequestBytes = 1 << 10 })
 	c := pb.NewKVClient(f.dialPlain(t))
 	ctx := testContext(t)
@@ -95,7 +95,7 @@ func TestServices_haveRules(t *testing.T) {
 
 func TestMaintenance_alarmsByType(t *testing.T) {
 	f := start(t, "http", nil)
-	f.backend.raise(pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT)
+	f.backend.raiseAlarms(pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT)
 	c := pb.NewMaintenanceClient(f.dialPlain(t))
 
 	for kind, n := range map[pb.AlarmType]int{pb.AlarmType_NONE: 2, pb.AlarmType_CORRUPT: 1} {
@@ -189,7 +189,7 @@ func TestMetadata_clientAPIVersion(t *testing.T) {
 	if n := len(series); n > maxAPIVersions+1 {
 		t.Errorf("client-supplied values created %d series", n)
 	}
-	if v := value(t, f.opts.Registry, "etcd_server_client_requests_total", "unary", "3.7"); v != 1 {
+	if v := metricValue(t, f.opts.Registry, "etcd_server_client_requests_total", "unary", "3.7"); v != 1 {
 		t.Errorf("3.7 counted %v times", v)
 	}
 }
@@ -205,8 +205,8 @@ func gather(t *testing.T, reg *prometheus.Registry) map[string]*dto.MetricFamily
 	return m
 }
 
-// value returns the value of the counter or gauge that has all the label values.
-func value(t *testing.T, reg *prometheus.Registry, name string, labels ...string) float64 {
+// metricValue returns the value of the counter or gauge that has all the label values.
+func metricValue(t *testing.T, reg *prometheus.Registry, name string, labels ...string) float64 {
 	t.Helper()
 	for _, m := range gather(t, reg)[name].GetMetric() {
 		present := make(map[string]bool)
@@ -247,15 +247,15 @@ func TestMetrics_countCallsAndBytes(t *testing.T) {
 		{"grpc_server_handled_total", []string{"unary", "etcdserverpb.Maintenance", "Status", "OK"}, 0},
 		{"grpc_server_started_total", []string{"server_stream", "grpc.health.v1.Health", "Watch"}, 0},
 	} {
-		if v := value(t, reg, m.name, m.labels...); v != m.value {
+		if v := metricValue(t, reg, m.name, m.labels...); v != m.value {
 			t.Errorf("%s%v is %v, want %v", m.name, m.labels, v, m.value)
 		}
 	}
 
-	if v := value(t, reg, "etcd_network_client_grpc_received_bytes_total"); v < 1000 {
+	if v := metricValue(t, reg, "etcd_network_client_grpc_received_bytes_total"); v < 1000 {
 		t.Errorf("received %v bytes", v)
 	}
-	testkit.Until(t, "sent bytes", func() bool { return value(t, reg, "etcd_network_client_grpc_sent_bytes_total") > 50 })
+	testkit.Until(t, "sent bytes", func() bool { return metricValue(t, reg, "etcd_network_client_grpc_sent_bytes_total") > 50 })
 	if code, body, _ := get(t, http.MethodGet, f.metrics[0].Host, "/metrics"); code != 200 || !strings.Contains(body, `grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1`) {
 		t.Errorf("%d: %.500s", code, body)
 	}
@@ -279,7 +279,7 @@ func TestMetrics_ownMethodsBeginWithFirstCall(t *testing.T) {
 	}
 
 	m.methods["/conclave.audit.v1.Audit/M"]().done(codes.NotFound, 0)
-	if v := value(t, reg, "grpc_server_handled_total", "conclave.audit.v1.Audit", "NotFound"); v != 1 || started() != 3 {
+	if v := metricValue(t, reg, "grpc_server_handled_total", "conclave.audit.v1.Audit", "NotFound"); v != 1 || started() != 3 {
 		t.Errorf("counted %v calls, and %d methods have series", v, started())
 	}
 }

@@ -16,8 +16,8 @@ import (
 // clients choose the value.
 const maxAPIVersions = 64
 
-// maxAPIVersion is the greatest length of such a value, in bytes: its series is never removed.
-const maxAPIVersion = 64
+// maxAPIVersionLen is the greatest length of such a value, in bytes: its series is never removed.
+const maxAPIVersionLen = 64
 
 // rpcMetrics counts calls under the names of etcd and of grpc-prometheus. It looks up all
 // series of a method once. So a call costs one map lookup
@@ -27,7 +27,7 @@ type rpcMetrics struct {
 	clientRequests                         *prometheus.CounterVec
 	handling                               *prometheus.HistogramVec // nil without extensive metrics
 	requests                               *prometheus.HistogramVec
-	watches                                *watchTimes
+	watches                                *watchDurations
 	canceled                               *prometheus.CounterVec // canceled watches, by cause
 
 	methods map[string]func() *methodMetrics // by full method name; does not change once calls are served
@@ -42,7 +42,7 @@ type methodMetrics struct {
 	started, msgReceived, msgSent prometheus.Counter
 	handled                       [codes.Unauthenticated + 1]prometheus.Counter
 	handling                      prometheus.Observer // nil without extensive metrics
-	requests                      *requestTimes       // nil if etcd has no such series
+	requests                      *requestDurations   // nil if etcd has no such series
 }
 
 func newRPCMetrics(reg prometheus.Registerer, handling bool) (*rpcMetrics, error) {
@@ -58,7 +58,7 @@ func newRPCMetrics(reg prometheus.Registerer, handling bool) (*rpcMetrics, error
 		msgSent:     vec("grpc_server_msg_sent_total", "Total number of gRPC stream messages sent by the server.", methodLabels...),
 		clientRequests: vec("etcd_server_client_requests_total", "The total number of client requests per client version.",
 			"type", "client_api_version"),
-		requests: newRequestVec(), watches: newWatchTimes(), canceled: newCanceledVec(),
+		requests: newRequestVec(), watches: newWatchDurations(), canceled: newCanceledVec(),
 		methods: make(map[string]func() *methodMetrics),
 	}
 	m.versions.Store(&map[apiVersion]prometheus.Counter{})
@@ -103,7 +103,7 @@ func (m *rpcMetrics) method(kind, service, name string) *methodMetrics {
 		started:     m.started.WithLabelValues(kind, service, name),
 		msgReceived: m.msgReceived.WithLabelValues(kind, service, name),
 		msgSent:     m.msgSent.WithLabelValues(kind, service, name),
-		requests:    newRequestTimes(m.requests, "/"+service+"/"+name),
+		requests:    newRequestDurations(m.requests, "/"+service+"/"+name),
 	}
 	if m.handling != nil {
 		mm.handling = m.handling.WithLabelValues(kind, service, name)
@@ -140,7 +140,7 @@ func (mm *methodMetrics) done(c codes.Code, took time.Duration) {
 // request counts a call by its client's API version. It counts "unknown" for a long version,
 // and for every new one once there are maxAPIVersions.
 func (m *rpcMetrics) request(kind, version string) {
-	if len(version) > maxAPIVersion {
+	if len(version) > maxAPIVersionLen {
 		version = unknownAPIVersion
 	}
 	key := apiVersion{kind, version}

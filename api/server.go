@@ -73,7 +73,7 @@ func New(o Options) (*Server, error) {
 	unknown := &unknownUsers{log: loglimit.NewBurst(o.Log, zerolog.WarnLevel, "denied more clients whose certificates name unknown users")}
 	s.authn = authenticator{
 		backend: o.Backend, certificateUser: o.CertificateUser, certificateOptional: o.CertificateOptional,
-		externalCertificate: o.ExternalCertificate, old: o.OldClients, unknownUsers: unknown,
+		externalCertificate: o.ExternalCertificate, oldClients: o.OldClients, unknownUsers: unknown,
 	}
 	s.meter = newMeter(s.authn, o)
 
@@ -81,7 +81,7 @@ func New(o Options) (*Server, error) {
 		Listeners: o.Listeners, TLS: o.TLS, CertificateOptional: o.CertificateOptional, Registry: o.Registry, Log: o.Log,
 		Ready: o.Ready, Revoked: o.Revoked, Extra: o.Guests, InferCloseReasons: o.GRPCServer,
 		HandshakeTimeout: o.HandshakeTimeout, MaxHandshakes: o.MaxHandshakes, MaxStreams: o.MaxStreams,
-		Budget: o.Memory, Refused: s.meter.refused,
+		Budget: o.Memory, Refused: s.meter.reportRefusal,
 		Rejected: newLockouts(o.Registry, &s.meter.refusals.recent).add, RetiredCAs: o.RetiredCAs,
 	}
 	if o.OldClients != nil {

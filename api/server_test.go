@@ -86,7 +86,7 @@ func (b *fakeBackend) blockPuts(release <-chan struct{}) (started chan struct{})
 	return started
 }
 
-func TestClose_letsRunningCallsEnd(t *testing.T) {
+func TestClose_drainsRunningCalls(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.StopTimeout = time.Minute })
 	release := make(chan struct{})
 	started := f.backend.blockPuts(release)

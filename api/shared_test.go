@@ -21,8 +21,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// bothServers runs a test with each value of --client-server.
-func bothServers(t *testing.T, test func(t *testing.T, choose func(*Options))) {
+// forEachServer runs a test with each value of --client-server.
+func forEachServer(t *testing.T, test func(t *testing.T, choose func(*Options))) {
 	t.Helper()
 	for name, useGRPCGo := range map[string]bool{"own": false, "grpc": true} {
 		t.Run(name, func(t *testing.T) { test(t, func(o *Options) { o.GRPCServer = useGRPCGo }) })
@@ -50,7 +50,7 @@ func TestSharedConnection(t *testing.T) {
 	large := base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("x"), 1400<<10))
 	for _, scheme := range []string{"http", "https"} {
 		f := start(t, scheme, func(o *Options) { o.GRPCServer, o.HandshakeTimeout = false, 10*time.Minute })
-		base, shared, plain := scheme+"://"+f.addr(), f.onlyHTTP2(t), f.onlyHTTP2(t)
+		base, shared, plain := scheme+"://"+f.addr(), f.http2OnlyClient(t), f.http2OnlyClient(t)
 		rangeOverHTTP(t, shared, base)
 
 		for _, r := range []struct{ method, path, body, header string }{
@@ -82,8 +82,8 @@ func TestSharedConnection(t *testing.T) {
 			}
 		}
 
-		f.ask(t, shared, "/v3/kv/put", `{"key":"bA==","value":"`+large+`"}`)
-		if _, _, answer := f.ask(t, shared, "/v3/kv/range", `{"key":"bA=="}`); !strings.Contains(answer, large) {
+		f.request(t, shared, "/v3/kv/put", `{"key":"bA==","value":"`+large+`"}`)
+		if _, _, answer := f.request(t, shared, "/v3/kv/range", `{"key":"bA=="}`); !strings.Contains(answer, large) {
 			t.Errorf("%s: a large value was read back as %.100s", scheme, answer)
 		}
 
@@ -105,7 +105,7 @@ func TestSharedConnection(t *testing.T) {
 // The body timeout also applies on a shared connection.
 func TestSharedConnection_bodyTimeout(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.GRPCServer, o.BodyTimeout = false, 50*time.Millisecond })
-	c := f.onlyHTTP2(t)
+	c := f.http2OnlyClient(t)
 	rangeOverHTTP(t, c, "http://"+f.addr())
 	body, idleWriter := io.Pipe()
 	defer func() { _ = idleWriter.Close() }()
@@ -119,7 +119,7 @@ func TestSharedConnection_bodyTimeout(t *testing.T) {
 }
 
 func TestGzip(t *testing.T) {
-	bothServers(t, func(t *testing.T, choose func(*Options)) {
+	forEachServer(t, func(t *testing.T, choose func(*Options)) {
 		f := start(t, "https", choose)
 		for _, creds := range []credentials.TransportCredentials{credentials.NewTLS(f.pki.client), bothProtocols{f.pki.client}} {
 			kv := pb.NewKVClient(f.dialGRPC(t, creds))
@@ -138,7 +138,7 @@ func TestGzip(t *testing.T) {
 
 // Clients start their waiting calls on the first SETTINGS frame.
 func TestFirstSettings_haveTheStreamLimit(t *testing.T) {
-	bothServers(t, func(t *testing.T, choose func(*Options)) {
+	forEachServer(t, func(t *testing.T, choose func(*Options)) {
 		_, h := framer(t, start(t, "http", func(o *Options) { choose(o); o.MaxStreams = 16 }))
 		frame, err := h.ReadFrame()
 		must(t, err)
@@ -151,7 +151,7 @@ func TestFirstSettings_haveTheStreamLimit(t *testing.T) {
 func TestCloseLog_namesTheReason(t *testing.T) {
 	t.Parallel()
 	const message = "closed a client connection"
-	bothServers(t, func(t *testing.T, choose func(*Options)) {
+	forEachServer(t, func(t *testing.T, choose func(*Options)) {
 		f := start(t, "http", choose)
 		wellBehaved, h := framer(t, f)
 		must(t, h.WritePing(false, [8]byte{}))

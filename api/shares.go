@@ -27,8 +27,8 @@ type meter struct {
 	log      zerolog.Logger // for report-only limits; rate-limited
 	refusals *refusals
 
-	enforced  atomic.Pointer[auth.Limits] // the limits in limiter
-	enforcing sync.Mutex                  // held while they are replaced
+	activeLimits atomic.Pointer[auth.Limits] // the limits in limiter
+	limitsMu     sync.Mutex                  // held while they are replaced
 }
 
 func newMeter(authn authenticator, o Options) *meter {
@@ -50,7 +50,7 @@ func (m *meter) serve(ctx context.Context, req any, began time.Time, handler grp
 		return nil, err
 	}
 	resp, err := handler(ctx, req)
-	if lackingResource(err) == "" { // the interceptor counts a refusal
+	if exhaustedResource(err) == "" { // the interceptor counts a refusal
 		m.record(&u, resp, began)
 	}
 	return resp, err
@@ -61,7 +61,7 @@ func (m *meter) admit(ctx context.Context, u *request) error {
 	if m.authn.backend.AuthView().Limits() == nil {
 		return nil
 	}
-	m.enforce()
+	m.syncLimits()
 	charge, exceeded, err := m.limiter.Admit(ctx, m.limiterRequest(ctx, u))
 	u.charge = charge
 	for _, limit := range exceeded {
@@ -75,16 +75,16 @@ func (m *meter) admit(ctx context.Context, u *request) error {
 	return err
 }
 
-// enforce gives the limiter the limits of the newest state, if they have changed.
-func (m *meter) enforce() {
-	if m.enforced.Load() == m.authn.backend.AuthView().Limits() {
+// syncLimits gives the limiter the limits of the newest state, if they have changed.
+func (m *meter) syncLimits() {
+	if m.activeLimits.Load() == m.authn.backend.AuthView().Limits() {
 		return
 	}
-	m.enforcing.Lock()
-	defer m.enforcing.Unlock()
+	m.limitsMu.Lock()
+	defer m.limitsMu.Unlock()
 	newest := m.authn.backend.AuthView().Limits() // a request that was slower must not restore older limits
 	m.limiter.Set(newest.All())
-	m.enforced.Store(newest)
+	m.activeLimits.Store(newest)
 }
 
 // limiterRequest describes a request to the limiter. It copies u, which therefore escapes only while there
@@ -129,7 +129,7 @@ func (s *sharesService) ListLimits(ctx context.Context, r *conclavepb.ListLimits
 	if err := s.meter.authn.backend.Confirm(ctx, conclavepb.Shares_ListLimits_FullMethodName, r); err != nil {
 		return nil, err
 	}
-	s.meter.enforce() // there may have been no request since a change
+	s.meter.syncLimits() // there may have been no request since a change
 	return &conclavepb.ListLimitsResponse{Limits: s.meter.limiter.States()}, nil
 }
 

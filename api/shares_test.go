@@ -67,7 +67,7 @@ func (b *authStoreBackend) limit(t *testing.T, prefix string, l *conclavepb.Limi
 	return v
 }
 
-func as(t *testing.T, user string) context.Context {
+func contextWithUser(t *testing.T, user string) context.Context {
 	return auth.NewContext(t.Context(), &auth.Identity{User: user, Revision: auth.Certified})
 }
 
@@ -81,7 +81,7 @@ func serveOne(ctx context.Context, m *meter, req, resp any) error {
 }
 
 // A user without permission for a prefix cannot use up its rate limit.
-func TestMeter_limitIsForThoseWithRights(t *testing.T) {
+func TestMeter_limitsOnlyAuthorizedRequests(t *testing.T) {
 	b := newAuthStoreBackend(t)
 	for _, name := range []string{auth.Root, "ci", "guest"} {
 		must(t, b.users.RoleAdd(&pb.AuthRoleAddRequest{Name: name}))
@@ -95,13 +95,13 @@ func TestMeter_limitIsForThoseWithRights(t *testing.T) {
 	m := newMeter(authenticator{backend: b}, Options{Registry: prometheus.NewRegistry(), Log: zerolog.Nop()})
 	put := &pb.PutRequest{Key: []byte("/jobs/1")}
 	for range 10 {
-		must(t, serveOne(as(t, "guest"), m, put, &pb.PutResponse{})) // a real backend would deny it
+		must(t, serveOne(contextWithUser(t, "guest"), m, put, &pb.PutResponse{})) // a real backend would deny it
 	}
 
-	if err := serveOne(as(t, "ci"), m, put, &pb.PutResponse{}); err != nil {
+	if err := serveOne(contextWithUser(t, "ci"), m, put, &pb.PutResponse{}); err != nil {
 		t.Errorf("a user without permission used up the limit: %v", err)
 	}
-	if err := serveOne(as(t, "ci"), m, put, &pb.PutResponse{}); status.Code(err) != codes.ResourceExhausted {
+	if err := serveOne(contextWithUser(t, "ci"), m, put, &pb.PutResponse{}); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("beyond the limit: %v", err)
 	}
 }

@@ -20,13 +20,13 @@ type streams struct {
 	leader        func() uint64
 	leaderChanged func() <-chan struct{} // see Options.LeaderChanged
 	leaving       func() bool            // see Options.Leaving
-	every         time.Duration          // time between checks for a leader: one election timeout
+	checkInterval time.Duration          // time between checks for a leader: one election timeout
 
-	mu      sync.Mutex
-	open    map[*openStream]struct{}
-	over    error         // set at Close: the error with which new streams end at once
-	missed  int           // periodic checks since a leader was last known
-	elected chan struct{} // closed and replaced whenever a check finds a leader
+	mu           sync.Mutex
+	open         map[*openStream]struct{}
+	closeErr     error         // set at Close: the error with which new streams end at once
+	missedChecks int           // periodic checks since a leader was last known
+	elected      chan struct{} // closed and replaced whenever a check finds a leader
 }
 
 type openStream struct {
@@ -39,7 +39,7 @@ func newStreams(o Options) *streams {
 		leader:        o.Backend.Leader,
 		leaderChanged: o.LeaderChanged,
 		leaving:       o.Leaving,
-		every:         o.ElectionTimeout,
+		checkInterval: o.ElectionTimeout,
 		open:          make(map[*openStream]struct{}),
 		elected:       make(chan struct{}),
 	}
@@ -52,8 +52,8 @@ func (s *streams) add(ctx context.Context, needsLeader bool) (_ context.Context,
 	o := &openStream{cancel: cancel, needsLeader: needsLeader}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.over != nil {
-		cancel(s.over)
+	if s.closeErr != nil {
+		cancel(s.closeErr)
 		return ctx, func() {}
 	}
 	s.open[o] = struct{}{}
@@ -73,7 +73,7 @@ func (s *streams) awaitLeader(ctx context.Context) error {
 
 	s.mu.Lock()
 	elected := s.elected
-	graceOver := s.missed >= leaderlessTimeouts
+	graceOver := s.missedChecks >= leaderlessTimeouts
 	s.mu.Unlock()
 
 	if s.leader() != 0 {
@@ -94,7 +94,7 @@ func (s *streams) awaitLeader(ctx context.Context) error {
 // watch checks for a leader until ctx is done. It also checks at each change of leadership, so that separate
 // elections do not add up, such as the one before a member's start and a handover right after it.
 func (s *streams) watch(ctx context.Context) {
-	tick := time.NewTicker(s.every)
+	tick := time.NewTicker(s.checkInterval)
 	defer tick.Stop()
 
 	for {
@@ -123,7 +123,7 @@ func (s *streams) leaderFound() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	s.missed = 0
+	s.missedChecks = 0
 	close(s.elected)
 	s.elected = make(chan struct{})
 }
@@ -131,8 +131,8 @@ func (s *streams) leaderFound() {
 // leaderMissed counts a check without a leader. After the grace period, it ends the calls that require one.
 func (s *streams) leaderMissed() {
 	s.mu.Lock()
-	s.missed++
-	graceOver := s.missed >= leaderlessTimeouts
+	s.missedChecks++
+	graceOver := s.missedChecks >= leaderlessTimeouts
 	s.mu.Unlock()
 
 	if graceOver {
@@ -154,7 +154,7 @@ func (s *streams) leaderlessError() error {
 // close ends every stream, present and future.
 func (s *streams) close() {
 	s.mu.Lock()
-	s.over = rpctypes.ErrGRPCStopped
+	s.closeErr = rpctypes.ErrGRPCStopped
 	s.mu.Unlock()
 	s.cancelOpen(rpctypes.ErrGRPCStopped, true)
 }

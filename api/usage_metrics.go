@@ -57,16 +57,16 @@ func (m *usageMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-type enforced struct{ delayed, refused uint64 }
+type limitCounts struct{ delayed, refused uint64 }
 
 // limits returns how often limits were enforced by label. Long names may have the same one.
-func (m *usageMetrics) limits() map[string]enforced {
-	m.meter.enforce() // there may have been no request since a change
-	sums := make(map[string]enforced)
+func (m *usageMetrics) limits() map[string]limitCounts {
+	m.meter.syncLimits() // there may have been no request since a change
+	sums := make(map[string]limitCounts)
 	for _, s := range m.meter.limiter.States() {
 		label := callerLabel(s.GetLimit().GetSubject().Text())
 		sum := sums[label]
-		sums[label] = enforced{sum.delayed + s.GetDelayed(), sum.refused + s.GetRefused()}
+		sums[label] = limitCounts{sum.delayed + s.GetDelayed(), sum.refused + s.GetRefused()}
 	}
 	return sums
 }

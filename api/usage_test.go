@@ -55,17 +55,17 @@ func TestUse_touches(t *testing.T) {
 	}
 }
 
-// withView is a backend that always returns the same View.
-type withView struct {
+// fixedViewBackend is a backend that always returns the same View.
+type fixedViewBackend struct {
 	*fakeBackend
 	view *auth.View
 }
 
-func (b withView) AuthView() *auth.View { return b.view }
+func (b fixedViewBackend) AuthView() *auth.View { return b.view }
 
 // Counting a request allocates nothing, so fair queuing is cheap while no request waits.
 func TestMeter_withoutAllocation(t *testing.T) {
-	m := &meter{authn: authenticator{backend: withView{view: &auth.View{}}}}
+	m := &meter{authn: authenticator{backend: fixedViewBackend{view: &auth.View{}}}}
 	req := any(&pb.PutRequest{Key: []byte("/a/b/c"), Value: []byte("v")})
 	resp := any(&pb.PutResponse{})
 	handler := func(context.Context, any) (any, error) { return resp, nil }
@@ -81,7 +81,7 @@ func TestMeter_withoutAllocation(t *testing.T) {
 
 // The number of series is bounded, whatever names clients have, and the counters for "others" never decrease.
 func TestUseMetrics_bounded(t *testing.T) {
-	m := &usageMetrics{meter: &meter{authn: authenticator{backend: withView{view: &auth.View{}}}}}
+	m := &usageMetrics{meter: &meter{authn: authenticator{backend: fixedViewBackend{view: &auth.View{}}}}}
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(m)
 
@@ -114,7 +114,7 @@ func TestUseMetrics_bounded(t *testing.T) {
 
 // A request is counted once, even if its caller is later evicted from the table.
 func TestUseMetrics_othersCountOnce(t *testing.T) {
-	m := &usageMetrics{meter: &meter{authn: authenticator{backend: withView{view: &auth.View{}}}}}
+	m := &usageMetrics{meter: &meter{authn: authenticator{backend: fixedViewBackend{view: &auth.View{}}}}}
 	now := time.Now()
 	add := func(name string) {
 		now = now.Add(time.Millisecond)

@@ -51,9 +51,9 @@ func branchWrites(ops []*pb.RequestOp) ([]write, error) {
 		}
 	}
 
-	slices.SortFunc(direct, func(a, b write) int { return order(&a, &b) })
+	slices.SortFunc(direct, func(a, b write) int { return compareWrites(&a, &b) })
 	writes := merge(mergeAll(runs), direct)
-	if len(writes) > 1 && collide(writes) {
+	if len(writes) > 1 && hasConflict(writes) {
 		return nil, rpctypes.ErrGRPCDuplicateKey
 	}
 	return writes, nil
@@ -88,7 +88,7 @@ func merge(a, b []write) []write {
 	a = append(a, b...)
 	for dst := len(a) - 1; len(b) > 0; dst-- {
 		last := &b[len(b)-1]
-		if n > 0 && order(&a[n-1], last) > 0 {
+		if n > 0 && compareWrites(&a[n-1], last) > 0 {
 			n--
 			a[dst] = a[n]
 		} else {
@@ -99,8 +99,8 @@ func merge(a, b []write) []write {
 	return a
 }
 
-// order compares by key. A range comes before a put of its first key, which it covers.
-func order(a, b *write) int {
+// compareWrites compares by key. A range comes before a put of its first key, which it covers.
+func compareWrites(a, b *write) int {
 	if c := bytes.Compare(a.key, b.key); c != 0 {
 		return c
 	}
@@ -121,16 +121,16 @@ func deletedRange(r *pb.DeleteRangeRequest, op int) (write, bool) {
 	return write{key: key, end: end, op: op}, true
 }
 
-// collide reports whether two operations collide. It goes through ws, which is in order, once.
+// hasConflict reports whether two operations collide. It goes through ws, which is in order, once.
 // A put collides with another operation's put of the same key, or with another operation's
 // range that begins before the key and ends after it. For that it remembers two ranges: the one
 // that reaches furthest, and the furthest one of any other operation.
-func collide(ws []write) bool {
+func hasConflict(ws []write) bool {
 	var furthest, runnerUp, lastPut *write
 	for i := range ws {
 		w := &ws[i]
 		if !w.isPut() {
-			furthest, runnerUp = further(furthest, runnerUp, w)
+			furthest, runnerUp = updateFurthest(furthest, runnerUp, w)
 			continue
 		}
 		if lastPut != nil && lastPut.op != w.op && bytes.Equal(lastPut.key, w.key) {
@@ -158,22 +158,22 @@ func covers(r, w *write) bool {
 	return r != nil && r.op != w.op && (r.toEnd || bytes.Compare(r.end, w.key) > 0)
 }
 
-// further updates the two ranges of different operations that reach furthest.
-func further(furthest, runnerUp, w *write) (*write, *write) {
+// updateFurthest updates the two ranges of different operations that reach furthest.
+func updateFurthest(furthest, runnerUp, w *write) (*write, *write) {
 	switch {
-	case furthest == nil || reaches(w, furthest):
+	case furthest == nil || endsAfter(w, furthest):
 		if furthest != nil && furthest.op != w.op {
 			runnerUp = furthest
 		}
 		return w, runnerUp
-	case furthest.op != w.op && (runnerUp == nil || reaches(w, runnerUp)):
+	case furthest.op != w.op && (runnerUp == nil || endsAfter(w, runnerUp)):
 		return furthest, w
 	}
 	return furthest, runnerUp
 }
 
-// reaches reports whether range a ends after range b, or is unbounded.
-func reaches(a, b *write) bool {
+// endsAfter reports whether range a ends after range b, or is unbounded.
+func endsAfter(a, b *write) bool {
 	if a.toEnd || b.toEnd {
 		return a.toEnd
 	}

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// hostile returns the slowest transaction that is not too large: as many puts as fit, as deep
+// worstCaseTxn returns the slowest transaction that is not too large: as many puts as fit, as deep
 // as possible, with a put beside them on every level.
-func hostile(maxBytes int) *pb.TxnRequest {
+func worstCaseTxn(maxBytes int) *pb.TxnRequest {
 	n := 0
 	leaf := func(width int) *pb.RequestOp {
 		// Multiplying by the prime 7919 yields distinct keys in no sorted order.
@@ -35,7 +35,7 @@ func hostile(maxBytes int) *pb.TxnRequest {
 }
 
 func BenchmarkTxn_hostile(b *testing.B) {
-	r := hostile(3 << 19)
+	r := worstCaseTxn(3 << 19)
 	const maxOps = 128
 	b.ReportMetric(float64(proto.Size(r)), "bytes")
 	for b.Loop() {
@@ -45,7 +45,7 @@ func BenchmarkTxn_hostile(b *testing.B) {
 
 // One duplicate put is found, however deep and wide the transaction is.
 func TestTxn_hostileDuplicate(t *testing.T) {
-	r := hostile(3 << 18)
+	r := worstCaseTxn(3 << 18)
 	const maxOps = 128
 	must(t, validateTxn(r, maxOps))
 	r.Success = append(r.Success, opPut(fmt.Sprintf("%05x", 7919))) // the first key that hostile generates

@@ -100,7 +100,7 @@ func TestProposed_onlyRangesAreNot(t *testing.T) {
 		"a nested one":     {&pb.TxnRequest{Success: ops(opTxn(nil, nil))}, true},
 		"nested ranges":    {&pb.TxnRequest{Success: ops(opTxn(ops(opGet("a")), nil))}, true},
 	} {
-		if got := !onlyReads(c.txn); got != c.want {
+		if got := !isReadOnlyTxn(c.txn); got != c.want {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}

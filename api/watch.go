@@ -27,18 +27,18 @@ import (
 // watchService is etcdserverpb.Watch.
 type watchService struct {
 	pb.UnimplementedWatchServer
-	backend  WatchBackend
-	authn    authenticator
-	audit    *auditor      // nil: nothing is recorded
-	fragment int           // size above which a response is split, in bytes
-	notify   time.Duration // time between progress notifications
-	receive  *sync.WaitGroup
-	open     *openWatches
-	times    *watchTimes
-	log      *watchLog
-	mux      *listener.Mux
-	memory   *budget.Budget
-	meter    *meter
+	backend          WatchBackend
+	authn            authenticator
+	audit            *auditor      // nil: nothing is recorded
+	fragmentBytes    int           // size above which a response is split, in bytes
+	progressInterval time.Duration // time between progress notifications
+	receivers        *sync.WaitGroup
+	open             *openWatches
+	durations        *watchDurations
+	log              *watchLog
+	mux              *listener.Mux
+	memory           *budget.Budget
+	meter            *meter
 }
 
 // errWatchCanceled ends a stream that its client canceled.
@@ -58,7 +58,7 @@ type watchStream struct {
 	allReceived chan struct{}    // closed when the client will request nothing more
 	anyCreated  bool             // the client requested a watch; read it once allReceived is closed
 	response    pb.WatchResponse // holds the update being sent; free again when Send returns
-	sending     atomic.Int64     // when Send began to send an update, in Unix nanoseconds; 0: none is being sent
+	sendStart   atomic.Int64     // when Send began to send an update, in Unix nanoseconds; 0: none is being sent
 }
 
 // Watch receives requests in one goroutine, and sends updates in its own. The receiving
@@ -77,7 +77,7 @@ func (s *watchService) Watch(srv pb.Watch_WatchServer) error {
 
 	ctx, cancel := context.WithCancelCause(srv.Context())
 	defer cancel(nil)
-	s.receive.Go(func() {
+	s.receivers.Go(func() {
 		if err := w.receiveAll(ctx); err != nil {
 			cancel(err)
 			return
@@ -174,7 +174,7 @@ func mustRetry(ctx context.Context, r *pb.WatchCreateRequest, err error) bool {
 // stream of a gRPC client stays open, as in etcd.
 func (w *watchStream) sendAll(ctx context.Context) error {
 	// Up to 10% of jitter keeps the streams from sending their notifications at the same time.
-	tick := time.NewTicker(w.notify + rand.N(max(w.notify/10, 1)))
+	tick := time.NewTicker(w.progressInterval + rand.N(max(w.progressInterval/10, 1)))
 	defer tick.Stop()
 	feed := watchFeed{updates: w.updates, progress: tick.C, idle: w.out.Unreserve}
 
@@ -199,7 +199,7 @@ func (w *watchStream) sendAll(ctx context.Context) error {
 		}
 
 		// Only a JSON stream whose client has sent all its requests ends automatically.
-		if !isJSON || !wait.Passed(halfClosed) {
+		if !isJSON || !wait.IsClosed(halfClosed) {
 			continue
 		}
 		halfClosed = nil
@@ -215,8 +215,8 @@ func (w *watchStream) sendAll(ctx context.Context) error {
 
 func (w *watchStream) sendUpdate(ctx context.Context, u *kv.Update) error {
 	start := time.Now()
-	w.sending.Store(start.UnixNano())
-	defer w.sending.Store(0)
+	w.sendStart.Store(start.UnixNano())
+	defer w.sendStart.Store(0)
 
 	resp := &w.response
 	defer resp.Reset() // releases the events
@@ -242,12 +242,12 @@ func (w *watchStream) sendUpdate(ctx context.Context, u *kv.Update) error {
 		return w.sendEvents(ctx, resp, u, start)
 	case kv.Progress:
 		err := w.out.Send(resp)
-		w.times.progress.Observe(time.Since(start).Seconds())
+		w.durations.progress.Observe(time.Since(start).Seconds())
 		return err
 	}
 
 	err := w.out.Send(resp)
-	w.times.control.Observe(time.Since(start).Seconds())
+	w.durations.control.Observe(time.Since(start).Seconds())
 	return err
 }
 
@@ -262,5 +262,5 @@ func cancelReason(err error) string {
 	case errors.Is(err, errTooManyRequests):
 		return status.Convert(err).Message()
 	}
-	return namingKeys(err).Error()
+	return toGRPCWithKeys(err).Error()
 }

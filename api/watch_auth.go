@@ -21,14 +21,14 @@ type watchAuthorizer struct {
 	// loginOnly: the client is served only while authentication is enabled; see authenticator.needsLogin.
 	loginOnly bool
 
-	mu      sync.Mutex
-	enabled bool   // whether authentication was on at the last check
-	at      uint64 // auth revision at the last check
+	mu           sync.Mutex
+	enabled      bool   // whether authentication was on at the last check
+	authRevision uint64 // auth revision at the last check
 }
 
 func newWatchAuthorizer(ctx context.Context, authn authenticator, audit *auditor, updates *kv.Stream) *watchAuthorizer {
 	v := authn.backend.AuthView()
-	return &watchAuthorizer{authn: authn, audit: audit, updates: updates, loginOnly: authn.needsLogin(ctx), enabled: v.Enabled(), at: v.Revision()}
+	return &watchAuthorizer{authn: authn, audit: audit, updates: updates, loginOnly: authn.needsLogin(ctx), enabled: v.Enabled(), authRevision: v.Revision()}
 }
 
 // create creates a watch, or returns why it was refused. The client gets a response in both cases,
@@ -90,12 +90,12 @@ func (w *watchAuthorizer) reauthorize() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	v := w.authn.backend.AuthView()
-	if v.Enabled() == w.enabled && v.Revision() == w.at {
+	if v.Enabled() == w.enabled && v.Revision() == w.authRevision {
 		return
 	}
 
 	w.enabled = v.Enabled()
-	w.at = v.Revision()
+	w.authRevision = v.Revision()
 	for r := range w.updates.Watches() {
 		if err := w.checkStillAllowed(r, v); err != nil { // create waits for mu, so that no other watch has the id
 			w.cancelWatch(r, err)

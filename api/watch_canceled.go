@@ -59,35 +59,35 @@ func newCanceledVec() *prometheus.CounterVec {
 // watchLog counts and logs the watches that the server cancels. At debug level it also logs
 // watches that fall behind or catch up.
 type watchLog struct {
-	canceled *prometheus.CounterVec
-	ended    *loglimit.Burst
-	changed  *loglimit.Burst // nil: not logged
+	canceled  *prometheus.CounterVec
+	cancelLog *loglimit.Burst
+	debugLog  *loglimit.Burst // nil: not logged
 }
 
 func newWatchLog(log zerolog.Logger, canceled *prometheus.CounterVec) *watchLog {
-	l := &watchLog{canceled: canceled, ended: loglimit.NewBurst(log, zerolog.InfoLevel, "canceled more watches")}
+	l := &watchLog{canceled: canceled, cancelLog: loglimit.NewBurst(log, zerolog.InfoLevel, "canceled more watches")}
 	if log.GetLevel() <= zerolog.DebugLevel {
-		l.changed = loglimit.NewBurst(log, zerolog.DebugLevel, "more watches fell behind or caught up")
+		l.debugLog = loglimit.NewBurst(log, zerolog.DebugLevel, "more watches fell behind or caught up")
 	}
 	return l
 }
 
 func (l *watchLog) close() {
-	l.ended.Flush()
-	if l.changed != nil {
-		l.changed.Flush()
+	l.cancelLog.Flush()
+	if l.debugLog != nil {
+		l.debugLog.Flush()
 	}
 }
 
 // cancel counts and logs the end of a watch; err may be nil.
 func (l *watchLog) cancel(ctx context.Context, cause cancelCause, r kv.WatchReport, compacted int64, err error) {
 	l.canceled.WithLabelValues(string(cause)).Inc()
-	e := withRange(l.ended.Line(), r).Str("cause", string(cause))
+	e := withRange(l.cancelLog.Line(), r).Str("cause", string(cause))
 	if compacted > 0 {
 		e = e.Int64("compact-revision", compacted)
 	}
 	if owner := ownerOf(r); owner != nil {
-		e = e.Str("user", shortened(owner.User))
+		e = e.Str("user", truncateName(owner.User))
 	}
 	e.Err(err).Str("remote-addr", remoteAddr(ctx)).Msg("canceled a watch")
 }
@@ -105,7 +105,7 @@ func (w *watchStream) logCanceled(u kv.Update) {
 }
 
 func (l *watchLog) observe(ctx context.Context, s *kv.Stream) {
-	if l.changed == nil {
+	if l.debugLog == nil {
 		return
 	}
 	remote := remoteAddr(ctx)
@@ -114,7 +114,7 @@ func (l *watchLog) observe(ctx context.Context, s *kv.Stream) {
 		if r.State == kv.WatchBehind {
 			msg = "a watch fell behind: its client reads slowly, or there was a burst of writes"
 		}
-		withRange(l.changed.Line(), r).Int64("lag", r.Lag).Str("remote-addr", remote).Msg(msg)
+		withRange(l.debugLog.Line(), r).Int64("lag", r.Lag).Str("remote-addr", remote).Msg(msg)
 	})
 }
 
@@ -133,15 +133,15 @@ func withRange(e *zerolog.Event, r kv.WatchReport) *zerolog.Event {
 
 // quotedKey returns a key as text: shortened, and with escapes for characters that cannot be printed.
 func quotedKey(key string) string {
-	text := strconv.Quote(shortened(key))
+	text := strconv.Quote(truncateName(key))
 	return text[1 : len(text)-1]
 }
 
 // maxLoggedName bounds the part of a name or key that is logged, in bytes.
 const maxLoggedName = 200
 
-// shortened returns a name short enough for the log.
-func shortened(name string) string {
+// truncateName returns a name short enough for the log.
+func truncateName(name string) string {
 	if len(name) <= maxLoggedName {
 		return name
 	}

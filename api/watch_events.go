@@ -25,7 +25,7 @@ func (w *watchStream) sendEvents(ctx context.Context, resp *pb.WatchResponse, u 
 	defer w.out.Unreserve()
 
 	switch {
-	case u.Fragment && size >= w.fragment:
+	case u.Fragment && size >= w.fragmentBytes:
 		err = w.sendFragments(resp, u)
 	case cost == 0 && len(u.Events) > 0:
 		err = w.sendShort(resp, u)
@@ -36,7 +36,7 @@ func (w *watchStream) sendEvents(ctx context.Context, resp *pb.WatchResponse, u 
 		return nil
 	}
 
-	w.times.sent(events, time.Since(start))
+	w.durations.observeSend(events, time.Since(start))
 	return err
 }
 
@@ -68,7 +68,7 @@ func (w *watchStream) sendLong(resp *pb.WatchResponse, u *kv.Update, size int) e
 // sendFragments sends events in several responses. The other fields of each follow its events, because
 // only then is it known whether the response is the last.
 func (w *watchStream) sendFragments(resp *pb.WatchResponse, u *kv.Update) error {
-	m := outbox.NewMessage(w.fragment + responseFraming)
+	m := outbox.NewMessage(w.fragmentBytes + responseFraming)
 	resp.Fragment = true
 
 	err := u.Each(func(e *kv.Event) error {
@@ -76,14 +76,14 @@ func (w *watchStream) sendFragments(resp *pb.WatchResponse, u *kv.Update) error 
 		if u.PrevKV {
 			size = proto.Size(e.WithPrev())
 		}
-		if len(m.Data) > 0 && len(m.Data)+size >= w.fragment {
+		if len(m.Data) > 0 && len(m.Data)+size >= w.fragmentBytes {
 			if err := m.Append(resp); err != nil {
 				return err
 			}
 			if err := w.out.Send(m); err != nil {
 				return err
 			}
-			m = outbox.NewMessage(max(w.fragment, size) + responseFraming)
+			m = outbox.NewMessage(max(w.fragmentBytes, size) + responseFraming)
 		}
 		return appendEvent(m, e, u.PrevKV)
 	})

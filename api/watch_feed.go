@@ -28,7 +28,7 @@ func (f *watchFeed) next(ctx context.Context, changed, halfClosed <-chan struct{
 			f.throttle.observe(len(u.Events))
 			return u, ok, err
 		} else {
-			f.throttle.left = 0 // no update is pending, so the round is over
+			f.throttle.remaining = 0 // no update is pending, so the round is over
 		}
 
 		if f.idle != nil {
@@ -79,44 +79,44 @@ const (
 // arrive sooner. Waiting is useless if the writer waits for each event, so the stream stops waiting
 // for a while when a wait has not added an event.
 type throttle struct {
-	left  int           // updates left in this round
-	began time.Time     // start of the round
-	due   time.Time     // start of the next round, once the stream waits for it
-	late  time.Duration // average delay of the rounds' starts
+	remaining  int           // updates left in this round
+	roundStart time.Time     // start of the round
+	nextRound  time.Time     // start of the next round, once the stream waits for it
+	avgDelay   time.Duration // average delay of the rounds' starts
 
-	waited bool // for this round, which has not sent an event yet
-	free   int  // rounds left that do not wait
+	waited         bool // for this round, which has not sent an event yet
+	freeRoundsLeft int  // rounds left that do not wait
 }
 
 // delay returns how long the stream must wait before it sends, given the number of watches with
 // events. 0 means that it sends the next update at once.
 func (c *throttle) delay(ready int, now time.Time) time.Duration {
-	if c.left > 0 {
-		c.left--
+	if c.remaining > 0 {
+		c.remaining--
 		return 0
 	}
 
-	scheduled := c.due
-	c.due = time.Time{}
+	scheduled := c.nextRound
+	c.nextRound = time.Time{}
 	if ready < throttleWatches {
 		return 0
 	}
-	if next := c.began.Add(c.interval()); c.free == 0 && now.Before(next) {
-		c.due = next
+	if next := c.roundStart.Add(c.interval()); c.freeRoundsLeft == 0 && now.Before(next) {
+		c.nextRound = next
 		return next.Sub(now)
 	}
 
 	// Update the moving average of how late rounds start.
 	if !scheduled.IsZero() {
 		late := min(max(0, now.Sub(scheduled)-timerSlack), maxLate)
-		c.late += (late - c.late) / lateRounds
+		c.avgDelay += (late - c.avgDelay) / lateRounds
 	}
 
 	// Start a round, with this update as its first.
-	c.began = now
-	c.left = ready - 1
+	c.roundStart = now
+	c.remaining = ready - 1
 	c.waited = !scheduled.IsZero()
-	c.free = max(0, c.free-1)
+	c.freeRoundsLeft = max(0, c.freeRoundsLeft-1)
 	return 0
 }
 
@@ -125,14 +125,14 @@ func (c *throttle) delay(ready int, now time.Time) time.Duration {
 func (c *throttle) observe(events int) {
 	if events > 1 {
 		c.waited = false
-		c.free = 0
+		c.freeRoundsLeft = 0
 	} else if events == 1 && c.waited {
 		c.waited = false
-		c.free = freeRounds
+		c.freeRoundsLeft = freeRounds
 	}
 }
 
 // interval returns the time between the starts of two rounds.
 func (c *throttle) interval() time.Duration {
-	return min(minRoundInterval+lateFactor*c.late, maxRoundInterval)
+	return min(minRoundInterval+lateFactor*c.avgDelay, maxRoundInterval)
 }

@@ -54,8 +54,8 @@ func (a *watchAccount) add(ctx context.Context, n int64) error {
 		a.hold.Force(n)
 		return nil
 	}
-	err := growSoon(ctx, a.hold, n)
-	a.meter.failed(ctx, nil, err)
+	err := growWithTimeout(ctx, a.hold, n)
+	a.meter.reportIfRefusal(ctx, nil, err)
 	return err
 }
 
@@ -76,8 +76,8 @@ func (a *watchAccount) owner() budget.Client {
 	return a.client
 }
 
-// growSoon adds n bytes to a hold within admissionTimeout.
-func growSoon(ctx context.Context, h *budget.Hold, n int64) error {
+// growWithTimeout adds n bytes to a hold within admissionTimeout.
+func growWithTimeout(ctx context.Context, h *budget.Hold, n int64) error {
 	if h.TryGrow(n) {
 		return nil
 	}
@@ -93,12 +93,12 @@ func growSoon(ctx context.Context, h *budget.Hold, n int64) error {
 func (w *watchStream) costOf(u *kv.Update) int64 {
 	events, size := u.Size()
 	switch {
-	case !u.Fragment || size < w.fragment:
+	case !u.Fragment || size < w.fragmentBytes:
 		return w.out.Cost(events, size+responseFraming)
 	case len(u.Events) > 0: // they stay in memory until the last fragment
 		return w.out.Cost(events, 2*size)
 	}
-	return fragmentsInMemory * w.out.Cost(events/(size/w.fragment), w.fragment)
+	return fragmentsInMemory * w.out.Cost(events/(size/w.fragmentBytes), w.fragmentBytes)
 }
 
 // reserve obtains the memory to send the events of an update. If it returns false, they must not be sent:
@@ -117,7 +117,7 @@ func (w *watchStream) reserve(ctx context.Context, u *kv.Update, cost int64) (ok
 	}
 
 	if errors.Is(err, budget.ErrTooLarge) {
-		w.meter.refused(ctx, refusal.Memory)
+		w.meter.reportRefusal(ctx, refusal.Memory)
 		if !w.updates.Lost(*u) { // another watch may have its ID by now
 			w.updates.End(u.ID, member.ErrResponseTooLarge)
 		}
@@ -135,7 +135,7 @@ func maySplit(u *kv.Update) bool { return u.PrevKV && !u.Fragment }
 func (w *watchStream) reserveLarge(ctx context.Context, u *kv.Update) error {
 	// Retry after switching to fragments, and after an attempt that only timed out.
 	for {
-		err := w.reserveInTime(ctx, u)
+		err := w.tryReserveLarge(ctx, u)
 		switch {
 		case errors.Is(err, budget.ErrTooLarge) && maySplit(u):
 			u.Fragment = true
@@ -145,9 +145,9 @@ func (w *watchStream) reserveLarge(ctx context.Context, u *kv.Update) error {
 	}
 }
 
-// reserveInTime is one attempt of reserveLarge. It has a timeout, because a response may be found too large only after
+// tryReserveLarge is one attempt of reserveLarge. It has a timeout, because a response may be found too large only after
 // the wait has failed.
-func (w *watchStream) reserveInTime(ctx context.Context, u *kv.Update) error {
+func (w *watchStream) tryReserveLarge(ctx context.Context, u *kv.Update) error {
 	if _, size := u.Size(); size > kv.MaxResponse && !u.Fragment {
 		return budget.ErrTooLarge
 	}

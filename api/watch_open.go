@@ -18,8 +18,8 @@ const (
 	maxListedWatches = 500
 	// maxReportedKey bounds the length of a key in a report, in bytes.
 	maxReportedKey = 1 << 10
-	// stalled is how long a client may take for an update before its watches count as slow.
-	stalled = time.Second
+	// stallThreshold is how long a client may take for an update before its watches count as slow.
+	stallThreshold = time.Second
 )
 
 type openWatches struct {
@@ -67,10 +67,10 @@ func (o *openWatches) wouldCancel(v *auth.View) (anonymous, denied int64) {
 func (o *openWatches) report(all bool, now time.Time) *conclavepb.WatchesReport {
 	out := &conclavepb.WatchesReport{}
 	for _, s := range o.all() {
-		blockedFor := s.blocked(now)
+		blockedFor := s.blockedFor(now)
 		for r := range s.updates.Watches() {
 			out.Total++
-			blockedWithLag := r.Lag > 0 && blockedFor >= stalled
+			blockedWithLag := r.Lag > 0 && blockedFor >= stallThreshold
 			slow := r.State == kv.WatchBehind || blockedWithLag
 			if slow {
 				out.Slow++
@@ -82,17 +82,17 @@ func (o *openWatches) report(all bool, now time.Time) *conclavepb.WatchesReport 
 			out.Watches = append(out.Watches, s.reportOf(r, blockedFor, now))
 			// Trim in batches, to bound the memory without sorting for each watch.
 			if len(out.Watches) >= 2*maxListedWatches {
-				out.LeftOut += cutWatches(out)
+				out.LeftOut += truncateWatches(out)
 			}
 		}
 	}
 
-	out.LeftOut += cutWatches(out)
+	out.LeftOut += truncateWatches(out)
 	return out
 }
 
-// cutWatches sorts the list, shortens it to its limit, and returns how many watches it removed.
-func cutWatches(r *conclavepb.WatchesReport) (removed int64) {
+// truncateWatches sorts the list, shortens it to its limit, and returns how many watches it removed.
+func truncateWatches(r *conclavepb.WatchesReport) (removed int64) {
 	slices.SortFunc(r.Watches, func(a, b *conclavepb.WatchReport) int {
 		return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(b.AgeSeconds, a.AgeSeconds))
 	})
@@ -103,9 +103,9 @@ func cutWatches(r *conclavepb.WatchesReport) (removed int64) {
 	return removed
 }
 
-// blocked returns for how long the client has not read the update that is being sent.
-func (w *watchStream) blocked(now time.Time) time.Duration {
-	if since := w.sending.Load(); since != 0 {
+// blockedFor returns for how long the client has not read the update that is being sent.
+func (w *watchStream) blockedFor(now time.Time) time.Duration {
+	if since := w.sendStart.Load(); since != 0 {
 		return max(now.Sub(time.Unix(0, since)), 0)
 	}
 	return 0

@@ -8,54 +8,54 @@ import (
 	"time"
 )
 
-// anchors stores the head of a log in the cluster at intervals.
-type anchors struct {
-	log    *Log
-	anchor func(context.Context, Head) error
-	every  time.Duration
-	soon   chan struct{} // requests an anchor before the next tick
-	seq    atomic.Uint64 // of the newest anchor
-	failed bool          // a failure was logged since the last success
+// anchorer stores the head of a log in the cluster at intervals.
+type anchorer struct {
+	log      *Log
+	anchor   func(context.Context, Head) error
+	interval time.Duration
+	trigger  chan struct{} // requests an anchor before the next tick
+	seq      atomic.Uint64 // of the newest anchor
+	failed   bool          // a failure was logged since the last success
 
-	cancel  context.CancelFunc
-	working sync.WaitGroup
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 }
 
-func (a *anchors) begin(l *Log, o Options) {
+func (a *anchorer) start(l *Log, o Options) {
 	a.log = l
 	a.anchor = o.Anchor
-	a.every = cmp.Or(o.AnchorEvery, DefaultAnchorEvery)
-	a.soon = make(chan struct{}, 1)
+	a.interval = cmp.Or(o.AnchorEvery, DefaultAnchorEvery)
+	a.trigger = make(chan struct{}, 1)
 	a.seq.Store(o.Anchored.Seq)
 
 	ctx, cancel := context.WithCancel(context.Background())
 	a.cancel = cancel
-	a.working.Go(func() { a.run(ctx) })
+	a.wg.Go(func() { a.run(ctx) })
 }
 
-func (a *anchors) run(ctx context.Context) {
-	tick := time.Tick(a.every)
+func (a *anchorer) run(ctx context.Context) {
+	tick := time.Tick(a.interval)
 	for {
 		select {
 		case <-tick:
-		case <-a.soon:
+		case <-a.trigger:
 		case <-ctx.Done():
 			return
 		}
-		a.make(ctx)
+		a.anchorHead(ctx)
 	}
 }
 
-// end makes a last anchor, and stops.
-func (a *anchors) end(ctx context.Context) {
+// stop makes a last anchor, and stops.
+func (a *anchorer) stop(ctx context.Context) {
 	a.cancel()
-	a.working.Wait()
-	a.make(ctx)
+	a.wg.Wait()
+	a.anchorHead(ctx)
 }
 
-// make anchors the head, if it has no anchor yet. It syncs the output first, because otherwise a crash could
+// anchorHead anchors the head, if it has no anchor yet. It syncs the output first, because otherwise a crash could
 // look like a truncation.
-func (a *anchors) make(ctx context.Context) {
+func (a *anchorer) anchorHead(ctx context.Context) {
 	head := *a.log.head.Load()
 	if head.Seq <= a.seq.Load() || a.anchor == nil {
 		return
@@ -78,7 +78,7 @@ func (a *anchors) make(ctx context.Context) {
 }
 
 // sync syncs the output. It waits no longer than ctx, since the disk may hang.
-func (a *anchors) sync(ctx context.Context) error {
+func (a *anchorer) sync(ctx context.Context) error {
 	done := make(chan error, 1)
 	go func() { done <- a.log.sink.Sync() }()
 	select {

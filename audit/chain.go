@@ -20,14 +20,14 @@ type Head struct {
 	Hash Hash
 }
 
-// lineStart is how every line begins.
-const lineStart = `{"seq":`
+// linePrefix is how every line begins.
+const linePrefix = `{"seq":`
 
 // hashMark separates the hashed part of a line from the hash.
 const hashMark = `,"hash":"`
 
-// tail is the length of a line's end after the hashed part, including the newline.
-const tail = len(hashMark) + 2*sha256.Size + len("\"}\n")
+// lineSuffixLen is the length of a line's end after the hashed part, including the newline.
+const lineSuffixLen = len(hashMark) + 2*sha256.Size + len("\"}\n")
 
 // chain turns records into lines.
 type chain struct {
@@ -35,16 +35,16 @@ type chain struct {
 	member string // hexadecimal
 }
 
-// begin appends the beginning of the next line.
-func (c *chain) begin(b []byte, at time.Time) []byte {
-	b = append(b, lineStart...)
+// beginLine appends the beginning of the next line.
+func (c *chain) beginLine(b []byte, at time.Time) []byte {
+	b = append(b, linePrefix...)
 	b = strconv.AppendUint(b, c.Seq+1, 10)
 	b = appendTime(b, "time", at)
 	return appendText(b, "member", c.member)
 }
 
-// end appends the end of the line that begins at from, which becomes the head.
-func (c *chain) end(b []byte, from int) []byte {
+// endLine appends the end of the line that begins at from, which becomes the head.
+func (c *chain) endLine(b []byte, from int) []byte {
 	b = append(appendName(b, "prev"), '"')
 	b = hex.AppendEncode(b, c.Hash[:])
 	b = append(b, '"')
@@ -57,7 +57,7 @@ func (c *chain) end(b []byte, from int) []byte {
 
 func (c *chain) record(b []byte, r *Record) []byte {
 	from := len(b)
-	return c.end(appendRecord(c.begin(b, r.Time), r), from)
+	return c.endLine(appendRecord(c.beginLine(b, r.Time), r), from)
 }
 
 // The events of the log itself.
@@ -69,11 +69,11 @@ const (
 
 func (c *chain) event(b []byte, at time.Time, name string, facts ...Fact) []byte {
 	from := len(b)
-	b = appendText(c.begin(b, at), "event", name)
+	b = appendText(c.beginLine(b, at), "event", name)
 	for _, f := range facts {
 		b = appendFact(b, f)
 	}
-	return c.end(b, from)
+	return c.endLine(b, from)
 }
 
 // link has the fields of a line that form the chain.
@@ -84,21 +84,21 @@ type link struct {
 	Prev   string `json:"prev"`
 
 	prev, hash Hash
-	sound      bool // the hash is that of the line
+	hashValid  bool // the hash is that of the line
 }
 
 // parseLine parses a line without its newline. ok is false if the line is not a record. An edited record
-// still parses, but l.sound is false.
+// still parses, but l.hashValid is false.
 func parseLine(line []byte) (l link, ok bool) {
-	hashedEnd := len(line) - (tail - 1)
+	hashedEnd := len(line) - (lineSuffixLen - 1)
 	if hashedEnd <= 0 || !bytes.HasPrefix(line[hashedEnd:], []byte(hashMark)) || !bytes.HasSuffix(line, []byte(`"}`)) {
 		return l, false
 	}
-	if json.Unmarshal(line, &l) != nil || l.Seq == 0 || !unhex(&l.prev, []byte(l.Prev)) {
+	if json.Unmarshal(line, &l) != nil || l.Seq == 0 || !decodeHash(&l.prev, []byte(l.Prev)) {
 		return l, false
 	}
 	hashStart := hashedEnd + len(hashMark)
-	if !unhex(&l.hash, line[hashStart:hashStart+2*sha256.Size]) {
+	if !decodeHash(&l.hash, line[hashStart:hashStart+2*sha256.Size]) {
 		return l, false
 	}
 
@@ -107,11 +107,11 @@ func parseLine(line []byte) (l link, ok bool) {
 	writer, _, _ := bytes.Cut(rest, []byte(`"`))
 	l.Member = string(writer)
 
-	l.sound = sha256.Sum256(line[:hashedEnd]) == l.hash
+	l.hashValid = sha256.Sum256(line[:hashedEnd]) == l.hash
 	return l, true
 }
 
-func unhex(to *Hash, text []byte) bool {
+func decodeHash(to *Hash, text []byte) bool {
 	if len(text) != 2*sha256.Size {
 		return false
 	}

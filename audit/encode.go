@@ -22,7 +22,7 @@ func appendRecord(b []byte, r *Record) []byte {
 	}
 	b = appendCertificate(b, r)
 	if r.Remote != nil {
-		b = appendText(b, "remote", brief(r.Remote.String()))
+		b = appendText(b, "remote", truncateText(r.Remote.String()))
 	}
 	if r.JSON {
 		b = append(b, `,"via":"json"`...)
@@ -52,9 +52,9 @@ func appendCertificate(b []byte, r *Record) []byte {
 	if c == nil {
 		return b
 	}
-	b = appendText(b, "certificate_cn", brief(c.Subject.CommonName))
+	b = appendText(b, "certificate_cn", truncateText(c.Subject.CommonName))
 	if len(c.URIs) > 0 {
-		b = appendText(b, "certificate_uri", brief(c.URIs[0].String()))
+		b = appendText(b, "certificate_uri", truncateText(c.URIs[0].String()))
 	}
 	if c.SerialNumber != nil {
 		b = appendText(b, "certificate_serial", c.SerialNumber.Text(16))

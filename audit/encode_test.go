@@ -51,7 +51,7 @@ func TestRecord_bounded(t *testing.T) {
 	r.clip()
 	c := chain{member: "abc"}
 	line := c.record(nil, r)
-	if len(line) >= lookBack || len(line) >= maxLine {
+	if len(line) >= maxTailBytes || len(line) >= maxLine {
 		t.Errorf("the line has %d bytes", len(line))
 	}
 

@@ -22,13 +22,13 @@ var ErrNoFile = errors.New("this member keeps no audit log that can be read; sta
 const (
 	// MaxFound is how many records one search returns.
 	MaxFound = 1000
-	// maxSearched is how much it reads, in bytes.
-	maxSearched = 8 << 20
+	// maxSearchBytes is how much it reads, in bytes.
+	maxSearchBytes = 8 << 20
 	// searchBlock is how much of that it reads at a time.
 	searchBlock = 64 << 10
-	// disorder bounds how much older a record may be than the one before it. Records are in the order of the
+	// maxTimeSkew bounds how much older a record may be than the one before it. Records are in the order of the
 	// responses, but have the times of the requests.
-	disorder = 10 * time.Minute
+	maxTimeSkew = 10 * time.Minute
 )
 
 // Query says which records to find. A field that is zero matches every record.
@@ -58,8 +58,8 @@ func (l *Log) Find(ctx context.Context, q Query) (Found, error) {
 	}
 
 	select {
-	case l.searching <- struct{}{}:
-		defer func() { <-l.searching }()
+	case l.searchSem <- struct{}{}:
+		defer func() { <-l.searchSem }()
 	case <-ctx.Done():
 		return Found{}, ctx.Err()
 	}
@@ -67,7 +67,7 @@ func (l *Log) Find(ctx context.Context, q Query) (Found, error) {
 	if q.Limit <= 0 || q.Limit > MaxFound {
 		q.Limit = MaxFound
 	}
-	s := &search{Query: q, ctx: ctx, left: maxSearched}
+	s := &search{Query: q, ctx: ctx, bytesLeft: maxSearchBytes}
 	if err := s.read(l.output); err != nil {
 		return Found{}, err
 	}
@@ -76,7 +76,7 @@ func (l *Log) Find(ctx context.Context, q Query) (Found, error) {
 	// is read twice, but each of its records is returned once.
 	old, err := l.files.Old()
 	for _, name := range old {
-		if err != nil || s.over || strings.HasSuffix(name, ".gz") {
+		if err != nil || s.done || strings.HasSuffix(name, ".gz") {
 			break
 		}
 		if err = s.read(name); errors.Is(err, os.ErrNotExist) {
@@ -93,12 +93,12 @@ func (l *Log) Find(ctx context.Context, q Query) (Found, error) {
 // search reads files backwards.
 type search struct {
 	Query
-	ctx   context.Context
-	left  int64 // bytes that may still be read
-	found []string
-	last  uint64 // the lowest number seen
-	over  bool   // the search has stopped
-	more  bool   // it stopped early, so older records may match too
+	ctx       context.Context
+	bytesLeft int64 // bytes that may still be read
+	found     []string
+	last      uint64 // the lowest number seen
+	done      bool   // the search has stopped
+	more      bool   // it stopped early, so older records may match too
 }
 
 func (s *search) read(name string) error {
@@ -111,7 +111,7 @@ func (s *search) read(name string) error {
 	if err != nil || !info.Mode().IsRegular() {
 		return errors.Join(err, ErrNoFile)
 	}
-	return s.back(f, s.endOffset(f, info.Size()))
+	return s.scanBackward(f, s.endOffset(f, info.Size()))
 }
 
 // endOffset returns an offset after the last record that can match. It uses a binary search over the blocks.
@@ -121,24 +121,24 @@ func (s *search) endOffset(f io.ReaderAt, size int64) int64 {
 	}
 	blocks := int(size/searchBlock) + 1
 	i := sort.Search(blocks, func(i int) bool {
-		r, _ := firstFrom(f, int64(i)*searchBlock, size)
-		tooLate := !s.Until.IsZero() && r.Time.After(s.Until.Add(disorder))
+		r, _ := firstRecordFrom(f, int64(i)*searchBlock, size)
+		tooLate := !s.Until.IsZero() && r.Time.After(s.Until.Add(maxTimeSkew))
 		tooHigh := s.Before > 0 && r.Seq >= s.Before
 		return r.Seq == 0 || tooHigh || tooLate
 	})
-	_, at := firstFrom(f, int64(i)*searchBlock, size)
+	_, at := firstRecordFrom(f, int64(i)*searchBlock, size)
 	return at
 }
 
-// firstFrom returns the first record that begins at an offset or later, and where. Its
+// firstRecordFrom returns the first record that begins at an offset or later, and where. Its
 // number is 0 if there is none.
-func firstFrom(f io.ReaderAt, from, size int64) (r foundRecord, offset int64) {
+func firstRecordFrom(f io.ReaderAt, from, size int64) (r foundRecord, offset int64) {
 	if from >= size {
 		return r, size
 	}
 
 	start := max(0, from-1) // a line that begins at from has its newline before it
-	reader := bufio.NewReader(io.NewSectionReader(f, start, min(size-start, 2*lookBack)))
+	reader := bufio.NewReader(io.NewSectionReader(f, start, min(size-start, 2*maxTailBytes)))
 	offset = start
 	if from > 0 {
 		partial, err := reader.ReadBytes('\n')
@@ -161,18 +161,18 @@ func firstFrom(f io.ReaderAt, from, size int64) (r foundRecord, offset int64) {
 	}
 }
 
-// back reads the lines before an offset, the last one first.
-func (s *search) back(f io.ReaderAt, end int64) error {
+// scanBackward reads the lines before an offset, the last one first.
+func (s *search) scanBackward(f io.ReaderAt, end int64) error {
 	var unparsed []byte // the end of a line that begins in an earlier block
-	for end > 0 && !s.over {
+	for end > 0 && !s.done {
 		if err := s.ctx.Err(); err != nil {
 			return err
 		}
 
 		n := min(end, searchBlock)
 		// Stop when the read budget is spent, or at a line that is too long to be a record.
-		if s.left -= n; s.left < 0 || len(unparsed) > lookBack {
-			s.over = true
+		if s.bytesLeft -= n; s.bytesLeft < 0 || len(unparsed) > maxTailBytes {
+			s.done = true
 			s.more = true
 			return nil
 		}
@@ -184,7 +184,7 @@ func (s *search) back(f io.ReaderAt, end int64) error {
 		}
 		unparsed = append(block, unparsed...)
 
-		for !s.over {
+		for !s.done {
 			i := bytes.LastIndexByte(unparsed, '\n')
 			if i < 0 {
 				break
@@ -195,7 +195,7 @@ func (s *search) back(f io.ReaderAt, end int64) error {
 	}
 
 	// What remains is the first line of the file.
-	if !s.over {
+	if !s.done {
 		s.addIfMatching(unparsed)
 	}
 	return nil
@@ -226,8 +226,8 @@ func (s *search) addIfMatching(line []byte) {
 	if limit := cmp.Or(s.last, s.Before); limit > 0 && r.Seq >= limit { // seen already, or not requested
 		return
 	}
-	if !s.Since.IsZero() && r.Time.Before(s.Since.Add(-disorder)) {
-		s.over = true
+	if !s.Since.IsZero() && r.Time.Before(s.Since.Add(-maxTimeSkew)) {
+		s.done = true
 		return
 	}
 
@@ -238,7 +238,7 @@ func (s *search) addIfMatching(line []byte) {
 
 	s.found = append(s.found, strings.ToValidUTF8(string(line), "\ufffd"))
 	if len(s.found) == s.Limit {
-		s.over = true
+		s.done = true
 		s.more = r.Seq > 1
 	}
 }
@@ -254,11 +254,11 @@ func (s *search) matches(r *foundRecord) bool {
 		return true
 	}
 	queried := foundRange{s.Key, s.End}
-	return queried.meets(r.foundRange) || slices.ContainsFunc(r.Ops, queried.meets)
+	return queried.overlaps(r.foundRange) || slices.ContainsFunc(r.Ops, queried.overlaps)
 }
 
-// meets reports whether two ranges have a key in common.
-func (a foundRange) meets(b foundRange) bool {
+// overlaps reports whether two ranges have a key in common.
+func (a foundRange) overlaps(b foundRange) bool {
 	return len(b.Key) > 0 && a.endsAfter(b.Key) && b.endsAfter(a.Key)
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// numbered is the record of a put, a second after the one before.
-func numbered(i int) *Record {
+// numberedRecord is the record of a put, a second after the one before.
+func numberedRecord(i int) *Record {
 	r := put(fmt.Sprintf("k/%06d", i))
 	r.Time = time.Unix(int64(i), 0)
 	if i%2 == 1 {
@@ -42,10 +42,10 @@ func TestFind_newestFirst(t *testing.T) {
 	t.Parallel()
 
 	const n = 10_000 // several MiB, rotated at 1 MiB
-	l := open(t, options(filepath.Join(t.TempDir(), "audit.log"), &memory{}))
+	l := open(t, options(filepath.Join(t.TempDir(), "audit.log"), &fakeAnchorStore{}))
 	defer closeLog(t, l)
 	for i := range n {
-		l.Add(numbered(i))
+		l.Add(numberedRecord(i))
 		if i%1000 == 999 {
 			testkit.Until(t, "written", func() bool { return l.Stats().Waiting == 0 })
 		}
@@ -101,7 +101,7 @@ func TestFind_noFile(t *testing.T) {
 	if _, err := none.Find(t.Context(), Query{}); !errors.Is(err, ErrNoFile) {
 		t.Error(err)
 	}
-	l := open(t, options("/dev/null", &memory{}))
+	l := open(t, options("/dev/null", &fakeAnchorStore{}))
 	defer closeLog(t, l)
 	if _, err := l.Find(t.Context(), Query{}); !errors.Is(err, ErrNoFile) {
 		t.Error(err)
@@ -109,9 +109,9 @@ func TestFind_noFile(t *testing.T) {
 }
 
 // A line truncated by a crash does not hide the following records.
-func TestFind_behindCutLine(t *testing.T) {
+func TestFind_pastTruncatedLine(t *testing.T) {
 	text := "{\"seq\":4}\n{\"seq\":5,\"ti\n{\"seq\":5}\n"
-	if r, at := firstFrom(strings.NewReader(text), 3, int64(len(text))); r.Seq != 5 || text[at:] != "{\"seq\":5}\n" {
+	if r, at := firstRecordFrom(strings.NewReader(text), 3, int64(len(text))); r.Seq != 5 || text[at:] != "{\"seq\":5}\n" {
 		t.Errorf("record %d at %d", r.Seq, at)
 	}
 }

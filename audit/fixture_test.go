@@ -15,20 +15,20 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/logging"
 )
 
-// memory stores anchors in memory, in place of a cluster.
-type memory struct {
+// fakeAnchorStore stores anchors in memory, in place of a cluster.
+type fakeAnchorStore struct {
 	mu    sync.Mutex
 	heads []Head
 }
 
-func (m *memory) anchor(_ context.Context, h Head) error {
+func (m *fakeAnchorStore) anchor(_ context.Context, h Head) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.heads = append(m.heads, h)
 	return nil
 }
 
-func (m *memory) newest() Head {
+func (m *fakeAnchorStore) newest() Head {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.heads) == 0 {
@@ -37,13 +37,13 @@ func (m *memory) newest() Head {
 	return m.heads[len(m.heads)-1]
 }
 
-func (m *memory) of(string) ([]Head, error) {
+func (m *fakeAnchorStore) anchorsOf(string) ([]Head, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.heads, nil
 }
 
-func options(name string, m *memory) Options {
+func options(name string, m *fakeAnchorStore) Options {
 	return Options{
 		Output: name, Rotation: logging.Rotation{MaxSize: 1}, Level: All, Member: 0xabc, Version: "1",
 		Anchored: m.newest(), Anchor: m.anchor, AnchorEvery: time.Hour, Log: zerolog.Nop(),
@@ -73,9 +73,9 @@ func put(key string) *Record {
 	}
 }
 
-// written writes a log with a start event, one record per key and a stop event. It returns the path and the
+// writeLog writes a log with a start event, one record per key and a stop event. It returns the path and the
 // lines.
-func written(t testing.TB, m *memory, keys ...string) (name string, lines []string) {
+func writeLog(t testing.TB, m *fakeAnchorStore, keys ...string) (name string, lines []string) {
 	t.Helper()
 	name = filepath.Join(t.TempDir(), "audit.log")
 	l := open(t, options(name, m))

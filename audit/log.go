@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	// gather is how long the writer waits for more records. Waking it for each one would cost more than
+	// batchDelay is how long the writer waits for more records. Waking it for each one would cost more than
 	// writing the record.
-	gather = 10 * time.Millisecond
-	// chunk is about how many bytes are written at once.
-	chunk = 64 << 10
-	// retryWrite is the pause after a write that failed.
-	retryWrite = 500 * time.Millisecond
+	batchDelay = 10 * time.Millisecond
+	// writeChunkBytes is about how many bytes are written at once.
+	writeChunkBytes = 64 << 10
+	// writeRetryDelay is the pause after a write that failed.
+	writeRetryDelay = 500 * time.Millisecond
 	// DefaultAnchorEvery is the usual pause between two anchors.
 	DefaultAnchorEvery = time.Minute
 )
@@ -63,7 +63,7 @@ type Log struct {
 
 	output    string        // the value of Options.Output
 	files     *logging.File // nil: the output keeps nothing that could be read
-	searching chan struct{} // semaphore: one search runs at a time
+	searchSem chan struct{} // semaphore: one search runs at a time
 
 	// Only the writer's goroutine uses these.
 	chain   chain
@@ -74,11 +74,11 @@ type Log struct {
 	written  atomic.Uint64 // records
 	failures atomic.Uint64 // writes
 	head     atomic.Pointer[Head]
-	anchors  anchors
+	anchors  anchorer
 
-	stop    chan struct{} // closed by Close
-	writer  sync.WaitGroup
-	closing sync.Once
+	stop      chan struct{} // closed by Close
+	writer    sync.WaitGroup
+	closeOnce sync.Once
 }
 
 // Open continues the log in an output, or starts a new one. Its error names --audit-log.
@@ -91,7 +91,7 @@ func Open(o Options) (*Log, error) {
 	l := &Log{
 		level: o.Level, failClosed: o.FailClosed, queue: newQueue(), sink: &timeoutSink{sink: s, timeout: stallTimeout}, log: o.Log,
 		chain: chain{Head: logEnd.Head, member: fmt.Sprintf("%x", o.Member)}, stop: make(chan struct{}),
-		output: o.Output, searching: make(chan struct{}, 1),
+		output: o.Output, searchSem: make(chan struct{}, 1),
 	}
 	if f, ok := s.(*fileSink); ok {
 		l.files = f.File
@@ -99,7 +99,7 @@ func Open(o Options) (*Log, error) {
 
 	if o.Anchored.Seq > logEnd.Seq {
 		l.chain.Head = o.Anchored
-		if logEnd.named {
+		if logEnd.isFile {
 			o.Log.Warn().Uint64("last", logEnd.Seq).Uint64("remembered", o.Anchored.Seq).
 				Msg("the audit log ends before the record anchored in the cluster: it was truncated, or is a new file; continuing after the anchored record")
 		}
@@ -127,8 +127,8 @@ func Open(o Options) (*Log, error) {
 		}
 	}
 
-	l.anchors.begin(l, o)
-	l.writer.Go(l.write)
+	l.anchors.start(l, o)
+	l.writer.Go(l.writeLoop)
 	return l, nil
 }
 
@@ -143,7 +143,7 @@ func (l *Log) Admit(ctx context.Context, r *Record) error {
 	if l == nil || !l.failClosed || r.reserved > 0 {
 		return nil
 	}
-	return l.queue.reservePlace(ctx, r)
+	return l.queue.reserve(ctx, r)
 }
 
 // Add queues a record, and does not wait. If there is no room, and Admit reserved none, the
@@ -165,7 +165,7 @@ func (l *Log) Flush(ctx context.Context) (Head, error) {
 	for settled < target {
 		wait.Signal(l.queue.ready) // a dropped record does not wake the writer
 		select {
-		case <-time.After(gather):
+		case <-time.After(batchDelay):
 		case <-ctx.Done():
 			return *l.head.Load(), ctx.Err()
 		}
@@ -207,30 +207,30 @@ func (l *Log) Close(ctx context.Context) (err error) {
 	if l == nil {
 		return nil
 	}
-	l.closing.Do(func() {
+	l.closeOnce.Do(func() {
 		l.queue.close()
 		close(l.stop)
 		l.writer.Wait()
-		l.anchors.end(ctx)
+		l.anchors.stop(ctx)
 		err = l.sink.Close()
 	})
 	return err
 }
 
-// write is the goroutine that writes records.
-func (l *Log) write() {
+// writeLoop is the goroutine that writes records.
+func (l *Log) writeLoop() {
 	for {
 		select {
 		case <-l.queue.ready:
 		case <-l.stop:
 			l.drain()
 			l.line = l.chain.event(l.line, time.Now(), eventStop)
-			l.last(1)
+			l.finalFlush(1)
 			return
 		}
 		if !l.failed {
 			select {
-			case <-time.After(gather):
+			case <-time.After(batchDelay):
 			case <-l.stop:
 			}
 		}
@@ -238,10 +238,10 @@ func (l *Log) write() {
 	}
 }
 
-// last tries once to write the remaining lines.
-func (l *Log) last(records uint64) {
+// finalFlush tries once to write the remaining lines.
+func (l *Log) finalFlush(records uint64) {
 	if err := l.flush(records); err != nil {
-		l.queue.lose(records)
+		l.queue.countLost(records)
 		l.log.Error().Err(err).Msg("cannot write the final records of the audit log")
 	}
 }
@@ -260,9 +260,9 @@ func (l *Log) drain() {
 	for i := range l.records {
 		l.line = l.chain.record(l.line, &l.records[i])
 		buffered++
-		if len(l.line) >= chunk {
+		if len(l.line) >= writeChunkBytes {
 			if !l.persist(buffered) {
-				l.queue.lose(uint64(len(l.records) - i - 1))
+				l.queue.countLost(uint64(len(l.records) - i - 1))
 				return
 			}
 			buffered = 0
@@ -270,7 +270,7 @@ func (l *Log) drain() {
 	}
 
 	if l.persist(buffered) {
-		l.queue.settle()
+		l.queue.markFlushed()
 	}
 }
 
@@ -282,9 +282,9 @@ func (l *Log) persist(records uint64) bool {
 			return true
 		}
 		select {
-		case <-time.After(retryWrite):
+		case <-time.After(writeRetryDelay):
 		case <-l.stop:
-			l.last(records)
+			l.finalFlush(records)
 			return false
 		}
 	}
@@ -305,14 +305,14 @@ func (l *Log) flush(records uint64) error {
 		}
 		if len(l.line) > 0 {
 			l.failed = true
-			l.queue.fail(true)
+			l.queue.setFailing(true)
 			return err
 		}
 	}
 
 	if l.failed {
 		l.failed = false
-		l.queue.fail(false)
+		l.queue.setFailing(false)
 		l.log.Info().Msg("the audit log is writable again")
 	}
 
@@ -320,7 +320,7 @@ func (l *Log) flush(records uint64) error {
 	head := l.chain.Head
 	l.head.Store(&head)
 	if l.sink.Rotated() {
-		wait.Signal(l.anchors.soon) // anchor the finished file at once
+		wait.Signal(l.anchors.trigger) // anchor the finished file at once
 	}
 	return nil
 }

@@ -16,11 +16,11 @@ import (
 
 // faultySink is an output whose writes can block or fail.
 type faultySink struct {
-	mu     sync.Mutex
-	gate   chan struct{} // writes block until it is closed
-	broken bool
-	half   bool // the next write is partial, and fails
-	text   []byte
+	mu           sync.Mutex
+	gate         chan struct{} // writes block until it is closed
+	broken       bool
+	partialWrite bool // the next write is partial, and fails
+	text         []byte
 }
 
 var errBroken = errors.New("no space left")
@@ -36,8 +36,8 @@ func (h *faultySink) Write(p []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch {
-	case h.half:
-		h.half = false
+	case h.partialWrite:
+		h.partialWrite = false
 		h.broken = true
 		h.text = append(h.text, p[:len(p)/2]...)
 		return len(p) / 2, errBroken
@@ -68,17 +68,17 @@ func newTestLog(t *testing.T, h *faultySink, failClosed bool, bound func(*queue)
 	l := &Log{level: All, failClosed: failClosed, queue: newQueue(), sink: h, chain: chain{member: "abc"}, stop: make(chan struct{})}
 	bound(l.queue)
 	l.head.Store(&Head{})
-	l.anchors.begin(l, Options{AnchorEvery: time.Hour})
-	l.writer.Go(l.write)
+	l.anchors.start(l, Options{AnchorEvery: time.Hour})
+	l.writer.Go(l.writeLoop)
 	return l
 }
 
 // If the queue is full, records are dropped without blocking requests. The stats and the log report their
 // number.
-func TestLog_dropsAndSaysSo(t *testing.T) {
+func TestLog_recordsDrops(t *testing.T) {
 	gate := make(chan struct{})
 	h := &faultySink{gate: gate}
-	l := newTestLog(t, h, false, func(q *queue) { q.records = 4 })
+	l := newTestLog(t, h, false, func(q *queue) { q.maxRecords = 4 })
 	l.Add(put("a"))
 	testkit.Until(t, "the writer has taken the first", func() bool { return l.Stats().Waiting == 0 })
 
@@ -116,8 +116,8 @@ func sendRequest(l *Log, key string) error {
 func TestLog_failsClosed(t *testing.T) {
 	t.Parallel()
 	for name, bound := range map[string]func(q *queue){
-		"places": func(q *queue) { q.records = 4 },
-		"bytes":  func(q *queue) { q.most = 4*put("b").weight() + 1 },
+		"places": func(q *queue) { q.maxRecords = 4 },
+		"bytes":  func(q *queue) { q.maxBytes = 4*put("b").weight() + 1 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -173,7 +173,7 @@ func TestLog_failsClosed(t *testing.T) {
 // While writes fail, requests are rejected at once. A partial write is completed later, and no record is lost.
 func TestLog_brokenOutput(t *testing.T) {
 	t.Parallel()
-	h := &faultySink{half: true}
+	h := &faultySink{partialWrite: true}
 	l := newTestLog(t, h, true, func(*queue) {}) // the queue is not the limit
 	if err := sendRequest(l, "a"); err != nil {
 		t.Fatal(err)
@@ -192,14 +192,14 @@ func TestLog_brokenOutput(t *testing.T) {
 
 // The log anchors its newest synced record at intervals and at the end, each record once.
 func TestLog_anchors(t *testing.T) {
-	var m memory
+	var m fakeAnchorStore
 	o := options(filepath.Join(t.TempDir(), "audit.log"), &m)
 	o.AnchorEvery = time.Millisecond
 	l := open(t, o)
 	l.Add(put("a"))
 	testkit.Until(t, "an anchor of record 2", func() bool { return l.Stats().Anchored == 2 })
 	closeLog(t, l)
-	heads, _ := m.of("")
+	heads, _ := m.anchorsOf("")
 	if n := len(heads); n > 3 || heads[n-1].Seq != 3 {
 		t.Errorf("anchored %v", heads)
 	}
@@ -207,7 +207,7 @@ func TestLog_anchors(t *testing.T) {
 
 // A failed anchor is retried, and Close respects its deadline.
 func TestLog_anchorFails(t *testing.T) {
-	o := options(filepath.Join(t.TempDir(), "audit.log"), &memory{})
+	o := options(filepath.Join(t.TempDir(), "audit.log"), &fakeAnchorStore{})
 	var mu sync.Mutex
 	tries := 0
 	o.AnchorEvery = time.Millisecond
@@ -226,35 +226,35 @@ func TestLog_anchorFails(t *testing.T) {
 	}
 }
 
-// order records the sequence of calls to the output and the cluster.
-type order struct {
+// callRecorder records the sequence of calls to the output and the cluster.
+type callRecorder struct {
 	faultySink
-	did []string
+	calls []string
 }
 
-func (o *order) note(call string) {
+func (o *callRecorder) record(call string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.did = append(o.did, call)
+	o.calls = append(o.calls, call)
 }
-func (o *order) Sync() error { o.note("sync"); return nil }
+func (o *callRecorder) Sync() error { o.record("sync"); return nil }
 
 // The log syncs records before it anchors them: a crash must not look like truncation.
 func TestLog_syncsBeforeAnchors(t *testing.T) {
-	out := &order{}
+	out := &callRecorder{}
 	l := &Log{level: All, queue: newQueue(), sink: out, chain: chain{member: "abc"}, stop: make(chan struct{})}
 	l.head.Store(&Head{})
-	l.anchors.begin(l, Options{AnchorEvery: time.Hour, Anchor: func(context.Context, Head) error { out.note("anchor"); return nil }})
-	l.writer.Go(l.write)
+	l.anchors.start(l, Options{AnchorEvery: time.Hour, Anchor: func(context.Context, Head) error { out.record("anchor"); return nil }})
+	l.writer.Go(l.writeLoop)
 	l.Add(put("a"))
 	closeLog(t, l)
-	if got := fmt.Sprint(out.did); got != "[sync anchor]" {
+	if got := fmt.Sprint(out.calls); got != "[sync anchor]" {
 		t.Errorf("did %s", got)
 	}
 }
 
 func BenchmarkLog_add(b *testing.B) {
-	l := open(b, options(filepath.Join(b.TempDir(), "audit.log"), &memory{}))
+	l := open(b, options(filepath.Join(b.TempDir(), "audit.log"), &fakeAnchorStore{}))
 	r := put("/registry/pods/default/some-pod-with-a-name")
 	for b.Loop() {
 		l.Add(r)

@@ -19,39 +19,39 @@ const (
 	maxBytes   = 16 << 20
 	// stallTimeout is how long a request waits for room before it is rejected.
 	stallTimeout = time.Second
-	// keepRecords is how much capacity an empty queue keeps, in records.
-	keepRecords = 2 << 10
+	// retainedCapacity is how much capacity an empty queue keeps, in records.
+	retainedCapacity = 2 << 10
 )
 
 // queue buffers records for the writer.
 type queue struct {
-	records int           // capacity in records: maxRecords, except in tests
-	most    int64         // capacity in bytes: maxBytes, except in tests
-	ready   chan struct{} // signals the writer that records are queued
+	maxRecords int           // capacity in records: maxRecords, except in tests
+	maxBytes   int64         // capacity in bytes: maxBytes, except in tests
+	ready      chan struct{} // signals the writer that records are queued
 
-	mu       sync.Mutex
-	list     []Record
-	bytes    int64
-	reserved int           // slots reserved for admitted requests
-	kept     int64         // bytes reserved for their records
-	room     chan struct{} // closed when there is room; nil: nobody waits
-	failing  bool          // nothing can be written
-	closed   bool
-	dropped  uint64 // since the last drain
-	lost     uint64 // since the start
+	mu            sync.Mutex
+	list          []Record
+	bytes         int64
+	reserved      int           // slots reserved for admitted requests
+	reservedBytes int64         // bytes reserved for their records
+	spaceFreed    chan struct{} // closed when there is room; nil: nobody waits
+	failing       bool          // nothing can be written
+	closed        bool
+	dropped       uint64 // since the last drain
+	lost          uint64 // since the start
 
 	// Running totals: records passed to add, those covered by the last drain, and those whose outcome is in the
 	// output, either as a line or as part of a "dropped" event.
-	offered, taken, settled uint64
+	offered, drained, flushed uint64
 }
 
 func newQueue() *queue {
-	return &queue{records: maxRecords, most: maxBytes, ready: make(chan struct{}, 1)}
+	return &queue{maxRecords: maxRecords, maxBytes: maxBytes, ready: make(chan struct{}, 1)}
 }
 
 // full reports whether there is no space for a record of weight bytes. The caller holds mu.
 func (q *queue) full(weight int64) bool {
-	return len(q.list)+q.reserved >= q.records || q.bytes+q.kept+weight > q.most
+	return len(q.list)+q.reserved >= q.maxRecords || q.bytes+q.reservedBytes+weight > q.maxBytes
 }
 
 // add queues a record, or counts it as dropped.
@@ -64,7 +64,7 @@ func (q *queue) add(r *Record) {
 	hasReservation := r.reserved > 0
 	if hasReservation {
 		q.reserved--
-		q.kept -= r.reserved
+		q.reservedBytes -= r.reserved
 	}
 
 	if q.closed || (!hasReservation && q.full(weight)) {
@@ -84,8 +84,8 @@ func (q *queue) add(r *Record) {
 	}
 }
 
-// reservePlace reserves room for the record of a request, or returns an error if there is none in time.
-func (q *queue) reservePlace(ctx context.Context, r *Record) error {
+// reserve reserves room for the record of a request, or returns an error if there is none in time.
+func (q *queue) reserve(ctx context.Context, r *Record) error {
 	r.clip()
 	weight := r.weight()
 
@@ -122,45 +122,45 @@ func (q *queue) tryReserve(weight int64) (spaceFreed <-chan struct{}, err error)
 		return nil, ErrUnavailable
 	case !q.full(weight):
 		q.reserved++
-		q.kept += weight
+		q.reservedBytes += weight
 		return nil, nil
 	}
-	if q.room == nil {
-		q.room = make(chan struct{})
+	if q.spaceFreed == nil {
+		q.spaceFreed = make(chan struct{})
 	}
-	return q.room, nil
+	return q.spaceFreed, nil
 }
 
 // drain returns the queued records, and gives the queue the writer's previous list for new ones.
 func (q *queue) drain(recycled []Record) (list []Record, dropped uint64) {
 	clear(recycled) // releases the keys for garbage collection
-	if recycled = recycled[:0]; cap(recycled) > keepRecords {
+	if recycled = recycled[:0]; cap(recycled) > retainedCapacity {
 		recycled = nil
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	list, q.list, q.bytes = q.list, recycled, 0
 	dropped, q.dropped = q.dropped, 0
-	q.taken = q.offered
-	q.makeRoom()
+	q.drained = q.offered
+	q.signalSpaceFreed()
 	return list, dropped
 }
 
-// makeRoom wakes the requests that wait for space. The caller holds mu.
-func (q *queue) makeRoom() {
-	if q.room != nil {
-		close(q.room)
-		q.room = nil
+// signalSpaceFreed wakes the requests that wait for space. The caller holds mu.
+func (q *queue) signalSpaceFreed() {
+	if q.spaceFreed != nil {
+		close(q.spaceFreed)
+		q.spaceFreed = nil
 	}
 }
 
-// fail notes whether writes fail at present.
-func (q *queue) fail(failing bool) {
+// setFailing notes whether writes fail at present.
+func (q *queue) setFailing(failing bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.failing = failing
 	if failing {
-		q.makeRoom() // waiting requests fail immediately
+		q.signalSpaceFreed() // waiting requests fail immediately
 	}
 }
 
@@ -169,11 +169,11 @@ func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.makeRoom()
+	q.signalSpaceFreed()
 }
 
-// lose counts records that the writer took and could not write.
-func (q *queue) lose(n uint64) {
+// countLost counts records that the writer took and could not write.
+func (q *queue) countLost(n uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.lost += n
@@ -185,15 +185,15 @@ func (q *queue) state() (waiting int, lost uint64) {
 	return len(q.list), q.lost
 }
 
-// settle notes that everything from the last drain is written.
-func (q *queue) settle() {
+// markFlushed notes that everything from the last drain is written.
+func (q *queue) markFlushed() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.settled = q.taken
+	q.flushed = q.drained
 }
 
 func (q *queue) progress() (offered, settled uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.offered, q.settled
+	return q.offered, q.flushed
 }

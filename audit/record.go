@@ -115,55 +115,55 @@ func (r *Record) weight() int64 {
 // clip shortens long fields to what a line contains, so that the record does not keep the rest in
 // memory.
 func (r *Record) clip() {
-	r.User = brief(r.User)
-	r.Method = brief(r.Method)
-	r.Error = brief(r.Error)
+	r.User = truncateText(r.User)
+	r.Method = truncateText(r.Method)
+	r.Error = truncateText(r.Error)
 
 	for i, f := range r.Facts {
 		switch v := f.Value.(type) {
 		case string:
 			if len(v) > maxText { // avoids an allocation
-				r.Facts[i].Value = brief(v)
+				r.Facts[i].Value = truncateText(v)
 			}
 		case []string:
 			list := make([]string, 0, min(len(v), maxList))
 			for _, s := range v[:min(len(v), maxList)] {
-				list = append(list, brief(s))
+				list = append(list, truncateText(s))
 			}
 			r.Facts[i].Value = list
 		}
 	}
 
-	r.Key, r.End = r.cut("key_bytes", r.Key), r.cut("range_end_bytes", r.End)
+	r.Key, r.End = r.clipKey("key_bytes", r.Key), r.clipKey("range_end_bytes", r.End)
 	if len(r.Ops) > MaxOps {
 		r.Left += len(r.Ops) - MaxOps
 		r.Ops = slices.Clone(r.Ops[:MaxOps])
 	}
 	for i := range r.Ops {
 		o := &r.Ops[i]
-		o.Key, o.End = short(o.Key), short(o.End)
+		o.Key, o.End = truncateKey(o.Key), truncateKey(o.End)
 	}
 }
 
-// brief returns a copy of the beginning of a long text, so that the rest can be freed.
-func brief(s string) string {
+// truncateText returns a copy of the beginning of a long text, so that the rest can be freed.
+func truncateText(s string) string {
 	if len(s) <= maxText {
 		return s
 	}
 	return s[:maxText] + "..."
 }
 
-// cut truncates a long key, and records its original length as a fact with the given name.
-func (r *Record) cut(name string, key []byte) []byte {
+// clipKey truncates a long key, and records its original length as a fact with the given name.
+func (r *Record) clipKey(name string, key []byte) []byte {
 	if len(key) <= maxKey {
 		return key
 	}
 	r.Facts = append(r.Facts, Fact{name, int64(len(key))})
-	return short(key)
+	return truncateKey(key)
 }
 
-// short returns a copy of the beginning of a long key, so that the rest can be freed.
-func short(key []byte) []byte {
+// truncateKey returns a copy of the beginning of a long key, so that the rest can be freed.
+func truncateKey(key []byte) []byte {
 	if len(key) <= maxKey {
 		return key
 	}

@@ -17,9 +17,9 @@ import (
 )
 
 // After a restart, the chain continues from the last complete record, even if a crash truncated the last line.
-func TestLog_goesOn(t *testing.T) {
-	var m memory
-	name, _ := written(t, &m, "a")
+func TestLog_resumesAfterRestart(t *testing.T) {
+	var m fakeAnchorStore
+	name, _ := writeLog(t, &m, "a")
 	raw, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +38,7 @@ func TestLog_goesOn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v, sum := verify(t, m.of, string(text))
+	v, sum := verify(t, m.anchorsOf, string(text))
 	if len(v.Problems) > 0 || sum != (Summary{Records: 9, First: 1, Last: 9, Anchored: 9}) {
 		t.Errorf("%v, %+v", v.Problems, sum)
 	}
@@ -48,15 +48,15 @@ func TestLog_goesOn(t *testing.T) {
 }
 
 // A truncated log continues after the cluster's newest anchor, so the gap stays detectable.
-func TestLog_cutBetweenStarts(t *testing.T) {
-	var m memory
-	name, lines := written(t, &m, "a", "b", "c")
+func TestLog_truncatedBetweenStarts(t *testing.T) {
+	var m fakeAnchorStore
+	name, lines := writeLog(t, &m, "a", "b", "c")
 	if err := os.WriteFile(name, []byte(strings.Join(lines[:2], "")), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	closeLog(t, open(t, options(name, &m)))
 	text, _ := os.ReadFile(name)
-	v, _ := verify(t, m.of, string(text))
+	v, _ := verify(t, m.anchorsOf, string(text))
 	if got := fmt.Sprint(v.Problems); !strings.Contains(got, "records 3 to 5 are missing before record 6") {
 		t.Errorf("found %s", got)
 	}
@@ -68,18 +68,18 @@ func TestOpen_refusesOtherFiles(t *testing.T) {
 		if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Open(options(name, &memory{})); !errors.Is(err, errForeign) || !strings.Contains(err.Error(), name) {
+		if _, err := Open(options(name, &fakeAnchorStore{})); !errors.Is(err, errNotAuditLog) || !strings.Contains(err.Error(), name) {
 			t.Errorf("opened a file with %q: %v", content, err)
 		}
 	}
 
 	logPath := filepath.Join(t.TempDir(), "audit.log")
-	l := open(t, options(logPath, &memory{}))
+	l := open(t, options(logPath, &fakeAnchorStore{}))
 	defer closeLog(t, l)
 	if info, err := os.Stat(logPath); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("others may read it: %v, %v", info, err)
 	}
-	if _, err := Open(options(logPath, &memory{})); !errors.Is(err, logging.ErrInUse) {
+	if _, err := Open(options(logPath, &fakeAnchorStore{})); !errors.Is(err, logging.ErrInUse) {
 		t.Errorf("opened a file in use: %v", err)
 	}
 }
@@ -94,7 +94,7 @@ func TestOpen_refusesPipesAndDevices(t *testing.T) {
 	for name, want := range map[string]error{pipe: errNotFile, os.DevNull: nil} {
 		done := make(chan error, 1)
 		go func() {
-			l, err := Open(options(name, &memory{}))
+			l, err := Open(options(name, &fakeAnchorStore{}))
 			if err == nil {
 				err = l.Close(context.Background())
 			}
@@ -115,7 +115,7 @@ func TestOpen_refusesPipesAndDevices(t *testing.T) {
 // The chain continues across files, and each file is anchored when it is rotated. A restart finds the last
 // record in the newest file that is not empty.
 func TestLog_rotates(t *testing.T) {
-	var m memory
+	var m fakeAnchorStore
 	name := filepath.Join(t.TempDir(), "audit.log")
 	o := options(name, &m)
 	o.Rotation.Compress = true
@@ -144,7 +144,7 @@ func TestLog_rotates(t *testing.T) {
 	}
 
 	// Drop the anchors of the truncated records, as if those had never been written, and restart.
-	raw, err := readEnd(old[len(old)-1])
+	raw, err := readTail(old[len(old)-1])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -156,7 +156,7 @@ func TestLog_rotates(t *testing.T) {
 	o.Anchored = m.newest()
 	closeLog(t, open(t, o))
 
-	v := &Verifier{Anchors: m.of}
+	v := &Verifier{Anchors: m.anchorsOf}
 	for _, f := range append(old, name) {
 		r, err := OpenRecords(f)
 		if err == nil {
@@ -173,7 +173,7 @@ func TestLog_rotates(t *testing.T) {
 
 // A truncated line is terminated in its own file, even if that file is due for rotation.
 func TestLog_cutInAFullFile(t *testing.T) {
-	var m memory
+	var m fakeAnchorStore
 	name := filepath.Join(t.TempDir(), "audit.log")
 	o := options(name, &m)
 	o.Rotation.MaxSize = 2
@@ -210,7 +210,7 @@ func TestLog_cutInAFullFile(t *testing.T) {
 		texts = append(texts, string(raw))
 	}
 
-	if v, sum := verify(t, m.of, texts...); len(v.Problems) > 0 || len(v.Notes) != 1 || sum.Anchored != sum.Last {
+	if v, sum := verify(t, m.anchorsOf, texts...); len(v.Problems) > 0 || len(v.Notes) != 1 || sum.Anchored != sum.Last {
 		t.Errorf("%v, %v, %+v", v.Problems, v.Notes, sum)
 	}
 }

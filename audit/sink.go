@@ -21,8 +21,8 @@ const (
 // IsFile reports whether an output is a file.
 func IsFile(output string) bool { return output != Stdout && output != Syslog && output != "" }
 
-// errForeign means that the file contains something else.
-var errForeign = errors.New("the file does not contain audit records; specify another file")
+// errNotAuditLog means that the file contains something else.
+var errNotAuditLog = errors.New("the file does not contain audit records; specify another file")
 
 // errNotFile means that the output is a pipe, a device or a socket. The log reads the end of its
 // file first, and those have none.
@@ -39,35 +39,35 @@ type sink interface {
 	Close() error
 }
 
-// end says how an output ends.
-type end struct {
+// logTail says how an output ends.
+type logTail struct {
 	Head
-	named bool // the output is a file, so earlier records can be read
-	torn  bool // the last line is truncated
+	isFile bool // the output is a file, so earlier records can be read
+	torn   bool // the last line is truncated
 }
 
-func openSink(o Options) (sink, end, error) {
+func openSink(o Options) (sink, logTail, error) {
 	switch o.Output {
 	case Stdout:
-		return stream{os.Stdout}, end{}, nil
+		return streamSink{os.Stdout}, logTail{}, nil
 	case Syslog:
 		s, err := dialSyslog()
-		return s, end{}, err
+		return s, logTail{}, err
 	}
 
 	if err := checkFile(o.Output); err != nil {
-		return nil, end{}, err
+		return nil, logTail{}, err
 	}
 	file, err := logging.OpenFile(o.Output, o.Rotation)
 	if err != nil {
-		return nil, end{}, err
+		return nil, logTail{}, err
 	}
 
-	e, err := endOf(o.Output, file)
+	e, err := findTail(o.Output, file)
 	if err != nil {
-		return nil, end{}, errors.Join(err, file.Close())
+		return nil, logTail{}, errors.Join(err, file.Close())
 	}
-	return &fileSink{File: file, within: e.torn}, e, nil
+	return &fileSink{File: file, midLine: e.torn}, e, nil
 }
 
 // checkFile returns an error if name exists and is not a file. It accepts the null device, which behaves
@@ -83,55 +83,55 @@ func checkFile(name string) error {
 	return errNotFile
 }
 
-// stream is an output that keeps nothing.
-type stream struct{ io.Writer }
+// streamSink is an output that keeps nothing.
+type streamSink struct{ io.Writer }
 
-func (stream) Rotated() bool { return false }
-func (stream) Sync() error   { return nil }
-func (stream) Close() error  { return nil }
+func (streamSink) Rotated() bool { return false }
+func (streamSink) Sync() error   { return nil }
+func (streamSink) Close() error  { return nil }
 
 // fileSink is a file that is rotated between lines only.
 type fileSink struct {
 	*logging.File
-	within bool // the last line was written in part
-	seen   int  // number of rotations at the last call of Rotated
+	midLine   bool // the last line was written in part
+	rotations int  // number of rotations at the last call of Rotated
 }
 
 func (s *fileSink) Write(lines []byte) (n int, err error) {
-	if s.within {
+	if s.midLine {
 		n, err = s.Append(lines)
 	} else {
 		n, err = s.File.Write(lines)
 	}
 	if n > 0 {
-		s.within = lines[n-1] != '\n'
+		s.midLine = lines[n-1] != '\n'
 	}
 	return n, err
 }
 
 func (s *fileSink) Rotated() bool {
-	before := s.seen
-	s.seen = s.Rotations()
-	return s.seen != before
+	before := s.rotations
+	s.rotations = s.Rotations()
+	return s.rotations != before
 }
 
-// lookBack is how many bytes at the end of a file are searched for its last record. No line is
+// maxTailBytes is how many bytes at the end of a file are searched for its last record. No line is
 // that long.
-const lookBack = 1 << 20
+const maxTailBytes = 1 << 20
 
-// endOf finds the last record of a log. If the file is empty, that is in the newest rotated one.
-func endOf(name string, file *logging.File) (end, error) {
-	raw, err := readEnd(name)
+// findTail finds the last record of a log. If the file is empty, that is in the newest rotated one.
+func findTail(name string, file *logging.File) (logTail, error) {
+	raw, err := readTail(name)
 	if err != nil {
-		return end{}, err
+		return logTail{}, err
 	}
 	if len(raw) == 0 {
 		old, err := file.Old()
 		if err != nil || len(old) == 0 {
-			return end{named: true}, err
+			return logTail{isFile: true}, err
 		}
-		if raw, err = readEnd(old[0]); err != nil {
-			return end{}, err
+		if raw, err = readTail(old[0]); err != nil {
+			return logTail{}, err
 		}
 		e, err := lastRecord(raw)
 		e.torn = false // a rotated file is never appended to
@@ -141,8 +141,8 @@ func endOf(name string, file *logging.File) (end, error) {
 }
 
 // lastRecord finds the last record in the end of a file. It ignores a cut line after it.
-func lastRecord(raw []byte) (end, error) {
-	e := end{named: true}
+func lastRecord(raw []byte) (logTail, error) {
+	e := logTail{isFile: true}
 	complete := raw[:bytes.LastIndexByte(raw, '\n')+1]
 	e.torn = len(complete) < len(raw)
 
@@ -159,14 +159,14 @@ func lastRecord(raw []byte) (end, error) {
 
 	// Only the first record can be torn without a record before it. A crash may leave zeros.
 	fragment := bytes.Trim(raw, "\x00")
-	if len(complete) > 0 || !bytes.HasPrefix([]byte(lineStart), fragment[:min(len(fragment), len(lineStart))]) {
-		return e, errForeign
+	if len(complete) > 0 || !bytes.HasPrefix([]byte(linePrefix), fragment[:min(len(fragment), len(linePrefix))]) {
+		return e, errNotAuditLog
 	}
 	return e, nil
 }
 
-// readEnd reads the last lookBack bytes of a file.
-func readEnd(name string) ([]byte, error) {
+// readTail reads the last maxTailBytes bytes of a file.
+func readTail(name string) ([]byte, error) {
 	f, err := OpenRecords(name)
 	if err != nil {
 		return nil, err
@@ -175,18 +175,18 @@ func readEnd(name string) ([]byte, error) {
 
 	if s, ok := f.(io.Seeker); ok {
 		if size, err := s.Seek(0, io.SeekEnd); err == nil {
-			_, _ = s.Seek(max(0, size-lookBack), io.SeekStart)
+			_, _ = s.Seek(max(0, size-maxTailBytes), io.SeekStart)
 		}
 		return io.ReadAll(f)
 	}
 
 	// A compressed file cannot seek: read all of it, and keep the end.
 	var window []byte
-	buf := make([]byte, lookBack)
+	buf := make([]byte, maxTailBytes)
 	for {
 		n, err := io.ReadFull(f, buf)
 		window = append(window, buf[:n]...)
-		window = window[max(0, len(window)-lookBack):]
+		window = window[max(0, len(window)-maxTailBytes):]
 		switch {
 		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 			return window, nil
@@ -206,11 +206,11 @@ func OpenRecords(name string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return packed{zip, f}, nil
+	return gzipReadCloser{zip, f}, nil
 }
 
-// packed reads from a decompressor, and closes the underlying file.
-type packed struct {
+// gzipReadCloser reads from a decompressor, and closes the underlying file.
+type gzipReadCloser struct {
 	io.Reader
 	io.Closer
 }

@@ -25,17 +25,17 @@ const (
 // priority, local time, tag and text, without the host. Readers of that socket do not know the
 // form of RFC 5424. If the log was restarted, syslogger connects again.
 type syslogger struct {
-	paths []string
-	conn  net.Conn // nil: none
-	head  string   // the priority, which precedes the time
-	after string   // the tag, which follows the time
-	frame []byte   // reused for each message
+	paths    []string
+	conn     net.Conn // nil: none
+	priority string   // the priority, which precedes the time
+	tag      string   // the tag, which follows the time
+	frame    []byte   // reused for each message
 }
 
 func dialSyslog() (*syslogger, error) {
 	s := &syslogger{
-		paths: syslogSockets, head: "<" + strconv.Itoa(syslogPriority) + ">",
-		after: " conclave[" + strconv.Itoa(os.Getpid()) + "]: ",
+		paths: syslogSockets, priority: "<" + strconv.Itoa(syslogPriority) + ">",
+		tag: " conclave[" + strconv.Itoa(os.Getpid()) + "]: ",
 	}
 	return s, s.dial()
 }
@@ -82,9 +82,9 @@ func (s *syslogger) send(line []byte) error {
 		}
 	}
 
-	s.frame = append(s.frame[:0], s.head...)
+	s.frame = append(s.frame[:0], s.priority...)
 	s.frame = time.Now().AppendFormat(s.frame, time.Stamp)
-	s.frame = append(append(s.frame, s.after...), line...)
+	s.frame = append(append(s.frame, s.tag...), line...)
 
 	if err := s.conn.SetWriteDeadline(time.Now().Add(syslogTimeout)); err != nil {
 		return err

@@ -14,10 +14,10 @@ var errStalled = errors.New("the write timed out: the reader or the disk is stal
 type timeoutSink struct {
 	sink
 	timeout time.Duration
-	under   chan outcome // the write that is under way; nil: none
+	pending chan writeResult // the write that is under way; nil: none
 }
 
-type outcome struct {
+type writeResult struct {
 	n   int
 	err error
 }
@@ -25,13 +25,13 @@ type outcome struct {
 // Write returns how many bytes it wrote. The next call must begin with the rest.
 func (s *timeoutSink) Write(lines []byte) (n int, err error) {
 	for n < len(lines) {
-		if s.under == nil {
-			s.under = make(chan outcome, 1)
-			go s.write(bytes.Clone(lines[n:]), s.under)
+		if s.pending == nil {
+			s.pending = make(chan writeResult, 1)
+			go s.write(bytes.Clone(lines[n:]), s.pending)
 		}
 		select {
-		case o := <-s.under:
-			s.under = nil
+		case o := <-s.pending:
+			s.pending = nil
 			n += o.n
 			if o.err != nil {
 				return n, o.err
@@ -43,13 +43,13 @@ func (s *timeoutSink) Write(lines []byte) (n int, err error) {
 	return n, nil
 }
 
-func (s *timeoutSink) write(lines []byte, done chan<- outcome) {
+func (s *timeoutSink) write(lines []byte, done chan<- writeResult) {
 	n, err := s.sink.Write(lines)
-	done <- outcome{n, err}
+	done <- writeResult{n, err}
 }
 
 func (s *timeoutSink) Close() error {
-	if s.under != nil {
+	if s.pending != nil {
 		return errStalled
 	}
 	return s.sink.Close()

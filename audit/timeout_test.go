@@ -21,8 +21,8 @@ func TestLog_stalledOutput(t *testing.T) {
 	closeLog(t, l)
 	l = &Log{level: All, failClosed: true, queue: newQueue(), sink: stalls, chain: l.chain, stop: make(chan struct{})}
 	l.head.Store(&Head{})
-	l.anchors.begin(l, Options{AnchorEvery: time.Hour})
-	l.writer.Go(l.write)
+	l.anchors.start(l, Options{AnchorEvery: time.Hour})
+	l.writer.Go(l.writeLoop)
 
 	h.set(gate, false)
 	if err := sendRequest(l, "a"); err != nil {

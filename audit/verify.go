@@ -16,8 +16,8 @@ const maxLine = 1 << 20
 // maxProblems bounds the problems that a Verifier reports. The first one matters most.
 const maxProblems = 20
 
-// cutLine is the problem with a line that has no end.
-const cutLine = "the line is truncated and is not a valid record"
+// truncatedLine is the problem with a line that has no end.
+const truncatedLine = "the line is truncated and is not a valid record"
 
 // Problem is a place where the records differ from what was written.
 type Problem struct {
@@ -46,16 +46,16 @@ type Verifier struct {
 	// Notes are irregularities that do not indicate tampering.
 	Notes []Problem
 
-	records uint64
-	first   uint64            // number of the first record
-	last    link              // the newest record; Seq 0: none yet
-	known   map[anchor]Hash   // the anchors stored in the cluster
-	newest  map[string]uint64 // newest anchor of each member whose anchors are loaded
-	seen    map[string]uint64 // newest record here, by member
-	covered uint64            // the newest record that an anchor confirmed
-	cut     *Problem          // an invalid line, held back until the next line shows whether a crash explains it
-	file    string
-	line    int
+	records   uint64
+	first     uint64            // number of the first record
+	last      link              // the newest record; Seq 0: none yet
+	known     map[anchor]Hash   // the anchors stored in the cluster
+	newest    map[string]uint64 // newest anchor of each member whose anchors are loaded
+	seen      map[string]uint64 // newest record here, by member
+	covered   uint64            // the newest record that an anchor confirmed
+	truncated *Problem          // an invalid line, held back until the next line shows whether a crash explains it
+	file      string
+	line      int
 }
 
 type anchor struct {
@@ -142,22 +142,22 @@ func (v *Verifier) check(line []byte, complete bool) error {
 		l, ok = parseLine(line)
 	}
 	if !ok {
-		v.reportCut()
+		v.reportTruncated()
 		description := "not a valid record: the line was edited or inserted"
 		if !complete {
-			description = cutLine
+			description = truncatedLine
 		}
-		v.cut = &Problem{v.file, v.line, description}
+		v.truncated = &Problem{v.file, v.line, description}
 		return nil
 	}
 
 	// A crash can leave an incomplete line. The next record is then a start, and continues the chain.
-	cleanRestart := l.Event == eventStart && l.sound && v.follows(l)
-	if v.cut != nil && cleanRestart {
-		v.Notes = append(v.Notes, Problem{v.cut.File, v.cut.Line, "the line is truncated, as after a crash; no record is missing there"})
-		v.cut = nil
+	cleanRestart := l.Event == eventStart && l.hashValid && v.follows(l)
+	if v.truncated != nil && cleanRestart {
+		v.Notes = append(v.Notes, Problem{v.truncated.File, v.truncated.Line, "the line is truncated, as after a crash; no record is missing there"})
+		v.truncated = nil
 	}
-	v.reportCut()
+	v.reportTruncated()
 
 	if err := v.loadAnchors(l.Member); err != nil {
 		return err
@@ -172,12 +172,12 @@ func (v *Verifier) check(line []byte, complete bool) error {
 	return nil
 }
 
-// reportCut reports a cut line as a problem, if no crash explains it.
-func (v *Verifier) reportCut() {
-	if v.cut != nil && len(v.Problems) < maxProblems {
-		v.Problems = append(v.Problems, *v.cut)
+// reportTruncated reports a cut line as a problem, if no crash explains it.
+func (v *Verifier) reportTruncated() {
+	if v.truncated != nil && len(v.Problems) < maxProblems {
+		v.Problems = append(v.Problems, *v.truncated)
 	}
-	v.cut = nil
+	v.truncated = nil
 }
 
 func (v *Verifier) follows(l link) bool {
@@ -203,7 +203,7 @@ func (v *Verifier) compare(l link) {
 		v.problem("record %d does not follow from record %d, which was edited", l.Seq, v.last.Seq)
 	}
 
-	if !l.sound {
+	if !l.hashValid {
 		v.problem("record %d was edited: hash mismatch", l.Seq)
 		return
 	}
@@ -226,9 +226,9 @@ type Summary struct {
 
 // End checks how the files end. It must be called after the last Read.
 func (v *Verifier) End() Summary {
-	if c := v.cut; c != nil {
-		v.cut = nil
-		if v.last.Seq > 0 && c.What == cutLine {
+	if c := v.truncated; c != nil {
+		v.truncated = nil
+		if v.last.Seq > 0 && c.What == truncatedLine {
 			v.Notes = append(v.Notes, Problem{c.File, c.Line, "the last line is truncated, as after a crash or during a write"})
 		} else {
 			v.Problems = append(v.Problems, *c)

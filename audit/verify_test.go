@@ -14,8 +14,8 @@ import (
 
 // Each kind of tampering is detected, and reported with its position.
 func TestVerifier_findsChanges(t *testing.T) {
-	var m memory
-	_, lines := written(t, &m, "a", "b", "c", "d") // records 2 to 5, between start and stop
+	var m fakeAnchorStore
+	_, lines := writeLog(t, &m, "a", "b", "c", "d") // records 2 to 5, between start and stop
 	intact := strings.Join(lines, "") + "\n"
 
 	edit := func(i int, old, replacement string) string {
@@ -52,7 +52,7 @@ func TestVerifier_findsChanges(t *testing.T) {
 		"the last byte":     {intact[:len(intact)-3], "the log is truncated"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v, sum := verify(t, m.of, c.text)
+			v, sum := verify(t, m.anchorsOf, c.text)
 			switch {
 			case c.want == "" && len(v.Problems) > 0:
 				t.Errorf("found %v", v.Problems)
@@ -69,26 +69,26 @@ func TestVerifier_findsChanges(t *testing.T) {
 
 // A rewritten chain passes without the cluster's anchors, and fails with them.
 func TestVerifier_rewrittenChain(t *testing.T) {
-	var m memory
-	written(t, &m, "a", "b")
-	var forgedAnchors memory
-	_, forged := written(t, &forgedAnchors, "a", "x")
+	var m fakeAnchorStore
+	writeLog(t, &m, "a", "b")
+	var forgedAnchors fakeAnchorStore
+	_, forged := writeLog(t, &forgedAnchors, "a", "x")
 	text := strings.Join(forged, "") + "\n"
 
 	if v, _ := verify(t, nil, text); len(v.Problems) > 0 {
 		t.Errorf("without the cluster: %v", v.Problems)
 	}
 
-	v, _ := verify(t, m.of, text)
+	v, _ := verify(t, m.anchorsOf, text)
 	if got := fmt.Sprint(v.Problems); !strings.Contains(got, "record 4 does not match its anchor") {
 		t.Errorf("with the cluster: %v", got)
 	}
 
 	// Changing the member ID does not avoid detection.
-	text = resealed(t, strings.ReplaceAll(text, `"member":"abc"`, `"member":"abd"`))
+	text = rehash(t, strings.ReplaceAll(text, `"member":"abc"`, `"member":"abd"`))
 	v, _ = verify(t, func(member string) ([]Head, error) {
 		if member == "abc" {
-			return m.of(member)
+			return m.anchorsOf(member)
 		}
 		return nil, nil
 	}, text)
@@ -97,8 +97,8 @@ func TestVerifier_rewrittenChain(t *testing.T) {
 	}
 }
 
-// resealed recomputes the hash chain of edited lines.
-func resealed(t *testing.T, text string) string {
+// rehash recomputes the hash chain of edited lines.
+func rehash(t *testing.T, text string) string {
 	t.Helper()
 	var out strings.Builder
 	prev := Hash{}
@@ -116,7 +116,7 @@ func resealed(t *testing.T, text string) string {
 
 // A line can be checked by hand, as the documents say.
 func TestChain_hashIsOfTheLine(t *testing.T) {
-	_, lines := written(t, &memory{}, "a")
+	_, lines := writeLog(t, &fakeAnchorStore{}, "a")
 	body, suffix, _ := strings.Cut(lines[1], `,"hash":`)
 	sum := sha256.Sum256([]byte(body))
 	if want := `"` + hex.EncodeToString(sum[:]) + "\"}\n"; suffix != want {

@@ -31,7 +31,7 @@ func Authorize(v *View, id *Identity, method string, req any, leases Leases) err
 	switch {
 	case !ok:
 		return ErrPermissionDenied
-	case r.who == anybody:
+	case r.level == public:
 		return nil
 	case id == nil:
 		return ErrUserEmpty
@@ -39,21 +39,21 @@ func Authorize(v *View, id *Identity, method string, req any, leases Leases) err
 
 	u := v.User(id.User)
 	switch {
-	case u == nil && r.who == administrator:
+	case u == nil && r.level == rootOnly:
 		return ErrUserNotFound
-	case u == nil, id.lapsed(u):
+	case u == nil, id.staleCertificate(u):
 		return ErrPermissionDenied
 	case id.Revision < u.identity.Revision, id.stampedBefore(u):
 		return ErrOldRevision
 	case u.root:
 		return nil
-	case r.who == administrator && !r.delegatedTo(u):
+	case r.level == rootOnly && !r.delegatedTo(u):
 		return ErrPermissionDenied
-	case r.may == nil:
+	case r.check == nil:
 		return nil
 	}
 
-	if !r.may(access{view: v, user: u, leases: leases}, req) {
+	if !r.check(access{view: v, user: u, leases: leases}, req) {
 		return ErrPermissionDenied
 	}
 	return nil
@@ -73,12 +73,12 @@ func Reauthorize(v *View, id *Identity, method string, req any, leases Leases) e
 	}
 	u := v.User(id.User)
 	switch {
-	case u == nil, id.lapsed(u):
+	case u == nil, id.staleCertificate(u):
 		return ErrPermissionDenied
-	case id.Revision < u.credential:
+	case id.Revision < u.credentialRev:
 		return ErrInvalidToken
 	}
-	return Authorize(v, &u.holder, method, req, leases)
+	return Authorize(v, &u.certIdentity, method, req, leases)
 }
 
 // access is the input of a rule.
@@ -91,12 +91,12 @@ type access struct {
 	writable map[int64]struct{}
 }
 
-func (a access) reads(key, end []byte) bool  { return a.user.grant.read.contain(key, end) }
-func (a access) writes(key, end []byte) bool { return a.user.grant.write.contain(key, end) }
+func (a access) canRead(key, end []byte) bool  { return a.user.grant.read.contains(key, end) }
+func (a access) canWrite(key, end []byte) bool { return a.user.grant.write.contains(key, end) }
 
-// writesLease reports whether the user may write all keys attached to a lease. Attaching a key to a
+// canWriteLease reports whether the user may write all keys attached to a lease. Attaching a key to a
 // lease requires that, since the user could then delete the other keys by revoking the lease.
-func (a access) writesLease(id int64) bool {
+func (a access) canWriteLease(id int64) bool {
 	if id == 0 {
 		return true
 	}
@@ -106,7 +106,7 @@ func (a access) writesLease(id int64) bool {
 
 	ok := true
 	a.leases.EachLeaseKey(id, func(key []byte) bool {
-		ok = ok && a.writes(key, nil)
+		ok = ok && a.canWrite(key, nil)
 		return ok
 	})
 
@@ -116,26 +116,26 @@ func (a access) writesLease(id int64) bool {
 	return ok
 }
 
-func (a access) rangeOf(r *pb.RangeRequest) bool { return a.reads(r.GetKey(), r.GetRangeEnd()) }
+func (a access) canRange(r *pb.RangeRequest) bool { return a.canRead(r.GetKey(), r.GetRangeEnd()) }
 
-func (a access) put(r *pb.PutRequest) bool {
-	mayReadPrevious := !r.GetPrevKv() || a.reads(r.GetKey(), nil)
-	return mayReadPrevious && a.writes(r.GetKey(), nil) && a.writesLease(r.GetLease())
+func (a access) canPut(r *pb.PutRequest) bool {
+	mayReadPrevious := !r.GetPrevKv() || a.canRead(r.GetKey(), nil)
+	return mayReadPrevious && a.canWrite(r.GetKey(), nil) && a.canWriteLease(r.GetLease())
 }
 
-func (a access) deleteRange(r *pb.DeleteRangeRequest) bool {
-	return a.writes(r.GetKey(), r.GetRangeEnd()) && (!r.GetPrevKv() || a.reads(r.GetKey(), r.GetRangeEnd()))
+func (a access) canDeleteRange(r *pb.DeleteRangeRequest) bool {
+	return a.canWrite(r.GetKey(), r.GetRangeEnd()) && (!r.GetPrevKv() || a.canRead(r.GetKey(), r.GetRangeEnd()))
 }
 
-func (a access) txn(r *pb.TxnRequest) bool {
-	if attaches(r) {
+func (a access) canTxn(r *pb.TxnRequest) bool {
+	if attachesLease(r) {
 		a.writable = make(map[int64]struct{})
 	}
-	return a.branches(r)
+	return a.canRunBranches(r)
 }
 
-// attaches reports whether a transaction may attach a key to a lease.
-func attaches(r *pb.TxnRequest) bool {
+// attachesLease reports whether a transaction may attach a key to a lease.
+func attachesLease(r *pb.TxnRequest) bool {
 	// EachLease returns false only if it finds a lease to call the function with.
 	return !EachLease(r, func(int64) bool { return false })
 }
@@ -156,16 +156,16 @@ func EachLease(r *pb.TxnRequest, fn func(id int64) bool) bool {
 	return true
 }
 
-// branches checks both branches of a transaction, whichever will be taken.
-func (a access) branches(r *pb.TxnRequest) bool {
+// canRunBranches checks both branches of a transaction, whichever will be taken.
+func (a access) canRunBranches(r *pb.TxnRequest) bool {
 	for _, c := range r.GetCompare() {
-		if !a.reads(c.GetKey(), c.GetRangeEnd()) {
+		if !a.canRead(c.GetKey(), c.GetRangeEnd()) {
 			return false
 		}
 	}
 	for _, ops := range [2][]*pb.RequestOp{r.GetSuccess(), r.GetFailure()} {
 		for _, op := range ops {
-			if !a.op(op) {
+			if !a.canRunOp(op) {
 				return false
 			}
 		}
@@ -173,61 +173,61 @@ func (a access) branches(r *pb.TxnRequest) bool {
 	return true
 }
 
-func (a access) op(op *pb.RequestOp) bool {
+func (a access) canRunOp(op *pb.RequestOp) bool {
 	switch op := op.GetRequest().(type) {
 	case *pb.RequestOp_RequestRange:
-		return a.rangeOf(op.RequestRange)
+		return a.canRange(op.RequestRange)
 	case *pb.RequestOp_RequestPut:
-		return a.put(op.RequestPut)
+		return a.canPut(op.RequestPut)
 	case *pb.RequestOp_RequestDeleteRange:
-		return a.deleteRange(op.RequestDeleteRange)
+		return a.canDeleteRange(op.RequestDeleteRange)
 	case *pb.RequestOp_RequestTxn:
-		return a.branches(op.RequestTxn)
+		return a.canRunBranches(op.RequestTxn)
 	}
 	return false
 }
 
-func (a access) timeToLive(r *pb.LeaseTimeToLiveRequest) bool {
+func (a access) canTimeToLive(r *pb.LeaseTimeToLiveRequest) bool {
 	ok := true
 	if r.GetKeys() {
 		a.leases.EachLeaseKey(r.GetID(), func(key []byte) bool {
-			ok = ok && a.reads(key, nil)
+			ok = ok && a.canRead(key, nil)
 			return ok
 		})
 	}
 	return ok
 }
 
-func (a access) listLeases(*pb.LeaseLeasesRequest) bool {
+func (a access) canListLeases(*pb.LeaseLeasesRequest) bool {
 	ok := true
 	a.leases.EachAttachedKey(func(key []byte) bool {
-		ok = ok && a.reads(key, nil)
+		ok = ok && a.canRead(key, nil)
 		return ok
 	})
 	return ok
 }
 
-// prefixed is implemented by the requests of the services Lock and Election that write or read
+// namedRequest is implemented by the requests of the services Lock and Election that write or read
 // keys below a name.
-type prefixed interface{ GetName() []byte }
+type namedRequest interface{ GetName() []byte }
 
-// below returns the range of the keys that begin with name/.
-func below(name []byte) (key, end []byte) {
+// prefixRange returns the range of the keys that begin with name/.
+func prefixRange(name []byte) (key, end []byte) {
 	key = append(append(make([]byte, 0, len(name)+1), name...), '/')
 	end = append(append(make([]byte, 0, len(name)+1), name...), '/'+1)
 	return key, end
 }
 
-// observes reports whether the user may see who owns a name, which requires read permission on all keys
+// canObserve reports whether the user may see who owns a name, which requires read permission on all keys
 // below it.
-func (a access) observes(r prefixed) bool { return a.reads(below(r.GetName())) }
+func (a access) canObserve(r namedRequest) bool { return a.canRead(prefixRange(r.GetName())) }
 
-// queues reports whether the user may wait for a lock or an election. A waiter reads the keys
+// canAcquire reports whether the user may wait for a lock or an election. A waiter reads the keys
 // below the name, and writes one of its own, which it deletes when it gives up.
-func (a access) queues(r interface {
-	prefixed
+func (a access) canAcquire(r interface {
+	namedRequest
 	GetLease() int64
 }) bool {
-	key, end := below(r.GetName())
-	return a.reads(key, end) && a.writes(key, end) && a.writesLease(r.GetLease())
+	key, end := prefixRange(r.GetName())
+	return a.canRead(key, end) && a.canWrite(key, end) && a.canWriteLease(r.GetLease())
 }

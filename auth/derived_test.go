@@ -46,8 +46,8 @@ func checkDerived(t *testing.T, v *View) {
 	}
 }
 
-// writeTogether writes Changes in one transaction.
-func (b *fixture) writeTogether(list []*Changes) {
+// writeBatch writes Changes in one transaction.
+func (b *fixture) writeBatch(list []*Changes) {
 	must(b.t, b.db.Update(func(tx *bbolt.Tx) error {
 		for _, c := range list {
 			must(b.t, c.WriteUpTo(tx, list[len(list)-1]))
@@ -61,7 +61,7 @@ func TestView_derivedMatchesRecords(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
 	b := newFixture(t)
 	replica := newFixture(t)
-	model := &naive{roles: map[string][]*authpb.Permission{}, users: map[string][]string{Root: {Root}}}
+	model := &referenceModel{roles: map[string][]*authpb.Permission{}, users: map[string][]string{Root: {Root}}}
 	b.enable()
 	b.commit()
 
@@ -77,7 +77,7 @@ func TestView_derivedMatchesRecords(t *testing.T) {
 		}
 
 		// Persist the changes, and reload the store from the database.
-		b.writeTogether(pending)
+		b.writeBatch(pending)
 		want := dumpView(t, b.View())
 		b.Store = b.load()
 		if got := dumpView(t, b.View()); got != want {
@@ -98,10 +98,10 @@ func TestView_derivedMatchesRecords(t *testing.T) {
 func TestStore_changeDoesNotCopyUsers(t *testing.T) {
 	allocatedBytes := func(users int) uint64 {
 		b := newFixture(t)
-		b.role("shared")
+		b.addRole("shared")
 		add := func(name string) {
-			b.role(name, perm(both, name, ""))
-			b.user(name, name, "shared")
+			b.addRole(name, perm(readWrite, name, ""))
+			b.addUser(name, name, "shared")
 			b.Freeze()
 		}
 		for n := range users {
@@ -135,7 +135,7 @@ func TestRoleGrantPermission_order(t *testing.T) {
 	must(t, b.view.loadRole([]byte("r"), record))
 
 	for _, n := range rng.Perm(50) {
-		p := perm(both, fmt.Sprint(rng.IntN(10)), fmt.Sprint("end-", n))
+		p := perm(readWrite, fmt.Sprint(rng.IntN(10)), fmt.Sprint("end-", n))
 		must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: p}))
 		want = append(want, p)
 	}
@@ -149,11 +149,11 @@ func TestRoleGrantPermission_order(t *testing.T) {
 // Granting many permissions to one role must not rebuild or rewrite the role each time.
 func TestRoleGrantPermission_largeRole(t *testing.T) {
 	b := newFixture(t)
-	b.role("r")
-	b.user("alice", "r")
+	b.addRole("r")
+	b.addUser("alice", "r")
 	var pending []*Changes
 	grant := func() {
-		must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, fmt.Sprint("key-", len(pending)), "")}))
+		must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(readWrite, fmt.Sprint("key-", len(pending)), "")}))
 		_, changes := b.Freeze()
 		pending = append(pending, changes)
 	}
@@ -162,7 +162,7 @@ func TestRoleGrantPermission_largeRole(t *testing.T) {
 	}
 
 	// WriteUpTo skips the second version of the role, because the third supersedes it.
-	b.writeTogether(pending[:1])
+	b.writeBatch(pending[:1])
 	must(t, b.db.Update(func(tx *bbolt.Tx) error { return pending[1].WriteUpTo(tx, pending[2]) }))
 	if len(b.load().View().Role("r").Permissions()) != 1 {
 		t.Error("WriteUpTo wrote a superseded version of the role")

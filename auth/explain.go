@@ -38,12 +38,12 @@ func Explain(roles map[string][]*authpb.Permission, write bool, key, end []byte)
 	slices.SortFunc(candidates, func(a, b Reason) int { // the result does not depend on the map's order
 		return cmp.Or(cmp.Compare(string(a.Permission.GetKey()), string(b.Permission.GetKey())), cmp.Compare(a.Role, b.Role))
 	})
-	return cover(candidates, spanOf(key, end))
+	return minimalCover(candidates, spanOf(key, end))
 }
 
-// cover returns the fewest permissions that together cover a span, or the first key of an empty
+// minimalCover returns the fewest permissions that together cover a span, or the first key of an empty
 // one. It always picks the permission that reaches the farthest.
-func cover(candidates []Reason, s span) []Reason {
+func minimalCover(candidates []Reason, s span) []Reason {
 	var picked []Reason
 	for firstUncovered := s.lo; ; {
 		best := -1

@@ -30,9 +30,9 @@ func TestExplain_agreesWithTheDecision(t *testing.T) {
 		permits := func(perms []*authpb.Permission) bool {
 			g := grantOf(perms)
 			if write {
-				return g.write.contain([]byte(key), []byte(end))
+				return g.write.contains([]byte(key), []byte(end))
 			}
-			return g.read.contain([]byte(key), []byte(end))
+			return g.read.contains([]byte(key), []byte(end))
 		}
 
 		reasons := Explain(roles, write, []byte(key), []byte(end))

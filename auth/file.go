@@ -86,10 +86,10 @@ func (c *Changes) WriteUpTo(tx *bbolt.Tx, last *Changes) error {
 		if c.view.enabled {
 			enabled[0] = 1
 		}
-		errs = append(errs, put(keyEnabled, enabled), put(keyRevision, number(c.view.revision)), put(keyFloor, number(c.view.floor)))
+		errs = append(errs, put(keyEnabled, enabled), put(keyRevision, encodeUint64(c.view.revision)), put(keyFloor, encodeUint64(c.view.minRevision)))
 	}
 	if c.swept {
-		errs = append(errs, put(keySwept, number(uint64(c.view.swept))))
+		errs = append(errs, put(keySwept, encodeUint64(uint64(c.view.lastSweep))))
 	}
 
 	for name, u := range c.users {
@@ -118,23 +118,25 @@ func writeRecord(tx *bbolt.Tx, bucket, key []byte, exists bool, encode func() ([
 	return digest.Put(tx, bucket, key, value)
 }
 
-func number(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
+func encodeUint64(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
 func (u *User) encode() ([]byte, error) {
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(&authpb.User{
 		Name: []byte(u.name), Password: u.password, Roles: u.roles, Options: u.options,
 	})
-	b = protowire.AppendVarint(protowire.AppendTag(b, fieldChanged, protowire.VarintType), u.changed)
-	return protowire.AppendVarint(protowire.AppendTag(b, fieldCredential, protowire.VarintType), u.credential), err
+	b = protowire.AppendVarint(protowire.AppendTag(b, fieldChanged, protowire.VarintType), u.modRevision)
+	return protowire.AppendVarint(protowire.AppendTag(b, fieldCredential, protowire.VarintType), u.credentialRev), err
 }
 
 func (r *Role) encode() ([]byte, error) {
 	m := &authpb.Role{Name: []byte(r.name), KeyPermission: r.perms}
-	m.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, fieldChanged, protowire.VarintType), r.changed))
+	m.ProtoReflect().SetUnknown(protowire.AppendVarint(protowire.AppendTag(nil, fieldChanged, protowire.VarintType), r.modRevision))
 	if err := conclavepb.AddRights(m, r.privileges); err != nil {
 		return nil, err
 	}
 	return proto.MarshalOptions{Deterministic: true}.Marshal(m)
 }
 
-func (t *Token) encode() ([]byte, error) { return append(number(uint64(t.Deadline)), t.User...), nil }
+func (t *Token) encode() ([]byte, error) {
+	return append(encodeUint64(uint64(t.Deadline)), t.User...), nil
+}

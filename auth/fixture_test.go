@@ -50,7 +50,7 @@ var must = testkit.Must
 
 func hashed(password string) string { return base64.StdEncoding.EncodeToString([]byte(password)) }
 
-func (b *fixture) user(name string, roles ...string) {
+func (b *fixture) addUser(name string, roles ...string) {
 	b.t.Helper()
 	must(b.t, b.UserAdd(&pb.AuthUserAddRequest{Name: name, HashedPassword: hashed("pw")}))
 	for _, r := range roles {
@@ -58,7 +58,7 @@ func (b *fixture) user(name string, roles ...string) {
 	}
 }
 
-func (b *fixture) role(name string, perms ...*authpb.Permission) {
+func (b *fixture) addRole(name string, perms ...*authpb.Permission) {
 	b.t.Helper()
 	must(b.t, b.RoleAdd(&pb.AuthRoleAddRequest{Name: name}))
 	for _, p := range perms {
@@ -71,22 +71,22 @@ func perm(kind authpb.Permission_Type, key, end string) *authpb.Permission {
 }
 
 const (
-	read  = authpb.Permission_READ
-	write = authpb.Permission_WRITE
-	both  = authpb.Permission_READWRITE
+	read      = authpb.Permission_READ
+	write     = authpb.Permission_WRITE
+	readWrite = authpb.Permission_READWRITE
 )
 
 // enable creates the user root and enables authentication.
 func (b *fixture) enable() {
 	b.t.Helper()
-	b.user(Root, Root)
+	b.addUser(Root, Root)
 	must(b.t, b.Enable(nil))
 }
 
-// leased maps lease IDs to their keys, for Authorize.
-type leased map[int64][]string
+// fakeLeases maps lease IDs to their keys, for Authorize.
+type fakeLeases map[int64][]string
 
-func (l leased) EachLeaseKey(id int64, fn func([]byte) bool) {
+func (l fakeLeases) EachLeaseKey(id int64, fn func([]byte) bool) {
 	for _, k := range l[id] {
 		if !fn([]byte(k)) {
 			return
@@ -94,14 +94,14 @@ func (l leased) EachLeaseKey(id int64, fn func([]byte) bool) {
 	}
 }
 
-func (l leased) EachAttachedKey(fn func([]byte) bool) {
+func (l fakeLeases) EachAttachedKey(fn func([]byte) bool) {
 	for id := range l {
 		l.EachLeaseKey(id, fn)
 	}
 }
 
-// may authorizes a request from the named user against the current state.
-func (b *fixture) may(name, method string, req any, leases leased) error {
+// authorize authorizes a request from the named user against the current state.
+func (b *fixture) authorize(name, method string, req any, leases fakeLeases) error {
 	b.t.Helper()
 	return Authorize(b.Current(), b.Current().User(name).Identity(), method, req, leases)
 }

@@ -20,13 +20,13 @@ type Identity struct {
 	// credentials that the member knew when it checked the token.
 	Revision uint64
 
-	proof *proof // only from View.Certify
+	binding *certBinding // only from View.Certify
 }
 
-// proof ties a certificate to one user. The user may be deleted and added again while a request waits or a stream runs.
-type proof struct {
-	user  *User // when the request arrived; nil if there was none
-	names func() string
+// certBinding ties a certificate to one user. The user may be deleted and added again while a request waits or a stream runs.
+type certBinding struct {
+	user        *User // when the request arrived; nil if there was none
+	currentName func() string
 }
 
 // Certify returns the identity of a request whose certificate names a user. Call it on a View that was obtained before
@@ -34,15 +34,15 @@ type proof struct {
 func (v *View) Certify(name string, names func() string) *Identity {
 	certified := &struct { // one allocation
 		id Identity
-		p  proof
-	}{Identity{User: name, Revision: Certified}, proof{v.User(name), names}}
-	certified.id.proof = &certified.p
+		p  certBinding
+	}{Identity{User: name, Revision: Certified}, certBinding{v.User(name), names}}
+	certified.id.binding = &certified.p
 	return &certified.id
 }
 
-// lapsed reports whether id is from a certificate that does not identify u.
-func (id *Identity) lapsed(u *User) bool {
-	return id.proof != nil && u != id.proof.user && id.proof.names() != id.User
+// staleCertificate reports whether id is from a certificate that does not identify u.
+func (id *Identity) staleCertificate(u *User) bool {
+	return id.binding != nil && u != id.binding.user && id.binding.currentName() != id.User
 }
 
 // Stamp returns the Revision with which id goes into the log, where a certificate cannot be checked. For a certificate,
@@ -50,69 +50,69 @@ func (id *Identity) lapsed(u *User) bool {
 // Members below feature level 7 would allow it.
 func (v *View) Stamp(id *Identity) uint64 {
 	switch u := v.User(id.User); {
-	case id.proof == nil:
+	case id.binding == nil:
 		return id.Revision
-	case u == nil || id.lapsed(u):
+	case u == nil || id.staleCertificate(u):
 		return 0
 	default:
-		return Certified - u.credential
+		return Certified - u.credentialRev
 	}
 }
 
 // stampedBefore reports whether id has a Revision from Stamp that is older than u's Credential.
 func (id *Identity) stampedBefore(u *User) bool {
-	return id.Revision != Certified && Certified-id.Revision < u.credential
+	return id.Revision != Certified && Certified-id.Revision < u.credentialRev
 }
 
-type identityInContext struct{}
+type identityKey struct{}
 
 // NewContext returns ctx with the caller's identity, which must not be changed afterwards.
 func NewContext(ctx context.Context, id *Identity) context.Context {
-	return context.WithValue(ctx, identityInContext{}, id)
+	return context.WithValue(ctx, identityKey{}, id)
 }
 
 // FromContext returns the caller's identity, nil if the caller proved none.
 func FromContext(ctx context.Context) *Identity {
-	id, _ := ctx.Value(identityInContext{}).(*Identity)
+	id, _ := ctx.Value(identityKey{}).(*Identity)
 	return id
 }
 
-type memberInContext struct{}
+type memberKey struct{}
 
 // AsMember returns ctx for a member's own request, such as a health check. Such a request is always
 // authorized.
 func AsMember(ctx context.Context) context.Context {
-	return context.WithValue(ctx, memberInContext{}, true)
+	return context.WithValue(ctx, memberKey{}, true)
 }
 
 // IsMember reports whether ctx comes from AsMember.
 func IsMember(ctx context.Context) bool {
-	return ctx.Value(memberInContext{}) != nil
+	return ctx.Value(memberKey{}) != nil
 }
 
-type userRequiredInContext struct{}
+type userRequiredKey struct{}
 
 // WithUserRequired returns ctx for a caller who has no access while authentication is disabled, or while
 // identified returns false. Either can begin between the arrival of a request and its authorization.
 func WithUserRequired(ctx context.Context, identified func() bool) context.Context {
-	return context.WithValue(ctx, userRequiredInContext{}, identified)
+	return context.WithValue(ctx, userRequiredKey{}, identified)
 }
 
 // LacksUser reports whether ctx comes from WithUserRequired, and its caller now has no access.
 func LacksUser(ctx context.Context, v *View) bool {
-	identified, required := ctx.Value(userRequiredInContext{}).(func() bool)
+	identified, required := ctx.Value(userRequiredKey{}).(func() bool)
 	return required && (!v.enabled || !identified())
 }
 
-type sourceInContext struct{}
+type sourceKey struct{}
 
 // WithSource returns ctx with the source of a request. Any string that tells sources of logins apart will do.
 func WithSource(ctx context.Context, source string) context.Context {
-	return context.WithValue(ctx, sourceInContext{}, source)
+	return context.WithValue(ctx, sourceKey{}, source)
 }
 
 // SourceOf returns the source from WithSource, "" without one.
 func SourceOf(ctx context.Context) string {
-	source, _ := ctx.Value(sourceInContext{}).(string)
+	source, _ := ctx.Value(sourceKey{}).(string)
 	return source
 }

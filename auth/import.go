@@ -18,7 +18,7 @@ import (
 // keep their revision, and so their tokens. After an error nothing has changed.
 func (s *Store) Import(r *conclavepb.FollowUsers) error {
 	current := s.Current()
-	next := &View{enabled: r.GetEnabled(), revision: max(r.GetRevision(), current.revision), floor: current.floor}
+	next := &View{enabled: r.GetEnabled(), revision: max(r.GetRevision(), current.revision), minRevision: current.minRevision}
 
 	for _, value := range r.GetRoles() {
 		if err := next.importRecord(value, new(authpb.Role), next.loadRole); err != nil {
@@ -27,7 +27,7 @@ func (s *Store) Import(r *conclavepb.FollowUsers) error {
 	}
 	for name, role := range next.roles.All() {
 		if old := current.Role(name); old != nil && slices.EqualFunc(old.perms, role.perms, samePermission) && slices.Equal(old.privileges, role.privileges) {
-			role.changed = old.changed
+			role.modRevision = old.modRevision
 		}
 	}
 
@@ -38,9 +38,9 @@ func (s *Store) Import(r *conclavepb.FollowUsers) error {
 	}
 	for name, u := range next.users.All() {
 		if old := current.User(name); old != nil && old.HasPassword() == u.HasPassword() && bytes.Equal(old.password, u.password) {
-			u.credential = old.credential
+			u.credentialRev = old.credentialRev
 			if slices.Equal(old.roles, u.roles) {
-				u.changed = old.changed
+				u.modRevision = old.modRevision
 			}
 		}
 	}
@@ -66,13 +66,13 @@ func (v *View) importRecord(value []byte, m interface {
 func (s *Store) replace(next *View) {
 	current := s.Current()
 	if current.enabled && !next.enabled {
-		next.floor = next.revision
+		next.minRevision = next.revision
 		s.dropTokens(func(Token) bool { return true })
 	}
 
 	for name, old := range current.users.All() {
-		if u := next.User(name); u == nil || u.credential != old.credential {
-			s.dropUser(name)
+		if u := next.User(name); u == nil || u.credentialRev != old.credentialRev {
+			s.dropUserTokens(name)
 		}
 		if next.User(name) == nil {
 			s.openDraft()
@@ -89,7 +89,7 @@ func (s *Store) replace(next *View) {
 
 	d.enabled = next.enabled
 	d.revision = next.revision
-	d.floor = next.floor
+	d.minRevision = next.minRevision
 	d.users = next.users
 	d.roles = next.roles
 	d.usersOf = next.usersOf

@@ -9,9 +9,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// issue is the prefix of the privileges to issue certificates for others, such as "issue client app-*
+// issuePrefix is the prefix of the privileges to issue certificates for others, such as "issue client app-*
 // max 20" and "issue server *.example.com max 5".
-const issue = "issue "
+const issuePrefix = "issue "
 
 // maxQuota limits the number in such a privilege.
 const maxQuota = 10000
@@ -50,7 +50,7 @@ func quotaOf(right string) *conclavepb.Quota {
 
 // RightToIssue returns the privilege with this quota, such as "issue client app-* max 20".
 func RightToIssue(q *conclavepb.Quota) string {
-	return issue + q.GetProfile() + " " + q.GetNames() + " max " + strconv.Itoa(int(q.GetMax()))
+	return issuePrefix + q.GetProfile() + " " + q.GetNames() + " max " + strconv.Itoa(int(q.GetMax()))
 }
 
 // IsIssue reports whether a privilege allows issuing certificates for others.
@@ -73,8 +73,8 @@ func Covers(right string, r *conclavepb.IssueRequest) bool {
 	return sameProfile && q.Covers(r.GetCn()) && !slices.ContainsFunc(r.GetHosts(), uncovered)
 }
 
-// covering returns the quotas of a user that cover a certificate.
-func (u *User) covering(r *conclavepb.IssueRequest) (out []*conclavepb.Quota) {
+// matchingQuotas returns the quotas of a user that cover a certificate.
+func (u *User) matchingQuotas(r *conclavepb.IssueRequest) (out []*conclavepb.Quota) {
 	for _, right := range u.privileges {
 		if Covers(right, r) {
 			out = append(out, quotaOf(right))
@@ -89,20 +89,20 @@ func (u *User) covering(r *conclavepb.IssueRequest) (out []*conclavepb.Quota) {
 func (v *View) Quotas(user string, r *conclavepb.IssueRequest) ([]*conclavepb.Quota, error) {
 	u := v.User(user)
 	switch {
-	case !v.enabled, u != nil && (u.root || u.renews(r)):
+	case !v.enabled, u != nil && (u.root || u.canRenew(r)):
 		return nil, nil
-	case u == nil || !(access{view: v, user: u}).issues(r):
+	case u == nil || !(access{view: v, user: u}).canIssue(r):
 		return nil, ErrPermissionDenied
 	}
-	return u.covering(r), nil
+	return u.matchingQuotas(r), nil
 }
 
-// issues reports whether a user without the role root may issue a certificate.
-func (a access) issues(r *conclavepb.IssueRequest) bool {
-	if a.user.renews(r) {
+// canIssue reports whether a user without the role root may issue a certificate.
+func (a access) canIssue(r *conclavepb.IssueRequest) bool {
+	if a.user.canRenew(r) {
 		return true
 	}
-	if r.GetLifetimeSeconds() > maxLifetime || len(a.user.covering(r)) == 0 {
+	if r.GetLifetimeSeconds() > maxLifetime || len(a.user.matchingQuotas(r)) == 0 {
 		return false
 	}
 	return r.GetProfile() != "client" || a.view.mayIssueFor(a.view.User(r.GetCn()), a.user)

@@ -25,7 +25,7 @@ func TestIssue_spelling(t *testing.T) {
 }
 
 // The privilege to issue certificates does not cover root, or any user with more access than the caller.
-func TestIssue_whom(t *testing.T) {
+func TestIssue_allowedSubjects(t *testing.T) {
 	b := newFixture(t)
 	grant := func(role string, rights ...string) {
 		for _, right := range rights {
@@ -33,22 +33,22 @@ func TestIssue_whom(t *testing.T) {
 		}
 	}
 
-	b.role("ci", perm(both, "/app/", "/app0"))
+	b.addRole("ci", perm(readWrite, "/app/", "/app0"))
 	grant("ci", "issue client * max 20", "issue server *.example.com max 5")
-	b.role("app", perm(read, "/app/", "/app0"))
-	b.role("wide", perm(read, "/", "0"))
-	b.role("saves")
+	b.addRole("app", perm(read, "/app/", "/app0"))
+	b.addRole("wide", perm(read, "/", "0"))
+	b.addRole("saves")
 	grant("saves", Backup)
-	b.role("also")
+	b.addRole("also")
 	grant("also", "issue client * max 20")
 
-	b.user("ci", "ci")
-	b.user("app-1", "app")
-	b.user("idle")
-	b.user("operator", "wide")
-	b.user("saver", "saves")
-	b.user("other", "also")
-	b.user("admin", Root)
+	b.addUser("ci", "ci")
+	b.addUser("app-1", "app")
+	b.addUser("idle")
+	b.addUser("operator", "wide")
+	b.addUser("saver", "saves")
+	b.addUser("other", "also")
+	b.addUser("admin", Root)
 	b.enable()
 	b.commit()
 
@@ -72,7 +72,7 @@ func TestIssue_whom(t *testing.T) {
 		{&conclavepb.IssueRequest{Profile: "server", Cn: "web.example.org", Hosts: []string{"web.example.com"}}, false},
 		{&conclavepb.IssueRequest{Profile: "peer", Cn: "web.example.com", Hosts: []string{"web.example.com"}}, false},
 	} {
-		if err := b.may("ci", conclavepb.PKI_Issue_FullMethodName, c.r, nil); (err == nil) != c.may {
+		if err := b.authorize("ci", conclavepb.PKI_Issue_FullMethodName, c.r, nil); (err == nil) != c.may {
 			t.Errorf("%v: %v, want %t", c.r, err, c.may)
 		}
 		if quotas, err := b.Current().Quotas("ci", c.r); (err == nil) != c.may || (len(quotas) == 1) != c.may {
@@ -80,18 +80,18 @@ func TestIssue_whom(t *testing.T) {
 		}
 	}
 
-	if err := b.may("app-1", conclavepb.PKI_Issue_FullMethodName, &conclavepb.IssueRequest{Profile: "client", Cn: "idle"}, nil); err == nil {
+	if err := b.authorize("app-1", conclavepb.PKI_Issue_FullMethodName, &conclavepb.IssueRequest{Profile: "client", Cn: "idle"}, nil); err == nil {
 		t.Error("a user without the privilege may issue a certificate")
 	}
 }
 
 func TestIssue_rootHasNoQuota(t *testing.T) {
 	b := newFixture(t)
-	b.role("r")
+	b.addRole("r")
 	for _, right := range []string{Renew, "issue client alice max 1"} {
 		must(t, b.RoleGrantRight(&conclavepb.GrantRightRequest{Role: "r", Right: right}))
 	}
-	b.user("alice", "r")
+	b.addUser("alice", "r")
 
 	alice := &conclavepb.IssueRequest{Profile: "client", Cn: "alice"}
 	if got, err := b.Current().Quotas("alice", alice); got != nil || err != nil {

@@ -12,25 +12,25 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-func ofUser(name string) *conclavepb.LimitSubject {
+func userSubject(name string) *conclavepb.LimitSubject {
 	return &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_User{User: name}}
 }
 
-func ofRole(name string) *conclavepb.LimitSubject {
+func roleSubject(name string) *conclavepb.LimitSubject {
 	return &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Role{Role: name}}
 }
 
-func ofPrefix(prefix string) *conclavepb.LimitSubject {
+func prefixSubject(prefix string) *conclavepb.LimitSubject {
 	return &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Prefix{Prefix: []byte(prefix)}}
 }
 
 // Limits survive reopening the state file, and the deletion of their users and roles.
 func TestStore_limits(t *testing.T) {
 	b := newFixture(t)
-	b.role("apps")
-	b.user("alice")
+	b.addRole("apps")
+	b.addUser("alice")
 	before := b.Current().Revision()
-	for i, s := range []*conclavepb.LimitSubject{ofUser("alice"), ofUser("not a user yet"), ofRole("apps"), ofPrefix(""), ofPrefix("/jobs/"), ofUser("alice")} {
+	for i, s := range []*conclavepb.LimitSubject{userSubject("alice"), userSubject("not a user yet"), roleSubject("apps"), prefixSubject(""), prefixSubject("/jobs/"), userSubject("alice")} {
 		must(t, b.SetLimit(&conclavepb.Limit{Subject: s, Writes: uint64(i + 1)}))
 	}
 	b.commit()
@@ -58,12 +58,12 @@ func TestStore_limits(t *testing.T) {
 
 	must(t, b.UserDelete(&pb.AuthUserDeleteRequest{Name: "alice"}))
 	must(t, b.RoleDelete(&pb.AuthRoleDeleteRequest{Role: "apps"}))
-	must(t, b.RemoveLimit(&conclavepb.RemoveLimitRequest{Subject: ofPrefix("")}))
-	must(t, b.RemoveLimit(&conclavepb.RemoveLimitRequest{Subject: ofUser("not a user yet")}))
+	must(t, b.RemoveLimit(&conclavepb.RemoveLimitRequest{Subject: prefixSubject("")}))
+	must(t, b.RemoveLimit(&conclavepb.RemoveLimitRequest{Subject: userSubject("not a user yet")}))
 	b.commit()
 	check("after removals", `prefix "/jobs/" 5`, `each user with the role "apps" 3`, `user "alice" 6`)
 
-	for _, s := range []*conclavepb.LimitSubject{ofPrefix("/jobs/"), ofRole("apps"), ofUser("alice")} {
+	for _, s := range []*conclavepb.LimitSubject{prefixSubject("/jobs/"), roleSubject("apps"), userSubject("alice")} {
 		must(t, b.RemoveLimit(&conclavepb.RemoveLimitRequest{Subject: s}))
 	}
 	b.commit()
@@ -82,29 +82,29 @@ func TestStore_limitsRefused(t *testing.T) {
 	}{
 		{&conclavepb.Limit{}, ErrLimitEmpty},
 		{&conclavepb.Limit{Reads: 1}, ErrLimitEmpty},
-		{&conclavepb.Limit{Subject: ofUser("a")}, ErrLimitEmpty},
-		{&conclavepb.Limit{Subject: ofUser(""), Reads: 1}, ErrUserEmpty},
-		{&conclavepb.Limit{Subject: ofRole("none"), Reads: 1}, ErrRoleNotFound},
-		{&conclavepb.Limit{Subject: ofUser(long), Reads: 1}, ErrNameTooLong}, // too long for a key in the state file
-		{&conclavepb.Limit{Subject: ofPrefix(long), Reads: 1}, ErrNameTooLong},
-		{&conclavepb.Limit{Subject: ofPrefix(long[10:]), Reads: 1}, nil},
+		{&conclavepb.Limit{Subject: userSubject("a")}, ErrLimitEmpty},
+		{&conclavepb.Limit{Subject: userSubject(""), Reads: 1}, ErrUserEmpty},
+		{&conclavepb.Limit{Subject: roleSubject("none"), Reads: 1}, ErrRoleNotFound},
+		{&conclavepb.Limit{Subject: userSubject(long), Reads: 1}, ErrNameTooLong}, // too long for a key in the state file
+		{&conclavepb.Limit{Subject: prefixSubject(long), Reads: 1}, ErrNameTooLong},
+		{&conclavepb.Limit{Subject: prefixSubject(long[10:]), Reads: 1}, nil},
 	} {
 		if err := b.SetLimit(c.limit); !errors.Is(err, c.want) {
 			t.Errorf("limit %d: %v, want %v", i, err, c.want)
 		}
 	}
 
-	if err := b.RemoveLimit(&conclavepb.RemoveLimitRequest{Subject: ofUser("a")}); !errors.Is(err, ErrLimitNotFound) {
+	if err := b.RemoveLimit(&conclavepb.RemoveLimitRequest{Subject: userSubject("a")}); !errors.Is(err, ErrLimitNotFound) {
 		t.Errorf("removing an unknown limit: %v", err)
 	}
 
 	for n := range maxLimits - 1 {
-		must(t, b.SetLimit(&conclavepb.Limit{Subject: ofUser(fmt.Sprint(n)), Reads: 1}))
+		must(t, b.SetLimit(&conclavepb.Limit{Subject: userSubject(fmt.Sprint(n)), Reads: 1}))
 	}
-	if err := b.SetLimit(&conclavepb.Limit{Subject: ofUser("more"), Reads: 1}); !errors.Is(err, ErrTooManyLimits) {
+	if err := b.SetLimit(&conclavepb.Limit{Subject: userSubject("more"), Reads: 1}); !errors.Is(err, ErrTooManyLimits) {
 		t.Errorf("one too many: %v", err)
 	}
 
-	must(t, b.SetLimit(&conclavepb.Limit{Subject: ofUser("7"), Reads: 2}))
+	must(t, b.SetLimit(&conclavepb.Limit{Subject: userSubject("7"), Reads: 2}))
 	b.commit()
 }

@@ -23,8 +23,8 @@ func Open(tx *bbolt.Tx) (*Store, error) {
 			keep func(uint64)
 		}{
 			{keyRevision, func(n uint64) { v.revision = max(n, 1) }},
-			{keyFloor, func(n uint64) { v.floor = n }},
-			{keySwept, func(n uint64) { v.swept = int64(n) }},
+			{keyFloor, func(n uint64) { v.minRevision = n }},
+			{keySwept, func(n uint64) { v.lastSweep = int64(n) }},
 		} {
 			if raw := b.Get(n.key); len(raw) == 8 {
 				n.keep(binary.BigEndian.Uint64(raw))
@@ -65,11 +65,11 @@ func (v *View) loadRole(k, value []byte) error {
 	}
 
 	r := &Role{name: string(k), perms: m.GetKeyPermission(), grant: grantOf(m.GetKeyPermission())}
-	extra, err := ownFields(m.ProtoReflect().GetUnknown())
+	extra, err := parseExtraFields(m.ProtoReflect().GetUnknown())
 	if err != nil {
 		return err
 	}
-	r.changed = v.at(extra, fieldChanged)
+	r.modRevision = v.revisionField(extra, fieldChanged)
 	r.privileges, err = conclavepb.RightsOf(&m)
 	v.roles.Set(r.name, r)
 	return err
@@ -83,17 +83,17 @@ func (v *View) loadUser(k, value []byte) error {
 
 	u := &User{name: string(k), password: m.GetPassword(), roles: m.GetRoles(), options: m.GetOptions()}
 	slices.Sort(u.roles)
-	extra, err := ownFields(m.ProtoReflect().GetUnknown())
-	u.changed = v.at(extra, fieldChanged)
-	u.credential = v.at(extra, fieldCredential)
+	extra, err := parseExtraFields(m.ProtoReflect().GetUnknown())
+	u.modRevision = v.revisionField(extra, fieldChanged)
+	u.credentialRev = v.revisionField(extra, fieldCredential)
 	v.derive(u)
 	v.setUser(u)
 	return err
 }
 
-// at returns the revision in an additional field. A record from etcd lacks the field: its
+// revisionField returns the revision in an additional field. A record from etcd lacks the field: its
 // revision may be any up to the newest, which is returned.
-func (v *View) at(extra map[protowire.Number]uint64, field protowire.Number) uint64 {
+func (v *View) revisionField(extra map[protowire.Number]uint64, field protowire.Number) uint64 {
 	if n, ok := extra[field]; ok {
 		return n
 	}
@@ -116,8 +116,8 @@ func (s *Store) loadToken(k, value []byte) error {
 	return nil
 }
 
-// ownFields returns the additional fields of a record that are numbers.
-func ownFields(unknown []byte) (map[protowire.Number]uint64, error) {
+// parseExtraFields returns the additional fields of a record that are numbers.
+func parseExtraFields(unknown []byte) (map[protowire.Number]uint64, error) {
 	fields := make(map[protowire.Number]uint64)
 	for b := unknown; len(b) > 0; {
 		field, kind, n := protowire.ConsumeTag(b)

@@ -11,14 +11,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// naive is a reference model. It keeps users, roles and permissions in lists, and checks every
+// referenceModel is a reference model. It keeps users, roles and permissions in lists, and checks every
 // permission at every range boundary.
-type naive struct {
+type referenceModel struct {
 	roles map[string][]*authpb.Permission
 	users map[string][]string
 }
 
-func (n *naive) permits(user string, want authpb.Permission_Type, key, end string) bool {
+func (n *referenceModel) permits(user string, want authpb.Permission_Type, key, end string) bool {
 	if slices.Contains(n.users[user], Root) {
 		return true
 	}
@@ -28,7 +28,7 @@ func (n *naive) permits(user string, want authpb.Permission_Type, key, end strin
 	var perms []*authpb.Permission
 	for _, role := range n.users[user] {
 		for _, p := range n.roles[role] {
-			if p.PermType != want && p.PermType != both {
+			if p.PermType != want && p.PermType != readWrite {
 				continue
 			}
 			perms = append(perms, p)
@@ -45,7 +45,7 @@ func (n *naive) permits(user string, want authpb.Permission_Type, key, end strin
 	}
 
 	for _, at := range points {
-		if !slices.ContainsFunc(perms, func(p *authpb.Permission) bool { return holds(p, at) }) {
+		if !slices.ContainsFunc(perms, func(p *authpb.Permission) bool { return containsKey(p, at) }) {
 			return false
 		}
 	}
@@ -54,7 +54,7 @@ func (n *naive) permits(user string, want authpb.Permission_Type, key, end strin
 	return !open || slices.ContainsFunc(perms, func(p *authpb.Permission) bool { return string(p.RangeEnd) == openEnd })
 }
 
-func holds(p *authpb.Permission, key string) bool {
+func containsKey(p *authpb.Permission, key string) bool {
 	switch string(p.RangeEnd) {
 	case "":
 		return key == string(p.Key)
@@ -90,7 +90,7 @@ func pick(rng *rand.Rand, prefix string, n int) string {
 }
 
 // change applies one random change to the model and the store. Both must accept it, or both reject it.
-func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {
+func (n *referenceModel) change(t *testing.T, rng *rand.Rand, s *Store) {
 	user := pick(rng, "u", 6)
 	role := pick(rng, "r", 5)
 	_, isRole := n.roles[role]
@@ -169,7 +169,7 @@ func (n *naive) change(t *testing.T, rng *rand.Rand, s *Store) {
 
 // decide authorizes one random request, compares the result with the model's, and reports whether it
 // was allowed.
-func (n *naive) decide(t *testing.T, rng *rand.Rand, v *View) bool {
+func (n *referenceModel) decide(t *testing.T, rng *rand.Rand, v *View) bool {
 	user := pick(rng, "u", 6)
 	key, end := randomRange(rng)
 	prev := rng.IntN(4) == 0
@@ -198,7 +198,7 @@ func (n *naive) decide(t *testing.T, rng *rand.Rand, v *View) bool {
 
 	_, exists := n.users[user]
 	id := &Identity{User: user, Revision: v.Revision()}
-	err := Authorize(v, id, method, req, leased{})
+	err := Authorize(v, id, method, req, fakeLeases{})
 	if (err == nil) != (want && exists) || (err != nil && !errors.Is(err, ErrPermissionDenied)) {
 		t.Fatalf("%s of %s with roles %v on [%q, %q): %v, the model says %t\nroles: %v", method, user, n.users[user], key, end, err, want, n.roles)
 	}
@@ -208,7 +208,7 @@ func (n *naive) decide(t *testing.T, rng *rand.Rand, v *View) bool {
 // dumpView returns the contents of a View as text.
 func dumpView(t *testing.T, v *View) string {
 	t.Helper()
-	text := fmt.Sprintln(v.enabled, v.revision, v.floor, v.swept, v.Tokens())
+	text := fmt.Sprintln(v.enabled, v.revision, v.minRevision, v.lastSweep, v.Tokens())
 	for _, name := range v.Users() {
 		u := v.User(name)
 		enc, err := u.encode()
@@ -236,7 +236,7 @@ func TestAuthorize_model(t *testing.T) {
 	const rounds = 50
 	for range rounds {
 		b := newFixture(t)
-		n := &naive{roles: make(map[string][]*authpb.Permission), users: make(map[string][]string)}
+		n := &referenceModel{roles: make(map[string][]*authpb.Permission), users: make(map[string][]string)}
 		b.enable()
 		n.users[Root] = []string{Root}
 
@@ -271,16 +271,16 @@ func TestAuthorize_model(t *testing.T) {
 }
 
 // A published View is not affected by later changes.
-func TestView_staysAsItIs(t *testing.T) {
+func TestView_immutable(t *testing.T) {
 	b := newFixture(t)
-	b.role("r", perm(both, "a", "b"))
-	b.user("alice", "r")
+	b.addRole("r", perm(readWrite, "a", "b"))
+	b.addUser("alice", "r")
 	b.enable()
 	must(t, b.IssueToken(TokenHash{1}, Token{User: "alice", Deadline: 5}, b.Current().User("alice").Credential(), 1))
 	b.commit()
 	v := b.View()
 
-	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, "c", "d")}))
+	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(readWrite, "c", "d")}))
 	must(t, b.RoleRevokePermission(&pb.AuthRoleRevokePermissionRequest{Role: "r", Key: []byte("a"), RangeEnd: []byte("b")}))
 	must(t, b.UserDelete(&pb.AuthUserDeleteRequest{Name: "alice"}))
 	must(t, b.Disable(nil))
@@ -290,10 +290,10 @@ func TestView_staysAsItIs(t *testing.T) {
 		t.Errorf("the view changed: %+v", v)
 	}
 	id := v.User("alice").Identity()
-	if err := Authorize(v, id, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: []byte("aa")}, leased{}); err != nil {
+	if err := Authorize(v, id, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: []byte("aa")}, fakeLeases{}); err != nil {
 		t.Error(err)
 	}
-	if err := Authorize(v, id, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: []byte("c")}, leased{}); !errors.Is(err, ErrPermissionDenied) {
+	if err := Authorize(v, id, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: []byte("c")}, fakeLeases{}); !errors.Is(err, ErrPermissionDenied) {
 		t.Error(err)
 	}
 }

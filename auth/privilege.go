@@ -21,8 +21,8 @@ const maxLifetime = 90 * 24 * 60 * 60
 // role can also have privileges to issue certificates for others (see RightToIssue).
 var Rights = []string{Backup, Renew}
 
-// renews reports whether the privilege Renew allows a user this certificate.
-func (u *User) renews(r *conclavepb.IssueRequest) bool {
+// canRenew reports whether the privilege Renew allows a user this certificate.
+func (u *User) canRenew(r *conclavepb.IssueRequest) bool {
 	ownCertificate := r.GetProfile() == "client" && r.GetCn() == u.name
 	return ownCertificate && slices.Contains(u.privileges, Renew) && r.GetLifetimeSeconds() <= maxLifetime
 }
@@ -66,6 +66,6 @@ func (s *Store) setPrivileges(role *Role, rights []string) {
 	slices.Sort(rights)
 	next := *role
 	next.privileges = slices.Compact(rights)
-	next.changed = s.advance().revision
+	next.modRevision = s.bumpRevision().revision
 	s.putRole(&next)
 }

@@ -17,19 +17,19 @@ import (
 // a field that etcd ignores.
 func TestRight_backup(t *testing.T) {
 	b := newFixture(t)
-	b.role("backup") // the role's name grants nothing
-	b.role("r", perm(read, "a", ""))
+	b.addRole("backup") // the role's name grants nothing
+	b.addRole("r", perm(read, "a", ""))
 	must(t, b.RoleGrantRight(&conclavepb.GrantRightRequest{Role: "r", Right: Backup}))
-	b.user("named", "backup")
-	b.user("saver", "r")
+	b.addUser("named", "backup")
+	b.addUser("saver", "r")
 	b.enable()
 	b.commit()
 	b.Store = b.load()
 
 	// The privilege changes the decision for the two backup methods, and for no other.
 	for method := range rules {
-		errWithout := b.may("named", method, nil, nil)
-		errWith := b.may("saver", method, nil, nil)
+		errWithout := b.authorize("named", method, nil, nil)
+		errWith := b.authorize("saver", method, nil, nil)
 		if isBackup := method == pb.Maintenance_Snapshot_FullMethodName || method == conclavepb.Backups_Take_FullMethodName; isBackup != ((errWithout == nil) != (errWith == nil)) {
 			t.Errorf("%s: %v, with the privilege %v", method, errWithout, errWith)
 		}
@@ -59,13 +59,13 @@ func TestRight_backup(t *testing.T) {
 	if err := snapshot(); !errors.Is(err, ErrOldRevision) {
 		t.Errorf("with an identity from before the role was revoked: %v", err)
 	}
-	if err := b.may("saver", pb.Maintenance_Snapshot_FullMethodName, nil, nil); !errors.Is(err, ErrPermissionDenied) {
+	if err := b.authorize("saver", pb.Maintenance_Snapshot_FullMethodName, nil, nil); !errors.Is(err, ErrPermissionDenied) {
 		t.Errorf("without the role: %v", err)
 	}
 
 	must(t, b.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: "saver", Role: "r"}))
 	must(t, b.RoleRevokeRight(&conclavepb.RevokeRightRequest{Role: "r", Right: Backup}))
-	if err := b.may("saver", pb.Maintenance_Snapshot_FullMethodName, nil, nil); !errors.Is(err, ErrPermissionDenied) {
+	if err := b.authorize("saver", pb.Maintenance_Snapshot_FullMethodName, nil, nil); !errors.Is(err, ErrPermissionDenied) {
 		t.Errorf("without the privilege: %v", err)
 	}
 
@@ -83,11 +83,11 @@ func TestRight_backup(t *testing.T) {
 // The renew privilege lets a user obtain certificates for their own name, with at most the default lifetime.
 func TestRight_renew(t *testing.T) {
 	b := newFixture(t)
-	b.role("r")
+	b.addRole("r")
 	must(t, b.RoleGrantRight(&conclavepb.GrantRightRequest{Role: "r", Right: Renew}))
-	b.user("alice", "r")
-	b.role("none")
-	b.user("bob", "none")
+	b.addUser("alice", "r")
+	b.addRole("none")
+	b.addUser("bob", "none")
 	b.enable()
 	b.commit()
 
@@ -104,7 +104,7 @@ func TestRight_renew(t *testing.T) {
 		{"bob", &conclavepb.IssueRequest{Profile: "client", Cn: "bob"}, false},
 		{Root, &conclavepb.IssueRequest{Profile: "server", Cn: "web"}, true},
 	} {
-		if err := b.may(c.user, conclavepb.PKI_Issue_FullMethodName, c.r, nil); (err == nil) != c.may {
+		if err := b.authorize(c.user, conclavepb.PKI_Issue_FullMethodName, c.r, nil); (err == nil) != c.may {
 			t.Errorf("%s, %v: %v, want %t", c.user, c.r, err, c.may)
 		}
 	}

@@ -49,8 +49,8 @@ func merge(spans []span) ranges {
 	return slices.Clip(out)
 }
 
-// with returns r with more spans, and leaves r unchanged. It merges only those that overlap or touch a new one.
-func (r ranges) with(more ranges) ranges {
+// union returns r with more spans, and leaves r unchanged. It merges only those that overlap or touch a new one.
+func (r ranges) union(more ranges) ranges {
 	for _, s := range more {
 		from := sort.Search(len(r), func(i int) bool { return r[i].hi == "" || r[i].hi >= s.lo })
 		to := sort.Search(len(r), func(i int) bool { return s.hi != "" && r[i].lo > s.hi })
@@ -59,9 +59,9 @@ func (r ranges) with(more ranges) ranges {
 	return r
 }
 
-// contain reports whether one of the spans contains all keys of a range. For a range without keys
+// contains reports whether one of the spans contains all keys of a range. For a range without keys
 // it checks key.
-func (r ranges) contain(key, end []byte) bool {
+func (r ranges) contains(key, end []byte) bool {
 	left, right := 0, len(r) // binary search for the first span that starts after key
 	for left < right {
 		if mid := int(uint(left+right) >> 1); r[mid].lo <= string(key) {
@@ -86,11 +86,11 @@ func (r ranges) contain(key, end []byte) bool {
 	return string(end) != openEnd && string(end) <= hi
 }
 
-// include reports whether r contains all keys of other.
-func (r ranges) include(other ranges) bool {
+// includes reports whether r contains all keys of other.
+func (r ranges) includes(other ranges) bool {
 	for _, s := range other {
 		end := cmp.Or(s.hi, openEnd)
-		if !r.contain([]byte(s.lo), []byte(end)) {
+		if !r.contains([]byte(s.lo), []byte(end)) {
 			return false
 		}
 	}
@@ -102,17 +102,17 @@ type grant struct{ read, write ranges }
 
 // includes reports whether g allows everything that other does.
 func (g grant) includes(other grant) bool {
-	return g.read.include(other.read) && g.write.include(other.write)
+	return g.read.includes(other.read) && g.write.includes(other.write)
 }
 
 // with returns g with one more permission.
 func (g grant) with(p *authpb.Permission) grant {
 	more := grantOf([]*authpb.Permission{p})
-	read := g.read.with(more.read)
+	read := g.read.union(more.read)
 	if slices.Equal(more.read, more.write) && slices.Equal(g.read, g.write) { // the usual case needs only one copy
 		return grant{read, read}
 	}
-	return grant{read, g.write.with(more.write)}
+	return grant{read, g.write.union(more.write)}
 }
 
 // grantOf merges permissions. It ignores those of an unknown type.
@@ -133,8 +133,8 @@ func grantOf(perms []*authpb.Permission) grant {
 	return grant{merge(read), merge(write)}
 }
 
-// join merges the grants of several roles. A single one is returned as it is, not copied.
-func join(grants []grant) grant {
+// mergeGrants merges the grants of several roles. A single one is returned as it is, not copied.
+func mergeGrants(grants []grant) grant {
 	if len(grants) == 1 {
 		return grants[0]
 	}

@@ -51,7 +51,7 @@ func FuzzRanges_model(tf *testing.F) {
 
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r := reader(data)
-		n := naive{roles: map[string][]*authpb.Permission{"r": nil}, users: map[string][]string{"u": {"r"}}}
+		n := referenceModel{roles: map[string][]*authpb.Permission{"r": nil}, users: map[string][]string{"u": {"r"}}}
 		var perms []*authpb.Permission
 		for range r.byte() % 8 {
 			p := &authpb.Permission{Key: r.bytes(), RangeEnd: r.bytes(), PermType: authpb.Permission_Type(r.byte() % 3)}
@@ -65,7 +65,7 @@ func FuzzRanges_model(tf *testing.F) {
 		key, end := r.bytes(), r.bytes()
 		for permType, merged := range map[authpb.Permission_Type]ranges{read: g.read, write: g.write} {
 			permitted := n.permits("u", permType, string(key), string(end))
-			if got := merged.contain(key, end); got != permitted {
+			if got := merged.contains(key, end); got != permitted {
 				t.Errorf("%v of [%q, %q) with %v: %t", permType, key, end, perms, got)
 			}
 			if explained := Explain(n.roles, permType == write, key, end) != nil; explained != permitted {

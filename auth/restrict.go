@@ -16,7 +16,7 @@ func (s *Store) Restrict(later *View) (changes []string) {
 	current := s.Current()
 	note := func(format string, args ...any) { changes = append(changes, fmt.Sprintf(format, args...)) }
 	revision := max(current.revision, later.revision) + 1
-	next := &View{enabled: current.enabled || later.enabled, revision: revision, floor: revision}
+	next := &View{enabled: current.enabled || later.enabled, revision: revision, minRevision: revision}
 	if next.enabled && !current.enabled {
 		note("authentication stays enabled")
 	}
@@ -25,7 +25,7 @@ func (s *Store) Restrict(later *View) (changes []string) {
 		if later.Role(name) == nil {
 			note("role %q stays deleted", name)
 		} else {
-			next.roles.Set(name, current.Role(name).within(later.Role(name), note))
+			next.roles.Set(name, current.Role(name).restrictTo(later.Role(name), note))
 		}
 	}
 
@@ -78,7 +78,7 @@ func (v *View) Succeeds(earlier *View) error {
 	}
 	for _, name := range earlier.Users() {
 		old := earlier.User(name)
-		if u := v.User(name); u != nil && u.credential <= old.credential && !bytes.Equal(u.password, old.password) {
+		if u := v.User(name); u != nil && u.credentialRev <= old.credentialRev && !bytes.Equal(u.password, old.password) {
 			return fmt.Errorf("it lacks the new password of user %q", name)
 		}
 	}
@@ -91,13 +91,13 @@ func (v *View) Succeeds(earlier *View) error {
 // a role since the first restore.
 func (v *View) AddsNothingTo(earlier *View) bool {
 	newlyEnabled := v.enabled && !earlier.enabled
-	return v.revision == earlier.revision && v.floor == v.revision && !newlyEnabled
+	return v.revision == earlier.revision && v.minRevision == v.revision && !newlyEnabled
 }
 
-// within returns r without the permissions and privileges that a later version of it lacks. Where
+// restrictTo returns r without the permissions and privileges that a later version of it lacks. Where
 // one was narrowed, the narrower one takes its place.
-func (r *Role) within(later *Role, note func(string, ...any)) *Role {
-	next := &Role{name: r.name, changed: later.changed}
+func (r *Role) restrictTo(later *Role, note func(string, ...any)) *Role {
+	next := &Role{name: r.name, modRevision: later.modRevision}
 	for _, p := range r.perms {
 		if later.grant.allows(p) {
 			next.perms = append(next.perms, p)

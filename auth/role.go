@@ -18,7 +18,7 @@ func (s *Store) RoleAdd(r *pb.AuthRoleAddRequest) error {
 	if s.Current().Role(r.GetName()) != nil {
 		return ErrRoleExists
 	}
-	s.advance()
+	s.bumpRevision()
 	s.putRole(&Role{name: r.GetName()}) // changes no user's permissions
 	return nil
 }
@@ -33,7 +33,7 @@ func (s *Store) RoleDelete(r *pb.AuthRoleDeleteRequest) error {
 	case v.Role(r.GetRole()) == nil:
 		return ErrRoleNotFound
 	}
-	d := s.advance()
+	d := s.bumpRevision()
 	d.roles.Delete(r.GetRole())
 	s.changes.roles[r.GetRole()] = nil
 	for name := range d.usersOf.Get(r.GetRole()).All() {
@@ -68,7 +68,7 @@ func (s *Store) RoleGrantPermission(r *pb.AuthRoleGrantPermissionRequest) error 
 		next.insert(perm)
 	}
 
-	next.changed = s.advance().revision
+	next.modRevision = s.bumpRevision().revision
 	s.putRole(&next)
 	return nil
 }
@@ -99,7 +99,7 @@ func (s *Store) RoleRevokePermission(r *pb.AuthRoleRevokePermissionRequest) erro
 		return ErrPermissionNotGranted
 	}
 	next.grant = grantOf(next.perms)
-	next.changed = s.advance().revision
+	next.modRevision = s.bumpRevision().revision
 	s.putRole(&next)
 	return nil
 }

@@ -13,7 +13,7 @@ func BenchmarkRoleGrantPermission(b *testing.B) {
 		s := new(View).Fork()
 		must(b, s.RoleAdd(&pb.AuthRoleAddRequest{Name: "r"}))
 		for n := range 3000 {
-			p := perm(both, fmt.Sprintf("tenants/%d/", n), fmt.Sprintf("tenants/%d0", n))
+			p := perm(readWrite, fmt.Sprintf("tenants/%d/", n), fmt.Sprintf("tenants/%d0", n))
 			must(b, s.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: p}))
 			s.Freeze()
 		}

@@ -33,8 +33,8 @@ func TestRules_everyMethodHasOne(t *testing.T) {
 	}
 
 	for method, r := range rules {
-		unreachableCheck := r.may != nil && r.who != user && r.privilege == "" && !r.anyPrivilege
-		if r.who == 0 || unreachableCheck {
+		unreachableCheck := r.check != nil && r.level != anyUser && r.privilege == "" && !r.anyPrivilege
+		if r.level == 0 || unreachableCheck {
 			t.Errorf("%s: %+v", method, r)
 		}
 	}
@@ -60,13 +60,13 @@ func nested(t *pb.TxnRequest) *pb.RequestOp {
 // b/ and all keys from zz on.
 func TestRules_matrix(t *testing.T) {
 	b := newFixture(t)
-	b.role("mixed", perm(read, "r/", "r0"), perm(write, "w/", "w0"), perm(both, "b/", "b0"), perm(both, "zz", openEnd), perm(both, "one", ""))
-	b.role("other")
-	b.user("u", "mixed")
-	b.user("nothing")
+	b.addRole("mixed", perm(read, "r/", "r0"), perm(write, "w/", "w0"), perm(readWrite, "b/", "b0"), perm(readWrite, "zz", openEnd), perm(readWrite, "one", ""))
+	b.addRole("other")
+	b.addUser("u", "mixed")
+	b.addUser("nothing")
 	b.enable()
 
-	leases := leased{1: {"b/1", "w/1"}, 2: {"b/1", "r/1"}, 4: {}}
+	leases := fakeLeases{1: {"b/1", "w/1"}, 2: {"b/1", "r/1"}, 4: {}}
 	k := func(s string) []byte { return []byte(s) }
 	for _, c := range []struct {
 		method string
@@ -129,14 +129,14 @@ func TestRules_matrix(t *testing.T) {
 		{pb.Auth_RoleGet_FullMethodName, &pb.AuthRoleGetRequest{Role: "mixed"}, true},
 		{pb.Auth_RoleGet_FullMethodName, &pb.AuthRoleGetRequest{Role: "other"}, false},
 		{pb.Auth_UserChangePassword_FullMethodName, &pb.AuthUserChangePasswordRequest{Name: "u"}, false},
-		{"/v3lockpb.Lock/Lock", named{name: k("b"), lease: 1}, true},
-		{"/v3lockpb.Lock/Lock", named{name: k("b"), lease: 2}, false},
-		{"/v3lockpb.Lock/Lock", named{name: k("r")}, false},
-		{"/v3lockpb.Lock/Unlock", named{key: k("b/1")}, true},
-		{"/v3lockpb.Lock/Unlock", named{key: k("r/1")}, false},
-		{"/v3electionpb.Election/Campaign", named{name: k("w")}, false},
-		{"/v3electionpb.Election/Leader", named{name: k("r")}, true},
-		{"/v3electionpb.Election/Observe", named{name: k("w")}, false},
+		{"/v3lockpb.Lock/Lock", lockRequest{name: k("b"), lease: 1}, true},
+		{"/v3lockpb.Lock/Lock", lockRequest{name: k("b"), lease: 2}, false},
+		{"/v3lockpb.Lock/Lock", lockRequest{name: k("r")}, false},
+		{"/v3lockpb.Lock/Unlock", lockRequest{key: k("b/1")}, true},
+		{"/v3lockpb.Lock/Unlock", lockRequest{key: k("r/1")}, false},
+		{"/v3electionpb.Election/Campaign", lockRequest{name: k("w")}, false},
+		{"/v3electionpb.Election/Leader", lockRequest{name: k("r")}, true},
+		{"/v3electionpb.Election/Observe", lockRequest{name: k("w")}, false},
 		{"/conclave.pki.v1.PKI/Issue", nil, false},
 		{"/conclave.pki.v1.PKI/Revoke", nil, false},
 		{"/conclave.pki.v1.PKI/List", nil, false},
@@ -153,10 +153,10 @@ func TestRules_matrix(t *testing.T) {
 		{"/conclave.pki.v1.PKI/RevokeJoinToken", nil, false},
 		{"/some.Other/Method", nil, false},
 	} {
-		if err := b.may("u", c.method, c.req, leases); (err == nil) != c.may || (err != nil && !errors.Is(err, ErrPermissionDenied)) {
+		if err := b.authorize("u", c.method, c.req, leases); (err == nil) != c.may || (err != nil && !errors.Is(err, ErrPermissionDenied)) {
 			t.Errorf("%s %+v: %v, want %t", c.method, c.req, err, c.may)
 		}
-		if err := b.may(Root, c.method, c.req, leases); err != nil && c.method != "/some.Other/Method" {
+		if err := b.authorize(Root, c.method, c.req, leases); err != nil && c.method != "/some.Other/Method" {
 			t.Errorf("root, %s: %v", c.method, err)
 		}
 
@@ -175,30 +175,30 @@ func TestRules_matrix(t *testing.T) {
 	}
 }
 
-// named is a request of the services Lock and Election.
-type named struct {
+// lockRequest is a request of the services Lock and Election.
+type lockRequest struct {
 	name, key []byte
 	lease     int64
 }
 
-func (n named) GetName() []byte { return n.name }
-func (n named) GetKey() []byte  { return n.key }
-func (n named) GetLease() int64 { return n.lease }
+func (n lockRequest) GetName() []byte { return n.name }
+func (n lockRequest) GetKey() []byte  { return n.key }
+func (n lockRequest) GetLease() int64 { return n.lease }
 
 // BenchmarkAuthorize_put measures a complete authorization, with a role of 1,000 ranges.
 func BenchmarkAuthorize_put(b *testing.B) {
 	f := newFixture(b)
-	f.role("r")
+	f.addRole("r")
 	for i := range 1000 {
-		must(b, f.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, fmt.Sprintf("/app/%04d/", i), fmt.Sprintf("/app/%04d0", i))}))
+		must(b, f.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(readWrite, fmt.Sprintf("/app/%04d/", i), fmt.Sprintf("/app/%04d0", i))}))
 	}
-	f.user("u", "r")
+	f.addUser("u", "r")
 	f.enable()
 
 	v := f.Current()
 	id := v.User("u").Identity()
 	put := &pb.PutRequest{Key: []byte("/app/0567/key")}
-	var leases Leases = leased{}
+	var leases Leases = fakeLeases{}
 
 	b.ReportAllocs()
 	for b.Loop() {
@@ -211,15 +211,15 @@ func BenchmarkAuthorize_put(b *testing.B) {
 // BenchmarkStore_grant adds a range to a role that has 1,000 ranges and 100 users.
 func BenchmarkStore_grant(b *testing.B) {
 	f := newFixture(b)
-	f.role("r")
+	f.addRole("r")
 	for i := range 1000 {
-		must(b, f.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, fmt.Sprintf("/app/%04d/", i), fmt.Sprintf("/app/%04d0", i))}))
+		must(b, f.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(readWrite, fmt.Sprintf("/app/%04d/", i), fmt.Sprintf("/app/%04d0", i))}))
 	}
 	for i := range 100 {
-		f.user(fmt.Sprintf("u%d", i), "r")
+		f.addUser(fmt.Sprintf("u%d", i), "r")
 	}
 	for b.Loop() {
-		must(b, f.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, "/x", "")}))
+		must(b, f.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(readWrite, "/x", "")}))
 		f.Freeze()
 	}
 }
@@ -227,8 +227,8 @@ func BenchmarkStore_grant(b *testing.B) {
 // Authorize does not allocate, whatever its result, unless it checks the keys of leases.
 func TestAuthorize_allocatesNothing(t *testing.T) {
 	b := newFixture(t)
-	b.role("r", perm(both, "a", "b"), perm(both, "c", "d"))
-	b.user("u", "r")
+	b.addRole("r", perm(readWrite, "a", "b"), perm(readWrite, "c", "d"))
+	b.addUser("u", "r")
 	b.enable()
 
 	v := b.Current()
@@ -240,21 +240,21 @@ func TestAuthorize_allocatesNothing(t *testing.T) {
 		pb.KV_Txn_FullMethodName:      &pb.TxnRequest{Success: []*pb.RequestOp{rangeOp("aa", ""), putOp(&pb.PutRequest{Key: []byte("x")})}},
 		pb.Watch_Watch_FullMethodName: &pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte(openEnd)},
 	} {
-		var leases Leases = leased{}
+		var leases Leases = fakeLeases{}
 		if n := testing.AllocsPerRun(100, func() { _ = Authorize(v, id, method, req, leases) }); n != 0 {
 			t.Errorf("%s: %v allocations", method, n)
 		}
 	}
 }
 
-// counted counts the lease keys that Authorize visits.
-type counted struct {
-	leased
+// countingLeases counts the lease keys that Authorize visits.
+type countingLeases struct {
+	fakeLeases
 	seen int
 }
 
-func (c *counted) EachLeaseKey(id int64, fn func(key []byte) bool) {
-	c.leased.EachLeaseKey(id, func(key []byte) bool {
+func (c *countingLeases) EachLeaseKey(id int64, fn func(key []byte) bool) {
+	c.fakeLeases.EachLeaseKey(id, func(key []byte) bool {
 		c.seen++
 		return fn(key)
 	})
@@ -264,11 +264,11 @@ func (c *counted) EachLeaseKey(id int64, fn func(key []byte) bool) {
 // A second lease with a key that the user may not write is still denied.
 func TestAuthorize_leasesOfATransaction(t *testing.T) {
 	b := newFixture(t)
-	b.role("r", perm(authpb.Permission_READWRITE, "w/", "w0"))
-	b.user("u", "r")
+	b.addRole("r", perm(authpb.Permission_READWRITE, "w/", "w0"))
+	b.addUser("u", "r")
 	b.enable()
 
-	leases := &counted{leased: leased{1: {"w/1", "w/2", "w/3"}, 2: {"b/1"}}}
+	leases := &countingLeases{fakeLeases: fakeLeases{1: {"w/1", "w/2", "w/3"}, 2: {"b/1"}}}
 	puts := &pb.TxnRequest{}
 	for range 100 {
 		puts.Success = append(puts.Success, putOp(&pb.PutRequest{Key: []byte("w/9"), Lease: 1}))

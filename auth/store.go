@@ -18,11 +18,11 @@ const recordBytes = 100
 // Store is the replicated state of users, roles and tokens. Only the goroutine that applies the log
 // may use it. Readers use Views.
 type Store struct {
-	view     *View
-	draft    *View         // what the batch has made of view so far; nil: nothing
-	owned    map[byte]bool // the shards of the draft's tokens that are copies already, and may be changed
-	changes  *Changes
-	tokensOf map[string][]TokenHash // by user, in no order
+	view         *View
+	draft        *View         // what the batch has made of view so far; nil: nothing
+	copiedShards map[byte]bool // the shards of the draft's tokens that are copies already, and may be changed
+	changes      *Changes
+	tokensOf     map[string][]TokenHash // by user, in no order
 }
 
 // Fork returns a Store with the users, roles and limits of v, on which changes can be tried without affecting v.
@@ -56,7 +56,7 @@ func (s *Store) Freeze() (*View, *Changes) {
 	s.view = s.draft
 	s.draft = nil
 	s.changes = nil
-	s.owned = nil
+	s.copiedShards = nil
 	return s.view, changes
 }
 
@@ -70,8 +70,8 @@ func (s *Store) openDraft() *View {
 	return s.draft
 }
 
-// advance begins a change of users or roles, and increments the revision.
-func (s *Store) advance() *View {
+// bumpRevision begins a change of users or roles, and increments the revision.
+func (s *Store) bumpRevision() *View {
 	d := s.openDraft()
 	d.revision++
 	s.changes.settings = true
@@ -128,9 +128,9 @@ func (s *Store) Disable(*pb.AuthDisableRequest) error {
 	if !s.Current().enabled {
 		return nil
 	}
-	d := s.advance()
+	d := s.bumpRevision()
 	d.enabled = false
-	d.floor = d.revision
+	d.minRevision = d.revision
 	s.rederive(d.Users())
 	s.dropTokens(func(Token) bool { return true })
 	return nil
@@ -166,8 +166,8 @@ func (s *Store) UserAdd(r *pb.AuthUserAddRequest) error {
 		u.password = hash
 	}
 
-	u.credential = s.advance().revision
-	u.changed = u.credential
+	u.credentialRev = s.bumpRevision().revision
+	u.modRevision = u.credentialRev
 	s.putUser(u)
 	return nil
 }
@@ -182,9 +182,9 @@ func (s *Store) UserDelete(r *pb.AuthUserDeleteRequest) error {
 	case v.User(r.GetName()) == nil:
 		return ErrUserNotFound
 	}
-	s.advance().deleteUser(r.GetName())
+	s.bumpRevision().deleteUser(r.GetName())
 	s.changes.users[r.GetName()] = nil
-	s.dropUser(r.GetName())
+	s.dropUserTokens(r.GetName())
 	return nil
 }
 
@@ -207,10 +207,10 @@ func (s *Store) UserChangePassword(r *pb.AuthUserChangePasswordRequest) error {
 		next.password = hash
 	}
 
-	next.credential = s.advance().revision
-	next.changed = next.credential
+	next.credentialRev = s.bumpRevision().revision
+	next.modRevision = next.credentialRev
 	s.putUser(&next)
-	s.dropUser(next.name)
+	s.dropUserTokens(next.name)
 	return nil
 }
 
@@ -230,7 +230,7 @@ func (s *Store) UserGrantRole(r *pb.AuthUserGrantRoleRequest) error {
 	next := *u
 	next.roles = append(slices.Clone(u.roles), r.GetRole())
 	slices.Sort(next.roles)
-	next.changed = s.advance().revision
+	next.modRevision = s.bumpRevision().revision
 	s.putUser(&next)
 	return nil
 }
@@ -248,13 +248,13 @@ func (s *Store) UserRevokeRole(r *pb.AuthUserRevokeRoleRequest) error {
 	case !slices.Contains(u.roles, r.GetRole()):
 		return ErrRoleNotGranted
 	}
-	s.revokeRole(u, r.GetRole(), s.advance().revision)
+	s.revokeRole(u, r.GetRole(), s.bumpRevision().revision)
 	return nil
 }
 
 func (s *Store) revokeRole(u *User, role string, revision uint64) {
 	next := *u
 	next.roles = slices.DeleteFunc(slices.Clone(u.roles), func(r string) bool { return r == role })
-	next.changed = revision
+	next.modRevision = revision
 	s.putUser(&next)
 }

@@ -79,7 +79,7 @@ func TestStore_rules(t *testing.T) {
 		{permit("r", perm(read, "b", "b")), ErrInvalidManagement, 8},
 		{permit("none", perm(read, "b", "c")), ErrRoleNotFound, 8},
 		{permit("r", perm(read, "b", "c")), nil, 9},
-		{permit("r", perm(both, "b", "c")), nil, 10},
+		{permit("r", perm(readWrite, "b", "c")), nil, 10},
 		{permit("r", perm(write, "b", openEnd)), nil, 11},
 		{forbid("r", "b", ""), ErrPermissionNotGranted, 11},
 		{forbid("none", "b", "c"), ErrRoleNotFound, 11},
@@ -124,7 +124,7 @@ func TestStore_passwords(t *testing.T) {
 		t.Error(err)
 	}
 
-	b.user("u")
+	b.addUser("u")
 	if u := b.Current().User("u"); !u.HasPassword() || string(u.PasswordHash()) != "pw" {
 		t.Errorf("%+v", u)
 	}
@@ -146,11 +146,11 @@ func TestOpen_etcdsRecords(t *testing.T) {
 
 	must(t, b.db.Update(func(tx *bbolt.Tx) error {
 		must(t, newChanges().Write(tx))
-		must(t, tx.Bucket(bucketAuth).Put(keyRevision, number(9)))
+		must(t, tx.Bucket(bucketAuth).Put(keyRevision, encodeUint64(9)))
 		must(t, tx.Bucket(bucketAuth).Put(keyEnabled, []byte{1}))
 		put(tx, "authUsers", "u", &authpb.User{Name: []byte("u"), Password: []byte("h"), Roles: []string{"gone", "r"}})
 		put(tx, "authRoles", "r", &authpb.Role{Name: []byte("r"), KeyPermission: []*authpb.Permission{
-			perm(both, "a", "b"), perm(read, "z", "y"), perm(authpb.Permission_Type(7), "c", ""),
+			perm(readWrite, "a", "b"), perm(read, "z", "y"), perm(authpb.Permission_Type(7), "c", ""),
 		}})
 		return nil
 	}))
@@ -161,7 +161,7 @@ func TestOpen_etcdsRecords(t *testing.T) {
 		t.Fatalf("%+v %+v", b.View(), u)
 	}
 	for key, want := range map[string]error{"a": nil, "b": ErrPermissionDenied, "z": ErrPermissionDenied, "c": ErrPermissionDenied} {
-		if err := b.may("u", pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: []byte(key)}, nil); !errors.Is(err, want) {
+		if err := b.authorize("u", pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: []byte(key)}, nil); !errors.Is(err, want) {
 			t.Errorf("%s: %v", key, err)
 		}
 	}
@@ -174,23 +174,23 @@ func TestOpen_etcdsRecords(t *testing.T) {
 }
 
 // A change invalidates only the identities of the users that it affects.
-func TestIdentity_olderThanTheUsersRights(t *testing.T) {
+func TestIdentity_olderThanPermissions(t *testing.T) {
 	b := newFixture(t)
-	b.role("r", perm(both, "a", "b"))
-	b.role("other")
-	b.user("u", "r")
-	b.user("v", "r")
+	b.addRole("r", perm(readWrite, "a", "b"))
+	b.addRole("other")
+	b.addUser("u", "r")
+	b.addUser("v", "r")
 	b.enable()
 
 	put := &pb.PutRequest{Key: []byte("a")}
 	authorize := func(id *Identity) error {
-		return Authorize(b.Current(), id, pb.KV_Put_FullMethodName, put, leased{})
+		return Authorize(b.Current(), id, pb.KV_Put_FullMethodName, put, fakeLeases{})
 	}
 	u := b.Current().User("u").Identity()
 	v := b.Current().User("v").Identity()
 
-	b.user("w", "other")
-	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "other", Perm: perm(both, "x", "")}))
+	b.addUser("w", "other")
+	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "other", Perm: perm(readWrite, "x", "")}))
 	must(t, b.UserChangePassword(&pb.AuthUserChangePasswordRequest{Name: "v", HashedPassword: hashed("new")}))
 	if err := authorize(u); err != nil {
 		t.Errorf("after changes to other users: %v", err)
@@ -199,7 +199,7 @@ func TestIdentity_olderThanTheUsersRights(t *testing.T) {
 		t.Errorf("after a change of the password: %v", err)
 	}
 
-	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(both, "x", "")}))
+	must(t, b.RoleGrantPermission(&pb.AuthRoleGrantPermissionRequest{Name: "r", Perm: perm(readWrite, "x", "")}))
 	if err := authorize(u); !errors.Is(err, ErrOldRevision) {
 		t.Errorf("after a change of a role: %v", err)
 	}
@@ -220,7 +220,7 @@ func TestIdentity_olderThanTheUsersRights(t *testing.T) {
 		t.Errorf("a deleted user: %v", err)
 	}
 
-	b.user("u", "r")
+	b.addUser("u", "r")
 	if err := authorize(u); !errors.Is(err, ErrOldRevision) {
 		t.Errorf("a recreated user: %v", err)
 	}

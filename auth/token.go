@@ -21,9 +21,9 @@ const (
 	// maxUserTokens bounds the tokens of one user. A user needs only a few for each member, since
 	// a member returns the same token to a user who logs in again.
 	maxUserTokens = 100
-	// sweepEvery is the least time between two removals of expired tokens, in milliseconds of the commands'
+	// sweepInterval is the least time between two removals of expired tokens, in milliseconds of the commands'
 	// time.
-	sweepEvery = 10_000
+	sweepInterval = 10_000
 )
 
 // tokenShards is how many parts the table of tokens has. A login copies only one of them.
@@ -59,13 +59,13 @@ func (s *Store) IssueToken(h TokenHash, t Token, credential uint64, now int64) e
 		return ErrNotEnabled
 	case u == nil:
 		return ErrFailed
-	case u.credential != credential:
+	case u.credentialRev != credential:
 		return ErrOldRevision
 	}
 
 	s.sweep(now)
 	if userTokens := s.tokensOf[t.User]; len(userTokens) >= maxUserTokens {
-		s.dropToken(slices.MinFunc(userTokens, s.soonest))
+		s.dropToken(slices.MinFunc(userTokens, s.compareDeadlines))
 	}
 	s.putToken(h, t)
 	s.tokensOf[t.User] = append(s.tokensOf[t.User], h)
@@ -84,19 +84,19 @@ func (s *Store) RenewTokens(hashes []TokenHash, deadline, now int64) {
 	s.sweep(now)
 }
 
-// soonest orders tokens by their deadlines.
-func (s *Store) soonest(a, b TokenHash) int {
+// compareDeadlines orders tokens by their deadlines.
+func (s *Store) compareDeadlines(a, b TokenHash) int {
 	x, _ := s.Current().Token(a)
 	y, _ := s.Current().Token(b)
 	return cmp.Or(cmp.Compare(x.Deadline, y.Deadline), bytes.Compare(a[:], b[:]))
 }
 
-// sweep drops tokens that have expired by now. It does so at most every sweepEvery.
+// sweep drops tokens that have expired by now. It does so at most every sweepInterval.
 func (s *Store) sweep(now int64) {
-	if now < s.Current().swept+sweepEvery {
+	if now < s.Current().lastSweep+sweepInterval {
 		return
 	}
-	s.openDraft().swept = now
+	s.openDraft().lastSweep = now
 	s.changes.swept = true
 	s.dropTokens(func(t Token) bool { return t.Deadline < now })
 }
@@ -111,7 +111,7 @@ func (s *Store) dropTokens(match func(Token) bool) {
 	}
 }
 
-func (s *Store) dropUser(name string) {
+func (s *Store) dropUserTokens(name string) {
 	for _, h := range slices.Clone(s.tokensOf[name]) {
 		s.dropToken(h)
 	}
@@ -137,13 +137,13 @@ func (s *Store) putToken(h TokenHash, t Token) {
 // shard returns the draft's shard for h. The table and the shard are copied on first write, because Views share them.
 func (s *Store) shard(h TokenHash) map[TokenHash]Token {
 	d := s.openDraft()
-	if s.owned == nil {
+	if s.copiedShards == nil {
 		table := *d.tokens
 		d.tokens = &table
-		s.owned = make(map[byte]bool)
+		s.copiedShards = make(map[byte]bool)
 	}
-	if i := h[0]; !s.owned[i] {
-		s.owned[i] = true
+	if i := h[0]; !s.copiedShards[i] {
+		s.copiedShards[i] = true
 		if d.tokens[i] = maps.Clone(d.tokens[i]); d.tokens[i] == nil {
 			d.tokens[i] = make(map[TokenHash]Token)
 		}

@@ -13,15 +13,15 @@ func (b *fixture) issue(n int, user string, deadline int64) error {
 	return b.IssueToken(hash(n), Token{User: user, Deadline: deadline}, b.Current().User(user).Credential(), 1)
 }
 
-func (b *fixture) has(n int) bool {
+func (b *fixture) hasToken(n int) bool {
 	_, found := b.Current().Token(hash(n))
 	return found
 }
 
-func TestToken_endsWithWhatItStandsFor(t *testing.T) {
+func TestToken_revokedWithCredential(t *testing.T) {
 	b := newFixture(t)
-	b.user("u")
-	b.user("v")
+	b.addUser("u")
+	b.addUser("v")
 	if err := b.issue(0, "u", 100); !errors.Is(err, ErrNotEnabled) {
 		t.Errorf("while authentication is off: %v", err)
 	}
@@ -30,21 +30,21 @@ func TestToken_endsWithWhatItStandsFor(t *testing.T) {
 	for n, user := range []string{"u", "v", "u", Root} {
 		must(t, b.issue(n, user, 100))
 	}
-	b.role("r")
+	b.addRole("r")
 	must(t, b.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: "u", Role: "r"}))
 	b.commit()
 	b.Store = b.load()
-	if !b.has(0) || !b.has(1) || !b.has(2) || !b.has(3) {
+	if !b.hasToken(0) || !b.hasToken(1) || !b.hasToken(2) || !b.hasToken(3) {
 		t.Fatal("a token is gone after a restart")
 	}
 
 	must(t, b.UserChangePassword(&pb.AuthUserChangePasswordRequest{Name: "u", HashedPassword: hashed("new")}))
-	if b.has(0) || b.has(2) || !b.has(1) {
+	if b.hasToken(0) || b.hasToken(2) || !b.hasToken(1) {
 		t.Error("changing a password must revoke exactly that user's tokens")
 	}
 
 	must(t, b.UserDelete(&pb.AuthUserDeleteRequest{Name: "v"}))
-	if b.has(1) || !b.has(3) {
+	if b.hasToken(1) || !b.hasToken(3) {
 		t.Error("deleting a user must revoke exactly that user's tokens")
 	}
 
@@ -59,7 +59,7 @@ func TestToken_endsWithWhatItStandsFor(t *testing.T) {
 // A login that was checked against an old password gets no token.
 func TestToken_ofAnOldCredential(t *testing.T) {
 	b := newFixture(t)
-	b.user("u")
+	b.addUser("u")
 	b.enable()
 	checked := b.Current().User("u").Credential()
 	must(t, b.UserChangePassword(&pb.AuthUserChangePasswordRequest{Name: "u", HashedPassword: hashed("new")}))
@@ -74,22 +74,22 @@ func TestToken_ofAnOldCredential(t *testing.T) {
 
 func TestToken_bounds(t *testing.T) {
 	b := newFixture(t)
-	b.user("u")
+	b.addUser("u")
 	b.enable()
 	for n := range maxUserTokens + 50 {
 		must(t, b.issue(n, "u", int64(1000+n)))
 	}
-	if b.Current().Tokens() != maxUserTokens || b.has(49) || !b.has(50) {
+	if b.Current().Tokens() != maxUserTokens || b.hasToken(49) || !b.hasToken(50) {
 		t.Errorf("%d tokens; those that expire first must be evicted", b.Current().Tokens())
 	}
 
 	b.RenewTokens([]TokenHash{hash(50), hash(7)}, 90_000, 1)
-	if b.has(7) {
+	if b.hasToken(7) {
 		t.Error("a renewal restored an evicted token")
 	}
 
-	b.RenewTokens(nil, 0, sweepEvery+1090) // those up to 1090 have expired
-	if b.Current().Tokens() != 1 || !b.has(50) {
+	b.RenewTokens(nil, 0, sweepInterval+1090) // those up to 1090 have expired
+	if b.Current().Tokens() != 1 || !b.hasToken(50) {
 		t.Errorf("%d tokens after those that expired were dropped", b.Current().Tokens())
 	}
 

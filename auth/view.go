@@ -10,40 +10,40 @@ import (
 
 // A View is the state after a batch of changes. It is immutable.
 type View struct {
-	enabled  bool
-	revision uint64
-	floor    uint64         // revision of the last disabling: no identity is older
-	swept    int64          // when expired tokens were last dropped, in Unix milliseconds
-	users    cow.Map[*User] // see setUser and deleteUser
-	roles    cow.Map[*Role]
-	usersOf  cow.Map[cow.Map[struct{}]] // by role, which need not exist; derived from users
-	tokens   *tokenTable
-	limits   *Limits // nil: none
+	enabled     bool
+	revision    uint64
+	minRevision uint64         // revision of the last disabling: no identity is older
+	lastSweep   int64          // when expired tokens were last dropped, in Unix milliseconds
+	users       cow.Map[*User] // see setUser and deleteUser
+	roles       cow.Map[*Role]
+	usersOf     cow.Map[cow.Map[struct{}]] // by role, which need not exist; derived from users
+	tokens      *tokenTable
+	limits      *Limits // nil: none
 }
 
 // User is one user in a View. It is immutable.
 type User struct {
-	name       string
-	password   []byte // bcrypt's hash
-	options    *authpb.UserAddOptions
-	roles      []string // sorted
-	credential uint64   // revision of the last change of the password, or of the creation
-	changed    uint64   // revision of the last change of that or of the roles
+	name          string
+	password      []byte // bcrypt's hash
+	options       *authpb.UserAddOptions
+	roles         []string // sorted
+	credentialRev uint64   // revision of the last change of the password, or of the creation
+	modRevision   uint64   // revision of the last change of that or of the roles
 
 	// Derived.
-	root       bool
-	grant      grant
-	privileges []string // of all roles
-	identity   Identity
-	holder     Identity
+	root         bool
+	grant        grant
+	privileges   []string // of all roles
+	identity     Identity
+	certIdentity Identity
 }
 
 // Role is one role in a View. It is immutable.
 type Role struct {
-	name       string
-	perms      []*authpb.Permission // sorted by key
-	privileges []string             // sorted
-	changed    uint64               // revision of the last change of its permissions or privileges
+	name        string
+	perms       []*authpb.Permission // sorted by key
+	privileges  []string             // sorted
+	modRevision uint64               // revision of the last change of its permissions or privileges
 
 	grant  grant // derived
 	sorted bool  // the order of perms is verified, which that of a loaded record is not
@@ -91,7 +91,7 @@ func (u *User) PasswordHash() []byte { return u.password }
 func (u *User) HasPassword() bool { return !u.options.GetNoPassword() }
 
 // Credential returns the auth revision at which the user was added, or last got another password.
-func (u *User) Credential() uint64 { return u.credential }
+func (u *User) Credential() uint64 { return u.credentialRev }
 
 // Identity returns the identity of requests with a token of this user. It is shared: the caller must
 // not change it.
@@ -99,7 +99,7 @@ func (u *User) Identity() *Identity { return &u.identity }
 
 // Holder returns the identity of requests with a certificate for this user. It is shared: the caller
 // must not change it.
-func (u *User) Holder() *Identity { return &u.holder }
+func (u *User) Holder() *Identity { return &u.certIdentity }
 
 // rootPermissions are the permissions of the role root, whatever is stored for it.
 var rootPermissions = []*authpb.Permission{{PermType: authpb.Permission_READWRITE, Key: []byte{}, RangeEnd: []byte(openEnd)}}
@@ -164,8 +164,8 @@ func missingFrom(sorted, names []string) (missing []string) {
 // derive computes a user's permissions, privileges and identities from its roles. An identity with an
 // older revision is no longer valid.
 func (v *View) derive(u *User) {
-	u.identity = Identity{User: u.name, Revision: max(u.changed, v.floor)}
-	u.holder = Identity{User: u.name, Revision: Certified}
+	u.identity = Identity{User: u.name, Revision: max(u.modRevision, v.minRevision)}
+	u.certIdentity = Identity{User: u.name, Revision: Certified}
 	u.root = slices.Contains(u.roles, Root)
 	u.privileges = nil
 	var grants []grant
@@ -173,8 +173,8 @@ func (v *View) derive(u *User) {
 		if r := v.Role(name); r != nil {
 			grants = append(grants, r.grant)
 			u.privileges = append(u.privileges, r.privileges...)
-			u.identity.Revision = max(u.identity.Revision, r.changed)
+			u.identity.Revision = max(u.identity.Revision, r.modRevision)
 		}
 	}
-	u.grant = join(grants)
+	u.grant = mergeGrants(grants)
 }

@@ -114,7 +114,7 @@ func (c command) Put(ctx context.Context, name Name, from io.Reader, _ int64) er
 	cmd.Stdout = output
 	cmd.Stderr = output
 	if err := cmd.Run(); err != nil {
-		return caused(ctx, fmt.Errorf("the command failed: %w: %s", err, output))
+		return withCause(ctx, fmt.Errorf("the command failed: %w: %s", err, output))
 	}
 
 	// The pipe is at EOF only if the command has read the entire backup.

@@ -18,18 +18,18 @@ import (
 
 // directory keeps backups as files.
 type directory struct {
-	path string
-	own  bool // private to this member, and created if missing; a missing shared directory may just be unmounted
+	path    string
+	private bool // private to this member, and created if missing; a missing shared directory may just be unmounted
 }
 
-// margin is how much space must stay free after a new backup, since the disk may be a member's.
-const margin = 256 << 20
+// minFreeBytes is how much space must stay free after a new backup, since the disk may be a member's.
+const minFreeBytes = 256 << 20
 
-// partEnd is the suffix of incomplete files.
-const partEnd = ".part"
+// partSuffix is the suffix of incomplete files.
+const partSuffix = ".part"
 
-// piece is how much is written before each sync. One large sync would delay others that use the disk.
-const piece = 4 << 20
+// syncChunkBytes is how much is written before each sync. One large sync would delay others that use the disk.
+const syncChunkBytes = 4 << 20
 
 func (d directory) List(ctx context.Context) ([]Stored, error) { return snapshots(ctx, d) }
 
@@ -37,7 +37,7 @@ func (d directory) List(ctx context.Context) ([]Stored, error) { return snapshot
 func (d directory) ListFrom(_ context.Context, prefix, after string, each func(name string, size int64) bool) error {
 	entries, err := os.ReadDir(d.path)
 	switch missing := errors.Is(err, os.ErrNotExist); {
-	case missing && d.own:
+	case missing && d.private:
 		return nil
 	case missing:
 		return fmt.Errorf("%w; mount or create the directory", err)
@@ -57,7 +57,7 @@ func (d directory) ListFrom(_ context.Context, prefix, after string, each func(n
 
 // create creates the directory if it is the member's own.
 func (d directory) create() error {
-	if !d.own {
+	if !d.private {
 		return nil
 	}
 	return durable.MkdirAll(d.path, 0o700)
@@ -67,10 +67,10 @@ func (d directory) Put(ctx context.Context, name Name, from io.Reader, size int6
 	if err := d.create(); err != nil {
 		return err
 	}
-	if err := d.tidy(name); err != nil {
+	if err := d.removePartials(name); err != nil {
 		return err
 	}
-	return d.put(ctx, name.String(), name.String()+partEnd, from, size)
+	return d.put(ctx, name.String(), name.String()+partSuffix, from, size)
 }
 
 // put writes a file as part, verifies it, and renames it.
@@ -80,12 +80,12 @@ func (d directory) put(ctx context.Context, name, part string, from io.Reader, s
 		return err
 	}
 	// size is an estimate, so allow for an eighth more.
-	if need := size + size/8 + margin; free < need {
-		return fmt.Errorf("%w: the disk of %s has %s free, but a backup needs %s: free some space, or keep fewer backups (--backup-keep)", errNoRoom, d.path, humanize.Bytes(uint64(free)), humanize.Bytes(uint64(need)))
+	if need := size + size/8 + minFreeBytes; free < need {
+		return fmt.Errorf("%w: the disk of %s has %s free, but a backup needs %s: free some space, or keep fewer backups (--backup-keep)", errNoSpace, d.path, humanize.Bytes(uint64(free)), humanize.Bytes(uint64(need)))
 	}
 
 	path, part := filepath.Join(d.path, name), filepath.Join(d.path, part)
-	if err := write(ctx, part, from); err != nil {
+	if err := writeVerified(ctx, part, from); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
 	if err := os.Rename(part, path); err != nil {
@@ -106,11 +106,11 @@ func (d directory) probe(context.Context, Name) error {
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-// tidy removes incomplete files that an earlier process of this member has left.
-func (d directory) tidy(own Name) error {
+// removePartials removes incomplete files that an earlier process of this member has left.
+func (d directory) removePartials(own Name) error {
 	entries, err := os.ReadDir(d.path)
 	for _, e := range entries {
-		text, isPart := strings.CutSuffix(e.Name(), partEnd)
+		text, isPart := strings.CutSuffix(e.Name(), partSuffix)
 		if name, ok := ParseName(text); isPart && ok && name.sameMember(own) {
 			err = errors.Join(err, os.Remove(filepath.Join(d.path, e.Name())))
 		}
@@ -118,8 +118,8 @@ func (d directory) tidy(own Name) error {
 	return err
 }
 
-// write writes everything it reads to a new file, reads that back, and compares.
-func write(ctx context.Context, path string, from io.Reader) error {
+// writeVerified writes everything it reads to a new file, reads that back, and compares.
+func writeVerified(ctx context.Context, path string, from io.Reader) error {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -128,14 +128,14 @@ func write(ctx context.Context, path string, from io.Reader) error {
 
 	sent := sha256.New()
 	for from := io.TeeReader(from, sent); ; {
-		n, err := io.CopyN(f, from, piece)
+		n, err := io.CopyN(f, from, syncChunkBytes)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
 		if err := errors.Join(f.Sync(), context.Cause(ctx)); err != nil {
 			return err
 		}
-		if n < piece {
+		if n < syncChunkBytes {
 			break
 		}
 	}
@@ -143,11 +143,11 @@ func write(ctx context.Context, path string, from io.Reader) error {
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	return compare(withProgress(ctx, f), sent)
+	return verifyHash(withProgress(ctx, f), sent)
 }
 
-// compare reads a stored backup, and compares its hash with that of what was sent.
-func compare(stored io.Reader, sent hash.Hash) error {
+// verifyHash reads a stored backup, and compares its hash with that of what was sent.
+func verifyHash(stored io.Reader, sent hash.Hash) error {
 	storedHash := sha256.New()
 	if _, err := io.Copy(storedHash, stored); err != nil {
 		return fmt.Errorf("read the backup back: %w", err)

@@ -21,9 +21,9 @@ const (
 	writerWait, pipeWait = 2 * time.Second, 2 * time.Minute
 )
 
-// piped has the content of pipes by path. A pipe can be read once, but a restore needs its key for
+// pipeCache has the content of pipes by path. A pipe can be read once, but a restore needs its key for
 // every segment.
-var piped sync.Map
+var pipeCache sync.Map
 
 // readFile reads a file that a setting names, with limits on its size and on the wait for a pipe.
 func readFile(path string) ([]byte, error) {
@@ -45,17 +45,17 @@ func readFile(path string) ([]byte, error) {
 	// A regular file takes one pass. A pipe is polled, because it reads as empty until a writer opens it.
 	for limited := io.LimitReader(f, maxFile+1); ; time.Sleep(10 * time.Millisecond) {
 		_, err := content.ReadFrom(limited)
-		cached, isCached := piped.Load(path)
+		cached, isCached := pipeCache.Load(path)
 		switch {
 		case errors.Is(err, syscall.EAGAIN) && time.Since(start) < pipeWait: // the writer has not finished
 		case err != nil:
 			return nil, err
 		case content.Len() > maxFile:
-			return nil, textfile.Naming(fmt.Errorf("%s is larger than %d MiB", path, maxFile>>20), content.Bytes()[:textfile.HeadSize])
+			return nil, textfile.AnnotateKind(fmt.Errorf("%s is larger than %d MiB", path, maxFile>>20), content.Bytes()[:textfile.HeadSize])
 		case !isPipe:
 			return content.Bytes(), nil
 		case content.Len() > 0:
-			piped.Store(path, content.Bytes())
+			pipeCache.Store(path, content.Bytes())
 			return content.Bytes(), nil
 		case isCached:
 			return cached.([]byte), nil

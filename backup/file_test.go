@@ -22,7 +22,7 @@ func TestSettings_unusableFiles(t *testing.T) {
 	dir := t.TempDir()
 	large := filepath.Join(dir, "large")
 	fifo := filepath.Join(dir, "fifo")
-	if err := errors.Join(os.WriteFile(large, []byte(ageIntro), 0o600), os.Truncate(large, 2*maxFile), syscall.Mkfifo(fifo, 0o600)); err != nil {
+	if err := errors.Join(os.WriteFile(large, []byte(ageHeader), 0o600), os.Truncate(large, 2*maxFile), syscall.Mkfifo(fifo, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -41,7 +41,7 @@ func TestSettings_unusableFiles(t *testing.T) {
 	for setting, read := range map[string]func(*testing.T, string) error{
 		"recipients": func(_ *testing.T, path string) error { _, err := ParseRecipients([]string{path}); return err },
 		"private key": func(t *testing.T, path string) error {
-			_, err := Decrypt(bufio.NewReader(strings.NewReader(ageIntro)), path)
+			_, err := Decrypt(bufio.NewReader(strings.NewReader(ageHeader)), path)
 			if !errors.Is(err, ErrNoKey) {
 				t.Errorf("%v is not ErrNoKey, so the backup counts as damaged", err)
 			}

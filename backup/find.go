@@ -44,7 +44,7 @@ func (a Access) Find(place string) (s Store, name Name, err error) {
 // List returns the backups in a store, ordered by cluster, the newest of each cluster last.
 func List(ctx context.Context, s Store) ([]Stored, error) {
 	list, err := s.List(ctx)
-	inOrder(list)
+	sortBackups(list)
 	slices.SortStableFunc(list, func(a, b Stored) int { return cmp.Compare(a.Cluster, b.Cluster) })
 	return list, err
 }

@@ -40,7 +40,7 @@ func FuzzParseKeep(tf *testing.F) {
 			t.Error("the policy keeps nothing")
 		}
 		for unit, n := range map[string]int{"d": k.Days, "w": k.Weeks} {
-			if err == nil && n != 0 && (n < 0 || n > mostOld || !strings.Contains(text, fmt.Sprint(n)+unit)) {
+			if err == nil && n != 0 && (n < 0 || n > maxKeepPeriods || !strings.Contains(text, fmt.Sprint(n)+unit)) {
 				t.Errorf("accepted as %+v", k)
 			}
 		}

@@ -38,7 +38,7 @@ func Histories(list []Stored) []History {
 	}
 
 	list = slices.Clone(list)
-	inOrder(list)
+	sortBackups(list)
 	upgraded := map[identity]bool{}
 	for _, b := range list {
 		if b.Upgraded {
@@ -79,8 +79,8 @@ func rewound(previous, next Name) bool {
 	return next.Revision < previous.Revision && !simultaneous
 }
 
-// split returns the history that contains the named backup, nil if there is none, and the others.
-func split(list []Stored, name Name) (own History, others []History) {
+// splitHistories returns the history that contains the named backup, nil if there is none, and the others.
+func splitHistories(list []Stored, name Name) (own History, others []History) {
 	for _, h := range Histories(list) {
 		if h.contains(name) {
 			own = h
@@ -91,9 +91,9 @@ func split(list []Stored, name Name) (own History, others []History) {
 	return own, others
 }
 
-// lostTo returns the latest other history that ended at a higher revision than h started with, or
+// conflictingHistory returns the latest other history that ended at a higher revision than h started with, or
 // nil. Such a history has writes that the cluster of h never had.
-func (h History) lostTo(others []History) History {
+func (h History) conflictingHistory(others []History) History {
 	for _, other := range slices.Backward(others) {
 		if other[0].Time.Before(h[0].Time) && other.Newest().Revision > h[0].Revision {
 			return other

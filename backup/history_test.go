@@ -74,7 +74,7 @@ func TestName_withoutIncarnation(t *testing.T) {
 // soleLeader returns the options of a new single-member cluster, whose revision starts at 0.
 func soleLeader(t *testing.T, store Store, incarnation string) Options {
 	return Options{
-		Store: store, Member: &permanentLeader{simMember: simMember{sim: &simulation{begun: time.Now()}}}, Every: 12 * time.Hour, Keep: Keep{Days: 1},
+		Store: store, Member: &permanentLeader{simMember: simMember{sim: &simulation{start: time.Now()}}}, Every: 12 * time.Hour, Keep: Keep{Days: 1},
 		Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(), Incarnation: func() string { return incarnation },
 	}
 }
@@ -167,12 +167,12 @@ func TestKeeper_overtakenSnapshot(t *testing.T) {
 	})
 }
 
-type isolated struct {
+type isolatedMember struct {
 	Member
 	since time.Time
 }
 
-func (m isolated) IsolatedSince(context.Context) time.Time { return m.since }
+func (m isolatedMember) IsolatedSince(context.Context) time.Time { return m.since }
 
 // An isolated member dates its backup to the start of its isolation. The other members may have revoked a certificate
 // since then, which does not increase the revision.
@@ -180,7 +180,7 @@ func TestKeeper_isolatedMemberDatesItsBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := soleLeader(t, &simStore{files: map[Name]string{}}, incarnationA)
 		since := time.Now().Add(-time.Hour)
-		o.Member = isolated{o.Member, since}
+		o.Member = isolatedMember{o.Member, since}
 		if name := runFor(t, o, time.Hour).Last.Name; !name.Time.Equal(since) {
 			t.Errorf("the backup is %s, want the time %s", name, since)
 		}

@@ -33,7 +33,7 @@ func TestKeeper_incomplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun := time.Now()
 		store := &simStore{files: map[Name]string{}}
-		m := &lossyMember{permanentLeader: permanentLeader{simMember: simMember{sim: &simulation{begun: begun}}}, from: begun.Add(time.Hour), until: begun.Add(5 * day)}
+		m := &lossyMember{permanentLeader: permanentLeader{simMember: simMember{sim: &simulation{start: begun}}}, from: begun.Add(time.Hour), until: begun.Add(5 * day)}
 		k := New(Options{Store: store, Member: m, Every: day, Keep: Keep{Days: 1}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop()})
 
 		ctx, cancel := context.WithCancel(t.Context())

@@ -20,8 +20,8 @@ type Keep struct {
 }
 
 const (
-	day     = 24 * time.Hour
-	mostOld = 10000 // the largest number of days or weeks that ParseKeep accepts
+	day            = 24 * time.Hour
+	maxKeepPeriods = 10000 // the largest number of days or weeks that ParseKeep accepts
 )
 
 // ParseKeep parses numbers of days and weeks, such as 7d,4w, or "all".
@@ -35,7 +35,7 @@ func ParseKeep(s string) (k Keep, err error) {
 		unit := strings.TrimLeft(part, "0123456789")
 		n, err := strconv.Atoi(number)
 		count := map[string]*int{"d": &k.Days, "w": &k.Weeks}[unit]
-		if err != nil || count == nil || n < 1 || n > mostOld || *count > 0 {
+		if err != nil || count == nil || n < 1 || n > maxKeepPeriods || *count > 0 {
 			return k, fmt.Errorf("specify numbers of days and weeks, as in %s, or all", DefaultKeep)
 		}
 		*count = n
@@ -52,8 +52,8 @@ func (k Keep) expired(list []Stored, now time.Time, interval time.Duration) []St
 	}
 
 	backupsPerDay := int(day/interval) + 1
-	days := span{n: k.Days, length: 1}
-	weeks := span{n: k.Weeks, length: 7}
+	days := retentionTier{n: k.Days, length: 1}
+	weeks := retentionTier{n: k.Weeks, length: 7}
 
 	var out []Stored
 	complete := false // whether any newer backup is complete
@@ -73,13 +73,13 @@ func (k Keep) expired(list []Stored, now time.Time, interval time.Duration) []St
 	return out
 }
 
-// span keeps the newest backup of each of the last n periods of length days.
-type span struct {
+// retentionTier keeps the newest backup of each of the last n periods of length days.
+type retentionTier struct {
 	n, length int
 	seen      []int
 }
 
-func (s *span) keeps(t, now time.Time) bool {
+func (s *retentionTier) keeps(t, now time.Time) bool {
 	period := s.index(t)
 	if slices.Contains(s.seen, period) {
 		return false // the period has a newer backup
@@ -90,6 +90,6 @@ func (s *span) keeps(t, now time.Time) bool {
 
 // index returns the number of the day or week that t is in. Unix time began on a Thursday, so adding half a week
 // (3 days) makes weeks start on Monday.
-func (s *span) index(t time.Time) int {
+func (s *retentionTier) index(t time.Time) int {
 	return (int(t.Unix()/int64(day/time.Second)) + s.length/2) / s.length
 }

@@ -64,15 +64,15 @@ type Options struct {
 // MinEvery is the shortest interval between backups.
 const MinEvery = time.Minute
 
-// reserve is how long before the end of the interval a backup begins, which leaves time for
+// leadTime is how long before the end of the interval a backup begins, which leaves time for
 // further attempts.
-func (o Options) reserve() time.Duration { return min(o.Every/4, time.Hour) }
+func (o Options) leadTime() time.Duration { return min(o.Every/4, time.Hour) }
 
-func (o Options) period() time.Duration { return o.Every - o.reserve() }
+func (o Options) period() time.Duration { return o.Every - o.leadTime() }
 
 // stallTimeout is how long the store may accept nothing before an attempt is aborted.
 func (o Options) stallTimeout() time.Duration {
-	return min(max(o.reserve()/3, 10*time.Second), 10*time.Minute)
+	return min(max(o.leadTime()/3, 10*time.Second), 10*time.Minute)
 }
 
 // Stats are the statistics of a Keeper.
@@ -104,17 +104,17 @@ type Stats struct {
 // Keeper takes backups when they are due, and deletes old ones. When the next one is due
 // follows from the newest verified backup alone, so that another member can continue at any time.
 type Keeper struct {
-	o        Options
+	opts     Options
 	settings string        // see Good
 	newer    chan struct{} // Heard has noted a newer backup
 	request  chan struct{} // Take was called
 
 	// Only the goroutine of Run uses these fields.
-	staged   staged
+	staged   stagedSnapshot
 	record   record
 	retry    wait.Backoff
-	tested   bool // the last use of the store, in the current role, succeeded
-	surveyed time.Time
+	storeOK  bool // the last use of the store, in the current role, succeeded
+	lastScan time.Time
 
 	mu        sync.Mutex
 	stats     Stats
@@ -124,8 +124,8 @@ type Keeper struct {
 
 // New returns a Keeper. It does nothing until Run is called.
 func New(o Options) *Keeper {
-	retry := wait.Backoff{Min: o.reserve() / 16, Max: o.reserve() / 2}
-	return &Keeper{o: o, retry: retry, settings: o.settings(), newer: make(chan struct{}, 1), request: make(chan struct{}, 1)}
+	retry := wait.Backoff{Min: o.leadTime() / 16, Max: o.leadTime() / 2}
+	return &Keeper{opts: o, retry: retry, settings: o.settings(), newer: make(chan struct{}, 1), request: make(chan struct{}, 1)}
 }
 
 // Stats returns the current state. It may be called at any time.
@@ -160,20 +160,20 @@ func (k *Keeper) Heard(g Good) Good {
 // Run takes backups until ctx is canceled.
 func (k *Keeper) Run(ctx context.Context) {
 	k.loadRecord()
-	k.adopt()
-	if !k.o.Own { // the leader may have told the others before this member ran
-		k.Heard(k.o.Member.Tell(ctx, k.Stats().Last))
+	k.resumeStaged()
+	if !k.opts.Own { // the leader may have told the others before this member ran
+		k.Heard(k.opts.Member.Tell(ctx, k.Stats().Last))
 	}
 
 	for wasResponsible := false; ; {
-		responsible, changed := k.o.Member.Leads()
-		if k.o.Own {
+		responsible, changed := k.opts.Member.Leads()
+		if k.opts.Own {
 			responsible = true
 			changed = nil
 		}
 		if responsible != wasResponsible {
 			wasResponsible = responsible
-			k.tested = false
+			k.storeOK = false
 			k.retry.Reset()
 			k.update(func(s *Stats) { s.RetentionFailure, s.RetentionWarning, s.Others, s.Conflict = "", "", "", "" }) // the leader reports these
 		}
@@ -182,7 +182,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		var newer <-chan struct{}
 		if responsible {
 			_, newer = k.minIndex()
-			recheck = time.After(k.work(ctx))
+			recheck = time.After(k.runOnce(ctx))
 		} else {
 			recheck = k.standBy(ctx, changed)
 			newer = k.newer
@@ -199,15 +199,15 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// recheckEvery is how often the store is examined while no backup is due: after a failure, or if
+// recheckInterval is how often the store is examined while no backup is due: after a failure, or if
 // the Keeper watches it.
-const recheckEvery = time.Minute
+const recheckInterval = time.Minute
 
 // standBy is the work of a member that is not the leader: it tests its own access to the store,
 // until that succeeds. It gives up when the leader changes, so that it can start taking backups at once.
 func (k *Keeper) standBy(ctx context.Context, changed <-chan struct{}) (recheck <-chan time.Time) {
 	defer k.dropSuperseded()
-	if k.tested {
+	if k.storeOK {
 		return nil
 	}
 
@@ -223,7 +223,7 @@ func (k *Keeper) standBy(ctx context.Context, changed <-chan struct{}) (recheck 
 		}
 	})
 
-	_, err := k.survey(ctx)
+	_, err := k.scanStore(ctx)
 	if err == nil {
 		err = k.probe(ctx)
 	}
@@ -231,15 +231,15 @@ func (k *Keeper) standBy(ctx context.Context, changed <-chan struct{}) (recheck 
 	if err == nil {
 		return nil
 	}
-	return time.After(recheckEvery)
+	return time.After(recheckInterval)
 }
 
-// work takes a backup if one is due, and returns when to look again.
-func (k *Keeper) work(ctx context.Context) time.Duration {
+// runOnce takes a backup if one is due, and returns when to look again.
+func (k *Keeper) runOnce(ctx context.Context) time.Duration {
 	// While the store works, wait for the next backup or, if the store is watched, for its next examination.
-	if untilDue := k.untilDue(); untilDue > 0 && k.tested && !k.watches() {
+	if untilDue := k.untilDue(); untilDue > 0 && k.storeOK && !k.monitorsStore() {
 		return untilDue
-	} else if pause := min(untilDue, recheckEvery-time.Since(k.surveyed)); pause > 0 && k.tested {
+	} else if pause := min(untilDue, recheckInterval-time.Since(k.lastScan)); pause > 0 && k.storeOK {
 		return pause
 	}
 
@@ -257,24 +257,24 @@ func (k *Keeper) work(ctx context.Context) time.Duration {
 		k.retry.Reset()
 	}
 	switch {
-	case err == nil && !k.watches():
+	case err == nil && !k.monitorsStore():
 		return untilDue
 	case err == nil || untilDue > 0:
-		return min(untilDue, recheckEvery)
+		return min(untilDue, recheckInterval)
 	}
 
 	// A backup is due and has failed. Back off, but retry about when the staged snapshot becomes stale.
 	pause := k.retry.Next()
-	if k.staged.there() {
-		pause = min(pause, max(k.untilStale(), k.o.reserve()/16))
+	if k.staged.exists() {
+		pause = min(pause, max(k.untilStale(), k.opts.leadTime()/16))
 	}
 	return pause
 }
 
-// watches reports whether the store is examined between backups: to confirm them and to notice other
+// monitorsStore reports whether the store is examined between backups: to confirm them and to notice other
 // clusters, or until an operator has resolved a conflict.
-func (k *Keeper) watches() bool {
-	_, ok := k.o.Member.(branched)
+func (k *Keeper) monitorsStore() bool {
+	_, ok := k.opts.Member.(historyExaminer)
 	return ok || k.Stats().Conflict != ""
 }
 
@@ -283,15 +283,15 @@ func (k *Keeper) watches() bool {
 func (k *Keeper) untilDue() time.Duration {
 	last := k.Stats().Last
 	counts := !last.At.IsZero() && k.mayOwn(last.Name) && last.Settings == k.settings
-	if !counts || !k.suffices(last.Name, last.At) {
+	if !counts || !k.isRecentEnough(last.Name, last.At) {
 		return 0
 	}
-	return time.Until(last.At.Add(k.o.period()))
+	return time.Until(last.At.Add(k.opts.period()))
 }
 
 // recordOutcome puts the outcome of an attempt into the statistics, and logs a failure.
 func (k *Keeper) recordOutcome(ctx context.Context, err error) {
-	k.tested = err == nil
+	k.storeOK = err == nil
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := &k.stats
@@ -301,18 +301,18 @@ func (k *Keeper) recordOutcome(ctx context.Context, err error) {
 	case ctx.Err() == nil: // otherwise the attempt was interrupted
 		s.Failures++
 		s.Failure = err.Error()
-		k.o.Log.Error().Err(err).Str("newest", s.Newest()).Msg("backup failed; retrying")
+		k.opts.Log.Error().Err(err).Str("newest", s.Newest()).Msg("backup failed; retrying")
 	}
 }
 
 // age returns how old a backup is by the clock. If its time is in the future, the age is unknown,
 // and it counts as old.
 func (k *Keeper) age(n Name) time.Duration {
-	if age := k.o.Now().Sub(n.Time); age >= 0 {
+	if age := k.opts.Now().Sub(n.Time); age >= 0 {
 		return age
 	}
-	k.o.Log.Warn().Stringer("name", n).Msg("the newest backup has a timestamp in the future: the clock of a member is or was wrong")
-	return k.o.Every
+	k.opts.Log.Warn().Stringer("name", n).Msg("the newest backup has a timestamp in the future: the clock of a member is or was wrong")
+	return k.opts.Every
 }
 
 // Newest names the newest backup that can be restored: one in the store, or a file on this

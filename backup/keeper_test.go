@@ -15,14 +15,14 @@ import (
 // permanentLeader is a member that is always the leader.
 type permanentLeader struct {
 	simMember
-	others Good // what other members know
-	try    error
+	peerNewest Good // what other members know
+	verifyErr  error
 }
 
-func (a *permanentLeader) Try(context.Context, string, string) error { return a.try }
+func (a *permanentLeader) Try(context.Context, string, string) error { return a.verifyErr }
 
 func (*permanentLeader) Leads() (bool, <-chan struct{})    { return true, nil }
-func (a *permanentLeader) Tell(context.Context, Good) Good { return a.others }
+func (a *permanentLeader) Tell(context.Context, Good) Good { return a.peerNewest }
 
 // A new leader continues the schedule of the others. A name in the store alone proves nothing.
 func TestKeeper_newLeader(t *testing.T) {
@@ -47,9 +47,9 @@ func TestKeeper_newLeader(t *testing.T) {
 					store.files[newest] = "5"
 				}
 
-				m := &permanentLeader{simMember: simMember{sim: &simulation{begun: begun}}}
+				m := &permanentLeader{simMember: simMember{sim: &simulation{start: begun}}}
 				if tt.told {
-					m.others = Good{Name: newest, At: begun.Add(-old), Settings: Options{}.settings()}
+					m.peerNewest = Good{Name: newest, At: begun.Add(-old), Settings: Options{}.settings()}
 				}
 				k := New(Options{
 					Store: store, Member: m, Every: time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2,
@@ -78,7 +78,7 @@ func TestKeeper_newLeader(t *testing.T) {
 }
 
 // A snapshot whose keys differ from the members' is not stored. One that could not be compared is.
-func TestKeeper_tried(t *testing.T) {
+func TestKeeper_testRestore(t *testing.T) {
 	for name, tt := range map[string]struct {
 		err    error
 		stored int
@@ -90,7 +90,7 @@ func TestKeeper_tried(t *testing.T) {
 				store := &simStore{files: map[Name]string{}}
 				dir := filepath.Join(t.TempDir(), "b")
 				k := New(Options{
-					Store: store, Member: &permanentLeader{simMember: simMember{sim: &simulation{begun: time.Now()}}, try: tt.err}, Every: time.Hour, Keep: Keep{All: true},
+					Store: store, Member: &permanentLeader{simMember: simMember{sim: &simulation{start: time.Now()}}, verifyErr: tt.err}, Every: time.Hour, Keep: Keep{All: true},
 					Dir: dir, Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(),
 				})
 
@@ -109,14 +109,14 @@ func TestKeeper_tried(t *testing.T) {
 }
 
 // If the store is full, old backups are deleted, but never the newest.
-func TestKeeper_noRoom(t *testing.T) {
+func TestKeeper_noSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &simStore{files: map[Name]string{}, room: 50}
+		store := &simStore{files: map[Name]string{}, capacity: 50}
 		for i := range 60 {
 			store.files[Name{Cluster: 1, Member: 2, Time: time.Now().Add(-time.Duration(i+2) * day).UTC(), Revision: int64(60 - i)}] = "1"
 		}
 		k := New(Options{
-			Store: store, Member: &permanentLeader{simMember: simMember{sim: &simulation{begun: time.Now().Add(-100 * time.Second)}}}, Every: time.Hour, Keep: Keep{Days: 2},
+			Store: store, Member: &permanentLeader{simMember: simMember{sim: &simulation{start: time.Now().Add(-100 * time.Second)}}}, Every: time.Hour, Keep: Keep{Days: 2},
 			Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(),
 		})
 
@@ -137,15 +137,15 @@ func (*follower) Leads() (bool, <-chan struct{}) { return false, nil }
 // A member that starts after the backup was made knows of it.
 func TestKeeper_lateFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &follower{permanentLeader{others: Good{Name: Name{Cluster: 1, Member: 9}, At: time.Now()}}}
+		m := &follower{permanentLeader{peerNewest: Good{Name: Name{Cluster: 1, Member: 9}, At: time.Now()}}}
 		k := New(Options{Store: &simStore{noList: true}, Member: m, Every: time.Hour, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop()})
 
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() { defer close(done); k.Run(ctx) }()
 		synctest.Wait()
-		if got := k.Stats().Last; got != m.others {
-			t.Errorf("it knows %+v, want %+v", got, m.others)
+		if got := k.Stats().Last; got != m.peerNewest {
+			t.Errorf("it knows %+v, want %+v", got, m.peerNewest)
 		}
 
 		cancel()
@@ -159,11 +159,11 @@ func TestKeeper_formerLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &simStore{files: map[Name]string{}, fault: "refuses"}
 		s := newSimulation(t, store, false)
-		defer s.end()
+		defer s.stop()
 
 		former := s.members[0].running()
 		time.Sleep(time.Minute)
-		s.lead(1)
+		s.setLeader(1)
 		time.Sleep(time.Minute)
 		file := former.Stats().Waiting
 		if file == "" {

@@ -19,8 +19,8 @@ var ErrNoKey = errors.New("encrypted")
 
 // Every encrypted file begins with one of these, depending on its form.
 const (
-	ageIntro   = "age-encryption.org/"
-	armorIntro = armor.Header
+	ageHeader   = "age-encryption.org/"
+	armorHeader = armor.Header
 )
 
 // NewKey generates a key for encrypted backups. It returns the content of the key file, in the
@@ -81,8 +81,8 @@ func Encrypt(w io.Writer, to []Recipient) (io.WriteCloser, error) { return age.E
 
 // Encrypted reports whether r begins an encrypted file. It consumes nothing of r.
 func Encrypted(r *bufio.Reader) bool {
-	prefix, _ := r.Peek(len(armorIntro)) // what is shorter is not encrypted
-	return strings.HasPrefix(string(prefix), ageIntro) || string(prefix) == armorIntro
+	prefix, _ := r.Peek(len(armorHeader)) // what is shorter is not encrypted
+	return strings.HasPrefix(string(prefix), ageHeader) || string(prefix) == armorHeader
 }
 
 func readKeys(keyFile string) ([]age.Identity, error) {
@@ -109,7 +109,7 @@ func Decrypt(r *bufio.Reader, keyFile string) (io.Reader, error) {
 	}
 
 	var from io.Reader = r
-	if prefix, _ := r.Peek(len(armorIntro)); string(prefix) == armorIntro {
+	if prefix, _ := r.Peek(len(armorHeader)); string(prefix) == armorHeader {
 		from = armor.NewReader(r)
 	}
 	plain, err := age.Decrypt(from, keys...)

@@ -37,13 +37,13 @@ type Name struct {
 
 func (n Name) sameMember(o Name) bool { return n.Cluster == o.Cluster && n.Member == o.Member }
 
-// layout is the form of the time. It is valid in file names everywhere.
-const layout = "20060102T150405Z"
+// timeLayout is the form of the time. It is valid in file names everywhere.
+const timeLayout = "20060102T150405Z"
 
-const namesBegin = "conclave-"
+const namePrefix = "conclave-"
 
-// encryptedEnd is the suffix of encrypted files, as usual for age.
-const encryptedEnd = ".age"
+// encryptedSuffix is the suffix of encrypted files, as usual for age.
+const encryptedSuffix = ".age"
 
 func (n Name) String() string {
 	suffix := ".db"
@@ -63,31 +63,31 @@ func (n Name) String() string {
 		suffix = "-i" + n.Incarnation + suffix
 	}
 	if n.Encrypted {
-		suffix += encryptedEnd
+		suffix += encryptedSuffix
 	}
 
-	return fmt.Sprintf(namesBegin+"%016x-%s-r%d-%016x%s", n.Cluster, n.Time.UTC().Format(layout), n.Revision, n.Member, suffix)
+	return fmt.Sprintf(namePrefix+"%016x-%s-r%d-%016x%s", n.Cluster, n.Time.UTC().Format(timeLayout), n.Revision, n.Member, suffix)
 }
 
-const keysForm = `[0-9a-z]{8}(?:_[0-9a-z]{8})*`
+const keysPattern = `[0-9a-z]{8}(?:_[0-9a-z]{8})*`
 
-var keyIDs = regexp.MustCompile(`^` + keysForm + `$`)
+var keyIDs = regexp.MustCompile(`^` + keysPattern + `$`)
 
-// nameForm matches what Name.String returns. Its groups are: 1 cluster, 2 time, 3 revision, 4 member, 5 "u" if upgraded,
+// namePattern matches what Name.String returns. Its groups are: 1 cluster, 2 time, 3 revision, 4 member, 5 "u" if upgraded,
 // 6 incarnation, 7 index, 8 keys, 9 incomplete, 10 encrypted.
-var nameForm = regexp.MustCompile(`^` + namesBegin + `([0-9a-f]{16})-(\d{8}T\d{6}Z)-r(\d{1,19})-([0-9a-f]{16})` +
-	`(?:-([iu])([0-9a-f]{32})(?:-x(\d{1,20}))?(?:-k(` + keysForm + `))?)?(-incomplete)?\.db(\.age)?$`)
+var namePattern = regexp.MustCompile(`^` + namePrefix + `([0-9a-f]{16})-(\d{8}T\d{6}Z)-r(\d{1,19})-([0-9a-f]{16})` +
+	`(?:-([iu])([0-9a-f]{32})(?:-x(\d{1,20}))?(?:-k(` + keysPattern + `))?)?(-incomplete)?\.db(\.age)?$`)
 
 // ParseName parses a name. ok is false if it is not the name of a backup.
 func ParseName(s string) (n Name, ok bool) {
-	m := nameForm.FindStringSubmatch(s)
+	m := namePattern.FindStringSubmatch(s)
 	if m == nil {
 		return n, false
 	}
 
 	var errs [5]error
 	n.Cluster, errs[0] = strconv.ParseUint(m[1], 16, 64)
-	n.Time, errs[1] = time.Parse(layout, m[2])
+	n.Time, errs[1] = time.Parse(timeLayout, m[2])
 	n.Revision, errs[2] = strconv.ParseInt(m[3], 10, 64)
 	n.Member, errs[3] = strconv.ParseUint(m[4], 16, 64)
 	n.Index, errs[4] = strconv.ParseUint(cmp.Or(m[7], "0"), 10, 64)
@@ -108,8 +108,8 @@ type Stored struct {
 	Size int64
 }
 
-// inOrder sorts backups, the newest last.
-func inOrder(list []Stored) {
+// sortBackups sorts backups, the newest last.
+func sortBackups(list []Stored) {
 	slices.SortFunc(list, func(a, b Stored) int {
 		return cmp.Or(a.Time.Compare(b.Time), cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.Member, b.Member))
 	})

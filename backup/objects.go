@@ -19,8 +19,8 @@ import (
 // The methods in this file give access to objects other than snapshots. Store cannot gain methods,
 // so internal/backup/segment declares and documents them as its own interface.
 
-// objectStall is how long a bucket may make no progress with such an object.
-const objectStall = 15 * time.Second
+// objectStallTimeout is how long a bucket may make no progress with such an object.
+const objectStallTimeout = 15 * time.Second
 
 // lister is a store whose objects can be listed.
 type lister interface {
@@ -35,7 +35,7 @@ func selected(name, prefix, after string) bool {
 
 // snapshots returns the backups among the objects of a store.
 func snapshots(ctx context.Context, l lister) (out []Stored, err error) {
-	err = l.ListFrom(ctx, namesBegin, "", func(text string, size int64) bool {
+	err = l.ListFrom(ctx, namePrefix, "", func(text string, size int64) bool {
 		if name, ok := ParseName(text); ok && size > 0 {
 			out = append(out, Stored{Name: name, Size: size})
 		}
@@ -49,7 +49,7 @@ func (d directory) PutObject(ctx context.Context, name string, from io.ReadSeeke
 		return err
 	}
 	// Several members may write the same object at once.
-	return d.put(ctx, name, name+"."+rand.Text()[:8]+partEnd, from, size)
+	return d.put(ctx, name, name+"."+rand.Text()[:8]+partSuffix, from, size)
 }
 
 func (d directory) OpenObject(_ context.Context, name string) (io.ReadCloser, error) {
@@ -68,7 +68,7 @@ func (b *bucket) PutObject(ctx context.Context, name string, from io.ReadSeeker,
 		return err
 	}
 
-	putCtx, stop := withStallTimeout(ctx, objectStall)
+	putCtx, stop := withStallTimeout(ctx, objectStallTimeout)
 	defer stop()
 	body := struct {
 		io.Reader
@@ -80,7 +80,7 @@ func (b *bucket) PutObject(ctx context.Context, name string, from io.ReadSeeker,
 		return nil
 	}
 
-	return b.confirm(ctx, name, sha256Sum, caused(putCtx, b.explain(err)))
+	return b.confirm(ctx, name, sha256Sum, withCause(putCtx, b.wrapError(err)))
 }
 
 // hashAll writes all of from to sum, and rewinds it.
@@ -96,7 +96,7 @@ func hashAll(sum io.Writer, from io.ReadSeeker) error {
 }
 
 func (b *bucket) DeleteObject(ctx context.Context, name string) error {
-	ctx, stop := withStallTimeout(ctx, objectStall)
+	ctx, stop := withStallTimeout(ctx, objectStallTimeout)
 	defer stop()
-	return caused(ctx, b.remove(ctx, name))
+	return withCause(ctx, b.remove(ctx, name))
 }

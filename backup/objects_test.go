@@ -19,7 +19,7 @@ func TestProviders_objects(t *testing.T) {
 		}
 
 		listed := map[string]int64{}
-		err := b.ListFrom(ctx, namesBegin, "", func(name string, size int64) bool { listed[name] = size; return true })
+		err := b.ListFrom(ctx, namePrefix, "", func(name string, size int64) bool { listed[name] = size; return true })
 		if snapshots, _ := b.List(ctx); err != nil || listed[name] != int64(len(data)) || len(snapshots) > 0 {
 			t.Errorf("listed %v and the snapshots %v: %v", listed, snapshots, err)
 		}
@@ -56,13 +56,13 @@ func TestProviders_objects(t *testing.T) {
 
 func TestBucket_realServerObjects(t *testing.T) {
 	server := startS3(t, t.TempDir())
-	b, ok := server.as(t, s3Writer, secretOf(s3Writer), server.addr, "backups").(*bucket)
+	b, ok := server.openAs(t, s3Writer, secretOf(s3Writer), server.addr, "backups").(*bucket)
 	if !ok {
 		t.Fatal("not a bucket")
 	}
 
 	const name = "conclave-other.seg"
-	for _, data := range [][]byte{content(1000), content(2 * leastPart)} {
+	for _, data := range [][]byte{content(1000), content(2 * defaultPartSize)} {
 		if _, err := b.OpenObject(t.Context(), name); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("opening a missing object: %v", err)
 		}

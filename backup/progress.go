@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// errSilent means that the store neither accepts nor returns data.
-var errSilent = errors.New("the backup destination stopped responding")
+// errStalled means that the store neither accepts nor returns data.
+var errStalled = errors.New("the backup destination stopped responding")
 
 type progressKey struct{}
 
-// withStallTimeout returns a context that is canceled with errSilent when progress has not been
+// withStallTimeout returns a context that is canceled with errStalled when progress has not been
 // called with it for the given time. A transfer may take any time as long as data flows.
 func withStallTimeout(ctx context.Context, timeout time.Duration) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(timeout, func() { cancel(errSilent) })
+	timer := time.AfterFunc(timeout, func() { cancel(errStalled) })
 	reset := func(delay time.Duration) {
 		timer.Reset(max(timeout, delay))
 		expectDelay(ctx, delay) // for an enclosing timeout
@@ -28,8 +28,8 @@ func withStallTimeout(ctx context.Context, timeout time.Duration) (_ context.Con
 	}
 }
 
-// progress restarts the stall timeouts of ctx, if it has any.
-func progress(ctx context.Context) { expectDelay(ctx, 0) }
+// reportProgress restarts the stall timeouts of ctx, if it has any.
+func reportProgress(ctx context.Context) { expectDelay(ctx, 0) }
 
 // expectDelay is progress, and allows at least the given time until the next.
 func expectDelay(ctx context.Context, delay time.Duration) {
@@ -45,13 +45,13 @@ func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 // withProgress returns a reader for which each read counts as progress.
 func withProgress(ctx context.Context, r io.Reader) io.Reader {
 	return readerFunc(func(p []byte) (int, error) {
-		progress(ctx)
+		reportProgress(ctx)
 		return r.Read(p)
 	})
 }
 
-// caused adds to err why ctx was canceled, if it was.
-func caused(ctx context.Context, err error) error {
+// withCause adds to err why ctx was canceled, if it was.
+func withCause(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); err != nil && cause != nil && !errors.Is(err, cause) {
 		return fmt.Errorf("%w (%w)", cause, err)
 	}

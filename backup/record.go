@@ -28,7 +28,7 @@ type record struct {
 }
 
 func (k *Keeper) loadRecord() {
-	text, err := durable.ReadChecked(filepath.Join(k.o.Dir, recordFile))
+	text, err := durable.ReadChecked(filepath.Join(k.opts.Dir, recordFile))
 	if err != nil || json.Unmarshal(text, &k.record) != nil {
 		k.record = record{}
 	}
@@ -39,26 +39,26 @@ func (k *Keeper) saveRecord() error {
 	if err != nil {
 		return err
 	}
-	return durable.WriteChecked(filepath.Join(k.o.Dir, recordFile), text, 0o600)
+	return durable.WriteChecked(filepath.Join(k.opts.Dir, recordFile), text, 0o600)
 }
 
 // recorded returns the backup in the record, unless it is another cluster's or its age is unknown.
 func (k *Keeper) recorded() (Good, bool) {
 	name, ok := ParseName(k.record.Name)
-	age := k.o.Now().Sub(k.record.Time)
+	age := k.opts.Now().Sub(k.record.Time)
 	return Good{Name: name, Size: k.record.Size, At: time.Now().Add(-age), Settings: k.record.Settings}, ok && age >= 0 && k.mayOwn(name)
 }
 
 // mayOwn reports whether a name is compatible with the identity of this cluster.
 func (k *Keeper) mayOwn(name Name) bool {
-	return name.Cluster == k.o.Cluster && (name.Incarnation == "" || name.Incarnation == k.incarnation())
+	return name.Cluster == k.opts.Cluster && (name.Incarnation == "" || name.Incarnation == k.incarnation())
 }
 
 func (k *Keeper) incarnation() string {
-	if k.o.Incarnation == nil {
+	if k.opts.Incarnation == nil {
 		return ""
 	}
-	return k.o.Incarnation()
+	return k.opts.Incarnation()
 }
 
 // PublicKeys returns the keys of Options.To as text, sorted.

@@ -9,8 +9,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// continued is a Member whose snapshots can serve as bases for continuous backup.
-type continued interface {
+// continuousMember is a Member whose snapshots can serve as bases for continuous backup.
+type continuousMember interface {
 	// Continues is called before Save, and reports whether the next snapshot is such a base.
 	Continues(context.Context) bool
 	// IndexOf returns the index of the last log entry in a file of Save.
@@ -24,7 +24,7 @@ type continued interface {
 
 // withoutBases removes the backups from a list that continuous backup needs, or may need after an error.
 func (k *Keeper) withoutBases(ctx context.Context, list []Stored) ([]Stored, error) {
-	c, ok := k.o.Member.(continued)
+	c, ok := k.opts.Member.(continuousMember)
 	if !ok || len(list) == 0 {
 		return list, nil
 	}
@@ -36,7 +36,7 @@ func (k *Keeper) withoutBases(ctx context.Context, list []Stored) ([]Stored, err
 }
 
 func (k *Keeper) minIndex() (uint64, <-chan struct{}) {
-	if c, ok := k.o.Member.(continued); ok {
+	if c, ok := k.opts.Member.(continuousMember); ok {
 		return c.MinIndex()
 	}
 	return 0, nil
@@ -51,12 +51,12 @@ type adopter interface {
 // lacksCAs reports whether a snapshot is from before an adoption. It is false while this member's clock is
 // behind the time of the adoption, because no new snapshot would suffice either.
 func (k *Keeper) lacksCAs(name Name) bool {
-	a, ok := k.o.Member.(adopter)
-	return ok && name.Time.Before(a.AdoptedAt()) && !k.o.Now().Before(a.AdoptedAt())
+	a, ok := k.opts.Member.(adopter)
+	return ok && name.Time.Before(a.AdoptedAt()) && !k.opts.Now().Before(a.AdoptedAt())
 }
 
-// suffices reports whether a snapshot is new enough to have the CAs, for Take, and for continuous backup.
-func (k *Keeper) suffices(name Name, at time.Time) bool {
+// isRecentEnough reports whether a snapshot is new enough to have the CAs, for Take, and for continuous backup.
+func (k *Keeper) isRecentEnough(name Name, at time.Time) bool {
 	if k.lacksCAs(name) {
 		return false
 	}
@@ -66,8 +66,8 @@ func (k *Keeper) suffices(name Name, at time.Time) bool {
 	return name.Index >= index && !at.Before(k.requested)
 }
 
-// takePoll is how often Take looks for the outcome.
-const takePoll = 20 * time.Millisecond
+// takePollInterval is how often Take looks for the outcome.
+const takePollInterval = 20 * time.Millisecond
 
 // Take makes Run take a backup now, and waits until it is stored or an attempt fails. If the members
 // share a store, only the leader can do so.
@@ -81,15 +81,15 @@ func (k *Keeper) Take(ctx context.Context) (Good, error) {
 
 	for {
 		s := k.Stats()
-		leads, _ := k.o.Member.Leads()
+		leads, _ := k.opts.Member.Leads()
 		switch {
 		case !s.Last.At.Before(requested):
 			return s.Last, nil
 		case s.Failures > failures && s.Failure != "":
 			return Good{}, errors.New(s.Failure)
-		case !leads && !k.o.Own:
+		case !leads && !k.opts.Own:
 			return Good{}, errors.New("the leader changed during the backup; try again")
-		case !wait.For(ctx, takePoll):
+		case !wait.For(ctx, takePollInterval):
 			return Good{}, ctx.Err()
 		}
 	}

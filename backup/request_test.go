@@ -12,15 +12,15 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// shipping is a member with continuous backup.
-type shipping struct {
+// continuousLeader is a member with continuous backup.
+type continuousLeader struct {
 	permanentLeader
 	index, min atomic.Uint64
 	raised     chan struct{}
 	bases      func() ([]Name, error)
 }
 
-func (s *shipping) FirstBases(context.Context) ([]Name, error) { return s.bases() }
+func (s *continuousLeader) FirstBases(context.Context) ([]Name, error) { return s.bases() }
 
 // Retention keeps the first snapshot after a gap, because it is a base for restoring the segments that follow.
 // If those snapshots cannot be determined, nothing is deleted.
@@ -42,10 +42,10 @@ func TestKeeper_keepsFirstBases(t *testing.T) {
 		}
 
 		k := New(Options{
-			Store: store, Member: &shipping{bases: func() ([]Name, error) { return names[1:2], tc.err }}, Every: day, Keep: Keep{Days: 7}, Cluster: 1, ID: 2,
+			Store: store, Member: &continuousLeader{bases: func() ([]Name, error) { return names[1:2], tc.err }}, Every: day, Keep: Keep{Days: 7}, Cluster: 1, ID: 2,
 			Now: func() time.Time { return now }, Log: zerolog.Nop(), Incarnation: func() string { return incarnation },
 		})
-		k.thin(t.Context(), names[5])
+		k.prune(t.Context(), names[5])
 
 		var kept []uint64
 		for name := range store.files {
@@ -57,14 +57,14 @@ func TestKeeper_keepsFirstBases(t *testing.T) {
 	}
 }
 
-func (*shipping) Continues(context.Context) bool        { return true }
-func (s *shipping) IndexOf(string) (uint64, error)      { return s.index.Load(), nil }
-func (s *shipping) MinIndex() (uint64, <-chan struct{}) { return s.min.Load(), s.raised }
+func (*continuousLeader) Continues(context.Context) bool        { return true }
+func (s *continuousLeader) IndexOf(string) (uint64, error)      { return s.index.Load(), nil }
+func (s *continuousLeader) MinIndex() (uint64, <-chan struct{}) { return s.min.Load(), s.raised }
 
 func TestKeeper_onRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &simStore{files: map[Name]string{}}
-		m := &shipping{permanentLeader: permanentLeader{simMember: simMember{sim: &simulation{begun: time.Now()}}}, raised: make(chan struct{})}
+		m := &continuousLeader{permanentLeader: permanentLeader{simMember: simMember{sim: &simulation{start: time.Now()}}}, raised: make(chan struct{})}
 		m.index.Store(5)
 		k := New(Options{
 			Store: store, Member: m, Every: time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2,
@@ -97,13 +97,13 @@ func TestKeeper_onRequest(t *testing.T) {
 	})
 }
 
-// adopted is a leader that reports a fixed adoption time.
-type adopted struct {
+// adoptedLeader is a leader that reports a fixed adoption time.
+type adoptedLeader struct {
 	permanentLeader
 	at time.Time
 }
 
-func (a *adopted) AdoptedAt() time.Time { return a.at }
+func (a *adoptedLeader) AdoptedAt() time.Time { return a.at }
 
 func TestKeeper_dueAfterAdoption(t *testing.T) {
 	now := time.Now()
@@ -117,7 +117,7 @@ func TestKeeper_dueAfterAdoption(t *testing.T) {
 		"after the backup":     {at: last.Add(time.Second), due: true},
 		"this clock is behind": {at: now.Add(time.Hour)},
 	} {
-		k := New(Options{Member: &adopted{at: tc.at}, Every: day, Cluster: 1, Now: time.Now})
+		k := New(Options{Member: &adoptedLeader{at: tc.at}, Every: day, Cluster: 1, Now: time.Now})
 		k.Heard(Good{Name: Name{Cluster: 1, Member: 9, Time: last}, At: last, Settings: k.settings})
 		if remaining := k.untilDue(); (remaining == 0) != tc.due {
 			t.Errorf("%s: due in %v", name, remaining)

@@ -22,7 +22,7 @@ import (
 type bucket struct {
 	bucket, prefix string // the prefix ends with /, or is empty
 	endpoint       *url.URL
-	explicit       bool   // the endpoint is not the default
+	customEndpoint bool   // the endpoint is not the default
 	region         string // empty: the server is asked
 	keys           func() (s3Keys, error)
 	role           *credentials.Credentials // if set, it replaces keys
@@ -39,14 +39,14 @@ type session struct {
 	keys s3Keys
 }
 
-// amazon is the default endpoint, and amazonHost its global host name.
+// defaultEndpoint is the default endpoint, and amazonHost its global host name.
 const (
-	amazon     = "https://" + amazonHost
-	amazonHost = "s3.amazonaws.com"
+	defaultEndpoint = "https://" + amazonHost
+	amazonHost      = "s3.amazonaws.com"
 )
 
-// s3Tries is how often a request is sent.
-const s3Tries = 3
+// s3MaxAttempts is how often a request is sent.
+const s3MaxAttempts = 3
 
 // newBucket parses s3://BUCKET/PREFIX?endpoint=URL&region=NAME. AWS's variables supply what the
 // URL lacks.
@@ -66,9 +66,9 @@ func newBucket(u *url.URL, a Access) (*bucket, error) {
 	}
 
 	customEndpoint := cmp.Or(q.Get("endpoint"), os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
-	b.explicit = customEndpoint != ""
+	b.customEndpoint = customEndpoint != ""
 	var ok bool
-	b.endpoint, ok = parseServer(cmp.Or(customEndpoint, amazon))
+	b.endpoint, ok = parseServer(cmp.Or(customEndpoint, defaultEndpoint))
 	if !ok {
 		return nil, errors.New("the endpoint must have the form https://HOST:PORT or http://HOST:PORT")
 	}
@@ -110,7 +110,7 @@ func parseServer(text string) (*url.URL, bool) {
 func (b *bucket) client() (_ *minio.Client, err error) {
 	o := &minio.Options{
 		Creds: b.role, Secure: b.endpoint.Scheme == "https", Region: b.region,
-		Transport: roundTripFunc(b.roundTrip), MaxRetries: s3Tries,
+		Transport: roundTripFunc(b.roundTrip), MaxRetries: s3MaxAttempts,
 	}
 	var k s3Keys
 	if b.role == nil {
@@ -134,7 +134,7 @@ func (b *bucket) client() (_ *minio.Client, err error) {
 
 	// minio-go replaces Amazon's host names with dual-stack names, which private endpoints may not
 	// cover. It uses any host unchanged as the one for acceleration, but not for a bucket with dots.
-	if b.explicit {
+	if b.customEndpoint {
 		c.SetS3EnableDualstack(strings.Contains(b.endpoint.Host, ".dualstack."))
 		// The global name does not serve the regions that were opened after March 2019.
 		needsRegionalHost := b.endpoint.Hostname() == amazonHost && b.region != ""
@@ -158,9 +158,9 @@ func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(n
 		return err
 	}
 
-	ctx, stop := withStallTimeout(ctx, objectStall)
+	ctx, stop := withStallTimeout(ctx, objectStallTimeout)
 	defer stop()
-	defer progress(ctx) // the last page is no longer awaited
+	defer reportProgress(ctx) // the last page is no longer awaited
 	options := minio.ListObjectsOptions{Prefix: b.prefix + prefix, FetchOwner: new(false)}
 	if after != "" {
 		options.StartAfter = b.prefix + after
@@ -168,7 +168,7 @@ func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(n
 
 	for o := range c.ListObjectsIter(ctx, b.bucket, options) {
 		if o.Err != nil {
-			return caused(ctx, b.explain(o.Err))
+			return withCause(ctx, b.wrapError(o.Err))
 		}
 		// A server may ignore start-after.
 		if name := path.Base(o.Key); o.Key == b.prefix+name && selected(name, prefix, after) && !each(name, o.Size) {
@@ -190,13 +190,13 @@ func (b *bucket) remove(ctx context.Context, name string) error {
 	case minio.NoSuchKey: // from Google; Amazon reports success
 		return nil
 	case "RetentionPolicyNotMet", "ObjectUnderActiveHold", "ObjectLockedByBucketPolicy": // from Google and R2
-		return fmt.Errorf("%w: %w", errLocked, b.explain(err))
+		return fmt.Errorf("%w: %w", errLocked, b.wrapError(err))
 	}
-	return b.explain(err)
+	return b.wrapError(err)
 }
 
-// explain adds to an error which server refused, and what to do.
-func (b *bucket) explain(err error) error {
+// wrapError adds to an error which server refused, and what to do.
+func (b *bucket) wrapError(err error) error {
 	if err == nil {
 		return nil
 	}

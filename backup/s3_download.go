@@ -27,7 +27,7 @@ func (b *bucket) OpenObject(ctx context.Context, name string) (io.ReadCloser, er
 	e, _ := errors.AsType[minio.ErrorResponse](err)
 	confirmed := e.Code == minio.NoSuchKey && e.XMLName.Local != "" // the body is an error of S3
 	suspected := e.Code == minio.NoSuchKey || e.Code == minio.AccessDenied
-	if confirmed || (suspected && b.unlisted(ctx, name)) {
+	if confirmed || (suspected && b.absentFromListing(ctx, name)) {
 		return nil, fmt.Errorf("bucket %s at %s: %s: %w", b.bucket, b.endpoint.Host, name, os.ErrNotExist)
 	}
 	if errors.Is(err, os.ErrNotExist) { // a missing credentials file must not look like a missing object
@@ -36,8 +36,8 @@ func (b *bucket) OpenObject(ctx context.Context, name string) (io.ReadCloser, er
 	return nil, err
 }
 
-// unlisted reports whether a listing shows that an object does not exist.
-func (b *bucket) unlisted(ctx context.Context, name string) bool {
+// absentFromListing reports whether a listing shows that an object does not exist.
+func (b *bucket) absentFromListing(ctx context.Context, name string) bool {
 	found := false
 	err := b.ListFrom(ctx, name, "", func(first string, _ int64) bool {
 		found = first == name
@@ -54,23 +54,23 @@ func (b *bucket) open(ctx context.Context, name string) (io.ReadCloser, error) {
 	}
 
 	ctx, cancel := context.WithCancelCause(ctx)
-	stall := time.AfterFunc(objectStall, func() { cancel(errSilent) })
+	stall := time.AfterFunc(objectStallTimeout, func() { cancel(errStalled) })
 	defer stall.Stop()
 
 	// Client.GetObject would return no data until it has filled the buffer, which hides slow progress.
 	body, _, _, err := minio.Core{Client: c}.GetObject(ctx, b.bucket, b.prefix+name, minio.GetObjectOptions{})
 	if err != nil {
 		defer cancel(nil)
-		return nil, caused(ctx, b.explain(err))
+		return nil, withCause(ctx, b.wrapError(err))
 	}
 
 	read := func(p []byte) (int, error) {
-		stall.Reset(objectStall)
+		stall.Reset(objectStallTimeout)
 		defer stall.Stop()
 		n, err := body.Read(p)
 		if err != nil && !errors.Is(err, io.EOF) {
 			// Without %w: a connection that closes early must not look like a truncated object.
-			err = caused(ctx, fmt.Errorf("download interrupted: %s", err.Error()))
+			err = withCause(ctx, fmt.Errorf("download interrupted: %s", err.Error()))
 		}
 		return n, err
 	}

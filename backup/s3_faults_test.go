@@ -156,12 +156,12 @@ func TestBucket_endpointAsGiven(t *testing.T) {
 	}
 }
 
-// pipes is a listener whose connections are in memory, so that a real transport runs in fake time.
-type pipes chan net.Conn
+// pipeListener is a listener whose connections are in memory, so that a real transport runs in fake time.
+type pipeListener chan net.Conn
 
-func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
-func (p pipes) Close() error   { close(p); return nil }
-func (p pipes) Accept() (net.Conn, error) {
+func (p pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
+func (p pipeListener) Close() error   { close(p); return nil }
+func (p pipeListener) Accept() (net.Conn, error) {
 	if conn, ok := <-p; ok {
 		return conn, nil
 	}
@@ -177,11 +177,11 @@ func TestBucket_slowListing(t *testing.T) {
 	}{
 		"empty pages":   {0, time.Second, nil, 30 * time.Second},
 		"slow pages":    {0, 4 * time.Minute, nil, 2 * time.Hour},
-		"no response":   {0, day, errSilent, pageTimeout},
-		"no connection": {day, 0, errSilent, 5 * time.Second},
+		"no response":   {0, day, errStalled, pageTimeout},
+		"no connection": {day, 0, errStalled, 5 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			listener := make(pipes)
+			listener := make(pipeListener)
 			pages := 0
 			// Each listing has 30 empty pages.
 			server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -218,7 +218,7 @@ func TestBucket_slowListing(t *testing.T) {
 
 			b := store.(*bucket)
 			c, _ := b.client()
-			if b.tidy(ctx, c, sample); pages != 60 {
+			if b.abortStaleUploads(ctx, c, sample); pages != 60 {
 				t.Errorf("%s: %d pages of objects and uploads: %v", name, pages, context.Cause(ctx))
 			}
 			if pause(ctx, 6*time.Second) {

@@ -42,10 +42,10 @@ func findKeys(file string) (s3Keys, error) {
 
 	k := s3Keys{found["aws_access_key_id"], found["aws_secret_access_key"], found["aws_session_token"]}
 	if k.id == "" || k.secret == "" {
-		return k, textfile.Naming(fmt.Errorf("--backup-credentials-file %s has no aws_access_key_id and aws_secret_access_key in [%s]; set AWS_PROFILE to select another profile", file, profile), text)
+		return k, textfile.AnnotateKind(fmt.Errorf("--backup-credentials-file %s has no aws_access_key_id and aws_secret_access_key in [%s]; set AWS_PROFILE to select another profile", file, profile), text)
 	}
 	for _, value := range []string{k.id, k.secret, k.token} {
-		if odd, found := textfile.OddEdge(value); found {
+		if odd, found := textfile.TypographicEdge(value); found {
 			return s3Keys{}, fmt.Errorf("--backup-credentials-file %s: a value in [%s] has %s", file, profile, textfile.Advice(odd))
 		}
 	}

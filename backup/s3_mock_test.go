@@ -24,22 +24,22 @@ import (
 
 // dialect is how one provider's S3 API behaves.
 type dialect struct {
-	endpoint, bucket string
-	region           string // the only one that it accepts; empty: any
-	etag             string // of a completed upload, with its quotes; empty: as at Amazon
-	equalParts       bool   // all parts but the last must have one size
-	deleteMissing404 bool
-	goneUpload       int    // status for the completion of an unknown upload; 0: 404
-	noVersioningAPI  bool   // GetBucketVersioning is not implemented
-	versioned        bool   // a deletion leaves the data
-	silentVersions   bool   // and its response has no delete marker
-	lockStatus       int    // of a deletion or an overwrite under a retention lock
-	lockCode         string // empty: a lock protects versions, and deletions succeed
+	endpoint, bucket    string
+	region              string // the only one that it accepts; empty: any
+	etag                string // of a completed upload, with its quotes; empty: as at Amazon
+	equalParts          bool   // all parts but the last must have one size
+	deleteMissing404    bool
+	unknownUploadStatus int    // status for the completion of an unknown upload; 0: 404
+	noVersioningAPI     bool   // GetBucketVersioning is not implemented
+	versioned           bool   // a deletion leaves the data
+	silentVersions      bool   // and its response has no delete marker
+	lockStatus          int    // of a deletion or an overwrite under a retention lock
+	lockCode            string // empty: a lock protects versions, and deletions succeed
 }
 
 var dialects = map[string]dialect{
-	"S3":     {endpoint: amazon, bucket: "backups", region: "eu-west-1"},
-	"S3-KMS": {endpoint: amazon, bucket: "backups", region: "eu-west-1", etag: `"0123456789abcdef0123456789abcdef-1"`},
+	"S3":     {endpoint: defaultEndpoint, bucket: "backups", region: "eu-west-1"},
+	"S3-KMS": {endpoint: defaultEndpoint, bucket: "backups", region: "eu-west-1", etag: `"0123456789abcdef0123456789abcdef-1"`},
 	"GCS": {
 		endpoint: "https://storage.googleapis.com", bucket: "my_backups", etag: `"CJDy3uLx-1"`,
 		deleteMissing404: true, silentVersions: true, lockStatus: http.StatusForbidden, lockCode: "RetentionPolicyNotMet",
@@ -49,7 +49,7 @@ var dialects = map[string]dialect{
 		lockStatus: http.StatusConflict, lockCode: "ObjectLockedByBucketPolicy",
 	},
 	"B2":   {endpoint: "https://s3.us-west-004.backblazeb2.com", bucket: "backups", versioned: true},
-	"Ceph": {endpoint: "https://rgw.example.com", bucket: "Relaxed_Name", etag: `""`, goneUpload: http.StatusInternalServerError},
+	"Ceph": {endpoint: "https://rgw.example.com", bucket: "Relaxed_Name", etag: `""`, unknownUploadStatus: http.StatusInternalServerError},
 }
 
 // mockS3 is a bucket in memory. It is a transport, so that no socket is opened whatever the endpoint.
@@ -276,7 +276,7 @@ func (m *mockS3) serveUpload(w http.ResponseWriter, r *http.Request, body []byte
 	u := m.uploads[id]
 	switch {
 	case u == nil && r.Method == http.MethodPost:
-		return cmp.Or(m.goneUpload, http.StatusNotFound), "NoSuchUpload"
+		return cmp.Or(m.unknownUploadStatus, http.StatusNotFound), "NoSuchUpload"
 	case u == nil:
 		return http.StatusNotFound, "NoSuchUpload"
 	case r.Method == http.MethodDelete:

@@ -30,11 +30,11 @@ func forEachProvider(t *testing.T, test func(t *testing.T, b *bucket, m *mockS3)
 }
 
 func TestProviders_storeListAndDelete(t *testing.T) {
-	large := content(2*leastPart + 1)
+	large := content(2*defaultPartSize + 1)
 	forEachProvider(t, func(t *testing.T, b *bucket, m *mockS3) {
-		sizes := []int{1000, leastPart + 1}
+		sizes := []int{1000, defaultPartSize + 1}
 		if m.equalParts {
-			sizes = []int{leastPart, len(large)}
+			sizes = []int{defaultPartSize, len(large)}
 		}
 
 		// There are two unfinished uploads. Only that of the other member must remain at the end.
@@ -169,7 +169,7 @@ func TestBucket_lifecycleRules(t *testing.T) {
 		enabled + strings.Replace(expiry, "Days></", "Days>"+keepOne+"</", 1):            missing,
 	} {
 		m.rules = "<Rule>" + rule + "</Rule>"
-		if got := b.keepsDeleted(t.Context()); !matches(got, want) {
+		if got := b.retentionWarning(t.Context()); !matches(got, want) {
 			t.Errorf("%s: %q, want %q", rule, got, want)
 		}
 	}

@@ -58,7 +58,7 @@ func (s *kmsBucket) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // A read-back may take any time while data flows. One that stalls fails, and leaves no object.
 func TestBucket_slowReadBack(t *testing.T) {
-	for pause, want := range map[time.Duration]error{time.Second: nil, time.Hour: errSilent} {
+	for pause, want := range map[time.Duration]error{time.Second: nil, time.Hour: errStalled} {
 		synctest.Test(t, func(t *testing.T) {
 			server := &kmsBucket{pause: pause}
 			b := &bucket{

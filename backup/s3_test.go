@@ -114,7 +114,7 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 	testkit.UntilNoError(t, 2*time.Minute, "the bucket", func() error { return admin.MakeBucket(t.Context(), "backups", minio.MakeBucketOptions{}) })
 
 	// A new server accepts one upload, and then can block for 15 seconds while it creates volumes.
-	for _, size := range []int64{1000, 1000, 2 * leastPart} {
+	for _, size := range []int64{1000, 1000, 2 * defaultPartSize} {
 		testkit.UntilNoError(t, 2*time.Minute, "the volumes", func() error {
 			_, err := admin.PutObject(t.Context(), "backups", "probe", bytes.NewReader(make([]byte, size)), size, minio.PutObjectOptions{})
 			return errors.Join(err, admin.RemoveObject(t.Context(), "backups", "probe", minio.RemoveObjectOptions{}))
@@ -123,8 +123,8 @@ func startS3(t *testing.T, dir string, args ...string) s3Server {
 	return s3Server{addr, admin}
 }
 
-// as opens the store with a user's credentials, at the address of the server or of a proxy.
-func (s s3Server) as(t *testing.T, key, secret, addr, bucket string) Store {
+// openAs opens the store with a user's credentials, at the address of the server or of a proxy.
+func (s s3Server) openAs(t *testing.T, key, secret, addr, bucket string) Store {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "credentials")
 	text := fmt.Sprintf("[default]\naws_access_key_id = %s\naws_secret_access_key=%s\n", key, secret)
@@ -141,8 +141,8 @@ func (s s3Server) as(t *testing.T, key, secret, addr, bucket string) Store {
 // proxy forwards connections to a server. It closes a connection after cut bytes. After mute bytes it
 // discards the rest, so that no response arrives. A limit of 0 is disabled.
 type proxy struct {
-	addr      string
-	cut, mute atomic.Int64
+	addr                   string
+	closeAfter, stallAfter atomic.Int64
 }
 
 func startProxy(t *testing.T, to string) *proxy {
@@ -186,10 +186,10 @@ func (p *proxy) serve(client net.Conn, to string) {
 		}
 
 		sent += int64(n)
-		if cut := p.cut.Load(); cut > 0 && sent > cut {
+		if cut := p.closeAfter.Load(); cut > 0 && sent > cut {
 			return
 		}
-		if mute := p.mute.Load(); mute > 0 && sent > mute {
+		if mute := p.stallAfter.Load(); mute > 0 && sent > mute {
 			continue
 		}
 		if _, err := server.Write(buf[:n]); err != nil {
@@ -211,11 +211,11 @@ var sample = Name{Cluster: 1, Member: 2, Time: time.Date(2026, 1, 2, 3, 4, 5, 0,
 func TestBucket_realServer(t *testing.T) {
 	server := startS3(t, t.TempDir())
 	faultProxy := startProxy(t, server.addr)
-	store := server.as(t, s3Writer, secretOf(s3Writer), faultProxy.addr, "backups")
+	store := server.openAs(t, s3Writer, secretOf(s3Writer), faultProxy.addr, "backups")
 	expectStored := func(want ...Stored) {
 		t.Helper()
 		list, err := store.List(t.Context())
-		inOrder(list)
+		sortBackups(list)
 		if err != nil || fmt.Sprint(list) != fmt.Sprint(want) {
 			t.Errorf("found %v, %v", list, err)
 		}
@@ -227,23 +227,23 @@ func TestBucket_realServer(t *testing.T) {
 	}
 
 	expectStored()
-	faultProxy.cut.Store(3 << 20)
+	faultProxy.closeAfter.Store(3 << 20)
 	if err := put(t.Context(), store, sample, large); err == nil {
 		t.Error("the connection was cut in each part, without an error")
 	}
 	expectStored()
 
-	faultProxy.cut.Store(0)
-	faultProxy.mute.Store(20 << 20)
-	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*time.Second, errSilent)
+	faultProxy.closeAfter.Store(0)
+	faultProxy.stallAfter.Store(20 << 20)
+	ctx, cancel := context.WithTimeoutCause(t.Context(), 3*time.Second, errStalled)
 	defer cancel()
 	if err := put(ctx, store, sample, large); err == nil || ctx.Err() == nil {
 		t.Errorf("a server that does not answer: %v", err)
 	}
-	faultProxy.mute.Store(0)
+	faultProxy.stallAfter.Store(0)
 	expectStored()
 
-	faultProxy.cut.Store(30 << 20) // the part that is cut is sent again
+	faultProxy.closeAfter.Store(30 << 20) // the part that is cut is sent again
 
 	// A member's next backup removes the unfinished uploads of its killed process, and keeps others'.
 	other := sample
@@ -285,10 +285,10 @@ func TestBucket_realServer(t *testing.T) {
 	expectStored(Stored{small, 1000})
 
 	for want, other := range map[string]Store{
-		"allow these credentials to":   server.as(t, s3Reader, secretOf(s3Reader), server.addr, "backups"),
-		"does not know the access key": server.as(t, "NOBODY", "x", server.addr, "backups"),
-		"check the secret key":         server.as(t, s3Writer, "wrong", server.addr, "backups"),
-		"create the bucket":            server.as(t, s3Admin, secretOf(s3Admin), server.addr, "missing"),
+		"allow these credentials to":   server.openAs(t, s3Reader, secretOf(s3Reader), server.addr, "backups"),
+		"does not know the access key": server.openAs(t, "NOBODY", "x", server.addr, "backups"),
+		"check the secret key":         server.openAs(t, s3Writer, "wrong", server.addr, "backups"),
+		"create the bucket":            server.openAs(t, s3Admin, secretOf(s3Admin), server.addr, "missing"),
 	} {
 		if err := put(t.Context(), other, sample, large[:1000]); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%v; it should say %q", err, want)
@@ -319,7 +319,7 @@ func TestBucketRoot_fullDisk(t *testing.T) {
 	})
 
 	server := startS3(t, dir, "-volume.minFreeSpace=1MiB")
-	store := server.as(t, s3Writer, secretOf(s3Writer), server.addr, "backups")
+	store := server.openAs(t, s3Writer, secretOf(s3Writer), server.addr, "backups")
 	data := content(80 << 20)
 
 	err := store.Put(t.Context(), sample, bytes.NewReader(data), int64(len(data)))

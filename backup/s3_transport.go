@@ -96,7 +96,7 @@ func withSlowListings(t *http.Transport) http.RoundTripper {
 		if r.Method != http.MethodGet || !isListing {
 			return t.RoundTrip(r)
 		}
-		progress(ctx)
+		reportProgress(ctx)
 		trace := &httptrace.ClientTrace{WroteHeaders: func() { expectDelay(ctx, pageTimeout) }}
 		return slow.RoundTrip(r.WithContext(httptrace.WithClientTrace(ctx, trace)))
 	})

@@ -20,10 +20,10 @@ import (
 
 // Bounds of an upload. S3 has at most 10,000 parts, and one part is in memory.
 const (
-	leastPart = 16 << 20
-	mostParts = 9000
-	// smallestPart is how far leastPart shrinks with the memory limit. S3 refuses parts below 5 MiB.
-	smallestPart = 6 << 20
+	defaultPartSize = 16 << 20
+	maxParts        = 9000
+	// minPartSize is how far defaultPartSize shrinks with the memory limit. S3 refuses parts below 5 MiB.
+	minPartSize = 6 << 20
 )
 
 // cleanupTimeout bounds the removal of a failed upload, which may delay a shutdown.
@@ -44,7 +44,7 @@ func (b *bucket) startUpload(ctx context.Context, c *minio.Client, name Name) (*
 	u := &upload{core: minio.Core{Client: c}, bucket: b.bucket, key: b.key(name), sum: sha256.New()}
 	var err error
 	u.id, err = u.core.NewMultipartUpload(ctx, u.bucket, u.key, minio.PutObjectOptions{})
-	return u, b.explain(err)
+	return u, b.wrapError(err)
 }
 
 func (b *bucket) Put(ctx context.Context, name Name, from io.Reader, size int64) error {
@@ -53,7 +53,7 @@ func (b *bucket) Put(ctx context.Context, name Name, from io.Reader, size int64)
 		return err
 	}
 
-	b.tidy(ctx, c, name)
+	b.abortStaleUploads(ctx, c, name)
 	u, err := b.startUpload(ctx, c, name)
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func (b *bucket) Put(ctx context.Context, name Name, from io.Reader, size int64)
 
 	if err := u.send(ctx, from, size); err != nil {
 		u.abort(ctx)
-		return b.explain(err)
+		return b.wrapError(err)
 	}
 
 	info, err := u.core.CompleteMultipartUpload(ctx, u.bucket, u.key, u.id, u.parts, minio.PutObjectOptions{})
@@ -70,7 +70,7 @@ func (b *bucket) Put(ctx context.Context, name Name, from io.Reader, size int64)
 	} else if info.ETag == u.etag() {
 		return nil
 	}
-	return b.confirm(ctx, name.String(), u.sum, b.explain(err))
+	return b.confirm(ctx, name.String(), u.sum, b.wrapError(err))
 }
 
 // confirm reads an object back after a write whose outcome is in doubt.
@@ -99,12 +99,12 @@ func (b *bucket) readBack(ctx context.Context, name string, sent hash.Hash) erro
 	if err != nil {
 		return err
 	}
-	return errors.Join(compare(withProgress(ctx, o), sent), o.Close())
+	return errors.Join(verifyHash(withProgress(ctx, o), sent), o.Close())
 }
 
 // send uploads a stream of about size bytes.
 func (u *upload) send(ctx context.Context, from io.Reader, size int64) error {
-	partSize := max(budget.Scaled(leastPart), smallestPart, size/mostParts)
+	partSize := max(budget.Scaled(defaultPartSize), minPartSize, size/maxParts)
 	var part bytes.Buffer
 	part.Grow(int(min(partSize, size+size/1000+4096)) + bytes.MinRead) // encryption adds a little
 
@@ -165,19 +165,19 @@ func (b *bucket) probe(ctx context.Context, name Name) error {
 	return err
 }
 
-// tidy aborts uploads that an earlier process of this member has not finished. They take space,
+// abortStaleUploads aborts uploads that an earlier process of this member has not finished. They take space,
 // and a listing of objects does not show them. Backups work without the permission to do so.
-func (b *bucket) tidy(ctx context.Context, c *minio.Client, own Name) {
-	defer progress(ctx)
+func (b *bucket) abortStaleUploads(ctx context.Context, c *minio.Client, own Name) {
+	defer reportProgress(ctx)
 	core := minio.Core{Client: c}
 	for afterKey, afterID := "", ""; ; {
-		page, err := core.ListMultipartUploads(ctx, b.bucket, b.prefix+namesBegin, afterKey, afterID, "", 0)
+		page, err := core.ListMultipartUploads(ctx, b.bucket, b.prefix+namePrefix, afterKey, afterID, "", 0)
 		if err != nil {
 			return
 		}
 
 		for _, u := range page.Uploads {
-			progress(ctx)
+			reportProgress(ctx)
 			name, ok := ParseName(strings.TrimPrefix(u.Key, b.prefix))
 			if ok && name.sameMember(own) && core.AbortMultipartUpload(ctx, b.bucket, u.Key, u.UploadID) != nil {
 				return

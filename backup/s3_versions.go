@@ -50,9 +50,9 @@ func (b *bucket) roundTrip(r *http.Request) (*http.Response, error) {
 
 var isListing = regexp.MustCompile(`<[\w:]*List(Bucket|Objects)\w*(Result|Response|Output)`).Match
 
-// keepsDeleted implements versioner. conclave never deletes versions itself: they are what
+// retentionWarning implements versioner. conclave never deletes versions itself: they are what
 // protects the backups from anyone who has a member's credentials.
-func (b *bucket) keepsDeleted(ctx context.Context) string {
+func (b *bucket) retentionWarning(ctx context.Context) string {
 	c, err := b.client()
 	if err != nil {
 		return ""
@@ -66,13 +66,13 @@ func (b *bucket) keepsDeleted(ctx context.Context) string {
 		return ""
 	}
 
-	progress(ctx)
+	reportProgress(ctx)
 	expires, err := b.expiresVersions(ctx, c)
 	switch {
 	case err != nil:
 		return fmt.Sprintf("bucket %s is versioned, and its lifecycle rules cannot be read (%v): deleting old backups frees space only if a rule expires noncurrent versions; see docs/backup.md", b.bucket, err)
 	case !expires:
-		return fmt.Sprintf("bucket %s is versioned, so deleting old backups frees no space: add a lifecycle rule that expires noncurrent versions with the prefix %q; see docs/backup.md", b.bucket, b.prefix+namesBegin)
+		return fmt.Sprintf("bucket %s is versioned, so deleting old backups frees no space: add a lifecycle rule that expires noncurrent versions with the prefix %q; see docs/backup.md", b.bucket, b.prefix+namePrefix)
 	}
 	return ""
 }
@@ -90,7 +90,7 @@ func (b *bucket) expiresVersions(ctx context.Context, c *minio.Client) (bool, er
 		if r.Status == "" { // as at Google
 			return false, errors.New("they are not in Amazon's format")
 		}
-		if expiresAll(r, b.prefix+namesBegin) {
+		if expiresAll(r, b.prefix+namePrefix) {
 			return true, nil
 		}
 	}

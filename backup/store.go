@@ -20,8 +20,8 @@ import (
 // ErrNoList is returned for a command as the store: its backups cannot be listed.
 var ErrNoList = errors.New("backups stored by a command cannot be listed")
 
-// errNoRoom means that another backup does not fit.
-var errNoRoom = errors.New("not enough space")
+// errNoSpace means that another backup does not fit.
+var errNoSpace = errors.New("not enough space")
 
 // errLocked means that the store protects a backup from deletion for now.
 var errLocked = errors.New("the backup is locked")
@@ -38,10 +38,10 @@ type Store interface {
 	Delete(context.Context, Name) error
 }
 
-// The forms of --backup-to.
+// The destinationSyntax of --backup-to.
 const (
-	forms         = "a directory (/PATH, or file:///PATH?shared=true if all members share it), s3://BUCKET/PREFIX or exec:COMMAND"
-	commandPrefix = "exec:"
+	destinationSyntax = "a directory (/PATH, or file:///PATH?shared=true if all members share it), s3://BUCKET/PREFIX or exec:COMMAND"
+	commandPrefix     = "exec:"
 )
 
 // Command returns the command line of an exec: URL, and "" for other URLs.
@@ -73,19 +73,19 @@ func (o Options) Validate(ctx context.Context) error {
 		select {
 		case err := <-result:
 			return err
-		case <-time.After(mountWait):
+		case <-time.After(mountTimeout):
 		}
 	}
 	return nil
 }
 
-// mountWait bounds how long a directory delays a start.
-const mountWait = 5 * time.Second
+// mountTimeout bounds how long a directory delays a start.
+const mountTimeout = 5 * time.Second
 
 func (d directory) validate(ctx context.Context) error {
 	_, err := os.Stat(d.path + "/.") // fails for a file
 	permanent := errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.ENAMETOOLONG)
-	if d.own && !permanent {
+	if d.private && !permanent {
 		if _, err = d.List(ctx); err == nil {
 			err = d.probe(ctx, Name{})
 		}
@@ -132,7 +132,7 @@ func (a Access) OpenStore(to string) (s Store, own bool, err error) {
 	u, err := url.Parse(to)
 	switch {
 	case err != nil:
-		return nil, false, errors.New("not a valid URL: use " + forms)
+		return nil, false, errors.New("not a valid URL: use " + destinationSyntax)
 	case u.User != nil:
 		return nil, false, errors.New("the URL must not contain credentials, because other users can see it: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or pass --backup-credentials-file")
 	case u.Fragment != "":
@@ -143,7 +143,7 @@ func (a Access) OpenStore(to string) (s Store, own bool, err error) {
 	case "", "file":
 		return openDirectory(u)
 	case "s3":
-		if err := onlyQuery(u, "endpoint", "region"); err != nil {
+		if err := checkQueryParams(u, "endpoint", "region"); err != nil {
 			return nil, false, err
 		}
 		b, err := newBucket(u, a)
@@ -152,7 +152,7 @@ func (a Access) OpenStore(to string) (s Store, own bool, err error) {
 		}
 		return b, false, err
 	}
-	return nil, false, errors.New("use " + forms)
+	return nil, false, errors.New("use " + destinationSyntax)
 }
 
 // checkRequests refuses settings with which no request can be sent to an endpoint.
@@ -190,9 +190,9 @@ func dialable(address string) bool {
 
 func openDirectory(u *url.URL) (s Store, own bool, err error) {
 	if u.Host != "" || !filepath.IsAbs(u.Path) {
-		return nil, false, errors.New("the directory must be an absolute path: use " + forms)
+		return nil, false, errors.New("the directory must be an absolute path: use " + destinationSyntax)
 	}
-	if err := onlyQuery(u, "shared"); err != nil {
+	if err := checkQueryParams(u, "shared"); err != nil {
 		return nil, false, err
 	}
 	shared := false
@@ -201,11 +201,11 @@ func openDirectory(u *url.URL) (s Store, own bool, err error) {
 			return nil, false, errors.New("use shared=true or shared=false")
 		}
 	}
-	return directory{path: filepath.Clean(u.Path), own: !shared}, !shared, nil
+	return directory{path: filepath.Clean(u.Path), private: !shared}, !shared, nil
 }
 
-// onlyQuery returns an error if the query of a URL has other parameters than names.
-func onlyQuery(u *url.URL, names ...string) error {
+// checkQueryParams returns an error if the query of a URL has other parameters than names.
+func checkQueryParams(u *url.URL, names ...string) error {
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
 		return errors.New("invalid query string: use NAME=VALUE pairs separated by &")

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-func TestDirectory_wholeOrNothing(t *testing.T) {
+func TestDirectory_atomicPut(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new", "backups")
 	store, own, err := OpenStore(dir, "")
 	if err != nil || !own {
@@ -92,7 +92,7 @@ func TestCommand_results(t *testing.T) {
 }
 
 // Canceling a command also kills its child processes.
-func TestCommand_givenUp(t *testing.T) {
+func TestCommand_canceled(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	begun := time.Now()
@@ -136,10 +136,10 @@ func TestOpenStore_refused(t *testing.T) {
 func TestCompare_differs(t *testing.T) {
 	sent := sha256.New()
 	sent.Write([]byte("what was sent"))
-	if err := compare(strings.NewReader("what was sent"), sent); err != nil {
+	if err := verifyHash(strings.NewReader("what was sent"), sent); err != nil {
 		t.Error(err)
 	}
-	if err := compare(strings.NewReader("what was sert"), sent); err == nil || !strings.Contains(err.Error(), "check the disk or the server") {
+	if err := verifyHash(strings.NewReader("what was sert"), sent); err == nil || !strings.Contains(err.Error(), "check the disk or the server") {
 		t.Error(err)
 	}
 }

@@ -21,12 +21,12 @@ type listing struct {
 	unverified []Stored
 	// foreign is the number of backups with other cluster IDs.
 	foreign int
-	// known is false for a store that cannot be listed.
-	known bool
+	// listable is false for a store that cannot be listed.
+	listable bool
 }
 
-// branched is a Member that knows how the backups in the store are related.
-type branched interface {
+// historyExaminer is a Member that knows how the backups in the store are related.
+type historyExaminer interface {
 	// Snapshots replaces Store.List. It may omit the backups with other cluster IDs.
 	Snapshots(context.Context) ([]Stored, error)
 	// Examine is called with that list before a backup is stored, and may change Options.Incarnation.
@@ -35,11 +35,11 @@ type branched interface {
 }
 
 func (k *Keeper) list(ctx context.Context) (l listing, err error) {
-	ctx, stop := withStallTimeout(ctx, k.o.stallTimeout()/2)
+	ctx, stop := withStallTimeout(ctx, k.opts.stallTimeout()/2)
 	defer stop()
 
-	list := k.o.Store.List
-	if b, ok := k.o.Member.(branched); ok {
+	list := k.opts.Store.List
+	if b, ok := k.opts.Member.(historyExaminer); ok {
 		list = b.Snapshots
 	}
 	all, err := list(ctx)
@@ -47,32 +47,32 @@ func (k *Keeper) list(ctx context.Context) (l listing, err error) {
 	case errors.Is(err, ErrNoList):
 		return l, nil
 	case err != nil:
-		return l, fmt.Errorf("list the backups: %w", caused(ctx, err))
+		return l, fmt.Errorf("list the backups: %w", withCause(ctx, err))
 	}
 
-	l.known = true
+	l.listable = true
 	l.all = all
 	for _, b := range all {
 		switch {
-		case b.Cluster != k.o.Cluster:
+		case b.Cluster != k.opts.Cluster:
 			l.foreign++
 		case slices.Contains(k.record.Unverified, b.Name.String()):
 			l.unverified = append(l.unverified, b)
-		case !k.o.Own || b.Member == k.o.ID:
+		case !k.opts.Own || b.Member == k.opts.ID:
 			l.own = append(l.own, b)
 		}
 	}
-	inOrder(l.own)
+	sortBackups(l.own)
 	return l, nil
 }
 
-// survey lists the store, and forgets the newest known backup if it is missing there. It never adopts a listed
+// scanStore lists the store, and forgets the newest known backup if it is missing there. It never adopts a listed
 // backup, because only one that a member has verified counts.
-func (k *Keeper) survey(ctx context.Context) (listing, error) {
+func (k *Keeper) scanStore(ctx context.Context) (listing, error) {
 	last := k.Stats().Last // before the listing, which must include it
 	l, err := k.list(ctx)
-	k.surveyed = time.Now()
-	if err != nil || !l.known {
+	k.lastScan = time.Now()
+	if err != nil || !l.listable {
 		return l, err
 	}
 
@@ -100,11 +100,11 @@ func (k *Keeper) survey(ctx context.Context) (listing, error) {
 // keepConfirming looks for the newest backup every minute until stop is called, because taking the
 // next one may last much longer.
 func (k *Keeper) keepConfirming(ctx context.Context) (stop func()) {
-	store, canList := k.o.Store.(lister)
+	store, canList := k.opts.Store.(lister)
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		for canList && wait.For(ctx, recheckEvery) {
+		for canList && wait.For(ctx, recheckInterval) {
 			_ = store.ListFrom(ctx, k.Stats().Last.Name.String(), "", func(string, int64) bool { // the backup reports a failure
 				k.update(func(s *Stats) { s.Confirmed = time.Now() })
 				return false
@@ -116,7 +116,7 @@ func (k *Keeper) keepConfirming(ctx context.Context) (stop func()) {
 
 // forget stops counting a backup that is missing from the store.
 func (k *Keeper) forget(name Name) {
-	k.o.Log.Warn().Stringer("name", name).Msg("the newest backup is missing from the destination of --backup-to, or truncated")
+	k.opts.Log.Warn().Stringer("name", name).Msg("the newest backup is missing from the destination of --backup-to, or truncated")
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.missing = name
@@ -132,14 +132,14 @@ type prober interface {
 
 // probe tests the store while no backup is due, so that a fault shows before it is needed.
 func (k *Keeper) probe(ctx context.Context) error {
-	p, ok := k.o.Store.(prober)
+	p, ok := k.opts.Store.(prober)
 	if !ok {
 		return nil
 	}
-	ctx, stop := withStallTimeout(ctx, k.o.stallTimeout()/2)
+	ctx, stop := withStallTimeout(ctx, k.opts.stallTimeout()/2)
 	defer stop()
-	if err := p.probe(ctx, Name{Cluster: k.o.Cluster, Member: k.o.ID, Time: k.o.Now()}); err != nil {
-		return fmt.Errorf("test the backup destination: %w", caused(ctx, err))
+	if err := p.probe(ctx, Name{Cluster: k.opts.Cluster, Member: k.opts.ID, Time: k.opts.Now()}); err != nil {
+		return fmt.Errorf("test the backup destination: %w", withCause(ctx, err))
 	}
 	return nil
 }
@@ -149,8 +149,8 @@ func (k *Keeper) examine(ctx context.Context, l listing) (err error) {
 	previous := k.Stats()
 	backupDue := false
 	var conflict, note string
-	if b, ok := k.o.Member.(branched); !ok {
-		conflict, note = l.others(previous.Last.Name)
+	if b, ok := k.opts.Member.(historyExaminer); !ok {
+		conflict, note = l.describeOthers(previous.Last.Name)
 	} else if conflict, note, backupDue, err = b.Examine(ctx, l.all, previous.Last.Name); err != nil {
 		return err
 	}
@@ -165,20 +165,20 @@ func (k *Keeper) examine(ctx context.Context, l listing) (err error) {
 
 	switch {
 	case conflict != "" && previous.Conflict == "":
-		k.o.Log.Warn().Msg(conflict)
+		k.opts.Log.Warn().Msg(conflict)
 	case note != "" && note != previous.Others:
-		k.o.Log.Warn().Msg(note)
+		k.opts.Log.Warn().Msg(note)
 	}
 	return nil
 }
 
-// others judges the other histories by their names alone.
-func (l listing) others(last Name) (conflict, note string) {
-	own, others := split(l.own, last)
+// describeOthers judges the other histories by their names alone.
+func (l listing) describeOthers(last Name) (conflict, note string) {
+	own, others := splitHistories(l.own, last)
 	if own == nil {
 		return "", ""
 	}
-	if lost := own.lostTo(others); lost != nil {
+	if lost := own.conflictingHistory(others); lost != nil {
 		conflict = fmt.Sprintf("the backups of this cluster start at revision %d, but an earlier cluster with the same ID had reached revision %d (%s). "+
 			"If this cluster lost its data, restore that backup. Otherwise move the earlier cluster's backups elsewhere; \"conclave snapshot list\" shows them",
 			own[0].Revision, lost.Newest().Revision, lost.Newest().Name)
@@ -189,10 +189,10 @@ func (l listing) others(last Name) (conflict, note string) {
 	return conflict, note
 }
 
-// thin deletes the expired backups of the history that latest continues, and this member's
+// prune deletes the expired backups of the history that latest continues, and this member's
 // unverified uploads that a verified backup has superseded. latest need not be stored yet. thin
 // never deletes the newest backup.
-func (k *Keeper) thin(ctx context.Context, latest Name) {
+func (k *Keeper) prune(ctx context.Context, latest Name) {
 	l, err := k.list(ctx)
 	if err == nil {
 		err = k.examine(ctx, l)
@@ -200,7 +200,7 @@ func (k *Keeper) thin(ctx context.Context, latest Name) {
 	if err == nil {
 		expired, basesErr := k.withoutBases(ctx, k.deletable(l, latest))
 		locked, deleteErr := k.deleteAll(ctx, expired)
-		k.reportKept(ctx, locked)
+		k.reportRetained(ctx, locked)
 		err = errors.Join(basesErr, deleteErr)
 	}
 	if ctx.Err() != nil {
@@ -210,33 +210,33 @@ func (k *Keeper) thin(ctx context.Context, latest Name) {
 	failure := ""
 	if err != nil {
 		failure = err.Error()
-		k.o.Log.Warn().Err(err).Msg("cannot delete old backups; retrying after the next backup")
+		k.opts.Log.Warn().Err(err).Msg("cannot delete old backups; retrying after the next backup")
 	}
 	k.update(func(s *Stats) { s.RetentionFailure = failure })
 }
 
 // versioner is a Store that may keep the backups that were deleted.
 type versioner interface {
-	// keepsDeleted returns a warning if there is evidence that deletions free no space.
-	keepsDeleted(ctx context.Context) string
+	// retentionWarning returns a warning if there is evidence that deletions free no space.
+	retentionWarning(ctx context.Context) string
 }
 
-// reportKept warns if expired backups still take space. locked is how many could not be deleted
+// reportRetained warns if expired backups still take space. locked is how many could not be deleted
 // because of a lock.
-func (k *Keeper) reportKept(ctx context.Context, locked int) {
+func (k *Keeper) reportRetained(ctx context.Context, locked int) {
 	warning := ""
 	if locked > 0 {
 		warning = "the bucket's retention lock protects expired backups; they are deleted after the lock expires"
-	} else if v, ok := k.o.Store.(versioner); ok && !k.o.Keep.All {
-		ctx, stop := withStallTimeout(ctx, k.o.stallTimeout()/2)
+	} else if v, ok := k.opts.Store.(versioner); ok && !k.opts.Keep.All {
+		ctx, stop := withStallTimeout(ctx, k.opts.stallTimeout()/2)
 		defer stop()
-		warning = v.keepsDeleted(ctx)
+		warning = v.retentionWarning(ctx)
 	}
 	if ctx.Err() != nil {
 		return
 	}
 	if warning != "" && warning != k.Stats().RetentionWarning {
-		k.o.Log.Warn().Msg(warning)
+		k.opts.Log.Warn().Msg(warning)
 	}
 	k.update(func(s *Stats) { s.RetentionWarning = warning })
 }
@@ -251,17 +251,17 @@ func (k *Keeper) deletable(l listing, latest Name) (out []Stored) {
 		list = append(slices.Clone(list), Stored{Name: latest})
 	}
 
-	own, others := split(list, latest)
+	own, others := splitHistories(list, latest)
 	// Keep the first backup after the revision moved backwards: it is what separates the two histories.
 	boundary := Name{}
-	if own.lostTo(others) != nil {
+	if own.conflictingHistory(others) != nil {
 		boundary = own[0].Name
 	}
 	if !stored {
 		own = slices.DeleteFunc(own, func(b Stored) bool { return b.Name == latest })
 	}
 
-	for _, b := range k.o.Keep.expired(own, k.o.Now(), k.o.period()) {
+	for _, b := range k.opts.Keep.expired(own, k.opts.Now(), k.opts.period()) {
 		if b.Name != boundary && b.Name != k.Stats().Last.Name {
 			out = append(out, b)
 		}
@@ -271,24 +271,24 @@ func (k *Keeper) deletable(l listing, latest Name) (out []Stored) {
 
 // deleteAll continues after an error. It returns the number of locked backups, and the first other error.
 func (k *Keeper) deleteAll(ctx context.Context, list []Stored) (locked int, firstErr error) {
-	ctx, stop := withStallTimeout(ctx, k.o.stallTimeout())
+	ctx, stop := withStallTimeout(ctx, k.opts.stallTimeout())
 	defer stop()
 
 	for _, b := range list {
-		err := k.o.Store.Delete(ctx, b.Name)
+		err := k.opts.Store.Delete(ctx, b.Name)
 		if errors.Is(err, errLocked) {
 			locked++
 			err = nil
 		}
 		if err != nil && firstErr == nil {
-			firstErr = fmt.Errorf("delete %s: %w", b.Name, caused(ctx, err))
+			firstErr = fmt.Errorf("delete %s: %w", b.Name, withCause(ctx, err))
 		}
 
 		if ctx.Err() != nil {
 			break
 		}
 		if err == nil {
-			progress(ctx)
+			reportProgress(ctx)
 		}
 	}
 	return locked, firstErr

@@ -13,43 +13,43 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// watched is a leader whose incarnation, Examine result and snapshot duration the test controls.
-type watched struct {
+// examiningLeader is a leader whose incarnation, Examine result and snapshot duration the test controls.
+type examiningLeader struct {
 	permanentLeader
 	store Store
 
-	mu       sync.Mutex
-	id       string
-	due      bool
-	refusal  error
-	saveTime time.Duration
+	mu         sync.Mutex
+	id         string
+	due        bool
+	examineErr error
+	saveTime   time.Duration
 }
 
-func (w *watched) do(f func()) {
+func (w *examiningLeader) withLock(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f()
 }
 
-func (w *watched) Snapshots(ctx context.Context) ([]Stored, error) { return w.store.List(ctx) }
+func (w *examiningLeader) Snapshots(ctx context.Context) ([]Stored, error) { return w.store.List(ctx) }
 
-func (w *watched) Examine(context.Context, []Stored, Name) (_, _ string, due bool, err error) {
-	w.do(func() { due, w.due, err = w.due, false, w.refusal })
+func (w *examiningLeader) Examine(context.Context, []Stored, Name) (_, _ string, due bool, err error) {
+	w.withLock(func() { due, w.due, err = w.due, false, w.examineErr })
 	return "", "", due, err
 }
 
-func (w *watched) Save(ctx context.Context, path string) (int64, error) {
+func (w *examiningLeader) Save(ctx context.Context, path string) (int64, error) {
 	var d time.Duration
-	w.do(func() { d = w.saveTime })
+	w.withLock(func() { d = w.saveTime })
 	time.Sleep(d)
 	return w.permanentLeader.Save(ctx, path)
 }
 
 // Between two backups, the Keeper looks at the store every minute, and takes a backup if it has to.
-func TestKeeper_watches(t *testing.T) {
+func TestKeeper_monitorsStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := directory{path: t.TempDir()}
-		m := &watched{permanentLeader: permanentLeader{simMember: simMember{sim: &simulation{begun: time.Now()}}}, store: store, id: "0123456789abcdef0123456789abcdef"}
+		m := &examiningLeader{permanentLeader: permanentLeader{simMember: simMember{sim: &simulation{start: time.Now()}}}, store: store, id: "0123456789abcdef0123456789abcdef"}
 		key, err := age.GenerateX25519Identity()
 		if err != nil {
 			t.Fatal(err)
@@ -58,7 +58,7 @@ func TestKeeper_watches(t *testing.T) {
 		k := New(Options{
 			To:    []age.Recipient{key.Recipient()},
 			Store: store, Member: m, Every: 24 * time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(),
-			Incarnation: func() (id string) { m.do(func() { id = m.id }); return id },
+			Incarnation: func() (id string) { m.withLock(func() { id = m.id }); return id },
 		})
 
 		ctx, cancel := context.WithCancel(t.Context())
@@ -71,9 +71,9 @@ func TestKeeper_watches(t *testing.T) {
 		after := func(event string, change func(), wantNew bool) {
 			t.Helper()
 			last := k.Stats().Last.Name
-			m.do(change)
+			m.withLock(change)
 			time.Sleep(10 * time.Minute)
-			if s := k.Stats(); (s.Last.Name != last) != wantNew || time.Since(s.Confirmed) > recheckEvery {
+			if s := k.Stats(); (s.Last.Name != last) != wantNew || time.Since(s.Confirmed) > recheckInterval {
 				t.Errorf("after %s: %+v", event, s)
 			}
 		}
@@ -89,8 +89,8 @@ func TestKeeper_watches(t *testing.T) {
 				t.Errorf("cannot truncate %s: %v", path, err)
 			}
 		}, true)
-		after("a refusal", func() { m.due, m.refusal = true, errSim }, false)
-		after("the start of a long snapshot", func() { m.due, m.refusal, m.saveTime = true, nil, 15*time.Minute }, false)
+		after("a refusal", func() { m.due, m.examineErr = true, errSim }, false)
+		after("the start of a long snapshot", func() { m.due, m.examineErr, m.saveTime = true, nil, 15*time.Minute }, false)
 		after("its end", func() {}, true)
 	})
 }

@@ -15,8 +15,8 @@ import (
 // backUp stores a new snapshot if one is due, and otherwise tests the store. It reports whether it
 // stored one.
 func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
-	if !k.o.Own {
-		k.Heard(k.o.Member.Tell(ctx, k.Stats().Last))
+	if !k.opts.Own {
+		k.Heard(k.opts.Member.Tell(ctx, k.Stats().Last))
 	}
 	if !k.Stats().Last.At.IsZero() {
 		// The snapshot comes first, since it serves as a backup until the store responds.
@@ -25,7 +25,7 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 		}
 	}
 
-	l, listErr := k.survey(ctx)
+	l, listErr := k.scanStore(ctx)
 	if listErr == nil {
 		listErr = k.examine(ctx, l)
 	}
@@ -40,7 +40,7 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 	}
 
 	if k.untilDue() > 0 {
-		if k.tested {
+		if k.storeOK {
 			return false, nil
 		}
 		return false, k.probe(ctx)
@@ -48,8 +48,8 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 
 	name := k.nameFor(l, newest)
 	saved, err := k.put(ctx, name, l)
-	if errors.Is(err, errNoRoom) {
-		k.thin(ctx, name)
+	if errors.Is(err, errNoSpace) {
+		k.prune(ctx, name)
 	}
 	if err != nil {
 		return false, err
@@ -61,19 +61,19 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 			s.Confirmed = time.Now()
 		}
 	})
-	k.o.Member.Stored(saved)
-	k.drop()
+	k.opts.Member.Stored(saved)
+	k.dropStaged()
 
 	if name.Incomplete {
-		k.o.Log.Warn().Stringer("name", name).Int64("bytes", saved.Size).Msg("backup saved without the values that are lost; run conclave doctor")
+		k.opts.Log.Warn().Stringer("name", name).Int64("bytes", saved.Size).Msg("backup saved without the values that are lost; run conclave doctor")
 	} else {
-		k.o.Log.Info().Stringer("name", name).Int64("bytes", saved.Size).Msg("backup saved")
+		k.opts.Log.Info().Stringer("name", name).Int64("bytes", saved.Size).Msg("backup saved")
 	}
 
-	if !k.o.Own {
-		k.o.Member.Tell(ctx, saved)
+	if !k.opts.Own {
+		k.opts.Member.Tell(ctx, saved)
 	}
-	k.thin(ctx, name)
+	k.prune(ctx, name)
 	return true, nil
 }
 
@@ -90,9 +90,9 @@ func (k *Keeper) newestOwn(l listing) Name {
 // nameFor returns the name of the staged snapshot in the store.
 func (k *Keeper) nameFor(l listing, newest Name) Name {
 	name := k.staged.name
-	name.Encrypted = len(k.o.To) > 0
+	name.Encrypted = len(k.opts.To) > 0
 	if name.Incarnation != "" {
-		name.Keys = k.o.KeyIDs()
+		name.Keys = k.opts.KeyIDs()
 	}
 
 	// The newest backup must have the last name, even if a clock went back.
@@ -132,9 +132,9 @@ func (k *Keeper) put(ctx context.Context, name Name, l listing) (Good, error) {
 		return Good{}, err
 	}
 
-	k.record = record{Name: name.String(), Size: size, Time: k.o.Now().Add(-time.Since(k.staged.at)), Settings: k.settings, Unverified: earlierUnverified}
+	k.record = record{Name: name.String(), Size: size, Time: k.opts.Now().Add(-time.Since(k.staged.at)), Settings: k.settings, Unverified: earlierUnverified}
 	if err := k.saveRecord(); err != nil {
-		k.o.Log.Warn().Err(err).Msg("cannot record the backup on this member's disk; it is repeated after a restart")
+		k.opts.Log.Warn().Err(err).Msg("cannot record the backup on this member's disk; it is repeated after a restart")
 	}
 	return Good{Name: name, Size: size, At: k.staged.at, Settings: k.settings}, nil
 }
@@ -143,7 +143,7 @@ func (k *Keeper) put(ctx context.Context, name Name, l listing) (Good, error) {
 func (k *Keeper) upload(ctx context.Context, name Name) (size int64, err error) {
 	file, err := os.Open(k.staged.path)
 	if err != nil {
-		k.drop() // the next attempt takes a new snapshot
+		k.dropStaged() // the next attempt takes a new snapshot
 		return 0, err
 	}
 	defer file.Close()
@@ -152,18 +152,18 @@ func (k *Keeper) upload(ctx context.Context, name Name) (size int64, err error) 
 		return 0, err
 	}
 
-	ctx, stop := withStallTimeout(ctx, k.o.stallTimeout())
+	ctx, stop := withStallTimeout(ctx, k.opts.stallTimeout())
 	defer stop()
 	verified := newVerifiedReader(file, info.Size())
 	defer func() {
 		if verified.damaged.Load() {
-			k.drop() // the next attempt takes a new snapshot
+			k.dropStaged() // the next attempt takes a new snapshot
 		}
 	}()
 
 	body := withProgress(ctx, verified)
 	if name.Encrypted {
-		if body, err = age.EncryptReader(body, k.o.To...); err != nil {
+		if body, err = age.EncryptReader(body, k.opts.To...); err != nil {
 			return 0, err
 		}
 	}
@@ -175,8 +175,8 @@ func (k *Keeper) upload(ctx context.Context, name Name) (size int64, err error) 
 		return n, err
 	})
 
-	if err := k.o.Store.Put(ctx, name, counted, info.Size()); err != nil {
-		return 0, fmt.Errorf("store %s: %w", name, caused(ctx, err))
+	if err := k.opts.Store.Put(ctx, name, counted, info.Size()); err != nil {
+		return 0, fmt.Errorf("store %s: %w", name, withCause(ctx, err))
 	}
 	return sent.Load(), nil
 }

@@ -43,7 +43,7 @@ func TestKeeper_restart(t *testing.T) {
 					o := soleLeader(t, store, incarnationA)
 					o.To = newRecipients(t)
 					if last := runFor(t, o, time.Minute).Last; peersKnow {
-						o.Member.(*permanentLeader).others = last
+						o.Member.(*permanentLeader).peerNewest = last
 					}
 
 					tt.change(t, &o, store)
@@ -63,9 +63,9 @@ type oldPeer struct{ *permanentLeader }
 
 func (p oldPeer) Tell(_ context.Context, g Good) Good {
 	if !g.At.IsZero() {
-		p.others = Good{Name: g.Name, At: g.At.Add(time.Millisecond)}
+		p.peerNewest = Good{Name: g.Name, At: g.At.Add(time.Millisecond)}
 	}
-	return p.others
+	return p.peerNewest
 }
 
 func TestKeeper_echoOfOldMember(t *testing.T) {
@@ -87,10 +87,10 @@ func TestKeeper_echoOfOldMember(t *testing.T) {
 	})
 }
 
-// unverifying is a store that saves a backup and then returns an error, as if reading it back had failed.
-type unverifying struct{ *simStore }
+// verifyFailingStore is a store that saves a backup and then returns an error, as if reading it back had failed.
+type verifyFailingStore struct{ *simStore }
 
-func (s unverifying) Put(ctx context.Context, name Name, from io.Reader, size int64) error {
+func (s verifyFailingStore) Put(ctx context.Context, name Name, from io.Reader, size int64) error {
 	return errors.Join(s.simStore.Put(ctx, name, from, size), errSim)
 }
 
@@ -103,7 +103,7 @@ func TestKeeper_unverifiedObject(t *testing.T) {
 		o.Keep = Keep{Days: 7}
 		good := runFor(t, o, time.Hour).Last.Name
 
-		o.Store = unverifying{store}
+		o.Store = verifyFailingStore{store}
 		for _, d := range []time.Duration{2 * day, time.Hour} {
 			if s := runFor(t, o, d); s.Last.Name != good || s.Failure == "" {
 				t.Errorf("%+v", s)
@@ -118,14 +118,14 @@ func TestKeeper_unverifiedObject(t *testing.T) {
 	})
 }
 
-// locked cannot delete one object: it refuses, or never responds.
-type locked struct {
+// lockedStore cannot delete one object: it refuses, or never responds.
+type lockedStore struct {
 	*simStore
 	name  Name
 	hangs bool
 }
 
-func (s locked) Delete(ctx context.Context, name Name) error {
+func (s lockedStore) Delete(ctx context.Context, name Name) error {
 	if name != s.name {
 		return s.simStore.Delete(ctx, name)
 	}
@@ -141,7 +141,7 @@ func TestKeeper_deleteFails(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			store := &simStore{files: map[Name]string{}}
 			o := soleLeader(t, store, incarnationA)
-			o.Store = locked{store, runFor(t, o, time.Minute).Last.Name, hangs}
+			o.Store = lockedStore{store, runFor(t, o, time.Minute).Last.Name, hangs}
 			s := runFor(t, o, 4*day)
 			if s.RetentionFailure == "" || time.Since(s.Last.At) > o.Every || len(store.files) > 4 {
 				t.Errorf("hangs %v: %d backups are left; %+v", hangs, len(store.files), s)
@@ -167,7 +167,7 @@ func TestKeeper_followerTestsTheStore(t *testing.T) {
 		if err := os.Mkdir(mount, 0o700); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * recheckEvery)
+		time.Sleep(2 * recheckInterval)
 		if entries, err := os.ReadDir(mount); k.Stats().Failure != "" || err != nil || len(entries) > 0 {
 			t.Errorf("%+v; the test left %v, %v", k.Stats(), entries, err)
 		}

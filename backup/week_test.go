@@ -26,7 +26,7 @@ import (
 // so a backup's content shows how much a restore would lose.
 type simulation struct {
 	t       *testing.T
-	begun   time.Time
+	start   time.Time
 	members []*simMember
 
 	mu      sync.Mutex
@@ -35,9 +35,9 @@ type simulation struct {
 	changed chan struct{}
 }
 
-func (s *simulation) revision() int64 { return int64(time.Since(s.begun) / time.Second) }
+func (s *simulation) revision() int64 { return int64(time.Since(s.start) / time.Second) }
 
-func (s *simulation) lead(member int) {
+func (s *simulation) setLeader(member int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.leader = member
@@ -49,7 +49,7 @@ func (s *simulation) lead(member int) {
 // simMember is a member with its disk, which survives the process.
 type simMember struct {
 	sim   *simulation
-	at    int // index in sim.members
+	index int // index in sim.members
 	dir   string
 	skew  time.Duration
 	store Store
@@ -63,7 +63,7 @@ type simMember struct {
 func (m *simMember) Leads() (bool, <-chan struct{}) {
 	m.sim.mu.Lock()
 	defer m.sim.mu.Unlock()
-	return m.sim.leader == m.at, m.sim.changed
+	return m.sim.leader == m.index, m.sim.changed
 }
 
 func (m *simMember) Save(ctx context.Context, path string) (int64, error) {
@@ -101,7 +101,7 @@ func (m *simMember) running() *Keeper {
 
 func (m *simMember) start() {
 	o := Options{
-		Store: m.store, Own: m.own, Member: m, Every: time.Hour, Keep: Keep{Days: 7, Weeks: 4}, Dir: m.dir, Cluster: 1, ID: uint64(m.at + 1),
+		Store: m.store, Own: m.own, Member: m, Every: time.Hour, Keep: Keep{Days: 7, Weeks: 4}, Dir: m.dir, Cluster: 1, ID: uint64(m.index + 1),
 		Now: func() time.Time { return time.Now().Add(m.skew) }, Log: zerolog.Nop(),
 	}
 
@@ -130,11 +130,11 @@ func (m *simMember) kill() {
 type simStore struct {
 	noList bool
 
-	mu    sync.Mutex
-	files map[Name]string
-	fault string
-	puts  int
-	room  int // the maximum number of backups; 0: unlimited
+	mu       sync.Mutex
+	files    map[Name]string
+	fault    string
+	puts     int
+	capacity int // the maximum number of backups; 0: unlimited
 }
 
 var errSim = errors.New("the store is broken")
@@ -204,8 +204,8 @@ func (s *simStore) Put(ctx context.Context, name Name, from io.Reader, _ int64) 
 	if s.fault == "cuts uploads" {
 		return errSim
 	}
-	if s.room > 0 && len(s.files) >= s.room {
-		return errNoRoom
+	if s.capacity > 0 && len(s.files) >= s.capacity {
+		return errNoSpace
 	}
 
 	s.files[name] = string(content)
@@ -246,16 +246,16 @@ func (s *simulation) newestOnDisk() (revision int64) {
 	return revision
 }
 
-// lost returns the period of writes that a restore of the newest backup would lose.
-func (s *simulation) lost(revision int64) time.Duration {
+// lossWindow returns the period of writes that a restore of the newest backup would lose.
+func (s *simulation) lossWindow(revision int64) time.Duration {
 	return time.Duration(s.revision()-revision) * time.Second
 }
 
 func newSimulation(t *testing.T, store *simStore, own bool) *simulation {
-	s := &simulation{t: t, begun: time.Now(), changed: make(chan struct{}), leader: 0}
+	s := &simulation{t: t, start: time.Now(), changed: make(chan struct{}), leader: 0}
 	for i := range 3 {
 		// The clocks differ by more than the interval.
-		m := &simMember{sim: s, at: i, dir: filepath.Join(t.TempDir(), "backup"), skew: time.Duration(i-1) * 2 * time.Hour, store: store, own: own}
+		m := &simMember{sim: s, index: i, dir: filepath.Join(t.TempDir(), "backup"), skew: time.Duration(i-1) * 2 * time.Hour, store: store, own: own}
 		s.members = append(s.members, m)
 	}
 	for _, m := range s.members {
@@ -264,7 +264,7 @@ func newSimulation(t *testing.T, store *simStore, own bool) *simulation {
 	return s
 }
 
-func (s *simulation) end() {
+func (s *simulation) stop() {
 	for _, m := range s.members {
 		if m.running() != nil {
 			m.kill()
@@ -278,19 +278,19 @@ func (s *simulation) runFaults(ctx context.Context, random *rand.Rand) {
 	for pause(ctx, time.Duration(random.IntN(240))*time.Minute) {
 		victim := s.members[random.IntN(3)]
 		if random.IntN(2) == 0 {
-			s.lead(-1)
+			s.setLeader(-1)
 			if !pause(ctx, 2*time.Second) {
 				return
 			}
-			s.lead(victim.at)
+			s.setLeader(victim.index)
 			continue
 		}
 
 		victim.kill()
 		if leads, _ := victim.Leads(); leads {
-			s.lead(-1)
+			s.setLeader(-1)
 			time.Sleep(2 * time.Second)
-			s.lead((victim.at + 1) % 3)
+			s.setLeader((victim.index + 1) % 3)
 		}
 
 		pause(ctx, time.Duration(random.IntN(120))*time.Minute)
@@ -319,8 +319,8 @@ func (s *simStore) runFaults(ctx context.Context, random *rand.Rand, longest tim
 // weeks is the number of simulated weeks. make soak T=backups raises it.
 var weeks = flag.Uint64("weeks", 1, "how many weeks of backups are simulated, each with other faults")
 
-// week runs a cluster for a week under faults. Every minute it calls check, which returns a violation or "".
-func week(t *testing.T, seed uint64, store *simStore, own bool, maxOutage time.Duration, check func(*simulation) string) {
+// simulateWeek runs a cluster for a week under faults. Every minute it calls check, which returns a violation or "".
+func simulateWeek(t *testing.T, seed uint64, store *simStore, own bool, maxOutage time.Duration, check func(*simulation) string) {
 	synctest.Test(t, func(t *testing.T) {
 		store.files = map[Name]string{}
 		s := newSimulation(t, store, own)
@@ -334,14 +334,14 @@ func week(t *testing.T, seed uint64, store *simStore, own bool, maxOutage time.D
 			time.Sleep(time.Minute)
 			synctest.Wait()
 			if violation := check(s); violation != "" {
-				t.Errorf("week %d, after %v: %s", seed, time.Since(s.begun), violation)
+				t.Errorf("week %d, after %v: %s", seed, time.Since(s.start), violation)
 				break
 			}
 		}
 
 		cancel()
 		wg.Wait()
-		s.end()
+		s.stop()
 	})
 }
 
@@ -370,16 +370,16 @@ func TestKeeper_weekOfFaults(t *testing.T) {
 
 			for seed := range *weeks {
 				store := &simStore{noList: tt.noList}
-				week(t, seed, store, tt.own, tt.longest, func(s *simulation) string {
+				simulateWeek(t, seed, store, tt.own, tt.longest, func(s *simulation) string {
 					restorable := store.newest()
 					if tt.longest > time.Hour {
 						restorable = max(restorable, s.newestOnDisk())
 					}
-					if lost := s.lost(restorable); lost > time.Hour {
+					if lost := s.lossWindow(restorable); lost > time.Hour {
 						return fmt.Sprintf("a restore would lose %v", lost)
 					}
 					// The leader does not know of snapshots that are pending on the previous leader's disk.
-					if named, revision, ok := s.named(); ok && !tt.own && (revision < store.newest() || s.lost(revision) > time.Hour) {
+					if named, revision, ok := s.reportedBackup(); ok && !tt.own && (revision < store.newest() || s.lossWindow(revision) > time.Hour) {
 						return fmt.Sprintf("%s is named, and revision %d is there", named, restorable)
 					}
 					return ""
@@ -398,8 +398,8 @@ func TestKeeper_weekOfFaults(t *testing.T) {
 	}
 }
 
-// named returns the backup that the leader reports, if it has had the time to find it.
-func (s *simulation) named() (name string, revision int64, ok bool) {
+// reportedBackup returns the backup that the leader reports, if it has had the time to find it.
+func (s *simulation) reportedBackup() (name string, revision int64, ok bool) {
 	s.mu.Lock()
 	leader := s.leader
 	since := s.since

@@ -23,17 +23,17 @@ const (
 // adminRows measure how the cost of administration grows with the state. Every member applies every
 // change, so one member is enough.
 var adminRows = []reportRow{
-	{name: "users", systems: []string{conclaveSystem}, adjust: oneSmallMember, alone: adminChange(addUserWithRole).growth, lines: []reportLine{
-		{what: "server CPU to add 3,000 users with a role each, ms per user", digits: 2},
-		{what: "server CPU for 3,000 users ÷ for 300", value: 1, digits: 1, target: target{limit: 12, absolute: true}},
+	{name: "users", systems: []string{conclaveSystem}, adjust: oneSmallMember, standalone: adminChange(addUserWithRole).growth, lines: []reportLine{
+		{label: "server CPU to add 3,000 users with a role each, ms per user", digits: 2},
+		{label: "server CPU for 3,000 users ÷ for 300", value: 1, digits: 1, target: target{limit: 12, absolute: true}},
 	}},
-	{name: "permissions", systems: []string{conclaveSystem}, adjust: oneSmallMember, alone: adminChange(addPermission).growth, lines: []reportLine{
-		{what: "server CPU to add 3,000 permissions to a role, ms per permission", digits: 2, target: target{limit: 1, absolute: true}},
-		{what: "server CPU for 3,000 permissions ÷ for 300", value: 1, digits: 1},
+	{name: "permissions", systems: []string{conclaveSystem}, adjust: oneSmallMember, standalone: adminChange(addPermission).growth, lines: []reportLine{
+		{label: "server CPU to add 3,000 permissions to a role, ms per permission", digits: 2, target: target{limit: 1, absolute: true}},
+		{label: "server CPU for 3,000 permissions ÷ for 300", value: 1, digits: 1},
 	}},
 	{name: "certificates", systems: []string{conclaveSystem}, adjust: oneSmallMember, onCluster: certificateGrowth, lines: []reportLine{
-		{what: "server CPU to issue a certificate among 55,000, ms", digits: 2},
-		{what: "server CPU for a certificate among 55,000 ÷ among 1,000", value: 1, digits: 2, target: target{limit: 1.5, absolute: true}},
+		{label: "server CPU to issue a certificate among 55,000, ms", digits: 2},
+		{label: "server CPU for a certificate among 55,000 ÷ among 1,000", value: 1, digits: 2, target: target{limit: 1.5, absolute: true}},
 	}},
 }
 

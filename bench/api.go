@@ -20,13 +20,13 @@ const apiConns = 6
 type apiCluster struct {
 	*cluster
 	*bench
-	leading  *member            // the last known leader
-	filledAt int64              // first revision of the keys that reset wrote
-	idle     cost               // per second without requests
-	leases   []clientv3.LeaseID // of the current fixture
-	holders  []*clientv3.Client // keep those leases alive
-	guarded  bool               // authentication is enabled
-	results  map[string][]cost  // by row: each round
+	lastLeader       *member            // the last known leader
+	filledAt         int64              // first revision of the keys that reset wrote
+	idle             cost               // per second without requests
+	leases           []clientv3.LeaseID // of the current fixture
+	keepAliveClients []*clientv3.Client // keep those leases alive
+	authEnabled      bool               // authentication is enabled
+	results          map[string][]cost  // by row: each round
 }
 
 // cost is the result of one row, per request or per idle second.
@@ -38,7 +38,7 @@ type cost struct {
 
 // runAPI measures every row on one cluster of each system, in rounds.
 func runAPI(ctx context.Context, args []string) error {
-	o, err := parseOptions("api", defaults{systems: led, rounds: 5, duration: renewalPeriod, keys: 30_000, more: func(set *flag.FlagSet, o *options) {
+	o, err := parseOptions("api", defaults{systems: systemsWithLeader, rounds: 5, duration: renewalPeriod, keys: 30_000, more: func(set *flag.FlagSet, o *options) {
 		set.StringVar(&o.loads, "rows", "", "rows to measure, comma separated (default: all); the same as -loads")
 		set.DurationVar(&o.deferred, "deferred", 1500*time.Millisecond, "time after a row's last write in which the members' work counts for that row")
 		set.Lookup("duration").Usage = "measured time of a row without requests"
@@ -49,8 +49,8 @@ func runAPI(ctx context.Context, args []string) error {
 	if o.mtls || o.mtlsOnly != "" {
 		return errors.New("api does not take -mtls or -mtls-only; use go run ./bench run")
 	}
-	if o.keys < fewestKeys {
-		return fmt.Errorf("-keys %d: use %d or more", o.keys, fewestKeys)
+	if o.keys < minKeys {
+		return fmt.Errorf("-keys %d: use %d or more", o.keys, minKeys)
 	}
 
 	rows, err := choose(o.loads, apiRows, func(r apiRow) string { return r.name })
@@ -74,7 +74,7 @@ func runAPI(ctx context.Context, args []string) error {
 			results[k.system] = map[string][]cost{}
 			all = append(all, &apiCluster{cluster: k, bench: b, results: results[k.system]})
 		}
-		if err := all.together(ctx, (*apiCluster).addUsers); err != nil {
+		if err := all.forEachParallel(ctx, (*apiCluster).addUsers); err != nil {
 			return err
 		}
 
@@ -95,8 +95,8 @@ func runAPI(ctx context.Context, args []string) error {
 // apiClusters has one cluster of each system, in the order of their turns.
 type apiClusters []*apiCluster
 
-// together runs a step that is not measured on all clusters at once.
-func (all apiClusters) together(ctx context.Context, step func(*apiCluster, context.Context) error) error {
+// forEachParallel runs a step that is not measured on all clusters at once.
+func (all apiClusters) forEachParallel(ctx context.Context, step func(*apiCluster, context.Context) error) error {
 	return inParallel(len(all), func(i int) error {
 		if err := step(all[i], ctx); err != nil {
 			return fmt.Errorf("prepare %s: %w", all[i].system, err)
@@ -117,12 +117,12 @@ func inParallel(n int, do func(int) error) error {
 
 // round measures each row once. Consecutive rows with the same fixture share it.
 func (all apiClusters) round(ctx context.Context, rows []apiRow) error {
-	if err := all.together(ctx, (*apiCluster).reset); err != nil {
+	if err := all.forEachParallel(ctx, (*apiCluster).reset); err != nil {
 		return err
 	}
 	for i, row := range rows {
 		if i == 0 || row.needs != rows[i-1].needs {
-			if err := all.together(ctx, func(k *apiCluster, ctx context.Context) error { return k.provide(ctx, row.needs) }); err != nil {
+			if err := all.forEachParallel(ctx, func(k *apiCluster, ctx context.Context) error { return k.setFixture(ctx, row.needs) }); err != nil {
 				return err
 			}
 			if err := pause(ctx, all[0].deferred); err != nil {
@@ -133,7 +133,7 @@ func (all apiClusters) round(ctx context.Context, rows []apiRow) error {
 			return fmt.Errorf("row %s: %w", row.name, err)
 		}
 	}
-	return all.together(ctx, func(k *apiCluster, ctx context.Context) error { return k.provide(ctx, fixture{}) })
+	return all.forEachParallel(ctx, func(k *apiCluster, ctx context.Context) error { return k.setFixture(ctx, fixture{}) })
 }
 
 // measure sends a row's requests to each system in turn. It charges the row with all that the members
@@ -201,14 +201,14 @@ func (k *apiCluster) charge(row apiRow, used cost, seconds float64) {
 // connectFor returns a load with the row's connections. The first one goes to the leader, unless the
 // row is at a follower.
 func (k *apiCluster) connectFor(ctx context.Context, row apiRow) (_ *load, err error) {
-	if !k.guarded { // etcd reports its status only to users
-		if k.leading, err = k.leader(ctx); err != nil {
+	if !k.authEnabled { // etcd reports its status only to users
+		if k.lastLeader, err = k.leader(ctx); err != nil {
 			return nil, err
 		}
 	}
 
 	endpoints := k.endpoints()
-	first := slices.Index(k.cluster.members, k.leading)
+	first := slices.Index(k.cluster.members, k.lastLeader)
 	if row.follower {
 		first++
 	}
@@ -235,12 +235,12 @@ func (k *apiCluster) send(ctx context.Context, row apiRow, l *load) (float64, er
 	err := inParallel(row.clients, func(i int) (err error) {
 		c := &caller{worker: l.worker(i), k: k}
 		defer c.close()
-		if row.begin != nil {
-			err = row.begin(c, ctx)
+		if row.setup != nil {
+			err = row.setup(c, ctx)
 		}
 
 		began := time.Now()
-		for c.turn = i; c.turn < row.requests && err == nil; c.turn += row.clients {
+		for c.seq = i; c.seq < row.requests && err == nil; c.seq += row.clients {
 			err = row.request(c, ctx)
 		}
 		took[i] = time.Since(began)

@@ -20,7 +20,7 @@ import (
 type caller struct {
 	*worker
 	k       *apiCluster
-	turn    int // number of the request within the row
+	seq     int // number of the request within the row
 	watches []clientv3.WatchChan
 	http    http.Transport
 }
@@ -32,8 +32,8 @@ func (c *caller) close() {
 	}
 }
 
-// ofLoad sends a request of a load, for a random key.
-func ofLoad(op string) action {
+// loadAction sends a request of a load, for a random key.
+func loadAction(op string) action {
 	return func(c *caller, ctx context.Context) error {
 		c.op = op
 		return c.request(ctx, c.random.IntN(c.spec.Keys))
@@ -44,19 +44,19 @@ func get(key string, options ...clientv3.OpOption) action {
 	return func(c *caller, ctx context.Context) error { return errorOf(c.client.Get(ctx, key, options...)) }
 }
 
-// deleting deletes the next n keys with each request.
-func deleting(first, n int) action {
+// deleteKeys deletes the next n keys with each request.
+func deleteKeys(first, n int) action {
 	return func(c *caller, ctx context.Context) error {
-		from := first + c.turn*n
+		from := first + c.seq*n
 		return errorOf(c.client.Delete(ctx, keyName(from), clientv3.WithRange(keyName(from+n))))
 	}
 }
 
 func (c *caller) update(ctx context.Context) error  { return c.txn(ctx, keyName(c.number)) }
-func (c *caller) putMany(ctx context.Context) error { return c.bulk(ctx, c.turn*bulkPuts) }
+func (c *caller) putMany(ctx context.Context) error { return c.bulk(ctx, c.seq*bulkPuts) }
 
-// watching opens n watches of one key.
-func watching(n int) action {
+// openWatches opens n watches of one key.
+func openWatches(n int) action {
 	return func(c *caller, ctx context.Context) error {
 		for range n {
 			c.watches = append(c.watches, c.client.Watch(ctx, keyName(0)))
@@ -86,7 +86,7 @@ func (c *caller) notify(ctx context.Context) error {
 func (c *caller) createWatch(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	return receive(c.client.Watch(ctx, keyName(c.turn), clientv3.WithCreatedNotify()), 0)
+	return receive(c.client.Watch(ctx, keyName(c.seq), clientv3.WithCreatedNotify()), 0)
 }
 
 func (c *caller) progress(ctx context.Context) error {
@@ -114,7 +114,7 @@ func (c *caller) session(ctx context.Context) error {
 }
 
 func (c *caller) timeToLive(ctx context.Context) error {
-	return errorOf(c.client.TimeToLive(ctx, c.k.leases[c.turn%len(c.k.leases)], clientv3.WithAttachedKeys()))
+	return errorOf(c.client.TimeToLive(ctx, c.k.leases[c.seq%len(c.k.leases)], clientv3.WithAttachedKeys()))
 }
 
 func (c *caller) lock(ctx context.Context) error {

@@ -16,8 +16,8 @@ const (
 
 	largeKey   = "bench/large"
 	largeValue = 100 << 10
-	// fewestKeys is how many keys the rows that delete need.
-	fewestKeys = 10_000
+	// minKeys is how many keys the rows that delete need.
+	minKeys = 10_000
 
 	rootUser  = "root"
 	plainUser = "writer"
@@ -26,16 +26,16 @@ const (
 
 // A fixture is the state that a row needs besides the keys.
 type fixture struct {
-	leases int   // number of leases
-	ttl    int64 // of each, in seconds
-	kept   bool  // each lease has its own client, which keeps it alive
-	auth   bool  // authentication is enabled
+	leases    int   // number of leases
+	ttl       int64 // of each, in seconds
+	keepAlive bool  // each lease has its own client, which keeps it alive
+	auth      bool  // authentication is enabled
 }
 
 // asRoot runs fn with a client of the leader.
 func (k *apiCluster) asRoot(ctx context.Context, fn func(*clientv3.Client) error) error {
 	row := apiRow{clients: 1}
-	if k.guarded {
+	if k.authEnabled {
 		row.user = rootUser
 	}
 	l, err := k.connectFor(ctx, row)
@@ -82,20 +82,20 @@ func (k *apiCluster) reset(ctx context.Context) error {
 	})
 }
 
-// provide replaces the current fixture.
-func (k *apiCluster) provide(ctx context.Context, f fixture) error {
-	closeAll(k.holders)
-	k.holders = nil
+// setFixture replaces the current fixture.
+func (k *apiCluster) setFixture(ctx context.Context, f fixture) error {
+	closeAll(k.keepAliveClients)
+	k.keepAliveClients = nil
 
 	return k.asRoot(ctx, func(c *clientv3.Client) (err error) {
-		if k.guarded {
+		if k.authEnabled {
 			err = errorOf(c.AuthDisable(ctx))
 		}
 		for _, id := range k.leases {
 			err = errors.Join(err, errorOf(c.Revoke(ctx, id)))
 		}
 		k.leases = nil
-		k.guarded = f.auth
+		k.authEnabled = f.auth
 
 		for began := time.Now(); len(k.leases) < f.leases && err == nil; {
 			var granted *clientv3.LeaseGrantResponse
@@ -103,7 +103,7 @@ func (k *apiCluster) provide(ctx context.Context, f fixture) error {
 				return err
 			}
 			k.leases = append(k.leases, granted.ID)
-			if f.kept { // independent clients do not renew at the same time
+			if f.keepAlive { // independent clients do not renew at the same time
 				next := began.Add(renewalPeriod * time.Duration(len(k.leases)) / time.Duration(f.leases))
 				err = errors.Join(k.keepAlive(ctx, granted.ID), pause(ctx, time.Until(next)))
 			}
@@ -119,10 +119,10 @@ func (k *apiCluster) provide(ctx context.Context, f fixture) error {
 // keepAlive starts a client that renews a lease. These clients are spread over the members.
 func (k *apiCluster) keepAlive(ctx context.Context, id clientv3.LeaseID) error {
 	endpoints := k.endpoints()
-	clients, err := new(load).connect(ctx, endpoints[len(k.holders)%len(endpoints):], 1)
+	clients, err := new(load).connect(ctx, endpoints[len(k.keepAliveClients)%len(endpoints):], 1)
 	if err != nil {
 		return err
 	}
-	k.holders = append(k.holders, clients...)
+	k.keepAliveClients = append(k.keepAliveClients, clients...)
 	return errorOf(clients[0].KeepAlive(ctx, id)) // the client drops responses that nobody reads
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// lossAbove is the ratio to etcd above which a result is listed as a loss.
-const lossAbove = 1.1
+// lossThreshold is the ratio to etcd above which a result is listed as a loss.
+const lossThreshold = 1.1
 
 // apiMeasures are the columns of bench api.
 var apiMeasures = []struct {
@@ -33,7 +33,7 @@ func apiTable(rows []apiRow, systems []string, results map[string]map[string][]c
 	table.WriteString("\n|---|--:|" + strings.Repeat("--:|--:|", len(apiMeasures)) + "\n")
 
 	for _, row := range rows {
-		fmt.Fprintf(&table, "| `%s`: %s | %d |", row.name, row.what, row.clients)
+		fmt.Fprintf(&table, "| `%s`: %s | %d |", row.name, row.description, row.clients)
 		var lost []string
 		for _, m := range apiMeasures {
 			var medians []string
@@ -48,7 +48,7 @@ func apiTable(rows []apiRow, systems []string, results map[string]map[string][]c
 			if compared && !slices.Contains(etcd, 0) && median(etcd) > m.noise {
 				ratio = formatValue(pairedRatio(ours, etcd), 2)
 			}
-			if compared && median(ours) > median(etcd)+m.noise && (ratio == "" || pairedRatio(ours, etcd) > lossAbove) {
+			if compared && median(ours) > median(etcd)+m.noise && (ratio == "" || pairedRatio(ours, etcd) > lossThreshold) {
 				lost = append(lost, m.name+" "+cmp.Or(ratio, formatValue(median(ours), m.digits)+" "+m.unit+" against almost none"))
 			}
 			fmt.Fprintf(&table, " %s | %s |", strings.Join(medians, " / "), ratio)
@@ -64,7 +64,7 @@ func apiTable(rows []apiRow, systems []string, results map[string]map[string][]c
 	}
 
 	table.WriteString("\nNot measured:\n\n")
-	for _, l := range leftOut {
+	for _, l := range unmeasuredRPCs {
 		fmt.Fprintf(&table, "- %s: %s.\n", strings.ReplaceAll(l.rpcs, " ", ", "), l.reason)
 	}
 	return table.String()

@@ -16,7 +16,7 @@ func TestAPI_everyRPCIsMeasuredOrLeftOut(t *testing.T) {
 		}
 	}
 
-	for _, l := range leftOut {
+	for _, l := range unmeasuredRPCs {
 		for rpc := range strings.FieldsSeq(l.rpcs) {
 			if named[rpc] || l.reason == "" {
 				t.Errorf("%s is left out, but is also measured or has no reason", rpc)
@@ -32,7 +32,7 @@ func TestAPI_everyRPCIsMeasuredOrLeftOut(t *testing.T) {
 				for m := range methods.Len() {
 					rpc := methods.Get(m)
 					if !named[string(rpc.Name())] {
-						t.Errorf("%s is not measured: add it to apiRows, or to leftOut with a reason", rpc.FullName())
+						t.Errorf("%s is not measured: add it to apiRows, or to unmeasuredRPCs with a reason", rpc.FullName())
 					}
 					delete(named, string(rpc.Name()))
 				}
@@ -47,7 +47,7 @@ func TestAPI_everyRPCIsMeasuredOrLeftOut(t *testing.T) {
 }
 
 func TestAPI_chargesAndLosses(t *testing.T) {
-	rows := []apiRow{{name: idleRow, what: "none"}, {name: "a", what: "lost", clients: 1, requests: 10}, {name: "b", what: "close", clients: 2, requests: 10}}
+	rows := []apiRow{{name: idleRow, description: "none"}, {name: "a", description: "lost", clients: 1, requests: 10}, {name: "b", description: "close", clients: 2, requests: 10}}
 	results := map[string]map[string][]cost{}
 	for system, used := range map[string][]cost{
 		etcdSystem:     {{0, 20, 0}, {1, 120, 0}, {1, 120, 10_000}},

@@ -10,16 +10,16 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// bareRig is a bare cluster whose disks sync only when the test lets them. Member 0 leads.
-type bareRig struct {
-	leader   *bareLeader
-	disks    [3]chan string // receiving completes one sync, and yields its batch
-	answered chan error
-	running  sync.WaitGroup
+// bareFixture is a bare cluster whose disks sync only when the test lets them. Member 0 leads.
+type bareFixture struct {
+	leader    *bareLeader
+	disks     [3]chan string // receiving completes one sync, and yields its batch
+	responses chan error
+	running   sync.WaitGroup
 }
 
-func newBareRig(t *testing.T) *bareRig {
-	r := &bareRig{answered: make(chan error, 10)}
+func newBareFixture(t *testing.T) *bareFixture {
+	r := &bareFixture{responses: make(chan error, 10)}
 	ctx := t.Context()
 	store := func(member int) func([]byte) error {
 		r.disks[member] = make(chan string)
@@ -51,26 +51,26 @@ func newBareRig(t *testing.T) *bareRig {
 	return r
 }
 
-func (r *bareRig) put(t *testing.T, key string) {
+func (r *bareFixture) put(t *testing.T, key string) {
 	r.running.Go(func() {
 		_, err := r.leader.Put(t.Context(), &pb.PutRequest{Key: []byte(key), Value: []byte("=v;")})
-		r.answered <- err
+		r.responses <- err
 	})
 	synctest.Wait()
 }
 
 // sync completes a sync on one member, and checks its batch and how many puts it completes.
-func (r *bareRig) sync(t *testing.T, member int, batch string, answers int) {
+func (r *bareFixture) sync(t *testing.T, member int, batch string, answers int) {
 	t.Helper()
 	if got := <-r.disks[member]; got != batch {
 		t.Fatalf("member %d synced %q, want %q", member, got, batch)
 	}
 	synctest.Wait()
-	if got := len(r.answered); got != answers {
+	if got := len(r.responses); got != answers {
 		t.Fatalf("%d responses after member %d synced %q, want %d", got, member, batch, answers)
 	}
 	for range answers {
-		if err := <-r.answered; err != nil {
+		if err := <-r.responses; err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -79,7 +79,7 @@ func (r *bareRig) sync(t *testing.T, member int, batch string, answers int) {
 func TestBare_respondsAfterMajoritySynced(t *testing.T) {
 	for _, order := range [][2]int{{0, 1}, {0, 2}, {1, 0}, {2, 0}} {
 		synctest.Test(t, func(t *testing.T) {
-			r := newBareRig(t)
+			r := newBareFixture(t)
 			r.put(t, "a")
 			r.sync(t, order[0], "a=v;", 0)
 			r.sync(t, order[1], "a=v;", 1)
@@ -89,7 +89,7 @@ func TestBare_respondsAfterMajoritySynced(t *testing.T) {
 
 func TestBare_lateAckDoesNotCommitNextBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newBareRig(t)
+		r := newBareFixture(t)
 		for _, key := range []string{"a", "b", "c"} {
 			r.put(t, key)
 		}
@@ -103,7 +103,7 @@ func TestBare_lateAckDoesNotCommitNextBatch(t *testing.T) {
 
 func TestBare_followerRespondsAfterMajoritySynced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newBareRig(t)
+		r := newBareFixture(t)
 		near, far := net.Pipe()
 		context.AfterFunc(t.Context(), func() { near.Close() })
 		leader := r.leader

@@ -74,24 +74,24 @@ func TestOptions_refusalNamesFlag(t *testing.T) {
 		if strings.HasPrefix(c.arg, "-etcd") {
 			args[0] = "-systems=etcd"
 		}
-		if _, err := parseOptions("run", defaults{systems: led + "," + emptySystem, rounds: 1, duration: time.Second}, args); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := parseOptions("run", defaults{systems: systemsWithLeader + "," + emptySystem, rounds: 1, duration: time.Second}, args); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: error %v does not name %s", c.arg, err, c.want)
 		}
 	}
-	if _, err := choose("put-1,put-7", shapes, func(s shape) string { return s.name }); err == nil || !strings.Contains(err.Error(), "put-7") {
+	if _, err := choose("put-1,put-7", workloads, func(s workload) string { return s.name }); err == nil || !strings.Contains(err.Error(), "put-7") {
 		t.Errorf("-loads put-7: error %v does not name it", err)
 	}
 }
 
-func TestStartProcess_endByItselfFails(t *testing.T) {
+func TestStartProcess_unexpectedExitFails(t *testing.T) {
 	ctx, fail := context.WithCancelCause(t.Context())
 	log := filepath.Join(t.TempDir(), "log")
-	p, err := startProcess("etcd m1", log, os.Args[0], []string{standInEnds}, fail)
+	p, err := startProcess("etcd m1", log, os.Args[0], []string{fakeServerExits}, fail)
 	if err != nil {
 		t.Fatal(err)
 	}
 	<-ctx.Done()
-	<-p.ended
+	<-p.exited
 	cause := context.Cause(ctx)
 	var exit *exec.ExitError
 	if !errors.As(cause, &exit) || exit.ExitCode() != 3 ||
@@ -102,7 +102,7 @@ func TestStartProcess_endByItselfFails(t *testing.T) {
 
 func TestStartProcess_killIsExpected(t *testing.T) {
 	ctx, fail := context.WithCancelCause(t.Context())
-	p, err := startProcess("m1", filepath.Join(t.TempDir(), "log"), os.Args[0], []string{standInStays}, fail)
+	p, err := startProcess("m1", filepath.Join(t.TempDir(), "log"), os.Args[0], []string{fakeServerRuns}, fail)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,18 +114,18 @@ func TestStartProcess_killIsExpected(t *testing.T) {
 
 // Arguments that make the test binary a server that either exits or keeps running.
 const (
-	standInEnds  = "stand-in-ends"
-	standInStays = "stand-in-stays"
+	fakeServerExits = "stand-in-ends"
+	fakeServerRuns  = "stand-in-stays"
 )
 
 // TestMain lets the test binary act as the program, or as a server, in the processes that it
 // starts.
 func TestMain(m *testing.M) {
 	switch {
-	case len(os.Args) > 1 && os.Args[1] == standInEnds:
+	case len(os.Args) > 1 && os.Args[1] == fakeServerExits:
 		fmt.Println("no space left")
 		os.Exit(3)
-	case len(os.Args) > 1 && os.Args[1] == standInStays:
+	case len(os.Args) > 1 && os.Args[1] == fakeServerRuns:
 		interrupts := make(chan os.Signal, 1)
 		signal.Notify(interrupts, os.Interrupt)
 		<-interrupts

@@ -42,18 +42,18 @@ type member struct {
 
 // cluster is one cluster that is measured.
 type cluster struct {
-	system  string
-	binary  string
-	dir     string   // holds data directories and logs
-	certs   *certs   // nil: plaintext
-	root    *certs   // of the user root; only in the recommended configuration
-	secret  string   // cluster secret file, used instead of certs; may be empty
-	find    []string // flags by which members find each other; nil: the static list
-	flags   []string // further flags of each member; {data} stands for its data directory
-	members []*member
-	helpers []*process // processes through which the members find each other
-	fail    context.CancelCauseFunc
-	stopped bool
+	system         string
+	binary         string
+	dir            string   // holds data directories and logs
+	certs          *certs   // nil: plaintext
+	root           *certs   // of the user root; only in the recommended configuration
+	secret         string   // cluster secret file, used instead of certs; may be empty
+	discoveryFlags []string // flags by which members find each other; nil: the static list
+	flags          []string // further flags of each member; {data} stands for its data directory
+	members        []*member
+	helpers        []*process // processes through which the members find each other
+	fail           context.CancelCauseFunc
+	stopped        bool
 	// killAtStop saves the seconds in which the last member of etcd tries to transfer leadership.
 	killAtStop bool
 }
@@ -62,7 +62,7 @@ type cluster struct {
 // The bench stops the cluster at its end, even after an error. flags are added to each command
 // line of etcd or conclave.
 func (b *bench) startCluster(ctx context.Context, system string, flags ...string) (*cluster, error) {
-	k, err := b.layOut(system, flags...)
+	k, err := b.newCluster(system, flags...)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +87,7 @@ func (b *bench) startCluster(ctx context.Context, system string, flags ...string
 // startMembers starts the members, and does not wait for them.
 func (b *bench) startMembers(k *cluster) error {
 	for _, m := range k.members {
-		if err := b.giveDisk(k, m); err != nil {
+		if err := b.mountDisk(k, m); err != nil {
 			return err
 		}
 		if err := k.start(m); err != nil {
@@ -97,8 +97,8 @@ func (b *bench) startMembers(k *cluster) error {
 	return nil
 }
 
-// layOut returns a cluster whose members have addresses, but have not started.
-func (b *bench) layOut(system string, flags ...string) (*cluster, error) {
+// newCluster returns a cluster whose members have addresses, but have not started.
+func (b *bench) newCluster(system string, flags ...string) (*cluster, error) {
 	if system == conclaveSystem {
 		flags = append(strings.Fields(b.flags), flags...)
 	}
@@ -146,8 +146,8 @@ func (k *cluster) dial(m *member) error {
 	return nil
 }
 
-// giveDisk mounts the member's own disk, if members have one.
-func (b *bench) giveDisk(k *cluster, m *member) (err error) {
+// mountDisk mounts the member's own disk, if members have one.
+func (b *bench) mountDisk(k *cluster, m *member) (err error) {
 	if b.diskProgram == "" || k.system == emptySystem {
 		return nil
 	}
@@ -197,8 +197,8 @@ func (k *cluster) arguments(m *member) []string {
 	}
 	urls := testproc.URLs{ClientURL: scheme + m.client, PeerURL: scheme + m.peer, ListenPeerURL: scheme + cmp.Or(m.listen, m.peer)}
 	args := append(urls.Flags(m.name, m.data), "--initial-cluster-state", m.state)
-	if k.find != nil {
-		args = append(args, k.find...)
+	if k.discoveryFlags != nil {
+		args = append(args, k.discoveryFlags...)
 	} else {
 		initial := testproc.InitialCluster(k.members, func(m *member) (string, string) { return m.name, scheme + m.peer })
 		args = append(args, "--initial-cluster", initial, "--initial-cluster-token", "bench-"+k.system)

@@ -15,8 +15,8 @@ const commandRuns = 11
 // commandRows measure what scripts and health checks pay for each call of conclave or etcdctl.
 var commandRows = []reportRow{
 	{name: "command", systems: bothSystems, adjust: withOneKey, onCluster: commandCosts, lines: []reportLine{
-		{what: "CPU of the command `version`, ms", digits: 1, target: target{limit: 2}},
-		{what: "CPU of the command `endpoint health`, ms", value: 1, digits: 1},
+		{label: "CPU of the command `version`, ms", digits: 1, target: target{limit: 2}},
+		{label: "CPU of the command `endpoint health`, ms", value: 1, digits: 1},
 	}},
 }
 

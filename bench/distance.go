@@ -47,7 +47,7 @@ type distanceRow struct {
 func runDistance(ctx context.Context, args []string) error {
 	var list string
 	var pace int
-	o, err := parseOptions("distance", defaults{systems: led, rounds: 3, duration: 700 * time.Millisecond, keys: 100, more: func(set *flag.FlagSet, o *options) {
+	o, err := parseOptions("distance", defaults{systems: systemsWithLeader, rounds: 3, duration: 700 * time.Millisecond, keys: 100, more: func(set *flag.FlagSet, o *options) {
 		set.StringVar(&list, "rtt", "2ms,20ms,80ms", "round trip times between members, comma separated")
 		set.IntVar(&pace, "pace", 500, "puts per second of the paced loads")
 		o.warmup = 200 * time.Millisecond
@@ -98,7 +98,7 @@ func parseRoundTrips(list string) ([]time.Duration, error) {
 func (b *bench) measureDistance(ctx context.Context, rtt time.Duration, loads []distanceLoad, pace int) error {
 	var clusters []*cluster
 	for _, system := range b.systems {
-		k, err := b.layOut(system)
+		k, err := b.newCluster(system)
 		if err != nil {
 			return err
 		}
@@ -180,7 +180,7 @@ func (b *bench) distanceOnce(ctx context.Context, k *cluster, load distanceLoad,
 // It returns the time until the next acknowledged write, and restores the cluster.
 func (k *cluster) silentFailover(ctx context.Context, leader *member, followers []*member, round int) (time.Duration, error) {
 	// Pause at a random time between two heartbeats.
-	if err := pause(ctx, halfSecond()); err != nil {
+	if err := pause(ctx, randomJitter()); err != nil {
 		return 0, err
 	}
 	paused := time.Now()

@@ -20,7 +20,7 @@ const (
 type delayProxy struct {
 	address string // host:port on which it listens
 	cancel  context.CancelFunc
-	wait    sync.WaitGroup
+	wg      sync.WaitGroup
 }
 
 // startDelayProxy starts a proxy for target on a loopback port. The caller must close it.
@@ -34,13 +34,13 @@ func startDelayProxy(ctx context.Context, target string, delay time.Duration) (*
 	context.AfterFunc(ctx, func() { listener.Close() })
 	p := &delayProxy{address: listener.Addr().String(), cancel: cancel}
 
-	p.wait.Go(func() {
+	p.wg.Go(func() {
 		for {
 			client, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			p.wait.Go(func() {
+			p.wg.Go(func() {
 				defer client.Close()
 				if server, err := new(net.Dialer).DialContext(ctx, "tcp", target); err == nil {
 					joinDelayed(ctx, client, server, delay)
@@ -54,7 +54,7 @@ func startDelayProxy(ctx context.Context, target string, delay time.Duration) (*
 // close closes the listener and all connections.
 func (p *delayProxy) close() {
 	p.cancel()
-	p.wait.Wait()
+	p.wg.Wait()
 }
 
 // joinDelayed copies between two connections. When one of them closes, it delivers what that one has

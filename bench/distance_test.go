@@ -92,7 +92,7 @@ func TestDistanceRow_table(t *testing.T) {
 	}}
 
 	for systems, want := range map[string]string{
-		led: `
+		systemsWithLeader: `
 | RTT    | load               | etcd ms (min–max)      |   RTTs | conclave ms (min–max)  |   RTTs | conclave ÷ etcd |
 |--------|--------------------|------------------------|--------|------------------------|--------|-----------------|
 | 80ms   | get-1-follower     | 164 (160–170)          |   2.05 | 82.0 (80.5–85.0)       |   1.02 |            0.50 |

@@ -15,18 +15,18 @@ import (
 
 // Attempts to write after the kill.
 const (
-	attemptEvery   = 5 * time.Millisecond
-	attemptTimeout = time.Second // so at most 200 are in flight
-	failoverLimit  = 30 * time.Second
+	attemptInterval = 5 * time.Millisecond
+	attemptTimeout  = time.Second // so at most 200 are in flight
+	failoverTimeout = 30 * time.Second
 )
 
-// led are the systems with leaders.
-const led = etcdSystem + "," + conclaveSystem
+// systemsWithLeader are the systems with leaders.
+const systemsWithLeader = etcdSystem + "," + conclaveSystem
 
 // runFailover kills the leader of each system in turn. It measures the time until the next
 // successful write through the survivors.
 func runFailover(ctx context.Context, args []string) error {
-	o, err := parseOptions("failover", defaults{systems: led, rounds: 10, duration: time.Second}, args)
+	o, err := parseOptions("failover", defaults{systems: systemsWithLeader, rounds: 10, duration: time.Second}, args)
 	if err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (k *cluster) failover(ctx context.Context, round int) (time.Duration, error
 	}
 
 	// Kill at a random time between two heartbeats.
-	if err := pause(ctx, time.Second+halfSecond()); err != nil {
+	if err := pause(ctx, time.Second+randomJitter()); err != nil {
 		return 0, err
 	}
 
@@ -86,8 +86,8 @@ func (k *cluster) failover(ctx context.Context, round int) (time.Duration, error
 	return took, k.awaitRevision(ctx, leader, revision)
 }
 
-// halfSecond returns a random time up to half a second, which is more than a heartbeat.
-func halfSecond() time.Duration { return rand.N(500 * time.Millisecond) }
+// randomJitter returns a random time up to half a second, which is more than a heartbeat.
+func randomJitter() time.Duration { return rand.N(500 * time.Millisecond) }
 
 func pause(ctx context.Context, d time.Duration) error {
 	select {
@@ -98,18 +98,18 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// firstWrite starts a write every attemptEvery, at the survivors in turn. It returns the
+// firstWrite starts a write every attemptInterval, at the survivors in turn. It returns the
 // revision of the first successful one. Attempts overlap: if one was sent too early, the old
 // leader's death may leave it hanging.
 func firstWrite(ctx context.Context, survivors []*member, round int) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, failoverLimit)
+	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
 	var attempts sync.WaitGroup
 	defer attempts.Wait()
 	defer cancel()
 
 	done := make(chan int64, 1)
-	tick := time.NewTicker(attemptEvery)
+	tick := time.NewTicker(attemptInterval)
 	defer tick.Stop()
 	for n := 0; ; n++ {
 		m := survivors[n%len(survivors)]

@@ -43,13 +43,13 @@ type floodSpec struct {
 	Key      string
 }
 
-// raw sends requests that are encoded already, and drops the answers unread: the flood must not
+// discardCodec sends requests that are encoded already, and drops the answers unread: the flood must not
 // take the processor time that it makes the servers compete for.
-type raw struct{}
+type discardCodec struct{}
 
-func (raw) Marshal(v any) ([]byte, error) { return v.([]byte), nil }
-func (raw) Unmarshal([]byte, any) error   { return nil }
-func (raw) Name() string                  { return "proto" }
+func (discardCodec) Marshal(v any) ([]byte, error) { return v.([]byte), nil }
+func (discardCodec) Unmarshal([]byte, any) error   { return nil }
+func (discardCodec) Name() string                  { return "proto" }
 
 // dialFrom connects from an address of this machine. Members tell callers without a name apart
 // by it.
@@ -67,7 +67,7 @@ func dialFrom(ctx context.Context, from, to string, c *certs, more ...grpc.DialO
 	defer cancel()
 	request, err := proto.Marshal(&pb.RangeRequest{Key: []byte("bench/ready"), Serializable: true})
 	if err == nil {
-		err = conn.Invoke(greeting, pb.KV_Range_FullMethodName, request, new([]byte), grpc.WaitForReady(true), grpc.ForceCodec(raw{}))
+		err = conn.Invoke(greeting, pb.KV_Range_FullMethodName, request, new([]byte), grpc.WaitForReady(true), grpc.ForceCodec(discardCodec{}))
 	}
 	if err != nil {
 		conn.Close()
@@ -89,7 +89,7 @@ func runFlood(ctx context.Context, _ []string) error {
 
 	var conns []*grpc.ClientConn
 	for range spec.Conns {
-		conn, err := dialFrom(ctx, floodAddress, spec.Endpoint, certs, grpc.WithInitialWindowSize(1<<20), grpc.WithDefaultCallOptions(grpc.ForceCodec(raw{}), grpc.MaxCallRecvMsgSize(1<<30)))
+		conn, err := dialFrom(ctx, floodAddress, spec.Endpoint, certs, grpc.WithInitialWindowSize(1<<20), grpc.WithDefaultCallOptions(grpc.ForceCodec(discardCodec{}), grpc.MaxCallRecvMsgSize(1<<30)))
 		if err != nil {
 			return err
 		}

@@ -11,35 +11,35 @@ import (
 	"time"
 )
 
-// formed is a kind of cluster to be formed.
-type formed struct {
-	system string
-	way    way
+// bootstrapCase is a kind of cluster to be formed.
+type bootstrapCase struct {
+	system    string
+	discovery discoveryMethod
 }
 
-func (f formed) String() string { return fmt.Sprintf("%-8s | %-7s", f.system, f.way.name) }
+func (f bootstrapCase) String() string { return fmt.Sprintf("%-8s | %-7s", f.system, f.discovery.name) }
 
 // runForming forms clusters with mutual TLS. It measures the time from the start of the last
 // process until all members are healthy. conclave has a cluster secret, and finds its members
 // in each way in turn. etcd has ready-made certificates and the static list.
 func runForming(ctx context.Context, args []string) error {
-	o, err := parseOptions("forming", defaults{systems: led, rounds: 10, duration: time.Second}, args)
+	o, err := parseOptions("forming", defaults{systems: systemsWithLeader, rounds: 10, duration: time.Second}, args)
 	if err != nil {
 		return err
 	}
-	chosen, err := choose(o.loads, ways, func(w way) string { return w.name })
+	chosen, err := choose(o.loads, discoveryMethods, func(w discoveryMethod) string { return w.name })
 	if err != nil {
 		return err
 	}
 
-	var all []formed
+	var all []bootstrapCase
 	for _, system := range o.systems {
 		if system == etcdSystem {
-			all = append(all, formed{system, ways[0]})
+			all = append(all, bootstrapCase{system, discoveryMethods[0]})
 			continue
 		}
 		for _, w := range chosen {
-			all = append(all, formed{system, w})
+			all = append(all, bootstrapCase{system, w})
 		}
 	}
 
@@ -50,7 +50,7 @@ func runForming(ctx context.Context, args []string) error {
 			for i, f := range all {
 				t, err := b.form(ctx, f)
 				if err != nil {
-					return fmt.Errorf("%s by %s: %w", f.system, f.way.name, err)
+					return fmt.Errorf("%s by %s: %w", f.system, f.discovery.name, err)
 				}
 				took[i] = append(took[i], millis(t))
 				fmt.Printf("round %2d: %s %5.0f ms\n", round+1, f, millis(t))
@@ -63,8 +63,8 @@ func runForming(ctx context.Context, args []string) error {
 }
 
 // form starts a new cluster, measures the time, and removes the cluster.
-func (b *bench) form(ctx context.Context, f formed) (time.Duration, error) {
-	k, err := b.layOut(f.system)
+func (b *bench) form(ctx context.Context, f bootstrapCase) (time.Duration, error) {
+	k, err := b.newCluster(f.system)
 	if err != nil {
 		return 0, err
 	}
@@ -84,8 +84,8 @@ func (b *bench) form(ctx context.Context, f formed) (time.Duration, error) {
 			return 0, err
 		}
 	}
-	if f.way.open != nil {
-		if k.find, err = f.way.open(k, ctx); err != nil {
+	if f.discovery.open != nil {
+		if k.discoveryFlags, err = f.discovery.open(k, ctx); err != nil {
 			return 0, err
 		}
 	}
@@ -138,7 +138,7 @@ func fetch(ctx context.Context, url string) (string, error) {
 	return string(text), err
 }
 
-func printForming(all []formed, took [][]float64) {
+func printForming(all []bootstrapCase, took [][]float64) {
 	fmt.Println("\nTime from the start of the last of three processes until all are healthy, with mutual TLS:")
 	fmt.Println("| system   | way     | median ms (min–max) | ÷ etcd |")
 	fmt.Println("|----------|---------|---------------------|--------|")

@@ -12,34 +12,34 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// steady is how long writing continues after the first success. Another, longer gap may follow;
+// steadyPeriod is how long writing continues after the first success. Another, longer gap may follow;
 // then that one counts.
-const steady = time.Second
+const steadyPeriod = time.Second
 
-// trouble is one way in which a leader fails.
-type trouble struct {
-	name  string
-	begin func(*cluster, *member) error
-	// end restores the member. probe is a key that was written at the given revision while the
+// leaderFault is one way in which a leader fails.
+type leaderFault struct {
+	name   string
+	inject func(*cluster, *member) error
+	// heal restores the member. probe is a key that was written at the given revision while the
 	// member was away.
-	end func(ctx context.Context, k *cluster, m *member, probe string, revision int64) error
+	heal func(ctx context.Context, k *cluster, m *member, probe string, revision int64) error
 }
 
-var troubles = []trouble{
+var leaderFaults = []leaderFault{
 	{
 		"death",
 		func(_ *cluster, m *member) error { m.proc.kill(); return nil },
 		func(_ context.Context, k *cluster, m *member, _ string, _ int64) error { return k.start(m) },
 	},
-	{"pause", func(_ *cluster, m *member) error { return m.proc.Signal(syscall.SIGSTOP) }, wakeUp},
-	{"disk hang", hang, unhang},
+	{"pause", func(_ *cluster, m *member) error { return m.proc.Signal(syscall.SIGSTOP) }, resumeMember},
+	{"disk hang", stallDisk, resumeDisk},
 }
 
 // runGaps measures how long no write succeeds after the leader's death, its pause, and a hang
 // of its disk.
 func runGaps(ctx context.Context, args []string) error {
 	var only string
-	o, err := parseOptions("gaps", defaults{systems: led, rounds: 20, duration: time.Second, more: func(set *flag.FlagSet, o *options) {
+	o, err := parseOptions("gaps", defaults{systems: systemsWithLeader, rounds: 20, duration: time.Second, more: func(set *flag.FlagSet, o *options) {
 		o.ownDisks = true
 		set.StringVar(&only, "trouble", "", "death, pause or disk hang: this one only")
 	}}, args)
@@ -47,7 +47,7 @@ func runGaps(ctx context.Context, args []string) error {
 		return err
 	}
 
-	chosen := slices.DeleteFunc(slices.Clone(troubles), func(t trouble) bool { return only != "" && t.name != only })
+	chosen := slices.DeleteFunc(slices.Clone(leaderFaults), func(t leaderFault) bool { return only != "" && t.name != only })
 	if len(chosen) == 0 {
 		return fmt.Errorf("-trouble %q: use death, pause or disk hang", only)
 	}
@@ -65,7 +65,7 @@ func runGaps(ctx context.Context, args []string) error {
 		for round := range b.rounds {
 			for _, t := range chosen {
 				for _, k := range b.clusters {
-					d, err := k.trouble(ctx, t, fmt.Sprintf("bench/gap/%03d/%s/", round, t.name))
+					d, err := k.measureFault(ctx, t, fmt.Sprintf("bench/gap/%03d/%s/", round, t.name))
 					if err != nil {
 						return fmt.Errorf("%s, %s, round %d: %w", k.system, t.name, round+1, err)
 					}
@@ -80,9 +80,9 @@ func runGaps(ctx context.Context, args []string) error {
 	})
 }
 
-// trouble makes the leader fail once, measures the gap, and restores the cluster. It returns an
+// measureFault makes the leader fail once, measures the gap, and restores the cluster. It returns an
 // error if an acknowledged write is lost or a read is stale.
-func (k *cluster) trouble(ctx context.Context, t trouble, prefix string) (time.Duration, error) {
+func (k *cluster) measureFault(ctx context.Context, t leaderFault, prefix string) (time.Duration, error) {
 	leader, err := k.leader(ctx)
 	if err != nil {
 		return 0, err
@@ -96,18 +96,18 @@ func (k *cluster) trouble(ctx context.Context, t trouble, prefix string) (time.D
 	w := newGapWriter(ctx, k.members, prefix)
 	defer w.close()
 	// Begin at a random time between two heartbeats.
-	if err := pause(ctx, time.Second+halfSecond()); err != nil {
+	if err := pause(ctx, time.Second+randomJitter()); err != nil {
 		return 0, err
 	}
 
 	began := time.Now()
-	if err := t.begin(k, leader); err != nil {
+	if err := t.inject(k, leader); err != nil {
 		return 0, err
 	}
 	if err := w.await(ctx, began); err != nil {
 		return 0, err
 	}
-	if err := pause(ctx, steady); err != nil {
+	if err := pause(ctx, steadyPeriod); err != nil {
 		return 0, err
 	}
 
@@ -118,7 +118,7 @@ func (k *cluster) trouble(ctx context.Context, t trouble, prefix string) (time.D
 	if err != nil {
 		return 0, err
 	}
-	if err := t.end(ctx, k, leader, probe, revision); err != nil {
+	if err := t.heal(ctx, k, leader, probe, revision); err != nil {
 		return 0, err
 	}
 
@@ -172,9 +172,9 @@ func (k *cluster) verifyAcknowledged(ctx context.Context, acks []ack, prefix str
 	return nil
 }
 
-// wakeUp continues a paused member. Reads that wait in its socket, or arrive at once, must not
+// resumeMember continues a paused member. Reads that wait in its socket, or arrive at once, must not
 // return the state from before the probe.
-func wakeUp(ctx context.Context, k *cluster, m *member, probe string, revision int64) error {
+func resumeMember(ctx context.Context, k *cluster, m *member, probe string, revision int64) error {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 
@@ -182,7 +182,7 @@ func wakeUp(ctx context.Context, k *cluster, m *member, probe string, revision i
 	answers := make(chan error, reads)
 	for n := range reads {
 		go func() { answers <- freshRead(ctx, m, probe, revision) }()
-		if err := pause(ctx, attemptEvery); err != nil {
+		if err := pause(ctx, attemptInterval); err != nil {
 			return err
 		}
 		if n == 0 {
@@ -210,26 +210,26 @@ func freshRead(ctx context.Context, m *member, key string, revision int64) error
 	return nil
 }
 
-// hang makes every sync of the member's disk hang. The member may then exit.
-func hang(_ *cluster, m *member) error {
-	m.proc.expected.Store(true)
+// stallDisk makes every sync of the member's disk hang. The member may then exit.
+func stallDisk(_ *cluster, m *member) error {
+	m.proc.exitExpected.Store(true)
 	_, err := m.disk.Do("hang", "sync")
 	return err
 }
 
-func unhang(_ context.Context, k *cluster, m *member, _ string, _ int64) error {
+func resumeDisk(_ context.Context, k *cluster, m *member, _ string, _ int64) error {
 	if _, err := m.disk.Do("release"); err != nil {
 		return err
 	}
 	// The member continues, or has stopped: both are correct.
 	if m.proc.Running() {
-		m.proc.expected.Store(false)
+		m.proc.exitExpected.Store(false)
 		return nil
 	}
 	return k.start(m)
 }
 
-func printGaps(chosen []trouble, systems []string, gaps map[string]map[string][]float64) {
+func printGaps(chosen []leaderFault, systems []string, gaps map[string]map[string][]float64) {
 	fmt.Println("\nLongest time without a successful write, clients trying without pause:")
 	fmt.Println("| leader's  | system   | median ms | worst ms | min ms | ÷ etcd (median of pairs) |")
 	fmt.Println("|-----------|----------|-----------|----------|--------|--------------------------|")

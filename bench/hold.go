@@ -15,14 +15,14 @@ import (
 // returns free memory in the background.
 const holdSettle = 3 * time.Second
 
-// servedMemory is the memory of all servers together, in bytes: resident memory, and the part
+// memoryUsage is the memory of all servers together, in bytes: resident memory, and the part
 // of live objects and stacks.
-type servedMemory struct{ resident, live float64 }
+type memoryUsage struct{ resident, live float64 }
 
 // measureMemory measures how much memory the watches take on the servers. Their connections
 // exist before.
 func (w *watchers) measureMemory(ctx context.Context) (result loadResult, err error) {
-	w.touch(ctx)
+	w.warmUp(ctx)
 	before, err := w.serverMemory(ctx)
 	if err != nil {
 		return result, err
@@ -40,9 +40,9 @@ func (w *watchers) measureMemory(ctx context.Context) (result loadResult, err er
 	return result, nil
 }
 
-// touch creates and ends one watch at every member. So the program code and tables for the
+// warmUp creates and ends one watch at every member. So the program code and tables for the
 // first watch are in memory before the measurement.
-func (w *watchers) touch(ctx context.Context) {
+func (w *watchers) warmUp(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for _, client := range w.clients[:min(len(w.clients), len(w.spec.Endpoints))] {
@@ -51,7 +51,7 @@ func (w *watchers) touch(ctx context.Context) {
 }
 
 // serverMemory makes every server collect its garbage, and then returns its memory.
-func (w *watchers) serverMemory(ctx context.Context) (all servedMemory, err error) {
+func (w *watchers) serverMemory(ctx context.Context) (all memoryUsage, err error) {
 	transport := &http.Transport{}
 	if w.certs != nil {
 		transport.TLSClientConfig = &tls.Config{Certificates: w.certs.tls.Certificates, RootCAs: w.certs.tls.RootCAs, MinVersion: tls.VersionTLS12}

@@ -15,17 +15,17 @@ const (
 	stateClients = 16
 )
 
-// levelEvery is the time between two comparisons of a new member's revision with the leader's.
+// catchUpPollInterval is the time between two comparisons of a new member's revision with the leader's.
 // The member has caught up when it reaches the leader's revision of the previous comparison.
-const levelEvery = 100 * time.Millisecond
+const catchUpPollInterval = 100 * time.Millisecond
 
-// installLimit bounds the time until the new member has caught up.
-const installLimit = time.Hour
+// installTimeout bounds the time until the new member has caught up.
+const installTimeout = time.Hour
 
 // installResult is the result of one install.
 type installResult struct {
 	before, during float64 // writes per second
-	level          time.Duration
+	catchUp        time.Duration
 	leader, joiner memory
 }
 
@@ -46,7 +46,7 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 		fill.Keys = max(fill.Keys/2, 1)
 		fill.Value = 2 * stateValue
 	}
-	fill.Duration = installLimit // a limit; the load ends when everything is written
+	fill.Duration = installTimeout // a limit; the load ends when everything is written
 	if _, err := b.drive(ctx, k, fill); err != nil {
 		return r, err
 	}
@@ -79,8 +79,8 @@ func (b *bench) installOnce(ctx context.Context, system string) (r installResult
 	began := time.Now()
 	bounded, cancel := context.WithTimeout(ctx, 20*time.Second+time.Duration(b.state)*3*time.Minute/1024)
 	defer cancel()
-	r.during, err = w.rate(func() error { return awaitLevel(bounded, leader, joiner) })
-	r.level = time.Since(began)
+	r.during, err = w.rate(func() error { return awaitCaughtUp(bounded, leader, joiner) })
+	r.catchUp = time.Since(began)
 
 	peaks := watch.close()
 	r.leader, r.joiner = peaks[0], peaks[1]
@@ -114,16 +114,16 @@ func (b *bench) join(ctx context.Context, k *cluster, leader *member, learner bo
 	}
 	m := k.members[len(k.members)-1]
 	m.state = "existing"
-	if err := b.giveDisk(k, m); err != nil {
+	if err := b.mountDisk(k, m); err != nil {
 		return nil, err
 	}
 	return m, k.start(m)
 }
 
-// awaitLevel waits until a new member has reached the leader's revision of the previous
+// awaitCaughtUp waits until a new member has reached the leader's revision of the previous
 // comparison.
-func awaitLevel(ctx context.Context, leader, joiner *member) error {
-	ctx, cancel := context.WithTimeout(ctx, installLimit)
+func awaitCaughtUp(ctx context.Context, leader, joiner *member) error {
+	ctx, cancel := context.WithTimeout(ctx, installTimeout)
 	defer cancel()
 	var goal int64
 	for {
@@ -134,7 +134,7 @@ func awaitLevel(ctx context.Context, leader, joiner *member) error {
 		if status, err := leader.statusWithin(ctx, time.Second); err == nil {
 			goal = status.Header.Revision
 		}
-		if err := pause(ctx, levelEvery); err != nil {
+		if err := pause(ctx, catchUpPollInterval); err != nil {
 			return fmt.Errorf("wait for the new member to catch up with revision %d: %w", goal, err)
 		}
 	}

@@ -22,12 +22,12 @@ const (
 // 100 nodes.
 const sharedObjects = 8
 
-// stepEvery is the time between two requests that one pod causes, so that it starts within two
+// stepInterval is the time between two requests that one pod causes, so that it starts within two
 // seconds.
-const stepEvery = 100 * time.Millisecond
+const stepInterval = 100 * time.Millisecond
 
-// mostInFlight bounds the causes that are not finished. More mean that the servers do not keep up.
-const mostInFlight = 20_000
+// maxInFlight bounds the causes that are not finished. More mean that the servers do not keep up.
+const maxInFlight = 20_000
 
 // kubeLoad is the load of a cluster of Kubernetes. Its causes come at a pace, not when earlier
 // ones are finished.
@@ -42,28 +42,28 @@ type kubeLoad struct {
 	cacheReads bool // the API servers read as those of Kubernetes 1.38 do; see apiServer.get
 
 	servers []*apiServer
-	leases  []*stored
-	status  []*stored            // of nodes
-	pods    chan *stored         // in the order of their creation
-	shared  map[string][]*stored // by resource
-	created atomic.Int64         // pods and events
+	leases  []*storedObject
+	status  []*storedObject            // of nodes
+	pods    chan *storedObject         // in the order of their creation
+	shared  map[string][]*storedObject // by resource
+	created atomic.Int64               // pods and events
 
 	paces    []*pace
 	inFlight atomic.Int64
 	cancel   context.CancelFunc
-	wait     sync.WaitGroup
+	wg       sync.WaitGroup
 }
 
 // pace is one cause and how often it comes.
 type pace struct {
-	cause string
-	every time.Duration // mean time between two
-	on    atomic.Bool
+	cause    string
+	interval time.Duration // mean time between two
+	enabled  atomic.Bool
 }
 
 // clusterOptions parses the flags of bench cluster. more defines further flags.
 func clusterOptions(args []string, more ...func(*flag.FlagSet)) (options, error) {
-	return parseOptions("cluster", defaults{systems: led, rounds: 1, duration: 20 * time.Second, more: func(set *flag.FlagSet, o *options) {
+	return parseOptions("cluster", defaults{systems: systemsWithLeader, rounds: 1, duration: 20 * time.Second, more: func(set *flag.FlagSet, o *options) {
 		set.IntVar(&o.nodes, "nodes", 100_000, "nodes of the cluster of Kubernetes")
 		set.Float64Var(&o.scale, "scale", 0.02, "part of that load which is measured")
 		set.IntVar(&o.servers, "apiservers", 3, "number of API servers")
@@ -120,7 +120,7 @@ func (b *bench) newKubeLoad(ctx context.Context, k *cluster, configure ...func(*
 		return nil, err
 	}
 
-	l := &kubeLoad{bench: b, cluster: k, recorded: recorded, nodes: max(1, int(float64(b.nodes)*b.scale)), shared: map[string][]*stored{}, tally: newTally()}
+	l := &kubeLoad{bench: b, cluster: k, recorded: recorded, nodes: max(1, int(float64(b.nodes)*b.scale)), shared: map[string][]*storedObject{}, tally: newTally()}
 	for _, f := range configure {
 		f(l)
 	}
@@ -145,30 +145,30 @@ func (b *bench) newKubeLoad(ctx context.Context, k *cluster, configure ...func(*
 	}
 
 	for cause, every := range map[string]time.Duration{
-		causeRenewal: renewEvery, causeReport: reportEvery, causePod: podLife * time.Second, causeEnd: podLife * time.Second,
+		causeRenewal: renewInterval, causeReport: reportInterval, causePod: podLife * time.Second, causeEnd: podLife * time.Second,
 	} {
-		p := &pace{cause: cause, every: every / time.Duration(l.nodes)}
+		p := &pace{cause: cause, interval: every / time.Duration(l.nodes)}
 		l.paces = append(l.paces, p)
-		l.wait.Go(func() { l.run(ctx, p) })
+		l.wg.Go(func() { l.run(ctx, p) })
 	}
 	return l, nil
 }
 
 func (l *kubeLoad) close() {
 	l.cancel()
-	l.wait.Wait()
+	l.wg.Wait()
 	for _, s := range l.servers {
 		s.close()
 	}
 }
 
-// only turns these causes on, and all others off.
-func (l *kubeLoad) only(causes ...string) {
+// enableOnly turns these causes on, and all others off.
+func (l *kubeLoad) enableOnly(causes ...string) {
 	for _, p := range l.paces {
-		p.on.Store(false)
+		p.enabled.Store(false)
 		for _, c := range causes {
 			if p.cause == c {
-				p.on.Store(true)
+				p.enabled.Store(true)
 			}
 		}
 	}
@@ -178,27 +178,27 @@ func (l *kubeLoad) only(causes ...string) {
 func (l *kubeLoad) run(ctx context.Context, p *pace) {
 	began := time.Now()
 	for n := 0; ctx.Err() == nil; n++ {
-		at := began.Add(time.Duration((float64(n) + rand.Float64()) * float64(p.every)))
-		if pause(ctx, time.Until(at)) != nil || !p.on.Load() {
+		at := began.Add(time.Duration((float64(n) + rand.Float64()) * float64(p.interval)))
+		if pause(ctx, time.Until(at)) != nil || !p.enabled.Load() {
 			continue
 		}
-		if l.inFlight.Add(1) > mostInFlight {
+		if l.inFlight.Add(1) > maxInFlight {
 			l.fail(errors.New("the servers do not keep up with the load; use a smaller -scale"))
 			return
 		}
-		l.wait.Go(func() {
+		l.wg.Go(func() {
 			defer l.inFlight.Add(-1)
-			if err := l.happen(ctx, p.cause, n, at); err != nil && ctx.Err() == nil {
+			if err := l.runCause(ctx, p.cause, n, at); err != nil && ctx.Err() == nil {
 				l.fail(fmt.Errorf("%s: %w", p.cause, err))
 			}
 		})
 	}
 }
 
-// happen makes the requests of one cause, through one API server.
-func (l *kubeLoad) happen(ctx context.Context, cause string, n int, at time.Time) error {
+// runCause makes the requests of one cause, through one API server.
+func (l *kubeLoad) runCause(ctx context.Context, cause string, n int, at time.Time) error {
 	s := l.servers[rand.IntN(len(l.servers))]
-	var of *stored
+	var of *storedObject
 	switch cause {
 	case causeRenewal:
 		of = l.leases[n%l.nodes]
@@ -218,7 +218,7 @@ func (l *kubeLoad) happen(ctx context.Context, cause string, n int, at time.Time
 	for i, step := range l.steps(cause) {
 		// A request whose predecessor was late could not have been sent earlier.
 		if i > 0 {
-			at = at.Add(stepEvery)
+			at = at.Add(stepInterval)
 			if now := time.Now(); now.After(at) {
 				at = now
 			} else if pause(ctx, time.Until(at)) != nil {

@@ -47,8 +47,8 @@ func (r recording) printDemand(nodes int) {
 		what, cause string
 		every       time.Duration
 	}{
-		{"a node renews its lease", causeRenewal, renewEvery},
-		{"a node reports its status", causeReport, reportEvery},
+		{"a node renews its lease", causeRenewal, renewInterval},
+		{"a node reports its status", causeReport, reportInterval},
 		{"a pod is created, bound and started", causePod, podLife * time.Second},
 		{"a pod is stopped and deleted", causeEnd, podLife * time.Second},
 	} {

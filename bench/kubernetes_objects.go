@@ -16,22 +16,22 @@ const (
 )
 
 // newPod returns a pod that is not created yet.
-func (l *kubeLoad) newPod() *stored {
-	return &stored{key: fmt.Sprintf("%spods/default/web-7c9fd4b6c5-%08x", registry, l.created.Add(1))}
+func (l *kubeLoad) newPod() *storedObject {
+	return &storedObject{key: fmt.Sprintf("%spods/default/web-7c9fd4b6c5-%08x", registry, l.created.Add(1))}
 }
 
 // newEvent returns an event about a pod.
-func (l *kubeLoad) newEvent(pod *stored) *stored {
-	return &stored{key: fmt.Sprintf("%sevents/default/%s.%016x", registry, pod.key[len(registry+"pods/default/"):], l.created.Add(1))}
+func (l *kubeLoad) newEvent(pod *storedObject) *storedObject {
+	return &storedObject{key: fmt.Sprintf("%sevents/default/%s.%016x", registry, pod.key[len(registry+"pods/default/"):], l.created.Add(1))}
 }
 
 // fill creates all objects that exist before the load. Their sizes are those of the recorded
 // updates.
 func (l *kubeLoad) fill(ctx context.Context) error {
-	objects := map[string][]*stored{} // by resource
+	objects := map[string][]*storedObject{} // by resource
 	for i := range l.nodes {
-		objects["leases"] = append(objects["leases"], &stored{key: registry + "leases/kube-node-lease/" + nodeName(i)})
-		objects["minions"] = append(objects["minions"], &stored{key: registry + "minions/" + nodeName(i)})
+		objects["leases"] = append(objects["leases"], &storedObject{key: registry + "leases/kube-node-lease/" + nodeName(i)})
+		objects["minions"] = append(objects["minions"], &storedObject{key: registry + "minions/" + nodeName(i)})
 		for range podsPerNode {
 			objects["pods"] = append(objects["pods"], l.newPod())
 		}
@@ -39,7 +39,7 @@ func (l *kubeLoad) fill(ctx context.Context) error {
 
 	l.leases = objects["leases"]
 	l.status = objects["minions"]
-	l.pods = make(chan *stored, 4*podsPerNode*l.nodes+mostInFlight)
+	l.pods = make(chan *storedObject, 4*podsPerNode*l.nodes+maxInFlight)
 	for _, p := range objects["pods"] {
 		l.pods <- p
 	}
@@ -55,7 +55,7 @@ func (l *kubeLoad) fill(ctx context.Context) error {
 					continue
 				}
 				for i := range max(1, sharedObjects*l.nodes/100) {
-					l.shared[resource] = append(l.shared[resource], &stored{key: fmt.Sprintf("%s%s/default/web-%05d", registry, resource, i)})
+					l.shared[resource] = append(l.shared[resource], &storedObject{key: fmt.Sprintf("%s%s/default/web-%05d", registry, resource, i)})
 				}
 				objects[resource] = l.shared[resource]
 			}
@@ -66,15 +66,15 @@ func (l *kubeLoad) fill(ctx context.Context) error {
 }
 
 // put creates objects, many in one transaction.
-func (l *kubeLoad) put(ctx context.Context, objects map[string][]*stored, of map[string]sizes) error {
+func (l *kubeLoad) put(ctx context.Context, objects map[string][]*storedObject, of map[string]sizes) error {
 	client, err := clientv3.New(l.clientConfig())
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 
-	batches := make(chan []*stored)
-	sizeOf := func(o *stored) sizes { return of[resourceOf([]byte(o.key))] }
+	batches := make(chan []*storedObject)
+	sizeOf := func(o *storedObject) sizes { return of[resourceOf([]byte(o.key))] }
 	errs := make([]error, fillClients)
 	var wg sync.WaitGroup
 	for i := range fillClients {

@@ -14,33 +14,33 @@ import (
 
 // phase is a part of the load, or something that happens to the members meanwhile.
 type phase struct {
-	name   string // for -loads
-	what   string // for tables
-	causes []string
-	every  time.Duration // of a cause, on each node; zero for several
-	run    func(*kubeLoad, context.Context) error
+	name        string // for -loads
+	description string // for tables
+	causes      []string
+	interval    time.Duration // of a cause, on each node; zero for several
+	run         func(*kubeLoad, context.Context) error
 }
 
-var everything = []string{causeRenewal, causeReport, causePod, causeEnd}
+var allCauses = []string{causeRenewal, causeReport, causePod, causeEnd}
 
 // phases are in their order: a member that joins stays.
 var phases = []phase{
-	{"rest", "API servers at rest", nil, 0, (*kubeLoad).nothing},
-	{"renewals", "lease renewal", []string{causeRenewal}, renewEvery, (*kubeLoad).nothing},
-	{"reports", "node status", []string{causeReport}, reportEvery, (*kubeLoad).nothing},
-	{"pods", "pod from its creation to its end", []string{causePod, causeEnd}, podLife * time.Second, (*kubeLoad).nothing},
-	{"all", "everything together", everything, 0, (*kubeLoad).nothing},
-	{"compaction", "compaction", everything, 0, (*kubeLoad).compact},
-	{"apiserver", "an API server starts", everything, 0, (*kubeLoad).another},
-	{"defragmentation", "defragmentation of each member", everything, 0, (*kubeLoad).defragment},
-	{"death", "death of the leader", everything, 0, (*kubeLoad).killLeader},
-	{"install", "a member joins", everything, 0, (*kubeLoad).install},
+	{"rest", "API servers at rest", nil, 0, (*kubeLoad).steadyState},
+	{"renewals", "lease renewal", []string{causeRenewal}, renewInterval, (*kubeLoad).steadyState},
+	{"reports", "node status", []string{causeReport}, reportInterval, (*kubeLoad).steadyState},
+	{"pods", "pod from its creation to its end", []string{causePod, causeEnd}, podLife * time.Second, (*kubeLoad).steadyState},
+	{"all", "everything together", allCauses, 0, (*kubeLoad).steadyState},
+	{"compaction", "compaction", allCauses, 0, (*kubeLoad).compact},
+	{"apiserver", "an API server starts", allCauses, 0, (*kubeLoad).startExtraServer},
+	{"defragmentation", "defragmentation of each member", allCauses, 0, (*kubeLoad).defragment},
+	{"death", "death of the leader", allCauses, 0, (*kubeLoad).killLeader},
+	{"install", "a member joins", allCauses, 0, (*kubeLoad).install},
 }
 
 // clusterResult is the result of one phase on one system.
 type clusterResult struct {
 	from, to time.Time
-	kinds    map[string]figures // "": all requests
+	kinds    map[string]opStats // "": all requests
 	cores    float64            // processor time of all members per second
 	leader   float64            // the part of the member that led at first
 	load     float64            // processor time of this process per second
@@ -65,7 +65,7 @@ func (b *bench) clusterOnce(ctx context.Context, system string, chosen []phase, 
 	results := map[string]clusterResult{}
 	for i, p := range chosen {
 		if i == 0 || !slices.Equal(p.causes, chosen[i-1].causes) {
-			l.only(p.causes...)
+			l.enableOnly(p.causes...)
 			if err := pause(ctx, b.warmup); err != nil {
 				return nil, err
 			}
@@ -73,9 +73,9 @@ func (b *bench) clusterOnce(ctx context.Context, system string, chosen []phase, 
 
 		r, err := l.observe(ctx, p)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", p.what, err)
+			return nil, fmt.Errorf("%s: %w", p.description, err)
 		}
-		fmt.Printf("%s, %s: %.1f s, %.2f cores\n", system, p.what, r.to.Sub(r.from).Seconds(), r.cores)
+		fmt.Printf("%s, %s: %.1f s, %.2f cores\n", system, p.description, r.to.Sub(r.from).Seconds(), r.cores)
 		results[p.name] = r
 	}
 
@@ -84,7 +84,7 @@ func (b *bench) clusterOnce(ctx context.Context, system string, chosen []phase, 
 		return nil, err
 	}
 	for name, r := range results {
-		r.kinds = map[string]figures{}
+		r.kinds = map[string]opStats{}
 		for _, kind := range append([]string{""}, kinds...) {
 			r.kinds[kind] = l.tally.between(r.from, r.to, kind)
 		}
@@ -134,7 +134,7 @@ func (l *kubeLoad) observe(ctx context.Context, p phase) (r clusterResult, err e
 	return r, err
 }
 
-func (l *kubeLoad) nothing(ctx context.Context) error { return pause(ctx, l.duration) }
+func (l *kubeLoad) steadyState(ctx context.Context) error { return pause(ctx, l.duration) }
 
 // compact does what one API server does for all every five minutes. It leaves the history of the
 // first phase.
@@ -149,8 +149,8 @@ func (l *kubeLoad) compact(ctx context.Context) error {
 	return err
 }
 
-// another starts one more API server, which fills its watch caches, and stops it.
-func (l *kubeLoad) another(ctx context.Context) error {
+// startExtraServer starts one more API server, which fills its watch caches, and stops it.
+func (l *kubeLoad) startExtraServer(ctx context.Context) error {
 	s, err := l.startServer(ctx)
 	if err != nil {
 		return err
@@ -185,7 +185,7 @@ func (l *kubeLoad) killLeader(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return awaitLevel(ctx, other, leader)
+	return awaitCaughtUp(ctx, other, leader)
 }
 
 // install adds a member, and waits until it has caught up.
@@ -198,5 +198,5 @@ func (l *kubeLoad) install(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return awaitLevel(ctx, leader, joiner)
+	return awaitCaughtUp(ctx, leader, joiner)
 }

@@ -83,7 +83,7 @@ func (c *watchCache) addReaders(n int) {
 	defer c.mu.Unlock()
 	c.readers += n
 	if n > 0 {
-		wait.Signal(c.wanted)
+		wait.Signal(c.readerWaiting)
 	}
 }
 
@@ -97,7 +97,7 @@ func (c *watchCache) awaitReader(ctx context.Context) bool {
 			return true
 		}
 		select {
-		case <-c.wanted:
+		case <-c.readerWaiting:
 		case <-ctx.Done():
 			return false
 		}

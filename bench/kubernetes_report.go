@@ -30,7 +30,7 @@ func (b *bench) printClusters(results clusterResults, chosen []phase) {
 		}
 		for _, kind := range of {
 			for _, s := range b.systems {
-				value := func(get func(figures) float64) float64 {
+				value := func(get func(opStats) float64) float64 {
 					return results.median(s, p.name, func(r clusterResult) float64 { return get(r.kinds[kind]) })
 				}
 				if p.causes == nil {
@@ -41,10 +41,10 @@ func (b *bench) printClusters(results clusterResults, chosen []phase) {
 				if kind == "" {
 					name = "all requests"
 				}
-				fmt.Printf("| %-32s | %-20s | %-8s | %5.0f | %5.0f | %6.1f | %6.1f | %10.0f | %8.0f |\n", p.what, name, s,
-					value(func(f figures) float64 { return f.offered }), value(func(f figures) float64 { return f.reached }),
-					value(func(f figures) float64 { return f.p50 }), value(func(f figures) float64 { return f.p99 }),
-					value(func(f figures) float64 { return f.longest }), value(func(f figures) float64 { return f.repeated }))
+				fmt.Printf("| %-32s | %-20s | %-8s | %5.0f | %5.0f | %6.1f | %6.1f | %10.0f | %8.0f |\n", p.description, name, s,
+					value(func(f opStats) float64 { return f.offered }), value(func(f opStats) float64 { return f.achieved }),
+					value(func(f opStats) float64 { return f.p50 }), value(func(f opStats) float64 { return f.p99 }),
+					value(func(f opStats) float64 { return f.longest }), value(func(f opStats) float64 { return f.retries }))
 			}
 		}
 	}
@@ -66,12 +66,12 @@ func (b *bench) printCores(results clusterResults, chosen []phase) {
 			if p.causes == nil {
 				all = ""
 			}
-			if p.every > 0 && chosen[0].name == "rest" {
-				rate := float64(b.nodes) * b.scale / (float64(p.every) / float64(time.Second))
+			if p.interval > 0 && chosen[0].name == "rest" {
+				rate := float64(b.nodes) * b.scale / (float64(p.interval) / float64(time.Second))
 				each = fmt.Sprintf("%.2f", (cores-results.median(s, "rest", func(r clusterResult) float64 { return r.cores }))/rate*1000)
 			}
 
-			fmt.Printf("| %-32s | %-8s | %7s | %5.2f | %12.2f | %27s | %15.0f | %24.2f |\n", p.what, s, each, cores,
+			fmt.Printf("| %-32s | %-8s | %7s | %5.2f | %12.2f | %27s | %15.0f | %24.2f |\n", p.description, s, each, cores,
 				results.median(s, p.name, func(r clusterResult) float64 { return r.leader }), all,
 				results.median(s, p.name, func(r clusterResult) float64 { return r.memory }),
 				results.median(s, p.name, func(r clusterResult) float64 { return r.load }))

@@ -12,8 +12,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// stored is one object in the store.
-type stored struct {
+// storedObject is one object in the store.
+type storedObject struct {
 	key string
 	mu  sync.Mutex // held during a request that changes the object
 	rev int64      // of the last change
@@ -54,7 +54,7 @@ func (l *kubeLoad) steps(cause string) (steps []step) {
 }
 
 // request makes one request until it succeeds. of is the object that the cause is about.
-func (s *apiServer) request(ctx context.Context, st step, of *stored, due time.Time) error {
+func (s *apiServer) request(ctx context.Context, st step, of *storedObject, due time.Time) error {
 	if shared := s.shared[st.resource]; shared != nil {
 		of = shared[rand.IntN(len(shared))]
 	}
@@ -63,7 +63,7 @@ func (s *apiServer) request(ctx context.Context, st step, of *stored, due time.T
 	}
 
 	for {
-		once, cancel := context.WithTimeout(ctx, requestLimit)
+		once, cancel := context.WithTimeout(ctx, requestTimeout)
 		err := s.attempt(once, st, of)
 		cancel()
 		switch {
@@ -77,13 +77,13 @@ func (s *apiServer) request(ctx context.Context, st step, of *stored, due time.T
 		}
 
 		s.tally.fail(kindOf(st), due)
-		if pause(ctx, retryAfter) != nil {
+		if pause(ctx, retryDelay) != nil {
 			return nil
 		}
 	}
 }
 
-func (s *apiServer) attempt(ctx context.Context, st step, of *stored) error {
+func (s *apiServer) attempt(ctx context.Context, st step, of *storedObject) error {
 	if st.request == reqGet {
 		return s.get(ctx, st.resource, of.key)
 	}
@@ -137,7 +137,7 @@ func (s *apiServer) attempt(ctx context.Context, st step, of *stored) error {
 }
 
 // read gets the revision of an object that exists.
-func (s *apiServer) read(ctx context.Context, client *clientv3.Client, of *stored) error {
+func (s *apiServer) read(ctx context.Context, client *clientv3.Client, of *storedObject) error {
 	resp, err := client.Get(ctx, of.key)
 	if err == nil && len(resp.Kvs) == 1 {
 		of.rev = resp.Kvs[0].ModRevision

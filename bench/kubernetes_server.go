@@ -14,21 +14,21 @@ import (
 	"go.uber.org/zap"
 )
 
-// eventLife is how long an event exists. It is an hour by default: here events shall end during
+// eventTTL is how long an event exists. It is an hour by default: here events shall end during
 // the load.
-const eventLife = time.Minute
+const eventTTL = time.Minute
 
-// leaseShare is the part of eventLife for which an API server uses one lease for all new events.
+// leaseShare is the part of eventTTL for which an API server uses one lease for all new events.
 const leaseShare = 20
 
-// requestLimit bounds one attempt, as kubelet does for the renewal of a lease.
-const requestLimit = 10 * time.Second
+// requestTimeout bounds one attempt, as kubelet does for the renewal of a lease.
+const requestTimeout = 10 * time.Second
 
-// retryAfter is the pause after an error. Clients of API servers try again.
-const retryAfter = 10 * time.Millisecond
+// retryDelay is the pause after an error. Clients of API servers try again.
+const retryDelay = 10 * time.Millisecond
 
-// listAfter is the pause after a list that failed, as in an API server.
-const listAfter = time.Second
+// relistDelay is the pause after a list that failed, as in an API server.
+const relistDelay = time.Second
 
 // apiServer does what one API server does to the store.
 type apiServer struct {
@@ -37,7 +37,7 @@ type apiServer struct {
 	caches    []*watchCache // of these resources
 	clients   []*clientv3.Client
 	cancel    context.CancelFunc
-	wait      sync.WaitGroup
+	wg        sync.WaitGroup
 
 	mu      sync.Mutex
 	lease   clientv3.LeaseID // for new events
@@ -68,7 +68,7 @@ func (l *kubeLoad) startServer(ctx context.Context) (*apiServer, error) {
 	errs := make([]error, len(s.resources))
 	var filling sync.WaitGroup
 	for i, resource := range s.resources {
-		c := &watchCache{apiServer: s, client: s.clients[i], prefix: registry + resource + "/", wanted: make(chan struct{}, 1)}
+		c := &watchCache{apiServer: s, client: s.clients[i], prefix: registry + resource + "/", readerWaiting: make(chan struct{}, 1)}
 		s.caches = append(s.caches, c)
 		filling.Go(func() { errs[i] = c.start(ctx) })
 	}
@@ -95,7 +95,7 @@ func (l *kubeLoad) clientConfig() clientv3.Config {
 
 func (s *apiServer) close() {
 	s.cancel()
-	s.wait.Wait()
+	s.wg.Wait()
 	closeAll(s.clients)
 }
 
@@ -113,29 +113,29 @@ func (c *watchCache) start(ctx context.Context) error {
 	if c.prefix == registry+"pods/" { // somebody always waits for a list of pods in its newest state
 		c.addReaders(1)
 	}
-	c.wait.Go(func() { c.keep(ctx) })
-	c.wait.Go(func() { c.requestProgress(ctx) })
+	c.wg.Go(func() { c.listAndWatch(ctx) })
+	c.wg.Go(func() { c.requestProgress(ctx) })
 	return nil
 }
 
 // watchCache is the copy of one resource in an API server; here it has only its revision.
 type watchCache struct {
 	*apiServer
-	client *clientv3.Client
-	prefix string
-	rev    int64
-	wanted chan struct{} // receives a signal when a reader begins to wait
+	client        *clientv3.Client
+	prefix        string
+	rev           int64
+	readerWaiting chan struct{} // receives a signal when a reader begins to wait
 
-	mu       sync.Mutex
-	asked    time.Time     // time of the oldest progress request without an answer; zero: none
-	readers  int           // that wait for a revision
-	reached  int64         // rev, as readers see it
-	advanced chan struct{} // closed when reached changes; nil: nobody waits for that
+	mu          sync.Mutex
+	requestedAt time.Time     // time of the oldest progress request without an answer; zero: none
+	readers     int           // that wait for a revision
+	reached     int64         // rev, as readers see it
+	advanced    chan struct{} // closed when reached changes; nil: nobody waits for that
 }
 
-// keep follows the resource until ctx ends. If a watch ends, another one continues after its last
+// listAndWatch follows the resource until ctx ends. If a watch ends, another one continues after its last
 // event.
-func (c *watchCache) keep(ctx context.Context) {
+func (c *watchCache) listAndWatch(ctx context.Context) {
 	for {
 		err := c.follow(c.watch(ctx))
 		if errors.Is(err, rpctypes.ErrCompacted) {
@@ -149,7 +149,7 @@ func (c *watchCache) keep(ctx context.Context) {
 			return
 		}
 		c.tally.fail(kindWatch, time.Now())
-		if err != nil && pause(ctx, listAfter) != nil {
+		if err != nil && pause(ctx, relistDelay) != nil {
 			return
 		}
 	}
@@ -166,7 +166,7 @@ func (c *watchCache) fill(ctx context.Context) error {
 			return fmt.Errorf("list %s: %w", c.prefix, err)
 		}
 		c.tally.fail(kindWatch, time.Now())
-		if err := pause(ctx, listAfter); err != nil {
+		if err := pause(ctx, relistDelay); err != nil {
 			return err
 		}
 	}
@@ -215,10 +215,10 @@ func (c *watchCache) follow(events clientv3.WatchChan) error {
 			c.rev = resp.Header.Revision
 
 			c.mu.Lock()
-			if !c.asked.IsZero() {
-				c.tally.add(kindProgress, c.asked, now)
+			if !c.requestedAt.IsZero() {
+				c.tally.add(kindProgress, c.requestedAt, now)
 			}
-			c.asked = time.Time{}
+			c.requestedAt = time.Time{}
 			c.mu.Unlock()
 		}
 
@@ -244,12 +244,12 @@ func (c *watchCache) follow(events clientv3.WatchChan) error {
 }
 
 // requestProgress sends progress requests while a reader waits, even while there is no response. As in
-// kube-apiserver's ConditionalProgressRequester, they are at least progressEvery apart.
+// kube-apiserver's ConditionalProgressRequester, they are at least progressInterval apart.
 func (c *watchCache) requestProgress(ctx context.Context) {
-	for pause(ctx, progressEvery) == nil && c.awaitReader(ctx) {
+	for pause(ctx, progressInterval) == nil && c.awaitReader(ctx) {
 		c.mu.Lock()
-		if c.asked.IsZero() {
-			c.asked = time.Now()
+		if c.requestedAt.IsZero() {
+			c.requestedAt = time.Now()
 		}
 		c.mu.Unlock()
 		if err := c.client.RequestProgress(clientv3.WithRequireLeader(ctx)); err != nil && ctx.Err() == nil {
@@ -263,8 +263,8 @@ func (s *apiServer) eventLease(ctx context.Context) (clientv3.LeaseID, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Now().After(s.renewAt) {
-		share := eventLife / leaseShare
-		granted, err := s.client("events").Grant(ctx, int64((eventLife + share).Seconds()))
+		share := eventTTL / leaseShare
+		granted, err := s.client("events").Grant(ctx, int64((eventTTL + share).Seconds()))
 		if err != nil {
 			return 0, err
 		}

@@ -62,16 +62,16 @@ func (t *tally) fail(kind string, due time.Time) {
 	t.failed[kind] = append(t.failed[kind], due)
 }
 
-// figures are those of one kind of operations within a time.
-type figures struct {
-	offered, reached  float64 // a second
+// opStats are those of one kind of operations within a time.
+type opStats struct {
+	offered, achieved float64 // a second
 	p50, p99, longest float64 // milliseconds
-	repeated          float64 // failed attempts
+	retries           float64 // failed attempts
 }
 
 // between returns the figures of operations that were due between two times. Without a kind it
 // returns those of all requests.
-func (t *tally) between(from, to time.Time, kind string) (f figures) {
+func (t *tally) between(from, to time.Time, kind string) (f opStats) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
@@ -84,7 +84,7 @@ func (t *tally) between(from, to time.Time, kind string) (f figures) {
 		}
 		for _, o := range all {
 			if within(o.ended) {
-				f.reached++
+				f.achieved++
 			}
 			if within(o.due) {
 				took = append(took, o.ended.Sub(o.due))
@@ -92,7 +92,7 @@ func (t *tally) between(from, to time.Time, kind string) (f figures) {
 		}
 		for _, at := range t.failed[k] {
 			if within(at) {
-				f.repeated++
+				f.retries++
 			}
 		}
 	}
@@ -103,7 +103,7 @@ func (t *tally) between(from, to time.Time, kind string) (f figures) {
 	slices.Sort(took)
 	seconds := to.Sub(from).Seconds()
 	f.offered = float64(len(took)) / seconds
-	f.reached /= seconds
+	f.achieved /= seconds
 	f.p50 = millis(percentile(took, 0.5))
 	f.p99 = millis(percentile(took, 0.99))
 	f.longest = millis(took[len(took)-1])

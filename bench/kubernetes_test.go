@@ -35,7 +35,7 @@ func TestCluster_smallLoad(t *testing.T) {
 		}
 		defer l.close()
 
-		l.only(everything...)
+		l.enableOnly(allCauses...)
 		first := slices.IndexFunc(phases, func(p phase) bool { return p.name == "compaction" })
 		last := first + 1
 		if *everyPhase {
@@ -46,7 +46,7 @@ func TestCluster_smallLoad(t *testing.T) {
 			if err := p.run(l, ctx); err != nil {
 				return fmt.Errorf("%s: %w", p.name, err)
 			}
-			t.Logf("after %s", p.what)
+			t.Logf("after %s", p.description)
 
 			began := time.Now()
 			for _, kind := range kinds {
@@ -83,7 +83,7 @@ func checkCacheReads(ctx context.Context, running *kubeLoad) error {
 		if err != nil {
 			return err
 		}
-		if err := s.attempt(ctx, step{request: reqGet, resource: resource}, &stored{key: registry + resource + "/a"}); err != nil {
+		if err := s.attempt(ctx, step{request: reqGet, resource: resource}, &storedObject{key: registry + resource + "/a"}); err != nil {
 			return err
 		}
 		if reached, _ := s.cacheOf(resource).progress(); reached < put.Header.Revision {

@@ -46,7 +46,7 @@ var largeSteps = []largeStep{
 }
 
 func largeOptions(args []string) (options, error) {
-	o, err := parseOptions("large", defaults{systems: led, rounds: 5, duration: 2 * time.Second, keys: 1_000_000, more: func(set *flag.FlagSet, o *options) {
+	o, err := parseOptions("large", defaults{systems: systemsWithLeader, rounds: 5, duration: 2 * time.Second, keys: 1_000_000, more: func(set *flag.FlagSet, o *options) {
 		set.IntVar(&o.value, "value-size", 256, "the same as -value")
 		set.IntVar(&o.members, "members", members, "members of each cluster")
 		set.IntVar(&o.versions, "versions", 1, "how often each key is written to fill a cluster: all but the last are history")
@@ -106,7 +106,7 @@ func (b *bench) largeOnce(ctx context.Context, system string, steps []largeStep,
 	defer func() { err = errors.Join(err, k.discard()) }()
 
 	for _, s := range steps {
-		if err := errors.Join(b.awaitRest(ctx, k), b.cool(k)); err != nil {
+		if err := errors.Join(b.awaitIdleIfCold(ctx, k), b.dropPageCache(k)); err != nil {
 			return err
 		}
 		values, err := s.run(b, ctx, k)
@@ -124,15 +124,15 @@ func (b *bench) largeOnce(ctx context.Context, system string, steps []largeStep,
 	return nil
 }
 
-// awaitRest waits until the members are nearly idle, if -cold says so. After a start they check their
+// awaitIdleIfCold waits until the members are nearly idle, if -cold says so. After a start they check their
 // pages. With a small state that is over at once, and with a large one it would slow the next steps.
-func (b *bench) awaitRest(ctx context.Context, k *cluster) error {
+func (b *bench) awaitIdleIfCold(ctx context.Context, k *cluster) error {
 	const look, idle = 6 * time.Second, 0.1 // the check begins 5 s after a start; processors
 	if !b.cold {
 		return nil
 	}
 	before, err := cpuOfAll(k.pids())
-	for began := time.Now(); err == nil && time.Since(began) < startLimit; {
+	for began := time.Now(); err == nil && time.Since(began) < startTimeout; {
 		var now float64
 		if err = pause(ctx, look); err == nil {
 			now, err = cpuOfAll(k.pids())
@@ -142,12 +142,12 @@ func (b *bench) awaitRest(ctx context.Context, k *cluster) error {
 		}
 		before = now
 	}
-	return cmp.Or(err, fmt.Errorf("the members are not at rest after %v", startLimit))
+	return cmp.Or(err, fmt.Errorf("the members are not at rest after %v", startTimeout))
 }
 
-// cool takes a cluster's files out of the page cache, if -cold says so. Otherwise a small state is in
+// dropPageCache takes a cluster's files out of the page cache, if -cold says so. Otherwise a small state is in
 // the cache and a large one may not be, and their times cannot be compared.
-func (b *bench) cool(k *cluster) error {
+func (b *bench) dropPageCache(k *cluster) error {
 	if !b.cold {
 		return nil
 	}

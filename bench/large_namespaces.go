@@ -33,11 +33,11 @@ func (o options) largeKey(n int) string {
 // namespace, while there are enough, and not one whose records share their pages with the one before.
 func (o options) listRequests() (pages []*pb.RangeRequest) {
 	first := rand.IntN(o.keys)
-	for look := range looks {
+	for look := range samples {
 		from := keyName(rand.IntN(o.keys))
 		prefix := keyPrefix
 		if n := o.namespaces; n > 0 {
-			prefix = namespacePrefix((first + look*max(n/looks, 1)) % n)
+			prefix = namespacePrefix((first + look*max(n/samples, 1)) % n)
 			from = prefix
 		}
 		pages = append(pages, &pb.RangeRequest{Key: []byte(from), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(prefix)), Limit: listKeys})
@@ -47,7 +47,7 @@ func (o options) listRequests() (pages []*pb.RangeRequest) {
 
 // fillNamespaces puts every key once, bulkPuts in a transaction.
 func (b *bench) fillNamespaces(ctx context.Context, k *cluster) error {
-	ctx, cancel := context.WithTimeout(ctx, fillLimit)
+	ctx, cancel := context.WithTimeout(ctx, fillTimeout)
 	defer cancel()
 
 	value := make([]byte, b.value)
@@ -84,7 +84,7 @@ func (o options) putKeys(ctx context.Context, client pb.KVClient, from int, valu
 	}
 	for {
 		_, err := client.Txn(ctx, txn)
-		if !errors.Is(rpctypes.Error(err), rpctypes.ErrTooManyRequests) || pause(ctx, refusedPause) != nil {
+		if !errors.Is(rpctypes.Error(err), rpctypes.ErrTooManyRequests) || pause(ctx, busyRetryDelay) != nil {
 			return err
 		}
 	}

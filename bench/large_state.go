@@ -11,12 +11,12 @@ import (
 )
 
 const (
-	// fillLimit bounds the time to write each key once, and startLimit the time until a member
+	// fillTimeout bounds the time to write each key once, and startTimeout the time until a member
 	// answers again.
-	fillLimit  = 90 * time.Minute
-	startLimit = 20 * time.Minute
-	// looks is how many times a rate or a list is measured.
-	looks = 5
+	fillTimeout  = 90 * time.Minute
+	startTimeout = 20 * time.Minute
+	// samples is how many times a rate or a list is measured.
+	samples = 5
 	// fewKeys is the number of keys in the small cluster, for comparison.
 	fewKeys = 10_000
 	// listKeys is how many keys a list asks for, as kubectl does.
@@ -46,7 +46,7 @@ func (b *bench) fillVersion(ctx context.Context, k *cluster, version int) error 
 	}
 	fill := b.spec(k, opBulk, stateClients)
 	fill.Endpoints = k.endpoints()
-	fill.Duration = fillLimit
+	fill.Duration = fillTimeout
 	fill.Pods = b.pods
 	fill.Seed = uint64(version)
 	_, err := b.drive(ctx, k, fill)
@@ -62,7 +62,7 @@ func (m *member) fileGB(ctx context.Context) (float64, error) {
 // privateMemory lets the members rest, and returns their mean memory without pages of mapped
 // files, in MiB.
 func (b *bench) privateMemory(ctx context.Context, k *cluster) (mean float64, err error) {
-	if err := pause(ctx, looks*b.duration); err != nil {
+	if err := pause(ctx, samples*b.duration); err != nil {
 		return 0, err
 	}
 	for _, pid := range k.pids() {
@@ -85,7 +85,7 @@ func (b *bench) compareRates(ctx context.Context, full *cluster) (_ []float64, e
 	defer func() { err = errors.Join(err, small.discard()) }()
 
 	rates := map[*cluster][]float64{}
-	for range looks {
+	for range samples {
 		for _, k := range []*cluster{small, full} {
 			put := b.spec(k, opPut, 1000)
 			put.Endpoints = k.endpoints()
@@ -124,7 +124,7 @@ func (b *bench) restartLarge(ctx context.Context, k *cluster) ([]float64, error)
 	for _, m := range k.members {
 		m.proc.kill()
 	}
-	if err := b.cool(k); err != nil { // now nothing is mapped
+	if err := b.dropPageCache(k); err != nil { // now nothing is mapped
 		return nil, err
 	}
 
@@ -136,7 +136,7 @@ func (b *bench) restartLarge(ctx context.Context, k *cluster) ([]float64, error)
 	}
 
 	for _, m := range k.members {
-		err := awaitWithin(ctx, startLimit, fmt.Sprintf("%s %s to answer a get", k.system, m.name), func(ctx context.Context) error {
+		err := awaitWithin(ctx, startTimeout, fmt.Sprintf("%s %s to answer a get", k.system, m.name), func(ctx context.Context) error {
 			m.conn.ResetConnectBackoff() // gRPC's pauses are not part of a start
 			_, err := pb.NewKVClient(m.conn).Range(ctx, &pb.RangeRequest{Key: []byte(keyName(0))})
 			return err

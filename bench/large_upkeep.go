@@ -18,14 +18,14 @@ import (
 
 // The puts beside the upkeep of a large state: 500 a second.
 const (
-	pacedClients = 50
-	pacedEvery   = 2 * time.Millisecond
+	pacedClients  = 50
+	pacedInterval = 2 * time.Millisecond
 )
 
-// besidePuts runs work while clients put at a pace. It returns the seconds of work, and the p99 of
+// withBackgroundPuts runs work while clients put at a pace. It returns the seconds of work, and the p99 of
 // the puts in milliseconds. A put counts from when it was due, so that a pause of the members shows
 // in full. One that fails is repeated.
-func (b *bench) besidePuts(ctx context.Context, k *cluster, work func() error) ([]float64, error) {
+func (b *bench) withBackgroundPuts(ctx context.Context, k *cluster, work func() error) ([]float64, error) {
 	const kind = "put"
 	puts := newTally()
 	began := time.Now()
@@ -38,7 +38,7 @@ func (b *bench) besidePuts(ctx context.Context, k *cluster, work func() error) (
 	for c := range pacedClients {
 		client := pb.NewKVClient(k.members[c%len(k.members)].conn)
 		clients.Go(func() {
-			for due := began.Add(time.Duration(c) * pacedEvery); errs[c] == nil; due = due.Add(pacedClients * pacedEvery) {
+			for due := began.Add(time.Duration(c) * pacedInterval); errs[c] == nil; due = due.Add(pacedClients * pacedInterval) {
 				select {
 				case <-time.After(time.Until(due)):
 				case <-done:
@@ -46,7 +46,7 @@ func (b *bench) besidePuts(ctx context.Context, k *cluster, work func() error) (
 						return
 					}
 				}
-				errs[c] = awaitWithin(ctx, installLimit, "a put", func(ctx context.Context) error {
+				errs[c] = awaitWithin(ctx, installTimeout, "a put", func(ctx context.Context) error {
 					_, err := client.Put(ctx, &pb.PutRequest{Key: []byte(b.largeKey(rand.IntN(b.keys))), Value: value})
 					return err
 				})
@@ -64,13 +64,13 @@ func (b *bench) besidePuts(ctx context.Context, k *cluster, work func() error) (
 
 // quietLarge measures the paced puts with nothing beside them.
 func (b *bench) quietLarge(ctx context.Context, k *cluster) ([]float64, error) {
-	values, err := b.besidePuts(ctx, k, func() error { return pause(ctx, looks*b.duration) })
+	values, err := b.withBackgroundPuts(ctx, k, func() error { return pause(ctx, samples*b.duration) })
 	return values[1:], err
 }
 
 // snapshotLarge receives a snapshot in etcd's form, and drops it.
 func (b *bench) snapshotLarge(ctx context.Context, k *cluster) ([]float64, error) {
-	return b.besidePuts(ctx, k, func() error {
+	return b.withBackgroundPuts(ctx, k, func() error {
 		return receiveSnapshot(ctx, pb.NewMaintenanceClient(k.members[0].conn), b.keys*b.value)
 	})
 }
@@ -108,7 +108,7 @@ func (b *bench) installLarge(ctx context.Context, k *cluster) ([]float64, error)
 	defer joiner.conn.Close()
 	defer joiner.proc.stop()
 
-	values, err := b.besidePuts(ctx, k, func() error { return awaitLevel(ctx, leader, joiner) })
+	values, err := b.withBackgroundPuts(ctx, k, func() error { return awaitCaughtUp(ctx, leader, joiner) })
 	if err != nil {
 		return nil, err
 	}
@@ -138,7 +138,7 @@ func (b *bench) compactLarge(ctx context.Context, k *cluster) ([]float64, error)
 		return nil, err
 	}
 	watch := watchMemory(ctx, pid)
-	values, err := b.besidePuts(ctx, k, func() error {
+	values, err := b.withBackgroundPuts(ctx, k, func() error {
 		_, err := pb.NewKVClient(k.members[0].conn).Compact(ctx, &pb.CompactionRequest{Revision: status.Header.Revision, Physical: true})
 		return err
 	})
@@ -148,7 +148,7 @@ func (b *bench) compactLarge(ctx context.Context, k *cluster) ([]float64, error)
 
 // defragmentLarge defragments the first member.
 func (b *bench) defragmentLarge(ctx context.Context, k *cluster) ([]float64, error) {
-	values, err := b.besidePuts(ctx, k, func() error {
+	values, err := b.withBackgroundPuts(ctx, k, func() error {
 		_, err := pb.NewMaintenanceClient(k.members[0].conn).Defragment(ctx, &pb.DefragmentRequest{})
 		return err
 	})

@@ -33,8 +33,8 @@ const (
 // bulkPuts is how many keys a transaction of opBulk puts; servers allow 128.
 const bulkPuts = 100
 
-// refusedPause is how long a client of opBulk waits when the member's disk is behind.
-const refusedPause = 200 * time.Millisecond
+// busyRetryDelay is how long a client of opBulk waits when the member's disk is behind.
+const busyRetryDelay = 200 * time.Millisecond
 
 // opTimeout bounds one request; etcd itself gives up after 7 s.
 const opTimeout = 15 * time.Second
@@ -107,7 +107,7 @@ func runLoad(ctx context.Context, _ []string) error {
 	}
 	defer closeAll(l.clients)
 
-	result, err := l.watched(ctx)
+	result, err := l.runWithWatches(ctx)
 	if err != nil {
 		return orCause(ctx, err)
 	}
@@ -134,15 +134,15 @@ func (l *load) connect(ctx context.Context, endpoints []string, n int) (clients 
 		clients = append(clients, client)
 	}
 
-	if err := greet(ctx, clients); err != nil {
+	if err := warmConnections(ctx, clients); err != nil {
 		closeAll(clients)
 		return nil, err
 	}
 	return clients, nil
 }
 
-// greet sends one request over every connection, so that handshakes do not fall into the load.
-func greet(ctx context.Context, clients []*clientv3.Client) error {
+// warmConnections sends one request over every connection, so that handshakes do not fall into the load.
+func warmConnections(ctx context.Context, clients []*clientv3.Client) error {
 	errs := make([]error, len(clients))
 	var wg sync.WaitGroup
 	for i, client := range clients {

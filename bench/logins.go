@@ -26,10 +26,10 @@ const putPause = 10 * time.Millisecond
 // loginRows measure what bad OIDC tokens cost other clients. etcd has no such logins.
 var loginRows = []reportRow{
 	{name: "login-flood", systems: []string{conclaveSystem}, adjust: forTokenFlood, onCluster: putsDuringTokenFlood, lines: []reportLine{
-		{what: "put while 200 clients send bad login tokens, p50 ms", digits: 1, target: target{limit: 15, absolute: true}},
-		{what: "the same, p99 ms", value: 1, digits: 1},
-		{what: "server CPU meanwhile, cores", value: 2, digits: 2},
-		{what: "refused tokens/s", value: 3},
+		{label: "put while 200 clients send bad login tokens, p50 ms", digits: 1, target: target{limit: 15, absolute: true}},
+		{label: "the same, p99 ms", value: 1, digits: 1},
+		{label: "server CPU meanwhile, cores", value: 2, digits: 2},
+		{label: "refused tokens/s", value: 3},
 	}},
 }
 
@@ -65,7 +65,7 @@ func putsDuringTokenFlood(ctx context.Context, b *bench, k *cluster, _ uint64) (
 		}
 		refused += answers[i][0]
 	}
-	return append(values, float64(refused)/(b.warmup+b.duration+politeTimeout).Seconds()), nil
+	return append(values, float64(refused)/(b.warmup+b.duration+lightTimeout).Seconds()), nil
 }
 
 // timePuts sends one put at a time after the warm-up. It returns their p50 and p99 in milliseconds, and

@@ -7,15 +7,15 @@ import (
 
 // measure is one kind of value that a load measures for each system.
 type measure struct {
-	name   string
-	digits int // digits after the decimal point
-	bar    bar
+	name      string
+	digits    int // digits after the decimal point
+	threshold threshold
 }
 
-// bar is the target for conclave's median. The zero value means no target.
-type bar struct {
+// threshold is the target for conclave's median. The zero value means no target.
+type threshold struct {
 	atLeast, atMost float64 // for the paired ratio to etcd's value
-	itself          float64 // least value, without a comparison
+	absolute        float64 // least value, without a comparison
 }
 
 func printMeasureHeader() {
@@ -36,7 +36,7 @@ func (m measure) print(load string, systems []string, values map[string][]float6
 			ratio = fmt.Sprintf("%.2f", pairedRatio(of, other))
 		}
 		if system == conclaveSystem {
-			verdict = m.bar.verdict(of, values[etcdSystem])
+			verdict = m.threshold.verdict(of, values[etcdSystem])
 		}
 		fmt.Printf("| %-14s | %-31s | %-8s | %-28s | %6s | %-14s |\n", load, m.name, system,
 			fmt.Sprintf("%.*f (%.*f–%.*f)", m.digits, median(of), m.digits, slices.Min(of), m.digits, slices.Max(of)),
@@ -45,7 +45,7 @@ func (m measure) print(load string, systems []string, values map[string][]float6
 }
 
 // verdict returns the target, and whether conclave meets it.
-func (b bar) verdict(ours, etcd []float64) string {
+func (b threshold) verdict(ours, etcd []float64) string {
 	reached := func(sign string, limit float64, met bool) string {
 		if met {
 			return fmt.Sprintf("%s %.2f: met", sign, limit)
@@ -53,8 +53,8 @@ func (b bar) verdict(ours, etcd []float64) string {
 		return fmt.Sprintf("%s %.2f: missed", sign, limit)
 	}
 	switch {
-	case b.itself != 0:
-		return reached("≥", b.itself, median(ours) >= b.itself)
+	case b.absolute != 0:
+		return reached("≥", b.absolute, median(ours) >= b.absolute)
 	case len(etcd) == 0:
 		return ""
 	case b.atLeast != 0:

@@ -20,8 +20,8 @@ const stopGrace = 5 * time.Second
 // process is one server process. If it exits unexpectedly, the whole run fails.
 type process struct {
 	*testproc.Process
-	expected atomic.Bool
-	ended    chan struct{} // closed after an unexpected exit was reported
+	exitExpected atomic.Bool
+	exited       chan struct{} // closed after an unexpected exit was reported
 }
 
 // startProcess starts a server, and appends its output to the file log. It calls fail if the
@@ -31,11 +31,11 @@ func startProcess(name, log, binary string, args []string, fail context.CancelCa
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
-	p := &process{Process: started, ended: make(chan struct{})}
+	p := &process{Process: started, exited: make(chan struct{})}
 	go func() {
-		defer close(p.ended)
+		defer close(p.exited)
 		<-p.Exited()
-		if !p.expected.Load() {
+		if !p.exitExpected.Load() {
 			cause := cmp.Or(p.Err, errors.New("exit status 0"))
 			fail(fmt.Errorf("%s exited unexpectedly (%w); its last lines:\n%s", name, cause, testproc.Tail(p.Output(), 5)))
 		}
@@ -45,17 +45,17 @@ func startProcess(name, log, binary string, args []string, fail context.CancelCa
 
 // kill ends the process with SIGKILL and waits until it is gone.
 func (p *process) kill() {
-	p.expected.Store(true)
+	p.exitExpected.Store(true)
 	p.Kill()
-	<-p.ended
+	<-p.exited
 }
 
 // stop asks the process to exit, kills it after stopGrace, and waits for it.
 func (p *process) stop() {
-	p.expected.Store(true)
+	p.exitExpected.Store(true)
 	_ = p.Signal(syscall.SIGCONT) // the process may be paused; an error means that it has exited
 	_ = p.Stop(stopGrace)         // it is gone in any case
-	<-p.ended
+	<-p.exited
 }
 
 // cpuOfAll returns the processor time of several processes together, in seconds.

@@ -16,7 +16,7 @@ import (
 // rateWriter has clients that put without pause, spread over members, and counts their puts.
 type rateWriter struct {
 	cancel context.CancelFunc
-	wait   sync.WaitGroup
+	wg     sync.WaitGroup
 	count  atomic.Int64
 	failed atomic.Pointer[error] // the first failure; none is expected
 }
@@ -27,7 +27,7 @@ func newRateWriter(ctx context.Context, members []*member, clients, value int) *
 	w := &rateWriter{cancel: cancel}
 	for n := range clients {
 		m, prefix, value := members[n%len(members)], fmt.Sprintf("bench/rate/%03d/", n), make([]byte, value)
-		w.wait.Go(func() {
+		w.wg.Go(func() {
 			w.write(ctx, m, func(n int) *pb.PutRequest {
 				return &pb.PutRequest{Key: []byte(prefix + strconv.Itoa(n%1000)), Value: value}
 			})
@@ -42,7 +42,7 @@ func newKeyWriter(ctx context.Context, m *member, key string, value int) *rateWr
 	ctx, cancel := context.WithCancel(ctx)
 	w := &rateWriter{cancel: cancel}
 	rest := strings.Repeat("v", value)
-	w.wait.Go(func() {
+	w.wg.Go(func() {
 		w.write(ctx, m, func(int) *pb.PutRequest {
 			return &pb.PutRequest{Key: []byte(key), Value: []byte(stamped(rest))}
 		})
@@ -81,7 +81,7 @@ func (w *rateWriter) rate(while func() error) (float64, error) {
 
 func (w *rateWriter) close() {
 	w.cancel()
-	w.wait.Wait()
+	w.wg.Wait()
 }
 
 // memory is the memory of a process in MiB: its resident memory, the greatest value of that so
@@ -93,21 +93,21 @@ func (m memory) String() string { return fmt.Sprintf("%.0f MiB (private %.0f)", 
 // memoryWatch reads the memory of processes again and again.
 type memoryWatch struct {
 	cancel context.CancelFunc
-	wait   sync.WaitGroup
+	wg     sync.WaitGroup
 	peaks  []memory
 }
 
 func watchMemory(ctx context.Context, pids ...int) *memoryWatch {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &memoryWatch{cancel: cancel, peaks: make([]memory, len(pids))}
-	w.wait.Go(func() {
+	w.wg.Go(func() {
 		for {
 			for i, pid := range pids {
 				if now, err := memoryOf(pid); err == nil {
 					w.peaks[i] = memory{now: now.now, peak: max(w.peaks[i].peak, now.peak), private: max(w.peaks[i].private, now.private)}
 				}
 			}
-			if pause(ctx, levelEvery) != nil {
+			if pause(ctx, catchUpPollInterval) != nil {
 				return
 			}
 		}
@@ -118,7 +118,7 @@ func watchMemory(ctx context.Context, pids ...int) *memoryWatch {
 // close stops the watch. It returns the peaks in the order of the processes.
 func (w *memoryWatch) close() []memory {
 	w.cancel()
-	w.wait.Wait()
+	w.wg.Wait()
 	return w.peaks
 }
 

@@ -17,9 +17,9 @@ import (
 // which the keys are split. Each range is listed and watched by its share of the readers, as
 // with several API servers.
 const (
-	listPage      = 500
-	progressEvery = 100 * time.Millisecond
-	resources     = 10
+	listPage         = 500
+	progressInterval = 100 * time.Millisecond
+	resources        = 10
 )
 
 // reader is one client that lists and watches a part of the keys.
@@ -29,8 +29,8 @@ type reader struct {
 	watcher  clientv3.Watcher // with a separate stream
 	from, to string
 
-	mu    sync.Mutex
-	asked time.Time // time of the oldest progress request without an answer; zero: none
+	mu          sync.Mutex
+	requestedAt time.Time // time of the oldest progress request without an answer; zero: none
 }
 
 // read starts a reader once it has listed its part.
@@ -47,7 +47,7 @@ func (w *watchers) read(ctx context.Context, n int) error {
 	}
 	events := r.watcher.Watch(ctx, r.from, clientv3.WithRange(r.to), clientv3.WithRev(rev+1),
 		clientv3.WithPrevKV(), clientv3.WithProgressNotify())
-	w.wait.Go(func() { r.run(ctx, events, rev) })
+	w.wg.Go(func() { r.run(ctx, events, rev) })
 	return nil
 }
 
@@ -82,7 +82,7 @@ func (r *reader) run(ctx context.Context, events clientv3.WatchChan, rev int64) 
 	stop()
 	asking.Wait()
 	_ = r.watcher.Close() // the error only says that ctx is done
-	if late := time.Since(r.asked); !r.asked.IsZero() && late > progressEvery {
+	if late := time.Since(r.requestedAt); !r.requestedAt.IsZero() && late > progressInterval {
 		answers = append(answers, late)
 	}
 	r.watchers.mu.Lock()
@@ -104,7 +104,7 @@ func (r *reader) collect(events clientv3.WatchChan, rev int64) (answers []time.D
 				return answers, fmt.Errorf("progress up to revision %d came after revision %d", resp.Header.Revision, rev)
 			}
 			rev = resp.Header.Revision
-			if waited, ok := r.answered(); ok && measuring {
+			if waited, ok := r.progressLatency(); ok && measuring {
 				answers = append(answers, waited)
 			}
 			continue
@@ -126,26 +126,26 @@ func (r *reader) collect(events clientv3.WatchChan, rev int64) (answers []time.D
 // requestProgress requests progress again and again, even while there is no answer: etcd gives
 // none while a watch has to catch up.
 func (r *reader) requestProgress(ctx context.Context) {
-	delay := progressEvery * time.Duration(r.number) / time.Duration(r.spec.Watch.Readers) // not all readers at once
+	delay := progressInterval * time.Duration(r.number) / time.Duration(r.spec.Watch.Readers) // not all readers at once
 	for pause(ctx, delay) == nil {
 		r.mu.Lock()
-		if r.asked.IsZero() {
-			r.asked = time.Now()
+		if r.requestedAt.IsZero() {
+			r.requestedAt = time.Now()
 		}
 		r.mu.Unlock()
 		if err := r.watcher.RequestProgress(ctx); err != nil && ctx.Err() == nil {
 			r.fail(fmt.Errorf("request progress: %w", err))
 		}
-		delay = progressEvery
+		delay = progressInterval
 	}
 }
 
-// answered returns how long an answer took. It returns false if there was no request.
-func (r *reader) answered() (time.Duration, bool) {
+// progressLatency returns how long an answer took. It returns false if there was no request.
+func (r *reader) progressLatency() (time.Duration, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	since := r.asked
-	r.asked = time.Time{}
+	since := r.requestedAt
+	r.requestedAt = time.Time{}
 	return time.Since(since), !since.IsZero()
 }
 
@@ -157,7 +157,7 @@ func (w *watchers) stall(ctx context.Context, n int) error {
 	if err != nil {
 		return err
 	}
-	w.wait.Go(func() {
+	w.wg.Go(func() {
 		<-ctx.Done()
 		conn.Close()
 	})

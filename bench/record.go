@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// compactEvery is the time between two compactions. The default is five minutes.
-const compactEvery = 15 * time.Second
+// compactInterval is the time between two compactions. The default is five minutes.
+const compactInterval = 15 * time.Second
 
 // runRecord records the requests of a real kube-apiserver to its store.
 func runRecord(ctx context.Context, args []string) error {
@@ -36,7 +36,7 @@ func runRecord(ctx context.Context, args []string) error {
 			return err
 		}
 		defer r.Close()
-		p, err := newPlane(b, k, r.Addr().String())
+		p, err := newControlPlane(b, k, r.Addr().String())
 		if err != nil {
 			return err
 		}
@@ -53,8 +53,8 @@ func runRecord(ctx context.Context, args []string) error {
 	})
 }
 
-// plane is a control plane of Kubernetes. This process stands for its nodes.
-type plane struct {
+// controlPlane is a control plane of Kubernetes. This process stands for its nodes.
+type controlPlane struct {
 	*bench
 	store         *cluster
 	home          string // working directory of the programs
@@ -66,13 +66,13 @@ type plane struct {
 	stored        []byte // a running pod, as the store has it
 }
 
-// newPlane writes the files that the programs need. etcd is the address of their store.
-func newPlane(b *bench, k *cluster, etcd string) (*plane, error) {
+// newControlPlane writes the files that the programs need. etcd is the address of their store.
+func newControlPlane(b *bench, k *cluster, etcd string) (*controlPlane, error) {
 	ports, err := freePorts(1)
 	if err != nil {
 		return nil, err
 	}
-	p := &plane{bench: b, store: k, home: filepath.Join(b.dir, "kubernetes"), etcd: etcd, address: ports[0]}
+	p := &controlPlane{bench: b, store: k, home: filepath.Join(b.dir, "kubernetes"), etcd: etcd, address: ports[0]}
 	if err := os.Mkdir(p.home, 0o700); err != nil {
 		return nil, err
 	}
@@ -97,10 +97,10 @@ current-context: x
 	return p, os.WriteFile(p.file("tokens.csv"), []byte(p.api.token+`,admin,1,"system:masters"`+"\n"), 0o600)
 }
 
-func (p *plane) file(name string) string { return filepath.Join(p.home, name) }
+func (p *controlPlane) file(name string) string { return filepath.Join(p.home, name) }
 
 // run starts one of Kubernetes' programs. It ends with the cluster.
-func (p *plane) run(name string, args ...string) (*process, error) {
+func (p *controlPlane) run(name string, args ...string) (*process, error) {
 	proc, err := startProcess(name, p.file(name+".log"), filepath.Join(p.kubernetes, name), args, p.fail)
 	if err == nil {
 		p.store.helpers = append(p.store.helpers, proc)
@@ -109,12 +109,12 @@ func (p *plane) run(name string, args ...string) (*process, error) {
 }
 
 // serve starts the API server, and waits until it is ready.
-func (p *plane) serve(ctx context.Context) (err error) {
+func (p *controlPlane) serve(ctx context.Context) (err error) {
 	_, port, _ := net.SplitHostPort(p.address)
 	p.server, err = p.run("kube-apiserver", "--etcd-servers=http://"+p.etcd,
 		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file="+p.file("sa.pub"), "--service-account-signing-key-file="+p.file("sa.key"),
 		"--service-cluster-ip-range=10.96.0.0/16", "--token-auth-file="+p.file("tokens.csv"), "--authorization-mode=RBAC", "--cert-dir="+p.file("certs"),
-		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--secure-port="+port, "--etcd-compaction-interval="+compactEvery.String())
+		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", "--secure-port="+port, "--etcd-compaction-interval="+compactInterval.String())
 	if err != nil {
 		return err
 	}
@@ -126,8 +126,8 @@ func (p *plane) serve(ctx context.Context) (err error) {
 	})
 }
 
-// serveRest starts the programs that create and bind pods, and waits until pods can be created.
-func (p *plane) serveRest(ctx context.Context) error {
+// startControllers starts the programs that create and bind pods, and waits until pods can be created.
+func (p *controlPlane) startControllers(ctx context.Context) error {
 	common := []string{"--kubeconfig=" + p.file("config"), "--leader-elect=false", "--secure-port=0"}
 	if _, err := p.run("kube-scheduler", common...); err != nil {
 		return err
@@ -143,28 +143,28 @@ func (p *plane) serveRest(ctx context.Context) error {
 
 // record reproduces the routine activity of a large cluster, one cause of requests after the
 // other.
-func (p *plane) record(ctx context.Context, r *recorder) (result recording, err error) {
+func (p *controlPlane) record(ctx context.Context, r *recorder) (result recording, err error) {
 	result.Causes = map[string][]recorded{}
 	note := func(cause string, n int, resources ...string) {
 		seen, _ := r.take()
 		result.Causes[cause] = summarize(seen, n, resources...)
 	}
 
-	for _, start := range []func(context.Context) error{p.serve, p.serveRest, p.addNodes} {
+	for _, start := range []func(context.Context) error{p.serve, p.startControllers, p.addNodes} {
 		if err := start(ctx); err != nil {
 			return result, err
 		}
 	}
 
-	nodes := p.keepNodes(ctx)
+	nodes := p.startHeartbeats(ctx)
 	defer nodes.close()
-	if err := pause(ctx, 2*compactEvery); err != nil { // what the programs do at their start is not recorded
+	if err := pause(ctx, 2*compactInterval); err != nil { // what the programs do at their start is not recorded
 		return result, err
 	}
 
 	r.take()
 	before := nodes.renewed.Load()
-	if err := pause(ctx, 2*compactEvery); err != nil {
+	if err := pause(ctx, 2*compactInterval); err != nil {
 		return result, err
 	}
 
@@ -183,12 +183,12 @@ func (p *plane) record(ctx context.Context, r *recorder) (result recording, err 
 		{causeReport, recordedNodes * recordedReports, p.reportNodes, []string{"minions"}},
 		{causePod, recordedPods, p.runPods, podResources},
 		{causeRead, recordedReads, p.readPods, []string{"pods"}},
-		{causeEnd, recordedPods, p.endPods, podResources},
+		{causeEnd, recordedPods, p.deletePods, podResources},
 	} {
 		if err := part.run(ctx); err != nil {
 			return result, fmt.Errorf("%s: %w", part.cause, err)
 		}
-		if err := pause(ctx, settle); err != nil { // controllers follow
+		if err := pause(ctx, settleTime); err != nil { // controllers follow
 			return result, err
 		}
 		note(part.cause, part.n, part.resources...)
@@ -198,13 +198,13 @@ func (p *plane) record(ctx context.Context, r *recorder) (result recording, err 
 
 // recordStart starts the API server again. Its objects are there already, as they are when one of
 // several starts.
-func (p *plane) recordStart(ctx context.Context, r *recorder, result *recording) error {
+func (p *controlPlane) recordStart(ctx context.Context, r *recorder, result *recording) error {
 	p.server.stop()
 	r.take()
 	if err := p.serve(ctx); err != nil {
 		return err
 	}
-	if err := pause(ctx, settle); err != nil {
+	if err := pause(ctx, settleTime); err != nil {
 		return err
 	}
 

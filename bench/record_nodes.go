@@ -18,11 +18,11 @@ const (
 	recordedReads   = 50
 )
 
-// The times of kubelet. renewEvery is a quarter of the 40 seconds that a lease lasts; reportEvery
+// The times of kubelet. renewInterval is a quarter of the 40 seconds that a lease lasts; reportInterval
 // is for a node whose status has not changed.
 const (
-	renewEvery  = 10 * time.Second
-	reportEvery = 5 * time.Minute
+	renewInterval  = 10 * time.Second
+	reportInterval = 5 * time.Minute
 )
 
 // each calls do with 0 to n-1, 20 at a time.
@@ -59,7 +59,7 @@ type object struct {
 }
 
 // addNodes registers the nodes, as kubelet does at its start.
-func (p *plane) addNodes(ctx context.Context) error {
+func (p *controlPlane) addNodes(ctx context.Context) error {
 	return each(recordedNodes, func(i int) error {
 		node := &p.nodes[i]
 		if err := p.api.do(ctx, "POST", "/api/v1/nodes", fmt.Sprintf(`{"apiVersion":"v1","kind":"Node","metadata":{"name":%q,"labels":{
@@ -98,21 +98,21 @@ func nodeStatus(i int, at time.Time) string {
 		resources, strings.Join(conditions, ","), strings.Join(images, ","), i>>16, i>>8&255, i&255, nodeName(i), i)
 }
 
-// nodesHeld are nodes that renew their leases in time.
-type nodesHeld struct {
+// nodeHeartbeats are nodes that renew their leases in time.
+type nodeHeartbeats struct {
 	cancel  context.CancelFunc
-	wait    sync.WaitGroup
+	wg      sync.WaitGroup
 	renewed atomic.Int64
 }
 
-// keepNodes starts to renew the nodes' leases. The caller must close the result.
-func (p *plane) keepNodes(ctx context.Context) *nodesHeld {
+// startHeartbeats starts to renew the nodes' leases. The caller must close the result.
+func (p *controlPlane) startHeartbeats(ctx context.Context) *nodeHeartbeats {
 	ctx, cancel := context.WithCancel(ctx)
-	h := &nodesHeld{cancel: cancel}
+	h := &nodeHeartbeats{cancel: cancel}
 	for i := range recordedNodes {
-		h.wait.Go(func() {
+		h.wg.Go(func() {
 			lease := p.leases[i]
-			for pause(ctx, renewEvery) == nil {
+			for pause(ctx, renewInterval) == nil {
 				err := p.api.do(ctx, "PUT", leasesPath+"/"+nodeName(i), leaseOf(i, p.nodes[i].Metadata.UID, lease.Metadata.ResourceVersion), &lease)
 				if err != nil {
 					continue // the API server starts again; kubelet retries too
@@ -124,20 +124,20 @@ func (p *plane) keepNodes(ctx context.Context) *nodesHeld {
 	return h
 }
 
-func (h *nodesHeld) close() {
+func (h *nodeHeartbeats) close() {
 	h.cancel()
-	h.wait.Wait()
+	h.wg.Wait()
 }
 
 // reportNodes lets each node report its status, at times as far apart as in a real cluster.
-func (p *plane) reportNodes(ctx context.Context) error {
+func (p *controlPlane) reportNodes(ctx context.Context) error {
 	return each(recordedNodes, func(i int) error {
 		for turn := range recordedReports {
 			path := "/api/v1/nodes/" + nodeName(i)
 			if err := p.api.do(ctx, "GET", path+"?resourceVersion=0", "", nil); err != nil {
 				return err
 			}
-			if err := p.api.do(ctx, "PATCH", path+"/status", nodeStatus(i, time.Now().Add(time.Duration(turn)*reportEvery)), nil); err != nil {
+			if err := p.api.do(ctx, "PATCH", path+"/status", nodeStatus(i, time.Now().Add(time.Duration(turn)*reportInterval)), nil); err != nil {
 				return err
 			}
 		}
@@ -146,7 +146,7 @@ func (p *plane) reportNodes(ctx context.Context) error {
 }
 
 // readPods lists pods as clients do that want the newest state.
-func (p *plane) readPods(ctx context.Context) error {
+func (p *controlPlane) readPods(ctx context.Context) error {
 	for range recordedReads {
 		if err := p.api.do(ctx, "GET", podsPath+"?limit=500", "", nil); err != nil {
 			return err

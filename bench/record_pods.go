@@ -45,7 +45,7 @@ type pod struct {
 }
 
 // runPods creates pods by a deployment. The scheduler binds them, and kubelet starts them.
-func (p *plane) runPods(ctx context.Context) error {
+func (p *controlPlane) runPods(ctx context.Context) error {
 	if err := p.api.do(ctx, "POST", "/api/v1/namespaces/default/services", service, nil); err != nil {
 		return err
 	}
@@ -63,16 +63,16 @@ func (p *plane) runPods(ctx context.Context) error {
 	return nil
 }
 
-// endPods lets the deployment delete all pods.
-func (p *plane) endPods(ctx context.Context) error {
+// deletePods lets the deployment delete all pods.
+func (p *controlPlane) deletePods(ctx context.Context) error {
 	if err := p.api.do(ctx, "PATCH", "/apis/apps/v1/namespaces/default/deployments/web", `{"spec":{"replicas":0}}`, nil); err != nil {
 		return err
 	}
-	return p.kubelet(ctx, recordedPods, func(o pod) bool { return o.Metadata.DeletionTimestamp != "" }, p.endPod)
+	return p.kubelet(ctx, recordedPods, func(o pod) bool { return o.Metadata.DeletionTimestamp != "" }, p.terminatePod)
 }
 
 // kubelet handles each of n pods once, as soon as it is due.
-func (p *plane) kubelet(ctx context.Context, n int, due func(pod) bool, handle func(context.Context, pod) error) error {
+func (p *controlPlane) kubelet(ctx context.Context, n int, due func(pod) bool, handle func(context.Context, pod) error) error {
 	seen := map[string]bool{}
 	var work sync.WaitGroup
 	defer work.Wait()
@@ -103,7 +103,7 @@ func (p *plane) kubelet(ctx context.Context, n int, due func(pod) bool, handle f
 }
 
 // startPod makes kubelet's requests for a pod that starts.
-func (p *plane) startPod(ctx context.Context, o pod) error {
+func (p *controlPlane) startPod(ctx context.Context, o pod) error {
 	if err := p.patchPod(ctx, o, "Pending", "ContainerCreating", "False"); err != nil {
 		return err
 	}
@@ -129,8 +129,8 @@ func (p *plane) startPod(ctx context.Context, o pod) error {
 	return p.patchPod(ctx, o, "Running", "", "True")
 }
 
-// endPod makes kubelet's requests for a pod that ends.
-func (p *plane) endPod(ctx context.Context, o pod) error {
+// terminatePod makes kubelet's requests for a pod that ends.
+func (p *controlPlane) terminatePod(ctx context.Context, o pod) error {
 	for _, name := range []string{"server", "proxy"} {
 		if err := p.event(ctx, o, "spec.containers{"+name+"}", "Killing", "Stopping container "+name); err != nil {
 			return err
@@ -143,7 +143,7 @@ func (p *plane) endPod(ctx context.Context, o pod) error {
 }
 
 // patchPod reports a pod's status as kubelet does: it reads the pod first.
-func (p *plane) patchPod(ctx context.Context, o pod, phase, reason, ready string) error {
+func (p *controlPlane) patchPod(ctx context.Context, o pod, phase, reason, ready string) error {
 	if err := p.api.do(ctx, "GET", podsPath+"/"+o.Metadata.Name, "", nil); err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (p *plane) patchPod(ctx context.Context, o pod, phase, reason, ready string
 }
 
 // event reports something that happened to a pod.
-func (p *plane) event(ctx context.Context, o pod, field, reason, message string) error {
+func (p *controlPlane) event(ctx context.Context, o pod, field, reason, message string) error {
 	now := time.Now().UTC()
 	return p.api.do(ctx, "POST", "/api/v1/namespaces/default/events", fmt.Sprintf(`{"apiVersion":"v1","kind":"Event","metadata":{"name":"%s.%x","namespace":"default"},
 	"involvedObject":{"apiVersion":"v1","kind":"Pod","namespace":"default","name":%[1]q,"uid":%[3]q,"resourceVersion":%[4]q,"fieldPath":%[5]q},

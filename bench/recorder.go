@@ -90,7 +90,7 @@ func (r *recorder) relay(_ any, caller grpc.ServerStream) error {
 			} else if err != nil {
 				return
 			}
-			r.note(method, m)
+			r.record(method, m)
 			if store.SendMsg(&m) != nil {
 				return
 			}
@@ -110,8 +110,8 @@ func (r *recorder) relay(_ any, caller grpc.ServerStream) error {
 	}
 }
 
-// note counts one message of a caller.
-func (r *recorder) note(method string, m rawMessage) {
+// record counts one message of a caller.
+func (r *recorder) record(method string, m rawMessage) {
 	key, size, err := shapeOf(method, m)
 	if err != nil {
 		r.fail(err)

@@ -117,9 +117,9 @@ func resourceOf(key []byte) string {
 	return parts[0]
 }
 
-// rare is how often a request must come for each cause, to belong to it. Others are of the
+// minFrequency is how often a request must come for each cause, to belong to it. Others are of the
 // programs themselves.
-const rare = 0.03
+const minFrequency = 0.03
 
 // summarize returns the requests about the given resources, or about all without any. They had n
 // causes.
@@ -127,7 +127,7 @@ func summarize(seen map[shapeKey][]int, n int, resources ...string) (rows []reco
 	for key, all := range seen {
 		times := math.Round(float64(len(all))/float64(n)*100) / 100
 		excluded := len(resources) > 0 && !slices.Contains(resources, key.resource)
-		if times < rare || excluded {
+		if times < minFrequency || excluded {
 			continue
 		}
 

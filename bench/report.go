@@ -43,7 +43,7 @@ func printHeader() {
 }
 
 // printRows prints one load's row for every system, in Markdown.
-func printRows(s shape, systems []string, results map[string][]loadResult) {
+func printRows(s workload, systems []string, results map[string][]loadResult) {
 	var beside []string
 	for _, system := range systems {
 		of := results[system]

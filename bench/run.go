@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// shape is one load of the comparison.
-type shape struct {
+// workload is one load of the comparison.
+type workload struct {
 	name    string
 	op      string
 	clients int
@@ -28,10 +28,10 @@ type shape struct {
 }
 
 // appliesTo reports whether a system can serve the load.
-func (s shape) appliesTo(system string) bool { return system != bareSystem || s.op == opPut }
+func (s workload) appliesTo(system string) bool { return system != bareSystem || s.op == opPut }
 
-// shapes are the loads, in the order they run.
-var shapes = []shape{
+// workloads are the loads, in the order they run.
+var workloads = []workload{
 	{name: "steady-500", op: opPut, clients: 30, pace: 500},
 	{name: "put-1", op: opPut, clients: 1, leader: true},
 	{name: "put-100", op: opPut, clients: 100, leader: true},
@@ -68,7 +68,7 @@ func runLoads(ctx context.Context, args []string) error {
 			return errors.New("system bare does not support TLS; run it without -mtls and -mtls-only")
 		}
 	}
-	chosen, err := choose(o.loads, shapes, func(s shape) string { return s.name })
+	chosen, err := choose(o.loads, workloads, func(s workload) string { return s.name })
 	if err != nil {
 		return err
 	}
@@ -209,7 +209,7 @@ func (b *bench) spec(k *cluster, op string, clients int) loadSpec {
 
 // measure runs each load in rounds of all systems. It prints the rows of a load after its last
 // round.
-func (b *bench) measure(ctx context.Context, chosen []shape) error {
+func (b *bench) measure(ctx context.Context, chosen []workload) error {
 	printHeader()
 	for _, s := range chosen {
 		results := map[string][]loadResult{}
@@ -233,7 +233,7 @@ func (b *bench) measure(ctx context.Context, chosen []shape) error {
 }
 
 // once measures one load on one system. The seed determines the keys.
-func (b *bench) once(ctx context.Context, k *cluster, s shape, seed uint64) (loadResult, error) {
+func (b *bench) once(ctx context.Context, k *cluster, s workload, seed uint64) (loadResult, error) {
 	leader, err := k.leader(ctx)
 	if err != nil {
 		return loadResult{}, err

@@ -19,19 +19,19 @@ import (
 )
 
 const (
-	// politeCallers each offer politePace requests a second, half of them puts, whether earlier
+	// lightClients each offer lightRate requests a second, half of them puts, whether earlier
 	// ones were answered or not.
-	politeCallers = 10
-	politePace    = 40
-	// politeTimeout is how long a caller waits. Later answers count as none.
-	politeTimeout = time.Second
+	lightClients = 10
+	lightRate    = 40
+	// lightTimeout is how long a caller waits. Later answers count as none.
+	lightTimeout = time.Second
 )
 
 // flood is a load that one caller puts on the leader.
 type flood struct {
 	kind           string
 	clients, conns int
-	own            bool // the polite requests are of the same caller, about another prefix
+	sameCaller     bool // the polite requests are of the same caller, about another prefix
 }
 
 var floods = []flood{
@@ -40,7 +40,7 @@ var floods = []flood{
 }
 
 func (f flood) name() string {
-	if f.own {
+	if f.sameCaller {
 		return "own-" + f.kind
 	}
 	return f.kind
@@ -59,7 +59,7 @@ func runShares(ctx context.Context, args []string) error {
 	var trials []trial
 	for _, f := range chosen {
 		trials = append(trials, trial{name: f.name(), once: f.once, measures: []measure{
-			{name: "answered beside ÷ alone", digits: 3, bar: bar{itself: 0.9}},
+			{name: "answered beside ÷ alone", digits: 3, threshold: threshold{absolute: 0.9}},
 			{name: "p50 ms beside", digits: 1}, {name: "p99 ms beside", digits: 1}, {name: "p99 ms alone", digits: 1},
 			{name: "flood's answers/s"}, {name: "flood's refusals/s"},
 		}})
@@ -73,7 +73,7 @@ func (f flood) once(ctx context.Context, b *bench, k *cluster, _ uint64) ([]floa
 	if err != nil {
 		return nil, err
 	}
-	alone, err := f.polite(ctx, k, leader, b.duration)
+	alone, err := f.runLightClients(ctx, k, leader, b.duration)
 	if err != nil {
 		return nil, err
 	}
@@ -91,13 +91,13 @@ func (f flood) once(ctx context.Context, b *bench, k *cluster, _ uint64) ([]floa
 	if err := pause(ctx, b.warmup); err != nil {
 		return nil, err
 	}
-	beside, err := f.polite(ctx, k, leader, b.duration)
+	beside, err := f.runLightClients(ctx, k, leader, b.duration)
 	got := <-ended
 	if err := errors.Join(err, got.err, leader.dropHistory(ctx)); err != nil {
 		return nil, err
 	}
 
-	seconds := (b.warmup + b.duration + politeTimeout).Seconds()
+	seconds := (b.warmup + b.duration + lightTimeout).Seconds()
 	return []float64{
 		float64(len(beside)) / float64(len(alone)), millis(percentile(beside, 0.5)), millis(percentile(beside, 0.99)), millis(percentile(alone, 0.99)),
 		float64(got.answers[0]) / seconds, float64(got.answers[1]) / seconds,
@@ -121,7 +121,7 @@ func (m *member) dropHistory(ctx context.Context) error {
 // flood runs a flood in a process of its own. That yields to the others, as if it were on
 // another machine.
 func (b *bench) flood(ctx context.Context, k *cluster, at *member, f flood) (answers []int64, err error) {
-	spec := floodSpec{Kind: f.kind, Endpoint: at.client, Clients: f.clients, Conns: f.conns, Keys: b.keys, Duration: b.warmup + b.duration + politeTimeout}
+	spec := floodSpec{Kind: f.kind, Endpoint: at.client, Clients: f.clients, Conns: f.conns, Keys: b.keys, Duration: b.warmup + b.duration + lightTimeout}
 	if k.certs != nil {
 		spec.CA = k.certs.ca
 		spec.Cert = k.certs.cert
@@ -149,15 +149,15 @@ func (b *bench) flood(ctx context.Context, k *cluster, at *member, f flood) (ans
 	return answers, json.Unmarshal(out.Bytes(), &answers)
 }
 
-// polite runs the polite callers, which differ by their addresses. It returns how long each
+// runLightClients runs the polite callers, which differ by their addresses. It returns how long each
 // answered request took, sorted.
-func (f flood) polite(ctx context.Context, k *cluster, at *member, duration time.Duration) ([]time.Duration, error) {
-	conns := make([]*grpc.ClientConn, politeCallers)
-	errs := make([]error, politeCallers)
+func (f flood) runLightClients(ctx context.Context, k *cluster, at *member, duration time.Duration) ([]time.Duration, error) {
+	conns := make([]*grpc.ClientConn, lightClients)
+	errs := make([]error, lightClients)
 	var dialing sync.WaitGroup
 	for c := range conns {
 		from := fmt.Sprintf("127.0.0.%d", 2+c)
-		if f.own {
+		if f.sameCaller {
 			from = floodAddress
 		}
 		dialing.Go(func() { conns[c], errs[c] = dialFrom(ctx, from, at.client, k.certs) })
@@ -173,13 +173,13 @@ func (f flood) polite(ctx context.Context, k *cluster, at *member, duration time
 	began := time.Now()
 	for c, conn := range conns {
 		defer conn.Close()
-		for n := range int(duration.Seconds() * politePace) {
+		for n := range int(duration.Seconds() * lightRate) {
 			work.Go(func() {
-				due := began.Add(time.Duration(n*politeCallers+c) * time.Second / (politePace * politeCallers))
+				due := began.Add(time.Duration(n*lightClients+c) * time.Second / (lightRate * lightClients))
 				if pause(ctx, time.Until(due)) != nil {
 					return
 				}
-				if politeRequest(ctx, conn, n) == nil {
+				if lightRequest(ctx, conn, n) == nil {
 					mu.Lock()
 					defer mu.Unlock()
 					took = append(took, time.Since(due))
@@ -190,14 +190,14 @@ func (f flood) polite(ctx context.Context, k *cluster, at *member, duration time
 	work.Wait()
 
 	if len(took) == 0 {
-		return []time.Duration{politeTimeout}, ctx.Err()
+		return []time.Duration{lightTimeout}, ctx.Err()
 	}
 	slices.Sort(took)
 	return took, ctx.Err()
 }
 
-func politeRequest(ctx context.Context, conn *grpc.ClientConn, n int) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, politeTimeout)
+func lightRequest(ctx context.Context, conn *grpc.ClientConn, n int) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, lightTimeout)
 	defer cancel()
 	if n%2 == 0 {
 		_, err = pb.NewKVClient(conn).Put(ctx, &pb.PutRequest{Key: fmt.Appendf(nil, "polite/%d", n), Value: []byte("polite")})

@@ -66,7 +66,7 @@ func (r rowResult) markdown() string {
 		ours := r.values(line, conclaveSystem)
 		ratios := ratiosOf(ours, r.values(line, etcdSystem))
 
-		cells := []string{"`" + r.name + "`: " + line.what}
+		cells := []string{"`" + r.name + "`: " + line.label}
 		for _, system := range withBare {
 			values := r.values(line, system)
 			switch {

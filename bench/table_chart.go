@@ -43,7 +43,7 @@ type chartBar struct {
 func (t table) groups(chart string) (groups []chartGroup) {
 	for _, row := range t.rows {
 		for _, line := range row.lines {
-			group := chartGroup{title: line.what}
+			group := chartGroup{title: line.label}
 			for _, system := range withBare {
 				values := row.values(line, system)
 				if len(values) == 0 {

@@ -23,14 +23,14 @@ type reportRow struct {
 	systems []string       // in the order of their turns
 	adjust  func(*options) // may be nil
 	// Either onCluster measures a cluster that serves all rounds, or alone starts its own.
-	onCluster func(context.Context, *bench, *cluster, uint64) ([]float64, error)
-	alone     func(context.Context, *bench, string) ([]float64, error)
-	lines     []reportLine
+	onCluster  func(context.Context, *bench, *cluster, uint64) ([]float64, error)
+	standalone func(context.Context, *bench, string) ([]float64, error)
+	lines      []reportLine
 }
 
 // reportLine is one line of the table.
 type reportLine struct {
-	what      string
+	label     string
 	value     int    // index in the values of a round
 	digits    int    // after the decimal point
 	grpcGo    bool   // the column of conclave shows grpcGo
@@ -46,62 +46,62 @@ var (
 
 // reportRows are in the order in which they run, the slow ones last.
 var reportRows = []reportRow{
-	{name: "steady-500", systems: withBare, adjust: lasting(2), onCluster: steadyCost, lines: []reportLine{
-		{what: "server CPU at 500 puts/s, ms per put", digits: 2, target: target{limit: 0.6}, chart: costChart},
-		{what: "p99 at 500 puts/s, ms", value: 1, digits: 1, chart: costChart},
+	{name: "steady-500", systems: withBare, adjust: scaleDuration(2), onCluster: steadyCost, lines: []reportLine{
+		{label: "server CPU at 500 puts/s, ms per put", digits: 2, target: target{limit: 0.6}, chart: costChart},
+		{label: "p99 at 500 puts/s, ms", value: 1, digits: 1, chart: costChart},
 	}},
-	{name: "put-1", systems: withBare, onCluster: rateOfShape("put-1"), lines: []reportLine{
-		{what: "puts/s, 1 client", target: target{limit: 1.6, atLeast: true}, chart: throughputChart},
+	{name: "put-1", systems: withBare, onCluster: rateOfWorkload("put-1"), lines: []reportLine{
+		{label: "puts/s, 1 client", target: target{limit: 1.6, atLeast: true}, chart: throughputChart},
 	}},
-	{name: "put-100", systems: []string{etcdSystem, conclaveSystem, grpcGo, bareSystem}, onCluster: rateOfShape("put-100"), lines: []reportLine{
-		{what: "puts/s, 100 clients", target: target{limit: 2.4, atLeast: true}, chart: throughputChart},
-		{what: "puts/s, 100 clients, `--client-server grpc`", grpcGo: true},
+	{name: "put-100", systems: []string{etcdSystem, conclaveSystem, grpcGo, bareSystem}, onCluster: rateOfWorkload("put-100"), lines: []reportLine{
+		{label: "puts/s, 100 clients", target: target{limit: 2.4, atLeast: true}, chart: throughputChart},
+		{label: "puts/s, 100 clients, `--client-server grpc`", grpcGo: true},
 	}},
-	{name: "put-1000", systems: withBare, onCluster: rateOfShape("put-1000"), lines: []reportLine{
-		{what: "puts/s, 1,000 clients", target: target{limit: 2.4, atLeast: true}, chart: throughputChart},
+	{name: "put-1000", systems: withBare, onCluster: rateOfWorkload("put-1000"), lines: []reportLine{
+		{label: "puts/s, 1,000 clients", target: target{limit: 2.4, atLeast: true}, chart: throughputChart},
 	}},
-	{name: "put-100-mtls", systems: bothSystems, adjust: func(o *options) { o.mtls = true }, onCluster: rateOfShape("put-100"), lines: []reportLine{
-		{what: "puts/s, 100 clients, mutual TLS", chart: throughputChart},
+	{name: "put-100-mtls", systems: bothSystems, adjust: func(o *options) { o.mtls = true }, onCluster: rateOfWorkload("put-100"), lines: []reportLine{
+		{label: "puts/s, 100 clients, mutual TLS", chart: throughputChart},
 	}},
-	{name: "get-1", systems: bothSystems, onCluster: rateOfShape("get-1"), lines: []reportLine{
-		{what: "linearizable gets/s, 1 client", chart: throughputChart},
+	{name: "get-1", systems: bothSystems, onCluster: rateOfWorkload("get-1"), lines: []reportLine{
+		{label: "linearizable gets/s, 1 client", chart: throughputChart},
 	}},
-	{name: "get-1000", systems: []string{etcdSystem, conclaveSystem, grpcGo}, onCluster: rateOfShape("get-1000"), lines: []reportLine{
-		{what: "linearizable gets/s, 1,000 clients", chart: throughputChart},
-		{what: "linearizable gets/s, 1,000 clients, `--client-server grpc`", grpcGo: true},
+	{name: "get-1000", systems: []string{etcdSystem, conclaveSystem, grpcGo}, onCluster: rateOfWorkload("get-1000"), lines: []reportLine{
+		{label: "linearizable gets/s, 1,000 clients", chart: throughputChart},
+		{label: "linearizable gets/s, 1,000 clients, `--client-server grpc`", grpcGo: true},
 	}},
-	{name: "fanout-1000", systems: bothSystems, adjust: lasting(1.5), onCluster: fanout{}.once, lines: []reportLine{
-		{what: "put to event with 1,000 watches, p99 ms", value: 2, target: target{limit: 0.25}},
-		{what: "events/s"},
+	{name: "fanout-1000", systems: bothSystems, adjust: scaleDuration(1.5), onCluster: fanout{}.once, lines: []reportLine{
+		{label: "put to event with 1,000 watches, p99 ms", value: 2, target: target{limit: 0.25}},
+		{label: "events/s"},
 	}},
-	{name: "fanout-raw", systems: bothSystems, adjust: lasting(1.5), onCluster: fanout{raw: true}.once, lines: []reportLine{
-		{what: "put to event with 1,000 watches, without etcd's client, p99 ms", value: 2},
-		{what: "events/s"},
+	{name: "fanout-raw", systems: bothSystems, adjust: scaleDuration(1.5), onCluster: fanout{raw: true}.once, lines: []reportLine{
+		{label: "put to event with 1,000 watches, without etcd's client, p99 ms", value: 2},
+		{label: "events/s"},
 	}},
-	{name: "cluster", systems: bothSystems, adjust: kubernetesAt(0.02), alone: clusterCost, lines: []reportLine{
-		{what: "server CPU under the Kubernetes load, cores", digits: 2, target: target{limit: 0.55}, chart: costChart},
-		{what: "resident memory of a member, MiB", value: 1, target: target{limit: 0.8}, chart: costChart},
-		{what: "private memory of a member (without mapped files), MiB", value: 2, chart: costChart},
-		{what: "p99 under the Kubernetes load, ms", value: 3, digits: 1, chart: costChart},
-		{what: "longest request, ms", value: 4, target: target{limit: 1}},
+	{name: "cluster", systems: bothSystems, adjust: kubernetesAt(0.02), standalone: clusterCost, lines: []reportLine{
+		{label: "server CPU under the Kubernetes load, cores", digits: 2, target: target{limit: 0.55}, chart: costChart},
+		{label: "resident memory of a member, MiB", value: 1, target: target{limit: 0.8}, chart: costChart},
+		{label: "private memory of a member (without mapped files), MiB", value: 2, chart: costChart},
+		{label: "p99 under the Kubernetes load, ms", value: 3, digits: 1, chart: costChart},
+		{label: "longest request, ms", value: 4, target: target{limit: 1}},
 	}},
-	{name: "install", systems: bothSystems, alone: installCost, lines: []reportLine{
-		{what: "time for a new member to catch up, s", digits: 1, target: target{limit: 1}, chart: costChart},
-		{what: "share of the write rate that is kept", value: 1, digits: 2, target: target{limit: 1, atLeast: true}},
-		{what: "peak private memory of the leader, MiB", value: 2},
-		{what: "peak private memory of the new member, MiB", value: 3},
+	{name: "install", systems: bothSystems, standalone: installCost, lines: []reportLine{
+		{label: "time for a new member to catch up, s", digits: 1, target: target{limit: 1}, chart: costChart},
+		{label: "share of the write rate that is kept", value: 1, digits: 2, target: target{limit: 1, atLeast: true}},
+		{label: "peak private memory of the leader, MiB", value: 2},
+		{label: "peak private memory of the new member, MiB", value: 3},
 	}},
-	{name: "install-quiet", systems: bothSystems, adjust: func(o *options) { o.state, o.clients = 400, 0 }, alone: installCost, lines: []reportLine{
-		{what: "time for a new member of a quiet cluster with 400 MiB and one lease to catch up, s", digits: 1, target: target{limit: 0.9}, chart: costChart},
+	{name: "install-quiet", systems: bothSystems, adjust: func(o *options) { o.state, o.clients = 400, 0 }, standalone: installCost, lines: []reportLine{
+		{label: "time for a new member of a quiet cluster with 400 MiB and one lease to catch up, s", digits: 1, target: target{limit: 0.9}, chart: costChart},
 	}},
-	{name: "cluster-0.08", systems: []string{conclaveSystem}, adjust: kubernetesAt(0.08), alone: clusterLimit, lines: []reportLine{
-		{what: "p99 at four times the Kubernetes load, ms", target: target{limit: 250, absolute: true}},
-		{what: "share of the request rate that is sustained", value: 1, digits: 2, target: target{limit: 0.95, atLeast: true, absolute: true}},
+	{name: "cluster-0.08", systems: []string{conclaveSystem}, adjust: kubernetesAt(0.08), standalone: clusterLimit, lines: []reportLine{
+		{label: "p99 at four times the Kubernetes load, ms", target: target{limit: 250, absolute: true}},
+		{label: "share of the request rate that is sustained", value: 1, digits: 2, target: target{limit: 0.95, atLeast: true, absolute: true}},
 	}},
 }
 
-// lasting measures a load for a multiple of -duration.
-func lasting(times float64) func(*options) {
+// scaleDuration measures a load for a multiple of -duration.
+func scaleDuration(times float64) func(*options) {
 	return func(o *options) { o.duration = time.Duration(times * float64(o.duration)) }
 }
 
@@ -117,13 +117,13 @@ func kubernetesAt(scale float64) func(*options) {
 	}
 }
 
-// shapeNamed returns a load of bench run. It panics if there is none of that name.
-func shapeNamed(name string) shape {
-	return shapes[slices.IndexFunc(shapes, func(s shape) bool { return s.name == name })]
+// workloadNamed returns a load of bench run. It panics if there is none of that name.
+func workloadNamed(name string) workload {
+	return workloads[slices.IndexFunc(workloads, func(s workload) bool { return s.name == name })]
 }
 
-func rateOfShape(name string) func(context.Context, *bench, *cluster, uint64) ([]float64, error) {
-	s := shapeNamed(name)
+func rateOfWorkload(name string) func(context.Context, *bench, *cluster, uint64) ([]float64, error) {
+	s := workloadNamed(name)
 	return func(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, error) {
 		r, err := b.once(ctx, k, s, seed)
 		return []float64{r.Rate}, err
@@ -131,13 +131,13 @@ func rateOfShape(name string) func(context.Context, *bench, *cluster, uint64) ([
 }
 
 func steadyCost(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, error) {
-	r, err := b.once(ctx, k, shapeNamed("steady-500"), seed)
+	r, err := b.once(ctx, k, workloadNamed("steady-500"), seed)
 	return []float64{cpuOf(r), r.P99}, err
 }
 
 func installCost(ctx context.Context, b *bench, system string) ([]float64, error) {
 	r, err := b.installOnce(ctx, system)
-	return []float64{r.level.Seconds(), r.during / max(r.before, 1), r.leader.private, r.joiner.private}, err
+	return []float64{r.catchUp.Seconds(), r.during / max(r.before, 1), r.leader.private, r.joiner.private}, err
 }
 
 // clusterWithoutFaults measures the whole load of bench cluster. private is the mean private
@@ -188,10 +188,10 @@ func clusterLimit(ctx context.Context, b *bench, system string) ([]float64, erro
 	// Late requests delay their successors, so the rate that was due would hide an overload.
 	var wanted float64
 	for cause, every := range map[string]time.Duration{
-		causeRenewal: renewEvery, causeReport: reportEvery, causePod: podLife * time.Second, causeEnd: podLife * time.Second,
+		causeRenewal: renewInterval, causeReport: reportInterval, causePod: podLife * time.Second, causeEnd: podLife * time.Second,
 	} {
 		d := recorded.demandOf(cause, max(1, int(float64(b.nodes)*b.scale)), every)
 		wanted += d.writes + d.gets
 	}
-	return []float64{r.kinds[""].p99, r.kinds[""].reached / wanted}, err
+	return []float64{r.kinds[""].p99, r.kinds[""].achieved / wanted}, err
 }

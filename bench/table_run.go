@@ -128,7 +128,7 @@ func (b *bench) measureRow(ctx context.Context, row reportRow) (map[string][][]f
 			if row.onCluster != nil {
 				values, err = row.onCluster(ctx, b, clusters[s], uint64(round))
 			} else {
-				values, err = row.alone(ctx, b, s)
+				values, err = row.standalone(ctx, b, s)
 			}
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", s, err)

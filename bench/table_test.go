@@ -47,7 +47,7 @@ func TestTable_ratiosAndTargets(t *testing.T) {
 
 func TestTable_ratioToAnotherConfiguration(t *testing.T) {
 	row := rowResult{
-		reportRow: reportRow{lines: []reportLine{{what: "cost", digits: 2, dividedBy: noBackupOrAudit, target: target{limit: 1.05, absolute: true}}}},
+		reportRow: reportRow{lines: []reportLine{{label: "cost", digits: 2, dividedBy: noBackupOrAudit, target: target{limit: 1.05, absolute: true}}}},
 		rounds:    map[string][][]float64{etcdSystem: {{9}, {9}}, conclaveSystem: {{1}, {3}}, noBackupOrAudit: {{1}, {2}}},
 	}
 	if got, want := row.markdown(), "cost |  | 1.25 (1.00–1.50) |  |  | conclave ≤ 1.05 | missed |"; !strings.Contains(got, want) {

@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	// settle is how long programs get to finish what a start or a change has begun.
-	settle = 5 * time.Second
-	// atRest is the greatest processor time of a system with nothing to do, in seconds per
+	// settleTime is how long programs get to finish what a start or a change has begun.
+	settleTime = 5 * time.Second
+	// maxIdleCPU is the greatest processor time of a system with nothing to do, in seconds per
 	// second.
-	atRest = 0.1
-	// restTimeout bounds the wait for that.
-	restTimeout = 2 * time.Minute
+	maxIdleCPU = 0.1
+	// idleTimeout bounds the wait for that.
+	idleTimeout = 2 * time.Minute
 )
 
 // trial is a load with several measures, not only its rate.
@@ -42,7 +42,7 @@ func (b *bench) runTrial(ctx context.Context, load trial, running []*cluster) er
 	values := map[string][][]float64{} // by system: a list for each measure
 	for round := range b.rounds {
 		for _, k := range running {
-			if err := b.rest(ctx); err != nil {
+			if err := b.awaitIdle(ctx); err != nil {
 				return err
 			}
 			got, err := load.once(ctx, b, k, uint64(round))
@@ -82,10 +82,10 @@ func (b *bench) atLeader(ctx context.Context, k *cluster, op string, clients int
 	return spec, nil
 }
 
-// rest waits until every system has finished the work that earlier loads left: etcd, for
+// awaitIdle waits until every system has finished the work that earlier loads left: etcd, for
 // example, is busy for a while with leases that no longer exist.
-func (b *bench) rest(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, restTimeout)
+func (b *bench) awaitIdle(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, idleTimeout)
 	defer cancel()
 
 	for _, k := range b.clusters {
@@ -101,7 +101,7 @@ func (b *bench) rest(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			busy = after-before > atRest
+			busy = after-before > maxIdleCPU
 		}
 	}
 	return nil

@@ -11,37 +11,37 @@ import (
 
 // watchTrials are the loads, in their order.
 var watchTrials = []trial{
-	fanout{}.trial("fanout-1000", bar{atLeast: 1.5}),
-	fanout{raw: true}.trial("fanout-raw", bar{}),
-	fanout{pace: 50}.trial("fanout-at-50", bar{}),
-	fanout{pace: 200}.trial("fanout-at-200", bar{}),
+	fanout{}.trial("fanout-1000", threshold{atLeast: 1.5}),
+	fanout{raw: true}.trial("fanout-raw", threshold{}),
+	fanout{pace: 50}.trial("fanout-at-50", threshold{}),
+	fanout{pace: 200}.trial("fanout-at-200", threshold{}),
 	{name: "scatter-10000", once: scatter, measures: []measure{
-		{name: "put to event, p50 ms", digits: 2}, {name: "put to event, p99 ms", digits: 2, bar: bar{atMost: 1}},
+		{name: "put to event, p50 ms", digits: 2}, {name: "put to event, p99 ms", digits: 2, threshold: threshold{atMost: 1}},
 		{name: "server CPU µs/event", digits: 0},
 	}},
-	{name: "beside-reader", once: besideReader, measures: []measure{
-		{name: "put to event, p50 ms", digits: 2}, {name: "put to event, p99 ms", digits: 2, bar: bar{atMost: 1}},
+	{name: "beside-reader", once: scatterWithReader, measures: []measure{
+		{name: "put to event, p50 ms", digits: 2}, {name: "put to event, p99 ms", digits: 2, threshold: threshold{atMost: 1}},
 		{name: "reads of all keys/s", digits: 1},
 	}},
-	{name: "beside", once: beside, measures: []measure{
+	{name: "beside", once: putsWithWatches, measures: []measure{
 		{name: "puts/s, no watches"},
-		{name: "puts, 1,000 idle watches ÷ none", digits: 2, bar: bar{itself: 0.95}},
-		{name: "puts, 10 stalled watches ÷ none", digits: 2, bar: bar{itself: 0.95}},
+		{name: "puts, 1,000 idle watches ÷ none", digits: 2, threshold: threshold{absolute: 0.95}},
+		{name: "puts, 10 stalled watches ÷ none", digits: 2, threshold: threshold{absolute: 0.95}},
 		{name: "server CPU/put, idle ÷ none", digits: 2},
 		{name: "server CPU/put, stalled ÷ none", digits: 2},
 	}},
 	{name: "kubernetes", once: kubernetes, measures: []measure{
-		{name: "writes/s", bar: bar{atLeast: 1.3}}, {name: "progress, p99 ms", digits: 2, bar: bar{atMost: 1}}, {name: "events/s"},
+		{name: "writes/s", threshold: threshold{atLeast: 1.3}}, {name: "progress, p99 ms", digits: 2, threshold: threshold{atMost: 1}}, {name: "events/s"},
 	}},
 	{name: "resume-400", once: resumeWatches, measures: []measure{{name: "server CPU ms"}, {name: "time to catch up, p99 ms"}}},
-	{name: "memory-10000", once: heldMemory, measures: []measure{
-		{name: "resident bytes/watch", bar: bar{atMost: 0.7}}, {name: "live bytes/watch"},
+	{name: "memory-10000", once: idleWatchMemory, measures: []measure{
+		{name: "resident bytes/watch", threshold: threshold{atMost: 0.7}}, {name: "live bytes/watch"},
 	}},
 }
 
 // runWatch measures watches, in rounds.
 func runWatch(ctx context.Context, args []string) error {
-	o, err := parseOptions("watch", defaults{systems: led, rounds: 3, duration: 4 * time.Second}, args)
+	o, err := parseOptions("watch", defaults{systems: systemsWithLeader, rounds: 3, duration: 4 * time.Second}, args)
 	if err != nil {
 		return err
 	}
@@ -62,9 +62,9 @@ type fanout struct {
 }
 
 // trial returns the load with a target for its events per second.
-func (f fanout) trial(name string, events bar) trial {
+func (f fanout) trial(name string, events threshold) trial {
 	return trial{name: name, once: f.once, measures: []measure{
-		{name: "events/s", bar: events}, {name: "puts/s"}, {name: "put to event, p99 ms", digits: 1},
+		{name: "events/s", threshold: events}, {name: "puts/s"}, {name: "put to event, p99 ms", digits: 1},
 		{name: "server CPU µs/event", digits: 1}, {name: "cores used by the watchers", digits: 2},
 	}}
 }
@@ -78,7 +78,7 @@ func (f fanout) writer(ctx context.Context, leader *member, value int) *rateWrit
 	w := &rateWriter{cancel: cancel}
 	began := time.Now()
 	rest := strings.Repeat("v", value)
-	w.wait.Go(func() {
+	w.wg.Go(func() {
 		w.write(ctx, leader, func(n int) *pb.PutRequest {
 			due := began.Add(time.Duration(n) * time.Second / time.Duration(f.pace))
 			_ = pause(ctx, time.Until(due)) // write checks ctx too
@@ -126,8 +126,8 @@ func scatter(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64,
 	return []float64{r.EventP50, r.EventP99, r.ServerCPU / float64(r.Events) * 1e6}, err
 }
 
-// besideReader measures what scatter does, while another client reads all keys without pause.
-func besideReader(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, error) {
+// scatterWithReader measures what scatter does, while another client reads all keys without pause.
+func scatterWithReader(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, error) {
 	reading, err := b.atLeader(ctx, k, opRange, 1, seed)
 	if err != nil {
 		return nil, err
@@ -146,10 +146,10 @@ func besideReader(ctx context.Context, b *bench, k *cluster, seed uint64) ([]flo
 	return []float64{events[0], events[1], reads.Rate}, nil
 }
 
-// beside measures 100 clients that put: beside idle watches, beside stalled watches, and
+// putsWithWatches measures 100 clients that put: beside idle watches, beside stalled watches, and
 // without any before and after. The watches are in another process, so that the clients'
 // process is the same each time.
-func beside(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, error) {
+func putsWithWatches(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, error) {
 	var rates, costs []float64
 	for _, watch := range []watchSpec{{}, {Idle: 1000, Conns: min(30, b.conns)}, {}, {Stalled: 10}, {}} {
 		spec, err := b.atLeader(ctx, k, opPut, 100, seed)
@@ -162,7 +162,7 @@ func beside(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float64, 
 		holding.Watch.Endpoints, spec.Watch = spec.Watch.Endpoints, watchSpec{}
 
 		var r loadResult
-		err = k.holding(ctx, holding, func(ctx context.Context) (err error) {
+		err = k.withWatches(ctx, holding, func(ctx context.Context) (err error) {
 			r, err = b.drive(ctx, k, spec)
 			return err
 		})
@@ -196,16 +196,16 @@ func kubernetes(ctx context.Context, b *bench, k *cluster, seed uint64) ([]float
 	return []float64{r.Rate, r.Progress, float64(r.Events) / spec.Duration.Seconds()}, err
 }
 
-// heldMemory measures the memory of each of 10,000 idle watches on 100 streams. It is the sum
+// idleWatchMemory measures the memory of each of 10,000 idle watches on 100 streams. It is the sum
 // over all members of an otherwise idle cluster, after a garbage collection. That needs members
 // that serve profiles.
-func heldMemory(ctx context.Context, b *bench, other *cluster, _ uint64) ([]float64, error) {
+func idleWatchMemory(ctx context.Context, b *bench, other *cluster, _ uint64) ([]float64, error) {
 	k, err := b.startCluster(ctx, other.system, "--enable-pprof")
 	if err != nil {
 		return nil, err
 	}
 	defer k.stop()
-	if err := pause(ctx, settle); err != nil {
+	if err := pause(ctx, settleTime); err != nil {
 		return nil, err
 	}
 	spec := b.spec(k, opHold, 1)

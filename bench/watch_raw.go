@@ -142,7 +142,7 @@ func (w *watchers) followRaw(ctx context.Context, conn *grpc.ClientConn, keys []
 		}
 	}
 
-	w.wait.Go(func() {
+	w.wg.Go(func() {
 		var err error
 		for err == nil {
 			err = stream.RecvMsg(nil)

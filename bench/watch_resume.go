@@ -34,7 +34,7 @@ func resumeWatches(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float
 	}
 
 	// The commits and the backup of those writes must not count.
-	if err := pause(ctx, segmentEvery); err != nil {
+	if err := pause(ctx, segmentInterval); err != nil {
 		return nil, err
 	}
 	before, err := cpuOfAll(k.pids())

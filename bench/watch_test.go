@@ -11,8 +11,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// sent returns a watch channel that delivers these responses and is then closed.
-func sent(responses ...clientv3.WatchResponse) clientv3.WatchChan {
+// watchChanOf returns a watch channel that delivers these responses and is then closed.
+func watchChanOf(responses ...clientv3.WatchResponse) clientv3.WatchChan {
 	c := make(chan clientv3.WatchResponse, len(responses))
 	for _, r := range responses {
 		c <- r
@@ -36,20 +36,20 @@ func TestWatchers_missingEventFails(t *testing.T) {
 
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	delays, err := w.collect(canceled, sent(
+	delays, err := w.collect(canceled, watchChanOf(
 		clientv3.WatchResponse{Events: []*clientv3.Event{event(7), event(8)}}, clientv3.WatchResponse{Events: []*clientv3.Event{event(9)}}))
 	if err != nil || len(delays) != 3 || w.events.Load() != 3 || len(value) != 20 {
 		t.Fatalf("delays %v of %d events, %v; want three", delays, w.events.Load(), err)
 	}
 
 	for _, versions := range [][2]int64{{7, 9}, {7, 7}} {
-		_, err := w.collect(canceled, sent(clientv3.WatchResponse{Events: []*clientv3.Event{event(versions[0]), event(versions[1])}}))
+		_, err := w.collect(canceled, watchChanOf(clientv3.WatchResponse{Events: []*clientv3.Event{event(versions[0]), event(versions[1])}}))
 		if err == nil || !strings.Contains(err.Error(), "came after 7") {
 			t.Errorf("versions %v: error %v, want it to name the order", versions, err)
 		}
 	}
 
-	if _, err := w.collect(t.Context(), sent()); err == nil {
+	if _, err := w.collect(t.Context(), watchChanOf()); err == nil {
 		t.Error("a watch that the server ended was accepted")
 	}
 }
@@ -84,8 +84,8 @@ func TestReader_progressInOrder(t *testing.T) {
 		{[]clientv3.WatchResponse{progress(9), events(9)}, "an event of revision 9 came after revision 9"},
 		{[]clientv3.WatchResponse{events(9), progress(8)}, "progress up to revision 8 came after revision 9"},
 	} {
-		r := &reader{watchers: &watchers{load: measuringLoad()}, asked: time.Now()}
-		answers, err := r.collect(sent(c.responses...), 7)
+		r := &reader{watchers: &watchers{load: measuringLoad()}, requestedAt: time.Now()}
+		answers, err := r.collect(watchChanOf(c.responses...), 7)
 		if err == nil || err.Error() != c.want {
 			t.Errorf("%v: error %v, want %s", c.responses, err, c.want)
 		}
@@ -109,18 +109,18 @@ func TestParseLive_heapAndStacks(t *testing.T) {
 
 func TestBar_verdict(t *testing.T) {
 	for _, c := range []struct {
-		bar        bar
+		bar        threshold
 		ours, etcd []float64
 		want       string
 	}{
-		{bar{atLeast: 1.5}, []float64{3, 30, 16}, []float64{2, 20, 10}, "≥ 1.50: met"},
-		{bar{atLeast: 1.5}, []float64{2}, []float64{2}, "≥ 1.50: missed"},
-		{bar{atMost: 0.7}, []float64{6}, []float64{10}, "≤ 0.70: met"},
-		{bar{atMost: 0.7}, []float64{8}, []float64{10}, "≤ 0.70: missed"},
-		{bar{itself: 0.95}, []float64{0.9}, []float64{0.5}, "≥ 0.95: missed"},
-		{bar{itself: 0.95}, []float64{0.96}, nil, "≥ 0.95: met"},
-		{bar{atLeast: 1.5}, []float64{2}, nil, ""},
-		{bar{}, []float64{2}, []float64{2}, ""},
+		{threshold{atLeast: 1.5}, []float64{3, 30, 16}, []float64{2, 20, 10}, "≥ 1.50: met"},
+		{threshold{atLeast: 1.5}, []float64{2}, []float64{2}, "≥ 1.50: missed"},
+		{threshold{atMost: 0.7}, []float64{6}, []float64{10}, "≤ 0.70: met"},
+		{threshold{atMost: 0.7}, []float64{8}, []float64{10}, "≤ 0.70: missed"},
+		{threshold{absolute: 0.95}, []float64{0.9}, []float64{0.5}, "≥ 0.95: missed"},
+		{threshold{absolute: 0.95}, []float64{0.96}, nil, "≥ 0.95: met"},
+		{threshold{atLeast: 1.5}, []float64{2}, nil, ""},
+		{threshold{}, []float64{2}, []float64{2}, ""},
 	} {
 		if got := c.bar.verdict(c.ours, c.etcd); got != c.want {
 			t.Errorf("%+v of %v and %v: %q, want %q", c.bar, c.ours, c.etcd, got, c.want)

@@ -29,7 +29,7 @@ type watchers struct {
 	*load
 	clients []*clientv3.Client
 	cancel  context.CancelFunc
-	wait    sync.WaitGroup
+	wg      sync.WaitGroup
 	events  atomic.Int64 // number of events within the measured time
 
 	mu       sync.Mutex
@@ -37,8 +37,8 @@ type watchers struct {
 	progress []time.Duration // from progress request to answer
 }
 
-// watched runs the load together with its watches.
-func (l *load) watched(ctx context.Context) (result loadResult, err error) {
+// runWithWatches runs the load together with its watches.
+func (l *load) runWithWatches(ctx context.Context) (result loadResult, err error) {
 	watching, cancel := context.WithCancel(ctx)
 	w := &watchers{load: l, cancel: cancel}
 	defer w.close()
@@ -58,8 +58,8 @@ func (l *load) watched(ctx context.Context) (result loadResult, err error) {
 	return result, w.summarize(&result)
 }
 
-// holding runs fn while this process holds the watches of a load.
-func (k *cluster) holding(ctx context.Context, spec loadSpec, fn func(context.Context) error) (err error) {
+// withWatches runs fn while this process holds the watches of a load.
+func (k *cluster) withWatches(ctx context.Context, spec loadSpec, fn func(context.Context) error) (err error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	w := &watchers{load: &load{spec: spec, certs: k.certs, fail: fail}}
@@ -126,7 +126,7 @@ func (w *watchers) followKeys(ctx context.Context, client *clientv3.Client, keys
 // follow reads a watch of one key until it ends. The load fails if an event is missing or comes
 // twice.
 func (w *watchers) follow(ctx context.Context, events clientv3.WatchChan) {
-	w.wait.Go(func() {
+	w.wg.Go(func() {
 		delays, err := w.collect(ctx, events)
 		w.finish(ctx, delays, err)
 	})
@@ -180,7 +180,7 @@ func (w *watchers) collect(ctx context.Context, events clientv3.WatchChan) (dela
 // close ends the watches and waits for their readers.
 func (w *watchers) close() {
 	w.cancel()
-	w.wait.Wait()
+	w.wg.Wait()
 	closeAll(w.clients)
 	w.clients = nil
 }

@@ -14,15 +14,15 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// way is one way in which the members of a new cluster find each other.
-type way struct {
+// discoveryMethod is one way in which the members of a new cluster find each other.
+type discoveryMethod struct {
 	name string
 	// open starts the servers that members ask, waits until they answer, and returns the
 	// members' flags. nil: the members have the static list.
 	open func(*cluster, context.Context) ([]string, error)
 }
 
-var ways = []way{
+var discoveryMethods = []discoveryMethod{
 	{"list", nil},
 	{"srv", (*cluster).openBind9},
 	{"own-dns", (*cluster).openOwnDNS},
@@ -33,8 +33,8 @@ var ways = []way{
 // benchDomain is the domain with the members' records.
 const benchDomain = "bench.test"
 
-// help starts a process through which members find each other. It ends with the cluster.
-func (k *cluster) help(name, binary string, args ...string) error {
+// startHelper starts a process through which members find each other. It ends with the cluster.
+func (k *cluster) startHelper(name, binary string, args ...string) error {
 	p, err := startProcess(name, filepath.Join(k.dir, name+".log"), binary, args, k.fail)
 	if err == nil {
 		k.helpers = append(k.helpers, p)
@@ -68,7 +68,7 @@ zone %q { type primary; file %q; };
 		return nil, err
 	}
 
-	if err := k.help("named", "named", "-g", "-n", "1", "-c", conf); err != nil {
+	if err := k.startHelper("named", "named", "-g", "-n", "1", "-c", conf); err != nil {
 		return nil, fmt.Errorf("%w; install bind9, or choose other ways with -loads", err)
 	}
 	return awaitRecords(ctx, ports[0])
@@ -92,7 +92,7 @@ func (k *cluster) openOwnDNS(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 
-	if err := k.help("dns", k.binary, "dns", "serve", "--hosts", file, "--dns-domain", benchDomain, "--listen-dns", ports[0]); err != nil {
+	if err := k.startHelper("dns", k.binary, "dns", "serve", "--hosts", file, "--dns-domain", benchDomain, "--listen-dns", ports[0]); err != nil {
 		return nil, err
 	}
 	return awaitRecords(ctx, ports[0])
@@ -121,7 +121,7 @@ func (k *cluster) openService(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	service := "http://" + ports[0]
-	if err := k.help("service", k.binary, "discovery", "serve", "--listen-discovery-urls", service, "--data-file", filepath.Join(k.dir, "tokens")); err != nil {
+	if err := k.startHelper("service", k.binary, "discovery", "serve", "--listen-discovery-urls", service, "--data-file", filepath.Join(k.dir, "tokens")); err != nil {
 		return nil, err
 	}
 	var url string
@@ -142,7 +142,7 @@ func (k *cluster) openRegistry(ctx context.Context) ([]string, error) {
 
 	client := "http://" + ports[0]
 	peer := "http://" + ports[1]
-	if err := k.help("registry", k.binary, "--data-dir", filepath.Join(k.dir, "registry"), "--listen-client-urls", client, "--advertise-client-urls", client,
+	if err := k.startHelper("registry", k.binary, "--data-dir", filepath.Join(k.dir, "registry"), "--listen-client-urls", client, "--advertise-client-urls", client,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer, "--cluster-secret-file="); err != nil {
 		return nil, err
 	}

@@ -169,7 +169,7 @@ func (w *worker) bulk(ctx context.Context, from int) error {
 	}
 	for {
 		_, err := w.client.Txn(ctx).Then(puts...).Commit()
-		if !errors.Is(err, rpctypes.ErrTooManyRequests) || pause(ctx, refusedPause) != nil {
+		if !errors.Is(err, rpctypes.ErrTooManyRequests) || pause(ctx, busyRetryDelay) != nil {
 			return err
 		}
 	}

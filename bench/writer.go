@@ -16,11 +16,11 @@ type gapWriter struct {
 	members []*member
 	prefix  string // of the keys; each is written once
 	cancel  context.CancelFunc
-	wait    sync.WaitGroup
+	wg      sync.WaitGroup
 
-	mu    sync.Mutex
-	acked []ack
-	woken chan struct{} // closed and replaced at every ack
+	mu     sync.Mutex
+	acked  []ack
+	notify chan struct{} // closed and replaced at every ack
 }
 
 // ack is one successful write.
@@ -33,18 +33,18 @@ type ack struct {
 // newGapWriter starts a gapWriter. The caller must close it.
 func newGapWriter(ctx context.Context, members []*member, prefix string) *gapWriter {
 	ctx, cancel := context.WithCancel(ctx)
-	w := &gapWriter{members: members, prefix: prefix, cancel: cancel, woken: make(chan struct{})}
-	w.wait.Go(func() { w.run(ctx) })
+	w := &gapWriter{members: members, prefix: prefix, cancel: cancel, notify: make(chan struct{})}
+	w.wg.Go(func() { w.run(ctx) })
 	return w
 }
 
 func (w *gapWriter) run(ctx context.Context) {
-	tick := time.NewTicker(attemptEvery)
+	tick := time.NewTicker(attemptInterval)
 	defer tick.Stop()
 	for n := 0; ctx.Err() == nil; n++ {
 		m := w.members[n%len(w.members)]
 		key := fmt.Sprintf("%s%06d", w.prefix, n)
-		w.wait.Go(func() { w.attempt(ctx, m, key) })
+		w.wg.Go(func() { w.attempt(ctx, m, key) })
 		select {
 		case <-ctx.Done():
 		case <-tick.C:
@@ -64,8 +64,8 @@ func (w *gapWriter) attempt(ctx context.Context, m *member, key string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.acked = append(w.acked, ack{key: key, revision: answer.Header.Revision, began: began, ended: time.Now()})
-	close(w.woken)
-	w.woken = make(chan struct{})
+	close(w.notify)
+	w.notify = make(chan struct{})
 }
 
 // since returns the acks of writes that began after t, in the order of their arrival.
@@ -78,12 +78,12 @@ func (w *gapWriter) since(t time.Time) ([]ack, <-chan struct{}) {
 			list = append(list, a)
 		}
 	}
-	return list, w.woken
+	return list, w.notify
 }
 
 // await waits for the first successful write that began after t.
 func (w *gapWriter) await(ctx context.Context, t time.Time) error {
-	ctx, cancel := context.WithTimeout(ctx, failoverLimit)
+	ctx, cancel := context.WithTimeout(ctx, failoverTimeout)
 	defer cancel()
 	for {
 		list, woken := w.since(t)
@@ -101,7 +101,7 @@ func (w *gapWriter) await(ctx context.Context, t time.Time) error {
 // close stops writing, and waits for the running attempts.
 func (w *gapWriter) close() {
 	w.cancel()
-	w.wait.Wait()
+	w.wg.Wait()
 }
 
 // gap returns the longest time after from without a successful write, among writes that began

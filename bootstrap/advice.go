@@ -26,7 +26,7 @@ const exampleURL = "http://10.0.0.1:2380"
 // URLAdvice says, as a clause, what to write instead of a text that is not a URL. For common
 // mistakes this is the corrected text.
 func URLAdvice(text string) string {
-	if wide := wideAdvice(text); wide != "" {
+	if wide := fullWidthAdvice(text); wide != "" {
 		return wide
 	}
 	if strings.Count(text, "://") > 1 && strings.ContainsAny(text, " ;|") {
@@ -39,18 +39,18 @@ func URLAdvice(text string) string {
 	return "use scheme://host:port, as in " + fixed
 }
 
-// wideAdvice names the first full-width character of a text, if it has any.
-func wideAdvice(text string) string {
+// fullWidthAdvice names the first full-width character of a text, if it has any.
+func fullWidthAdvice(text string) string {
 	for _, r := range text {
-		if plain := narrow(r); plain != r {
+		if plain := toHalfWidth(r); plain != r {
 			return fmt.Sprintf("it contains the full-width character %c (U+%04X): use %c", r, r, plain)
 		}
 	}
 	return ""
 }
 
-// narrow returns the ASCII equivalent of a full-width character, and any other character unchanged.
-func narrow(r rune) rune {
+// toHalfWidth returns the ASCII equivalent of a full-width character, and any other character unchanged.
+func toHalfWidth(r rune) rune {
 	const first, last, distance = '\uff01', '\uff5e', '\uff01' - '!'
 	if r < first || r > last {
 		return r

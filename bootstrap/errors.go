@@ -15,20 +15,20 @@ var (
 	ErrTimeout = errors.New("timed out discovering the initial members")
 )
 
-// marked is an error whose text stands for itself and which also counts as
+// markedError is an error whose text stands for itself and which also counts as
 // one of the sentinels above.
-type marked struct {
-	err  error
-	mark error
+type markedError struct {
+	err      error
+	sentinel error
 }
 
-func (m *marked) Error() string        { return m.err.Error() }
-func (m *marked) Unwrap() error        { return m.err }
-func (m *marked) Is(target error) bool { return target == m.mark }
+func (m *markedError) Error() string        { return m.err.Error() }
+func (m *markedError) Unwrap() error        { return m.err }
+func (m *markedError) Is(target error) bool { return target == m.sentinel }
 
 // Refusef returns an error that is ErrRefused, with only the formatted text as its message.
 // Write one line for the operator that names the flag, the value, and what to do. %w works as
 // in fmt.Errorf.
 func Refusef(format string, args ...any) error {
-	return &marked{err: fmt.Errorf(format, args...), mark: ErrRefused}
+	return &markedError{err: fmt.Errorf(format, args...), sentinel: ErrRefused}
 }

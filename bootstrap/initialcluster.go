@@ -31,7 +31,7 @@ func parseCluster(text string, running bool) ([]Peer, error) {
 		name, value, found := strings.Cut(item, "=")
 		if !found {
 			return nil, Refusef("--initial-cluster: %q is not name=url; %s", HideUsers(item),
-				cmp.Or(wideAdvice(item), "put the member's name before each URL, as in m1="+exampleURL))
+				cmp.Or(fullWidthAdvice(item), "put the member's name before each URL, as in m1="+exampleURL))
 		}
 
 		name = strings.TrimSpace(name)

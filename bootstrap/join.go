@@ -37,22 +37,22 @@ type Recovered struct {
 // etcd requires. Host names may be resolved to compare them (hosts nil: by the system). Errors
 // are ErrMismatch, or ErrRefused if waiting does not help.
 func (p Plan) Join(ctx context.Context, hosts HostLookup, running Running) (Plan, error) {
-	selfIndex, err := p.expected(ctx, hosts, running)
+	selfIndex, err := p.findSelf(ctx, hosts, running)
 	if err != nil {
 		return Plan{}, err
 	}
-	p = p.grouped(running.Members)
+	p = p.groupUnnamed(running.Members)
 	if len(running.Members) != len(p.Members) {
 		return Plan{}, mismatchf("member count is unequal: %d initial members are configured (%s), but the cluster has %d: %s",
-			len(p.Members), p, len(running.Members), p.correction(ctx, hosts, running.Members, selfIndex))
+			len(p.Members), p, len(running.Members), p.mismatchHint(ctx, hosts, running.Members, selfIndex))
 	}
-	return p.joined(ctx, hosts, running, selfIndex)
+	return p.withClusterIDs(ctx, hosts, running, selfIndex)
 }
 
 // Adopt is Join for an initial member whose host has lost its data. Its own list of peers may be
 // out of date, so the cluster's list is used.
 func (p Plan) Adopt(ctx context.Context, hosts HostLookup, running Running) (Plan, error) {
-	selfIndex, err := p.expected(ctx, hosts, running)
+	selfIndex, err := p.findSelf(ctx, hosts, running)
 	if err != nil {
 		return Plan{}, err
 	}
@@ -64,8 +64,8 @@ func (p Plan) Adopt(ctx context.Context, hosts HostLookup, running Running) (Pla
 	return p, nil
 }
 
-// expected returns this member's index in the running cluster. It must have been added, and never started.
-func (p Plan) expected(ctx context.Context, hosts HostLookup, running Running) (selfIndex int, err error) {
+// findSelf returns this member's index in the running cluster. It must have been added, and never started.
+func (p Plan) findSelf(ctx context.Context, hosts HostLookup, running Running) (selfIndex int, err error) {
 	selfIndex, err = find(ctx, hosts, running.Members, p.PeerURLs)
 	if err != nil {
 		return selfIndex, fmt.Errorf("compare the initial members with the cluster's members: %w", err)
@@ -73,7 +73,7 @@ func (p Plan) expected(ctx context.Context, hosts HostLookup, running Running) (
 	if selfIndex < 0 {
 		return selfIndex, mismatchf("member %q with peer URL %s is not in the cluster yet (it has %s): run \"conclave member add %s --peer-urls=%s\" on the cluster first, "+
 			"and start this host with the flags that the command prints",
-			p.Name, strings.Join(p.PeerURLs, ","), listed(running.Members), p.Name, strings.Join(p.PeerURLs, ","))
+			p.Name, strings.Join(p.PeerURLs, ","), formatMembers(running.Members), p.Name, strings.Join(p.PeerURLs, ","))
 	}
 	if existing := running.Members[selfIndex]; existing.Name != "" {
 		return selfIndex, Refusef("member %x of the cluster (%s) was already started as %q with another data directory: start it with that directory or, if it is lost, "+
@@ -83,9 +83,9 @@ func (p Plan) expected(ctx context.Context, hosts HostLookup, running Running) (
 	return selfIndex, nil
 }
 
-// grouped returns the plan with the URLs of unnamed members grouped as in the cluster. The list
+// groupUnnamed returns the plan with the URLs of unnamed members grouped as in the cluster. The list
 // that "member add" prints does not say which of these URLs belong together.
-func (p Plan) grouped(running []Member) Plan {
+func (p Plan) groupUnnamed(running []Member) Plan {
 	out := p
 	out.Members = nil
 	var unnamed []Member
@@ -144,8 +144,8 @@ func (r Running) Find(ctx context.Context, hosts HostLookup, urls []string) (uin
 	return r.Members[at].ID, nil
 }
 
-// joined gives the plan's members the cluster's ids.
-func (p Plan) joined(ctx context.Context, hosts HostLookup, running Running, selfIndex int) (Plan, error) {
+// withClusterIDs gives the plan's members the cluster's ids.
+func (p Plan) withClusterIDs(ctx context.Context, hosts HostLookup, running Running, selfIndex int) (Plan, error) {
 	out := p
 	out.ClusterID = running.ClusterID
 	out.Members = nil
@@ -158,7 +158,7 @@ func (p Plan) joined(ctx context.Context, hosts HostLookup, running Running, sel
 		}
 		if planIndex < 0 {
 			return Plan{}, mismatchf("unmatched member while checking PeerURLs: member %x of the cluster has %s, which is not among the configured initial members (%s): %s",
-				clusterMember.ID, strings.Join(clusterMember.PeerURLs, ","), p, p.correction(ctx, hosts, running.Members, selfIndex))
+				clusterMember.ID, strings.Join(clusterMember.PeerURLs, ","), p, p.mismatchHint(ctx, hosts, running.Members, selfIndex))
 		}
 
 		if i == selfIndex {
@@ -169,11 +169,11 @@ func (p Plan) joined(ctx context.Context, hosts HostLookup, running Running, sel
 	return out, nil
 }
 
-// correction returns advice on how to make the list of peers match the cluster's. With SRV records, those must
+// mismatchHint returns advice on how to make the list of peers match the cluster's. With SRV records, those must
 // be corrected, because --initial-cluster cannot be combined with them.
-func (p Plan) correction(ctx context.Context, hosts HostLookup, members []Member, selfIndex int) string {
+func (p Plan) mismatchHint(ctx context.Context, hosts HostLookup, members []Member, selfIndex int) string {
 	if p.Domain == "" {
-		return "set --initial-cluster " + p.suggested(members, selfIndex)
+		return "set --initial-cluster " + p.suggestInitialCluster(members, selfIndex)
 	}
 
 	without := func(a, b []Member) string {
@@ -196,8 +196,8 @@ func (p Plan) correction(ctx context.Context, hosts HostLookup, members []Member
 	return strings.Join(steps, ", and ")
 }
 
-// suggested is the cluster as a value for --initial-cluster.
-func (p Plan) suggested(members []Member, selfIndex int) string {
+// suggestInitialCluster is the cluster as a value for --initial-cluster.
+func (p Plan) suggestInitialCluster(members []Member, selfIndex int) string {
 	named := Plan{Members: slices.Clone(members)}
 	for i := range named.Members {
 		switch m := &named.Members[i]; {
@@ -223,7 +223,7 @@ func find(ctx context.Context, hosts HostLookup, members []Member, urls []string
 	return -1, errs
 }
 
-func listed(members []Member) string {
+func formatMembers(members []Member) string {
 	parts := make([]string, 0, len(members))
 	for _, m := range members {
 		parts = append(parts, strings.Join(m.PeerURLs, ","))
@@ -232,5 +232,5 @@ func listed(members []Member) string {
 }
 
 func mismatchf(format string, args ...any) error {
-	return &marked{err: fmt.Errorf(format, args...), mark: ErrMismatch}
+	return &markedError{err: fmt.Errorf(format, args...), sentinel: ErrMismatch}
 }

@@ -110,12 +110,12 @@ func checkPeers(peers []Peer, running bool) error {
 			return Refusef("initial member %q has no peer URL", p.Name)
 		}
 		for j, u := range p.PeerURLs {
-			ownerIndex, taken := owner[spelling(u)]
+			ownerIndex, taken := owner[normalizeURL(u)]
 			// One member may list different spellings of a URL, but not the same spelling twice.
 			if taken && (ownerIndex != i || slices.Contains(p.PeerURLs[:j], u)) {
 				return Refusef("duplicate url %s among the initial members (%q and %q); list it once", u, peers[ownerIndex].Name, p.Name)
 			}
-			owner[spelling(u)] = i
+			owner[normalizeURL(u)] = i
 		}
 	}
 	return nil

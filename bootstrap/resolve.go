@@ -84,7 +84,7 @@ func Resolve(ctx context.Context, src Source, self Self, opts Options) (Plan, er
 			if ctx.Err() != nil {
 				return Plan{}, fmt.Errorf("discover the initial members: %w", ctx.Err())
 			}
-			return Plan{}, &marked{mark: ErrTimeout, err: fmt.Errorf(
+			return Plan{}, &markedError{sentinel: ErrTimeout, err: fmt.Errorf(
 				"initial members still unknown after --discovery-timeout %s: %s", opts.Timeout, missing)}
 		}
 	}

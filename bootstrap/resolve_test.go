@@ -12,13 +12,13 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// script is a source whose answer depends on the number of lookups so far.
-type script struct {
+// scriptedSource is a source whose answer depends on the number of lookups so far.
+type scriptedSource struct {
 	lookup func(n int) (Answer, error)
 	times  []time.Time
 }
 
-func (s *script) Lookup(context.Context, Self) (Answer, error) {
+func (s *scriptedSource) Lookup(context.Context, Self) (Answer, error) {
 	s.times = append(s.times, time.Now())
 	return s.lookup(len(s.times) - 1)
 }
@@ -31,7 +31,7 @@ func pair(self int, missing ...string) Answer {
 
 func TestResolve_waitsUntilComplete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		src := &script{lookup: func(n int) (Answer, error) {
+		src := &scriptedSource{lookup: func(n int) (Answer, error) {
 			switch n {
 			case 0:
 				return Answer{}, errors.New("SERVFAIL")
@@ -55,7 +55,7 @@ func TestResolve_waitsUntilComplete(t *testing.T) {
 
 func TestResolve_backsOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		src := &script{lookup: func(int) (Answer, error) { return Answer{}, errors.New("nothing yet") }}
+		src := &scriptedSource{lookup: func(int) (Answer, error) { return Answer{}, errors.New("nothing yet") }}
 		_, err := Resolve(t.Context(), src, Self{}, Options{Timeout: 10 * time.Minute})
 		if !errors.Is(err, ErrTimeout) {
 			t.Fatal(err)
@@ -78,11 +78,11 @@ func TestResolve_backsOff(t *testing.T) {
 	})
 }
 
-func TestResolve_timeoutSaysWhatIsMissing(t *testing.T) {
+func TestResolve_timeoutReportsMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		var out bytes.Buffer
-		src := &script{lookup: func(int) (Answer, error) { return pair(0, "b does not resolve", "c neither"), nil }}
+		src := &scriptedSource{lookup: func(int) (Answer, error) { return pair(0, "b does not resolve", "c neither"), nil }}
 		_, err := Resolve(t.Context(), src, Self{}, Options{Timeout: 90 * time.Second, Log: zerolog.New(&out).Level(zerolog.InfoLevel)})
 		const want = "initial members still unknown after --discovery-timeout 1m30s: b does not resolve; c neither"
 		if !errors.Is(err, ErrTimeout) || err.Error() != want {
@@ -116,23 +116,23 @@ func TestResolve_timeoutCutsLookupShort(t *testing.T) {
 }
 
 func sourceFunc(f func(context.Context, int) (Answer, error)) Source {
-	return &hanging{f: f}
+	return &funcSource{f: f}
 }
 
-type hanging struct {
+type funcSource struct {
 	f func(context.Context, int) (Answer, error)
 	n int
 }
 
-func (h *hanging) Lookup(ctx context.Context, _ Self) (Answer, error) {
+func (h *funcSource) Lookup(ctx context.Context, _ Self) (Answer, error) {
 	h.n++
 	return h.f(ctx, h.n-1)
 }
 
-func TestResolve_refusalEndsAtOnce(t *testing.T) {
+func TestResolve_refusalFailsFast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		src := &script{lookup: func(int) (Answer, error) { return Answer{}, Refusef("listed twice") }}
+		src := &scriptedSource{lookup: func(int) (Answer, error) { return Answer{}, Refusef("listed twice") }}
 		_, err := Resolve(t.Context(), src, Self{}, Options{})
 		if !errors.Is(err, ErrRefused) || err.Error() != "listed twice" || time.Since(start) != 0 {
 			t.Errorf("error %v after %s", err, time.Since(start))
@@ -140,12 +140,12 @@ func TestResolve_refusalEndsAtOnce(t *testing.T) {
 	})
 }
 
-func TestResolve_callerStops(t *testing.T) {
+func TestResolve_canceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		start := time.Now()
-		src := &script{lookup: func(int) (Answer, error) { return pair(Unknown), nil }}
+		src := &scriptedSource{lookup: func(int) (Answer, error) { return pair(Unknown), nil }}
 		_, err := Resolve(ctx, src, Self{}, Options{})
 		if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, ErrTimeout) || time.Since(start) != 3*time.Second {
 			t.Errorf("error %v after %s", err, time.Since(start))
@@ -167,7 +167,7 @@ func TestResolve_checksAnswer(t *testing.T) {
 
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			src := &script{lookup: func(int) (Answer, error) { return Answer{Peers: tt.peers}, nil }}
+			src := &scriptedSource{lookup: func(int) (Answer, error) { return Answer{Peers: tt.peers}, nil }}
 			plan, err := Resolve(t.Context(), src, Self{}, Options{})
 			if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("plan %s, error %v, want %s", plan, err, tt.want)
@@ -177,7 +177,7 @@ func TestResolve_checksAnswer(t *testing.T) {
 }
 
 func TestResolve_badName(t *testing.T) {
-	src := &script{lookup: func(int) (Answer, error) { return pair(0), nil }}
+	src := &scriptedSource{lookup: func(int) (Answer, error) { return pair(0), nil }}
 	for _, name := range []string{"a,b", "a=b", "a b", "../a", "a\x00", strings.Repeat("x", 256)} {
 		_, err := Resolve(t.Context(), src, Self{Name: name}, Options{})
 		if !errors.Is(err, ErrRefused) || !strings.HasPrefix(err.Error(), "--name: ") || strings.ContainsAny(err.Error(), "\n\x00") {
@@ -188,7 +188,7 @@ func TestResolve_badName(t *testing.T) {
 
 // A discovery token takes the place of --initial-cluster-token, and ids follow.
 func TestResolve_tokenOfSource(t *testing.T) {
-	src := &script{lookup: func(int) (Answer, error) {
+	src := &scriptedSource{lookup: func(int) (Answer, error) {
 		a := pair(1)
 		a.Token = "theirs"
 		return a, nil
@@ -201,7 +201,7 @@ func TestResolve_tokenOfSource(t *testing.T) {
 
 func TestResolve_warnsOfOddSizes(t *testing.T) {
 	var out bytes.Buffer
-	src := &script{lookup: func(int) (Answer, error) { return pair(0), nil }}
+	src := &scriptedSource{lookup: func(int) (Answer, error) { return pair(0), nil }}
 	if _, err := Resolve(t.Context(), src, Self{}, Options{Log: zerolog.New(&out)}); err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// place is the target of a URL, for comparing two spellings of it.
-type place struct {
+// endpoint is the target of a URL, for comparing two spellings of it.
+type endpoint struct {
 	scheme, host, port string
 	addrs              []netip.Addr // filled only when spellings differ
 }
@@ -23,40 +23,40 @@ func SameURL(a, b string) bool {
 	if a == b {
 		return true
 	}
-	both, err := places([]string{a, b})
+	both, err := parseEndpoints([]string{a, b})
 	if err != nil {
 		return false
 	}
 	x, y := both[0], both[1]
-	bothLocal := x.meansLocal(y) || y.meansLocal(x)
+	bothLocal := x.isLocalhostAlias(y) || y.isLocalhostAlias(x)
 	samePort := x.scheme == y.scheme && x.port == y.port
-	return sameSpelling(x, y) || (samePort && bothLocal)
+	return sameEndpoint(x, y) || (samePort && bothLocal)
 }
 
 // SpelledAlike reports whether two lists of URLs differ only in their order and in the spelling
 // of each URL. Unlike SameURL, it treats localhost and its addresses as different, because
 // certificates do.
 func SpelledAlike(a, b []string) bool {
-	left, err := places(a)
-	right, rightErr := places(b)
+	left, err := parseEndpoints(a)
+	right, rightErr := parseEndpoints(b)
 	if err != nil || rightErr != nil || len(a) != len(b) {
 		return slices.Equal(a, b)
 	}
-	left, _ = strikeOut(left, right, sameSpelling)
+	left, _ = removeMatches(left, right, sameEndpoint)
 	return len(left) == 0
 }
 
-// spelling normalizes a URL, so that all its spellings compare equal.
-func spelling(u string) string {
-	p, err := places([]string{u})
+// normalizeURL normalizes a URL, so that all its spellings compare equal.
+func normalizeURL(u string) string {
+	p, err := parseEndpoints([]string{u})
 	if err != nil {
 		return u
 	}
 	return p[0].scheme + "://" + p[0].host + " " + p[0].port
 }
 
-// meansLocal reports whether p is called localhost and q is an address of that name.
-func (p place) meansLocal(q place) bool {
+// isLocalhostAlias reports whether p is called localhost and q is an address of that name.
+func (p endpoint) isLocalhostAlias(q endpoint) bool {
 	return p.host == "localhost" && (q.host == "127.0.0.1" || q.host == "::1")
 }
 
@@ -69,38 +69,38 @@ func sameURLs(ctx context.Context, hosts HostLookup, a, b []string) (bool, error
 		return false, nil
 	}
 
-	left, err := places(a)
+	left, err := parseEndpoints(a)
 	if err != nil {
 		return false, err
 	}
-	right, err := places(b)
+	right, err := parseEndpoints(b)
 	if err != nil {
 		return false, err
 	}
 
-	left, right = strikeOut(left, right, sameSpelling)
+	left, right = removeMatches(left, right, sameEndpoint)
 	if len(left) == 0 {
 		return true, nil
 	}
 
-	for _, list := range [][]place{left, right} {
+	for _, list := range [][]endpoint{left, right} {
 		if err := resolve(ctx, hosts, list); err != nil {
 			return false, err
 		}
 	}
-	left, _ = strikeOut(left, right, sameAddress)
+	left, _ = removeMatches(left, right, sameAddress)
 	return len(left) == 0, nil
 }
 
-func places(urls []string) ([]place, error) {
-	list := make([]place, 0, len(urls))
+func parseEndpoints(urls []string) ([]endpoint, error) {
+	list := make([]endpoint, 0, len(urls))
 	for _, text := range urls {
 		u, err := url.Parse(text)
 		if err != nil {
 			return nil, err
 		}
 
-		p := place{scheme: u.Scheme, host: strings.ToLower(strings.TrimSuffix(u.Hostname(), ".")), port: u.Port()}
+		p := endpoint{scheme: u.Scheme, host: strings.ToLower(strings.TrimSuffix(u.Hostname(), ".")), port: u.Port()}
 		if n, err := strconv.ParseUint(p.port, 10, 16); err == nil {
 			p.port = strconv.FormatUint(n, 10) // 02380 is 2380
 		}
@@ -116,7 +116,7 @@ func places(urls []string) ([]place, error) {
 	return list, nil
 }
 
-func resolve(ctx context.Context, hosts HostLookup, list []place) error {
+func resolve(ctx context.Context, hosts HostLookup, list []endpoint) error {
 	if hosts == nil {
 		hosts = systemHosts
 	}
@@ -141,12 +141,12 @@ func resolve(ctx context.Context, hosts HostLookup, list []place) error {
 	return nil
 }
 
-// strikeOut removes pairs that match, one of a against one of b, and returns
+// removeMatches removes pairs that match, one of a against one of b, and returns
 // what is left of both.
-func strikeOut(a, b []place, match func(x, y place) bool) (restA, restB []place) {
+func removeMatches(a, b []endpoint, match func(x, y endpoint) bool) (restA, restB []endpoint) {
 	restB = slices.Clone(b)
 	for _, x := range a {
-		i := slices.IndexFunc(restB, func(y place) bool { return match(x, y) })
+		i := slices.IndexFunc(restB, func(y endpoint) bool { return match(x, y) })
 		if i < 0 {
 			restA = append(restA, x)
 			continue
@@ -156,11 +156,11 @@ func strikeOut(a, b []place, match func(x, y place) bool) (restA, restB []place)
 	return restA, restB
 }
 
-func sameSpelling(x, y place) bool {
+func sameEndpoint(x, y endpoint) bool {
 	return x.scheme == y.scheme && x.host == y.host && x.port == y.port
 }
 
-func sameAddress(x, y place) bool {
+func sameAddress(x, y endpoint) bool {
 	return x.scheme == y.scheme && x.port == y.port &&
 		slices.ContainsFunc(x.addrs, func(a netip.Addr) bool { return slices.Contains(y.addrs, a) })
 }

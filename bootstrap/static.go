@@ -65,11 +65,11 @@ func (s *Static) compare(ctx context.Context, self Self, entry []string) error {
 	advertised := strings.Join(self.PeerURLs, ",")
 	if extra := without(entry, self.PeerURLs); len(extra) > 0 {
 		return Refusef("--initial-cluster has %s but missing from --initial-advertise-peer-urls=%s; "+
-			"the two flags must match", named(self.Name, extra), advertised)
+			"the two flags must match", formatEntry(self.Name, extra), advertised)
 	}
 	extra := without(self.PeerURLs, entry)
 	return Refusef("--initial-advertise-peer-urls has %s but missing from --initial-cluster=%s; "+
-		"the two flags must match", strings.Join(extra, ","), named(self.Name, entry))
+		"the two flags must match", strings.Join(extra, ","), formatEntry(self.Name, entry))
 }
 
 func systemHosts(ctx context.Context, host string) ([]netip.Addr, error) {
@@ -81,7 +81,7 @@ func without(a, b []string) []string {
 	return slices.DeleteFunc(slices.Clone(a), func(u string) bool { return slices.Contains(b, u) })
 }
 
-func named(name string, urls []string) string {
+func formatEntry(name string, urls []string) string {
 	pairs := make([]string, 0, len(urls))
 	for _, u := range urls {
 		pairs = append(pairs, name+"="+u)

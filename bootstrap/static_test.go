@@ -29,15 +29,15 @@ func staticOf(t *testing.T, world bootstraptest.World) bootstrap.Source {
 	}
 	peers, err := bootstrap.ParseInitialCluster(strings.Join(items, ","))
 	if err != nil {
-		return rejected{err}
+		return failingSource{err}
 	}
 	return &bootstrap.Static{Peers: peers, Hosts: hostsOf(world.Hosts)}
 }
 
-// rejected is a list that does not parse.
-type rejected struct{ err error }
+// failingSource is a list that does not parse.
+type failingSource struct{ err error }
 
-func (r rejected) Lookup(context.Context, bootstrap.Self) (bootstrap.Answer, error) {
+func (r failingSource) Lookup(context.Context, bootstrap.Self) (bootstrap.Answer, error) {
 	return bootstrap.Answer{}, r.err
 }
 

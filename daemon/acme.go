@@ -49,7 +49,7 @@ func (sec *security) orderCertificate() error {
 		return err
 	}
 	sec.host.ACME = cert
-	sec.work.Go(func() { cert.Run(sec.ctx) })
+	sec.wg.Go(func() { cert.Run(sec.ctx) })
 	return nil
 }
 
@@ -62,13 +62,13 @@ func (sec *security) checkChallengePort(address string) error {
 	}
 
 	explicit := sec.host.Config.ClientTLS.ACME.Listen != ""
-	if explicit && (sec.host.Founds() || !refusedBySystem(err)) {
+	if explicit && (sec.host.FormsCluster() || !refusedBySystem(err)) {
 		return fmt.Errorf("--listen-acme %s: %w; specify an address and port that this process can listen on", address, err)
 	}
 
 	// It is only a note, because an ACME server that has authorized the names in advance needs no port.
 	n := health.ACMEPortClosed.New(health.Args{"error": err}).Notice()
-	sec.board.Post(n)
+	sec.notices.Add(n)
 	sec.log.Warn().Err(err).Msg(n.Message)
 	return nil
 }

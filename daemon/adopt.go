@@ -11,8 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/server/adoption"
 )
 
-// answerAdoption starts the service on every member, because one without --adopt-ca must report that.
-func (sec *security) answerAdoption() {
+// startAdoptionService starts the service on every member, because one without --adopt-ca must report that.
+func (sec *security) startAdoptionService() {
 	sec.adoption = adoption.New(sec.host.ID.MemberID, adoptionHost{sec}, sec.mesh)
 }
 
@@ -50,7 +50,7 @@ func (h adoptionHost) Cluster() adoption.Cluster {
 	for _, m := range view.Members.All() {
 		_, certified := view.Ledger.Certified(m.ID)
 		c.Members = append(c.Members, adoption.Member{
-			ID: m.ID, Name: cmp.Or(m.Name, hex(m.ID)), Moved: certified && config.AllSecure(m.PeerURLs),
+			ID: m.ID, Name: cmp.Or(m.Name, hex(m.ID)), Migrated: certified && config.AllSecure(m.PeerURLs),
 		})
 	}
 	return c

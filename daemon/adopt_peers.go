@@ -115,7 +115,7 @@ func (sec *security) finishAdoption(ctx context.Context) {
 
 	select {
 	case <-sec.ready: // the member table is up to date
-		sec.mover.publishTLS(ctx)
+		sec.urlUpdater.publishTLS(ctx)
 	case <-ctx.Done():
 	}
 }

@@ -35,8 +35,8 @@ func (rep *reporter) loadConsent() {
 	}
 }
 
-// answerHost tells another host about this member, and passes its request to join to autopilot.
-func (rep *reporter) answerHost(w http.ResponseWriter, r *http.Request) {
+// handleHostStatus tells another host about this member, and passes its request to join to autopilot.
+func (rep *reporter) handleHostStatus(w http.ResponseWriter, r *http.Request) {
 	req, ok := host.ReadRequest(w, r)
 	if !ok {
 		return
@@ -45,8 +45,8 @@ func (rep *reporter) answerHost(w http.ResponseWriter, r *http.Request) {
 	id := rep.host.Recorded()
 	answer := start.Answer{
 		Status: rep.consent, Cluster: id.Cluster(), Member: id.MemberID, Starts: rep.host.ID.Starts, Copies: rep.gate.rejections(),
-		HasRun: id.Started, Founding: !id.Started && !id.Joining, Serving: rep.isReady() && rep.leader() != 0, QuorumAt: rep.quorumAt(),
-		Abstains: rep.from.damage != nil && rebuild.LogDamaged(rep.from.damage.cause),
+		HasRun: id.Started, Founding: !id.Started && !id.Joining, Serving: rep.isReady() && rep.leader() != 0, QuorumAt: rep.lastQuorumTime(),
+		Abstains: rep.prev.damage != nil && rebuild.LogDamaged(rep.prev.damage.cause),
 	}
 	answer.Incarnation = rep.incarnation()
 	if answer.Founding && rep.candidate != nil {
@@ -72,9 +72,9 @@ func (rep *reporter) answerHost(w http.ResponseWriter, r *http.Request) {
 	host.WriteAnswer(w, answer)
 }
 
-// quorumAt returns the last time at which this member's cluster is known to have had a quorum. The time of an
+// lastQuorumTime returns the last time at which this member's cluster is known to have had a quorum. The time of an
 // applied entry qualifies, because the leader sets it before a quorum commits the entry.
-func (rep *reporter) quorumAt() time.Time {
+func (rep *reporter) lastQuorumTime() time.Time {
 	if rep.isReady() && rep.leader() != 0 {
 		return time.Now()
 	}
@@ -106,5 +106,5 @@ func (rep *reporter) admit(m *member.Member, r *http.Request, j host.Join) (wait
 	}
 	h.Valid = func() bool { return rep.security.checkCandidate(state, j.HostKey) == nil }
 	m.RequestJoin(h)
-	return rep.whyStandby(m, h.Name), rep.isSurplus(h.PeerURLs)
+	return rep.standbyReason(m, h.Name), rep.isSurplus(h.PeerURLs)
 }

@@ -34,49 +34,49 @@ import (
 // closes everything. Each part has its own state. The mover, the restorer and the backups are given what they
 // use; the other parts reach it through the attempt.
 type attempt struct {
-	process  *Daemon
-	from     handover
-	host     *host.Host
-	log      zerolog.Logger
-	registry *prometheus.Registry
-	status   *startStatus // what the start waits for
-	board    notice.Board
-	began    time.Time
+	process   *Daemon
+	prev      handover
+	host      *host.Host
+	log       zerolog.Logger
+	registry  *prometheus.Registry
+	status    *startStatus // what the start waits for
+	notices   notice.Board
+	startedAt time.Time
 
 	ctx   context.Context // canceled when the attempt ends
-	work  sync.WaitGroup
+	wg    sync.WaitGroup
 	ready chan struct{} // closed once clients are served
 	fatal chan error    // gets the first error that ends the attempt
 	closer
 
 	// The decision, and what follows from it.
-	step      join.Outcome
-	candidate *join.Candidate // nil if the member is resumed
-	ranBefore bool            // an earlier process has run as this member
-	first     host.FirstState
+	step       join.Outcome
+	candidate  *join.Candidate // nil if the member is resumed
+	ranBefore  bool            // an earlier process has run as this member
+	firstState host.FirstState
 
 	// Opened by the steps of start, in this order.
-	discovered *peerlist.Watcher // nil unless config.UsesConsent
-	peers      []net.Listener
-	clients    *api.Listeners
-	dns        *dnssrv.Server // nil: DNS is not served
-	mesh       *raftstore.Mesh
-	machine    *fsm.Machine
-	table      atomic.Pointer[fsm.Machine] // machine, once it is open
-	member     *member.Member
-	node       *raftstore.Node
-	running    atomic.Pointer[member.Member] // member, once it has started
-	audit      *audit.Log                    // nil: there is none
-	server     *api.Server
+	discovered    *peerlist.Watcher // nil unless config.UsesConsent
+	peers         []net.Listener
+	clients       *api.Listeners
+	dns           *dnssrv.Server // nil: DNS is not served
+	mesh          *raftstore.Mesh
+	machine       *fsm.Machine
+	openedMachine atomic.Pointer[fsm.Machine] // machine, once it is open
+	member        *member.Member
+	node          *raftstore.Node
+	running       atomic.Pointer[member.Member] // member, once it has started
+	audit         *audit.Log                    // nil: there is none
+	server        *api.Server
 
-	security *security
-	gate     *gate
-	mover    *mover
-	watcher  *watcher
-	reporter *reporter
-	restorer *restorer
-	repairer *repairer
-	backups  *backups
+	security   *security
+	gate       *peerGate
+	urlUpdater *peerURLUpdater
+	watcher    *watcher
+	reporter   *reporter
+	restorer   *restorer
+	repairer   *repairer
+	backups    *backups
 }
 
 // A handover carries state from one attempt to the next.
@@ -86,30 +86,30 @@ type handover struct {
 	plan    bootstrap.Plan
 	// refusedID is the ID under which the cluster refused a member that had never voted, or that of a member
 	// that was rolled back. The next attempt only joins, and under another ID.
-	refusedID uint64
-	damage    *damage // what the next attempt must repair
-	unseen    uint64  // see repairer.unseen
+	refusedID     uint64
+	damage        *damage // what the next attempt must repair
+	unappliedFrom uint64  // see repairer.unseen
 }
 
-// errAgain ends an attempt after which the evidence has changed, such as by a restore or a repair.
-var errAgain = errors.New("starting again")
+// errRestart ends an attempt after which the evidence has changed, such as by a restore or a repair.
+var errRestart = errors.New("starting again")
 
-func startsAgain(err error) bool {
-	return errors.Is(err, errAgain) || errors.Is(err, join.ErrPlanChanged)
+func isRestart(err error) bool {
+	return errors.Is(err, errRestart) || errors.Is(err, join.ErrPlanChanged)
 }
 
 func newAttempt(process *Daemon, h *host.Host, from handover) *attempt {
 	a := &attempt{
-		process: process, from: from, host: h, log: h.Log, registry: prometheus.NewRegistry(), status: newStartStatus(),
-		ready: make(chan struct{}), fatal: make(chan error, 1), began: time.Now(),
+		process: process, prev: from, host: h, log: h.Log, registry: prometheus.NewRegistry(), status: newStartStatus(),
+		ready: make(chan struct{}), fatal: make(chan error, 1), startedAt: time.Now(),
 	}
 	a.stepTimeout = stepTimeout(h.Config)
 
-	a.security, a.gate, a.watcher, a.reporter = &security{attempt: a}, &gate{attempt: a}, newWatcher(a), &reporter{attempt: a}
-	a.mover = &mover{host: h, log: a.log, table: a.table.Load, nameOf: a.nameOf}
-	a.restorer = &restorer{host: h, log: a.log, missing: a.status.setMissing, memberLabel: a.memberLabel, background: a.background}
+	a.security, a.gate, a.watcher, a.reporter = &security{attempt: a}, &peerGate{attempt: a}, newWatcher(a), &reporter{attempt: a}
+	a.urlUpdater = &peerURLUpdater{host: h, log: a.log, machine: a.openedMachine.Load, nameOf: a.nameOf}
+	a.restorer = &restorer{host: h, log: a.log, setWaitReason: a.status.setMissing, memberLabel: a.memberLabel, background: a.background}
 	a.backups = &backups{host: h, log: a.log, registry: a.registry, ready: a.ready}
-	a.repairer = &repairer{attempt: a, unseen: from.unseen}
+	a.repairer = &repairer{attempt: a, unappliedFrom: from.unappliedFrom}
 
 	a.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	a.registry.MustRegister(processMetrics(h.Config)...)
@@ -121,7 +121,7 @@ func newAttempt(process *Daemon, h *host.Host, from handover) *attempt {
 func (a *attempt) run(ctx context.Context) (next *handover, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	a.ctx = ctx
-	a.onClose("background tasks", a.work.Wait)
+	a.onClose("background tasks", a.wg.Wait)
 	a.onClose("background tasks", cancel)
 
 	if err = a.start(ctx); err == nil {
@@ -144,7 +144,7 @@ func (a *attempt) run(ctx context.Context) (next *handover, err error) {
 	if removed {
 		a.onClose("member", a.stopMemberFirst)
 	}
-	stoppedBetweenAttempts := !hung && startsAgain(err)
+	stoppedBetweenAttempts := !hung && isRestart(err)
 	if next == nil && (removed || stoppedBetweenAttempts) {
 		err = nil // both are graceful exits
 	}
@@ -160,7 +160,7 @@ func (a *attempt) run(ctx context.Context) (next *handover, err error) {
 	case a.abandoned.Load():
 		return nil, fmt.Errorf("%w; the member did not stop in time, so start it again to continue", err)
 	}
-	next.damage, next.unseen = a.repairer.handOver(err)
+	next.damage, next.unappliedFrom = a.repairer.handOver(err)
 	return next, nil
 }
 
@@ -168,7 +168,7 @@ func (a *attempt) run(ctx context.Context) (next *handover, err error) {
 func (a *attempt) start(ctx context.Context) error {
 	logged := map[string]bool{}
 	a.status.diagnose = func(ctx context.Context) { a.runDoctor(ctx, logged) }
-	a.work.Go(func() { a.status.logUntil(ctx, a.ready, a.log) })
+	a.wg.Go(func() { a.status.logUntil(ctx, a.ready, a.log) })
 
 	for _, step := range []struct {
 		waitsFor string
@@ -180,11 +180,11 @@ func (a *attempt) start(ctx context.Context) error {
 		{"the backup destination to be checked", a.backups.checkFounder},
 		{"peer discovery", a.watchDiscovery},
 		{"the ports to be opened", a.bind},
-		{"the ports to be opened", a.introduce},
+		{"the ports to be opened", a.recordInitialMembers},
 		{"the certificates to be loaded", a.security.loadCertificates},
 		{"peer connections to be set up", a.startMesh},
 		{"all hosts to restore the backup", a.restoreBackup},
-		{"the other initial members", a.gate.agreeFirstStart},
+		{"the other initial members", a.gate.registerFirstStart},
 		{"the restore to be recorded in the backup store", a.restorer.claimRestore},
 		{"damaged data to be repaired", a.repairer.repair},
 		{"the database and the log to be loaded", a.openState},
@@ -196,7 +196,7 @@ func (a *attempt) start(ctx context.Context) error {
 		{"a leader", a.awaitReady},
 	} {
 		a.status.setWaiting(step.waitsFor)
-		if err := a.orFatal(ctx, step.run); err != nil {
+		if err := a.runUntilFatal(ctx, step.run); err != nil {
 			return err
 		}
 	}
@@ -211,15 +211,15 @@ func (a *attempt) next(err error) *handover {
 	switch {
 	case errors.Is(err, errHealed):
 		return &handover{refusedID: h.ID.MemberID}
-	case startsAgain(err), a.repairer.needsRepair(err):
+	case isRestart(err), a.repairer.needsRepair(err):
 		return &handover{}
 	case err == nil || a.mesh == nil:
 		return nil
-	case refused && h.Evidence().Settings.Rejoins && h.Recorded().Removed != "":
+	case refused && h.Evidence().Settings.CanRejoin && h.Recorded().Removed != "":
 		return &handover{}
 	case a.ranBefore || a.machine != nil || h.Restored(): // the directory has a state, which must be kept
 		return nil
-	case refused && h.Evidence().Settings.Rejoins && h.Dir.Discard():
+	case refused && h.Evidence().Settings.CanRejoin && h.Dir.Discard():
 		a.log.Warn().Err(err).Msg("the cluster has refused this member before it first voted; asking to join under a new ID")
 		return &handover{refusedID: h.ID.MemberID}
 	case h.ID.Joining, errors.As(err, new(start.Problem)), a.step.Action == start.Restore && !errors.Is(err, join.ErrClusterExists):
@@ -232,18 +232,18 @@ func (a *attempt) next(err error) *handover {
 }
 
 // background runs a task until the attempt ends.
-func (a *attempt) background(task func(context.Context)) { a.work.Go(func() { task(a.ctx) }) }
+func (a *attempt) background(task func(context.Context)) { a.wg.Go(func() { task(a.ctx) }) }
 
 // markReady admits clients.
 func (a *attempt) markReady() {
 	a.status.publishTo(nil)
 	close(a.ready)
 	a.process.serving.Store(a)
-	a.process.announce.Do(func() { close(a.process.ready) })
+	a.process.readyOnce.Do(func() { close(a.process.ready) })
 	a.process.markStarted()
 }
 
-func (a *attempt) isReady() bool { return wait.Passed(a.ready) }
+func (a *attempt) isReady() bool { return wait.IsClosed(a.ready) }
 
 // leader returns the ID of the leader that this member knows, 0 if none.
 func (a *attempt) leader() uint64 {
@@ -253,8 +253,8 @@ func (a *attempt) leader() uint64 {
 	return 0
 }
 
-// orFatal runs a step. It interrupts the step if another part of the process fails.
-func (a *attempt) orFatal(ctx context.Context, step func(context.Context) error) error {
+// runUntilFatal runs a step. It interrupts the step if another part of the process fails.
+func (a *attempt) runUntilFatal(ctx context.Context, step func(context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 

@@ -59,7 +59,7 @@ func (a *attempt) openAudit(context.Context) error {
 	a.registerAudit()
 	a.auditHealing()
 	a.repairer.repairs().AuditTo(a.repairer.auditRepair)
-	a.onCloseIndependent("audit log", a.closing("audit log", func() error {
+	a.onCloseIndependent("audit log", a.logOnError("audit log", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), finalAnchorTimeout)
 		defer cancel()
 		return a.audit.Close(ctx)

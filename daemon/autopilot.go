@@ -25,7 +25,7 @@ func (a *attempt) watchDiscovery(context.Context) (err error) {
 	if a.discovered, err = a.host.Watcher(bootstrap.Self{Name: id.Name, ClientURLs: id.ClientURLs, PeerURLs: id.PeerURLs}); err != nil {
 		return err
 	}
-	a.work.Go(func() { a.discovered.Run(a.ctx) })
+	a.wg.Go(func() { a.discovered.Run(a.ctx) })
 	return nil
 }
 
@@ -47,7 +47,7 @@ func (a *attempt) recordActions() func(autopilot.Action) {
 	}
 
 	a.registry.MustRegister(actions, gaugeFunc("conclave_autopilot_target_size", "Number of voters that autopilot keeps, or 0 if none is set.",
-		func() float64 { return float64(a.table.Load().View().Members.Size()) }))
+		func() float64 { return float64(a.openedMachine.Load().View().Members.Size()) }))
 	a.registry.MustRegister(a.process.healingMetric())
 
 	return func(action autopilot.Action) {
@@ -58,8 +58,8 @@ func (a *attempt) recordActions() func(autopilot.Action) {
 	}
 }
 
-// whyStandby tells a host that asks to join why it has to wait. Only the leader knows that.
-func (a *attempt) whyStandby(m *member.Member, name string) string {
+// standbyReason tells a host that asks to join why it has to wait. Only the leader knows that.
+func (a *attempt) standbyReason(m *member.Member, name string) string {
 	switch report := m.AutopilotReport(); {
 	case m.Leader() != a.host.ID.MemberID:
 		return ""
@@ -88,5 +88,5 @@ func (a *attempt) requestJoin(id uint64, name string, peerURLs []string) string 
 	}
 	valid := func() bool { return m.View().Ledger.HasUsableToken(id, a.host.Now().Unix()) }
 	m.RequestJoin(autopilot.Host{ID: id, Name: name, PeerURLs: peerURLs, Valid: valid})
-	return cmp.Or(a.whyStandby(m, name), "waiting for the leader to add this host")
+	return cmp.Or(a.standbyReason(m, name), "waiting for the leader to add this host")
 }

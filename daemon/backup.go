@@ -29,8 +29,8 @@ import (
 // backupQueryTimeout bounds how long the other members may take to report their newest backup.
 const backupQueryTimeout = 5 * time.Second
 
-// setupRetry is the time between attempts to read the credentials and keys for backups.
-const setupRetry = 5 * time.Second
+// setupRetryInterval is the time between attempts to read the credentials and keys for backups.
+const setupRetryInterval = 5 * time.Second
 
 type takeFunc = func(context.Context) (*conclavepb.TakeBackupResponse, error)
 
@@ -61,7 +61,7 @@ func (a *attempt) startBackups(context.Context) error {
 	a.onCloseIndependent("backups", a.backups.stop)
 	return a.backups.start(a.ctx, backupSource{
 		host: a.host, member: a.member, node: a.node, machine: a.machine, mesh: a.mesh,
-		memory: a.process.memory, began: a.began, founding: !a.ranBefore && !a.host.ID.Joining,
+		memory: a.process.memory, startedAt: a.startedAt, founding: !a.ranBefore && !a.host.ID.Joining,
 	})
 }
 
@@ -89,7 +89,7 @@ func (b *backups) start(ctx context.Context, source backupSource) error {
 }
 
 func (b *backups) retrySetup() {
-	for wait.For(b.scheduling, setupRetry) {
+	for wait.For(b.scheduling, setupRetryInterval) {
 		err := b.setUp()
 		if err == nil {
 			b.log.Info().Msg("backups are set up")
@@ -176,7 +176,7 @@ func (b *backups) checkBackups(ctx context.Context) error {
 // checkFounder refuses to form a cluster while the destination is unavailable. Other members report the failing
 // backups instead.
 func (b *backups) checkFounder(ctx context.Context) error {
-	if b.unavailable == nil || !b.host.Founds() {
+	if b.unavailable == nil || !b.host.FormsCluster() {
 		return nil
 	}
 	b.unavailable = nil // it may have been repaired during peer discovery
@@ -206,14 +206,14 @@ func (b *backups) awaitIncarnation(ctx context.Context) {
 
 // backupSource gives package backup access to this member.
 type backupSource struct {
-	host     *host.Host
-	member   *member.Member
-	node     *raftstore.Node
-	machine  *fsm.Machine
-	mesh     *raftstore.Mesh
-	memory   *budget.Budget
-	began    time.Time // when the member started
-	founding bool      // this is the first start of a founding member
+	host      *host.Host
+	member    *member.Member
+	node      *raftstore.Node
+	machine   *fsm.Machine
+	mesh      *raftstore.Mesh
+	memory    *budget.Budget
+	startedAt time.Time // when the member started
+	founding  bool      // this is the first start of a founding member
 }
 
 func (s backupSource) Leads() (bool, <-chan struct{}) {
@@ -233,7 +233,7 @@ func (s backupSource) IsolatedSince(ctx context.Context) time.Time {
 	if e, _, _ := s.node.AppliedEntry(s.member.View().Applied); !e.Time.IsZero() {
 		return e.Time
 	}
-	return s.began // the entry came in a snapshot; backups run only once the member has caught up
+	return s.startedAt // the entry came in a snapshot; backups run only once the member has caught up
 }
 
 func (s backupSource) Try(ctx context.Context, path, dir string) error {
@@ -253,7 +253,7 @@ func (s backupSource) Tell(ctx context.Context, g backup.Good) (newest backup.Go
 	if err != nil {
 		return newest
 	}
-	s.askAll(ctx, kindBackup, payload, func(answer []byte) {
+	s.broadcast(ctx, kindBackup, payload, func(answer []byte) {
 		known, err := decodeBackup(answer)
 		if err == nil && known.At.After(newest.At) {
 			newest = known
@@ -262,8 +262,8 @@ func (s backupSource) Tell(ctx context.Context, g backup.Good) (newest backup.Go
 	return newest
 }
 
-// askAll calls all other members concurrently, and passes their answers to use as they arrive, one at a time.
-func (s backupSource) askAll(ctx context.Context, kind mesh.Kind, payload []byte, use func(resp []byte)) {
+// broadcast calls all other members concurrently, and passes their answers to use as they arrive, one at a time.
+func (s backupSource) broadcast(ctx context.Context, kind mesh.Kind, payload []byte, use func(resp []byte)) {
 	ctx, cancel := context.WithTimeout(ctx, backupQueryTimeout)
 	defer cancel()
 

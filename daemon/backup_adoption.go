@@ -8,8 +8,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// adoptionPoll is how often a member with a pending adoption checks whether the CAs exist.
-const adoptionPoll = 250 * time.Millisecond
+// adoptionPollInterval is how often a member with a pending adoption checks whether the CAs exist.
+const adoptionPollInterval = 250 * time.Millisecond
 
 // AdoptedAt returns when the running cluster adopted the built-in CA, or the zero time.
 func (s backupSource) AdoptedAt() time.Time {
@@ -21,7 +21,7 @@ func (s backupSource) AdoptedAt() time.Time {
 
 // backUpAdoption requests a backup as soon as the CAs exist. After a restart, the keeper uses AdoptedAt instead.
 func (s backupSource) backUpAdoption(ctx context.Context, keeper *backup.Keeper) {
-	for wait.For(ctx, adoptionPoll) {
+	for wait.For(ctx, adoptionPollInterval) {
 		if !s.AdoptedAt().IsZero() {
 			_, _ = keeper.Take(ctx) // the keeper logs a failure, and retries
 			return

@@ -36,13 +36,13 @@ func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 
 	entries := &segmentSource{}
 	s := shipper.New(shipper.Options{
-		Store: store, Member: entries, Own: o.Own, MaxLoss: config.BackupMaxLoss(b.host.Config), Keep: o.Keep, To: o.To, Keys: o.KeyIDs(),
+		Store: store, Member: entries, PerMemberStore: o.Own, MaxLoss: config.BackupMaxLoss(b.host.Config), Keep: o.Keep, To: o.To, Keys: o.KeyIDs(),
 		TrialSpan: min(o.Every/6, 10*time.Minute),
 		Dir:       filepath.Join(filepath.Dir(o.Dir), "segments"), Cluster: o.Cluster, ID: o.ID, Log: b.log,
 	})
-	tracking.Resumed = s.Resumed
+	tracking.Resumed = s.WaitResumed
 	entries.trackedSource = trackedSource{source, branch.NewTracker(tracking)}
-	o.Member = continuedSource{entries.trackedSource, s}
+	o.Member = continuousSource{entries.trackedSource, s}
 	entries.keeper = backup.New(o)
 
 	if !o.Own {
@@ -51,7 +51,7 @@ func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 			if _, err := binary.Decode(payload, binary.BigEndian, &p); err != nil {
 				return nil, err
 			}
-			return binary.Append(nil, binary.BigEndian, s.Heard(p))
+			return binary.Append(nil, binary.BigEndian, s.MergeProgress(p))
 		})
 	}
 
@@ -72,20 +72,20 @@ func (b *backups) retainForBackup() uint64 {
 	return 0
 }
 
-// continuedSource is the trackedSource of a member with continuous backup.
-type continuedSource struct {
+// continuousSource is the trackedSource of a member with continuous backup.
+type continuousSource struct {
 	trackedSource
 	shipper *shipper.Shipper
 }
 
-func (s continuedSource) Continues(ctx context.Context) bool  { return s.shipper.Continues(ctx) }
-func (s continuedSource) MinIndex() (uint64, <-chan struct{}) { return s.shipper.MinIndex() }
+func (s continuousSource) Continues(ctx context.Context) bool  { return s.shipper.Continues(ctx) }
+func (s continuousSource) MinIndex() (uint64, <-chan struct{}) { return s.shipper.MinIndex() }
 
-func (s continuedSource) FirstBases(ctx context.Context) ([]backup.Name, error) {
+func (s continuousSource) FirstBases(ctx context.Context) ([]backup.Name, error) {
 	return s.shipper.FirstBases(ctx)
 }
 
-func (continuedSource) IndexOf(path string) (uint64, error) {
+func (continuousSource) IndexOf(path string) (uint64, error) {
 	found, err := fsm.Inspect(path)
 	return found.Index, err
 }
@@ -126,7 +126,7 @@ func (s *segmentSource) Replay(ctx context.Context, path string, from segment.Re
 	if err != nil {
 		return err
 	}
-	if err := checkTrialMemory(s.memory, s.member.View().KV.Len()); err != nil {
+	if err := checkTestRestoreMemory(s.memory, s.member.View().KV.Len()); err != nil {
 		return err
 	}
 	return restore.Check(ctx, path, from, segments, want)
@@ -137,7 +137,7 @@ func (s *segmentSource) Exchange(ctx context.Context, own shipper.Progress) (all
 	if err != nil {
 		return nil
 	}
-	s.askAll(ctx, kindSegments, payload, func(answer []byte) {
+	s.broadcast(ctx, kindSegments, payload, func(answer []byte) {
 		var p shipper.Progress
 		if _, err := binary.Decode(answer, binary.BigEndian, &p); err == nil {
 			all = append(all, p)

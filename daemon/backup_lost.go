@@ -8,8 +8,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// lossPoll is how often a member checks whether a change in its lost values requires a backup.
-const lossPoll = 5 * time.Second
+// lossPollInterval is how often a member checks whether a change in its lost values requires a backup.
+const lossPollInterval = 5 * time.Second
 
 // Incomplete reports whether a file of Save lacks values.
 func (backupSource) Incomplete(path string) (bool, error) { return fsm.Incomplete(path) }
@@ -26,7 +26,7 @@ func (b *backups) lostValues() (n int, known bool) {
 // urgent: a loss that all members accepted while they were halted is not in the log, so a replay from an
 // earlier snapshot cannot get past it. The second provides a complete backup again.
 func backUpLosses(ctx context.Context, lost func() (n int, known bool), take func()) {
-	for before := 0; wait.For(ctx, lossPoll); {
+	for before := 0; wait.For(ctx, lossPollInterval); {
 		if n, known := lost(); known {
 			allRecovered := n == 0 && before > 0
 			if n > before || allRecovered {

@@ -6,9 +6,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/budget"
 )
 
-// checkTrialMemory returns an error if a test restore, which loads a second index of all keys, would exceed the
+// checkTestRestoreMemory returns an error if a test restore, which loads a second index of all keys, would exceed the
 // memory limit.
-func checkTrialMemory(memory *budget.Budget, keys int) error {
+func checkTestRestoreMemory(memory *budget.Budget, keys int) error {
 	const keyBytes = 150
 	usage := memory.Usage()
 	free := memory.HeapLimit() - usage.Own

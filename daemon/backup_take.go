@@ -65,8 +65,8 @@ func (b *backups) serveTake(keeper *backup.Keeper, perMemberStore bool) {
 	b.take.Store(&take)
 }
 
-// taker returns api.Options.TakeBackup, which is nil without --backup-to.
-func (b *backups) taker() takeFunc {
+// takeHandler returns api.Options.TakeBackup, which is nil without --backup-to.
+func (b *backups) takeHandler() takeFunc {
 	if b.take.Load() == nil {
 		return nil
 	}

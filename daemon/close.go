@@ -22,7 +22,7 @@ func stepTimeout(c Config) time.Duration { return 2*stopTimeout + c.RequestTimeo
 
 // closeStep is one thing to close when an attempt ends.
 type closeStep struct {
-	what string
+	name string
 	run  func()
 	// independent: the later steps do not need this one, and continue if it hangs.
 	independent bool
@@ -39,13 +39,13 @@ type closer struct {
 
 // onClose adds a step for the end of the attempt. Steps run in reverse order.
 func (c *closer) onClose(name string, f func()) {
-	c.closeSteps = append(c.closeSteps, closeStep{what: name, run: f})
+	c.closeSteps = append(c.closeSteps, closeStep{name: name, run: f})
 }
 
 // onCloseIndependent is onClose for the parts that serve clients. If they hang, the member must still
 // transfer its leadership.
 func (c *closer) onCloseIndependent(name string, f func()) {
-	c.closeSteps = append(c.closeSteps, closeStep{what: name, run: f, independent: true})
+	c.closeSteps = append(c.closeSteps, closeStep{name: name, run: f, independent: true})
 }
 
 // shutDown closes everything. After a request to stop and before another attempt, each step has its own
@@ -64,7 +64,7 @@ func (a *attempt) shutDown(failure error, startHung, restarting bool) {
 		a.close(a.stepTimeout, a.log)
 		return
 	}
-	if !within(stopTimeout, func() { a.close(stopTimeout, a.log) }) {
+	if !runWithTimeout(stopTimeout, func() { a.close(stopTimeout, a.log) }) {
 		a.log.Warn().Err(failure).Msg("graceful shutdown did not complete")
 	}
 }
@@ -78,11 +78,11 @@ func (a *attempt) stopMemberFirst() {
 
 func (c *closer) close(timeout time.Duration, log zerolog.Logger) {
 	for _, step := range slices.Backward(c.closeSteps) {
-		if within(timeout, step.run) {
+		if runWithTimeout(timeout, step.run) {
 			continue
 		}
 		c.abandoned.Store(true)
-		log.Warn().Str("step", step.what).Dur("waited", timeout).Msg("shutdown step timed out; exiting without waiting for it")
+		log.Warn().Str("step", step.name).Dur("waited", timeout).Msg("shutdown step timed out; exiting without waiting for it")
 		if !step.independent {
 			return
 		}
@@ -90,8 +90,8 @@ func (c *closer) close(timeout time.Duration, log zerolog.Logger) {
 	log.Info().Msg("stopped")
 }
 
-// within runs f, and reports whether it returned in time. If not, f continues in its goroutine.
-func within(timeout time.Duration, f func()) bool {
+// runWithTimeout runs f, and reports whether it returned in time. If not, f continues in its goroutine.
+func runWithTimeout(timeout time.Duration, f func()) bool {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -105,8 +105,8 @@ func within(timeout time.Duration, f func()) bool {
 	}
 }
 
-// closing returns a function that calls f and logs its error.
-func (a *attempt) closing(name string, f func() error) func() {
+// logOnError returns a function that calls f and logs its error.
+func (a *attempt) logOnError(name string, f func() error) func() {
 	return func() {
 		if err := f(); err != nil {
 			a.log.Warn().Err(err).Msg("failed to close " + name)

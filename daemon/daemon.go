@@ -28,18 +28,18 @@ type Daemon struct {
 	ports   *Ports
 	memory  *budget.Budget
 
-	current  atomic.Pointer[attempt]
-	serving  atomic.Pointer[attempt] // the newest attempt that has served clients
-	ready    chan struct{}           // closed when the first attempt serves clients
-	announce sync.Once
-	initial  atomic.Pointer[datadir.Identity]  // only its Members, for MemberName
-	repairs  atomic.Pointer[repairlog.History] // of the newest attempt that has opened it
+	current   atomic.Pointer[attempt]
+	serving   atomic.Pointer[attempt] // the newest attempt that has served clients
+	ready     chan struct{}           // closed when the first attempt serves clients
+	readyOnce sync.Once
+	initial   atomic.Pointer[datadir.Identity]  // only its Members, for MemberName
+	repairs   atomic.Pointer[repairlog.History] // of the newest attempt that has opened it
 
 	started     chan struct{}
 	markStarted func() // closes started, once
 
-	healings  atomic.Int64
-	unaudited atomic.Pointer[healing]
+	healCount     atomic.Int64
+	unauditedHeal atomic.Pointer[healEvent]
 }
 
 // New checks a Config and returns a Daemon for it. It changes no files, and opens no ports.
@@ -114,16 +114,16 @@ func (d *Daemon) assignPorts(ctx context.Context) (err error) {
 		return err
 	}
 	h := d.current.Load().host
-	h.Given = config.AtStage(d.cfg, config.StageOf(h.Given))
-	h.Config = h.Given.WithDefaults()
+	h.UserConfig = config.AtStage(d.cfg, config.StageOf(h.UserConfig))
+	h.Config = h.UserConfig.WithDefaults()
 	return nil
 }
 
-// served returns the newest attempt that has served clients, or else the current one.
-func (d *Daemon) served() *attempt { return cmp.Or(d.serving.Load(), d.current.Load()) }
+// lastServing returns the newest attempt that has served clients, or else the current one.
+func (d *Daemon) lastServing() *attempt { return cmp.Or(d.serving.Load(), d.current.Load()) }
 
 // ID returns this member's ID. Call it once Ready is closed.
-func (d *Daemon) ID() uint64 { return d.served().host.ID.MemberID }
+func (d *Daemon) ID() uint64 { return d.lastServing().host.ID.MemberID }
 
 // Leader returns the ID of the leader that this member knows, 0 if none. Call it once Ready is
 // closed.
@@ -132,7 +132,7 @@ func (d *Daemon) Leader() uint64 { return d.current.Load().leader() }
 // HashKV returns etcd's hash of the key-value history at this member's newest revision, for
 // comparing members.
 func (d *Daemon) HashKV() (revision int64, hash uint32, err error) {
-	h, err := d.served().machine.HashKV(0)
+	h, err := d.lastServing().machine.HashKV(0)
 	return h.Revision, h.Sum, err
 }
 

@@ -17,7 +17,7 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 	if err := h.Lock(); err != nil {
 		return err
 	}
-	a.onClose("data directory", a.closing("data directory", h.Dir.Close))
+	a.onClose("data directory", a.logOnError("data directory", h.Dir.Close))
 	a.status.publishTo(h.Dir.Publish)
 	a.onClose("data directory", func() { a.status.publishTo(nil) })
 
@@ -25,7 +25,7 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 		return err
 	}
 	if h.Dir.AdoptionStage(h.Config) != config.StageOf(h.Config) {
-		return errAgain // the directory has changed since the settings were derived from it
+		return errRestart // the directory has changed since the settings were derived from it
 	}
 	if err := h.CheckAdoption(); err != nil {
 		return err
@@ -33,7 +33,7 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 
 	if start.Local(h.Evidence()).Action == start.TakeOver {
 		a.status.setWaiting("the takeover from etcd")
-		if err := h.TakeOver(ctx, host.TakeOverOptions{Listen: a.listenForPeers, Waiting: a.status.setMissing}); err != nil {
+		if err := h.TakeOver(ctx, host.TakeOverOptions{Listen: a.listenForPeers, OnWaiting: a.status.setMissing}); err != nil {
 			return err
 		}
 	}
@@ -77,12 +77,12 @@ func (a *attempt) decide(ctx context.Context) error {
 	if evidence.MayHeal() {
 		return a.heal(ctx, evidence)
 	}
-	if a.from.refusal != nil {
-		evidence.Refusal = a.from.refusal.Error()
-		if !evidence.Blank() { // it is too late to join a cluster instead
-			return a.from.refusal
+	if a.prev.refusal != nil {
+		evidence.Refusal = a.prev.refusal.Error()
+		if !evidence.NeedsBootstrap() { // it is too late to join a cluster instead
+			return a.prev.refusal
 		}
-	} else if !evidence.Blank() {
+	} else if !evidence.NeedsBootstrap() {
 		return a.resume(ctx)
 	}
 
@@ -93,15 +93,15 @@ func (a *attempt) decide(ctx context.Context) error {
 	if evidence.Settings.Existing || evidence.UsesToken() {
 		a.status.setWaiting("a member of the running cluster")
 	}
-	a.status.openEnded.Store(evidence.Settings.Consent)
+	a.status.openEnded.Store(evidence.Settings.NeedsConsent)
 	defer a.status.openEnded.Store(false)
-	if evidence.Dir.Content == start.Removed && evidence.Settings.Consent {
+	if evidence.Dir.Content == start.Removed && evidence.Settings.NeedsConsent {
 		defer a.serveStandbyProbes(ctx)()
 	}
 
 	a.candidate = join.New(join.Options{
-		Host: a.host, Refusal: a.from.refusal, RefusedID: a.from.refusedID, Plan: a.from.plan, FirstState: a.first.Digest,
-		Listen: a.listenForPeers, Missing: a.status.setMissing, Standby: a.process.markStarted,
+		Host: a.host, Refusal: a.prev.refusal, RefusedID: a.prev.refusedID, Plan: a.prev.plan, FirstState: a.firstState.Digest,
+		Listen: a.listenForPeers, OnWaiting: a.status.setMissing, OnStandby: a.process.markStarted,
 	})
 	var err error
 	a.step, err = a.candidate.Run(ctx)
@@ -119,7 +119,7 @@ func (a *attempt) finishDeletion() error {
 		return err
 	}
 	a.log.Info().Str("kept", aside.Data).Msg("the member directory is gone; set the member's other files aside, and starting without data")
-	return errAgain
+	return errRestart
 }
 
 // markTicketUsed lets a later start recognize a deleted member. A failure does not keep this one from serving.
@@ -137,7 +137,7 @@ func (a *attempt) resume(ctx context.Context) error {
 		return err
 	}
 
-	if a.from.damage != nil {
+	if a.prev.damage != nil {
 		e.Dir.Content = start.Damaged
 	}
 	if step := start.Decide(e); step.Action == start.Refuse {
@@ -153,8 +153,8 @@ func (a *attempt) resume(ctx context.Context) error {
 	if a.host.Config.RestoreFrom != "" && !a.host.Restored() {
 		a.log.Info().Str("data-dir", a.host.Dir.Path).Msg("ignoring --restore-from: the data directory already has a member")
 	}
-	a.mover.readGivenPeers()
-	a.mover.leavePlaintext()
+	a.urlUpdater.loadConfiguredPeers()
+	a.urlUpdater.beginTLSMigration()
 	return nil
 }
 

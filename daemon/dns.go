@@ -42,10 +42,10 @@ func (a *attempt) bindDNS() error {
 		return fmt.Errorf("--dns-domain: %w", err)
 	}
 	if err := server.Listen(a.host.Config.ListenDNS); err != nil {
-		return a.doWithoutPort(err)
+		return a.tolerateBindError(err)
 	}
 	a.dns = server
-	a.onClose("DNS port", a.closing("DNS port", server.Close))
+	a.onClose("DNS port", a.logOnError("DNS port", server.Close))
 	a.log.Info().Str("address", server.Addr()).Str("domain", a.host.Config.DNSDomain).Msg("serving DNS")
 	return nil
 }
@@ -56,7 +56,7 @@ func (a *attempt) maintainZone() {
 		return
 	}
 
-	z := memberZone{attempt: a, last: make(map[string][]netip.Addr)}
+	z := memberZone{attempt: a, lastAddrs: make(map[string][]netip.Addr)}
 	z.resolveMembers()
 	refresh := time.Tick(resolveInterval)
 	ready := a.ready
@@ -97,9 +97,9 @@ func (a *attempt) maintainZone() {
 
 type memberZone struct {
 	*attempt
-	links []mesh.PeerStatus
-	until time.Time               // end of this round of lookups
-	last  map[string][]netip.Addr // last known addresses of the names in the zone
+	links     []mesh.PeerStatus
+	deadline  time.Time               // end of this round of lookups
+	lastAddrs map[string][]netip.Addr // last known addresses of the names in the zone
 }
 
 // resolveMembers caches the addresses of the initial members. The DNS server that was used for the first
@@ -109,7 +109,7 @@ func (z *memberZone) resolveMembers() {
 	for _, m := range z.host.ID.Members {
 		members = append(members, dnssrv.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs})
 	}
-	z.until = time.Now().Add(resolveTimeout)
+	z.deadline = time.Now().Add(resolveTimeout)
 	dnssrv.Layout(z.host.Config.DNSDomain, members, z.find)
 }
 
@@ -123,7 +123,7 @@ func (z *memberZone) records() (records []dnssrv.Record, missing string) {
 	}
 
 	z.links = z.mesh.Peers()
-	z.until = time.Now().Add(resolveTimeout)
+	z.deadline = time.Now().Add(resolveTimeout)
 	var members []dnssrv.Member
 	for _, m := range table {
 		entry := dnssrv.Member{ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs}
@@ -159,11 +159,11 @@ func (z *memberZone) serves(m fsm.Member) bool {
 // server, and return its outdated response. So if a member is connected from another address, find returns
 // that address.
 func (z *memberZone) find(m dnssrv.Member, host string) []netip.Addr {
-	ctx, cancel := context.WithDeadline(z.ctx, z.until)
+	ctx, cancel := context.WithDeadline(z.ctx, z.deadline)
 	defer cancel()
 	addrs, err := z.host.Resolver.LookupPublished(ctx, host)
 	if err != nil {
-		addrs = z.last[host]
+		addrs = z.lastAddrs[host]
 	}
 
 	var observed []netip.Addr
@@ -176,7 +176,7 @@ func (z *memberZone) find(m dnssrv.Member, host string) []netip.Addr {
 		addrs = observed[:1]
 	}
 
-	z.last[host] = addrs
+	z.lastAddrs[host] = addrs
 	return addrs
 }
 

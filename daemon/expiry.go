@@ -33,7 +33,7 @@ func (sec *security) watchExpiry() {
 	}
 
 	now := sec.host.Now
-	sec.work.Go(func() {
+	sec.wg.Go(func() {
 		logged := make(map[string]time.Time) // by serial number
 		ticker := time.Tick(expiryCheckInterval)
 		for {

@@ -11,13 +11,13 @@ import (
 	"github.com/conclave-kv/conclave/raftstore"
 )
 
-// agreeFirstStart waits until enough members have recorded which data directory this member starts with,
+// registerFirstStart waits until enough members have recorded which data directory this member starts with,
 // so that two directories can never run under one member ID. It writes nothing to the disk until they are
 // known to have the same plan, that is, the same initial cluster. Later starts skip the agreement.
 //
 // A majority is usually enough. But no running planned member may reject this one, and a host that has been
 // a member before needs all of them (start.Step.All).
-func (g *gate) agreeFirstStart(ctx context.Context) error {
+func (g *peerGate) registerFirstStart(ctx context.Context) error {
 	defer g.discardIfOlder(ctx)
 	if err := g.checkFirstLogin(); err != nil {
 		return err
@@ -39,19 +39,19 @@ func (g *gate) agreeFirstStart(ctx context.Context) error {
 		return fmt.Errorf("start of member %s (%s): %w", g.host.ID.Name, hex(g.host.ID.MemberID), g.explainRefusal(err))
 	}
 
-	g.work.Go(func() { announcement.TellAll(g.ctx) })
+	g.wg.Go(func() { announcement.TellAll(g.ctx) })
 	return g.awaitMatchingPeers(ctx)
 }
 
 // newFirstStart describes this member's first start among all planned members.
-func (g *gate) newFirstStart(ctx context.Context) raftstore.FirstStart {
+func (g *peerGate) newFirstStart(ctx context.Context) raftstore.FirstStart {
 	var planned []uint64
 	for _, m := range g.host.ID.Members {
 		planned = append(planned, m.ID)
 	}
 
 	// If an earlier cluster may still exist, a mere majority could form a second one beside it.
-	emptyHostNeedsAll := g.step.All && g.host.Fresh
+	emptyHostNeedsAll := g.step.NeedsAll && g.host.Fresh
 
 	return raftstore.FirstStart{
 		Mesh:       g.mesh,
@@ -73,7 +73,7 @@ func (g *gate) newFirstStart(ctx context.Context) raftstore.FirstStart {
 }
 
 // withDecidingMembers returns a copy of s that has only this member and those whose agreement counts.
-func (g *gate) withDecidingMembers(s raftstore.FirstStart) raftstore.FirstStart {
+func (g *peerGate) withDecidingMembers(s raftstore.FirstStart) raftstore.FirstStart {
 	self := g.host.ID.MemberID
 	isLearner := func(id uint64) bool { return slices.Contains(g.host.ID.Learners, id) }
 
@@ -95,11 +95,11 @@ func (g *gate) withDecidingMembers(s raftstore.FirstStart) raftstore.FirstStart 
 
 // prepareDirectory makes the first write to the data directory. The wait for the other members may have
 // been long, so it first checks that the decision to start still holds.
-func (g *gate) prepareDirectory(ctx context.Context) error {
+func (g *peerGate) prepareDirectory(ctx context.Context) error {
 	if err := g.awaitMatchingPeers(ctx); err != nil {
 		return err
 	}
-	if g.step.Action == start.Found {
+	if g.step.Action == start.Form {
 		if err := g.candidate.Confirm(ctx); err != nil {
 			return err
 		}

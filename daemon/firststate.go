@@ -14,11 +14,11 @@ func (a *attempt) prepareFirstState() (err error) {
 	if !a.host.HasFirstState() || !a.host.Fresh || a.host.Config.InitialClusterState == ClusterStateExisting {
 		return nil
 	}
-	a.first, err = a.host.ReadFirstState()
+	a.firstState, err = a.host.ReadFirstState()
 	if err != nil {
 		return err
 	}
-	for _, rule := range a.first.Want.LoginRules {
+	for _, rule := range a.firstState.Want.LoginRules {
 		for _, warning := range rule.Warnings() {
 			a.log.Warn().Str("warning", warning).Msg("a login rule of --first-state may not match as intended")
 		}
@@ -29,10 +29,10 @@ func (a *attempt) prepareFirstState() (err error) {
 // checkFirstLogin refuses a first state in which root needs a client certificate, if the port accepts none,
 // and one with login rules that no member could serve.
 func (a *attempt) checkFirstLogin() error {
-	if a.first.Want != nil && len(a.first.Want.LoginRules) > 0 && a.security.renewer == nil {
+	if a.firstState.Want != nil && len(a.firstState.Want.LoginRules) > 0 && a.security.renewer == nil {
 		return fmt.Errorf("--first-state %q: login-rules require the built-in CA (--cluster-secret-file)", a.host.Config.FirstState)
 	}
-	if a.first.Want == nil || a.security.certificateUser() != nil || !a.first.Want.NeedsCertificates() {
+	if a.firstState.Want == nil || a.security.certificateUser() != nil || !a.firstState.Want.NeedsCertificates() {
 		return nil
 	}
 	return fmt.Errorf("--first-state %q: %w", a.host.Config.FirstState, wanted.ErrRootCertificate)
@@ -43,14 +43,14 @@ func (a *attempt) checkFirstLogin() error {
 func (a *attempt) resolveFirstState(formed bool) (err error) {
 	digest := datadir.FirstStateDigest(a.host.ID.Instance)
 	if digest == "" || formed {
-		a.first = host.FirstState{}
+		a.firstState = host.FirstState{}
 		if a.host.Config.FirstState != "" {
 			a.log.Info().Str("first-state", a.host.Config.FirstState).
 				Msg("ignoring --first-state: the cluster is already initialized; use conclave apply to apply the file")
 		}
 		return nil
 	}
-	if a.first.Want != nil {
+	if a.firstState.Want != nil {
 		return nil
 	}
 
@@ -58,12 +58,12 @@ func (a *attempt) resolveFirstState(formed bool) (err error) {
 	if !a.host.HasFirstState() {
 		return fmt.Errorf("--data-dir %q was initialized with --first-state or ETCD_ROOT_PASSWORD, and its cluster has not formed yet: pass the same file again, or set the variable", a.host.Dir.Path)
 	}
-	if a.first, err = a.host.ReadFirstState(); err != nil {
+	if a.firstState, err = a.host.ReadFirstState(); err != nil {
 		return err
 	}
-	if a.first.Digest != digest {
+	if a.firstState.Digest != digest {
 		return fmt.Errorf("--first-state %q differs from the file that --data-dir %q was initialized with (sha256 %s..., expected %s...), and the cluster has not formed yet: pass the same file again",
-			a.host.Config.FirstState, a.host.Dir.Path, a.first.Digest, digest)
+			a.host.Config.FirstState, a.host.Dir.Path, a.firstState.Digest, digest)
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 func TestFirstState_loginRulesRequireCA(t *testing.T) {
 	a := &attempt{host: new(host.Host)}
 	a.security = &security{attempt: a}
-	a.first.Want = &wanted.State{LoginRules: []*conclavepb.LoginRule{{Name: "app"}}}
+	a.firstState.Want = &wanted.State{LoginRules: []*conclavepb.LoginRule{{Name: "app"}}}
 	if err := a.checkFirstLogin(); err == nil || !strings.Contains(err.Error(), "require the built-in CA") {
 		t.Errorf("got %v", err)
 	}

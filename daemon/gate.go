@@ -15,9 +15,9 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// A gate decides which peers may open a session, and waits until a majority has recorded this member's first
+// A peerGate decides which peers may open a session, and waits until a majority has recorded this member's first
 // start.
-type gate struct {
+type peerGate struct {
 	*attempt
 	claims *raftstore.Claims
 	// founding is set while a member with a restored or converted database waits for the other initial
@@ -27,22 +27,22 @@ type gate struct {
 }
 
 // rejectCopy returns an error for a process that the cluster has rejected as a copy.
-func (g *gate) rejectCopy(h mesh.Hello) error {
+func (g *peerGate) rejectCopy(h mesh.Hello) error {
 	if _, rejected := copies.Find(g.rejections(), h.From, h.Starts); rejected {
 		return fmt.Errorf("two processes run under one member id: the cluster has rejected this one as a copy of member %x", h.From)
 	}
 	return nil
 }
 
-// sawCopy is called with the second process under a member's ID.
-func (g *gate) sawCopy(h mesh.Hello) {
+// onDuplicate is called with the second process under a member's ID.
+func (g *peerGate) onDuplicate(h mesh.Hello) {
 	if m := g.running.Load(); m != nil {
 		m.SawCopy(h.From, h.Starts)
 	}
 }
 
 // rejections returns the copies that the cluster rejects.
-func (g *gate) rejections() []copies.Rejection {
+func (g *peerGate) rejections() []copies.Rejection {
 	if m := g.running.Load(); m != nil {
 		return m.View().Members.Copies()
 	}
@@ -51,7 +51,7 @@ func (g *gate) rejections() []copies.Rejection {
 
 // authorizePeer returns an error if a peer may not open a session. The peer must use the data directory with
 // which its member ID first started. If both are initial members, they must have the same initial state.
-func (g *gate) authorizePeer(h mesh.Hello) error {
+func (g *peerGate) authorizePeer(h mesh.Hello) error {
 	if err := g.restorer.checkRestorePeer(h); err != nil {
 		return err
 	}
@@ -98,13 +98,13 @@ func (g *gate) authorizePeer(h mesh.Hello) error {
 }
 
 // formed reports whether the cluster of this member has ever served.
-func (g *gate) formed() bool {
-	m := g.table.Load()
+func (g *peerGate) formed() bool {
+	m := g.openedMachine.Load()
 	return m != nil && m.View().ClusterVersion != ""
 }
 
 // rejoinAdvice tells a host with an empty data directory how to get into an existing cluster.
-func (g *gate) rejoinAdvice() string {
+func (g *peerGate) rejoinAdvice() string {
 	return fmt.Sprintf("to join that cluster, run \"conclave member readmit %s\" there (or \"conclave member add\" if it does not list this host), "+
 		"and start this host with --initial-cluster-state %s and the --initial-cluster that the command prints. "+
 		"If that cluster has permanently lost its quorum, first run \"conclave recover\" on a member that has its data", g.host.ID.Name, ClusterStateExisting)
@@ -116,8 +116,8 @@ func (g *gate) rejoinAdvice() string {
 // After the first start, it refuses members of the cluster that this one was restored from. The mesh cannot
 // recognize them until the restored cluster has its own ID, and with their longer logs they would win
 // elections.
-func (g *gate) checkIncarnation(h mesh.Hello) error {
-	founding := !g.host.ID.Joining && !g.ranBefore && g.table.Load() == nil
+func (g *peerGate) checkIncarnation(h mesh.Hello) error {
+	founding := !g.host.ID.Joining && !g.ranBefore && g.openedMachine.Load() == nil
 	switch {
 	case h.Incarnation == "":
 		return nil
@@ -141,7 +141,7 @@ func (g *gate) checkIncarnation(h mesh.Hello) error {
 
 // firstStateDiffers reports whether another initial member has a different --first-state file. It applies only
 // if neither member began with a restored or converted database.
-func (g *gate) firstStateDiffers(h mesh.Hello) bool {
+func (g *peerGate) firstStateDiffers(h mesh.Hello) bool {
 	fresh := func(instance string) bool {
 		return datadir.FirstStateDigest(instance) != "" || (datadir.Origin(instance) == "" && !strings.HasSuffix(instance, datadir.JoinMark))
 	}
@@ -149,7 +149,7 @@ func (g *gate) firstStateDiffers(h mesh.Hello) bool {
 	return bothFresh && datadir.FirstStateDigest(g.host.ID.Instance) != datadir.FirstStateDigest(h.Instance)
 }
 
-func (g *gate) firstStateError(h mesh.Hello) error {
+func (g *peerGate) firstStateError(h mesh.Hello) error {
 	describe := func(id uint64, instance string) string {
 		if digest := datadir.FirstStateDigest(instance); digest != "" {
 			return fmt.Sprintf("%s with sha256 %s...", g.memberLabel(id), digest)
@@ -162,7 +162,7 @@ func (g *gate) firstStateError(h mesh.Hello) error {
 
 // explainRefusal explains a refusal by a peer that may not know --first-state. It also says
 // what to do if the others belong to another cluster.
-func (g *gate) explainRefusal(err error) error {
+func (g *peerGate) explainRefusal(err error) error {
 	var refused *mesh.RefusedError
 	switch {
 	case errors.As(err, &refused) && refused.ByPeer && g.firstStateDiffers(refused.Peer):

@@ -48,7 +48,7 @@ func (sec *security) newJoins() *pki.Joins {
 		},
 		Record:  sec.recordJoin,
 		Login:   sec.logins.Login,
-		Crowded: listener.Crowded,
+		Crowded: listener.Congested,
 	})
 }
 
@@ -84,8 +84,8 @@ func (sec *security) clientGuests() *api.Guests {
 	}
 }
 
-// answerJoins registers the handler for guests' requests that other members forward to this one.
-func (sec *security) answerJoins() {
+// registerJoinHandler registers the handler for guests' requests that other members forward to this one.
+func (sec *security) registerJoinHandler() {
 	if joins := sec.joins; joins != nil {
 		sec.mesh.Handle(kindJoin, func(ctx context.Context, _ uint64, request []byte) ([]byte, error) {
 			return joins.Answer(ctx, request)

@@ -19,13 +19,13 @@ import (
 const quorumCheckTimeout = host.MinReportTimeout * 3 / 4
 
 // errHealed ends the attempt that has set a rolled-back member aside.
-var errHealed = fmt.Errorf("the rolled-back data was set aside; %w", errAgain)
+var errHealed = fmt.Errorf("the rolled-back data was set aside; %w", errRestart)
 
-// A healing describes a rolled-back member that was set aside.
-type healing struct {
-	at     time.Time
-	member uint64
-	aside  string
+// A healEvent describes a rolled-back member that was set aside.
+type healEvent struct {
+	at        time.Time
+	member    uint64
+	asidePath string
 }
 
 // heal asks the other hosts until start.Decide sets the rolled-back member aside or refuses it. Either ends the attempt.
@@ -69,17 +69,17 @@ func (a *attempt) setRollbackAside(record start.Record, leader start.Peer) error
 	}
 	line.Msg("the data directory was rolled back, and the leader has all its writes; set it aside to join under a new ID")
 
-	a.process.healings.Add(1)
-	a.process.unaudited.Store(&healing{at: time.Now(), member: old, aside: aside.Data})
+	a.process.healCount.Add(1)
+	a.process.unauditedHeal.Store(&healEvent{at: time.Now(), member: old, asidePath: aside.Data})
 	return errHealed
 }
 
 // auditHealing records an earlier attempt's healing. Only a member has an audit log, so it waits until the host has joined.
 func (a *attempt) auditHealing() {
-	if h := a.process.unaudited.Swap(nil); h != nil {
+	if h := a.process.unauditedHeal.Swap(nil); h != nil {
 		a.auditAutomatic(h.at, "/conclave.Member/Autopilot", []audit.Fact{
 			{Name: "action", Value: "reset"}, {Name: "id", Value: hex(h.member)}, {Name: "name", Value: a.host.ID.Name},
-			{Name: "reason", Value: "its data was rolled back, and is now in " + h.aside},
+			{Name: "reason", Value: "its data was rolled back, and is now in " + h.asidePath},
 		})
 	}
 }
@@ -88,7 +88,7 @@ func (d *Daemon) healingMetric() prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "conclave_autopilot_resets_total",
 		Help: "Number of rolled-back data directories that this process has set aside to join under a new ID.",
-	}, func() float64 { return float64(d.healings.Load()) })
+	}, func() float64 { return float64(d.healCount.Load()) })
 }
 
 // leaderView answers a host whose member was rolled back. It returns nil for other requests, and on a follower.

@@ -14,12 +14,12 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// addressRetry is the pause after a failed write of the address cache.
-const addressRetry = 10 * time.Second
+// addressRetryInterval is the pause after a failed write of the address cache.
+const addressRetryInterval = 10 * time.Second
 
-// rememberAddresses opens the address cache, and returns mesh.Config.Remembered. Its writer stops before the data
+// openAddressCache opens the address cache, and returns mesh.Config.Remembered. Its writer stops before the data
 // directory is unlocked.
-func (a *attempt) rememberAddresses() func(uint64) netip.Addr {
+func (a *attempt) openAddressCache() func(uint64) netip.Addr {
 	owner := addrcache.Owner{Cluster: a.host.ID.ClusterID, Instance: a.host.ID.Instance}
 	cache := addrcache.Open(a.host.Dir.AddressesPath(), owner)
 
@@ -57,7 +57,7 @@ func (a *attempt) saveAddresses(ctx context.Context, cache *addrcache.Cache) {
 		var retry <-chan time.Time
 		if failing {
 			linksChanged, membersChanged = nil, nil
-			retry = time.After(addressRetry)
+			retry = time.After(addressRetryInterval)
 		}
 		select {
 		case <-linksChanged:
@@ -111,14 +111,14 @@ func (a *attempt) hintNotices(dns *notice.DNS) (all []*notice.Notice) {
 	for _, p := range a.mesh.Peers() {
 		name, _, err := net.SplitHostPort(p.Hint.Named)
 		if err == nil && !dns.Fails(name) {
-			all = append(all, notice.Hinted(p.Hint.Named, p.Hint.Addr, dns.Unexplained(name, p.Hint.Since)))
+			all = append(all, notice.Hinted(p.Hint.Named, p.Hint.Addr, dns.HintAge(name, p.Hint.Since)))
 		}
 	}
 	return all
 }
 
-// followLink sends a client's requests for a peer to the address of the open connection, so that they need no DNS.
-func (a *attempt) followLink(client *host.Client, p mesh.PeerStatus) {
+// pinPeerAddress sends a client's requests for a peer to the address of the open connection, so that they need no DNS.
+func (a *attempt) pinPeerAddress(client *host.Client, p mesh.PeerStatus) {
 	if p.Hint.Addr != "" {
 		client.Reroute(p.Hint.Named, p.Hint.Addr)
 		return

@@ -45,7 +45,7 @@ func (r *newerPeers) add(id uint64, b datadir.InitialState) (first bool) {
 
 // awaitMatchingPeers waits until no running initial member has a different initial state than this one. If one
 // has a newer state, yieldToNewerPeer ends this start first.
-func (g *gate) awaitMatchingPeers(ctx context.Context) error {
+func (g *peerGate) awaitMatchingPeers(ctx context.Context) error {
 	if g.host.ID.Added() || g.host.ID.Started {
 		return nil
 	}
@@ -90,29 +90,29 @@ func (r stateConflict) Is(target error) bool { return target == mesh.ErrNotMembe
 
 // compareEtcdStates refuses an initial member that started with another state than this one, if either state
 // was etcd's. The member with the older state stops and says what to do; the newest one waits.
-func (g *gate) compareEtcdStates(h mesh.Hello) error {
+func (g *peerGate) compareEtcdStates(h mesh.Hello) error {
 	ours := datadir.InitialStateOf(g.host.ID.Instance)
 	theirs := datadir.InitialStateOf(h.Instance)
 	text := fmt.Sprintf("%s started with %s, and %s with %s", g.memberLabel(h.From), theirs, g.memberLabel(g.host.ID.MemberID), ours)
 	conflict := takeover.Conflict{
 		Self: g.memberLabel(g.host.ID.MemberID), Peer: g.memberLabel(h.From), Order: ours.Compare(theirs),
-		Formed: g.ranBefore || g.table.Load() != nil, Leaderless: g.leader() == 0,
+		Formed: g.ranBefore || g.openedMachine.Load() != nil, Leaderless: g.leader() == 0,
 	}
 	switch advice, yield := conflict.Resolve(); {
 	case advice != "":
 		return fmt.Errorf("%s, %s", text, advice)
 	case yield && g.newerPeers.add(h.From, theirs):
-		g.work.Go(g.yieldToNewerPeer)
+		g.wg.Go(g.yieldToNewerPeer)
 	}
 	return stateConflict{text}
 }
 
 // yieldToNewerPeer ends the start of a member whose state is not the newest.
-func (g *gate) yieldToNewerPeer() {
+func (g *peerGate) yieldToNewerPeer() {
 	if !wait.For(g.ctx, newerPeerGrace) {
 		return
 	}
-	if g.table.Load() != nil {
+	if g.openedMachine.Load() != nil {
 		return // the cluster has formed already
 	}
 
@@ -130,7 +130,7 @@ func (g *gate) yieldToNewerPeer() {
 
 // discardIfOlder removes the files of a first start that yields to a newer state. Its error
 // tells the operator to start again with the same directory.
-func (g *gate) discardIfOlder(ctx context.Context) {
+func (g *peerGate) discardIfOlder(ctx context.Context) {
 	if g.host.Fresh && errors.Is(context.Cause(ctx), errOlderState) {
 		g.host.Dir.Discard()
 	}

@@ -12,7 +12,7 @@ import (
 // A new initial member that stops because a peer has a newer state discards its identity, so that it
 // can start again with the same directory. It keeps the identity if it stops for another reason, or
 // if an earlier start saved it.
-func TestDaemon_givesWayWithAnEmptyDirectory(t *testing.T) {
+func TestDaemon_yieldsWithEmptyDirectory(t *testing.T) {
 	for name, c := range map[string]struct {
 		cause error
 		fresh bool
@@ -34,7 +34,7 @@ func TestDaemon_givesWayWithAnEmptyDirectory(t *testing.T) {
 
 			ctx, cancel := context.WithCancelCause(t.Context())
 			cancel(c.cause)
-			d := &gate{attempt: &attempt{host: &host.Host{Dir: dir, Fresh: c.fresh}}}
+			d := &peerGate{attempt: &attempt{host: &host.Host{Dir: dir, Fresh: c.fresh}}}
 			d.discardIfOlder(ctx)
 
 			if _, found, err := dir.Load(); found == c.gone || err != nil {

@@ -13,7 +13,7 @@ import (
 const removalGrace = time.Second
 
 // isLeaving is api.Options.Leaving.
-func (a *attempt) isLeaving() bool { return a.stopping.Load() || wait.Passed(a.node.Gone()) }
+func (a *attempt) isLeaving() bool { return a.stopping.Load() || wait.IsClosed(a.node.Gone()) }
 
 // watchRemoval waits until Raft finds that this member was removed.
 func (w *watcher) watchRemoval() {
@@ -33,7 +33,7 @@ func (w *watcher) leave() {
 		return
 	}
 
-	if !w.host.Evidence().Settings.Rejoins {
+	if !w.host.Evidence().Settings.CanRejoin {
 		w.log.Warn().Str("error", start.RemovedText).Msg("server error")
 		w.log.Warn().Str("data-dir", w.host.Dir.Path).Msg("the data-dir used by this member must be removed.")
 	}

@@ -30,7 +30,7 @@ func (a *attempt) bind(ctx context.Context) (err error) {
 		Listen:        a.listener(ctx),
 	}
 	clients, err := api.Listen(ports)
-	if err != nil && !a.host.Founds() {
+	if err != nil && !a.host.FormsCluster() {
 		clients, err = api.Listen(a.withoutUnavailable(ports))
 	}
 	if err != nil {
@@ -61,7 +61,7 @@ func (a *attempt) withoutUnavailable(ports api.ListenConfig) api.ListenConfig {
 
 			opened, err := api.Listen(trial)
 			if err != nil {
-				return refusedBySystem(err) && a.doWithoutPort(err) == nil
+				return refusedBySystem(err) && a.tolerateBindError(err) == nil
 			}
 			_ = opened.Close() // nothing was accepted
 			return false
@@ -73,12 +73,12 @@ func (a *attempt) withoutUnavailable(ports api.ListenConfig) api.ListenConfig {
 // refusedBySystem distinguishes an unavailable port from an invalid address.
 func refusedBySystem(err error) bool { return errors.As(err, new(syscall.Errno)) }
 
-// doWithoutPort handles the failure to open the port of a side feature. It only stops a founding member.
-func (a *attempt) doWithoutPort(err error) error {
-	if a.host.Founds() {
+// tolerateBindError handles the failure to open the port of a side feature. It only stops a founding member.
+func (a *attempt) tolerateBindError(err error) error {
+	if a.host.FormsCluster() {
 		return err
 	}
-	a.post(health.PortClosed.New(health.Args{"error": err}).Notice())
+	a.addNotice(health.PortClosed.New(health.Args{"error": err}).Notice())
 	return nil
 }
 

@@ -10,12 +10,12 @@ import (
 	"github.com/conclave-kv/conclave/raftstore"
 )
 
-// introduce makes the initial members known to MemberName, and logs this member's URLs unless its
+// recordInitialMembers makes the initial members known to MemberName, and logs this member's URLs unless its
 // flags have already specified them.
-func (a *attempt) introduce(context.Context) error {
+func (a *attempt) recordInitialMembers(context.Context) error {
 	id := a.host.ID
 	a.process.initial.Store(&datadir.Identity{Members: slices.Clone(id.Members)})
-	if flags := a.host.Given; len(flags.AdvertiseClientURLs) == 0 || len(flags.AdvertisePeerURLs) == 0 {
+	if flags := a.host.UserConfig; len(flags.AdvertiseClientURLs) == 0 || len(flags.AdvertisePeerURLs) == 0 {
 		a.log.Info().Strs("client-urls", id.ClientURLs).Strs("peer-urls", id.PeerURLs).Msg("advertising URLs")
 	}
 	return nil
@@ -47,7 +47,7 @@ func (a *attempt) logLeaders() {
 
 // publishedName returns the name that a member has published, or "" if there is none or the database is not open.
 func (a *attempt) publishedName(id uint64) string {
-	if m := a.table.Load(); m != nil {
+	if m := a.openedMachine.Load(); m != nil {
 		e, _ := m.View().Members.Get(id)
 		return e.Name
 	}

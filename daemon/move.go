@@ -25,26 +25,26 @@ import (
 // moveRetryInterval is the delay before a failed change of this member's own peer URLs is tried again.
 const moveRetryInterval = time.Second
 
-// A mover publishes this member's changed peer URLs, and supplies alternative URLs for dialing the other
+// A peerURLUpdater publishes this member's changed peer URLs, and supplies alternative URLs for dialing the other
 // members.
-type mover struct {
-	host   *host.Host
-	log    zerolog.Logger
-	table  func() *fsm.Machine // returns nil until the database is open
-	nameOf func(id uint64) string
+type peerURLUpdater struct {
+	host    *host.Host
+	log     zerolog.Logger
+	machine func() *fsm.Machine // returns nil until the database is open
+	nameOf  func(id uint64) string
 	// Only run and its callees use these two.
 	member *member.Member
 	mesh   *raftstore.Mesh
 
-	// givenPeers are the URLs in --initial-cluster at a restart, by name.
-	givenPeers map[string][]string
+	// configuredPeers are the URLs in --initial-cluster at a restart, by name.
+	configuredPeers map[string][]string
 	// rediscovered has the URLs at which the watcher has found members.
 	rediscovered atomic.Pointer[map[uint64]string]
 	plainPeers   atomic.Bool // see mayDialPlain
 }
 
 // run completes a change of this member's peer URLs or their scheme. After an error, the member must stop.
-func (mv *mover) run(ctx context.Context, m *member.Member, peers *raftstore.Mesh) error {
+func (mv *peerURLUpdater) run(ctx context.Context, m *member.Member, peers *raftstore.Mesh) error {
 	mv.member = m
 	mv.mesh = peers
 	if err := mv.announceMove(ctx); err != nil {
@@ -54,14 +54,14 @@ func (mv *mover) run(ctx context.Context, m *member.Member, peers *raftstore.Mes
 	return nil
 }
 
-// vacateTimeouts is how long a member waits for another one to leave its new URLs, in election timeouts.
-const vacateTimeouts = 30
+// urlReleaseTimeouts is how long a member waits for another one to leave its new URLs, in election timeouts.
+const urlReleaseTimeouts = 30
 
 // announceMove publishes this member's peer URLs if they differ from those of its last start, and retries
 // until the change is committed. So a change by "conclave member update" stays in effect until the flag
 // changes. This member's table does not show whether the cluster has the URLs: it may be out of date, and
 // a change that the last process proposed may still be committed.
-func (mv *mover) announceMove(ctx context.Context) error {
+func (mv *peerURLUpdater) announceMove(ctx context.Context) error {
 	oldURLs := mv.host.Recorded().PeerURLs
 	if slices.Equal(mv.host.ID.PeerURLs, oldURLs) && !mv.host.Recorded().Moving {
 		return nil
@@ -70,8 +70,8 @@ func (mv *mover) announceMove(ctx context.Context) error {
 		Msg("this member's peer URLs have changed; updating the cluster membership")
 
 	// Members that exchange their addresses each wait for another one to free its own.
-	deadline := time.Now().Add(vacateTimeouts * mv.host.Config.ElectionTimeout)
-	mayBeReleased := func() bool { return mv.host.FoundByAddress() || time.Now().Before(deadline) || !mv.holderRuns() }
+	deadline := time.Now().Add(urlReleaseTimeouts * mv.host.Config.ElectionTimeout)
+	mayBeReleased := func() bool { return mv.host.FoundByAddress() || time.Now().Before(deadline) || !mv.urlOwnerConnected() }
 	for first := true; ; first = false {
 		err := mv.commitMove(ctx)
 		if first && errors.Is(err, member.ErrPeerURLExists) {
@@ -85,7 +85,7 @@ func (mv *mover) announceMove(ctx context.Context) error {
 			return nil
 		case errors.Is(err, member.ErrPeerURLExists) && mayBeReleased():
 			// Another member holds the new URLs, but may still move. Release the old ones, and retry.
-			if err = mv.vacate(ctx); err == nil && wait.For(ctx, moveRetryInterval) {
+			if err = mv.releaseURLs(ctx); err == nil && wait.For(ctx, moveRetryInterval) {
 				continue
 			}
 		case errors.Is(err, member.ErrPeerURLExists):
@@ -100,8 +100,8 @@ func (mv *mover) announceMove(ctx context.Context) error {
 	}
 }
 
-// holderRuns reports whether this member is connected to another one that is listed with its peer URLs.
-func (mv *mover) holderRuns() bool {
+// urlOwnerConnected reports whether this member is connected to another one that is listed with its peer URLs.
+func (mv *peerURLUpdater) urlOwnerConnected() bool {
 	return slices.ContainsFunc(mv.member.View().Members.All(), func(m fsm.Member) bool {
 		holds := slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(mv.host.ID.PeerURLs, u) })
 		return holds && connected(linkTo(mv.mesh.Peers(), m.ID))
@@ -109,13 +109,13 @@ func (mv *mover) holderRuns() bool {
 }
 
 // relocate changes this member's peer URLs in the cluster.
-func (mv *mover) relocate(ctx context.Context, urls []string) error {
+func (mv *peerURLUpdater) relocate(ctx context.Context, urls []string) error {
 	ctx, cancel := context.WithTimeout(ctx, mv.host.Config.RequestTimeout())
 	defer cancel()
 	return mv.member.Relocate(ctx, urls)
 }
 
-func (mv *mover) commitMove(ctx context.Context) error {
+func (mv *peerURLUpdater) commitMove(ctx context.Context) error {
 	if !mv.host.Recorded().Moving {
 		if err := mv.host.Record(func(id *datadir.Identity) { id.Moving = true }); err != nil {
 			return err
@@ -139,14 +139,14 @@ func (mv *mover) commitMove(ctx context.Context) error {
 	})
 }
 
-// moreAddresses adds the URL at which discovery has found a member, and those that --initial-cluster
+// withFallbackURLs adds the URL at which discovery has found a member, and those that --initial-cluster
 // gives for its name at a restart. So members find each other even if all their hosts have moved.
-func (mv *mover) moreAddresses(id uint64, urls []string) []string {
+func (mv *peerURLUpdater) withFallbackURLs(id uint64, urls []string) []string {
 	out := mv.withTLS(urls)
 	if found := mv.rediscovered.Load(); found != nil && (*found)[id] != "" && !slices.Contains(out, (*found)[id]) {
 		out = slices.Insert(out, 0, (*found)[id])
 	}
-	for _, u := range mv.givenPeers[mv.nameOf(id)] {
+	for _, u := range mv.configuredPeers[mv.nameOf(id)] {
 		if !slices.Contains(out, u) {
 			out = append(out, u)
 		}
@@ -154,28 +154,28 @@ func (mv *mover) moreAddresses(id uint64, urls []string) []string {
 	return mv.host.CurrentURLs(out)
 }
 
-// readGivenPeers stores the addresses in --initial-cluster by member name. At a restart they
+// loadConfiguredPeers stores the addresses in --initial-cluster by member name. At a restart they
 // are only additional, so an invalid list is ignored.
-func (mv *mover) readGivenPeers() {
-	if mv.host.Given.InitialCluster == "" {
+func (mv *peerURLUpdater) loadConfiguredPeers() {
+	if mv.host.UserConfig.InitialCluster == "" {
 		return
 	}
-	peers, err := bootstrap.ParseRunningCluster(mv.host.Given.InitialCluster)
+	peers, err := bootstrap.ParseRunningCluster(mv.host.UserConfig.InitialCluster)
 	if err != nil {
 		mv.log.Warn().Err(err).Msg("ignoring invalid --initial-cluster")
 		return
 	}
-	mv.givenPeers = make(map[string][]string)
+	mv.configuredPeers = make(map[string][]string)
 	for _, p := range peers {
 		if p.Name != "" {
-			mv.givenPeers[p.Name] = p.PeerURLs
+			mv.configuredPeers[p.Name] = p.PeerURLs
 		}
 	}
 }
 
-// vacate gives this member a placeholder peer URL, while its new address still belongs to another member. That
+// releaseURLs gives this member a placeholder peer URL, while its new address still belongs to another member. That
 // frees the old address, which the other member may be waiting for.
-func (mv *mover) vacate(ctx context.Context) error {
+func (mv *peerURLUpdater) releaseURLs(ctx context.Context) error {
 	scheme, _, _ := strings.Cut(mv.host.ID.PeerURLs[0], ":")
 	urls := []string{scheme + "://" + hex(mv.host.ID.MemberID) + ".invalid:2380"}
 	if self, _ := mv.member.View().Members.Get(mv.host.ID.MemberID); slices.Equal(self.PeerURLs, urls) {
@@ -185,7 +185,7 @@ func (mv *mover) vacate(ctx context.Context) error {
 }
 
 // redial makes the mesh dial members at the URLs at which they have answered.
-func (mv *mover) redial(links *raftstore.Mesh, peers []start.Peer) {
+func (mv *peerURLUpdater) redial(links *raftstore.Mesh, peers []start.Peer) {
 	found := map[uint64]string{}
 	for _, p := range peers {
 		found[p.Member] = p.URL

@@ -17,8 +17,8 @@ import (
 // member table are https, the migration is final: no member dials in plaintext again, even if a member is
 // given an http URL.
 
-// leavePlaintext records that this member has changed from http to https since its last start.
-func (mv *mover) leavePlaintext() {
+// beginTLSMigration records that this member has changed from http to https since its last start.
+func (mv *peerURLUpdater) beginTLSMigration() {
 	_, listensWithTLS := config.FirstSecure(mv.host.Config.ListenPeerURLs)
 	if !config.AllSecure(mv.host.Recorded().PeerURLs) && (listensWithTLS || config.AllSecure(mv.host.ID.PeerURLs)) {
 		mv.host.ID.LeavesPlaintext = true
@@ -29,8 +29,8 @@ func (mv *mover) leavePlaintext() {
 
 // mayDialPlain reports whether this member may dial another one without TLS: if it has no TLS
 // itself, or during the change if the other one has not changed yet.
-func (mv *mover) mayDialPlain(id uint64) bool {
-	table := mv.table()
+func (mv *peerURLUpdater) mayDialPlain(id uint64) bool {
+	table := mv.machine()
 	if table == nil { // it is not known yet which members have changed
 		return !config.AllSecure(mv.host.ID.PeerURLs) && !mv.plainPeers.Load()
 	}
@@ -46,7 +46,7 @@ func (mv *mover) mayDialPlain(id uint64) bool {
 
 // withTLS adds the https forms of a peer's http URLs during the change: the peer may have
 // changed without being able to announce it.
-func (mv *mover) withTLS(urls []string) []string {
+func (mv *peerURLUpdater) withTLS(urls []string) []string {
 	out := slices.Clone(urls)
 	if mv.plainPeers.Load() {
 		for _, u := range urls {
@@ -59,7 +59,7 @@ func (mv *mover) withTLS(urls []string) []string {
 }
 
 // finishTLSMigration ends the change once every member has https URLs.
-func (mv *mover) finishTLSMigration(ctx context.Context) {
+func (mv *peerURLUpdater) finishTLSMigration(ctx context.Context) {
 	if self, ok := mv.member.View().Members.Get(mv.host.ID.MemberID); ok && mv.plainPeers.Load() && !config.AllSecure(self.PeerURLs) {
 		mv.log.Warn().Strs("peer-urls", self.PeerURLs).
 			Msg("this member accepts only TLS from its peers, but advertises a plaintext peer URL: restart it with the https URL in --initial-advertise-peer-urls")
@@ -84,7 +84,7 @@ func (mv *mover) finishTLSMigration(ctx context.Context) {
 
 // publishTLS changes this member's URLs in the member table to https, after an adoption of the built-in CA. Its port
 // and its peers use TLS already. It keeps the addresses, which "conclave member update" may have set.
-func (mv *mover) publishTLS(ctx context.Context) {
+func (mv *peerURLUpdater) publishTLS(ctx context.Context) {
 	retry := wait.Backoff{Min: moveRetryInterval / 10, Max: moveRetryInterval}
 	for ctx.Err() == nil {
 		self, _ := mv.member.View().Members.Get(mv.host.ID.MemberID)

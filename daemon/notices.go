@@ -9,9 +9,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/notice"
 )
 
-// post adds a notice to this member's reports, and logs it once. Only a fault is a warning.
-func (a *attempt) post(n *notice.Notice) {
-	if !a.board.Post(n) {
+// addNotice adds a notice to this member's reports, and logs it once. Only a fault is a warning.
+func (a *attempt) addNotice(n *notice.Notice) {
+	if !a.notices.Add(n) {
 		return
 	}
 	line := a.log.Info
@@ -24,7 +24,7 @@ func (a *attempt) post(n *notice.Notice) {
 // watchNotices starts the checks for notices, and returns member.Config.Notices.
 func (a *attempt) watchNotices() func() []*notice.Notice {
 	for _, n := range notice.Settings(a.host.Config) {
-		a.post(n)
+		a.addNotice(n)
 	}
 
 	names := a.watchNames()
@@ -34,7 +34,7 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 	a.background(secret.Run)
 
 	return func() []*notice.Notice {
-		all := append(dns.Notices(), a.board.All()...)
+		all := append(dns.Notices(), a.notices.All()...)
 		if !a.isReady() { // the membership and the certificate may be out of date
 			return all
 		}

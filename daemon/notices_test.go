@@ -18,10 +18,10 @@ func TestNotices_portCannotBeOpened(t *testing.T) {
 	a := &attempt{ctx: t.Context(), host: &host.Host{}, log: zerolog.Nop()}
 	a.host.ID.Joining = true
 	sec := &security{attempt: a}
-	testkit.Must(t, a.doWithoutPort(tryListen(t.Context(), address)))
+	testkit.Must(t, a.tolerateBindError(tryListen(t.Context(), address)))
 	testkit.Must(t, sec.checkChallengePort(address))
 
-	found := testhealth.Of(a.board.All()...)
+	found := testhealth.Of(a.notices.All()...)
 	testhealth.Provoked(t, "port", found...)
 	testhealth.Provoked(t, "acme", found...)
 }

@@ -17,13 +17,13 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// overviewAge is how long a response is reused: however many browsers are open, the members are
+// overviewCacheTTL is how long a response is reused: however many browsers are open, the members are
 // asked no more often than that.
-const overviewAge = 500 * time.Millisecond
+const overviewCacheTTL = 500 * time.Millisecond
 
-// reuse returns a function that caches the result of query for overviewAge. Concurrent callers share one
+// withCache returns a function that caches the result of query for overviewCacheTTL. Concurrent callers share one
 // query.
-func reuse[T any](query func(context.Context) *T) func(context.Context) *T {
+func withCache[T any](query func(context.Context) *T) func(context.Context) *T {
 	var (
 		mu       sync.Mutex // held while the members are queried
 		cached   *T
@@ -32,7 +32,7 @@ func reuse[T any](query func(context.Context) *T) func(context.Context) *T {
 	return func(ctx context.Context) *T {
 		mu.Lock()
 		defer mu.Unlock()
-		if cached == nil || time.Since(cachedAt) >= overviewAge {
+		if cached == nil || time.Since(cachedAt) >= overviewCacheTTL {
 			cached, cachedAt = query(context.WithoutCancel(ctx)), time.Now() // other callers use the response, too
 		}
 		return cached
@@ -47,7 +47,7 @@ func queryMembers[T any](ctx context.Context, rep *reporter, entries []fsm.Membe
 	defer client.Close()
 	links := rep.mesh.Peers()
 	for _, p := range links {
-		rep.followLink(client, p)
+		rep.pinPeerAddress(client, p)
 	}
 
 	slots := make(chan struct{}, host.MaxParallelRequests)

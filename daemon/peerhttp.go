@@ -20,8 +20,8 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// openPaths are the paths that a host may request before it is a member.
-var openPaths = []string{"/members", host.RestorePath, host.StatusPath, host.TakeoverPath}
+// preJoinPaths are the paths that a host may request before it is a member.
+var preJoinPaths = []string{"/members", host.RestorePath, host.StatusPath, host.TakeoverPath}
 
 // A reporter answers questions about this member on the peer port, and asks the other members.
 type reporter struct {
@@ -32,10 +32,10 @@ type reporter struct {
 
 // peerHTTP answers HTTP on the peer port, as etcd's peers do: with the version and the list of
 // members. The port's TLS rules have checked the connection, with one exception: a host that is
-// not in the member table may use the openPaths, unless its certificate was revoked.
+// not in the member table may use the preJoinPaths, unless its certificate was revoked.
 func (rep *reporter) peerHTTP(w http.ResponseWriter, r *http.Request) {
-	if checkPeer := rep.security.refusal(); r.TLS != nil && checkPeer != nil {
-		if err := checkPeer(*r.TLS); err != nil && (!slices.Contains(openPaths, r.URL.Path) || errors.Is(err, certificate.ErrRevoked)) {
+	if checkPeer := rep.security.peerVerifier(); r.TLS != nil && checkPeer != nil {
+		if err := checkPeer(*r.TLS); err != nil && (!slices.Contains(preJoinPaths, r.URL.Path) || errors.Is(err, certificate.ErrRevoked)) {
 			http.Error(w, err.Error(), http.StatusForbidden)
 			return
 		}
@@ -74,7 +74,7 @@ func (rep *reporter) peerHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		body = rep.report(m)
 	case host.StatusPath:
-		rep.answerHost(w, r)
+		rep.handleHostStatus(w, r)
 		return
 	case host.RestorePath:
 		body = rep.restorer.restoreStatus()
@@ -116,7 +116,7 @@ func (rep *reporter) takeoverReport() takeover.Report {
 // startingMessage tells a host that wants to join why this member cannot list the members yet. It also
 // says what to do if there is no cluster to join.
 func (rep *reporter) startingMessage() string {
-	if rep.host.Fresh && rep.host.Config.InitialClusterState != ClusterStateExisting && rep.table.Load() == nil {
+	if rep.host.Fresh && rep.host.Config.InitialClusterState != ClusterStateExisting && rep.openedMachine.Load() == nil {
 		return "this member is waiting for the other initial members of a new cluster; only if there never was a cluster, start all of them with --initial-cluster-state " + ClusterStateNew
 	}
 	return "this member is starting"
@@ -130,7 +130,7 @@ func (rep *reporter) listMembers() (list []host.ListedMember) {
 		for _, e := range m.View().Members.All() {
 			list = append(list, host.ListedMember{ID: e.ID, PeerURLs: e.PeerURLs, IsLearner: e.Learner, Name: e.Name, ClientURLs: e.ClientURLs})
 		}
-		if list == nil && rep.step.Action == start.Found {
+		if list == nil && rep.step.Action == start.Form {
 			// The first leader may fail before it commits the members. A late founder must then be able to start.
 			return rep.plannedMembers()
 		}

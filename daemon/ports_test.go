@@ -33,8 +33,8 @@ func TestRun_portZero(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		got := slices.Concat(d.served().host.ID.PeerURLs, d.served().host.ID.ClientURLs)
-		if want := []string{"http://" + d.served().peers[0].Addr().String(), d.served().clients.ClientURLs()[0].String()}; !slices.Equal(got, want) {
+		got := slices.Concat(d.lastServing().host.ID.PeerURLs, d.lastServing().host.ID.ClientURLs)
+		if want := []string{"http://" + d.lastServing().peers[0].Addr().String(), d.lastServing().clients.ClientURLs()[0].String()}; !slices.Equal(got, want) {
 			t.Errorf("advertises %q, listens on %q", got, want)
 		}
 

@@ -23,10 +23,10 @@ import (
 // A repairer finds out that the member's files are damaged, and runs the repair stage in the next attempt.
 type repairer struct {
 	*attempt
-	remains *merge.Reader // reads what is intact in the state file, without opening it
-	note    rebuild.Note
-	// unseen is an index at or after which this member had never applied an entry when this attempt began; 0: unknown.
-	unseen uint64
+	salvage *merge.Reader // reads what is intact in the state file, without opening it
+	note    rebuild.HaltRecord
+	// unappliedFrom is an index at or after which this member had never applied an entry when this attempt began; 0: unknown.
+	unappliedFrom uint64
 	// opening is set once errors come from the files of a member that has started; see needsRepair.
 	opening atomic.Bool
 	stage   atomic.Pointer[rebuild.Stage]
@@ -51,7 +51,7 @@ func (rp *repairer) needsRepair(err error) bool {
 
 // handOver returns what the next attempt must know. found is nil unless cause needs a repair.
 func (rp *repairer) handOver(cause error) (found *damage, unseen uint64) {
-	if unseen = rp.unseen; unseen != 0 && rp.machine != nil {
+	if unseen = rp.unappliedFrom; unseen != 0 && rp.machine != nil {
 		unseen = max(unseen, rp.machine.Applied()+1)
 	}
 	if !rp.needsRepair(cause) {
@@ -68,8 +68,8 @@ func (rp *repairer) handOver(cause error) (found *damage, unseen uint64) {
 	return found, unseen
 }
 
-// rememberForRepair keeps in the identity what the repair stage must know even without a state file.
-func (rp *repairer) rememberForRepair(view *fsm.View) {
+// saveRepairMetadata keeps in the identity what the repair stage must know even without a state file.
+func (rp *repairer) saveRepairMetadata(view *fsm.View) {
 	recorded := rp.host.Recorded()
 	corrupt := rp.member.Damaged()
 	former := slices.Clone(recorded.FormerMembers) // a state that is rebuilt from the log may know fewer
@@ -84,11 +84,11 @@ func (rp *repairer) rememberForRepair(view *fsm.View) {
 // formerMembers returns which members the repair stage must refuse because they were removed, according
 // to the identity or the damaged state. Outside that stage it knows none.
 func (rp *repairer) formerMembers() (removed func(id uint64) bool) {
-	if rp.from.damage == nil {
+	if rp.prev.damage == nil {
 		return func(uint64) bool { return false }
 	}
 	recorded := rp.host.Recorded().FormerMembers
-	members := rp.from.damage.members
+	members := rp.prev.damage.members
 	if members == nil {
 		if file, err := fsm.Inspect(rp.host.Dir.StatePath()); err == nil {
 			members = file.Members
@@ -104,11 +104,11 @@ func (rp *repairer) checkState() (err error) {
 		return nil
 	}
 
-	if rp.note, err = rebuild.ReadNote(rp.host.Dir.StatePath()); err != nil {
+	if rp.note, err = rebuild.ReadHaltRecord(rp.host.Dir.StatePath()); err != nil {
 		return err
 	}
 	if unseen, err := rp.note.Pending(); err != nil {
-		rp.unseen = unseen
+		rp.unappliedFrom = unseen
 		return err
 	}
 
@@ -129,11 +129,11 @@ func (rp *repairer) checkState() (err error) {
 
 // assistRepairs makes the running member respond to members in the repair stage.
 func (rp *repairer) assistRepairs() {
-	rp.remains.Serve(rp.mesh)
-	if rp.unseen == 0 { // an earlier process may have applied any entry that is in the log
-		rp.unseen = rp.node.LastIndex() + 1
+	rp.salvage.Serve(rp.mesh)
+	if rp.unappliedFrom == 0 { // an earlier process may have applied any entry that is in the log
+		rp.unappliedFrom = rp.node.LastIndex() + 1
 	}
-	rebuild.Assist(rp.mesh, rebuild.Running{Self: rp.host.ID.MemberID, Node: rp.node, Machine: rp.machine, Note: rp.note, Unseen: rp.unseen})
+	rebuild.ServeRunning(rp.mesh, rebuild.Running{Self: rp.host.ID.MemberID, Node: rp.node, Machine: rp.machine, HaltRecord: rp.note, UnappliedFrom: rp.unappliedFrom})
 }
 
 // haltMember stops the member for a repair.
@@ -146,7 +146,7 @@ func (rp *repairer) haltMember(cause error) {
 }
 
 // repair is the repair stage. It does nothing unless the previous start found damage. It ends this attempt:
-// with errAgain, or with the reason why the member cannot continue.
+// with errRestart, or with the reason why the member cannot continue.
 func (rp *repairer) repair(ctx context.Context) error {
 	if rp.step.Action != start.Repair {
 		return nil
@@ -154,14 +154,14 @@ func (rp *repairer) repair(ctx context.Context) error {
 
 	stage := rebuild.New(rp.stageOptions())
 	rp.stage.Store(stage)
-	rp.remains.Serve(rp.mesh)
+	rp.salvage.Serve(rp.mesh)
 
 	o := api.Options{Listeners: rp.clients, Registry: rp.registry, Log: rp.log}
 	if s := rp.security.settings; s != nil {
 		o.TLS = s.ClientServer()
 		o.Revoked = s.ClientRevoked
 	}
-	rp.work.Go(func() {
+	rp.wg.Go(func() {
 		if err := api.ServeRepairing(rp.ctx, o, rp.repairMessage); err != nil {
 			rp.fail(err)
 		}
@@ -171,7 +171,7 @@ func (rp *repairer) repair(ctx context.Context) error {
 		return err
 	}
 	rp.host.RecordRebuild()
-	return fmt.Errorf("the damaged data was repaired; %w", errAgain)
+	return fmt.Errorf("the damaged data was repaired; %w", errRestart)
 }
 
 // repairMessage says what the repair stage is doing. It returns "" outside that stage.
@@ -184,11 +184,11 @@ func (rp *repairer) repairMessage() string {
 
 func (rp *repairer) stageOptions() rebuild.Options {
 	return rebuild.Options{
-		Cause: rp.from.damage.cause, WAL: rp.host.Dir.WAL, State: rp.host.Dir.StatePath(), Quota: config.StateFileBound(rp.host.Config),
+		Cause: rp.prev.damage.cause, WAL: rp.host.Dir.WAL, State: rp.host.Dir.StatePath(), Quota: config.StateFileBound(rp.host.Config),
 		Self: rp.host.ID.MemberID, Incarnation: rp.host.ID.Incarnation, Diverged: rp.host.ID.Diverged,
-		Mesh: rp.mesh, History: rp.repairs(), Remains: rp.remains.Value, Merge: rp.merge, Logger: rp.log,
-		Initial: rebuild.Membership{Conf: rp.host.ID.Configuration()}, Last: rp.from.damage.membership, Unseen: rp.unseen,
-		Restore: rp.host.RestoreAdvice(rp.security.renewer != nil && !rp.host.Adopting()), Checksums: rp.checksumLevel(), Corrupt: rp.corrupt(),
+		Mesh: rp.mesh, History: rp.repairs(), Salvage: rp.salvage.Value, Merge: rp.merge, Logger: rp.log,
+		Initial: rebuild.Membership{Conf: rp.host.ID.Configuration()}, Last: rp.prev.damage.membership, UnappliedFrom: rp.unappliedFrom,
+		RestoreAdvice: rp.host.RestoreAdvice(rp.security.renewer != nil && !rp.host.Adopting()), Checksums: rp.checksumLevel(), Corrupt: rp.corrupt(),
 	}
 }
 

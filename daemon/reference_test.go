@@ -21,12 +21,12 @@ import (
 
 var writeReference = flag.Bool("reference", false, "write docs/reference/metrics.md")
 
-// described matches name and help in the text of a prometheus.Desc, which offers no other way
+// descPattern matches name and help in the text of a prometheus.Desc, which offers no other way
 // to read them.
-var described = regexp.MustCompile(`fqName: "([^"]*)", help: "([^"]*)"`)
+var descPattern = regexp.MustCompile(`fqName: "([^"]*)", help: "([^"]*)"`)
 
-// libraries matches the prefixes of metrics by Go, gRPC and the raft library.
-var libraries = regexp.MustCompile("^(go|process|raft|promhttp|grpc)_")
+// libraryMetricPattern matches the prefixes of metrics by Go, gRPC and the raft library.
+var libraryMetricPattern = regexp.MustCompile("^(go|process|raft|promhttp|grpc)_")
 
 // The reference page on metrics has every metric that a member registers.
 func TestReference_metrics(t *testing.T) {
@@ -83,10 +83,10 @@ func describe(t *testing.T) map[string]string {
 	}
 
 	descs := make(chan *prometheus.Desc)
-	go func() { d.served().registry.Describe(descs); close(descs) }()
+	go func() { d.lastServing().registry.Describe(descs); close(descs) }()
 	help := map[string]string{}
 	for desc := range descs {
-		found := described.FindStringSubmatch(desc.String())
+		found := descPattern.FindStringSubmatch(desc.String())
 		if found == nil {
 			t.Fatalf("no name and help in %s", desc)
 		}
@@ -104,7 +104,7 @@ func metricsPage(help map[string]string) []byte {
 	b := bytes.NewBufferString("# Metrics\n\nAll metrics of a member; `make reference` generates this page. [monitoring.md](../monitoring.md#metrics) explains the most\n" +
 		"useful ones. A metric with labels appears when it has its first value.\n\n| Name | |\n|---|---|\n")
 	for _, name := range slices.Sorted(maps.Keys(help)) {
-		if !libraries.MatchString(name) {
+		if !libraryMetricPattern.MatchString(name) {
 			fmt.Fprintf(b, "| `%s` | %s |\n", name, help[name])
 		}
 	}

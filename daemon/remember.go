@@ -14,16 +14,16 @@ import (
 
 // incarnation returns the incarnation ID of this member's cluster, or "" if it knows none.
 func (a *attempt) incarnation() string {
-	if m := a.table.Load(); m != nil && a.host.ID.Incarnation == "" {
+	if m := a.openedMachine.Load(); m != nil && a.host.ID.Incarnation == "" {
 		return m.View().Incarnation
 	}
 	return a.host.ID.Incarnation
 }
 
-// rememberCluster keeps the incarnation ID in the identity, so that the next start can check its
+// persistIncarnation keeps the incarnation ID in the identity, so that the next start can check its
 // peers before the state file is open. It also keeps the directory's format, the rejected copies and
 // the host's membership up to date.
-func (a *attempt) rememberCluster() {
+func (a *attempt) persistIncarnation() {
 	incarnationRecorded := a.host.Recorded().StateHasIncarnation
 	path := a.host.MembershipPath(a.host.ID.Name)
 	var savedMembers *fsm.Members // as last written to the host record; nil forces another write
@@ -55,8 +55,8 @@ func (a *attempt) rememberCluster() {
 			a.host.TryRecord(func(id *datadir.Identity) { id.Copies = rejected },
 				"cannot record the rejected copies in the data directory; retrying")
 		}
-		a.rememberName(view.Members)
-		a.repairer.rememberForRepair(view)
+		a.persistHostName(view.Members)
+		a.repairer.saveRepairMetadata(view)
 
 		if path == "" && a.host.OldPeersClosed() { // a pending adoption keeps no host record
 			path = a.host.MembershipPath(a.host.ID.Name)
@@ -77,9 +77,9 @@ func (a *attempt) rememberCluster() {
 	}
 }
 
-// rememberName records a new host name in this member's peer URL. The next start needs it for its certificates,
+// persistHostName records a new host name in this member's peer URL. The next start needs it for its certificates,
 // before the database is open.
-func (a *attempt) rememberName(members *fsm.Members) {
+func (a *attempt) persistHostName(members *fsm.Members) {
 	id := a.host.Recorded()
 	if !a.isReady() || !slices.Equal(id.PeerURLs, a.host.CurrentURLs(a.host.ID.PeerURLs)) {
 		return // the membership may still have an earlier name
@@ -96,7 +96,7 @@ func (a *attempt) rememberName(members *fsm.Members) {
 // reportRecord reports the result of writing the host record.
 func (a *attempt) reportRecord(path string, err error) {
 	if err == nil {
-		a.board.Withdraw(health.HostRecordUnwritable)
+		a.notices.Remove(health.HostRecordUnwritable)
 		return
 	}
 
@@ -104,10 +104,10 @@ func (a *attempt) reportRecord(path string, err error) {
 	mayFormAgain := c.InitialClusterState == ClusterStateNew && !config.UsesConsent(c)
 	n := notice.NoRecord(path, err, mayFormAgain)
 	if !mayFormAgain {
-		a.post(n)
+		a.addNotice(n)
 		return
 	}
-	if a.board.Post(n) {
+	if a.notices.Add(n) {
 		a.log.Warn().Err(err).Msg(n.Message)
 	}
 }

@@ -13,7 +13,7 @@ func (rp *repairer) repairs() *repairlog.History {
 		c := &rp.host.Config
 		rp.repairLog = repairlog.Open(repairlog.Options{
 			Path: datadir.At(c.DataDir, "").RepairsPath(), Disabled: !c.AutoRepair, Log: rp.log, Registry: rp.registry,
-			Earlier: rp.process.repairs.Load(),
+			Previous: rp.process.repairs.Load(),
 		})
 		rp.process.repairs.Store(rp.repairLog)
 	})

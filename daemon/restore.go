@@ -24,19 +24,19 @@ import (
 )
 
 const (
-	// restorePoll is how often the status of the other hosts is polled.
-	restorePoll = 250 * time.Millisecond
-	// relistPause is the time between listings while the hosts see different backups.
-	relistPause = time.Second
-	// failureNotice bounds how long a host that cannot restore keeps running, so that the others learn why.
-	failureNotice = 30 * time.Second
+	// restorePollInterval is how often the status of the other hosts is polled.
+	restorePollInterval = 250 * time.Millisecond
+	// relistInterval is the time between listings while the hosts see different backups.
+	relistInterval = time.Second
+	// failureGracePeriod bounds how long a host that cannot restore keeps running, so that the others learn why.
+	failureGracePeriod = 30 * time.Second
 )
 
 // restoreStatus returns the status that this host reports to its peers. The identity is fully
 // initialized before the peer port accepts requests.
 func (r *restorer) restoreStatus() restore.Status {
 	id := r.host.Recorded()
-	switch current := r.restoring.Load(); {
+	switch current := r.published.Load(); {
 	case current != nil:
 		return *current
 	case id.Started:
@@ -53,19 +53,19 @@ func (r *restorer) restoreStatus() restore.Status {
 // A restorer restores an empty host from --restore-from. The hosts poll each other's status, agree on one
 // backup, stage it, and commit it once their state hashes match. restore.Decide chooses each step.
 type restorer struct {
-	host        *host.Host
-	log         zerolog.Logger
-	missing     func(string) // reports what startup is waiting for
-	memberLabel func(id uint64) string
-	background  func(func(context.Context))
+	host          *host.Host
+	log           zerolog.Logger
+	setWaitReason func(string) // reports what startup is waiting for
+	memberLabel   func(id uint64) string
+	background    func(func(context.Context))
 
-	// restoring is the copy of the status that is served to peers. It is nil unless a restore is in progress.
-	restoring atomic.Pointer[restore.Status]
-	self      restore.Status
-	request   restore.Request
-	invalid   error // from parsing the restore flags; reported only if a restore is needed
-	plan      restore.Plan
-	built     datadir.Restored
+	// published is the copy of the status that is served to peers. It is nil unless a restore is in progress.
+	published  atomic.Pointer[restore.Status]
+	status     restore.Status
+	request    restore.Request
+	requestErr error // from parsing the restore flags; reported only if a restore is needed
+	plan       restore.Plan
+	staged     datadir.Restored
 	// failedAt is when the phase became Failed.
 	failedAt time.Time
 }
@@ -78,7 +78,7 @@ func (a *attempt) restoreBackup(ctx context.Context) error {
 	return a.restorer.run(ctx, a.candidate)
 }
 
-// run restores a backup together with the other hosts, and then returns errAgain.
+// run restores a backup together with the other hosts, and then returns errRestart.
 func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err error) {
 	plan := r.host.ID.Plan()
 	// Connect under a different ID: running members would reject the one that this host had before it lost its data.
@@ -95,45 +95,45 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 		}
 	}()
 
-	r.self = *r.restoring.Load()
-	r.request, r.invalid = restoreRequest(r.host)
+	r.status = *r.published.Load()
+	r.request, r.requestErr = restoreRequest(r.host)
 	if !r.request.Time.IsZero() {
-		r.self.Time = r.request.Time.Unix()
+		r.status.Time = r.request.Time.Unix()
 	}
 
 	// Each iteration publishes this host's status, polls the others, and executes one step.
 	var loggedReason string
 	for {
-		r.restoring.Store(new(r.self))
+		r.published.Store(new(r.status))
 		branchSelected := r.host.Config.RestoreIncarnation != ""
-		next := restore.Decide(r.self, r.askHosts(ctx, client), branchSelected)
+		next := restore.Decide(r.status, r.fetchStatuses(ctx, client), branchSelected)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 
 		relisting := next.Action == restore.List && next.Reason != ""
 		waiting := next.Action == restore.Wait || relisting
-		r.missing(next.Reason)
-		if waiting && next.Reason != loggedReason && r.self.Phase != restore.Failed {
+		r.setWaitReason(next.Reason)
+		if waiting && next.Reason != loggedReason && r.status.Phase != restore.Failed {
 			loggedReason = next.Reason
 			r.log.Info().Str("missing", next.Reason).Msg("waiting for the other hosts to restore")
 		}
 
-		if err := r.act(ctx, next, candidate); err != nil {
+		if err := r.execute(ctx, next, candidate); err != nil {
 			return err
 		}
 	}
 }
 
-// act executes one step. A non-nil error ends the restore: after a successful commit it wraps errAgain,
+// execute executes one step. A non-nil error ends the restore: after a successful commit it wraps errRestart,
 // which restarts the member from the restored data.
-func (r *restorer) act(ctx context.Context, next restore.Decision, candidate *join.Candidate) (err error) {
+func (r *restorer) execute(ctx context.Context, next restore.Decision, candidate *join.Candidate) (err error) {
 	switch next.Action {
 	case restore.Wait:
-		if r.self.Phase == restore.Failed && time.Since(r.failedAt) > failureNotice {
-			return fmt.Errorf("--restore-from: %s", r.self.Reason)
+		if r.status.Phase == restore.Failed && time.Since(r.failedAt) > failureGracePeriod {
+			return fmt.Errorf("--restore-from: %s", r.status.Reason)
 		}
-		wait.For(ctx, restorePoll)
+		wait.For(ctx, restorePollInterval)
 	case restore.Join:
 		r.log.Warn().Str("reason", next.Reason).Msg("not restoring; joining the existing cluster instead")
 		return fmt.Errorf("--restore-from does not apply, because %s: %w", next.Reason, join.ErrClusterExists)
@@ -142,14 +142,14 @@ func (r *restorer) act(ctx context.Context, next restore.Decision, candidate *jo
 	case restore.Refuse:
 		err = errors.New(next.Reason)
 	case restore.Retime:
-		r.self.Time = next.Time
-		r.self.Offer = restore.Offer{}
-		r.self.State = ""
+		r.status.Time = next.Time
+		r.status.Offer = restore.Offer{}
+		r.status.State = ""
 		r.request.Time = time.Unix(next.Time, 0)
 	case restore.List:
-		err = r.list(ctx)
+		err = r.selectBackup(ctx)
 	case restore.Build:
-		err = r.build(ctx)
+		err = r.stageBackup(ctx)
 	case restore.Commit:
 		if err := candidate.Confirm(ctx); err != nil {
 			return err
@@ -157,71 +157,71 @@ func (r *restorer) act(ctx context.Context, next restore.Decision, candidate *jo
 		if err := r.host.Dir.CommitStaged(); err != nil {
 			return err
 		}
-		return fmt.Errorf("the data directory was restored; %w", errAgain)
+		return fmt.Errorf("the data directory was restored; %w", errRestart)
 	}
 
 	// Keep running after a local failure, so that the other hosts can read its reason.
 	if err != nil {
 		r.failedAt = time.Now()
-		r.self.Phase = restore.Failed
-		r.self.Reason = err.Error()
+		r.status.Phase = restore.Failed
+		r.status.Reason = err.Error()
 	}
 	return nil
 }
 
-// list selects a backup from the store, and proposes it unless it is older than the current proposal.
-func (r *restorer) list(ctx context.Context) error {
-	if r.invalid != nil {
-		return r.invalid
+// selectBackup selects a backup from the store, and proposes it unless it is older than the current proposal.
+func (r *restorer) selectBackup(ctx context.Context) error {
+	if r.requestErr != nil {
+		return r.requestErr
 	}
-	listedBefore := r.self.Offer.Text != ""
-	if listedBefore && !wait.For(ctx, relistPause) {
+	listedBefore := r.status.Offer.Text != ""
+	if listedBefore && !wait.For(ctx, relistInterval) {
 		return ctx.Err()
 	}
 
 	plan, err := restore.Choose(ctx, r.request)
 	if err != nil {
-		return adviseKey(err)
+		return withKeyHint(err)
 	}
-	if offer := plan.Offer(); offer != r.self.Offer && !offer.Older(r.self.Offer) {
+	if offer := plan.Offer(); offer != r.status.Offer && !offer.Older(r.status.Offer) {
 		r.plan = plan
-		r.self.Offer = offer
-		r.self.State = ""
+		r.status.Offer = offer
+		r.status.State = ""
 	}
 	return nil
 }
 
-// build restores the selected backup into a staging directory, and records its state hash.
-func (r *restorer) build(ctx context.Context) (err error) {
-	r.log.Info().Str("backup", r.self.Offer.Text).Msg("the hosts are empty and agree on a backup; restoring it")
-	r.missing("this host is downloading and replaying the backup")
+// stageBackup restores the selected backup into a staging directory, and records its state hash.
+func (r *restorer) stageBackup(ctx context.Context) (err error) {
+	r.log.Info().Str("backup", r.status.Offer.Text).Msg("the hosts are empty and agree on a backup; restoring it")
+	r.setWaitReason("this host is downloading and replaying the backup")
 	id := r.host.ID
-	id.Restore = &datadir.Restoration{Agreed: new(r.self)}
-	if r.built, err = r.host.Dir.Stage(ctx, r.plan, id, r.log); err != nil {
-		return adviseKey(err)
+	id.Restore = &datadir.Restoration{Agreed: new(r.status)}
+	if r.staged, err = r.host.Dir.Stage(ctx, r.plan, id, r.log); err != nil {
+		return withKeyHint(err)
 	}
 
-	facts, warnings := r.built.Backup.Describe(time.Local)
-	r.log.Info().Strs("summary", facts).Int64("revision", r.built.Revision).Int("keys", r.built.Keys).Msg("restored the backup")
-	if r.built.Warning != "" {
-		warnings = append(warnings, r.built.Warning)
+	facts, warnings := r.staged.Backup.Describe(time.Local)
+	r.log.Info().Strs("summary", facts).Int64("revision", r.staged.Revision).Int("keys", r.staged.Keys).Msg("restored the backup")
+	if r.staged.Warning != "" {
+		warnings = append(warnings, r.staged.Warning)
 	}
 	for _, text := range warnings {
 		r.log.Warn().Msg(text)
 	}
-	r.self.State = r.built.Hash()
+	r.status.State = r.staged.Hash()
 	return nil
 }
 
-// askHosts returns the status of all other planned hosts.
-func (r *restorer) askHosts(ctx context.Context, client *host.Client) []restore.Status {
+// fetchStatuses returns the status of all other planned hosts.
+func (r *restorer) fetchStatuses(ctx context.Context, client *host.Client) []restore.Status {
 	others := slices.DeleteFunc(slices.Clone(r.host.ID.Members), func(m bootstrap.Member) bool { return m.ID == r.host.ID.MemberID })
 	statuses := make([]restore.Status, len(others))
 	var wg sync.WaitGroup
 	for i, m := range others {
 		wg.Go(func() {
 			for _, u := range m.PeerURLs {
-				if statuses[i] = r.askHost(ctx, client, u); statuses[i].Phase != restore.Absent {
+				if statuses[i] = r.fetchStatus(ctx, client, u); statuses[i].Phase != restore.Absent {
 					break
 				}
 			}
@@ -232,8 +232,8 @@ func (r *restorer) askHosts(ctx context.Context, client *host.Client) []restore.
 	return statuses
 }
 
-// askHost returns the status of one host. Only a host that accepts no connections is reported as Absent.
-func (r *restorer) askHost(ctx context.Context, client *host.Client, url string) (s restore.Status) {
+// fetchStatus returns the status of one host. Only a host that accepts no connections is reported as Absent.
+func (r *restorer) fetchStatus(ctx context.Context, client *host.Client, url string) (s restore.Status) {
 	requestCtx, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 	defer cancel()
 	reply, err := client.Get(requestCtx, url, host.RestorePath)

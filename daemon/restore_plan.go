@@ -60,8 +60,8 @@ func formerCluster(h *host.Host) *branch.Former {
 	return &branch.Former{Incarnation: r.Incarnation, Ancestors: r.Ancestors, Empty: r.Empty, Path: r.Path}
 }
 
-// adviseKey adds the flag to an error about a missing key.
-func adviseKey(err error) error {
+// withKeyHint adds the flag to an error about a missing key.
+func withKeyHint(err error) error {
 	if errors.Is(err, backup.ErrNoKey) {
 		return fmt.Errorf("%w\nSpecify the private keys with --restore-key-file FILE; the file may have several", err)
 	}
@@ -84,7 +84,7 @@ func keepCAs(h *host.Host, built restore.Result) (bool, error) {
 		return false, nil
 	}
 
-	if err := h.CheckSecretOpens(built.Trust); err != nil {
+	if err := h.CheckSecretDecrypts(built.Trust); err != nil {
 		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s.\n"+
 			"That is the end of the backup, whatever time you restore: it needs the new secret of a rotation before then, and the old secret of a later one.\n"+
 			"If you have a recovery key or a host key instead, use conclave snapshot restore --keep-cas: see docs/recovery.md.\n"+
@@ -111,7 +111,7 @@ func PreviewRestore(ctx context.Context, cfg Config) (facts, warnings []string, 
 	}
 	plan, err := restore.Choose(ctx, request)
 	if err != nil {
-		return nil, nil, adviseKey(err)
+		return nil, nil, withKeyHint(err)
 	}
 
 	dir, err := os.MkdirTemp("", "conclave-restore-")
@@ -122,7 +122,7 @@ func PreviewRestore(ctx context.Context, cfg Config) (facts, warnings []string, 
 
 	built, err := plan.Build(ctx, filepath.Join(dir, "db"))
 	if err != nil && built.Trust == nil {
-		return nil, nil, adviseKey(err)
+		return nil, nil, withKeyHint(err)
 	}
 	if err != nil { // only the choice of CAs is missing
 		built.Trust = nil
@@ -135,7 +135,7 @@ func PreviewRestore(ctx context.Context, cfg Config) (facts, warnings []string, 
 // checkRestorePeer refuses sessions while this host is empty, and members of the cluster that this
 // one was restored from. Those may have the same IDs, and a longer log.
 func (r *restorer) checkRestorePeer(h mesh.Hello) error {
-	if r.restoring.Load() != nil {
+	if r.published.Load() != nil {
 		return stateConflict{"this host is still restoring a backup"}
 	}
 	if from := r.host.ID.Restore; from != nil && h.Incarnation == cmp.Or(r.host.ID.Predecessor, from.Claim.Predecessor) {

@@ -52,7 +52,7 @@ func (sec *security) loadCertificates(context.Context) error {
 		hasFiles := sec.host.Config.PeerTLS.Given() || sec.host.Config.ClientTLS.Given()
 		if hasFiles && !sec.host.Config.AdoptCA {
 			return fmt.Errorf("certificate flags (%s) are set, but the member in --data-dir %q uses the built-in CA: remove the flags, add --adopt-ca to keep them for old clients, or restore a snapshot of the cluster, without --keep-cas, into new members that use them",
-				config.CertificateFlags(sec.host.Given), sec.host.Dir.Path)
+				config.CertificateFlags(sec.host.UserConfig), sec.host.Dir.Path)
 		}
 		if err := sec.useBuiltInCA(); err != nil {
 			return err
@@ -156,7 +156,7 @@ func (sec *security) startRenewal() {
 	sec.renewing = true
 	sec.renewer.Attach(pkiCluster{sec.attempt})
 	sec.background(sec.uses.Run)
-	sec.work.Go(func() {
+	sec.wg.Go(func() {
 		if err := sec.renewer.Run(sec.ctx, pkiCluster{sec.attempt}); err != nil && sec.ctx.Err() == nil {
 			sec.fail(err)
 		}
@@ -217,7 +217,7 @@ func (c pkiCluster) ChangeLoginRule(ctx context.Context, r *conclavepb.LoginRule
 func (sec *security) secureMesh(o *mesh.Config) {
 	o.ServerTLS = sec.peerPortTLS()
 	o.ClientTLS = sec.peerClient()
-	o.Refusal = sec.refusal()
+	o.Refusal = sec.peerVerifier()
 	if sec.settings != nil {
 		o.Revoked = sec.settings.PeerRevoked
 	}
@@ -237,7 +237,7 @@ func (sec *security) peerClient() func(uint64) *tls.Config {
 	return settings.PeerClient
 }
 
-func (sec *security) refusal() func(tls.ConnectionState) error {
+func (sec *security) peerVerifier() func(tls.ConnectionState) error {
 	if sec.settings == nil {
 		return nil
 	}

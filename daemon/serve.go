@@ -25,9 +25,9 @@ func (a *attempt) serve(context.Context) error {
 	}
 	a.server = server
 	a.registry.MustRegister(expiryCollector{a.security})
-	a.onCloseIndependent("client port", a.closing("client port", server.Close))
-	a.work.Go(func() { a.reporter.history.Run(a.ctx, a.reporter.sampleLoad) })
-	a.work.Go(func() {
+	a.onCloseIndependent("client port", a.logOnError("client port", server.Close))
+	a.wg.Go(func() { a.reporter.history.Run(a.ctx, a.reporter.sampleLoad) })
+	a.wg.Go(func() {
 		if err := server.Serve(); err != nil {
 			a.fail(err)
 		}
@@ -65,9 +65,9 @@ func (a *attempt) serverOptions() api.Options {
 		HideSecrets:         func(arg []byte) []byte { return []byte(HideUsers(string(c.WithoutSecrets(arg)))) },
 		NoGateway:           !c.EnableGRPCGateway,
 		Console:             a.console(),
-		Overview:            reuse(a.reporter.overview),
-		History:             reuse(a.reporter.clusterHistory),
-		TakeBackup:          a.backups.taker(),
+		Overview:            withCache(a.reporter.overview),
+		History:             withCache(a.reporter.clusterHistory),
+		TakeBackup:          a.backups.takeHandler(),
 		Resize:              a.member.Resize,
 		AcceptCopy:          a.member.AcceptCopy,
 		LearnersServe:       c.Autopilot, // discovery leads clients to standbys too
@@ -167,7 +167,7 @@ func (a *attempt) knownToCluster() bool {
 	}
 	if a.member.Leader() == 0 {
 		a.status.setWaiting("a leader")
-		a.status.setMissing(cmp.Or(a.watcher.waitsFor(), a.unreachablePeers()))
+		a.status.setMissing(cmp.Or(a.watcher.noLeaderReason(), a.unreachablePeers()))
 		return false
 	}
 
@@ -177,7 +177,7 @@ func (a *attempt) knownToCluster() bool {
 		return true
 	}
 
-	if a.first.Want != nil && view.ClusterVersion == "" {
+	if a.firstState.Want != nil && view.ClusterVersion == "" {
 		a.status.setWaiting("the cluster to apply --first-state")
 		return false
 	}

@@ -52,7 +52,7 @@ func awaitCleanExit(t *testing.T, exited chan error) {
 func TestShutdownDelay_acceptsNewConnections(t *testing.T) {
 	d, exited := stopWithDelay(t, time.Hour, true)
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	url := d.served().clients.ClientURLs()[0].String() + "/v3/kv/put"
+	url := d.lastServing().clients.ClientURLs()[0].String() + "/v3/kv/put"
 	for range 20 {
 		resp, err := client.Post(url, "application/json", strings.NewReader(`{"key":"aw=="}`))
 		if err != nil {
@@ -63,7 +63,7 @@ func TestShutdownDelay_acceptsNewConnections(t *testing.T) {
 			t.Fatal(resp.Status)
 		}
 	}
-	d.served().fail(errAgain) // as after a removal: the delay ends, and no attempt follows
+	d.lastServing().fail(errRestart) // as after a removal: the delay ends, and no attempt follows
 	awaitCleanExit(t, exited)
 }
 

@@ -37,7 +37,7 @@ func (a *attempt) isSurplus(peerURLs []string) bool {
 // serveStandbyProbes answers on the plaintext metrics URLs of a removed member that waits to rejoin,
 // until stop is called. A supervisor that has seen /livez succeed would otherwise kill the process.
 func (a *attempt) serveStandbyProbes(ctx context.Context) (stop func()) {
-	server := &http.Server{Handler: http.HandlerFunc(answerStandbyProbe), ReadTimeout: host.RequestTimeout, WriteTimeout: host.RequestTimeout}
+	server := &http.Server{Handler: http.HandlerFunc(handleStandbyProbe), ReadTimeout: host.RequestTimeout, WriteTimeout: host.RequestTimeout}
 	var serving sync.WaitGroup
 	for _, u := range a.host.Config.ListenMetricsURLs {
 		if u.Scheme != "http" {
@@ -57,7 +57,7 @@ func (a *attempt) serveStandbyProbes(ctx context.Context) (stop func()) {
 	}
 }
 
-func answerStandbyProbe(w http.ResponseWriter, r *http.Request) {
+func handleStandbyProbe(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/livez" || strings.HasPrefix(r.URL.Path, "/livez/") {
 		fmt.Fprintln(w, "ok")
 		return

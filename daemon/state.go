@@ -52,7 +52,7 @@ func (a *attempt) startMesh(context.Context) error {
 	a.reporter.loadConsent()
 	restores := a.step.Action == start.Restore
 	if restores {
-		a.restorer.restoring.Store(a.restorer.emptyStatus())
+		a.restorer.published.Store(a.restorer.emptyStatus())
 	}
 
 	o := mesh.Config{
@@ -64,10 +64,10 @@ func (a *attempt) startMesh(context.Context) error {
 		Plan:            a.host.ID.Plan().String(),
 		Admit:           a.gate.authorizePeer,
 		Rejected:        a.gate.rejectCopy,
-		Copy:            a.gate.sawCopy,
-		Addresses:       a.mover.moreAddresses,
-		Remembered:      a.rememberAddresses(),
-		Plaintext:       a.mover.mayDialPlain,
+		Copy:            a.gate.onDuplicate,
+		Addresses:       a.urlUpdater.withFallbackURLs,
+		Remembered:      a.openAddressCache(),
+		Plaintext:       a.urlUpdater.mayDialPlain,
 		Dial:            a.host.Dialer(),
 		HTTP:            http.HandlerFunc(a.reporter.peerHTTP),
 		HTTPHeader:      successorHeader(a.host.ID),
@@ -80,11 +80,11 @@ func (a *attempt) startMesh(context.Context) error {
 	a.mesh = raftstore.NewMesh(o)
 	a.onClose("peer connections", a.mesh.Close)
 
-	a.security.answerJoins()
-	a.security.answerAdoption()
+	a.security.registerJoinHandler()
+	a.security.startAdoptionService()
 	a.security.trackCertificates()
-	rebuild.Announce(a.mesh)
-	a.repairer.openRemains()
+	rebuild.ServeStarting(a.mesh)
+	a.repairer.openSalvage()
 
 	removed := a.repairer.formerMembers()
 	a.mesh.KnowRemoved(removed)
@@ -101,10 +101,10 @@ func (a *attempt) startMesh(context.Context) error {
 	a.mesh.SetPeers(peers)
 
 	if !restores {
-		a.work.Go(a.watcher.watch)
+		a.wg.Go(a.watcher.watch)
 	}
 	if a.candidate != nil && a.candidate.Revocable() {
-		a.candidate.WatchPlan(a.ctx, &a.work, a.fail)
+		a.candidate.WatchPlan(a.ctx, &a.wg, a.fail)
 	}
 	return nil
 }
@@ -173,12 +173,12 @@ func (a *attempt) openState(context.Context) error {
 
 	a.machine = machine
 	a.checkQuota(machine.Used())
-	a.table.Store(machine)
+	a.openedMachine.Store(machine)
 	if err := a.host.RecordStarted(a.security.renewer != nil && !a.host.Adopting()); err != nil {
 		return errors.Join(err, machine.Close())
 	}
 	a.repairer.opening.Store(true)
-	a.onClose("state file", a.closing("state file", machine.Close))
+	a.onClose("state file", a.logOnError("state file", machine.Close))
 	a.mesh.KnowRemoved(func(id uint64) bool { return machine.View().Members.Removed(id) })
 
 	a.member = member.New(a.memberConfig(), a.mesh, machine)
@@ -213,7 +213,7 @@ func (a *attempt) openState(context.Context) error {
 		return fmt.Errorf("--data-dir %q: %w", a.host.Dir.Path, err)
 	}
 	a.onClose("member", a.member.Stop)
-	a.onClose("raft", a.closing("raft", a.node.Close))
+	a.onClose("raft", a.logOnError("raft", a.node.Close))
 
 	if err := a.recordLogOpened(); err != nil {
 		return err
@@ -228,12 +228,12 @@ func (a *attempt) runMember() {
 	a.running.Store(a.member)
 	a.repairer.assistRepairs()
 
-	a.work.Go(a.logLeaders)
-	a.work.Go(a.watcher.watchRemoval)
-	a.work.Go(a.rememberCluster)
-	a.work.Go(a.maintainZone)
-	a.work.Go(func() {
-		if err := a.mover.run(a.ctx, a.member, a.mesh); err != nil {
+	a.wg.Go(a.logLeaders)
+	a.wg.Go(a.watcher.watchRemoval)
+	a.wg.Go(a.persistIncarnation)
+	a.wg.Go(a.maintainZone)
+	a.wg.Go(func() {
+		if err := a.urlUpdater.run(a.ctx, a.member, a.mesh); err != nil {
 			a.fail(err)
 			return
 		}
@@ -281,7 +281,7 @@ func (a *attempt) memberConfig() member.Config {
 		Repairs:       a.repairer.repairs(),
 		ScrubInterval: c.ScrubInterval,
 		ScrubFiles:    a.repairer.repairFiles,
-		Remains:       a.repairer.remainsOf,
+		Remains:       a.repairer.salvageRecord,
 
 		BackgroundDefrag: c.BackgroundDefrag,
 		DefragAtStart:    int64(c.DefragAtStart) << 20,
@@ -299,7 +299,7 @@ func (a *attempt) memberConfig() member.Config {
 		MinPassword: int(c.AuthMinPasswordLength),
 		Caller:      api.Caller(a.security.certificateUser()),
 
-		First:      a.first.Want,
+		First:      a.firstState.Want,
 		Founding:   !a.ranBefore && !a.host.ID.Joining,
 		FirstBatch: rand.Uint64(), // so that batch IDs do not collide between members, or across a restart
 		Fatal:      a.fail,

@@ -25,14 +25,14 @@ const (
 // startStatus describes what a start is waiting for. Every step sets it, and may add details of what is
 // missing.
 type startStatus struct {
-	first, max time.Duration
+	initialDelay, maxDelay time.Duration
 	// diagnose looks for the cause when a step takes very long. It may be nil.
 	diagnose    func(context.Context)
 	openEnded   atomic.Bool   // the wait may last indefinitely, as for a standby, so it is not diagnosed
 	stepChanged chan struct{} // tells logUntil that the next step has begun
 
 	mu      sync.Mutex
-	what    string
+	step    string
 	missing string
 	advice  string // precedes the details of what is missing
 	since   time.Time
@@ -40,16 +40,16 @@ type startStatus struct {
 }
 
 func newStartStatus() *startStatus {
-	return &startStatus{first: firstWaitLog, max: maxWaitLog, stepChanged: make(chan struct{}, 1)}
+	return &startStatus{initialDelay: firstWaitLog, maxDelay: maxWaitLog, stepChanged: make(chan struct{}, 1)}
 }
 
 func (w *startStatus) setWaiting(step string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.what == step {
+	if w.step == step {
 		return
 	}
-	w.what = step
+	w.step = step
 	w.missing = ""
 	w.since = time.Now()
 	wait.Signal(w.stepChanged)
@@ -68,7 +68,7 @@ func (w *startStatus) publishTo(publish func([]byte)) {
 
 func (w *startStatus) publishLocked() {
 	if w.publish != nil {
-		w.publish([]byte(strings.TrimSuffix("waiting for "+w.what+": "+w.missing, ": ")))
+		w.publish([]byte(strings.TrimSuffix("waiting for "+w.step+": "+w.missing, ": ")))
 	}
 }
 
@@ -95,7 +95,7 @@ func (w *startStatus) setMissing(missing string) {
 // logUntil logs what the start waits for, with backoff, until ctx is done or the start is
 // over.
 func (w *startStatus) logUntil(ctx context.Context, done <-chan struct{}, log zerolog.Logger) {
-	backoff := wait.Backoff{Min: w.first, Max: w.max}
+	backoff := wait.Backoff{Min: w.initialDelay, Max: w.maxDelay}
 	pause := backoff.Next()
 
 	for {
@@ -103,7 +103,7 @@ func (w *startStatus) logUntil(ctx context.Context, done <-chan struct{}, log ze
 		case <-time.After(pause):
 			pause = backoff.Next()
 			w.logOnce(log)
-			if pause >= min(diagnoseAfter, w.max) && w.diagnose != nil && !w.openEnded.Load() {
+			if pause >= min(diagnoseAfter, w.maxDelay) && w.diagnose != nil && !w.openEnded.Load() {
 				w.diagnose(ctx)
 			}
 		case <-w.stepChanged:
@@ -124,12 +124,12 @@ func (w *startStatus) logOnce(log zerolog.Logger) {
 	if w.missing != "" {
 		line = line.Str("missing", w.missing)
 	}
-	line.Msg("not serving yet: waiting for " + w.what)
+	line.Msg("not serving yet: waiting for " + w.step)
 }
 
 // runDoctor lets the doctor check this host while a start waits, and logs each problem once.
 func (a *attempt) runDoctor(ctx context.Context, logged map[string]bool) {
-	e := Examine(ctx, a.host.Given, false)
+	e := Examine(ctx, a.host.UserConfig, false)
 	for _, r := range doctor.Run(ctx, doctor.Start, doctor.Patient{Host: e, Members: e.Members}) {
 		for _, problem := range r.Problems {
 			if !logged[problem] && ctx.Err() == nil && !a.isReady() {

@@ -19,7 +19,7 @@ import (
 
 // A blocked startup logs what it is waiting for after five seconds, and then with backoff. The
 // backoff is reset when the reason changes. Logging stops when startup is complete.
-func TestWaiting_everMoreRarely(t *testing.T) {
+func TestWaiting_logBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begun := time.Now()
 		var out bytes.Buffer
@@ -73,14 +73,14 @@ func TestWaiting_everMoreRarely(t *testing.T) {
 	})
 }
 
-// lines is a log writer that closes seen when a line contains want.
-type lines struct {
+// logMatcher is a log writer that closes seen when a line contains want.
+type logMatcher struct {
 	want string
 	seen chan struct{}
 	once sync.Once
 }
 
-func (l *lines) Write(line []byte) (int, error) {
+func (l *logMatcher) Write(line []byte) (int, error) {
 	if strings.Contains(string(line), l.want) {
 		l.once.Do(func() { close(l.seen) })
 	}
@@ -105,14 +105,14 @@ func TestConsult_startThatWaits(t *testing.T) {
 	cfg.AdvertiseClientURLs = MustParseURLs("http://127.0.0.1:3")
 	cfg.InitialCluster = "m1=http://127.0.0.1:1,m2=" + url + ",m3=http://127.0.0.1:2"
 
-	log := &lines{want: "m2 (" + url + ") uses TLS: use https", seen: make(chan struct{})}
+	log := &logMatcher{want: "m2 (" + url + ") uses TLS: use https", seen: make(chan struct{})}
 	d, err := New(cfg, zerolog.New(log))
 	if err != nil {
 		t.Fatal(err)
 	}
 	status := d.current.Load().status
-	status.first = 10 * time.Millisecond
-	status.max = 20 * time.Millisecond
+	status.initialDelay = 10 * time.Millisecond
+	status.maxDelay = 20 * time.Millisecond
 
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)

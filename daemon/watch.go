@@ -25,13 +25,13 @@ import (
 )
 
 const (
-	// surveyInterval is the time between lookups in discovery while nothing is wrong and nobody asks.
-	surveyInterval = 5 * time.Minute
-	// A status report requests a new round if the last lookup is older than surveyAge, and waits up to
-	// surveyWait for it.
-	surveyAge, surveyWait = 5 * time.Second, 400 * time.Millisecond
-	// lookupPoll is the time between checks whether a lookup has finished.
-	lookupPoll = 20 * time.Millisecond
+	// lookupInterval is the time between lookups in discovery while nothing is wrong and nobody asks.
+	lookupInterval = 5 * time.Minute
+	// A status report requests a new round if the last lookup is older than lookupMaxAge, and waits up to
+	// lookupWait for it.
+	lookupMaxAge, lookupWait = 5 * time.Second, 400 * time.Millisecond
+	// lookupPollInterval is the time between checks whether a lookup has finished.
+	lookupPollInterval = 20 * time.Millisecond
 )
 
 // A watcher keeps calling start.Decide while the member runs. It asks the other hosts when a peer
@@ -39,7 +39,7 @@ const (
 // peers may move, autopilot may replace all of them, and its cluster may be recovered without it.
 type watcher struct {
 	*attempt
-	wanted   chan struct{} // a report needs a new round
+	refresh  chan struct{} // a report needs a new round
 	decision atomic.Pointer[decision]
 	leaving  atomic.Bool
 
@@ -57,7 +57,7 @@ type decision struct {
 }
 
 func newWatcher(a *attempt) *watcher {
-	w := &watcher{attempt: a, wanted: make(chan struct{}, 1)}
+	w := &watcher{attempt: a, refresh: make(chan struct{}, 1)}
 	w.decision.Store(&decision{listedAt: time.Now(), replaced: make(chan struct{})})
 	return w
 }
@@ -74,7 +74,7 @@ func (w *watcher) watch() {
 		lookupDone := false
 		if needsLookup {
 			if lookupDone = w.lookUp(); !lookupDone {
-				poll = time.After(lookupPoll)
+				poll = time.After(lookupPollInterval)
 			}
 		}
 
@@ -84,10 +84,10 @@ func (w *watcher) watch() {
 		previous := w.decision.Load()
 		switch {
 		case loading:
-			poll = time.After(5 * lookupPoll)
-		case lookupDone, duplicate != nil, lastRound.IsZero() && w.host.ID.Unconfigured, time.Since(lastRound) > interval/2 && w.unsettled(previous.Step):
+			poll = time.After(5 * lookupPollInterval)
+		case lookupDone, duplicate != nil, lastRound.IsZero() && w.host.ID.Unconfigured, time.Since(lastRound) > interval/2 && w.mayBeStale(previous.Step):
 			// Rounds that only recheck an unsettled decision are at least half an interval apart.
-			w.decideAgain(duplicate, lookupDone)
+			w.reevaluate(duplicate, lookupDone)
 			lastRound = time.Now()
 			duplicate = nil
 			needsLookup = needsLookup && !lookupDone
@@ -97,7 +97,7 @@ func (w *watcher) watch() {
 		case <-linksChanged:
 		case <-poll:
 		case duplicate = <-w.mesh.Duplicate():
-		case <-w.wanted:
+		case <-w.refresh:
 			needsLookup = true
 		case <-ticks:
 			leaderlessTicks++
@@ -105,17 +105,17 @@ func (w *watcher) watch() {
 				leaderlessTicks = 0
 			}
 			// A single tick without a leader may be an ordinary election.
-			lookupDue := needsLookup || leaderlessTicks > 1 || time.Since(previous.listedAt) > surveyInterval
-			needsLookup = w.surveys() && (lookupDue || w.host.LostAddress())
+			lookupDue := needsLookup || leaderlessTicks > 1 || time.Since(previous.listedAt) > lookupInterval
+			needsLookup = w.hasOtherHosts() && (lookupDue || w.host.LostAddress())
 		case <-w.ctx.Done():
 			return
 		}
 	}
 }
 
-// surveys reports whether there are hosts to ask besides the members: those in discovery, or those of the cluster
+// hasOtherHosts reports whether there are hosts to ask besides the members: those in discovery, or those of the cluster
 // that this member was recovered from.
-func (w *watcher) surveys() bool {
+func (w *watcher) hasOtherHosts() bool {
 	return w.discovered != nil || (w.host.ID.Recovered != nil && len(w.host.ID.Recovered.Peers) > 0)
 }
 
@@ -126,20 +126,20 @@ func (w *watcher) lookUp() bool {
 		return true
 	}
 	answer, err := w.discovered.Latest()
-	if errors.Is(err, autopilot.ErrLooking) {
+	if errors.Is(err, autopilot.ErrLookupPending) {
 		return false
 	}
-	if w.discovery = host.Listed(w.host.Config, answer, err); w.host.LostAddress() && slices.ContainsFunc(w.discovery.URLs, host.IsLocal) {
+	if w.discovery = host.DiscoveryFromLookup(w.host.Config, answer, err); w.host.LostAddress() && slices.ContainsFunc(w.discovery.URLs, host.IsLocal) {
 		w.log.Warn().Strs("peer-urls", w.host.ID.PeerURLs).Msg("this host's address has changed; restarting the member at the new one")
-		w.fail(fmt.Errorf("this host no longer has the member's address; %w", errAgain))
+		w.fail(fmt.Errorf("this host no longer has the member's address; %w", errRestart))
 	}
 	return true
 }
 
-// unsettled reports whether the last decision may be out of date even without a new answer from discovery.
-func (w *watcher) unsettled(last start.Step) bool {
+// mayBeStale reports whether the last decision may be out of date even without a new answer from discovery.
+func (w *watcher) mayBeStale(last start.Step) bool {
 	m := w.running.Load()
-	conflictRemains := len(last.Conflicts) > 0 && !w.surveys() // otherwise the next lookup checks it
+	conflictRemains := len(last.Conflicts) > 0 && !w.hasOtherHosts() // otherwise the next lookup checks it
 	runsTwice := m != nil && len(m.CopyConflicts()) > 0
 	if last.Action == start.Wait || conflictRemains || runsTwice {
 		return true
@@ -151,21 +151,21 @@ func (w *watcher) unsettled(last start.Step) bool {
 	})
 }
 
-// decideAgain asks the other hosts, and acts. listed says that discovery has a new answer.
-func (w *watcher) decideAgain(duplicate error, listed bool) {
+// reevaluate asks the other hosts, and acts. listed says that discovery has a new answer.
+func (w *watcher) reevaluate(duplicate error, listed bool) {
 	e := w.evidence()
 	if duplicate != nil {
-		e.Running.Duplicate = duplicate.Error()
+		e.Running.DuplicateError = duplicate.Error()
 	}
 	if client, err := w.host.Client(w.host.ID.Plan()); err == nil { // otherwise the next round asks
 		w.host.Survey(w.ctx, client, &e, host.AsMember(e))
 		if !e.Running.HasLeader {
-			w.host.AskOwnName(w.ctx, client, &e)
+			w.host.QueryOwnName(w.ctx, client, &e)
 		}
 		client.Close()
 	}
 	if w.ctx.Err() == nil {
-		w.carryOut(e, start.Decide(e), listed)
+		w.execute(e, start.Decide(e), listed)
 	}
 }
 
@@ -176,7 +176,7 @@ func (w *watcher) evidence() start.Evidence {
 	e.Dir.Copies = w.gate.rejections()
 	e.Dir.Cluster.Incarnation = w.incarnation()
 	e.Discovery.URLs = w.host.CurrentURLs(e.Discovery.URLs)
-	e.Running = &start.Running{Ready: w.isReady(), HasLeader: w.leader() != 0, QuorumAt: w.reporter.quorumAt()}
+	e.Running = &start.Running{Ready: w.isReady(), HasLeader: w.leader() != 0, QuorumAt: w.reporter.lastQuorumTime()}
 
 	m := w.running.Load()
 	if m == nil {
@@ -197,24 +197,24 @@ func (w *watcher) evidence() start.Evidence {
 			e.Dir.Peers = append(e.Dir.Peers, entry)
 		}
 		runningVoter := !p.Learner && (self || connected(linkTo(peers, p.ID)))
-		if runningVoter && e.Running.HasLeader && config.DiscoveryOf(w.host.Given).Flag != "" {
+		if runningVoter && e.Running.HasLeader && config.DiscoveryOf(w.host.UserConfig).Flag != "" {
 			e.Running.Voters = append(e.Running.Voters, entry)
 		}
 	}
 
 	for _, p := range peers {
 		if errors.Is(p.LastError, mesh.ErrOtherCluster) || errors.Is(p.LastError, certificate.ErrForeign) {
-			e.Running.Foreign = append(e.Running.Foreign, strings.Join(p.URLs, ",")+": "+p.LastError.Error())
+			e.Running.ClusterMismatches = append(e.Running.ClusterMismatches, strings.Join(p.URLs, ",")+": "+p.LastError.Error())
 		}
 	}
 	for _, id := range m.CopyConflicts() {
-		e.Running.Contested = append(e.Running.Contested, cmp.Or(w.nameOf(id), hex(id)))
+		e.Running.DuplicateMembers = append(e.Running.DuplicateMembers, cmp.Or(w.nameOf(id), hex(id)))
 	}
 	return e
 }
 
-// carryOut acts on a decision and, unless it stops the member, publishes it.
-func (w *watcher) carryOut(e start.Evidence, step start.Step, listed bool) {
+// execute acts on a decision and, unless it stops the member, publishes it.
+func (w *watcher) execute(e start.Evidence, step start.Step, listed bool) {
 	switch {
 	case step.Action == start.Leave:
 		w.leave()
@@ -224,10 +224,10 @@ func (w *watcher) carryOut(e start.Evidence, step start.Step, listed bool) {
 		return
 	}
 
-	if twin, ok := e.Twin(); ok {
-		w.gate.sawCopy(mesh.Hello{From: twin.Member, Starts: twin.Starts})
+	if twin, ok := e.DuplicateProcess(); ok {
+		w.gate.onDuplicate(mesh.Hello{From: twin.Member, Starts: twin.Starts})
 	} else if !e.Running.HasLeader && w.discovered != nil { // with a twin, the members at new addresses may be copies too
-		w.mover.redial(w.mesh, e.Fellows())
+		w.urlUpdater.redial(w.mesh, e.ClusterPeers())
 	}
 	if slices.ContainsFunc(step.Conflicts, func(p start.Problem) bool { return p.Cause == start.Superseded }) {
 		w.recordQuorum()
@@ -282,8 +282,8 @@ func problemsOf(step start.Step) []start.Problem {
 	return step.Conflicts
 }
 
-// waitsFor returns why the member finds no leader, or "" if the watcher knows no reason.
-func (w *watcher) waitsFor() string {
+// noLeaderReason returns why the member finds no leader, or "" if the watcher knows no reason.
+func (w *watcher) noLeaderReason() string {
 	if latest := w.decision.Load(); latest.Action == start.Wait {
 		return latest.Problem.Error()
 	}
@@ -292,11 +292,11 @@ func (w *watcher) waitsFor() string {
 
 // conflicts is member.Config.Conflicts.
 func (w *watcher) conflicts() (all []*conclavepb.Conflict) {
-	if latest := w.decision.Load(); w.surveys() && time.Since(latest.listedAt) > surveyAge {
-		wait.Signal(w.wanted)
+	if latest := w.decision.Load(); w.hasOtherHosts() && time.Since(latest.listedAt) > lookupMaxAge {
+		wait.Signal(w.refresh)
 		select {
 		case <-latest.replaced:
-		case <-time.After(surveyWait):
+		case <-time.After(lookupWait):
 		}
 	}
 	for _, p := range problemsOf(w.decision.Load().Step) {

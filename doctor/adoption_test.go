@@ -20,7 +20,7 @@ func TestAdoption_notices(t *testing.T) {
 			r.Notices = []*conclavepb.Notice{{Code: code, Message: "text"}}
 		}
 
-		o := newObserved()
+		o := newTestCluster()
 		o.each(post)
 		o.Overview.Findings = Findings(t.Context(), reports(func(all []Member) {
 			for _, m := range all {

@@ -67,7 +67,7 @@ func autopilot(all []Member) (f Finding) {
 	}
 
 	if voters := len(votersOf(r)); 0 < voters && voters < size {
-		f.Add(health.BelowTargetSize.New(health.Args{"voters": count(voters, "voter"), "size": size}))
+		f.Add(health.BelowTargetSize.New(health.Args{"voters": pluralize(voters, "voter"), "size": size}))
 	}
 	if names := withoutAutopilot(reports); len(names) > 0 {
 		f.Add(health.AutopilotPartial.New(health.Args{"members": strings.Join(names, ", ")}))
@@ -85,9 +85,9 @@ func targetSize(r *conclavepb.RaftReport) string {
 	return "no target size is stored yet (it requires feature level 6)"
 }
 
-// autopilot adds what autopilot is doing, its standbys, and how hosts can join without a secret. Members
+// addAutopilot adds what autopilot is doing, its standbys, and how hosts can join without a secret. Members
 // without the flag leave the cluster healthy, so that a rolling restart can wait for that.
-func (s *summary) autopilot() {
+func (s *statusBuilder) addAutopilot() {
 	r := newestAutopilot(s.reports)
 	if r == nil {
 		return
@@ -98,19 +98,19 @@ func (s *summary) autopilot() {
 		leader = s.reports[i]
 	}
 	state, text := s.activity(leader)
-	for _, c := range s.withCode(health.AutopilotPartial) {
+	for _, c := range s.conditionsOfKind(health.AutopilotPartial) {
 		state = Warning
 		text += "; " + c.Error()
 	}
-	s.detail("Autopilot", state, targetSize(r)+"; "+text)
-	s.standbys(cmp.Or(leader.GetAutopilot(), r.GetAutopilot()))
-	for _, c := range s.withCode(health.NoAdmission) {
-		s.conditionDetail("Admission", c)
+	s.addDetail("Autopilot", state, targetSize(r)+"; "+text)
+	s.addStandbys(cmp.Or(leader.GetAutopilot(), r.GetAutopilot()))
+	for _, c := range s.conditionsOfKind(health.NoAdmission) {
+		s.addConditionDetail("Admission", c)
 	}
 }
 
 // activity describes the leader's autopilot. leader is nil if there is none, or it sent no report.
-func (s *summary) activity(leader *conclavepb.RaftReport) (state, text string) {
+func (s *statusBuilder) activity(leader *conclavepb.RaftReport) (state, text string) {
 	a := leader.GetAutopilot()
 	switch {
 	case s.status.GetLeaderId() == "":
@@ -122,13 +122,13 @@ func (s *summary) activity(leader *conclavepb.RaftReport) (state, text string) {
 	}
 	text = cmp.Or(printable(a.GetWaiting()), "idle")
 	if a.GetLastAction() != "" {
-		text += fmt.Sprintf("; %s %s ago", printable(a.GetLastAction()), roughly(inSeconds(a.GetLastActionSeconds())))
+		text += fmt.Sprintf("; %s %s ago", printable(a.GetLastAction()), approxDuration(inSeconds(a.GetLastActionSeconds())))
 	}
 	return OK, text
 }
 
-// standbys adds the learners, and the hosts that wait to become one.
-func (s *summary) standbys(a *conclavepb.AutopilotReport) {
+// addStandbys adds the learners, and the hosts that wait to become one.
+func (s *statusBuilder) addStandbys(a *conclavepb.AutopilotReport) {
 	const label = "Standbys"
 	var names []string
 	for _, m := range s.status.GetMembers() {
@@ -142,11 +142,11 @@ func (s *summary) standbys(a *conclavepb.AutopilotReport) {
 
 	switch n := len(names); {
 	case n == 0:
-		s.detail(label, None, "none")
+		s.addDetail(label, None, "none")
 	case n > maxStandbys:
-		s.detail(label, OK, fmt.Sprintf("%d hosts: %s and %d more", n, strings.Join(names[:maxStandbys], ", "), n-maxStandbys))
+		s.addDetail(label, OK, fmt.Sprintf("%d hosts: %s and %d more", n, strings.Join(names[:maxStandbys], ", "), n-maxStandbys))
 	default:
-		s.detail(label, OK, count(n, "host")+": "+strings.Join(names, ", "))
+		s.addDetail(label, OK, pluralize(n, "host")+": "+strings.Join(names, ", "))
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/health"
 )
 
-// longUnsaved is the time without a snapshot after which a nightly backup must have failed.
-const longUnsaved = 26 * time.Hour
+// maxSnapshotAge is the time without a snapshot after which a nightly backup must have failed.
+const maxSnapshotAge = 26 * time.Hour
 
 // backups checks that the cluster is backed up, either automatically by its members or by a client that saves snapshots.
 func backups(all []Member) Finding {
@@ -36,7 +36,7 @@ func describePoint(p *restorable.Point) string {
 		return "no stored backup is known"
 	}
 
-	text := "restorable to " + roughly(p.Age) + " ago"
+	text := "restorable to " + approxDuration(p.Age) + " ago"
 	if p.Age < time.Second {
 		text = "restorable to now"
 	}
@@ -52,7 +52,7 @@ func describePoint(p *restorable.Point) string {
 	case p.Confirmed < 0:
 		return text + "; not confirmed yet"
 	}
-	return text + "; confirmed " + roughly(p.Confirmed) + " ago"
+	return text + "; confirmed " + approxDuration(p.Confirmed) + " ago"
 }
 
 // lastSnapshot warns if nobody saves snapshots of the cluster. Those of one member are enough.
@@ -62,14 +62,14 @@ func lastSnapshot(all []Member) (f Finding) {
 	for _, m := range all {
 		if s := m.Raft.GetUnsavedSeconds(); s > 0 { // older versions do not report it
 			sinceSnapshot = min(sinceSnapshot, inSeconds(s))
-			savedRecently = savedRecently || (!m.Raft.NeverSaved && s <= longUnsaved.Seconds())
+			savedRecently = savedRecently || (!m.Raft.NeverSaved && s <= maxSnapshotAge.Seconds())
 		}
 	}
 
 	switch {
 	case sinceSnapshot == math.MaxInt64:
 		return Finding{Skipped: "no member reports when a snapshot was last saved"}
-	case sinceSnapshot > longUnsaved:
+	case sinceSnapshot > maxSnapshotAge:
 		f.Add(health.SnapshotOverdue.New(health.Args{"hours": int(sinceSnapshot.Hours())}))
 	case !savedRecently:
 		f.Skipped = "no snapshot has been saved since the members started, and none has --backup-to"

@@ -80,7 +80,7 @@ func TestBackups_doctorAndStatusAgree(t *testing.T) {
 			r.Backup.Continuous = &conclavepb.ContinuousReport{Shipping: true, MaxLossSeconds: 5, Revision: 9, ConfirmedSeconds: 70}
 		}, OK, Healthy, OK, "restorable to now (revision 9); confirmed 70 seconds ago"},
 	} {
-		o := newObserved()
+		o := newTestCluster()
 		var all []Member
 		o.each(func(r *report) {
 			r.LeaderSeconds = 9000

@@ -155,7 +155,7 @@ func All() []Check {
 		{Name: "member-disks", Group: Disks, Readers: Command, Members: memberDisks, Each: true},
 		{Name: "integrity", Group: Disks, Readers: Command, Members: integrity, Each: true},
 		{Name: "quota", Group: Disks, Readers: Command, Members: quotas, Each: true},
-		{Name: "memory", Group: Disks, Readers: Command, Members: memories, Each: true, optional: true},
+		{Name: "memory", Group: Disks, Readers: Command, Members: memoryUsage, Each: true, optional: true},
 		{Name: "last-snapshot", Group: Backups, Readers: Command, Members: backups},
 		{Name: "feature-level", Group: Versions, Readers: Command, Members: levels, optional: true},
 		{Name: "leader", Group: Quorum, Readers: Command, Members: leader, liveness: true},
@@ -241,7 +241,7 @@ func (c Check) run(ctx context.Context, p Patient) Finding {
 		case !slices.ContainsFunc(members, func(m Member) bool { return m.Raft != nil }):
 			return p.withoutReports(ctx, members)
 		case c.Each:
-			return p.incomplete(ctx, members, c.Members(members))
+			return p.markIncomplete(ctx, members, c.Members(members))
 		}
 		return c.Members(members)
 	}

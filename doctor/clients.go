@@ -28,8 +28,8 @@ func clients(all []Member) (f Finding) {
 	return f
 }
 
-// clients adds the same warnings to a status, together with the clients' names.
-func (s *summary) clients() { s.status.ClientTrouble = clientTrouble(s.reports) }
+// addClients adds the same warnings to a status, together with the clients' names.
+func (s *statusBuilder) addClients() { s.status.ClientTrouble = clientTrouble(s.reports) }
 
 // clientTrouble returns one entry for each cause that any member reports.
 func clientTrouble(reports []*conclavepb.RaftReport) []*conclavepb.ClientTrouble {
@@ -51,7 +51,7 @@ func clientTrouble(reports []*conclavepb.RaftReport) []*conclavepb.ClientTrouble
 
 		trouble.Condition = kind.New(health.Args{
 			"members": strings.Join(slices.Sorted(slices.Values(members[trouble.GetCode()])), ", "),
-			"times":   count(int(trouble.GetCount()), "time"),
+			"times":   pluralize(int(trouble.GetCount()), "time"),
 			"age":     time.Duration(trouble.GetLastSeconds()) * time.Second,
 			"code":    printable(trouble.GetCode()),
 		}).Proto()

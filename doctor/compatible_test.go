@@ -38,7 +38,7 @@ func TestSituations_matchTheRelease(t *testing.T) {
 	for name, differences := range recorded {
 		want := maps.Clone(recorded["healthy"])
 		maps.Copy(want, differences)
-		got := factsOf(t, situations[name])
+		got := factsOf(t, scenarios[name])
 		for path := range known {
 			if got[path] != want[path] {
 				t.Errorf("%s: %s is %q, but was %q", name, path, got[path], want[path])
@@ -49,9 +49,9 @@ func TestSituations_matchTheRelease(t *testing.T) {
 
 func writeRecord(t *testing.T) {
 	t.Helper()
-	healthy := factsOf(t, situations["healthy"])
+	healthy := factsOf(t, scenarios["healthy"])
 	all := map[string]facts{}
-	for name, change := range situations {
+	for name, change := range scenarios {
 		differences := facts{}
 		for path := range healthy {
 			differences[path] = ""
@@ -67,9 +67,9 @@ func writeRecord(t *testing.T) {
 	testkit.Must(t, os.WriteFile(recordFile, append(data, '\n'), 0o644))
 }
 
-func factsOf(t *testing.T, change situation) facts {
+func factsOf(t *testing.T, change scenario) facts {
 	t.Helper()
-	results, status := play(t, change)
+	results, status := runScenario(t, change)
 	f := facts{"doctor.passed": fmt.Sprint(Passed(results))} // this and status.health decide the exit codes
 	for _, r := range results {
 		f.add("doctor."+r.Check, r)

@@ -16,10 +16,10 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 )
 
-// provoke returns the conditions of doctor and status in a situation.
-func provoke(t *testing.T, change situation) []health.Condition {
+// conditionsFor returns the conditions of doctor and status in a situation.
+func conditionsFor(t *testing.T, change scenario) []health.Condition {
 	t.Helper()
-	results, status := play(t, change)
+	results, status := runScenario(t, change)
 	all := reasonsOf(status)
 	for _, r := range results {
 		if len(r.Conditions) < len(r.Problems) {
@@ -37,8 +37,8 @@ func reasonsOf(status *conclavepb.ClusterStatus) (all []health.Condition) {
 	return all
 }
 
-// provokedElsewhere returns the codes that tests pass to testhealth.Provoked.
-func provokedElsewhere(t *testing.T) map[problem.Code]bool {
+// coveredElsewhere returns the codes that tests pass to testhealth.Provoked.
+func coveredElsewhere(t *testing.T) map[problem.Code]bool {
 	t.Helper()
 	call := regexp.MustCompile(`(?m)^\s*testhealth\.Provoked\(t, "([^"]+)"`)
 	codes := map[problem.Code]bool{}
@@ -65,9 +65,9 @@ func provokedElsewhere(t *testing.T) map[problem.Code]bool {
 }
 
 func TestConditions_allAreProvoked(t *testing.T) {
-	provoked := provokedElsewhere(t)
-	for _, change := range situations {
-		for _, c := range provoke(t, change) {
+	provoked := coveredElsewhere(t)
+	for _, change := range scenarios {
+		for _, c := range conditionsFor(t, change) {
 			testhealth.Provoked(t, c.Code, c)
 			if !strings.HasSuffix(c.Message, "about "+string(c.Code)) { // a notice that the situation made up
 				provoked[c.Code] = true
@@ -82,21 +82,21 @@ func TestConditions_allAreProvoked(t *testing.T) {
 	}
 }
 
-// etcdScene is a scene before a takeover.
-type etcdScene struct {
-	*scene
+// etcdFixture is a scene before a takeover.
+type etcdFixture struct {
+	*fixture
 	etcdHost
 }
 
-func (etcdScene) TakesOver() bool { return true }
+func (etcdFixture) TakesOver() bool { return true }
 
 func TestConditions_outsideOfSituations(t *testing.T) {
 	testhealth.Provoked(t, "no-report", reasonsOf(Unobserved("refused"))...)
 	testhealth.Provoked(t, "setting-ignored", IgnoredSettings([]string{"ETCD_NAME is ignored"}, nil).Conditions...)
 
-	s := newScene()
+	s := newFixture()
 	s.peer.State = Closed
-	testhealth.Provoked(t, "etcd-peer-stopped", unreachableMembers(t.Context(), etcdScene{scene: s}).Conditions...)
+	testhealth.Provoked(t, "etcd-peer-stopped", unreachableMembers(t.Context(), etcdFixture{fixture: s}).Conditions...)
 
 	s.space.Path = t.TempDir()
 	testkit.Must(t, os.Mkdir(filepath.Join(s.space.Path, "member.etcd"), 0o700))
@@ -107,7 +107,7 @@ func TestConditions_silenceStopsNoMember(t *testing.T) {
 	harmful := regexp.MustCompile(`(?i)\b(restart|stop|kill|remove|evict|reset|run "conclave recover)\b`)
 	for _, state := range []State{Closed, Silent, Hangs} {
 		for _, members := range [][]int{{3}, {2, 3}, {1, 2, 3}} {
-			advice := fmt.Sprint(provoke(t, down(state, members...)))
+			advice := fmt.Sprint(conditionsFor(t, down(state, members...)))
 			if harmful.MatchString(advice) || !strings.Contains(advice, "check this host's network") {
 				t.Errorf("members %v in state %d: %s", members, state, advice)
 			}
@@ -129,7 +129,7 @@ func TestConditions_severities(t *testing.T) {
 		health.Unavailable: {false, Unavailable},
 	} {
 		c := health.Condition{Code: "later", Severity: severity, Message: "planted"}
-		results, status := play(t, func(s *scene) { s.m2.Notices = []*conclavepb.Notice{c.Notice()} })
+		results, status := runScenario(t, func(s *fixture) { s.m2.Notices = []*conclavepb.Notice{c.Notice()} })
 
 		shown := strings.Contains(status.String(), "m2: planted")
 		if Passed(results) != want.passes || status.GetHealth() != want.health || !shown {

@@ -129,20 +129,20 @@ func (a Answer) args() health.Args {
 
 func settings(_ context.Context, h Host) Finding {
 	if etcd := asEtcd(h); etcd != nil {
-		return several(health.SettingsInvalid, etcd.InvalidSettings())
+		return findingFromErrors(health.SettingsInvalid, etcd.InvalidSettings())
 	}
-	return one(health.SettingsInvalid, h.Settings(), "")
+	return findingFromError(health.SettingsInvalid, h.Settings(), "")
 }
 
-// one returns the finding for an error of the host. kind applies unless the error is a condition itself.
-func one(kind health.Kind, err error, note string) Finding {
+// findingFromError returns the finding for an error of the host. kind applies unless the error is a condition itself.
+func findingFromError(kind health.Kind, err error, note string) Finding {
 	if err != nil {
-		return several(kind, []error{err})
+		return findingFromErrors(kind, []error{err})
 	}
 	return Finding{Note: note}
 }
 
-func several(kind health.Kind, errs []error) (f Finding) {
+func findingFromErrors(kind health.Kind, errs []error) (f Finding) {
 	for _, err := range errs {
 		f.Add(kind.From(err))
 	}
@@ -151,32 +151,32 @@ func several(kind health.Kind, errs []error) (f Finding) {
 
 func peers(ctx context.Context, h Host) Finding {
 	known, err := h.Peers(ctx)
-	return one(health.PeersUnknown, err, cmp.Or(known.Missing, known.String()))
+	return findingFromError(health.PeersUnknown, err, cmp.Or(known.Missing, known.String()))
 }
 
 func directory(ctx context.Context, h Host) Finding {
-	return one(health.DirectoryUnusable, h.Directory(ctx), "")
+	return findingFromError(health.DirectoryUnusable, h.Directory(ctx), "")
 }
 
 func schemes(ctx context.Context, h Host) Finding {
-	return one(health.SchemesMixed, h.Schemes(ctx), "")
+	return findingFromError(health.SchemesMixed, h.Schemes(ctx), "")
 }
 
 func ports(ctx context.Context, h Host) Finding {
-	return several(health.PortUnavailable, h.Ports(ctx))
+	return findingFromErrors(health.PortUnavailable, h.Ports(ctx))
 }
 
 func hostNames(ctx context.Context, h Host) Finding {
-	return several(health.NameUnresolved, h.Hosts(ctx))
+	return findingFromErrors(health.NameUnresolved, h.Hosts(ctx))
 }
 
 // membership compares this member with the running cluster.
 func membership(ctx context.Context, h Host) Finding {
 	member, err := h.Membership(ctx)
 	if err == nil && member == "" {
-		return absent(ctx, h, "no member is serving")
+		return noResponseFinding(ctx, h, "no member is serving")
 	}
-	return one(health.MembershipMismatch, err, member)
+	return findingFromError(health.MembershipMismatch, err, member)
 }
 
 // unreachableMembers finds the members that do not answer. Before there is a cluster, members that
@@ -276,7 +276,7 @@ func peerCertificates(ctx context.Context, h Host) (f Finding) {
 		case a.State == Scheme:
 			f.Add(health.PeerTLS.New(a.args()))
 		case a.State == Distrust:
-			f.Add(distrust(a))
+			f.Add(handshakeCondition(a))
 		case expiresSoon(a.Begins, a.Ends):
 			f.Add(health.PeerCertificateExpiring.New(a.args()))
 		case a.Overdue:
@@ -287,7 +287,7 @@ func peerCertificates(ctx context.Context, h Host) (f Finding) {
 	if len(unseen) == 0 {
 		return f
 	}
-	missing := absent(ctx, h, "no certificate received from "+strings.Join(unseen, ", "))
+	missing := noResponseFinding(ctx, h, "no certificate received from "+strings.Join(unseen, ", "))
 	f.Unknown = missing.Unknown
 	f.Skipped = missing.Skipped
 	return f
@@ -299,8 +299,8 @@ func expiresSoon(notBefore, notAfter time.Time) bool {
 	return !notAfter.IsZero() && time.Until(notAfter) < min(3*24*time.Hour, notAfter.Sub(notBefore)/10)
 }
 
-// distrust returns the condition of a peer with which the TLS handshake failed.
-func distrust(a Answer) health.Condition {
+// handshakeCondition returns the condition of a peer with which the TLS handshake failed.
+func handshakeCondition(a Answer) health.Condition {
 	switch {
 	case errors.Is(a.Err, certificate.ErrForeign): // it has its own remedy
 		return health.PeerUntrusted.From(fmt.Errorf("%s (%s): %w", a.Name, a.URL, a.Err))
@@ -344,8 +344,8 @@ func files(_ context.Context, h Host) (f Finding) {
 	return f
 }
 
-// drift is how far clocks may differ. Answers have the time in whole seconds.
-const drift = 2 * time.Second
+// maxClockSkew is how far clocks may differ. Answers have the time in whole seconds.
+const maxClockSkew = 2 * time.Second
 
 // clock compares this host's clock with those of the other members. If most of them differ from it, it is the one
 // that is wrong.
@@ -357,7 +357,7 @@ func clock(ctx context.Context, h Host) (f Finding) {
 			continue
 		}
 		reported++
-		if a.Skew.Abs() > drift {
+		if a.Skew.Abs() > maxClockSkew {
 			skewed = append(skewed, fmt.Sprintf("%s (%s)", a.Name, a.Skew.Round(time.Second)))
 		}
 	}
@@ -366,7 +366,7 @@ func clock(ctx context.Context, h Host) (f Finding) {
 	case !slices.ContainsFunc(h.Answers(ctx), func(a Answer) bool { return !a.Own }):
 		return Finding{Skipped: "there is no other member to compare with"}
 	case reported == 0:
-		return absent(ctx, h, "no other member reported its time")
+		return noResponseFinding(ctx, h, "no other member reported its time")
 	case len(skewed) > reported/2 && reported > 1:
 		f.Add(health.HostClock.New(health.Args{"offsets": strings.Join(skewed, ", ")}))
 	case len(skewed) > 0:

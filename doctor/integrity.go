@@ -41,7 +41,7 @@ func integrity(all []Member) (f Finding) {
 			kind = health.HistoryLost
 		}
 		keyList := cmp.Or(strings.Join(slices.Compact(keys), ", "), "the members' logs name the keys")
-		f.Add(kind.New(health.Args{"values": count(int(lost), "value"), "keys": keyList}))
+		f.Add(kind.New(health.Args{"values": pluralize(int(lost), "value"), "keys": keyList}))
 	}
 
 	f.Note, _, _ = describeIntegrity(reports)
@@ -55,11 +55,11 @@ func (f *Finding) memberIntegrity(name string, r *conclavepb.IntegrityReport) {
 	case n > 0 && r.GetRepairError() != "":
 		f.Add(health.ValuesUnrepaired.New(health.Args{
 			"member":   name,
-			"values":   count(n, "damaged value"),
+			"values":   pluralize(n, "damaged value"),
 			"obstacle": r.GetRepairError(),
 		}))
 	case n > 0:
-		f.Add(health.ValuesDamaged.New(health.Args{"member": name, "values": count(n, "damaged value")}))
+		f.Add(health.ValuesDamaged.New(health.Args{"member": name, "values": pluralize(n, "damaged value")}))
 	}
 
 	sinceScrub := r.GetRunningSeconds()
@@ -70,7 +70,7 @@ func (f *Finding) memberIntegrity(name string, r *conclavepb.IntegrityReport) {
 	case r.GetScrubError() != "":
 		f.Add(health.ScrubFailing.New(health.Args{"member": name, "error": r.GetScrubError()}))
 	case interval > 0 && min(sinceScrub, r.GetRunningSeconds()) > 2*interval+scrubGrace.Seconds():
-		f.Add(health.ScrubOverdue.New(health.Args{"member": name, "time": roughly(inSeconds(sinceScrub))}))
+		f.Add(health.ScrubOverdue.New(health.Args{"member": name, "time": approxDuration(inSeconds(sinceScrub))}))
 	}
 }
 
@@ -113,7 +113,7 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 		return " on " + strings.Join(names, ", ")
 	}
 
-	parts := []string{"checksums active", "last scrub " + roughly(age) + " ago"}
+	parts := []string{"checksums active", "last scrub " + approxDuration(age) + " ago"}
 	if len(unprotected) > 0 {
 		var reasons []string
 		for _, reason := range slices.Sorted(maps.Keys(pending)) {
@@ -134,22 +134,22 @@ func describeIntegrity(reports []*conclavepb.RaftReport) (text, state string, ag
 	}
 
 	if repairs > 0 {
-		parts = append(parts, count(int(repairs), "repair")+" in 24 hours")
+		parts = append(parts, pluralize(int(repairs), "repair")+" in 24 hours")
 	}
 	if lost > 0 {
-		parts = append(parts, count(int(lost), "value")+" lost")
+		parts = append(parts, pluralize(int(lost), "value")+" lost")
 	}
 	return strings.Join(parts, ", "), state, age
 }
 
-// integrity adds the state of checksums, scrubs and repairs. The check integrity has the problems.
-func (s *summary) integrity() {
+// addIntegrity adds the state of checksums, scrubs and repairs. The check integrity has the problems.
+func (s *statusBuilder) addIntegrity() {
 	reports := slices.DeleteFunc(slices.Clone(s.reports), func(r *conclavepb.RaftReport) bool { return r.GetIntegrity() == nil })
 	if len(reports) == 0 {
 		return
 	}
 	text, state, age := describeIntegrity(reports)
-	d := s.detail("Integrity", state, text)
+	d := s.addDetail("Integrity", state, text)
 	if age >= 0 {
 		d.Time = timestamp(s.Now.Add(-age))
 	}

@@ -18,7 +18,7 @@ func loginRules(all []Member) (f Finding) {
 		return Finding{Skipped: "the members run a version that does not check its login rules"}
 	}
 	if n := latest.GetOwnerlessLoginRules(); n > 0 {
-		f.Add(health.LoginRuleOwnerless.New(health.Args{"rules": count(int(n), "login rule")}))
+		f.Add(health.LoginRuleOwnerless.New(health.Args{"rules": pluralize(int(n), "login rule")}))
 	}
 	return f
 }

@@ -38,8 +38,8 @@ type Member struct {
 // label returns the member's name for a problem, or its id if it has no name.
 func (m Member) label() string { return cmp.Or(m.Raft.GetName(), m.Raft.GetMemberId()) }
 
-// newest returns the report with the newest membership.
-func newest(all []Member) *conclavepb.RaftReport {
+// newestReport returns the report with the newest membership.
+func newestReport(all []Member) *conclavepb.RaftReport {
 	var out *conclavepb.RaftReport
 	for _, m := range all {
 		if m.Raft.GetAppliedIndex() >= out.GetAppliedIndex() && len(m.Raft.GetMembership().GetServers()) > 0 {
@@ -85,7 +85,7 @@ func endpoints(all []Member) (f Finding) {
 // names finds members that share a name.
 func names(all []Member) (f Finding) {
 	urls := map[string][]string{}
-	servers := newest(all).GetMembership().GetServers()
+	servers := newestReport(all).GetMembership().GetServers()
 	for _, s := range servers {
 		if s.GetName() != "" {
 			urls[s.Name] = append(urls[s.Name], fmt.Sprintf("%s at %s", s.Id, strings.Join(s.PeerUrls, ",")))
@@ -127,7 +127,7 @@ func links(all []Member) (f Finding) {
 	}
 
 	peerURLs := map[string]string{}
-	for _, s := range newest(all).GetMembership().GetServers() {
+	for _, s := range newestReport(all).GetMembership().GetServers() {
 		peerURLs[s.Id] = strings.Join(s.PeerUrls, ",")
 	}
 
@@ -190,7 +190,7 @@ func memberDisks(all []Member) (f Finding) {
 				"required": sizeText(minFreeBytes),
 			}))
 		}
-		if measured(disk) && disk.GetFreeBytes() == 0 {
+		if hasFreeSpaceStat(disk) && disk.GetFreeBytes() == 0 {
 			f.Add(health.DiskFull.New(health.Args{"member": m.label()}))
 		}
 		if disk.GetStuckSeconds() > 1 {
@@ -198,12 +198,12 @@ func memberDisks(all []Member) (f Finding) {
 		}
 	}
 
-	for _, alarm := range newest(all).GetAlarms() {
+	for _, alarm := range newestReport(all).GetAlarms() {
 		if strings.HasPrefix(alarm, "NOSPACE") {
 			f.Add(spaceAlarm(alarm, all))
 			continue
 		}
-		f.Add(corruptAlarm(alarm, newest(all)))
+		f.Add(corruptAlarm(alarm, newestReport(all)))
 	}
 	return f
 }
@@ -213,7 +213,7 @@ func spaceAlarm(alarm string, all []Member) health.Condition {
 	_, id, _ := strings.Cut(alarm, " of member ")
 	i := slices.IndexFunc(all, func(m Member) bool { return m.Raft.GetMemberId() == id })
 	switch {
-	case i < 0 || !measured(all[i].Raft.GetDisk()):
+	case i < 0 || !hasFreeSpaceStat(all[i].Raft.GetDisk()):
 		return health.NoSpaceInQuota.New(health.Args{"id": id, "unmeasured": id})
 	case all[i].Raft.GetDisk().GetFreeBytes() < minFreeBytes:
 		return health.NoSpaceOnDisk.New(health.Args{"id": id, "member": all[i].label()})
@@ -221,8 +221,8 @@ func spaceAlarm(alarm string, all []Member) health.Condition {
 	return health.NoSpaceInQuota.New(health.Args{"id": id, "unmeasured": ""})
 }
 
-// measured reports whether a member has reported its free space, which it does not measure during a write.
-func measured(disk *conclavepb.RaftDisk) bool {
+// hasFreeSpaceStat reports whether a member has reported its free space, which it does not measure during a write.
+func hasFreeSpaceStat(disk *conclavepb.RaftDisk) bool {
 	return disk != nil && (disk.GetFreeBytes() > 0 || disk.GetStuckSeconds() == 0)
 }
 
@@ -299,7 +299,7 @@ const maxContactSeconds = 10
 func leader(all []Member) (f Finding) {
 	servers := map[string]*conclavepb.RaftServer{}
 	reachable := map[string]bool{}
-	for _, s := range newest(all).GetMembership().GetServers() {
+	for _, s := range newestReport(all).GetMembership().GetServers() {
 		servers[s.Id] = s
 	}
 
@@ -316,10 +316,10 @@ func leader(all []Member) (f Finding) {
 
 	voters := 0
 	missing := []string{}
-	for _, s := range votersOf(newest(all)) {
+	for _, s := range votersOf(newestReport(all)) {
 		voters++
 		if !reachable[s.Id] {
-			missing = append(missing, calledServer(s))
+			missing = append(missing, serverLabel(s))
 		}
 	}
 
@@ -376,7 +376,7 @@ func nameIn(servers map[string]*conclavepb.RaftServer, id string) string {
 	return cmp.Or(servers[id].GetName(), id)
 }
 
-// calledServer names a member and its address. One that never started has no name.
-func calledServer(s *conclavepb.RaftServer) string {
+// serverLabel names a member and its address. One that never started has no name.
+func serverLabel(s *conclavepb.RaftServer) string {
 	return fmt.Sprintf("%s (%s)", cmp.Or(s.Name, s.Id), strings.Join(s.PeerUrls, ","))
 }

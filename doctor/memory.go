@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	// keyMemory is how many bytes of memory a key takes while many are written, measured with names of
+	// bytesPerKey is how many bytes of memory a key takes while many are written, measured with names of
 	// 40 bytes. Without writes it is less than half of that.
-	keyMemory = 400
+	bytesPerKey = 400
 	// largeDataPercent is the part of the memory limit from which a member's data gets a warning. At
 	// about 70%, package budget leaves clients only their minimum.
 	largeDataPercent = 60
 )
 
-// memories finds members whose data is outgrowing their memory.
-func memories(all []Member) (f Finding) {
+// memoryUsage finds members whose data is outgrowing their memory.
+func memoryUsage(all []Member) (f Finding) {
 	if !slices.ContainsFunc(all, func(m Member) bool { return m.Raft.GetMemory().GetLimitBytes() > 0 }) {
 		return Finding{Skipped: "no member reports a memory limit"}
 	}
@@ -28,7 +28,7 @@ func memories(all []Member) (f Finding) {
 			continue
 		}
 
-		needed := memory.GetKeys() * keyMemory
+		needed := memory.GetKeys() * bytesPerKey
 		tooManyKeys := needed > limit/5*4 // over 80% of the limit
 		if tooManyKeys {
 			f.Add(health.TooManyKeys.New(health.Args{
@@ -56,9 +56,9 @@ func memories(all []Member) (f Finding) {
 	return f
 }
 
-// memory adds one line for all members whose data is near their limit.
-func (s *summary) memory() {
-	found := s.withCode(health.DataNearMemory)
+// addMemory adds one line for all members whose data is near their limit.
+func (s *statusBuilder) addMemory() {
+	found := s.conditionsOfKind(health.DataNearMemory)
 	if len(found) == 0 {
 		return
 	}
@@ -67,5 +67,5 @@ func (s *summary) memory() {
 	for _, c := range found[1:] {
 		combined.Message += "; " + c.Message
 	}
-	s.conditionDetail("Memory", combined)
+	s.addConditionDetail("Memory", combined)
 }

@@ -20,12 +20,12 @@ func TestMemory_statusAndDoctor(t *testing.T) {
 			warning: "the data of m2 takes 610 MB of its 1.0 GB memory limit, which leaves little for requests",
 		},
 	} {
-		o := newObserved()
+		o := newTestCluster()
 		report := o.member("2").GetRaft()
 		report.Name = "m2"
 		report.Memory = &conclavepb.RaftMemory{Keys: c.keys, DataBytes: c.data, LimitBytes: c.limit}
 
-		problems := memories([]Member{{Raft: report}}).Problems
+		problems := memoryUsage([]Member{{Raft: report}}).Problems
 		o.Overview.Findings = append(o.Overview.Findings, &conclavepb.OverviewFinding{Check: "memory", Problems: problems})
 		status := Summarize(o.Observation)
 		warning := ""

@@ -28,7 +28,7 @@ func placementOf(all []Member, domain func(*conclavepb.RaftReport) string) place
 	}
 
 	p := placement{reported: len(domainOf) > 0, votersIn: map[string]int{}}
-	for _, s := range votersOf(newest(all)) {
+	for _, s := range votersOf(newestReport(all)) {
 		p.voters++
 		if name := domainOf[s.GetId()]; name != "" {
 			p.votersIn[name]++
@@ -59,7 +59,7 @@ func zones(all []Member) (f Finding) {
 	}
 
 	for _, zone := range p.critical() {
-		f.Add(health.ZoneCritical.New(health.Args{"zone": zone, "number": p.votersIn[zone], "voters": count(p.voters, "voter")}))
+		f.Add(health.ZoneCritical.New(health.Args{"zone": zone, "number": p.votersIn[zone], "voters": pluralize(p.voters, "voter")}))
 	}
 
 	switch {
@@ -85,7 +85,7 @@ func nodes(all []Member) (f Finding) {
 	}
 
 	for _, node := range p.critical() {
-		f.Add(health.NodeCritical.New(health.Args{"node": node, "number": p.votersIn[node], "voters": count(p.voters, "voter")}))
+		f.Add(health.NodeCritical.New(health.Args{"node": node, "number": p.votersIn[node], "voters": pluralize(p.voters, "voter")}))
 	}
 
 	switch {
@@ -98,9 +98,9 @@ func nodes(all []Member) (f Finding) {
 	return f
 }
 
-// zones adds the result of the check. A bad placement leaves the cluster healthy: it may be all that
+// addZones adds the result of the check. A bad placement leaves the cluster healthy: it may be all that
 // a site can offer.
-func (s *summary) zones() {
+func (s *statusBuilder) addZones() {
 	const label = "Zones"
 	if len(s.reports) == 0 {
 		return
@@ -108,8 +108,8 @@ func (s *summary) zones() {
 
 	switch r := s.results["zones"]; r.State {
 	case Failed:
-		s.conditionDetail(label, r.Conditions[0])
+		s.addConditionDetail(label, r.Conditions[0])
 	case OK, Unknown:
-		s.detail(label, r.State, r.Note)
+		s.addDetail(label, r.State, r.Note)
 	}
 }

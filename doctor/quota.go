@@ -12,14 +12,14 @@ import (
 // sizeText formats a number of bytes in the units of the table of conclave status.
 func sizeText(n int64) string { return humanize.Bytes(uint64(n)) }
 
-// copyReserve is how many bytes must stay free beside the copy that a defragmentation makes; see
+// defragReserve is how many bytes must stay free beside the copy that a defragmentation makes; see
 // raftstore/fsm.
-const copyReserve = 256 << 20
+const defragReserve = 256 << 20
 
 // LargestState returns how large the state of a member can become on its disk, in bytes. size is
 // that of the present state file, and free the rest of the disk. A defragmentation, and a state
 // that comes from the leader, need space for a second file.
-func LargestState(size, free int64) int64 { return max(0, (size+free-copyReserve)/2) }
+func LargestState(size, free int64) int64 { return max(0, (size+free-defragReserve)/2) }
 
 // nearlyFullAt returns the fraction of the quota above which a member is in danger. While early compactions
 // work, they keep the usage between 75% and 90%, and their own warning is enough.

@@ -90,5 +90,5 @@ func sizeAndAge(path string) string {
 	if err != nil {
 		return fmt.Sprintf("size unknown: %v", errors.Unwrap(err))
 	}
-	return fmt.Sprintf("%s, last written %s ago", sizeText(size), roughly(max(0, time.Since(written))))
+	return fmt.Sprintf("%s, last written %s ago", sizeText(size), approxDuration(max(0, time.Since(written))))
 }

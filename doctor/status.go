@@ -30,8 +30,8 @@ type Observation struct {
 	Now     time.Time
 }
 
-// summary is a status under construction.
-type summary struct {
+// statusBuilder is a status under construction.
+type statusBuilder struct {
 	Observation
 	status  *conclavepb.ClusterStatus
 	reports []*conclavepb.RaftReport // of the members that sent one
@@ -39,19 +39,19 @@ type summary struct {
 	outage  string                   // why writes fail, for the headline
 
 	results    map[string]Result // by check
-	conditions []found           // of the checks, in their order
+	conditions []checkCondition  // of the checks, in their order
 }
 
 // Summarize returns the status that conclave status and the console show. It is a pure function.
 //
 // A condition that a check finds needs no step here: its severity and its label decide where it appears.
 func Summarize(o Observation) *conclavepb.ClusterStatus {
-	s := &summary{Observation: o, status: &conclavepb.ClusterStatus{ClusterName: o.Overview.GetClusterName()}}
+	s := &statusBuilder{Observation: o, status: &conclavepb.ClusterStatus{ClusterName: o.Overview.GetClusterName()}}
 	for _, step := range []func(){
-		s.totals, s.members, s.collect,
-		s.quorum, s.memberProblems,
-		s.autopilot, s.zones, s.certificate, s.backup, s.integrity, s.memory, s.alarms, s.following,
-		s.clients, s.labeled, s.faults, s.conclude,
+		s.addTotals, s.addMembers, s.collectConditions,
+		s.addQuorum, s.addMemberProblems,
+		s.addAutopilot, s.addZones, s.addCertificate, s.addBackup, s.addIntegrity, s.addMemory, s.addAlarms, s.addFollowing,
+		s.addClients, s.addConditionDetails, s.addFaults, s.setHealth,
 	} {
 		step()
 	}
@@ -60,35 +60,35 @@ func Summarize(o Observation) *conclavepb.ClusterStatus {
 
 // Unobserved returns the status of a cluster that could not be queried.
 func Unobserved(reasons ...string) *conclavepb.ClusterStatus {
-	s := &summary{status: &conclavepb.ClusterStatus{}}
+	s := &statusBuilder{status: &conclavepb.ClusterStatus{}}
 	for _, line := range reasons {
-		s.reason(health.NoReport.Text(line))
+		s.addReason(health.NoReport.Text(line))
 	}
-	s.conclude()
+	s.setHealth()
 	return s.status
 }
 
 // Leaderless returns the status of a cluster about which nothing is known except that it has no leader.
 func Leaderless(reason string) *conclavepb.ClusterStatus {
-	s := &summary{status: &conclavepb.ClusterStatus{}}
-	s.writesFail("no leader", health.NoLeader.Text(reason))
-	s.conclude()
+	s := &statusBuilder{status: &conclavepb.ClusterStatus{}}
+	s.markUnavailable("no leader", health.NoLeader.Text(reason))
+	s.setHealth()
 	return s.status
 }
 
-// reason adds a condition that lowers the health of the cluster.
-func (s *summary) reason(c health.Condition) {
+// addReason adds a condition that lowers the health of the cluster.
+func (s *statusBuilder) addReason(c health.Condition) {
 	s.status.Reasons = append(s.status.Reasons, c.Reason(""))
 }
 
-// writesFail adds a reason that makes the cluster unavailable. The first cause is in the headline.
-func (s *summary) writesFail(cause string, c health.Condition) {
+// markUnavailable adds a reason that makes the cluster unavailable. The first cause is in the headline.
+func (s *statusBuilder) markUnavailable(cause string, c health.Condition) {
 	s.outage = cmp.Or(s.outage, cause)
-	s.reason(c)
+	s.addReason(c)
 }
 
-// totals fills in the figures of the whole cluster.
-func (s *summary) totals() {
+// addTotals fills in the figures of the whole cluster.
+func (s *statusBuilder) addTotals() {
 	for _, m := range s.Overview.GetMembers() {
 		if m.GetRaft() == nil {
 			continue
@@ -108,8 +108,8 @@ func (s *summary) totals() {
 	}
 }
 
-// quorum finds out whether the voters can commit writes, and how many of them may fail.
-func (s *summary) quorum() {
+// addQuorum finds out whether the voters can commit writes, and how many of them may fail.
+func (s *statusBuilder) addQuorum() {
 	var voters, working, serving, unknown int
 	var down, stalled []string
 	for _, m := range s.status.GetMembers() {
@@ -141,11 +141,11 @@ func (s *summary) quorum() {
 	case len(s.reports) == 0 || voters == 0:
 		return
 	case up < required:
-		s.writesFail(fmt.Sprintf("no quorum (%d of %d voters, %d required)", up, voters, required), noQuorum(voters, down))
+		s.markUnavailable(fmt.Sprintf("no quorum (%d of %d voters, %d required)", up, voters, required), noQuorum(voters, down))
 	case up-len(stalled) < required:
-		s.writesFail("disks are stalled", health.QuorumStalled.New(health.Args{"members": strings.Join(stalled, ", ")}))
+		s.markUnavailable("disks are stalled", health.QuorumStalled.New(health.Args{"members": strings.Join(stalled, ", ")}))
 	case s.status.GetLeaderId() == "":
-		s.writesFail("no leader", health.NoLeader.New(nil))
+		s.markUnavailable("no leader", health.NoLeader.New(nil))
 	case unknown > 0:
 		return // the number of tolerated failures is unknown too
 	}
@@ -154,8 +154,8 @@ func (s *summary) quorum() {
 	s.status.FailuresTolerated = new(int32(max(0, min(working-required, serving-1))))
 }
 
-// conclude derives the health and the headline from the reasons.
-func (s *summary) conclude() {
+// setHealth derives the health and the headline from the reasons.
+func (s *statusBuilder) setHealth() {
 	st := s.status
 	if len(s.reports) == 0 && s.outage == "" {
 		st.Health = Unknown
@@ -182,19 +182,19 @@ func (s *summary) conclude() {
 		}
 	}
 
-	st.Headline = fmt.Sprintf("%s%s: %d of %s", strings.ToUpper(st.GetHealth()[:1]), st.GetHealth()[1:], healthy, count(len(st.GetMembers()), "member"))
+	st.Headline = fmt.Sprintf("%s%s: %d of %s", strings.ToUpper(st.GetHealth()[:1]), st.GetHealth()[1:], healthy, pluralize(len(st.GetMembers()), "member"))
 	switch n := int(st.GetFailuresTolerated()); {
 	case st.FailuresTolerated == nil:
 		st.Headline += " verified"
 	case n == 0:
 		st.Headline += ", tolerates no failures"
 	default:
-		st.Headline += ", tolerates " + count(n, "failure")
+		st.Headline += ", tolerates " + pluralize(n, "failure")
 	}
 }
 
-// count returns a number with its noun.
-func count(n int, noun string) string {
+// pluralize returns a number with its noun.
+func pluralize(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}

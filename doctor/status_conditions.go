@@ -9,8 +9,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// found is a condition and the name of the check that reported it.
-type found struct {
+// checkCondition is a condition and the name of the check that reported it.
+type checkCondition struct {
 	health.Condition
 	check string
 }
@@ -27,9 +27,9 @@ func Findings(ctx context.Context, reports []Member) (out []*conclavepb.Overview
 	return out
 }
 
-// collect records the result and conditions of each member check. It skips the liveness checks,
+// collectConditions records the result and conditions of each member check. It skips the liveness checks,
 // which the member table already covers.
-func (s *summary) collect() {
+func (s *statusBuilder) collectConditions() {
 	s.results = map[string]Result{}
 	for _, check := range All() {
 		if check.Members == nil || check.liveness {
@@ -39,13 +39,13 @@ func (s *summary) collect() {
 		r := s.result(check)
 		s.results[check.Name] = r
 		for _, c := range r.Conditions {
-			s.conditions = append(s.conditions, found{Condition: c, check: check.Name})
+			s.conditions = append(s.conditions, checkCondition{Condition: c, check: check.Name})
 		}
 	}
 }
 
 // finding returns the overview's finding for a check, or nil.
-func (s *summary) finding(check string) *conclavepb.OverviewFinding {
+func (s *statusBuilder) finding(check string) *conclavepb.OverviewFinding {
 	for _, f := range s.Overview.GetFindings() {
 		if f.GetCheck() == check {
 			return f
@@ -56,7 +56,7 @@ func (s *summary) finding(check string) *conclavepb.OverviewFinding {
 
 // result returns the outcome of a check. It uses the server's finding if possible, and otherwise runs the
 // check locally: a starting member sends no findings, and version 0.2.0 sends problems without a severity.
-func (s *summary) result(check Check) Result {
+func (s *statusBuilder) result(check Check) Result {
 	f := s.finding(check.Name)
 	r := Result{State: f.GetState(), Note: f.GetNote()}
 
@@ -80,8 +80,8 @@ func (s *summary) result(check Check) Result {
 	return r
 }
 
-// withCode returns the conditions of one kind.
-func (s *summary) withCode(kind health.Kind) (conditions []health.Condition) {
+// conditionsOfKind returns the conditions of one kind.
+func (s *statusBuilder) conditionsOfKind(kind health.Kind) (conditions []health.Condition) {
 	for _, c := range s.conditions {
 		if c.Code == kind.Code {
 			conditions = append(conditions, c.Condition)
@@ -92,7 +92,7 @@ func (s *summary) withCode(kind health.Kind) (conditions []health.Condition) {
 
 // label returns the condition's label in the details section of conclave status, or "" if it is not shown
 // there. Warnings are included so that older clients display them.
-func (c found) label() string {
+func (c checkCondition) label() string {
 	switch {
 	case c.Severity.LowersHealth(), c.Kind().Label == health.ClientsLabel:
 		return ""
@@ -107,25 +107,25 @@ func (c found) label() string {
 // labelOrder is the display order of detail lines. Labels that are not listed sort first.
 var labelOrder = []string{"Upgrade", "Revocation", "Adoption", "Old clients", "Note", "Warning"}
 
-// labeled adds a detail line for each condition that has a label.
-func (s *summary) labeled() {
-	sorted := slices.SortedStableFunc(slices.Values(s.conditions), func(a, b found) int {
+// addConditionDetails adds a detail line for each condition that has a label.
+func (s *statusBuilder) addConditionDetails() {
+	sorted := slices.SortedStableFunc(slices.Values(s.conditions), func(a, b checkCondition) int {
 		return slices.Index(labelOrder, a.label()) - slices.Index(labelOrder, b.label())
 	})
 	for _, c := range sorted {
 		if c.label() != "" {
-			s.conditionDetail(c.label(), c.Condition)
+			s.addConditionDetail(c.label(), c.Condition)
 		}
 	}
 }
 
-func (s *summary) conditionDetail(label string, c health.Condition) {
-	s.detail(label, Warning, c.Error()).Condition = c.Proto()
+func (s *statusBuilder) addConditionDetail(label string, c health.Condition) {
+	s.addDetail(label, Warning, c.Error()).Condition = c.Proto()
 }
 
-// faults adds a reason for each condition that degrades the cluster's health. Required checks that could not
+// addFaults adds a reason for each condition that degrades the cluster's health. Required checks that could not
 // run are reported only if there is no other reason, since a known fault is their likely cause.
-func (s *summary) faults() {
+func (s *statusBuilder) addFaults() {
 	for _, c := range s.conditions {
 		if c.Severity.LowersHealth() {
 			s.status.Reasons = append(s.status.Reasons, c.Reason(c.check))

@@ -36,8 +36,8 @@ const maxLag = 1000
 // maxStallSeconds is how long a member may make no progress before its clients' requests time out.
 const maxStallSeconds = 5
 
-// members fills in the leader and the members.
-func (s *summary) members() {
+// addMembers fills in the leader and the members.
+func (s *statusBuilder) addMembers() {
 	s.status.LeaderId = s.leader()
 	for _, m := range s.Overview.GetMembers() {
 		s.status.Members = append(s.status.Members, s.member(m))
@@ -49,7 +49,7 @@ func (s *summary) members() {
 }
 
 // leader returns the ID of the leader of the highest term, "" if it is down or has resigned.
-func (s *summary) leader() string {
+func (s *statusBuilder) leader() string {
 	var latest *conclavepb.RaftReport
 	for _, r := range s.reports {
 		if currentLeader(r) != "" && r.GetTerm() >= latest.GetTerm() {
@@ -81,12 +81,12 @@ func currentLeader(r *conclavepb.RaftReport) string {
 
 // running reports whether there is evidence that a member without a report is running. After a
 // timeout, a connection is not evidence: it stays open for a while if a host hangs or loses power.
-func (s *summary) running(id string) bool {
+func (s *statusBuilder) running(id string) bool {
 	if slices.Contains(s.Running, id) {
 		return true
 	}
 	silent := slices.ContainsFunc(s.Overview.GetMembers(), func(m *conclavepb.OverviewMember) bool {
-		return m.GetId() == id && errcode.IsSilence(m.GetError())
+		return m.GetId() == id && errcode.IsPeerTimeout(m.GetError())
 	})
 	return !silent && slices.ContainsFunc(s.reports, func(r *conclavepb.RaftReport) bool {
 		return slices.ContainsFunc(r.GetPeers(), func(p *conclavepb.RaftPeer) bool {
@@ -96,7 +96,7 @@ func (s *summary) running(id string) bool {
 }
 
 // name returns the name of a member, or else its ID.
-func (s *summary) name(id string) string {
+func (s *statusBuilder) name(id string) string {
 	for _, m := range s.status.GetMembers() {
 		if m.GetId() == id {
 			return m.GetName()
@@ -105,13 +105,13 @@ func (s *summary) name(id string) string {
 	return id
 }
 
-func (s *summary) member(m *conclavepb.OverviewMember) *conclavepb.MemberStatus {
+func (s *statusBuilder) member(m *conclavepb.OverviewMember) *conclavepb.MemberStatus {
 	report := m.GetRaft()
 	stats := m.GetFigures()
 	leader := s.status.GetLeaderId()
 	out := &conclavepb.MemberStatus{
 		Id: m.GetId(), Name: cmp.Or(m.GetName(), report.GetName(), m.GetId()), Role: roleVoter, Error: m.GetError(), ClientUrls: m.GetClientUrls(),
-		Version: stats.GetVersion(), DbSize: positive(stats.GetSize()), DbSizeInUse: positive(stats.GetInUse()), DbQuota: positive(stats.GetQuota()),
+		Version: stats.GetVersion(), DbSize: positiveOrNil(stats.GetSize()), DbSizeInUse: positiveOrNil(stats.GetInUse()), DbQuota: positiveOrNil(stats.GetQuota()),
 	}
 	out.Zone = printable(report.GetZone())
 	if report.GetLeaderPriority() != 0 {
@@ -150,7 +150,7 @@ func (s *summary) member(m *conclavepb.OverviewMember) *conclavepb.MemberStatus 
 	return out
 }
 
-func (s *summary) state(m *conclavepb.OverviewMember, lag int64) string {
+func (s *statusBuilder) state(m *conclavepb.OverviewMember, lag int64) string {
 	switch r := m.GetRaft(); {
 	case r == nil && s.running(m.GetId()):
 		return Unknown
@@ -173,7 +173,7 @@ func (s *summary) state(m *conclavepb.OverviewMember, lag int64) string {
 }
 
 // unacknowledged reports whether the leader has long been waiting for a member to acknowledge entries.
-func (s *summary) unacknowledged(id string) bool {
+func (s *statusBuilder) unacknowledged(id string) bool {
 	for _, r := range s.reports {
 		for _, peer := range r.GetPeers() {
 			if peer.GetId() == id && peer.GetBehindSeconds() > maxStallSeconds {
@@ -185,37 +185,37 @@ func (s *summary) unacknowledged(id string) bool {
 }
 
 // diskStalled reports whether a write to a member's log has long been blocked.
-func (s *summary) diskStalled(id string) bool {
+func (s *statusBuilder) diskStalled(id string) bool {
 	return slices.ContainsFunc(s.reports, func(r *conclavepb.RaftReport) bool {
 		return r.GetMemberId() == id && r.GetDisk().GetStuckSeconds() > maxStallSeconds
 	})
 }
 
-// memberProblems adds a reason for each member that is not healthy.
-func (s *summary) memberProblems() {
+// addMemberProblems adds a reason for each member that is not healthy.
+func (s *statusBuilder) addMemberProblems() {
 	for _, m := range s.status.GetMembers() {
 		args := health.Args{"member": m.GetName(), "id": m.GetId(), "error": cmp.Or(m.GetError(), "it sent no report"), "entries": m.GetLag()}
 		switch m.GetState() {
 		case Unknown:
-			s.reason(health.MemberUnknown.New(args))
+			s.addReason(health.MemberUnknown.New(args))
 		case stateNotStarted:
-			s.reason(health.MemberNotStarted.New(args))
+			s.addReason(health.MemberNotStarted.New(args))
 		case stateUnreachable:
-			s.reason(health.MemberUnreachable.New(args))
+			s.addReason(health.MemberUnreachable.New(args))
 		case stateStarting:
-			s.reason(health.MemberStarting.New(args))
+			s.addReason(health.MemberStarting.New(args))
 		case stateLagging:
-			s.reason(health.MemberLagging.New(args))
+			s.addReason(health.MemberLagging.New(args))
 		case stateNoLeader:
 			if s.outage == "" {
-				s.reason(health.MemberNoLeader.New(args))
+				s.addReason(health.MemberNoLeader.New(args))
 			}
 		}
 	}
 }
 
-// positive returns nil for a figure that a member did not report.
-func positive(n int64) *int64 {
+// positiveOrNil returns nil for a figure that a member did not report.
+func positiveOrNil(n int64) *int64 {
 	if n <= 0 {
 		return nil
 	}

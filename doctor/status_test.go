@@ -9,11 +9,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// observed is a cluster of three members, m1 to m3, that a test can damage.
-type observed struct{ Observation }
+// testCluster is a cluster of three members, m1 to m3, that a test can damage.
+type testCluster struct{ Observation }
 
-func newObserved() *observed {
-	o := &observed{Observation{Now: time.Unix(1e9, 0), Overview: &conclavepb.OverviewResponse{}}}
+func newTestCluster() *testCluster {
+	o := &testCluster{Observation{Now: time.Unix(1e9, 0), Overview: &conclavepb.OverviewResponse{}}}
 	for _, id := range []string{"3", "1", "2"} {
 		o.Overview.Members = append(o.Overview.Members, &conclavepb.OverviewMember{
 			Id: id, Name: "m" + id,
@@ -27,12 +27,12 @@ func newObserved() *observed {
 	return o
 }
 
-func (o *observed) member(id string) *conclavepb.OverviewMember {
+func (o *testCluster) member(id string) *conclavepb.OverviewMember {
 	all := o.Overview.GetMembers()
 	return all[slices.IndexFunc(all, func(m *conclavepb.OverviewMember) bool { return m.GetId() == id })]
 }
 
-func (o *observed) stop(ids ...string) {
+func (o *testCluster) stop(ids ...string) {
 	for _, id := range ids {
 		m := o.member(id)
 		m.Raft = nil
@@ -41,13 +41,13 @@ func (o *observed) stop(ids ...string) {
 	}
 }
 
-func (o *observed) each(change func(*conclavepb.RaftReport)) {
+func (o *testCluster) each(change func(*conclavepb.RaftReport)) {
 	for _, m := range o.Overview.GetMembers() {
 		change(m.GetRaft())
 	}
 }
 
-func (o *observed) find(check, state string, problems ...string) {
+func (o *testCluster) addFinding(check, state string, problems ...string) {
 	o.Overview.Findings = append(o.Overview.Findings, &conclavepb.OverviewFinding{Check: check, State: state, Problems: problems})
 }
 
@@ -61,77 +61,81 @@ func TestSummarize_health(t *testing.T) {
 
 	for _, c := range []struct {
 		name            string
-		plant           func(*observed)
+		plant           func(*testCluster)
 		headline, codes string
 	}{
-		{"healthy", func(*observed) {}, fine, ""},
-		{"single member", func(o *observed) { o.Overview.Members = o.Overview.Members[1:2] }, "Healthy: 1 of 1 member, tolerates no failures", ""},
-		{"follower down", func(o *observed) { o.stop("3"); o.find("quota", Unknown); o.find("endpoints", Failed, "x") }, oneLost, "member-unreachable"},
-		{"leader just died", func(o *observed) { o.stop("1") }, noLeader, "no-leader member-unreachable"},
-		{"leader resigned", func(o *observed) { o.member("1").Raft.Leader = "" }, noLeader, "no-leader"},
+		{"healthy", func(*testCluster) {}, fine, ""},
+		{"single member", func(o *testCluster) { o.Overview.Members = o.Overview.Members[1:2] }, "Healthy: 1 of 1 member, tolerates no failures", ""},
+		{"follower down", func(o *testCluster) {
+			o.stop("3")
+			o.addFinding("quota", Unknown)
+			o.addFinding("endpoints", Failed, "x")
+		}, oneLost, "member-unreachable"},
+		{"leader just died", func(o *testCluster) { o.stop("1") }, noLeader, "no-leader member-unreachable"},
+		{"leader resigned", func(o *testCluster) { o.member("1").Raft.Leader = "" }, noLeader, "no-leader"},
 		{
-			"leader has not noticed the loss of its quorum", func(o *observed) { o.stop("2", "3") },
+			"leader has not noticed the loss of its quorum", func(o *testCluster) { o.stop("2", "3") },
 			"Unavailable: writes fail, no quorum (1 of 3 voters, 2 required)", "no-quorum member-unreachable member-unreachable",
 		},
 		{
-			"a learner does not count", func(o *observed) { o.member("2").Learner = true; o.stop("3") },
+			"a learner does not count", func(o *testCluster) { o.member("2").Learner = true; o.stop("3") },
 			"Unavailable: writes fail, no quorum (1 of 2 voters, 2 required)", "no-quorum member-unreachable",
 		},
-		{"deposed leader", func(o *observed) { r := o.member("2").Raft; r.Term, r.Leader = 1, "2" }, oneLost, "member-no-leader"},
-		{"no contact", func(o *observed) { o.member("2").Raft.ContactSeconds = 30 }, oneLost, "member-no-leader"},
-		{"starting", func(o *observed) { o.member("2").Raft.Ready = false }, oneLost, "member-starting"},
-		{"never started", func(o *observed) { o.stop("2"); o.member("2").Name = "" }, oneLost, "member-not-started"},
-		{"small lag", func(o *observed) { o.member("2").Raft.AppliedIndex -= maxLag }, fine, ""},
-		{"small lag that lasts", func(o *observed) {
+		{"deposed leader", func(o *testCluster) { r := o.member("2").Raft; r.Term, r.Leader = 1, "2" }, oneLost, "member-no-leader"},
+		{"no contact", func(o *testCluster) { o.member("2").Raft.ContactSeconds = 30 }, oneLost, "member-no-leader"},
+		{"starting", func(o *testCluster) { o.member("2").Raft.Ready = false }, oneLost, "member-starting"},
+		{"never started", func(o *testCluster) { o.stop("2"); o.member("2").Name = "" }, oneLost, "member-not-started"},
+		{"small lag", func(o *testCluster) { o.member("2").Raft.AppliedIndex -= maxLag }, fine, ""},
+		{"small lag that lasts", func(o *testCluster) {
 			o.member("2").Raft.AppliedIndex--
 			o.member("1").Raft.Peers = []*conclavepb.RaftPeer{{Id: "2", Inbound: true, Outbound: true, BehindSeconds: 6}}
 		}, "Degraded: 2 of 3 members, tolerates 1 failure", "member-lagging"},
-		{"large lag", func(o *observed) { o.member("2").Raft.AppliedIndex = 1 }, "Degraded: 2 of 3 members, tolerates 1 failure", "member-lagging"},
-		{"connected leader without a report", func(o *observed) {
+		{"large lag", func(o *testCluster) { o.member("2").Raft.AppliedIndex = 1 }, "Degraded: 2 of 3 members, tolerates 1 failure", "member-lagging"},
+		{"connected leader without a report", func(o *testCluster) {
 			o.stop("1")
 			o.member("2").Raft.Peers = []*conclavepb.RaftPeer{{Id: "1", Inbound: true}}
 		}, "Unknown: 2 of 3 members verified", "member-unknown"},
-		{"frozen follower", func(o *observed) {
+		{"frozen follower", func(o *testCluster) {
 			o.stop("3")
 			o.member("3").Error, o.member("2").Raft.Peers = "no response within 1s", []*conclavepb.RaftPeer{{Id: "3", Inbound: true}}
 		}, oneLost, "member-unreachable"},
 		{
-			"all reports are hidden", func(o *observed) { o.stop("1", "2", "3"); o.Running = []string{"1", "2", "3"} },
+			"all reports are hidden", func(o *testCluster) { o.stop("1", "2", "3"); o.Running = []string{"1", "2", "3"} },
 			"Unknown: no member reported its status", "member-unknown member-unknown member-unknown",
 		},
-		{"no members", func(o *observed) { o.Overview.Members = nil }, "Unknown: no member reported its status", ""},
-		{"alarm", func(o *observed) {
+		{"no members", func(o *testCluster) { o.Overview.Members = nil }, "Unknown: no member reported its status", ""},
+		{"alarm", func(o *testCluster) {
 			o.each(func(r *conclavepb.RaftReport) { r.Alarms = []string{"NOSPACE of member 2"} })
 		}, "Unavailable: writes fail, alarm NOSPACE on m2", "alarm"},
-		{"one corrupt member", func(o *observed) {
+		{"one corrupt member", func(o *testCluster) {
 			o.each(func(r *conclavepb.RaftReport) {
 				r.Alarms, r.Corrupt = []string{"CORRUPT of member 2"}, r.GetMemberId() == "2"
 			})
 		}, "Degraded: 2 of 3 members, tolerates 1 failure", "alarm"},
-		{"two corrupt members", func(o *observed) {
+		{"two corrupt members", func(o *testCluster) {
 			o.each(func(r *conclavepb.RaftReport) {
 				r.Alarms, r.Corrupt = []string{"CORRUPT of member 2", "CORRUPT of member 3"}, r.GetMemberId() != "1"
 			})
 		}, "Degraded: 1 of 3 members, tolerates no failures", "alarm alarm"},
-		{"cluster declared corrupt", func(o *observed) {
+		{"cluster declared corrupt", func(o *testCluster) {
 			o.each(func(r *conclavepb.RaftReport) { r.Alarms, r.Corrupt = []string{"CORRUPT of member 2"}, true })
 		}, "Unavailable: writes fail, alarm CORRUPT on m2", "alarm"},
-		{"no connection to the source", func(o *observed) {
+		{"no connection to the source", func(o *testCluster) {
 			o.each(func(r *conclavepb.RaftReport) { r.Follows, r.FollowError = "a:1", "x" })
 		}, "Unavailable: writes fail, the source cluster is not connected", "no-source follow follow follow"},
-		{"failed check of version 0.2.0", func(o *observed) {
+		{"failed check of version 0.2.0", func(o *testCluster) {
 			o.member("2").Figures = &conclavepb.MemberFigures{InUse: 99, Quota: 100}
-			o.find("quota", Failed, "x")
+			o.addFinding("quota", Failed, "x")
 		}, troubled, "quota"},
-		{"check that could not run", func(o *observed) { o.find("quota", Unknown) }, "Unknown: 3 of 3 members, tolerates 1 failure", "quota"},
-		{"unfinished upgrade", func(o *observed) { o.find("feature-level", Failed, "x") }, fine, ""},
-		{"no backups", func(o *observed) { o.find("last-snapshot", Failed, "x") }, fine, ""},
-		{"failing backups", func(o *observed) {
+		{"check that could not run", func(o *testCluster) { o.addFinding("quota", Unknown) }, "Unknown: 3 of 3 members, tolerates 1 failure", "quota"},
+		{"unfinished upgrade", func(o *testCluster) { o.addFinding("feature-level", Failed, "x") }, fine, ""},
+		{"no backups", func(o *testCluster) { o.addFinding("last-snapshot", Failed, "x") }, fine, ""},
+		{"failing backups", func(o *testCluster) {
 			o.member("1").Raft.Backup = &conclavepb.BackupReport{Own: true, Failure: "x"}
 		}, troubled, "last-snapshot"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			o := newObserved()
+			o := newTestCluster()
 			c.plant(o)
 
 			s := Summarize(o.Observation)
@@ -152,35 +156,35 @@ func TestSummarize_details(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		plant func(*observed)
+		plant func(*testCluster)
 		want  string
 	}{
-		{func(*observed) {}, "certificate none: none"},
-		{func(o *observed) {
+		{func(*testCluster) {}, "certificate none: none"},
+		{func(o *testCluster) {
 			o.member("1").Figures.CertificateEnds, o.member("2").Figures.CertificateEnds = 2e9, 1e9+30*86400
 		}, "certificate ok: next expiry in 30 days (m2)"},
-		{func(o *observed) { o.member("1").Figures.CertificateEnds = 1e9 - 7200 }, "certificate warning: expired 2 hours ago (m1)"},
-		{func(o *observed) { o.each(func(r *conclavepb.RaftReport) { r.Memory = nil }) }, "certificate unknown: " + notReported},
-		{func(*observed) {}, "backup none: none since the members started; set --backup-to"},
-		{func(o *observed) { o.member("3").Raft.NeverSaved = false }, "backup ok: snapshot saved 60 seconds ago"},
-		{func(o *observed) {
+		{func(o *testCluster) { o.member("1").Figures.CertificateEnds = 1e9 - 7200 }, "certificate warning: expired 2 hours ago (m1)"},
+		{func(o *testCluster) { o.each(func(r *conclavepb.RaftReport) { r.Memory = nil }) }, "certificate unknown: " + notReported},
+		{func(*testCluster) {}, "backup none: none since the members started; set --backup-to"},
+		{func(o *testCluster) { o.member("3").Raft.NeverSaved = false }, "backup ok: snapshot saved 60 seconds ago"},
+		{func(o *testCluster) {
 			o.each(func(r *conclavepb.RaftReport) { r.Cas, r.NeverSaved = nil, false })
 		}, "backup unknown: no --backup-to; this version does not report snapshots"},
-		{func(o *observed) {
+		{func(o *testCluster) {
 			o.member("1").Raft.Backup = &conclavepb.BackupReport{Continuous: &conclavepb.ContinuousReport{Shipping: true, MaxLossSeconds: 5, NeedsSnapshot: true}}
 		}, "backup-lag warning: 0s; waiting for a snapshot"},
-		{func(o *observed) {
+		{func(o *testCluster) {
 			o.member("1").Raft.Backup = &conclavepb.BackupReport{Continuous: &conclavepb.ContinuousReport{Shipping: true, MaxLossSeconds: 5, LagSeconds: 2, Revision: 9}}
 		}, "backup-lag ok: 2s; shipped up to revision 9"},
-		{func(o *observed) {
+		{func(o *testCluster) {
 			o.member("1").Raft.Backup = &conclavepb.BackupReport{Continuous: &conclavepb.ContinuousReport{Shipping: true, LagSeconds: 90, Failure: "down"}}
 		}, "backup-lag warning: 1m30s; shipping is failing"},
-		{func(o *observed) { o.each(notShipping); o.stop("2") }, "backup-lag warning: no member is shipping changes"},
-		{func(o *observed) { o.each(notShipping); o.stop("1") }, "backup-lag unknown: unknown without a report from the leader"},
-		{func(o *observed) { o.each(notShipping); o.stop("1") }, "backup unknown: no stored backup is known; newer backups may exist"},
-		{func(o *observed) { o.stop("1", "2", "3") }, "alarms unknown: " + notReported},
+		{func(o *testCluster) { o.each(notShipping); o.stop("2") }, "backup-lag warning: no member is shipping changes"},
+		{func(o *testCluster) { o.each(notShipping); o.stop("1") }, "backup-lag unknown: unknown without a report from the leader"},
+		{func(o *testCluster) { o.each(notShipping); o.stop("1") }, "backup unknown: no stored backup is known; newer backups may exist"},
+		{func(o *testCluster) { o.stop("1", "2", "3") }, "alarms unknown: " + notReported},
 	} {
-		o := newObserved()
+		o := newTestCluster()
 		c.plant(o)
 
 		var lines []string

@@ -19,8 +19,8 @@ type ProbingHost interface {
 	Unasked() error
 }
 
-// unasked returns why a check has no peers or no answers to look at, "" if it has.
-func unasked(ctx context.Context, h Host) string {
+// notProbedReason returns why a check has no peers or no answers to look at, "" if it has.
+func notProbedReason(ctx context.Context, h Host) string {
 	if _, err := h.Peers(ctx); err != nil {
 		return "not checked: the peers are unknown (see the check peers)"
 	}
@@ -37,7 +37,7 @@ func unasked(ctx context.Context, h Host) string {
 func withPeers(check func(context.Context, Host) Finding) func(context.Context, Host) Finding {
 	return func(ctx context.Context, h Host) Finding {
 		if _, err := h.Peers(ctx); err != nil {
-			return Finding{Unknown: unasked(ctx, h)}
+			return Finding{Unknown: notProbedReason(ctx, h)}
 		}
 		return check(ctx, h)
 	}
@@ -46,7 +46,7 @@ func withPeers(check func(context.Context, Host) Finding) func(context.Context, 
 // withAnswers makes a check unknown if the peers could not be asked.
 func withAnswers(check func(context.Context, Host) Finding) func(context.Context, Host) Finding {
 	return func(ctx context.Context, h Host) Finding {
-		if reason := unasked(ctx, h); reason != "" {
+		if reason := notProbedReason(ctx, h); reason != "" {
 			return Finding{Unknown: reason}
 		}
 		return check(ctx, h)
@@ -56,18 +56,18 @@ func withAnswers(check func(context.Context, Host) Finding) func(context.Context
 // exists reports whether this host has evidence that the cluster has formed.
 func (p Peers) exists() bool { return p.Formed || p.Emptied || p.Joins }
 
-// absent returns the finding of a check that lacks the responses of other members. That is
+// noResponseFinding returns the finding of a check that lacks the responses of other members. That is
 // normal only before the cluster has formed.
-func absent(ctx context.Context, h Host, reason string) Finding {
+func noResponseFinding(ctx context.Context, h Host, reason string) Finding {
 	if known, err := h.Peers(ctx); err != nil || known.exists() || slices.ContainsFunc(h.Answers(ctx), serves) {
 		return Finding{Unknown: reason}
 	}
 	return Finding{Skipped: reason + " yet"}
 }
 
-// failing returns the members that should have reported and did not. It leaves out the member
+// unreportedMembers returns the members that should have reported and did not. It leaves out the member
 // of this host, which may be stopped for the check, and those of a cluster that has not formed.
-func (p Patient) failing(ctx context.Context, members []Member) (names []string) {
+func (p Patient) unreportedMembers(ctx context.Context, members []Member) (names []string) {
 	for _, m := range members {
 		if m.Raft == nil && cmp.Or(m.Err, m.NoReport) != "" {
 			names = append(names, m.At)
@@ -99,21 +99,21 @@ func (p Patient) withoutReports(ctx context.Context, members []Member) Finding {
 	switch {
 	case asEtcd(p.Host) != nil:
 		return Finding{Skipped: "etcd sends no report"}
-	case len(p.failing(ctx, members)) > 0:
+	case len(p.unreportedMembers(ctx, members)) > 0:
 		return Finding{Unknown: "not checked: no member sent a report"}
 	case len(members) > 0 || p.Host == nil:
 		return Finding{Skipped: "the members run etcd or a version that sends no report"}
 	case p.Host.Settings() != nil:
 		return Finding{Unknown: invalidSettings}
 	}
-	return Finding{Skipped: "no member has reported yet", Unknown: unasked(ctx, p.Host)}
+	return Finding{Skipped: "no member has reported yet", Unknown: notProbedReason(ctx, p.Host)}
 }
 
 const invalidSettings = "not checked: the settings are not valid (see the check settings)"
 
-// incomplete adds to the finding of a check about each member which members it has not seen.
-func (p Patient) incomplete(ctx context.Context, members []Member, f Finding) Finding {
-	if names := p.failing(ctx, members); len(names) > 0 {
+// markIncomplete adds to the finding of a check about each member which members it has not seen.
+func (p Patient) markIncomplete(ctx context.Context, members []Member, f Finding) Finding {
+	if names := p.unreportedMembers(ctx, members); len(names) > 0 {
 		f.Unknown = cmp.Or(f.Unknown, "no report from "+strings.Join(names, ", ")+"; no problem found on the other members")
 		return f
 	}
@@ -122,7 +122,7 @@ func (p Patient) incomplete(ctx context.Context, members []Member, f Finding) Fi
 		return slices.ContainsFunc(members, func(m Member) bool { return m.Raft.GetMemberId() == s.GetId() })
 	}
 	var names []string
-	for _, s := range newest(members).GetMembership().GetServers() {
+	for _, s := range newestReport(members).GetMembership().GetServers() {
 		if !reported(s) {
 			names = append(names, cmp.Or(s.GetName(), s.GetId()))
 		}
@@ -130,7 +130,7 @@ func (p Patient) incomplete(ctx context.Context, members []Member, f Finding) Fi
 
 	switch {
 	case len(names) == 0:
-	case !slices.ContainsFunc(votersOf(newest(members)), reported):
+	case !slices.ContainsFunc(votersOf(newestReport(members)), reported):
 		f.Unknown = cmp.Or(f.Unknown, "not checked on "+strings.Join(names, ", ")+": a learner does not list the members; set --endpoints to a voter")
 	default:
 		f.addNote("skipped " + strings.Join(names, ", ") + " (not started, or an older version)")

@@ -11,10 +11,10 @@ import (
 
 // fakeHost is a host without faults, except for those in its fields.
 type fakeHost struct {
-	peersErr, unasked error
-	formed, emptied   bool
-	answers           []Answer
-	keys              Keys
+	peersErr, probeErr error
+	formed, emptied    bool
+	answers            []Answer
+	keys               Keys
 }
 
 func (fakeHost) Settings() error { return nil }
@@ -29,7 +29,7 @@ func (fakeHost) Hosts(context.Context) []error              { return nil }
 func (fakeHost) Files() []File                              { return nil }
 func (fakeHost) Spaces() []Space                            { return nil }
 func (h fakeHost) Answers(context.Context) []Answer         { return h.answers }
-func (h fakeHost) Unasked() error                           { return h.unasked }
+func (h fakeHost) Unasked() error                           { return h.probeErr }
 func (h fakeHost) Keys() (Keys, error)                      { return h.keys, nil }
 
 // reports are those of three healthy members, after change.
@@ -62,7 +62,7 @@ func TestRun_neverPassesUnverified(t *testing.T) {
 		"no peers": {host: fakeHost{peersErr: broken}, want: map[string]string{
 			"host-names": Unknown, "ports": Unknown, "schemes": Unknown, "members": Unknown, "shown-certificates": Unknown, "leader": Unknown,
 		}},
-		"no certificate to ask with":      {host: fakeHost{unasked: broken}, want: map[string]string{"ports": Unknown, "members": Unknown, "membership": Unknown, "host-names": OK}},
+		"no certificate to ask with":      {host: fakeHost{probeErr: broken}, want: map[string]string{"ports": Unknown, "members": Unknown, "membership": Unknown, "host-names": OK}},
 		"only member stopped":             {host: fakeHost{formed: true, answers: stopped[:1]}, want: map[string]string{"service": "failed:not serving", "leader": Unknown}},
 		"all members stopped":             {host: fakeHost{formed: true, answers: stopped}, want: map[string]string{"service": "failed:permanently lost", "membership": Unknown, "this-clock": Unknown}},
 		"all disks lost":                  {host: fakeHost{emptied: true, answers: stopped}, want: map[string]string{"service": "failed:docs/recovery.md"}},

@@ -43,11 +43,11 @@ type Cluster struct {
 	names     []string
 	endpoints []string
 	client    *clientv3.Client
-	temporary string // the directory to delete
+	tempDir   string // the directory to delete
 
-	watching sync.WaitGroup
+	wg       sync.WaitGroup
 	done     chan struct{}
-	exited   func() // closes done
+	markDone func() // closes done
 	close    func() error
 }
 
@@ -55,7 +55,7 @@ type Cluster struct {
 type process struct {
 	*daemon.Daemon
 	cancel context.CancelFunc
-	exit   func() error // waits until the daemon has exited
+	wait   func() error // waits until the daemon has exited
 }
 
 // Start starts a cluster, and waits until every member serves clients. ctx bounds only the start.
@@ -65,7 +65,7 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 		return nil, fmt.Errorf("embed: Members is %d; it must not be negative", cfg.Members)
 	}
 	c := &Cluster{done: make(chan struct{})}
-	c.exited, c.close = sync.OnceFunc(func() { close(c.done) }), sync.OnceValue(c.stop)
+	c.markDone, c.close = sync.OnceFunc(func() { close(c.done) }), sync.OnceValue(c.stop)
 	if err := c.start(ctx, cfg); err != nil {
 		if failure := c.Close(); failure != nil {
 			err = failure // why a member exited
@@ -77,10 +77,10 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 
 func (c *Cluster) start(ctx context.Context, cfg Config) (err error) {
 	if cfg.Dir == "" {
-		if c.temporary, err = os.MkdirTemp("", "conclave-"); err != nil {
+		if c.tempDir, err = os.MkdirTemp("", "conclave-"); err != nil {
 			return err
 		}
-		cfg.Dir = c.temporary
+		cfg.Dir = c.tempDir
 	}
 
 	daemons, err := c.prepare(ctx, cfg)
@@ -95,10 +95,10 @@ func (c *Cluster) start(ctx context.Context, cfg Config) (err error) {
 		running, stop := context.WithCancel(context.Background())
 		m := &process{d, stop, sync.OnceValue(func() error { return d.Run(running) })}
 		c.members = append(c.members, m)
-		c.watching.Go(func() {
-			_ = m.exit() // Close reports the error
+		c.wg.Go(func() {
+			_ = m.wait() // Close reports the error
 			cancel(fmt.Errorf("member %s exited", c.names[i]))
-			c.exited()
+			c.markDone()
 		})
 	}
 
@@ -210,15 +210,15 @@ func (c *Cluster) stop() error {
 				continue
 			}
 			m.cancel()
-			if err := m.exit(); err != nil && finalPass {
+			if err := m.wait(); err != nil && finalPass {
 				errs = append(errs, fmt.Errorf("member %s: %w", c.names[i], err))
 			}
 		}
 	}
-	c.watching.Wait()
+	c.wg.Wait()
 
-	if c.temporary != "" {
-		errs = append(errs, os.RemoveAll(c.temporary))
+	if c.tempDir != "" {
+		errs = append(errs, os.RemoveAll(c.tempDir))
 	}
 	return errors.Join(errs...)
 }

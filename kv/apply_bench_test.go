@@ -12,8 +12,8 @@ import (
 // All requests wait while a batch is applied. These benchmarks apply the slowest requests to a store with a million
 // keys. The metric longest-ms is the duration of the slowest batch.
 
-// applied measures the time to apply a request. undo reverses its effect.
-func applied(b *testing.B, f *fixture, request func(*Batch) error, undo func()) {
+// benchmarkApply measures the time to apply a request. undo reverses its effect.
+func benchmarkApply(b *testing.B, f *fixture, request func(*Batch) error, undo func()) {
 	b.Helper()
 	b.ReportAllocs()
 
@@ -40,12 +40,12 @@ func applied(b *testing.B, f *fixture, request func(*Batch) error, undo func()) 
 	b.ReportMetric(float64(longest.Microseconds())/1000, "longest-ms")
 }
 
-var everything = struct{ key, end []byte }{[]byte{0}, []byte{0}}
+var allKeys = struct{ key, end []byte }{[]byte{0}, []byte{0}}
 
 func rangeCompares(n int, target pb.Compare_CompareTarget, result pb.Compare_CompareResult) *pb.TxnRequest {
 	r := &pb.TxnRequest{}
 	for range n {
-		c := &pb.Compare{Key: everything.key, RangeEnd: everything.end, Target: target, Result: result}
+		c := &pb.Compare{Key: allKeys.key, RangeEnd: allKeys.end, Target: target, Result: result}
 		switch target {
 		case pb.Compare_VALUE:
 			c.TargetUnion = &pb.Compare_Value{Value: []byte("x")}
@@ -58,10 +58,10 @@ func rangeCompares(n int, target pb.Compare_CompareTarget, result pb.Compare_Com
 }
 
 func BenchmarkApply_compareAll(b *testing.B) {
-	f := filled(b, benchKeys)
+	f := filledFixture(b, benchKeys)
 	for name, target := range map[string]pb.Compare_CompareTarget{"mod": pb.Compare_MOD, "value": pb.Compare_VALUE} {
 		b.Run(name, func(b *testing.B) {
-			applied(b, f, func(bt *Batch) error {
+			benchmarkApply(b, f, func(bt *Batch) error {
 				_, err := bt.Txn(rangeCompares(1, target, pb.Compare_NOT_EQUAL), None)
 				return err
 			}, nil)
@@ -72,9 +72,9 @@ func BenchmarkApply_compareAll(b *testing.B) {
 func BenchmarkApply_deleteAll(b *testing.B) {
 	for _, prev := range []bool{false, true} {
 		b.Run(fmt.Sprintf("prev=%v", prev), func(b *testing.B) {
-			f := filled(b, benchKeys)
-			applied(b, f, func(bt *Batch) error {
-				_, err := bt.DeleteRange(&pb.DeleteRangeRequest{Key: everything.key, RangeEnd: everything.end, PrevKv: prev}, Full)
+			f := filledFixture(b, benchKeys)
+			benchmarkApply(b, f, func(bt *Batch) error {
+				_, err := bt.DeleteRange(&pb.DeleteRangeRequest{Key: allKeys.key, RangeEnd: allKeys.end, PrevKv: prev}, Full)
 				return err
 			}, func() { refill(b, f, 0) })
 		})
@@ -99,7 +99,7 @@ func refill(b *testing.B, f *fixture, lease int64) {
 }
 
 func BenchmarkApply_revoke(b *testing.B) {
-	f := filled(b, benchKeys)
+	f := filledFixture(b, benchKeys)
 	const keys = 100_000
 	attach := func() {
 		f.grant(7, 10)
@@ -116,21 +116,21 @@ func BenchmarkApply_revoke(b *testing.B) {
 	}
 
 	attach()
-	applied(b, f, func(bt *Batch) error { return bt.Revoke(7) }, attach)
+	benchmarkApply(b, f, func(bt *Batch) error { return bt.Revoke(7) }, attach)
 }
 
 // A transaction that reads all keys, and writes one.
 func BenchmarkApply_rangeAll(b *testing.B) {
-	f := filled(b, benchKeys)
+	f := filledFixture(b, benchKeys)
 	for name, r := range map[string]*pb.RangeRequest{
 		"plain":  {},
 		"sorted": {SortTarget: pb.RangeRequest_VALUE, SortOrder: pb.RangeRequest_DESCEND, Limit: 1},
 		"filter": {MinModRevision: 1 << 40},
 	} {
 		b.Run(name, func(b *testing.B) {
-			r.Key, r.RangeEnd = everything.key, everything.end
+			r.Key, r.RangeEnd = allKeys.key, allKeys.end
 			txn := &pb.TxnRequest{Success: []*pb.RequestOp{opPut("x", "y"), {Request: &pb.RequestOp_RequestRange{RequestRange: r}}}}
-			applied(b, f, func(bt *Batch) error {
+			benchmarkApply(b, f, func(bt *Batch) error {
 				_, err := bt.Txn(txn, Full)
 				return err
 			}, nil)
@@ -140,7 +140,7 @@ func BenchmarkApply_rangeAll(b *testing.B) {
 
 // As many puts as a request of 1.5 MiB can have, nested as deeply as possible.
 func BenchmarkApply_deepest(b *testing.B) {
-	f := filled(b, benchKeys)
+	f := filledFixture(b, benchKeys)
 	n := 0
 	leaf := func() *pb.RequestOp {
 		ops := make([]*pb.RequestOp, 7)
@@ -165,7 +165,7 @@ func BenchmarkApply_deepest(b *testing.B) {
 		inner = []*pb.RequestOp{opTxn(&pb.TxnRequest{Success: inner})}
 	}
 
-	applied(b, f, func(bt *Batch) error {
+	benchmarkApply(b, f, func(bt *Batch) error {
 		_, err := bt.Txn(&pb.TxnRequest{Success: inner}, Full)
 		return err
 	}, nil)
@@ -173,13 +173,13 @@ func BenchmarkApply_deepest(b *testing.B) {
 
 // BenchmarkApply_puts measures a batch of the greatest size that members make.
 func BenchmarkApply_puts(b *testing.B) {
-	f := filled(b, benchKeys)
+	f := filledFixture(b, benchKeys)
 	reqs := make([]*pb.PutRequest, 4096)
 	for i := range reqs {
 		reqs[i] = &pb.PutRequest{Key: benchKey(i * 7919 % benchKeys), Value: make([]byte, 192)}
 	}
 
-	applied(b, f, func(bt *Batch) error {
+	benchmarkApply(b, f, func(bt *Batch) error {
 		for _, r := range reqs {
 			if _, err := bt.Put(r, Full); err != nil {
 				return err

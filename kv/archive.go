@@ -15,13 +15,13 @@ const (
 
 // A scope says whose history a segment has: the history of one key, or of all.
 type scope struct {
-	key string
-	one bool
+	key    string
+	single bool
 }
 
 // A segment is a piece of history: all events of a scope in the revisions from..end.
 type segment struct {
-	of        scope
+	scope     scope
 	from, end int64
 	events    []*Event
 	bytes     int
@@ -36,11 +36,11 @@ type segment struct {
 type archive struct {
 	limits   replayLimits // of one read
 	capacity int          // in bytes
-	reading  sync.Mutex   // held to read the file; before mu
+	readMu   sync.Mutex   // held to read the file; before mu
 
-	mu    sync.Mutex
-	kept  []*segment // most recently used last
-	bytes int
+	mu       sync.Mutex
+	segments []*segment // most recently used last
+	bytes    int
 }
 
 // replay is View.replayKey for any watch whose events are part of a scope. It returns events
@@ -59,7 +59,7 @@ func (a *archive) replay(v *View, w *watch, sc scope, from int64, bytes int) (ev
 		switch unreadable := valueDamageIn(err) != nil; {
 		case unreadable && end >= from: // return the progress so far; the next call meets the damage
 			return events, end, nil
-		case unreadable && !sc.one: // the watch may not need that value
+		case unreadable && !sc.single: // the watch may not need that value
 			return v.replayRange(w, from, replayLimits{revisions: 1, bytes: bytes, large: a.limits.large})
 		case err != nil:
 			return nil, 0, err
@@ -70,7 +70,7 @@ func (a *archive) replay(v *View, w *watch, sc scope, from int64, bytes int) (ev
 		}
 
 		unread := seg.events[sort.Search(len(seg.events), func(i int) bool { return seg.events[i].rev.main > end }):]
-		if sc.one {
+		if sc.single {
 			events = slices.Grow(events, len(unread))
 		}
 
@@ -79,7 +79,7 @@ func (a *archive) replay(v *View, w *watch, sc scope, from int64, bytes int) (ev
 		for ; n < len(unread) && (size < bytes || unread[n].rev.main == unread[n-1].rev.main); n++ {
 			e := unread[n]
 			scannedBytes += len(e.enc)
-			if sc.one || (!w.ignores(e.rev.tomb) && w.holds(e.Key())) {
+			if sc.single || (!w.ignores(e.rev.tomb) && w.contains(e.Key())) {
 				events = append(events, e)
 				size += len(e.enc)
 			}
@@ -90,8 +90,8 @@ func (a *archive) replay(v *View, w *watch, sc scope, from int64, bytes int) (ev
 			end = unread[n-1].rev.main
 		}
 		scanned += n
-		if !sc.one {
-			w.credit.wasted += cost + n
+		if !sc.single {
+			w.cost.wasted += cost + n
 		}
 	}
 	return events, end, nil
@@ -104,14 +104,14 @@ func (a *archive) segment(v *View, sc scope, rev int64) (seg *segment, cost int,
 		return seg, 0, nil
 	}
 
-	a.reading.Lock()
-	defer a.reading.Unlock()
+	a.readMu.Lock()
+	defer a.readMu.Unlock()
 	if seg := a.find(sc, rev); seg != nil { // another watch has read it meanwhile
 		return seg, 0, nil
 	}
 
-	seg = &segment{of: sc, from: rev}
-	if sc.one {
+	seg = &segment{scope: sc, from: rev}
+	if sc.single {
 		seg.events, seg.end, err = v.replayKey(&watch{key: sc.key, single: true}, rev, a.limits)
 	} else {
 		seg.events, seg.end, err = v.replayAll(rev, a.limits)
@@ -131,10 +131,10 @@ func (a *archive) segment(v *View, sc scope, rev int64) (seg *segment, cost int,
 func (a *archive) find(sc scope, rev int64) *segment {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for i, seg := range a.kept {
-		if seg.from <= rev && rev <= seg.end && seg.of == sc {
-			copy(a.kept[i:], a.kept[i+1:])
-			a.kept[len(a.kept)-1] = seg
+	for i, seg := range a.segments {
+		if seg.from <= rev && rev <= seg.end && seg.scope == sc {
+			copy(a.segments[i:], a.segments[i+1:])
+			a.segments[len(a.segments)-1] = seg
 			return seg
 		}
 	}
@@ -145,19 +145,19 @@ func (a *archive) find(sc scope, rev int64) *segment {
 func (a *archive) add(seg *segment) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.kept = append(a.kept, seg)
+	a.segments = append(a.segments, seg)
 	a.bytes += seg.bytes
-	for len(a.kept) > archiveSegments || a.bytes > a.capacity {
-		a.bytes -= a.kept[0].bytes
-		a.kept[0] = nil
-		a.kept = a.kept[1:]
+	for len(a.segments) > archiveSegments || a.bytes > a.capacity {
+		a.bytes -= a.segments[0].bytes
+		a.segments[0] = nil
+		a.segments = a.segments[1:]
 	}
 }
 
-// forget drops all segments.
-func (a *archive) forget() {
+// reset drops all segments.
+func (a *archive) reset() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.kept = nil
+	a.segments = nil
 	a.bytes = 0
 }

@@ -15,7 +15,7 @@ import (
 
 // A watch far behind gets much history at a time, even if the archive has small segments
 // because other watches had nearly caught up. It never gets more than its limit.
-func TestArchive_joinsShortChapters(t *testing.T) {
+func TestArchive_joinsShortSegments(t *testing.T) {
 	k := []byte("k")
 	l := []byte("l")
 
@@ -52,7 +52,7 @@ func TestArchive_joinsShortChapters(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			shortSegments := slices.Clone(a.kept)
+			shortSegments := slices.Clone(a.segments)
 
 			events, end, err := a.replay(f.s.View(), newWatch(f.hub.NewStream(), 1, tt.w), tt.of, 2, tt.limits.bytes)
 			if err != nil {
@@ -127,7 +127,7 @@ func TestArchive_random(t *testing.T) {
 
 			var want []*Event
 			for _, e := range history {
-				if e.Rev() >= from && e.Rev() <= end && w.holds(e.Key()) && !w.ignores(e.Deleted()) {
+				if e.Rev() >= from && e.Rev() <= end && w.contains(e.Key()) && !w.ignores(e.Deleted()) {
 					want = append(want, e)
 				}
 			}

@@ -25,24 +25,24 @@ const (
 // the writes of those before it; other goroutines see nothing until Freeze. Only one
 // goroutine may use a batch.
 type Batch struct {
-	state          // rev includes the open request once that has written a record
-	tree      tree // root is state.root
-	leaseTree tree // root is state.leases
-	ch        *Changes
-	begun     int64    // revision before the open request
-	first     int      // index in ch.recs of the open request's first record
-	txn       txn      // reused by the transactions of the batch
-	hash      *dueHash // hash due for the first compaction in the batch; nil: none
+	state            // rev includes the open request once that has written a record
+	tree        tree // root is state.root
+	leaseTree   tree // root is state.leases
+	changes     *Changes
+	startRev    int64        // revision before the open request
+	firstRecord int          // index in changes.recs of the open request's first record
+	txn         txn          // reused by the transactions of the batch
+	hash        *pendingHash // hash due for the first compaction in the batch; nil: none
 
-	traceless []pruned.Deletion // see summarize
+	toSummarize []pruned.Deletion // see summarize
 
-	quick int // keys that Lazy may still read during the batch
+	readBudget int // keys that Lazy may still read during the batch
 	// responseBytes is the size of the keys and values in the response to the open request, without deferred parts.
 	responseBytes int
 	deferred      *Deferred // slow parts of the response to the last request
-	unanswered    error     // why Full cannot build the response to the open request
-	kept          *node     // newest root that a deferred part reads
-	seen          int       // written by Prefetch, so that the compiler keeps its reads
+	responseErr   error     // why Full cannot build the response to the open request
+	pinnedRoot    *node     // newest root that a deferred part reads
+	prefetchSink  int       // written by Prefetch, so that the compiler keeps its reads
 }
 
 // maxPresize bounds the number of records for which a new batch allocates room.
@@ -53,11 +53,11 @@ func (s *Store) NewBatch() *Batch {
 	if !s.writing.CompareAndSwap(false, true) {
 		panic("kv: another batch is already open")
 	}
-	b := &Batch{state: s.View().state, quick: quickKeys}
+	b := &Batch{state: s.View().state, readBudget: maxEagerKeys}
 	b.tree = tree{root: b.root, edit: s.nextEdit(), slabs: true}
 	b.leaseTree = tree{root: b.leases, edit: b.tree.edit}
-	b.ch = &Changes{st: s, recs: make([]change, 0, s.recs), schedule: none, finished: none, clock: none}
-	b.own = b.ch
+	b.changes = &Changes{st: s, recs: make([]change, 0, s.recs), schedule: none, finished: none, clock: none}
+	b.batchChanges = b.changes
 	return b
 }
 
@@ -79,47 +79,47 @@ func (b *Batch) Freeze() (*View, *Changes) {
 
 func (b *Batch) freeze() (*View, *Changes) {
 	s := b.st
-	s.recs = min(len(b.ch.recs), maxPresize)
-	b.ch.last = b.rev
+	s.recs = min(len(b.changes.recs), maxPresize)
+	b.changes.last = b.rev
 	v := &View{b.state}
-	v.own = nil
+	v.batchChanges = nil
 
 	// The overlay comes first: readers of the new view must find its records there.
-	if !b.ch.Empty() {
-		s.enqueue(b.ch)
+	if !b.changes.Empty() {
+		s.enqueue(b.changes)
 	}
 	if b.hash != nil {
-		s.hashes.await(b.hash, v)
+		s.hashes.setPending(b.hash, v)
 	}
 
 	s.view.Store(v)
 	b.tree.edit, b.leaseTree.edit = 0, 0 // the nodes belong to the view from here on
 	s.writing.Store(false)
-	return v, b.ch
+	return v, b.changes
 }
 
 // beginRequest is called before each request that may write. All records of the request get
 // one revision.
 func (b *Batch) beginRequest() {
-	b.begun = b.rev
-	b.first = len(b.ch.recs)
+	b.startRev = b.rev
+	b.firstRecord = len(b.changes.recs)
 	b.responseBytes = 0
-	b.unanswered = nil
+	b.responseErr = nil
 }
 
 // next returns the revision of the next record of the open request.
 func (b *Batch) next() revision {
-	sub := len(b.ch.recs) - b.first
+	sub := len(b.changes.recs) - b.firstRecord
 	if sub > maxSub {
 		panic("kv: a request writes too many records")
 	}
-	b.rev = b.begun + 1
+	b.rev = b.startRev + 1
 	return revision{main: b.rev, sub: uint32(sub)}
 }
 
 func (b *Batch) record(r revision, enc []byte) {
-	b.ch.recs = append(b.ch.recs, change{r, enc})
-	b.ch.bytes += len(enc)
+	b.changes.recs = append(b.changes.recs, change{r, enc})
+	b.changes.bytes += len(enc)
 }
 
 // A putResponse holds a response in one allocation.
@@ -136,8 +136,8 @@ func (b *Batch) Put(r *pb.PutRequest, mode ResponseMode) (*pb.PutResponse, error
 	}
 	b.beginRequest()
 	resp, err := b.putOp(r, mode)
-	if err == nil && b.unanswered != nil {
-		return nil, b.unanswered
+	if err == nil && b.responseErr != nil {
+		return nil, b.responseErr
 	}
 	return resp, err
 }
@@ -149,7 +149,7 @@ func (b *Batch) putOp(r *pb.PutRequest, mode ResponseMode) (*pb.PutResponse, err
 	var prev *mvccpb.KeyValue
 	if r.IgnoreValue || r.IgnoreLease {
 		e := b.root.get(r.Key)
-		if e == nil || e.dead() {
+		if e == nil || e.isTombstone() {
 			return nil, ErrKeyNotFound
 		}
 		if r.IgnoreLease {
@@ -159,7 +159,7 @@ func (b *Batch) putOp(r *pb.PutRequest, mode ResponseMode) (*pb.PutResponse, err
 
 	// Read the previous record now if the put needs its value, or if the response needs it and cannot defer it.
 	returnsPrev := r.PrevKv && mode != None
-	overBudget := mode == Lazy && b.quick <= 0
+	overBudget := mode == Lazy && b.readBudget <= 0
 	defers := returnsPrev && overBudget && !r.IgnoreValue
 	if r.IgnoreValue || (returnsPrev && !defers) {
 		var err error
@@ -168,7 +168,7 @@ func (b *Batch) putOp(r *pb.PutRequest, mode ResponseMode) (*pb.PutResponse, err
 			defers = !b.keepsRead(mode, prev)
 		case err == nil:
 			b.countRead(prev)
-		case r.IgnoreValue || !b.spoilsOnlyResponse(mode, err):
+		case r.IgnoreValue || !b.affectsOnlyResponse(mode, err):
 			return nil, err
 		default:
 			defers = mode == Lazy
@@ -196,7 +196,7 @@ func (b *Batch) putOp(r *pb.PutRequest, mode ResponseMode) (*pb.PutResponse, err
 		p.resp.PrevKv = prev
 	}
 	if len(replaced) > 0 {
-		b.deferPart(deferredPart{at: b.begun, hits: replaced, reply: func(_ *pb.RangeResponse, kvs []*mvccpb.KeyValue) {
+		b.deferPart(deferredPart{at: b.startRev, hits: replaced, reply: func(_ *pb.RangeResponse, kvs []*mvccpb.KeyValue) {
 			p.resp.PrevKv = nil
 			if len(kvs) > 0 {
 				p.resp.PrevKv = kvs[0]
@@ -213,7 +213,7 @@ func (b *Batch) put(key, value []byte, lease int64) {
 
 	b.tree.upsert(key, func(old *entry) *entry {
 		rec := record{key: key, value: value, create: rev.main, mod: rev.main, version: 1, lease: lease}
-		if old != nil && !old.dead() {
+		if old != nil && !old.isTombstone() {
 			var previous record
 			if !previous.decode(old.enc()) {
 				panic("kv: cannot decode an index entry")
@@ -225,7 +225,7 @@ func (b *Batch) put(key, value []byte, lease int64) {
 
 		s.inline -= old.inlineSize()
 		e := s.entryOf(rev, &rec, old)
-		if e.whole() {
+		if e.hasValue() {
 			b.record(rev, e.enc())
 		} else {
 			b.record(rev, rec.encode())
@@ -241,21 +241,21 @@ func (b *Batch) put(key, value []byte, lease int64) {
 // nil. If the entry keeps the whole record in memory, entryOf counts it against InlineBudget.
 func (s *Store) entryOf(rev revision, rec *record, prev *entry) *entry {
 	kept := *rec
-	whole := s.keepsWhole(rec)
+	whole := s.canInline(rec)
 	if whole {
 		s.inline += int64(rec.size())
 	} else {
 		kept.value = nil
 	}
-	e := succeed(prev, rev, &kept, allocateOne)
+	e := nextEntry(prev, rev, &kept, allocateOne)
 	if whole {
-		e.bits |= bitWhole
+		e.bits |= bitHasValue
 	}
 	return e
 }
 
-// keepsWhole reports whether the next entry may keep a record's value in memory.
-func (s *Store) keepsWhole(rec *record) bool {
+// canInline reports whether the next entry may keep a record's value in memory.
+func (s *Store) canInline(rec *record) bool {
 	if len(rec.value) == 0 {
 		return true
 	}
@@ -286,7 +286,7 @@ func (b *Batch) compact(r *pb.CompactionRequest, mode ResponseMode) (*pb.Compact
 
 	b.scheduleHash(r.Revision)
 	b.compactRev = r.Revision
-	b.ch.schedule = r.Revision
+	b.changes.schedule = r.Revision
 	b.forgetLost()
 	if !b.st.prune.active {
 		b.st.prune.start(r.Revision)

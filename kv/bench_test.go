@@ -16,8 +16,8 @@ const (
 
 func benchKey(i int) []byte { return fmt.Appendf(nil, "/registry/pods/%012d", i) }
 
-// filled returns a fixture with n keys of 256-byte values, put in random order.
-func filled(b *testing.B, n int) *fixture {
+// filledFixture returns a fixture with n keys of 256-byte values, put in random order.
+func filledFixture(b *testing.B, n int) *fixture {
 	b.Helper()
 	f := newFixtureOf(b, Options{}, true)
 	order := rand.New(rand.NewPCG(1, 2)).Perm(n)
@@ -41,7 +41,7 @@ func filled(b *testing.B, n int) *fixture {
 // BenchmarkBatch_put measures a batch of 100 puts, with and without Prefetch.
 func BenchmarkBatch_put(b *testing.B) {
 	for _, n := range []int{10_000, benchKeys} {
-		f := filled(b, n)
+		f := filledFixture(b, n)
 		for _, prefetch := range []int{0, PrefetchGroup} {
 			b.Run(fmt.Sprintf("keys=%d/prefetch=%d", n, prefetch), func(b *testing.B) { benchmarkPuts(b, f, n, prefetch) })
 		}
@@ -83,7 +83,7 @@ func benchmarkPuts(b *testing.B, f *fixture, n, prefetch int) {
 }
 
 func BenchmarkView_get(b *testing.B) {
-	f := filled(b, benchKeys)
+	f := filledFixture(b, benchKeys)
 	v := f.s.View()
 	keys := make([][]byte, 10_000)
 	for i := range keys {
@@ -100,7 +100,7 @@ func BenchmarkView_get(b *testing.B) {
 }
 
 func BenchmarkView_rangeOf10000(b *testing.B) {
-	f := filled(b, benchKeys)
+	f := filledFixture(b, benchKeys)
 	v := f.s.View()
 	b.ReportAllocs()
 	for b.Loop() {
@@ -112,7 +112,7 @@ func BenchmarkView_rangeOf10000(b *testing.B) {
 }
 
 func BenchmarkView_countAll(b *testing.B) {
-	f := filled(b, benchKeys)
+	f := filledFixture(b, benchKeys)
 	v := f.s.View()
 	b.ReportAllocs()
 	for b.Loop() {
@@ -127,7 +127,7 @@ func BenchmarkView_countAll(b *testing.B) {
 // and as loaded from the file, and the time that a load takes.
 func BenchmarkStore_memory(b *testing.B) {
 	baseline := liveHeap()
-	f := filled(b, benchKeys)
+	f := filledFixture(b, benchKeys)
 	b.ReportMetric(float64(liveHeap()-baseline)/benchKeys, "written-B/key")
 
 	for b.Loop() {
@@ -154,7 +154,7 @@ func liveHeap() uint64 {
 // BenchmarkStore_compaction measures one batch of a compaction that removes an older revision
 // of each of a million keys.
 func BenchmarkStore_compaction(b *testing.B) {
-	f := filled(b, benchKeys)
+	f := filledFixture(b, benchKeys)
 	for i := range benchKeys / 1000 {
 		f.batch(func(bt *Batch) {
 			for j := range 1000 {

@@ -37,7 +37,7 @@ func RecordDigest(id []byte) (row []byte, hash uint64, err error) {
 	return blockRow(blockOf(r.main)), r.hash(), nil
 }
 
-var errEnough = errors.New("no more rows or records are needed")
+var errStopIteration = errors.New("no more rows or records are needed")
 
 // verifyBlocks checks that found is the digest of a block, and that the following blocks before end
 // are empty. Error: *Damage.
@@ -45,7 +45,7 @@ func verifyBlocks(tx *bbolt.Tx, block, end int64, found digest.Sum) error {
 	var want digest.Sum
 	err := digest.RowsFrom(tx, []byte{blockPrefix}, blockRow(block), func(name []byte, sum digest.Sum) error {
 		if len(name) != blockRowLen {
-			return &digest.Error{What: "the name of a row is invalid"}
+			return &digest.Error{Detail: "the name of a row is invalid"}
 		}
 		switch at := int64(binary.BigEndian.Uint64(name[1:])); {
 		case at == block:
@@ -54,10 +54,10 @@ func verifyBlocks(tx *bbolt.Tx, block, end int64, found digest.Sum) error {
 		case at < end:
 			return damagedBlock(at, digest.Sum{}, sum)
 		}
-		return errEnough
+		return errStopIteration
 	})
 
-	if err != nil && !errors.Is(err, errEnough) {
+	if err != nil && !errors.Is(err, errStopIteration) {
 		return asDamage(err)
 	}
 	if found != want {
@@ -84,7 +84,7 @@ type walker struct {
 
 // walk calls visit for the records from a revision on, in order. In a checksummed file it also verifies
 // that these are exactly the records that were written. It knows that only at its end, so nothing that visit
-// got may be used after an error. check is Store.check. If visit returns errEnough, the walk pauses before
+// got may be used after an error. check is Store.check. If visit returns errStopIteration, the walk pauses before
 // that record, and what visit got is not verified until a later walk of w has ended without a pause.
 func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error, visit visitor) error {
 	verify := digest.Enabled(tx)
@@ -132,7 +132,7 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 		if err == nil && more && !r.before(from) {
 			more, err = visit(r, id, stored)
 		}
-		if errors.Is(err, errEnough) {
+		if errors.Is(err, errStopIteration) {
 			*w = walker{last: last, found: found, want: digestOf(tx, block)}
 			return nil
 		}

@@ -77,8 +77,8 @@ func fieldSize(kv *mvccpb.KeyValue) int64 {
 	return int64(1 + varintLen(uint64(n)) + n)
 }
 
-// within returns s with a bound on the memory of its responses.
-func (s *state) within(budget *Budget) *state {
+// withBudget returns s with a bound on the memory of its responses.
+func (s *state) withBudget(budget *Budget) *state {
 	if budget == nil {
 		return s
 	}
@@ -87,8 +87,8 @@ func (s *state) within(budget *Budget) *state {
 	return &c
 }
 
-// without returns s without its bound.
-func (s *state) without() *state {
+// withoutBudget returns s without its bound.
+func (s *state) withoutBudget() *state {
 	c := *s
 	c.budget = nil
 	return &c

@@ -12,14 +12,14 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// counting returns an unlimited budget that counts the reserved bytes.
-func counting(n *int64, measure bool) *Budget {
+// countingBudget returns an unlimited budget that counts the reserved bytes.
+func countingBudget(n *int64, measure bool) *Budget {
 	return &Budget{Take: func(bytes int64) bool { *n += bytes; return true }, Measure: measure, Longest: math.MaxInt64}
 }
 
 // A response within a budget is the same as without one. It reserves the measured size, and is rejected if the
 // budget is one byte smaller.
-func TestRoom_randomAnswers(t *testing.T) {
+func TestBudget_randomResponses(t *testing.T) {
 	r := &runner{fixture: newFixture(t, Options{MaxInline: 20}), m: newModel(), keys: 3000, rnd: rand.New(rand.NewPCG(8, 8))}
 	r.run(100)
 	v := r.s.View()
@@ -32,10 +32,10 @@ func TestRoom_randomAnswers(t *testing.T) {
 
 		want, wantErr := v.Range(q)
 		var reserved, measured int64
-		got, err := v.RangeWithin(q, counting(&reserved, false))
-		r.same(q, got, err, want, wantErr)
+		got, err := v.RangeWithin(q, countingBudget(&reserved, false))
+		r.wantSame(q, got, err, want, wantErr)
 
-		empty, err := v.RangeWithin(q, counting(&measured, true))
+		empty, err := v.RangeWithin(q, countingBudget(&measured, true))
 		if !errors.Is(err, wantErr) || (err == nil && len(empty.Kvs) != 0) {
 			t.Fatalf("%v: measured with %d keys, %v", q, len(empty.GetKvs()), err)
 		}
@@ -52,7 +52,7 @@ func TestRoom_randomAnswers(t *testing.T) {
 }
 
 // The bound on the length is for the whole response, whether it is measured or built.
-func TestRoom_tooLong(t *testing.T) {
+func TestBudget_tooLong(t *testing.T) {
 	f := newFixture(t, Options{MaxInline: 1})
 	f.put("a", "111", "b", "222", "c", "333")
 	f.flushAll()
@@ -75,7 +75,7 @@ func TestRoom_tooLong(t *testing.T) {
 		length := 3 * int64(proto.Size(&pb.RangeResponse{Kvs: single.Kvs}))
 		op := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
 		for _, measure := range []bool{true, false} {
-			budget := counting(new(int64), measure)
+			budget := countingBudget(new(int64), measure)
 			for longest, want := range map[int64]error{length: nil, length - 1: ErrTooLong} {
 				budget.Longest = longest
 				if _, err := f.s.View().ReadTxn(&pb.TxnRequest{Success: []*pb.RequestOp{op, op, op}}, budget); !errors.Is(err, want) {
@@ -97,7 +97,7 @@ func withLongValues(t *testing.T) *hubFixture {
 }
 
 // Long values are accounted for one at a time, and compares hold one at a time.
-func TestRoom_longValuesComeOneByOne(t *testing.T) {
+func TestBudget_longValuesLoadOneByOne(t *testing.T) {
 	v := withLongValues(t).s.View()
 	for _, measure := range []bool{true, false} {
 		largestReservation := int64(0)
@@ -107,15 +107,15 @@ func TestRoom_longValuesComeOneByOne(t *testing.T) {
 		}
 	}
 
-	c := comparer{state: &v.state, left: MaxCompared}
+	c := comparer{state: &v.state, remaining: MaxCompared}
 	ok, err := c.compare(&pb.Compare{Key: []byte("k"), RangeEnd: []byte("l"), Target: pb.Compare_VALUE, Result: pb.Compare_GREATER})
-	if !ok || err != nil || len(c.kvs) != 1 || c.left != MaxCompared-16*valueWeight {
-		t.Errorf("compare: %t, %v, %d values in memory, %d keys left", ok, err, len(c.kvs), c.left)
+	if !ok || err != nil || len(c.kvs) != 1 || c.remaining != MaxCompared-16*valueWeight {
+		t.Errorf("compare: %t, %v, %d values in memory, %d keys left", ok, err, len(c.kvs), c.remaining)
 	}
 }
 
 // A write defers reading every long value of its response, and holds none while it waits for memory.
-func TestRoom_owedValues(t *testing.T) {
+func TestBudget_deferredValues(t *testing.T) {
 	f := withLongValues(t)
 
 	var resp *pb.TxnResponse
@@ -152,12 +152,12 @@ func TestRoom_owedValues(t *testing.T) {
 func TestStream_longPreviousValues(t *testing.T) {
 	f := withLongValues(t)
 	first := f.s.View().Rev() + 1
-	live, _ := f.watching(Watch{Key: []byte("k"), End: []byte("l"), PrevKV: true})
+	live, _ := f.startWatch(Watch{Key: []byte("k"), End: []byte("l"), PrevKV: true})
 	for i := range 16 {
 		f.putAndRoute(fmt.Sprintf("k%02d", i), "short")
 	}
 
-	behind, _ := f.watching(Watch{Key: []byte("k"), End: []byte("l"), PrevKV: true, Start: first})
+	behind, _ := f.startWatch(Watch{Key: []byte("k"), End: []byte("l"), PrevKV: true, Start: first})
 	for _, s := range []*Stream{live, behind} {
 		s.AskProgress()
 		// Read up to the progress notification, which must follow all 16 events.
@@ -181,7 +181,7 @@ func TestStream_longPreviousValues(t *testing.T) {
 		}
 	}
 
-	for _, c := range f.hub.archive.kept {
+	for _, c := range f.hub.archive.segments {
 		for _, e := range c.events {
 			if e.WithPrev().GetPrevKv() != nil {
 				t.Errorf("the archive keeps the previous value of revision %d", e.Rev())

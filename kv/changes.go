@@ -47,29 +47,29 @@ type change struct {
 // Changes has the records that one batch writes to the state file. Until Done, the store reads the
 // records from here. They stay readable during and after Write.
 type Changes struct {
-	st       *Store
-	recs     []change   // ascending by revision
-	drops    []revision // records that a compaction removes
-	removed  []removedKey
-	schedule int64 // newest requested compaction, or none
-	finished int64 // compaction whose last deletions are in drops, or none
-	last     int64 // revision of the store after the batch
-	bytes    int   // size of the encodings in recs
-	leases   []LeaseChange
-	clock    int64         // the lease clock, or none
-	stored   []leaseRecord // records for the lease bucket, in order
-	lists    []renewalList
-	forget   uint64    // Write removes the lists before this number
-	renewals renewals  // state after lists
-	marked   lostList  // records whose values become lost
-	lost     *lostList // the new list of lost records; nil: it is unchanged
+	st              *Store
+	recs            []change   // ascending by revision
+	drops           []revision // records that a compaction removes
+	removed         []removedKey
+	schedule        int64 // newest requested compaction, or none
+	finished        int64 // compaction whose last deletions are in drops, or none
+	last            int64 // revision of the store after the batch
+	bytes           int   // size of the encodings in recs
+	leases          []LeaseChange
+	clock           int64         // the lease clock, or none
+	leaseRecords    []leaseRecord // records for the lease bucket, in order
+	lists           []renewalList
+	dropListsBefore uint64    // Write removes the lists before this number
+	renewals        renewals  // state after lists
+	newlyLost       lostList  // records whose values become lost
+	lost            *lostList // the new list of lost records; nil: it is unchanged
 
 	summary *pruned.Summary // covers drops; nil: it is unchanged
 }
 
 // Len returns the number of records that Write puts or deletes.
 func (c *Changes) Len() int {
-	return len(c.recs) + len(c.drops) + len(c.stored) + len(c.lists) + len(c.marked)
+	return len(c.recs) + len(c.drops) + len(c.leaseRecords) + len(c.lists) + len(c.newlyLost)
 }
 
 // Pruned returns how many records of a compaction these changes remove.
@@ -80,7 +80,7 @@ func (c *Changes) Leases() []LeaseChange { return c.leases }
 
 // Bytes returns the approximate size of the changes in bytes.
 func (c *Changes) Bytes() int {
-	return c.bytes + len(c.recs)*revKeyLen + (len(c.leases)+len(c.stored))*leaseBytes + c.summary.Bytes()
+	return c.bytes + len(c.recs)*revKeyLen + (len(c.leases)+len(c.leaseRecords))*leaseBytes + c.summary.Bytes()
 }
 
 // Empty reports whether Write has nothing to do.
@@ -153,7 +153,7 @@ func (c *Changes) writeMeta(tx *bbolt.Tx) error {
 // transaction of Write. Only one goroutine at a time may call it.
 func (c *Changes) Done() {
 	if !c.Empty() {
-		c.st.written(c)
+		c.st.dropWritten(c)
 	}
 }
 

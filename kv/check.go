@@ -73,7 +73,7 @@ func (c *checker) node(n *node, lo, hi []byte) error {
 	for i, e := range n.entries {
 		k := e.key()
 		ascending := i == 0 || bytes.Compare(prev, k) < 0
-		if !ascending || !(span{lo: lo, hi: hi}).holds(k) {
+		if !ascending || !(span{lo: lo, hi: hi}).contains(k) {
 			return fmt.Errorf("%w: key %q is out of order in the index", ErrCorrupt, k)
 		}
 		prev = k
@@ -81,14 +81,14 @@ func (c *checker) node(n *node, lo, hi []byte) error {
 			return fmt.Errorf("%w: key %q is not found in its index node", ErrCorrupt, k)
 		}
 
-		live += alive(e)
-		due = min(due, e.due())
+		live += liveCount(e)
+		due = min(due, e.compactableAt())
 		if err := c.entry(e); err != nil {
 			return err
 		}
 	}
 
-	for i, child := range n.kids {
+	for i, child := range n.children {
 		childLo, childHi := lo, hi
 		if i > 0 {
 			childLo = []byte(n.seps.keys[i-1])
@@ -100,14 +100,14 @@ func (c *checker) node(n *node, lo, hi []byte) error {
 			return err
 		}
 		live += child.live
-		due = min(due, child.due)
+		due = min(due, child.compactableAt)
 	}
 
 	if live != n.live {
 		return fmt.Errorf("%w: an index node counts %d live keys but contains %d", ErrCorrupt, n.live, live)
 	}
-	if due != n.due {
-		return fmt.Errorf("%w: an index node is due for compaction at %d, but its subtree at %d", ErrCorrupt, n.due, due)
+	if due != n.compactableAt {
+		return fmt.Errorf("%w: an index node is due for compaction at %d, but its subtree at %d", ErrCorrupt, n.compactableAt, due)
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (c *checker) record(k, enc []byte, whole bool) error {
 	if e == nil {
 		return fmt.Errorf("%w: key %q of record %v is not in the index", ErrCorrupt, rec.key, r)
 	}
-	if inMemory := e.rev() == r && e.whole(); whole && inMemory && !bytes.Equal(e.enc(), enc) {
+	if inMemory := e.rev() == r && e.hasValue(); whole && inMemory && !bytes.Equal(e.enc(), enc) {
 		return fmt.Errorf("%w: record %v differs between index and file", ErrCorrupt, r)
 	}
 	return nil

@@ -16,35 +16,35 @@ const keepHashes = 10
 // The store computes it before it removes anything. It does so for a Small state only. Otherwise, as after a
 // restart of etcd, a compaction's revision has the hash of what is left.
 type compactionHashes struct {
-	turn sync.Mutex // held while a hash is computed
+	computeMu sync.Mutex // held while a hash is computed
 
-	mu   sync.Mutex
-	due  *dueHash // nil: none
-	kept []Hash   // hashes of the newest compactions, oldest first
+	mu      sync.Mutex
+	pending *pendingHash // nil: none
+	recent  []Hash       // hashes of the newest compactions, oldest first
 }
 
-// A dueHash is the hash of a compaction that is still to be computed.
-type dueHash struct {
+// A pendingHash is the hash of a compaction that is still to be computed.
+type pendingHash struct {
 	view View  // its compactRev is that of the previous compaction
 	at   int64 // revision of the compaction
 }
 
-// awaits reports whether a hash must be computed before records may be removed.
-func (c *compactionHashes) awaits() bool {
+// hasPending reports whether a hash must be computed before records may be removed.
+func (c *compactionHashes) hasPending() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.due != nil
+	return c.pending != nil
 }
 
 // find returns the hash of the compaction at rev, or the due hash if it belongs to rev.
-func (c *compactionHashes) find(rev int64) (h Hash, found bool, due *dueHash) {
+func (c *compactionHashes) find(rev int64) (h Hash, found bool, due *pendingHash) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if i := slices.IndexFunc(c.kept, func(h Hash) bool { return h.Revision == rev }); i >= 0 {
-		return c.kept[i], true, nil
+	if i := slices.IndexFunc(c.recent, func(h Hash) bool { return h.Revision == rev }); i >= 0 {
+		return c.recent[i], true, nil
 	}
-	if c.due != nil && c.due.at == rev {
-		due = c.due
+	if c.pending != nil && c.pending.at == rev {
+		due = c.pending
 	}
 	return h, false, due
 }
@@ -53,18 +53,18 @@ func (c *compactionHashes) find(rev int64) (h Hash, found bool, due *dueHash) {
 // if the previous compaction has not finished.
 func (b *Batch) scheduleHash(rev int64) {
 	if b.st.opts.HashCompactions && rev > 0 && !b.st.prune.active && b.small() {
-		b.hash = &dueHash{view: View{state{compactRev: b.compactRev}}, at: rev}
+		b.hash = &pendingHash{view: View{state{compactRev: b.compactRev}}, at: rev}
 	}
 }
 
-// await delays pruning until the hash of a compaction in view v is computed.
-func (c *compactionHashes) await(due *dueHash, v *View) {
+// setPending delays pruning until the hash of a compaction in view v is computed.
+func (c *compactionHashes) setPending(due *pendingHash, v *View) {
 	previousCompaction := due.view.compactRev
 	due.view = *v
 	due.view.compactRev = previousCompaction
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.due = due
+	c.pending = due
 }
 
 // HashCompaction computes the hash of the newest compaction, if it is due. With Options.HashCompactions,
@@ -72,11 +72,11 @@ func (c *compactionHashes) await(due *dueHash, v *View) {
 // fails, the hash stays due; any other error abandons it.
 func (s *Store) HashCompaction(pause func() error) error {
 	c := &s.hashes
-	c.turn.Lock()
-	defer c.turn.Unlock()
+	c.computeMu.Lock()
+	defer c.computeMu.Unlock()
 
 	c.mu.Lock()
-	due := c.due
+	due := c.pending
 	c.mu.Unlock()
 	if due == nil {
 		return nil
@@ -94,15 +94,15 @@ func (s *Store) HashCompaction(pause func() error) error {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.due = nil
+	c.pending = nil
 	if err == nil {
-		c.kept = append(c.kept, h)
-		c.kept = c.kept[max(0, len(c.kept)-keepHashes):]
+		c.recent = append(c.recent, h)
+		c.recent = c.recent[max(0, len(c.recent)-keepHashes):]
 	}
 	return err
 }
 
-func (d *dueHash) hash(pause func() error) (Hash, error) {
+func (d *pendingHash) hash(pause func() error) (Hash, error) {
 	h := hasher{v: &d.view, at: d.at, keepAt: d.at, sum: crc32.New(crc32.MakeTable(crc32.Castagnoli))}
 	if d.view.count(span{}, d.at) == 0 {
 		// The compaction keeps a deletion at its own revision. So etcd's list of kept

@@ -309,7 +309,7 @@ func TestTree_shrinksWithItsKeys(t *testing.T) {
 
 func countNodes(n *node) int {
 	sum := 1
-	for _, kid := range n.kids {
+	for _, kid := range n.children {
 		sum += countNodes(kid)
 	}
 	return sum

@@ -21,14 +21,14 @@ const (
 // A comparer evaluates compares within a bound.
 type comparer struct {
 	*state
-	left int               // keys that it may still examine
-	hits []hit             // reused
-	kvs  []mvccpb.KeyValue // reused
+	remaining int               // keys that it may still examine
+	hits      []hit             // reused
+	kvs       []mvccpb.KeyValue // reused
 }
 
-// again resets the comparer for another transaction.
-func (c *comparer) again(s *state) comparer {
-	return comparer{state: s, left: MaxCompared, hits: c.hits[:0], kvs: c.kvs[:0]}
+// reset resets the comparer for another transaction.
+func (c *comparer) reset(s *state) comparer {
+	return comparer{state: s, remaining: MaxCompared, hits: c.hits[:0], kvs: c.kvs[:0]}
 }
 
 func (c *comparer) all(cs []*pb.Compare) (bool, error) {
@@ -69,7 +69,7 @@ func (c *comparer) compare(q *pb.Compare) (bool, error) {
 		// Count keys one by one: every member stops at the same key, but not every member
 		// reads as many at a time.
 		for i := range c.kvs {
-			if c.left -= weight; c.left < 0 {
+			if c.remaining -= weight; c.remaining < 0 {
 				return false, ErrTooManyCompares
 			}
 			if !satisfies(q, &c.kvs[i]) {

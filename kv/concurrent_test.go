@@ -16,14 +16,14 @@ import (
 // newest and at any older revision.
 func TestStore_readersBesideWriterAndCommitter(t *testing.T) {
 	for _, packs := range []bool{false, true} {
-		t.Run(fmt.Sprint("packs=", packs), func(t *testing.T) { readBesideWriter(t, packs) })
+		t.Run(fmt.Sprint("packs=", packs), func(t *testing.T) { readDuringWrites(t, packs) })
 	}
 }
 
-func readBesideWriter(t *testing.T, packs bool) {
+func readDuringWrites(t *testing.T, packs bool) {
 	const keys, batches = 40, 300
 	f := newFixture(t, Options{InlineBudget: 1500, PruneStep: 30})
-	f.packs = packs
+	f.compress = packs
 	f.open()
 	queue := make(chan *Changes, batches)
 	var readers, committer sync.WaitGroup
@@ -55,7 +55,7 @@ func readBesideWriter(t *testing.T, packs bool) {
 		readers.Go(func() {
 			rnd := rand.New(rand.NewPCG(uint64(r), 0))
 			for !done.Load() {
-				checkWhole(t, f.s.View(), rnd, keys)
+				checkConsistent(t, f.s.View(), rnd, keys)
 				reads.Add(1)
 			}
 		})
@@ -96,8 +96,8 @@ func readBesideWriter(t *testing.T, packs bool) {
 	readers.Wait()
 }
 
-// checkWhole reads all keys at the view's revision or a slightly older one, and checks that they come from one batch.
-func checkWhole(t *testing.T, v *View, rnd *rand.Rand, keys int) {
+// checkConsistent reads all keys at the view's revision or a slightly older one, and checks that they come from one batch.
+func checkConsistent(t *testing.T, v *View, rnd *rand.Rand, keys int) {
 	req := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}
 	if back := rnd.Int64N(4); v.Rev()-back > 1 && rnd.IntN(2) == 0 {
 		req.Revision = v.Rev() - back

@@ -83,8 +83,8 @@ func describe(kvs ...*mvccpb.KeyValue) string {
 	return b.String()
 }
 
-// replayed returns what a watch gets from history, up to an error.
-func replayed(s *Store, w Watch) (string, error) {
+// replayWatch returns what a watch gets from history, up to an error.
+func replayWatch(s *Store, w Watch) (string, error) {
 	stream := NewHub(s.View()).NewStream()
 	defer stream.Close()
 	if _, err := stream.Create(0, w); err != nil {
@@ -103,8 +103,8 @@ func replayed(s *Store, w Watch) (string, error) {
 	}
 }
 
-// scrubbed runs a scrub to its end, and returns the damaged values that it found.
-func scrubbed(s *Store) (all []*Damage, err error) {
+// scrubAll runs a scrub to its end, and returns the damaged values that it found.
+func scrubAll(s *Store) (all []*Damage, err error) {
 	for after := []byte(nil); ; {
 		var values []*Damage
 		after, _, values, err = s.Scrub(after)
@@ -120,7 +120,7 @@ func valueIs(key, end, value string) *pb.TxnRequest {
 	}}}
 }
 
-// readPaths are the ways to read the history that newDamageCampaign writes.
+// readPaths are the ways to read the history that newDamageSuite writes.
 func readPaths() map[string]func(*Store) (string, error) {
 	ranged := func(r *pb.RangeRequest) func(*Store) (string, error) {
 		return func(s *Store) (string, error) {
@@ -129,7 +129,7 @@ func readPaths() map[string]func(*Store) (string, error) {
 		}
 	}
 	watched := func(w Watch) func(*Store) (string, error) {
-		return func(s *Store) (string, error) { return replayed(s, w) }
+		return func(s *Store) (string, error) { return replayWatch(s, w) }
 	}
 
 	all := []byte{0}
@@ -169,8 +169,8 @@ func readPaths() map[string]func(*Store) (string, error) {
 	}
 }
 
-// A damageCampaign has a history with each form of record, and what all ways to read it should return.
-type damageCampaign struct {
+// A damageSuite has a history with each form of record, and what all ways to read it should return.
+type damageSuite struct {
 	*damageFixture
 	paths     map[string]func(*Store) (string, error)
 	want      map[string]string
@@ -178,10 +178,10 @@ type damageCampaign struct {
 	compacted []byte // the stored record of revision 2
 }
 
-func newDamageCampaign(t *testing.T) *damageCampaign {
+func newDamageSuite(t *testing.T) *damageSuite {
 	t.Helper()
-	c := &damageCampaign{damageFixture: newDamageFixture(t, Options{MaxInline: -1}), paths: readPaths(), want: map[string]string{}}
-	c.packs = true
+	c := &damageSuite{damageFixture: newDamageFixture(t, Options{MaxInline: -1}), paths: readPaths(), want: map[string]string{}}
+	c.compress = true
 	c.open()
 
 	c.put("a", "first")
@@ -222,9 +222,9 @@ func newDamageCampaign(t *testing.T) *damageCampaign {
 
 // examine reads a damaged file in all ways, on the running store and after restarts. Each must give the
 // right response or a reported Damage. It returns what a scrub finds.
-func (c *damageCampaign) examine(fault string) *Damage {
+func (c *damageSuite) examine(fault string) *Damage {
 	c.t.Helper()
-	values, err := scrubbed(c.s)
+	values, err := scrubAll(c.s)
 	found := damageIn(err)
 	if len(values) == 1 && err == nil {
 		found = values[0]
@@ -280,7 +280,7 @@ func flipped(b []byte, bit int) []byte {
 
 func TestStore_everyFlippedBit(t *testing.T) {
 	t.Parallel()
-	c := newDamageCampaign(t)
+	c := newDamageSuite(t)
 	for k, stored := range c.records {
 		id := []byte(k)
 		r, _ := parseRevKey(id)
@@ -318,7 +318,7 @@ func TestStore_everyFlippedBit(t *testing.T) {
 }
 
 func TestStore_absentMisplacedAndResurrectedRecords(t *testing.T) {
-	c := newDamageCampaign(t)
+	c := newDamageSuite(t)
 	try := func(fault string, id, stored []byte) {
 		t.Helper()
 		c.set(id, stored)
@@ -352,7 +352,7 @@ func TestStore_commitsDoNotHideDamage(t *testing.T) {
 	f.put("b", "4")
 	f.compact(5)
 	f.settle()
-	if _, err := scrubbed(f.s); damageIn(err) == nil {
+	if _, err := scrubAll(f.s); damageIn(err) == nil {
 		t.Fatalf("the scrub returned %v", err)
 	}
 
@@ -382,9 +382,9 @@ func TestStore_verifiesInSteps(t *testing.T) {
 	ids := slices.Sorted(maps.Keys(records))
 	for _, i := range []int{0, 999, 1000, 1001, 2999, 3000, len(ids) - 1} {
 		f.set([]byte(ids[i]), nil)
-		_, scrubErr := scrubbed(f.s)
+		_, scrubErr := scrubAll(f.s)
 		_, hashErr := f.s.HashKV(0)
-		_, watchErr := replayed(f.s, Watch{Key: []byte("k"), End: []byte("l"), Start: 1})
+		_, watchErr := replayWatch(f.s, Watch{Key: []byte("k"), End: []byte("l"), Start: 1})
 		if damageIn(scrubErr) == nil || damageIn(hashErr) == nil || damageIn(watchErr) == nil {
 			t.Errorf("without record %d: scrub %v, hash %v, watch %v", i, scrubErr, hashErr, watchErr)
 		}
@@ -398,7 +398,7 @@ func TestRecordWriter_copies(t *testing.T) {
 	for form := range 16 {
 		from := newFixtureOf(t, Options{}, form&1 != 0)
 		to := newFixtureOf(t, Options{}, form&2 != 0)
-		from.packs, to.packs = form&4 != 0, form&8 != 0
+		from.compress, to.compress = form&4 != 0, form&8 != 0
 		from.open()
 		to.open()
 

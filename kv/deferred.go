@@ -9,16 +9,16 @@ import (
 )
 
 // All requests wait while a batch is applied. So a batch in Lazy mode reads only what is
-// short and in memory: at most quickKeys keys, or fewer if their values are long. It defers
+// short and in memory: at most maxEagerKeys keys, or fewer if their values are long. It defers
 // the rest. That is read later from the state at that point of the request, which the
 // copy-on-write index keeps for free.
 const (
-	quickKeys = 4096
-	// quickBytes is the size, in bytes, at which a record counts as one more key.
-	quickBytes = 256
-	// quickResponse bounds the keys and values in the part of one response that is not deferred, in
+	maxEagerKeys = 4096
+	// eagerBytesPerKey is the size, in bytes, at which a record counts as one more key.
+	eagerBytesPerKey = 256
+	// maxEagerResponse bounds the keys and values in the part of one response that is not deferred, in
 	// bytes. No Budget accounts for that part.
-	quickResponse = 64 << 10
+	maxEagerResponse = 64 << 10
 )
 
 // Deferred is the missing part of the response to one request. Once the batch is frozen, Resolve completes
@@ -61,7 +61,7 @@ func (d *Deferred) Resolve(budget *Budget) error {
 }
 
 func (p *deferredPart) resolve(budget *Budget) error {
-	s := p.state.within(budget)
+	s := p.state.withBudget(budget)
 	if p.r != nil {
 		resp, err := s.readRange(p.r)
 		if err == nil {
@@ -98,9 +98,9 @@ func (b *Batch) Deferred() *Deferred {
 // deferPart leaves a part of the open request's response to Deferred.Resolve.
 func (b *Batch) deferPart(p deferredPart) {
 	p.state = b.state
-	if b.kept != b.root { // otherwise nothing was written since
+	if b.pinnedRoot != b.root { // otherwise nothing was written since
 		b.tree.edit = b.st.nextEdit() // later writes copy the present nodes
-		b.kept = b.root
+		b.pinnedRoot = b.root
 	}
 
 	if b.deferred == nil {
@@ -108,27 +108,27 @@ func (b *Batch) deferPart(p deferredPart) {
 	}
 	b.deferred.parts = append(b.deferred.parts, p)
 	// The records that the request replaces are visible up to the revision before it.
-	b.st.pinned.pin(b.deferred, min(p.at, b.begun))
+	b.st.pinned.pin(b.deferred, min(p.at, b.startRev))
 }
 
-// spoilsOnlyResponse reports whether the open request continues after a read for its response has failed. It
+// affectsOnlyResponse reports whether the open request continues after a read for its response has failed. It
 // must, because the members that build no response apply it. In Lazy mode the caller defers the read. In Full
 // mode the request ends with ErrNoResponse.
-func (b *Batch) spoilsOnlyResponse(mode ResponseMode, err error) bool {
+func (b *Batch) affectsOnlyResponse(mode ResponseMode, err error) bool {
 	if damageIn(err) == nil {
 		return false
 	}
-	if mode == Full && b.unanswered == nil {
-		b.unanswered = fmt.Errorf("%w: %w", ErrNoResponse, err)
+	if mode == Full && b.responseErr == nil {
+		b.responseErr = fmt.Errorf("%w: %w", ErrNoResponse, err)
 	}
 	return true
 }
 
-// countRead charges a record that was read to the batch's limit; see quickKeys and quickBytes.
+// countRead charges a record that was read to the batch's limit; see maxEagerKeys and eagerBytesPerKey.
 func (b *Batch) countRead(kv *mvccpb.KeyValue) {
-	b.quick--
+	b.readBudget--
 	if kv != nil {
-		b.quick -= (len(kv.Key) + len(kv.Value)) / quickBytes
+		b.readBudget -= (len(kv.Key) + len(kv.Value)) / eagerBytesPerKey
 	}
 }
 
@@ -140,21 +140,21 @@ func (b *Batch) keepsRead(mode ResponseMode, kvs ...*mvccpb.KeyValue) bool {
 		b.countRead(kv)
 		size += len(kv.GetKey()) + len(kv.GetValue())
 	}
-	if mode == Lazy && b.responseBytes+size > quickResponse {
+	if mode == Lazy && b.responseBytes+size > maxEagerResponse {
 		return false
 	}
 	b.responseBytes += size
 	return true
 }
 
-// readsNow reports whether the open request may read hits during the batch.
-func (b *Batch) readsNow(hits []hit) bool {
-	if len(hits) > b.quick {
+// canReadNow reports whether the open request may read hits during the batch.
+func (b *Batch) canReadNow(hits []hit) bool {
+	if len(hits) > b.readBudget {
 		return false
 	}
 	// A single record may come from the file. Several must all be in memory.
 	for _, h := range hits {
-		if len(hits) > 1 && !(h.current() && h.e.whole()) {
+		if len(hits) > 1 && !(h.current() && h.e.hasValue()) {
 			return false
 		}
 	}
@@ -169,9 +169,9 @@ func (b *Batch) rangeOp(r *pb.RangeRequest, mode ResponseMode) (*pb.ResponseOp, 
 		return nil, err
 	}
 
-	if mode != Lazy || b.rangesNow(r, at) {
+	if mode != Lazy || b.canRangeNow(r, at) {
 		resp, err := b.readRange(r)
-		if err != nil && !b.spoilsOnlyResponse(mode, err) {
+		if err != nil && !b.affectsOnlyResponse(mode, err) {
 			return nil, err
 		}
 		if mode != Lazy || (err == nil && b.keepsRead(mode, resp.Kvs...)) {
@@ -184,18 +184,18 @@ func (b *Batch) rangeOp(r *pb.RangeRequest, mode ResponseMode) (*pb.ResponseOp, 
 	return op, nil
 }
 
-// rangesNow reports whether a range is short enough to be answered during the batch.
-func (b *Batch) rangesNow(r *pb.RangeRequest, at int64) bool {
+// canRangeNow reports whether a range is short enough to be answered during the batch.
+func (b *Batch) canRangeNow(r *pb.RangeRequest, at int64) bool {
 	sp := spanOf(r.Key, r.RangeEnd)
 	switch {
-	case b.quick <= 0:
+	case b.readBudget <= 0:
 		return false
 	case sp.single:
 		return true
 	case at < b.rev: // each key would have to be examined
 		return false
 	case r.CountOnly:
-		b.quick--
+		b.readBudget--
 		return true
 	}
 
@@ -203,12 +203,12 @@ func (b *Batch) rangesNow(r *pb.RangeRequest, at int64) bool {
 	if limit := rangeLimit(r); limit > 0 {
 		n = min(n, limit)
 	}
-	if n > b.quick {
+	if n > b.readBudget {
 		return false
 	}
 
 	hits, _ := b.firstHits(sp, at, n)
-	return b.readsNow(hits)
+	return b.canReadNow(hits)
 }
 
 // pinnedRevisions are the revisions that deferred responses still read.

@@ -19,7 +19,7 @@ func opDeleteFrom(key string) *pb.RequestOp {
 
 // A transaction read a value and then replaced it. The response still has the value after a
 // compaction of everything before, and the record is kept only until then.
-func TestOwed_compactionWaits(t *testing.T) {
+func TestDeferred_compactionWaits(t *testing.T) {
 	f := newFixture(t, Options{MaxInline: -1})
 	f.put("a", "1", "b", "2", "c", "3")
 	f.flushAll()
@@ -73,7 +73,7 @@ func TestOwed_compactionWaits(t *testing.T) {
 }
 
 // Neither a dropped response nor a failed request keeps a revision pinned.
-func TestOwed_droppedAndForgiven(t *testing.T) {
+func TestDeferred_dropped(t *testing.T) {
 	f := newFixture(t, Options{MaxInline: -1})
 	f.put("a", "1", "b", "2")
 	f.batch(func(b *Batch) {
@@ -89,7 +89,7 @@ func TestOwed_droppedAndForgiven(t *testing.T) {
 		if _, err := b.Put(&pb.PutRequest{Key: []byte("c")}, None); err != nil {
 			t.Fatal(err)
 		}
-		b.quick = 0
+		b.readBudget = 0
 		if _, err := b.Txn(r, Lazy); err == nil {
 			t.Fatal("the transaction succeeded")
 		}
@@ -145,7 +145,7 @@ func TestBatch_lazyReadsAtOnceWhatIsShort(t *testing.T) {
 		puts := 0
 		// Put until the batch defers a response.
 		for deferred := (*Deferred)(nil); deferred == nil; puts++ {
-			if puts > quickKeys {
+			if puts > maxEagerKeys {
 				t.Fatal("there is no bound")
 			}
 			if _, err := b.Put(&pb.PutRequest{Key: []byte("k01"), Value: []byte("v"), PrevKv: true}, Lazy); err != nil {
@@ -154,8 +154,8 @@ func TestBatch_lazyReadsAtOnceWhatIsShort(t *testing.T) {
 			deferred = b.Deferred()
 			deferred.Drop()
 		}
-		if puts != quickKeys+1 {
-			t.Errorf("%d keys were read at once, want %d", puts-1, quickKeys)
+		if puts != maxEagerKeys+1 {
+			t.Errorf("%d keys were read at once, want %d", puts-1, maxEagerKeys)
 		}
 	})
 }

@@ -13,8 +13,8 @@ import (
 func (b *Batch) DeleteRange(r *pb.DeleteRangeRequest, mode ResponseMode) (*pb.DeleteRangeResponse, error) {
 	b.beginRequest()
 	resp, err := b.deleteOp(r, mode)
-	if err == nil && b.unanswered != nil {
-		return nil, b.unanswered
+	if err == nil && b.responseErr != nil {
+		return nil, b.responseErr
 	}
 	return resp, err
 }
@@ -30,7 +30,7 @@ func (b *Batch) deleteOp(r *pb.DeleteRangeRequest, mode ResponseMode) (*pb.Delet
 
 	resp := &pb.DeleteRangeResponse{Header: &pb.ResponseHeader{}}
 	if r.PrevKv {
-		if err := b.prevsOf(sp, resp, mode); err != nil {
+		if err := b.addPrevKVs(sp, resp, mode); err != nil {
 			return nil, err
 		}
 	}
@@ -39,16 +39,16 @@ func (b *Batch) deleteOp(r *pb.DeleteRangeRequest, mode ResponseMode) (*pb.Delet
 	return resp, nil
 }
 
-// prevsOf adds the previous records of sp to resp, or defers that.
-func (b *Batch) prevsOf(sp span, resp *pb.DeleteRangeResponse, mode ResponseMode) error {
+// addPrevKVs adds the previous records of sp to resp, or defers that.
+func (b *Batch) addPrevKVs(sp span, resp *pb.DeleteRangeResponse, mode ResponseMode) error {
 	hits, _, err := b.collect(sp, b.rev, 0)
 	if err != nil {
 		return err
 	}
 
-	if mode != Lazy || len(hits) == 0 || b.readsNow(hits) {
+	if mode != Lazy || len(hits) == 0 || b.canReadNow(hits) {
 		kvs, err := b.loadAll(hits, b.rev, true)
-		if err != nil && !b.spoilsOnlyResponse(mode, err) {
+		if err != nil && !b.affectsOnlyResponse(mode, err) {
 			return err
 		}
 		if mode != Lazy || (err == nil && b.keepsRead(mode, kvs...)) {
@@ -65,19 +65,19 @@ func (b *Batch) prevsOf(sp span, resp *pb.DeleteRangeResponse, mode ResponseMode
 func (b *Batch) deleteSpan(sp span) (n int) {
 	g := tombstones{b: b, detach: b.leases.live > 0}
 	if sp.single {
-		if e := b.root.get(sp.lo); e == nil || e.dead() {
+		if e := b.root.get(sp.lo); e == nil || e.isTombstone() {
 			return 0
 		}
-		g.left = 1
+		g.remaining = 1
 		b.tree.upsert(sp.lo, g.write)
 		n = 1
 	} else {
 		if n = b.count(sp, b.rev); n == 0 {
 			return 0
 		}
-		g.left = n
-		b.ch.recs = slices.Grow(b.ch.recs, n)
-		b.tree.bury(sp.lo, sp.hi, g.write)
+		g.remaining = n
+		b.changes.recs = slices.Grow(b.changes.recs, n)
+		b.tree.markDeleted(sp.lo, sp.hi, g.write)
 	}
 	b.root = b.tree.root
 
@@ -95,11 +95,11 @@ const tombstoneSlab = 32
 
 // tombstones makes the entries and records of the deletions of one request.
 type tombstones struct {
-	b        *Batch
-	left     int      // deletions to come
-	room     []uint64 // unused part of the current shared allocation
-	detach   bool     // the keys may be attached to leases
-	attached [][]byte // attachments to remove from the tree of leases, unordered
+	b         *Batch
+	remaining int      // deletions to come
+	free      []uint64 // unused part of the current shared allocation
+	detach    bool     // the keys may be attached to leases
+	attached  [][]byte // attachments to remove from the tree of leases, unordered
 }
 
 // write deletes the key of a live entry, and returns its tombstone.
@@ -116,10 +116,10 @@ func (g *tombstones) write(old *entry) *entry {
 	rev := b.next()
 	rev.tomb = true
 	rec := record{key: old.key()} // a deletion's record has only the key
-	tombstone := succeed(old, rev, &rec, g.allocate)
+	tombstone := nextEntry(old, rev, &rec, g.allocate)
 	b.record(rev, tombstone.enc())
 	b.st.inline -= old.inlineSize()
-	g.left--
+	g.remaining--
 	return tombstone
 }
 
@@ -132,10 +132,10 @@ func (g *tombstones) allocate(words int) []uint64 {
 	if words > tombstoneWords {
 		return allocateOne(words)
 	}
-	if len(g.room) < words {
-		g.room = make([]uint64, words*min(g.left, tombstoneSlab))
+	if len(g.free) < words {
+		g.free = make([]uint64, words*min(g.remaining, tombstoneSlab))
 	}
-	memory := g.room[:words:words]
-	g.room = g.room[words:]
+	memory := g.free[:words:words]
+	g.free = g.free[words:]
 	return memory
 }

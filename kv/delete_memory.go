@@ -54,10 +54,10 @@ func (v *View) estimateRevoke(id int64) (sum int64) {
 func (n *node) nth(rank int) *entry {
 	for !n.leaf() {
 		i := 0
-		for ; rank >= n.kids[i].live; i++ {
-			rank -= n.kids[i].live
+		for ; rank >= n.children[i].live; i++ {
+			rank -= n.children[i].live
 		}
-		n = n.kids[i]
+		n = n.children[i]
 	}
 	return n.entries[rank]
 }
@@ -66,4 +66,4 @@ func (n *node) nth(rank int) *entry {
 func (v *View) Attached(id int64, key []byte) bool { return v.leases.get(attachKey(id, key)) != nil }
 
 // Records returns how many records the requests so far have written.
-func (b *Batch) Records() int { return len(b.ch.recs) }
+func (b *Batch) Records() int { return len(b.changes.recs) }

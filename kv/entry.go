@@ -14,7 +14,7 @@ import (
 // search for pointers inside. An entry with more older revisions is the head of a longEntry.
 type entry struct {
 	main  int64
-	bits  uint32 // sub, bitTomb, bitWhole
+	bits  uint32 // sub, bitTomb, bitHasValue
 	shape uint32 // bytes of the encoding << shapeShift | older revisions, or isLong
 }
 
@@ -62,7 +62,7 @@ func placeEntry(words []uint64, older, size int) *entry {
 	return e
 }
 
-func newEntry(rev revision, rec *record) *entry { return succeed(nil, rev, rec, allocateOne) }
+func newEntry(rev revision, rec *record) *entry { return nextEntry(nil, rev, rec, allocateOne) }
 
 func newLong(hist *history, nhist int, enc []byte) *entry {
 	l := &longEntry{hist: hist, nhist: nhist, enc: enc}
@@ -78,7 +78,7 @@ func (e *entry) long() *longEntry {
 	return (*longEntry)(unsafe.Pointer(e))
 }
 
-// enc returns the encoding of the newest record. With bitWhole it is complete. Otherwise it
+// enc returns the encoding of the newest record. With bitHasValue it is complete. Otherwise it
 // lacks the value, which is in the changes or on disk.
 func (e *entry) enc() []byte {
 	if l := e.long(); l != nil {
@@ -104,12 +104,12 @@ func (e *entry) old() []oldRev {
 	return unsafe.Slice((*oldRev)(unsafe.Add(unsafe.Pointer(e), entrySize)), n)
 }
 
-func (e *entry) key() []byte { return encodedKey(e.enc()) }
-func (e *entry) dead() bool  { return e.bits&bitTomb != 0 }
-func (e *entry) whole() bool { return e.bits&bitWhole != 0 }
+func (e *entry) key() []byte       { return encodedKey(e.enc()) }
+func (e *entry) isTombstone() bool { return e.bits&bitTomb != 0 }
+func (e *entry) hasValue() bool    { return e.bits&bitHasValue != 0 }
 
 func (e *entry) rev() revision {
-	return revision{main: e.main, sub: e.bits & maxSub, tomb: e.dead()}
+	return revision{main: e.main, sub: e.bits & maxSub, tomb: e.isTombstone()}
 }
 
 func (e *entry) setRev(r revision) {
@@ -121,7 +121,7 @@ func (e *entry) setRev(r revision) {
 
 // inlineSize returns how much the entry counts against the budget for values in memory.
 func (e *entry) inlineSize() int64 {
-	if e == nil || !e.whole() {
+	if e == nil || !e.hasValue() {
 		return 0
 	}
 	return int64(len(e.enc()))
@@ -134,13 +134,13 @@ func (e *entry) oldest() revision {
 	return e.rev()
 }
 
-// due returns the first revision at which a compaction makes one of the entry's records unreachable.
-func (e *entry) due() int64 {
+// compactableAt returns the first revision at which a compaction makes one of the entry's records unreachable.
+func (e *entry) compactableAt() int64 {
 	oldest := e.rev()
 	next := int64(never)
 	switch old := e.old(); len(old) {
 	case 0:
-		if !e.dead() {
+		if !e.isTombstone() {
 			return never
 		}
 	case 1:
@@ -161,7 +161,7 @@ func (e *entry) due() int64 {
 // deletion.
 func (e *entry) at(rev int64) (r revision, found bool) {
 	if e.main <= rev {
-		return e.rev(), !e.dead()
+		return e.rev(), !e.isTombstone()
 	}
 	old := e.old()
 	i := sort.Search(len(old), func(i int) bool { return old[i].main() > rev })
@@ -177,9 +177,9 @@ type allocate func(words int) []uint64
 
 func allocateOne(words int) []uint64 { return make([]uint64, words) }
 
-// succeed returns the entry of a record at revision rev that follows prev, which may be nil. The
+// nextEntry returns the entry of a record at revision rev that follows prev, which may be nil. The
 // revisions of prev become the older revisions of the new entry.
-func succeed(prev *entry, rev revision, rec *record, alloc allocate) *entry {
+func nextEntry(prev *entry, rev revision, rec *record, alloc allocate) *entry {
 	older := 0
 	size := rec.size()
 	if prev != nil {
@@ -220,8 +220,8 @@ func (e *entry) longHistory() *history {
 	return h
 }
 
-// without returns a copy of e without its n oldest revisions.
-func (e *entry) without(n int) *entry {
+// withoutOldest returns a copy of e without its n oldest revisions.
+func (e *entry) withoutOldest(n int) *entry {
 	old := e.old()[n:]
 	if l := e.long(); l != nil && len(old) > maxInlineRevs && len(old) >= len(l.hist.revs)/2 {
 		c := newLong(&history{revs: l.hist.revs[n:]}, len(old), l.enc)

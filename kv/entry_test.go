@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A seenEntry is an entry with its original content.
-type seenEntry struct {
+// An entrySnapshot is an entry with its original content.
+type entrySnapshot struct {
 	e    *entry
 	rev  revision
 	old  []oldRev
@@ -17,7 +17,7 @@ type seenEntry struct {
 	bits uint32
 }
 
-func (s *seenEntry) check(t *testing.T) {
+func (s *entrySnapshot) check(t *testing.T) {
 	t.Helper()
 	if s.e.rev() != s.rev || s.e.bits != s.bits || !slices.Equal(s.e.old(), s.old) || !bytes.Equal(s.e.enc(), s.enc) {
 		t.Errorf("entry of %v with %d older revisions became one of %v with %v", s.rev, len(s.old), s.e.rev(), s.e.old())
@@ -29,16 +29,16 @@ func (s *seenEntry) check(t *testing.T) {
 func TestEntry_versions(t *testing.T) {
 	for seed := range uint64(50) {
 		rng := rand.New(rand.NewPCG(seed, 2))
-		var seen []seenEntry
+		var seen []entrySnapshot
 		var e *entry
 		var want []oldRev
-		slab := tombstones{left: 1000}
+		slab := tombstones{remaining: 1000}
 
 		for i := range 200 {
 			switch choice := rng.IntN(12); {
 			case choice == 0 && len(want) > 0:
 				n := rng.IntN(len(want) + 1)
-				e = e.without(n)
+				e = e.withoutOldest(n)
 				want = slices.Clone(want[n:])
 			default:
 				rec := record{value: make([]byte, rng.IntN(40))}
@@ -54,8 +54,8 @@ func TestEntry_versions(t *testing.T) {
 				if rng.IntN(2) == 0 {
 					alloc = slab.allocate
 				}
-				e = succeed(e, rev, &rec, alloc)
-				seen = append(seen, seenEntry{e, rev, want, rec.encode(), e.bits})
+				e = nextEntry(e, rev, &rec, alloc)
+				seen = append(seen, entrySnapshot{e, rev, want, rec.encode(), e.bits})
 			}
 
 			if !slices.Equal(e.old(), want) {
@@ -88,7 +88,7 @@ func TestEntry_loading(t *testing.T) {
 		}
 
 		// The next record makes another version of the entry: the first one stays.
-		succeed(e, revision{main: 101}, &rec, allocateOne)
+		nextEntry(e, revision{main: 101}, &rec, allocateOne)
 		if !slices.Equal(e.old(), want) {
 			t.Errorf("%d older revisions: they changed to %v", n, e.old())
 		}

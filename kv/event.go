@@ -16,9 +16,9 @@ type Event struct {
 	enc   []byte // of mvccpb.KeyValue
 	proto atomic.Pointer[mvccpb.Event]
 	prev  atomic.Pointer[mvccpb.Event] // the event with prev_kv
-	// heavy is a copy of the event that has a long prev_kv. The archive does not count prev_kv, so it
+	// largePrev is a copy of the event that has a long prev_kv. The archive does not count prev_kv, so it
 	// must not keep that copy in memory.
-	heavy atomic.Pointer[weak.Pointer[Event]]
+	largePrev atomic.Pointer[weak.Pointer[Event]]
 }
 
 // newEvent returns the event of a record. A deletion's record has only the key; its event has
@@ -89,9 +89,9 @@ func (e *Event) WithPrev() *mvccpb.Event {
 	return e.Proto()
 }
 
-// lightPrev is by how many bytes a previous value may exceed twice its event's record and still
+// smallPrevSlack is by how many bytes a previous value may exceed twice its event's record and still
 // stay in memory with the event.
-const lightPrev = 2 * eventOverhead
+const smallPrevSlack = 2 * eventOverhead
 
 // withPrev returns an event whose WithPrev has the key's value at the previous revision. It has
 // none if the key did not exist then, or if v has compacted that revision. The first watch that needs
@@ -107,7 +107,7 @@ func (e *Event) withPrev(v *View) (*Event, error) {
 	if e.prev.Load() != nil {
 		return e, nil
 	}
-	if w := e.heavy.Load(); w != nil {
+	if w := e.largePrev.Load(); w != nil {
 		if heavy := w.Value(); heavy != nil {
 			return heavy, nil
 		}
@@ -127,10 +127,10 @@ func (e *Event) withPrev(v *View) (*Event, error) {
 		}
 	}
 
-	if len(event.GetPrevKv().GetValue()) > 2*len(e.enc)+lightPrev {
+	if len(event.GetPrevKv().GetValue()) > 2*len(e.enc)+smallPrevSlack {
 		heavy := &Event{rev: e.rev, enc: e.enc}
 		heavy.prev.Store(event)
-		e.heavy.Store(new(weak.Make(heavy)))
+		e.largePrev.Store(new(weak.Make(heavy)))
 		return heavy, nil
 	}
 	e.prev.Store(event)

@@ -20,8 +20,8 @@ type fixture struct {
 	s     *Store
 	queue []*Changes // frozen, but not written
 
-	packs  bool // the file gets compressed values
-	values *Compressor
+	compress bool // the file gets compressed values
+	values   *Compressor
 
 	index []byte // a saved index, which may be older than the file
 	saved bool   // open loads index
@@ -60,7 +60,7 @@ func newFixtureOf(t testing.TB, opts Options, checksummed bool) *fixture {
 func (f *fixture) open() {
 	f.t.Helper()
 	f.queue = nil
-	if f.values = nil; f.packs {
+	if f.values = nil; f.compress {
 		f.values = &Compressor{values: compressed.NewWriter(compressed.Limits{Value: 1, Dictionary: 500})}
 	}
 

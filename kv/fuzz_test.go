@@ -77,7 +77,7 @@ func FuzzIndex_validChecksums(tf *testing.F) {
 	f.Fuzz(func(t *testing.T, head, entries, removed []byte) {
 		var index []byte
 		for _, content := range [][]byte{head, entries, nil, removed} {
-			block := append(make([]byte, blockHead), content...)
+			block := append(make([]byte, blockHeaderLen), content...)
 			sealBlock(block)
 			index = append(index, block...)
 		}

@@ -20,15 +20,17 @@ type Hash struct {
 
 // The bounds of a small state: its live keys, and the bytes of its plain records.
 const (
-	fewKeys  = 1 << 20
-	fewBytes = 2 << 30
+	maxSmallKeys  = 1 << 20
+	maxSmallBytes = 2 << 30
 )
 
 // Small reports whether the state is small enough to hash at each start and each compaction. A hash reads
 // all records, so a larger state is hashed less often.
 func (v *View) Small() bool { return v.small() }
 
-func (s *state) small() bool { return s.root.live <= s.st.opts.fewKeys && s.st.size.Load() <= fewBytes }
+func (s *state) small() bool {
+	return s.root.live <= s.st.opts.maxSmallKeys && s.st.size.Load() <= maxSmallBytes
+}
 
 // SetSize sets the approximate size of the store's records in their plain form, in bytes.
 func (s *Store) SetSize(bytes int64) { s.size.Store(bytes) }
@@ -154,7 +156,7 @@ func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 			return false, nil
 		}
 		if more = remaining == 0 || size >= chunkBytes; more {
-			return false, errEnough
+			return false, errStopIteration
 		}
 
 		h.ahead.Reach(stored)

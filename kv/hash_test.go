@@ -74,7 +74,7 @@ func TestStore_hashKVequalsEtcd(t *testing.T) {
 			f.flushAll()
 			f.open()
 		case "compact":
-			if err := f.s.HashCompaction(nothing); err != nil {
+			if err := f.s.HashCompaction(noPause); err != nil {
 				t.Fatal(err)
 			}
 			f.settle() // etcd had finished the compaction before
@@ -128,7 +128,7 @@ func TestStore_hashKVbounds(t *testing.T) {
 	}
 }
 
-func nothing() error { return nil }
+func noPause() error { return nil }
 
 func TestStore_hashOfACompaction(t *testing.T) {
 	f := newFixture(t, Options{HashCompactions: true})
@@ -152,7 +152,7 @@ func TestStore_hashOfACompaction(t *testing.T) {
 		t.Fatal("history is removed before its hash is known")
 	}
 
-	if err := f.s.HashCompaction(nothing); err != nil || !f.s.Pruning() {
+	if err := f.s.HashCompaction(noPause); err != nil || !f.s.Pruning() {
 		t.Fatalf("%v; pruning: %t", err, f.s.Pruning())
 	}
 	expectSameHash("while history is removed")
@@ -162,32 +162,32 @@ func TestStore_hashOfACompaction(t *testing.T) {
 	f.compact(6)
 	expectSameHash("after the next one")
 	// Members compare the records that all of them still have.
-	if h, err := f.s.HashKVThrottled(6, nothing); err != nil || h.CompactRev != 6 {
+	if h, err := f.s.HashKVThrottled(6, noPause); err != nil || h.CompactRev != 6 {
 		t.Errorf("hash to compare %+v, %v", h, err)
 	}
 }
 
 // A compaction of many keys does not wait for a hash of all of them.
 func TestStore_noHashOfManyKeys(t *testing.T) {
-	f := newFixture(t, Options{HashCompactions: true, fewKeys: 2})
+	f := newFixture(t, Options{HashCompactions: true, maxSmallKeys: 2})
 	f.put("a", "1", "a", "2", "b", "1")
 	f.compact(3)
-	if !f.s.hashes.awaits() {
+	if !f.s.hashes.hasPending() {
 		t.Error("no hash of two keys is due")
 	}
-	if err := f.s.HashCompaction(nothing); err != nil {
+	if err := f.s.HashCompaction(noPause); err != nil {
 		t.Fatal(err)
 	}
 	f.settle()
 
 	f.put("c", "1", "c", "2")
-	before, err := f.s.HashKVThrottled(6, nothing)
+	before, err := f.s.HashKVThrottled(6, noPause)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	f.compact(6)
-	if f.s.hashes.awaits() {
+	if f.s.hashes.hasPending() {
 		t.Error("a hash of three keys is due")
 	}
 	f.settle()
@@ -200,8 +200,8 @@ func TestStore_noHashOfManyKeys(t *testing.T) {
 func TestStore_noHashOfManyBytes(t *testing.T) {
 	f := newFixture(t, Options{HashCompactions: true})
 	f.put("a", "1", "a", "2")
-	f.s.SetSize(fewBytes + 1)
-	if f.compact(3); f.s.hashes.awaits() || f.s.View().Small() {
+	f.s.SetSize(maxSmallBytes + 1)
+	if f.compact(3); f.s.hashes.hasPending() || f.s.View().Small() {
 		t.Error("the state counts as small")
 	}
 }

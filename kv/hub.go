@@ -30,16 +30,16 @@ const (
 // Route after each Wake, and each consumer calls Next on its Stream. A Hub outlives the
 // Stores that its views come from.
 type Hub struct {
-	newest   atomic.Pointer[View]
-	watching atomic.Int64 // number of watches
-	routed   atomic.Int64 // revision up to which Route has delivered events; written with mu held
-	bytes    atomic.Int64 // size of the events that are pending, or that consumers hold, on all streams
-	wake     chan struct{}
-	limits   hubLimits
-	readers  readers
-	pace     func()  // see Pace; may be nil
-	archive  archive // history of all keys
-	keys     archive // history of single keys with many watches; separate, so that it cannot evict from archive
+	newest     atomic.Pointer[View]
+	watchCount atomic.Int64 // number of watches
+	routed     atomic.Int64 // revision up to which Route has delivered events; written with mu held
+	bytes      atomic.Int64 // size of the events that are pending, or that consumers hold, on all streams
+	wake       chan struct{}
+	limits     hubLimits
+	readers    readers
+	pace       func()  // see Pace; may be nil
+	archive    archive // history of all keys
+	keyArchive archive // history of single keys with many watches; separate, so that it cannot evict from archive
 
 	inbox struct {
 		sync.Mutex
@@ -48,14 +48,14 @@ type Hub struct {
 		lost  int64 // newest revision whose publication was dropped from list; 0: none
 	}
 
-	mu      sync.Mutex // locked before the mu of a Stream
-	singles map[string]*watch
-	ranges  intervals
-	streams map[*Stream]struct{}
-	waiting []*Stream // streams to wake when routed grows
-	touched []*watch  // watches that got events of the publication being routed
-	closed  bool
-	sent    int64 // events that consumers took from streams that are closed
+	mu         sync.Mutex // locked before the mu of a Stream
+	keyWatches map[string]*watch
+	ranges     intervals
+	streams    map[*Stream]struct{}
+	waiting    []*Stream // streams to wake when routed grows
+	touched    []*watch  // watches that got events of the publication being routed
+	closed     bool
+	sent       int64 // events that consumers took from streams that are closed
 }
 
 type hubLimits struct {
@@ -72,20 +72,20 @@ type publication struct {
 // NewHub returns a hub for the events after view v.
 func NewHub(v *View) *Hub {
 	h := &Hub{
-		wake: make(chan struct{}, 1), singles: make(map[string]*watch), streams: make(map[*Stream]struct{}),
+		wake: make(chan struct{}, 1), keyWatches: make(map[string]*watch), streams: make(map[*Stream]struct{}),
 	}
-	h.bound(hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, defaultReplay})
+	h.setLimits(hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, defaultReplay})
 	h.Scale(func(ample int64) int64 { return ample })
 	h.newest.Store(v)
 	h.routed.Store(v.rev)
 	return h
 }
 
-// bound sets the limits. It is called before the hub is used.
-func (h *Hub) bound(l hubLimits) {
+// setLimits sets the limits. It is called before the hub is used.
+func (h *Hub) setLimits(l hubLimits) {
 	h.limits = l
 	h.archive.limits = l.replay
-	h.keys.limits = l.replay
+	h.keyArchive.limits = l.replay
 }
 
 // Publish hands the hub a frozen batch and the view after it. The caller publishes batches in order.
@@ -94,7 +94,7 @@ func (h *Hub) Publish(v *View, c *Changes) {
 	h.newest.Store(v)
 	// The first watch counts itself in watching before it reads newest, so it misses no
 	// revision.
-	if h.watching.Load() == 0 || len(c.recs) == 0 {
+	if h.watchCount.Load() == 0 || len(c.recs) == 0 {
 		return
 	}
 
@@ -113,8 +113,8 @@ func (h *Hub) Publish(v *View, c *Changes) {
 // the events that they miss from history.
 func (h *Hub) Reset(v *View) {
 	h.newest.Store(v)
-	h.archive.forget()
-	h.keys.forget()
+	h.archive.reset()
+	h.keyArchive.reset()
 
 	h.inbox.Lock()
 	h.inbox.list = nil
@@ -148,7 +148,7 @@ func (h *Hub) Route() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if lost > h.routed.Load() {
-		h.allBehind()
+		h.markAllBehind()
 		h.routed.Store(lost)
 	}
 
@@ -166,8 +166,8 @@ func (h *Hub) Route() {
 	h.waiting = h.waiting[:0]
 }
 
-// allBehind makes every live watch read history from its next revision on.
-func (h *Hub) allBehind() {
+// markAllBehind makes every live watch read history from its next revision on.
+func (h *Hub) markAllBehind() {
 	undelivered := h.routed.Load() + 1
 	for s := range h.streams {
 		s.mu.Lock()
@@ -197,7 +197,7 @@ func (h *Hub) route(p publication) {
 			}
 		}
 
-		offer(h.singles[string(key)])
+		offer(h.keyWatches[string(key)])
 		if h.ranges.root != nil {
 			h.ranges.root.stab(key, func(n *interval) { offer(n.first) })
 		}
@@ -232,8 +232,8 @@ func (h *Hub) enqueue(w *watch, ev *Event) {
 	l := &h.limits
 	streamFull := s.pendingEvents > 0 && (s.pendingEvents >= l.streamEvents || s.pendingBytes+size > l.streamBytes)
 	hubFull := h.bytes.Load()+int64(size) > l.hub
-	usage := int64(s.pendingBytes + s.handedBytes + size)
-	if streamFull || (hubFull && usage > h.share()) {
+	usage := int64(s.pendingBytes + s.inFlightBytes + size)
+	if streamFull || (hubFull && usage > h.fairShare()) {
 		h.fallBehind(w, ev.rev.main)
 		return
 	}
@@ -248,9 +248,9 @@ func (h *Hub) enqueue(w *watch, ev *Event) {
 	}
 }
 
-// share returns how many bytes each stream may use when all streams together exceed the
+// fairShare returns how many bytes each stream may use when all streams together exceed the
 // limit. Called with mu held.
-func (h *Hub) share() int64 { return h.limits.hub / int64(max(len(h.streams), 1)) }
+func (h *Hub) fairShare() int64 { return h.limits.hub / int64(max(len(h.streams), 1)) }
 
 // fallBehind drops the pending events of a watch. The watch then reads history from the
 // first of them on, or from undelivered if there was none. Called with both mu held.
@@ -261,38 +261,38 @@ func (h *Hub) fallBehind(w *watch, undelivered int64) {
 		w.pending = nil
 	}
 	w.next = undelivered
-	w.enter(WatchBehind)
+	w.setState(WatchBehind)
 	signal(w.s.wake)
 }
 
-// sharedBy is how many watches of one key make it worthwhile to read its history once for
+// minSharedWatches is how many watches of one key make it worthwhile to read its history once for
 // all of them. With fewer, waiting for the archive costs more than the shared read saves.
-const sharedBy = 8
+const minSharedWatches = 8
 
-// shared reports whether at least sharedBy watches have the range of w.
-func (h *Hub) shared(w *watch) bool {
+// isShared reports whether at least minSharedWatches watches have the range of w.
+func (h *Hub) isShared(w *watch) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	n := 1
-	for other := w.after; other != nil && n < sharedBy; other = other.after {
+	for other := w.after; other != nil && n < minSharedWatches; other = other.after {
 		n++
 	}
-	for other := w.ahead; other != nil && n < sharedBy; other = other.ahead {
+	for other := w.ahead; other != nil && n < minSharedWatches; other = other.ahead {
 		n++
 	}
-	return n >= sharedBy
+	return n >= minSharedWatches
 }
 
 // add registers a watch. Called with mu held.
 func (h *Hub) add(w *watch) {
-	if h.watching.Add(1) == 1 {
+	if h.watchCount.Add(1) == 1 {
 		// Nobody needs events that were published while there was no watch.
 		h.routed.Store(max(h.routed.Load(), h.newest.Load().rev))
 	}
 
 	if w.single {
-		w.link(h.singles[w.key])
-		h.singles[w.key] = w
+		w.link(h.keyWatches[w.key])
+		h.keyWatches[w.key] = w
 		return
 	}
 	n := h.ranges.add(w.key, w.end)
@@ -302,16 +302,16 @@ func (h *Hub) add(w *watch) {
 
 // remove unregisters a watch. Called with both mu held.
 func (h *Hub) remove(w *watch) {
-	h.watching.Add(-1)
+	h.watchCount.Add(-1)
 	w.s.discard(w.pending)
 	w.pending = nil
-	w.enter(WatchEnded)
+	w.setState(WatchEnded)
 
 	if w.single {
-		if first := w.unlink(h.singles[w.key]); first != nil {
-			h.singles[w.key] = first
+		if first := w.unlink(h.keyWatches[w.key]); first != nil {
+			h.keyWatches[w.key] = first
 		} else {
-			delete(h.singles, w.key)
+			delete(h.keyWatches, w.key)
 		}
 		return
 	}

@@ -40,10 +40,10 @@ func (h *Hub) Scale(scaled func(ample int64) int64) {
 	l.hub = scaled(hubBytes)
 	l.inbox = int(scaled(inboxBytes))
 	l.replay.large = archive / 2
-	h.bound(l)
+	h.setLimits(l)
 
 	h.archive.capacity = archive
-	h.keys.capacity = archive
+	h.keyArchive.capacity = archive
 	h.readers = newReaders(max(int(scaled(maxReaders)), minReaders))
 }
 
@@ -82,7 +82,7 @@ func (s *Stream) Return(u *Update) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.releaseHanded()
+	s.releaseInFlight()
 
 	// Otherwise the updates of other watches could take the memory each time.
 	if i := slices.Index(s.behind, w); i >= 0 {

@@ -17,7 +17,7 @@ type hubFixture struct {
 func newHubFixture(t testing.TB, limits hubLimits) *hubFixture {
 	f := &hubFixture{fixture: newFixture(t, Options{})}
 	f.hub = NewHub(f.s.View())
-	f.hub.bound(limits)
+	f.hub.setLimits(limits)
 	return f
 }
 
@@ -29,8 +29,8 @@ func (f *hubFixture) putAndRoute(pairs ...string) {
 	f.hub.Route()
 }
 
-// watching creates a stream with one watch, and takes the update about its creation.
-func (f *hubFixture) watching(spec Watch) (*Stream, *watch) {
+// startWatch creates a stream with one watch, and takes the update about its creation.
+func (f *hubFixture) startWatch(spec Watch) (*Stream, *watch) {
 	f.t.Helper()
 	s := f.hub.NewStream()
 	f.t.Cleanup(s.Close)
@@ -44,8 +44,8 @@ func (f *hubFixture) watching(spec Watch) (*Stream, *watch) {
 	return s, s.watches[id]
 }
 
-// rest drains a stream, and returns the events of all its updates.
-func (f *hubFixture) rest(s *Stream) (all []*Event) {
+// drain drains a stream, and returns the events of all its updates.
+func (f *hubFixture) drain(s *Stream) (all []*Event) {
 	f.t.Helper()
 	for {
 		u, ok, err := s.Next()
@@ -88,10 +88,10 @@ func TestHub_stalledStreams(t *testing.T) {
 		if i%2 == 0 {
 			spec.End = []byte("l")
 		}
-		s, _ := f.watching(spec)
+		s, _ := f.startWatch(spec)
 		stalled = append(stalled, s)
 	}
-	reader, w := f.watching(Watch{Key: []byte("k")})
+	reader, w := f.startWatch(Watch{Key: []byte("k")})
 
 	value := strings.Repeat("v", size)
 	seen := 0
@@ -102,7 +102,7 @@ func TestHub_stalledStreams(t *testing.T) {
 			if w.state != WatchLive {
 				t.Fatalf("round %d: the reader fell behind because of others", round)
 			}
-			seen += len(f.rest(reader))
+			seen += len(f.drain(reader))
 		}
 
 		for _, s := range stalled { // takes one update, and is busy with it
@@ -125,7 +125,7 @@ func TestHub_stalledStreams(t *testing.T) {
 	for _, s := range stalled {
 		s.Close()
 	}
-	f.rest(reader)
+	f.drain(reader)
 	if n := f.hub.bytes.Load(); n != 0 {
 		t.Errorf("the hub still counts %d bytes", n)
 	}
@@ -143,8 +143,8 @@ func TestHub_sharedHistory(t *testing.T) {
 
 	var first []*Event
 	for i := range 40 {
-		s, _ := f.watching(Watch{Key: []byte("k"), End: []byte("l"), Start: int64(2 + i)})
-		events := f.rest(s)
+		s, _ := f.startWatch(Watch{Key: []byte("k"), End: []byte("l"), Start: int64(2 + i)})
+		events := f.drain(s)
 		if len(events) != puts-i {
 			t.Fatalf("watch %d got %d events, want %d", i, len(events), puts-i)
 		}
@@ -183,18 +183,18 @@ func TestHub_sharedHistoryOfKey(t *testing.T) {
 			f.hub.Reset(f.s.View())
 
 			var streams []*Stream
-			for i := range sharedBy {
-				s, _ := f.watching(Watch{Key: []byte("k"), Start: int64(2 + 2*i)})
+			for i := range minSharedWatches {
+				s, _ := f.startWatch(Watch{Key: []byte("k"), Start: int64(2 + 2*i)})
 				streams = append(streams, s)
 			}
 
-			first := f.rest(streams[0])
+			first := f.drain(streams[0])
 			if len(first) != puts {
 				t.Fatalf("%d events of %d", len(first), puts)
 			}
 
 			for i, s := range streams[1:] {
-				events := f.rest(s)
+				events := f.drain(s)
 				if len(events) != puts-1-i {
 					t.Fatalf("watch %d got %d events, the first %d", i+1, len(events), puts)
 				}
@@ -209,7 +209,7 @@ func TestHub_sharedHistoryOfKey(t *testing.T) {
 }
 
 // Watches of single keys do not evict the history that watches of ranges have read.
-func TestHub_keysPushOutNoRanges(t *testing.T) {
+func TestHub_keysDoNotEvictRanges(t *testing.T) {
 	limits := hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, defaultReplay}
 	limits.replay.revisions = 10
 	f := newHubFixture(t, limits)
@@ -221,7 +221,7 @@ func TestHub_keysPushOutNoRanges(t *testing.T) {
 	f.hub.Reset(f.s.View())
 
 	firstEvent := func(w Watch) *Event {
-		s, _ := f.watching(w)
+		s, _ := f.startWatch(w)
 		u, ok, err := s.Next()
 		if !ok || err != nil || len(u.Events) == 0 {
 			t.Fatalf("%+v, %t, %v", u, ok, err)
@@ -231,7 +231,7 @@ func TestHub_keysPushOutNoRanges(t *testing.T) {
 
 	before := firstEvent(Watch{Key: []byte("k"), End: []byte("l"), Start: 2})
 	for i := range keys - limits.replay.revisions {
-		for n := range sharedBy {
+		for n := range minSharedWatches {
 			w := Watch{Key: fmt.Append(nil, "k", i), Start: 2, NoDelete: n == 0}
 			if firstEvent(w).Rev() != int64(2+i) {
 				t.Fatalf("watch %d of key %d does not see revision %d first", n, i, 2+i)
@@ -247,15 +247,15 @@ func TestHub_keysPushOutNoRanges(t *testing.T) {
 // A watch learns the value before an event. A later watch does not get that value if the
 // revision was compacted meanwhile, although they share the event.
 func TestHub_sharedEventBeforeCompaction(t *testing.T) {
-	f := newRoomyHub(t)
+	f := newDefaultHub(t)
 	f.put("k", "1") // revision 2
 	f.put("k", "2")
 	f.put("k", "3")
 	f.hub.Reset(f.s.View())
 
 	prevValues := func() (values []string) {
-		s, _ := f.watching(Watch{Key: []byte("k"), Start: 3, PrevKV: true})
-		for _, e := range f.rest(s) {
+		s, _ := f.startWatch(Watch{Key: []byte("k"), Start: 3, PrevKV: true})
+		for _, e := range f.drain(s) {
 			values = append(values, string(e.WithPrev().GetPrevKv().GetValue()))
 		}
 		return values
@@ -283,25 +283,25 @@ func TestHub_sharedHistoryBounded(t *testing.T) {
 	f.flushAll()
 	f.hub.Reset(f.s.View())
 
-	s, _ := f.watching(Watch{Key: []byte("k"), End: []byte("l"), Start: 2})
-	if n := len(f.rest(s)); n != puts {
+	s, _ := f.startWatch(Watch{Key: []byte("k"), End: []byte("l"), Start: 2})
+	if n := len(f.drain(s)); n != puts {
 		t.Fatalf("%d events of %d", n, puts)
 	}
 
 	a := &f.hub.archive
 	sum := 0
-	for _, c := range a.kept {
+	for _, c := range a.segments {
 		sum += c.bytes
 	}
-	if sum != a.bytes || sum > archiveBytes || sum < archiveBytes/2 || len(a.kept) > archiveSegments {
-		t.Errorf("%d bytes are kept in %d segments, but the archive counts %d", sum, len(a.kept), a.bytes)
+	if sum != a.bytes || sum > archiveBytes || sum < archiveBytes/2 || len(a.segments) > archiveSegments {
+		t.Errorf("%d bytes are kept in %d segments, but the archive counts %d", sum, len(a.segments), a.bytes)
 	}
 
-	last := a.kept[len(a.kept)-1].from
+	last := a.segments[len(a.segments)-1].from
 	v := f.compact(last + 1)
 	f.hub.Publish(v, f.queue[len(f.queue)-1])
 	f.hub.Route()
-	late, _ := f.watching(Watch{Key: []byte("k"), End: []byte("l"), Start: last})
+	late, _ := f.startWatch(Watch{Key: []byte("k"), End: []byte("l"), Start: last})
 	if u, ok, err := late.Next(); !ok || err != nil || u.Kind != Canceled || u.Compacted != last+1 {
 		t.Errorf("a watch from before the compaction: %+v, %t, %v", u, ok, err)
 	}
@@ -309,7 +309,7 @@ func TestHub_sharedHistoryBounded(t *testing.T) {
 
 // A stream knows the range of a watch as long as that exists.
 func TestStream_range(t *testing.T) {
-	s := newRoomyHub(t).hub.NewStream()
+	s := newDefaultHub(t).hub.NewStream()
 	defer s.Close()
 	for _, w := range [][2]string{{"k", ""}, {"k", "l"}, {"k", "\x00"}, {"\x00", "\x00"}} {
 		id, err := s.Create(0, Watch{Key: []byte(w[0]), End: []byte(w[1])})
@@ -328,9 +328,9 @@ func TestStream_range(t *testing.T) {
 }
 
 // Only control responses wake a lingering consumer. It finds the events later.
-func TestStream_rest(t *testing.T) {
-	f := newRoomyHub(t)
-	s, _ := f.watching(Watch{Key: []byte("k")})
+func TestStream_linger(t *testing.T) {
+	f := newDefaultHub(t)
+	s, _ := f.startWatch(Watch{Key: []byte("k")})
 	woken := func() bool {
 		select {
 		case <-s.Wake():
@@ -342,7 +342,7 @@ func TestStream_rest(t *testing.T) {
 
 	woken() // discards any earlier signal
 	f.putAndRoute("k", "1")
-	if !woken() || s.Ready() != 1 || len(f.rest(s)) != 1 {
+	if !woken() || s.Ready() != 1 || len(f.drain(s)) != 1 {
 		t.Error("not woken for an event")
 	}
 
@@ -364,14 +364,14 @@ func TestStream_rest(t *testing.T) {
 
 	s.Linger(false)
 	f.putAndRoute("k", "3")
-	if !woken() || len(f.rest(s)) != 2 {
+	if !woken() || len(f.drain(s)) != 2 {
 		t.Error("not woken after lingering stopped")
 	}
 }
 
 // Events of an ended watch are recognized, even if another watch has its ID.
 func TestStream_lost(t *testing.T) {
-	f := newRoomyHub(t)
+	f := newDefaultHub(t)
 	s := f.hub.NewStream()
 	defer s.Close()
 
@@ -463,7 +463,7 @@ func TestStream_createdComesFirst(t *testing.T) {
 
 // Responses come in order, and a burst of them leaves no memory allocated.
 func TestStream_answersTakenLeaveNoRoom(t *testing.T) {
-	f := newRoomyHub(t)
+	f := newDefaultHub(t)
 	s := f.hub.NewStream()
 	defer s.Close()
 
@@ -490,7 +490,7 @@ func TestStream_answersTakenLeaveNoRoom(t *testing.T) {
 
 // Stats count pending events, watches that are behind, and all events that were ever delivered, including
 // those of closed streams.
-func TestHub_figures(t *testing.T) {
+func TestHub_stats(t *testing.T) {
 	f := newHubFixture(t, hubLimits{streamBytes: 1 << 20, streamEvents: 3, inbox: inboxBytes, hub: hubBytes, replay: defaultReplay})
 	want := func(when string, want Stats) {
 		t.Helper()
@@ -500,19 +500,19 @@ func TestHub_figures(t *testing.T) {
 	}
 
 	want("at the start", Stats{})
-	slow, _ := f.watching(Watch{Key: []byte("k")})
-	quick, _ := f.watching(Watch{Key: []byte("k")})
+	slow, _ := f.startWatch(Watch{Key: []byte("k")})
+	quick, _ := f.startWatch(Watch{Key: []byte("k")})
 	want("two watches", Stats{Streams: 2, Watches: 2})
 
 	f.putAndRoute("k", "1", "k", "2")
 	want("two events", Stats{Streams: 2, Watches: 2, Pending: 4})
-	f.rest(quick)
+	f.drain(quick)
 	want("one has read", Stats{Streams: 2, Watches: 2, Pending: 2, Sent: 2})
 
 	f.putAndRoute("k", "3", "k", "4")
 	want("one is behind", Stats{Streams: 2, Watches: 2, Behind: 1, Pending: 2, Sent: 2})
-	f.rest(slow)
-	f.rest(quick)
+	f.drain(slow)
+	f.drain(quick)
 	want("all is read", Stats{Streams: 2, Watches: 2, Sent: 8})
 
 	slow.Close()

@@ -65,7 +65,7 @@ func (b *Batch) importOne(rev revision, rec *record) {
 		oldLease = leaseIn(old)
 		s.inline -= old.inlineSize()
 		if rev.tomb {
-			e = succeed(old, rev, rec, allocateOne)
+			e = nextEntry(old, rev, rec, allocateOne)
 		} else {
 			e = s.entryOf(rev, rec, old)
 		}
@@ -100,7 +100,7 @@ func (b *Batch) ImportCompaction(rev int64) {
 	b.raiseFloor(b.rev)
 	b.compactRev = max(b.compactRev, rev)
 	if b.compactRev > none {
-		b.ch.schedule = b.compactRev
+		b.changes.schedule = b.compactRev
 		b.forgetLost()
 		b.st.prune.start(b.compactRev) // restart, because records may have been imported since
 	}
@@ -146,7 +146,7 @@ func EachLeaseIn(tx *bbolt.Tx, fn func(Lease)) error {
 // until fn returns false.
 func (v *View) EachNewest(fn func(key []byte, main int64, sub uint32) bool) {
 	v.root.ascend(nil, nil, func(e *entry) bool {
-		if e.dead() || len(e.key()) == 0 {
+		if e.isTombstone() || len(e.key()) == 0 {
 			return true
 		}
 		r := e.rev()

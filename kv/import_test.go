@@ -36,8 +36,8 @@ func sameHistory(t *testing.T, a, b *Store) {
 		t.Fatalf("revision, compaction, keys are %d, %d, %d; want %d, %d, %d", vb.Rev(), vb.CompactRev(), vb.Len(), va.Rev(), va.CompactRev(), va.Len())
 	}
 	for rev := max(va.CompactRev(), 1); rev <= va.Rev(); rev++ {
-		ha, errA := a.HashKVThrottled(rev, nothing)
-		hb, errB := b.HashKVThrottled(rev, nothing)
+		ha, errA := a.HashKVThrottled(rev, noPause)
+		hb, errB := b.HashKVThrottled(rev, noPause)
 		if ha != hb || errA != nil || errB != nil {
 			t.Fatalf("hash at revision %d: %+v (%v), want %+v (%v)", rev, hb, errB, ha, errA)
 		}
@@ -142,7 +142,7 @@ func TestImport_leases(t *testing.T) {
 	}
 }
 
-func TestImport_refusesWhatIsNoHistory(t *testing.T) {
+func TestImport_rejectsInvalidHistory(t *testing.T) {
 	rec := record{key: []byte("a"), create: 5, mod: 5, version: 1}
 	good := Record{Main: 5, Value: rec.encode()}
 	for name, records := range map[string][]Record{

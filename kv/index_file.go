@@ -28,10 +28,10 @@ import (
 var ErrIndex = errors.New("kv: saved index cannot be used")
 
 const (
-	indexBlock  = 256 << 10 // a block ends with the entry that reaches this size, in bytes
-	blockHead   = 8
-	maxBlock    = 1 << 30
-	indexFormat = 1
+	indexBlock     = 256 << 10 // a block ends with the entry that reaches this size, in bytes
+	blockHeaderLen = 8
+	maxBlock       = 1 << 30
+	indexFormat    = 1
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -39,7 +39,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // SaveIndex writes the index of v to w. It calls pause after each block, and stops if that returns an
 // error. The index may be used with a file that has all changes up to v.
 func (v *View) SaveIndex(w io.Writer, pause func() error) error {
-	b := make([]byte, blockHead, blockHead+2*indexBlock)
+	b := make([]byte, blockHeaderLen, blockHeaderLen+2*indexBlock)
 	b = binary.AppendUvarint(b, indexFormat)
 	b = binary.AppendUvarint(b, uint64(v.rev))
 
@@ -49,7 +49,7 @@ func (v *View) SaveIndex(w io.Writer, pause func() error) error {
 		if _, err = w.Write(b); err == nil {
 			err = pause()
 		}
-		b = b[:blockHead]
+		b = b[:blockHeaderLen]
 		return err == nil
 	}
 
@@ -61,7 +61,7 @@ func (v *View) SaveIndex(w io.Writer, pause func() error) error {
 		return len(b) < indexBlock || flush()
 	})
 
-	if err == nil && len(b) > blockHead {
+	if err == nil && len(b) > blockHeaderLen {
 		flush()
 	}
 	if err == nil {
@@ -72,8 +72,8 @@ func (v *View) SaveIndex(w io.Writer, pause func() error) error {
 
 // sealBlock writes length and checksum of a block into its head.
 func sealBlock(b []byte) {
-	binary.BigEndian.PutUint32(b, uint32(len(b)-blockHead))
-	binary.BigEndian.PutUint32(b[4:], crc32.Checksum(b[blockHead:], castagnoli))
+	binary.BigEndian.PutUint32(b, uint32(len(b)-blockHeaderLen))
+	binary.BigEndian.PutUint32(b[4:], crc32.Checksum(b[blockHeaderLen:], castagnoli))
 }
 
 // A removedKey is a key with its last deletion that a compaction removes.
@@ -92,7 +92,7 @@ func (c *Changes) AppendRemoved(b []byte) []byte {
 		return b
 	}
 	from := len(b)
-	b = append(b, make([]byte, blockHead)...)
+	b = append(b, make([]byte, blockHeaderLen)...)
 	for _, r := range c.removed {
 		b = binary.AppendUvarint(b, uint64(r.deletion.main))
 		b = binary.AppendUvarint(b, uint64(r.deletion.sub))
@@ -111,7 +111,7 @@ func (c *Changes) EachSpan(fn func(first, last int64) error) error {
 			return err
 		}
 	}
-	for _, r := range c.marked {
+	for _, r := range c.newlyLost {
 		if err := fn(r.main, r.main); err != nil {
 			return err
 		}
@@ -154,7 +154,7 @@ func (l *loader) loadIndex(r io.Reader, finished int64) (rev int64, err error) {
 			return 0, err
 		}
 
-		for f := (savedFields{b: block}); len(f.b) > 0; {
+		for f := (blockDecoder{b: block}); len(f.b) > 0; {
 			deletion := revision{main: int64(f.number()), sub: uint32(f.number()), tomb: true}
 			key := f.bytes()
 			if f.bad {
@@ -178,7 +178,7 @@ func (l *loader) forget(key []byte, deletion revision) {
 	}
 	old := e.old()
 	if n := sort.Search(len(old), func(i int) bool { return deletion.before(old[i].unpack()) }); n > 0 {
-		l.tree.upsert(key, func(e *entry) *entry { return e.without(n) })
+		l.tree.upsert(key, func(e *entry) *entry { return e.withoutOldest(n) })
 	}
 }
 
@@ -187,9 +187,9 @@ func (l *loader) forget(key []byte, deletion revision) {
 func IndexRevision(r io.Reader) (int64, error) {
 	head, err := readBlock(r, nil)
 	if err != nil {
-		return 0, noEnd(err)
+		return 0, unexpectedEOF(err)
 	}
-	f := savedFields{b: head}
+	f := blockDecoder{b: head}
 	if format := f.number(); format != indexFormat {
 		return 0, fmt.Errorf("%w: format %d", ErrIndex, format)
 	}
@@ -205,12 +205,12 @@ func (l *loader) loadSaved(r io.Reader, finished int64) (rev int64, err error) {
 		return 0, err
 	}
 
-	var f savedFields
+	var f blockDecoder
 	var path treePath
 	var last *entry
 	for block := []byte(nil); ; {
 		if block, err = readBlock(r, block); err != nil || len(block) == 0 {
-			return rev, noEnd(err)
+			return rev, unexpectedEOF(err)
 		}
 		for f.b = block; len(f.b) > 0; {
 			e := f.entry()
@@ -245,22 +245,22 @@ func (e *entry) wellFormed() bool {
 // addSaved adds an entry of a saved index, whose key comes after all others.
 func (l *loader) addSaved(path *treePath, e *entry, finished int64) {
 	removed := unreachable(e, finished)
-	if removed.gone {
+	if removed.wholeKey {
 		return
 	}
 	if removed.old > 0 {
-		e = e.without(removed.old)
+		e = e.withoutOldest(removed.old)
 	}
-	if !path.holds(e.key()) {
+	if !path.accepts(e.key()) {
 		l.tree.descend(e.key(), path)
-		path.bound()
+		path.setBounds()
 	}
 	path.upsert(e.key(), func(*entry) *entry { return e })
 	l.s.inline += e.inlineSize()
 }
 
-// noEnd turns the end of the index into an error.
-func noEnd(err error) error {
+// unexpectedEOF turns the end of the index into an error.
+func unexpectedEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return fmt.Errorf("%w: truncated", ErrIndex)
 	}
@@ -269,7 +269,7 @@ func noEnd(err error) error {
 
 // readBlock reads the next block. It reuses the memory of buf. Errors: io.EOF, ErrIndex.
 func readBlock(r io.Reader, buf []byte) ([]byte, error) {
-	var head [blockHead]byte
+	var head [blockHeaderLen]byte
 	if _, err := io.ReadFull(r, head[:]); errors.Is(err, io.EOF) {
 		return nil, err
 	} else if err != nil {
@@ -297,14 +297,14 @@ func readBlock(r io.Reader, buf []byte) ([]byte, error) {
 	return buf, nil
 }
 
-// savedFields reads the fields of a block. After an error it is bad, and returns zeros.
-type savedFields struct {
+// blockDecoder reads the fields of a block. After an error it is bad, and returns zeros.
+type blockDecoder struct {
 	b   []byte
 	old []oldRev // reused
 	bad bool
 }
 
-func (f *savedFields) number() uint64 {
+func (f *blockDecoder) number() uint64 {
 	n, w := binary.Uvarint(f.b)
 	if w <= 0 || n > math.MaxInt64 {
 		f.b = nil
@@ -315,7 +315,7 @@ func (f *savedFields) number() uint64 {
 	return n
 }
 
-func (f *savedFields) bytes() []byte {
+func (f *blockDecoder) bytes() []byte {
 	size := f.number()
 	if size > uint64(len(f.b)) {
 		f.b = nil
@@ -327,7 +327,7 @@ func (f *savedFields) bytes() []byte {
 	return b
 }
 
-func (f *savedFields) entry() *entry {
+func (f *blockDecoder) entry() *entry {
 	main := int64(f.number())
 	bits := uint32(f.number())
 	f.old = f.old[:0]
@@ -365,7 +365,7 @@ func (l *loader) merge(newer *node, finished int64) {
 			n := sort.Search(len(revs), func(i int) bool { return !revs[i].unpack().before(first) })
 			e = e.withOld(append(revs[:n], e.old()...))
 			if d := unreachable(e, finished); d.old > 0 {
-				e = e.without(d.old)
+				e = e.withoutOldest(d.old)
 			}
 			return e
 		})

@@ -67,7 +67,7 @@ func (s *Stream) catchUpLarge(w *watch) (u Update, ok bool, err error) {
 		return Update{}, false, err
 	}
 
-	read := piece{first: l.rev, last: l.rev, end: l.rev, events: l.events, bytes: sizeOf(u.Events)}
+	read := historyChunk{first: l.rev, last: l.rev, end: l.rev, events: l.events, bytes: sizeOf(u.Events)}
 	if !s.advance(w, read) || l.events == 0 {
 		return Update{}, false, nil
 	}

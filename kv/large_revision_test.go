@@ -35,7 +35,7 @@ func TestLargeRevision_isReadInParts(t *testing.T) {
 		"long previous values": {40, 100 << 10},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newRoomyHub(t)
+			f := newDefaultHub(t)
 			f.hub.Scale(func(n int64) int64 { return n / 16 })
 			var pairs []string
 			for i := range tt.keys {
@@ -44,9 +44,9 @@ func TestLargeRevision_isReadInParts(t *testing.T) {
 			f.putAndRoute(pairs...)
 
 			spec := Watch{Key: []byte("k"), End: []byte("l"), PrevKV: tt.size > 0}
-			unsplit, w := f.watching(spec)
+			unsplit, w := f.startWatch(spec)
 			spec.InParts = true
-			s, _ := f.watching(spec)
+			s, _ := f.startWatch(spec)
 
 			v := f.del("k", "l")
 			f.hub.Publish(v, f.queue[len(f.queue)-1])
@@ -77,8 +77,8 @@ func TestLargeRevision_isReadInParts(t *testing.T) {
 }
 
 func TestStream_returnedEventsComeFirst(t *testing.T) {
-	f := newRoomyHub(t)
-	s, _ := f.watching(Watch{Key: []byte("a")})
+	f := newDefaultHub(t)
+	s, _ := f.startWatch(Watch{Key: []byte("a")})
 	if _, err := s.Create(0, Watch{Key: []byte("b"), Start: 1}); err != nil {
 		t.Fatal(err)
 	}

@@ -55,7 +55,7 @@ func TestChanges_fileHasEtcdsLayout(t *testing.T) {
 	}
 }
 
-func TestOpen_refusesWhatIsNoRecord(t *testing.T) {
+func TestOpen_rejectsInvalidRecords(t *testing.T) {
 	for name, kv := range map[string][2]string{
 		"short key":     {"x", ""},
 		"no separator":  {"12345678-12345678", ""},

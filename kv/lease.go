@@ -72,7 +72,7 @@ func leaseOf(e *entry) (l Lease, ok bool) {
 func (s *state) LeaseClock() int64 { return s.clock }
 
 // LeaseCount returns the number of leases.
-func (s *state) LeaseCount() int { return s.granted }
+func (s *state) LeaseCount() int { return s.leaseCount }
 
 // Lease returns the lease with this ID.
 func (s *state) Lease(id int64) (l Lease, found bool) {
@@ -136,7 +136,7 @@ func (s *state) Leases(fn func(Lease) bool) {
 
 // leaseGranted reports whether a put may name this lease: it exists, or id is 0.
 func (b *Batch) leaseGranted(id int64) bool {
-	return id == 0 || (b.granted > 0 && b.leases.get(leaseKey(id)) != nil)
+	return id == 0 || (b.leaseCount > 0 && b.leases.get(leaseKey(id)) != nil)
 }
 
 // Grant creates a lease that expires ttl seconds after the present time of the lease clock.
@@ -145,12 +145,12 @@ func (b *Batch) Grant(id, ttl int64) error {
 	if b.leases.get(leaseKey(id)) != nil {
 		return ErrLeaseExists
 	}
-	b.granted++
+	b.leaseCount++
 	l := Lease{ID: id, TTL: ttl, Deadline: b.clock + ttl*1000}
 	b.leaseTree.upsert(leaseKey(id), func(*entry) *entry { return leaseEntry(l) })
 	b.leases = b.leaseTree.root
-	b.ch.leases = append(b.ch.leases, LeaseChange{Lease: l, Granted: true})
-	b.ch.stored = append(b.ch.stored, leaseRecord{Lease: l})
+	b.changes.leases = append(b.changes.leases, LeaseChange{Lease: l, Granted: true})
+	b.changes.leaseRecords = append(b.changes.leaseRecords, leaseRecord{Lease: l})
 	return nil
 }
 
@@ -165,8 +165,8 @@ func (b *Batch) Revoke(id int64) error {
 	attached := b.attachments(id)
 	b.st.opts.Counts.Deletes.Add(int64(len(attached)))
 	if n := len(attached); n > 0 {
-		deletions := tombstones{b: b, left: n}
-		b.ch.recs = slices.Grow(b.ch.recs, n)
+		deletions := tombstones{b: b, remaining: n}
+		b.changes.recs = slices.Grow(b.changes.recs, n)
 		b.tree.slabs = n < tombstoneSlab // many deletions have slabs already, which copies would not free
 		for _, k := range attached {
 			b.tree.upsert(k[leaseIDLen:], deletions.write)
@@ -183,9 +183,9 @@ func (b *Batch) Revoke(id int64) error {
 func (b *Batch) removeLease(id int64, attached ...[]byte) {
 	b.leaseTree.remove(append([][]byte{leaseKey(id)}, attached...)...)
 	b.leases = b.leaseTree.root
-	b.granted--
-	b.ch.leases = append(b.ch.leases, LeaseChange{Lease: Lease{ID: id}, Gone: true})
-	b.ch.stored = append(b.ch.stored, leaseRecord{Lease: Lease{ID: id}, gone: true})
+	b.leaseCount--
+	b.changes.leases = append(b.changes.leases, LeaseChange{Lease: Lease{ID: id}, Gone: true})
+	b.changes.leaseRecords = append(b.changes.leaseRecords, leaseRecord{Lease: Lease{ID: id}, deleted: true})
 }
 
 // AdvanceLeases sets the lease clock, which never goes back. The leases in renewed get their
@@ -193,7 +193,7 @@ func (b *Batch) removeLease(id int64, attached ...[]byte) {
 func (b *Batch) AdvanceLeases(clock int64, renewed []int64) {
 	if clock > b.clock {
 		b.clock = clock
-		b.ch.clock = clock
+		b.changes.clock = clock
 	}
 
 	known := make([]int64, 0, len(renewed))
@@ -202,7 +202,7 @@ func (b *Batch) AdvanceLeases(clock int64, renewed []int64) {
 		for i, id := range group {
 			keys[i] = leaseKey(id)
 		}
-		b.lookAt(b.leases, keys[:len(group)])
+		b.prefetchGroup(b.leases, keys[:len(group)])
 
 		for i, id := range group {
 			e := b.leases.get(keys[i])
@@ -212,13 +212,13 @@ func (b *Batch) AdvanceLeases(clock int64, renewed []int64) {
 			l, _ := leaseOf(e)
 			l.Deadline = b.clock + l.TTL*1000
 			atomic.StoreInt64(&e.main, l.Deadline)
-			b.ch.leases = append(b.ch.leases, LeaseChange{Lease: l})
+			b.changes.leases = append(b.changes.leases, LeaseChange{Lease: l})
 			known = append(known, id)
 		}
 	}
 
 	if len(known) > 0 {
-		b.noteRenewals(known)
+		b.recordRenewals(known)
 	}
 }
 
@@ -242,7 +242,7 @@ func attach(t *tree, id int64, key []byte) {
 // leaseIn returns the lease in an entry's newest record.
 func leaseIn(e *entry) int64 {
 	var rec record
-	if e == nil || e.dead() {
+	if e == nil || e.isTombstone() {
 		return 0
 	}
 	if !rec.decode(e.enc()) {
@@ -252,7 +252,7 @@ func leaseIn(e *entry) int64 {
 }
 
 func (s *state) sameLeases(o *state) bool {
-	if s.granted != o.granted || s.clock != o.clock || s.renewals != o.renewals || s.leases.live != o.leases.live {
+	if s.leaseCount != o.leaseCount || s.clock != o.clock || s.renewals != o.renewals || s.leases.live != o.leases.live {
 		return false
 	}
 	return s.leases.ascend(nil, nil, func(e *entry) bool {

@@ -94,9 +94,9 @@ func (c *Changes) writeLeases(tx *bbolt.Tx) error {
 			return fmt.Errorf("write the lease clock: %w", err)
 		}
 	}
-	for _, l := range c.stored {
+	for _, l := range c.leaseRecords {
 		var value []byte
-		if !l.gone {
+		if !l.deleted {
 			value = l.encode()
 		}
 		if err := digest.Set(tx, bucketLease, leaseKey(l.ID), value); err != nil {
@@ -108,7 +108,7 @@ func (c *Changes) writeLeases(tx *bbolt.Tx) error {
 
 type leaseRecord struct {
 	Lease
-	gone bool
+	deleted bool
 }
 
 // loadLeases loads the tree of leases, without attached keys.
@@ -139,7 +139,7 @@ func (l *loader) loadLeases(tx *bbolt.Tx) error {
 			lease.Deadline = max(lease.Deadline, clock+lease.TTL*1000)
 		}
 		l.leases.upsert(k, func(*entry) *entry { return leaseEntry(lease) })
-		l.granted++
+		l.leaseCount++
 		return nil
 	})
 }
@@ -163,7 +163,7 @@ func (c *checker) leases(tx *bbolt.Tx) error {
 		l.attach(e)
 		return true
 	})
-	fromFile := &state{leases: l.leases.root, granted: l.granted, clock: l.clock, renewals: l.renewals}
+	fromFile := &state{leases: l.leases.root, leaseCount: l.leaseCount, clock: l.clock, renewals: l.renewals}
 	if !c.v.sameLeases(fromFile) {
 		return fmt.Errorf("%w: leases differ between memory and file", ErrCorrupt)
 	}

@@ -58,7 +58,7 @@ func (l lostList) encode() (b []byte) {
 func (l lostList) write(tx *bbolt.Tx) error { return digest.Set(tx, bucketMeta, metaLost, l.encode()) }
 
 func loadLost(tx *bbolt.Tx) (l lostList, err error) {
-	for f := (savedFields{b: bytes.Clone(metaValue(tx, metaLost))}); len(f.b) > 0; {
+	for f := (blockDecoder{b: bytes.Clone(metaValue(tx, metaLost))}); len(f.b) > 0; {
 		rec := lostRecord{revision{main: int64(f.number()), sub: uint32(f.number())}, f.bytes()}
 		if f.bad || !new(record).decode(rec.head) {
 			return nil, fmt.Errorf("%w: %s in the meta bucket cannot be decoded", ErrCorrupt, metaLost)
@@ -128,14 +128,14 @@ func (b *Batch) MarkLost(id, head []byte) bool {
 
 	rec.value = nil
 	lost := lostRecord{r, rec.encode()}
-	b.ch.marked = append(b.ch.marked, lost)
+	b.changes.newlyLost = append(b.changes.newlyLost, lost)
 	b.setLost(b.lost.with(lost))
 	return true
 }
 
 func (b *Batch) setLost(l lostList) {
 	b.lost = l
-	b.ch.lost = &l
+	b.changes.lost = &l
 }
 
 // forgetLost removes the records that a compaction has made unreachable from the list.
@@ -151,9 +151,9 @@ func (c *Changes) writeLost(w *RecordWriter) error {
 	if c.lost == nil {
 		return nil
 	}
-	for i := range c.marked {
+	for i := range c.newlyLost {
 		// A defragmentation may not have copied the record yet. It will copy the placeholder.
-		if d := c.marked[i].damage(); w.checksummed && w.keys.Get(d.ID) != nil {
+		if d := c.newlyLost[i].damage(); w.checksummed && w.keys.Get(d.ID) != nil {
 			if err := w.PutPlaceholder(d); err != nil {
 				return err
 			}

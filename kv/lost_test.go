@@ -172,17 +172,17 @@ func TestView_servesTheRestBesideUnreadableValue(t *testing.T) {
 			}
 		}
 
-		if got, err := replayed(f.s, Watch{Key: []byte("c"), End: []byte("z"), Start: 1}); err != nil || got != "c=3 4 4 1 0;" {
+		if got, err := replayWatch(f.s, Watch{Key: []byte("c"), End: []byte("z"), Start: 1}); err != nil || got != "c=3 4 4 1 0;" {
 			t.Errorf("watch of other keys: %q, %v", got, err)
 		}
-		got, err := replayed(f.s, Watch{Key: []byte("a"), End: []byte("z"), Start: 1})
+		got, err := replayWatch(f.s, Watch{Key: []byte("a"), End: []byte("z"), Start: 1})
 		if wantDamage(t, err, kind, "b", 3); got != "a=1 2 2 1 0;" {
 			t.Errorf("watch of all keys: %q", got)
 		}
 
 		_, err = f.s.HashKV(0)
 		wantDamage(t, err, kind, "b", 3)
-		found, err := scrubbed(f.s)
+		found, err := scrubAll(f.s)
 		if err != nil || len(found) != 1 {
 			t.Fatal(found, err)
 		}
@@ -241,7 +241,7 @@ func TestBatch_lostWhateverIsInMemory(t *testing.T) {
 	expectLost := func() {
 		t.Helper()
 		_, getErr := f.s.View().Range(&pb.RangeRequest{Key: []byte("b")})
-		_, watchErr := replayed(f.s, Watch{Key: []byte("b"), Start: 1})
+		_, watchErr := replayWatch(f.s, Watch{Key: []byte("b"), Start: 1})
 		wantDamage(t, getErr, LostValue, "b", 2)
 		wantDamage(t, watchErr, LostValue, "b", 2)
 		v := f.batch(func(b *Batch) {
@@ -266,10 +266,10 @@ func TestBatch_lostWhateverIsInMemory(t *testing.T) {
 	}
 
 	f.batch(func(b *Batch) { err = b.Revoke(7) })
-	if got, watchErr := replayed(f.s, Watch{Key: []byte("b"), Start: 3}); err != nil || watchErr != nil || !strings.HasPrefix(got, "b= 0 3 0 0;") {
+	if got, watchErr := replayWatch(f.s, Watch{Key: []byte("b"), Start: 3}); err != nil || watchErr != nil || !strings.HasPrefix(got, "b= 0 3 0 0;") {
 		t.Fatalf("after revoking the lease: %q, %v, %v", got, err, watchErr)
 	}
-	_, err = replayed(f.s, Watch{Key: []byte("b"), Start: 3, PrevKV: true})
+	_, err = replayWatch(f.s, Watch{Key: []byte("b"), Start: 3, PrevKV: true})
 	wantDamage(t, err, LostValue, "b", 2)
 
 	if v := f.compact(3); len(v.Lost()) != 0 {

@@ -78,7 +78,7 @@ func (r *runner) leaseStep(b *Batch) {
 		r.m.AdvanceLeases(clock, ids)
 	}
 
-	r.same(nil, nil, got, nil, want)
+	r.wantSame(nil, nil, got, nil, want)
 	if b.Rev() != r.m.rev {
 		r.t.Fatalf("revision %d after a request about lease %d, want %d", b.Rev(), id, r.m.rev)
 	}

@@ -237,18 +237,18 @@ func (m *model) compare(c *pb.Compare) bool {
 
 // A modelPath is the outcome of a transaction's compares.
 type modelPath struct {
-	ok   bool
-	kids map[*pb.TxnRequest]*modelPath
+	ok       bool
+	children map[*pb.TxnRequest]*modelPath
 }
 
 func (m *model) path(r *pb.TxnRequest) *modelPath {
-	p := &modelPath{ok: true, kids: map[*pb.TxnRequest]*modelPath{}}
+	p := &modelPath{ok: true, children: map[*pb.TxnRequest]*modelPath{}}
 	for _, c := range r.Compare {
 		p.ok = p.ok && m.compare(c)
 	}
 	for _, op := range branch(r, p.ok) {
 		if t := op.GetRequestTxn(); t != nil {
-			p.kids[t] = m.path(t)
+			p.children[t] = m.path(t)
 		}
 	}
 	return p
@@ -269,7 +269,7 @@ func (m *model) check(r *pb.TxnRequest, p *modelPath) error {
 		}
 
 		if q := op.GetRequestTxn(); q != nil {
-			if err := m.check(q, p.kids[q]); err != nil {
+			if err := m.check(q, p.children[q]); err != nil {
 				return err
 			}
 		}
@@ -313,7 +313,7 @@ func (m *model) perform(r *pb.TxnRequest, p *modelPath) (*pb.TxnResponse, error)
 			out.Response = &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: opResp}
 		case *pb.RequestOp_RequestTxn:
 			var opResp *pb.TxnResponse
-			opResp, err = m.perform(q.RequestTxn, p.kids[q.RequestTxn])
+			opResp, err = m.perform(q.RequestTxn, p.children[q.RequestTxn])
 			out.Response = &pb.ResponseOp_ResponseTxn{ResponseTxn: opResp}
 		}
 		if err != nil {

@@ -69,7 +69,7 @@ func (s *Store) load(tx *bbolt.Tx) error {
 	rev := max(1, l.last, compactRev)
 	s.view.Store(&View{state{
 		st: s, root: l.tree.root, rev: rev, compactRev: compactRev, summary: loadSummary(tx, rev),
-		leases: l.leases.root, granted: l.granted, clock: l.clock, renewals: l.renewals, lost: lost,
+		leases: l.leases.root, leaseCount: l.leaseCount, clock: l.clock, renewals: l.renewals, lost: lost,
 	}})
 	return nil
 }
@@ -106,10 +106,10 @@ type loader struct {
 
 	checksummed bool
 
-	leases   tree
-	granted  int
-	clock    int64
-	renewals renewals
+	leases     tree
+	leaseCount int
+	clock      int64
+	renewals   renewals
 }
 
 // loadKeys builds the index from the key bucket, which may be missing, and from Options.Index.
@@ -157,7 +157,7 @@ func (l *loader) finish(n *node) {
 	for _, e := range n.entries {
 		l.attach(e)
 	}
-	for _, child := range n.kids {
+	for _, child := range n.children {
 		l.finish(child)
 	}
 	n.recount()
@@ -179,7 +179,7 @@ func newestIn(keys *bbolt.Bucket) int64 {
 // load indexes the records from revision from on, newest first, one chunk at a time.
 func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 	capacity := min(int64(l.s.opts.loadChunk), keys.Tx().Size()/minRecord+1)
-	chunk := make([]unsorted, 0, capacity)
+	chunk := make([]rawRecord, 0, capacity)
 	size := 0
 	c := keys.Cursor()
 	var ahead readahead.Window
@@ -197,20 +197,20 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 			break
 		}
 
-		var u unsorted
+		var u rawRecord
 		if l.checksummed {
 			if err = blocks.add(rev); err == nil && rev.main >= from {
-				u, err = l.openUnsorted(rev, v)
+				u, err = l.openRawRecord(rev, v)
 			}
-		} else if !l.leftOut(v) {
-			u, err = readUnsorted(rev, v)
+		} else if !l.excluded(v) {
+			u, err = readRawRecord(rev, v)
 		}
 		if err != nil {
 			return err
 		}
 
 		l.last = max(l.last, rev.main)
-		if rev.main < from || l.leftOut(v) {
+		if rev.main < from || l.excluded(v) {
 			continue
 		}
 
@@ -238,8 +238,8 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 	return nil
 }
 
-// leftOut reports whether a record's key is outside of Options.Within.
-func (l *loader) leftOut(enc []byte) bool {
+// excluded reports whether a record's key is outside of Options.Within.
+func (l *loader) excluded(enc []byte) bool {
 	r := l.s.opts.Within
 	if r == nil {
 		return false
@@ -247,25 +247,25 @@ func (l *loader) leftOut(enc []byte) bool {
 	if enc, _ = unmark(enc); len(enc) == 0 || enc[0] != tagKey {
 		return false
 	}
-	return !spanOf(r.Key, r.RangeEnd).holds(encodedKey(enc))
+	return !spanOf(r.Key, r.RangeEnd).contains(encodedKey(enc))
 }
 
-// openUnsorted decodes a record of a checksummed file, and verifies its head.
-func (l *loader) openUnsorted(rev revision, stored []byte) (unsorted, error) {
+// openRawRecord decodes a record of a checksummed file, and verifies its head.
+func (l *loader) openRawRecord(rev revision, stored []byte) (rawRecord, error) {
 	var e envelope
 	if err := e.open(rev, stored); err != nil {
-		return unsorted{}, err
+		return rawRecord{}, err
 	}
 	if e.mark == markMissing || e.mark == markLost {
 		_ = l.s.report(e.verifyValue(rev)) // the key is loaded without its value
 	}
-	u, err := unsortedOf(rev, e.body, &e.record, e.mark != markPlain && e.mark != markBare)
+	u, err := rawRecordOf(rev, e.body, &e.record, e.mark != markPlain && e.mark != markBare)
 	u.sum = e.sum
 	return u, err
 }
 
-// readUnsorted decodes a record of a legacy file.
-func readUnsorted(rev revision, v []byte) (u unsorted, err error) {
+// readRawRecord decodes a record of a legacy file.
+func readRawRecord(rev revision, v []byte) (u rawRecord, err error) {
 	if envelopeLen(v) > 0 {
 		return u, damagedRecord(rev, "has a checksum, but the file has no digests")
 	}
@@ -274,15 +274,15 @@ func readUnsorted(rev revision, v []byte) (u unsorted, err error) {
 	if !rec.decode(v) {
 		return u, fmt.Errorf("%w: record %v in the key bucket cannot be decoded", ErrCorrupt, rev)
 	}
-	return unsortedOf(rev, v, &rec, packed)
+	return rawRecordOf(rev, v, &rec, packed)
 }
 
-// unsortedOf checks the decoded record v. With packed, it lacks the value.
-func unsortedOf(rev revision, v []byte, rec *record, packed bool) (u unsorted, err error) {
+// rawRecordOf checks the decoded record v. With packed, it lacks the value.
+func rawRecordOf(rev revision, v []byte, rec *record, packed bool) (u rawRecord, err error) {
 	if rec.mod != rev.main && !rev.tomb && len(v) > 0 { // etcd's restore tool writes an empty one
 		return u, fmt.Errorf("%w: record %v in the key bucket contains revision %d", ErrCorrupt, rev, rec.mod)
 	}
-	u = unsorted{enc: v, main: rev.main, bits: rev.sub}
+	u = rawRecord{enc: v, main: rev.main, bits: rev.sub}
 	if rev.tomb {
 		u.bits |= bitTomb
 	}
@@ -296,14 +296,14 @@ func unsortedOf(rev revision, v []byte, rec *record, packed bool) (u unsorted, e
 }
 
 // loadEntry returns the entry of a key's newest record, which was decoded before.
-func (l *loader) loadEntry(r *unsorted) *entry {
+func (l *loader) loadEntry(r *rawRecord) *entry {
 	var rec record
 	rec.decode(r.enc)
 	if l.checksummed {
 		rec.resolve(r.rev())
 	}
 	if rev := r.rev(); !rev.tomb && r.bits&bitPacked == 0 {
-		mustVerify := l.checksummed && len(rec.value) > 0 && l.s.keepsWhole(&rec)
+		mustVerify := l.checksummed && len(rec.value) > 0 && l.s.canInline(&rec)
 		if !mustVerify || valueSum(rev.hash(), rec.value) == r.sum {
 			return l.s.entryOf(rev, &rec, nil)
 		}

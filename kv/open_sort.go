@@ -22,9 +22,9 @@ const sortBytes = 256 << 20
 // minRecord is less than the size of any record in the file, in bytes.
 const minRecord = 40
 
-// An unsorted is a record read from the file. enc begins with the key. It shares the file's
+// A rawRecord is a record read from the file. enc begins with the key. It shares the file's
 // memory, unless the record had to be encoded again. 40 bytes.
-type unsorted struct {
+type rawRecord struct {
 	enc  []byte
 	main int64
 	bits uint32 // sub, bitTomb, bitPacked
@@ -32,11 +32,11 @@ type unsorted struct {
 }
 
 // bitPacked marks an unsorted whose enc lacks the value, because that is compressed, missing or lost.
-const bitPacked = bitWhole
+const bitPacked = bitHasValue
 
-func (u *unsorted) key() []byte { return encodedKey(u.enc) }
+func (u *rawRecord) key() []byte { return encodedKey(u.enc) }
 
-func (u *unsorted) rev() revision {
+func (u *rawRecord) rev() revision {
 	return revision{main: u.main, sub: u.bits & maxSub, tomb: u.bits&bitTomb != 0}
 }
 
@@ -68,7 +68,7 @@ func (k sortKey) ends() bool { return k.part&0xff <= partLen }
 // sortByKey sorts by key, roughly: records that belong in one leaf of the index anyway stay as
 // they are. All keys must have the same first depth bytes. Records with equal keys keep the order
 // of their indexes.
-func sortByKey(keys []sortKey, recs []unsorted, depth int) {
+func sortByKey(keys []sortKey, recs []rawRecord, depth int) {
 	depth = commonPrefix(keys, recs, depth)
 	for i := range keys {
 		keys[i].part = keyPart(recs[keys[i].i].key(), depth)
@@ -94,7 +94,7 @@ func sortByKey(keys []sortKey, recs []unsorted, depth int) {
 }
 
 // commonPrefix returns the length of the prefix that all keys share. It is at least depth.
-func commonPrefix(keys []sortKey, recs []unsorted, depth int) int {
+func commonPrefix(keys []sortKey, recs []rawRecord, depth int) int {
 	first := recs[keys[0].i].key()
 	common := len(first)
 	for _, k := range keys[1:] {
@@ -113,7 +113,7 @@ func commonPrefix(keys []sortKey, recs []unsorted, depth int) int {
 }
 
 // insert adds a chunk of records, newest first, to the index.
-func (l *loader) insert(recs []unsorted) {
+func (l *loader) insert(recs []rawRecord) {
 	if len(recs) == 0 {
 		return
 	}
@@ -131,9 +131,9 @@ func (l *loader) insert(recs []unsorted) {
 	for _, k := range l.keys {
 		r := &recs[k.i]
 		key := r.key()
-		if !path.holds(key) {
+		if !path.accepts(key) {
 			l.tree.descend(key, &path)
-			path.bound()
+			path.setBounds()
 		}
 		path.upsert(key, func(e *entry) *entry {
 			if e == nil {

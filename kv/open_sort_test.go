@@ -45,11 +45,11 @@ func TestKeyPart_order(t *testing.T) {
 // Sorting moves each record to within one leaf of its exact position, and keeps the order of the records of one key.
 func TestSortByKey_order(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 0))
-	var recs []unsorted
+	var recs []rawRecord
 	var keys []sortKey
 	for i := range 20_000 {
 		key := fmt.Appendf(nil, "/registry/%s/namespace-%d/name-%d", []string{"pods", "leases"}[rng.IntN(2)], rng.IntN(3), rng.IntN(2000))
-		recs = append(recs, unsorted{enc: (&record{key: key}).encode()})
+		recs = append(recs, rawRecord{enc: (&record{key: key}).encode()})
 		keys = append(keys, sortKey{i: int32(i)})
 	}
 

@@ -15,8 +15,8 @@ func (s *Store) enqueue(c *Changes) {
 	s.overlay.Store(&list)
 }
 
-// written removes c and all older changes.
-func (s *Store) written(c *Changes) {
+// dropWritten removes c and all older changes.
+func (s *Store) dropWritten(c *Changes) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list := s.pending()

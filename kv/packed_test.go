@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/kv/compressed"
 )
 
-// words returns text that compresses well, and differs for each number.
-func words(n, size int) string {
+// compressibleText returns text that compresses well, and differs for each number.
+func compressibleText(n, size int) string {
 	rnd := rand.New(rand.NewPCG(uint64(n), 7))
 	var b strings.Builder
 	for b.Len() < size {
@@ -60,12 +60,12 @@ func (f *fixture) hash() Hash {
 func TestStore_packed(t *testing.T) {
 	plain := newFixture(t, Options{})
 	packed := newFixture(t, Options{})
-	packed.packs = true
+	packed.compress = true
 	packed.open()
 
 	for _, f := range []*fixture{plain, packed} {
 		for i := range 300 {
-			f.put(fmt.Sprintf("/registry/%s/%d", []string{"pods", "nodes"}[i%2], i%200), words(i, 10*i))
+			f.put(fmt.Sprintf("/registry/%s/%d", []string{"pods", "nodes"}[i%2], i%200), compressibleText(i, 10*i))
 			if i%10 == 0 {
 				f.flushAll()
 			}
@@ -81,7 +81,7 @@ func TestStore_packed(t *testing.T) {
 	}
 
 	for _, f := range []*fixture{plain, packed} {
-		f.put("/registry/pods/again", words(1, 5000))
+		f.put("/registry/pods/again", compressibleText(1, 5000))
 		f.flushAll()
 		f.open()
 	}
@@ -117,10 +117,10 @@ func begin(t *testing.T, db *bbolt.DB) *bbolt.Tx {
 // Damage to a compressed value or to a dictionary is an error, and no wrong response.
 func TestStore_packedDamage(t *testing.T) {
 	f := newFixture(t, Options{MaxInline: -1})
-	f.packs = true
+	f.compress = true
 	f.open()
 	for i := range 100 {
-		f.put(fmt.Sprint("/a/b/", i), words(i, 1000))
+		f.put(fmt.Sprint("/a/b/", i), compressibleText(i, 1000))
 		f.flushAll()
 	}
 
@@ -187,7 +187,7 @@ func FuzzDecompressor_survives(tf *testing.F) {
 
 	c := &Compressor{values: compressed.NewWriter(compressed.Limits{Value: 1, Dictionary: 2000})}
 	for i := range 50 {
-		rec := record{key: []byte("/a/b/c"), value: []byte(words(i, 700)), create: 5, mod: 300, version: 2, lease: int64(i % 2)}
+		rec := record{key: []byte("/a/b/c"), value: []byte(compressibleText(i, 700)), create: 5, mod: 300, version: 2, lease: int64(i % 2)}
 		err := db.Update(func(tx *bbolt.Tx) error {
 			if err := c.Begin(tx, true); err != nil {
 				return err
@@ -235,7 +235,7 @@ func TestCompressor_keepsForeignRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r := record{key: []byte("k"), value: []byte(words(1, 2000)), mod: 3, create: 3, version: 1}
+	r := record{key: []byte("k"), value: []byte(compressibleText(1, 2000)), mod: 3, create: 3, version: 1}
 	own := r.encode()
 	if got := c.Pack(own); len(got) > len(own)/2 {
 		t.Errorf("%d bytes became %d", len(own), len(got))

@@ -14,14 +14,14 @@ const PrefetchGroup = 16
 func (b *Batch) Prefetch(keys [][]byte) {
 	for len(keys) > 0 {
 		n := min(PrefetchGroup, len(keys))
-		b.lookAt(b.root, keys[:n])
+		b.prefetchGroup(b.root, keys[:n])
 		keys = keys[n:]
 	}
 }
 
-// lookAt is Prefetch for one group of keys in one tree. Each loop reads only what the loop before
+// prefetchGroup is Prefetch for one group of keys in one tree. Each loop reads only what the loop before
 // it found. So the processor continues with the next key while it waits for the memory of this one.
-func (b *Batch) lookAt(root *node, keys [][]byte) {
+func (b *Batch) prefetchGroup(root *node, keys [][]byte) {
 	var nodes [PrefetchGroup]*node
 	for i := range keys {
 		nodes[i] = root
@@ -30,7 +30,7 @@ func (b *Batch) lookAt(root *node, keys [][]byte) {
 	seen := 0
 	for !nodes[0].leaf() { // all leaves have the same depth
 		for i, key := range keys {
-			nodes[i] = nodes[i].kids[nodes[i].kidFor(key)]
+			nodes[i] = nodes[i].children[nodes[i].childFor(key)]
 		}
 		for i := range keys {
 			seen += nodes[i].live
@@ -66,7 +66,7 @@ func (b *Batch) lookAt(root *node, keys [][]byte) {
 		}
 	}
 
-	b.seen += seen
+	b.prefetchSink += seen
 }
 
 // wordsPerLine is how many words a cache line has.
@@ -86,8 +86,8 @@ func (n *node) touch() (seen int) {
 		return seen
 	}
 
-	for i := 0; i < len(n.kids); i += wordsPerLine {
-		if n.kids[i] != nil {
+	for i := 0; i < len(n.children); i += wordsPerLine {
+		if n.children[i] != nil {
 			seen++
 		}
 	}

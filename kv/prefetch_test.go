@@ -30,10 +30,10 @@ func TestBatch_prefetch(t *testing.T) {
 			}
 
 			rev := b.rev
-			recs := len(b.ch.recs)
+			recs := len(b.changes.recs)
 			b.Prefetch(keys)
-			if b.rev != rev || len(b.ch.recs) != recs {
-				t.Errorf("%d keys: revision %d and %d records became %d and %d", n, rev, recs, b.rev, len(b.ch.recs))
+			if b.rev != rev || len(b.changes.recs) != recs {
+				t.Errorf("%d keys: revision %d and %d records became %d and %d", n, rev, recs, b.rev, len(b.changes.recs))
 			}
 		})
 

@@ -37,8 +37,8 @@ func (p *pruning) start(target int64) {
 // A removal says what a compaction does to one key: it removes the oldest revisions, or, if gone is set,
 // the whole key.
 type removal struct {
-	old  int // number of oldest revisions in e.old() to remove
-	gone bool
+	old      int // number of oldest revisions in e.old() to remove
+	wholeKey bool
 }
 
 func (b *Batch) pruneStep() {
@@ -56,7 +56,7 @@ func (b *Batch) pruneStep() {
 	}
 
 	for n := 0; n < limit && p.stale.Len() > 0; n++ {
-		if remainder := b.dropOldest(p.stale.first()); remainder != nil && remainder.due() <= p.target {
+		if remainder := b.dropOldest(p.stale.first()); remainder != nil && remainder.compactableAt() <= p.target {
 			p.stale.postponeFirst(remainder.oldest())
 		} else {
 			p.stale.removeFirst()
@@ -73,22 +73,22 @@ func (b *Batch) pruneStep() {
 		return
 	}
 
-	b.ch.finished = p.target
+	b.changes.finished = p.target
 	*p = pruning{}
-	if b.compactRev > b.ch.finished {
+	if b.compactRev > b.changes.finished {
 		p.start(b.compactRev)
 	}
 }
 
 // list looks at the next keys, up to limit, and reports whether it has come to the end.
 func (p *pruning) list(root *node, limit int) bool {
-	unaffected := func(n *node) bool { return n.due > p.target }
+	unaffected := func(n *node) bool { return n.compactableAt > p.target }
 	p.listed = root.walk(p.next, nil, unaffected, func(e *entry) bool {
 		if limit--; limit < 0 {
 			p.next = e.key()
 			return false
 		}
-		if e.due() <= p.target {
+		if e.compactableAt() <= p.target {
 			p.stale.add(e)
 		}
 		return true
@@ -100,22 +100,22 @@ func (p *pruning) list(root *node, limit int) bool {
 func (b *Batch) dropOldest(key []byte) (remainder *entry) {
 	e := b.root.get(key)
 	r := e.oldest()
-	b.ch.drops = append(b.ch.drops, r)
+	b.changes.drops = append(b.changes.drops, r)
 	if r.tomb {
-		b.ch.removed = append(b.ch.removed, removedKey{key, r})
+		b.changes.removed = append(b.changes.removed, removedKey{key, r})
 	}
 
 	if len(e.old()) == 0 {
 		b.tree.remove(key)
 	} else {
-		remainder = e.without(1)
+		remainder = e.withoutOldest(1)
 		b.tree.upsert(key, func(*entry) *entry { return remainder })
 	}
 	b.root = b.tree.root
 
 	leavesEvidence := !r.tomb && remainder != nil && remainder.oldest().main > r.main // see resume.go
 	if !leavesEvidence {
-		b.traceless = append(b.traceless, pruned.Deletion{Key: key, Revision: r.main})
+		b.toSummarize = append(b.toSummarize, pruned.Deletion{Key: key, Revision: r.main})
 	}
 	return remainder
 }
@@ -128,7 +128,7 @@ func unreachable(e *entry, target int64) removal {
 	old := e.old()
 	if e.main <= target {
 		d.old = len(old)
-		d.gone = e.dead() && e.main < target
+		d.wholeKey = e.isTombstone() && e.main < target
 		return d
 	}
 

@@ -25,7 +25,7 @@ type runner struct {
 	disk     mark   // state of the model at the newest written one
 	deferred []pendingResponse
 
-	mayPack bool // after some crashes, values are stored compressed
+	mayCompress bool // after some crashes, values are stored compressed
 }
 
 // A pendingResponse is a response with deferred parts, together with the expected response.
@@ -43,7 +43,7 @@ func (r *runner) resolveDeferred(all bool) {
 		if !all && r.rnd.IntN(3) > 0 {
 			return false
 		}
-		r.same(d.req, d.got, d.o.Resolve(nil), d.want, nil)
+		r.wantSame(d.req, d.got, d.o.Resolve(nil), d.want, nil)
 		d.o.Drop()
 		return true
 	})
@@ -171,8 +171,8 @@ func (r *runner) txnReq(depth int) *pb.TxnRequest {
 	return q
 }
 
-// same fails the test unless both responses are equal.
-func (r *runner) same(req, got proto.Message, gotErr error, want proto.Message, wantErr error) {
+// wantSame fails the test unless both responses are equal.
+func (r *runner) wantSame(req, got proto.Message, gotErr error, want proto.Message, wantErr error) {
 	r.t.Helper()
 	if !errors.Is(gotErr, wantErr) || (gotErr != nil && wantErr == nil) {
 		r.t.Fatalf("%v\nerror %v, want %v", req, gotErr, wantErr)
@@ -187,7 +187,7 @@ func (r *runner) step(b *Batch) {
 	r.t.Helper()
 	mode := ResponseMode(r.rnd.IntN(3))
 	if r.rnd.IntN(2) == 0 {
-		b.quick = r.rnd.IntN(3)
+		b.readBudget = r.rnd.IntN(3)
 	}
 
 	var req, got, want proto.Message
@@ -225,7 +225,7 @@ func (r *runner) step(b *Batch) {
 	if deferred := b.Deferred(); deferred != nil && gotErr == nil {
 		r.deferred = append(r.deferred, pendingResponse{deferred, req, got, want})
 	} else {
-		r.same(req, got, gotErr, want, wantErr)
+		r.wantSame(req, got, gotErr, want, wantErr)
 	}
 	if b.Rev() != r.m.rev {
 		r.t.Fatalf("revision %d after %v, want %d", b.Rev(), req, r.m.rev)
@@ -244,14 +244,14 @@ func (r *runner) read(v *View) {
 			}
 		}
 	}
-	r.same(q, got, gotErr, want, wantErr)
+	r.wantSame(q, got, gotErr, want, wantErr)
 }
 
 // crash returns to the state in the file.
 func (r *runner) crash() {
 	r.t.Helper()
-	if r.mayPack {
-		r.packs = r.rnd.IntN(3) > 0
+	if r.mayCompress {
+		r.compress = r.rnd.IntN(3) > 0
 	}
 	r.open()
 
@@ -287,7 +287,7 @@ func (r *runner) readAll(v *View) {
 		q := &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: rev}
 		got, gotErr := v.Range(q)
 		want, wantErr := r.m.Range(q)
-		r.same(q, got, gotErr, want, wantErr)
+		r.wantSame(q, got, gotErr, want, wantErr)
 	}
 }
 
@@ -347,8 +347,8 @@ func TestStore_randomAgainstModel(t *testing.T) {
 							rnd: rand.New(rand.NewPCG(seed, uint64(keys)))}
 						r.disk = r.mark()
 						if strings.HasPrefix(name, "packed") {
-							r.mayPack = true
-							r.packs = true
+							r.mayCompress = true
+							r.compress = true
 							r.open()
 						}
 						r.run(120)

@@ -38,7 +38,7 @@ func (s *state) readRange(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 		}, nil
 	}
 	if sp.single && at == s.rev {
-		return s.answerGet(r)
+		return s.readSingleKey(r)
 	}
 	if s.measuring() && !selectsByKey(r) {
 		return s.measureRange(r, sp, at)
@@ -65,7 +65,7 @@ func (s *state) readRange(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	}
 
 	if !selectsByKey(r) && !resp.More {
-		resp.Kvs, resp.More = arrange(resp.Kvs, r)
+		resp.Kvs, resp.More = filterSortLimit(resp.Kvs, r)
 	}
 	if r.KeysOnly {
 		for _, kv := range resp.Kvs {
@@ -89,11 +89,11 @@ func selectsByKey(r *pb.RangeRequest) bool {
 
 // selectHits filters, sorts and cuts hits in place, without keeping a value in memory.
 func (s *state) selectHits(r *pb.RangeRequest, hits []hit, at int64) (kept []hit, more bool, err error) {
-	kvs, err := s.without().loadAll(hits, at, false)
+	kvs, err := s.withoutBudget().loadAll(hits, at, false)
 	if err != nil {
 		return nil, false, err
 	}
-	kvs, more = arrange(kvs, r)
+	kvs, more = filterSortLimit(kvs, r)
 	kept = hits[:len(kvs)]
 	for i, kv := range kvs {
 		e := s.root.get(kv.Key)
@@ -103,34 +103,34 @@ func (s *state) selectHits(r *pb.RangeRequest, hits []hit, at int64) (kept []hit
 	return kept, more, nil
 }
 
-// arrange filters, sorts and cuts records in place.
-func arrange(kvs []*mvccpb.KeyValue, r *pb.RangeRequest) (kept []*mvccpb.KeyValue, more bool) {
+// filterSortLimit filters, sorts and cuts records in place.
+func filterSortLimit(kvs []*mvccpb.KeyValue, r *pb.RangeRequest) (kept []*mvccpb.KeyValue, more bool) {
 	kvs = filterKVs(kvs, r)
 	sortKVs(kvs, r)
-	return cut(kvs, r.Limit)
+	return applyLimit(kvs, r.Limit)
 }
 
-// aGet holds the response to the most frequent read in one allocation.
-type aGet struct {
+// getResponse holds the response to the most frequent read in one allocation.
+type getResponse struct {
 	resp   pb.RangeResponse
 	header pb.ResponseHeader
 	kv     mvccpb.KeyValue
 	kvs    [1]*mvccpb.KeyValue
 }
 
-// answerGet answers a range of one key at the newest revision.
-func (s *state) answerGet(r *pb.RangeRequest) (*pb.RangeResponse, error) {
-	a := &aGet{}
+// readSingleKey answers a range of one key at the newest revision.
+func (s *state) readSingleKey(r *pb.RangeRequest) (*pb.RangeResponse, error) {
+	a := &getResponse{}
 	a.resp.Header = &a.header
 	a.header.Revision = s.rev
 
 	e := s.root.get(r.Key)
-	if e == nil || e.dead() {
+	if e == nil || e.isTombstone() {
 		return &a.resp, nil
 	}
 
 	a.resp.Count = 1
-	valueInIndex := e.whole() && len(s.lost) == 0
+	valueInIndex := e.hasValue() && len(s.lost) == 0
 	needsLoad := !r.KeysOnly && !valueInIndex
 	if needsLoad || !fill(&a.kv, e.enc()) {
 		kv, err := s.loadOne(hit{e, e.rev()}, s.rev)
@@ -287,8 +287,8 @@ func compareBy(target pb.RangeRequest_SortTarget, a, b *mvccpb.KeyValue) int {
 	return bytes.Compare(a.Key, b.Key)
 }
 
-// cut shortens kvs to limit; 0 or less means no limit.
-func cut(kvs []*mvccpb.KeyValue, limit int64) (kept []*mvccpb.KeyValue, more bool) {
+// applyLimit shortens kvs to limit; 0 or less means no limit.
+func applyLimit(kvs []*mvccpb.KeyValue, limit int64) (kept []*mvccpb.KeyValue, more bool) {
 	if limit > 0 && int64(len(kvs)) > limit {
 		return kvs[:limit], true
 	}

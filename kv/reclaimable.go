@@ -23,8 +23,8 @@ func (v *View) Reclaimable(revisions []int64, pause func() error) ([]int64, erro
 		return nil, nil
 	}
 
-	m := reclaimMeter{store: v.st, rest: pause, revisions: revisions, bytes: make([]int64, len(revisions))}
-	unaffected := func(n *node) bool { return n.due > revisions[len(revisions)-1] }
+	m := reclaimMeter{store: v.st, pause: pause, revisions: revisions, bytes: make([]int64, len(revisions))}
+	unaffected := func(n *node) bool { return n.compactableAt > revisions[len(revisions)-1] }
 	var err error
 	v.root.walk(nil, nil, unaffected, func(e *entry) bool {
 		err = m.addKey(e)
@@ -47,7 +47,7 @@ func (v *View) Reclaimable(revisions []int64, pause func() error) ([]int64, erro
 // A reclaimMeter adds the size of each record to the first of its revisions that removes the record.
 type reclaimMeter struct {
 	store     *Store
-	rest      func() error
+	pause     func() error
 	revisions []int64
 	bytes     []int64
 	listed    []reclaimed
@@ -96,7 +96,7 @@ func (m *reclaimMeter) flush() error {
 		if err := m.store.read(func(tx *bbolt.Tx) error { return m.measure(tx, chunk) }); err != nil {
 			return err
 		}
-		if err := m.rest(); err != nil {
+		if err := m.pause(); err != nil {
 			return err
 		}
 	}

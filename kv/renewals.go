@@ -31,9 +31,9 @@ const renewalsPerRecord = 4
 
 // renewals is the position of the lists and of the sweep.
 type renewals struct {
-	next   uint64 // number of the next list
-	began  uint64 // value of next when the sweep began
-	cursor int64  // the sweep continues at this ID
+	next       uint64 // number of the next list
+	sweepStart uint64 // value of next when the sweep began
+	cursor     int64  // the sweep continues at this ID
 }
 
 type renewalList struct {
@@ -42,13 +42,13 @@ type renewalList struct {
 	ids    []int64
 }
 
-// noteRenewals adds a list of leases that were just renewed, and continues the sweep.
-func (b *Batch) noteRenewals(ids []int64) {
-	b.ch.lists = append(b.ch.lists, renewalList{b.renewals.next, b.clock, ids})
-	b.ch.bytes += 8 * len(ids)
+// recordRenewals adds a list of leases that were just renewed, and continues the sweep.
+func (b *Batch) recordRenewals(ids []int64) {
+	b.changes.lists = append(b.changes.lists, renewalList{b.renewals.next, b.clock, ids})
+	b.changes.bytes += 8 * len(ids)
 	b.renewals.next++
 	b.sweep((len(ids) + renewalsPerRecord - 1) / renewalsPerRecord)
-	b.ch.renewals = b.renewals
+	b.changes.renewals = b.renewals
 }
 
 // sweep writes the records of the next n leases, or of the remaining ones.
@@ -57,7 +57,7 @@ func (b *Batch) sweep(n int) {
 	reachedMaxID := false
 	b.leases.ascend(leaseKey(position.cursor), nil, func(e *entry) bool {
 		if l, ok := leaseOf(e); ok {
-			b.ch.stored = append(b.ch.stored, leaseRecord{Lease: l})
+			b.changes.leaseRecords = append(b.changes.leaseRecords, leaseRecord{Lease: l})
 			position.cursor = l.ID + 1
 			reachedMaxID = l.ID == -1 // -1 is the greatest ID as an unsigned number
 			n--
@@ -67,8 +67,8 @@ func (b *Batch) sweep(n int) {
 
 	// At the end of a sweep, the lists from before its start are obsolete, and the next sweep begins.
 	if n > 0 || reachedMaxID {
-		b.ch.forget = position.began
-		position.began = position.next
+		b.changes.dropListsBefore = position.sweepStart
+		position.sweepStart = position.next
 		position.cursor = 0
 	}
 }
@@ -90,7 +90,7 @@ func (c *Changes) writeRenewals(tx *bbolt.Tx) error {
 		}
 	}
 
-	if err := forgetLists(bucket, c.forget); err != nil {
+	if err := forgetLists(bucket, c.dropListsBefore); err != nil {
 		return fmt.Errorf("remove a list of renewals: %w", err)
 	}
 	if err := digest.Set(tx, bucketMeta, metaRenewals, c.renewals.encode()); err != nil {
@@ -125,7 +125,7 @@ func (l *renewalList) encode() []byte {
 
 func (r renewals) encode() []byte {
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, 24), r.next)
-	b = binary.BigEndian.AppendUint64(b, r.began)
+	b = binary.BigEndian.AppendUint64(b, r.sweepStart)
 	return binary.BigEndian.AppendUint64(b, uint64(r.cursor))
 }
 

@@ -91,7 +91,7 @@ func TestRenewals_random(t *testing.T) {
 }
 
 // Members that group entries differently into batches have the same records in their files.
-func TestRenewals_alikeOnMembers(t *testing.T) {
+func TestRenewals_sameOnAllMembers(t *testing.T) {
 	type request struct {
 		id   int64
 		kind int

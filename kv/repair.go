@@ -26,7 +26,7 @@ func (v *View) ReadRecord(id, key []byte) ([]byte, error) {
 		return nil, err
 	}
 
-	if e := v.root.get(key); e.rev() == r && e.whole() {
+	if e := v.root.get(key); e.rev() == r && e.hasValue() {
 		return e.enc(), nil
 	}
 	enc, ok := findPending(v.st.pending(), r)

@@ -34,7 +34,7 @@ func (v *View) replayAll(from int64, l replayLimits) (events []*Event, end int64
 // replayRange is replayAll for one watch. It does not depend on the values of other keys.
 func (v *View) replayRange(w *watch, from int64, l replayLimits) (events []*Event, end int64, err error) {
 	return v.replay(from, l, func(r *replayer) error {
-		r.only = w
+		r.filter = w
 		return r.records()
 	})
 }
@@ -58,9 +58,9 @@ func (v *View) replay(from int64, l replayLimits, read func(*replayer) error) (e
 	}
 
 	// Revision r.last cannot be read. Return the revisions before it, or the error if there are none.
-	if r.obstacle != nil {
+	if r.stopErr != nil {
 		if r.last == from {
-			return nil, 0, r.obstacle
+			return nil, 0, r.stopErr
 		}
 		return slices.DeleteFunc(r.events, func(e *Event) bool { return e.rev.main == r.last }), r.last - 1, nil
 	}
@@ -75,20 +75,20 @@ type replayer struct {
 	view    *View
 	limits  replayLimits
 	pending []*Changes
-	only    *watch // if set, records gives only the events of this watch
+	filter  *watch // if set, records gives only the events of this watch
 
-	events   []*Event
-	size     int
-	looked   int   // number of records examined
-	last     int64 // last revision that was read, at least in part
-	full     bool  // the step ends after revision last
-	weight   int   // of the events of revision last
-	obstacle error // why revision last cannot be read: *Damage or errLargeRevision
+	events  []*Event
+	size    int
+	scanned int   // number of records examined
+	last    int64 // last revision that was read, at least in part
+	full    bool  // the step ends after revision last
+	weight  int   // of the events of revision last
+	stopErr error // why revision last cannot be read: *Damage or errLargeRevision
 }
 
 // fits reports whether a record still belongs in this step.
 func (r *replayer) fits(rev revision) bool {
-	limitReached := r.looked >= r.limits.revisions || r.size >= r.limits.bytes
+	limitReached := r.scanned >= r.limits.revisions || r.size >= r.limits.bytes
 	if rev.main != r.last && limitReached {
 		r.full = true
 		return false
@@ -98,11 +98,11 @@ func (r *replayer) fits(rev revision) bool {
 		r.weight = 0
 	}
 	if r.limits.isLarge(r.weight) {
-		r.obstacle = errLargeRevision
+		r.stopErr = errLargeRevision
 		r.full = true
 		return false
 	}
-	r.looked++
+	r.scanned++
 	return true
 }
 
@@ -126,11 +126,11 @@ func (r *replayer) add(rev revision, enc []byte, err error) (more bool, _ error)
 	}
 
 	r.size += len(enc)
-	if w := r.only; w != nil && (w.ignores(rev.tomb) || !w.holds(encodedKey(enc))) {
+	if w := r.filter; w != nil && (w.ignores(rev.tomb) || !w.contains(encodedKey(enc))) {
 		return true, nil
 	}
 	if damage != nil {
-		r.obstacle = damage
+		r.stopErr = damage
 		r.full = true
 		return false, nil
 	}
@@ -142,7 +142,7 @@ func (r *replayer) add(rev revision, enc []byte, err error) (more bool, _ error)
 
 // encoding returns the record of e's key at a revision.
 func (r *replayer) encoding(records *RecordReader, e *entry, rev revision) ([]byte, error) {
-	if rev.tomb || (rev == e.rev() && e.whole()) {
+	if rev.tomb || (rev == e.rev() && e.hasValue()) {
 		return e.enc(), nil // for a deletion, only its key is used
 	}
 	if enc, ok := findPending(r.pending, rev); ok {

@@ -109,12 +109,12 @@ func (v *View) replayPlan(p plan, from int64, l replayLimits) (events []*Event, 
 	if p.end < from && from <= v.rev {
 		return nil, 0, errLargeRevision
 	}
-	events, end, err = v.replay(from, l, func(r *replayer) error { return r.listed(p.records) })
+	events, end, err = v.replay(from, l, func(r *replayer) error { return r.readHits(p.records) })
 	return events, max(min(end, p.end), from-1), err
 }
 
-// listed reads records that the index lists.
-func (r *replayer) listed(hits []hit) error {
+// readHits reads records that the index lists.
+func (r *replayer) readHits(hits []hit) error {
 	if len(hits) == 0 {
 		return nil
 	}

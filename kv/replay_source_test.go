@@ -11,7 +11,7 @@ import (
 
 // The work of a resuming watch depends on its own events, and hardly on those of other keys.
 func TestReplay_skipsTheHistoryOfOtherKeys(t *testing.T) {
-	f := newRoomyHub(t)
+	f := newDefaultHub(t)
 	for i := range 20_000 {
 		f.put(fmt.Sprint("large/", i), "")
 	}
@@ -38,9 +38,9 @@ func TestReplay_skipsTheHistoryOfOtherKeys(t *testing.T) {
 		{"large prefix, short history", prefix("large", f.s.View().rev-1), 1, 1},
 	} {
 		f.hub.Reset(f.s.View())
-		s, _ := f.watching(tt.watch)
-		events := len(f.rest(s))
-		segments := len(f.hub.archive.kept)
+		s, _ := f.startWatch(tt.watch)
+		events := len(f.drain(s))
+		segments := len(f.hub.archive.segments)
 		if events != tt.events || segments != tt.segments {
 			t.Errorf("%s: %d events from %d segments, want %d from %d", tt.name, events, segments, tt.events, tt.segments)
 		}
@@ -49,7 +49,7 @@ func TestReplay_skipsTheHistoryOfOtherKeys(t *testing.T) {
 
 // The index and the records give the same events, for any range, filter and limit.
 func TestPlan_random(t *testing.T) {
-	f := newRoomyHub(t)
+	f := newDefaultHub(t)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 500 {
 		v := f.randomWrite(rnd)

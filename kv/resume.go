@@ -82,7 +82,7 @@ func loadSummary(tx *bbolt.Tx, current int64) *pruned.Summary {
 
 func (b *Batch) setSummary(s *pruned.Summary) {
 	b.summary = s
-	b.ch.summary = s
+	b.changes.summary = s
 }
 
 func (b *Batch) raiseFloor(rev int64) {
@@ -93,8 +93,8 @@ func (b *Batch) raiseFloor(rev int64) {
 
 // summarize adds the records that this batch has pruned to the summary, if they left no other evidence.
 func (b *Batch) summarize() {
-	if b.summary != nil && len(b.traceless) > 0 {
-		b.setSummary(b.summary.With(b.traceless))
+	if b.summary != nil && len(b.toSummarize) > 0 {
+		b.setSummary(b.summary.With(b.toSummarize))
 	}
 }
 
@@ -126,11 +126,11 @@ func (v *View) resume(w *watch, l replayLimits) ([]*Event, error) {
 
 	slices.SortFunc(puts, func(a, b hit) int { return cmp.Compare(a.rev.sub, b.rev.sub) })
 	r := &replayer{view: v, limits: l, pending: v.st.pending(), last: w.next}
-	err := r.listed(puts)
+	err := r.readHits(puts)
 	if errors.Is(err, ErrClosed) {
 		return nil, err
 	}
-	if err != nil || r.obstacle != nil { // damaged, too large, or pruned meanwhile
+	if err != nil || r.stopErr != nil { // damaged, too large, or pruned meanwhile
 		return nil, ErrCompacted
 	}
 

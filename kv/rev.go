@@ -18,8 +18,8 @@ const maxSub = 1<<30 - 1
 
 // Flags that entries and oldRevs store above the sub revision.
 const (
-	bitTomb  = 1 << 31 // the record is a deletion
-	bitWhole = 1 << 30 // entry.enc() is the complete record, value included
+	bitTomb     = 1 << 31 // the record is a deletion
+	bitHasValue = 1 << 30 // entry.enc() is the complete record, value included
 )
 
 // revKeyLen is the length of a record's key in the key bucket: main (8 bytes,

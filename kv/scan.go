@@ -24,10 +24,10 @@ type Scan struct {
 	key, end     []byte
 	at           int64 // revision to read
 	rev          int64 // newest revision at the first part
-	left         int64 // rest of the request's limit
+	remaining    int64 // rest of the request's limit
 	sent         int64
 	part, target int // number of keys in the next part, and size in bytes that a part should have
-	begun        bool
+	started      bool
 	keysOnly     bool
 	countOnly    bool
 }
@@ -41,7 +41,7 @@ func NewScan(r *pb.RangeRequest, target int) *Scan {
 		left = math.MaxInt64
 	}
 	return &Scan{
-		key: r.Key, end: r.RangeEnd, at: r.Revision, left: left, part: firstPart, target: max(target, 1),
+		key: r.Key, end: r.RangeEnd, at: r.Revision, remaining: left, part: firstPart, target: max(target, 1),
 		keysOnly: r.KeysOnly, countOnly: r.CountOnly,
 	}
 }
@@ -61,7 +61,7 @@ func (c *Scan) Next(v *View) (resp *pb.RangeResponse, last bool, err error) {
 		return c.finish(&pb.RangeResponse{}, int64(v.count(sp, at))), true, nil
 	}
 
-	hits, more := v.firstHits(sp, at, int(min(int64(c.part), c.left)))
+	hits, more := v.firstHits(sp, at, int(min(int64(c.part), c.remaining)))
 	resp = &pb.RangeResponse{}
 	if resp.Kvs, err = v.loadFirst(hits, at, !c.keysOnly, 2*c.target); err != nil {
 		return nil, false, err // no part was returned yet, so the first may be read from a newer view
@@ -70,7 +70,7 @@ func (c *Scan) Next(v *View) (resp *pb.RangeResponse, last bool, err error) {
 	c.fixRevision(v, at)
 	more = more || len(resp.Kvs) < len(hits)
 	c.advance(resp)
-	if more && c.left > 0 {
+	if more && c.remaining > 0 {
 		return resp, false, nil
 	}
 
@@ -84,8 +84,8 @@ func (c *Scan) Next(v *View) (resp *pb.RangeResponse, last bool, err error) {
 
 // fixRevision makes all parts read at the revision of the first one.
 func (c *Scan) fixRevision(v *View, at int64) {
-	if !c.begun {
-		c.begun = true
+	if !c.started {
+		c.started = true
 		c.at = at
 		c.rev = v.rev
 	}
@@ -111,7 +111,7 @@ func (c *Scan) advance(part *pb.RangeResponse) {
 	// Continue at the successor of the last key.
 	c.key = append(append(make([]byte, 0, len(part.Kvs[n-1].Key)+1), part.Kvs[n-1].Key...), 0)
 	c.sent += int64(n)
-	c.left -= int64(n)
+	c.remaining -= int64(n)
 
 	switch {
 	case size < c.target/2:

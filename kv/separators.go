@@ -47,9 +47,9 @@ func headOf[S string | []byte](s S) uint64 {
 	return binary.BigEndian.Uint64(b[:])
 }
 
-// beside compares key with the common prefix of all separators. It returns -1 if key sorts before all of them,
+// comparePrefix compares key with the common prefix of all separators. It returns -1 if key sorts before all of them,
 // 1 if it sorts after all of them, and 0 if it has the prefix.
-func (s *separators) beside(key []byte) int {
+func (s *separators) comparePrefix(key []byte) int {
 	n := min(s.skip, len(s.prefix))
 	c := bytes.Compare(key[:min(n, len(key))], s.prefix[:n])
 	if c == 0 && s.skip > n {
@@ -64,10 +64,10 @@ func (s *separators) beside(key []byte) int {
 	return c
 }
 
-// below returns how many separators are <= key. That is the index of the child for key.
-func (s *separators) below(key []byte) int {
+// childIndex returns how many separators are <= key. That is the index of the child for key.
+func (s *separators) childIndex(key []byte) int {
 	lo, hi := 0, len(s.keys)
-	if c := s.beside(key); c < 0 || hi == 0 {
+	if c := s.comparePrefix(key); c < 0 || hi == 0 {
 		return 0
 	} else if c > 0 {
 		return hi
@@ -93,8 +93,8 @@ func (s *separators) without(i int) *separators {
 	return newSeparators(slices.Concat(s.keys[:i], s.keys[i+1:]))
 }
 
-// divide returns the separators before index i, and those after it.
-func (s *separators) divide(i int) (left, right *separators) {
+// split returns the separators before index i, and those after it.
+func (s *separators) split(i int) (left, right *separators) {
 	return newSeparators(slices.Clone(s.keys[:i])), newSeparators(slices.Clone(s.keys[i+1:]))
 }
 

@@ -30,7 +30,7 @@ func TestSeparators_below(t *testing.T) {
 
 		s := newSeparators(nil)
 		for _, i := range rnd.Perm(len(keys)) {
-			s = s.with(s.below([]byte(keys[i])), keys[i])
+			s = s.with(s.childIndex([]byte(keys[i])), keys[i])
 		}
 		if !slices.Equal(s.keys, keys) {
 			t.Fatalf("inserted %q, has %q", keys, s.keys)
@@ -38,7 +38,7 @@ func TestSeparators_below(t *testing.T) {
 
 		if len(keys) > 0 {
 			i := rnd.IntN(len(keys))
-			left, right := s.divide(i)
+			left, right := s.split(i)
 			if !slices.Equal(left.keys, keys[:i]) || !slices.Equal(right.keys, keys[i+1:]) {
 				t.Fatalf("%q divided at %d: %q and %q", keys, i, left.keys, right.keys)
 			}
@@ -55,7 +55,7 @@ func TestSeparators_below(t *testing.T) {
 		}
 		for _, k := range probes {
 			want := sort.Search(len(keys), func(i int) bool { return k < keys[i] })
-			if got := s.below([]byte(k)); got != want {
+			if got := s.childIndex([]byte(k)); got != want {
 				t.Fatalf("%q is below %d of %q, want %d", k, got, keys, want)
 			}
 		}

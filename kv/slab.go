@@ -17,7 +17,7 @@ const (
 // fitsSlab reports whether e may share its allocation. Entries with values may not, because
 // InlineBudget must know when their memory is free.
 func (e *entry) fitsSlab() bool {
-	return e != nil && !e.whole() && e.long() == nil && e.words() <= slabWords
+	return e != nil && !e.hasValue() && e.long() == nil && e.words() <= slabWords
 }
 
 // words returns the size of an entry that is not long.

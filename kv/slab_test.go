@@ -27,7 +27,7 @@ func slabTree() *tree {
 }
 
 func TestSlab_sharedAfterSplit(t *testing.T) {
-	leaf := slabTree().root.kids[0]
+	leaf := slabTree().root.children[0]
 	for n, e := range leaf.entries {
 		if !bytes.Equal(e.key(), slabKey(n)) || e.main != int64(n+2) {
 			t.Errorf("entry %d has key %q and revision %d", n, e.key(), e.main)

@@ -13,18 +13,18 @@ import (
 
 // A state has the keys that a reader can see at one moment: a view, or an open batch.
 type state struct {
-	st         *Store
-	root       *node
-	rev        int64    // newest revision
-	compactRev int64    // older revisions cannot be read; -1: none
-	own        *Changes // records of the open batch; nil in a view
-	leases     *node    // see lease.go
-	granted    int      // number of leases
-	clock      int64    // the lease clock as of the last applied command, in milliseconds
-	renewals   renewals // position of lists and sweep, see renewals.go
-	lost       lostList
-	summary    *pruned.Summary // see resume.go; nil: none
-	budget     *Budget         // bound for the response; nil: none
+	st           *Store
+	root         *node
+	rev          int64    // newest revision
+	compactRev   int64    // older revisions cannot be read; -1: none
+	batchChanges *Changes // records of the open batch; nil in a view
+	leases       *node    // see lease.go
+	leaseCount   int      // number of leases
+	clock        int64    // the lease clock as of the last applied command, in milliseconds
+	renewals     renewals // position of lists and sweep, see renewals.go
+	lost         lostList
+	summary      *pruned.Summary // see resume.go; nil: none
+	budget       *Budget         // bound for the response; nil: none
 }
 
 // A span is a range of keys: one key, or [lo, hi). A nil hi means no end.
@@ -45,7 +45,7 @@ func spanOf(key, end []byte) span {
 	return span{lo: key, hi: end}
 }
 
-func (sp span) holds(key []byte) bool {
+func (sp span) contains(key []byte) bool {
 	if sp.single {
 		return bytes.Equal(key, sp.lo)
 	}
@@ -110,7 +110,7 @@ func (s *state) load(hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (
 		}
 
 		enc := h.e.enc()
-		valueMissing := values && !h.e.whole()
+		valueMissing := values && !h.e.hasValue()
 		if !h.current() || valueMissing {
 			if !pendingLoaded {
 				pending = s.st.pending()
@@ -147,8 +147,8 @@ func (s *state) load(hits []hit, kvs []mvccpb.KeyValue, at int64, values bool) (
 }
 
 func (s *state) unwritten(pending []*Changes, r revision) ([]byte, bool) {
-	if s.own != nil {
-		if enc, ok := s.own.find(r); ok {
+	if s.batchChanges != nil {
+		if enc, ok := s.batchChanges.find(r); ok {
 			return enc, true
 		}
 	}
@@ -172,7 +172,7 @@ func (s *state) loadChunk(indexes []int, hits []hit, kvs []mvccpb.KeyValue, at i
 			// member that has applied more.
 			d := damageIn(err)
 			placeholder := d != nil && d.Kind == LostValue
-			inBatch := s.own != nil
+			inBatch := s.batchChanges != nil
 			if placeholder && inBatch && s.st.View().findLost(hits[i].rev) == nil {
 				d.Kind = MissingValue
 			}
@@ -195,13 +195,13 @@ func (s *state) loadChunk(indexes []int, hits []hit, kvs []mvccpb.KeyValue, at i
 	return n, err
 }
 
-// leastAhead is the smallest number of records for which a read calls PagesAhead.ReadAhead.
-const leastAhead = 8
+// minReadAhead is the smallest number of records for which a read calls PagesAhead.ReadAhead.
+const minReadAhead = 8
 
 // readAhead announces the records that loadChunk may read.
 func (s *Store) readAhead(tx *bbolt.Tx, indexes []int, hits []hit) {
 	pages, ok := s.opts.Pages.(PagesAhead)
-	if !ok || len(indexes) < leastAhead {
+	if !ok || len(indexes) < minReadAhead {
 		return
 	}
 	revs := make([]revision, min(len(indexes), chunkRecords)) // so that the hits of a get stay on the stack
@@ -261,7 +261,7 @@ func fill(kv *mvccpb.KeyValue, enc []byte) bool {
 // loadOne returns the record of h, read at revision at.
 func (s *state) loadOne(h hit, at int64) (*mvccpb.KeyValue, error) {
 	kv := new(mvccpb.KeyValue)
-	if h.current() && h.e.whole() && len(s.lost) == 0 {
+	if h.current() && h.e.hasValue() && len(s.lost) == 0 {
 		if !fill(kv, h.e.enc()) {
 			return nil, fmt.Errorf("%w: record %v cannot be decoded", ErrCorrupt, h.rev)
 		}
@@ -275,7 +275,7 @@ func (s *state) loadOne(h hit, at int64) (*mvccpb.KeyValue, error) {
 // get returns the newest record of key, or nil if the key does not exist.
 func (s *state) get(key []byte) (*mvccpb.KeyValue, error) {
 	e := s.root.get(key)
-	if e == nil || e.dead() {
+	if e == nil || e.isTombstone() {
 		return nil, nil
 	}
 	return s.loadOne(hit{e, e.rev()}, s.rev)

@@ -10,13 +10,13 @@ type Stats struct {
 }
 
 // Watched reports whether any watch exists. It does not block.
-func (h *Hub) Watched() bool { return h.watching.Load() > 0 }
+func (h *Hub) Watched() bool { return h.watchCount.Load() > 0 }
 
 // Stats returns the counts. It visits every stream, and holds up routing meanwhile.
 func (h *Hub) Stats() Stats {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f := Stats{Streams: len(h.streams), Watches: int(h.watching.Load()), Sent: h.sent}
+	f := Stats{Streams: len(h.streams), Watches: int(h.watchCount.Load()), Sent: h.sent}
 	for s := range h.streams {
 		s.mu.Lock()
 		f.Behind += len(s.behind)

@@ -49,9 +49,9 @@ type Options struct {
 	// It is a pointer so that Options stays comparable.
 	OnDamage *func(*Damage)
 
-	loadChunk int // sortChunk; smaller in tests
-	maxListed int // maxListedFor; fewer in tests
-	fewKeys   int // the constant; fewer in tests
+	loadChunk    int // sortChunk; smaller in tests
+	maxListed    int // maxListedFor; fewer in tests
+	maxSmallKeys int // the constant; fewer in tests
 }
 
 const (
@@ -84,7 +84,7 @@ func (o Options) withDefaults() Options {
 	o.InlineBudget = cmp.Or(o.InlineBudget, defaultInlineBudget)
 	o.loadChunk = cmp.Or(o.loadChunk, sortChunkFor(o.InlineBudget))
 	o.maxListed = cmp.Or(o.maxListed, maxListedFor(o.InlineBudget))
-	o.fewKeys = cmp.Or(o.fewKeys, fewKeys)
+	o.maxSmallKeys = cmp.Or(o.maxSmallKeys, maxSmallKeys)
 	if o.Counts == nil {
 		o.Counts = &Counts{}
 	}
@@ -178,7 +178,7 @@ func (s *Store) check(revision int64) error {
 // Prune. Nothing is removed while a deferred response still reads from before the compaction, or while
 // the compaction's hash is due. Only the writer may call Pruning.
 func (s *Store) Pruning() bool {
-	return s.prune.active && !s.hashes.awaits() && !s.pinned.below(s.prune.target)
+	return s.prune.active && !s.hashes.hasPending() && !s.pinned.below(s.prune.target)
 }
 
 // Prune removes the next part of the compacted records, in a batch of its own.

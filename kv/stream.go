@@ -59,23 +59,23 @@ type Stream struct {
 	wake    chan struct{}
 	drained chan struct{} // receives a signal when the consumer took replies
 
-	mu        sync.Mutex
-	closed    bool
-	watches   map[int64]*watch
-	nextID    int64
-	latest    int64 // greatest start revision of a watch
-	replies   []Update
-	ready     []*watch // live, with pending events
-	behind    []*watch
-	notifyDue []*watch // watches whose progress Notify asked for
-	sent      int64    // events that the consumer took
+	mu          sync.Mutex
+	closed      bool
+	watches     map[int64]*watch
+	nextID      int64
+	maxStartRev int64 // greatest start revision of a watch
+	replies     []Update
+	ready       []*watch // live, with pending events
+	behind      []*watch
+	notifyDue   []*watch // watches whose progress Notify asked for
+	sent        int64    // events that the consumer took
 
 	// Number and size of the pending events of all live watches.
 	pendingEvents, pendingBytes int
-	// handedBytes is the size of the events in the last update that Next returned. handed is
+	// inFlightBytes is the size of the events in the last update that Next returned. inFlight is
 	// the watch of those events, and their first revision.
-	handedBytes int
-	handed      struct {
+	inFlightBytes int
+	inFlight      struct {
 		of    *watch
 		first int64
 	}
@@ -87,7 +87,7 @@ type Stream struct {
 	progressRev      int64 // newest revision that the consumer learned of, from an event, a creation or progress
 	inWaiting        bool  // the stream is in the hub's waiting list; guarded by the hub's mu
 
-	changed func(WatchReport) // see OnChange
+	onChange func(WatchReport) // see OnChange
 }
 
 // The stream is Full while maxReplies replies wait. It keeps room for keptReplies even
@@ -124,7 +124,7 @@ func (s *Stream) Close() {
 		delete(s.h.streams, s)
 	}
 
-	s.releaseHanded()
+	s.releaseInFlight()
 	s.ready = nil
 	s.behind = nil
 	s.notifyDue = nil
@@ -159,7 +159,7 @@ func (s *Stream) AwaitCapacity(ctx context.Context) error {
 func (s *Stream) Ready() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	otherUpdates := len(s.replies) > 0 || s.progressAsked() || len(s.behind) > 0
+	otherUpdates := len(s.replies) > 0 || s.progressRequested() || len(s.behind) > 0
 	if s.closed || otherUpdates {
 		return 0
 	}
@@ -221,14 +221,14 @@ func (s *Stream) Create(id int64, spec Watch) (int64, error) {
 	if w.next == 0 {
 		w.next = rev + 1
 	}
-	s.latest = max(s.latest, spec.Start)
+	s.maxStartRev = max(s.maxStartRev, spec.Start)
 	s.progressRev = max(s.progressRev, rev)
 
 	w.compacted = w.next < newest.compactRev
 	if w.next > rev {
-		w.enter(WatchLive)
+		w.setState(WatchLive)
 	} else {
-		w.enter(WatchBehind)
+		w.setState(WatchBehind)
 	}
 	return id, nil
 }
@@ -359,21 +359,21 @@ func (s *Stream) discard(events []*Event) {
 	s.h.bytes.Add(-int64(size))
 }
 
-// handOver counts pending events of a watch as handed to the consumer. Called with mu held.
-func (s *Stream) handOver(w *watch, events []*Event) {
+// markInFlight counts pending events of a watch as handed to the consumer. Called with mu held.
+func (s *Stream) markInFlight(w *watch, events []*Event) {
 	size := sizeOf(events)
-	s.handed.of = w
-	s.handed.first = events[0].rev.main
+	s.inFlight.of = w
+	s.inFlight.first = events[0].rev.main
 	s.pendingEvents -= len(events)
 	s.pendingBytes -= size
-	s.handedBytes += size
+	s.inFlightBytes += size
 	s.sent += int64(len(events))
 }
 
-// releaseHanded stops counting the events of the last update: the consumer is done with them.
+// releaseInFlight stops counting the events of the last update: the consumer is done with them.
 // Called with mu held.
-func (s *Stream) releaseHanded() {
-	s.h.bytes.Add(-int64(s.handedBytes))
-	s.handedBytes = 0
-	s.handed.of = nil
+func (s *Stream) releaseInFlight() {
+	s.h.bytes.Add(-int64(s.inFlightBytes))
+	s.inFlightBytes = 0
+	s.inFlight.of = nil
 }

@@ -12,7 +12,7 @@ import (
 func (s *Stream) Next() (u Update, ok bool, err error) {
 	for {
 		s.mu.Lock()
-		s.releaseHanded()
+		s.releaseInFlight()
 		switch {
 		case s.closed:
 			s.mu.Unlock()
@@ -28,7 +28,7 @@ func (s *Stream) Next() (u Update, ok bool, err error) {
 			return u, true, nil
 		}
 
-		progressWanted := s.progressAsked()
+		progressWanted := s.progressRequested()
 		s.mu.Unlock()
 		if progressWanted {
 			if u, ok = s.progress(); ok {
@@ -49,8 +49,8 @@ func (s *Stream) Next() (u Update, ok bool, err error) {
 	}
 }
 
-// progressAsked reports whether a progress report is due. Called with mu held.
-func (s *Stream) progressAsked() bool { return s.progressRequests > 0 || len(s.notifyDue) > 0 }
+// progressRequested reports whether a progress report is due. Called with mu held.
+func (s *Stream) progressRequested() bool { return s.progressRequests > 0 || len(s.notifyDue) > 0 }
 
 func (s *Stream) idle() bool {
 	s.mu.Lock()
@@ -109,7 +109,7 @@ func (s *Stream) dequeue(w *watch) []*Event {
 	routed := s.h.routed.Load()
 	last := routed
 	if s.progressRequests > 0 {
-		last = min(last, s.goal())
+		last = min(last, s.progressTarget())
 	}
 
 	n := sort.Search(len(w.pending), func(i int) bool { return w.pending[i].rev.main > last })
@@ -120,7 +120,7 @@ func (s *Stream) dequeue(w *watch) []*Event {
 
 	if n > 0 {
 		w.updated = true
-		s.handOver(w, events)
+		s.markInFlight(w, events)
 		s.progressRev = max(s.progressRev, events[n-1].rev.main)
 	}
 	if len(w.pending) > 0 && w.pending[0].rev.main <= routed {
@@ -270,7 +270,7 @@ func (s *Stream) read(fn func(*View) error) error {
 // to the revision that Route has reached.
 func (s *Stream) catchUp(w *watch) (u Update, ok bool, err error) {
 	if w.next != w.large {
-		u, ok, err = s.catchUpPiece(w)
+		u, ok, err = s.catchUpChunk(w)
 		if !errors.Is(err, errLargeRevision) {
 			return u, ok, err
 		}
@@ -278,8 +278,8 @@ func (s *Stream) catchUp(w *watch) (u Update, ok bool, err error) {
 	return s.catchUpLarge(w)
 }
 
-// catchUpPiece is catchUp for the revisions before the next large one.
-func (s *Stream) catchUpPiece(w *watch) (u Update, ok bool, err error) {
+// catchUpChunk is catchUp for the revisions before the next large one.
+func (s *Stream) catchUpChunk(w *watch) (u Update, ok bool, err error) {
 	s.h.readers.history.acquire()
 	defer s.h.readers.history.release()
 	if s.h.pace != nil {
@@ -295,7 +295,7 @@ func (s *Stream) catchUpPiece(w *watch) (u Update, ok bool, err error) {
 		return u, false, err
 	}
 
-	read := piece{end: end, events: len(events), bytes: sizeOf(events)}
+	read := historyChunk{end: end, events: len(events), bytes: sizeOf(events)}
 	if len(events) > 0 {
 		read.first, read.last = events[0].rev.main, events[len(events)-1].rev.main
 	}
@@ -305,15 +305,15 @@ func (s *Stream) catchUpPiece(w *watch) (u Update, ok bool, err error) {
 	return s.update(w, events)
 }
 
-// A piece describes what a watch has read from history.
-type piece struct {
+// A historyChunk describes what a watch has read from history.
+type historyChunk struct {
 	first, last   int64 // revisions of the first and last events
 	end           int64 // last revision that was read
 	events, bytes int
 }
 
 // advance moves a watch past a piece that the consumer gets. It returns false if the watch has ended.
-func (s *Stream) advance(w *watch, p piece) bool {
+func (s *Stream) advance(w *watch, p historyChunk) bool {
 	s.h.mu.Lock()
 	defer s.h.mu.Unlock()
 	s.mu.Lock()
@@ -325,7 +325,7 @@ func (s *Stream) advance(w *watch, p piece) bool {
 	w.next = p.end + 1
 	w.compacted = false
 	if w.next > s.h.routed.Load() {
-		w.enter(WatchLive)
+		w.setState(WatchLive)
 	} else { // the other watches that are behind come first
 		s.behind = append(s.behind, w)
 	}
@@ -333,11 +333,11 @@ func (s *Stream) advance(w *watch, p piece) bool {
 	if p.events > 0 {
 		w.updated = true
 		s.progressRev = max(s.progressRev, p.last)
-		s.handed.of = w
-		s.handed.first = p.first
+		s.inFlight.of = w
+		s.inFlight.first = p.first
 	}
 
-	s.handedBytes = p.bytes // Next has released the previous value
+	s.inFlightBytes = p.bytes // Next has released the previous value
 	s.sent += int64(p.events)
 	s.h.bytes.Add(int64(p.bytes))
 	return true
@@ -366,7 +366,7 @@ func (s *Stream) limitBytes(n int) int {
 	defer s.h.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return min(n, max(int(s.h.share())-s.pendingBytes, 1))
+	return min(n, max(int(s.h.fairShare())-s.pendingBytes, 1))
 }
 
 // progress serves one request of Notify or AskProgress, if it can do so at this moment.
@@ -383,7 +383,7 @@ func (s *Stream) progress() (u Update, ok bool) {
 	for len(s.notifyDue) > 0 {
 		w := s.notifyDue[0]
 		s.notifyDue = s.notifyDue[1:]
-		if w.state == WatchLive && len(w.pending) == 0 && !s.early(w) {
+		if w.state == WatchLive && len(w.pending) == 0 && !s.startsInFuture(w) {
 			// Routing may lag behind what the watch has read, or behind its start.
 			rev := max(h.routed.Load(), w.next-1)
 			s.progressRev = max(s.progressRev, rev)
@@ -395,14 +395,14 @@ func (s *Stream) progress() (u Update, ok bool) {
 	if s.progressRequests == 0 {
 		return u, false
 	}
-	if len(s.watches) == 0 || s.anyEarly() {
+	if len(s.watches) == 0 || s.anyStartsInFuture() {
 		s.progressRequests = 0
 		signal(s.drained)
 		return u, false
 	}
 
-	rev := s.handedOver()
-	goal := s.goal()
+	rev := s.deliveredRev()
+	goal := s.progressTarget()
 	if rev < goal {
 		if h.routed.Load() < goal && !s.inWaiting {
 			s.inWaiting = true
@@ -417,28 +417,28 @@ func (s *Stream) progress() (u Update, ok bool) {
 	return Update{Kind: Progress, ID: AllWatches, Rev: rev}, true
 }
 
-// goal is the revision up to which the consumer must have all events before it gets a progress
+// progressTarget is the revision up to which the consumer must have all events before it gets a progress
 // report. The report must not be older than an event of another watch. Called with mu held.
-func (s *Stream) goal() int64 { return max(s.requestedAt, s.progressRev) }
+func (s *Stream) progressTarget() int64 { return max(s.requestedAt, s.progressRev) }
 
-// early reports whether a watch starts at a future revision. Called with mu held.
-func (s *Stream) early(w *watch) bool { return w.next > s.h.newest.Load().rev+1 }
+// startsInFuture reports whether a watch starts at a future revision. Called with mu held.
+func (s *Stream) startsInFuture(w *watch) bool { return w.next > s.h.newest.Load().rev+1 }
 
-func (s *Stream) anyEarly() bool {
-	if s.latest <= s.h.newest.Load().rev {
+func (s *Stream) anyStartsInFuture() bool {
+	if s.maxStartRev <= s.h.newest.Load().rev {
 		return false
 	}
 	for _, w := range s.watches {
-		if s.early(w) {
+		if s.startsInFuture(w) {
 			return true
 		}
 	}
 	return false
 }
 
-// handedOver returns the revision up to which the consumer has all events. Called with both
+// deliveredRev returns the revision up to which the consumer has all events. Called with both
 // mu held.
-func (s *Stream) handedOver() int64 {
+func (s *Stream) deliveredRev() int64 {
 	rev := s.h.routed.Load()
 	for _, w := range s.ready {
 		if len(w.pending) > 0 {

@@ -5,15 +5,15 @@ import (
 	"testing"
 )
 
-// newRoomyHub returns a hub with the default limits.
-func newRoomyHub(t testing.TB) *hubFixture {
+// newDefaultHub returns a hub with the default limits.
+func newDefaultHub(t testing.TB) *hubFixture {
 	return newHubFixture(t, hubLimits{streamBytes, streamEvents, inboxBytes, hubBytes, defaultReplay})
 }
 
 // A consumer waits for Wake after Next had no update. It gets the progress that it requested,
 // even if its watch found no events in history.
 func TestStream_progressAfterEmptyHistory(t *testing.T) {
-	f := newRoomyHub(t)
+	f := newDefaultHub(t)
 	f.put("other", "1", "other", "2")
 	f.hub.Reset(f.s.View())
 	f.hub.Route()
@@ -48,14 +48,14 @@ func TestStream_progressAfterEmptyHistory(t *testing.T) {
 }
 
 // A caller that waits for capacity is woken when progress requests are dropped.
-func TestStream_roomWhenProgressIsGivenUp(t *testing.T) {
+func TestStream_capacityAfterDroppedProgress(t *testing.T) {
 	for name, cancelWatch := range map[string]bool{"early watch": false, "no watch": true} {
 		t.Run(name, func(t *testing.T) {
-			f := newRoomyHub(t)
-			s, w := f.watching(Watch{Key: []byte("k"), Start: 100})
+			f := newDefaultHub(t)
+			s, w := f.startWatch(Watch{Key: []byte("k"), Start: 100})
 			if cancelWatch {
 				s.Cancel(w.id)
-				f.rest(s)
+				f.drain(s)
 			}
 			select {
 			case <-s.drained: // left over from earlier responses
@@ -75,7 +75,7 @@ func TestStream_roomWhenProgressIsGivenUp(t *testing.T) {
 				t.Fatal("AwaitCapacity did not wait")
 			}
 
-			f.rest(s)
+			f.drain(s)
 			if s.AwaitCapacity(canceled) != nil {
 				t.Fatal("the stream is still full")
 			}
@@ -90,7 +90,7 @@ func TestStream_roomWhenProgressIsGivenUp(t *testing.T) {
 
 // Progress is never older than the events before it.
 func TestStream_progressNotBehindEvents(t *testing.T) {
-	f := newRoomyHub(t)
+	f := newDefaultHub(t)
 	s := f.hub.NewStream()
 	defer s.Close()
 	for range 2 {
@@ -98,7 +98,7 @@ func TestStream_progressNotBehindEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f.rest(s)
+	f.drain(s)
 	f.putAndRoute("k", "1")
 	s.AskProgress()
 
@@ -137,11 +137,11 @@ func TestStream_progressNotBehindEvents(t *testing.T) {
 
 // The same holds if Route is late: a watch has read events that are not routed yet.
 func TestStream_progressNotBehindHistory(t *testing.T) {
-	f := newRoomyHub(t)
-	s, _ := f.watching(Watch{Key: []byte("k"), Start: 1})
-	f.rest(s)
+	f := newDefaultHub(t)
+	s, _ := f.startWatch(Watch{Key: []byte("k"), Start: 1})
+	f.drain(s)
 	f.putAndRoute("k", "1")
-	f.rest(s)
+	f.drain(s)
 
 	if _, err := s.Create(0, Watch{Key: []byte("k"), Start: 2}); err != nil {
 		t.Fatal(err)
@@ -183,8 +183,8 @@ func TestStream_progressNotBehindHistory(t *testing.T) {
 
 // A notification of progress is not older than the revision in the watch's creation.
 func TestStream_notifyNotBehindCreation(t *testing.T) {
-	f := newRoomyHub(t)
-	f.watching(Watch{Key: []byte("l")}) // without a watch there would be no publications
+	f := newDefaultHub(t)
+	f.startWatch(Watch{Key: []byte("l")}) // without a watch there would be no publications
 	v := f.put("k", "1", "k", "2")
 	f.hub.Publish(v, f.queue[len(f.queue)-1]) // Route comes later
 
@@ -204,13 +204,13 @@ func TestStream_notifyNotBehindCreation(t *testing.T) {
 // Progress comes after the end of a watch that it does not cover. Between its check for responses
 // and progress, Next releases mu.
 func TestStream_progressAfterCanceled(t *testing.T) {
-	f := newRoomyHub(t)
-	s, _ := f.watching(Watch{Key: []byte("l")})
+	f := newDefaultHub(t)
+	s, _ := f.startWatch(Watch{Key: []byte("l")})
 	pendingID, err := s.Create(0, Watch{Key: []byte("k")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.rest(s)
+	f.drain(s)
 
 	f.putAndRoute("k", "1") // revision 2
 	s.AskProgress()

@@ -18,14 +18,14 @@ const (
 // kids. The writer may change a node in place if the node has the writer's edit number. All other
 // nodes are shared with views, and the writer copies them first.
 type node struct {
-	edit    uint64
-	live    int     // number of entries below that are not deletions
-	due     int64   // the first revision at which a compaction removes something below, or less
-	kids    []*node // inner node; nil in a leaf
-	seps    *separators
-	entries []*entry // leaf
-	tags    []byte   // leaf: tagOf each entry's key; finds an entry without reading the others
-	stale   int      // leaf: at most this many entries have left its slab
+	edit          uint64
+	live          int     // number of entries below that are not deletions
+	compactableAt int64   // the first revision at which a compaction removes something below, or less
+	children      []*node // inner node; nil in a leaf
+	seps          *separators
+	entries       []*entry // leaf
+	tags          []byte   // leaf: tagOf each entry's key; finds an entry without reading the others
+	stale         int      // leaf: at most this many entries have left its slab
 }
 
 // leafNode and innerNode allocate a node together with its arrays.
@@ -37,13 +37,13 @@ type leafNode struct {
 
 type innerNode struct {
 	node
-	kidBuf [innerMax]*node
+	childBuf [innerMax]*node
 }
 
 func newLeaf(edit uint64) *node {
 	l := &leafNode{}
 	l.edit = edit
-	l.due = never
+	l.compactableAt = never
 	l.entries = l.buf[:0]
 	l.tags = l.tagBuf[:0]
 	return &l.node
@@ -52,8 +52,8 @@ func newLeaf(edit uint64) *node {
 func newInner(edit uint64) *node {
 	in := &innerNode{}
 	in.edit = edit
-	in.due = never
-	in.kids = in.kidBuf[:0]
+	in.compactableAt = never
+	in.children = in.childBuf[:0]
 	in.seps = noSeparators
 	return &in.node
 }
@@ -61,7 +61,7 @@ func newInner(edit uint64) *node {
 // never is the due revision of entries that no compaction changes.
 const never = math.MaxInt64
 
-func (n *node) leaf() bool { return n.kids == nil }
+func (n *node) leaf() bool { return n.children == nil }
 
 // deleted reports whether all entries below are deletions.
 func (n *node) deleted() bool { return n.live == 0 }
@@ -70,18 +70,18 @@ func (n *node) full() bool {
 	if n.leaf() {
 		return len(n.entries) == leafMax
 	}
-	return len(n.kids) == innerMax
+	return len(n.children) == innerMax
 }
 
 func (n *node) size() int {
 	if n.leaf() {
 		return len(n.entries)
 	}
-	return len(n.kids)
+	return len(n.children)
 }
 
-// kidFor returns the index of the child whose range holds key.
-func (n *node) kidFor(key []byte) int { return n.seps.below(key) }
+// childFor returns the index of the child whose range holds key.
+func (n *node) childFor(key []byte) int { return n.seps.childIndex(key) }
 
 // tagOf reduces the end of a key to one byte. The keys of one leaf differ most at their ends.
 func tagOf(key []byte) byte {
@@ -127,7 +127,7 @@ func (n *node) slot(key []byte) int {
 // get returns the entry of key, or nil.
 func (n *node) get(key []byte) *entry {
 	for !n.leaf() {
-		n = n.kids[n.kidFor(key)]
+		n = n.children[n.childFor(key)]
 	}
 	if i := n.find(key, tagOf(key)); i >= 0 {
 		return n.entries[i]
@@ -160,11 +160,11 @@ func (n *node) walk(lo, hi []byte, skip func(*node) bool, fn func(*entry) bool) 
 		return true
 	}
 
-	for i := n.kidFor(lo); i < len(n.kids); i++ {
+	for i := n.childFor(lo); i < len(n.children); i++ {
 		if i > 0 && hi != nil && n.seps.keys[i-1] >= string(hi) {
 			return true
 		}
-		if !n.kids[i].walk(lo, hi, skip, fn) {
+		if !n.children[i].walk(lo, hi, skip, fn) {
 			return false
 		}
 	}
@@ -175,15 +175,15 @@ func (n *node) walk(lo, hi []byte, skip func(*node) bool, fn func(*entry) bool) 
 func (n *node) rank(key []byte) int {
 	count := 0
 	for !n.leaf() {
-		i := n.kidFor(key)
-		for _, kid := range n.kids[:i] {
+		i := n.childFor(key)
+		for _, kid := range n.children[:i] {
 			count += kid.live
 		}
-		n = n.kids[i]
+		n = n.children[i]
 	}
 	i := n.slot(key)
 	for _, e := range n.entries[:i] {
-		if !e.dead() {
+		if !e.isTombstone() {
 			count++
 		}
 	}
@@ -202,14 +202,14 @@ func (n *node) count(lo, hi []byte) int {
 // recount sets live and due from the node's content.
 func (n *node) recount() {
 	n.live = 0
-	n.due = never
+	n.compactableAt = never
 	for _, e := range n.entries {
-		n.live += alive(e)
-		n.due = min(n.due, e.due())
+		n.live += liveCount(e)
+		n.compactableAt = min(n.compactableAt, e.compactableAt())
 	}
-	for _, kid := range n.kids {
+	for _, kid := range n.children {
 		n.live += kid.live
-		n.due = min(n.due, kid.due)
+		n.compactableAt = min(n.compactableAt, kid.compactableAt)
 	}
 }
 

@@ -14,8 +14,8 @@ type tree struct {
 	slabs bool
 }
 
-// own returns n if the writer may change it, otherwise a copy that it may change.
-func (t *tree) own(n *node) *node {
+// mutable returns n if the writer may change it, otherwise a copy that it may change.
+func (t *tree) mutable(n *node) *node {
 	if n.edit == t.edit {
 		return n
 	}
@@ -23,7 +23,7 @@ func (t *tree) own(n *node) *node {
 	if n.leaf() {
 		c := newLeaf(t.edit)
 		c.live = n.live
-		c.due = n.due
+		c.compactableAt = n.compactableAt
 		c.stale = n.stale
 		c.entries = append(c.entries, n.entries...)
 		c.tags = append(c.tags, n.tags...)
@@ -32,8 +32,8 @@ func (t *tree) own(n *node) *node {
 
 	c := newInner(t.edit)
 	c.live = n.live
-	c.due = n.due
-	c.kids = append(c.kids, n.kids...)
+	c.compactableAt = n.compactableAt
+	c.children = append(c.children, n.children...)
 	c.seps = n.seps
 	return c
 }
@@ -41,22 +41,22 @@ func (t *tree) own(n *node) *node {
 // A treePath is the leaf for a key, and the nodes above it. It is valid until the tree changes
 // elsewhere.
 type treePath struct {
-	leaf  *node
-	path  [maxDepth]*node
-	kids  [maxDepth]int // index of the next child in each node of path
-	depth int
+	leaf         *node
+	path         [maxDepth]*node
+	childIndexes [maxDepth]int // index of the next child in each node of path
+	depth        int
 	// The range of keys that belong in the same leaf; set by bound.
 	lo, hi string // keys >= lo and < hi
 	open   bool   // hi is no limit
 }
 
-// bound sets the range of keys for the leaf, which holds needs.
-func (s *treePath) bound() {
+// setBounds sets the range of keys for the leaf, which holds needs.
+func (s *treePath) setBounds() {
 	s.lo = ""
 	s.hi = ""
 	s.open = true
 	for d, n := range s.path[:s.depth] {
-		i := s.kids[d]
+		i := s.childIndexes[d]
 		keys := n.seps.keys
 		if i > 0 {
 			s.lo = keys[i-1]
@@ -68,8 +68,8 @@ func (s *treePath) bound() {
 	}
 }
 
-// holds reports whether key belongs in the same leaf, and fits there.
-func (s *treePath) holds(key []byte) bool {
+// accepts reports whether key belongs in the same leaf, and fits there.
+func (s *treePath) accepts(key []byte) bool {
 	return s.leaf != nil && !s.leaf.full() && string(key) >= s.lo && (s.open || string(key) < s.hi)
 }
 
@@ -84,29 +84,29 @@ func (t *tree) upsert(key []byte, next func(old *entry) *entry) {
 // descend finds the leaf where key belongs. It copies the nodes on the path that a published view
 // shares, and splits the full ones, so that one more key fits.
 func (t *tree) descend(key []byte, s *treePath) {
-	t.root = t.own(t.root)
+	t.root = t.mutable(t.root)
 	if t.root.full() {
 		grown := newInner(t.edit)
 		grown.live = t.root.live
-		grown.due = t.root.due
-		grown.kids = append(grown.kids, t.root)
+		grown.compactableAt = t.root.compactableAt
+		grown.children = append(grown.children, t.root)
 		t.root = grown
-		t.splitKid(grown, 0, key)
+		t.splitChild(grown, 0, key)
 	}
 
 	s.depth = 0
 	n := t.root
 	for !n.leaf() {
-		i := n.kidFor(key)
-		kid := t.own(n.kids[i])
-		n.kids[i] = kid
+		i := n.childFor(key)
+		kid := t.mutable(n.children[i])
+		n.children[i] = kid
 		if kid.full() {
-			t.splitKid(n, i, key)
-			i = n.kidFor(key)
-			kid = n.kids[i]
+			t.splitChild(n, i, key)
+			i = n.childFor(key)
+			kid = n.children[i]
 		}
 		s.path[s.depth] = n
-		s.kids[s.depth] = i
+		s.childIndexes[s.depth] = i
 		s.depth++
 		n = kid
 	}
@@ -125,34 +125,34 @@ func (s *treePath) upsert(key []byte, next func(old *entry) *entry) {
 		e = next(old)
 		n.entries[i] = e
 		n.release(old)
-		delta = alive(e) - alive(old)
+		delta = liveCount(e) - liveCount(old)
 	} else {
 		i := n.slot(key)
 		e = next(nil)
 		n.entries = insertAt(n.entries, i, e)
 		n.tags = insertAt(n.tags, i, tag)
-		delta = alive(e)
+		delta = liveCount(e)
 	}
 
-	due := e.due()
-	if delta == 0 && due >= n.due {
+	due := e.compactableAt()
+	if delta == 0 && due >= n.compactableAt {
 		return
 	}
-	n.note(delta, due)
+	n.updateCounts(delta, due)
 	for _, p := range s.path[:s.depth] {
-		p.note(delta, due)
+		p.updateCounts(delta, due)
 	}
 }
 
-// note takes account of a change below n: of the number of living entries, and of an entry's due
+// updateCounts takes account of a change below n: of the number of living entries, and of an entry's due
 // revision.
-func (n *node) note(liveDelta int, due int64) {
+func (n *node) updateCounts(liveDelta int, due int64) {
 	n.live += liveDelta
-	n.due = min(n.due, due)
+	n.compactableAt = min(n.compactableAt, due)
 }
 
-func alive(e *entry) int {
-	if e.dead() {
+func liveCount(e *entry) int {
+	if e.isTombstone() {
 		return 0
 	}
 	return 1
@@ -184,9 +184,9 @@ func (n *node) splitAt(key []byte) int {
 	return leafMax / 2
 }
 
-// splitKid splits the full, owned child i of the owned node n to make room for key.
-func (t *tree) splitKid(n *node, i int, key []byte) {
-	left := n.kids[i]
+// splitChild splits the full, owned child i of the owned node n to make room for key.
+func (t *tree) splitChild(n *node, i int, key []byte) {
+	left := n.children[i]
 	var right *node
 	var sep string
 
@@ -208,23 +208,23 @@ func (t *tree) splitKid(n *node, i int, key []byte) {
 		right = newInner(t.edit)
 		at := innerMax / 2
 		sep = left.seps.keys[at-1]
-		right.kids = append(right.kids, left.kids[at:]...)
-		left.kids = truncate(left.kids, at)
-		left.seps, right.seps = left.seps.divide(at - 1)
+		right.children = append(right.children, left.children[at:]...)
+		left.children = truncate(left.children, at)
+		left.seps, right.seps = left.seps.split(at - 1)
 	}
 
 	left.recount()
 	right.recount()
-	n.kids = insertAt(n.kids, i+1, right)
+	n.children = insertAt(n.children, i+1, right)
 	n.seps = n.seps.with(i, sep)
 }
 
 // remove removes the entries of keys, which must exist and be in order.
 func (t *tree) remove(keys ...[]byte) {
-	t.root = t.own(t.root)
+	t.root = t.mutable(t.root)
 	t.removeFrom(t.root, keys)
-	for !t.root.leaf() && len(t.root.kids) == 1 {
-		t.root = t.root.kids[0]
+	for !t.root.leaf() && len(t.root.children) == 1 {
+		t.root = t.root.children[0]
 	}
 }
 
@@ -237,15 +237,15 @@ func (t *tree) removeFrom(n *node, keys [][]byte) (delta int) {
 			continue
 		}
 
-		i := n.kidFor(keys[0])
+		i := n.childFor(keys[0])
 		part := len(keys)
 		if i < len(n.seps.keys) {
 			part = sort.Search(len(keys), func(j int) bool { return string(keys[j]) >= n.seps.keys[i] })
 		}
-		kid := t.own(n.kids[i])
-		n.kids[i] = kid
+		kid := t.mutable(n.children[i])
+		n.children[i] = kid
 		delta += t.removeFrom(kid, keys[:part])
-		t.shrinkKid(n, i)
+		t.shrinkChild(n, i)
 		keys = keys[part:]
 	}
 
@@ -260,89 +260,89 @@ func (n *node) removeEntry(key []byte) (delta int) {
 	if i < 0 {
 		panic("kv: removed key is not in the index")
 	}
-	delta = -alive(n.entries[i])
+	delta = -liveCount(n.entries[i])
 	n.release(n.entries[i])
 	n.entries = removeAt(n.entries, i)
 	n.tags = removeAt(n.tags, i)
 	return delta
 }
 
-// bury replaces the living entries with lo <= key < hi (nil: no end) by the deletions that tomb
+// markDeleted replaces the living entries with lo <= key < hi (nil: no end) by the deletions that tomb
 // returns. It visits each node once.
-func (t *tree) bury(lo, hi []byte, tomb func(old *entry) *entry) {
-	t.root = t.own(t.root)
-	t.buryIn(t.root, lo, hi, tomb)
+func (t *tree) markDeleted(lo, hi []byte, tomb func(old *entry) *entry) {
+	t.root = t.mutable(t.root)
+	t.markDeletedIn(t.root, lo, hi, tomb)
 }
 
-func (t *tree) buryIn(n *node, lo, hi []byte, tomb func(old *entry) *entry) (buried int) {
+func (t *tree) markDeletedIn(n *node, lo, hi []byte, tomb func(old *entry) *entry) (buried int) {
 	if n.leaf() {
 		for i := n.slot(lo); i < len(n.entries); i++ {
 			e := n.entries[i]
 			if hi != nil && bytes.Compare(e.key(), hi) >= 0 {
 				break
 			}
-			if !e.dead() {
+			if !e.isTombstone() {
 				n.entries[i] = tomb(e)
-				n.note(-1, n.entries[i].due())
+				n.updateCounts(-1, n.entries[i].compactableAt())
 				buried++
 			}
 		}
 		return buried
 	}
 
-	for i := n.kidFor(lo); i < len(n.kids); i++ {
+	for i := n.childFor(lo); i < len(n.children); i++ {
 		if i > 0 && hi != nil && n.seps.keys[i-1] >= string(hi) {
 			break
 		}
-		if n.kids[i].live > 0 {
-			n.kids[i] = t.own(n.kids[i])
-			below := t.buryIn(n.kids[i], lo, hi, tomb)
-			n.note(-below, n.kids[i].due)
+		if n.children[i].live > 0 {
+			n.children[i] = t.mutable(n.children[i])
+			below := t.markDeletedIn(n.children[i], lo, hi, tomb)
+			n.updateCounts(-below, n.children[i].compactableAt)
 			buried += below
 		}
 	}
 	return buried
 }
 
-// shrinkKid removes child i of the owned node n if nothing is left below it. It merges the
+// shrinkChild removes child i of the owned node n if nothing is left below it. It merges the
 // child with a neighbour if both together fill at most half a node.
-func (t *tree) shrinkKid(n *node, i int) {
-	kid := n.kids[i]
+func (t *tree) shrinkChild(n *node, i int) {
+	kid := n.children[i]
 	limit := innerMax
 	if kid.leaf() {
 		limit = leafMax
 	}
-	if kid.size() >= limit/4 || len(n.kids) == 1 {
+	if kid.size() >= limit/4 || len(n.children) == 1 {
 		return
 	}
 
-	if kid.barren() {
-		n.kids = removeAt(n.kids, i)
+	if kid.isEmpty() {
+		n.children = removeAt(n.children, i)
 		n.seps = n.seps.without(max(0, i-1))
 		return
 	}
 
-	if i == len(n.kids)-1 {
+	if i == len(n.children)-1 {
 		i--
 	}
-	left, right := n.kids[i], n.kids[i+1]
+	left, right := n.children[i], n.children[i+1]
 	if left.size()+right.size() > limit/2 {
 		return
 	}
 
-	left = t.own(left)
+	left = t.mutable(left)
 	if left.leaf() {
 		left.entries = append(left.entries, right.entries...)
 		left.tags = append(left.tags, right.tags...)
 		t.renewSlab(left)
 	} else {
 		left.seps = left.seps.join(n.seps.keys[i], right.seps)
-		left.kids = append(left.kids, right.kids...)
+		left.children = append(left.children, right.children...)
 	}
 
-	left.note(right.live, right.due)
-	n.kids[i] = left
-	n.kids = removeAt(n.kids, i+1)
+	left.updateCounts(right.live, right.compactableAt)
+	n.children[i] = left
+	n.children = removeAt(n.children, i+1)
 	n.seps = n.seps.without(i)
 }
 
@@ -352,16 +352,16 @@ func (t *tree) recount(n *node) {
 	if n.edit != t.edit {
 		return
 	}
-	for _, kid := range n.kids {
+	for _, kid := range n.children {
 		t.recount(kid)
 	}
 	n.recount()
 }
 
-// barren reports whether there is no entry below n.
-func (n *node) barren() bool {
+// isEmpty reports whether there is no entry below n.
+func (n *node) isEmpty() bool {
 	if n.leaf() {
 		return len(n.entries) == 0
 	}
-	return len(n.kids) == 1 && n.kids[0].barren()
+	return len(n.children) == 1 && n.children[0].isEmpty()
 }

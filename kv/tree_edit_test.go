@@ -10,7 +10,7 @@ func countLeaves(n *node) (leaves int) {
 	if n.leaf() {
 		return 1
 	}
-	for _, kid := range n.kids {
+	for _, kid := range n.children {
 		leaves += countLeaves(kid)
 	}
 	return leaves

@@ -9,22 +9,22 @@ import (
 // before the transaction. Then run performs the operations; it can perform whatever plan accepts.
 type txn struct {
 	comparer
-	b      *Batch // nil: the transaction is read-only
-	answer ResponseMode
-	// taken has the outcomes of the compares, in the order in which both passes visit the
+	b    *Batch // nil: the transaction is read-only
+	mode ResponseMode
+	// branches has the outcomes of the compares, in the order in which both passes visit the
 	// transactions.
-	taken   []bool
-	at      int  // next index of taken, in run
-	ops     int  // operations performed so far
-	deletes bool // the chosen branches have a deletion
-	keeps   bool // the chosen branches have a put with ignore_value or ignore_lease
+	branches []bool
+	at       int  // next index of taken, in run
+	ops      int  // operations performed so far
+	deletes  bool // the chosen branches have a deletion
+	usesPrev bool // the chosen branches have a put with ignore_value or ignore_lease
 }
 
 // Txn performs r. It finds all errors before the first write: ErrCompacted, ErrFutureRevision,
 // ErrKeyNotFound, ErrLeaseNotFound, ErrTooManyCompares, ErrLost. Other errors: ErrCorrupt; in Full mode
 // ErrNoResponse.
 func (b *Batch) Txn(r *pb.TxnRequest, mode ResponseMode) (*pb.TxnResponse, error) {
-	b.txn = txn{comparer: b.txn.comparer.again(&b.state), b: b, answer: mode, taken: b.txn.taken[:0]}
+	b.txn = txn{comparer: b.txn.comparer.reset(&b.state), b: b, mode: mode, branches: b.txn.branches[:0]}
 	t := &b.txn
 	if err := t.plan(r); err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func (b *Batch) Txn(r *pb.TxnRequest, mode ResponseMode) (*pb.TxnResponse, error
 	// A put that keeps the old value may follow the deletion of its key. Only this can fail after
 	// a write, so only this needs a way back.
 	var undo func()
-	if t.deletes && t.keeps {
+	if t.deletes && t.usesPrev {
 		undo = b.save()
 	}
 
@@ -45,8 +45,8 @@ func (b *Batch) Txn(r *pb.TxnRequest, mode ResponseMode) (*pb.TxnResponse, error
 			undo()
 		}
 		b.Deferred().Drop()
-	case b.unanswered != nil:
-		return nil, b.unanswered
+	case b.responseErr != nil:
+		return nil, b.responseErr
 	}
 	return resp, err
 }
@@ -55,8 +55,8 @@ func (b *Batch) Txn(r *pb.TxnRequest, mode ResponseMode) (*pb.TxnResponse, error
 func (b *Batch) save() (undo func()) {
 	root := b.root
 	rev := b.rev
-	n := len(b.ch.recs)
-	size := b.ch.bytes
+	n := len(b.changes.recs)
+	size := b.changes.bytes
 	inline := b.st.inline
 	leases := b.leases // the attached keys; transactions change nothing else of leases
 
@@ -69,8 +69,8 @@ func (b *Batch) save() (undo func()) {
 		b.leases = leases
 		b.leaseTree.root = leases
 		b.rev = rev
-		b.ch.recs = b.ch.recs[:n]
-		b.ch.bytes = size
+		b.changes.recs = b.changes.recs[:n]
+		b.changes.bytes = size
 		b.st.inline = inline
 	}
 }
@@ -81,7 +81,7 @@ func (t *txn) plan(r *pb.TxnRequest) error {
 	if err != nil {
 		return err
 	}
-	t.taken = append(t.taken, ok)
+	t.branches = append(t.branches, ok)
 
 	for _, op := range branch(r, ok) {
 		switch op := op.GetRequest().(type) {
@@ -90,7 +90,7 @@ func (t *txn) plan(r *pb.TxnRequest) error {
 		case *pb.RequestOp_RequestPut:
 			err = t.checkPut(op.RequestPut)
 		case *pb.RequestOp_RequestDeleteRange:
-			t.mayWrite()
+			t.assertWritable()
 			t.deletes = true
 		case *pb.RequestOp_RequestTxn:
 			err = t.plan(op.RequestTxn)
@@ -123,22 +123,22 @@ func (t *txn) checkRange(r *pb.RangeRequest) error {
 	return nil
 }
 
-// mayWrite panics if ReadTxn's caller broke its contract.
-func (t *txn) mayWrite() {
+// assertWritable panics if ReadTxn's caller broke its contract.
+func (t *txn) assertWritable() {
 	if t.b == nil {
 		panic("kv: ReadTxn called with a transaction that writes")
 	}
 }
 
 func (t *txn) checkPut(r *pb.PutRequest) error {
-	t.mayWrite()
+	t.assertWritable()
 	if !t.b.leaseGranted(r.Lease) {
 		return ErrLeaseNotFound
 	}
 	if r.IgnoreValue || r.IgnoreLease {
-		t.keeps = true
+		t.usesPrev = true
 		e := t.root.get(r.Key)
-		if e == nil || e.dead() {
+		if e == nil || e.isTombstone() {
 			return ErrKeyNotFound
 		}
 		if r.IgnoreValue {
@@ -154,7 +154,7 @@ func (t *txn) run(r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	if t.ops > 1 {
 		t.st.opts.Counts.Txns.Add(1)
 	}
-	if err != nil || t.answer == None {
+	if err != nil || t.mode == None {
 		return nil, err
 	}
 	resp.Header.Revision = t.rev
@@ -162,11 +162,11 @@ func (t *txn) run(r *pb.TxnRequest) (*pb.TxnResponse, error) {
 }
 
 func (t *txn) perform(r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	ok := t.taken[t.at]
+	ok := t.branches[t.at]
 	t.at++
 	ops := branch(r, ok)
 
-	if t.answer == None {
+	if t.mode == None {
 		for _, op := range ops {
 			if _, err := t.op(op); err != nil {
 				return nil, err
@@ -196,29 +196,29 @@ func (t *txn) op(op *pb.RequestOp) (*pb.ResponseOp, error) {
 	switch op := op.GetRequest().(type) {
 	case *pb.RequestOp_RequestRange:
 		t.st.opts.Counts.Ranges.Add(1)
-		if t.answer == None {
+		if t.mode == None {
 			return nil, nil
 		}
 		if t.b != nil {
-			return t.b.rangeOp(op.RequestRange, t.answer)
+			return t.b.rangeOp(op.RequestRange, t.mode)
 		}
 		resp, err := t.readRange(op.RequestRange)
 		return &pb.ResponseOp{Response: &pb.ResponseOp_ResponseRange{ResponseRange: resp}}, err
 	case *pb.RequestOp_RequestPut:
-		resp, err := t.b.putOp(op.RequestPut, t.answer)
-		if t.answer == None {
+		resp, err := t.b.putOp(op.RequestPut, t.mode)
+		if t.mode == None {
 			return nil, err
 		}
 		return &pb.ResponseOp{Response: &pb.ResponseOp_ResponsePut{ResponsePut: resp}}, err
 	case *pb.RequestOp_RequestDeleteRange:
-		resp, err := t.b.deleteOp(op.RequestDeleteRange, t.answer)
-		if t.answer == None {
+		resp, err := t.b.deleteOp(op.RequestDeleteRange, t.mode)
+		if t.mode == None {
 			return nil, err
 		}
 		return &pb.ResponseOp{Response: &pb.ResponseOp_ResponseDeleteRange{ResponseDeleteRange: resp}}, err
 	case *pb.RequestOp_RequestTxn:
 		resp, err := t.perform(op.RequestTxn)
-		if t.answer == None {
+		if t.mode == None {
 			return nil, err
 		}
 		return &pb.ResponseOp{Response: &pb.ResponseOp_ResponseTxn{ResponseTxn: resp}}, err

@@ -11,9 +11,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-// shaped reports whether a transaction passes those checks of the API on which the store
+// validTxn reports whether a transaction passes those checks of the API on which the store
 // relies. The store does not care about keys that are written twice.
-func shaped(r *pb.TxnRequest) bool {
+func validTxn(r *pb.TxnRequest) bool {
 	for _, c := range r.Compare {
 		if len(c.Key) == 0 {
 			return false
@@ -21,7 +21,7 @@ func shaped(r *pb.TxnRequest) bool {
 	}
 	for _, ops := range [][]*pb.RequestOp{r.Success, r.Failure} {
 		for _, op := range ops {
-			if !shapedOp(op) {
+			if !validOp(op) {
 				return false
 			}
 		}
@@ -29,7 +29,7 @@ func shaped(r *pb.TxnRequest) bool {
 	return true
 }
 
-func shapedOp(op *pb.RequestOp) bool {
+func validOp(op *pb.RequestOp) bool {
 	switch q := op.Request.(type) {
 	case *pb.RequestOp_RequestRange:
 		r := q.RequestRange
@@ -41,13 +41,13 @@ func shapedOp(op *pb.RequestOp) bool {
 	case *pb.RequestOp_RequestDeleteRange:
 		return len(q.RequestDeleteRange.GetKey()) > 0
 	case *pb.RequestOp_RequestTxn:
-		return q.RequestTxn != nil && shaped(q.RequestTxn)
+		return q.RequestTxn != nil && validTxn(q.RequestTxn)
 	}
 	return false
 }
 
-// known reports whether the model supports the compares of r.
-func known(r *pb.TxnRequest) bool {
+// modelSupports reports whether the model supports the compares of r.
+func modelSupports(r *pb.TxnRequest) bool {
 	for _, c := range r.Compare {
 		if _, ok := pb.Compare_CompareTarget_name[int32(c.Target)]; !ok {
 			return false
@@ -58,7 +58,7 @@ func known(r *pb.TxnRequest) bool {
 	}
 	for _, ops := range [][]*pb.RequestOp{r.Success, r.Failure} {
 		for _, op := range ops {
-			if t := op.GetRequestTxn(); t != nil && !known(t) {
+			if t := op.GetRequestTxn(); t != nil && !modelSupports(t) {
 				return false
 			}
 		}
@@ -81,7 +81,7 @@ func FuzzBatch_txn(tf *testing.F) {
 
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r := &pb.TxnRequest{}
-		if proto.Unmarshal(b, r) != nil || !shaped(r) || !known(r) {
+		if proto.Unmarshal(b, r) != nil || !validTxn(r) || !modelSupports(r) {
 			return
 		}
 

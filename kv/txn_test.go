@@ -57,8 +57,8 @@ func TestBatch_txnErrorLeavesNoTrace(t *testing.T) {
 				if _, err := b.Txn(&pb.TxnRequest{Success: c.ops}, Full); !errors.Is(err, c.want) || !IsRequestError(err) {
 					t.Errorf("%v, want %v", err, c.want)
 				}
-				if b.ch.Len() != 0 || b.ch.Bytes() != 0 {
-					t.Errorf("%d changes of %d bytes", b.ch.Len(), b.ch.Bytes())
+				if b.changes.Len() != 0 || b.changes.Bytes() != 0 {
+					t.Errorf("%d changes of %d bytes", b.changes.Len(), b.changes.Bytes())
 				}
 			})
 

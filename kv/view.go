@@ -47,14 +47,14 @@ func (v *View) Range(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 func (v *View) RangeWithin(r *pb.RangeRequest, budget *Budget) (*pb.RangeResponse, error) {
 	v.st.opts.Counts.Ranges.Add(1)
 	budget.reset()
-	return v.within(budget).readRange(r)
+	return v.withBudget(budget).readRange(r)
 }
 
 // ReadTxn serves a transaction whose chosen branches only read. Errors as for RangeWithin, and
 // ErrTooManyCompares.
 func (v *View) ReadTxn(r *pb.TxnRequest, budget *Budget) (*pb.TxnResponse, error) {
 	budget.reset()
-	t := txn{comparer: comparer{state: v.within(budget), left: MaxCompared}, answer: Full}
+	t := txn{comparer: comparer{state: v.withBudget(budget), remaining: MaxCompared}, mode: Full}
 	if err := t.plan(r); err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ type watch struct {
 	// The neighbours in the list of watches with the same range; guarded by the hub's mu.
 	after, ahead *watch
 	owner        any
-	made         int64
+	createdAt    int64
 
 	next int64 // written with both mu held
 	// Guarded by the stream's mu; written with the hub's mu held.
@@ -43,8 +43,8 @@ type watch struct {
 	pending []*Event
 
 	// Used by the consumer.
-	credit replayCredit
-	large  int64 // a revision whose previous values make it a largeRevision
+	cost  replayCost
+	large int64 // a revision whose previous values make it a largeRevision
 
 	touched                   bool // used by Route
 	compacted                 bool // see WatchReport
@@ -57,12 +57,12 @@ func newWatch(s *Stream, id int64, w Watch) *watch {
 	sp := spanOf(w.Key, w.End)
 	return &watch{
 		s: s, id: id, key: string(sp.lo), end: string(sp.hi), single: sp.single,
-		owner: w.Owner, made: w.Made, noPut: w.NoPut, noDelete: w.NoDelete,
+		owner: w.Owner, createdAt: w.Made, noPut: w.NoPut, noDelete: w.NoDelete,
 		prevKV: w.PrevKV, notify: w.Notify, fragment: w.Fragment, inParts: w.InParts,
 	}
 }
 
-func (w *watch) holds(key []byte) bool {
+func (w *watch) contains(key []byte) bool {
 	if w.single {
 		return string(key) == w.key
 	}

@@ -15,7 +15,7 @@ import (
 // member.
 type liveHub struct {
 	*hubFixture
-	over chan struct{} // closed after the last write
+	writesDone chan struct{} // closed after the last write
 
 	reading sync.RWMutex // consumers hold it shared while they may read the file
 
@@ -46,7 +46,7 @@ func (h *liveHub) write(rnd *rand.Rand) (*View, *Changes) {
 }
 
 func (h *liveHub) writeAll() {
-	defer close(h.over)
+	defer close(h.writesDone)
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range h.writes {
 		v, c := h.write(rnd)
@@ -87,7 +87,7 @@ func (h *liveHub) route() {
 		select {
 		case <-h.hub.Wake():
 			h.hub.Route()
-		case <-h.over:
+		case <-h.writesDone:
 			return
 		}
 	}
@@ -127,25 +127,25 @@ type liveClient struct {
 	mu      sync.Mutex
 	created []*liveWatch // watches whose creation was not reported yet
 
-	watches map[int64]*liveWatch // watches that were reported
-	told    int64                // newest revision in an event or a creation
-	events  int
-	asked   int // number of responses to progress requests
+	watches           map[int64]*liveWatch // watches that were reported
+	lastRev           int64                // newest revision in an event or a creation
+	events            int
+	progressResponses int // number of responses to progress requests
 }
 
-// askAll creates and cancels watches and requests progress at random, until the last write.
-func (c *liveClient) askAll(rnd *rand.Rand) {
+// sendRequests creates and cancels watches and requests progress at random, until the last write.
+func (c *liveClient) sendRequests(rnd *rand.Rand) {
 	defer close(c.done)
 	for {
 		select {
-		case <-c.over:
+		case <-c.writesDone:
 			return
 		default:
 		}
 		for c.Full() {
 			select {
 			case <-c.drained:
-			case <-c.over:
+			case <-c.writesDone:
 				return
 			case <-time.After(time.Minute):
 				c.t.Error("no room")
@@ -203,7 +203,7 @@ func (c *liveClient) consume() {
 			return
 		}
 		if ok {
-			c.take(u)
+			c.checkUpdate(u)
 			continue
 		}
 
@@ -217,8 +217,8 @@ func (c *liveClient) consume() {
 	}
 }
 
-// take checks an update against the written history, and records it.
-func (c *liveClient) take(u Update) {
+// checkUpdate checks an update against the written history, and records it.
+func (c *liveClient) checkUpdate(u Update) {
 	w := c.watches[u.ID]
 	// The watch must be known, except in a creation or an update for all watches.
 	if (w == nil) != (u.Kind == Created || u.ID == AllWatches) {
@@ -235,7 +235,7 @@ func (c *liveClient) take(u Update) {
 			w.next = u.Rev + 1
 		}
 		c.watches[u.ID] = w
-		c.told = max(c.told, u.Rev)
+		c.lastRev = max(c.lastRev, u.Rev)
 	case Canceled:
 		delete(c.watches, u.ID)
 	case Events:
@@ -246,12 +246,12 @@ func (c *liveClient) take(u Update) {
 			w.next = e.Rev() + 1
 			c.events++
 		}
-		c.told = max(c.told, w.next-1)
+		c.lastRev = max(c.lastRev, w.next-1)
 	case Progress:
 		if u.ID == AllWatches {
-			c.asked++
-			if u.Rev < c.told {
-				c.t.Errorf("progress of %d behind %d", u.Rev, c.told)
+			c.progressResponses++
+			if u.Rev < c.lastRev {
+				c.t.Errorf("progress of %d behind %d", u.Rev, c.lastRev)
 			}
 		}
 
@@ -279,13 +279,13 @@ func TestHub_manyGoroutines(t *testing.T) {
 		"narrow": {60, 3, 300, 500, replayLimits{revisions: 3, bytes: 60}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := &liveHub{hubFixture: newHubFixture(t, limits), over: make(chan struct{}), keyAt: make([]string, 2), writes: testkit.Cases(2000, 10000)}
+			h := &liveHub{hubFixture: newHubFixture(t, limits), writesDone: make(chan struct{}), keyAt: make([]string, 2), writes: testkit.Cases(2000, 10000)}
 			var all sync.WaitGroup
 			var clients []*liveClient
 			for i := range uint64(3) {
 				c := &liveClient{liveHub: h, Stream: h.hub.NewStream(), done: make(chan struct{}), watches: map[int64]*liveWatch{}}
 				clients = append(clients, c)
-				all.Go(func() { c.askAll(rand.New(rand.NewPCG(i, 9))) })
+				all.Go(func() { c.sendRequests(rand.New(rand.NewPCG(i, 9))) })
 				all.Go(c.consume)
 			}
 
@@ -294,12 +294,12 @@ func TestHub_manyGoroutines(t *testing.T) {
 			all.Wait()
 
 			for i, c := range clients {
-				if c.Close(); c.events == 0 || c.asked == 0 {
-					t.Errorf("client %d saw %d events, and %d times progress", i, c.events, c.asked)
+				if c.Close(); c.events == 0 || c.progressResponses == 0 {
+					t.Errorf("client %d saw %d events, and %d times progress", i, c.events, c.progressResponses)
 				}
 			}
-			if h.hub.bytes.Load() != 0 || h.hub.watching.Load() != 0 {
-				t.Errorf("%d bytes, %d watches are left", h.hub.bytes.Load(), h.hub.watching.Load())
+			if h.hub.bytes.Load() != 0 || h.hub.watchCount.Load() != 0 {
+				t.Errorf("%d bytes, %d watches are left", h.hub.bytes.Load(), h.hub.watchCount.Load())
 			}
 		})
 	}

@@ -26,9 +26,9 @@ type watcher struct {
 // It knows the events that each watch must get.
 type watchRunner struct {
 	*runner
-	hub     *Hub
-	streams []*Stream
-	of      map[*Stream]map[int64]*watcher
+	hub      *Hub
+	streams  []*Stream
+	watchers map[*Stream]map[int64]*watcher
 }
 
 func (r *watchRunner) publish(fn func(b *Batch)) {
@@ -40,8 +40,8 @@ func (r *watchRunner) publish(fn func(b *Batch)) {
 	r.hub.Publish(v, c)
 }
 
-// simple returns a transaction that names no key twice.
-func (r *watchRunner) simple() *pb.TxnRequest {
+// simpleTxn returns a transaction that names no key twice.
+func (r *watchRunner) simpleTxn() *pb.TxnRequest {
 	q := &pb.TxnRequest{}
 	for _, k := range r.rnd.Perm(r.keys)[:r.rnd.IntN(min(r.keys, 4)+1)] {
 		key := fmt.Appendf(nil, "k%03d", k)
@@ -69,7 +69,7 @@ func (r *watchRunner) write() {
 				_, err = b.DeleteRange(q, None)
 				_, wantErr = r.m.DeleteRange(q)
 			default:
-				q := r.simple()
+				q := r.simpleTxn()
 				_, err = b.Txn(q, None)
 				_, wantErr = r.m.Txn(q)
 			}
@@ -125,7 +125,7 @@ func (r *watchRunner) create() {
 	if w.from == 0 {
 		w.from = now + 1
 	}
-	r.of[s][id] = w
+	r.watchers[s][id] = w
 }
 
 // consume checks the next update of a stream against the model, and reports whether there was one.
@@ -140,7 +140,7 @@ func (r *watchRunner) consume(s *Stream) bool {
 
 	switch u.Kind {
 	case Canceled:
-		w := r.of[s][u.ID]
+		w := r.watchers[s][u.ID]
 		if w != nil && u.Compacted == 0 {
 			r.t.Fatalf("watch %d was canceled", u.ID)
 		}
@@ -148,17 +148,17 @@ func (r *watchRunner) consume(s *Stream) bool {
 			if r.next(w) >= u.Compacted {
 				r.t.Fatalf("watch %d from %d, at %d, canceled for compaction %d", u.ID, w.from, r.next(w), u.Compacted)
 			}
-			delete(r.of[s], u.ID)
+			delete(r.watchers[s], u.ID)
 		}
 	case Events:
 		if len(u.Events) > 0 && r.rnd.IntN(8) == 0 {
 			s.Return(&u)
-		} else if w := r.of[s][u.ID]; w != nil {
+		} else if w := r.watchers[s][u.ID]; w != nil {
 			u.Events = eventsOf(r.t, u)
 			r.events(w, u)
 		}
 	case Progress:
-		for _, w := range r.of[s] {
+		for _, w := range r.watchers[s] {
 			if u.ID == AllWatches || u.ID == w.id {
 				if expected := r.expected(w); w.seen < len(expected) && expected[w.seen].Kv.ModRevision <= u.Rev {
 					r.t.Fatalf("progress %d, but watch %d has not received %v", u.Rev, w.id, expected[w.seen])
@@ -231,10 +231,10 @@ func (r *watchRunner) play(steps int) {
 		case n < 68:
 			s := r.streams[r.rnd.IntN(len(r.streams))]
 			// Cancel one arbitrary watch.
-			for id := range r.of[s] {
+			for id := range r.watchers[s] {
 				if !s.Full() {
 					s.Cancel(id)
-					delete(r.of[s], id)
+					delete(r.watchers[s], id)
 				}
 				break
 			}
@@ -251,7 +251,7 @@ func (r *watchRunner) play(steps int) {
 	for _, s := range r.streams {
 		for r.consume(s) {
 		}
-		for _, w := range r.of[s] {
+		for _, w := range r.watchers[s] {
 			if expected := r.expected(w); w.seen != len(expected) {
 				r.t.Fatalf("watch %+v got %d events of %d", w.spec, w.seen, len(expected))
 			}
@@ -259,8 +259,8 @@ func (r *watchRunner) play(steps int) {
 		s.Close()
 	}
 
-	if h := r.hub; h.bytes.Load() != 0 || h.watching.Load() != 0 || len(h.singles) != 0 || h.ranges.root != nil || len(h.streams) != 0 {
-		r.t.Fatalf("the hub keeps %d bytes, %d watches", h.bytes.Load(), h.watching.Load())
+	if h := r.hub; h.bytes.Load() != 0 || h.watchCount.Load() != 0 || len(h.keyWatches) != 0 || h.ranges.root != nil || len(h.streams) != 0 {
+		r.t.Fatalf("the hub keeps %d bytes, %d watches", h.bytes.Load(), h.watchCount.Load())
 	}
 }
 
@@ -277,14 +277,14 @@ func TestHub_randomAgainstModel(t *testing.T) {
 				for seed := range seeds {
 					t.Run(fmt.Sprintf("%s,inline=%d,keys=%d,seed=%d", name, opts.MaxInline, keys, seed), func(t *testing.T) {
 						r := &watchRunner{runner: &runner{fixture: newFixtureOf(t, opts, seed%2 == 0), m: newModel(), keys: keys,
-							rnd: rand.New(rand.NewPCG(seed, uint64(keys)))}, of: map[*Stream]map[int64]*watcher{}}
+							rnd: rand.New(rand.NewPCG(seed, uint64(keys)))}, watchers: map[*Stream]map[int64]*watcher{}}
 						r.disk = r.mark()
 						r.hub = NewHub(r.s.View())
-						r.hub.bound(limits)
+						r.hub.setLimits(limits)
 						for range 5 {
 							s := r.hub.NewStream()
 							r.streams = append(r.streams, s)
-							r.of[s] = map[int64]*watcher{}
+							r.watchers[s] = map[int64]*watcher{}
 						}
 
 						r.play(1500)

@@ -29,15 +29,15 @@ func (s WatchState) String() string {
 	return "new"
 }
 
-// enter changes the state of a watch; nothing else does. Called with both mu held.
-func (w *watch) enter(next WatchState) {
+// setState changes the state of a watch; nothing else does. Called with both mu held.
+func (w *watch) setState(next WatchState) {
 	last := w.state
 	w.state = next
 	if next == WatchBehind {
 		w.s.behind = append(w.s.behind, w)
 	}
-	if last != 0 && next != WatchEnded && w.s.changed != nil {
-		w.s.changed(w.report())
+	if last != 0 && next != WatchEnded && w.s.onChange != nil {
+		w.s.onChange(w.report())
 	}
 }
 
@@ -85,17 +85,17 @@ func (s *Stream) reportOf(id int64) (r WatchReport, exists bool) {
 // OnChange sets a function that the stream calls when a watch falls behind, and when it is
 // live again. Set it before the first watch is created. Routing waits for changed, which must
 // return soon and must not call the stream.
-func (s *Stream) OnChange(changed func(WatchReport)) { s.changed = changed }
+func (s *Stream) OnChange(changed func(WatchReport)) { s.onChange = changed }
 
 // report describes the watch. Called with the stream's mu held.
 func (w *watch) report() WatchReport {
 	newest := w.s.h.newest.Load().rev
-	r := WatchReport{ID: w.id, State: w.state, Owner: w.owner, Made: w.made, Compacted: w.compacted, Bytes: sizeOf(w.pending)}
+	r := WatchReport{ID: w.id, State: w.state, Owner: w.owner, Made: w.createdAt, Compacted: w.compacted, Bytes: sizeOf(w.pending)}
 	r.Key, r.End = w.bounds()
 	switch {
-	case w.s.handed.of == w:
-		r.Revision = w.s.handed.first - 1
-		r.Bytes += w.s.handedBytes
+	case w.s.inFlight.of == w:
+		r.Revision = w.s.inFlight.first - 1
+		r.Bytes += w.s.inFlightBytes
 	case len(w.pending) > 0:
 		r.Revision = w.pending[0].rev.main - 1
 	case w.state == WatchLive:

@@ -52,7 +52,7 @@ func TestWatchState_transitions(t *testing.T) {
 	f.putAndRoute("a", "4")
 	wantReport("more than may wait", "behind at 2, lag 4, waiting true")
 
-	if got := f.rest(s); len(got) != 3 {
+	if got := f.drain(s); len(got) != 3 {
 		t.Fatalf("%d events from history", len(got))
 	}
 	wantReport("level again", "live at 6, lag 0, waiting false")
@@ -73,14 +73,14 @@ func TestWatchState_transitions(t *testing.T) {
 // too slowly.
 func TestWatchReport_compacted(t *testing.T) {
 	f := newHubFixture(t, hubLimits{streamBytes: 1 << 20, streamEvents: 1, inbox: inboxBytes, hub: hubBytes, replay: defaultReplay})
-	slow, _ := f.watching(Watch{Key: []byte("a")})
+	slow, _ := f.startWatch(Watch{Key: []byte("a")})
 	for range 5 {
 		f.putAndRoute("a", "v")
 	}
 	v := f.compact(6)
 	f.hub.Publish(v, f.queue[len(f.queue)-1])
 
-	late, _ := f.watching(Watch{Key: []byte("a"), Start: 3})
+	late, _ := f.startWatch(Watch{Key: []byte("a"), Start: 3})
 	for s, compacted := range map[*Stream]bool{slow: false, late: true} {
 		u, ok, err := s.Next()
 		if !ok || err != nil || u.Kind != Canceled || u.Compacted != 6 || u.Ended.Compacted != compacted {

@@ -12,7 +12,7 @@ import (
 // seq is the record's number. Errors: ErrNotCapable if a member may not understand the request,
 // fsm.ErrAnchorBack, those of a proposal.
 func (m *Member) AnchorAudit(ctx context.Context, seq uint64, hash [32]byte) error {
-	return m.proposeOwn(ctx, fsm.KindAuditAnchor, &conclavepb.AuditAnchor{
+	return m.proposeInternal(ctx, fsm.KindAuditAnchor, &conclavepb.AuditAnchor{
 		Member: m.cfg.ID, Seq: seq, Hash: hash[:], Time: time.Now().UnixMilli(),
 	})
 }
@@ -27,7 +27,7 @@ func (m *Member) AuditHead() (seq uint64, hash [32]byte) {
 // Anchors returns the anchors of a member's audit log. The read is linearizable. Errors: those
 // of a read.
 func (m *Member) Anchors(ctx context.Context, r *conclavepb.AnchorsRequest) (*conclavepb.AnchorsResponse, error) {
-	if err := m.linearizeInTime(ctx); err != nil {
+	if err := m.linearizeWithTimeout(ctx); err != nil {
 		return nil, err
 	}
 	resp := &conclavepb.AnchorsResponse{}

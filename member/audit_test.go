@@ -59,11 +59,11 @@ func TestMember_anchorsAudit(t *testing.T) {
 }
 
 // Anchors are refused while a member may not understand them.
-func TestMember_anchorsWhenAllUnderstand(t *testing.T) {
+func TestMember_anchorsNeedFeatureLevel(t *testing.T) {
 	all := newFixtures(t, 2)
 	all[0].cfg.Level = 1
 	for _, f := range all {
-		f.begin(t)
+		f.start(t)
 	}
 	testkit.Until(t, "both have reported their level", func() bool { return all[1].View().Members.Capable() == 1 })
 	if err := all[1].AnchorAudit(testContext(t), 1, [32]byte{}); !errors.Is(err, ErrNotCapable) {

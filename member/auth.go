@@ -22,7 +22,7 @@ func (m *Member) AuthView() *auth.View { return m.machine.View().Auth }
 func (m *Member) Authorize(ctx context.Context, method string, req any) error {
 	// A member without a leader still gives a snapshot to root, who may need it to save the
 	// data. Other callers may have lost their permissions meanwhile.
-	nonRootSnapshot := method == pb.Maintenance_Snapshot_FullMethodName && !m.byRoot(ctx)
+	nonRootSnapshot := method == pb.Maintenance_Snapshot_FullMethodName && !m.callerIsRoot(ctx)
 	if method == pb.Watch_Watch_FullMethodName || nonRootSnapshot {
 		if err := m.requireLeaderContact(ctx); err != nil {
 			return err
@@ -33,7 +33,7 @@ func (m *Member) Authorize(ctx context.Context, method string, req any) error {
 	if err == nil {
 		return nil
 	}
-	if m.linearizeInTime(ctx) != nil {
+	if m.linearizeWithTimeout(ctx) != nil {
 		return err
 	}
 	return authorize(ctx, m.View(), method, req)
@@ -43,14 +43,14 @@ func (m *Member) Authorize(ctx context.Context, method string, req any) error {
 // requests that other members execute without knowing the caller. Errors: those of auth.Authorize and of a
 // read.
 func (m *Member) Confirm(ctx context.Context, method string, req any) error {
-	if err := m.linearizeInTime(ctx); err != nil {
+	if err := m.linearizeWithTimeout(ctx); err != nil {
 		return err
 	}
 	return authorize(ctx, m.View(), method, req)
 }
 
-// byRoot reports whether the caller in ctx has the role root.
-func (m *Member) byRoot(ctx context.Context) bool {
+// callerIsRoot reports whether the caller in ctx has the role root.
+func (m *Member) callerIsRoot(ctx context.Context) bool {
 	id := auth.FromContext(ctx)
 	if id == nil {
 		return false

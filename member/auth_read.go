@@ -12,7 +12,7 @@ import (
 // readAuth returns a state that has everything acknowledged before the call. It returns an error
 // if the request is not allowed by that state.
 func (m *Member) readAuth(ctx context.Context, method string, req any) (*auth.View, *pb.ResponseHeader, error) {
-	if err := m.linearizeInTime(ctx); err != nil {
+	if err := m.linearizeWithTimeout(ctx); err != nil {
 		return nil, nil, err
 	}
 	v := m.View()

@@ -40,7 +40,7 @@ func (m *Member) Resize(ctx context.Context, r *conclavepb.ResizeRequest) (*conc
 }
 
 func (m *Member) proposeSize(ctx context.Context, size *conclavepb.ClusterSize) error {
-	return m.proposeOwn(ctx, fsm.KindClusterSize, size)
+	return m.proposeInternal(ctx, fsm.KindClusterSize, size)
 }
 
 // RequestJoin tells autopilot that a host asks to join. The caller has verified its identity.

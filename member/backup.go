@@ -25,9 +25,9 @@ import (
 // ErrSnapshotDiffers: the keys in a snapshot differ from those of the members.
 var ErrSnapshotDiffers = errors.New("the keys in the snapshot differ from those of the members")
 
-// backupPiece is how many bytes are written between two syncs. A larger sync would delay
+// backupChunkSize is how many bytes are written between two syncs. A larger sync would delay
 // those of the log.
-const backupPiece = 4 << 20
+const backupChunkSize = 4 << 20
 
 // SaveSnapshot writes a snapshot to a new file, at half the speed of the disk, and checks it as
 // InspectSnapshot does. The file may lack lost values, see fsm.Backup.MakeBackup. After an error it removes the file.
@@ -65,16 +65,16 @@ func (m *Member) saveSnapshot(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(m.copyGently(ctx, to, s), to.Close())
+	return errors.Join(m.copyThrottled(ctx, to, s), to.Close())
 }
 
-// copyGently writes a snapshot and its checksum piece by piece. After each piece it pauses for
+// copyThrottled writes a snapshot and its checksum piece by piece. After each piece it pauses for
 // as long as the piece took, so that others can use the disk.
-func (m *Member) copyGently(ctx context.Context, dst *os.File, src Snapshot) error {
+func (m *Member) copyThrottled(ctx context.Context, dst *os.File, src Snapshot) error {
 	sum := sha256.New()
 	pause := wait.HalfSpeed(ctx)
-	for remaining := src.Size(); remaining > 0; remaining -= backupPiece {
-		if _, err := io.CopyN(io.MultiWriter(dst, sum), src, min(remaining, backupPiece)); err != nil {
+	for remaining := src.Size(); remaining > 0; remaining -= backupChunkSize {
+		if _, err := io.CopyN(io.MultiWriter(dst, sum), src, min(remaining, backupChunkSize)); err != nil {
 			return err
 		}
 		if err := dst.Sync(); err != nil {
@@ -133,11 +133,11 @@ func (m *Member) TrySnapshot(ctx context.Context, path, dir string) error {
 	if err != nil {
 		return err
 	}
-	return agrees(restored, hashes)
+	return checkMajorityHash(restored, hashes)
 }
 
-// agrees returns nil if a majority of the voters has the same hash.
-func agrees(restored kv.Hash, hashes []corruption.Hashed) error {
+// checkMajorityHash returns nil if a majority of the voters has the same hash.
+func checkMajorityHash(restored kv.Hash, hashes []corruption.Hashed) error {
 	voters, matching, differing := 0, 0, 0
 	for _, h := range hashes {
 		switch {
@@ -162,4 +162,4 @@ func agrees(restored kv.Hash, hashes []corruption.Hashed) error {
 }
 
 // BackedUp records that a snapshot from a given time is stored elsewhere.
-func (m *Member) BackedUp(at time.Time) { m.saved.Store(&at) }
+func (m *Member) BackedUp(at time.Time) { m.lastSnapshotAt.Store(&at) }

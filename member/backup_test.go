@@ -48,7 +48,7 @@ func TestSaveSnapshot_restored(t *testing.T) {
 // keys by then.
 func TestTrySnapshot_empty(t *testing.T) {
 	m := newFixtures(t, 1)[0]
-	m.begin(t)
+	m.start(t)
 	ctx := testContext(t)
 	path := filepath.Join(t.TempDir(), "snapshot")
 	if found, err := m.SaveSnapshot(ctx, path); err != nil || found.StoreRevision != 1 || found.Revision != 0 {
@@ -63,7 +63,7 @@ func TestTrySnapshot_empty(t *testing.T) {
 }
 
 // A majority of the voters decides, whether they answer or not.
-func TestAgrees_majority(t *testing.T) {
+func TestCheckMajorityHash(t *testing.T) {
 	snapshotHash := kv.Hash{Sum: 1, Revision: 9, CompactRev: 5}
 	voter := func(sum uint32, compacted int64) corruption.Hashed {
 		return corruption.Hashed{Voter: true, Hash: kv.Hash{Sum: sum, Revision: 9, CompactRev: compacted}}
@@ -82,7 +82,7 @@ func TestAgrees_majority(t *testing.T) {
 		"compacted":         {[]corruption.Hashed{voter(2, 6), voter(2, 6), voter(1, 5)}, false, false},
 		"learners are none": {[]corruption.Hashed{voter(1, 5), learner, learner}, true, false},
 	} {
-		err := agrees(snapshotHash, tt.all)
+		err := checkMajorityHash(snapshotHash, tt.all)
 		if (err == nil) != tt.good || errors.Is(err, ErrSnapshotDiffers) != tt.differs {
 			t.Errorf("%s: %v", name, err)
 		}

@@ -5,7 +5,7 @@ import "github.com/conclave-kv/conclave/raftstore/mesh"
 // These are calls between members. The numbers are part of the peer protocol. Other packages define more of
 // them, and a test in test/floorplan lists them all.
 const (
-	// kindForward carries a batch of requests to the leader of a term. See answerForward for its response.
+	// kindForward carries a batch of requests to the leader of a term. See handleForward for its response.
 	kindForward mesh.Kind = 4
 	// kindChange asks the leader to change the membership.
 	kindChange mesh.Kind = 6

@@ -55,7 +55,7 @@ type fixture struct {
 	dir      string
 	conf     *conclavepb.Configuration
 	election time.Duration
-	joins    bool // was added to a running cluster
+	joining  bool // was added to a running cluster
 
 	mu    sync.Mutex
 	conns map[net.Conn]bool // dialled by this member
@@ -73,7 +73,7 @@ func newFixturesWith(t testing.TB, n int, election time.Duration) []*fixture {
 	conf := &conclavepb.Configuration{}
 	var listeners []net.Listener
 	for i := range n {
-		ln, url := reserve(t)
+		ln, url := listenPeer(t)
 		listeners = append(listeners, ln)
 		conf.Servers = append(conf.Servers, &conclavepb.Server{Id: uint64(i + 1), PeerUrls: []string{url}})
 	}
@@ -85,8 +85,8 @@ func newFixturesWith(t testing.TB, n int, election time.Duration) []*fixture {
 	return all
 }
 
-// reserve returns a peer listener and its URL, for a member that has no ID yet.
-func reserve(t testing.TB) (net.Listener, string) {
+// listenPeer returns a peer listener and its URL, for a member that has no ID yet.
+func listenPeer(t testing.TB) (net.Listener, string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -142,8 +142,8 @@ func (f *fixture) dial(ctx context.Context, network, addr string) (net.Conn, err
 	return conn, err
 }
 
-// hangUp breaks every connection that this member dialled.
-func (f *fixture) hangUp() {
+// closeConns breaks every connection that this member dialled.
+func (f *fixture) closeConns() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for conn := range f.conns {
@@ -152,11 +152,11 @@ func (f *fixture) hangUp() {
 	}
 }
 
-// begin opens the member's log and starts it.
-func (f *fixture) begin(t testing.TB) {
+// start opens the member's log and starts it.
+func (f *fixture) start(t testing.TB) {
 	t.Helper()
 	node, err := raftstore.Open(raftstore.Config{
-		Dir: filepath.Join(f.dir, "wal"), Self: f.ID(), Mesh: f.peer, Machine: f.machine, Bootstrap: f.conf, Join: f.joins,
+		Dir: filepath.Join(f.dir, "wal"), Self: f.ID(), Mesh: f.peer, Machine: f.machine, Bootstrap: f.conf, Join: f.joining,
 		OpenTerm:        func(term uint64) []byte { return OpenTerm(f.ID(), term) },
 		ElectionTimeout: f.election, RequestTimeout: f.cfg.RequestTimeout, PreVote: true, CommitAwaited: f.AwaitsCommits,
 		Log: zerolog.Nop(), Registry: f.reg,
@@ -199,7 +199,7 @@ func startAll(t testing.TB, all []*fixture, change func(*Config)) []*fixture {
 	t.Helper()
 	for _, f := range all {
 		change(&f.cfg)
-		f.begin(t)
+		f.start(t)
 	}
 	for _, f := range all {
 		if _, err := f.Put(testContext(t), &pb.PutRequest{Key: []byte("started")}); err != nil {
@@ -219,8 +219,8 @@ func testContext(t testing.TB) context.Context {
 	return ctx
 }
 
-// leaderAndOther returns the leader and a member that follows it.
-func leaderAndOther(t testing.TB, all []*fixture) (leader, other *fixture) {
+// leaderAndFollower returns the leader and a member that follows it.
+func leaderAndFollower(t testing.TB, all []*fixture) (leader, other *fixture) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 		id := all[0].Leader()

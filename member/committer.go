@@ -14,10 +14,10 @@ const (
 	// commitInterval is how long after the first change a commit begins, so that one
 	// transaction writes all changes in between.
 	commitInterval = 100 * time.Millisecond
-	// commitStuck is how long one commit may hang before the process exits, so that its supervisor notices
+	// commitHangTimeout is how long one commit may hang before the process exits, so that its supervisor notices
 	// the hanging disk. A healthy disk can take half as long while the kernel writes gigabytes of other
 	// files. The log has its own, shorter limit.
-	commitStuck = time.Minute
+	commitHangTimeout = time.Minute
 	// maxBacklog is the first of three limits for applied changes that are not in the state file yet. Above
 	// 128 MiB, the heaviest writers wait. At 192 MiB all writers do (proposalHost.DiskRoom). At 256 MiB the
 	// Machine makes applying wait for the disk. All three shrink with the memory limit.
@@ -30,13 +30,13 @@ const (
 type committer struct {
 	m *Member
 
-	work  chan struct{} // something is to be written
-	full  chan struct{} // so many changes wait that a commit is due
-	stuck time.Duration // commitStuck, less in tests
-	write func() error  // the Machine's Commit
+	work        chan struct{} // something is to be written
+	full        chan struct{} // so many changes wait that a commit is due
+	hangTimeout time.Duration // commitHangTimeout, less in tests
+	write       func() error  // the Machine's Commit
 
-	pace prunePace
-	took atomic.Int64 // by the last commit, in nanoseconds
+	pace      prunePace
+	lastNanos atomic.Int64 // by the last commit, in nanoseconds
 
 	mu        sync.Mutex
 	committed chan struct{} // closed after the next commit
@@ -45,7 +45,7 @@ type committer struct {
 func newCommitter(m *Member) *committer {
 	return &committer{
 		m: m, work: make(chan struct{}, 1), full: make(chan struct{}, 1),
-		stuck: commitStuck, write: m.machine.Commit, committed: make(chan struct{}),
+		hangTimeout: commitHangTimeout, write: m.machine.Commit, committed: make(chan struct{}),
 	}
 }
 
@@ -88,14 +88,14 @@ func (c *committer) run() {
 		start := time.Now()
 		removed := uint64(0)
 		more := false
-		if !c.m.prunesApart() {
+		if !c.m.prunesSeparately() {
 			removed, more = c.m.prune(c.pace.next(c.m.machine.Backlog()))
 		}
 		if err := c.commit(); err != nil {
 			c.m.cfg.Fatal(err)
 			return
 		}
-		c.announce()
+		c.notifyCommitted()
 		c.pace.committed(removed, c.m.machine.LastChanged())
 
 		pause = commitInterval
@@ -118,13 +118,13 @@ func (c *committer) commit() error {
 
 	writing, done := context.WithCancel(context.Background())
 	defer done()
-	slow := time.AfterFunc(c.stuck/2, func() { c.exitIfHung(writing) })
+	slow := time.AfterFunc(c.hangTimeout/2, func() { c.exitIfHung(writing) })
 	defer slow.Stop()
 
 	start := time.Now()
 	err := c.write()
 	took := time.Since(start)
-	c.took.Store(int64(took))
+	c.lastNanos.Store(int64(took))
 	c.m.metrics.countCommit(took, c.m.machine.LastCommit())
 	if err == nil {
 		c.m.compactions.committed(took)
@@ -138,10 +138,10 @@ func (c *committer) exitIfHung(writing context.Context) {
 	othersCanCommit := func() bool { return c.m.started.Load() && c.m.node.OthersCanCommit(writing) }
 
 	// Exit only if the others could commit at two consecutive checks.
-	for couldBefore := othersCanCommit(); wait.For(writing, c.stuck/2); {
+	for couldBefore := othersCanCommit(); wait.For(writing, c.hangTimeout/2); {
 		canNow := othersCanCommit()
 		if couldBefore && canNow {
-			c.m.cfg.Fatal(fmt.Errorf("a write to the state file %s has been blocked for %v: the disk is not responding; repair it, then restart this member", c.m.machine.Path(), c.stuck))
+			c.m.cfg.Fatal(fmt.Errorf("a write to the state file %s has been blocked for %v: the disk is not responding; repair it, then restart this member", c.m.machine.Path(), c.hangTimeout))
 			return
 		}
 		couldBefore = canNow
@@ -151,10 +151,10 @@ func (c *committer) exitIfHung(writing context.Context) {
 // lowSpace reports whether the disk is nearly full.
 func (c *committer) lowSpace() bool { return c.m.started.Load() && c.m.node.LowSpace() }
 
-// last returns how long the last commit took.
-func (c *committer) last() time.Duration { return time.Duration(c.took.Load()) }
+// lastDuration returns how long the last commit took.
+func (c *committer) lastDuration() time.Duration { return time.Duration(c.lastNanos.Load()) }
 
-func (c *committer) announce() {
+func (c *committer) notifyCommitted() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	close(c.committed)

@@ -94,7 +94,7 @@ func hangCommits(t *testing.T, members int) <-chan error {
 	release := make(chan struct{})
 
 	all[0].cfg.Fatal = func(err error) { fatal <- err }
-	all[0].committer.stuck = 20 * time.Millisecond
+	all[0].committer.hangTimeout = 20 * time.Millisecond
 	all[0].committer.write = func() error {
 		wait.Signal(entered)
 		<-release
@@ -102,7 +102,7 @@ func hangCommits(t *testing.T, members int) <-chan error {
 	}
 	for _, f := range all {
 		f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would commit the backlog
-		f.begin(t)
+		f.start(t)
 	}
 	t.Cleanup(func() { close(release) })
 
@@ -138,7 +138,7 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 		f.backlogLimit = 1 << 20
 		f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would commit the backlog
 		f.committer.write = func() error { <-diskReady; return f.machine.Commit() }
-		f.begin(t)
+		f.start(t)
 	}
 	t.Cleanup(release)
 
@@ -150,7 +150,7 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	leader, follower := leaderAndOther(t, all)
+	leader, follower := leaderAndFollower(t, all)
 	for leader.machine.Backlog() < leader.backlogLimit/2*3 {
 		if err := put(leader); err != nil {
 			t.Fatal(err)
@@ -160,7 +160,7 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 	delayed := make(chan error, 1)
 	go func() { delayed <- put(leader) }()
 
-	payload, err := proto.Marshal(&conclavepb.Forward{Term: leader.node.Term(), Batch: 1 << 40, Payload: entry(t, leader.node.Term(), 1<<40, "f")})
+	payload, err := proto.Marshal(&conclavepb.Forward{Term: leader.node.Term(), Batch: 1 << 40, Payload: putEntry(t, leader.node.Term(), 1<<40, "f")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +180,7 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 
 // Applied entries are in the state file soon, also after an idle time. The committer of an idle
 // member sleeps.
-func TestCommitter_restsAndWakes(t *testing.T) {
+func TestCommitter_idlesAndWakes(t *testing.T) {
 	t.Parallel()
 	f := startCluster(t, 1)[0]
 	synced := func() uint64 {

@@ -21,24 +21,24 @@ type Compaction struct {
 }
 
 const (
-	// maxCompactEvery is the longest time between two compactions with Compaction.Period. With a
+	// maxCompactInterval is the longest time between two compactions with Compaction.Period. With a
 	// shorter period the leader compacts once in each period.
-	maxCompactEvery = time.Hour
-	// samplesPerEvery is how often in that time members record the revision, and how often the
+	maxCompactInterval = time.Hour
+	// samplesPerInterval is how often in that time members record the revision, and how often the
 	// leader tries again after a failure.
-	samplesPerEvery = 10
-	// revisionsEvery is the time between two compactions with Compaction.Revisions.
-	revisionsEvery = 5 * time.Minute
+	samplesPerInterval = 10
+	// revisionCompactInterval is the time between two compactions with Compaction.Revisions.
+	revisionCompactInterval = 5 * time.Minute
 )
 
 // compactor decides when the leader compacts, by etcd's rules. All members record their revision
 // from time to time, so that a new leader knows how old the revisions are. The times are
 // monotonic times of this process, so after a start one period has to pass first.
 type compactor struct {
-	keep    Compaction
-	samples []sample  // in order; the first is the newest one that is older than Period
-	last    time.Time // when this member last compacted; zero: never
-	failed  bool      // whether that compaction failed
+	retention Compaction
+	samples   []sample  // in order; the first is the newest one that is older than Period
+	last      time.Time // when this member last compacted; zero: never
+	failed    bool      // whether that compaction failed
 }
 
 type sample struct {
@@ -46,13 +46,13 @@ type sample struct {
 	rev int64
 }
 
-// every returns the pause between two samples, 0 if the leader does not compact.
-func (c *compactor) every() time.Duration {
+// sampleInterval returns the pause between two samples, 0 if the leader does not compact.
+func (c *compactor) sampleInterval() time.Duration {
 	switch {
-	case c.keep.Revisions > 0:
-		return revisionsEvery
-	case c.keep.Period > 0:
-		return max(min(c.keep.Period, maxCompactEvery)/samplesPerEvery, 1)
+	case c.retention.Revisions > 0:
+		return revisionCompactInterval
+	case c.retention.Period > 0:
+		return max(min(c.retention.Period, maxCompactInterval)/samplesPerInterval, 1)
 	}
 	return 0
 }
@@ -61,7 +61,7 @@ func (c *compactor) every() time.Duration {
 func (c *compactor) addSample(now time.Time, rev int64) {
 	c.samples = append(c.samples, sample{now, rev})
 	old := 0
-	for old+1 < len(c.samples) && now.Sub(c.samples[old+1].at) >= c.keep.Period {
+	for old+1 < len(c.samples) && now.Sub(c.samples[old+1].at) >= c.retention.Period {
 		old++
 	}
 	c.samples = append(c.samples[:0], c.samples[old:]...)
@@ -73,11 +73,11 @@ func (c *compactor) due(now time.Time, compacted int64) int64 {
 	oldest := c.samples[0]
 	rev := oldest.rev
 	switch {
-	case c.keep.Revisions > 0:
-		rev -= c.keep.Revisions
-	case now.Sub(oldest.at) < c.keep.Period:
+	case c.retention.Revisions > 0:
+		rev -= c.retention.Revisions
+	case now.Sub(oldest.at) < c.retention.Period:
 		return 0
-	case !c.last.IsZero() && !c.failed && now.Sub(c.last) < min(c.keep.Period, maxCompactEvery):
+	case !c.last.IsZero() && !c.failed && now.Sub(c.last) < min(c.retention.Period, maxCompactInterval):
 		return 0
 	}
 	if rev <= 0 || rev <= compacted {
@@ -88,8 +88,8 @@ func (c *compactor) due(now time.Time, compacted int64) int64 {
 
 // compactHistory records revisions, and compacts as the leader, until the member stops.
 func (m *Member) compactHistory() {
-	c := &compactor{keep: m.cfg.Compaction}
-	every := c.every()
+	c := &compactor{retention: m.cfg.Compaction}
+	every := c.sampleInterval()
 	if every == 0 {
 		return
 	}
@@ -112,7 +112,7 @@ func (m *Member) compactHistory() {
 func (m *Member) compactAt(rev int64) bool {
 	start := time.Now()
 	m.cfg.Log.Info().Int64("revision", rev).Msg("starting auto compaction")
-	err := m.proposeOwn(m.ctx, fsm.KindCompact, &pb.CompactionRequest{Revision: rev})
+	err := m.proposeInternal(m.ctx, fsm.KindCompact, &pb.CompactionRequest{Revision: rev})
 	if err != nil && !errors.Is(err, kv.ErrCompacted) {
 		if m.ctx.Err() == nil {
 			m.cfg.Log.Warn().Err(err).Int64("revision", rev).Msg("failed auto compaction; retrying")

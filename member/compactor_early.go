@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	// earlyEvery is how often a member checks whether to compact early.
-	earlyEvery = time.Second
-	// measurePause is the pause after a measurement that led to nothing, as a multiple of its duration.
-	measurePause = 10
+	// earlyCheckInterval is how often a member checks whether to compact early.
+	earlyCheckInterval = time.Second
+	// measurePauseFactor is the pause after a measurement that led to nothing, as a multiple of its duration.
+	measurePauseFactor = 10
 )
 
 // earlyCompactor compacts before the retention period has passed if history nearly fills the quota. Package
@@ -60,7 +60,7 @@ func (e *earlyCompactor) run() {
 
 	e.alarmFree = time.Now()
 	e.step()
-	for range wait.Every(e.m.ctx, earlyEvery) {
+	for range wait.Every(e.m.ctx, earlyCheckInterval) {
 		e.step()
 	}
 }
@@ -76,7 +76,7 @@ func (e *earlyCompactor) step() {
 
 	reclaimable, err := e.m.View().KV.Reclaimable(candidates, wait.HalfSpeed(e.m.ctx))
 	if err != nil {
-		e.failed(err)
+		e.handleError(err)
 		return
 	}
 
@@ -86,7 +86,7 @@ func (e *earlyCompactor) step() {
 	}
 	revision := state.Choose(candidates, reclaimable)
 	if revision == 0 {
-		e.nextMeasure = time.Now().Add(measurePause * time.Since(start))
+		e.nextMeasure = time.Now().Add(measurePauseFactor * time.Since(start))
 		return
 	}
 	e.compact(revision, state.Used)
@@ -106,14 +106,14 @@ func (e *earlyCompactor) observe() retention.State {
 	e.compacted = view.KV.CompactRev()
 
 	return retention.State{
-		Leader:    m.Leader() == m.cfg.ID,
-		Following: m.Following() != nil,
-		Pruning:   pruning,
-		Used:      m.usedBytes(),
-		Quota:     m.quota(),
-		Alarmed:   now.Sub(e.alarmFree),
-		Compacted: e.compacted,
-		Limit:     e.ages.Limit(now, view),
+		Leader:        m.Leader() == m.cfg.ID,
+		Following:     m.Following() != nil,
+		Pruning:       pruning,
+		Used:          m.usedBytes(),
+		Quota:         m.quota(),
+		AlarmDuration: now.Sub(e.alarmFree),
+		Compacted:     e.compacted,
+		Limit:         e.ages.Limit(now, view),
 	}
 }
 
@@ -124,19 +124,19 @@ func (e *earlyCompactor) causedByQuota(alarm fsm.Alarm) bool {
 		return false
 	}
 
-	ctx, cancel := context.WithTimeout(e.m.ctx, earlyEvery)
+	ctx, cancel := context.WithTimeout(e.m.ctx, earlyCheckInterval)
 	defer cancel()
 	progress, err := e.m.node.Progress(ctx, alarm.Member)
 	return err == nil && !progress.LowSpace
 }
 
 func (e *earlyCompactor) compact(revision, used int64) {
-	err := e.m.proposeOwn(e.m.ctx, fsm.KindCompact, &pb.CompactionRequest{Revision: revision})
+	err := e.m.proposeInternal(e.m.ctx, fsm.KindCompact, &pb.CompactionRequest{Revision: revision})
 	if errors.Is(err, kv.ErrCompacted) {
 		return
 	}
 	if err != nil {
-		e.failed(err)
+		e.handleError(err)
 	}
 
 	e.proposed = revision
@@ -146,7 +146,7 @@ func (e *earlyCompactor) compact(revision, used int64) {
 	}
 }
 
-func (e *earlyCompactor) failed(err error) {
+func (e *earlyCompactor) handleError(err error) {
 	e.nextMeasure = time.Now().Add(e.m.cfg.RequestTimeout)
 	if e.m.ctx.Err() == nil {
 		e.m.cfg.Log.Warn().Err(err).Msg("failed early compaction; retrying")

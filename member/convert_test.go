@@ -37,7 +37,7 @@ func TestConvert_waitsForDiskSpace(t *testing.T) {
 	full := all[2]
 	full.diskFree, full.cfg.Log = func(string) (int64, error) { return free.Load(), nil }, zerolog.New(&log)
 	for _, f := range all {
-		f.begin(t)
+		f.start(t)
 	}
 
 	awaitChecksums(t, all[:2]...)
@@ -47,7 +47,7 @@ func TestConvert_waitsForDiskSpace(t *testing.T) {
 	}
 
 	free.Store(1 << 30)
-	awaitChecksums(t, full, grow(t, all[0], true))
+	awaitChecksums(t, full, addMember(t, all[0], true))
 }
 
 // No member converts while a voter differs. They do once it is removed.
@@ -55,7 +55,7 @@ func TestConvert_mismatchNeedsAnOperator(t *testing.T) {
 	parallelUnlessShort(t)
 	// An attempt that began before the removal waits for the removed member until the request timeout.
 	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.Level, f.cfg.RequestTimeout = fsm.ChecksumLevel, 7*time.Second })
-	onlyAlarm(t, all, bad)
+	awaitCorruptAlarm(t, all, bad)
 	if anyChecksummed(all) {
 		t.Fatal("a member converted")
 	}
@@ -75,7 +75,7 @@ func TestConvert_mismatchWithoutMajority(t *testing.T) {
 		editFile(t, f, func(tx *bbolt.Tx) error {
 			return tx.Bucket([]byte("lease")).Put([]byte("\x00\x00\x00\x00\x00\x00\x00\x01"), []byte{0x08, 1, 0x10, byte(100 + i)}) // ID, TTL
 		})
-		f.begin(t)
+		f.start(t)
 	}
 
 	testkit.Until(t, "the alarm", func() bool { _, raised := all[0].View().Alarms.Get(pb.AlarmType_CORRUPT, 0); return raised })
@@ -121,7 +121,7 @@ func TestCorruption_evidenceBeatsMajority(t *testing.T) {
 		reopen(t, f)
 		f.cfg.Level = fsm.ChecksumLevel - 1
 		f.cfg.CorruptCheckTime = 20 * time.Millisecond
-		f.begin(t)
+		f.start(t)
 	}
 
 	testkit.Until(t, "the alarms", func() bool { return good.Damaged() || (all[1].Damaged() && all[2].Damaged()) })

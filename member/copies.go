@@ -21,10 +21,10 @@ var ErrNoRejection = errors.New("no copy of the member is rejected")
 const (
 	// maxSightings bounds the sightings that are remembered, and those that wait for a survey.
 	maxSightings = 64
-	// sightingLife is how long a sighting counts as a conflict.
-	sightingLife = time.Minute
-	// surveyTime bounds a survey, and is the least time between two for the same sighting.
-	surveyTime = 2 * time.Second
+	// sightingTTL is how long a sighting counts as a conflict.
+	sightingTTL = time.Minute
+	// surveyTimeout bounds a survey, and is the least time between two for the same sighting.
+	surveyTimeout = 2 * time.Second
 )
 
 // sighting is a second process under a member's ID.
@@ -53,7 +53,7 @@ func (m *Member) SawCopy(id uint64, starts string) {
 	defer recent.mu.Unlock()
 
 	last, known := recent.seen[s]
-	if time.Since(last) < surveyTime || s.rejected(m.View().Members) {
+	if time.Since(last) < surveyTimeout || s.rejected(m.View().Members) {
 		return
 	}
 
@@ -77,7 +77,7 @@ func (m *Member) CopyConflicts() (ids []uint64) {
 	defer m.sightings.mu.Unlock()
 	members := m.View().Members
 	for s, at := range m.sightings.seen {
-		if _, listed := members.Get(s.id); listed && time.Since(at) < sightingLife && !s.rejected(members) {
+		if _, listed := members.Get(s.id); listed && time.Since(at) < sightingTTL && !s.rejected(members) {
 			ids = append(ids, s.id)
 		}
 	}
@@ -85,9 +85,9 @@ func (m *Member) CopyConflicts() (ids []uint64) {
 	return slices.Compact(ids)
 }
 
-// noteRejections logs new rejections. It forgets their sightings, which must not turn into conflicts
+// logRejections logs new rejections. It forgets their sightings, which must not turn into conflicts
 // when a rejection is lifted.
-func (m *Member) noteRejections(old, current *fsm.Members) {
+func (m *Member) logRejections(old, current *fsm.Members) {
 	for _, r := range current.Copies() {
 		if !slices.Contains(old.Copies(), r) {
 			m.cfg.Log.Warn().Str("member-id", strconv.FormatUint(r.Member, 16)).Str("copy", r.Copy).Str("original", r.Original).
@@ -124,7 +124,7 @@ func (m *Member) rejectCopy(s sighting) error {
 	if original == "" {
 		return nil
 	}
-	return m.proposeOwn(m.ctx, fsm.KindCopy, &conclavepb.CopyRejection{Member: s.id, Copy: newcomer, Original: original})
+	return m.proposeInternal(m.ctx, fsm.KindCopy, &conclavepb.CopyRejection{Member: s.id, Copy: newcomer, Original: original})
 }
 
 // originalOf returns the start that a majority of the voters works with. It returns "" if there is
@@ -153,7 +153,7 @@ func originalOf(members []fsm.Member, starts []string, newcomer string) string {
 
 // surveyStarts returns for each member the start of member id that it works with, or "" if that is unknown.
 func (m *Member) surveyStarts(members []fsm.Member, id uint64) []string {
-	ctx, cancel := context.WithTimeout(m.ctx, surveyTime)
+	ctx, cancel := context.WithTimeout(m.ctx, surveyTimeout)
 	defer cancel()
 
 	starts := make([]string, len(members))
@@ -212,7 +212,7 @@ func (m *Member) AcceptCopy(ctx context.Context, r *conclavepb.AcceptCopyRequest
 		return nil, ErrNoRejection
 	}
 
-	if err := m.proposeOwn(ctx, fsm.KindCopy, &conclavepb.CopyRejection{Member: resp.Member, Lift: true}); err != nil {
+	if err := m.proposeInternal(ctx, fsm.KindCopy, &conclavepb.CopyRejection{Member: resp.Member, Lift: true}); err != nil {
 		return nil, err
 	}
 	m.cfg.Log.Info().Str("member-id", strconv.FormatUint(resp.Member, 16)).Msg("lifted the rejection of a member's copies")

@@ -88,7 +88,7 @@ func TestCopy_sightingsAreBoundedAndExpire(t *testing.T) {
 	}
 
 	for s, seenAt := range f.sightings.seen {
-		f.sightings.seen[s] = seenAt.Add(-sightingLife)
+		f.sightings.seen[s] = seenAt.Add(-sightingTTL)
 	}
 	if ids := f.CopyConflicts(); len(ids) > 0 {
 		t.Errorf("conflicts: %v", ids)

@@ -46,7 +46,7 @@ func newChecker(m *Member) *corruption.Checker {
 // corruptionHost is the Member as its corruption.Checker sees it.
 type corruptionHost struct{ *Member }
 
-func (h corruptionHost) Linearize(ctx context.Context) error { return h.linearizeInTime(ctx) }
+func (h corruptionHost) Linearize(ctx context.Context) error { return h.linearizeWithTimeout(ctx) }
 
 func (h corruptionHost) HashHistory(revision int64, pause func() error) (kv.Hash, error) {
 	return h.machine.HashKVThrottled(revision, pause)

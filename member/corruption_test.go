@@ -73,7 +73,7 @@ func damagedCluster(t *testing.T, change func(*fixture)) (all []*fixture, bad *f
 		reopen(t, f)
 		f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would find the difference first
 		change(f)
-		f.begin(t)
+		f.start(t)
 	}
 	return all, bad
 }
@@ -129,8 +129,8 @@ func prefill(t *testing.T, f *fixture, checksummed bool) {
 	}
 }
 
-// onlyAlarm waits until each member knows one alarm, CORRUPT of one member.
-func onlyAlarm(t *testing.T, all []*fixture, bad *fixture) {
+// awaitCorruptAlarm waits until each member knows one alarm, CORRUPT of one member.
+func awaitCorruptAlarm(t *testing.T, all []*fixture, bad *fixture) {
 	t.Helper()
 	for _, f := range all {
 		testkit.Until(t, "the alarm is known", func() bool { return len(f.View().Alarms.All()) > 0 })
@@ -154,7 +154,7 @@ func TestCorruption_foundAfterCompaction(t *testing.T) {
 	if _, err := good.Compact(testContext(t), &pb.CompactionRequest{Revision: 6}); err != nil {
 		t.Fatal(err)
 	}
-	onlyAlarm(t, all, bad)
+	awaitCorruptAlarm(t, all, bad)
 	if !bad.Damaged() || !bad.Corrupt() || good.Damaged() || good.Corrupt() {
 		t.Error("the wrong member is marked as damaged")
 	}
@@ -178,7 +178,7 @@ func TestCorruption_foundAfterCompaction(t *testing.T) {
 func TestCorruption_foundPeriodically(t *testing.T) {
 	parallelUnlessShort(t)
 	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.CorruptCheckTime = 100 * time.Millisecond })
-	onlyAlarm(t, all, bad)
+	awaitCorruptAlarm(t, all, bad)
 
 	for _, source := range all[1:] { // only the intact one gives its state to a member that needs a repair
 		_, err := raftstore.Fetch(testContext(t), all[0].mesh, source.ID(), 1, filepath.Join(t.TempDir(), "db"))
@@ -207,7 +207,7 @@ func TestCheckAtStart_refusesTheOneThatDiffers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, f := range all {
-		testkit.Until(t, "all have caught up", func() bool { return f.linearizeInTime(testContext(t)) == nil })
+		testkit.Until(t, "all have caught up", func() bool { return f.linearizeWithTimeout(testContext(t)) == nil })
 	}
 
 	err := bad.CheckAtStart(testContext(t))
@@ -224,7 +224,7 @@ func TestCheckAtStart_refusesTheOneThatDiffers(t *testing.T) {
 			}
 		}
 	}
-	onlyAlarm(t, all, bad) // they have reported their findings
+	awaitCorruptAlarm(t, all, bad) // they have reported their findings
 }
 
 // A member that has just received its state skips the initial comparison of all data, unless it is marked as
@@ -232,7 +232,7 @@ func TestCheckAtStart_refusesTheOneThatDiffers(t *testing.T) {
 func TestCheckAtStart_notAfterAnInstall(t *testing.T) {
 	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.InitialCorruptCheck = true })
 	for _, f := range all {
-		testkit.Until(t, "all have caught up", func() bool { return f.linearizeInTime(testContext(t)) == nil })
+		testkit.Until(t, "all have caught up", func() bool { return f.linearizeWithTimeout(testContext(t)) == nil })
 	}
 
 	sink{bad.Member}.Installed(bad.View())
@@ -247,7 +247,7 @@ func TestCheckAtStart_notAfterAnInstall(t *testing.T) {
 }
 
 // Members with equal data raise no alarm, in whatever way they compact and write.
-func TestCorruption_nothingWhereThereIsNone(t *testing.T) {
+func TestCorruption_noFalseAlarm(t *testing.T) {
 	parallelUnlessShort(t)
 	all := newFixtures(t, 3)
 	for _, f := range all {
@@ -255,7 +255,7 @@ func TestCorruption_nothingWhereThereIsNone(t *testing.T) {
 		f.cfg.CompactHashCheckTime = 10 * time.Millisecond
 		f.cfg.CorruptCheckTime = 10 * time.Millisecond
 		f.cfg.InitialCorruptCheck = true
-		f.begin(t)
+		f.start(t)
 	}
 
 	for i := range 400 {
@@ -286,7 +286,7 @@ func TestCorruption_nothingWhereThereIsNone(t *testing.T) {
 
 // Hashing for another member leaves processor time for other work, and ends when the caller
 // gives up.
-func TestChecker_rests(t *testing.T) {
+func TestChecker_pauses(t *testing.T) {
 	f := startCluster(t, 1)[0]
 	for i := range 3 {
 		if _, err := f.Put(testContext(t), &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", i), Value: make([]byte, 900<<10)}); err != nil {

@@ -56,13 +56,13 @@ func (h defragHost) AskTurn(ctx context.Context, leader uint64, request []byte) 
 }
 
 func (h defragHost) DiskBusy() bool {
-	slow := h.committer.last() > busyCommit || h.node.Stuck() > busyCommit
+	slow := h.committer.lastDuration() > busyCommit || h.node.Stuck() > busyCommit
 	return slow || h.machine.Backlog() > busyBacklog || h.node.LowSpace()
 }
 
 func (h defragHost) SnapshotsRead() bool { return h.snapshots.Load() > 0 }
 
-func (h defragHost) Defragmenting(active bool) { h.metrics.defragging.Set(truth(active)) }
+func (h defragHost) Defragmenting(active bool) { h.metrics.defragging.Set(boolToFloat(active)) }
 
 func (h defragHost) Defragmented(took time.Duration) { h.metrics.defrags.Observe(took.Seconds()) }
 

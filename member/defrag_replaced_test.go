@@ -14,8 +14,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// takesSpace reports whether this process has a deleted file open that was below a directory.
-func takesSpace(t *testing.T, dir string) bool {
+// holdsDeletedFile reports whether this process has a deleted file open that was below a directory.
+func holdsDeletedFile(t *testing.T, dir string) bool {
 	t.Helper()
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
@@ -36,8 +36,8 @@ func TestDefragment_oldFileIsKeptForAWhile(t *testing.T) {
 	t.Parallel()
 	f := newFixtures(t, 1)[0]
 	f.keepReplaced = 100 * time.Millisecond
-	f.begin(t)
-	waste(t, []*fixture{f})
+	f.start(t)
+	fragment(t, []*fixture{f})
 
 	s, err := f.Snapshot(testContext(t))
 	if err != nil {
@@ -49,11 +49,11 @@ func TestDefragment_oldFileIsKeptForAWhile(t *testing.T) {
 	}
 
 	dir := filepath.Dir(f.machine.Path())
-	if !takesSpace(t, dir) { // it is kept for a second at least
+	if !holdsDeletedFile(t, dir) { // it is kept for a second at least
 		t.Error("the old file is gone while it is read")
 	}
 
-	testkit.Until(t, "the old file is gone", func() bool { return !takesSpace(t, dir) })
+	testkit.Until(t, "the old file is gone", func() bool { return !holdsDeletedFile(t, dir) })
 	if _, err := s.Read(make([]byte, 1)); !errors.Is(err, fsm.ErrBackupEnded) || !strings.Contains(err.Error(), "was defragmented 100ms ago") {
 		t.Errorf("the snapshot: %v", err)
 	}
@@ -64,7 +64,7 @@ func TestDefragment_oldFileIsKeptForAWhile(t *testing.T) {
 func TestDefragment_againBesideAReader(t *testing.T) {
 	parallelUnlessShort(t)
 	f := startCluster(t, 1)[0]
-	waste(t, []*fixture{f})
+	fragment(t, []*fixture{f})
 
 	var readers []Snapshot
 	for range 2 {

@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/member/defrag"
 )
 
-// waste writes values and compacts them, until most of each state file is free.
-func waste(t *testing.T, all []*fixture) {
+// fragment writes values and compacts them, until most of each state file is free.
+func fragment(t *testing.T, all []*fixture) {
 	t.Helper()
 	ctx := testContext(t)
 	value := bytes.Repeat([]byte("v"), 100<<10)
@@ -57,7 +57,7 @@ func waste(t *testing.T, all []*fixture) {
 func TestDefragment_thisMemberOnly(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
-	waste(t, all)
+	fragment(t, all)
 
 	stop := make(chan struct{})
 	var writer sync.WaitGroup
@@ -98,11 +98,11 @@ func TestDefragment_thisMemberOnly(t *testing.T) {
 
 	close(stop)
 	writer.Wait()
-	sameHistory(t, all)
+	awaitSameHistory(t, all)
 }
 
-// sameHistory waits until all members have the same history, and compares their hashes.
-func sameHistory(t *testing.T, all []*fixture) {
+// awaitSameHistory waits until all members have the same history, and compares their hashes.
+func awaitSameHistory(t *testing.T, all []*fixture) {
 	t.Helper()
 	if _, err := all[0].Put(testContext(t), &pb.PutRequest{Key: []byte("last")}); err != nil {
 		t.Fatal(err)
@@ -119,10 +119,10 @@ func sameHistory(t *testing.T, all []*fixture) {
 }
 
 // A defragmentation does not begin if the disk has no room for a copy.
-func TestDefragment_noRoom(t *testing.T) {
+func TestDefragment_noDiskSpace(t *testing.T) {
 	f := newFixtures(t, 1)[0]
 	f.diskFree = func(string) (int64, error) { return defrag.Margin - 1, nil }
-	f.begin(t)
+	f.start(t)
 	awaitChecksums(t, f) // the conversion uses the same file
 
 	err := f.Defragment(testContext(t))
@@ -141,8 +141,8 @@ func TestDefragment_noRoom(t *testing.T) {
 	}
 }
 
-// defragmenting counts the members that are copying their state file.
-func defragmenting(all []*fixture) (n int) {
+// countDefragmenting counts the members that are copying their state file.
+func countDefragmenting(all []*fixture) (n int) {
 	for _, f := range all {
 		if _, err := os.Stat(f.machine.Path() + ".defrag"); err == nil {
 			n++
@@ -161,7 +161,7 @@ func TestDefragment_inTheBackground(t *testing.T) {
 		f.diskFree = func(string) (int64, error) { return 1 << 40, nil }
 	}
 	for _, f := range all {
-		f.begin(t)
+		f.start(t)
 	}
 	awaitChecksums(t, all...) // all members convert at once
 
@@ -170,7 +170,7 @@ func TestDefragment_inTheBackground(t *testing.T) {
 	var monitor sync.WaitGroup
 	monitor.Go(func() {
 		for {
-			n := min(defragmenting(all), defragmenting(all)) // the turn may pass on during one count
+			n := min(countDefragmenting(all), countDefragmenting(all)) // the turn may pass on during one count
 			mu.Lock()
 			if n > 1 {
 				overlaps++
@@ -214,5 +214,5 @@ func TestDefragment_inTheBackground(t *testing.T) {
 	if overlaps > 0 {
 		t.Errorf("several members at once, seen %d times", overlaps)
 	}
-	sameHistory(t, all)
+	awaitSameHistory(t, all)
 }

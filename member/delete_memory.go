@@ -25,31 +25,31 @@ var (
 )
 
 const (
-	// Deletions may always take 1/smallDeletion of the memory, so that a full member can be emptied.
-	smallDeletion = 32
-	// A lease's expiry may take 1/largestLease of the memory. It cannot be refused, and the data may grow until then.
-	largestLease = 4
+	// Deletions may always take 1/smallDeletionDivisor of the memory, so that a full member can be emptied.
+	smallDeletionDivisor = 32
+	// A lease's expiry may take 1/leaseMemoryDivisor of the memory. It cannot be refused, and the data may grow until then.
+	leaseMemoryDivisor = 4
 )
 
-// deletions is the gate for requests that delete many keys. Once they are committed, each member must apply
+// deletionGate is the gate for requests that delete many keys. Once they are committed, each member must apply
 // them, also after a restart. So memory can only be considered before they are proposed.
-type deletions struct {
+type deletionGate struct {
 	inFlight atomic.Int64  // bytes of the deletions that may share a log entry
-	turn     chan struct{} // held by the request that is next
+	headLock chan struct{} // held by the request that is next
 	released chan struct{}
 	// unsettled is set while the last measurement of the memory may include a large deletion.
 	unsettled atomic.Bool
 }
 
-func newDeletions() *deletions {
-	return &deletions{turn: make(chan struct{}, 1), released: make(chan struct{}, 1)}
+func newDeletionGate() *deletionGate {
+	return &deletionGate{headLock: make(chan struct{}, 1), released: make(chan struct{}, 1)}
 }
 
 // acquire waits until n more bytes are within limit, or no others are in flight. It returns false if ctx ends first.
-func (d *deletions) acquire(ctx context.Context, n, limit int64) bool {
+func (d *deletionGate) acquire(ctx context.Context, n, limit int64) bool {
 	select {
-	case d.turn <- struct{}{}:
-		defer func() { <-d.turn }()
+	case d.headLock <- struct{}{}:
+		defer func() { <-d.headLock }()
 	case <-ctx.Done():
 		return false
 	}
@@ -65,20 +65,20 @@ func (d *deletions) acquire(ctx context.Context, n, limit int64) bool {
 	return true
 }
 
-func (d *deletions) release(n int64) {
+func (d *deletionGate) release(n int64) {
 	d.inFlight.Add(-n)
 	wait.Signal(d.released)
 }
 
 // admitDeletions waits until msg may be proposed. The caller must release the held bytes afterwards.
 func (m *Member) admitDeletions(ctx context.Context, msg proto.Message) (held int64, err error) {
-	var e effects
+	var e deleteEffects
 	e.add(msg)
 	if len(e.leased) == 0 && len(e.ranges) == 0 && e.revoked == 0 {
 		return 0, nil
 	}
 
-	smallLimit := m.cfg.Memory.Limit() / smallDeletion
+	smallLimit := m.cfg.Memory.Limit() / smallDeletionDivisor
 	if smallLimit == 0 { // the limit is unknown
 		return 0, nil
 	}
@@ -101,7 +101,7 @@ func (m *Member) admitDeletions(ctx context.Context, msg proto.Message) (held in
 	case need <= smallLimit:
 	case !m.settleDeletions(waitCtx):
 		err = m.memoryTimeout(ctx)
-	case !e.fitIn(m.View().KV, m.deletionRoom()):
+	case !e.fitIn(m.View().KV, m.deletionBudget()):
 		err = ErrDeleteTooLarge
 	default:
 		m.deletions.unsettled.Store(true)
@@ -137,12 +137,12 @@ func (m *Member) settleDeletions(ctx context.Context) bool {
 	return true
 }
 
-// deletionRoom returns how many bytes one deletion may take now.
-func (m *Member) deletionRoom() int64 {
+// deletionBudget returns how many bytes one deletion may take now.
+func (m *Member) deletionBudget() int64 {
 	memory := m.cfg.Memory
 	usage := memory.Usage()
 	longLived := usage.Own + usage.Held[budget.Connections] + usage.Held[budget.Streams]
-	return max(memory.HeapLimit()-longLived, memory.Limit()/smallDeletion)
+	return max(memory.HeapLimit()-longLived, memory.Limit()/smallDeletionDivisor)
 }
 
 // checkLeaseSizes refuses puts that would add keys to a lease whose expiry might not fit in memory.
@@ -156,7 +156,7 @@ func (m *Member) checkLeaseSizes(puts []*pb.PutRequest) error {
 	}
 
 	for id, addedBytes := range added {
-		available := min(m.deletionRoom(), m.cfg.Memory.Limit()/largestLease) - addedBytes
+		available := min(m.deletionBudget(), m.cfg.Memory.Limit()/leaseMemoryDivisor) - addedBytes
 		if keys.RevokeMemory(id, available) > available {
 			return ErrLeaseTooLarge
 		}
@@ -164,15 +164,15 @@ func (m *Member) checkLeaseSizes(puts []*pb.PutRequest) error {
 	return nil
 }
 
-// effects are the parts of a request that may delete many keys, now or later. Both branches of a transaction
+// deleteEffects are the parts of a request that may delete many keys, now or later. Both branches of a transaction
 // count, because only applying it decides between them.
-type effects struct {
+type deleteEffects struct {
 	ranges  []*pb.DeleteRangeRequest
 	leased  []*pb.PutRequest
 	revoked int64
 }
 
-func (e *effects) add(msg proto.Message) {
+func (e *deleteEffects) add(msg proto.Message) {
 	switch r := msg.(type) {
 	case *pb.PutRequest:
 		if r.GetLease() != 0 {
@@ -195,12 +195,12 @@ func (e *effects) add(msg proto.Message) {
 	}
 }
 
-func (e *effects) fitIn(keys *kv.View, available int64) bool {
+func (e *deleteEffects) fitIn(keys *kv.View, available int64) bool {
 	return e.deletionMemory(keys, available) <= available
 }
 
 // deletionMemory returns how many bytes the deletions take, or any number above limit. Each key counts once.
-func (e *effects) deletionMemory(keys *kv.View, limit int64) (sum int64) {
+func (e *deleteEffects) deletionMemory(keys *kv.View, limit int64) (sum int64) {
 	if e.revoked != 0 {
 		return keys.RevokeMemory(e.revoked, limit)
 	}
@@ -208,17 +208,17 @@ func (e *effects) deletionMemory(keys *kv.View, limit int64) (sum int64) {
 	slices.SortFunc(e.ranges, func(a, b *pb.DeleteRangeRequest) int { return bytes.Compare(a.Key, b.Key) })
 	var from []byte // the keys before it have already been counted
 	for _, r := range e.ranges {
-		from = laterKey(from, r.Key)
+		from = maxKey(from, r.Key)
 		sum += keys.DeleteRangeMemory(from, r.RangeEnd, limit-sum)
 		if endless := bytes.Equal(r.RangeEnd, []byte{0}); endless {
 			break
 		}
-		from = laterKey(from, r.RangeEnd)
+		from = maxKey(from, r.RangeEnd)
 	}
 	return sum
 }
 
-func laterKey(a, b []byte) []byte {
+func maxKey(a, b []byte) []byte {
 	if bytes.Compare(a, b) > 0 {
 		return a
 	}

@@ -14,7 +14,7 @@ func TestDeletions_refusedOnlyIfTheyCannotFit(t *testing.T) {
 	const limit = 32 << 20
 	f := newFixtures(t, 1)[0]
 	f.cfg.Memory = budget.New(limit)
-	f.begin(t)
+	f.start(t)
 
 	want := func(err, want error) {
 		t.Helper()

@@ -15,7 +15,7 @@ func (m *Member) Tokens() Tokens { return Tokens{m} }
 
 // View returns the registry. The read is linearizable. Errors: those of a read.
 func (t Tokens) View(ctx context.Context) (*registry.View, error) {
-	if err := t.m.linearizeInTime(ctx); err != nil {
+	if err := t.m.linearizeWithTimeout(ctx); err != nil {
 		return nil, err
 	}
 	return t.m.View().Discovery, nil

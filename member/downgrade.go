@@ -23,7 +23,7 @@ func (m *Member) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.Dow
 		if err != nil && !errors.Is(err, fsm.ErrNoDowngrade) {
 			return nil, err
 		}
-		return m.downgradeAnswer(), nil
+		return m.downgradeResponse(), nil
 	}
 
 	target, err := majorMinor(r.Version)
@@ -51,7 +51,7 @@ func (m *Member) Downgrade(ctx context.Context, r *pb.DowngradeRequest) (*pb.Dow
 			return nil, err
 		}
 	}
-	return m.downgradeAnswer(), nil
+	return m.downgradeResponse(), nil
 }
 
 func (m *Member) proposeDowngrade(ctx context.Context, r *pb.DowngradeRequest) error {
@@ -61,7 +61,7 @@ func (m *Member) proposeDowngrade(ctx context.Context, r *pb.DowngradeRequest) e
 	return err
 }
 
-func (m *Member) downgradeAnswer() *pb.DowngradeResponse {
+func (m *Member) downgradeResponse() *pb.DowngradeResponse {
 	view := m.View()
 	return &pb.DowngradeResponse{Header: m.Header(view.KV.Rev()), Version: view.ClusterVersion}
 }

@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-func TestDowngrade_asEtcdAnswers(t *testing.T) {
+func TestDowngrade_matchesEtcd(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
 	ctx := testContext(t)

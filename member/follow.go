@@ -49,7 +49,7 @@ func (m *Member) Shown(ctx context.Context) error {
 // FollowStatus describes the cluster that this one follows. The read is linearizable. Errors:
 // those of a read.
 func (m *Member) FollowStatus(ctx context.Context, r *conclavepb.FollowStatusRequest) (*conclavepb.FollowStatusResponse, error) {
-	if err := m.linearizeInTime(ctx); err != nil {
+	if err := m.linearizeWithTimeout(ctx); err != nil {
 		return nil, err
 	}
 	resp := m.followStatus()
@@ -75,7 +75,7 @@ func (m *Member) followStatus() *conclavepb.FollowStatusResponse {
 // ErrNotEmpty, ErrFollowsOther, ErrFollowStep, ErrFollowEnded, kv.ErrNoRecord, those of a
 // proposal.
 func (m *Member) FollowStep(ctx context.Context, r *conclavepb.FollowStep) (*conclavepb.FollowStatusResponse, error) {
-	if err := m.proposeOwn(ctx, fsm.KindFollow, r); err != nil {
+	if err := m.proposeInternal(ctx, fsm.KindFollow, r); err != nil {
 		return nil, err
 	}
 	return m.followStatus(), nil
@@ -84,7 +84,7 @@ func (m *Member) FollowStep(ctx context.Context, r *conclavepb.FollowStep) (*con
 // FollowKeys calls send with the existing keys, in parts, with the revisions of their newest
 // records. Errors: those of a read, and of send.
 func (m *Member) FollowKeys(ctx context.Context, send func(*conclavepb.FollowKeysResponse) error) error {
-	if err := m.linearizeInTime(ctx); err != nil {
+	if err := m.linearizeWithTimeout(ctx); err != nil {
 		return err
 	}
 
@@ -108,12 +108,12 @@ func (m *Member) FollowKeys(ctx context.Context, send func(*conclavepb.FollowKey
 	return send(part)
 }
 
-var behindDesc = prometheus.NewDesc("conclave_follow_behind_revisions",
+var followLagDesc = prometheus.NewDesc("conclave_follow_behind_revisions",
 	"Replication lag behind the source cluster in revisions, as last reported by conclave follow. Absent if this cluster is not a replica.", nil, nil)
 
-// collectBehind sends how far this member is behind the followed cluster, if there is one.
-func (m *Member) collectBehind(out chan<- prometheus.Metric) {
+// collectFollowLag sends how far this member is behind the followed cluster, if there is one.
+func (m *Member) collectFollowLag(out chan<- prometheus.Metric) {
 	if view := m.View(); !view.Following.Ended() {
-		out <- prometheus.MustNewConstMetric(behindDesc, prometheus.GaugeValue, float64(max(view.Following.Newest-view.KV.Rev(), 0)))
+		out <- prometheus.MustNewConstMetric(followLagDesc, prometheus.GaugeValue, float64(max(view.Following.Newest-view.KV.Rev(), 0)))
 	}
 }

@@ -21,7 +21,7 @@ func startEmpty(t *testing.T) []*fixture {
 	t.Helper()
 	all := newFixturesWith(t, 2, steadyElection)
 	for _, f := range all {
-		f.begin(t)
+		f.start(t)
 	}
 	for _, f := range all {
 		testkit.Until(t, "the level", func() bool { return f.View().Level >= fsm.LevelOf(fsm.KindFollow) })
@@ -65,7 +65,7 @@ func leasedRecord(t *testing.T, main, lease int64) *conclavepb.FollowRecord {
 }
 
 // An incomplete copy is neither read nor compared. Both work again when the copy is complete.
-func TestFollow_halfACopyIsNotShown(t *testing.T) {
+func TestFollow_partialCopyIsNotReadable(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startEmpty(t)
 	followSteps(t, all, &conclavepb.FollowBegin{Name: "old:2379"}, &conclavepb.FollowCopy{Number: 1},
@@ -109,7 +109,7 @@ func TestFollow_leasesKeepTheirTime(t *testing.T) {
 		&conclavepb.FollowFeed{Copy: 1, Granted: []*conclavepb.FollowLease{{Id: id, Ttl: ttl}}, Records: []*conclavepb.FollowRecord{leasedRecord(t, 5, id)}},
 		&conclavepb.FollowCopied{Copy: 1, Compact: -1})
 
-	leader, _ := leaderAndOther(t, all)
+	leader, _ := leaderAndFollower(t, all)
 	managesLeases := func() bool {
 		_, _, err := leader.lessor.Remaining(id)
 		return !errors.Is(err, lease.ErrNotLessor)

@@ -10,10 +10,10 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// retryFound is the pause before the next attempt of foundCluster.
-const retryFound = 50 * time.Millisecond
+// bootstrapRetryDelay is the pause before the next attempt of bootstrapAuth.
+const bootstrapRetryDelay = 50 * time.Millisecond
 
-// foundCluster creates the users and roles of Config.First in a new cluster, as the leader.
+// bootstrapAuth creates the users and roles of Config.First in a new cluster, as the leader.
 //
 // They are in one entry together with the cluster version. Every member waits for that version
 // before it serves requests. So the users and roles exist completely or not at all, even if a
@@ -22,7 +22,7 @@ const retryFound = 50 * time.Millisecond
 // The entry is valid only in its leader's term. A later leader checks the state after its own
 // term has begun. By then the entry either was applied or never will be. Within a term the
 // leader proposes the entry again only if raft has definitely not accepted it.
-func (m *Member) foundCluster() {
+func (m *Member) bootstrapAuth() {
 	triedTerm := uint64(0) // 0: no proposal can be in the log
 	m.repeatOnChange(func() (retryAfter time.Duration, done bool) {
 		lead, _ := m.node.Leadership()
@@ -32,23 +32,23 @@ func (m *Member) foundCluster() {
 		case lead.Leader != m.cfg.ID:
 			return 0, false
 		case m.proposer.OpenedTerm() < lead.Term, triedTerm == lead.Term:
-			return retryFound, false
+			return bootstrapRetryDelay, false
 		}
 
 		triedTerm = lead.Term
-		err := m.proposeFirstState(lead.Term)
+		err := m.proposeInitialState(lead.Term)
 		if errors.Is(err, raftstore.ErrNotLeader) {
 			triedTerm = 0
 		}
 		if err != nil && m.ctx.Err() == nil {
 			m.cfg.Log.Warn().Err(err).Msg("the initial users and roles from --first-state are not committed yet")
 		}
-		return retryFound, false
+		return bootstrapRetryDelay, false
 	})
 }
 
-// proposeFirstState proposes that entry for a term in which this member leads.
-func (m *Member) proposeFirstState(term uint64) error {
+// proposeInitialState proposes that entry for a term in which this member leads.
+func (m *Member) proposeInitialState(term uint64) error {
 	steps, err := m.plan(m.ctx, m.cfg.First, false)
 	if err != nil {
 		return err

@@ -13,8 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// entry is a log entry of one put.
-func entry(t *testing.T, term, batch uint64, key string) []byte {
+// putEntry is a log entry of one put.
+func putEntry(t *testing.T, term, batch uint64, key string) []byte {
 	t.Helper()
 	data, err := fsm.AppendRequest(fsm.AppendHeader(nil, term, batch), fsm.KindPut, fsm.Origin{}, &pb.PutRequest{Key: []byte(key)})
 	if err != nil {
@@ -58,8 +58,8 @@ func sendState(t *testing.T, path string, conf *conclavepb.Configuration, entrie
 	}
 }
 
-// closed reports whether a channel is closed.
-func closed(c <-chan struct{}) bool {
+// isClosed reports whether a channel is closed.
+func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true
@@ -78,7 +78,7 @@ func TestInstall_wakes(t *testing.T) {
 	f.committer.mu.Unlock()
 
 	part := filepath.Join(f.dir, "part")
-	sendState(t, part, f.conf, entry(t, 5, 99, "a"), entry(t, 5, 100, "b"))
+	sendState(t, part, f.conf, putEntry(t, 5, 99, "a"), putEntry(t, 5, 100, "b"))
 	p, err := f.machine.Prepare(part)
 	if err != nil {
 		t.Fatal(err)
@@ -92,13 +92,13 @@ func TestInstall_wakes(t *testing.T) {
 	if term := f.proposer.OpenedTerm(); term != 5 {
 		t.Errorf("the proposer knows term %d, the installed state is of term 5", term)
 	}
-	if !closed(changed) || !closed(committed) {
+	if !isClosed(changed) || !isClosed(committed) {
 		t.Error("a caller that waits for members, ledger or the state file was not woken")
 	}
 }
 
 // Reads continue while the file of their view is closed.
-func TestInstall_readsGoOn(t *testing.T) {
+func TestInstall_readsContinue(t *testing.T) {
 	parallelUnlessShort(t)
 	f := newFixtures(t, 1)[0]
 	large := make([]byte, 8<<10) // is read from the file
@@ -124,11 +124,11 @@ func TestInstall_readsGoOn(t *testing.T) {
 	readErr := make(chan error)
 	go func() {
 		for {
-			resp, err := read1(f, "k")
+			resp, err := readKey(f, "k")
 			if err == nil && (len(resp.Kvs) != 1 || len(resp.Kvs[0].Value) != len(large)) {
 				err = errors.New("another value was read")
 			}
-			if err != nil || closed(stop) {
+			if err != nil || isClosed(stop) {
 				readErr <- err
 				return
 			}
@@ -144,8 +144,8 @@ func TestInstall_readsGoOn(t *testing.T) {
 	}
 }
 
-// read1 reads one key from the member's current view.
-func read1(f *fixture, key string) (*pb.RangeResponse, error) {
+// readKey reads one key from the member's current view.
+func readKey(f *fixture, key string) (*pb.RangeResponse, error) {
 	return read(f.Member, func(v *fsm.View) (*pb.RangeResponse, error) {
 		return v.KV.Range(&pb.RangeRequest{Key: []byte(key)})
 	})

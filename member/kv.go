@@ -32,13 +32,13 @@ func (m *Member) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeRespon
 func (m *Member) readRange(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	if len(r.RangeEnd) == 0 && m.quickReads.begin() {
 		resp, err := read(m, func(v *fsm.View) (*pb.RangeResponse, error) { return rangeOf(ctx, v, r, nil) })
-		done := err != nil || keepValue(ctx, m, resp)
+		done := err != nil || chargeValue(ctx, m, resp)
 		m.quickReads.end()
 		if done {
 			return resp, err
 		}
 	}
-	return readWithin(ctx, m, func(v *fsm.View, budget *kv.Budget) (*pb.RangeResponse, error) { return rangeOf(ctx, v, r, budget) })
+	return readWithBudget(ctx, m, func(v *fsm.View, budget *kv.Budget) (*pb.RangeResponse, error) { return rangeOf(ctx, v, r, budget) })
 }
 
 // rangeOf answers r from v, if the caller may read it.
@@ -62,7 +62,7 @@ func (m *Member) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb
 // Txn runs a transaction. A transaction that only reads needs no entry in the log. It is
 // linearizable unless all its reads are serializable.
 func (m *Member) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
-	readOnly, serializable := readsOnly(r)
+	readOnly, serializable := isReadOnly(r)
 	if !readOnly {
 		return write[*pb.TxnResponse](ctx, m, fsm.KindTxn, r)
 	}
@@ -70,7 +70,7 @@ func (m *Member) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, er
 	if err := m.awaitReadable(ctx, serializable); err != nil {
 		return nil, err
 	}
-	resp, err := readWithin(ctx, m, func(v *fsm.View, budget *kv.Budget) (*pb.TxnResponse, error) {
+	resp, err := readWithBudget(ctx, m, func(v *fsm.View, budget *kv.Budget) (*pb.TxnResponse, error) {
 		if err := authorize(ctx, v, pb.KV_Txn_FullMethodName, r); err != nil {
 			return nil, err
 		}
@@ -102,9 +102,9 @@ func (m *Member) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.Comp
 	return resp, nil
 }
 
-// readsOnly reports whether a transaction can be answered without the log, and
+// isReadOnly reports whether a transaction can be answered without the log, and
 // whether all its reads are serializable.
-func readsOnly(r *pb.TxnRequest) (readOnly, serializable bool) {
+func isReadOnly(r *pb.TxnRequest) (readOnly, serializable bool) {
 	serializable = true
 	for _, ops := range [2][]*pb.RequestOp{r.Success, r.Failure} {
 		for _, op := range ops {

@@ -42,7 +42,7 @@ func (m *Member) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 			return nil, err
 		}
 
-		if resp.TTL, _, err = m.askTTL(ctx, resp.ID, ttlCovered); errors.Is(err, kv.ErrLeaseNotFound) {
+		if resp.TTL, _, err = m.queryTTL(ctx, resp.ID, ttlCovered); errors.Is(err, kv.ErrLeaseNotFound) {
 			return nil, ErrTimeoutLeaderFail // the next leader found it expired; the client can try again
 		} else if err != nil {
 			return nil, err
@@ -90,7 +90,7 @@ func (m *Member) BeginLeaseRenew(ctx context.Context, id int64) (wait func() (*p
 		select {
 		case <-r.done:
 		case <-ctx.Done():
-			return nil, m.leaderless(contextError(ctx))
+			return nil, m.noLeaderOr(contextError(ctx))
 		}
 		if r.err != nil && !errors.Is(r.err, kv.ErrLeaseNotFound) {
 			return nil, r.err
@@ -105,7 +105,7 @@ func (m *Member) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
 	if err := m.linearize(ctx); err != nil {
-		return nil, m.leaderless(err)
+		return nil, m.noLeaderOr(err)
 	}
 
 	state := m.View()
@@ -119,7 +119,7 @@ func (m *Member) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 		return resp, nil
 	}
 
-	remaining, granted, err := m.askTTL(ctx, r.ID, ttlNow)
+	remaining, granted, err := m.queryTTL(ctx, r.ID, ttlNow)
 	switch {
 	case errors.Is(err, kv.ErrLeaseNotFound), err == nil && remaining < 0:
 		return resp, nil
@@ -137,7 +137,7 @@ func (m *Member) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 		size += len(key)
 		return true
 	})
-	if err := withinMemory(ctx, m, func(budget *kv.Budget) error { return take(budget, view.LeaseKeyCount(r.ID), size) }); err != nil {
+	if err := withinMemory(ctx, m, func(budget *kv.Budget) error { return chargeItems(budget, view.LeaseKeyCount(r.ID), size) }); err != nil {
 		return nil, err
 	}
 	resp.Keys = view.LeaseKeys(r.ID)
@@ -151,7 +151,7 @@ func (m *Member) LeaseLeases(ctx context.Context) (*pb.LeaseLeasesResponse, erro
 		return nil, err
 	}
 
-	if err := withinMemory(ctx, m, func(budget *kv.Budget) error { return take(budget, m.View().KV.LeaseCount(), 0) }); err != nil {
+	if err := withinMemory(ctx, m, func(budget *kv.Budget) error { return chargeItems(budget, m.View().KV.LeaseCount(), 0) }); err != nil {
 		return nil, err
 	}
 	state := m.View()

@@ -11,36 +11,36 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// retryAsk is the pause before the leader is asked again, unless leadership changes first.
-const retryAsk = 10 * time.Millisecond
+// leaderRetryDelay is the pause before the leader is asked again, unless leadership changes first.
+const leaderRetryDelay = 10 * time.Millisecond
 
-// askAbout asks the leader about a lease until it responds. It returns kv.ErrLeaseNotFound only if this
+// queryLease asks the leader about a lease until it responds. It returns kv.ErrLeaseNotFound only if this
 // member's own state lacks the lease too. The leader applies an entry only when its own disk has it, so
 // another member may have acknowledged a grant that the leader has not applied yet.
-func (m *Member) askAbout(ctx context.Context, id int64, ask func(ctx context.Context, leader uint64) error) error {
+func (m *Member) queryLease(ctx context.Context, id int64, ask func(ctx context.Context, leader uint64) error) error {
 	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
 	for {
-		err := m.askLeader(ctx, ask)
+		err := m.retryOnLeader(ctx, ask)
 		if !errors.Is(err, kv.ErrLeaseNotFound) {
 			return err
 		}
 		if err := m.linearize(ctx); err != nil {
-			return m.leaderless(err)
+			return m.noLeaderOr(err)
 		}
 		if _, found := m.View().KV.Lease(id); !found {
 			return kv.ErrLeaseNotFound
 		}
-		if !wait.For(m.ctx, retryAsk) {
+		if !wait.For(m.ctx, leaderRetryDelay) {
 			return ErrStopped
 		}
 	}
 }
 
-// askLeader calls ask until that returns nil, kv.ErrLeaseNotFound or ErrTooManyRequests, so ask must be
-// idempotent. As in etcd, askLeader waits while a leader is elected, and returns ErrNoLeader if there is none
+// retryOnLeader calls ask until that returns nil, kv.ErrLeaseNotFound or ErrTooManyRequests, so ask must be
+// idempotent. As in etcd, retryOnLeader waits while a leader is elected, and returns ErrNoLeader if there is none
 // at the deadline.
-func (m *Member) askLeader(ctx context.Context, ask func(ctx context.Context, leader uint64) error) error {
+func (m *Member) retryOnLeader(ctx context.Context, ask func(ctx context.Context, leader uint64) error) error {
 	for {
 		lead, changed := m.node.Leadership()
 		if lead.Leader != 0 {
@@ -52,7 +52,7 @@ func (m *Member) askLeader(ctx context.Context, ask func(ctx context.Context, le
 
 		select {
 		case <-changed:
-		case <-time.After(retryAsk):
+		case <-time.After(leaderRetryDelay):
 		case <-ctx.Done():
 		case <-m.ctx.Done():
 		}
@@ -60,7 +60,7 @@ func (m *Member) askLeader(ctx context.Context, ask func(ctx context.Context, le
 		case m.ctx.Err() != nil:
 			return ErrStopped
 		case ctx.Err() != nil:
-			return m.leaderless(contextError(ctx))
+			return m.noLeaderOr(contextError(ctx))
 		}
 	}
 }
@@ -92,9 +92,9 @@ func (m *Member) callLeader(ctx context.Context, leader uint64, kind mesh.Kind, 
 	return m.mesh.Call(ctx, leader, kind, payload)
 }
 
-// leaderless returns ErrNoLeader if err is a timeout and no leader is known. Otherwise it returns
+// noLeaderOr returns ErrNoLeader if err is a timeout and no leader is known. Otherwise it returns
 // err.
-func (m *Member) leaderless(err error) error {
+func (m *Member) noLeaderOr(err error) error {
 	if (errors.Is(err, ErrTimeout) || errors.Is(err, ErrTimeoutLeaderFail)) && m.Leader() == 0 {
 		return ErrNoLeader
 	}
@@ -106,9 +106,9 @@ func (m *Member) withTimeout(ctx context.Context) (context.Context, context.Canc
 	return context.WithTimeout(ctx, m.cfg.RequestTimeout)
 }
 
-// renewSlowly renews a lease if that needs another member or an entry in the log.
-func (m *Member) renewSlowly(ctx context.Context, id int64) (ttl int64, err error) {
-	err = m.askAbout(ctx, id, func(ctx context.Context, leader uint64) (err error) {
+// renewSlowPath renews a lease if that needs another member or an entry in the log.
+func (m *Member) renewSlowPath(ctx context.Context, id int64) (ttl int64, err error) {
+	err = m.queryLease(ctx, id, func(ctx context.Context, leader uint64) (err error) {
 		if leader == m.cfg.ID {
 			ttl, err = m.lessor.AwaitRenewal(ctx, id, m.lessor.Clock())
 		} else {
@@ -119,10 +119,10 @@ func (m *Member) renewSlowly(ctx context.Context, id int64) (ttl int64, err erro
 	return ttl, err
 }
 
-// askTTL returns how many seconds a lease has left, and its TTL. left is -1 if the lease has expired.
+// queryTTL returns how many seconds a lease has left, and its TTL. left is -1 if the lease has expired.
 // mode is ttlNow or ttlCovered.
-func (m *Member) askTTL(ctx context.Context, id, mode int64) (left, ttl int64, err error) {
-	err = m.askAbout(ctx, id, func(ctx context.Context, leader uint64) (err error) {
+func (m *Member) queryTTL(ctx context.Context, id, mode int64) (left, ttl int64, err error) {
+	err = m.queryLease(ctx, id, func(ctx context.Context, leader uint64) (err error) {
 		if leader == m.cfg.ID {
 			left, ttl, err = m.localTTL(ctx, id, mode)
 		} else {

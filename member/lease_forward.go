@@ -12,48 +12,48 @@ import (
 )
 
 const (
-	// renewCalls bounds the concurrent calls that carry renewals to the leader. There are several, so that a
+	// maxRenewCalls bounds the concurrent calls that carry renewals to the leader. There are several, so that a
 	// call that waits for a lease's expiry delays few other renewals.
-	renewCalls = 8
-	// maxForwarded bounds the renewals of one call.
-	maxForwarded = 1024
-	// maxRenewing bounds the leases whose renewal waits for a call. They take some 10 MB.
-	maxRenewing = 64 << 10
+	maxRenewCalls = 8
+	// maxRenewalsPerCall bounds the renewals of one call.
+	maxRenewalsPerCall = 1024
+	// maxQueuedRenewals bounds the leases whose renewal waits for a call. They take some 10 MB.
+	maxQueuedRenewals = 64 << 10
 )
 
 // errMalformed: another member's request about leases is malformed.
 var errMalformed = errors.New("malformed request of a member")
 
-// renewals sends renewals to the leader, many in one call. Waiting renewals of the same lease are combined.
-type renewals struct {
+// renewalForwarder sends renewals to the leader, many in one call. Waiting renewals of the same lease are combined.
+type renewalForwarder struct {
 	m       *Member
 	timeout time.Duration // of a request
 
 	mu     sync.Mutex
 	queue  []*renewal // that no call has taken
-	queued map[renewing]*renewal
+	queued map[renewalKey]*renewal
 	calls  int
 }
 
-// renewing identifies a renewal by its lease and the leader that is asked.
-type renewing struct {
+// renewalKey identifies a renewal by its lease and the leader that is asked.
+type renewalKey struct {
 	leader uint64
 	id     int64
 }
 
 type renewal struct {
-	renewing
-	ttl   int64
-	err   error
-	done  chan struct{}
-	begun []*begun // they retry individually if this renewal fails
+	renewalKey
+	ttl     int64
+	err     error
+	done    chan struct{}
+	waiters []*renewalWaiter // they retry individually if this renewal fails
 }
 
 // renew renews a lease at the leader. Errors: kv.ErrLeaseNotFound, ErrTooManyRequests if the
 // leader was not asked, others if it gave no answer.
-func (f *renewals) renew(ctx context.Context, leader uint64, id int64) (int64, error) {
+func (f *renewalForwarder) renew(ctx context.Context, leader uint64, id int64) (int64, error) {
 	f.mu.Lock()
-	r, err := f.enqueue(renewing{leader, id})
+	r, err := f.enqueue(renewalKey{leader, id})
 	f.mu.Unlock()
 	if err != nil {
 		return 0, err
@@ -66,24 +66,24 @@ func (f *renewals) renew(ctx context.Context, leader uint64, id int64) (int64, e
 	}
 }
 
-// A begun is a client's renewal. It continues when the leader changes, until ctx ends or the
+// A renewalWaiter is a client's renewal. It continues when the leader changes, until ctx ends or the
 // request times out.
-type begun struct {
-	ctx   context.Context
-	until time.Time
-	id    int64
-	ttl   int64
-	err   error
-	done  chan struct{}
+type renewalWaiter struct {
+	ctx      context.Context
+	deadline time.Time
+	id       int64
+	ttl      int64
+	err      error
+	done     chan struct{}
 }
 
 // start begins a renewal without waiting for it. If another member leads, the renewal shares a
 // call with others.
-func (f *renewals) start(ctx context.Context, id int64) *begun {
-	b := &begun{ctx: ctx, until: time.Now().Add(f.timeout), id: id, done: make(chan struct{})}
+func (f *renewalForwarder) start(ctx context.Context, id int64) *renewalWaiter {
+	b := &renewalWaiter{ctx: ctx, deadline: time.Now().Add(f.timeout), id: id, done: make(chan struct{})}
 	if leader := f.m.Leader(); leader == 0 || leader == f.m.cfg.ID {
-		f.renewApart(b)
-	} else if err := f.enqueueFor(renewing{leader, id}, b); err != nil {
+		f.renewIndividually(b)
+	} else if err := f.enqueueFor(renewalKey{leader, id}, b); err != nil {
 		b.err = err
 		close(b.done)
 	}
@@ -91,43 +91,43 @@ func (f *renewals) start(ctx context.Context, id int64) *begun {
 }
 
 // enqueueFor adds b to the renewal that enqueue returns.
-func (f *renewals) enqueueFor(key renewing, b *begun) error {
+func (f *renewalForwarder) enqueueFor(key renewalKey, b *renewalWaiter) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	r, err := f.enqueue(key)
 	if err == nil {
-		r.begun = append(r.begun, b)
+		r.waiters = append(r.waiters, b)
 	}
 	return err
 }
 
-func (f *renewals) renewApart(b *begun) {
+func (f *renewalForwarder) renewIndividually(b *renewalWaiter) {
 	f.m.proposer.Go(func() {
-		ctx, cancel := context.WithDeadline(b.ctx, b.until)
+		ctx, cancel := context.WithDeadline(b.ctx, b.deadline)
 		defer cancel()
-		b.ttl, b.err = f.m.renewSlowly(ctx, b.id)
+		b.ttl, b.err = f.m.renewSlowPath(ctx, b.id)
 		close(b.done)
 	})
 }
 
 // enqueue returns the waiting renewal of the same lease, or a new one. A renewal stays in the
 // queue even if all its callers have given up. mu is held.
-func (f *renewals) enqueue(key renewing) (*renewal, error) {
+func (f *renewalForwarder) enqueue(key renewalKey) (*renewal, error) {
 	if r := f.queued[key]; r != nil {
 		return r, nil
 	}
-	if len(f.queue) >= maxRenewing {
+	if len(f.queue) >= maxQueuedRenewals {
 		return nil, ErrTooManyRequests
 	}
 
-	r := &renewal{renewing: key, done: make(chan struct{})}
+	r := &renewal{renewalKey: key, done: make(chan struct{})}
 	if f.queued == nil {
-		f.queued = make(map[renewing]*renewal)
+		f.queued = make(map[renewalKey]*renewal)
 	}
 	f.queued[key] = r
 	f.queue = append(f.queue, r)
 
-	if f.calls < renewCalls {
+	if f.calls < maxRenewCalls {
 		f.calls++
 		f.m.proposer.Go(f.run)
 	}
@@ -135,7 +135,7 @@ func (f *renewals) enqueue(key renewing) (*renewal, error) {
 }
 
 // run sends renewals to the leader until none waits.
-func (f *renewals) run() {
+func (f *renewalForwarder) run() {
 	for {
 		batch := f.nextCall()
 		if len(batch) == 0 {
@@ -146,13 +146,13 @@ func (f *renewals) run() {
 }
 
 // nextCall returns the renewals of the next call. If there are none, the caller must end.
-func (f *renewals) nextCall() []*renewal {
+func (f *renewalForwarder) nextCall() []*renewal {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
 	n := 0
-	for n < min(len(f.queue), maxForwarded) && f.queue[n].leader == f.queue[0].leader {
-		delete(f.queued, f.queue[n].renewing)
+	for n < min(len(f.queue), maxRenewalsPerCall) && f.queue[n].leader == f.queue[0].leader {
+		delete(f.queued, f.queue[n].renewalKey)
 		n++
 	}
 	if n == 0 {
@@ -167,7 +167,7 @@ func (f *renewals) nextCall() []*renewal {
 	return batch
 }
 
-func (f *renewals) call(batch []*renewal) {
+func (f *renewalForwarder) call(batch []*renewal) {
 	ctx, cancel := f.m.withTimeout(f.m.ctx)
 	defer cancel()
 
@@ -197,9 +197,9 @@ func (f *renewals) call(batch []*renewal) {
 		}
 		close(r.done)
 
-		for _, b := range r.begun {
+		for _, b := range r.waiters {
 			if r.err != nil {
-				f.renewApart(b)
+				f.renewIndividually(b)
 				continue
 			}
 			b.ttl = r.ttl
@@ -210,7 +210,7 @@ func (f *renewals) call(batch []*renewal) {
 
 func (m *Member) handleLeaseRenew(ctx context.Context, _ uint64, payload []byte) ([]byte, error) {
 	ids, err := decodeIDs(payload)
-	if err != nil || len(ids) > maxForwarded {
+	if err != nil || len(ids) > maxRenewalsPerCall {
 		return nil, errMalformed
 	}
 	ctx, cancel := m.withTimeout(ctx)

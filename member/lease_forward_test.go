@@ -11,34 +11,34 @@ import (
 
 // The queue of renewals is bounded, and has only one renewal for each lease.
 func TestRenewals_boundedQueue(t *testing.T) {
-	f := &renewals{calls: renewCalls} // all calls are in progress
-	for id := range int64(maxRenewing) {
-		if _, err := f.enqueue(renewing{leader: 1, id: id}); err != nil {
+	f := &renewalForwarder{calls: maxRenewCalls} // all calls are in progress
+	for id := range int64(maxQueuedRenewals) {
+		if _, err := f.enqueue(renewalKey{leader: 1, id: id}); err != nil {
 			t.Fatalf("renewal %d: %v", id, err)
 		}
 	}
 
 	first := f.queue[0]
-	if repeated, err := f.enqueue(renewing{leader: 1, id: 0}); repeated != first || err != nil {
+	if repeated, err := f.enqueue(renewalKey{leader: 1, id: 0}); repeated != first || err != nil {
 		t.Errorf("a second renewal of a lease is %p, %v, want %p", repeated, err, first)
 	}
-	if _, err := f.enqueue(renewing{leader: 1, id: maxRenewing}); !errors.Is(err, ErrTooManyRequests) {
+	if _, err := f.enqueue(renewalKey{leader: 1, id: maxQueuedRenewals}); !errors.Is(err, ErrTooManyRequests) {
 		t.Errorf("one more: %v", err)
 	}
 
-	if batch := f.nextCall(); len(batch) != maxForwarded || batch[0] != first {
+	if batch := f.nextCall(); len(batch) != maxRenewalsPerCall || batch[0] != first {
 		t.Fatalf("a call takes %d", len(batch))
 	}
 
 	// The call that accepted a renewal may have ended already. So the next renewal is a new one.
-	if repeated, err := f.enqueue(renewing{leader: 1, id: 0}); repeated == first || err != nil {
+	if repeated, err := f.enqueue(renewalKey{leader: 1, id: 0}); repeated == first || err != nil {
 		t.Errorf("a renewal joined one that a call has taken: %v", err)
 	}
-	if _, err := f.enqueue(renewing{leader: 2, id: 1}); err != nil {
+	if _, err := f.enqueue(renewalKey{leader: 2, id: 1}); err != nil {
 		t.Errorf("a renewal for another leader: %v", err)
 	}
 
-	taken := maxForwarded
+	taken := maxRenewalsPerCall
 	for batch := f.nextCall(); len(batch) > 0; batch = f.nextCall() {
 		for _, r := range batch {
 			if r.leader != batch[0].leader {
@@ -47,14 +47,14 @@ func TestRenewals_boundedQueue(t *testing.T) {
 		}
 		taken += len(batch)
 	}
-	if want := maxRenewing + 2; taken != want || len(f.queued) != 0 || f.calls != renewCalls-1 {
+	if want := maxQueuedRenewals + 2; taken != want || len(f.queued) != 0 || f.calls != maxRenewCalls-1 {
 		t.Errorf("%d renewals were taken, want %d; %d are left, %d calls", taken, want, len(f.queued), f.calls)
 	}
 }
 
 // A begun renewal is answered even if its call fails, because the called member does not lead or
 // the connection breaks.
-func TestRenewals_begunGoOn(t *testing.T) {
+func TestRenewals_waitersContinue(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startSteadyCluster(t, 3)
 	ctx := testContext(t)
@@ -70,7 +70,7 @@ func TestRenewals_begunGoOn(t *testing.T) {
 	}
 
 	for round := range rounds {
-		leader, follower := leaderAndOther(t, all)
+		leader, follower := leaderAndFollower(t, all)
 		var third *fixture
 		for _, f := range all {
 			if f != leader && f != follower {
@@ -89,7 +89,7 @@ func TestRenewals_begunGoOn(t *testing.T) {
 		if round < rounds-1 {
 			moveLeader(t, leader, third)
 		} else { // at the end, because a leader hands over only to a member with which it has a session
-			follower.hangUp()
+			follower.closeConns()
 		}
 		begin()
 
@@ -100,11 +100,11 @@ func TestRenewals_begunGoOn(t *testing.T) {
 		}
 
 		// A renewal that is sent to a follower is retried at another member.
-		leader, follower = leaderAndOther(t, all)
+		leader, follower = leaderAndFollower(t, all)
 		for _, f := range all {
 			if f != leader && f != follower {
-				b := &begun{ctx: ctx, until: time.Now().Add(time.Minute), id: ids[round], done: make(chan struct{})}
-				if err := follower.renewals.enqueueFor(renewing{f.ID(), ids[round]}, b); err != nil {
+				b := &renewalWaiter{ctx: ctx, deadline: time.Now().Add(time.Minute), id: ids[round], done: make(chan struct{})}
+				if err := follower.renewals.enqueueFor(renewalKey{f.ID(), ids[round]}, b); err != nil {
 					t.Fatal(err)
 				}
 				<-b.done
@@ -122,9 +122,9 @@ func TestRenewals_begunGoOn(t *testing.T) {
 }
 
 // A renewal ends with its context, even if it would be sent again.
-func TestRenewals_begunEnds(t *testing.T) {
+func TestRenewals_waiterEnds(t *testing.T) {
 	f := newFixtures(t, 3)[0] // alone, without a leader
-	f.begin(t)
+	f.start(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	b := f.renewals.start(ctx, 1)
 	wait := f.BeginLeaseRenew(ctx, 1)

@@ -40,11 +40,11 @@ func (h leaseHost) FeatureLevel() uint32 { return h.m.View().Level }
 func (h leaseHost) Frozen() bool { return h.m.View().Alarms.StopWrites() }
 
 func (h leaseHost) ReplicateClock(ctx context.Context, term uint64, clock int64, renewed []int64) error {
-	return h.m.proposeOwn(ctx, fsm.KindLeaseClock, &conclavepb.LeaseClock{Term: term, Clock: clock, Renewed: renewed})
+	return h.m.proposeInternal(ctx, fsm.KindLeaseClock, &conclavepb.LeaseClock{Term: term, Clock: clock, Renewed: renewed})
 }
 
 func (h leaseHost) ReplicateExpiry(ctx context.Context, term uint64, ids []int64) error {
-	err := h.m.proposeOwn(ctx, fsm.KindLeaseExpire, &conclavepb.LeaseExpire{Term: term, Ids: ids})
+	err := h.m.proposeInternal(ctx, fsm.KindLeaseExpire, &conclavepb.LeaseExpire{Term: term, Ids: ids})
 	switch {
 	case errors.Is(err, fsm.ErrDeposed):
 		return nil

@@ -69,7 +69,7 @@ func TestLease_throughEveryMember(t *testing.T) {
 	}
 
 	// If a leader is replaced while it expires a lease, it does not count that lease as expired.
-	leader, _ := leaderAndOther(t, members)
+	leader, _ := leaderAndFollower(t, members)
 	testkit.Until(t, "the leader counts one expired lease", func() bool {
 		after, _ := leader.node.Leadership()
 		return after.Term != before.Term || leader.lessor.Expired() == 1
@@ -99,7 +99,7 @@ func TestLease_leaderChange(t *testing.T) {
 		t.Fatalf("%v, %v", resp, err)
 	}
 
-	oldLeader, newLeader := leaderAndOther(t, members)
+	oldLeader, newLeader := leaderAndFollower(t, members)
 	moveLeader(t, oldLeader, newLeader)
 	// The new leader might not have applied the grant yet. A linearizable read waits for that.
 	if _, err := newLeader.Range(testContext(t), &pb.RangeRequest{Key: []byte("started")}); err != nil {
@@ -199,7 +199,7 @@ func TestLease_withoutLeader(t *testing.T) {
 	for _, f := range all {
 		f.cfg.RequestTimeout = 2 * time.Second
 	}
-	all[0].begin(t)
+	all[0].start(t)
 	ctx := testContext(t)
 	if _, err := all[0].LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: 1}); !errors.Is(err, ErrNoLeader) {
 		t.Errorf("time to live: %v", err)

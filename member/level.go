@@ -11,9 +11,9 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// retryLevel is the pause after a failed proposal of a level, unless the state or the leader
+// levelRetryDelay is the pause after a failed proposal of a level, unless the state or the leader
 // changes first.
-const retryLevel = time.Second
+const levelRetryDelay = time.Second
 
 // level returns the feature level that this member reports to the cluster.
 func (m *Member) level() uint32 { return cmp.Or(m.cfg.Level, fsm.NewestLevel) }
@@ -78,7 +78,7 @@ func (m *Member) raiseLevel() {
 		if err := m.proposeLevel(level); err != nil && m.ctx.Err() == nil {
 			m.cfg.Log.Warn().Err(err).Uint32("feature-level", level).Msg("failed to commit the feature level; retrying")
 		}
-		return retryLevel, false
+		return levelRetryDelay, false
 	})
 }
 
@@ -87,7 +87,7 @@ func (m *Member) proposeLevel(level uint32) error {
 	if level >= fsm.IncarnationLevel {
 		req.Incarnation = newIncarnation()
 	}
-	err := m.proposeOwn(m.ctx, fsm.KindFeatureLevel, req)
+	err := m.proposeInternal(m.ctx, fsm.KindFeatureLevel, req)
 	if err == nil {
 		m.cfg.Log.Info().Uint32("feature-level", level).Msg("raised the feature level")
 	}
@@ -105,7 +105,7 @@ func newIncarnation() string {
 // UpgradeStatus returns the feature levels of the cluster and its members. The read is
 // linearizable. Errors: those of a read.
 func (m *Member) UpgradeStatus(ctx context.Context) (*conclavepb.UpgradeStatusResponse, error) {
-	if err := m.linearizeInTime(ctx); err != nil {
+	if err := m.linearizeWithTimeout(ctx); err != nil {
 		return nil, err
 	}
 	view := m.View()

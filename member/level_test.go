@@ -42,7 +42,7 @@ func TestMember_levelOfTheOldest(t *testing.T) {
 	parallelUnlessShort(t)
 	all := newerFixtures(t, 3)
 	for _, f := range all {
-		f.begin(t)
+		f.start(t)
 	}
 
 	old := all[0]

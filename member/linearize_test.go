@@ -15,7 +15,7 @@ func TestMember_readEndsWithoutLeader(t *testing.T) {
 	t.Parallel()
 	f := newFixtures(t, 3)[0] // the others never start
 	f.cfg.RequestTimeout = 300 * time.Millisecond
-	f.begin(t)
+	f.start(t)
 
 	calls := map[string]func(context.Context) error{
 		"range": func(ctx context.Context) error {

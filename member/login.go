@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// loginTries bounds the attempts of a login whose user changes meanwhile.
-	loginTries = 3
+	// maxLoginAttempts bounds the attempts of a login whose user changes meanwhile.
+	maxLoginAttempts = 3
 	// maxLoggedName bounds how many bytes of a user name are logged. A client may send any name.
 	maxLoggedName = 100
 )
@@ -47,7 +47,7 @@ func (m *Member) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 
 	for try := 1; ; try++ {
 		text, err := m.login(ctx, attempt, user, password)
-		if errors.Is(err, auth.ErrOldRevision) && try < loginTries {
+		if errors.Is(err, auth.ErrOldRevision) && try < maxLoginAttempts {
 			continue
 		}
 		if err != nil {
@@ -96,7 +96,7 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 	if m.cfg.JWT != nil {
 		return m.cfg.JWT.IssueIn(m.tokenScope(), user, v.Revision())
 	}
-	if m.lasts(login.Token) {
+	if m.isTokenFresh(login.Token) {
 		return login.Token, nil
 	}
 
@@ -125,8 +125,8 @@ func (m *Member) tokenScope() string {
 
 func (m *Member) tokenTTL() time.Duration { return cmp.Or(m.cfg.TokenTTL, DefaultTokenTTL) }
 
-// lasts reports whether a token is valid for at least half of its lifetime.
-func (m *Member) lasts(text string) bool {
+// isTokenFresh reports whether a token is valid for at least half of its lifetime.
+func (m *Member) isTokenFresh(text string) bool {
 	if text == "" {
 		return false
 	}
@@ -147,22 +147,22 @@ func (m *Member) Identify(ctx context.Context, text string) (*auth.Identity, err
 	}
 
 	hash := token.Hash(text)
-	if id := m.bearer(hash); id != nil {
+	if id := m.tokenIdentity(hash); id != nil {
 		return id, nil
 	}
 
-	if err := m.linearizeInTime(ctx); err != nil {
+	if err := m.linearizeWithTimeout(ctx); err != nil {
 		return nil, err
 	}
-	if id := m.bearer(hash); id != nil {
+	if id := m.tokenIdentity(hash); id != nil {
 		return id, nil
 	}
 	return nil, auth.ErrInvalidToken
 }
 
-// bearer returns the identity of a token's user according to this member's state, or nil. Using
+// tokenIdentity returns the identity of a token's user according to this member's state, or nil. Using
 // a token extends its lifetime.
-func (m *Member) bearer(hash auth.TokenHash) *auth.Identity {
+func (m *Member) tokenIdentity(hash auth.TokenHash) *auth.Identity {
 	v := m.View().Auth
 	t, found := v.Token(hash)
 	if !found {

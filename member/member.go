@@ -148,43 +148,43 @@ const defaultHealthInterval = 5 * time.Second
 
 // Member is one member of a cluster.
 type Member struct {
-	cfg          Config
-	node         *raftstore.Node
-	mesh         *raftstore.Mesh
-	machine      *fsm.Machine
-	proposer     *proposal.Proposer
-	builders     shares.Semaphore // held while a potentially long response is built
-	quickReads   quickReads
-	committer    *committer
-	deletions    *deletions
-	lessor       *lease.Lessor
-	renewals     renewals
-	passwords    *token.Passwords
-	logins       *token.Logins
-	throttle     *token.Throttle
-	tokens       *usedTokens
-	revisions    revisions
-	space        *space
-	backlogLimit int64 // see maxBacklog
-	defragmenter *defrag.Defragmenter
-	members      *membership.Manager
-	checker      *corruption.Checker
-	converter    *corruption.Converter
-	repairer     *repair.Repairer
-	scrubber     *repair.Scrubber
-	metrics      *memberMetrics
-	compactions  *compactions
-	early        *earlyCompactor
-	sightings    sightings
-	ctx          context.Context
-	cancel       context.CancelFunc
-	work         sync.WaitGroup
+	cfg            Config
+	node           *raftstore.Node
+	mesh           *raftstore.Mesh
+	machine        *fsm.Machine
+	proposer       *proposal.Proposer
+	builders       shares.Semaphore // held while a potentially long response is built
+	quickReads     quickReads
+	committer      *committer
+	deletions      *deletionGate
+	lessor         *lease.Lessor
+	renewals       renewalForwarder
+	passwords      *token.Passwords
+	logins         *token.Logins
+	throttle       *token.Throttle
+	tokens         *usedTokens
+	revisions      revisionNotifier
+	space          *quotaMonitor
+	backlogLimit   int64 // see maxBacklog
+	defragmenter   *defrag.Defragmenter
+	members        *membership.Manager
+	checker        *corruption.Checker
+	converter      *corruption.Converter
+	repairer       *repair.Repairer
+	scrubber       *repair.Scrubber
+	metrics        *memberMetrics
+	compactions    *compactions
+	earlyCompactor *earlyCompactor
+	sightings      sightings
+	ctx            context.Context
+	cancel         context.CancelFunc
+	work           sync.WaitGroup
 
-	snapshots atomic.Int32              // being read
-	saved     atomic.Pointer[time.Time] // when one was last read completely; &created if never
-	created   time.Time
-	backups   atomic.Pointer[func() *conclavepb.BackupReport]
-	hashing   turns
+	snapshots      atomic.Int32              // being read
+	lastSnapshotAt atomic.Pointer[time.Time] // when one was last read completely; &created if never
+	created        time.Time
+	backups        atomic.Pointer[func() *conclavepb.BackupReport]
+	hashLock       chanMutex
 
 	started   atomic.Bool // node is set
 	installed atomic.Bool // a state came from the leader since the start
@@ -215,9 +215,9 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 		published: machine.View(),
 		changed:   make(chan struct{}),
 
-		deletions:    newDeletions(),
+		deletions:    newDeletionGate(),
 		backlogLimit: budget.Scaled(maxBacklog),
-		hashing:      make(turns, 1),
+		hashLock:     make(chanMutex, 1),
 		builders:     shares.Semaphore{Seats: buildersPerProcessor * runtime.GOMAXPROCS(0)},
 		sightings:    sightings{queue: make(chan sighting, maxSightings), seen: map[sighting]time.Time{}},
 
@@ -229,17 +229,17 @@ func New(cfg Config, mesh *raftstore.Mesh, machine *fsm.Machine) *Member {
 
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.created = time.Now()
-	m.saved.Store(&m.created)
+	m.lastSnapshotAt.Store(&m.created)
 	m.renewals.m = m
 	m.renewals.timeout = cfg.RequestTimeout
 	m.lessor = lease.New(leaseHost{m})
 	m.proposer = newProposer(m)
 	m.committer = newCommitter(m)
-	m.space = newSpace(m)
+	m.space = newQuotaMonitor(m)
 
 	m.metrics = newMemberMetrics(m)
 	m.compactions = newCompactions(m)
-	m.early = newEarlyCompactor(m)
+	m.earlyCompactor = newEarlyCompactor(m)
 	m.setUpRepairs()
 	machine.Hub().Scale(budget.Scaled)
 	machine.Hub().Pace(func() { m.cfg.Memory.AwaitRoom() })
@@ -253,9 +253,9 @@ func (m *Member) Start(node *raftstore.Node) {
 	m.node = node
 	m.proposer.Start(node)
 	m.started.Store(true)
-	m.members, m.checker, m.defragmenter = newMembers(m), newChecker(m), newDefragmenter(m)
+	m.members, m.checker, m.defragmenter = newMembershipManager(m), newChecker(m), newDefragmenter(m)
 
-	m.mesh.Handle(kindForward, m.answerForward) // needs the node
+	m.mesh.Handle(kindForward, m.handleForward) // needs the node
 	m.mesh.Handle(kindChange, m.handleChange)
 	m.mesh.Handle(kindDefragTurn, m.handleDefragTurn)
 	m.mesh.Handle(kindHashKV, m.handleHash)
@@ -323,9 +323,9 @@ func (m *Member) ProposeTrust(ctx context.Context, cmd []byte) error {
 	return m.proposer.ProposeEncoded(ctx, fsm.KindTrust, cmd)
 }
 
-// proposeOwn proposes a request on behalf of this member, and waits up to the request timeout until it is
+// proposeInternal proposes a request on behalf of this member, and waits up to the request timeout until it is
 // applied. It returns ErrNotCapable if the feature level does not allow the kind.
-func (m *Member) proposeOwn(ctx context.Context, kind fsm.Kind, msg proto.Message) error {
+func (m *Member) proposeInternal(ctx context.Context, kind fsm.Kind, msg proto.Message) error {
 	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
 	_, err := m.proposer.Propose(ctx, fsm.ByMember, kind, msg)
@@ -341,9 +341,9 @@ func OpenTerm(self, term uint64) []byte {
 	return entry
 }
 
-// retryPublish is the pause after publishSelf failed, unless the state or the leader changes
+// publishRetryDelay is the pause after publishSelf failed, unless the state or the leader changes
 // first.
-const retryPublish = time.Second
+const publishRetryDelay = time.Second
 
 // publishSelf publishes this member's name, client URLs and feature level to the cluster. If
 // this member leads, it also proposes the cluster version. It repeats both until they are
@@ -357,7 +357,7 @@ func (m *Member) publishSelf() {
 		if m.ctx.Err() == nil && !m.node.Receiving() { // nothing is applied meanwhile
 			m.cfg.Log.Warn().Err(err).Msg("failed to publish this member's attributes; retrying")
 		}
-		return retryPublish, false
+		return publishRetryDelay, false
 	})
 }
 
@@ -391,13 +391,13 @@ func (m *Member) publishOnce() (done bool, err error) {
 	view := m.View()
 	self, _ := view.Members.Get(m.cfg.ID)
 	if self.Name != m.cfg.Name || !slices.Equal(self.ClientURLs, m.cfg.ClientURLs) || self.Level != m.level() {
-		return false, m.proposeOwn(m.ctx, fsm.KindAttributes, &conclavepb.Attributes{
+		return false, m.proposeInternal(m.ctx, fsm.KindAttributes, &conclavepb.Attributes{
 			Member: m.cfg.ID, Name: m.cfg.Name, ClientUrls: m.cfg.ClientURLs, Level: m.level(),
 		})
 	}
 	if view.ClusterVersion == "" {
-		if m.Leader() == m.cfg.ID && m.cfg.First == nil { // otherwise foundCluster does it
-			err = m.proposeOwn(m.ctx, fsm.KindClusterVersion, &conclavepb.ClusterVersion{Version: version.Cluster})
+		if m.Leader() == m.cfg.ID && m.cfg.First == nil { // otherwise bootstrapAuth does it
+			err = m.proposeInternal(m.ctx, fsm.KindClusterVersion, &conclavepb.ClusterVersion{Version: version.Cluster})
 		}
 		return false, err
 	}
@@ -433,7 +433,7 @@ func (s sink) LeasesChanged(changes []kv.LeaseChange) {
 }
 
 func (s sink) Published(view *fsm.View) {
-	s.m.revisions.published()
+	s.m.revisions.notify()
 	s.m.committer.kick()
 	s.m.publish(view)
 }
@@ -442,8 +442,8 @@ func (s sink) Installed(view *fsm.View) {
 	s.m.installed.Store(true)
 	s.m.proposer.Installed(view.Term)
 	s.m.lessor.EndTerm() // its leases belong to the old state
-	s.m.committer.announce()
-	s.m.revisions.published()
+	s.m.committer.notifyCommitted()
+	s.m.revisions.notify()
 	s.m.compactions.compacted() // it may have to prune
 	s.m.committer.kick()
 	s.m.publish(view)
@@ -460,7 +460,7 @@ func (m *Member) publish(view *fsm.View) {
 		m.compactions.compacted()
 	}
 	if old.Members != view.Members {
-		m.noteRejections(old.Members, view.Members)
+		m.logRejections(old.Members, view.Members)
 	}
 	if !old.Following.SamePhase(view.Following) {
 		m.lessor.Wake()

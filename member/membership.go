@@ -59,7 +59,7 @@ func (m *Member) IsLearner() bool {
 	return self.Learner
 }
 
-func newMembers(m *Member) *membership.Manager {
+func newMembershipManager(m *Member) *membership.Manager {
 	return membership.New(membership.Config{
 		ID: m.cfg.ID, RequestTimeout: m.cfg.RequestTimeout,
 		StrictReconfig: m.cfg.StrictReconfig, MaxLearners: m.cfg.MaxLearners, ReplaceDeadAfter: m.cfg.ReplaceDeadAfter,

@@ -33,13 +33,13 @@ func join(t testing.TB, ln net.Listener, id uint64, members []*pb.Member, electi
 		conf.Servers = append(conf.Servers, &conclavepb.Server{Id: e.ID, PeerUrls: e.PeerURLs})
 	}
 	f := newFixture(t, id, ln, conf, election)
-	f.joins = true
-	f.begin(t)
+	f.joining = true
+	f.start(t)
 	return f
 }
 
-// awaitTable waits until a member's own table satisfies the condition.
-func awaitTable(t testing.TB, f *fixture, description string, condition func([]*pb.Member) bool) {
+// awaitMembers waits until a member's own table satisfies the condition.
+func awaitMembers(t testing.TB, f *fixture, description string, condition func([]*pb.Member) bool) {
 	t.Helper()
 	ctx := testContext(t)
 	for {
@@ -59,8 +59,8 @@ func awaitTable(t testing.TB, f *fixture, description string, condition func([]*
 	}
 }
 
-// row returns the member with the given ID, or nil.
-func row(members []*pb.Member, id uint64) *pb.Member {
+// findMember returns the member with the given ID, or nil.
+func findMember(members []*pb.Member, id uint64) *pb.Member {
 	i := slices.IndexFunc(members, func(e *pb.Member) bool { return e.ID == id })
 	if i < 0 {
 		return nil
@@ -69,24 +69,26 @@ func row(members []*pb.Member, id uint64) *pb.Member {
 }
 
 func hasStarted(id uint64) func([]*pb.Member) bool {
-	return func(members []*pb.Member) bool { return row(members, id) != nil && row(members, id).Name != "" }
+	return func(members []*pb.Member) bool {
+		return findMember(members, id) != nil && findMember(members, id).Name != ""
+	}
 }
 
-// grow adds a member through f, which must know that it has started itself. It starts the new
+// addMember adds a member through f, which must know that it has started itself. It starts the new
 // member, and waits until that has published its name there.
-func grow(t testing.TB, f *fixture, learner bool) *fixture {
+func addMember(t testing.TB, f *fixture, learner bool) *fixture {
 	t.Helper()
-	awaitTable(t, f, "its own name", hasStarted(f.ID()))
-	ln, url := reserve(t)
+	awaitMembers(t, f, "its own name", hasStarted(f.ID()))
+	ln, url := listenPeer(t)
 	resp, err := f.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: learner})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := row(resp.Members, resp.Member.ID); got == nil || got.IsLearner != learner || got.Name != "" || got.PeerURLs[0] != url {
+	if got := findMember(resp.Members, resp.Member.ID); got == nil || got.IsLearner != learner || got.Name != "" || got.PeerURLs[0] != url {
 		t.Fatalf("added %v, listed %v", resp.Member, resp.Members)
 	}
 	added := join(t, ln, resp.Member.ID, resp.Members, f.election)
-	awaitTable(t, f, "the name of the new member", hasStarted(added.ID()))
+	awaitMembers(t, f, "the name of the new member", hasStarted(added.ID()))
 	return added
 }
 
@@ -95,9 +97,9 @@ func grow(t testing.TB, f *fixture, learner bool) *fixture {
 func TestMembership_growAndShrink(t *testing.T) {
 	parallelUnlessShort(t)
 	one := startSteadyCluster(t, 1)[0]
-	two := grow(t, one, false)
-	three := grow(t, two, true) // added through any member
-	awaitTable(t, three, "itself", func(members []*pb.Member) bool { return row(members, three.ID()) != nil })
+	two := addMember(t, one, false)
+	three := addMember(t, two, true) // added through any member
+	awaitMembers(t, three, "itself", func(members []*pb.Member) bool { return findMember(members, three.ID()) != nil })
 	if !three.IsLearner() || two.IsLearner() {
 		t.Fatal("want only the third member to be a learner")
 	}
@@ -115,26 +117,26 @@ func TestMembership_growAndShrink(t *testing.T) {
 		if _, err := f.Put(testContext(t), &pb.PutRequest{Key: []byte("k")}); err != nil {
 			t.Fatal(err)
 		}
-		awaitTable(t, f, "three voters", func(members []*pb.Member) bool {
+		awaitMembers(t, f, "three voters", func(members []*pb.Member) bool {
 			return len(members) == 3 && !slices.ContainsFunc(members, func(e *pb.Member) bool { return e.IsLearner })
 		})
 	}
-	awaitVotes(t, one, 3)
+	awaitVoters(t, one, 3)
 
-	leader, follower := leaderAndOther(t, all)
+	leader, follower := leaderAndFollower(t, all)
 	if leader.Leader() != leader.ID() {
 		t.Fatal("no leader")
 	}
 
 	term := leader.node.Term()
 	resp, err := follower.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: leader.ID()})
-	if err != nil || len(resp.Members) != 2 || row(resp.Members, leader.ID()) != nil {
+	if err != nil || len(resp.Members) != 2 || findMember(resp.Members, leader.ID()) != nil {
 		t.Fatalf("after the removal: %v, %v", resp, err)
 	}
 	if newTerm := follower.node.Term(); newTerm != term+1 {
 		t.Errorf("term %d became %d: leadership was not handed over", term, newTerm)
 	}
-	awaitGone(t, leader)
+	awaitRemoved(t, leader)
 
 	if _, err := follower.Put(testContext(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
 		t.Fatal(err)
@@ -144,7 +146,7 @@ func TestMembership_growAndShrink(t *testing.T) {
 	}
 }
 
-func awaitGone(t testing.TB, f *fixture) {
+func awaitRemoved(t testing.TB, f *fixture) {
 	t.Helper()
 	select {
 	case <-f.node.Gone():
@@ -153,8 +155,8 @@ func awaitGone(t testing.TB, f *fixture) {
 	}
 }
 
-// awaitVotes waits until that many members have a vote in raft.
-func awaitVotes(t testing.TB, f *fixture, want int) {
+// awaitVoters waits until that many members have a vote in raft.
+func awaitVoters(t testing.TB, f *fixture, want int) {
 	t.Helper()
 	ctx := testContext(t)
 	for {
@@ -182,12 +184,12 @@ func awaitVotes(t testing.TB, f *fixture, want int) {
 func TestMembership_leaderRemovesItself(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startCluster(t, 3)
-	leader, follower := leaderAndOther(t, all)
+	leader, follower := leaderAndFollower(t, all)
 	resp, err := leader.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: leader.ID()})
 	if err != nil || len(resp.Members) != 2 {
 		t.Fatalf("%v, %v", resp, err)
 	}
-	awaitGone(t, leader)
+	awaitRemoved(t, leader)
 	if _, err := follower.Put(testContext(t), &pb.PutRequest{Key: []byte("after")}); err != nil {
 		t.Fatal(err)
 	}
@@ -214,9 +216,9 @@ func TestMembership_concurrentChanges(t *testing.T) {
 }
 
 // If responses are lost on the way, the member table soon tells whether a change was made.
-func TestMembership_lostAnswers(t *testing.T) {
+func TestMembership_lostResponses(t *testing.T) {
 	all := startClusterWith(t, 3, func(c *Config) { c.MaxLearners, c.RequestTimeout = 100, 5*time.Second })
-	_, follower := leaderAndOther(t, all)
+	_, follower := leaderAndFollower(t, all)
 
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
@@ -227,7 +229,7 @@ func TestMembership_lostAnswers(t *testing.T) {
 				return
 			case <-time.After(30 * time.Millisecond):
 				for _, f := range all {
-					f.hangUp()
+					f.closeConns()
 				}
 			}
 		}
@@ -259,7 +261,7 @@ func TestMembership_lostAnswers(t *testing.T) {
 // in its own member table, for each kind of change.
 func TestMembership_tableTellsTheOutcome(t *testing.T) {
 	all := startCluster(t, 3)
-	leader, follower := leaderAndOther(t, all)
+	leader, follower := leaderAndFollower(t, all)
 	leader.peer.Handle(kindChange, func(ctx context.Context, from uint64, payload []byte) ([]byte, error) {
 		if _, err := leader.handleChange(ctx, from, payload); err != nil {
 			return nil, err
@@ -267,15 +269,15 @@ func TestMembership_tableTellsTheOutcome(t *testing.T) {
 		return nil, errors.New("lost")
 	})
 
-	_, url := reserve(t)
+	_, url := listenPeer(t)
 	added, err := follower.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true})
-	if err != nil || row(added.Members, added.Member.ID) == nil {
+	if err != nil || findMember(added.Members, added.Member.ID) == nil {
 		t.Fatalf("add: %v, %v", added, err)
 	}
 
-	_, moved := reserve(t)
+	_, moved := listenPeer(t)
 	updated, err := follower.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: added.Member.ID, PeerURLs: []string{moved}})
-	if err != nil || row(updated.Members, added.Member.ID).PeerURLs[0] != moved {
+	if err != nil || findMember(updated.Members, added.Member.ID).PeerURLs[0] != moved {
 		t.Fatalf("update: %v, %v", updated, err)
 	}
 
@@ -293,30 +295,30 @@ func TestMembership_refusals(t *testing.T) {
 		return f.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: learner})
 	}
 
-	_, learnerURL := reserve(t)
+	_, learnerURL := listenPeer(t)
 	learner, err := add(learnerURL, true)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	voterURL := f.View().Members.All()[0].PeerURLs[0]
-	_, unusedURL := reserve(t)
+	_, unusedURL := listenPeer(t)
 	var promoteVoter error
 	testkit.Until(t, "the voter has caught up", func() bool { // which is checked first, as in etcd
-		promoteVoter = second(f.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: 2}))
+		promoteVoter = errOf(f.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: 2}))
 		return !errors.Is(promoteVoter, ErrLearnerNotReady)
 	})
 
 	for name, got := range map[string]struct{ err, want error }{
-		"same URL":          {second(add(voterURL, false)), ErrPeerURLExists},
-		"same URL, spelled": {second(add(strings.Replace(voterURL, "http", "HTTP", 1), false)), ErrPeerURLExists},
-		"second learner":    {second(add(unusedURL, true)), ErrTooManyLearners},
-		"promote unknown":   {second(f.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: 99})), ErrMemberNotFound},
+		"same URL":          {errOf(add(voterURL, false)), ErrPeerURLExists},
+		"same URL, spelled": {errOf(add(strings.Replace(voterURL, "http", "HTTP", 1), false)), ErrPeerURLExists},
+		"second learner":    {errOf(add(unusedURL, true)), ErrTooManyLearners},
+		"promote unknown":   {errOf(f.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: 99})), ErrMemberNotFound},
 		"promote voter":     {promoteVoter, ErrNotLearner},
-		"promote unstarted": {second(f.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: learner.Member.ID})), ErrLearnerNotReady},
-		"update unknown":    {second(f.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: 99, PeerURLs: []string{unusedURL}})), ErrMemberNotFound},
-		"update to taken":   {second(f.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: 2, PeerURLs: []string{voterURL}})), ErrPeerURLExists},
-		"remove unknown":    {second(f.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: 99})), ErrMemberNotFound},
+		"promote unstarted": {errOf(f.MemberPromote(testContext(t), &pb.MemberPromoteRequest{ID: learner.Member.ID})), ErrLearnerNotReady},
+		"update unknown":    {errOf(f.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: 99, PeerURLs: []string{unusedURL}})), ErrMemberNotFound},
+		"update to taken":   {errOf(f.MemberUpdate(testContext(t), &pb.MemberUpdateRequest{ID: 2, PeerURLs: []string{voterURL}})), ErrPeerURLExists},
+		"remove unknown":    {errOf(f.MemberRemove(testContext(t), &pb.MemberRemoveRequest{ID: 99})), ErrMemberNotFound},
 	} {
 		if !errors.Is(got.err, got.want) {
 			t.Errorf("%s: %v, want %v", name, got.err, got.want)
@@ -333,8 +335,8 @@ func TestMembership_refusals(t *testing.T) {
 	}
 }
 
-// second returns only the error of a call with two results.
-func second[T any](_ T, err error) error { return err }
+// errOf returns only the error of a call with two results.
+func errOf[T any](_ T, err error) error { return err }
 
 // --strict-reconfig-check refuses some changes and allows others.
 func TestMembership_strictCheck(t *testing.T) {
@@ -347,11 +349,11 @@ func TestMembership_strictCheck(t *testing.T) {
 	cautious := all[1] // member 2 counts a peer as healthy only after an hour
 	down := all[2]
 	for _, e := range all {
-		awaitTable(t, f, "all names", hasStarted(e.ID()))
-		awaitTable(t, cautious, "all names", hasStarted(e.ID()))
+		awaitMembers(t, f, "all names", hasStarted(e.ID()))
+		awaitMembers(t, cautious, "all names", hasStarted(e.ID()))
 	}
 
-	_, url := reserve(t)
+	_, url := listenPeer(t)
 	if _, err := cautious.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{url}}); !errors.Is(err, ErrUnhealthy) {
 		t.Errorf("added while nobody has been connected for long: %v", err)
 	}
@@ -378,7 +380,7 @@ func TestMembership_strictCheck(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The member has not started. With another such member there would be no majority.
-	_, secondURL := reserve(t)
+	_, secondURL := listenPeer(t)
 	if _, err := f.MemberAdd(testContext(t), &pb.MemberAddRequest{PeerURLs: []string{secondURL}}); !errors.Is(err, ErrNotEnoughStarted) && !errors.Is(err, ErrUnhealthy) {
 		t.Errorf("added a second one that has not started: %v", err)
 	}
@@ -411,7 +413,7 @@ func TestMembership_lastMemberStays(t *testing.T) {
 
 func TestMoveLeader_rules(t *testing.T) {
 	all := startSteadyCluster(t, 3)
-	leader, follower := leaderAndOther(t, all)
+	leader, follower := leaderAndFollower(t, all)
 	if err := follower.MoveLeader(testContext(t), follower.ID()); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("asked a follower: %v", err)
 	}

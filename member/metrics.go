@@ -58,12 +58,12 @@ func newMemberMetrics(m *Member) *memberMetrics {
 	metrics.ranges = [2]prometheus.Observer{ranges.WithLabelValues("true"), ranges.WithLabelValues("false")}
 
 	reg.MustRegister(ranges, metrics.defragging, metrics.promotions, metrics.promotionsFailed,
-		collect(m.collectApplied, applyDesc), collect(m.collectClusterVersion, clusterVersionDesc),
-		collect(m.collectAlarms, alarmsDesc), collect(m.collectBehind, behindDesc),
-		collect(m.collectWatches, watchStreamsDesc, watchersDesc, slowWatchersDesc, pendingDesc, eventsDesc),
-		constant("etcd_server_id", "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.", "server_id", fmt.Sprintf("%x", m.cfg.ID)),
-		constant("etcd_server_version", "Which version is running. 1 for 'server_version' label with current version.", "server_version", version.EtcdServer),
-		constant("etcd_server_go_version", "Which Go version server is running with. 1 for 'server_go_version' label with current version.", "server_go_version", runtime.Version()),
+		newCollector(m.collectApplied, applyDesc), newCollector(m.collectClusterVersion, clusterVersionDesc),
+		newCollector(m.collectAlarms, alarmsDesc), newCollector(m.collectFollowLag, followLagDesc),
+		newCollector(m.collectWatches, watchStreamsDesc, watchersDesc, slowWatchersDesc, pendingDesc, eventsDesc),
+		constGauge("etcd_server_id", "Server or member ID in hexadecimal format. 1 for 'server_id' label with current ID.", "server_id", fmt.Sprintf("%x", m.cfg.ID)),
+		constGauge("etcd_server_version", "Which version is running. 1 for 'server_version' label with current version.", "server_version", version.EtcdServer),
+		constGauge("etcd_server_go_version", "Which Go version server is running with. 1 for 'server_go_version' label with current version.", "server_go_version", runtime.Version()),
 	)
 	reg.MustRegister(slices.Concat(m.raftCollectors(), m.stateCollectors(), m.keyCollectors(), m.loginCollectors(), m.memoryCollectors())...)
 	return metrics
@@ -79,15 +79,15 @@ func (m *Member) histogram(name, help string, first float64, buckets int) promet
 func (m *Member) raftCollectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		gauge("etcd_server_has_leader", "Whether or not a leader exists. 1 is existence, 0 is not.",
-			m.running(func() float64 { return truth(m.Leader() != 0) })),
+			m.zeroUntilStarted(func() float64 { return boolToFloat(m.Leader() != 0) })),
 		gauge("etcd_server_is_leader", "Whether or not this member is a leader. 1 if is, 0 otherwise.",
-			m.running(func() float64 { return truth(m.Leader() == m.cfg.ID) })),
+			m.zeroUntilStarted(func() float64 { return boolToFloat(m.Leader() == m.cfg.ID) })),
 		gauge("etcd_server_is_learner", "Whether or not this member is a learner. 1 if is, 0 otherwise.",
-			func() float64 { return truth(m.IsLearner()) }),
+			func() float64 { return boolToFloat(m.IsLearner()) }),
 		counter("etcd_server_leader_changes_seen_total", "The number of leader changes seen.",
-			m.running(func() float64 { return float64(m.node.LeaderChanges()) })),
+			m.zeroUntilStarted(func() float64 { return float64(m.node.LeaderChanges()) })),
 		gauge("etcd_server_proposals_committed_total", "The total number of consensus proposals committed.",
-			m.running(func() float64 { return float64(m.node.CommitIndex()) })),
+			m.zeroUntilStarted(func() float64 { return float64(m.node.CommitIndex()) })),
 		gauge("etcd_server_proposals_applied_total", "The total number of consensus proposals applied.",
 			func() float64 { return float64(m.View().Applied) }),
 		gauge("etcd_server_proposals_pending", "The current number of pending proposals to commit.",
@@ -177,8 +177,8 @@ func (m *Member) memoryCollectors() []prometheus.Collector {
 // quota returns the quota in bytes. It is negative if there is none.
 func (m *Member) quota() int64 { return cmp.Or(m.cfg.Quota, DefaultQuota) }
 
-// running returns a function that returns 0 until the member has started, and then calls f.
-func (m *Member) running(f func() float64) func() float64 {
+// zeroUntilStarted returns a function that returns 0 until the member has started, and then calls f.
+func (m *Member) zeroUntilStarted(f func() float64) func() float64 {
 	return func() float64 {
 		if !m.started.Load() {
 			return 0
@@ -205,17 +205,17 @@ var clusterVersionDesc = prometheus.NewDesc("etcd_cluster_version",
 // collectClusterVersion sends etcd's metric of the cluster version, once that is decided.
 func (m *Member) collectClusterVersion(out chan<- prometheus.Metric) {
 	if v := m.View().ClusterVersion; v != "" {
-		out <- prometheus.MustNewConstMetric(clusterVersionDesc, prometheus.GaugeValue, 1, minor(v))
+		out <- prometheus.MustNewConstMetric(clusterVersionDesc, prometheus.GaugeValue, 1, trimPatchVersion(v))
 	}
 }
 
-// minor returns a version without the part from its second dot on.
-func minor(v string) string {
+// trimPatchVersion returns a version without the part from its second dot on.
+func trimPatchVersion(v string) string {
 	parts := strings.Split(v, ".")
 	return strings.Join(parts[:min(len(parts), 2)], ".")
 }
 
-func truth(b bool) float64 {
+func boolToFloat(b bool) float64 {
 	if b {
 		return 1
 	}
@@ -236,7 +236,7 @@ type collector struct {
 	descs []*prometheus.Desc
 }
 
-func collect(f prometheus.CollectorFunc, descs ...*prometheus.Desc) prometheus.Collector {
+func newCollector(f prometheus.CollectorFunc, descs ...*prometheus.Desc) prometheus.Collector {
 	return &collector{f, descs}
 }
 
@@ -246,7 +246,7 @@ func (c *collector) Describe(out chan<- *prometheus.Desc) {
 	}
 }
 
-func constant(name, help, label, value string) prometheus.Collector {
+func constGauge(name, help, label, value string) prometheus.Collector {
 	g := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, []string{label})
 	g.WithLabelValues(value).Set(1)
 	return g

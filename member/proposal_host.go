@@ -35,14 +35,14 @@ func (h proposalHost) Forward(ctx context.Context, leader uint64, message []byte
 	return h.m.mesh.Call(ctx, leader, kindForward, message)
 }
 
-// quietForwardLevel is the feature level from which a successful forward gets no response.
-const quietForwardLevel = 7
+// noAckForwardLevel is the feature level from which a successful forward gets no response.
+const noAckForwardLevel = 7
 
-// answerForward responds to a forwarded batch only if it fails. The follower learns of a success by applying
+// handleForward responds to a forwarded batch only if it fails. The follower learns of a success by applying
 // the entry, and ends the call then. A response would only wake both members once more.
-func (m *Member) answerForward(ctx context.Context, from uint64, payload []byte) ([]byte, error) {
+func (m *Member) handleForward(ctx context.Context, from uint64, payload []byte) ([]byte, error) {
 	resp, err := m.proposer.AnswerForward(ctx, from, payload)
-	if err == nil && m.View().Level >= quietForwardLevel {
+	if err == nil && m.View().Level >= noAckForwardLevel {
 		return nil, wait.ErrNoResponse
 	}
 	return resp, err

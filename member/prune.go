@@ -18,18 +18,18 @@ const defaultCompactionBatch = 1000
 // minPrunePause is the least pause after a step that removed nothing.
 const minPrunePause = 10 * time.Millisecond
 
-// prunesApart reports whether pruneHistory removes compacted history, at the pace of
+// prunesSeparately reports whether pruneHistory removes compacted history, at the pace of
 // Config.CompactionSleep. Otherwise the committer does, at its prunePace.
-func (m *Member) prunesApart() bool { return m.cfg.CompactionSleep > 0 }
+func (m *Member) prunesSeparately() bool { return m.cfg.CompactionSleep > 0 }
 
-// idleSteps bounds the steps of one call of prune that only search for something to remove.
-const idleSteps = 256
+// maxIdleSteps bounds the steps of one call of prune that only search for something to remove.
+const maxIdleSteps = 256
 
 // prune removes about the given number of compacted records, in steps. It returns how many it has removed,
 // and whether there may be more.
 func (m *Member) prune(records uint64) (removed uint64, more bool) {
 	before := m.machine.Pruned()
-	for idle := 0; removed < records && idle < idleSteps && m.ctx.Err() == nil; {
+	for idle := 0; removed < records && idle < maxIdleSteps && m.ctx.Err() == nil; {
 		start := time.Now()
 		if !m.machine.Prune() {
 			return removed, false
@@ -46,7 +46,7 @@ func (m *Member) prune(records uint64) (removed uint64, more bool) {
 
 // pruneHistory removes Config.CompactionBatch revisions, then pauses, and so on.
 func (m *Member) pruneHistory() {
-	if !m.prunesApart() {
+	if !m.prunesSeparately() {
 		return
 	}
 
@@ -104,10 +104,10 @@ type compactions struct {
 	indexPause, diskPause, total prometheus.Histogram
 	last                         prometheus.Gauge
 
-	mu     sync.Mutex
-	begun  time.Time // when the oldest unfinished compaction began; zero: there is none
-	pruned uint64    // revisions removed until the last counted commit
-	before uint64    // revisions removed until begun
+	mu            sync.Mutex
+	startedAt     time.Time // when the oldest unfinished compaction began; zero: there is none
+	pruned        uint64    // revisions removed until the last counted commit
+	prunedAtStart uint64    // revisions removed until begun
 }
 
 func newCompactions(m *Member) *compactions {
@@ -135,9 +135,9 @@ func (c *compactions) unfinished() bool {
 func (c *compactions) compacted() {
 	if c.unfinished() {
 		c.mu.Lock()
-		if c.begun.IsZero() {
-			c.begun = time.Now()
-			c.before = c.machine.Pruned()
+		if c.startedAt.IsZero() {
+			c.startedAt = time.Now()
+			c.prunedAtStart = c.machine.Pruned()
 		}
 		c.mu.Unlock()
 	}
@@ -156,16 +156,16 @@ func (c *compactions) committed(took time.Duration) {
 		c.pruned = pruned
 		c.diskPause.Observe(milliseconds(took))
 	}
-	if c.begun.IsZero() || !finished {
+	if c.startedAt.IsZero() || !finished {
 		return
 	}
 
-	elapsed := time.Since(c.begun)
-	c.begun = time.Time{}
+	elapsed := time.Since(c.startedAt)
+	c.startedAt = time.Time{}
 	c.total.Observe(milliseconds(elapsed))
 	c.last.SetToCurrentTime()
 	c.log.Info().Int64("compact-revision", rev).Str("took", elapsed.String()).
-		Uint64("number-of-keys-compacted", pruned-c.before).Msg("finished scheduled compaction")
+		Uint64("number-of-keys-compacted", pruned-c.prunedAtStart).Msg("finished scheduled compaction")
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

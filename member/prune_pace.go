@@ -6,12 +6,12 @@ const (
 	// pruneStep is how many records one step removes. No entry is applied during a step, which takes
 	// about a millisecond.
 	pruneStep = 128
-	// prunePages is how many bytes of pages a commit may change to remove history. Syncs of the log wait
+	// prunePageBytes is how many bytes of pages a commit may change to remove history. Syncs of the log wait
 	// while the disk writes them.
-	prunePages = 4 << 20
-	// pruneMost bounds the records that one commit removes for prunePages, because the next records may be
+	prunePageBytes = 4 << 20
+	// maxPruneRecords bounds the records that one commit removes for prunePageBytes, because the next records may be
 	// spread over more pages than the last ones.
-	pruneMost = 64 * pruneStep
+	maxPruneRecords = 64 * pruneStep
 )
 
 // PruneStep returns fsm.Options.PruneStep for a member with this Config.CompactionBatch.
@@ -20,16 +20,16 @@ func PruneStep(batch uint) int { return int(min(cmp.Or(batch, pruneStep), pruneS
 // prunePace decides how many compacted records a commit removes. Records may share a few pages or have one
 // each, so the number is derived from the cost of the last commit.
 type prunePace struct {
-	records uint64 // that change prunePages; 0: not known
+	records uint64 // that change prunePageBytes; 0: not known
 }
 
 // next returns the number for a commit that also writes the given bytes of new records. It grows with those
 // bytes, so that history is removed faster than it is created.
 func (p *prunePace) next(written int64) uint64 {
-	return max(p.records, pruneStep) * uint64(prunePages+2*written) / prunePages
+	return max(p.records, pruneStep) * uint64(prunePageBytes+2*written) / prunePageBytes
 }
 
 // committed records how many records a commit has removed, and how many bytes of pages it has changed.
 func (p *prunePace) committed(removed uint64, changed int64) {
-	p.records = min(removed*prunePages/uint64(max(changed, 1)), 2*removed, pruneMost)
+	p.records = min(removed*prunePageBytes/uint64(max(changed, 1)), 2*removed, maxPruneRecords)
 }

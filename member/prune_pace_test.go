@@ -12,7 +12,7 @@ func TestPrunePace_followsThePages(t *testing.T) {
 			changed = int64(records) * each
 			p.committed(records, changed)
 		}
-		if changed < prunePages/2 || changed > prunePages {
+		if changed < prunePageBytes/2 || changed > prunePageBytes {
 			t.Errorf("with %d bytes for each record a commit changes %d", each, changed)
 		}
 		const written = 64 << 20

@@ -37,7 +37,7 @@ func TestMember_prunesAtAPace(t *testing.T) {
 	const sleep = 50 * time.Millisecond
 	f.cfg.CompactionSleep = sleep
 	f.cfg.CompactionBatch = kv.DefaultPruneStep
-	f.begin(t)
+	f.start(t)
 
 	const keys = 2000
 	// Write every key twice, so that the compaction removes one record per key.

@@ -38,7 +38,7 @@ const streamParts = 4
 // no reference to the part stays on the caller's stack.
 func (m *Member) sendPart(ctx context.Context, r *pb.RangeRequest, scan *kv.Scan, send func(*pb.RangeResponse) error) (last bool, err error) {
 	savedScan := *scan
-	part, err := readWithin(ctx, m, func(v *fsm.View, budget *kv.Budget) (part *pb.RangeResponse, err error) {
+	part, err := readWithBudget(ctx, m, func(v *fsm.View, budget *kv.Budget) (part *pb.RangeResponse, err error) {
 		if err := authorize(ctx, v, pb.KV_RangeStream_FullMethodName, r); err != nil {
 			return nil, err
 		}
@@ -47,7 +47,7 @@ func (m *Member) sendPart(ctx context.Context, r *pb.RangeRequest, scan *kv.Scan
 		if part, last, err = scan.Next(v.KV); err != nil {
 			return nil, err
 		}
-		if err := take(budget, len(part.Kvs), contentSize(part)); err != nil || measures(budget) {
+		if err := chargeItems(budget, len(part.Kvs), contentSize(part)); err != nil || isMeasuring(budget) {
 			return nil, err
 		}
 		return part, nil

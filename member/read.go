@@ -40,25 +40,25 @@ func (m *Member) linearize(ctx context.Context) error {
 	}
 }
 
-// linearizeInTime is linearize for a caller whose ctx may have no deadline.
-func (m *Member) linearizeInTime(ctx context.Context) error {
+// linearizeWithTimeout is linearize for a caller whose ctx may have no deadline.
+func (m *Member) linearizeWithTimeout(ctx context.Context) error {
 	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
 	return m.linearize(ctx)
 }
 
-// silentTimeouts is for how many election timeouts a member that has lost contact with the leader still
+// leaderContactTimeouts is for how many election timeouts a member that has lost contact with the leader still
 // serves reads from its own state while authentication is enabled.
-const silentTimeouts = 10
+const leaderContactTimeouts = 10
 
 // requireLeaderContact refuses a serializable read when authentication is on and this member
-// has had no contact to a leader for silentTimeouts. The caller may have lost its permissions
+// has had no contact to a leader for leaderContactTimeouts. The caller may have lost its permissions
 // meanwhile. Error: ErrNoLeader.
 func (m *Member) requireLeaderContact(ctx context.Context) error {
 	if !m.View().Auth.Enabled() || auth.IsMember(ctx) {
 		return nil
 	}
-	if m.node.Silence() > silentTimeouts*cmp.Or(m.cfg.ElectionTimeout, DefaultElectionTimeout) {
+	if m.node.Silence() > leaderContactTimeouts*cmp.Or(m.cfg.ElectionTimeout, DefaultElectionTimeout) {
 		return ErrNoLeader
 	}
 	return nil
@@ -82,8 +82,8 @@ func read[T any](m *Member, serve func(*fsm.View) (T, error)) (resp T, err error
 	}
 }
 
-// readWithin is read with a bound on the memory that the response takes.
-func readWithin[T any](ctx context.Context, m *Member, serve func(*fsm.View, *kv.Budget) (T, error)) (resp T, err error) {
+// readWithBudget is read with a bound on the memory that the response takes.
+func readWithBudget[T any](ctx context.Context, m *Member, serve func(*fsm.View, *kv.Budget) (T, error)) (resp T, err error) {
 	err = withinMemory(ctx, m, func(budget *kv.Budget) error {
 		resp, err = read(m, func(v *fsm.View) (T, error) { return serve(v, budget) })
 		return err

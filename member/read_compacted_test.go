@@ -54,7 +54,7 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 		},
 	} {
 		tries = 0
-		resp, err := readWithin(testContext(t), f.Member, func(v *fsm.View, budget *kv.Budget) (*pb.RangeResponse, error) {
+		resp, err := readWithBudget(testContext(t), f.Member, func(v *fsm.View, budget *kv.Budget) (*pb.RangeResponse, error) {
 			compactOnFirstTry()
 			return query(v, budget)
 		})
@@ -78,7 +78,7 @@ func TestRead_newestWhileCompacted(t *testing.T) {
 	// A read of a compacted revision still gets an error.
 	tries = 0
 	oldRev := f.View().KV.Rev()
-	_, err = readWithin(testContext(t), f.Member, func(v *fsm.View, budget *kv.Budget) (*pb.RangeResponse, error) {
+	_, err = readWithBudget(testContext(t), f.Member, func(v *fsm.View, budget *kv.Budget) (*pb.RangeResponse, error) {
 		compactOnFirstTry()
 		return v.KV.RangeWithin(&pb.RangeRequest{Key: key, Revision: oldRev}, budget)
 	})

@@ -23,7 +23,7 @@ func (m *Member) setUpRepairs() {
 	if m.cfg.Repairs == nil {
 		m.cfg.Repairs = repairlog.Open(repairlog.Options{Log: m.cfg.Log})
 	}
-	m.repairer = repair.New(repair.Config{Mesh: m.mesh, History: m.cfg.Repairs, Timeout: m.cfg.RequestTimeout, Remains: m.cfg.Remains, Log: m.cfg.Log}, repairHost{m})
+	m.repairer = repair.New(repair.Config{Mesh: m.mesh, History: m.cfg.Repairs, Timeout: m.cfg.RequestTimeout, Salvage: m.cfg.Remains, Log: m.cfg.Log}, repairHost{m})
 	m.scrubber = &repair.Scrubber{Interval: m.cfg.ScrubInterval, Scrub: m.scrub, History: m.cfg.Repairs, Log: m.cfg.Log}
 	if m.mesh != nil {
 		m.mesh.GuardState(m.mayShareState)
@@ -35,11 +35,11 @@ func (m *Member) setUpRepairs() {
 	}
 	for state, kind := range map[string]kv.DamageKind{"damaged": kv.DamagedValue, "missing": kv.MissingValue, "lost": kv.LostValue} {
 		gauge("conclave_unreadable_values", "Number of values that are damaged here, that wait for a copy from another member (missing), or that no member has (lost).",
-			prometheus.Labels{"state": state}, func() float64 { return float64(m.countValues(kind)) })
+			prometheus.Labels{"state": state}, func() float64 { return float64(m.countDamaged(kind)) })
 	}
 	gauge("conclave_scrub_interval_seconds", "Time between scrubs; 0 if they are disabled.", nil, m.cfg.ScrubInterval.Seconds)
 	gauge("conclave_checksums_active", "1 if this member's database has checksums, 0 otherwise.", nil,
-		func() float64 { return truth(m.machine.Checksummed()) })
+		func() float64 { return boolToFloat(m.machine.Checksummed()) })
 }
 
 // mayShareState returns nil if this member's state may replace that of peer. A second copy of a state
@@ -51,7 +51,7 @@ func (m *Member) mayShareState(ctx context.Context, peer uint64) error {
 	return m.repairer.MayShareState(ctx, peer)
 }
 
-func (m *Member) countValues(kind kv.DamageKind) int64 {
+func (m *Member) countDamaged(kind kv.DamageKind) int64 {
 	if kind == kv.LostValue {
 		return int64(len(m.View().KV.Lost()))
 	}
@@ -61,7 +61,7 @@ func (m *Member) countValues(kind kv.DamageKind) int64 {
 // Repairing returns an error while this member has damaged values that it has not yet repaired or set
 // aside. Clients should then use another member. It does not block.
 func (m *Member) Repairing() error {
-	n := m.countValues(kv.DamagedValue)
+	n := m.countDamaged(kv.DamagedValue)
 	if n == 0 {
 		return nil
 	}
@@ -71,22 +71,22 @@ func (m *Member) Repairing() error {
 	return fmt.Errorf("damaged values: %d; repair is in progress", n)
 }
 
-// namedLostKeys is how many keys LostKeys returns at most.
-const namedLostKeys = 100
+// maxLostKeys is how many keys LostKeys returns at most.
+const maxLostKeys = 100
 
 // LostKeys describes the lost values that the caller may read.
 func (m *Member) LostKeys(ctx context.Context) (names []string) {
 	v := m.View()
 	for _, d := range v.KV.Lost() {
-		if len(names) < namedLostKeys && authorize(ctx, v, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: d.Key}) == nil {
+		if len(names) < maxLostKeys && authorize(ctx, v, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: d.Key}) == nil {
 			names = append(names, fmt.Sprintf("%.200q at revision %d", d.Key, d.Revision))
 		}
 	}
 	return names
 }
 
-// lostEarlier counts the lost values whose keys have been overwritten or deleted since.
-func lostEarlier(v *kv.View) (n int64) {
+// countSupersededLost counts the lost values whose keys have been overwritten or deleted since.
+func countSupersededLost(v *kv.View) (n int64) {
 	for _, d := range v.Lost() {
 		current, err := v.Range(&pb.RangeRequest{Key: d.Key, KeysOnly: true})
 		if err == nil && (len(current.GetKvs()) == 0 || current.GetKvs()[0].GetModRevision() > d.Revision) {
@@ -101,10 +101,10 @@ func (m *Member) integrityReport() *conclavepb.IntegrityReport {
 	r := &conclavepb.IntegrityReport{
 		Checksums: m.machine.Checksummed(), ScrubIntervalSeconds: m.cfg.ScrubInterval.Seconds(), RunningSeconds: time.Since(m.created).Seconds(),
 		RecentRepairs: int64(s.Recent), DiskFailing: s.DiskFailing,
-		DamagedValues: m.countValues(kv.DamagedValue), MissingValues: m.countValues(kv.MissingValue), LostValues: m.countValues(kv.LostValue),
+		DamagedValues: m.countDamaged(kv.DamagedValue), MissingValues: m.countDamaged(kv.MissingValue), LostValues: m.countDamaged(kv.LostValue),
 	}
 	r.ChecksumsPending = m.converter.Pending()
-	r.LostEarlierValues = lostEarlier(m.View().KV)
+	r.LostEarlierValues = countSupersededLost(m.View().KV)
 
 	if !s.Scrubbed.IsZero() {
 		r.ScrubbedSeconds = new(max(time.Since(s.Scrubbed), 0).Seconds())
@@ -224,4 +224,4 @@ func (h repairHost) Peers() (ids []uint64) {
 	return ids
 }
 
-func (h repairHost) Leads() bool { return h.Leader() == h.cfg.ID }
+func (h repairHost) IsLeader() bool { return h.Leader() == h.cfg.ID }

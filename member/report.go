@@ -27,7 +27,7 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 	r.Integrity = m.integrityReport()
 	r.Autopilot = m.AutopilotReport()
 
-	saved := m.saved.Load()
+	saved := m.lastSnapshotAt.Load()
 	r.UnsavedSeconds = time.Since(*saved).Seconds()
 	r.NeverSaved = saved == &m.created
 	r.Memory = &conclavepb.RaftMemory{Keys: int64(m.View().KV.Len()), LimitBytes: m.cfg.Memory.Limit()}
@@ -53,7 +53,7 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 	if m.cfg.Notices != nil {
 		r.Notices = m.cfg.Notices()
 	}
-	r.Notices = append(r.Notices, m.early.notices()...)
+	r.Notices = append(r.Notices, m.earlyCompactor.notices()...)
 	if backups := m.backups.Load(); backups != nil {
 		r.Backup = (*backups)()
 	}

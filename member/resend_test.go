@@ -46,7 +46,7 @@ func TestMember_forwardBeforeStart(t *testing.T) {
 // If the same forward is sent again and again, as after lost connections, it is applied once.
 func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 	parallelUnlessShort(t)
-	leader, follower := leaderAndOther(t, startSteadyCluster(t, 3))
+	leader, follower := leaderAndFollower(t, startSteadyCluster(t, 3))
 	term := leader.node.Term()
 
 	const batches = 20
@@ -82,9 +82,9 @@ func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 // It always responds to a refused one.
 func TestMember_forwardResponse(t *testing.T) {
 	parallelUnlessShort(t)
-	for _, level := range []uint32{quietForwardLevel - 1, quietForwardLevel} {
+	for _, level := range []uint32{noAckForwardLevel - 1, noAckForwardLevel} {
 		all := startAll(t, newFixturesWith(t, 2, steadyElection), func(c *Config) { c.Level = level })
-		leader, follower := leaderAndOther(t, all)
+		leader, follower := leaderAndFollower(t, all)
 		testkit.Until(t, "the level is raised", func() bool { return leader.View().Level == level })
 
 		forward := func(term uint64) chan mesh.Answer {
@@ -109,12 +109,12 @@ func TestMember_forwardResponse(t *testing.T) {
 			t.Errorf("level %d: a forward for another term: %v", level, a.Err)
 		}
 
-		if level < quietForwardLevel {
+		if level < noAckForwardLevel {
 			testkit.Until(t, "the leader responds", func() bool { return len(accepted) == 1 })
 		}
 		select {
 		case a := <-accepted:
-			if level == quietForwardLevel || a.Err != nil {
+			if level == noAckForwardLevel || a.Err != nil {
 				t.Errorf("level %d: got a response, with error %v", level, a.Err)
 			}
 		default:
@@ -168,7 +168,7 @@ func TestMember_writesOnceUnderConnectionLoss(t *testing.T) {
 	for range 25 {
 		for _, f := range all {
 			if rng.IntN(2) == 0 {
-				f.hangUp()
+				f.closeConns()
 			}
 		}
 		time.Sleep(time.Duration(rng.IntN(120)) * time.Millisecond) // the schedule of the faults

@@ -23,9 +23,9 @@ const (
 	// maxUnmeasured is the memory that a response may take before it is measured. A member with much memory
 	// would otherwise build gigabytes of a response that turns out to be too long.
 	maxUnmeasured = 256 << 20
-	// readPatience is how many request timeouts a read waits for memory. Responses that stall are reset, so it
+	// memoryWaitTimeouts is how many request timeouts a read waits for memory. Responses that stall are reset, so it
 	// waits for ones that are being sent, perhaps over a slow network.
-	readPatience = 4
+	memoryWaitTimeouts = 4
 	// buildersPerProcessor is how many responses are built at once for each processor. Some of
 	// them may wait for the disk. Building more would only make short requests wait for a CPU.
 	buildersPerProcessor = 4
@@ -45,8 +45,8 @@ type ResponseMemory struct {
 	request  any   // until the response is built
 	weight   int64 // see Weigh; 0 means 1
 	overlap  int64 // see Overlap
-	expected int64 // by a value that keepValue could not keep; saves measuring it
-	taken    int64 // by the response
+	expected int64 // by a value that chargeValue could not keep; saves measuring it
+	used     int64 // by the response
 	held     int64 // in hold; at least taken, unless the response is tiny
 }
 
@@ -55,12 +55,12 @@ type responseKey struct{}
 // responseContext is a context with a ResponseMemory in one allocation. Every read has one.
 type responseContext struct {
 	context.Context
-	answer ResponseMemory
+	memory ResponseMemory
 }
 
 func (c *responseContext) Value(key any) any {
 	if _, ok := key.(responseKey); ok {
-		return &c.answer
+		return &c.memory
 	}
 	return c.Context.Value(key)
 }
@@ -69,7 +69,7 @@ func (c *responseContext) Value(key any) any {
 // so a caller that keeps it after the call must keep a copy instead.
 func WithResponseMemory(ctx context.Context) (context.Context, *ResponseMemory) {
 	c := &responseContext{Context: ctx}
-	return c, &c.answer
+	return c, &c.memory
 }
 
 func responseMemoryOf(ctx context.Context) *ResponseMemory {
@@ -97,14 +97,14 @@ func (a *ResponseMemory) bind(ctx context.Context, m *Member) {
 }
 
 // Bytes returns how many bytes the ResponseMemory accounts for.
-func (a *ResponseMemory) Bytes() int64 { return a.taken }
+func (a *ResponseMemory) Bytes() int64 { return a.used }
 
 // Sent releases all bytes that the ResponseMemory accounts for.
 func (a *ResponseMemory) Sent() { a.Shrink(0) }
 
 // Shrink releases the bytes beyond n.
 func (a *ResponseMemory) Shrink(n int64) {
-	a.taken = min(a.taken, n)
+	a.used = min(a.used, n)
 	if a.held > n {
 		a.hold.Shrink(a.held - n)
 		a.held = n
@@ -113,15 +113,15 @@ func (a *ResponseMemory) Shrink(n int64) {
 
 // charge accounts for n more bytes. It returns false if they must first be measured and reserved.
 func (a *ResponseMemory) charge(n int64) bool {
-	size := a.taken + n*max(a.weight, 1)
+	size := a.used + n*max(a.weight, 1)
 	if size > max(a.held, tinyResponse) {
-		more := size - a.held + min(a.taken, responseStep)
+		more := size - a.held + min(a.used, responseStep)
 		if size > maxUnmeasured || !a.hold.TryGrow(more) {
 			return false
 		}
 		a.held += more
 	}
-	a.taken = size
+	a.used = size
 	return true
 }
 
@@ -129,7 +129,7 @@ func (a *ResponseMemory) charge(n int64) bool {
 // drops the response, measures how much it needs, waits for that, and builds it again. So no
 // response holds memory while it waits, and two cannot wait for each other.
 func withinMemory(ctx context.Context, m *Member, build func(*kv.Budget) error) error {
-	return m.buildResponse(ctx, readPatience*m.cfg.RequestTimeout, build)
+	return m.buildResponse(ctx, memoryWaitTimeouts*m.cfg.RequestTimeout, build)
 }
 
 // buildResponse is withinMemory with a timeout for the wait.
@@ -140,7 +140,7 @@ func (m *Member) buildResponse(ctx context.Context, timeout time.Duration, build
 	}
 	quick := isQuick(a.request)
 	a.bind(ctx, m)
-	build = m.fairly(ctx, a.flow, quick, build)
+	build = m.withFairQueuing(ctx, a.flow, quick, build)
 
 	limits := &kv.Budget{Take: a.charge, Longest: kv.MaxResponse, Overlap: a.overlap}
 	err := kv.ErrOverBudget
@@ -217,17 +217,17 @@ func (m *Member) memoryTimeout(ctx context.Context) error {
 // itemBytes is the approximate memory of an item of a response, such as a key or a lease, without its content.
 const itemBytes = 128
 
-// take accounts for a response that the store does not count itself. Its content exists twice while it is encoded.
+// chargeItems accounts for a response that the store does not count itself. Its content exists twice while it is encoded.
 // limits may be nil. Error: kv.ErrOverBudget.
-func take(limits *kv.Budget, items, contentBytes int) error {
+func chargeItems(limits *kv.Budget, items, contentBytes int) error {
 	if limits != nil && !limits.Take(int64(items)*itemBytes+2*int64(contentBytes)) {
 		return kv.ErrOverBudget
 	}
 	return nil
 }
 
-// measures reports whether a response is only being measured, and must not be kept.
-func measures(limits *kv.Budget) bool { return limits != nil && limits.Measure }
+// isMeasuring reports whether a response is only being measured, and must not be kept.
+func isMeasuring(limits *kv.Budget) bool { return limits != nil && limits.Measure }
 
 // quickReads counts the running reads of single keys that have skipped the fair queue. Each has a value in memory
 // before the budget counts it, so thousands at once could exceed the limit.
@@ -246,13 +246,13 @@ func (q *quickReads) begin() bool {
 
 func (q *quickReads) end() { q.running.Add(-1) }
 
-// quickTxn is the number of single keys that a transaction may read without fair queuing.
-const quickTxn = 8
+// maxQuickTxnKeys is the number of single keys that a transaction may read without fair queuing.
+const maxQuickTxnKeys = 8
 
 // isQuick reports whether a request reads only a few single keys.
 func isQuick(request any) bool {
 	r, ok := request.(*pb.TxnRequest)
-	if !ok || len(r.Success) > quickTxn || len(r.Failure) > quickTxn {
+	if !ok || len(r.Success) > maxQuickTxnKeys || len(r.Failure) > maxQuickTxnKeys {
 		return false
 	}
 	for _, ops := range [2][]*pb.RequestOp{r.Success, r.Failure} {
@@ -265,9 +265,9 @@ func isQuick(request any) bool {
 	return true
 }
 
-// keepValue accounts for a response with one value that was read without a kv.Budget. It returns false
+// chargeValue accounts for a response with one value that was read without a kv.Budget. It returns false
 // if the limits do not allow it.
-func keepValue(ctx context.Context, m *Member, resp *pb.RangeResponse) bool {
+func chargeValue(ctx context.Context, m *Member, resp *pb.RangeResponse) bool {
 	if len(resp.GetKvs()) == 0 {
 		return true
 	}
@@ -291,9 +291,9 @@ func keepValue(ctx context.Context, m *Member, resp *pb.RangeResponse) bool {
 	return false
 }
 
-// fairly returns build, wrapped so that it first waits for its turn to use a processor. A quick one waits only
+// withFairQueuing returns build, wrapped so that it first waits for its turn to use a processor. A quick one waits only
 // if many run already.
-func (m *Member) fairly(ctx context.Context, f shares.Flow, quick bool, build func(*kv.Budget) error) func(*kv.Budget) error {
+func (m *Member) withFairQueuing(ctx context.Context, f shares.Flow, quick bool, build func(*kv.Budget) error) func(*kv.Budget) error {
 	return func(limits *kv.Budget) error {
 		switch {
 		case quick && m.quickReads.begin():

@@ -32,8 +32,8 @@ func inTenParts(n int64) func(*kv.Budget) error {
 	}
 }
 
-// withRoomForResponses returns a Member that only builds responses, and has n bytes for them.
-func withRoomForResponses(t *testing.T, n int64) *Member {
+// withResponseBudget returns a Member that only builds responses, and has n bytes for them.
+func withResponseBudget(t *testing.T, n int64) *Member {
 	t.Helper()
 	cfg := Config{RequestTimeout: time.Minute, Memory: budget.New(4 * n)}
 	return &Member{cfg: cfg, builders: shares.Semaphore{Seats: 8}, ctx: t.Context()}
@@ -43,7 +43,7 @@ func heldByResponses(m *Member) int64 { return m.cfg.Memory.Usage().Held[budget.
 
 func TestAnswers_waitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := withRoomForResponses(t, 10<<20)
+		m := withResponseBudget(t, 10<<20)
 		get := func(ctx context.Context, n int64) (*ResponseMemory, error) {
 			ctx, memory := WithResponseMemory(ctx)
 			return memory, withinMemory(ctx, m, inTenParts(n))
@@ -84,7 +84,7 @@ func TestAnswers_waitForEachOther(t *testing.T) {
 }
 
 func TestAnswers_tooLongOneIsNotBuilt(t *testing.T) {
-	m := withRoomForResponses(t, 16<<30)
+	m := withResponseBudget(t, 16<<30)
 	ctx, memory := WithResponseMemory(t.Context())
 	var peak int64
 	err := withinMemory(ctx, m, func(allowance *kv.Budget) error {
@@ -101,7 +101,7 @@ func TestAnswers_tooLongOneIsNotBuilt(t *testing.T) {
 }
 
 func TestAnswers_tinyOneNeverWaits(t *testing.T) {
-	m := withRoomForResponses(t, 10<<20)
+	m := withResponseBudget(t, 10<<20)
 	all := m.cfg.Memory.Hold(budget.Responses, budget.Client{})
 	all.Force(m.cfg.Memory.Limit())
 	var a ResponseMemory
@@ -112,7 +112,7 @@ func TestAnswers_tinyOneNeverWaits(t *testing.T) {
 }
 
 func TestAnswers_largest(t *testing.T) {
-	m := withRoomForResponses(t, 256<<20)
+	m := withResponseBudget(t, 256<<20)
 	for weight, want := range map[int64]error{1: nil, 4: ErrResponseTooLarge} {
 		ctx, a := WithResponseMemory(t.Context())
 		a.Weigh(weight)
@@ -130,7 +130,7 @@ func TestAnswers_manyLongOnes(t *testing.T) {
 	m := newFixtures(t, 1)[0]
 	const limit, size, keys = 16 << 20, 100 << 10, 50 // 10 MiB a response while it is built
 	m.cfg.Memory = budget.New(4 * limit)
-	m.begin(t)
+	m.start(t)
 
 	for i := range keys {
 		if _, err := m.Put(testContext(t), &pb.PutRequest{Key: fmt.Appendf(nil, "p%03d", i), Value: make([]byte, size)}); err != nil {
@@ -183,11 +183,11 @@ func TestAnswers_manyLongOnes(t *testing.T) {
 
 // An applied write never gets an error that says that it was not proposed, even if there is no
 // memory for what it reads.
-func TestAnswers_writeWithoutRoomIsNotRefused(t *testing.T) {
+func TestAnswers_writeOverBudgetIsNotRefused(t *testing.T) {
 	f := newFixtures(t, 1)[0]
 	f.cfg.RequestTimeout = time.Second
 	f.cfg.Memory = budget.New(32 << 20)
-	f.begin(t)
+	f.start(t)
 	for _, k := range []string{"p1", "p2", "p3", "p4"} {
 		if _, err := f.Put(testContext(t), &pb.PutRequest{Key: []byte(k), Value: make([]byte, 900<<10)}); err != nil {
 			t.Fatal(err)
@@ -216,10 +216,10 @@ func TestAnswers_writeWithoutRoomIsNotRefused(t *testing.T) {
 
 // Responses that wait for memory are queued fairly: one client's large response does not wait behind all those
 // of another.
-func TestAnswers_inTurnsByCaller(t *testing.T) {
+func TestAnswers_fairByCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 10 << 20
-		m := withRoomForResponses(t, limit)
+		m := withResponseBudget(t, limit)
 		finished := make(chan string, 100)
 		get := func(user string) {
 			ctx, memory := WithResponseMemory(auth.NewContext(t.Context(), &auth.Identity{User: user}))
@@ -252,9 +252,9 @@ func TestAnswers_inTurnsByCaller(t *testing.T) {
 }
 
 // One caller cannot take all memory with responses that its clients do not read.
-func TestAnswers_unreadOnesLeaveRoom(t *testing.T) {
+func TestAnswers_unreadDoNotExhaustBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := withRoomForResponses(t, 20<<20)
+		m := withResponseBudget(t, 20<<20)
 		get := func(user string) (*ResponseMemory, error) {
 			ctx, memory := WithResponseMemory(auth.NewContext(t.Context(), &auth.Identity{User: user}))
 			return memory, withinMemory(ctx, m, inTenParts(4<<20))
@@ -290,7 +290,7 @@ func TestAnswers_unreadOnesLeaveRoom(t *testing.T) {
 // processors to short requests.
 func TestAnswers_fewAreBuiltAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := withRoomForResponses(t, 10<<20)
+		m := withResponseBudget(t, 10<<20)
 		var building, peak atomic.Int64
 		for range 200 {
 			go func() {
@@ -319,7 +319,7 @@ func TestAnswers_fewAreBuiltAtOnce(t *testing.T) {
 // Reads of single keys skip the fair queue, but each holds a value that the budget has not counted yet.
 func TestAnswers_fewQuickReadsRunAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := withRoomForResponses(t, 10<<20)
+		m := withResponseBudget(t, 10<<20)
 		want := int(maxQuickReads) + m.builders.Seats
 		var running atomic.Int64
 		finish := make(chan struct{})
@@ -348,7 +348,7 @@ func TestAnswers_fewQuickReadsRunAtOnce(t *testing.T) {
 func TestAnswers_leasesAndStreams(t *testing.T) {
 	f := newFixtures(t, 1)[0]
 	f.cfg.Memory = budget.New(32 << 20)
-	f.begin(t)
+	f.start(t)
 
 	const items = 100
 	for id := int64(1); id <= items; id++ {

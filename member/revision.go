@@ -11,15 +11,15 @@ import (
 // Following describes the cluster that this one copies.
 type Following = fsm.Following
 
-// revisions lets requests wait for a revision of this member's own state.
-type revisions struct {
+// revisionNotifier lets requests wait for a revision of this member's own state.
+type revisionNotifier struct {
 	waiting atomic.Int32
 	mu      sync.Mutex
 	next    chan struct{} // closed when there is another state; nil while nobody waits
 }
 
-// published wakes the requests that wait. Without any it costs one atomic load.
-func (r *revisions) published() {
+// notify wakes the requests that wait. Without any it costs one atomic load.
+func (r *revisionNotifier) notify() {
 	if r.waiting.Load() == 0 {
 		return
 	}
@@ -31,7 +31,7 @@ func (r *revisions) published() {
 	}
 }
 
-func (r *revisions) another() <-chan struct{} {
+func (r *revisionNotifier) changed() <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.next == nil {
@@ -50,7 +50,7 @@ func (m *Member) AwaitRevision(ctx context.Context, revision int64) error {
 	m.revisions.waiting.Add(1)
 	defer m.revisions.waiting.Add(-1)
 	for {
-		another := m.revisions.another()
+		another := m.revisions.changed()
 		if m.View().KV.Rev() >= revision {
 			return nil
 		}

@@ -14,11 +14,11 @@ import (
 )
 
 // Limits are refused while a member may not understand them.
-func TestMember_limitsWhenAllUnderstand(t *testing.T) {
+func TestMember_limitsNeedFeatureLevel(t *testing.T) {
 	all := newFixtures(t, 2)
 	all[0].cfg.Level = 3
 	for _, f := range all {
-		f.begin(t)
+		f.start(t)
 	}
 	testkit.Until(t, "the level of both", func() bool { return all[1].View().Level == 3 })
 	subject := &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Prefix{}}
@@ -38,7 +38,7 @@ func TestMember_slowDiskSparesOtherCallers(t *testing.T) {
 	f.backlogLimit = 4 << 20
 	f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would commit the backlog
 	f.committer.write = func() error { <-diskReleased; return f.machine.Commit() }
-	f.begin(t)
+	f.start(t)
 	t.Cleanup(release)
 
 	put := func(user string, size int) error {

@@ -68,7 +68,7 @@ func (m *Member) openSnapshot(ctx context.Context) (*snapshot, error) {
 	unconfirmed := true
 	if m.Leader() == 0 {
 		m.cfg.Log.Warn().Msg("no leader; the snapshot contains this member's local state, which may be stale")
-	} else if err := m.linearizeInTime(ctx); err != nil {
+	} else if err := m.linearizeWithTimeout(ctx); err != nil {
 		if ctx.Err() != nil || m.ctx.Err() != nil {
 			return nil, err
 		}
@@ -84,7 +84,7 @@ func (m *Member) openSnapshot(ctx context.Context) (*snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &snapshot{Backup: b, m: m, begun: time.Now(), unconfirmed: unconfirmed}, nil
+	return &snapshot{Backup: b, m: m, openedAt: time.Now(), unconfirmed: unconfirmed}, nil
 }
 
 // flush waits until the state file has everything that was applied before the call.
@@ -99,10 +99,10 @@ func (m *Member) flush(ctx context.Context) error {
 
 // Hash returns a checksum of everything that this member has applied.
 func (m *Member) Hash(ctx context.Context) (*pb.HashResponse, error) {
-	if err := m.hashing.acquire(ctx); err != nil {
+	if err := m.hashLock.acquire(ctx); err != nil {
 		return nil, err
 	}
-	defer m.hashing.release()
+	defer m.hashLock.release()
 	if err := m.flush(ctx); err != nil {
 		return nil, err
 	}
@@ -123,10 +123,10 @@ func (m *Member) HashKV(ctx context.Context, revision int64) (*pb.HashKVResponse
 	if err := m.Shown(ctx); err != nil {
 		return nil, err
 	}
-	if err := m.hashing.acquire(ctx); err != nil {
+	if err := m.hashLock.acquire(ctx); err != nil {
 		return nil, err
 	}
-	defer m.hashing.release()
+	defer m.hashLock.release()
 
 	start := time.Now()
 	h, err := m.machine.HashKV(revision)
@@ -143,10 +143,10 @@ func (m *Member) HashKV(ctx context.Context, revision int64) (*pb.HashKVResponse
 	}, nil
 }
 
-// turns lets only one request hash at a time, because hashing reads the whole file.
-type turns chan struct{}
+// chanMutex lets only one request hash at a time, because hashing reads the whole file.
+type chanMutex chan struct{}
 
-func (t turns) acquire(ctx context.Context) error {
+func (t chanMutex) acquire(ctx context.Context) error {
 	select {
 	case t <- struct{}{}:
 		return nil
@@ -155,16 +155,16 @@ func (t turns) acquire(ctx context.Context) error {
 	}
 }
 
-func (t turns) release() { <-t }
+func (t chanMutex) release() { <-t }
 
 // snapshot is a Snapshot for a client. It counts against maxSnapshots until it is closed.
 type snapshot struct {
 	*fsm.Backup
-	m      *Member
-	begun  time.Time
-	read   atomic.Int64
-	closed sync.Once
-	staged bool // it counts as a backup only if BackedUp says so
+	m         *Member
+	openedAt  time.Time
+	bytesRead atomic.Int64
+	closeOnce sync.Once
+	staged    bool // it counts as a backup only if BackedUp says so
 
 	unconfirmed bool
 }
@@ -175,7 +175,7 @@ func (s *snapshot) Unconfirmed() bool { return s.unconfirmed }
 
 func (s *snapshot) Read(p []byte) (int, error) {
 	n, err := s.Backup.Read(p)
-	s.read.Add(int64(n))
+	s.bytesRead.Add(int64(n))
 	return n, err
 }
 
@@ -183,11 +183,11 @@ func (s *snapshot) Version() string { return version.Storage }
 
 // Close releases the snapshot and records its duration. It counts as saved if it was read completely and is not staged.
 func (s *snapshot) Close() error {
-	s.closed.Do(func() {
+	s.closeOnce.Do(func() {
 		s.m.snapshots.Add(-1)
-		s.m.metrics.snapshots.Observe(time.Since(s.begun).Seconds())
-		if !s.staged && s.read.Load() == s.Size() {
-			s.m.saved.Store(&s.begun)
+		s.m.metrics.snapshots.Observe(time.Since(s.openedAt).Seconds())
+		if !s.staged && s.bytesRead.Load() == s.Size() {
+			s.m.lastSnapshotAt.Store(&s.openedAt)
 		}
 	})
 	return s.Backup.Close()

@@ -15,7 +15,7 @@ const (
 	leaseOverhead = 64
 )
 
-// space enforces the quota. The member is full when the used part of its state file plus its unwritten
+// quotaMonitor enforces the quota. The member is full when the used part of its state file plus its unwritten
 // changes reaches the quota, or when one of its disks is nearly full and the voters with space are not a
 // quorum. It then raises the alarm NOSPACE, and all members refuse requests that add data. Requests that free
 // space, or that are needed to run the cluster, always pass. The member clears the alarm when it has not been
@@ -23,23 +23,23 @@ const (
 //
 // Each member decides for itself, because state files differ. The size of the file does not count, because a
 // compaction does not shrink it, and must help at once.
-type space struct {
+type quotaMonitor struct {
 	m       *Member
 	log     zerolog.Logger
 	quota   int64         // in bytes; below 0: none
 	raising chan struct{} // held while the alarm is being raised
-	times   spaceTimes
+	times   quotaTimings
 
 	// Used only by the goroutine of watch.
-	diskFull bool                 // the cause of this member's alarm is its disk
-	roomy    time.Time            // since when there has been space; zero: there is none
-	away     map[uint64]time.Time // since when members with an alarm have been disconnected
+	diskFull          bool                 // the cause of this member's alarm is its disk
+	headroomSince     time.Time            // since when there has been space; zero: there is none
+	disconnectedSince map[uint64]time.Time // since when members with an alarm have been disconnected
 }
 
-func newSpace(m *Member) *space {
-	return &space{
+func newQuotaMonitor(m *Member) *quotaMonitor {
+	return &quotaMonitor{
 		m: m, log: m.cfg.Log,
-		quota: m.quota(), raising: make(chan struct{}, 1), times: defaultSpaceTimes, away: map[uint64]time.Time{},
+		quota: m.quota(), raising: make(chan struct{}, 1), times: defaultQuotaTimings, disconnectedSince: map[uint64]time.Time{},
 	}
 }
 
@@ -49,11 +49,11 @@ func (m *Member) usedBytes() int64 { return m.machine.Used() + m.proposer.Unappl
 
 // check refuses a request that adds data when there is no space, or that an alarm forbids. Such a
 // request would be refused when it is applied too, but by then it takes space in the log.
-func (s *space) check(ctx context.Context, msg proto.Message) error {
+func (s *quotaMonitor) check(ctx context.Context, msg proto.Message) error {
 	if err := s.checkAlarms(ctx, msg); err != nil {
 		return err
 	}
-	n := cost(msg)
+	n := requestCost(msg)
 	switch {
 	case n == 0:
 		return nil
@@ -68,7 +68,7 @@ func (s *space) check(ctx context.Context, msg proto.Message) error {
 
 // checkAlarms refuses a request that an alarm forbids. A client may learn that the alarm was cleared before
 // this member does, so checkAlarms catches up and checks again before it refuses.
-func (s *space) checkAlarms(ctx context.Context, msg proto.Message) error {
+func (s *quotaMonitor) checkAlarms(ctx context.Context, msg proto.Message) error {
 	if s.m.refusedByAlarm(msg) == nil {
 		return nil
 	}
@@ -85,7 +85,7 @@ func (m *Member) refusedByAlarm(msg proto.Message) error {
 		return nil
 	case alarms.StopWrites(), m.Damaged():
 		return ErrCorruptCluster
-	case alarms.Active(pb.AlarmType_NOSPACE) && cost(msg) > 0:
+	case alarms.Active(pb.AlarmType_NOSPACE) && requestCost(msg) > 0:
 		return ErrNoSpace
 	}
 	return nil
@@ -93,7 +93,7 @@ func (m *Member) refusedByAlarm(msg proto.Message) error {
 
 // raise raises the alarm of this member and waits until this member knows it, so that a refused
 // client finds it. If that fails, watch tries again.
-func (s *space) raise(ctx context.Context) {
+func (s *quotaMonitor) raise(ctx context.Context) {
 	select {
 	case s.raising <- struct{}{}:
 		defer func() { <-s.raising }()
@@ -110,34 +110,34 @@ func (s *space) raise(ctx context.Context) {
 }
 
 // remedy tells an operator what to do about a full member.
-func (s *space) remedy() string {
+func (s *quotaMonitor) remedy() string {
 	if low := s.m.node.LowDisk(); low != "" && s.m.node.Full() {
 		return low + "; free up disk space"
 	}
 	return "the database has reached --quota-backend-bytes; delete unneeded keys and compact, or restart the members with a higher quota"
 }
 
-// cost returns how many bytes a request may add to the state, 0 if it adds no key and no lease.
-func cost(msg proto.Message) int64 {
+// requestCost returns how many bytes a request may add to the state, 0 if it adds no key and no lease.
+func requestCost(msg proto.Message) int64 {
 	switch r := msg.(type) {
 	case *pb.PutRequest:
 		return putOverhead + int64(len(r.Key)+len(r.Value))
 	case *pb.LeaseGrantRequest:
 		return leaseOverhead
 	case *pb.TxnRequest:
-		return max(costOf(r.Success), costOf(r.Failure))
+		return max(opsCost(r.Success), opsCost(r.Failure))
 	}
 	return 0
 }
 
-func costOf(ops []*pb.RequestOp) int64 {
+func opsCost(ops []*pb.RequestOp) int64 {
 	sum := int64(0)
 	for _, op := range ops {
 		switch r := op.Request.(type) {
 		case *pb.RequestOp_RequestPut:
-			sum += cost(r.RequestPut)
+			sum += requestCost(r.RequestPut)
 		case *pb.RequestOp_RequestTxn:
-			sum += cost(r.RequestTxn)
+			sum += requestCost(r.RequestTxn)
 		}
 	}
 	return sum

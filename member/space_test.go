@@ -16,7 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-func TestCost_asEtcdReckons(t *testing.T) {
+func TestCost_matchesEtcd(t *testing.T) {
 	op := func(r *pb.RequestOp) []*pb.RequestOp { return []*pb.RequestOp{r} }
 	put := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("abc"), Value: []byte("de")}}}
 	del := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{}}}
@@ -38,22 +38,22 @@ func TestCost_asEtcdReckons(t *testing.T) {
 		{"txn that puts otherwise", &pb.TxnRequest{Success: op(del), Failure: op(put)}, 261},
 		{"put inside", &pb.TxnRequest{Success: op(nested(nested(put)))}, 261},
 	} {
-		if got := cost(c.msg); got != c.want {
+		if got := requestCost(c.msg); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
 	}
 }
 
-// startSmall starts members with a quota, which check their space often.
-func startSmall(t *testing.T, n int, quota int64) []*fixture {
+// startWithQuota starts members with a quota, which check their space often.
+func startWithQuota(t *testing.T, n int, quota int64) []*fixture {
 	t.Helper()
 	all := newFixtures(t, n)
 	for _, f := range all {
 		f.space.quota = quota
-		f.space.times = spaceTimes{look: 10 * time.Millisecond, roomy: 100 * time.Millisecond, away: 200 * time.Millisecond}
-		f.begin(t)
+		f.space.times = quotaTimings{checkInterval: 10 * time.Millisecond, clearAfter: 100 * time.Millisecond, disconnectTimeout: 200 * time.Millisecond}
+		f.start(t)
 	}
-	leaderAndOther(t, all)
+	leaderAndFollower(t, all)
 	return all
 }
 
@@ -94,9 +94,9 @@ func compactAll(t *testing.T, f *fixture) {
 
 // A full member raises the alarm before it refuses a write. Then all members refuse writes, but
 // accept requests that free space. After that they accept writes again automatically.
-func TestSpace_fullAndBack(t *testing.T) {
+func TestSpace_fillsAndRecovers(t *testing.T) {
 	parallelUnlessShort(t)
-	all := startSmall(t, 3, 256<<10)
+	all := startWithQuota(t, 3, 256<<10)
 	for round := range 3 {
 		f := all[round]
 		fill(t, f)
@@ -128,7 +128,7 @@ func TestSpace_logNamesTheSetting(t *testing.T) {
 	f.space.quota = 1 << 20
 	f.cfg.Log = zerolog.New(&log)
 	f.space.log = f.cfg.Log
-	f.begin(t)
+	f.start(t)
 	fill(t, f)
 	awaitAlarms(t, f, 1)
 	if want := "has reached --quota-backend-bytes; delete unneeded keys"; !strings.Contains(log.String(), want) {
@@ -138,7 +138,7 @@ func TestSpace_logNamesTheSetting(t *testing.T) {
 
 // Puts in nested transactions count against the quota.
 func TestPR22139_nestedTransactionsAndTheQuota(t *testing.T) {
-	f := startSmall(t, 1, 256<<10)[0]
+	f := startWithQuota(t, 1, 256<<10)[0]
 	fill(t, f)
 	put := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("k"), Value: []byte("v")}}}
 	for depth := range 4 {
@@ -155,9 +155,9 @@ func TestSpace_alarmStaysAWhile(t *testing.T) {
 	all := newFixtures(t, 1)
 	f := all[0]
 	f.space.quota = 256 << 10
-	f.space.times.look = time.Hour // the test runs the checks itself
-	f.begin(t)
-	leaderAndOther(t, all)
+	f.space.times.checkInterval = time.Hour // the test runs the checks itself
+	f.start(t)
+	leaderAndFollower(t, all)
 	fill(t, f)
 	compactAll(t, f)
 
@@ -182,8 +182,8 @@ func TestSpace_alarmStaysAWhile(t *testing.T) {
 // The leader clears the alarms of members that cannot clear them. It does not clear a user's alarm.
 func TestSpace_alarmsOfOthers(t *testing.T) {
 	parallelUnlessShort(t)
-	all := startSmall(t, 3, -1)
-	lead, follower := leaderAndOther(t, all)
+	all := startWithQuota(t, 3, -1)
+	lead, follower := leaderAndFollower(t, all)
 	ctx := testContext(t)
 
 	// 98 and 99 are not members. A user raises the alarm of 98, so only that of 99 is cleared.
@@ -214,7 +214,7 @@ func TestSpace_alarmsOfOthers(t *testing.T) {
 // revoked.
 func TestSpace_stormOfGrants(t *testing.T) {
 	parallelUnlessShort(t)
-	f := startSmall(t, 1, 256<<10)[0]
+	f := startWithQuota(t, 1, 256<<10)[0]
 	ctx := testContext(t)
 
 	var granted atomic.Int64

@@ -10,23 +10,23 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// spaceTimes are the times of space.watch. Tests set shorter ones.
-type spaceTimes struct {
-	// look is how often a member checks its space. Each request that adds data checks it too.
-	look time.Duration
-	// roomy is how long there must be space before a member clears its alarm. Users of etcd free space and
+// quotaTimings are the times of space.watch. Tests set shorter ones.
+type quotaTimings struct {
+	// checkInterval is how often a member checks its space. Each request that adds data checks it too.
+	checkInterval time.Duration
+	// clearAfter is how long there must be space before a member clears its alarm. Users of etcd free space and
 	// then disarm the alarm, and expect it to still be raised.
-	roomy time.Duration
-	// away is how long a member must be disconnected before the leader clears its alarm. The
+	clearAfter time.Duration
+	// disconnectTimeout is how long a member must be disconnected before the leader clears its alarm. The
 	// member raises it again if it is still full when it comes back.
-	away time.Duration
+	disconnectTimeout time.Duration
 }
 
-var defaultSpaceTimes = spaceTimes{look: time.Second, roomy: 10 * time.Second, away: time.Minute}
+var defaultQuotaTimings = quotaTimings{checkInterval: time.Second, clearAfter: 10 * time.Second, disconnectTimeout: time.Minute}
 
 // watch raises and clears the alarm until the member stops.
-func (s *space) watch() {
-	for range wait.Every(s.m.ctx, s.times.look) {
+func (s *quotaMonitor) watch() {
+	for range wait.Every(s.m.ctx, s.times.checkInterval) {
 		ctx, cancel := s.m.withTimeout(s.m.ctx)
 		s.updateAlarms(ctx, time.Now())
 		cancel()
@@ -35,7 +35,7 @@ func (s *space) watch() {
 
 // updateAlarms raises or clears this member's alarm. As the leader it also clears alarms of
 // members that cannot do it themselves.
-func (s *space) updateAlarms(ctx context.Context, now time.Time) {
+func (s *quotaMonitor) updateAlarms(ctx context.Context, now time.Time) {
 	view := s.m.View()
 	id := s.m.cfg.ID
 	alarm, raised := view.Alarms.Get(pb.AlarmType_NOSPACE, id)
@@ -44,32 +44,32 @@ func (s *space) updateAlarms(ctx context.Context, now time.Time) {
 	switch self, isMember := view.Members.Get(id); {
 	case !isMember || self.Learner || self.Pending: // a member without a vote does not stop writes
 	case full:
-		s.roomy = time.Time{}
+		s.headroomSince = time.Time{}
 		s.diskFull = s.m.node.LowSpace()
 		if !raised {
 			s.raise(ctx)
 		}
 	case !hasHeadroom || !raised || !alarm.Own:
 		s.diskFull = false
-		s.roomy = time.Time{}
+		s.headroomSince = time.Time{}
 	case s.diskFull: // etcd has no such alarm, so no script expects to disarm it
 		s.clear(ctx, id, "the voters with free disk space are a quorum again")
-	case s.roomy.IsZero():
-		s.roomy = now
-	case now.Sub(s.roomy) >= s.times.roomy:
+	case s.headroomSince.IsZero():
+		s.headroomSince = now
+	case now.Sub(s.headroomSince) >= s.times.clearAfter:
 		s.clear(ctx, id, "space is available again")
 	}
 
 	if s.m.Leader() == id && !full {
-		s.lookAfterOthers(ctx, view, now)
+		s.clearStaleAlarms(ctx, view, now)
 	} else {
-		clear(s.away)
+		clear(s.disconnectedSince)
 	}
 }
 
 // state reports whether this member is full, and whether it has headroom: at least a twentieth of the quota is
 // free. In between it is neither, so that the alarm does not flap.
-func (s *space) state() (full, hasHeadroom bool) {
+func (s *quotaMonitor) state() (full, hasHeadroom bool) {
 	if s.m.node.LowSpace() && s.m.node.Full() {
 		return true, false
 	}
@@ -80,9 +80,9 @@ func (s *space) state() (full, hasHeadroom bool) {
 	return used >= s.quota, used < s.quota-s.quota/20
 }
 
-// lookAfterOthers clears the alarms of members that were removed, or have been disconnected for
+// clearStaleAlarms clears the alarms of members that were removed, or have been disconnected for
 // long.
-func (s *space) lookAfterOthers(ctx context.Context, view *fsm.View, now time.Time) {
+func (s *quotaMonitor) clearStaleAlarms(ctx context.Context, view *fsm.View, now time.Time) {
 	for _, a := range view.Alarms.All() {
 		if a.Type != pb.AlarmType_NOSPACE || !a.Own || a.Member == s.m.cfg.ID {
 			continue
@@ -92,34 +92,34 @@ func (s *space) lookAfterOthers(ctx context.Context, view *fsm.View, now time.Ti
 			continue
 		}
 		if _, up := s.m.connectedSince(a.Member); up {
-			delete(s.away, a.Member)
+			delete(s.disconnectedSince, a.Member)
 			continue
 		}
 
-		since, noted := s.away[a.Member]
+		since, noted := s.disconnectedSince[a.Member]
 		if !noted {
-			s.away[a.Member] = now
-		} else if now.Sub(since) >= s.awayLimit() {
+			s.disconnectedSince[a.Member] = now
+		} else if now.Sub(since) >= s.disconnectTimeout() {
 			s.clear(ctx, a.Member, "the member is unreachable")
 		}
 	}
 }
 
-// awayLimit returns how long the alarm of a disconnected member stays. Far below the quota, its cause was that
+// disconnectTimeout returns how long the alarm of a disconnected member stays. Far below the quota, its cause was that
 // member's disk, which does not matter while a quorum has space.
-func (s *space) awayLimit() time.Duration {
+func (s *quotaMonitor) disconnectTimeout() time.Duration {
 	farBelowQuota := s.quota < 0 || s.m.usedBytes() < s.quota/2
 	if farBelowQuota && !s.m.node.Full() {
-		return s.times.look
+		return s.times.checkInterval
 	}
-	return s.times.away
+	return s.times.disconnectTimeout
 }
 
-func (s *space) clear(ctx context.Context, member uint64, reason string) {
+func (s *quotaMonitor) clear(ctx context.Context, member uint64, reason string) {
 	err := s.m.ClearAlarm(ctx, pb.AlarmType_NOSPACE, member)
 	if err == nil {
 		s.log.Info().Uint64("member", member).Msg("cleared the NOSPACE alarm: " + reason)
-		delete(s.away, member)
+		delete(s.disconnectedSince, member)
 		return
 	}
 	if s.m.ctx.Err() == nil {

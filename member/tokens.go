@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// renewTokensEvery is how often the lifetime of used tokens is extended, of many at once.
-	renewTokensEvery = time.Second
+	// tokenRenewInterval is how often the lifetime of used tokens is extended, of many at once.
+	tokenRenewInterval = time.Second
 	// maxUsedTokens bounds the tokens that wait for that. Further ones wait for their next use.
 	maxUsedTokens = 10_000
 )
@@ -59,13 +59,13 @@ func (m *Member) renewTokens() {
 			return
 		}
 		now := time.Now()
-		err := m.proposeOwn(m.ctx, fsm.KindTokenRenew, &conclavepb.TokenRenew{
+		err := m.proposeInternal(m.ctx, fsm.KindTokenRenew, &conclavepb.TokenRenew{
 			Hashes: m.tokens.drain(), Deadline: now.Add(m.tokenTTL()).UnixMilli(), Now: now.UnixMilli(),
 		})
 		if err != nil && m.ctx.Err() == nil {
 			m.cfg.Log.Warn().Err(err).Msg("token renewal failed; retrying")
 		}
-		if !wait.For(m.ctx, renewTokensEvery) {
+		if !wait.For(m.ctx, tokenRenewInterval) {
 			return
 		}
 	}

@@ -124,7 +124,7 @@ func (m *Member) Apply(ctx context.Context, spec *wanted.State, prune, dryRun bo
 	for len(steps) > 0 && err == nil {
 		n := stepsInNextEntry(steps)
 		var applied []string
-		applied, err = m.takeTogether(ctx, steps[:n])
+		applied, err = m.applyAtomically(ctx, steps[:n])
 		done = append(done, applied...)
 		steps = steps[n:]
 	}
@@ -133,22 +133,22 @@ func (m *Member) Apply(ctx context.Context, spec *wanted.State, prune, dryRun bo
 
 // Bounds of the steps in one log entry. Writes wait while a member applies them.
 const (
-	maxStepsTogether     = 1000
-	maxStepBytesTogether = 512 << 10
+	maxStepsPerEntry     = 1000
+	maxStepBytesPerEntry = 512 << 10
 )
 
 // stepsInNextEntry returns how many of the first steps fit into one log entry, at least one.
 func stepsInNextEntry(steps []wanted.Step) (n int) {
-	for size := 0; n < min(len(steps), maxStepsTogether) && size < maxStepBytesTogether; n++ {
+	for size := 0; n < min(len(steps), maxStepsPerEntry) && size < maxStepBytesPerEntry; n++ {
 		size += proto.Size(steps[n].Request)
 	}
 	return n
 }
 
-// takeTogether makes steps take effect at the same moment. No order of single steps would be safe: a user who
+// applyAtomically makes steps take effect at the same moment. No order of single steps would be safe: a user who
 // leaves a role that gains a permission would briefly have too much access, or too little. It returns the steps
 // that succeeded, and the first error.
-func (m *Member) takeTogether(ctx context.Context, steps []wanted.Step) (applied []string, err error) {
+func (m *Member) applyAtomically(ctx context.Context, steps []wanted.Step) (applied []string, err error) {
 	requests := make([]proposal.Request, len(steps))
 	for i, step := range steps {
 		requests[i] = proposal.Request{Kind: kindOf(step.Request), Message: step.Request}

@@ -25,7 +25,7 @@ func specOfRoles(n int) *wanted.State {
 // Requests are authorized by a published view, so no view may have only some of the steps.
 func TestApply_noStateBetweenSteps(t *testing.T) {
 	parallelUnlessShort(t)
-	leader, follower := leaderAndOther(t, startSteadyCluster(t, 3))
+	leader, follower := leaderAndFollower(t, startSteadyCluster(t, 3))
 	ctx := testContext(t)
 
 	var clients sync.WaitGroup
@@ -40,13 +40,13 @@ func TestApply_noStateBetweenSteps(t *testing.T) {
 				}
 				roles = len(m.AuthView().Roles())
 			}
-			if roles != maxStepsTogether {
-				t.Errorf("a client saw %d of %d roles", roles, maxStepsTogether)
+			if roles != maxStepsPerEntry {
+				t.Errorf("a client saw %d of %d roles", roles, maxStepsPerEntry)
 			}
 		})
 	}
 
-	if _, err := follower.Apply(ctx, specOfRoles(maxStepsTogether), false, false); err != nil {
+	if _, err := follower.Apply(ctx, specOfRoles(maxStepsPerEntry), false, false); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -54,22 +54,22 @@ func TestApply_noStateBetweenSteps(t *testing.T) {
 func TestApply_moreStepsThanOneEntry(t *testing.T) {
 	parallelUnlessShort(t)
 	m := startCluster(t, 1)[0]
-	const roles = 2*maxStepsTogether + 1
+	const roles = 2*maxStepsPerEntry + 1
 	steps, err := m.Apply(testContext(t), specOfRoles(roles), false, false)
 	if added := len(m.AuthView().Roles()); err != nil || len(steps) != roles || added != roles {
 		t.Errorf("%d steps added %d roles, want %d: %v", len(steps), added, roles, err)
 	}
 
-	large := wanted.Step{Request: &pb.AuthRoleRevokePermissionRequest{Key: make([]byte, maxStepBytesTogether)}}
+	large := wanted.Step{Request: &pb.AuthRoleRevokePermissionRequest{Key: make([]byte, maxStepBytesPerEntry)}}
 	if n := stepsInNextEntry([]wanted.Step{large, large}); n != 1 {
 		t.Errorf("an entry has %d large steps, want 1", n)
 	}
 }
 
-func TestTakeTogether_reportsEachStep(t *testing.T) {
+func TestApplyAtomically_reportsEachStep(t *testing.T) {
 	parallelUnlessShort(t)
 	m := startCluster(t, 1)[0]
-	taken, err := m.takeTogether(testContext(t), []wanted.Step{
+	taken, err := m.applyAtomically(testContext(t), []wanted.Step{
 		{Text: "first", Request: &pb.AuthRoleAddRequest{Name: "a"}},
 		{Text: "repeated", Request: &pb.AuthRoleAddRequest{Name: "a"}},
 		{Text: "last", Request: &pb.AuthRoleAddRequest{Name: "b"}},

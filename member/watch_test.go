@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// await returns the next update of a stream.
-func await(ctx context.Context, t *testing.T, s *kv.Stream) kv.Update {
+// nextUpdate returns the next update of a stream.
+func nextUpdate(ctx context.Context, t *testing.T, s *kv.Stream) kv.Update {
 	t.Helper()
 	for {
 		u, ok, err := s.Next()
@@ -33,7 +33,7 @@ func await(ctx context.Context, t *testing.T, s *kv.Stream) kv.Update {
 
 func TestMember_awaitsCommits(t *testing.T) {
 	f := newFixtures(t, 3)[0] // alone, so a write keeps waiting
-	f.begin(t)
+	f.start(t)
 	stream := f.NewWatchStream()
 	if _, err := stream.Create(0, kv.Watch{Key: []byte("k")}); err != nil || !f.AwaitsCommits() {
 		t.Errorf("a watch does not count: %v", err)
@@ -62,7 +62,7 @@ func TestWatch_everyMember(t *testing.T) {
 		if _, err := streams[i].Create(0, kv.Watch{Key: []byte("k"), End: []byte("l"), Start: 1}); err != nil {
 			t.Fatal(err)
 		}
-		if u := await(ctx, t, streams[i]); u.Kind != kv.Created || u.ID != 0 {
+		if u := nextUpdate(ctx, t, streams[i]); u.Kind != kv.Created || u.ID != 0 {
 			t.Fatalf("got %+v, want the creation", u)
 		}
 	}
@@ -76,7 +76,7 @@ func TestWatch_everyMember(t *testing.T) {
 
 	for i, s := range streams {
 		for n := 0; n < puts; {
-			for _, e := range await(ctx, t, s).Events {
+			for _, e := range nextUpdate(ctx, t, s).Events {
 				if want := fmt.Sprint("k", n); string(e.Key()) != want {
 					t.Fatalf("member %d: event of %q, want %q", i, e.Key(), want)
 				}
@@ -87,7 +87,7 @@ func TestWatch_everyMember(t *testing.T) {
 
 	s := streams[0]
 	s.AskProgress()
-	if u := await(ctx, t, s); u.Kind != kv.Progress || u.Rev != all[0].View().KV.Rev() {
+	if u := nextUpdate(ctx, t, s); u.Kind != kv.Progress || u.Rev != all[0].View().KV.Rev() {
 		t.Errorf("got %+v, want progress up to revision %d", u, all[0].View().KV.Rev())
 	}
 }

@@ -14,8 +14,8 @@ func putOp(r *pb.PutRequest) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}}
 }
 
-// many puts n keys p000000 and so on, in transactions.
-func many(t testing.TB, m *Member, n int, value []byte) {
+// putMany puts n keys p000000 and so on, in transactions.
+func putMany(t testing.TB, m *Member, n int, value []byte) {
 	t.Helper()
 	const each = 5000
 	for i := 0; i < n; i += each {
@@ -31,12 +31,12 @@ func many(t testing.TB, m *Member, n int, value []byte) {
 
 // Long parts of a response are read after the transaction was applied, and the response is still
 // complete.
-func TestTxn_longAnswers(t *testing.T) {
+func TestTxn_largeResponses(t *testing.T) {
 	parallelUnlessShort(t)
 	members := startCluster(t, 3)
-	_, m := leaderAndOther(t, members)
+	_, m := leaderAndFollower(t, members)
 	const keys = 6000 // more than are read at once
-	many(t, m.Member, keys, []byte("v"))
+	putMany(t, m.Member, keys, []byte("v"))
 
 	rangeAll := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("p"), RangeEnd: []byte("q")}}}
 	deleteAll := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte("p"), RangeEnd: []byte("q"), PrevKv: true}}}

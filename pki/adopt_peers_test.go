@@ -8,7 +8,7 @@ import (
 )
 
 func TestPeers_duringAnAdoption(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	adopting := func(id uint64) *Renewer {
 		o := w.options(id, t.TempDir())
 		o.Adopting = true
@@ -25,7 +25,7 @@ func TestPeers_duringAnAdoption(t *testing.T) {
 	dialed := pkitest.Shake(t, one.PeerClient(3), empty.PeerServer())
 	pkitest.WantError(t, dialed.ClientErr, certificate.ErrWrongHolder, "--adopt-ca")
 
-	one.Attach(w.seat(1))
+	one.Attach(w.member(1))
 	must(t, one.CreateCAs(t.Context(), nil))
 	w.join(one)
 	mustHandshake(t, empty, one)

@@ -12,15 +12,15 @@ import (
 )
 
 func TestBundle_followsOtherServerCAs(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	r := w.start(1, t.TempDir())
-	r.Attach(w.seat(1))
+	r.Attach(w.member(1))
 	for _, name := range []string{"first", "replacement"} {
 		ca := pkitest.NewCompany(t, name).Cert
 		r.o.OtherServerCAs = func() []*x509.Certificate { return []*x509.Certificate{ca} }
 		w.join(r)
 
-		_, online := withChain(t, r, "app")
+		_, online := issueWithChain(t, r, "app")
 		offline, err := ClientCAs(r.o.DataDir)
 		must(t, err)
 		login := (&Joins{r: r}).serveLogin(t.Context(), nil, &pb.JoinRequest{Check: ca.Raw}, false).GetIssued().GetCaPem()

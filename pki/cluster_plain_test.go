@@ -10,11 +10,11 @@ import (
 // A cluster that implements only the interface Cluster gets certificates. The methods that later
 // versions added return errors.ErrUnsupported.
 func TestRenewer_plainCluster(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	r := w.start(1, t.TempDir())
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
-	go func() { ended <- r.Run(ctx, struct{ Cluster }{w.seat(1)}) }()
+	go func() { ended <- r.Run(ctx, struct{ Cluster }{w.member(1)}) }()
 	select {
 	case <-r.Certified():
 	case <-time.After(time.Minute):

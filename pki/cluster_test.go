@@ -42,16 +42,16 @@ func (c *clock) advance(d time.Duration) {
 
 // fakeLog is the replicated ledger of a cluster. Proposals succeed unless the test injects an error.
 type fakeLog struct {
-	mu        sync.Mutex
-	l         *ledger.Ledger
-	view      *ledger.View
-	changed   chan struct{}
-	leader    uint64
-	err       error // if set, proposals fail with it
-	older     bool  // simulates a cluster with a member of an earlier version
-	level     uint32
-	proposals int
-	applied   []*ledger.Changes
+	mu            sync.Mutex
+	l             *ledger.Ledger
+	view          *ledger.View
+	changed       chan struct{}
+	leader        uint64
+	err           error // if set, proposals fail with it
+	mixedVersions bool  // simulates a cluster with a member of an earlier version
+	level         uint32
+	proposals     int
+	applied       []*ledger.Changes
 }
 
 // newFakeLog returns an empty ledger, or the one that a restore creates from the given changes.
@@ -84,31 +84,31 @@ func newFakeLog(t testing.TB, restored ...*ledger.Changes) *fakeLog {
 	return a
 }
 
-// seat is one member's view of the cluster.
-type seat struct {
+// fakeMember is one member's view of the cluster.
+type fakeMember struct {
 	*fakeLog
 	id uint64
 }
 
-func (s seat) Ledger() *ledger.View {
+func (s fakeMember) Ledger() *ledger.View {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.view
 }
 
-func (s seat) Changed() <-chan struct{} {
+func (s fakeMember) Changed() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.changed
 }
 
-func (s seat) IsLeader() bool {
+func (s fakeMember) IsLeader() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.leader == s.id
 }
 
-func (s seat) Propose(_ context.Context, cmd []byte) error {
+func (s fakeMember) Propose(_ context.Context, cmd []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.proposals++; s.err != nil {
@@ -127,22 +127,22 @@ func (s seat) Propose(_ context.Context, cmd []byte) error {
 	return err
 }
 
-func (s seat) Capable() bool {
+func (s fakeMember) Capable() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.older
+	return !s.mixedVersions
 }
 
-func (s seat) Level() uint32 {
+func (s fakeMember) Level() uint32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.older {
+	if s.mixedVersions {
 		return 2
 	}
 	return s.level
 }
 
-func (s seat) ProposeTrust(ctx context.Context, cmd []byte) error { return s.Propose(ctx, cmd) }
+func (s fakeMember) ProposeTrust(ctx context.Context, cmd []byte) error { return s.Propose(ctx, cmd) }
 
 // fail makes all further proposals return err.
 func (a *fakeLog) fail(err error) {
@@ -151,8 +151,8 @@ func (a *fakeLog) fail(err error) {
 	a.err = err
 }
 
-// world is a secret, a clock, a ledger, and the ids that are members.
-type world struct {
+// testEnv is a secret, a clock, a ledger, and the ids that are members.
+type testEnv struct {
 	t      testing.TB
 	secret *vault.Secret
 	clock  *clock
@@ -162,28 +162,28 @@ type world struct {
 	members map[uint64]bool
 }
 
-func newWorld(t testing.TB) *world {
+func newTestEnv(t testing.TB) *testEnv {
 	t.Helper()
-	return &world{t: t, secret: pkitest.NewSecret(t), clock: newClock(), log: newFakeLog(t), members: map[uint64]bool{1: true, 2: true, 3: true}}
+	return &testEnv{t: t, secret: pkitest.NewSecret(t), clock: newClock(), log: newFakeLog(t), members: map[uint64]bool{1: true, 2: true, 3: true}}
 }
 
-func (w *world) known(id uint64) bool {
+func (w *testEnv) isMember(id uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.members[id]
 }
 
-func (w *world) seat(id uint64) seat { return seat{w.log, id} }
+func (w *testEnv) member(id uint64) fakeMember { return fakeMember{w.log, id} }
 
 // options are those of member id with data in dir.
-func (w *world) options(id uint64, dir string) RenewerOptions {
+func (w *testEnv) options(id uint64, dir string) RenewerOptions {
 	return RenewerOptions{
 		Secret: w.secret, SecretFile: "F", DataDir: dir, Member: id, PeerHosts: []string{"127.0.0.1"},
-		ServerHosts: []string{"n.example.com"}, Known: w.known, Now: w.clock.now, Log: zerolog.Nop(),
+		ServerHosts: []string{"n.example.com"}, Known: w.isMember, Now: w.clock.now, Log: zerolog.Nop(),
 	}
 }
 
-func (w *world) start(id uint64, dir string) *Renewer {
+func (w *testEnv) start(id uint64, dir string) *Renewer {
 	w.t.Helper()
 	r, err := NewRenewer(w.options(id, dir))
 	must(w.t, err)
@@ -191,9 +191,9 @@ func (w *world) start(id uint64, dir string) *Renewer {
 }
 
 // join attaches a member to the cluster, and runs its maintenance until it is certified.
-func (w *world) join(r *Renewer) {
+func (w *testEnv) join(r *Renewer) {
 	w.t.Helper()
-	var c TrustCluster = w.seat(r.o.Member)
+	var c TrustCluster = w.member(r.o.Member)
 	r.cluster.Store(&c)
 	for range 3 {
 		if _, err := r.maintainOnce(context.Background(), c, c.Ledger()); err != nil {
@@ -207,8 +207,8 @@ func (w *world) join(r *Renewer) {
 	}
 }
 
-// formed starts and joins members 1 to n.
-func (w *world) formed(n uint64) (members []*Renewer, dirs []string) {
+// formCluster starts and joins members 1 to n.
+func (w *testEnv) formCluster(n uint64) (members []*Renewer, dirs []string) {
 	w.t.Helper()
 	for id := uint64(1); id <= n; id++ {
 		dir := w.t.TempDir()
@@ -220,8 +220,8 @@ func (w *world) formed(n uint64) (members []*Renewer, dirs []string) {
 	return members, dirs
 }
 
-// opened returns the decrypted CAs of a cluster's first generation.
-func opened(t testing.TB, s *vault.Secret, g *pb.Generation) *authorities {
+// decryptedCAs returns the decrypted CAs of a cluster's first generation.
+func decryptedCAs(t testing.TB, s *vault.Secret, g *pb.Generation) *authorities {
 	t.Helper()
 	trust := &pb.Trust{Generations: []*pb.Generation{g}}
 	keys, err := vault.Keychain{Secret: s}.Open(trust)

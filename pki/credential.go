@@ -41,8 +41,8 @@ func (c *credential) due(now time.Time) bool {
 	return c == nil || now.Before(c.leaf().NotBefore) || !now.Before(c.renewAt)
 }
 
-// names reports whether the certificate names exactly these hosts.
-func (c *credential) names(hosts []string) bool {
+// hasExactHosts reports whether the certificate names exactly these hosts.
+func (c *credential) hasExactHosts(hosts []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(certificate.Hosts(c.leaf()))), slices.Sorted(slices.Values(hosts)))
 }
 

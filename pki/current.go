@@ -10,7 +10,7 @@ type pendingRing struct {
 //
 // Run adopts a change of the CAs in the background, and only after it has written them to disk, which
 // can be slow or fail. A retirement, an eviction or a new secret must not wait for that. So while the
-// ledger is ahead, the result has the ledger's CAs, but not their keys; see signing. current never blocks.
+// ledger is ahead, the result has the ledger's CAs, but not their keys; see signingRing. current never blocks.
 func (r *Renewer) current() *keyring {
 	ring := r.ring.Load()
 	t := r.view().Trust()

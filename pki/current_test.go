@@ -16,13 +16,13 @@ import (
 // In these tests a member has applied a change, but Run has not adopted it, as on a slow or full disk.
 
 func TestCurrent_rotatedAndRetiredCA(t *testing.T) {
-	m := newWorld(t).hosts(2)
-	alice, _ := user(t, m[0], "alice")
+	m := newTestEnv(t).startHosts(2)
+	alice, _ := issueUserCert(t, m[0], "alice")
 	if _, err := m[0].Issuer().RotateCA(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
 
-	bob, rootCAs := user(t, m[0], "bob")
+	bob, rootCAs := issueUserCert(t, m[0], "bob")
 	if err := errors.Join(dialClientPort(t, m[1], alice, rootCAs), dialClientPort(t, m[1], bob, rootCAs)); err != nil {
 		t.Errorf("after the rotation: %v", err)
 	}
@@ -41,8 +41,8 @@ func TestCurrent_rotatedAndRetiredCA(t *testing.T) {
 }
 
 func TestCurrent_rotatedSecret(t *testing.T) {
-	w := newWorld(t)
-	m := w.hosts(2)
+	w := newTestEnv(t)
+	m := w.startHosts(2)
 	if _, err := m[0].Issuer().RotateSecret(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func TestCurrent_eviction(t *testing.T) {
 	t.Parallel()
 	p := newJoinCluster(t, 3)
 	m := p.members
-	root, rootCAs := user(t, m[0], "root")
+	root, rootCAs := issueUserCert(t, m[0], "root")
 	stolen := m[2].ring.Load().cas.client
 	if _, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true}); err != nil {
 		t.Fatal(err)
@@ -79,9 +79,9 @@ func TestCurrent_eviction(t *testing.T) {
 }
 
 func TestCurrent_olderLedgerIsIgnored(t *testing.T) {
-	w := newWorld(t)
-	r := w.hosts(1)[0]
-	alice, _ := user(t, r, "alice")
+	w := newTestEnv(t)
+	r := w.startHosts(1)[0]
+	alice, _ := issueUserCert(t, r, "alice")
 	before := r.view()
 
 	_, rotateErr := r.Issuer().RotateCA(t.Context(), nil)

@@ -52,7 +52,7 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 			return errUnconfirmed
 		}
 
-		if err := i.r.allHaveHostKeys(d, id); err != nil {
+		if err := i.r.requireHostKeys(d, id); err != nil {
 			return err
 		}
 		if err := i.r.nextCAs(d, nil); err != nil {

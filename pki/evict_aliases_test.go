@@ -19,14 +19,14 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-func newWorldAt(t *testing.T, level uint32) *world {
-	w := newWorld(t)
+func newTestEnvAt(t *testing.T, level uint32) *testEnv {
+	w := newTestEnv(t)
 	w.log.level = level
 	return w
 }
 
 // rejoin removes a host's member, and returns the options of a new one with the same host key.
-func (w *world) rejoin(host *Renewer, id uint64) RenewerOptions {
+func (w *testEnv) rejoin(host *Renewer, id uint64) RenewerOptions {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.members, host.o.Member)
@@ -48,8 +48,8 @@ func TestEvict_earlierIDsOfTheHost(t *testing.T) {
 	t.Parallel()
 	for level := uint32(4); level <= ledger.HostKeyLevel; level++ {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			w := newWorldAt(t, level)
-			m := w.hosts(3)
+			w := newTestEnvAt(t, level)
+			m := w.startHosts(3)
 			safe := issueOffline(t, m[1], "admin", 0)
 			stolen := issueOffline(t, m[2], "app", 0)
 			own := issueOffline(t, m[2], "root", 0)
@@ -80,8 +80,8 @@ func TestEvict_earlierIDsOfTheHost(t *testing.T) {
 
 func TestEvict_earlierKeyOfTheHost(t *testing.T) {
 	t.Parallel()
-	w := newWorldAt(t, ledger.HostKeyLevel)
-	m := w.hosts(3)
+	w := newTestEnvAt(t, ledger.HostKeyLevel)
+	m := w.startHosts(3)
 	safe := issueOffline(t, m[1], "admin", 0)
 	stolen := issueOffline(t, m[2], "root", 0)
 	w.settle(m...)
@@ -103,8 +103,8 @@ func TestEvict_earlierKeyOfTheHost(t *testing.T) {
 
 func TestEvict_earlierKeyThatIssuedNothing(t *testing.T) {
 	t.Parallel()
-	w := newWorldAt(t, ledger.HostKeyLevel)
-	m := w.hosts(3)
+	w := newTestEnvAt(t, ledger.HostKeyLevel)
+	m := w.startHosts(3)
 
 	o := m[2].o
 	o.HostKeyFile = filepath.Join(t.TempDir(), "host.key")
@@ -118,13 +118,13 @@ func TestEvict_earlierKeyThatIssuedNothing(t *testing.T) {
 
 func TestEvict_interruptedBelowTheLevel(t *testing.T) {
 	t.Parallel()
-	w := newWorldAt(t, ledger.HostKeyLevel-1)
-	m := w.hosts(3)
+	w := newTestEnvAt(t, ledger.HostKeyLevel-1)
+	m := w.startHosts(3)
 	stolen := issueOffline(t, m[2], "root", 0)
 	w.settle(m...)
 	w.join(w.run(w.rejoin(m[2], 4)))
 
-	hook := &proposalHook{seat: w.seat(1), before: func() {
+	hook := &proposalHook{fakeMember: w.member(1), before: func() {
 		if len(w.log.view.Generations()) > 1 {
 			w.log.fail(context.DeadlineExceeded)
 		}
@@ -146,8 +146,8 @@ func TestEvict_identityBeforeARestore(t *testing.T) {
 	t.Parallel()
 	for _, level := range []uint32{ledger.HostKeyLevel - 1, ledger.HostKeyLevel} {
 		t.Run(fmt.Sprint("backup at level ", level), func(t *testing.T) {
-			w := newWorldAt(t, level)
-			hosts := w.hosts(3)
+			w := newTestEnvAt(t, level)
+			hosts := w.startHosts(3)
 			own := issueOffline(t, hosts[0], "root", 0)
 			ofOtherHost := issueOffline(t, hosts[0], "admin", 0)
 			first := issueOffline(t, hosts[2], "app", 0)
@@ -176,8 +176,8 @@ func TestEvict_identityBeforeARestore(t *testing.T) {
 
 func TestEvict_renewalsOfAnUnidentifiedHost(t *testing.T) {
 	t.Parallel()
-	w := newWorldAt(t, ledger.HostKeyLevel-1)
-	hosts := w.hosts(2)
+	w := newTestEnvAt(t, ledger.HostKeyLevel-1)
+	hosts := w.startHosts(2)
 	cert := issueOffline(t, hosts[1], "app", 0)
 	w.settle(hosts...)
 
@@ -198,8 +198,8 @@ func TestEvict_renewalsOfAnUnidentifiedHost(t *testing.T) {
 
 func TestEvict_keyOfAHostLeftOutOfARestore(t *testing.T) {
 	t.Parallel()
-	w := newWorldAt(t, ledger.HostKeyLevel)
-	hosts := w.hosts(3)
+	w := newTestEnvAt(t, ledger.HostKeyLevel)
+	hosts := w.startHosts(3)
 	issueOffline(t, hosts[1], "app", 0)
 	issueOffline(t, hosts[2], "app", 0)
 	w.settle(hosts...)
@@ -219,8 +219,8 @@ func TestEvict_keyOfAHostLeftOutOfARestore(t *testing.T) {
 
 func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 	t.Parallel()
-	w := newWorldAt(t, ledger.HostKeyLevel)
-	hosts := w.hosts(3)
+	w := newTestEnvAt(t, ledger.HostKeyLevel)
+	hosts := w.startHosts(3)
 	key := hosts[2].recipient()
 	evict(t, hosts[0], &pb.EvictRequest{Member: 3})
 	secret, err := hosts[0].Issuer().RotateSecret(t.Context(), nil)
@@ -238,7 +238,7 @@ func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 	}
 
 	r := w.run(o)
-	_, err = r.maintainOnce(t.Context(), w.seat(4), w.log.view)
+	_, err = r.maintainOnce(t.Context(), w.member(4), w.log.view)
 	pkitest.WantError(t, err, ErrStolenCAs, o.HostKeyFile, "delete that file and start")
 	must(t, Seed(o.DataDir, 4, w.log.view))
 	_, err = NewRenewer(o)
@@ -248,7 +248,7 @@ func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 	certify := func(id uint64) error {
 		cmd, err := ledger.Certify(&pb.CertifiedMember{Id: id, Generation: 2, Serial: []byte{1}, NotAfter: 1, HostKey: key}, nil, w.clock.now().Unix())
 		must(t, err)
-		return w.seat(id).Propose(t.Context(), cmd)
+		return w.member(id).Propose(t.Context(), cmd)
 	}
 	if err := certify(4); err != nil { // as on members of earlier versions
 		t.Errorf("below the level: %v", err)
@@ -266,10 +266,10 @@ func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 // The host joins again after the eviction was planned, and before it is committed.
 func TestEvict_hostThatJoinsMeanwhile(t *testing.T) {
 	t.Parallel()
-	w := newWorldAt(t, ledger.HostKeyLevel)
-	m := w.hosts(3)
+	w := newTestEnvAt(t, ledger.HostKeyLevel)
+	m := w.startHosts(3)
 	rejoined := w.run(w.rejoin(m[2], 4))
-	var c TrustCluster = &proposalHook{seat: w.seat(1), before: func() { w.join(rejoined) }}
+	var c TrustCluster = &proposalHook{fakeMember: w.member(1), before: func() { w.join(rejoined) }}
 	m[0].cluster.Store(&c)
 	evict(t, m[0], &pb.EvictRequest{Member: 3})
 	wantStatus(t, m[0], ledger.Revoked, "of the new member", rejoined.ring.Load().peer.leaf())
@@ -277,13 +277,13 @@ func TestEvict_hostThatJoinsMeanwhile(t *testing.T) {
 
 // Members of earlier versions stop at an entry with a field that they do not know.
 func TestEvict_noHostKeysInEntriesBelowTheLevel(t *testing.T) {
-	w := newWorldAt(t, ledger.HostKeyLevel)
-	m := w.hosts(3)
+	w := newTestEnvAt(t, ledger.HostKeyLevel)
+	m := w.startHosts(3)
 	keyed := issueOffline(t, m[1], "root", 0)
 	w.settle(m...)
 
 	w.log.level = ledger.HostKeyLevel - 1 // as after a restore
-	hook := &proposalHook{seat: w.seat(1)}
+	hook := &proposalHook{fakeMember: w.member(1)}
 	var c TrustCluster = hook
 	m[0].cluster.Store(&c)
 
@@ -302,7 +302,7 @@ func TestEvict_noHostKeysInEntriesBelowTheLevel(t *testing.T) {
 
 // proposalHook records the changes of trust that a member proposes, and calls before ahead of each.
 type proposalHook struct {
-	seat
+	fakeMember
 	before  func()
 	changes []*pb.ChangeTrust
 }
@@ -315,5 +315,5 @@ func (h *proposalHook) ProposeTrust(ctx context.Context, cmd []byte) error {
 	if h.changes = append(h.changes, c.GetChangeTrust()); h.before != nil {
 		h.before()
 	}
-	return h.seat.ProposeTrust(ctx, cmd)
+	return h.fakeMember.ProposeTrust(ctx, cmd)
 }

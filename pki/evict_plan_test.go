@@ -24,8 +24,8 @@ func requestWith(t *testing.T, r *Renewer, parent *x509.Certificate, user string
 	return cert
 }
 
-// evict3 evicts member 3 through member 1.
-func evict3(t *testing.T, m []*Renewer, req *pb.EvictRequest) *pb.EvictResponse {
+// evictThirdMember evicts member 3 through member 1.
+func evictThirdMember(t *testing.T, m []*Renewer, req *pb.EvictRequest) *pb.EvictResponse {
 	t.Helper()
 	req.Member = 3
 	req.Confirmed = true
@@ -38,8 +38,8 @@ func serialOf(c *x509.Certificate) string { return c.SerialNumber.Text(16) }
 
 func TestEvict_revokesOfflineCertificatesAndRenewals(t *testing.T) {
 	t.Parallel()
-	atBothLevels(t, func(t *testing.T, w *world) {
-		m := w.hosts(3)
+	atBothLevels(t, func(t *testing.T, w *testEnv) {
+		m := w.startHosts(3)
 		admin := issueOffline(t, m[0], "admin", 0)
 		stolen := issueOffline(t, m[2], "root", 0)
 		kept := issueOffline(t, m[2], "app", 0)
@@ -49,7 +49,7 @@ func TestEvict_revokesOfflineCertificatesAndRenewals(t *testing.T) {
 		keptRenewed := requestWith(t, m[0], kept, "app")
 		unreported := []*x509.Certificate{issueOffline(t, m[1], "late", time.Hour), issueOffline(t, m[2], "late", 0)}
 
-		resp := evict3(t, m, &pb.EvictRequest{Caller: admin.Raw, Keep: []string{serialOf(kept)}})
+		resp := evictThirdMember(t, m, &pb.EvictRequest{Caller: admin.Raw, Keep: []string{serialOf(kept)}})
 		wantSerials(t, "stay valid", resp.GetRenew(), admin, kept, keptRenewed)
 		if list := resp.GetRevoked(); len(list) != 3 || !slices.ContainsFunc(list, func(c *pb.CertificateRecord) bool {
 			return c.GetSerial() == serialOf(stolen) && c.GetIssuedOn().GetMember() == 3 && c.GetBy() == bySecret
@@ -58,7 +58,7 @@ func TestEvict_revokesOfflineCertificatesAndRenewals(t *testing.T) {
 		}
 
 		w.settle(m[:2]...)
-		if err := m[2].recordNotes(t.Context(), w.seat(3)); err != nil { // before its connections close
+		if err := m[2].recordNotes(t.Context(), w.member(3)); err != nil { // before its connections close
 			t.Fatal(err)
 		}
 		wantStatus(t, m[0], ledger.Revoked, "from the evicted host", stolen, renewed)
@@ -72,8 +72,8 @@ func TestEvict_revokesOfflineCertificatesAndRenewals(t *testing.T) {
 
 func TestEvict_followsRequests(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	m := w.hosts(3)
+	w := newTestEnv(t)
+	m := w.startHosts(3)
 	admin := issueOffline(t, m[0], "root", 0)
 	stolen := issueOffline(t, m[2], "root", 0)
 	w.settle(m...)
@@ -86,7 +86,7 @@ func TestEvict_followsRequests(t *testing.T) {
 	safe := []*x509.Certificate{admin, requestWith(t, m[1], admin, "root"), requestWith(t, m[1], admin, "bob")}
 
 	proposals := w.log.proposals
-	wantSerials(t, "revoked", evict3(t, m, &pb.EvictRequest{Caller: admin.Raw}).GetRevoked(), exposed...)
+	wantSerials(t, "revoked", evictThirdMember(t, m, &pb.EvictRequest{Caller: admin.Raw}).GetRevoked(), exposed...)
 	if n := w.log.proposals - proposals; n != 1 {
 		t.Errorf("the eviction took %d log entries, want 1", n)
 	}
@@ -97,8 +97,8 @@ func TestEvict_followsRequests(t *testing.T) {
 
 func TestEvict_followsRenewalsBeyondTheInventory(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	m := w.hosts(3)
+	w := newTestEnv(t)
+	m := w.startHosts(3)
 	first := issueOffline(t, m[2], "root", 0)
 	safe := issueOffline(t, m[0], "root", 0)
 	w.settle(m...)
@@ -114,7 +114,7 @@ func TestEvict_followsRenewalsBeyondTheInventory(t *testing.T) {
 		t.Fatal("the first certificate is still in the inventory")
 	}
 
-	evict3(t, m, &pb.EvictRequest{Caller: safe.Raw})
+	evictThirdMember(t, m, &pb.EvictRequest{Caller: safe.Raw})
 	wantStatus(t, m[0], ledger.Revoked, "renewed from the evicted host's", stolen)
 	wantStatus(t, m[0], ledger.Valid, "renewed from another host's", safe)
 }
@@ -122,8 +122,8 @@ func TestEvict_followsRenewalsBeyondTheInventory(t *testing.T) {
 func TestEvict_ownCertificate(t *testing.T) {
 	t.Parallel()
 	for _, reported := range []bool{true, false} {
-		atBothLevels(t, func(t *testing.T, w *world) {
-			m := w.hosts(3)
+		atBothLevels(t, func(t *testing.T, w *testEnv) {
+			m := w.startHosts(3)
 			own := issueOffline(t, m[2], "root", 0)
 			if reported {
 				w.settle(m...)
@@ -137,11 +137,11 @@ func TestEvict_ownCertificate(t *testing.T) {
 				t.Fatal("a refused eviction replaced the CAs")
 			}
 
-			evict3(t, m, &pb.EvictRequest{Caller: own.Raw, Keep: []string{serialOf(own)}})
+			evictThirdMember(t, m, &pb.EvictRequest{Caller: own.Raw, Keep: []string{serialOf(own)}})
 			w.settle(m[:2]...)
 			wantStatus(t, m[0], ledger.Valid, "kept", own)
 
-			if resp := evict3(t, m, &pb.EvictRequest{Caller: own.Raw, RevokeOwn: true}); resp.GetOwn() != serialOf(own) {
+			if resp := evictThirdMember(t, m, &pb.EvictRequest{Caller: own.Raw, RevokeOwn: true}); resp.GetOwn() != serialOf(own) {
 				t.Errorf("own certificate: %q", resp.GetOwn())
 			}
 			wantStatus(t, m[0], ledger.Revoked, "no longer kept", own)
@@ -151,11 +151,11 @@ func TestEvict_ownCertificate(t *testing.T) {
 
 // Version 0.2.0 did not record on which host a certificate was issued.
 func TestEvict_certificatesOfUnknownHosts(t *testing.T) {
-	w := newWorld(t)
-	m := w.hosts(3)
+	w := newTestEnv(t)
+	m := w.startHosts(3)
 	issueLegacy := func(user, by string) *x509.Certificate {
 		cert := pkitest.Issue(t, m[0].ring.Load().cas.client, certificate.Request{Profile: certificate.ProfileClient, CN: user}).Leaf
-		if err := m[0].proposeRecords(t.Context(), w.seat(1), []*pb.Issued{record(w.seat(1), cert, certificate.ProfileClient, 1, by)}); err != nil {
+		if err := m[0].proposeRecords(t.Context(), w.member(1), []*pb.Issued{record(w.member(1), cert, certificate.ProfileClient, 1, by)}); err != nil {
 			t.Fatal(err)
 		}
 		return cert
@@ -166,7 +166,7 @@ func TestEvict_certificatesOfUnknownHosts(t *testing.T) {
 	renewal := issueLegacy("admin", "admin")
 	online := issueLegacy("app", "root")
 
-	resp := evict3(t, m, &pb.EvictRequest{Caller: own.Raw})
+	resp := evictThirdMember(t, m, &pb.EvictRequest{Caller: own.Raw})
 	wantSerials(t, "revoked", resp.GetRevoked(), offline, renewal)
 	wantStatus(t, m[0], ledger.Revoked, "may be from the host", offline, renewal)
 	wantStatus(t, m[0], ledger.Valid, "the caller's, and one that a user requested", own, online)
@@ -174,13 +174,13 @@ func TestEvict_certificatesOfUnknownHosts(t *testing.T) {
 		t.Errorf("no warning names the caller's certificate: %q", resp.GetWarnings())
 	}
 
-	evict3(t, m, &pb.EvictRequest{Caller: own.Raw, RevokeOwn: true})
+	evictThirdMember(t, m, &pb.EvictRequest{Caller: own.Raw, RevokeOwn: true})
 	wantStatus(t, m[0], ledger.Revoked, "after following the warning", own)
 }
 
 func TestList_showsRetiredCAs(t *testing.T) {
-	w := newWorld(t)
-	m := w.hosts(1)
+	w := newTestEnv(t)
+	m := w.startHosts(1)
 	cert := issueTo(t, m[0], "alice")
 
 	if _, err := m[0].Issuer().RotateCA(t.Context(), &pb.RotateCARequest{}); err != nil {

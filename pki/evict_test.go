@@ -37,11 +37,11 @@ func signAs(t *testing.T, stolenCA *certificate.Authority, original *x509.Certif
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: cert}
 }
 
-func TestEvict_stolenDiskOpensNothing(t *testing.T) {
+func TestEvict_stolenDiskGrantsNoAccess(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	m := w.hosts(3)
-	root, rootCAs := user(t, m[0], "root")
+	w := newTestEnv(t)
+	m := w.startHosts(3)
+	root, rootCAs := issueUserCert(t, m[0], "root")
 	w.settle(m...)
 
 	stolen := filepath.Join(t.TempDir(), "stolen")
@@ -57,7 +57,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 
 	ctx := context.Background()
 	// The eviction is refused while another member shares the host key.
-	o := w.onHost(4, filepath.Join(t.TempDir(), "d"))
+	o := w.hostOptions(4, filepath.Join(t.TempDir(), "d"))
 	o.HostKeyFile = m[2].o.HostKeyFile
 	w.mu.Lock()
 	w.members[4] = true
@@ -85,7 +85,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	}
 	w.settle(m[:2]...)
 
-	peers(t, m[0], m[1])
+	wantPeersConnect(t, m[0], m[1])
 	if err := errors.Join(dialClientPort(t, m[0], root, rootCAs), dialClientPort(t, m[1], root, rootCAs)); err != nil {
 		t.Fatalf("a certificate that was in the inventory: %v", err)
 	}
@@ -114,7 +114,7 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 	expectRejected("member 2, signed again as if by the new CA", pkitest.Outsider(signAs(t, cas.peer, m[1].ring.Load().peer.leaf(), newest.peer)))
 
 	for name, k := range map[string]vault.Keychain{"secret": {Secret: w.secret}, "host key": {Host: thief.host.Load()}} {
-		if _, err := k.Open(w.seat(1).Ledger().Trust()); !errors.Is(err, vault.ErrLocked) {
+		if _, err := k.Open(w.member(1).Ledger().Trust()); !errors.Is(err, vault.ErrLocked) {
 			t.Errorf("the %s of the stolen host decrypts the new keys: %v", name, err)
 		}
 	}
@@ -128,8 +128,8 @@ func TestEvict_stolenDiskOpensNothing(t *testing.T) {
 
 func TestEvict_explainsAStaleSecret(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	m := w.hosts(4)
+	w := newTestEnv(t)
+	m := w.startHosts(4)
 	for id := uint64(4); id > 2; id-- { // each eviction makes the members' certificate chain longer
 		if _, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: id, Confirmed: true}); err != nil {
 			t.Fatal(err)

@@ -50,7 +50,7 @@ func (i *Issuer) Verify(_ context.Context, req *pb.VerifyRequest) (*pb.VerifyRes
 		return resp, nil
 	}
 
-	if err := i.r.revoked(cert); err != nil {
+	if err := i.r.checkRevoked(cert); err != nil {
 		resp.Refusal = err.Error()
 		resp.Revoked = view.Revoked()[string(cert.SerialNumber.Bytes())].GetAt()
 	}

@@ -19,13 +19,13 @@ func rawOf(certs []*x509.Certificate) (list [][]byte) {
 	return list
 }
 
-// pair has the CAs of one generation with their decrypted keys.
-type pair struct{ peer, client *certificate.Authority }
+// caPair has the CAs of one generation with their decrypted keys.
+type caPair struct{ peer, client *certificate.Authority }
 
 // authorities are the valid CAs. The newest pair signs.
 type authorities struct {
-	pair
-	valid []pair // the newest last
+	caPair
+	valid []caPair // the newest last
 	// serving signs the certificates of client ports. It is the oldest valid client CA, since clients
 	// may know no newer one.
 	serving *certificate.Authority
@@ -56,13 +56,13 @@ func openAuthorities(t *pb.Trust, keys *pb.VaultKeys) (*authorities, error) {
 		if err != nil {
 			return nil, err
 		}
-		a.valid = append(a.valid, pair{peer, client})
+		a.valid = append(a.valid, caPair{peer, client})
 	}
 
 	if len(a.valid) == 0 {
 		return nil, errors.New("no running CAs")
 	}
-	a.pair = a.valid[len(a.valid)-1]
+	a.caPair = a.valid[len(a.valid)-1]
 	a.serving = a.valid[0].client
 	return a, nil
 }
@@ -173,8 +173,8 @@ func clientCAs(known []*roots) []*x509.Certificate {
 	return list
 }
 
-// serving returns the generation whose CA signs the certificates of client ports.
-func serving(known []*roots) *roots {
+// servingGeneration returns the generation whose CA signs the certificates of client ports.
+func servingGeneration(known []*roots) *roots {
 	return known[slices.IndexFunc(known, func(r *roots) bool { return !r.retired })]
 }
 
@@ -196,9 +196,9 @@ func peerChain(known []*roots) []*x509.Certificate {
 	return chain
 }
 
-// latestOf follows the successors of a known CA as far as the presented certificates prove them, and
+// latestSuccessor follows the successors of a known CA as far as the presented certificates prove them, and
 // returns the last. It returns nil if they prove none.
-func latestOf(known *x509.Certificate, presented []*x509.Certificate) *x509.Certificate {
+func latestSuccessor(known *x509.Certificate, presented []*x509.Certificate) *x509.Certificate {
 	latest := known
 	for range min(len(presented), maxSuccessors) {
 		i := slices.IndexFunc(presented[:min(len(presented), maxSuccessors+1)], func(c *x509.Certificate) bool {

@@ -11,7 +11,7 @@ func TestAuthority_cross(t *testing.T) {
 	s := pkitest.NewSecret(t)
 	g, err := s.NewGeneration(1, pkitest.Start)
 	must(t, err)
-	cas := opened(t, s, g)
+	cas := decryptedCAs(t, s, g)
 	r, err := parseGeneration(g)
 	must(t, err)
 	leaf := pkitest.Issue(t, cas.peer, certificate.Request{Profile: certificate.ProfilePeer, Member: 1, Hosts: []string{"h"}}).Leaf

@@ -10,7 +10,7 @@ import (
 )
 
 // restoreOn restores the ledger on the given hosts, as members 11, 12 and so on. None has joined yet.
-func (w *world) restoreOn(hosts ...*Renewer) (members []*Renewer) {
+func (w *testEnv) restoreOn(hosts ...*Renewer) (members []*Renewer) {
 	w.t.Helper()
 	w.log = newFakeLog(w.t, w.log.applied...)
 	w.log.leader = 11
@@ -30,7 +30,7 @@ func (w *world) restoreOn(hosts ...*Renewer) (members []*Renewer) {
 }
 
 // wantOpens checks for each host whether its host key decrypts the CA keys.
-func (w *world) wantOpens(when string, hosts []*Renewer, want ...bool) {
+func (w *testEnv) wantOpens(when string, hosts []*Renewer, want ...bool) {
 	w.t.Helper()
 	var got []bool
 	for _, r := range hosts {
@@ -44,8 +44,8 @@ func (w *world) wantOpens(when string, hosts []*Renewer, want ...bool) {
 
 func TestHostKey_keptAfterARestore(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	hosts := w.hosts(3)
+	w := newTestEnv(t)
+	hosts := w.startHosts(3)
 	m := w.restoreOn(hosts[:2]...)
 	w.join(m[0])
 	w.wantOpens("one member has started", hosts, true, true, true)
@@ -62,8 +62,8 @@ func TestHostKey_keptAfterARestore(t *testing.T) {
 
 func TestHostKey_ofAFormerHostOpensNoNewKeys(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	hosts := w.hosts(3)
+	w := newTestEnv(t)
+	hosts := w.startHosts(3)
 	m := w.restoreOn(hosts[:2]...)
 	w.join(m[0])
 	if _, err := m[0].Issuer().RotateCA(t.Context(), &pb.RotateCARequest{}); err != nil {
@@ -76,14 +76,14 @@ func TestHostKey_ofAFormerHostOpensNoNewKeys(t *testing.T) {
 // A restored cluster has the lowest feature level until all of its members have started.
 func TestHostKey_noneRegisteredForARotation(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	hosts := w.hosts(2)
+	w := newTestEnv(t)
+	hosts := w.startHosts(2)
 	if _, err := hosts[0].Issuer().ForgetSecret(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
 
 	m := w.restoreOn(hosts...)
-	w.log.older = true
+	w.log.mixedVersions = true
 	w.join(m[0])
 	if _, err := m[0].Issuer().RotateCA(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "start all founding members") {
 		t.Errorf("got %v, want the advice to start the other member", err)
@@ -91,9 +91,9 @@ func TestHostKey_noneRegisteredForARotation(t *testing.T) {
 }
 
 func TestHostKey_shownWhenItOpensTheVault(t *testing.T) {
-	w := newWorld(t)
-	leader := w.hosts(1)[0]
-	w.join(w.run(w.onHost(2, t.TempDir())))
+	w := newTestEnv(t)
+	leader := w.startHosts(1)[0]
+	w.join(w.run(w.hostOptions(2, t.TempDir())))
 	keyInStatus := func() bool {
 		return slices.ContainsFunc(leader.trustStatus(w.log.view).GetMembers(), func(m *pb.MemberTrust) bool {
 			return m.GetId() == 2 && m.GetHostKey()

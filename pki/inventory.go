@@ -24,7 +24,7 @@ func (i *Issuer) List(context.Context, *pb.ListRequest) (*pb.ListResponse, error
 	list := slices.DeleteFunc(records((*cluster).Ledger(), all), func(c *pb.CertificateRecord) bool { return longExpired(c.GetNotAfter(), now) })
 	for _, c := range list { // the ledger has the last use only to the hour
 		if serial, ok := new(big.Int).SetString(c.GetSerial(), 16); ok {
-			c.Seen = max(c.Seen, i.r.seen.at(serial.Bytes()))
+			c.Seen = max(c.Seen, i.r.seen.lastSeen(serial.Bytes()))
 		}
 	}
 	return &pb.ListResponse{Certificates: list, LoginRules: (*cluster).Ledger().LoginRuleStatus(now.Unix())}, nil
@@ -46,7 +46,7 @@ func records(view *ledger.View, include func(*pb.Issued) bool) []*pb.Certificate
 			Member: issued.GetMember(), Revoked: revocation.GetAt(), Nameless: revocation.GetNameless(),
 			Generation: issued.GetGeneration(), By: issued.GetBy(), Issued: issued.GetAt(), Seen: issued.GetSeen(),
 			Watched:  issued.GetAt() != 0 && issued.GetProfile() == string(certificate.ProfileClient),
-			Rejected: rejected(view, issued), LoginRule: issued.GetLogin().GetRule(),
+			Rejected: rejectionReason(view, issued), LoginRule: issued.GetLogin().GetRule(),
 		}
 
 		var offline bool
@@ -77,9 +77,9 @@ func longExpired(notAfter int64, now time.Time) bool {
 	return notAfter < now.Add(-24*time.Hour).Unix()
 }
 
-// rejected returns CertificateRecord.Rejected: the reason for which Renewer.checkGeneration rejects a
+// rejectionReason returns CertificateRecord.Rejected: the reason for which Renewer.checkGeneration rejects a
 // certificate of the inventory, or "".
-func rejected(view *ledger.View, issued *pb.Issued) string {
+func rejectionReason(view *ledger.View, issued *pb.Issued) string {
 	generation := view.Trust().GetGenerations()[issued.GetGeneration()-1]
 	latest, _ := view.Certified(issued.GetMember())
 	peerStillInUse := issued.GetProfile() == string(certificate.ProfilePeer) && latest.GetGeneration() <= generation.GetNumber()

@@ -51,11 +51,11 @@ func (r *Renewer) renewalReason(ring *keyring, revoked bool, now time.Time) stri
 		return "missing"
 	case revoked:
 		return "revoked"
-	case ring.replaced():
+	case ring.hasNewerCAs():
 		return "new CA"
 	case ring.peer.due(now) || ring.server.due(now):
 		return "due"
-	case !r.o.ReadOnly && (!ring.peer.names(r.o.PeerHosts) || !ring.server.names(r.o.ServerHosts)):
+	case !r.o.ReadOnly && (!ring.peer.hasExactHosts(r.o.PeerHosts) || !ring.server.hasExactHosts(r.o.ServerHosts)):
 		return "hosts changed"
 	}
 	return ""
@@ -81,7 +81,7 @@ func (r *Renewer) renew() error {
 
 	if ring.cas == nil {
 		if revoked {
-			revocationErr := cmp.Or(r.revoked(ring.peer.leaf()), r.revoked(ring.server.leaf()), errPeersRefuse)
+			revocationErr := cmp.Or(r.checkRevoked(ring.peer.leaf()), r.checkRevoked(ring.server.leaf()), errPeersRefuse)
 			if errors.Is(revocationErr, errEvicted) {
 				return revocationErr
 			}
@@ -129,10 +129,10 @@ func (k *keyring) refreshChain() {
 	}
 }
 
-// replaced reports whether there are newer CAs than those of this member's certificates, which must exist.
-func (k *keyring) replaced() bool {
+// hasNewerCAs reports whether there are newer CAs than those of this member's certificates, which must exist.
+func (k *keyring) hasNewerCAs() bool {
 	oldPeerCA := k.signerOf(k.peer.leaf()) != k.roots
-	return oldPeerCA || !bytes.Equal(k.server.leaf().AuthorityKeyId, serving(k.known).clientCA.SubjectKeyId)
+	return oldPeerCA || !bytes.Equal(k.server.leaf().AuthorityKeyId, servingGeneration(k.known).clientCA.SubjectKeyId)
 }
 
 // saveCertificates writes this member's certificates to its data directory.

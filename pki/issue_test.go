@@ -12,8 +12,8 @@ import (
 
 // A member creates a read-only Renewer each time it queries a peer that refuses or ignores it.
 func TestRenewer_readOnlyLogsNoIssue(t *testing.T) {
-	w := newWorld(t)
-	members, dirs := w.formed(1)
+	w := newTestEnv(t)
+	members, dirs := w.formCluster(1)
 	var log bytes.Buffer
 	o := w.options(1, dirs[0])
 	o.ServerHosts = []string{"other.example.com"}

@@ -73,19 +73,19 @@ func (i *Issuer) IssueFor(ctx context.Context, by ledger.Caller, req *pb.IssueRe
 // get a certificate from the old CAs.
 func (i *Issuer) signAndRecord(ctx context.Context, r certificate.Request, by ledger.Caller) (*pb.IssueResponse, error) {
 	for tries := 1; ; tries++ {
-		ring, cluster, err := i.r.signing()
+		ring, cluster, err := i.r.signingRing()
 		if err != nil {
 			return nil, err
 		}
 		resp, err := i.signWith(ctx, ring, *cluster, r, by)
-		if newest, _ := (*cluster).Ledger().Generation(); err != nil || newest.GetNumber() == ring.roots.generation || tries == changeTries {
+		if newest, _ := (*cluster).Ledger().Generation(); err != nil || newest.GetNumber() == ring.roots.generation || tries == maxChangeAttempts {
 			return resp, err
 		}
 	}
 }
 
-// signing returns the newest CAs that this member knows, with their keys.
-func (r *Renewer) signing() (*keyring, *TrustCluster, error) {
+// signingRing returns the newest CAs that this member knows, with their keys.
+func (r *Renewer) signingRing() (*keyring, *TrustCluster, error) {
 	cluster := r.cluster.Load()
 	if cluster != nil {
 		if t := (*cluster).Ledger().Trust(); t != nil {
@@ -123,7 +123,7 @@ func (i *Issuer) signWith(ctx context.Context, ring *keyring, c TrustCluster, r 
 		return nil, err
 	}
 
-	cmd, err := recordCommand(c, i.r.signed(c, cert, r.Profile, ring.roots.generation, by), by, r.Now.Unix())
+	cmd, err := recordCommand(c, i.r.signedRecord(c, cert, r.Profile, ring.roots.generation, by), by, r.Now.Unix())
 	if err != nil {
 		return nil, err
 	}
@@ -158,10 +158,12 @@ func recordCommand(c TrustCluster, i *pb.Issued, by ledger.Caller, now int64) ([
 	return ledger.Record([]*pb.Issued{i}, now)
 }
 
-// maxBy limits the length of a caller's name in the inventory, in bytes.
-const maxBy = 256
+// maxCallerName limits the length of a caller's name in the inventory, in bytes.
+const maxCallerName = 256
 
-func truncateName(name string) string { return strings.ToValidUTF8(name[:min(len(name), maxBy)], "") }
+func truncateName(name string) string {
+	return strings.ToValidUTF8(name[:min(len(name), maxCallerName)], "")
+}
 
 // checkReserved rejects a server certificate with which the caller could impersonate a member.
 func (r *Renewer) checkReserved(by ledger.Caller, req certificate.Request) error {

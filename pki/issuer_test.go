@@ -19,8 +19,8 @@ import (
 var _ pb.PKIServer = (*Issuer)(nil)
 
 func TestIssuer_client(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	resp, err := members[0].Issuer().Issue(context.Background(), &pb.IssueRequest{
 		Profile: "client", Cn: "admin", Csr: pkitest.NewRequest(t, pkitest.NewKey(t)), LifetimeSeconds: 3600,
 	})
@@ -37,7 +37,7 @@ func TestIssuer_client(t *testing.T) {
 		t.Fatalf("the certificate expires at %v; response %v", cert.NotAfter, resp)
 	}
 
-	for _, i := range w.seat(1).Ledger().Issued() {
+	for _, i := range w.member(1).Ledger().Issued() {
 		if string(i.GetSerial()) == string(cert.SerialNumber.Bytes()) {
 			if i.GetProfile() != "client" || i.GetSubject() != "admin" || i.GetNotAfter() != resp.GetNotAfter() {
 				t.Fatalf("record %v", i)
@@ -49,7 +49,7 @@ func TestIssuer_client(t *testing.T) {
 }
 
 func TestIssuer_refusals(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	fresh := w.start(1, t.TempDir())
 	csr := pkitest.NewRequest(t, pkitest.NewKey(t))
 	issue := func(r *Renewer, req *pb.IssueRequest) error {
@@ -61,9 +61,9 @@ func TestIssuer_refusals(t *testing.T) {
 	}
 
 	pkitest.WantError(t, issue(fresh, &pb.IssueRequest{Profile: "client", Cn: "a"}), ErrNoIssuer)
-	members, dirs := w.formed(1)
+	members, dirs := w.formCluster(1)
 	member := members[0]
-	before := len(w.seat(1).Ledger().Issued())
+	before := len(w.member(1).Ledger().Issued())
 
 	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "peer", Cn: "a", Hosts: []string{"h"}}), ErrPeerProfile, "--cluster-secret-file")
 	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "ca", Cn: "a"}), certificate.ErrRequest, "--profile")
@@ -72,7 +72,7 @@ func TestIssuer_refusals(t *testing.T) {
 	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "client", Cn: "a", LifetimeSeconds: -1}), certificate.ErrRequest, "--lifetime")
 	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "client", Cn: "a", LifetimeSeconds: 1 << 62}), certificate.ErrRequest, "--lifetime")
 	pkitest.WantError(t, issue(member, &pb.IssueRequest{Profile: "client", Cn: "a", Hosts: []string{"h"}}), certificate.ErrRequest, "--hosts")
-	if after := len(w.seat(1).Ledger().Issued()); after != before {
+	if after := len(w.member(1).Ledger().Issued()); after != before {
 		t.Fatal("a refused certificate is in the inventory")
 	}
 
@@ -89,8 +89,8 @@ func TestIssuer_refusals(t *testing.T) {
 }
 
 func TestOffline_clientCertificateOpensTheClientPort(t *testing.T) {
-	w := newWorld(t)
-	members, dirs := w.formed(1)
+	w := newTestEnv(t)
+	members, dirs := w.formCluster(1)
 	clientCA, err := OpenClientAuthority(dirs[0], w.secret)
 	must(t, err)
 	admin := pkitest.Issue(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "admin"})
@@ -108,8 +108,8 @@ func TestOffline_clientCertificateOpensTheClientPort(t *testing.T) {
 }
 
 func TestOffline_refusals(t *testing.T) {
-	w := newWorld(t)
-	_, dirs := w.formed(1)
+	w := newTestEnv(t)
+	_, dirs := w.formCluster(1)
 	empty := t.TempDir()
 	_, err := OpenClientAuthority(empty, w.secret)
 	pkitest.WantError(t, err, ErrNoMirror, "--data-dir "+empty)

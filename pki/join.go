@@ -21,9 +21,9 @@ const maxJoinRequest = certificate.MaxCSR + 4<<10
 // ErrJoin is wrapped when the cluster rejects a join token permanently: retrying does not help.
 var ErrJoin = errors.New("join token rejected")
 
-// joinSigned returns what the token's key signs. It contains the request's own key, so that an intermediary
+// joinSignedData returns what the token's key signs. It contains the request's own key, so that an intermediary
 // cannot obtain the certificate for another key.
-func joinSigned(r *pb.JoinRequest) []byte {
+func joinSignedData(r *pb.JoinRequest) []byte {
 	text := []byte(JoinProtocol + "\x00")
 	for _, part := range [][]byte{r.GetToken(), []byte(r.GetTrustDomain()), r.GetCsr()} {
 		text = binary.BigEndian.AppendUint32(text, uint32(len(part)))
@@ -34,5 +34,5 @@ func joinSigned(r *pb.JoinRequest) []byte {
 
 // joinSignedBy reports whether the holder of the token's key made the request.
 func joinSignedBy(key []byte, r *pb.JoinRequest) bool {
-	return len(key) == ed25519.PublicKeySize && ed25519.Verify(key, joinSigned(r), r.GetSignature())
+	return len(key) == ed25519.PublicKeySize && ed25519.Verify(key, joinSignedData(r), r.GetSignature())
 }

@@ -36,17 +36,17 @@ const (
 
 // Joins issues certificates to holders of join tokens.
 type Joins struct {
-	r        *Renewer
-	o        JoinsOptions
-	log      zerolog.Logger
-	busy     chan struct{}   // has an element for each request with a join token
-	logins   *fair.Semaphore // for OIDC tokens, so that a flood of those cannot keep members from joining
-	refusals *fair.Semaphore // has one slot
-	own      atomic.Pointer[joinOwn]
+	r          *Renewer
+	o          JoinsOptions
+	log        zerolog.Logger
+	slots      chan struct{}   // has an element for each request with a join token
+	logins     *fair.Semaphore // for OIDC tokens, so that a flood of those cannot keep members from joining
+	refusals   *fair.Semaphore // has one slot
+	serverCert atomic.Pointer[joinServerCert]
 }
 
-// joinOwn caches a server certificate from the newest client CA, which is presented only to token holders.
-type joinOwn struct {
+// joinServerCert caches a server certificate from the newest client CA, which is presented only to token holders.
+type joinServerCert struct {
 	ring *keyring
 	cred *credential
 }
@@ -70,7 +70,7 @@ type JoinsOptions struct {
 // Joins returns the service of join tokens on this member's CAs.
 func (r *Renewer) Joins(o JoinsOptions) *Joins {
 	log := r.o.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second}) // the callers are not authenticated
-	return &Joins{r: r, o: o, log: log, busy: make(chan struct{}, maxJoins), logins: fair.Anonymous(maxJoins), refusals: fair.Anonymous(1)}
+	return &Joins{r: r, o: o, log: log, slots: make(chan struct{}, maxJoins), logins: fair.Anonymous(maxJoins), refusals: fair.Anonymous(1)}
 }
 
 // TLS returns the settings of a connection for JoinProtocol. The member presents its server certificate
@@ -85,10 +85,10 @@ func (j *Joins) TLS() (*tls.Config, error) {
 	signer := ring.signerOf(ring.server.leaf())
 	if signer == nil || signer.distrusted || signer.retired {
 		var err error
-		if ring, _, err = j.r.signing(); err != nil {
+		if ring, _, err = j.r.signingRing(); err != nil {
 			return nil, err
 		}
-		if cred, err = j.newest(ring); err != nil {
+		if cred, err = j.newestCert(ring); err != nil {
 			return nil, err
 		}
 		signer = ring.roots
@@ -102,15 +102,15 @@ func (j *Joins) TLS() (*tls.Config, error) {
 	}, nil
 }
 
-// newest returns a certificate of the newest client CA. After an eviction, an attacker may have the keys of
+// newestCert returns a certificate of the newest client CA. After an eviction, an attacker may have the keys of
 // the CA that signed the certificates of client ports. Holders of new tokens know only the newest CA.
-func (j *Joins) newest(ring *keyring) (*credential, error) {
-	if own := j.own.Load(); own != nil && own.ring == ring && !own.cred.due(j.r.o.Now()) {
+func (j *Joins) newestCert(ring *keyring) (*credential, error) {
+	if own := j.serverCert.Load(); own != nil && own.ring == ring && !own.cred.due(j.r.o.Now()) {
 		return own.cred, nil
 	}
 	cred, err := j.r.issueOwn(ring.cas.client, certificate.ProfileServer, j.r.o.ServerHosts, certificate.AdmissionLifetime)
 	if err == nil {
-		j.own.Store(&joinOwn{ring, cred})
+		j.serverCert.Store(&joinServerCert{ring, cred})
 	}
 	return cred, err
 }
@@ -135,10 +135,10 @@ func (j *Joins) Serve(ctx context.Context, conn net.Conn, peerPort bool) {
 	}
 
 	select {
-	case j.busy <- struct{}{}:
-		defer func() { <-j.busy }()
+	case j.slots <- struct{}{}:
+		defer func() { <-j.slots }()
 	default:
-		_ = joinwire.Write(conn, elsewhere("the member is busy with %d other join requests", maxJoins))
+		_ = joinwire.Write(conn, denyLocally("the member is busy with %d other join requests", maxJoins))
 		return
 	}
 
@@ -191,7 +191,7 @@ func (j *Joins) forward(ctx context.Context, req *pb.JoinRequest, peerPort bool)
 
 func (j *Joins) forwardTo(ctx context.Context, member uint64, req *pb.JoinRequest) *pb.JoinResponse {
 	if member == j.r.o.Member {
-		return j.answer(ctx, req)
+		return j.handle(ctx, req)
 	}
 	b, err := proto.Marshal(req)
 	if err != nil {
@@ -202,7 +202,7 @@ func (j *Joins) forwardTo(ctx context.Context, member uint64, req *pb.JoinReques
 		err = proto.Unmarshal(b, resp)
 	}
 	if err != nil { // earlier versions do not support the request
-		return elsewhere("member %x did not respond: %v", member, err)
+		return denyLocally("member %x did not respond: %v", member, err)
 	}
 	return resp
 }
@@ -213,25 +213,25 @@ func (j *Joins) Answer(ctx context.Context, request []byte) ([]byte, error) {
 	if err := proto.Unmarshal(request, req); err != nil {
 		return nil, err
 	}
-	return proto.Marshal(j.answer(ctx, req))
+	return proto.Marshal(j.handle(ctx, req))
 }
 
 func deny(format string, args ...any) *pb.JoinResponse {
 	return &pb.JoinResponse{Refusal: fmt.Sprintf(format, args...)}
 }
 
-// elsewhere returns a refusal that applies only to this member: another one may issue the certificate.
-func elsewhere(format string, args ...any) *pb.JoinResponse {
+// denyLocally returns a refusal that applies only to this member: another one may issue the certificate.
+func denyLocally(format string, args ...any) *pb.JoinResponse {
 	return &pb.JoinResponse{Refusal: fmt.Sprintf(format, args...), Elsewhere: true}
 }
 
-// answer checks a request in full, then binds the token to it through the log, and then signs.
-func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinResponse {
+// handle checks a request in full, then binds the token to it through the log, and then signs.
+func (j *Joins) handle(ctx context.Context, req *pb.JoinRequest) *pb.JoinResponse {
 	ring := j.r.ring.Load()
 	cluster := j.r.cluster.Load()
 	now := j.r.o.Now()
 	if ring.cas == nil || cluster == nil {
-		return elsewhere("member %x cannot sign certificates yet", j.r.o.Member)
+		return denyLocally("member %x cannot sign certificates yet", j.r.o.Member)
 	}
 	if req.GetIdToken() != "" && j.o.Login != nil {
 		return j.o.Login(ctx, req)
@@ -240,7 +240,7 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 		return deny("the token belongs to trust domain %.70q, but this cluster is %s", req.GetTrustDomain(), j.r.trustDomain)
 	}
 
-	use, err := useOf(req)
+	use, err := tokenUse(req)
 	if err != nil {
 		return deny("%v", err)
 	}
@@ -259,13 +259,13 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 		return deny("the clock of your host is off by %v: synchronize it, then use the token again", skew.Abs().Round(time.Second))
 	}
 	if waiting := j.requestJoin(t); waiting != "" {
-		resp := elsewhere("%s", waiting)
+		resp := denyLocally("%s", waiting)
 		resp.Standby = j.r.o.IsStandby != nil && j.r.o.IsStandby(t.GetPeerUrls())
 		return resp
 	}
 
-	if ring, _, err = j.r.signing(); err != nil { // the token can be newer than the adopted CAs
-		return elsewhere("%v", err)
+	if ring, _, err = j.r.signingRing(); err != nil { // the token can be newer than the adopted CAs
+		return denyLocally("%v", err)
 	}
 	issue, err := j.authorize(ring, t, req, now)
 	if err != nil {
@@ -280,13 +280,13 @@ func (j *Joins) answer(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 		if errors.Is(err, ledger.ErrRejected) {
 			return deny("%s", tokenRefusal((*cluster).Ledger().Token(use.GetId()), err, now))
 		} else if err != nil {
-			return elsewhere("the request was not committed: %v", err)
+			return denyLocally("the request was not committed: %v", err)
 		}
 	}
 
 	resp, err := issue(ctx, *cluster)
 	if err != nil {
-		return elsewhere("%v", err)
+		return denyLocally("%v", err)
 	}
 	return resp
 }
@@ -300,8 +300,8 @@ func (j *Joins) requestJoin(t *pb.JoinToken) (waiting string) {
 	return j.r.o.RequestJoin(t.GetMember(), t.GetName(), t.GetPeerUrls())
 }
 
-// useOf returns the record that binds the request's token to the public key of its CSR.
-func useOf(req *pb.JoinRequest) (*pb.JoinTokenUse, error) {
+// tokenUse returns the record that binds the request's token to the public key of its CSR.
+func tokenUse(req *pb.JoinRequest) (*pb.JoinTokenUse, error) {
 	if len(req.GetCsr()) > certificate.MaxCSR {
 		return nil, errors.New("CSR: too long")
 	}

@@ -109,7 +109,7 @@ func (r *Renewer) setHolder(t *pb.JoinToken, req *pb.CreateJoinTokenRequest, mem
 			return nil
 		}
 		if r.o.Reserve == nil {
-			return started(m)
+			return alreadyStartedError(m)
 		}
 	}
 
@@ -122,8 +122,8 @@ func (r *Renewer) setHolder(t *pb.JoinToken, req *pb.CreateJoinTokenRequest, mem
 		strings.Join(urls, ","), name)
 }
 
-// started returns the error for a member that cannot use a join token because it has already started.
-func started(m *pb.ClusterMember) error {
+// alreadyStartedError returns the error for a member that cannot use a join token because it has already started.
+func alreadyStartedError(m *pb.ClusterMember) error {
 	return fmt.Errorf("member %s has started already: if its data was lost, run conclave member readmit %[1]s, and make a new token", m.GetName())
 }
 

@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
-// issuance signs the certificates for a token, and records them in the ledger.
-type issuance func(context.Context, TrustCluster) (*pb.JoinResponse, error)
+// issueFunc signs the certificates for a token, and records them in the ledger.
+type issueFunc func(context.Context, TrustCluster) (*pb.JoinResponse, error)
 
 // byToken returns the caller that the inventory records for a certificate issued with a token.
 func byToken(t *pb.JoinToken) string {
@@ -25,7 +25,7 @@ func byToken(t *pb.JoinToken) string {
 }
 
 // authorize refuses a request that cannot be fulfilled, before the token is used for it.
-func (j *Joins) authorize(ring *keyring, t *pb.JoinToken, req *pb.JoinRequest, now time.Time) (issuance, error) {
+func (j *Joins) authorize(ring *keyring, t *pb.JoinToken, req *pb.JoinRequest, now time.Time) (issueFunc, error) {
 	if t.GetMember() != 0 {
 		return j.authorizeMember(ring, t, req, now)
 	}
@@ -47,14 +47,14 @@ func (j *Joins) authorize(ring *keyring, t *pb.JoinToken, req *pb.JoinRequest, n
 }
 
 // authorizeMember is authorize for a member's token, which yields a peer and a server certificate.
-func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequest, now time.Time) (issuance, error) {
+func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequest, now time.Time) (issueFunc, error) {
 	cluster := j.r.clusterMembers()
 	memberIndex := slices.IndexFunc(cluster.GetMembers(), func(m *pb.ClusterMember) bool { return m.GetId() == t.GetMember() })
 	if memberIndex < 0 {
 		return nil, fmt.Errorf("member %s (%x) is no longer in the cluster: add it again with conclave member add", t.GetName(), t.GetMember())
 	}
 	if m := cluster.GetMembers()[memberIndex]; m.GetName() != "" {
-		return nil, started(m)
+		return nil, alreadyStartedError(m)
 	}
 
 	peerRequest := certificate.Request{Profile: certificate.ProfilePeer, Member: t.GetMember(), Hosts: certificate.HostsOf(t.GetPeerUrls()...), CSR: req.GetCsr(), Now: now, Lifetime: j.r.o.Lifetime}
@@ -79,8 +79,8 @@ func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequ
 		}
 
 		cmd, err := ledger.Record([]*pb.Issued{
-			j.r.signed(c, peerCert, certificate.ProfilePeer, ring.roots.generation, ledger.Caller{Name: byToken(t)}),
-			j.r.signed(c, serverCert, certificate.ProfileServer, ring.signerOf(serverCert).generation, ledger.Caller{Name: byToken(t)}),
+			j.r.signedRecord(c, peerCert, certificate.ProfilePeer, ring.roots.generation, ledger.Caller{Name: byToken(t)}),
+			j.r.signedRecord(c, serverCert, certificate.ProfileServer, ring.signerOf(serverCert).generation, ledger.Caller{Name: byToken(t)}),
 		}, now.Unix())
 		if err != nil {
 			return nil, err

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// joinKey is the file in the data directory with the key for which a token is being used. After a crash
+	// joinKeyFile is the file in the data directory with the key for which a token is being used. After a crash
 	// the token works again for this key, and for no other.
-	joinKey = "join-key.pem"
+	joinKeyFile = "join-key.pem"
 	// mirrorJoined is the file with the response to a token. It exists until the member has started.
 	mirrorJoined = "joined.pb"
 )
@@ -40,7 +40,7 @@ func (a JoinRequest) JoinAsMember(ctx context.Context, dataDir string) (*pb.Join
 	if err := durable.MkdirAll(dataDir, 0o700); err != nil {
 		return nil, err
 	}
-	path := filepath.Join(dataDir, joinKey)
+	path := filepath.Join(dataDir, joinKeyFile)
 	key, err := certificate.EnsureKey(path)
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func saveJoined(dataDir string, key crypto.Signer, resp *pb.JoinResponse) error 
 		return err
 	}
 
-	serverCAs := serving(known)
+	serverCAs := servingGeneration(known)
 	peerCred := newCredential(key, peer)
 	serverCred := newCredential(key, server, certificate.Intermediates(serverCAs.clientCA, serverCAs.issuers)...)
 	matchKey := certificate.Matches(peer, key) && certificate.Matches(server, key)

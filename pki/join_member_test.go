@@ -18,11 +18,11 @@ func TestJoin_member(t *testing.T) {
 	dir := t.TempDir()
 	joined, err := joinReq.JoinAsMember(t.Context(), dir)
 	must(t, err)
-	if joined.GetId() != newcomer || joined.GetName() != "m4" || joined.GetCluster().GetClusterId() != 9 || len(joined.GetCluster().GetMembers()) != 2 {
+	if joined.GetId() != newMemberID || joined.GetName() != "m4" || joined.GetCluster().GetClusterId() != 9 || len(joined.GetCluster().GetMembers()) != 2 {
 		t.Errorf("the answer is %v", joined)
 	}
 
-	o := p.options(newcomer, dir)
+	o := p.options(newMemberID, dir)
 	o.Secret = nil
 	r, err := NewRenewer(o)
 	must(t, err)
@@ -30,7 +30,7 @@ func TestJoin_member(t *testing.T) {
 
 	for name, h := range map[string]pkitest.Handshake{
 		"dials":      pkitest.Shake(t, r.PeerClient(1), p.members[0].PeerServer()),
-		"is dialled": pkitest.Shake(t, p.members[0].PeerClient(newcomer), r.PeerServer()),
+		"is dialled": pkitest.Shake(t, p.members[0].PeerClient(newMemberID), r.PeerServer()),
 	} {
 		if h.ClientErr != nil || h.ServerErr != nil {
 			t.Errorf("%s: client %v, server %v", name, h.ClientErr, h.ServerErr)
@@ -38,8 +38,8 @@ func TestJoin_member(t *testing.T) {
 	}
 
 	// A host that has only the secret verifies the new member through the peer CA's cross-certificate.
-	dialled := pkitest.Shake(t, p.members[0].PeerClient(newcomer), r.PeerServer()).Client
-	if err := p.start(2, t.TempDir()).verifyDialled(dialled, newcomer); err != nil {
+	dialled := pkitest.Shake(t, p.members[0].PeerClient(newMemberID), r.PeerServer()).Client
+	if err := p.start(2, t.TempDir()).verifyDialled(dialled, newMemberID); err != nil {
 		t.Errorf("before the ledger is known: %v", err)
 	}
 
@@ -49,7 +49,7 @@ func TestJoin_member(t *testing.T) {
 
 	// After a crash, the stored result is used without another request.
 	p.clock.advance(time.Hour)
-	if repeated, err := joinReq.JoinAsMember(t.Context(), dir); err != nil || repeated.GetId() != newcomer {
+	if repeated, err := joinReq.JoinAsMember(t.Context(), dir); err != nil || repeated.GetId() != newMemberID {
 		t.Errorf("again: %v, %v", repeated, err)
 	}
 
@@ -78,7 +78,7 @@ func TestJoin_memberRefusals(t *testing.T) {
 
 	table[1].Name = "m4"
 	wantRefused("member m4 has started already", secondReq)
-	_, err := p.members[0].Issuer().CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{Key: joinReq.Token.public(), Member: "m4", PeerUrls: []string{newcomerURL}})
+	_, err := p.members[0].Issuer().CreateJoinToken(t.Context(), &pb.CreateJoinTokenRequest{Key: joinReq.Token.public(), Member: "m4", PeerUrls: []string{newMemberURL}})
 	if !errors.Is(err, certificate.ErrRequest) || !strings.Contains(err.Error(), "has started already") {
 		t.Errorf("a token for a member that runs: %v", err)
 	}
@@ -98,7 +98,7 @@ func TestJoin_memberRenews(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	o := p.onHost(newcomer, dir)
+	o := p.hostOptions(newMemberID, dir)
 	o.Secret = nil
 	o.ServerHosts = nil
 	r := p.run(o)
@@ -111,13 +111,13 @@ func TestJoin_memberRenews(t *testing.T) {
 	if renewed := r.ring.Load().peer.leaf(); renewed.Equal(first) || renewed.NotAfter.Sub(p.clock.now()) != certificate.MemberLifetime {
 		t.Errorf("the certificate expires at %v, and the first one at %v", renewed.NotAfter, first.NotAfter)
 	}
-	peers(t, p.members[0], r)
+	wantPeersConnect(t, p.members[0], r)
 }
 
 // A joining member replays the log from its beginning, including CAs that were replaced before it joined.
 func TestJoin_memberReadsOfOldCAs(t *testing.T) {
 	p := newJoinCluster(t, 1)
-	old := p.seat(1).Ledger().Trust()
+	old := p.member(1).Ledger().Trust()
 	if _, err := p.members[0].Issuer().RotateCA(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestJoin_memberReadsOfOldCAs(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	o := p.options(newcomer, dir)
+	o := p.options(newMemberID, dir)
 	o.Secret = nil
 	r, err := NewRenewer(o)
 	must(t, err)
@@ -138,7 +138,7 @@ func TestJoin_memberReadsOfOldCAs(t *testing.T) {
 		t.Fatalf("after a restart during the replay: %v", err)
 	}
 
-	must(t, r.adopt(p.seat(1).Ledger().Trust()))
+	must(t, r.adopt(p.member(1).Ledger().Trust()))
 	if ring := r.ring.Load(); ring.admission || ring.server == nil {
 		t.Error("the member has lost its certificates")
 	}

@@ -91,7 +91,7 @@ func (a JoinRequest) request(key crypto.Signer) (*pb.JoinRequest, error) {
 	block, _ := pem.Decode(csr)
 	t := a.Token
 	r := &pb.JoinRequest{Token: t.id(), TrustDomain: t.trustDomain, Csr: block.Bytes, Now: a.Now().Unix(), Member: t.user == ""}
-	r.Signature, err = t.key.Sign(nil, joinSigned(r), crypto.Hash(0))
+	r.Signature, err = t.key.Sign(nil, joinSignedData(r), crypto.Hash(0))
 	return r, err
 }
 

@@ -26,22 +26,22 @@ import (
 
 // joinCluster is a cluster whose members serve join requests.
 type joinCluster struct {
-	*world
+	*testEnv
 	members []*Renewer
 	joins   []*Joins
 	cluster *pb.ClusterMembers // read by the members
 }
 
 const (
-	newcomer    = 4 // a member that was added
-	newcomerURL = "https://m4.example.com:2380"
+	newMemberID  = 4 // a member that was added
+	newMemberURL = "https://m4.example.com:2380"
 )
 
 func newJoinCluster(t *testing.T, n uint64) *joinCluster {
 	t.Helper()
-	p := &joinCluster{world: newWorld(t), cluster: &pb.ClusterMembers{ClusterId: 9}}
-	p.members = p.hosts(n)
-	p.world.members[newcomer] = true
+	p := &joinCluster{testEnv: newTestEnv(t), cluster: &pb.ClusterMembers{ClusterId: 9}}
+	p.members = p.startHosts(n)
+	p.testEnv.members[newMemberID] = true
 
 	for _, r := range p.members {
 		r.o.Members = func() *pb.ClusterMembers { return p.cluster }
@@ -61,7 +61,7 @@ func newJoinCluster(t *testing.T, n uint64) *joinCluster {
 			Id: r.o.Member, Name: "m" + strconv.Itoa(i+1), PeerUrls: []string{p.serve(i, true)}, ClientUrls: []string{p.serve(i, false)},
 		})
 	}
-	p.cluster.Members = append(p.cluster.Members, &pb.ClusterMember{Id: newcomer, PeerUrls: []string{newcomerURL}})
+	p.cluster.Members = append(p.cluster.Members, &pb.ClusterMember{Id: newMemberID, PeerUrls: []string{newMemberURL}})
 	return p
 }
 
@@ -115,12 +115,12 @@ func (p *joinCluster) clientToken() JoinRequest {
 }
 
 func (p *joinCluster) memberToken() JoinRequest {
-	return p.token(&pb.CreateJoinTokenRequest{Member: "m4", PeerUrls: []string{newcomerURL}})
+	return p.token(&pb.CreateJoinTokenRequest{Member: "m4", PeerUrls: []string{newMemberURL}})
 }
 
 // issuedBy returns the records of the certificates that a caller requested.
 func (p *joinCluster) issuedBy(by string) (out []*pb.Issued) {
-	for _, i := range p.seat(1).Ledger().Issued() {
+	for _, i := range p.member(1).Ledger().Issued() {
 		if i.GetBy() == by {
 			out = append(out, i)
 		}
@@ -158,14 +158,14 @@ func TestJoin_client(t *testing.T) {
 }
 
 // If the response is lost, a retry with the saved key obtains the certificate.
-func TestJoin_answerLost(t *testing.T) {
+func TestJoin_responseLost(t *testing.T) {
 	p := newJoinCluster(t, 1)
 	joinReq := p.clientToken()
 	answered := make(chan struct{})
 	broken := joinReq
 	broken.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-		return &failingConn{Conn: conn, until: func() bool { return p.seat(1).Ledger().Token(joinReq.Token.id()).GetUsed() != 0 }, done: answered}, err
+		return &failingConn{Conn: conn, until: func() bool { return p.member(1).Ledger().Token(joinReq.Token.id()).GetUsed() != 0 }, done: answered}, err
 	}
 
 	out := certificate.OutputPaths(t.TempDir(), "alice")
@@ -215,12 +215,12 @@ func TestJoin_refusals(t *testing.T) {
 		return req
 	}
 	sign := func(req *pb.JoinRequest) {
-		req.Signature, _ = joinReq.Token.key.Sign(nil, joinSigned(req), crypto.Hash(0))
+		req.Signature, _ = joinReq.Token.key.Sign(nil, joinSignedData(req), crypto.Hash(0))
 	}
 
 	rootCSR, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "root"}}, key)
 	must(t, err)
-	before := p.seat(1).Ledger().Digest()
+	before := p.member(1).Ledger().Digest()
 
 	for name, c := range map[string]struct {
 		change func(*pb.JoinRequest)
@@ -240,7 +240,7 @@ func TestJoin_refusals(t *testing.T) {
 		}
 	}
 
-	if p.seat(1).Ledger().Digest() != before {
+	if p.member(1).Ledger().Digest() != before {
 		t.Error("the ledger has changed")
 	}
 	if resp := p.joins[0].forward(t.Context(), request(func(*pb.JoinRequest) {}), false); resp.GetRefusal() != "" {
@@ -248,7 +248,7 @@ func TestJoin_refusals(t *testing.T) {
 	}
 }
 
-func TestJoin_ended(t *testing.T) {
+func TestJoin_expired(t *testing.T) {
 	p := newJoinCluster(t, 1)
 	out := certificate.OutputPaths(t.TempDir(), "alice")
 	wantRefused := func(name, want string, joinReq JoinRequest) {
@@ -273,7 +273,7 @@ func TestJoin_ended(t *testing.T) {
 	forged, err := revoked.request(pkitest.NewKey(t))
 	must(t, err)
 	forged.Signature[0]++
-	if resp := p.joins[0].answer(t.Context(), forged); !strings.Contains(resp.GetRefusal(), "not signed by the token's key") {
+	if resp := p.joins[0].handle(t.Context(), forged); !strings.Contains(resp.GetRefusal(), "not signed by the token's key") {
 		t.Errorf("a caller without the key got the response %v", resp)
 	}
 
@@ -292,7 +292,7 @@ func TestJoin_ended(t *testing.T) {
 }
 
 // A server that is not a member of the token's cluster is rejected during the handshake.
-func TestJoin_posers(t *testing.T) {
+func TestJoin_impostors(t *testing.T) {
 	p := newJoinCluster(t, 1)
 	joinReq := p.clientToken()
 	domain := p.secret.TrustDomain()
@@ -327,7 +327,7 @@ func TestJoin_posers(t *testing.T) {
 }
 
 // A member that cannot sign forwards the request. If no member can sign, the error says so.
-func TestJoin_passedOn(t *testing.T) {
+func TestJoin_forwarded(t *testing.T) {
 	t.Parallel()
 	p := newJoinCluster(t, 3)
 	dropCAKeys := func(i int) {
@@ -356,14 +356,14 @@ func TestJoin_bounds(t *testing.T) {
 	p := newJoinCluster(t, 1)
 	joinReq := p.clientToken()
 	for range maxJoins {
-		p.joins[0].busy <- struct{}{}
+		p.joins[0].slots <- struct{}{}
 	}
 	_, err := joinReq.JoinAsClient(t.Context(), certificate.OutputPaths(t.TempDir(), "alice"), false)
 	if err == nil || errors.Is(err, ErrJoin) || !strings.Contains(err.Error(), "other join requests") {
 		t.Errorf("got %v", err)
 	}
 	for range maxJoins {
-		<-p.joins[0].busy
+		<-p.joins[0].slots
 	}
 
 	// A message whose length prefix is too large is not awaited.
@@ -457,7 +457,7 @@ func TestJoin_afterEviction(t *testing.T) {
 	}
 
 	joinReq := p.clientToken()
-	if ring := p.members[0].ring.Load(); slices.Contains(joinReq.Token.caKeys, string(caKeyOf(serving(ring.known).clientCA))) || len(joinReq.Token.caKeys) != 1 {
+	if ring := p.members[0].ring.Load(); slices.Contains(joinReq.Token.caKeys, string(caKeyOf(servingGeneration(ring.known).clientCA))) || len(joinReq.Token.caKeys) != 1 {
 		t.Errorf("the token trusts %d CAs, including one that the evicted host had", len(joinReq.Token.caKeys))
 	}
 

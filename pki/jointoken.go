@@ -186,7 +186,7 @@ func ParseJoinToken(content []byte) (*JoinToken, error) {
 	case err != nil || block == nil:
 		return nil, textfile.Explain(content, errNotToken, textfile.PEM)
 	case block.Type != pemJoinToken:
-		return nil, textfile.Naming(errNotToken, content)
+		return nil, textfile.AnnotateKind(errNotToken, content)
 	case block.Headers["Version"] != joinVersion:
 		return nil, fmt.Errorf("unsupported join token format %.20q (this version supports format %s)", block.Headers["Version"], joinVersion)
 	case len(bytes.TrimSpace(trailing)) > 0:

@@ -36,19 +36,19 @@ func (j *Joins) serveLogin(ctx context.Context, conn net.Conn, req *pb.JoinReque
 	case onPeerPort:
 		return deny("this is a peer port: specify a client URL")
 	case cluster == nil:
-		return elsewhere("this member is starting")
+		return denyLocally("this member is starting")
 	case len(req.GetCheck()) > 0:
 		cas := bundle(j.r.current().known, j.r.externalCAs())
 		return &pb.JoinResponse{Current: j.r.isCurrent(req.GetCheck()), Issued: &pb.IssueResponse{CaPem: cas}}
 	case !hasLevel(*cluster, ledger.LoginLevel): // the leader may not know logins
-		return elsewhere("logins require feature level %d: see conclave upgrade status", ledger.LoginLevel)
+		return denyLocally("logins require feature level %d: see conclave upgrade status", ledger.LoginLevel)
 	}
 
 	remote := conn.RemoteAddr()
 	queueCtx, cancel := context.WithTimeout(ctx, queueTimeout)
 	defer cancel()
 	if j.logins.Begin(queueCtx, fair.Flow{Caller: fair.Remote(remote)}) != nil {
-		return elsewhere("the member is busy with other logins")
+		return denyLocally("the member is busy with other logins")
 	}
 
 	resp := j.o.Record(ctx, remote, req, func() *pb.JoinResponse { return j.forward(ctx, req, false) })
@@ -106,7 +106,7 @@ func (r *Renewer) isCurrent(der []byte) bool {
 		return false
 	}
 	ring := r.current()
-	return r.revoked(cert) == nil && ring.signerOf(cert) == ring.roots
+	return r.checkRevoked(cert) == nil && ring.signerOf(cert) == ring.roots
 }
 
 // checkLogin rejects a certificate from a login unless it is in the inventory, and its rule still applies. It

@@ -20,18 +20,18 @@ type connFrom struct {
 
 func (c connFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, c.host)} }
 
-// floodBed is a member on a fake clock that accepts only the token "good".
-type floodBed struct {
+// floodFixture is a member on a fake clock that accepts only the token "good".
+type floodFixture struct {
 	*Joins
 	t            *testing.T
 	checkTime    time.Duration // of each token
 	disconnected bool          // clients leave after their request
 }
 
-func withFloodBed(t *testing.T, test func(*testing.T, *floodBed)) {
-	cluster := newLoginBed(t, 1)
+func withFloodFixture(t *testing.T, test func(*testing.T, *floodFixture)) {
+	cluster := newLoginFixture(t, 1)
 	synctest.Test(t, func(t *testing.T) {
-		b := &floodBed{Joins: cluster.members[0].Joins(cluster.joins[0].o), t: t}
+		b := &floodFixture{Joins: cluster.members[0].Joins(cluster.joins[0].o), t: t}
 		b.o.Login = func(_ context.Context, req *pb.JoinRequest) *pb.JoinResponse {
 			time.Sleep(b.checkTime)
 			if req.GetIdToken() == "good" {
@@ -44,7 +44,7 @@ func withFloodBed(t *testing.T, test func(*testing.T, *floodBed)) {
 }
 
 // send checks the decision about a token, and returns how long it took.
-func (b *floodBed) send(host byte, token string) time.Duration {
+func (b *floodFixture) send(host byte, token string) time.Duration {
 	conn, _ := net.Pipe()
 	if b.disconnected {
 		conn.Close()
@@ -58,7 +58,7 @@ func (b *floodBed) send(host byte, token string) time.Duration {
 }
 
 // flood sends n bad tokens at once from host 1. The returned function waits for them, and returns their sorted durations.
-func (b *floodBed) flood(n int) func() []time.Duration {
+func (b *floodFixture) flood(n int) func() []time.Duration {
 	var clients sync.WaitGroup
 	took := make([]time.Duration, n)
 	for i := range took {
@@ -73,7 +73,7 @@ func (b *floodBed) flood(n int) func() []time.Duration {
 }
 
 func TestLogin_refusalsArePaced(t *testing.T) {
-	withFloodBed(t, func(t *testing.T, b *floodBed) {
+	withFloodFixture(t, func(t *testing.T, b *floodFixture) {
 		finish := b.flood(200)
 		if took := b.send(1, "good"); took != 0 {
 			t.Errorf("a good token from the address of the flood waited %v", took)
@@ -90,7 +90,7 @@ func TestLogin_refusalsArePaced(t *testing.T) {
 }
 
 func TestLogin_crowdedPortRefusesAtOnce(t *testing.T) {
-	withFloodBed(t, func(t *testing.T, b *floodBed) {
+	withFloodFixture(t, func(t *testing.T, b *floodFixture) {
 		b.o.Crowded = func(net.Conn) bool { return true }
 		if took := b.send(1, "bad"); took != 0 {
 			t.Errorf("the refusal kept its connection for %v", took)
@@ -99,7 +99,7 @@ func TestLogin_crowdedPortRefusesAtOnce(t *testing.T) {
 }
 
 func TestLogin_closedConnectionEndsDelay(t *testing.T) {
-	withFloodBed(t, func(t *testing.T, b *floodBed) {
+	withFloodFixture(t, func(t *testing.T, b *floodFixture) {
 		b.disconnected = true
 		if took := b.send(1, "bad"); took != 0 {
 			t.Errorf("the refusal kept its closed connection for %v", took)
@@ -108,7 +108,7 @@ func TestLogin_closedConnectionEndsDelay(t *testing.T) {
 }
 
 func TestLogin_sourcesTakeTurns(t *testing.T) {
-	withFloodBed(t, func(t *testing.T, b *floodBed) {
+	withFloodFixture(t, func(t *testing.T, b *floodFixture) {
 		b.checkTime = 100 * time.Millisecond
 		finish := b.flood(200)
 		if took := b.send(2, "good"); took > 2*b.checkTime {

@@ -23,25 +23,25 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// loginBed is a cluster with the rule "app". A token is the name of its caller.
-type loginBed struct {
+// loginFixture is a cluster with the rule "app". A token is the name of its caller.
+type loginFixture struct {
 	*joinCluster
 	userError error // the result of CheckLoginRule
 }
 
-// seatWithUsers is a seat that accepts the certificates of logins.
-type seatWithUsers struct {
-	seat
-	bed *loginBed
+// memberWithUsers is a seat that accepts the certificates of logins.
+type memberWithUsers struct {
+	fakeMember
+	fixture *loginFixture
 }
 
-func (s seatWithUsers) CheckLoginRule(*pb.LoginRule) error { return s.bed.userError }
+func (s memberWithUsers) CheckLoginRule(*pb.LoginRule) error { return s.fixture.userError }
 
-func newLoginBed(t *testing.T, n uint64) *loginBed {
-	b := &loginBed{joinCluster: newJoinCluster(t, n)}
+func newLoginFixture(t *testing.T, n uint64) *loginFixture {
+	b := &loginFixture{joinCluster: newJoinCluster(t, n)}
 	b.log.level = ledger.LoginLevel
 	for i, r := range b.members {
-		var c TrustCluster = seatWithUsers{b.seat(r.o.Member), b}
+		var c TrustCluster = memberWithUsers{b.member(r.o.Member), b}
 		r.cluster.Store(&c)
 		b.joins[i].o.Login = func(ctx context.Context, req *pb.JoinRequest) *pb.JoinResponse {
 			by := ledger.Caller{Rule: c.Ledger().LoginRule("app"), Login: &pb.Login{Rule: "app", Caller: []byte(req.GetIdToken())}}
@@ -54,13 +54,13 @@ func newLoginBed(t *testing.T, n uint64) *loginBed {
 	return b
 }
 
-func (b *loginBed) changeRule(c *pb.LoginRuleChange) {
+func (b *loginFixture) changeRule(c *pb.LoginRuleChange) {
 	c.Now = b.clock.now().Unix()
 	must(b.t, b.log.l.ChangeLoginRule(c))
 	b.log.view, _ = b.log.l.Freeze()
 }
 
-func (b *loginBed) setRule() {
+func (b *loginFixture) setRule() {
 	b.changeRule(&pb.LoginRuleChange{Set: &pb.LoginRule{Name: "app", User: "alice", MaxCertificates: 1}})
 }
 
@@ -79,7 +79,7 @@ func exchange(t testing.TB, j *Joins, req *pb.JoinRequest, peerPort bool) ([]byt
 }
 
 // login obtains a certificate from the last member.
-func (b *loginBed) login() tls.Certificate {
+func (b *loginFixture) login() tls.Certificate {
 	b.t.Helper()
 	key := pkitest.NewKey(b.t)
 	_, resp := exchange(b.t, b.joins[len(b.joins)-1], &pb.JoinRequest{IdToken: "pod", Csr: pkitest.NewRequest(b.t, key)}, false)
@@ -90,7 +90,7 @@ func (b *loginBed) login() tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}
 }
 
-func (b *loginBed) isCurrent(der []byte) bool {
+func (b *loginFixture) isCurrent(der []byte) bool {
 	_, resp := exchange(b.t, b.joins[0], &pb.JoinRequest{Check: der}, false)
 	if !resp.GetElsewhere() && !proto.Equal(resp, &pb.JoinResponse{Current: resp.GetCurrent(), Issued: &pb.IssueResponse{CaPem: resp.GetIssued().GetCaPem()}}) {
 		b.t.Errorf("a check reveals %v", resp)
@@ -99,7 +99,7 @@ func (b *loginBed) isCurrent(der []byte) bool {
 }
 
 // wantAccepted runs every check that accepts or rejects a client certificate.
-func (b *loginBed) wantAccepted(cert tls.Certificate, want bool) {
+func (b *loginFixture) wantAccepted(cert tls.Certificate, want bool) {
 	b.t.Helper()
 	r := b.members[0]
 	handshakeErr := pkitest.Shake(b.t, pkitest.Outsider(cert), r.ClientServer()).ServerErr
@@ -115,7 +115,7 @@ func (b *loginBed) wantAccepted(cert tls.Certificate, want bool) {
 }
 
 func TestLogin_certificate(t *testing.T) {
-	b := newLoginBed(t, 2)
+	b := newLoginFixture(t, 2)
 	cert := b.login()
 	b.wantAccepted(cert, true)
 	if h := pkitest.Shake(t, pkitest.Outsider(cert), b.members[0].PeerServer()); h.ServerErr == nil {
@@ -140,7 +140,7 @@ func TestLogin_certificate(t *testing.T) {
 }
 
 func TestCheckLogin_rejections(t *testing.T) {
-	b := newLoginBed(t, 1)
+	b := newLoginFixture(t, 1)
 	r := b.members[0]
 	for name, withdraw := range map[string]func(){
 		"rule removed":     func() { b.changeRule(&pb.LoginRuleChange{Remove: "app"}) },
@@ -159,7 +159,7 @@ func TestCheckLogin_rejections(t *testing.T) {
 		b.clock.advance(certificate.Backdate) // so that the handshake does not wait for a missing record
 		b.wantAccepted(cert, false)
 	}
-	must(t, r.revoked(issueTo(t, r, "alice"))) // a suspended rule does not affect other certificates
+	must(t, r.checkRevoked(issueTo(t, r, "alice"))) // a suspended rule does not affect other certificates
 
 	b.userError = nil
 	b.setRule()
@@ -168,7 +168,7 @@ func TestCheckLogin_rejections(t *testing.T) {
 		Profile: certificate.ProfileClient, CN: "root", Login: true, Serial: cert.Leaf.SerialNumber,
 	}), false)
 
-	var withoutUsers TrustCluster = b.seat(1)
+	var withoutUsers TrustCluster = b.member(1)
 	for _, c := range []*TrustCluster{&withoutUsers, nil} { // nil while the member starts, or repairs its data
 		r.cluster.Store(c)
 		b.wantAccepted(cert, false)
@@ -177,7 +177,7 @@ func TestCheckLogin_rejections(t *testing.T) {
 
 // A member that lags accepts a certificate that the leader has just issued.
 func TestCheckLogin_waitsForRecord(t *testing.T) {
-	b := newLoginBed(t, 1)
+	b := newLoginFixture(t, 1)
 	before := b.log.view
 	cert := b.login().Leaf
 	after := b.log.view
@@ -202,7 +202,7 @@ func TestCheckLogin_waitsForRecord(t *testing.T) {
 }
 
 func TestLogin_check(t *testing.T) {
-	b := newLoginBed(t, 1)
+	b := newLoginFixture(t, 1)
 	cert := b.login().Leaf
 	if b.isCurrent([]byte("not a certificate")) || b.isCurrent(issueTo(t, b.members[0], "alice").Raw) {
 		t.Error("the check answers for more than the certificates of logins")
@@ -210,13 +210,13 @@ func TestLogin_check(t *testing.T) {
 
 	_, err := b.members[0].Issuer().RotateCA(t.Context(), nil)
 	must(t, err)
-	if b.isCurrent(cert.Raw) || b.members[0].revoked(cert) != nil || !b.isCurrent(b.login().Leaf.Raw) {
+	if b.isCurrent(cert.Raw) || b.members[0].checkRevoked(cert) != nil || !b.isCurrent(b.login().Leaf.Raw) {
 		t.Error("after a rotation, the certificate must stay valid, and only a new one may be current")
 	}
 }
 
 func TestLogin_refusalsLookAlike(t *testing.T) {
-	b := newLoginBed(t, 3)
+	b := newLoginFixture(t, 3)
 	var recorded string
 	b.joins[1].o.Record = func(_ context.Context, _ net.Addr, _ *pb.JoinRequest, answer func() *pb.JoinResponse) *pb.JoinResponse {
 		resp := answer()
@@ -256,8 +256,8 @@ func TestLogin_refusalsLookAlike(t *testing.T) {
 }
 
 // If the leader cannot reach the issuer, another member issues the certificate.
-func TestLogin_passedOn(t *testing.T) {
-	b := newLoginBed(t, 2)
+func TestLogin_forwarded(t *testing.T) {
+	b := newLoginFixture(t, 2)
 	b.joins[0].o.Login = func(context.Context, *pb.JoinRequest) *pb.JoinResponse {
 		return &pb.JoinResponse{Refusal: "no keys", Elsewhere: true, Login: &pb.LoginResult{Reasons: []string{"no keys"}}}
 	}
@@ -265,7 +265,7 @@ func TestLogin_passedOn(t *testing.T) {
 }
 
 func TestLogin_notServed(t *testing.T) {
-	b := newLoginBed(t, 1)
+	b := newLoginFixture(t, 1)
 	b.joins[0].o.Login = func(context.Context, *pb.JoinRequest) *pb.JoinResponse {
 		t.Error("the token is examined")
 		return new(pb.JoinResponse)
@@ -285,10 +285,10 @@ func TestLogin_notServed(t *testing.T) {
 
 // Logins and join tokens cannot use up each other's slots.
 func TestLogin_separateSlots(t *testing.T) {
-	b := newLoginBed(t, 1)
+	b := newLoginFixture(t, 1)
 	j := b.joins[0]
 	for range maxJoins {
-		j.busy <- struct{}{}
+		j.slots <- struct{}{}
 	}
 	cert := b.login()
 

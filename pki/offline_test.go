@@ -30,10 +30,10 @@ func issueOffline(t *testing.T, r *Renewer, user string, skew time.Duration) *x5
 }
 
 // atBothLevels runs a test before and after the upgrade to ledger.OriginLevel is finished.
-func atBothLevels(t *testing.T, test func(t *testing.T, w *world)) {
+func atBothLevels(t *testing.T, test func(t *testing.T, w *testEnv)) {
 	for _, level := range []uint32{ledger.OriginLevel - 1, ledger.OriginLevel} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			w := newWorld(t)
+			w := newTestEnv(t)
 			w.log.level = level
 			test(t, w)
 			for _, i := range w.log.view.Issued() {
@@ -45,7 +45,7 @@ func atBothLevels(t *testing.T, test func(t *testing.T, w *world)) {
 	}
 }
 
-func (w *world) deleteUser(user string) {
+func (w *testEnv) deleteUser(user string) {
 	w.log.l.SetLevel(w.log.level)
 	w.log.l.DeleteUser(user)
 	w.log.view, _ = w.log.l.Freeze()
@@ -62,8 +62,8 @@ func wantStatus(t *testing.T, r *Renewer, want ledger.Status, description string
 
 func TestOffline_reportedAfterTheRevocation(t *testing.T) {
 	t.Parallel()
-	atBothLevels(t, func(t *testing.T, w *world) {
-		m, _ := w.formed(2)
+	atBothLevels(t, func(t *testing.T, w *testEnv) {
+		m, _ := w.formCluster(2)
 		w.clock.advance(2 * time.Hour)
 
 		for round := range 3 { // from the second on, the revocation finds nothing in the inventory
@@ -87,8 +87,8 @@ func TestOffline_reportedAfterTheRevocation(t *testing.T) {
 
 func TestOffline_userDeletedAndCreatedAgain(t *testing.T) {
 	t.Parallel()
-	atBothLevels(t, func(t *testing.T, w *world) {
-		m, _ := w.formed(2)
+	atBothLevels(t, func(t *testing.T, w *testEnv) {
+		m, _ := w.formCluster(2)
 		rounds := 2
 		if w.log.level < ledger.OriginLevel {
 			rounds = 1 // earlier versions keep no trace of a second deletion
@@ -106,27 +106,27 @@ func TestOffline_userDeletedAndCreatedAgain(t *testing.T) {
 	})
 }
 
-// racingSeat commits a revocation right before the first proposal that contains a subject.
-type racingSeat struct {
-	seat
+// racingMember commits a revocation right before the first proposal that contains a subject.
+type racingMember struct {
+	fakeMember
 	subject string
 	first   func()
 }
 
-func (s *racingSeat) Propose(ctx context.Context, cmd []byte) error {
+func (s *racingMember) Propose(ctx context.Context, cmd []byte) error {
 	if first := s.first; first != nil && strings.Contains(string(cmd), s.subject) {
 		s.first = nil
 		first()
 	}
-	return s.seat.Propose(ctx, cmd)
+	return s.fakeMember.Propose(ctx, cmd)
 }
 
 func TestOffline_revocationOvertakesTheReport(t *testing.T) {
 	t.Parallel()
-	atBothLevels(t, func(t *testing.T, w *world) {
-		m, _ := w.formed(2)
+	atBothLevels(t, func(t *testing.T, w *testEnv) {
+		m, _ := w.formCluster(2)
 		cert := issueOffline(t, m[1], "mallory", 0)
-		c := &racingSeat{w.seat(2), "mallory", func() { revoke(t, m[0], &pb.RevokeRequest{User: "mallory"}) }}
+		c := &racingMember{w.member(2), "mallory", func() { revoke(t, m[0], &pb.RevokeRequest{User: "mallory"}) }}
 		if err := m[1].recordNotes(t.Context(), c); err != nil || c.first != nil {
 			t.Fatalf("error %v, or no revocation", err)
 		}
@@ -137,8 +137,8 @@ func TestOffline_revocationOvertakesTheReport(t *testing.T) {
 // Notes of version 0.2.0 have no generation, and a restore can lose the history that one refers to.
 func TestOffline_notesWithoutAUsableGeneration(t *testing.T) {
 	t.Parallel()
-	atBothLevels(t, func(t *testing.T, w *world) {
-		m, dirs := w.formed(1)
+	atBothLevels(t, func(t *testing.T, w *testEnv) {
+		m, dirs := w.formCluster(1)
 		for _, suffix := range []string{"", ".99"} {
 			alice := issueOffline(t, m[0], "alice", 0)
 			bob := issueOffline(t, m[0], "bob", 0)
@@ -161,8 +161,8 @@ func TestOffline_notesWithoutAUsableGeneration(t *testing.T) {
 }
 
 func TestOffline_notesSurviveARecovery(t *testing.T) {
-	w := newWorld(t)
-	m, dirs := w.formed(1)
+	w := newTestEnv(t)
+	m, dirs := w.formCluster(1)
 	before := issueOffline(t, m[0], "root", 0)
 	revoke(t, m[0], &pb.RevokeRequest{User: "root"})
 
@@ -178,8 +178,8 @@ func TestOffline_notesSurviveARecovery(t *testing.T) {
 }
 
 func TestOffline_inARestoredDirectory(t *testing.T) {
-	w := newWorld(t)
-	m, _ := w.formed(1)
+	w := newTestEnv(t)
+	m, _ := w.formCluster(1)
 	revoke(t, m[0], &pb.RevokeRequest{User: "root"})
 	dir := t.TempDir()
 	must(t, Seed(dir, 2, w.log.view))
@@ -191,8 +191,8 @@ func TestOffline_inARestoredDirectory(t *testing.T) {
 
 func TestCatchUp_runningAndStoppedMember(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	m, dirs := w.formed(2)
+	w := newTestEnv(t)
+	m, dirs := w.formCluster(2)
 	if err := CatchUp(t.Context(), dirs[1]); !errors.Is(err, ErrMemberStopped) {
 		t.Fatalf("beside a stopped member: %v", err)
 	}
@@ -200,7 +200,7 @@ func TestCatchUp_runningAndStoppedMember(t *testing.T) {
 	revoke(t, m[0], &pb.RevokeRequest{User: "root"})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	done := make(chan error)
-	go func() { done <- m[1].Run(ctx, w.seat(2)) }()
+	go func() { done <- m[1].Run(ctx, w.member(2)) }()
 	defer func() { cancel(); <-done }()
 
 	// Retry until the goroutine has started the member.
@@ -216,8 +216,8 @@ func TestCatchUp_runningAndStoppedMember(t *testing.T) {
 }
 
 func TestRevoke_namesTheOthersOfTheHolder(t *testing.T) {
-	w := newWorld(t)
-	m, _ := w.formed(1)
+	w := newTestEnv(t)
+	m, _ := w.formCluster(1)
 	first := issueOffline(t, m[0], "alice", 0) // not reported
 	second := requestWith(t, m[0], first, "alice")
 	third := requestWith(t, m[0], second, "alice")
@@ -234,8 +234,8 @@ func TestRevoke_namesTheOthersOfTheHolder(t *testing.T) {
 }
 
 func TestRevoke_reportsAnUnknownUser(t *testing.T) {
-	w := newWorld(t)
-	m, _ := w.formed(2)
+	w := newTestEnv(t)
+	m, _ := w.formCluster(2)
 	issueTo(t, m[0], "listed")
 	must(t, m[0].ClientRevoked([]*x509.Certificate{issueOffline(t, m[1], "connected", 0)}))
 	for user, want := range map[string]bool{"listed": false, "connected": false, "mistyped": true} {
@@ -265,8 +265,8 @@ func wantSerials(t *testing.T, description string, list []*pb.CertificateRecord,
 func TestReplaces_byLevel(t *testing.T) {
 	t.Parallel()
 	for _, level := range []uint32{replacesLevel - 1, replacesLevel} {
-		w := newWorldAt(t, level)
-		m, _ := w.formed(1)
+		w := newTestEnvAt(t, level)
+		m, _ := w.formCluster(1)
 		old := issueOffline(t, m[0], "web", 0).SerialNumber.Bytes()
 		w.join(m[0])
 

@@ -73,7 +73,7 @@ func (r *Renewer) OldAccess() (list []*pb.OldAccess) {
 
 	for _, id := range slices.Sorted(maps.Keys(latest)) {
 		a := latest[id]
-		remains := isOpen(a) || len(a.GetClientCas()) > 0 || len(a.GetServerCas()) > 0
+		remains := allowsAnonymous(a) || len(a.GetClientCas()) > 0 || len(a.GetServerCas()) > 0
 		if remains && r.o.Known(id) {
 			list = append(list, a)
 		}
@@ -81,11 +81,11 @@ func (r *Renewer) OldAccess() (list []*pb.OldAccess) {
 	return list
 }
 
-// isOpen reports whether a member admits clients without any certificate.
-func isOpen(a *pb.OldAccess) bool { return len(a.GetHttpUrls()) > 0 || a.GetAnonymous() }
+// allowsAnonymous reports whether a member admits clients without any certificate.
+func allowsAnonymous(a *pb.OldAccess) bool { return len(a.GetHttpUrls()) > 0 || a.GetAnonymous() }
 
-// oldWays are the kinds of access that no revocation ends. Each text is a format for the names of the members.
-var oldWays = []struct {
+// oldAccessKinds are the kinds of access that no revocation ends. Each text is a format for the names of the members.
+var oldAccessKinds = []struct {
 	allows func(*pb.OldAccess) bool
 	text   string
 }{
@@ -111,7 +111,7 @@ var oldWays = []struct {
 // says that some of it needs no certificate.
 func (i *Issuer) RemainingAccess() (warnings []string, open bool) {
 	all := i.r.OldAccess()
-	for _, way := range oldWays {
+	for _, way := range oldAccessKinds {
 		var members []string
 		for _, a := range all {
 			if way.allows(a) {
@@ -123,7 +123,7 @@ func (i *Issuer) RemainingAccess() (warnings []string, open bool) {
 			warnings = append(warnings, fmt.Sprintf(way.text, strings.Join(members, ", ")))
 		}
 	}
-	return warnings, slices.ContainsFunc(all, isOpen)
+	return warnings, slices.ContainsFunc(all, allowsAnonymous)
 }
 
 // remainingAfterEviction is RemainingAccess, with what the old keys on an evicted host still allow.
@@ -141,8 +141,8 @@ func (i *Issuer) remainingAfterEviction(member uint64) []string {
 	return warnings
 }
 
-// unrevocable returns the error for a request to revoke a certificate of another CA.
-func (r *Renewer) unrevocable(cert *x509.Certificate) error {
+// foreignCertError returns the error for a request to revoke a certificate of another CA.
+func (r *Renewer) foreignCertError(cert *x509.Certificate) error {
 	if slices.ContainsFunc(r.OldAccess(), func(a *pb.OldAccess) bool { return len(a.GetClientCas()) > 0 }) {
 		return wording.Refuse(certificate.ErrForeign, "the built-in CA did not issue the certificate of %s. If the old CA did, "+
 			"it remains valid: list it in --client-crl-file, or remove all old certificate flags; "+

@@ -13,14 +13,14 @@ import (
 
 // Member 1 has no old flags, and learns from the ledger of those of member 2.
 func TestOldAccess_followsTheFlagsOfOtherMembers(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.log.level = oldAccessLevel
 	oldCA := pkitest.NewCompany(t, "old").Cert
 	old := &pb.OldAccess{Member: 2, HttpUrls: []string{"http://m2"}, ClientCas: []string{"old"}, ServerCas: [][]byte{oldCA.Raw}}
 	first := w.start(1, t.TempDir())
 	second := w.start(2, t.TempDir())
 	second.o.OldAccess = func() *pb.OldAccess { return old }
-	first.Attach(w.seat(1))
+	first.Attach(w.member(1))
 	removed := &pb.OldAccess{Member: 9, Anonymous: true}
 	must(t, first.CreateCAs(t.Context(), []*pb.OldAccess{{Member: 1}, old, removed}))
 
@@ -28,7 +28,7 @@ func TestOldAccess_followsTheFlagsOfOtherMembers(t *testing.T) {
 	check := func(stage string, warnings int, hasOldCA bool) {
 		t.Helper()
 		w.join(first)
-		_, online := withChain(t, first, "app")
+		_, online := issueWithChain(t, first, "app")
 		offline, err := ClientCAs(first.o.DataDir)
 		must(t, err)
 		file, err := os.ReadFile(mirrorPath(first.o.DataDir, mirrorClientCA))
@@ -67,7 +67,7 @@ func TestOldAccess_followsTheFlagsOfOtherMembers(t *testing.T) {
 
 // A member of an earlier version stops at an unknown field.
 func TestOldAccess_waitsForItsLevel(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	r := w.start(1, t.TempDir())
 	r.o.OldAccess = func() *pb.OldAccess { return &pb.OldAccess{Member: 1, Anonymous: true} }
 	for _, level := range []uint32{oldAccessLevel - 1, oldAccessLevel} {
@@ -80,12 +80,12 @@ func TestOldAccess_waitsForItsLevel(t *testing.T) {
 }
 
 func TestAwaitWork_returnsAtANewLevel(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.log.level = oldAccessLevel
 	r := w.start(1, t.TempDir())
-	c := withTrust(w.seat(1))
-	ctx, cancel := context.WithTimeout(t.Context(), longestWait)
+	c := withTrust(w.member(1))
+	ctx, cancel := context.WithTimeout(t.Context(), maxCheckInterval)
 	defer cancel()
-	r.awaitWork(ctx, c, c.Ledger(), c.Capable(), oldAccessLevel-1, 2*longestWait)
+	r.awaitWork(ctx, c, c.Ledger(), c.Capable(), oldAccessLevel-1, 2*maxCheckInterval)
 	must(t, ctx.Err())
 }

@@ -26,9 +26,9 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// below generates a key, and signs its certificate with the company's CA. It is a CA certificate
+// issueUnder generates a key, and signs its certificate with the company's CA. It is a CA certificate
 // unless edit changes that.
-func below(t *testing.T, c pkitest.Company, edit func(*x509.Certificate)) (*x509.Certificate, crypto.Signer) {
+func issueUnder(t *testing.T, c pkitest.Company, edit func(*x509.Certificate)) (*x509.Certificate, crypto.Signer) {
 	t.Helper()
 	key := pkitest.NewKey(t)
 	return c.Sign(t, key.Public(), func(cert *x509.Certificate) {
@@ -40,17 +40,17 @@ func below(t *testing.T, c pkitest.Company, edit func(*x509.Certificate)) (*x509
 	}), key
 }
 
-// certify creates an intermediate CA under the company's root.
-func certify(t *testing.T, c pkitest.Company, edit func(*x509.Certificate)) *certificate.Authority {
+// newIntermediate creates an intermediate CA under the company's root.
+func newIntermediate(t *testing.T, c pkitest.Company, edit func(*x509.Certificate)) *certificate.Authority {
 	t.Helper()
-	cert, key := below(t, c, edit)
+	cert, key := issueUnder(t, c, edit)
 	a, err := certificate.JoinAuthority(cert, key, "", c.Cert)
 	must(t, err)
 	return a
 }
 
-// lastingCompany has a root that outlives the CAs below it.
-func lastingCompany(t *testing.T) pkitest.Company {
+// longLivedCompany has a root that outlives the CAs below it.
+func longLivedCompany(t *testing.T) pkitest.Company {
 	t.Helper()
 	c := pkitest.Company{Key: pkitest.NewKey(t)}
 	c.Cert = c.Sign(t, c.Key.Public(), func(cert *x509.Certificate) {
@@ -68,8 +68,8 @@ func rotateTo(r *Renewer, ca *certificate.Authority) (*pb.TrustResponse, error) 
 	return r.Issuer().RotateCA(context.Background(), &pb.RotateCARequest{ClientCa: own})
 }
 
-// withChain issues a user's certificate, and returns it with its chain, and the CA bundle.
-func withChain(t *testing.T, r *Renewer, name string) (cert tls.Certificate, caPEM []byte) {
+// issueWithChain issues a user's certificate, and returns it with its chain, and the CA bundle.
+func issueWithChain(t *testing.T, r *Renewer, name string) (cert tls.Certificate, caPEM []byte) {
 	t.Helper()
 	key := pkitest.NewKey(t)
 	resp, err := r.Issuer().Issue(context.Background(), &pb.IssueRequest{Profile: "client", Cn: name, Csr: pkitest.NewRequest(t, key)})
@@ -98,13 +98,13 @@ func retire(t *testing.T, r *Renewer) {
 // From the cluster's own CA to one of the company, and back.
 func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	m := w.hosts(2)
-	company := lastingCompany(t)
+	w := newTestEnv(t)
+	m := w.startHosts(2)
+	company := longLivedCompany(t)
 	root := poolOf(t, certificate.EncodeCertificates(company.Cert))
-	alice, aliceTrusts := user(t, m[0], "alice")
+	alice, aliceTrusts := issueUserCert(t, m[0], "alice")
 
-	ca := certify(t, company, nil)
+	ca := newIntermediate(t, company, nil)
 	status, err := rotateTo(m[0], ca)
 	if err != nil || len(status.GetWarnings()) != 0 || status.GetCas()[1].GetRoot() != "company" {
 		t.Fatalf("%v, %v", status, err)
@@ -114,9 +114,9 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 
 	// During the rotation, certificates of both CAs are accepted.
 	w.settle(m...)
-	bob, bobTrusts := withChain(t, m[1], "bob")
+	bob, bobTrusts := issueWithChain(t, m[1], "bob")
 	for _, r := range m {
-		peers(t, m[0], m[1])
+		wantPeersConnect(t, m[0], m[1])
 		must(t, errors.Join(dialClientPort(t, r, alice, aliceTrusts), dialClientPort(t, r, bob, poolOf(t, bobTrusts))))
 	}
 
@@ -135,7 +135,7 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 	}
 
 	pkitest.Strict(t, "sslclient", company.Cert, bob.Leaf, ca.Certificate())
-	if _, trusts := withChain(t, m[0], "carol"); string(trusts) != string(certificate.EncodeCertificates(company.Cert)) {
+	if _, trusts := issueWithChain(t, m[0], "carol"); string(trusts) != string(certificate.EncodeCertificates(company.Cert)) {
 		t.Fatalf("the CA bundle is %s", trusts)
 	}
 	if trusts, err := ClientCAs(m[0].o.DataDir); err != nil || string(trusts) != string(certificate.EncodeCertificates(company.Cert)) {
@@ -158,7 +158,7 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.settle(m...)
-	dora, doraTrusts := withChain(t, m[0], "dora")
+	dora, doraTrusts := issueWithChain(t, m[0], "dora")
 	must(t, errors.Join(dialClientPort(t, m[0], bob, root), dialClientPort(t, m[0], dora, poolOf(t, doraTrusts))))
 
 	retire(t, m[0])
@@ -178,9 +178,9 @@ func TestRotateCA_belowCompanyRoot(t *testing.T) {
 // Rotates through intermediate CAs of the same root, one for each common key type.
 func TestRotateCA_keysOfCompanies(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	m := w.hosts(1)
-	company := lastingCompany(t)
+	w := newTestEnv(t)
+	m := w.startHosts(1)
+	company := longLivedCompany(t)
 
 	ofRSA, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(t, err)
@@ -198,7 +198,7 @@ func TestRotateCA_keysOfCompanies(t *testing.T) {
 		}
 		w.settle(m...)
 
-		alice, trusts := withChain(t, m[0], "alice")
+		alice, trusts := issueWithChain(t, m[0], "alice")
 		if i > 0 && string(trusts) != string(certificate.EncodeCertificates(company.Cert)) {
 			t.Fatalf("the root is there more than once: %s", trusts)
 		}
@@ -213,11 +213,11 @@ func TestRotateCA_keysOfCompanies(t *testing.T) {
 }
 
 // Other certificates under the company's root are rejected.
-func TestRotateCA_companyLetsNobodyIn(t *testing.T) {
-	w := newWorld(t)
-	m := w.hosts(1)
-	company := lastingCompany(t)
-	ca := certify(t, company, func(c *x509.Certificate) { c.MaxPathLenZero = false })
+func TestRotateCA_companyCAGrantsNoAccess(t *testing.T) {
+	w := newTestEnv(t)
+	m := w.startHosts(1)
+	company := longLivedCompany(t)
+	ca := newIntermediate(t, company, func(c *x509.Certificate) { c.MaxPathLenZero = false })
 	if _, err := rotateTo(m[0], ca); err != nil {
 		t.Fatal(err)
 	}
@@ -241,9 +241,9 @@ func TestRotateCA_companyLetsNobodyIn(t *testing.T) {
 	}
 
 	must(t, dialClientPort(t, m[0], rootCertFrom(ca, ca.Certificate()), roots))
-	sibling := certify(t, company, func(c *x509.Certificate) { c.Subject.CommonName = "another department" })
+	sibling := newIntermediate(t, company, func(c *x509.Certificate) { c.Subject.CommonName = "another department" })
 	parent := companyOf(t, ca)
-	below := certify(t, parent, func(c *x509.Certificate) { c.Subject.CommonName = "below" })
+	below := newIntermediate(t, parent, func(c *x509.Certificate) { c.Subject.CommonName = "below" })
 
 	for name, cert := range map[string]tls.Certificate{
 		"by the root":              rootCertFrom(root),
@@ -264,17 +264,17 @@ func companyOf(t *testing.T, a *certificate.Authority) pkitest.Company {
 // A stolen host had the key of the company's CA, so clients must stop trusting the root.
 func TestEvict_ownCA(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	m := w.hosts(2)
-	company := lastingCompany(t)
-	if _, err := rotateTo(m[0], certify(t, company, nil)); err != nil {
+	w := newTestEnv(t)
+	m := w.startHosts(2)
+	company := longLivedCompany(t)
+	if _, err := rotateTo(m[0], newIntermediate(t, company, nil)); err != nil {
 		t.Fatal(err)
 	}
 	w.settle(m...)
 	retire(t, m[0])
 	w.settle(m...)
 
-	alice, root := withChain(t, m[0], "alice")
+	alice, root := issueWithChain(t, m[0], "alice")
 	resp, err := m[0].Issuer().Evict(context.Background(), &pb.EvictRequest{Member: 2, Confirmed: true})
 	if err != nil || len(resp.GetRenew()) != 1 || resp.GetTrust().GetCas()[2].GetRoot() != "" {
 		t.Fatalf("%v, %v", resp, err)
@@ -284,7 +284,7 @@ func TestEvict_ownCA(t *testing.T) {
 
 	retire(t, m[0])
 	w.settle(m[0])
-	bob, trusts := withChain(t, m[0], "bob")
+	bob, trusts := issueWithChain(t, m[0], "bob")
 	must(t, dialClientPort(t, m[0], bob, poolOf(t, trusts)))
 	if bytes.Contains(trusts, root) || dialClientPort(t, m[0], alice, poolOf(t, trusts)) == nil {
 		t.Fatal("the company's CA is still trusted")
@@ -293,9 +293,9 @@ func TestEvict_ownCA(t *testing.T) {
 
 // An unsuitable CA or chain is reported before anything changes.
 func TestRotateCA_refusesOwnCA(t *testing.T) {
-	w := newWorld(t)
-	m := w.hosts(1)
-	company := lastingCompany(t)
+	w := newTestEnv(t)
+	m := w.startHosts(1)
+	company := longLivedCompany(t)
 
 	weak, err := rsa.GenerateKey(rand.Reader, 1024) //nolint:gosec // to be refused
 	must(t, err)
@@ -306,7 +306,7 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 
 	withEditedCert := func(edit func(*x509.Certificate)) func(*pb.OwnCA) {
 		return func(own *pb.OwnCA) {
-			cert, key := below(t, company, edit)
+			cert, key := issueUnder(t, company, edit)
 			keyDER, err := x509.MarshalPKCS8PrivateKey(key)
 			must(t, err)
 			proto.Reset(own)
@@ -343,7 +343,7 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 		"a key that is weak": {nil, "RSA key of 1024 bits"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			own, err := OwnCA(certify(t, company, nil))
+			own, err := OwnCA(newIntermediate(t, company, nil))
 			must(t, err)
 			switch name {
 			case "the cluster's own":
@@ -357,10 +357,10 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 				c.spoil(own)
 			}
 
-			before := w.seat(1).Ledger()
+			before := w.member(1).Ledger()
 			_, err = m[0].Issuer().RotateCA(context.Background(), &pb.RotateCARequest{ClientCa: own})
 			pkitest.WantError(t, err, certificate.ErrRequest, "--ca-dir: ", c.want)
-			if w.seat(1).Ledger() != before {
+			if w.member(1).Ledger() != before {
 				t.Fatal("the ledger has changed")
 			}
 		})
@@ -368,13 +368,13 @@ func TestRotateCA_refusesOwnCA(t *testing.T) {
 }
 
 func TestRotateCA_warnsOfOwnCA(t *testing.T) {
-	w := newWorld(t)
-	m := w.hosts(1)
+	w := newTestEnv(t)
+	m := w.startHosts(1)
 	short := pkitest.NewCompany(t, "company") // 1000 hours
-	_, err := rotateTo(m[0], certify(t, short, nil))
+	_, err := rotateTo(m[0], newIntermediate(t, short, nil))
 	pkitest.WantError(t, err, certificate.ErrRequest, "signed for longer")
 
-	status, err := rotateTo(m[0], certify(t, lastingCompany(t), func(c *x509.Certificate) { c.NotAfter = pkitest.Start.Add(certificate.CALifetime / 2) }))
+	status, err := rotateTo(m[0], newIntermediate(t, longLivedCompany(t), func(c *x509.Certificate) { c.NotAfter = pkitest.Start.Add(certificate.CALifetime / 2) }))
 	if err != nil || len(status.GetWarnings()) != 1 {
 		t.Fatalf("%v, %v", status.GetWarnings(), err)
 	}

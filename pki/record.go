@@ -70,8 +70,8 @@ func (r *Renewer) parentOf(view *ledger.View, caller []byte) []byte {
 	return caller
 }
 
-// signed is record for a certificate that this member signed for a caller.
-func (r *Renewer) signed(c TrustCluster, cert *x509.Certificate, p certificate.Profile, generation uint64, by ledger.Caller) *pb.Issued {
+// signedRecord is record for a certificate that this member signed for a caller.
+func (r *Renewer) signedRecord(c TrustCluster, cert *x509.Certificate, p certificate.Profile, generation uint64, by ledger.Caller) *pb.Issued {
 	i := record(c, cert, p, generation, truncateName(by.Name))
 	i.Replaces = replacedSerial(c, by.Replaces)
 	if storesOrigins(c) {

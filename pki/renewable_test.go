@@ -11,8 +11,8 @@ import (
 
 func TestCheckRenewable(t *testing.T) {
 	t.Parallel()
-	atBothLevels(t, func(t *testing.T, w *world) {
-		m, dirs := w.formed(2)
+	atBothLevels(t, func(t *testing.T, w *testEnv) {
+		m, dirs := w.formCluster(2)
 		revoked := issueOffline(t, m[0], "alice", 0)
 		deleted := issueOffline(t, m[0], "bob", 0)
 		valid := issueOffline(t, m[0], "carol", 0)

@@ -86,16 +86,16 @@ type Renewer struct {
 	cluster atomic.Pointer[TrustCluster]
 	host    atomic.Pointer[vault.HostKey] // nil: none yet
 	port    atomic.Pointer[portConfig]    // made from ring at the first handshake
-	refused atomic.Pointer[refused]       // by peers: see Refused
+	refused atomic.Pointer[rejectedCert]  // by peers: see Refused
 	seen    sightings
 	swapped chan struct{} // under mu: closed when the own certificate changes
 
 	certified chan struct{} // closed by Run: see Certified
 
 	// Only Run's goroutine uses these.
-	hostKeyFailed bool      // already logged
-	unsealed      time.Time // since when the vault lacks an opener; zero: it does not
-	renewals      renewals.Saver
+	hostKeyFailed     bool      // already logged
+	resealNeededSince time.Time // since when the vault lacks an opener; zero: it does not
+	renewals          renewals.Saver
 }
 
 // keyring has everything that a handshake needs. It is immutable, and replaced as a whole.

@@ -28,7 +28,7 @@ import (
 )
 
 func TestRenewer_writesNothingBeforeFormation(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	r := w.start(1, dir)
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
@@ -36,19 +36,19 @@ func TestRenewer_writesNothingBeforeFormation(t *testing.T) {
 	}
 	// A follower waits for the leader.
 	w.log.leader = 2
-	if _, err := r.maintainOnce(context.Background(), w.seat(1), w.seat(1).Ledger()); err != nil {
+	if _, err := r.maintainOnce(context.Background(), w.member(1), w.member(1).Ledger()); err != nil {
 		t.Fatal(err)
 	}
-	if _, ok := w.seat(1).Ledger().Generation(); ok || w.log.proposals != 0 {
+	if _, ok := w.member(1).Ledger().Generation(); ok || w.log.proposals != 0 {
 		t.Fatal("a follower created the CAs")
 	}
 }
 
 func TestRenewer_formation(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	members, dirs := w.formed(3)
-	g, ok := w.seat(1).Ledger().Generation()
+	w := newTestEnv(t)
+	members, dirs := w.formCluster(3)
+	g, ok := w.member(1).Ledger().Generation()
 	if !ok || g.GetTrustDomain() != w.secret.TrustDomain() {
 		t.Fatalf("generation %v", g)
 	}
@@ -60,7 +60,7 @@ func TestRenewer_formation(t *testing.T) {
 		pkitest.Strict(t, "sslserver", roots.peer, ring.peer.leaf())
 		pkitest.Strict(t, "sslclient", roots.peer, ring.peer.leaf())
 		pkitest.Strict(t, "sslserver", roots.clientCA, ring.server.leaf())
-		if m, ok := w.seat(1).Ledger().Certified(r.o.Member); !ok || !bytes.Equal(m.GetSerial(), ring.peer.leaf().SerialNumber.Bytes()) {
+		if m, ok := w.member(1).Ledger().Certified(r.o.Member); !ok || !bytes.Equal(m.GetSerial(), ring.peer.leaf().SerialNumber.Bytes()) {
 			t.Fatalf("member %d in the ledger: %v", i+1, m)
 		}
 
@@ -74,16 +74,16 @@ func TestRenewer_formation(t *testing.T) {
 		if want := pkitest.Start.Add(certificate.MemberLifetime); !peer.Equal(want) || !server.Equal(want) {
 			t.Errorf("the certificates expire at %v and %v, want %v", peer, server, want)
 		}
-		modes(t, dirs[i])
+		checkFileModes(t, dirs[i])
 	}
 
-	if n := len(w.seat(1).Ledger().Issued()); n != 6 {
+	if n := len(w.member(1).Ledger().Issued()); n != 6 {
 		t.Fatalf("%d certificates in the inventory, want 6", n)
 	}
 }
 
-// modes checks that a mirror is private.
-func modes(t *testing.T, dir string) {
+// checkFileModes checks that a mirror is private.
+func checkFileModes(t *testing.T, dir string) {
 	t.Helper()
 	err := filepath.WalkDir(filepath.Join(dir, mirrorDir), func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -103,12 +103,12 @@ func modes(t *testing.T, dir string) {
 }
 
 func TestRenewer_firstGenerationWins(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	// Two members each consider themselves the leader, and neither has seen a generation.
 	one := w.start(1, t.TempDir())
 	two := w.start(2, t.TempDir())
 	for _, r := range []*Renewer{one, two} {
-		s := w.seat(r.o.Member)
+		s := w.member(r.o.Member)
 		s.fakeLog.leader = r.o.Member
 		must(t, r.form(context.Background(), s))
 	}
@@ -120,7 +120,7 @@ func TestRenewer_firstGenerationWins(t *testing.T) {
 }
 
 // secretsOf returns parts of the CA keys and of the cluster secret, as raw bytes, in hex and in base64.
-func (w *world) secretsOf(r *Renewer) (secrets [][]byte) {
+func (w *testEnv) secretsOf(r *Renewer) (secrets [][]byte) {
 	w.t.Helper()
 	add := func(key []byte) {
 		part := key[12:30] // in PEM, these bytes are whole base64 groups within one line
@@ -142,8 +142,8 @@ func (w *world) secretsOf(r *Renewer) (secrets [][]byte) {
 }
 
 func TestRenewer_mirrorHoldsNoKeyInClear(t *testing.T) {
-	w := newWorld(t)
-	members, dirs := w.formed(1)
+	w := newTestEnv(t)
+	members, dirs := w.formCluster(1)
 	secrets := w.secretsOf(members[0])
 
 	files := 0
@@ -164,7 +164,7 @@ func TestRenewer_mirrorHoldsNoKeyInClear(t *testing.T) {
 		t.Fatalf("%d files, %v", files, err)
 	}
 
-	g, _ := w.seat(1).Ledger().Generation()
+	g, _ := w.member(1).Ledger().Generation()
 	b, err := proto.Marshal(g)
 	must(t, err)
 	for _, s := range secrets {
@@ -175,8 +175,8 @@ func TestRenewer_mirrorHoldsNoKeyInClear(t *testing.T) {
 }
 
 func TestRenewer_restartKeepsCertificates(t *testing.T) {
-	w := newWorld(t)
-	members, dirs := w.formed(1)
+	w := newTestEnv(t)
+	members, dirs := w.formCluster(1)
 	before := members[0].ring.Load()
 	w.clock.advance(time.Hour)
 	proposals := w.log.proposals
@@ -199,8 +199,8 @@ func TestRenewer_restartKeepsCertificates(t *testing.T) {
 }
 
 func TestRenewer_restartAfterExpiry(t *testing.T) {
-	w := newWorld(t)
-	members, dirs := w.formed(2)
+	w := newTestEnv(t)
+	members, dirs := w.formCluster(2)
 	before := members[0].ring.Load()
 
 	w.clock.advance(400 * 24 * time.Hour)
@@ -217,7 +217,7 @@ func TestRenewer_restartAfterExpiry(t *testing.T) {
 	}
 
 	w.join(one)
-	if m, _ := w.seat(1).Ledger().Certified(1); !bytes.Equal(m.GetSerial(), one.ring.Load().peer.leaf().SerialNumber.Bytes()) {
+	if m, _ := w.member(1).Ledger().Certified(1); !bytes.Equal(m.GetSerial(), one.ring.Load().peer.leaf().SerialNumber.Bytes()) {
 		t.Fatal("the new certificate is not in the ledger")
 	}
 
@@ -231,8 +231,8 @@ func TestRenewer_restartAfterExpiry(t *testing.T) {
 // immediately on a running member, and otherwise at the next start.
 func TestRenewer_clockAhead(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	_, dirs := w.formed(2)
+	w := newTestEnv(t)
+	_, dirs := w.formCluster(2)
 
 	w.clock.advance(365 * 24 * time.Hour)
 	one := w.start(1, dirs[0])
@@ -256,8 +256,8 @@ func TestRenewer_clockAhead(t *testing.T) {
 }
 
 func TestRenewer_refusedStarts(t *testing.T) {
-	w := newWorld(t)
-	_, dirs := w.formed(1)
+	w := newTestEnv(t)
+	_, dirs := w.formCluster(1)
 	otherSecret := pkitest.NewSecret(t)
 	start := func(change func(*RenewerOptions)) error {
 		o := w.options(1, dirs[0])
@@ -286,7 +286,7 @@ func TestRenewer_refusedStarts(t *testing.T) {
 }
 
 func TestRenewer_clockBeforeTheSecret(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	w.clock.advance(-48 * time.Hour)
 	_, err := NewRenewer(w.options(1, t.TempDir()))
 	pkitest.WantError(t, err, certificate.ErrClock, "--cluster-secret-file", "clock", "off by about 48h0m0s")
@@ -294,8 +294,8 @@ func TestRenewer_clockBeforeTheSecret(t *testing.T) {
 
 func TestRenewer_damagedOwnCertificate(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	_, dirs := w.formed(2)
+	w := newTestEnv(t)
+	_, dirs := w.formCluster(2)
 	foreign, err := os.ReadFile(mirrorPath(dirs[1], mirrorPeer))
 	must(t, err)
 	for name, content := range map[string]string{"garbage": "garbage", "another member's": string(foreign), "empty": ""} {
@@ -309,8 +309,8 @@ func TestRenewer_damagedOwnCertificate(t *testing.T) {
 }
 
 func TestRenewer_otherHostsReissue(t *testing.T) {
-	w := newWorld(t)
-	members, dirs := w.formed(1)
+	w := newTestEnv(t)
+	members, dirs := w.formCluster(1)
 	o := w.options(1, dirs[0])
 	o.ServerHosts = append(o.ServerHosts, "new.example.com")
 	r, err := NewRenewer(o)
@@ -327,8 +327,8 @@ func TestRenewer_otherHostsReissue(t *testing.T) {
 }
 
 func TestRenewer_proposesMirrorAfterRestore(t *testing.T) {
-	w := newWorld(t)
-	members, dirs := w.formed(1)
+	w := newTestEnv(t)
+	members, dirs := w.formCluster(1)
 	before := members[0].ring.Load().roots
 	w.log = newFakeLog(t) // restored from a snapshot without a ledger
 	r := w.start(1, dirs[0])
@@ -339,20 +339,20 @@ func TestRenewer_proposesMirrorAfterRestore(t *testing.T) {
 }
 
 func TestRenewer_generationOfAnotherDomain(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	r := w.start(1, t.TempDir())
 	g, err := pkitest.NewSecret(t).NewGeneration(1, pkitest.Start)
 	must(t, err)
 	cmd, err := ledger.Create(g)
 	must(t, err)
-	must(t, w.seat(1).Propose(context.Background(), cmd))
+	must(t, w.member(1).Propose(context.Background(), cmd))
 
-	_, err = r.maintainOnce(context.Background(), w.seat(1), w.seat(1).Ledger())
+	_, err = r.maintainOnce(context.Background(), w.member(1), w.member(1).Ledger())
 	pkitest.WantError(t, err, nil, g.GetTrustDomain(), w.secret.TrustDomain(), "--cluster-secret-file F")
 }
 
 func TestRenewer_admissionRenewsItself(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	r := w.start(1, t.TempDir())
 	first, err := r.peerCertificate()
 	must(t, err)
@@ -399,7 +399,7 @@ func TestRenewAt_spread(t *testing.T) {
 func TestRun_renewsAndStops(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestEnv(t)
 		var err error
 		if w.secret, err = vault.NewSecret(time.Now()); err != nil {
 			t.Fatal(err)
@@ -415,7 +415,7 @@ func TestRun_renewsAndStops(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan error, 1)
 		r.notePoll = time.Hour // the test spans weeks
-		go func() { done <- r.Run(ctx, w.seat(1)) }()
+		go func() { done <- r.Run(ctx, w.member(1)) }()
 		<-r.Certified()
 
 		var serials []string
@@ -429,13 +429,13 @@ func TestRun_renewsAndStops(t *testing.T) {
 			if d := time.Since(began); d < 17*day || d > 23*day {
 				t.Fatalf("renewed after %v", d)
 			}
-			m, ok := w.seat(1).Ledger().Certified(1)
+			m, ok := w.member(1).Ledger().Certified(1)
 			if !ok || !bytes.Equal(m.GetSerial(), r.ring.Load().peer.leaf().SerialNumber.Bytes()) {
 				t.Fatal("a renewal is not in the ledger")
 			}
 		}
 
-		if n := len(w.seat(1).Ledger().Issued()); n > 6 {
+		if n := len(w.member(1).Ledger().Issued()); n > 6 {
 			t.Fatalf("expired certificates stay in the inventory: %d", n)
 		}
 		for i, s := range serials[1:] {
@@ -453,7 +453,7 @@ func TestRun_renewsAndStops(t *testing.T) {
 
 func TestRun_retriesProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newTestEnv(t)
 		var err error
 		if w.secret, err = vault.NewSecret(time.Now()); err != nil {
 			t.Fatal(err)
@@ -470,7 +470,7 @@ func TestRun_retriesProposals(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan error, 1)
 		r.notePoll = time.Hour // the test spans weeks
-		go func() { done <- r.Run(ctx, w.seat(1)) }()
+		go func() { done <- r.Run(ctx, w.member(1)) }()
 
 		time.Sleep(10 * time.Minute)
 		synctest.Wait()

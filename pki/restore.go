@@ -49,7 +49,7 @@ func RevokedBy(content []byte, view *ledger.View) (list []*pb.Revoked, signed ti
 		if err != nil {
 			return nil, signed, fmt.Errorf("block %d of %d is not a certificate revocation list", i+1, len(blocks))
 		}
-		ca := listSigner(crl, known)
+		ca := crlSigner(crl, known)
 		if ca == nil {
 			return nil, signed, fmt.Errorf("the list of %.100q is not signed by a CA of the snapshot: it is damaged, belongs to another cluster, or the CAs were replaced after the backup. "+
 				"Pass a newer data directory or snapshot as --revocations-from, or restore without --keep-cas", crl.Issuer.CommonName)
@@ -78,8 +78,8 @@ func RevokedBy(content []byte, view *ledger.View) (list []*pb.Revoked, signed ti
 	return list, signed, nil
 }
 
-// listSigner returns the CA that signed a revocation list, nil if none of the known ones did.
-func listSigner(crl *x509.RevocationList, known []*roots) *x509.Certificate {
+// crlSigner returns the CA that signed a revocation list, nil if none of the known ones did.
+func crlSigner(crl *x509.RevocationList, known []*roots) *x509.Certificate {
 	for _, g := range known {
 		for _, ca := range []*x509.Certificate{g.clientCA, g.peer} {
 			if crl.CheckSignatureFrom(ca) == nil {

@@ -85,7 +85,7 @@ func newlyRevoked(before, after *ledger.View) []*pb.CertificateRecord {
 
 // knowsUser reports whether this member has any evidence of a certificate of the user.
 func (r *Renewer) knowsUser(view *ledger.View, user string) bool {
-	return r.seen.has(user) ||
+	return r.seen.hasUser(user) ||
 		slices.ContainsFunc(view.Issued(), func(i *pb.Issued) bool {
 			return i.GetProfile() == string(certificate.ProfileClient) && i.GetSubject() == user
 		}) ||
@@ -116,7 +116,7 @@ func (r *Renewer) toRevoke(req *pb.RevokeRequest, view *ledger.View) (*pb.Revoke
 		}
 		g := r.current().signerOf(cert)
 		if g == nil || (cert.CheckSignatureFrom(g.clientCA) != nil && cert.CheckSignatureFrom(g.peer) != nil) {
-			return nil, r.unrevocable(cert)
+			return nil, r.foreignCertError(cert)
 		}
 		return &pb.Revoke{Certificate: &pb.Revoked{Serial: cert.SerialNumber.Bytes(), NotAfter: cert.NotAfter.Unix()}}, nil
 	case req.GetSerial() != "":
@@ -148,7 +148,7 @@ const (
 // RevocationList returns signed revocation lists, one for each valid CA. A revoked certificate
 // that is not in the inventory is in all of them.
 func (i *Issuer) RevocationList(context.Context, *pb.RevocationListRequest) (*pb.RevocationListResponse, error) {
-	ring, cluster, err := i.r.signing()
+	ring, cluster, err := i.r.signingRing()
 	if err != nil {
 		return nil, err
 	}

@@ -34,8 +34,8 @@ func revoke(t *testing.T, r *Renewer, req *pb.RevokeRequest) []*pb.CertificateRe
 }
 
 func TestRevoke_clientOnEveryMember(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(2)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(2)
 	one := issueTo(t, members[0], "alice")
 	two := issueTo(t, members[0], "alice")
 
@@ -58,18 +58,18 @@ func TestRevoke_clientOnEveryMember(t *testing.T) {
 
 // A restarted member may admit clients before the goroutine of Run has started.
 func TestRevoke_enforcedBeforeRun(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	cert := issueTo(t, members[0], "alice")
 	revoke(t, members[0], &pb.RevokeRequest{User: "alice"})
 	restarted := w.start(members[0].o.Member, members[0].o.DataDir)
-	restarted.Attach(w.seat(restarted.o.Member))
+	restarted.Attach(w.member(restarted.o.Member))
 	pkitest.WantError(t, restarted.ClientRevoked([]*x509.Certificate{cert}), certificate.ErrRevoked)
 }
 
 func TestRevoke_userHasNewOnesOnly(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	r := members[0]
 	noted := issueTo(t, r, "alice")
 	request := certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}
@@ -81,18 +81,18 @@ func TestRevoke_userHasNewOnesOnly(t *testing.T) {
 
 	fresh := issueTo(t, r, "alice")
 	for name, c := range map[string]*x509.Certificate{"noted": noted, "issued with the secret": offline} {
-		if r.revoked(c) == nil {
+		if r.checkRevoked(c) == nil {
 			t.Errorf("the certificate that was %s is still valid", name)
 		}
 	}
-	if err := r.revoked(fresh); err != nil {
+	if err := r.checkRevoked(fresh); err != nil {
 		t.Errorf("a certificate issued since: %v", err)
 	}
 }
 
-func TestRevoke_memberMakesItselfNewOnes(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(2)
+func TestRevoke_memberReissuesItsOwn(t *testing.T) {
+	w := newTestEnv(t)
+	members, _ := w.formCluster(2)
 	one, two := members[0], members[1]
 	old := one.ring.Load().peer.leaf()
 	state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{old}}
@@ -114,8 +114,8 @@ func TestRevoke_memberMakesItselfNewOnes(t *testing.T) {
 
 // A member that missed the revocation learns of it only when its peers reject it.
 func TestRefused_renewsOnce(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	r := members[0]
 	old := r.ring.Load().peer.leaf()
 
@@ -138,8 +138,8 @@ func TestRefused_renewsOnce(t *testing.T) {
 }
 
 func TestRevoke_refusals(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	r := members[0]
 	foreign := pkitest.Issue(t, pkitest.NewCA(t, certificate.AuthorityOptions{}), certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}).Leaf
 
@@ -157,14 +157,14 @@ func TestRevoke_refusals(t *testing.T) {
 		pkitest.WantError(t, err, certificate.ErrRequest, c.says)
 	}
 
-	if len(w.seat(1).Ledger().Revoked()) != 0 {
+	if len(w.member(1).Ledger().Revoked()) != 0 {
 		t.Fatal("a refused request revoked something")
 	}
 }
 
 func TestNames_notAfterTheUserWasDeleted(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	r := members[0]
 	cert := issueTo(t, r, "alice")
 	if !r.Names(cert) {
@@ -176,7 +176,7 @@ func TestNames_notAfterTheUserWasDeleted(t *testing.T) {
 	if r.Names(cert) {
 		t.Error("the certificate still names the user, who was deleted")
 	}
-	if err := r.revoked(cert); err != nil {
+	if err := r.checkRevoked(cert); err != nil {
 		t.Errorf("the certificate is rejected even without authentication: %v", err)
 	}
 
@@ -187,8 +187,8 @@ func TestNames_notAfterTheUserWasDeleted(t *testing.T) {
 
 // The published revocation lists work with openssl.
 func TestRevocationList_openssl(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	r := members[0]
 	bad := issueTo(t, r, "alice")
 	good := issueTo(t, r, "bob")
@@ -231,8 +231,8 @@ func TestRevocationList_openssl(t *testing.T) {
 }
 
 func TestNote_enteredByTheMember(t *testing.T) {
-	w := newWorld(t)
-	members, dirs := w.formed(1)
+	w := newTestEnv(t)
+	members, dirs := w.formCluster(1)
 	r := members[0]
 	revoke(t, r, &pb.RevokeRequest{User: "alice"})
 	w.join(r) // the data directory learns of the revocation
@@ -240,13 +240,13 @@ func TestNote_enteredByTheMember(t *testing.T) {
 	ca, err := OpenClientAuthority(dirs[0], w.secret)
 	must(t, err)
 	cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}).Leaf
-	if r.revoked(cert) == nil {
+	if r.checkRevoked(cert) == nil {
 		t.Fatal("an unrecorded certificate is accepted")
 	}
 
 	must(t, Note(dirs[0], certificate.ProfileClient, cert))
 	w.join(r)
-	must(t, r.revoked(cert))
+	must(t, r.checkRevoked(cert))
 
 	proposals := w.log.proposals
 	w.join(r)

@@ -17,25 +17,25 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// onHost returns the options of a member that has a host key.
-func (w *world) onHost(id uint64, dir string) RenewerOptions {
+// hostOptions returns the options of a member that has a host key.
+func (w *testEnv) hostOptions(id uint64, dir string) RenewerOptions {
 	o := w.options(id, dir)
 	o.HostKeyFile = filepath.Join(dir, "..", "host-"+filepath.Base(dir)+".key")
 	return o
 }
 
-func (w *world) run(o RenewerOptions) *Renewer {
+func (w *testEnv) run(o RenewerOptions) *Renewer {
 	w.t.Helper()
 	r, err := NewRenewer(o)
 	must(w.t, err)
 	return r
 }
 
-// hosts starts members 1 to n on hosts with keys, and settles them.
-func (w *world) hosts(n uint64) (members []*Renewer) {
+// startHosts starts members 1 to n on hosts with keys, and settles them.
+func (w *testEnv) startHosts(n uint64) (members []*Renewer) {
 	w.t.Helper()
 	for id := uint64(1); id <= n; id++ {
-		r := w.run(w.onHost(id, filepath.Join(w.t.TempDir(), "d")))
+		r := w.run(w.hostOptions(id, filepath.Join(w.t.TempDir(), "d")))
 		w.join(r)
 		members = append(members, r)
 	}
@@ -44,19 +44,19 @@ func (w *world) hosts(n uint64) (members []*Renewer) {
 }
 
 // settle brings members up to date with the ledger.
-func (w *world) settle(members ...*Renewer) {
+func (w *testEnv) settle(members ...*Renewer) {
 	w.t.Helper()
 	for range 4 {
 		for _, r := range members {
-			if _, err := r.maintainOnce(context.Background(), w.seat(r.o.Member), w.seat(r.o.Member).Ledger()); err != nil {
+			if _, err := r.maintainOnce(context.Background(), w.member(r.o.Member), w.member(r.o.Member).Ledger()); err != nil {
 				w.t.Fatal(err)
 			}
 		}
 	}
 }
 
-// peers checks that two members accept each other's connections, in both directions.
-func peers(t *testing.T, a, b *Renewer) {
+// wantPeersConnect checks that two members accept each other's connections, in both directions.
+func wantPeersConnect(t *testing.T, a, b *Renewer) {
 	t.Helper()
 	for _, direction := range [][2]*Renewer{{a, b}, {b, a}} {
 		from, to := direction[0], direction[1]
@@ -70,8 +70,8 @@ func peers(t *testing.T, a, b *Renewer) {
 	}
 }
 
-// user issues a client certificate, and returns it with the CAs to trust.
-func user(t *testing.T, r *Renewer, name string) (tls.Certificate, *x509.CertPool) {
+// issueUserCert issues a client certificate, and returns it with the CAs to trust.
+func issueUserCert(t *testing.T, r *Renewer, name string) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
 	key := pkitest.NewKey(t)
 	resp, err := r.Issuer().Issue(context.Background(), &pb.IssueRequest{Profile: "client", Cn: name, Csr: pkitest.NewRequest(t, key)})
@@ -92,9 +92,9 @@ func dialClientPort(t *testing.T, r *Renewer, cert tls.Certificate, rootCAs *x50
 
 func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	m := w.hosts(3)
-	alice, aliceRoots := user(t, m[0], "alice")
+	w := newTestEnv(t)
+	m := w.startHosts(3)
+	alice, aliceRoots := issueUserCert(t, m[0], "alice")
 	if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
 		t.Fatal(err)
 	}
@@ -103,15 +103,15 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	if m[0].ring.Load().signerOf(m[0].ring.Load().peer.leaf()).generation != 2 {
 		t.Fatal("the first member has no certificate of the new CA")
 	}
-	peers(t, m[0], m[1])
+	wantPeersConnect(t, m[0], m[1])
 
 	w.settle(m...)
-	peers(t, m[1], m[2])
+	wantPeersConnect(t, m[1], m[2])
 	ring := m[1].ring.Load()
 	pkitest.Strict(t, "sslserver", ring.roots.peer, ring.peer.leaf())
 	pkitest.Strict(t, "sslclient", ring.roots.peer, ring.peer.leaf())
 
-	bob, bobRoots := user(t, m[1], "bob")
+	bob, bobRoots := issueUserCert(t, m[1], "bob")
 	for _, r := range m {
 		must(t, errors.Join(dialClientPort(t, r, alice, aliceRoots), dialClientPort(t, r, bob, bobRoots)))
 	}
@@ -126,7 +126,7 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	}
 	w.settle(m...)
 	pkitest.WantError(t, m[1].ClientRevoked([]*x509.Certificate{alice.Leaf}), certificate.ErrRevoked, "retired CA")
-	peers(t, m[0], m[2])
+	wantPeersConnect(t, m[0], m[2])
 	if dialClientPort(t, m[0], alice, bobRoots) == nil {
 		t.Fatal("the client port accepts a certificate of a retired CA")
 	}
@@ -136,12 +136,12 @@ func TestRotateCA_nobodyIsCutOff(t *testing.T) {
 	pkitest.WantError(t, err, certificate.ErrRequest, "rotate")
 }
 
-func TestRotateCA_sleeperComesBack(t *testing.T) {
+func TestRotateCA_offlineMemberRejoins(t *testing.T) {
 	t.Parallel()
 	for name, downtime := range map[string]time.Duration{"a day": 24 * time.Hour, "longer than its certificate": 2 * certificate.MemberLifetime} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			m := w.hosts(3)
+			w := newTestEnv(t)
+			m := w.startHosts(3)
 
 			for range 2 {
 				if _, err := m[0].Issuer().RotateCA(context.Background(), nil); err != nil {
@@ -159,11 +159,11 @@ func TestRotateCA_sleeperComesBack(t *testing.T) {
 			o := m[2].o
 			o.Secret = nil // its host key is enough
 			restarted := w.run(o)
-			peers(t, restarted, m[0])
+			wantPeersConnect(t, restarted, m[0])
 
 			oldCert := restarted.ring.Load().peer.leaf()
 			w.join(restarted)
-			peers(t, restarted, m[1])
+			wantPeersConnect(t, restarted, m[1])
 			pkitest.WantError(t, m[0].PeerRevoked([]*x509.Certificate{oldCert}), certificate.ErrRevoked, "retired CA")
 		})
 	}
@@ -171,11 +171,11 @@ func TestRotateCA_sleeperComesBack(t *testing.T) {
 
 // The clock of the member that makes the new CAs is a year ahead.
 func TestRotateCA_clockAhead(t *testing.T) {
-	w := newWorld(t)
-	m := w.hosts(2)
-	o := w.onHost(3, filepath.Join(t.TempDir(), "d"))
+	w := newTestEnv(t)
+	m := w.startHosts(2)
+	o := w.hostOptions(3, filepath.Join(t.TempDir(), "d"))
 	o.Now = func() time.Time { return w.clock.now().Add(365 * 24 * time.Hour) }
-	var c TrustCluster = w.seat(3)
+	var c TrustCluster = w.member(3)
 	ahead := &Renewer{o: o, trustDomain: w.secret.TrustDomain(), swapped: make(chan struct{}), certified: make(chan struct{})}
 	ahead.ring.Store(&keyring{})
 	ahead.cluster.Store(&c)
@@ -185,15 +185,15 @@ func TestRotateCA_clockAhead(t *testing.T) {
 	}
 
 	w.settle(m...)
-	peers(t, m[0], m[1])
-	alice, rootCAs := user(t, m[0], "alice")
+	wantPeersConnect(t, m[0], m[1])
+	alice, rootCAs := issueUserCert(t, m[0], "alice")
 	must(t, dialClientPort(t, m[1], alice, rootCAs))
 }
 
 // A member whose disk is full during a rotation keeps its certificates, and catches up later.
 func TestRotateCA_fullDisk(t *testing.T) {
-	w := newWorld(t)
-	m := w.hosts(2)
+	w := newTestEnv(t)
+	m := w.startHosts(2)
 	path := mirrorPath(m[1].o.DataDir, mirrorFile)
 	must(t, errors.Join(os.Rename(path, path+".kept"), os.MkdirAll(filepath.Join(path, "in the way"), 0o700)))
 
@@ -202,24 +202,24 @@ func TestRotateCA_fullDisk(t *testing.T) {
 	}
 	w.settle(m[0])
 
-	seat := w.seat(2)
+	seat := w.member(2)
 	if _, err := m[1].maintainOnce(context.Background(), seat, seat.Ledger()); err == nil {
 		t.Fatal("the new CAs were adopted without being stored")
 	}
-	peers(t, m[0], m[1])
+	wantPeersConnect(t, m[0], m[1])
 
 	must(t, os.RemoveAll(path))
 	w.settle(m...)
-	peers(t, m[0], m[1])
+	wantPeersConnect(t, m[0], m[1])
 	if m[1].ring.Load().roots.generation != 2 {
 		t.Fatal("the member has not adopted the new CAs")
 	}
 }
 
-func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
+func TestRotateSecret_oldFileIsRejected(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	m := w.hosts(2)
+	w := newTestEnv(t)
+	m := w.startHosts(2)
 	resp, err := m[1].Issuer().RotateSecret(context.Background(), nil)
 	if err != nil || len(resp.GetMembers()) != 0 {
 		t.Fatalf("%v, %v", resp.GetMembers(), err)
@@ -263,8 +263,8 @@ func TestRotateSecret_oldFileLetsNobodyIn(t *testing.T) {
 
 func TestForgetSecret_needsHostKeys(t *testing.T) {
 	t.Parallel()
-	w := newWorld(t)
-	m := w.hosts(2)
+	w := newTestEnv(t)
+	m := w.startHosts(2)
 	w.join(w.run(w.options(3, t.TempDir())))
 	_, err := m[0].Issuer().ForgetSecret(context.Background(), nil)
 	pkitest.WantError(t, err, certificate.ErrRequest, "member 3", "--host-key-file")
@@ -285,8 +285,8 @@ func TestForgetSecret_needsHostKeys(t *testing.T) {
 }
 
 func TestRecoveryKey_whenAllHostsAreLost(t *testing.T) {
-	w := newWorld(t)
-	m := w.hosts(1)
+	w := newTestEnv(t)
+	m := w.startHosts(1)
 	path := filepath.Join(t.TempDir(), "recovery.key")
 	key, err := vault.NewRecoveryKey(path, pkitest.Start)
 	must(t, err)
@@ -320,8 +320,8 @@ func TestRecoveryKey_whenAllHostsAreLost(t *testing.T) {
 }
 
 func TestVault_notInClear(t *testing.T) {
-	w := newWorld(t)
-	m := w.hosts(1)
+	w := newTestEnv(t)
+	m := w.startHosts(1)
 	ring := m[0].ring.Load()
 	for name, secret := range map[string][]byte{"key of the peer CA": ring.keys.GetGenerations()[0].GetPeerKey(), "cluster secret": ring.keys.GetSecret()} {
 		file, err := os.ReadFile(mirrorPath(m[0].o.DataDir, mirrorFile))

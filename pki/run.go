@@ -20,19 +20,19 @@ import (
 )
 
 const (
-	// formPoll is how often a member checks whether it leads, while the cluster has no CAs.
-	formPoll = 100 * time.Millisecond
-	// changeGap is the shortest pause between two checks of the ledger while only other state changes.
-	changeGap = 50 * time.Millisecond
-	// longestWait bounds the time between two checks of the clock, which may jump.
-	longestWait = time.Minute
+	// formPollInterval is how often a member checks whether it leads, while the cluster has no CAs.
+	formPollInterval = 100 * time.Millisecond
+	// minCheckInterval is the shortest pause between two checks of the ledger while only other state changes.
+	minCheckInterval = 50 * time.Millisecond
+	// maxCheckInterval bounds the time between two checks of the clock, which may jump.
+	maxCheckInterval = time.Minute
 	// warnInterval is how often a member logs that it cannot renew its certificates.
 	warnInterval = time.Hour
 	// proposeTimeout bounds one proposal.
 	proposeTimeout = 10 * time.Second
-	// Failures are tried again after firstRetry, doubling to lastRetry.
-	firstRetry = 500 * time.Millisecond
-	lastRetry  = time.Minute
+	// Failures are tried again after minBackoff, doubling to maxBackoff.
+	minBackoff = 500 * time.Millisecond
+	maxBackoff = time.Minute
 )
 
 // Attach makes the Renewer enforce the cluster's ledger. Until then it accepts revoked certificates, so call
@@ -48,7 +48,7 @@ func (r *Renewer) Run(ctx context.Context, cluster Cluster) error {
 	c := withTrust(cluster)
 	var lock mirrorLock
 	defer lock.release()
-	retry := wait.Backoff{Min: firstRetry, Max: lastRetry}
+	retry := wait.Backoff{Min: minBackoff, Max: maxBackoff}
 
 	for {
 		seen := c.Ledger()
@@ -92,7 +92,7 @@ func awaitLedger(ctx context.Context, c TrustCluster, seen *ledger.View, wasCapa
 		}
 		// Usually something else has changed, which may happen many times a second.
 		if c.Ledger() == seen {
-			wait.For(ctx, changeGap)
+			wait.For(ctx, minCheckInterval)
 		}
 	}
 }
@@ -101,7 +101,7 @@ func awaitLedger(ctx context.Context, c TrustCluster, seen *ledger.View, wasCapa
 func (r *Renewer) maintainOnce(ctx context.Context, c TrustCluster, view *ledger.View) (time.Duration, error) {
 	trust := view.Trust()
 	if trust == nil {
-		return formPoll, r.form(ctx, c)
+		return formPollInterval, r.form(ctx, c)
 	}
 
 	r.ensureHostKey(c)
@@ -140,8 +140,8 @@ func (r *Renewer) maintainOnce(ctx context.Context, c TrustCluster, view *ledger
 	if ring.server.renewAt.Before(next) {
 		next = ring.server.renewAt
 	}
-	delay := min(max(next.Sub(r.o.Now()), time.Second), longestWait)
-	if !r.unsealed.IsZero() {
+	delay := min(max(next.Sub(r.o.Now()), time.Second), maxCheckInterval)
+	if !r.resealNeededSince.IsZero() {
 		delay = min(delay, resealDelay)
 	}
 	return delay, renewErr
@@ -192,11 +192,11 @@ func (r *Renewer) adopt(t *pb.Trust) error {
 	if err != nil {
 		return err
 	}
-	if next.keys == nil && next.before(ring) {
+	if next.keys == nil && next.olderThan(ring) {
 		return nil // a member that joined with a token replays old CAs first, and could not issue itself a certificate of those
 	}
 	if err := r.checkStolenCAs(next); err != nil {
-		if next.before(ring) {
+		if next.olderThan(ring) {
 			return nil // the member replays its log from before the eviction
 		}
 		return err
@@ -225,8 +225,8 @@ func (r *Renewer) adopt(t *pb.Trust) error {
 	return nil
 }
 
-// before reports whether later has newer CAs than k.
-func (k *keyring) before(later *keyring) bool {
+// olderThan reports whether later has newer CAs than k.
+func (k *keyring) olderThan(later *keyring) bool {
 	at := slices.IndexFunc(later.known, func(g *roots) bool { return g.peer.Equal(k.roots.peer) })
 	return at >= 0 && at < len(later.known)-1
 }
@@ -285,7 +285,7 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 
 // signalCertified closes the channel of Certified. Only Run's goroutine calls it.
 func (r *Renewer) signalCertified() {
-	if !wait.Passed(r.certified) {
+	if !wait.IsClosed(r.certified) {
 		close(r.certified)
 	}
 }

@@ -56,7 +56,7 @@ func (i *Issuer) RotateSecret(ctx context.Context, _ *pb.RotateSecretRequest) (*
 // ForgetSecret leaves the cluster without a secret. Hosts then join with tokens.
 func (i *Issuer) ForgetSecret(ctx context.Context, _ *pb.ForgetSecretRequest) (*pb.TrustResponse, error) {
 	c, err := i.change(ctx, func(d *trustDraft) error {
-		if err := i.r.allHaveHostKeys(d, 0); err != nil {
+		if err := i.r.requireHostKeys(d, 0); err != nil {
 			return err
 		}
 		i.r.closeAdmission(d)
@@ -75,9 +75,9 @@ func (r *Renewer) closeAdmission(d *trustDraft) {
 	d.change.Admission = &pb.Admission{Since: r.o.Now().Unix()}
 }
 
-// allHaveHostKeys returns an error if any member other than exceptID has no host key, and so depends on the
+// requireHostKeys returns an error if any member other than exceptID has no host key, and so depends on the
 // cluster secret.
-func (r *Renewer) allHaveHostKeys(d *trustDraft, exceptID uint64) error {
+func (r *Renewer) requireHostKeys(d *trustDraft, exceptID uint64) error {
 	for _, m := range d.view.Members() {
 		remains := m.GetId() != exceptID && r.o.Known(m.GetId()) && !m.GetEvicted()
 		if remains && m.GetHostKey() == "" {

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// seenEvery is the precision of the time at which a certificate was last used. An open connection
+	// lastSeenPrecision is the precision of the time at which a certificate was last used. An open connection
 	// costs one entry of the log in that time.
-	seenEvery = time.Hour
+	lastSeenPrecision = time.Hour
 	// reportInterval is the shortest pause between two reports.
 	reportInterval = time.Minute
 	// maxSeen bounds the certificates that a member remembers for its reports.
@@ -24,10 +24,10 @@ const (
 
 // sightings say when each certificate last had an open connection to this member.
 type sightings struct {
-	mu     sync.Mutex
-	last   map[string]*int64 // by serial number, in seconds since 1970
-	users  map[string]bool   // the common names in them
-	looked time.Time         // when unreported last scanned the sightings
+	mu        sync.Mutex
+	last      map[string]*int64 // by serial number, in seconds since 1970
+	users     map[string]bool   // the common names in them
+	scannedAt time.Time         // when unreported last scanned the sightings
 }
 
 // record notes that cert is in use. It is called once a second for each open connection.
@@ -53,8 +53,8 @@ func (s *sightings) record(cert *x509.Certificate, now time.Time) {
 	}
 }
 
-// at returns when this member last saw a certificate, 0 for never.
-func (s *sightings) at(serial []byte) int64 {
+// lastSeen returns when this member last saw a certificate, 0 for never.
+func (s *sightings) lastSeen(serial []byte) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if at := s.last[string(serial)]; at != nil {
@@ -63,8 +63,8 @@ func (s *sightings) at(serial []byte) int64 {
 	return 0
 }
 
-// has reports whether a certificate of the user has connected since this member started.
-func (s *sightings) has(user string) bool {
+// hasUser reports whether a certificate of the user has connected since this member started.
+func (s *sightings) hasUser(user string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.users[user]
@@ -76,15 +76,15 @@ func (s *sightings) unreported(view *ledger.View, now time.Time) []*pb.Sighting 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	if s.looked.IsZero() { // do not report right after the start
-		s.looked = now
+	if s.scannedAt.IsZero() { // do not report right after the start
+		s.scannedAt = now
 	}
-	if now.Sub(s.looked).Abs() < reportInterval {
+	if now.Sub(s.scannedAt).Abs() < reportInterval {
 		return nil
 	}
-	s.looked = now
+	s.scannedAt = now
 
-	precision := int64(seenEvery / time.Second)
+	precision := int64(lastSeenPrecision / time.Second)
 	var out []*pb.Sighting
 	for serial, lastSeen := range s.last {
 		record := view.Record([]byte(serial))

@@ -29,10 +29,10 @@ func recordOf(t *testing.T, r *Renewer, cert *x509.Certificate) *pb.CertificateR
 
 // A member lists the use of a certificate once the member that saw it has reported it.
 func TestSeen_onAnyMember(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(2)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(2)
 	alice := issueTo(t, members[0], "alice")
-	c := w.seat(1)
+	c := w.member(1)
 	report := func() { members[0].reportSightings(context.Background(), c, c.Ledger()) }
 
 	report()
@@ -54,7 +54,7 @@ func TestSeen_onAnyMember(t *testing.T) {
 
 	// A long-lived connection costs one log entry per hour.
 	before := w.log.proposals
-	for range 2 * int(seenEvery/reportInterval) {
+	for range 2 * int(lastSeenPrecision/reportInterval) {
 		w.clock.advance(reportInterval)
 		must(t, members[0].ClientRevoked([]*x509.Certificate{alice}))
 		report()
@@ -65,14 +65,14 @@ func TestSeen_onAnyMember(t *testing.T) {
 }
 
 func TestSeen_waitsForTheUpgrade(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	w.log.mu.Lock()
-	w.log.older = true
+	w.log.mixedVersions = true
 	w.log.mu.Unlock()
 
 	before := w.log.proposals
-	c := w.seat(1)
+	c := w.member(1)
 	for range 3 {
 		w.clock.advance(reportInterval)
 		members[0].reportSightings(context.Background(), c, c.Ledger())
@@ -84,8 +84,8 @@ func TestSeen_waitsForTheUpgrade(t *testing.T) {
 
 // The inventory records the requester, and a quota applies across all members.
 func TestIssuer_quota(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(2)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(2)
 	issue := func(r *Renewer, by ledger.Caller, req *pb.IssueRequest) (*x509.Certificate, error) {
 		req.Csr = pkitest.NewRequest(t, pkitest.NewKey(t))
 		resp, err := r.Issuer().IssueFor(context.Background(), by, req)
@@ -124,8 +124,8 @@ func TestIssuer_quota(t *testing.T) {
 
 // No caller can fill the inventory, not even root.
 func TestIssuer_boundForAll(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	// Use up the limit of the caller "busy", with 50 records per entry.
 	for n := 0; n < maxPerCaller; {
 		var list []*pb.Issued
@@ -134,7 +134,7 @@ func TestIssuer_boundForAll(t *testing.T) {
 		}
 		cmd, err := ledger.Record(list, pkitest.Start.Unix())
 		must(t, err)
-		must(t, w.seat(1).Propose(context.Background(), cmd))
+		must(t, w.member(1).Propose(context.Background(), cmd))
 	}
 
 	issue := func(by string) error {
@@ -155,8 +155,8 @@ func TestIssuer_boundForAll(t *testing.T) {
 
 // Below feature level 8, only the check before the log limits expired certificates.
 func TestIssuer_nearlyFullInventory(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	now := pkitest.Start.Unix()
 
 	// Nearly fill the inventory with expired certificates of the caller "busy".
@@ -188,10 +188,10 @@ func TestIssuer_nearlyFullInventory(t *testing.T) {
 
 // Until all members support them, the log has no new fields, and requests that depend on a quota are refused.
 func TestIssuer_beforeTheUpgrade(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	w.log.mu.Lock()
-	w.log.older = true
+	w.log.mixedVersions = true
 	w.log.mu.Unlock()
 
 	issue := func(by ledger.Caller) (*pb.IssueResponse, error) {

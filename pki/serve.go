@@ -132,5 +132,5 @@ func (r *Renewer) verifyClient(cs tls.ConnectionState) error {
 	if n.Login {
 		r.awaitRecord(leaf)
 	}
-	return r.revoked(leaf)
+	return r.checkRevoked(leaf)
 }

@@ -47,7 +47,7 @@ func (r *Renewer) checkGeneration(view *ledger.View, cert *x509.Certificate, n c
 		return nil
 	case g.distrusted && !view.InInventory(cert.SerialNumber.Bytes(), cert.Raw):
 		return wording.Refuse(certificate.ErrRevoked, "certificate of %s was signed by a CA from before an eviction, and was not in the inventory then: issue a new one for a user (conclave cert issue), or run conclave member readmit for a member", certificate.Holder(cert))
-	case g.retired && (g.ofClients(cert) || latest.GetGeneration() > g.generation):
+	case g.retired && (g.clientCASigned(cert) || latest.GetGeneration() > g.generation):
 		return wording.Refuse(certificate.ErrRevoked, "certificate of %s was signed by a retired CA (conclave cert ca status): issue a new one", certificate.Holder(cert))
 	}
 	return nil
@@ -57,20 +57,20 @@ func (r *Renewer) checkGeneration(view *ledger.View, cert *x509.Certificate, n c
 // knows none. It compares key ids, which the verification has checked.
 func (k *keyring) signerOf(cert *x509.Certificate) *roots {
 	for _, g := range k.known {
-		if bytes.Equal(cert.AuthorityKeyId, g.peer.SubjectKeyId) || g.ofClients(cert) {
+		if bytes.Equal(cert.AuthorityKeyId, g.peer.SubjectKeyId) || g.clientCASigned(cert) {
 			return g
 		}
 	}
 	return nil
 }
 
-// ofClients reports whether the generation's client CA signed a certificate.
-func (g *roots) ofClients(cert *x509.Certificate) bool {
+// clientCASigned reports whether the generation's client CA signed a certificate.
+func (g *roots) clientCASigned(cert *x509.Certificate) bool {
 	return bytes.Equal(cert.AuthorityKeyId, g.clientCA.SubjectKeyId)
 }
 
-// revoked returns an error if a certificate is no longer valid.
-func (r *Renewer) revoked(cert *x509.Certificate) error {
+// checkRevoked returns an error if a certificate is no longer valid.
+func (r *Renewer) checkRevoked(cert *x509.Certificate) error {
 	if r.status(cert) != ledger.Revoked {
 		return nil
 	}
@@ -97,7 +97,7 @@ func (r *Renewer) ClientRevoked(presented []*x509.Certificate) error {
 
 // checkOpen checks the certificate of an open connection as revoked does, and records that it is in use.
 func (r *Renewer) checkOpen(cert *x509.Certificate) error {
-	err := r.revoked(cert)
+	err := r.checkRevoked(cert)
 	if err == nil {
 		r.seen.record(cert, r.o.Now())
 	}
@@ -111,7 +111,7 @@ func (r *Renewer) ownRevoked(ring *keyring) bool {
 	}
 	last := r.refused.Load()
 	refusedByPeer := last != nil && ring.peer.leaf().Equal(last.cert)
-	return refusedByPeer || r.revoked(ring.peer.leaf()) != nil || r.revoked(ring.server.leaf()) != nil
+	return refusedByPeer || r.checkRevoked(ring.peer.leaf()) != nil || r.checkRevoked(ring.server.leaf()) != nil
 }
 
 // reissueInterval is the shortest pause between two new certificates after refusals by peers. It
@@ -123,8 +123,8 @@ var errEvicted = fmt.Errorf("%w, along with all other certificates of the member
 
 var errPeersRefuse = errors.New("other members reject this member's certificate as revoked")
 
-// refused is a certificate of this member that a peer says was revoked.
-type refused struct {
+// rejectedCert is a certificate of this member that a peer says was revoked.
+type rejectedCert struct {
 	cert *x509.Certificate
 	at   time.Time
 }
@@ -141,7 +141,7 @@ func (r *Renewer) Refused() {
 		return
 	}
 
-	r.refused.Store(&refused{ring.peer.leaf(), now})
+	r.refused.Store(&rejectedCert{ring.peer.leaf(), now})
 	if err := r.renew(); err != nil {
 		r.o.Log.Warn().Err(err).Msg("cannot replace this member's certificate, which peers reject as revoked")
 	}

@@ -24,14 +24,14 @@ const resealDelay = 5 * time.Second
 func (r *Renewer) maintainVault(ctx context.Context, c TrustCluster, view *ledger.View) error {
 	ring := r.ring.Load()
 	if ring.keys == nil || !c.Capable() || vault.SameOpeners(ring.trust.GetVault().GetOpeners(), r.resealOpeners(ring.trust, ring.keys, view)) {
-		r.unsealed = time.Time{}
+		r.resealNeededSince = time.Time{}
 		return nil
 	}
 
-	if r.unsealed.IsZero() {
-		r.unsealed = time.Now()
+	if r.resealNeededSince.IsZero() {
+		r.resealNeededSince = time.Now()
 	}
-	if !c.IsLeader() && time.Since(r.unsealed) < resealDelay {
+	if !c.IsLeader() && time.Since(r.resealNeededSince) < resealDelay {
 		return nil
 	}
 
@@ -99,14 +99,14 @@ type trustDraft struct {
 	view    *ledger.View
 }
 
-// changeTries bounds the attempts at a change that conflicts with concurrent ones.
-const changeTries = 10
+// maxChangeAttempts bounds the attempts at a change that conflicts with concurrent ones.
+const maxChangeAttempts = 10
 
 // changeTrust proposes the change that edit makes. It may call edit several times, each time with
 // the present state. Errors: those of edit and of the proposal, ErrNoIssuer.
 func (r *Renewer) changeTrust(ctx context.Context, c TrustCluster, edit func(*trustDraft) error) error {
 	var err error
-	for range changeTries {
+	for range maxChangeAttempts {
 		view := c.Ledger()
 		if err = r.changeOnce(ctx, c, view, edit); !errors.Is(err, ledger.ErrConflict) {
 			return err

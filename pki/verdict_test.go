@@ -19,7 +19,7 @@ func mustVerify(t *testing.T, text []byte, e verdict.Evidence) *verdict.Verdict 
 }
 
 // evidenceFrom returns what a member knows about a certificate.
-func (w *world) evidenceFrom(r *Renewer, text []byte, authentication, user bool) verdict.Evidence {
+func (w *testEnv) evidenceFrom(r *Renewer, text []byte, authentication, user bool) verdict.Evidence {
 	w.t.Helper()
 	cert, err := certificate.FirstCertificate(text)
 	must(w.t, err)
@@ -31,8 +31,8 @@ func (w *world) evidenceFrom(r *Renewer, text []byte, authentication, user bool)
 }
 
 func TestJudge_cluster(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	r := members[0]
 	alice := certificate.EncodeCertificates(issueTo(t, r, "alice"))
 	v := mustVerify(t, alice, w.evidenceFrom(r, alice, true, true))
@@ -62,8 +62,8 @@ func TestJudge_cluster(t *testing.T) {
 	stray := certificate.EncodeCertificates(pkitest.Issue(t, r.ring.Load().cas.peer, certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}).Leaf)
 	pkitest.WantFinding(t, mustVerify(t, stray, w.evidenceFrom(r, stray, true, true)), "signature", verdict.Failed, "peer connections only")
 	// Of another cluster with the same secret, and of another secret.
-	for words, another := range map[string]*world{"created with the same secret": {t: t, secret: w.secret, clock: w.clock, log: newFakeLog(t), members: map[uint64]bool{1: true}}, "belongs to trust domain": newWorld(t)} {
-		others, _ := another.formed(1)
+	for words, another := range map[string]*testEnv{"created with the same secret": {t: t, secret: w.secret, clock: w.clock, log: newFakeLog(t), members: map[uint64]bool{1: true}}, "belongs to trust domain": newTestEnv(t)} {
+		others, _ := another.formCluster(1)
 		foreign := certificate.EncodeCertificates(issueTo(t, others[0], "alice"))
 		v := mustVerify(t, foreign, w.evidenceFrom(r, foreign, true, true))
 		pkitest.WantFinding(t, v, "signature", verdict.Failed, words)
@@ -83,8 +83,8 @@ func TestJudge_cluster(t *testing.T) {
 }
 
 func TestJudge_replacedCA(t *testing.T) {
-	w := newWorld(t)
-	r := w.hosts(1)[0]
+	w := newTestEnv(t)
+	r := w.startHosts(1)[0]
 	alice := certificate.EncodeCertificates(issueTo(t, r, "alice"))
 
 	if _, err := r.Issuer().RotateCA(context.Background(), nil); err != nil {

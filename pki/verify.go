@@ -12,12 +12,12 @@ import (
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 
-// trust says which CA signed a member's certificate.
-type trust int
+// trustSource says which CA signed a member's certificate.
+type trustSource int
 
 const (
 	// byRunning: signed by the running peer CA, which is known here.
-	byRunning trust = iota + 1
+	byRunning trustSource = iota + 1
 	// byAdmission: signed by the admission CA of the cluster secret.
 	byAdmission
 	// byCross: signed by a peer CA that the admission CA vouches for; only
@@ -28,23 +28,23 @@ const (
 // verifyAccepted checks the certificate of a member that dialed this one. Refusal checks the member itself,
 // because only its error text reaches the other side.
 func (r *Renewer) verifyAccepted(cs tls.ConnectionState) error {
-	_, _, err := r.member(cs, x509.ExtKeyUsageClientAuth)
+	_, _, err := r.verifyMember(cs, x509.ExtKeyUsageClientAuth)
 	return err
 }
 
 // verifyDialled checks the certificate of the member that answers a dial to the member want, 0
 // for any.
 func (r *Renewer) verifyDialled(cs tls.ConnectionState, want uint64) error {
-	n, by, err := r.member(cs, x509.ExtKeyUsageServerAuth)
+	n, by, err := r.verifyMember(cs, x509.ExtKeyUsageServerAuth)
 	switch {
 	case err != nil:
 		return err
 	case want != 0 && n.Member != want:
 		return wording.Refuse(certificate.ErrOtherMember, "dialed member %x, but %s responded: --initial-advertise-peer-urls of one of them has the other's address", want, n)
 	case !r.o.Known(n.Member):
-		return r.notMember(n)
+		return r.notMemberError(n)
 	case by == byRunning:
-		return r.revoked(cs.PeerCertificates[0])
+		return r.checkRevoked(cs.PeerCertificates[0])
 	case by == byAdmission:
 		return r.checkAdmission(n.Member)
 	}
@@ -60,14 +60,14 @@ func (r *Renewer) verifyDialled(cs tls.ConnectionState, want uint64) error {
 // Any other peer must be in the member table, and must not have a certificate of the current CA already.
 // If it rejoins without that certificate, it has lost its data.
 func (r *Renewer) Refusal(cs tls.ConnectionState) error {
-	n, by, err := r.member(cs, x509.ExtKeyUsageClientAuth)
+	n, by, err := r.verifyMember(cs, x509.ExtKeyUsageClientAuth)
 	switch {
 	case err != nil:
 		return err
 	case by == byRunning:
-		return r.revoked(cs.PeerCertificates[0])
+		return r.checkRevoked(cs.PeerCertificates[0])
 	case !r.o.Known(n.Member):
-		return r.notMember(n)
+		return r.notMemberError(n)
 	case by == byAdmission:
 		return r.checkAdmission(n.Member)
 	}
@@ -89,7 +89,7 @@ func (r *Renewer) PeerID(cs tls.ConnectionState) (uint64, error) {
 	return n.Member, nil
 }
 
-func (r *Renewer) notMember(n certificate.Name) error {
+func (r *Renewer) notMemberError(n certificate.Name) error {
 	return wording.Refuse(certificate.ErrNotMember, "%s is not a member of this cluster: add it first (member add), or start every member with the same --initial-cluster or discovery source", n)
 }
 
@@ -106,10 +106,10 @@ func (r *Renewer) checkAdmission(id uint64) error {
 	return nil
 }
 
-// member verifies that the other side shows a valid certificate of a member of this trust domain,
+// verifyMember verifies that the other side shows a valid certificate of a member of this trust domain,
 // for the given use. It returns the name, and by which CA the certificate is trusted. It does not
 // check the member table.
-func (r *Renewer) member(cs tls.ConnectionState, use x509.ExtKeyUsage) (certificate.Name, trust, error) {
+func (r *Renewer) verifyMember(cs tls.ConnectionState, use x509.ExtKeyUsage) (certificate.Name, trustSource, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return certificate.Name{}, 0, certificate.ErrNotPresented
 	}
@@ -134,7 +134,7 @@ func (r *Renewer) member(cs tls.ConnectionState, use x509.ExtKeyUsage) (certific
 }
 
 // trusted returns by which CA a member's certificate is trusted.
-func (r *Renewer) trusted(leaf *x509.Certificate, intermediates []*x509.Certificate, use x509.ExtKeyUsage) (trust, error) {
+func (r *Renewer) trusted(leaf *x509.Certificate, intermediates []*x509.Certificate, use x509.ExtKeyUsage) (trustSource, error) {
 	ring := r.current()
 	if by, err := r.trustedByRunning(ring, leaf, intermediates, use); by != 0 || err != nil {
 		return by, err
@@ -144,7 +144,7 @@ func (r *Renewer) trusted(leaf *x509.Certificate, intermediates []*x509.Certific
 	if admission == nil {
 		return 0, err
 	}
-	err = r.chain(leaf, admission, nil, use)
+	err = r.verifyChain(leaf, admission, nil, use)
 	if !certificate.IsUnknownAuthority(err) {
 		return byAdmission, err
 	}
@@ -157,7 +157,7 @@ func (r *Renewer) trusted(leaf *x509.Certificate, intermediates []*x509.Certific
 
 	// If the admission CA has certified none of the presented CAs, the search for a path runs into
 	// their length constraint.
-	err = r.chain(leaf, admission, intermediates, use)
+	err = r.verifyChain(leaf, admission, intermediates, use)
 	invalid, ok := errors.AsType[x509.CertificateInvalidError](err)
 	chainTooLong := ok && invalid.Reason == x509.TooManyIntermediates
 	if certificate.IsUnknownAuthority(err) || chainTooLong {
@@ -168,9 +168,9 @@ func (r *Renewer) trusted(leaf *x509.Certificate, intermediates []*x509.Certific
 
 // trustedByRunning checks whether the running CA, or an earlier one, signed a member's
 // certificate. It returns 0 without an error if none did.
-func (r *Renewer) trustedByRunning(ring *keyring, leaf *x509.Certificate, intermediates []*x509.Certificate, use x509.ExtKeyUsage) (trust, error) {
+func (r *Renewer) trustedByRunning(ring *keyring, leaf *x509.Certificate, intermediates []*x509.Certificate, use x509.ExtKeyUsage) (trustSource, error) {
 	for _, g := range slices.Backward(ring.known) {
-		err := r.chain(leaf, g.peer, nil, use)
+		err := r.verifyChain(leaf, g.peer, nil, use)
 		if certificate.IsUnknownAuthority(err) {
 			continue
 		}
@@ -184,11 +184,11 @@ func (r *Renewer) trustedByRunning(ring *keyring, leaf *x509.Certificate, interm
 		return 0, nil
 	}
 	// The CAs may have been replaced while this member was down. The presented chain then proves the successor.
-	latest := latestOf(ring.roots.peer, intermediates)
+	latest := latestSuccessor(ring.roots.peer, intermediates)
 	if latest == nil {
 		return 0, nil
 	}
-	if err := r.chain(leaf, latest, nil, use); !certificate.IsUnknownAuthority(err) {
+	if err := r.verifyChain(leaf, latest, nil, use); !certificate.IsUnknownAuthority(err) {
 		return byRunning, err
 	}
 	return 0, nil
@@ -205,7 +205,7 @@ func (r *Renewer) admissionCA(ring *keyring, leaf *x509.Certificate, use x509.Ex
 		return r.o.Secret.Admission().Certificate(), nil
 	}
 
-	if s := r.o.Secret; s != nil && !bytes.Equal(s.Admission().Certificate().Raw, current.GetCa()) && r.chain(leaf, s.Admission().Certificate(), nil, use) == nil {
+	if s := r.o.Secret; s != nil && !bytes.Equal(s.Admission().Certificate().Raw, current.GetCa()) && r.verifyChain(leaf, s.Admission().Certificate(), nil, use) == nil {
 		return nil, wording.Refuse(certificate.ErrForeign, "the cluster secret of %s is no longer accepted, because it was rotated or forgotten: start it with the current file, or with a join token (conclave join-token create)", certificate.Holder(leaf))
 	}
 	ca, err := x509.ParseCertificate(current.GetCa())
@@ -215,8 +215,8 @@ func (r *Renewer) admissionCA(ring *keyring, leaf *x509.Certificate, use x509.Ex
 	return ca, nil
 }
 
-// chain verifies leaf up to root at the present time.
-func (r *Renewer) chain(leaf, root *x509.Certificate, intermediates []*x509.Certificate, use x509.ExtKeyUsage) error {
+// verifyChain verifies leaf up to root at the present time.
+func (r *Renewer) verifyChain(leaf, root *x509.Certificate, intermediates []*x509.Certificate, use x509.ExtKeyUsage) error {
 	now := r.o.Now()
 	o := x509.VerifyOptions{
 		Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(),

@@ -31,7 +31,7 @@ func mustHandshake(t *testing.T, from, to *Renewer) pkitest.Handshake {
 }
 
 func TestPeers_admissionAndLateMember(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	one := w.start(1, t.TempDir())
 	two := w.start(2, t.TempDir())
 	late := w.start(3, t.TempDir())
@@ -64,8 +64,8 @@ func TestPeers_admissionAndLateMember(t *testing.T) {
 }
 
 func TestPeers_wipedMemberIsToldWhy(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(2)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(2)
 	wiped := w.start(2, t.TempDir())
 	h := pkitest.Shake(t, wiped.PeerClient(1), members[0].PeerServer())
 	if h.ClientErr != nil || h.ServerErr != nil {
@@ -81,8 +81,8 @@ func TestPeers_wipedMemberIsToldWhy(t *testing.T) {
 }
 
 func TestPeers_stillStarting(t *testing.T) {
-	w := newWorld(t)
-	_, dirs := w.formed(1)
+	w := newTestEnv(t)
+	_, dirs := w.formCluster(1)
 	resumed := w.start(1, dirs[0]) // its ledger is not open yet
 	fresh := w.start(2, t.TempDir())
 	h := pkitest.Shake(t, fresh.PeerClient(1), resumed.PeerServer())
@@ -95,7 +95,7 @@ func TestPeers_stillStarting(t *testing.T) {
 }
 
 func TestPeers_unknownAndWrongMember(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	one := w.start(1, t.TempDir())
 	two := w.start(2, t.TempDir())
 	stranger := w.start(9, t.TempDir())
@@ -122,8 +122,8 @@ func TestPeers_unknownAndWrongMember(t *testing.T) {
 }
 
 func TestPeers_foreignSecret(t *testing.T) {
-	w := newWorld(t)
-	otherWorld := newWorld(t)
+	w := newTestEnv(t)
+	otherWorld := newTestEnv(t)
 	for _, formed := range []bool{false, true} {
 		one := w.start(1, t.TempDir())
 		foreign := otherWorld.start(2, t.TempDir())
@@ -150,9 +150,9 @@ func TestPeers_foreignSecret(t *testing.T) {
 }
 
 func TestPeers_sameSecretOtherCluster(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
-	otherWorld := &world{t: t, secret: w.secret, clock: w.clock, log: newFakeLog(t), members: w.members}
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
+	otherWorld := &testEnv{t: t, secret: w.secret, clock: w.clock, log: newFakeLog(t), members: w.members}
 	otherWorld.log.leader = 2
 	foreign := otherWorld.start(2, t.TempDir())
 	otherWorld.join(foreign)
@@ -167,8 +167,8 @@ func TestPeers_sameSecretOtherCluster(t *testing.T) {
 }
 
 func TestPeers_onlyMembersOnThePeerPort(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	one := members[0]
 	cas := one.ring.Load().cas
 	server := one.ring.Load().server.tls
@@ -207,8 +207,8 @@ func TestPeers_onlyMembersOnThePeerPort(t *testing.T) {
 }
 
 func TestPeers_tls12IsRefused(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	c := pkitest.Outsider(members[0].ring.Load().peer.tls)
 	c.MaxVersion = tls.VersionTLS12
 	if h := pkitest.Shake(t, c, members[0].PeerServer()); h.ServerErr == nil {
@@ -217,7 +217,7 @@ func TestPeers_tls12IsRefused(t *testing.T) {
 }
 
 func TestPeers_clocks(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	local := w.start(1, t.TempDir())
 	for _, c := range []struct {
 		off  time.Duration
@@ -256,9 +256,9 @@ func TestPeers_clocks(t *testing.T) {
 	mustHandshake(t, ahead, local)
 }
 
-// twoNames makes a certificate of the client CA whose common name and URI name
+// mismatchedNameCert makes a certificate of the client CA whose common name and URI name
 // two users. Issue never makes one.
-func twoNames(t *testing.T, ca *certificate.Authority, cn, user string) tls.Certificate {
+func mismatchedNameCert(t *testing.T, ca *certificate.Authority, cn, user string) tls.Certificate {
 	t.Helper()
 	key := pkitest.NewKey(t)
 	template := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: user}).Leaf
@@ -273,7 +273,7 @@ func twoNames(t *testing.T, ca *certificate.Authority, cn, user string) tls.Cert
 }
 
 func TestClients_port(t *testing.T) {
-	w := newWorld(t)
+	w := newTestEnv(t)
 	fresh := w.start(1, t.TempDir())
 	if h := pkitest.Shake(t, pkitest.Outsider(), fresh.ClientServer()); !errors.Is(h.ServerErr, errNotReady) {
 		t.Fatalf("before formation: %v", h.ServerErr)
@@ -327,7 +327,7 @@ func TestClients_port(t *testing.T) {
 		"by peer CA":   {pkitest.Issue(t, ring.cas.peer, certificate.Request{Profile: certificate.ProfileClient, CN: "admin"})},
 		"member":       {pkitest.Issue(t, ring.cas.client, certificate.Request{Profile: certificate.ProfilePeer, Member: 1, Hosts: []string{"h"}})},
 		"expired":      {expired},
-		"two users":    {twoNames(t, ring.cas.client, "admin", "root")},
+		"two users":    {mismatchedNameCert(t, ring.cas.client, "admin", "root")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := client()
@@ -346,8 +346,8 @@ func TestClients_port(t *testing.T) {
 }
 
 func TestExplain_clientSide(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	ring := members[0].ring.Load()
 	admin := pkitest.Issue(t, ring.cas.client, certificate.Request{Profile: certificate.ProfileClient, CN: "admin"})
 
@@ -375,8 +375,8 @@ func TestExplain_clientSide(t *testing.T) {
 }
 
 func TestSettings_noTickets(t *testing.T) {
-	w := newWorld(t)
-	members, _ := w.formed(1)
+	w := newTestEnv(t)
+	members, _ := w.formCluster(1)
 	inner, err := members[0].ClientServer().GetConfigForClient(nil)
 	must(t, err)
 	for i, c := range []*tls.Config{members[0].PeerServer(), members[0].PeerClient(2), members[0].ClientServer(), inner} {

@@ -26,8 +26,8 @@ func TestTransport_delaysAcknowledgementsWhileApplyLags(t *testing.T) {
 	machine := &pausedMachine{resume: make(chan struct{})}
 	resume := sync.OnceFunc(func() { close(machine.resume) })
 	defer resume()
-	n := openLone(t, t.TempDir(), machine, func(c *Config) { c.ElectionTimeout *= 10 })
-	lead(t, n)
+	n := openSingleNode(t, t.TempDir(), machine, func(c *Config) { c.ElectionTimeout *= 10 })
+	awaitLeadership(t, n)
 
 	data := make([]byte, maxApplyLag/8)
 	commit := func(entries uint64) {

@@ -39,7 +39,7 @@ func bootstrap(logs *wal.Log, machine Machine, conf *conclavepb.Configuration, j
 
 	if synced, _ := machine.Synced().Position(); synced > 0 {
 		cause := fmt.Errorf("%w: state at index %d, the log is empty", ErrLogBehindState, synced)
-		return problem.Remedied(problem.UnusableLog, cause, problem.Do(wal.WayBack))
+		return problem.WithRemedies(problem.UnusableLog, cause, problem.Do(wal.WayBack))
 	}
 	if join {
 		return nil // the leader fills it

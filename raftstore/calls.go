@@ -24,53 +24,53 @@ const (
 	KindHung mesh.Kind = 7
 	// kindSpace asks the leader whether the voters with free disk space are a quorum.
 	kindSpace mesh.Kind = 54
-	// kindStanding tells a voter that the sender will soon ask for votes in a term.
-	kindStanding mesh.Kind = 82
+	// kindCandidacy tells a voter that the sender will soon ask for votes in a term.
+	kindCandidacy mesh.Kind = 82
 )
 
-func (n *Node) handleCalls() {
-	n.cfg.Mesh.HandleQuickly(KindConfirm, n.answerConfirm)
-	n.cfg.Mesh.HandleQuickly(KindHung, n.answerHung)
-	n.cfg.Mesh.HandleQuickly(KindReadIndex, n.answerReadIndexAtOnce)
-	n.cfg.Mesh.Handle(KindReadIndex, n.answerReadIndex)
-	n.cfg.Mesh.HandleQuickly(kindStanding, n.answerStanding)
+func (n *Node) registerHandlers() {
+	n.cfg.Mesh.HandleQuickly(KindConfirm, n.handleConfirm)
+	n.cfg.Mesh.HandleQuickly(KindHung, n.handleHung)
+	n.cfg.Mesh.HandleQuickly(KindReadIndex, n.handleReadIndexInline)
+	n.cfg.Mesh.Handle(KindReadIndex, n.handleReadIndex)
+	n.cfg.Mesh.HandleQuickly(kindCandidacy, n.handleCandidacy)
 	n.cfg.Mesh.Handle(kindProbeLog, n.probeHandler(n.logs.Probe))
 	n.cfg.Mesh.Handle(kindProbeState, n.probeHandler(n.probeState))
 	n.cfg.Mesh.Handle(KindLevel, n.handleProgress)
 	n.cfg.Mesh.Handle(kindSpace, n.handleSpace)
-	n.cfg.Mesh.Handle(kindLogStatus, n.answerLogStatus)
-	n.cfg.Mesh.Handle(kindLogEntries, n.answerLogEntries)
-	n.handlePulls()
+	n.cfg.Mesh.Handle(kindLogStatus, n.handleLogStatus)
+	n.cfg.Mesh.Handle(kindLogEntries, n.handleLogEntries)
+	n.registerPullHandlers()
 }
 
-// answerConfirm answers with this member's term. It runs outside raft's main loop, so that a
+// handleConfirm answers with this member's term. It runs outside raft's main loop, so that a
 // read waits for no fsync. The term is durable by then, because raft stores a term before it
 // returns it.
-func (n *Node) answerConfirm(uint64, []byte) ([]byte, bool) { return confirmation(n.Term()), true }
+func (n *Node) handleConfirm(uint64, []byte) ([]byte, bool) { return encodeConfirm(n.Term()), true }
 
-// answerReadIndex responds to a follower's read with a confirmed index. The term in the request counts as the
+// handleReadIndex responds to a follower's read with a confirmed index. The term in the request counts as the
 // follower's confirmation.
-func (n *Node) answerReadIndex(ctx context.Context, asker uint64, payload []byte) ([]byte, error) {
-	lead, ok := n.askedToRead(payload)
+func (n *Node) handleReadIndex(ctx context.Context, asker uint64, payload []byte) ([]byte, error) {
+	lead, ok := n.checkReadTerm(payload)
 	if !ok {
 		return nil, ErrNotLeader
 	}
-	index, err := n.confirmLead(ctx, lead.Term, asker)
+	index, err := n.confirmLeadership(ctx, lead.Term, asker)
 	if err != nil {
 		return nil, err
 	}
 	return n.readIndexFor(asker, index)
 }
 
-// answerReadIndexAtOnce answers a follower's read if that needs no confirmation by other
+// handleReadIndexInline answers a follower's read if that needs no confirmation by other
 // members, as in a cluster of three.
-func (n *Node) answerReadIndexAtOnce(asker uint64, payload []byte) ([]byte, bool) {
-	lead, ok := n.askedToRead(payload)
+func (n *Node) handleReadIndexInline(asker uint64, payload []byte) ([]byte, bool) {
+	lead, ok := n.checkReadTerm(payload)
 	if !ok {
 		return nil, false
 	}
 	index, _, need, err := n.beginConfirm(lead.Term, asker)
-	if err != nil || need > 0 || n.stillTerm(lead.Term) != nil {
+	if err != nil || need > 0 || n.checkTerm(lead.Term) != nil {
 		return nil, false
 	}
 	answer, err := n.readIndexFor(asker, index)
@@ -80,13 +80,13 @@ func (n *Node) answerReadIndexAtOnce(asker uint64, payload []byte) ([]byte, bool
 // readIndexFor encodes a read index. The follower must apply up to it, so it also gets any commit
 // that was delayed.
 func (n *Node) readIndexFor(asker, index uint64) ([]byte, error) {
-	n.raft().transport.commits.await(asker, index)
+	n.raft().transport.commits.markAwaited(asker, index)
 	return proto.Marshal(&conclavepb.ReadIndex{Index: index})
 }
 
-// askedToRead returns the current leadership. ok is true if this member leads in the term of the request. A
+// checkReadTerm returns the current leadership. ok is true if this member leads in the term of the request. A
 // follower in an earlier term could not check that its log matches the leader's.
-func (n *Node) askedToRead(payload []byte) (lead Leadership, ok bool) {
+func (n *Node) checkReadTerm(payload []byte) (lead Leadership, ok bool) {
 	lead = n.leadership()
-	return lead, lead.Leader == n.cfg.Self && confirms(payload, lead.Term)
+	return lead, lead.Leader == n.cfg.Self && confirmsTerm(payload, lead.Term)
 }

@@ -77,12 +77,12 @@ func (c *Claims) Admit(h mesh.Hello) error {
 
 func (c *Claims) check(id uint64, instance string) error {
 	if known, ok := c.known[id]; ok && known != instance {
-		return claimed(id)
+		return claimedError(id)
 	}
 	return nil
 }
 
-func claimed(id uint64) error {
+func claimedError(id uint64) error {
 	return fmt.Errorf("member %x: %w; start it with that directory or, if that is lost, run \"conclave member readmit NAME\" with its name on the cluster, "+
 		"run \"conclave reset\" on its host, and start it with the flags that readmit prints (--initial-cluster-state existing). "+
 		"If a majority is refused like this, it has formed a second cluster: stop those members, and keep the data of the one that refuses them (docs/recovery.md)", id, ErrClaimed)
@@ -105,7 +105,7 @@ func (c *Claims) record(id uint64, instance string, majorityRecorded bool) error
 		return nil
 	}
 	if !majorityRecorded && c.started != nil && c.started(id) {
-		return claimed(id)
+		return claimedError(id)
 	}
 
 	c.known[id] = instance

@@ -55,7 +55,7 @@ func TestClaims_startedElsewhere(t *testing.T) {
 
 // A member may already be known by its name when its claim arrives, if a majority has recorded
 // the start. The claim is recorded anyway, and then protects the id.
-func TestClaims_toldLate(t *testing.T) {
+func TestClaims_recordedLate(t *testing.T) {
 	c, err := LoadClaims(filepath.Join(t.TempDir(), "claims.json"))
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +73,7 @@ func TestClaims_toldLate(t *testing.T) {
 }
 
 // A claim is not granted if it could not be written to the disk.
-func TestClaims_notKept(t *testing.T) {
+func TestClaims_notPersisted(t *testing.T) {
 	dir := t.TempDir()
 	c, err := LoadClaims(filepath.Join(dir, "gone", "claims.json"))
 	if err != nil {

@@ -12,9 +12,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// pendingMark follows the URLs of a server that was added as a voter and has no vote yet. It
+// pendingSuffix follows the URLs of a server that was added as a voter and has no vote yet. It
 // distinguishes the server from a learner. Peer URLs have no fragment, and so no '#'.
-const pendingMark = "#pending"
+const pendingSuffix = "#pending"
 
 // serverID returns a member id in the form that raft uses as server id and as address: 16
 // lower-case hexadecimal digits.
@@ -44,7 +44,7 @@ func encodeConfiguration(conf *conclavepb.Configuration) raft.Configuration {
 		}
 		address := strings.Join(s.PeerUrls, ",")
 		if s.Pending {
-			address += pendingMark
+			address += pendingSuffix
 		}
 
 		out.Servers = append(out.Servers, raft.Server{
@@ -65,7 +65,7 @@ func decodeConfiguration(conf raft.Configuration) (*conclavepb.Configuration, er
 		if err != nil {
 			return nil, err
 		}
-		urls, marked := strings.CutSuffix(string(s.Address), pendingMark)
+		urls, marked := strings.CutSuffix(string(s.Address), pendingSuffix)
 		pending := marked && s.Suffrage != raft.Voter
 		out.Servers = append(out.Servers, &conclavepb.Server{
 			Id:       id,

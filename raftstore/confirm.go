@@ -12,17 +12,17 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// confirmLead is the leader's part of a read. It returns the commit index once a majority has confirmed,
+// confirmLeadership is the leader's part of a read. It returns the commit index once a majority has confirmed,
 // after the read began, that it is still in this term. No later term can then have committed anything before
 // the read, because its leader would have needed a vote from that majority. asker is the ID of the follower
 // that reads, whose request has already confirmed the term, or 0 for the leader's own read.
-func (n *Node) confirmLead(ctx context.Context, term, asker uint64) (uint64, error) {
+func (n *Node) confirmLeadership(ctx context.Context, term, asker uint64) (uint64, error) {
 	index, others, need, err := n.beginConfirm(term, asker)
 	if err == nil && need > 0 {
-		err = n.confirmedBy(ctx, term, others, need)
+		err = n.awaitConfirmations(ctx, term, others, need)
 	}
 	if err == nil {
-		err = n.stillTerm(term)
+		err = n.checkTerm(term)
 	}
 	return index, err
 }
@@ -46,11 +46,11 @@ func (n *Node) beginConfirm(term, asker uint64) (index uint64, others []uint64, 
 	return index, others, need, nil
 }
 
-// confirmedBy waits until need of the others have confirmed the term. It first asks only as many
+// awaitConfirmations waits until need of the others have confirmed the term. It first asks only as many
 // as it needs, because each message wakes up a peer. For each one that refuses or cannot be
 // reached, it asks one more. If the responses take long, it asks all others, and the next call
 // begins with different members.
-func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, need int) error {
+func (n *Node) awaitConfirmations(ctx context.Context, term uint64, others []uint64, need int) error {
 	first := n.confirmFirst.Load()
 	answers := make(chan mesh.Answer, len(others))
 	confirmed, pending, contacted := 0, 0, 0
@@ -60,7 +60,7 @@ func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, ne
 	requestUpTo := func(target int) {
 		for ; contacted < len(others) && confirmed+pending < target; contacted++ {
 			id := others[(first+uint64(contacted))%uint64(len(others))]
-			f, err := n.cfg.Mesh.StartCall(id, KindConfirm, confirmation(term), n.cfg.ElectionTimeout, answers)
+			f, err := n.cfg.Mesh.StartCall(id, KindConfirm, encodeConfirm(term), n.cfg.ElectionTimeout, answers)
 			if err == nil {
 				cancels = append(cancels, f)
 				pending++
@@ -73,13 +73,13 @@ func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, ne
 		}
 	}()
 
-	slow := n.confirmLate.After(n.cfg.ElectionTimeout / 100)
+	slow := n.confirmTimer.After(n.cfg.ElectionTimeout / 100)
 	var timedOut <-chan struct{} // nil until slow fires: most responses arrive earlier, and need no timer
 	for requestUpTo(need); confirmed < need && pending > 0; {
 		select {
 		case a := <-answers:
 			pending--
-			if a.Err == nil && confirms(a.Payload, term) {
+			if a.Err == nil && confirmsTerm(a.Payload, term) {
 				confirmed++
 			}
 			requestUpTo(need)
@@ -103,24 +103,24 @@ func (n *Node) confirmedBy(ctx context.Context, term uint64, others []uint64, ne
 	return nil
 }
 
-// stillTerm returns errDeposed if this member is in another term by now.
-func (n *Node) stillTerm(term uint64) error {
+// checkTerm returns errDeposed if this member is in another term by now.
+func (n *Node) checkTerm(term uint64) error {
 	if n.Term() != term {
 		return errDeposed
 	}
 	return nil
 }
 
-// confirmation encodes a member's term as a conclavepb.Confirm. It does so by hand, because each read needs
+// encodeConfirm encodes a member's term as a conclavepb.Confirm. It does so by hand, because each read needs
 // four of them, and package proto would add 2% to its time.
-func confirmation(term uint64) []byte {
+func encodeConfirm(term uint64) []byte {
 	const termField = 1
 	payload := protowire.AppendTag(make([]byte, 0, 1+binary.MaxVarintLen64), termField, protowire.VarintType)
 	return protowire.AppendVarint(payload, term)
 }
 
-func confirms(payload []byte, term uint64) bool {
-	if bytes.Equal(payload, confirmation(term)) {
+func confirmsTerm(payload []byte, term uint64) bool {
+	if bytes.Equal(payload, encodeConfirm(term)) {
 		return true
 	}
 	var msg conclavepb.Confirm

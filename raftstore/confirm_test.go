@@ -13,7 +13,7 @@ import (
 func TestConfirmation_isTheMessage(t *testing.T) {
 	for _, term := range []uint64{0, 1, 127, 128, math.MaxUint64} {
 		var read conclavepb.Confirm
-		if err := proto.Unmarshal(confirmation(term), &read); err != nil || read.GetTerm() != term {
+		if err := proto.Unmarshal(encodeConfirm(term), &read); err != nil || read.GetTerm() != term {
 			t.Errorf("term %d is read as %d, %v", term, read.GetTerm(), err)
 		}
 		written, err := proto.Marshal(&conclavepb.Confirm{Term: term})
@@ -21,7 +21,7 @@ func TestConfirmation_isTheMessage(t *testing.T) {
 			t.Fatal(err)
 		}
 		withNewField := append([]byte{2 << 3, 1}, written...)
-		if !confirms(written, term) || !confirms(withNewField, term) || confirms(written, term+1) {
+		if !confirmsTerm(written, term) || !confirmsTerm(withNewField, term) || confirmsTerm(written, term+1) {
 			t.Errorf("term %d: %x is not taken for this term alone", term, written)
 		}
 	}

@@ -211,10 +211,10 @@ func (l guardedLog) DeleteRange(lo, hi uint64) error {
 	return l.Log.DeleteRange(lo, hi)
 }
 
-// refuseDiverged returns an error if the member has diverged. It first applies the remaining
+// failIfDiverged returns an error if the member has diverged. It first applies the remaining
 // committed entries, so that the state file has all of them once the Machine is closed. Raft must
 // not be running.
-func (n *Node) refuseDiverged() error {
+func (n *Node) failIfDiverged() error {
 	d, err := readDivergence(n.logs)
 	if d == nil {
 		return err

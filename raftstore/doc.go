@@ -57,7 +57,7 @@
 // With equal timeouts a failover would take twice the election timeout, so the heartbeat and lease timeouts
 // are half of it. A follower whose leader has been silent for that long votes for another member, even if its
 // own randomized timer has not fired yet (SilentLeader). A leader whose process has exited is replaced at
-// once (followLeaderLoss). After a split vote the next timer is twice as long, so a member that has granted a
+// once (monitorLeaderLoss). After a split vote the next timer is twice as long, so a member that has granted a
 // pre-vote waits before it asks for votes itself (campaign).
 //
 // Slow is not dead. The timeouts grow with the measured round trip and sync time, and after failed elections
@@ -87,17 +87,17 @@
 // election timeout, a member asks the other voters for a test write. Its own write is hung only if a quorum of
 // them is much faster (diskWatch). The member then sends nothing as a leader or candidate (mayLead), tells the
 // others to stand for election (resign), and exits after ten seconds. A leader also resigns if its heartbeats
-// arrive while its entries do not (followDelivery).
+// arrive while its entries do not (monitorDelivery).
 //
 // A transfer of leadership can get stuck, for later terms too (696). It goes only to a
 // voter that is connected and up to date, and has a deadline. If raft still refuses proposals
-// after two election timeouts, it is restarted (noteTransfer).
+// after two election timeouts, it is restarted (checkStuckTransfer).
 //
 // Raft's configuration entries are the membership. Each change names the membership that it
 // was meant for. A change takes effect as soon as it is in a member's log, before it is
 // committed, and needs the new majority. Therefore an added voter has no vote at first (pending,
 // a mark in its ServerAddress). It gets one when it and a majority of the new membership are up
-// to date (followPending). A removed member stops when the committed membership lacks it, or
+// to date (promotePendingLoop). A removed member stops when the committed membership lacks it, or
 // when the voters confirm that it was removed (votersConfirmRemoval).
 //
 // Votes and configurations compare addresses. So LocalAddr, EncodePeer and DecodePeer use
@@ -131,11 +131,11 @@
 //
 // Each one is listed with the reason why it is safe.
 //
-//   - Some elections skip the pre-vote (followLeaderLoss, beginLeading), and some pre-votes are
+//   - Some elections skip the pre-vote (monitorLeaderLoss, startFirstElection), and some pre-votes are
 //     withheld (campaign). Safety never depends on pre-votes.
-//   - A member votes although it knows a leader, or does not know the candidate (inbox.open). It
+//   - A member votes although it knows a leader, or does not know the candidate (inbox.decode). It
 //     still compares the logs and votes once per term. Reads do not rely on a leader lease.
-//   - A member that an uncommitted membership excludes may stand for election (followExcluded). It
+//   - A member that an uncommitted membership excludes may stand for election (monitorExclusion). It
 //     does not count its own vote.
 //   - After a restart, a member rejects even a repeated request in the term of its vote (voteStore).
 //     It also rejects a candidate whose log ends before its commit index. Rejecting is always safe.

@@ -12,9 +12,9 @@ import (
 const (
 	// retainBytes bounds the entries that the log keeps for Config.Retain.
 	retainBytes = 512 << 20
-	// retainFree is the free space below which it keeps none. It is far above the level at which
+	// retainMinFreeBytes is the free space below which it keeps none. It is far above the level at which
 	// members refuse writes.
-	retainFree = 4 * wal.LowSpaceBytes
+	retainMinFreeBytes = 4 * wal.LowSpaceBytes
 )
 
 // LogEntry is an entry as it is in the log.
@@ -42,9 +42,9 @@ func (n *Node) AppliedEntry(index uint64) (e LogEntry, ok bool, err error) {
 	return LogEntry{Index: l.Index, Term: l.Term, Time: l.AppendedAt, Type: uint8(l.Type), Data: l.Data}, true, nil
 }
 
-// retained lowers the index of the first entry that a truncation keeps, for Config.Retain. If the disk is
+// applyRetention lowers the index of the first entry that a truncation keeps, for Config.Retain. If the disk is
 // nearly full, it retains nothing extra, so that clients can still write.
-func (n *Node) retained(keep uint64) uint64 {
+func (n *Node) applyRetention(keep uint64) uint64 {
 	if n.cfg.Retain == nil || n.LowSpace() { // which also updates Left
 		return keep
 	}
@@ -52,8 +52,8 @@ func (n *Node) retained(keep uint64) uint64 {
 }
 
 // retainFrom lowers keep toward wanted, as far as retainBytes and the free disk space allow. A wanted of 0 retains nothing.
-func retainFrom(log shrinkable, keep, wanted uint64, free int64) uint64 {
-	if wanted == 0 || free < retainFree {
+func retainFrom(log truncatableLog, keep, wanted uint64, free int64) uint64 {
+	if wanted == 0 || free < retainMinFreeBytes {
 		return keep
 	}
 	return min(keep, max(wanted, log.FirstWithin(retainBytes)))

@@ -21,18 +21,18 @@ import (
 // faultNet connects meshes in memory, and breaks the links between them, each direction
 // separately. Faults affect whole frames, pings included.
 type faultNet struct {
-	mu        sync.Mutex
-	rng       *rand.Rand
-	listeners map[string]*memListener
-	links     map[[2]uint64]linkFault
-	limits    mesh.Times
-	election  time.Duration          // of the meshes that are started next
-	conns     map[*memConn][2]uint64 // the dialling ends, with the ids of both members
-	dark      map[uint64]bool        // hosts that lost their power
-	// latest sends a frame on the newest connection in a direction. kept has the frames that
+	mu         sync.Mutex
+	rng        *rand.Rand
+	listeners  map[string]*memListener
+	links      map[[2]uint64]linkFault
+	limits     mesh.Times
+	election   time.Duration          // of the meshes that are started next
+	conns      map[*memConn][2]uint64 // the dialling ends, with the ids of both members
+	poweredOff map[uint64]bool        // hosts that lost their power
+	// injectors sends a frame on the newest connection in a direction. kept has the frames that
 	// repeat may send again.
-	latest map[[2]uint64]func([]byte)
-	kept   map[[2]uint64][][]byte
+	injectors   map[[2]uint64]func([]byte)
+	savedFrames map[[2]uint64][][]byte
 	// filter returns false to lose a frame. It may be nil. The lock is held when it is set.
 	filter func(from, to uint64, raw []byte) bool
 }
@@ -47,14 +47,14 @@ type linkFault struct {
 
 func newFaultNet(seed int64) *faultNet {
 	return &faultNet{
-		rng:       rand.New(rand.NewSource(seed)),
-		election:  time.Second,
-		listeners: map[string]*memListener{},
-		links:     map[[2]uint64]linkFault{},
-		conns:     map[*memConn][2]uint64{},
-		dark:      map[uint64]bool{},
-		latest:    map[[2]uint64]func([]byte){},
-		kept:      map[[2]uint64][][]byte{},
+		rng:         rand.New(rand.NewSource(seed)),
+		election:    time.Second,
+		listeners:   map[string]*memListener{},
+		links:       map[[2]uint64]linkFault{},
+		conns:       map[*memConn][2]uint64{},
+		poweredOff:  map[uint64]bool{},
+		injectors:   map[[2]uint64]func([]byte){},
+		savedFrames: map[[2]uint64][][]byte{},
 	}
 }
 
@@ -93,7 +93,7 @@ func (n *faultNet) hook(from uint64) mesh.Interceptor {
 		if n.filter != nil && !n.filter(from, to, raw) {
 			return false
 		}
-		n.keep([2]uint64{from, to}, raw, inject)
+		n.saveFrame([2]uint64{from, to}, raw, inject)
 
 		fault, ok := n.links[[2]uint64{from, to}]
 		if !ok {
@@ -116,31 +116,31 @@ func (n *faultNet) hook(from uint64) mesh.Interceptor {
 	}
 }
 
-// keptFrames bounds the number of frames kept for each direction.
-const keptFrames = 16
+// maxSavedFrames bounds the number of frames kept for each direction.
+const maxSavedFrames = 16
 
-// keep saves one frame in eight for repeat, and replaces a random one when the list is full. The caller holds the lock.
-func (n *faultNet) keep(link [2]uint64, raw []byte, inject func([]byte)) {
-	n.latest[link] = inject
+// saveFrame saves one frame in eight for repeat, and replaces a random one when the list is full. The caller holds the lock.
+func (n *faultNet) saveFrame(link [2]uint64, raw []byte, inject func([]byte)) {
+	n.injectors[link] = inject
 	if n.rng.Intn(8) > 0 {
 		return
 	}
-	kept := append(n.kept[link], slices.Clone(raw))
-	if len(kept) > keptFrames {
-		kept[n.rng.Intn(keptFrames)] = kept[keptFrames]
-		kept = kept[:keptFrames]
+	kept := append(n.savedFrames[link], slices.Clone(raw))
+	if len(kept) > maxSavedFrames {
+		kept[n.rng.Intn(maxSavedFrames)] = kept[maxSavedFrames]
+		kept = kept[:maxSavedFrames]
 	}
-	n.kept[link] = kept
+	n.savedFrames[link] = kept
 }
 
-// repeat sends old frames of that direction again, perhaps over other connections and from an
+// replayFrames sends old frames of that direction again, perhaps over other connections and from an
 // earlier process.
-func (n *faultNet) repeat(from, to uint64) {
+func (n *faultNet) replayFrames(from, to uint64) {
 	n.mu.Lock()
 	link := [2]uint64{from, to}
-	inject := n.latest[link]
+	inject := n.injectors[link]
 	var frames [][]byte
-	for _, raw := range n.kept[link] {
+	for _, raw := range n.savedFrames[link] {
 		frames = append(frames, slices.Clone(raw))
 	}
 	n.mu.Unlock()
@@ -172,27 +172,27 @@ func (n *faultNet) reset(a, b uint64) {
 	}
 }
 
-// vanish silences the connections of a member, as if its host lost its power. The peers do not
+// powerOff silences the connections of a member, as if its host lost its power. The peers do not
 // learn that the connections are closed.
-func (n *faultNet) vanish(id uint64) {
+func (n *faultNet) powerOff(id uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.dark[id] = true
+	n.poweredOff[id] = true
 	for c, link := range n.conns {
 		if link[0] == id || link[1] == id {
-			c.mute(link[0] == id)
+			c.blackhole(link[0] == id)
 		}
 	}
 }
 
-// mesh starts a mesh whose peer URL is memURL(id).
-func (n *faultNet) mesh(id uint64, log zerolog.Logger) *Mesh {
-	m, _ := n.process(id, log, n.hook(id))
+// startMesh starts a mesh whose peer URL is memURL(id).
+func (n *faultNet) startMesh(id uint64, log zerolog.Logger) *Mesh {
+	m, _ := n.startProcess(id, log, n.hook(id))
 	return m
 }
 
-// process starts a mesh whose peer URL is memURL(id), and whose frames pass through hook. The port is open until down is called.
-func (n *faultNet) process(id uint64, log zerolog.Logger, hook mesh.Interceptor) (m *Mesh, down func()) {
+// startProcess starts a mesh whose peer URL is memURL(id), and whose frames pass through hook. The port is open until down is called.
+func (n *faultNet) startProcess(id uint64, log zerolog.Logger, hook mesh.Interceptor) (m *Mesh, down func()) {
 	m = NewMesh(mesh.Config{
 		Self: id, ClusterID: 0xc1, Instance: fmt.Sprintf("instance-%x", id),
 		ElectionTimeout: n.election, Log: log, Times: n.limits,
@@ -202,7 +202,7 @@ func (n *faultNet) process(id uint64, log zerolog.Logger, hook mesh.Interceptor)
 	ln := &memListener{net: n, addr: memAddr(id), conns: make(chan net.Conn), done: make(chan struct{})}
 	n.mu.Lock()
 	n.listeners[ln.addr] = ln
-	delete(n.dark, id)
+	delete(n.poweredOff, id)
 	n.mu.Unlock()
 	m.Serve(ln)
 
@@ -236,7 +236,7 @@ func (n *faultNet) dial(from uint64) func(context.Context, string, string) (net.
 		ln := n.listeners[addr]
 		var to uint64
 		fmt.Sscanf(addr, "member-%x:", &to)
-		broken := n.dark[to] || n.links[[2]uint64{from, to}].cut || n.links[[2]uint64{to, from}].cut
+		broken := n.poweredOff[to] || n.links[[2]uint64{from, to}].cut || n.links[[2]uint64{to, from}].cut
 		n.mu.Unlock()
 
 		if broken {
@@ -299,13 +299,13 @@ func memPipe(a, b string) (dialled, accepted *memConn) {
 
 // memHalf is one direction. Every change wakes all waiters.
 type memHalf struct {
-	mu      sync.Mutex
-	buf     []byte
-	closed  bool
-	mute    bool // the reader sees neither writes nor the close
-	changed chan struct{}
+	mu         sync.Mutex
+	buf        []byte
+	closed     bool
+	blackholed bool // the reader sees neither writes nor the close
+	changed    chan struct{}
 	// deadlines of the reader and the writer; zero for none
-	readBy, writeBy time.Time
+	readDeadline, writeDeadline time.Time
 }
 
 const memBuffer = 256 << 10
@@ -361,7 +361,7 @@ type memConn struct {
 }
 
 func (c *memConn) Read(p []byte) (int, error) {
-	return c.r.wait(&c.r.readBy, func() (int, error, bool) {
+	return c.r.wait(&c.r.readDeadline, func() (int, error, bool) {
 		if len(c.r.buf) > 0 {
 			n := copy(p, c.r.buf)
 			c.r.buf = c.r.buf[n:]
@@ -374,11 +374,11 @@ func (c *memConn) Read(p []byte) (int, error) {
 func (c *memConn) Write(p []byte) (int, error) {
 	sent := 0
 	for sent < len(p) {
-		n, err := c.w.wait(&c.w.writeBy, func() (int, error, bool) {
+		n, err := c.w.wait(&c.w.writeDeadline, func() (int, error, bool) {
 			if c.w.closed {
 				return 0, io.ErrClosedPipe, true
 			}
-			if c.w.mute {
+			if c.w.blackholed {
 				return len(p) - sent, nil, true
 			}
 
@@ -397,7 +397,7 @@ func (c *memConn) Write(p []byte) (int, error) {
 
 func (c *memConn) Close() error {
 	c.r.change(func() { c.r.closed = true })
-	c.w.change(func() { c.w.closed = c.w.closed || !c.w.mute })
+	c.w.change(func() { c.w.closed = c.w.closed || !c.w.blackholed })
 	return nil
 }
 
@@ -407,15 +407,15 @@ func (c *memConn) closed() bool {
 	return c.r.closed
 }
 
-// mute silences one end of the connection, this one or the other.
-func (c *memConn) mute(this bool) {
+// blackhole silences one end of the connection, this one or the other.
+func (c *memConn) blackhole(this bool) {
 	half := c.r
 	if this {
 		half = c.w
 	}
 	half.mu.Lock()
 	defer half.mu.Unlock()
-	half.mute = true
+	half.blackholed = true
 }
 
 func (c *memConn) LocalAddr() net.Addr  { return memAddress(c.local) }
@@ -426,12 +426,12 @@ func (c *memConn) SetDeadline(t time.Time) error {
 }
 
 func (c *memConn) SetReadDeadline(t time.Time) error {
-	c.r.change(func() { c.r.readBy = t })
+	c.r.change(func() { c.r.readDeadline = t })
 	return nil
 }
 
 func (c *memConn) SetWriteDeadline(t time.Time) error {
-	c.w.change(func() { c.w.writeBy = t })
+	c.w.change(func() { c.w.writeDeadline = t })
 	return nil
 }
 

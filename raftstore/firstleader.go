@@ -7,15 +7,15 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// askVotersEvery is how often beginLeading asks whether enough voters of a new cluster would
+// preVotePollInterval is how often startFirstElection asks whether enough voters of a new cluster would
 // vote for this member.
-const askVotersEvery = 20 * time.Millisecond
+const preVotePollInterval = 20 * time.Millisecond
 
-// beginLeading starts the first election without waiting for raft's timers, where no leader can exist yet: in
+// startFirstElection starts the first election without waiting for raft's timers, where no leader can exist yet: in
 // a new cluster, and in a cluster of one member. This member stands for election as soon as all others are
 // connected and would vote for it. After one election slot, a majority is enough. The members of a new
-// cluster take turns, as in followLeaderLoss. If this fails, raft's timers start the election.
-func (n *Node) beginLeading() {
+// cluster take turns, as in monitorLeaderLoss. If this fails, raft's timers start the election.
+func (n *Node) startFirstElection() {
 	ids := voters(n.configuration())
 	slices.Sort(ids)
 	turn := slices.Index(ids, n.cfg.Self)
@@ -28,13 +28,13 @@ func (n *Node) beginLeading() {
 	others := slices.Delete(slices.Clone(ids), turn, turn+1)
 	began := time.Now()
 	part := n.cfg.ElectionTimeout / electionSlots
-	for wait.For(n.ctx, time.Duration(turn)*part); n.ctx.Err() == nil && time.Since(began) < electionSlots*part; wait.For(n.ctx, askVotersEvery) {
+	for wait.For(n.ctx, time.Duration(turn)*part); n.ctx.Err() == nil && time.Since(began) < electionSlots*part; wait.For(n.ctx, preVotePollInterval) {
 		enough := len(others)
 		if time.Since(began) >= part {
 			enough = len(ids) / 2
 		}
 
-		wanted := n.wantedBy(others, enough)
+		wanted := n.winsPreVote(others, enough)
 		switch {
 		case n.leadership() != begin:
 			return

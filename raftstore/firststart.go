@@ -20,13 +20,13 @@ import (
 var ErrNoAgreement = errors.New("the initial members disagree about the initial cluster")
 
 const (
-	// objectionTime is how long a first start that has reached a majority waits for the other
+	// refusalGracePeriod is how long a first start that has reached a majority waits for the other
 	// members, because one of them may object.
-	objectionTime = time.Second
+	refusalGracePeriod = time.Second
 	// While too few peers have recorded a start, the member claims it again: after claimRetry,
-	// then after pauses that double up to claimRetryMost, or as soon as a connection changes.
-	claimRetry     = 100 * time.Millisecond
-	claimRetryMost = 10 * time.Second
+	// then after pauses that double up to maxClaimRetry, or as soon as a connection changes.
+	claimRetry    = 100 * time.Millisecond
+	maxClaimRetry = 10 * time.Second
 	// claimTimeout bounds one request to one peer.
 	claimTimeout = 5 * time.Second
 )
@@ -102,13 +102,13 @@ func (s FirstStart) Agree(ctx context.Context) error {
 // nothing, because the majority has decided. A peer of version 0.1.0 refuses as soon as it has
 // heard of this member in another way.
 func (s FirstStart) TellAll(ctx context.Context) {
-	payload, err := s.message(true)
+	payload, err := s.encodeClaim(true)
 	if err != nil {
 		return // cannot happen: the message has only scalar fields
 	}
 
 	notified := map[uint64]bool{s.Self: true}
-	retry := wait.Backoff{Min: claimRetry, Max: claimRetryMost}
+	retry := wait.Backoff{Min: claimRetry, Max: maxClaimRetry}
 	for {
 		changed := s.Mesh.Changed()
 		for _, id := range s.Members {
@@ -138,8 +138,8 @@ func (s FirstStart) TellAll(ctx context.Context) {
 	}
 }
 
-// message encodes this member's claim. recorded says that a majority has recorded it already.
-func (s FirstStart) message(recorded bool) ([]byte, error) {
+// encodeClaim encodes this member's claim. recorded says that a majority has recorded it already.
+func (s FirstStart) encodeClaim(recorded bool) ([]byte, error) {
 	return proto.Marshal(&conclavepb.Claim{Member: s.Self, Instance: s.Instance, Recorded: recorded})
 }
 
@@ -172,17 +172,17 @@ func (s FirstStart) awaitSessions(ctx context.Context) error {
 			return err
 		}
 
-		doubts, rejected := s.doubts(peers, rejections)
+		doubts, rejected := s.blockingPeers(peers, rejections)
 		switch enough := reached >= s.needed(); {
 		case !enough:
 			grace = nil
 			graceOver = false
-		case len(doubts) == 0 && (graceOver || settled(peers, s.Joining)):
+		case len(doubts) == 0 && (graceOver || allPeersDecided(peers, s.Joining)):
 			return nil
 		case graceOver && rejected:
 			return fmt.Errorf("%w: %s", ErrNoAgreement, strings.Join(doubts, "; "))
 		case grace == nil:
-			grace = time.After(objectionTime)
+			grace = time.After(refusalGracePeriod)
 		}
 
 		if graceOver {
@@ -201,17 +201,17 @@ func (s FirstStart) awaitSessions(ctx context.Context) error {
 	}
 }
 
-// doubts lists the planned members that keep a majority from forming a cluster, because they may
+// blockingPeers lists the planned members that keep a majority from forming a cluster, because they may
 // belong to an existing one. Only a member whose address accepts no connection counts as absent.
 // rejections records who has rejected this member: such a peer remains evidence of a cluster after
 // it stops, until it accepts this member. rejected reports whether one of them still rejects it.
-func (s FirstStart) doubts(peers []mesh.PeerStatus, rejections map[uint64]string) (doubts []string, rejected bool) {
+func (s FirstStart) blockingPeers(peers []mesh.PeerStatus, rejections map[uint64]string) (doubts []string, rejected bool) {
 	for _, p := range peers {
 		switch {
 		case s.Joining || !slices.Contains(s.Members, p.ID):
 		case connected(p):
 			delete(rejections, p.ID)
-		case s.rejects(p.LastError):
+		case s.isRejection(p.LastError):
 			rejections[p.ID] = p.WhyMissing()
 			rejected = true
 			doubts = append(doubts, p.WhyMissing())
@@ -224,19 +224,19 @@ func (s FirstStart) doubts(peers []mesh.PeerStatus, rejections map[uint64]string
 	return doubts, rejected
 }
 
-// rejects reports whether a connection failed because one side does not accept the other.
-func (s FirstStart) rejects(err error) bool {
+// isRejection reports whether a connection failed because one side does not accept the other.
+func (s FirstStart) isRejection(err error) bool {
 	refused, ok := errors.AsType[*mesh.RefusedError](err)
 	refusedPermanently := ok && !refused.Passing()
-	return refusedPermanently || s.hopeless(err)
+	return refusedPermanently || s.isPermanent(err)
 }
 
-func (s FirstStart) hopeless(err error) bool { return s.Hopeless != nil && s.Hopeless(err) }
+func (s FirstStart) isPermanent(err error) bool { return s.Hopeless != nil && s.Hopeless(err) }
 
-// objects returns a peer's permanent refusal of this member, or nil. A refusal may also be transient: the peer
+// permanentRefusal returns a peer's permanent refusal of this member, or nil. A refusal may also be transient: the peer
 // is shutting down, has not heard of this member yet, or still has connections of an earlier attempt (see
 // Mesh.Duplicate).
-func objects(p mesh.PeerStatus) error {
+func permanentRefusal(p mesh.PeerStatus) error {
 	if refused, ok := errors.AsType[*mesh.RefusedError](p.LastError); ok && refused.ByPeer && !refused.Passing() {
 		return fmt.Errorf("%s: %w", strings.Join(p.URLs, ","), refused)
 	}
@@ -252,15 +252,15 @@ func (s FirstStart) countReached(peers []mesh.PeerStatus) (reached int, missing 
 	reached = 1 // this member
 	var mismatched []string
 	for _, p := range peers {
-		switch objection := objects(p); {
+		switch objection := permanentRefusal(p); {
 		case connected(p):
 			reached++
 			continue
-		case errors.Is(p.LastError, mesh.ErrOtherCluster), s.hopeless(p.LastError):
+		case errors.Is(p.LastError, mesh.ErrOtherCluster), s.isPermanent(p.LastError):
 			mismatched = append(mismatched, fmt.Sprintf("%s: %v", strings.Join(p.URLs, ","), p.LastError))
 		case objection != nil:
 			return 0, nil, objection
-		case !s.Joining && s.rejects(p.LastError):
+		case !s.Joining && s.isRejection(p.LastError):
 			mismatched = append(mismatched, p.WhyMissing())
 		}
 		missing = append(missing, p.WhyMissing())
@@ -272,11 +272,11 @@ func (s FirstStart) countReached(peers []mesh.PeerStatus) (reached int, missing 
 	return reached, missing, nil
 }
 
-// settled reports whether no peer can still object. Each peer must have accepted a connection from this
+// allPeersDecided reports whether no peer can still object. Each peer must have accepted a connection from this
 // member, because a peer that has only dialed may still refuse it. If this member joins, a peer may also be
 // unreachable. An initial member may not: it may have a restored state, and the others must not begin without
 // that.
-func settled(peers []mesh.PeerStatus, joining bool) bool {
+func allPeersDecided(peers []mesh.PeerStatus, joining bool) bool {
 	return !slices.ContainsFunc(peers, func(p mesh.PeerStatus) bool {
 		unreachable := !p.Inbound && p.LastError != nil
 		excused := joining && unreachable
@@ -284,10 +284,10 @@ func settled(peers []mesh.PeerStatus, joining bool) bool {
 	})
 }
 
-// objection returns the permanent refusal of a peer that is not connected, or nil.
-func (s FirstStart) objection() error {
+// findRefusal returns the permanent refusal of a peer that is not connected, or nil.
+func (s FirstStart) findRefusal() error {
 	for _, p := range s.Mesh.Peers() {
-		if err := objects(p); err != nil && !connected(p) {
+		if err := permanentRefusal(p); err != nil && !connected(p) {
 			return err
 		}
 	}
@@ -298,17 +298,17 @@ func (s FirstStart) objection() error {
 // recorded it, an objection ends the wait. After an error, recorded says whether a peer may have
 // recorded the start anyway. Then the directory must be kept.
 func (s FirstStart) recordStart(ctx context.Context, needed int) (recorded bool, err error) {
-	payload, err := s.message(false)
+	payload, err := s.encodeClaim(false)
 	if err != nil {
 		return false, err
 	}
 
 	granted := map[uint64]bool{s.Self: true}
-	retry := wait.Backoff{Min: claimRetry, Max: claimRetryMost}
+	retry := wait.Backoff{Min: claimRetry, Max: maxClaimRetry}
 	for len(granted) < needed {
 		changed := s.Mesh.Changed()
 		if len(granted) == 1 {
-			if err := s.objection(); err != nil {
+			if err := s.findRefusal(); err != nil {
 				return recorded, err
 			}
 		}

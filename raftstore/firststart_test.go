@@ -23,10 +23,10 @@ func TestSettled_dialledAloneIsNoConsent(t *testing.T) {
 		{"one has only dialled and cannot be dialled", []mesh.PeerStatus{{Inbound: true, LastError: down}, {Outbound: true}}, false, false},
 		{"one was not tried yet", []mesh.PeerStatus{{Outbound: true}, {}}, false, false},
 	} {
-		if got := settled(c.peers, false); got != c.first {
+		if got := allPeersDecided(c.peers, false); got != c.first {
 			t.Errorf("%s: settled is %t for an initial member", c.name, got)
 		}
-		if got := settled(c.peers, true); got != c.join {
+		if got := allPeersDecided(c.peers, true); got != c.join {
 			t.Errorf("%s: settled is %t for one that joins", c.name, got)
 		}
 	}

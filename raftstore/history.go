@@ -16,8 +16,8 @@ import (
 // log. Versions up to 0.2.0 keep it unchanged, which leaves a gap but makes no span wrong.
 var keyTermHistory = []byte("TermHistory")
 
-// historyTerms is how many terms a termHistory covers at most.
-const historyTerms = 128
+// maxHistoryTerms is how many terms a termHistory covers at most.
+const maxHistoryTerms = 128
 
 // termSpan says that the entries from First to Last are from one term. The term may have more.
 type termSpan struct {
@@ -52,8 +52,8 @@ func differentTimes(a, b int64) bool { return a != 0 && b != 0 && a != b }
 // member can tell whether a snapshot continues its own log. It may have gaps.
 type termHistory []termSpan
 
-// with returns the union of two histories, limited to the newest terms.
-func (h termHistory) with(more termHistory) termHistory {
+// merge returns the union of two histories, limited to the newest terms.
+func (h termHistory) merge(more termHistory) termHistory {
 	byTerm := map[uint64]termSpan{}
 	for _, s := range slices.Concat(h, more) {
 		if old, ok := byTerm[s.Term]; ok {
@@ -64,7 +64,7 @@ func (h termHistory) with(more termHistory) termHistory {
 
 	terms := slices.Sorted(maps.Keys(byTerm))
 	var out termHistory
-	for _, term := range terms[max(0, len(terms)-historyTerms):] {
+	for _, term := range terms[max(0, len(terms)-maxHistoryTerms):] {
 		out = append(out, byTerm[term])
 	}
 	return out
@@ -75,7 +75,7 @@ func readHistory(logs *wal.Log, committed uint64) (termHistory, error) {
 	// The log is read first, because a truncation stores the history before it removes entries.
 	var inLog, stored termHistory
 	// Walk backward one term at a time, until the log has no earlier entry.
-	for last := committed; last > 0 && len(inLog) < historyTerms; {
+	for last := committed; last > 0 && len(inLog) < maxHistoryTerms; {
 		span, ok := spanEndingAt(logs, last)
 		if !ok {
 			break
@@ -91,7 +91,7 @@ func readHistory(logs *wal.Log, committed uint64) (termHistory, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the term history: %w", err)
 	}
-	return stored.with(inLog), nil
+	return stored.merge(inLog), nil
 }
 
 // spanEndingAt returns the entries up to last that are from its term, by a binary search. It returns
@@ -119,21 +119,21 @@ func spanEndingAt(logs *wal.Log, last uint64) (termSpan, bool) {
 }
 
 // storeHistory stores the history up to a committed entry, extended by more. The caller holds
-// Node.instances.
+// Node.restartSem.
 func storeHistory(logs *wal.Log, committed uint64, more termHistory) error {
 	h, err := readHistory(logs, committed)
 	if err != nil {
 		return err
 	}
-	raw, err := json.Marshal(h.with(more))
+	raw, err := json.Marshal(h.merge(more))
 	if err != nil {
 		return err
 	}
 	return logs.Set(keyTermHistory, raw)
 }
 
-// message returns the history as it is sent with a snapshot.
-func (h termHistory) message() []*conclavepb.RaftTermSpan {
+// toProto returns the history as it is sent with a snapshot.
+func (h termHistory) toProto() []*conclavepb.RaftTermSpan {
 	var out []*conclavepb.RaftTermSpan
 	for _, s := range h {
 		out = append(out, &conclavepb.RaftTermSpan{Term: s.Term, First: s.First, Last: s.Last, Began: s.Began})
@@ -152,5 +152,5 @@ func offeredHistory(payload []byte) (termHistory, error) {
 	for _, s := range msg.History {
 		h = append(h, termSpan{s.Term, s.First, s.Last, s.Began})
 	}
-	return h.with(termHistory{entrySpan(msg.LastLogIndex, msg.LastLogTerm)}), nil
+	return h.merge(termHistory{entrySpan(msg.LastLogIndex, msg.LastLogTerm)}), nil
 }

@@ -15,7 +15,7 @@ import (
 func Inspect(dir string) (_ *conclavepb.RaftReport, err error) {
 	logs, err := wal.Open(dir, wal.Options{ReadOnly: true})
 	if errors.Is(err, wal.ErrCorrupt) {
-		return &conclavepb.RaftReport{Role: roleStopped, Log: &conclavepb.RaftLog{Segments: segments(dir)}, Troubles: []string{err.Error()}}, nil
+		return &conclavepb.RaftReport{Role: roleStopped, Log: &conclavepb.RaftLog{Segments: countSegments(dir)}, Troubles: []string{err.Error()}}, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open log of %s: %w", dir, err)
@@ -26,7 +26,7 @@ func Inspect(dir string) (_ *conclavepb.RaftReport, err error) {
 
 func inspect(dir string, logs *wal.Log) (*conclavepb.RaftReport, error) {
 	first, last, _ := logs.Span()
-	r := &conclavepb.RaftReport{Role: roleStopped, Log: &conclavepb.RaftLog{FirstIndex: first, LastIndex: last, DurableIndex: last, StartIndex: logs.Start(), Segments: segments(dir)}}
+	r := &conclavepb.RaftReport{Role: roleStopped, Log: &conclavepb.RaftLog{FirstIndex: first, LastIndex: last, DurableIndex: last, StartIndex: logs.Start(), Segments: countSegments(dir)}}
 	var err error
 	if r.Term, err = logs.GetUint64(keyCurrentTerm); err != nil {
 		return nil, fmt.Errorf("read term of %s: %w", dir, err)
@@ -60,15 +60,15 @@ func inspect(dir string, logs *wal.Log) (*conclavepb.RaftReport, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read membership in entry %d of %s: %w", index, dir, err)
 		}
-		r.Membership = membershipReport(index, conf, nameless)
+		r.Membership = membershipReport(index, conf, noName)
 	}
 	return r, nil
 }
 
 // StoppedMembership returns a membership from a state file in the form of reports.
 func StoppedMembership(index uint64, conf *conclavepb.Configuration) *conclavepb.RaftMembership {
-	return membershipReport(index, conf, nameless)
+	return membershipReport(index, conf, noName)
 }
 
-// nameless returns no name. It is for reports without known names.
-func nameless(uint64) string { return "" }
+// noName returns no name. It is for reports without known names.
+func noName(uint64) string { return "" }

@@ -16,8 +16,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
-// contents returns the name, the content and the time of change of every file of a directory.
-func contents(t *testing.T, dir string) string {
+// dirContents returns the name, the content and the time of change of every file of a directory.
+func dirContents(t *testing.T, dir string) string {
 	t.Helper()
 
 	var out string
@@ -49,7 +49,7 @@ func TestInspect_changesNothing(t *testing.T) {
 			dir := t.TempDir()
 			w := smallLog(t, live)
 
-			conf := raft.EncodeConfiguration(encodeConfiguration(loneMember()))
+			conf := raft.EncodeConfiguration(encodeConfiguration(singleMember()))
 			testkit.Must(t, w.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: conf}))
 			for i := 2; i <= entries; i++ {
 				testkit.Must(t, w.StoreLog(&raft.Log{Index: uint64(i), Term: 3, Data: bytes.Repeat([]byte("x"), 100), Extensions: wal.RecordCommit(uint64(i - 1))}))
@@ -59,12 +59,12 @@ func TestInspect_changesNothing(t *testing.T) {
 			testkit.Must(t, w.Set(keyLastVoteCand, []byte(serverID(0xabc))))
 			copyTree(t, live, dir) // as a crash leaves it
 
-			before := contents(t, dir)
+			before := dirContents(t, dir)
 			r, err := Inspect(dir)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if after := contents(t, dir); after != before {
+			if after := dirContents(t, dir); after != before {
 				t.Errorf("before\n%safter\n%s", before, after)
 			}
 
@@ -125,12 +125,12 @@ func TestInspect_tornWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	before := contents(t, dir)
+	before := dirContents(t, dir)
 	r, err := Inspect(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if after := contents(t, dir); after != before {
+	if after := dirContents(t, dir); after != before {
 		t.Errorf("before\n%safter\n%s", before, after)
 	}
 	if r.Log.LastIndex != 2 || len(r.Troubles) != 0 {

@@ -16,12 +16,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// drainAfter is how long a replaced state file stays open for reads in progress.
-const drainAfter = 10 * time.Second
+// drainDelay is how long a replaced state file stays open for reads in progress.
+const drainDelay = 10 * time.Second
 
 var (
-	errNewerSnapshot = errors.New("raftstore: a newer snapshot came")
-	errOtherFile     = errors.New("raftstore: received state file is at another position than was said")
+	errNewerSnapshot    = errors.New("raftstore: a newer snapshot came")
+	errPositionMismatch = errors.New("raftstore: received state file is at another position than was said")
 )
 
 // installer receives snapshots of the leader's state. It does not use raft's own install, which
@@ -66,7 +66,7 @@ func newInstaller(n *Node) *installer {
 // run receives one snapshot after the other until the node stops.
 func (in *installer) run() {
 	defer in.node.cfg.Mesh.installer.CompareAndSwap(in, nil)
-	partialFileExpiry := time.NewTimer(keepPart)
+	partialFileExpiry := time.NewTimer(partialFileTTL)
 	defer partialFileExpiry.Stop()
 
 	for {
@@ -75,9 +75,9 @@ func (in *installer) run() {
 			if snapshot := in.startNext(); snapshot != nil {
 				in.serve(snapshot)
 			}
-			partialFileExpiry.Reset(keepPart)
+			partialFileExpiry.Reset(partialFileTTL)
 		case <-partialFileExpiry.C:
-			in.forgetPart()
+			in.removePartialFile()
 		case <-in.node.ctx.Done():
 			return
 		}
@@ -122,7 +122,7 @@ func (in *installer) receive(snapshot *incomingSnapshot) (resp *raft.InstallSnap
 	if err := in.node.guard.checkSnapshot(snapshot.req, snapshot.history); err != nil {
 		return nil, err
 	}
-	if resp := in.answerWithoutInstall(snapshot.req); resp != nil {
+	if resp := in.responseIfSkipped(snapshot.req); resp != nil {
 		if resp.Success {
 			err = durable.Remove(in.node.cfg.State + stagedSuffix) // a partial download is no longer needed
 		}
@@ -133,7 +133,7 @@ func (in *installer) receive(snapshot *incomingSnapshot) (resp *raft.InstallSnap
 	if staged != nil {
 		defer func() {
 			// Keep the staged file if swap has taken it over, or if a later attempt can resume from it.
-			if !snapshot.final && !mayContinue(snapshot, err) {
+			if !snapshot.swapping && !canResume(snapshot, err) {
 				err = errors.Join(err, durable.Remove(staged.path))
 			}
 		}()
@@ -166,17 +166,17 @@ func (in *installer) prepare(req *raft.InstallSnapshotRequest, staged *stagedFil
 	index, term := prepared.Position()
 	if index != req.LastLogIndex || term != req.LastLogTerm {
 		return nil, errors.Join(fmt.Errorf("%w: index %d of term %d, not %d of term %d",
-			errOtherFile, index, term, req.LastLogIndex, req.LastLogTerm), prepared.Close())
+			errPositionMismatch, index, term, req.LastLogIndex, req.LastLogTerm), prepared.Close())
 	}
 	return prepared, nil
 }
 
-// answerWithoutInstall returns the answer to a snapshot that this member does not install, or
+// responseIfSkipped returns the answer to a snapshot that this member does not install, or
 // nil if it must install it. It refuses a snapshot from an old term. It accepts one without
 // installing it if this member has applied as much, or has the snapshot's last entry in its log.
 // Then the log stays (section 7 of the Raft paper), because later entries may have been
 // acknowledged.
-func (in *installer) answerWithoutInstall(req *raft.InstallSnapshotRequest) *raft.InstallSnapshotResponse {
+func (in *installer) responseIfSkipped(req *raft.InstallSnapshotRequest) *raft.InstallSnapshotResponse {
 	n := in.node
 	term := n.Term()
 	if req.Term < term {
@@ -184,7 +184,7 @@ func (in *installer) answerWithoutInstall(req *raft.InstallSnapshotRequest) *raf
 		return &raft.InstallSnapshotResponse{Term: term}
 	}
 
-	n.raft().transport.commits.follow(req.Term)
+	n.raft().transport.commits.advanceTerm(req.Term)
 	success := &raft.InstallSnapshotResponse{Term: req.Term, Success: true}
 	var entry raft.Log
 	if req.LastLogIndex <= n.cfg.Machine.Applied() {
@@ -206,7 +206,7 @@ func (in *installer) swap(snapshot *incomingSnapshot, staged *stagedFile, prepar
 		in.mu.Unlock()
 		return nil, errors.Join(context.Cause(snapshot.ctx), prepared.Close())
 	}
-	snapshot.final = true // nothing replaces it any more
+	snapshot.swapping = true // nothing replaces it any more
 	in.mu.Unlock()
 
 	s := &swap{
@@ -221,14 +221,14 @@ func (in *installer) swap(snapshot *incomingSnapshot, staged *stagedFile, prepar
 		if abortErr = in.node.guard.checkSnapshot(snapshot.req, snapshot.history); abortErr != nil {
 			return nil
 		}
-		if resp = in.answerWithoutInstall(snapshot.req); resp != nil {
+		if resp = in.responseIfSkipped(snapshot.req); resp != nil {
 			return nil
 		}
 
-		if abortErr = perform(s.announce(), in.node.cfg.afterStep); abortErr != nil {
-			return s.retract()
+		if abortErr = runSteps(s.prepareSteps(), in.node.cfg.afterStep); abortErr != nil {
+			return s.rollback()
 		}
-		if err := perform(s.steps(), in.node.cfg.afterStep); err != nil {
+		if err := runSteps(s.steps(), in.node.cfg.afterStep); err != nil {
 			return err
 		}
 		return storeHistory(in.node.logs, s.intent.Index, snapshot.history)
@@ -236,7 +236,7 @@ func (in *installer) swap(snapshot *incomingSnapshot, staged *stagedFile, prepar
 
 	if s.drain == nil { // nothing was swapped
 		err = errors.Join(err, abortErr, prepared.Close())
-		if !s.announced {
+		if !s.intentWritten {
 			err = errors.Join(err, durable.Remove(staged.path))
 		}
 		return resp, err
@@ -250,13 +250,13 @@ func (in *installer) swap(snapshot *incomingSnapshot, staged *stagedFile, prepar
 	return &raft.InstallSnapshotResponse{Term: snapshot.req.Term, Success: true}, nil
 }
 
-// closeReplaced closes the replaced file after drainAfter, on a goroutine of the node.
+// closeReplaced closes the replaced file after drainDelay, on a goroutine of the node.
 func (in *installer) closeReplaced(drain func() error) {
 	drained := make(chan struct{})
 	in.drained = drained
-	in.node.work.Go(func() {
+	in.node.wg.Go(func() {
 		defer close(drained)
-		wait.For(in.node.ctx, drainAfter)
+		wait.For(in.node.ctx, drainDelay)
 		if err := drain(); err != nil {
 			in.log.Warn().Err(err).Msg("failed to close the replaced database file")
 		}

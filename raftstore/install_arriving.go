@@ -19,23 +19,23 @@ type incomingSnapshot struct {
 	offer   mesh.Frame // the request
 	req     *raft.InstallSnapshotRequest
 	history termHistory     // of the snapshot's entries, as far as the sender knows it
-	pieces  chan mesh.Frame // the chunks and the first end frame
+	frames  chan mesh.Frame // the chunks and the first end frame
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 
-	got   atomic.Int64 // bytes written
-	whole bool         // all chunks have arrived, so further end frames are only keep-alives; guarded by installer.mu
-	final bool         // its swap has begun; written with installer.mu held
+	received atomic.Int64 // bytes written
+	complete bool         // all chunks have arrived, so further end frames are only keep-alives; guarded by installer.mu
+	swapping bool         // its swap has begun; written with installer.mu held
 }
 
 func (in *installer) report() *conclavepb.RaftInstall {
-	r := &conclavepb.RaftInstall{Sending: len(in.node.sending) > 0}
+	r := &conclavepb.RaftInstall{Sending: len(in.node.snapshotSendSem) > 0}
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if a := in.current; a != nil {
 		r.ReceivingFrom = a.peer.String()
 		r.ReceivingIndex = a.req.LastLogIndex
-		r.ReceivingBytes = a.got.Load()
+		r.ReceivingBytes = a.received.Load()
 		r.TotalBytes = a.req.Size
 	}
 	return r
@@ -73,7 +73,7 @@ func (in *installer) receiveOffer(p *mesh.Peer, f mesh.Frame) {
 		return
 	}
 
-	a := &incomingSnapshot{peer: p, offer: f, req: req, history: history, pieces: make(chan mesh.Frame, mostAtOnce+1)}
+	a := &incomingSnapshot{peer: p, offer: f, req: req, history: history, frames: make(chan mesh.Frame, maxInFlightChunks+1)}
 	a.ctx, a.cancel = context.WithCancelCause(in.node.ctx)
 
 	in.mu.Lock()
@@ -86,7 +86,7 @@ func (in *installer) receiveOffer(p *mesh.Peer, f mesh.Frame) {
 			a.cancel(errNewerSnapshot)
 			return
 		}
-		if existing.final || existing.req.Term > req.Term {
+		if existing.swapping || existing.req.Term > req.Term {
 			a.cancel(errNewerSnapshot)
 			p.Refuse(f, mesh.CodeBusy, "another snapshot is being installed")
 			return
@@ -104,10 +104,10 @@ func (in *installer) receiveOffer(p *mesh.Peer, f mesh.Frame) {
 	wait.Signal(in.wake)
 }
 
-// receivePiece queues a chunk or an end frame. A sender has at most mostAtOnce chunks in progress.
+// receivePiece queues a chunk or an end frame. A sender has at most maxInFlightChunks chunks in progress.
 func (in *installer) receivePiece(p *mesh.Peer, f mesh.Frame) {
 	// Every piece begins with the 8-byte ID of its install.
-	if len(f.Payload) < 8 || len(f.Payload) > chunkHead+chunkBytes {
+	if len(f.Payload) < 8 || len(f.Payload) > chunkHeaderLen+chunkBytes {
 		p.Refuse(f, mesh.CodeFailed, "malformed piece of a snapshot")
 		return
 	}
@@ -119,7 +119,7 @@ func (in *installer) receivePiece(p *mesh.Peer, f mesh.Frame) {
 		p.Refuse(f, mesh.CodeFailed, "no such snapshot is expected")
 		return
 	}
-	if a.whole {
+	if a.complete {
 		if f.Kind == kindSnapshotEnd {
 			p.TryRespond(f, nil)
 		}
@@ -127,7 +127,7 @@ func (in *installer) receivePiece(p *mesh.Peer, f mesh.Frame) {
 	}
 
 	select {
-	case a.pieces <- f:
+	case a.frames <- f:
 	default:
 		p.Refuse(f, mesh.CodeBusy, "too many chunks of a snapshot at once")
 	}

@@ -20,9 +20,9 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
-// installBed is member 2 with its files in a directory, and member 1, which the test plays as
+// installFixture is member 2 with its files in a directory, and member 1, which the test plays as
 // the leader.
-type installBed struct {
+type installFixture struct {
 	dir     string
 	leader  *Transport
 	net     *faultNet
@@ -42,21 +42,21 @@ func pairMembership() *conclavepb.Configuration {
 	}}
 }
 
-// openBed opens member 2 as after a crash. The function change, if given, may change its
+// newInstallFixture opens member 2 as after a crash. The function change, if given, may change its
 // configuration.
-func openBed(t testing.TB, dir string, change func(*Config)) *installBed {
+func newInstallFixture(t testing.TB, dir string, change func(*Config)) *installFixture {
 	t.Helper()
-	b, err := tryBed(dir, change)
+	b, err := openInstallFixture(dir, change)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(b.close)
-	awaitBoth(t, b.leader.mesh, 2)
-	awaitBoth(t, b.mesh, 1)
+	awaitConnected(t, b.leader.mesh, 2)
+	awaitConnected(t, b.mesh, 1)
 	return b
 }
 
-func tryBed(dir string, change func(*Config)) (*installBed, error) {
+func openInstallFixture(dir string, change func(*Config)) (*installFixture, error) {
 	if err := Recover(filepath.Join(dir, "wal"), statePath(dir), zerolog.Nop()); err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func tryBed(dir string, change func(*Config)) (*installBed, error) {
 	}
 
 	net := newFaultNet(1)
-	b := &installBed{dir: dir, net: net, machine: machine, mesh: net.mesh(2, zerolog.Nop()), fatal: make(chan error, 1)}
+	b := &installFixture{dir: dir, net: net, machine: machine, mesh: net.startMesh(2, zerolog.Nop()), fatal: make(chan error, 1)}
 	cfg := Config{
 		Dir: filepath.Join(dir, "wal"), State: statePath(dir), Self: 2, Mesh: b.mesh, Machine: machine,
 		Bootstrap: pairMembership(), OpenTerm: func(uint64) []byte { return []byte("open") },
@@ -88,7 +88,7 @@ func tryBed(dir string, change func(*Config)) (*installBed, error) {
 	}
 
 	net.election = testTimeout // bounds an append without entries, for which member 2 may sync its term
-	mesh := net.mesh(1, zerolog.Nop())
+	mesh := net.startMesh(1, zerolog.Nop())
 	mesh.SetPeers(memPeers(1, 1, 2))
 	b.leader = servingTransport(mesh, allDurable{})
 
@@ -101,8 +101,8 @@ func tryBed(dir string, change func(*Config)) (*installBed, error) {
 	return b, nil
 }
 
-// follow makes member 2 append entries of a term after prev, and tells it the commit index.
-func (b *installBed) follow(t testing.TB, term, prev, prevTerm, commit uint64, data ...string) {
+// appendEntries makes member 2 append entries of a term after prev, and tells it the commit index.
+func (b *installFixture) appendEntries(t testing.TB, term, prev, prevTerm, commit uint64, data ...string) {
 	t.Helper()
 	args := &raft.AppendEntriesRequest{
 		RPCHeader: testHeader, Term: term, PrevLogEntry: prev, PrevLogTerm: prevTerm, LeaderCommitIndex: commit,
@@ -118,15 +118,15 @@ func (b *installBed) follow(t testing.TB, term, prev, prevTerm, commit uint64, d
 	}
 }
 
-// begin makes an old state with a longer log: entries 2 to 8 are committed, the state file has
+// seedState makes an old state with a longer log: entries 2 to 8 are committed, the state file has
 // those up to 5, and the log also has 9 and 10.
-func (b *installBed) begin(t testing.TB) {
+func (b *installFixture) seedState(t testing.TB) {
 	t.Helper()
-	b.follow(t, 2, 1, 1, 5, "2", "3", "4", "5")
+	b.appendEntries(t, 2, 1, 1, 5, "2", "3", "4", "5")
 	testkit.Until(t, "entry 5 is applied", func() bool { return b.machine.Applied() == 5 })
 	b.machine.sync()
-	b.follow(t, 2, 5, 2, 5, "6", "7", "8")
-	b.follow(t, 2, 8, 2, 8, "9", "10")
+	b.appendEntries(t, 2, 5, 2, 5, "6", "7", "8")
+	b.appendEntries(t, 2, 8, 2, 8, "9", "10")
 	testkit.Until(t, "entry 8 is applied", func() bool { return b.machine.Applied() == 8 })
 }
 
@@ -134,7 +134,7 @@ func (b *installBed) begin(t testing.TB) {
 // indexes from 2 on.
 func leaderState(index, term uint64, padding int) (*raft.InstallSnapshotRequest, []byte) {
 	f := &toyFile{Index: index, Term: term, ConfIndex: 1, Conf: pairMembership(), Padding: bytes.Repeat([]byte{7}, padding)}
-	f.Commands = numbers(index)
+	f.Commands = numberedCommands(index)
 	raw, err := json.Marshal(f)
 	if err != nil {
 		panic(err)
@@ -145,8 +145,8 @@ func leaderState(index, term uint64, padding int) (*raft.InstallSnapshotRequest,
 	}, raw
 }
 
-// numbers returns the commands of entries 2 to last.
-func numbers(last uint64) []string {
+// numberedCommands returns the commands of entries 2 to last.
+func numberedCommands(last uint64) []string {
 	var out []string
 	for i := uint64(2); i <= last; i++ {
 		out = append(out, fmt.Sprint(i))
@@ -155,21 +155,21 @@ func numbers(last uint64) []string {
 }
 
 // install sends a state as the leader does.
-func (b *installBed) install(args *raft.InstallSnapshotRequest, content []byte) (*raft.InstallSnapshotResponse, error) {
+func (b *installFixture) install(args *raft.InstallSnapshotRequest, content []byte) (*raft.InstallSnapshotResponse, error) {
 	resp := &raft.InstallSnapshotResponse{}
 	err := b.leader.InstallSnapshot(peer2, "", args, resp, bytes.NewReader(content))
 	return resp, err
 }
 
-func (b *installBed) mustInstall(t testing.TB, args *raft.InstallSnapshotRequest, content []byte) {
+func (b *installFixture) mustInstall(t testing.TB, args *raft.InstallSnapshotRequest, content []byte) {
 	t.Helper()
 	if resp, err := b.install(args, content); err != nil || !resp.Success || resp.Term != args.Term {
 		t.Fatalf("install of index %d: %+v, %v", args.LastLogIndex, resp, err)
 	}
 }
 
-// nothingStaged checks that no file of an install is left.
-func nothingStaged(t testing.TB, dir string) {
+// assertNothingStaged checks that no file of an install is left.
+func assertNothingStaged(t testing.TB, dir string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -182,7 +182,7 @@ func nothingStaged(t testing.TB, dir string) {
 	}
 }
 
-func (b *installBed) holds(t testing.TB, want []string) {
+func (b *installFixture) assertCommands(t testing.TB, want []string) {
 	t.Helper()
 	if got := b.machine.all(); !slices.Equal(got, want) {
 		t.Fatalf("the state is %v, want %v", got, want)
@@ -244,7 +244,7 @@ func copySparse(from, to string) error {
 	}
 }
 
-func (b *installBed) termAt(index uint64) (uint64, error) {
+func (b *installFixture) termAt(index uint64) (uint64, error) {
 	var entry raft.Log
 	err := b.node.logs.GetLog(index, &entry)
 	return entry.Term, err

@@ -17,9 +17,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// shortLogs are three nodes with very short logs. A node that is disconnected for a moment needs
+// shortLogCluster are three nodes with very short logs. A node that is disconnected for a moment needs
 // an install.
-type shortLogs struct {
+type shortLogCluster struct {
 	net      *faultNet
 	nodes    []*Node
 	machines []*toyMachine
@@ -28,9 +28,9 @@ type shortLogs struct {
 	acked []string
 }
 
-func newShortLogs(t *testing.T, seed int64) *shortLogs {
+func newShortLogCluster(t *testing.T, seed int64) *shortLogCluster {
 	t.Helper()
-	c := &shortLogs{net: newFaultNet(seed)}
+	c := &shortLogCluster{net: newFaultNet(seed)}
 	conf := &conclavepb.Configuration{}
 	for id := uint64(1); id <= 3; id++ {
 		conf.Servers = append(conf.Servers, &conclavepb.Server{Id: id, PeerUrls: []string{memURL(id)}})
@@ -38,7 +38,7 @@ func newShortLogs(t *testing.T, seed int64) *shortLogs {
 
 	for id := uint64(1); id <= 3; id++ {
 		machine := &toyMachine{}
-		mesh := c.net.mesh(id, zerolog.Nop())
+		mesh := c.net.startMesh(id, zerolog.Nop())
 		t.Cleanup(mesh.Close)
 		n, err := Open(Config{
 			logs: openSim(t, newSimDisk(uint64(seed)<<8+id)), State: statePath(t.TempDir()), Self: id, Mesh: mesh, Machine: machine, Bootstrap: conf,
@@ -46,7 +46,7 @@ func newShortLogs(t *testing.T, seed int64) *shortLogs {
 			OpenTerm:        func(uint64) []byte { return []byte("open") },
 			ElectionTimeout: 500 * time.Millisecond, RequestTimeout: 2 * time.Second,
 			PreVote: true, Log: zerolog.Nop(), Registry: prometheus.NewRegistry(),
-			truncateEvery: 10 * time.Millisecond, holdAfter: 300 * time.Millisecond,
+			truncateInterval: 10 * time.Millisecond, holdGracePeriod: 300 * time.Millisecond,
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -59,8 +59,8 @@ func newShortLogs(t *testing.T, seed int64) *shortLogs {
 	return c
 }
 
-// commits writes the state files, as member's committer does.
-func (c *shortLogs) commits(ctx context.Context) {
+// commitLoop writes the state files, as member's committer does.
+func (c *shortLogCluster) commitLoop(ctx context.Context) {
 	for tick := time.NewTicker(20 * time.Millisecond); ; {
 		select {
 		case <-tick.C:
@@ -75,7 +75,7 @@ func (c *shortLogs) commits(ctx context.Context) {
 }
 
 // write proposes one value after the other while n leads.
-func (c *shortLogs) write(ctx context.Context, n *Node) {
+func (c *shortLogCluster) write(ctx context.Context, n *Node) {
 	for k := 0; ctx.Err() == nil; k++ {
 		leadership, changed := n.Leadership()
 		if leadership.Leader != n.cfg.Self {
@@ -95,26 +95,26 @@ func (c *shortLogs) write(ctx context.Context, n *Node) {
 	}
 }
 
-// known returns the values that have been acknowledged so far.
-func (c *shortLogs) known() []string {
+// ackedValues returns the values that have been acknowledged so far.
+func (c *shortLogCluster) ackedValues() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Clone(c.acked)
 }
 
 // read checks that one linearizable read of a member returns all values acknowledged before it.
-func (c *shortLogs) read(ctx context.Context, t *testing.T, i int) {
-	before := c.known()
+func (c *shortLogCluster) read(ctx context.Context, t *testing.T, i int) {
+	before := c.ackedValues()
 	if c.nodes[i].ReadIndex(ctx) != nil {
 		return
 	}
-	if missing := lacks(c.machines[i].all(), before); missing != "" {
+	if missing := firstMissing(c.machines[i].all(), before); missing != "" {
 		t.Errorf("stale read on member %d: %s was acknowledged before it", i+1, missing)
 	}
 }
 
-// lacks returns a value of want that is not in have.
-func lacks(have, want []string) string {
+// firstMissing returns a value of want that is not in have.
+func firstMissing(have, want []string) string {
 	set := map[string]bool{}
 	for _, v := range have {
 		set[v] = true
@@ -127,8 +127,8 @@ func lacks(have, want []string) string {
 	return ""
 }
 
-// samePrefix checks that the members have applied the same values, as far as each has got.
-func (c *shortLogs) samePrefix(t *testing.T) {
+// assertSamePrefix checks that the members have applied the same values, as far as each has got.
+func (c *shortLogCluster) assertSamePrefix(t *testing.T) {
 	t.Helper()
 	all := c.machines[0].all()
 	for i, m := range c.machines {
@@ -141,7 +141,7 @@ func (c *shortLogs) samePrefix(t *testing.T) {
 }
 
 // leader waits for a member that leads an open term, and returns its index.
-func (c *shortLogs) leader(t *testing.T) (index int) {
+func (c *shortLogCluster) leader(t *testing.T) (index int) {
 	t.Helper()
 	testkit.Until(t, "a leader", func() bool {
 		for i, n := range c.nodes {
@@ -157,16 +157,16 @@ func (c *shortLogs) leader(t *testing.T) (index int) {
 
 // Members that need one install after the other, under load and with failing links, have the
 // same state as the others: all acknowledged writes, each once and in order.
-func TestNode_installsAgainAndAgain(t *testing.T) { synctest.Test(t, installsAgainAndAgain) }
+func TestNode_repeatedInstalls(t *testing.T) { synctest.Test(t, testRepeatedInstalls) }
 
-func installsAgainAndAgain(t *testing.T) {
-	c := newShortLogs(t, 1)
+func testRepeatedInstalls(t *testing.T) {
+	c := newShortLogCluster(t, 1)
 	c.leader(t)
 
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	var work sync.WaitGroup
-	work.Go(func() { c.commits(ctx) })
+	work.Go(func() { c.commitLoop(ctx) })
 	for i, n := range c.nodes {
 		work.Go(func() { c.write(ctx, n) })
 		work.Go(func() {
@@ -183,8 +183,8 @@ func installsAgainAndAgain(t *testing.T) {
 		if round%2 == 0 {
 			away = (c.leader(t) + 1) % 3 // a follower
 		}
-		c.awayFor(t, away, rng, round == 3)
-		c.samePrefix(t)
+		c.isolateUntilTruncated(t, away, rng, round == 3)
+		c.assertSamePrefix(t)
 	}
 
 	stop()
@@ -196,9 +196,9 @@ func installsAgainAndAgain(t *testing.T) {
 	c.check(t)
 }
 
-// awayFor cuts a member off until the others' logs no longer have its next entry. Then it waits
+// isolateUntilTruncated cuts a member off until the others' logs no longer have its next entry. Then it waits
 // until the member is up to date again.
-func (c *shortLogs) awayFor(t *testing.T, away int, rng *rand.Rand, lossy bool) {
+func (c *shortLogCluster) isolateUntilTruncated(t *testing.T, away int, rng *rand.Rand, lossy bool) {
 	t.Helper()
 	id := uint64(away + 1)
 	c.net.isolate(id, 1, 2, 3)
@@ -218,14 +218,14 @@ func (c *shortLogs) awayFor(t *testing.T, away int, rng *rand.Rand, lossy bool) 
 		c.net.heal()
 	}
 
-	before := len(c.known())
+	before := len(c.ackedValues())
 	target := peer.CommitIndex()
-	testkit.Until(t, "progress after the links are healed", func() bool { return len(c.known()) > before })
+	testkit.Until(t, "progress after the links are healed", func() bool { return len(c.ackedValues()) > before })
 	testkit.Until(t, "the member that was away has caught up", func() bool { return c.machines[away].Applied() >= target })
 }
 
 // check verifies that every acknowledged value was applied exactly once, and that enough installs took place.
-func (c *shortLogs) check(t *testing.T) {
+func (c *shortLogCluster) check(t *testing.T) {
 	t.Helper()
 	all := c.machines[0].all()
 	times := map[string]int{}
@@ -235,8 +235,8 @@ func (c *shortLogs) check(t *testing.T) {
 		}
 	}
 
-	acked := c.known()
-	if missing := lacks(all, acked); missing != "" || len(acked) == 0 {
+	acked := c.ackedValues()
+	if missing := firstMissing(all, acked); missing != "" || len(acked) == 0 {
 		t.Errorf("%s was acknowledged and is lost, of %d", missing, len(acked))
 	}
 
@@ -255,7 +255,7 @@ func (c *shortLogs) check(t *testing.T) {
 // A member that stops, or restarts raft, does not wait for the member to which it sends its state.
 func TestNode_stopsWhileSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newShortLogs(t, 2)
+		c := newShortLogCluster(t, 2)
 		leader := c.leader(t)
 		away := (leader + 1) % 3
 		loading := make(chan struct{})
@@ -264,7 +264,7 @@ func TestNode_stopsWhileSending(t *testing.T) {
 
 		ctx, stop := context.WithCancel(context.Background())
 		var work sync.WaitGroup
-		work.Go(func() { c.commits(ctx) })
+		work.Go(func() { c.commitLoop(ctx) })
 		for _, n := range c.nodes {
 			work.Go(func() { c.write(ctx, n) })
 		}
@@ -293,7 +293,7 @@ func TestNode_stopsWhileSending(t *testing.T) {
 			if err := n.Close(); err != nil {
 				t.Error(err)
 			}
-			if took := time.Since(start); took > snapshotStall/2 {
+			if took := time.Since(start); took > snapshotStallTimeout/2 {
 				t.Errorf("member %d took %v to stop", i+1, took)
 			}
 		}

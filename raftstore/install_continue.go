@@ -27,40 +27,40 @@ import (
 // it takes without an answer (uint32). Members of version 0.1.0 refuse these frames, and get the
 // whole file.
 const (
-	compareHead   = 16 // id of the install, offset
-	comparePieces = 16 // most hashes of a frame; the sender keeps so many chunks in memory
-	compareHash   = 16 // bytes of SHA-256. A client could make values with equal CRCs.
-	// keepPart is how long the received part of a state waits for the next attempt.
-	keepPart = 10 * time.Minute
+	compareHeaderLen = 16 // id of the install, offset
+	maxCompareChunks = 16 // most hashes of a frame; the sender keeps so many chunks in memory
+	compareHashLen   = 16 // bytes of SHA-256. A client could make values with equal CRCs.
+	// partialFileTTL is how long the received part of a state waits for the next attempt.
+	partialFileTTL = 10 * time.Minute
 )
 
-func hashPiece(b []byte) [compareHash]byte {
+func hashChunk(b []byte) [compareHashLen]byte {
 	sum := sha256.Sum256(b)
-	return [compareHash]byte(sum[:])
+	return [compareHashLen]byte(sum[:])
 }
 
-// snapshotPiece is a chunk that was read from the state, and is not sent yet.
-type snapshotPiece struct {
+// snapshotChunk is a chunk that was read from the state, and is not sent yet.
+type snapshotChunk struct {
 	data []byte
 	same bool // the peer has it
 }
 
-// askKept asks the peer how much it has of an earlier attempt.
-func (s *outgoingSnapshot) askKept() error {
+// queryPartialSize asks the peer how much it has of an earlier attempt.
+func (s *outgoingSnapshot) queryPartialSize() error {
 	answer, err := s.compare(nil)
 	if refused := (*mesh.CallError)(nil); errors.As(err, &refused) {
 		return nil // an earlier version, or sendChunks fails for the same reason
 	}
 	if err == nil && len(answer) >= 12 { // a uint64 and a uint32
-		s.kept = binary.BigEndian.Uint64(answer)
-		s.atOnce = int(min(binary.BigEndian.Uint32(answer[8:]), mostAtOnce))
+		s.partialSize = binary.BigEndian.Uint64(answer)
+		s.maxInFlight = int(min(binary.BigEndian.Uint32(answer[8:]), maxInFlightChunks))
 	}
 	return err
 }
 
 // compare sends hashes of the pieces from s.offset on.
 func (s *outgoingSnapshot) compare(hashes []byte) (answer []byte, err error) {
-	id, answers, err := s.request(kindSnapshotCompare, compareHead+len(hashes), func(b []byte) []byte {
+	id, answers, err := s.request(kindSnapshotCompare, compareHeaderLen+len(hashes), func(b []byte) []byte {
 		b = binary.BigEndian.AppendUint64(b, s.id)
 		b = binary.BigEndian.AppendUint64(b, s.offset)
 		return append(b, hashes...)
@@ -74,48 +74,48 @@ func (s *outgoingSnapshot) compare(hashes []byte) (answer []byte, err error) {
 
 // next returns the next piece of the state, empty at the end. While the peer may have pieces of
 // it already, next reads and compares several at a time.
-func (s *outgoingSnapshot) next() (p snapshotPiece, err error) {
-	if len(s.read) == 0 {
+func (s *outgoingSnapshot) next() (p snapshotChunk, err error) {
+	if len(s.unsent) == 0 {
 		count := 1
-		if s.offset < s.kept {
-			count = comparePieces
+		if s.offset < s.partialSize {
+			count = maxCompareChunks
 		}
-		if err := s.readPieces(count); err != nil || len(s.read) == 0 {
+		if err := s.readChunks(count); err != nil || len(s.unsent) == 0 {
 			return p, err
 		}
-		if s.offset < s.kept {
-			if err := s.comparePieces(); err != nil {
+		if s.offset < s.partialSize {
+			if err := s.compareChunks(); err != nil {
 				return p, err
 			}
 		}
 	}
-	p, s.read = s.read[0], s.read[1:]
+	p, s.unsent = s.unsent[0], s.unsent[1:]
 	return p, nil
 }
 
-func (s *outgoingSnapshot) readPieces(count int) error {
-	s.read = s.read[:0]
-	for i := 0; i < count && !s.ended; i++ {
+func (s *outgoingSnapshot) readChunks(count int) error {
+	s.unsent = s.unsent[:0]
+	for i := 0; i < count && !s.eof; i++ {
 		if i == len(s.buffers) {
 			s.buffers = append(s.buffers, make([]byte, chunkBytes))
 		}
 		n, err := io.ReadFull(s.data, s.buffers[i])
-		s.ended = errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
-		if err != nil && !s.ended {
+		s.eof = errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+		if err != nil && !s.eof {
 			return err
 		}
 		if n > 0 {
-			s.read = append(s.read, snapshotPiece{data: s.buffers[i][:n]})
+			s.unsent = append(s.unsent, snapshotChunk{data: s.buffers[i][:n]})
 		}
 	}
 	return nil
 }
 
-// comparePieces marks the pieces that the peer has.
-func (s *outgoingSnapshot) comparePieces() error {
-	hashes := make([]byte, 0, comparePieces*compareHash)
-	for _, p := range s.read {
-		h := hashPiece(p.data)
+// compareChunks marks the pieces that the peer has.
+func (s *outgoingSnapshot) compareChunks() error {
+	hashes := make([]byte, 0, maxCompareChunks*compareHashLen)
+	for _, p := range s.unsent {
+		h := hashChunk(p.data)
 		hashes = append(hashes, h[:]...)
 	}
 
@@ -123,17 +123,17 @@ func (s *outgoingSnapshot) comparePieces() error {
 	if err != nil {
 		return err
 	}
-	if len(answer) != len(s.read) {
-		return fmt.Errorf("raftstore: %v compared %d pieces of %d", s.peer, len(answer), len(s.read))
+	if len(answer) != len(s.unsent) {
+		return fmt.Errorf("raftstore: %v compared %d pieces of %d", s.peer, len(answer), len(s.unsent))
 	}
-	for i := range s.read {
-		s.read[i].same = answer[i] == 1
+	for i := range s.unsent {
+		s.unsent[i].same = answer[i] == 1
 	}
 	return nil
 }
 
-// openPart opens the file for a received state. It may have a part from an earlier attempt.
-func openPart(path string) (file *os.File, kept int64, err error) {
+// openPartialFile opens the file for a received state. It may have a part from an earlier attempt.
+func openPartialFile(path string) (file *os.File, kept int64, err error) {
 	info, err := os.Lstat(path)
 	if err == nil && (!info.Mode().IsRegular() || info.Mode().Perm() != 0o600) {
 		err = durable.Remove(path)
@@ -153,61 +153,61 @@ func openPart(path string) (file *os.File, kept int64, err error) {
 
 // compare answers a frame that compares pieces, and remembers those that are here.
 func (s *snapshotReceiver) compare(f mesh.Frame) error {
-	hashes := f.Payload[min(compareHead, len(f.Payload)):]
-	if len(f.Payload) < compareHead || len(hashes)%compareHash != 0 || len(hashes) > comparePieces*compareHash {
+	hashes := f.Payload[min(compareHeaderLen, len(f.Payload)):]
+	if len(f.Payload) < compareHeaderLen || len(hashes)%compareHashLen != 0 || len(hashes) > maxCompareChunks*compareHashLen {
 		return errGap
 	}
 	if len(hashes) == 0 {
-		answer := binary.BigEndian.AppendUint64(nil, uint64(s.kept))
-		s.a.peer.Respond(f.ID, binary.BigEndian.AppendUint32(answer, mostAtOnce), nil)
+		answer := binary.BigEndian.AppendUint64(nil, uint64(s.partialSize))
+		s.snapshot.peer.Respond(f.ID, binary.BigEndian.AppendUint32(answer, maxInFlightChunks), nil)
 		return nil
 	}
 
 	offset := int64(binary.BigEndian.Uint64(f.Payload[8:]))
-	if offset < s.written || offset > s.a.req.Size {
+	if offset < s.written || offset > s.snapshot.req.Size {
 		return errGap
 	}
 
-	answer := make([]byte, len(hashes)/compareHash)
+	answer := make([]byte, len(hashes)/compareHashLen)
 	for i := range answer {
-		piece, err := s.pieceAt(offset)
+		piece, err := s.chunkAt(offset)
 		if err != nil {
 			return err
 		}
-		if len(piece) > 0 && hashPiece(piece) == [compareHash]byte(hashes[i*compareHash:]) {
+		if len(piece) > 0 && hashChunk(piece) == [compareHashLen]byte(hashes[i*compareHashLen:]) {
 			answer[i] = 1
-			s.same[offset] = true
+			s.matching[offset] = true
 		}
 		offset += chunkBytes
 	}
 
-	s.a.peer.Respond(f.ID, answer, nil)
+	s.snapshot.peer.Respond(f.ID, answer, nil)
 	return s.advance()
 }
 
-// pieceAt reads a piece that an earlier attempt has received. It returns nil if that attempt did not
+// chunkAt reads a piece that an earlier attempt has received. It returns nil if that attempt did not
 // get so far. The result is valid until the next call.
-func (s *snapshotReceiver) pieceAt(offset int64) ([]byte, error) {
-	size := min(chunkBytes, s.a.req.Size-offset)
-	if size <= 0 || offset+size > s.kept {
+func (s *snapshotReceiver) chunkAt(offset int64) ([]byte, error) {
+	size := min(chunkBytes, s.snapshot.req.Size-offset)
+	if size <= 0 || offset+size > s.partialSize {
 		return nil, nil
 	}
-	if s.piece == nil {
-		s.piece = make([]byte, chunkBytes)
+	if s.chunkBuf == nil {
+		s.chunkBuf = make([]byte, chunkBytes)
 	}
-	if _, err := s.file.ReadAt(s.piece[:size], offset); err != nil {
+	if _, err := s.file.ReadAt(s.chunkBuf[:size], offset); err != nil {
 		return nil, fmt.Errorf("read the received part of the state: %w", err)
 	}
-	return s.piece[:size], nil
+	return s.chunkBuf[:size], nil
 }
 
-// mayContinue reports whether the next install can use what this one has received.
-func mayContinue(a *incomingSnapshot, err error) bool {
+// canResume reports whether the next install can use what this one has received.
+func canResume(a *incomingSnapshot, err error) bool {
 	return errors.Is(err, errSnapshotStalled) || errors.Is(err, errTermOver) || a.ctx.Err() != nil
 }
 
-// forgetPart removes a partly received state whose transfer was never resumed.
-func (in *installer) forgetPart() {
+// removePartialFile removes a partly received state whose transfer was never resumed.
+func (in *installer) removePartialFile() {
 	path := in.node.cfg.State + stagedSuffix
 	switch err := os.Remove(path); {
 	case err == nil:

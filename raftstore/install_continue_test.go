@@ -18,13 +18,13 @@ import (
 )
 
 // countChunks counts the bytes of the state that are sent from now on.
-func (b *installBed) countChunks() *atomic.Int64 {
+func (b *installFixture) countChunks() *atomic.Int64 {
 	var sent atomic.Int64
 	b.net.mu.Lock()
 	defer b.net.mu.Unlock()
 	b.net.filter = func(_, _ uint64, raw []byte) bool {
 		if f, ok := mesh.Peek(raw); ok && f.Kind == kindSnapshotChunk {
-			sent.Add(int64(len(f.Payload) - chunkHead))
+			sent.Add(int64(len(f.Payload) - chunkHeaderLen))
 		}
 		return true
 	}
@@ -33,8 +33,8 @@ func (b *installBed) countChunks() *atomic.Int64 {
 
 var errLost = errors.New("the leader is lost")
 
-// breakOff sends the first bytes of a state.
-func (b *installBed) breakOff(t testing.TB, args *raft.InstallSnapshotRequest, content []byte, after int) {
+// sendPartial sends the first bytes of a state.
+func (b *installFixture) sendPartial(t testing.TB, args *raft.InstallSnapshotRequest, content []byte, after int) {
 	t.Helper()
 	data := io.MultiReader(bytes.NewReader(content[:after]), iotest.ErrReader(errLost))
 	if err := b.leader.InstallSnapshot(peer2, "", args, &raft.InstallSnapshotResponse{}, data); !errors.Is(err, errLost) {
@@ -58,29 +58,29 @@ func TestInstall_continues(t *testing.T) {
 	t.Parallel()
 	for name, restart := range map[string]bool{"connection lost": false, "receiver restarted": true} {
 		t.Run(name, func(t *testing.T) {
-			b := openBed(t, t.TempDir(), nil)
-			b.begin(t)
+			b := newInstallFixture(t, t.TempDir(), nil)
+			b.seedState(t)
 
 			args, content := largeState(50, 3, 1)
-			b.breakOff(t, args, content, 30*chunkBytes)
+			b.sendPartial(t, args, content, 30*chunkBytes)
 			testkit.Until(t, "the chunks in progress are written", func() bool {
 				part, err := os.Stat(statePath(b.dir) + stagedSuffix)
 				return err == nil && part.Size() >= 30*chunkBytes
 			})
 			if restart {
 				b.close()
-				b = openBed(t, b.dir, nil)
+				b = newInstallFixture(t, b.dir, nil)
 			}
 
 			newer := slices.Clone(content)
 			newer[len(newer)/3] ^= 1 // one page has changed meanwhile
 			sent := b.countChunks()
 			b.mustInstall(t, args, newer)
-			b.holds(t, numbers(50))
+			b.assertCommands(t, numberedCommands(50))
 			if got := sent.Load(); got > int64(len(content)-25*chunkBytes) {
 				t.Errorf("%d of %d bytes were sent again", got, len(content))
 			}
-			nothingStaged(t, b.dir)
+			assertNothingStaged(t, b.dir)
 		})
 	}
 }
@@ -100,9 +100,9 @@ func TestInstall_continuesWithDamage(t *testing.T) {
 		"another state":     func([]byte) []byte { _, other := largeState(60, 3, 2); return other },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := openBed(t, t.TempDir(), nil)
-			b.begin(t)
-			b.breakOff(t, args, content, 20*chunkBytes)
+			b := newInstallFixture(t, t.TempDir(), nil)
+			b.seedState(t)
+			b.sendPartial(t, args, content, 20*chunkBytes)
 			b.close()
 
 			path := statePath(b.dir) + stagedSuffix
@@ -114,10 +114,10 @@ func TestInstall_continuesWithDamage(t *testing.T) {
 				t.Fatal(err)
 			}
 
-			b = openBed(t, b.dir, nil)
+			b = newInstallFixture(t, b.dir, nil)
 			b.mustInstall(t, args, content)
-			b.holds(t, numbers(50))
-			nothingStaged(t, b.dir)
+			b.assertCommands(t, numberedCommands(50))
+			assertNothingStaged(t, b.dir)
 		})
 	}
 }
@@ -130,19 +130,19 @@ func TestInstall_breaksAnywhere(t *testing.T) {
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 2))
 
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
 	for range testkit.Cases(3, 12) {
 		args, content := largeState(50+rng.Uint64N(3), 3, rng.Uint64N(2))
-		b.breakOff(t, args, content, rng.IntN(len(content)))
+		b.sendPartial(t, args, content, rng.IntN(len(content)))
 		if rng.IntN(3) == 0 {
 			b.close()
-			b = openBed(t, b.dir, nil)
+			b = newInstallFixture(t, b.dir, nil)
 		}
 	}
 
 	args, content := largeState(60, 3, 1)
 	b.mustInstall(t, args, content)
-	b.holds(t, numbers(60))
-	nothingStaged(t, b.dir)
+	b.assertCommands(t, numberedCommands(60))
+	assertNothingStaged(t, b.dir)
 }

@@ -14,41 +14,41 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
-// crashes copies a member's directory after every step that changes it.
-type crashes struct {
+// crashRecorder copies a member's directory after every step that changes it.
+type crashRecorder struct {
 	t    *testing.T
 	from string
 
-	mu     sync.Mutex
-	points []crashPoint
-	on     bool   // recording
-	turn   string // the step after which the install has to be finished
-	turned bool
+	mu         sync.Mutex
+	points     []crashPoint
+	recording  bool   // recording
+	commitStep string // the step after which the install has to be finished
+	committed  bool
 }
 
 type crashPoint struct {
-	name    string
-	dir     string
-	renewed bool // that step is done
+	name      string
+	dir       string
+	committed bool // that step is done
 }
 
-// at records a crash point: it copies the directory as it is after the named step.
-func (c *crashes) at(name string) {
+// capture records a crash point: it copies the directory as it is after the named step.
+func (c *crashRecorder) capture(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.on {
+	if !c.recording {
 		return
 	}
-	c.turned = c.turned || name == c.turn
-	p := crashPoint{fmt.Sprintf("%02d after %s", len(c.points), name), c.t.TempDir(), c.turned}
+	c.committed = c.committed || name == c.commitStep
+	p := crashPoint{fmt.Sprintf("%02d after %s", len(c.points), name), c.t.TempDir(), c.committed}
 	copyTree(c.t, c.from, p.dir)
 	c.points = append(c.points, p)
 }
 
-func (c *crashes) record(on bool) {
+func (c *crashRecorder) setRecording(on bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.on = on
+	c.recording = on
 }
 
 // tracedLog opens a log that reports its changes, in small segments.
@@ -61,23 +61,23 @@ func tracedLog(t *testing.T, dir string, at func(string)) *wal.Log {
 	return s
 }
 
-// crashBed returns a member whose directory is copied at each crash point.
-func crashBed(t *testing.T, change ...func(*Config)) (*installBed, *crashes) {
+// newCrashFixture returns a member whose directory is copied at each crash point.
+func newCrashFixture(t *testing.T, change ...func(*Config)) (*installFixture, *crashRecorder) {
 	dir := t.TempDir()
-	c := &crashes{t: t, from: dir}
-	b := openBed(t, dir, func(cfg *Config) {
-		cfg.logs = tracedLog(t, cfg.Dir, c.at)
+	c := &crashRecorder{t: t, from: dir}
+	b := newInstallFixture(t, dir, func(cfg *Config) {
+		cfg.logs = tracedLog(t, cfg.Dir, c.capture)
 		for _, f := range change {
 			f(cfg)
 		}
 	})
-	b.step = c.at
+	b.step = c.capture
 	return b, c
 }
 
-// unsynced returns the states that a crash may leave of the files that are not synced at a
+// unsyncedVariants returns the states that a crash may leave of the files that are not synced at a
 // point. They can be torn or empty, and new ones can be missing.
-func unsynced(t *testing.T, p crashPoint, before string) []crashPoint {
+func unsyncedVariants(t *testing.T, p crashPoint, before string) []crashPoint {
 	points := []crashPoint{p}
 	variant := func(name string, change func(dir string) error) {
 		dir := t.TempDir()
@@ -85,7 +85,7 @@ func unsynced(t *testing.T, p crashPoint, before string) []crashPoint {
 		if err := change(dir); err != nil {
 			t.Fatal(err)
 		}
-		points = append(points, crashPoint{p.name + ", " + name, dir, p.renewed})
+		points = append(points, crashPoint{p.name + ", " + name, dir, p.committed})
 	}
 
 	intended := exists(statePath(p.dir) + intentSuffix)
@@ -129,26 +129,26 @@ func exists(path string) bool {
 // state. All acknowledged entries are there, and the member catches up.
 func TestInstall_crashAnywhere(t *testing.T) {
 	t.Parallel()
-	b, c := crashBed(t)
-	b.begin(t)
+	b, c := newCrashFixture(t)
+	b.seedState(t)
 	args, content := leaderState(50, 3, 300_000)
 
-	c.turn = "write the intent"
-	c.record(true)
-	c.at("the beginning")
-	half := b.raw(t, args)
+	c.commitStep = "write the intent"
+	c.setRecording(true)
+	c.capture("the beginning")
+	half := b.startRawInstall(t, args)
 	if err := half.chunk(half.id, 0, content[:len(content)/2]); err != nil {
 		t.Fatal(err)
 	}
-	c.at("half of the state")
+	c.capture("half of the state")
 
-	b.machine.preparing = func() { c.at("all of the state") }
+	b.machine.preparing = func() { c.capture("all of the state") }
 	b.mustInstall(t, args, content)
-	c.at("the answer")
-	c.record(false)
+	c.capture("the answer")
+	c.setRecording(false)
 
-	points := c.everything(t)
-	if len(points) < 20 || !c.turned {
+	points := c.allCrashStates(t)
+	if len(points) < 20 || !c.committed {
 		t.Fatalf("%d points", len(points))
 	}
 	for i, p := range points {
@@ -162,12 +162,12 @@ func TestInstall_crashAnywhere(t *testing.T) {
 	}
 }
 
-// everything returns all directories that crashes at all points can leave.
-func (c *crashes) everything(t *testing.T) []crashPoint {
+// allCrashStates returns all directories that crashes at all points can leave.
+func (c *crashRecorder) allCrashStates(t *testing.T) []crashPoint {
 	var all []crashPoint
 	before := ""
 	for _, p := range c.points {
-		all = append(all, unsynced(t, p, before)...)
+		all = append(all, unsyncedVariants(t, p, before)...)
 		before = p.dir
 	}
 	return all
@@ -191,27 +191,27 @@ func crashInRecovery(t *testing.T, p crashPoint) {
 				// The staged file has already been renamed, which is the first step.
 				steps = steps[1:]
 			}
-			if err := errors.Join(perform(steps, nil), logs.Close()); err != nil {
+			if err := errors.Join(runSteps(steps, nil), logs.Close()); err != nil {
 				t.Fatal(err)
 			}
 
-			checkCrash(t, crashPoint{dir: dir, renewed: p.renewed})
+			checkCrash(t, crashPoint{dir: dir, committed: p.committed})
 		})
 	}
 }
 
 // checkCrash starts the member from a directory that a crash left.
 func checkCrash(t *testing.T, p crashPoint) {
-	b := openBed(t, p.dir, nil)
+	b := newInstallFixture(t, p.dir, nil)
 	defer b.close()
 
-	want := numbers(8)
+	want := numberedCommands(8)
 	last := uint64(10)
-	if p.renewed {
-		want = numbers(50)
+	if p.committed {
+		want = numberedCommands(50)
 		last = 50
 	}
-	b.holds(t, want)
+	b.assertCommands(t, want)
 	if got := b.node.LastIndex(); got != last {
 		t.Fatalf("the log ends at %d, want %d", got, last)
 	}
@@ -224,10 +224,10 @@ func checkCrash(t *testing.T, p crashPoint) {
 
 	args, content := leaderState(50, 3, 0)
 	b.mustInstall(t, args, content) // continues with whatever is there
-	nothingStaged(t, p.dir)
-	b.follow(t, 3, 50, 3, 52, "51", "52")
+	assertNothingStaged(t, p.dir)
+	b.appendEntries(t, 3, 50, 3, 52, "51", "52")
 	testkit.Until(t, "the member catches up", func() bool { return b.machine.Applied() == 52 })
-	if !slices.Equal(b.machine.all(), numbers(52)) {
+	if !slices.Equal(b.machine.all(), numberedCommands(52)) {
 		t.Fatalf("the state is %v", b.machine.all())
 	}
 }

@@ -26,7 +26,7 @@ func refuseAt(t *testing.T, n int32, peer uint64) func(context.Context, uint64) 
 
 // The guard is asked before and after a state is sent, in an install and in a pull.
 func TestGuardState(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
+	b := newInstallFixture(t, t.TempDir(), nil)
 	args, content := leaderState(100, 3, 0)
 	for n := int32(1); n <= 2; n++ {
 		b.leader.mesh.GuardState(refuseAt(t, n, 2))

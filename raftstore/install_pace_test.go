@@ -13,19 +13,19 @@ import (
 // pacedHost is a host whose disk serves writes and an install. Writes take longer the busier the
 // install keeps the disk, as in a queue with random arrivals: twice as long at half of its speed.
 type pacedHost struct {
-	pace installPace
+	pace installPacer
 
-	mu     sync.Mutex
-	speed  float64       // of the disk, in bytes a second
-	write  time.Duration // what a write takes without an install
-	think  time.Duration // the longest pause of a client between writes
-	sent   []time.Time   // the latest chunks
-	stalls time.Duration // mean time between stalls of the disk for other reasons; 0: none
-	stall  time.Time     // end of the present or last one
-	next   time.Time     // beginning of the next one
-	writes int
-	slower float64 // the sum of the slowdown factors of all writes
-	done   bool
+	mu          sync.Mutex
+	speed       float64       // of the disk, in bytes a second
+	write       time.Duration // what a write takes without an install
+	think       time.Duration // the longest pause of a client between writes
+	sent        []time.Time   // the latest chunks
+	stalls      time.Duration // mean time between stalls of the disk for other reasons; 0: none
+	stall       time.Time     // end of the present or last one
+	next        time.Time     // beginning of the next one
+	writes      int
+	slowdownSum float64 // the sum of the slowdown factors of all writes
+	done        bool
 }
 
 // chunk writes a chunk of the install.
@@ -58,12 +58,12 @@ func (h *pacedHost) put() bool {
 	took += max(h.stall.Sub(began), 0)
 
 	h.writes++
-	h.slower += 1 / (1 - busy)
+	h.slowdownSum += 1 / (1 - busy)
 	done := h.done
 	h.mu.Unlock()
 
 	time.Sleep(took)
-	h.pace.wrote(began)
+	h.pace.recordWrite(began)
 	time.Sleep(time.Duration(rand.Float64() * float64(h.think)))
 	return !done
 }
@@ -73,7 +73,7 @@ func (h *pacedHost) put() bool {
 func (h *pacedHost) send(duration time.Duration) (rate, slower float64) {
 	h.mu.Lock()
 	h.writes = 0
-	h.slower = 0
+	h.slowdownSum = 0
 	h.mu.Unlock()
 
 	chunks := 0
@@ -83,14 +83,14 @@ func (h *pacedHost) send(duration time.Duration) (rate, slower float64) {
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return float64(chunks) * chunkBytes / (1 << 20) / duration.Seconds(), h.slower / float64(max(h.writes, 1))
+	return float64(chunks) * chunkBytes / (1 << 20) / duration.Seconds(), h.slowdownSum / float64(max(h.writes, 1))
 }
 
-// paced runs test in fake time, beside clients that write.
-func paced(t *testing.T, clients int, think time.Duration, speed float64, test func(t *testing.T, h *pacedHost)) {
+// withPacedHost runs test in fake time, beside clients that write.
+func withPacedHost(t *testing.T, clients int, think time.Duration, speed float64, test func(t *testing.T, h *pacedHost)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		h := &pacedHost{speed: speed, write: paceQuick, think: think}
+		h := &pacedHost{speed: speed, write: paceAcceptableLatency, think: think}
 		var writing sync.WaitGroup
 		for range clients {
 			writing.Go(func() {
@@ -107,12 +107,12 @@ func paced(t *testing.T, clients int, think time.Duration, speed float64, test f
 }
 
 // An install uses the disk bandwidth that writes leave, on slow and on fast machines.
-func TestInstallPace_findsTheRoom(t *testing.T) {
+func TestInstallPace_findsSpareBandwidth(t *testing.T) {
 	t.Parallel()
 	for _, speed := range []float64{100 << 20, 1 << 30, 10 << 30} {
-		paced(t, 10, 0, speed, func(t *testing.T, h *pacedHost) {
+		withPacedHost(t, 10, 0, speed, func(t *testing.T, h *pacedHost) {
 			rate, slower := h.send(30 * time.Second)
-			if share := rate * (1 << 20) / speed; share < 0.1 || slower > paceHarm+0.2 {
+			if share := rate * (1 << 20) / speed; share < 0.1 || slower > paceMaxSlowdown+0.2 {
 				t.Errorf("disk of %.0f MiB/s: %.0f MiB/s, and writes take %.2f times as long", speed/(1<<20), rate, slower)
 			}
 		})
@@ -121,7 +121,7 @@ func TestInstallPace_findsTheRoom(t *testing.T) {
 
 // Writes that stay quick do not hold an install up, although they take twice as long.
 func TestInstallPace_quickWrites(t *testing.T) {
-	paced(t, 2, 0, 1<<30, func(t *testing.T, h *pacedHost) {
+	withPacedHost(t, 2, 0, 1<<30, func(t *testing.T, h *pacedHost) {
 		h.mu.Lock()
 		h.write = time.Millisecond
 		h.mu.Unlock()
@@ -134,7 +134,7 @@ func TestInstallPace_quickWrites(t *testing.T) {
 
 // Without writes an install is as fast as the disk from its start.
 func TestInstallPace_nobodyWrites(t *testing.T) {
-	paced(t, 0, 0, 1<<30, func(t *testing.T, h *pacedHost) {
+	withPacedHost(t, 0, 0, 1<<30, func(t *testing.T, h *pacedHost) {
 		if rate, _ := h.send(2 * time.Second); rate < 800 {
 			t.Errorf("%.0f MiB/s on a disk of 1024 MiB/s", rate)
 		}
@@ -144,13 +144,13 @@ func TestInstallPace_nobodyWrites(t *testing.T) {
 // Only the first round saturates a slow disk.
 func TestInstallPace_slowDisk(t *testing.T) {
 	for _, speed := range []float64{40 << 20, 150 << 20} {
-		paced(t, 10, 0, speed, func(t *testing.T, h *pacedHost) {
+		withPacedHost(t, 10, 0, speed, func(t *testing.T, h *pacedHost) {
 			time.Sleep(time.Second)
 			h.send(time.Second)
 			if rate, _ := h.send(time.Second); rate*(1<<20) > speed*0.7 {
 				t.Errorf("disk of %.0f MiB/s: %.0f MiB/s in the second round", speed/(1<<20), rate)
 			}
-			if _, slower := h.send(3 * time.Second); slower > paceHarm+0.5 {
+			if _, slower := h.send(3 * time.Second); slower > paceMaxSlowdown+0.5 {
 				t.Errorf("disk of %.0f MiB/s: later writes take %.2f times as long", speed/(1<<20), slower)
 			}
 		})
@@ -167,11 +167,11 @@ func TestInstallPace_rareWrites(t *testing.T) {
 		{time.Millisecond, 200 * time.Millisecond, true},
 		{160 * time.Millisecond, 200 * time.Millisecond, false}, // distant members
 	} {
-		paced(t, 0, 0, 1<<30, func(t *testing.T, h *pacedHost) {
+		withPacedHost(t, 0, 0, 1<<30, func(t *testing.T, h *pacedHost) {
 			write := func(took time.Duration) {
 				began := time.Now()
 				time.Sleep(took)
-				h.pace.wrote(began)
+				h.pace.recordWrite(began)
 				time.Sleep(500*time.Millisecond - took)
 			}
 
@@ -194,7 +194,7 @@ func TestInstallPace_rareWrites(t *testing.T) {
 
 // Writes are slow now and then for reasons of their own. That does not hold an install up.
 func TestInstallPace_busyHost(t *testing.T) {
-	paced(t, 20, 0, 1<<30, func(t *testing.T, h *pacedHost) {
+	withPacedHost(t, 20, 0, 1<<30, func(t *testing.T, h *pacedHost) {
 		h.mu.Lock()
 		h.stalls = time.Second
 		h.write = 20 * time.Millisecond
@@ -208,7 +208,7 @@ func TestInstallPace_busyHost(t *testing.T) {
 
 // The rate follows a disk that becomes slow, and never falls below the floor.
 func TestInstallPace_followsTheDisk(t *testing.T) {
-	paced(t, 10, 0, 1<<30, func(t *testing.T, h *pacedHost) {
+	withPacedHost(t, 10, 0, 1<<30, func(t *testing.T, h *pacedHost) {
 		set := func(speed float64, write time.Duration) {
 			h.mu.Lock()
 			defer h.mu.Unlock()
@@ -217,19 +217,19 @@ func TestInstallPace_followsTheDisk(t *testing.T) {
 		}
 
 		h.send(10 * time.Second)
-		set(150<<20, paceQuick)
+		set(150<<20, paceAcceptableLatency)
 		h.send(10 * time.Second) // time to adapt
-		if rate, slower := h.send(20 * time.Second); rate < 15 || slower > paceHarm+0.2 {
+		if rate, slower := h.send(20 * time.Second); rate < 15 || slower > paceMaxSlowdown+0.2 {
 			t.Errorf("a slower disk: %.0f MiB/s, and writes take %.2f times as long", rate, slower)
 		}
 
-		set(1<<30, 2*paceQuick) // writes are slower regardless of the install
+		set(1<<30, 2*paceAcceptableLatency) // writes are slower regardless of the install
 		h.send(10 * time.Second)
-		if rate, slower := h.send(20 * time.Second); rate < 100 || slower > paceHarm+0.2 {
+		if rate, slower := h.send(20 * time.Second); rate < 100 || slower > paceMaxSlowdown+0.2 {
 			t.Errorf("slower writes: %.0f MiB/s, and writes take %.2f times as long", rate, slower)
 		}
 
-		set(10<<20, paceQuick)
+		set(10<<20, paceAcceptableLatency)
 		h.send(20 * time.Second)
 		if rate, _ := h.send(20 * time.Second); rate < 5 || rate > 9 {
 			t.Errorf("%.1f MiB/s at the floor", rate)
@@ -238,10 +238,10 @@ func TestInstallPace_followsTheDisk(t *testing.T) {
 }
 
 // High latency to the receiver does not limit the rate to a few chunks per round trip.
-func TestInstall_farAway(t *testing.T) {
+func TestInstall_highLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := openBed(t, t.TempDir(), nil)
-		b.begin(t)
+		b := newInstallFixture(t, t.TempDir(), nil)
+		b.seedState(t)
 
 		const size = 100 << 20
 		args, _ := leaderState(50, 3, 0)

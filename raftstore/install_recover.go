@@ -50,7 +50,7 @@ func recoverInstall(state string, open func() (*wal.Log, error), log zerolog.Log
 	}
 	if err != nil {
 		cause := fmt.Errorf("%s is damaged: %w", state+intentSuffix, err)
-		return problem.Remedied(problem.UnusableLog, cause, problem.Do(wal.WayBack))
+		return problem.WithRemedies(problem.UnusableLog, cause, problem.Do(wal.WayBack))
 	}
 
 	return finishInstall(state, open, pending, log)
@@ -89,14 +89,14 @@ func discardIntents(state string, log zerolog.Logger, files ...string) error {
 func finishInstall(state string, open func() (*wal.Log, error), pending intent, log zerolog.Logger) error {
 	s := &swap{state: state, intent: pending}
 	steps := s.steps()
-	switch err := pending.matches(state + stagedSuffix); {
+	switch err := pending.verifyFile(state + stagedSuffix); {
 	case errors.Is(err, fs.ErrNotExist):
 		steps = steps[1:] // renamed already
 	case errors.Is(err, errChecksum):
 		// The log is emptied only after the renaming, so the old state and the
 		// old log are intact.
 		log.Error().Err(err).Str("file", state+stagedSuffix).Msg("the received snapshot is damaged on disk; continuing with the previous database")
-		return errors.Join(s.forgetIntent(), discardStaged(state, log))
+		return errors.Join(s.removeIntent(), discardStaged(state, log))
 	case err != nil:
 		return fmt.Errorf("verify the received snapshot: %w", err)
 	}
@@ -106,7 +106,7 @@ func finishInstall(state string, open func() (*wal.Log, error), pending intent, 
 		return err
 	}
 	s.log = logs
-	if err := errors.Join(perform(steps, nil), logs.Close()); err != nil {
+	if err := errors.Join(runSteps(steps, nil), logs.Close()); err != nil {
 		return fmt.Errorf("finish the install of %s: %w", state, err)
 	}
 
@@ -114,8 +114,8 @@ func finishInstall(state string, open func() (*wal.Log, error), pending intent, 
 	return discardStaged(state, log)
 }
 
-// matches returns an error unless the file has the size and checksum of the intent.
-func (i intent) matches(path string) error {
+// verifyFile returns an error unless the file has the size and checksum of the intent.
+func (i intent) verifyFile(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err

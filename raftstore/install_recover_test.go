@@ -12,15 +12,15 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
-// interrupted is a member whose process exited after a step of an install.
-func interrupted(t *testing.T, after string) (dir string) {
+// interruptedInstallDir is a member whose process exited after a step of an install.
+func interruptedInstallDir(t *testing.T, after string) (dir string) {
 	t.Helper()
-	b, c := crashBed(t)
-	b.begin(t)
-	c.record(true)
+	b, c := newCrashFixture(t)
+	b.seedState(t)
+	c.setRecording(true)
 	args, content := leaderState(50, 3, 0)
 	b.mustInstall(t, args, content)
-	c.record(false)
+	c.setRecording(false)
 	for _, p := range c.points {
 		if strings.HasSuffix(p.name, "after "+after) {
 			return p.dir
@@ -33,7 +33,7 @@ func interrupted(t *testing.T, after string) (dir string) {
 // A received file that was damaged on disk before it became the state is not used. The old state
 // and its log are complete.
 func TestRecover_damagedFile(t *testing.T) {
-	dir := interrupted(t, "write the intent")
+	dir := interruptedInstallDir(t, "write the intent")
 	if err := os.WriteFile(statePath(dir)+stagedSuffix, []byte("something else"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -42,7 +42,7 @@ func TestRecover_damagedFile(t *testing.T) {
 
 // A flipped bit in the index would empty the log at the wrong position.
 func TestRecover_intentFromItsCopy(t *testing.T) {
-	dir := interrupted(t, "rename the staged file")
+	dir := interruptedInstallDir(t, "rename the staged file")
 	intent := statePath(dir) + intentSuffix
 	raw, err := os.ReadFile(intent)
 	if err != nil {
@@ -52,13 +52,13 @@ func TestRecover_intentFromItsCopy(t *testing.T) {
 	if err := os.WriteFile(intent, raw, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	checkCrash(t, crashPoint{dir: dir, renewed: true})
+	checkCrash(t, crashPoint{dir: dir, committed: true})
 }
 
 func TestRecover_damagedIntent(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"", "{", `{"index":0}`} {
-		dir := interrupted(t, "rename the staged file")
+		dir := interruptedInstallDir(t, "rename the staged file")
 		intent := statePath(dir) + intentSuffix
 		if err := durable.WriteChecked(intent, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -105,7 +105,7 @@ func TestRecover_nothingToDo(t *testing.T) {
 
 // If the log cannot be emptied, Recover returns an error and keeps the intent for the next try.
 func TestRecover_logFails(t *testing.T) {
-	dir := interrupted(t, "sync the directory")
+	dir := interruptedInstallDir(t, "sync the directory")
 	wal := filepath.Join(dir, "wal")
 	if err := os.RemoveAll(wal); err != nil {
 		t.Fatal(err)

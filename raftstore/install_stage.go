@@ -46,24 +46,24 @@ type stagedFile struct {
 
 // snapshotReceiver writes the content of a snapshot to a file.
 type snapshotReceiver struct {
-	in       *installer
-	a        *incomingSnapshot
-	file     *os.File
-	sum      hash.Hash32
-	written  int64
-	synced   int64
-	early    map[uint64]mesh.Frame // chunks that arrived before earlier ones, by offset
-	progress *progress
+	in         *installer
+	snapshot   *incomingSnapshot
+	file       *os.File
+	sum        hash.Hash32
+	written    int64
+	synced     int64
+	outOfOrder map[uint64]mesh.Frame // chunks that arrived before earlier ones, by offset
+	progress   *progress
 
-	kept  int64          // size of the partial file from an earlier attempt
-	same  map[int64]bool // offsets of the pieces of that file that match this snapshot
-	piece []byte
+	partialSize int64          // size of the partial file from an earlier attempt
+	matching    map[int64]bool // offsets of the pieces of that file that match this snapshot
+	chunkBuf    []byte
 }
 
 // stage receives the content. It returns the file even with an error, if it has opened it.
 func (in *installer) stage(snapshot *incomingSnapshot) (staged *stagedFile, err error) {
 	path := in.node.cfg.State + stagedSuffix
-	file, partialSize, err := openPart(path)
+	file, partialSize, err := openPartialFile(path)
 	if err != nil {
 		return nil, err
 	}
@@ -75,8 +75,8 @@ func (in *installer) stage(snapshot *incomingSnapshot) (staged *stagedFile, err 
 	endTransfer := in.node.cfg.Mesh.snapshots.in.begin(snapshot.peer.String())
 	defer func() { endTransfer(err == nil) }()
 	s := &snapshotReceiver{
-		in: in, a: snapshot, file: file, sum: crc32.New(castagnoli), early: map[uint64]mesh.Frame{},
-		kept: partialSize, same: map[int64]bool{},
+		in: in, snapshot: snapshot, file: file, sum: crc32.New(castagnoli), outOfOrder: map[uint64]mesh.Frame{},
+		partialSize: partialSize, matching: map[int64]bool{},
 		progress: newProgress(in.log, "receiving a snapshot", snapshot.peer.String(), snapshot.req.Size),
 	}
 
@@ -85,7 +85,7 @@ func (in *installer) stage(snapshot *incomingSnapshot) (staged *stagedFile, err 
 	if err == nil {
 		syncStart := time.Now()
 		if err = file.Sync(); err == nil {
-			in.node.cfg.Mesh.snapshots.saved(start, syncStart)
+			in.node.cfg.Mesh.snapshots.observeSave(start, syncStart)
 		}
 	}
 
@@ -108,28 +108,28 @@ func checkSpace(dir string, size int64) error {
 
 // receive writes chunks until the end frame comes, and then checks the whole file.
 func (s *snapshotReceiver) receive() error {
-	stall := time.NewTimer(snapshotStall)
+	stall := time.NewTimer(snapshotStallTimeout)
 	defer stall.Stop()
 
 	for {
 		var f mesh.Frame
 		select {
-		case f = <-s.a.pieces:
+		case f = <-s.snapshot.frames:
 		case <-stall.C:
 			return errSnapshotStalled
-		case <-s.a.ctx.Done():
-			return context.Cause(s.a.ctx)
+		case <-s.snapshot.ctx.Done():
+			return context.Cause(s.snapshot.ctx)
 		}
 
-		if term := s.in.node.Term(); term > s.a.req.Term {
-			return fmt.Errorf("%w: it is of term %d, and this is term %d", errTermOver, s.a.req.Term, term)
+		if term := s.in.node.Term(); term > s.snapshot.req.Term {
+			return fmt.Errorf("%w: it is of term %d, and this is term %d", errTermOver, s.snapshot.req.Term, term)
 		}
 		if f.Kind == kindSnapshotEnd {
 			return s.verify(f)
 		}
 
 		before := s.written
-		handle := s.chunk
+		handle := s.handleChunk
 		if f.Kind == kindSnapshotCompare {
 			handle = s.compare
 		}
@@ -138,27 +138,27 @@ func (s *snapshotReceiver) receive() error {
 		}
 		// Duplicate and out-of-order chunks do not count as progress.
 		if s.written > before || f.Kind == kindSnapshotCompare {
-			stall.Reset(snapshotStall)
+			stall.Reset(snapshotStallTimeout)
 		}
 	}
 }
 
-// chunk writes a chunk, and the chunks after it that arrived early.
-func (s *snapshotReceiver) chunk(f mesh.Frame) error {
-	if len(f.Payload) <= chunkHead {
+// handleChunk writes a chunk, and the chunks after it that arrived early.
+func (s *snapshotReceiver) handleChunk(f mesh.Frame) error {
+	if len(f.Payload) <= chunkHeaderLen {
 		return errGap
 	}
 	offset := binary.BigEndian.Uint64(f.Payload[8:])
 	if offset < uint64(s.written) { // it arrived twice
-		s.a.peer.Respond(f.ID, nil, nil)
+		s.snapshot.peer.Respond(f.ID, nil, nil)
 		return nil
 	}
 
-	s.early[offset] = f
+	s.outOfOrder[offset] = f
 	if err := s.advance(); err != nil {
 		return err
 	}
-	if len(s.early) > mostAtOnce {
+	if len(s.outOfOrder) > maxInFlightChunks {
 		return errGap
 	}
 	return nil
@@ -169,13 +169,13 @@ func (s *snapshotReceiver) chunk(f mesh.Frame) error {
 func (s *snapshotReceiver) advance() error {
 	for {
 		offset := s.written
-		if f, ok := s.early[uint64(offset)]; ok {
-			delete(s.early, uint64(offset))
+		if f, ok := s.outOfOrder[uint64(offset)]; ok {
+			delete(s.outOfOrder, uint64(offset))
 			if err := s.write(f); err != nil {
 				return err
 			}
-		} else if s.same[offset] {
-			piece, err := s.pieceAt(offset)
+		} else if s.matching[offset] {
+			piece, err := s.chunkAt(offset)
 			if err != nil {
 				return err
 			}
@@ -184,7 +184,7 @@ func (s *snapshotReceiver) advance() error {
 			return nil
 		}
 
-		delete(s.same, offset)
+		delete(s.matching, offset)
 	}
 }
 
@@ -192,15 +192,15 @@ func (s *snapshotReceiver) advance() error {
 func (s *snapshotReceiver) add(data []byte) {
 	s.sum.Write(data)
 	s.written += int64(len(data))
-	s.a.got.Store(s.written)
+	s.snapshot.received.Store(s.written)
 	s.progress.add(len(data))
 }
 
 // write writes the next chunk to the file and acknowledges it.
 func (s *snapshotReceiver) write(f mesh.Frame) error {
-	data := f.Payload[chunkHead:]
-	if s.written+int64(len(data)) > s.a.req.Size {
-		return fmt.Errorf("%w: more than %d bytes", errIncomplete, s.a.req.Size)
+	data := f.Payload[chunkHeaderLen:]
+	if s.written+int64(len(data)) > s.snapshot.req.Size {
+		return fmt.Errorf("%w: more than %d bytes", errIncomplete, s.snapshot.req.Size)
 	}
 	if _, err := s.file.WriteAt(data, s.written); err != nil {
 		return fmt.Errorf("write received state: %w", err)
@@ -214,14 +214,14 @@ func (s *snapshotReceiver) write(f mesh.Frame) error {
 		s.synced = s.written
 	}
 
-	s.a.peer.Respond(f.ID, nil, nil)
+	s.snapshot.peer.Respond(f.ID, nil, nil)
 	return nil
 }
 
 // verify checks size and checksum of the whole snapshot. Later end frames are answered at once.
 func (s *snapshotReceiver) verify(f mesh.Frame) error {
-	if s.written != s.a.req.Size || len(f.Payload) != endBytes {
-		return fmt.Errorf("%w: %d bytes of %d", errIncomplete, s.written, s.a.req.Size)
+	if s.written != s.snapshot.req.Size || len(f.Payload) != endFrameLen {
+		return fmt.Errorf("%w: %d bytes of %d", errIncomplete, s.written, s.snapshot.req.Size)
 	}
 	if sum := binary.BigEndian.Uint32(f.Payload[8:]); sum != s.sum.Sum32() {
 		return fmt.Errorf("%w: %08x, sent as %08x", errChecksum, s.sum.Sum32(), sum)
@@ -232,8 +232,8 @@ func (s *snapshotReceiver) verify(f mesh.Frame) error {
 	}
 
 	s.in.mu.Lock()
-	s.a.whole = true
+	s.snapshot.complete = true
 	s.in.mu.Unlock()
-	s.a.peer.Respond(f.ID, nil, nil)
+	s.snapshot.peer.Respond(f.ID, nil, nil)
 	return nil
 }

@@ -31,8 +31,8 @@ type swap struct {
 	term     uint64 // of the leader that sent it
 	intent   intent
 
-	announced bool         // an intent may be on disk
-	drain     func() error // closes the replaced state file; nil until the new state is installed
+	intentWritten bool         // an intent may be on disk
+	drain         func() error // closes the replaced state file; nil until the new state is installed
 }
 
 // swapLog is the log as an install needs it.
@@ -48,9 +48,9 @@ type step struct {
 	do   func() error
 }
 
-// perform does steps in order, up to the first that fails. It calls after with the name of each
+// runSteps does steps in order, up to the first that fails. It calls after with the name of each
 // finished step, for tests. after may be nil.
-func perform(steps []step, after func(name string)) error {
+func runSteps(steps []step, after func(name string)) error {
 	for _, s := range steps {
 		if err := s.do(); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
@@ -62,10 +62,10 @@ func perform(steps []step, after func(name string)) error {
 	return nil
 }
 
-// announce returns the steps before the swap. They may fail without harm. First the leader's
+// prepareSteps returns the steps before the swap. They may fail without harm. First the leader's
 // term is stored, because a state from that term must not be installed without it. Then the
 // intent is written.
-func (s *swap) announce() []step {
+func (s *swap) prepareSteps() []step {
 	return []step{
 		{"make the term known", s.raiseTerm},
 		{"write the intent", s.writeIntent},
@@ -84,20 +84,20 @@ func (s *swap) writeIntent() error {
 	if err != nil {
 		return err
 	}
-	s.announced = true
+	s.intentWritten = true
 	return durable.WriteChecked(s.state+intentSuffix, raw, 0o600)
 }
 
-// retract undoes a failed announce. If that fails too, it is unknown what is on the disk, and
+// rollback undoes a failed announce. If that fails too, it is unknown what is on the disk, and
 // the process must exit.
-func (s *swap) retract() error {
-	if !s.announced {
+func (s *swap) rollback() error {
+	if !s.intentWritten {
 		return nil
 	}
-	if err := s.forgetIntent(); err != nil {
+	if err := s.removeIntent(); err != nil {
 		return fmt.Errorf("take back the intent to install: %w", err)
 	}
-	s.announced = false
+	s.intentWritten = false
 	return nil
 }
 
@@ -117,11 +117,11 @@ func (s *swap) steps() []step {
 	}
 	// Entries may be appended only after this step. Otherwise Recover could find the intent and
 	// empty the log again.
-	return append(steps, step{"remove the intent", s.forgetIntent})
+	return append(steps, step{"remove the intent", s.removeIntent})
 }
 
 func (s *swap) syncDir() error { return durable.SyncDir(filepath.Dir(s.state)) }
 
-func (s *swap) forgetIntent() error {
+func (s *swap) removeIntent() error {
 	return errors.Join(durable.RemoveChecked(s.state+intentSuffix), s.syncDir())
 }

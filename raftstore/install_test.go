@@ -20,50 +20,50 @@ import (
 )
 
 func TestInstall_becomesTheState(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
 
 	args, content := leaderState(50, 3, 5<<20)
 	b.mustInstall(t, args, content)
-	b.holds(t, numbers(50))
+	b.assertCommands(t, numberedCommands(50))
 	if b.node.logs.Start() != 50 || b.node.LastIndex() != 50 || b.node.Term() < 3 {
 		t.Errorf("log starts after %d, last index %d, term %d", b.node.logs.Start(), b.node.LastIndex(), b.node.Term())
 	}
-	nothingStaged(t, b.dir)
+	assertNothingStaged(t, b.dir)
 
-	b.follow(t, 3, 50, 3, 51, "51", "52")
+	b.appendEntries(t, 3, 50, 3, 51, "51", "52")
 	testkit.Until(t, "the entry after the installed state", func() bool { return b.machine.Applied() == 51 })
-	b.holds(t, numbers(51))
+	b.assertCommands(t, numberedCommands(51))
 
 	b.close()
 	if b.machine.drained != 1 {
 		t.Errorf("%d replaced files were closed", b.machine.drained)
 	}
 
-	b = openBed(t, b.dir, nil)
-	b.holds(t, numbers(51)[:50]) // 51 is in the log, but no entry records it as committed
-	b.follow(t, 3, 52, 3, 52)
+	b = newInstallFixture(t, b.dir, nil)
+	b.assertCommands(t, numberedCommands(51)[:50]) // 51 is in the log, but no entry records it as committed
+	b.appendEntries(t, 3, 52, 3, 52)
 	testkit.Until(t, "the log after a restart", func() bool { return b.machine.Applied() == 52 })
-	b.holds(t, numbers(52))
+	b.assertCommands(t, numberedCommands(52))
 }
 
 // A snapshot that is not newer than the state is not installed.
 func TestInstall_notNewer(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
 	args, content := leaderState(8, 2, 0)
 	b.mustInstall(t, args, content)
 	if b.machine.installed != 0 || b.node.LastIndex() != 10 {
 		t.Errorf("%d installs, last index %d", b.machine.installed, b.node.LastIndex())
 	}
-	nothingStaged(t, b.dir)
+	assertNothingStaged(t, b.dir)
 }
 
 // The same holds if the snapshot comes so late that the log was truncated beyond its last entry.
 // The leader continues from there, and the truncated entries are not needed.
 func TestInstall_olderThanTheLog(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
 	b.machine.sync()
 	if err := b.node.logs.DeleteRange(1, 7); err != nil {
 		t.Fatal(err)
@@ -79,28 +79,28 @@ func TestInstall_olderThanTheLog(t *testing.T) {
 // A state may be sent again while the log continues right behind it, because the leader may have
 // lost the responses. The same holds for the entries after it.
 func TestInstall_again(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
 	args, content := leaderState(50, 3, 0)
 	b.mustInstall(t, args, content)
 
 	b.mustInstall(t, args, content)
-	b.follow(t, 3, 50, 3, 51, "51")
+	b.appendEntries(t, 3, 50, 3, 51, "51")
 	testkit.Until(t, "the entry after the state", func() bool { return b.machine.Applied() == 51 })
 
 	b.mustInstall(t, args, content)
-	b.follow(t, 3, 50, 3, 52, "51", "52")
+	b.appendEntries(t, 3, 50, 3, 52, "51", "52")
 	testkit.Until(t, "the entry after those that came again", func() bool { return b.machine.Applied() == 52 })
-	b.holds(t, numbers(52))
+	b.assertCommands(t, numberedCommands(52))
 
 	b.machine.sync()
 	if err := b.node.logs.DeleteRange(51, 51); err != nil {
 		t.Fatal(err)
 	}
 	b.mustInstall(t, args, content)
-	b.follow(t, 3, 50, 3, 53, "51", "52", "53")
+	b.appendEntries(t, 3, 50, 3, 53, "51", "52", "53")
 	testkit.Until(t, "the entry after those that were cut off", func() bool { return b.machine.Applied() == 53 })
-	b.holds(t, numbers(53))
+	b.assertCommands(t, numberedCommands(53))
 
 	if b.machine.installed != 1 {
 		t.Errorf("installed %d times", b.machine.installed)
@@ -110,8 +110,8 @@ func TestInstall_again(t *testing.T) {
 // If the log has the last entry of the state, the entries behind it are kept, because they were
 // acknowledged (section 7 of the Raft paper).
 func TestInstall_logHasItsLastEntry(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
 	args, content := leaderState(9, 2, 0)
 	b.mustInstall(t, args, content)
 	if last := b.node.LastIndex(); last != 10 {
@@ -127,23 +127,23 @@ func TestInstall_logHasItsLastEntry(t *testing.T) {
 
 // The log may get the state's last entry while the state is received.
 func TestInstall_logGetsItsLastEntryMeanwhile(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
 	args, content := leaderState(11, 2, 0)
 	machine := b.machine
 	machine.mu.Lock()
-	machine.preparing = func() { b.follow(t, 3, 10, 2, 8); b.followOld(t, 10, "11", "12") }
+	machine.preparing = func() { b.appendEntries(t, 3, 10, 2, 8); b.appendOldTerm(t, 10, "11", "12") }
 	machine.mu.Unlock()
 
 	b.mustInstall(t, args, content)
 	if last := b.node.LastIndex(); last != 12 || machine.installed != 0 {
 		t.Errorf("the log ends at %d, %d installs: entry 12 was acknowledged", last, machine.installed)
 	}
-	nothingStaged(t, b.dir)
+	assertNothingStaged(t, b.dir)
 }
 
-// followOld makes member 2 append entries of term 2 from a leader of term 3.
-func (b *installBed) followOld(t testing.TB, prev uint64, data ...string) {
+// appendOldTerm makes member 2 append entries of term 2 from a leader of term 3.
+func (b *installFixture) appendOldTerm(t testing.TB, prev uint64, data ...string) {
 	args := &raft.AppendEntriesRequest{RPCHeader: testHeader, Term: 3, PrevLogEntry: prev, PrevLogTerm: 2}
 	for i, d := range data {
 		args.Entries = append(args.Entries, &raft.Log{Index: prev + 1 + uint64(i), Term: 2, Data: []byte(d)})
@@ -155,29 +155,29 @@ func (b *installBed) followOld(t testing.TB, prev uint64, data ...string) {
 }
 
 func TestInstall_oldTerm(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
-	b.follow(t, 7, 10, 2, 8)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
+	b.appendEntries(t, 7, 10, 2, 8)
 	args, content := leaderState(50, 3, 0)
 	if resp, err := b.install(args, content); err != nil || resp.Success || resp.Term != 7 {
 		t.Fatalf("%+v, %v", resp, err)
 	}
-	b.holds(t, numbers(8))
-	nothingStaged(t, b.dir)
+	b.assertCommands(t, numberedCommands(8))
+	assertNothingStaged(t, b.dir)
 }
 
 // A new leader may be elected while the state is loaded.
 func TestInstall_oldTermMeanwhile(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
-	b.machine.preparing = func() { b.follow(t, 7, 10, 2, 8) }
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
+	b.machine.preparing = func() { b.appendEntries(t, 7, 10, 2, 8) }
 	args, content := leaderState(50, 3, 0)
 	if resp, err := b.install(args, content); err != nil || resp.Success || resp.Term != 7 {
 		t.Fatalf("%+v, %v", resp, err)
 	}
-	b.holds(t, numbers(8))
-	nothingStaged(t, b.dir)
-	b.follow(t, 7, 10, 2, 10)
+	b.assertCommands(t, numberedCommands(8))
+	assertNothingStaged(t, b.dir)
+	b.appendEntries(t, 7, 10, 2, 10)
 	testkit.Until(t, "raft continues", func() bool { return b.machine.Applied() == 10 })
 }
 
@@ -199,13 +199,13 @@ func TestPR22145_snapshotOfAnySize(t *testing.T) {
 		"another index": {func(args *raft.InstallSnapshotRequest, content []byte) []byte {
 			args.LastLogIndex++
 			return content
-		}, errOtherFile},
-		"another term":         {func(args *raft.InstallSnapshotRequest, content []byte) []byte { args.LastLogTerm--; return content }, errOtherFile},
+		}, errPositionMismatch},
+		"another term":         {func(args *raft.InstallSnapshotRequest, content []byte) []byte { args.LastLogTerm--; return content }, errPositionMismatch},
 		"larger than the disk": {func(args *raft.InstallSnapshotRequest, content []byte) []byte { args.Size = 1 << 60; return content }, ErrNoSpace},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := openBed(t, t.TempDir(), nil)
-			b.begin(t)
+			b := newInstallFixture(t, t.TempDir(), nil)
+			b.seedState(t)
 
 			bad := *args
 			_, err := b.install(&bad, c.change(&bad, slices.Clone(content)))
@@ -213,11 +213,11 @@ func TestPR22145_snapshotOfAnySize(t *testing.T) {
 			if !errors.As(err, &refused) || !strings.Contains(refused.Text, c.want.Error()) {
 				t.Fatalf("got %v, want %v", err, c.want)
 			}
-			b.holds(t, numbers(8))
-			nothingStaged(t, b.dir)
+			b.assertCommands(t, numberedCommands(8))
+			assertNothingStaged(t, b.dir)
 
 			b.mustInstall(t, args, content)
-			b.holds(t, numbers(50))
+			b.assertCommands(t, numberedCommands(50))
 		})
 	}
 }
@@ -225,13 +225,13 @@ func TestPR22145_snapshotOfAnySize(t *testing.T) {
 // rawInstall is an install whose frames the test builds by hand.
 type rawInstall struct {
 	t    testing.TB
-	b    *installBed
+	b    *installFixture
 	peer *mesh.Peer
 	id   uint64
 	done chan mesh.Answer
 }
 
-func (b *installBed) raw(t testing.TB, args *raft.InstallSnapshotRequest) *rawInstall {
+func (b *installFixture) startRawInstall(t testing.TB, args *raft.InstallSnapshotRequest) *rawInstall {
 	t.Helper()
 	r, err := b.leader.peer(peer2)
 	if err != nil {
@@ -239,11 +239,11 @@ func (b *installBed) raw(t testing.TB, args *raft.InstallSnapshotRequest) *rawIn
 	}
 	in := &rawInstall{t: t, b: b, peer: r}
 	body := mustMarshal(snapshotMessage(args))
-	in.id, in.done = in.post(kindSnapshot, body)
+	in.id, in.done = in.send(kindSnapshot, body)
 	return in
 }
 
-func (r *rawInstall) post(kind mesh.Kind, payload []byte) (uint64, chan mesh.Answer) {
+func (r *rawInstall) send(kind mesh.Kind, payload []byte) (uint64, chan mesh.Answer) {
 	r.t.Helper()
 	answers := make(chan mesh.Answer, 1)
 	id, err := r.b.leader.request(r.peer, mesh.Request{
@@ -257,16 +257,16 @@ func (r *rawInstall) post(kind mesh.Kind, payload []byte) (uint64, chan mesh.Ans
 }
 
 func (r *rawInstall) chunk(id, offset uint64, data []byte) error {
-	_, p := r.post(kindSnapshotChunk, append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, id), offset), data...))
-	return r.answer(p)
+	_, p := r.send(kindSnapshotChunk, append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, id), offset), data...))
+	return r.awaitResponse(p)
 }
 
 func (r *rawInstall) end(sum uint32) error {
-	_, p := r.post(kindSnapshotEnd, binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, r.id), sum))
-	return r.answer(p)
+	_, p := r.send(kindSnapshotEnd, binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, r.id), sum))
+	return r.awaitResponse(p)
 }
 
-func (r *rawInstall) answer(answers chan mesh.Answer) error {
+func (r *rawInstall) awaitResponse(answers chan mesh.Answer) error {
 	r.t.Helper()
 	select {
 	case a := <-answers:
@@ -277,8 +277,8 @@ func (r *rawInstall) answer(answers chan mesh.Answer) error {
 	}
 }
 
-// refused checks that an error was returned by the peer and has a text.
-func refused(t testing.TB, err error, text string) {
+// assertRefused checks that an error was returned by the peer and has a text.
+func assertRefused(t testing.TB, err error, text string) {
 	t.Helper()
 	var call *mesh.CallError
 	if !errors.As(err, &call) || !strings.Contains(call.Text, text) {
@@ -287,86 +287,86 @@ func refused(t testing.TB, err error, text string) {
 }
 
 func TestInstall_wrongChecksum(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
 	args, content := leaderState(50, 3, 0)
-	r := b.raw(t, args)
+	r := b.startRawInstall(t, args)
 	if err := r.chunk(r.id, 0, content); err != nil {
 		t.Fatal(err)
 	}
 
 	sum := crc32.Checksum(content, castagnoli)
-	_, _ = r.post(kindSnapshotEnd, binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, r.id), sum+1))
-	refused(t, r.answer(r.done), errChecksum.Error())
-	b.holds(t, numbers(8))
-	nothingStaged(t, b.dir)
+	_, _ = r.send(kindSnapshotEnd, binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, r.id), sum+1))
+	assertRefused(t, r.awaitResponse(r.done), errChecksum.Error())
+	b.assertCommands(t, numberedCommands(8))
+	assertNothingStaged(t, b.dir)
 }
 
 // Chunks may come in any order and more than once. A chunk that does not belong to the install
 // is refused.
 func TestInstall_chunks(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
 	args, content := leaderState(50, 3, 0)
-	r := b.raw(t, args)
+	r := b.startRawInstall(t, args)
 
 	half := len(content) / 2
-	_, secondHalf := r.post(kindSnapshotChunk, append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, r.id), uint64(half)), content[half:]...))
-	refused(t, r.chunk(r.id+1000, 0, content), "no such snapshot")
-	refused(t, r.chunk(r.id, 0, make([]byte, chunkBytes+1)), "malformed")
-	_, short := r.post(kindSnapshotChunk, []byte{1, 2, 3})
-	refused(t, r.answer(short), "malformed")
+	_, secondHalf := r.send(kindSnapshotChunk, append(binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, r.id), uint64(half)), content[half:]...))
+	assertRefused(t, r.chunk(r.id+1000, 0, content), "no such snapshot")
+	assertRefused(t, r.chunk(r.id, 0, make([]byte, chunkBytes+1)), "malformed")
+	_, short := r.send(kindSnapshotChunk, []byte{1, 2, 3})
+	assertRefused(t, r.awaitResponse(short), "malformed")
 
 	for range 2 {
 		if err := r.chunk(r.id, 0, content[:half]); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := r.answer(secondHalf); err != nil {
+	if err := r.awaitResponse(secondHalf); err != nil {
 		t.Fatal(err)
 	}
 
 	if err := r.end(crc32.Checksum(content, castagnoli)); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.answer(r.done); err != nil {
+	if err := r.awaitResponse(r.done); err != nil {
 		t.Fatal(err)
 	}
 
-	b.holds(t, numbers(50))
-	refused(t, r.chunk(r.id, 0, content), "no such snapshot")
+	b.assertCommands(t, numberedCommands(50))
+	assertRefused(t, r.chunk(r.id, 0, content), "no such snapshot")
 }
 
 // Of two installs the later one wins, unless its term is older.
 func TestInstall_twoAtOnce(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
 	args, content := leaderState(50, 3, 0)
-	first := b.raw(t, args)
+	first := b.startRawInstall(t, args)
 	if err := first.chunk(first.id, 0, content[:10]); err != nil {
 		t.Fatal(err)
 	}
 
 	older := *args
 	older.Term = 2
-	refused(t, b.raw(t, &older).answerOf(), "another snapshot")
+	assertRefused(t, b.startRawInstall(t, &older).awaitResult(), "another snapshot")
 
 	newer, newContent := leaderState(60, 4, 0)
 	b.mustInstall(t, newer, newContent)
-	refused(t, first.answerOf(), errNewerSnapshot.Error())
-	b.holds(t, numbers(60))
-	nothingStaged(t, b.dir)
+	assertRefused(t, first.awaitResult(), errNewerSnapshot.Error())
+	b.assertCommands(t, numberedCommands(60))
+	assertNothingStaged(t, b.dir)
 }
 
-func (r *rawInstall) answerOf() error { return r.answer(r.done) }
+func (r *rawInstall) awaitResult() error { return r.awaitResponse(r.done) }
 
 // An install whose sender died is aborted after ten seconds. Its partial file is kept for another ten minutes.
 func TestInstall_senderDies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := openBed(t, t.TempDir(), nil)
-		b.begin(t)
+		b := newInstallFixture(t, t.TempDir(), nil)
+		b.seedState(t)
 		args, content := leaderState(50, 3, 0)
-		r := b.raw(t, args)
+		r := b.startRawInstall(t, args)
 		if err := r.chunk(r.id, 0, content[:10]); err != nil {
 			t.Fatal(err)
 		}
@@ -381,12 +381,12 @@ func TestInstall_senderDies(t *testing.T) {
 		for exists(staged) && time.Since(start) < time.Hour {
 			time.Sleep(time.Second)
 		}
-		if took := time.Since(start); took < keepPart || took > keepPart+snapshotStall+time.Second {
+		if took := time.Since(start); took < partialFileTTL || took > partialFileTTL+snapshotStallTimeout+time.Second {
 			t.Errorf("removed after %v", took)
 		}
 
 		b.close()
-		nothingStaged(t, b.dir)
+		assertNothingStaged(t, b.dir)
 	})
 }
 
@@ -394,8 +394,8 @@ func TestInstall_senderDies(t *testing.T) {
 // load the state.
 func TestInstall_receiverDiesOrTakesLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := openBed(t, t.TempDir(), nil)
-		b.begin(t)
+		b := newInstallFixture(t, t.TempDir(), nil)
+		b.seedState(t)
 
 		b.machine.preparing = func() { time.Sleep(3 * time.Minute) }
 		args, content := leaderState(50, 3, 3<<20)
@@ -408,7 +408,7 @@ func TestInstall_receiverDiesOrTakesLong(t *testing.T) {
 		reader := &slowReader{after: 1 << 20, then: func() { b.mesh.Close() }}
 		args, _ = leaderState(70, 3, 3<<20)
 		start = time.Now()
-		if err := b.leader.InstallSnapshot(peer2, "", args, &raft.InstallSnapshotResponse{}, reader); err == nil || time.Since(start) > snapshotStall+time.Second {
+		if err := b.leader.InstallSnapshot(peer2, "", args, &raft.InstallSnapshotResponse{}, reader); err == nil || time.Since(start) > snapshotStallTimeout+time.Second {
 			t.Errorf("install on a member that died: %v after %v", err, time.Since(start))
 		}
 		b.close()
@@ -431,7 +431,7 @@ func (r *slowReader) Read(p []byte) (int, error) {
 }
 
 func TestInstall_unreadableState(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
+	b := newInstallFixture(t, t.TempDir(), nil)
 	args, _ := leaderState(50, 3, 0)
 	failing := iotest.ErrReader(errors.New("cannot read"))
 	if err := b.leader.InstallSnapshot(peer2, "", args, &raft.InstallSnapshotResponse{}, failing); err == nil || err.Error() != "cannot read" {
@@ -440,36 +440,36 @@ func TestInstall_unreadableState(t *testing.T) {
 }
 
 func TestInstall_impostor(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
+	b := newInstallFixture(t, t.TempDir(), nil)
 	args, content := leaderState(50, 3, 0)
 	args.RPCHeader = raft.RPCHeader{ProtocolVersion: 3, ID: []byte(memberText(9))}
 	_, err := b.install(args, content)
-	refused(t, err, "speaks for")
+	assertRefused(t, err, "speaks for")
 }
 
 // A member may be stopped while it receives a state.
 func TestInstall_stoppedMeanwhile(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
 	args, content := leaderState(50, 3, 0)
-	r := b.raw(t, args)
+	r := b.startRawInstall(t, args)
 	if err := r.chunk(r.id, 0, content[:10]); err != nil {
 		t.Fatal(err)
 	}
 
 	b.close()
-	b = openBed(t, b.dir, nil)
-	b.holds(t, numbers(8))
+	b = newInstallFixture(t, b.dir, nil)
+	b.assertCommands(t, numberedCommands(8))
 	b.mustInstall(t, args, content)
-	b.holds(t, numbers(50))
-	nothingStaged(t, b.dir)
+	b.assertCommands(t, numberedCommands(50))
+	assertNothingStaged(t, b.dir)
 }
 
 // After a failure before the intent, the sender may repeat the install. A failure after it ends
 // the process, and the next start finishes the install.
 func TestInstall_failures(t *testing.T) {
-	b := openBed(t, t.TempDir(), nil)
-	b.begin(t)
+	b := newInstallFixture(t, t.TempDir(), nil)
+	b.seedState(t)
 	args, content := leaderState(50, 3, 0)
 
 	// A non-empty directory at its path makes writing the intent fail.

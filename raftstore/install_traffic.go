@@ -9,21 +9,21 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/prom"
 )
 
-// progressEvery is how often a transfer in progress is logged.
-const progressEvery = 5 * time.Second
+// progressInterval is how often a transfer in progress is logged.
+const progressInterval = 5 * time.Second
 
 // progress logs the progress of a transfer. It is not safe for concurrent use.
 type progress struct {
 	log         zerolog.Logger
-	what        string
+	operation   string
 	total, done int64
 	start, next time.Time
 }
 
 func newProgress(log zerolog.Logger, operation, peer string, total int64) *progress {
 	now := time.Now()
-	p := &progress{log: log.With().Str("peer", peer).Logger(), what: operation, total: total, start: now, next: now.Add(progressEvery)}
-	p.line("begin")
+	p := &progress{log: log.With().Str("peer", peer).Logger(), operation: operation, total: total, start: now, next: now.Add(progressInterval)}
+	p.logStage("begin")
 	return p
 }
 
@@ -32,14 +32,14 @@ func (p *progress) add(n int) {
 	now := time.Now()
 	switch {
 	case p.done == p.total:
-		p.line("transfer complete")
+		p.logStage("transfer complete")
 	case !now.Before(p.next):
-		p.next = now.Add(progressEvery)
-		p.line("in progress")
+		p.next = now.Add(progressInterval)
+		p.logStage("in progress")
 	}
 }
 
-func (p *progress) line(stage string) {
+func (p *progress) logStage(stage string) {
 	percent := 100.0
 	if p.total > 0 {
 		percent = float64(p.done) / float64(p.total) * 100
@@ -48,13 +48,13 @@ func (p *progress) line(stage string) {
 	if took := time.Since(p.start); p.done > 0 && took > 0 {
 		event = event.Int64("bytes-per-second", int64(float64(p.done)/took.Seconds()))
 	}
-	event.Msg(p.what + ": " + stage)
+	event.Msg(p.operation + ": " + stage)
 }
 
 // snapshotTraffic has a mesh's metrics of installs, under etcd's names, and the pace that all
 // installs share.
 type snapshotTraffic struct {
-	pace         installPace
+	pace         installPacer
 	out, in      snapshotCounters
 	saveSeconds  prometheus.Histogram
 	fsyncSeconds prometheus.Histogram
@@ -62,7 +62,7 @@ type snapshotTraffic struct {
 
 // snapshotCounters counts the installs in one direction, how long they took, and how they ended.
 type snapshotCounters struct {
-	under        *prometheus.GaugeVec // transfers in progress
+	inFlight     *prometheus.GaugeVec // transfers in progress
 	seconds      *prometheus.HistogramVec
 	done, failed *prometheus.CounterVec
 }
@@ -72,7 +72,7 @@ func newSnapshotCounters(reg prometheus.Registerer, verb, peerLabel string) snap
 		return prometheus.CounterOpts{Namespace: "etcd", Subsystem: "network", Name: "snapshot_" + verb + "_" + name, Help: help}
 	}
 	return snapshotCounters{
-		under: prom.Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts(opts("inflights_total", "Number of snapshot transfers in progress.")), []string{peerLabel})),
+		inFlight: prom.Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts(opts("inflights_total", "Number of snapshot transfers in progress.")), []string{peerLabel})),
 		seconds: prom.Register(reg, prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: "etcd", Subsystem: "network", Name: "snapshot_" + verb + "_total_duration_seconds",
 			Help: "Duration of successful snapshot transfers in seconds. For the sender, it includes the installation.",
@@ -87,9 +87,9 @@ func newSnapshotCounters(reg prometheus.Registerer, verb, peerLabel string) snap
 // begin counts an install. The caller calls end with its outcome.
 func (w snapshotCounters) begin(peer string) (end func(succeeded bool)) {
 	start := time.Now()
-	w.under.WithLabelValues(peer).Inc()
+	w.inFlight.WithLabelValues(peer).Inc()
 	return func(succeeded bool) {
-		w.under.WithLabelValues(peer).Dec()
+		w.inFlight.WithLabelValues(peer).Dec()
 		if !succeeded {
 			w.failed.WithLabelValues(peer).Inc()
 			return
@@ -114,8 +114,8 @@ func newSnapshotTraffic(reg prometheus.Registerer) *snapshotTraffic {
 	}
 }
 
-// saved counts a received state. Writing it began at start, and its last sync at synced.
-func (s *snapshotTraffic) saved(start, synced time.Time) {
+// observeSave counts a received state. Writing it began at start, and its last sync at synced.
+func (s *snapshotTraffic) observeSave(start, synced time.Time) {
 	s.saveSeconds.Observe(time.Since(start).Seconds())
 	s.fsyncSeconds.Observe(time.Since(synced).Seconds())
 }

@@ -20,10 +20,10 @@ type instance struct {
 	transport *Transport
 	observer  *raft.Observer
 	quit      chan struct{}   // closed before raft is stopped
-	ended     context.Context // canceled when raft has stopped
-	end       context.CancelFunc
-	stopping  sync.Once
-	stopped   error // the result of the first stop
+	ctx       context.Context // canceled when raft has stopped
+	cancel    context.CancelFunc
+	stopOnce  sync.Once
+	stopErr   error // the result of the first stop
 
 	// voteRequest is the last request for a vote that raft has begun to handle. Only its main loop uses it.
 	voteRequest raft.RequestVoteRequest
@@ -31,23 +31,23 @@ type instance struct {
 
 // start starts the next instance with the log and the Machine as they are.
 func (n *Node) start() error {
-	in := &instance{transport: n.cfg.Mesh.Transport(local{n.logs, n}), quit: make(chan struct{})}
+	in := &instance{transport: n.cfg.Mesh.Transport(localReplica{n.logs, n}), quit: make(chan struct{})}
 	in.transport.node = n
 	in.transport.guard = n.guard
-	in.transport.awaited = n.cfg.CommitAwaited
-	in.ended, in.end = context.WithCancel(context.Background())
+	in.transport.commitAwaited = n.cfg.CommitAwaited
+	in.ctx, in.cancel = context.WithCancel(context.Background())
 
 	fsm := &applier{
-		machine:   n.cfg.Machine,
-		durable:   func(index uint64) error { return n.logs.AwaitDurable(index, in.quit) },
-		committed: n.onCommit,
-		changed:   n.onMembership,
-		metrics:   n.metrics,
-		log:       n.cfg.Log,
+		machine:      n.cfg.Machine,
+		awaitDurable: func(index uint64) error { return n.logs.AwaitDurable(index, in.quit) },
+		onCommit:     n.onCommit,
+		onMembership: n.onMembership,
+		metrics:      n.metrics,
+		log:          n.cfg.Log,
 	}
 	r, err := n.newRaft(in, fsm)
 	if err != nil {
-		in.end()
+		in.cancel()
 		return fmt.Errorf("start raft: %w", err)
 	}
 	in.Raft = r
@@ -69,25 +69,25 @@ func (n *Node) start() error {
 // stop ends raft. The instance still returns its last term and leader. After a failed restart,
 // Node.Close stops the same instance again, so stop may be called twice.
 func (in *instance) stop() error {
-	in.stopping.Do(func() {
+	in.stopOnce.Do(func() {
 		in.DeregisterObserver(in.observer)
 		close(in.quit)
 		shutdown := in.Shutdown()
 		in.transport.abandon()
-		in.stopped = shutdown.Error()
-		in.end()
+		in.stopErr = shutdown.Error()
+		in.cancel()
 	})
-	return in.stopped
+	return in.stopErr
 }
 
-// local is the node as its transport sees it.
-type local struct {
+// localReplica is the node as its transport sees it.
+type localReplica struct {
 	*wal.Log
 	node *Node
 }
 
 // Term returns the newest term that this member has seen.
-func (l local) Term() uint64 {
+func (l localReplica) Term() uint64 {
 	if r := l.node.raft(); r != nil {
 		return r.CurrentTerm()
 	}
@@ -98,7 +98,7 @@ func (l local) Term() uint64 {
 // election timeout, or "". A candidate may have such a leader too: after standForElection it stays a
 // candidate even if it hears from a leader of the same term, and no timer of raft makes a candidate forget
 // its leader.
-func (l local) SilentLeader() raft.ServerAddress {
+func (l localReplica) SilentLeader() raft.ServerAddress {
 	r := l.node.raft()
 	if r == nil || r.State() == raft.Leader || time.Since(r.LastContact()) < r.transport.timeouts().silence {
 		return ""
@@ -108,7 +108,7 @@ func (l local) SilentLeader() raft.ServerAddress {
 }
 
 // Voter returns preferred if it is a voter in the newest membership, otherwise any other voter.
-func (l local) Voter(preferred string) string {
+func (l localReplica) Voter(preferred string) string {
 	r := l.node.raft()
 	if r == nil {
 		return ""
@@ -132,8 +132,8 @@ func (n *Node) raft() *instance { return n.current.Load() }
 // applied during between. An error is fatal: raft stays stopped.
 func (n *Node) restart(reason string, between func() error) error {
 	select {
-	case n.instances <- struct{}{}:
-		defer func() { <-n.instances }()
+	case n.restartSem <- struct{}{}:
+		defer func() { <-n.restartSem }()
 	case <-n.ctx.Done():
 		return ErrStopped
 	}
@@ -162,8 +162,8 @@ func (n *Node) restart(reason string, between func() error) error {
 	if index, conf := n.cfg.Machine.Synced().Membership(); index > applied {
 		n.members.commit(index, conf) // of an installed state
 	}
-	n.namePeers(n.configuration())
-	n.reads.applied(n.cfg.Machine.Applied())
+	n.setMeshPeers(n.configuration())
+	n.reads.notifyApplied(n.cfg.Machine.Applied())
 	return nil
 }
 
@@ -195,19 +195,19 @@ func (n *Node) raftConfig() *raft.Config {
 // onCommit runs on raft's apply goroutine after each batch of entries is published.
 func (n *Node) onCommit(index uint64) {
 	n.cfg.Mesh.PushCommit(index)
-	n.reads.applied(index)
+	n.reads.notifyApplied(index)
 }
 
 // onMembership runs on raft's apply goroutine when a membership is applied.
 func (n *Node) onMembership(index uint64, conf *conclavepb.Configuration) {
 	n.members.commit(index, conf)
-	n.namePeers(encodeConfiguration(conf))
+	n.setMeshPeers(encodeConfiguration(conf))
 }
 
-// namePeers tells the mesh which peers to dial. It ignores a membership without this member.
+// setMeshPeers tells the mesh which peers to dial. It ignores a membership without this member.
 // Such a membership is from before this member was added, which happens while a joining member
 // replays the log, or it is the one that removed this member.
-func (n *Node) namePeers(conf raft.Configuration) {
+func (n *Node) setMeshPeers(conf raft.Configuration) {
 	for _, s := range conf.Servers {
 		if s.ID == serverID(n.cfg.Self) {
 			n.cfg.Mesh.SetPeers(peerURLs(conf, n.cfg.Self))

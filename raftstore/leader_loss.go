@@ -17,22 +17,22 @@ const electionSlots = 4
 
 // leaderLoss is a lost leader that members can replace without waiting for raft's timers.
 type leaderLoss struct {
-	why string
-	// not lists the members that cannot become the leader.
-	not []uint64
+	reason string
+	// ineligible lists the members that cannot become the leader.
+	ineligible []uint64
 }
 
-// refusal is a candidate for which this member did not vote in a term.
-type refusal struct{ candidate, term uint64 }
+// deniedVote is a candidate for which this member did not vote in a term.
+type deniedVote struct{ candidate, term uint64 }
 
-// followLeaderLoss makes this member stand for election as soon as the leader is lost. The members stand in
+// monitorLeaderLoss makes this member stand for election as soon as the leader is lost. The members stand in
 // the order of their IDs, one election slot apart, so that their votes do not split. If a member loses
 // because its log is too short, the next one tries. Raft gets the same message as at the end of a leadership
 // transfer, and applies its usual rules.
 //
 // The loss of the leader's host or of a link cannot be detected at once. In that case raft's timers start the
 // election.
-func (n *Node) followLeaderLoss() {
+func (n *Node) monitorLeaderLoss() {
 	var tried Leadership  // this member stands only once for each leadership
 	var lastLeader uint64 // kept while there is no leader
 	for {
@@ -40,12 +40,12 @@ func (n *Node) followLeaderLoss() {
 		lead, changed := n.Leadership()
 		if lead.Leader != 0 {
 			lastLeader = lead.Leader
-			n.forgetRefusal(lead.Term)
+			n.clearDeniedVote(lead.Term)
 		}
 
 		if loss := n.leaderLoss(lead, lastLeader); lead != tried && loss != nil && n.awaitElectionSlot(lead, loss, changed) {
 			tried = lead
-			n.cfg.Log.Info().Str("leader", string(serverID(lastLeader))).Uint64("term", lead.Term).Str("reason", loss.why).
+			n.cfg.Log.Info().Str("leader", string(serverID(lastLeader))).Uint64("term", lead.Term).Str("reason", loss.reason).
 				Msg("starting an election immediately")
 			n.raft().transport.standForElection()
 		}
@@ -69,7 +69,7 @@ func (n *Node) leaderLoss(lead Leadership, lastLeader uint64) *leaderLoss {
 	case lead.Leader == n.cfg.Self:
 		return nil
 	case lead.Leader == 0:
-		r := n.refused.Load()
+		r := n.deniedVote.Load()
 		if r == nil || r.term != lead.Term || n.votedIn(lead.Term) {
 			return nil
 		}
@@ -94,15 +94,15 @@ func (n *Node) votedIn(term uint64) bool {
 }
 
 // Refused records a candidate that this member did not vote for.
-func (l local) Refused(candidate, term uint64) {
-	l.node.refused.Store(&refusal{candidate, term})
+func (l localReplica) Refused(candidate, term uint64) {
+	l.node.deniedVote.Store(&deniedVote{candidate, term})
 	l.node.leaders.wakeWaiters()
 }
 
-// forgetRefusal is called when a term has a leader. A refusal in that term says nothing about a later loss of contact.
-func (n *Node) forgetRefusal(term uint64) {
-	if r := n.refused.Load(); r != nil && r.term <= term {
-		n.refused.CompareAndSwap(r, nil)
+// clearDeniedVote is called when a term has a leader. A refusal in that term says nothing about a later loss of contact.
+func (n *Node) clearDeniedVote(term uint64) {
+	if r := n.deniedVote.Load(); r != nil && r.term <= term {
+		n.deniedVote.CompareAndSwap(r, nil)
 	}
 }
 
@@ -110,7 +110,7 @@ func (n *Node) forgetRefusal(term uint64) {
 // has a leader again, or if this member has no vote or already stands.
 func (n *Node) awaitElectionSlot(lead Leadership, loss *leaderLoss, changed <-chan struct{}) bool {
 	ids := voters(n.configuration())
-	ids = slices.DeleteFunc(ids, func(id uint64) bool { return slices.Contains(loss.not, id) })
+	ids = slices.DeleteFunc(ids, func(id uint64) bool { return slices.Contains(loss.ineligible, id) })
 	slices.Sort(ids)
 	slot := slices.Index(ids, n.cfg.Self)
 	if slot < 0 {
@@ -122,7 +122,7 @@ func (n *Node) awaitElectionSlot(lead Leadership, loss *leaderLoss, changed <-ch
 	for {
 		select {
 		case <-timer.C:
-			if remaining := n.raft().transport.campaign.rivalTimeLeft(lead.Term + 1); remaining > 0 {
+			if remaining := n.raft().transport.campaign.competitorTimeLeft(lead.Term + 1); remaining > 0 {
 				timer.Reset(remaining)
 				continue
 			}
@@ -155,28 +155,28 @@ func (t *Transport) standForElection() {
 	}
 }
 
-// followExcluded makes this member stand for election in one special case: there is no leader, and
+// monitorExclusion makes this member stand for election in one special case: there is no leader, and
 // the newest membership in this member's log gives it no vote, but is not committed. Raft does not
 // let such a member stand. But it may be the only one that can win. Its log is longer than those
 // of the others, and they need its vote, because they know an older membership (section 4.2.2 of
 // Ongaro's dissertation). It then leads until the new membership is committed. standForElection
-// skips the pre-votes, so followExcluded asks for them first.
-func (n *Node) followExcluded() {
+// skips the pre-votes, so monitorExclusion asks for them first.
+func (n *Node) monitorExclusion() {
 	for wait.For(n.ctx, n.cfg.ElectionTimeout) && n.ctx.Err() == nil {
-		if ids := n.excludedBy(); ids != nil && n.wantedBy(ids, len(ids)/2+1) {
+		if ids := n.votersIfExcluded(); ids != nil && n.winsPreVote(ids, len(ids)/2+1) {
 			n.cfg.Log.Info().Msg("starting an election although the latest, uncommitted membership excludes this member")
 			n.raft().transport.standForElection()
 		}
 	}
 }
 
-// votes reports whether this member is a voter in the newest membership. A leader without a vote
-// leads only until that membership is committed: see followExcluded.
-func (n *Node) votes() bool { return slices.Contains(voters(n.configuration()), n.cfg.Self) }
+// isVoter reports whether this member is a voter in the newest membership. A leader without a vote
+// leads only until that membership is committed: see monitorExclusion.
+func (n *Node) isVoter() bool { return slices.Contains(voters(n.configuration()), n.cfg.Self) }
 
-// excludedBy returns the voters of the newest membership if there is no leader and this member
+// votersIfExcluded returns the voters of the newest membership if there is no leader and this member
 // is a voter only in the committed membership. Otherwise it returns nil.
-func (n *Node) excludedBy() []uint64 {
+func (n *Node) votersIfExcluded() []uint64 {
 	_, committed := n.Membership()
 	ids := voters(n.configuration())
 	if n.leadership().Leader != 0 || slices.Contains(ids, n.cfg.Self) || !slices.Contains(voters(encodeConfiguration(committed)), n.cfg.Self) {
@@ -185,8 +185,8 @@ func (n *Node) excludedBy() []uint64 {
 	return ids
 }
 
-// wantedBy requests pre-votes from the members in ids, and reports whether at least needed of them grant one.
-func (n *Node) wantedBy(ids []uint64, needed int) bool {
+// winsPreVote requests pre-votes from the members in ids, and reports whether at least needed of them grant one.
+func (n *Node) winsPreVote(ids []uint64, needed int) bool {
 	last := raft.Log{Index: n.logs.Start(), Term: firstTerm} // if the log is empty, as after a restore
 	index, err := n.logs.LastIndex()
 	if err == nil && index > 0 {

@@ -14,9 +14,9 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// calmElection is an election timeout with which the first leader stays, on a busy machine too.
-// That leader does not wait for it: see beginLeading.
-const calmElection = 20 * time.Second
+// longElectionTimeout is an election timeout with which the first leader stays, on a busy machine too.
+// That leader does not wait for it: see startFirstElection.
+const longElectionTimeout = 20 * time.Second
 
 // openCluster opens n nodes with ids 1 to n on loopback ports.
 func openCluster(t *testing.T, n int, election time.Duration) []*Node {
@@ -74,11 +74,11 @@ func leaderAmong(t *testing.T, nodes []*Node, except uint64) *Node {
 
 // A leader whose process exits is replaced before an election timeout could notice its silence. On a
 // busy machine that may take too long once, but not every time.
-func TestNode_vacancyIsFilledAtOnce(t *testing.T) {
+func TestNode_lostLeaderIsReplacedImmediately(t *testing.T) {
 	const election = 4 * time.Second
 	var took []time.Duration
 	for range 4 {
-		took = append(took, timeToFill(t, election))
+		took = append(took, measureFailover(t, election))
 		if took[len(took)-1] < election/2 {
 			return
 		}
@@ -86,9 +86,9 @@ func TestNode_vacancyIsFilledAtOnce(t *testing.T) {
 	t.Fatalf("leaders were replaced after %v, as late as by silence (%v)", took, election/2)
 }
 
-// timeToFill ends the leader of a new cluster, and returns how long it takes until another one
+// measureFailover ends the leader of a new cluster, and returns how long it takes until another one
 // leads.
-func timeToFill(t *testing.T, election time.Duration) time.Duration {
+func measureFailover(t *testing.T, election time.Duration) time.Duration {
 	t.Helper()
 	nodes := openCluster(t, 3, election)
 	old := leaderAmong(t, nodes, 0)
@@ -106,8 +106,8 @@ func timeToFill(t *testing.T, election time.Duration) time.Duration {
 }
 
 // No leader loss is detected while the leader's process runs, even if another member exits.
-func TestNode_noVacancy(t *testing.T) {
-	nodes := openCluster(t, 3, calmElection)
+func TestNode_noLeaderLoss(t *testing.T) {
+	nodes := openCluster(t, 3, longElectionTimeout)
 	leader := leaderAmong(t, nodes, 0)
 	for _, n := range nodes {
 		if n.leaderLoss(n.leadership(), 0) != nil {

@@ -20,8 +20,8 @@ type Leadership struct {
 	Term uint64
 }
 
-// retryOpen is the pause after a failed attempt to open a term.
-const retryOpen = 100 * time.Millisecond
+// openTermRetryInterval is the pause after a failed attempt to open a term.
+const openTermRetryInterval = 100 * time.Millisecond
 
 // leadership follows raft's events: it announces changes, and opens each term
 // this member leads.
@@ -60,10 +60,10 @@ func (l *leadership) run() {
 	for {
 		lead := l.refresh()
 		if lead.Leader != 0 {
-			l.node.raft().transport.campaign.ended()
+			l.node.raft().transport.campaign.recordLeader()
 		}
 
-		mustOpen := lead.Leader == l.node.cfg.Self && l.node.openTerm.Load() != lead.Term && l.node.votes()
+		mustOpen := lead.Leader == l.node.cfg.Self && l.node.openTerm.Load() != lead.Term && l.node.isVoter()
 		if mustOpen && l.openingTerm.CompareAndSwap(false, true) {
 			l.opening.Go(func() { l.openTerm(lead.Term) })
 		}
@@ -127,7 +127,7 @@ func (l *leadership) openTerm(term uint64) {
 		if !errors.Is(err, ErrNotLeader) {
 			n.cfg.Log.Warn().Err(err).Uint64("term", term).Msg("failed to commit the first entry of the term")
 		}
-		wait.For(n.ctx, retryOpen)
+		wait.For(n.ctx, openTermRetryInterval)
 	}
 	l.openingTerm.Store(false)
 	l.wake() // for a term that began meanwhile

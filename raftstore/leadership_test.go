@@ -8,12 +8,12 @@ import (
 
 // changingRaft is in term 3 under member 1. As soon as it is asked for the leader, it is in term
 // 4 without one.
-type changingRaft struct{ asked int }
+type changingRaft struct{ calls int }
 
-func (r *changingRaft) CurrentTerm() uint64 { return uint64(3 + min(r.asked, 1)) }
+func (r *changingRaft) CurrentTerm() uint64 { return uint64(3 + min(r.calls, 1)) }
 
 func (r *changingRaft) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
-	if r.asked++; r.asked > 1 {
+	if r.calls++; r.calls > 1 {
 		return "", ""
 	}
 	return "", serverID(1)

@@ -23,8 +23,8 @@ func (n *Node) ScrubLog(pace func(bytes int) error, repair bool) (repaired strin
 	}
 
 	select {
-	case n.instances <- struct{}{}: // so that no install replaces the state meanwhile
-		defer func() { <-n.instances }()
+	case n.restartSem <- struct{}{}: // so that no install replaces the state meanwhile
+		defer func() { <-n.restartSem }()
 	case <-n.ctx.Done():
 		return "", ErrStopped
 	}
@@ -73,11 +73,11 @@ func (n *Node) newRaft(in *instance, fsm raft.FSM) (r *raft.Raft, err error) {
 func checkStoredTerm(logs *wal.Log) error {
 	term, err := logs.GetUint64(keyCurrentTerm)
 	if _, last, _ := logs.Span(); err == nil && termAt(logs, last) > term {
-		return outdatedTerm(term, termAt(logs, last))
+		return outdatedTermError(term, termAt(logs, last))
 	}
 	return err
 }
 
-func outdatedTerm(stored, used uint64) error {
+func outdatedTermError(stored, used uint64) error {
 	return fmt.Errorf("%w: the stored term is %d, but an entry is from term %d", wal.ErrCorrupt, stored, used)
 }

@@ -107,16 +107,16 @@ type damagedLog struct {
 	cause    error // nil: the log needs no repair
 	term     uint64
 	voteLost bool
-	// voteFits: the stored term is intact, and not below that of any entry. If the vote counts as lost
+	// termValid: the stored term is intact, and not below that of any entry. If the vote counts as lost
 	// nevertheless, that is only because the log ends before the state.
-	voteFits bool
-	endKnown bool // the log had no entry after Last
+	termValid bool
+	endKnown  bool // the log had no entry after Last
 	// covered and coveredTerm are the position of the state file, membership the index of its membership.
 	covered, coveredTerm, membership uint64
 	// members is that membership, empty if the state file is unreadable.
 	members raft.Configuration
-	// alone: the log continues the state, and neither of them names another member.
-	alone bool
+	// singleMember: the log continues the state, and neither of them names another member.
+	singleMember bool
 	// fetched are the damaged entries that peers have supplied. Only Try uses it.
 	fetched map[uint64]*raft.Log
 }
@@ -135,27 +135,27 @@ func (r *LogRepair) examine() (*damagedLog, error) {
 	}
 
 	own := &damagedLog{Survey: s, cause: s.Damage, term: s.Uint64(keyCurrentTerm), voteLost: s.ListLost, fetched: map[uint64]*raft.Log{}}
-	own.alone = len(r.Mesh.Peers()) == 0
+	own.singleMember = len(r.Mesh.Peers()) == 0
 	if synced := r.Synced; synced != nil {
 		own.covered, own.coveredTerm = synced.Position()
 		if index, conf := synced.Membership(); conf != nil {
 			own.membership = index
-			own.alone = len(conf.Servers) == 1 && conf.Servers[0].Id == r.Self
+			own.singleMember = len(conf.Servers) == 1 && conf.Servers[0].Id == r.Self
 			own.members = encodeConfiguration(conf)
 		}
 	}
-	own.alone = own.alone && s.First <= own.covered+1 // the entries in between may have added members
+	own.singleMember = own.singleMember && s.First <= own.covered+1 // the entries in between may have added members
 
 	maxEntryTerm := uint64(0)
 	for index := s.First; index <= s.Last; index++ {
 		term, intact := s.Term(index)
 		maxEntryTerm = max(maxEntryTerm, term)
-		if !own.alone || !intact || index <= own.covered {
+		if !own.singleMember || !intact || index <= own.covered {
 			continue
 		}
 		var l raft.Log // an entry after the state, which may have added a member
 		if s.GetLog(index, &l) != nil || l.Type == raft.LogConfiguration {
-			own.alone = l.Type == raft.LogConfiguration && len(raft.DecodeConfiguration(l.Data).Servers) == 1
+			own.singleMember = l.Type == raft.LogConfiguration && len(raft.DecodeConfiguration(l.Data).Servers) == 1
 		}
 	}
 
@@ -166,10 +166,10 @@ func (r *LogRepair) examine() (*damagedLog, error) {
 		own.cause = fmt.Errorf("%w: state at index %d, log at %d", ErrLogBehindState, own.covered, s.Last)
 	case maxEntryTerm > own.term && !own.voteLost:
 		own.voteLost = true
-		own.cause = outdatedTerm(own.term, maxEntryTerm)
+		own.cause = outdatedTermError(own.term, maxEntryTerm)
 	}
 
-	own.voteFits = !s.ListLost && own.term >= max(maxEntryTerm, own.coveredTerm, 1)
+	own.termValid = !s.ListLost && own.term >= max(maxEntryTerm, own.coveredTerm, 1)
 	own.term = max(own.term, maxEntryTerm, own.coveredTerm)
 	own.endKnown = s.Complete && !behind
 	r.own = own
@@ -226,11 +226,11 @@ func (r *LogRepair) Try(ctx context.Context) (repairlog.Repair, error) {
 		return repairlog.Repair{}, nil
 	}
 
-	var next *newLog
-	if own.endKnown && (!own.voteLost || own.alone) {
+	var next *replacementLog
+	if own.endKnown && (!own.voteLost || own.singleMember) {
 		next = r.fill(ctx, own)
 	}
-	if next == nil && own.alone {
+	if next == nil && own.singleMember {
 		return repairlog.Repair{}, fmt.Errorf("%w: it may have lost entries that the database lacks, and the cluster has no other member", ErrLogLost)
 	}
 	if next == nil {
@@ -242,8 +242,8 @@ func (r *LogRepair) Try(ctx context.Context) (repairlog.Repair, error) {
 	return r.replace(own, next)
 }
 
-// newLog is the log that replaces a damaged one.
-type newLog struct {
+// replacementLog is the log that replaces a damaged one.
+type replacementLog struct {
 	first, last, term uint64
 	read              func(uint64, *raft.Log) error
 	source            string
@@ -251,7 +251,7 @@ type newLog struct {
 }
 
 // replace writes the new log.
-func (r *LogRepair) replace(own *damagedLog, next *newLog) (done repairlog.Repair, err error) {
+func (r *LogRepair) replace(own *damagedLog, next *replacementLog) (done repairlog.Repair, err error) {
 	done = repairlog.Repair{Kind: repairlog.Log, Damage: wal.Describe(own.cause), Source: next.source, Count: next.fetched}
 	term := binary.LittleEndian.AppendUint64(nil, next.term)
 	settings := []wal.Setting{{Key: keyCurrentTerm, Value: term}}
@@ -271,8 +271,8 @@ func (r *LogRepair) replace(own *damagedLog, next *newLog) (done repairlog.Repai
 
 // fill returns the member's own log, without damaged entries that the state covers, and with the other
 // damaged entries from peers. It returns nil if some are unavailable.
-func (r *LogRepair) fill(ctx context.Context, own *damagedLog) *newLog {
-	next := &newLog{first: own.First, last: own.Last, term: own.term, read: own.read, source: "this member's database and intact entries"}
+func (r *LogRepair) fill(ctx context.Context, own *damagedLog) *replacementLog {
+	next := &replacementLog{first: own.First, last: own.Last, term: own.term, read: own.read, source: "this member's database and intact entries"}
 	for index := own.First; index <= own.covered; index++ {
 		if !own.has(index) {
 			next.first = index + 1
@@ -316,10 +316,10 @@ func (r *LogRepair) fetch(ctx context.Context, first, last uint64, hasEntry func
 }
 
 // copyFromPeer returns a copy of a peer's log that has all that this member may have acknowledged.
-func (r *LogRepair) copyFromPeer(ctx context.Context, own *damagedLog) (*newLog, error) {
+func (r *LogRepair) copyFromPeer(ctx context.Context, own *damagedLog) (*replacementLog, error) {
 	statuses := r.statuses(ctx)
 	peer, status, err := r.chooseSource(own, statuses)
-	termPlausible := !own.voteLost || own.voteFits
+	termPlausible := !own.voteLost || own.termValid
 	byMajority := errors.Is(err, errNeedsLeader) && termPlausible && len(own.members.Servers) > 0
 	if byMajority {
 		if _, _, err = newestLog(r.Self, own.members, statuses); err == nil { // no leader counts on this member any more
@@ -370,7 +370,7 @@ func (r *LogRepair) copyFromPeer(ctx context.Context, own *damagedLog) (*newLog,
 	if err := durable.Remove(r.State + intentSuffix); err != nil {
 		return nil, err
 	}
-	return &newLog{
+	return &replacementLog{
 		first: first, last: status.Last.Index, term: term, source: "member " + hexID(peer), fetched: len(copied),
 		read: func(index uint64, l *raft.Log) error {
 			*l = *copied[index]
@@ -397,7 +397,7 @@ func (r *LogRepair) chooseSource(own *damagedLog, statuses map[uint64]logStatus)
 			if slices.ContainsFunc(s.Settled.Servers, func(o raft.Server) bool { return o.ID == serverID(r.Self) }) {
 				r.Mesh.SetPeers(peerURLs(s.Settled, r.Self))
 			}
-			if waitErr = boundsTerm(r.Self, s, statuses); waitErr == nil {
+			if waitErr = checkTermBound(r.Self, s, statuses); waitErr == nil {
 				return peer, s, nil
 			}
 		}
@@ -450,8 +450,8 @@ func changesMembership(after uint64, peer logStatus, copied map[uint64]*raft.Log
 	return peer.SyncedMembership > after
 }
 
-// boundsTerm returns an error unless the responses prove that self was never in a later term than leader.
-func boundsTerm(self uint64, leader logStatus, statuses map[uint64]logStatus) error {
+// checkTermBound returns an error unless the responses prove that self was never in a later term than leader.
+func checkTermBound(self uint64, leader logStatus, statuses map[uint64]logStatus) error {
 	var missing []string
 	knownTerms := 0
 	ids := voters(leader.Settled)

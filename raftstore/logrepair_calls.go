@@ -21,7 +21,7 @@ const (
 	kindLogEntries mesh.Kind = 53
 )
 
-// entriesTimeout allows for a response of appendBytes at 100 kB/s.
+// entriesTimeout allows for a response of maxAppendBytes at 100 kB/s.
 const entriesTimeout = 45 * time.Second
 
 var errTermChanged = errors.New("raftstore: the term changed during the request")
@@ -67,8 +67,8 @@ type entriesRequest struct {
 	Last    uint64    `json:"last"`
 }
 
-// answerEntries answers an entriesRequest from a log.
-func answerEntries(payload []byte, read func(uint64, *raft.Log) error) ([]byte, error) {
+// serveEntries answers an entriesRequest from a log.
+func serveEntries(payload []byte, read func(uint64, *raft.Log) error) ([]byte, error) {
 	var req entriesRequest
 	if err := json.Unmarshal(payload, &req); err != nil {
 		return nil, err
@@ -89,7 +89,7 @@ func answerEntries(payload []byte, read func(uint64, *raft.Log) error) ([]byte, 
 		if read(index, l) != nil {
 			continue
 		}
-		if size += wal.Size(l); size > appendBytes && len(answer.Entries) > 0 {
+		if size += wal.Size(l); size > maxAppendBytes && len(answer.Entries) > 0 {
 			break
 		}
 		answer.Entries = append(answer.Entries, l)
@@ -101,18 +101,18 @@ func answerEntries(payload []byte, read func(uint64, *raft.Log) error) ([]byte, 
 	return encodeAppend(nil, &answer), nil
 }
 
-// answerLogEntries answers an entriesRequest within one term. In one term, an anchor that was
+// handleLogEntries answers an entriesRequest within one term. In one term, an anchor that was
 // replaced does not return.
-func (n *Node) answerLogEntries(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
+func (n *Node) handleLogEntries(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
 	term := n.Term()
-	answer, err := answerEntries(payload, n.logs.GetLog)
+	answer, err := serveEntries(payload, n.logs.GetLog)
 	if n.Term() != term {
 		return nil, errTermChanged
 	}
 	return answer, err
 }
 
-func (n *Node) answerLogStatus(context.Context, uint64, []byte) ([]byte, error) {
+func (n *Node) handleLogStatus(context.Context, uint64, []byte) ([]byte, error) {
 	if n.guard.err() != nil {
 		return nil, ErrDiverged
 	}
@@ -153,7 +153,7 @@ func (r *LogRepair) Serve() (stop func()) {
 		}
 		s := logStatus{Term: own.term, VoteLost: own.voteLost || own.term == 0, Membership: own.membership, Repairing: true}
 		var last raft.Log
-		if own.endKnown && own.offer(own.Last, &last) == nil {
+		if own.endKnown && own.readForPeer(own.Last, &last) == nil {
 			s.Last = idOf(&last)
 		}
 		return json.Marshal(s)
@@ -164,7 +164,7 @@ func (r *LogRepair) Serve() (stop func()) {
 		if err != nil {
 			return nil, err
 		}
-		return answerEntries(payload, own.offer)
+		return serveEntries(payload, own.readForPeer)
 	})
 
 	return func() {
@@ -173,8 +173,8 @@ func (r *LogRepair) Serve() (stop func()) {
 	}
 }
 
-// offer reads an entry for another member.
-func (d *damagedLog) offer(index uint64, l *raft.Log) error {
+// readForPeer reads an entry for another member.
+func (d *damagedLog) readForPeer(index uint64, l *raft.Log) error {
 	if index < d.Unmixed {
 		return raft.ErrLogNotFound
 	}

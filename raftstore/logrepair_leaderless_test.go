@@ -15,7 +15,7 @@ import (
 )
 
 // roles returns the leader and the followers. Their state files have the membership.
-func (b *repairBed) roles() (lead *repairMember, others []*repairMember) {
+func (b *repairCluster) roles() (lead *repairMember, others []*repairMember) {
 	for _, m := range b.members {
 		m.machine.sync()
 	}
@@ -25,22 +25,22 @@ func (b *repairBed) roles() (lead *repairMember, others []*repairMember) {
 // loseTail truncates the log of a stopped member before text. As after a kill, the segment list (log-meta) does
 // not record where the log ends.
 func (m *repairMember) loseTail(text string) {
-	t := m.bed.t
+	t := m.cluster.t
 	t.Helper()
-	logs, err := wal.Open(m.wal(), wal.Options{})
+	logs, err := wal.Open(m.walDir(), wal.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	// Save log-meta as it is while the log is open, and put that version back after Close.
-	path := filepath.Join(m.wal(), "log-meta")
+	path := filepath.Join(m.walDir(), "log-meta")
 	err = logs.SetUint64([]byte("open"), 1)
 	list, readErr := os.ReadFile(path)
 	if err := errors.Join(err, readErr, logs.Close(), os.WriteFile(path, list, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 
-	segments, _ := filepath.Glob(filepath.Join(m.wal(), "*.wal"))
+	segments, _ := filepath.Glob(filepath.Join(m.walDir(), "*.wal"))
 	last := segments[len(segments)-1]
 	content, err := os.ReadFile(last)
 	if err := errors.Join(err, os.Truncate(last, int64(strings.Index(string(content), text)))); err != nil {
@@ -51,7 +51,7 @@ func (m *repairMember) loseTail(text string) {
 // The only copy of a committed entry is on the member that has lost its vote.
 func TestLogRepair_lostTailAndLostVote(t *testing.T) {
 	for _, leaderLosesTail := range []bool{false, true} {
-		withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+		withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 			lostVote, others := b.roles()
 			lostTail := others[0]
 			behind := others[1]
@@ -64,36 +64,36 @@ func TestLogRepair_lostTailAndLostVote(t *testing.T) {
 			laterTerm := lostTail.node.Term() + 5
 			b.stop(lostVote, lostTail)
 
-			logs, err := wal.Open(lostTail.wal(), wal.Options{})
+			logs, err := wal.Open(lostTail.walDir(), wal.Options{})
 			if err != nil || errors.Join(logs.SetUint64(keyCurrentTerm, laterTerm), logs.SetUint64(keyLastVoteTerm, laterTerm), logs.Close()) != nil {
 				t.Fatal("cannot store the vote", err)
 			}
 			lostTail.loseTail("acknowledged")
-			lostVote.damage(theVote)
+			lostVote.damage(voteMarker)
 
 			b.start(behind)
 			b.enterRepair(lostTail)
-			lostTail.waits()
+			lostTail.assertRepairBlocked()
 			b.enterRepair(lostVote)
-			lostVote.waits()
+			lostVote.assertRepairBlocked()
 
-			lostTail.repaired(repairlog.Log)
+			lostTail.awaitRepair(repairlog.Log)
 			b.start(lostTail)
 			if voted, _ := lostTail.node.logs.GetUint64(keyLastVoteTerm); voted < laterTerm || lostTail.node.Term() < laterTerm {
 				t.Fatalf("it has voted in term %d, and is now in %d with a vote in %d", laterTerm, lostTail.node.Term(), voted)
 			}
 
-			lostVote.repaired(repairlog.Vote)
+			lostVote.awaitRepair(repairlog.Vote)
 			b.start(lostVote)
 			b.write("after")
-			b.expect("acknowledged")
+			b.assertValues("acknowledged")
 		})
 	}
 }
 
 // A log that ends before the state may be an older copy. The member must not repeat a vote that it has forgotten.
 func TestLogRepair_olderLogAndLostVote(t *testing.T) {
-	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 		lostVote, others := b.roles()
 		older := others[0]
 		candidate := others[1]
@@ -101,7 +101,7 @@ func TestLogRepair_olderLogAndLostVote(t *testing.T) {
 		oldLogDir := t.TempDir()
 
 		b.stop(candidate)
-		if err := os.CopyFS(oldLogDir, os.DirFS(older.wal())); err != nil {
+		if err := os.CopyFS(oldLogDir, os.DirFS(older.walDir())); err != nil {
 			t.Fatal(err)
 		}
 		b.write("in the state")
@@ -109,33 +109,33 @@ func TestLogRepair_olderLogAndLostVote(t *testing.T) {
 		b.write("acknowledged")
 		b.stop(lostVote, older)
 
-		logs, err := wal.Open(candidate.wal(), wal.Options{})
+		logs, err := wal.Open(candidate.walDir(), wal.Options{})
 		if err != nil || errors.Join(logs.SetUint64(keyCurrentTerm, forgottenTerm), logs.Close()) != nil {
 			t.Fatal("cannot store the term", err)
 		}
-		if err := errors.Join(os.RemoveAll(older.wal()), os.CopyFS(older.wal(), os.DirFS(oldLogDir))); err != nil {
+		if err := errors.Join(os.RemoveAll(older.walDir()), os.CopyFS(older.walDir(), os.DirFS(oldLogDir))); err != nil {
 			t.Fatal(err)
 		}
-		lostVote.damage(theVote)
+		lostVote.damage(voteMarker)
 
 		b.start(candidate)
 		b.enterRepair(older, lostVote)
-		older.repaired(repairlog.Vote)
+		older.awaitRepair(repairlog.Vote)
 		b.start(older)
 		if voted, _ := older.node.logs.GetUint64(keyLastVoteTerm); voted < forgottenTerm {
 			t.Fatalf("it counts as having voted in term %d, and may have voted in %d", voted, forgottenTerm)
 		}
 
-		lostVote.repaired(repairlog.Vote)
+		lostVote.awaitRepair(repairlog.Vote)
 		b.start(lostVote)
-		b.expect("acknowledged")
+		b.assertValues("acknowledged")
 	})
 }
 
 // An entry that only two members had is gone, whether or not the second one has its vote.
 func TestLogRepair_twoLostTails(t *testing.T) {
 	for _, voteToo := range []bool{false, true} {
-		withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+		withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 			second, others := b.roles()
 			lostTail := others[0]
 			behind := others[1]
@@ -146,36 +146,36 @@ func TestLogRepair_twoLostTails(t *testing.T) {
 			lostTail.loseTail("acknowledged")
 			second.loseTail("acknowledged")
 			if voteToo {
-				second.damage(theVote)
+				second.damage(voteMarker)
 			}
 
 			b.start(behind)
 			b.enterRepair(lostTail, second)
-			lostTail.waits()
-			second.waits()
+			lostTail.assertRepairBlocked()
+			second.assertRepairBlocked()
 		})
 	}
 }
 
 // The second member does not notice that it has lost entries. The first one knows that they are committed.
 func TestLogRepair_peersLackCommittedEntry(t *testing.T) {
-	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 		second, others := b.roles()
 		lostTail := others[0]
 		behind := others[1]
 		oldLogDir := t.TempDir()
 
 		b.stop(behind)
-		if err := os.CopyFS(oldLogDir, os.DirFS(second.wal())); err != nil {
+		if err := os.CopyFS(oldLogDir, os.DirFS(second.walDir())); err != nil {
 			t.Fatal(err)
 		}
 		b.write("acknowledged", "records the commit", "the end")
 		b.stop(second, lostTail)
 
-		if err := errors.Join(os.RemoveAll(second.wal()), os.CopyFS(second.wal(), os.DirFS(oldLogDir))); err != nil {
+		if err := errors.Join(os.RemoveAll(second.walDir()), os.CopyFS(second.walDir(), os.DirFS(oldLogDir))); err != nil {
 			t.Fatal(err)
 		}
-		second.damage(theVote)
+		second.damage(voteMarker)
 		lostTail.loseTail("the end")
 
 		b.start(behind)
@@ -188,11 +188,11 @@ func TestLogRepair_peersLackCommittedEntry(t *testing.T) {
 
 // A leader can commit an entry between two responses of the first round, so their last entries do not count.
 func TestLogRepair_outdatedFirstRound(t *testing.T) {
-	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 		lostVote, others := b.roles()
 		lostTail := others[0]
 		behind := others[1]
-		outdated, err := behind.node.answerLogStatus(t.Context(), lostTail.id, nil)
+		outdated, err := behind.node.handleLogStatus(t.Context(), lostTail.id, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -201,7 +201,7 @@ func TestLogRepair_outdatedFirstRound(t *testing.T) {
 		b.write("acknowledged")
 		b.stop(lostVote, lostTail)
 		lostTail.loseTail("acknowledged")
-		lostVote.damage(theVote)
+		lostVote.damage(voteMarker)
 
 		b.start(behind)
 		b.enterRepair(lostTail, lostVote)
@@ -210,26 +210,26 @@ func TestLogRepair_outdatedFirstRound(t *testing.T) {
 			return outdated, nil
 		})
 
-		lostTail.repaired(repairlog.Log)
+		lostTail.awaitRepair(repairlog.Log)
 		b.start(lostTail)
-		b.expect("acknowledged")
+		b.assertValues("acknowledged")
 	})
 }
 
 // While there is a leader, a member with an older log names the voter that it waits for, and not an election.
 func TestLogRepair_olderLogBesideLeader(t *testing.T) {
-	withRepairBed(t, 5, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 5, func(t *testing.T, b *repairCluster) {
 		_, others := b.roles()
 		older := others[0]
 		oldLogDir := t.TempDir()
-		if err := os.CopyFS(oldLogDir, os.DirFS(older.wal())); err != nil {
+		if err := os.CopyFS(oldLogDir, os.DirFS(older.walDir())); err != nil {
 			t.Fatal(err)
 		}
 
 		b.write("in the state")
 		older.machine.sync()
 		b.stop(older, others[1])
-		if err := errors.Join(os.RemoveAll(older.wal()), os.CopyFS(older.wal(), os.DirFS(oldLogDir))); err != nil {
+		if err := errors.Join(os.RemoveAll(older.walDir()), os.CopyFS(older.walDir(), os.DirFS(oldLogDir))); err != nil {
 			t.Fatal(err)
 		}
 
@@ -242,7 +242,7 @@ func TestLogRepair_olderLogBesideLeader(t *testing.T) {
 
 // Three complete logs of five are enough, but the fifth member must respond: it might still lead.
 func TestLogRepair_twoLostTailsOfFive(t *testing.T) {
-	withRepairBed(t, 5, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 5, func(t *testing.T, b *repairCluster) {
 		second, others := b.roles()
 		lostTail := others[0]
 		lostVote := others[1]
@@ -252,26 +252,26 @@ func TestLogRepair_twoLostTailsOfFive(t *testing.T) {
 		b.stop(second, lostTail, lostVote)
 		lostTail.loseTail("acknowledged")
 		second.loseTail("acknowledged")
-		lostVote.damage(theVote)
+		lostVote.damage(voteMarker)
 
 		b.start(others[2:]...)
 		b.enterRepair(lostTail, lostVote)
-		lostTail.waits()
+		lostTail.assertRepairBlocked()
 
 		b.enterRepair(second)
 		for _, m := range []*repairMember{lostTail, second} {
-			m.repaired(repairlog.Log)
+			m.awaitRepair(repairlog.Log)
 			b.start(m)
 		}
-		lostVote.repaired(repairlog.Vote)
+		lostVote.awaitRepair(repairlog.Vote)
 		b.start(lostVote)
-		b.expect("acknowledged")
+		b.assertValues("acknowledged")
 	})
 }
 
 // After a change of the membership, the member does not know whose logs to count.
 func TestLogRepair_lostTailAndMembershipChange(t *testing.T) {
-	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 		lostVote, others := b.roles()
 		lostTail := others[0]
 		behind := others[1]
@@ -283,7 +283,7 @@ func TestLogRepair_lostTailAndMembershipChange(t *testing.T) {
 		eventually(t, "the change in the log", func() bool { return len(lostVote.node.configuration().Servers) == 4 })
 		b.stop(lostVote)
 		lostTail.loseTail("acknowledged")
-		lostVote.damage(theVote)
+		lostVote.damage(voteMarker)
 
 		b.start(behind)
 		b.enterRepair(lostTail, lostVote)
@@ -296,7 +296,7 @@ func TestLogRepair_lostTailAndMembershipChange(t *testing.T) {
 // Without its list, a member supplies only its newest segment. Another member has to supply the rest.
 func TestLogRepair_lostListAndOlderSegments(t *testing.T) {
 	for _, connects := range []bool{false, true} {
-		withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+		withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 			lostVote, others := b.roles()
 			lostTail := others[0]
 			behind := others[1]
@@ -310,18 +310,18 @@ func TestLogRepair_lostListAndOlderSegments(t *testing.T) {
 			b.write("acknowledged")
 			b.stop(lostVote, lostTail)
 			lostTail.loseTail("acknowledged")
-			lostVote.damage(theVote)
+			lostVote.damage(voteMarker)
 
 			b.start(behind)
 			b.enterRepair(lostTail, lostVote)
 			if !connects {
-				lostTail.waits()
+				lostTail.assertRepairBlocked()
 				return
 			}
 
-			lostTail.repaired(repairlog.Log)
+			lostTail.awaitRepair(repairlog.Log)
 			b.start(lostTail)
-			b.expect("acknowledged")
+			b.assertValues("acknowledged")
 		})
 	}
 }

@@ -15,11 +15,11 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
-const theVote = "CurrentTerm" // a text in the file with the vote, even if the member has never voted
+const voteMarker = "CurrentTerm" // a text in the file with the vote, even if the member has never voted
 
 func TestLogRepair_singleMember(t *testing.T) {
-	for damaged, kind := range map[string]repairlog.Kind{"covered": repairlog.Log, theVote: repairlog.Vote, "beyond": ""} {
-		withRepairBed(t, 1, func(t *testing.T, b *repairBed) {
+	for damaged, kind := range map[string]repairlog.Kind{"covered": repairlog.Log, voteMarker: repairlog.Vote, "beyond": ""} {
+		withRepairCluster(t, 1, func(t *testing.T, b *repairCluster) {
 			m := b.members[0]
 			b.write("covered")
 			m.machine.sync()
@@ -35,7 +35,7 @@ func TestLogRepair_singleMember(t *testing.T) {
 				}
 				return
 			}
-			if done := m.repaired(kind); done.Aside == "" {
+			if done := m.awaitRepair(kind); done.Aside == "" {
 				t.Errorf("%s: nothing was set aside", damaged)
 			}
 
@@ -51,7 +51,7 @@ func TestLogRepair_singleMember(t *testing.T) {
 // A founder's identity names no other member. With an unreadable state file and a truncated log it cannot
 // know that it is still alone, so it must not choose its own term.
 func TestLogRepair_unknownMembership(t *testing.T) {
-	withRepairBed(t, 1, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 1, func(t *testing.T, b *repairCluster) {
 		m := b.members[0]
 		b.write(strings.Repeat("fills a segment", 2000), "next", "last")
 		m.machine.sync()
@@ -60,16 +60,16 @@ func TestLogRepair_unknownMembership(t *testing.T) {
 		}
 
 		b.stop(m)
-		m.damage(theVote)
+		m.damage(voteMarker)
 		b.enterRepair(m)
 		m.repair.Synced = nil
-		m.waits()
+		m.assertRepairBlocked()
 	})
 }
 
 // No member has an intact log, and there is no leader.
 func TestLogRepair_differentPlaces(t *testing.T) {
-	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 		values := []string{"one", "two", "three", "four", "five", "six"}
 		b.write(values...)
 		b.stop(b.members...)
@@ -81,11 +81,11 @@ func TestLogRepair_differentPlaces(t *testing.T) {
 
 		b.enterRepair(b.members...)
 		for _, m := range b.members { // the third one has lost its last entry, so it needs a running peer
-			m.repaired(repairlog.Log)
+			m.awaitRepair(repairlog.Log)
 			b.start(m)
 		}
 		b.write("after")
-		b.expect(values...)
+		b.assertValues(values...)
 	})
 }
 
@@ -94,19 +94,19 @@ func TestLogRepair_differentPlaces(t *testing.T) {
 func TestLogRepair_onlyOtherCopyIsDown(t *testing.T) {
 	for name, truncated := range map[string]bool{"last entry": false, "unknown end": true} {
 		t.Run(name, func(t *testing.T) {
-			withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+			withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 				lead, others := b.leader()
 				m := others[0]
 				behind := others[1]
 
 				b.stop(behind)
-				list, err := os.ReadFile(filepath.Join(m.wal(), "log-meta"))
+				list, err := os.ReadFile(filepath.Join(m.walDir(), "log-meta"))
 				b.write("acknowledged")
 				b.stop(lead, m)
 				m.damage("acknowledged")
 				if truncated { // and killed
-					segments, _ := filepath.Glob(filepath.Join(m.wal(), "*.wal"))
-					err = errors.Join(err, os.WriteFile(filepath.Join(m.wal(), "log-meta"), list, 0o600), os.Truncate(segments[0], 200))
+					segments, _ := filepath.Glob(filepath.Join(m.walDir(), "*.wal"))
+					err = errors.Join(err, os.WriteFile(filepath.Join(m.walDir(), "log-meta"), list, 0o600), os.Truncate(segments[0], 200))
 				}
 				if err != nil {
 					t.Fatal(err)
@@ -114,17 +114,17 @@ func TestLogRepair_onlyOtherCopyIsDown(t *testing.T) {
 
 				b.start(behind)
 				b.enterRepair(m)
-				m.waits()
-				if b.leading() != nil {
+				m.assertRepairBlocked()
+				if b.currentLeader() != nil {
 					t.Fatal("a member without the entry leads")
 				}
 
 				b.start(lead)
-				m.repaired(repairlog.Log)
+				m.awaitRepair(repairlog.Log)
 				b.stop(lead)
 				b.start(m)
 				b.write("after")
-				b.expect("acknowledged")
+				b.assertValues("acknowledged")
 			})
 		})
 	}
@@ -132,7 +132,7 @@ func TestLogRepair_onlyOtherCopyIsDown(t *testing.T) {
 
 // Another leader's entry at the same index does not replace a damaged one in the middle of the log.
 func TestLogRepair_abandonedEntries(t *testing.T) {
-	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 		old, others := b.leader()
 		b.stop(others...)
 		for _, v := range []string{"abandoned", "too"} {
@@ -145,7 +145,7 @@ func TestLogRepair_abandonedEntries(t *testing.T) {
 		b.start(others...)
 		b.write("committed")
 		b.enterRepair(old)
-		if done := old.repaired(repairlog.Log); !strings.HasPrefix(done.Source, "member ") {
+		if done := old.awaitRepair(repairlog.Log); !strings.HasPrefix(done.Source, "member ") {
 			t.Fatalf("the log is mixed from two: %+v", done)
 		}
 
@@ -160,7 +160,7 @@ func TestLogRepair_abandonedEntries(t *testing.T) {
 // A member that has lost its vote waits for the one voter that is down, although there is a leader: that
 // voter is a candidate that has its vote. It does not wait for a voter that has lost its vote too.
 func TestLogRepair_lostVote(t *testing.T) {
-	withRepairBed(t, 5, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 5, func(t *testing.T, b *repairCluster) {
 		lead, others := b.leader()
 		m := others[0]
 		second := others[1]
@@ -170,45 +170,45 @@ func TestLogRepair_lostVote(t *testing.T) {
 		// Simulate a vote in a term that the rest of the cluster has not seen.
 		forgottenTerm := lead.node.Term() + 5
 		for _, voter := range []*repairMember{m, candidate} {
-			logs, err := wal.Open(voter.wal(), wal.Options{})
+			logs, err := wal.Open(voter.walDir(), wal.Options{})
 			if err != nil || errors.Join(logs.SetUint64(keyCurrentTerm, forgottenTerm), logs.SetUint64(keyLastVoteTerm, forgottenTerm), logs.Close()) != nil {
 				t.Fatal("cannot store the vote", err)
 			}
 		}
 
-		m.damage(theVote)
+		m.damage(voteMarker)
 		b.enterRepair(m)
 		b.write("meanwhile")
-		m.waits()
+		m.assertRepairBlocked()
 
 		b.start(candidate)
 		b.stop(second)
 		second.damage("CurrentTerm")
 		b.enterRepair(second)
-		m.repaired(repairlog.Vote)
+		m.awaitRepair(repairlog.Vote)
 		b.start(m)
 		if term, _ := m.node.logs.GetUint64(keyLastVoteTerm); term < forgottenTerm || term != m.node.Term() {
 			t.Fatalf("in term %d it counts as having voted in %d, and has voted in %d", m.node.Term(), term, forgottenTerm)
 		}
 
-		second.repaired(repairlog.Vote)
+		second.awaitRepair(repairlog.Vote)
 		b.start(second)
 		b.write("after")
-		b.expect("meanwhile")
+		b.assertValues("meanwhile")
 	})
 }
 
 // The voters are those of today: not a member that was removed while the damaged one was down, but one
 // that was added.
 func TestLogRepair_lostVoteAndMembershipChanges(t *testing.T) {
-	withRepairBed(t, 5, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 5, func(t *testing.T, b *repairCluster) {
 		lead, others := b.leader()
 		m := others[0]
 		removed := others[1]
 		b.stop(m)
 		m.damage("CurrentTerm")
 
-		added := &repairMember{bed: b, id: 6, dir: t.TempDir(), fatal: make(chan error, 4)}
+		added := &repairMember{cluster: b, id: 6, dir: t.TempDir(), fatal: make(chan error, 4)}
 		b.members = append(b.members, added)
 		b.start(added)
 		change := func(c Change) {
@@ -226,28 +226,28 @@ func TestLogRepair_lostVoteAndMembershipChanges(t *testing.T) {
 
 		b.net.isolate(m.id, added.id)
 		b.enterRepair(m)
-		m.waits()
+		m.assertRepairBlocked()
 
 		b.net.heal()
-		m.repaired(repairlog.Vote)
+		m.awaitRepair(repairlog.Vote)
 		b.start(m)
-		b.expect("changed")
+		b.assertValues("changed")
 	})
 }
 
 // A log that is older than the state, or has an older term than its entries, may have an older vote too.
 func TestLogRepair_outdatedFiles(t *testing.T) {
 	for name, damage := range map[string]func(m *repairMember) error{
-		"log": func(m *repairMember) error { return os.RemoveAll(m.wal()) },
+		"log": func(m *repairMember) error { return os.RemoveAll(m.walDir()) },
 		"term": func(m *repairMember) error {
-			logs, err := wal.Open(m.wal(), wal.Options{})
+			logs, err := wal.Open(m.walDir(), wal.Options{})
 			if err != nil {
 				return err
 			}
 			return errors.Join(logs.SetUint64(keyCurrentTerm, 1), logs.Close())
 		},
 	} {
-		withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+		withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 			_, others := b.leader()
 			m := others[0]
 			m.machine.sync()
@@ -259,16 +259,16 @@ func TestLogRepair_outdatedFiles(t *testing.T) {
 			}
 
 			b.enterRepair(m)
-			m.repaired(repairlog.Vote)
+			m.awaitRepair(repairlog.Vote)
 			b.start(m)
-			b.expect("first", "beyond")
+			b.assertValues("first", "beyond")
 		})
 	}
 }
 
 // If the peers have truncated the lost entries, the member needs a newer state before it runs.
 func TestLogRepair_peersHaveTruncated(t *testing.T) {
-	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 		lead, others := b.leader()
 		m := others[0]
 		b.write("lost", "intact")
@@ -284,7 +284,7 @@ func TestLogRepair_peersHaveTruncated(t *testing.T) {
 		}
 
 		b.enterRepair(m)
-		m.repaired(repairlog.Log)
+		m.awaitRepair(repairlog.Log)
 		if err := m.open(); !errors.Is(err, ErrLogAheadOfState) {
 			t.Fatal(err)
 		}
@@ -309,7 +309,7 @@ func TestBoundsTerm(t *testing.T) {
 		"one more lost":     {leader, lost, true},
 		"majority has lost": {lost, lost, false},
 	} {
-		if err := boundsTerm(1, leader, map[uint64]logStatus{2: leader, 3: leader, 4: c.fourth, 5: c.fifth}); (err == nil) != c.want {
+		if err := checkTermBound(1, leader, map[uint64]logStatus{2: leader, 3: leader, 4: c.fourth, 5: c.fifth}); (err == nil) != c.want {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -317,7 +317,7 @@ func TestBoundsTerm(t *testing.T) {
 
 // A running member that cannot read an entry reports damage, and neither applies the entry nor panics.
 func TestNode_unreadableEntry(t *testing.T) {
-	withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+	withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 		b.write("unreadable")
 		b.stop(b.members...)
 		m := b.members[0]
@@ -334,16 +334,16 @@ func TestNode_unreadableEntry(t *testing.T) {
 		}
 
 		b.enterRepair(m)
-		m.repaired(repairlog.Log)
+		m.awaitRepair(repairlog.Log)
 		b.start(m)
-		b.expect("unreadable")
+		b.assertValues("unreadable")
 	})
 }
 
 // The same for an entry that raft reads only to apply it, and for one that it reads when it starts.
 func TestNode_unreadableEntryInRaft(t *testing.T) {
 	for _, restart := range []bool{false, true} {
-		withRepairBed(t, 3, func(t *testing.T, b *repairBed) {
+		withRepairCluster(t, 3, func(t *testing.T, b *repairCluster) {
 			b.write("unreadable", "two", "three")
 			_, others := b.leader()
 			m := others[0]

@@ -46,8 +46,8 @@ type timedMachine interface {
 	CommandAt(index, term uint64, appended int64, data []byte)
 }
 
-// halted returns why a Machine has halted, or nil.
-func halted(machine Machine) error {
+// haltError returns why a Machine has halted, or nil.
+func haltError(machine Machine) error {
 	if h, ok := machine.(interface{ Halted() error }); ok {
 		return h.Halted()
 	}
@@ -90,17 +90,17 @@ type Prepared = interface {
 // applier applies raft's committed entries to a Machine. It skips entries that the Machine
 // already has, and reports each applied batch to the node.
 type applier struct {
-	machine   Machine
-	durable   func(index uint64) error // waits until index is on stable storage
-	committed func(index uint64)
-	changed   func(index uint64, conf *conclavepb.Configuration)
-	metrics   *nodeMetrics // nil while the log is replayed
-	log       zerolog.Logger
+	machine      Machine
+	awaitDurable func(index uint64) error // waits until index is on stable storage
+	onCommit     func(index uint64)
+	onMembership func(index uint64, conf *conclavepb.Configuration)
+	metrics      *nodeMetrics // nil while the log is replayed
+	log          zerolog.Logger
 	// memberships are those of the batch that is being applied.
-	memberships []agreedMembership
+	memberships []committedMembership
 }
 
-type agreedMembership struct {
+type committedMembership struct {
 	index uint64
 	conf  *conclavepb.Configuration
 }
@@ -115,7 +115,7 @@ func (a *applier) Apply(l *raft.Log) any {
 // writing. If the log fails, raft is being stopped, or the Machine halts, it applies nothing. Raft's
 // futures then report a success that did not happen, so Propose checks the Machine.
 func (a *applier) ApplyBatch(logs []*raft.Log) []any {
-	if err := a.durable(logs[len(logs)-1].Index); err != nil {
+	if err := a.awaitDurable(logs[len(logs)-1].Index); err != nil {
 		return make([]any, len(logs))
 	}
 
@@ -124,7 +124,7 @@ func (a *applier) ApplyBatch(logs []*raft.Log) []any {
 		a.apply(l)
 	}
 	a.machine.Publish()
-	if halted(a.machine) != nil { // no read may treat these entries as applied
+	if haltError(a.machine) != nil { // no read may treat these entries as applied
 		a.memberships = nil
 		return make([]any, len(logs))
 	}
@@ -132,12 +132,12 @@ func (a *applier) ApplyBatch(logs []*raft.Log) []any {
 	// The mesh learns the new peers only after the Machine shows which members were removed. Otherwise it
 	// would mistake a removed member for a newly added one, and admit it.
 	for _, m := range a.memberships {
-		a.changed(m.index, m.conf)
+		a.onMembership(m.index, m.conf)
 	}
 	a.memberships = a.memberships[:0]
 
-	a.metrics.applied(start, len(logs), logs[len(logs)-1].Index)
-	a.committed(logs[len(logs)-1].Index)
+	a.metrics.observeApply(start, len(logs), logs[len(logs)-1].Index)
+	a.onCommit(logs[len(logs)-1].Index)
 	return make([]any, len(logs))
 }
 
@@ -159,7 +159,7 @@ func (a *applier) apply(l *raft.Log) {
 			a.log.Panic().Err(err).Uint64("index", l.Index).Msg("cannot decode a membership entry")
 		}
 		a.machine.Configure(l.Index, l.Term, conf)
-		a.memberships = append(a.memberships, agreedMembership{l.Index, conf})
+		a.memberships = append(a.memberships, committedMembership{l.Index, conf})
 	}
 }
 

@@ -13,13 +13,13 @@ func TestApplier_awaitsTheWholeBatch(t *testing.T) {
 	machine := &toyMachine{}
 	a := &applier{
 		machine: machine,
-		durable: func(index uint64) error {
+		awaitDurable: func(index uint64) error {
 			if index > onDisk {
 				return os.ErrClosed
 			}
 			return nil
 		},
-		committed: func(uint64) {},
+		onCommit: func(uint64) {},
 	}
 	a.ApplyBatch([]*raft.Log{{Index: onDisk, Term: 1}, {Index: onDisk + 1, Term: 1}})
 	if got := machine.Applied(); got > onDisk {

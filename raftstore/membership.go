@@ -28,7 +28,7 @@ type ChangeOp int
 // The kinds of membership changes.
 const (
 	// OpAdd adds a voter. It has no vote at first, so that the quorum does not need it before it
-	// runs. It gets its vote automatically: see followPending.
+	// runs. It gets its vote automatically: see promotePendingLoop.
 	OpAdd ChangeOp = 1 + iota
 	// OpAddLearner adds a member without a vote.
 	OpAddLearner
@@ -57,11 +57,11 @@ type membership struct {
 	index   uint64
 	conf    *conclavepb.Configuration
 	changed chan struct{} // closed when the next membership is applied
-	gone    chan struct{} // closed when this member was removed
+	removed chan struct{} // closed when this member was removed
 }
 
 func newMembership(self uint64, machine Machine) *membership {
-	m := &membership{self: self, conf: &conclavepb.Configuration{}, changed: make(chan struct{}), gone: make(chan struct{})}
+	m := &membership{self: self, conf: &conclavepb.Configuration{}, changed: make(chan struct{}), removed: make(chan struct{})}
 	if index, conf := machine.Synced().Membership(); conf != nil {
 		m.index = index
 		m.conf = conf
@@ -76,7 +76,7 @@ func (m *membership) commit(index uint64, conf *conclavepb.Configuration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if serverOf(m.conf, m.self) != nil && serverOf(conf, m.self) == nil {
-		m.leave()
+		m.markRemoved()
 	}
 	m.index = index
 	m.conf = conf
@@ -84,14 +84,14 @@ func (m *membership) commit(index uint64, conf *conclavepb.Configuration) {
 	m.changed = make(chan struct{})
 }
 
-// leave records that this member was removed. m.mu is held.
-func (m *membership) leave() {
-	if !wait.Passed(m.gone) {
-		close(m.gone)
+// markRemoved records that this member was removed. m.mu is held.
+func (m *membership) markRemoved() {
+	if !wait.IsClosed(m.removed) {
+		close(m.removed)
 	}
 }
 
-func (m *membership) now() (uint64, *conclavepb.Configuration, <-chan struct{}) {
+func (m *membership) current() (uint64, *conclavepb.Configuration, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.index, m.conf, m.changed
@@ -110,23 +110,23 @@ func serverOf(conf *conclavepb.Configuration, id uint64) *conclavepb.Server {
 // Membership returns the newest applied membership and the index of its entry. The caller must
 // not change it.
 func (n *Node) Membership() (index uint64, conf *conclavepb.Configuration) {
-	index, conf, _ = n.members.now()
+	index, conf, _ = n.members.current()
 	return index, conf
 }
 
 // Gone returns a channel that is closed when this member was removed from the cluster. Either
 // the applied membership lacks it, or the other voters say that it was removed.
-func (n *Node) Gone() <-chan struct{} { return n.members.gone }
+func (n *Node) Gone() <-chan struct{} { return n.members.removed }
 
-// followRemoval learns from the peers whether this member was removed. Its own log may never
+// monitorRemoval learns from the peers whether this member was removed. Its own log may never
 // tell, because the leader stops sending it entries as soon as the removal is in the leader's
 // log.
-func (n *Node) followRemoval() {
+func (n *Node) monitorRemoval() {
 	for {
 		connections := n.cfg.Mesh.Changed()
 		if n.votersConfirmRemoval() {
 			n.members.mu.Lock()
-			n.members.leave()
+			n.members.markRemoved()
 			n.members.mu.Unlock()
 		}
 		select {
@@ -188,8 +188,8 @@ func (n *Node) Change(ctx context.Context, prev uint64, c Change) (uint64, error
 		return 0, err
 	}
 
-	err = r.answer(ctx, future)
-	n.noteTransfer(err)
+	err = r.awaitFuture(ctx, future)
+	n.checkStuckTransfer(err)
 	switch {
 	case err == nil:
 		return future.Index(), nil
@@ -219,12 +219,12 @@ func (n *Node) requestChange(r *instance, prev uint64, conf *conclavepb.Configur
 	if c.Op == OpPromote && existing != nil && existing.Pending {
 		// The mark has no meaning for a voter. It stays, because removing it would change the
 		// address, which the library's replication reads while its main loop writes it.
-		address += pendingMark
+		address += pendingSuffix
 	}
 
 	switch {
 	case c.Op == OpAdd && existing == nil:
-		return r.AddNonvoter(id, address+pendingMark, prev, timeout), nil
+		return r.AddNonvoter(id, address+pendingSuffix, prev, timeout), nil
 	case c.Op == OpAddLearner && existing == nil:
 		return r.AddNonvoter(id, address, prev, timeout), nil
 	case existing == nil || c.Op == OpAdd || c.Op == OpAddLearner:
@@ -232,7 +232,7 @@ func (n *Node) requestChange(r *instance, prev uint64, conf *conclavepb.Configur
 	case c.Op == OpPromote:
 		return r.AddVoter(id, address, prev, timeout), nil
 	case c.Op == OpUpdate && existing.Pending:
-		return r.AddNonvoter(id, address+pendingMark, prev, timeout), nil
+		return r.AddNonvoter(id, address+pendingSuffix, prev, timeout), nil
 	case c.Op == OpUpdate && existing.Learner:
 		return r.AddNonvoter(id, address, prev, timeout), nil
 	case c.Op == OpUpdate:

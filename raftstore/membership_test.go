@@ -16,29 +16,29 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// growing is a cluster to which members are added. Tests with several voters run in fake time,
+// dynamicCluster is a cluster to which members are added. Tests with several voters run in fake time,
 // because a slow disk or a busy machine would depose the leader.
-type growing struct {
+type dynamicCluster struct {
 	t     *testing.T
 	net   *faultNet
 	nodes map[uint64]*Node
 }
 
-const growElection = 400 * time.Millisecond
+const dynamicElectionTimeout = 400 * time.Millisecond
 
-// emptyGrowing returns a cluster without members.
-func emptyGrowing(t *testing.T) *growing {
-	g := &growing{t: t, net: newFaultNet(1), nodes: map[uint64]*Node{}}
-	g.net.election = growElection
+// emptyDynamicCluster returns a cluster without members.
+func emptyDynamicCluster(t *testing.T) *dynamicCluster {
+	g := &dynamicCluster{t: t, net: newFaultNet(1), nodes: map[uint64]*Node{}}
+	g.net.election = dynamicElectionTimeout
 	return g
 }
 
 // start opens a member, either with a first membership, or joining one whose servers it gets as
 // peers.
-func (g *growing) start(id uint64, first, peers *conclavepb.Configuration) *Node {
+func (g *dynamicCluster) start(id uint64, first, peers *conclavepb.Configuration) *Node {
 	g.t.Helper()
 	reg := prometheus.NewRegistry()
-	mesh := g.net.mesh(id, zerolog.Nop())
+	mesh := g.net.startMesh(id, zerolog.Nop())
 	if peers != nil {
 		mesh.SetPeers(peerURLs(encodeConfiguration(peers), id))
 	}
@@ -46,7 +46,7 @@ func (g *growing) start(id uint64, first, peers *conclavepb.Configuration) *Node
 	node, err := Open(Config{
 		Dir: g.t.TempDir(), Self: id, Mesh: mesh, Machine: &toyMachine{}, Bootstrap: first, Join: first == nil,
 		OpenTerm:        func(uint64) []byte { return []byte("open") },
-		ElectionTimeout: growElection, RequestTimeout: testTimeout,
+		ElectionTimeout: dynamicElectionTimeout, RequestTimeout: testTimeout,
 		PreVote: true, Log: zerolog.Nop(), Registry: reg,
 	})
 	if err != nil {
@@ -58,9 +58,9 @@ func (g *growing) start(id uint64, first, peers *conclavepb.Configuration) *Node
 	return node
 }
 
-// newGrowing starts members 1 to n.
-func newGrowing(t *testing.T, n int) *growing {
-	g := emptyGrowing(t)
+// newDynamicCluster starts members 1 to n.
+func newDynamicCluster(t *testing.T, n int) *dynamicCluster {
+	g := emptyDynamicCluster(t)
 	conf := &conclavepb.Configuration{}
 	for id := range uint64(n) {
 		conf.Servers = append(conf.Servers, &conclavepb.Server{Id: id + 1, PeerUrls: []string{memURL(id + 1)}})
@@ -72,7 +72,7 @@ func newGrowing(t *testing.T, n int) *growing {
 }
 
 // leader waits for a leader whose term is open and whose id is not in the given ones.
-func (g *growing) leader(except ...uint64) *Node {
+func (g *dynamicCluster) leader(except ...uint64) *Node {
 	g.t.Helper()
 	var all []*Node
 	for id, n := range g.nodes {
@@ -88,7 +88,7 @@ func (g *growing) leader(except ...uint64) *Node {
 }
 
 // change makes a change through the current leader, based on the newest membership.
-func (g *growing) change(c Change) {
+func (g *dynamicCluster) change(c Change) {
 	g.t.Helper()
 	testkit.Until(g.t, fmt.Sprintf("change %+v", c), func() bool {
 		leader := g.leader()
@@ -103,7 +103,7 @@ func (g *growing) change(c Change) {
 	})
 }
 
-func (g *growing) propose(text string) {
+func (g *dynamicCluster) propose(text string) {
 	g.t.Helper()
 	leader := g.leader()
 	propose(g.t, leader, leader.Term(), text)
@@ -119,7 +119,7 @@ func server(n *Node, id uint64) *conclavepb.Server {
 func TestNode_addedVoterWaitsForItsVote(t *testing.T) { synctest.Test(t, addedVoterWaitsForItsVote) }
 
 func addedVoterWaitsForItsVote(t *testing.T) {
-	g := newGrowing(t, 1)
+	g := newDynamicCluster(t, 1)
 	g.propose("before")
 	g.change(Change{Op: OpAdd, ID: 2, PeerURLs: []string{memURL(2)}})
 	if s := server(g.nodes[1], 2); s == nil || !s.Pending || s.Learner {
@@ -148,12 +148,12 @@ func addedVoterWaitsForItsVote(t *testing.T) {
 // An added voter that runs and is up to date still gets no vote while the others of the new
 // majority do not answer.
 func TestNode_pendingNeedsTheNewMajority(t *testing.T) {
-	g := newGrowing(t, 3)
+	g := newDynamicCluster(t, 3)
 	leader := g.leader()
 	conf := &conclavepb.Configuration{Servers: []*conclavepb.Server{
 		{Id: 1}, {Id: 2}, {Id: 3}, {Id: 8, Pending: true}, {Id: 9, Learner: true},
 	}}
-	if leader.readyFor(conf, 8) {
+	if leader.readyToPromote(conf, 8) {
 		t.Fatal("a member that does not answer would get a vote")
 	}
 
@@ -163,7 +163,7 @@ func TestNode_pendingNeedsTheNewMajority(t *testing.T) {
 			conf.Servers[3].Id = id // caught up until a moment ago
 		}
 	}
-	if leader.readyFor(conf, conf.Servers[3].Id) {
+	if leader.readyToPromote(conf, conf.Servers[3].Id) {
 		t.Fatal("a vote would be given without a majority of the new membership")
 	}
 }
@@ -171,7 +171,7 @@ func TestNode_pendingNeedsTheNewMajority(t *testing.T) {
 func TestNode_learnerPromotedOnRequest(t *testing.T) { synctest.Test(t, learnerPromotedOnRequest) }
 
 func learnerPromotedOnRequest(t *testing.T) {
-	g := newGrowing(t, 1)
+	g := newDynamicCluster(t, 1)
 	g.change(Change{Op: OpAddLearner, ID: 2, PeerURLs: []string{memURL(2)}})
 	_, conf := g.nodes[1].Membership()
 	g.start(2, nil, conf)
@@ -194,7 +194,7 @@ func learnerPromotedOnRequest(t *testing.T) {
 }
 
 func TestNode_updateKeepsSuffrage(t *testing.T) {
-	g := newGrowing(t, 1)
+	g := newDynamicCluster(t, 1)
 	g.change(Change{Op: OpAdd, ID: 2, PeerURLs: []string{"http://127.0.0.1:1"}})
 	g.change(Change{Op: OpAddLearner, ID: 3, PeerURLs: []string{"http://127.0.0.1:2"}})
 	for id := range uint64(3) {
@@ -214,7 +214,7 @@ func TestNode_updateKeepsSuffrage(t *testing.T) {
 
 // Each change is made to the membership that its caller read, or not at all.
 func TestNode_changeOfOldMembership(t *testing.T) {
-	g := newGrowing(t, 1)
+	g := newDynamicCluster(t, 1)
 	leader := g.leader()
 	old, _ := leader.Membership()
 	g.change(Change{Op: OpAddLearner, ID: 2, PeerURLs: []string{"http://127.0.0.1:1"}})
@@ -242,7 +242,7 @@ func TestNode_removedMemberLeaves(t *testing.T) {
 }
 
 func removedMemberLeaves(t *testing.T, role string) {
-	g := newGrowing(t, 3)
+	g := newDynamicCluster(t, 3)
 	leader := g.leader()
 	target := leader
 	for _, n := range g.nodes {
@@ -276,7 +276,7 @@ func removedMemberLeaves(t *testing.T, role string) {
 func TestNode_moveLeader(t *testing.T) { synctest.Test(t, moveLeader) }
 
 func moveLeader(t *testing.T) {
-	g := newGrowing(t, 3)
+	g := newDynamicCluster(t, 3)
 	leader := g.leader()
 	term := leader.Term()
 	var to *Node
@@ -309,7 +309,7 @@ func moveLeader(t *testing.T) {
 func TestNode_closeHandsOver(t *testing.T) { synctest.Test(t, closeHandsOver) }
 
 func closeHandsOver(t *testing.T) {
-	g := newGrowing(t, 3)
+	g := newDynamicCluster(t, 3)
 	leader := g.leader()
 	term := leader.Term()
 	began := time.Now()
@@ -327,7 +327,7 @@ func closeHandsOver(t *testing.T) {
 func TestNode_restart(t *testing.T) { synctest.Test(t, restartKeepsState) }
 
 func restartKeepsState(t *testing.T) {
-	g := newGrowing(t, 3)
+	g := newDynamicCluster(t, 3)
 	for i := range 3 {
 		leader := g.leader()
 		propose(t, leader, leader.Term(), fmt.Sprint(i))
@@ -345,7 +345,7 @@ func restartKeepsState(t *testing.T) {
 
 // Propose never succeeds for a proposal that was not applied because raft was stopped.
 func TestNode_proposeDuringRestart(t *testing.T) {
-	g := newGrowing(t, 1)
+	g := newDynamicCluster(t, 1)
 	leader := g.leader()
 
 	done := make(chan struct{})
@@ -403,16 +403,16 @@ func TestTransferWatch_stuck(t *testing.T) {
 
 // After a transfer that never ends, raft is restarted. The cluster does not stay without a
 // leader.
-func TestNode_endlessTransferStartsRaftAnew(t *testing.T) {
-	synctest.Test(t, endlessTransferStartsRaftAnew)
+func TestNode_stuckTransferRestartsRaft(t *testing.T) {
+	synctest.Test(t, testStuckTransferRestartsRaft)
 }
 
-func endlessTransferStartsRaftAnew(t *testing.T) {
-	g := newGrowing(t, 3)
+func testStuckTransferRestartsRaft(t *testing.T) {
+	g := newDynamicCluster(t, 3)
 	leader := g.leader()
 	before := leader.raft()
 	testkit.Until(t, "raft restarted", func() bool {
-		leader.noteTransfer(raft.ErrLeadershipTransferInProgress)
+		leader.checkStuckTransfer(raft.ErrLeadershipTransferInProgress)
 		return leader.raft() != before
 	})
 	g.propose("after")
@@ -421,7 +421,7 @@ func endlessTransferStartsRaftAnew(t *testing.T) {
 // A joining member keeps the peers that it was started with, while it applies memberships from
 // before it was added.
 func TestMembership_joinerKeepsItsPeers(t *testing.T) {
-	g := emptyGrowing(t)
+	g := emptyDynamicCluster(t)
 	current := &conclavepb.Configuration{Servers: []*conclavepb.Server{
 		{Id: 1, PeerUrls: []string{memURL(1)}}, {Id: 2, PeerUrls: []string{memURL(2)}}, {Id: 3, PeerUrls: []string{memURL(3)}, Pending: true},
 	}}

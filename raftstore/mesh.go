@@ -20,13 +20,13 @@ var ErrHeldBack = errors.New("raftstore: the disk watchdog is blocking leader an
 // which an install ends and starts again.
 type Mesh struct {
 	*mesh.Mesh
-	cfg       mesh.Config
-	transport atomic.Pointer[Transport]                           // of the running instance; nil: raft does not run
-	installer atomic.Pointer[installer]                           // nil: no snapshots are received
-	alive     atomic.Pointer[func() bool]                         // see Watch; nil: always
-	mayShare  atomic.Pointer[func(context.Context, uint64) error] // see GuardState; nil: always
-	snapshots *snapshotTraffic
-	heldBack  prometheus.Counter
+	cfg        mesh.Config
+	transport  atomic.Pointer[Transport]                           // of the running instance; nil: raft does not run
+	installer  atomic.Pointer[installer]                           // nil: no snapshots are received
+	alive      atomic.Pointer[func() bool]                         // see Watch; nil: always
+	stateGuard atomic.Pointer[func(context.Context, uint64) error] // see GuardState; nil: always
+	snapshots  *snapshotTraffic
+	heldBack   prometheus.Counter
 }
 
 // NewMesh makes a mesh without peers or listeners. It sets cfg.Frames.
@@ -47,18 +47,18 @@ func NewMesh(cfg mesh.Config) *Mesh {
 // GuardState sets the function that decides whether this member's state may replace that of a peer. It is
 // called before a state is sent, and again before the peer may use it.
 func (m *Mesh) GuardState(mayShare func(ctx context.Context, peer uint64) error) {
-	m.mayShare.Store(&mayShare)
+	m.stateGuard.Store(&mayShare)
 }
 
-// shareTimeout bounds a call of the function of GuardState.
-const shareTimeout = 10 * time.Second
+// stateGuardTimeout bounds a call of the function of GuardState.
+const stateGuardTimeout = 10 * time.Second
 
-func (m *Mesh) checkShare(peer uint64) error {
-	mayShare := m.mayShare.Load()
+func (m *Mesh) checkStateGuard(peer uint64) error {
+	mayShare := m.stateGuard.Load()
 	if mayShare == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), shareTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), stateGuardTimeout)
 	defer cancel()
 	return (*mayShare)(ctx, peer)
 }

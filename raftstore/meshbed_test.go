@@ -38,7 +38,7 @@ func tcpPair(t testing.TB) (a, b *Mesh) {
 
 	for i, m := range all {
 		m.SetPeers(urls)
-		defer awaitBoth(t, m, uint64(2-i)) // deferred until both meshes know their peer
+		defer awaitConnected(t, m, uint64(2-i)) // deferred until both meshes know their peer
 	}
 	return all[0], all[1]
 }
@@ -52,7 +52,7 @@ func statusOf(m *Mesh, peer uint64) mesh.PeerStatus {
 	return mesh.PeerStatus{}
 }
 
-func awaitBoth(t testing.TB, m *Mesh, peer uint64) {
+func awaitConnected(t testing.TB, m *Mesh, peer uint64) {
 	t.Helper()
 	testkit.Until(t, "both connections are up", func() bool {
 		p := statusOf(m, peer)

@@ -120,8 +120,8 @@ type Config struct {
 
 	logs      *wal.Log          // instead of the one in Dir; for tests
 	afterStep func(name string) // called after each step of an install; for tests
-	// truncateEvery and holdAfter replace the constants of these names in tests.
-	truncateEvery, holdAfter time.Duration
+	// truncateInterval and holdGracePeriod replace the constants of these names in tests.
+	truncateInterval, holdGracePeriod time.Duration
 }
 
 // Node is one member of a raft cluster.
@@ -134,31 +134,31 @@ type Node struct {
 	metrics  *nodeMetrics
 	guard    *commitGuard
 	openTerm atomic.Uint64 // newest term that this member has opened as the leader
-	// confirmFirst selects the voter that confirmLead asks first.
+	// confirmFirst selects the voter that confirmLeadership asks first.
 	confirmFirst atomic.Uint64
-	confirmLate  wait.SharedTimer
+	confirmTimer wait.SharedTimer
 
 	hungFor      atomic.Int64               // see Hung
 	resignedTerm atomic.Uint64              // the last term in which this member has resigned
 	resigned     atomic.Pointer[Leadership] // the last other leader that has resigned; see leaderLoss
 
-	// instances is a semaphore of size 1. It is held while one instance of raft replaces another.
-	instances chan struct{}
-	current   atomic.Pointer[instance]
-	transfer  transferWatch
-	space     spaceWatch // see Full
-	refused   atomic.Pointer[refusal]
+	// restartSem is a semaphore of size 1. It is held while one instance of raft replaces another.
+	restartSem chan struct{}
+	current    atomic.Pointer[instance]
+	transfer   transferWatch
+	space      spaceWatch // see Full
+	deniedVote atomic.Pointer[deniedVote]
 	// stateSpace watches the state file's disk, if that is not the log's.
-	stateSpace *wal.Space
-	installs   *installer
-	sending    chan struct{} // with room for one; full while an install is being sent
-	holds      *logHolds
+	stateSpace      *wal.Space
+	installs        *installer
+	snapshotSendSem chan struct{} // with room for one; full while an install is being sent
+	holds           *logHolds
 
-	ctx     context.Context
-	cancel  context.CancelFunc
-	work    sync.WaitGroup
-	closing sync.Once
-	closed  error // the result of the first Close
+	ctx       context.Context
+	cancel    context.CancelFunc
+	wg        sync.WaitGroup
+	closeOnce sync.Once
+	closeErr  error // the result of the first Close
 }
 
 // Open opens the log, applies its entries to the Machine up to the highest recorded commit
@@ -194,19 +194,19 @@ func open(cfg Config, logs *wal.Log) (*Node, error) {
 
 	n := &Node{
 		cfg: cfg, logs: logs, members: newMembership(cfg.Self, cfg.Machine),
-		instances: make(chan struct{}, 1), sending: make(chan struct{}, 1), metrics: newNodeMetrics(&cfg),
-		holds: newLogHolds(cmp.Or(cfg.holdAfter, holdAfter)),
+		restartSem: make(chan struct{}, 1), snapshotSendSem: make(chan struct{}, 1), metrics: newNodeMetrics(&cfg),
+		holds: newLogHolds(cmp.Or(cfg.holdGracePeriod, holdGracePeriod)),
 	}
 	if err := replay(cfg.Machine, logs, n.members.commit, cfg.Log); err != nil {
 		return nil, err
 	}
-	if err := n.refuseDiverged(); err != nil {
+	if err := n.failIfDiverged(); err != nil {
 		return nil, err
 	}
 
 	n.guard = &commitGuard{node: n}
 	n.space.due = make(chan struct{}, 1)
-	n.watchState()
+	n.watchStateDisk()
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.reads = newReadRounds(n)
 	n.leaders = newLeadership(n)
@@ -216,14 +216,14 @@ func open(cfg Config, logs *wal.Log) (*Node, error) {
 		return nil, err
 	}
 
-	n.handleCalls() // peers are already connected, and may call immediately
-	n.namePeers(n.configuration())
+	n.registerHandlers() // peers are already connected, and may call immediately
+	n.setMeshPeers(n.configuration())
 	n.installs = newInstaller(n)
 	for _, run := range []func(){
-		n.leaders.run, n.beginLeading, n.followLeaderLoss, n.followExcluded, n.followPending, n.followRemoval,
-		n.followConditions, n.followDelivery, n.followDisk, n.followSpace, n.installs.run, n.truncateLog,
+		n.leaders.run, n.startFirstElection, n.monitorLeaderLoss, n.monitorExclusion, n.promotePendingLoop, n.monitorRemoval,
+		n.adaptTimeoutsLoop, n.monitorDelivery, n.monitorDisk, n.monitorSpace, n.installs.run, n.truncateLog,
 	} {
-		n.work.Go(run)
+		n.wg.Go(run)
 	}
 	return n, nil
 }
@@ -254,9 +254,9 @@ func (n *Node) Propose(ctx context.Context, term uint64, data []byte) error {
 		Data:       data,
 		Extensions: wal.RecordCommit(n.CommitIndex()),
 	}, timeout)
-	err := r.answer(ctx, future)
-	n.cfg.Mesh.snapshots.pace.wrote(began)
-	n.noteTransfer(err)
+	err := r.awaitFuture(ctx, future)
+	n.cfg.Mesh.snapshots.pace.recordWrite(began)
+	n.checkStuckTransfer(err)
 	if err == nil && n.cfg.Machine.Applied() < future.Index() {
 		return fmt.Errorf("%w: %w", ErrUnknownOutcome, ErrStopped) // raft was stopped before it was applied
 	}
@@ -295,19 +295,19 @@ func (n *Node) Stuck() time.Duration { return n.logs.Stuck() }
 // raft and closes the log. It returns when all goroutines have ended. Further calls return the
 // same result.
 func (n *Node) Close() error {
-	n.closing.Do(func() { n.closed = n.close() })
-	return n.closed
+	n.closeOnce.Do(func() { n.closeErr = n.close() })
+	return n.closeErr
 }
 
 func (n *Node) close() error {
-	if err := n.handOver(); err != nil {
+	if err := n.transferLeadership(); err != nil {
 		n.cfg.Log.Warn().Err(err).Msg("failed to transfer leadership before shutdown")
 	}
 
 	n.cancel()
-	n.work.Wait()
-	n.instances <- struct{}{}
-	defer func() { <-n.instances }()
+	n.wg.Wait()
+	n.restartSem <- struct{}{}
+	defer func() { <-n.restartSem }()
 	err := n.raft().stop()
 	n.leaders.opening.Wait()
 	n.reads.stop()

@@ -12,10 +12,10 @@ import (
 func TestNode_logWriteFails(t *testing.T) {
 	disk := newSimDisk(1)
 	fatal := make(chan error, 1)
-	n := openLone(t, t.TempDir(), &toyMachine{}, func(cfg *Config) {
+	n := openSingleNode(t, t.TempDir(), &toyMachine{}, func(cfg *Config) {
 		cfg.logs, cfg.Fatal = openSim(t, disk), func(err error) { fatal <- err }
 	})
-	term := lead(t, n)
+	term := awaitLeadership(t, n)
 
 	disk.failNext()
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
@@ -36,8 +36,8 @@ func TestNode_largestEntry(t *testing.T) {
 	testkit.SkipIfShort(t, "moves hundreds of MiB, which the race detector makes slow")
 	dir := t.TempDir()
 	machine := &toyMachine{}
-	n := openLone(t, dir, machine)
-	term := lead(t, n)
+	n := openSingleNode(t, dir, machine)
+	term := awaitLeadership(t, n)
 	if err := n.Propose(context.Background(), term, make([]byte, MaxEntry+1)); !errors.Is(err, ErrTooLarge) {
 		t.Fatalf("got %v", err)
 	}
@@ -48,7 +48,7 @@ func TestNode_largestEntry(t *testing.T) {
 	n.cfg.Mesh.Close()
 
 	restarted := machine.crash()
-	openLone(t, dir, restarted)
+	openSingleNode(t, dir, restarted)
 	if got := restarted.all(); len(got) == 0 || len(got[0]) != MaxEntry {
 		t.Fatalf("%d entries after the restart", len(got))
 	}

@@ -28,12 +28,12 @@ type toyMachine struct {
 	synced   toyPosition
 	opened   int
 
-	path      string   // of the state file; may be empty
-	kept      []string // the commands in the state file
-	padding   []byte   // in the state file
-	preparing func()   // runs while a file is loaded; may be nil
-	installed int
-	drained   int // files that were replaced, and closed
+	path           string   // of the state file; may be empty
+	syncedCommands []string // the commands in the state file
+	padding        []byte   // in the state file
+	preparing      func()   // runs while a file is loaded; may be nil
+	installed      int
+	drained        int // files that were replaced, and closed
 }
 
 type toyPosition struct {
@@ -102,21 +102,21 @@ func (m *toyMachine) sync() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.synced = m.applied
-	m.kept = append([]string(nil), m.commands...)
+	m.syncedCommands = append([]string(nil), m.commands...)
 	m.save()
 }
 
-func loneMember() *conclavepb.Configuration {
+func singleMember() *conclavepb.Configuration {
 	return &conclavepb.Configuration{Servers: []*conclavepb.Server{{Id: 1, PeerUrls: []string{"http://127.0.0.1:1"}}}}
 }
 
-// openLone opens the node of a cluster with one member.
-func openLone(t *testing.T, dir string, machine Machine, change ...func(*Config)) *Node {
+// openSingleNode opens the node of a cluster with one member.
+func openSingleNode(t *testing.T, dir string, machine Machine, change ...func(*Config)) *Node {
 	t.Helper()
 	reg := prometheus.NewRegistry()
 	mesh := NewMesh(mesh.Config{Self: 1, ClusterID: 1, Instance: "i", ElectionTimeout: 100 * time.Millisecond, Log: zerolog.Nop(), Registry: reg})
 	cfg := Config{
-		Dir: dir, Self: 1, Mesh: mesh, Machine: machine, Bootstrap: loneMember(),
+		Dir: dir, Self: 1, Mesh: mesh, Machine: machine, Bootstrap: singleMember(),
 		OpenTerm:        func(uint64) []byte { return []byte("open") },
 		ElectionTimeout: 100 * time.Millisecond, RequestTimeout: testTimeout,
 		PreVote: true, Log: zerolog.Nop(), Registry: reg,
@@ -134,8 +134,8 @@ func openLone(t *testing.T, dir string, machine Machine, change ...func(*Config)
 	return n
 }
 
-// lead waits until the node leads an open term, and returns the term.
-func lead(t *testing.T, n *Node) uint64 {
+// awaitLeadership waits until the node leads an open term, and returns the term.
+func awaitLeadership(t *testing.T, n *Node) uint64 {
 	t.Helper()
 	deadline := time.After(testTimeout)
 	for {
@@ -162,8 +162,8 @@ func propose(t *testing.T, n *Node, term uint64, data string) {
 
 func TestNode_proposeApplies(t *testing.T) {
 	machine := &toyMachine{}
-	n := openLone(t, t.TempDir(), machine)
-	term := lead(t, n)
+	n := openSingleNode(t, t.TempDir(), machine)
+	term := awaitLeadership(t, n)
 	for i := range 5 {
 		propose(t, n, term, fmt.Sprint(i))
 	}
@@ -178,8 +178,8 @@ func TestNode_proposeApplies(t *testing.T) {
 // A proposal for a term other than the node's is rejected and never applied.
 func TestNode_proposeOtherTerm(t *testing.T) {
 	machine := &toyMachine{}
-	n := openLone(t, t.TempDir(), machine)
-	term := lead(t, n)
+	n := openSingleNode(t, t.TempDir(), machine)
+	term := awaitLeadership(t, n)
 	if err := n.Propose(context.Background(), term+1, []byte("x")); !errors.Is(err, ErrNotLeader) {
 		t.Fatalf("got %v", err)
 	}
@@ -194,8 +194,8 @@ func TestNode_proposeOtherTerm(t *testing.T) {
 func TestOpen_replaysToRecordedCommit(t *testing.T) {
 	dir := t.TempDir()
 	machine := &toyMachine{}
-	n := openLone(t, dir, machine)
-	term := lead(t, n)
+	n := openSingleNode(t, dir, machine)
+	term := awaitLeadership(t, n)
 	propose(t, n, term, "synced")
 	machine.sync()
 	propose(t, n, term, "replayed")
@@ -204,11 +204,11 @@ func TestOpen_replaysToRecordedCommit(t *testing.T) {
 	n.cfg.Mesh.Close()
 
 	restarted := machine.crash()
-	n = openLone(t, dir, restarted)
+	n = openSingleNode(t, dir, restarted)
 	if got := restarted.all(); len(got) == 0 || got[0] != "replayed" {
 		t.Fatalf("applied before serving: %v", got)
 	}
-	term = lead(t, n)
+	term = awaitLeadership(t, n)
 	propose(t, n, term, "new")
 	if got := fmt.Sprint(restarted.all()); got != "[replayed last new]" {
 		t.Fatalf("applied %s", got)
@@ -219,7 +219,7 @@ func TestOpen_replaysToRecordedCommit(t *testing.T) {
 // be committed are left to raft.
 func TestReplay_stopsAtCommit(t *testing.T) {
 	b := newSimDisk(1)
-	conf := raft.EncodeConfiguration(encodeConfiguration(loneMember()))
+	conf := raft.EncodeConfiguration(encodeConfiguration(singleMember()))
 	for _, l := range []*raft.Log{
 		{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: conf},
 		{Index: 2, Term: 2, Type: raft.LogNoop},
@@ -259,8 +259,8 @@ func TestBootstrap_interrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	logs.Close()
-	n := openLone(t, dir, &toyMachine{})
-	lead(t, n)
+	n := openSingleNode(t, dir, &toyMachine{})
+	awaitLeadership(t, n)
 	index, conf := n.Membership()
 	if index != 1 || len(conf.Servers) != 1 || conf.Servers[0].Id != 1 {
 		t.Fatalf("membership %v", conf)
@@ -286,7 +286,7 @@ func TestBootstrap_logLost(t *testing.T) {
 	}
 	defer logs.Close()
 	machine := &toyMachine{synced: toyPosition{index: 7, term: 2}}
-	if err := bootstrap(logs, machine, loneMember(), false); !errors.Is(err, ErrLogBehindState) {
+	if err := bootstrap(logs, machine, singleMember(), false); !errors.Is(err, ErrLogBehindState) {
 		t.Fatalf("got %v", err)
 	}
 	if last, _ := logs.LastIndex(); last != 0 {
@@ -324,8 +324,8 @@ func TestEncodeConfiguration_order(t *testing.T) {
 
 // Reads that begin while a round waits share the next round.
 func TestNode_readsShareRounds(t *testing.T) {
-	n := openLone(t, t.TempDir(), &toyMachine{})
-	propose(t, n, lead(t, n), "x")
+	n := openSingleNode(t, t.TempDir(), &toyMachine{})
+	propose(t, n, awaitLeadership(t, n), "x")
 	var wg sync.WaitGroup
 	for range 100 {
 		wg.Go(func() {
@@ -348,7 +348,7 @@ func TestReadRounds_awaitsMachine(t *testing.T) {
 
 	machine.Command(4, 1, nil)
 	machine.Publish()
-	r.applied(4)
+	r.notifyApplied(4)
 	select {
 	case <-done:
 		t.Fatal("the read did not wait")
@@ -357,7 +357,7 @@ func TestReadRounds_awaitsMachine(t *testing.T) {
 
 	machine.Command(5, 1, nil)
 	machine.Publish()
-	r.applied(5)
+	r.notifyApplied(5)
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
@@ -367,8 +367,8 @@ func TestReadRounds_awaitsMachine(t *testing.T) {
 // would delay the next one.
 func TestNode_proposalsOfAFullQueue(t *testing.T) {
 	m := &toyMachine{}
-	n := openLone(t, t.TempDir(), m, func(cfg *Config) { cfg.ElectionTimeout = 3 * time.Second })
-	term := lead(t, n)
+	n := openSingleNode(t, t.TempDir(), m, func(cfg *Config) { cfg.ElectionTimeout = 3 * time.Second })
+	term := awaitLeadership(t, n)
 	propose := func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 		defer cancel()

@@ -17,7 +17,7 @@ type nodeMetrics struct {
 	failedReads prometheus.Counter
 	diskFree    prometheus.Gauge
 	slowApply   time.Duration            // Config.SlowApply
-	tell        func(took time.Duration) // Config.Applied
+	onApplied   func(took time.Duration) // Config.Applied
 	log         zerolog.Logger
 }
 
@@ -27,7 +27,7 @@ func newNodeMetrics(cfg *Config) *nodeMetrics {
 		return prom.Register(reg, prometheus.NewCounter(prometheus.CounterOpts{Namespace: "etcd", Subsystem: "server", Name: name, Help: help}))
 	}
 	return &nodeMetrics{
-		tell:      cfg.Applied,
+		onApplied: cfg.Applied,
 		slowApply: cmp.Or(cfg.SlowApply, DefaultSlowApply), log: cfg.Log.Sample(&zerolog.BurstSampler{Burst: 10, Period: time.Second}),
 		slowApplies: count("slow_apply_total", "The total number of slow apply requests (likely overloaded from slow disk)."),
 		slowReads:   count("slow_read_indexes_total", "The total number of pending read indexes not in sync with leader's or timed out read index requests."),
@@ -39,15 +39,15 @@ func newNodeMetrics(cfg *Config) *nodeMetrics {
 	}
 }
 
-// applied records how long it took since start to apply a group of entries up to index. It
+// observeApply records how long it took since start to apply a group of entries up to index. It
 // counts and logs a slow one.
-func (m *nodeMetrics) applied(start time.Time, entries int, index uint64) {
+func (m *nodeMetrics) observeApply(start time.Time, entries int, index uint64) {
 	if m == nil {
 		return
 	}
 	took := time.Since(start)
-	if m.tell != nil {
-		m.tell(took)
+	if m.onApplied != nil {
+		m.onApplied(took)
 	}
 	if took > m.slowApply {
 		m.slowApplies.Inc()

@@ -10,8 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// pendingPoll is how often a leader asks whether an added voter is up to date.
-const pendingPoll = 200 * time.Millisecond
+// pendingPollInterval is how often a leader asks whether an added voter is up to date.
+const pendingPollInterval = 200 * time.Millisecond
 
 // Progress is the position of a member: its term and its indexes.
 type Progress struct {
@@ -75,19 +75,19 @@ func (n *Node) caughtUp(ctx context.Context, id, bound uint64) bool {
 	return err == nil && l.LastIndex >= bound
 }
 
-// followPending gives added voters their vote while this member leads, once they have caught up. Raft needs a
+// promotePendingLoop gives added voters their vote while this member leads, once they have caught up. Raft needs a
 // majority of the new membership as soon as its entry is in the log, so promoting a member that is not
 // running could stop the cluster.
-func (n *Node) followPending() {
+func (n *Node) promotePendingLoop() {
 	for {
-		index, conf, committed := n.members.now()
+		index, conf, committed := n.members.current()
 		lead, changed := n.Leadership()
 		var poll <-chan time.Time
 		if pending := firstPending(conf); pending != nil && lead.Leader == n.cfg.Self {
-			if n.readyFor(conf, pending.Id) {
+			if n.readyToPromote(conf, pending.Id) {
 				n.promote(index, pending.Id)
 			}
-			poll = time.After(pendingPoll)
+			poll = time.After(pendingPollInterval)
 		}
 
 		select {
@@ -118,9 +118,9 @@ func (n *Node) promote(prev, id uint64) {
 	}
 }
 
-// readyFor reports whether an added voter has caught up, and so has a majority of the membership that its
+// readyToPromote reports whether an added voter has caught up, and so has a majority of the membership that its
 // promotion would create.
-func (n *Node) readyFor(conf *conclavepb.Configuration, added uint64) bool {
+func (n *Node) readyToPromote(conf *conclavepb.Configuration, added uint64) bool {
 	var ids []uint64
 	for _, s := range conf.Servers {
 		isVoter := !s.Learner && !s.Pending

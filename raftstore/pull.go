@@ -15,7 +15,7 @@ import (
 )
 
 // pullOpenTimeout bounds the opening of a copy. The other member may be sending another one first.
-const pullOpenTimeout = 2 * sendAlone
+const pullOpenTimeout = 2 * sendSlotTimeout
 
 // Replacement is a complete, synced state file that is meant to replace a damaged one.
 type Replacement struct {
@@ -46,7 +46,7 @@ func Fetch(ctx context.Context, m *Mesh, peer, atLeast uint64, state string) (*R
 		return nil, err
 	}
 	if offer.Index < atLeast {
-		return nil, fmt.Errorf("%w: index %d, below %d", errOtherFile, offer.Index, atLeast)
+		return nil, fmt.Errorf("%w: index %d, below %d", errPositionMismatch, offer.Index, atLeast)
 	}
 
 	r := &Replacement{Path: state + stagedSuffix, Index: offer.Index, Term: offer.Term, history: offer.History}
@@ -105,5 +105,5 @@ func download(ctx context.Context, m *Mesh, peer uint64, size int64, file *os.Fi
 // pullTimeout bounds one read of a copy. The other member may verify all of it during that read, at
 // 10 MB/s or more.
 func pullTimeout(size int64) time.Duration {
-	return pullIdle + time.Duration(size/10e6)*time.Second
+	return pullIdleTimeout + time.Duration(size/10e6)*time.Second
 }

@@ -80,8 +80,8 @@ func Adopt(dir, state string, r *Replacement, log zerolog.Logger) (damagedPath s
 
 // adopt is Adopt for an open log. It passes afterStep to perform.
 func adopt(logs *wal.Log, state string, r *Replacement, afterStep func(string)) (damagedPath string, err error) {
-	history := r.history.with(termHistory{entrySpan(r.Index, r.Term)})
-	if err := errors.Join(checkNotDiverged(logs, state), continues(logs, r.Index, history)); err != nil {
+	history := r.history.merge(termHistory{entrySpan(r.Index, r.Term)})
+	if err := errors.Join(checkNotDiverged(logs, state), checkStateFitsLog(logs, r.Index, history)); err != nil {
 		return "", err
 	}
 
@@ -93,19 +93,19 @@ func adopt(logs *wal.Log, state string, r *Replacement, afterStep func(string)) 
 	if r.Index+1 == logs.Begin() || termAt(logs, r.Index) == r.Term {
 		steps = append(steps, s.steps()[:2]...) // only the file is replaced
 	} else {
-		steps = append(steps, step{"measure the file", s.measure})
-		steps = append(append(steps, s.announce()...), s.steps()...)
+		steps = append(steps, step{"measure the file", s.checksumStaged})
+		steps = append(append(steps, s.prepareSteps()...), s.steps()...)
 	}
 
-	if err := perform(steps, afterStep); err != nil {
+	if err := runSteps(steps, afterStep); err != nil {
 		return "", fmt.Errorf("replace %s: %w", state, err)
 	}
 	return damagedPath, storeHistory(logs, r.Index, history)
 }
 
-// continues returns an error unless a state at index with the given history can take the place of the
+// checkStateFitsLog returns an error unless a state at index with the given history can take the place of the
 // state that the log continues. See commitGuard.
-func continues(logs *wal.Log, index uint64, theirs termHistory) error {
+func checkStateFitsLog(logs *wal.Log, index uint64, theirs termHistory) error {
 	if index+1 < logs.Begin() {
 		return fmt.Errorf("%w: state at index %d, log from %d", ErrLogAheadOfState, index, logs.Begin())
 	}
@@ -131,8 +131,8 @@ func continues(logs *wal.Log, index uint64, theirs termHistory) error {
 	return nil
 }
 
-// measure completes the intent with the size and checksum of the staged file.
-func (s *swap) measure() error {
+// checksumStaged completes the intent with the size and checksum of the staged file.
+func (s *swap) checksumStaged() error {
 	f, err := os.Open(s.state + stagedSuffix)
 	if err != nil {
 		return err

@@ -26,10 +26,10 @@ const (
 
 const (
 	pullChunk = 1 << 20
-	// pullIdle is how long a copy stays open for a member that does not read it.
-	pullIdle = 30 * time.Second
-	// pullCatchUp is how long a member waits for its state file to reach the requested index.
-	pullCatchUp = 2 * time.Second
+	// pullIdleTimeout is how long a copy stays open for a member that does not read it.
+	pullIdleTimeout = 30 * time.Second
+	// pullCatchUpTimeout is how long a member waits for its state file to reach the requested index.
+	pullCatchUpTimeout = 2 * time.Second
 )
 
 var errNoPull = errors.New("raftstore: no copy of the state is open at that offset")
@@ -45,8 +45,8 @@ type pullOffer struct {
 	History termHistory `json:"history"`
 }
 
-// pulls are the copies that other members are reading, at most one for each.
-type pulls struct {
+// pullServer are the copies that other members are reading, at most one for each.
+type pullServer struct {
 	node *Node
 	mu   sync.Mutex
 	open map[uint64]*pullSource
@@ -54,8 +54,8 @@ type pulls struct {
 
 // pullSource is one open copy.
 type pullSource struct {
-	idle *time.Timer
-	end  context.CancelFunc // closes content
+	idle   *time.Timer
+	cancel context.CancelFunc // closes content
 
 	mu      sync.Mutex
 	content io.ReadCloser // nil once it is closed
@@ -63,13 +63,13 @@ type pullSource struct {
 	sum     uint32
 }
 
-func (n *Node) handlePulls() {
-	p := &pulls{node: n, open: map[uint64]*pullSource{}}
-	n.cfg.Mesh.Handle(kindPullOpen, p.answerOpen)
-	n.cfg.Mesh.Handle(kindPullRead, p.answerRead)
+func (n *Node) registerPullHandlers() {
+	p := &pullServer{node: n, open: map[uint64]*pullSource{}}
+	n.cfg.Mesh.Handle(kindPullOpen, p.handleOpen)
+	n.cfg.Mesh.Handle(kindPullRead, p.handleRead)
 }
 
-func (p *pulls) answerOpen(ctx context.Context, from uint64, payload []byte) ([]byte, error) {
+func (p *pullServer) handleOpen(ctx context.Context, from uint64, payload []byte) ([]byte, error) {
 	var req pullRequest
 	if err := json.Unmarshal(payload, &req); err != nil {
 		return nil, err
@@ -77,13 +77,13 @@ func (p *pulls) answerOpen(ctx context.Context, from uint64, payload []byte) ([]
 
 	n := p.node
 	p.replace(from, nil)
-	if err := errors.Join(n.ctx.Err(), n.guard.err(), halted(n.cfg.Machine)); err != nil {
+	if err := errors.Join(n.ctx.Err(), n.guard.err(), haltError(n.cfg.Machine)); err != nil {
 		return nil, errors.New("this member is stopping, or needs a repair itself")
 	}
 	if err := n.awaitSynced(ctx, max(req.AtLeast, 1)); err != nil {
 		return nil, err
 	}
-	if err := n.cfg.Mesh.checkShare(from); err != nil {
+	if err := n.cfg.Mesh.checkStateGuard(from); err != nil {
 		return nil, err
 	}
 
@@ -97,7 +97,7 @@ func (p *pulls) answerOpen(ctx context.Context, from uint64, payload []byte) ([]
 	}
 
 	sourceCtx, cancel := context.WithCancel(n.ctx)
-	source := &pullSource{content: content, end: cancel, idle: time.AfterFunc(pullIdle, cancel)}
+	source := &pullSource{content: content, cancel: cancel, idle: time.AfterFunc(pullIdleTimeout, cancel)}
 	context.AfterFunc(sourceCtx, source.close)
 	p.replace(from, source)
 
@@ -108,7 +108,7 @@ func (p *pulls) answerOpen(ctx context.Context, from uint64, payload []byte) ([]
 
 // awaitSynced waits briefly until the state file has an entry.
 func (n *Node) awaitSynced(ctx context.Context, index uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, pullCatchUp)
+	ctx, cancel := context.WithTimeout(ctx, pullCatchUpTimeout)
 	defer cancel()
 	for {
 		synced, _ := n.cfg.Machine.Synced().Position()
@@ -122,16 +122,16 @@ func (n *Node) awaitSynced(ctx context.Context, index uint64) error {
 }
 
 // replace closes a member's copy, and makes next, which may be nil, the open one.
-func (p *pulls) replace(member uint64, next *pullSource) {
+func (p *pullServer) replace(member uint64, next *pullSource) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if old := p.open[member]; old != nil {
-		old.end()
+		old.cancel()
 	}
 	p.open[member] = next
 }
 
-func (p *pulls) answerRead(_ context.Context, from uint64, payload []byte) ([]byte, error) {
+func (p *pullServer) handleRead(_ context.Context, from uint64, payload []byte) ([]byte, error) {
 	p.mu.Lock()
 	s := p.open[from]
 	p.mu.Unlock()
@@ -140,7 +140,7 @@ func (p *pulls) answerRead(_ context.Context, from uint64, payload []byte) ([]by
 	}
 	answer, err := s.read(binary.BigEndian.Uint64(payload))
 	if len(answer) == crc32.Size { // the end; reading the state may have found more missing values
-		err = p.node.cfg.Mesh.checkShare(from)
+		err = p.node.cfg.Mesh.checkStateGuard(from)
 	}
 	return answer, err
 }
@@ -157,13 +157,13 @@ func (s *pullSource) read(offset uint64) ([]byte, error) {
 	s.idle.Stop()
 	chunk, err := io.ReadAll(io.LimitReader(s.content, pullChunk))
 	if err != nil || len(chunk) == 0 {
-		s.end()
+		s.cancel()
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	s.idle.Reset(pullIdle)
+	s.idle.Reset(pullIdleTimeout)
 	s.offset += uint64(len(chunk))
 	s.sum = crc32.Update(s.sum, castagnoli, chunk)
 	return binary.BigEndian.AppendUint32(chunk, s.sum), nil

@@ -51,16 +51,16 @@ func TestAdopt_crashAnywhere(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			points := &crashes{t: t}
-			dir, logs := damagedMember(t, points.at)
+			points := &crashRecorder{t: t}
+			dir, logs := damagedMember(t, points.capture)
 			points.from = dir
 
-			points.record(true)
-			if _, err := adopt(logs, statePath(dir), &Replacement{Path: statePath(dir) + ".new", Index: c.index, Term: c.term}, points.at); err != nil {
+			points.setRecording(true)
+			if _, err := adopt(logs, statePath(dir), &Replacement{Path: statePath(dir) + ".new", Index: c.index, Term: c.term}, points.capture); err != nil {
 				t.Fatal(err)
 			}
-			points.at("the end")
-			points.record(false)
+			points.capture("the end")
+			points.setRecording(false)
 
 			state := ""
 			for _, p := range points.points {
@@ -140,9 +140,9 @@ func (haltedMachine) Halted() error                 { return os.ErrInvalid }
 // A linearizable read waits for this report, and would otherwise miss a committed write.
 func TestApplier_haltedMachineReportsNothing(t *testing.T) {
 	a := &applier{
-		machine:   haltedMachine{},
-		durable:   func(uint64) error { return nil },
-		committed: func(index uint64) { t.Errorf("entry %d counts as applied", index) },
+		machine:      haltedMachine{},
+		awaitDurable: func(uint64) error { return nil },
+		onCommit:     func(index uint64) { t.Errorf("entry %d counts as applied", index) },
 	}
 	a.ApplyBatch([]*raft.Log{{Index: 1, Term: 1}})
 }

@@ -59,7 +59,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	if lower, ok := routineLines[msg]; ok {
 		level = lower
 	}
-	if i := slices.Index(args, any("last-leader-id")); i >= 0 && i+1 < len(args) && text(args[i+1]) == "" {
+	if i := slices.Index(args, any("last-leader-id")); i >= 0 && i+1 < len(args) && formatValue(args[i+1]) == "" {
 		level = hclog.Info // no leader was lost, as in the first election
 	}
 	if !l.enabled(level) {
@@ -72,14 +72,14 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	burst := logBurst
 	for i := 0; i+1 < len(fields); i += 2 {
 		if name := fmt.Sprint(fields[i]); name == "peer" || name == "server-id" || name == "target" {
-			key = msg + " " + text(fields[i+1])
+			key = msg + " " + formatValue(fields[i+1])
 			burst = 1
 		}
 	}
 
 	suppressed := 0
 	if outputLevel := zerologLevel(level); outputLevel != zerolog.DebugLevel {
-		if l.known(fields) {
+		if l.isPeerDownNoise(fields) {
 			level = hclog.Debug
 		} else if count, ok := l.repeats.Due(key, burst, time.Now()); !ok {
 			return
@@ -91,9 +91,9 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	l.write(level, msg, fields, suppressed)
 }
 
-// known reports whether a line only says that a peer is starting, stopping or not connected. The mesh
+// isPeerDownNoise reports whether a line only says that a peer is starting, stopping or not connected. The mesh
 // logs a missing connection too, with the reason.
-func (l *raftLogger) known(fields []any) bool {
+func (l *raftLogger) isPeerDownNoise(fields []any) bool {
 	return slices.ContainsFunc(fields, func(f any) bool {
 		err, ok := f.(error)
 		if refused, isCallErr := errors.AsType[*mesh.CallError](err); isCallErr && refused.Code == mesh.CodeNoHandler {
@@ -113,7 +113,7 @@ func (l *raftLogger) write(level hclog.Level, msg string, fields []any, suppress
 			name = l.name + "-" + name
 		}
 		taken[name] = true
-		event = event.Str(name, text(fields[i+1]))
+		event = event.Str(name, formatValue(fields[i+1]))
 	}
 	if suppressed > 0 {
 		event = event.Int("repeated", suppressed)
@@ -121,8 +121,8 @@ func (l *raftLogger) write(level hclog.Level, msg string, fields []any, suppress
 	event.Msg(cmp.Or(completeLines[msg], msg))
 }
 
-// text renders a value, including the library's deferred formats.
-func text(value any) string {
+// formatValue renders a value, including the library's deferred formats.
+func formatValue(value any) string {
 	if f, ok := value.(hclog.Format); ok && len(f) > 0 {
 		return fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 	}

@@ -11,8 +11,8 @@ import (
 
 // The registry of a node has the metrics that raft reports, but only those in raftSeries.
 func TestRaftMetrics_ofANode(t *testing.T) {
-	n := openLone(t, t.TempDir(), &toyMachine{})
-	term := lead(t, n)
+	n := openSingleNode(t, t.TempDir(), &toyMachine{})
+	term := awaitLeadership(t, n)
 	for range 20 {
 		propose(t, n, term, "x")
 	}

@@ -20,13 +20,13 @@ var (
 	errDeposed   = errors.New("raftstore: the term was not confirmed by a majority")
 )
 
-// retryRead is the pause before the next attempt to confirm a read, unless leadership changes
+// readRetryInterval is the pause before the next attempt to confirm a read, unless leadership changes
 // first.
-const retryRead = 20 * time.Millisecond
+const readRetryInterval = 20 * time.Millisecond
 
-// After a round of at least gatherSome reads, more are likely to follow. The next round then waits up to
+// After a round of at least gatherMinReads reads, more are likely to follow. The next round then waits up to
 // gatherFirst for its first read.
-const gatherSome, gatherFirst = 4, 20 * time.Millisecond
+const gatherMinReads, gatherFirst = 4, 20 * time.Millisecond
 
 // ReadIndex waits until this member's Machine has applied everything that any member
 // acknowledged before the call (section 6.4 of the raft thesis). Without a leader it waits until
@@ -38,7 +38,7 @@ func (n *Node) ReadIndex(ctx context.Context) error {
 	}
 	r := n.reads.join()
 	if r == nil {
-		return n.reads.confirmAlone(ctx)
+		return n.reads.confirmSingle(ctx)
 	}
 	if _, ok := wait.Receive(ctx, r.done, &n.reads.timer); !ok { // also closed soon after the node has stopped
 		return ctx.Err()
@@ -53,13 +53,13 @@ type readRounds struct {
 	running sync.WaitGroup
 	timer   wait.SharedTimer
 
-	mu     sync.Mutex
-	next   *readRound    // not started; new reads join it
-	enough chan struct{} // closed when wanted reads have joined next; nil: gather does not wait
-	wanted int
-	active bool
-	ended  bool                       // no round starts any more
-	waits  map[uint64][]chan struct{} // waits for the Machine, by index
+	mu      sync.Mutex
+	next    *readRound    // not started; new reads join it
+	enough  chan struct{} // closed when wanted reads have joined next; nil: gather does not wait
+	wanted  int
+	active  bool
+	stopped bool                       // no round starts any more
+	waits   map[uint64][]chan struct{} // waits for the Machine, by index
 
 	sizes wait.Rounds // of the goroutine that runs rounds
 }
@@ -85,7 +85,7 @@ func newReadRounds(n *Node) *readRounds {
 func (r *readRounds) join() *readRound {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ended {
+	if r.stopped {
 		return &readRound{done: closedChan, err: ErrStopped}
 	}
 	if !r.active {
@@ -109,7 +109,7 @@ func (r *readRounds) join() *readRound {
 // previous round. The wait is measured from the first read that joins.
 func (r *readRounds) gather(reads int, took time.Duration) {
 	var firstReadWait time.Duration
-	if reads >= gatherSome {
+	if reads >= gatherMinReads {
 		firstReadWait = gatherFirst
 	}
 	target := r.sizes.Begin(reads)
@@ -151,10 +151,10 @@ func (r *readRounds) awaitJoined(reads int, limit time.Duration) bool {
 	return false
 }
 
-// confirmAlone confirms a single read on the caller's goroutine, when no round was in progress.
+// confirmSingle confirms a single read on the caller's goroutine, when no round was in progress.
 // With few readers this saves waking another goroutine.
-func (r *readRounds) confirmAlone(ctx context.Context) error {
-	err := r.confirmAtOnce(ctx)
+func (r *readRounds) confirmSingle(ctx context.Context) error {
+	err := r.confirmFastPath(ctx)
 	if err != nil {
 		roundCtx, cancel := context.WithTimeout(ctx, r.node.cfg.RequestTimeout)
 		err = r.confirmRound(roundCtx)
@@ -172,14 +172,14 @@ func (r *readRounds) confirmAlone(ctx context.Context) error {
 	return err
 }
 
-// confirmAtOnce confirms a read if this member leads and has applied everything. That takes little more than
+// confirmFastPath confirms a read if this member leads and has applied everything. That takes little more than
 // an election timeout at most, so it needs no timer for the request.
-func (r *readRounds) confirmAtOnce(ctx context.Context) error {
+func (r *readRounds) confirmFastPath(ctx context.Context) error {
 	lead, _ := r.node.Leadership()
 	if lead.Leader != r.node.cfg.Self {
 		return errNoLeader
 	}
-	index, err := r.node.confirmLead(ctx, lead.Term, 0)
+	index, err := r.node.confirmLeadership(ctx, lead.Term, 0)
 	if err == nil && r.node.cfg.Machine.Applied() < index {
 		err = errUnapplied
 	}
@@ -235,7 +235,7 @@ func (r *readRounds) confirmRound(ctx context.Context) error {
 
 		select {
 		case <-changed:
-		case <-time.After(retryRead):
+		case <-time.After(readRetryInterval):
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", ctx.Err(), err)
 		case <-r.node.ctx.Done():
@@ -251,13 +251,13 @@ func (r *readRounds) confirmedIndex(ctx context.Context, lead Leadership, term u
 	case 0:
 		return 0, errNoLeader
 	case r.node.cfg.Self:
-		return r.node.confirmLead(ctx, lead.Term, 0)
+		return r.node.confirmLeadership(ctx, lead.Term, 0)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, r.node.cfg.ElectionTimeout)
 	defer cancel()
 	defer context.AfterFunc(r.node.ctx, cancel)()
-	answer, err := r.node.cfg.Mesh.Call(ctx, lead.Leader, KindReadIndex, confirmation(term))
+	answer, err := r.node.cfg.Mesh.Call(ctx, lead.Leader, KindReadIndex, encodeConfirm(term))
 	if err != nil {
 		return 0, err
 	}
@@ -290,8 +290,8 @@ func (r *readRounds) awaitApplied(ctx context.Context, index uint64) error {
 	}
 }
 
-// applied ends the waits for index and for lower ones.
-func (r *readRounds) applied(index uint64) {
+// notifyApplied ends the waits for index and for lower ones.
+func (r *readRounds) notifyApplied(index uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for at, waits := range r.waits {
@@ -309,7 +309,7 @@ func (r *readRounds) applied(index uint64) {
 // ended, so that the round ends soon.
 func (r *readRounds) stop() {
 	r.mu.Lock()
-	r.ended = true
+	r.stopped = true
 	r.mu.Unlock()
 	r.running.Wait()
 }

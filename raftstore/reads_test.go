@@ -14,8 +14,8 @@ import (
 // Reads that begin while the node closes, or later, end with ErrStopped or a response. Close
 // waits for all their goroutines.
 func TestNode_readsWhileClosing(t *testing.T) {
-	n := openLone(t, t.TempDir(), &toyMachine{})
-	lead(t, n)
+	n := openSingleNode(t, t.TempDir(), &toyMachine{})
+	awaitLeadership(t, n)
 
 	var readers sync.WaitGroup
 	for range 8 {
@@ -102,8 +102,8 @@ func (m *gatedMachine) Publish() {
 // Another member may already have acknowledged an entry that the leader has committed but not applied.
 func TestNode_readWaitsForTheLastCommit(t *testing.T) {
 	m := &gatedMachine{}
-	n := openLone(t, t.TempDir(), m)
-	term := lead(t, n)
+	n := openSingleNode(t, t.TempDir(), m)
+	term := awaitLeadership(t, n)
 	propose(t, n, term, "applied")
 
 	var proposer sync.WaitGroup

@@ -20,8 +20,8 @@ var (
 	ErrLogAheadOfState = errors.New("raftstore: the log starts after the last entry in the state file")
 )
 
-// replayPublish bounds the entries that are replayed between two publications, in bytes.
-const replayPublish = 1 << 20
+// replayBatchBytes bounds the entries that are replayed between two publications, in bytes.
+const replayBatchBytes = 1 << 20
 
 // committer is a Machine that can write its queued changes to the state file. So replaying a
 // long log does not keep all changes in memory.
@@ -33,7 +33,7 @@ type committer interface{ CommitDue() error }
 func replay(machine Machine, logs *wal.Log, changed func(uint64, *conclavepb.Configuration), log zerolog.Logger) error {
 	synced, _ := machine.Synced().Position()
 	_, last, _ := logs.Span()
-	if err := fits(synced, logs); err != nil {
+	if err := checkLogMatchesState(synced, logs); err != nil {
 		return err
 	}
 
@@ -47,8 +47,8 @@ func replay(machine Machine, logs *wal.Log, changed func(uint64, *conclavepb.Con
 	return nil
 }
 
-// fits returns an error if the log cannot continue from a state at index synced.
-func fits(synced uint64, logs *wal.Log) error {
+// checkLogMatchesState returns an error if the log cannot continue from a state at index synced.
+func checkLogMatchesState(synced uint64, logs *wal.Log) error {
 	first, last, _ := logs.Span()
 	if end := max(last, logs.Start()); synced > end {
 		return fmt.Errorf("%w: state at index %d, log at %d", ErrLogBehindState, synced, end)
@@ -69,11 +69,11 @@ type replayer struct {
 
 func newReplayer(machine Machine, logs *wal.Log, changed func(uint64, *conclavepb.Configuration), log zerolog.Logger) *replayer {
 	return &replayer{logs: logs, applier: &applier{
-		machine:   machine,
-		durable:   func(uint64) error { return nil }, // the entries come from the disk
-		committed: func(uint64) {},
-		changed:   changed,
-		log:       log,
+		machine:      machine,
+		awaitDurable: func(uint64) error { return nil }, // the entries come from the disk
+		onCommit:     func(uint64) {},
+		onMembership: changed,
+		log:          log,
 	}}
 }
 
@@ -94,7 +94,7 @@ func (r *replayer) add(index uint64) error {
 	}
 
 	r.batch = append(r.batch, entry)
-	if r.bytes += wal.Size(entry); r.bytes < replayPublish {
+	if r.bytes += wal.Size(entry); r.bytes < replayBatchBytes {
 		return nil
 	}
 	return r.publish()
@@ -110,7 +110,7 @@ func (r *replayer) publish() error {
 	r.batch = r.batch[:0]
 	r.bytes = 0
 
-	if err := halted(r.machine); err != nil {
+	if err := haltError(r.machine); err != nil {
 		return err
 	}
 	if c, ok := r.machine.(committer); ok {

@@ -31,7 +31,7 @@ func (m *countingMachine) CommitDue() error {
 func TestReplay_bounded(t *testing.T) {
 	b := newSimDisk(1)
 	const entries = 80
-	data := make([]byte, replayPublish)
+	data := make([]byte, replayBatchBytes)
 	for i := uint64(1); i <= entries; i++ {
 		if err := b.StoreLog(&raft.Log{Index: i, Term: 1, Data: data, Extensions: wal.RecordCommit(i - 1)}); err != nil {
 			t.Fatal(err)

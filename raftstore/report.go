@@ -86,12 +86,12 @@ func (n *Node) Report(name func(id uint64) string) *conclavepb.RaftReport {
 		r.Peers = append(r.Peers, peer)
 	}
 
-	r.Troubles = troubles(r, peers, n.cfg.ElectionTimeout)
+	r.Troubles = listProblems(r, peers, n.cfg.ElectionTimeout)
 	return r
 }
 
 func (n *Node) role(in *instance, newest *conclavepb.Configuration) string {
-	if wait.Passed(n.Gone()) {
+	if wait.IsClosed(n.Gone()) {
 		return roleRemoved
 	}
 
@@ -124,7 +124,7 @@ func (n *Node) logReport(mayReadDisk bool) *conclavepb.RaftLog {
 		DurableIndex: n.logs.Durable(), StartIndex: n.logs.Start(),
 	}
 	if mayReadDisk {
-		r.Segments = segments(n.cfg.Dir)
+		r.Segments = countSegments(n.cfg.Dir)
 		r.LastTerm = termAt(n.logs, last)
 	}
 	return r
@@ -139,7 +139,7 @@ func termAt(logs raft.LogStore, index uint64) uint64 {
 	return entry.Term
 }
 
-func segments(dir string) int32 {
+func countSegments(dir string) int32 {
 	found, err := filepath.Glob(filepath.Join(dir, "*.wal"))
 	if err != nil {
 		return 0
@@ -172,7 +172,7 @@ func (n *Node) diskReport(stuck time.Duration) *conclavepb.RaftDisk {
 	}
 
 	// A nearly full disk may raise no alarm, so report it during a write too, and if it has only the database.
-	if free, known := n.leastFree(); known && free < wal.LowSpaceBytes {
+	if free, known := n.minFreeBytes(); known && free < wal.LowSpaceBytes {
 		r.FreeBytes = free
 		if stuck > 0 {
 			r.FreeBytes = max(free, 1) // during a write, clients read 0 as not measured

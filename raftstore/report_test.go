@@ -16,13 +16,13 @@ import (
 )
 
 func TestNode_report(t *testing.T) {
-	nodes := openCluster(t, 3, calmElection)
+	nodes := openCluster(t, 3, longElectionTimeout)
 	leader := leaderAmong(t, nodes, 0)
 	term := leader.Term()
 	propose(t, leader, term, "x")
 
 	testkit.Until(t, "a report of a cluster that works", func() bool {
-		r := leader.Report(nameless)
+		r := leader.Report(noName)
 		acked := 0
 		for _, p := range r.Peers {
 			if p.AckedIndex >= r.CommitIndex && p.Inbound && p.Outbound {
@@ -32,7 +32,7 @@ func TestNode_report(t *testing.T) {
 		return acked == 2 && len(r.Troubles) == 0
 	})
 
-	r := leader.Report(nameless)
+	r := leader.Report(noName)
 	if r.Role != roleLeader || r.Leader != r.MemberId || r.Term != term || r.VotedFor != r.MemberId || r.VotedTerm != term {
 		t.Errorf("leader: %v", r)
 	}
@@ -66,7 +66,7 @@ func TestNode_report(t *testing.T) {
 	}
 }
 
-func TestReport_words(t *testing.T) {
+func TestReport_messages(t *testing.T) {
 	voters := func() *conclavepb.RaftMembership {
 		m := &conclavepb.RaftMembership{}
 		for i := range 3 {
@@ -120,7 +120,7 @@ func TestReport_words(t *testing.T) {
 			c.report.MemberId = "1"
 		}
 
-		if got := troubles(c.report, c.peers, time.Second); strings.Join(got, "\n") != strings.Join(c.want, "\n") {
+		if got := listProblems(c.report, c.peers, time.Second); strings.Join(got, "\n") != strings.Join(c.want, "\n") {
 			t.Errorf("%s:\ngot  %q\nwant %q", name, got, c.want)
 		}
 	}

@@ -23,38 +23,38 @@ func (n *Node) resign(reason string) {
 	}
 
 	if n.resignedTerm.Swap(lead.Term) != lead.Term {
-		n.work.Go(func() { // the process's log may be on the hung disk
+		n.wg.Go(func() { // the process's log may be on the hung disk
 			n.cfg.Log.Warn().Uint64("term", lead.Term).Str("reason", reason).Msg("this member is giving up the leadership")
 		})
 	}
-	n.tellVoters(KindHung, lead.Term)
+	n.notifyVoters(KindHung, lead.Term)
 }
 
-// tellVoters sends a term to the other voters, and does not wait for responses.
-func (n *Node) tellVoters(kind mesh.Kind, term uint64) {
+// notifyVoters sends a term to the other voters, and does not wait for responses.
+func (n *Node) notifyVoters(kind mesh.Kind, term uint64) {
 	ids := n.otherVoters()
 	unread := make(chan mesh.Answer, len(ids))
 	for _, id := range ids {
-		if cancel, err := n.cfg.Mesh.StartCall(id, kind, confirmation(term), n.cfg.ElectionTimeout, unread); err == nil {
+		if cancel, err := n.cfg.Mesh.StartCall(id, kind, encodeConfirm(term), n.cfg.ElectionTimeout, unread); err == nil {
 			cancel()
 		}
 	}
 }
 
-// answerHung records that the leader has resigned, so that followLeaderLoss replaces it.
-func (n *Node) answerHung(from uint64, payload []byte) ([]byte, bool) {
+// handleHung records that the leader has resigned, so that monitorLeaderLoss replaces it.
+func (n *Node) handleHung(from uint64, payload []byte) ([]byte, bool) {
 	var msg conclavepb.Confirm
 	lead := n.leadership()
 	if proto.Unmarshal(payload, &msg) == nil && lead.Leader == from && lead.Term == msg.Term {
 		n.resigned.Store(&lead)
 		n.leaders.wakeWaiters()
 	}
-	return confirmation(n.Term()), true
+	return encodeConfirm(n.Term()), true
 }
 
-// followDelivery makes this member resign if its heartbeats arrive while its entries do not, as on a path that
+// monitorDelivery makes this member resign if its heartbeats arrive while its entries do not, as on a path that
 // drops large packets. Raft would keep such a leader forever.
-func (n *Node) followDelivery() {
+func (n *Node) monitorDelivery() {
 	const checksPerTimeout = 2
 	var checked time.Time
 	var committed uint64

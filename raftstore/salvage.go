@@ -37,7 +37,7 @@ func Salvage(dir string, machine Machine, committed func(), log zerolog.Logger) 
 
 func salvage(logs *wal.Log, machine Machine, committed func(), log zerolog.Logger) (s Salvaged, err error) {
 	synced, _ := machine.Synced().Position()
-	if err := fits(synced, logs); err != nil {
+	if err := checkLogMatchesState(synced, logs); err != nil {
 		return s, err
 	}
 

@@ -12,14 +12,14 @@ import (
 // A silent leader is replaced when the first follower notices, after 0.87 election timeouts in
 // the mean. It takes 1.5 if the other followers support the leader until their own timers end.
 func TestNode_silentLeaderIsReplacedByTheFirstToNotice(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		const rounds = 40
 		var total time.Duration
 		for range rounds {
 			old, term := s.leader(t)
 			began := time.Now()
 			s.isolate(old.id)
-			s.successor(t, old, term)
+			s.awaitNewLeader(t, old, term)
 			total += time.Since(began)
 
 			s.net.heal()
@@ -39,10 +39,10 @@ func TestNode_silentLeaderIsReplacedByTheFirstToNotice(t *testing.T) {
 // No read waits for a disk: not for the member's own, not for those of the voters that confirm
 // it, and not for entries that are being written. Only a member that lacks a committed entry must wait.
 func TestNode_readsDoNotWaitForTheDisk(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)
 		propose(t, lead.node, term, "before")
-		s.have(t, s.runs(), "before")
+		s.awaitApplied(t, s.runs(), "before")
 
 		const slow = 200 * time.Millisecond
 		for _, run := range s.runs() {

@@ -14,7 +14,7 @@ func (s *simulation) durable(index, term uint64) bool {
 	disks := s.disks()
 	onDisk := map[uint64]bool{}
 	for i, d := range disks {
-		onDisk[uint64(i+1)] = d.holds(index, term)
+		onDisk[uint64(i+1)] = d.hasEntry(index, term)
 	}
 
 	for _, conf := range s.memberships(index, disks) {
@@ -36,8 +36,8 @@ func (s *simulation) durable(index, term uint64) bool {
 	return false
 }
 
-// agreedMembership returns the newest committed membership.
-func (s *simulation) agreedMembership() *conclavepb.Configuration {
+// committedMembership returns the newest committed membership.
+func (s *simulation) committedMembership() *conclavepb.Configuration {
 	s.history.mu.Lock()
 	defer s.history.mu.Unlock()
 	return s.history.membershipAt(s.history.newest + 1)

@@ -26,15 +26,15 @@ const simElection = time.Second
 // simulation is one cluster under one schedule. It runs inside a bubble of testing/synctest,
 // where time passes only while all goroutines wait.
 type simulation struct {
-	schedule schedule
-	net      *faultNet
-	history  *history
-	members  []*simMember
-	quiet    bool // no clients
-	log      zerolog.Logger
-	ghosts   sync.WaitGroup // goroutines that shut down crashed or stopped processes
-	fatal    chan *simRun   // processes that have to end
-	states   *simStates     // nil: the log is never truncated, and no snapshot is installed
+	schedule  schedule
+	net       *faultNet
+	history   *history
+	members   []*simMember
+	noClients bool // no clients
+	log       zerolog.Logger
+	shutdowns sync.WaitGroup // goroutines that shut down crashed or stopped processes
+	fatal     chan *simRun   // processes that have to end
+	states    *simStates     // nil: the log is never truncated, and no snapshot is installed
 	// onCrashPoint is called around each durable write of each process, if it is set.
 	onCrashPoint atomic.Pointer[func(run *simRun, name string)]
 }
@@ -52,18 +52,18 @@ type simMember struct {
 
 // simRun is one process of a member.
 type simRun struct {
-	sim     *simulation
-	id      uint64
-	disk    *simDisk
-	node    *Node
-	mesh    *Mesh
-	down    func()
-	machine *simMachine
-	gone    atomic.Bool // it crashed, and nothing that it sends or does counts
-	leaves  atomic.Bool // its shutdown has begun
-	serial  int
-	// trapInstall is the highest number of install steps that end before the power fails.
-	trapInstall atomic.Int64
+	sim      *simulation
+	id       uint64
+	disk     *simDisk
+	node     *Node
+	mesh     *Mesh
+	down     func()
+	machine  *simMachine
+	crashed  atomic.Bool // it crashed, and nothing that it sends or does counts
+	stopping atomic.Bool // its shutdown has begun
+	serial   int
+	// crashAfterInstallSteps is the highest number of install steps that end before the power fails.
+	crashAfterInstallSteps atomic.Int64
 
 	quit    context.CancelFunc
 	clients sync.WaitGroup
@@ -138,28 +138,28 @@ func (s *simulation) start(id uint64) {
 	}
 
 	run.machine = newSimMachine(run, m.disk.state)
-	run.mesh, run.down = s.net.process(id, log, run.hook(s.net.hook(id)))
+	run.mesh, run.down = s.net.startProcess(id, log, run.hook(s.net.hook(id)))
 	run.mesh.KnowRemoved(run.machine.removed)
 
 	m.disk.mu.Lock()
-	m.disk.onTrap = func() { s.crash(run, true) }
+	m.disk.onCrash = func() { s.crash(run, true) }
 	m.disk.onPoint = run.crashPoint
 	m.disk.mu.Unlock()
 
-	recorded := m.disk.recorded()
+	recorded := m.disk.recordedCommit()
 	node, err := s.open(run, log)
-	if err == nil && !run.gone.Load() {
+	if err == nil && !run.crashed.Load() {
 		if run.machine.Applied() < recorded {
 			s.history.fail("member %d serves what it has up to %d, and its log says that %d is committed", id, run.machine.Applied(), recorded)
 		}
 		if _, conf := node.Membership(); len(conf.Servers) == 0 { // it joins
-			run.mesh.SetPeers(peerURLs(encodeConfiguration(s.agreedMembership()), id))
+			run.mesh.SetPeers(peerURLs(encodeConfiguration(s.committedMembership()), id))
 		}
 	}
 
 	// A crash takes the same lock, so it finds either no node or one with all its clients.
 	m.mu.Lock()
-	crashed := run.gone.Load()
+	crashed := run.crashed.Load()
 	if err == nil && !crashed {
 		run.node = node
 		m.run = run
@@ -173,7 +173,7 @@ func (s *simulation) start(id uint64) {
 	if err != nil || crashed {
 		run.down()
 		run.mesh.Close()
-		if !run.gone.Load() && !errors.Is(err, errSimDisk) {
+		if !run.crashed.Load() && !errors.Is(err, errSimDisk) {
 			s.history.fail("member %d does not start: %v", id, err)
 		}
 	}
@@ -184,7 +184,7 @@ func (r *simRun) startClients() {
 	ctx, quit := context.WithCancel(context.Background())
 	r.quit = quit
 	r.clients.Go(func() { r.awaitRemoval(ctx) })
-	if r.sim.quiet {
+	if r.sim.noClients {
 		return
 	}
 	if r.sim.states != nil {
@@ -219,7 +219,7 @@ func (s *simulation) open(run *simRun, log zerolog.Logger) (*Node, error) {
 		PreVote: true, Log: log, Registry: reg, logs: logs,
 		CommitAwaited: func() bool { return run.id%3 == 0 }, // followers of both kinds
 		Fatal: func(err error) {
-			if errors.Is(err, ErrDiverged) && !run.gone.Load() {
+			if errors.Is(err, ErrDiverged) && !run.crashed.Load() {
 				s.history.fail("member %d: %w", run.id, err)
 			}
 			select {
@@ -245,10 +245,10 @@ func (s *simulation) crash(run *simRun, powerLoss bool) {
 		return
 	}
 	if powerLoss {
-		s.net.vanish(run.id)
+		s.net.powerOff(run.id)
 	}
 	run.down()
-	s.ghosts.Go(func() { s.end(run) })
+	s.shutdowns.Go(func() { s.terminate(run) })
 }
 
 // detachDisk takes the disk from a process, and reports whether the process still had it.
@@ -256,7 +256,7 @@ func (s *simulation) detachDisk(run *simRun) bool {
 	m := s.member(run.id)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if run.gone.Swap(true) {
+	if run.crashed.Swap(true) {
 		return false
 	}
 	m.disk = run.disk.crash()
@@ -264,13 +264,13 @@ func (s *simulation) detachDisk(run *simRun) bool {
 	return true
 }
 
-// end ends the goroutines of a process.
-func (s *simulation) end(run *simRun) {
+// terminate ends the goroutines of a process.
+func (s *simulation) terminate(run *simRun) {
 	if run.node == nil {
 		return // crashed while it was opened, and start ends it
 	}
 	run.disk.release()
-	if run.leaves.Swap(true) {
+	if run.stopping.Swap(true) {
 		return // leave ends it
 	}
 	run.quit()
@@ -286,7 +286,7 @@ func (r *simRun) awaitRemoval(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	if serverOf(r.sim.agreedMembership(), r.id) != nil && !r.gone.Load() {
+	if serverOf(r.sim.committedMembership(), r.id) != nil && !r.crashed.Load() {
 		r.sim.history.fail("member %d takes itself for removed, and is not", r.id)
 	}
 
@@ -299,13 +299,13 @@ func (r *simRun) awaitRemoval(ctx context.Context) {
 
 // stop shuts a process down gracefully. It does not wait, because a disk may hang.
 func (s *simulation) stop(run *simRun) {
-	if run.node != nil && !run.leaves.Swap(true) {
-		s.ghosts.Go(func() { s.leave(run) })
+	if run.node != nil && !run.stopping.Swap(true) {
+		s.shutdowns.Go(func() { s.shutdown(run) })
 	}
 }
 
-// leave performs the graceful shutdown that stop begins.
-func (s *simulation) leave(run *simRun) {
+// shutdown performs the graceful shutdown that stop begins.
+func (s *simulation) shutdown(run *simRun) {
 	m := s.member(run.id)
 	run.quit()
 	run.clients.Wait()
@@ -321,14 +321,14 @@ func (s *simulation) leave(run *simRun) {
 	if err != nil && !errors.Is(err, errSimDisk) {
 		s.history.fail("member %d stopped with: %v", run.id, err)
 	}
-	run.gone.Store(true)
+	run.crashed.Store(true)
 	m.run = nil
 }
 
 // hook sees all messages of the process, and drops those that it sends after its end.
 func (r *simRun) hook(next mesh.Interceptor) mesh.Interceptor {
 	return func(to uint64, raw []byte, inject func([]byte)) bool {
-		if r.gone.Load() {
+		if r.crashed.Load() {
 			return false
 		}
 		if m := appendIn(raw); m != nil {
@@ -368,7 +368,7 @@ func (r *simRun) write(ctx context.Context, writer int) {
 		value := fmt.Sprintf("%d/%d/%d/%d", r.id, r.serial, writer, k)
 		err := r.node.Propose(proposeCtx, lead.Term, []byte(value))
 		cancel()
-		r.sim.history.proposed(r, value, errors.Is(err, ErrNotLeader), err)
+		r.sim.history.recordProposal(r, value, errors.Is(err, ErrNotLeader), err)
 		r.sim.pause(ctx, simWriters*simThink)
 	}
 }

@@ -34,7 +34,7 @@ func (c *crashRun) prepare() {
 	for _, to := range []uint64{c.leader, c.lagging} {
 		c.moveLeader(to)
 		c.write()
-		c.caughtUp(1, 2, 3)
+		c.awaitCaughtUp(1, 2, 3)
 	}
 
 	// Move leadership back while c.current receives no vote request, so that its last vote stays the one for c.lagging.
@@ -51,11 +51,11 @@ func (c *crashRun) prepare() {
 	time.Sleep(simElection)
 	c.moveLeader(c.leader)
 	c.write()
-	c.caughtUp(1, 2, 3)
+	c.awaitCaughtUp(1, 2, 3)
 
-	s.net.keepEntriesFrom(c.lagging)
+	s.net.dropEntriesTo(c.lagging)
 	c.write()
-	c.caughtUp(c.leader, c.current)
+	c.awaitCaughtUp(c.leader, c.current)
 }
 
 // reconnect ends all network faults.
@@ -68,7 +68,7 @@ func (c *crashRun) reconnect(id uint64) {
 // election replaces a leader whose process exits, and then restarts that one.
 func (c *crashRun) election() {
 	c.arm(true)
-	c.s.crash(c.s.who(c.leader), false)
+	c.s.crash(c.s.findRun(c.leader), false)
 	c.s.net.setFilter(nil)
 	c.write()
 	c.starts <- c.leader
@@ -76,7 +76,7 @@ func (c *crashRun) election() {
 
 func (c *crashRun) transfer() {
 	c.arm(true)
-	if run := c.s.who(c.leader); run != nil {
+	if run := c.s.findRun(c.leader); run != nil {
 		_ = run.node.MoveLeader(context.Background(), c.current) // the crash may prevent it
 	}
 	c.reconnect(c.lagging)
@@ -94,12 +94,12 @@ func (c *crashRun) membership() {
 
 	c.arm(true)
 	c.change(Change{Op: OpAdd, ID: added, PeerURLs: []string{memURL(added)}},
-		func() bool { return serverOf(s.agreedMembership(), added) != nil })
+		func() bool { return serverOf(s.committedMembership(), added) != nil })
 	c.starts <- added
-	c.await("a vote for the new member", func() bool { return votes(s.agreedMembership(), added) })
+	c.await("a vote for the new member", func() bool { return isVoter(s.committedMembership(), added) })
 
 	c.reconnect(c.lagging)
-	c.change(Change{Op: OpRemove, ID: c.leader}, func() bool { return serverOf(s.agreedMembership(), c.leader) == nil })
+	c.change(Change{Op: OpRemove, ID: c.leader}, func() bool { return serverOf(s.committedMembership(), c.leader) == nil })
 }
 
 // fill writes enough entries for a truncation of the log.
@@ -109,11 +109,11 @@ func (c *crashRun) fill() {
 	}
 }
 
-// truncated writes the state files of the members, and waits until they have truncated their logs.
-func (c *crashRun) truncated(ids ...uint64) {
+// awaitTruncation writes the state files of the members, and waits until they have truncated their logs.
+func (c *crashRun) awaitTruncation(ids ...uint64) {
 	c.await("truncated logs", func() bool {
 		return !slices.ContainsFunc(ids, func(id uint64) bool {
-			run := c.s.who(id)
+			run := c.s.findRun(id)
 			if run == nil {
 				return true
 			}
@@ -127,16 +127,16 @@ func (c *crashRun) truncated(ids ...uint64) {
 func (c *crashRun) install() {
 	c.s.isolate(c.lagging)
 	c.fill()
-	c.caughtUp(c.leader, c.current)
-	c.truncated(c.leader, c.current)
+	c.awaitCaughtUp(c.leader, c.current)
+	c.awaitTruncation(c.leader, c.current)
 	c.arm(true)
 	c.reconnect(c.lagging)
-	c.caughtUp(c.lagging)
+	c.awaitCaughtUp(c.lagging)
 }
 
 // truncateTail replaces the entries that an isolated leader could not commit.
 func (c *crashRun) truncateTail() {
-	old := c.s.who(c.leader)
+	old := c.s.findRun(c.leader)
 	c.s.isolate(c.leader)
 	c.s.net.setFilter(nil)
 	ctx, cancel := context.WithTimeout(context.Background(), simElection/10)
@@ -145,7 +145,7 @@ func (c *crashRun) truncateTail() {
 		c.t.Fatal("an isolated leader committed an entry")
 	}
 
-	c.s.successor(c.t, old, old.node.Term())
+	c.s.awaitNewLeader(c.t, old, old.node.Term())
 	c.write()
 	c.arm(true)
 	c.reconnect(c.leader)
@@ -155,7 +155,7 @@ func (c *crashRun) truncateTail() {
 func (c *crashRun) truncateHead() {
 	c.reconnect(c.lagging)
 	c.fill()
-	c.caughtUp(1, 2, 3)
+	c.awaitCaughtUp(1, 2, 3)
 	c.arm(true)
-	c.truncated(1, 2, 3)
+	c.awaitTruncation(1, 2, 3)
 }

@@ -97,11 +97,11 @@ type crashRun struct {
 
 func (c *crashRun) play(t *testing.T, sc crashScenario) {
 	sch := schedule{seed: uint64(c.point), members: 3, spares: sc.spares, installs: sc.installs}
-	directedWith(t, sch, func(t *testing.T, s *simulation) {
+	runScenarioWith(t, sch, func(t *testing.T, s *simulation) {
 		c.t = t
 		c.s = s
 		c.starts = make(chan uint64, 8) // inside the bubble, or waiting for it would stop the clock
-		s.onCrashPoint.Store(new(c.reach))
+		s.onCrashPoint.Store(new(c.onCrashPoint))
 
 		var starter sync.WaitGroup
 		ctx, cancel := context.WithCancel(context.Background())
@@ -139,11 +139,11 @@ func (c *crashRun) arm(on bool) {
 	c.armed = on
 }
 
-// reach is called at each crash point of each process.
-func (c *crashRun) reach(run *simRun, name string) {
+// onCrashPoint is called at each crash point of each process.
+func (c *crashRun) onCrashPoint(run *simRun, name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.armed || run.id != c.victim || run.gone.Load() {
+	if !c.armed || run.id != c.victim || run.crashed.Load() {
 		return
 	}
 	if c.points++; c.points == c.point {
@@ -158,7 +158,7 @@ func (c *crashRun) await(description string, done func() bool) {
 	c.t.Helper()
 	for deadline := time.Now().Add(2 * simRecovery); !done(); time.Sleep(simElection / 50) {
 		if c.s.history.failure() != nil {
-			c.t.FailNow() // directedWith reports it
+			c.t.FailNow() // runScenarioWith reports it
 		}
 		if time.Now().After(deadline) {
 			c.t.Fatalf("timed out waiting for %s", description)
@@ -172,8 +172,8 @@ func (c *crashRun) onLeader(description string, do func(context.Context, *Node) 
 	c.await(description, func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*simElection)
 		defer cancel()
-		run := c.s.who(leading)
-		return run != nil && run.node.openTerm.Load() == run.node.Term() && do(ctx, run.node) && !run.gone.Load()
+		run := c.s.findRun(currentLeader)
+		return run != nil && run.node.openTerm.Load() == run.node.Term() && do(ctx, run.node) && !run.crashed.Load()
 	})
 }
 
@@ -211,12 +211,12 @@ func (c *crashRun) change(change Change, done func() bool) {
 	})
 }
 
-// caughtUp waits until the members have applied every acknowledged write.
-func (c *crashRun) caughtUp(ids ...uint64) {
+// awaitCaughtUp waits until the members have applied every acknowledged write.
+func (c *crashRun) awaitCaughtUp(ids ...uint64) {
 	c.t.Helper()
 	for _, id := range ids {
 		c.await(fmt.Sprint("all acknowledged writes on member ", id), func() bool {
-			run := c.s.who(id)
+			run := c.s.findRun(id)
 			return run != nil && !slices.ContainsFunc(c.acked, func(v string) bool { return !run.machine.has(v) })
 		})
 	}
@@ -226,6 +226,6 @@ func (c *crashRun) caughtUp(ids ...uint64) {
 func (c *crashRun) verify() {
 	c.t.Helper()
 	c.write()
-	c.caughtUp(voters(encodeConfiguration(c.s.agreedMembership()))...)
+	c.awaitCaughtUp(voters(encodeConfiguration(c.s.committedMembership()))...)
 	c.s.quiesce()
 }

@@ -22,9 +22,9 @@ func (s *simulation) add(t *testing.T, lead *simRun, op ChangeOp, id uint64) (in
 	return index
 }
 
-// keepEntryFrom drops the appends to one member that have the entry at index. Without it, the
+// dropEntryTo drops the appends to one member that have the entry at index. Without it, the
 // member accepts none of the later entries.
-func (n *faultNet) keepEntryFrom(id, index uint64) {
+func (n *faultNet) dropEntryTo(id, index uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.filter = func(_, to uint64, raw []byte) bool {
@@ -38,7 +38,7 @@ func (n *faultNet) keepEntryFrom(id, index uint64) {
 // again: nobody else sends the entry that names it.
 func TestNode_joinsUnderALeaderAddedLater(t *testing.T) {
 	const joining, later = 4, 5
-	directedWith(t, schedule{seed: 1, members: 3, spares: 2}, func(t *testing.T, s *simulation) {
+	runScenarioWith(t, schedule{seed: 1, members: 3, spares: 2}, func(t *testing.T, s *simulation) {
 		first, term := s.leader(t)
 		s.add(t, first, OpAddLearner, joining)
 		for i := range 2 * maxAppendEntries { // no append has both memberships
@@ -60,7 +60,7 @@ func TestNode_joinsUnderALeaderAddedLater(t *testing.T) {
 			t.Fatalf("member %x leads", lead.id)
 		}
 
-		s.net.keepEntryFrom(joining, laterAddedAt)
+		s.net.dropEntryTo(joining, laterAddedAt)
 		s.start(joining)
 		joined := s.member(joining).run
 		eventually(t, "the membership that added it", func() bool {
@@ -73,6 +73,6 @@ func TestNode_joinsUnderALeaderAddedLater(t *testing.T) {
 		s.net.setFilter(nil)
 
 		propose(t, lead.node, term, "x")
-		s.have(t, []*simRun{joined}, "x")
+		s.awaitApplied(t, []*simRun{joined}, "x")
 	})
 }

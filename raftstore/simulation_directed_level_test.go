@@ -9,13 +9,13 @@ import (
 
 // A follower that lacks many entries gets them soon, even if no new ones come and an append to
 // it was lost.
-func TestNode_followerIsLevelSoon(t *testing.T) {
+func TestNode_followerCatchesUpQuickly(t *testing.T) {
 	t.Parallel()
 	const entries = 3000
-	directed(t, 3, func(t *testing.T, s *simulation) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)
 		propose(t, lead.node, term, "before")
-		s.have(t, s.runs(), "before")
+		s.awaitApplied(t, s.runs(), "before")
 
 		late := s.others(lead)[0]
 		s.isolate(late.id)
@@ -45,7 +45,7 @@ func TestNode_followerIsLevelSoon(t *testing.T) {
 
 		s.net.heal()
 		began := time.Now()
-		s.have(t, []*simRun{late}, "last")
+		s.awaitApplied(t, []*simRun{late}, "last")
 		took := time.Since(began)
 
 		s.net.mu.Lock()

@@ -13,8 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// try proposes a value. It waits for a response as long as a leader may be without its followers.
-func (r *simRun) try(term uint64, value string) error {
+// tryPropose proposes a value. It waits for a response as long as a leader may be without its followers.
+func (r *simRun) tryPropose(term uint64, value string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), simElection/5)
 	defer cancel()
 	return r.node.Propose(ctx, term, []byte(value))
@@ -22,15 +22,15 @@ func (r *simRun) try(term uint64, value string) error {
 
 // A follower answers an append only when the entries are on its disk, because the leader counts
 // the response.
-func TestNode_followerAnswersWhatItHasOnDisk(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+func TestNode_followerAcksOnlyDurableEntries(t *testing.T) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)
-		s.have(t, s.runs(), fmt.Sprintf("open %d by %d", term, lead.id))
+		s.awaitApplied(t, s.runs(), fmt.Sprintf("open %d by %d", term, lead.id))
 		others := s.others(lead)
 		s.isolate(others[0].id)
 		others[1].disk.hang()
 		defer others[1].disk.release()
-		if err := lead.try(term, "x"); !errors.Is(err, ErrUnknownOutcome) {
+		if err := lead.tryPropose(term, "x"); !errors.Is(err, ErrUnknownOutcome) {
 			t.Fatalf("committed on one disk: %v", err)
 		}
 	})
@@ -40,10 +40,10 @@ func TestNode_followerAnswersWhatItHasOnDisk(t *testing.T) {
 func hungLeader(t *testing.T, s *simulation) (lead *simRun, index uint64) {
 	lead, term := s.leader(t)
 	propose(t, lead.node, term, "before")
-	s.have(t, s.runs(), "before")
+	s.awaitApplied(t, s.runs(), "before")
 
 	lead.disk.hang()
-	if err := lead.try(term, "x"); !errors.Is(err, ErrUnknownOutcome) {
+	if err := lead.tryPropose(term, "x"); !errors.Is(err, ErrUnknownOutcome) {
 		t.Fatalf("the leader acknowledged what it has in memory only: %v", err)
 	}
 	synctest.Wait()
@@ -59,8 +59,8 @@ func hungLeader(t *testing.T, s *simulation) (lead *simRun, index uint64) {
 // Raft counts an entry of the leader as soon as it is stored, even if it is only in memory.
 // Before the entry is on the leader's disk, it is not applied, no message or entry has its
 // commit index, and no read counts it.
-func TestNode_leaderTellsWhatItHasOnDisk(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+func TestNode_leaderSendsOnlyDurableCommit(t *testing.T) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		lead, index := hungLeader(t, s)
 		if lead.node.raft().CommitIndex() < index {
 			t.Fatal("ineffective test: raft does not count the entry")
@@ -79,7 +79,7 @@ func TestNode_leaderTellsWhatItHasOnDisk(t *testing.T) {
 		}
 
 		lead.disk.release()
-		s.have(t, s.runs(), "x")
+		s.awaitApplied(t, s.runs(), "x")
 	})
 }
 
@@ -88,27 +88,27 @@ func TestNode_leaderTellsWhatItHasOnDisk(t *testing.T) {
 // election timeout. Without that they would wait for its silence, 1.1 election timeouts in the
 // mean. When its disk works again, it becomes a follower.
 func TestNode_hungLeaderIsReplaced(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		const rounds = 20
 		var total time.Duration
 		for round := range rounds {
 			lead, term := s.leader(t)
 			value := fmt.Sprint("before ", round)
 			propose(t, lead.node, term, value)
-			s.have(t, s.runs(), value)
+			s.awaitApplied(t, s.runs(), value)
 
 			lead.disk.hang()
 			began := time.Now()
 			stuck := make(chan error, 1)
-			go func() { stuck <- lead.try(term, fmt.Sprint("hung ", round)) }()
-			next := s.successor(t, lead, term)
+			go func() { stuck <- lead.tryPropose(term, fmt.Sprint("hung ", round)) }()
+			next := s.awaitNewLeader(t, lead, term)
 			total += time.Since(began)
 
 			leadership, _ := next.node.Leadership()
 			value = fmt.Sprint("by the next ", round)
 			propose(t, next.node, leadership.Term, value)
 			lead.disk.release()
-			s.have(t, s.runs(), value)
+			s.awaitApplied(t, s.runs(), value)
 			<-stuck
 		}
 
@@ -121,24 +121,24 @@ func TestNode_hungLeaderIsReplaced(t *testing.T) {
 // The first candidate after the loss of a leader may lack its last entries. A member that
 // refuses it for that reason stands for election at once, and does not wait for another timer.
 func TestNode_refusedCandidateIsFollowedAtOnce(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		const rounds = 20
 		var total time.Duration
 		for round := range rounds {
 			lead, term := s.leader(t)
 			others := s.others(lead)
 			slices.SortFunc(others, func(a, b *simRun) int { return cmp.Compare(a.id, b.id) })
-			s.have(t, s.runs(), s.mark(t, round, lead, term))
+			s.awaitApplied(t, s.runs(), s.proposeMarker(t, round, lead, term))
 
-			s.net.keepEntriesFrom(others[0].id)
+			s.net.dropEntriesTo(others[0].id)
 			lead.disk.hang()
 			began := time.Now()
 			stuck := make(chan error, 1)
-			go func() { stuck <- lead.try(term, fmt.Sprint("hung ", round)) }()
-			time.Sleep(simElection / stuckShare * 3 / 2) // fake time: no append leaves any more
+			go func() { stuck <- lead.tryPropose(term, fmt.Sprint("hung ", round)) }()
+			time.Sleep(simElection / stuckDivisor * 3 / 2) // fake time: no append leaves any more
 			s.net.setFilter(nil)
 
-			next := s.successor(t, lead, term)
+			next := s.awaitNewLeader(t, lead, term)
 			total += time.Since(began)
 			if next != others[1] {
 				t.Errorf("member %d leads, and lacked an entry", next.id)
@@ -147,7 +147,7 @@ func TestNode_refusedCandidateIsFollowedAtOnce(t *testing.T) {
 			lead.disk.release()
 			<-stuck
 			leadership, _ := next.node.Leadership()
-			s.have(t, s.runs(), s.mark(t, rounds+round, next, leadership.Term))
+			s.awaitApplied(t, s.runs(), s.proposeMarker(t, rounds+round, next, leadership.Term))
 		}
 
 		if mean := total / rounds; mean > simElection*7/10 {
@@ -156,8 +156,8 @@ func TestNode_refusedCandidateIsFollowedAtOnce(t *testing.T) {
 	})
 }
 
-// mark proposes a different value for each number.
-func (s *simulation) mark(t *testing.T, number int, lead *simRun, term uint64) string {
+// proposeMarker proposes a different value for each number.
+func (s *simulation) proposeMarker(t *testing.T, number int, lead *simRun, term uint64) string {
 	t.Helper()
 	value := fmt.Sprint("mark ", number)
 	propose(t, lead.node, term, value)
@@ -171,26 +171,26 @@ func TestNode_votesDoNotSplit(t *testing.T) {
 	t.Parallel()
 	testkit.SkipIfShort(t, "a statistic of 300 elections in fake time; TestSimulation has races in elections looked for")
 
-	directed(t, 5, func(t *testing.T, s *simulation) {
+	runScenario(t, 5, func(t *testing.T, s *simulation) {
 		for _, run := range s.runs() {
 			run.disk.mu.Lock()
 			run.disk.delay = simElection / 20
 			run.disk.mu.Unlock()
 		}
-		s.everyLink(linkFault{delay: simElection / 15})
+		s.setAllLinks(linkFault{delay: simElection / 15})
 
 		const rounds = 300
 		split := 0
 		for range rounds {
 			old, term := s.leader(t)
 			s.isolate(old.id)
-			next := s.successor(t, old, term)
+			next := s.awaitNewLeader(t, old, term)
 			if next.node.Term() > term+1 {
 				split++
 			}
 
 			s.net.heal()
-			s.everyLink(linkFault{delay: simElection / 15})
+			s.setAllLinks(linkFault{delay: simElection / 15})
 			eventually(t, "the old leader follows", func() bool {
 				leadership, _ := old.node.Leadership()
 				return leadership.Leader != 0 && leadership.Leader != old.id && old.node.Term() == leadership.Term
@@ -207,12 +207,12 @@ func TestNode_votesDoNotSplit(t *testing.T) {
 // After a start, Open has applied more entries than raft. Raft reads them again, so they must
 // stay in the log although the state file has them.
 func TestNode_replayedIsNotTruncated(t *testing.T) {
-	directedWith(t, schedule{seed: 1, members: 3, installs: true}, func(t *testing.T, s *simulation) {
+	runScenarioWith(t, schedule{seed: 1, members: 3, installs: true}, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)
 		for i := range 3 * simTruncate {
 			propose(t, lead.node, term, fmt.Sprint(i))
 		}
-		s.have(t, s.runs(), fmt.Sprint(3*simTruncate-1))
+		s.awaitApplied(t, s.runs(), fmt.Sprint(3*simTruncate-1))
 
 		for _, run := range s.runs() {
 			s.crash(run, false)
@@ -224,12 +224,12 @@ func TestNode_replayedIsNotTruncated(t *testing.T) {
 		}
 
 		alone.machine.commit()
-		time.Sleep(3 * truncateEvery)
+		time.Sleep(3 * truncateInterval)
 
 		s.start(2)
 		s.start(3)
 		lead, term = s.leader(t)
 		propose(t, lead.node, term, "after")
-		s.have(t, s.runs(), "after")
+		s.awaitApplied(t, s.runs(), "after")
 	})
 }

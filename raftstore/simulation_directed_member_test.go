@@ -10,8 +10,8 @@ import (
 
 // A member whose log lacks its removal stops only when a majority of the others says that it was removed. A
 // single one may be wrong, or may have a membership that was never committed.
-func TestNode_goneByAMajority(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+func TestNode_removalConfirmedByMajority(t *testing.T) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		lead, _ := s.leader(t)
 		others := s.others(lead)
 		leaving := others[0]
@@ -52,11 +52,11 @@ func TestNode_goneByAMajority(t *testing.T) {
 }
 
 // In a scale-down, several members leave while another one restarts. Each must stop, or its clients would wait there.
-func TestNode_goneWithoutAMajority(t *testing.T) {
-	directed(t, 5, func(t *testing.T, s *simulation) {
+func TestNode_removalWithoutMajority(t *testing.T) {
+	runScenario(t, 5, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)
 		propose(t, lead.node, term, "x")
-		s.have(t, s.runs(), "x")
+		s.awaitApplied(t, s.runs(), "x")
 
 		others := s.others(lead)
 		leaving := others[:2]
@@ -81,10 +81,10 @@ func TestNode_goneWithoutAMajority(t *testing.T) {
 // A leader that is stopped gracefully hands leadership over before its connections end. The
 // new leader leads the next term.
 func TestNode_closeWaitsForTheNextLeader(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)
 		propose(t, lead.node, term, "x")
-		s.have(t, s.runs(), "x")
+		s.awaitApplied(t, s.runs(), "x")
 
 		began := time.Now()
 		if err := lead.node.Close(); err != nil {
@@ -99,7 +99,7 @@ func TestNode_closeWaitsForTheNextLeader(t *testing.T) {
 			t.Errorf("the newest term is %d after term %d", now, term)
 		}
 
-		next := s.successor(t, lead, term)
+		next := s.awaitNewLeader(t, lead, term)
 		propose(t, next.node, term+1, "by the next")
 		if took := time.Since(began); took > simElection/2 {
 			t.Errorf("committed after %v", took)
@@ -110,7 +110,7 @@ func TestNode_closeWaitsForTheNextLeader(t *testing.T) {
 // A leader of two members that must remove itself while it is cut off does not leave a cluster
 // that can elect no leader.
 func TestNode_leaderOfTwoRemovesItself(t *testing.T) {
-	directed(t, 2, func(t *testing.T, s *simulation) {
+	runScenario(t, 2, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)
 		propose(t, lead.node, term, "x")
 

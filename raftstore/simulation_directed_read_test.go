@@ -11,15 +11,15 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// late delays all frames to a member, and keeps their order.
-func (n *faultNet) late(to uint64, delay time.Duration) {
+// delayTo delays all frames to a member, and keeps their order.
+func (n *faultNet) delayTo(to uint64, delay time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.filter = func(from, recipient uint64, raw []byte) bool {
 		if recipient != to {
 			return true
 		}
-		inject := n.latest[[2]uint64{from, recipient}]
+		inject := n.injectors[[2]uint64{from, recipient}]
 		frame := slices.Clone(raw)
 		if inject == nil {
 			return true
@@ -35,21 +35,21 @@ func (n *faultNet) late(to uint64, delay time.Duration) {
 func TestNode_oldAnswersConfirmNothing(t *testing.T) {
 	reads := 0
 	for attempt := range uint64(12) {
-		directedWith(t, schedule{seed: attempt, members: 3}, func(t *testing.T, s *simulation) {
+		runScenarioWith(t, schedule{seed: attempt, members: 3}, func(t *testing.T, s *simulation) {
 			old, term := s.leader(t)
 			propose(t, old.node, term, "before")
-			s.have(t, s.runs(), "before")
+			s.awaitApplied(t, s.runs(), "before")
 
-			defer old.proposeOn(term)()
+			defer old.proposeInBackground(term)()
 			for tenths := range 9 { // gradually, so that the leader keeps getting responses
-				s.net.late(old.id, time.Duration(tenths)*simElection/10)
+				s.net.delayTo(old.id, time.Duration(tenths)*simElection/10)
 				time.Sleep(simElection / 5)
 			}
 
 			for _, run := range s.others(old) {
 				s.net.set(old.id, run.id, linkFault{cut: true})
 			}
-			next := s.successor(t, old, term)
+			next := s.awaitNewLeader(t, old, term)
 			lead, _ := next.node.Leadership()
 			propose(t, next.node, lead.Term, "acknowledged")
 			if leadership, _ := old.node.Leadership(); leadership.Leader != old.id {
@@ -72,10 +72,10 @@ func TestNode_oldAnswersConfirmNothing(t *testing.T) {
 
 // A follower without clients learns of a commit later, but a read on it does not wait for that.
 func TestNode_delayedCommitDelaysNoRead(t *testing.T) {
-	directedWith(t, schedule{seed: 1, members: 3}, func(t *testing.T, s *simulation) {
+	runScenarioWith(t, schedule{seed: 1, members: 3}, func(t *testing.T, s *simulation) {
 		leader, term := s.leader(t)
 		propose(t, leader.node, term, "first")
-		s.have(t, s.runs(), "first")
+		s.awaitApplied(t, s.runs(), "first")
 		others := s.others(leader)
 		idle := others[slices.IndexFunc(others, func(run *simRun) bool { return !run.node.cfg.CommitAwaited() })]
 		time.Sleep(2 * commitDelay)
@@ -93,8 +93,8 @@ func TestNode_delayedCommitDelaysNoRead(t *testing.T) {
 	})
 }
 
-// successor waits for another leader whose term is open.
-func (s *simulation) successor(t *testing.T, old *simRun, term uint64) (next *simRun) {
+// awaitNewLeader waits for another leader whose term is open.
+func (s *simulation) awaitNewLeader(t *testing.T, old *simRun, term uint64) (next *simRun) {
 	t.Helper()
 	eventually(t, "another leader", func() bool {
 		for _, run := range s.others(old) {
@@ -108,9 +108,9 @@ func (s *simulation) successor(t *testing.T, old *simRun, term uint64) (next *si
 	return next
 }
 
-// proposeOn proposes in short intervals without waiting for the responses, until the returned
+// proposeInBackground proposes in short intervals without waiting for the responses, until the returned
 // function is called.
-func (r *simRun) proposeOn(term uint64) (end func()) {
+func (r *simRun) proposeInBackground(term uint64) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -125,11 +125,11 @@ func (r *simRun) proposeOn(term uint64) (end func()) {
 
 // A voter that asks the leader for a read index also confirms the leader's term, if it is in the
 // same term. So no third member is needed. The leader's own reads need a response.
-func TestNode_askerConfirms(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+func TestNode_requesterConfirmsTerm(t *testing.T) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.leader(t)
 		follower := s.others(lead)[0]
-		s.net.confirmations(func(uint64) bool { return false })
+		s.net.filterConfirms(func(uint64) bool { return false })
 
 		withTimeout := func(read func(ctx context.Context) error) error {
 			ctx, cancel := context.WithTimeout(context.Background(), 2*simElection)
@@ -144,7 +144,7 @@ func TestNode_askerConfirms(t *testing.T) {
 			t.Error("the leader reads though nobody has confirmed its term")
 		}
 
-		for _, claim := range [][]byte{nil, confirmation(term - 1), confirmation(term + 1)} {
+		for _, claim := range [][]byte{nil, encodeConfirm(term - 1), encodeConfirm(term + 1)} {
 			if withTimeout(func(ctx context.Context) error {
 				_, err := follower.node.cfg.Mesh.Call(ctx, lead.id, KindReadIndex, claim)
 				return err
@@ -155,8 +155,8 @@ func TestNode_askerConfirms(t *testing.T) {
 	})
 }
 
-// confirmations drops the KindConfirm requests for whose recipient keep returns false.
-func (n *faultNet) confirmations(keep func(to uint64) bool) {
+// filterConfirms drops the KindConfirm requests for whose recipient keep returns false.
+func (n *faultNet) filterConfirms(keep func(to uint64) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.filter = func(_, to uint64, raw []byte) bool {
@@ -167,12 +167,12 @@ func (n *faultNet) confirmations(keep func(to uint64) bool) {
 
 // A leader asks one of its two followers. If that one does not answer, the leader asks the other
 // a moment later, and from then on asks the other first.
-func TestNode_asksWhoAnswers(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+func TestNode_prefersResponsiveVoter(t *testing.T) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		lead, _ := s.leader(t)
 		requests := map[uint64]int{}
 		var silent uint64
-		s.net.confirmations(func(to uint64) bool {
+		s.net.filterConfirms(func(to uint64) bool {
 			requests[to]++
 			if silent == 0 {
 				silent = to
@@ -201,10 +201,10 @@ func TestNode_asksWhoAnswers(t *testing.T) {
 // A follower in an earlier term gets no read index. It could not tell whether its entries up to that
 // index are the leader's, which they are not if the others were rolled back.
 func TestNode_readIndexOnlyInTheSameTerm(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
-		lead, term := s.level(t)
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
+		lead, term := s.awaitCaughtUp(t)
 		for claim, want := range map[uint64]bool{term: true, term - 1: false} {
-			_, err := s.others(lead)[0].node.cfg.Mesh.Call(context.Background(), lead.id, KindReadIndex, confirmation(claim))
+			_, err := s.others(lead)[0].node.cfg.Mesh.Call(context.Background(), lead.id, KindReadIndex, encodeConfirm(claim))
 			if (err == nil) != want {
 				t.Errorf("asked in term %d of %d: %v", claim, term, err)
 			}

@@ -26,8 +26,8 @@ func (n *faultNet) observeAppends(id uint64, see func(*raft.AppendEntriesRequest
 }
 
 func TestNode_catchesUpWithFullAppends(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
-		lead, term := s.level(t)
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
+		lead, term := s.awaitCaughtUp(t)
 		late := s.others(lead)[0]
 		s.crash(late, false)
 		for i := range 1000 {
@@ -38,12 +38,12 @@ func TestNode_catchesUpWithFullAppends(t *testing.T) {
 		var appends atomic.Int64
 		s.net.observeAppends(late.id, func(m *raft.AppendEntriesRequest) {
 			appends.Add(1)
-			if size := entriesSize(m.Entries); size > appendBytes {
+			if size := entriesSize(m.Entries); size > maxAppendBytes {
 				t.Errorf("an append has %d bytes", size)
 			}
 		})
 		s.start(late.id)
-		s.have(t, s.runs(), "last")
+		s.awaitApplied(t, s.runs(), "last")
 
 		if n := appends.Load(); n > 6 {
 			t.Errorf("10 MB took %d appends", n)
@@ -52,30 +52,30 @@ func TestNode_catchesUpWithFullAppends(t *testing.T) {
 }
 
 func TestNode_skipsConflictingEntriesAtOnce(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		const conflicts = 50
-		old, term := s.level(t)
+		old, term := s.awaitCaughtUp(t)
 		s.isolate(old.id)
 		var proposals sync.WaitGroup
 		for i := range conflicts {
-			proposals.Go(func() { _ = old.try(term, fmt.Sprint("lost ", i)) })
+			proposals.Go(func() { _ = old.tryPropose(term, fmt.Sprint("lost ", i)) })
 		}
 		proposals.Wait()
 
 		// The third leader first tries the end of its log, which is beyond all conflicts.
-		second := s.successor(t, old, term)
+		second := s.awaitNewLeader(t, old, term)
 		term = second.node.Term()
 		for i := range conflicts {
-			s.mark(t, i, second, term)
+			s.proposeMarker(t, i, second, term)
 		}
 		third := slices.DeleteFunc(s.others(old), func(r *simRun) bool { return r == second })[0]
 		eventually(t, "a transfer", func() bool { return second.node.MoveLeader(context.Background(), third.id) == nil })
-		propose(t, s.successor(t, second, term).node, third.node.Term(), "last")
+		propose(t, s.awaitNewLeader(t, second, term).node, third.node.Term(), "last")
 
 		var appends atomic.Int64
 		s.net.observeAppends(old.id, func(*raft.AppendEntriesRequest) { appends.Add(1) })
 		s.net.heal()
-		s.have(t, s.runs(), "last")
+		s.awaitApplied(t, s.runs(), "last")
 
 		if n := appends.Load(); n > 10 {
 			t.Errorf("%d conflicting entries took %d appends", conflicts, n)
@@ -84,17 +84,17 @@ func TestNode_skipsConflictingEntriesAtOnce(t *testing.T) {
 }
 
 func TestNode_leaderWhoseEntriesAreLostIsReplaced(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
-		old, term := s.level(t)
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
+		old, term := s.awaitCaughtUp(t)
 		s.net.setFilter(func(m *raft.AppendEntriesRequest) bool {
 			return isHeartbeat(m) || string(m.ID) != memberText(old.id) // in TCP, nothing passes a lost entry
 		})
 
 		began := time.Now()
-		if old.try(term, "lost") == nil {
+		if old.tryPropose(term, "lost") == nil {
 			t.Fatal("the entry was committed")
 		}
-		next := s.successor(t, old, term)
+		next := s.awaitNewLeader(t, old, term)
 
 		if took := time.Since(began); took > (undeliveredTimeouts+2)*simElection {
 			t.Errorf("replaced after %v", took)
@@ -105,8 +105,8 @@ func TestNode_leaderWhoseEntriesAreLostIsReplaced(t *testing.T) {
 
 // A membership entry is written on raft's main loop, which then handles no heartbeats.
 func TestNode_leaderWaitsForFollowersThatAreSyncing(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
-		lead, term := s.level(t)
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
+		lead, term := s.awaitCaughtUp(t)
 		for _, run := range s.others(lead) {
 			run.disk.hang()
 			time.AfterFunc(3*simElection, run.disk.release)
@@ -121,8 +121,8 @@ func TestNode_leaderWaitsForFollowersThatAreSyncing(t *testing.T) {
 }
 
 func TestNode_electionWritesOnceOnEachMember(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
-		old, term := s.level(t)
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
+		old, term := s.awaitCaughtUp(t)
 		var writes atomic.Int64
 		for _, run := range s.runs() {
 			run.disk.mu.Lock()

@@ -33,10 +33,10 @@ func TestApplier_stopLeavesNoGap(t *testing.T) {
 	}
 
 	a := &applier{
-		machine:   machine,
-		durable:   func(index uint64) error { return logs.AwaitDurable(index, quit) },
-		committed: func(uint64) {},
-		log:       zerolog.Nop(),
+		machine:      machine,
+		awaitDurable: func(index uint64) error { return logs.AwaitDurable(index, quit) },
+		onCommit:     func(uint64) {},
+		log:          zerolog.Nop(),
 	}
 
 	close(quit)
@@ -63,11 +63,11 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 	const batches = 40
 	rounds := testkit.Cases(10, 50)
 	for round := range rounds {
-		directed(t, 3, func(t *testing.T, s *simulation) {
+		runScenario(t, 3, func(t *testing.T, s *simulation) {
 			lead, term := s.leader(t)
 			follower := s.others(lead)[0]
 			propose(t, lead.node, term, "x")
-			s.have(t, s.runs(), "x")
+			s.awaitApplied(t, s.runs(), "x")
 			time.Sleep(simElection)
 
 			disk := follower.disk
@@ -92,7 +92,7 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 				return hung
 			}
 			close(rearmHang())
-			s.have(t, []*simRun{follower}, "first") // the next group is being written
+			s.awaitApplied(t, []*simRun{follower}, "first") // the next group is being written
 
 			// Finish that write and begin the restart while the log is locked. The loops yield instead of sleeping, because
 			// fake time does not advance while a goroutine waits for a mutex.
@@ -117,7 +117,7 @@ func TestNode_stopAtTheEndOfAWrite(t *testing.T) {
 			}
 
 			propose(t, lead.node, term, "last")
-			s.have(t, []*simRun{follower}, "last")
+			s.awaitApplied(t, []*simRun{follower}, "last")
 			var missing []int
 			for i := range batches {
 				if !follower.machine.has(fmt.Sprint("n", i)) {

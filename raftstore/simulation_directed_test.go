@@ -13,25 +13,25 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// directed runs a cluster without clients in a bubble. Tests use it for steps that random
+// runScenario runs a cluster without clients in a bubble. Tests use it for steps that random
 // schedules seldom or never take. All observations are checked as in a schedule.
-func directed(t *testing.T, members int, test func(t *testing.T, s *simulation)) {
+func runScenario(t *testing.T, members int, test func(t *testing.T, s *simulation)) {
 	t.Helper()
-	directedWith(t, schedule{seed: 1, members: members}, test)
+	runScenarioWith(t, schedule{seed: 1, members: members}, test)
 }
 
-func directedWith(t *testing.T, sch schedule, test func(t *testing.T, s *simulation)) {
+func runScenarioWith(t *testing.T, sch schedule, test func(t *testing.T, s *simulation)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSimulation(sch, zerolog.Nop())
-		s.quiet = true
-		defer s.watch()()
+		s.noClients = true
+		defer s.watchFatal()()
 		for _, m := range s.members {
 			s.start(m.id)
 		}
 		time.Sleep(simElection) // until members have one connection for each direction
 		defer func() {
-			s.endAll()
+			s.terminateAll()
 			if err := s.history.failure(); err != nil {
 				t.Error(err)
 			}
@@ -67,8 +67,8 @@ func (s *simulation) isolate(id uint64) {
 	}
 }
 
-// have waits until every process has applied a value.
-func (s *simulation) have(t *testing.T, runs []*simRun, value string) {
+// awaitApplied waits until every process has applied a value.
+func (s *simulation) awaitApplied(t *testing.T, runs []*simRun, value string) {
 	t.Helper()
 	for _, run := range runs {
 		eventually(t, value+" everywhere", func() bool { return run.machine.has(value) })
@@ -88,8 +88,8 @@ func (n *faultNet) setFilter(keep func(m *raft.AppendEntriesRequest) bool) {
 	}
 }
 
-// keepEntriesFrom drops the appends to one member that have entries.
-func (n *faultNet) keepEntriesFrom(id uint64) {
+// dropEntriesTo drops the appends to one member that have entries.
+func (n *faultNet) dropEntriesTo(id uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.filter = func(_, to uint64, raw []byte) bool {
@@ -101,10 +101,10 @@ func (n *faultNet) keepEntriesFrom(id uint64) {
 // A new leader has every acknowledged entry in its log, but may not know yet that they are
 // committed. Until it knows, it answers no read, even if a majority confirms its term.
 func TestNode_noReadBeforeTermIsOpen(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		old, term := s.leader(t)
 		propose(t, old.node, term, "before")
-		s.have(t, s.runs(), "before")
+		s.awaitApplied(t, s.runs(), "before")
 		knownCommit := old.node.CommitIndex()
 
 		// No follower learns that the next entry is committed.
@@ -151,7 +151,7 @@ func TestNode_noReadBeforeTermIsOpen(t *testing.T) {
 
 // A leader that is cut off confirms no read, although it still considers itself the leader.
 func TestNode_cutOffLeaderConfirmsNothing(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		run, term := s.leader(t)
 		propose(t, run.node, term, "x")
 		s.isolate(run.id)

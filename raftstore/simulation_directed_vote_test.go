@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// level waits until the leader and the others have applied a value.
-func (s *simulation) level(t *testing.T) (lead *simRun, term uint64) {
+// awaitCaughtUp waits until the leader and the others have applied a value.
+func (s *simulation) awaitCaughtUp(t *testing.T) (lead *simRun, term uint64) {
 	t.Helper()
 	lead, term = s.leader(t)
 	propose(t, lead.node, term, "x")
-	s.have(t, s.runs(), "x")
+	s.awaitApplied(t, s.runs(), "x")
 	return lead, term
 }
 
@@ -29,13 +29,13 @@ func (s *simulation) removeUncommitted(t *testing.T, lead *simRun, id uint64) {
 // A voter votes for a member that is missing in its newest, uncommitted membership. Otherwise no
 // member could win.
 func TestNode_votesWhateverItsMembership(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
-		old, term := s.level(t)
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
+		old, term := s.awaitCaughtUp(t)
 		next, third := s.others(old)[0], s.others(old)[1]
 
 		s.isolate(old.id)
 		s.removeUncommitted(t, old, next.id)
-		if lead := s.successor(t, old, term); lead != next {
+		if lead := s.awaitNewLeader(t, old, term); lead != next {
 			eventually(t, "a caught-up voter", func() bool {
 				return lead.node.MoveLeader(context.Background(), next.id) == nil
 			})
@@ -58,7 +58,7 @@ func TestNode_votesWhateverItsMembership(t *testing.T) {
 		s.net.heal()
 		s.isolate(third.id)
 		s.net.reset(0, 0)
-		lead := s.successor(t, old, term)
+		lead := s.awaitNewLeader(t, old, term)
 		if lead != next {
 			t.Errorf("member %d leads without the newest entries", lead.id)
 		}
@@ -69,8 +69,8 @@ func TestNode_votesWhateverItsMembership(t *testing.T) {
 // A leader of four was cut off while it removed itself, and one member is down. The other two
 // lack the entry that the old leader has.
 func TestNode_leaderRemovedInItsOwnLog(t *testing.T) {
-	directed(t, 4, func(t *testing.T, s *simulation) {
-		old, term := s.level(t)
+	runScenario(t, 4, func(t *testing.T, s *simulation) {
+		old, term := s.awaitCaughtUp(t)
 		down := s.others(old)[2]
 		s.isolate(down.id)
 		time.Sleep(simElection)
@@ -82,7 +82,7 @@ func TestNode_leaderRemovedInItsOwnLog(t *testing.T) {
 		s.net.heal()
 		s.isolate(down.id)
 		s.net.reset(0, 0)
-		if lead := s.successor(t, down, term); lead == old {
+		if lead := s.awaitNewLeader(t, down, term); lead == old {
 			t.Error("a leader that its own log removes has opened a term")
 		}
 	})
@@ -91,8 +91,8 @@ func TestNode_leaderRemovedInItsOwnLog(t *testing.T) {
 // A follower is removed. It is the only one that gets the entry about that before the leader is
 // lost for good.
 func TestNode_followerRemovedInItsOwnLog(t *testing.T) {
-	directed(t, 4, func(t *testing.T, s *simulation) {
-		old, term := s.level(t)
+	runScenario(t, 4, func(t *testing.T, s *simulation) {
+		old, term := s.awaitCaughtUp(t)
 		removed := s.others(old)[0]
 		s.net.mu.Lock()
 		s.net.filter = func(_, to uint64, raw []byte) bool {
@@ -104,18 +104,18 @@ func TestNode_followerRemovedInItsOwnLog(t *testing.T) {
 		s.removeUncommitted(t, old, removed.id)
 		s.isolate(old.id)
 		s.net.setFilter(nil)
-		s.successor(t, old, term)
+		s.awaitNewLeader(t, old, term)
 	})
 }
 
 // A candidate that stood at once accepts the leader that it heard of meanwhile.
 func TestNode_candidateForgetsASilentLeader(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
-		old, term := s.level(t)
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
+		old, term := s.awaitCaughtUp(t)
 		behind, caughtUp := s.others(old)[0], s.others(old)[1]
-		s.net.keepEntriesFrom(behind.id)
+		s.net.dropEntriesTo(behind.id)
 		propose(t, old.node, term, "y")
-		s.have(t, []*simRun{caughtUp}, "y")
+		s.awaitApplied(t, []*simRun{caughtUp}, "y")
 
 		// Its connection breaks for a moment, so it stands for election, and nobody gets its
 		// messages.
@@ -125,19 +125,19 @@ func TestNode_candidateForgetsASilentLeader(t *testing.T) {
 
 		// The other two enter the next term as well.
 		eventually(t, "transfer", func() bool { return old.node.MoveLeader(context.Background(), caughtUp.id) == nil })
-		next := s.successor(t, old, term)
+		next := s.awaitNewLeader(t, old, term)
 		if next != caughtUp || next.node.Term() != behind.node.Term() {
 			t.Fatalf("member %d leads term %d", next.id, next.node.Term())
 		}
 		propose(t, next.node, next.node.Term(), "z")
-		s.have(t, []*simRun{old}, "z")
+		s.awaitApplied(t, []*simRun{old}, "z")
 
 		s.net.heal()
 		eventually(t, "a heartbeat", func() bool { l, _ := behind.node.Leadership(); return l.Leader == next.id })
 
 		s.isolate(next.id)
 		s.net.setFilter(nil)
-		if lead := s.successor(t, next, next.node.Term()); lead != old {
+		if lead := s.awaitNewLeader(t, next, next.node.Term()); lead != old {
 			t.Errorf("member %d leads without the newest entries", lead.id)
 		}
 	})

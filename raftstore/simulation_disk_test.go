@@ -25,17 +25,17 @@ import (
 type simDisk struct {
 	rng *rand.Rand // of the schedule's writes; guarded by mu
 
-	mu      sync.Mutex
-	logs    []*raft.Log // consecutive
-	stable  map[string][]byte
-	state   *simState
-	files   *simFiles     // of the state file and of installs; nil: there are none
-	writing []*raft.Log   // the append in progress, of which a crash keeps a random prefix
-	delay   time.Duration // the longest that a write takes
-	hung    chan struct{} // closed when writes continue; nil: not hung
-	faulty  bool          // the next write to the log fails
-	trap    int           // counts writes down; onTrap is called in the middle of the one that reaches 0
-	onTrap  func()
+	mu               sync.Mutex
+	logs             []*raft.Log // consecutive
+	stable           map[string][]byte
+	state            *simState
+	files            *simFiles     // of the state file and of installs; nil: there are none
+	writing          []*raft.Log   // the append in progress, of which a crash keeps a random prefix
+	delay            time.Duration // the longest that a write takes
+	hung             chan struct{} // closed when writes continue; nil: not hung
+	faulty           bool          // the next write to the log fails
+	writesUntilCrash int           // counts writes down; onTrap is called in the middle of the one that reaches 0
+	onCrash          func()
 	// onPoint is called just before and just after each write takes effect. May be nil.
 	onPoint func(name string)
 }
@@ -90,8 +90,8 @@ func (d *simDisk) span() (first, last uint64) {
 	return d.logs[0].Index, d.logs[len(d.logs)-1].Index
 }
 
-// recorded returns the newest index for a Machine that some entry in the log records as committed.
-func (d *simDisk) recorded() uint64 {
+// recordedCommit returns the newest index for a Machine that some entry in the log records as committed.
+func (d *simDisk) recordedCommit() uint64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var commit, newest uint64
@@ -115,9 +115,9 @@ func (d *simDisk) at(index uint64) *raft.Log {
 	return d.logs[index-first]
 }
 
-// holds reports whether this disk has a committed entry: in the log, or in the state file if the
+// hasEntry reports whether this disk has a committed entry: in the log, or in the state file if the
 // log was truncated or replaced.
-func (d *simDisk) holds(index, term uint64) bool {
+func (d *simDisk) hasEntry(index, term uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if l := d.at(index); l != nil {
@@ -137,9 +137,9 @@ func (d *simDisk) write(operation string) (done func()) {
 	}
 	hung := d.hung
 	var onTrap func()
-	if d.trap > 0 {
-		if d.trap--; d.trap == 0 {
-			onTrap = d.onTrap
+	if d.writesUntilCrash > 0 {
+		if d.writesUntilCrash--; d.writesUntilCrash == 0 {
+			onTrap = d.onCrash
 		}
 	}
 	d.mu.Unlock()
@@ -160,8 +160,8 @@ func (d *simDisk) write(operation string) (done func()) {
 	return func() { onPoint("after " + operation) }
 }
 
-// fails reports whether a write to the log fails after its time.
-func (d *simDisk) fails() error {
+// injectedError reports whether a write to the log fails after its time.
+func (d *simDisk) injectedError() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.faulty {
@@ -245,7 +245,7 @@ func (d *simDisk) StoreLogs(logs []*raft.Log) error {
 	d.mu.Unlock()
 
 	defer d.write("appending entries")()
-	err := d.fails()
+	err := d.injectedError()
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -261,7 +261,7 @@ func (d *simDisk) StoreLogs(logs []*raft.Log) error {
 
 func (d *simDisk) DeleteRange(lo, hi uint64) error {
 	defer d.write("removing entries")()
-	if err := d.fails(); err != nil {
+	if err := d.injectedError(); err != nil {
 		return err
 	}
 
@@ -321,14 +321,14 @@ func (d *simDisk) Get(key []byte) ([]byte, error) {
 	return d.stable[string(key)], nil
 }
 
-// setTrap makes the power fail in the middle of the n-th write from now.
-func (d *simDisk) setTrap(n int) {
+// crashAtWrite makes the power fail in the middle of the n-th write from now.
+func (d *simDisk) crashAtWrite(n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.trap = n
+	d.writesUntilCrash = n
 }
 
-func (d *simDisk) slow(maxDelay time.Duration) {
+func (d *simDisk) setDelay(maxDelay time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.delay = max(d.delay, maxDelay)
@@ -345,5 +345,5 @@ func (d *simDisk) clear() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.faulty = false
-	d.trap = 0
+	d.writesUntilCrash = 0
 }

@@ -14,26 +14,26 @@ import (
 type history struct {
 	sim *simulation
 
-	mu       sync.Mutex
-	agreed   map[uint64]simEntry // committed entries, by index
-	after    map[uint64]uint64   // for each index, the index of the next applied entry
-	where    map[string]uint64   // the index of a value
-	newest   uint64
-	refused  map[string]uint64 // rejected proposals, with the member that rejected them
-	acked    map[string]uint64 // proposals that are committed, with their index
-	openers  map[uint64]string // the opening command of each term
-	floor    uint64            // a read that begins now sees at least this index
-	reads    int
-	changes  int // acknowledged membership changes
-	installs int
-	muted    bool // see mute
-	failed   error
-	failing  chan struct{} // closed when failed is set
+	mu           sync.Mutex
+	committed    map[uint64]simEntry // committed entries, by index
+	nextIndex    map[uint64]uint64   // for each index, the index of the next applied entry
+	indexOf      map[string]uint64   // the index of a value
+	newest       uint64
+	refused      map[string]uint64 // rejected proposals, with the member that rejected them
+	acked        map[string]uint64 // proposals that are committed, with their index
+	openers      map[uint64]string // the opening command of each term
+	minReadIndex uint64            // a read that begins now sees at least this index
+	reads        int
+	changes      int // acknowledged membership changes
+	installs     int
+	disabled     bool // see mute
+	failed       error
+	failing      chan struct{} // closed when failed is set
 }
 
 func newHistory(s *simulation) *history {
 	return &history{
-		sim: s, agreed: map[uint64]simEntry{}, after: map[uint64]uint64{}, where: map[string]uint64{},
+		sim: s, committed: map[uint64]simEntry{}, nextIndex: map[uint64]uint64{}, indexOf: map[string]uint64{},
 		refused: map[string]uint64{}, acked: map[string]uint64{}, openers: map[uint64]string{},
 		failing: make(chan struct{}),
 	}
@@ -46,17 +46,17 @@ func (h *history) fail(format string, args ...any) {
 }
 
 func (h *history) failLocked(format string, args ...any) {
-	if h.failed == nil && !h.muted {
+	if h.failed == nil && !h.disabled {
 		h.failed = fmt.Errorf(format, args...)
 		close(h.failing)
 	}
 }
 
-// mute turns the checks off, for tests that break Raft's assumptions on purpose.
-func (h *history) mute() {
+// disableChecks turns the checks off, for tests that break Raft's assumptions on purpose.
+func (h *history) disableChecks() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.muted = true
+	h.disabled = true
 }
 
 func (h *history) failure() error {
@@ -65,10 +65,10 @@ func (h *history) failure() error {
 	return h.failed
 }
 
-// applied is called for each entry before it is published. before is the last entry that the
+// recordApply is called for each entry before it is published. before is the last entry that the
 // same machine has applied.
-func (h *history) applied(run *simRun, before uint64, e simEntry) {
-	if run.gone.Load() {
+func (h *history) recordApply(run *simRun, before uint64, e simEntry) {
+	if run.crashed.Load() {
 		return
 	}
 
@@ -78,12 +78,12 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 
 	event := fmt.Sprintf("member %d applied %q at %d of term %d", run.id, e.value, e.index, e.term)
 	// All members must apply the same entries in the same order.
-	if next, ok := h.after[before]; ok && next != e.index {
+	if next, ok := h.nextIndex[before]; ok && next != e.index {
 		h.failLocked("%s after %d, where another applied %d", event, before, next)
 	}
-	h.after[before] = e.index
+	h.nextIndex[before] = e.index
 
-	if old, ok := h.agreed[e.index]; ok {
+	if old, ok := h.committed[e.index]; ok {
 		if old.term != e.term || old.value != e.value || (old.conf == nil) != (e.conf == nil) {
 			h.failLocked("%s, where another applied %q of term %d", event, old.value, old.term)
 		}
@@ -91,9 +91,9 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 	}
 
 	// This member is the first to apply the entry, which must be durable by now.
-	h.agreed[e.index] = e
+	h.committed[e.index] = e
 	h.newest = max(h.newest, e.index)
-	if onOwnDisk := run.disk.holds(e.index, e.term); !onOwnDisk && !run.gone.Load() {
+	if onOwnDisk := run.disk.hasEntry(e.index, e.term); !onOwnDisk && !run.crashed.Load() {
 		h.failLocked("%s, and it is not on its disk", event)
 	}
 	if !durable {
@@ -101,7 +101,7 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 	}
 
 	if e.conf != nil {
-		h.reconfigured(event, e)
+		h.checkMembership(event, e)
 		return
 	}
 
@@ -112,17 +112,17 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 			h.failLocked("%s, and the term was opened by %q", event, old)
 		}
 		h.openers[e.term] = e.value
-		if !votes(h.membershipAt(e.index), id) {
+		if !isVoter(h.membershipAt(e.index), id) {
 			h.failLocked("%s, and it has no vote", event)
 		}
 		return
 	}
 
 	// A client's value is committed at most once, and never after it was refused.
-	if earlierIndex, ok := h.where[e.value]; ok {
+	if earlierIndex, ok := h.indexOf[e.value]; ok {
 		h.failLocked("%s, and it was committed at %d", event, earlierIndex)
 	}
-	h.where[e.value] = e.index
+	h.indexOf[e.value] = e.index
 	if refusedBy, ok := h.refused[e.value]; ok {
 		h.failLocked("%s, and member %d had refused it", event, refusedBy)
 	}
@@ -131,20 +131,20 @@ func (h *history) applied(run *simRun, before uint64, e simEntry) {
 // membershipAt returns the last membership that was committed before index.
 func (h *history) membershipAt(index uint64) *conclavepb.Configuration {
 	for at := index - 1; at > 0; at-- {
-		if e, ok := h.agreed[at]; ok && e.conf != nil {
+		if e, ok := h.committed[at]; ok && e.conf != nil {
 			return e.conf
 		}
 	}
 	return h.sim.firstMembership()
 }
 
-// reconfigured checks a committed membership: its quorums overlap with those of the one before,
+// checkMembership checks a committed membership: its quorums overlap with those of the one before,
 // because they differ by one voter at most.
-func (h *history) reconfigured(event string, e simEntry) {
+func (h *history) checkMembership(event string, e simEntry) {
 	before := h.membershipAt(e.index)
 	changedVoters := 0
 	for id := range uint64(len(h.sim.members)) {
-		if votes(before, id+1) != votes(e.conf, id+1) {
+		if isVoter(before, id+1) != isVoter(e.conf, id+1) {
 			changedVoters++
 		}
 	}
@@ -156,16 +156,16 @@ func (h *history) reconfigured(event string, e simEntry) {
 	}
 }
 
-// ordered records the response to a change of the membership.
-func (h *history) ordered(run *simRun, c Change, err error) {
+// recordChange records the response to a change of the membership.
+func (h *history) recordChange(run *simRun, c Change, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if err == nil && !run.gone.Load() {
+	if err == nil && !run.crashed.Load() {
 		h.changes++
 	}
 }
 
-func votes(conf *conclavepb.Configuration, id uint64) bool {
+func isVoter(conf *conclavepb.Configuration, id uint64) bool {
 	for _, s := range conf.Servers {
 		if s.Id == id {
 			return !s.Learner && !s.Pending
@@ -174,11 +174,11 @@ func votes(conf *conclavepb.Configuration, id uint64) bool {
 	return false
 }
 
-// installed is called for each state that replaces another.
-func (h *history) installed(run *simRun, oldIndex, newIndex uint64) {
+// recordInstall is called for each state that replaces another.
+func (h *history) recordInstall(run *simRun, oldIndex, newIndex uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if run.gone.Load() {
+	if run.crashed.Load() {
 		return
 	}
 	h.installs++
@@ -187,20 +187,20 @@ func (h *history) installed(run *simRun, oldIndex, newIndex uint64) {
 	}
 }
 
-// proposed records the response to a proposal.
-func (h *history) proposed(run *simRun, value string, definite bool, err error) {
+// recordProposal records the response to a proposal.
+func (h *history) recordProposal(run *simRun, value string, definite bool, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if run.gone.Load() {
+	if run.crashed.Load() {
 		return // nobody got the response
 	}
-	index, found := h.where[value]
+	index, found := h.indexOf[value]
 	switch {
 	case err == nil && !found:
 		h.failLocked("member %d acknowledged %q, which nobody applied", run.id, value)
 	case err == nil:
 		h.acked[value] = index
-		h.floor = max(h.floor, index)
+		h.minReadIndex = max(h.minReadIndex, index)
 	case definite && found:
 		h.failLocked("member %d refused %q (%v), which was applied at %d", run.id, value, err, index)
 	case definite:
@@ -212,21 +212,21 @@ func (h *history) proposed(run *simRun, value string, definite bool, err error) 
 func (h *history) beginRead() uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.floor
+	return h.minReadIndex
 }
 
 // endRead records the index that a read saw.
 func (h *history) endRead(run *simRun, floor, saw uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if run.gone.Load() {
+	if run.crashed.Load() {
 		return
 	}
 	h.reads++
 	if saw < floor {
 		h.failLocked("stale read on member %d: it saw up to %d, but up to %d was acknowledged or read before it began", run.id, saw, floor)
 	}
-	h.floor = max(h.floor, saw)
+	h.minReadIndex = max(h.minReadIndex, saw)
 }
 
 func (h *history) countAcked() int {
@@ -243,7 +243,7 @@ func (h *history) checkSentCommit(run *simRun, m *raft.AppendEntriesRequest) {
 	d.mu.Lock()
 	last := d.end()
 	d.mu.Unlock()
-	if commit > last && !run.gone.Load() {
+	if commit > last && !run.crashed.Load() {
 		h.fail("member %d sent commit index %d, and its disk ends at %d", run.id, commit, last)
 	}
 }

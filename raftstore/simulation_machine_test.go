@@ -24,21 +24,21 @@ type simState struct {
 type simMachine struct {
 	run *simRun
 
-	mu        sync.Mutex
-	entries   []simEntry
-	at        toyPosition
-	published toyPosition
-	shown     int // entries that the published state has
-	state     *simState
+	mu           sync.Mutex
+	entries      []simEntry
+	at           toyPosition
+	published    toyPosition
+	numPublished int // entries that the published state has
+	state        *simState
 
-	gone atomic.Pointer[map[uint64]bool] // see removed
+	removedIDs atomic.Pointer[map[uint64]bool] // see removed
 }
 
 // newSimMachine loads the state file.
 func newSimMachine(run *simRun, state *simState) *simMachine {
 	m := &simMachine{
 		run: run, state: state, entries: state.entries[:len(state.entries):len(state.entries)],
-		at: state.position, published: state.position, shown: len(state.entries),
+		at: state.position, published: state.position, numPublished: len(state.entries),
 	}
 	m.noteRemoved()
 	return m
@@ -63,7 +63,7 @@ func (m *simMachine) add(e simEntry) {
 	}
 	m.entries = append(m.entries, e)
 	m.mu.Unlock()
-	m.run.sim.history.applied(m.run, before, e)
+	m.run.sim.history.recordApply(m.run, before, e)
 }
 
 func (m *simMachine) Publish() {
@@ -73,7 +73,7 @@ func (m *simMachine) Publish() {
 		defer m.noteRemoved()
 	}
 	m.published = m.at
-	m.shown = len(m.entries)
+	m.numPublished = len(m.entries)
 }
 
 func (m *simMachine) Applied() uint64 {
@@ -110,7 +110,7 @@ func (m *simMachine) writeState() bool {
 		return false // it is being replaced, and this would go to the old file
 	}
 
-	m.state = &simState{position: m.published, entries: m.entries[:m.shown:m.shown]}
+	m.state = &simState{position: m.published, entries: m.entries[:m.numPublished:m.numPublished]}
 	d.state = m.state
 	if d.files != nil {
 		d.files.write(m.state)
@@ -120,25 +120,25 @@ func (m *simMachine) writeState() bool {
 
 // removed reports whether a published membership removed a member. It takes no lock, because the
 // mesh calls it with its own.
-func (m *simMachine) removed(id uint64) bool { return (*m.gone.Load())[id] }
+func (m *simMachine) removed(id uint64) bool { return (*m.removedIDs.Load())[id] }
 
 // noteRemoved finds the members that are not in the published membership, and were in an earlier
 // one. m.mu is held.
 func (m *simMachine) noteRemoved() {
 	removed := map[uint64]bool{}
-	for _, e := range m.entries[:m.shown] {
+	for _, e := range m.entries[:m.numPublished] {
 		for _, s := range e.conf.GetServers() {
 			removed[s.Id] = serverOf(m.published.conf, s.Id) == nil
 		}
 	}
-	m.gone.Store(&removed)
+	m.removedIDs.Store(&removed)
 }
 
 // has reports whether a value is published.
 func (m *simMachine) has(value string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, e := range m.entries[:m.shown] {
+	for _, e := range m.entries[:m.numPublished] {
 		if e.value == value {
 			return true
 		}

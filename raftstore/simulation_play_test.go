@@ -10,7 +10,7 @@ import (
 // play runs the schedule, then ends all faults and waits until the cluster works again. It
 // returns the first failure.
 func (s *simulation) play() error {
-	defer s.watch()()
+	defer s.watchFatal()()
 	for _, m := range s.members {
 		s.start(m.id)
 	}
@@ -27,7 +27,7 @@ func (s *simulation) play() error {
 	if s.history.failure() == nil {
 		s.recover()
 	}
-	s.endAll()
+	s.terminateAll()
 	return s.history.failure()
 }
 
@@ -49,19 +49,19 @@ func (s *simulation) quiesce() {
 	s.check()
 }
 
-// watch ends the processes that report that they must end, until the returned function is
+// watchFatal ends the processes that report that they must end, until the returned function is
 // called.
-func (s *simulation) watch() (end func()) {
+func (s *simulation) watchFatal() (end func()) {
 	var work sync.WaitGroup
 	ctx, cancel := context.WithCancel(context.Background())
-	work.Go(func() { s.endFailed(ctx) })
+	work.Go(func() { s.terminateFailed(ctx) })
 	return func() {
 		cancel()
 		work.Wait()
 	}
 }
 
-func (s *simulation) endFailed(ctx context.Context) {
+func (s *simulation) terminateFailed(ctx context.Context) {
 	for {
 		select {
 		case run := <-s.fatal:
@@ -72,11 +72,11 @@ func (s *simulation) endFailed(ctx context.Context) {
 	}
 }
 
-// who returns the process that a step is about, nil if there is none.
-func (s *simulation) who(id uint64) *simRun {
+// findRun returns the process that a step is about, nil if there is none.
+func (s *simulation) findRun(id uint64) *simRun {
 	for _, run := range s.runs() {
 		lead, _ := run.node.Leadership()
-		if id == run.id || (id == leading && lead.Leader == run.id) {
+		if id == run.id || (id == currentLeader && lead.Leader == run.id) {
 			return run
 		}
 	}
@@ -86,7 +86,7 @@ func (s *simulation) who(id uint64) *simRun {
 // do performs one step of the schedule. Steps that concern a single process go to doMember.
 func (s *simulation) do(step simStep) {
 	s.log.Info().Stringer("step", step).Msg("---")
-	run := s.who(step.a)
+	run := s.findRun(step.a)
 	id := step.a
 	if run != nil {
 		id = run.id
@@ -115,14 +115,14 @@ func (s *simulation) do(step simStep) {
 		}
 		return
 	case stepLossy:
-		s.everyLink(linkFault{drop: step.x / 10, replay: 0.1, delay: 40 * time.Millisecond})
+		s.setAllLinks(linkFault{drop: step.x / 10, replay: 0.1, delay: 40 * time.Millisecond})
 		return
 	case stepSlowNet:
-		s.everyLink(linkFault{delay: time.Duration(step.x * float64(simElection))})
+		s.setAllLinks(linkFault{delay: time.Duration(step.x * float64(simElection))})
 		return
-	case stepMove, stepAdd, stepLearn, stepPromote, stepUpdate, stepRemove:
-		if lead := s.who(leading); lead != nil {
-			lead.clients.Go(func() { lead.order(step) })
+	case stepMove, stepAdd, stepAddLearner, stepPromote, stepUpdate, stepRemove:
+		if lead := s.findRun(currentLeader); lead != nil {
+			lead.clients.Go(func() { lead.requestChange(step) })
 		}
 		return
 	}
@@ -140,7 +140,7 @@ func (s *simulation) doMember(step simStep, run *simRun, id uint64) {
 		if step.x < 0.5 {
 			s.net.reset(id, step.b)
 		}
-	case stepCutWay:
+	case stepCutOneWay:
 		s.net.set(id, step.b, linkFault{cut: true})
 	case stepIsolate:
 		for _, m := range s.members {
@@ -152,31 +152,31 @@ func (s *simulation) doMember(step simStep, run *simRun, id uint64) {
 	case stepReset:
 		s.net.reset(id, 0)
 	case stepRepeat:
-		s.net.repeat(id, step.b)
+		s.net.replayFrames(id, step.b)
 	case stepKill:
 		s.crash(run, false)
 	case stepPower:
 		s.crash(run, true)
 	case stepTrap:
-		run.disk.setTrap(int(step.b))
+		run.disk.crashAtWrite(int(step.b))
 	case stepStop:
 		s.stop(run)
 	case stepSlowDisk:
-		run.disk.slow(time.Duration(step.x * float64(simElection)))
+		run.disk.setDelay(time.Duration(step.x * float64(simElection)))
 	case stepHang:
 		run.disk.hang()
 	case stepFault:
 		run.disk.failNext()
 	case stepTrapInstall:
-		run.trapInstall.Store(int64(step.b))
+		run.crashAfterInstallSteps.Store(int64(step.b))
 	case stepCommit:
 		run.machine.commit()
 	}
 }
 
-// order asks a leader to move leadership or to change the membership. The committed entries show
+// requestChange asks a leader to move leadership or to change the membership. The committed entries show
 // the outcome.
-func (r *simRun) order(step simStep) {
+func (r *simRun) requestChange(step simStep) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*simElection)
 	defer cancel()
 	change := Change{ID: step.a, PeerURLs: []string{memURL(step.a)}}
@@ -186,7 +186,7 @@ func (r *simRun) order(step simStep) {
 		return
 	case stepAdd:
 		change.Op = OpAdd
-	case stepLearn:
+	case stepAddLearner:
 		change.Op = OpAddLearner
 	case stepPromote:
 		change.Op = OpPromote
@@ -212,10 +212,10 @@ func (r *simRun) order(step simStep) {
 		return
 	}
 	_, err := r.node.Change(ctx, index, change)
-	r.sim.history.ordered(r, change, err)
+	r.sim.history.recordChange(r, change, err)
 }
 
-func (s *simulation) everyLink(fault linkFault) {
+func (s *simulation) setAllLinks(fault linkFault) {
 	for _, a := range s.members {
 		for _, b := range s.members {
 			s.net.set(a.id, b.id, fault)
@@ -268,7 +268,7 @@ func (s *simulation) recover() {
 // allApplied reports whether every member has reached index. Those that were
 // removed, and those whose addition was not committed, need not.
 func (s *simulation) allApplied(index uint64) bool {
-	for _, server := range s.agreedMembership().Servers {
+	for _, server := range s.committedMembership().Servers {
 		m := s.member(server.Id)
 		m.mu.Lock()
 		run := m.run
@@ -280,14 +280,14 @@ func (s *simulation) allApplied(index uint64) bool {
 	return true
 }
 
-// endAll ends every goroutine, and compares the states of the members.
-func (s *simulation) endAll() {
+// terminateAll ends every goroutine, and compares the states of the members.
+func (s *simulation) terminateAll() {
 	for _, run := range s.runs() {
 		run.disk.release()
 		s.stop(run)
 	}
-	synctest.Wait() // endFailed may be about to add a ghost
-	s.ghosts.Wait()
+	synctest.Wait() // terminateFailed may be about to add a ghost
+	s.shutdowns.Wait()
 	s.quiesce()
 	s.states.remove()
 }

@@ -15,16 +15,16 @@ import (
 // write that the third one has applied.
 type rollback struct {
 	*simulation
-	t      *testing.T
-	keeper uint64 // the third member
-	copies map[uint64]*simDisk
+	t        *testing.T
+	survivor uint64 // the third member
+	copies   map[uint64]*simDisk
 }
 
 // newRollback copies the disks of the followers.
 func newRollback(t *testing.T, s *simulation) *rollback {
-	s.history.mute()
-	lead, _ := s.level(t)
-	r := &rollback{simulation: s, t: t, keeper: lead.id, copies: map[uint64]*simDisk{}}
+	s.history.disableChecks()
+	lead, _ := s.awaitCaughtUp(t)
+	r := &rollback{simulation: s, t: t, survivor: lead.id, copies: map[uint64]*simDisk{}}
 	for _, run := range s.others(lead) {
 		r.copies[run.id] = run.disk.crash()
 	}
@@ -34,32 +34,32 @@ func newRollback(t *testing.T, s *simulation) *rollback {
 // elect makes the keeper win further elections.
 func (r *rollback) elect(times int) {
 	for range times {
-		run := r.who(r.keeper)
+		run := r.findRun(r.survivor)
 		term := run.node.Term()
 		run.node.raft().transport.standForElection()
 		eventually(r.t, "a new term", func() bool { return run.node.openTerm.Load() > term })
-		r.have(r.t, r.runs(), fmt.Sprintf("open %d by %d", run.node.Term(), r.keeper))
+		r.awaitApplied(r.t, r.runs(), fmt.Sprintf("open %d by %d", run.node.Term(), r.survivor))
 	}
 }
 
-// lose commits a write, isolates the keeper, and rolls the others back. They then commit more writes.
-func (r *rollback) lose(more int) {
-	keeper := r.who(r.keeper)
+// loseCommittedWrite commits a write, isolates the keeper, and rolls the others back. They then commit more writes.
+func (r *rollback) loseCommittedWrite(more int) {
+	keeper := r.findRun(r.survivor)
 	propose(r.t, keeper.node, keeper.node.Term(), "lost")
-	r.isolate(r.keeper)
+	r.isolate(r.survivor)
 
 	for id, disk := range r.copies {
-		r.crash(r.who(id), false)
+		r.crash(r.findRun(id), false)
 		r.replaceDisk(id, disk)
 	}
 	for id := range r.copies {
 		r.start(id)
 	}
 
-	lead := r.successor(r.t, keeper, 0)
+	lead := r.awaitNewLeader(r.t, keeper, 0)
 	for i := range more {
 		propose(r.t, lead.node, lead.node.Term(), fmt.Sprint("other ", i))
-		r.have(r.t, r.others(keeper), fmt.Sprint("other ", i))
+		r.awaitApplied(r.t, r.others(keeper), fmt.Sprint("other ", i))
 	}
 }
 
@@ -73,31 +73,31 @@ func (s *simulation) replaceDisk(id uint64, disk *simDisk) {
 // truncateOthers makes the other members remove the entries that the keeper needs.
 func (r *rollback) truncateOthers() {
 	for id := range r.copies {
-		run := r.who(id)
+		run := r.findRun(id)
 		run.machine.commit()
 		eventually(r.t, "a truncated log", func() bool { return run.node.logs.Begin() > 2*simTruncate })
 	}
 	for id := range r.copies { // the leader still holds an append that it built before the truncation
-		r.crash(r.who(id), false)
+		r.crash(r.findRun(id), false)
 	}
 	for id := range r.copies {
 		r.start(id)
 	}
-	r.successor(r.t, r.who(r.keeper), 0)
+	r.awaitNewLeader(r.t, r.findRun(r.survivor), 0)
 }
 
-// restartKeeper restarts the keeper after it has written its state file.
-func (r *rollback) restartKeeper() {
-	r.who(r.keeper).machine.commit()
-	r.crash(r.who(r.keeper), false)
-	r.start(r.keeper)
+// restartSurvivor restarts the keeper after it has written its state file.
+func (r *rollback) restartSurvivor() {
+	r.findRun(r.survivor).machine.commit()
+	r.crash(r.findRun(r.survivor), false)
+	r.start(r.survivor)
 }
 
 // expectStop reconnects the keeper. It must stop with its data, also after a restart, and the others
 // must continue.
 func (r *rollback) expectStop() {
 	t := r.t
-	keeper := r.who(r.keeper)
+	keeper := r.findRun(r.survivor)
 	last := keeper.node.LastIndex()
 	term := termAt(keeper.node.logs, last)
 
@@ -109,18 +109,18 @@ func (r *rollback) expectStop() {
 		if keeper.node.ReadIndex(ctx) == nil {
 			t.Fatal("a diverged member confirmed a read")
 		}
-		return keeper.gone.Load()
+		return keeper.crashed.Load()
 	})
 	if err := keeper.node.guard.err(); !errors.Is(err, ErrDiverged) {
 		t.Fatalf("the member stopped with %v", err)
 	}
 
-	disk := r.disks()[r.keeper-1]
-	if _, end := disk.span(); end != last || !disk.holds(last, term) {
+	disk := r.disks()[r.survivor-1]
+	if _, end := disk.span(); end != last || !disk.hasEntry(last, term) {
 		t.Errorf("the log ends at %d, want entry %d of term %d", end, last, term)
 	}
 
-	restarted := &simRun{sim: r.simulation, id: r.keeper, disk: disk}
+	restarted := &simRun{sim: r.simulation, id: r.survivor, disk: disk}
 	restarted.machine = newSimMachine(restarted, disk.state)
 	if _, err := r.open(restarted, zerolog.Nop()); !errors.Is(err, ErrDiverged) {
 		t.Errorf("restart: %v, want ErrDiverged", err)
@@ -132,7 +132,7 @@ func (r *rollback) expectStop() {
 		t.Errorf("report of the stopped member: %v, %v", report, err)
 	}
 
-	lead := r.successor(t, keeper, 0)
+	lead := r.awaitNewLeader(t, keeper, 0)
 	propose(t, lead.node, lead.node.Term(), "after")
 }
 
@@ -151,15 +151,15 @@ func TestNode_stopsInsteadOfDiscardingCommittedEntries(t *testing.T) {
 		{name: "snapshot of a term used twice", elections: 1, writes: 30, restart: true, snapshot: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			directedWith(t, schedule{seed: 1, members: 3, installs: true}, func(t *testing.T, s *simulation) {
+			runScenarioWith(t, schedule{seed: 1, members: 3, installs: true}, func(t *testing.T, s *simulation) {
 				r := newRollback(t, s)
 				r.elect(tt.elections)
-				r.lose(tt.writes)
+				r.loseCommittedWrite(tt.writes)
 				if tt.snapshot {
 					r.truncateOthers()
 				}
 				if tt.restart {
-					r.restartKeeper()
+					r.restartSurvivor()
 				}
 
 				r.expectStop()
@@ -170,26 +170,26 @@ func TestNode_stopsInsteadOfDiscardingCommittedEntries(t *testing.T) {
 
 // A member that hears only heartbeats cannot know yet whether its log matches the leader's.
 func TestNode_divergedFollowerConfirmsNoRead(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		r := newRollback(t, s)
-		keeper := s.who(r.keeper)
+		keeper := s.findRun(r.survivor)
 		for i := range 10 {
 			propose(t, keeper.node, keeper.node.Term(), fmt.Sprint("own ", i))
 		}
-		r.lose(0)
+		r.loseCommittedWrite(0)
 
 		s.net.heal()
 		s.net.mu.Lock()
 		s.net.filter = func(from, to uint64, raw []byte) bool {
 			m := appendIn(raw)
-			betweenOthers := from != r.keeper && to != r.keeper
+			betweenOthers := from != r.survivor && to != r.survivor
 			return betweenOthers || m == nil || m.PrevLogEntry == 0
 		}
 		s.net.mu.Unlock()
-		s.net.reset(r.keeper, 0)
+		s.net.reset(r.survivor, 0)
 
 		eventually(t, "a heartbeat", func() bool {
-			return keeper.node.leadership().Leader != 0 && keeper.node.leadership().Leader != r.keeper
+			return keeper.node.leadership().Leader != 0 && keeper.node.leadership().Leader != r.survivor
 		})
 		if err := keeper.node.ReadIndex(context.Background()); err == nil {
 			t.Error("a diverged member confirmed a read")
@@ -200,9 +200,9 @@ func TestNode_divergedFollowerConfirmsNoRead(t *testing.T) {
 // Raft itself asks to remove a committed entry only if the commit index rose after the append was
 // checked.
 func TestGuardedLog_keepsCommittedEntries(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
-		s.history.mute()
-		lead, _ := s.level(t)
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
+		s.history.disableChecks()
+		lead, _ := s.awaitCaughtUp(t)
 		n := lead.node
 		last := n.LastIndex()
 		if err := (guardedLog{n.logs, n.guard}).DeleteRange(last, last); !errors.Is(err, ErrDiverged) || termAt(n.logs, last) == 0 {
@@ -214,8 +214,8 @@ func TestGuardedLog_keepsCommittedEntries(t *testing.T) {
 // A single follower that is rolled back loses nothing for the cluster. The leader reports and
 // repairs it.
 func TestNode_leaderReportsFollowerThatLostEntries(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
-		lead, term := s.level(t)
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
+		lead, term := s.awaitCaughtUp(t)
 
 		reported := make(chan struct{}, 8)
 		commits := &lead.node.raft().transport.commits
@@ -237,7 +237,7 @@ func TestNode_leaderReportsFollowerThatLostEntries(t *testing.T) {
 		s.replaceDisk(follower.id, oldDisk)
 		s.start(follower.id)
 
-		s.have(t, s.runs(), "y")
+		s.awaitApplied(t, s.runs(), "y")
 		time.Sleep(simElection)
 		if len(reported) != 1 {
 			t.Errorf("%d reports, want 1", len(reported))
@@ -247,7 +247,7 @@ func TestNode_leaderReportsFollowerThatLostEntries(t *testing.T) {
 
 // The history passes from member to member with snapshots, so that each can send it as a leader.
 func TestNode_historySurvivesTruncationAndInstall(t *testing.T) {
-	directedWith(t, schedule{seed: 1, members: 3, installs: true}, func(t *testing.T, s *simulation) {
+	runScenarioWith(t, schedule{seed: 1, members: 3, installs: true}, func(t *testing.T, s *simulation) {
 		c := &crashRun{t: t, s: s, crashPlan: crashPlan{crashRoles: crashRoles{1, 2, 3}}}
 		c.prepare()
 		c.s.isolate(c.lagging)
@@ -255,7 +255,7 @@ func TestNode_historySurvivesTruncationAndInstall(t *testing.T) {
 		c.install()
 		time.Sleep(simElection) // the history is stored after the state is installed
 
-		installed := s.who(c.lagging).node
+		installed := s.findRun(c.lagging).node
 		got, err := readHistory(installed.logs, installed.logs.Start())
 		if err != nil || len(got) < 4 || got[0].First != 1 || got[len(got)-1].Last != installed.logs.Start() {
 			t.Fatalf("history %v, %v", got, err)

@@ -32,7 +32,7 @@ type simKind string
 
 const (
 	stepCut         simKind = "cut"      // both directions between a and b
-	stepCutWay      simKind = "cut-way"  // from a to b
+	stepCutOneWay   simKind = "cut-way"  // from a to b
 	stepIsolate     simKind = "isolate"  // a from everybody
 	stepLossy       simKind = "lossy"    // all links lose a share x, delay and repeat
 	stepSlowNet     simKind = "slow-net" // all links delay
@@ -53,14 +53,14 @@ const (
 	stepTrapInstall simKind = "trap-install" // power of a, after b more steps of an install
 	stepMove        simKind = "move"         // leadership to a
 	stepAdd         simKind = "add"          // the spare member a, as a voter
-	stepLearn       simKind = "learn"        // the spare member a, as a learner
+	stepAddLearner  simKind = "learn"        // the spare member a, as a learner
 	stepPromote     simKind = "promote"      // a
 	stepUpdate      simKind = "update"       // the URLs of a
 	stepRemove      simKind = "remove"       // a
 )
 
-// leading stands for the member that leads at that time.
-const leading = 0
+// currentLeader stands for the member that leads at that time.
+const currentLeader = 0
 
 func (s simStep) String() string {
 	return fmt.Sprintf("%8v %s a=%d b=%d x=%.2f", s.at.Round(time.Millisecond), s.kind, s.a, s.b, s.x)
@@ -85,7 +85,7 @@ func newSchedule(seed uint64) schedule {
 	s.length = 2*time.Second + time.Duration(rng.Int64N(int64(5*time.Second)))
 	s.installs = rng.IntN(4) == 0
 
-	d := drawing{schedule: &s, rng: rng}
+	d := scheduleGenerator{schedule: &s, rng: rng}
 	for range 3 + rng.IntN(6) {
 		d.fault()
 	}
@@ -103,45 +103,45 @@ func newSchedule(seed uint64) schedule {
 	return s
 }
 
-type drawing struct {
+type scheduleGenerator struct {
 	*schedule
 	rng *rand.Rand
 }
 
-func (d *drawing) add(at time.Duration, step simStep) {
+func (d *scheduleGenerator) add(at time.Duration, step simStep) {
 	step.at = at
 	d.steps = append(d.steps, step)
 }
 
-func (d *drawing) time() time.Duration { return time.Duration(d.rng.Int64N(int64(d.length))) }
+func (d *scheduleGenerator) time() time.Duration { return time.Duration(d.rng.Int64N(int64(d.length))) }
 
-// lasting returns how long a fault lasts, mostly about an election timeout.
-func (d *drawing) lasting() time.Duration {
+// faultDuration returns how long a fault lasts, mostly about an election timeout.
+func (d *scheduleGenerator) faultDuration() time.Duration {
 	return time.Duration(d.rng.ExpFloat64() * float64(simElection))
 }
 
-func (d *drawing) member() uint64 { return 1 + d.rng.Uint64N(uint64(d.members)) }
+func (d *scheduleGenerator) member() uint64 { return 1 + d.rng.Uint64N(uint64(d.members)) }
 
 // target returns a member's id, or leading.
-func (d *drawing) target() uint64 {
+func (d *scheduleGenerator) target() uint64 {
 	if d.rng.IntN(2) == 0 {
-		return leading
+		return currentLeader
 	}
 	return d.member()
 }
 
 // fault adds one fault and its end.
-func (d *drawing) fault() {
+func (d *scheduleGenerator) fault() {
 	at := d.time()
-	end := at + d.lasting()
+	end := at + d.faultDuration()
 	kinds := []simKind{
-		stepCut, stepCutWay, stepIsolate, stepLossy, stepSlowNet, stepReset, stepRepeat,
+		stepCut, stepCutOneWay, stepIsolate, stepLossy, stepSlowNet, stepReset, stepRepeat,
 		stepMove, stepKill, stepPower, stepKillAll, stepTrap, stepStop, stepSlowDisk, stepHang, stepFault,
 	}
 	step := simStep{kind: kinds[d.rng.IntN(len(kinds))], a: d.target(), b: d.member(), x: d.rng.Float64()}
 
 	switch step.kind {
-	case stepCut, stepCutWay, stepIsolate, stepLossy, stepSlowNet:
+	case stepCut, stepCutOneWay, stepIsolate, stepLossy, stepSlowNet:
 		d.add(end, simStep{kind: stepHeal, x: d.rng.Float64()})
 	case stepKill, stepPower, stepTrap, stepStop, stepFault:
 		d.add(end, simStep{kind: stepStart})
@@ -158,18 +158,18 @@ func (d *drawing) fault() {
 }
 
 // membership adds some changes of the membership.
-func (d *drawing) membership() {
+func (d *scheduleGenerator) membership() {
 	d.spares = 1 + d.rng.IntN(2)
 	changed := func() uint64 { return 1 + d.rng.Uint64N(uint64(d.members+d.spares)) }
 	for i := range d.spares {
 		kind := stepAdd
 		if d.rng.IntN(3) == 0 {
-			kind = stepLearn
+			kind = stepAddLearner
 		}
 		at := d.time()
 		id := uint64(d.members + i + 1)
 		d.add(at, simStep{kind: kind, a: id})
-		d.add(at+d.lasting(), simStep{kind: stepStart})
+		d.add(at+d.faultDuration(), simStep{kind: stepStart})
 	}
 
 	for range d.rng.IntN(4) {
@@ -183,11 +183,11 @@ func (d *drawing) membership() {
 
 // lagging keeps a member away until the log is truncated beyond the member's last entry. Some
 // schedules also end the member while it receives the state.
-func (d *drawing) lagging() {
+func (d *scheduleGenerator) lagging() {
 	d.length += 3 * time.Second
 	id := d.member()
 	at := d.time() / 2
-	back := at + 2500*time.Millisecond + d.lasting()
+	back := at + 2500*time.Millisecond + d.faultDuration()
 	if d.rng.IntN(2) == 0 {
 		d.add(at, simStep{kind: stepPower, a: id})
 		d.add(back, simStep{kind: stepStart})
@@ -197,7 +197,7 @@ func (d *drawing) lagging() {
 	}
 	if d.rng.IntN(2) == 0 {
 		d.add(back, simStep{kind: stepTrapInstall, a: id, b: 1 + d.rng.Uint64N(5)})
-		d.add(back+2*d.lasting(), simStep{kind: stepStart})
+		d.add(back+2*d.faultDuration(), simStep{kind: stepStart})
 	}
 }
 

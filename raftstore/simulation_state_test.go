@@ -66,8 +66,8 @@ func (s *simStates) file(state *simState) []byte {
 	return fmt.Appendf(nil, "state %d\n", n)
 }
 
-// of returns the state that a file's content stands for.
-func (s *simStates) of(file []byte) (*simState, error) {
+// lookup returns the state that a file's content stands for.
+func (s *simStates) lookup(file []byte) (*simState, error) {
 	var n int
 	if _, err := fmt.Sscanf(string(file), "state %d\n", &n); err != nil {
 		return nil, errToyFile
@@ -115,7 +115,7 @@ func (f *simFiles) read() *simState {
 	if err != nil {
 		panic(err)
 	}
-	state, err := f.states.of(raw)
+	state, err := f.states.lookup(raw)
 	if err != nil {
 		panic(err)
 	}
@@ -188,7 +188,7 @@ func (r *simRun) afterStep(name string) {
 	r.disk.state = r.disk.files.read()
 	r.disk.mu.Unlock()
 	r.crashPoint("after the step " + name)
-	if r.trapInstall.Load() > 0 && r.trapInstall.Add(-1) == 0 {
+	if r.crashAfterInstallSteps.Load() > 0 && r.crashAfterInstallSteps.Add(-1) == 0 {
 		r.sim.crash(r, true)
 	}
 }
@@ -197,7 +197,7 @@ func (r *simRun) afterStep(name string) {
 func (r *simRun) commit(ctx context.Context) {
 	for ctx.Err() == nil {
 		r.sim.pause(ctx, 500*time.Millisecond)
-		if ctx.Err() == nil && !r.gone.Load() {
+		if ctx.Err() == nil && !r.crashed.Load() {
 			r.machine.commit()
 		}
 	}
@@ -238,7 +238,7 @@ func (m *simMachine) Prepare(path string) (Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
-	state, err := m.run.sim.states.of(raw)
+	state, err := m.run.sim.states.lookup(raw)
 	return &simSnapshot{state: state, machine: m}, err
 }
 
@@ -250,10 +250,10 @@ func (s *simSnapshot) Install() func() error {
 	m.at = s.state.position
 	m.published = s.state.position
 	m.entries = s.state.entries[:len(s.state.entries):len(s.state.entries)]
-	m.shown = len(m.entries)
+	m.numPublished = len(m.entries)
 	m.noteRemoved()
 	m.mu.Unlock()
-	m.run.sim.history.installed(m.run, oldIndex, s.state.position.index)
+	m.run.sim.history.recordInstall(m.run, oldIndex, s.state.position.index)
 	return func() error { return nil }
 }
 

@@ -12,9 +12,9 @@ import (
 // errNoRestore refuses to replace the state through raft itself.
 var errNoRestore = errors.New("raftstore: the state is never restored through raft")
 
-// sendAlone bounds how long an install waits until this member has sent another one. An install
+// sendSlotTimeout bounds how long an install waits until this member has sent another one. An install
 // that takes longer than that uses little bandwidth, and must not keep another member waiting.
-const sendAlone = 2 * time.Minute
+const sendSlotTimeout = 2 * time.Minute
 
 // snapshotStore is the state file as raft sees it. Raft starts from its position, and sends its
 // content to members that are too far behind. Raft stores nothing in it.
@@ -26,7 +26,7 @@ type snapshotStore struct {
 }
 
 func (n *Node) snapshotStore(quit <-chan struct{}) snapshotStore {
-	return snapshotStore{machine: n.cfg.Machine, slot: n.sending, holds: n.holds, quit: quit}
+	return snapshotStore{machine: n.cfg.Machine, slot: n.snapshotSendSem, holds: n.holds, quit: quit}
 }
 
 // List returns the state file as the only snapshot, or none if the file is new.
@@ -60,7 +60,7 @@ func (s snapshotStore) Create(raft.SnapshotVersion, uint64, uint64, raft.Configu
 // Open returns the present state file. The metadata and the content come from the same
 // transaction. Open waits while this member sends a snapshot to another one.
 func (s snapshotStore) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	release, err := s.turn()
+	release, err := s.acquireSlot()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -76,16 +76,16 @@ func (s snapshotStore) Open(string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 
 	meta := metaOf(snapshot)
 	meta.Size = snapshot.Size()
-	s.holds.sized(hold, meta.Size)
+	s.holds.setSize(hold, meta.Size)
 	return meta, newSnapshotReader(snapshot, func(read bool) {
 		s.holds.release(hold, read)
 		release()
 	}), nil
 }
 
-// turn waits until no other install is being sent, but no longer than sendAlone.
-func (s snapshotStore) turn() (release func(), err error) {
-	timeout := time.NewTimer(sendAlone)
+// acquireSlot waits until no other install is being sent, but no longer than sendSlotTimeout.
+func (s snapshotStore) acquireSlot() (release func(), err error) {
+	timeout := time.NewTimer(sendSlotTimeout)
 	defer timeout.Stop()
 	select {
 	case s.slot <- struct{}{}:
@@ -103,7 +103,7 @@ type snapshotReader struct {
 	pipe     *io.PipeReader
 	snapshot Snapshot
 	written  chan struct{}
-	ended    func(read bool)
+	onClose  func(read bool)
 	read     bool
 }
 
@@ -111,7 +111,7 @@ type snapshotReader struct {
 // read.
 func newSnapshotReader(snapshot Snapshot, ended func(read bool)) *snapshotReader {
 	r, w := io.Pipe()
-	s := &snapshotReader{pipe: r, snapshot: snapshot, written: make(chan struct{}), ended: ended}
+	s := &snapshotReader{pipe: r, snapshot: snapshot, written: make(chan struct{}), onClose: ended}
 	go func() {
 		defer close(s.written)
 		_, err := snapshot.WriteTo(w)
@@ -130,6 +130,6 @@ func (s *snapshotReader) Close() error {
 	_ = s.pipe.Close() // documented to return nil
 	<-s.written
 	err := s.snapshot.Close()
-	s.ended(s.read)
+	s.onClose(s.read)
 	return err
 }

@@ -95,7 +95,7 @@ func TestSnapshotStore_oneAtATime(t *testing.T) {
 			}
 			opened <- second
 		}()
-		time.Sleep(sendAlone / 2)
+		time.Sleep(sendSlotTimeout / 2)
 		select {
 		case <-opened:
 			t.Fatal("two snapshots are sent at a time")
@@ -107,7 +107,7 @@ func TestSnapshotStore_oneAtATime(t *testing.T) {
 
 		start := time.Now()
 		_, third, err := s.Open("state")
-		if took := time.Since(start); err != nil || took != sendAlone {
+		if took := time.Since(start); err != nil || took != sendSlotTimeout {
 			t.Errorf("waited %v for a slow member, %v", took, err)
 		}
 

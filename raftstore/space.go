@@ -15,20 +15,20 @@ import (
 )
 
 const (
-	// spaceLook is how often a member asks the voters about their free disk space, and how long it waits
+	// spaceCheckInterval is how often a member asks the voters about their free disk space, and how long it waits
 	// for a response.
-	spaceLook = 2 * time.Second
-	// lowSpaceLook replaces that interval while a member with a nearly full disk receives writes. Disks of
+	spaceCheckInterval = 2 * time.Second
+	// lowSpaceCheckInterval replaces that interval while a member with a nearly full disk receives writes. Disks of
 	// the same size fill together, and writes must stop before they use up the rest.
-	lowSpaceLook = 250 * time.Millisecond
-	// handOverPause follows a failed transfer of leadership, because each attempt delays writes.
-	handOverPause = 10 * time.Second
+	lowSpaceCheckInterval = 250 * time.Millisecond
+	// transferRetryDelay follows a failed transfer of leadership, because each attempt delays writes.
+	transferRetryDelay = 10 * time.Second
 )
 
 // quorumHasSpace is the positive response to kindSpace.
 var quorumHasSpace = []byte{1}
 
-// spaceWatch is the state of followSpace.
+// spaceWatch is the state of monitorSpace.
 type spaceWatch struct {
 	full atomic.Bool   // the last result
 	due  chan struct{} // requests an early check
@@ -39,7 +39,7 @@ type spaceWatch struct {
 func (n *Node) Full() bool {
 	if n.LowSpace() {
 		wait.Signal(n.space.due)
-		if inEveryQuorum := n.votes() && len(n.otherVoters()) < 2; inEveryQuorum {
+		if inEveryQuorum := n.isVoter() && len(n.otherVoters()) < 2; inEveryQuorum {
 			return true
 		}
 	}
@@ -65,9 +65,9 @@ func (n *Node) LowDisk() string {
 	return fmt.Sprintf("the disk of %s has %d bytes free, but a member needs at least %d", dir, space.Left(), wal.LowSpaceBytes)
 }
 
-// leastFree returns the free bytes on the fuller of this member's disks at the last check, and whether
+// minFreeBytes returns the free bytes on the fuller of this member's disks at the last check, and whether
 // they are known. It never waits for a disk.
-func (n *Node) leastFree() (free int64, known bool) {
+func (n *Node) minFreeBytes() (free int64, known bool) {
 	for _, disk := range []*wal.Space{n.logs.Space(), n.stateSpace} {
 		if disk.Known() && (!known || disk.Left() < free) {
 			free = disk.Left()
@@ -77,8 +77,8 @@ func (n *Node) leastFree() (free int64, known bool) {
 	return free, known
 }
 
-// watchState watches the disk of the state file, unless that is also the log's.
-func (n *Node) watchState() {
+// watchStateDisk watches the disk of the state file, unless that is also the log's.
+func (n *Node) watchStateDisk() {
 	n.stateSpace = &wal.Space{}
 	dir := filepath.Dir(n.cfg.State)
 	var state, log syscall.Stat_t
@@ -89,16 +89,16 @@ func (n *Node) watchState() {
 	n.stateSpace = wal.WatchSpace(dir)
 }
 
-// followSpace checks the disk space of the voters until the node stops. If this member leads with a
+// monitorSpace checks the disk space of the voters until the node stops. If this member leads with a
 // nearly full disk, it transfers leadership.
-func (n *Node) followSpace() {
-	ticker := time.NewTicker(spaceLook)
+func (n *Node) monitorSpace() {
+	ticker := time.NewTicker(spaceCheckInterval)
 	defer ticker.Stop()
 
 	var wasLow bool
 	var nextHandOver time.Time
 	for {
-		if free, known := n.leastFree(); known {
+		if free, known := n.minFreeBytes(); known {
 			n.metrics.diskFree.Set(float64(free))
 		}
 		if !n.awaitSpaceCheck(ticker.C, wasLow) {
@@ -117,9 +117,9 @@ func (n *Node) followSpace() {
 
 		// A full member may exit when it stores the next term, so the others must be a quorum.
 		if low && count.enough() && time.Now().After(nextHandOver) {
-			if err := n.handOver(); err != nil && !errors.Is(err, ErrBadTransferee) {
+			if err := n.transferLeadership(); err != nil && !errors.Is(err, ErrBadTransferee) {
 				n.cfg.Log.Warn().Err(err).Msg("failed to transfer leadership to a member with free disk space; retrying")
-				nextHandOver = time.Now().Add(handOverPause)
+				nextHandOver = time.Now().Add(transferRetryDelay)
 			}
 		}
 	}
@@ -131,7 +131,7 @@ func (n *Node) awaitSpaceCheck(tick <-chan time.Time, wasLow bool) bool {
 	case <-tick:
 		return true
 	case <-n.space.due:
-		return !wasLow || wait.For(n.ctx, lowSpaceLook)
+		return !wasLow || wait.For(n.ctx, lowSpaceCheckInterval)
 	case <-n.ctx.Done():
 		return false
 	}
@@ -161,8 +161,8 @@ func (n *Node) countSpace() spaceCount {
 	ids := voters(n.configuration())
 	responses := make(chan response, len(ids))
 	for _, id := range ids {
-		n.work.Go(func() {
-			ctx, cancel := context.WithTimeout(n.ctx, spaceLook)
+		n.wg.Go(func() {
+			ctx, cancel := context.WithTimeout(n.ctx, spaceCheckInterval)
 			defer cancel()
 			progress, err := n.Progress(ctx, id)
 			responses <- response{received: err == nil, low: progress.LowSpace}
@@ -194,18 +194,18 @@ func (n *Node) lacksSpace(count spaceCount) bool {
 	case count.free+count.low <= count.voters/2: // this member has no quorum, whatever the disks hold
 		return false
 	}
-	return !n.leaderFindsSpace()
+	return !n.leaderReportsSpace()
 }
 
-// leaderFindsSpace asks the leader, which may reach voters that this member does not. Leaders up to
+// leaderReportsSpace asks the leader, which may reach voters that this member does not. Leaders up to
 // version 0.5.0 reject the request.
-func (n *Node) leaderFindsSpace() bool {
+func (n *Node) leaderReportsSpace() bool {
 	leader := n.leadership().Leader
 	if leader == 0 || leader == n.cfg.Self {
 		return false
 	}
 
-	ctx, cancel := context.WithTimeout(n.ctx, spaceLook)
+	ctx, cancel := context.WithTimeout(n.ctx, spaceCheckInterval)
 	defer cancel()
 	response, err := n.cfg.Mesh.Call(ctx, leader, kindSpace, nil)
 	return err == nil && bytes.Equal(response, quorumHasSpace)

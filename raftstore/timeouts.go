@@ -57,8 +57,8 @@ func (t *Transport) timeouts() timeouts {
 // electionTime returns how long an election or a transfer of leadership may currently take.
 func (n *Node) electionTime() time.Duration { return n.raft().transport.timeouts().election }
 
-// followConditions keeps the timeouts of raft and its transport up to date.
-func (n *Node) followConditions() {
+// adaptTimeoutsLoop keeps the timeouts of raft and its transport up to date.
+func (n *Node) adaptTimeoutsLoop() {
 	for range wait.Every(n.ctx, n.cfg.ElectionTimeout/2) {
 		r := n.raft()
 		next := timeoutsFor(n.cfg.ElectionTimeout, conditions{

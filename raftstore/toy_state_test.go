@@ -53,12 +53,12 @@ func openToy(path string) (*toyMachine, error) {
 		return nil, err
 	}
 	at := f.position()
-	return &toyMachine{path: path, commands: f.Commands, kept: f.Commands, at: at, applied: at, synced: at, padding: f.Padding}, nil
+	return &toyMachine{path: path, commands: f.Commands, syncedCommands: f.Commands, at: at, applied: at, synced: at, padding: f.Padding}, nil
 }
 
 // file returns the content of the state file. m.mu is held.
 func (m *toyMachine) file() *toyFile {
-	return &toyFile{m.synced.index, m.synced.term, m.synced.confIndex, m.synced.conf, m.kept, m.padding}
+	return &toyFile{m.synced.index, m.synced.term, m.synced.confIndex, m.synced.conf, m.syncedCommands, m.padding}
 }
 
 // save writes the state file, if the machine has a path for one. m.mu is held.
@@ -125,7 +125,7 @@ func (p *toyPrepared) Install() func() error {
 
 	at := p.position()
 	m.commands = p.Commands
-	m.kept = p.Commands
+	m.syncedCommands = p.Commands
 	m.pending = nil
 	m.padding = p.Padding
 	m.at = at

@@ -38,7 +38,7 @@ func (n *Node) transferTo(ctx context.Context, to uint64) error {
 
 	r := n.raft()
 	future := r.LeadershipTransferToServer(serverID(to), raft.ServerAddress(serverID(to)))
-	if err := r.answer(ctx, future); err != nil {
+	if err := r.awaitFuture(ctx, future); err != nil {
 		return fmt.Errorf("transfer leadership to %x: %w", to, err)
 	}
 
@@ -55,9 +55,9 @@ func (n *Node) transferTo(ctx context.Context, to uint64) error {
 	}
 }
 
-// handOver transfers leadership to any member that can take over. It returns nil
+// transferLeadership transfers leadership to any member that can take over. It returns nil
 // if this member does not lead or is the only voter.
-func (n *Node) handOver() error {
+func (n *Node) transferLeadership() error {
 	candidates := n.otherVoters()
 	if n.raft().State() != raft.Leader || len(candidates) == 0 || n.guard.err() != nil {
 		return nil
@@ -126,11 +126,11 @@ func (w *transferWatch) stuck(err error, limit time.Duration) bool {
 	return false
 }
 
-// noteTransfer records the result of a proposal. It restarts raft if a transfer has been
+// checkStuckTransfer records the result of a proposal. It restarts raft if a transfer has been
 // in progress for longer than any can take.
-func (n *Node) noteTransfer(err error) {
+func (n *Node) checkStuckTransfer(err error) {
 	if !n.transfer.stuck(err, 2*n.electionTime()) {
 		return
 	}
-	n.work.Go(func() { _ = n.restart("leadership transfer is stuck", nil) })
+	n.wg.Go(func() { _ = n.restart("leadership transfer is stuck", nil) })
 }

@@ -38,19 +38,19 @@ var (
 // Raft's addresses are member ids as text. There is no fast path for heartbeats: every message
 // goes through Consumer, in the order in which its sender sent it.
 type Transport struct {
-	mesh     *Mesh
-	local    replica
-	node     *Node        // nil if another program runs raft
-	guard    *commitGuard // nil without a Node
-	awaited  func() bool  // Config.CommitAwaited; may be nil
-	consumer chan raft.RPC
-	commits  commitPusher
-	campaign campaign
-	contacts contacts
-	adapted  atomic.Pointer[timeouts] // see followConditions
-	done     chan struct{}
-	leaving  chan struct{} // closed by abandon
-	wg       sync.WaitGroup
+	mesh          *Mesh
+	local         replica
+	node          *Node        // nil if another program runs raft
+	guard         *commitGuard // nil without a Node
+	commitAwaited func() bool  // Config.CommitAwaited; may be nil
+	consumer      chan raft.RPC
+	commits       commitPusher
+	campaign      campaign
+	contacts      contacts
+	adapted       atomic.Pointer[timeouts] // see adaptTimeoutsLoop
+	done          chan struct{}
+	abandoned     chan struct{} // closed by abandon
+	wg            sync.WaitGroup
 
 	mu     sync.Mutex
 	closed bool
@@ -90,15 +90,15 @@ type replica interface {
 // messages after serve.
 func (m *Mesh) Transport(local replica) *Transport {
 	t := &Transport{
-		mesh:     m,
-		local:    local,
-		consumer: make(chan raft.RPC),
-		done:     make(chan struct{}),
-		inbox:    map[uint64]*inbox{},
-		leaving:  make(chan struct{}),
-		campaign: campaign{self: m.cfg.Self, election: m.cfg.ElectionTimeout},
+		mesh:      m,
+		local:     local,
+		consumer:  make(chan raft.RPC),
+		done:      make(chan struct{}),
+		inbox:     map[uint64]*inbox{},
+		abandoned: make(chan struct{}),
+		campaign:  campaign{self: m.cfg.Self, election: m.cfg.ElectionTimeout},
 	}
-	t.commits = commitPusher{send: t.sendCommit, followers: map[uint64]*ackedBy{}, log: m.cfg.Log}
+	t.commits = commitPusher{send: t.sendCommit, followers: map[uint64]*followerProgress{}, log: m.cfg.Log}
 	return t
 }
 
@@ -112,8 +112,8 @@ func (t *Transport) serve() { t.mesh.transport.Store(t) }
 func (t *Transport) abandon() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !wait.Passed(t.leaving) {
-		close(t.leaving)
+	if !wait.IsClosed(t.abandoned) {
+		close(t.abandoned)
 	}
 }
 
@@ -121,7 +121,7 @@ func (t *Transport) abandon() {
 // retries replication until it times out or raft's main loop exits. If that loop waits for the disk,
 // the retries would occupy a CPU.
 func (t *Transport) pauseIfAbandoned() {
-	if wait.Passed(t.leaving) {
+	if wait.IsClosed(t.abandoned) {
 		time.Sleep(time.Millisecond)
 	}
 }
@@ -178,7 +178,7 @@ func (t *Transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, args *ra
 	t.campaign.recordVoting(t.timeouts().election)
 	err := t.callMessage(id, kindVote, voteMessage(args), func(b []byte) error { return decodeVoteReply(b, resp) })
 	if err == nil {
-		t.campaign.voted(resp.Granted)
+		t.campaign.onVoteResponse(resp.Granted)
 	}
 	return err
 }
@@ -190,14 +190,14 @@ func (t *Transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, args 
 	if err := t.mesh.maySend(kindPreVote); err != nil {
 		return err
 	}
-	if err := t.campaign.awaitTurn(args.Term, t.leaving); err != nil {
+	if err := t.campaign.awaitTurn(args.Term, t.abandoned); err != nil {
 		return err
 	}
 	err := t.callMessage(id, kindPreVote, preVoteMessage(args), func(b []byte) error { return decodePreVoteReply(b, resp) })
 	if err != nil {
 		return err
 	}
-	return t.campaign.answered(resp.Granted)
+	return t.campaign.onPreVoteResponse(resp.Granted)
 }
 
 // TimeoutNow asks a peer to stand for election at once. It waits at most an election timeout for
@@ -234,23 +234,23 @@ func (t *Transport) call(p *mesh.Peer, r mesh.Request) ([]byte, error) {
 		select {
 		case a := <-answers:
 			return a.Payload, a.Err
-		case <-t.leaving:
+		case <-t.abandoned:
 			return nil, errTransportClosed
 		case <-timer.C:
 		}
 
 		if r.Kind != kindAppend || r.Lane != mesh.Bulk {
-			return nil, noResponse(p, r.Timeout)
+			return nil, noResponseError(p, r.Timeout)
 		}
 		left := t.appendTimeLeft(p, r.Size, time.Since(began))
 		if left <= 0 {
-			return nil, noResponse(p, time.Since(began).Round(time.Second))
+			return nil, noResponseError(p, time.Since(began).Round(time.Second))
 		}
 		timer.Reset(left)
 	}
 }
 
-func noResponse(p *mesh.Peer, waited time.Duration) error {
+func noResponseError(p *mesh.Peer, waited time.Duration) error {
 	return fmt.Errorf("no response from %v within %v", p, waited)
 }
 

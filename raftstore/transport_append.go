@@ -12,13 +12,13 @@ import (
 const (
 	// appendTimeout bounds an append with entries, from sending to answer.
 	appendTimeout = 5 * time.Second
-	// byteTime is added to that for each byte, which allows for 1 Mbit/s.
-	byteTime = 8 * time.Microsecond
-	// slowByteTime replaces byteTime while the follower reports that it receives data.
-	slowByteTime = 16 * byteTime
-	// appendBytes bounds the entries of one append. A single larger entry may always be sent. It is also about
+	// timeoutPerByte is added to that for each byte, which allows for 1 Mbit/s.
+	timeoutPerByte = 8 * time.Microsecond
+	// slowTimeoutPerByte replaces timeoutPerByte while the follower reports that it receives data.
+	slowTimeoutPerByte = 16 * timeoutPerByte
+	// maxAppendBytes bounds the entries of one append. A single larger entry may always be sent. It is also about
 	// the most that TCP sends in one round trip, with the default buffers of Linux.
-	appendBytes = 4 << 20
+	maxAppendBytes = 4 << 20
 )
 
 // AppendEntries sends one append and waits for its answer: five seconds or more with entries, up
@@ -53,13 +53,13 @@ func (t *Transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, args *
 		request.Timeout = t.mesh.cfg.ElectionTimeout
 	}
 
-	t.commits.sent(p.ID(), args)
+	t.commits.recordSent(p.ID(), args)
 	payload, err := t.call(p, request)
 	canWait := false
 	if err == nil {
 		canWait, err = decodeAppendReply(payload, resp)
 	}
-	t.commits.answered(p.ID(), args, resp, canWait, err)
+	t.commits.recordResponse(p.ID(), args, resp, canWait, err)
 	return err
 }
 
@@ -71,9 +71,9 @@ func (t *Transport) appendTimeLeft(p *mesh.Peer, size int, waited time.Duration)
 		return appendTimeout
 	}
 
-	perByte := byteTime
+	perByte := timeoutPerByte
 	if receivedSince(p, time.Now().Add(-appendTimeout)) {
-		perByte = slowByteTime
+		perByte = slowTimeoutPerByte
 	}
 	return min(appendTimeout+time.Duration(size)*perByte-waited, appendTimeout)
 }
@@ -110,15 +110,15 @@ func (t *Transport) awaitFollower(p *mesh.Peer, term uint64) error {
 
 		select {
 		case <-changed:
-		case <-time.After(t.mesh.cfg.ElectionTimeout / lateShare):
-		case <-t.leaving:
+		case <-time.After(t.mesh.cfg.ElectionTimeout / lateHeartbeatDivisor):
+		case <-t.abandoned:
 			return errTransportClosed
 		}
 	}
 }
 
 // extendAppend adds the following entries to an append that raft has cut off at maxAppendEntries, until it
-// reaches appendBytes. Raft continues after the last entry in args. A higher maxAppendEntries would not do,
+// reaches maxAppendBytes. Raft continues after the last entry in args. A higher maxAppendEntries would not do,
 // because raft loads that many entries whatever their size. The caller must call checkTerm afterwards.
 func (t *Transport) extendAppend(args *raft.AppendEntriesRequest) {
 	if t.node == nil || len(args.Entries) < maxAppendEntries {
@@ -126,7 +126,7 @@ func (t *Transport) extendAppend(args *raft.AppendEntriesRequest) {
 	}
 
 	end := t.node.LastIndex()
-	for size := entriesSize(args.Entries); size <= appendBytes; {
+	for size := entriesSize(args.Entries); size <= maxAppendBytes; {
 		last := args.Entries[len(args.Entries)-1]
 		if last.Index >= end || last.Type == raft.LogConfiguration { // a removed member gets no later entry
 			return
@@ -141,7 +141,7 @@ func (t *Transport) extendAppend(args *raft.AppendEntriesRequest) {
 	}
 }
 
-// boundAppend removes entries beyond appendBytes, and reports whether there were any. Raft sends them next.
+// boundAppend removes entries beyond maxAppendBytes, and reports whether there were any. Raft sends them next.
 // boundAppend also lowers the commit index in args to two bounds:
 //   - The last entry sent. In the paper the follower does that (figure 2), but the library's follower
 //     commits up to the end of its own log without a check.
@@ -151,7 +151,7 @@ func (t *Transport) boundAppend(args *raft.AppendEntriesRequest) (trimmed bool) 
 	size := 0
 	for i, e := range args.Entries {
 		size += entryBound(e)
-		if i > 0 && size > appendBytes {
+		if i > 0 && size > maxAppendBytes {
 			args.Entries = slices.Clone(args.Entries[:i]) // frees the others
 			trimmed = true
 			break

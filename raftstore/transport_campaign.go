@@ -8,11 +8,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// campaignShare divides the election timeout. The result is how long a granted pre-vote binds a member.
-const campaignShare = 4
+// campaignDivisor divides the election timeout. The result is how long a granted pre-vote binds a member.
+const campaignDivisor = 4
 
-// backoffMemory is after how many election timeouts a member forgets its failed elections.
-const backoffMemory = 20
+// backoffResetTimeouts is after how many election timeouts a member forgets its failed elections.
+const backoffResetTimeouts = 20
 
 // errYielded: another member asks for votes at the same time. Raft gets this error when this member
 // lets the other one go first. A peer gets it when this member refuses it a pre-vote.
@@ -34,27 +34,27 @@ type campaign struct {
 	self     uint64
 	election time.Duration // the configured timeout
 
-	mu       sync.Mutex
-	promised time.Time // when this member last promised a vote
-	asked    time.Time // when it last asked for a pre-vote
-	voting   time.Time // until when its request for votes may be pending
-	yielded  bool      // whether it has yielded to another member since its last pre-vote request
+	mu            sync.Mutex
+	promisedAt    time.Time // when this member last promised a vote
+	preVoteSentAt time.Time // when it last asked for a pre-vote
+	votingUntil   time.Time // until when its request for votes may be pending
+	yielded       bool      // whether it has yielded to another member since its last pre-vote request
 
-	rivalTerm  uint64    // the newest term for which another member has announced that it stands
-	rivalUntil time.Time // how long to wait for that member's request
+	competingTerm  uint64    // the newest term for which another member has announced that it stands
+	competingUntil time.Time // how long to wait for that member's request
 
-	stood    time.Time // when this member last stood for election
-	attempts int       // how often it has stood since it last knew a leader
+	startedAt time.Time // when this member last stood for election
+	attempts  int       // how often it has stood since it last knew a leader
 }
 
-func (c *campaign) recent(at time.Time) bool { return time.Since(at) < c.election/campaignShare }
+func (c *campaign) recent(at time.Time) bool { return time.Since(at) < c.election/campaignDivisor }
 
 // recordReply records that this member promised its vote, if the reply says so.
 func (c *campaign) recordReply(reply raft.RPCResponse) {
 	if r, ok := reply.Response.(*raft.RequestPreVoteResponse); ok && r.Granted {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.promised = time.Now()
+		c.promisedAt = time.Now()
 	}
 }
 
@@ -62,10 +62,10 @@ func (c *campaign) recordReply(reply raft.RPCResponse) {
 // granted still binds it, and for a candidate that stands in the same term.
 func (c *campaign) awaitTurn(term uint64, quit <-chan struct{}) error {
 	c.mu.Lock()
-	promiseRemaining := time.Until(c.promised.Add(c.election / campaignShare))
+	promiseRemaining := time.Until(c.promisedAt.Add(c.election / campaignDivisor))
 	c.mu.Unlock()
 
-	for remaining := max(promiseRemaining, c.rivalTimeLeft(term)); remaining > 0; remaining = c.rivalTimeLeft(term) {
+	for remaining := max(promiseRemaining, c.competitorTimeLeft(term)); remaining > 0; remaining = c.competitorTimeLeft(term) {
 		select {
 		case <-time.After(remaining):
 		case <-quit:
@@ -75,20 +75,20 @@ func (c *campaign) awaitTurn(term uint64, quit <-chan struct{}) error {
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.recent(c.asked) { // a new election; each one asks every peer
+	if !c.recent(c.preVoteSentAt) { // a new election; each one asks every peer
 		c.yielded = false
 	}
-	c.asked = time.Now()
+	c.preVoteSentAt = time.Now()
 	return nil
 }
 
-// answered is called when a peer has answered a request for a pre-vote. After a refusal this
+// onPreVoteResponse is called when a peer has answered a request for a pre-vote. After a refusal this
 // member lets others ask for votes, because it has to wait for its next timer anyway.
-func (c *campaign) answered(granted bool) error {
+func (c *campaign) onPreVoteResponse(granted bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !granted {
-		c.asked = time.Time{}
+		c.preVoteSentAt = time.Time{}
 	}
 	if c.yielded {
 		return errYielded
@@ -96,12 +96,12 @@ func (c *campaign) answered(granted bool) error {
 	return nil
 }
 
-// voted is called when a peer has answered a request for a vote.
-func (c *campaign) voted(granted bool) {
+// onVoteResponse is called when a peer has answered a request for a vote.
+func (c *campaign) onVoteResponse(granted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !granted {
-		c.voting = time.Time{}
+		c.votingUntil = time.Time{}
 	}
 }
 
@@ -109,17 +109,17 @@ func (c *campaign) voted(granted bool) {
 func (c *campaign) recordVoting(limit time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.voting = time.Now().Add(limit)
+	c.votingUntil = time.Now().Add(limit)
 }
 
-// mayPromise returns an error if a peer's request for a pre-vote must not get to raft.
-func (c *campaign) mayPromise(peer uint64) error {
+// admitPreVote returns an error if a peer's request for a pre-vote must not get to raft.
+func (c *campaign) admitPreVote(peer uint64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case time.Now().Before(c.voting):
+	case time.Now().Before(c.votingUntil):
 		return errYielded
-	case !c.recent(c.asked) || c.yielded:
+	case !c.recent(c.preVoteSentAt) || c.yielded:
 		return nil
 	case c.self < peer:
 		return errYielded
@@ -128,47 +128,47 @@ func (c *campaign) mayPromise(peer uint64) error {
 	return nil
 }
 
-// recordRival is called when another member announces that it stands for election.
-func (c *campaign) recordRival(term uint64, limit time.Duration) {
+// recordCompetitor is called when another member announces that it stands for election.
+func (c *campaign) recordCompetitor(term uint64, limit time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if term > c.rivalTerm {
-		c.rivalTerm = term
-		c.rivalUntil = time.Now().Add(limit)
+	if term > c.competingTerm {
+		c.competingTerm = term
+		c.competingUntil = time.Now().Add(limit)
 	}
 }
 
-// rivalTimeLeft returns how much longer this member should wait before it stands in a term.
-func (c *campaign) rivalTimeLeft(term uint64) time.Duration {
+// competitorTimeLeft returns how much longer this member should wait before it stands in a term.
+func (c *campaign) competitorTimeLeft(term uint64) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if term > c.rivalTerm {
+	if term > c.competingTerm {
 		return 0
 	}
-	return max(time.Until(c.rivalUntil), 0)
+	return max(time.Until(c.competingUntil), 0)
 }
 
-// began is called when this member stands for election.
-func (c *campaign) began() {
+// recordStart is called when this member stands for election.
+func (c *campaign) recordStart() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.stood = time.Now()
+	c.startedAt = time.Now()
 	c.attempts++
 }
 
-// ended is called when this member knows a leader.
-func (c *campaign) ended() {
+// recordLeader is called when this member knows a leader.
+func (c *campaign) recordLeader() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.attempts = 0
-	c.voting = time.Time{}
+	c.votingUntil = time.Time{}
 }
 
 // failures returns how often this member has recently stood for election without a leader as the result.
 func (c *campaign) failures() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.stood) > backoffMemory*c.election {
+	if time.Since(c.startedAt) > backoffResetTimeouts*c.election {
 		c.attempts = 0
 	}
 	return c.attempts

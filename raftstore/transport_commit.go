@@ -35,23 +35,23 @@ type commitPusher struct {
 	log zerolog.Logger
 
 	mu        sync.Mutex
-	floor     uint64 // answers to appends of earlier terms are ignored
+	minTerm   uint64 // answers to appends of earlier terms are ignored
 	commit    uint64
-	followers map[uint64]*ackedBy
+	followers map[uint64]*followerProgress
 	delayed   *time.Timer // runs pushDelayed; nil if no push is delayed
 }
 
-// ackedBy is the log that one follower has acknowledged to the leader of one term.
-type ackedBy struct {
-	header    raft.RPCHeader
-	term      uint64 // of the leader
-	index     uint64 // last entry acknowledged
-	indexTerm uint64
-	at        time.Time // of the last acknowledgement; an idle follower repeats it at each CommitTimeout
-	stored    uint64    // last entry that it reported to be on stable storage
-	told      uint64    // newest commit index sent to it, by append or push
-	delivered uint64    // the same, without appends that may still be on their way
-	awaited   uint64    // commits up to this index are pushed at once
+// followerProgress is the log that one follower has acknowledged to the leader of one term.
+type followerProgress struct {
+	header          raft.RPCHeader
+	term            uint64 // of the leader
+	index           uint64 // last entry acknowledged
+	indexTerm       uint64
+	at              time.Time // of the last acknowledgement; an idle follower repeats it at each CommitTimeout
+	stored          uint64    // last entry that it reported to be on stable storage
+	sentCommit      uint64    // newest commit index sent to it, by append or push
+	deliveredCommit uint64    // the same, without appends that may still be on their way
+	awaited         uint64    // commits up to this index are pushed at once
 }
 
 // push sends a new commit index to all followers.
@@ -67,24 +67,24 @@ func (c *commitPusher) push(index uint64) {
 	}
 }
 
-// await records that a follower waits for the commit of index, as it does in a linearizable read.
-func (c *commitPusher) await(id, index uint64) {
+// markAwaited records that a follower waits for the commit of index, as it does in a linearizable read.
+func (c *commitPusher) markAwaited(id, index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if f := c.followers[id]; f != nil {
 		f.awaited = max(f.awaited, index)
-		if f.delivered < index { // a read must not wait behind large entries
-			f.told = f.delivered
+		if f.deliveredCommit < index { // a read must not wait behind large entries
+			f.sentCommit = f.deliveredCommit
 		}
 		c.pushTo(id, f)
 	}
 }
 
 // pushTo pushes to a follower now if it waits for a commit, and otherwise within commitDelay.
-func (c *commitPusher) pushTo(id uint64, f *ackedBy) {
-	if f.told < f.awaited {
+func (c *commitPusher) pushTo(id uint64, f *followerProgress) {
+	if f.sentCommit < f.awaited {
 		c.pushNow(id, f)
-	} else if f.told < min(c.commit, f.index) && c.delayed == nil {
+	} else if f.sentCommit < min(c.commit, f.index) && c.delayed == nil {
 		c.delayed = time.AfterFunc(commitDelay, c.pushDelayed)
 	}
 }
@@ -105,41 +105,41 @@ func (c *commitPusher) pushDelayed() {
 
 // pushNow sends a follower the commit index, as far as it has acknowledged the log, unless it
 // knows that already.
-func (c *commitPusher) pushNow(id uint64, f *ackedBy) {
+func (c *commitPusher) pushNow(id uint64, f *followerProgress) {
 	commit := min(c.commit, f.index)
-	if commit <= f.told {
+	if commit <= f.sentCommit {
 		return
 	}
 	if c.send(id, &raft.AppendEntriesRequest{
 		RPCHeader: f.header, Term: f.term,
 		PrevLogEntry: f.index, PrevLogTerm: f.indexTerm, LeaderCommitIndex: commit,
 	}) {
-		f.told = commit
-		f.delivered = commit
+		f.sentCommit = commit
+		f.deliveredCommit = commit
 	}
 }
 
-// sent records the commit index in an append that is about to be sent.
-func (c *commitPusher) sent(id uint64, args *raft.AppendEntriesRequest) {
+// recordSent records the commit index in an append that is about to be sent.
+func (c *commitPusher) recordSent(id uint64, args *raft.AppendEntriesRequest) {
 	last, _ := lastOf(args)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if f := c.followers[id]; f != nil && f.term == args.Term {
-		f.told = max(f.told, min(args.LeaderCommitIndex, last))
+		f.sentCommit = max(f.sentCommit, min(args.LeaderCommitIndex, last))
 	}
 }
 
-// answered records up to which entry a follower's answer to an append acknowledges the log.
+// recordResponse records up to which entry a follower's answer to an append acknowledges the log.
 // canWait is the answer's commit_can_wait, which members before version 0.3.0 never set.
-func (c *commitPusher) answered(id uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, canWait bool, err error) {
+func (c *commitPusher) recordResponse(id uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, canWait bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	f := c.followers[id]
 	if err != nil || !resp.Success {
 		if f != nil && f.term == args.Term {
-			f.told = 0 // the commit index in it may never have arrived
-			f.delivered = 0
+			f.sentCommit = 0 // the commit index in it may never have arrived
+			f.deliveredCommit = 0
 			if err == nil && resp.LastLog < f.stored {
 				c.log.Error().Str("peer", hexID(id)).Uint64("acknowledged-index", f.stored).Uint64("last-index", resp.LastLog).
 					Msg("a follower has lost entries that it had acknowledged; sending them again. " +
@@ -151,11 +151,11 @@ func (c *commitPusher) answered(id uint64, args *raft.AppendEntriesRequest, resp
 	}
 
 	last, lastTerm := lastOf(args)
-	if args.Term < c.floor || last == 0 {
+	if args.Term < c.minTerm || last == 0 {
 		return
 	}
 	if f == nil || f.term < args.Term {
-		f = &ackedBy{header: args.RPCHeader, term: args.Term}
+		f = &followerProgress{header: args.RPCHeader, term: args.Term}
 		c.followers[id] = f
 	}
 	if f.term > args.Term || last < f.index {
@@ -164,7 +164,7 @@ func (c *commitPusher) answered(id uint64, args *raft.AppendEntriesRequest, resp
 
 	f.index, f.indexTerm = last, lastTerm
 	f.at = time.Now()
-	f.delivered = max(f.delivered, min(args.LeaderCommitIndex, last))
+	f.deliveredCommit = max(f.deliveredCommit, min(args.LeaderCommitIndex, last))
 	if len(args.Entries) > 0 {
 		f.stored = last
 	}
@@ -204,16 +204,16 @@ func (c *commitPusher) matches(id uint64, args *raft.AppendEntriesRequest) bool 
 	return f != nil && f.term == args.Term && f.index >= args.PrevLogEntry
 }
 
-// follow removes all acknowledgements of earlier terms. It is called before raft gets a message
+// advanceTerm removes all acknowledgements of earlier terms. It is called before raft gets a message
 // from the leader of a term, because that message may remove acknowledged entries from this
 // member's log.
-func (c *commitPusher) follow(term uint64) {
+func (c *commitPusher) advanceTerm(term uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if term <= c.floor {
+	if term <= c.minTerm {
 		return
 	}
-	c.floor = term
+	c.minTerm = term
 	for id, f := range c.followers {
 		if f.term < term {
 			delete(c.followers, id)

@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// lateShare divides the election timeout. A heartbeat whose response takes longer than that is late.
-const lateShare = 20
+// lateHeartbeatDivisor divides the election timeout. A heartbeat whose response takes longer than that is late.
+const lateHeartbeatDivisor = 20
 
 // isHeartbeat reports whether an append says nothing about the log.
 func isHeartbeat(args *raft.AppendEntriesRequest) bool {
@@ -46,7 +46,7 @@ func (t *Transport) heartbeat(p *mesh.Peer, args *raft.AppendEntriesRequest, res
 	}
 
 	election := t.mesh.cfg.ElectionTimeout
-	for range lateShare {
+	for range lateHeartbeatDivisor {
 		select {
 		case a := <-answers:
 			if a.Err != nil {
@@ -54,9 +54,9 @@ func (t *Transport) heartbeat(p *mesh.Peer, args *raft.AppendEntriesRequest, res
 			}
 			_, err := decodeAppendReply(a.Payload, resp)
 			return err
-		case <-t.leaving:
+		case <-t.abandoned:
 			return errTransportClosed
-		case <-time.After(election / lateShare):
+		case <-time.After(election / lateHeartbeatDivisor):
 		}
 
 		if t.seemsAlive(p, term) {
@@ -64,7 +64,7 @@ func (t *Transport) heartbeat(p *mesh.Peer, args *raft.AppendEntriesRequest, res
 			return nil
 		}
 	}
-	return noResponse(p, election)
+	return noResponseError(p, election)
 }
 
 // seemsAlive reports whether a follower has recently responded. If it has not done so for a while, seemsAlive

@@ -33,7 +33,7 @@ type inbox struct {
 	peer      uint64
 	queue     chan inboundMessage
 	stored    chan pendingReply
-	answers   chan pendingReply
+	replies   chan pendingReply
 	bytes     atomic.Int64
 }
 
@@ -94,18 +94,18 @@ func (t *Transport) inboxOf(peer uint64) *inbox {
 			peer:      peer,
 			queue:     make(chan inboundMessage, inboxMessages),
 			stored:    make(chan pendingReply, inboxMessages),
-			answers:   make(chan pendingReply, inboxMessages),
+			replies:   make(chan pendingReply, inboxMessages),
 		}
 		t.inbox[peer] = in
-		t.wg.Go(in.feed)
+		t.wg.Go(in.dispatchLoop)
 		t.wg.Go(func() { in.respond(in.stored, t.awaitStored) })
-		t.wg.Go(func() { in.respond(in.answers, func(uint64) error { return nil }) })
+		t.wg.Go(func() { in.respond(in.replies, func(uint64) error { return nil }) })
 	}
 	return in
 }
 
-// feed passes the messages on to raft.
-func (in *inbox) feed() {
+// dispatchLoop passes the messages on to raft.
+func (in *inbox) dispatchLoop() {
 	t := in.transport
 	for {
 		var msg inboundMessage
@@ -116,7 +116,7 @@ func (in *inbox) feed() {
 		}
 
 		reply := make(chan raft.RPCResponse, 1)
-		rpc, err := in.open(msg)
+		rpc, err := in.decode(msg)
 		if err == nil {
 			rpc.RespChan = reply
 			select {
@@ -133,7 +133,7 @@ func (in *inbox) feed() {
 		}
 
 		pending := pendingReply{id: msg.ID, size: len(msg.Payload), vote: voteTerm(rpc.Command), reply: reply}
-		answers := in.answers
+		answers := in.replies
 		if args, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 			pending.prev = args.PrevLogEntry
 			pending.last, _ = lastOf(args)
@@ -151,9 +151,9 @@ func (in *inbox) feed() {
 
 var errStale = errors.New("raftstore: raft was busy for too long")
 
-// open decodes a message. It refuses one that has waited too long, or that names another sender
+// decode decodes a message. It refuses one that has waited too long, or that names another sender
 // than the peer. After a divergence it refuses all.
-func (in *inbox) open(msg inboundMessage) (raft.RPC, error) {
+func (in *inbox) decode(msg inboundMessage) (raft.RPC, error) {
 	if in.transport.guard.err() != nil {
 		return raft.RPC{}, ErrDiverged
 	}
@@ -196,7 +196,7 @@ func (in *inbox) open(msg inboundMessage) (raft.RPC, error) {
 		if err := in.transport.mesh.maySend(kindPreVote); err != nil {
 			return raft.RPC{}, err
 		}
-		if err := in.transport.campaign.mayPromise(in.peer); err != nil {
+		if err := in.transport.campaign.admitPreVote(in.peer); err != nil {
 			return raft.RPC{}, err
 		}
 		if leader := in.transport.local.SilentLeader(); leader != "" {
@@ -227,7 +227,7 @@ func (in *inbox) prepareAppend(c *raft.AppendEntriesRequest, payload []byte) err
 	if in.transport.guard.checkAppend(c, prevTime) != nil {
 		return ErrDiverged // the remedy is for this member's operator, not for the leader's log
 	}
-	in.transport.commits.follow(c.Term)
+	in.transport.commits.advanceTerm(c.Term)
 
 	// Raft looks up the previous entry and all new ones in its log. But entries that came
 	// with an installed state, or that were truncated, are not there. If a leader lost some
@@ -287,7 +287,7 @@ func (in *inbox) respond(answers <-chan pendingReply, awaitDurable func(last uin
 
 			in.bytes.Add(-int64(pending.size))
 			if p := t.mesh.Peer(in.peer); p != nil {
-				canWait := t.awaited != nil && !t.awaited()
+				canWait := t.commitAwaited != nil && !t.commitAwaited()
 				p.RespondWith(pending.id, replySize, func(b []byte) ([]byte, error) { return encodeReplyTo(b, reply, canWait) })
 			}
 		case <-t.done:

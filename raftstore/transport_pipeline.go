@@ -16,9 +16,9 @@ const (
 	// pipelineDepth bounds the appends of one pipeline that have no answer yet, or whose answer
 	// raft has not read yet.
 	pipelineDepth = 64
-	// pipelineRoom is how often a full pipeline checks for room, because raft does not signal
+	// pipelinePollInterval is how often a full pipeline checks for room, because raft does not signal
 	// that it has read answers.
-	pipelineRoom = 10 * time.Millisecond
+	pipelinePollInterval = 10 * time.Millisecond
 	// pipelineBytes bounds the entries of these appends, in bytes. A single append may always be
 	// sent.
 	pipelineBytes = 16 << 20
@@ -26,7 +26,7 @@ const (
 
 // pipelineLimit is pipelineBytes for this member's memory. An inbox does not shrink, because the leader may have
 // more memory.
-var pipelineLimit = int(max(budget.Scaled(pipelineBytes), appendBytes))
+var pipelineLimit = int(max(budget.Scaled(pipelineBytes), maxAppendBytes))
 
 // errBehind ends a pipeline whose follower lacks more than fits in an append. In a pipeline raft sends one
 // append for each new entry, and without new ones only one after each CommitTimeout. Without a
@@ -46,16 +46,16 @@ var errRefused = errors.New("raftstore: the follower rejected an append; closing
 type pipeline struct {
 	transport *Transport
 	peer      *mesh.Peer
-	yielded   chan raft.AppendFuture
+	completed chan raft.AppendFuture
 	failed    chan struct{}
-	idle      time.Time // since when no append is being sent
+	idleSince time.Time // since when no append is being sent
 
-	mu    sync.Mutex // locked before the peer's, never after
-	err   error
-	sent  []*appendFuture // without an answer, or waiting for an earlier one's; oldest first
-	bytes int             // of their entries
-	moved time.Time       // when an append was last completed
-	freed chan struct{}   // with room for one; signals that sent has become shorter
+	mu           sync.Mutex // locked before the peer's, never after
+	err          error
+	sent         []*appendFuture // without an answer, or waiting for an earlier one's; oldest first
+	bytes        int             // of their entries
+	lastProgress time.Time       // when an append was last completed
+	freed        chan struct{}   // with room for one; signals that sent has become shorter
 }
 
 // AppendEntriesPipeline starts a pipeline. It ends with its Close or its first failure.
@@ -67,12 +67,12 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, _ raft.ServerAddress
 	p := &pipeline{
 		transport: t,
 		peer:      peer,
-		yielded:   make(chan raft.AppendFuture, pipelineDepth),
+		completed: make(chan raft.AppendFuture, pipelineDepth),
 		failed:    make(chan struct{}),
 		freed:     make(chan struct{}, 1),
-		idle:      time.Now(),
+		idleSince: time.Now(),
 	}
-	if !t.start(p.failWhenSilent) {
+	if !t.start(p.failOnTimeout) {
 		return nil, errTransportClosed
 	}
 	return p, nil
@@ -86,17 +86,17 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		return nil, errBehind
 	}
 
-	defer func() { p.idle = time.Now() }() // after the wait for room, which is not idle time
+	defer func() { p.idleSince = time.Now() }() // after the wait for room, which is not idle time
 	f := &appendFuture{args: args, resp: resp, size: appendSize(args), done: make(chan struct{})}
 	if err := p.reserve(f); err != nil {
 		return nil, err
 	}
 
-	p.transport.commits.sent(p.peer.ID(), args)
+	p.transport.commits.recordSent(p.peer.ID(), args)
 	id, err := p.send(f)
 	if err != nil {
 		p.fail(err)
-		p.transport.commits.answered(p.peer.ID(), args, resp, false, err) // the pipeline may have failed before commits.sent
+		p.transport.commits.recordResponse(p.peer.ID(), args, resp, false, err) // the pipeline may have failed before commits.sent
 		return nil, err
 	}
 
@@ -125,7 +125,7 @@ func (p *pipeline) send(f *appendFuture) (id uint64, err error) {
 
 // quiet reports whether raft sends the next append only because its CommitTimeout has expired.
 func (p *pipeline) quiet() bool {
-	return time.Since(p.idle) >= commitTimeout(p.transport.mesh.cfg.ElectionTimeout)
+	return time.Since(p.idleSince) >= commitTimeout(p.transport.mesh.cfg.ElectionTimeout)
 }
 
 // reserve waits until the pipeline has room, and adds f to the appends in progress.
@@ -137,7 +137,7 @@ func (p *pipeline) reserve(f *appendFuture) error {
 			return p.err
 		}
 
-		belowDepth := len(p.sent)+len(p.yielded) < pipelineDepth
+		belowDepth := len(p.sent)+len(p.completed) < pipelineDepth
 		withinByteLimit := len(p.sent) == 0 || p.bytes+f.size <= pipelineLimit
 		if belowDepth && withinByteLimit {
 			f.start = time.Now()
@@ -151,7 +151,7 @@ func (p *pipeline) reserve(f *appendFuture) error {
 		select {
 		case <-p.freed:
 		case <-p.failed:
-		case <-time.After(pipelineRoom):
+		case <-time.After(pipelinePollInterval):
 		}
 	}
 }
@@ -184,18 +184,18 @@ func (p *pipeline) completeOldest(f *appendFuture) {
 	p.sent[0] = nil // so that its entries can be freed
 	p.sent = p.sent[1:]
 	p.bytes -= f.size
-	p.moved = time.Now()
+	p.lastProgress = time.Now()
 
-	p.transport.commits.answered(p.peer.ID(), f.args, f.resp, canWait, nil)
+	p.transport.commits.recordResponse(p.peer.ID(), f.args, f.resp, canWait, nil)
 	f.finish(nil)
-	p.yielded <- f // never blocks: it has room for all appends in progress
+	p.completed <- f // never blocks: it has room for all appends in progress
 	if !f.resp.Success || f.resp.Term > f.args.Term {
 		p.failLocked(errRefused)
 	}
 }
 
-// failWhenSilent ends the pipeline if an answer takes too long, or when the transport is abandoned.
-func (p *pipeline) failWhenSilent() {
+// failOnTimeout ends the pipeline if an answer takes too long, or when the transport is abandoned.
+func (p *pipeline) failOnTimeout() {
 	timer := time.NewTimer(appendTimeout)
 	defer timer.Stop()
 	for {
@@ -204,7 +204,7 @@ func (p *pipeline) failWhenSilent() {
 			timer.Reset(p.timeout())
 		case <-p.failed:
 			return
-		case <-p.transport.leaving:
+		case <-p.transport.abandoned:
 			p.fail(errTransportClosed)
 			return
 		}
@@ -221,10 +221,10 @@ func (p *pipeline) timeout() time.Duration {
 	}
 
 	oldest := p.sent[0]
-	waited := min(time.Since(oldest.start), time.Since(p.moved)) // without the time behind earlier appends
+	waited := min(time.Since(oldest.start), time.Since(p.lastProgress)) // without the time behind earlier appends
 	left := p.transport.appendTimeLeft(p.peer, oldest.size, waited)
 	if left <= 0 {
-		p.failLocked(noResponse(p.peer, waited.Round(time.Second)))
+		p.failLocked(noResponseError(p.peer, waited.Round(time.Second)))
 	}
 	return left
 }
@@ -245,13 +245,13 @@ func (p *pipeline) failLocked(err error) {
 	close(p.failed)
 	for _, f := range p.sent {
 		p.peer.Cancel(f.id)
-		p.transport.commits.answered(p.peer.ID(), f.args, f.resp, false, err)
+		p.transport.commits.recordResponse(p.peer.ID(), f.args, f.resp, false, err)
 		f.finish(err)
 	}
 	p.sent = nil
 }
 
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.yielded }
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.completed }
 
 // Close ends the pipeline, and all appends without an answer.
 func (p *pipeline) Close() error {

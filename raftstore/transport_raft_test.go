@@ -54,7 +54,7 @@ type toyMember struct {
 // toyCluster starts voters 1 to n, and pushes commits as a Node does.
 func toyCluster(t *testing.T, net *faultNet, n int, commitTimeout time.Duration) []*toyMember {
 	t.Helper()
-	members := quietCluster(t, net, n, commitTimeout)
+	members := clusterWithoutPush(t, net, n, commitTimeout)
 	for _, m := range members {
 		m.fsm.mu.Lock()
 		m.fsm.mesh = m.mesh
@@ -63,8 +63,8 @@ func toyCluster(t *testing.T, net *faultNet, n int, commitTimeout time.Duration)
 	return members
 }
 
-// quietCluster is a toyCluster that does not push commits automatically.
-func quietCluster(t *testing.T, net *faultNet, n int, commitTimeout time.Duration) []*toyMember {
+// clusterWithoutPush is a toyCluster that does not push commits automatically.
+func clusterWithoutPush(t *testing.T, net *faultNet, n int, commitTimeout time.Duration) []*toyMember {
 	t.Helper()
 	var conf raft.Configuration
 	var ids []uint64
@@ -77,7 +77,7 @@ func quietCluster(t *testing.T, net *faultNet, n int, commitTimeout time.Duratio
 
 	var members []*toyMember
 	for _, id := range ids {
-		m := &toyMember{id: id, mesh: net.mesh(id, zerolog.Nop()), fsm: &toyFSM{}, logs: raft.NewInmemStore()}
+		m := &toyMember{id: id, mesh: net.startMesh(id, zerolog.Nop()), fsm: &toyFSM{}, logs: raft.NewInmemStore()}
 		m.mesh.Handle(kindEcho, echo)
 		m.mesh.SetPeers(memPeers(id, ids...))
 
@@ -200,7 +200,7 @@ func leadershipTransfer(t *testing.T) {
 func TestTransport_commitIsPushed(t *testing.T) { synctest.Test(t, commitIsPushed) }
 
 func commitIsPushed(t *testing.T) {
-	members := quietCluster(t, newFaultNet(1), 3, 10*time.Second)
+	members := clusterWithoutPush(t, newFaultNet(1), 3, 10*time.Second)
 	defer stopAll(t, members)
 	lead := leaderOf(t, members)
 

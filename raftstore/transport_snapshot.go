@@ -23,29 +23,29 @@ import (
 //     answered. The peer answers each one as a sign that it still works, because loading a large
 //     state takes longer than any fixed timeout.
 const (
-	chunkBytes   = 256 << 10
-	chunksAtOnce = 4  // chunks in flight to members of version 0.1.0
-	mostAtOnce   = 32 // chunks in flight to later versions: 160 MiB/s with a round trip of 50 ms
-	chunkHead    = 16 // id of the install, offset
-	endBytes     = 12 // id of the install, checksum
-	// snapshotStall is how long either side waits for a sign of life from the other.
-	snapshotStall = 10 * time.Second
-	// answerAfter is how long the sender waits for the answer to the install after a refused
+	chunkBytes        = 256 << 10
+	legacyMaxInFlight = 4  // chunks in flight to members of version 0.1.0
+	maxInFlightChunks = 32 // chunks in flight to later versions: 160 MiB/s with a round trip of 50 ms
+	chunkHeaderLen    = 16 // id of the install, offset
+	endFrameLen       = 12 // id of the install, checksum
+	// snapshotStallTimeout is how long either side waits for a sign of life from the other.
+	snapshotStallTimeout = 10 * time.Second
+	// installResponseTimeout is how long the sender waits for the answer to the install after a refused
 	// chunk. The peer refuses chunks once it has answered the install, and the refusal may arrive
 	// first.
-	answerAfter = time.Second
-	// askAgain is the pause between two end frames.
-	askAgain = 2 * time.Second
-	// snapshotFinish bounds how long the peer may work after the last chunk. A state of 8 GiB
+	installResponseTimeout = time.Second
+	// endFrameInterval is the pause between two end frames.
+	endFrameInterval = 2 * time.Second
+	// snapshotFinishTimeout bounds how long the peer may work after the last chunk. A state of 8 GiB
 	// loads in a few minutes.
-	snapshotFinish = 30 * time.Minute
+	snapshotFinishTimeout = 30 * time.Minute
 )
 
-var errSnapshotStalled = fmt.Errorf("raftstore: the snapshot transfer made no progress for %v", snapshotStall)
+var errSnapshotStalled = fmt.Errorf("raftstore: the snapshot transfer made no progress for %v", snapshotStallTimeout)
 
 // InstallSnapshot sends a snapshot to a peer, and waits until the peer has installed it. It
 // gives up after ten seconds without a sign of life from the peer. All installs that a member
-// sends share one installPace.
+// sends share one installPacer.
 func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	t.pauseIfAbandoned()
 	p, err := t.peer(id)
@@ -55,7 +55,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, args
 	if err := t.checkTerm(args.Term); err != nil {
 		return err
 	}
-	if err := t.mesh.checkShare(p.ID()); err != nil {
+	if err := t.mesh.checkStateGuard(p.ID()); err != nil {
 		return err
 	}
 
@@ -64,14 +64,14 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, args
 		return err
 	}
 	offer := snapshotMessage(args)
-	offer.History = history.message()
+	offer.History = history.toProto()
 	body, err := proto.Marshal(offer)
 	if err != nil {
 		return err
 	}
 
 	end := t.mesh.snapshots.out.begin(p.String())
-	s := &outgoingSnapshot{transport: t, peer: p, data: io.LimitReader(data, args.Size), sum: crc32.New(castagnoli), atOnce: chunksAtOnce}
+	s := &outgoingSnapshot{transport: t, peer: p, data: io.LimitReader(data, args.Size), sum: crc32.New(castagnoli), maxInFlight: legacyMaxInFlight}
 	s.progress = newProgress(t.mesh.cfg.Log, "sending a snapshot", p.String(), args.Size)
 	err = s.install(body, resp)
 	end(err == nil && resp.Success)
@@ -87,46 +87,46 @@ type outgoingSnapshot struct {
 	progress  *progress
 	id        uint64
 	offset    uint64
-	answers   chan mesh.Answer // of the install
-	under     []sentChunk      // chunks without an answer, oldest first
-	ended     bool             // all data is read
+	responses chan mesh.Answer // of the install
+	inFlight  []sentChunk      // chunks without an answer, oldest first
+	eof       bool             // all data is read
 
-	kept    uint64          // bytes that the peer has from an earlier attempt
-	atOnce  int             // chunks that the peer takes without an answer
-	read    []snapshotPiece // not sent yet
-	buffers [][]byte        // of read
+	partialSize uint64          // bytes that the peer has from an earlier attempt
+	maxInFlight int             // chunks that the peer takes without an answer
+	unsent      []snapshotChunk // not sent yet
+	buffers     [][]byte        // of read
 }
 
 type sentChunk struct {
-	id      uint64
-	answers chan mesh.Answer
+	id        uint64
+	responses chan mesh.Answer
 }
 
-// errAnswered: the peer has answered the install before the sender was done.
-var errAnswered = errors.New("raftstore: the install request already has a response")
+// errEarlyResponse: the peer has answered the install before the sender was done.
+var errEarlyResponse = errors.New("raftstore: the install request already has a response")
 
 func (s *outgoingSnapshot) install(body []byte, resp *raft.InstallSnapshotResponse) error {
 	var err error
-	s.id, s.answers, err = s.request(kindSnapshot, len(body), func(b []byte) []byte { return append(b, body...) })
+	s.id, s.responses, err = s.request(kindSnapshot, len(body), func(b []byte) []byte { return append(b, body...) })
 	if err != nil {
 		return err
 	}
 	defer s.peer.Cancel(s.id)
 
-	if err = s.askKept(); err == nil {
+	if err = s.queryPartialSize(); err == nil {
 		err = s.sendChunks()
 	}
 	if err == nil { // again, because reading the state may have found more missing values
-		err = s.transport.mesh.checkShare(s.peer.ID())
+		err = s.transport.mesh.checkStateGuard(s.peer.ID())
 	}
 	if err == nil {
 		err = s.finish()
 	}
-	if err != nil && !errors.Is(err, errAnswered) {
+	if err != nil && !errors.Is(err, errEarlyResponse) {
 		return err
 	}
 
-	a := <-s.answers
+	a := <-s.responses
 	if a.Err != nil {
 		return a.Err
 	}
@@ -136,7 +136,7 @@ func (s *outgoingSnapshot) install(body []byte, resp *raft.InstallSnapshotRespon
 func (s *outgoingSnapshot) request(kind mesh.Kind, size int, encode func([]byte) []byte) (uint64, chan mesh.Answer, error) {
 	answers := make(chan mesh.Answer, 1)
 	id, err := s.transport.request(s.peer, mesh.Request{
-		Kind: kind, Lane: mesh.Bulk, Timeout: snapshotStall, Size: size, Encode: encode,
+		Kind: kind, Lane: mesh.Bulk, Timeout: snapshotStallTimeout, Size: size, Encode: encode,
 	}, answers)
 	return id, answers, err
 }
@@ -144,32 +144,32 @@ func (s *outgoingSnapshot) request(kind mesh.Kind, size int, encode func([]byte)
 // sendChunks sends the whole content, and waits until the peer has written it.
 func (s *outgoingSnapshot) sendChunks() error {
 	defer func() {
-		for _, c := range s.under {
+		for _, c := range s.inFlight {
 			s.peer.Cancel(c.id)
 		}
 	}()
 
-	hasUnsent := func() bool { return !s.ended || len(s.read) > 0 }
+	hasUnsent := func() bool { return !s.eof || len(s.unsent) > 0 }
 	// Fill the window of unacknowledged chunks, then wait for the oldest.
-	for hasUnsent() || len(s.under) > 0 {
-		for hasUnsent() && len(s.under) < s.transport.mesh.snapshots.pace.chunks(s.atOnce) {
+	for hasUnsent() || len(s.inFlight) > 0 {
+		for hasUnsent() && len(s.inFlight) < s.transport.mesh.snapshots.pace.maxInFlight(s.maxInFlight) {
 			if err := s.sendChunk(); err != nil {
 				return err
 			}
 		}
 
-		if len(s.under) == 0 {
+		if len(s.inFlight) == 0 {
 			return nil
 		}
-		if _, err := s.await(s.under[0].answers); err != nil {
+		if _, err := s.await(s.inFlight[0].responses); err != nil {
 			return err
 		}
-		s.under = s.under[1:]
+		s.inFlight = s.inFlight[1:]
 	}
 	return nil
 }
 
-// sendChunk sends the next chunk, as soon as the installPace allows it. It skips one that the peer
+// sendChunk sends the next chunk, as soon as the installPacer allows it. It skips one that the peer
 // has.
 func (s *outgoingSnapshot) sendChunk() error {
 	p, err := s.next()
@@ -182,9 +182,9 @@ func (s *outgoingSnapshot) sendChunk() error {
 	defer paceTimer.Stop()
 	select {
 	case <-paceTimer.C:
-	case a := <-s.answers:
-		return s.answered(a)
-	case <-s.transport.leaving:
+	case a := <-s.responses:
+		return s.requeueResponse(a)
+	case <-s.transport.abandoned:
 		return errTransportClosed
 	}
 
@@ -197,7 +197,7 @@ func (s *outgoingSnapshot) sendChunk() error {
 		return nil
 	}
 
-	id, answers, err := s.request(kindSnapshotChunk, chunkHead+n, func(b []byte) []byte {
+	id, answers, err := s.request(kindSnapshotChunk, chunkHeaderLen+n, func(b []byte) []byte {
 		b = binary.BigEndian.AppendUint64(b, s.id)
 		b = binary.BigEndian.AppendUint64(b, s.offset)
 		return append(b, p.data...)
@@ -205,13 +205,13 @@ func (s *outgoingSnapshot) sendChunk() error {
 	if err != nil {
 		return err
 	}
-	s.under = append(s.under, sentChunk{id, answers})
+	s.inFlight = append(s.inFlight, sentChunk{id, answers})
 	return nil
 }
 
 // await waits for the answer to any frame but that of the install itself.
 func (s *outgoingSnapshot) await(answers chan mesh.Answer) ([]byte, error) {
-	stall := time.NewTimer(snapshotStall)
+	stall := time.NewTimer(snapshotStallTimeout)
 	defer stall.Stop()
 
 	select {
@@ -219,32 +219,32 @@ func (s *outgoingSnapshot) await(answers chan mesh.Answer) ([]byte, error) {
 		if a.Err == nil {
 			return a.Payload, nil
 		}
-		stall.Reset(answerAfter)
+		stall.Reset(installResponseTimeout)
 		select { // the peer may have answered the install before
-		case installAnswer := <-s.answers:
-			return nil, s.answered(installAnswer)
+		case installAnswer := <-s.responses:
+			return nil, s.requeueResponse(installAnswer)
 		case <-stall.C:
 			return nil, a.Err
 		}
-	case a := <-s.answers:
-		return nil, s.answered(a)
+	case a := <-s.responses:
+		return nil, s.requeueResponse(a)
 	case <-stall.C:
 		return nil, errSnapshotStalled
-	case <-s.transport.leaving:
+	case <-s.transport.abandoned:
 		return nil, errTransportClosed
 	}
 }
 
-// answered puts the answer to the install back into its channel, where install reads it.
-func (s *outgoingSnapshot) answered(a mesh.Answer) error {
-	s.answers <- a
-	return errAnswered
+// requeueResponse puts the answer to the install back into its channel, where install reads it.
+func (s *outgoingSnapshot) requeueResponse(a mesh.Answer) error {
+	s.responses <- a
+	return errEarlyResponse
 }
 
 // finish sends end frames until the install is answered. It fails if the peer stops answering them.
 func (s *outgoingSnapshot) finish() error {
-	for start := time.Now(); time.Since(start) < snapshotFinish; {
-		id, answers, err := s.request(kindSnapshotEnd, endBytes, func(b []byte) []byte {
+	for start := time.Now(); time.Since(start) < snapshotFinishTimeout; {
+		id, answers, err := s.request(kindSnapshotEnd, endFrameLen, func(b []byte) []byte {
 			return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, s.id), s.sum.Sum32())
 		})
 		if err != nil {
@@ -257,12 +257,12 @@ func (s *outgoingSnapshot) finish() error {
 		}
 
 		select {
-		case a := <-s.answers:
-			return s.answered(a)
-		case <-time.After(askAgain):
-		case <-s.transport.leaving:
+		case a := <-s.responses:
+			return s.requeueResponse(a)
+		case <-time.After(endFrameInterval):
+		case <-s.transport.abandoned:
 			return errTransportClosed
 		}
 	}
-	return fmt.Errorf("no response from %v within %v of the last byte", s.peer, snapshotFinish)
+	return fmt.Errorf("no response from %v within %v of the last byte", s.peer, snapshotFinishTimeout)
 }

@@ -25,7 +25,7 @@ func transportPair(t *testing.T) (net *faultNet, a, b *Transport) {
 	net = newFaultNet(1)
 	meshes := map[uint64]*Mesh{}
 	for id := uint64(1); id <= 2; id++ {
-		meshes[id] = net.mesh(id, zerolog.Nop())
+		meshes[id] = net.startMesh(id, zerolog.Nop())
 		meshes[id].Handle(kindEcho, echo)
 		meshes[id].SetPeers(memPeers(id, 1, 2))
 	}
@@ -38,8 +38,8 @@ func transportPair(t *testing.T) (net *faultNet, a, b *Transport) {
 		meshes[2].Close()
 	})
 
-	awaitBoth(t, meshes[1], 2)
-	awaitBoth(t, meshes[2], 1)
+	awaitConnected(t, meshes[1], 2)
+	awaitConnected(t, meshes[2], 1)
 	return net, a, b
 }
 
@@ -120,8 +120,8 @@ func TestTransport_orderedAndNeverInTheWay(t *testing.T) {
 	}
 }
 
-// pipelined starts a pipeline to peer2 with one append in it.
-func pipelined(t *testing.T, from *Transport, args *raft.AppendEntriesRequest) (raft.AppendPipeline, raft.AppendFuture) {
+// startPipeline starts a pipeline to peer2 with one append in it.
+func startPipeline(t *testing.T, from *Transport, args *raft.AppendEntriesRequest) (raft.AppendPipeline, raft.AppendFuture) {
 	t.Helper()
 	p, err := from.AppendEntriesPipeline(peer2, "")
 	if err != nil {
@@ -136,7 +136,7 @@ func pipelined(t *testing.T, from *Transport, args *raft.AppendEntriesRequest) (
 
 func TestPipeline_failureYieldsNothing(t *testing.T) {
 	_, a, b := transportPair(t)
-	p, f := pipelined(t, a, entry(1))
+	p, f := startPipeline(t, a, entry(1))
 	rpc := receiveRPC(t, b)
 	rpc.Respond(nil, errors.New("disk on fire"))
 	if err := f.Error(); err == nil || err.Error() != "disk on fire" {
@@ -162,7 +162,7 @@ func TestPipeline_refusalEndsIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, a, b := transportPair(t)
-			p, _ := pipelined(t, a, entry(1))
+			p, _ := startPipeline(t, a, entry(1))
 
 			go func() {
 				for {
@@ -208,7 +208,7 @@ func closeEndsAll(t *testing.T) {
 	_, a, _ := transportPair(t)
 	large := entry(1)
 	large.Entries[0].Data = make([]byte, pipelineBytes)
-	p, f := pipelined(t, a, large)
+	p, f := startPipeline(t, a, large)
 
 	blocked := make(chan error, 1)
 	go func() {
@@ -231,7 +231,7 @@ func closeEndsAll(t *testing.T) {
 }
 
 // A pipeline keeps no reference to answered appends, because their entries may be large.
-func TestPipeline_letsGoOfWhatIsAnswered(t *testing.T) {
+func TestPipeline_releasesCompletedAppends(t *testing.T) {
 	_, a, b := transportPair(t)
 	pipe, err := a.AppendEntriesPipeline(peer2, "")
 	if err != nil {
@@ -272,7 +272,7 @@ func TestPipeline_letsGoOfWhatIsAnswered(t *testing.T) {
 // but does not answer any more.
 func TestTransport_abandonedCallsEnd(t *testing.T) {
 	_, a, b := transportPair(t)
-	_, f := pipelined(t, a, entry(1))
+	_, f := startPipeline(t, a, entry(1))
 	called := make(chan error, 1)
 	go func() { called <- a.AppendEntries(peer2, "", entry(2), &raft.AppendEntriesResponse{}) }()
 	for range 2 {
@@ -461,7 +461,7 @@ func TestTransport_largeAppendGetsMoreTime(t *testing.T) {
 		_, a, b := transportPair(t)
 		args := entry(1)
 		called := make(chan error, 1)
-		args.Entries[0].Data = make([]byte, appendBytes)
+		args.Entries[0].Data = make([]byte, maxAppendBytes)
 		go func() { called <- a.AppendEntries(peer2, "", args, &raft.AppendEntriesResponse{}) }()
 
 		rpc := receiveRPC(t, b)

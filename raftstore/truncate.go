@@ -14,18 +14,18 @@ import (
 const (
 	truncateBytes = 128 << 20
 	trailingBytes = 64 << 20
-	// truncateEvery is how often the size of the log is checked. A truncation costs a few
+	// truncateInterval is how often the size of the log is checked. A truncation costs a few
 	// syncs.
-	truncateEvery = time.Second
+	truncateInterval = time.Second
 )
 
-// While a snapshot is being sent, and for holdAfter after that, the log keeps the entries that follow the
+// While a snapshot is being sent, and for holdGracePeriod after that, the log keeps the entries that follow the
 // snapshot. Without them the peer would need one install after another while writes continue. The log keeps
 // at most holdBytes of them, or twice the size of the snapshot if that is more, because sending more would
 // take longer than another install.
 const (
-	holdAfter = time.Minute
-	holdBytes = 1 << 30
+	holdGracePeriod = time.Minute
+	holdBytes       = 1 << 30
 )
 
 // truncation removes entries from the beginning of the log that are in the state file.
@@ -42,13 +42,13 @@ const (
 // position first, and the position only rises. The entry at that position stays in the log. So a
 // member that has received that state finds the entry before the first one that it needs.
 type truncation struct {
-	node  *Node
-	holds *logHolds
-	done  uint64 // synced position at the last truncation
+	node       *Node
+	holds      *logHolds
+	lastSynced uint64 // synced position at the last truncation
 }
 
-// shrinkable is the part of the log that a truncation needs.
-type shrinkable interface {
+// truncatableLog is the part of the log that a truncation needs.
+type truncatableLog interface {
 	// Span returns the first and last index and the size of the entries. They are zero for an
 	// empty log.
 	Span() (first, last uint64, bytes int64)
@@ -64,7 +64,7 @@ func (n *Node) truncateLog() {
 		return
 	}
 	t := &truncation{node: n, holds: n.holds}
-	for range wait.Every(n.ctx, cmp.Or(n.cfg.truncateEvery, truncateEvery)) {
+	for range wait.Every(n.ctx, cmp.Or(n.cfg.truncateInterval, truncateInterval)) {
 		if err := t.truncateIfDue(); err != nil {
 			n.cfg.Log.Error().Err(err).Msg("failed to truncate the log")
 		}
@@ -73,19 +73,19 @@ func (n *Node) truncateLog() {
 
 func (t *truncation) truncateIfDue() error {
 	n := t.node
-	n.instances <- struct{}{} // so that no install replaces the state meanwhile
-	defer func() { <-n.instances }()
+	n.restartSem <- struct{}{} // so that no install replaces the state meanwhile
+	defer func() { <-n.restartSem }()
 
 	synced, _ := n.cfg.Machine.Synced().Position()
 	// Raft reads entries that Open has replayed again, when it learns that they are committed.
 	synced = min(synced, n.raft().AppliedIndex())
 	first, last, bytes := n.logs.Span()
-	t.done = max(t.done, first)
-	if synced < t.done+n.cfg.SnapshotCount && bytes <= truncateBytes {
+	t.lastSynced = max(t.lastSynced, first)
+	if synced < t.lastSynced+n.cfg.SnapshotCount && bytes <= truncateBytes {
 		return nil
 	}
 
-	keep := n.retained(keepFrom(n.logs, synced, n.cfg.SnapshotCatchUpEntries, t.holds.lowest(time.Now())))
+	keep := n.applyRetention(keepFrom(n.logs, synced, n.cfg.SnapshotCatchUpEntries, t.holds.lowest(time.Now())))
 	if first == 0 || keep <= first {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (t *truncation) truncateIfDue() error {
 	if err := n.logs.DeleteRange(first, keep-1); err != nil {
 		return fmt.Errorf("truncate the log: %w", err)
 	}
-	t.done = synced
+	t.lastSynced = synced
 
 	_, _, remainingBytes := n.logs.Span()
 	n.cfg.Log.Info().Uint64("first-index", keep).Uint64("last-index", last).Uint64("state-index", synced).
@@ -105,7 +105,7 @@ func (t *truncation) truncateIfDue() error {
 }
 
 // keepFrom returns the index of the first entry that must stay in the log.
-func keepFrom(log shrinkable, synced, catchUp uint64, held logHold) uint64 {
+func keepFrom(log truncatableLog, synced, catchUp uint64, held logHold) uint64 {
 	_, last, _ := log.Span()
 	keep := min(log.FirstWithin(trailingBytes), last)
 	if last > catchUp {
@@ -120,7 +120,7 @@ func keepFrom(log shrinkable, synced, catchUp uint64, held logHold) uint64 {
 
 // logHolds records from which indexes the log must keep its entries for installs.
 type logHolds struct {
-	after time.Duration // how long a hold lasts after its install has ended
+	gracePeriod time.Duration // how long a hold lasts after its install has ended
 
 	mu    sync.Mutex
 	holds map[*logHold]bool
@@ -128,16 +128,16 @@ type logHolds struct {
 
 // logHold keeps the entries from index on for a snapshot that is being sent, or was sent.
 type logHold struct {
-	index uint64 // 0 for none
-	size  int64  // of the snapshot, in bytes
-	until time.Time
+	index  uint64 // 0 for none
+	size   int64  // of the snapshot, in bytes
+	expiry time.Time
 }
 
 // expired reports whether a hold has ended. logHolds.mu is held.
-func (h *logHold) expired(now time.Time) bool { return !h.until.IsZero() && now.After(h.until) }
+func (h *logHold) expired(now time.Time) bool { return !h.expiry.IsZero() && now.After(h.expiry) }
 
 func newLogHolds(after time.Duration) *logHolds {
-	return &logHolds{after: after, holds: map[*logHold]bool{}}
+	return &logHolds{gracePeriod: after, holds: map[*logHold]bool{}}
 }
 
 // retain keeps the entries from index on in the log, until some time after release.
@@ -155,8 +155,8 @@ func (h *logHolds) retain(index uint64) *logHold {
 	return held
 }
 
-// sized sets the size of a hold's snapshot.
-func (h *logHolds) sized(held *logHold, size int64) {
+// setSize sets the size of a hold's snapshot.
+func (h *logHolds) setSize(held *logHold, size int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	held.size = size
@@ -168,7 +168,7 @@ func (h *logHolds) release(held *logHold, sent bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if sent {
-		held.until = time.Now().Add(h.after)
+		held.expiry = time.Now().Add(h.gracePeriod)
 		return
 	}
 	delete(h.holds, held)

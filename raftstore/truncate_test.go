@@ -57,7 +57,7 @@ func TestKeepFrom_bounds(t *testing.T) {
 }
 
 func TestLogHolds_expire(t *testing.T) {
-	h := newLogHolds(holdAfter)
+	h := newLogHolds(holdGracePeriod)
 	now := time.Now()
 	a := h.retain(100)
 	b := h.retain(50)
@@ -66,15 +66,15 @@ func TestLogHolds_expire(t *testing.T) {
 	}
 
 	h.release(b, true)
-	if low := h.lowest(now.Add(holdAfter - time.Second)); low.index != 50 {
+	if low := h.lowest(now.Add(holdGracePeriod - time.Second)); low.index != 50 {
 		t.Errorf("the member has no time to fetch what follows: %+v", low)
 	}
-	if low := h.lowest(now.Add(holdAfter + time.Minute)); low.index != 100 {
+	if low := h.lowest(now.Add(holdGracePeriod + time.Minute)); low.index != 100 {
 		t.Errorf("a finished install retains the log forever: %+v", low)
 	}
 
 	h.release(a, false)
-	if low := h.lowest(now.Add(holdAfter + time.Minute)); low.index != 0 || len(h.holds) != 1 {
+	if low := h.lowest(now.Add(holdGracePeriod + time.Minute)); low.index != 0 || len(h.holds) != 1 {
 		t.Errorf("an install that never began retains the log: %+v", low)
 	}
 }
@@ -84,7 +84,7 @@ func TestLogHolds_expire(t *testing.T) {
 func TestTruncate_behindTheState(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	b := openBed(t, dir, func(cfg *Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = 100, 20 })
+	b := newInstallFixture(t, dir, func(cfg *Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = 100, 20 })
 
 	var data []string
 	for i := 2; i <= 200; i++ {
@@ -93,7 +93,7 @@ func TestTruncate_behindTheState(t *testing.T) {
 	prev := uint64(1)
 	for len(data) > 0 {
 		n := min(len(data), 16)
-		b.follow(t, 1, prev, 1, prev+uint64(n), data[:n]...)
+		b.appendEntries(t, 1, prev, 1, prev+uint64(n), data[:n]...)
 		prev += uint64(n)
 		data = data[n:]
 	}
@@ -107,23 +107,23 @@ func TestTruncate_behindTheState(t *testing.T) {
 
 	b.machine.sync()
 	testkit.Until(t, "a truncation", func() bool { return first() == 181 })
-	b.follow(t, 1, 200, 1, 200, "201")
+	b.appendEntries(t, 1, 200, 1, 200, "201")
 
 	b.close()
-	b = openBed(t, dir, nil)
-	b.holds(t, numbers(200))
-	b.follow(t, 1, 201, 1, 202, "202")
+	b = newInstallFixture(t, dir, nil)
+	b.assertCommands(t, numberedCommands(200))
+	b.appendEntries(t, 1, 201, 1, 202, "202")
 	testkit.Until(t, "the log continues", func() bool { return b.machine.Applied() == 202 })
-	b.holds(t, numbers(202))
+	b.assertCommands(t, numberedCommands(202))
 }
 
 // After a crash at any step of a truncation the log continues from the state.
 func TestTruncate_crashAnywhere(t *testing.T) {
 	t.Parallel()
-	b, c := crashBed(t, func(cfg *Config) {
+	b, c := newCrashFixture(t, func(cfg *Config) {
 		cfg.SnapshotCount = 1
 		cfg.SnapshotCatchUpEntries = 30
-		cfg.truncateEvery = time.Hour // by hand, below
+		cfg.truncateInterval = time.Hour // by hand, below
 	})
 
 	// Several segments, of 64 KiB: entries are padded.
@@ -135,34 +135,34 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 	prev := uint64(1)
 	for len(data) > 0 {
 		n := min(len(data), 9)
-		b.follow(t, 1, prev, 1, min(prev+uint64(n), 95), data[:n]...)
+		b.appendEntries(t, 1, prev, 1, min(prev+uint64(n), 95), data[:n]...)
 		prev += uint64(n)
 		data = data[n:]
 	}
 	testkit.Until(t, "95 entries are applied", func() bool { return b.machine.Applied() == 95 })
 	b.machine.sync()
 
-	c.record(true)
-	c.at("the beginning")
+	c.setRecording(true)
+	c.capture("the beginning")
 	tr := &truncation{node: b.node, holds: b.node.holds}
 	if err := tr.truncateIfDue(); err != nil {
 		t.Fatal(err)
 	}
-	c.at("the truncation")
+	c.capture("the truncation")
 
 	testkit.Until(t, "the files of segments are gone", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return strings.Contains(fmt.Sprint(c.points), "segment deleted")
 	})
-	c.record(false)
+	c.setRecording(false)
 	if first, last, _ := b.node.logs.Span(); first != 71 || last != 100 {
 		t.Fatalf("the log has %d to %d", first, last)
 	}
 
-	for _, p := range c.everything(t) {
+	for _, p := range c.allCrashStates(t) {
 		t.Run(p.name, func(t *testing.T) {
-			b := openBed(t, p.dir, nil)
+			b := newInstallFixture(t, p.dir, nil)
 			defer b.close()
 			if got := b.machine.Applied(); got < 95 {
 				t.Fatalf("applied %d", got)
@@ -173,7 +173,7 @@ func TestTruncate_crashAnywhere(t *testing.T) {
 				}
 			}
 
-			b.follow(t, 1, 100, 1, 101, "101"+pad)
+			b.appendEntries(t, 1, 100, 1, 101, "101"+pad)
 			testkit.Until(t, "the member continues", func() bool { return b.machine.Applied() == 101 })
 			for i, got := range b.machine.all() {
 				if want := fmt.Sprint(i+2) + pad; got != want {

@@ -139,9 +139,9 @@ func (n *Node) beginTerm(in *instance, term uint64) (candidate []byte) {
 	}
 
 	if in.State() == raft.Candidate { // for any other new term, raft first becomes a follower
-		in.transport.campaign.began()
+		in.transport.campaign.recordStart()
 		if n.mayLead() {
-			n.tellVoters(kindStanding, term)
+			n.notifyVoters(kindCandidacy, term)
 		}
 		return []byte(in.transport.LocalAddr())
 	}
@@ -156,11 +156,11 @@ func (n *Node) beginTerm(in *instance, term uint64) (candidate []byte) {
 	return nil
 }
 
-// answerStanding records the announcement of a candidate.
-func (n *Node) answerStanding(_ uint64, payload []byte) ([]byte, bool) {
+// handleCandidacy records the announcement of a candidate.
+func (n *Node) handleCandidacy(_ uint64, payload []byte) ([]byte, bool) {
 	var msg conclavepb.Confirm
 	if proto.Unmarshal(payload, &msg) == nil {
-		n.raft().transport.campaign.recordRival(msg.Term, n.electionTime())
+		n.raft().transport.campaign.recordCompetitor(msg.Term, n.electionTime())
 	}
 	return nil, true
 }

@@ -46,8 +46,8 @@ func TestVoteStore_voteIsAtomicOnDisk(t *testing.T) {
 
 // Versions up to 0.2.0 can leave a new term beside the candidate of an earlier one.
 func TestNode_halfWrittenVoteIsNotRepeated(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
-		lead, term := s.level(t)
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
+		lead, term := s.awaitCaughtUp(t)
 		voter, candidate := s.others(lead)[0], s.others(lead)[1]
 		s.crash(voter, false)
 		s.crash(lead, false)
@@ -78,8 +78,8 @@ func TestNode_halfWrittenVoteIsNotRepeated(t *testing.T) {
 // Raft's replication may build a message from the next leader's entries after this member has
 // stepped down.
 func TestTransport_sendsNothingForAnEndedTerm(t *testing.T) {
-	directed(t, 3, func(t *testing.T, s *simulation) {
-		lead, term := s.level(t)
+	runScenario(t, 3, func(t *testing.T, s *simulation) {
+		lead, term := s.awaitCaughtUp(t)
 		transport := lead.node.raft().transport
 		to := serverID(s.others(lead)[0].id)
 

@@ -8,18 +8,18 @@ import (
 )
 
 const (
-	// stuckShare divides the election timeout. When a write to the log takes longer than that, this member
+	// stuckDivisor divides the election timeout. When a write to the log takes longer than that, this member
 	// probes the disks of the other voters.
-	stuckShare = 4
-	// hungShare divides the election timeout. A write that takes less than that is never considered hung.
-	hungShare = 2
+	stuckDivisor = 4
+	// hungDivisor divides the election timeout. A write that takes less than that is never considered hung.
+	hungDivisor = 2
 	// hungFactor is how many times longer than the others' probes a write must take to be hung. One write can
 	// need several syncs, for example to start a new file.
 	hungFactor = 8
 	// hungLimit is how long a write to the log may hang before the process exits, so that its supervisor notices.
 	hungLimit = 10 * time.Second
-	// stuckLooks is how often the running write is checked in one election timeout.
-	stuckLooks = 8
+	// diskChecksPerTimeout is how often the running write is checked in one election timeout.
+	diskChecksPerTimeout = 8
 )
 
 // diskWatch decides whether a blocked write is hung, which means that a quorum of the other voters can write
@@ -36,12 +36,12 @@ type diskWatch struct {
 
 // deadline returns by when a disk that is as healthy as the probed ones has completed its write.
 func (w *diskWatch) deadline(p diskProbe) time.Time {
-	return p.began.Add(max(hungFactor*p.took, w.election/stuckLooks))
+	return p.began.Add(max(hungFactor*p.took, w.election/diskChecksPerTimeout))
 }
 
 // wantsProbe reports whether to probe the others' disks, given how long the current write has taken.
 func (w *diskWatch) wantsProbe(now time.Time, stuck time.Duration) bool {
-	return stuck >= w.election/stuckShare && !now.Before(w.nextProbe)
+	return stuck >= w.election/stuckDivisor && !now.Before(w.nextProbe)
 }
 
 // record adds the result of a probe.
@@ -55,7 +55,7 @@ func (w *diskWatch) record(now time.Time, p diskProbe) {
 	if w.evidence == nil || w.deadline(p).Before(w.deadline(*w.evidence)) {
 		w.evidence = &p
 	}
-	w.nextProbe = now.Add(min(max(hungFactor*p.took, w.election/stuckShare), 2*w.election))
+	w.nextProbe = now.Add(min(max(hungFactor*p.took, w.election/stuckDivisor), 2*w.election))
 }
 
 // observe is called regularly with the time that the current write has taken. It returns how long that write
@@ -70,10 +70,10 @@ func (w *diskWatch) observe(now time.Time, stuck time.Duration) time.Duration {
 
 	overdue := w.evidence != nil && !now.Before(w.deadline(*w.evidence))
 	switch {
-	case !overdue || stuck < w.election/hungShare:
+	case !overdue || stuck < w.election/hungDivisor:
 		w.hung = 0
 	case w.hung == 0:
-		w.hung = w.election / hungShare
+		w.hung = w.election / hungDivisor
 	default:
 		w.hung += running
 	}
@@ -84,7 +84,7 @@ func (w *diskWatch) observe(now time.Time, stuck time.Duration) time.Duration {
 // can write. Unlike Stuck, it is 0 during a stall that the members share.
 func (n *Node) Hung() time.Duration {
 	hung := time.Duration(n.hungFor.Load())
-	if hung == 0 || n.logs.Stuck() < n.cfg.ElectionTimeout/hungShare { // the write may have ended since
+	if hung == 0 || n.logs.Stuck() < n.cfg.ElectionTimeout/hungDivisor { // the write may have ended since
 		return 0
 	}
 	return hung
@@ -94,12 +94,12 @@ func (n *Node) Hung() time.Duration {
 // Raft itself would send heartbeats forever while its disk hangs (hashicorp/raft issue 503).
 func (n *Node) mayLead() bool { return n.Hung() == 0 && n.guard.err() == nil }
 
-// followDisk gives up the leadership when the log's disk hangs, and ends the process after hungLimit.
-func (n *Node) followDisk() {
+// monitorDisk gives up the leadership when the log's disk hangs, and ends the process after hungLimit.
+func (n *Node) monitorDisk() {
 	watch := diskWatch{election: n.cfg.ElectionTimeout}
 	var probing chan diskProbe // nil unless a probe is running
 
-	for range wait.Every(n.ctx, n.cfg.ElectionTimeout/stuckLooks) {
+	for range wait.Every(n.ctx, n.cfg.ElectionTimeout/diskChecksPerTimeout) {
 		now := time.Now()
 		stuck := n.logs.Stuck()
 
@@ -112,7 +112,7 @@ func (n *Node) followDisk() {
 		if probing == nil && watch.wantsProbe(now, stuck) {
 			result := make(chan diskProbe, 1)
 			probing = result
-			n.work.Go(func() { result <- n.probeOthers(n.ctx, kindProbeLog) })
+			n.wg.Go(func() { result <- n.probeOthers(n.ctx, kindProbeLog) })
 		}
 
 		hung := watch.observe(now, stuck)

@@ -22,15 +22,15 @@ const Path = "/console/"
 //go:embed static
 var static embed.FS
 
-// policy lets a page load its own files and speak to its own member, and nothing else. So text
+// contentSecurityPolicy lets a page load its own files and speak to its own member, and nothing else. So text
 // from a key or value can never become a script, a style or a request.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
 // file is one of the console's files, ready to be sent.
 type file struct {
-	plain, packed []byte // the content, uncompressed and gzip-compressed
-	kind, tag     string // the Content-Type and ETag headers
+	plain, gzipped    []byte // the content, uncompressed and gzip-compressed
+	contentType, etag string // the Content-Type and ETag headers
 }
 
 // Handler serves the console below Path.
@@ -53,25 +53,25 @@ func Handler() http.Handler {
 
 func (f file) serve(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
-	h.Set("Content-Security-Policy", policy)
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 
 	h.Set("Cache-Control", "no-cache") // a member may be upgraded at any time
-	h.Set("ETag", f.tag)
+	h.Set("ETag", f.etag)
 	h.Set("Vary", "Accept-Encoding")
-	if r.Header.Get("If-None-Match") == f.tag {
+	if r.Header.Get("If-None-Match") == f.etag {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
 
-	h.Set("Content-Type", f.kind)
+	h.Set("Content-Type", f.contentType)
 	body := f.plain
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		h.Set("Content-Encoding", "gzip")
-		body = f.packed
+		body = f.gzipped
 	}
 	if r.Method == http.MethodGet {
 		_, _ = w.Write(body) // an error means that the client is gone
@@ -83,7 +83,7 @@ func loadFiles() map[string]file {
 	files := map[string]file{}
 	add := func(name string, plain []byte) {
 		sum := sha256.Sum256(plain)
-		files[name] = file{plain: plain, packed: pack(plain), kind: mime.TypeByExtension(path.Ext(name)), tag: `"` + hex.EncodeToString(sum[:8]) + `"`}
+		files[name] = file{plain: plain, gzipped: compress(plain), contentType: mime.TypeByExtension(path.Ext(name)), etag: `"` + hex.EncodeToString(sum[:8]) + `"`}
 	}
 
 	add("kubernetesfields.js", []byte("export const {kinds, messages} = "+kubernetes.Fields)) // older browsers cannot import JSON
@@ -106,7 +106,7 @@ func loadFiles() map[string]file {
 	return files
 }
 
-func pack(plain []byte) []byte {
+func compress(plain []byte) []byte {
 	var b bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression) // the level is valid
 	_, _ = w.Write(plain)                                 // writing to a buffer never fails

@@ -17,10 +17,10 @@ func TestFiles_small(t *testing.T) {
 		if name == "" {
 			continue // an alias of index.html
 		}
-		if f.kind == "" {
+		if f.contentType == "" {
 			t.Errorf("%s has no content type", name)
 		}
-		total += len(f.packed)
+		total += len(f.gzipped)
 	}
 	t.Logf("%d bytes compressed", total)
 	if total > maxCompressedBytes {
@@ -46,7 +46,7 @@ func TestHandler_idle(t *testing.T) {
 	}
 	resp := httptest.NewRecorder()
 	Handler().ServeHTTP(resp, httptest.NewRequest(http.MethodGet, Path, nil))
-	if resp.Code != http.StatusOK || resp.Header().Get("Set-Cookie") != "" || resp.Header().Get("Content-Security-Policy") != policy {
+	if resp.Code != http.StatusOK || resp.Header().Get("Set-Cookie") != "" || resp.Header().Get("Content-Security-Policy") != contentSecurityPolicy {
 		t.Errorf("%d %v", resp.Code, resp.Header())
 	}
 }

@@ -25,12 +25,12 @@ var (
 // JWT signs and verifies tokens with one signature method. They are compatible with etcd's, and have
 // the claims username, revision and exp. See IssueIn for the claim incarnation.
 type JWT struct {
-	method jwt.SigningMethod
-	sign   any // nil: verifies only
-	verify any
-	ttl    time.Duration
-	parser *jwt.Parser
-	known  *verified
+	method    jwt.SigningMethod
+	signKey   any // nil: verifies only
+	verifyKey any
+	ttl       time.Duration
+	parser    *jwt.Parser
+	cache     *tokenCache
 	// audience is the claim aud of tokens. If it is "", aud is ignored.
 	audience string
 }
@@ -43,8 +43,8 @@ func NewJWT(method string, priv, pub []byte, ttl time.Duration) (*JWT, error) {
 		return nil, fmt.Errorf("sign-method=%s: supported methods are RS, PS, ES and HS with 256, 384 or 512, and EdDSA", method)
 	}
 
-	j := &JWT{method: m, ttl: ttl, known: newVerified()}
-	j.parser = jwt.NewParser(j.rules()...)
+	j := &JWT{method: m, ttl: ttl, cache: newTokenCache()}
+	j.parser = jwt.NewParser(j.parserOptions()...)
 
 	var err error
 	switch m.(type) {
@@ -52,8 +52,8 @@ func NewJWT(method string, priv, pub []byte, ttl time.Duration) (*JWT, error) {
 		if len(priv) == 0 {
 			return nil, errNoKey
 		}
-		j.sign = priv
-		j.verify = priv
+		j.signKey = priv
+		j.verifyKey = priv
 	case *jwt.SigningMethodECDSA:
 		err = setKeys(j, priv, pub, jwt.ParseECPrivateKeyFromPEM, jwt.ParseECPublicKeyFromPEM)
 	case *jwt.SigningMethodEd25519:
@@ -64,19 +64,19 @@ func NewJWT(method string, priv, pub []byte, ttl time.Duration) (*JWT, error) {
 	if err != nil {
 		return nil, err
 	}
-	return j, j.tried()
+	return j, j.selfTest()
 }
 
-// rules returns the conditions for a valid token, besides its signature.
-func (j *JWT) rules() []jwt.ParserOption {
+// parserOptions returns the conditions for a valid token, besides its signature.
+func (j *JWT) parserOptions() []jwt.ParserOption {
 	return []jwt.ParserOption{jwt.WithValidMethods([]string{j.method.Alg()}), jwt.WithExpirationRequired(), jwt.WithStrictDecoding()}
 }
 
-// restrict issues and accepts only tokens for an audience. That matters if others sign tokens for
+// setAudience issues and accepts only tokens for an audience. That matters if others sign tokens for
 // other services with the same key. It must be called before any use.
-func (j *JWT) restrict(audience string) {
+func (j *JWT) setAudience(audience string) {
 	j.audience = audience
-	j.parser = jwt.NewParser(append(j.rules(), jwt.WithAudience(audience))...)
+	j.parser = jwt.NewParser(append(j.parserOptions(), jwt.WithAudience(audience))...)
 }
 
 // setKeys sets the keys of j from a private key, a public one, or a pair.
@@ -90,7 +90,7 @@ func setKeys[Private, Public any](j *JWT, priv, pub []byte, parsePrivate func([]
 		if err != nil {
 			return fmt.Errorf("pub-key: %w", err)
 		}
-		if j.verify, err = parsePublic(text); err != nil {
+		if j.verifyKey, err = parsePublic(text); err != nil {
 			return fmt.Errorf("pub-key: %w", err)
 		}
 	}
@@ -102,24 +102,24 @@ func setKeys[Private, Public any](j *JWT, priv, pub []byte, parsePrivate func([]
 	if err != nil {
 		return fmt.Errorf("priv-key: %w", err)
 	}
-	if j.sign, err = parsePrivate(text); err != nil {
+	if j.signKey, err = parsePrivate(text); err != nil {
 		return fmt.Errorf("priv-key: %w", err)
 	}
 
-	derived := j.sign.(crypto.Signer).Public() // the parsers return no other keys
-	if configured, ok := j.verify.(interface{ Equal(crypto.PublicKey) bool }); ok && !configured.Equal(derived) {
+	derived := j.signKey.(crypto.Signer).Public() // the parsers return no other keys
+	if configured, ok := j.verifyKey.(interface{ Equal(crypto.PublicKey) bool }); ok && !configured.Equal(derived) {
 		return errKeyPair
 	}
-	j.verify = derived
+	j.verifyKey = derived
 	return nil
 }
 
-// tried signs and verifies once, so that a key that does not fit the method, such as one of another curve, is
+// selfTest signs and verifies once, so that a key that does not fit the method, such as one of another curve, is
 // detected at the start.
-func (j *JWT) tried() error {
-	if j.sign == nil {
-		if _, ok := j.verify.(*ecdsa.PublicKey); ok {
-			return j.fits()
+func (j *JWT) selfTest() error {
+	if j.signKey == nil {
+		if _, ok := j.verifyKey.(*ecdsa.PublicKey); ok {
+			return j.checkCurve()
 		}
 		return nil
 	}
@@ -133,9 +133,9 @@ func (j *JWT) tried() error {
 	return nil
 }
 
-// fits compares the curve of a public key with the method's.
-func (j *JWT) fits() error {
-	bits := j.verify.(*ecdsa.PublicKey).Curve.Params().BitSize
+// checkCurve compares the curve of a public key with the method's.
+func (j *JWT) checkCurve() error {
+	bits := j.verifyKey.(*ecdsa.PublicKey).Curve.Params().BitSize
 	if want := j.method.(*jwt.SigningMethodECDSA).CurveBits; bits != want {
 		return fmt.Errorf("%s requires a %d-bit key, but pub-key has %d bits", j.method.Alg(), want, bits)
 	}
@@ -150,7 +150,7 @@ func (j *JWT) Issue(user string, revision uint64) (string, error) {
 // IssueIn is Issue for a token that only one incarnation of a cluster accepts. A restore sets the auth
 // revision back, so the revision alone cannot show that a token is from before a new password.
 func (j *JWT) IssueIn(incarnation, user string, revision uint64) (string, error) {
-	if j.sign == nil {
+	if j.signKey == nil {
 		return "", ErrVerifyOnly
 	}
 	claims := jwt.MapClaims{"username": user, "revision": revision, "exp": time.Now().Add(j.ttl).Unix()}
@@ -160,7 +160,7 @@ func (j *JWT) IssueIn(incarnation, user string, revision uint64) (string, error)
 	if j.audience != "" {
 		claims["aud"] = j.audience
 	}
-	return jwt.NewWithClaims(j.method, claims).SignedString(j.sign)
+	return jwt.NewWithClaims(j.method, claims).SignedString(j.signKey)
 }
 
 var errIncarnation = errors.New("the token was issued by another cluster")
@@ -188,7 +188,7 @@ func (j *JWT) Verify(token string) (user string, revision uint64, err error) {
 
 func (j *JWT) claims(token string) (*claims, error) {
 	var c claims
-	if _, err := j.parser.ParseWithClaims(token, &c, func(*jwt.Token) (any, error) { return j.verify, nil }); err != nil {
+	if _, err := j.parser.ParseWithClaims(token, &c, func(*jwt.Token) (any, error) { return j.verifyKey, nil }); err != nil {
 		return nil, err
 	}
 	if c.User == nil || c.Revision == nil {

@@ -7,24 +7,24 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 )
 
-// maxVerified bounds each of the two generations of remembered tokens.
-const maxVerified = 10_000
+// maxCachedTokens bounds each of the two generations of remembered tokens.
+const maxCachedTokens = 10_000
 
-// verified remembers tokens with a good signature by their hashes, so that not every request has
+// tokenCache remembers tokens with a good signature by their hashes, so that not every request has
 // to verify it. It remembers only the content of a token. Each request still checks what the user
 // may do.
-type verified struct {
+type tokenCache struct {
 	mu         sync.Mutex
 	young, old map[auth.TokenHash]verifiedToken
 }
 
 type verifiedToken struct {
 	id          *auth.Identity
-	end         time.Time
+	expiry      time.Time
 	incarnation string
 }
 
-func newVerified() *verified { return &verified{young: make(map[auth.TokenHash]verifiedToken)} }
+func newTokenCache() *tokenCache { return &tokenCache{young: make(map[auth.TokenHash]verifiedToken)} }
 
 // Identify is Verify with a cache, for tokens that come with many requests. The identity is shared:
 // the caller must not change it.
@@ -33,14 +33,14 @@ func (j *JWT) Identify(token string) (*auth.Identity, error) { return j.Identify
 // IdentifyIn is Identify for the tokens of IssueIn.
 func (j *JWT) IdentifyIn(incarnation, token string) (*auth.Identity, error) {
 	hash := Hash(token)
-	t := j.known.find(hash)
+	t := j.cache.find(hash)
 	if t.id == nil {
 		c, err := j.claims(token)
 		if err != nil {
 			return nil, err
 		}
-		t = verifiedToken{id: &auth.Identity{User: *c.User, Revision: *c.Revision}, end: c.ExpiresAt.Time, incarnation: c.Incarnation}
-		j.known.add(hash, t)
+		t = verifiedToken{id: &auth.Identity{User: *c.User, Revision: *c.Revision}, expiry: c.ExpiresAt.Time, incarnation: c.Incarnation}
+		j.cache.add(hash, t)
 	}
 	if t.incarnation != "" && t.incarnation != incarnation {
 		return nil, errIncarnation
@@ -50,7 +50,7 @@ func (j *JWT) IdentifyIn(incarnation, token string) (*auth.Identity, error) {
 
 // find returns the zero value for an unknown or expired token. Tokens that were not used for a whole
 // generation are forgotten.
-func (v *verified) find(hash auth.TokenHash) verifiedToken {
+func (v *tokenCache) find(hash auth.TokenHash) verifiedToken {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	t, young := v.young[hash]
@@ -59,7 +59,7 @@ func (v *verified) find(hash auth.TokenHash) verifiedToken {
 	}
 	switch {
 	case t.id == nil:
-	case !time.Now().Before(t.end):
+	case !time.Now().Before(t.expiry):
 		delete(v.young, hash)
 		delete(v.old, hash)
 		return verifiedToken{}
@@ -69,15 +69,15 @@ func (v *verified) find(hash auth.TokenHash) verifiedToken {
 	return t
 }
 
-func (v *verified) add(hash auth.TokenHash, t verifiedToken) {
+func (v *tokenCache) add(hash auth.TokenHash, t verifiedToken) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.put(hash, t)
 }
 
 // put adds a token. When the young generation is full, it replaces the old one. The caller holds mu.
-func (v *verified) put(hash auth.TokenHash, t verifiedToken) {
-	if len(v.young) >= maxVerified {
+func (v *tokenCache) put(hash auth.TokenHash, t verifiedToken) {
+	if len(v.young) >= maxCachedTokens {
 		v.young, v.old = make(map[auth.TokenHash]verifiedToken), v.young
 	}
 	v.young[hash] = t

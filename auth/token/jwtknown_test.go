@@ -26,7 +26,7 @@ func issue(t testing.TB, j *JWT, user string) string {
 }
 
 // A verified token is cached until it expires, and no other token matches its cache entry.
-func TestJWT_known(t *testing.T) {
+func TestJWT_cache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newHMAC(t, time.Minute)
 		text := issue(t, j, "alice")
@@ -35,7 +35,7 @@ func TestJWT_known(t *testing.T) {
 			t.Fatal(first, err)
 		}
 
-		j.verify = []byte("another secret") // verifying the token again would now fail
+		j.verifyKey = []byte("another secret") // verifying the token again would now fail
 		if cached, err := j.Identify(text); err != nil || cached != first {
 			t.Errorf("a cached token: %v, %v", cached, err)
 		}
@@ -45,7 +45,7 @@ func TestJWT_known(t *testing.T) {
 				t.Errorf("%q was accepted as %s's token", forged, id.User)
 			}
 		}
-		if n := len(j.known.young) + len(j.known.old); n != 1 {
+		if n := len(j.cache.young) + len(j.cache.old); n != 1 {
 			t.Errorf("%d tokens are cached, want 1", n)
 		}
 
@@ -55,18 +55,18 @@ func TestJWT_known(t *testing.T) {
 		}
 
 		time.Sleep(time.Nanosecond)
-		j.verify = j.sign
+		j.verifyKey = j.signKey
 		if _, err := j.Identify(text); err == nil {
 			t.Error("an expired token was accepted")
 		}
-		if n := len(j.known.young) + len(j.known.old); n != 0 {
+		if n := len(j.cache.young) + len(j.cache.old); n != 0 {
 			t.Errorf("%d tokens are still cached after expiry", n)
 		}
 	})
 }
 
 // A member's scope changes when its cluster gets an incarnation ID.
-func TestJWT_knownOnlyInItsIncarnation(t *testing.T) {
+func TestJWT_cacheChecksIncarnation(t *testing.T) {
 	j := newHMAC(t, time.Hour)
 	text, err := j.IssueIn("one", "alice", 7)
 	if err != nil {
@@ -79,7 +79,7 @@ func TestJWT_knownOnlyInItsIncarnation(t *testing.T) {
 	}
 }
 
-func TestJWT_knownIsBounded(t *testing.T) {
+func TestJWT_cacheIsBounded(t *testing.T) {
 	j := newHMAC(t, time.Hour)
 	used := issue(t, j, "used")
 	id, err := j.Identify(used)
@@ -87,7 +87,7 @@ func TestJWT_knownIsBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for i := range 3 * maxVerified {
+	for i := range 3 * maxCachedTokens {
 		if _, err := j.Identify(issue(t, j, fmt.Sprint(i))); err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +98,7 @@ func TestJWT_knownIsBounded(t *testing.T) {
 		}
 	}
 
-	if n := len(j.known.young) + len(j.known.old); n > 2*maxVerified {
+	if n := len(j.cache.young) + len(j.cache.old); n > 2*maxCachedTokens {
 		t.Errorf("%d tokens are cached", n)
 	}
 }

@@ -27,8 +27,8 @@ type loginKey [sha256.Size]byte
 
 // A Login is one pair of user and password. The caller of Enter holds it until Leave.
 type Login struct {
-	turn    chan struct{} // held while the password is checked or Token is changed
-	right   bool          // the password is correct; valid once checked is set
+	sem     chan struct{} // held while the password is checked or Token is changed
+	valid   bool          // the password is correct; valid once checked is set
 	checked bool
 	// Token is the token that the user got, "" before the first one. Only the holder of the
 	// Login may use it.
@@ -52,7 +52,7 @@ func (l *Logins) Enter(ctx context.Context, user string, hash []byte, password s
 	login := l.find(key)
 
 	select {
-	case login.turn <- struct{}{}:
+	case login.sem <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -63,11 +63,11 @@ func (l *Logins) Enter(ctx context.Context, user string, hash []byte, password s
 			login.Leave()
 			return nil, err
 		}
-		login.right = correct
+		login.valid = correct
 		login.checked = true
 	}
 
-	if !login.right {
+	if !login.valid {
 		l.forget(key)
 		login.Leave()
 		return nil, nil
@@ -76,7 +76,7 @@ func (l *Logins) Enter(ctx context.Context, user string, hash []byte, password s
 }
 
 // Leave releases the Login.
-func (l *Login) Leave() { <-l.turn }
+func (l *Login) Leave() { <-l.sem }
 
 func (l *Logins) key(user string, hash []byte, password string) (k loginKey) {
 	mac := hmac.New(sha256.New, l.secret[:])
@@ -98,7 +98,7 @@ func (l *Logins) find(k loginKey) *Login {
 	}
 	login := l.old[k]
 	if login == nil {
-		login = &Login{turn: make(chan struct{}, 1)}
+		login = &Login{sem: make(chan struct{}, 1)}
 	}
 	if len(l.young) >= maxLogins {
 		l.young, l.old = make(map[loginKey]*Login), l.young

@@ -78,7 +78,7 @@ func parseJWT(options map[string]string) (*JWT, error) {
 		return nil, fmt.Errorf("%w: %w", ErrOptions, err)
 	}
 	if audience != "" {
-		j.restrict(audience)
+		j.setAudience(audience)
 	}
 	return j, nil
 }

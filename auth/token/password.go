@@ -37,26 +37,26 @@ var (
 // once, on at most half of the processors. Sources of logins (see auth.SourceOf) take turns, so
 // that one with many logins does not block the others.
 type Passwords struct {
-	cost   int
-	slots  *fair.Semaphore
-	nobody []byte // a dummy hash, checked for unknown users so that timing does not reveal them
+	cost      int
+	slots     *fair.Semaphore
+	dummyHash []byte // a dummy hash, checked for unknown users so that timing does not reveal them
 }
 
 // NewPasswords returns Passwords that hash with a cost from MinCost to MaxCost.
 func NewPasswords(cost int) *Passwords {
 	return &Passwords{
-		cost:   cost,
-		slots:  fair.Anonymous(max(1, runtime.GOMAXPROCS(0)/2)),
-		nobody: nobody(cost),
+		cost:      cost,
+		slots:     fair.Anonymous(max(1, runtime.GOMAXPROCS(0)/2)),
+		dummyHash: newDummyHash(cost),
 	}
 }
 
 // alphabet is bcrypt's base64 alphabet.
 const alphabet = "./ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 
-// nobody returns a random text in the form of a bcrypt hash. Nobody knows a password for it, and
+// newDummyHash returns a random text in the form of a bcrypt hash. Nobody knows a password for it, and
 // checking one takes as long as for other hashes.
-func nobody(cost int) []byte {
+func newDummyHash(cost int) []byte {
 	var random [53]byte // salt and hash
 	_, _ = rand.Read(random[:])
 	for i, b := range random {
@@ -72,7 +72,7 @@ func (p *Passwords) Hash(ctx context.Context, password string) (string, error) {
 		return "", ErrPasswordTooLong
 	}
 	var hash []byte
-	err := p.inSlot(ctx, func() (err error) {
+	err := p.withSlot(ctx, func() (err error) {
 		hash, err = bcrypt.GenerateFromPassword([]byte(password), p.cost)
 		return err
 	})
@@ -84,18 +84,18 @@ func (p *Passwords) Hash(ctx context.Context, password string) (string, error) {
 func (p *Passwords) Check(ctx context.Context, hash []byte, password string) (ok bool, err error) {
 	known := hash != nil && len(password) <= maxPassword
 	if !known {
-		hash = p.nobody
+		hash = p.dummyHash
 		password = ""
 	}
-	err = p.inSlot(ctx, func() error {
+	err = p.withSlot(ctx, func() error {
 		ok = bcrypt.CompareHashAndPassword(hash, []byte(password)) == nil
 		return nil
 	})
 	return ok && known, err
 }
 
-// inSlot runs f when it is the turn of the caller's source.
-func (p *Passwords) inSlot(ctx context.Context, f func() error) error {
+// withSlot runs f when it is the turn of the caller's source.
+func (p *Passwords) withSlot(ctx context.Context, f func() error) error {
 	source := fair.Client{Name: auth.SourceOf(ctx)}
 	switch err := p.slots.Begin(ctx, fair.Flow{Caller: source}); {
 	case errors.Is(err, fair.ErrBusy):

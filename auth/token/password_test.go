@@ -49,13 +49,13 @@ func TestPasswords_check(t *testing.T) {
 }
 
 // Checking the password of an unknown user takes as much bcrypt work as checking a wrong password.
-func TestPasswords_nobodyCostsTheSame(t *testing.T) {
+func TestPasswords_unknownUserCostsTheSame(t *testing.T) {
 	for cost := MinCost; cost <= MinCost+2; cost++ {
 		p := NewPasswords(cost)
-		if got, err := bcrypt.Cost(p.nobody); err != nil || got != cost {
+		if got, err := bcrypt.Cost(p.dummyHash); err != nil || got != cost {
 			t.Errorf("cost %d: %d, %v", cost, got, err)
 		}
-		if err := bcrypt.CompareHashAndPassword(p.nobody, []byte("x")); !errors.Is(err, bcrypt.ErrMismatchedHashAndPassword) {
+		if err := bcrypt.CompareHashAndPassword(p.dummyHash, []byte("x")); !errors.Is(err, bcrypt.ErrMismatchedHashAndPassword) {
 			t.Errorf("the dummy hash was not compared in full: %v", err)
 		}
 		for _, password := range []string{"", "x", strings.Repeat("x", 100)} {
@@ -66,8 +66,8 @@ func TestPasswords_nobodyCostsTheSame(t *testing.T) {
 	}
 }
 
-// occupy takes all bcrypt slots, and fills the queue of the source "" until the test ends.
-func occupy(t *testing.T, p *Passwords) {
+// fillSlots takes all bcrypt slots, and fills the queue of the source "" until the test ends.
+func fillSlots(t *testing.T, p *Passwords) {
 	for range p.slots.Seats {
 		if err := p.slots.Begin(t.Context(), fair.Flow{}); err != nil {
 			t.Fatal(err)
@@ -89,7 +89,7 @@ func occupy(t *testing.T, p *Passwords) {
 
 func TestPasswords_bounds(t *testing.T) {
 	p := NewPasswords(MinCost)
-	occupy(t, p)
+	fillSlots(t, p)
 	if _, err := p.Check(t.Context(), nil, "x"); !errors.Is(err, ErrBusy) {
 		t.Errorf("with a full queue: %v", err)
 	}
@@ -129,7 +129,7 @@ func TestLogins_bcryptOnce(t *testing.T) {
 		t.Errorf("50 concurrent logins got %d tokens, want 1", n)
 	}
 
-	occupy(t, p) // no password can be checked any more
+	fillSlots(t, p) // no password can be checked any more
 	enter := func(user string, hash []byte, password string) error {
 		login, err := l.Enter(t.Context(), user, hash, password)
 		if login != nil {

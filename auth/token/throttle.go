@@ -21,11 +21,11 @@ const (
 	freeFailures = 3
 	firstDelay   = 100 * time.Millisecond
 	maxDelay     = 30 * time.Second
-	// longestWait is how long a login waits for its delay at most. One that would have to wait
+	// maxWait is how long a login waits for its delay at most. One that would have to wait
 	// longer is refused, and may be tried again.
-	longestWait = 4 * time.Second
-	// forgetAfter is how long after the last failure all are forgotten.
-	forgetAfter = 10 * time.Minute
+	maxWait = 4 * time.Second
+	// failureTTL is how long after the last failure all are forgotten.
+	failureTTL = 10 * time.Minute
 
 	// maxPairs bounds each of the two lists of pairs with failures.
 	maxPairs = 10_000
@@ -61,24 +61,24 @@ type pairKey [sha256.Size]byte
 
 // pair is a user and a source.
 type pair struct {
-	key  pairKey
-	turn chan struct{} // held by the login that is under way
+	key pairKey
+	sem chan struct{} // held by the login that is under way
 
 	// The Throttle's lock guards the following fields.
-	failures int
-	last     time.Time     // time of the last failure
-	inside   int           // logins in progress, including waiting ones
-	element  *list.Element // its entry in Throttle.idle; nil while logins are in progress
+	failures    int
+	lastFailure time.Time     // time of the last failure
+	inFlight    int           // logins in progress, including waiting ones
+	element     *list.Element // its entry in Throttle.idle; nil while logins are in progress
 	// unchecked is a keyed hash of the latest password among the failures that was not checked, "" for none.
 	unchecked string
 }
 
 // An Attempt is a login of a pair that has its turn.
 type Attempt struct {
-	t            *Throttle
-	p            *pair
-	tried, right bool
-	unchecked    string // see pair.unchecked
+	t                *Throttle
+	p                *pair
+	tried, succeeded bool
+	unchecked        string // see pair.unchecked
 }
 
 // NewThrottle returns a Throttle without failures.
@@ -103,7 +103,7 @@ func (t *Throttle) Enter(ctx context.Context, user, source string) (*Attempt, er
 
 	a := &Attempt{t: t, p: p}
 	select {
-	case p.turn <- struct{}{}:
+	case p.sem <- struct{}{}:
 	case <-ctx.Done():
 		t.leavePair(p)
 		return nil, ctx.Err()
@@ -130,13 +130,13 @@ func (a *Attempt) Unchecked(password string) {
 }
 
 // Right says that the password was right.
-func (a *Attempt) Right() { a.right = true }
+func (a *Attempt) Right() { a.succeeded = true }
 
 // Leave counts the result, and gives the next login of the pair its turn.
 func (a *Attempt) Leave() {
 	a.t.mu.Lock()
 	switch {
-	case a.right:
+	case a.succeeded:
 		a.p.reset()
 	case a.unchecked != "":
 		a.countUnchecked()
@@ -145,7 +145,7 @@ func (a *Attempt) Leave() {
 		a.t.failed.Add(1)
 	}
 	a.t.mu.Unlock()
-	<-a.p.turn
+	<-a.p.sem
 	a.t.leavePair(a.p)
 }
 
@@ -177,7 +177,7 @@ func (t *Throttle) enterPair(k pairKey) (*pair, error) {
 
 	p := t.pairs[k]
 	if p == nil {
-		p = &pair{key: k, turn: make(chan struct{}, 1)}
+		p = &pair{key: k, sem: make(chan struct{}, 1)}
 		t.pairs[k] = p
 	}
 
@@ -188,13 +188,13 @@ func (t *Throttle) enterPair(k pairKey) (*pair, error) {
 		if p.stale() {
 			p.reset()
 		}
-	case p.inside >= maxQueued:
+	case p.inFlight >= maxQueued:
 		return nil, ErrBusy
-	case p.inside > 0 && time.Until(p.due()) > 0:
+	case p.inFlight > 0 && time.Until(p.nextAllowed()) > 0:
 		return nil, ErrSlowed // one is waiting already
 	}
 
-	p.inside++
+	p.inFlight++
 	return p, nil
 }
 
@@ -203,7 +203,7 @@ func (t *Throttle) enterPair(k pairKey) (*pair, error) {
 func (t *Throttle) leavePair(p *pair) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p.inside--; p.inside > 0 {
+	if p.inFlight--; p.inFlight > 0 {
 		return
 	}
 	if p.failures == 0 {
@@ -222,7 +222,7 @@ func (t *Throttle) leavePair(p *pair) {
 // waitDelay returns when the delay of a pair is over.
 func (t *Throttle) waitDelay(ctx context.Context, p *pair) error {
 	t.mu.Lock()
-	allowedAt := p.due()
+	allowedAt := p.nextAllowed()
 	t.mu.Unlock()
 	delay := time.Until(allowedAt)
 	if delay <= 0 {
@@ -231,7 +231,7 @@ func (t *Throttle) waitDelay(ctx context.Context, p *pair) error {
 
 	deadline, bounded := ctx.Deadline()
 	missesDeadline := bounded && deadline.Before(allowedAt)
-	if delay > longestWait || missesDeadline {
+	if delay > maxWait || missesDeadline {
 		t.refused.Add(1)
 		return ErrSlowed
 	}
@@ -252,7 +252,7 @@ func (t *Throttle) waitDelay(ctx context.Context, p *pair) error {
 
 func (p *pair) countGuess() {
 	p.failures++
-	p.last = time.Now()
+	p.lastFailure = time.Now()
 }
 
 func (p *pair) reset() { p.failures, p.unchecked = 0, "" }
@@ -267,13 +267,13 @@ func (p *pair) class() int {
 }
 
 // stale reports whether the failures do not count any more.
-func (p *pair) stale() bool { return time.Since(p.last) > forgetAfter }
+func (p *pair) stale() bool { return time.Since(p.lastFailure) > failureTTL }
 
-// due returns when the next login may be tried.
-func (p *pair) due() time.Time {
+// nextAllowed returns when the next login may be tried.
+func (p *pair) nextAllowed() time.Time {
 	if p.failures < freeFailures {
-		return p.last
+		return p.lastFailure
 	}
 	b := wait.Backoff{Min: firstDelay, Max: maxDelay}
-	return p.last.Add(b.Delay(p.failures - freeFailures))
+	return p.lastFailure.Add(b.Delay(p.failures - freeFailures))
 }

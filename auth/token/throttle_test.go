@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// try attempts a login and returns how long it had to wait.
-func try(t *testing.T, th *Throttle, user, source string, correctPassword bool) (waited time.Duration, err error) {
+// tryLogin attempts a login and returns how long it had to wait.
+func tryLogin(t *testing.T, th *Throttle, user, source string, correctPassword bool) (waited time.Duration, err error) {
 	t.Helper()
 	begun := time.Now()
 	a, err := th.Enter(t.Context(), user, source)
@@ -27,10 +27,10 @@ func try(t *testing.T, th *Throttle, user, source string, correctPassword bool) 
 	return waited, nil
 }
 
-func fail(t *testing.T, th *Throttle, user, source string, times int) {
+func failLogins(t *testing.T, th *Throttle, user, source string, times int) {
 	t.Helper()
 	for range times {
-		if _, err := try(t, th, user, source, false); err != nil {
+		if _, err := tryLogin(t, th, user, source, false); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -42,30 +42,30 @@ func TestThrottle_delays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := NewThrottle()
 		for i, want := range []int64{0, 0, 0, 100, 200, 400, 800, 1600, 3200} {
-			if waited, err := try(t, th, "root", "10.0.0.1", false); err != nil || waited.Milliseconds() != want {
+			if waited, err := tryLogin(t, th, "root", "10.0.0.1", false); err != nil || waited.Milliseconds() != want {
 				t.Errorf("login %d waited %v, %v; want %d ms", i+1, waited, err, want)
 			}
 		}
-		if waited, err := try(t, th, "root", "10.0.0.1", true); !errors.Is(err, ErrSlowed) || waited != 0 {
+		if waited, err := tryLogin(t, th, "root", "10.0.0.1", true); !errors.Is(err, ErrSlowed) || waited != 0 {
 			t.Errorf("a login that is due in 6.4 s: %v after %v", err, waited)
 		}
 
 		// "roo" and "t10.0.0.1" concatenate to the same string as the delayed pair.
 		for user, source := range map[string]string{"root": "10.0.0.2", "alice": "10.0.0.1", "roo": "t10.0.0.1"} {
-			if waited, err := try(t, th, user, source, true); err != nil || waited != 0 {
+			if waited, err := tryLogin(t, th, user, source, true); err != nil || waited != 0 {
 				t.Errorf("%s from %s waited %v, %v", user, source, waited, err)
 			}
 		}
 
 		for range 20 {
-			time.Sleep(maxDelay - longestWait)
-			if waited, err := try(t, th, "root", "10.0.0.1", false); err != nil || waited > longestWait {
+			time.Sleep(maxDelay - maxWait)
+			if waited, err := tryLogin(t, th, "root", "10.0.0.1", false); err != nil || waited > maxWait {
 				t.Errorf("after the longest delay: %v, %v", waited, err)
 			}
 		}
 
 		time.Sleep(maxDelay)
-		if waited, err := try(t, th, "root", "10.0.0.1", true); err != nil || waited != 0 {
+		if waited, err := tryLogin(t, th, "root", "10.0.0.1", true); err != nil || waited != 0 {
 			t.Errorf("the correct password after the delay: %v, %v", waited, err)
 		}
 		if len(th.pairs) != 0 {
@@ -82,13 +82,13 @@ func TestThrottle_delays(t *testing.T) {
 func TestThrottle_forgets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := NewThrottle()
-		fail(t, th, "root", "a", 8)
-		time.Sleep(forgetAfter + time.Second)
-		fail(t, th, "other", "a", 8)
+		failLogins(t, th, "root", "a", 8)
+		time.Sleep(failureTTL + time.Second)
+		failLogins(t, th, "other", "a", 8)
 		if n := len(th.pairs); n != 1 {
 			t.Errorf("%d pairs are remembered", n)
 		}
-		if waited, err := try(t, th, "root", "a", false); err != nil || waited != 0 {
+		if waited, err := tryLogin(t, th, "root", "a", false); err != nil || waited != 0 {
 			t.Errorf("%v, %v", waited, err)
 		}
 	})
@@ -102,7 +102,7 @@ func TestThrottle_manyAtOnce(t *testing.T) {
 		var work sync.WaitGroup
 		for range 2 * maxQueued {
 			work.Go(func() {
-				_, err := try(t, th, "root", "a", false)
+				_, err := tryLogin(t, th, "root", "a", false)
 				if err != nil && !errors.Is(err, ErrSlowed) && !errors.Is(err, ErrBusy) {
 					t.Error(err)
 				}
@@ -110,7 +110,7 @@ func TestThrottle_manyAtOnce(t *testing.T) {
 		}
 		work.Wait()
 
-		if took := time.Since(begun); took > 2*longestWait {
+		if took := time.Since(begun); took > 2*maxWait {
 			t.Errorf("the logins were blocked for %v", took)
 		}
 		if failed, _, _ := th.Counts(); failed > 9 {
@@ -120,13 +120,13 @@ func TestThrottle_manyAtOnce(t *testing.T) {
 }
 
 // Concurrent logins with the correct password are not delayed.
-func TestThrottle_rightAtOnce(t *testing.T) {
+func TestThrottle_concurrentValidLogins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := NewThrottle()
 		var work sync.WaitGroup
 		for range maxQueued {
 			work.Go(func() {
-				if waited, err := try(t, th, "root", "a", true); err != nil || waited != 0 {
+				if waited, err := tryLogin(t, th, "root", "a", true); err != nil || waited != 0 {
 					t.Error(waited, err)
 				}
 			})
@@ -139,38 +139,38 @@ func TestThrottle_rightAtOnce(t *testing.T) {
 func TestThrottle_bounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := NewThrottle()
-		fail(t, th, "root", "a", 8)
+		failLogins(t, th, "root", "a", 8)
 		for i := range 3 * maxPairs {
-			fail(t, th, fmt.Sprint("made up ", i), "a", 1)
+			failLogins(t, th, fmt.Sprint("made up ", i), "a", 1)
 		}
 
 		if n := len(th.pairs); n > maxPairs+1 {
 			t.Errorf("%d pairs are remembered", n)
 		}
-		if waited, err := try(t, th, "root", "a", true); err != nil || waited != 3200*time.Millisecond {
+		if waited, err := tryLogin(t, th, "root", "a", true); err != nil || waited != 3200*time.Millisecond {
 			t.Errorf("the delay was forgotten: %v, %v", waited, err)
 		}
 
 		// Fill the queue of delayed logins.
 		for i := range maxDelayed {
-			fail(t, th, fmt.Sprint("made up ", i), "b", freeFailures)
+			failLogins(t, th, fmt.Sprint("made up ", i), "b", freeFailures)
 		}
-		fail(t, th, "root", "b", freeFailures)
+		failLogins(t, th, "root", "b", freeFailures)
 
 		var work sync.WaitGroup
 		for i := range maxDelayed {
 			work.Go(func() {
-				if _, err := try(t, th, fmt.Sprint("made up ", i), "b", false); err != nil {
+				if _, err := tryLogin(t, th, fmt.Sprint("made up ", i), "b", false); err != nil {
 					t.Error(err)
 				}
 			})
 		}
 		synctest.Wait()
 
-		if _, err := try(t, th, "root", "b", false); !errors.Is(err, ErrSlowed) {
+		if _, err := tryLogin(t, th, "root", "b", false); !errors.Is(err, ErrSlowed) {
 			t.Errorf("with a full queue: %v", err)
 		}
-		if waited, err := try(t, th, "root", "c", true); err != nil || waited != 0 {
+		if waited, err := tryLogin(t, th, "root", "c", true); err != nil || waited != 0 {
 			t.Errorf("a login without earlier failures, with a full queue: %v, %v", waited, err)
 		}
 		work.Wait()
@@ -178,7 +178,7 @@ func TestThrottle_bounds(t *testing.T) {
 }
 
 // A login that is canceled before its password is checked does not count as a failure or increase the delay.
-func TestThrottle_whoGivesUp(t *testing.T) {
+func TestThrottle_canceledLogin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		th := NewThrottle()
 		first, err := th.Enter(t.Context(), "root", "a")
@@ -197,7 +197,7 @@ func TestThrottle_whoGivesUp(t *testing.T) {
 			t.Errorf("%d failures, %d pairs", failed, len(th.pairs))
 		}
 
-		fail(t, th, "root", "a", 7)
+		failLogins(t, th, "root", "a", 7)
 		ctx, cancel = context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		begun := time.Now()
@@ -212,7 +212,7 @@ func TestThrottle_whoGivesUp(t *testing.T) {
 		}
 
 		// Seven failures cause a delay of 1.6 s, of which one second has passed.
-		if waited, err := try(t, th, "root", "a", true); err != nil || waited != 600*time.Millisecond {
+		if waited, err := tryLogin(t, th, "root", "a", true); err != nil || waited != 600*time.Millisecond {
 			t.Errorf("%v, %v", waited, err)
 		}
 	})
@@ -240,7 +240,7 @@ func TestThrottle_uncheckedRetriesAreNotFailures(t *testing.T) {
 			for range 50 {
 				abandon(t, th, password)
 			}
-			if _, err := try(t, th, "app", "10.0.0.1", true); err != nil {
+			if _, err := tryLogin(t, th, "app", "10.0.0.1", true); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -21,14 +21,14 @@ func FuzzParse(tf *testing.F) {
 	}
 	defer db.Close()
 
-	f.Add(first)
-	f.Add(second)
+	f.Add(firstFile)
+	f.Add(secondFile)
 	f.Add(withRule(""))
-	f.Add(head + "roles:\n- name: a\n  rights: [issue client app-* max 5, issue server *.example.com max 1]\n  permissions:\n" +
+	f.Add(fileHeader + "roles:\n- name: a\n  rights: [issue client app-* max 5, issue server *.example.com max 1]\n  permissions:\n" +
 		"  - {access: write, range: [a, \"\"]}\n  - {access: read, prefix: !!binary /w==}\n  - {access: read, range: [\"\\0\", \"\\x01\"]}\n")
-	f.Add(head + "roles:\n- name: !!binary YWJj\nlimits:\n- {role: abc, reads: 10, bytes: 5MiB}\n- {prefix: '', writes: 1, report-only: true}\n- {user: b, reads: 1}\n")
-	f.Add(head + "users:\n- {name: a, password-hash:" + hash + "}\n")
-	f.Add(head + "users:\n- {name: a password-hash:" + hash + "}\n")
+	f.Add(fileHeader + "roles:\n- name: !!binary YWJj\nlimits:\n- {role: abc, reads: 10, bytes: 5MiB}\n- {prefix: '', writes: 1, report-only: true}\n- {user: b, reads: 1}\n")
+	f.Add(fileHeader + "users:\n- {name: a, password-hash:" + hash + "}\n")
+	f.Add(fileHeader + "users:\n- {name: a password-hash:" + hash + "}\n")
 
 	f.Fuzz(func(t *testing.T, text string) {
 		want, err := Parse([]byte(text))
@@ -57,7 +57,7 @@ func FuzzParseBytes(tf *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		n, _ := ParseBytes(text)
-		if reparsed, err := ParseBytes(bytesText(n)); err != nil || reparsed != n || int64(n) < 0 {
+		if reparsed, err := ParseBytes(formatBytes(n)); err != nil || reparsed != n || int64(n) < 0 {
 			t.Errorf("%d became %d, %v", n, reparsed, err)
 		}
 	})

@@ -33,8 +33,8 @@ func ParseBytes(text string) (uint64, error) {
 	return n * unit, nil
 }
 
-// bytesText is the inverse of ParseBytes.
-func bytesText(n uint64) string {
+// formatBytes is the inverse of ParseBytes.
+func formatBytes(n uint64) string {
 	for _, u := range units {
 		if n >= u.bytes && n%u.bytes == 0 && u.bytes > 1 {
 			return strconv.FormatUint(n/u.bytes, 10) + u.name
@@ -53,7 +53,7 @@ func LimitText(l *conclavepb.Limit) string {
 		rates = append(rates, fmt.Sprintf("%d writes", l.GetWrites()))
 	}
 	if l.GetBytes() > 0 {
-		rates = append(rates, bytesText(l.GetBytes())+" of keys and values")
+		rates = append(rates, formatBytes(l.GetBytes())+" of keys and values")
 	}
 	text := l.GetSubject().Text() + ": " + strings.Join(rates, ", ") + " a second"
 	if l.GetReportOnly() {
@@ -69,10 +69,10 @@ func (p *parser) limit(n *yaml.Node) error {
 		return field{key, scalar("the "+key+" of a limit", func(n *yaml.Node, value string) error {
 			emptyName := value == "" && key != "prefix"
 			if emptyName || len(value) > maxLimitName {
-				return fault(n, "the %s of a limit must be 1 to %d bytes long, not %d", key, maxLimitName, len(value))
+				return errorAt(n, "the %s of a limit must be 1 to %d bytes long, not %d", key, maxLimitName, len(value))
 			}
 			if key == "role" {
-				p.needs = append(p.needs, need{value, n})
+				p.roleRefs = append(p.roleRefs, roleRef{value, n})
 			}
 			subjects++
 			set(value)
@@ -83,7 +83,7 @@ func (p *parser) limit(n *yaml.Node) error {
 	number := func(key string, to *uint64, parse func(string) (uint64, error)) field {
 		return field{key, scalar(key, func(n *yaml.Node, value string) (err error) {
 			if *to, err = parse(value); err != nil || *to == 0 {
-				return fault(n, "%s is %q; it must be a positive number", key, value)
+				return errorAt(n, "%s is %q; it must be a positive number", key, value)
 			}
 			return nil
 		})}
@@ -97,20 +97,20 @@ func (p *parser) limit(n *yaml.Node) error {
 			l.Subject = &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Prefix{Prefix: []byte(v)}}
 		}),
 		number("reads", &l.Reads, decimal), number("writes", &l.Writes, decimal), number("bytes", &l.Bytes, ParseBytes),
-		field{"report-only", choice(&l.ReportOnly, "report-only", []string{"true", "false"}, switches)},
+		field{"report-only", choice(&l.ReportOnly, "report-only", []string{"true", "false"}, boolValues)},
 	)
 	switch {
 	case err != nil:
 		return err
 	case subjects != 1:
-		return fault(n, "a limit requires exactly one of user, role and prefix")
+		return errorAt(n, "a limit requires exactly one of user, role and prefix")
 	case l.GetReads()+l.GetWrites()+l.GetBytes() == 0:
-		return fault(n, "a limit requires reads, writes or bytes (per second)")
+		return errorAt(n, "a limit requires reads, writes or bytes (per second)")
 	}
 
 	id := "limit " + l.GetSubject().Text()
 	if line, ok := p.names[id]; ok {
-		return fault(n, "%s already has a limit, on line %d", l.GetSubject().Text(), line)
+		return errorAt(n, "%s already has a limit, on line %d", l.GetSubject().Text(), line)
 	}
 	p.names[id] = n.Line
 	p.state.Limits = append(p.state.Limits, l)

@@ -10,7 +10,7 @@ func TestPlan_limits(t *testing.T) {
 	const roles = "roles:\n- name: app\n"
 	check := func(text string, prune bool, want ...string) {
 		t.Helper()
-		if got := applyFile(t, s, head+roles+text, prune); !slices.Equal(got, want) {
+		if got := applyFile(t, s, fileHeader+roles+text, prune); !slices.Equal(got, want) {
 			t.Errorf("the steps are %q, want %q", got, want)
 		}
 	}

@@ -25,7 +25,7 @@ func (p *parser) loginRule(n *yaml.Node) error {
 		field{"lifetime", func(n *yaml.Node) error {
 			var ok bool
 			if r.LifetimeSeconds, ok = duration.Seconds(n.Value); !ok {
-				return fault(n, "lifetime must be a positive duration, such as 24h")
+				return errorAt(n, "lifetime must be a positive duration, such as 24h")
 			}
 			return nil
 		}},
@@ -33,11 +33,11 @@ func (p *parser) loginRule(n *yaml.Node) error {
 			limit, err := strconv.ParseUint(n.Value, 10, 32)
 			r.MaxCertificates = uint32(limit)
 			if err != nil || limit == 0 {
-				return fault(n, "max-certificates must be a positive number")
+				return errorAt(n, "max-certificates must be a positive number")
 			}
 			return nil
 		}},
-		field{"allow-root", choice(&r.AllowRoot, "allow-root", []string{"true", "false"}, switches)},
+		field{"allow-root", choice(&r.AllowRoot, "allow-root", []string{"true", "false"}, boolValues)},
 		field{"key-url", text(&r.KeyUrl, "key-url")},
 		field{"ca", text(&r.Ca, "ca")},
 	)
@@ -46,7 +46,7 @@ func (p *parser) loginRule(n *yaml.Node) error {
 	}
 
 	if err := r.Complete(); err != nil {
-		return fault(n, "login rule: %v", err)
+		return errorAt(n, "login rule: %v", err)
 	}
 	p.state.LoginRules = append(p.state.LoginRules, r)
 	return nil
@@ -54,13 +54,13 @@ func (p *parser) loginRule(n *yaml.Node) error {
 
 func claims(n *yaml.Node, into map[string]string) error {
 	if n.Kind != yaml.MappingNode {
-		return fault(n, "claims must be a mapping from names to values")
+		return errorAt(n, "claims must be a mapping from names to values")
 	}
 	for pair := range slices.Chunk(n.Content, 2) {
 		name := pair[0].Value
 		value := ""
 		if _, duplicate := into[name]; duplicate {
-			return fault(pair[0], "duplicate claim %q", name)
+			return errorAt(pair[0], "duplicate claim %q", name)
 		}
 		if err := text(&value, "the value of a claim")(pair[1]); err != nil {
 			return err
@@ -76,9 +76,9 @@ func (p *parser) checkLoginUsers() error {
 		position := &yaml.Node{Line: p.names["login rule "+r.GetName()]}
 		switch i := slices.IndexFunc(p.state.Users, func(u User) bool { return u.Name == r.GetUser() }); {
 		case i < 0:
-			return fault(position, "user %q is not defined under users", r.GetUser())
+			return errorAt(position, "user %q is not defined under users", r.GetUser())
 		case slices.Contains(p.state.Users[i].Roles, root) && !r.GetAllowRoot():
-			return fault(position, "user %q has the role root, so a caller could create lasting access; use another user, or set allow-root: true", r.GetUser())
+			return errorAt(position, "user %q has the role root, so a caller could create lasting access; use another user, or set allow-root: true", r.GetUser())
 		}
 	}
 	return nil

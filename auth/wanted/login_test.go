@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-const loginUsers = head + "users:\n- {name: app, certificate: true}\n- {name: admin, certificate: true, roles: [root]}\n"
+const loginUsers = fileHeader + "users:\n- {name: app, certificate: true}\n- {name: admin, certificate: true, roles: [root]}\n"
 
 // withRule returns a file with a rule, which begins on line 7, and more lines after it.
 func withRule(more string) string {

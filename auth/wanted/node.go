@@ -11,8 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
-// fault returns an error that names the line. It hides a hash that a typing error has made part of a name.
-func fault(n *yaml.Node, format string, args ...any) error {
+// errorAt returns an error that names the line. It hides a hash that a typing error has made part of a name.
+func errorAt(n *yaml.Node, format string, args ...any) error {
 	return fmt.Errorf("line %d: %s", n.Line, bcryptHash.ReplaceAllString(fmt.Sprintf(format, args...), "<hash>"))
 }
 
@@ -26,18 +26,18 @@ var pastedSpace = regexp.MustCompile(`^[a-z-]+:[^\P{Zs} ]`)
 // refuses tags, because "prefix: !app" would be the empty prefix.
 func checkPasted(n *yaml.Node) error {
 	for i, child := range n.Content {
-		odd, found := textfile.OddEdge(child.Value)
+		odd, found := textfile.TypographicEdge(child.Value)
 		isKey := n.Kind == yaml.MappingNode && i%2 == 0
 		joinedToValue := n.Kind != yaml.MappingNode && pastedSpace.MatchString(child.Value)
 		if !found && (isKey || joinedToValue) {
-			odd, found = textfile.RuneAt(child.Value, strings.IndexFunc(child.Value, textfile.IsOdd))
+			odd, found = textfile.RuneAt(child.Value, strings.IndexFunc(child.Value, textfile.IsTypographic))
 		}
 
 		if strings.HasPrefix(child.Tag, "!") && !strings.HasPrefix(child.Tag, "!!") {
-			return fault(child, "YAML tags are not supported: put a value that begins with ! in quotes")
+			return errorAt(child, "YAML tags are not supported: put a value that begins with ! in quotes")
 		}
 		if found && child.Style == 0 {
-			return fault(child, "%s", textfile.Advice(odd))
+			return errorAt(child, "%s", textfile.Advice(odd))
 		}
 
 		if err := checkPasted(child); err != nil {
@@ -62,7 +62,7 @@ const keepPassword = "keep"
 // mapping parses a mapping with known keys, each given at most once. label names the mapping in errors.
 func mapping(n *yaml.Node, label string, known ...field) error {
 	if n.Kind != yaml.MappingNode {
-		return fault(n, "%s must be a mapping with the keys: %s", label, keysOf(known))
+		return errorAt(n, "%s must be a mapping with the keys: %s", label, keysOf(known))
 	}
 
 	seen := map[string]bool{}
@@ -73,13 +73,13 @@ func mapping(n *yaml.Node, label string, known ...field) error {
 		keepsPassword := fieldIndex >= 0 && n.Content[i+1].Value == keepPassword
 		switch {
 		case name == "password" && !keepsPassword:
-			return fault(key, "plaintext passwords are not accepted: specify a bcrypt hash as password-hash")
+			return errorAt(key, "plaintext passwords are not accepted: specify a bcrypt hash as password-hash")
 		case joined:
-			return fault(key, "a space is missing after %q", name+":")
+			return errorAt(key, "a space is missing after %q", name+":")
 		case fieldIndex < 0:
-			return fault(key, "unknown key %q in %s; valid keys are %s", key.Value, label, keysOf(known))
+			return errorAt(key, "unknown key %q in %s; valid keys are %s", key.Value, label, keysOf(known))
 		case seen[key.Value]:
-			return fault(key, "duplicate key %q in %s", key.Value, label)
+			return errorAt(key, "duplicate key %q in %s", key.Value, label)
 		}
 
 		seen[key.Value] = true
@@ -105,7 +105,7 @@ func list(label string, each reader) reader {
 			return nil
 		}
 		if n.Kind != yaml.SequenceNode {
-			return fault(n, "%s must be a list", label)
+			return errorAt(n, "%s must be a list", label)
 		}
 		for _, e := range n.Content {
 			if err := each(e); err != nil {
@@ -121,11 +121,11 @@ func list(label string, each reader) reader {
 func scalar(label string, use func(n *yaml.Node, value string) error) reader {
 	return func(n *yaml.Node) error {
 		if n.Kind != yaml.ScalarNode || n.ShortTag() == "!!null" {
-			return fault(n, "%s must be a string", label)
+			return errorAt(n, "%s must be a string", label)
 		}
 		value := n.Value
 		if n.ShortTag() == "!!binary" && n.Decode(&value) != nil {
-			return fault(n, "%s is not valid base64", label)
+			return errorAt(n, "%s is not valid base64", label)
 		}
 		return use(n, value)
 	}
@@ -144,7 +144,7 @@ func choice[T any](to *T, label string, names []string, values map[string]T) rea
 	return scalar(label, func(n *yaml.Node, input string) error {
 		value, ok := values[strings.ToLower(input)]
 		if !ok {
-			return fault(n, "%s is %q; it must be %s", label, input, strings.Join(names, " or "))
+			return errorAt(n, "%s is %q; it must be %s", label, input, strings.Join(names, " or "))
 		}
 		*to = value
 		return nil

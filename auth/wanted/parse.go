@@ -73,20 +73,20 @@ func parse(text []byte) (*State, error) {
 
 // A parser has what was parsed so far.
 type parser struct {
-	state State
-	names map[string]int // lines, by kind and name
-	needs []need
+	state    State
+	names    map[string]int // lines, by kind and name
+	roleRefs []roleRef
 }
 
-// need is a reference to a role, which the file must define, and its position for the error message.
-type need struct {
+// roleRef is a reference to a role, which the file must define, and its position for the error message.
+type roleRef struct {
 	role string
-	at   *yaml.Node
+	node *yaml.Node
 }
 
 var (
-	switches = map[string]bool{"on": true, "true": true, "yes": true, "off": false, "false": false, "no": false}
-	accesses = map[string]authpb.Permission_Type{"read": authpb.Permission_READ, "write": authpb.Permission_WRITE, "readwrite": authpb.Permission_READWRITE}
+	boolValues      = map[string]bool{"on": true, "true": true, "yes": true, "off": false, "false": false, "no": false}
+	permissionTypes = map[string]authpb.Permission_Type{"read": authpb.Permission_READ, "write": authpb.Permission_WRITE, "readwrite": authpb.Permission_READWRITE}
 )
 
 func (p *parser) file(n *yaml.Node) error {
@@ -99,7 +99,7 @@ func (p *parser) file(n *yaml.Node) error {
 		field{"version", func(*yaml.Node) error { return nil }},
 		field{"authentication", func(n *yaml.Node) error {
 			hasAuthentication = true
-			return choice(&p.state.Authentication, "authentication", []string{"on", "off"}, switches)(n)
+			return choice(&p.state.Authentication, "authentication", []string{"on", "off"}, boolValues)(n)
 		}},
 		field{"users", list("users", p.user)},
 		field{"roles", list("roles", p.role)},
@@ -119,9 +119,9 @@ func (p *parser) file(n *yaml.Node) error {
 	if !hasAuthentication {
 		return errors.New("authentication is missing; specify authentication: on, or off")
 	}
-	for _, need := range p.needs {
+	for _, need := range p.roleRefs {
 		if _, ok := p.names["role "+need.role]; !ok && need.role != root {
-			return fault(need.at, "role %q is not defined under roles", need.role)
+			return errorAt(need.node, "role %q is not defined under roles", need.role)
 		}
 	}
 
@@ -137,13 +137,13 @@ func (p *parser) file(n *yaml.Node) error {
 // checkVersion checks only the version.
 func checkVersion(n *yaml.Node) error {
 	if n.Kind != yaml.MappingNode {
-		return fault(n, "the file must be a mapping that begins with version: 1")
+		return errorAt(n, "the file must be a mapping that begins with version: 1")
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == "version" {
 			value := n.Content[i+1]
 			if value.Value != "1" {
-				return fault(value, "unsupported version %q: this version of conclave supports 1; a newer one may support the file", value.Value)
+				return errorAt(value, "unsupported version %q: this version of conclave supports 1; a newer one may support the file", value.Value)
 			}
 			return nil
 		}
@@ -155,11 +155,11 @@ func checkVersion(n *yaml.Node) error {
 func (p *parser) name(to *string, kind string) reader {
 	return scalar("the name of a "+kind, func(n *yaml.Node, name string) error {
 		if name == "" || len(name) > maxName {
-			return fault(n, "the name of a %s must be 1 to %d bytes long, not %d", kind, maxName, len(name))
+			return errorAt(n, "the name of a %s must be 1 to %d bytes long, not %d", kind, maxName, len(name))
 		}
 		id := kind + " " + name
 		if line, ok := p.names[id]; ok {
-			return fault(n, "%s %q is already defined on line %d", kind, name, line)
+			return errorAt(n, "%s %q is already defined on line %d", kind, name, line)
 		}
 		*to = name
 		p.names[id] = n.Line
@@ -174,20 +174,20 @@ func (p *parser) user(n *yaml.Node) error {
 		field{"name", p.name(&u.Name, "user")},
 		field{"password-hash", scalar("password-hash", func(n *yaml.Node, hash string) error {
 			if !token.IsHash(hash) {
-				return fault(n, "password-hash is not a bcrypt hash, which has 60 characters and begins with $2")
+				return errorAt(n, "password-hash is not a bcrypt hash, which has 60 characters and begins with $2")
 			}
 			u.Hash = hash
 			return nil
 		})},
 		field{"password-file", text(&u.PasswordFile, "password-file")},
 		field{"password", choice(&u.KeepPassword, "password", []string{keepPassword}, map[string]bool{keepPassword: true})},
-		field{"certificate", choice(&certificate, "certificate", []string{"true", "false"}, switches)},
+		field{"certificate", choice(&certificate, "certificate", []string{"true", "false"}, boolValues)},
 		field{"roles", list("the roles of a user", scalar("a role of a user", func(n *yaml.Node, role string) error {
 			if slices.Contains(u.Roles, role) {
-				return fault(n, "the user has the role %q twice", role)
+				return errorAt(n, "the user has the role %q twice", role)
 			}
 			u.Roles = append(u.Roles, role)
-			p.needs = append(p.needs, need{role, n})
+			p.roleRefs = append(p.roleRefs, roleRef{role, n})
 			return nil
 		}))},
 	)
@@ -196,13 +196,13 @@ func (p *parser) user(n *yaml.Node) error {
 	case err != nil:
 		return err
 	case u.Name == "":
-		return fault(n, "a user has no name")
+		return errorAt(n, "a user has no name")
 	case u.Hash != "" && u.PasswordFile != "":
-		return fault(n, "user %q has both a password-hash and a password-file; remove one", u.Name)
+		return errorAt(n, "user %q has both a password-hash and a password-file; remove one", u.Name)
 	case u.KeepPassword && (certificate || u.Hash+u.PasswordFile != ""):
-		return fault(n, "user %q has password: keep, and also a password-hash, password-file or certificate: true; remove one", u.Name)
+		return errorAt(n, "user %q has password: keep, and also a password-hash, password-file or certificate: true; remove one", u.Name)
 	case certificate == u.hasPassword():
-		return fault(n, "user %q requires either a password-hash or password-file, or certificate: true to authenticate only with a certificate of that name", u.Name)
+		return errorAt(n, "user %q requires either a password-hash or password-file, or certificate: true to authenticate only with a certificate of that name", u.Name)
 	}
 
 	slices.Sort(u.Roles)
@@ -219,8 +219,8 @@ func (p *parser) role(n *yaml.Node) error {
 			if err != nil {
 				return err
 			}
-			if i := find(r.Permissions, perm); i >= 0 {
-				return fault(n, "the role has two permissions on %s; specify only one, such as readwrite", rangeText(perm))
+			if i := indexOfRange(r.Permissions, perm); i >= 0 {
+				return errorAt(n, "the role has two permissions on %s; specify only one, such as readwrite", rangeText(perm))
 			}
 			r.Permissions = append(r.Permissions, perm)
 			return nil
@@ -228,11 +228,11 @@ func (p *parser) role(n *yaml.Node) error {
 		field{"rights", list("the rights of a role", scalar("an entry of rights", func(n *yaml.Node, right string) error {
 			switch right = lowerKeywords(right); {
 			case auth.CheckRight(right) != nil:
-				return fault(n, "unknown right %q; a role can have the rights %s, issue client NAMES max NUMBER, issue server HOSTS max NUMBER, and permissions on keys", right, strings.Join(auth.Rights, ", "))
+				return errorAt(n, "unknown right %q; a role can have the rights %s, issue client NAMES max NUMBER, issue server HOSTS max NUMBER, and permissions on keys", right, strings.Join(auth.Rights, ", "))
 			case slices.Contains(r.Rights, right):
-				return fault(n, "the role has the right %q twice", right)
+				return errorAt(n, "the role has the right %q twice", right)
 			case slices.ContainsFunc(r.Rights, func(other string) bool { return auth.Replaces(right, other) }):
-				return fault(n, "the role has the right %q twice, with different limits; specify only one", right)
+				return errorAt(n, "the role has the right %q twice, with different limits; specify only one", right)
 			}
 			r.Rights = append(r.Rights, right)
 			return nil
@@ -243,9 +243,9 @@ func (p *parser) role(n *yaml.Node) error {
 	case err != nil:
 		return err
 	case r.Name == "":
-		return fault(n, "a role has no name")
+		return errorAt(n, "a role has no name")
 	case r.Name == root && len(r.Permissions)+len(r.Rights) > 0:
-		return fault(n, "the role root already has full access; remove its permissions and rights")
+		return errorAt(n, "the role root already has full access; remove its permissions and rights")
 	}
 
 	p.state.Roles = append(p.state.Roles, r)
@@ -268,8 +268,8 @@ func lowerKeywords(right string) string {
 	return strings.Join(words, " ")
 }
 
-// find returns the index of the permission on the same range, -1 for none.
-func find(perms []*authpb.Permission, p *authpb.Permission) int {
+// indexOfRange returns the index of the permission on the same range, -1 for none.
+func indexOfRange(perms []*authpb.Permission, p *authpb.Permission) int {
 	return slices.IndexFunc(perms, func(o *authpb.Permission) bool {
 		return bytes.Equal(o.GetKey(), p.GetKey()) && bytes.Equal(o.GetRangeEnd(), p.GetRangeEnd())
 	})
@@ -288,7 +288,7 @@ func permission(n *yaml.Node) (*authpb.Permission, error) {
 	}
 
 	err := mapping(n, "a permission",
-		field{"access", choice(&access, "access", []string{"read", "write", "readwrite"}, accesses)},
+		field{"access", choice(&access, "access", []string{"read", "write", "readwrite"}, permissionTypes)},
 		field{"key", selector(text(&key, "key"))},
 		field{"prefix", selector(scalar("prefix", func(_ *yaml.Node, prefix string) error {
 			end = prefixEnd(prefix)
@@ -305,7 +305,7 @@ func permission(n *yaml.Node) (*authpb.Permission, error) {
 				return err
 			}
 			if len(bounds) != 2 || (bounds[1] != "" && bounds[1] <= bounds[0]) {
-				return fault(n, `range must be [FIRST, END]: the first key and a greater, exclusive end key, or "" for no upper bound`)
+				return errorAt(n, `range must be [FIRST, END]: the first key and a greater, exclusive end key, or "" for no upper bound`)
 			}
 			key, end = bounds[0], cmp.Or(bounds[1], openEnd)
 			return nil
@@ -316,11 +316,11 @@ func permission(n *yaml.Node) (*authpb.Permission, error) {
 	case err != nil:
 		return nil, err
 	case access < 0:
-		return nil, fault(n, "a permission requires access: read, write or readwrite")
+		return nil, errorAt(n, "a permission requires access: read, write or readwrite")
 	case selectors != 1:
-		return nil, fault(n, "a permission requires exactly one of key, prefix and range")
+		return nil, errorAt(n, "a permission requires exactly one of key, prefix and range")
 	case key == "":
-		return nil, fault(n, `a key must not be empty; use prefix: "" for all keys`)
+		return nil, errorAt(n, `a key must not be empty; use prefix: "" for all keys`)
 	}
 
 	p := &authpb.Permission{PermType: access, Key: []byte(key)}

@@ -36,7 +36,7 @@ var ErrNoPasswordToKeep = errors.New("password: keep requires an existing user w
 // and the role root always stay. The steps grant rights before they turn authentication on, and
 // before they revoke any. Errors: ErrRootLogin, ErrNoPasswordToKeep.
 func Plan(current *auth.View, want *State, prune bool) ([]Step, error) {
-	p := &planner{now: current, want: want}
+	p := &planner{current: current, want: want}
 	p.addRoles()
 	if err := p.addUsers(); err != nil {
 		return nil, err
@@ -59,9 +59,9 @@ func Plan(current *auth.View, want *State, prune bool) ([]Step, error) {
 }
 
 type planner struct {
-	now   *auth.View
-	want  *State
-	steps []Step
+	current *auth.View
+	want    *State
+	steps   []Step
 }
 
 func (p *planner) addStep(request proto.Message, format string, args ...any) {
@@ -73,7 +73,7 @@ func (p *planner) addStep(request proto.Message, format string, args ...any) {
 func (p *planner) roles() []Role {
 	named := slices.ContainsFunc(p.want.Roles, func(r Role) bool { return r.Name == root })
 	granted := slices.ContainsFunc(p.want.Users, func(u User) bool {
-		existing := p.now.User(u.Name)
+		existing := p.current.User(u.Name)
 		hasAlready := existing != nil && slices.Contains(existing.Roles(), root)
 		return slices.Contains(u.Roles, root) && !hasAlready
 	})
@@ -91,7 +91,7 @@ func (p *planner) addRoles() {
 	for _, r := range p.roles() {
 		var currentPerms []*authpb.Permission
 		var currentRights []string
-		if role := p.now.Role(r.Name); role != nil {
+		if role := p.current.Role(r.Name); role != nil {
 			currentPerms = role.Permissions()
 			currentRights = role.Rights()
 		} else {
@@ -99,7 +99,7 @@ func (p *planner) addRoles() {
 		}
 
 		for _, perm := range r.Permissions {
-			i := find(currentPerms, perm)
+			i := indexOfRange(currentPerms, perm)
 			if i >= 0 && currentPerms[i].GetPermType() == perm.GetPermType() {
 				continue
 			}
@@ -124,7 +124,7 @@ func (p *planner) addRoles() {
 }
 
 func accessText(p *authpb.Permission) string {
-	for text, kind := range accesses {
+	for text, kind := range permissionTypes {
 		if kind == p.GetPermType() {
 			return text
 		}
@@ -135,7 +135,7 @@ func accessText(p *authpb.Permission) string {
 func (p *planner) addUsers() error {
 	for _, u := range p.want.Users {
 		var currentRoles []string
-		switch existing := p.now.User(u.Name); {
+		switch existing := p.current.User(u.Name); {
 		case u.KeepPassword:
 			if existing == nil || !existing.HasPassword() {
 				return fmt.Errorf("user %q: %w", u.Name, ErrNoPasswordToKeep)
@@ -144,7 +144,7 @@ func (p *planner) addUsers() error {
 		case existing == nil:
 			p.addUser(u)
 		case existing.HasPassword() != (u.Hash != ""):
-			if u.Name == root && p.now.Enabled() {
+			if u.Name == root && p.current.Enabled() {
 				return ErrRootLogin
 			}
 			// Whether a user has a password cannot be changed.
@@ -182,7 +182,7 @@ func (p *planner) addUser(u User) {
 func encode(hash string) string { return base64.StdEncoding.EncodeToString([]byte(hash)) }
 
 func (p *planner) pruneUsers() {
-	for _, name := range p.now.Users() {
+	for _, name := range p.current.Users() {
 		i := slices.IndexFunc(p.want.Users, func(u User) bool { return u.Name == name })
 		if i < 0 && name != root {
 			p.addStep(&pb.AuthUserDeleteRequest{Name: name}, "delete user %q", name)
@@ -192,7 +192,7 @@ func (p *planner) pruneUsers() {
 		if i >= 0 {
 			keep = p.want.Users[i].Roles
 		}
-		for _, role := range p.now.User(name).Roles() {
+		for _, role := range p.current.User(name).Roles() {
 			protected := name == root && role == root
 			if !slices.Contains(keep, role) && !protected {
 				p.addStep(&pb.AuthUserRevokeRoleRequest{Name: name, Role: role}, "revoke the role %q from user %q", role, name)
@@ -202,7 +202,7 @@ func (p *planner) pruneUsers() {
 }
 
 func (p *planner) pruneRoles() {
-	for _, name := range p.now.Roles() {
+	for _, name := range p.current.Roles() {
 		if name == root {
 			continue
 		}
@@ -212,14 +212,14 @@ func (p *planner) pruneRoles() {
 			continue
 		}
 
-		for _, perm := range p.now.Role(name).Permissions() {
-			if find(p.want.Roles[i].Permissions, perm) < 0 {
+		for _, perm := range p.current.Role(name).Permissions() {
+			if indexOfRange(p.want.Roles[i].Permissions, perm) < 0 {
 				p.addStep(&pb.AuthRoleRevokePermissionRequest{Role: name, Key: perm.GetKey(), RangeEnd: perm.GetRangeEnd()},
 					"revoke %s on %s from role %q", accessText(perm), rangeText(perm), name)
 			}
 		}
 
-		for _, right := range p.now.Role(name).Rights() {
+		for _, right := range p.current.Role(name).Rights() {
 			replaced := slices.ContainsFunc(p.want.Roles[i].Rights, func(wanted string) bool { return auth.Replaces(wanted, right) })
 			if !replaced && !slices.Contains(p.want.Roles[i].Rights, right) {
 				p.addStep(&conclavepb.RevokeRightRequest{Role: name, Right: right}, "revoke the right %q from role %q", right, name)
@@ -230,7 +230,7 @@ func (p *planner) pruneRoles() {
 
 func (p *planner) setLimits() {
 	for _, l := range p.want.Limits {
-		if current := p.now.Limits().Find(l.GetSubject()); !proto.Equal(current, l) {
+		if current := p.current.Limits().Find(l.GetSubject()); !proto.Equal(current, l) {
 			replacing := ""
 			if current != nil {
 				replacing = ", replacing " + LimitText(current)
@@ -245,7 +245,7 @@ func (p *planner) pruneLimits() {
 	if !p.want.HasLimits {
 		return
 	}
-	for _, current := range p.now.Limits().All() {
+	for _, current := range p.current.Limits().All() {
 		named := slices.ContainsFunc(p.want.Limits, func(l *conclavepb.Limit) bool { return proto.Equal(l.GetSubject(), current.GetSubject()) })
 		if !named {
 			p.addStep(&conclavepb.RemoveLimitRequest{Subject: current.GetSubject()}, "remove the limit of %s", current.GetSubject().Text())

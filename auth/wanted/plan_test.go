@@ -98,8 +98,8 @@ func applyFile(t *testing.T, s *auth.Store, text string, prune bool) []string {
 }
 
 const (
-	other = "$2a$04$bbcdefghijklmnopqrstuuXxsYHZ9PqjM0mQd3d3bUZTXbdTzqzMK"
-	first = `
+	otherHash = "$2a$04$bbcdefghijklmnopqrstuuXxsYHZ9PqjM0mQd3d3bUZTXbdTzqzMK"
+	firstFile = `
 version: 1
 authentication: on
 users:
@@ -114,11 +114,11 @@ roles:
   rights: [backup]
 - name: log
 `
-	second = `
+	secondFile = `
 version: 1
 authentication: on
 users:
-- {name: root, password-hash: ` + other + `, roles: [root]}
+- {name: root, password-hash: ` + otherHash + `, roles: [root]}
 - {name: alice, password-hash: ` + hash + `, roles: [app]}
 roles:
 - name: app
@@ -168,9 +168,9 @@ func TestPlan_steps(t *testing.T) {
 		prune      bool
 		want       []string
 	}{
-		{"from nothing", first, false, added},
-		{"changes", second, false, changed},
-		{"removes only with prune", second, true, pruned},
+		{"from nothing", firstFile, false, added},
+		{"changes", secondFile, false, changed},
+		{"removes only with prune", secondFile, true, pruned},
 		{"keeps root", empty, true, []string{`delete user "alice"`, `delete role "app"`, `disable authentication`}},
 	} {
 		if got := applyFile(t, s, tt.text, tt.prune); !slices.Equal(got, tt.want) {
@@ -185,7 +185,7 @@ func TestPlan_steps(t *testing.T) {
 
 // If applying a plan is interrupted at any step, a new plan has only the remaining steps.
 func TestPlan_resumes(t *testing.T) {
-	want, err := Parse([]byte(first))
+	want, err := Parse([]byte(firstFile))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -196,7 +196,7 @@ func TestPlan_resumes(t *testing.T) {
 	for done := range all {
 		s := newStore(t)
 		applySteps(t, s, all[:done])
-		if got := applyFile(t, s, first, false); len(got) != len(all)-done {
+		if got := applyFile(t, s, firstFile, false); len(got) != len(all)-done {
 			t.Errorf("after %d of %d steps %d are left", done, len(all), len(got))
 		}
 	}
@@ -204,8 +204,8 @@ func TestPlan_resumes(t *testing.T) {
 
 func TestPlan_rootLogin(t *testing.T) {
 	s := newStore(t)
-	applyFile(t, s, first, false)
-	want, err := Parse([]byte(strings.Replace(first, "password-hash: "+hash, "certificate: true", 1)))
+	applyFile(t, s, firstFile, false)
+	want, err := Parse([]byte(strings.Replace(firstFile, "password-hash: "+hash, "certificate: true", 1)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -215,7 +215,7 @@ func TestPlan_rootLogin(t *testing.T) {
 }
 
 // Granting an issue privilege with a different maximum replaces the old one, as for permissions.
-func TestPlan_numberOfARight(t *testing.T) {
+func TestPlan_privilegeQuota(t *testing.T) {
 	s := newStore(t)
 	file := func(right string) string {
 		return "version: 1\nauthentication: off\nroles:\n- name: ci\n  rights: [" + right + "]\n"

@@ -41,9 +41,9 @@ type recorded struct {
 // A write is one kind of request in the mix.
 type write struct {
 	recorded
-	cause string
-	of    *resource
-	rate  float64 // per second
+	cause    string
+	resource *resource
+	rate     float64 // per second
 }
 
 type resource struct {
@@ -51,7 +51,7 @@ type resource struct {
 	objects []object // the oldest first
 	sizes   []int    // of its last recorded write
 	watched bool
-	turn    int     // the next object of a node to be updated
+	next    int     // the next object of a node to be updated
 	sweep   float64 // objects per second that the load reaches, from the oldest on
 }
 
@@ -117,12 +117,12 @@ func (l *load) add(cause string, row recorded, times float64) {
 		if l.resources[name] == nil {
 			l.resources[name] = &resource{name: name, watched: slices.Contains(l.watched, name)}
 		}
-		w := write{recorded: row, cause: cause, of: l.resources[name], rate: times * row.Times}
+		w := write{recorded: row, cause: cause, resource: l.resources[name], rate: times * row.Times}
 		if len(row.Bytes) > 0 {
-			w.of.sizes = row.Bytes
+			w.resource.sizes = row.Bytes
 		}
 		if w.byNode() || row.Request == "delete" {
-			w.of.sweep += w.rate
+			w.resource.sweep += w.rate
 		}
 		l.mix = append(l.mix, w)
 		l.rate += w.rate
@@ -188,15 +188,15 @@ func (l *load) draw() write {
 
 // target returns the object of a write.
 func (l *load) target(w write) *object {
-	all := w.of.objects
+	all := w.resource.objects
 	switch {
 	case strings.HasPrefix(w.Request, "create"):
-		return l.create(w.of)
+		return l.create(w.resource)
 	case w.Request == "delete":
 		return &all[0]
 	case w.byNode():
-		w.of.turn++
-		return &all[w.of.turn%len(all)]
+		w.resource.next++
+		return &all[w.resource.next%len(all)]
 	case w.cause == "end":
 		return &all[l.random.IntN(l.active())]
 	}
@@ -222,7 +222,7 @@ func (l *load) next() *pb.TxnRequest {
 			l.conflicts++
 			return txn
 		}
-		w.of.objects = w.of.objects[1:]
+		w.resource.objects = w.resource.objects[1:]
 		l.obsolete++ // the tombstone
 	} else {
 		put := &pb.PutRequest{Key: o.key, Value: l.value(w.Bytes)}
@@ -233,7 +233,7 @@ func (l *load) next() *pb.TxnRequest {
 		l.bytes += len(put.Value)
 	}
 
-	l.changed(w.of, o)
+	l.changed(w.resource, o)
 	return txn
 }
 

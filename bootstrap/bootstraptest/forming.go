@@ -61,15 +61,15 @@ func form(t *testing.T, open Opener, world World, random *rand.Rand) {
 		delayMillis := random.IntN(80)
 		restarts := random.IntN(3) == 0
 		members.Go(func() {
-			self := stated(world.Peers[i])
+			self := selfOf(world.Peers[i])
 			<-time.After(time.Duration(delayMillis) * time.Millisecond)
 			if restarts { // interrupt a first attempt, as a restart of the member would
 				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(delayMillis)*time.Millisecond)
-				_, _ = resolve(ctx, place.Source(t), self, patient)
+				_, _ = resolve(ctx, place.Source(t), self, longTimeout)
 				cancel()
 			}
 
-			plan, err := resolve(t.Context(), place.Source(t), self, patient)
+			plan, err := resolve(t.Context(), place.Source(t), self, longTimeout)
 			if err != nil {
 				t.Errorf("member %s: %v", self.Name, err)
 			}
@@ -93,7 +93,7 @@ func form(t *testing.T, open Opener, world World, random *rand.Rand) {
 
 	// The cluster is full, so one more member must not get a plan.
 	extra := bootstrap.Self{Name: "late", PeerURLs: []string{"http://192.0.2.99:2380"}, ClientURLs: []string{"http://127.0.0.1:2379"}}
-	plan, err := resolve(t.Context(), place.Source(t), extra, brief)
+	plan, err := resolve(t.Context(), place.Source(t), extra, shortTimeout)
 	wantRefusal(t, plan, err, bootstrap.ErrRefused, bootstrap.ErrTimeout)
 }
 

@@ -34,7 +34,7 @@ func RunOwnHost(t *testing.T, newSource Maker) {
 			}
 
 			if !c.found {
-				plan, err := resolve(t.Context(), newSource(t, world), bootstrap.Self{}, brief)
+				plan, err := resolve(t.Context(), newSource(t, world), bootstrap.Self{}, shortTimeout)
 				wantRefusal(t, plan, err, bootstrap.ErrTimeout)
 				return
 			}
@@ -51,7 +51,7 @@ func RunOwnHost(t *testing.T, newSource Maker) {
 // ownSpelling: letter case and a final dot in the member's own URL do not change the plan.
 func ownSpelling(t *testing.T, newSource Maker, world World) {
 	src := newSource(t, world)
-	self := stated(world.Peers[0])
+	self := selfOf(world.Peers[0])
 	want := mustResolve(t, src, self)
 	self.PeerURLs = []string{"http://INFRA0.Example.com.:2380"}
 	if got := mustResolve(t, src, self); got.Canonical() != want.Canonical() || got.Self != want.Self {
@@ -61,31 +61,31 @@ func ownSpelling(t *testing.T, newSource Maker, world World) {
 
 // unlistedURL: a member cannot advertise a URL that the others do not know.
 func unlistedURL(t *testing.T, newSource Maker, world World) {
-	self := stated(world.Peers[0])
+	self := selfOf(world.Peers[0])
 	self.PeerURLs = append(self.PeerURLs, "http://infra0.example.com:7001")
-	plan, err := resolve(t.Context(), newSource(t, world), self, patient)
+	plan, err := resolve(t.Context(), newSource(t, world), self, longTimeout)
 	wantRefusal(t, plan, err, bootstrap.ErrRefused)
 }
 
 // ownNameUnresolved: a name that does not resolve may be published later.
 func ownNameUnresolved(t *testing.T, newSource Maker, world World) {
-	self := stated(world.Peers[0])
+	self := selfOf(world.Peers[0])
 	self.PeerURLs = []string{"http://late.example.com:2380"}
-	plan, err := resolve(t.Context(), newSource(t, world), self, brief)
+	plan, err := resolve(t.Context(), newSource(t, world), self, shortTimeout)
 	wantRefusal(t, plan, err, bootstrap.ErrTimeout)
 }
 
 // emptyList: a member that finds nobody does not form a cluster alone.
 func emptyList(t *testing.T, newSource Maker, world World) {
-	self := stated(world.Peers[0])
+	self := selfOf(world.Peers[0])
 	world.Peers = nil
-	plan, err := resolve(t.Context(), newSource(t, world), self, brief)
+	plan, err := resolve(t.Context(), newSource(t, world), self, shortTimeout)
 	wantRefusal(t, plan, err, bootstrap.ErrRefused, bootstrap.ErrTimeout)
 }
 
 // peerLimit: a list may have MaxPeers entries. A longer one is an error, and is never truncated.
 func peerLimit(t *testing.T, newSource Maker, world World) {
-	self := stated(world.Peers[0])
+	self := selfOf(world.Peers[0])
 	_, err := newSource(t, world).Lookup(t.Context(), self)
 	if err == nil || !strings.Contains(err.Error(), "the maximum is 64") {
 		t.Errorf("%d peers: %v", len(world.Peers), err)
@@ -108,7 +108,7 @@ func listedTwice(t *testing.T, open Opener, world World) {
 	var members sync.WaitGroup
 	for _, p := range world.Peers {
 		members.Go(func() {
-			plan, err := resolve(t.Context(), place.Source(t), stated(p), patient)
+			plan, err := resolve(t.Context(), place.Source(t), selfOf(p), longTimeout)
 			if !errors.Is(err, bootstrap.ErrRefused) && len(plan.Members) != 1 {
 				t.Errorf("%s: plan %s, error %v", p.Name, plan, err)
 			}

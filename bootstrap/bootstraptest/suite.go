@@ -45,9 +45,9 @@ func RunAddresses(t *testing.T, make Maker) {
 }
 
 func run(t *testing.T, make Maker, listed func(World) World) {
-	world := func() World { return listed(three()) }
+	world := func() World { return listed(threeMembers()) }
 	t.Run("samePlanForAll", func(t *testing.T) { samePlanForAll(t, make, world()) })
-	t.Run("orderDoesNotCount", func(t *testing.T) { orderDoesNotCount(t, make, world()) })
+	t.Run("orderIsIgnored", func(t *testing.T) { orderIsIgnored(t, make, world()) })
 	t.Run("singleMember", func(t *testing.T) { singleMember(t, make, world()) })
 	t.Run("ownEntryByAddress", func(t *testing.T) { ownEntryByAddress(t, make, world()) })
 	t.Run("lookupRepeats", func(t *testing.T) { lookupRepeats(t, make, world()) })
@@ -59,11 +59,11 @@ func run(t *testing.T, make Maker, listed func(World) World) {
 	t.Run("ownNameUnresolved", func(t *testing.T) { ownNameUnresolved(t, make, world()) })
 	t.Run("emptyList", func(t *testing.T) { emptyList(t, make, world()) })
 	t.Run("peerLimit", func(t *testing.T) { peerLimit(t, make, listed(worldOf(bootstrap.MaxPeers+1))) })
-	t.Run("contextEnds", func(t *testing.T) { contextEnds(t, make, world()) })
+	t.Run("contextCanceled", func(t *testing.T) { contextCanceled(t, make, world()) })
 }
 
-// three returns a world of three members whose URLs use host names.
-func three() World {
+// threeMembers returns a world of three members whose URLs use host names.
+func threeMembers() World {
 	return World{
 		Peers: []bootstrap.Peer{
 			{Name: "infra0", PeerURLs: []string{"http://infra0.example.com:2380"}},
@@ -86,14 +86,14 @@ func (w World) byAddress() World {
 	return w
 }
 
-// stated returns the configuration with which an operator would start peer p.
-func stated(p bootstrap.Peer) bootstrap.Self {
+// selfOf returns the configuration with which an operator would start peer p.
+func selfOf(p bootstrap.Peer) bootstrap.Self {
 	return bootstrap.Self{Name: p.Name, PeerURLs: slices.Clone(p.PeerURLs), ClientURLs: []string{"http://127.0.0.1:2379"}}
 }
 
-// patient is the timeout where a result is expected, long enough for a busy machine. brief is the timeout where
+// longTimeout is the timeout where a result is expected, long enough for a busy machine. shortTimeout is the timeout where
 // Resolve is expected to keep waiting.
-const patient, brief = 30 * time.Second, 300 * time.Millisecond
+const longTimeout, shortTimeout = 30 * time.Second, 300 * time.Millisecond
 
 func resolve(ctx context.Context, src bootstrap.Source, self bootstrap.Self, timeout time.Duration) (bootstrap.Plan, error) {
 	return bootstrap.Resolve(ctx, src, self, bootstrap.Options{
@@ -104,7 +104,7 @@ func resolve(ctx context.Context, src bootstrap.Source, self bootstrap.Self, tim
 
 func mustResolve(t *testing.T, src bootstrap.Source, self bootstrap.Self) bootstrap.Plan {
 	t.Helper()
-	plan, err := resolve(t.Context(), src, self, patient)
+	plan, err := resolve(t.Context(), src, self, longTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +129,7 @@ func samePlanForAll(t *testing.T, make Maker, world World) {
 	src := make(t, world)
 	var first bootstrap.Plan
 	for i, peer := range world.Peers {
-		plan := mustResolve(t, src, stated(peer))
+		plan := mustResolve(t, src, selfOf(peer))
 		if i == 0 {
 			first = plan
 		}
@@ -143,7 +143,7 @@ func samePlanForAll(t *testing.T, make Maker, world World) {
 		if plan.Name != peer.Name || !slices.Equal(plan.PeerURLs, peer.PeerURLs) {
 			t.Errorf("%s takes itself for %s at %v", peer.Name, plan.Name, plan.PeerURLs)
 		}
-		if want := stated(peer).ClientURLs; !slices.Equal(plan.ClientURLs, want) {
+		if want := selfOf(peer).ClientURLs; !slices.Equal(plan.ClientURLs, want) {
 			t.Errorf("%s has client URLs %v, stated were %v", peer.Name, plan.ClientURLs, want)
 		}
 		if plan.Secure || plan.Token != token || len(plan.Members) != len(world.Peers) {
@@ -152,8 +152,8 @@ func samePlanForAll(t *testing.T, make Maker, world World) {
 	}
 }
 
-func orderDoesNotCount(t *testing.T, make Maker, world World) {
-	self := stated(world.Peers[1])
+func orderIsIgnored(t *testing.T, make Maker, world World) {
+	self := selfOf(world.Peers[1])
 	original := mustResolve(t, make(t, world), self)
 	slices.Reverse(world.Peers)
 	if reversed := mustResolve(t, make(t, world), self); !reflect.DeepEqual(original, reversed) {
@@ -163,7 +163,7 @@ func orderDoesNotCount(t *testing.T, make Maker, world World) {
 
 func singleMember(t *testing.T, make Maker, world World) {
 	world.Peers = world.Peers[2:]
-	plan := mustResolve(t, make(t, world), stated(world.Peers[0]))
+	plan := mustResolve(t, make(t, world), selfOf(world.Peers[0]))
 	if len(plan.Members) != 1 || plan.Members[0].ID != plan.Self {
 		t.Errorf("plan %+v", plan)
 	}
@@ -172,7 +172,7 @@ func singleMember(t *testing.T, make Maker, world World) {
 // ownEntryByAddress: a member that advertises its address where the list has its name, or the
 // reverse, is found. It is known to all by the listed URL.
 func ownEntryByAddress(t *testing.T, make Maker, world World) {
-	self := stated(world.Peers[2])
+	self := selfOf(world.Peers[2])
 	self.PeerURLs = []string{"http://[2001:db8::12]:2390"}
 	if !strings.Contains(world.Peers[2].PeerURLs[0], self.Name) {
 		self.PeerURLs = []string{"http://infra2.example.com:2380"}
@@ -187,7 +187,7 @@ func ownEntryByAddress(t *testing.T, make Maker, world World) {
 // member's configuration or the source.
 func lookupRepeats(t *testing.T, make Maker, world World) {
 	src := make(t, world)
-	self := stated(world.Peers[0])
+	self := selfOf(world.Peers[0])
 
 	var answers []bootstrap.Answer
 	for range 3 {
@@ -203,7 +203,7 @@ func lookupRepeats(t *testing.T, make Maker, world World) {
 
 	answers[0].Peers[0].Name = "spoilt"
 	answers[0].ClientURLs[0] = "spoilt"
-	if !reflect.DeepEqual(self, stated(world.Peers[0])) {
+	if !reflect.DeepEqual(self, selfOf(world.Peers[0])) {
 		t.Errorf("the answer shares memory with what was stated: %+v", self)
 	}
 	if answer, err := src.Lookup(t.Context(), self); err != nil || !reflect.DeepEqual(answer, answers[1]) {
@@ -213,30 +213,30 @@ func lookupRepeats(t *testing.T, make Maker, world World) {
 
 func selfMissing(t *testing.T, make Maker, world World) {
 	stranger := bootstrap.Self{Name: "infra9", PeerURLs: []string{"http://192.0.2.99:2380"}}
-	plan, err := resolve(t.Context(), make(t, world), stranger, brief)
+	plan, err := resolve(t.Context(), make(t, world), stranger, shortTimeout)
 	wantRefusal(t, plan, err, bootstrap.ErrRefused, bootstrap.ErrTimeout)
 }
 
 // portDiffers checks that a member does not match an entry with its host but another port.
 func portDiffers(t *testing.T, make Maker, world World) {
-	self := stated(world.Peers[0])
+	self := selfOf(world.Peers[0])
 	self.PeerURLs = []string{"http://infra0.example.com:12380"}
-	plan, err := resolve(t.Context(), make(t, world), self, brief)
+	plan, err := resolve(t.Context(), make(t, world), self, shortTimeout)
 	wantRefusal(t, plan, err, bootstrap.ErrRefused, bootstrap.ErrTimeout)
 }
 
 func schemeDiffers(t *testing.T, make Maker, world World) {
-	self := stated(world.Peers[0])
+	self := selfOf(world.Peers[0])
 	self.PeerURLs = []string{"https://infra0.example.com:2380"}
-	plan, err := resolve(t.Context(), make(t, world), self, patient)
+	plan, err := resolve(t.Context(), make(t, world), self, longTimeout)
 	wantRefusal(t, plan, err, bootstrap.ErrRefused)
 }
 
-func contextEnds(t *testing.T, make Maker, world World) {
+func contextCanceled(t *testing.T, make Maker, world World) {
 	src := make(t, world)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	plan, err := resolve(ctx, src, stated(world.Peers[0]), patient)
+	plan, err := resolve(ctx, src, selfOf(world.Peers[0]), longTimeout)
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("plan %s, error %v; want the context's", plan, err)
 	}

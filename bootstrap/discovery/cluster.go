@@ -25,11 +25,11 @@ const registryPrefix = "/_etcd/registry/"
 // Cluster is the bootstrap.Source behind --discovery-token: a running cluster of
 // etcd or conclave, among whose keys the members of the new one register.
 type Cluster struct {
-	options  ClusterOptions
-	client   *clientv3.Client // nil before the first lookup
-	revision int64            // of the cluster, at the last lookup
-	trouble  atomic.Value     // string: why the last request found no connection, or ""
-	looks    looking
+	options       ClusterOptions
+	client        *clientv3.Client // nil before the first lookup
+	revision      int64            // of the cluster, at the last lookup
+	lastConnError atomic.Value     // string: why the last request found no connection, or ""
+	mode          lookupMode
 }
 
 var (
@@ -103,7 +103,7 @@ func (c *Cluster) connect(ctx context.Context) error {
 
 	client, err := clientv3.New(*config)
 	if err != nil {
-		return c.explain(err)
+		return c.wrapError(err)
 	}
 	c.client = client
 	return nil
@@ -127,12 +127,12 @@ func (c *Cluster) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.An
 	if err := c.connect(ctx); err != nil {
 		return bootstrap.Answer{}, err
 	}
-	return finder{board: c, flag: "--discovery-token", value: c.options.Token, tokens: []string{c.options.Token}, looks: c.looks}.lookup(ctx, self)
+	return finder{client: c, flag: "--discovery-token", value: c.options.Token, tokens: []string{c.options.Token}, mode: c.mode}.lookup(ctx, self)
 }
 
 // OnlyLook keeps lookups from registering this member. elsewhere means that this host will not
 // be a member; otherwise there must be room for it.
-func (c *Cluster) OnlyLook(elsewhere bool) { c.looks = looking{only: true, elsewhere: elsewhere} }
+func (c *Cluster) OnlyLook(elsewhere bool) { c.mode = lookupMode{readOnly: true, nonMember: elsewhere} }
 
 // Wait implements bootstrap.Waiter: it returns when another member registered.
 func (c *Cluster) Wait(ctx context.Context) bool {
@@ -156,7 +156,7 @@ func (c *Cluster) size(ctx context.Context) (string, error) {
 	resp, err := c.client.Get(ctx, c.key("/"+sizeKey))
 	switch {
 	case err != nil:
-		return "", c.explain(err)
+		return "", c.wrapError(err)
 	case len(resp.Kvs) == 0:
 		return "", errNoSize
 	}
@@ -170,7 +170,7 @@ func (c *Cluster) members(ctx context.Context) ([]registration, error) {
 	resp, err := c.client.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithLimit(bootstrap.MaxPeers+1),
 		clientv3.WithSort(clientv3.SortByCreateRevision, clientv3.SortAscend))
 	if err != nil {
-		return nil, c.explain(err)
+		return nil, c.wrapError(err)
 	}
 
 	c.revision = resp.Header.GetRevision()
@@ -190,7 +190,7 @@ func (c *Cluster) register(ctx context.Context, r registration) error {
 	resp, err := c.client.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(key), "=", 0)).
 		Then(clientv3.OpPut(key, r.value)).Commit()
 	if err != nil {
-		return c.explain(err)
+		return c.wrapError(err)
 	}
 	if !resp.Succeeded {
 		return errRegistered
@@ -203,17 +203,17 @@ func (c *Cluster) register(ctx context.Context, r registration) error {
 func (c *Cluster) recordConnectionError(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	err := invoke(ctx, method, req, reply, conn, opts...)
 	_, reason, _ := strings.Cut(status.Convert(err).Message(), "latest balancer error: ")
-	c.trouble.Store(reason)
+	c.lastConnError.Store(reason)
 	return err
 }
 
-// explain adds the endpoints to an error, and marks authentication errors as permanent.
-func (c *Cluster) explain(err error) error {
+// wrapError adds the endpoints to an error, and marks authentication errors as permanent.
+func (c *Cluster) wrapError(err error) error {
 	endpoints := strings.Join(c.options.Endpoints, ",")
 	if errors.Is(err, rpctypes.ErrPermissionDenied) || errors.Is(err, rpctypes.ErrAuthFailed) || errors.Is(err, rpctypes.ErrUserEmpty) {
 		return bootstrap.Refusef("--discovery-endpoints %s: %w; set --discovery-user and --discovery-password to a user with write permission on %s", endpoints, err, c.key("/"))
 	}
-	if reason, _ := c.trouble.Load().(string); reason != "" {
+	if reason, _ := c.lastConnError.Load().(string); reason != "" {
 		return fmt.Errorf("--discovery-endpoints %s: %w: %s", endpoints, err, reason)
 	}
 	return fmt.Errorf("--discovery-endpoints %s: %w", endpoints, err)

@@ -20,9 +20,9 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 )
 
-// registryKeys is a cluster that answers with the size and the members in its fields,
+// fakeRegistry is a cluster that answers with the size and the members in its fields,
 // and accepts every registration.
-type registryKeys struct {
+type fakeRegistry struct {
 	pb.UnimplementedKVServer
 	size    string
 	members []*mvccpb.KeyValue
@@ -30,7 +30,7 @@ type registryKeys struct {
 	hangs   atomic.Bool // it never responds
 }
 
-func (r *registryKeys) Range(ctx context.Context, req *pb.RangeRequest) (*pb.RangeResponse, error) {
+func (r *fakeRegistry) Range(ctx context.Context, req *pb.RangeRequest) (*pb.RangeResponse, error) {
 	if r.hangs.Load() {
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -44,7 +44,7 @@ func (r *registryKeys) Range(ctx context.Context, req *pb.RangeRequest) (*pb.Ran
 	return resp, nil
 }
 
-func (r *registryKeys) Txn(_ context.Context, req *pb.TxnRequest) (*pb.TxnResponse, error) {
+func (r *fakeRegistry) Txn(_ context.Context, req *pb.TxnRequest) (*pb.TxnResponse, error) {
 	put := req.Success[0].GetRequestPut()
 	r.members = append(r.members, &mvccpb.KeyValue{Key: put.Key, Value: put.Value})
 	return &pb.TxnResponse{Header: &pb.ResponseHeader{Revision: 2}, Succeeded: true}, nil
@@ -58,7 +58,7 @@ func registered(name, url, id string) *mvccpb.KeyValue {
 	return &mvccpb.KeyValue{Key: []byte(registryPrefix + "t/members/" + id), Value: []byte(name + "=" + url)}
 }
 
-func serveKeys(t *testing.T, keys *registryKeys) (endpoint string) {
+func serveKeys(t *testing.T, keys *fakeRegistry) (endpoint string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -110,17 +110,17 @@ func TestCluster_badRegistries(t *testing.T) {
 	}
 
 	for name, c := range map[string]struct {
-		keys *registryKeys
+		keys *fakeRegistry
 		text string
 	}{
-		"size 0":               {&registryKeys{size: "0"}, "size key is bad"},
-		"negative size":        {&registryKeys{size: "-3"}, "size key is bad"},
-		"huge size":            {&registryKeys{size: "4294967299"}, "size key is bad"},
-		"size is not a number": {&registryKeys{size: "three\n"}, "size key is bad"},
-		"a wrong member":       {&registryKeys{size: "3", members: []*mvccpb.KeyValue{registered("evil", "http://192.0.2.66:2380", "1")}}, "but its id is"},
-		"odd characters":       {&registryKeys{size: "3", members: []*mvccpb.KeyValue{registered("\x1b[2J\n", "http://192.0.2.66:2380", "")}}, "is not of the form name=URL"},
-		"two of one name":      {&registryKeys{size: "2", members: []*mvccpb.KeyValue{registered("m1", "http://192.0.2.66:2380", "")}}, `two initial members are named "m1"`},
-		"hundreds of others":   {&registryKeys{size: "3", members: hundreds, more: true}, "cluster is full"},
+		"size 0":               {&fakeRegistry{size: "0"}, "size key is bad"},
+		"negative size":        {&fakeRegistry{size: "-3"}, "size key is bad"},
+		"huge size":            {&fakeRegistry{size: "4294967299"}, "size key is bad"},
+		"size is not a number": {&fakeRegistry{size: "three\n"}, "size key is bad"},
+		"a wrong member":       {&fakeRegistry{size: "3", members: []*mvccpb.KeyValue{registered("evil", "http://192.0.2.66:2380", "1")}}, "but its id is"},
+		"odd characters":       {&fakeRegistry{size: "3", members: []*mvccpb.KeyValue{registered("\x1b[2J\n", "http://192.0.2.66:2380", "")}}, "is not of the form name=URL"},
+		"two of one name":      {&fakeRegistry{size: "2", members: []*mvccpb.KeyValue{registered("m1", "http://192.0.2.66:2380", "")}}, `two initial members are named "m1"`},
+		"hundreds of others":   {&fakeRegistry{size: "3", members: hundreds, more: true}, "cluster is full"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -132,11 +132,11 @@ func TestCluster_badRegistries(t *testing.T) {
 
 // A member waits for a registry that is unreachable or incomplete, and reports the cause when
 // --discovery-timeout expires.
-func TestCluster_troubledRegistries(t *testing.T) {
+func TestCluster_failingRegistries(t *testing.T) {
 	t.Parallel()
 	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>Welcome</html>") }))
 	t.Cleanup(page.Close)
-	hangs := &registryKeys{size: "3"}
+	hangs := &fakeRegistry{size: "3"}
 	hangs.hangs.Store(true)
 
 	// The local address of an open connection has no listener, and no other process can bind it.
@@ -147,7 +147,7 @@ func TestCluster_troubledRegistries(t *testing.T) {
 	t.Cleanup(func() { _ = held.Close() })
 
 	for name, c := range map[string]struct{ endpoint, text string }{
-		"a member never comes": {serveKeys(t, &registryKeys{size: "3"}), "1 of 3 members have registered"},
+		"a member never comes": {serveKeys(t, &fakeRegistry{size: "3"}), "1 of 3 members have registered"},
 		"it hangs":             {serveKeys(t, hangs), "--discovery-endpoints"},
 		"a page":               {page.URL, "HTTP"},
 		"nobody is there":      {"http://" + held.LocalAddr().String(), "connection refused"},
@@ -165,7 +165,7 @@ func TestCluster_troubledRegistries(t *testing.T) {
 // the registry when it times out. The same command continues once the registry recovers.
 func TestCluster_lostHalfWay(t *testing.T) {
 	t.Parallel()
-	keys := &registryKeys{size: "2", members: []*mvccpb.KeyValue{registered("m1", self(1).PeerURLs[0], "")}}
+	keys := &fakeRegistry{size: "2", members: []*mvccpb.KeyValue{registered("m1", self(1).PeerURLs[0], "")}}
 	endpoint := serveKeys(t, keys)
 
 	keys.hangs.Store(true)
@@ -182,7 +182,7 @@ func TestCluster_lostHalfWay(t *testing.T) {
 
 func TestCluster_itself(t *testing.T) {
 	t.Parallel()
-	endpoint := serveKeys(t, &registryKeys{size: "1"})
+	endpoint := serveKeys(t, &fakeRegistry{size: "1"})
 	own := self(1)
 	own.ClientURLs = []string{strings.Replace(endpoint, "127.0.0.1", "localhost", 1)}
 	plan, err := form(t, endpoint, own, time.Minute)

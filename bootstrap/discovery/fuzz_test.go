@@ -21,13 +21,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-// inMemory is a Keeper without a file.
-type inMemory struct{ r *registry.Registry }
+// memoryKeeper is a Keeper without a file.
+type memoryKeeper struct{ r *registry.Registry }
 
-func (k *inMemory) View(context.Context) (*registry.View, error) { return k.r.View(), nil }
-func (k *inMemory) Changed() <-chan struct{}                     { return nil }
+func (k *memoryKeeper) View(context.Context) (*registry.View, error) { return k.r.View(), nil }
+func (k *memoryKeeper) Changed() <-chan struct{}                     { return nil }
 
-func (k *inMemory) Apply(_ context.Context, cmd []byte) error {
+func (k *memoryKeeper) Apply(_ context.Context, cmd []byte) error {
 	defer k.r.Freeze()
 	return k.r.Apply(cmd)
 }
@@ -64,7 +64,7 @@ func FuzzService_form(tf *testing.F) {
 	f.Add(uint8(3), "new?size=3", "size=64")
 
 	f.Fuzz(func(t *testing.T, method uint8, target, form string) {
-		k := &inMemory{}
+		k := &memoryKeeper{}
 		if err := db.View(func(tx *bbolt.Tx) (err error) { k.r, err = registry.Open(tx); return err }); err != nil {
 			t.Fatal(err)
 		}

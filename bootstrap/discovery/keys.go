@@ -79,7 +79,7 @@ func memberNode(t *pb.DiscoveryToken, m *pb.DiscoveryMember) *node {
 // get responds with a key or, with wait=true, with the next member that registers under path.
 func (s *Service) get(w http.ResponseWriter, r *http.Request, path string) {
 	if r.FormValue("wait") != "true" {
-		s.answer(w, r, path, http.StatusOK, message{Action: "get"})
+		s.respond(w, r, path, http.StatusOK, message{Action: "get"})
 		return
 	}
 
@@ -93,14 +93,14 @@ func (s *Service) get(w http.ResponseWriter, r *http.Request, path string) {
 
 	view, err := s.Keeper.View(r.Context())
 	if err != nil {
-		s.refuse(w, r, path, err)
+		s.writeError(w, r, path, err)
 		return
 	}
 
 	from := view.Index() + 1
 	if text := r.FormValue("waitIndex"); text != "" && text != "0" {
 		if from, err = strconv.ParseUint(text, 10, 64); err != nil {
-			s.refuse(w, r, path, errors.Join(registry.ErrInvalid, errors.New("waitIndex is not a valid number")))
+			s.writeError(w, r, path, errors.Join(registry.ErrInvalid, errors.New("waitIndex is not a valid number")))
 			return
 		}
 	}
@@ -120,7 +120,7 @@ func (s *Service) wait(w http.ResponseWriter, r *http.Request, path string, view
 		if err != nil {
 			return
 		}
-		if n := since(view, path, from, s.Now().Unix()); n != nil {
+		if n := firstRegistrationSince(view, path, from, s.Now().Unix()); n != nil {
 			_ = json.NewEncoder(w).Encode(message{Action: "create", Node: n})
 			return
 		}
@@ -135,8 +135,8 @@ func (s *Service) wait(w http.ResponseWriter, r *http.Request, path string, view
 	}
 }
 
-// since returns the first registration at or below path whose index is at least from, or nil.
-func since(view *registry.View, path string, from uint64, now int64) *node {
+// firstRegistrationSince returns the first registration at or below path whose index is at least from, or nil.
+func firstRegistrationSince(view *registry.View, path string, from uint64, now int64) *node {
 	t, ok := view.Token(path, now)
 	if !ok {
 		token, _ := split(path)
@@ -153,7 +153,7 @@ func since(view *registry.View, path string, from uint64, now int64) *node {
 	return nil
 }
 
-func (s *Service) refuse(w http.ResponseWriter, r *http.Request, path string, err error) {
+func (s *Service) writeError(w http.ResponseWriter, r *http.Request, path string, err error) {
 	e := keyError{Code: codeInternal, Message: err.Error(), Cause: "/" + path}
 	switch {
 	case errors.Is(err, registry.ErrNoToken), errors.Is(err, registry.ErrNoMember):

@@ -11,9 +11,9 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 )
 
-// board is the registry in which the members of one cluster register, over the v2 or the v3 protocol. Permanent
+// registryClient is the registry in which the members of one cluster register, over the v2 or the v3 protocol. Permanent
 // errors are bootstrap.ErrRefused.
-type board interface {
+type registryClient interface {
 	// size returns the text under the token's size key. Error: errNoSize.
 	size(ctx context.Context) (string, error)
 	// members returns the registered members, in order of registration.
@@ -22,10 +22,10 @@ type board interface {
 	register(ctx context.Context, r registration) error
 }
 
-// looking configures a read-only lookup.
-type looking struct {
-	only      bool // do not register this member
-	elsewhere bool // this host will not be a member, so a full cluster is not an error
+// lookupMode configures a read-only lookup.
+type lookupMode struct {
+	readOnly  bool // do not register this member
+	nonMember bool // this host will not be a member, so a full cluster is not an error
 }
 
 type registration struct{ id, value string }
@@ -37,13 +37,13 @@ var (
 
 // finder looks a cluster up on a board.
 type finder struct {
-	board board
+	client registryClient
 	// flag and value name the setting in texts: --discovery http://...
 	flag, value string
 	// tokens are the spellings of the cluster's token, from which IDs are computed. The cluster
 	// uses the one of its first registration; this member would begin with tokens[0].
 	tokens []string
-	looks  looking
+	mode   lookupMode
 }
 
 func memberID(peerURLs []string, token string) string {
@@ -74,8 +74,8 @@ func (f finder) token(list []registration) string {
 	return f.tokens[0]
 }
 
-// at returns the index of this member's registration, or -1.
-func (f finder) at(list []registration, self bootstrap.Self) int {
+// indexOfSelf returns the index of this member's registration, or -1.
+func (f finder) indexOfSelf(list []registration, self bootstrap.Self) int {
 	return slices.IndexFunc(list, func(r registration) bool {
 		_, ok := f.tokenOf(r, self.PeerURLs)
 		return ok
@@ -108,10 +108,10 @@ func (f finder) lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answ
 		return bootstrap.Answer{}, err
 	}
 
-	if f.at(list, self) < 0 && !f.looks.only {
+	if f.indexOfSelf(list, self) < 0 && !f.mode.readOnly {
 		own := registration{id: memberID(self.PeerURLs, f.token(list)), value: value}
 		// An earlier attempt may have succeeded already, so errRegistered is not a failure.
-		if err := f.board.register(ctx, own); err != nil && !errors.Is(err, errRegistered) {
+		if err := f.client.register(ctx, own); err != nil && !errors.Is(err, errRegistered) {
 			return bootstrap.Answer{}, f.wrap("register", err)
 		}
 		if list, err = f.members(ctx, size, self); err != nil {
@@ -130,7 +130,7 @@ func (f finder) wrap(operation string, err error) error {
 }
 
 func (f finder) size(ctx context.Context) (int, error) {
-	text, err := f.board.size(ctx)
+	text, err := f.client.size(ctx)
 	if errors.Is(err, errNoSize) {
 		return 0, f.refuse("%w: the token does not exist or has expired; for a new cluster, create a new token; to join a running cluster, list its members in --initial-cluster and set --initial-cluster-state existing", err)
 	}
@@ -146,12 +146,12 @@ func (f finder) size(ctx context.Context) (int, error) {
 
 // members returns the earliest registrations, at most size. It fails if the cluster is full without this member.
 func (f finder) members(ctx context.Context, size int, self bootstrap.Self) ([]registration, error) {
-	list, err := f.board.members(ctx)
+	list, err := f.client.members(ctx)
 	if err != nil {
 		return nil, f.wrap("read the members", err)
 	}
 	list = list[:min(len(list), size)]
-	if len(list) == size && f.at(list, self) < 0 && !f.looks.elsewhere {
+	if len(list) == size && f.indexOfSelf(list, self) < 0 && !f.mode.nonMember {
 		return nil, f.refuse("discovery: cluster is full: its %d members are %s; to join them, run \"conclave member add\" on the cluster and start with --initial-cluster and --initial-cluster-state existing; for another cluster, create a new token",
 			size, values(list))
 	}
@@ -166,20 +166,20 @@ func values(list []registration) string {
 	return strings.Join(texts, " ")
 }
 
-// startOver is the advice for registrations that cannot become a cluster. Correcting a member's
+// newTokenHint is the advice for registrations that cannot become a cluster. Correcting a member's
 // flags is not enough, because its old registration stays.
-const startOver = "registrations cannot be changed, so create a new token and start all members with it, " +
+const newTokenHint = "registrations cannot be changed, so create a new token and start all members with it, " +
 	"each with its own --name and --initial-advertise-peer-urls"
 
 // conflict returns why a peer cannot be in one cluster with the others, or nil.
 func (f finder) conflict(others []bootstrap.Peer, p bootstrap.Peer) error {
 	for _, other := range others {
 		if other.Name == p.Name {
-			return f.refuse("two initial members are named %q (%s and %s); %s", p.Name, other.PeerURLs[0], p.PeerURLs[0], startOver)
+			return f.refuse("two initial members are named %q (%s and %s); %s", p.Name, other.PeerURLs[0], p.PeerURLs[0], newTokenHint)
 		}
 		for _, u := range p.PeerURLs {
 			if slices.ContainsFunc(other.PeerURLs, func(o string) bool { return bootstrap.SpelledAlike([]string{o}, []string{u}) }) {
-				return f.refuse("duplicate url %s among the initial members (%q and %q); %s", u, other.Name, p.Name, startOver)
+				return f.refuse("duplicate url %s among the initial members (%q and %q); %s", u, other.Name, p.Name, newTokenHint)
 			}
 		}
 	}
@@ -188,7 +188,7 @@ func (f finder) conflict(others []bootstrap.Peer, p bootstrap.Peer) error {
 
 // answer reads the registrations as an initial cluster. value is what this member registers.
 func (f finder) answer(list []registration, size int, value string, self bootstrap.Self) (bootstrap.Answer, error) {
-	a := bootstrap.Answer{Self: f.at(list, self), ClientURLs: slices.Clone(self.ClientURLs), Token: f.token(list)}
+	a := bootstrap.Answer{Self: f.indexOfSelf(list, self), ClientURLs: slices.Clone(self.ClientURLs), Token: f.token(list)}
 	if a.Self >= 0 && list[a.Self].value != value {
 		return a, f.refuse("discovery: found duplicate id: %s is registered as %.200q, this member is %.200q; "+
 			"if that is another host, set a different --initial-advertise-peer-urls here; if it is this host, start it as it was registered; "+

@@ -15,8 +15,8 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 )
 
-// look makes one lookup at s, whatever host the address names.
-func (s *served) look(t *testing.T, address string, self bootstrap.Self) (bootstrap.Answer, error) {
+// lookup makes one lookup at s, whatever host the address names.
+func (s *testServer) lookup(t *testing.T, address string, self bootstrap.Self) (bootstrap.Answer, error) {
 	t.Helper()
 	u, err := NewURL(URLOptions{Address: address, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, s.Listener.Addr().String())
@@ -28,7 +28,7 @@ func (s *served) look(t *testing.T, address string, self bootstrap.Self) (bootst
 }
 
 // registerAs registers member i as etcd and earlier versions do: with the URL as it is spelled.
-func (s *served) registerAs(t *testing.T, token, address string, i int) {
+func (s *testServer) registerAs(t *testing.T, token, address string, i int) {
 	t.Helper()
 	m := self(i)
 	path := fmt.Sprintf("/%s/%x?prevExist=false", token, bootstrap.MemberID(m.PeerURLs, address))
@@ -48,7 +48,7 @@ func TestURL_spellings(t *testing.T) {
 		t.Helper()
 		for round := range 2 {
 			for i, form := range members {
-				a, err := s.look(t, fmt.Sprintf(form, token), self(i+1))
+				a, err := s.lookup(t, fmt.Sprintf(form, token), self(i+1))
 				if err != nil || a.Self != i || a.Token != fmt.Sprintf(want, token) || (round == 1 && len(a.Missing) > 0) {
 					t.Errorf("member %d of %q: %+v, %v; want the token %s", i, members, a, err, want)
 				}
@@ -102,12 +102,12 @@ func TestURL_conflictsNeedANewToken(t *testing.T) {
 		"duplicate url": {Name: "m2", PeerURLs: append(self(1).PeerURLs, self(2).PeerURLs...)},
 	} {
 		token := s.newToken(t, 3)
-		if _, err := s.look(t, token, self(1)); err != nil {
+		if _, err := s.lookup(t, token, self(1)); err != nil {
 			t.Fatal(err)
 		}
 
 		for _, m := range []bootstrap.Self{second, self(1)} {
-			_, err := s.look(t, token, m)
+			_, err := s.lookup(t, token, m)
 			if !errors.Is(err, bootstrap.ErrRefused) || !strings.Contains(err.Error(), text) || !strings.Contains(err.Error(), "new token") {
 				t.Errorf("%s: %v", text, err)
 			}
@@ -115,7 +115,7 @@ func TestURL_conflictsNeedANewToken(t *testing.T) {
 	}
 
 	token := s.newToken(t, 2)
-	if _, err := s.look(t, token, self(1)); err != nil {
+	if _, err := s.lookup(t, token, self(1)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := resolve(t, token, self(2), time.Minute); err != nil {

@@ -149,7 +149,7 @@ func (s *Service) put(w http.ResponseWriter, r *http.Request, path string) {
 	token, key := split(path)
 	view, err := s.Keeper.View(r.Context())
 	if err != nil {
-		s.refuse(w, r, path, err)
+		s.writeError(w, r, path, err)
 		return
 	}
 
@@ -160,20 +160,20 @@ func (s *Service) put(w http.ResponseWriter, r *http.Request, path string) {
 		err = s.register(r, token, key, value)
 	}
 	if err != nil {
-		s.refuse(w, r, path, err)
+		s.writeError(w, r, path, err)
 		return
 	}
 
 	// Respond with the action and status of etcd's v2 API.
 	switch condition := r.FormValue("prevExist"); {
 	case condition == "false":
-		s.answer(w, r, path, http.StatusCreated, message{Action: "create"})
+		s.respond(w, r, path, http.StatusCreated, message{Action: "create"})
 	case condition == "true":
-		s.answer(w, r, path, http.StatusOK, message{Action: "update", Prev: prev})
+		s.respond(w, r, path, http.StatusOK, message{Action: "update", Prev: prev})
 	case prev != nil:
-		s.answer(w, r, path, http.StatusOK, message{Action: "set", Prev: prev})
+		s.respond(w, r, path, http.StatusOK, message{Action: "set", Prev: prev})
 	default:
-		s.answer(w, r, path, http.StatusCreated, message{Action: "set"})
+		s.respond(w, r, path, http.StatusCreated, message{Action: "set"})
 	}
 }
 
@@ -209,7 +209,7 @@ func (s *Service) register(r *http.Request, token, id, value string) error {
 func (s *Service) delete(w http.ResponseWriter, r *http.Request, path string) {
 	view, err := s.Keeper.View(r.Context())
 	if err != nil {
-		s.refuse(w, r, path, err)
+		s.writeError(w, r, path, err)
 		return
 	}
 
@@ -225,7 +225,7 @@ func (s *Service) delete(w http.ResponseWriter, r *http.Request, path string) {
 		err = s.Keeper.Apply(r.Context(), cmd)
 	}
 	if err != nil {
-		s.refuse(w, r, path, err)
+		s.writeError(w, r, path, err)
 		return
 	}
 
@@ -233,15 +233,15 @@ func (s *Service) delete(w http.ResponseWriter, r *http.Request, path string) {
 	writeJSON(w, view.Index()+1, http.StatusOK, message{Action: "delete", Node: &node{Key: "/" + path}})
 }
 
-// answer writes m with the current state of a key.
-func (s *Service) answer(w http.ResponseWriter, r *http.Request, path string, status int, m message) {
+// respond writes m with the current state of a key.
+func (s *Service) respond(w http.ResponseWriter, r *http.Request, path string, status int, m message) {
 	view, err := s.Keeper.View(r.Context())
 	if err != nil {
-		s.refuse(w, r, path, err)
+		s.writeError(w, r, path, err)
 		return
 	}
 	if m.Node, err = findNode(view, path, s.Now().Unix()); err != nil {
-		s.refuse(w, r, path, err)
+		s.writeError(w, r, path, err)
 		return
 	}
 	writeJSON(w, view.Index(), status, m)

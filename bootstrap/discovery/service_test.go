@@ -19,22 +19,22 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/bootstraptest"
 )
 
-// served is a running service with its own file. A test can make it unreachable.
-type served struct {
+// testServer is a running service with its own file. A test can make it unreachable.
+type testServer struct {
 	*httptest.Server
 	service *Service
 	file    *File
 	down    atomic.Bool
 }
 
-func serve(t *testing.T) *served {
+func serve(t *testing.T) *testServer {
 	t.Helper()
 	file, err := OpenFile(filepath.Join(t.TempDir(), "registry"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	s := &served{file: file, service: NewService(file, 0, zerolog.Nop())}
+	s := &testServer{file: file, service: NewService(file, 0, zerolog.Nop())}
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.down.Load() {
 			panic(http.ErrAbortHandler) // the connection breaks
@@ -53,7 +53,7 @@ func serve(t *testing.T) *served {
 }
 
 // do sends a request and returns the status and body of the response.
-func (s *served) do(t *testing.T, method, path, form string) (int, string) {
+func (s *testServer) do(t *testing.T, method, path, form string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, s.URL+path, strings.NewReader(form))
 	if err != nil {
@@ -77,7 +77,7 @@ func (s *served) do(t *testing.T, method, path, form string) (int, string) {
 }
 
 // newToken creates a token as a user would, and returns its URL.
-func (s *served) newToken(t *testing.T, size int) string {
+func (s *testServer) newToken(t *testing.T, size int) string {
 	t.Helper()
 	status, text := s.do(t, http.MethodGet, fmt.Sprintf("/new?size=%d", size), "")
 	if status != http.StatusOK || !strings.HasPrefix(text, s.URL+"/") {

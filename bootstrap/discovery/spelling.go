@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// spellings returns equivalent forms of a discovery URL, the one to register with first. u is the
+// equivalentURLs returns equivalent forms of a discovery URL, the one to register with first. u is the
 // parsed form of given, with a clean path.
 //
 // Member IDs are hashes of the URL as a member spelled it, in etcd and in every version of
 // conclave. A member can therefore recognize another one's spelling only by trying it. The common
 // spellings are the same list for all members, and a member that was given one of them keeps it.
 // Any other spelling registers with the normalized URL, but still recognizes itself.
-func spellings(given string, u url.URL) []string {
+func equivalentURLs(given string, u url.URL) []string {
 	host := strings.TrimSuffix(strings.ToLower(u.Hostname()), ".")
 	hosts := []string{host, host + "."}
 	if addr, err := netip.ParseAddr(host); err == nil && addr.Is6() {

@@ -21,10 +21,10 @@ import (
 )
 
 const (
-	// askTimeout bounds every request except the long poll of Wait.
-	askTimeout = 10 * time.Second
-	maxAnswer  = 1 << 20
-	maxHops    = 5
+	// requestTimeout bounds every request except the long poll of Wait.
+	requestTimeout   = 10 * time.Second
+	maxResponseBytes = 1 << 20
+	maxRedirects     = 5
 )
 
 // URL is the bootstrap.Source behind --discovery: a URL that was made for one cluster. As in
@@ -34,7 +34,7 @@ type URL struct {
 	base    url.URL // of requests
 	client  *http.Client
 	index   uint64 // of the registry, at the last lookup
-	looks   looking
+	mode    lookupMode
 }
 
 var (
@@ -63,7 +63,7 @@ func NewURL(o URLOptions) (*URL, error) {
 		return nil, bootstrap.Refusef("--discovery %q has no token, or has a query or fragment; use the URL returned by the service's /new?size=3", o.Address)
 	}
 
-	transport := &http.Transport{DialContext: o.Dial, TLSHandshakeTimeout: askTimeout, MaxConnsPerHost: 4}
+	transport := &http.Transport{DialContext: o.Dial, TLSHandshakeTimeout: requestTimeout, MaxConnsPerHost: 4}
 	if o.Proxy != "" {
 		if !strings.Contains(o.Proxy, "://") {
 			o.Proxy = "http://" + o.Proxy
@@ -78,15 +78,15 @@ func NewURL(o URLOptions) (*URL, error) {
 	base := url.URL{Scheme: u.Scheme, Host: u.Host, Path: path.Clean(u.Path)}
 	return &URL{
 		address: o.Address, base: base,
-		client: &http.Client{Transport: transport, CheckRedirect: follow},
+		client: &http.Client{Transport: transport, CheckRedirect: checkRedirect},
 	}, nil
 }
 
-// follow limits redirects, and repeats the original request at the new location, as etcd does.
+// checkRedirect limits redirects, and repeats the original request at the new location, as etcd does.
 // After 301, 302 and 303, net/http would turn a PUT into a GET without a body.
-func follow(next *http.Request, via []*http.Request) (err error) {
-	if len(via) > maxHops {
-		return bootstrap.Refusef("discovery: bad discovery endpoint: it redirects more than %d times", maxHops)
+func checkRedirect(next *http.Request, via []*http.Request) (err error) {
+	if len(via) > maxRedirects {
+		return bootstrap.Refusef("discovery: bad discovery endpoint: it redirects more than %d times", maxRedirects)
 	}
 	if first := via[0]; first.Method != http.MethodGet {
 		next.Method = first.Method
@@ -103,12 +103,12 @@ func (u *URL) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answer
 	if isSelf(u.address, self) {
 		return bootstrap.Answer{}, bootstrap.Refusef("--discovery %s is this member itself, which serves no requests until its cluster has formed; run \"conclave discovery serve\", or specify a running cluster", u.address)
 	}
-	return finder{board: u, flag: "--discovery", value: u.address, tokens: spellings(u.address, u.base), looks: u.looks}.lookup(ctx, self)
+	return finder{client: u, flag: "--discovery", value: u.address, tokens: equivalentURLs(u.address, u.base), mode: u.mode}.lookup(ctx, self)
 }
 
 // OnlyLook keeps lookups from registering this member. elsewhere means that this host will not
 // be a member; otherwise there must be room for it.
-func (u *URL) OnlyLook(elsewhere bool) { u.looks = looking{only: true, elsewhere: elsewhere} }
+func (u *URL) OnlyLook(elsewhere bool) { u.mode = lookupMode{readOnly: true, nonMember: elsewhere} }
 
 // isSelf reports whether a registry's address is a client URL of this member.
 func isSelf(address string, self bootstrap.Self) bool {
@@ -121,10 +121,10 @@ func sameHost(a, b string) bool {
 	if err1 != nil || err2 != nil || left.Port() != right.Port() {
 		return false
 	}
-	return left.Hostname() == right.Hostname() || (local(left.Hostname()) && local(right.Hostname()))
+	return left.Hostname() == right.Hostname() || (isLoopback(left.Hostname()) && isLoopback(right.Hostname()))
 }
 
-func local(host string) bool {
+func isLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return host == "localhost" || (err == nil && ip.IsLoopback())
 }
@@ -138,7 +138,7 @@ func (u *URL) Wait(ctx context.Context) bool {
 
 func (u *URL) size(ctx context.Context) (string, error) {
 	var m message
-	err := u.within(ctx, http.MethodGet, "/"+sizeKey, nil, nil, &m)
+	err := u.requestWithTimeout(ctx, http.MethodGet, "/"+sizeKey, nil, nil, &m)
 	if isKeyError(err, codeNotFound) {
 		return "", errNoSize
 	}
@@ -146,18 +146,18 @@ func (u *URL) size(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if m.Node == nil {
-		return "", u.bad("the response contains no key")
+		return "", u.badEndpointError("the response contains no key")
 	}
 	return strings.TrimSpace(m.Node.Value), nil
 }
 
 func (u *URL) members(ctx context.Context) ([]registration, error) {
 	var m message
-	if err := u.within(ctx, http.MethodGet, "", nil, nil, &m); err != nil {
+	if err := u.requestWithTimeout(ctx, http.MethodGet, "", nil, nil, &m); err != nil {
 		return nil, err
 	}
 	if m.Node == nil || !m.Node.Dir {
-		return nil, u.bad("the response is not a directory of members")
+		return nil, u.badEndpointError("the response is not a directory of members")
 	}
 
 	// Keys that start with an underscore, such as _config, are not members.
@@ -176,16 +176,16 @@ func (u *URL) members(ctx context.Context) ([]registration, error) {
 func base(key string) string { return key[strings.LastIndexByte(key, '/')+1:] }
 
 func (u *URL) register(ctx context.Context, r registration) error {
-	err := u.within(ctx, http.MethodPut, "/"+r.id, url.Values{"prevExist": {"false"}}, url.Values{"value": {r.value}}, new(message))
+	err := u.requestWithTimeout(ctx, http.MethodPut, "/"+r.id, url.Values{"prevExist": {"false"}}, url.Values{"value": {r.value}}, new(message))
 	if isKeyError(err, codeExists) {
 		return errRegistered
 	}
 	return err
 }
 
-// within is request with askTimeout.
-func (u *URL) within(ctx context.Context, method, path string, query, form url.Values, result *message) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, askTimeout, fmt.Errorf("no response within %s", askTimeout))
+// requestWithTimeout is request with requestTimeout.
+func (u *URL) requestWithTimeout(ctx context.Context, method, path string, query, form url.Values, result *message) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, requestTimeout, fmt.Errorf("no response within %s", requestTimeout))
 	defer cancel()
 	err := u.request(ctx, method, path, query, form, result)
 	if cause := context.Cause(ctx); cause != nil && err != nil {
@@ -203,7 +203,7 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 	}
 	req, err := http.NewRequestWithContext(ctx, method, address, strings.NewReader(form.Encode()))
 	if err != nil {
-		return u.bad(err.Error())
+		return u.badEndpointError(err.Error())
 	}
 	if form != nil {
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -218,12 +218,12 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 	}
 	defer resp.Body.Close()
 
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
 	switch {
 	case err != nil:
 		return fmt.Errorf("read the response: %w", err)
-	case len(body) > maxAnswer:
-		return u.bad(fmt.Sprintf("the response is longer than %d bytes", maxAnswer))
+	case len(body) > maxResponseBytes:
+		return u.badEndpointError(fmt.Sprintf("the response is longer than %d bytes", maxResponseBytes))
 	case resp.StatusCode >= http.StatusInternalServerError:
 		return fmt.Errorf("the server returned %s", resp.Status)
 	}
@@ -235,9 +235,9 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 		keyErr := new(keyError)
 		if json.Unmarshal(body, keyErr) != nil || keyErr.Code == 0 {
 			if resp.StatusCode == http.StatusNotFound {
-				return u.bad("the server returned " + resp.Status + " (a conclave member serves discovery only with --enable-discovery)")
+				return u.badEndpointError("the server returned " + resp.Status + " (a conclave member serves discovery only with --enable-discovery)")
 			}
-			return u.bad("the server returned " + resp.Status)
+			return u.badEndpointError("the server returned " + resp.Status)
 		}
 		return keyErr
 	}
@@ -246,13 +246,13 @@ func (u *URL) request(ctx context.Context, method, path string, query, form url.
 		return errors.New("the response is empty") // a long poll timed out
 	}
 	if json.Unmarshal(body, result) != nil {
-		return u.bad("the response is not valid JSON")
+		return u.badEndpointError("the response is not valid JSON")
 	}
 	return nil
 }
 
-// bad returns etcd's error for an address that is not a registry.
-func (u *URL) bad(reason string) error {
+// badEndpointError returns etcd's error for an address that is not a registry.
+func (u *URL) badEndpointError(reason string) error {
 	return bootstrap.Refusef("discovery: bad discovery endpoint: %s; use the URL returned by the service's /new?size=3", reason)
 }
 

@@ -81,7 +81,7 @@ func wantTimeout(t *testing.T, timeout time.Duration, text string, start func(ti
 }
 
 // A member that waits for too long says how many are missing.
-func TestURL_memberNeverComes(t *testing.T) {
+func TestURL_memberNeverRegisters(t *testing.T) {
 	s := serve(t)
 	token := s.newToken(t, 3)
 	wantTimeout(t, 200*time.Millisecond, "1 of 3 members have registered", func(timeout time.Duration) (bootstrap.Plan, error) {
@@ -89,8 +89,8 @@ func TestURL_memberNeverComes(t *testing.T) {
 	})
 }
 
-// answers returns a handler that serves a cluster size, and pairs of member ID and registration.
-func answers(size string, members ...string) http.HandlerFunc {
+// registryHandler returns a handler that serves a cluster size, and pairs of member ID and registration.
+func registryHandler(size string, members ...string) http.HandlerFunc {
 	token := message{Node: &node{Dir: true}}
 	for pair := range slices.Chunk(members, 2) {
 		token.Node.Nodes = append(token.Node.Nodes, &node{Key: "/t/" + pair[0], Value: pair[1]})
@@ -127,13 +127,13 @@ func TestURL_badServices(t *testing.T) {
 			}
 		}, "longer than"},
 		"no node":              {func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "{}") }, "no key"},
-		"size 0":               {answers("0"), "size key is bad"},
-		"negative size":        {answers("-3"), "size key is bad"},
-		"huge size":            {answers("4294967299"), "size key is bad"},
-		"size is not a number": {answers("three\n"), "size key is bad"},
-		"a wrong member":       {answers("2", "1", "evil=http://192.0.2.66:2380"), "but its id is"},
-		"odd characters":       {answers("2", "1", "\x00<script>"), "is not of the form name=URL"},
-		"hundreds of others":   {answers("3", hundreds...), "cluster is full"},
+		"size 0":               {registryHandler("0"), "size key is bad"},
+		"negative size":        {registryHandler("-3"), "size key is bad"},
+		"huge size":            {registryHandler("4294967299"), "size key is bad"},
+		"size is not a number": {registryHandler("three\n"), "size key is bad"},
+		"a wrong member":       {registryHandler("2", "1", "evil=http://192.0.2.66:2380"), "but its id is"},
+		"odd characters":       {registryHandler("2", "1", "\x00<script>"), "is not of the form name=URL"},
+		"hundreds of others":   {registryHandler("3", hundreds...), "cluster is full"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := httptest.NewServer(http.HandlerFunc(c.answer))
@@ -144,7 +144,7 @@ func TestURL_badServices(t *testing.T) {
 }
 
 // Requests to a failing service are retried until the timeout.
-func TestURL_troubledServices(t *testing.T) {
+func TestURL_failingServices(t *testing.T) {
 	t.Parallel()
 
 	for name, handler := range map[string]http.HandlerFunc{

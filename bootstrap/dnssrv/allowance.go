@@ -11,28 +11,28 @@ import (
 // than the query, and no larger at all after many answers to one network. A shortened answer
 // says so. A real client then repeats the query over TCP, which proves its address.
 const (
-	// maxGrowth is how many times as large as its question an answer may be.
-	maxGrowth = 4
-	// maxGrown is how many such answers a network gets in a second.
-	maxGrown = 50
-	// networks limits the memory. Networks with the same slot share its allowance; at worst
+	// maxAmplification is how many times as large as its question an answer may be.
+	maxAmplification = 4
+	// maxAmplifiedPerSecond is how many such answers a network gets in a second.
+	maxAmplifiedPerSecond = 50
+	// limiterSlots limits the memory. Networks with the same slot share its allowance; at worst
 	// their clients must connect over TCP.
-	networks = 4096
+	limiterSlots = 4096
 )
 
-// allowance says how large answers over UDP may be. It belongs to the UDP loop.
-type allowance struct {
-	seed  maphash.Seed
-	now   func() time.Time
-	grown [networks]struct{ second, answers int64 }
+// responseLimiter says how large answers over UDP may be. It belongs to the UDP loop.
+type responseLimiter struct {
+	seed      maphash.Seed
+	now       func() time.Time
+	amplified [limiterSlots]struct{ second, answers int64 }
 }
 
-func newAllowance() *allowance {
-	return &allowance{seed: maphash.MakeSeed(), now: time.Now}
+func newResponseLimiter() *responseLimiter {
+	return &responseLimiter{seed: maphash.MakeSeed(), now: time.Now}
 }
 
 // allowedSize counts a query against its source network, and returns the maximum size of the response.
-func (a *allowance) allowedSize(from netip.Addr, querySize int) int {
+func (a *responseLimiter) allowedSize(from netip.Addr, querySize int) int {
 	from = from.Unmap().WithZone("")
 	if from.IsLoopback() {
 		return udpSize // a response to loopback cannot flood another host
@@ -47,13 +47,13 @@ func (a *allowance) allowedSize(from netip.Addr, querySize int) int {
 		return querySize
 	}
 
-	bucket := &a.grown[maphash.Comparable(a.seed, network)%networks]
+	bucket := &a.amplified[maphash.Comparable(a.seed, network)%limiterSlots]
 	if now := a.now().Unix(); bucket.second != now {
 		bucket.second = now
 		bucket.answers = 0
 	}
-	if bucket.answers++; bucket.answers > maxGrown {
+	if bucket.answers++; bucket.answers > maxAmplifiedPerSecond {
 		return querySize
 	}
-	return maxGrowth * querySize
+	return maxAmplification * querySize
 }

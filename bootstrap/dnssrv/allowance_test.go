@@ -25,7 +25,7 @@ func TestAllowance_noAmplifier(t *testing.T) {
 	}
 
 	now := time.Unix(1000, 0)
-	allowed := newAllowance()
+	allowed := newResponseLimiter()
 	allowed.now = func() time.Time { return now }
 
 	exchange := func(from, name string, qtype uint16, edns bool) (amplification float64, reply dns.Msg) {
@@ -50,16 +50,16 @@ func TestAllowance_noAmplifier(t *testing.T) {
 			t.Errorf("seven members: %.1f times as large, %s", amplification, &reply)
 		}
 		for name, qtype := range map[string]uint16{"a.example.com.": dns.TypeA, "x.example.com.": dns.TypeA, "example.com.": dns.TypeNS} {
-			if amplification, reply := exchange("198.51.100.1", name, qtype, edns); reply.Truncated || amplification > maxGrowth {
+			if amplification, reply := exchange("198.51.100.1", name, qtype, edns); reply.Truncated || amplification > maxAmplification {
 				t.Errorf("%s: %.1f times as large, %s", name, amplification, &reply)
 			}
 		}
 	}
 
-	for i := range 2 * maxGrown {
+	for i := range 2 * maxAmplifiedPerSecond {
 		from := netip.AddrFrom4([4]byte{203, 0, 113, byte(i)}).String() // all of one network
 		amplification, reply := exchange(from, "a.example.com.", dns.TypeA, true)
-		if throttled := i >= maxGrown; reply.Truncated != throttled || (throttled && amplification > 1) {
+		if throttled := i >= maxAmplifiedPerSecond; reply.Truncated != throttled || (throttled && amplification > 1) {
 			t.Fatalf("answer %d: %.1f times as large, truncated %v", i+1, amplification, reply.Truncated)
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// recheck is how long a parsed file is used before its change is noticed: a
+// reloadInterval is how long a parsed file is used before its change is noticed: a
 // member runs for months, and its resolv.conf changes with the network.
-const recheck = 5 * time.Second
+const reloadInterval = 5 * time.Second
 
 // watchedFile keeps the parsed form of a file and reads it again when it has
 // changed. A missing file parses as an empty one.
@@ -37,7 +37,7 @@ func (w *watchedFile[T]) get() (T, error) {
 	defer w.mu.Unlock()
 
 	now := time.Now()
-	if w.loaded && now.Sub(w.checked) < recheck {
+	if w.loaded && now.Sub(w.checked) < reloadInterval {
 		return w.value, nil
 	}
 	w.checked = now
@@ -103,7 +103,7 @@ func parseHosts(r io.Reader) (hostsFile, error) {
 			continue
 		}
 		for _, name := range fields[1:] {
-			name = bare(name)
+			name = normalizeName(name)
 			hosts[name] = append(hosts[name], addr.Unmap())
 		}
 	}

@@ -94,13 +94,13 @@ func TestResolver_options(t *testing.T) {
 	answer := respondWith(t, dns.RcodeSuccess, "m1.example.com. 5 IN A 192.0.2.1")
 	one := startFake(t, answer)
 	two := startFake(t, answer)
-	r := configured(t, "", "options rotate use-vc\n", one.addr, two.addr)
+	r := newSystemResolver(t, "", "options rotate use-vc\n", one.addr, two.addr)
 	for range 4 {
 		if got, err := r.LookupHost(t.Context(), "m1.example.com"); err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 			t.Fatalf("got %v, %v", got, err)
 		}
 	}
-	for _, s := range []*fake{one, two} {
+	for _, s := range []*fakeServer{one, two} {
 		if s.queries.Load() == 0 || s.tcp.Load() != s.queries.Load() {
 			t.Errorf("a server was asked %d times, %d of them over TCP", s.queries.Load(), s.tcp.Load())
 		}

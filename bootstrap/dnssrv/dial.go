@@ -42,7 +42,7 @@ func (r *Resolver) dial(ctx context.Context, network, addr string, lookup lookup
 	}
 
 	if _, err := netip.ParseAddr(host); err != nil {
-		dnswait.Report(ctx, r.unanswered(host))
+		dnswait.Report(ctx, r.noResponseError(host))
 	}
 	addrs, err := lookup(ctx, host)
 	dnswait.Report(ctx, err)
@@ -54,7 +54,7 @@ func (r *Resolver) dial(ctx context.Context, network, addr string, lookup lookup
 	if len(targets) == 0 {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: fmt.Errorf("%s has no address for %s", host, network)}
 	}
-	return race(ctx, targets, func(ctx context.Context, target string) (net.Conn, error) {
+	return dialParallel(ctx, targets, func(ctx context.Context, target string) (net.Conn, error) {
 		return dialer.DialContext(ctx, network, target)
 	})
 }
@@ -71,10 +71,10 @@ func targetsFor(network string, addrs []netip.Addr, port int) []string {
 	return targets[:min(len(targets), maxDials)]
 }
 
-// race dials the targets one after the other, without waiting longer than
+// dialParallel dials the targets one after the other, without waiting longer than
 // dialStagger for one before the next begins. The first connection wins; the
 // other attempts are canceled and waited for.
-func race(ctx context.Context, targets []string, dial func(ctx context.Context, target string) (net.Conn, error)) (net.Conn, error) {
+func dialParallel(ctx context.Context, targets []string, dial func(ctx context.Context, target string) (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 

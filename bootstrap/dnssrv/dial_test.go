@@ -68,7 +68,7 @@ func TestDialContext_resolvesEveryTime(t *testing.T) {
 	server := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("127.0.0.2")})
 	r := resolverFor(t, server.Addr())
 	_, err := r.DialContext(t.Context(), "tcp", "infra0.example.com:"+port)
-	contains(t, err, "127.0.0.2:"+port, "refused")
+	wantErrorContains(t, err, "127.0.0.2:"+port, "refused")
 
 	if err := server.SetRecords([]Record{{Host: "infra0.example.com", Addr: netip.MustParseAddr("127.0.0.3")}}); err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func TestRace_staggers(t *testing.T) {
 		slow := &countedConn{}
 		canceled := 0
 
-		conn, err := race(t.Context(), []string{"black hole", "slow", "fast", "never"}, func(ctx context.Context, target string) (net.Conn, error) {
+		conn, err := dialParallel(t.Context(), []string{"black hole", "slow", "fast", "never"}, func(ctx context.Context, target string) (net.Conn, error) {
 			switch target {
 			case "black hole":
 				<-ctx.Done()
@@ -146,16 +146,16 @@ func TestDialContext_errors(t *testing.T) {
 	_, port, _ := net.SplitHostPort(deadServer(t))
 
 	_, err := r.DialContext(t.Context(), "tcp", "two.example.com:"+port)
-	contains(t, err, "127.0.0.2:"+port, "127.0.0.3:"+port, "; ")
+	wantErrorContains(t, err, "127.0.0.2:"+port, "127.0.0.3:"+port, "; ")
 
 	_, err = r.DialContext(t.Context(), "tcp", "gone.example.com:"+port)
-	contains(t, err, "gone.example.com", "NXDOMAIN")
+	wantErrorContains(t, err, "gone.example.com", "NXDOMAIN")
 	if !errors.Is(err, ErrNotFound) {
 		t.Errorf("error %v", err)
 	}
 
 	_, err = r.DialContext(t.Context(), "tcp6", "two.example.com:"+port)
-	contains(t, err, "two.example.com has no address for tcp6")
+	wantErrorContains(t, err, "two.example.com has no address for tcp6")
 	if _, err = r.DialContext(t.Context(), "tcp", "two.example.com"); err == nil {
 		t.Error("dialled without a port")
 	}
@@ -196,18 +196,18 @@ func TestClientEndpoints(t *testing.T) {
 	}
 
 	_, err = ClientEndpoints(t.Context(), r, "example.com", "red")
-	contains(t, err, "--discovery-srv example.com has no client records", "_etcd-client-ssl-red._tcp.example.com", "_etcd-client-red._tcp.example.com")
+	wantErrorContains(t, err, "--discovery-srv example.com has no client records", "_etcd-client-ssl-red._tcp.example.com", "_etcd-client-red._tcp.example.com")
 	_, err = ClientEndpoints(t.Context(), r, "bad domain", "")
-	contains(t, err, `--discovery-srv "bad domain"`)
+	wantErrorContains(t, err, `--discovery-srv "bad domain"`)
 
 	failing := resolverFor(t, startFake(t, respondWith(t, dns.RcodeServerFailure)).addr)
 	_, err = ClientEndpoints(t.Context(), failing, "example.com", "")
-	contains(t, err, "--discovery-srv example.com", "SERVFAIL")
+	wantErrorContains(t, err, "--discovery-srv example.com", "SERVFAIL")
 	if !errors.Is(err, ErrUnavailable) {
 		t.Errorf("error %v", err)
 	}
 
 	noTarget := resolverFor(t, startFake(t, respondWith(t, dns.RcodeSuccess, "_etcd-client-ssl._tcp.example.com. 5 IN SRV 0 0 0 .")).addr)
 	_, err = ClientEndpoints(t.Context(), noTarget, "example.com", "")
-	contains(t, err, "no record has a host and a port")
+	wantErrorContains(t, err, "no record has a host and a port")
 }

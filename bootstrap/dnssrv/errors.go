@@ -41,8 +41,8 @@ func reason(err error) string {
 
 const timedOut = "timed out"
 
-// brief returns the cause of a network error without the operation and addresses, which the caller's message has.
-func brief(err error) string {
+// shortError returns the cause of a network error without the operation and addresses, which the caller's message has.
+func shortError(err error) string {
 	var timeout net.Error
 	switch {
 	case errors.Is(err, context.Canceled):

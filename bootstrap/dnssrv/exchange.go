@@ -16,12 +16,12 @@ import (
 const (
 	// udpSize is the advertised EDNS0 buffer size. It avoids IP fragmentation (DNS flag day 2020).
 	udpSize = 1232
-	// maxGarbage bounds the unusable packets read while waiting for one
+	// maxMalformed bounds the unusable packets read while waiting for one
 	// server's answer; a server that sends more is given up.
-	maxGarbage = 32
+	maxMalformed = 32
 )
 
-var errGarbage = errors.New("sent a malformed response")
+var errMalformed = errors.New("sent a malformed response")
 
 // exchange sends one query to one server. It uses UDP, or TCP if the response is truncated or the policy requires
 // it. It retries without EDNS0 if the server does not support that.
@@ -47,7 +47,7 @@ func exchange(ctx context.Context, server, name string, qtype uint16, p policy) 
 			err = errors.New("the response is truncated over TCP too")
 		}
 		if err != nil {
-			err = errors.New("over TCP: " + brief(err))
+			err = errors.New("over TCP: " + shortError(err))
 		}
 	}
 	return reply, err
@@ -75,7 +75,7 @@ func roundTrip(ctx context.Context, network, server string, query *dns.Msg) (*dn
 		return nil, err
 	}
 
-	for range maxGarbage {
+	for range maxMalformed {
 		packet, err := conn.ReadMsgHeader(nil)
 		if err != nil && !errors.Is(err, dns.ErrShortRead) {
 			if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
@@ -86,19 +86,19 @@ func roundTrip(ctx context.Context, network, server string, query *dns.Msg) (*dn
 
 		reply := new(dns.Msg)
 		// A truncated response may end in the middle of a record.
-		if err == nil && (reply.Unpack(packet) == nil || reply.Truncated) && answers(reply, query) {
+		if err == nil && (reply.Unpack(packet) == nil || reply.Truncated) && matchesQuery(reply, query) {
 			return reply, nil
 		}
 		if network != "udp" {
 			break // unlike UDP, a TCP connection receives no stray packets to skip
 		}
 	}
-	return nil, errGarbage
+	return nil, errMalformed
 }
 
-// answers reports whether reply matches query: the same ID, and the same single question. An error response may
+// matchesQuery reports whether reply matches query: the same ID, and the same single question. An error response may
 // omit the question. It is never taken as final, so spoofing one achieves little.
-func answers(reply, query *dns.Msg) bool {
+func matchesQuery(reply, query *dns.Msg) bool {
 	if !reply.Response || reply.Id != query.Id || reply.Opcode != query.Opcode {
 		return false
 	}

@@ -60,7 +60,7 @@ func TestResolver_truncatedAndNoTCP(t *testing.T) {
 	addr = truncating.addr
 
 	good := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
-	got, err := configured(t, "", persistent, addr, good.Addr()).LookupHost(t.Context(), "infra0.example.com")
+	got, err := newSystemResolver(t, "", manyAttempts, addr, good.Addr()).LookupHost(t.Context(), "infra0.example.com")
 	if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 		t.Errorf("got %v, %v", got, err)
 	}
@@ -69,5 +69,5 @@ func TestResolver_truncatedAndNoTCP(t *testing.T) {
 	}
 
 	_, err = resolverFor(t, addr).LookupHost(t.Context(), "infra0.example.com")
-	contains(t, err, "DNS server "+addr, "over TCP", "closed the connection")
+	wantErrorContains(t, err, "DNS server "+addr, "over TCP", "closed the connection")
 }

@@ -16,15 +16,15 @@ const (
 	serverStagger = 200 * time.Millisecond
 	// probeInterval is the least time between two checks of whether a silent server responds again.
 	probeInterval = time.Second
-	// aliveFor is how long after a response a server is expected to respond again.
-	aliveFor = time.Minute
+	// aliveTTL is how long after a response a server is expected to respond again.
+	aliveTTL = time.Minute
 )
 
-// silentServers remembers which servers have timed out, and not responded since.
-type silentServers struct {
-	mu     sync.Mutex
-	probed map[string]time.Time    // the silent servers, with the time of their last probe
-	heard  map[string]lastResponse // by server
+// serverHealth remembers which servers have timed out, and not responded since.
+type serverHealth struct {
+	mu        sync.Mutex
+	probed    map[string]time.Time    // the silent servers, with the time of their last probe
+	responses map[string]lastResponse // by server
 }
 
 type lastResponse struct {
@@ -32,7 +32,7 @@ type lastResponse struct {
 	took time.Duration
 }
 
-func (s *silentServers) add(server string) {
+func (s *serverHealth) markTimedOut(server string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -44,40 +44,40 @@ func (s *silentServers) add(server string) {
 	}
 }
 
-func (s *silentServers) remove(server string, took time.Duration) {
+func (s *serverHealth) markResponded(server string, took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	delete(s.probed, server)
-	if s.heard == nil {
-		s.heard = map[string]lastResponse{}
+	if s.responses == nil {
+		s.responses = map[string]lastResponse{}
 	}
-	s.heard[server] = lastResponse{time.Now(), took}
+	s.responses[server] = lastResponse{time.Now(), took}
 }
 
 // alive reports whether a server has recently responded, and not timed out since.
-func (s *silentServers) alive(server string) bool {
+func (s *serverHealth) alive(server string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	_, silent := s.probed[server]
-	return !silent && time.Since(s.heard[server].at) < aliveFor
+	return !silent && time.Since(s.responses[server].at) < aliveTTL
 }
 
 // stagger returns how long a server may take before the next one is asked too. A server that is known to be slow
 // gets more time, because the next one may have other records for the same name.
-func (s *silentServers) stagger(server string) time.Duration {
+func (s *serverHealth) stagger(server string) time.Duration {
 	if !s.alive(server) {
 		return serverStagger
 	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return serverStagger + 2*s.heard[server].took
+	return serverStagger + 2*s.responses[server].took
 }
 
-// remark names the first silent server, for the message about a name that another one does not know.
-func (s *silentServers) remark(servers []string) string {
+// timeoutNote names the first silent server, for the message about a name that another one does not know.
+func (s *serverHealth) timeoutNote(servers []string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -90,7 +90,7 @@ func (s *silentServers) remark(servers []string) string {
 }
 
 // order moves the silent servers to the end, and returns those of them that the caller should probe.
-func (s *silentServers) order(servers []string) (ordered, toProbe []string) {
+func (s *serverHealth) order(servers []string) (ordered, toProbe []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
@@ -113,16 +113,16 @@ func (s *silentServers) order(servers []string) (ordered, toProbe []string) {
 	return ordered, toProbe
 }
 
-// outcome is the result of asking one server.
-type outcome struct {
+// queryResult is the result of asking one server.
+type queryResult struct {
 	server   string
 	reply    *dns.Msg // nil unless it is usable
-	fault    string
+	failure  string
 	declined bool
 }
 
-// ask queries one server, and records whether it is silent.
-func (p policy) ask(ctx context.Context, server, name string, qtype uint16) outcome {
+// queryServer queries one server, and records whether it is silent.
+func (p policy) queryServer(ctx context.Context, server, name string, qtype uint16) queryResult {
 	if len(p.servers) > 1 {
 		// Let the query outlive the caller: a silent server is detected only at the timeout, after another has responded.
 		ctx = context.WithoutCancel(ctx)
@@ -131,23 +131,23 @@ func (p policy) ask(ctx context.Context, server, name string, qtype uint16) outc
 	began := time.Now()
 	reply, err := exchange(ctx, server, name, qtype, p)
 	if err != nil {
-		fault := brief(err)
+		fault := shortError(err)
 		if fault == timedOut {
-			p.silent.add(server)
+			p.health.markTimedOut(server)
 		}
-		return outcome{server: server, fault: fault}
+		return queryResult{server: server, failure: fault}
 	}
-	p.silent.remove(server, time.Since(began))
+	p.health.markResponded(server, time.Since(began))
 
 	if ok, fault := usable(reply); !ok {
 		referral := reply.Rcode == dns.RcodeSuccess
-		return outcome{server: server, fault: fault, declined: referral || reply.Rcode == dns.RcodeRefused}
+		return queryResult{server: server, failure: fault, declined: referral || reply.Rcode == dns.RcodeRefused}
 	}
-	return outcome{server: server, reply: reply}
+	return queryResult{server: server, reply: reply}
 }
 
-// patience returns how long a negative response waits for earlier servers: at most half of the caller's remaining time.
-func (p policy) patience(ctx context.Context) time.Duration {
+// negativeWait returns how long a negative response waits for earlier servers: at most half of the caller's remaining time.
+func (p policy) negativeWait(ctx context.Context) time.Duration {
 	deadline, ok := dnswait.Deadline(ctx)
 	if !ok {
 		return p.timeout
@@ -158,13 +158,13 @@ func (p policy) patience(ctx context.Context) time.Duration {
 // round asks each server at most once, serverStagger apart, and adds their failures to failed. The first records
 // win. A denial waits for the servers before it, because a public fallback does not know private names.
 // The result has no reply if no server settled the question.
-func (p policy) round(ctx context.Context, name string, qtype uint16, failed map[string]outcome) outcome {
-	servers, toProbe := p.silent.order(p.servers)
+func (p policy) round(ctx context.Context, name string, qtype uint16, failed map[string]queryResult) queryResult {
+	servers, toProbe := p.health.order(p.servers)
 	for _, server := range toProbe {
-		go p.ask(ctx, server, name, qtype)
+		go p.queryServer(ctx, server, name, qtype)
 	}
 
-	results := make(chan outcome, len(servers))
+	results := make(chan queryResult, len(servers))
 	remaining := servers
 	var pending []string // in order
 	var stagger <-chan time.Time
@@ -176,14 +176,14 @@ func (p policy) round(ctx context.Context, name string, qtype uint16, failed map
 		server := remaining[0]
 		remaining = remaining[1:]
 		pending = append(pending, server)
-		stagger = time.After(p.silent.stagger(server))
-		go func() { results <- p.ask(ctx, server, name, qtype) }()
+		stagger = time.After(p.health.stagger(server))
+		go func() { results <- p.queryServer(ctx, server, name, qtype) }()
 	}
 
-	var denial outcome
+	var denial queryResult
 	var denialTimeout <-chan time.Time
 	var otherQueryDone <-chan struct{}
-	denialDeadline := time.Now().Add(p.patience(ctx))
+	denialDeadline := time.Now().Add(p.negativeWait(ctx))
 
 	askNext()
 	for len(pending) > 0 {
@@ -199,7 +199,7 @@ func (p policy) round(ctx context.Context, name string, qtype uint16, failed map
 				failed[result.server] = result
 				pending = slices.Delete(pending, i, i+1)
 				askNext()
-			case denies(result.reply, name, qtype):
+			case isNegative(result.reply, name, qtype):
 				denial = result
 				pending = pending[:i] // only the servers before this one can still override it
 				remaining = nil
@@ -213,29 +213,29 @@ func (p policy) round(ctx context.Context, name string, qtype uint16, failed map
 			return denial
 
 		case <-denialTimeout:
-			if slices.ContainsFunc(pending, p.silent.alive) {
+			if slices.ContainsFunc(pending, p.health.alive) {
 				continue // it is only slow, so it gets its whole timeout
 			}
 			for _, server := range pending {
-				p.silent.add(server)
+				p.health.markTimedOut(server)
 			}
 			return denial
 
 		case <-ctx.Done():
 			for _, server := range pending {
 				if _, known := failed[server]; !known {
-					failed[server] = outcome{fault: brief(ctx.Err())}
+					failed[server] = queryResult{failure: shortError(ctx.Err())}
 				}
 			}
-			return outcome{}
+			return queryResult{}
 		}
 	}
 	return denial
 }
 
-// denies reports whether a reply says that the name, or its records of that type, do not exist.
-func denies(reply *dns.Msg, name string, qtype uint16) bool {
-	found, _, aliases := follow(reply.Answer, name, qtype)
+// isNegative reports whether a reply says that the name, or its records of that type, do not exist.
+func isNegative(reply *dns.Msg, name string, qtype uint16) bool {
+	found, _, aliases := followCNAMEs(reply.Answer, name, qtype)
 	empty := len(found) == 0 && aliases == 0
 	return empty || reply.Rcode == dns.RcodeNameError
 }

@@ -20,7 +20,7 @@ import (
 func TestResolver_silentServerIsNotAwaited(t *testing.T) {
 	t.Parallel()
 	good := startFake(t, respondWith(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1", "1.2.0.192.in-addr.arpa. 5 IN PTR m.example.com."))
-	r := configured(t, "", "options timeout:10\n", startFake(t, silent).addr, good.addr)
+	r := newSystemResolver(t, "", "options timeout:10\n", startFake(t, silent).addr, good.addr)
 	begun := time.Now()
 
 	if _, err := r.LookupHost(t.Context(), "m.example.com"); err != nil {
@@ -45,7 +45,7 @@ func TestResolver_denialWaitsOnce(t *testing.T) {
 			answer(w, query)
 		}
 	})
-	r := configured(t, "", "options timeout:3\n", private.addr, startFake(t, respondWith(t, dns.RcodeNameError)).addr)
+	r := newSystemResolver(t, "", "options timeout:3\n", private.addr, startFake(t, respondWith(t, dns.RcodeNameError)).addr)
 
 	for _, waits := range []bool{true, false} {
 		begun := time.Now()
@@ -77,7 +77,7 @@ func TestResolver_denialWaitsForASlowServer(t *testing.T) {
 			answer(w, query)
 		}
 	})
-	r := configured(t, "", "options timeout:10\n", slow.addr, startFake(t, respondWith(t, dns.RcodeNameError)).addr)
+	r := newSystemResolver(t, "", "options timeout:10\n", slow.addr, startFake(t, respondWith(t, dns.RcodeNameError)).addr)
 
 	for _, needed := range []time.Duration{time.Minute, 4 * serverStagger} {
 		ctx := dnswait.WithDeadline(t.Context(), time.Now().Add(needed))
@@ -90,7 +90,7 @@ func TestResolver_denialWaitsForASlowServer(t *testing.T) {
 func TestResolver_searchFitsTheRequest(t *testing.T) {
 	t.Parallel()
 	good := serve(t, Record{Host: "m.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
-	r := configured(t, "", "search a.example.com b.example.com example.com\noptions timeout:10\n", startFake(t, silent).addr, good.Addr())
+	r := newSystemResolver(t, "", "search a.example.com b.example.com example.com\noptions timeout:10\n", startFake(t, silent).addr, good.Addr())
 	begun := time.Now()
 
 	_, err := r.LookupHost(dnswait.WithDeadline(t.Context(), begun.Add(4*time.Second)), "m")

@@ -49,9 +49,9 @@ func resolverFor(t *testing.T, server string) *Resolver {
 	return r
 }
 
-// configured returns a system resolver with the given hosts file and resolv.conf. The servers are
+// newSystemResolver returns a system resolver with the given hosts file and resolv.conf. The servers are
 // passed separately, because they do not listen on port 53.
-func configured(t *testing.T, hosts, conf string, servers ...string) *Resolver {
+func newSystemResolver(t *testing.T, hosts, conf string, servers ...string) *Resolver {
 	t.Helper()
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "hosts"), hosts)
@@ -77,22 +77,22 @@ func write(t *testing.T, path, text string) {
 	}
 }
 
-// fake is a DNS server with a custom handler. It counts the queries.
-type fake struct {
+// fakeServer is a DNS server with a custom handler. It counts the queries.
+type fakeServer struct {
 	addr    string
 	queries atomic.Int64 // over UDP and TCP together
 	tcp     atomic.Int64
 }
 
 // startFake starts a fake on UDP and TCP.
-func startFake(t *testing.T, handler func(w dns.ResponseWriter, query *dns.Msg)) *fake {
+func startFake(t *testing.T, handler func(w dns.ResponseWriter, query *dns.Msg)) *fakeServer {
 	t.Helper()
 	listener, udp, err := bind(netip.MustParseAddrPort("127.0.0.1:0"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	f := &fake{addr: listener.Addr().String()}
+	f := &fakeServer{addr: listener.Addr().String()}
 	count := dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
 		f.queries.Add(1)
 		if _, ok := w.RemoteAddr().(*net.TCPAddr); ok {
@@ -160,7 +160,7 @@ func addrs(texts ...string) []netip.Addr {
 	return list
 }
 
-func contains(t *testing.T, err error, parts ...string) {
+func wantErrorContains(t *testing.T, err error, parts ...string) {
 	t.Helper()
 	if err == nil {
 		t.Fatal("no error")
@@ -175,17 +175,17 @@ func contains(t *testing.T, err error, parts ...string) {
 	}
 }
 
-// lookups returns a source that calls a function before each lookup of src.
-func lookups(before func(), src bootstrap.Source) bootstrap.Source {
-	return &watched{before: before, Source: src}
+// withLookupHook returns a source that calls a function before each lookup of src.
+func withLookupHook(before func(), src bootstrap.Source) bootstrap.Source {
+	return &hookedSource{before: before, Source: src}
 }
 
-type watched struct {
+type hookedSource struct {
 	bootstrap.Source
 	before func()
 }
 
-func (w *watched) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answer, error) {
+func (w *hookedSource) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answer, error) {
 	w.before()
 	return w.Source.Lookup(ctx, self)
 }

@@ -32,7 +32,7 @@ func ParseHostList(r io.Reader, domain, scheme string) ([]Member, error) {
 		return nil, err
 	}
 	if len(content) > maxHostList {
-		return nil, textfile.Naming(fmt.Errorf("more than %d bytes: %s", maxHostList, hostLine), content[:textfile.HeadSize])
+		return nil, textfile.AnnotateKind(fmt.Errorf("more than %d bytes: %s", maxHostList, hostLine), content[:textfile.HeadSize])
 	}
 	members, err := parseHostLines(textfile.Tidy(content), domain, scheme)
 	if err != nil {
@@ -55,7 +55,7 @@ func parseHostLines(list, domain, scheme string) ([]Member, error) {
 
 		m, err := parseHostLine(words, domain, scheme)
 		if err == nil {
-			err = distinct(members, m)
+			err = checkDistinct(members, m)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", number, err)
@@ -77,9 +77,9 @@ func parseHostLine(words []string, domain, scheme string) (Member, error) {
 		return Member{}, fmt.Errorf("%d fields: %s", len(words), hostLine)
 	}
 
-	name := strings.TrimSuffix(bare(words[0]), "."+bare(domain))
+	name := strings.TrimSuffix(normalizeName(words[0]), "."+normalizeName(domain))
 	if _, ok := dns.IsDomainName(name); !ok || name != labelOf(Member{Name: name}, false) || name == "ns" {
-		return Member{}, fmt.Errorf("%q is not a valid host name in %s: use up to 39 letters, digits and hyphens; ns is reserved", words[0], bare(domain))
+		return Member{}, fmt.Errorf("%q is not a valid host name in %s: use up to 39 letters, digits and hyphens; ns is reserved", words[0], normalizeName(domain))
 	}
 	addr, err := netip.ParseAddr(words[1])
 	if err != nil || addr.IsUnspecified() || addr.IsMulticast() || addr.Zone() != "" {
@@ -104,8 +104,8 @@ func parseHostLine(words []string, domain, scheme string) (Member, error) {
 	return Member{Name: name, PeerURLs: urlsAt(ports[0]), ClientURLs: urlsAt(ports[1])}, nil
 }
 
-// distinct returns an error if m shares a name or a URL with one of the others, or if the list is full.
-func distinct(others []Member, m Member) error {
+// checkDistinct returns an error if m shares a name or a URL with one of the others, or if the list is full.
+func checkDistinct(others []Member, m Member) error {
 	if len(others) == bootstrap.MaxPeers {
 		return fmt.Errorf("more than %d hosts, the maximum for a new cluster", bootstrap.MaxPeers)
 	}

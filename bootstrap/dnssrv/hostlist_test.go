@@ -47,7 +47,7 @@ func TestParseHostList_refuses(t *testing.T) {
 		many.String():                        "line 65: more than 64 hosts",
 	} {
 		_, err := ParseHostList(strings.NewReader(text), "example.com", "https")
-		contains(t, err, want)
+		wantErrorContains(t, err, want)
 	}
 }
 

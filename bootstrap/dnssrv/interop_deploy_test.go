@@ -26,7 +26,7 @@ func TestInterop_deployedZone(t *testing.T) {
 	}
 
 	zone := sample("example.com.zone")
-	if _, want := printed(t, "m1 192.0.2.1\nm2 192.0.2.2\nm3 192.0.2.3\n"); !strings.HasSuffix(zone, "\n\n"+want) {
+	if _, want := renderZone(t, "m1 192.0.2.1\nm2 192.0.2.2\nm3 192.0.2.3\n"); !strings.HasSuffix(zone, "\n\n"+want) {
 		t.Errorf("the sample does not end with\n%s", want)
 	}
 

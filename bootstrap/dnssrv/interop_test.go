@@ -229,19 +229,19 @@ func TestInterop_fullZone(t *testing.T) {
 
 		t.Run("refusals", func(t *testing.T) {
 			_, err := find(t, &Source{Resolver: r, Secure: true, Name: "gone"}, bootstrap.Self{PeerURLs: []string{"https://infra0.example.com:2380"}})
-			contains(t, err, "nowhere.example.com, listed in _etcd-server-ssl-gone._tcp.example.com, does not resolve (no such name (NXDOMAIN)")
+			wantErrorContains(t, err, "nowhere.example.com, listed in _etcd-server-ssl-gone._tcp.example.com, does not resolve (no such name (NXDOMAIN)")
 			_, err = find(t, &Source{Resolver: r, Secure: true, Name: "plain"}, bootstrap.Self{})
-			contains(t, err, "has only plaintext records (_etcd-server-plain._tcp.example.com)")
+			wantErrorContains(t, err, "has only plaintext records (_etcd-server-plain._tcp.example.com)")
 			_, err = find(t, &Source{Resolver: r}, bootstrap.Self{})
-			contains(t, err, "has only TLS records (_etcd-server-ssl._tcp.example.com)")
+			wantErrorContains(t, err, "has only TLS records (_etcd-server-ssl._tcp.example.com)")
 			_, err = find(t, &Source{Resolver: r, Secure: true, Name: "none"}, bootstrap.Self{})
-			contains(t, err, "no SRV record _etcd-server-ssl-none._tcp.example.com")
+			wantErrorContains(t, err, "no SRV record _etcd-server-ssl-none._tcp.example.com")
 
 			_, err = r.LookupHost(t.Context(), "www.example.net") // not this server's zone
 			if !errors.Is(err, ErrUnavailable) {
 				t.Errorf("error %v", err)
 			}
-			contains(t, err, "returned REFUSED")
+			wantErrorContains(t, err, "returned REFUSED")
 		})
 	})
 }

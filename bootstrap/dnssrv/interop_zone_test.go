@@ -15,8 +15,8 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/bootstraptest"
 )
 
-// printed returns the zone for a list of hosts: as records for our server, and as text for others.
-func printed(t *testing.T, hosts string) (records []Record, zone string) {
+// renderZone returns the zone for a list of hosts: as records for our server, and as text for others.
+func renderZone(t *testing.T, hosts string) (records []Record, zone string) {
 	t.Helper()
 	members, err := ParseHostList(strings.NewReader(hosts), "example.com", "https")
 	if err != nil {
@@ -33,7 +33,7 @@ func printed(t *testing.T, hosts string) (records []Record, zone string) {
 // Real name servers load the printed zone and give the answers that ours gives.
 func TestInterop_printedZone(t *testing.T) {
 	t.Parallel()
-	records, zone := printed(t, "m1 192.0.2.1\nm2 192.0.2.2 2390 2391\nm3 2001:db8::3\n")
+	records, zone := renderZone(t, "m1 192.0.2.1\nm2 192.0.2.2 2390 2391\nm3 2001:db8::3\n")
 	file := filepath.Join(t.TempDir(), "zone")
 	write(t, file, zoneHead+zone)
 	if out, err := exec.Command(program(t, "named-checkzone"), "example.com", file).CombinedOutput(); err != nil || strings.Contains(strings.ToLower(string(out)), "warn") {
@@ -99,7 +99,7 @@ func TestInterop_printedConformance(t *testing.T) {
 	eachServer(t, func(t *testing.T, start realServer) {
 		bootstraptest.Run(t, func(t *testing.T, world bootstraptest.World) bootstrap.Source {
 			var out bytes.Buffer
-			if err := Printers["bind"](&out, "example.com", laidOut(t, world)); err != nil {
+			if err := Printers["bind"](&out, "example.com", layoutRecords(t, world)); err != nil {
 				t.Fatal(err)
 			}
 			return &Source{Resolver: resolverFor(t, start(t, out.String())), Domain: "example.com"}

@@ -34,11 +34,11 @@ func ParseListen(text string) (netip.AddrPort, error) {
 // CheckZone returns why a value of --dns-domain cannot be a zone, or nil.
 func CheckZone(domain string) error {
 	// The domain must leave space for a label of the maximum length, 63 bytes.
-	_, ok := dns.IsDomainName(strings.Repeat("x", 63) + "." + bare(domain))
-	if _, err := hostName(domain); err != nil || !ok || strings.Contains(bare(domain), "_") {
+	_, ok := dns.IsDomainName(strings.Repeat("x", 63) + "." + normalizeName(domain))
+	if _, err := hostName(domain); err != nil || !ok || strings.Contains(normalizeName(domain), "_") {
 		return fmt.Errorf("--dns-domain %q is not a domain name: specify the domain of the records, as in etcd.example.com", domain)
 	}
-	if _, err := netip.ParseAddr(bare(domain)); err == nil {
+	if _, err := netip.ParseAddr(normalizeName(domain)); err == nil {
 		return fmt.Errorf("--dns-domain %q is an address: specify a domain, as in etcd.example.com", domain)
 	}
 	return nil

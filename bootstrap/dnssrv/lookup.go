@@ -41,7 +41,7 @@ func (r *Resolver) LookupSRV(ctx context.Context, service, domain string) ([]SRV
 	records := make([]SRV, 0, len(found))
 	for _, rr := range found {
 		if srv, ok := rr.(*dns.SRV); ok {
-			records = append(records, SRV{Target: bare(srv.Target), Port: srv.Port, Priority: srv.Priority, Weight: srv.Weight})
+			records = append(records, SRV{Target: normalizeName(srv.Target), Port: srv.Port, Priority: srv.Priority, Weight: srv.Weight})
 		}
 	}
 
@@ -69,10 +69,10 @@ func (r *Resolver) lookupHost(ctx context.Context, host string, strict bool) ([]
 	if err != nil {
 		return nil, err
 	}
-	if addrs := hosts[bare(host)]; len(addrs) > 0 {
-		return inOrder(addrs), nil
+	if addrs := hosts[normalizeName(host)]; len(addrs) > 0 {
+		return sortedUnique(addrs), nil
 	}
-	if name := bare(host); name == "localhost" || strings.HasSuffix(name, ".localhost") { // RFC 6761
+	if name := normalizeName(host); name == "localhost" || strings.HasSuffix(name, ".localhost") { // RFC 6761
 		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}, nil
 	}
 	return r.lookupDNS(ctx, host, strict)
@@ -104,7 +104,7 @@ func (r *Resolver) lookupDNS(ctx context.Context, host string, strict bool) ([]n
 			return addrs, nil
 		}
 
-		inconclusive = inconclusive || (undecided(err) && !topLevel)
+		inconclusive = inconclusive || (isInconclusive(err) && !topLevel)
 		// After a server failure the name may still exist, so report that first. Otherwise report the error
 		// for the name as it was given.
 		preferred := errors.Is(err, ErrUnavailable) || exactName
@@ -162,7 +162,7 @@ func (p policy) addresses(ctx context.Context, name string) ([]netip.Addr, error
 	var queryErr, requiredErr error
 	for range 2 {
 		res := <-results
-		if res.required && undecided(res.err) {
+		if res.required && isInconclusive(res.err) {
 			requiredErr = res.err
 		}
 		found = append(found, addrsOf(res.records)...)
@@ -174,7 +174,7 @@ func (p policy) addresses(ctx context.Context, name string) ([]netip.Addr, error
 	if len(found) == 0 || requiredErr != nil {
 		return nil, cmp.Or(requiredErr, queryErr)
 	}
-	return inOrder(found), nil
+	return sortedUnique(found), nil
 }
 
 func addrsOf(records []dns.RR) []netip.Addr {
@@ -195,7 +195,7 @@ func addrsOf(records []dns.RR) []netip.Addr {
 	return addrs
 }
 
-// inOrder sorts addresses and drops repetitions; IPv4 comes before IPv6.
-func inOrder(addrs []netip.Addr) []netip.Addr {
+// sortedUnique sorts addresses and drops repetitions; IPv4 comes before IPv6.
+func sortedUnique(addrs []netip.Addr) []netip.Addr {
 	return slices.Compact(slices.SortedFunc(slices.Values(addrs), netip.Addr.Compare))
 }

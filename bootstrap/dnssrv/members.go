@@ -36,7 +36,7 @@ var (
 // Either all members have a peer record, or none has: a host that found only some of them would
 // form a smaller cluster. If there are none, reason says why.
 func Layout(domain string, members []Member, find HostLookup) (records []Record, reason string) {
-	l := layout{domain: bare(domain), find: find, addrs: make(map[string][]netip.Addr)}
+	l := layout{domain: normalizeName(domain), find: find, addrs: make(map[string][]netip.Addr)}
 	labels := labelsOf(members)
 	scheme, reason := commonScheme(members)
 
@@ -83,14 +83,14 @@ func CheckName(zone, name string) error {
 func HostNames(domain string, m Member) []string {
 	var names []string
 	for _, label := range []string{labelOf(m, false), labelOf(m, true)} {
-		names = append(names, label+"."+bare(domain), label+clientHost+"."+bare(domain))
+		names = append(names, label+"."+normalizeName(domain), label+clientHostSuffix+"."+normalizeName(domain))
 	}
 	return names
 }
 
-// clientHost is the suffix of a member's label for its client address, if that differs from its
+// clientHostSuffix is the suffix of a member's label for its client address, if that differs from its
 // peer address.
-const clientHost = "-client"
+const clientHostSuffix = "-client"
 
 type layout struct {
 	domain  string
@@ -102,24 +102,24 @@ type layout struct {
 // add publishes the SRV record for a URL, and the addresses of its target if that is in the zone.
 func (l *layout) add(m Member, label string, u *url.URL, services map[string]string) {
 	port, _ := strconv.ParseUint(u.Port(), 10, 16)
-	host := bare(u.Hostname())
-	if addr, ok := literal(host); ok {
+	host := normalizeName(u.Hostname())
+	if addr, ok := parseIPLiteral(host); ok {
 		host = label + "." + l.domain
 		if known := l.addrs[host]; len(known) > 0 && !slices.Contains(known, addr) {
-			host = label + clientHost + "." + l.domain
+			host = label + clientHostSuffix + "." + l.domain
 		}
 		if !slices.Contains(l.addrs[host], addr) {
 			l.addrs[host] = append(l.addrs[host], addr)
 			l.records = append(l.records, Record{Host: host, Addr: addr})
 		}
 	} else if dns.IsSubDomain(l.domain, host) {
-		l.own(m, host)
+		l.addAddresses(m, host)
 	}
 	l.records = append(l.records, Record{Host: host, Service: services[u.Scheme], Port: uint16(port)})
 }
 
-// own publishes the addresses of a name in the zone, once.
-func (l *layout) own(m Member, host string) {
+// addAddresses publishes the addresses of a name in the zone, once.
+func (l *layout) addAddresses(m Member, host string) {
 	if _, done := l.addrs[host]; done {
 		return
 	}
@@ -132,8 +132,8 @@ func (l *layout) own(m Member, host string) {
 	}
 }
 
-// literal reads a host that is an address; localhost is one too.
-func literal(host string) (netip.Addr, bool) {
+// parseIPLiteral reads a host that is an address; localhost is one too.
+func parseIPLiteral(host string) (netip.Addr, bool) {
 	if host == "localhost" {
 		return netip.AddrFrom4([4]byte{127, 0, 0, 1}), true
 	}
@@ -143,8 +143,8 @@ func literal(host string) (netip.Addr, bool) {
 
 // isLocal reports whether only its own host reaches a URL.
 func (l *layout) isLocal(u *url.URL) bool {
-	host := bare(u.Hostname())
-	if addr, ok := literal(host); ok {
+	host := normalizeName(u.Hostname())
+	if addr, ok := parseIPLiteral(host); ok {
 		return addr.IsLoopback()
 	}
 	return len(l.addrs[host]) > 0 && allLoopback(l.addrs[host])
@@ -159,7 +159,7 @@ func urlsOf(texts []string, scheme string) []*url.URL {
 		if err != nil || peerServices[u.Scheme] == "" || (scheme != "" && u.Scheme != scheme) {
 			continue
 		}
-		_, isAddr := literal(bare(u.Hostname()))
+		_, isAddr := parseIPLiteral(normalizeName(u.Hostname()))
 		_, nameErr := hostName(u.Hostname())
 		if port, err := strconv.ParseUint(u.Port(), 10, 16); err == nil && port > 0 && (isAddr || nameErr == nil) {
 			urls = append(urls, u)
@@ -199,7 +199,7 @@ func labelsOf(members []Member) []string {
 // labelOf makes a label from a member's name. It adds the id if the name is not unique.
 func labelOf(m Member, withID bool) string {
 	// A DNS label has at most 63 bytes, including both possible suffixes.
-	const longest = 63 - len("-0123456789abcdef") - len(clientHost)
+	const longest = 63 - len("-0123456789abcdef") - len(clientHostSuffix)
 	id := fmt.Sprintf("%x", m.ID)
 	label := strings.Map(func(r rune) rune {
 		if r == '_' || notHostRune(r) || r == '.' {

@@ -15,8 +15,8 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/bootstraptest"
 )
 
-// laidOut returns the records that Layout generates for the peers of a test world.
-func laidOut(t *testing.T, world bootstraptest.World) []Record {
+// layoutRecords returns the records that Layout generates for the peers of a test world.
+func layoutRecords(t *testing.T, world bootstraptest.World) []Record {
 	t.Helper()
 	var members []Member
 	for i, p := range world.Peers {
@@ -31,7 +31,7 @@ func laidOut(t *testing.T, world bootstraptest.World) []Record {
 
 func TestLayout_conformance(t *testing.T) {
 	bootstraptest.Run(t, func(t *testing.T, world bootstraptest.World) bootstrap.Source {
-		return &Source{Resolver: resolverFor(t, serve(t, laidOut(t, world)...).Addr()), Domain: "example.com"}
+		return &Source{Resolver: resolverFor(t, serve(t, layoutRecords(t, world)...).Addr()), Domain: "example.com"}
 	})
 }
 
@@ -39,7 +39,7 @@ func TestLayout_conformance(t *testing.T) {
 func TestLayout_forming(t *testing.T) {
 	t.Parallel()
 	bootstraptest.RunForming(t, func(t *testing.T, world bootstraptest.World) bootstraptest.Place {
-		server := serve(t, laidOut(t, world)...)
+		server := serve(t, layoutRecords(t, world)...)
 		publish := func(records ...Record) {
 			if err := server.SetRecords(records); err != nil {
 				t.Error(err)
@@ -50,7 +50,7 @@ func TestLayout_forming(t *testing.T) {
 				return &Source{Resolver: resolverFor(t, server.Addr()), Domain: "example.com"}
 			},
 			Down: func() { publish(Record{Host: "example.com", Unknown: true}) },
-			Up:   func() { publish(laidOut(t, world)...) },
+			Up:   func() { publish(layoutRecords(t, world)...) },
 		}
 	})
 }

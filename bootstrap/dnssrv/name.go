@@ -8,17 +8,17 @@ import (
 	"github.com/miekg/dns"
 )
 
-// bare returns a DNS name as it is written in URLs: lower case, no trailing dot.
+// normalizeName returns a DNS name as it is written in URLs: lower case, no trailing dot.
 // The case matters because member IDs are computed from URLs. With name compression, a server may return
 // the target in the letter case of the query, which can differ between hosts.
-func bare(name string) string {
+func normalizeName(name string) string {
 	return strings.ToLower(strings.TrimSuffix(name, "."))
 }
 
 // hostName returns the target of an SRV record as a host for a URL, or why it
 // cannot be one. DNS allows any byte in a label; a URL and a member list do not.
 func hostName(target string) (string, error) {
-	host := bare(target)
+	host := normalizeName(target)
 	if host == "" {
 		return "", fmt.Errorf(`target is "." (service not available)`)
 	}
@@ -48,7 +48,7 @@ func firstLabel(host string) string {
 // serviceName gives the owner name of the SRV records of a service, without
 // the trailing dot: _service._tcp.domain.
 func serviceName(service, domain string) string {
-	return "_" + service + "._tcp." + bare(domain)
+	return "_" + service + "._tcp." + normalizeName(domain)
 }
 
 // serviceFor spells a service as etcd does: "-ssl" for TLS, then
@@ -66,13 +66,13 @@ func serviceFor(service string, secure bool, name string) string {
 // checkDomain returns why a value of --discovery-srv or --discovery-srv-name cannot be queried,
 // or nil.
 func checkDomain(domain, name string) error {
-	if bare(domain) == "" {
+	if normalizeName(domain) == "" {
 		return fmt.Errorf("--discovery-srv %q is empty; specify a domain such as example.com", domain)
 	}
 	// Check the longest name that is queried: DNS allows 63 bytes per label, and 255 in total.
 	longest := serviceName(serviceFor("etcd-server", true, name), domain)
 	_, ok := dns.IsDomainName(longest)
-	if strings.ContainsFunc(bare(domain), notHostRune) || (!ok && name == "") {
+	if strings.ContainsFunc(normalizeName(domain), notHostRune) || (!ok && name == "") {
 		return fmt.Errorf("--discovery-srv %q is not a domain name; specify one such as example.com", domain)
 	}
 	if strings.ContainsFunc(strings.ToLower(name), notHostRune) || strings.Contains(name, ".") || !ok {

@@ -64,7 +64,7 @@ func printBIND(w io.Writer, domain string, records []Record) error {
 // printText writes what the forms of most providers ask for: type, name, value.
 func printText(w io.Writer, domain string, records []Record) error {
 	return printLines(w, domain, records, func(set recordSet, value string) string {
-		return fmt.Sprintf("%-4s %s %s", set.kind, bare(set.name), bare(value))
+		return fmt.Sprintf("%-4s %s %s", set.kind, normalizeName(set.name), normalizeName(value))
 	})
 }
 
@@ -110,7 +110,7 @@ func printRoute53(w io.Writer, domain string, records []Record) error {
 	batch := struct {
 		Comment string
 		Changes []change
-	}{Comment: "members of " + bare(domain)}
+	}{Comment: "members of " + normalizeName(domain)}
 	sets, err := recordSets(domain, records)
 	if err != nil {
 		return err

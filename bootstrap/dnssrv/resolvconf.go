@@ -45,7 +45,7 @@ func parseConf(r io.Reader) (*resolvConf, error) {
 func readConf(r io.Reader, hostname string, getenv func(string) string) (*resolvConf, error) {
 	c := &resolvConf{ndots: 1, timeout: 5 * time.Second, attempts: 2}
 	_, domain, _ := strings.Cut(hostname, ".")
-	c.searchFor([]string{domain})
+	c.setSearch([]string{domain})
 
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {
@@ -63,11 +63,11 @@ func readConf(r io.Reader, hostname string, getenv func(string) string) (*resolv
 				c.servers = append(c.servers, net.JoinHostPort(words[1], "53"))
 			}
 		case "domain":
-			c.searchFor(words[1:2])
+			c.setSearch(words[1:2])
 		case "search":
-			c.searchFor(words[1:])
+			c.setSearch(words[1:])
 		case "options":
-			c.set(words[1:])
+			c.setOptions(words[1:])
 		}
 	}
 
@@ -75,17 +75,17 @@ func readConf(r io.Reader, hostname string, getenv func(string) string) (*resolv
 		c.servers = []string{"127.0.0.1:53", "[::1]:53"}
 	}
 	if domains := strings.Fields(getenv("LOCALDOMAIN")); len(domains) > 0 {
-		c.searchFor(domains)
+		c.setSearch(domains)
 	}
-	c.set(strings.Fields(getenv("RES_OPTIONS")))
+	c.setOptions(strings.Fields(getenv("RES_OPTIONS")))
 	return c, lines.Err()
 }
 
 func isComment(word string) bool { return word[0] == '#' || word[0] == ';' }
 
-// searchFor replaces the search list. The root (".") adds nothing to a name, which is
+// setSearch replaces the search list. The root (".") adds nothing to a name, which is
 // tried as it stands anyway.
-func (c *resolvConf) searchFor(domains []string) {
+func (c *resolvConf) setSearch(domains []string) {
 	c.search = nil
 	for _, d := range domains {
 		if d = strings.Trim(d, "."); d != "" && len(c.search) < maxSearch {
@@ -94,8 +94,8 @@ func (c *resolvConf) searchFor(domains []string) {
 	}
 }
 
-// set applies the words of an "options" line. It clamps numbers to libc's limits.
-func (c *resolvConf) set(options []string) {
+// setOptions applies the words of an "options" line. It clamps numbers to libc's limits.
+func (c *resolvConf) setOptions(options []string) {
 	for _, o := range options {
 		name, value, _ := strings.Cut(o, ":")
 		n, err := strconv.Atoi(value)

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// maxChain is how many CNAMEs are followed for one name.
-	maxChain = 8
+	// maxCNAMEChain is how many CNAMEs are followed for one name.
+	maxCNAMEChain = 8
 	// maxServerAddrs bounds the addresses of the host of --discovery-srv-server.
 	maxServerAddrs = 8
 )
@@ -36,11 +36,11 @@ type ResolverOptions struct {
 // Resolver sends DNS queries. All methods are safe for concurrent use. It does not cache
 // answers, because bootstrap needs current ones, and dials are rare.
 type Resolver struct {
-	server string // explicit server, host:port; empty for the system's
-	conf   *watchedFile[*resolvConf]
-	hosts  *watchedFile[hostsFile]
-	turn   atomic.Uint32 // selects the first server, with the option rotate
-	silent *silentServers
+	server   string // explicit server, host:port; empty for the system's
+	conf     *watchedFile[*resolvConf]
+	hosts    *watchedFile[hostsFile]
+	rotation atomic.Uint32 // selects the first server, with the option rotate
+	health   *serverHealth
 }
 
 // NewResolver makes a Resolver. It fails on a malformed Server only; files are
@@ -51,7 +51,7 @@ func NewResolver(opts ResolverOptions) (*Resolver, error) {
 	r := &Resolver{
 		conf:   &watchedFile[*resolvConf]{path: opts.ConfFile, parse: parseConf},
 		hosts:  &watchedFile[hostsFile]{path: opts.HostsFile, parse: parseHosts},
-		silent: new(silentServers),
+		health: new(serverHealth),
 	}
 	if opts.Server != "" {
 		server, err := parseServer(opts.Server)
@@ -97,7 +97,7 @@ type policy struct {
 	// as in Resolver.search. AAAA records do not replace A records that are unknown, because a
 	// member would take its IPv6 address permanently.
 	strict bool
-	silent *silentServers
+	health *serverHealth
 	// found is closed when the other query for a host has addresses, so that a denial need not wait. It may be nil.
 	found <-chan struct{}
 }
@@ -113,11 +113,11 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 		timeout:  conf.timeout,
 		attempts: conf.attempts,
 		conf:     conf,
-		silent:   r.silent,
+		health:   r.health,
 	}
 	if r.server == "" {
 		if conf.rotate {
-			first := int(r.turn.Add(1)) % len(conf.servers)
+			first := int(r.rotation.Add(1)) % len(conf.servers)
 			p.servers = slices.Concat(conf.servers[first:], conf.servers[:first])
 		}
 		return p, nil
@@ -131,7 +131,7 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 	}
 
 	// The explicit server is a host name, which the system's DNS servers must resolve.
-	addrs, err := (&Resolver{conf: r.conf, hosts: r.hosts, silent: r.silent}).LookupHost(ctx, host)
+	addrs, err := (&Resolver{conf: r.conf, hosts: r.hosts, health: r.health}).LookupHost(ctx, host)
 	if err != nil {
 		return policy{}, &LookupError{Name: host, Err: ErrUnavailable,
 			Reason: fmt.Sprintf("the host of --discovery-srv-server %s does not resolve: %s", r.server, reason(err))}
@@ -146,7 +146,7 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 
 // query tries all servers, for up to p.attempts rounds. It returns the first usable response, and its server.
 func (p policy) query(ctx context.Context, name string, qtype uint16) (*dns.Msg, string, error) {
-	failed := make(map[string]outcome, len(p.servers)) // the last failure of each server
+	failed := make(map[string]queryResult, len(p.servers)) // the last failure of each server
 	for range p.attempts {
 		if result := p.round(ctx, name, qtype, failed); result.reply != nil {
 			return result.reply, result.server, nil
@@ -157,27 +157,27 @@ func (p policy) query(ctx context.Context, name string, qtype uint16) (*dns.Msg,
 		}
 		if ctx.Err() != nil {
 			cause := fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
-			return nil, "", &LookupError{Name: bare(name), Reason: p.faults(failed), Err: cause}
+			return nil, "", &LookupError{Name: normalizeName(name), Reason: p.describeFailures(failed), Err: cause}
 		}
 	}
 
 	declined := !slices.ContainsFunc(p.servers, func(server string) bool { return !failed[server].declined })
-	return nil, "", &LookupError{Name: bare(name), Reason: p.faults(failed), Err: ErrUnavailable, declined: declined}
+	return nil, "", &LookupError{Name: normalizeName(name), Reason: p.describeFailures(failed), Err: ErrUnavailable, declined: declined}
 }
 
-// unanswered returns the error for a lookup that is still in progress when its caller gives up.
-func (r *Resolver) unanswered(host string) error {
+// noResponseError returns the error for a lookup that is still in progress when its caller gives up.
+func (r *Resolver) noResponseError(host string) error {
 	servers := r.server
 	if conf, err := r.conf.get(); err == nil && servers == "" {
 		servers = strings.Join(conf.servers, " or ")
 	}
-	return &LookupError{Name: bare(host), Reason: "DNS server " + servers + ": " + timedOut, Err: ErrUnavailable}
+	return &LookupError{Name: normalizeName(host), Reason: "DNS server " + servers + ": " + timedOut, Err: ErrUnavailable}
 }
 
-func (p policy) faults(failed map[string]outcome) string {
+func (p policy) describeFailures(failed map[string]queryResult) string {
 	var parts []string
 	for _, server := range p.servers {
-		if fault := failed[server].fault; fault != "" {
+		if fault := failed[server].failure; fault != "" {
 			parts = append(parts, fmt.Sprintf("DNS server %s: %s", server, fault))
 		}
 	}
@@ -188,18 +188,18 @@ func (p policy) faults(failed map[string]outcome) string {
 // those and no others. It returns ErrNotFound when there are none.
 func (p policy) records(ctx context.Context, name string, qtype uint16) ([]dns.RR, error) {
 	owner := dns.Fqdn(name)
-	for hops := 0; hops <= maxChain; {
+	for hops := 0; hops <= maxCNAMEChain; {
 		reply, server, err := p.query(ctx, owner, qtype)
 		if err != nil {
 			return nil, err
 		}
 
-		found, target, aliases := follow(reply.Answer, owner, qtype)
+		found, target, aliases := followCNAMEs(reply.Answer, owner, qtype)
 		if len(found) > 0 {
 			return found, nil
 		}
 		if aliases == 0 || reply.Rcode == dns.RcodeNameError {
-			return nil, notFound(name, target, qtype, reply.Rcode, server+p.silent.remark(p.servers))
+			return nil, notFound(name, target, qtype, reply.Rcode, server+p.health.timeoutNote(p.servers))
 		}
 
 		// The response ends at a CNAME without the target's records, so query the target.
@@ -207,8 +207,8 @@ func (p policy) records(ctx context.Context, name string, qtype uint16) ([]dns.R
 		hops += aliases
 	}
 
-	return nil, &LookupError{Name: bare(name), Err: ErrUnavailable,
-		Reason: fmt.Sprintf("more than %d aliases (CNAME) in a row; the records may form a loop", maxChain)}
+	return nil, &LookupError{Name: normalizeName(name), Err: ErrUnavailable,
+		Reason: fmt.Sprintf("more than %d aliases (CNAME) in a row; the records may form a loop", maxCNAMEChain)}
 }
 
 func notFound(name, target string, qtype uint16, rcode int, server string) error {
@@ -216,17 +216,17 @@ func notFound(name, target string, qtype uint16, rcode int, server string) error
 	if rcode == dns.RcodeNameError {
 		problem = "no such name (NXDOMAIN)"
 	}
-	if bare(target) != bare(name) {
-		problem = "alias of " + bare(target) + ": " + problem
+	if normalizeName(target) != normalizeName(name) {
+		problem = "alias of " + normalizeName(target) + ": " + problem
 	}
-	return &LookupError{Name: bare(name), Reason: fmt.Sprintf("%s, according to DNS server %s", problem, server), Err: ErrNotFound}
+	return &LookupError{Name: normalizeName(name), Reason: fmt.Sprintf("%s, according to DNS server %s", problem, server), Err: ErrNotFound}
 }
 
-// follow walks the CNAMEs of an answer from owner on and returns the records
+// followCNAMEs walks the CNAMEs of an answer from owner on and returns the records
 // of the wanted type at the end, where the walk ended, and after how many
 // aliases. Records of other names are not looked at.
-func follow(answer []dns.RR, owner string, qtype uint16) (found []dns.RR, end string, hops int) {
-	for hops = 0; hops <= maxChain; hops++ {
+func followCNAMEs(answer []dns.RR, owner string, qtype uint16) (found []dns.RR, end string, hops int) {
+	for hops = 0; hops <= maxCNAMEChain; hops++ {
 		var alias string
 		for _, rr := range answer {
 			h := rr.Header()

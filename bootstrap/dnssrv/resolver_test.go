@@ -19,8 +19,8 @@ import (
 
 const singleAttempt = "options timeout:1 attempts:1\n"
 
-// persistent has the same timeout of one second, but enough attempts to outlast a stall of the machine.
-const persistent = "options timeout:1 attempts:5\n"
+// manyAttempts has the same timeout of one second, but enough attempts to outlast a stall of the machine.
+const manyAttempts = "options timeout:1 attempts:5\n"
 
 func TestResolver_srv(t *testing.T) {
 	t.Parallel()
@@ -95,17 +95,17 @@ func TestResolver_garbageOnly(t *testing.T) {
 	flood := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
 		reply := new(dns.Msg).SetReply(query)
 		reply.Id++
-		for range maxGarbage + 8 {
+		for range maxMalformed + 8 {
 			_ = w.WriteMsg(reply)
 		}
 	})
 	good := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
-	got, err := configured(t, "", persistent, flood.addr, good.Addr()).LookupHost(t.Context(), "infra0.example.com")
+	got, err := newSystemResolver(t, "", manyAttempts, flood.addr, good.Addr()).LookupHost(t.Context(), "infra0.example.com")
 	if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 		t.Errorf("got %v, %v", got, err)
 	}
 
-	_, err = configured(t, "", singleAttempt, flood.addr).LookupHost(t.Context(), "infra0.example.com")
+	_, err = newSystemResolver(t, "", singleAttempt, flood.addr).LookupHost(t.Context(), "infra0.example.com")
 	if !errors.Is(err, ErrUnavailable) {
 		t.Errorf("error %v", err)
 	}
@@ -141,7 +141,7 @@ func TestResolver_allServers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			got, err := configured(t, "", persistent, bad, good.Addr()).LookupHost(t.Context(), "infra0.example.com")
+			got, err := newSystemResolver(t, "", manyAttempts, bad, good.Addr()).LookupHost(t.Context(), "infra0.example.com")
 			if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 				t.Errorf("got %v, %v", got, err)
 			}
@@ -155,7 +155,7 @@ func TestResolver_deadlineIsShared(t *testing.T) {
 	good := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	got, err := configured(t, "", "options timeout:30\n", startFake(t, silent).addr, good.Addr()).LookupHost(ctx, "infra0.example.com")
+	got, err := newSystemResolver(t, "", "options timeout:30\n", startFake(t, silent).addr, good.Addr()).LookupHost(ctx, "infra0.example.com")
 	if err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 		t.Errorf("got %v, %v", got, err)
 	}
@@ -169,27 +169,27 @@ func TestResolver_notFoundIsNotFailure(t *testing.T) {
 	if !errors.Is(err, ErrNotFound) || errors.Is(err, ErrUnavailable) {
 		t.Errorf("NXDOMAIN gives %v", err)
 	}
-	contains(t, err, "nobody.example.com", "NXDOMAIN", server.Addr())
+	wantErrorContains(t, err, "nobody.example.com", "NXDOMAIN", server.Addr())
 
 	_, err = resolverFor(t, server.Addr()).LookupHost(t.Context(), "_tcp.example.com")
 	if !errors.Is(err, ErrNotFound) {
 		t.Errorf("a name without addresses gives %v", err)
 	}
-	contains(t, err, "no ", " record")
+	wantErrorContains(t, err, "no ", " record")
 
 	fails := startFake(t, respondWith(t, dns.RcodeServerFailure))
 	_, err = resolverFor(t, fails.addr).LookupHost(t.Context(), "infra0.example.com")
 	if errors.Is(err, ErrNotFound) || !errors.Is(err, ErrUnavailable) {
 		t.Errorf("SERVFAIL gives %v", err)
 	}
-	contains(t, err, "returned SERVFAIL", fails.addr)
+	wantErrorContains(t, err, "returned SERVFAIL", fails.addr)
 }
 
 // The option attempts sets the number of rounds over the servers.
 func TestResolver_attempts(t *testing.T) {
 	t.Parallel()
 	fails := startFake(t, respondWith(t, dns.RcodeServerFailure))
-	r := configured(t, "", "options attempts:3\n", fails.addr)
+	r := newSystemResolver(t, "", "options attempts:3\n", fails.addr)
 	if _, err := r.LookupSRV(t.Context(), "x", "example.com"); err == nil {
 		t.Fatal("no error")
 	}
@@ -199,7 +199,7 @@ func TestResolver_attempts(t *testing.T) {
 }
 
 // A lookup returns when its context is done, even if the servers do not respond.
-func TestResolver_contextEnds(t *testing.T) {
+func TestResolver_contextDone(t *testing.T) {
 	t.Parallel()
 	arrived := make(chan struct{}, 8)
 	quiet := startFake(t, func(dns.ResponseWriter, *dns.Msg) { arrived <- struct{}{} })
@@ -209,7 +209,7 @@ func TestResolver_contextEnds(t *testing.T) {
 		cancel()
 	}()
 	start := time.Now()
-	_, err := configured(t, "", "options timeout:30\n", quiet.addr).LookupSRV(ctx, "x", "example.com")
+	_, err := newSystemResolver(t, "", "options timeout:30\n", quiet.addr).LookupSRV(ctx, "x", "example.com")
 	if !errors.Is(err, context.Canceled) || time.Since(start) > 10*time.Second {
 		t.Errorf("error %v after %s", err, time.Since(start))
 	}
@@ -269,7 +269,7 @@ func TestResolver_aliasLoop(t *testing.T) {
 	t.Parallel()
 	inOne := startFake(t, respondWith(t, dns.RcodeSuccess, "a.example.com. 5 IN CNAME b.example.com.", "b.example.com. 5 IN CNAME a.example.com."))
 	_, err := resolverFor(t, inOne.addr).LookupHost(t.Context(), "a.example.com")
-	contains(t, err, "aliases (CNAME) in a row")
+	wantErrorContains(t, err, "aliases (CNAME) in a row")
 
 	var n atomic.Int64
 	endless := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
@@ -277,14 +277,14 @@ func TestResolver_aliasLoop(t *testing.T) {
 		respondWith(t, dns.RcodeSuccess, fmt.Sprintf("%s 5 IN CNAME x%d.example.com.", name, n.Add(1)))(w, query)
 	})
 	_, err = resolverFor(t, endless.addr).LookupHost(t.Context(), "a.example.com")
-	contains(t, err, "aliases (CNAME) in a row")
-	if queries := endless.queries.Load(); queries > 2*(maxChain+1) {
+	wantErrorContains(t, err, "aliases (CNAME) in a row")
+	if queries := endless.queries.Load(); queries > 2*(maxCNAMEChain+1) {
 		t.Errorf("followed for %d queries", queries)
 	}
 
 	dangling := startFake(t, respondWith(t, dns.RcodeNameError, "a.example.com. 5 IN CNAME gone.example.com."))
 	_, err = resolverFor(t, dangling.addr).LookupHost(t.Context(), "a.example.com")
-	contains(t, err, "alias of gone.example.com", "NXDOMAIN")
+	wantErrorContains(t, err, "alias of gone.example.com", "NXDOMAIN")
 }
 
 func TestResolver_addressesOfBothFamilies(t *testing.T) {
@@ -313,7 +313,7 @@ func TestResolver_oneFamilyFails(t *testing.T) {
 			respondWith(t, dns.RcodeSuccess, "infra0.example.com. 5 IN A 192.0.2.1")(w, query)
 		})
 		start := time.Now()
-		got, err := configured(t, "", "options timeout:30\n", server.addr).LookupHost(t.Context(), "infra0.example.com")
+		got, err := newSystemResolver(t, "", "options timeout:30\n", server.addr).LookupHost(t.Context(), "infra0.example.com")
 		if err != nil || !slices.Equal(got, addrs("192.0.2.1")) || time.Since(start) > 10*time.Second {
 			t.Errorf("%s: got %v, %v after %s", name, got, err, time.Since(start))
 		}
@@ -323,7 +323,7 @@ func TestResolver_oneFamilyFails(t *testing.T) {
 func TestResolver_hostsFile(t *testing.T) {
 	t.Parallel()
 	server := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
-	r := configured(t, "10.0.0.7 Infra0.Example.com infra0 # comment 10.9.9.9\nnonsense line\nfd00::7 infra0.example.com\n", singleAttempt, server.Addr())
+	r := newSystemResolver(t, "10.0.0.7 Infra0.Example.com infra0 # comment 10.9.9.9\nnonsense line\nfd00::7 infra0.example.com\n", singleAttempt, server.Addr())
 	for host, want := range map[string][]netip.Addr{
 		"infra0.example.com":  addrs("10.0.0.7", "fd00::7"),
 		"INFRA0":              addrs("10.0.0.7"),
@@ -347,7 +347,7 @@ func TestResolver_searchList(t *testing.T) {
 		Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")},
 		Record{Host: "a.b.example.com", Addr: netip.MustParseAddr("192.0.2.2")},
 		Record{Host: "infra0.example.com.example.com", Addr: netip.MustParseAddr("192.0.2.3")})
-	r := configured(t, "", "search other.test example.com\noptions ndots:2 attempts:1\n", server.Addr())
+	r := newSystemResolver(t, "", "search other.test example.com\noptions ndots:2 attempts:1\n", server.Addr())
 	for host, want := range map[string]string{
 		"infra0": "192.0.2.1", "a.b": "192.0.2.2", "infra0.example.com": "192.0.2.1", "infra0.example.com.": "192.0.2.1",
 	} {
@@ -367,7 +367,7 @@ func TestResolver_explicitServer(t *testing.T) {
 	t.Parallel()
 	system := startFake(t, respondWith(t, dns.RcodeSuccess, "infra0.example.com. 5 IN A 203.0.113.66"))
 	chosen := serve(t, Record{Host: "infra0.example.com", Addr: netip.MustParseAddr("192.0.2.1")})
-	r := configured(t, "10.0.0.7 known\n", "search example.com\n", system.addr)
+	r := newSystemResolver(t, "10.0.0.7 known\n", "search example.com\n", system.addr)
 	r.server = chosen.Addr()
 
 	if got, err := r.LookupHost(t.Context(), "infra0.example.com"); err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
@@ -385,7 +385,7 @@ func TestResolver_explicitServer(t *testing.T) {
 
 	// A server given by name is found through the system.
 	_, port, _ := net.SplitHostPort(chosen.Addr())
-	r = configured(t, "127.0.0.1 dns.corp\n", "", system.addr)
+	r = newSystemResolver(t, "127.0.0.1 dns.corp\n", "", system.addr)
 	r.server = net.JoinHostPort("dns.corp", port)
 	if got, err := r.LookupHost(t.Context(), "infra0.example.com"); err != nil || !slices.Equal(got, addrs("192.0.2.1")) {
 		t.Errorf("got %v, %v", got, err)
@@ -396,13 +396,13 @@ func TestResolver_explicitServer(t *testing.T) {
 func TestResolver_explicitServerUnknown(t *testing.T) {
 	t.Parallel()
 	system := serve(t)
-	r := configured(t, "", "", system.Addr())
+	r := newSystemResolver(t, "", "", system.Addr())
 	r.server = "dns.example.com:53"
 	_, err := r.LookupSRV(t.Context(), "x", "example.net")
 	if errors.Is(err, ErrNotFound) || !errors.Is(err, ErrUnavailable) {
 		t.Errorf("error %v", err)
 	}
-	contains(t, err, "the host of --discovery-srv-server dns.example.com:53 does not resolve: no such name (NXDOMAIN)")
+	wantErrorContains(t, err, "the host of --discovery-srv-server dns.example.com:53 does not resolve: no such name (NXDOMAIN)")
 }
 
 func TestNewResolver_server(t *testing.T) {
@@ -416,7 +416,7 @@ func TestNewResolver_server(t *testing.T) {
 	}
 	for _, text := range []string{":53", "dns.corp:", "dns.corp:0", "dns.corp:99999", "dns.corp:x", "a b:53", "http://dns.corp:53", "a:b:c"} {
 		_, err := NewResolver(ResolverOptions{Server: text})
-		contains(t, err, "--discovery-srv-server", fmt.Sprintf("%q", text), "host:port")
+		wantErrorContains(t, err, "--discovery-srv-server", fmt.Sprintf("%q", text), "host:port")
 	}
 }
 
@@ -444,8 +444,8 @@ func FuzzFollow(tf *testing.F) {
 			return
 		}
 
-		found, _, hops := follow(m.Answer, m.Question[0].Name, dns.TypeA)
-		if hops > maxChain+1 {
+		found, _, hops := followCNAMEs(m.Answer, m.Question[0].Name, dns.TypeA)
+		if hops > maxCNAMEChain+1 {
 			t.Errorf("%d hops", hops)
 		}
 		for _, rr := range found {

@@ -17,8 +17,8 @@ import (
 // later entry of the search list could name another cluster, so only the domain as it was
 // given is still tried.
 func (r *Resolver) search(ctx context.Context, domain string, try func(full string) error) error {
-	original := bare(domain)
-	domains := r.completions(domain)
+	original := normalizeName(domain)
+	domains := r.searchDomains(domain)
 	// A top-level domain has no such records, and many private resolvers fail when asked for one.
 	singleLabel := !strings.Contains(original, ".") && len(domains) > 1
 
@@ -37,7 +37,7 @@ func (r *Resolver) search(ctx context.Context, domain string, try func(full stri
 		case ctx.Err() != nil && lookupErr == nil:
 			return err
 		case lookupErr != nil, singleLabel && full == original: // keep the earlier error, which is more informative
-		case undecided(err):
+		case isInconclusive(err):
 			lookupErr = err
 		case notFoundErr == nil, full == original: // prefer the error for the domain as it was specified
 			notFoundErr = err
@@ -53,28 +53,28 @@ func (r *Resolver) search(ctx context.Context, domain string, try func(full stri
 	return notFoundErr
 }
 
-// completions lists the domains to try, at least one. As in libc, ndots counts the dots of the
+// searchDomains lists the domains to try, at least one. As in libc, ndots counts the dots of the
 // whole name of an SRV record.
-func (r *Resolver) completions(domain string) []string {
+func (r *Resolver) searchDomains(domain string) []string {
 	const service = "_service._tcp."
 	conf, err := r.conf.get()
 	if err != nil || r.server != "" { // the lookup reports the error
-		return []string{bare(domain)}
+		return []string{normalizeName(domain)}
 	}
 	var domains []string
 	for _, name := range conf.names(service + domain) {
-		full := bare(strings.TrimPrefix(name, service))
-		if !slices.Contains(domains, full) && (full == bare(domain) || checkDomain(full, "") == nil) {
+		full := normalizeName(strings.TrimPrefix(name, service))
+		if !slices.Contains(domains, full) && (full == normalizeName(domain) || checkDomain(full, "") == nil) {
 			domains = append(domains, full)
 		}
 	}
 	return domains
 }
 
-// undecided reports whether any lookup in err leaves open that the records exist.
-func undecided(err error) bool {
+// isInconclusive reports whether any lookup in err leaves open that the records exist.
+func isInconclusive(err error) bool {
 	if several, ok := err.(interface{ Unwrap() []error }); ok {
-		return slices.ContainsFunc(several.Unwrap(), undecided)
+		return slices.ContainsFunc(several.Unwrap(), isInconclusive)
 	}
 	lookup, ok := errors.AsType[*LookupError](err)
 	return ok && !lookup.declined && errors.Is(lookup, ErrUnavailable)

@@ -56,13 +56,13 @@ func TestSearch_srvRecords(t *testing.T) {
 		{pod, "none", "", "domains searched: none.prod.example.com, none.example.com, none"},
 	} {
 		t.Run(c.domain+" in "+c.search, func(t *testing.T) {
-			r := configured(t, "", "search "+c.search+"\n", server.addr)
+			r := newSystemResolver(t, "", "search "+c.search+"\n", server.addr)
 			source := &Source{Resolver: r, Domain: c.domain}
 			answer, err := source.Lookup(t.Context(), bootstrap.Self{PeerURLs: []string{"http://" + c.want + "0"}})
 			found, clientErr := ClientEndpoints(t.Context(), r, c.domain, "")
 			if c.fails != "" {
-				contains(t, err, c.fails)
-				contains(t, clientErr, c.fails)
+				wantErrorContains(t, err, c.fails)
+				wantErrorContains(t, clientErr, c.fails)
 				return
 			}
 
@@ -77,7 +77,7 @@ func TestSearch_srvRecords(t *testing.T) {
 		})
 	}
 
-	secure := &Source{Resolver: configured(t, "", "search "+pod+"\n", server.addr), Domain: "kv", Secure: true}
+	secure := &Source{Resolver: newSystemResolver(t, "", "search "+pod+"\n", server.addr), Domain: "kv", Secure: true}
 	if _, err := secure.Lookup(t.Context(), bootstrap.Self{}); !errors.Is(err, bootstrap.ErrRefused) {
 		t.Errorf("a member with TLS finds plaintext records: %v", err)
 	}
@@ -110,7 +110,7 @@ func TestLookupPublished_failureIsNotAbsence(t *testing.T) {
 		{"test", "no-a.test.", 0},
 		{"test", "no-aaaa.test.", 1},
 	} {
-		r := configured(t, "", "search "+c.search+"\n", server.addr)
+		r := newSystemResolver(t, "", "search "+c.search+"\n", server.addr)
 		if got, err := r.LookupPublished(t.Context(), c.name); len(got) != c.want || errors.Is(err, ErrUnavailable) != (c.want == 0) {
 			t.Errorf("%s in %s: got %v, %v", c.name, c.search, got, err)
 		}

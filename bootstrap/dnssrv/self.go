@@ -53,20 +53,20 @@ func (s *Source) findByURLs(ctx context.Context, peerURLs []string, entries []en
 	switch {
 	case len(matched) == 0:
 		return bootstrap.Unknown, fmt.Sprintf("no record of %s matches this member (--initial-advertise-peer-urls %s); "+
-			"the records are %s; publish a record for it, or correct the flag%s", s.service(), advertised, list(entries), s.explainShadowed(entries)), nil
+			"the records are %s; publish a record for it, or correct the flag%s", s.service(), advertised, formatEntries(entries), s.explainShadowed(entries)), nil
 	case len(matched) > 1:
 		return 0, "", bootstrap.Refusef("--initial-advertise-peer-urls %s matches %d records of %s: %s; "+
-			"a member must match exactly one, so specify the host and port as they appear in its record", advertised, len(matched), s.service(), list(pick(entries, matched)))
+			"a member must match exactly one, so specify the host and port as they appear in its record", advertised, len(matched), s.service(), formatEntries(pick(entries, matched)))
 	case len(unmatched) > 0:
 		return 0, "", bootstrap.Refusef("--initial-advertise-peer-urls has %s, which no record of %s lists; "+
-			"specify only the URL of this member's record: %s", strings.Join(unmatched, ","), s.service(), list(pick(entries, matched)))
+			"specify only the URL of this member's record: %s", strings.Join(unmatched, ","), s.service(), formatEntries(pick(entries, matched)))
 	}
 	return matched[0], "", nil
 }
 
 // entriesFor returns the indexes of the entries that an advertised URL points at.
 func (s *Source) entriesFor(ctx context.Context, u *url.URL, entries []entry) ([]int, error) {
-	host, port := bare(u.Hostname()), u.Port()
+	host, port := normalizeName(u.Hostname()), u.Port()
 	var exact, byAddress []int
 	for i, e := range entries {
 		if e.host == host && fmt.Sprint(e.port) == port {
@@ -97,7 +97,7 @@ func (s *Source) checkScheme(u *url.URL, e entry) error {
 		return nil
 	}
 	return bootstrap.Refusef("bootstrap at %s://%s from DNS for %s has scheme mismatch with expected peer %s; use %s:// in --initial-advertise-peer-urls",
-		scheme, e.place(), serviceFor("etcd-server", s.Secure, s.Name), u, scheme)
+		scheme, e.hostPort(), serviceFor("etcd-server", s.Secure, s.Name), u, scheme)
 }
 
 // findByHost looks for the one entry that resolves to an address of this host.
@@ -121,10 +121,10 @@ func (s *Source) findByHost(entries []entry) (int, string, error) {
 	case 0:
 		return bootstrap.Unknown, fmt.Sprintf("no record of %s resolves to an address of this host (%s; loopback is ignored); "+
 			"the records are %s; publish a record for this host, or set --initial-advertise-peer-urls%s",
-			s.service(), cmp.Or(join(local), "none found"), list(entries), s.explainShadowed(entries)), nil
+			s.service(), cmp.Or(formatAddrs(local), "none found"), formatEntries(entries), s.explainShadowed(entries)), nil
 	}
 	return 0, "", bootstrap.Refusef("%d records of %s resolve to addresses of this host: %s; "+
-		"set --name and --initial-advertise-peer-urls to select this member", len(matched), s.service(), list(pick(entries, matched)))
+		"set --name and --initial-advertise-peer-urls to select this member", len(matched), s.service(), formatEntries(pick(entries, matched)))
 }
 
 // localAddrs lists this host's addresses without loopback and unspecified ones.
@@ -147,7 +147,7 @@ func (s *Source) localAddrs() ([]netip.Addr, error) {
 		}
 		addrs = append(addrs, addr.Unmap().WithZone(""))
 	}
-	return inOrder(addrs), nil
+	return sortedUnique(addrs), nil
 }
 
 // LookupPublished returns the addresses by which others know a host. Many systems list their

@@ -20,11 +20,11 @@ const (
 	// maxConns bounds the TCP connections served at a time; a further one
 	// waits in the kernel's queue until one ends.
 	maxConns = 64
-	// tcpIdle is how long a TCP connection may stay without a query.
-	tcpIdle = 5 * time.Second
-	// bindTries is how often a free port is looked for that is free for both
+	// tcpIdleTimeout is how long a TCP connection may stay without a query.
+	tcpIdleTimeout = 5 * time.Second
+	// bindAttempts is how often a free port is looked for that is free for both
 	// UDP and TCP.
-	bindTries = 16
+	bindAttempts = 16
 	// maxReadFailures in a row mean that the UDP socket is broken for good.
 	maxReadFailures = 1000
 )
@@ -101,9 +101,9 @@ func (s *Server) Start(addr string) error {
 	s.tcp = &dns.Server{
 		Listener:          netutil.LimitListener(listener, min(maxConns, descriptors.ProcessLimit().ForMinorPort())),
 		Handler:           dns.HandlerFunc(s.serveTCP),
-		ReadTimeout:       tcpIdle,
-		WriteTimeout:      tcpIdle,
-		IdleTimeout:       func() time.Duration { return tcpIdle },
+		ReadTimeout:       tcpIdleTimeout,
+		WriteTimeout:      tcpIdleTimeout,
+		IdleTimeout:       func() time.Duration { return tcpIdleTimeout },
 		NotifyStartedFunc: func() { close(started) },
 	}
 
@@ -121,7 +121,7 @@ func (s *Server) Start(addr string) error {
 // bind listens on one port for both TCP and UDP.
 func bind(requested netip.AddrPort) (net.Listener, *net.UDPConn, error) {
 	var err error
-	for range bindTries {
+	for range bindAttempts {
 		var listener *net.TCPListener
 		listener, err = net.ListenTCP("tcp", net.TCPAddrFromAddrPort(requested))
 		if err != nil {
@@ -176,7 +176,7 @@ func (s *Server) Close() error {
 // what arrives faster waits in the socket's buffer or is dropped there.
 func (s *Server) serveUDP(conn *net.UDPConn) {
 	buf := make([]byte, dns.MaxMsgSize)
-	limiter := newAllowance()
+	limiter := newResponseLimiter()
 	for failures := 0; failures < maxReadFailures; {
 		n, client, err := dns.ReadFromSessionUDP(conn, buf)
 		if errors.Is(err, net.ErrClosed) {
@@ -207,7 +207,7 @@ func (s *Server) answer(packet []byte, size int) []byte {
 	if reply == nil {
 		return nil
 	}
-	fit(reply, min(size, sizeFor(query)))
+	truncateReply(reply, min(size, maxUDPSize(query)))
 	out, err := reply.Pack()
 	if err != nil {
 		s.log.Warn().Err(err).Msg("cannot encode a DNS response")
@@ -221,6 +221,6 @@ func (s *Server) serveTCP(w dns.ResponseWriter, query *dns.Msg) {
 	if reply == nil {
 		return
 	}
-	fit(reply, dns.MaxMsgSize)
+	truncateReply(reply, dns.MaxMsgSize)
 	_ = w.WriteMsg(reply) // if this fails, the client sees the connection close
 }

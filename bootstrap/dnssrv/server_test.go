@@ -270,8 +270,8 @@ func TestServer_portTaken(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = second.Start(first.Addr())
-	contains(t, err, "DNS server", first.Addr(), "in use")
-	contains(t, second.Start("localhost"), `"localhost"`, "127.0.0.1:5353")
+	wantErrorContains(t, err, "DNS server", first.Addr(), "in use")
+	wantErrorContains(t, second.Start("localhost"), `"localhost"`, "127.0.0.1:5353")
 }
 
 // Connections beyond maxConns wait until others close.

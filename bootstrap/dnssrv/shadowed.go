@@ -29,10 +29,10 @@ var upstreamFiles = []string{
 // isShadowed reports whether addrs, the result of a lookup of host, are loopback addresses from the hosts file.
 func (r *Resolver) isShadowed(host string, addrs []netip.Addr) bool {
 	hosts, err := r.hosts.get()
-	if err != nil || bare(host) == "localhost" {
+	if err != nil || normalizeName(host) == "localhost" {
 		return false
 	}
-	return allLoopback(addrs) && intersect(addrs, hosts[bare(host)])
+	return allLoopback(addrs) && intersect(addrs, hosts[normalizeName(host)])
 }
 
 // lookupUpstream resolves a shadowed name at the servers behind the local resolver, or else at those of its zone.
@@ -80,10 +80,10 @@ func (r *Resolver) zoneServers(ctx context.Context, host string) (servers []stri
 	}
 
 	var records []dns.RR
-	for zone := bare(host); len(records) == 0 && strings.Count(zone, ".") > 1; {
+	for zone := normalizeName(host); len(records) == 0 && strings.Count(zone, ".") > 1; {
 		_, zone, _ = strings.Cut(zone, ".")
 		records, err = p.records(ctx, zone, dns.TypeNS)
-		if undecided(err) {
+		if isInconclusive(err) {
 			return nil
 		}
 	}
@@ -145,8 +145,8 @@ func (r *Resolver) lookupAdditional(ctx context.Context, service, host string) [
 		if err != nil {
 			continue
 		}
-		isOther := func(rr dns.RR) bool { return bare(rr.Header().Name) != host }
-		return inOrder(addrsOf(slices.DeleteFunc(reply.Extra, isOther)))
+		isOther := func(rr dns.RR) bool { return normalizeName(rr.Header().Name) != host }
+		return sortedUnique(addrsOf(slices.DeleteFunc(reply.Extra, isOther)))
 	}
 	return nil
 }
@@ -168,7 +168,7 @@ func (s *Source) explainShadowed(entries []entry) string {
 	for _, e := range entries {
 		if s.Resolver.isShadowed(e.host, e.addrs) {
 			fmt.Fprintf(&text, "; %s maps %s to %s, which hides its address in DNS: remove the name from that line",
-				s.Resolver.hostsLine(e.host), e.host, join(e.addrs))
+				s.Resolver.hostsLine(e.host), e.host, formatAddrs(e.addrs))
 		}
 	}
 	return text.String()

@@ -32,7 +32,7 @@ func TestSource_behindLocalResolver(t *testing.T) {
 			reply.Extra = additional
 			_ = w.WriteMsg(reply)
 		})
-		r := configured(t, "127.0.0.1 localhost\n127.0.1.1 m1.example.com m1\n", "", stub.addr)
+		r := newSystemResolver(t, "127.0.0.1 localhost\n127.0.1.1 m1.example.com m1\n", "", stub.addr)
 		source := Source{Resolver: r, Domain: "example.com.", Secure: true, Interfaces: hostWith("192.0.2.1")}
 
 		answer, err := source.Lookup(t.Context(), bootstrap.Self{})

@@ -47,11 +47,11 @@ type entry struct {
 	host  string
 	port  uint16
 	addrs []netip.Addr // empty while the host does not resolve
-	fault error        // why the host does not resolve
+	err   error        // why the host does not resolve
 }
 
-// place is host:port, as the operator reads it.
-func (e entry) place() string {
+// hostPort is host:port, as the operator reads it.
+func (e entry) hostPort() string {
 	return net.JoinHostPort(e.host, strconv.Itoa(int(e.port)))
 }
 
@@ -85,9 +85,9 @@ func (s *Source) answer(ctx context.Context, self bootstrap.Self, records []SRV)
 
 	answer := bootstrap.Answer{Self: bootstrap.Unknown, ClientURLs: slices.Clone(self.ClientURLs)}
 	for _, e := range entries {
-		if e.fault != nil {
+		if e.err != nil {
 			answer.Missing = append(answer.Missing, fmt.Sprintf(
-				"%s, listed in %s, does not resolve (%s); publish its address or remove the record", e.host, s.service(), reason(e.fault)))
+				"%s, listed in %s, does not resolve (%s); publish its address or remove the record", e.host, s.service(), reason(e.err)))
 		}
 	}
 
@@ -158,8 +158,8 @@ func (s *Source) entries(records []SRV) ([]entry, error) {
 		if e.port == 0 {
 			return nil, bootstrap.Refusef("the record of %s for %s has port 0; publish the peer port, usually 2380", s.service(), host)
 		}
-		if slices.ContainsFunc(entries, func(o entry) bool { return o.place() == e.place() }) {
-			return nil, bootstrap.Refusef("%s has two records for %s; remove one of them", s.service(), e.place())
+		if slices.ContainsFunc(entries, func(o entry) bool { return o.hostPort() == e.hostPort() }) {
+			return nil, bootstrap.Refusef("%s has two records for %s; remove one of them", s.service(), e.hostPort())
 		}
 		entries = append(entries, e)
 	}
@@ -176,7 +176,7 @@ func (s *Source) resolve(ctx context.Context, service string, entries []entry) {
 			defer func() { <-slots }()
 
 			e := &entries[i]
-			e.addrs, e.fault = s.Resolver.LookupPublished(ctx, e.host)
+			e.addrs, e.err = s.Resolver.LookupPublished(ctx, e.host)
 			if !s.Resolver.isShadowed(e.host, e.addrs) {
 				return
 			}
@@ -222,7 +222,7 @@ func (s *Source) peers(entries []entry, selfIndex int, ownName string) []bootstr
 			}
 			name = candidateNames(e)[level]
 		}
-		peers = append(peers, bootstrap.Peer{Name: name, PeerURLs: []string{scheme + "://" + e.place()}})
+		peers = append(peers, bootstrap.Peer{Name: name, PeerURLs: []string{scheme + "://" + e.hostPort()}})
 	}
 	return peers
 }
@@ -254,7 +254,7 @@ func (s *Source) clientURLs(ctx context.Context, peers []entry, selfIndex int) (
 		return nil, fmt.Errorf("client address of %s: %w", host, err)
 	}
 	if len(local) == 1 {
-		return []string{scheme + "://" + local[0].place()}, nil
+		return []string{scheme + "://" + local[0].hostPort()}, nil
 	}
 	return []string{scheme + "://" + net.JoinHostPort(host, strconv.Itoa(defaultClientPort))}, nil
 }
@@ -288,8 +288,8 @@ func (s *Source) localRecords(ctx context.Context, service string, records []SRV
 
 	var matched []entry
 	for _, e := range candidates {
-		if undecided(e.fault) {
-			return nil, e.fault
+		if isInconclusive(e.err) {
+			return nil, e.err
 		}
 		if len(e.addrs) > 0 && !slices.ContainsFunc(e.addrs, isRemote) {
 			matched = append(matched, e)
@@ -306,20 +306,20 @@ func isAbsent(err error) bool {
 	return declined || errors.Is(err, ErrNotFound)
 }
 
-// list names entries with their addresses for an error's text.
-func list(entries []entry) string {
+// formatEntries names entries with their addresses for an error's text.
+func formatEntries(entries []entry) string {
 	parts := make([]string, 0, len(entries))
 	for _, e := range entries {
 		addrs := "no address"
 		if len(e.addrs) > 0 {
-			addrs = join(e.addrs)
+			addrs = formatAddrs(e.addrs)
 		}
-		parts = append(parts, fmt.Sprintf("%s (%s)", e.place(), addrs))
+		parts = append(parts, fmt.Sprintf("%s (%s)", e.hostPort(), addrs))
 	}
 	return strings.Join(parts, ", ")
 }
 
-func join(addrs []netip.Addr) string {
+func formatAddrs(addrs []netip.Addr) string {
 	parts := make([]string, 0, len(addrs))
 	for _, addr := range addrs {
 		parts = append(parts, addr.String())

@@ -220,7 +220,7 @@ func TestSource_plaintextRecordsWithTLS(t *testing.T) {
 	if !errors.Is(err, bootstrap.ErrRefused) {
 		t.Errorf("not refused: %v", err)
 	}
-	contains(t, err, "--discovery-srv example.com has only plaintext records (_etcd-server._tcp.example.com), but TLS is on",
+	wantErrorContains(t, err, "--discovery-srv example.com has only plaintext records (_etcd-server._tcp.example.com), but TLS is on",
 		"_etcd-server-ssl._tcp.example.com", "--cluster-secret-file", "--peer-cert-file")
 }
 
@@ -230,7 +230,7 @@ func TestSource_tlsRecordsWithoutTLS(t *testing.T) {
 	if !errors.Is(err, bootstrap.ErrRefused) {
 		t.Errorf("not refused: %v", err)
 	}
-	contains(t, err, "--discovery-srv example.com has only TLS records (_etcd-server-ssl._tcp.example.com), but TLS is off",
+	wantErrorContains(t, err, "--discovery-srv example.com has only TLS records (_etcd-server-ssl._tcp.example.com), but TLS is off",
 		"set --cluster-secret-file, or --peer-cert-file and --peer-key-file")
 }
 
@@ -248,7 +248,7 @@ func TestSource_failureIsNotAbsence(t *testing.T) {
 	if !errors.Is(err, bootstrap.ErrTimeout) {
 		t.Errorf("error %v", err)
 	}
-	contains(t, err, "--discovery-timeout", "--discovery-srv example.com", "_etcd-server-ssl._tcp.example.com", "SERVFAIL")
+	wantErrorContains(t, err, "--discovery-timeout", "--discovery-srv example.com", "_etcd-server-ssl._tcp.example.com", "SERVFAIL")
 }
 
 func TestSource_noRecord(t *testing.T) {
@@ -257,7 +257,7 @@ func TestSource_noRecord(t *testing.T) {
 	if !errors.Is(err, bootstrap.ErrTimeout) {
 		t.Errorf("error %v", err)
 	}
-	contains(t, err, "--discovery-timeout 2s", "no SRV record _etcd-server-ssl._tcp.example.com", "NXDOMAIN",
+	wantErrorContains(t, err, "--discovery-timeout 2s", "no SRV record _etcd-server-ssl._tcp.example.com", "NXDOMAIN",
 		"publish one for each member, or correct --discovery-srv")
 }
 
@@ -267,14 +267,14 @@ func TestSource_selfMissing(t *testing.T) {
 	if !errors.Is(err, bootstrap.ErrTimeout) {
 		t.Errorf("error %v", err)
 	}
-	contains(t, err, "no record of _etcd-server-ssl._tcp.example.com matches this member (--initial-advertise-peer-urls https://192.0.2.99:2380)",
+	wantErrorContains(t, err, "no record of _etcd-server-ssl._tcp.example.com matches this member (--initial-advertise-peer-urls https://192.0.2.99:2380)",
 		"infra0.example.com:2380 (192.0.2.10), infra1.example.com:2380 (192.0.2.11), infra2.example.com:2380 (192.0.2.12)")
 
 	_, err = find(t, &Source{Secure: true, Interfaces: hostWith("198.51.100.1")}, bootstrap.Self{}, threeMembers()...)
 	if !errors.Is(err, bootstrap.ErrTimeout) {
 		t.Errorf("error %v", err)
 	}
-	contains(t, err, "no record of _etcd-server-ssl._tcp.example.com resolves to an address of this host (198.51.100.1; loopback is ignored)",
+	wantErrorContains(t, err, "no record of _etcd-server-ssl._tcp.example.com resolves to an address of this host (198.51.100.1; loopback is ignored)",
 		"infra0.example.com:2380 (192.0.2.10)", "set --initial-advertise-peer-urls")
 }
 
@@ -285,14 +285,14 @@ func TestSource_selfTwice(t *testing.T) {
 	if !errors.Is(err, bootstrap.ErrRefused) {
 		t.Errorf("not refused: %v", err)
 	}
-	contains(t, err, "--initial-advertise-peer-urls https://192.0.2.11:2380 matches 2 records of _etcd-server-ssl._tcp.example.com",
+	wantErrorContains(t, err, "--initial-advertise-peer-urls https://192.0.2.11:2380 matches 2 records of _etcd-server-ssl._tcp.example.com",
 		"alias1.example.com:2380 (192.0.2.11), infra1.example.com:2380 (192.0.2.11)")
 
 	_, err = find(t, &Source{Secure: true}, bootstrap.Self{}, records...)
 	if !errors.Is(err, bootstrap.ErrRefused) {
 		t.Errorf("not refused: %v", err)
 	}
-	contains(t, err, "2 records of _etcd-server-ssl._tcp.example.com resolve to addresses of this host",
+	wantErrorContains(t, err, "2 records of _etcd-server-ssl._tcp.example.com resolve to addresses of this host",
 		"alias1.example.com:2380", "infra1.example.com:2380", "set --name and --initial-advertise-peer-urls")
 
 	// The exact host and port of a record are unambiguous.
@@ -302,7 +302,7 @@ func TestSource_selfTwice(t *testing.T) {
 	}
 	// Two advertised URLs that each have a record are two members, not one.
 	_, err = find(t, &Source{Secure: true}, bootstrap.Self{PeerURLs: []string{"https://infra0.example.com:2380", "https://infra1.example.com:2380"}}, records...)
-	contains(t, err, "matches 2 records")
+	wantErrorContains(t, err, "matches 2 records")
 }
 
 func TestSource_twoRecordsForOnePlace(t *testing.T) {
@@ -313,7 +313,7 @@ func TestSource_twoRecordsForOnePlace(t *testing.T) {
 	if !errors.Is(err, bootstrap.ErrRefused) {
 		t.Errorf("not refused: %v", err)
 	}
-	contains(t, err, "_etcd-server-ssl._tcp.example.com has two records for infra1.example.com:2380", "remove one of them")
+	wantErrorContains(t, err, "_etcd-server-ssl._tcp.example.com has two records for infra1.example.com:2380", "remove one of them")
 }
 
 // A target that does not resolve is named and waited for, then refused; it is
@@ -326,7 +326,7 @@ func TestSource_unresolvableTarget(t *testing.T) {
 	if !errors.Is(err, bootstrap.ErrTimeout) {
 		t.Errorf("error %v", err)
 	}
-	contains(t, err, "--discovery-timeout", "infra2.example.com, listed in _etcd-server-ssl._tcp.example.com, does not resolve", "NXDOMAIN",
+	wantErrorContains(t, err, "--discovery-timeout", "infra2.example.com, listed in _etcd-server-ssl._tcp.example.com, does not resolve", "NXDOMAIN",
 		"publish its address or remove the record")
 	if strings.Contains(err.Error(), "infra0") {
 		t.Errorf("error names what is not missing: %v", err)
@@ -345,7 +345,7 @@ func TestSource_recordsAppear(t *testing.T) {
 	// The first lookup finds an empty zone. Each later one finds the records of the next step.
 	lookupCount := 0
 	src := &Source{Resolver: resolverFor(t, server.Addr()), Domain: "example.com", Secure: true, Interfaces: hostWith("192.0.2.11")}
-	plan, err := bootstrap.Resolve(t.Context(), lookups(func() {
+	plan, err := bootstrap.Resolve(t.Context(), withLookupHook(func() {
 		if lookupCount > 0 && lookupCount <= len(steps) {
 			if err := server.SetRecords(steps[lookupCount-1]); err != nil {
 				t.Error(err)
@@ -372,7 +372,7 @@ func TestSource_unusableRecords(t *testing.T) {
 		if !errors.Is(err, bootstrap.ErrRefused) {
 			t.Errorf("%s: not refused: %v", srv, err)
 		}
-		contains(t, err, want, "_etcd-server-ssl._tcp.example.com")
+		wantErrorContains(t, err, want, "_etcd-server-ssl._tcp.example.com")
 	}
 }
 
@@ -384,7 +384,7 @@ func TestSource_loopback(t *testing.T) {
 	if !errors.Is(err, bootstrap.ErrTimeout) {
 		t.Errorf("error %v", err)
 	}
-	contains(t, err, "(none found; loopback is ignored)")
+	wantErrorContains(t, err, "(none found; loopback is ignored)")
 	for _, peerURL := range []string{"https://m2.example.com:22380", "https://127.0.0.1:22380", "https://localhost:22380"} {
 		plan, err := find(t, &Source{Secure: true}, bootstrap.Self{Name: "second", PeerURLs: []string{peerURL}}, records...)
 		if err != nil || plan.String() != "m1=https://m1.example.com:12380,second=https://m2.example.com:22380" {
@@ -398,7 +398,7 @@ func TestSource_loopback(t *testing.T) {
 func TestSource_ownNameInHostsFile(t *testing.T) {
 	t.Parallel()
 	server := serve(t, threeMembers()...)
-	r := configured(t, "127.0.0.1 localhost\n127.0.1.1 infra1.example.com infra1\n", singleAttempt, server.Addr())
+	r := newSystemResolver(t, "127.0.0.1 localhost\n127.0.1.1 infra1.example.com infra1\n", singleAttempt, server.Addr())
 	plan, err := find(t, &Source{Secure: true, Resolver: r}, bootstrap.Self{})
 	if err != nil || plan.Name != "infra1" {
 		t.Errorf("plan %s, %v", plan.Name, err)
@@ -473,14 +473,14 @@ func TestSource_schemeMismatch(t *testing.T) {
 	if !errors.Is(err, bootstrap.ErrRefused) {
 		t.Errorf("not refused: %v", err)
 	}
-	contains(t, err, "bootstrap at https://infra1.example.com:2380 from DNS for etcd-server-ssl has scheme mismatch with expected peer http://infra1.example.com:2380",
+	wantErrorContains(t, err, "bootstrap at https://infra1.example.com:2380 from DNS for etcd-server-ssl has scheme mismatch with expected peer http://infra1.example.com:2380",
 		"--initial-advertise-peer-urls")
 }
 
 func TestSource_ownHostUnresolvable(t *testing.T) {
 	t.Parallel()
 	_, err := find(t, &Source{Secure: true}, bootstrap.Self{PeerURLs: []string{"https://typo.example.com:2380"}}, threeMembers()...)
-	contains(t, err, "the host of --initial-advertise-peer-urls https://typo.example.com:2380 does not resolve", "NXDOMAIN")
+	wantErrorContains(t, err, "the host of --initial-advertise-peer-urls https://typo.example.com:2380 does not resolve", "NXDOMAIN")
 }
 
 func TestSource_badDomain(t *testing.T) {
@@ -495,6 +495,6 @@ func TestSource_badDomain(t *testing.T) {
 		if !errors.Is(err, bootstrap.ErrRefused) {
 			t.Errorf("%+v: not refused: %v", tt, err)
 		}
-		contains(t, err, tt.flag+" ")
+		wantErrorContains(t, err, tt.flag+" ")
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/dnswait"
 )
 
-// machine is shared, so that a process finds out only once that a server is silent.
-var machine, _ = NewResolver(ResolverOptions{}) // only a Server can be malformed
+// defaultResolver is shared, so that a process finds out only once that a server is silent.
+var defaultResolver, _ = NewResolver(ResolverOptions{}) // only a Server can be malformed
 
 // System gives the operating system a head start, because it may know names from other sources, such as NSS or a VPN
 // on macOS. If it is slow or fails, Resolver is asked too. Errors are those of Resolver, and name the servers.
@@ -23,7 +23,7 @@ type System struct {
 	Resolver *Resolver
 }
 
-func (s System) resolver() *Resolver { return cmp.Or(s.Resolver, machine) }
+func (s System) resolver() *Resolver { return cmp.Or(s.Resolver, defaultResolver) }
 
 // DialContext is like net.Dialer.DialContext.
 func (s System) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {

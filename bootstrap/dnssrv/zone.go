@@ -50,13 +50,13 @@ type zone struct {
 // compare them. ns is the address of the server itself, or the zero Addr if it has none.
 func newZone(origin string, serial uint32, ns netip.Addr, records []Record) (*zone, error) {
 	if len(records) > maxRecords {
-		return nil, fmt.Errorf("zone %s: %d records exceed the limit of %d", bare(origin), len(records), maxRecords)
+		return nil, fmt.Errorf("zone %s: %d records exceed the limit of %d", normalizeName(origin), len(records), maxRecords)
 	}
 	if _, err := hostName(origin); err != nil {
 		return nil, fmt.Errorf("zone %q: %w", origin, err)
 	}
 
-	z := &zone{origin: dns.Fqdn(bare(origin)), names: make(map[string][]dns.RR), unknown: make(map[string]bool)}
+	z := &zone{origin: dns.Fqdn(normalizeName(origin)), names: make(map[string][]dns.RR), unknown: make(map[string]bool)}
 	server := "ns." + z.origin
 	z.soa = &dns.SOA{Hdr: header(z.origin, dns.TypeSOA), Ns: server, Mbox: "hostmaster." + z.origin,
 		Serial: serial, Refresh: 60, Retry: 10, Expire: 3600, Minttl: 1}
@@ -65,12 +65,12 @@ func newZone(origin string, serial uint32, ns netip.Addr, records []Record) (*zo
 	if ns.IsValid() && !ns.IsUnspecified() {
 		z.add(addressRR(server, ns))
 	} else {
-		z.touch(server)
+		z.ensureName(server)
 	}
 
 	for _, record := range records {
 		if err := z.publish(record); err != nil {
-			return nil, fmt.Errorf("zone %s: %w", bare(origin), err)
+			return nil, fmt.Errorf("zone %s: %w", normalizeName(origin), err)
 		}
 	}
 	return z, nil
@@ -119,15 +119,15 @@ func addressRR(name string, addr netip.Addr) dns.RR {
 // add adds a record, unless it is a duplicate, and creates its parent names.
 func (z *zone) add(rr dns.RR) {
 	name := strings.ToLower(rr.Header().Name)
-	z.touch(name)
+	z.ensureName(name)
 	if !slices.ContainsFunc(z.names[name], func(other dns.RR) bool { return dns.IsDuplicate(other, rr) }) {
 		z.names[name] = append(z.names[name], rr)
 	}
 }
 
-// touch makes name and all names between it and the origin exist: a name with
+// ensureName makes name and all names between it and the origin exist: a name with
 // something below it is not NXDOMAIN (RFC 8020).
-func (z *zone) touch(name string) {
+func (z *zone) ensureName(name string) {
 	for _, known := z.names[name]; !known; _, known = z.names[name] {
 		z.names[name] = nil
 		if name != z.origin {
@@ -245,17 +245,17 @@ func (z *zone) replyRecords(reply *dns.Msg, q dns.Question) {
 	reply.Extra = append(extra, reply.Extra...)
 }
 
-// sizeFor returns the size of the largest reply that a client accepts over UDP.
-func sizeFor(query *dns.Msg) int {
+// maxUDPSize returns the size of the largest reply that a client accepts over UDP.
+func maxUDPSize(query *dns.Msg) int {
 	if opt := query.IsEdns0(); opt != nil {
 		return min(max(int(opt.UDPSize()), dns.MinMsgSize), udpSize)
 	}
 	return dns.MinMsgSize
 }
 
-// fit makes a reply fit into size bytes. The additional addresses are dropped first, silently; only a
+// truncateReply makes a reply fit into size bytes. The additional addresses are dropped first, silently; only a
 // truncated answer is marked, so that the client retries over TCP.
-func fit(reply *dns.Msg, size int) {
+func truncateReply(reply *dns.Msg, size int) {
 	reply.Compress = true
 	if reply.Len() <= size {
 		return

@@ -23,15 +23,15 @@ import (
 // Each collection looks at the whole live heap. So a large heap has to grow by a share of its size,
 // or the cost of a write would grow with the number of keys.
 const (
-	minGrowth  = 64 << 20
-	maxGrowth  = 224 << 20 // applies until 1/leastShare of the live heap is larger
-	leastShare = 6         // a sixth
+	minGrowth        = 64 << 20
+	maxGrowth        = 224 << 20 // applies until 1/minGrowthDivisor of the live heap is larger
+	minGrowthDivisor = 6         // a sixth
 )
 
 // growthPercent returns the setting of Go's garbage collector for a number of live bytes.
 func growthPercent(live uint64) int {
 	live = max(live, 1<<20)
-	growth := min(max(live, minGrowth), max(maxGrowth, live/leastShare))
+	growth := min(max(live, minGrowth), max(maxGrowth, live/minGrowthDivisor))
 	return int(growth * 100 / live)
 }
 
@@ -41,12 +41,12 @@ const settleTime = 2 * time.Second
 // limitInterval is the time between two readings of the container's memory limit.
 const limitInterval = time.Second
 
-// followLimit keeps the budget and Go's memory limit in line with the container's limit until ctx is done.
+// trackMemoryLimit keeps the budget and Go's memory limit in line with the container's limit until ctx is done.
 // root is the root directory.
-func followLimit(ctx context.Context, memory *budget.Budget, root fs.FS, log zerolog.Logger) {
+func trackMemoryLimit(ctx context.Context, memory *budget.Budget, root fs.FS, log zerolog.Logger) {
 	current := memory.RuntimeLimit()
 	configured := debug.SetMemoryLimit(current)
-	if configured < budget.LeastConfigured {
+	if configured < budget.MinConfigured {
 		log.Warn().Int64("bytes", configured).Msg("ignoring GOMEMLIMIT, which is too low; remove it, or add a unit such as MiB")
 	}
 
@@ -78,9 +78,9 @@ func (goHeap) InUse() int64 {
 
 func (goHeap) Collect() { runtime.GC() }
 
-// paceCollector controls Go's garbage collector until ctx is done. It keeps to the bounds above unless the user has
+// tuneGC controls Go's garbage collector until ctx is done. It keeps to the bounds above unless the user has
 // set GOGC. After each collection, it tells the budget how much memory is alive.
-func paceCollector(ctx context.Context, memory *budget.Budget) {
+func tuneGC(ctx context.Context, memory *budget.Budget) {
 	memory.Manage(goHeap{})
 
 	managesGOGC := os.Getenv("GOGC") == ""
@@ -92,7 +92,7 @@ func paceCollector(ctx context.Context, memory *budget.Budget) {
 	}
 
 	collected := make(chan struct{}, 1)
-	announceCollections(ctx, collected)
+	notifyOnGC(ctx, collected)
 	idle := time.NewTimer(settleTime)
 	defer idle.Stop()
 
@@ -110,17 +110,17 @@ func paceCollector(ctx context.Context, memory *budget.Budget) {
 			return
 		}
 
-		heap, total := aliveBytes()
+		heap, total := liveBytes()
 		if managesGOGC {
-			percent = setGrowth(percent, growthPercent(heap))
+			percent = setGCPercent(percent, growthPercent(heap))
 		}
 		memory.Measured(int64(total))
 		idle.Reset(settleTime)
 	}
 }
 
-// aliveBytes returns the size of the heap after the last collection, and that size plus the stacks and Go's own data.
-func aliveBytes() (heap, all uint64) {
+// liveBytes returns the size of the heap after the last collection, and that size plus the stacks and Go's own data.
+func liveBytes() (heap, all uint64) {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"},
 		{Name: "/memory/classes/heap/stacks:bytes"},
@@ -133,9 +133,9 @@ func aliveBytes() (heap, all uint64) {
 	return samples[0].Value.Uint64(), all
 }
 
-// setGrowth changes the collector's setting, and returns the one in effect. A change stops all goroutines for
+// setGCPercent changes the collector's setting, and returns the one in effect. A change stops all goroutines for
 // a moment, so it skips those of less than a tenth.
-func setGrowth(current, target int) int {
+func setGCPercent(current, target int) int {
 	if target*10 >= current*9 && target*10 <= current*11 {
 		return current
 	}
@@ -143,12 +143,12 @@ func setGrowth(current, target int) int {
 	return target
 }
 
-// announceCollections signals on c now, and after each collection. The collector then cleans up
+// notifyOnGC signals on c now, and after each collection. The collector then cleans up
 // an object without references, and the cleanup makes the next such object.
-func announceCollections(ctx context.Context, c chan<- struct{}) {
+func notifyOnGC(ctx context.Context, c chan<- struct{}) {
 	type canary struct{ _ [16]byte }
 	wait.Signal(c)
 	if ctx.Err() == nil {
-		runtime.AddCleanup(&canary{}, func(c chan<- struct{}) { announceCollections(ctx, c) }, c)
+		runtime.AddCleanup(&canary{}, func(c chan<- struct{}) { notifyOnGC(ctx, c) }, c)
 	}
 }

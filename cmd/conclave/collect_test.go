@@ -28,14 +28,14 @@ func TestGrowthPercent_bounds(t *testing.T) {
 	}
 }
 
-// When the live heap grows or shrinks, paceCollector sets GOGC after the next
+// When the live heap grows or shrinks, tuneGC sets GOGC after the next
 // collection. In the end it restores the old value.
 func TestPaceCollector_followsTheHeap(t *testing.T) {
 	t.Setenv("GOGC", "")
 	memory := budget.New(8 << 30)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
-	wg.Go(func() { paceCollector(ctx, memory) })
+	wg.Go(func() { tuneGC(ctx, memory) })
 
 	currentGOGC := func() uint64 {
 		samples := []metrics.Sample{{Name: "/gc/gogc:percent"}}
@@ -75,7 +75,7 @@ func TestFollowLimit_setsGosLimit(t *testing.T) {
 			defer cancel()
 
 			root := fstest.MapFS{"proc/meminfo": {Data: []byte(meminfo)}}
-			followLimit(ctx, budget.New(8<<30), root, zerolog.Nop())
+			trackMemoryLimit(ctx, budget.New(8<<30), root, zerolog.Nop())
 			if limit := debug.SetMemoryLimit(-1); limit != want {
 				t.Errorf("Go's memory limit is %d, want %d", limit, want)
 			}

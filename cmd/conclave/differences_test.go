@@ -8,7 +8,7 @@ import (
 // A difference is a place where conclave prints or does something else than etcdctl 3.7 on the
 // same cluster. The page docs/reference/etcdctl.md is made from the list, and the interop tests
 // allow nothing else.
-type difference struct{ command, what, why string }
+type difference struct{ command, behavior, reason string }
 
 var differences = []difference{
 	{"all", "errors include the cause and a remedy", "etcdctl's often have neither; exit codes are the same"},
@@ -43,7 +43,7 @@ func etcdctlPage() string {
 		if d.command == "all" {
 			command = "all"
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s |\n", command, cell(d.what), cell(d.why))
+		fmt.Fprintf(&b, "| %s | %s | %s |\n", command, cell(d.behavior), cell(d.reason))
 	}
 	return b.String()
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
-// signatures are the most common command lines, in the order in which a new user needs them.
-var signatures = []struct{ line, about string }{
+// commonCommands are the most common command lines, in the order in which a new user needs them.
+var commonCommands = []struct{ line, about string }{
 	{"conclave dev", "Start a local test cluster"},
 	{"conclave put greeting hello", "Write a key"},
 	{"conclave get greeting", "Read a key"},
@@ -58,7 +58,7 @@ func printHelp(w io.Writer, line cmdline.Line) error {
 
 	text := b.String()
 	if term.IsScreen(w) {
-		text = fit(text, term.Columns(w))
+		text = wrapHelp(text, term.Columns(w))
 	}
 	_, err := io.WriteString(w, text)
 	return err
@@ -69,8 +69,8 @@ var (
 	example   = regexp.MustCompile(`^  conclave( \S+)+$`)
 )
 
-// fit wraps help to the width of a terminal. Examples stay on one line, so that they can be copied.
-func fit(text string, width int) string {
+// wrapHelp wraps help to the width of a terminal. Examples stay on one line, so that they can be copied.
+func wrapHelp(text string, width int) string {
 	lines := strings.Split(paragraph.ReplaceAllStringFunc(text, strings.NewReplacer("\n", " ").Replace), "\n")
 	for i, line := range lines {
 		if !example.MatchString(line) {
@@ -84,7 +84,7 @@ func fit(text string, width int) string {
 func overview(b *strings.Builder) {
 	b.WriteString("conclave is a replicated key-value store that is compatible with etcd v3.\n\n")
 	table(b, func(row func(string, string)) {
-		for _, s := range signatures {
+		for _, s := range commonCommands {
 			row(s.line, s.about)
 		}
 	})
@@ -108,7 +108,7 @@ func overview(b *strings.Builder) {
 func topic(b *strings.Builder, app *cli.App, name string) {
 	switch name {
 	case cmdline.TopicCommands:
-		table(b, func(row func(string, string)) { leaves(app.Commands, "", row) })
+		table(b, func(row func(string, string)) { walkLeafCommands(app.Commands, "", row) })
 	case cmdline.TopicFlags:
 		fmt.Fprintf(b, "Run without a command to start a member: %s [flags]\n", app.Name)
 		serverHelp(b)
@@ -126,13 +126,13 @@ const globalVariables = "\nFlags can also be set in the environment: --endpoints
 func etcdProgramHelp(b *strings.Builder, app *cli.App) {
 	if cmdline.Serves(app.Name) {
 		fmt.Fprintf(b, "%s: the conclave server\n\nUsage: %s [flags]\n", app.Name, app.Name)
-		leaves(app.Commands, "", func(words, _ string) { fmt.Fprintf(b, "       %s %s [flags]\n", app.Name, words) })
+		walkLeafCommands(app.Commands, "", func(words, _ string) { fmt.Fprintf(b, "       %s %s [flags]\n", app.Name, words) })
 		serverHelp(b)
 		return
 	}
 
 	fmt.Fprintf(b, "%s: conclave commands\n\nUsage: %s COMMAND [flags]\n\nCommands:\n", app.Name, app.Name)
-	table(b, func(row func(string, string)) { leaves(app.Commands, "", row) })
+	table(b, func(row func(string, string)) { walkLeafCommands(app.Commands, "", row) })
 	flagHelp(b, "Global flags", globalFlags(app))
 	fmt.Fprintf(b, "\nUse \"%s COMMAND --help\" for more about a command, and \"conclave --help\" for all commands.\n", app.Name)
 }
@@ -157,11 +157,11 @@ func serverHelp(b *strings.Builder) {
 		"Set boolean flags with =, as in --pre-vote=false.\n")
 }
 
-// leaves calls row for every command that can run, with its words.
-func leaves(cmds []*cli.Command, parentPath string, row func(string, string)) {
+// walkLeafCommands calls row for every command that can run, with its words.
+func walkLeafCommands(cmds []*cli.Command, parentPath string, row func(string, string)) {
 	for _, c := range cmds {
 		if len(c.Subcommands) > 0 {
-			leaves(c.Subcommands, parentPath+c.Name+" ", row)
+			walkLeafCommands(c.Subcommands, parentPath+c.Name+" ", row)
 		} else if !c.Hidden {
 			row(parentPath+c.Name, c.Usage)
 		}
@@ -178,7 +178,7 @@ func commandHelp(b *strings.Builder, app *cli.App, words []*cli.Command) {
 	fmt.Fprintf(b, "%s\n\n", c.Usage)
 	if len(c.Subcommands) > 0 {
 		fmt.Fprintf(b, "Usage: %s COMMAND\n\nCommands:\n", strings.Join(names, " "))
-		table(b, func(row func(string, string)) { leaves(c.Subcommands, "", row) })
+		table(b, func(row func(string, string)) { walkLeafCommands(c.Subcommands, "", row) })
 		return
 	}
 

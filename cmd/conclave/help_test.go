@@ -48,7 +48,7 @@ func TestHelp_firstScreen(t *testing.T) {
 // Each command has an example, which the program reads as that command.
 func TestHelp_examples(t *testing.T) {
 	used := 0
-	leaves(newProgram(cmdline.Conclave, cmdline.Streams{}).Commands, "", func(path, _ string) {
+	walkLeafCommands(newProgram(cmdline.Conclave, cmdline.Streams{}).Commands, "", func(path, _ string) {
 		if len(examples[path]) == 0 {
 			t.Errorf("examples.go has none for conclave %s: add a line that a newcomer would type", path)
 		}
@@ -81,7 +81,7 @@ func pathOf(words []*cli.Command) string {
 // On a terminal, all help fits the width and loses no word. Only examples may be wider.
 func TestHelp_fitsTheTerminal(t *testing.T) {
 	pages := []string{"", "flags", "commands", "options", "cert"}
-	leaves(newProgram(cmdline.Conclave, cmdline.Streams{}).Commands, "", func(path, _ string) { pages = append(pages, path) })
+	walkLeafCommands(newProgram(cmdline.Conclave, cmdline.Streams{}).Commands, "", func(path, _ string) { pages = append(pages, path) })
 	for _, page := range pages {
 		var piped, screen strings.Builder
 		args := strings.Fields("help " + page)

@@ -38,7 +38,7 @@ func canceledHint(line cmdline.Line) string {
 
 // contextHidesLocalAccess reports whether a session, which may be nil, uses a context's certificate on a member's host.
 func contextHidesLocalAccess(s *session.Session) bool {
-	return s != nil && s.Settings.Name != "" && !session.Given(cmdline.Globals(s.CLI), "cert") && s.HasLocalMember()
+	return s != nil && s.Settings.Name != "" && !session.AnySet(cmdline.Globals(s.CLI), "cert") && s.HasLocalMember()
 }
 
 // deniedSilently reports whether a command was denied although its error, which is etcdctl's, does not say so.

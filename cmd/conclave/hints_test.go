@@ -15,26 +15,26 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
-// troubledMember never finishes a defragmentation. Its errors can only be recognized by their details.
-type troubledMember struct {
+// failingMember never finishes a defragmentation. Its errors can only be recognized by their details.
+type failingMember struct {
 	pb.UnimplementedMaintenanceServer
 	pb.UnimplementedKVServer
 }
 
-func (troubledMember) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
+func (failingMember) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
 
-func (troubledMember) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, error) {
+func (failingMember) Range(context.Context, *pb.RangeRequest) (*pb.RangeResponse, error) {
 	return nil, errcode.New(problem.FollowCopying, codes.Unavailable, "obscure")
 }
 
-func (troubledMember) Put(context.Context, *pb.PutRequest) (*pb.PutResponse, error) {
+func (failingMember) Put(context.Context, *pb.PutRequest) (*pb.PutResponse, error) {
 	return nil, errcode.New(problem.NotReplicated, codes.DeadlineExceeded, "obscure")
 }
 
-func (troubledMember) DeleteRange(context.Context, *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
+func (failingMember) DeleteRange(context.Context, *pb.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
 	return nil, errcode.New(problem.ValueLost, codes.DataLoss, "lost")
 }
 
@@ -45,8 +45,8 @@ func TestErrors_explained(t *testing.T) {
 		t.Fatal(err)
 	}
 	server := grpc.NewServer()
-	pb.RegisterMaintenanceServer(server, troubledMember{})
-	pb.RegisterKVServer(server, troubledMember{})
+	pb.RegisterMaintenanceServer(server, failingMember{})
+	pb.RegisterKVServer(server, failingMember{})
 	go server.Serve(listener) //nolint:errcheck // it ends with Stop
 	t.Cleanup(server.Stop)
 	flags := "--endpoints http://" + listener.Addr().String()

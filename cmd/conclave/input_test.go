@@ -25,8 +25,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// goText matches raw Go error messages, which users must not see.
-var goText = regexp.MustCompile(`strconv\.|time: (invalid (duration|location)|unknown|missing)|json: |Go (value|struct)|looking for beginning|rpc error|x509: |asn1: |parse error|%!|<nil>|unexpected EOF|first path segment|invalid URL escape`)
+// rawGoError matches raw Go error messages, which users must not see.
+var rawGoError = regexp.MustCompile(`strconv\.|time: (invalid (duration|location)|unknown|missing)|json: |Go (value|struct)|looking for beginning|rpc error|x509: |asn1: |parse error|%!|<nil>|unexpected EOF|first path segment|invalid URL escape`)
 
 var allBadValues = flag.Bool("all-bad-values", false, "try each command and flag with more than one bad value")
 
@@ -38,9 +38,9 @@ func badValues() []string {
 	return []string{"./junk"}
 }
 
-// unbounded are the commands that keep running or contact more than their endpoints. They get only
+// longRunningCommands are the commands that keep running or contact more than their endpoints. They get only
 // the values that are rejected before they start.
-var unbounded = []string{
+var longRunningCommands = []string{
 	"dev", "console", "status", "doctor", "gateway", "grpc-proxy", "dns", "discovery", "follow", "make-mirror", "watch", "lock", "elect", "register", "check", "recover", "reset",
 }
 
@@ -91,14 +91,14 @@ func TestBadInput_commandsShowNoGoErrors(t *testing.T) {
 	try := func(words []string, args ...string) {
 		runs++
 		args = slices.Concat(words, args)
-		if got := stderrOf(cmdline.Conclave, endpoint, "300ms", args...); goText.MatchString(got) {
+		if got := stderrOf(cmdline.Conclave, endpoint, "300ms", args...); rawGoError.MatchString(got) {
 			t.Errorf("conclave %s:\n%s", strings.Join(args, " "), got)
 		}
 	}
 
 	app := newProgram(cmdline.Conclave, cmdline.Streams{})
 	eachCommand(app.Commands, nil, func(words []string, c *cli.Command) {
-		bounded := !slices.Contains(unbounded, words[0])
+		bounded := !slices.Contains(longRunningCommands, words[0])
 		var args []string
 		for range min(2, strings.Count(c.ArgsUsage, "<")) {
 			args = append(args, "k")
@@ -147,7 +147,7 @@ func TestBadInput_serverShowsNoGoErrors(t *testing.T) {
 			if err == nil {
 				err = s.Config.Validate()
 			}
-			if err != nil && goText.MatchString(exit.Readable(err)) {
+			if err != nil && rawGoError.MatchString(exit.Readable(err)) {
 				t.Errorf("--%s %s: %s", name, value, exit.Readable(err))
 			}
 		}

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// administration returns commands for users and roles: first those of the tutorials, then all output formats and usage
+// authSteps returns commands for users and roles: first those of the tutorials, then all output formats and usage
 // errors. Passwords come from arguments or standard input, since etcdctl prompts only on a terminal.
-func administration() []step {
+func authSteps() []step {
 	var steps []step
 	add := func(line string) { steps = append(steps, step{"", words(line)}) }
 	for _, line := range []string{
@@ -73,10 +73,10 @@ func TestAuth_sameBytesAsEtcdctl(t *testing.T) {
 	ours := startEtcd(t, advertise)
 	etcdctl := realTool(t, "etcdctl")
 	longTimeouts := words("--dial-timeout=50s --command-timeout=50s") // etcd hashes passwords slowly on a busy machine
-	for i, s := range administration() {
+	for i, s := range authSteps() {
 		args := slices.Concat(longTimeouts, s.args)
 		want := call(t, etcdctl, theirs, s.stdin, args...)
-		got := here(ours, s.stdin, args...)
+		got := callInProcess(ours, s.stdin, args...)
 		if got != want {
 			t.Errorf("step %d: %q with stdin %q\nconclave: %+v\netcdctl:  %+v", i, s.args, s.stdin, got, want)
 		}

@@ -35,8 +35,8 @@ func TestCheck_asEtcdctl(t *testing.T) {
 	ours := startCall(t, "conclave", endpoint, nil, "check", "perf", "--prefix", "b/")
 	ours.awaitOutput("Stddev")
 	theirs.awaitOutput("Stddev")
-	want := theirs.end(0)
-	got := ours.end(0)
+	want := theirs.stop(0)
+	got := ours.stop(0)
 
 	resultLine := regexp.MustCompile(`(?m)^(PASS: |FAIL: )?(Throughput|Slowest request|Stddev) .*$|^(PASS|FAIL)$`)
 	for name, o := range map[string]outcome{"etcdctl": want, "conclave": got} {

@@ -13,52 +13,52 @@ import (
 	"testing"
 )
 
-// row describes a comparison of one command of etcdctl with conclave's, in every format and
+// commandCase describes a comparison of one command of etcdctl with conclave's, in every format and
 // with and without --hex.
-type row struct {
+type commandCase struct {
 	command string
 	// line is run by both, each on a server of its own; N in it counts up, LEASE is a
-	// new lease and FILE a name. before are lines for both servers that are not compared.
-	line   string
-	stdin  string
-	before []string
-	// asks runs both clients against one server, whose response may change over time.
-	asks bool
-	// soon compares only the text format, and accepts either version, because etcd lowers it asynchronously.
-	soon bool
-	// in names the test that covers the command, if one line is not enough.
-	in string
+	// new lease and FILE a name. setup are lines for both servers that are not compared.
+	line  string
+	stdin string
+	setup []string
+	// sharedServer runs both clients against one server, whose response may change over time.
+	sharedServer bool
+	// asyncVersion compares only the text format, and accepts either version, because etcd lowers it asynchronously.
+	asyncVersion bool
+	// coveredBy names the test that covers the command, if one line is not enough.
+	coveredBy string
 	// differs: see differences.
 	differs bool
 }
 
-var rows = []row{
+var commandCases = []commandCase{
 	{command: "put", line: "put a N --prev-kv"},
 	{command: "get", line: "get a"},
-	{command: "del", line: "del b --prev-kv", before: []string{"put b x"}},
+	{command: "del", line: "del b --prev-kv", setup: []string{"put b x"}},
 	{command: "txn", line: "txn", stdin: "mod(\"a\") > \"0\"\n\nget a\nput c d\n\n\n"},
-	{command: "compaction", line: "compaction N", before: []string{"put a x"}},
-	{command: "watch", in: "TestWatch_sameBytesAsEtcdctl"},
+	{command: "compaction", line: "compaction N", setup: []string{"put a x"}},
+	{command: "watch", coveredBy: "TestWatch_sameBytesAsEtcdctl"},
 	{command: "lease grant", line: "lease grant 1000"},
 	{command: "lease revoke", line: "lease revoke LEASE"},
 	{command: "lease timetolive", line: "lease timetolive LEASE --keys"},
 	{command: "lease keep-alive", line: "lease keep-alive LEASE --once"},
-	{command: "lease list", line: "lease list", asks: true},
-	{command: "alarm list", line: "alarm list", asks: true},
+	{command: "lease list", line: "lease list", sharedServer: true},
+	{command: "alarm list", line: "alarm list", sharedServer: true},
 	{command: "alarm disarm", line: "alarm disarm"},
 	{command: "defrag", line: "defrag"},
-	{command: "endpoint hashkv", line: "endpoint hashkv", asks: true},
-	{command: "endpoint health", line: "endpoint health", asks: true},
-	{command: "endpoint status", line: "endpoint status", asks: true},
-	{command: "member add", in: "TestMembers_sameBytesAsEtcdctl"},
-	{command: "member list", line: "member list", asks: true},
-	{command: "member promote", in: "TestMembers_sameBytesAsEtcdctl"},
-	{command: "member remove", in: "TestMembers_sameBytesAsEtcdctl"},
-	{command: "member update", in: "TestMembers_sameBytesAsEtcdctl"},
-	{command: "move-leader", in: "TestMembers_sameBytesAsEtcdctl"},
+	{command: "endpoint hashkv", line: "endpoint hashkv", sharedServer: true},
+	{command: "endpoint health", line: "endpoint health", sharedServer: true},
+	{command: "endpoint status", line: "endpoint status", sharedServer: true},
+	{command: "member add", coveredBy: "TestMembers_sameBytesAsEtcdctl"},
+	{command: "member list", line: "member list", sharedServer: true},
+	{command: "member promote", coveredBy: "TestMembers_sameBytesAsEtcdctl"},
+	{command: "member remove", coveredBy: "TestMembers_sameBytesAsEtcdctl"},
+	{command: "member update", coveredBy: "TestMembers_sameBytesAsEtcdctl"},
+	{command: "move-leader", coveredBy: "TestMembers_sameBytesAsEtcdctl"},
 	{command: "snapshot save", line: "snapshot save FILE"},
-	{command: "elect", in: "TestLock_sameBytesAsEtcdctl"},
-	{command: "lock", in: "TestLock_sameBytesAsEtcdctl"},
+	{command: "elect", coveredBy: "TestLock_sameBytesAsEtcdctl"},
+	{command: "lock", coveredBy: "TestLock_sameBytesAsEtcdctl"},
 	{command: "role add", line: "role add rN"},
 	{command: "role list", line: "role list"},
 	{command: "role grant-permission", line: "role grant-permission rN readwrite k kN"},
@@ -76,11 +76,11 @@ var rows = []row{
 	{command: "auth enable", line: "auth enable"}, // refused without root, and else in TestAuth_sameBytesAsEtcdctl
 	{command: "auth disable", line: "auth disable"},
 	{command: "downgrade validate", line: "downgrade validate 3.6"},
-	{command: "downgrade enable", line: "downgrade enable 3.6", before: []string{"downgrade cancel"}, soon: true},
-	{command: "downgrade cancel", line: "downgrade cancel", soon: true},
-	{command: "check perf", in: "TestCheck_asEtcdctl", differs: true},
-	{command: "check datascale", in: "TestCheck_asEtcdctl", differs: true},
-	{command: "make-mirror", in: "TestMakeMirror_asEtcdctl", differs: true},
+	{command: "downgrade enable", line: "downgrade enable 3.6", setup: []string{"downgrade cancel"}, asyncVersion: true},
+	{command: "downgrade cancel", line: "downgrade cancel", asyncVersion: true},
+	{command: "check perf", coveredBy: "TestCheck_asEtcdctl", differs: true},
+	{command: "check datascale", coveredBy: "TestCheck_asEtcdctl", differs: true},
+	{command: "make-mirror", coveredBy: "TestMakeMirror_asEtcdctl", differs: true},
 	{command: "version", differs: true},
 	{command: "options", differs: true},
 	{command: "help", differs: true},
@@ -110,7 +110,7 @@ func TestCommands_sameInEveryFormat(t *testing.T) {
 	etcdctl := realTool(t, "etcdctl")
 
 	var listed []string
-	for _, r := range rows {
+	for _, r := range commandCases {
 		listed = append(listed, r.command)
 	}
 	for _, command := range etcdctlCommands(t, etcdctl) {
@@ -120,11 +120,11 @@ func TestCommands_sameInEveryFormat(t *testing.T) {
 	}
 
 	const advertise = "http://127.0.0.1:2"
-	b := &bench{t: t, etcdctl: etcdctl, theirs: startEtcd(t, advertise), ours: startEtcd(t, advertise), file: filepath.Join(t.TempDir(), "saved.db")}
-	for _, r := range rows {
+	b := &comparison{t: t, etcdctl: etcdctl, theirs: startEtcd(t, advertise), ours: startEtcd(t, advertise), file: filepath.Join(t.TempDir(), "saved.db")}
+	for _, r := range commandCases {
 		switch {
-		case r.in != "":
-			b.hasTest(r.in)
+		case r.coveredBy != "":
+			b.hasTest(r.coveredBy)
 		case r.line != "":
 			b.compare(r)
 		}
@@ -134,8 +134,8 @@ func TestCommands_sameInEveryFormat(t *testing.T) {
 	}
 }
 
-// bench has a server for each of the two programs. Their ids are equal.
-type bench struct {
+// comparison has a server for each of the two programs. Their ids are equal.
+type comparison struct {
 	t                     *testing.T
 	etcdctl, theirs, ours string
 	file                  string
@@ -143,7 +143,7 @@ type bench struct {
 }
 
 // hasTest checks that a test of that name exists.
-func (b *bench) hasTest(name string) {
+func (b *comparison) hasTest(name string) {
 	b.t.Helper()
 	if b.tests == "" {
 		files, err := filepath.Glob("interop_*_test.go")
@@ -163,11 +163,11 @@ func (b *bench) hasTest(name string) {
 	}
 }
 
-// chosenPattern matches what a server chooses: ids, and the time that a lease has left.
-var chosenPattern = regexp.MustCompile(`\b([0-9a-f]{16}|[0-9]{16,20})\b|("ttl":|"TTL" : )[0-9]+`)
+// serverAssignedPattern matches what a server chooses: ids, and the time that a lease has left.
+var serverAssignedPattern = regexp.MustCompile(`\b([0-9a-f]{16}|[0-9]{16,20})\b|("ttl":|"TTL" : )[0-9]+`)
 
 // compare runs a row in all formats.
-func (b *bench) compare(r row) {
+func (b *comparison) compare(r commandCase) {
 	b.t.Helper()
 	n := 1
 	outputFormats := formats[:2]
@@ -175,7 +175,7 @@ func (b *bench) compare(r row) {
 	if *everyFormat {
 		outputFormats, hexFlags = formats, []string{"", " --hex"}
 	}
-	if r.soon {
+	if r.asyncVersion {
 		outputFormats, hexFlags = formats[:1], []string{""}
 	}
 
@@ -185,13 +185,13 @@ func (b *bench) compare(r row) {
 				continue
 			}
 			line := strings.ReplaceAll(strings.ReplaceAll(r.line, "N", fmt.Sprint(n)), "FILE", b.file) + " -w " + f + hex
-			if r.asks {
-				sameAnswer(b.t, b.etcdctl, b.theirs, line)
+			if r.sharedServer {
+				wantSameOutput(b.t, b.etcdctl, b.theirs, line)
 				continue
 			}
 
 			want := b.try(r, b.theirs, line, func(args []string) outcome { return call(b.t, b.etcdctl, b.theirs, r.stdin, args...) })
-			got := b.try(r, b.ours, line, func(args []string) outcome { return here(b.ours, r.stdin, args...) })
+			got := b.try(r, b.ours, line, func(args []string) outcome { return callInProcess(b.ours, r.stdin, args...) })
 			if f == "protobuf" && strings.HasPrefix(r.command, "lease ") && got.stdout != "" && want.stdout != "" {
 				got.stdout = want.stdout // the lease IDs differ, and are not masked in binary output
 			}
@@ -206,17 +206,17 @@ func (b *bench) compare(r row) {
 }
 
 // try runs a line on a server that is prepared for it.
-func (b *bench) try(r row, endpoint, line string, run func(args []string) outcome) outcome {
+func (b *comparison) try(r commandCase, endpoint, line string, run func(args []string) outcome) outcome {
 	b.t.Helper()
-	for _, before := range r.before {
+	for _, before := range r.setup {
 		call(b.t, b.etcdctl, endpoint, "", words(before)...) // a failure shows up in the comparison
 	}
 	if strings.Contains(line, "LEASE") {
 		line = strings.ReplaceAll(line, "LEASE", leaseOf(b.t, b.etcdctl, endpoint))
 	}
 	got := run(words(line))
-	got.stdout = strings.ReplaceAll(chosenPattern.ReplaceAllString(got.stdout, "N"), endpoint, "ENDPOINT")
-	if r.soon {
+	got.stdout = strings.ReplaceAll(serverAssignedPattern.ReplaceAllString(got.stdout, "N"), endpoint, "ENDPOINT")
+	if r.asyncVersion {
 		got.stdout = strings.ReplaceAll(got.stdout, "cluster version 3.6", "cluster version 3.7")
 	}
 	return got

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// typing lists the keystrokes after the program name, including tabs, and the arguments that they must complete to.
-var typing = []struct{ keys, want string }{
+// completionCases lists the keystrokes after the program name, including tabs, and the arguments that they must complete to.
+var completionCases = []struct{ keys, want string }{
 	{"get --ord\tASC\t", "get|--order|ASCEND|"},
 	{"get --order=DE\t", "get|--order=DESCEND|"},
 	{"endp\thea\t", "endpoint|health|"},
@@ -35,13 +35,13 @@ func TestCompletion_inShells(t *testing.T) {
 	for _, key := range []string{
 		"/registry/pods/a", "/registry/pods/b", "/registry/services/b", "a:b=c", "with blank", `quo"'$(touch ran)` + "`touch ran`", "semi;touch ran", "line\ntouch ran",
 	} {
-		if got := here(endpoint, "", "put", "--", key, "v"); got.code != 0 {
+		if got := callInProcess(endpoint, "", "put", "--", key, "v"); got.code != 0 {
 			t.Fatalf("put %q: %+v", key, got)
 		}
 	}
-	here(endpoint, "", "user", "add", "alice:secret")
-	here(endpoint, "", "role", "add", "readers")
-	member := strings.Split(here(endpoint, "", "member", "list").stdout, ", ")
+	callInProcess(endpoint, "", "user", "add", "alice:secret")
+	callInProcess(endpoint, "", "role", "add", "readers")
+	member := strings.Split(callInProcess(endpoint, "", "member", "list").stdout, ", ")
 	offered := map[string]string{"etcdctl": member[0], "conclave": member[2]} // etcdctl takes only IDs
 
 	for name, shell := range map[string]struct{ start, settings string }{
@@ -65,7 +65,7 @@ func TestCompletion_inShells(t *testing.T) {
 				keys.WriteString(program + " " + line + "\x01./seen \n") // Ctrl-A prepends the script seen, which records the arguments
 				want.WriteString(program + "|" + strings.ReplaceAll(arguments, "ID", offered[program]) + "\n")
 			}
-			for _, line := range typing {
+			for _, line := range completionCases {
 				press("conclave", line.keys, line.want)
 				press("etcdctl", line.keys, line.want)
 			}

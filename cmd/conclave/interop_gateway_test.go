@@ -14,17 +14,17 @@ import (
 	"time"
 )
 
-// posted is a request to the JSON gateway. By default it has the content type of a form, as with curl -d.
-type posted struct {
+// gatewayRequest is a request to the JSON gateway. By default it has the content type of a form, as with curl -d.
+type gatewayRequest struct {
 	method string // default POST
 	path   string
 	header string // "Name: value", more by newline
 	body   string
 }
 
-// TestGateway_sameAnswersAsEtcd sends the same requests to a real etcd and to
+// TestGateway_sameResponsesAsEtcd sends the same requests to a real etcd and to
 // conclave, whose ids are the same, and compares status, header and body.
-func TestGateway_sameAnswersAsEtcd(t *testing.T) {
+func TestGateway_sameResponsesAsEtcd(t *testing.T) {
 	t.Parallel()
 	const advertise = "http://127.0.0.1:2"
 	theirs := startEtcd(t, advertise)
@@ -38,12 +38,12 @@ func TestGateway_sameAnswersAsEtcd(t *testing.T) {
 	}
 }
 
-func (p posted) String() string {
+func (p gatewayRequest) String() string {
 	return fmt.Sprintf("%s %s %q %.200q", p.method, p.path, p.header, p.body)
 }
 
 // send returns the response as text, without the parts that vary between runs.
-func (p posted) send(t *testing.T, endpoint string) string {
+func (p gatewayRequest) send(t *testing.T, endpoint string) string {
 	t.Helper()
 	method := p.method
 	if method == "" {
@@ -75,15 +75,15 @@ func (p posted) send(t *testing.T, endpoint string) string {
 		t.Fatal(err)
 	}
 	return fmt.Sprintf("%d %s %s %s %v %s", resp.StatusCode, resp.Header.Get("Content-Type"), resp.Header.Get("Grpc-Metadata-Content-Type"),
-		resp.Header.Get("Location"), resp.TransferEncoding, constant(body))
+		resp.Header.Get("Location"), resp.TransferEncoding, normalizeBody(body))
 }
 
-// volatile are fields of status that two servers need not agree on.
-var volatile = regexp.MustCompile(`"(dbSize|dbSizeInUse|dbSizeQuota|raftIndex|raftAppliedIndex)":"[0-9]+"|"(version)":"3\.7\.[0-9]+"`)
+// volatileFields are fields of status that two servers need not agree on.
+var volatileFields = regexp.MustCompile(`"(dbSize|dbSizeInUse|dbSizeQuota|raftIndex|raftAppliedIndex)":"[0-9]+"|"(version)":"3\.7\.[0-9]+"`)
 
-// constant normalizes a response body. It masks the volatile fields, and removes what protobuf deliberately varies
+// normalizeBody normalizes a response body. It masks the volatile fields, and removes what protobuf deliberately varies
 // between builds: spaces after commas, and non-breaking spaces in errors.
-func constant(body []byte) string {
+func normalizeBody(body []byte) string {
 	var out bytes.Buffer
 	for line := range bytes.Lines(body) {
 		var compact bytes.Buffer
@@ -93,13 +93,13 @@ func constant(body []byte) string {
 			out.Write(line)
 		}
 	}
-	return volatile.ReplaceAllString(strings.ReplaceAll(out.String(), "\u00a0", " "), `"$1$2":"?"`)
+	return volatileFields.ReplaceAllString(strings.ReplaceAll(out.String(), "\u00a0", " "), `"$1$2":"?"`)
 }
 
 // gatewayRequests are requests in order, good and bad.
-func gatewayRequests() []posted {
+func gatewayRequests() []gatewayRequest {
 	const rng, put, txn, del, compaction = "/v3/kv/range", "/v3/kv/put", "/v3/kv/txn", "/v3/kv/deleterange", "/v3/kv/compaction"
-	all := []posted{
+	all := []gatewayRequest{
 		{path: put, body: `{"key":"Zm9v","value":"YmFy"}`},
 		{path: put, body: `{"key":"Zm9v","value":"YmF6","prev_kv":true}`},
 		{path: put, body: `{"key":"Zm9v","value":"YmF6","prevKv":true}`},
@@ -207,7 +207,7 @@ func gatewayRequests() []posted {
 		{path: "/", body: ``},
 	}
 	for _, method := range []string{"GET", "HEAD", "PUT", "DELETE", "PATCH", "OPTIONS", "NONSENSE"} {
-		all = append(all, posted{method: method, path: rng, body: `{"key":"Zm9v"}`}, posted{method: method, path: "/v3/none"}, posted{method: method, path: "/none"})
+		all = append(all, gatewayRequest{method: method, path: rng, body: `{"key":"Zm9v"}`}, gatewayRequest{method: method, path: "/v3/none"}, gatewayRequest{method: method, path: "/none"})
 	}
 	return all
 }

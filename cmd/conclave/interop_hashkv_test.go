@@ -16,8 +16,8 @@ func TestHashKV_asEtcdutl(t *testing.T) {
 		t.Fatalf("snapshots are in %v, %v", places, err)
 	}
 	for _, place := range places {
-		file := unpacked(t, filepath.Join(place, "snapshot.db.gz"))
-		theirs := unpacked(t, filepath.Join(place, "snapshot.db.gz")) // etcdutl writes to it
+		file := gunzipToTemp(t, filepath.Join(place, "snapshot.db.gz"))
+		theirs := gunzipToTemp(t, filepath.Join(place, "snapshot.db.gz")) // etcdutl writes to it
 		for _, line := range []string{"-w simple", "-w json", "-w fields", "-w table", "-w protobuf", "--rev 29", "--rev 5", "--rev 9999", "second"} {
 			want := call(t, realTool(t, "etcdutl"), "", "", append([]string{"hashkv", theirs}, words(line)...)...)
 			got := call(t, "etcdutl", "", "", append([]string{"hashkv", file}, words(line)...)...)

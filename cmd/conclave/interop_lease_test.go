@@ -50,13 +50,13 @@ func TestLease_sameBytesAsEtcdctl(t *testing.T) {
 					continue
 				}
 				line := "lease " + strings.ReplaceAll(q, "%s", id) + " -w " + f + hex
-				sameAnswer(t, etcdctl, endpoint, line)
+				wantSameOutput(t, etcdctl, endpoint, line)
 			}
 			for _, q := range []string{"timetolive 77", "timetolive 77 --keys", "keep-alive 77"} {
-				goneAnswer(t, etcdctl, endpoint, "lease "+q+" -w "+f+hex)
+				compareMissingLease(t, etcdctl, endpoint, "lease "+q+" -w "+f+hex)
 			}
 			if !ownTable("lease list", f) {
-				sameAnswer(t, etcdctl, empty, "lease list -w "+f+hex)
+				wantSameOutput(t, etcdctl, empty, "lease list -w "+f+hex)
 			}
 		}
 	}
@@ -66,7 +66,7 @@ func TestLease_sameBytesAsEtcdctl(t *testing.T) {
 		"lease timetolive", "lease timetolive zz", "lease keep-alive", "lease keep-alive zz", "lease keep-alive --once 77",
 		"put x y --lease 77",
 	} {
-		sameAnswer(t, etcdctl, endpoint, line)
+		wantSameOutput(t, etcdctl, endpoint, line)
 	}
 
 	for _, f := range []string{"simple", "json", "fields", "table"} {
@@ -89,11 +89,11 @@ func TestLease_sameBytesAsEtcdctl(t *testing.T) {
 	}
 }
 
-// goneAnswer compares the output for a missing lease. conclave also reports it in the exit code.
-func goneAnswer(t *testing.T, etcdctl, endpoint, line string) {
+// compareMissingLease compares the output for a missing lease. conclave also reports it in the exit code.
+func compareMissingLease(t *testing.T, etcdctl, endpoint, line string) {
 	t.Helper()
 	want := call(t, etcdctl, endpoint, "", words(line)...)
-	got := here(endpoint, "", words(line)...)
+	got := callInProcess(endpoint, "", words(line)...)
 	if want.code == 0 {
 		want.code = exit.BadConnection
 	}
@@ -118,7 +118,7 @@ func TestLeaseKeepAlive_untilRevoked(t *testing.T) {
 			}
 
 			// The next renewal would be minutes later.
-			got[i] = r.end(syscall.SIGKILL)
+			got[i] = r.stop(syscall.SIGKILL)
 			got[i].stdout = regexp.MustCompile(`[0-9a-f]{16,}`).ReplaceAllString(got[i].stdout, "ID")
 		}
 		if got[0] != got[1] {

@@ -52,7 +52,7 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 		for i, program := range []string{etcdctl, "conclave"} {
 			r := startCall(t, program, endpoint, nil, words(line)...)
 			if strings.HasSuffix(line, "table") {
-				got[i] = r.end(0)
+				got[i] = r.stop(0)
 				// etcdctl leaves the key behind for the time of its lease.
 				call(t, etcdctl, endpoint, "", "del", "", "--from-key")
 				continue
@@ -60,13 +60,13 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 			if strings.HasSuffix(line, "protobuf") { // ids and revisions in binary
 				// Wait for the key, which starts with L/ or E/.
 				r.awaitOutput(line[strings.IndexAny(line, "LE"):][:1] + "/")
-				got[i] = r.end(syscall.SIGINT)
+				got[i] = r.stop(syscall.SIGINT)
 				got[i].stdout = ""
 				continue
 			}
 
 			r.awaitOutput("\n")
-			got[i] = r.end(syscall.SIGINT)
+			got[i] = r.stop(syscall.SIGINT)
 			got[i].stdout = regexp.MustCompile(`"key":"[^"]*"|(_revision|"revision|"lease)":\d+`).ReplaceAllString(got[i].stdout, "N")
 			got[i].stdout = leaseSuffix.ReplaceAllString(got[i].stdout, "/ID")
 			got[i].stdout = regexp.MustCompile(`(Revision"|Lease") : \d+`).ReplaceAllString(got[i].stdout, "$1 : N")
@@ -97,21 +97,21 @@ func TestLock_sharedWithEtcdctl(t *testing.T) {
 		if waiter.stdout.String() != "" {
 			t.Fatalf("the lock was held twice")
 		}
-		if got := holder.end(syscall.SIGTERM); got.code != 0 {
+		if got := holder.stop(syscall.SIGTERM); got.code != 0 {
 			t.Errorf("holder: %+v", got)
 		}
-		if got := waiter.end(0); got.stdout != "got it\n" || got.code != 0 {
+		if got := waiter.stop(0); got.stdout != "got it\n" || got.code != 0 {
 			t.Errorf("waiter: %+v", got)
 		}
 
 		observer := startCall(t, pair[0], endpoint, nil, "elect", "-l", "E")
 		leader := startCall(t, pair[1], endpoint, nil, "elect", "E", "first")
 		observer.awaitOutput("\nfirst\n")
-		leader.end(syscall.SIGINT)
+		leader.stop(syscall.SIGINT)
 		leader = startCall(t, pair[1], endpoint, nil, "elect", "E", "second")
 		observer.awaitOutput("\nsecond\n")
-		leader.end(syscall.SIGINT)
-		if got := observer.end(syscall.SIGINT); got.code != 0 || got.errors != "" {
+		leader.stop(syscall.SIGINT)
+		if got := observer.stop(syscall.SIGINT); got.code != 0 || got.errors != "" {
 			t.Errorf("observer: %+v", got)
 		}
 	}
@@ -131,7 +131,7 @@ func TestLock_stoppedWaiter(t *testing.T) {
 	}
 	testkit.Until(t, "the expected output", func() bool { return keys() == 2 })
 
-	if got := waiter.end(syscall.SIGINT); got.code != exit.Failed || got.errors != "Error: context canceled" {
+	if got := waiter.stop(syscall.SIGINT); got.code != exit.Failed || got.errors != "Error: context canceled" {
 		t.Errorf("waiter: %+v", got)
 	}
 	if n := keys(); n != 1 {
@@ -173,7 +173,7 @@ func TestLock_lostEndsCommand(t *testing.T) {
 		t.Fatalf("revoke: %+v", got)
 	}
 
-	got := r.end(0)
+	got := r.stop(0)
 	if want := "Error: the lock was lost: its lease " + id + " was revoked, or not renewed for 10s; the command was terminated"; got.code != exit.Lost || got.errors != want {
 		t.Errorf("got %+v, want %s", got, want)
 	}

@@ -19,34 +19,34 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 )
 
-// lab is an etcd on which one of the two clients tries its member commands.
-type lab struct {
+// memberFixture is an etcd on which one of the two clients tries its member commands.
+type memberFixture struct {
 	run      func(endpoint, stdin string, args ...string) outcome
 	endpoint string
-	added    uint64 // the newest member's ID, which depends on the time
+	addedID  uint64 // the newest member's ID, which depends on the time
 }
 
-// try runs a command; ID in it is the newest member's.
-func (l *lab) try(t *testing.T, line string) outcome {
+// runLine runs a command; ID in it is the newest member's.
+func (l *memberFixture) runLine(t *testing.T, line string) outcome {
 	t.Helper()
 	var args []string
 	for _, word := range words(line) {
-		args = append(args, strings.ReplaceAll(word, "ID", fmt.Sprintf("%x", l.added)))
+		args = append(args, strings.ReplaceAll(word, "ID", fmt.Sprintf("%x", l.addedID)))
 	}
 
 	o := l.run(l.endpoint, "", args...)
 	if strings.HasPrefix(line, "member add l") {
-		l.find(t)
+		l.findAdded(t)
 	}
 
 	if o.code == 0 && strings.Contains(line, "protobuf") {
-		o.stdout = l.decoded(t, line, o.stdout)
+		o.stdout = l.decodeProtobuf(t, line, o.stdout)
 	}
 	if strings.HasPrefix(o.stdout, "{") {
-		o.stdout = inOrder(o.stdout) // while it is JSON
+		o.stdout = sortMembers(o.stdout) // while it is JSON
 	}
-	for _, form := range []string{fmt.Sprintf("%x", l.added), strconv.FormatUint(l.added, 10)} {
-		if l.added != 0 {
+	for _, form := range []string{fmt.Sprintf("%x", l.addedID), strconv.FormatUint(l.addedID, 10)} {
+		if l.addedID != 0 {
 			o.stdout = strings.ReplaceAll(o.stdout, form, "ID")
 			o.errors = strings.ReplaceAll(o.errors, form, "ID")
 		}
@@ -55,13 +55,13 @@ func (l *lab) try(t *testing.T, line string) outcome {
 	isJSON := strings.HasPrefix(o.stdout, "{")
 	o.stdout = fillPattern.ReplaceAllString(o.stdout, "·") // ids differ in length, so padding must not decide the order
 	if !isJSON {
-		o.stdout = inOrder(o.stdout)
+		o.stdout = sortMembers(o.stdout)
 	}
 	return o
 }
 
-// inOrder sorts the members, which are listed by IDs that differ between the servers.
-func inOrder(text string) string {
+// sortMembers sorts the members, which are listed by IDs that differ between the servers.
+func sortMembers(text string) string {
 	var fields map[string]any
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.UseNumber()
@@ -94,8 +94,8 @@ func nameIn(member any) string {
 	return name
 }
 
-// find sets l.added to the ID of the member that has not started, and so has no name.
-func (l *lab) find(t *testing.T) {
+// findAdded sets l.addedID to the ID of the member that has not started, and so has no name.
+func (l *memberFixture) findAdded(t *testing.T) {
 	t.Helper()
 	var list struct {
 		Members []struct {
@@ -109,13 +109,13 @@ func (l *lab) find(t *testing.T) {
 	}
 	for _, m := range list.Members {
 		if m.Name == "" {
-			l.added = m.ID
+			l.addedID = m.ID
 		}
 	}
 }
 
-// decoded converts the protobuf output of a command to JSON.
-func (l *lab) decoded(t *testing.T, line, text string) string {
+// decodeProtobuf converts the protobuf output of a command to JSON.
+func (l *memberFixture) decodeProtobuf(t *testing.T, line, text string) string {
 	t.Helper()
 	var msg proto.Message
 	switch words(line)[1] {
@@ -147,8 +147,8 @@ func TestMembers_sameBytesAsEtcdctl(t *testing.T) {
 	etcdctl := func(endpoint, stdin string, args ...string) outcome {
 		return call(t, realTool(t, "etcdctl"), endpoint, stdin, args...)
 	}
-	theirs := &lab{run: etcdctl, endpoint: startEtcd(t, advertise)}
-	ours := &lab{run: here, endpoint: startEtcd(t, advertise)}
+	theirs := &memberFixture{run: etcdctl, endpoint: startEtcd(t, advertise)}
+	ours := &memberFixture{run: callInProcess, endpoint: startEtcd(t, advertise)}
 
 	var lines []string
 	for i, f := range formats {
@@ -179,8 +179,8 @@ func TestMembers_sameBytesAsEtcdctl(t *testing.T) {
 		if strings.HasPrefix(line, "member add l") { // IDs depend on the current second, and determine the list order
 			time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 		}
-		want := theirs.try(t, line)
-		got := ours.try(t, line)
+		want := theirs.runLine(t, line)
+		got := ours.runLine(t, line)
 		if strings.Contains(line, " -w protobuf") && strings.HasPrefix(line, "member list") {
 			continue // compared by the queries' test, and full of ids here
 		}
@@ -194,7 +194,7 @@ func TestMembers_sameBytesAsEtcdctl(t *testing.T) {
 		var stderr bytes.Buffer
 		code := run(append([]string{"--endpoints", ours.endpoint}, strings.Fields(line)...), cmdline.Streams{In: strings.NewReader(""), Out: io.Discard, Err: &stderr})
 		lacksHint := !strings.Contains(stderr.String(), "; ") && !strings.Contains(stderr.String(), "use ")
-		if want := theirs.try(t, line); code != want.code || lacksHint {
+		if want := theirs.runLine(t, line); code != want.code || lacksHint {
 			t.Errorf("%s\nconclave: %d, %s\netcdctl:  %+v", line, code, stderr.String(), want)
 		}
 	}

@@ -33,7 +33,7 @@ func TestMakeMirror_asEtcdctl(t *testing.T) {
 
 	for _, flags := range []string{"", "--prefix app/", "--prefix app/ --no-dest-prefix", "--prefix app/ --dest-prefix to/", "--rev 4", "--rev 1 --max-txn-ops 1"} {
 		var mirrors []string
-		var running []*running
+		var running []*clientProcess
 		for _, program := range []string{etcdctl, "conclave"} {
 			to := startEtcd(t, "")
 			mirrors = append(mirrors, to)
@@ -53,7 +53,7 @@ func TestMakeMirror_asEtcdctl(t *testing.T) {
 		}
 
 		for _, r := range running {
-			r.end(syscall.SIGINT)
+			r.stop(syscall.SIGINT)
 		}
 		do(source, "del app/last")
 		do(source, "put app/2/app/ 2")

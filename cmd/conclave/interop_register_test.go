@@ -36,7 +36,7 @@ func TestRegister_untilSignal(t *testing.T) {
 	r := startCall(t, "conclave", endpoint, nil, "register", "/s/a", "addr")
 	w.awaitOutput(`"PUT"`)
 	r.awaitOutput("/s/a registered under lease ")
-	if got := r.end(syscall.SIGTERM); got.code != 0 || got.errors != "" {
+	if got := r.stop(syscall.SIGTERM); got.code != 0 || got.errors != "" {
 		t.Errorf("got %+v", got)
 	}
 	w.awaitOutput(`"DELETE"`)
@@ -55,7 +55,7 @@ func TestRegister_keyOfAnother(t *testing.T) {
 	if got.stdout != "/s/a\nsecond\n" || got.code != 0 {
 		t.Errorf("got %+v", got)
 	}
-	first.end(syscall.SIGINT)
+	first.stop(syscall.SIGINT)
 }
 
 // A deleted key is registered again. A key that another client overwrote is registered again once it is
@@ -87,7 +87,7 @@ func TestRegister_keyGoneOrTaken(t *testing.T) {
 	call(t, etcdctl, endpoint, "", "del", "/s/a")
 	testkit.Until(t, "the expected output", func() bool { return value() == "addr\n" })
 
-	if got := r.end(syscall.SIGINT); got.code != 0 {
+	if got := r.stop(syscall.SIGINT); got.code != 0 {
 		t.Errorf("got %+v", got)
 	}
 	if got := call(t, etcdctl, endpoint, "", "lease", "list"); got.stdout != "found 0 leases\n" {
@@ -115,7 +115,7 @@ func TestRegister_againAfterLoss(t *testing.T) {
 		t.Errorf("said %q, want %q", r.stderr.String(), want)
 	}
 
-	if got := r.end(syscall.SIGINT); got.code != 0 {
+	if got := r.stop(syscall.SIGINT); got.code != 0 {
 		t.Errorf("got %+v", got)
 	}
 	if got := call(t, etcdctl, endpoint, "", "get", "/s/a"); got.stdout != "" {

@@ -13,11 +13,11 @@ import (
 // so that its ids are the same. It returns the client endpoint.
 func startConclave(t *testing.T, advertise string) string {
 	t.Helper()
-	return startTwin(t, "conclave", advertise, "--cluster-secret-file=")
+	return startWithFixedIDs(t, "conclave", advertise, "--cluster-secret-file=")
 }
 
-// startTwin starts a member whose IDs depend only on the advertised client URL. It returns the client endpoint.
-func startTwin(t *testing.T, program, advertise string, flags ...string) string {
+// startWithFixedIDs starts a member whose IDs depend only on the advertised client URL. It returns the client endpoint.
+func startWithFixedIDs(t *testing.T, program, advertise string, flags ...string) string {
 	t.Helper()
 	c := testproc.NewCluster(t, 1)
 	m := c.Members[0]

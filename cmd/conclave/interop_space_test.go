@@ -26,7 +26,7 @@ func startWithQuota(t *testing.T, quota int) string {
 	return m.IP + ":" + m.ClientPort
 }
 
-const exceeded = "etcdserver: mvcc: database space exceeded"
+const spaceExceeded = "etcdserver: mvcc: database space exceeded"
 
 // etcd's users repair a full store with etcdctl. The quota is 13 pages, as in
 // etcd's own test. The alarm is still there when they disarm it.
@@ -40,7 +40,7 @@ func TestEtcdctl_fullCompactDisarm(t *testing.T) {
 	full := false
 	for range 20 {
 		if r := do("put", "key", page); r.code != 0 {
-			full = strings.Contains(r.errors, exceeded)
+			full = strings.Contains(r.errors, spaceExceeded)
 			break
 		}
 	}
@@ -54,11 +54,11 @@ func TestEtcdctl_fullCompactDisarm(t *testing.T) {
 	if r := do("endpoint", "health"); r.code == 0 {
 		t.Errorf("healthy: %+v", r)
 	}
-	if r := do("put", "small", "x"); !strings.Contains(r.errors, exceeded) {
+	if r := do("put", "small", "x"); !strings.Contains(r.errors, spaceExceeded) {
 		t.Errorf("a put while there is an alarm: %+v", r)
 	}
 
-	for _, line := range []string{"del none", "compact " + newest(t, etcdctl, endpoint) + " --physical", "defrag"} {
+	for _, line := range []string{"del none", "compact " + currentRevision(t, etcdctl, endpoint) + " --physical", "defrag"} {
 		if r := do(words(line)...); r.code != 0 {
 			t.Errorf("%s: %+v", line, r)
 		}
@@ -71,8 +71,8 @@ func TestEtcdctl_fullCompactDisarm(t *testing.T) {
 	}
 }
 
-// newest returns the current revision, as etcdctl prints it.
-func newest(t *testing.T, etcdctl, endpoint string) string {
+// currentRevision returns the current revision, as etcdctl prints it.
+func currentRevision(t *testing.T, etcdctl, endpoint string) string {
 	t.Helper()
 	for line := range strings.Lines(call(t, etcdctl, endpoint, "", "get", "none", "-w", "fields").stdout) {
 		if n, ok := strings.CutPrefix(line, `"Revision" : `); ok {
@@ -103,7 +103,7 @@ func TestEtcdctl_fillAndFreeAtRandom(t *testing.T) {
 		// Write until the quota is exceeded.
 		for n := 0; ; n++ {
 			if _, err := client.Put(t.Context(), fmt.Sprint("key/", n%keys), value); err != nil {
-				if !strings.Contains(err.Error(), exceeded) {
+				if !strings.Contains(err.Error(), spaceExceeded) {
 					t.Fatalf("round %d: put %d: %v", round, n, err)
 				}
 				break
@@ -125,7 +125,7 @@ func TestEtcdctl_fillAndFreeAtRandom(t *testing.T) {
 			t.Fatalf("round %d: deletes in a full store: %+v", round, r)
 		}
 
-		if r := do("compact", newest(t, etcdctl, endpoint)); r.code != 0 {
+		if r := do("compact", currentRevision(t, etcdctl, endpoint)); r.code != 0 {
 			t.Fatalf("round %d: a compaction in a full store: %+v", round, r)
 		}
 		if rng.IntN(2) == 0 {

@@ -48,7 +48,7 @@ echo "status $?"
 }
 
 // A signal terminates a command that is still waiting for an unresponsive cluster.
-func TestHold_endedBeforeItHolds(t *testing.T) {
+func TestHold_stoppedBeforeAcquiring(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{"lock L true", "elect E me", "register K v"} {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -62,7 +62,7 @@ func TestHold_endedBeforeItHolds(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		got := r.end(syscall.SIGINT)
+		got := r.stop(syscall.SIGINT)
 		if status, ok := r.cmd.ProcessState.Sys().(syscall.WaitStatus); !ok || status.Signal() != syscall.SIGINT {
 			t.Errorf("%s ended by %s: %+v", line, r.cmd.ProcessState, got)
 		}

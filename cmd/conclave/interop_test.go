@@ -28,7 +28,7 @@ var realTool = testproc.Tool
 // byte. It returns the client endpoint.
 func startEtcd(t *testing.T, advertise string) string {
 	t.Helper()
-	return startTwin(t, realTool(t, "etcd"), advertise, "--log-level", "error")
+	return startWithFixedIDs(t, realTool(t, "etcd"), advertise, "--log-level", "error")
 }
 
 // awaitVersions waits until a new member has stored its cluster version, which is the last entry that etcd adds
@@ -85,11 +85,11 @@ func call(t *testing.T, program, endpoint, stdin string, args ...string) outcome
 	if _, isExit := errors.AsType[*exec.ExitError](err); err != nil && !isExit {
 		t.Fatalf("%s %q: %v", program, args, err)
 	}
-	return seen(stdout.String(), stderr.String(), cmd.ProcessState.ExitCode())
+	return normalizeOutcome(stdout.String(), stderr.String(), cmd.ProcessState.ExitCode())
 }
 
-// here is like call, but runs conclave in this process, which is much faster.
-func here(endpoint, stdin string, args ...string) outcome {
+// callInProcess is like call, but runs conclave in this process, which is much faster.
+func callInProcess(endpoint, stdin string, args ...string) outcome {
 	var stdout, stderr bytes.Buffer
 	name := cmdline.Conclave
 	if ownJSONPattern.MatchString(strings.Join(args, " ")) {
@@ -100,7 +100,7 @@ func here(endpoint, stdin string, args ...string) outcome {
 		stderr.Reset()
 		code = runAs(cmdline.Etcdctl, append([]string{"--endpoints", endpoint}, args...), cmdline.Streams{In: strings.NewReader(stdin), Out: &stdout, Err: &stderr})
 	}
-	return seen(stdout.String(), stderr.String(), code)
+	return normalizeOutcome(stdout.String(), stderr.String(), code)
 }
 
 // ownJSONPattern matches the commands that print etcdctl's text with -w json only under that name.
@@ -109,8 +109,8 @@ var ownJSONPattern = regexp.MustCompile(`(^| )(auth (enable|disable)|compaction|
 // rewordedPattern matches the errors for which the binary prints etcdctl's text only under that name.
 var rewordedPattern = regexp.MustCompile(`is not a valid number|bad TTL|no member has the name`)
 
-// seen returns an outcome without the parts that vary between calls.
-func seen(stdout, stderr string, code int) outcome {
+// normalizeOutcome returns an outcome without the parts that vary between calls.
+func normalizeOutcome(stdout, stderr string, code int) outcome {
 	out := tookPattern.ReplaceAllString(causePattern.ReplaceAllString(stdout, ""), "TOOK")
 	if out != stdout && strings.Contains(out, "─") {
 		// The width of a table's column followed the duration.
@@ -133,9 +133,9 @@ func words(line string) []string { return strings.Fields(line) }
 
 var formats = []string{"simple", "json", "fields", "table", "protobuf"}
 
-// changes is a session of requests in the order given; the later ones see what
+// writeSteps is a session of requests in the order given; the later ones see what
 // the earlier ones did.
-func changes() []step {
+func writeSteps() []step {
 	var steps []step
 	add := func(stdin string, args ...string) { steps = append(steps, step{stdin, args}) }
 	add("", "put", "a", "1")
@@ -193,9 +193,9 @@ func TestChanges_sameBytesAsEtcdctl(t *testing.T) {
 	secondEtcd := startEtcd(t, advertise)
 	conclaveServer := startConclave(t, advertise)
 	etcdctl := realTool(t, "etcdctl")
-	for i, s := range changes() {
+	for i, s := range writeSteps() {
 		want := call(t, etcdctl, referenceEtcd, s.stdin, s.args...)
-		if got := here(secondEtcd, s.stdin, s.args...); got != want {
+		if got := callInProcess(secondEtcd, s.stdin, s.args...); got != want {
 			t.Errorf("step %d: %q with stdin %q\nconclave: %+v\netcdctl:  %+v", i, s.args, s.stdin, got, want)
 		}
 		if got := call(t, etcdctl, conclaveServer, s.stdin, s.args...); got != want {
@@ -224,14 +224,14 @@ func TestQueries_sameBytesAsEtcdctl(t *testing.T) {
 	lines = append(lines, "member list --consistency s", "endpoint hashkv --rev 99")
 
 	for _, line := range lines {
-		sameAnswer(t, etcdctl, endpoint, line)
+		wantSameOutput(t, etcdctl, endpoint, line)
 	}
 
 	for _, line := range []string{
 		"get a --command-timeout 300ms", "endpoint health --command-timeout 300ms", "endpoint health --command-timeout=300ms -w json",
 		"endpoint hashkv --command-timeout 300ms", "endpoint hashkv --command-timeout 300ms -w json", "endpoint status --command-timeout 300ms", "endpoint status --command-timeout 300ms -w json", "member list --command-timeout 300ms",
 	} {
-		sameAnswer(t, etcdctl, dead, line)
+		wantSameOutput(t, etcdctl, dead, line)
 	}
 }
 
@@ -257,14 +257,14 @@ func TestMistakes_sameCodesAsEtcdctl(t *testing.T) {
 	}
 }
 
-// sameAnswer compares the output of both clients for a command line. The database size and lease TTLs change
+// wantSameOutput compares the output of both clients for a command line. The database size and lease TTLs change
 // over time, so etcdctl runs before and after conclave. This repeats until the outputs match or etcdctl's is
 // stable.
-func sameAnswer(t *testing.T, etcdctl, endpoint, line string) {
+func wantSameOutput(t *testing.T, etcdctl, endpoint, line string) {
 	t.Helper()
 	for range 10 {
 		before := call(t, etcdctl, endpoint, "", words(line)...)
-		got := here(endpoint, "", words(line)...)
+		got := callInProcess(endpoint, "", words(line)...)
 		if got == before {
 			return
 		}

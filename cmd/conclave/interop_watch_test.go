@@ -16,8 +16,8 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 )
 
-// running is a client process that runs until it is stopped.
-type running struct {
+// clientProcess is a client process that runs until it is stopped.
+type clientProcess struct {
 	t      *testing.T
 	cmd    *exec.Cmd
 	stdin  io.WriteCloser
@@ -59,9 +59,9 @@ func (b *lockedBuffer) String() string {
 }
 
 // startCall starts a program against an endpoint. It is killed with the test.
-func startCall(t *testing.T, program, endpoint string, env []string, args ...string) *running {
+func startCall(t *testing.T, program, endpoint string, env []string, args ...string) *clientProcess {
 	t.Helper()
-	r := &running{t: t, cmd: exec.Command(program, args...)}
+	r := &clientProcess{t: t, cmd: exec.Command(program, args...)}
 	r.cmd.Env = append(childEnv("HOME="+t.TempDir(), "ETCDCTL_ENDPOINTS="+endpoint), env...)
 	r.cmd.Stdout = &r.stdout
 	r.cmd.Stderr = &r.stderr
@@ -83,7 +83,7 @@ func startCall(t *testing.T, program, endpoint string, env []string, args ...str
 }
 
 // awaitOutput waits until the program has printed text.
-func (r *running) awaitOutput(text string) {
+func (r *clientProcess) awaitOutput(text string) {
 	r.t.Helper()
 	for limit := time.After(2 * time.Minute); ; {
 		// Get the channel before checking the output, so that no write is missed.
@@ -101,8 +101,8 @@ func (r *running) awaitOutput(text string) {
 	r.t.Fatalf("%q never printed %q: %q, %q", r.cmd.Args, text, r.stdout.String(), r.stderr.String())
 }
 
-// end stops the program with a signal, or waits for it if that is 0.
-func (r *running) end(sig syscall.Signal) outcome {
+// stop stops the program with a signal, or waits for it if that is 0.
+func (r *clientProcess) stop(sig syscall.Signal) outcome {
 	r.t.Helper()
 	if sig != 0 {
 		if err := r.cmd.Process.Signal(sig); err != nil {
@@ -171,7 +171,7 @@ func TestWatch_sameBytesAsEtcdctl(t *testing.T) {
 		for i, program := range []string{realTool(t, "etcdctl"), "conclave"} {
 			r := startCall(t, program, endpoint, s.env, s.args...)
 			r.awaitOutput(s.last)
-			got[i] = r.end(syscall.SIGKILL)
+			got[i] = r.stop(syscall.SIGKILL)
 		}
 		if got[0] != got[1] {
 			t.Errorf("%q %q\nconclave: %+v\netcdctl:  %+v", s.env, s.args, got[1], got[0])
@@ -180,7 +180,7 @@ func TestWatch_sameBytesAsEtcdctl(t *testing.T) {
 }
 
 // Some watch commands exit without a signal, and some are rejected.
-func TestWatch_sameEndsAsEtcdctl(t *testing.T) {
+func TestWatch_sameExitAsEtcdctl(t *testing.T) {
 	t.Parallel()
 	endpoint := startEtcd(t, "")
 	prepare(t, endpoint)
@@ -201,8 +201,8 @@ func TestWatch_sameEndsAsEtcdctl(t *testing.T) {
 			args[i] = strings.ReplaceAll(args[i], "\t", " ")
 		}
 
-		want := startCall(t, etcdctl, endpoint, []string{s.env}, args...).end(0)
-		got := startCall(t, "conclave", endpoint, []string{s.env}, args...).end(0)
+		want := startCall(t, etcdctl, endpoint, []string{s.env}, args...).stop(0)
+		got := startCall(t, "conclave", endpoint, []string{s.env}, args...).stop(0)
 		errorsDiffer := got.errors != want.errors && !strings.Contains(s.line, "--rev x")
 		if got.code != want.code || got.stdout != want.stdout || errorsDiffer {
 			t.Errorf("%q %q\nconclave: %+v\netcdctl:  %+v", s.env, s.line, got, want)
@@ -244,7 +244,7 @@ func TestWatchInteractive_sameBytesAsEtcdctl(t *testing.T) {
 			_ = r.stdin.Close()
 			<-requestsDone
 			_ = r.stdin.Close()
-			got[i] = r.end(0)
+			got[i] = r.stop(0)
 			got[i].stdout, _, _ = strings.Cut(got[i].stdout, "progress notify: 8\n")
 			stderr[i] = r.stderr.String()
 		}
@@ -269,10 +269,10 @@ func TestWatch_ownVariables(t *testing.T) {
 	prepare(t, endpoint)
 	r := startCall(t, "conclave", endpoint, []string{"CONCLAVE_WATCH_KEY=last", "ETCDCTL_WATCH_KEY=a"}, "watch", "--rev", "1")
 	r.awaitOutput("end\n")
-	if got := r.end(syscall.SIGKILL); got.stdout != "PUT\nlast\nend\n" {
+	if got := r.stop(syscall.SIGKILL); got.stdout != "PUT\nlast\nend\n" {
 		t.Errorf("got %q", got.stdout)
 	}
-	got := startCall(t, "conclave", endpoint, []string{"CONCLAVE_WATCH_RANGE_END=b"}, "watch").end(0)
+	got := startCall(t, "conclave", endpoint, []string{"CONCLAVE_WATCH_RANGE_END=b"}, "watch").stop(0)
 	if want := fmt.Sprintf("Error: CONCLAVE_WATCH_KEY is empty but got CONCLAVE_WATCH_RANGE_END=%q", "b"); got.errors != want || got.code != exit.BadArgs {
 		t.Errorf("got %+v, want %s", got, want)
 	}

@@ -34,14 +34,14 @@ func TestMain(m *testing.M) {
 		override.RenewTimeout = time.Minute
 		main()
 	}
-	testscript.Main(unset{m}, map[string]func(){"conclave": run, "etcd": run, "etcdctl": run, "etcdutl": run})
+	testscript.Main(cleanEnv{m}, map[string]func(){"conclave": run, "etcd": run, "etcdctl": run, "etcdutl": run})
 }
 
-// unset runs the tests without the CONCLAVE_ and ETCD variables of the calling shell, such as those from the env
+// cleanEnv runs the tests without the CONCLAVE_ and ETCD variables of the calling shell, such as those from the env
 // file of `conclave dev`. Variables that a test sets for a child process are not affected.
-type unset struct{ *testing.M }
+type cleanEnv struct{ *testing.M }
 
-func (u unset) Run() int {
+func (u cleanEnv) Run() int {
 	for _, kv := range os.Environ() {
 		name, _, _ := strings.Cut(kv, "=")
 		if strings.HasPrefix(name, "CONCLAVE_") || strings.HasPrefix(name, "ETCD") {
@@ -114,9 +114,9 @@ func runScripts(t *testing.T, files []string) {
 	})
 }
 
-// repeat calls done until it returns true, and reports whether it did within a minute. The pauses grow,
+// pollUntil calls done until it returns true, and reports whether it did within a minute. The pauses grow,
 // because each attempt starts a process.
-func repeat(done func() bool) bool {
+func pollUntil(done func() bool) bool {
 	deadline := time.Now().Add(time.Minute)
 	for pause := 20 * time.Millisecond; !done(); pause = min(2*pause, 300*time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -148,7 +148,7 @@ func cmdReachable(ts *testscript.TestScript, neg bool, args []string) {
 	healthy := func() bool {
 		return ts.Exec("conclave", "--endpoints", args[0], "--command-timeout", "1s", "endpoint", "health") == nil
 	}
-	if !repeat(healthy) {
+	if !pollUntil(healthy) {
 		ts.Fatalf("%s did not become healthy", args[0])
 	}
 }
@@ -164,7 +164,7 @@ func cmdSays(ts *testscript.TestScript, neg bool, args []string) {
 		_ = ts.Exec(args[1], args[2:]...) // only the output matters
 		return pattern.MatchString(ts.ReadFile("stdout"))
 	}
-	if !repeat(matches) {
+	if !pollUntil(matches) {
 		ts.Fatalf("%v never said %q", args[1:], args[0])
 	}
 }
@@ -186,7 +186,7 @@ func cmdSettles(ts *testscript.TestScript, neg bool, args []string) {
 		}
 		return pattern.MatchString(ts.ReadFile("stdout")) || pattern.MatchString(ts.ReadFile("stderr"))
 	}
-	if !repeat(settled) || code != args[0] {
+	if !pollUntil(settled) || code != args[0] {
 		ts.Fatalf("%v exited with %s, want %s and %q", args[2:], code, args[0], args[1])
 	}
 }
@@ -274,7 +274,7 @@ func cmdAppears(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: appears FILE")
 	}
-	if !repeat(func() bool { _, err := os.Stat(ts.MkAbs(args[0])); return err == nil }) {
+	if !pollUntil(func() bool { _, err := os.Stat(ts.MkAbs(args[0])); return err == nil }) {
 		ts.Fatalf("%s did not appear", args[0])
 	}
 }

@@ -20,7 +20,7 @@ func manPage() string {
 	b.WriteString(".SH SYNOPSIS\n.B conclave\n[server flags]\n.br\n.B conclave\nCOMMAND [flags] [arguments]\n")
 	b.WriteString(".SH DESCRIPTION\nWithout a command, conclave runs the server. With a command, it is a client or a tool.\n.SH EXAMPLES\n")
 	item := func(left, right string) { fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", roff(left), roff(right)) }
-	for _, s := range signatures {
+	for _, s := range commonCommands {
 		item(s.line, s.about)
 	}
 

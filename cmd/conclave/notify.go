@@ -18,9 +18,9 @@ func watchdogInterval() time.Duration {
 	return max(timeout/2, time.Millisecond)
 }
 
-// answerWatchdog tells systemd that this process works, while it does and until ctx ends. It
+// pingWatchdog tells systemd that this process works, while it does and until ctx ends. It
 // ignores errors, because the next message may arrive.
-func answerWatchdog(ctx context.Context, alive func(context.Context) bool) {
+func pingWatchdog(ctx context.Context, alive func(context.Context) bool) {
 	every := watchdogInterval()
 	if every == 0 {
 		return

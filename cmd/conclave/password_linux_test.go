@@ -23,13 +23,13 @@ func TestAskSecret_signal(t *testing.T) {
 			}
 
 			_, terminal := openTerminal(t)
-			cmd := askAt(t, terminal)
+			cmd := startPasswordPrompt(t, terminal)
 			if err := cmd.Process.Signal(sig); err != nil {
 				t.Fatal(err)
 			}
 			_ = cmd.Wait() // only ProcessState matters
 
-			if !showsInput(t, terminal) {
+			if !echoEnabled(t, terminal) {
 				t.Error("the terminal does not show what is typed")
 			}
 			// On SIGQUIT, the Go runtime prints all stacks and exits with 2.
@@ -48,12 +48,12 @@ func TestAskSecret_signal(t *testing.T) {
 // The same applies to signals from the keyboard.
 func TestAskSecret_controlC(t *testing.T) {
 	keys, terminal := openTerminal(t)
-	cmd := askAt(t, terminal)
+	cmd := startPasswordPrompt(t, terminal)
 	if _, err := keys.WriteString("\x03"); err != nil {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait() // only ProcessState matters
-	if !showsInput(t, terminal) {
+	if !echoEnabled(t, terminal) {
 		t.Error("the terminal does not show what is typed")
 	}
 	if waitStatus := cmd.ProcessState.Sys().(syscall.WaitStatus); waitStatus.Signal() != unix.SIGINT {
@@ -61,9 +61,9 @@ func TestAskSecret_controlC(t *testing.T) {
 	}
 }
 
-// askAt starts a command that asks for a password at a terminal of its own, and
+// startPasswordPrompt starts a command that asks for a password at a terminal of its own, and
 // returns when it has asked.
-func askAt(t *testing.T, terminal *os.File) *exec.Cmd {
+func startPasswordPrompt(t *testing.T, terminal *os.File) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command("conclave", "--user", "root", "get", "a")
 	cmd.Stdin = terminal
@@ -81,7 +81,7 @@ func askAt(t *testing.T, terminal *os.File) *exec.Cmd {
 	if text, err := bufio.NewReader(stderr).ReadString(':'); err != nil {
 		t.Fatalf("no password prompt: %q, %v", text, err)
 	}
-	if showsInput(t, terminal) {
+	if echoEnabled(t, terminal) {
 		t.Error("the terminal shows what is typed at the prompt")
 	}
 	return cmd
@@ -112,7 +112,7 @@ func openTerminal(t *testing.T) (keys, terminal *os.File) {
 	return keys, terminal
 }
 
-func showsInput(t *testing.T, terminal *os.File) bool {
+func echoEnabled(t *testing.T, terminal *os.File) bool {
 	t.Helper()
 	mode, err := unix.IoctlGetTermios(int(terminal.Fd()), unix.TCGETS)
 	if err != nil {

@@ -35,7 +35,7 @@ func programName(path string) string {
 func newProgram(name string, std cmdline.Streams) *cli.App {
 	all := append(commands.All(), dev.Command(), versionCommand())
 	if words, ok := etcdCommands[name]; ok {
-		all = chosen(all, "", words)
+		all = filterCommands(all, "", words)
 	}
 	if name == cmdline.Etcdutl {
 		all = append(all, commands.SnapshotHashKVCommand())
@@ -52,13 +52,13 @@ func newProgram(name string, std cmdline.Streams) *cli.App {
 	return app
 }
 
-// chosen prunes a command tree to the allowed paths, such as "snapshot status". prefix is the path of the parent command.
-func chosen(all []*cli.Command, prefix string, allowed []string) []*cli.Command {
+// filterCommands prunes a command tree to the allowed paths, such as "snapshot status". prefix is the path of the parent command.
+func filterCommands(all []*cli.Command, prefix string, allowed []string) []*cli.Command {
 	var out []*cli.Command
 	for _, c := range all {
 		path := prefix + c.Name
 		if !slices.Contains(allowed, path) {
-			c.Subcommands = chosen(c.Subcommands, path+" ", allowed)
+			c.Subcommands = filterCommands(c.Subcommands, path+" ", allowed)
 			if len(c.Subcommands) == 0 {
 				continue
 			}

@@ -13,7 +13,7 @@ func TestUntilQuit_restoresTheTerminal(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	quit, restore := term.UntilQuit(ctx, terminal)
-	if showsInput(t, terminal) {
+	if echoEnabled(t, terminal) {
 		t.Error("the terminal echoes keys")
 	}
 	if _, err := keys.WriteString("xq"); err != nil {
@@ -22,7 +22,7 @@ func TestUntilQuit_restoresTheTerminal(t *testing.T) {
 	if <-quit.Done(); ctx.Err() != nil {
 		t.Error("q did not cancel the context")
 	}
-	if restore(); !showsInput(t, terminal) {
+	if restore(); !echoEnabled(t, terminal) {
 		t.Error("the terminal was not restored")
 	}
 }

@@ -155,9 +155,9 @@ func pemFiles(t *testing.T) []inputFile {
 
 	certPEM := string(certificate.EncodeCertificates(cert))
 	keyPEM := string(must(certificate.EncodeKey(key))(t))
-	certFile := saved(t, certPEM)
-	keyFile := saved(t, keyPEM)
-	encryptedKeyFile := saved(t, string(lockedWith(t, key, "sésame ouvre")))
+	certFile := writeTempFile(t, certPEM)
+	keyFile := writeTempFile(t, keyPEM)
+	encryptedKeyFile := writeTempFile(t, string(encryptKey(t, key, "sésame ouvre")))
 
 	join := pki.NewJoinToken(must(pki.NewJoinKey())(t), &conclavepb.CreateJoinTokenResponse{Urls: []string{"https://m1:2380"}})
 	caDir := filepath.Join(t.TempDir(), "ca")
@@ -260,17 +260,17 @@ func s3Files(t *testing.T) []inputFile {
 	}
 
 	return []inputFile{
-		{name: "S3 credentials", text: keys, quotable: "s3cret", read: func(t *testing.T, path string) (string, error) { return list(t, path, saved(t, bundle)) }},
-		{name: "S3 CA bundle", text: bundle, own: ownPEM, read: func(t *testing.T, path string) (string, error) { return list(t, saved(t, keys), path) }},
+		{name: "S3 credentials", text: keys, quotable: "s3cret", read: func(t *testing.T, path string) (string, error) { return list(t, path, writeTempFile(t, bundle)) }},
+		{name: "S3 CA bundle", text: bundle, own: ownPEM, read: func(t *testing.T, path string) (string, error) { return list(t, writeTempFile(t, keys), path) }},
 	}
 }
 
-// onePassword is a source that accepts one password.
-type onePassword struct {
+// fakeAuthServer is a source that accepts one password.
+type fakeAuthServer struct {
 	pb.UnimplementedAuthServer
 }
 
-func (s *onePassword) Authenticate(_ context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
+func (s *fakeAuthServer) Authenticate(_ context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	if r.GetPassword() != "mot de passé" {
 		return nil, rpctypes.ErrGRPCAuthFailed
 	}
@@ -288,7 +288,7 @@ func passwordFile() inputFile {
 			return io.ErrClosedPipe
 		}))
 		defer server.Stop()
-		pb.RegisterAuthServer(server, &onePassword{})
+		pb.RegisterAuthServer(server, &fakeAuthServer{})
 		l := must(new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0"))(t)
 		go func() { _ = server.Serve(l) }()
 
@@ -310,13 +310,13 @@ func program(ctx context.Context, args ...string) (string, error) {
 	return string(out), err
 }
 
-// lockedWith encrypts a key with exactly these bytes, and few iterations.
-func lockedWith(t *testing.T, key crypto.Signer, phrase string) []byte {
+// encryptKey encrypts a key with exactly these bytes, and few iterations.
+func encryptKey(t *testing.T, key crypto.Signer, phrase string) []byte {
 	options := &pkcs8.Opts{Cipher: pkcs8.AES256CBC, KDFOpts: pkcs8.PBKDF2Opts{SaltSize: 8, IterationCount: 1, HMACHash: crypto.SHA256}}
 	return pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: must(pkcs8.MarshalPrivateKey(key, []byte(phrase), options))(t)})
 }
 
-func opensWith(block *pem.Block, phrase string) bool {
+func decryptsWith(block *pem.Block, phrase string) bool {
 	_, _, err := pkcs8.ParsePrivateKey(block.Bytes, []byte(phrase))
 	return err == nil
 }

@@ -64,7 +64,7 @@ func TestSavedFiles(t *testing.T) {
 
 	for _, in := range inputFiles(t) {
 		t.Run(in.name, func(t *testing.T) {
-			read := func(content string) (string, error) { return in.read(t, saved(t, content)) }
+			read := func(content string) (string, error) { return in.read(t, writeTempFile(t, content)) }
 			if in.text != "" {
 				want, err := read(in.text)
 				if err != nil || want == "" {
@@ -100,12 +100,12 @@ func TestSavedFiles(t *testing.T) {
 func TestSavedFiles_exactPassphrase(t *testing.T) {
 	key := must(certificate.NewKey())(t)
 	for _, phrase := range []string{"blank ", " \tindented", "\ufeffmarked", "“pässword”\u00a0", "\xef\xe0\xf0", "a\rb", " ", "\xff\xfea\x00b\x00"} {
-		file := certificate.Passphrases(saved(t, phrase+"\r\n"))
-		if _, err := file.ParseKey(lockedWith(t, key, phrase)); err != nil {
+		file := certificate.Passphrases(writeTempFile(t, phrase+"\r\n"))
+		if _, err := file.ParseKey(encryptKey(t, key, phrase)); err != nil {
 			t.Errorf("%q: %v", phrase, err)
 		}
 		block, _ := pem.Decode(must(file.EncodeKey(key))(t))
-		if !opensWith(block, phrase) {
+		if !decryptsWith(block, phrase) {
 			t.Errorf("%q: a new key is locked with another passphrase", phrase)
 		}
 	}
@@ -119,7 +119,7 @@ func TestSavedFiles_hostKeyKeepsRecords(t *testing.T) {
 	for form, change := range savedForms {
 		for _, cut := range []int{0, 1} {
 			content := change(string(must(os.ReadFile(original))(t)) + "#distrusted")
-			path := saved(t, content[:len(content)-cut])
+			path := writeTempFile(t, content[:len(content)-cut])
 			testkit.Must(t, must(vault.LoadHostKey(path))(t).Distrust("domain", 7))
 			if n := must(vault.LoadHostKey(path))(t).Distrusted("domain"); n != 7 {
 				t.Errorf("%s, %d bytes cut: generation %d", form, cut, n)
@@ -128,7 +128,7 @@ func TestSavedFiles_hostKeyKeepsRecords(t *testing.T) {
 	}
 }
 
-func saved(t *testing.T, content string) (path string) {
+func writeTempFile(t *testing.T, content string) (path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "file")
 	testkit.Must(t, os.WriteFile(path, []byte(content), 0o600))

@@ -69,7 +69,7 @@ func serve(cfg daemon.Config, warnings []string) error {
 	}
 	if caught != nil {
 		_ = out.Close() // there is no log left to report an error to
-		dieBy(caught)
+		exitBySignal(caught)
 	}
 	return nil
 }
@@ -153,13 +153,13 @@ func runUntilSignal(d *daemon.Daemon, log zerolog.Logger) (os.Signal, error) {
 		}
 	})
 
-	wg.Go(func() { paceCollector(ctx, d.Memory()) })
-	wg.Go(func() { followLimit(ctx, d.Memory(), os.DirFS("/"), log) })
+	wg.Go(func() { tuneGC(ctx, d.Memory()) })
+	wg.Go(func() { trackMemoryLimit(ctx, d.Memory(), os.DirFS("/"), log) })
 
 	// This goroutine is not awaited, because it blocks if the member hangs. systemd's watchdog then kills the process.
 	watchdogCtx, stopWatchdog := context.WithCancel(context.Background())
 	defer stopWatchdog()
-	go answerWatchdog(watchdogCtx, d.Alive)
+	go pingWatchdog(watchdogCtx, d.Alive)
 
 	err := d.Run(ctx)
 	cancel()
@@ -167,9 +167,9 @@ func runUntilSignal(d *daemon.Daemon, log zerolog.Logger) (os.Signal, error) {
 	return caught, err
 }
 
-// dieBy ends the process by a signal. PID 1 cannot: the kernel ignores signals
+// exitBySignal ends the process by a signal. PID 1 cannot: the kernel ignores signals
 // it has no handler for.
-func dieBy(sig os.Signal) {
+func exitBySignal(sig os.Signal) {
 	number, ok := sig.(syscall.Signal)
 	if !ok || os.Getpid() == 1 {
 		return

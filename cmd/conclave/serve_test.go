@@ -55,7 +55,7 @@ func startMember(t *testing.T) (*exec.Cmd, *bufio.Scanner) {
 }
 
 // A supervisor sees that the process ended by the signal it sent.
-func TestServe_endsByItsSignal(t *testing.T) {
+func TestServe_exitsBySignal(t *testing.T) {
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 		cmd, log := startMember(t)
 		if err := cmd.Process.Signal(sig); err != nil {

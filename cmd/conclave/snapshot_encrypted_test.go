@@ -13,7 +13,7 @@ import (
 // An encrypted snapshot can be read with its key, and the error asks for a missing key. No plaintext copy is
 // left.
 func TestSnapshotStatus_encrypted(t *testing.T) {
-	plain := unpacked(t, "../../test/snapshots/testdata/etcd-3.6/snapshot.db.gz")
+	plain := gunzipToTemp(t, "../../test/snapshots/testdata/etcd-3.6/snapshot.db.gz")
 	dir := t.TempDir()
 	temporary := t.TempDir()
 	run := func(args ...string) string {

@@ -18,7 +18,7 @@ func TestSnapshotStatus_ofRealEtcd(t *testing.T) {
 		t.Fatalf("snapshots are in %v, %v", dirs, err)
 	}
 	for _, dir := range dirs {
-		file := unpacked(t, filepath.Join(dir, "snapshot.db.gz"))
+		file := gunzipToTemp(t, filepath.Join(dir, "snapshot.db.gz"))
 		for format, want := range recordedStatus(t, dir) {
 			got, err := exec.Command("conclave", "snapshot", "status", file, "-w", format).CombinedOutput()
 			if err != nil || string(got) != want {
@@ -28,8 +28,8 @@ func TestSnapshotStatus_ofRealEtcd(t *testing.T) {
 	}
 }
 
-// unpacked decompresses a gzip file into a temporary file, and returns its path.
-func unpacked(t *testing.T, path string) string {
+// gunzipToTemp decompresses a gzip file into a temporary file, and returns its path.
+func gunzipToTemp(t *testing.T, path string) string {
 	t.Helper()
 	data := testkit.Gunzip(t, path)
 	file := filepath.Join(t.TempDir(), "snapshot.db")

@@ -13,19 +13,19 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// watched is a member in a process of its own whose outputs are pipes, and whose
+// supervisedMember is a member in a process of its own whose outputs are pipes, and whose
 // supervisor is the test.
-type watched struct {
+type supervisedMember struct {
 	t        *testing.T
 	cmd      *exec.Cmd
 	endpoint string
 	out, err *os.File // the readers' ends
 	notify   *net.UnixConn
-	ended    chan struct{}
+	exited   chan struct{}
 }
 
-// watchMember starts a member with debug logging, and a full audit log on standard output.
-func watchMember(t *testing.T, env ...string) *watched {
+// startSupervised starts a member with debug logging, and a full audit log on standard output.
+func startSupervised(t *testing.T, env ...string) *supervisedMember {
 	t.Helper()
 	dir := testkit.SocketDir(t)
 	ports, err := testkit.FindPorts(2)
@@ -33,7 +33,7 @@ func watchMember(t *testing.T, env ...string) *watched {
 		t.Fatal(err)
 	}
 
-	w := &watched{t: t, endpoint: "http://127.0.0.1:" + ports[0], ended: make(chan struct{})}
+	w := &supervisedMember{t: t, endpoint: "http://127.0.0.1:" + ports[0], exited: make(chan struct{})}
 	peer := "http://127.0.0.1:" + ports[1]
 	if w.notify, err = net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(dir, "notify"), Net: "unixgram"}); err != nil {
 		t.Fatal(err)
@@ -63,11 +63,11 @@ func watchMember(t *testing.T, env ...string) *watched {
 
 	go func() {
 		_ = w.cmd.Wait() // ProcessState has the outcome
-		close(w.ended)
+		close(w.exited)
 	}()
 	t.Cleanup(func() {
 		_ = w.cmd.Process.Kill()
-		<-w.ended
+		<-w.exited
 		_ = w.out.Close()
 		_ = w.err.Close()
 		_ = w.notify.Close()
@@ -76,7 +76,7 @@ func watchMember(t *testing.T, env ...string) *watched {
 }
 
 // awaitState waits until the supervisor has received a state.
-func (w *watched) awaitState(want string) {
+func (w *supervisedMember) awaitState(want string) {
 	w.t.Helper()
 	if err := w.notify.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
 		w.t.Fatal(err)
@@ -92,8 +92,8 @@ func (w *watched) awaitState(want string) {
 	}
 }
 
-// use sends client requests, which produce audit records and log lines.
-func (w *watched) use(times int) {
+// sendRequests sends client requests, which produce audit records and log lines.
+func (w *supervisedMember) sendRequests(times int) {
 	w.t.Helper()
 	large := strings.Repeat("k", 8<<10) // fills a pipe within some records
 	for range times {
@@ -104,13 +104,13 @@ func (w *watched) use(times int) {
 }
 
 // stop signals the member, and checks that the signal terminates it.
-func (w *watched) stop() {
+func (w *supervisedMember) stop() {
 	w.t.Helper()
 	if err := w.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		w.t.Fatalf("%v; the member ended before with %v", err, w.cmd.ProcessState)
 	}
 	select {
-	case <-w.ended:
+	case <-w.exited:
 	case <-time.After(time.Minute):
 		w.t.Fatal("the member has not exited a minute after SIGTERM")
 	}
@@ -122,11 +122,11 @@ func (w *watched) stop() {
 // The member keeps running after its log pipe is closed.
 func TestServe_readersGone(t *testing.T) {
 	t.Parallel()
-	w := watchMember(t)
+	w := startSupervised(t)
 	w.awaitState("READY=1")
 	_ = w.out.Close()
 	_ = w.err.Close()
-	w.use(3)
+	w.sendRequests(3)
 	w.stop()
 }
 
@@ -134,7 +134,7 @@ func TestServe_readersGone(t *testing.T) {
 func TestServe_readersStall(t *testing.T) {
 	testkit.SkipUnlessLinux(t, "shrinks pipes with F_SETPIPE_SZ")
 	t.Parallel()
-	w := watchMember(t)
+	w := startSupervised(t)
 	for _, end := range []*os.File{w.out, w.err} {
 		raw, err := end.SyscallConn()
 		if err != nil {
@@ -148,13 +148,13 @@ func TestServe_readersStall(t *testing.T) {
 	}
 
 	w.awaitState("READY=1")
-	w.use(10)
+	w.sendRequests(10)
 	w.stop()
 }
 
-func TestServe_answersWatchdog(t *testing.T) {
+func TestServe_pingsWatchdog(t *testing.T) {
 	t.Parallel()
-	w := watchMember(t, "WATCHDOG_USEC=200000")
+	w := startSupervised(t, "WATCHDOG_USEC=200000")
 	w.awaitState("READY=1")
 	for range 5 {
 		w.awaitState("WATCHDOG=1")
@@ -163,7 +163,7 @@ func TestServe_answersWatchdog(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.awaitState("STOPPING=1")
-	<-w.ended
+	<-w.exited
 }
 
 // The interval is meant for the process that systemd has started, and no other.
@@ -227,7 +227,7 @@ func TestServices_readersGone(t *testing.T) {
 }
 
 // A command ends when the reader of its output closes the pipe early, as head does.
-func TestCommand_endsWithItsReader(t *testing.T) {
+func TestCommand_exitsOnClosedPipe(t *testing.T) {
 	t.Parallel()
 	reader, stdout, err := os.Pipe()
 	if err != nil {

@@ -13,30 +13,30 @@ import (
 
 // entry is a file, a directory or a link in an archive. The name of a directory ends with a slash.
 type entry struct {
-	name string
-	mode int64
-	from string // file with the content
-	text []byte // the content, if from is empty
-	link string
-	hard bool // the link is not symbolic
-	uid  int  // owner and group
+	name     string
+	mode     int64
+	srcPath  string // file with the content
+	content  []byte // the content, if from is empty
+	link     string
+	hardLink bool // the link is not symbolic
+	uid      int  // owner and group
 }
 
 // writeTar writes the entries in order. The archive is reproducible: it depends only on the entries and modTime.
 func writeTar(w io.Writer, modTime time.Time, entries []entry) error {
 	archive := tar.NewWriter(w)
 	for _, e := range entries {
-		text := e.text
-		if e.from != "" {
+		text := e.content
+		if e.srcPath != "" {
 			var err error
-			if text, err = os.ReadFile(e.from); err != nil {
+			if text, err = os.ReadFile(e.srcPath); err != nil {
 				return err
 			}
 		}
 
 		header := &tar.Header{Typeflag: tar.TypeReg, Name: e.name, Mode: e.mode, Size: int64(len(text)), ModTime: modTime, Uid: e.uid, Gid: e.uid, Format: tar.FormatPAX}
 		switch {
-		case e.hard:
+		case e.hardLink:
 			header.Typeflag = tar.TypeLink
 			header.Linkname = e.link
 		case e.link != "":
@@ -62,8 +62,8 @@ func documents(src source, b binary, dir string) ([]entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	entries := []entry{{name: dir + "/", mode: 0o755}, {name: dir + "/" + noticesName, mode: 0o644, from: b.notices}}
-	for _, e := range append(manual, entry{name: "LICENSE", mode: 0o644, from: filepath.Join(src.root, "LICENSE")}) {
+	entries := []entry{{name: dir + "/", mode: 0o755}, {name: dir + "/" + noticesName, mode: 0o644, srcPath: b.notices}}
+	for _, e := range append(manual, entry{name: "LICENSE", mode: 0o644, srcPath: filepath.Join(src.root, "LICENSE")}) {
 		e.name = dir + "/" + e.name
 		entries = append(entries, e)
 	}
@@ -79,7 +79,7 @@ func writeArchive(src source, b binary, out string) error {
 		return err
 	}
 
-	entries = append(entries, entry{name: name + "/conclave", mode: 0o755, from: b.path})
+	entries = append(entries, entry{name: name + "/conclave", mode: 0o755, srcPath: b.path})
 	if b.os == "linux" {
 		entries = append(entries, entry{name: name + "/systemd/", mode: 0o755})
 		files, err := filepath.Glob(filepath.Join(src.root, "deploy", "systemd", "*"))
@@ -91,7 +91,7 @@ func writeArchive(src source, b binary, out string) error {
 			if filepath.Ext(f) == "" {
 				mode = 0o755
 			}
-			entries = append(entries, entry{name: path.Join(name, "systemd", filepath.Base(f)), mode: mode, from: f})
+			entries = append(entries, entry{name: path.Join(name, "systemd", filepath.Base(f)), mode: mode, srcPath: f})
 		}
 	}
 
@@ -107,7 +107,7 @@ func writeEtcdArchive(src source, b binary, out string) error {
 		return err
 	}
 	for _, program := range etcdNames {
-		entries = append(entries, entry{name: name + "/" + program, mode: 0o755, from: b.path})
+		entries = append(entries, entry{name: name + "/" + program, mode: 0o755, srcPath: b.path})
 	}
 	return writeCompressed(filepath.Join(out, src.name(name+".tar.gz")), gzip.BestSpeed, src.time, entries)
 }

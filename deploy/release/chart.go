@@ -44,7 +44,7 @@ func packageChart(src source, registry string) (chart, error) {
 		if name == "Chart.yaml" {
 			c.metadata = text
 		}
-		entries = append(entries, entry{name: "conclave/" + name, mode: 0o644, text: text})
+		entries = append(entries, entry{name: "conclave/" + name, mode: 0o644, content: text})
 	}
 	if c.metadata == nil {
 		return c, fmt.Errorf("package the chart: %sChart.yaml does not exist", chartDir)

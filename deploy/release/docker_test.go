@@ -10,7 +10,7 @@ import (
 
 // A reader of Docker's format finds the image of each processor under the name in docs/install.md.
 func TestImage_dockerFormat(t *testing.T) {
-	src, arm := textAsBinary()
+	src, arm := fakeBinary()
 	amd := arm
 	amd.arch = "amd64"
 	out := t.TempDir()

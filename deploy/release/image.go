@@ -75,7 +75,7 @@ func etcdImage(src source) variant {
 		entry{name: "bitnami/etcd/data/", mode: 0o700, uid: 1001},
 	)
 	for _, name := range etcdNames { // hard links, because installers copy single files out of the image
-		v.after = append(v.after, entry{name: "usr/local/bin/" + name, mode: 0o755, link: v.program, hard: true})
+		v.after = append(v.after, entry{name: "usr/local/bin/" + name, mode: 0o755, link: v.program, hardLink: true})
 	}
 	return v
 }
@@ -116,21 +116,21 @@ func writeImage(src source, v variant, binaries []binary, work, out string) erro
 func newImage(src source, v variant, b binary) (v1.Image, error) {
 	entries := slices.Concat([]entry{
 		{name: "etc/", mode: 0o755},
-		{name: "etc/passwd", mode: 0o644, text: []byte(v.passwd)},
-		{name: "etc/group", mode: 0o644, text: []byte(v.group)},
+		{name: "etc/passwd", mode: 0o644, content: []byte(v.passwd)},
+		{name: "etc/group", mode: 0o644, content: []byte(v.group)},
 		{name: "etc/ssl/", mode: 0o755},
 		{name: "etc/ssl/certs/", mode: 0o755},
-		{name: "etc/ssl/certs/ca-certificates.crt", mode: 0o644, text: publicRoots()},
+		{name: "etc/ssl/certs/ca-certificates.crt", mode: 0o644, content: publicRoots()},
 		{name: "tmp/", mode: 0o1777},
 		{name: "usr/", mode: 0o755},
 	}, v.before, []entry{
-		{name: v.program, mode: 0o755, from: b.path},
+		{name: v.program, mode: 0o755, srcPath: b.path},
 		{name: "usr/share/", mode: 0o755},
 		{name: "usr/share/doc/", mode: 0o755},
 		{name: "usr/share/doc/conclave/", mode: 0o755},
-		{name: "usr/share/doc/conclave/copyright", mode: 0o644, from: filepath.Join(src.root, "LICENSE")},
-		{name: "usr/share/doc/conclave/" + noticesName, mode: 0o644, from: b.notices},
-		{name: "usr/share/doc/conclave/ca-certificates", mode: 0o644, text: []byte(rootsNotice)},
+		{name: "usr/share/doc/conclave/copyright", mode: 0o644, srcPath: filepath.Join(src.root, "LICENSE")},
+		{name: "usr/share/doc/conclave/" + noticesName, mode: 0o644, srcPath: b.notices},
+		{name: "usr/share/doc/conclave/ca-certificates", mode: 0o644, content: []byte(rootsNotice)},
 		{name: "var/", mode: 0o755},
 		{name: "var/lib/", mode: 0o755},
 	}, v.after)
@@ -189,7 +189,7 @@ func writeLayout(src source, dir, to string) error {
 			entries = append(entries, entry{name: name + "/", mode: 0o755})
 			return nil
 		}
-		entries = append(entries, entry{name: name, mode: 0o644, from: path})
+		entries = append(entries, entry{name: name, mode: 0o644, srcPath: path})
 		return nil
 	})
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 
 // Every user of the image finds the fully trusted public CAs in the first file that Go reads on Linux.
 func TestImage_publicRoots(t *testing.T) {
-	src, b := textAsBinary()
+	src, b := fakeBinary()
 	image, err := newImage(src, ownImage(src), b)
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +70,7 @@ func TestImage_publicRoots(t *testing.T) {
 // Each image keeps its user, its paths and its command. Those of the second are in etcd's Dockerfile
 // and in its base, gcr.io/distroless/static-debian12.
 func TestImage_layouts(t *testing.T) {
-	src, b := textAsBinary()
+	src, b := fakeBinary()
 	for _, c := range []struct {
 		variant variant
 		name    string
@@ -109,7 +109,7 @@ func TestImage_layouts(t *testing.T) {
 			t.Errorf("%s has %+v, want %+v", c.name, file.Config, c.config)
 		}
 
-		files := list(t, mutate.Extract(image))
+		files := listTar(t, mutate.Extract(image))
 		for _, want := range append(c.files, "tmp dtrwxrwxrwx 0", "etc/ssl/certs/ca-certificates.crt -rw-r--r-- 0",
 			"usr/share/doc/conclave/copyright -rw-r--r-- 0", "usr/share/doc/conclave/THIRD-PARTY-LICENSES -rw-r--r-- 0") {
 			if !slices.Contains(files, want) {
@@ -121,7 +121,7 @@ func TestImage_layouts(t *testing.T) {
 
 // kubespray copies etcd-vVERSION-linux-ARCH/etcd, and others extract one program alone.
 func TestEtcdArchive_layout(t *testing.T) {
-	src, b := textAsBinary()
+	src, b := fakeBinary()
 	out := t.TempDir()
 	if err := writeEtcdArchive(src, b, out); err != nil {
 		t.Fatal(err)
@@ -146,20 +146,20 @@ func TestEtcdArchive_layout(t *testing.T) {
 		want = append(want, dir+"/"+name+" -rw-r--r-- 0")
 	}
 	slices.Sort(want)
-	if files := list(t, z); !slices.Equal(slices.Sorted(slices.Values(files)), want) {
+	if files := listTar(t, z); !slices.Equal(slices.Sorted(slices.Values(files)), want) {
 		t.Errorf("files: %q", files)
 	}
 }
 
-// textAsBinary returns a release whose program is a small file.
-func textAsBinary() (source, binary) {
+// fakeBinary returns a release whose program is a small file.
+func fakeBinary() (source, binary) {
 	root := filepath.Join("..", "..")
 	file := filepath.Join(root, "LICENSE")
 	return source{root: root, version: "1.2.3", etcd: "3.8.9"}, binary{os: "linux", arch: "arm64", path: file, notices: file}
 }
 
-// list returns the name, the mode, the owner and any link target of each file of a tar.
-func list(t *testing.T, r io.ReadCloser) (files []string) {
+// listTar returns the name, the mode, the owner and any link target of each file of a tar.
+func listTar(t *testing.T, r io.ReadCloser) (files []string) {
 	t.Helper()
 	defer r.Close()
 	for archive := tar.NewReader(r); ; {

@@ -20,7 +20,7 @@ func licences(src source, b binary) ([]byte, error) {
 	var out bytes.Buffer
 	goroot, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
-		return nil, explain(err)
+		return nil, withStderr(err)
 	}
 	if err := addLicences(&out, "Go "+b.info.GoVersion, string(bytes.TrimSpace(goroot))); err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func licences(src source, b binary) ([]byte, error) {
 	cmd.Dir = src.root
 	list, err := cmd.Output()
 	if err != nil {
-		return nil, explain(err)
+		return nil, withStderr(err)
 	}
 
 	for dec := json.NewDecoder(bytes.NewReader(list)); dec.More(); {

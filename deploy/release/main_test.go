@@ -16,7 +16,7 @@ import (
 
 // A commit produces identical files in any directory, and they can be verified with openssl and sha256sum.
 func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
-	first := smallTree(t)
+	first := newTestRepo(t)
 	second := filepath.Join(t.TempDir(), "elsewhere")
 	run(t, "", "git", "clone", "-q", first, second)
 	key, public := newKey(t)
@@ -69,7 +69,7 @@ func TestRelease_sameFilesTwiceAndVerifiable(t *testing.T) {
 }
 
 func TestBuild_givenBinary(t *testing.T) {
-	src := source{root: smallTree(t)}
+	src := source{root: newTestRepo(t)}
 	compiled, err := build(src, t.TempDir(), "linux/amd64")
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func TestBuild_givenBinary(t *testing.T) {
 }
 
 func TestRelease_refusals(t *testing.T) {
-	root := smallTree(t)
+	root := newTestRepo(t)
 	out := filepath.Join(t.TempDir(), "dist")
 	if err := release(root, out, nil, filepath.Join(root, "LICENSE"), projectRegistry); err == nil || !strings.Contains(err.Error(), "contains no PEM-encoded ECDSA key; generate one with: openssl") {
 		t.Errorf("invalid key: %v", err)
@@ -117,8 +117,8 @@ func TestCompletions_forEachName(t *testing.T) {
 	}
 }
 
-// smallTree creates a repository with the inputs of a release, and a trivial main package.
-func smallTree(t *testing.T) string {
+// newTestRepo creates a repository with the inputs of a release, and a trivial main package.
+func newTestRepo(t *testing.T) string {
 	t.Helper()
 	root := filepath.Join(t.TempDir(), "tree")
 	for name, text := range map[string]string{

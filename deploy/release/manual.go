@@ -62,7 +62,7 @@ func (s source) readManual() (entries []entry, err error) {
 			})
 		}
 
-		entries = append(entries, entry{name: name, mode: 0o644, text: text})
+		entries = append(entries, entry{name: name, mode: 0o644, content: text})
 	}
 	return entries, nil
 }

@@ -63,7 +63,7 @@ func TestManual_linksToSourceLeadToRepository(t *testing.T) {
 	}
 	var all strings.Builder
 	for _, e := range manual {
-		all.Write(e.text)
+		all.Write(e.content)
 	}
 
 	for link, want := range map[string]bool{

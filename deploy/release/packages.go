@@ -62,7 +62,7 @@ func manualFor(src source, work string) (files.Contents, error) {
 	var out files.Contents
 	for i, e := range manual {
 		path := filepath.Join(work, fmt.Sprint("manual-", i))
-		if err := os.WriteFile(path, e.text, 0o600); err != nil {
+		if err := os.WriteFile(path, e.content, 0o600); err != nil {
 			return nil, err
 		}
 		out = append(out, file(path, "/usr/share/doc/conclave/"+e.name, 0o644))

@@ -65,7 +65,7 @@ func (p publication) checkCommit() error {
 
 	tags, err := exec.Command("git", "-C", p.root, "tag", "--points-at", "HEAD").Output()
 	if err != nil {
-		return fmt.Errorf("list the tags of the commit: %w", explain(err))
+		return fmt.Errorf("list the tags of the commit: %w", withStderr(err))
 	}
 	if !slices.Contains(strings.Fields(string(tags)), p.tag) {
 		return fmt.Errorf("the current commit does not have the tag %s", p.tag)
@@ -73,7 +73,7 @@ func (p publication) checkCommit() error {
 
 	changes, err := exec.Command("git", "-C", p.root, "status", "--porcelain").Output()
 	if err != nil {
-		return fmt.Errorf("read the status of the work tree: %w", explain(err))
+		return fmt.Errorf("read the status of the work tree: %w", withStderr(err))
 	}
 	if len(changes) > 0 {
 		return fmt.Errorf("the work tree differs from %s; publish from a clean clone:\n%s", p.tag, changes)

@@ -20,16 +20,16 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 )
 
-// rehearsal is a built release, a registry on loopback that requires a login, and a gh that records its input.
-type rehearsal struct {
+// publishFixture is a built release, a registry on loopback that requires a login, and a gh that records its input.
+type publishFixture struct {
 	root, out, registry, tag string
 	gh                       string
 	writes                   atomic.Int64
 	denyReads                atomic.Bool
 }
 
-func newRehearsal(t *testing.T) *rehearsal {
-	r := &rehearsal{root: smallTree(t), out: t.TempDir(), tag: "v1.2.3"}
+func newPublishFixture(t *testing.T) *publishFixture {
+	r := &publishFixture{root: newTestRepo(t), out: t.TempDir(), tag: "v1.2.3"}
 	run(t, r.root, "git", "tag", r.tag)
 
 	store := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
@@ -66,18 +66,18 @@ func newRehearsal(t *testing.T) *rehearsal {
 	return r
 }
 
-func (r *rehearsal) publish(step string) error {
+func (r *publishFixture) publish(step string) error {
 	return publish(step, r.root, r.out, r.registry, r.tag)
 }
 
-func (r *rehearsal) reference(t *testing.T, path string) name.Tag {
+func (r *publishFixture) reference(t *testing.T, path string) name.Tag {
 	tag, err := name.NewTag(r.registry + "/" + path)
 	must(t, err)
 	return tag
 }
 
 func TestPublish_images(t *testing.T) {
-	r := newRehearsal(t)
+	r := newPublishFixture(t)
 	must(t, r.publish("images"))
 	must(t, r.publish("images")) // as in a repeated run
 
@@ -104,14 +104,14 @@ func TestPublish_helmRendersChart(t *testing.T) {
 	if err != nil {
 		t.Skip("[host] helm is not installed; run make release-test")
 	}
-	r := newRehearsal(t)
+	r := newPublishFixture(t)
 	must(t, r.publish("images"))
 
 	t.Setenv("HELM_CACHE_HOME", t.TempDir())
 	t.Setenv("HELM_CONFIG_HOME", t.TempDir())
 	rendered, err := exec.Command(helm, "template", "conclave", "oci://"+r.registry+"/charts/conclave",
 		"--version", "1.2.3", "--plain-http", "--username", "ci", "--password", "token").Output()
-	must(t, explain(err))
+	must(t, withStderr(err))
 
 	want := `image: "` + r.registry + `/conclave:1.2.3"`
 	if !strings.Contains(string(rendered), want) || strings.Contains(string(rendered), "localhost/conclave") {
@@ -120,7 +120,7 @@ func TestPublish_helmRendersChart(t *testing.T) {
 }
 
 func TestPublish_files(t *testing.T) {
-	r := newRehearsal(t)
+	r := newPublishFixture(t)
 	want := []string{"release", "create", "v1.2.3", "--verify-tag", "--title", "conclave 1.2.3", "--notes-file", "-"}
 	for _, file := range names(t, r.out) {
 		want = append(want, filepath.Join(r.out, file))
@@ -139,40 +139,40 @@ func TestPublish_files(t *testing.T) {
 }
 
 func TestPublish_refusals(t *testing.T) {
-	commit := func(t *testing.T, r *rehearsal) {
+	commit := func(t *testing.T, r *publishFixture) {
 		writeText(t, filepath.Join(r.root, "CHANGELOG.md"), "# Changelog\n\n## Unreleased\n\nNew.\n")
 		run(t, r.root, "git", "-c", "user.name=a", "-c", "user.email=a@example.com", "commit", "-qam", "later")
 	}
 	for _, c := range []struct {
 		step, want string
-		mistake    func(*testing.T, *rehearsal)
+		mistake    func(*testing.T, *publishFixture)
 	}{
-		{"check", "publishing needs", func(_ *testing.T, r *rehearsal) { r.registry = "" }},
-		{"check", "invalid RELEASE_REGISTRY", func(_ *testing.T, r *rehearsal) { r.registry += "/" }},
-		{"check", "says 1.2.3", func(_ *testing.T, r *rehearsal) { r.tag += "-rc.1" }},
+		{"check", "publishing needs", func(_ *testing.T, r *publishFixture) { r.registry = "" }},
+		{"check", "invalid RELEASE_REGISTRY", func(_ *testing.T, r *publishFixture) { r.registry += "/" }},
+		{"check", "says 1.2.3", func(_ *testing.T, r *publishFixture) { r.tag += "-rc.1" }},
 		{"check", "does not have the tag", commit},
-		{"check", "no release notes", func(t *testing.T, r *rehearsal) {
+		{"check", "no release notes", func(t *testing.T, r *publishFixture) {
 			commit(t, r)
 			run(t, r.root, "git", "tag", "--force", r.tag)
 		}},
-		{"images", "work tree differs", func(t *testing.T, r *rehearsal) {
+		{"images", "work tree differs", func(t *testing.T, r *publishFixture) {
 			writeText(t, filepath.Join(r.root, chartDir, "my-values.yaml"), "")
 		}},
-		{"images", "not signed", func(t *testing.T, r *rehearsal) {
+		{"images", "not signed", func(t *testing.T, r *publishFixture) {
 			must(t, os.Remove(filepath.Join(r.out, sumsName+".sig")))
 		}},
-		{"images", "does not match its checksum", func(t *testing.T, r *rehearsal) {
+		{"images", "does not match its checksum", func(t *testing.T, r *publishFixture) {
 			writeText(t, filepath.Join(r.out, "conclave_1.2.3_amd64.deb"), "")
 		}},
-		{"images", "was not built from", func(_ *testing.T, r *rehearsal) { r.registry += "/other" }},
-		{"images", "check whether", func(_ *testing.T, r *rehearsal) { r.denyReads.Store(true) }},
-		{"images", "already published", func(t *testing.T, r *rehearsal) {
+		{"images", "was not built from", func(_ *testing.T, r *publishFixture) { r.registry += "/other" }},
+		{"images", "check whether", func(_ *testing.T, r *publishFixture) { r.denyReads.Store(true) }},
+		{"images", "already published", func(t *testing.T, r *publishFixture) {
 			must(t, remote.Write(r.reference(t, "charts/conclave:1.2.3"), empty.Image, withLogin))
 		}},
-		{"files", "run make publish-images", func(*testing.T, *rehearsal) {}},
+		{"files", "run make publish-images", func(*testing.T, *publishFixture) {}},
 	} {
 		t.Run(c.want, func(t *testing.T) {
-			r := newRehearsal(t)
+			r := newPublishFixture(t)
 			c.mistake(t, r)
 			r.writes.Store(0)
 
@@ -190,7 +190,7 @@ func TestPublish_refusals(t *testing.T) {
 func TestChart_hasEveryFile(t *testing.T) {
 	src := source{root: filepath.Join("..", "..")}
 	tracked, err := exec.Command("git", "-C", src.root, "ls-files", chartDir).Output()
-	must(t, explain(err))
+	must(t, withStderr(err))
 
 	packaged := src.manual()
 	for file := range strings.FieldsSeq(string(tracked)) {

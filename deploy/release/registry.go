@@ -141,7 +141,7 @@ func unpackIndex(archive, dir string) (v1.ImageIndex, error) {
 		return nil, err
 	}
 	if _, err := exec.Command("tar", "-xf", archive, "-C", dir).Output(); err != nil {
-		return nil, explain(err)
+		return nil, withStderr(err)
 	}
 
 	top, err := layout.ImageIndexFromPath(dir)

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// onHost is a script that runs in its own mount namespace and directory. It builds a host in ./root, with an overlay of
+// hostScript is a script that runs in its own mount namespace and directory. It builds a host in ./root, with an overlay of
 // /usr. The rpm database there has only our packages, so they are installed with --nodeps.
-const onHost = `
+const hostScript = `
 mkdir -p root/etc root/dev root/tmp root/run root/var/lib root/usr upper work
 mount -t overlay overlay -o lowerdir=/usr,upperdir=upper,workdir=work root/usr
 for dir in bin sbin lib lib64; do ln -s usr/$dir root/$dir; done
@@ -43,7 +43,7 @@ func TestRPM_installedUpgradedRemoved(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("[host] mounts the file system of a host: run it as root")
 	}
-	root := smallTree(t)
+	root := newTestRepo(t)
 	outs := []string{filepath.Join(t.TempDir(), "dist"), filepath.Join(t.TempDir(), "dist")}
 	for i, version := range []string{"1.2.3", "1.2.4"} {
 		file := filepath.Join(root, "internal", "base", "version", "doc.go")
@@ -54,5 +54,5 @@ func TestRPM_installedUpgradedRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	run(t, t.TempDir(), "unshare", "--mount", "bash", "-euxc", onHost, "rpm", outs[0], outs[1])
+	run(t, t.TempDir(), "unshare", "--mount", "bash", "-euxc", hostScript, "rpm", outs[0], outs[1])
 }

@@ -42,7 +42,7 @@ func readSource(root string) (source, error) {
 	if epoch == "" {
 		out, err := exec.Command("git", "-C", root, "log", "-1", "--format=%ct").Output()
 		if err != nil {
-			return s, fmt.Errorf("read the time of the commit: %w; outside of a repository set SOURCE_DATE_EPOCH", explain(err))
+			return s, fmt.Errorf("read the time of the commit: %w; outside of a repository set SOURCE_DATE_EPOCH", withStderr(err))
 		}
 		epoch = strings.TrimSpace(string(out))
 	}
@@ -117,8 +117,8 @@ func (s source) check(built string) error {
 	return nil
 }
 
-// explain adds what a program wrote to stderr.
-func explain(err error) error {
+// withStderr adds what a program wrote to stderr.
+func withStderr(err error) error {
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && len(exit.Stderr) > 0 {
 		return fmt.Errorf("%w: %s", err, strings.TrimSpace(string(exit.Stderr)))
 	}

@@ -27,15 +27,15 @@ type Cluster struct {
 	Members     []Member
 	// Hosts have proved their identity and ask to join.
 	Hosts []Host
-	// Discovery is why the leader has no answer from discovery, or "" if it has one.
-	Discovery string
-	// Looking: there is no answer because the lookup has only just begun.
-	Looking bool
+	// DiscoveryError is why the leader has no answer from discovery, or "" if it has one.
+	DiscoveryError string
+	// LookupPending: there is no answer because the lookup has only just begun.
+	LookupPending bool
 
 	// History sets the following fields.
 
-	// Settled is the time since the membership or the leader last changed.
-	Settled time.Duration
+	// SinceChange is the time since the membership or the leader last changed.
+	SinceChange time.Duration
 	// Manual: an operator may have made the last change of the membership, because this leader's autopilot did not.
 	Manual bool
 	// Additions is the number of members that this leader has added within AdditionWindow.
@@ -95,35 +95,35 @@ type Host struct {
 // Key identifies a host by its addresses.
 func (h Host) Key() string { return strings.Join(h.PeerURLs, ",") }
 
-// with returns the members that have one of the roles.
-func (c Cluster) with(roles ...Role) []Member {
+// withRole returns the members that have one of the roles.
+func (c Cluster) withRole(roles ...Role) []Member {
 	return filter(c.Members, func(m Member) bool { return slices.Contains(roles, m.Role) })
 }
 
-// Seats returns the number of voters, including those that do not have their vote yet.
-func (c Cluster) Seats() int { return len(c.with(Voter, Pending)) }
+// VoterCount returns the number of voters, including those that do not have their vote yet.
+func (c Cluster) VoterCount() int { return len(c.withRole(Voter, Pending)) }
 
 // readyQuorum reports whether the ready voters are a majority of n voters.
 func (c Cluster) readyQuorum(n int) bool {
-	return len(filter(c.with(Voter), func(m Member) bool { return m.Ready })) > n/2
+	return len(filter(c.withRole(Voter), func(m Member) bool { return m.Ready })) > n/2
 }
 
-// inZone returns the number of connected voters in a zone. The empty zone is unknown, so it counts
+// votersInZone returns the number of connected voters in a zone. The empty zone is unknown, so it counts
 // as the worst choice for a new voter.
-func (c Cluster) inZone(zone string) int {
-	return len(filter(c.with(Voter), func(m Member) bool { return m.Connected && (m.Zone == zone || zone == "") }))
+func (c Cluster) votersInZone(zone string) int {
+	return len(filter(c.withRole(Voter), func(m Member) bool { return m.Connected && (m.Zone == zone || zone == "") }))
 }
 
-// spreads reports whether a voter in a zone could relieve the zone with the most voters.
-func (c Cluster) spreads(zone string) bool {
+// balancesZones reports whether a voter in a zone could relieve the zone with the most voters.
+func (c Cluster) balancesZones(zone string) bool {
 	largestZone := 0
-	for _, m := range c.with(Voter) {
+	for _, m := range c.withRole(Voter) {
 		if m.Zone == "" {
 			return false
 		}
-		largestZone = max(largestZone, c.inZone(m.Zone))
+		largestZone = max(largestZone, c.votersInZone(m.Zone))
 	}
-	return !c.Provisional && c.inZone(zone)+1 < largestZone
+	return !c.Provisional && c.votersInZone(zone)+1 < largestZone
 }
 
 func filter[T any](all []T, keep func(T) bool) (kept []T) {
@@ -135,8 +135,8 @@ func filter[T any](all []T, keep func(T) bool) (kept []T) {
 	return kept
 }
 
-// first orders true before false.
-func first(a, b bool) int {
+// trueFirst orders true before false.
+func trueFirst(a, b bool) int {
 	switch {
 	case a == b:
 		return 0

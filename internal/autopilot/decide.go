@@ -19,7 +19,7 @@ const (
 	Transfer Kind = "transfer-leadership"
 )
 
-// Pausing is the reason to wait while Policy.Pause delays an action.
+// Pausing is the reason to wait while Policy.Cooldown delays an action.
 const Pausing = "pausing between changes"
 
 // Action is the leader's next step.
@@ -48,18 +48,18 @@ func Decide(p Policy, c Cluster) Action {
 		switch a := rule(c); {
 		case a.Kind == Wait:
 			waiting.Reason = cmp.Or(waiting.Reason, a.Reason)
-		case c.Settled < p.Pause:
+		case c.SinceChange < p.Cooldown:
 			return Action{Reason: Pausing}
 		default:
 			return a
 		}
 	}
 
-	if missing := c.Size - c.Seats(); p.Manage && waiting.Reason == "" && missing > 0 {
-		waiting = wait("waiting for more hosts: %d of %d voters", c.Seats(), c.Size)
+	if missing := c.Size - c.VoterCount(); p.Manage && waiting.Reason == "" && missing > 0 {
+		waiting = wait("waiting for more hosts: %d of %d voters", c.VoterCount(), c.Size)
 	}
-	if c.Discovery != "" && !c.Looking && !strings.Contains(waiting.Reason, c.Discovery) {
-		waiting.Reason = strings.TrimPrefix(waiting.Reason+"; discovery fails: "+c.Discovery, "; ")
+	if c.DiscoveryError != "" && !c.LookupPending && !strings.Contains(waiting.Reason, c.DiscoveryError) {
+		waiting.Reason = strings.TrimPrefix(waiting.Reason+"; discovery fails: "+c.DiscoveryError, "; ")
 	}
 	return waiting
 }
@@ -68,7 +68,7 @@ func wait(format string, args ...any) Action { return Action{Reason: fmt.Sprintf
 
 // remove removes a member that is not connected, or a learner, unless too few voters are ready.
 func remove(c Cluster, m Member, reason string) Action {
-	if m.Role == Voter && !c.readyQuorum(len(c.with(Voter))) {
+	if m.Role == Voter && !c.readyQuorum(len(c.withRole(Voter))) {
 		return wait("cannot remove %s until a quorum of the voters has caught up", m.Name)
 	}
 	return Action{Kind: Remove, Member: m, Reason: reason}
@@ -89,23 +89,23 @@ func (p Policy) readmit(c Cluster) Action {
 // shrink removes a voter while there are too many. A dead one goes first. Otherwise all must be
 // stable, so that the removal costs no more fault tolerance than the lower size requires.
 func (p Policy) shrink(c Cluster) Action {
-	voters := c.with(Voter)
+	voters := c.withRole(Voter)
 	if len(voters) <= c.Size {
 		return Action{}
 	}
 
 	reason := fmt.Sprintf("the cluster has %d voters, and the target size is %d", len(voters), c.Size)
-	if i := slices.IndexFunc(voters, func(m Member) bool { return absent(m, p.GoneAfter) }); i >= 0 {
+	if i := slices.IndexFunc(voters, func(m Member) bool { return absent(m, p.DepartedAfter) }); i >= 0 {
 		return remove(c, voters[i], reason)
 	}
-	if c.Looking {
+	if c.LookupPending {
 		return wait("waiting for discovery before removing a voter: %s", reason)
 	}
 
 	// Prefer a voter that has left discovery, then one in the most crowded zone, then the lowest priority.
 	// The order does not depend on who leads, because a leader hands over before it is removed.
 	surplus := slices.MinFunc(voters, func(a, b Member) int {
-		return cmp.Or(first(a.Unlisted > 0, b.Unlisted > 0), cmp.Compare(c.inZone(b.Zone), c.inZone(a.Zone)),
+		return cmp.Or(trueFirst(a.Unlisted > 0, b.Unlisted > 0), cmp.Compare(c.votersInZone(b.Zone), c.votersInZone(a.Zone)),
 			cmp.Compare(a.Priority, b.Priority), CompareNames(b.Name, a.Name), cmp.Compare(a.ID, b.ID))
 	})
 	if i := slices.IndexFunc(voters, func(m Member) bool { return m.ID != surplus.ID && !p.stable(m) }); i >= 0 {
@@ -114,36 +114,36 @@ func (p Policy) shrink(c Cluster) Action {
 	return Action{Kind: Remove, Member: surplus, Reason: reason}
 }
 
-// substitute returns the stable learner that would make the best voter.
-func (p Policy) substitute(c Cluster) (best Member, found bool) {
-	learners := filter(c.with(Learner), p.stable)
+// bestReplacement returns the stable learner that would make the best voter.
+func (p Policy) bestReplacement(c Cluster) (best Member, found bool) {
+	learners := filter(c.withRole(Learner), p.stable)
 	if len(learners) == 0 {
 		return best, false
 	}
 
 	// Prefer a learner that is in discovery, then one in the least crowded zone, then the highest priority.
 	return slices.MinFunc(learners, func(a, b Member) int {
-		return cmp.Or(first(a.Unlisted == 0, b.Unlisted == 0), cmp.Compare(c.inZone(a.Zone), c.inZone(b.Zone)),
+		return cmp.Or(trueFirst(a.Unlisted == 0, b.Unlisted == 0), cmp.Compare(c.votersInZone(a.Zone), c.votersInZone(b.Zone)),
 			cmp.Compare(b.Priority, a.Priority), CompareNames(a.Name, b.Name))
 	}), true
 }
 
 // fill promotes a learner while there are too few voters.
 func (p Policy) fill(c Cluster) Action {
-	voters := len(c.with(Voter))
-	learners := c.with(Learner)
-	if c.Seats() >= c.Size || len(learners) == 0 {
+	voters := len(c.withRole(Voter))
+	learners := c.withRole(Learner)
+	if c.VoterCount() >= c.Size || len(learners) == 0 {
 		return Action{}
 	}
 
-	best, found := p.substitute(c)
+	best, found := p.bestReplacement(c)
 	switch {
 	case !found:
 		return wait("waiting for %s to catch up and be stable", learners[0].Name)
 	case voters > 1 && !c.readyQuorum(voters+1):
 		return wait("cannot promote %s until more voters are healthy, because the quorum would depend on it", best.Name)
 	}
-	return Action{Kind: Promote, Member: best, Reason: fmt.Sprintf("the cluster has %d of %d voters", c.Seats(), c.Size)}
+	return Action{Kind: Promote, Member: best, Reason: fmt.Sprintf("the cluster has %d of %d voters", c.VoterCount(), c.Size)}
 }
 
 // replace removes a dead voter if a learner can take its place. fill then promotes that learner,
@@ -156,9 +156,9 @@ func (p Policy) replace(c Cluster) Action {
 	}
 
 	// Consider a dead member first, then the one that has been down longest.
-	m := slices.MinFunc(down, func(a, b Member) int { return cmp.Or(first(p.dead(a), p.dead(b)), cmp.Compare(b.Down, a.Down)) })
-	best, found := p.substitute(c)
-	switch learners := filter(c.with(Learner), func(m Member) bool { return m.Connected || !m.Started }); {
+	m := slices.MinFunc(down, func(a, b Member) int { return cmp.Or(trueFirst(p.dead(a), p.dead(b)), cmp.Compare(b.Down, a.Down)) })
+	best, found := p.bestReplacement(c)
+	switch learners := filter(c.withRole(Learner), func(m Member) bool { return m.Connected || !m.Started }); {
 	case m.Witness != "":
 		return wait("the leader cannot reach %s, but %s", m.Name, m.Witness)
 	case !found && len(learners) > 0:
@@ -176,7 +176,7 @@ func (p Policy) replace(c Cluster) Action {
 func (p Policy) prune(c Cluster) Action {
 	for _, m := range c.Members {
 		mayPrune := m.Started || m.Added || m.Role == Voter
-		if mayPrune && p.left(m, p.DeadAfter) {
+		if mayPrune && p.departed(m, p.DeadAfter) {
 			return remove(c, m, "it is dead and has left discovery")
 		}
 	}
@@ -186,11 +186,11 @@ func (p Policy) prune(c Cluster) Action {
 // mayJoinNow is false for a removed host that may be about to be stopped. A scale-down lowers the target size only
 // after each removal, and may restart the other members, so a voter may be missing only briefly.
 func (p Policy) mayJoinNow(c Cluster, h Host) bool {
-	if !h.Removed || c.Settled >= p.Return {
+	if !h.Removed || c.SinceChange >= p.RejoinDelay {
 		return true
 	}
-	present := filter(c.with(Voter, Pending), func(m Member) bool { return m.Connected || m.Down < p.Grace })
-	sizeMayFall := c.Manual && c.Settled < p.Grace
+	present := filter(c.withRole(Voter, Pending), func(m Member) bool { return m.Connected || m.Down < p.Grace })
+	sizeMayFall := c.Manual && c.SinceChange < p.Grace
 	hasToken := h.ID != 0
 	return len(present) < c.Size && (hasToken || !sizeMayFall)
 }
@@ -201,21 +201,21 @@ func (p Policy) admit(c Cluster) Action {
 	hosts := filter(c.Hosts, func(h Host) bool { return h.Listed && h.Replaces == 0 && p.mayJoinNow(c, h) })
 	if len(hosts) == 0 {
 		if i := slices.IndexFunc(c.Hosts, func(h Host) bool { return !h.Listed }); i >= 0 {
-			return wait("%s asks to join, but %s", c.Hosts[i].Name, cmp.Or(c.Discovery, "the leader's discovery does not list "+c.Hosts[i].Key()))
+			return wait("%s asks to join, but %s", c.Hosts[i].Name, cmp.Or(c.DiscoveryError, "the leader's discovery does not list "+c.Hosts[i].Key()))
 		}
 		return Action{}
 	}
 
 	// Prefer the host with the fewest recent additions, then one in the least crowded zone.
 	best := slices.MinFunc(hosts, func(a, b Host) int {
-		return cmp.Or(cmp.Compare(a.Additions, b.Additions), cmp.Compare(c.inZone(a.Zone), c.inZone(b.Zone)), CompareNames(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(a.Additions, b.Additions), cmp.Compare(c.votersInZone(a.Zone), c.votersInZone(b.Zone)), CompareNames(a.Name, b.Name))
 	})
 	next := Action{Kind: Add, Host: best, Reason: "it is in discovery and has proved its identity"}
 
-	if learners := c.with(Learner); len(learners) >= p.MaxLearners {
+	if learners := c.withRole(Learner); len(learners) >= p.MaxLearners {
 		dead := slices.IndexFunc(learners, p.dead)
 		stuck := slices.IndexFunc(learners, p.stuck)
-		useful := slices.ContainsFunc(learners, func(m Member) bool { return !p.stable(m) || c.spreads(m.Zone) })
+		useful := slices.ContainsFunc(learners, func(m Member) bool { return !p.stable(m) || c.balancesZones(m.Zone) })
 		switch {
 		case dead >= 0:
 			next = remove(c, learners[dead], fmt.Sprintf("it is dead, and %s is waiting to join", best.Name))
@@ -236,35 +236,37 @@ func (p Policy) admit(c Cluster) Action {
 
 // steady reports whether the cluster has its target size, and all voters are stable.
 func (p Policy) steady(c Cluster) bool {
-	return c.Seats() == c.Size && len(filter(c.with(Voter), p.stable)) == c.Size
+	return c.VoterCount() == c.Size && len(filter(c.withRole(Voter), p.stable)) == c.Size
 }
 
 // improvesSpread reports whether the cluster is steady, and a voter in zone would even out the zones.
-func (p Policy) improvesSpread(c Cluster, zone string) bool { return p.steady(c) && c.spreads(zone) }
+func (p Policy) improvesSpread(c Cluster, zone string) bool {
+	return p.steady(c) && c.balancesZones(zone)
+}
 
 // spread promotes a learner beyond the target size if it relieves the zone with the most voters.
 // shrink then removes a voter of that zone.
 func (p Policy) spread(c Cluster) Action {
-	if best, found := p.substitute(c); found && best.Unlisted == 0 && p.improvesSpread(c, best.Zone) {
+	if best, found := p.bestReplacement(c); found && best.Unlisted == 0 && p.improvesSpread(c, best.Zone) {
 		return Action{Kind: Promote, Member: best, Reason: "it spreads the voters over more zones"}
 	}
 	return Action{}
 }
 
-// maxDoublings bounds how often Policy.Hold doubles.
+// maxDoublings bounds how often Policy.TransferDelay doubles.
 const maxDoublings = 6
 
 // transfer moves leadership to the voter with the highest priority, if that is above the leader's.
 // A member that keeps losing leadership waits longer each time.
 func (p Policy) transfer(c Cluster) Action {
-	voters := c.with(Voter)
+	voters := c.withRole(Voter)
 	i := slices.IndexFunc(voters, func(m Member) bool { return m.ID == c.Leader })
 	if i < 0 {
 		return Action{}
 	}
 
 	preferred := filter(voters, func(m Member) bool {
-		return m.Priority > voters[i].Priority && m.Ready && m.Stable >= p.Hold<<min(m.Terms, maxDoublings)
+		return m.Priority > voters[i].Priority && m.Ready && m.Stable >= p.TransferDelay<<min(m.Terms, maxDoublings)
 	})
 	if len(preferred) == 0 {
 		return Action{}

@@ -11,7 +11,7 @@ import (
 // traits after colons. The first letter of a name says what it is: a voter, a learner, a pending voter or
 // a waiting host. Without traits, it is listed and has been healthy for long.
 func clusterOf(t *testing.T, size int, spec string) Cluster {
-	c := Cluster{Leader: 1, Size: size, Settled: time.Hour}
+	c := Cluster{Leader: 1, Size: size, SinceChange: time.Hour}
 	for i, word := range strings.Fields(spec) {
 		traits := strings.Split(word, ":")
 		m := Member{
@@ -99,10 +99,10 @@ func checkDecisions(t *testing.T, p Policy, edit func(*Cluster), decisions []dec
 
 func unchanged(*Cluster) {}
 
-func managing() Policy { return NewPolicy(true, 0, time.Second, 1) }
+func autopilotPolicy() Policy { return NewPolicy(true, 0, time.Second, 1) }
 
 func TestDecide_grows(t *testing.T) {
-	checkDecisions(t, managing(), unchanged, []decision{
+	checkDecisions(t, autopilotPolicy(), unchanged, []decision{
 		{3, "v1 v2 v3", ""},
 		{3, "v1 v2 v3 l1 h1", ""},
 		{5, "v1 v2 v3", "3 of 5 voters"},
@@ -125,14 +125,14 @@ func TestDecide_grows(t *testing.T) {
 }
 
 func TestDecide_reportsFailingDiscovery(t *testing.T) {
-	checkDecisions(t, managing(), func(c *Cluster) { c.Discovery = "SERVFAIL" }, []decision{
+	checkDecisions(t, autopilotPolicy(), func(c *Cluster) { c.DiscoveryError = "SERVFAIL" }, []decision{
 		{3, "v1 v2 v3 l1", "discovery fails: SERVFAIL"},
 		{3, "v1 v2 v3:down=1h", "no standby to replace it; discovery fails: SERVFAIL"},
 	})
 }
 
 func TestDecide_replaces(t *testing.T) {
-	checkDecisions(t, managing(), unchanged, []decision{
+	checkDecisions(t, autopilotPolicy(), unchanged, []decision{
 		{3, "v1 v2 v3:down=59s l1", "unless it returns within 1m"},
 		{3, "v1 v2 v3:down=1m l1", "remove v3"},
 		{3, "v1 v2 v3:down=1h", "no standby"},
@@ -158,7 +158,7 @@ func TestDecide_replaces(t *testing.T) {
 }
 
 func TestDecide_shrinksAndSpreads(t *testing.T) {
-	checkDecisions(t, managing(), unchanged, []decision{
+	checkDecisions(t, autopilotPolicy(), unchanged, []decision{
 		{3, "v1 v2 v10 v9", "remove v10"},
 		{3, "v1 v2 v3 v4:preferred", "remove v3"},
 		{3, "v1:a v2:a v3:b v4:c", "remove v2"},
@@ -175,7 +175,7 @@ func TestDecide_shrinksAndSpreads(t *testing.T) {
 		{3, "v1:a v2:b l1:a l2:c", "promote l2"},
 		{3, "v1:a v2:b h1:a h2:c", "add h2"},
 	})
-	checkDecisions(t, managing(), func(c *Cluster) { c.Provisional = true }, []decision{
+	checkDecisions(t, autopilotPolicy(), func(c *Cluster) { c.Provisional = true }, []decision{
 		{3, "v1:a v2:a v3:b l1:c", ""},
 		{3, "v1:a v2:a v3:b l1:b h1:c", ""},
 		{3, "v1:a v2:a l1:c", "promote l1"},
@@ -183,8 +183,8 @@ func TestDecide_shrinksAndSpreads(t *testing.T) {
 }
 
 func TestDecide_limitsTheRate(t *testing.T) {
-	checkDecisions(t, managing(), func(c *Cluster) { c.Settled = time.Second - 1 }, []decision{{3, "v1 v2 l1", Pausing}, {3, "v1 v2 v3", ""}})
-	checkDecisions(t, managing(), func(c *Cluster) { c.Additions = MaxAdditions }, []decision{
+	checkDecisions(t, autopilotPolicy(), func(c *Cluster) { c.SinceChange = time.Second - 1 }, []decision{{3, "v1 v2 l1", Pausing}, {3, "v1 v2 v3", ""}})
+	checkDecisions(t, autopilotPolicy(), func(c *Cluster) { c.Additions = MaxAdditions }, []decision{
 		{3, "v1 v2 h1", "the limit is"},
 		{3, "v1 v2 v3 l1:down=1h h1", "the limit is"},
 		{3, "v1 v2 l1 h1", "promote l1"},

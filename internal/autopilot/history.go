@@ -10,7 +10,7 @@ import (
 type History struct {
 	term, membership uint64
 	last             time.Time
-	settled          time.Duration
+	sinceChange      time.Duration
 	members          map[uint64]Member // of the last update
 	terms            []event[uint64]
 	additions        []event[string]
@@ -21,8 +21,8 @@ type History struct {
 
 // An event concerns a member or a host.
 type event[T comparable] struct {
-	of T
-	at time.Time
+	subject T
+	at      time.Time
 }
 
 func expire[T comparable](events []event[T], before time.Time) []event[T] {
@@ -30,17 +30,17 @@ func expire[T comparable](events []event[T], before time.Time) []event[T] {
 }
 
 func count[T comparable](events []event[T], of T) int {
-	return len(filter(events, func(e event[T]) bool { return e.of == of }))
+	return len(filter(events, func(e event[T]) bool { return e.subject == of }))
 }
 
-// Follow records the leader of a term. Every member calls it at each tick.
-func (h *History) Follow(now time.Time, term, leader uint64) {
+// ObserveLeader records the leader of a term. Every member calls it at each tick.
+func (h *History) ObserveLeader(now time.Time, term, leader uint64) {
 	h.terms = expire(h.terms, now.Add(-TermWindow))
 	h.additions = expire(h.additions, now.Add(-AdditionWindow))
 	if leader != 0 && term != h.term {
 		h.term = term
 		h.last = now
-		h.settled = 0
+		h.sinceChange = 0
 		h.members = nil
 		h.terms = append(h.terms, event[uint64]{leader, now})
 	}
@@ -50,16 +50,16 @@ func (h *History) Follow(now time.Time, term, leader uint64) {
 func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster) {
 	// A process that was suspended finds all connections lost, so a long gap counts as a short one.
 	elapsed := min(now.Sub(h.last), 2*p.Tick)
-	h.settled += elapsed
+	h.sinceChange += elapsed
 	if membership != h.membership {
-		h.settled = 0
+		h.sinceChange = 0
 		h.manual = !h.acted
 	}
 	h.acted = false
 	c.Manual = h.manual
 
 	// A discovery result without any connected member may be for another cluster, or be incomplete.
-	credible := c.Discovery == "" && slices.ContainsFunc(c.Members, func(m Member) bool { return m.Listed && m.Connected })
+	credible := c.DiscoveryError == "" && slices.ContainsFunc(c.Members, func(m Member) bool { return m.Listed && m.Connected })
 	previous := h.members
 	h.last = now
 	h.membership = membership
@@ -88,13 +88,13 @@ func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster)
 	for i := range c.Hosts {
 		c.Hosts[i].Additions = count(h.additions, c.Hosts[i].Key())
 	}
-	c.Settled = h.settled
+	c.SinceChange = h.sinceChange
 	c.Additions = len(h.additions)
 }
 
 // Record notes that the leader has attempted an action, and whether it succeeded.
 func (h *History) Record(now time.Time, a Action, succeeded bool) {
-	h.settled = 0
+	h.sinceChange = 0
 	h.acted = succeeded && a.Kind != Transfer
 	switch {
 	case a.Kind == Add && succeeded:

@@ -16,17 +16,17 @@ type observer struct {
 
 func newObserver(t *testing.T) *observer { return &observer{t: t, now: time.Unix(0, 0), term: 1} }
 
-// look observes a cluster after a gap.
-func (o *observer) look(gap time.Duration, spec string) Cluster {
+// observe observes a cluster after a gap.
+func (o *observer) observe(gap time.Duration, spec string) Cluster {
 	o.now = o.now.Add(gap)
 	c := clusterOf(o.t, 3, spec)
-	c.Discovery = o.failure
-	o.Follow(o.now, o.term, 1)
-	o.Update(o.now, managing(), o.membership, &c)
+	c.DiscoveryError = o.failure
+	o.ObserveLeader(o.now, o.term, 1)
+	o.Update(o.now, autopilotPolicy(), o.membership, &c)
 	return c
 }
 
-func want[T comparable](t *testing.T, label string, got, want T) {
+func assertEqual[T comparable](t *testing.T, label string, got, want T) {
 	t.Helper()
 	if got != want {
 		t.Errorf("%s: got %v, want %v", label, got, want)
@@ -36,32 +36,32 @@ func want[T comparable](t *testing.T, label string, got, want T) {
 // Only time in which the leader of one term has observed a condition counts, and only without a gap.
 func TestHistory_durations(t *testing.T) {
 	o := newObserver(t)
-	c := o.look(0, "v1 v2 v3:down")
+	c := o.observe(0, "v1 v2 v3:down")
 	for range 10 {
-		c = o.look(time.Second, "v1 v2 v3:down")
+		c = o.observe(time.Second, "v1 v2 v3:down")
 	}
-	want(t, "down at each observation", c.Members[2].Down, 10*time.Second)
-	want(t, "never ready", c.Members[2].Unready, 10*time.Second)
-	want(t, "always connected", c.Members[1].Down, 0)
-	want(t, "always ready", c.Members[1].Stable, 10*time.Second)
-	want(t, "no change", c.Settled, 10*time.Second)
+	assertEqual(t, "down at each observation", c.Members[2].Down, 10*time.Second)
+	assertEqual(t, "never ready", c.Members[2].Unready, 10*time.Second)
+	assertEqual(t, "always connected", c.Members[1].Down, 0)
+	assertEqual(t, "always ready", c.Members[1].Stable, 10*time.Second)
+	assertEqual(t, "no change", c.SinceChange, 10*time.Second)
 
-	c = o.look(time.Hour, "v1 v2:down v3:down")
-	want(t, "down since the leader was suspended", c.Members[1].Down, time.Second)
-	want(t, "no longer ready", c.Members[1].Stable, 0)
-	want(t, "down before the leader was suspended", c.Members[2].Down, 11*time.Second)
+	c = o.observe(time.Hour, "v1 v2:down v3:down")
+	assertEqual(t, "down since the leader was suspended", c.Members[1].Down, time.Second)
+	assertEqual(t, "no longer ready", c.Members[1].Stable, 0)
+	assertEqual(t, "down before the leader was suspended", c.Members[2].Down, 11*time.Second)
 
 	o.membership++
-	c = o.look(time.Second, "v1 v2:down v3")
-	want(t, "back for a moment", c.Members[2].Down, 0)
-	want(t, "down across a change", c.Members[1].Down, 2*time.Second)
-	want(t, "settled after a change", c.Settled, 0)
+	c = o.observe(time.Second, "v1 v2:down v3")
+	assertEqual(t, "back for a moment", c.Members[2].Down, 0)
+	assertEqual(t, "down across a change", c.Members[1].Down, 2*time.Second)
+	assertEqual(t, "settled after a change", c.SinceChange, 0)
 
 	o.term++
-	c = o.look(time.Second, "v1 v2:down v3")
-	want(t, "down in another term", c.Members[1].Down, 0)
-	want(t, "stable in another term", c.Members[2].Stable, 0)
-	want(t, "settled in another term", c.Settled, 0)
+	c = o.observe(time.Second, "v1 v2:down v3")
+	assertEqual(t, "down in another term", c.Members[1].Down, 0)
+	assertEqual(t, "stable in another term", c.Members[2].Stable, 0)
+	assertEqual(t, "settled in another term", c.SinceChange, 0)
 }
 
 func TestHistory_unlistedNeedsACredibleAnswer(t *testing.T) {
@@ -76,36 +76,36 @@ func TestHistory_unlistedNeedsACredibleAnswer(t *testing.T) {
 		{"only a dead member", "v1:unlisted v2:down v3:down:unlisted", "", 0},
 	} {
 		o := newObserver(t)
-		o.look(0, departed)
-		o.look(time.Second, departed)
+		o.observe(0, departed)
+		o.observe(time.Second, departed)
 		o.failure = tt.failure
-		want(t, tt.name, o.look(time.Second, tt.spec).Members[2].Unlisted, tt.want)
+		assertEqual(t, tt.name, o.observe(time.Second, tt.spec).Members[2].Unlisted, tt.want)
 	}
 }
 
 func TestHistory_actions(t *testing.T) {
 	const spec = "v1 v2 v3 h1 h2"
 	o := newObserver(t)
-	o.look(0, spec)
-	c := o.look(time.Second, spec)
+	o.observe(0, spec)
+	c := o.observe(time.Second, spec)
 	o.Record(o.now, Action{Kind: Add, Host: c.Hosts[0]}, true)
 	o.Record(o.now, Action{Kind: Add, Host: c.Hosts[1]}, false)
 	o.Record(o.now, Action{Kind: Transfer, Member: c.Members[1]}, false)
 
-	c = o.look(0, spec)
-	want(t, "settled after an action", c.Settled, 0)
-	want(t, "additions of the host", c.Hosts[0].Additions, 1)
-	want(t, "failed additions", c.Hosts[1].Additions, 0)
-	want(t, "terms after a failed transfer", c.Members[1].Terms, 1)
-	want(t, "stable after a failed transfer", c.Members[1].Stable, 0)
+	c = o.observe(0, spec)
+	assertEqual(t, "settled after an action", c.SinceChange, 0)
+	assertEqual(t, "additions of the host", c.Hosts[0].Additions, 1)
+	assertEqual(t, "failed additions", c.Hosts[1].Additions, 0)
+	assertEqual(t, "terms after a failed transfer", c.Members[1].Terms, 1)
+	assertEqual(t, "stable after a failed transfer", c.Members[1].Stable, 0)
 
-	o.Follow(o.now, 2, 3)
+	o.ObserveLeader(o.now, 2, 3)
 	o.term = 3
-	c = o.look(AdditionWindow, spec)
-	want(t, "additions in an earlier term", c.Additions, 1)
-	want(t, "terms of another leader", c.Members[2].Terms, 1)
-	want(t, "additions after the window", o.look(time.Second, spec).Additions, 0)
-	want(t, "terms after the window", o.look(TermWindow, spec).Members[2].Terms, 0)
+	c = o.observe(AdditionWindow, spec)
+	assertEqual(t, "additions in an earlier term", c.Additions, 1)
+	assertEqual(t, "terms of another leader", c.Members[2].Terms, 1)
+	assertEqual(t, "additions after the window", o.observe(time.Second, spec).Additions, 0)
+	assertEqual(t, "terms after the window", o.observe(TermWindow, spec).Members[2].Terms, 0)
 }
 
 // A host that autopilot has added may be terminated before its member starts. That member is eventually removed.
@@ -113,11 +113,11 @@ func TestHistory_additionThatNeverStarts(t *testing.T) {
 	const spec = "v1 v2 v3 l1:down:unlisted:unstarted"
 	for _, automatic := range []bool{false, true} {
 		o := newObserver(t)
-		c := o.look(0, spec)
+		c := o.observe(0, spec)
 		o.Record(o.now, Action{Kind: Add, Member: c.Members[3]}, automatic)
 		for range 2 * DefaultDeadAfter / time.Second {
-			c = o.look(time.Second, spec)
+			c = o.observe(time.Second, spec)
 		}
-		want(t, "removed", Decide(managing(), c).Kind == Remove, automatic)
+		assertEqual(t, "removed", Decide(autopilotPolicy(), c).Kind == Remove, automatic)
 	}
 }

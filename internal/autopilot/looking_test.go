@@ -9,14 +9,14 @@ import (
 // but a lookup that fails must not keep the cluster from shrinking.
 func TestDecide_shrinkAwaitsTheLookup(t *testing.T) {
 	p := NewPolicy(true, 0, time.Second, 1)
-	c := Cluster{Leader: 1, Size: 1, Settled: time.Hour, Discovery: "no answer", Looking: true}
+	c := Cluster{Leader: 1, Size: 1, SinceChange: time.Hour, DiscoveryError: "no answer", LookupPending: true}
 	for id := range uint64(2) {
 		c.Members = append(c.Members, Member{ID: id + 1, Started: true, Connected: true, Ready: true, Stable: time.Hour})
 	}
 	if got := Decide(p, c); got.Kind != Wait {
 		t.Errorf("during the lookup: %+v", got)
 	}
-	c.Looking = false
+	c.LookupPending = false
 	if got := Decide(p, c); got.Kind != Remove {
 		t.Errorf("after a failed lookup: %+v", got)
 	}

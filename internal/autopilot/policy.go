@@ -22,8 +22,8 @@ const (
 	TermWindow = time.Hour
 )
 
-// ErrLooking is the error of Options.Discover until a lookup has succeeded or failed.
-var ErrLooking = errors.New("discovery has not responded yet")
+// ErrLookupPending is the error of Options.Discover until a lookup has succeeded or failed.
+var ErrLookupPending = errors.New("discovery has not responded yet")
 
 // Options are the settings of a member with --autopilot.
 type Options struct {
@@ -41,46 +41,46 @@ type Policy struct {
 	MaxLearners int
 	// Tick is the time between two observations.
 	Tick time.Duration
-	// Pause is the minimum time between two changes.
-	Pause time.Duration
-	// Stable is how long a learner must be ready before it is promoted.
-	Stable time.Duration
+	// Cooldown is the minimum time between two changes.
+	Cooldown time.Duration
+	// StabilizationTime is how long a learner must be ready before it is promoted.
+	StabilizationTime time.Duration
 	// DeadAfter is how long a member must be disconnected to count as dead; 0 means never.
-	// GoneAfter takes its place for a member that has also left discovery, if a substitute is ready.
-	DeadAfter, GoneAfter time.Duration
-	// Return is how long the membership must be unchanged before a removed host becomes a learner that
+	// DepartedAfter takes its place for a member that has also left discovery, if a substitute is ready.
+	DeadAfter, DepartedAfter time.Duration
+	// RejoinDelay is how long the membership must be unchanged before a removed host becomes a learner that
 	// is not needed. It may be about to be stopped, as when a cluster is scaled down.
-	Return time.Duration
+	RejoinDelay time.Duration
 	// Grace is how long a voter must be down, or missing after a manual change, before such a host is needed.
 	Grace time.Duration
-	// Hold is how long a member with a higher priority must be ready before it becomes the leader.
+	// TransferDelay is how long a member with a higher priority must be ready before it becomes the leader.
 	// It doubles with each of its recent terms.
-	Hold time.Duration
+	TransferDelay time.Duration
 }
 
 // NewPolicy derives a policy from a member's settings.
 func NewPolicy(manage bool, deadAfter, electionTimeout time.Duration, maxLearners int) Policy {
 	p := Policy{
 		Manage: manage, MaxLearners: maxLearners, DeadAfter: deadAfter,
-		Tick: min(electionTimeout/2, time.Second), Pause: electionTimeout, Hold: 10 * electionTimeout,
+		Tick: min(electionTimeout/2, time.Second), Cooldown: electionTimeout, TransferDelay: 10 * electionTimeout,
 	}
 	if manage {
-		p.Stable = 5 * electionTimeout
-		p.GoneAfter = 5 * electionTimeout
-		p.Return = 30 * electionTimeout
+		p.StabilizationTime = 5 * electionTimeout
+		p.DepartedAfter = 5 * electionTimeout
+		p.RejoinDelay = 30 * electionTimeout
 		p.Grace = 10 * electionTimeout
 		p.DeadAfter = cmp.Or(deadAfter, max(DefaultDeadAfter, 10*electionTimeout))
 	}
 	return p
 }
 
-func (p Policy) stable(m Member) bool { return m.Ready && m.Stable >= p.Stable }
+func (p Policy) stable(m Member) bool { return m.Ready && m.Stable >= p.StabilizationTime }
 
 // absent reports whether no member has been connected to m for the duration d.
 func absent(m Member, d time.Duration) bool { return !m.Connected && m.Witness == "" && m.Down >= d }
 
-// left reports whether m has been absent, and missing from discovery, for the duration d.
-func (p Policy) left(m Member, d time.Duration) bool {
+// departed reports whether m has been absent, and missing from discovery, for the duration d.
+func (p Policy) departed(m Member, d time.Duration) bool {
 	return p.Manage && absent(m, d) && m.Unlisted >= d
 }
 
@@ -93,5 +93,5 @@ func (p Policy) stuck(m Member) bool {
 // dead reports whether a substitute may take the place of m.
 func (p Policy) dead(m Member) bool {
 	timedOut := p.DeadAfter > 0 && absent(m, p.DeadAfter)
-	return timedOut || (m.Started && p.left(m, p.GoneAfter))
+	return timedOut || (m.Started && p.departed(m, p.DepartedAfter))
 }

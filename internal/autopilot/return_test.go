@@ -16,13 +16,13 @@ func TestDecide_removedHost(t *testing.T) {
 		settled time.Duration
 		want    Kind
 	}{
-		{"surplus", 1, true, p.Pause, Wait},
-		{"surplus, later", 1, true, p.Return, Add},
-		{"needed", 2, true, p.Pause, Add},
-		{"never a member", 1, false, p.Pause, Add},
+		{"surplus", 1, true, p.Cooldown, Wait},
+		{"surplus, later", 1, true, p.RejoinDelay, Add},
+		{"needed", 2, true, p.Cooldown, Add},
+		{"never a member", 1, false, p.Cooldown, Add},
 	} {
 		got := Decide(p, Cluster{
-			Leader: 1, Size: c.size, Settled: c.settled,
+			Leader: 1, Size: c.size, SinceChange: c.settled,
 			Members: []Member{{ID: 1, Name: "m1", Started: true, Connected: true, Ready: true, Listed: true}},
 			Hosts:   []Host{{Name: "m2", Listed: true, Removed: c.removed}},
 		})
@@ -43,14 +43,14 @@ func TestDecide_departingHost(t *testing.T) {
 		token         uint64
 		want          Kind
 	}{
-		{"the size is about to be lowered", 4, p.Pause, 0, 0, Wait},
+		{"the size is about to be lowered", 4, p.Cooldown, 0, 0, Wait},
 		{"the size stays", 4, p.Grace, 0, 0, Add},
-		{"it has a new join token", 4, p.Pause, 0, 7, Add},
-		{"a voter restarts", 3, p.Grace, p.Pause, 0, Wait},
+		{"it has a new join token", 4, p.Cooldown, 0, 7, Add},
+		{"a voter restarts", 3, p.Grace, p.Cooldown, 0, Wait},
 		{"a voter stays down", 3, p.Grace, p.Grace, 0, Add},
 	} {
 		got := Decide(p, Cluster{
-			Leader: 1, Size: c.size, Settled: c.settled, Manual: true,
+			Leader: 1, Size: c.size, SinceChange: c.settled, Manual: true,
 			Members: []Member{
 				{ID: 1, Connected: true, Ready: true}, {ID: 2, Connected: true, Ready: true},
 				{ID: 3, Connected: c.down == 0, Down: c.down},
@@ -75,7 +75,7 @@ func TestHistory_manualChange(t *testing.T) {
 		}
 	}
 
-	h.Follow(now, 1, 1)
+	h.ObserveLeader(now, 1, 1)
 	expect(1, true)
 
 	h.Record(now, Action{Kind: Remove}, true)
@@ -87,6 +87,6 @@ func TestHistory_manualChange(t *testing.T) {
 	expect(4, true)
 
 	h.Record(now, Action{Kind: Transfer}, true)
-	h.Follow(now, 3, 1)
+	h.ObserveLeader(now, 3, 1)
 	expect(5, true)
 }

@@ -19,14 +19,14 @@ type ticketKey struct {
 
 func keyOf(t formation.Ticket) ticketKey { return ticketKey{t.Instance, t.Round} }
 
-// complete reports whether all tickets of a plan have consented to it.
-func (w *world) complete(plan formation.Plan) bool {
+// hasAllConsents reports whether all tickets of a plan have consented to it.
+func (w *simulation) hasAllConsents(plan formation.Plan) bool {
 	return !slices.ContainsFunc(plan, func(t formation.Ticket) bool { return !w.consents[keyOf(t)].Equal(plan) })
 }
 
 // checkDecision checks the two invariants that prevent a split brain at bootstrap: a ticket consents to at
 // most one plan, and an abandoned plan never gets the consent of all its hosts.
-func (w *world) checkDecision(h *host, d formation.Decision) {
+func (w *simulation) checkDecision(h *host, d formation.Decision) {
 	v := h.round.view
 	outdated := func(s formation.Status) bool {
 		current := w.hostOf(s.Ticket)
@@ -44,11 +44,11 @@ func (w *world) checkDecision(h *host, d formation.Decision) {
 			w.failf("%s consents to two plans with one ticket", h.name)
 		}
 		peerKnowsCluster := slices.ContainsFunc(v.Hosts, func(s formation.Status) bool { return s.Phase != formation.Blank })
-		if len(v.Unknown) > 0 || len(v.Silent) > w.founders/2 || peerKnowsCluster {
+		if len(v.Unknown) > 0 || len(v.Unreachable) > w.founders/2 || peerKnowsCluster {
 			w.failf("%s consents although its peers may already have formed a cluster", h.name)
 		}
 
-		if len(v.Silent) > 0 {
+		if len(v.Unreachable) > 0 {
 			w.count("forming despite silent hosts")
 		}
 		for _, otherPlan := range w.consents {
@@ -68,50 +68,52 @@ func (w *world) checkDecision(h *host, d formation.Decision) {
 		}
 	}
 
-	if slices.ContainsFunc(w.released, w.complete) {
+	if slices.ContainsFunc(w.released, w.hasAllConsents) {
 		w.failf("an abandoned plan has the consent of all its hosts")
 	}
 }
 
-// checkFounding checks that only one cluster forms, and only with the consent of all initial members.
-func (w *world) checkFounding(h *host, plan formation.Plan) {
+// checkBootstrap checks that only one cluster forms, and only with the consent of all initial members.
+func (w *simulation) checkBootstrap(h *host, plan formation.Plan) {
 	switch {
 	case w.plan != nil && !w.plan.Equal(plan):
 		w.failf("two clusters: %v and %v", w.plan, plan)
-	case len(plan) != w.founders || !w.complete(plan):
+	case len(plan) != w.founders || !w.hasAllConsents(plan):
 		w.failf("%s forms a cluster without the consent of %d hosts: %v", h.name, w.founders, plan)
 	}
 }
 
-// track records when each member was last unhealthy, connected and listed in discovery. A discovery
+// updateTimestamps records when each member was last unhealthy, connected and listed in discovery. A discovery
 // result is credible only if it lists at least one connected member.
-func (w *world) track(discovered answer) {
-	credible := slices.ContainsFunc(w.seats, func(s *seat) bool { return discovered.listed.has(s.host) && w.connected(w.leader, s) })
-	for _, s := range w.seats {
+func (w *simulation) updateTimestamps(discovered discoveryResult) {
+	credible := slices.ContainsFunc(w.members, func(s *simMember) bool { return discovered.listed.contains(s.host) && w.connected(w.leader, s) })
+	for _, s := range w.members {
 		if !w.healthy(s) {
 			s.lastUnhealthy = w.now
 		}
 		if w.connected(w.leader, s) {
 			s.lastConnected = w.now
 		}
-		if !credible || discovered.listed.has(s.host) {
+		if !credible || discovered.listed.contains(s.host) {
 			s.lastListed = w.now
 		}
-		if !credible && w.now-s.lastConnected == w.policy.DeadAfter+w.policy.Pause {
+		if !credible && w.now-s.lastConnected == w.policy.DeadAfter+w.policy.Cooldown {
 			w.count("kept despite useless discovery")
 		}
 	}
 }
 
-func (w *world) healthyFor(s *seat, d time.Duration) bool { return w.now-s.lastUnhealthy >= d }
+func (w *simulation) healthyFor(s *simMember, d time.Duration) bool {
+	return w.now-s.lastUnhealthy >= d
+}
 
 // checkAction checks an action that the leader is about to take.
-func (w *world) checkAction(kind autopilot.Kind, h *host, discovered answer) {
-	if since := w.now - w.lastAction; since < w.policy.Pause {
+func (w *simulation) checkAction(kind autopilot.Kind, h *host, discovered discoveryResult) {
+	if since := w.now - w.lastAction; since < w.policy.Cooldown {
 		w.failf("%s only %s after the last action", kind, since)
 	}
 
-	switch s := h.seat; kind {
+	switch s := h.member; kind {
 	case autopilot.Add:
 		w.count("add")
 		if past := w.leader.additions; len(past) >= autopilot.MaxAdditions && w.now-past[len(past)-autopilot.MaxAdditions] < autopilot.AdditionWindow {
@@ -120,80 +122,80 @@ func (w *world) checkAction(kind autopilot.Kind, h *host, discovered answer) {
 		switch {
 		case s != nil:
 			w.failf("added %s, which is already a member", h.name)
-		case !discovered.listed.has(h):
+		case !discovered.listed.contains(h):
 			w.failf("added %s, which is not in discovery", h.name)
-		case len(w.with(autopilot.Learner)) >= w.policy.MaxLearners:
+		case len(w.withRole(autopilot.Learner)) >= w.policy.MaxLearners:
 			w.failf("adding %s exceeds the learner limit", h.name)
 		}
 	case autopilot.Promote:
 		w.checkPromotion(s)
 		w.checkQuorum(s)
 	case autopilot.Remove:
-		w.count("remove " + w.justifyRemoval(s, discovered))
+		w.count("remove " + w.checkRemoval(s, discovered))
 		if s.role == autopilot.Voter {
 			w.checkQuorum(s)
 		}
 	default:
 		w.count("transfer")
-		if s.role != autopilot.Voter || h.priority <= w.leader.priority || !w.healthyFor(s, w.policy.Hold) {
-			w.failf("%s is not a voter with a higher priority that has been healthy for %s", h.name, w.policy.Hold)
+		if s.role != autopilot.Voter || h.priority <= w.leader.priority || !w.healthyFor(s, w.policy.TransferDelay) {
+			w.failf("%s is not a voter with a higher priority that has been healthy for %s", h.name, w.policy.TransferDelay)
 		}
 	}
 }
 
-func (w *world) checkPromotion(s *seat) {
-	switch voters := w.with(autopilot.Voter); {
-	case s.role != autopilot.Learner || !w.healthyFor(s, w.policy.Stable):
-		w.failf("%s is not a learner that has been healthy for %s", s.host.name, w.policy.Stable)
+func (w *simulation) checkPromotion(s *simMember) {
+	switch voters := w.withRole(autopilot.Voter); {
+	case s.role != autopilot.Learner || !w.healthyFor(s, w.policy.StabilizationTime):
+		w.failf("%s is not a learner that has been healthy for %s", s.host.name, w.policy.StabilizationTime)
 	case len(voters) < w.size:
 		w.count("promote to fill")
-	case len(voters) == w.size && w.relieves(s.host) && !slices.ContainsFunc(voters, func(v *seat) bool { return !w.healthy(v) }):
+	case len(voters) == w.size && w.balancesZones(s.host) && !slices.ContainsFunc(voters, func(v *simMember) bool { return !w.healthy(v) }):
 		w.count("promote to spread")
 	default:
 		w.failf("%s was promoted with %d voters and a target size of %d", s.host.name, len(voters), w.size)
 	}
 }
 
-// relieves reports whether promoting h would even out the zones: all zones are known, and that of h
+// balancesZones reports whether promoting h would even out the zones: all zones are known, and that of h
 // has at least two voters fewer than the largest.
-func (w *world) relieves(h *host) bool {
+func (w *simulation) balancesZones(h *host) bool {
 	voters := map[string]int{}
 	largestZone := 0
-	for _, s := range w.with(autopilot.Voter) {
+	for _, s := range w.withRole(autopilot.Voter) {
 		voters[s.host.zone]++
 		largestZone = max(largestZone, voters[s.host.zone])
 	}
 	return h.zone != "" && voters[""] == 0 && voters[h.zone]+2 <= largestZone
 }
 
-// justifyRemoval returns the reason that justifies removing s, and fails the test if there is none. A failed
+// checkRemoval returns the reason that justifies removing s, and fails the test if there is none. A failed
 // or empty discovery result, or one without any connected member, never justifies a removal.
-func (w *world) justifyRemoval(s *seat, discovered answer) string {
+func (w *simulation) checkRemoval(s *simMember, discovered discoveryResult) string {
 	p := w.policy
 	voter := s.role == autopilot.Voter
 	listedStandbys := w.leader.standbys & discovered.listed
-	waiting := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !listedStandbys.has(h) })
+	waiting := slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return !listedStandbys.contains(h) })
 
 	// A waiting host can replace a learner, but only a stable learner can replace a voter.
 	replaceable := len(waiting) > 0
 	if voter {
-		replaceable = slices.ContainsFunc(w.with(autopilot.Learner), func(l *seat) bool { return w.healthyFor(l, p.Stable) })
+		replaceable = slices.ContainsFunc(w.withRole(autopilot.Learner), func(l *simMember) bool { return w.healthyFor(l, p.StabilizationTime) })
 	}
 	down := w.now - s.lastConnected
 	unlisted := w.now - s.lastListed
 
-	switch reachable := w.connected(w.leader, s) || w.witnessed(s); {
-	case voter && len(w.with(autopilot.Voter)) > w.size:
+	switch reachable := w.connected(w.leader, s) || w.seenByPeer(s); {
+	case voter && len(w.withRole(autopilot.Voter)) > w.size:
 		return "to shrink"
-	case reachable && !voter && slices.ContainsFunc(waiting, w.relieves) && !w.relieves(s.host):
+	case reachable && !voter && slices.ContainsFunc(waiting, w.balancesZones) && !w.balancesZones(s.host):
 		return "a learner to spread"
 	case reachable:
 		w.failf("%s is removed although it is running and reachable", s.host.name)
-	case s.lost && discovered.listed.has(s.host):
+	case s.dataLost && discovered.listed.contains(s.host):
 		return "a wiped member"
 	case replaceable && down >= p.DeadAfter:
 		return "a dead member"
-	case replaceable && min(down, unlisted) >= p.GoneAfter:
+	case replaceable && min(down, unlisted) >= p.DepartedAfter:
 		return "a departed member"
 	case min(down, unlisted) >= p.DeadAfter:
 		return "without a substitute"
@@ -209,31 +211,31 @@ func (w *world) justifyRemoval(s *seat, discovered answer) string {
 // If any one host crashes between the observation and the change, the change must not cause the loss of
 // quorum. Two steps cannot have that property, because two voters tolerate no failure: from one voter
 // to two, and from three that are up to two. The second is only allowed if the target size is below three.
-func (w *world) checkQuorum(s *seat) {
+func (w *simulation) checkQuorum(s *simMember) {
 	// marginAfter returns the failure tolerance with the vote of s toggled.
-	marginAfter := func(up func(*seat) bool) int {
+	marginAfter := func(up func(*simMember) bool) int {
 		old := s.role
 		defer func() { s.role = old }()
 		s.role = autopilot.Voter
 		if old == autopilot.Voter {
 			s.role = autopilot.Learner
 		}
-		return w.margin(up)
+		return w.failureTolerance(up)
 	}
 
-	up := func(o *seat) bool { return w.connected(w.leader, o) }
-	voters := len(w.with(autopilot.Voter))
+	up := func(o *simMember) bool { return w.connected(w.leader, o) }
+	voters := len(w.withRole(autopilot.Voter))
 	if voters > 1 && marginAfter(w.healthy) < 0 {
 		w.failf("no healthy quorum after promoting or removing %s", s.host.name)
 	}
-	if current, next := w.margin(up), marginAfter(up); next < min(current, (w.size-1)/2) {
+	if current, next := w.failureTolerance(up), marginAfter(up); next < min(current, (w.size-1)/2) {
 		w.failf("promoting or removing %s lowers the failure tolerance from %d to %d, and the target size is %d", s.host.name, current, next, w.size)
 	}
 
-	for _, victim := range w.seats {
-		survives := func(o *seat) bool { return o != victim && up(o) }
+	for _, victim := range w.members {
+		survives := func(o *simMember) bool { return o != victim && up(o) }
 		switch {
-		case w.margin(survives) < 0 || marginAfter(survives) >= 0:
+		case w.failureTolerance(survives) < 0 || marginAfter(survives) >= 0:
 			continue
 		case voters == 1 && s.role == autopilot.Learner:
 			w.count("inherent risk: 1 to 2 voters")
@@ -246,15 +248,15 @@ func (w *world) checkQuorum(s *seat) {
 	}
 }
 
-// needsOperator returns why the cluster cannot recover without an operator, or "" if it can.
-func (w *world) needsOperator() string {
+// unrecoverableReason returns why the cluster cannot recover without an operator, or "" if it can.
+func (w *simulation) unrecoverableReason() string {
 	lost := func(t formation.Ticket) bool { return w.destroyed[t.Instance] }
 	switch {
-	case !w.reckless:
+	case !w.allowUnrecoverable:
 		return ""
-	case w.plan != nil && w.margin(func(s *seat) bool { return !s.lost }) < 0:
+	case w.plan != nil && w.failureTolerance(func(s *simMember) bool { return !s.dataLost }) < 0:
 		return "faults destroyed the disks of a quorum"
-	case w.term > 0 || w.now < w.healed+time.Minute:
+	case w.term > 0 || w.now < w.healedAt+time.Minute:
 		return "" // the cluster has formed, or still has time to form
 	case slices.ContainsFunc(w.hosts, func(h *host) bool { return slices.ContainsFunc(w.load(h).Consent, lost) }):
 		return "a founder lost its disk before the first election"
@@ -262,25 +264,25 @@ func (w *world) needsOperator() string {
 	return ""
 }
 
-// unfinished returns how the cluster differs from the desired state, or "" if it has converged.
-func (w *world) unfinished() string {
+// notConvergedReason returns how the cluster differs from the desired state, or "" if it has converged.
+func (w *simulation) notConvergedReason() string {
 	if w.leader == nil || !w.canLead(w.leader) {
 		return "there is no leader"
 	}
-	if voters := len(w.with(autopilot.Voter)); voters != w.size {
+	if voters := len(w.withRole(autopilot.Voter)); voters != w.size {
 		return fmt.Sprintf("%d of %d voters", voters, w.size)
 	}
 
 	// The leader cannot know that the sender of a request has been terminated since, so it may still act on it.
-	if i := slices.IndexFunc(w.hosts, func(h *host) bool { return h.terminated && w.leader.standbys.has(h) }); i >= 0 {
+	if i := slices.IndexFunc(w.hosts, func(h *host) bool { return h.terminated && w.leader.standbys.contains(h) }); i >= 0 {
 		return "the request of " + w.hosts[i].name + " has not expired"
 	}
 
 	learners := 0
-	for _, s := range w.seats {
+	for _, s := range w.members {
 		voter := s.role == autopilot.Voter
 		// Autopilot prunes a terminated learner only if it had started and has left discovery.
-		prunable := s.started && !s.host.lingers
+		prunable := s.started && !s.host.staysListed
 		mayRemain := !voter && s.host.terminated && !prunable
 		switch {
 		case !s.running() && !mayRemain:
@@ -292,10 +294,10 @@ func (w *world) unfinished() string {
 		}
 	}
 
-	living := w.living()
+	living := w.liveHosts()
 	for _, h := range living {
-		voter := h.seat != nil && h.seat.role == autopilot.Voter
-		if !voter && w.relieves(h) {
+		voter := h.member != nil && h.member.role == autopilot.Voter
+		if !voter && w.balancesZones(h) {
 			return h.name + " would spread the zones"
 		}
 	}

@@ -17,10 +17,10 @@ const (
 	silenceGrace = 10 * time.Second
 )
 
-// A set has one bit for each host.
-type set uint32
+// A hostSet has one bit for each host.
+type hostSet uint32
 
-func (s set) has(h *host) bool { return s&h.bit() != 0 }
+func (s hostSet) contains(h *host) bool { return s&h.bit() != 0 }
 
 type host struct {
 	index      int
@@ -31,16 +31,16 @@ type host struct {
 
 	disk
 	*process // nil while it is down
-	// seat is the member that has its address, or nil.
-	seat *seat
+	// member is the member that has its address, or nil.
+	member *simMember
 
-	terminated, lingers  bool
-	downUntil, slowUntil time.Duration
-	cutUntil             [maxHosts]time.Duration
-	answer               answer
+	terminated, staysListed bool
+	downUntil, slowUntil    time.Duration
+	cutUntil                [maxHosts]time.Duration
+	badDiscovery            discoveryResult
 }
 
-func (h *host) bit() set { return 1 << h.index }
+func (h *host) bit() hostSet { return 1 << h.index }
 
 // disk is a host's persistent state.
 type disk struct {
@@ -58,16 +58,16 @@ type process struct {
 	status    formation.Status
 
 	// The state of a candidate.
-	record   formation.Record
-	proposal formation.Plan
-	members  set
-	refused  uint64
-	silent   [maxHosts]time.Duration // since when
-	round    round
+	record           formation.Record
+	proposal         formation.Plan
+	members          hostSet
+	refused          uint64
+	unreachableSince [maxHosts]time.Duration // since when
+	round            round
 
 	// The state of a member.
 	history   autopilot.History
-	standbys  set
+	standbys  hostSet
 	requests  [maxHosts]request
 	additions []time.Duration
 }
@@ -75,70 +75,70 @@ type process struct {
 // round is a candidate's progress in asking all hosts once.
 type round struct {
 	begun, discoveryFailed bool
-	unasked                set
+	pending                hostSet
 	view                   formation.View
 	// offer is a member that has the candidate's address and has not started.
-	offer *seat
+	offer *simMember
 }
 
-// answer is the result of a discovery lookup, which a fault may falsify.
-type answer struct {
-	listed set
+// discoveryResult is the result of a discovery lookup, which a fault may falsify.
+type discoveryResult struct {
+	listed hostSet
 	failed bool
 	until  time.Duration
 }
 
-// mayFound decides whether a new data directory may form a cluster. It never allows enough for two disjoint clusters.
-func (w *world) mayFound() bool {
-	if w.blanks+1 >= 2*w.founders {
+// mayBootstrap decides whether a new data directory may form a cluster. It never allows enough for two disjoint clusters.
+func (w *simulation) mayBootstrap() bool {
+	if w.bootstrapDirs+1 >= 2*w.founders {
 		return false
 	}
-	w.blanks++
+	w.bootstrapDirs++
 	return true
 }
 
-func (w *world) provision() *host {
+func (w *simulation) provision() *host {
 	// Names and addresses sort differently, and neither by age.
 	i := len(w.hosts)
 	h := &host{
 		index: i, name: fmt.Sprint("h", i*7%maxHosts), urls: []string{fmt.Sprintf("https://10.0.%d.%d:2380", w.rand.IntN(10), i)},
-		zone: pick(w, w.zones...), priority: int64(w.rand.IntN(w.priorities)), existing: !w.mayFound(),
+		zone: pick(w, w.zones...), priority: int64(w.rand.IntN(w.priorities)), existing: !w.mayBootstrap(),
 	}
 	w.hosts = append(w.hosts, h)
 	w.logf("new host %s: zone %q, priority %d, existing %t", h.name, h.zone, h.priority, h.existing)
 	return h
 }
 
-func (w *world) living() []*host {
+func (w *simulation) liveHosts() []*host {
 	return slices.DeleteFunc(slices.Clone(w.hosts), func(h *host) bool { return h.terminated })
 }
 
-func (w *world) hostOf(t formation.Ticket) *host {
+func (w *simulation) hostOf(t formation.Ticket) *host {
 	return w.hosts[slices.IndexFunc(w.hosts, func(h *host) bool { return h.name == t.Name })]
 }
 
 // published returns the correct answer of discovery.
-func (w *world) published() (listed set) {
+func (w *simulation) published() (listed hostSet) {
 	for _, h := range w.hosts {
-		if h.process != nil || h.lingers || (!h.terminated && !w.healthChecked) {
+		if h.process != nil || h.staysListed || (!h.terminated && !w.healthChecked) {
 			listed |= h.bit()
 		}
 	}
 	return listed
 }
 
-func (w *world) discover(h *host) answer {
-	if w.now < h.answer.until {
-		return h.answer
+func (w *simulation) discover(h *host) discoveryResult {
+	if w.now < h.badDiscovery.until {
+		return h.badDiscovery
 	}
-	return answer{listed: w.published()}
+	return discoveryResult{listed: w.published()}
 }
 
-func (w *world) dials(from, to *host) bool {
+func (w *simulation) canDial(from, to *host) bool {
 	return from.process != nil && to.process != nil && to.listening && w.now >= from.cutUntil[to.index]
 }
 
-func (w *world) load(h *host) (r formation.Record) {
+func (w *simulation) load(h *host) (r formation.Record) {
 	if h.file != nil {
 		if err := json.Unmarshal(h.file, &r); err != nil {
 			w.failf("%v", err)
@@ -147,7 +147,7 @@ func (w *world) load(h *host) (r formation.Record) {
 	return r
 }
 
-func (w *world) save(h *host, r formation.Record) {
+func (w *simulation) save(h *host, r formation.Record) {
 	var err error
 	if h.file, err = json.Marshal(r); err != nil {
 		w.failf("%v", err)
@@ -156,7 +156,7 @@ func (w *world) save(h *host, r formation.Record) {
 }
 
 // start starts a host's process, or makes it change between candidate and member.
-func (w *world) start(h *host) {
+func (w *simulation) start(h *host) {
 	if h.process = new(process); h.id == 0 {
 		return
 	}
@@ -170,7 +170,7 @@ func (w *world) start(h *host) {
 	}
 }
 
-func (w *world) publish(h *host) {
+func (w *simulation) publish(h *host) {
 	r := h.record
 	r.Joining = r.Joining || h.existing
 	if h.status = r.Status(w.founders, h.proposal); h.sawCluster && h.status.Phase == formation.Blank {
@@ -179,8 +179,8 @@ func (w *world) publish(h *host) {
 }
 
 // identify opens the peer port once discovery lists the host.
-func (w *world) identify(h *host) {
-	if !w.discover(h).listed.has(h) {
+func (w *simulation) identify(h *host) {
+	if !w.discover(h).listed.contains(h) {
 		return
 	}
 	w.instances++
@@ -194,7 +194,7 @@ func (w *world) identify(h *host) {
 }
 
 // stepCandidate continues a round. Other hosts may act between any two of its requests.
-func (w *world) stepCandidate(h *host) {
+func (w *simulation) stepCandidate(h *host) {
 	r := &h.round
 	switch {
 	case w.now < h.slowUntil:
@@ -207,15 +207,15 @@ func (w *world) stepCandidate(h *host) {
 		for _, t := range h.record.Consent {
 			a.listed |= w.hostOf(t).bit()
 		}
-		*r = round{begun: true, discoveryFailed: a.failed, unasked: (a.listed | h.members) &^ h.bit(), view: formation.View{Hosts: r.view.Hosts[:0], SilenceLasted: true}}
+		*r = round{begun: true, discoveryFailed: a.failed, pending: (a.listed | h.members) &^ h.bit(), view: formation.View{Hosts: r.view.Hosts[:0], GraceExpired: true}}
 	}
 
-	for r.unasked != 0 {
+	for r.pending != 0 {
 		// Pick the first unasked host at or after a random index, wrapping around.
 		from := w.rand.IntN(len(w.hosts))
-		next := w.hosts[(from+bits.TrailingZeros32(bits.RotateLeft32(uint32(r.unasked), -from)))%32]
-		r.unasked &^= next.bit()
-		if w.ask(h, next); !h.record.Joining && w.unlucky(4) {
+		next := w.hosts[(from+bits.TrailingZeros32(bits.RotateLeft32(uint32(r.pending), -from)))%32]
+		r.pending &^= next.bit()
+		if w.queryPeer(h, next); !h.record.Joining && w.faultOneIn(4) {
 			return // the round continues in a later step
 		}
 	}
@@ -224,23 +224,23 @@ func (w *world) stepCandidate(h *host) {
 	w.decide(h)
 }
 
-// ask adds the status of another host to a candidate's view.
-func (w *world) ask(h, peer *host) {
+// queryPeer adds the status of another host to a candidate's view.
+func (w *simulation) queryPeer(h, peer *host) {
 	v := &h.round.view
-	if !w.dials(h, peer) {
-		h.silent[peer.index] = cmp.Or(h.silent[peer.index], w.now)
-		v.Silent = append(v.Silent, peer.urls[0])
-		v.SilenceLasted = v.SilenceLasted && w.now-h.silent[peer.index] > silenceGrace
+	if !w.canDial(h, peer) {
+		h.unreachableSince[peer.index] = cmp.Or(h.unreachableSince[peer.index], w.now)
+		v.Unreachable = append(v.Unreachable, peer.urls[0])
+		v.GraceExpired = v.GraceExpired && w.now-h.unreachableSince[peer.index] > silenceGrace
 		return
 	}
-	if h.silent[peer.index] = 0; w.unlucky(50) {
+	if h.unreachableSince[peer.index] = 0; w.faultOneIn(50) {
 		v.Unknown = append(v.Unknown, peer.urls[0])
 		return
 	}
 
 	status := peer.status
-	if peer.id != 0 && !w.unlucky(10) { // a member that is still starting lists no members
-		s := h.seat
+	if peer.id != 0 && !w.faultOneIn(10) { // a member that is still starting lists no members
+		s := h.member
 		// A cluster that still waits for this host as a founding member does not report itself as formed.
 		awaited := status.Consented && status.Plan.Equal(h.record.Consent) && s != nil && s.id == founderID(h) && !s.started
 		if status.Formed = !awaited; s != nil && !s.started && s.id != h.refused {
@@ -254,14 +254,14 @@ func (w *world) ask(h, peer *host) {
 }
 
 // decide ends a round. The host may crash before and after each write to its disk.
-func (w *world) decide(h *host) {
+func (w *simulation) decide(h *host) {
 	d := formation.Decide(h.status, h.round.view)
 	if h.round.discoveryFailed && !h.status.Consented && d.Action != formation.Join {
 		d = formation.Decision{}
 	}
 
 	next, changed := h.record.Apply(d)
-	if (changed || d.Action == formation.Found) && w.unlucky(10) {
+	if (changed || d.Action == formation.Bootstrap) && w.faultOneIn(10) {
 		w.crash(h)
 		return
 	}
@@ -269,7 +269,7 @@ func (w *world) decide(h *host) {
 	if changed {
 		w.checkDecision(h, d)
 		h.sawCluster = h.sawCluster || d.Action == formation.Join
-		if w.save(h, next); w.unlucky(6) {
+		if w.save(h, next); w.faultOneIn(6) {
 			if w.crash(h); d.Action == formation.Consent {
 				w.count("crash after a consent")
 			}
@@ -280,10 +280,10 @@ func (w *world) decide(h *host) {
 	h.proposal = d.Plan
 	w.publish(h)
 	switch s := h.round.offer; {
-	case d.Action == formation.Found:
-		w.checkFounding(h, d.Plan)
-		w.found(h, d.Plan)
-	case d.Action != formation.Join || s == nil || s != h.seat || w.term == 0:
+	case d.Action == formation.Bootstrap:
+		w.checkBootstrap(h, d.Plan)
+		w.bootstrap(h, d.Plan)
+	case d.Action != formation.Join || s == nil || s != h.member || w.term == 0:
 	case s.claimed:
 		w.count("start refused")
 		h.refused = s.id
@@ -292,15 +292,15 @@ func (w *world) decide(h *host) {
 		h.id = s.id
 		h.founder = false
 		s.claimed = true
-		s.lost = false
+		s.dataLost = false
 		w.start(h)
 	}
 }
 
 func founderID(h *host) uint64 { return uint64(h.index + 1) }
 
-// found starts h as a founding member. The first such host creates the membership.
-func (w *world) found(h *host, plan formation.Plan) {
+// bootstrap starts h as a founding member. The first such host creates the membership.
+func (w *simulation) bootstrap(h *host, plan formation.Plan) {
 	w.logf("%s starts as a founding member", h.name)
 	if w.plan == nil {
 		w.count("formed")
@@ -309,11 +309,11 @@ func (w *world) found(h *host, plan formation.Plan) {
 		w.lastID = maxHosts
 		for _, t := range plan {
 			founder := w.hostOf(t)
-			w.addSeat(founder, founderID(founder), autopilot.Voter).lost = w.destroyed[t.Instance]
+			w.addMember(founder, founderID(founder), autopilot.Voter).dataLost = w.destroyed[t.Instance]
 		}
 	}
-	if h.id, h.founder = founderID(h), true; h.seat != nil && h.seat.id == h.id {
-		h.seat.claimed = true
+	if h.id, h.founder = founderID(h), true; h.member != nil && h.member.id == h.id {
+		h.member.claimed = true
 	}
 	w.start(h)
 }

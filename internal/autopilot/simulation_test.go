@@ -30,8 +30,8 @@ var (
 	simFirst     = flag.Uint64("first", 1, "seed of the first schedule")
 )
 
-// mustOccur are the events without which a run of 200 schedules proves too little.
-var mustOccur = []string{
+// requiredEvents are the events without which a run of 200 schedules proves too little.
+var requiredEvents = []string{
 	"consent", "consent to a competing plan", "release", "crash after a consent", "decision on an outdated status",
 	"forming despite silent hosts", "formed", "blank host beside a cluster", "start refused",
 	"add", "promote to fill", "promote to spread", "promote refused for the quorum", "transfer", "transfer failed",
@@ -54,7 +54,7 @@ func TestSimulation(t *testing.T) {
 
 	counts := map[string]int{}
 	for seed := first; seed < first+n; seed++ {
-		newWorld(t, seed, counts).run()
+		newSimulation(t, seed, counts).run()
 	}
 	for _, event := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%9d %s", counts[event], event)
@@ -63,7 +63,7 @@ func TestSimulation(t *testing.T) {
 	if n < 200 {
 		return
 	}
-	for _, event := range mustOccur {
+	for _, event := range requiredEvents {
 		if counts[event] == 0 {
 			t.Errorf("%q did not occur in %d schedules", event, n)
 		}
@@ -73,8 +73,8 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// world is the true state of one schedule.
-type world struct {
+// simulation is the true state of one schedule.
+type simulation struct {
 	t      *testing.T
 	seed   uint64
 	rand   *rand.Rand
@@ -88,14 +88,14 @@ type world struct {
 	priorities int
 	// healthChecked: discovery lists only hosts that are running.
 	healthChecked bool
-	// reckless: faults may destroy a quorum, or a consent that others need.
-	reckless bool
-	// faulty: faults have not stopped yet. healed is when they did.
-	faulty bool
-	healed time.Duration
+	// allowUnrecoverable: faults may destroy a quorum, or a consent that others need.
+	allowUnrecoverable bool
+	// faultsEnabled: faults have not stopped yet. healedAt is when they did.
+	faultsEnabled bool
+	healedAt      time.Duration
 
-	hosts  []*host
-	blanks int // data directories that were allowed to form a cluster
+	hosts         []*host
+	bootstrapDirs int // data directories that were allowed to form a cluster
 	// instances is the number of instance IDs so far. destroyed are those whose disk is lost.
 	instances int
 	destroyed map[string]bool
@@ -105,9 +105,9 @@ type world struct {
 	cluster
 }
 
-func newWorld(t *testing.T, seed uint64, counts map[string]int) *world {
-	w := &world{
-		t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 40)), counts: counts, faulty: true,
+func newSimulation(t *testing.T, seed uint64, counts map[string]int) *simulation {
+	w := &simulation{
+		t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 40)), counts: counts, faultsEnabled: true,
 		destroyed: map[string]bool{}, consents: map[ticketKey]formation.Plan{},
 	}
 	w.founders = pick(w, 1, 2, 3, 3, 3, 3, 3, 4, 5, 5)
@@ -115,7 +115,7 @@ func newWorld(t *testing.T, seed uint64, counts map[string]int) *world {
 	w.zones = pick(w, []string{""}, []string{"a", "b"}, []string{"a", "b", "c"}, []string{"a", "a", "b", "c"}, []string{"", "a", "b"})
 	w.priorities = pick(w, 1, 2, 4)
 	w.healthChecked = w.oneIn(3)
-	w.reckless = w.oneIn(4)
+	w.allowUnrecoverable = w.oneIn(4)
 
 	for range w.founders + max(w.rand.IntN(w.founders), w.rand.IntN(w.founders)) {
 		w.provision().downUntil = time.Duration(w.rand.IntN(6)) * time.Second
@@ -124,7 +124,7 @@ func newWorld(t *testing.T, seed uint64, counts map[string]int) *world {
 }
 
 // run injects faults during formation, then into the running cluster, and finally checks convergence without faults.
-func (w *world) run() {
+func (w *simulation) run() {
 	w.logf("--cluster-size %d, %d hosts, %+v", w.founders, len(w.hosts), w.policy)
 	faults := w.chooseFaults(formationFaults)
 	for range w.rand.IntN(200) {
@@ -142,7 +142,7 @@ func (w *world) run() {
 	faults = w.chooseFaults(clusterFaults)
 	ticksPerFault := pick(w, 3, 8, 20)
 	if w.oneIn(8) { // the rate limit and the zones of standbys only matter under a lasting leader
-		faults = pick(w, []fault{(*world).scaleOut}, []fault{(*world).scaleOut, (*world).wipeLearner})
+		faults = pick(w, []fault{(*simulation).scaleOut}, []fault{(*simulation).scaleOut, (*simulation).wipeLearner})
 		ticksPerFault = 3
 	}
 
@@ -154,14 +154,14 @@ func (w *world) run() {
 	}
 
 	w.logf("faults stop")
-	w.faulty = false
-	w.healed = w.now
+	w.faultsEnabled = false
+	w.healedAt = w.now
 	w.heal()
 	w.converge()
 }
 
 // tick advances the time, and runs every host. between is called between the steps of candidates.
-func (w *world) tick(d time.Duration, between func()) {
+func (w *simulation) tick(d time.Duration, between func()) {
 	w.now += d
 	for _, h := range w.hosts {
 		if h.process == nil && !h.terminated && w.now >= h.downUntil {
@@ -189,26 +189,26 @@ func (w *world) tick(d time.Duration, between func()) {
 }
 
 // converge checks liveness: without faults the cluster reaches its goal, and then stays as it is.
-func (w *world) converge() {
+func (w *simulation) converge() {
 	// The longest waits are for the rate limit and for a leader that has often failed.
 	deadline := w.now + 30*time.Minute
 	step := 2 * w.policy.Tick
-	for w.unfinished() != "" {
-		if why := w.needsOperator(); why != "" {
+	for w.notConvergedReason() != "" {
+		if why := w.unrecoverableReason(); why != "" {
 			w.count("needs an operator: " + why)
 			return
 		}
 		if w.now > deadline {
-			w.failf("no convergence: %s; the leader is waiting for %q", w.unfinished(), w.waiting)
+			w.failf("no convergence: %s; the leader is waiting for %q", w.notConvergedReason(), w.waitReason)
 		}
 
-		if w.term > 0 && len(w.living()) < w.size {
+		if w.term > 0 && len(w.liveHosts()) < w.size {
 			w.provision()
 		}
 		w.tick(step, func() {})
 	}
 
-	quiet := w.policy.DeadAfter + w.policy.Hold
+	quiet := w.policy.DeadAfter + w.policy.TransferDelay
 	if w.oneIn(20) {
 		quiet += autopilot.AdditionWindow
 	}
@@ -221,24 +221,24 @@ func (w *world) converge() {
 	w.count("converged")
 }
 
-func (w *world) oneIn(n int) bool { return w.rand.IntN(n) == 0 }
+func (w *simulation) oneIn(n int) bool { return w.rand.IntN(n) == 0 }
 
-// unlucky is oneIn while there are faults.
-func (w *world) unlucky(n int) bool { return w.faulty && w.oneIn(n) }
+// faultOneIn is oneIn while there are faults.
+func (w *simulation) faultOneIn(n int) bool { return w.faultsEnabled && w.oneIn(n) }
 
-func pick[T any](w *world, choices ...T) T { return choices[w.rand.IntN(len(choices))] }
+func pick[T any](w *simulation, choices ...T) T { return choices[w.rand.IntN(len(choices))] }
 
-func (w *world) clock() time.Time { return time.Unix(0, 0).Add(w.now) }
+func (w *simulation) clock() time.Time { return time.Unix(0, 0).Add(w.now) }
 
-func (w *world) count(event string) { w.counts[event]++ }
+func (w *simulation) count(event string) { w.counts[event]++ }
 
-func (w *world) logf(format string, args ...any) {
+func (w *simulation) logf(format string, args ...any) {
 	if *simSeed != 0 {
 		w.t.Logf("%8s %s", w.now, fmt.Sprintf(format, args...))
 	}
 }
 
-func (w *world) failf(format string, args ...any) {
+func (w *simulation) failf(format string, args ...any) {
 	w.t.Helper()
 	w.t.Fatalf("seed %d at %s: %s\nrepeat with: go test ./internal/autopilot -run TestSimulation -seed %[1]d", w.seed, w.now, fmt.Sprintf(format, args...))
 }

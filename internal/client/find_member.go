@@ -14,11 +14,11 @@ var ErrNoMember = errors.New("no member has the name or ID")
 
 // IDs are random 64-bit numbers, so nearly all have 15 or 16 digits.
 const (
-	// shortestID is the length below which an unknown word is more likely a mistyped name.
-	shortestID = 12
-	// typicalID is the length from which a word is never taken for a name. Shorter hexadecimal
+	// minIDLength is the length below which an unknown word is more likely a mistyped name.
+	minIDLength = 12
+	// typicalIDLength is the length from which a word is never taken for a name. Shorter hexadecimal
 	// names are common: containers have host names of 12 digits.
-	typicalID = 14
+	typicalIDLength = 14
 )
 
 // FindMember returns the member with a name or hexadecimal ID. It fails if the text could mean
@@ -42,11 +42,11 @@ func FindMember(list []*pb.Member, nameOrID string) (*pb.Member, error) {
 			advice += ", with a leading 0 to distinguish it from a name"
 		}
 		return nil, fmt.Errorf("%q is ambiguous: it matches %s; %s", nameOrID, memberLabels(found), advice)
-	case len(found) == 1 && parseErr == nil && found[0].GetID() != id && len(nameOrID) >= typicalID:
+	case len(found) == 1 && parseErr == nil && found[0].GetID() != id && len(nameOrID) >= typicalIDLength:
 		return nil, fmt.Errorf("%q is ambiguous: it is the name of member %x, but may be the ID of a removed member; specify the ID, with a leading 0 to distinguish it from a name", nameOrID, found[0].GetID())
 	case len(found) == 1:
 		return found[0], nil
-	case parseErr == nil && id != 0 && len(nameOrID) >= shortestID:
+	case parseErr == nil && id != 0 && len(nameOrID) >= minIDLength:
 		return &pb.Member{ID: id}, nil
 	}
 	return nil, fmt.Errorf("%w %q; the members are %s", ErrNoMember, nameOrID, memberLabels(list))

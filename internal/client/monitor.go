@@ -29,7 +29,7 @@ type Monitor struct {
 	// viable is canceled, along with all calls, if no connection has ever succeeded and every endpoint
 	// has failed permanently.
 	viable context.Context
-	giveUp context.CancelFunc
+	cancel context.CancelFunc
 	// warn reports that a previously connected client is now rejected. It may be nil.
 	warn func(error)
 
@@ -64,7 +64,7 @@ func newMonitor(endpoints []string, h hints) *Monitor {
 		expected: len(slices.Compact(slices.Sorted(slices.Values(endpoints)))), hints: h,
 		byAddress: map[string]*endpointState{}, byConn: map[net.Conn]*endpointState{},
 	}
-	m.viable, m.giveUp = context.WithCancel(context.Background())
+	m.viable, m.cancel = context.WithCancel(context.Background())
 	return m
 }
 
@@ -105,7 +105,7 @@ func (m *Monitor) recordResult(endpoint *endpointState, failure *cause) {
 	case connected:
 		m.warned = false
 	case !m.everConnected && permanent >= m.expected:
-		m.giveUp()
+		m.cancel()
 	case m.everConnected && permanent > 0 && !m.warned && m.warn != nil:
 		// etcd's client resumes streams silently. It keeps retrying, because the rejection may end, for
 		// example when a member has caught up with a new CA.
@@ -167,17 +167,17 @@ func (n *monitoredCredentials) ClientHandshake(ctx context.Context, authority st
 		n.monitor.recordResult(endpoint, n.monitor.hints.handshakeFailed(err))
 		return conn, info, err
 	}
-	return &monitoredConn{Conn: conn, monitor: n.monitor, to: endpoint, classified: make(chan struct{})}, info, nil
+	return &monitoredConn{Conn: conn, monitor: n.monitor, endpoint: endpoint, classified: make(chan struct{})}, info, nil
 }
 
 // monitoredConn records whether a server responds with HTTP/2, and when it disconnects. Only one
 // goroutine of grpc reads from it.
 type monitoredConn struct {
 	net.Conn
-	monitor *Monitor
-	to      *endpointState
-	first   []byte // the bytes received before classification
-	known   bool
+	monitor  *Monitor
+	endpoint *endpointState
+	first    []byte // the bytes received before classification
+	known    bool
 	// classified is closed when known is set.
 	classified chan struct{}
 }
@@ -209,11 +209,11 @@ func (n *monitoredConn) Read(b []byte) (int, error) {
 		n.first = append(n.first, b[:min(size, sniffLength)]...)
 		if len(n.first) >= sniffLength || speaksHTTP2(n.first) || err != nil {
 			n.known = true
-			n.monitor.recordResult(n.to, n.monitor.hints.classify(n.first, err))
+			n.monitor.recordResult(n.endpoint, n.monitor.hints.classify(n.first, err))
 			close(n.classified)
 		}
 	case err != nil:
-		n.monitor.recordResult(n.to, disconnected)
+		n.monitor.recordResult(n.endpoint, disconnected)
 	}
 	return size, err
 }
@@ -247,20 +247,20 @@ func (m *Monitor) explain(ctx context.Context, err error) error {
 	u := &UnreachableError{}
 	switch code := status.Code(err); {
 	case code == codes.Unavailable:
-		m.remember(err)
+		m.recordError(err)
 		return err
 	case code == codes.DeadlineExceeded:
 		u.cause = context.DeadlineExceeded
 		if errcode.Find(err) != nil { // the deadline was the server's
-			m.remember(err)
+			m.recordError(err)
 		}
-	case code != codes.Canceled || ctx.Err() != nil || m.viable.Err() == nil: // not canceled by giveUp
+	case code != codes.Canceled || ctx.Err() != nil || m.viable.Err() == nil: // not canceled by cancel
 		return err
 	}
 	return m.describe(u, err)
 }
 
-func (m *Monitor) remember(err error) {
+func (m *Monitor) recordError(err error) {
 	m.lastRetried = status.Convert(err).Message()
 	m.lastCoded = errcode.Find(err)
 }

@@ -24,17 +24,17 @@ func TestHints_unknownName(t *testing.T) {
 	}
 }
 
-// refusing is a connection to a TLS server that has rejected the client and disconnected. Writes
+// rejectingConn is a connection to a TLS server that has rejected the client and disconnected. Writes
 // fail immediately, and the server's alert is read a little later.
-type refusing struct{ net.Conn }
+type rejectingConn struct{ net.Conn }
 
 type tlsAlert uint8
 
 func (tlsAlert) Error() string { return "tls: certificate required" }
 
-func (refusing) Write([]byte) (int, error) { return 0, syscall.ECONNRESET }
+func (rejectingConn) Write([]byte) (int, error) { return 0, syscall.ECONNRESET }
 
-func (refusing) Read([]byte) (int, error) {
+func (rejectingConn) Read([]byte) (int, error) {
 	time.Sleep(time.Millisecond) // in fake time: the alert comes after the write has failed
 	return 0, &net.OpError{Op: "remote error", Err: tlsAlert(116)}
 }
@@ -44,7 +44,7 @@ func TestMonitoredConn_readsTheAlertFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		monitor := newMonitor([]string{"m1:2379"}, hints{tls: true, secure: clientv3.SecureConfig{}})
 		to := &endpointState{}
-		conn := &monitoredConn{Conn: refusing{}, monitor: monitor, to: to, classified: make(chan struct{})}
+		conn := &monitoredConn{Conn: rejectingConn{}, monitor: monitor, endpoint: to, classified: make(chan struct{})}
 		go func() { _, _ = conn.Read(make([]byte, 9)) }()
 		if _, err := conn.Write([]byte("PRI")); !errors.Is(err, syscall.ECONNRESET) {
 			t.Error(err)

@@ -115,7 +115,7 @@ func (o *Options) Open(cfg *clientv3.Config, dial DialFunc) (*clientv3.Client, *
 	creds, secure := transportCredentials(cfg)
 	fromCAFile := o.TLS.Cacert != "" && o.LocalTLS == nil
 	if secure && cfg.TLS != nil && fromCAFile {
-		creds = reloading(cfg.TLS, o.TLS.Cacert)
+		creds = newReloadingCredentials(cfg.TLS, o.TLS.Cacert)
 	}
 
 	monitor := newMonitor(cfg.Endpoints, hints{secure: o.TLS, tls: secure, local: o.LocalTLS != nil})

@@ -20,7 +20,7 @@ type reloadingCredentials struct {
 	config *atomic.Pointer[tls.Config] // shared by clones
 }
 
-func reloading(config *tls.Config, caFile string) credentials.TransportCredentials {
+func newReloadingCredentials(config *tls.Config, caFile string) credentials.TransportCredentials {
 	c := reloadingCredentials{credentials.NewTLS(config), caFile, new(atomic.Pointer[tls.Config])}
 	c.config.Store(config.Clone())
 	return c

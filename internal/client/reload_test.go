@@ -18,13 +18,13 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// oneConnection is a listener that can close the connection that it accepted last.
-type oneConnection struct {
+// lastConnListener is a listener that can close the connection that it accepted last.
+type lastConnListener struct {
 	net.Listener
 	last atomic.Pointer[net.Conn]
 }
 
-func (l *oneConnection) Accept() (net.Conn, error) {
+func (l *lastConnListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err == nil {
 		l.last.Store(&conn)
@@ -45,7 +45,7 @@ func TestConnect_readsTheCAFileAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := options("https://" + ln.Addr().String())
-	listener := &oneConnection{Listener: ln}
+	listener := &lastConnListener{Listener: ln}
 	o.TLS.Cacert = pkitest.WriteFile(t, "ca.pem", rotate())
 
 	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{

@@ -37,7 +37,7 @@ func (s *State) After(changes []*pb.AccessChange) (*State, error) {
 	next := *s
 	store := s.Auth.Fork()
 	next.Rules = slices.Clone(s.Rules)
-	next.ended = ended{
+	next.invalidated = invalidations{
 		users: map[string]bool{}, holders: map[string]bool{}, revoked: map[string]bool{},
 		rules: map[string]bool{}, serials: map[string]bool{}, members: map[uint64]bool{},
 	}
@@ -89,8 +89,8 @@ func (s *State) apply(store *auth.Store, change *pb.AccessChange) error {
 
 // deleteUser simulates Ledger.DeleteUser.
 func (s *State) deleteUser(store *auth.Store, r *etcdserverpb.AuthUserDeleteRequest) error {
-	s.ended.users[r.GetName()] = true
-	s.ended.holders[subjectOf(r.GetName())] = true
+	s.invalidated.users[r.GetName()] = true
+	s.invalidated.holders[subjectOf(r.GetName())] = true
 	s.Rules = slices.DeleteFunc(s.Rules, func(rule *pb.LoginRule) bool { return rule.GetUser() == r.GetName() })
 	return store.UserDelete(r)
 }
@@ -105,7 +105,7 @@ func (s *State) changeRule(users *auth.View, c *pb.LoginRuleChange) error {
 		if old == nil {
 			return fmt.Errorf("login rule %.70q does not exist: see conclave login-rule list", name)
 		}
-		s.ended.rules[name] = true
+		s.invalidated.rules[name] = true
 		return nil
 	}
 
@@ -114,7 +114,7 @@ func (s *State) changeRule(users *auth.View, c *pb.LoginRuleChange) error {
 		return err
 	}
 	if old != nil && !next.Includes(old) {
-		s.ended.rules[name] = true
+		s.invalidated.rules[name] = true
 	}
 
 	s.Rules = append(s.Rules, next)
@@ -135,17 +135,17 @@ func (s *State) revoke(r *pb.RevokeRequest) error {
 			record := &pb.CertificateRecord{Serial: serial, Subject: cert.Subject.CommonName, NotAfter: cert.NotAfter.Unix()}
 			s.Certificates = append(slices.Clip(s.Certificates), record)
 		}
-		s.ended.serials[serial] = true
+		s.invalidated.serials[serial] = true
 	case r.GetSerial() != "":
 		if s.certificate(r.GetSerial()) == nil {
 			return fmt.Errorf("the inventory has no certificate with serial %.70q: see conclave cert list", r.GetSerial())
 		}
-		s.ended.serials[r.GetSerial()] = true
+		s.invalidated.serials[r.GetSerial()] = true
 	case r.GetMember() != 0:
-		s.ended.members[r.GetMember()] = true
+		s.invalidated.members[r.GetMember()] = true
 	case r.GetUser() != "":
-		s.ended.revoked[r.GetUser()] = true
-		s.ended.holders[subjectOf(r.GetUser())] = true
+		s.invalidated.revoked[r.GetUser()] = true
+		s.invalidated.holders[subjectOf(r.GetUser())] = true
 	default:
 		return errors.New("the revocation names no certificate, user or member")
 	}

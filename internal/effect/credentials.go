@@ -24,7 +24,7 @@ type RuleChange struct {
 func compareRules(before, after *State) (list []RuleChange) {
 	for _, old := range before.Rules {
 		next := after.rule(old.GetName())
-		c := RuleChange{Before: old, After: next, Worked: before.works(old), Works: after.works(next)}
+		c := RuleChange{Before: old, After: next, Worked: before.ruleActive(old), Works: after.ruleActive(next)}
 		if c.Worked == c.Works && proto.Equal(old, next) {
 			continue
 		}
@@ -41,7 +41,7 @@ func compareRules(before, after *State) (list []RuleChange) {
 
 	for _, next := range after.Rules {
 		if before.rule(next.GetName()) == nil {
-			list = append(list, RuleChange{After: next, Works: after.works(next)})
+			list = append(list, RuleChange{After: next, Works: after.ruleActive(next)})
 		}
 	}
 	return list
@@ -57,12 +57,12 @@ func (e *Effect) compareCertificates() {
 	for _, c := range e.after.Certificates {
 		invalidated := e.before.valid(c) && !e.after.valid(c)
 		switch {
-		case authDisabled && e.after.connects(c):
-			regainsAccess := e.disables() && c.GetNameless()
+		case authDisabled && e.after.acceptedWithoutAuth(c):
+			regainsAccess := e.disablesAuth() && c.GetNameless()
 			if invalidated || regainsAccess {
 				e.Unrevoked = append(e.Unrevoked, c)
 			}
-		case invalidated, e.before.connects(c) && !e.after.connects(c):
+		case invalidated, e.before.acceptedWithoutAuth(c) && !e.after.acceptedWithoutAuth(c):
 			e.Invalidated = append(e.Invalidated, c)
 		}
 	}
@@ -80,9 +80,9 @@ type OtherCredentials struct {
 // otherCredentials returns the remaining credentials of each user whose password is changed or whose
 // certificates are revoked, sorted by name.
 func (e *Effect) otherCredentials() (list []OtherCredentials) {
-	users := maps.Clone(e.after.ended.revoked)
+	users := maps.Clone(e.after.invalidated.revoked)
 	for _, c := range e.Invalidated {
-		if e.after.ended.serials[c.GetSerial()] && holderOf(c) != "" {
+		if e.after.invalidated.serials[c.GetSerial()] && holderOf(c) != "" {
 			users[c.GetSubject()] = true
 		}
 	}
@@ -97,11 +97,11 @@ func (e *Effect) otherCredentials() (list []OtherCredentials) {
 		subject := subjectOf(name)
 		others := OtherCredentials{
 			User:         name,
-			Password:     e.after.ended.revoked[name] && u != nil && u.HasPassword(),
+			Password:     e.after.invalidated.revoked[name] && u != nil && u.HasPassword(),
 			Certificates: e.after.validWhere(func(c *pb.CertificateRecord) bool { return holderOf(c) == subject }),
 		}
 		for _, r := range e.after.Rules {
-			if r.GetUser() == name && e.after.works(r) && hasOwner(r) {
+			if r.GetUser() == name && e.after.ruleActive(r) && hasOwner(r) {
 				others.Rules = append(others.Rules, r.GetName())
 			}
 		}
@@ -128,12 +128,12 @@ const (
 // lockoutOf returns why the caller cannot administer the cluster after a change, or NoLockout.
 func lockoutOf(before, after *State, caller Caller) Lockout {
 	callerCert := after.certificate(caller.Serial)
-	ruleInactive := callerCert.GetLoginRule() != "" && !after.works(after.rule(callerCert.GetLoginRule()))
+	ruleInactive := callerCert.GetLoginRule() != "" && !after.ruleActive(after.rule(callerCert.GetLoginRule()))
 	byCertificate := !caller.Password && after.NoInventory == nil
-	userRevoked := after.ended.revoked[holderOf(callerCert)] || (byCertificate && after.ended.revoked[caller.User])
+	userRevoked := after.invalidated.revoked[holderOf(callerCert)] || (byCertificate && after.invalidated.revoked[caller.User])
 	user := after.Auth.User(caller.User)
 	// This request has verified the caller's login, unless authentication was disabled or the user is recreated.
-	loginUnverified := after.ended.users[caller.User] || !before.Auth.Enabled()
+	loginUnverified := after.invalidated.users[caller.User] || !before.Auth.Enabled()
 
 	switch {
 	case after.revokes(callerCert), userRevoked, ruleInactive:
@@ -148,7 +148,7 @@ func lockoutOf(before, after *State, caller Caller) Lockout {
 		return CallerAnonymous
 	case user == nil:
 		return CallerNotAUser
-	case byCertificate && after.ended.holders[subjectOf(caller.User)]:
+	case byCertificate && after.invalidated.holders[subjectOf(caller.User)]:
 		return CertificateInvalid
 	case caller.Password && !user.HasPassword() && loginUnverified:
 		return PasswordInvalid

@@ -66,31 +66,31 @@ func Compare(before, after *State, caller Caller) *Effect {
 	all = slices.Compact(all)
 	// Users are immutable, so a change of a user or of one of its roles replaces the pointer.
 	changed := slices.DeleteFunc(slices.Clone(all), func(name string) bool {
-		return before.Auth.User(name) == after.Auth.User(name) && !e.enables()
+		return before.Auth.User(name) == after.Auth.User(name) && !e.enablesAuth()
 	})
 
 	for _, name := range changed {
 		e.Users = append(e.Users, e.compareUser(name))
 	}
-	if !e.enables() && !e.disables() {
+	if !e.enablesAuth() && !e.disablesAuth() {
 		e.Issuers, e.issuersComplete = compareIssuers(before.Auth.Enforced(), after.Auth.Enforced(), all, changed)
 	}
 
 	e.Rules = compareRules(before, after)
 	e.compareCertificates()
 	e.Others = e.otherCredentials()
-	e.Obtained = e.obtainedByLeavers()
+	e.Obtained = e.obtainedByRevokedUsers()
 	e.Lockout = lockoutOf(before, after, caller)
 	return e
 }
 
-func (e *Effect) enables() bool  { return !e.before.Auth.Enabled() && e.after.Auth.Enabled() }
-func (e *Effect) disables() bool { return e.before.Auth.Enabled() && !e.after.Auth.Enabled() }
+func (e *Effect) enablesAuth() bool  { return !e.before.Auth.Enabled() && e.after.Auth.Enabled() }
+func (e *Effect) disablesAuth() bool { return e.before.Auth.Enabled() && !e.after.Auth.Enabled() }
 
 func (e *Effect) compareUser(name string) UserChange {
 	old := e.before.Auth.User(name)
 	next := e.after.Auth.User(name)
-	c := UserChange{Name: name, Deleted: old != nil && e.after.ended.users[name]}
+	c := UserChange{Name: name, Deleted: old != nil && e.after.invalidated.users[name]}
 	c.Added = next != nil && (old == nil || c.Deleted)
 	c.NewPassword = !c.Added && !c.Deleted && old.Credential() != next.Credential()
 
@@ -105,9 +105,9 @@ func (e *Effect) compareUser(name string) UserChange {
 func (e *Effect) compareGrants(oldGrants, newGrants []Grant) AccessChange {
 	oldAccess, newAccess := accessBy(oldGrants), accessBy(newGrants)
 	switch {
-	case e.enables():
+	case e.enablesAuth():
 		return AccessChange{Lost: fullAccess.without(newAccess)}
-	case e.disables():
+	case e.disablesAuth():
 		return AccessChange{Gained: fullAccess.without(oldAccess)}
 	}
 

@@ -59,8 +59,8 @@ func (e *Effect) Findings() []*pb.AccessFinding {
 	for _, o := range e.Obtained {
 		r.obtained(o)
 	}
-	for _, user := range slices.Sorted(maps.Keys(e.after.ended.revoked)) {
-		r.unknown(user)
+	for _, user := range slices.Sorted(maps.Keys(e.after.invalidated.revoked)) {
+		r.unknownName(user)
 	}
 
 	r.oldAccess()
@@ -75,8 +75,8 @@ func (r *report) add(kind, format string, operands ...any) *pb.AccessFinding {
 	return f
 }
 
-// about adds a finding about a user.
-func (r *report) about(user, kind, text string) *pb.AccessFinding {
+// addForUser adds a finding about a user.
+func (r *report) addForUser(user, kind, text string) *pb.AccessFinding {
 	f := r.add(kind, "user %s: %s", user, text)
 	f.User = strings.ToValidUTF8(user, "\uFFFD")
 	return f
@@ -84,9 +84,9 @@ func (r *report) about(user, kind, text string) *pb.AccessFinding {
 
 func (r *report) authentication() {
 	switch {
-	case r.enables():
+	case r.enablesAuth():
 		r.add(KindLoss, "clients without a user, or with a certificate that matches no user: lose all access")
-	case r.disables():
+	case r.disablesAuth():
 		r.add(KindGain, "every client that can connect: gains full access").Surprise = true
 	}
 }
@@ -94,49 +94,49 @@ func (r *report) authentication() {
 func (r *report) account(u UserChange) {
 	switch {
 	case u.Deleted && u.Added:
-		r.about(u.Name, KindUser, "is deleted and added again").Irreversible = true
+		r.addForUser(u.Name, KindUser, "is deleted and added again").Irreversible = true
 	case u.Deleted:
-		r.about(u.Name, KindUser, "is deleted").Irreversible = true
+		r.addForUser(u.Name, KindUser, "is deleted").Irreversible = true
 	case u.Added:
-		r.about(u.Name, KindUser, "is added")
+		r.addForUser(u.Name, KindUser, "is added")
 	case u.NewPassword && r.after.Auth.User(u.Name).HasPassword():
-		r.about(u.Name, KindUser, "its old password and its tokens stop working")
+		r.addForUser(u.Name, KindUser, "its old password and its tokens stop working")
 	case u.NewPassword:
-		r.about(u.Name, KindUser, "was added with --no-password, so the new password does not work").Surprise = true
+		r.addForUser(u.Name, KindUser, "was added with --no-password, so the new password does not work").Surprise = true
 	}
 }
 
 func (r *report) access(u UserChange) {
 	user := r.after.Auth.User(u.Name)
 	switch {
-	case r.disables(): // the same for everybody
-	case r.enables() && isRoot(user):
-		r.about(u.Name, KindRemains, "keeps full access (role root)")
+	case r.disablesAuth(): // the same for everybody
+	case r.enablesAuth() && isRoot(user):
+		r.addForUser(u.Name, KindRemains, "keeps full access (role root)")
 	case u.Gained.Administer:
-		r.about(u.Name, KindGain, "gains full access (role root)")
+		r.addForUser(u.Name, KindGain, "gains full access (role root)")
 	case !u.Gained.empty():
-		r.about(u.Name, KindGain, "gains "+u.Gained.String())
+		r.addForUser(u.Name, KindGain, "gains "+u.Gained.String())
 	}
 
 	switch {
 	case u.Lost.Administer:
 		switch kept := grantsOf(r.after.Auth, user); {
 		case len(kept) > 0:
-			r.about(u.Name, KindLoss, "loses all access except").Details = grantLines(kept)
-		case r.enables():
-			r.about(u.Name, KindLoss, "loses all access (no permissions)")
+			r.addForUser(u.Name, KindLoss, "loses all access except").Details = grantLines(kept)
+		case r.enablesAuth():
+			r.addForUser(u.Name, KindLoss, "loses all access (no permissions)")
 		default:
-			r.about(u.Name, KindLoss, "loses all access (had the role root)")
+			r.addForUser(u.Name, KindLoss, "loses all access (had the role root)")
 		}
 	case !u.Lost.empty() && u.Replaced:
 		const why = ", because a permission replaces the role's previous one on the same keys"
-		r.about(u.Name, KindLoss, "loses "+u.Lost.String()+why).Surprise = true
+		r.addForUser(u.Name, KindLoss, "loses "+u.Lost.String()+why).Surprise = true
 	case !u.Lost.empty():
-		r.about(u.Name, KindLoss, "loses "+u.Lost.String())
+		r.addForUser(u.Name, KindLoss, "loses "+u.Lost.String())
 	}
 
 	if len(u.Remaining) > 0 {
-		f := r.about(u.Name, KindRemains, "still has access through")
+		f := r.addForUser(u.Name, KindRemains, "still has access through")
 		f.Details = grantLines(u.Remaining)
 		f.Surprise = true
 	}
@@ -145,10 +145,10 @@ func (r *report) access(u UserChange) {
 func (r *report) issuers() {
 	for _, c := range r.Issuers {
 		if len(c.Gained) > 0 {
-			r.about(c.Name, KindGain, "can now issue certificates for").Details = userLines(c.Gained)
+			r.addForUser(c.Name, KindGain, "can now issue certificates for").Details = userLines(c.Gained)
 		}
 		if len(c.Lost) > 0 {
-			f := r.about(c.Name, KindLoss, "can no longer issue certificates for")
+			f := r.addForUser(c.Name, KindLoss, "can no longer issue certificates for")
 			f.Details = userLines(c.Lost)
 			f.Surprise = !slices.ContainsFunc(r.Users, func(u UserChange) bool { return u.Name == c.Name && len(u.Lost.Rights) > 0 })
 		}
@@ -159,7 +159,7 @@ func (r *report) rule(c RuleChange) {
 	name := c.After.GetName()
 	switch {
 	case c.After == nil:
-		r.add(KindRule, "login rule %q is removed", c.Before.GetName()).Surprise = r.after.ended.users[c.Before.GetUser()]
+		r.add(KindRule, "login rule %q is removed", c.Before.GetName()).Surprise = r.after.invalidated.users[c.Before.GetUser()]
 	case !proto.Equal(c.Before, c.After):
 		f := r.add(KindRule, "login rule %q %s", name, ruleText(c.After))
 		if c.Before != nil && ruleText(c.Before) != ruleText(c.After) {
@@ -168,8 +168,8 @@ func (r *report) rule(c RuleChange) {
 	case c.Works && !hasOwner(c.After):
 		r.add(KindRule, "login rule %q %s, but its certificates work again", name, ruleText(c.After)).Surprise = true
 	case c.Works:
-		r.add(KindRule, "login rule %q starts working: it %s", name, ruleText(c.After)).Surprise = !r.enables()
-	case r.disables():
+		r.add(KindRule, "login rule %q starts working: it %s", name, ruleText(c.After)).Surprise = !r.enablesAuth()
+	case r.disablesAuth():
 		r.add(KindRule, "login rule %q and its certificates stop working while authentication is disabled", name).Surprise = true
 	default:
 		const text = "login rule %q and its certificates stop working while user %s has the role root"
@@ -199,7 +199,7 @@ func (r *report) lockout() {
 	case NoLockout:
 		return
 	case CallerUnknown:
-		if r.enables() || slices.ContainsFunc(r.Users, func(u UserChange) bool { return u.Lost.Administer }) {
+		if r.enablesAuth() || slices.ContainsFunc(r.Users, func(u UserChange) bool { return u.Lost.Administer }) {
 			r.add(KindNote, "your own access was not checked: this server cannot identify the caller")
 		}
 		return
@@ -225,7 +225,7 @@ func (r *report) lockout() {
 	f := r.add(KindLockout, "this change locks you out: %s", reason)
 	f.Surprise = true
 	f.Irreversible = true
-	if r.enables() && len(commands) > 0 {
+	if r.enablesAuth() && len(commands) > 0 {
 		f.Advice = "To remain an administrator, first run:"
 		f.Commands = commands
 	}
@@ -235,7 +235,7 @@ func (r *report) lockout() {
 func (r *report) notes() {
 	if len(r.findings) == 0 {
 		r.add(KindNote, "no user's access changes")
-	} else if !r.before.Auth.Enabled() && !r.enables() && len(r.Users)+len(r.Rules) > 0 {
+	} else if !r.before.Auth.Enabled() && !r.enablesAuth() && len(r.Users)+len(r.Rules) > 0 {
 		f := r.add(KindNote, "authentication is disabled: every client has full access until it is enabled")
 		f.Surprise = slices.ContainsFunc(r.Users, func(u UserChange) bool { return u.Deleted || !u.Lost.empty() })
 	}
@@ -243,7 +243,7 @@ func (r *report) notes() {
 		r.add(KindNote, "too many users have the right to issue certificates to check for whom each can use it")
 	}
 	if err := r.before.NoInventory; err != nil && !errors.Is(err, ErrNoCA) {
-		r.add(KindNote, "certificates and login rules were not checked: %v", err).Surprise = len(r.after.ended.users) > 0
+		r.add(KindNote, "certificates and login rules were not checked: %v", err).Surprise = len(r.after.invalidated.users) > 0
 	}
 }
 

@@ -17,7 +17,7 @@ func (r *report) promoted() {
 		holders[subjectOf(u.Name)] = u.Added || u.Gained.Administer
 	}
 	list := r.after.validWhere(func(c *pb.CertificateRecord) bool { return holders[holderOf(c)] && c.GetLoginRule() == "" })
-	if len(list) == 0 || r.disables() {
+	if len(list) == 0 || r.disablesAuth() {
 		return
 	}
 
@@ -77,14 +77,14 @@ func (r *report) invalidated() {
 
 func (r *report) others(o OtherCredentials) {
 	if o.Password {
-		r.about(o.User, KindRemains, "can still log in with its password").Surprise = true
+		r.addForUser(o.User, KindRemains, "can still log in with its password").Surprise = true
 	}
 	lines := r.certificateLines(o.Certificates)
 	for _, rule := range o.Rules {
 		lines = append(lines, fmt.Sprintf("login rule %q", rule))
 	}
 	if len(lines) > 0 {
-		f := r.about(o.User, KindOtherCredentials, "can still log in with")
+		f := r.addForUser(o.User, KindOtherCredentials, "can still log in with")
 		f.Details = lines
 		f.Surprise = true
 	}
@@ -92,7 +92,7 @@ func (r *report) others(o OtherCredentials) {
 
 func (r *report) obtained(o Obtained) {
 	if len(o.Certificates) > 0 {
-		f := r.about(o.User, KindObtained, "obtained certificates for others, and may hold their keys; "+
+		f := r.addForUser(o.User, KindObtained, "obtained certificates for others, and may hold their keys; "+
 			"they and their possible renewals stay valid")
 		f.Details = r.certificateLines(o.Certificates)
 		f.Surprise = true
@@ -104,17 +104,17 @@ func (r *report) obtained(o Obtained) {
 
 // leftByRevocation reports what cert revoke --issued-by does not revoke.
 func (r *report) leftByRevocation(o Obtained) {
-	if len(o.Spared) > 0 {
-		f := r.about(o.User, KindObtained, "may hold the keys of these certificates, "+
+	if len(o.Exempt) > 0 {
+		f := r.addForUser(o.User, KindObtained, "may hold the keys of these certificates, "+
 			"but cert revoke --issued-by spares your own, and those issued with it")
-		f.Details = r.certificateLines(o.Spared)
+		f.Details = r.certificateLines(o.Exempt)
 		f.Surprise = true
 		f.Advice = "To replace them, get a new certificate from another administrator, or with the cluster secret; " +
 			"a renewal is not enough. Use it to issue the others again, and then to run cert revoke --issued-by."
 	}
 
 	if len(o.Untraced) > 0 {
-		f := r.about(o.User, KindObtained, "could issue certificates for these names, "+
+		f := r.addForUser(o.User, KindObtained, "could issue certificates for these names, "+
 			"and the cluster no longer knows who obtained the originals of these renewals")
 		f.Details = r.certificateLines(o.Untraced)
 		f.Surprise = true
@@ -123,7 +123,7 @@ func (r *report) leftByRevocation(o Obtained) {
 	}
 
 	if len(o.JoinTokens) > 0 {
-		f := r.about(o.User, KindObtained, "created join tokens that can still be used")
+		f := r.addForUser(o.User, KindObtained, "created join tokens that can still be used")
 		f.Advice = "To revoke them, run:"
 		f.Surprise = true
 		for _, t := range o.JoinTokens {
@@ -134,7 +134,7 @@ func (r *report) leftByRevocation(o Obtained) {
 
 // oldAccess warns that a revocation or deletion does not affect access that the built-in CA does not control.
 func (r *report) oldAccess() {
-	ended := r.after.ended
+	ended := r.after.invalidated
 	if len(ended.holders)+len(ended.serials)+len(ended.members)+len(ended.rules) == 0 {
 		return
 	}
@@ -143,9 +143,9 @@ func (r *report) oldAccess() {
 	}
 }
 
-// unknown warns about a name that matches nothing, so that a typo does not suggest that nothing is left to revoke.
-func (r *report) unknown(user string) {
-	if !r.before.knows(user) {
+// unknownName warns about a name that matches nothing, so that a typo does not suggest that nothing is left to revoke.
+func (r *report) unknownName(user string) {
+	if !r.before.knowsName(user) {
 		const text = "no certificate, join token or user is named %q: check the name with conclave cert list"
 		r.add(KindUnknownName, text, user).Surprise = true
 	}

@@ -10,10 +10,10 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// warns fails unless the warnings about a request match the regular expression pattern.
-func warns(t *testing.T, s *State, caller Caller, request proto.Message, pattern string) {
+// assertWarnings fails unless the warnings about a request match the regular expression pattern.
+func assertWarnings(t *testing.T, s *State, caller Caller, request proto.Message, pattern string) {
 	t.Helper()
-	if got := surprises(t, s, caller, Changes(request)); !regexp.MustCompile(pattern).MatchString(got) {
+	if got := warningsFor(t, s, caller, Changes(request)); !regexp.MustCompile(pattern).MatchString(got) {
 		t.Errorf("%T{%[1]v}: got %q, want %q", request, got, pattern)
 	}
 }
@@ -27,15 +27,15 @@ func TestPreview_deletedUsersWithoutAuthentication(t *testing.T) {
 	s := cluster(t, addUser("bob"), &etcd.AuthDisableRequest{})
 	s.Certificates = []*pb.CertificateRecord{deleted, revoked, issued("3", "bob", "root", "")}
 
-	warns(t, s, asRoot, deleteUser("bob"), `^these certificates of deleted .* revoke --user bob \| authentication is disabled`)
-	warns(t, s, Caller{User: "bob", Serial: "3"}, deleteUser("bob"), `\(yours\) \| authentication is disabled`)
-	warns(t, s, asRoot, &pb.RevokeRequest{User: "dave"}, `permanently \| client certificate 1 `)
+	assertWarnings(t, s, asRoot, deleteUser("bob"), `^these certificates of deleted .* revoke --user bob \| authentication is disabled`)
+	assertWarnings(t, s, Caller{User: "bob", Serial: "3"}, deleteUser("bob"), `\(yours\) \| authentication is disabled`)
+	assertWarnings(t, s, asRoot, &pb.RevokeRequest{User: "dave"}, `permanently \| client certificate 1 `)
 
 	s.Auth = cluster(t).Auth
-	warns(t, s, asRoot, &etcd.AuthDisableRequest{}, `^every client .* by root \| conclave cert revoke --user dave$`)
+	assertWarnings(t, s, asRoot, &etcd.AuthDisableRequest{}, `^every client .* by root \| conclave cert revoke --user dave$`)
 
 	s.Auth = cluster(t, addUser("dave")).Auth
-	warns(t, s, asRoot, &etcd.AuthDisableRequest{}, `by root \| conclave cert revoke 1$`)
+	assertWarnings(t, s, asRoot, &etcd.AuthDisableRequest{}, `by root \| conclave cert revoke 1$`)
 }
 
 func TestPreview_demotionListsObtained(t *testing.T) {
@@ -44,11 +44,11 @@ func TestPreview_demotionListsObtained(t *testing.T) {
 		addRole("d"), &pb.GrantRightRequest{Role: "d", Right: right}, addUser("dave"), grantRole("dave", "d"))
 	s.Certificates = []*pb.CertificateRecord{issued("1", "root", "bob", ""), issued("2", "app-1", "dave", "")}
 
-	warns(t, s, asRoot, &etcd.AuthUserRevokeRoleRequest{Name: "bob", Role: "root"}, `certificate 1 .*--issued-by bob$`)
-	warns(t, s, asRoot, &pb.RevokeRightRequest{Role: "d", Right: right}, `certificate 2 .*--issued-by dave$`)
-	warns(t, s, asRoot, &etcd.AuthRoleDeleteRequest{Role: "d"}, `certificate 2 .*--issued-by dave$`)
-	warns(t, s, asRoot, &pb.GrantRightRequest{Role: "d", Right: "issue client app-* max 1"}, `^$`)
-	warns(t, s, asRoot, grantRole("app-1", "root"), `new access \| client certificate 2 .*issued by dave$`)
+	assertWarnings(t, s, asRoot, &etcd.AuthUserRevokeRoleRequest{Name: "bob", Role: "root"}, `certificate 1 .*--issued-by bob$`)
+	assertWarnings(t, s, asRoot, &pb.RevokeRightRequest{Role: "d", Right: right}, `certificate 2 .*--issued-by dave$`)
+	assertWarnings(t, s, asRoot, &etcd.AuthRoleDeleteRequest{Role: "d"}, `certificate 2 .*--issued-by dave$`)
+	assertWarnings(t, s, asRoot, &pb.GrantRightRequest{Role: "d", Right: "issue client app-* max 1"}, `^$`)
+	assertWarnings(t, s, asRoot, grantRole("app-1", "root"), `new access \| client certificate 2 .*issued by dave$`)
 }
 
 func TestPreview_ruleWithoutOwnerAdmitsNobody(t *testing.T) {
@@ -56,11 +56,11 @@ func TestPreview_ruleWithoutOwnerAdmitsNobody(t *testing.T) {
 	for _, rule := range s.Rules {
 		rule.Issuer = "https://token.actions.githubusercontent.com"
 	}
-	warns(t, s, asRoot, &pb.LoginRuleChange{Remove: "twin"}, `^$`)
-	warns(t, s, asRoot, &etcd.AuthUserChangePasswordRequest{Name: "app"}, `^$`)
+	assertWarnings(t, s, asRoot, &pb.LoginRuleChange{Remove: "twin"}, `^$`)
+	assertWarnings(t, s, asRoot, &etcd.AuthUserChangePasswordRequest{Name: "app"}, `^$`)
 
 	s.Auth = cluster(t, addUser("app"), &etcd.AuthDisableRequest{}).Auth
-	warns(t, s, asRoot, &etcd.AuthEnableRequest{}, `^login rule "old" refuses new logins .* certificates work again`)
+	assertWarnings(t, s, asRoot, &etcd.AuthEnableRequest{}, `^login rule "old" refuses new logins .* certificates work again`)
 }
 
 func TestObtainedBy_sparesWhatTheCallerIssuedBeforeARenewal(t *testing.T) {
@@ -80,7 +80,7 @@ func TestObtainedBy_sparesWhatTheCallerIssuedBeforeARenewal(t *testing.T) {
 func TestPreview_oldAccessRemains(t *testing.T) {
 	s := cluster(t, addUser("bob"))
 	s.OldAccess = []string{"the old CA remains"}
-	warns(t, s, asRoot, deleteUser("bob"), `the old CA remains`)
-	warns(t, s, asRoot, &pb.RevokeRequest{User: "bob"}, `the old CA remains`)
-	warns(t, s, asRoot, addUser("carol"), `^$`)
+	assertWarnings(t, s, asRoot, deleteUser("bob"), `the old CA remains`)
+	assertWarnings(t, s, asRoot, &pb.RevokeRequest{User: "bob"}, `the old CA remains`)
+	assertWarnings(t, s, asRoot, addUser("carol"), `^$`)
 }

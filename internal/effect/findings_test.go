@@ -14,8 +14,8 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// surprises returns the warnings about changes, on one line.
-func surprises(t *testing.T, s *State, caller Caller, changes []*pb.AccessChange) string {
+// warningsFor returns the warnings about changes, on one line.
+func warningsFor(t *testing.T, s *State, caller Caller, changes []*pb.AccessChange) string {
 	t.Helper()
 	findings, err := Preview(s, caller, changes)
 	if err != nil {
@@ -30,7 +30,7 @@ func surprises(t *testing.T, s *State, caller Caller, changes []*pb.AccessChange
 	return strings.Join(parts, " | ")
 }
 
-func TestPreview_surprises(t *testing.T) {
+func TestPreview_warnings(t *testing.T) {
 	const narrow = "issue server *.a.example max 1"
 	s := cluster(t,
 		addRole("a"), permit("a", authpb.READ, "/a/", "/a0"), permit("a", authpb.READ, "/only", ""),
@@ -61,14 +61,14 @@ func TestPreview_surprises(t *testing.T) {
 		{&pb.RevokeRequest{User: "app"}, `its password | user app: can still log in with | login rule "ci"`},
 		{&pb.RevokeRequest{User: "conclave://domain/user/app"}, "permanently | client certificate 1 "},
 	} {
-		got := surprises(t, s, asRoot, Changes(tt.request))
+		got := warningsFor(t, s, asRoot, Changes(tt.request))
 		if !strings.Contains(got, tt.want) || (tt.want == "" && got != "") {
 			t.Errorf("%T{%[1]v}: got %q, want %q", tt.request, got, tt.want)
 		}
 	}
 
 	s = &State{Auth: s.Auth, NoInventory: errors.New("no TLS")}
-	if got := surprises(t, s, asRoot, Changes(deleteUser("app"))); !strings.Contains(got, "were not checked: no TLS") {
+	if got := warningsFor(t, s, asRoot, Changes(deleteUser("app"))); !strings.Contains(got, "were not checked: no TLS") {
 		t.Errorf("without the inventory: %q", got)
 	}
 }

@@ -50,9 +50,9 @@ func randomRequest(r *rand.Rand, state *State) proto.Message {
 
 // A probe is a request, with a function that reports whether an Access allows it.
 type probe struct {
-	method  string
-	request proto.Message
-	in      func(Access) bool
+	method    string
+	request   proto.Message
+	allowedBy func(Access) bool
 }
 
 // probes returns a request for each privilege, and for a key in each interval that the bounds can form.
@@ -98,7 +98,9 @@ func (m *model) check(user, method string, request proto.Message, gained, lost b
 
 	m.changes[method]++
 	kind := map[bool]string{true: KindGain, false: KindLoss}[allowedAfter]
-	reportsChange := func(f *pb.AccessFinding) bool { return f.GetKind() == kind && (f.GetUser() == user || m.disables()) }
+	reportsChange := func(f *pb.AccessFinding) bool {
+		return f.GetKind() == kind && (f.GetUser() == user || m.disablesAuth())
+	}
 	if !slices.ContainsFunc(m.findings, reportsChange) {
 		m.t.Fatalf("%T{%[1]v}: no finding about the %s of %s", m.request, kind, user)
 	}
@@ -114,7 +116,7 @@ func find[T any](list []T, match func(T) bool) (found T) {
 func (m *model) checkUser(user string) {
 	c := find(m.Users, func(c UserChange) bool { return c.Name == user })
 	for _, p := range probes() {
-		m.check(user, p.method, p.request, p.in(c.Gained), p.in(c.Lost))
+		m.check(user, p.method, p.request, p.allowedBy(c.Gained), p.allowedBy(c.Lost))
 	}
 
 	const issue = pb.PKI_Issue_FullMethodName

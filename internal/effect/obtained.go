@@ -15,8 +15,8 @@ type Obtained struct {
 	// were requested with one of them. If the origin of a renewal is not recorded, it is included if the user
 	// obtained an earlier certificate for the same name.
 	Certificates []*pb.CertificateRecord
-	// Spared would be among Certificates, but are the caller's own, or descend from it.
-	Spared []*pb.CertificateRecord
+	// Exempt would be among Certificates, but are the caller's own, or descend from it.
+	Exempt []*pb.CertificateRecord
 	// Untraced are the other renewals of unknown origin, for names for which the user could issue certificates.
 	Untraced []*pb.CertificateRecord
 	// JoinTokens are those that the user created, and nobody has used.
@@ -28,7 +28,7 @@ type Obtained struct {
 func (s *State) ObtainedBy(user, own string) (revoke []*pb.CertificateRecord, left []*pb.AccessFinding) {
 	o := s.lineage().obtainedBy(s, user, own)
 	r := &report{Effect: &Effect{before: s, after: s, caller: Caller{Serial: own}}}
-	r.unknown(user)
+	r.unknownName(user)
 	r.leftByRevocation(o)
 	return o.Certificates, r.findings
 }
@@ -80,7 +80,7 @@ func (l *lineage) obtainedBy(before *State, user, own string) Obtained {
 	for _, c := range l.descendants(l.requested[subjectOf(user)], user) {
 		traced[c.GetSerial()] = true
 		if callerSerials[c.GetSerial()] {
-			o.Spared = append(o.Spared, c)
+			o.Exempt = append(o.Exempt, c)
 		} else {
 			o.Certificates = append(o.Certificates, c)
 		}
@@ -92,7 +92,7 @@ func (l *lineage) obtainedBy(before *State, user, own string) Obtained {
 
 	for _, t := range l.state.JoinTokens {
 		usable := t.GetUsed() == 0 && t.GetRevoked() == 0 && t.GetNotAfter() > l.state.Now
-		if usable && t.GetBy() == user && !l.state.ended.holders[subjectOf(t.GetUser())] {
+		if usable && t.GetBy() == user && !l.state.invalidated.holders[subjectOf(t.GetUser())] {
 			o.JoinTokens = append(o.JoinTokens, t)
 		}
 	}
@@ -150,10 +150,10 @@ func (l *lineage) descendants(roots []*pb.CertificateRecord, user string) (valid
 	return valid
 }
 
-// obtainedByLeavers returns an Obtained for each user that is deleted or demoted, or whose certificates are all revoked.
-func (e *Effect) obtainedByLeavers() (list []Obtained) {
+// obtainedByRevokedUsers returns an Obtained for each user that is deleted or demoted, or whose certificates are all revoked.
+func (e *Effect) obtainedByRevokedUsers() (list []Obtained) {
 	leavers := map[string]bool{}
-	maps.Copy(leavers, e.after.ended.revoked)
+	maps.Copy(leavers, e.after.invalidated.revoked)
 	for _, u := range e.Users {
 		if u.Deleted || e.demotes(u.Name) {
 			leavers[u.Name] = true

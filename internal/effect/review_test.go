@@ -93,7 +93,7 @@ func (o oracle) administers(user string) bool {
 }
 
 // decisions returns one result for a privilege, or one for each key interval that the permissions can form.
-func (o oracle) decisions(user string, q Question) (list []bool) {
+func (o oracle) decisions(user string, q Query) (list []bool) {
 	switch {
 	case q.Certificate != nil:
 		return []bool{o.mayIssue(user, q.Certificate.GetCn())}
@@ -119,8 +119,8 @@ func (o oracle) decisions(user string, q Question) (list []bool) {
 	return list
 }
 
-// answer returns the facts that WhoCan must report about a user.
-func (o oracle) answer(user string, q Question, rules []*pb.LoginRule) (facts []string) {
+// expectedFacts returns the facts that WhoCan must report about a user.
+func (o oracle) expectedFacts(user string, q Query, rules []*pb.LoginRule) (facts []string) {
 	decisions := o.decisions(user, q)
 	all := !slices.Contains(decisions, false)
 	if all {
@@ -170,10 +170,10 @@ func factsOf(h Holder) (facts []string) {
 }
 
 func TestWhoCan_agreesWithAuthorize(t *testing.T) {
-	questions := []Question{{Right: auth.Backup}, {Right: auth.Renew}, {Certificate: &pb.IssueRequest{Profile: "client", Cn: "app-1"}}}
+	questions := []Query{{Right: auth.Backup}, {Right: auth.Renew}, {Certificate: &pb.IssueRequest{Profile: "client", Cn: "app-1"}}}
 	for _, keys := range [][2]string{{"a", ""}, {"a0", ""}, {"a", "b"}, {"a/", "a0"}, {"\xff", firstKey}, {firstKey, firstKey}} {
 		key, end := []byte(keys[0]), []byte(keys[1])
-		questions = append(questions, Question{Key: key, End: end}, Question{Key: key, End: end, Write: true})
+		questions = append(questions, Query{Key: key, End: end}, Query{Key: key, End: end, Write: true})
 	}
 
 	seen := map[string]int{}
@@ -184,7 +184,7 @@ func TestWhoCan_agreesWithAuthorize(t *testing.T) {
 			holders := listed.WhoCan(q)
 			for _, user := range actual.Auth.Users() {
 				h := find(holders, func(h Holder) bool { return h.User == user })
-				want := o.answer(user, q, actual.Rules)
+				want := o.expectedFacts(user, q, actual.Rules)
 				allowed := want != nil
 				named := h.User != ""
 				explained := len(h.Grants) > 0

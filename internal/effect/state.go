@@ -27,12 +27,12 @@ type State struct {
 	// Now is in seconds since 1970.
 	Now int64
 
-	ended ended
+	invalidated invalidations
 }
 
-// ended has the credentials that State.After has invalidated. They stay invalid even if a later change adds the
+// invalidations has the credentials that State.After has invalidated. They stay invalid even if a later change adds the
 // user or the rule again.
-type ended struct {
+type invalidations struct {
 	users   map[string]bool // deleted, by name
 	holders map[string]bool // deleted or revoked, by the subject of their certificates
 	revoked map[string]bool // users whose certificates were all revoked, by name
@@ -71,8 +71,8 @@ func (s *State) rule(name string) *pb.LoginRule {
 	return nil
 }
 
-// works reports whether members accept the logins of a rule, and its certificates. r may be nil.
-func (s *State) works(r *pb.LoginRule) bool {
+// ruleActive reports whether members accept the logins of a rule, and its certificates. r may be nil.
+func (s *State) ruleActive(r *pb.LoginRule) bool {
 	return r != nil && s.Auth.Enabled() && s.Auth.CheckLoginRule(r) == nil
 }
 
@@ -86,13 +86,13 @@ func (s *State) certificate(serial string) *pb.CertificateRecord {
 // valid reports whether a certificate has not been invalidated permanently.
 func (s *State) valid(c *pb.CertificateRecord) bool {
 	refused := c.GetRevoked() != 0 || c.GetNameless() || c.GetRejected() != ""
-	invalidated := s.revokes(c) || s.ended.holders[holderOf(c)]
+	invalidated := s.revokes(c) || s.invalidated.holders[holderOf(c)]
 	return c.GetNotAfter() > s.Now && !refused && !invalidated
 }
 
-// connects reports whether members accept a certificate while authentication is disabled. Unlike a revocation, the
+// acceptedWithoutAuth reports whether members accept a certificate while authentication is disabled. Unlike a revocation, the
 // deletion of its user does not prevent that.
-func (s *State) connects(c *pb.CertificateRecord) bool {
+func (s *State) acceptedWithoutAuth(c *pb.CertificateRecord) bool {
 	revokedEarlier := c.GetRevoked() != 0 && !c.GetNameless()
 	revoked := revokedEarlier || s.revokes(c) || s.revokesHolder(c)
 	refused := c.GetRejected() != "" || c.GetLoginRule() != ""
@@ -100,7 +100,7 @@ func (s *State) connects(c *pb.CertificateRecord) bool {
 }
 
 func (s *State) revokesHolder(c *pb.CertificateRecord) bool {
-	for user := range s.ended.revoked {
+	for user := range s.invalidated.revoked {
 		if subjectOf(user) == holderOf(c) {
 			return true
 		}
@@ -108,8 +108,8 @@ func (s *State) revokesHolder(c *pb.CertificateRecord) bool {
 	return false
 }
 
-// knows reports whether a name is that of a user, or appears in a certificate or join token.
-func (s *State) knows(user string) bool {
+// knowsName reports whether a name is that of a user, or appears in a certificate or join token.
+func (s *State) knowsName(user string) bool {
 	subject := subjectOf(user)
 	inCertificate := func(c *pb.CertificateRecord) bool { return holderOf(c) == subject || requesterOf(c) == user }
 	inToken := func(t *pb.JoinToken) bool { return t.GetUser() == subject || t.GetBy() == user }
@@ -119,7 +119,7 @@ func (s *State) knows(user string) bool {
 
 // revokes reports whether the changes have revoked a certificate by its serial number, member or login rule.
 func (s *State) revokes(c *pb.CertificateRecord) bool {
-	return s.ended.serials[c.GetSerial()] || s.ended.members[c.GetMember()] || s.ended.rules[c.GetLoginRule()]
+	return s.invalidated.serials[c.GetSerial()] || s.invalidated.members[c.GetMember()] || s.invalidated.rules[c.GetLoginRule()]
 }
 
 // validWhere returns the valid certificates that match.

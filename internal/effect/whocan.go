@@ -10,7 +10,7 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// Extent says how much of the access in a Question a user has.
+// Extent says how much of the access in a Query a user has.
 type Extent string
 
 // The extents. A user has a single key or a right either completely or not at all.
@@ -20,8 +20,8 @@ const (
 	ExtentNone Extent = "none"
 )
 
-// A Question is about a right, about issuing a certificate, or else about keys.
-type Question struct {
+// A Query is about a right, about issuing a certificate, or else about keys.
+type Query struct {
 	Right       string // one of auth.Rights
 	Certificate *pb.IssueRequest
 
@@ -50,7 +50,7 @@ type Issuer struct {
 
 // WhoCan returns the users who have some access while authentication is enabled, sorted by name.
 // auth.Authorize makes every decision; the grants only explain it.
-func (s *State) WhoCan(q Question) (holders []Holder) {
+func (s *State) WhoCan(q Query) (holders []Holder) {
 	v := s.Auth.Enforced()
 	var candidates []string
 	if !errors.Is(s.NoInventory, ErrNoCA) {
@@ -58,7 +58,7 @@ func (s *State) WhoCan(q Question) (holders []Holder) {
 	}
 
 	for _, name := range v.Users() {
-		h := principal{v, name}.answer(q)
+		h := principal{v, name}.evaluate(q)
 		if h.Extent == ExtentNone && !h.BySnapshot {
 			continue
 		}
@@ -103,7 +103,7 @@ type principal struct {
 	name string
 }
 
-func (p principal) answer(q Question) Holder {
+func (p principal) evaluate(q Query) Holder {
 	switch {
 	case q.Certificate != nil:
 		return p.issue(q.Certificate)
@@ -142,7 +142,7 @@ func (p principal) issue(r *pb.IssueRequest) Holder {
 	return Holder{User: p.name, Extent: ExtentAll, Grants: grants}
 }
 
-func (p principal) keys(q Question) Holder {
+func (p principal) keys(q Query) Holder {
 	span := spanOf(q.Key, q.End)
 	requested := Access{Read: Keys{span}}
 	if q.Write {

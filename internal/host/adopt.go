@@ -106,7 +106,7 @@ func (h *Host) checkOldPeers() error {
 	}
 
 	_, urls := h.resumesAs()
-	_, listensWithTLS := config.FirstSecure(h.Given.ListenPeerURLs)
+	_, listensWithTLS := config.FirstSecure(h.UserConfig.ListenPeerURLs)
 	usedTLS := config.AllSecure(h.ID.PeerURLs)
 	losesTLS := usedTLS && !config.HasCertificate(h.Config.PeerTLS, false)
 	gainsTLS := !usedTLS && (listensWithTLS || config.AllSecure(urls))
@@ -120,6 +120,6 @@ func (h *Host) checkOldPeers() error {
 // leavesPlaintextClients reports whether client URLs that came from defaults or from discovery change to https.
 // They have no flag that an operator could remove, so they follow --adopt-ca.
 func (h *Host) leavesPlaintextClients() bool {
-	_, listensInPlaintext := config.FirstPlain(h.Given.ListenClientURLs)
+	_, listensInPlaintext := config.FirstPlain(h.UserConfig.ListenClientURLs)
 	return h.OldPeersClosed() && !h.Config.AdoptCA && !listensInPlaintext
 }

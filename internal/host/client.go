@@ -74,7 +74,7 @@ const (
 
 // Client makes requests to the peer ports of other hosts. It needs no running member.
 type Client struct {
-	// Timeout bounds Ask.
+	// Timeout bounds Query.
 	Timeout   time.Duration
 	http      *http.Client
 	transport *http.Transport // the transport of the http field
@@ -88,12 +88,12 @@ func (h *Host) Client(plan bootstrap.Plan) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return h.ClientWith(AskTLS(settings)), nil
+	return h.ClientWith(QueryTLS(settings)), nil
 }
 
-// AskTLS returns the client settings for asking what runs at an address, or nil for plaintext. They also
+// QueryTLS returns the client settings for asking what runs at an address, or nil for plaintext. They also
 // accept the admission certificate of a host without data, which a stopped member otherwise refuses.
-func AskTLS(settings pki.Settings) *tls.Config {
+func QueryTLS(settings pki.Settings) *tls.Config {
 	if settings == nil {
 		return nil
 	}
@@ -122,7 +122,7 @@ func (h *Host) ClientWith(tlsConfig *tls.Config) *Client {
 	}
 	transport.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{} // no HTTP/2
 
-	return &Client{Timeout: askTimeout, transport: transport, onlyTLS: tlsConfig != nil && h.OldPeersClosed(), http: &http.Client{
+	return &Client{Timeout: queryTimeout, transport: transport, onlyTLS: tlsConfig != nil && h.OldPeersClosed(), http: &http.Client{
 		Transport: transport, Timeout: RequestTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}

@@ -24,7 +24,7 @@ func (h *Host) UnmatchedRecords(ctx context.Context, clientURLs []string) (unmat
 		if err != nil || slices.Contains(clientURLs, text) {
 			continue
 		}
-		if !slices.ContainsFunc(clientURLs, func(u string) bool { return h.mayLeadTo(ctx, record, u) }) {
+		if !slices.ContainsFunc(clientURLs, func(u string) bool { return h.mayMatchURL(ctx, record, u) }) {
 			unmatched = append(unmatched, *record)
 		}
 	}
@@ -40,8 +40,8 @@ func (h *Host) UnmatchedRecords(ctx context.Context, clientURLs []string) (unmat
 	})
 }
 
-// mayLeadTo is false if a record is known to have another port or address than a client URL.
-func (h *Host) mayLeadTo(ctx context.Context, record *url.URL, clientURL string) bool {
+// mayMatchURL is false if a record is known to have another port or address than a client URL.
+func (h *Host) mayMatchURL(ctx context.Context, record *url.URL, clientURL string) bool {
 	u, err := url.Parse(clientURL)
 	if err != nil || u.Port() != record.Port() {
 		return false

@@ -50,8 +50,8 @@ func (h *Host) Secret() (*vault.Secret, error) {
 	return vault.LoadSecret(h.Config.ClusterSecretFile)
 }
 
-// CheckSecretOpens returns an error unless the cluster secret decrypts the keys of these CAs.
-func (h *Host) CheckSecretOpens(trust *conclavepb.Trust) error {
+// CheckSecretDecrypts returns an error unless the cluster secret decrypts the keys of these CAs.
+func (h *Host) CheckSecretDecrypts(trust *conclavepb.Trust) error {
 	secret, err := h.Secret()
 	switch {
 	case err != nil:
@@ -71,7 +71,7 @@ func (h *Host) HasOtherSecretOf(trust *conclavepb.Trust) bool {
 		return false
 	}
 	sameCluster := slices.ContainsFunc(trust.GetGenerations(), func(g *conclavepb.Generation) bool { return g.GetTrustDomain() == secret.TrustDomain() })
-	return sameCluster && h.CheckSecretOpens(trust) != nil
+	return sameCluster && h.CheckSecretDecrypts(trust) != nil
 }
 
 func (h *Host) hasPKI() bool {

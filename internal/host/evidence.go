@@ -54,17 +54,17 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 	id.PeerURLs = h.CurrentURLs(id.PeerURLs)
 	e := start.Evidence{
 		Settings: start.Settings{
-			Name: cmp.Or(id.Name, c.Name), Named: h.Given.Name != "", PeerURLs: id.PeerURLs,
+			Name: cmp.Or(id.Name, c.Name), NameSet: h.UserConfig.Name != "", PeerURLs: id.PeerURLs,
 			Existing: c.InitialClusterState == config.ClusterStateExisting, Auto: c.InitialClusterState == config.ClusterStateAuto,
-			Consent: config.UsesConsent(*c), Autopilot: c.Autopilot, Rejoins: c.Autopilot && (c.ClusterSecretFile != "" || c.PeerTLS.Given()),
+			NeedsConsent: config.UsesConsent(*c), Autopilot: c.Autopilot, CanRejoin: c.Autopilot && (c.ClusterSecretFile != "" || c.PeerTLS.Given()),
 			JoinToken: c.JoinTokenFile != "", Restore: c.RestoreFrom != "", RestoreIncarnation: c.RestoreIncarnation != "",
 			OwnCertificates: !h.secretProtectsPeers() && c.PeerTLS.Given(),
 			Timeout:         c.DiscoveryTimeout, NoPeerTimeout: c.DiscoveryTimeout, ElectionTimeout: c.ElectionTimeout,
 		},
 		Dir: start.Directory{
-			Path: h.Dir.Path, Content: h.content(recorded), FormationPath: h.Dir.FormationPath(), Superseded: h.Dir.Superseded(),
+			Path: h.Dir.Path, Content: h.content(recorded), FormationPath: h.Dir.FormationPath(), SupersededFile: h.Dir.Superseded(),
 			History: h.Dir.History(recorded), Name: recorded.Name, EtcdFiles: h.Dir.EtcdFiles(),
-			Cluster: recorded.Cluster(), Member: id.MemberID, Initial: id.Plan().String(),
+			Cluster: recorded.Cluster(), Member: id.MemberID, InitialCluster: id.Plan().String(),
 			Starts: id.Starts, Copies: recorded.Copies, RejectedAs: recorded.RejectedAs, Discovery: id.Discovery.Flag, RemovedAt: recorded.Removed,
 		},
 	}
@@ -76,10 +76,10 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 		e.Dir.MovedFrom = recorded.PeerURLs
 	}
 	if id.Recovered != nil {
-		e.Dir.Former = id.Recovered.Peers
+		e.Dir.FormerPeers = id.Recovered.Peers
 	}
 
-	listed, _ := bootstrap.ParseRunningCluster(h.Given.InitialCluster) // a start reports an invalid list
+	listed, _ := bootstrap.ParseRunningCluster(h.UserConfig.InitialCluster) // a start reports an invalid list
 	for _, p := range listed {
 		if p.Name != e.Settings.Name {
 			e.Settings.InitialPeers = append(e.Settings.InitialPeers, p.PeerURLs...)
@@ -87,11 +87,11 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 	}
 
 	// Detect a source of peers that was configured only after the member had formed a cluster alone.
-	onlySelf := h.Given.InitialCluster != "" && !strings.Contains(h.Given.InitialCluster, ",")
+	onlySelf := h.UserConfig.InitialCluster != "" && !strings.Contains(h.UserConfig.InitialCluster, ",")
 	formedAlone := id.Unconfigured && len(recorded.FormerMembers) == 0
 	cannotGrow := c.ClusterSize > 1 && config.OnlyLocal(id.PeerURLs)
-	if formedAlone && !onlySelf && (!e.Settings.Consent || cannotGrow) {
-		e.Dir.LateSource = config.PeerSourceOf(h.Given).Flag
+	if formedAlone && !onlySelf && (!e.Settings.NeedsConsent || cannotGrow) {
+		e.Dir.LateDiscoveryFlag = config.PeerSourceOf(h.UserConfig).Flag
 	}
 	e.Dir.Peers = slices.DeleteFunc(slices.Concat(id.Members, recorded.RejectedBy), func(m bootstrap.Member) bool { return m.ID == id.MemberID })
 	return e
@@ -119,8 +119,8 @@ func (h *Host) content(id datadir.Identity) start.Content {
 	return start.Founding
 }
 
-// Listed converts the result of a lookup into evidence.
-func Listed(c config.Config, answer bootstrap.Answer, err error) start.Discovery {
+// DiscoveryFromLookup converts the result of a lookup into evidence.
+func DiscoveryFromLookup(c config.Config, answer bootstrap.Answer, err error) start.Discovery {
 	d := start.Discovery{Flag: strings.TrimSpace("--" + config.PeerSourceOf(c).Flag + " " + config.SharedDomain(c))}
 	if err != nil {
 		d.Failure = err.Error()
@@ -132,9 +132,9 @@ func Listed(c config.Config, answer bootstrap.Answer, err error) start.Discovery
 	return d
 }
 
-// Planned is Listed for a fixed list of members.
-func Planned(c config.Config, plan bootstrap.Plan) start.Discovery {
-	d := Listed(c, bootstrap.Answer{}, nil)
+// DiscoveryFromPlan is DiscoveryFromLookup for a fixed list of members.
+func DiscoveryFromPlan(c config.Config, plan bootstrap.Plan) start.Discovery {
+	d := DiscoveryFromLookup(c, bootstrap.Answer{}, nil)
 	for _, m := range plan.Members {
 		d.URLs = append(d.URLs, m.PeerURLs...)
 	}
@@ -145,22 +145,22 @@ func Planned(c config.Config, plan bootstrap.Plan) start.Discovery {
 // UseRecordedDiscovery makes a command that has no discovery flag use the member's. The command of
 // --discovery-exec is never recorded, so it is never run this way.
 func (h *Host) UseRecordedDiscovery() (err error) {
-	h.Given = h.ID.Discovery.Apply(h.Given)
-	h.Resolver, err = dnssrv.NewResolver(dnssrv.ResolverOptions{Server: h.Given.DiscoverySRVServer})
+	h.UserConfig = h.ID.Discovery.Apply(h.UserConfig)
+	h.Resolver, err = dnssrv.NewResolver(dnssrv.ResolverOptions{Server: h.UserConfig.DiscoverySRVServer})
 	return err
 }
 
 // LookUp queries discovery once, for a host that has a member. It returns the zero value if the source cannot
 // list the current members.
 func (h *Host) LookUp(ctx context.Context) start.Discovery {
-	c := h.Given
+	c := h.UserConfig
 	if config.DiscoveryOf(c).Flag == "" {
 		return start.Discovery{}
 	}
 
 	if c.InitialCluster != "" { // it may not list this member
 		peers, err := bootstrap.ParseRunningCluster(c.InitialCluster)
-		return Listed(c, bootstrap.Answer{Peers: peers}, err)
+		return DiscoveryFromLookup(c, bootstrap.Answer{Peers: peers}, err)
 	}
 
 	if c.ClusterSecretFile == "" && config.AllSecure(h.ID.PeerURLs) { // the source derives the scheme from the flags
@@ -168,21 +168,21 @@ func (h *Host) LookUp(ctx context.Context) start.Discovery {
 	}
 	source, err := config.PeerSourceOf(c).Open(c, h.Resolver, true)
 	if err != nil {
-		return Listed(c, bootstrap.Answer{}, err)
+		return DiscoveryFromLookup(c, bootstrap.Answer{}, err)
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, peerlist.LookupTimeout)
 	defer cancel()
 	answer, err := source.Lookup(ctx, bootstrap.Self{Name: h.ID.Name, PeerURLs: h.ID.PeerURLs})
-	return Listed(c, answer, err)
+	return DiscoveryFromLookup(c, answer, err)
 }
 
 // SurveyOptions are the options of Survey. The zero value sends empty requests, and waits for all answers.
 type SurveyOptions struct {
 	// Request returns the request for a URL.
 	Request func(peerURL string) Request
-	// Enough cancels the remaining requests if it returns true for a peer.
-	Enough func(start.Peer) bool
+	// StopWhen cancels the remaining requests if it returns true for a peer.
+	StopWhen func(start.Peer) bool
 }
 
 // Survey asks all of e.Targets at the same time, and replaces e.Peers.
@@ -199,11 +199,11 @@ func (h *Host) Survey(ctx context.Context, client *Client, e *start.Evidence, o 
 			if o.Request != nil {
 				req = o.Request(u)
 			}
-			peers[i] = client.Ask(ctx, u, req)
-			if e.Blank() || e.Discovery.Differs {
-				h.findSeat(ctx, e, &peers[i])
+			peers[i] = client.Query(ctx, u, req)
+			if e.NeedsBootstrap() || e.Discovery.Differs {
+				h.findOwnMember(ctx, e, &peers[i])
 			}
-			if o.Enough != nil && o.Enough(peers[i]) {
+			if o.StopWhen != nil && o.StopWhen(peers[i]) {
 				cancel()
 			}
 		})
@@ -213,16 +213,16 @@ func (h *Host) Survey(ctx context.Context, client *Client, e *start.Evidence, o 
 	e.Peers = peers
 }
 
-// AskOwnName adds to e.Peers another process that answers as this member at its host name. A clone keeps that name,
+// QueryOwnName adds to e.Peers another process that answers as this member at its host name. A clone keeps that name,
 // which still leads to the original.
-func (h *Host) AskOwnName(ctx context.Context, client *Client, e *start.Evidence) {
+func (h *Host) QueryOwnName(ctx context.Context, client *Client, e *start.Evidence) {
 	for _, u := range e.Settings.PeerURLs {
 		if net.ParseIP(doctor.HostOf(u)) != nil { // a clone cannot keep an address
 			continue
 		}
 		found := *e
-		found.Peers = []start.Peer{client.Ask(ctx, u, AsMember(*e).Request(u))}
-		if twin, ok := found.Twin(); ok {
+		found.Peers = []start.Peer{client.Query(ctx, u, AsMember(*e).Request(u))}
+		if twin, ok := found.DuplicateProcess(); ok {
 			e.Peers = append(e.Peers, twin)
 		}
 	}
@@ -234,15 +234,15 @@ func AsMember(e start.Evidence) SurveyOptions {
 	return SurveyOptions{Request: func(string) Request { return req }}
 }
 
-// findSeat looks for this host in the peer's list of members. A fixed list may spell it differently.
-func (h *Host) findSeat(ctx context.Context, e *start.Evidence, p *start.Peer) {
+// findOwnMember looks for this host in the peer's list of members. A fixed list may spell it differently.
+func (h *Host) findOwnMember(ctx context.Context, e *start.Evidence, p *start.Peer) {
 	ownURLs := e.Settings.PeerURLs
 	if len(p.Members) == 0 || len(ownURLs) == 0 {
 		return
 	}
 
 	i := slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return bootstrap.SpelledAlike(m.PeerURLs, ownURLs) })
-	if i < 0 && !e.Settings.Consent {
+	if i < 0 && !e.Settings.NeedsConsent {
 		id, _ := RunningOf(*p).Find(ctx, h.Resolver.LookupHost, ownURLs) // a name that does not resolve matches nothing
 		i = slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return m.ID == id })
 	}
@@ -250,7 +250,7 @@ func (h *Host) findSeat(ctx context.Context, e *start.Evidence, p *start.Peer) {
 		return
 	}
 
-	if p.Seat = p.Members[i]; p.Seat.Name == "" && !e.Settings.Consent && e.Blank() {
+	if p.ListedAs = p.Members[i]; p.ListedAs.Name == "" && !e.Settings.NeedsConsent && e.NeedsBootstrap() {
 		if _, err := h.Locate(ctx, e.Discovery.Plan, RunningOf(*p)); err != nil {
 			p.Mismatch = err.Error()
 		}

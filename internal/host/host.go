@@ -20,15 +20,15 @@ import (
 
 // Host describes this host. Its fields are set during the start and only read afterwards.
 type Host struct {
-	Config   config.Config // with defaults
-	Given    config.Config // as the user specified it, without defaults
-	Log      zerolog.Logger
-	Resolver *dnssrv.Resolver
-	Dir      *datadir.Dir // locked after Lock
-	ID       datadir.Identity
-	Fresh    bool              // Load has found no member in the data directory
-	StartID  string            // identifies this process; see package copies
-	ACME     *acme.Certificate // the certificate for clients from an ACME server, or nil
+	Config     config.Config // with defaults
+	UserConfig config.Config // as the user specified it, without defaults
+	Log        zerolog.Logger
+	Resolver   *dnssrv.Resolver
+	Dir        *datadir.Dir // locked after Lock
+	ID         datadir.Identity
+	Fresh      bool              // Load has found no member in the data directory
+	StartID    string            // identifies this process; see package copies
+	ACME       *acme.Certificate // the certificate for clients from an ACME server, or nil
 
 	oldPeersClosed    atomic.Bool // set by CloseOldPeers
 	peerFlagUndecided bool        // set by inferPeerFlag
@@ -56,7 +56,7 @@ func describe(cfg config.Config, log zerolog.Logger) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Host{Config: cfg.WithDefaults(), Given: cfg, Log: log, Resolver: resolver, Fresh: true}
+	h := &Host{Config: cfg.WithDefaults(), UserConfig: cfg, Log: log, Resolver: resolver, Fresh: true}
 	h.Dir = datadir.At(h.Config.DataDir, cfg.WalDir)
 	return h, nil
 }
@@ -84,9 +84,9 @@ func (h *Host) Load() error {
 	return err
 }
 
-// Founds reports whether this start forms a new cluster, once Identify has run. Only such a start fails if an optional
+// FormsCluster reports whether this start forms a new cluster, once Identify has run. Only such a start fails if an optional
 // feature is unavailable, because an existing cluster needs its members to run.
-func (h *Host) Founds() bool { return h.Fresh && !h.ID.Joining }
+func (h *Host) FormsCluster() bool { return h.Fresh && !h.ID.Joining }
 
 // Self describes this host to a source of peers.
 func (h *Host) Self() bootstrap.Self {

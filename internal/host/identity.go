@@ -63,8 +63,8 @@ func (h *Host) addStart() {
 	}
 	ids := append(strings.FieldsFunc(h.ID.Starts, func(r rune) bool { return r == ',' }), h.StartID)
 	h.ID.Starts = strings.Join(ids[max(0, len(ids)-maxStarts):], ",")
-	if config.PeerSourceOf(h.Given).Flag != "" {
-		h.ID.Discovery = config.DiscoveryOf(h.Given)
+	if config.PeerSourceOf(h.UserConfig).Flag != "" {
+		h.ID.Discovery = config.DiscoveryOf(h.UserConfig)
 	}
 }
 
@@ -131,8 +131,8 @@ func (h *Host) Restored() bool {
 	return !h.Fresh && !h.ID.Started && fromSnapshot
 }
 
-// Alone reports whether the directory was made for a cluster with one member.
-func (h *Host) Alone() bool { return len(h.ID.Members) == 1 }
+// IsSingleMember reports whether the directory was made for a cluster with one member.
+func (h *Host) IsSingleMember() bool { return len(h.ID.Members) == 1 }
 
 // Identify creates the identity for a first start. If an earlier attempt to join was interrupted, the
 // directory keeps its instance ID, which other members may have recorded. firstState is the digest of
@@ -173,20 +173,20 @@ func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string, an
 		Token:        plan.Token,
 		Members:      plan.Members,
 		Joining:      joining,
-		Recovered:    inherited(plan.Recovered),
+		Recovered:    inheritedSuccession(plan.Recovered),
 		Ancestors:    ancestors,
 		Starts:       h.StartID,
-		Discovery:    config.DiscoveryOf(h.Given),
+		Discovery:    config.DiscoveryOf(h.UserConfig),
 		WALDir:       h.Dir.ExternalLog(),
-		Unconfigured: config.PeerSourceOf(h.Given).Flag == "",
+		Unconfigured: config.PeerSourceOf(h.UserConfig).Flag == "",
 	}
 	h.recorded = h.ID
 	return h.fillURLs()
 }
 
-// inherited returns what a member records when it joins a recovered cluster. It must send the
+// inheritedSuccession returns what a member records when it joins a recovered cluster. It must send the
 // same headers: the survivor may be down when members of the former cluster rejoin.
-func inherited(r bootstrap.Recovered) *datadir.Succession {
+func inheritedSuccession(r bootstrap.Recovered) *datadir.Succession {
 	if len(r.From) == 0 {
 		return nil
 	}
@@ -216,11 +216,11 @@ func (h *Host) Resume() error {
 	if len(h.ID.ClientURLs) == 0 { // restored, and starts for the first time
 		h.ID.ClientURLs = h.Config.AdvertiseClientURLs.Strings()
 	}
-	if urls := h.Given.AdvertiseClientURLs; len(urls) > 0 {
+	if urls := h.UserConfig.AdvertiseClientURLs; len(urls) > 0 {
 		h.ID.ClientURLs = urls.Strings()
 	}
 
-	if urls := h.Given.AdvertisePeerURLs; len(urls) > 0 {
+	if urls := h.UserConfig.AdvertisePeerURLs; len(urls) > 0 {
 		if err := h.checkNewScheme(urls); err != nil {
 			return err
 		}
@@ -234,17 +234,17 @@ func (h *Host) Resume() error {
 	}
 
 	// A member that keeps a name in place of the flag's address listens as it did at its first start.
-	flagURLs := h.Given.AdvertisePeerURLs.Strings()
+	flagURLs := h.UserConfig.AdvertisePeerURLs.Strings()
 	if len(flagURLs) == 0 || bootstrap.SpelledAlike(flagURLs, h.ID.PeerURLs) {
-		h.Config.ListenPeerURLs = h.Given.ListenPeerURLs
+		h.Config.ListenPeerURLs = h.UserConfig.ListenPeerURLs
 	}
-	h.Config.ListenClientURLs = h.Given.ListenClientURLs
+	h.Config.ListenClientURLs = h.UserConfig.ListenClientURLs
 	return h.fillURLs()
 }
 
 // resumesAs returns the name and the peer URLs that the settings give an existing member.
 func (h *Host) resumesAs() (name string, peerURLs []string) {
-	return cmp.Or(h.Given.Name, h.ID.Name), h.resumedPeerURLs()
+	return cmp.Or(h.UserConfig.Name, h.ID.Name), h.resumedPeerURLs()
 }
 
 // checkNewScheme checks the peer URLs with which a member is restarted.
@@ -254,7 +254,7 @@ func (h *Host) checkNewScheme(urls config.URLs) error {
 	switch {
 	case wasSecure == isSecure || len(h.ID.PeerURLs) == 0:
 		return nil
-	case h.Restored() && h.Alone(): // the member has never spoken to another one
+	case h.Restored() && h.IsSingleMember(): // the member has never spoken to another one
 		return nil
 	case wasSecure && h.OldPeersClosed():
 		return fmt.Errorf("--initial-advertise-peer-urls %s: the cluster has adopted the built-in CA, which cannot be undone: "+
@@ -266,7 +266,7 @@ func (h *Host) checkNewScheme(urls config.URLs) error {
 		return h.plaintextMemberError()
 	}
 
-	if u, ok := config.FirstPlain(h.Given.ListenPeerURLs); ok {
+	if u, ok := config.FirstPlain(h.UserConfig.ListenPeerURLs); ok {
 		return fmt.Errorf("--listen-peer-urls %s: with --initial-advertise-peer-urls %s, peers connect to this port with TLS; use https in both flags", u.String(), urls)
 	}
 	return nil
@@ -333,9 +333,9 @@ func (h *Host) fillURLs() error {
 // logReachability logs the peer listen URLs if they were derived from the advertised ones. It warns if the
 // member listens on the network, but advertises only a local address.
 func (h *Host) logReachability() {
-	if len(h.Given.ListenPeerURLs) == 0 && len(h.Given.AdvertisePeerURLs) > 0 {
+	if len(h.UserConfig.ListenPeerURLs) == 0 && len(h.UserConfig.AdvertisePeerURLs) > 0 {
 		clientHint := "set --listen-client-urls and --advertise-client-urls to serve clients on other hosts"
-		if len(h.Given.ListenClientURLs) > 0 {
+		if len(h.UserConfig.ListenClientURLs) > 0 {
 			clientHint = "clients are served on --listen-client-urls"
 		}
 		h.Log.Info().Strs("listen-peer-urls", h.Config.ListenPeerURLs.Strings()).

@@ -38,7 +38,7 @@ func TestResume_keepsLocalhost(t *testing.T) {
 	}
 
 	// Another spelling of its URL does not count as a move.
-	h.Given.AdvertisePeerURLs = config.MustParseURLs("http://LOCALHOST:2380")
+	h.UserConfig.AdvertisePeerURLs = config.MustParseURLs("http://LOCALHOST:2380")
 	if err := h.Resume(); err != nil || !slices.Equal(h.ID.PeerURLs, []string{"http://localhost:2380"}) {
 		t.Errorf("advertises %q: %v", h.ID.PeerURLs, err)
 	}

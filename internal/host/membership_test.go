@@ -24,7 +24,7 @@ func memberHost(t *testing.T) *Host {
 	c.DataDir = filepath.Join(dir, "data")
 	c.ClusterSecretFile = filepath.Join(dir, "secret")
 	c.HostKeyFile = filepath.Join(dir, "host.key")
-	h := &Host{Config: c, Given: c, Log: zerolog.Nop()}
+	h := &Host{Config: c, UserConfig: c, Log: zerolog.Nop()}
 	testkit.Must(t, h.Lock())
 	t.Cleanup(func() { _ = h.Dir.Close() })
 	h.SetIdentity(datadir.Identity{Format: datadir.Format, Instance: datadir.NewInstance(), ClusterID: 31, MemberID: 1, Incarnation: "i"})
@@ -116,7 +116,7 @@ func TestRecordStart_keepsDiscoveryIfTheFlagIsForgotten(t *testing.T) {
 	h := memberHost(t)
 	for i, name := range []string{"peers.test", ""} {
 		h.StartID = strconv.Itoa(i)
-		h.Given.DiscoveryDNS = name
+		h.UserConfig.DiscoveryDNS = name
 		h.addStart()
 		if h.RecordStart(); h.Recorded().Discovery.Value != "peers.test" {
 			t.Errorf("with %q: got %+v", name, h.Recorded().Discovery)
@@ -195,7 +195,7 @@ func TestPrepareResume_oldCopyStaysOld(t *testing.T) {
 
 	moved, err := config.ParseURLs("https://127.0.0.1:3")
 	testkit.Must(t, err)
-	h.Given.AdvertisePeerURLs = moved
+	h.UserConfig.AdvertisePeerURLs = moved
 	writeRecord(t, h.MembershipPath("a"), `{"incarnation":"i","data_dir":"/data","instance":"x","start_count":2}`)
 
 	e, err := h.PrepareResume(t.Context(), func(string) {})
@@ -238,7 +238,7 @@ func TestMembership_renamedAndMoved(t *testing.T) {
 	before, err := os.ReadFile(path)
 	testkit.Must(t, err)
 
-	moved := &Host{Config: old.Config, Given: old.Given, Dir: datadir.At(t.TempDir(), "")}
+	moved := &Host{Config: old.Config, UserConfig: old.UserConfig, Dir: datadir.At(t.TempDir(), "")}
 	id.StartCount++
 	moved.SetIdentity(id)
 	testkit.Must(t, moved.SaveMembership(moved.MembershipPath("new"), new(fsm.Members), true))

@@ -18,13 +18,13 @@ import (
 
 // peerFlag returns the current value for Identity.PeerFlag.
 func (h *Host) peerFlag() *string {
-	flag := strings.Join(h.Given.AdvertisePeerURLs.Strings(), ",")
+	flag := strings.Join(h.UserConfig.AdvertisePeerURLs.Strings(), ",")
 	return &flag
 }
 
 // resumedPeerURLs returns the peer URLs that the settings give an existing member.
 func (h *Host) resumedPeerURLs() []string {
-	flagURLs := h.Given.AdvertisePeerURLs.Strings()
+	flagURLs := h.UserConfig.AdvertisePeerURLs.Strings()
 	if len(flagURLs) == 0 || h.peerFlagUndecided || bootstrap.SpelledAlike(flagURLs, h.ID.PeerURLs) {
 		return h.ID.PeerURLs
 	}
@@ -46,11 +46,11 @@ func (h *Host) resumedPeerURLs() []string {
 // address and port as the name in the member's URL.
 func (h *Host) inferPeerFlag(ctx context.Context) {
 	name := DNSName(h.ID.PeerURLs)
-	if h.ID.PeerFlag != nil || name == "" || len(h.Given.AdvertisePeerURLs) != 1 {
+	if h.ID.PeerFlag != nil || name == "" || len(h.UserConfig.AdvertisePeerURLs) != 1 {
 		return
 	}
 
-	flagURL := h.Given.AdvertisePeerURLs[0]
+	flagURL := h.UserConfig.AdvertisePeerURLs[0]
 	flagName := DNSName([]string{flagURL.String()})
 	memberURL, err := url.Parse(h.ID.PeerURLs[0])
 	if err != nil || memberURL.Port() != flagURL.Port() || flagName == name {

@@ -12,7 +12,7 @@ import (
 // CheckPeerPort refuses a first start if discovery has given this host its client port as its peer port.
 func (h *Host) CheckPeerPort(plan bootstrap.Plan) error {
 	source := config.PeerSourceOf(h.Config)
-	discovered := source.DescribesHost && source.ListsMembers && len(h.Given.AdvertisePeerURLs) == 0
+	discovered := source.DescribesHost && source.ListsMembers && len(h.UserConfig.AdvertisePeerURLs) == 0
 	if !discovered {
 		return nil
 	}
@@ -42,7 +42,7 @@ func (h *Host) isClientPort(peer url.URL, advertised config.URLs) bool {
 		listeners = config.ListenURLs(advertised, config.Network{})
 	}
 
-	mayBeForwarded := len(h.Given.ListenPeerURLs) > 0
+	mayBeForwarded := len(h.UserConfig.ListenPeerURLs) > 0
 	if mayBeForwarded && !slices.ContainsFunc(advertised, func(u url.URL) bool { return u.Host == peer.Host }) {
 		return false
 	}

@@ -38,7 +38,7 @@ func (h *Host) followName(ctx context.Context) {
 	}
 
 	source := config.PeerSourceOf(h.Config)
-	derived := len(h.Given.AdvertiseClientURLs) == 0 && source.DescribesHost && source.ListsMembers
+	derived := len(h.UserConfig.AdvertiseClientURLs) == 0 && source.DescribesHost && source.ListsMembers
 	if !derived || h.ID.RenamedTo == "" {
 		return
 	}

@@ -26,8 +26,8 @@ import (
 
 const (
 	maxRequestBytes = 16 << 10
-	// askTimeout is the default of Client.Timeout.
-	askTimeout = 2 * time.Second
+	// queryTimeout is the default of Client.Timeout.
+	queryTimeout = 2 * time.Second
 )
 
 // Request is the body of a POST to StatusPath. The response is a start.Answer.
@@ -98,8 +98,8 @@ func WriteAnswer(w http.ResponseWriter, a start.Answer) {
 	_ = json.NewEncoder(w).Encode(a) // the sender retries if the write fails
 }
 
-// Ask requests the cluster membership of the host at a peer URL. If the request fails, the result says how.
-func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Peer {
+// Query requests the cluster membership of the host at a peer URL. If the request fails, the result says how.
+func (c *Client) Query(ctx context.Context, peerURL string, req Request) start.Peer {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 
@@ -113,8 +113,8 @@ func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Pee
 		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
 	})
 
-	p := start.Peer{URL: peerURL, Reach: start.Answers}
-	reply, err := c.ask(ctx, &p, req)
+	p := start.Peer{URL: peerURL, Reach: start.Responding}
+	reply, err := c.query(ctx, &p, req)
 	p.Recovered = recoveredFrom(reply.Header)
 	p.Directory = reply.Header.Get(InstanceHeader)
 	if err == nil {
@@ -126,22 +126,22 @@ func (c *Client) Ask(ctx context.Context, peerURL string, req Request) start.Pee
 	receivedTLSAlert := op != nil && op.Op == "remote error"
 	switch {
 	case reply.Code == http.StatusForbidden, receivedTLSAlert, handshakeRejected.Load() && ctx.Err() == nil:
-		p.Reach = start.Rejects
+		p.Reach = start.TLSRejected
 	case connected.Load():
-		p.Reach = start.Mute
+		p.Reach = start.Unresponsive
 	case errors.As(err, new(*dnssrv.LookupError)):
 		p.Reach = start.Unresolved
 		p.DNSFails = errors.Is(err, dnssrv.ErrUnavailable)
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ENOENT): // ENOENT is for socket files
-		p.Reach = start.Closed
+		p.Reach = start.ConnRefused
 	default:
-		p.Reach = start.Silent
+		p.Reach = start.Unreachable
 	}
 	return p
 }
 
-// ask stores the peer's status in p, and returns the last HTTP response.
-func (c *Client) ask(ctx context.Context, p *start.Peer, req Request) (Reply, error) {
+// query stores the peer's status in p, and returns the last HTTP response.
+func (c *Client) query(ctx context.Context, p *start.Peer, req Request) (Reply, error) {
 	body, err := json.Marshal(req)
 	if err != nil {
 		return Reply{}, err

@@ -25,7 +25,7 @@ func TestAsk_namesSilentDNSServer(t *testing.T) {
 	client := (&Host{Resolver: resolver}).ClientWith(nil)
 	defer client.Close()
 
-	p := client.Ask(t.Context(), "http://b.test:2380", Request{})
+	p := client.Query(t.Context(), "http://b.test:2380", Request{})
 	if p.Reach != start.Unresolved || !p.DNSFails || !strings.Contains(p.Failure, "b.test: DNS server "+server) {
 		t.Errorf("got %+v", p)
 	}

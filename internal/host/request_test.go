@@ -20,19 +20,19 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/start"
 )
 
-func ask(t *testing.T, dial func(context.Context, string, string) (net.Conn, error), tlsConfig *tls.Config, peerURL string) start.Peer {
+func queryPeer(t *testing.T, dial func(context.Context, string, string) (net.Conn, error), tlsConfig *tls.Config, peerURL string) start.Peer {
 	t.Helper()
 	client := (&Host{Config: config.Config{Dial: dial}}).ClientWith(tlsConfig)
 	defer client.Close()
 	client.Timeout = RequestTimeout
-	return client.Ask(t.Context(), peerURL, Request{Member: 7})
+	return client.Query(t.Context(), peerURL, Request{Member: 7})
 }
 
-func askHandler(t *testing.T, h http.HandlerFunc) start.Peer {
+func queryHandler(t *testing.T, h http.HandlerFunc) start.Peer {
 	t.Helper()
 	server := httptest.NewServer(h)
 	defer server.Close()
-	return ask(t, new(net.Dialer).DialContext, nil, server.URL)
+	return queryPeer(t, new(net.Dialer).DialContext, nil, server.URL)
 }
 
 // respond answers requests for a path, and all others with 404. headers are pairs of name and value.
@@ -51,31 +51,31 @@ func respond(path string, code int, body string, headers ...string) http.Handler
 }
 
 func TestAsk_noConnection(t *testing.T) {
-	for want, cause := range map[start.Reach]error{
-		start.Silent:     os.ErrDeadlineExceeded,
-		start.Closed:     syscall.ECONNREFUSED,
-		start.Unresolved: &dnssrv.LookupError{Name: "b.test", Reason: "no such name"},
+	for want, cause := range map[start.Reachability]error{
+		start.Unreachable: os.ErrDeadlineExceeded,
+		start.ConnRefused: syscall.ECONNREFUSED,
+		start.Unresolved:  &dnssrv.LookupError{Name: "b.test", Reason: "no such name"},
 	} {
 		dial := func(context.Context, string, string) (net.Conn, error) {
 			return nil, &net.OpError{Op: "dial", Err: cause}
 		}
-		if p := ask(t, dial, nil, "http://b.test:2380"); p.Reach != want || p.Failure == "" {
+		if p := queryPeer(t, dial, nil, "http://b.test:2380"); p.Reach != want || p.Failure == "" {
 			t.Errorf("%v: got reach %d (%q), want %d", cause, p.Reach, p.Failure, want)
 		}
 	}
 }
 
-func TestAsk_noAnswer(t *testing.T) {
+func TestAsk_noResponse(t *testing.T) {
 	for name, tt := range map[string]struct {
 		handler http.HandlerFunc
-		want    start.Reach
+		want    start.Reachability
 	}{
-		"closes the connection": {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, start.Mute},
-		"another web server":    {respond("", http.StatusOK, "<html>"), start.Mute},
-		"JSON without a phase":  {respond("", http.StatusOK, "{}"), start.Mute},
-		"forbidden":             {respond("", http.StatusForbidden, "", ClusterIDHeader, "1f"), start.Rejects},
+		"closes the connection": {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, start.Unresponsive},
+		"another web server":    {respond("", http.StatusOK, "<html>"), start.Unresponsive},
+		"JSON without a phase":  {respond("", http.StatusOK, "{}"), start.Unresponsive},
+		"forbidden":             {respond("", http.StatusForbidden, "", ClusterIDHeader, "1f"), start.TLSRejected},
 	} {
-		if p := askHandler(t, tt.handler); p.Reach != tt.want || p.Failure == "" {
+		if p := queryHandler(t, tt.handler); p.Reach != tt.want || p.Failure == "" {
 			t.Errorf("%s: got reach %d (%q), want %d", name, p.Reach, p.Failure, tt.want)
 		}
 	}
@@ -91,7 +91,7 @@ func TestAsk_certificateIsNotAccepted(t *testing.T) {
 
 	trusting := server.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
 	for name, tlsConfig := range map[string]*tls.Config{"by the client": {}, "by the server": trusting} {
-		if p := ask(t, new(net.Dialer).DialContext, tlsConfig, server.URL); p.Reach != start.Rejects {
+		if p := queryPeer(t, new(net.Dialer).DialContext, tlsConfig, server.URL); p.Reach != start.TLSRejected {
 			t.Errorf("%s: got reach %d (%q)", name, p.Reach, p.Failure)
 		}
 	}
@@ -99,20 +99,20 @@ func TestAsk_certificateIsNotAccepted(t *testing.T) {
 
 func TestAsk_refusalNamesTheFormerClusters(t *testing.T) {
 	const at = "2026-01-02T03:04:05Z"
-	p := askHandler(t, respond("", http.StatusForbidden, "", RecoveredFromHeader, "a,1f", RecoveredAtHeader, at))
-	if want := (bootstrap.Recovered{From: []uint64{0xa, 0x1f}, At: at}); p.Reach != start.Rejects || !reflect.DeepEqual(p.Recovered, want) {
+	p := queryHandler(t, respond("", http.StatusForbidden, "", RecoveredFromHeader, "a,1f", RecoveredAtHeader, at))
+	if want := (bootstrap.Recovered{From: []uint64{0xa, 0x1f}, At: at}); p.Reach != start.TLSRejected || !reflect.DeepEqual(p.Recovered, want) {
 		t.Errorf("got %+v", p)
 	}
 }
 
 func TestAsk_roundTrip(t *testing.T) {
 	want := start.Answer{Status: formation.Status{Phase: formation.Blank}, Record: &start.Record{Cluster: start.Cluster{ClusterID: 3, Incarnation: "i"}}}
-	p := askHandler(t, func(w http.ResponseWriter, r *http.Request) {
+	p := queryHandler(t, func(w http.ResponseWriter, r *http.Request) {
 		if req, ok := ReadRequest(w, r); ok && req.Member == 7 {
 			WriteAnswer(w, want)
 		}
 	})
-	if p.Reach != start.Answers || !reflect.DeepEqual(p.Answer, want) {
+	if p.Reach != start.Responding || !reflect.DeepEqual(p.Answer, want) {
 		t.Errorf("got %+v", p)
 	}
 }
@@ -138,9 +138,9 @@ func TestAsk_earlierVersions(t *testing.T) {
 		"with incarnation": {respond("/members", http.StatusOK, unstarted, ClusterIDHeader, "1f", IncarnationHeader, "i"), facts{members: 1, incarnation: "i"}},
 		"loading its data": {respond("/members", http.StatusServiceUnavailable, "", ClusterIDHeader, "1f", RetryHeader, "1"), facts{hasRun: true}},
 	} {
-		p := askHandler(t, tt.handler)
+		p := queryHandler(t, tt.handler)
 		got := facts{len(p.Members), p.HasRun, p.Founding, p.Removed, p.Incarnation}
-		if p.Reach != start.Answers || p.Phase != formation.Member || p.ClusterID != 0x1f || got != tt.want {
+		if p.Reach != start.Responding || p.Phase != formation.Member || p.ClusterID != 0x1f || got != tt.want {
 			t.Errorf("%s: got %+v", name, p)
 		}
 	}

@@ -59,16 +59,16 @@ func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.E
 // RestoredForOthers returns the evidence for a start, without the peers' answers, if CompleteURLs has failed because
 // discovery lists other members than the directory was restored for.
 func (h *Host) RestoredForOthers(err error) (e start.Evidence, differs bool) {
-	mismatch, differs := errors.AsType[*otherMembers](err)
+	mismatch, differs := errors.AsType[*memberMismatchError](err)
 	if !differs {
 		return e, false
 	}
 
 	e = h.Evidence()
-	e.Settings.Name = cmp.Or(h.Given.Name, h.ID.Name)
+	e.Settings.Name = cmp.Or(h.UserConfig.Name, h.ID.Name)
 	e.Settings.PeerURLs = mismatch.plan.PeerURLs
 	e.Dir.Peers = nil
-	e.Discovery = Planned(h.Config, mismatch.plan)
+	e.Discovery = DiscoveryFromPlan(h.Config, mismatch.plan)
 	e.Discovery.Differs = true
 	return e, true
 }
@@ -104,7 +104,7 @@ func (h *Host) CompleteURLs(ctx context.Context, waiting func(string)) error {
 	}
 
 	source := config.PeerSourceOf(h.Config)
-	onlySourceKnows := len(h.Given.AdvertiseClientURLs) == 0 && source.DescribesHost && source.ListsMembers
+	onlySourceKnows := len(h.UserConfig.AdvertiseClientURLs) == 0 && source.DescribesHost && source.ListsMembers
 	switch {
 	case h.Restored() && len(h.ID.ClientURLs) > 0: // a takeover keeps the members and URLs of the etcd
 		return nil
@@ -120,7 +120,7 @@ func (h *Host) CompleteURLs(ctx context.Context, waiting func(string)) error {
 // describeRestored gets from discovery the settings that a restored directory lacks, such as the client URLs
 // in SRV records.
 func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error {
-	chosen := config.PeerSourceOf(h.Given)
+	chosen := config.PeerSourceOf(h.UserConfig)
 	if !chosen.ListsMembers {
 		return h.checkRegistryUse()
 	}
@@ -129,7 +129,7 @@ func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error
 		return err
 	}
 
-	self := bootstrap.Self{Name: cmp.Or(h.Given.Name, h.ID.Name), PeerURLs: h.Given.AdvertisePeerURLs.Strings(), ClientURLs: h.Given.AdvertiseClientURLs.Strings()}
+	self := bootstrap.Self{Name: cmp.Or(h.UserConfig.Name, h.ID.Name), PeerURLs: h.UserConfig.AdvertisePeerURLs.Strings(), ClientURLs: h.UserConfig.AdvertiseClientURLs.Strings()}
 	byAddress := false
 	if chosen.DescribesHost && len(self.PeerURLs) == 0 {
 		// A restore without URLs only knows localhost. Then the source identifies this host by
@@ -137,7 +137,7 @@ func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error
 		if byAddress = config.OnlyLocal(h.ID.PeerURLs); !byAddress {
 			self.PeerURLs = h.ID.PeerURLs
 		} else if self.Name == config.DefaultName {
-			self.Name = h.Given.Name
+			self.Name = h.UserConfig.Name
 		}
 	}
 
@@ -151,8 +151,8 @@ func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error
 
 	h.ID.ClientURLs = plan.ClientURLs
 	if byAddress {
-		h.Given.Name = plan.Name
-		h.Given.AdvertisePeerURLs, err = config.ParseURLs(strings.Join(plan.PeerURLs, ","))
+		h.UserConfig.Name = plan.Name
+		h.UserConfig.AdvertisePeerURLs, err = config.ParseURLs(strings.Join(plan.PeerURLs, ","))
 	}
 	return err
 }
@@ -160,21 +160,21 @@ func (h *Host) describeRestored(ctx context.Context, waiting func(string)) error
 // checkRegistryUse refuses a directory that was restored for a single member, if the settings use
 // a registry for several members. A registry cannot list them without registering this one.
 func (h *Host) checkRegistryUse() error {
-	source := config.PeerSourceOf(h.Given)
-	if source.Flag == "" || !h.Alone() {
+	source := config.PeerSourceOf(h.UserConfig)
+	if source.Flag == "" || !h.IsSingleMember() {
 		return nil
 	}
 	return bootstrap.Refusef("--data-dir %q was restored for a single-member cluster (%s), but --%s discovers several members. "+
 		"If other members still have their data, run \"conclave member readmit %s\" on the cluster, run \"conclave reset\" here, and start this host with the flags that readmit prints. "+
 		"If all members have lost their data, run \"conclave snapshot restore\" for each of them, with the same file and an --initial-cluster that lists them all. "+
-		"For a single-member cluster, remove --%s", h.Dir.Path, h.ID.Plan().String(), source.Flag, cmp.Or(h.Given.Name, h.ID.Name), source.Flag)
+		"For a single-member cluster, remove --%s", h.Dir.Path, h.ID.Plan().String(), source.Flag, cmp.Or(h.UserConfig.Name, h.ID.Name), source.Flag)
 }
 
-// otherMembers is the error of restoredPeers if the source lists other members than the data directory.
-type otherMembers struct{ plan bootstrap.Plan }
+// memberMismatchError is the error of restoredPeers if the source lists other members than the data directory.
+type memberMismatchError struct{ plan bootstrap.Plan }
 
-func (o *otherMembers) Error() string { return "discovery lists " + o.plan.String() }
-func (o *otherMembers) Unwrap() error { return bootstrap.ErrRefused }
+func (o *memberMismatchError) Error() string { return "discovery lists " + o.plan.String() }
+func (o *memberMismatchError) Unwrap() error { return bootstrap.ErrRefused }
 
 // restoredPeers is a source of peers that must match those in the data directory.
 type restoredPeers struct {
@@ -187,7 +187,7 @@ type restoredPeers struct {
 func (s restoredPeers) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answer, error) {
 	answer, err := s.Source.Lookup(ctx, self)
 	onlySelf := len(answer.Peers) == 1 && answer.Self == 0
-	if err != nil || (s.h.Alone() && onlySelf) {
+	if err != nil || (s.h.IsSingleMember() && onlySelf) {
 		return answer, err
 	}
 
@@ -198,7 +198,7 @@ func (s restoredPeers) Lookup(ctx context.Context, self bootstrap.Self) (bootstr
 		return answer, err
 	}
 
-	mismatch := new(otherMembers)
+	mismatch := new(memberMismatchError)
 	for i, p := range answer.Peers {
 		mismatch.plan.Members = append(mismatch.plan.Members, bootstrap.Member{Name: p.Name, PeerURLs: p.PeerURLs})
 		selfByName := answer.Self == bootstrap.Unknown && p.Name == cmp.Or(self.Name, s.h.ID.Name)
@@ -213,7 +213,7 @@ func (s restoredPeers) Lookup(ctx context.Context, self bootstrap.Self) (bootstr
 // host. Kubernetes, for example, publishes each pod when it starts. A static list cannot change.
 func (s restoredPeers) checkComplete(ctx context.Context, peers []bootstrap.Peer) error {
 	restored := bootstrap.Running{Members: s.h.ID.Members}
-	if !config.PeerSourceOf(s.h.Given).DescribesHost || len(peers) >= len(restored.Members) {
+	if !config.PeerSourceOf(s.h.UserConfig).DescribesHost || len(peers) >= len(restored.Members) {
 		return nil
 	}
 	for _, p := range peers {
@@ -227,7 +227,7 @@ func (s restoredPeers) checkComplete(ctx context.Context, peers []bootstrap.Peer
 
 // FoundByAddress reports whether the member's URLs come from a list of addresses, so that they follow the host.
 func (h *Host) FoundByAddress() bool {
-	return config.PeerSourceOf(h.Config).ListsAddresses && len(h.Given.AdvertisePeerURLs) == 0 && len(h.ID.PeerURLs) == 1
+	return config.PeerSourceOf(h.Config).ListsAddresses && len(h.UserConfig.AdvertisePeerURLs) == 0 && len(h.ID.PeerURLs) == 1
 }
 
 // LostAddress reports whether the member is FoundByAddress, and this host no longer has that address.

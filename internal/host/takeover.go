@@ -31,8 +31,8 @@ const (
 type TakeOverOptions struct {
 	// Listen opens the peer port.
 	Listen func(context.Context, config.URLs) ([]net.Listener, error)
-	// Waiting is told why the member cannot convert yet.
-	Waiting func(reason string)
+	// OnWaiting is told why the member cannot convert yet.
+	OnWaiting func(reason string)
 }
 
 // TakeOver converts a data directory of etcd, once takeover.Decide allows it. It refuses while another member
@@ -50,7 +50,7 @@ func (h *Host) TakeOver(ctx context.Context, o TakeOverOptions) error {
 		}
 		return x.decide(ctx, self)
 	}
-	return h.Dir.TakeOver(h.Config.InitialClusterToken, h.Given.AdvertisePeerURLs.Strings(), h.Log, decide)
+	return h.Dir.TakeOver(h.Config.InitialClusterToken, h.UserConfig.AdvertisePeerURLs.Strings(), h.Log, decide)
 }
 
 // RequiresAuthentication reports whether the settings ask for it, and nothing else keeps anonymous clients out.
@@ -78,7 +78,7 @@ func (x *exchange) decide(ctx context.Context, self takeover.Report) (takeover.S
 		previous = peers
 
 		early := time.Now().Before(graceEnd)
-		step := takeover.Decide(takeover.Evidence{Self: self, Peers: peers, Early: early, Force: x.h.Config.ForceNewCluster})
+		step := takeover.Decide(takeover.Evidence{Self: self, Peers: peers, InGracePeriod: early, Force: x.h.Config.ForceNewCluster})
 		announced := self.Intent == step.Action
 		self.Intent = step.Action
 		x.publish(self)
@@ -90,12 +90,12 @@ func (x *exchange) decide(ctx context.Context, self takeover.Report) (takeover.S
 			refusal.Message = fmt.Sprintf("--data-dir %q: %s. The directory is unchanged", x.h.Dir.Path, step.Reason)
 			return step, refusal
 		case step.Action == takeover.Wait:
-			x.o.Waiting(step.Problem().Error())
+			x.o.OnWaiting(step.Problem().Error())
 			wait.For(ctx, takeoverPoll)
 		case step.Action == takeover.Convert && !announced:
 			// Ask again. Of two members that announce this at the same time, at least one sees the other.
 		default:
-			x.o.Waiting("this member is converting its data directory")
+			x.o.OnWaiting("this member is converting its data directory")
 			return step, nil
 		}
 	}

@@ -36,7 +36,7 @@ type exchange struct {
 
 	client      *Client
 	server      atomic.Pointer[tls.Config]
-	loaded      time.Time
+	loadedAt    time.Time
 	stopServing func() // nil if the port is not open
 }
 
@@ -48,19 +48,19 @@ func (x *exchange) open(ctx context.Context, self takeover.Report) error {
 	x.publish(self)
 
 	listed, _ := takeover.Find(self.Members, self.ID)
-	x.ownURLs = x.h.Given.AdvertisePeerURLs.Strings()
+	x.ownURLs = x.h.UserConfig.AdvertisePeerURLs.Strings()
 	x.peers = map[string]uint64{}
 	if len(x.ownURLs) == 0 {
 		x.ownURLs = listed.PeerURLs
 	}
-	x.learn(self.Members)
+	x.addPeers(self.Members)
 	if !slices.ContainsFunc(self.Members, func(m takeover.Member) bool { return m.ID != self.ID && !m.Learner }) {
 		return nil
 	}
 
-	initialPeers, _ := bootstrap.ParseRunningCluster(x.h.Given.InitialCluster) // members may have moved; the start warns of an invalid list
+	initialPeers, _ := bootstrap.ParseRunningCluster(x.h.UserConfig.InitialCluster) // members may have moved; the start warns of an invalid list
 	for _, p := range initialPeers {
-		x.learn([]takeover.Member{{PeerURLs: p.PeerURLs}})
+		x.addPeers([]takeover.Member{{PeerURLs: p.PeerURLs}})
 	}
 
 	if err := x.loadCredentials(); err != nil {
@@ -70,7 +70,7 @@ func (x *exchange) open(ctx context.Context, self takeover.Report) error {
 }
 
 func (x *exchange) listen(ctx context.Context) error {
-	urls := x.h.Given.ListenPeerURLs
+	urls := x.h.UserConfig.ListenPeerURLs
 	if len(urls) == 0 {
 		advertised, err := config.ParseURLs(strings.Join(x.ownURLs, ","))
 		if err != nil {
@@ -103,7 +103,7 @@ func (x *exchange) close() {
 
 // loadCredentials loads the certificates unless they are recent.
 func (x *exchange) loadCredentials() error {
-	if time.Since(x.loaded) < exchangeCredentialsAge {
+	if time.Since(x.loadedAt) < exchangeCredentialsAge {
 		return nil
 	}
 	// Peers refuse an admission certificate with the ID of a member that has started.
@@ -117,8 +117,8 @@ func (x *exchange) loadCredentials() error {
 	if x.client != nil {
 		x.client.Close()
 	}
-	x.client = x.h.ClientWith(AskTLS(settings))
-	x.loaded = time.Now()
+	x.client = x.h.ClientWith(QueryTLS(settings))
+	x.loadedAt = time.Now()
 	return nil
 }
 
@@ -132,8 +132,8 @@ func (x *exchange) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(x.report.Load()) // the peer asks again
 }
 
-// learn adds the URLs of other members.
-func (x *exchange) learn(members []takeover.Member) {
+// addPeers adds the URLs of other members.
+func (x *exchange) addPeers(members []takeover.Member) {
 	for _, m := range members {
 		for _, u := range m.PeerURLs {
 			isPeer := m.ID != x.report.Load().ID && !slices.Contains(x.ownURLs, u)
@@ -152,7 +152,7 @@ func (x *exchange) survey(ctx context.Context, sawEtcd bool) (reports []takeover
 	etcds := make([]string, len(urls))
 	var requests sync.WaitGroup
 	for i, u := range urls {
-		requests.Go(func() { found[i], etcds[i] = x.ask(ctx, u, sawEtcd) })
+		requests.Go(func() { found[i], etcds[i] = x.fetchReport(ctx, u, sawEtcd) })
 	}
 	requests.Wait()
 
@@ -162,15 +162,15 @@ func (x *exchange) survey(ctx context.Context, sawEtcd bool) (reports []takeover
 		if r.Cluster == self.Cluster && !counted[r.ID] {
 			counted[r.ID] = true
 			reports = append(reports, r)
-			x.learn(r.Members) // this member may have missed a membership change
+			x.addPeers(r.Members) // this member may have missed a membership change
 		}
 	}
 	return reports, strings.Join(slices.DeleteFunc(etcds, func(text string) bool { return text == "" }), ", ")
 }
 
-// ask returns the report from a URL, which is zero if there is none, or says why etcd may be running there. A
+// fetchReport returns the report from a URL, which is zero if there is none, or says why etcd may be running there. A
 // port that connects but does not respond may be a proxy for a stopped member, so it counts only after etcd was seen.
-func (x *exchange) ask(ctx context.Context, u string, sawEtcd bool) (report takeover.Report, etcd string) {
+func (x *exchange) fetchReport(ctx context.Context, u string, sawEtcd bool) (report takeover.Report, etcd string) {
 	var none takeover.Report
 	responds, ok := x.client.getJSON(ctx, u, TakeoverPath, &report)
 	cluster := x.report.Load().Cluster
@@ -181,12 +181,12 @@ func (x *exchange) ask(ctx context.Context, u string, sawEtcd bool) (report take
 	if x.peers[u] == 0 {
 		return none, ""
 	}
-	switch p := x.client.Ask(ctx, u, Request{}); {
-	case p.Reach == start.Rejects:
+	switch p := x.client.Query(ctx, u, Request{}); {
+	case p.Reach == start.TLSRejected:
 		return none, fmt.Sprintf("%s may run etcd, but the certificates do not match (%s)", u, p.Failure)
-	case p.Reach == start.Mute && sawEtcd:
+	case p.Reach == start.Unresponsive && sawEtcd:
 		return none, u + " is open, but does not respond"
-	case p.Reach != start.Answers:
+	case p.Reach != start.Responding:
 	case p.Phase != formation.Member: // a host without data
 		return takeover.Report{Cluster: cluster, ID: x.peers[u]}, ""
 	case slices.Contains(p.Recovered.From, cluster):
@@ -194,13 +194,13 @@ func (x *exchange) ask(ctx context.Context, u string, sawEtcd bool) (report take
 	case p.Directory == "" && !x.client.runsConclave(ctx, u):
 		return none, u + " runs etcd"
 	case responds: // otherwise it has only just started, and reports in the next round
-		return x.describeReleased(ctx, p), ""
+		return x.legacyReport(ctx, p), ""
 	}
 	return none, ""
 }
 
-// describeReleased returns the report for a member of version 0.4.0 or older, which serves none.
-func (x *exchange) describeReleased(ctx context.Context, p start.Peer) takeover.Report {
+// legacyReport returns the report for a member of version 0.4.0 or older, which serves none.
+func (x *exchange) legacyReport(ctx context.Context, p start.Peer) takeover.Report {
 	r := takeover.Report{Cluster: p.ClusterID, ID: x.peers[p.URL], Start: datadir.StartingState(p.Directory), HasRun: !p.Founding}
 	_, listed := x.client.getJSON(ctx, p.URL, "/members", &r.Members)
 	r.Serving = p.Serving && listed

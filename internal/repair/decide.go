@@ -9,7 +9,7 @@ import (
 type action int
 
 const (
-	keepAsking  action = iota
+	retryLater  action = iota
 	restore            // overwrite the record with an intact copy
 	setAside           // replace the damaged value with the placeholder Missing
 	declareLost        // propose the log entry that makes it Lost
@@ -21,13 +21,13 @@ const (
 func decide(own State, others []State) action {
 	switch {
 	case own == Unknown, own == Lost:
-		return keepAsking
+		return retryLater
 	case own == Intact, slices.Contains(others, Intact):
 		return restore
 	case own == Damaged:
 		return setAside
 	case slices.ContainsFunc(others, func(s State) bool { return s != Missing && s != Lost }):
-		return keepAsking
+		return retryLater
 	}
 	return declareLost
 }
@@ -41,7 +41,7 @@ type plan struct {
 
 // newPlan decides on each of revs. The first answer is this member's own. peers are all other
 // members, including those without an answer.
-func newPlan(revs []Rev, answers []Answer, peers []uint64) plan {
+func newPlan(revs []Rev, answers []PeerResponse, peers []uint64) plan {
 	p := plan{restore: map[Rev][]byte{}}
 	for i, rev := range revs {
 		others := make([]State, len(peers))
@@ -51,7 +51,7 @@ func newPlan(revs []Rev, answers []Answer, peers []uint64) plan {
 
 		switch decide(answers[0].Copies[i].State, others) {
 		case restore:
-			from := slices.IndexFunc(answers, func(a Answer) bool { return a.Copies[i].State == Intact })
+			from := slices.IndexFunc(answers, func(a PeerResponse) bool { return a.Copies[i].State == Intact })
 			p.restore[rev] = answers[from].Copies[i].Record
 			source := "this member's memory"
 			if from > 0 {
@@ -62,7 +62,7 @@ func newPlan(revs []Rev, answers []Answer, peers []uint64) plan {
 			p.setAside = append(p.setAside, rev)
 		case declareLost:
 			p.lose = append(p.lose, rev)
-		case keepAsking:
+		case retryLater:
 		}
 	}
 

@@ -11,12 +11,12 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// oneHandler is a mesh in which all peers respond alike.
-type oneHandler struct{ handle mesh.Handler }
+// stubMesh is a mesh in which all peers respond alike.
+type stubMesh struct{ handle mesh.Handler }
 
-func (m *oneHandler) Handle(_ mesh.Kind, h mesh.Handler) { m.handle = h }
+func (m *stubMesh) Handle(_ mesh.Kind, h mesh.Handler) { m.handle = h }
 
-func (m *oneHandler) Call(ctx context.Context, peer uint64, _ mesh.Kind, payload []byte) ([]byte, error) {
+func (m *stubMesh) Call(ctx context.Context, peer uint64, _ mesh.Kind, payload []byte) ([]byte, error) {
 	return m.handle(ctx, peer, payload)
 }
 
@@ -32,10 +32,10 @@ var (
 )
 
 // fuzzPeer returns a peer that serves fuzzCopies, and a request for them.
-func fuzzPeer(t testing.TB) (*oneHandler, []byte) {
-	m := &oneHandler{}
+func fuzzPeer(t testing.TB) (*stubMesh, []byte) {
+	m := &stubMesh{}
 	Serve(m, fuzzCopies, func() bool { return false })
-	request, err := proto.Marshal(message(fuzzRevs))
+	request, err := proto.Marshal(toProto(fuzzRevs))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,8 +82,8 @@ func FuzzAsk_response(tf *testing.F) {
 	f.Add(good)
 
 	f.Fuzz(func(t *testing.T, response []byte) {
-		peer := &oneHandler{func(context.Context, uint64, []byte) ([]byte, error) { return response, nil }}
-		a := Ask(t.Context(), peer, []uint64{1}, fuzzRevs)[0]
+		peer := &stubMesh{func(context.Context, uint64, []byte) ([]byte, error) { return response, nil }}
+		a := FetchCopies(t.Context(), peer, []uint64{1}, fuzzRevs)[0]
 		if len(a.Copies) != len(fuzzRevs) || (a.Err != nil && (a.Healthy || string(response) == string(good))) {
 			t.Fatalf("answer %+v", a)
 		}

@@ -107,32 +107,32 @@ func Serve(m Mesh, r Reader, corrupt func() bool) {
 	})
 }
 
-// Answer is the response of one peer.
-type Answer struct {
+// PeerResponse is the response of one peer.
+type PeerResponse struct {
 	Peer    uint64
 	Copies  []Copy // one for each revision; all Unknown after an error
 	Healthy bool
 	Err     error
 }
 
-// Ask asks all peers at once for their copies of some values. It returns when all have responded or
+// FetchCopies asks all peers at once for their copies of some values. It returns when all have responded or
 // failed, or earlier, without the answers of the others, once it has an intact copy of each value.
-func Ask(ctx context.Context, m Mesh, peers []uint64, revs []Rev) []Answer {
+func FetchCopies(ctx context.Context, m Mesh, peers []uint64, revs []Rev) []PeerResponse {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	results := make(chan Answer, len(peers))
+	results := make(chan PeerResponse, len(peers))
 	for _, peer := range peers {
 		go func() {
-			a := Answer{Peer: peer}
-			if a.Copies, a.Healthy, a.Err = askOne(ctx, m, peer, revs); a.Err != nil {
+			a := PeerResponse{Peer: peer}
+			if a.Copies, a.Healthy, a.Err = fetchFromPeer(ctx, m, peer, revs); a.Err != nil {
 				a.Copies = make([]Copy, len(revs))
 			}
 			results <- a
 		}()
 	}
 
-	var answers []Answer
+	var answers []PeerResponse
 	found := make([]bool, len(revs))
 	for range peers {
 		a := <-results
@@ -147,11 +147,11 @@ func Ask(ctx context.Context, m Mesh, peers []uint64, revs []Rev) []Answer {
 	return answers
 }
 
-// askOne repeats the call until the peer has responded for all revs, because responseBytes limits each response.
-func askOne(ctx context.Context, m Mesh, peer uint64, revs []Rev) (copies []Copy, healthy bool, err error) {
+// fetchFromPeer repeats the call until the peer has responded for all revs, because responseBytes limits each response.
+func fetchFromPeer(ctx context.Context, m Mesh, peer uint64, revs []Rev) (copies []Copy, healthy bool, err error) {
 	for {
 		remaining := revs[len(copies):]
-		request, err := proto.Marshal(message(remaining))
+		request, err := proto.Marshal(toProto(remaining))
 		if err != nil {
 			return nil, false, err
 		}
@@ -182,7 +182,7 @@ func askOne(ctx context.Context, m Mesh, peer uint64, revs []Rev) (copies []Copy
 	}
 }
 
-func message(revs []Rev) *conclavepb.ValueRevisions {
+func toProto(revs []Rev) *conclavepb.ValueRevisions {
 	msg := &conclavepb.ValueRevisions{}
 	for _, r := range revs {
 		msg.Revisions = append(msg.Revisions, &conclavepb.ValueRevision{Id: []byte(r.ID), Key: []byte(r.Key)})

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	// valuesAtOnce is how many values are fetched and written together.
-	valuesAtOnce = 32
-	// The pause between attempts grows from firstRetry to lastRetry while nothing changes.
-	firstRetry = 100 * time.Millisecond
-	lastRetry  = 2 * time.Second
+	// batchSize is how many values are fetched and written together.
+	batchSize = 32
+	// The pause between attempts grows from minRetryDelay to maxRetryDelay while nothing changes.
+	minRetryDelay = 100 * time.Millisecond
+	maxRetryDelay = 2 * time.Second
 	// healthTimeout is how long a leader waits to hear which members could take over.
 	healthTimeout = time.Second
 )
@@ -45,7 +45,7 @@ type Host interface {
 
 	// Peers returns all other members, learners included.
 	Peers() []uint64
-	Leads() bool
+	IsLeader() bool
 	MoveLeader(ctx context.Context, to uint64) error
 }
 
@@ -54,9 +54,9 @@ type Config struct {
 	Mesh    Mesh
 	History *repairlog.History
 	Timeout time.Duration // of one request to the other members
-	// Remains, if set, returns a verified record from unused pages or files of this member, or nil. It is
+	// Salvage, if set, returns a verified record from unused pages or files of this member, or nil. It is
 	// slow, and the last source before a value is set aside.
-	Remains func(ctx context.Context, id []byte) []byte
+	Salvage func(ctx context.Context, id []byte) []byte
 	Log     zerolog.Logger
 }
 
@@ -65,8 +65,8 @@ type Repairer struct {
 	cfg  Config
 	host Host
 
-	busy     chan struct{} // has an element while values are repaired
-	reported string        // the last error that Run has logged
+	busy       chan struct{} // has an element while values are repaired
+	lastLogged string        // the last error that Run has logged
 }
 
 // New returns a Repairer. Run begins its work.
@@ -74,8 +74,8 @@ func New(cfg Config, host Host) *Repairer {
 	return &Repairer{cfg: cfg, host: host, busy: make(chan struct{}, 1)}
 }
 
-// exclusively runs one pass of repairs at a time, and records its outcome.
-func (r *Repairer) exclusively(ctx context.Context, pass func(*outcome) error) error {
+// runExclusive runs one pass of repairs at a time, and records its outcome.
+func (r *Repairer) runExclusive(ctx context.Context, pass func(*outcome) error) error {
 	select {
 	case r.busy <- struct{}{}:
 	case <-ctx.Done():
@@ -89,14 +89,14 @@ func (r *Repairer) exclusively(ctx context.Context, pass func(*outcome) error) e
 
 // Run repairs values as they are found, until ctx is done.
 func (r *Repairer) Run(ctx context.Context) {
-	pause := firstRetry
+	pause := minRetryDelay
 	for {
 		var retry <-chan time.Time
 		if r.attempt(ctx) {
-			pause = firstRetry
+			pause = minRetryDelay
 		} else {
 			retry = time.After(wait.Jitter(pause))
-			pause = min(2*pause, lastRetry)
+			pause = min(2*pause, maxRetryDelay)
 		}
 
 		select {
@@ -104,7 +104,7 @@ func (r *Repairer) Run(ctx context.Context) {
 			return
 		case <-retry:
 		case <-r.host.Found():
-			if retry != nil && !wait.For(ctx, firstRetry) { // clients may keep finding the same damage
+			if retry != nil && !wait.For(ctx, minRetryDelay) { // clients may keep finding the same damage
 				return
 			}
 		}
@@ -115,13 +115,13 @@ func (r *Repairer) Run(ctx context.Context) {
 func (r *Repairer) attempt(ctx context.Context) (clean bool) {
 	values := r.host.Unreadable()
 	if len(values) == 0 {
-		r.reported = ""
+		r.lastLogged = ""
 		return true
 	}
 
 	err := r.cfg.History.Allow()
 	if err == nil {
-		err = r.exclusively(ctx, func(out *outcome) error { return r.repair(ctx, r.host.Unreadable(), out) })
+		err = r.runExclusive(ctx, func(out *outcome) error { return r.repair(ctx, r.host.Unreadable(), out) })
 	} else {
 		for rev := range values {
 			r.host.ReadValue(rev) // so that the host forgets values that are compacted by now
@@ -131,13 +131,13 @@ func (r *Repairer) attempt(ctx context.Context) (clean bool) {
 		return true
 	}
 
-	if err != nil && ctx.Err() == nil && err.Error() != r.reported {
-		r.reported = err.Error()
+	if err != nil && ctx.Err() == nil && err.Error() != r.lastLogged {
+		r.lastLogged = err.Error()
 		r.cfg.Log.Error().Err(err).Int("count", len(values)).Msg("cannot repair damaged values")
 	}
 
-	if slices.Contains(slices.Collect(maps.Values(values)), Damaged) && r.host.Leads() {
-		r.handOver(ctx)
+	if slices.Contains(slices.Collect(maps.Values(values)), Damaged) && r.host.IsLeader() {
+		r.transferLeadership(ctx)
 	}
 	return false
 }
@@ -155,7 +155,7 @@ func (r *Repairer) repair(ctx context.Context, values map[Rev]State, out *outcom
 	responding := slices.Clone(peers)
 	var errs []error
 
-	for revs := range slices.Chunk(slices.Collect(maps.Keys(values)), valuesAtOnce) {
+	for revs := range slices.Chunk(slices.Collect(maps.Keys(values)), batchSize) {
 		answers := r.gather(ctx, responding, revs)
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -166,7 +166,7 @@ func (r *Repairer) repair(ctx context.Context, values map[Rev]State, out *outcom
 				errs = append(errs, fmt.Errorf("member %x may have a copy, but did not respond", a.Peer))
 			}
 		}
-		if err := r.carryOut(ctx, newPlan(revs, answers, peers), out); err != nil {
+		if err := r.execute(ctx, newPlan(revs, answers, peers), out); err != nil {
 			return err
 		}
 	}
@@ -179,23 +179,23 @@ func (r *Repairer) repair(ctx context.Context, values map[Rev]State, out *outcom
 }
 
 // gather returns this member's own answer, whose Peer is 0, and then those of peers if they are needed.
-func (r *Repairer) gather(ctx context.Context, peers []uint64, revs []Rev) []Answer {
-	own := Answer{}
+func (r *Repairer) gather(ctx context.Context, peers []uint64, revs []Rev) []PeerResponse {
+	own := PeerResponse{}
 	for _, rev := range revs {
 		own.Copies = append(own.Copies, r.host.ReadValue(rev))
 	}
 	if !slices.ContainsFunc(own.Copies, func(c Copy) bool { return c.State == Damaged || c.State == Missing }) {
-		return []Answer{own}
+		return []PeerResponse{own}
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 	defer cancel()
-	return append([]Answer{own}, Ask(ctx, r.cfg.Mesh, peers, revs)...)
+	return append([]PeerResponse{own}, FetchCopies(ctx, r.cfg.Mesh, peers, revs)...)
 }
 
-func (r *Repairer) carryOut(ctx context.Context, p plan, out *outcome) (err error) {
-	if r.cfg.Remains != nil {
+func (r *Repairer) execute(ctx context.Context, p plan, out *outcome) (err error) {
+	if r.cfg.Salvage != nil {
 		p.setAside = slices.DeleteFunc(p.setAside, func(rev Rev) bool {
-			record := r.cfg.Remains(ctx, []byte(rev.ID))
+			record := r.cfg.Salvage(ctx, []byte(rev.ID))
 			if record != nil {
 				p.restore[rev] = record
 				p.sources = append(p.sources, "an earlier copy on this member's disk")
@@ -247,12 +247,12 @@ func (r *Repairer) record(out *outcome) {
 	}
 }
 
-// handOver transfers leadership to a member that knows of no damage. Without one this member keeps
+// transferLeadership transfers leadership to a member that knows of no damage. Without one this member keeps
 // it, so that leadership does not rotate among damaged members.
-func (r *Repairer) handOver(ctx context.Context) {
+func (r *Repairer) transferLeadership(ctx context.Context) {
 	askCtx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	for _, a := range Ask(askCtx, r.cfg.Mesh, r.host.Peers(), nil) {
+	for _, a := range FetchCopies(askCtx, r.cfg.Mesh, r.host.Peers(), nil) {
 		if a.Healthy && r.host.MoveLeader(ctx, a.Peer) == nil {
 			r.cfg.Log.Info().Str("to", fmt.Sprintf("%x", a.Peer)).Msg("transferred leadership because this member found damaged data")
 			return
@@ -266,11 +266,11 @@ func (r *Repairer) MayShareState(ctx context.Context, peer uint64) error {
 	if len(r.host.Unreadable()) == 0 {
 		return nil
 	}
-	return r.exclusively(ctx, func(out *outcome) error { return r.takeFrom(ctx, peer, out) })
+	return r.runExclusive(ctx, func(out *outcome) error { return r.takeFrom(ctx, peer, out) })
 }
 
 func (r *Repairer) takeFrom(ctx context.Context, peer uint64, out *outcome) error {
-	for revs := range slices.Chunk(slices.Collect(maps.Keys(r.host.Unreadable())), valuesAtOnce) {
+	for revs := range slices.Chunk(slices.Collect(maps.Keys(r.host.Unreadable())), batchSize) {
 		answers := r.gather(ctx, []uint64{peer}, revs)
 		if err := answers[len(answers)-1].Err; err != nil {
 			return fmt.Errorf("member %x may have the only copy of values that are damaged here, and did not respond: %w", peer, err)
@@ -282,7 +282,7 @@ func (r *Repairer) takeFrom(ctx context.Context, peer uint64, out *outcome) erro
 		if err := r.cfg.History.Allow(); err != nil {
 			return fmt.Errorf("values that are damaged here have an intact copy: %w", err)
 		}
-		if err := r.carryOut(ctx, plan{restore: p.restore, sources: p.sources}, out); err != nil {
+		if err := r.execute(ctx, plan{restore: p.restore, sources: p.sources}, out); err != nil {
 			return err
 		}
 	}

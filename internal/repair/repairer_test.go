@@ -30,11 +30,11 @@ func TestDecide(t *testing.T) {
 		{Damaged, []State{Missing, Missing}, setAside},
 		{Missing, nil, declareLost},
 		{Missing, []State{Missing, Lost}, declareLost},
-		{Missing, []State{Missing, Unknown}, keepAsking},
-		{Missing, []State{Missing, Damaged}, keepAsking},
-		{Missing, []State{Missing, 99}, keepAsking},
-		{Unknown, []State{Intact}, keepAsking},
-		{Lost, []State{Intact}, keepAsking},
+		{Missing, []State{Missing, Unknown}, retryLater},
+		{Missing, []State{Missing, Damaged}, retryLater},
+		{Missing, []State{Missing, 99}, retryLater},
+		{Unknown, []State{Intact}, retryLater},
+		{Lost, []State{Intact}, retryLater},
 	} {
 		if got := decide(c.own, c.others); got != c.want {
 			t.Errorf("decide(%v, %v) = %v, want %v", c.own, c.others, got, c.want)
@@ -97,8 +97,8 @@ func (c *cluster) damage(d time.Duration, values map[uint64][]Rev) {
 	time.Sleep(d)
 }
 
-// want checks the state of a value on each member, in order of ID.
-func (c *cluster) want(t *testing.T, r Rev, states ...State) {
+// wantStates checks the state of a value on each member, in order of ID.
+func (c *cluster) wantStates(t *testing.T, r Rev, states ...State) {
 	t.Helper()
 	for i, m := range c.members {
 		if got := m.ReadValue(r).State; got != states[i] {
@@ -171,7 +171,7 @@ func (m *member) Peers() (ids []uint64) {
 	return slices.Delete(ids, int(m.id-1), int(m.id))
 }
 
-func (m *member) Leads() (leads bool) {
+func (m *member) IsLeader() (leads bool) {
 	m.locked(func() { leads = m.leader == m.id })
 	return leads
 }
@@ -188,7 +188,7 @@ func TestRepairer_damageInDifferentPlaces(t *testing.T) {
 		c := newCluster(t, 3, repairlog.Options{})
 		c.damage(time.Minute, map[uint64][]Rev{1: {a, b}, 2: {b, c3}, 3: {c3, a}})
 		for _, r := range []Rev{a, b, c3} {
-			c.want(t, r, Intact, Intact, Intact)
+			c.wantStates(t, r, Intact, Intact, Intact)
 		}
 	})
 }
@@ -199,14 +199,14 @@ func TestRepairer_manyLargeValuesAreOneIncident(t *testing.T) {
 		c.size = responseBytes / 20
 		c.members[2].hangs = true
 		var revs []Rev
-		for i := range byte(valuesAtOnce + 3) {
+		for i := range byte(batchSize + 3) {
 			revs = append(revs, Rev{ID: string([]byte{i})})
 		}
 
 		c.damage(2*healthTimeout, map[uint64][]Rev{1: revs})
 		s := c.members[0].history.Summary()
-		if s.Recent != 1 || s.Last.Count != len(revs) || s.Last.Source != "member 2" || !c.members[1].Leads() {
-			t.Errorf("history %+v; member 2 leads: %t", s, c.members[1].Leads())
+		if s.Recent != 1 || s.Last.Count != len(revs) || s.Last.Source != "member 2" || !c.members[1].IsLeader() {
+			t.Errorf("history %+v; member 2 leads: %t", s, c.members[1].IsLeader())
 		}
 	})
 }
@@ -217,8 +217,8 @@ func TestRepairer_nothingIsLostWhileAMemberIsSilent(t *testing.T) {
 			c := newCluster(t, 3, repairlog.Options{})
 			c.members[2].hangs = true
 			c.damage(time.Hour, map[uint64][]Rev{1: {a}, 2: {a}})
-			c.want(t, a, Missing, Missing, Intact)
-			if !c.members[0].Leads() || c.members[0].repairer.MayShareState(t.Context(), 3) == nil {
+			c.wantStates(t, a, Missing, Missing, Intact)
+			if !c.members[0].IsLeader() || c.members[0].repairer.MayShareState(t.Context(), 3) == nil {
 				t.Error("leadership moved to a damaged member, or the last copy may be overwritten")
 			}
 
@@ -227,7 +227,7 @@ func TestRepairer_nothingIsLostWhileAMemberIsSilent(t *testing.T) {
 			}
 			c.locked(func() { c.members[2].hangs = false })
 			time.Sleep(time.Minute)
-			c.want(t, a, finalState, finalState, finalState)
+			c.wantStates(t, a, finalState, finalState, finalState)
 		})
 	}
 }
@@ -239,7 +239,7 @@ func TestRepairer_takesValuesBeforeSharingState(t *testing.T) {
 		if err := c.members[0].repairer.MayShareState(t.Context(), 2); err != nil {
 			t.Fatal(err)
 		}
-		c.want(t, a, Intact, Intact)
+		c.wantStates(t, a, Intact, Intact)
 	})
 }
 
@@ -251,11 +251,11 @@ func TestRepairer_takesNothingFromACorruptMember(t *testing.T) {
 		corrupt.Store(true)
 		Serve(c.members[1], c.members[1], corrupt.Load)
 		c.damage(time.Minute, map[uint64][]Rev{1: {a}})
-		c.want(t, a, Missing, Intact)
+		c.wantStates(t, a, Missing, Intact)
 
 		corrupt.Store(false)
 		time.Sleep(time.Minute)
-		c.want(t, a, Intact, Intact)
+		c.wantStates(t, a, Intact, Intact)
 	})
 }
 
@@ -263,9 +263,9 @@ func TestRepairer_disabled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, repairlog.Options{Disabled: true})
 		c.damage(time.Minute, map[uint64][]Rev{1: {a}})
-		c.want(t, a, Damaged, Intact)
-		if err := c.members[0].repairer.MayShareState(t.Context(), 2); !errors.Is(err, repairlog.ErrDisabled) || c.members[0].Leads() {
-			t.Errorf("sharing the state: %v; still leads: %t", err, c.members[0].Leads())
+		c.wantStates(t, a, Damaged, Intact)
+		if err := c.members[0].repairer.MayShareState(t.Context(), 2); !errors.Is(err, repairlog.ErrDisabled) || c.members[0].IsLeader() {
+			t.Errorf("sharing the state: %v; still leads: %t", err, c.members[0].IsLeader())
 		}
 	})
 }
@@ -283,13 +283,13 @@ func TestScrubber_boundedAndRetried(t *testing.T) {
 		}
 
 		go s.Run(t.Context())
-		time.Sleep(firstScrub + time.Second)
+		time.Sleep(initialScrubDelay + time.Second)
 		if s.Err() == nil || !s.History.Summary().Scrubbed.IsZero() {
 			t.Error("a scrub that failed counts as completed")
 		}
 
 		time.Sleep(time.Hour)
-		if got, want := s.History.Summary().Scrubbed.Sub(start), 2*firstScrub+10*time.Second; got != want || s.Err() != nil {
+		if got, want := s.History.Summary().Scrubbed.Sub(start), 2*initialScrubDelay+10*time.Second; got != want || s.Err() != nil {
 			t.Errorf("completed after %v with %v, want after %v", got, s.Err(), want)
 		}
 	})

@@ -14,14 +14,14 @@ import (
 const (
 	// scrubRate bounds how many bytes a scrub reads in a second.
 	scrubRate = 32 << 20
-	// scrubIdle is the ratio of a pause to the work before it. So a scrub takes at most a tenth of
+	// scrubIdleRatio is the ratio of a pause to the work before it. So a scrub takes at most a tenth of
 	// a core, and backs off when the disk is slow.
-	scrubIdle = 9
+	scrubIdleRatio = 9
 	// maxScrubPause bounds one pause, which is otherwise long after the process was suspended.
 	maxScrubPause = 5 * time.Second
-	// firstScrub is the time from the start to the first scrub, and from a failed one to the next.
+	// initialScrubDelay is the time from the start to the first scrub, and from a failed one to the next.
 	// The disk may have been damaged while the member was stopped, and a start reads only part of it.
-	firstScrub = time.Minute
+	initialScrubDelay = time.Minute
 )
 
 // A Scrubber repeats a scrub, and bounds its rate.
@@ -42,7 +42,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 		return
 	}
 
-	for pause := min(firstScrub, s.Interval); wait.For(ctx, pause); {
+	for pause := min(initialScrubDelay, s.Interval); wait.For(ctx, pause); {
 		start := time.Now()
 		err := s.Scrub(ctx, pacer(ctx))
 		if ctx.Err() != nil {
@@ -51,7 +51,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 		if err != nil {
 			s.failure.Store(&err)
 			s.Log.Error().Err(err).Msg("the scrub failed; retrying")
-			pause = min(firstScrub, s.Interval)
+			pause = min(initialScrubDelay, s.Interval)
 			continue
 		}
 
@@ -75,8 +75,8 @@ func pacer(ctx context.Context) func(bytes int) error {
 	resumed := time.Now()
 	return func(bytes int) error {
 		worked := time.Since(resumed)
-		// Pause for the longer of the times that scrubRate and scrubIdle require.
-		if !wait.For(ctx, max(time.Duration(bytes)*time.Second/scrubRate-worked, min(scrubIdle*worked, maxScrubPause))) {
+		// Pause for the longer of the times that scrubRate and scrubIdleRatio require.
+		if !wait.For(ctx, max(time.Duration(bytes)*time.Second/scrubRate-worked, min(scrubIdleRatio*worked, maxScrubPause))) {
 			return ctx.Err()
 		}
 		resumed = time.Now()

@@ -56,7 +56,7 @@ func FindPorts(n int) ([]string, error) {
 		if len(unused) == 0 && !takeBlock() {
 			return nil, fmt.Errorf("found %d of %d free ports from %d to %d", len(out), n, firstPort, endPort-1)
 		}
-		if port := unused[0]; free(port) {
+		if port := unused[0]; isPortFree(port) {
 			out = append(out, strconv.Itoa(port))
 		}
 		unused = unused[1:]
@@ -88,10 +88,10 @@ func takeBlock() bool {
 // a reservation: N379 and N380, or their first two fallbacks.
 func overlapsDev(first, last int) bool { return first%1000 <= 400 && last%1000 >= 379 }
 
-// free reports whether a port can be bound for TCP and UDP. It keeps other goroutines from forking
+// isPortFree reports whether a port can be bound for TCP and UDP. It keeps other goroutines from forking
 // meanwhile: a child would inherit the socket, and hold the port until its program starts. Package
 // net is not used, because it takes the same lock on macOS.
-func free(port int) bool {
+func isPortFree(port int) bool {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	for _, kind := range []int{syscall.SOCK_STREAM, syscall.SOCK_DGRAM} {

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// panicking turns a fatal failure into a panic with its message.
-type panicking struct{ testing.TB }
+// panicOnFatal turns a fatal failure into a panic with its message.
+type panicOnFatal struct{ testing.TB }
 
-func (panicking) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
+func (panicOnFatal) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
 
 func TestUntil_returnsWhenTrue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -32,6 +32,6 @@ func TestNoError_reportsLastError(t *testing.T) {
 				t.Errorf("got %v after %v, want %q", got, time.Since(start), want)
 			}
 		}()
-		UntilNoError(panicking{t}, time.Hour, "a leader", func() error { return errors.New("no quorum") })
+		UntilNoError(panicOnFatal{t}, time.Hour, "a leader", func() error { return errors.New("no quorum") })
 	})
 }

@@ -24,7 +24,7 @@ var ErrDamaged = errors.New("compressed value is damaged")
 // 1 MiB of memory.
 const maxDictionaries = 32
 
-const sumBytes = 4
+const checksumSize = 4
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -38,22 +38,22 @@ type dictionary struct {
 func (d *dictionary) key() []byte { return binary.BigEndian.AppendUint32(nil, d.number) }
 
 func (d *dictionary) encode() []byte {
-	b := binary.AppendUvarint(make([]byte, sumBytes, sumBytes+binary.MaxVarintLen64+len(d.group)+len(d.content)), uint64(len(d.group)))
+	b := binary.AppendUvarint(make([]byte, checksumSize, checksumSize+binary.MaxVarintLen64+len(d.group)+len(d.content)), uint64(len(d.group)))
 	b = append(append(b, d.group...), d.content...)
-	binary.BigEndian.PutUint32(b, crc32.Checksum(b[sumBytes:], castagnoli))
+	binary.BigEndian.PutUint32(b, crc32.Checksum(b[checksumSize:], castagnoli))
 	return b
 }
 
 func decodeDictionary(k, v []byte) (d dictionary, err error) {
-	if len(k) != 4 || len(v) < sumBytes || binary.BigEndian.Uint32(v) != crc32.Checksum(v[sumBytes:], castagnoli) {
+	if len(k) != 4 || len(v) < checksumSize || binary.BigEndian.Uint32(v) != crc32.Checksum(v[checksumSize:], castagnoli) {
 		return d, fmt.Errorf("%w: dictionary %x does not match its checksum", ErrDamaged, k)
 	}
 
-	groupLen, varintLen := binary.Uvarint(v[sumBytes:])
-	if varintLen <= 0 || groupLen > uint64(len(v)-sumBytes-varintLen) {
+	groupLen, varintLen := binary.Uvarint(v[checksumSize:])
+	if varintLen <= 0 || groupLen > uint64(len(v)-checksumSize-varintLen) {
 		return d, fmt.Errorf("%w: dictionary %x cannot be decoded", ErrDamaged, k)
 	}
-	v = bytes.Clone(v[sumBytes+varintLen:])
+	v = bytes.Clone(v[checksumSize+varintLen:])
 	return dictionary{number: binary.BigEndian.Uint32(k), group: string(v[:groupLen]), content: v[groupLen:]}, nil
 }
 

@@ -9,11 +9,11 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// blockBytes is the maximum decompressed size of a Zstandard block, and leastBlock its minimum encoded size.
+// maxBlockBytes is the maximum decompressed size of a Zstandard block, and minBlockBytes its minimum encoded size.
 // Together they bound the compression ratio.
 const (
-	blockBytes = 128 << 10
-	leastBlock = 4
+	maxBlockBytes = 128 << 10
+	minBlockBytes = 4
 )
 
 // Length returns the size of a compressed value after decompression. Error: ErrDamaged.
@@ -27,7 +27,7 @@ func headerOf(frame []byte) (h zstd.Header, err error) {
 	if err := h.Decode(frame); err != nil {
 		return h, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	if maxSize := uint64(len(frame)) / leastBlock * blockBytes; !h.HasFCS || h.FrameContentSize > min(maxValue, maxSize) {
+	if maxSize := uint64(len(frame)) / minBlockBytes * maxBlockBytes; !h.HasFCS || h.FrameContentSize > min(maxValue, maxSize) {
 		return h, fmt.Errorf("%w: %d bytes cannot hold a value of %d bytes", ErrDamaged, len(frame), h.FrameContentSize)
 	}
 	return h, nil

@@ -4,7 +4,7 @@ import "slices"
 
 // Bounds of the samples that are kept in memory.
 const (
-	maxSampled = 64 // groups
+	maxSampledGroups = 64 // groups
 	// One of sampleEvery values becomes a sample, so that a dictionary does not have the values
 	// of one moment only.
 	sampleEvery = 8
@@ -14,8 +14,8 @@ const (
 
 // A sampler collects values for the dictionaries of groups that have none.
 type sampler struct {
-	enough int // size of a dictionary in bytes
-	groups map[string]*samples
+	targetSize int // size of a dictionary in bytes
+	groups     map[string]*samples
 }
 
 // samples are values of one group.
@@ -31,14 +31,14 @@ func (s *sampler) add(group, value []byte) {
 		if s.groups == nil {
 			s.groups = make(map[string]*samples)
 		}
-		if len(s.groups) == maxSampled {
+		if len(s.groups) == maxSampledGroups {
 			s.dropRarest()
 		}
 		g = &samples{}
 		s.groups[string(group)] = g
 	}
 
-	if g.seen++; g.seen%sampleEvery == 0 && len(g.content) < s.enough {
+	if g.seen++; g.seen%sampleEvery == 0 && len(g.content) < s.targetSize {
 		g.content = append(g.content, value[:min(len(value), sampleBytes)]...)
 	}
 }
@@ -46,7 +46,7 @@ func (s *sampler) add(group, value []byte) {
 // complete returns the groups with enough samples, in order.
 func (s *sampler) complete() (names []string) {
 	for name, g := range s.groups {
-		if len(g.content) >= s.enough {
+		if len(g.content) >= s.targetSize {
 			names = append(names, name)
 		}
 	}
@@ -70,5 +70,5 @@ func (s *sampler) dropRarest() {
 func (s *sampler) take(group string) []byte {
 	content := s.groups[group].content
 	delete(s.groups, group)
-	return content[:s.enough]
+	return content[:s.targetSize]
 }

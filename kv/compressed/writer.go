@@ -29,12 +29,14 @@ type Writer struct {
 	limits   Limits
 	plain    *zstd.Encoder            // without a dictionary
 	encoders map[string]*zstd.Encoder // by group
-	known    uint64                   // dictionaries of the file that are among encoders
+	loaded   uint64                   // dictionaries of the file that are among encoders
 	samples  sampler
 }
 
 // NewWriter returns a Writer for a file.
-func NewWriter(l Limits) *Writer { return &Writer{limits: l, samples: sampler{enough: l.Dictionary}} }
+func NewWriter(l Limits) *Writer {
+	return &Writer{limits: l, samples: sampler{targetSize: l.Dictionary}}
+}
 
 // Begin prepares the Writer for a transaction that writes. With learn it may add dictionaries to the
 // file.
@@ -43,7 +45,7 @@ func (w *Writer) Begin(tx *bbolt.Tx, learn bool) error {
 	if err != nil {
 		return err
 	}
-	if w.plain == nil || w.known != b.Sequence() { // it is new, or the last transaction was rolled back
+	if w.plain == nil || w.loaded != b.Sequence() { // it is new, or the last transaction was rolled back
 		if err := w.load(tx); err != nil {
 			return err
 		}
@@ -53,7 +55,7 @@ func (w *Writer) Begin(tx *bbolt.Tx, learn bool) error {
 		return nil
 	}
 	for _, group := range w.samples.complete() {
-		if w.known == maxDictionaries {
+		if w.loaded == maxDictionaries {
 			w.samples.groups = nil
 			return nil
 		}
@@ -75,20 +77,20 @@ func (w *Writer) load(tx *bbolt.Tx) (err error) {
 
 	dictionaries, err := load(tx)
 	w.encoders = make(map[string]*zstd.Encoder)
-	w.known = 0
+	w.loaded = 0
 	if err == nil && len(dictionaries) > 0 {
-		w.known = uint64(dictionaries[len(dictionaries)-1].number)
+		w.loaded = uint64(dictionaries[len(dictionaries)-1].number)
 	}
 
 	// No checksum covers the sequence, so the next number is derived from the dictionaries.
-	if b := tx.Bucket(Bucket); err == nil && digest.Enabled(tx) && b.Sequence() != w.known {
-		err = b.SetSequence(w.known)
+	if b := tx.Bucket(Bucket); err == nil && digest.Enabled(tx) && b.Sequence() != w.loaded {
+		err = b.SetSequence(w.loaded)
 	}
-	w.known = tx.Bucket(Bucket).Sequence()
+	w.loaded = tx.Bucket(Bucket).Sequence()
 
 	for i := range dictionaries {
 		if err == nil {
-			err = w.use(&dictionaries[i])
+			err = w.addEncoder(&dictionaries[i])
 		}
 	}
 	return err
@@ -104,11 +106,11 @@ func (w *Writer) learn(b *bbolt.Bucket, group string) error {
 	if err := digest.Put(b.Tx(), Bucket, d.key(), d.encode()); err != nil {
 		return fmt.Errorf("write the dictionary for %q: %w", group, err)
 	}
-	w.known = n
-	return w.use(&d)
+	w.loaded = n
+	return w.addEncoder(&d)
 }
 
-func (w *Writer) use(d *dictionary) (err error) {
+func (w *Writer) addEncoder(d *dictionary) (err error) {
 	w.encoders[d.group], err = newEncoder(zstd.WithEncoderDictRaw(d.number, d.content))
 	return err
 }
@@ -132,7 +134,7 @@ func (w *Writer) Append(dst, key, value []byte) ([]byte, bool) {
 	e := w.encoders[string(group)]
 	if e == nil {
 		e = w.plain
-		if w.known < maxDictionaries {
+		if w.loaded < maxDictionaries {
 			w.samples.add(group, value)
 		}
 	}

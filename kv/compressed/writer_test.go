@@ -98,7 +98,7 @@ func TestWriter_rolledBack(t *testing.T) {
 	stop := errors.New("stop")
 	err := db.Update(func(tx *bbolt.Tx) error {
 		testkit.Must(t, w.Begin(tx, true))
-		if w.known != 1 {
+		if w.loaded != 1 {
 			t.Error("no dictionary was made, so this test tests nothing")
 		}
 		return stop
@@ -120,19 +120,19 @@ func TestWriter_rolledBack(t *testing.T) {
 func TestWriter_bounds(t *testing.T) {
 	db := open(t)
 	w := NewWriter(Limits{Value: 256, Dictionary: 300})
-	for i := range 3 * maxSampled {
+	for i := range 3 * maxSampledGroups {
 		fill(t, db, w, 20, fmt.Sprint("kind", i))
-		if len(w.samples.groups) > maxSampled {
+		if len(w.samples.groups) > maxSampledGroups {
 			t.Fatalf("samples of %d groups", len(w.samples.groups))
 		}
 	}
-	if w.known != maxDictionaries || len(w.encoders) != maxDictionaries || len(w.samples.groups) != 0 {
-		t.Errorf("%d dictionaries, %d encoders, %d groups sampled", w.known, len(w.encoders), len(w.samples.groups))
+	if w.loaded != maxDictionaries || len(w.encoders) != maxDictionaries || len(w.samples.groups) != 0 {
+		t.Errorf("%d dictionaries, %d encoders, %d groups sampled", w.loaded, len(w.encoders), len(w.samples.groups))
 	}
 }
 
 // Small values and those that do not shrink stay as they are.
-func TestWriter_leavesOut(t *testing.T) {
+func TestWriter_skipsUnsuitableValues(t *testing.T) {
 	db := open(t)
 	w := NewWriter(DefaultLimits)
 	testkit.Must(t, db.Update(func(tx *bbolt.Tx) error { return w.Begin(tx, true) }))

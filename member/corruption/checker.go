@@ -16,11 +16,11 @@ const (
 	DefaultCompactedEvery = time.Minute
 	// compareTimeout bounds one comparison. It is enough to read 50 GiB at half speed.
 	compareTimeout = 30 * time.Minute
-	// restTimes is the minimum ratio of the pause after a comparison to its duration. So the load from
+	// pauseFactor is the minimum ratio of the pause after a comparison to its duration. So the load from
 	// comparisons does not grow with the data.
-	restTimes = 20
-	// clearEvery is the time between attempts to clear the alarm of a removed member.
-	clearEvery = 500 * time.Millisecond
+	pauseFactor = 20
+	// clearInterval is the time between attempts to clear the alarm of a removed member.
+	clearInterval = 500 * time.Millisecond
 )
 
 // Config says when a Checker compares.
@@ -49,9 +49,9 @@ type Checker struct {
 	host   Host
 	hasher hasher
 
-	checked int64     // newest compaction that was compared; only for compareOften
-	rested  time.Time // when the next compaction may be compared; only for compareOften
-	warned  bool      // remedy was logged; only for Run's goroutine
+	checked   int64     // newest compaction that was compared; only for compareLoop
+	nextCheck time.Time // when the next compaction may be compared; only for compareLoop
+	warned    bool      // remedy was logged; only for Run's goroutine
 }
 
 // New makes a Checker for a member.
@@ -59,13 +59,13 @@ func New(cfg Config, host Host) *Checker {
 	if cfg.CompactedEvery <= 0 {
 		cfg.CompactedEvery = DefaultCompactedEvery
 	}
-	return &Checker{cfg: cfg, host: host, hasher: hasher{host: host, checksummed: cfg.Checksummed, turn: make(chan struct{}, 1)}}
+	return &Checker{cfg: cfg, host: host, hasher: hasher{host: host, checksummed: cfg.Checksummed, lock: make(chan struct{}, 1)}}
 }
 
 // Run compares until ctx ends, and acts on the alarms that followed.
 func (c *Checker) Run(ctx context.Context) {
 	var comparing sync.WaitGroup
-	comparing.Go(func() { c.compareOften(ctx) })
+	comparing.Go(func() { c.compareLoop(ctx) })
 	defer comparing.Wait()
 
 	tick := time.Tick(c.cfg.CompactedEvery)
@@ -73,7 +73,7 @@ func (c *Checker) Run(ctx context.Context) {
 		changed := c.host.Changed()
 		var retry <-chan time.Time
 		if c.clearRemoved(ctx) {
-			retry = time.After(clearEvery)
+			retry = time.After(clearInterval)
 		}
 		c.stepDownIfDamaged(ctx)
 
@@ -87,8 +87,8 @@ func (c *Checker) Run(ctx context.Context) {
 	}
 }
 
-// compareOften compares, as the leader, until ctx ends.
-func (c *Checker) compareOften(ctx context.Context) {
+// compareLoop compares, as the leader, until ctx ends.
+func (c *Checker) compareLoop(ctx context.Context) {
 	compacted := time.Tick(c.cfg.CompactedEvery)
 	newest := time.Tick(c.cfg.NewestEvery) // nil for 0
 	for {
@@ -105,7 +105,7 @@ func (c *Checker) compareOften(ctx context.Context) {
 	}
 }
 
-func (c *Checker) leads() bool { return c.host.Leader() == c.cfg.ID }
+func (c *Checker) isLeader() bool { return c.host.Leader() == c.cfg.ID }
 
 // stepDownIfDamaged logs once how to repair this member if it is damaged, and transfers its
 // leadership to a voter that is not.
@@ -120,7 +120,7 @@ func (c *Checker) stepDownIfDamaged(ctx context.Context) {
 		c.cfg.Log.Error().Msg(c.remedy())
 	}
 
-	if !c.leads() {
+	if !c.isLeader() {
 		return
 	}
 	for _, e := range c.host.View().Members.All() {
@@ -154,7 +154,7 @@ func (c *Checker) clearRemoved(ctx context.Context) (found bool) {
 		aboutMember := a.Type == pb.AlarmType_CORRUPT && a.Own && a.Member != wholeCluster
 		if _, listed := view.Members.Get(a.Member); aboutMember && !listed {
 			found = true
-			if !c.leads() {
+			if !c.isLeader() {
 				break
 			}
 			if err := c.host.ClearAlarm(ctx, a.Type, a.Member); err != nil {
@@ -171,18 +171,18 @@ func (c *Checker) checkCompacted(ctx context.Context) {
 	compacted := c.host.View().KV.CompactRev()
 	began := time.Now()
 	unchecked := compacted > 0 && compacted != c.checked
-	if !c.leads() || !unchecked || began.Before(c.rested) {
+	if !c.isLeader() || !unchecked || began.Before(c.nextCheck) {
 		return
 	}
 	if c.compare(ctx, compacted, compacted) {
 		c.checked = compacted
 	}
-	c.rested = time.Now().Add(restTimes * time.Since(began))
+	c.nextCheck = time.Now().Add(pauseFactor * time.Since(began))
 }
 
 // checkNewest compares all data, as the leader.
 func (c *Checker) checkNewest(ctx context.Context) {
-	if !c.leads() || c.host.Linearize(ctx) != nil {
+	if !c.isLeader() || c.host.Linearize(ctx) != nil {
 		return
 	}
 	c.compare(ctx, c.host.View().KV.Rev(), ownCompaction)
@@ -213,10 +213,10 @@ func (c *Checker) compare(ctx context.Context, revision, compacted int64) (done 
 	return v.complete
 }
 
-func (c *Checker) log(v verdict, revision int64) {
+func (c *Checker) log(v comparison, revision int64) {
 	switch {
 	case len(v.damaged) > 0:
-		c.cfg.Log.Error().Int64("revision", revision).Strs("members", names(v.damaged)).Strs("hashes", v.hashes).
+		c.cfg.Log.Error().Int64("revision", revision).Strs("members", formatIDs(v.damaged)).Strs("hashes", v.hashes).
 			Msg("found hash mismatch: these members differ from a majority of the voters, or from members whose checksums verify")
 	case v.split:
 		c.cfg.Log.Error().Int64("revision", revision).Strs("hashes", v.hashes).
@@ -230,7 +230,7 @@ func (c *Checker) log(v verdict, revision int64) {
 	}
 }
 
-func names(ids []uint64) (out []string) {
+func formatIDs(ids []uint64) (out []string) {
 	for _, id := range ids {
 		out = append(out, fmt.Sprintf("%016x", id))
 	}

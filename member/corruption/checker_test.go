@@ -32,7 +32,7 @@ func (h *slowHost) View() *fsm.View {
 }
 
 // The checker pauses after a slow comparison, so that comparisons use only a small share of the time.
-func TestChecker_restsAfterSlowComparisons(t *testing.T) {
+func TestChecker_pausesAfterSlowComparisons(t *testing.T) {
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
 	if err != nil {
 		t.Fatal(err)

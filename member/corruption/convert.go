@@ -21,15 +21,15 @@ import (
 )
 
 const (
-	// firstRetry is the pause after a failed conversion. It doubles up to lastRetry.
-	firstRetry = 20 * time.Millisecond
-	lastRetry  = 5 * time.Second
-	// warnAfter is how long a conversion may fail before that is logged, and warnEvery how often it
+	// minBackoff is the pause after a failed conversion. It doubles up to maxBackoff.
+	minBackoff = 20 * time.Millisecond
+	maxBackoff = 5 * time.Second
+	// warnAfter is how long a conversion may fail before that is logged, and warnInterval how often it
 	// is logged then.
-	warnAfter = 5 * time.Second
-	warnEvery = 10 * time.Minute
-	// followEvery is how often the copy takes new changes while other members compute fingerprints.
-	followEvery = 100 * time.Millisecond
+	warnAfter    = 5 * time.Second
+	warnInterval = 10 * time.Minute
+	// catchUpInterval is how often the copy takes new changes while other members compute fingerprints.
+	catchUpInterval = 100 * time.Millisecond
 )
 
 // wholeCluster is the member ID of the CORRUPT alarm if no majority shows who is right, as in etcd.
@@ -125,7 +125,7 @@ func label(e fsm.Member) string { return cmp.Or(e.Name, fmt.Sprintf("%x", e.ID))
 func (c *Converter) convertUntilDone(ctx context.Context) {
 	defer c.failure.Store(nil)
 	nextWarning := time.Now().Add(warnAfter)
-	for pause := firstRetry; c.due(); pause = min(2*pause, lastRetry) {
+	for pause := minBackoff; c.due(); pause = min(2*pause, maxBackoff) {
 		start := time.Now()
 		err := c.convert(ctx)
 		if err == nil || ctx.Err() != nil {
@@ -134,21 +134,21 @@ func (c *Converter) convertUntilDone(ctx context.Context) {
 
 		c.failure.Store(&err)
 		if time.Now().After(nextWarning) {
-			nextWarning = time.Now().Add(warnEvery)
+			nextWarning = time.Now().Add(warnInterval)
 			c.cfg.Log.Warn().Err(err).Msg("the database has no checksums yet; retrying")
 		} else {
 			c.cfg.Log.Debug().Err(err).Msg("the database has no checksums yet; retrying")
 		}
 
 		// Back off with jitter, plus the duration of the attempt, so that a large file is not copied continuously.
-		if !wait.For(ctx, pause+rand.N(pause)+min(time.Since(start), warnEvery)) {
+		if !wait.For(ctx, pause+rand.N(pause)+min(time.Since(start), warnInterval)) {
 			return
 		}
 	}
 }
 
 func (c *Converter) convert(ctx context.Context) error {
-	if _, err := c.witnesses(ctx, askStatus); err != nil { // before the cost of a copy
+	if _, err := c.witnesses(ctx, opStatus); err != nil { // before the cost of a copy
 		return err
 	}
 	return c.host.Convert(ctx, func(run *fsm.Defrag) error { return c.compare(ctx, run) })
@@ -170,7 +170,7 @@ func (c *Converter) witnesses(ctx context.Context, request byte) ([]witness, err
 			all = append(all, witness{id: e.ID, voter: voter})
 		}
 	}
-	c.askAll(ctx, all, []byte{request})
+	c.queryAll(ctx, all, []byte{request})
 
 	// One member whose checksums verify can confirm the copy. Without one, all voters must respond and have no alarm.
 	anyVerified := slices.ContainsFunc(all, func(w witness) bool { return w.err == nil && w.Verified })
@@ -197,7 +197,7 @@ func (c *Converter) compare(ctx context.Context, run *fsm.Defrag) error {
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
 
-	all, err := c.witnesses(ctx, askExpect)
+	all, err := c.witnesses(ctx, opExpect)
 	if err != nil {
 		return err
 	}
@@ -209,12 +209,12 @@ func (c *Converter) compare(ctx context.Context, run *fsm.Defrag) error {
 	collected := make(chan struct{})
 	go func() {
 		defer close(collected)
-		c.askAll(ctx, all, fingerprintRequest(index))
+		c.queryAll(ctx, all, fingerprintRequest(index))
 	}()
 
 	copied, err := run.Fingerprint(index, wait.HalfSpeed(ctx))
 	// Keep the copy up to date until all witnesses have responded.
-	for tick := time.Tick(followEvery); err == nil; {
+	for tick := time.Tick(catchUpInterval); err == nil; {
 		select {
 		case <-tick:
 			_, _, err = run.Step()
@@ -266,7 +266,7 @@ func (c *Converter) decide(ctx context.Context, copied fsm.Fingerprint, all []wi
 		message = "found hash mismatch before adding checksums, without a majority that identifies the corrupt member; " +
 			"compare each member's data with a backup, remove the member that differs, then run `conclave alarm disarm`"
 	}
-	c.cfg.Log.Error().Strs("members", names(v.damaged)).Strs("buckets", slices.Sorted(maps.Keys(differing))).Strs("hashes", v.hashes).Msg(message)
+	c.cfg.Log.Error().Strs("members", formatIDs(v.damaged)).Strs("buckets", slices.Sorted(maps.Keys(differing))).Strs("hashes", v.hashes).Msg(message)
 
 	err := ErrDiffers
 	for _, id := range v.damaged {

@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// keepHashes is how many hashes are kept, because members that start together ask for the
+	// hashCacheSize is how many hashes are kept, because members that start together ask for the
 	// same one.
-	keepHashes = 4
-	// reachTimeout is how long a member waits until it has applied a revision.
-	reachTimeout = 5 * time.Second
+	hashCacheSize = 4
+	// applyTimeout is how long a member waits until it has applied a revision.
+	applyTimeout = 5 * time.Second
 )
 
 // A verifiedHash is a hash, and whether the records that it covers matched their checksums.
@@ -41,7 +41,7 @@ type hasher struct {
 	host        Host
 	checksummed func() bool // Config.Checksummed
 
-	turn   chan struct{} // held while hashing; guards recent
+	lock   chan struct{} // held while hashing; guards recent
 	recent []verifiedHash
 }
 
@@ -49,18 +49,18 @@ type hasher struct {
 // Errors: kv.ErrCompacted, kv.ErrFutureRevision, fsm.ErrCopying, those of ctx.
 func (h *hasher) hash(ctx context.Context, revision int64, fresh bool) (verifiedHash, error) {
 	select {
-	case h.turn <- struct{}{}:
-		defer func() { <-h.turn }()
+	case h.lock <- struct{}{}:
+		defer func() { <-h.lock }()
 	case <-ctx.Done():
 		return verifiedHash{}, ctx.Err()
 	}
 
-	if cached, ok := h.known(revision); ok && !fresh {
+	if cached, ok := h.cached(revision); ok && !fresh {
 		return cached, nil
 	}
 
 	// This member may not have applied the revision yet.
-	for deadline := time.Now().Add(reachTimeout); h.host.View().KV.Rev() < revision && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(applyTimeout); h.host.View().KV.Rev() < revision && time.Now().Before(deadline); {
 		if !wait.For(ctx, 10*time.Millisecond) {
 			return verifiedHash{}, ctx.Err()
 		}
@@ -77,12 +77,12 @@ func (h *hasher) hash(ctx context.Context, revision int64, fresh bool) (verified
 
 	if err == nil {
 		h.recent = append(h.recent, sum)
-		h.recent = h.recent[max(0, len(h.recent)-keepHashes):]
+		h.recent = h.recent[max(0, len(h.recent)-hashCacheSize):]
 	}
 	return sum, err
 }
 
-func (h *hasher) known(revision int64) (verifiedHash, bool) {
+func (h *hasher) cached(revision int64) (verifiedHash, bool) {
 	compacted := h.host.View().KV.CompactRev()
 	for _, r := range h.recent {
 		if r.Revision == revision && r.CompactRev == compacted {
@@ -127,8 +127,8 @@ func (c *Checker) HashAll(ctx context.Context, revision int64, fresh bool) []Has
 
 // The first byte of a request for a hash. etcd's HashKVRequest follows it.
 const (
-	hashKnown = 'k' // the answer may be a kept hash
-	hashFresh = 'f'
+	hashCached = 'k' // the answer may be a kept hash
+	hashFresh  = 'f'
 )
 
 func (c *Checker) hashOf(ctx context.Context, id uint64, revision int64, fresh bool) (verifiedHash, error) {
@@ -140,7 +140,7 @@ func (c *Checker) hashOf(ctx context.Context, id uint64, revision int64, fresh b
 	if err != nil {
 		return verifiedHash{}, err
 	}
-	mode := byte(hashKnown)
+	mode := byte(hashCached)
 	if fresh {
 		mode = hashFresh
 	}

@@ -38,7 +38,7 @@ func (c *Checker) AtStart(ctx context.Context) error {
 		// A mismatch counts only if freshly computed hashes confirm it.
 		recheck := c.judge(c.HashAll(ctx, revision, true), ownCompaction)
 		if !slices.Equal(recheck.damaged, v.damaged) {
-			v = verdict{}
+			v = comparison{}
 		}
 	}
 	c.log(v, revision)

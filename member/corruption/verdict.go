@@ -17,7 +17,7 @@ type Hashed struct {
 	Verified bool
 }
 
-type verdict struct {
+type comparison struct {
 	damaged  []uint64 // sorted
 	split    bool     // members differ, and no majority of the voters agrees
 	complete bool     // all members could be compared
@@ -27,7 +27,7 @@ type verdict struct {
 // ownCompaction stands for the revision at which this member has compacted.
 const ownCompaction = -2
 
-func (c *Checker) judge(all []Hashed, compacted int64) verdict {
+func (c *Checker) judge(all []Hashed, compacted int64) comparison {
 	if compacted == ownCompaction {
 		for _, h := range all {
 			if h.Member == c.cfg.ID {
@@ -45,8 +45,8 @@ func (c *Checker) judge(all []Hashed, compacted int64) verdict {
 //
 // Checksums outweigh a majority: if the checksums of any members verify, only their hashes count. Unless they
 // differ from each other, they need no majority.
-func judge(all []Hashed, compacted int64) verdict {
-	v := verdict{complete: true}
+func judge(all []Hashed, compacted int64) comparison {
+	v := comparison{complete: true}
 	votes := map[uint32]int{} // by hash
 	voters := 0
 	var comparable []Hashed

@@ -13,7 +13,7 @@ import (
 )
 
 // convertPace is for a conversion, which all members do at the same time.
-var convertPace = pace{rest: 2, rate: 64 << 20}
+var convertPace = pace{pauseFactor: 2, rate: 64 << 20}
 
 // Convert replaces a legacy state file by a checksummed copy, if accept returns nil for the complete copy.
 // It waits for a running defragmentation. Errors: too little space, those of accept and of fsm.
@@ -28,8 +28,8 @@ func (d *Defragmenter) Convert(ctx context.Context, accept func(*fsm.Defrag) err
 func (d *Defragmenter) convert(ctx context.Context, accept func(*fsm.Defrag) error) (old *fsm.Replaced, err error) {
 	d.copying.Lock()
 	defer d.copying.Unlock()
-	if err := d.roomToConvert(); err != nil {
-		d.noRoom.Do(func() { d.cfg.Log.Warn().Err(err).Msg("cannot add checksums to the database yet") })
+	if err := d.checkConvertSpace(); err != nil {
+		d.logNoSpace.Do(func() { d.cfg.Log.Warn().Err(err).Msg("cannot add checksums to the database yet") })
 		return nil, err
 	}
 
@@ -38,7 +38,7 @@ func (d *Defragmenter) convert(ctx context.Context, accept func(*fsm.Defrag) err
 	if err != nil {
 		return nil, err
 	}
-	if run.Size() > quietLeast {
+	if run.Size() > autoMinFreeBytes {
 		d.cfg.Log.Info().Int64("current-db-size-in-use-bytes", run.Size()).Msg("adding checksums to the database")
 	}
 
@@ -56,9 +56,9 @@ func (d *Defragmenter) convert(ctx context.Context, accept func(*fsm.Defrag) err
 	return old, nil
 }
 
-// roomToConvert returns an error if the disk has no room for the copy. Checksums make the smallest
+// checkConvertSpace returns an error if the disk has no room for the copy. Checksums make the smallest
 // records a quarter larger. A small file is copied too quickly to need all of Margin.
-func (d *Defragmenter) roomToConvert() error {
+func (d *Defragmenter) checkConvertSpace() error {
 	_, inUse, err := d.machine.Size()
 	if err != nil {
 		return err

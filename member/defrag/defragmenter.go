@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	// drainFirst is how long the replaced file stays open at least. Reads that have begun end in
+	// minDrainTime is how long the replaced file stays open at least. Reads that have begun end in
 	// that time. A reader that still begins on a file while it is being closed has to wait for all
 	// others.
-	drainFirst = time.Second
+	minDrainTime = time.Second
 	// keepReplaced is how long the replaced file stays open for clients that still read a
 	// snapshot of it. It takes space on the disk until then.
 	keepReplaced = 5 * time.Minute
@@ -34,21 +34,21 @@ const (
 // pace is how fast a file is copied. After each step there is a pause of pauseFactor times as long as
 // the step. The copy never exceeds rate bytes a second.
 type pace struct {
-	rest int
-	rate int64
+	pauseFactor int
+	rate        int64
 }
 
 var (
-	// askedPace leaves half of a disk and of a core to others.
-	askedPace = pace{rest: 1, rate: 128 << 20}
-	// quietPace is for a defragmentation without a waiting caller.
-	quietPace = pace{rest: 4, rate: 16 << 20}
+	// manualPace leaves half of a disk and of a core to others.
+	manualPace = pace{pauseFactor: 1, rate: 128 << 20}
+	// autoPace is for a defragmentation without a waiting caller.
+	autoPace = pace{pauseFactor: 4, rate: 16 << 20}
 )
 
-// after returns the pause after a step.
-func (p pace) after(took time.Duration, bytes int) time.Duration {
+// pauseAfter returns the pause after a step.
+func (p pace) pauseAfter(took time.Duration, bytes int) time.Duration {
 	atRate := time.Duration(float64(bytes)/float64(p.rate)*float64(time.Second)) - took
-	return min(max(time.Duration(p.rest)*took, atRate), time.Second)
+	return min(max(time.Duration(p.pauseFactor)*took, atRate), time.Second)
 }
 
 // Config describes a Defragmenter's member.
@@ -73,14 +73,14 @@ type Config struct {
 
 // A Defragmenter defragments the state file, one run at a time.
 type Defragmenter struct {
-	cfg      Config
-	host     Host
-	machine  *fsm.Machine
-	wake     chan struct{}
-	turns    turns // that this member gives as the leader
-	draining sync.WaitGroup
-	copying  sync.Mutex // held by a defragmentation or a conversion
-	noRoom   sync.Once  // logs that a conversion waits for disk space
+	cfg        Config
+	host       Host
+	machine    *fsm.Machine
+	wake       chan struct{}
+	turns      turns // that this member gives as the leader
+	draining   sync.WaitGroup
+	copying    sync.Mutex // held by a defragmentation or a conversion
+	logNoSpace sync.Once  // logs that a conversion waits for disk space
 
 	mu      sync.Mutex
 	waiters []chan error // one buffered channel per waiting caller
@@ -109,14 +109,14 @@ func (d *Defragmenter) Ask() (done <-chan error, ok bool) {
 	return c, true
 }
 
-// asked reports whether a caller of Ask waits.
-func (d *Defragmenter) asked() bool {
+// hasWaiters reports whether a caller of Ask waits.
+func (d *Defragmenter) hasWaiters() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.waiters) > 0
 }
 
-func (d *Defragmenter) answer(err error) {
+func (d *Defragmenter) notifyWaiters(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, w := range d.waiters {
@@ -128,17 +128,17 @@ func (d *Defragmenter) answer(err error) {
 // Run defragments until ctx ends: for callers of Ask, and automatically when it is worth it.
 func (d *Defragmenter) Run(ctx context.Context) {
 	defer d.draining.Wait()
-	quiet := newQuiet(d)
-	tick := time.Tick(quiet.every)
+	quiet := newScheduler(d)
+	tick := time.Tick(quiet.interval)
 	quiet.atStart(ctx)
 	for {
 		select {
 		case <-d.wake:
-			if d.asked() {
+			if d.hasWaiters() {
 				d.serve(ctx, func() error { return nil })
 			}
 		case <-tick:
-			quiet.defragmentIfWorth(ctx)
+			quiet.maybeDefragment(ctx)
 		case <-ctx.Done():
 			return
 		}
@@ -149,7 +149,7 @@ func (d *Defragmenter) Run(ctx context.Context) {
 // returns an error.
 func (d *Defragmenter) serve(ctx context.Context, betweenSteps func() error) {
 	old, err := d.defragment(ctx, betweenSteps)
-	d.answer(err)
+	d.notifyWaiters(err)
 	if err != nil {
 		if ctx.Err() == nil {
 			d.cfg.Log.Warn().Err(err).Msg("failed to defragment the database")
@@ -162,7 +162,7 @@ func (d *Defragmenter) serve(ctx context.Context, betweenSteps func() error) {
 // drain closes the replaced file once nobody reads it any more. Only snapshots are read for
 // long, and they end after Config.KeepReplaced.
 func (d *Defragmenter) drain(ctx context.Context, old *fsm.Replaced) {
-	wait.For(ctx, drainFirst)
+	wait.For(ctx, minDrainTime)
 	expiry := time.AfterFunc(d.cfg.KeepReplaced, func() {
 		old.EndBackups(fmt.Sprintf("the state file was defragmented %v ago, and the old one is kept no longer; ask again", d.cfg.KeepReplaced))
 	})
@@ -181,7 +181,7 @@ func (d *Defragmenter) defragment(ctx context.Context, betweenSteps func() error
 	if err != nil {
 		return nil, err
 	}
-	if err := d.room(inUse); err != nil {
+	if err := d.checkFreeSpace(inUse); err != nil {
 		return nil, err
 	}
 
@@ -194,7 +194,7 @@ func (d *Defragmenter) defragment(ctx context.Context, betweenSteps func() error
 	if err != nil {
 		return nil, err
 	}
-	if err = d.copy(ctx, run, quietPace, betweenSteps); err == nil {
+	if err = d.copy(ctx, run, autoPace, betweenSteps); err == nil {
 		old, err = run.Finish()
 	}
 	if err := errors.Join(err, run.Abort()); err != nil { // after Finish, Abort does nothing
@@ -226,18 +226,18 @@ func (d *Defragmenter) copy(ctx context.Context, run *fsm.Defrag, backgroundPace
 		unfinished = hasMore
 
 		p := backgroundPace
-		if d.asked() {
-			p = askedPace
+		if d.hasWaiters() {
+			p = manualPace
 		}
-		if unfinished && !wait.For(ctx, p.after(time.Since(start), copied)) {
+		if unfinished && !wait.For(ctx, p.pauseAfter(time.Since(start), copied)) {
 			return ctx.Err()
 		}
 	}
 	return nil
 }
 
-// room returns an error if the disk has no room for a second copy.
-func (d *Defragmenter) room(inUse int64) error {
+// checkFreeSpace returns an error if the disk has no room for a second copy.
+func (d *Defragmenter) checkFreeSpace(inUse int64) error {
 	path := d.machine.Path()
 	free, err := d.cfg.DiskFree(filepath.Dir(path))
 	if err != nil {

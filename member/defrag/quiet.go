@@ -11,17 +11,17 @@ import (
 
 // These say when a member defragments automatically.
 const (
-	// quietEvery is how often a member checks whether it is worth it.
-	quietEvery = time.Minute
-	// A defragmentation is worth it if at least quietLeast bytes of the file are free, and at
-	// least the file's size divided by quietShare.
-	quietLeast = 64 << 20
-	quietShare = 3
-	// quietAgain is the shortest time between two attempts.
-	quietAgain = 10 * time.Minute
-	// turnLasts is how long a turn from the leader lasts. The member extends it every turnAsk.
-	turnLasts = 30 * time.Second
-	turnAsk   = 5 * time.Second
+	// autoCheckInterval is how often a member checks whether it is worth it.
+	autoCheckInterval = time.Minute
+	// A defragmentation is worth it if at least autoMinFreeBytes bytes of the file are free, and at
+	// least the file's size divided by autoFreeDivisor.
+	autoMinFreeBytes = 64 << 20
+	autoFreeDivisor  = 3
+	// autoCooldown is the shortest time between two attempts.
+	autoCooldown = 10 * time.Minute
+	// turnTTL is how long a turn from the leader lasts. The member extends it every turnRenewInterval.
+	turnTTL           = 30 * time.Second
+	turnRenewInterval = 5 * time.Second
 )
 
 // errNotMyTurn: another member is defragmenting.
@@ -36,28 +36,28 @@ var errNoLeader = errors.New("no leader")
 // errMalformed: another member's request for a turn is malformed.
 var errMalformed = errors.New("malformed request of a member")
 
-// quiet decides when the member defragments automatically: only one member does at a time, and only
+// scheduler decides when the member defragments automatically: only one member does at a time, and only
 // while its disk is not busy.
-type quiet struct {
-	d     *Defragmenter
-	every time.Duration
-	least int64
-	last  time.Time
-	asked time.Time // when the leader was last asked for the turn
+type scheduler struct {
+	d               *Defragmenter
+	interval        time.Duration
+	minFree         int64
+	lastAttempt     time.Time
+	turnRequestedAt time.Time // when the leader was last asked for the turn
 }
 
-func newQuiet(d *Defragmenter) *quiet {
-	q := &quiet{d: d, every: quietEvery, least: quietLeast}
+func newScheduler(d *Defragmenter) *scheduler {
+	q := &scheduler{d: d, interval: autoCheckInterval, minFree: autoMinFreeBytes}
 	if threshold := d.cfg.FreeFrom; threshold > 0 {
-		q.least = threshold
-		q.every = time.Second
+		q.minFree = threshold
+		q.interval = time.Second
 	}
 	return q
 }
 
 // atStart implements --bootstrap-defrag-threshold-megabytes. Unlike in etcd, the member serves
 // requests meanwhile.
-func (q *quiet) atStart(ctx context.Context) {
+func (q *scheduler) atStart(ctx context.Context) {
 	if q.d.cfg.AtStart == 0 {
 		return
 	}
@@ -70,32 +70,32 @@ func (q *quiet) atStart(ctx context.Context) {
 		Int64("bootstrap-defrag-threshold-bytes", q.d.cfg.AtStart).Msg("Skipping defragmentation")
 }
 
-// defragmentIfWorth defragments if it is worth it, the disk has room and is not busy, and it is
+// maybeDefragment defragments if it is worth it, the disk has room and is not busy, and it is
 // this member's turn. It does nothing while clients read snapshots, because those would end
 // soon afterwards.
-func (q *quiet) defragmentIfWorth(ctx context.Context) {
-	tooSoon := time.Since(q.last) < quietAgain && q.every == quietEvery
+func (q *scheduler) maybeDefragment(ctx context.Context) {
+	tooSoon := time.Since(q.lastAttempt) < autoCooldown && q.interval == autoCheckInterval
 	if !q.d.cfg.Unasked || tooSoon || q.d.host.SnapshotsRead() {
 		return
 	}
-	if !q.worth() || q.d.host.DiskBusy() || q.turn(ctx, turnTake) != nil {
+	if !q.shouldDefragment() || q.d.host.DiskBusy() || q.requestTurn(ctx, turnAcquire) != nil {
 		return
 	}
 
-	q.last = time.Now()
-	q.asked = time.Now()
-	q.d.serve(ctx, func() error { return q.more(ctx) })
-	_ = q.turn(ctx, turnEnd) // after an error the turn ends automatically
+	q.lastAttempt = time.Now()
+	q.turnRequestedAt = time.Now()
+	q.d.serve(ctx, func() error { return q.betweenSteps(ctx) })
+	_ = q.requestTurn(ctx, turnRelease) // after an error the turn ends automatically
 }
 
-// worth reports whether enough of the file is free, and the disk has room for a copy.
-func (q *quiet) worth() bool {
+// shouldDefragment reports whether enough of the file is free, and the disk has room for a copy.
+func (q *scheduler) shouldDefragment() bool {
 	total, inUse, err := q.d.machine.Size()
-	return err == nil && total-inUse >= max(q.least, total/quietShare) && q.d.room(inUse) == nil
+	return err == nil && total-inUse >= max(q.minFree, total/autoFreeDivisor) && q.d.checkFreeSpace(inUse) == nil
 }
 
-// more is called between steps. It waits up to a second for a busy disk, and extends the turn.
-func (q *quiet) more(ctx context.Context) error {
+// betweenSteps is called between steps. It waits up to a second for a busy disk, and extends the turn.
+func (q *scheduler) betweenSteps(ctx context.Context) error {
 	for range 10 { // a disk that stays busy is slow, and so are the steps
 		if !q.d.host.DiskBusy() {
 			break
@@ -105,22 +105,22 @@ func (q *quiet) more(ctx context.Context) error {
 		}
 	}
 
-	if time.Since(q.asked) < turnAsk {
+	if time.Since(q.turnRequestedAt) < turnRenewInterval {
 		return nil
 	}
-	q.asked = time.Now()
-	return q.turn(ctx, turnTake)
+	q.turnRequestedAt = time.Now()
+	return q.requestTurn(ctx, turnAcquire)
 }
 
 // A request to the leader about turns is one of these bytes.
 const (
-	turnTake = 't' // the member wants to begin or continue
-	turnEnd  = 'e'
+	turnAcquire = 't' // the member wants to begin or continue
+	turnRelease = 'e'
 )
 
-// turn sends turnTake or turnEnd to the leader.
-func (q *quiet) turn(ctx context.Context, op byte) error {
-	ctx, cancel := context.WithTimeout(ctx, turnAsk)
+// requestTurn sends turnAcquire or turnRelease to the leader.
+func (q *scheduler) requestTurn(ctx context.Context, op byte) error {
+	ctx, cancel := context.WithTimeout(ctx, turnRenewInterval)
 	defer cancel()
 	switch leader := q.d.host.Leader(); leader {
 	case 0:
@@ -148,20 +148,20 @@ func (d *Defragmenter) AnswerTurn(from uint64, request []byte) error {
 type turns struct {
 	mu     sync.Mutex
 	holder uint64 // 0: none
-	until  time.Time
+	expiry time.Time
 }
 
 func (t *turns) assign(member uint64, op byte, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case t.holder != 0 && t.holder != member && now.Before(t.until):
+	case t.holder != 0 && t.holder != member && now.Before(t.expiry):
 		return errNotMyTurn
-	case op == turnEnd:
+	case op == turnRelease:
 		t.holder = 0
 	default:
 		t.holder = member
-		t.until = now.Add(turnLasts)
+		t.expiry = now.Add(turnTTL)
 	}
 	return nil
 }

@@ -16,17 +16,17 @@ import (
 )
 
 // testHost leads alone, and its disk has no other work.
-type testHost struct{ read bool }
+type testHost struct{ snapshotsRead bool }
 
 func (*testHost) Leader() uint64                                { return 1 }
 func (*testHost) AskTurn(context.Context, uint64, []byte) error { return errNoLeader }
 func (*testHost) DiskBusy() bool                                { return false }
-func (h *testHost) SnapshotsRead() bool                         { return h.read }
+func (h *testHost) SnapshotsRead() bool                         { return h.snapshotsRead }
 func (*testHost) Defragmenting(bool)                            {}
 func (*testHost) Defragmented(time.Duration)                    {}
 
-// wasted returns a machine whose state file is mostly free pages.
-func wasted(t *testing.T) *fsm.Machine {
+// fragmentedMachine returns a machine whose state file is mostly free pages.
+func fragmentedMachine(t *testing.T) *fsm.Machine {
 	t.Helper()
 	machine, err := fsm.Open(fsm.Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 64 << 20, Log: zerolog.Nop()})
 	if err != nil {
@@ -62,9 +62,9 @@ func wasted(t *testing.T) *fsm.Machine {
 }
 
 // While a client reads a snapshot, nothing is defragmented without a request.
-func TestQuiet_waitsForReaders(t *testing.T) {
-	host := &testHost{read: true}
-	machine := wasted(t)
+func TestScheduler_waitsForReaders(t *testing.T) {
+	host := &testHost{snapshotsRead: true}
+	machine := fragmentedMachine(t)
 	d := New(Config{ID: 1, Unasked: true, FreeFrom: 1 << 20, Log: zerolog.Nop(), DiskFree: func(string) (int64, error) { return 1 << 40, nil }}, host, machine)
 	size := func() int64 {
 		total, _, err := machine.Size()
@@ -75,13 +75,13 @@ func TestQuiet_waitsForReaders(t *testing.T) {
 	}
 
 	before := size()
-	q := newQuiet(d)
-	if q.defragmentIfWorth(t.Context()); size() != before {
+	q := newScheduler(d)
+	if q.maybeDefragment(t.Context()); size() != before {
 		t.Errorf("%d bytes became %d while a snapshot was read", before, size())
 	}
 
-	host.read = false
-	if q.defragmentIfWorth(t.Context()); size() >= before/2 {
+	host.snapshotsRead = false
+	if q.maybeDefragment(t.Context()); size() >= before/2 {
 		t.Errorf("%d bytes became %d after the snapshot was read", before, size())
 	}
 	d.draining.Wait()
@@ -97,8 +97,8 @@ func TestTurns_oneAtATime(t *testing.T) {
 		after  time.Duration
 		want   error
 	}{
-		{1, turnTake, 0, nil}, {2, turnTake, 0, errNotMyTurn}, {1, turnTake, turnLasts - 1, nil}, {2, turnEnd, 0, errNotMyTurn},
-		{2, turnTake, turnLasts - 1, errNotMyTurn}, {2, turnTake, 1, nil}, {1, turnTake, 0, errNotMyTurn}, {2, turnEnd, 0, nil}, {1, turnTake, 0, nil},
+		{1, turnAcquire, 0, nil}, {2, turnAcquire, 0, errNotMyTurn}, {1, turnAcquire, turnTTL - 1, nil}, {2, turnRelease, 0, errNotMyTurn},
+		{2, turnAcquire, turnTTL - 1, errNotMyTurn}, {2, turnAcquire, 1, nil}, {1, turnAcquire, 0, errNotMyTurn}, {2, turnRelease, 0, nil}, {1, turnAcquire, 0, nil},
 	} {
 		now = now.Add(step.after)
 		if err := all.assign(step.member, step.what, now); !errors.Is(err, step.want) {

@@ -3,8 +3,8 @@ package lease
 import "time"
 
 const (
-	// batchMemory is how long renewals are batched after two of them have overlapped.
-	batchMemory = time.Second
+	// batchWindow is how long renewals are batched after two of them have overlapped.
+	batchWindow = time.Second
 	// maxUnbatched bounds the consecutive entries that skip renewalPause.
 	maxUnbatched = 8
 )
@@ -37,17 +37,17 @@ func (l *Lessor) linger(last *batching) time.Duration {
 	return 0
 }
 
-// noteOverlap records whether the previous renewal still waits when that of t is queued. The caller holds l.mu.
-func (l *Lessor) noteOverlap(t *promise) {
-	if previous := l.lastQueued; previous != nil && previous.renewing && !previous.gone {
-		l.batchUntil = l.since() + batchMemory
+// recordOverlap records whether the previous renewal still waits when that of t is queued. The caller holds l.mu.
+func (l *Lessor) recordOverlap(t *trackedLease) {
+	if previous := l.lastQueued; previous != nil && previous.renewing && !previous.removed {
+		l.batchUntil = l.elapsed() + batchWindow
 	}
 	l.lastQueued = t
 }
 
-// overlappedNear reports whether renewals have overlapped after a time, or within batchMemory before it.
+// overlappedNear reports whether renewals have overlapped after a time, or within batchWindow before it.
 func (l *Lessor) overlappedNear(at time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.since()-time.Since(at) < l.batchUntil
+	return l.elapsed()-time.Since(at) < l.batchUntil
 }

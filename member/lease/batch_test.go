@@ -11,7 +11,7 @@ import (
 // newAgedGroup starts a group with leases of an hour, whose next renewals each need an entry.
 func newAgedGroup(t *testing.T, leases int64) *group {
 	t.Helper()
-	g := newLedGroup(t, 7)
+	g := newGroupWithLeader(t, 7)
 	for id := range leases {
 		g.grant(t, id, time.Hour)
 	}
@@ -27,7 +27,7 @@ func TestLessor_loneRenewalTakesOneCommit(t *testing.T) {
 		delayed := 0
 		for id := range int64(leases) {
 			sent := time.Now()
-			g.keep(t, id, time.Hour)
+			g.keepAlive(t, id, time.Hour)
 			switch took := time.Since(sent); {
 			case took < commitTime:
 				t.Errorf("the renewal of lease %d was not replicated", id)
@@ -58,7 +58,7 @@ func TestLessor_frequentRenewalsShareEntries(t *testing.T) {
 
 					var clients sync.WaitGroup
 					for id := range int64(leases) {
-						clients.Go(func() { g.keep(t, id, time.Hour) })
+						clients.Go(func() { g.keepAlive(t, id, time.Hour) })
 						time.Sleep(gap())
 					}
 					clients.Wait()

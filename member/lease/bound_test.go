@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// newLedGroup starts a group without leases, in which member 0 leads term 1.
-func newLedGroup(t *testing.T, level uint32) *group {
+// newGroupWithLeader starts a group without leases, in which member 0 leads term 1.
+func newGroupWithLeader(t *testing.T, level uint32) *group {
 	t.Helper()
 	g := newGroup(t, 0)
 	g.level = level
@@ -35,8 +35,8 @@ func (g *group) grant(t *testing.T, id int64, ttl time.Duration) {
 	}
 }
 
-// keep renews a lease in term 1.
-func (g *group) keep(t *testing.T, id int64, ttl time.Duration) {
+// keepAlive renews a lease in term 1.
+func (g *group) keepAlive(t *testing.T, id int64, ttl time.Duration) {
 	t.Helper()
 	l := g.lessors[0]
 	if got, err := l.AwaitRenewal(t.Context(), id, l.Clock()); err != nil || got != int64(ttl/time.Second) {
@@ -52,8 +52,8 @@ func (g *group) entryCount() int {
 
 // A holder is a lease, with the times of the request and the response of its last grant or renewal.
 type holder struct {
-	ttl            time.Duration
-	sent, answered time.Time
+	ttl         time.Duration
+	sent, acked time.Time
 }
 
 // check fails if the lease would expire early or late, whether the leader stays or is replaced now. It assumes that
@@ -64,7 +64,7 @@ func (h holder) check(t *testing.T, g *group, id int64, share time.Duration) (ex
 	defer g.mu.Unlock()
 
 	v := g.store.View()
-	age := time.Since(h.answered)
+	age := time.Since(h.acked)
 	e, exists := v.Lease(id)
 	var remaining time.Duration
 	if exists {
@@ -74,10 +74,10 @@ func (h holder) check(t *testing.T, g *group, id int64, share time.Duration) (ex
 	if earliest := time.Since(h.sent) + remaining; earliest < h.ttl-time.Millisecond {
 		t.Fatalf("a lease of %v can expire after %v", h.ttl, earliest)
 	}
-	if latest := age + remaining + remaining/share + tickEvery; exists && latest > h.ttl*5/4+4*time.Second {
+	if latest := age + remaining + remaining/share + tickInterval; exists && latest > h.ttl*5/4+4*time.Second {
 		t.Fatalf("if the leader changes %v after the renewal, a lease of %v can last %v", age, h.ttl, latest)
 	}
-	if exists && age > h.ttl+tickEvery+4*commitTime {
+	if exists && age > h.ttl+tickInterval+4*commitTime {
 		t.Fatalf("a lease of %v exists after %v with one leader", h.ttl, age)
 	}
 	return exists
@@ -90,7 +90,7 @@ func TestLessor_boundAtEveryMoment(t *testing.T) {
 		for seed, ttls := range [][]int{{2, 3, 5}, {10}, {7, 12, 20}, {60}, {2, 10, 600}, {3600, 3600, 30, 2}} {
 			t.Run(fmt.Sprint("level ", level, " seed ", seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					g := newLedGroup(t, level)
+					g := newGroupWithLeader(t, level)
 					rnd := rand.New(rand.NewPCG(uint64(seed), 0))
 					holders := map[int64]holder{}
 					for n := range int64(25) {
@@ -99,13 +99,13 @@ func TestLessor_boundAtEveryMoment(t *testing.T) {
 						sent := time.Now()
 						h, found := holders[id]
 						if found && time.Since(h.sent) < h.ttl {
-							g.keep(t, id, h.ttl)
+							g.keepAlive(t, id, h.ttl)
 						} else {
 							id = n
 							h.ttl = time.Duration(ttls[rnd.IntN(len(ttls))]) * time.Second
 							g.grant(t, id, h.ttl)
 							if rnd.IntN(2) == 0 { // as etcd's client does
-								g.keep(t, id, h.ttl)
+								g.keepAlive(t, id, h.ttl)
 							}
 						}
 						holders[id] = holder{h.ttl, sent, time.Now()}
@@ -140,13 +140,13 @@ func TestLessor_boundOfMixedTTLs(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c.ttl), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := newLedGroup(t, 7)
+				g := newGroupWithLeader(t, 7)
 				g.grant(t, 1, 9_000_000_000*time.Second)
 				time.Sleep(100 * time.Second)
 
 				sent := time.Now()
-				g.grant(t, theLease, c.ttl)
-				g.keep(t, theLease, c.ttl)
+				g.grant(t, testLeaseID, c.ttl)
+				g.keepAlive(t, testLeaseID, c.ttl)
 				if took := time.Since(sent); took >= renewalPause {
 					t.Errorf("the grant took %v", took)
 				}
@@ -154,10 +154,10 @@ func TestLessor_boundOfMixedTTLs(t *testing.T) {
 				time.Sleep(c.first)
 				bound := c.ttl*5/4 + 4*time.Second
 				g.rotate(c.term, 0, 2*bound)
-				if !wait.Passed(g.expired) {
+				if !wait.IsClosed(g.expired) {
 					t.Fatal("the lease has not expired")
 				}
-				if lived := g.ended.Sub(sent); lived < c.ttl || lived > bound {
+				if lived := g.expiredAt.Sub(sent); lived < c.ttl || lived > bound {
 					t.Errorf("the lease expired after %v", lived)
 				}
 			})
@@ -167,8 +167,8 @@ func TestLessor_boundOfMixedTTLs(t *testing.T) {
 
 func TestLessor_entriesOfALongLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newLedGroup(t, 7)
-		g.grant(t, theLease, time.Hour)
+		g := newGroupWithLeader(t, 7)
+		g.grant(t, testLeaseID, time.Hour)
 		<-g.expired
 		if n := g.entryCount(); n > 70 {
 			t.Errorf("%d entries in an hour, want at most 70", n)
@@ -180,7 +180,7 @@ func TestLessor_entriesOfALongLease(t *testing.T) {
 func TestLessor_entriesOfKeptLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ttl, leases = 10 * time.Second, 30
-		g := newLedGroup(t, 7)
+		g := newGroupWithLeader(t, 7)
 		before := 0
 
 		for round := range 12 {
@@ -192,7 +192,7 @@ func TestLessor_entriesOfKeptLeases(t *testing.T) {
 				if round == 0 {
 					g.grant(t, id, ttl)
 				}
-				g.keep(t, id, ttl)
+				g.keepAlive(t, id, ttl)
 				time.Sleep(time.Until(next))
 			}
 		}
@@ -208,7 +208,7 @@ func TestLessor_followersShareSlowEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ttl, leases = time.Minute, 20
 		g := newGroup(t, 0)
-		g.slow = 400 * time.Millisecond
+		g.diskLatency = 400 * time.Millisecond
 		g.lead(0)
 		synctest.Wait()
 		for id := range int64(leases) {
@@ -222,8 +222,8 @@ func TestLessor_followersShareSlowEntries(t *testing.T) {
 				for id := first; id < leases; id += 2 {
 					time.Sleep(time.Duration(1+first) * time.Millisecond) // the network
 					sent := time.Now()
-					g.keep(t, id, ttl)
-					if took := time.Since(sent); id > 3 && took > g.slow+2*renewalPause {
+					g.keepAlive(t, id, ttl)
+					if took := time.Since(sent); id > 3 && took > g.diskLatency+2*renewalPause {
 						t.Errorf("the renewal of lease %d took %v", id, took)
 					}
 				}

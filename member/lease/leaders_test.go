@@ -20,28 +20,28 @@ import (
 const (
 	// commitTime is how long a group takes to commit an entry or to confirm a term.
 	commitTime = 2 * time.Millisecond
-	// theLease is the lease whose expiry a group records.
-	theLease = 7
+	// testLeaseID is the lease whose expiry a group records.
+	testLeaseID = 7
 )
 
 // A group is three lessors that share a store and lead in turn. It runs in a synctest bubble.
 type group struct {
-	lessors []*Lessor
-	level   uint32        // set it before the first term
-	slow    time.Duration // disk latency added to each commit; set it before the first term
-	cutOff  atomic.Bool   // no term is confirmed
+	lessors     []*Lessor
+	level       uint32        // set it before the first term
+	diskLatency time.Duration // disk latency added to each commit; set it before the first term
+	partitioned atomic.Bool   // no term is confirmed
 
-	mu      sync.Mutex
-	store   *kv.Store
-	term    uint64
-	leader  int // -1: none
-	changed chan struct{}
-	since   time.Time     // when leader last changed
-	led     time.Duration // time with a leader before since
-	entries int
-	expired chan struct{}
-	ended   time.Time     // when the lease expired
-	ledThen time.Duration // time with a leader until then
+	mu                     sync.Mutex
+	store                  *kv.Store
+	term                   uint64
+	leader                 int // -1: none
+	changed                chan struct{}
+	since                  time.Time     // when leader last changed
+	timeWithLeader         time.Duration // time with a leader before since
+	entries                int
+	expired                chan struct{}
+	expiredAt              time.Time     // when the lease expired
+	timeWithLeaderAtExpiry time.Duration // time with a leader until then
 }
 
 // newGroup starts a group without a leader, and with one lease unless ttl is 0.
@@ -70,7 +70,7 @@ func newGroup(t *testing.T, ttl time.Duration) *group {
 
 	if ttl > 0 {
 		b := g.store.NewBatch()
-		if err := b.Grant(theLease, int64(ttl/time.Second)); err != nil {
+		if err := b.Grant(testLeaseID, int64(ttl/time.Second)); err != nil {
 			t.Fatal(err)
 		}
 		b.Freeze()
@@ -91,7 +91,7 @@ func (g *group) lead(member int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.leader >= 0 {
-		g.led += time.Since(g.since)
+		g.timeWithLeader += time.Since(g.since)
 	}
 	g.leader = member
 	g.since = time.Now()
@@ -103,13 +103,13 @@ func (g *group) lead(member int) {
 // rotate moves leadership after each term, with an election in between. It reports whether the
 // lease expired within the given time with a leader.
 func (g *group) rotate(term, election, within time.Duration) bool {
-	for i := 0; time.Duration(i)*term < within && !wait.Passed(g.expired); i++ {
+	for i := 0; time.Duration(i)*term < within && !wait.IsClosed(g.expired); i++ {
 		g.lead(i % 3)
 		time.Sleep(term)
 		g.lead(-1)
 		time.Sleep(election)
 	}
-	return wait.Passed(g.expired) && g.ledThen <= within
+	return wait.IsClosed(g.expired) && g.timeWithLeaderAtExpiry <= within
 }
 
 // renew renews the lease as a member does for a client: it asks the leader until it has a response.
@@ -122,7 +122,7 @@ func (g *group) renew(ctx context.Context) (ttl time.Duration, err error) {
 
 		if leader >= 0 {
 			l := g.lessors[leader]
-			if ttl, err := l.AwaitRenewal(ctx, theLease, l.Clock()); !errors.Is(err, ErrNotLessor) {
+			if ttl, err := l.AwaitRenewal(ctx, testLeaseID, l.Clock()); !errors.Is(err, ErrNotLessor) {
 				return time.Duration(ttl) * time.Second, err
 			}
 		}
@@ -138,7 +138,7 @@ func (g *group) renew(ctx context.Context) (ttl time.Duration, err error) {
 
 // commit applies an entry, unless its term ends first.
 func (g *group) commit(term uint64, apply func(*kv.Batch)) error {
-	time.Sleep(commitTime + g.slow)
+	time.Sleep(commitTime + g.diskLatency)
 	g.mu.Lock()
 	if g.term != term {
 		g.mu.Unlock()
@@ -181,7 +181,7 @@ func (h groupHost) Term() (uint64, <-chan struct{}) {
 func (h groupHost) ConfirmTerm(_ context.Context, term uint64) bool {
 	time.Sleep(commitTime)
 	current, _ := h.Term()
-	return current == term && !h.cutOff.Load()
+	return current == term && !h.partitioned.Load()
 }
 
 func (h groupHost) ReplicateClock(_ context.Context, term uint64, clock int64, renewed []int64) error {
@@ -191,9 +191,9 @@ func (h groupHost) ReplicateClock(_ context.Context, term uint64, clock int64, r
 func (h groupHost) ReplicateExpiry(_ context.Context, term uint64, ids []int64) error {
 	_ = h.commit(term, func(b *kv.Batch) { // a Host does not report that the term is over
 		for _, id := range ids {
-			if b.Revoke(id) == nil && id == theLease {
-				h.ended = time.Now()
-				h.ledThen = h.led + time.Since(h.since)
+			if b.Revoke(id) == nil && id == testLeaseID {
+				h.expiredAt = time.Now()
+				h.timeWithLeaderAtExpiry = h.timeWithLeader + time.Since(h.since)
 				close(h.expired)
 			}
 		}
@@ -221,8 +221,8 @@ func TestLessor_expiresWhileLeadershipMoves(t *testing.T) {
 		if !g.rotate(term, 5*time.Millisecond, bound) {
 			t.Fatalf("the lease has not expired after %v with a leader", bound)
 		}
-		if g.ledThen < ttl {
-			t.Errorf("the lease expired after %v with a leader", g.ledThen)
+		if g.timeWithLeaderAtExpiry < ttl {
+			t.Errorf("the lease expired after %v with a leader", g.timeWithLeaderAtExpiry)
 		}
 	})
 }
@@ -239,7 +239,7 @@ func TestLessor_renewedWhileLeadershipMoves(t *testing.T) {
 				}
 			}()
 			if g.rotate(term, election, 3*ttl) {
-				t.Errorf("with elections of %v, the lease expired after %v with a leader", election, g.ledThen)
+				t.Errorf("with elections of %v, the lease expired after %v with a leader", election, g.timeWithLeaderAtExpiry)
 			}
 		}
 	})
@@ -254,14 +254,14 @@ func TestLessor_renewalOutlivesItsLeader(t *testing.T) {
 		time.Sleep(slack * time.Millisecond) // the latest renewal that needs no entry
 
 		sent := time.Now()
-		if got, ok := g.lessors[2].TryRenew(theLease); !ok || got != int64(ttl/time.Second) {
+		if got, ok := g.lessors[2].TryRenew(testLeaseID); !ok || got != int64(ttl/time.Second) {
 			t.Fatalf("the leader did not renew the lease on its own: %d, %v", got, ok)
 		}
 
 		if !g.rotate(term, 0, time.Minute) {
 			t.Fatal("the lease has not expired")
 		}
-		if lived := g.ended.Sub(sent); lived < ttl {
+		if lived := g.expiredAt.Sub(sent); lived < ttl {
 			t.Errorf("the lease expired %v after its renewal", lived)
 		}
 	})
@@ -290,13 +290,13 @@ func TestLessor_grantAnsweredByTheNextLeader(t *testing.T) {
 		sent := time.Now()
 		g.lead(0)
 		synctest.Wait()
-		left, err := g.lessors[0].AwaitGrant(t.Context(), theLease)
+		left, err := g.lessors[0].AwaitGrant(t.Context(), testLeaseID)
 		if err != nil || left != 10 {
 			t.Fatalf("granted for %d s, %v", left, err)
 		}
 
 		<-g.expired
-		if lived := g.ended.Sub(sent); lived < time.Duration(left)*time.Second {
+		if lived := g.expiredAt.Sub(sent); lived < time.Duration(left)*time.Second {
 			t.Errorf("the lease was granted for %d s, and expired after %v", left, lived)
 		}
 	})

@@ -17,11 +17,11 @@ const (
 	// milliseconds. A renewal that adds no more than that needs no entry of the log, because
 	// the next leader keeps the lease that long anyway.
 	slack = 2000
-	// tickEvery is how often a leader looks for expired leases.
-	tickEvery = 250 * time.Millisecond
+	// tickInterval is how often a leader looks for expired leases.
+	tickInterval = 250 * time.Millisecond
 	// maxStep bounds how far the clock advances without a tick. No client can renew a lease while the process
 	// is paused, so that time must not count.
-	maxStep = 2 * tickEvery
+	maxStep = 2 * tickInterval
 )
 
 // Unanswered stands for a renewal without an outcome. The caller asks again.
@@ -45,7 +45,7 @@ var ErrNotLessor = errors.New("member: leases are looked after by another member
 //     nothing until its leadership is confirmed again.
 type Lessor struct {
 	host       Host
-	since      func() time.Duration // monotonic time; fake in tests
+	elapsed    func() time.Duration // monotonic time; fake in tests
 	wake       chan struct{}        // makes KeepClock check the leadership again
 	clockDue   chan struct{}        // the clock may have to be replicated
 	renewalDue chan struct{}        // renewals wait for an entry
@@ -59,43 +59,43 @@ type Lessor struct {
 	term       uint64 // in which this member manages leases; 0: it does not
 	confirmed  bool   // leadership was confirmed since the last gap
 	clock      int64  // at the last tick, in milliseconds
-	ticked     time.Duration
-	began      time.Duration // when the term began
+	lastTick   time.Duration
+	termStart  time.Duration // when the term began
 	inherited  bool          // the term began with leases
-	leases     map[int64]*promise
-	byDeadline promiseQueue
+	leases     map[int64]*trackedLease
+	byDeadline leaseHeap
 	renewals   []int64                 // renewals that wait for an entry
-	lastQueued *promise                // of the latest renewal that needed an entry
-	batchUntil time.Duration           // batchMemory after two renewals last overlapped
+	lastQueued *trackedLease           // of the latest renewal that needed an entry
+	batchUntil time.Duration           // batchWindow after two renewals last overlapped
 	proposed   int64                   // the clock of the newest entry, which may not be committed
-	pinned     map[*promise]int64      // with the clock of the last entry that may lack the lease; see pin.go
+	pinned     map[*trackedLease]int64 // with the clock of the last entry that may lack the lease; see pin.go
 	waiting    map[int64]chan struct{} // closed when one lease has changed
-	news       chan struct{}           // closed when all may have changed
+	anyChanged chan struct{}           // closed when all may have changed
 }
 
-// A promise is one lease as the leader sees it. Times are on the lease clock, in
+// A trackedLease is one lease as the leader sees it. Times are on the lease clock, in
 // milliseconds.
-type promise struct {
+type trackedLease struct {
 	id         int64
 	ttl        int64 // granted, in seconds
 	replicated int64 // deadline that every member knows
 	promised   int64 // deadline that clients were told
 	checkAt    int64 // place in the queue: no later than promised, unless a renewal is in progress
 	granted    bool  // this leader has counted the TTL of the grant
-	kept       bool  // promised is from a renewal in this term
+	keptAlive  bool  // promised is from a renewal in this term
 	renewing   bool  // in Lessor.renewals, or in an entry in progress
 	expiring   bool  // its expiry is being replicated, and nothing renews it
-	gone       bool  // revoked or expired, and perhaps still in the queue
+	removed    bool  // revoked or expired, and perhaps still in the queue
 }
 
 // New makes a Lessor for a member. It begins its work with KeepClock.
 func New(host Host) *Lessor {
 	start := time.Now()
 	return &Lessor{
-		host:  host,
-		since: func() time.Duration { return time.Since(start) },
-		wake:  make(chan struct{}, 1), clockDue: make(chan struct{}, 1), renewalDue: make(chan struct{}, 1), expiryDue: make(chan struct{}, 1),
-		news: make(chan struct{}),
+		host:    host,
+		elapsed: func() time.Duration { return time.Since(start) },
+		wake:    make(chan struct{}, 1), clockDue: make(chan struct{}, 1), renewalDue: make(chan struct{}, 1), expiryDue: make(chan struct{}, 1),
+		anyChanged: make(chan struct{}),
 	}
 }
 
@@ -110,11 +110,11 @@ func (l *Lessor) Expired() uint64 { return l.expired.Load() }
 
 // now returns the clock. The caller holds l.mu.
 func (l *Lessor) now() int64 {
-	return l.clock + int64(min(l.since()-l.ticked, maxStep)/time.Millisecond)
+	return l.clock + int64(min(l.elapsed()-l.lastTick, maxStep)/time.Millisecond)
 }
 
-// steady reports whether this member may renew leases. The caller holds l.mu.
-func (l *Lessor) steady() bool { return l.confirmed && l.since()-l.ticked < maxStep }
+// canRenew reports whether this member may renew leases. The caller holds l.mu.
+func (l *Lessor) canRenew() bool { return l.confirmed && l.elapsed()-l.lastTick < maxStep }
 
 // beginTerm begins a term of this member. view returns a state that contains all earlier
 // terms; it is called with mu held, so that Apply adds every later change.
@@ -125,21 +125,21 @@ func (l *Lessor) beginTerm(term uint64, view func() *kv.View) {
 	v := view()
 	l.term = term
 	l.confirmed = false
-	l.began = l.since()
+	l.termStart = l.elapsed()
 	l.inherited = v.LeaseCount() > 0
 	l.clock = v.LeaseClock()
-	l.ticked = l.since()
+	l.lastTick = l.elapsed()
 
-	l.leases = make(map[int64]*promise, v.LeaseCount())
+	l.leases = make(map[int64]*trackedLease, v.LeaseCount())
 	l.byDeadline = nil
 	l.renewals = nil
 	l.waiting = map[int64]chan struct{}{}
 	l.proposed = l.clock
-	l.pinned = map[*promise]int64{}
+	l.pinned = map[*trackedLease]int64{}
 
 	v.Leases(func(e kv.Lease) bool {
 		deadline := e.Deadline + slack
-		t := &promise{id: e.ID, ttl: e.TTL, replicated: e.Deadline, promised: deadline, checkAt: deadline}
+		t := &trackedLease{id: e.ID, ttl: e.TTL, replicated: e.Deadline, promised: deadline, checkAt: deadline}
 		l.leases[e.ID] = t
 		l.byDeadline = append(l.byDeadline, t)
 		return true
@@ -166,8 +166,8 @@ func (l *Lessor) EndTerm() {
 
 // notifyAll wakes all callers that wait. The caller holds l.mu.
 func (l *Lessor) notifyAll() {
-	close(l.news)
-	l.news = make(chan struct{})
+	close(l.anyChanged)
+	l.anyChanged = make(chan struct{})
 }
 
 // Apply takes over changes that this member has applied to leases.
@@ -180,7 +180,7 @@ func (l *Lessor) Apply(changes []kv.LeaseChange) {
 
 	if len(l.leases) == 0 {
 		// Without leases there were no ticks. That is a gap like any other.
-		l.clock, l.ticked, l.confirmed = l.now(), l.since(), false
+		l.clock, l.lastTick, l.confirmed = l.now(), l.elapsed(), false
 		l.gaps.Add(1)
 		wait.Signal(l.wake)
 	}
@@ -193,11 +193,11 @@ func (l *Lessor) Apply(changes []kv.LeaseChange) {
 			if t.expiring {
 				l.expired.Add(1)
 			}
-			t.gone = true
+			t.removed = true
 			delete(l.leases, c.ID)
 		case c.Gone:
 		case t == nil:
-			t = &promise{id: c.ID, ttl: c.TTL, replicated: c.Deadline, promised: now + c.TTL*1000, granted: true}
+			t = &trackedLease{id: c.ID, ttl: c.TTL, replicated: c.Deadline, promised: now + c.TTL*1000, granted: true}
 			l.leases[c.ID] = t
 			l.enqueue(t)
 			l.replicateDeadline(t)
@@ -216,23 +216,23 @@ func (l *Lessor) Apply(changes []kv.LeaseChange) {
 
 	// Removed leases stay in the heap. Purge them once they are the majority, unless the heap is small.
 	if len(l.byDeadline) > 64 && len(l.byDeadline) > 2*len(l.leases) {
-		l.byDeadline = slices.DeleteFunc(l.byDeadline, func(t *promise) bool { return t.gone })
+		l.byDeadline = slices.DeleteFunc(l.byDeadline, func(t *trackedLease) bool { return t.removed })
 		heap.Init(&l.byDeadline)
 	}
 }
 
 // replicateDeadline queues a renewal if the next leader would end the lease before the
 // promised deadline. The caller holds l.mu.
-func (l *Lessor) replicateDeadline(t *promise) {
+func (l *Lessor) replicateDeadline(t *trackedLease) {
 	if t.promised-t.replicated > slack {
 		l.queueRenewal(t)
 	}
 }
 
 // queueRenewal puts the renewal of a lease into the next entry. The caller holds l.mu.
-func (l *Lessor) queueRenewal(t *promise) {
+func (l *Lessor) queueRenewal(t *trackedLease) {
 	if !t.renewing {
-		l.noteOverlap(t)
+		l.recordOverlap(t)
 		t.renewing = true
 		l.renewals = append(l.renewals, t.id)
 		wait.Signal(l.renewalDue)
@@ -240,7 +240,7 @@ func (l *Lessor) queueRenewal(t *promise) {
 }
 
 // enqueue puts a lease into the queue by its promised deadline. The caller holds l.mu.
-func (l *Lessor) enqueue(t *promise) {
+func (l *Lessor) enqueue(t *trackedLease) {
 	t.checkAt = t.promised
 	heap.Push(&l.byDeadline, t)
 }
@@ -250,11 +250,11 @@ func (l *Lessor) enqueue(t *promise) {
 func (l *Lessor) tick() (busy, confirmed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.since()-l.ticked >= maxStep {
+	if l.elapsed()-l.lastTick >= maxStep {
 		l.confirmed = false
 		l.gaps.Add(1)
 	}
-	l.clock, l.ticked = l.now(), l.since()
+	l.clock, l.lastTick = l.now(), l.elapsed()
 	return l.term != 0 && len(l.leases) > 0, l.confirmed
 }
 
@@ -265,7 +265,7 @@ func (l *Lessor) confirm(term, gaps uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	sameTerm := l.term == term
-	noGap := l.gaps.Load() == gaps && l.since()-l.ticked < maxStep
+	noGap := l.gaps.Load() == gaps && l.elapsed()-l.lastTick < maxStep
 	if sameTerm && noGap && !l.confirmed {
 		l.confirmed = true
 		l.notifyAll()
@@ -277,7 +277,7 @@ func (l *Lessor) confirm(term, gaps uint64) {
 func (l *Lessor) nextExpired(n int) (term uint64, ids []int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.steady() {
+	if !l.canRenew() {
 		return 0, nil
 	}
 
@@ -285,13 +285,13 @@ func (l *Lessor) nextExpired(n int) (term uint64, ids []int64) {
 	for len(l.byDeadline) > 0 && len(ids) < n && l.byDeadline[0].checkAt <= now {
 		t := l.byDeadline[0]
 		switch {
-		case t.gone:
+		case t.removed:
 			heap.Pop(&l.byDeadline)
 		case t.promised > now: // renewed since
 			t.checkAt = t.promised
 			heap.Fix(&l.byDeadline, 0)
 		case t.renewing: // a client asked in time, and gets its renewal once an entry has it
-			t.checkAt = now + tickEvery.Milliseconds()
+			t.checkAt = now + tickInterval.Milliseconds()
 			heap.Fix(&l.byDeadline, 0)
 		default:
 			heap.Pop(&l.byDeadline)
@@ -362,14 +362,14 @@ func (l *Lessor) requeueRenewals(term uint64, ids []int64) {
 	wait.Signal(l.renewalDue)
 }
 
-// promiseQueue is a heap of leases. The one that expires first is on top.
-type promiseQueue []*promise
+// leaseHeap is a heap of leases. The one that expires first is on top.
+type leaseHeap []*trackedLease
 
-func (q promiseQueue) Len() int           { return len(q) }
-func (q promiseQueue) Less(i, j int) bool { return q[i].checkAt < q[j].checkAt }
-func (q promiseQueue) Swap(i, j int)      { q[i], q[j] = q[j], q[i] }
-func (q *promiseQueue) Push(x any)        { *q = append(*q, x.(*promise)) }
-func (q *promiseQueue) Pop() any {
+func (q leaseHeap) Len() int           { return len(q) }
+func (q leaseHeap) Less(i, j int) bool { return q[i].checkAt < q[j].checkAt }
+func (q leaseHeap) Swap(i, j int)      { q[i], q[j] = q[j], q[i] }
+func (q *leaseHeap) Push(x any)        { *q = append(*q, x.(*trackedLease)) }
+func (q *leaseHeap) Pop() any {
 	old := *q
 	last := old[len(old)-1]
 	old[len(old)-1] = nil

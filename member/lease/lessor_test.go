@@ -20,11 +20,11 @@ type testLessor struct {
 
 func newTestLessor(clock int64, leases ...kv.Lease) *testLessor {
 	l := &testLessor{Lessor: New(nil)}
-	l.since = func() time.Duration { return l.time }
+	l.elapsed = func() time.Duration { return l.time }
 	l.term = 1
 	l.confirmed = true
 	l.clock = clock
-	l.leases = map[int64]*promise{}
+	l.leases = map[int64]*trackedLease{}
 	l.waiting = map[int64]chan struct{}{}
 	for _, e := range leases {
 		l.Apply([]kv.LeaseChange{{Lease: e}})
@@ -38,22 +38,22 @@ func (l *testLessor) renew(id int64) (ttl int64, news, all <-chan struct{}, err 
 	return l.renewSince(id, math.MaxInt64)
 }
 
-// pass advances the clock as in a process that runs without gaps.
-func (l *testLessor) pass(d time.Duration) {
-	for ; d > 0; d -= tickEvery {
-		l.time += min(d, tickEvery)
+// advance advances the clock as in a process that runs without gaps.
+func (l *testLessor) advance(d time.Duration) {
+	for ; d > 0; d -= tickInterval {
+		l.time += min(d, tickInterval)
 		l.tick()
 	}
 }
 
-func TestLessor_endsLeasesInTime(t *testing.T) {
+func TestLessor_expiresLeasesOnTime(t *testing.T) {
 	l := newTestLessor(5000, kv.Lease{ID: 1, TTL: 3, Deadline: 8000}, kv.Lease{ID: 2, TTL: 60, Deadline: 65000})
-	l.pass(2900 * time.Millisecond)
+	l.advance(2900 * time.Millisecond)
 	if _, ids := l.nextExpired(10); len(ids) != 0 {
 		t.Errorf("%v ended early", ids)
 	}
 
-	l.pass(100 * time.Millisecond)
+	l.advance(100 * time.Millisecond)
 	if _, ids := l.nextExpired(10); len(ids) != 1 || ids[0] != 1 {
 		t.Errorf("%v expired, want 1", ids)
 	}
@@ -68,12 +68,12 @@ func TestLessor_endsLeasesInTime(t *testing.T) {
 // If a later leader would not know of a renewal, the renewal waits for the log.
 func TestLessor_renewalWithinSlack(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 10, Deadline: 10000})
-	l.pass(1500 * time.Millisecond)
+	l.advance(1500 * time.Millisecond)
 	if ttl, _, _, err := l.renew(1); ttl != 10 || err != nil {
 		t.Errorf("a renewal within the slack: %d, %v", ttl, err)
 	}
 
-	l.pass(time.Second)
+	l.advance(time.Second)
 	_, leaseChanged, _, err := l.renew(1)
 	if leaseChanged == nil || err != nil {
 		t.Fatalf("a renewal beyond the slack was answered: %v", err)
@@ -94,7 +94,7 @@ func TestLessor_renewalWithinSlack(t *testing.T) {
 // After a stall, a process neither expires nor renews a lease until its leadership is confirmed.
 func TestLessor_gap(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 3, Deadline: 3000})
-	l.pass(time.Second)
+	l.advance(time.Second)
 	l.time += time.Hour
 
 	if _, ids := l.nextExpired(10); len(ids) != 0 {
@@ -117,9 +117,9 @@ func TestLessor_gap(t *testing.T) {
 }
 
 // A lease that is being expired is not renewed. The renewal waits for the outcome.
-func TestLessor_renewalDuringEnd(t *testing.T) {
+func TestLessor_renewalDuringExpiry(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 2, Deadline: 2000}, kv.Lease{ID: 2, TTL: 2, Deadline: 2000})
-	l.pass(2 * time.Second)
+	l.advance(2 * time.Second)
 	if _, ids := l.nextExpired(10); len(ids) != 2 {
 		t.Fatalf("%v expired", ids)
 	}
@@ -144,7 +144,7 @@ func TestLessor_renewalDuringEnd(t *testing.T) {
 // then waits for another entry.
 func TestLessor_grantBeyondSlack(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 60, Deadline: 60_000})
-	l.pass(3 * time.Second) // without an entry of the clock
+	l.advance(3 * time.Second) // without an entry of the clock
 	l.Apply([]kv.LeaseChange{
 		{Lease: kv.Lease{ID: 2, TTL: 10, Deadline: 1500 + 10_000}, Granted: true},
 		{Lease: kv.Lease{ID: 3, TTL: 10, Deadline: 10_000}, Granted: true},
@@ -163,7 +163,7 @@ func TestLessor_grantBeyondSlack(t *testing.T) {
 		t.Fatalf("to be replicated: %v", ids)
 	}
 
-	l.pass(4 * time.Second) // the entry takes long
+	l.advance(4 * time.Second) // the entry takes long
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 3, TTL: 10, Deadline: clock + 10_000}}})
 	<-leaseChanged
 	if left, _, _, err := l.grantCovered(3); left != 6 || err != nil {
@@ -179,20 +179,20 @@ func TestLessor_grantBeyondSlack(t *testing.T) {
 // does not wait forever.
 func TestLessor_renewalOnSlowDisk(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 10, Deadline: 10_000})
-	l.pass(3 * time.Second)
+	l.advance(3 * time.Second)
 	requestedAt := l.Lessor.Clock()
 	if _, leaseChanged, _, err := l.renewSince(1, requestedAt); leaseChanged == nil || err != nil {
 		t.Fatalf("a renewal beyond the slack was answered: %v", err)
 	}
 
 	_, clock, _, _ := l.nextRenewals(10)
-	l.pass(5 * time.Second)
+	l.advance(5 * time.Second)
 	l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 1, TTL: 10, Deadline: clock + 10_000}}})
 	if ttl, _, _, err := l.renewSince(1, requestedAt); ttl != 7 || err != nil {
 		t.Errorf("renewed for %d s, %v, want 7: the TTL and the slack without the 5 s that it took", ttl, err)
 	}
 	// A renewal that came later has an entry of its own.
-	l.pass(time.Second)
+	l.advance(time.Second)
 	if _, leaseChanged, _, err := l.renewSince(1, l.Lessor.Clock()); leaseChanged == nil || err != nil {
 		t.Errorf("the next renewal was answered without an entry: %v", err)
 	}
@@ -210,7 +210,7 @@ func TestLessor_renewalsOfOneCallTogether(t *testing.T) {
 		}
 
 		l := newTestLessor(0, leases...)
-		l.pass(3 * time.Second)
+		l.advance(3 * time.Second)
 		l.time += maxStep // a gap, as at the beginning of a term
 		l.tick()
 
@@ -247,7 +247,7 @@ func TestLessor_renewalsThatAreLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, termEnds := range []bool{true, false} {
 			l := newTestLessor(0, kv.Lease{ID: 1, TTL: 10, Deadline: 10_000})
-			l.pass(3 * time.Second)
+			l.advance(3 * time.Second)
 			l.Apply([]kv.LeaseChange{{Lease: kv.Lease{ID: 2, TTL: 10, Deadline: 13_000}, Granted: true}})
 
 			ctx, cancel := context.WithCancel(t.Context())
@@ -269,9 +269,9 @@ func TestLessor_renewalsThatAreLeft(t *testing.T) {
 }
 
 // A lease does not expire while a renewal that was requested in time is being replicated.
-func TestLessor_renewalUnderWayAtTheEnd(t *testing.T) {
+func TestLessor_renewalInFlightAtExpiry(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 1, TTL: 3, Deadline: 3000})
-	l.pass(2500 * time.Millisecond)
+	l.advance(2500 * time.Millisecond)
 	if _, leaseChanged, _, err := l.renew(1); leaseChanged == nil || err != nil { // half a second before the expiry
 		t.Fatalf("answered at once, %v", err)
 	}
@@ -281,7 +281,7 @@ func TestLessor_renewalUnderWayAtTheEnd(t *testing.T) {
 		t.Fatalf("to be replicated: %v", ids)
 	}
 
-	l.pass(time.Second) // the time that replicating it takes
+	l.advance(time.Second) // the time that replicating it takes
 	if _, ids := l.nextExpired(10); len(ids) != 0 {
 		t.Errorf("%v expires while its renewal is being replicated", ids)
 	}
@@ -291,7 +291,7 @@ func TestLessor_renewalUnderWayAtTheEnd(t *testing.T) {
 		t.Errorf("after it was committed: %d, %v", ttl, err)
 	}
 
-	l.pass(4 * time.Second)
+	l.advance(4 * time.Second)
 	if _, ids := l.nextExpired(10); len(ids) != 1 {
 		t.Errorf("%v expired, want 1", ids)
 	}

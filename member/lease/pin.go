@@ -36,7 +36,7 @@ func (l *Lessor) renewPinned(ctx context.Context, ids, ttls []int64, waited time
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.term != term || !l.steady() {
+	if l.term != term || !l.canRenew() {
 		return
 	}
 	for i, id := range ids {
@@ -48,7 +48,7 @@ func (l *Lessor) renewPinned(ctx context.Context, ids, ttls []int64, waited time
 
 // pin renews a lease, and returns for how many seconds any later leader would keep it, or Unanswered. This
 // leader keeps it for its full TTL. The caller holds l.mu.
-func (l *Lessor) pin(t *promise, mayShorten bool) (ttl int64) {
+func (l *Lessor) pin(t *trackedLease, mayShorten bool) (ttl int64) {
 	now := l.now()
 	askedInTime := t.renewing || t.promised > now
 	if t.expiring || !askedInTime {
@@ -81,7 +81,7 @@ func (l *Lessor) stillPinned(now int64) (ids []int64) {
 	for t := range l.pinned {
 		covered := t.promised <= t.replicated+slack
 		needed := t.renewing || (!covered && t.promised > now)
-		if t.gone || !needed {
+		if t.removed || !needed {
 			delete(l.pinned, t)
 			continue
 		}

@@ -23,7 +23,7 @@ func TestLessor_renewsWhileCommitsAreSlow(t *testing.T) {
 
 func renewThenFailOver(t *testing.T, ttl, slow time.Duration, renewals int) {
 	g := newGroup(t, ttl)
-	g.slow = slow
+	g.diskLatency = slow
 	g.lead(0)
 
 	var promised time.Time
@@ -39,7 +39,7 @@ func renewThenFailOver(t *testing.T, ttl, slow time.Duration, renewals int) {
 
 	g.lead(1)
 	<-g.expired
-	if early := promised.Sub(g.ended.Add(-slow)); early > 0 {
+	if early := promised.Sub(g.expiredAt.Add(-slow)); early > 0 {
 		t.Errorf("after %d renewals, the next leader revoked the lease %v early", renewals, early)
 	}
 }
@@ -48,14 +48,14 @@ func renewThenFailOver(t *testing.T, ttl, slow time.Duration, renewals int) {
 func TestLessor_pinsOnlyWhileConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, 10*time.Second)
-		g.slow = time.Minute
+		g.diskLatency = time.Minute
 		g.lead(0)
 		time.Sleep(3 * time.Second)
 
-		g.cutOff.Store(true)
+		g.partitioned.Store(true)
 		time.AfterFunc(5*time.Second, func() { g.lead(-1) })
 		l := g.lessors[0]
-		if ttl, err := l.AwaitRenewal(t.Context(), theLease, l.Clock()); err == nil {
+		if ttl, err := l.AwaitRenewal(t.Context(), testLeaseID, l.Clock()); err == nil {
 			t.Errorf("renewed for %d s", ttl)
 		}
 	})

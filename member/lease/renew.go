@@ -36,13 +36,13 @@ func (l *Lessor) renewSince(id, requestedAt int64) (ttl int64, leaseChanged, any
 			ttl = (t.replicated + slack - now) / 1000
 		}
 		if deadline := now + ttl*1000; ttl > 0 && deadline-t.replicated <= slack {
-			t.promised, t.kept = max(t.promised, deadline), t.kept || deadline >= t.promised
+			t.promised, t.keptAlive = max(t.promised, deadline), t.keptAlive || deadline >= t.promised
 			l.renewed.Add(1)
 			return ttl, nil, nil, nil
 		}
 		l.queueRenewal(t)
 	}
-	return 0, l.newsOf(id), anyChanged, nil
+	return 0, l.leaseChanged(id), anyChanged, nil
 }
 
 // grantCovered returns how many seconds a new lease has left, if the next leader would also keep
@@ -67,27 +67,27 @@ func (l *Lessor) grantCovered(id int64) (remaining int64, leaseChanged, anyChang
 	}
 
 	l.replicateDeadline(t)
-	return 0, l.newsOf(id), anyChanged, nil
+	return 0, l.leaseChanged(id), anyChanged, nil
 }
 
 // find returns a lease and the clock, or a channel to wait for, or an error. It reports a missing
 // lease even if the clock is not steady, because that promises nothing, and without leases the
 // clock stands still. Callers check with the other members that the lease is missing. The caller holds l.mu.
-func (l *Lessor) find(id int64) (t *promise, now int64, anyChanged <-chan struct{}, err error) {
+func (l *Lessor) find(id int64) (t *trackedLease, now int64, anyChanged <-chan struct{}, err error) {
 	t = l.leases[id]
 	switch {
 	case l.term == 0:
 		return nil, 0, nil, ErrNotLessor
 	case t == nil:
 		return nil, 0, nil, kv.ErrLeaseNotFound
-	case !l.steady():
-		return nil, 0, l.news, nil
+	case !l.canRenew():
+		return nil, 0, l.anyChanged, nil
 	}
-	return t, l.now(), l.news, nil
+	return t, l.now(), l.anyChanged, nil
 }
 
-// newsOf returns a channel that is closed when a lease has changed. The caller holds l.mu.
-func (l *Lessor) newsOf(id int64) <-chan struct{} {
+// leaseChanged returns a channel that is closed when a lease has changed. The caller holds l.mu.
+func (l *Lessor) leaseChanged(id int64) <-chan struct{} {
 	ch := l.waiting[id]
 	if ch == nil {
 		ch = make(chan struct{})

@@ -34,7 +34,7 @@ const (
 // KeepClock follows leadership until ctx ends, and advances the clock while this member
 // leads and there are leases.
 func (l *Lessor) KeepClock(ctx context.Context) {
-	timer := time.NewTicker(tickEvery)
+	timer := time.NewTicker(tickInterval)
 	defer timer.Stop()
 	timer.Stop() // it runs only while there are leases
 	running := false
@@ -53,7 +53,7 @@ func (l *Lessor) KeepClock(ctx context.Context) {
 			running = busy
 			timer.Stop()
 			if busy {
-				timer.Reset(tickEvery)
+				timer.Reset(tickInterval)
 			}
 		}
 
@@ -105,14 +105,14 @@ func (l *Lessor) pause(limit time.Duration) time.Duration {
 		untilExpiry = min(l.byDeadline[0].checkAt-l.now(), time.Hour.Milliseconds()) // a Duration could overflow
 	}
 	if l.inherited {
-		limit = min(limit, max((l.since()-l.began)/20, minPause))
+		limit = min(limit, max((l.elapsed()-l.termStart)/20, minPause))
 	}
 	return min(limit, max(clockInterval, time.Duration(untilExpiry)*time.Millisecond/5-clockInterval))
 }
 
-// ahead returns the leases whose deadline the entry for clock extends although no client has asked yet, once
+// extendAhead returns the leases whose deadline the entry for clock extends although no client has asked yet, once
 // after each renewal. The next renewal then needs no entry if it comes within 3.5 s, as for a TTL of 10 s.
-func (l *Lessor) ahead(clock int64) (ids []int64) {
+func (l *Lessor) extendAhead(clock int64) (ids []int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.byDeadline) > maxAhead || !l.upgraded() {
@@ -123,7 +123,7 @@ func (l *Lessor) ahead(clock int64) (ids []int64) {
 		// The replicated deadline may exceed the promise by a fifth of the TTL plus 0.5 s, and by 2.5 s at most.
 		latest := t.promised + min(t.ttl*1000/5+500, 2500)
 		inWindow := func(deadline int64) bool { return latest-clockInterval.Milliseconds() < deadline && deadline <= latest }
-		if idle := !t.gone && !t.renewing; t.kept && idle && inWindow(clock+t.ttl*1000) && !inWindow(t.replicated) {
+		if idle := !t.removed && !t.renewing; t.keptAlive && idle && inWindow(clock+t.ttl*1000) && !inWindow(t.replicated) {
 			ids = append(ids, t.id)
 		}
 	}
@@ -157,7 +157,7 @@ func (l *Lessor) ReplicateClock(ctx context.Context) {
 		last.proposed = time.Now()
 		last.renewals = len(ids)
 		next = time.After(l.pause(maxClockInterval))
-		err := l.host.ReplicateClock(ctx, term, clock, append(ids, l.ahead(clock)...))
+		err := l.host.ReplicateClock(ctx, term, clock, append(ids, l.extendAhead(clock)...))
 		last.committed = time.Now()
 		if err != nil {
 			l.requeueRenewals(term, ids)
@@ -193,7 +193,7 @@ func (l *Lessor) Expire(ctx context.Context) {
 			continue
 		}
 
-		for _, part := range l.portions(ids) {
+		for _, part := range l.splitExpired(ids) {
 			if !l.expireAll(ctx, term, part) {
 				return
 			}
@@ -213,8 +213,8 @@ func (l *Lessor) confirmTerm(ctx context.Context, term uint64) bool {
 	return true
 }
 
-// portions divides leases so that no entry deletes too many keys.
-func (l *Lessor) portions(ids []int64) (parts [][]int64) {
+// splitExpired divides leases so that no entry deletes too many keys.
+func (l *Lessor) splitExpired(ids []int64) (parts [][]int64) {
 	view := l.host.Keys()
 	first := 0
 	keys := 0

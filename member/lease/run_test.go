@@ -34,12 +34,12 @@ func TestLessor_confirmedBeforeAGap(t *testing.T) {
 		return true
 	}}
 	l.confirmTerm(t.Context(), 1)
-	if l.steady() {
+	if l.canRenew() {
 		t.Error("renewals are granted after a stall of an hour, in which others may have led")
 	}
 
 	l.host = testHost{}
-	if l.confirmTerm(t.Context(), 1); !l.steady() {
+	if l.confirmTerm(t.Context(), 1); !l.canRenew() {
 		t.Error("no renewals are granted after the next confirmation")
 	}
 }
@@ -48,7 +48,7 @@ func TestLessor_confirmedBeforeAGap(t *testing.T) {
 // That is a new lease, and it does not expire.
 func TestLessor_grantedAgainWhileItExpires(t *testing.T) {
 	l := newTestLessor(0, kv.Lease{ID: 7, TTL: 5, Deadline: 5000}, kv.Lease{ID: 8, TTL: 5, Deadline: 5000})
-	l.pass(5 * time.Second)
+	l.advance(5 * time.Second)
 	term, ids := l.nextExpired(10)
 	if len(ids) != 2 {
 		t.Fatalf("%v have expired, want two leases", ids)
@@ -74,7 +74,7 @@ func TestLessor_grantedAgainWhileItExpires(t *testing.T) {
 func TestLessor_expiryFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newTestLessor(0, kv.Lease{ID: 1, TTL: 2, Deadline: 2000})
-		l.pass(2 * time.Second)
+		l.advance(2 * time.Second)
 		term, ids := l.nextExpired(10)
 		outcomes := []error{context.DeadlineExceeded, ErrFrozen}
 		l.host = testHost{expire: func([]int64) error {

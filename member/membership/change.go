@@ -14,9 +14,9 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// retryChange is the pause before a change that was definitely not made is tried again. It
+// changeRetryDelay is the pause before a change that was definitely not made is tried again. It
 // ends early when leadership or membership changes.
-const retryChange = 20 * time.Millisecond
+const changeRetryDelay = 20 * time.Millisecond
 
 // Add adds a member under a new id, as a voter or as a learner. It returns before the new
 // member runs.
@@ -88,12 +88,12 @@ func (m *Manager) change(ctx context.Context, method string, req any, c raftstor
 		leadership, leaderChanged := m.node.Leadership()
 		membersChanged := m.host.Changed()
 		prevIndex, _ := m.node.Membership()
-		view, err := m.reached(ctx, prevIndex)
+		view, err := m.awaitIndex(ctx, prevIndex)
 		if err != nil {
 			return nil, err
 		}
 
-		if uncertain && isMade(view.Members, c) {
+		if uncertain && isApplied(view.Members, c) {
 			return List(view.Members), nil
 		}
 		if err := m.checkChange(c, view.Members); err != nil && !uncertain {
@@ -106,20 +106,20 @@ func (m *Manager) change(ctx context.Context, method string, req any, c raftstor
 			confirmed = true
 		}
 
-		index, err := m.askLeader(ctx, leadership, prevIndex, c)
+		index, err := m.sendToLeader(ctx, leadership, prevIndex, c)
 		switch {
 		case err == nil:
 			return m.membersAt(ctx, c, index)
-		case isUnknown(err):
+		case isOutcomeUnknown(err):
 			uncertain = true
-		case !isPassing(err) && !uncertain:
+		case !isRetryable(err) && !uncertain:
 			return nil, err
 		}
 
 		select {
 		case <-leaderChanged:
 		case <-membersChanged:
-		case <-time.After(retryChange):
+		case <-time.After(changeRetryDelay):
 		case <-ctx.Done():
 		}
 		if uncertain && m.removedBy(c) {
@@ -139,9 +139,9 @@ func (m *Manager) timeoutError(ctx context.Context) error {
 	return m.host.TimeoutError()
 }
 
-// reached waits until this member's state contains the membership of an index, and returns
+// awaitIndex waits until this member's state contains the membership of an index, and returns
 // that state. Each new membership closes the channel of Changed.
-func (m *Manager) reached(ctx context.Context, index uint64) (*fsm.View, error) {
+func (m *Manager) awaitIndex(ctx context.Context, index uint64) (*fsm.View, error) {
 	for {
 		changed := m.host.Changed()
 		if view := m.host.View(); view.Applied >= index {
@@ -160,7 +160,7 @@ func (m *Manager) reached(ctx context.Context, index uint64) (*fsm.View, error) 
 // removedBy reports whether a change removes this member, and this member knows that it was
 // made.
 func (m *Manager) removedBy(c raftstore.Change) bool {
-	return wait.Passed(m.node.Gone()) && c.Op == raftstore.OpRemove && c.ID == m.cfg.ID
+	return wait.IsClosed(m.node.Gone()) && c.Op == raftstore.OpRemove && c.ID == m.cfg.ID
 }
 
 // membersAt returns the members after a change, as this member knows them. A member that removed itself does
@@ -170,16 +170,16 @@ func (m *Manager) membersAt(ctx context.Context, c raftstore.Change, index uint6
 		members := List(m.host.View().Members)
 		return slices.DeleteFunc(members, func(e *pb.Member) bool { return e.ID == c.ID }), nil
 	}
-	view, err := m.reached(ctx, index)
+	view, err := m.awaitIndex(ctx, index)
 	if err != nil {
 		return nil, err
 	}
 	return List(view.Members), nil
 }
 
-// isMade reports whether the members show that a change has taken effect. IDs are never reused, so this gives
+// isApplied reports whether the members show that a change has taken effect. IDs are never reused, so this gives
 // the outcome even if the leader's response was lost.
-func isMade(members *fsm.Members, c raftstore.Change) bool {
+func isApplied(members *fsm.Members, c raftstore.Change) bool {
 	e, found := members.Get(c.ID)
 	switch c.Op {
 	case raftstore.OpAdd, raftstore.OpAddLearner:

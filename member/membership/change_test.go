@@ -7,7 +7,7 @@ import (
 )
 
 // After a lost response, the member table shows whether the change was made.
-func TestIsMade_readsOutcomeFromMembers(t *testing.T) {
+func TestIsApplied_readsOutcomeFromMembers(t *testing.T) {
 	_, host := newCluster(t, "VVL")
 	for _, tt := range []struct{ made, notMade raftstore.Change }{
 		{raftstore.Change{Op: raftstore.OpAdd, ID: 2}, raftstore.Change{Op: raftstore.OpAdd, ID: 9}},
@@ -18,7 +18,7 @@ func TestIsMade_readsOutcomeFromMembers(t *testing.T) {
 			raftstore.Change{Op: raftstore.OpUpdate, ID: 2, PeerURLs: []string{peerURL(9)}},
 		},
 	} {
-		if members := host.View().Members; !isMade(members, tt.made) || isMade(members, tt.notMade) {
+		if members := host.View().Members; !isApplied(members, tt.made) || isApplied(members, tt.notMade) {
 			t.Errorf("want %+v made, and %+v not", tt.made, tt.notMade)
 		}
 	}

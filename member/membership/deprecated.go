@@ -16,7 +16,7 @@ type Replacer = Reconciler
 // Deprecated: use Manager.NewReconciler.
 func NewReplacer(m *Manager, after time.Duration) *Replacer {
 	tick := min(LookEvery, after/4)
-	return &Reconciler{m: m, policy: autopilot.Policy{Tick: tick, Pause: tick, DeadAfter: after, Hold: 10 * tick}}
+	return &Reconciler{m: m, policy: autopilot.Policy{Tick: tick, Cooldown: tick, DeadAfter: after, TransferDelay: 10 * tick}}
 }
 
 // Deprecated: use Manager.Reconcile.

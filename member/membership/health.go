@@ -29,13 +29,13 @@ func (m *Manager) checkChange(c raftstore.Change, members *fsm.Members) error {
 
 func (m *Manager) checkAdd(op raftstore.ChangeOp, voting []fsm.Member) error {
 	newSize := len(voting) + 1
-	startedVoters := started(voting)
+	startedVoters := countStarted(voting)
 	secondMember := startedVoters == 1 && newSize == 2 // a restored cluster grows from one member
 	if op == raftstore.OpAdd && startedVoters < majority(newSize) && !secondMember {
 		return ErrNotEnoughStarted
 	}
 	// The new member counts as unavailable.
-	if len(voting) > 1 && m.healthy(voting) < majority(newSize) {
+	if len(voting) > 1 && m.countHealthy(voting) < majority(newSize) {
 		return ErrUnhealthy
 	}
 	return nil
@@ -43,14 +43,14 @@ func (m *Manager) checkAdd(op raftstore.ChangeOp, voting []fsm.Member) error {
 
 func (m *Manager) checkRemove(id uint64, voting []fsm.Member) error {
 	remaining := slices.DeleteFunc(slices.Clone(voting), func(e fsm.Member) bool { return e.ID == id })
-	if started(remaining) < majority(len(remaining)) {
+	if countStarted(remaining) < majority(len(remaining)) {
 		return ErrNotEnoughStarted
 	}
 	// Removing a member that is down does not weaken the quorum.
 	if _, up := m.host.ConnectedSince(id); id != m.cfg.ID && !up {
 		return nil
 	}
-	if m.healthy(voting)-1 < majority(len(voting)-1) {
+	if m.countHealthy(voting)-1 < majority(len(voting)-1) {
 		return ErrUnhealthy
 	}
 	return nil
@@ -60,15 +60,15 @@ func (m *Manager) checkRemove(id uint64, voting []fsm.Member) error {
 // as started.
 func (m *Manager) checkPromotion(members *fsm.Members) error {
 	voting := voters(members)
-	if m.cfg.StrictReconfig && started(voting)+1 < majority(len(voting)+1) {
+	if m.cfg.StrictReconfig && countStarted(voting)+1 < majority(len(voting)+1) {
 		return ErrNotEnoughStarted
 	}
 	return nil
 }
 
-// healthy counts the members that have been connected for Config.HealthInterval. This one
+// countHealthy counts the members that have been connected for Config.HealthInterval. This one
 // always counts.
-func (m *Manager) healthy(voting []fsm.Member) int {
+func (m *Manager) countHealthy(voting []fsm.Member) int {
 	count := 0
 	for _, e := range voting {
 		since, up := m.host.ConnectedSince(e.ID)
@@ -86,8 +86,8 @@ func voters(members *fsm.Members) []fsm.Member {
 	return slices.DeleteFunc(slices.Clone(members.All()), func(e fsm.Member) bool { return e.Learner })
 }
 
-// started counts the members that have published a name.
-func started(members []fsm.Member) int {
+// countStarted counts the members that have published a name.
+func countStarted(members []fsm.Member) int {
 	count := 0
 	for _, e := range members {
 		if e.Name != "" {

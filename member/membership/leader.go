@@ -14,8 +14,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// readyPart is how much of the leader's log a learner must have to be promoted, as in etcd.
-const readyPart = 0.9
+// readyFraction is how much of the leader's log a learner must have to be promoted, as in etcd.
+const readyFraction = 0.9
 
 type changeCode struct {
 	code uint32
@@ -38,19 +38,19 @@ var changeCodes = []changeCode{
 	{11, ErrAdopting},
 }
 
-// isPassing reports whether a change was definitely not made and may be tried again.
-func isPassing(err error) bool {
+// isRetryable reports whether a change was definitely not made and may be tried again.
+func isRetryable(err error) bool {
 	return errors.Is(err, raftstore.ErrNotLeader) || errors.Is(err, raftstore.ErrMembershipChanged)
 }
 
-// isUnknown reports whether a change may have been made.
-func isUnknown(err error) bool {
+// isOutcomeUnknown reports whether a change may have been made.
+func isOutcomeUnknown(err error) bool {
 	return err != nil && !slices.ContainsFunc(changeCodes, func(c changeCode) bool { return errors.Is(err, c.err) })
 }
 
-// askLeader sends a change to the leader, which may be this member, and returns the index of the
+// sendToLeader sends a change to the leader, which may be this member, and returns the index of the
 // new membership.
-func (m *Manager) askLeader(ctx context.Context, lead raftstore.Leadership, prev uint64, c raftstore.Change) (uint64, error) {
+func (m *Manager) sendToLeader(ctx context.Context, lead raftstore.Leadership, prev uint64, c raftstore.Change) (uint64, error) {
 	switch lead.Leader {
 	case 0:
 		return 0, raftstore.ErrNotLeader
@@ -110,20 +110,20 @@ func (m *Manager) AnswerChange(ctx context.Context, payload []byte) ([]byte, err
 // makeChange checks a change as the leader, and makes it. prev is the index of the membership
 // that the change is meant for.
 func (m *Manager) makeChange(ctx context.Context, prev uint64, c raftstore.Change) (uint64, error) {
-	if !m.leads() {
+	if !m.isLeader() {
 		return 0, raftstore.ErrNotLeader
 	}
 	if current, _ := m.node.Membership(); current != prev {
 		return 0, raftstore.ErrMembershipChanged
 	}
 
-	view, err := m.reached(ctx, prev)
+	view, err := m.awaitIndex(ctx, prev)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", raftstore.ErrNotLeader, err)
 	}
 	if err := m.validate(ctx, c, view.Members); err != nil {
-		err = m.refusal(ctx, prev, err)
-		if c.Op == raftstore.OpPromote && !isPassing(err) {
+		err = m.confirmRejection(ctx, prev, err)
+		if c.Op == raftstore.OpPromote && !isRetryable(err) {
 			m.host.Promoted(err)
 		}
 		return 0, err
@@ -132,11 +132,11 @@ func (m *Manager) makeChange(ctx context.Context, prev uint64, c raftstore.Chang
 	if m.cfg.BeginChange != nil {
 		end, ok := m.cfg.BeginChange(c.Op == raftstore.OpAdd || c.Op == raftstore.OpAddLearner)
 		if !ok {
-			return 0, m.refusal(ctx, prev, ErrAdopting)
+			return 0, m.confirmRejection(ctx, prev, ErrAdopting)
 		}
 		defer end()
 	}
-	if c.Op == raftstore.OpRemove && c.ID == m.cfg.ID && m.handOver(ctx, view.Members) {
+	if c.Op == raftstore.OpRemove && c.ID == m.cfg.ID && m.transferLeadership(ctx, view.Members) {
 		return 0, raftstore.ErrNotLeader // the next leader removes this one
 	}
 
@@ -151,9 +151,9 @@ func (m *Manager) makeChange(ctx context.Context, prev uint64, c raftstore.Chang
 	return index, err
 }
 
-// refusal returns reason, but only if this member still leads and the membership has not changed.
+// confirmRejection returns reason, but only if this member still leads and the membership has not changed.
 // Otherwise a partitioned leader could refuse a change because of a stale membership.
-func (m *Manager) refusal(ctx context.Context, prev uint64, reason error) error {
+func (m *Manager) confirmRejection(ctx context.Context, prev uint64, reason error) error {
 	if err := m.node.ReadIndex(ctx); err != nil {
 		return fmt.Errorf("%w: %w", raftstore.ErrNotLeader, err)
 	}
@@ -215,7 +215,7 @@ func (m *Manager) validatePromotion(ctx context.Context, e fsm.Member, found boo
 // caughtUp asks a member whether it has nearly all of this leader's log.
 func (m *Manager) caughtUp(ctx context.Context, id uint64) bool {
 	l, err := m.node.Progress(ctx, id)
-	return err == nil && float64(l.LastIndex) >= readyPart*float64(m.node.LastIndex())
+	return err == nil && float64(l.LastIndex) >= readyFraction*float64(m.node.LastIndex())
 }
 
 // urlTaken reports whether another member has one of the change's URLs, in any spelling.
@@ -223,8 +223,8 @@ func (m *Manager) urlTaken(members *fsm.Members, c raftstore.Change) bool {
 	return slices.ContainsFunc(members.All(), func(e fsm.Member) bool { return e.ID != c.ID && m.overlap(e.PeerURLs, c.PeerURLs) })
 }
 
-// handOver transfers leadership to any voter that can take over, and reports whether one did.
-func (m *Manager) handOver(ctx context.Context, members *fsm.Members) bool {
+// transferLeadership transfers leadership to any voter that can take over, and reports whether one did.
+func (m *Manager) transferLeadership(ctx context.Context, members *fsm.Members) bool {
 	for _, e := range members.All() {
 		if e.ID == m.cfg.ID || e.Learner || e.Pending {
 			continue
@@ -239,7 +239,7 @@ func (m *Manager) handOver(ctx context.Context, members *fsm.Members) bool {
 // MoveLeader transfers leadership from this member to a voter, and returns when another member
 // leads. Errors: ErrNotLeader, ErrBadTransferee, ErrTransferTimeout.
 func (m *Manager) MoveLeader(ctx context.Context, to uint64) error {
-	if !m.leads() {
+	if !m.isLeader() {
 		return ErrNotLeader
 	}
 	if e, found := m.host.View().Members.Get(to); !found || e.Learner || e.Pending {

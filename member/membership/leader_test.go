@@ -50,12 +50,12 @@ func TestChangeError_decodesPeerCodes(t *testing.T) {
 		ErrTooManyLearners, ErrNotLearner, ErrLearnerNotReady, ErrNotEnoughStarted, ErrMemberAlive, ErrAdopting,
 	} {
 		err := changeError(&mesh.CallError{Code: uint32(i + 1)})
-		if !errors.Is(err, want) || isUnknown(err) || isPassing(err) != (i < 2) {
-			t.Errorf("code %d: %v, want %v; unknown outcome: %t, retry: %t", i+1, err, want, isUnknown(err), isPassing(err))
+		if !errors.Is(err, want) || isOutcomeUnknown(err) || isRetryable(err) != (i < 2) {
+			t.Errorf("code %d: %v, want %v; unknown outcome: %t, retry: %t", i+1, err, want, isOutcomeUnknown(err), isRetryable(err))
 		}
 	}
 	for _, err := range []error{&mesh.CallError{Code: 99}, io.EOF} {
-		if !isUnknown(changeError(err)) {
+		if !isOutcomeUnknown(changeError(err)) {
 			t.Errorf("%v counts as a definite outcome", err)
 		}
 	}

@@ -66,20 +66,20 @@ type Manager struct {
 	host Host
 	node *raftstore.Node
 
-	requests requests
+	requests joinRequests
 	activity atomic.Pointer[activity]
 }
 
 // New makes a Manager for a member that runs.
 func New(cfg Config, host Host, node *raftstore.Node) *Manager {
-	m := &Manager{cfg: cfg, host: host, node: node, requests: requests{hosts: map[string]request{}}}
+	m := &Manager{cfg: cfg, host: host, node: node, requests: joinRequests{hosts: map[string]joinRequest{}}}
 	m.activity.Store(new(activity))
 	return m
 }
 
-func (m *Manager) leads() bool {
+func (m *Manager) isLeader() bool {
 	lead, _ := m.node.Leadership()
 	return lead.Leader == m.cfg.ID
 }
 
-func (m *Manager) stopped() bool { return wait.Passed(m.host.Stopped()) }
+func (m *Manager) stopped() bool { return wait.IsClosed(m.host.Stopped()) }

@@ -32,7 +32,7 @@ func (r *Reconciler) observe(ctx context.Context, members *fsm.Members, hosts []
 
 	commit := m.node.CommitIndex()
 	// A member is ready if its log has reached the commit index of the previous observation.
-	bound := cmp.Or(r.bound, commit)
+	bound := cmp.Or(r.caughtUpIndex, commit)
 	all := members.All()
 	c := autopilot.Cluster{Leader: m.cfg.ID, Hosts: hosts, Members: make([]autopilot.Member, len(all))}
 	placements := make([]placement, len(all))
@@ -48,7 +48,7 @@ func (r *Reconciler) observe(ctx context.Context, members *fsm.Members, hosts []
 
 		switch {
 		case !observed.Connected && r.policy.DeadAfter > 0:
-			requests.Go(func() { observed.Witness = m.witness(ctx, members, e.ID) })
+			requests.Go(func() { observed.Witness = m.aliveReason(ctx, members, e.ID) })
 		case !observed.Connected:
 		case r.policy.DeadAfter == 0 && unchanged && previous.priority <= r.placements[m.cfg.ID].priority:
 			*p = previous // no rule can apply to it, so an idle cluster stays idle
@@ -64,7 +64,7 @@ func (r *Reconciler) observe(ctx context.Context, members *fsm.Members, hosts []
 	}
 	requests.Wait()
 
-	r.bound = commit
+	r.caughtUpIndex = commit
 	r.placements = make(map[uint64]placement, len(all))
 	for i, p := range placements {
 		c.Members[i].Zone = p.zone
@@ -100,14 +100,14 @@ func (r *Reconciler) discover(c *autopilot.Cluster, members *fsm.Members) {
 		err = errors.New("its answer is empty")
 	}
 	if err != nil {
-		c.Discovery = err.Error()
-		c.Looking = errors.Is(err, autopilot.ErrLooking)
+		c.DiscoveryError = err.Error()
+		c.LookupPending = errors.Is(err, autopilot.ErrLookupPending)
 		return
 	}
 
 	for i, e := range members.All() {
 		// A list of addresses says nothing about a member with a host name, and the reverse.
-		sameKind := slices.ContainsFunc(listed, func(u string) bool { return hasAddress(u) == hasAddress(e.PeerURLs[0]) })
+		sameKind := slices.ContainsFunc(listed, func(u string) bool { return hasIPHost(u) == hasIPHost(e.PeerURLs[0]) })
 		c.Members[i].Listed = !sameKind || m.overlap(e.PeerURLs, listed)
 	}
 	for i, h := range c.Hosts {
@@ -115,16 +115,16 @@ func (r *Reconciler) discover(c *autopilot.Cluster, members *fsm.Members) {
 	}
 }
 
-// hasAddress reports whether the host of a URL is an IP address.
-func hasAddress(peerURL string) bool {
+// hasIPHost reports whether the host of a URL is an IP address.
+func hasIPHost(peerURL string) bool {
 	_, hostPort, _ := strings.Cut(peerURL, "://")
 	_, err := netip.ParseAddrPort(hostPort)
 	return err == nil
 }
 
-// witness returns the reason why a member may be alive: another member is connected to it, or
+// aliveReason returns the reason why a member may be alive: another member is connected to it, or
 // does not answer. It returns "" if no other member is connected to it.
-func (m *Manager) witness(ctx context.Context, members *fsm.Members, dead uint64) string {
+func (m *Manager) aliveReason(ctx context.Context, members *fsm.Members, dead uint64) string {
 	for _, e := range members.All() {
 		runningPeer := e.ID != m.cfg.ID && e.Name != "" && m.Connected(e.ID)
 		if e.ID == dead || !runningPeer {

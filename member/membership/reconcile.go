@@ -19,8 +19,8 @@ type Reconciler struct {
 	m       *Manager
 	policy  autopilot.Policy
 	history autopilot.History
-	// bound is the commit index at the last step. A member that has it counts as caught up.
-	bound uint64
+	// caughtUpIndex is the commit index at the last step. A member that has it counts as caught up.
+	caughtUpIndex uint64
 	// placements are the last answers of the members. They hold while the connection lasts.
 	placements map[uint64]placement
 }
@@ -51,10 +51,10 @@ func (m *Manager) Reconcile(ctx context.Context) {
 func (r *Reconciler) Step(ctx context.Context, now time.Time) {
 	m := r.m
 	lead, _ := m.node.Leadership()
-	r.history.Follow(now, lead.Term, lead.Leader)
+	r.history.ObserveLeader(now, lead.Term, lead.Leader)
 	hosts := m.standbys(now)
 	if lead.Leader != m.cfg.ID {
-		r.bound = 0
+		r.caughtUpIndex = 0
 		m.activity.Store(new(activity))
 		return
 	}
@@ -62,13 +62,13 @@ func (r *Reconciler) Step(ctx context.Context, now time.Time) {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout)
 	defer cancel()
 	index, _ := m.node.Membership()
-	view, err := m.reached(ctx, index)
+	view, err := m.awaitIndex(ctx, index)
 	if err != nil {
 		return
 	}
 
 	c := r.observe(ctx, view.Members, hosts)
-	if c.Size, err = r.size(ctx, view, index, c.Seats()); err != nil {
+	if c.Size, err = r.size(ctx, view, index, c.VoterCount()); err != nil {
 		r.setWaiting(err.Error())
 		return
 	}
@@ -87,7 +87,7 @@ func (r *Reconciler) Step(ctx context.Context, now time.Time) {
 	switch {
 	case err == nil:
 		r.report(now, a)
-	case !isPassing(err) && !m.stopped():
+	case !isRetryable(err) && !m.stopped():
 		r.setWaiting(fmt.Sprintf("%s of %s failed: %v", a.Kind, a.Name(), err))
 	}
 }
@@ -97,7 +97,7 @@ func (r *Reconciler) Step(ctx context.Context, now time.Time) {
 func (r *Reconciler) size(ctx context.Context, view *fsm.View, index uint64, seats int) (int, error) {
 	o := r.m.cfg.Autopilot
 	switch {
-	case o == nil && r.policy.DeadAfter > 0 && isVacant(view.Members, index):
+	case o == nil && r.policy.DeadAfter > 0 && voterJustRemoved(view.Members, index):
 		return seats + 1, nil
 	case o == nil:
 		return seats, nil
@@ -118,8 +118,8 @@ func (r *Reconciler) size(ctx context.Context, view *fsm.View, index uint64, sea
 	return r.m.host.View().Members.Size(), nil
 }
 
-// isVacant reports whether the last change of the membership removed a voter.
-func isVacant(members *fsm.Members, at uint64) bool {
+// voterJustRemoved reports whether the last change of the membership removed a voter.
+func voterJustRemoved(members *fsm.Members, at uint64) bool {
 	last, found := members.LastRemoved(func(fsm.Former) bool { return true })
 	startedVoter := !last.Learner && last.Name != ""
 	return found && last.At == at && startedVoter

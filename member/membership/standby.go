@@ -16,13 +16,13 @@ const (
 	maxRequests     = 64
 )
 
-// requests are the hosts that ask to join, by autopilot.Host.Key.
-type requests struct {
+// joinRequests are the hosts that ask to join, by autopilot.Host.Key.
+type joinRequests struct {
 	mu    sync.Mutex
-	hosts map[string]request
+	hosts map[string]joinRequest
 }
 
-type request struct {
+type joinRequest struct {
 	autopilot.Host
 	at time.Time
 }
@@ -43,7 +43,7 @@ func (m *Manager) Request(h autopilot.Host) {
 	case added:
 		delete(r.hosts, h.Key())
 	case m.cfg.Autopilot != nil && (known || len(r.hosts) < maxRequests):
-		r.hosts[h.Key()] = request{h, time.Now()}
+		r.hosts[h.Key()] = joinRequest{h, time.Now()}
 	}
 }
 

@@ -133,8 +133,8 @@ func TestReconciler_discover(t *testing.T) {
 		m.NewReconciler().discover(&c, h.View().Members)
 
 		got := []bool{c.Members[0].Listed, c.Members[1].Listed, c.Members[2].Listed, c.Hosts[0].Listed}
-		if !slices.Equal(got, tt.listed) || (c.Discovery != "") != (tt.err != nil || tt.answer == nil) {
-			t.Errorf("%s: listed %v, failure %q", tt.name, got, c.Discovery)
+		if !slices.Equal(got, tt.listed) || (c.DiscoveryError != "") != (tt.err != nil || tt.answer == nil) {
+			t.Errorf("%s: listed %v, failure %q", tt.name, got, c.DiscoveryError)
 		}
 	}
 }

@@ -73,13 +73,13 @@ func (e *Etcd) read(dir, snapshots string) error {
 	e.Cluster = log.Cluster
 
 	log.Commit = max(log.Commit, e.file.Index) // after a kill, the log lacks the latest commit index
-	baseIndex, err := e.begin(log, snapshots)
+	baseIndex, err := e.initMembership(log, snapshots)
 	if err != nil {
 		return err
 	}
 	for _, c := range log.Changes {
 		if c.Index > baseIndex && c.Index <= log.Commit {
-			if err := e.change(c); err != nil {
+			if err := e.applyChange(c); err != nil {
 				return err
 			}
 		}
@@ -105,9 +105,9 @@ func (e *Etcd) read(dir, snapshots string) error {
 	return nil
 }
 
-// begin sets the membership from which the log continues, and returns its position. That is the one in the newest
+// initMembership sets the membership from which the log continues, and returns its position. That is the one in the newest
 // snapshot file, or an empty one. Only if the log does not go back so far, it is the one in the state file.
-func (e *Etcd) begin(log etcdwal.Log, snapshots string) (index uint64, err error) {
+func (e *Etcd) initMembership(log etcdwal.Log, snapshots string) (index uint64, err error) {
 	members, index, err := etcdwal.Members(snapshots, log.Commit)
 	if err != nil {
 		return 0, err
@@ -129,9 +129,9 @@ func (e *Etcd) begin(log etcdwal.Log, snapshots string) (index uint64, err error
 	return index, nil
 }
 
-// change applies a change of the membership from the log. etcd validates a change only after it is
+// applyChange applies a change of the membership from the log. etcd validates a change only after it is
 // committed, so the log also has those that it refused.
-func (e *Etcd) change(c etcdwal.Change) error {
+func (e *Etcd) applyChange(c etcdwal.Change) error {
 	switch c.Kind {
 	case etcdwal.Remove:
 		delete(e.table, c.Member)

@@ -41,7 +41,7 @@ func TestEtcd_replaysMembershipChanges(t *testing.T) {
 		e := &Etcd{table: table{1: learner}, file: &fsm.EtcdFile{Members: table{3: {}}}}
 		// Replaying a change a second time must have no further effect.
 		for range 2 {
-			testkit.Must(t, e.change(etcdwal.Change{Kind: tt.kind, Member: tt.member, Context: []byte(tt.context)}))
+			testkit.Must(t, e.applyChange(etcdwal.Change{Kind: tt.kind, Member: tt.member, Context: []byte(tt.context)}))
 			if !reflect.DeepEqual(e.table, tt.want) {
 				t.Errorf("%s: members are %+v, want %+v", name, e.table, tt.want)
 			}
@@ -68,7 +68,7 @@ func TestOpenEtcd_membership(t *testing.T) {
 func TestEtcd_rejectsInvalidChanges(t *testing.T) {
 	for _, c := range []etcdwal.Change{{Kind: 99, Context: []byte("{}")}, {Kind: etcdwal.AddVoter, Context: []byte("{")}} {
 		e := &Etcd{file: &fsm.EtcdFile{Members: map[uint64]fsm.Member{}}}
-		if err := e.change(c); !errors.Is(err, etcdwal.ErrDamaged) {
+		if err := e.applyChange(c); !errors.Is(err, etcdwal.ErrDamaged) {
 			t.Errorf("change %+v: %v", c, err)
 		}
 	}

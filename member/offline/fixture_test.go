@@ -20,7 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
-func read(t *testing.T, path string) []byte {
+func readFile(t *testing.T, path string) []byte {
 	t.Helper()
 	data, err := os.ReadFile(path)
 	testkit.Must(t, err)
@@ -127,7 +127,7 @@ func (f files) write(t *testing.T, applied, logged []string, committed uint64) f
 func snapshotOf(t *testing.T, keys ...string) string {
 	t.Helper()
 	path := stoppedMember(t, keys, nil, 0).state
-	data := read(t, path)
+	data := readFile(t, path)
 	sum := sha256.Sum256(data)
 	testkit.Must(t, os.WriteFile(path, append(data, sum[:]...), 0o600))
 	return path

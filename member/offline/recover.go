@@ -80,9 +80,9 @@ func (r *Recovered) copyWithLog(o RecoverOptions) error {
 	return nil
 }
 
-// roomForLog is how many bytes a state file may grow by while the log is applied. A log is truncated long
+// replayHeadroom is how many bytes a state file may grow by while the log is applied. A log is truncated long
 // before it reaches that size.
-const roomForLog = 1 << 30
+const replayHeadroom = 1 << 30
 
 // applyLog applies the whole log to the copied state.
 func (r *Recovered) applyLog(o RecoverOptions) (err error) {
@@ -90,13 +90,13 @@ func (r *Recovered) applyLog(o RecoverOptions) (err error) {
 	if info, err := os.Stat(o.State); err == nil {
 		size = info.Size()
 	}
-	note, err := rebuild.ReadNote(o.OldState) // the log's entries need its losses
+	note, err := rebuild.ReadHaltRecord(o.OldState) // the log's entries need its losses
 	if err != nil {
 		return err
 	}
 
 	machine, err := fsm.Open(fsm.Options{
-		Path: o.State, Quota: size + roomForLog, Scale: budget.Scaled, Losses: note.Losses, Log: o.Logger,
+		Path: o.State, Quota: size + replayHeadroom, Scale: budget.Scaled, Losses: note.Losses, Log: o.Logger,
 	})
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ import (
 func TestRecover_appliesUncommittedEntries(t *testing.T) {
 	old := stoppedMember(t, []string{"a"}, []string{"b", "c", "d"}, 3)
 	recovered := newFiles(t)
-	before := read(t, old.state)
+	before := readFile(t, old.state)
 
 	got, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: recovered.state, Log: recovered.log, Members: members(9), Bump: 10})
 	testkit.Must(t, err)
@@ -35,7 +35,7 @@ func TestRecover_appliesUncommittedEntries(t *testing.T) {
 	if all := view.Members.All(); len(all) != 1 || all[0].ID != 9 {
 		t.Errorf("members: %+v", all)
 	}
-	if !bytes.Equal(read(t, old.state), before) {
+	if !bytes.Equal(readFile(t, old.state), before) {
 		t.Error("the survivor's state file was modified")
 	}
 }
@@ -65,7 +65,7 @@ func TestLedgerFromMember_rejectsMemberWithoutCAs(t *testing.T) {
 
 func TestLedgerFromSnapshot_verifiesChecksum(t *testing.T) {
 	snapshot := snapshotOf(t, "a")
-	data := read(t, snapshot)
+	data := readFile(t, snapshot)
 	data[len(data)-1] ^= 1
 	testkit.Must(t, os.WriteFile(snapshot, data, 0o600))
 	if err := LedgerFromSnapshot(stoppedMember(t, nil, nil, 0).state, snapshot); !errors.Is(err, fsm.ErrNotSnapshot) {
@@ -83,7 +83,7 @@ func TestRecover_damagedSurvivor(t *testing.T) {
 
 		flipped := []byte(damaged)
 		flipped[0] ^= 1
-		testkit.Must(t, os.WriteFile(old.state, bytes.ReplaceAll(read(t, old.state), []byte(damaged), flipped), 0o600))
+		testkit.Must(t, os.WriteFile(old.state, bytes.ReplaceAll(readFile(t, old.state), []byte(damaged), flipped), 0o600))
 
 		got, err := Recover(RecoverOptions{OldState: old.state, OldLog: old.log, State: recovered.state, Log: recovered.log, Members: members(9), Bump: 10})
 		if (err == nil) != recovers || strings.Contains(got.Warning, `"a" at revision 2`) != recovers {

@@ -54,14 +54,14 @@ func OpenReplay(path string) (*Replay, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(f.Close(), checkSum(path)); err != nil {
+	if err := cmp.Or(f.Close(), verifyChecksum(path)); err != nil {
 		return nil, err
 	}
 	if err := os.Truncate(path, size); err != nil {
 		return nil, err
 	}
 
-	r := &Replay{options: fsm.Options{Path: path, Quota: size + roomForLog, Scale: budget.Scaled, Log: zerolog.Nop()}}
+	r := &Replay{options: fsm.Options{Path: path, Quota: size + replayHeadroom, Scale: budget.Scaled, Log: zerolog.Nop()}}
 	if err := r.open(); err != nil {
 		return nil, err
 	}

@@ -162,12 +162,12 @@ func checkTrailer(f *os.File, sum []byte) error {
 	return nil
 }
 
-// copyPiece is how many bytes are copied between two calls of progress.
-const copyPiece = 1 << 20
+// copyChunkSize is how many bytes are copied between two calls of progress.
+const copyChunkSize = 1 << 20
 
 func copyBody(to io.Writer, from io.Reader, body int64, progress func(done, total int64)) error {
 	for done := int64(0); done < body; {
-		n, err := io.CopyN(to, from, min(copyPiece, body-done))
+		n, err := io.CopyN(to, from, min(copyChunkSize, body-done))
 		done += n
 		if err != nil {
 			return err
@@ -182,7 +182,7 @@ func copyBody(to io.Writer, from io.Reader, body int64, progress func(done, tota
 // InspectSnapshot checks a snapshot file, with its checksum if it has one, and describes it. It
 // does not change the file.
 func InspectSnapshot(path string) (SnapshotStatus, error) {
-	if err := checkSum(path); err != nil {
+	if err := verifyChecksum(path); err != nil {
 		return SnapshotStatus{}, err
 	}
 	return fsm.InspectSnapshot(path)
@@ -191,14 +191,14 @@ func InspectSnapshot(path string) (SnapshotStatus, error) {
 // HashSnapshot checks a snapshot file as InspectSnapshot does. It returns the same hash as
 // HashKV of a member with these keys. Revision 0 means the newest one.
 func HashSnapshot(path string, revision int64) (kv.Hash, error) {
-	if err := checkSum(path); err != nil {
+	if err := verifyChecksum(path); err != nil {
 		return kv.Hash{}, err
 	}
 	return fsm.HashSnapshot(path, revision)
 }
 
-// checkSum compares a snapshot file with the checksum at its end, if it has one.
-func checkSum(path string) error {
+// verifyChecksum compares a snapshot file with the checksum at its end, if it has one.
+func verifyChecksum(path string) error {
 	f, body, err := openSnapshotFile(path, true)
 	if err != nil {
 		return err

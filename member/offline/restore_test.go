@@ -32,7 +32,7 @@ func restoreInto(dir string, data []byte, skipHash bool) error {
 // Restore refuses a snapshot that was changed or cut at any place, and the error describes the
 // damage. InspectSnapshot does too, if the file still has a checksum.
 func TestRestore_refusesTampered(t *testing.T) {
-	good := read(t, snapshotOf(t, "a", "b"))
+	good := readFile(t, snapshotOf(t, "a", "b"))
 	bodyLen := len(good) - sha256.Size
 	flip := func(offset int) []byte {
 		out := bytes.Clone(good)
@@ -103,7 +103,7 @@ func TestRestore_refusesTampered(t *testing.T) {
 // continues after the state.
 func TestRestore_createsStateAndLog(t *testing.T) {
 	snapshot := snapshotOf(t, "a", "b", "a")
-	before := read(t, snapshot)
+	before := readFile(t, snapshot)
 	to := newFiles(t)
 
 	var done, total int64
@@ -126,7 +126,7 @@ func TestRestore_createsStateAndLog(t *testing.T) {
 		t.Errorf("members: %+v", all)
 	}
 
-	if !bytes.Equal(read(t, snapshot), before) {
+	if !bytes.Equal(readFile(t, snapshot), before) {
 		t.Error("the snapshot was modified")
 	}
 }
@@ -156,9 +156,9 @@ func TestRestore_originIdentifiesData(t *testing.T) {
 
 func TestRestore_neverOverwritesState(t *testing.T) {
 	existing := stoppedMember(t, []string{"keep"}, nil, 0)
-	before := read(t, existing.state)
+	before := readFile(t, existing.state)
 	_, err := Restore(RestoreOptions{Snapshot: snapshotOf(t, "a"), State: existing.state, Log: newFiles(t).log, Members: members(7)})
-	if !errors.Is(err, os.ErrExist) || !bytes.Equal(read(t, existing.state), before) {
+	if !errors.Is(err, os.ErrExist) || !bytes.Equal(readFile(t, existing.state), before) {
 		t.Errorf("the existing state was not protected: %v", err)
 	}
 }

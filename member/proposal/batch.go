@@ -23,11 +23,11 @@ var fullBytes = int(max(budget.Scaled(batchBytes), batchBytes/2))
 
 // A batch is a group of requests that are proposed and applied as one log entry.
 type batch struct {
-	id      uint64
-	begun   time.Time // of its oldest request; how long it may wait counts from here
-	payload []byte    // encoded requests without the entry's header
-	waiters []*waiter
-	weight  weight // total of all requests
+	id        uint64
+	createdAt time.Time // of its oldest request; how long it may wait counts from here
+	payload   []byte    // encoded requests without the entry's header
+	waiters   []*waiter
+	weight    weight // total of all requests
 
 	mu       sync.Mutex
 	term     uint64        // term of the newest attempt, 0 before the first
@@ -37,7 +37,7 @@ type batch struct {
 }
 
 func newBatch(id uint64) *batch {
-	return &batch{id: id, begun: time.Now(), done: make(chan struct{})}
+	return &batch{id: id, createdAt: time.Now(), done: make(chan struct{})}
 }
 
 func (b *batch) full() bool {
@@ -57,9 +57,9 @@ func (b *batch) attempt(term uint64) <-chan struct{} {
 	return b.lost
 }
 
-// lose ends the attempt of term, because members skipped the entry or a later term has begun
+// markLost ends the attempt of term, because members skipped the entry or a later term has begun
 // without it.
-func (b *batch) lose(term uint64) {
+func (b *batch) markLost(term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.finished || b.lost == nil || b.term > term {
@@ -69,15 +69,15 @@ func (b *batch) lose(term uint64) {
 	b.lost = nil
 }
 
-// refused ends the newest attempt, which was definitely not proposed.
-func (b *batch) refused() {
+// markRejected ends the newest attempt, which was definitely not proposed.
+func (b *batch) markRejected() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.lost = nil
 }
 
-// underWay reports whether the newest attempt may be in the log, or may still get there.
-func (b *batch) underWay() bool {
+// mayBeInLog reports whether the newest attempt may be in the log, or may still get there.
+func (b *batch) mayBeInLog() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.lost != nil
@@ -95,7 +95,7 @@ func (b *batch) deliver(results []fsm.Result) {
 	for _, w := range b.waiters {
 		var own fsm.Result
 		own, results = w.takeResult(results)
-		w.answer(own)
+		w.deliver(own)
 	}
 	close(b.done)
 }
@@ -109,35 +109,35 @@ func (b *batch) fail(err error) {
 	}
 	b.finished = true
 	for _, w := range b.waiters {
-		w.answer(fsm.Result{Err: err})
+		w.deliver(fsm.Result{Err: err})
 	}
 	close(b.done)
 }
 
 // A waiter waits for the result of one request, and may give up before it comes.
 type waiter struct {
-	result chan fsm.Result // capacity 1
-	left   atomic.Bool
-	heavy  *shares.Semaphore // ends with the response; nil: none
+	result    chan fsm.Result // capacity 1
+	abandoned atomic.Bool
+	heavy     *shares.Semaphore // ends with the response; nil: none
 
-	together int      // see weight.together
-	delayed  *delayed // the request while it is in no batch; guarded by Proposer.mu
+	groupSize int             // see weight.groupSize
+	delayed   *delayedRequest // the request while it is in no batch; guarded by Proposer.mu
 }
 
 func newWaiter() *waiter { return &waiter{result: make(chan fsm.Result, 1)} }
 
-// answer passes the result on. It is called once.
-func (w *waiter) answer(r fsm.Result) {
+// deliver passes the result on. It is called once.
+func (w *waiter) deliver(r fsm.Result) {
 	w.releaseHeavy()
 	w.result <- r
-	if w.left.Load() {
+	if w.abandoned.Load() {
 		w.dropResult()
 	}
 }
 
-// giveUp stops waiting. The result is dropped, even if it comes later.
-func (w *waiter) giveUp() {
-	w.left.Store(true)
+// abandon stops waiting. The result is dropped, even if it comes later.
+func (w *waiter) abandon() {
+	w.abandoned.Store(true)
 	w.dropResult()
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// waiting returns a batch with n waiters.
-func waiting(n int) *batch {
+// batchWithWaiters returns a batch with n waiters.
+func batchWithWaiters(n int) *batch {
 	b := newBatch(1)
 	for range n {
 		b.waiters = append(b.waiters, newWaiter())
@@ -18,7 +18,7 @@ func waiting(n int) *batch {
 }
 
 func TestBatch_answersOnce(t *testing.T) {
-	b := waiting(2)
+	b := batchWithWaiters(2)
 	b.deliver([]fsm.Result{{Response: "a"}, {Response: "b"}})
 	b.fail(errors.New("late"))
 	for i, want := range []string{"a", "b"} {
@@ -36,19 +36,19 @@ func TestBatch_answersOnce(t *testing.T) {
 // An attempt ends only when a later term opens, or when its entry is skipped in its own term.
 // Events of an earlier attempt do not end it.
 func TestBatch_losing(t *testing.T) {
-	b := waiting(1)
+	b := batchWithWaiters(1)
 	first := b.attempt(5)
-	b.lose(4)
+	b.markLost(4)
 	select {
 	case <-first:
 		t.Fatal("an attempt of term 5 was ended by term 4")
 	default:
 	}
 
-	b.lose(5)
+	b.markLost(5)
 	<-first
 	second := b.attempt(7)
-	b.lose(6) // the opening of term 7 ends all up to 6
+	b.markLost(6) // the opening of term 7 ends all up to 6
 	select {
 	case <-second:
 		t.Fatal("an attempt of term 7 was ended by its own opening")
@@ -56,7 +56,7 @@ func TestBatch_losing(t *testing.T) {
 	}
 
 	b.deliver([]fsm.Result{{}})
-	b.lose(7)
+	b.markLost(7)
 	select {
 	case <-second:
 		t.Fatal("a completed batch was marked as lost")
@@ -69,10 +69,10 @@ func TestBatch_losing(t *testing.T) {
 func TestProposer_staleTerm(t *testing.T) {
 	p := newTestProposer(t)
 	p.TermOpened(6)
-	if p.beginAttempt(waiting(1), 5) != nil {
+	if p.beginAttempt(batchWithWaiters(1), 5) != nil {
 		t.Fatal("an attempt began in a term that is over")
 	}
-	if p.beginAttempt(waiting(1), 6) == nil {
+	if p.beginAttempt(batchWithWaiters(1), 6) == nil {
 		t.Fatal("no attempt in the current term")
 	}
 }
@@ -93,7 +93,7 @@ func TestProposer_fillsAndBounds(t *testing.T) {
 	}
 
 	a, _ := p.nextBatch()
-	p.linger.lastSent = time.Now().Add(-batchPause)
+	p.linger.lastSent = time.Now().Add(-maxLinger)
 	b, _ := p.nextBatch()
 	if a.id+1 != b.id || p.queued != 0 {
 		t.Fatalf("batches %d and %d, %d bytes queued", a.id, b.id, p.queued)
@@ -102,7 +102,7 @@ func TestProposer_fillsAndBounds(t *testing.T) {
 	if err := p.enqueue(t.Context(), weight{}, request(queueBytes+1), newWaiter()); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.enqueue(as(t, "app"), weight{}, request(1), newWaiter()); !errors.Is(err, ErrTooManyRequests) {
+	if err := p.enqueue(userContext(t, "app"), weight{}, request(1), newWaiter()); !errors.Is(err, ErrTooManyRequests) {
 		t.Fatalf("beyond the bound: %v", err)
 	}
 	if err := p.enqueue(t.Context(), weight{}, request(1), newWaiter()); err != nil {
@@ -148,19 +148,19 @@ func TestProposer_waitsForHalfOfTheRequests(t *testing.T) {
 	wantDelayed()
 	add(2)
 	wantDelayed()
-	if len(p.grew) != 0 {
+	if len(p.ready) != 0 {
 		t.Fatal("three of seven requests end the wait")
 	}
 
 	add(1)
-	if len(p.grew) != 1 {
+	if len(p.ready) != 1 {
 		t.Fatal("half of the requests do not end the wait")
 	}
 	second := wantSent(4)
 
 	add(1)
 	wantDelayed()
-	p.linger.lastSent = time.Now().Add(-batchPause)
+	p.linger.lastSent = time.Now().Add(-maxLinger)
 	third := wantSent(1)
 
 	add(1)

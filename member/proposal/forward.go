@@ -11,17 +11,17 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// headRoom is enough for the header of an entry and a Forward around it, in bytes.
-const headRoom = 64
+// headerReserve is enough for the header of an entry and a Forward around it, in bytes.
+const headerReserve = 64
 
 // encode builds the message for sendToLeader: the entry of a batch, wrapped in a Forward if another member
 // leads. It copies the batch only once, because that copy dominates the work of a busy follower.
 func (p *Proposer) encode(lead raftstore.Leadership, b *batch) []byte {
-	msg := make([]byte, 0, len(b.payload)+headRoom)
+	msg := make([]byte, 0, len(b.payload)+headerReserve)
 	if lead.Leader == p.cfg.ID {
 		return append(fsm.AppendHeader(msg, lead.Term, b.id), b.payload...)
 	}
-	var scratch [headRoom]byte
+	var scratch [headerReserve]byte
 	head := fsm.AppendHeader(scratch[:0], lead.Term, b.id)
 	msg = appendForward(msg, lead.Term, b.id, len(head)+len(b.payload))
 	return append(append(msg, head...), b.payload...)
@@ -33,7 +33,7 @@ func (p *Proposer) sendToLeader(ctx context.Context, lead raftstore.Leadership, 
 	if lead.Leader == p.cfg.ID {
 		return p.node.Propose(ctx, lead.Term, msg)
 	}
-	return forwardUntilAnswered(ctx, func() error {
+	return forwardWithRetry(ctx, func() error {
 		_, err := p.host.Forward(ctx, lead.Leader, msg)
 		return err
 	}, func() bool {
@@ -44,10 +44,10 @@ func (p *Proposer) sendToLeader(ctx context.Context, lead raftstore.Leadership, 
 	})
 }
 
-// forwardUntilAnswered sends a batch to the leader of one term until it responds, or sameTerm returns false.
+// forwardWithRetry sends a batch to the leader of one term until it responds, or sameTerm returns false.
 // Once a connection has been lost, the leader may have the batch, and no later refusal is definite. Retrying
 // with the same leader is safe, because it accepts a batch only once. Retrying with another one is not.
-func forwardUntilAnswered(ctx context.Context, send func() error, sameTerm func() bool) error {
+func forwardWithRetry(ctx context.Context, send func() error, sameTerm func() bool) error {
 	for uncertain := false; ; {
 		err := send()
 		lost := errors.Is(err, mesh.ErrConnectionLost)
@@ -60,7 +60,7 @@ func forwardUntilAnswered(ctx context.Context, send func() error, sameTerm func(
 		case !lost && !NotDelivered(err), !sameTerm():
 			return err
 		}
-		if !wait.For(ctx, retryPropose) {
+		if !wait.For(ctx, proposeRetryDelay) {
 			return err
 		}
 	}
@@ -91,7 +91,7 @@ func (p *Proposer) AnswerForward(ctx context.Context, from uint64, payload []byt
 	if lead, _ := p.node.Leadership(); lead.Leader != p.cfg.ID || lead.Term != msg.term {
 		return nil, &mesh.CallError{Code: CodeNotLeader, Text: "not the leader of that term"}
 	}
-	if !awaitDisk(ctx, p.hasDiskRoom) {
+	if !awaitDisk(ctx, p.hasDiskBudget) {
 		return nil, &mesh.CallError{Code: mesh.CodeBusy, Text: "the disk of the leader is too slow"}
 	}
 

@@ -40,7 +40,7 @@ func TestForward_isTheMessage(t *testing.T) {
 	}
 }
 
-func TestDecodeForward_refusesWhatIsCut(t *testing.T) {
+func TestDecodeForward_rejectsTruncated(t *testing.T) {
 	msg := append(appendForward(nil, 7, 8, 5), "entry"...)
 	for n := 1; n < len(msg); n++ {
 		f, err := decodeForward(msg[:n])

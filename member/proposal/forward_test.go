@@ -11,18 +11,18 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
-// asked returns the given responses one after the other, and counts the calls.
-type asked struct {
-	answers []error
-	n       int
+// fakeSender returns the given responses one after the other, and counts the calls.
+type fakeSender struct {
+	results []error
+	calls   int
 }
 
-func (a *asked) ask() error {
-	a.n++
-	return a.answers[min(a.n, len(a.answers))-1]
+func (a *fakeSender) send() error {
+	a.calls++
+	return a.results[min(a.calls, len(a.results))-1]
 }
 
-var errNotLeaderThere = &mesh.CallError{Code: CodeNotLeader, Text: "not the leader of that term"}
+var errRemoteNotLeader = &mesh.CallError{Code: CodeNotLeader, Text: "not the leader of that term"}
 
 // A failed forward may be proposed elsewhere only if it certainly was not delivered. After a lost connection the batch may be
 // in the leader's log, and no later error rules that out.
@@ -39,19 +39,19 @@ func TestResend_definiteOrNot(t *testing.T) {
 		"taken":                      {answers: []error{nil}, taken: true},
 		"unreachable":                {answers: []error{unreachable}, same: 9, definite: true},
 		"busy":                       {answers: []error{mesh.ErrBusy}, same: 9, definite: true},
-		"refused":                    {answers: []error{errNotLeaderThere}, same: 9, definite: true},
+		"refused":                    {answers: []error{errRemoteNotLeader}, same: 9, definite: true},
 		"answered with another code": {answers: []error{&mesh.CallError{Code: 99}}, same: 9},
 		"lost, leader gone":          {answers: []error{lost}},
 		"lost, then unreachable":     {answers: []error{lost, unreachable}, same: 3},
-		"lost, then refused":         {answers: []error{lost, errNotLeaderThere}, same: 3},
+		"lost, then refused":         {answers: []error{lost, errRemoteNotLeader}, same: 3},
 		"lost, then busy":            {answers: []error{lost, mesh.ErrBusy}, same: 3},
 		"lost, unreachable, taken":   {answers: []error{lost, unreachable, nil}, same: 9, taken: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			a := &asked{answers: c.answers}
-			err := forwardUntilAnswered(context.Background(), a.ask, func() bool { c.same--; return c.same >= 0 })
+			a := &fakeSender{results: c.answers}
+			err := forwardWithRetry(context.Background(), a.send, func() bool { c.same--; return c.same >= 0 })
 			if c.taken != (err == nil) || c.definite != errors.Is(err, raftstore.ErrNotLeader) {
-				t.Fatalf("after %d attempts: %v", a.n, err)
+				t.Fatalf("after %d attempts: %v", a.calls, err)
 			}
 		})
 	}
@@ -60,12 +60,12 @@ func TestResend_definiteOrNot(t *testing.T) {
 // Retries stop when the request times out.
 func TestResend_endsWithContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
-	a := &asked{answers: []error{mesh.ErrConnectionLost}}
-	err := forwardUntilAnswered(ctx, func() error {
-		if a.n == 2 {
+	a := &fakeSender{results: []error{mesh.ErrConnectionLost}}
+	err := forwardWithRetry(ctx, func() error {
+		if a.calls == 2 {
 			cancel()
 		}
-		return a.ask()
+		return a.send()
 	}, func() bool { return true })
 	if err == nil || errors.Is(err, raftstore.ErrNotLeader) {
 		t.Fatalf("got %v", err)
@@ -74,7 +74,7 @@ func TestResend_endsWithContext(t *testing.T) {
 
 // The leader accepts a batch once in a term, unless it certainly could not propose it.
 func TestForwarded_once(t *testing.T) {
-	var f forwarded
+	var f forwardDedup
 	expect := func(origin, term, batch uint64, want acceptance) {
 		t.Helper()
 		if got := f.acceptBatch(origin, term, batch); got != want {
@@ -102,25 +102,25 @@ func TestForwarded_once(t *testing.T) {
 // No batch is accepted twice, however many follow it.
 func TestForwarded_neverTwice(t *testing.T) {
 	for _, first := range []uint64{1, math.MaxUint64 - 10} { // ids may wrap around
-		var f forwarded
-		for i := range uint64(3 * takenWindow) {
+		var f forwardDedup
+		for i := range uint64(3 * dedupWindow) {
 			if got := f.acceptBatch(1, 5, first+i); got != acceptedNow {
 				t.Fatalf("batch %d: %d", i, got)
 			}
 		}
-		for i := range uint64(3 * takenWindow) {
+		for i := range uint64(3 * dedupWindow) {
 			if f.acceptBatch(1, 5, first+i) == acceptedNow {
 				t.Fatalf("batch %d was accepted twice", i)
 			}
 		}
 
-		if got := f.acceptBatch(1, 5, first+20*takenWindow); got != acceptedNow {
+		if got := f.acceptBatch(1, 5, first+20*dedupWindow); got != acceptedNow {
 			t.Fatalf("a batch far ahead: %d", got)
 		}
-		if got := f.acceptBatch(1, 5, first+20*takenWindow-5); got != acceptedNow {
+		if got := f.acceptBatch(1, 5, first+20*dedupWindow-5); got != acceptedNow {
 			t.Fatalf("a batch that was overtaken by it: %d", got)
 		}
-		if f.acceptBatch(1, 5, first+3*takenWindow-1) == acceptedNow {
+		if f.acceptBatch(1, 5, first+3*dedupWindow-1) == acceptedNow {
 			t.Fatal("a batch from before the jump was accepted twice")
 		}
 	}
@@ -129,7 +129,7 @@ func TestForwarded_neverTwice(t *testing.T) {
 // A restarted origin begins with another id. So late batches of its earlier run are still
 // distinguished.
 func TestForwarded_runs(t *testing.T) {
-	var f forwarded
+	var f forwardDedup
 	runs := []uint64{1 << 60, 3, 1 << 40, math.MaxUint64 - 1<<50}
 	for _, first := range runs {
 		if f.acceptBatch(1, 5, first) != acceptedNow || f.acceptBatch(1, 5, first+1) != acceptedNow {
@@ -147,7 +147,7 @@ func TestForwarded_runs(t *testing.T) {
 	for i := range uint64(20) {
 		f.acceptBatch(1, 5, i*(7<<55))
 	}
-	if n := len(f.origins[1]); n > takenRuns {
+	if n := len(f.origins[1]); n > maxRunsPerOrigin {
 		t.Fatalf("%d runs are remembered", n)
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 // A request that takes long to apply keeps its slot until the outcome is known, even if its client has
 // canceled it.
-func TestHeavy_turnEndsWithTheOutcome(t *testing.T) {
+func TestHeavy_releasedWithTheOutcome(t *testing.T) {
 	p := newTestProposer(t)
 	first := newWaiter()
 	second := newWaiter()
@@ -21,14 +21,14 @@ func TestHeavy_turnEndsWithTheOutcome(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	first.giveUp()
+	first.abandon()
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := p.acquireHeavy(canceled, shares.Flow{}, second); !errors.Is(err, context.Canceled) || second.heavy != nil {
 		t.Fatalf("a second one while the first is in progress: %v", err)
 	}
 
-	first.answer(fsm.Result{})
+	first.deliver(fsm.Result{})
 	if err := p.acquireHeavy(t.Context(), shares.Flow{}, second); err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 
 // inFlightBatch makes a batch of one request that has left the queue.
 func inFlightBatch(p *Proposer, id uint64) *batch {
-	b := waiting(1)
+	b := batchWithWaiters(1)
 	b.id = id
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -15,8 +15,8 @@ func inFlightBatch(p *Proposer, id uint64) *batch {
 	return b
 }
 
-// closed reports whether a channel is closed.
-func closed(c <-chan struct{}) bool {
+// isClosed reports whether a channel is closed.
+func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true
@@ -34,22 +34,22 @@ func TestProposer_installedWhileInFlight(t *testing.T) {
 	unsent := inFlightBatch(p, 101) // has found no leader yet
 	refused := inFlightBatch(p, 102)
 	p.beginAttempt(refused, 5)
-	refused.refused()
+	refused.markRejected()
 
 	p.Installed(5)
 	p.TermOpened(6)
 
-	if closed(lost) {
+	if isClosed(lost) {
 		t.Fatal("the batch is proposed again")
 	}
-	if !closed(inside.done) {
+	if !isClosed(inside.done) {
 		t.Fatal("the batch still waits")
 	}
 	if r := <-inside.waiters[0].result; !errors.Is(r.Err, ErrTimeout) {
 		t.Fatalf("the request got %+v", r)
 	}
 	for _, b := range []*batch{unsent, refused} {
-		if closed(b.done) {
+		if isClosed(b.done) {
 			t.Error("a batch that was not proposed was given up")
 		}
 	}

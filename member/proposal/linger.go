@@ -7,11 +7,11 @@ import (
 )
 
 const (
-	// batchPause is how long after the last batch was sent the next one waits at most.
-	batchPause = 40 * time.Millisecond
-	// Members count as distant if no round trip for distantAfter was below distantTrip, because load also
+	// maxLinger is how long after the last batch was sent the next one waits at most.
+	maxLinger = 40 * time.Millisecond
+	// Members count as distant if no round trip for distantAfter was below distantRTT, because load also
 	// delays pings. A batch then waits for at most 1/distantBatches of the time that the last one took.
-	distantTrip    = 5 * time.Millisecond
+	distantRTT     = 5 * time.Millisecond
 	distantAfter   = time.Minute
 	distantBatches = 16
 )
@@ -23,56 +23,56 @@ const (
 //
 // A member with few writes sends each at once.
 type linger struct {
-	active   bool      // the next batch waits
-	lastSent time.Time // when the newest batch left the queue
-	sizes    wait.Rounds
-	wanted   int       // requests that the next batch waits for
-	returned time.Time // by when the clients of the last responses should be back
+	active       bool      // the next batch waits
+	lastSent     time.Time // when the newest batch left the queue
+	sizes        wait.Rounds
+	targetSize   int       // requests that the next batch waits for
+	clientsDueAt time.Time // by when the clients of the last responses should be back
 
-	distant       bool
-	checked, near time.Time     // when the round trip was last read, and last short
-	took          time.Duration // the latency of the last batch with an outcome
+	distant                bool
+	rttCheckedAt, lowRTTAt time.Time     // when the round trip was last read, and last short
+	lastLatency            time.Duration // the latency of the last batch with an outcome
 }
 
-// enough reports whether a batch with this number of requests should be sent. pending counts all requests
+// shouldSend reports whether a batch with this number of requests should be sent. pending counts all requests
 // without an outcome.
-func (h *linger) enough(requests, batchesInFlight, pending int) bool {
-	return requests >= h.wanted && (batchesInFlight == 0 || 2*requests >= pending)
+func (h *linger) shouldSend(requests, batchesInFlight, pending int) bool {
+	return requests >= h.targetSize && (batchesInFlight == 0 || 2*requests >= pending)
 }
 
-// until returns when the next batch is sent without enough requests.
-func (h *linger) until(batchesInFlight int) time.Time {
-	pause := batchPause
+// deadline returns when the next batch is sent without enough requests.
+func (h *linger) deadline(batchesInFlight int) time.Time {
+	pause := maxLinger
 	if h.distant {
-		pause = min(pause, h.took/distantBatches)
+		pause = min(pause, h.lastLatency/distantBatches)
 	}
-	if latest := h.lastSent.Add(pause); batchesInFlight > 0 || latest.Before(h.returned) {
+	if latest := h.lastSent.Add(pause); batchesInFlight > 0 || latest.Before(h.clientsDueAt) {
 		return latest
 	}
-	return h.returned
+	return h.clientsDueAt
 }
 
 // checkDistance reads the round trip time once a second, if the host reports one.
 func (h *linger) checkDistance(host Host, now time.Time) {
-	if pings, ok := host.(interface{ RoundTrip() time.Duration }); ok && now.Sub(h.checked) >= time.Second {
+	if pings, ok := host.(interface{ RoundTrip() time.Duration }); ok && now.Sub(h.rttCheckedAt) >= time.Second {
 		trip := pings.RoundTrip()
-		if 0 < trip && trip < distantTrip {
-			h.near = now
+		if 0 < trip && trip < distantRTT {
+			h.lowRTTAt = now
 		}
-		h.checked = now
-		h.distant = trip > 0 && now.Sub(h.near) > distantAfter
+		h.rttCheckedAt = now
+		h.distant = trip > 0 && now.Sub(h.lowRTTAt) > distantAfter
 	}
 }
 
-func (h *linger) sent(requests int, now time.Time) {
+func (h *linger) recordSent(requests int, now time.Time) {
 	h.active = false
 	h.lastSent = now
-	h.wanted = h.sizes.Begin(requests)
+	h.targetSize = h.sizes.Begin(requests)
 	if requests < wait.LargeRound {
-		h.wanted = 0
+		h.targetSize = 0
 	}
 }
 
-func (h *linger) answered(requests int, now time.Time) {
-	h.returned = now.Add(wait.RoundLimit(requests, now.Sub(h.lastSent)))
+func (h *linger) recordDone(requests int, now time.Time) {
+	h.clientsDueAt = now.Add(wait.RoundLimit(requests, now.Sub(h.lastSent)))
 }

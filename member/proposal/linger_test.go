@@ -18,14 +18,14 @@ func TestProposer_waitsForClientsOfALargeBatch(t *testing.T) {
 		"few":               {wait.LargeRound - 1, 1, time.Millisecond, 0},
 		"many":              {20, 29, time.Millisecond, 3 * time.Millisecond},
 		"half as many more": {20, 30, time.Millisecond, 0},
-		"slow":              {20, 1, 30 * time.Millisecond, batchPause - 30*time.Millisecond},
+		"slow":              {20, 1, 30 * time.Millisecond, maxLinger - 30*time.Millisecond},
 		"very slow":         {20, 1, time.Second, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := newTestProposer(t)
 			add := func(n int) {
 				for range n {
-					if err := p.enqueue(t.Context(), weight{}, text("x", 1), newWaiter()); err != nil {
+					if err := p.enqueue(t.Context(), weight{}, repeatEncoder("x", 1), newWaiter()); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -52,19 +52,19 @@ func TestProposer_waitsForClientsOfALargeBatch(t *testing.T) {
 	}
 }
 
-// pingedHost reports a round trip time.
-type pingedHost struct {
+// rttHost reports a round trip time.
+type rttHost struct {
 	testHost
-	trip time.Duration
+	rtt time.Duration
 }
 
-func (h *pingedHost) RoundTrip() time.Duration { return h.trip }
+func (h *rttHost) RoundTrip() time.Duration { return h.rtt }
 
 // sendOne sends a batch with one request. It returns the batch, and how long it waited.
 func sendOne(t *testing.T, p *Proposer, w weight, bytes int) (*batch, time.Duration) {
 	t.Helper()
 	p.pending.Add(1)
-	if err := p.enqueue(t.Context(), w, text("x", bytes), newWaiter()); err != nil {
+	if err := p.enqueue(t.Context(), w, repeatEncoder("x", bytes), newWaiter()); err != nil {
 		t.Fatal(err)
 	}
 	b, waits := p.nextBatch()
@@ -81,25 +81,25 @@ func TestProposer_pauseFollowsDistance(t *testing.T) {
 	for name, c := range map[string]struct {
 		first, then, after, waits time.Duration
 	}{
-		"near":          {near, near, time.Hour, batchPause},
-		"unknown":       {0, 0, time.Hour, batchPause},
+		"near":          {near, near, time.Hour, maxLinger},
+		"unknown":       {0, 0, time.Hour, maxLinger},
 		"distant":       {0, far, time.Second, far / distantBatches},
-		"delayed pings": {near, far, distantAfter / 2, batchPause},
+		"delayed pings": {near, far, distantAfter / 2, maxLinger},
 		"moved away":    {near, far, 2 * distantAfter, far / distantBatches},
-		"moved close":   {far, near, time.Second, batchPause},
+		"moved close":   {far, near, time.Second, maxLinger},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			host := &pingedHost{trip: c.first}
+			host := &rttHost{rtt: c.first}
 			p := New(t.Context(), Config{ID: 1, RequestTimeout: time.Minute, FirstBatch: 1}, host)
 			b, _ := sendOne(t, p, weight{}, 1)
 			time.Sleep(far)
 			p.forget(b)
 
-			host.trip = c.then
+			host.rtt = c.then
 			time.Sleep(c.after)
 			sendOne(t, p, weight{}, 1)
 			b, waits := sendOne(t, p, weight{}, 1)
-			if waits != c.waits || p.overlaps(b) != (c.waits < batchPause) {
+			if waits != c.waits || p.overlaps(b) != (c.waits < maxLinger) {
 				t.Errorf("%s: a batch waits %v, want %v; it overlaps: %v", name, waits, c.waits, p.overlaps(b))
 			}
 		})
@@ -109,13 +109,13 @@ func TestProposer_pauseFollowsDistance(t *testing.T) {
 // The additional batches between distant members are bounded in number, bytes and keys.
 func TestProposer_boundsOverlappingBatches(t *testing.T) {
 	for name, c := range map[string]struct{ keys, bytes, want int }{
-		"small":     {1, 1, overlapping},
-		"large":     {1, batchBytes / 2, 2 * inFlight},
+		"small":     {1, 1, maxOverlapping},
+		"large":     {1, batchBytes / 2, 2 * maxInFlight},
 		"many keys": {heavyKeys / 2, 1, 0},
 	} {
-		p := New(t.Context(), Config{ID: 1, RequestTimeout: time.Minute, FirstBatch: 1}, &pingedHost{trip: time.Second})
+		p := New(t.Context(), Config{ID: 1, RequestTimeout: time.Minute, FirstBatch: 1}, &rttHost{rtt: time.Second})
 		got := 0
-		for range overlapping + inFlight {
+		for range maxOverlapping + maxInFlight {
 			if b, _ := sendOne(t, p, weight{keys: c.keys}, c.bytes); p.overlaps(b) {
 				got++
 			}

@@ -13,7 +13,7 @@ func (p *Proposer) Deliver(id, term uint64, results []fsm.Result) {
 	case b == nil:
 		drop(results)
 	case results == nil:
-		b.lose(term)
+		b.markLost(term)
 	default:
 		b.deliver(results)
 	}
@@ -40,7 +40,7 @@ func (p *Proposer) TermOpened(term uint64) {
 	defer p.mu.Unlock()
 	p.opened = max(p.opened, term)
 	for _, b := range p.proposed {
-		b.lose(term - 1)
+		b.markLost(term - 1)
 	}
 }
 
@@ -52,7 +52,7 @@ func (p *Proposer) Installed(term uint64) {
 	p.opened = max(p.opened, term)
 	var unknown []*batch
 	for _, b := range p.proposed {
-		if b.underWay() {
+		if b.mayBeInLog() {
 			unknown = append(unknown, b)
 		}
 	}

@@ -8,31 +8,31 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// A delayed request is encoded, and in no batch yet, because the next one is full or the disk is behind.
-type delayed struct {
-	flow    shares.Flow
-	own     bool   // see isOwn
-	payload []byte // nil once the client has given up
-	size    int    // bytes that the request adds to a batch
-	weight  weight
-	client  *waiter
-	since   time.Time
+// A delayedRequest request is encoded, and in no batch yet, because the next one is full or the disk is behind.
+type delayedRequest struct {
+	flow     shares.Flow
+	internal bool   // see isInternal
+	payload  []byte // nil once the client has given up
+	size     int    // bytes that the request adds to a batch
+	weight   weight
+	client   *waiter
+	since    time.Time
 }
 
 // cost is the part of a batch that the request fills, as if in bytes. Requests of different
 // callers are queued fairly by this cost.
-func (d *delayed) cost() int {
+func (d *delayedRequest) cost() int {
 	return d.size + batchBytes/batchRequests + d.weight.keys*(batchBytes/heavyKeys)
 }
 
 func (p *Proposer) flow(ctx context.Context, w weight) shares.Flow {
-	return p.host.Caller(ctx).About(shares.KeyOf(w.of))
+	return p.host.Caller(ctx).About(shares.KeyOf(w.request))
 }
 
 // delay puts a request into the overflow queue. If that is full, it evicts the newest requests of the heaviest flow. The
 // caller holds p.mu. Error: ErrTooManyRequests.
 func (p *Proposer) delay(f shares.Flow, w weight, encode func([]byte) ([]byte, error), client *waiter) error {
-	own := isOwn(f, w)
+	own := isInternal(f, w)
 	for p.queued > queueBytes && !own {
 		heaviest := &p.overflow
 		if p.throttled.Len() > 0 {
@@ -50,13 +50,13 @@ func (p *Proposer) delay(f shares.Flow, w weight, encode func([]byte) ([]byte, e
 		return err
 	}
 
-	w.of = nil // see abandon
-	d := &delayed{
-		flow: f, own: own, payload: payload, size: len(payload) + w.bytes, weight: w, client: client, since: time.Now(),
+	w.request = nil // see abandon
+	d := &delayedRequest{
+		flow: f, internal: own, payload: payload, size: len(payload) + w.bytes, weight: w, client: client, since: time.Now(),
 	}
 	client.delayed = d
 	p.overflow.Push(f, d.cost(), d)
-	p.count(d.size)
+	p.addQueued(d.size)
 	p.fill(d.since)
 	return nil
 }
@@ -64,7 +64,7 @@ func (p *Proposer) delay(f shares.Flow, w weight, encode func([]byte) ([]byte, e
 // abandon stops waiting for a request. A delayed request is freed at once, because the memory budget covers it
 // only while its client waits.
 func (p *Proposer) abandon(client *waiter) {
-	client.giveUp()
+	client.abandon()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if client.delayed != nil {
@@ -80,11 +80,11 @@ func (p *Proposer) fill(now time.Time) {
 	left, behind := p.diskBudget()
 	for p.overflow.Len() > 0 && (p.next == nil || !p.next.full()) {
 		d, _ := p.overflow.Pop()
-		if d.client.left.Load() || now.Sub(d.since) > p.cfg.RequestTimeout/4*3 {
+		if d.client.abandoned.Load() || now.Sub(d.since) > p.cfg.RequestTimeout/4*3 {
 			p.refuse(d)
 			continue
 		}
-		if !d.own && !p.ended && !p.reserve.Allows(d.flow, left) {
+		if !d.internal && !p.stopped && !p.reserve.Allows(d.flow, left) {
 			p.throttle(d)
 			continue
 		}
@@ -96,22 +96,22 @@ func (p *Proposer) fill(now time.Time) {
 }
 
 // admit adds a delayed request to the next batch, which has room for it. The caller holds p.mu.
-func (p *Proposer) admit(d *delayed) {
+func (p *Proposer) admit(d *delayedRequest) {
 	if p.next == nil {
 		p.next = p.newBatch()
 	}
 	b := p.next
-	if len(b.waiters) == 0 || d.since.Before(b.begun) {
-		b.begun = d.since
+	if len(b.waiters) == 0 || d.since.Before(b.createdAt) {
+		b.createdAt = d.since
 	}
 	b.payload = append(b.payload, d.payload...)
 	d.client.delayed = nil
-	p.added(d.weight, d.client)
+	p.recordAdded(d.weight, d.client)
 }
 
 // refuse answers a request from the overflow queue that is in no batch. The caller holds p.mu.
-func (p *Proposer) refuse(d *delayed) {
-	p.count(-d.size)
+func (p *Proposer) refuse(d *delayedRequest) {
+	p.addQueued(-d.size)
 	d.client.delayed = nil
-	d.client.answer(fsm.Result{Err: ErrTooManyRequests})
+	d.client.deliver(fsm.Result{Err: ErrTooManyRequests})
 }

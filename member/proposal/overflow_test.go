@@ -12,27 +12,27 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 )
 
-// as returns ctx for a request of a user.
-func as(t *testing.T, name string) context.Context {
+// userContext returns ctx for a request of a user.
+func userContext(t *testing.T, name string) context.Context {
 	return auth.NewContext(t.Context(), &auth.Identity{User: name})
 }
 
-// text returns a request encoder that appends s n times.
-func text(s string, n int) func([]byte) ([]byte, error) {
+// repeatEncoder returns a request encoder that appends s n times.
+func repeatEncoder(s string, n int) func([]byte) ([]byte, error) {
 	return func(dst []byte) ([]byte, error) { return append(dst, bytes.Repeat([]byte(s), n)...), nil }
 }
 
 // Batches are filled by fair queuing: however much one client has queued, the request of another is in the
 // next batch.
-func TestProposer_fillsInTurns(t *testing.T) {
+func TestProposer_fillsFairly(t *testing.T) {
 	p := newTestProposer(t)
 	for range 40 {
-		if err := p.enqueue(as(t, "flood"), weight{}, text("f", batchBytes/4), newWaiter()); err != nil {
+		if err := p.enqueue(userContext(t, "flood"), weight{}, repeatEncoder("f", batchBytes/4), newWaiter()); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for range 3 {
-		if err := p.enqueue(as(t, "polite"), weight{}, text("p", 100), newWaiter()); err != nil {
+		if err := p.enqueue(userContext(t, "polite"), weight{}, repeatEncoder("p", 100), newWaiter()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -54,10 +54,10 @@ func TestProposer_fillsInTurns(t *testing.T) {
 }
 
 // Fair queuing also applies to the prefixes of one client.
-func TestProposer_fillsInTurnsOfPrefixes(t *testing.T) {
+func TestProposer_fillsFairlyByPrefix(t *testing.T) {
 	p := newTestProposer(t)
 	put := func(key, letter string, n int) {
-		if err := p.enqueue(as(t, "apiserver"), weight{of: &pb.PutRequest{Key: []byte(key)}}, text(letter, n), newWaiter()); err != nil {
+		if err := p.enqueue(userContext(t, "apiserver"), weight{request: &pb.PutRequest{Key: []byte(key)}}, repeatEncoder(letter, n), newWaiter()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -74,12 +74,12 @@ func TestProposer_fillsInTurnsOfPrefixes(t *testing.T) {
 }
 
 // When the queue is full, the newest request of the heaviest client is rejected to admit that of another.
-func TestProposer_fullQueueRefusesTheGreatest(t *testing.T) {
+func TestProposer_fullQueueRejectsHeaviest(t *testing.T) {
 	p := newTestProposer(t)
 	var flood []*waiter
 	send := func() error {
 		flood = append(flood, newWaiter())
-		return p.enqueue(as(t, "flood"), weight{}, text("f", batchBytes), flood[len(flood)-1])
+		return p.enqueue(userContext(t, "flood"), weight{}, repeatEncoder("f", batchBytes), flood[len(flood)-1])
 	}
 
 	var err error
@@ -90,7 +90,7 @@ func TestProposer_fullQueueRefusesTheGreatest(t *testing.T) {
 		t.Fatalf("request %d got %v", len(flood), err)
 	}
 
-	if err := p.enqueue(as(t, "polite"), weight{}, text("p", 1), newWaiter()); err != nil {
+	if err := p.enqueue(userContext(t, "polite"), weight{}, repeatEncoder("p", 1), newWaiter()); err != nil {
 		t.Fatalf("another caller got %v", err)
 	}
 	select {
@@ -104,17 +104,17 @@ func TestProposer_fullQueueRefusesTheGreatest(t *testing.T) {
 }
 
 // Requests that waited too long, and those whose clients have gone, are not proposed.
-func TestProposer_dropsWhatIsLate(t *testing.T) {
+func TestProposer_dropsLateRequests(t *testing.T) {
 	p := newTestProposer(t)
 	var clients []*waiter
 	for range 4 {
 		clients = append(clients, newWaiter())
-		if err := p.enqueue(t.Context(), weight{}, text("x", batchBytes), clients[len(clients)-1]); err != nil {
+		if err := p.enqueue(t.Context(), weight{}, repeatEncoder("x", batchBytes), clients[len(clients)-1]); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	clients[1].giveUp()
+	clients[1].abandon()
 	b, _ := p.nextBatch()
 	p.forget(b)
 	if p.next == nil || p.next.waiters[0] != clients[2] {

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// inFlight bounds how many batches wait for their outcome at once. Distant members add overlapping ones.
-	inFlight, overlapping = 4, 2 * distantBatches
+	// maxInFlight bounds how many batches wait for their outcome at once. Distant members add overlapping ones.
+	maxInFlight, maxOverlapping = 4, 2 * distantBatches
 	// queueBytes bounds the requests in the queue, in bytes. It is the same with any memory limit, because
 	// the transports charge these requests to the memory budget.
 	queueBytes = 64 << 20
-	// retryPropose is the pause before a batch that was definitely not proposed is proposed
+	// proposeRetryDelay is the pause before a batch that was definitely not proposed is proposed
 	// again, unless leadership changes first.
-	retryPropose = 10 * time.Millisecond
+	proposeRetryDelay = 10 * time.Millisecond
 )
 
 // Config describes a Proposer's member.
@@ -41,33 +41,33 @@ type Config struct {
 // A batch is proposed for one term. If it gets into the log in another term, every member skips it.
 // So it can be proposed again as soon as a later term has begun without it.
 type Proposer struct {
-	cfg  Config
-	host Host
-	ctx  context.Context // ends when the member stops
-	node *raftstore.Node // since Start
-	wake chan struct{}   // a batch has its first request; with room for all goroutines that send
-	grew chan struct{}   // the next batch waits no longer
-	work sync.WaitGroup
+	cfg   Config
+	host  Host
+	ctx   context.Context // ends when the member stops
+	node  *raftstore.Node // since Start
+	wake  chan struct{}   // a batch has its first request; with room for all goroutines that send
+	ready chan struct{}   // the next batch waits no longer
+	work  sync.WaitGroup
 
 	throttling chan struct{} // a request was throttled
 
 	heavy     shares.Semaphore // held by the one heavy request of this member that is not applied yet
-	forwarded forwarded
+	forwarded forwardDedup
 	timer     wait.SharedTimer // of the requests that wait for their outcome
 	waiters   sync.Pool        // for reuse; a waiter serves one request at a time
 
-	mu        sync.Mutex
-	next      *batch                 // the next one to be sent; nil if it has no request yet
-	overflow  shares.Queue[*delayed] // requests that do not fit into next
-	throttled shares.Queue[*delayed] // requests that wait for the disk
-	queued    int                    // bytes in next, overflow and throttled
-	reserve   shares.Reserve         // bytes that went into batches since the disk is behind
-	nextID    uint64
-	proposed  map[uint64]*batch // sent by this member, and without an outcome
-	linger    linger            // how long next waits for more requests
-	opened    uint64            // newest term known to have begun
-	spares    []buffers         // of batches that were answered; one for each in flight
-	ended     bool              // the member stops, and new requests are refused
+	mu          sync.Mutex
+	next        *batch                        // the next one to be sent; nil if it has no request yet
+	overflow    shares.Queue[*delayedRequest] // requests that do not fit into next
+	throttled   shares.Queue[*delayedRequest] // requests that wait for the disk
+	queued      int                           // bytes in next, overflow and throttled
+	reserve     shares.Reserve                // bytes that went into batches since the disk is behind
+	nextID      uint64
+	proposed    map[uint64]*batch // sent by this member, and without an outcome
+	linger      linger            // how long next waits for more requests
+	opened      uint64            // newest term known to have begun
+	freeBuffers []buffers         // of batches that were answered; one for each in flight
+	stopped     bool              // the member stops, and new requests are refused
 
 	pending   atomic.Int64  // requests that wait for their outcome
 	failed    atomic.Uint64 // requests that got no outcome
@@ -78,8 +78,8 @@ type Proposer struct {
 func New(ctx context.Context, cfg Config, host Host) *Proposer {
 	return &Proposer{
 		cfg: cfg, host: host, ctx: ctx,
-		wake:       make(chan struct{}, inFlight),
-		grew:       make(chan struct{}, 1),
+		wake:       make(chan struct{}, maxInFlight),
+		ready:      make(chan struct{}, 1),
 		throttling: make(chan struct{}, 1),
 		waiters:    sync.Pool{New: func() any { return newWaiter() }},
 		nextID:     cfg.FirstBatch,
@@ -128,7 +128,7 @@ func (p *Proposer) ProposeEncoded(ctx context.Context, kind fsm.Kind, body []byt
 // submit puts a request into a batch and waits for its outcome.
 func (p *Proposer) submit(ctx context.Context, w weight, encode func([]byte) ([]byte, error)) (any, error) {
 	client := p.waiters.Get().(*waiter)
-	client.together = w.together
+	client.groupSize = w.groupSize
 	if w.keys > heavyKeys {
 		if err := p.acquireHeavy(ctx, p.flow(ctx, w), client); err != nil {
 			return nil, err
@@ -152,14 +152,14 @@ func (p *Proposer) submit(ctx context.Context, w weight, encode func([]byte) ([]
 	if r.Owed != nil {
 		r.Err = p.host.CompleteResponse(ctx, r.Owed)
 	}
-	if noOutcome(r.Err) {
+	if isOutcomeUnknown(r.Err) {
 		p.failed.Add(1)
 	}
 	return r.Response, r.Err
 }
 
-// noOutcome reports whether the outcome of a request is unknown after err.
-func noOutcome(err error) bool {
+// isOutcomeUnknown reports whether the outcome of a request is unknown after err.
+func isOutcomeUnknown(err error) bool {
 	return errors.Is(err, ErrTimeout) || errors.Is(err, ErrTimeoutLeaderFail) || errors.Is(err, ErrStopped)
 }
 
@@ -168,19 +168,19 @@ func noOutcome(err error) bool {
 func (p *Proposer) enqueue(ctx context.Context, w weight, encode func([]byte) ([]byte, error), client *waiter) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.ended {
+	if p.stopped {
 		return ErrStopped
 	}
 	_, behind := p.diskBudget()
 	waits := p.overflow.Len() > 0 || (p.next != nil && p.next.full())
 	if !waits && !behind {
-		return p.join(w, encode, client)
+		return p.addToBatch(w, encode, client)
 	}
 	return p.delay(p.flow(ctx, w), w, encode, client)
 }
 
-// join adds a request to the next batch, which has room for it. The caller holds p.mu.
-func (p *Proposer) join(w weight, encode func([]byte) ([]byte, error), client *waiter) error {
+// addToBatch adds a request to the next batch, which has room for it. The caller holds p.mu.
+func (p *Proposer) addToBatch(w weight, encode func([]byte) ([]byte, error), client *waiter) error {
 	if p.next == nil {
 		p.next = p.newBatch()
 	}
@@ -192,27 +192,27 @@ func (p *Proposer) join(w weight, encode func([]byte) ([]byte, error), client *w
 	}
 	b.payload = payload
 	if len(b.waiters) == 0 {
-		b.begun = time.Now() // earlier requests of this batch may have been refused
+		b.createdAt = time.Now() // earlier requests of this batch may have been refused
 	}
-	p.count(len(payload) - before + w.bytes)
-	p.added(w, client)
+	p.addQueued(len(payload) - before + w.bytes)
+	p.recordAdded(w, client)
 	return nil
 }
 
-// added records a request that was appended to the payload of the next batch. The caller holds p.mu.
-func (p *Proposer) added(w weight, client *waiter) {
+// recordAdded records a request that was appended to the payload of the next batch. The caller holds p.mu.
+func (p *Proposer) recordAdded(w weight, client *waiter) {
 	b := p.next
 	b.waiters = append(b.waiters, client)
-	b.weight.plus(w)
+	b.weight.add(w)
 	if len(b.waiters) == 1 {
 		wait.Signal(p.wake)
 	} else if p.linger.active && p.batchReady() {
-		wait.Signal(p.grew)
+		wait.Signal(p.ready)
 	}
 }
 
-// count adds to the bytes that are queued and not applied. The caller holds p.mu.
-func (p *Proposer) count(bytes int) {
+// addQueued adds to the bytes that are queued and not applied. The caller holds p.mu.
+func (p *Proposer) addQueued(bytes int) {
 	p.queued += bytes
 	p.unapplied.Add(int64(bytes))
 }
@@ -221,10 +221,10 @@ func (p *Proposer) count(bytes int) {
 func (p *Proposer) newBatch() *batch {
 	b := newBatch(p.nextID)
 	p.nextID++
-	if n := len(p.spares); n > 0 {
-		b.payload = p.spares[n-1].payload
-		b.waiters = p.spares[n-1].waiters
-		p.spares = p.spares[:n-1]
+	if n := len(p.freeBuffers); n > 0 {
+		b.payload = p.freeBuffers[n-1].payload
+		b.waiters = p.freeBuffers[n-1].waiters
+		p.freeBuffers = p.freeBuffers[:n-1]
 	}
 	return b
 }
@@ -238,7 +238,7 @@ func (p *Proposer) recycle(b *batch) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.spares) < inFlight {
-		p.spares = append(p.spares, spare)
+	if len(p.freeBuffers) < maxInFlight {
+		p.freeBuffers = append(p.freeBuffers, spare)
 	}
 }

@@ -15,9 +15,9 @@ import (
 // the error of ctx the outcome is unknown.
 func (p *Proposer) Replicate(ctx context.Context, v *fsm.View, origin fsm.Origin, kind fsm.Kind, msg proto.Message) (any, error) {
 	w := weigh(v.KV, msg)
-	w.of = msg
+	w.request = msg
 	if origin.User != "" {
-		w.keys += weighRights(v, origin.User, msg)
+		w.keys += weighAuth(v, origin.User, msg)
 	}
 	if w.bytes > MaxKept {
 		return nil, ErrRequestTooLarge

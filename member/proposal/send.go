@@ -19,7 +19,7 @@ func (p *Proposer) sendAll() {
 		case delay > 0:
 			select {
 			case <-time.After(delay):
-			case <-p.grew:
+			case <-p.ready:
 			case <-p.ctx.Done():
 			}
 		default:
@@ -31,13 +31,13 @@ func (p *Proposer) sendAll() {
 	}
 }
 
-// overlaps reports whether b may be in flight in addition to the inFlight batches. Such batches together are
+// overlaps reports whether b may be in flight in addition to the maxInFlight batches. Such batches together are
 // no more work than those, so a flood still waits in the fair queue.
 func (p *Proposer) overlaps(b *batch) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	small := b.weight.keys <= inFlight*heavyKeys/overlapping && p.unapplied.Load() <= inFlight*batchBytes
-	return p.linger.distant && small && len(p.proposed) <= overlapping
+	small := b.weight.keys <= maxInFlight*heavyKeys/maxOverlapping && p.unapplied.Load() <= maxInFlight*batchBytes
+	return p.linger.distant && small && len(p.proposed) <= maxOverlapping
 }
 
 // nextBatch removes the oldest batch from the queue and returns it. If the batch should stay there
@@ -52,7 +52,7 @@ func (p *Proposer) nextBatch() (b *batch, delay time.Duration) {
 	now := time.Now()
 	p.linger.checkDistance(p.host, now)
 	if p.linger.active = !p.batchReady(); p.linger.active {
-		if delay = p.linger.until(len(p.proposed)).Sub(now); delay > 0 {
+		if delay = p.linger.deadline(len(p.proposed)).Sub(now); delay > 0 {
 			return nil, delay
 		}
 	}
@@ -60,26 +60,26 @@ func (p *Proposer) nextBatch() (b *batch, delay time.Duration) {
 	b, p.next = p.next, nil
 	p.queued -= b.size()
 	p.proposed[b.id] = b
-	p.linger.sent(len(b.waiters), now)
+	p.linger.recordSent(len(b.waiters), now)
 	p.fill(now)
 	return b, 0
 }
 
 // batchReady reports whether the next batch should be sent at once. The caller holds p.mu.
 func (p *Proposer) batchReady() bool {
-	return p.ended || p.next.full() || p.linger.enough(len(p.next.waiters), len(p.proposed), int(p.pending.Load()))
+	return p.stopped || p.next.full() || p.linger.shouldSend(len(p.next.waiters), len(p.proposed), int(p.pending.Load()))
 }
 
 // Run sends batches until the member stops. Then it answers the requests in the queue with
 // ErrStopped, and refuses new ones.
 func (p *Proposer) Run() {
-	for range inFlight {
+	for range maxInFlight {
 		p.work.Go(p.sendAll)
 	}
 	p.retryThrottled() // returns when the member stops
 
 	p.mu.Lock()
-	p.ended = true
+	p.stopped = true
 	p.mu.Unlock()
 	p.unthrottle()
 
@@ -94,8 +94,8 @@ func (p *Proposer) forget(b *batch) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.proposed, b.id)
-	p.linger.took = time.Since(b.begun)
-	p.linger.answered(len(b.waiters), time.Now())
+	p.linger.lastLatency = time.Since(b.createdAt)
+	p.linger.recordDone(len(b.waiters), time.Now())
 	p.unapplied.Add(-int64(b.size()))
 }
 
@@ -104,7 +104,7 @@ func (p *Proposer) forget(b *batch) {
 func (p *Proposer) send(b *batch) {
 	defer p.recycle(b)
 	defer p.forget(b)
-	ctx, cancel := p.limit(b)
+	ctx, cancel := p.batchContext(b)
 	defer cancel()
 
 	for ctx.Err() == nil {
@@ -113,14 +113,14 @@ func (p *Proposer) send(b *batch) {
 			switch err := p.attempt(ctx, b, lead); {
 			case err == nil:
 				return
-			case errors.Is(err, errAgain):
+			case errors.Is(err, errDropped):
 				continue
 			}
 		}
 
 		select {
 		case <-changed:
-		case <-time.After(retryPropose):
+		case <-time.After(proposeRetryDelay):
 		case <-ctx.Done():
 		}
 	}
@@ -128,16 +128,16 @@ func (p *Proposer) send(b *batch) {
 	b.fail(p.host.TimeoutError())
 }
 
-// limit bounds how long a batch may wait for its outcome. Its time in the queue counts.
-func (p *Proposer) limit(b *batch) (context.Context, context.CancelFunc) {
-	return context.WithDeadline(p.ctx, b.begun.Add(p.cfg.RequestTimeout))
+// batchContext bounds how long a batch may wait for its outcome. Its time in the queue counts.
+func (p *Proposer) batchContext(b *batch) (context.Context, context.CancelFunc) {
+	return context.WithDeadline(p.ctx, b.createdAt.Add(p.cfg.RequestTimeout))
 }
 
-// errAgain: the attempt is definitely lost, and the next one may start at once.
-var errAgain = errors.New("member: proposal was dropped")
+// errDropped: the attempt is definitely lost, and the next one may start at once.
+var errDropped = errors.New("member: proposal was dropped")
 
 // attempt proposes b in one term and waits until this member has applied it. It returns nil
-// when b was answered, errAgain when a later term has begun without it, and
+// when b was answered, errDropped when a later term has begun without it, and
 // raftstore.ErrNotLeader when it was definitely not proposed.
 func (p *Proposer) attempt(ctx context.Context, b *batch, lead raftstore.Leadership) error {
 	lost := p.beginAttempt(b, lead.Term)
@@ -158,10 +158,10 @@ func (p *Proposer) attempt(ctx context.Context, b *batch, lead raftstore.Leaders
 		case <-b.done:
 			return nil
 		case <-lost:
-			return errAgain
+			return errDropped
 		case err := <-answered:
 			if errors.Is(err, raftstore.ErrNotLeader) {
-				b.refused()
+				b.markRejected()
 				return err
 			}
 			// Either the batch is committed and not applied here yet, or its outcome is unknown. The log will tell.

@@ -25,7 +25,7 @@ func (p *Proposer) diskBudget() (left int64, behind bool) {
 
 // throttle sets aside a request whose caller has used up its share of the disk budget, so that the requests of
 // other callers pass it. The caller holds p.mu.
-func (p *Proposer) throttle(d *delayed) {
+func (p *Proposer) throttle(d *delayedRequest) {
 	p.throttled.Push(d.flow, d.cost(), d)
 	wait.Signal(p.throttling)
 }
@@ -57,8 +57,8 @@ func (p *Proposer) unthrottle() {
 	p.fill(time.Now())
 }
 
-// hasDiskRoom reports whether any of the disk budget is left.
-func (p *Proposer) hasDiskRoom() bool {
+// hasDiskBudget reports whether any of the disk budget is left.
+func (p *Proposer) hasDiskBudget() bool {
 	left, _ := p.host.DiskRoom()
 	return left > 0
 }
@@ -76,6 +76,6 @@ func awaitDisk(ctx context.Context, holds func() bool) bool {
 	return false
 }
 
-// isOwn reports whether a request is one of the member itself, such as the renewal of leases. These are few and
+// isInternal reports whether a request is one of the member itself, such as the renewal of leases. These are few and
 // small, so neither a full queue nor a slow disk holds them back.
-func isOwn(f shares.Flow, w weight) bool { return f.IsMember() && w.of == nil }
+func isInternal(f shares.Flow, w weight) bool { return f.IsMember() && w.request == nil }

@@ -41,7 +41,7 @@ func withBacklog(ctx context.Context, backlog int64) (*Proposer, *slowDisk) {
 func enqueueAs(t *testing.T, p *Proposer, name string, size int) *waiter {
 	t.Helper()
 	client := newWaiter()
-	if err := p.enqueue(as(t, name), weight{}, text("x", size), client); err != nil {
+	if err := p.enqueue(userContext(t, name), weight{}, repeatEncoder("x", size), client); err != nil {
 		t.Fatalf("a request of %q got %v", name, err)
 	}
 	return client
@@ -120,9 +120,9 @@ func TestProposer_stopAnswersThrottled(t *testing.T) {
 
 func TestProposer_freesAbandonedRequests(t *testing.T) {
 	p, _ := withBacklog(t.Context(), 2*queueBytes)
-	ctx, cancel := context.WithCancel(as(t, "app"))
+	ctx, cancel := context.WithCancel(userContext(t, "app"))
 	cancel()
-	if _, err := p.submit(ctx, weight{}, text("x", 100)); err == nil {
+	if _, err := p.submit(ctx, weight{}, repeatEncoder("x", 100)); err == nil {
 		t.Fatal("a canceled request succeeded")
 	}
 	if d, _ := p.throttled.Pop(); d.payload != nil {

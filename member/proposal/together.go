@@ -32,7 +32,7 @@ func (p *Proposer) ProposeTogether(ctx context.Context, requests []Request) (err
 		}
 	}
 
-	response, err := p.submit(ctx, weight{together: len(requests)}, func(dst []byte) ([]byte, error) {
+	response, err := p.submit(ctx, weight{groupSize: len(requests)}, func(dst []byte) ([]byte, error) {
 		return append(dst, encoded...), nil
 	})
 	errs, _ = response.([]error)
@@ -41,12 +41,12 @@ func (p *Proposer) ProposeTogether(ctx context.Context, requests []Request) (err
 
 // takeResult returns the waiter's result from the start of a batch's results, and the remaining ones.
 func (w *waiter) takeResult(results []fsm.Result) (own fsm.Result, remaining []fsm.Result) {
-	if w.together == 0 {
+	if w.groupSize == 0 {
 		return results[0], results[1:]
 	}
-	errs := make([]error, w.together)
+	errs := make([]error, w.groupSize)
 	for i := range errs {
 		errs[i] = results[i].Err
 	}
-	return fsm.Result{Response: errs}, results[w.together:]
+	return fsm.Result{Response: errs}, results[w.groupSize:]
 }

@@ -17,15 +17,15 @@ import (
 func TestProposer_waitingInQueueCounts(t *testing.T) {
 	p := newTestProposer(t)
 	b := newBatch(1)
-	b.begun = time.Now().Add(-2 * time.Minute)
+	b.createdAt = time.Now().Add(-2 * time.Minute)
 	b.waiters = append(b.waiters, newWaiter())
-	ctx, cancel := p.limit(b)
+	ctx, cancel := p.batchContext(b)
 	defer cancel()
 	if err := ctx.Err(); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("a batch that waited longer than it may still has time: %v", err)
 	}
 
-	fresh, cancel := p.limit(newBatch(2))
+	fresh, cancel := p.batchContext(newBatch(2))
 	defer cancel()
 	if fresh.Err() != nil {
 		t.Fatal("a new batch has no time")

@@ -27,8 +27,8 @@ type weight struct {
 	keys  int // looked at or written
 	bytes int // of old values written again
 
-	of       proto.Message // a client's request, whose keys select the flow for fair queuing; nil: none
-	together int           // the number of requests of ProposeTogether; 0 for a single request
+	request   proto.Message // a client's request, whose keys select the flow for fair queuing; nil: none
+	groupSize int           // the number of requests of ProposeTogether; 0 for a single request
 }
 
 // weigh estimates a request. It counts both branches of a transaction.
@@ -44,8 +44,8 @@ func weigh(v *kv.View, msg proto.Message) weight {
 	case *pb.LeaseRevokeRequest:
 		w.keys += v.LeaseKeyCount(r.ID)
 	case *pb.TxnRequest:
-		w.plus(weighOps(v, r.Success))
-		w.plus(weighOps(v, r.Failure))
+		w.add(weighOps(v, r.Success))
+		w.add(weighOps(v, r.Failure))
 
 		compared := 0
 		for _, c := range r.Compare {
@@ -60,19 +60,19 @@ func weighOps(v *kv.View, ops []*pb.RequestOp) (w weight) {
 	for _, op := range ops {
 		switch r := op.Request.(type) {
 		case *pb.RequestOp_RequestPut:
-			w.plus(weigh(v, r.RequestPut))
+			w.add(weigh(v, r.RequestPut))
 		case *pb.RequestOp_RequestDeleteRange:
-			w.plus(weigh(v, r.RequestDeleteRange))
+			w.add(weigh(v, r.RequestDeleteRange))
 		case *pb.RequestOp_RequestTxn:
-			w.plus(weigh(v, r.RequestTxn))
+			w.add(weigh(v, r.RequestTxn))
 		}
 	}
 	return w
 }
 
-// weighRights returns how many keys are read to authorize a request while it is applied: all
+// weighAuth returns how many keys are read to authorize a request while it is applied: all
 // keys of each lease that it attaches keys to.
-func weighRights(v *fsm.View, user string, msg proto.Message) (keys int) {
+func weighAuth(v *fsm.View, user string, msg proto.Message) (keys int) {
 	u := v.Auth.User(user)
 	if u == nil || slices.Contains(u.Roles(), auth.Root) {
 		return 0
@@ -101,7 +101,7 @@ func leaseKeys(v *kv.View, id int64) int {
 	return v.LeaseKeyCount(id)
 }
 
-func (w *weight) plus(o weight) {
+func (w *weight) add(o weight) {
 	w.keys += o.keys
 	w.bytes += o.bytes
 }

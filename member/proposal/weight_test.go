@@ -80,7 +80,7 @@ func TestWeigh_ranges(t *testing.T) {
 
 // The keys that are read to authorize a request count too: all keys of each lease that it
 // attaches keys to, once. For root no keys are read.
-func TestWeighRights_leases(t *testing.T) {
+func TestWeighAuth_leases(t *testing.T) {
 	noPassword := &authpb.UserAddOptions{NoPassword: true}
 	requests := []any{&pb.AuthUserAddRequest{Name: "root", Options: noPassword}, &pb.AuthUserAddRequest{Name: "alice", Options: noPassword},
 		&pb.AuthUserGrantRoleRequest{User: "root", Role: "root"}}
@@ -99,11 +99,11 @@ func TestWeighRights_leases(t *testing.T) {
 	v := stateAfter(t, requests...)
 
 	for name, c := range map[string]struct{ got, want int }{
-		"put":         {weighRights(v, "alice", put), 5},
-		"no lease":    {weighRights(v, "alice", &pb.PutRequest{Key: []byte("k")}), 0},
-		"transaction": {weighRights(v, "alice", txn), 10},
-		"root":        {weighRights(v, "root", txn), 0},
-		"unknown":     {weighRights(v, "nobody", txn), 0},
+		"put":         {weighAuth(v, "alice", put), 5},
+		"no lease":    {weighAuth(v, "alice", &pb.PutRequest{Key: []byte("k")}), 0},
+		"transaction": {weighAuth(v, "alice", txn), 10},
+		"root":        {weighAuth(v, "root", txn), 0},
+		"unknown":     {weighAuth(v, "nobody", txn), 0},
 	} {
 		if c.got != c.want {
 			t.Errorf("%s: %d keys, want %d", name, c.got, c.want)

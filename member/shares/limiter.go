@@ -14,11 +14,11 @@ import (
 const (
 	// burst is how much unused allowance a caller may accumulate and then use at once.
 	burst = time.Second
-	// longestWait is how long a request may be delayed to stay within a limit. Clients handle a slow response
+	// maxWait is how long a request may be delayed to stay within a limit. Clients handle a slow response
 	// better than an error, so only requests that would wait longer are refused.
-	longestWait = time.Second
-	// longestDebt bounds how long a caller is refused after a response that far exceeded its limit.
-	longestDebt = time.Minute
+	maxWait = time.Second
+	// maxDebt bounds how long a caller is refused after a response that far exceeded its limit.
+	maxDebt = time.Minute
 )
 
 // Sizes returns how many bytes of a message are about keys with a prefix.
@@ -64,7 +64,7 @@ type limitSet struct {
 type limit struct {
 	*conclavepb.Limit
 	paces            map[string]*pace
-	sweep            int // number of paces at which those of inactive users are dropped
+	sweepAt          int // number of paces at which those of inactive users are dropped
 	delayed, refused uint64
 }
 
@@ -79,8 +79,8 @@ const (
 	inBytes
 )
 
-// allows returns how much a limit allows in a second. 0: any number.
-func (o *limit) allows(rate int) uint64 {
+// perSecond returns how much a limit allows in a second. 0: any number.
+func (o *limit) perSecond(rate int) uint64 {
 	return [...]uint64{o.GetReads(), o.GetWrites(), o.GetBytes()}[rate]
 }
 
@@ -95,7 +95,7 @@ func (l *Limiter) Set(list []*conclavepb.Limit) {
 	for _, spec := range list {
 		lim := old[spec]
 		if lim == nil {
-			lim = &limit{Limit: spec, paces: make(map[string]*pace), sweep: pacesSwept}
+			lim = &limit{Limit: spec, paces: make(map[string]*pace), sweepAt: minSweepSize}
 		}
 		next.all = append(next.all, lim)
 		switch subject := spec.GetSubject().GetOf().(type) {
@@ -142,7 +142,7 @@ func (l *Limiter) Admit(ctx context.Context, r Request) (answered func(Sizes), o
 	if err != nil {
 		return nil, nil, err
 	}
-	answered = func(n Sizes) { l.answered(limits, r.Caller, n) }
+	answered = func(n Sizes) { l.chargeResponse(limits, r.Caller, n) }
 
 	if wait <= 0 {
 		return answered, over, nil
@@ -155,7 +155,7 @@ func (l *Limiter) Admit(ctx context.Context, r Request) (answered func(Sizes), o
 	}
 }
 
-func (l *Limiter) answered(limits []*limit, c Caller, bytes Sizes) {
+func (l *Limiter) chargeResponse(limits []*limit, c Caller, bytes Sizes) {
 	for _, o := range limits {
 		if o.GetBytes() > 0 {
 			n := bytes(o.GetSubject().GetPrefix()) // may take long
@@ -169,7 +169,7 @@ func (l *Limiter) answered(limits []*limit, c Caller, bytes Sizes) {
 // reserve counts a request at once, and returns how long it has to wait. A refused one counts only as
 // refused.
 func (l *Limiter) reserve(ctx context.Context, limits []*limit, r Request, now time.Time) (wait time.Duration, over []*conclavepb.Limit, err error) {
-	maxWait := longestWait
+	maxWait := maxWait
 	if deadline, ok := ctx.Deadline(); ok {
 		maxWait = max(min(maxWait, deadline.Sub(now)/2), 0)
 	}
@@ -191,7 +191,7 @@ func (l *Limiter) reserve(ctx context.Context, limits []*limit, r Request, now t
 		}
 		if delays[i] > maxWait && !lim.GetReportOnly() {
 			lim.refused++
-			return 0, nil, &LimitError{lim.Limit, fmt.Sprint(lim.allows(slowest), [...]string{" reads", " writes", " bytes"}[slowest])}
+			return 0, nil, &LimitError{lim.Limit, fmt.Sprint(lim.perSecond(slowest), [...]string{" reads", " writes", " bytes"}[slowest])}
 		}
 	}
 
@@ -240,8 +240,8 @@ func (l *Limiter) matching(r Request) (found []*limit) {
 	return found
 }
 
-// pacesSwept is the number of users of a role's limit from which inactive ones are forgotten.
-const pacesSwept = 1000
+// minSweepSize is the number of users of a role's limit from which inactive ones are forgotten.
+const minSweepSize = 1000
 
 func (o *limit) pace(c Caller, now time.Time) *pace {
 	name := ""
@@ -251,13 +251,13 @@ func (o *limit) pace(c Caller, now time.Time) *pace {
 
 	p := o.paces[name]
 	if p == nil {
-		if len(o.paces) >= o.sweep {
+		if len(o.paces) >= o.sweepAt {
 			for user, p := range o.paces { // with maps.DeleteFunc, Go 1.26 cannot compile this for fuzzing
 				if !slices.ContainsFunc(p[:], now.Before) {
 					delete(o.paces, user)
 				}
 			}
-			o.sweep = max(pacesSwept, 2*len(o.paces))
+			o.sweepAt = max(minSweepSize, 2*len(o.paces))
 		}
 		p = &pace{}
 		o.paces[name] = p
@@ -268,7 +268,7 @@ func (o *limit) pace(c Caller, now time.Time) *pace {
 // wait returns how long a request has to wait to be within a rate. That does not depend on its own size,
 // because a large request would otherwise never be served.
 func (o *limit) wait(c Caller, rate int, now time.Time) time.Duration {
-	perSecond := o.allows(rate)
+	perSecond := o.perSecond(rate)
 	if perSecond == 0 {
 		return 0
 	}
@@ -278,7 +278,7 @@ func (o *limit) wait(c Caller, rate int, now time.Time) time.Duration {
 
 // take counts n more for a rate.
 func (o *limit) take(c Caller, rate, n int, now time.Time) {
-	perSecond := o.allows(rate)
+	perSecond := o.perSecond(rate)
 	if perSecond == 0 || n == 0 {
 		return
 	}
@@ -286,9 +286,9 @@ func (o *limit) take(c Caller, rate, n int, now time.Time) {
 	if arrival.Before(now) {
 		*arrival = now
 	}
-	seconds := min(float64(n)/float64(perSecond), longestDebt.Seconds())
+	seconds := min(float64(n)/float64(perSecond), maxDebt.Seconds())
 	*arrival = arrival.Add(time.Duration(seconds * float64(time.Second)))
-	if latest := now.Add(longestDebt); arrival.After(latest) {
+	if latest := now.Add(maxDebt); arrival.After(latest) {
 		*arrival = latest
 	}
 }

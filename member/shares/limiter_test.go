@@ -27,18 +27,18 @@ func forPrefix(prefix string, l *conclavepb.Limit) *conclavepb.Limit {
 	return l
 }
 
-func limited(limits ...*conclavepb.Limit) *Limiter {
+func newLimiter(limits ...*conclavepb.Limit) *Limiter {
 	l := &Limiter{}
 	l.Set(limits)
 	return l
 }
 
 func put(user, key string, roles ...string) Request {
-	return Request{Caller: Caller{Name: user}, Roles: roles, Write: true, Bytes: long(100), Touches: func(prefix []byte) bool { return bytes.HasPrefix([]byte(key), prefix) }}
+	return Request{Caller: Caller{Name: user}, Roles: roles, Write: true, Bytes: fixedSize(100), Touches: func(prefix []byte) bool { return bytes.HasPrefix([]byte(key), prefix) }}
 }
 
-// long returns a Sizes that reports n bytes for every prefix.
-func long(n int) Sizes { return func([]byte) int { return n } }
+// fixedSize returns a Sizes that reports n bytes for every prefix.
+func fixedSize(n int) Sizes { return func([]byte) int { return n } }
 
 func get(user, key string, roles ...string) Request {
 	r := put(user, key, roles...)
@@ -52,9 +52,9 @@ func reserve(t *testing.T, l *Limiter, r Request) (time.Duration, error) {
 	return wait, err
 }
 
-// count sends requests from n clients, each after the response to the last one, for ten seconds. It
+// runClients sends requests from n clients, each after the response to the last one, for ten seconds. It
 // returns how many were let through and refused.
-func count(t *testing.T, l *Limiter, n int, r Request) (done, refused int) {
+func runClients(t *testing.T, l *Limiter, n int, r Request) (done, refused int) {
 	type result struct{ done, refused int }
 	results := make(chan result)
 	end := time.Now().Add(10 * time.Second)
@@ -85,14 +85,14 @@ func count(t *testing.T, l *Limiter, n int, r Request) (done, refused int) {
 // Clients that wait for their responses are slowed down to the rate, and get no error.
 func TestLimiter_slowsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := limited(forUser("alice", &conclavepb.Limit{Writes: 50}))
-		if done, refused := count(t, l, 10, put("alice", "k")); done < 500 || done > 600 || refused > 0 {
+		l := newLimiter(forUser("alice", &conclavepb.Limit{Writes: 50}))
+		if done, refused := runClients(t, l, 10, put("alice", "k")); done < 500 || done > 600 || refused > 0 {
 			t.Errorf("%d requests passed in 10 s at a limit of 50/s, and %d were rejected", done, refused)
 		}
-		if done, _ := count(t, l, 10, get("alice", "k")); done < 5000 {
+		if done, _ := runClients(t, l, 10, get("alice", "k")); done < 5000 {
 			t.Errorf("only %d reads were done, which have no limit", done)
 		}
-		if done, _ := count(t, l, 10, put("bob", "k")); done < 5000 {
+		if done, _ := runClients(t, l, 10, put("bob", "k")); done < 5000 {
 			t.Errorf("only %d writes of another user were done", done)
 		}
 	})
@@ -101,8 +101,8 @@ func TestLimiter_slowsDown(t *testing.T) {
 // Requests that would wait too long are rejected, and the others still get the full rate.
 func TestLimiter_refuses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := limited(forUser("alice", &conclavepb.Limit{Writes: 50}))
-		done, refused := count(t, l, 500, put("alice", "k"))
+		l := newLimiter(forUser("alice", &conclavepb.Limit{Writes: 50}))
+		done, refused := runClients(t, l, 500, put("alice", "k"))
 		if done < 500 || done > 700 || refused == 0 {
 			t.Errorf("%d requests passed in 10 s at a limit of 50/s, and %d were rejected", done, refused)
 		}
@@ -126,7 +126,7 @@ func TestLimiter_refuses(t *testing.T) {
 
 // Requests without a limit do not wait for rate-limited ones.
 func TestLimiter_othersDoNotWait(t *testing.T) {
-	l := limited(forUser("alice", &conclavepb.Limit{Writes: 1}), forPrefix("/jobs/", &conclavepb.Limit{Writes: 1}))
+	l := newLimiter(forUser("alice", &conclavepb.Limit{Writes: 1}), forPrefix("/jobs/", &conclavepb.Limit{Writes: 1}))
 	l.mu.Lock() // as another request does
 	defer l.mu.Unlock()
 	if chargeResponse, _, err := l.Admit(t.Context(), put("bob", "k")); chargeResponse != nil || err != nil {
@@ -136,7 +136,7 @@ func TestLimiter_othersDoNotWait(t *testing.T) {
 
 // A timed-out request gets no rate-limit error if it is within the limit.
 func TestLimiter_expired(t *testing.T) {
-	l := limited(forUser("alice", &conclavepb.Limit{Writes: 1}))
+	l := newLimiter(forUser("alice", &conclavepb.Limit{Writes: 1}))
 	ctx, cancel := context.WithDeadline(t.Context(), time.Now().Add(-time.Hour))
 	defer cancel()
 	if _, _, err := l.Admit(ctx, put("alice", "k")); err != nil {
@@ -147,7 +147,7 @@ func TestLimiter_expired(t *testing.T) {
 // The first request beyond the burst waits. The burst refills after a pause.
 func TestLimiter_burst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := limited(forUser("alice", &conclavepb.Limit{Writes: 5}))
+		l := newLimiter(forUser("alice", &conclavepb.Limit{Writes: 5}))
 		for range 2 {
 			for n := range 5 {
 				if wait, err := reserve(t, l, put("alice", "k")); wait > 0 || err != nil {
@@ -164,9 +164,9 @@ func TestLimiter_burst(t *testing.T) {
 
 // A role's limit applies to each user separately, and a user's own limit overrides it. The limit of a prefix
 // is shared by all users.
-func TestLimiter_whom(t *testing.T) {
+func TestLimiter_matching(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := limited(forRole("apps", &conclavepb.Limit{Writes: 10}), forUser("alice", &conclavepb.Limit{Writes: 30}),
+		l := newLimiter(forRole("apps", &conclavepb.Limit{Writes: 10}), forUser("alice", &conclavepb.Limit{Writes: 30}),
 			forPrefix("/jobs/", &conclavepb.Limit{Writes: 20}))
 		for _, c := range []struct {
 			r    Request
@@ -175,7 +175,7 @@ func TestLimiter_whom(t *testing.T) {
 			{put("alice", "k", "apps"), 30}, {put("bob", "k", "apps"), 10}, {put("carol", "k", "apps"), 10},
 			{put("dave", "/jobs/1"), 20}, {put("alice", "/jobs/1", "apps"), 20},
 		} {
-			if done, _ := count(t, l, 4, c.r); done < 10*c.rate || done > 12*c.rate {
+			if done, _ := runClients(t, l, 4, c.r); done < 10*c.rate || done > 12*c.rate {
 				t.Errorf("%s made %d requests in 10 s at a limit of %d/s", c.r.Caller, done, c.rate)
 			}
 			time.Sleep(time.Minute)
@@ -184,7 +184,7 @@ func TestLimiter_whom(t *testing.T) {
 		counts := make(chan int)
 		for _, name := range []string{"dave", "erin"} {
 			go func() {
-				done, _ := count(t, l, 2, put(name, "/jobs/1"))
+				done, _ := runClients(t, l, 2, put(name, "/jobs/1"))
 				counts <- done
 			}()
 		}
@@ -197,15 +197,15 @@ func TestLimiter_whom(t *testing.T) {
 // A large response is charged to later requests. It is sent even if it exceeds the limit for one second.
 func TestLimiter_bytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := limited(forUser("alice", &conclavepb.Limit{Bytes: 1000}))
+		l := newLimiter(forUser("alice", &conclavepb.Limit{Bytes: 1000}))
 		r := get("alice", "k")
-		r.Bytes = long(0)
+		r.Bytes = fixedSize(0)
 		chargeResponse, _, err := l.Admit(t.Context(), r)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		chargeResponse(long(5000))
+		chargeResponse(fixedSize(5000))
 		if _, _, err := l.Admit(t.Context(), r); err == nil {
 			t.Error("a large response was not charged to the limit")
 		}
@@ -215,9 +215,9 @@ func TestLimiter_bytes(t *testing.T) {
 			t.Errorf("still rejected after the limit has refilled: %v", err)
 		}
 
-		chargeResponse(long(1 << 40))
-		chargeResponse(long(1 << 40))
-		time.Sleep(longestDebt)
+		chargeResponse(fixedSize(1 << 40))
+		chargeResponse(fixedSize(1 << 40))
+		time.Sleep(maxDebt)
 		if _, _, err := l.Admit(t.Context(), r); err != nil {
 			t.Errorf("after the longest time that a caller is refused: %v", err)
 		}
@@ -228,7 +228,7 @@ func TestLimiter_bytes(t *testing.T) {
 // not hide another limit.
 func TestLimiter_reportOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := limited(forUser("alice", &conclavepb.Limit{Writes: 1, ReportOnly: true}), forPrefix("/jobs/", &conclavepb.Limit{Writes: 1}))
+		l := newLimiter(forUser("alice", &conclavepb.Limit{Writes: 1, ReportOnly: true}), forPrefix("/jobs/", &conclavepb.Limit{Writes: 1}))
 		reported := 0
 		for range 100 {
 			_, over, err := l.Admit(t.Context(), put("alice", "k"))
@@ -259,15 +259,15 @@ func TestLimiter_memory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		role := forRole("apps", &conclavepb.Limit{Writes: 1})
 		user := forUser("alice", &conclavepb.Limit{Writes: 1})
-		l := limited(role)
+		l := newLimiter(role)
 
-		for n := range 5 * pacesSwept {
+		for n := range 5 * minSweepSize {
 			if _, _, err := l.Admit(t.Context(), put(strings.Repeat("x", n), "k", "apps")); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
-		if n := len(l.limits.Load().roles["apps"].paces); n > pacesSwept {
+		if n := len(l.limits.Load().roles["apps"].paces); n > minSweepSize {
 			t.Errorf("%d users are in memory", n)
 		}
 

@@ -10,13 +10,13 @@ type Reserve struct {
 	flows   map[Flow]int64
 }
 
-// maxTakers bounds the callers and the flows that a Reserve knows. Further callers count as one, and
+// maxReserveEntries bounds the callers and the flows that a Reserve knows. Further callers count as one, and
 // further flows only for their callers.
-const maxTakers = 10_000
+const maxReserveEntries = 10_000
 
 // Allows reports whether a flow may take more, given the remaining capacity.
 func (r *Reserve) Allows(f Flow, left int64) bool {
-	f.Caller = r.known(f.Caller)
+	f.Caller = r.accountFor(f.Caller)
 	return 4*r.flows[f] < left && 2*r.callers[f.Caller] < left
 }
 
@@ -29,16 +29,16 @@ func (r *Reserve) Take(f Flow, n int) {
 		r.callers = make(map[Caller]int64)
 		r.flows = make(map[Flow]int64)
 	}
-	f.Caller = r.known(f.Caller)
+	f.Caller = r.accountFor(f.Caller)
 	r.callers[f.Caller] += int64(n)
-	if _, known := r.flows[f]; known || len(r.flows) < maxTakers {
+	if _, known := r.flows[f]; known || len(r.flows) < maxReserveEntries {
 		r.flows[f] += int64(n)
 	}
 }
 
-// known returns the caller for whom c counts.
-func (r *Reserve) known(c Caller) Caller {
-	if _, known := r.callers[c]; !known && !c.IsMember() && len(r.callers) >= maxTakers {
+// accountFor returns the caller for whom c counts.
+func (r *Reserve) accountFor(c Caller) Caller {
+	if _, known := r.callers[c]; !known && !c.IsMember() && len(r.callers) >= maxReserveEntries {
 		return At(netip.Addr{})
 	}
 	return c

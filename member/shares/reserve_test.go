@@ -6,7 +6,7 @@ import (
 )
 
 // After flooding flows have taken all that they may, another flow still gets a share.
-func TestReserve_floodsLeaveRoom(t *testing.T) {
+func TestReserve_floodsLeaveCapacity(t *testing.T) {
 	const room = 1 << 16
 	for _, c := range []struct {
 		name  string
@@ -31,7 +31,7 @@ func TestReserve_floodsLeaveRoom(t *testing.T) {
 		if remaining < c.left || remaining == room || !r.Allows(c.other, remaining) {
 			t.Errorf("%s: %d of %d are left, and another flow is allowed: %v", c.name, remaining, room, r.Allows(c.other, remaining))
 		}
-		if len(r.callers) > maxTakers+1 || len(r.flows) > maxTakers {
+		if len(r.callers) > maxReserveEntries+1 || len(r.flows) > maxReserveEntries {
 			t.Errorf("%s: it knows %d callers and %d flows", c.name, len(r.callers), len(r.flows))
 		}
 	}

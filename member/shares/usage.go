@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	// maxUsers is how many callers, and how many prefixes, a Usage tracks. One with more than 1/maxUsers
+	// maxTracked is how many callers, and how many prefixes, a Usage tracks. One with more than 1/maxTracked
 	// of the recent requests is soon among them (Metwally, Agrawal and El Abbadi, 2005).
-	maxUsers = 256
-	// replacing is the minimum time between two evictions. Meanwhile, requests of untracked callers and
+	maxTracked = 256
+	// evictionInterval is the minimum time between two evictions. Meanwhile, requests of untracked callers and
 	// prefixes are counted together, without locking.
-	replacing = 10 * time.Millisecond
-	// forgetHalf is the half-life of the weights, so that active callers and prefixes displace formerly
+	evictionInterval = 10 * time.Millisecond
+	// halfLife is the half-life of the weights, so that active callers and prefixes displace formerly
 	// active ones.
-	forgetHalf = time.Minute
+	halfLife = time.Minute
 )
 
 // Counts are the request statistics of a caller or a prefix.
@@ -54,22 +54,22 @@ func (c Counts) Requests() uint64 { return c.Reads + c.Writes + c.Refused }
 // Usage counts requests by caller and by key prefix, in bounded memory. Counting neither allocates nor locks,
 // except for a new caller or prefix. It is safe for concurrent use.
 type Usage struct {
-	callers  top[Caller]
-	prefixes top[string]
+	callers  topK[Caller]
+	prefixes topK[string]
 }
 
 // Add counts for a caller, and for the prefix of a key.
 func (u *Usage) Add(now time.Time, c Caller, key []byte, n Counts) {
-	callerEntry := u.callers.known()[c]
+	callerEntry := u.callers.load()[c]
 	if callerEntry == nil {
-		callerEntry = u.callers.place(now, func() Caller { return c })
+		callerEntry = u.callers.insert(now, func() Caller { return c })
 	}
 	callerEntry.add(n)
 
 	prefix := PrefixOf(key)
-	prefixEntry := u.prefixes.known()[string(prefix)] // without an allocation
+	prefixEntry := u.prefixes.load()[string(prefix)] // without an allocation
 	if prefixEntry == nil {
-		prefixEntry = u.prefixes.place(now, func() string { return string(prefix) })
+		prefixEntry = u.prefixes.insert(now, func() string { return string(prefix) })
 	}
 	prefixEntry.add(n)
 }
@@ -86,12 +86,12 @@ func (u *Usage) Top() (callers []Used[Caller], prefixes []Used[string]) {
 	return u.callers.used(), u.prefixes.used()
 }
 
-// top tracks the most frequent keys with the Space-Saving algorithm.
-type top[K comparable] struct {
+// topK tracks the most frequent keys with the Space-Saving algorithm.
+type topK[K comparable] struct {
 	// entries is copied on write, so that readers need no lock.
-	entries atomic.Pointer[map[K]*entry]
-	others  entry        // sums the untracked keys and the zero K
-	open    atomic.Int64 // the earliest time of the next eviction, in Unix nanoseconds
+	entries      atomic.Pointer[map[K]*entry]
+	others       entry        // sums the untracked keys and the zero K
+	nextEviction atomic.Int64 // the earliest time of the next eviction, in Unix nanoseconds
 
 	mu     sync.Mutex // held to replace entries
 	halved time.Time
@@ -119,18 +119,18 @@ func (e *entry) counts() Counts {
 	return Counts{e.reads.Load(), e.writes.Load(), e.refused.Load(), e.bytesIn.Load(), e.bytesOut.Load(), time.Duration(e.nanoseconds.Load())}
 }
 
-func (t *top[K]) known() map[K]*entry {
+func (t *topK[K]) load() map[K]*entry {
 	if known := t.entries.Load(); known != nil {
 		return *known
 	}
 	return nil
 }
 
-// place returns the entry for an untracked key. If the table is full, the key evicts the lightest entry and
+// insert returns the entry for an untracked key. If the table is full, the key evicts the lightest entry and
 // inherits its weight. Right after an eviction, place returns t.others instead. A request that is added to an
 // entry during its eviction is lost.
-func (t *top[K]) place(now time.Time, makeKey func() K) *entry {
-	if remaining := t.open.Load() - now.UnixNano(); remaining > 0 && remaining <= int64(replacing) { // more, if the clock was set back
+func (t *topK[K]) insert(now time.Time, makeKey func() K) *entry {
+	if remaining := t.nextEviction.Load() - now.UnixNano(); remaining > 0 && remaining <= int64(evictionInterval) { // more, if the clock was set back
 		return &t.others
 	}
 
@@ -138,12 +138,12 @@ func (t *top[K]) place(now time.Time, makeKey func() K) *entry {
 	defer t.mu.Unlock()
 	var zero, lightest K
 	k := makeKey()
-	old := t.known()
+	old := t.load()
 	if e := old[k]; e != nil {
 		return e
 	}
 
-	halvings := now.Sub(t.halved) / forgetHalf
+	halvings := now.Sub(t.halved) / halfLife
 	if halvings > 0 {
 		t.halved = now
 	}
@@ -165,23 +165,23 @@ func (t *top[K]) place(now time.Time, makeKey func() K) *entry {
 	if k != zero {
 		next[k] = &entry{}
 	}
-	if len(next) > maxUsers+1 {
+	if len(next) > maxTracked+1 {
 		next[k].weight.Store(minWeight)
 		t.others.add(next[lightest].counts())
 		delete(next, lightest)
-		t.open.Store(now.Add(replacing).UnixNano())
+		t.nextEviction.Store(now.Add(evictionInterval).UnixNano())
 	}
 
 	t.entries.Store(&next)
 	return next[k]
 }
 
-func (t *top[K]) used() []Used[K] {
+func (t *topK[K]) used() []Used[K] {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var zero K
 	var list []Used[K]
-	for key, e := range t.known() {
+	for key, e := range t.load() {
 		if key != zero {
 			list = append(list, Used[K]{key, e.counts()})
 		}

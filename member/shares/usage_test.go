@@ -20,7 +20,7 @@ func TestPrefixOf(t *testing.T) {
 }
 
 // The heaviest clients are tracked however many one-time clients there are, and the totals stay exact.
-func TestUsage_keepsTheGreatest(t *testing.T) {
+func TestUsage_keepsHeaviest(t *testing.T) {
 	var u Usage
 	now := time.Now()
 	const rounds = 20_000
@@ -34,7 +34,7 @@ func TestUsage_keepsTheGreatest(t *testing.T) {
 	}
 
 	callers, prefixes := u.Top()
-	if len(callers) > maxUsers+1 || len(prefixes) > maxUsers+1 {
+	if len(callers) > maxTracked+1 || len(prefixes) > maxTracked+1 {
 		t.Errorf("%d callers and %d prefixes are known", len(callers), len(prefixes))
 	}
 	if first := callers[0]; first.Of.Name != "late" || first.Refused < rounds/2*9/10 {
@@ -52,7 +52,7 @@ func TestUsage_keepsTheGreatest(t *testing.T) {
 	if sum.Reads != rounds || sum.Refused != rounds/2-1 || sum.Writes != rounds || sum.BytesOut != 7*rounds {
 		t.Errorf("the totals are %+v", sum)
 	}
-	if last := callers[len(callers)-1]; last.Of != (Caller{}) || last.Writes < rounds-maxUsers {
+	if last := callers[len(callers)-1]; last.Of != (Caller{}) || last.Writes < rounds-maxTracked {
 		t.Errorf("the others are %+v", last)
 	}
 }
@@ -62,14 +62,14 @@ func TestUsage_keepsTheGreatest(t *testing.T) {
 func TestUsage_costsNothing(t *testing.T) {
 	var u Usage
 	now := time.Now()
-	for n := range maxUsers + 1 {
+	for n := range maxTracked + 1 {
 		u.Add(now, user(n), fmt.Appendf(nil, "%d/x", n), Counts{Writes: 1})
 	}
 	for _, mu := range []*sync.Mutex{&u.callers.mu, &u.prefixes.mu} { // adding would hang if it waited for others
 		mu.Lock()
 		defer mu.Unlock()
 	}
-	for caller, key := range map[Caller]string{user(maxUsers): "7/x", {Name: "new"}: "/registry/pods/a/b"} {
+	for caller, key := range map[Caller]string{user(maxTracked): "7/x", {Name: "new"}: "/registry/pods/a/b"} {
 		key := []byte(key)
 		if n := testing.AllocsPerRun(100, func() { u.Add(now, caller, key, Counts{Writes: 1}) }); n > 0 {
 			t.Errorf("counting a request of %s takes %v allocations", caller, n)

@@ -81,9 +81,9 @@ func readBinding(path string) (*rfc8555.ExternalAccountBinding, error) {
 
 	fields := strings.Fields(textfile.Tidy(text))
 	if len(fields) != 2 {
-		return nil, textfile.Naming(errors.New("expected two words: the key ID and the HMAC key from the operator of the ACME server"), text)
+		return nil, textfile.AnnotateKind(errors.New("expected two words: the key ID and the HMAC key from the operator of the ACME server"), text)
 	}
-	if odd, found := textfile.OddEdge(fields[0]); found {
+	if odd, found := textfile.TypographicEdge(fields[0]); found {
 		return nil, errors.New("the key ID has " + textfile.Advice(odd))
 	}
 

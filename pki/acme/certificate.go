@@ -99,8 +99,8 @@ func (c *Certificate) Certificate() (*tls.Certificate, error) {
 	return nil, fmt.Errorf("no certificate yet: --acme-directory %s has not issued one", c.o.Directory)
 }
 
-// longestSleep bounds the time between two checks of the clock, which may jump.
-const longestSleep = time.Hour
+// maxSleep bounds the time between two checks of the clock, which may jump.
+const maxSleep = time.Hour
 
 // Run orders the certificate if there is none, and renews it when it is due, until ctx ends.
 func (c *Certificate) Run(ctx context.Context) {
@@ -130,7 +130,7 @@ func (c *Certificate) Run(ctx context.Context) {
 			}
 		}
 
-		if !c.wait(ctx, min(pause, longestSleep)) {
+		if !c.wait(ctx, min(pause, maxSleep)) {
 			return
 		}
 	}
@@ -142,7 +142,7 @@ var errPostponed = errors.New("an order failed or was interrupted before this st
 // if there is none for these hosts.
 func (c *Certificate) due() time.Time {
 	cert := c.current.Load()
-	if cert == nil || missing(cert.Leaf, without(c.o.Hosts, c.omitted)) != "" {
+	if cert == nil || firstMissingHost(cert.Leaf, without(c.o.Hosts, c.omitted)) != "" {
 		return time.Time{}
 	}
 	return certificate.RenewAt(cert.Leaf)
@@ -169,8 +169,8 @@ func (c *Certificate) renew(ctx context.Context) error {
 	failures := c.journal.Failures
 	t := &transport{next: c.client.http, now: c.o.Now}
 	server, err := c.client.login(ctx, c.o, t)
-	if err != nil && !refused(err) && !t.blocked { // an unreachable server does not count the attempt
-		j.NotBefore = c.o.Now().Add(backoff(firstPause, c.unreachable))
+	if err != nil && !countsAgainstLimits(err) && !t.blocked { // an unreachable server does not count the attempt
+		j.NotBefore = c.o.Now().Add(backoff(minBackoff, c.unreachable))
 		j.Written = c.o.Now()
 		c.unreachable++
 		return err
@@ -179,7 +179,7 @@ func (c *Certificate) renew(ctx context.Context) error {
 
 	// Until it succeeds, the attempt counts as refused: the process may not live to see the result.
 	j.Failures = failures + 1
-	j.NotBefore = c.o.Now().Add(backoff(refusedPause, failures))
+	j.NotBefore = c.o.Now().Add(backoff(rejectedBackoff, failures))
 	if err == nil {
 		err = j.save(c.o.Now())
 	}
@@ -192,10 +192,10 @@ func (c *Certificate) renew(ctx context.Context) error {
 	switch {
 	case err == nil:
 		c.use(obtained)
-	case refused(err) || ctx.Err() != nil:
-		j.NotBefore = now.Add(backoff(refusedPause, failures))
+	case countsAgainstLimits(err) || ctx.Err() != nil:
+		j.NotBefore = now.Add(backoff(rejectedBackoff, failures))
 	default:
-		j.NotBefore = now.Add(backoff(firstPause, failures))
+		j.NotBefore = now.Add(backoff(minBackoff, failures))
 	}
 	if err != nil && t.retryAfter > 0 {
 		j.RetryAfter = now.Add(jitter(t.retryAfter))
@@ -254,7 +254,7 @@ func (c *Certificate) read(text []byte) (_ *tls.Certificate, omitted []string, _
 // replaced at once, again and again.
 func (c *Certificate) checkIssued(cert *x509.Certificate, hosts []string) error {
 	now := c.o.Now()
-	if missing := missing(cert, hosts); missing != "" {
+	if missing := firstMissingHost(cert, hosts); missing != "" {
 		return fmt.Errorf("it is not valid for %s", missing)
 	}
 	if !now.Before(certificate.RenewAt(cert)) {

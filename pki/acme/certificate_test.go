@@ -57,7 +57,7 @@ func TestCertificate_kept(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if account := string(s.seen["/account"]); !strings.Contains(account, `"mailto:ops@example.com"`) || !strings.Contains(account, "externalAccountBinding") {
+	if account := string(s.payloads["/account"]); !strings.Contains(account, `"mailto:ops@example.com"`) || !strings.Contains(account, "externalAccountBinding") {
 		t.Errorf("the account is %s", account)
 	}
 	for _, name := range []string{accountFile, certificateFile} {
@@ -68,13 +68,13 @@ func TestCertificate_kept(t *testing.T) {
 	}
 
 	// The next start sends no request.
-	s.asked = nil
+	s.requested = nil
 	if c, err = New(o); err != nil {
 		t.Fatal(err)
 	}
 	run(c, 0)
-	if reloaded, err := c.Certificate(); err != nil || !reloaded.Leaf.Equal(first.Leaf) || len(s.asked) > 0 {
-		t.Fatalf("%v, after the requests %q", err, s.asked)
+	if reloaded, err := c.Certificate(); err != nil || !reloaded.Leaf.Equal(first.Leaf) || len(s.requested) > 0 {
+		t.Fatalf("%v, after the requests %q", err, s.requested)
 	}
 
 	run(c, 2)
@@ -111,16 +111,16 @@ func TestCertificate_refusals(t *testing.T) {
 		edit  func(*x509.Certificate) any
 		want  string
 	}{
-		"a page":               {"/directory", says(200, "<html>Welcome"), nil, "invalid character"},
-		"another API":          {"/directory", says(200, "{}"), nil, "RFC"},
-		"not found":            {"/directory", says(404, "nothing here"), nil, "404"},
-		"without end":          {"/directory", says(200, `{"a": "`+strings.Repeat("a", 2<<20)+`"}`), nil, "unexpected EOF"},
+		"a page":               {"/directory", respondWith(200, "<html>Welcome"), nil, "invalid character"},
+		"another API":          {"/directory", respondWith(200, "{}"), nil, "RFC"},
+		"not found":            {"/directory", respondWith(404, "nothing here"), nil, "404"},
+		"without end":          {"/directory", respondWith(200, `{"a": "`+strings.Repeat("a", 2<<20)+`"}`), nil, "unexpected EOF"},
 		"no account":           {"/account", problem(403, "externalAccountRequired", "ask the operator"), nil, "register an ACME account: 403 urn:ietf:params:acme:error:externalAccountRequired: ask the operator; set --acme-eab-file"},
 		"name refused":         {"/new-order", problem(400, "rejectedIdentifier", "not ours"), nil, "not ours"},
-		"other challenges":     {"/authz", says(200, `{"status": "pending", "identifier": {"value": "h"}, "challenges": [{"type": "dns-01"}]}`), nil, "--acme-challenge http-01: for h the server offers only dns-01"},
-		"not proven":           {"/order", says(200, `{"status": "invalid", "error": {"detail": "gone"}}`), nil, "invalid"},
-		"no certificate":       {"/cert", says(200, "sorry"), nil, "chain is empty"},
-		"a broken one":         {"/cert", says(200, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"), nil, "the issued certificate cannot be used"},
+		"other challenges":     {"/authz", respondWith(200, `{"status": "pending", "identifier": {"value": "h"}, "challenges": [{"type": "dns-01"}]}`), nil, "--acme-challenge http-01: for h the server offers only dns-01"},
+		"not proven":           {"/order", respondWith(200, `{"status": "invalid", "error": {"detail": "gone"}}`), nil, "invalid"},
+		"no certificate":       {"/cert", respondWith(200, "sorry"), nil, "chain is empty"},
+		"a broken one":         {"/cert", respondWith(200, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"), nil, "the issued certificate cannot be used"},
 		"for another key":      {"", nil, func(*x509.Certificate) any { return otherKey.Public() }, "private key does not match public key"},
 		"for another host":     {"", nil, func(cert *x509.Certificate) any { cert.DNSNames = nil; return nil }, "it is not valid for m1.example.com"},
 		"expired":              {"", nil, func(cert *x509.Certificate) any { cert.NotAfter = cert.NotBefore; return nil }, "the clock of this host or of the server is off"},
@@ -152,7 +152,7 @@ func TestCertificate_refusals(t *testing.T) {
 
 			s.faults[c.path] = c.fault
 			s.edit = c.edit
-			delete(s.seen, "/challenge")
+			delete(s.payloads, "/challenge")
 
 			err = keeper.renew(t.Context())
 			if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") {

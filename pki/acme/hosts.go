@@ -41,8 +41,8 @@ func without(hosts, omitted []string) []string {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h string) bool { return slices.Contains(omitted, h) })
 }
 
-// missing is the first host that a certificate does not name, or empty.
-func missing(cert *x509.Certificate, hosts []string) string {
+// firstMissingHost is the first host that a certificate does not name, or empty.
+func firstMissingHost(cert *x509.Certificate, hosts []string) string {
 	for _, h := range hosts {
 		if cert.VerifyHostname(h) != nil {
 			return h

@@ -17,18 +17,18 @@ import (
 // failed validations of a name at once and another one every 12 minutes. It blocks a name after
 // 1,152 consecutive ones, and forgives one a day.
 const (
-	firstPause   = time.Second
-	refusedPause = time.Minute
-	longestPause = time.Hour
+	minBackoff      = time.Second
+	rejectedBackoff = time.Minute
+	maxBackoff      = time.Hour
 
-	dailyAfter = 100 // failures
-	dailyPause = 24 * time.Hour
+	dailyAfter   = 100 // failures
+	dailyBackoff = 24 * time.Hour
 )
 
-// reissuePauses are the times from issuing a certificate that cannot be used to ordering its
+// reissueDelays are the times from issuing a certificate that cannot be used to ordering its
 // replacement. The last one repeats. Let's Encrypt issues five certificates for the same hosts at
 // once, and another one every 34 hours.
-var reissuePauses = []time.Duration{time.Minute, time.Hour, 48 * time.Hour}
+var reissueDelays = []time.Duration{time.Minute, time.Hour, 48 * time.Hour}
 
 // journal records the attempts since the last stored certificate. It is written before each
 // request that a server counts, so that restarts and crashes do not shorten any pause.
@@ -121,15 +121,15 @@ func (j *journal) reissueAt() time.Time {
 	if j.Issued <= 0 {
 		return time.Time{}
 	}
-	return j.IssuedAt.Add(reissuePauses[min(j.Issued, len(reissuePauses))-1])
+	return j.IssuedAt.Add(reissueDelays[min(j.Issued, len(reissueDelays))-1])
 }
 
 // backoff returns the pause after a failure that follows n others.
 func backoff(first time.Duration, n int) time.Duration {
-	if first == refusedPause && n >= dailyAfter {
-		return jitter(dailyPause)
+	if first == rejectedBackoff && n >= dailyAfter {
+		return jitter(dailyBackoff)
 	}
-	b := wait.Backoff{Min: first, Max: longestPause}
+	b := wait.Backoff{Min: first, Max: maxBackoff}
 	return jitter(b.Delay(n))
 }
 

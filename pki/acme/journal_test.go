@@ -49,7 +49,7 @@ func (h *host) run(d time.Duration) *Certificate {
 }
 
 func (h *host) requests(path string) (n int) {
-	for _, p := range h.asked {
+	for _, p := range h.requested {
 		if p == path {
 			n++
 		}
@@ -67,7 +67,7 @@ func TestRetryAfter_holdsAcrossRestarts(t *testing.T) {
 				if path == "/nonce" { // it is requested only if the directory comes without one
 					h.faults["/directory"] = func(w http.ResponseWriter, _ *http.Request) {
 						w.Header().Del("Replay-Nonce")
-						answer(w, 200, map[string]any{"newNonce": h.URL + path, "newAccount": h.URL + "/account", "newOrder": h.URL + "/new-order"})
+						writeJSON(w, 200, map[string]any{"newNonce": h.URL + path, "newAccount": h.URL + "/account", "newOrder": h.URL + "/new-order"})
 					}
 				}
 
@@ -80,8 +80,8 @@ func TestRetryAfter_holdsAcrossRestarts(t *testing.T) {
 				h.run(17 * time.Hour)
 				h.o.Email = "other@example.com"
 				h.run(17*time.Hour - time.Second)
-				if h.requests(path) != 1 || h.asked[len(h.asked)-1] != path {
-					t.Fatalf("requests: %q", h.asked)
+				if h.requests(path) != 1 || h.requested[len(h.requested)-1] != path {
+					t.Fatalf("requests: %q", h.requested)
 				}
 
 				clear(h.faults)
@@ -101,7 +101,7 @@ func TestRetryAfter_forms(t *testing.T) {
 		value, date string
 		want        time.Duration
 	}{
-		{"", "", 0}, {"soon", "", 0}, {"-5", "", 0}, {"90", "", 90 * time.Second}, {strings.Repeat("9", 30), "", longestRetryAfter},
+		{"", "", 0}, {"soon", "", 0}, {"-5", "", 0}, {"90", "", 90 * time.Second}, {strings.Repeat("9", 30), "", maxRetryAfter},
 		{date(time.Hour), "", time.Hour}, {date(-time.Hour), "", 0}, {date(-time.Hour), date(-3 * time.Hour), 2 * time.Hour},
 	} {
 		if got := retryAfter(http.Header{"Retry-After": {c.value}, "Date": {c.date}}, now); got != c.want {
@@ -117,7 +117,7 @@ func TestJournal_unusableCertificates(t *testing.T) {
 	for name, fault := range map[string]func(*host){
 		"lacks a host":   func(h *host) { h.edit = func(cert *x509.Certificate) any { cert.DNSNames = nil; return nil } },
 		"clock is ahead": func(h *host) { h.ahead = 2 * time.Hour },
-		"not a chain":    func(h *host) { h.faults["/cert"] = says(200, "sorry") },
+		"not a chain":    func(h *host) { h.faults["/cert"] = respondWith(200, "sorry") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -152,7 +152,7 @@ func TestJournal_crashLoop(t *testing.T) {
 			var saved []byte
 			h.faults[path] = func(w http.ResponseWriter, r *http.Request) {
 				saved, _ = os.ReadFile(file)
-				if delete(h.seen, "/challenge"); path == "/finalize" {
+				if delete(h.payloads, "/challenge"); path == "/finalize" {
 					h.issue(w)
 				}
 				problem(403, "unauthorized", "nobody reads this")(w, r)
@@ -208,16 +208,16 @@ func TestJournal_downloadsAgain(t *testing.T) {
 // A restart does not wait after an unreachable server, or after a refusal if the options changed.
 func TestJournal_restartsThatOrderAtOnce(t *testing.T) {
 	h := newHost(t)
-	h.faults["/directory"] = says(200, "<html>")
+	h.faults["/directory"] = respondWith(200, "<html>")
 	if h.run(10 * time.Second); h.requests("/directory") != 4 {
-		t.Errorf("requests in 10 seconds: %q", h.asked)
+		t.Errorf("requests in 10 seconds: %q", h.requested)
 	}
 
 	clear(h.faults)
 	h.faults["/account"] = problem(400, "invalidContact", "no")
 	h.run(time.Second)
 	if h.run(50 * time.Second); h.requests("/account") != 1 {
-		t.Errorf("requests: %q", h.asked)
+		t.Errorf("requests: %q", h.requested)
 	}
 
 	clear(h.faults)
@@ -229,7 +229,7 @@ func TestJournal_restartsThatOrderAtOnce(t *testing.T) {
 
 func TestBackoff_bounds(t *testing.T) {
 	for n, want := range map[int]time.Duration{0: time.Minute, 2: 4 * time.Minute, dailyAfter - 1: time.Hour, dailyAfter: 24 * time.Hour} {
-		if got := backoff(refusedPause, n); got < want || got > want*11/10 {
+		if got := backoff(rejectedBackoff, n); got < want || got > want*11/10 {
 			t.Errorf("after %d failures: %v, want %v", n, got, want)
 		}
 	}
@@ -281,7 +281,7 @@ func TestOrder_addresses(t *testing.T) {
 			if name == "failed validation" {
 				h.faults["/authz"] = func(w http.ResponseWriter, _ *http.Request) {
 					status := map[bool]string{true: "valid", false: "invalid"}[len(h.lastOrder().Identifiers) == 1]
-					answer(w, 200, map[string]any{"status": status, "identifier": map[string]string{"type": "ip", "value": "192.0.2.9"},
+					writeJSON(w, 200, map[string]any{"status": status, "identifier": map[string]string{"type": "ip", "value": "192.0.2.9"},
 						"challenges": []any{map[string]string{"type": HTTP01, "url": h.URL + "/challenge", "token": "token"}}})
 				}
 			}
@@ -302,9 +302,9 @@ func TestOrder_addresses(t *testing.T) {
 				t.Errorf("a certificate for %q of profile %q", got, h.lastOrder().Profile)
 			}
 
-			h.asked = nil
-			if h.run(10 * time.Minute); len(h.asked) > 0 {
-				t.Errorf("a restart requested %q", h.asked)
+			h.requested = nil
+			if h.run(10 * time.Minute); len(h.requested) > 0 {
+				t.Errorf("a restart requested %q", h.requested)
 			}
 		})
 	}
@@ -316,7 +316,7 @@ func TestOrder_renewalKeepsAddresses(t *testing.T) {
 	h.run(time.Second)
 	h.policy = letsEncrypt
 	if h.run(53 * time.Minute); len(h.issued) != 1 || h.requests("/new-order") < 2 {
-		t.Fatalf("%d certificates after %q", len(h.issued), h.asked)
+		t.Fatalf("%d certificates after %q", len(h.issued), h.requested)
 	}
 	cert, err := h.run(25 * time.Minute).Certificate()
 	if err != nil || len(cert.Leaf.IPAddresses) != 0 {

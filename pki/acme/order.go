@@ -102,7 +102,7 @@ func (c *Certificate) authorize(ctx context.Context, server *rfc8555.Client) (*r
 			continue
 		}
 		if err == nil {
-			err = prove(ctx, server, order, c.o)
+			err = solveChallenges(ctx, server, order, c.o)
 		}
 		if invalid, ok := errors.AsType[validationError](err); ok && isAddress(invalid.host) {
 			failed = append(failed, invalid.host)
@@ -191,8 +191,8 @@ func (o *finalizedOrder) request() ([]byte, error) {
 	return x509.CreateCertificateRequest(rand.Reader, template, key)
 }
 
-// refused reports whether the server may have counted a failed attempt against its limits.
-func refused(err error) bool {
+// countsAgainstLimits reports whether the server may have counted a failed attempt against its limits.
+func countsAgainstLimits(err error) bool {
 	problem, answered := errors.AsType[*rfc8555.Error](err)
 	_, unproven := errors.AsType[validationError](err)
 	_, orderFailed := errors.AsType[*rfc8555.OrderError](err)

@@ -37,13 +37,13 @@ func DefaultListen(challenge string) string {
 // slowValidation is how long a validation may take before it is logged. Some servers retry for minutes.
 const slowValidation = 10 * time.Second
 
-// prove answers the challenges of an order. It opens the port only for that time.
-func prove(ctx context.Context, server *rfc8555.Client, order *rfc8555.Order, o Options) error {
+// solveChallenges answers the challenges of an order. It opens the port only for that time.
+func solveChallenges(ctx context.Context, server *rfc8555.Client, order *rfc8555.Order, o Options) error {
 	if order.Status == rfc8555.StatusReady {
 		return nil // the server has reused earlier authorizations
 	}
 
-	p := &prover{client: server}
+	p := &solver{client: server}
 	stop, err := p.listen(ctx, o)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func prove(ctx context.Context, server *rfc8555.Client, order *rfc8555.Order, o 
 		if authz.Status == rfc8555.StatusValid {
 			continue
 		}
-		if err := p.answer(ctx, authz, o.Challenge); err != nil {
+		if err := p.accept(ctx, authz, o.Challenge); err != nil {
 			return err
 		}
 
@@ -81,8 +81,8 @@ func prove(ctx context.Context, server *rfc8555.Client, order *rfc8555.Order, o 
 	return nil
 }
 
-// prover serves the proof for one host at a time.
-type prover struct {
+// solver serves the proof for one host at a time.
+type solver struct {
 	client *rfc8555.Client
 
 	mu         sync.Mutex
@@ -90,8 +90,8 @@ type prover struct {
 	cert       *tls.Certificate
 }
 
-// answer prepares the proof for the challenge of that kind, and tells the server to check it.
-func (p *prover) answer(ctx context.Context, authz *rfc8555.Authorization, kind string) error {
+// accept prepares the proof for the challenge of that kind, and tells the server to check it.
+func (p *solver) accept(ctx context.Context, authz *rfc8555.Authorization, kind string) error {
 	host := authz.Identifier.Value
 	var offered []string
 	for _, c := range authz.Challenges {
@@ -108,7 +108,7 @@ func (p *prover) answer(ctx context.Context, authz *rfc8555.Authorization, kind 
 	return validationError{fmt.Errorf("--acme-challenge %s: for %s the server offers only %s", kind, host, strings.Join(offered, ", ")), host}
 }
 
-func (p *prover) prepare(c *rfc8555.Challenge, host string) (err error) {
+func (p *solver) prepare(c *rfc8555.Challenge, host string) (err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if c.Type == HTTP01 {
@@ -122,7 +122,7 @@ func (p *prover) prepare(c *rfc8555.Challenge, host string) (err error) {
 }
 
 // ServeHTTP serves the proof for HTTP01, and nothing else.
-func (p *prover) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (p *solver) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	path, text := p.path, p.text
 	p.mu.Unlock()
@@ -135,7 +135,7 @@ func (p *prover) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // certificate returns the proof for TLSALPN01.
-func (p *prover) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (p *solver) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.cert == nil {
@@ -145,7 +145,7 @@ func (p *prover) certificate(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 }
 
 // listen opens the port for challenges until stop is called.
-func (p *prover) listen(ctx context.Context, o Options) (stop func(), err error) {
+func (p *solver) listen(ctx context.Context, o Options) (stop func(), err error) {
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", o.Listen)
 	if err != nil {
 		return nil, fmt.Errorf("--listen-acme %s: %w; the ACME server validates challenges on port %s: allow this process to listen on it, or forward it to another port",

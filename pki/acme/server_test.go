@@ -31,12 +31,12 @@ type server struct {
 	cert *x509.Certificate
 	now  func() time.Time
 
-	mu     sync.Mutex
-	asked  []string                          // paths, in order
-	faults map[string]http.HandlerFunc       // by path; they replace the normal response
-	edit   func(*x509.Certificate) (key any) // edits the certificate; a result other than nil replaces its public key
-	last   []byte                            // the last certificate issued, in DER
-	seen   map[string]json.RawMessage        // payloads by path
+	mu        sync.Mutex
+	requested []string                          // paths, in order
+	faults    map[string]http.HandlerFunc       // by path; they replace the normal response
+	edit      func(*x509.Certificate) (key any) // edits the certificate; a result other than nil replaces its public key
+	last      []byte                            // the last certificate issued, in DER
+	payloads  map[string]json.RawMessage        // payloads by path
 
 	profiles map[string]string                 // in the directory
 	policy   func(o newOrder) http.HandlerFunc // refuses an order, unless it returns nil
@@ -51,7 +51,7 @@ type newOrder struct {
 }
 
 func (s *server) lastOrder() (o newOrder) {
-	_ = json.Unmarshal(s.seen["/new-order"], &o)
+	_ = json.Unmarshal(s.payloads["/new-order"], &o)
 	return o
 }
 
@@ -61,7 +61,7 @@ func newServer(t *testing.T, now func() time.Time) *server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &server{key: key, now: now, faults: map[string]http.HandlerFunc{}, seen: map[string]json.RawMessage{}}
+	s := &server{key: key, now: now, faults: map[string]http.HandlerFunc{}, payloads: map[string]json.RawMessage{}}
 	s.cert = &x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: now(), NotAfter: now().Add(24 * time.Hour), IsCA: true, BasicConstraintsValid: true}
 	s.Server = httptest.NewTLSServer(s)
 	t.Cleanup(s.Close)
@@ -86,10 +86,10 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	s.asked = append(s.asked, r.URL.Path)
+	s.requested = append(s.requested, r.URL.Path)
 	var signed struct{ Payload string }
 	if body, err := io.ReadAll(r.Body); err == nil && json.Unmarshal(body, &signed) == nil {
-		s.seen[r.URL.Path], _ = base64.RawURLEncoding.DecodeString(signed.Payload)
+		s.payloads[r.URL.Path], _ = base64.RawURLEncoding.DecodeString(signed.Payload)
 	}
 
 	w.Header().Set("Replay-Nonce", "n")
@@ -102,10 +102,10 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	order := map[string]any{"status": "pending", "authorizations": []string{urlOf("/authz")}, "finalize": urlOf("/finalize"), "certificate": urlOf("/cert")}
 	switch r.URL.Path {
 	case "/directory":
-		answer(w, 200, map[string]any{"newNonce": urlOf("/nonce"), "newAccount": urlOf("/account"), "newOrder": urlOf("/new-order"), "meta": map[string]any{"termsOfService": "x", "profiles": s.profiles}})
+		writeJSON(w, 200, map[string]any{"newNonce": urlOf("/nonce"), "newAccount": urlOf("/account"), "newOrder": urlOf("/new-order"), "meta": map[string]any{"termsOfService": "x", "profiles": s.profiles}})
 	case "/account":
 		w.Header().Set("Location", urlOf("/account/1"))
-		answer(w, 201, map[string]any{"status": "valid"})
+		writeJSON(w, 201, map[string]any{"status": "valid"})
 	case "/new-order":
 		if s.policy != nil {
 			if refuse := s.policy(s.lastOrder()); refuse != nil {
@@ -115,25 +115,25 @@ func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		s.valid = false
 		w.Header().Set("Location", urlOf("/order"))
-		answer(w, 201, order)
+		writeJSON(w, 201, order)
 	case "/authz":
 		status := "pending"
-		if s.seen["/challenge"] != nil {
+		if s.payloads["/challenge"] != nil {
 			status = "valid"
 		}
-		answer(w, 200, map[string]any{"status": status, "identifier": map[string]string{"type": "dns", "value": "m1.example.com"},
+		writeJSON(w, 200, map[string]any{"status": status, "identifier": map[string]string{"type": "dns", "value": "m1.example.com"},
 			"challenges": []any{map[string]string{"type": HTTP01, "url": urlOf("/challenge"), "token": "token"}}})
 	case "/challenge":
-		answer(w, 200, map[string]any{"status": "processing"})
+		writeJSON(w, 200, map[string]any{"status": "processing"})
 	case "/order":
 		if order["status"] = "ready"; s.valid {
 			order["status"] = "valid"
 		}
-		answer(w, 200, order)
+		writeJSON(w, 200, order)
 	case "/finalize":
 		order["status"] = "valid"
 		s.issue(w)
-		answer(w, 200, order)
+		writeJSON(w, 200, order)
 	case "/cert":
 		writeChain(w, s.last)
 	}
@@ -146,7 +146,7 @@ func writeChain(w http.ResponseWriter, der []byte) {
 // issue certifies the request of /finalize.
 func (s *server) issue(w http.ResponseWriter) {
 	var request struct{ CSR string }
-	_ = json.Unmarshal(s.seen["/finalize"], &request)
+	_ = json.Unmarshal(s.payloads["/finalize"], &request)
 	der, _ := base64.RawURLEncoding.DecodeString(request.CSR)
 	csr, err := x509.ParseCertificateRequest(der)
 	if err != nil {
@@ -174,7 +174,7 @@ func (s *server) issue(w http.ResponseWriter) {
 	}
 }
 
-func answer(w http.ResponseWriter, status int, v any) {
+func writeJSON(w http.ResponseWriter, status int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(v)
@@ -189,8 +189,8 @@ func problem(status int, kind, detail string) http.HandlerFunc {
 	}
 }
 
-// says returns a handler that responds with a fixed status and body.
-func says(status int, text string) http.HandlerFunc {
+// respondWith returns a handler that responds with a fixed status and body.
+func respondWith(status int, text string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(status)
 		_, _ = io.Copy(w, strings.NewReader(text))

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	maxAnswer = 1 << 20 // bytes
-	// longestRetryAfter is the longest window of Let's Encrypt's limits.
-	longestRetryAfter = 7 * 24 * time.Hour
+	maxResponseBytes = 1 << 20 // bytes
+	// maxRetryAfter is the longest window of Let's Encrypt's limits.
+	maxRetryAfter = 7 * 24 * time.Hour
 )
 
 var errRetryLater = errors.New("the server asked to retry later")
@@ -46,7 +46,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp.Body = struct {
 		io.Reader
 		io.Closer
-	}{io.LimitReader(resp.Body, maxAnswer), resp.Body}
+	}{io.LimitReader(resp.Body, maxResponseBytes), resp.Body}
 	return resp, nil
 }
 
@@ -63,7 +63,7 @@ func (t *transport) backoff(retry int, _ *http.Request, _ *http.Response) time.D
 func retryAfter(h http.Header, now time.Time) time.Duration {
 	value := h.Get("Retry-After")
 	if seconds, err := strconv.ParseUint(value, 10, 64); err == nil || errors.Is(err, strconv.ErrRange) {
-		return time.Duration(min(seconds, uint64(longestRetryAfter/time.Second))) * time.Second
+		return time.Duration(min(seconds, uint64(maxRetryAfter/time.Second))) * time.Second
 	}
 	at, err := http.ParseTime(value)
 	if err != nil {
@@ -72,5 +72,5 @@ func retryAfter(h http.Header, now time.Time) time.Duration {
 	if date, err := http.ParseTime(h.Get("Date")); err == nil {
 		now = date
 	}
-	return min(max(at.Sub(now), 0), longestRetryAfter)
+	return min(max(at.Sub(now), 0), maxRetryAfter)
 }

@@ -100,7 +100,7 @@ func JoinAuthority(cert *x509.Certificate, key crypto.Signer, trustDomain string
 	case !Matches(cert, key):
 		return nil, fmt.Errorf("private key does not belong to CA certificate %q", cert.Subject.CommonName)
 	}
-	engine, err := local.NewSigner(key, cert, signer.DefaultSigAlgo(key), signing())
+	engine, err := local.NewSigner(key, cert, signer.DefaultSigAlgo(key), signingPolicy())
 	if err != nil {
 		return nil, fmt.Errorf("set up CA %q: %w", cert.Subject.CommonName, err)
 	}
@@ -176,7 +176,7 @@ func (a *Authority) Cross(subject *Authority, now time.Time) (*x509.Certificate,
 		return nil, err
 	}
 
-	_, notAfter, err := a.window(now, subject.cert.NotAfter.Sub(now))
+	_, notAfter, err := a.validity(now, subject.cert.NotAfter.Sub(now))
 	if err != nil {
 		return nil, err
 	}
@@ -191,8 +191,8 @@ func (a *Authority) Cross(subject *Authority, now time.Time) (*x509.Certificate,
 	}, string(profileCross))
 }
 
-// window returns the validity of a certificate issued now, limited to the CA's own.
-func (a *Authority) window(now time.Time, lifetime time.Duration) (notBefore, notAfter time.Time, err error) {
+// validity returns the validity of a certificate issued now, limited to the CA's own.
+func (a *Authority) validity(now time.Time, lifetime time.Duration) (notBefore, notAfter time.Time, err error) {
 	if lifetime <= 0 {
 		return notBefore, notAfter, fmt.Errorf("lifetime %v: use a positive duration such as 720h", lifetime)
 	}

@@ -26,15 +26,15 @@ func LogTo(log zerolog.Logger) {
 	bridgeTarget.Store(&log)
 }
 
-func (bridge) say(level zerolog.Level, msg string) {
+func (bridge) log(level zerolog.Level, msg string) {
 	if log := bridgeTarget.Load(); log != nil {
 		log.WithLevel(level).Msg(msg)
 	}
 }
 
-func (b bridge) Debug(msg string)   { b.say(zerolog.TraceLevel, msg) }
-func (b bridge) Info(msg string)    { b.say(zerolog.DebugLevel, msg) }
-func (b bridge) Warning(msg string) { b.say(zerolog.InfoLevel, msg) }
-func (b bridge) Err(msg string)     { b.say(zerolog.WarnLevel, msg) }
-func (b bridge) Crit(msg string)    { b.say(zerolog.WarnLevel, msg) }
-func (b bridge) Emerg(msg string)   { b.say(zerolog.ErrorLevel, msg) }
+func (b bridge) Debug(msg string)   { b.log(zerolog.TraceLevel, msg) }
+func (b bridge) Info(msg string)    { b.log(zerolog.DebugLevel, msg) }
+func (b bridge) Warning(msg string) { b.log(zerolog.InfoLevel, msg) }
+func (b bridge) Err(msg string)     { b.log(zerolog.WarnLevel, msg) }
+func (b bridge) Crit(msg string)    { b.log(zerolog.WarnLevel, msg) }
+func (b bridge) Emerg(msg string)   { b.log(zerolog.ErrorLevel, msg) }

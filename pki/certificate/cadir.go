@@ -49,7 +49,7 @@ func (d CADir) Init(cn string, lifetime time.Duration, now time.Time) (*Authorit
 	if err := CheckLifetime(lifetime); err != nil {
 		return nil, err
 	}
-	if err := d.checkFree(); err != nil {
+	if err := d.checkNoCA(); err != nil {
 		return nil, err
 	}
 
@@ -72,8 +72,8 @@ func (d CADir) Init(cn string, lifetime time.Duration, now time.Time) (*Authorit
 	return a, nil
 }
 
-// checkFree returns an error if the directory has a CA, or a part of one.
-func (d CADir) checkFree() error {
+// checkNoCA returns an error if the directory has a CA, or a part of one.
+func (d CADir) checkNoCA() error {
 	path := func(name string) string { return filepath.Join(d.Path, name) }
 	switch {
 	case exists(path(caCertFile)):
@@ -103,7 +103,7 @@ func writeCA(dir, name string, cert, key []byte) error {
 	}
 	err := durable.CreateFile(filepath.Join(dir, name), cert, 0o644)
 	if err != nil {
-		// Remove the key, or checkFree would reject the next attempt.
+		// Remove the key, or checkNoCA would reject the next attempt.
 		if removeErr := os.Remove(keyPath); removeErr != nil {
 			return fmt.Errorf("%w; the incomplete CA could not be removed: %w", err, removeErr)
 		}
@@ -128,7 +128,7 @@ func (d CADir) open() (*Authority, error) {
 	case errors.Is(err, fs.ErrNotExist) && exists(filepath.Join(d.Path, caRequestFile)):
 		return nil, fmt.Errorf("%s does not exist yet; submit %s to the parent CA, then import the certificate with `conclave cert ca import --dir %s FILE`", caCertFile, caRequestFile, d.Path)
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, d.missing(caCertFile)
+		return nil, d.missingFileError(caCertFile)
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", caCertFile, err)
 	}
@@ -154,14 +154,14 @@ func (d CADir) open() (*Authority, error) {
 	return a, err
 }
 
-func (d CADir) missing(name string) error {
+func (d CADir) missingFileError(name string) error {
 	return fmt.Errorf("%s not found; create a CA with `conclave cert ca init --dir %s`", name, d.Path)
 }
 
 func (d CADir) key() (crypto.Signer, error) {
 	text, err := ReadPrivate(filepath.Join(d.Path, caKeyFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, d.missing(caKeyFile)
+		return nil, d.missingFileError(caKeyFile)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", caKeyFile, err)

@@ -25,7 +25,7 @@ func (d CADir) Request(cn string) (path string, err error) {
 	if err := CheckUser(cn); err != nil {
 		return "", err
 	}
-	if err := d.checkFree(); err != nil {
+	if err := d.checkNoCA(); err != nil {
 		return "", err
 	}
 
@@ -77,10 +77,10 @@ func (d CADir) Import(files []string, now time.Time) (*Authority, error) {
 	}
 	fileList := wording.List(files, len(files))
 	if cert == nil {
-		return nil, fmt.Errorf("%s: the certificate for %q does not match the key in --dir %s: submit %s to the parent CA", fileList, certs[0].Subject.CommonName, d.Path, d.request())
+		return nil, fmt.Errorf("%s: the certificate for %q does not match the key in --dir %s: submit %s to the parent CA", fileList, certs[0].Subject.CommonName, d.Path, d.requestPath())
 	}
 
-	issuers, err := CheckCA(cert, certs, now, d.request())
+	issuers, err := CheckCA(cert, certs, now, d.requestPath())
 	if err == nil {
 		err = d.checkName(cert)
 	}
@@ -101,7 +101,7 @@ func (d CADir) Import(files []string, now time.Time) (*Authority, error) {
 	return a, nil
 }
 
-func (d CADir) request() string { return filepath.Join(d.Path, caRequestFile) }
+func (d CADir) requestPath() string { return filepath.Join(d.Path, caRequestFile) }
 
 func readCertificates(files []string) (certs []*x509.Certificate, err error) {
 	for _, file := range files {

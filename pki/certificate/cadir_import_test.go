@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// requested creates a CA directory with a pending certificate request, and returns it with its public key.
-func requested(t *testing.T) (certificate.CADir, crypto.PublicKey) {
+// dirWithCSR creates a CA directory with a pending certificate request, and returns it with its public key.
+func dirWithCSR(t *testing.T) (certificate.CADir, crypto.PublicKey) {
 	t.Helper()
 	d := certificate.CADir{Path: filepath.Join(t.TempDir(), "ca")}
 	path, err := d.Request("conclave at work")
@@ -46,7 +46,7 @@ func TestCADir_import(t *testing.T) {
 		c.NotAfter = pkitest.Start.Add(48 * time.Hour)
 	})
 
-	d, key := requested(t)
+	d, key := dirWithCSR(t)
 	_, err := d.Open()
 	pkitest.WantError(t, err, nil, "ca.pem does not exist yet", "conclave cert ca import --dir "+d.Path)
 
@@ -104,7 +104,7 @@ func TestCADir_import(t *testing.T) {
 // TestCADir_importAgain imports a renewed CA certificate, and then one with the wrong name.
 func TestCADir_importAgain(t *testing.T) {
 	root := pkitest.NewCompany(t, "root")
-	d, key := requested(t)
+	d, key := dirWithCSR(t)
 	first := pkitest.WriteFile(t, "first.pem", certificate.EncodeCertificates(root.Sign(t, key, nil), root.Cert))
 	if _, err := d.Import([]string{first}, pkitest.Start); err != nil {
 		t.Fatal(err)
@@ -128,7 +128,7 @@ func TestCADir_importAgain(t *testing.T) {
 
 func TestCADir_importRefusals(t *testing.T) {
 	root := pkitest.NewCompany(t, "root")
-	_, foreignKey := requested(t)
+	_, foreignKey := dirWithCSR(t)
 	pathLenZeroCA := pkitest.Company{Key: pkitest.NewKey(t)}
 	pathLenZeroCA.Cert = root.Sign(t, pathLenZeroCA.Key.Public(), func(c *x509.Certificate) { c.Subject.CommonName, c.MaxPathLenZero = "no more CAs", true })
 
@@ -162,7 +162,7 @@ func TestCADir_importRefusals(t *testing.T) {
 		}, "signed by its own key"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d, key := requested(t)
+			d, key := dirWithCSR(t)
 			path := pkitest.WriteFile(t, "signed.pem", c.content(key))
 
 			_, err := d.Import([]string{path}, pkitest.Start)
@@ -177,7 +177,7 @@ func TestCADir_importRefusals(t *testing.T) {
 // TestAuthority_limits requests certificates that violate the CA's name and usage constraints.
 func TestAuthority_limits(t *testing.T) {
 	root := pkitest.NewCompany(t, "root")
-	d, key := requested(t)
+	d, key := dirWithCSR(t)
 	signed := root.Sign(t, key, func(c *x509.Certificate) {
 		c.PermittedDNSDomains = []string{"example.com"}
 		c.PermittedDNSDomainsCritical = true

@@ -98,7 +98,7 @@ func (p Passphrases) ParseKey(b []byte) (crypto.Signer, error) {
 	if err = cmp.Or(err, pemfile.RejectSecret(b)); err != nil {
 		return nil, fmt.Errorf("not a private key: %w", err)
 	}
-	if text, err = p.unlock(text); err != nil {
+	if text, err = p.decrypt(text); err != nil {
 		return nil, err
 	}
 

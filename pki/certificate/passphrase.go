@@ -30,10 +30,10 @@ const (
 // ErrKeyLocked means that a private key is encrypted, and no passphrase file was specified.
 var ErrKeyLocked = errors.New("the key is encrypted with a passphrase: specify the passphrase file with --key-passphrase-file")
 
-// unlock returns the text of a key file with its first key decrypted. It returns the text
+// decrypt returns the text of a key file with its first key decrypted. It returns the text
 // unchanged if that key is not locked.
-func (p Passphrases) unlock(text []byte) ([]byte, error) {
-	block := lockedKey(text)
+func (p Passphrases) decrypt(text []byte) ([]byte, error) {
+	block := encryptedKey(text)
 	if block == nil {
 		return text, nil
 	}
@@ -45,11 +45,11 @@ func (p Passphrases) unlock(text []byte) ([]byte, error) {
 
 	for _, phrase := range phrases {
 		var decrypted *pem.Block
-		if decrypted, err = openBlock(block, []byte(phrase)); err == nil {
+		if decrypted, err = decryptBlock(block, []byte(phrase)); err == nil {
 			return pem.EncodeToMemory(decrypted), nil
 		}
 	}
-	return nil, textfile.Naming(fmt.Errorf("no passphrase in --key-passphrase-file %s decrypts the key (%w)", p, err), content)
+	return nil, textfile.AnnotateKind(fmt.Errorf("no passphrase in --key-passphrase-file %s decrypts the key (%w)", p, err), content)
 }
 
 // read returns the passphrases to try, at least one, and the file's content. The unmodified lines come first,
@@ -67,13 +67,13 @@ func (p Passphrases) read() (phrases []string, content []byte, err error) {
 	case lineCount == 0:
 		return nil, nil, fmt.Errorf("--key-passphrase-file %s: the file is empty; write the passphrase into it", p)
 	case lineCount > maxPassphrases:
-		return nil, nil, textfile.Naming(fmt.Errorf("--key-passphrase-file %s: %d lines; expected one passphrase per line, and at most %d", p, lineCount, maxPassphrases), content)
+		return nil, nil, textfile.AnnotateKind(fmt.Errorf("--key-passphrase-file %s: %d lines; expected one passphrase per line, and at most %d", p, lineCount, maxPassphrases), content)
 	}
 	return phrases[:min(len(phrases), maxAttempts)], content, nil
 }
 
 // KeyLocked reports whether the first key in a file is locked with a passphrase.
-func KeyLocked(text []byte) bool { return lockedKey(text) != nil }
+func KeyLocked(text []byte) bool { return encryptedKey(text) != nil }
 
 // Lock is EncodeKey for a key that is in PEM already.
 func (p Passphrases) Lock(keyPEM []byte) ([]byte, error) {
@@ -84,9 +84,9 @@ func (p Passphrases) Lock(keyPEM []byte) ([]byte, error) {
 	return p.EncodeKey(key)
 }
 
-// lockedKey returns the first key of a file if it is encrypted, in either form that openssl writes: PKCS#8
+// encryptedKey returns the first key of a file if it is encrypted, in either form that openssl writes: PKCS#8
 // or RFC 1421. Otherwise it returns nil.
-func lockedKey(text []byte) *pem.Block {
+func encryptedKey(text []byte) *pem.Block {
 	first, err := pemfile.First(text, pemfile.Key)
 	if err != nil {
 		return nil // the parsers that follow say what is wrong
@@ -98,8 +98,8 @@ func lockedKey(text []byte) *pem.Block {
 	return nil
 }
 
-// openBlock decrypts a key. Its errors never quote the passphrase.
-func openBlock(b *pem.Block, phrase []byte) (decrypted *pem.Block, err error) {
+// decryptBlock decrypts a key. Its errors never quote the passphrase.
+func decryptBlock(b *pem.Block, phrase []byte) (decrypted *pem.Block, err error) {
 	defer func() {
 		// The ciphers panic if the data ends in the middle of a block.
 		if recover() != nil {
@@ -127,9 +127,9 @@ func openBlock(b *pem.Block, phrase []byte) (decrypted *pem.Block, err error) {
 	return &pem.Block{Type: pemfile.Key, Bytes: der}, err
 }
 
-// lockOptions are those of `openssl pkey -aes256`, with more iterations: decrypting a key takes
+// encryptOptions are those of `openssl pkey -aes256`, with more iterations: decrypting a key takes
 // about a tenth of a second.
-var lockOptions = &pkcs8.Opts{
+var encryptOptions = &pkcs8.Opts{
 	Cipher:  pkcs8.AES256CBC,
 	KDFOpts: pkcs8.PBKDF2Opts{SaltSize: 16, IterationCount: 100_000, HMACHash: crypto.SHA256},
 }
@@ -145,7 +145,7 @@ func (p Passphrases) EncodeKey(key crypto.Signer) ([]byte, error) {
 		return nil, err
 	}
 
-	der, err := pkcs8.MarshalPrivateKey(key, []byte(phrases[0]), lockOptions)
+	der, err := pkcs8.MarshalPrivateKey(key, []byte(phrases[0]), encryptOptions)
 	if err != nil {
 		return nil, fmt.Errorf("encrypt a private key: %w", err)
 	}

@@ -58,9 +58,9 @@ func (p Profile) lifetime() time.Duration {
 	return MemberLifetime
 }
 
-// signing returns cfssl's policy. cfssl uses only the key of a request. Names, serial number and
+// signingPolicy returns cfssl's policy. cfssl uses only the key of a request. Names, serial number and
 // dates come with each call. cfssl demands the expiry here and never uses it.
-func signing() *config.Signing {
+func signingPolicy() *config.Signing {
 	leaf := func(usages ...string) *config.SigningProfile {
 		return &config.SigningProfile{
 			Usage:                       append([]string{"digital signature"}, usages...),

@@ -22,7 +22,7 @@ func ParsePair(certFile, keyFile []byte, passphrases Passphrases) (*tls.Certific
 	if err = cmp.Or(err, pemfile.RejectSecret(keyFile)); err != nil {
 		return nil, fmt.Errorf("key: %w", err)
 	}
-	if key, err = passphrases.unlock(key); err != nil {
+	if key, err = passphrases.decrypt(key); err != nil {
 		return nil, err
 	}
 

@@ -54,7 +54,7 @@ func HasKey(text []byte) bool {
 // follows from the serial number, so that it is the same after a restart. It is never later,
 // because a timer needs time to run before the cluster warns, when 30% of the life is left.
 func RenewAt(cert *x509.Certificate) time.Time {
-	life := lifeOf(cert)
+	life := lifetimeOf(cert)
 
 	// The last 16 bits of the serial number select the fraction of the maximum jitter.
 	serial := cert.SerialNumber.Bytes()
@@ -66,8 +66,8 @@ func RenewAt(cert *x509.Certificate) time.Time {
 	return cert.NotAfter.Add(-jitter - life/3)
 }
 
-// lifeOf returns the lifetime of a certificate, from issuance to expiry.
-func lifeOf(cert *x509.Certificate) time.Duration {
+// lifetimeOf returns the lifetime of a certificate, from issuance to expiry.
+func lifetimeOf(cert *x509.Certificate) time.Duration {
 	begin := cert.NotBefore.Add(Backdate)
 	if !begin.Before(cert.NotAfter) {
 		begin = cert.NotBefore // of another CA, which does not backdate
@@ -78,7 +78,7 @@ func lifeOf(cert *x509.Certificate) time.Duration {
 // ExpiresSoon reports whether a certificate is overdue for renewal: a third of its life or less is
 // left, and the time has passed at which a member would have renewed it.
 func ExpiresSoon(cert *x509.Certificate, now time.Time) bool {
-	life := lifeOf(cert)
+	life := lifetimeOf(cert)
 	// A grace period of 1% of the lifetime lets a scheduled renewal finish first.
 	return cert.NotAfter.Sub(now) <= life/3 && now.After(RenewAt(cert).Add(life/100))
 }

@@ -70,7 +70,7 @@ func (a *Authority) plan(req Request) (plan, error) {
 	if err := CheckLifetime(req.Lifetime); err != nil {
 		return p, fmt.Errorf("%w: %w", ErrRequest, err)
 	}
-	if p.notBefore, p.notAfter, err = a.window(req.Now, req.Lifetime); err != nil {
+	if p.notBefore, p.notAfter, err = a.validity(req.Now, req.Lifetime); err != nil {
 		return p, fmt.Errorf("%w: %w", ErrRequest, err)
 	}
 

@@ -15,11 +15,11 @@ import (
 
 // Revocations are the certificates that the revocation lists of a file revoke.
 type Revocations struct {
-	// of holds the serial numbers each issuer has revoked, by the issuer's name.
-	of map[string]map[string]bool
-	// any holds the serial numbers of all lists. They apply to certificates of an issuer that has no list in
+	// byIssuer holds the serial numbers each issuer has revoked, by the issuer's name.
+	byIssuer map[string]map[string]bool
+	// all holds the serial numbers of all lists. They apply to certificates of an issuer that has no list in
 	// the file, as in etcd, which ignores issuers.
-	any map[string]bool
+	all map[string]bool
 	// indirect says that a list revokes certificates of other issuers. Then every list counts for
 	// every issuer.
 	indirect bool
@@ -39,7 +39,7 @@ func ParseRevocations(content []byte) (*Revocations, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &Revocations{of: map[string]map[string]bool{}, any: map[string]bool{}}
+	r := &Revocations{byIssuer: map[string]map[string]bool{}, all: map[string]bool{}}
 	for i, block := range blocks {
 		if block.Type == pemfile.Certificate { // of the CA, which some tools put beside its list
 			continue
@@ -48,7 +48,7 @@ func ParseRevocations(content []byte) (*Revocations, error) {
 			return nil, fmt.Errorf("block %d of %d (%.40q) is %w", i+1, len(blocks), block.Type, errNoCRL)
 		}
 	}
-	if len(r.of) == 0 {
+	if len(r.byIssuer) == 0 {
 		return nil, errNoCRL
 	}
 	return r, nil
@@ -57,7 +57,7 @@ func ParseRevocations(content []byte) (*Revocations, error) {
 // add adds the certificates that one list revokes. It returns false if der is not a CRL.
 func (r *Revocations) add(der []byte) bool {
 	if list, err := x509.ParseRevocationList(der); err == nil {
-		r.issuer(list.Issuer)
+		r.addIssuer(list.Issuer)
 		for _, e := range list.RevokedCertificateEntries {
 			r.revoke(list.Issuer, e.SerialNumber, e.Extensions)
 		}
@@ -72,32 +72,32 @@ func (r *Revocations) add(der []byte) bool {
 
 	var issuer pkix.Name
 	issuer.FillFromRDNSequence(&old.TBSCertList.Issuer)
-	r.issuer(issuer)
+	r.addIssuer(issuer)
 	for _, e := range old.TBSCertList.RevokedCertificates {
 		r.revoke(issuer, e.SerialNumber, e.Extensions)
 	}
 	return true
 }
 
-// issuer notes that an issuer has a list, which may be empty.
-func (r *Revocations) issuer(name pkix.Name) {
-	if r.of[name.String()] == nil {
-		r.of[name.String()] = map[string]bool{}
+// addIssuer notes that an issuer has a list, which may be empty.
+func (r *Revocations) addIssuer(name pkix.Name) {
+	if r.byIssuer[name.String()] == nil {
+		r.byIssuer[name.String()] = map[string]bool{}
 	}
 }
 
 func (r *Revocations) revoke(issuer pkix.Name, serial *big.Int, extensions []pkix.Extension) {
 	number := string(serial.Bytes())
-	r.any[number] = true
-	r.of[issuer.String()][number] = true
+	r.all[number] = true
+	r.byIssuer[issuer.String()][number] = true
 	r.indirect = r.indirect || slices.ContainsFunc(extensions, func(e pkix.Extension) bool { return e.Id.Equal(oidCertificateIssuer) })
 }
 
 // Has reports whether a certificate is revoked.
 func (r *Revocations) Has(cert *x509.Certificate) bool {
-	serials, listed := r.of[cert.Issuer.String()]
+	serials, listed := r.byIssuer[cert.Issuer.String()]
 	if !listed || r.indirect {
-		serials = r.any
+		serials = r.all
 	}
 	return serials[string(cert.SerialNumber.Bytes())]
 }

@@ -28,7 +28,7 @@ func expiryOf(cert *x509.Certificate) time.Time {
 }
 
 // leaf returns the port's own certificate, nil for none.
-func (s *side) leaf() *x509.Certificate {
+func (s *portFiles) leaf() *x509.Certificate {
 	if s == nil {
 		return nil
 	}
@@ -40,7 +40,7 @@ func (s *side) leaf() *x509.Certificate {
 }
 
 // lastCA returns the CA that expires last among those that the port trusts, nil for none.
-func (s *side) lastCA() (last *x509.Certificate) {
+func (s *portFiles) lastCA() (last *x509.Certificate) {
 	if s == nil || s.o.TrustedCAFile == "" {
 		return nil
 	}

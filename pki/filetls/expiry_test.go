@@ -15,7 +15,7 @@ func TestFileTLS_expiry(t *testing.T) {
 		return f.issue("m1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"localhost"}, Lifetime: lifetime}).Leaf.NotAfter
 	}
 	want := server(24 * time.Hour)
-	files := mustFileTLS(t, filetls.Options{Client: f.side("m1")})
+	files := mustFileTLS(t, filetls.Options{Client: f.port("m1")})
 	if peer, client := files.Expiry(); !peer.IsZero() || !client.Equal(want) {
 		t.Errorf("peer %v, client %v; want none, %v", peer, client, want)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 
-// side holds the TLS files of one port. Each file is reloaded when it changes.
-type side struct {
+// portFiles holds the TLS files of one port. Each file is reloaded when it changes.
+type portFiles struct {
 	o    Port
 	pair getPair                            // presented when accepting
 	dial getPair                            // presented when dialling
@@ -27,9 +27,9 @@ type side struct {
 // getPair returns the current certificate with its key.
 type getPair func() (*tls.Certificate, error)
 
-// newSide reads the files of one port, whose flags begin with prefix. It returns nil for a plaintext
+// newPortFiles reads the files of one port, whose flags begin with prefix. It returns nil for a plaintext
 // port.
-func newSide(prefix, crlFlag string, o Port, shared Options) (*side, error) {
+func newPortFiles(prefix, crlFlag string, o Port, shared Options) (*portFiles, error) {
 	flag := func(name string) string { return "--" + prefix + name }
 	hasFiles := o.CertFile != "" || o.KeyFile != ""
 	if o.SelfSigned == nil && o.Source == nil && !hasFiles {
@@ -42,7 +42,7 @@ func newSide(prefix, crlFlag string, o Port, shared Options) (*side, error) {
 		return nil, fmt.Errorf("%s and %s are mutually exclusive", flag("cert-allowed-cn"), flag("cert-allowed-hostname"))
 	}
 
-	s := &side{o: o}
+	s := &portFiles{o: o}
 	if err := s.readPairs(flag, shared); err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func newSide(prefix, crlFlag string, o Port, shared Options) (*side, error) {
 }
 
 // readPairs reads the certificates of this port, or creates a self-signed one.
-func (s *side) readPairs(flag func(string) string, shared Options) (err error) {
+func (s *portFiles) readPairs(flag func(string) string, shared Options) (err error) {
 	if s.o.Source != nil {
 		s.pair = s.o.Source.Certificate
 		s.dial = s.pair
@@ -92,11 +92,11 @@ func (s *side) readPairs(flag func(string) string, shared Options) (err error) {
 	return err
 }
 
-// auth reports whether the port requires certificates.
-func (s *side) auth() bool { return s.o.ClientCertAuth || s.o.TrustedCAFile != "" }
+// requiresCert reports whether the port requires certificates.
+func (s *portFiles) requiresCert() bool { return s.o.ClientCertAuth || s.o.TrustedCAFile != "" }
 
 // pool returns the trusted CAs; nil means the system's.
-func (s *side) pool() (*x509.CertPool, error) {
+func (s *portFiles) pool() (*x509.CertPool, error) {
 	if s.cas == nil {
 		return nil, nil
 	}
@@ -104,7 +104,7 @@ func (s *side) pool() (*x509.CertPool, error) {
 }
 
 // check applies the CRL and the allowed names to a connection whose chain crypto/tls has verified.
-func (s *side) check(cs tls.ConnectionState) error {
+func (s *portFiles) check(cs tls.ConnectionState) error {
 	if len(cs.VerifiedChains) == 0 {
 		return certificate.ErrNotPresented
 	}
@@ -138,10 +138,10 @@ type watched[T any] struct {
 	keepLast bool // if a reload fails, warn and serve the last good value
 	log      zerolog.Logger
 
-	mu    sync.Mutex
-	seen  []stamp // of the files that value was loaded from
-	value T
-	good  bool // value was loaded at least once
+	mu     sync.Mutex
+	seen   []stamp // of the files that value was loaded from
+	value  T
+	loaded bool // value was loaded at least once
 }
 
 // stamp identifies a version of a file.
@@ -168,9 +168,9 @@ func (w *watched[T]) get() (T, error) {
 	case err == nil:
 		w.value = value
 		w.seen = seen
-		w.good = true
+		w.loaded = true
 		return value, nil
-	case w.keepLast && w.good:
+	case w.keepLast && w.loaded:
 		// While the files are being replaced, certificate and key may not match. The old ones
 		// are still good. The stamps stay as they are, so that the files are read again next time.
 		w.log.Warn().Err(err).Msg("the changed certificate files are unusable; serving the previous certificate")
@@ -190,7 +190,7 @@ func (w *watched[T]) read() (seen []stamp, contents [][]byte, err error) {
 		}
 		seen = append(seen, stamp{info.ModTime(), info.Size()})
 	}
-	if w.good && slices.Equal(seen, w.seen) {
+	if w.loaded && slices.Equal(seen, w.seen) {
 		return seen, nil, nil
 	}
 
@@ -237,14 +237,16 @@ func watchPair(f pairFiles, passphrases certificate.Passphrases, log zerolog.Log
 }
 
 // PeerRevoked implements pki.Settings, by --peer-crl-file.
-func (f *TLS) PeerRevoked(presented []*x509.Certificate) error { return f.peer.revoked(presented) }
+func (f *TLS) PeerRevoked(presented []*x509.Certificate) error { return f.peer.checkRevoked(presented) }
 
 // ClientRevoked implements pki.Settings, by --client-crl-file.
-func (f *TLS) ClientRevoked(presented []*x509.Certificate) error { return f.client.revoked(presented) }
+func (f *TLS) ClientRevoked(presented []*x509.Certificate) error {
+	return f.client.checkRevoked(presented)
+}
 
-// revoked looks up a connection's certificates in the present revocation lists. While the file
+// checkRevoked looks up a connection's certificates in the present revocation lists. While the file
 // cannot be read, new connections are refused, and open ones stay.
-func (s *side) revoked(presented []*x509.Certificate) error {
+func (s *portFiles) checkRevoked(presented []*x509.Certificate) error {
 	if s == nil || s.crl == nil {
 		return nil
 	}

@@ -73,7 +73,7 @@ type Source interface {
 // they change.
 type TLS struct {
 	o            Options
-	peer, client *side
+	peer, client *portFiles
 }
 
 // New reads every file once, so that the member does not start with a wrong one. Errors name
@@ -92,10 +92,10 @@ func New(o Options) (*TLS, error) {
 
 	f := &TLS{o: o}
 	var err error
-	if f.peer, err = newSide("peer-", "--peer-crl-file", o.Peer, o); err != nil {
+	if f.peer, err = newPortFiles("peer-", "--peer-crl-file", o.Peer, o); err != nil {
 		return nil, err
 	}
-	if f.client, err = newSide("", "--client-crl-file", o.Client, o); err != nil {
+	if f.client, err = newPortFiles("", "--client-crl-file", o.Client, o); err != nil {
 		return nil, err
 	}
 	return f, nil
@@ -119,7 +119,7 @@ func (f *TLS) ClientServer() *tls.Config {
 
 // server returns the configuration of a listener. Each handshake uses the current files. With
 // checkAddress, the remote address must match the remote certificate.
-func (f *TLS) server(s *side, protos []string, checkAddress bool) *tls.Config {
+func (f *TLS) server(s *portFiles, protos []string, checkAddress bool) *tls.Config {
 	c := f.base()
 	c.NextProtos = protos
 	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -136,7 +136,7 @@ func (f *TLS) server(s *side, protos []string, checkAddress bool) *tls.Config {
 			connConfig.NextProtos = slices.DeleteFunc(slices.Clone(hello.SupportedProtos), func(p string) bool { return p == "h2" })
 		}
 		connConfig.Certificates = []tls.Certificate{*cert}
-		if !s.auth() {
+		if !s.requiresCert() {
 			return connConfig, nil
 		}
 
@@ -235,7 +235,7 @@ func (f *TLS) checkAddress(cs tls.ConnectionState, remote net.Addr) error {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 
-	found, lookupErr := f.anyLeadsTo(ctx, cert.DNSNames, host, ip)
+	found, lookupErr := f.anyResolvesTo(ctx, cert.DNSNames, host, ip)
 	if found {
 		return nil
 	}
@@ -248,8 +248,8 @@ func (f *TLS) checkAddress(cs tls.ConnectionState, remote net.Addr) error {
 	return err
 }
 
-// anyLeadsTo is leadsTo for several names. A slow lookup does not use up the time of the names after it.
-func (f *TLS) anyLeadsTo(ctx context.Context, names []string, host string, ip net.IP) (bool, error) {
+// anyResolvesTo is resolvesTo for several names. A slow lookup does not use up the time of the names after it.
+func (f *TLS) anyResolvesTo(ctx context.Context, names []string, host string, ip net.IP) (bool, error) {
 	const stagger = 100 * time.Millisecond
 
 	ctx, cancel := context.WithCancel(ctx)
@@ -263,7 +263,7 @@ func (f *TLS) anyLeadsTo(ctx context.Context, names []string, host string, ip ne
 		lookups.Go(func() {
 			defer close(done)
 
-			ok, err := f.leadsTo(ctx, name, host, ip)
+			ok, err := f.resolvesTo(ctx, name, host, ip)
 			lookupErrs[i] = err
 			if ok {
 				found.Store(true)
@@ -288,8 +288,8 @@ func (f *TLS) anyLeadsTo(ctx context.Context, names []string, host string, ip ne
 	return false, errors.Join(lookupErrs...)
 }
 
-// leadsTo reports whether a DNS name in a certificate belongs to the address.
-func (f *TLS) leadsTo(ctx context.Context, name, host string, ip net.IP) (bool, error) {
+// resolvesTo reports whether a DNS name in a certificate belongs to the address.
+func (f *TLS) resolvesTo(ctx context.Context, name, host string, ip net.IP) (bool, error) {
 	// A wildcard cannot be resolved, so match it against the reverse lookup of the address.
 	if len(name) > 2 && name[:2] == "*." {
 		names, err := f.o.LookupAddr(ctx, host)

@@ -71,8 +71,8 @@ func (f *files) issue(name string, req certificate.Request) tls.Certificate {
 	return cert
 }
 
-// side returns the settings of a port that serves the named certificate and requires client certificates.
-func (f *files) side(name string) filetls.Port {
+// port returns the settings of a port that serves the named certificate and requires client certificates.
+func (f *files) port(name string) filetls.Port {
 	return filetls.Port{
 		CertFile: f.path(name + ".pem"), KeyFile: f.path(name + "-key.pem"), TrustedCAFile: f.path("ca.pem"), ClientCertAuth: true,
 	}
@@ -108,7 +108,7 @@ func TestFileTLS_plaintext(t *testing.T) {
 func TestFileTLS_peers(t *testing.T) {
 	f := newFiles(t)
 	f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"n1.example.com", "127.0.0.1"}})
-	s := mustFileTLS(t, filetls.Options{Peer: f.side("n1"), SkipPeerSANCheck: true})
+	s := mustFileTLS(t, filetls.Options{Peer: f.port("n1"), SkipPeerSANCheck: true})
 
 	h := pkitest.Shake(t, dialTo(s, "127.0.0.1"), s.PeerServer())
 	if h.ClientErr != nil || h.ServerErr != nil || h.Server.NegotiatedProtocol != "peer/1" {
@@ -136,7 +136,7 @@ func TestFileTLS_peers(t *testing.T) {
 
 	foreignFiles := newFiles(t)
 	foreignFiles.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
-	foreign := mustFileTLS(t, filetls.Options{Peer: foreignFiles.side("n1")})
+	foreign := mustFileTLS(t, filetls.Options{Peer: foreignFiles.port("n1")})
 	h = pkitest.Shake(t, dialTo(foreign, "127.0.0.1"), s.PeerServer())
 	pkitest.WantError(t, s.Explain(h.ClientErr), certificate.ErrForeign, "--trusted-ca-file")
 }
@@ -159,7 +159,7 @@ func TestFileTLS_addressOfThePeer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: c.hosts})
 			s := mustFileTLS(t, filetls.Options{
-				Peer: f.side("n1"),
+				Peer: f.port("n1"),
 				LookupHost: func(_ context.Context, name string) ([]string, error) {
 					switch name {
 					case "here.example.com":
@@ -196,7 +196,7 @@ func TestFileTLS_addressOfThePeer(t *testing.T) {
 func TestFileTLS_rotation(t *testing.T) {
 	f := newFiles(t)
 	first := f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
-	s := mustFileTLS(t, filetls.Options{Client: f.side("n1"), Peer: f.side("n1")})
+	s := mustFileTLS(t, filetls.Options{Client: f.port("n1"), Peer: f.port("n1")})
 	port := s.ClientServer()
 
 	servedCert := func(client tls.Certificate) (*x509.Certificate, error) {
@@ -275,7 +275,7 @@ func TestCVE202659818_revokedCertificate(t *testing.T) {
 	f.write("crl", crl())
 	for _, port := range []string{"client", "peer"} {
 		f.write("crl", crl())
-		o := f.side("n1")
+		o := f.port("n1")
 		o.CRLFile = f.path("crl")
 		s := mustFileTLS(t, filetls.Options{Client: o, Peer: o, SkipPeerSANCheck: true})
 		listen := s.ClientServer()
@@ -297,7 +297,7 @@ func TestCVE202659818_revokedCertificate(t *testing.T) {
 
 		if port == "peer" { // outgoing connections are checked too
 			f.issue("dialer", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
-			o := f.side("dialer")
+			o := f.port("dialer")
 			o.CRLFile = f.path("crl")
 			f.write("crl", crl(good.Leaf.SerialNumber))
 			h := pkitest.Shake(t, dialTo(mustFileTLS(t, filetls.Options{Peer: o}), "127.0.0.1"), listen)
@@ -317,8 +317,8 @@ func TestFileTLS_allowedNames(t *testing.T) {
 	n1 := f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"a.example.com"}})
 	n2 := f.issue("n2", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"b.example.org"}})
 
-	byCN := f.side("n1")
-	byHostname := f.side("n1")
+	byCN := f.port("n1")
+	byHostname := f.port("n1")
 	byCN.AllowedCNs = []string{"other", "n1"}
 	byHostname.AllowedHostnames = []string{"a.example.com"}
 
@@ -334,7 +334,7 @@ func TestFileTLS_allowedNames(t *testing.T) {
 			t.Fatal(h.ClientErr)
 		}
 
-		unlisted := mustFileTLS(t, filetls.Options{Peer: f.side("n2"), SkipPeerSANCheck: true})
+		unlisted := mustFileTLS(t, filetls.Options{Peer: f.port("n2"), SkipPeerSANCheck: true})
 		if h := pkitest.Shake(t, dialTo(s, "b.example.org"), unlisted.PeerServer()); !errors.Is(h.ClientErr, certificate.ErrWrongHolder) {
 			t.Fatalf("dialled: %v", h.ClientErr)
 		}
@@ -344,7 +344,7 @@ func TestFileTLS_allowedNames(t *testing.T) {
 func TestFileTLS_withoutClientAuth(t *testing.T) {
 	f := newFiles(t)
 	f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"localhost"}})
-	side := f.side("n1")
+	side := f.port("n1")
 	side.TrustedCAFile = ""
 	side.ClientCertAuth = false
 	s := mustFileTLS(t, filetls.Options{Client: side})
@@ -361,7 +361,7 @@ func TestFileTLS_otherCertificateWhenDialling(t *testing.T) {
 	f := newFiles(t)
 	f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"127.0.0.1"}})
 	out := f.issue("out", certificate.Request{Profile: certificate.ProfileClient})
-	side := f.side("n1")
+	side := f.port("n1")
 	side.ClientCertFile = f.path("out.pem")
 	side.ClientKeyFile = f.path("out-key.pem")
 	s := mustFileTLS(t, filetls.Options{Peer: side})
@@ -375,7 +375,7 @@ func TestFileTLS_otherCertificateWhenDialling(t *testing.T) {
 func TestFileTLS_serverNameOfTheDomain(t *testing.T) {
 	f := newFiles(t)
 	f.issue("n1", certificate.Request{Profile: certificate.ProfilePeer, Hosts: []string{"127.0.0.1"}})
-	side := f.side("n1")
+	side := f.port("n1")
 	if c := mustFileTLS(t, filetls.Options{Peer: side, PeerServerName: "example.com"}).PeerClient(1); c.ServerName != "" {
 		t.Error("with a trusted CA file, the host name must be verified")
 	}
@@ -405,7 +405,7 @@ func TestNewFileTLS_refusals(t *testing.T) {
 		"only a CA":    {func(s *filetls.Port) { s.CertFile, s.KeyFile = "", "" }, []string{"--peer-cert-file"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			side := f.side("n1")
+			side := f.port("n1")
 			c.change(&side)
 			_, err := filetls.New(filetls.Options{Peer: side})
 			pkitest.WantError(t, err, nil, c.words...)

@@ -82,7 +82,7 @@ func TestPassphrases_refusals(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := f.write("n1-key.pem", c.key)
-			_, err := filetls.New(filetls.Options{Client: f.side("n1"), Passphrases: c.file, Log: zerolog.Nop()})
+			_, err := filetls.New(filetls.Options{Client: f.port("n1"), Passphrases: c.file, Log: zerolog.Nop()})
 			pkitest.WantError(t, err, nil, path, c.want)
 			if strings.Contains(err.Error(), "secret word") {
 				t.Fatal("the error contains the passphrase")
@@ -91,5 +91,5 @@ func TestPassphrases_refusals(t *testing.T) {
 	}
 
 	f.write("n1-key.pem", encrypted)
-	mustFileTLS(t, filetls.Options{Client: f.side("n1"), Passphrases: good})
+	mustFileTLS(t, filetls.Options{Client: f.port("n1"), Passphrases: good})
 }

@@ -59,7 +59,7 @@ func TestFileTLS_formsOfFiles(t *testing.T) {
 
 		for form, content := range variants(text) {
 			f.write(name, content)
-			s, err := filetls.New(filetls.Options{Client: f.side("n1"), Log: zerolog.Nop()})
+			s, err := filetls.New(filetls.Options{Client: f.port("n1"), Log: zerolog.Nop()})
 			if err != nil {
 				t.Errorf("%s as %s: %v", name, form, err)
 				continue
@@ -126,7 +126,7 @@ func TestFileTLS_remedies(t *testing.T) {
 			defer f.write(c.file, []byte(original))
 			path := f.write(c.file, []byte(c.content))
 
-			_, err := filetls.New(filetls.Options{Client: f.side("n1"), Log: zerolog.Nop()})
+			_, err := filetls.New(filetls.Options{Client: f.port("n1"), Log: zerolog.Nop()})
 			pkitest.WantError(t, err, nil, path, c.want)
 			if err != nil && strings.Contains(err.Error(), "\n") {
 				t.Fatalf("more than a line: %v", err)
@@ -145,7 +145,7 @@ func TestFileTLS_bundle(t *testing.T) {
 
 	broken := pem.EncodeToMemory(&pem.Block{Type: pemfile.Certificate, Bytes: []byte{1}})
 	f.write("ca.pem", bytes.Join([][]byte{certificate.EncodeCertificates(f.ca.Certificate()), broken, certificate.EncodeCertificates(g.ca.Certificate())}, nil))
-	s := mustFileTLS(t, filetls.Options{Client: f.side("n1")})
+	s := mustFileTLS(t, filetls.Options{Client: f.port("n1")})
 
 	for _, user := range []string{"alice", "bob"} {
 		cert := alice
@@ -176,7 +176,7 @@ func TestFileTLS_parametersBeforeTheKey(t *testing.T) {
 	f.write("n1.pem", both)
 	f.write("n1-key.pem", both)
 
-	mustFileTLS(t, filetls.Options{Client: f.side("n1")})
+	mustFileTLS(t, filetls.Options{Client: f.port("n1")})
 	if _, err := certificate.ParseKey(both); err != nil {
 		t.Fatal(err)
 	}

@@ -32,8 +32,8 @@ func revocationList(t *testing.T, ca *certificate.Authority, serials ...*big.Int
 	return der
 }
 
-// firstVersion converts a list to version 1, which has no version field and no extensions.
-func firstVersion(t *testing.T, der []byte) []byte {
+// toCRLv1 converts a list to version 1, which has no version field and no extensions.
+func toCRLv1(t *testing.T, der []byte) []byte {
 	t.Helper()
 	list, err := x509.ParseDERCRL(der) //nolint:staticcheck // the only parser of version 1
 	if err != nil {
@@ -73,7 +73,7 @@ func TestFileTLS_severalRevocationLists(t *testing.T) {
 
 	for name, content := range map[string][]byte{
 		"two lists":         asCRL(first, second),
-		"of version 1":      asCRL(firstVersion(t, first), firstVersion(t, second)),
+		"of version 1":      asCRL(toCRLv1(t, first), toCRLv1(t, second)),
 		"beside their CA":   bytes.Join([][]byte{certificate.EncodeCertificates(f.ca.Certificate()), asCRL(first), certificate.EncodeCertificates(g.ca.Certificate()), asCRL(second)}, nil),
 		"byte-order mark":   append([]byte("\xef\xbb\xbf"), asCRL(first, second)...),
 		"an empty one too":  asCRL(revocationList(t, f.ca), first, second),
@@ -81,7 +81,7 @@ func TestFileTLS_severalRevocationLists(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f.write("crl", content)
-			side := f.side("n1")
+			side := f.port("n1")
 			side.CRLFile = f.path("crl")
 			s := mustFileTLS(t, filetls.Options{Client: side})
 

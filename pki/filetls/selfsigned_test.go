@@ -15,14 +15,14 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-func selfSignedSide(dir string) filetls.Port {
+func selfSignedPort(dir string) filetls.Port {
 	return filetls.Port{SelfSigned: &filetls.SelfSigned{Dir: dir, Hosts: []string{"127.0.0.1", "localhost", "127.0.0.1"}, Validity: 365 * 24 * time.Hour}}
 }
 
 // Members accept each other's self-signed certificates without verification.
 func TestSelfSigned_peers(t *testing.T) {
-	a := mustFileTLS(t, filetls.Options{Peer: selfSignedSide(filepath.Join(t.TempDir(), "peer"))})
-	b := mustFileTLS(t, filetls.Options{Peer: selfSignedSide(filepath.Join(t.TempDir(), "peer"))})
+	a := mustFileTLS(t, filetls.Options{Peer: selfSignedPort(filepath.Join(t.TempDir(), "peer"))})
+	b := mustFileTLS(t, filetls.Options{Peer: selfSignedPort(filepath.Join(t.TempDir(), "peer"))})
 	h := pkitest.Shake(t, dialTo(a, "elsewhere"), b.PeerServer())
 	if h.ClientErr != nil || h.ServerErr != nil || len(h.Server.PeerCertificates) != 0 {
 		t.Fatalf("%v, %v, %d certificates", h.ClientErr, h.ServerErr, len(h.Server.PeerCertificates))
@@ -35,7 +35,7 @@ func TestSelfSigned_renewal(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "fixtures", "client")
 	now := time.Now()
 	open := func() *filetls.TLS {
-		return mustFileTLS(t, filetls.Options{Client: selfSignedSide(dir), Now: func() time.Time { return now }})
+		return mustFileTLS(t, filetls.Options{Client: selfSignedPort(dir), Now: func() time.Time { return now }})
 	}
 
 	servedCert := func(s *filetls.TLS) []byte {
@@ -78,7 +78,7 @@ func TestSelfSigned_renewal(t *testing.T) {
 }
 
 // A certificate that etcd generated stays in use. If it or its key is missing, both are generated again.
-func TestSelfSigned_whatIsThere(t *testing.T) {
+func TestSelfSigned_existingFiles(t *testing.T) {
 	f := newFiles(t)
 	existing := f.issue("n1", certificate.Request{Profile: certificate.ProfileServer, Hosts: []string{"127.0.0.1"}, Lifetime: 300 * 24 * time.Hour})
 	dir := t.TempDir()
@@ -94,7 +94,7 @@ func TestSelfSigned_whatIsThere(t *testing.T) {
 
 	handshake := func() tls.ConnectionState {
 		t.Helper()
-		h := pkitest.Shake(t, pkitest.Outsider(), mustFileTLS(t, filetls.Options{Client: selfSignedSide(dir)}).ClientServer())
+		h := pkitest.Shake(t, pkitest.Outsider(), mustFileTLS(t, filetls.Options{Client: selfSignedPort(dir)}).ClientServer())
 		if h.ClientErr != nil {
 			t.Fatal(h.ClientErr)
 		}
@@ -117,6 +117,6 @@ func TestSelfSigned_whatIsThere(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "x"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	_, err := filetls.New(filetls.Options{Client: selfSignedSide(filepath.Join(dir, "x")), Log: zerolog.Nop()})
+	_, err := filetls.New(filetls.Options{Client: selfSignedPort(filepath.Join(dir, "x")), Log: zerolog.Nop()})
 	pkitest.WantError(t, err, nil, "--auto-tls", "x")
 }

@@ -25,9 +25,9 @@ const (
 	// keptRevoked is how many revocations the ledger holds before it drops those of expired
 	// certificates, from OriginLevel on.
 	keptRevoked = 1 << 13
-	// maxNoted bounds the users whose certificates are valid only if they are in the inventory. A new
+	// maxInventoryOnly bounds the users whose certificates are valid only if they are in the inventory. A new
 	// one replaces the oldest.
-	maxNoted = 1 << 16
+	maxInventoryOnly = 1 << 16
 	// maxVault bounds the encrypted keys, in bytes, and maxOpeners the keys that open them.
 	maxVault   = 256 << 10
 	maxOpeners = 256

@@ -36,7 +36,7 @@ func (g group) end() string   { return string(g) + "\x01" }
 // at returns the prefix of the keys of the records that expire at a time.
 func (g group) at(notAfter int64) string {
 	const signBit = 1 << 63 // inverted, so that negative times sort first
-	return g.start() + string(number(uint64(notAfter)^signBit))
+	return g.start() + string(numberKey(uint64(notAfter)^signBit))
 }
 
 func indexKeys(i *pb.Issued) []string {

@@ -35,7 +35,7 @@ const HostKeyLevel = 7
 func (l *Ledger) SetLevel(level uint32) { l.level = level }
 
 // owned says which maps of a draft are copies already, and may be changed.
-type owned struct{ members, revoked, noted, tokens, rules bool }
+type owned struct{ members, revoked, inventoryOnly, tokens, rules bool }
 
 // View returns the state as of the last Freeze.
 func (l *Ledger) View() *View { return l.view }
@@ -151,7 +151,7 @@ func (l *Ledger) certify(c *pb.CertifyMember, now int64) (bool, error) {
 
 	changed := false
 	if m := c.GetMember(); !proto.Equal(cur.members[m.GetId()], m) {
-		l.ownMembers()[m.GetId()] = m
+		l.mutableMembers()[m.GetId()] = m
 		l.changes.members[m.GetId()] = m
 		changed = true
 	}
@@ -203,7 +203,7 @@ func (l *Ledger) addIssued(list []*pb.Issued) bool {
 
 		l.putIssued(cert)
 		draft := l.openDraft()
-		draft.earliest = min(draft.earliest, cert.GetNotAfter())
+		draft.earliestExpiry = min(draft.earliestExpiry, cert.GetNotAfter())
 		if draft.tally != nil {
 			draft.tally = draft.tally.with(cert)
 		}
@@ -215,20 +215,20 @@ func (l *Ledger) addIssued(list []*pb.Issued) bool {
 // dropExpired removes records that expired more than grace before now.
 func (l *Ledger) dropExpired(now int64) bool {
 	droppedTokens := l.dropTokens(now)
-	noneExpired := l.current().earliest >= now-grace
+	noneExpired := l.current().earliestExpiry >= now-grace
 	if now <= grace || (noneExpired && !l.hasSurplus(now)) {
 		return droppedTokens
 	}
 
 	draft := l.openDraft()
 	var dropped bool
-	draft.earliest, dropped = l.dropRevoked(now)
+	draft.earliestExpiry, dropped = l.dropRevoked(now)
 	dropped = dropped || droppedTokens
 
 	// Records are ordered by expiry, so stop at the first one that must be kept.
 	for cert := range draft.issued.of(allRecords).Values() {
 		if cert.GetNotAfter() >= now-grace {
-			draft.earliest = min(draft.earliest, cert.GetNotAfter())
+			draft.earliestExpiry = min(draft.earliestExpiry, cert.GetNotAfter())
 			break
 		}
 		l.dropIssued(cert)
@@ -238,8 +238,8 @@ func (l *Ledger) dropExpired(now int64) bool {
 	return dropped
 }
 
-// ownMembers makes the members of the draft writable.
-func (l *Ledger) ownMembers() map[uint64]*pb.CertifiedMember {
+// mutableMembers makes the members of the draft writable.
+func (l *Ledger) mutableMembers() map[uint64]*pb.CertifiedMember {
 	d := l.openDraft()
 	copyOnce(&d.members, &l.owned.members)
 	return d.members

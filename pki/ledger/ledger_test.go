@@ -75,7 +75,7 @@ func (f *fixture) commit() *View {
 		f.t.Fatalf("the file holds another state than the view")
 	}
 	for _, i := range v.issued.all() {
-		if i.GetNotAfter() < v.earliest {
+		if i.GetNotAfter() < v.earliestExpiry {
 			f.t.Fatalf("%s expires before the earliest expiry, and would not be dropped", i.GetSerial())
 		}
 	}
@@ -177,7 +177,7 @@ func TestLedger_dropsExpired(t *testing.T) {
 	}
 
 	f.apply(Record(nil, 2001+grace))
-	if v := f.commit(); len(v.Issued()) != 2 || v.earliest != 900000 {
+	if v := f.commit(); len(v.Issued()) != 2 || v.earliestExpiry != 900000 {
 		t.Fatalf("kept past its expiry: %v", v.Issued())
 	}
 }
@@ -352,9 +352,9 @@ func TestOpen_damaged(t *testing.T) {
 	}
 
 	for name, p := range map[string]struct{ bucket, key, value []byte }{
-		"garbage":        {bucketGenerations, number(1), []byte("\xff")},
-		"wrong key":      {bucketMembers, number(8), good},
-		"gap":            {bucketGenerations, number(3), mustMarshal(generation(3, "x"))},
+		"garbage":        {bucketGenerations, numberKey(1), []byte("\xff")},
+		"wrong key":      {bucketMembers, numberKey(8), good},
+		"gap":            {bucketGenerations, numberKey(3), mustMarshal(generation(3, "x"))},
 		"serial differs": {bucketIssued, []byte("other"), mustMarshal(issued(1, 1))},
 	} {
 		err := f.db.Update(func(tx *bbolt.Tx) error {

@@ -160,7 +160,7 @@ func (v *View) replacedBy(login *pb.Login, all logins) (*pb.Issued, error) {
 	sameRule := slices.DeleteFunc(slices.Clone(all.valid), func(i *pb.Issued) bool { return i.GetLogin().GetRule() != login.GetRule() })
 	switch {
 	case len(sameRule) >= int(limit):
-		if i := surplus(sameRule, login); i != nil {
+		if i := loginToEvict(sameRule, login); i != nil {
 			return i, nil
 		}
 		return nil, reject("other callers hold all %d certificates of the rule: raise its max-certificates", limit)
@@ -169,7 +169,7 @@ func (v *View) replacedBy(login *pb.Login, all logins) (*pb.Issued, error) {
 	case len(all.revoked) > 0:
 		return slices.MinFunc(all.revoked, byNumber), nil
 	}
-	if i := surplus(all.valid, login); i != nil {
+	if i := loginToEvict(all.valid, login); i != nil {
 		return i, nil
 	}
 	return nil, reject("the inventory has %d certificates, and the rest of it is reserved for administrators and members", pb.LoginCapacity)
@@ -179,10 +179,10 @@ func byNumber(a, b *pb.Issued) int {
 	return cmp.Compare(a.GetLogin().GetNumber(), b.GetLogin().GetNumber())
 }
 
-// surplus returns the oldest record of the caller who would have the most after a login. So a caller in a
+// loginToEvict returns the oldest record of the caller who would have the most after a login. So a caller in a
 // crash loop loses its own earlier certificates. No caller loses its newest one: if each would have only one,
 // surplus returns nil.
-func surplus(list []*pb.Issued, login *pb.Login) *pb.Issued {
+func loginToEvict(list []*pb.Issued, login *pb.Login) *pb.Issued {
 	countByCaller := map[string]int{string(login.GetCaller()): 1} // includes the new login
 	for _, i := range list {
 		countByCaller[string(i.GetLogin().GetCaller())]++

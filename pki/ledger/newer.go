@@ -27,7 +27,7 @@ func Replace(tx, newer *bbolt.Tx, now int64) error {
 	if err != nil {
 		return err
 	}
-	if err := next.View().succeeds(old.View(), now); err != nil {
+	if err := next.View().checkSuccessorOf(old.View(), now); err != nil {
 		return err
 	}
 
@@ -61,8 +61,8 @@ func bucketsOf(tx *bbolt.Tx) (names [][]byte) {
 	return names
 }
 
-// succeeds returns an error unless v is old, or a later state of it.
-func (v *View) succeeds(old *View, now int64) error {
+// checkSuccessorOf returns an error unless v is old, or a later state of it.
+func (v *View) checkSuccessorOf(old *View, now int64) error {
 	oldCAs, newCAs := old.Generations(), v.Generations()
 	if len(newCAs) == 0 {
 		return errors.New("it has no CAs")
@@ -96,8 +96,8 @@ func (v *View) succeeds(old *View, now int64) error {
 	}
 
 	// Revocations by name must be at least as recent. Names that start with separator are not users.
-	for user, n := range old.noted {
-		if v.noted[user].GetNumber() < n.GetNumber() {
+	for user, n := range old.inventoryOnly {
+		if v.inventoryOnly[user].GetNumber() < n.GetNumber() {
 			if subject, notUser := strings.CutPrefix(user, separator); notUser {
 				return staleError("the revocation of %s", subject)
 			}

@@ -12,7 +12,7 @@ import (
 // tell whether a revocation came before or after it. So revocations of users are numbered. A data
 // directory knows the latest number, the revocation generation, and reports it with the certificate.
 
-// separator is in no user name that a certificate can contain. Entries of View.noted that are not
+// separator is in no user name that a certificate can contain. Entries of View.inventoryOnly that are not
 // users have it in their names.
 const separator = "\x00"
 
@@ -21,7 +21,7 @@ func memberKey(id uint64) string { return fmt.Sprintf("%smember %x", separator, 
 // RevocationGeneration returns the number of the latest revocation or deletion of a user, 0 if there
 // was none.
 func (v *View) RevocationGeneration() (generation uint64) {
-	for _, n := range v.orEmpty().noted {
+	for _, n := range v.orEmpty().inventoryOnly {
 		generation = max(generation, n.GetNumber())
 	}
 	return generation
@@ -31,7 +31,7 @@ func (v *View) RevocationGeneration() (generation uint64) {
 // if revoking the user does that anyway. It is for clusters below OriginLevel: earlier versions store
 // it as the revocation of a user who cannot exist. unique must differ for each call.
 func (v *View) Marker(user, unique string) *pb.Revoke {
-	if v == nil || v.noted[user] == nil || v.noted[user].GetNameless() {
+	if v == nil || v.inventoryOnly[user] == nil || v.inventoryOnly[user].GetNameless() {
 		return nil
 	}
 	name := user + separator + unique
@@ -40,7 +40,7 @@ func (v *View) Marker(user, unique string) *pb.Revoke {
 
 // forgetsUsers reports whether entries of revoked users may have been dropped to make room. Any user
 // may then be one of them.
-func (v *View) forgetsUsers() bool { return len(v.noted) >= maxNoted }
+func (v *View) forgetsUsers() bool { return len(v.inventoryOnly) >= maxInventoryOnly }
 
 // Distrusts reports whether a certificate was signed by a CA from before an eviction.
 func (v *View) Distrusts(i *pb.Issued) bool {
@@ -59,14 +59,14 @@ func (v *View) OfflineStatus(i *pb.Issued, known uint64) Status {
 	holder := i.GetSubject()
 	if i.GetMember() != 0 {
 		holder = memberKey(i.GetMember())
-	} else if !isOf(i, holder) {
+	} else if !namesUser(i, holder) {
 		return Valid
 	}
 
 	// Find the generation of the holder's latest revocation. The entries from Marker count too.
 	var revokedIn, newest uint64
 	oldest := uint64(math.MaxUint64)
-	for name, n := range v.noted {
+	for name, n := range v.inventoryOnly {
 		oldest = min(oldest, n.GetNumber())
 		newest = max(newest, n.GetNumber())
 		if suffix, ok := strings.CutPrefix(name, holder); ok && (suffix == "" || strings.HasPrefix(suffix, separator)) {
@@ -80,7 +80,7 @@ func (v *View) OfflineStatus(i *pb.Issued, known uint64) Status {
 	switch {
 	case revokedIn == 0, revokedIn <= known && known <= newest: // a higher one is from a history that the cluster lost
 		return Valid
-	case v.noted[holder].GetNameless():
+	case v.inventoryOnly[holder].GetNameless():
 		return UserDeleted
 	}
 	return Revoked

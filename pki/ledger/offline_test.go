@@ -39,7 +39,7 @@ func TestForgetMembers_keepsEvictedCertificatesRevoked(t *testing.T) {
 	peer.Member = 7
 	evicted.Evicted = true
 	f.apply(Certify(member(7, "p7"), []*pb.Issued{peer}, 1000))
-	f.l.ownMembers()[7], f.l.changes.members[7] = evicted, evicted
+	f.l.mutableMembers()[7], f.l.changes.members[7] = evicted, evicted
 	f.commit()
 
 	if err := f.db.Update(ForgetMembers); err != nil {

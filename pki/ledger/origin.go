@@ -53,7 +53,7 @@ func (v *View) OriginOf(i *pb.Issued, signer *pb.Host, parent []byte) *pb.Origin
 	switch {
 	case p == nil:
 		o.Untraced = len(parent) > 0
-	case isOf(i, p.GetSubject()): // a renewal
+	case namesUser(i, p.GetSubject()): // a renewal
 		o.First = p.GetOrigin().GetFirst()
 		o.Untraced = p.GetOrigin().GetUntraced()
 		if o.First == nil {
@@ -101,7 +101,7 @@ func (v *View) Exposed(e *pb.Eviction) map[string]Exposure {
 	}
 
 	for _, i := range v.issued.all() {
-		if _, offline := HostOf(i); offline && isOf(i, i.GetSubject()) {
+		if _, offline := HostOf(i); offline && namesUser(i, i.GetSubject()) {
 			t.users[i.GetSubject()] = max(t.users[i.GetSubject()], t.exposure(i))
 		}
 	}
@@ -153,7 +153,7 @@ func (t *tracer) trace(i *pb.Issued) Exposure {
 		return HostUnknown
 	case offline:
 		return NotExposed
-	case origin == nil && isOf(i, i.GetBy()): // a renewal below OriginLevel, of any certificate of its user
+	case origin == nil && namesUser(i, i.GetBy()): // a renewal below OriginLevel, of any certificate of its user
 		return t.users[i.GetSubject()]
 	case parent != nil:
 		return t.exposure(parent)

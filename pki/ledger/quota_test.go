@@ -14,8 +14,8 @@ func requestedBy(by, user, serial string, notAfter int64) *pb.Issued {
 	return &pb.Issued{Serial: []byte(serial), Profile: "client", Subject: user, NotAfter: notAfter, Generation: 1, By: by}
 }
 
-// rejected applies a command that must be rejected with the given text.
-func (f *fixture) rejected(cmd []byte, err error, words string) {
+// wantRejected applies a command that must be rejected with the given text.
+func (f *fixture) wantRejected(cmd []byte, err error, words string) {
 	f.t.Helper()
 	if err != nil {
 		f.t.Fatal(err)
@@ -25,7 +25,7 @@ func (f *fixture) rejected(cmd []byte, err error, words string) {
 	}
 }
 
-func TestQuota_countsWhatStands(t *testing.T) {
+func TestQuota_countsValidCertificates(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 	apps := []*pb.Quota{{Profile: "client", Names: "app-*", Max: 2}}
@@ -36,7 +36,7 @@ func TestQuota_countsWhatStands(t *testing.T) {
 	f.apply(Record([]*pb.Issued{requestedBy("other", "app-1", "o", 9000), requestedBy("ci", "db", "d", 9000), requestedBy("ci", "app-2", "soon", 2000)}, 1000))
 	f.apply(recordCmd("a", 1000))
 	cmd, err := recordCmd("b", 1000)
-	f.rejected(cmd, err, `"ci" had 2 client certificates for app-* issued that have not ended, and its right is for 2`)
+	f.wantRejected(cmd, err, `"ci" had 2 client certificates for app-* issued that have not ended, and its right is for 2`)
 
 	f.commit()
 	if f.l.View().Record([]byte("b")) != nil {
@@ -45,7 +45,7 @@ func TestQuota_countsWhatStands(t *testing.T) {
 
 	f.apply(recordCmd("b", 2000)) // one has expired
 	cmd, err = recordCmd("c", 2000)
-	f.rejected(cmd, err, "its right is for 2")
+	f.wantRejected(cmd, err, "its right is for 2")
 
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("a"), NotAfter: 9000}}, 2000))
 	f.apply(recordCmd("c", 2000))
@@ -60,7 +60,7 @@ func TestQuota_another(t *testing.T) {
 	f.apply(RecordWithin([]*pb.Issued{requestedBy("ci", "app-db", "a", 9000)}, quotas, 0, 1000))
 	f.apply(RecordWithin([]*pb.Issued{requestedBy("ci", "app-db", "b", 9000)}, quotas, 0, 1000))
 	cmd, err := RecordWithin([]*pb.Issued{requestedBy("ci", "app-db", "c", 9000)}, quotas, 0, 1000)
-	f.rejected(cmd, err, "its right is for 1")
+	f.wantRejected(cmd, err, "its right is for 1")
 	f.commit()
 }
 
@@ -71,7 +71,7 @@ func TestQuota_ofAll(t *testing.T) {
 		f.apply(RecordWithin([]*pb.Issued{requestedBy("ci", "x", fmt.Sprint(n), 9000)}, nil, 3, 1000))
 	}
 	cmd, err := RecordWithin([]*pb.Issued{requestedBy("ci", "y", "more", 9000)}, nil, 3, 1000)
-	f.rejected(cmd, err, `"ci" had 3 certificates issued that have not ended, and 3 are possible`)
+	f.wantRejected(cmd, err, `"ci" had 3 certificates issued that have not ended, and 3 are possible`)
 	f.apply(RecordWithin([]*pb.Issued{requestedBy("other", "y", "more", 9000)}, nil, 3, 1000))
 	f.commit()
 }
@@ -96,5 +96,5 @@ func TestSeen_latestOfTheInventory(t *testing.T) {
 	}
 
 	cmd, err := See(make([]*pb.Sighting, MaxSightings+1))
-	f.rejected(cmd, err, "1024 are possible")
+	f.wantRejected(cmd, err, "1024 are possible")
 }

@@ -46,7 +46,7 @@ func (s *script) command(v *View) ([]byte, error) {
 	switch n := s.IntN(200); {
 	case n == 0:
 		number := uint64(len(v.Generations()))
-		return Change(&pb.ChangeTrust{Vault: vaultOf(number), Generation: next(number + 1), Distrust: true, Admission: &pb.Admission{Since: s.now}}, s.now)
+		return Change(&pb.ChangeTrust{Vault: vaultOf(number), Generation: nextGeneration(number + 1), Distrust: true, Admission: &pb.Admission{Since: s.now}}, s.now)
 	case n < 4:
 		return Revoke(&pb.Revoke{User: s.user()}, s.now)
 	case n < 20:

@@ -38,7 +38,7 @@ func (v *View) Status(serial []byte, user string) Status {
 	var nameless bool
 	if r, ok := v.revoked[string(serial)]; ok {
 		nameless = r.GetNameless()
-	} else if n, ok := v.noted[user]; ok && v.Record(serial) == nil {
+	} else if n, ok := v.inventoryOnly[user]; ok && v.Record(serial) == nil {
 		nameless = n.GetNameless()
 	} else if user == "" || !v.forgetsUsers() || v.Record(serial) != nil {
 		return Valid
@@ -69,7 +69,7 @@ func (v *View) Revocations() (users []string, serials map[string]bool) {
 	for _, r := range v.revoked {
 		serials[hex.EncodeToString(r.GetSerial())] = false
 	}
-	return slices.Sorted(maps.Keys(v.noted)), serials
+	return slices.Sorted(maps.Keys(v.inventoryOnly)), serials
 }
 
 // isException reports whether Revocations lists a record even if it is not revoked. i may be nil.
@@ -77,7 +77,7 @@ func (v *View) isException(i *pb.Issued) bool {
 	if i == nil || i.GetLogin() != nil {
 		return false
 	}
-	return v.noted[i.GetSubject()] != nil || v.Distrusts(i)
+	return v.inventoryOnly[i.GetSubject()] != nil || v.Distrusts(i)
 }
 
 // SameRevocations reports whether Revocations is known to have the same results for both views. It takes
@@ -89,7 +89,7 @@ func (v *View) SameRevocations(other *View) bool {
 // changesRevocations reports whether this batch may change the results of Revocations.
 func (l *Ledger) changesRevocations() bool {
 	c := l.changes
-	if len(c.revoked) > 0 || len(c.noted) > 0 || len(c.generations) > 0 {
+	if len(c.revoked) > 0 || len(c.inventoryOnly) > 0 || len(c.generations) > 0 {
 		return true
 	}
 	for serial, i := range c.issued {
@@ -121,7 +121,7 @@ func (l *Ledger) revoke(r *pb.Revoke, now int64) (bool, error) {
 
 	if user != "" {
 		changed = l.requireInventory(user, false) || changed
-		changed = l.revokeTokens(l.isFor(user), now) || changed
+		changed = l.revokeTokens(l.matchTokenUser(user), now) || changed
 	} else if l.level >= OriginLevel {
 		changed = l.requireInventory(memberKey(r.GetMember()), false) || changed
 	}
@@ -148,7 +148,7 @@ func (l *Ledger) DeleteUser(user string) (changed bool) {
 			changed = l.markRevoked([]byte(serial), i.GetNotAfter(), 0, true) || changed
 		}
 	}
-	changed = l.revokeTokens(l.isFor(subject), 0) || changed
+	changed = l.revokeTokens(l.matchTokenUser(subject), 0) || changed
 	return l.requireInventory(subject, true) || changed
 }
 
@@ -169,13 +169,13 @@ func (l *Ledger) subjectOf(user string) string {
 	return user
 }
 
-// logsInAs is isOf for both spellings of a subject.
+// logsInAs is namesUser for both spellings of a subject.
 func (l *Ledger) logsInAs(i *pb.Issued, subject string) bool {
-	return isOf(i, i.GetSubject()) && l.subjectOf(i.GetSubject()) == subject
+	return namesUser(i, i.GetSubject()) && l.subjectOf(i.GetSubject()) == subject
 }
 
-// isOf reports whether a certificate names the user. No user is called "".
-func isOf(i *pb.Issued, user string) bool {
+// namesUser reports whether a certificate names the user. No user is called "".
+func namesUser(i *pb.Issued, user string) bool {
 	return user != "" && i.GetProfile() == "client" && i.GetSubject() == user
 }
 
@@ -191,7 +191,7 @@ func (l *Ledger) markRevoked(serial []byte, notAfter, at int64, nameless bool) b
 	copyOnce(&d.revoked, &l.owned.revoked)
 	r := &pb.Revoked{Serial: serial, NotAfter: notAfter, At: at, Nameless: nameless}
 	d.revoked[string(serial)] = r
-	d.earliest = min(d.earliest, notAfter)
+	d.earliestExpiry = min(d.earliestExpiry, notAfter)
 	l.changes.revoked[string(serial)] = r
 	return true
 }
@@ -200,7 +200,7 @@ func (l *Ledger) markRevoked(serial []byte, notAfter, at int64, nameless bool) b
 // exist: with the cluster secret one can issue certificates that the cluster never hears of.
 // It starts a new revocation generation; below OriginLevel, only if the user's entry changes.
 func (l *Ledger) requireInventory(user string, nameless bool) bool {
-	old, exists := l.current().noted[user]
+	old, exists := l.current().inventoryOnly[user]
 	stricter := old.GetNameless() && !nameless
 	if exists && !stricter {
 		if l.level < OriginLevel {
@@ -210,24 +210,24 @@ func (l *Ledger) requireInventory(user string, nameless bool) bool {
 	}
 
 	d := l.openDraft()
-	copyOnce(&d.noted, &l.owned.noted)
+	copyOnce(&d.inventoryOnly, &l.owned.inventoryOnly)
 
 	var oldest *pb.NotedOnly
 	newest := uint64(0)
-	for _, n := range d.noted {
+	for _, n := range d.inventoryOnly {
 		newest = max(newest, n.GetNumber())
 		if oldest == nil || n.GetNumber() < oldest.GetNumber() {
 			oldest = n
 		}
 	}
-	if len(d.noted) >= maxNoted && (!exists || l.level < OriginLevel) {
-		delete(d.noted, oldest.GetUser())
-		l.changes.noted[oldest.GetUser()] = nil
+	if len(d.inventoryOnly) >= maxInventoryOnly && (!exists || l.level < OriginLevel) {
+		delete(d.inventoryOnly, oldest.GetUser())
+		l.changes.inventoryOnly[oldest.GetUser()] = nil
 	}
 
 	n := &pb.NotedOnly{User: user, Nameless: nameless, Number: newest + 1}
-	d.noted[user] = n
-	l.changes.noted[user] = n
+	d.inventoryOnly[user] = n
+	l.changes.inventoryOnly[user] = n
 	return true
 }
 

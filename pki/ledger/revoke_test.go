@@ -114,7 +114,7 @@ func TestDisown_deletedUser(t *testing.T) {
 	}
 }
 
-func TestRevoke_keptPastTheEnd(t *testing.T) {
+func TestRevoke_keptAfterExpiry(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("a"), NotAfter: 2000}}, 1000))
@@ -155,17 +155,17 @@ func TestRevoke_refusals(t *testing.T) {
 	}
 }
 
-func TestDisown_oldestMakesRoom(t *testing.T) {
+func TestDisown_evictsOldest(t *testing.T) {
 	t.Parallel()
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 
-	for n := range maxNoted {
+	for n := range maxInventoryOnly {
 		d := f.l.openDraft()
-		copyOnce(&d.noted, &f.l.owned.noted)
+		copyOnce(&d.inventoryOnly, &f.l.owned.inventoryOnly)
 		r := &pb.NotedOnly{User: fmt.Sprint(n), Number: uint64(n + 1), Nameless: true}
-		d.noted[r.User] = r
-		f.l.changes.noted[r.User] = r
+		d.inventoryOnly[r.User] = r
+		f.l.changes.inventoryOnly[r.User] = r
 		if n%4096 == 0 { // bbolt is slow at many new keys in one transaction
 			_, c := f.l.Freeze()
 			if err := f.db.Update(c.Write); err != nil {
@@ -176,7 +176,7 @@ func TestDisown_oldestMakesRoom(t *testing.T) {
 
 	f.l.DeleteUser("one more")
 	v := f.commit()
-	if v.Status([]byte("x"), "one more") != UserDeleted || v.Status([]byte("x"), "1") != UserDeleted || v.noted["0"] != nil {
+	if v.Status([]byte("x"), "one more") != UserDeleted || v.Status([]byte("x"), "1") != UserDeleted || v.inventoryOnly["0"] != nil {
 		t.Error("the dropped user is not the oldest")
 	}
 	if v.Status([]byte("x"), "0") == Valid {

@@ -127,38 +127,38 @@ func Forget(tx *bbolt.Tx) ([]*pb.Issued, error) {
 // the transaction.
 func Open(tx *bbolt.Tx) (*Ledger, error) {
 	v := &View{
-		trust:    new(pb.Trust),
-		members:  make(map[uint64]*pb.CertifiedMember),
-		revoked:  make(map[string]*pb.Revoked),
-		noted:    make(map[string]*pb.NotedOnly),
-		tokens:   make(map[string]*pb.JoinToken),
-		rules:    make(map[string]*pb.LoginRule),
-		earliest: math.MaxInt64,
+		trust:          new(pb.Trust),
+		members:        make(map[uint64]*pb.CertifiedMember),
+		revoked:        make(map[string]*pb.Revoked),
+		inventoryOnly:  make(map[string]*pb.NotedOnly),
+		tokens:         make(map[string]*pb.JoinToken),
+		rules:          make(map[string]*pb.LoginRule),
+		earliestExpiry: math.MaxInt64,
 	}
 
 	issued := make(map[string]*pb.Issued)
 	err := cmp.Or(
 		load(tx, bucketGenerations, func(k []byte, g *pb.Generation) bool {
 			v.trust.Generations = append(v.trust.Generations, g)
-			return bytes.Equal(k, number(g.GetNumber())) && g.GetNumber() == uint64(len(v.trust.Generations))
+			return bytes.Equal(k, numberKey(g.GetNumber())) && g.GetNumber() == uint64(len(v.trust.Generations))
 		}),
 		loadTrust(tx, v.trust),
 		load(tx, bucketMembers, func(k []byte, m *pb.CertifiedMember) bool {
 			v.members[m.GetId()] = m
-			return bytes.Equal(k, number(m.GetId()))
+			return bytes.Equal(k, numberKey(m.GetId()))
 		}),
 		load(tx, bucketIssued, func(k []byte, i *pb.Issued) bool {
 			issued[string(k)] = i
-			v.earliest = min(v.earliest, i.GetNotAfter())
+			v.earliestExpiry = min(v.earliestExpiry, i.GetNotAfter())
 			return bytes.Equal(k, i.GetSerial())
 		}),
 		load(tx, bucketRevoked, func(k []byte, r *pb.Revoked) bool {
 			v.revoked[string(k)] = r
-			v.earliest = min(v.earliest, r.GetNotAfter())
+			v.earliestExpiry = min(v.earliestExpiry, r.GetNotAfter())
 			return bytes.Equal(k, r.GetSerial())
 		}),
 		load(tx, bucketNoted, func(k []byte, n *pb.NotedOnly) bool {
-			v.noted[string(k)] = n
+			v.inventoryOnly[string(k)] = n
 			return string(k) == n.GetUser()
 		}),
 		load(tx, bucketTokens, func(k []byte, t *pb.JoinToken) bool {
@@ -222,26 +222,26 @@ func loadTrust(tx *bbolt.Tx, into *pb.Trust) error {
 // Changes are the changes of one batch of commands, to be written to the state file: the final
 // value of each record that the batch changed.
 type Changes struct {
-	generations map[uint64]*pb.Generation
-	members     map[uint64]*pb.CertifiedMember
-	issued      map[string]*pb.Issued    // by serial; nil: dropped
-	revoked     map[string]*pb.Revoked   // the same
-	noted       map[string]*pb.NotedOnly // by user; nil: dropped
-	tokens      map[string]*pb.JoinToken // by id; nil: dropped
-	rules       map[string]*pb.LoginRule // by name; nil: removed
-	trust       map[string]proto.Message // of bucketTrust
+	generations   map[uint64]*pb.Generation
+	members       map[uint64]*pb.CertifiedMember
+	issued        map[string]*pb.Issued    // by serial; nil: dropped
+	revoked       map[string]*pb.Revoked   // the same
+	inventoryOnly map[string]*pb.NotedOnly // by user; nil: dropped
+	tokens        map[string]*pb.JoinToken // by id; nil: dropped
+	rules         map[string]*pb.LoginRule // by name; nil: removed
+	trust         map[string]proto.Message // of bucketTrust
 }
 
 func newChanges() *Changes {
 	return &Changes{
-		generations: make(map[uint64]*pb.Generation),
-		members:     make(map[uint64]*pb.CertifiedMember),
-		issued:      make(map[string]*pb.Issued),
-		revoked:     make(map[string]*pb.Revoked),
-		noted:       make(map[string]*pb.NotedOnly),
-		tokens:      make(map[string]*pb.JoinToken),
-		rules:       make(map[string]*pb.LoginRule),
-		trust:       make(map[string]proto.Message),
+		generations:   make(map[uint64]*pb.Generation),
+		members:       make(map[uint64]*pb.CertifiedMember),
+		issued:        make(map[string]*pb.Issued),
+		revoked:       make(map[string]*pb.Revoked),
+		inventoryOnly: make(map[string]*pb.NotedOnly),
+		tokens:        make(map[string]*pb.JoinToken),
+		rules:         make(map[string]*pb.LoginRule),
+		trust:         make(map[string]proto.Message),
 	}
 }
 
@@ -253,7 +253,7 @@ func (c *Changes) Write(tx *bbolt.Tx) error {
 	}
 
 	for n, g := range c.generations {
-		if err := write(tx, bucketGenerations, number(n), g); err != nil {
+		if err := write(tx, bucketGenerations, numberKey(n), g); err != nil {
 			return err
 		}
 	}
@@ -263,7 +263,7 @@ func (c *Changes) Write(tx *bbolt.Tx) error {
 		}
 	}
 	for id, m := range c.members {
-		if err := write(tx, bucketMembers, number(id), m); err != nil {
+		if err := write(tx, bucketMembers, numberKey(id), m); err != nil {
 			return err
 		}
 	}
@@ -271,7 +271,7 @@ func (c *Changes) Write(tx *bbolt.Tx) error {
 	return errors.Join(
 		writeAll(tx, bucketIssued, c.issued),
 		writeAll(tx, bucketRevoked, c.revoked),
-		writeAll(tx, bucketNoted, c.noted),
+		writeAll(tx, bucketNoted, c.inventoryOnly),
 		writeAll(tx, bucketTokens, c.tokens),
 		writeAll(tx, bucketRules, c.rules),
 	)
@@ -316,5 +316,5 @@ func write(tx *bbolt.Tx, bucket, key []byte, m proto.Message) error {
 	}
 }
 
-// number returns a key that sorts in the order of the numbers.
-func number(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
+// numberKey returns a key that sorts in the order of the numbers.
+func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }

@@ -34,10 +34,10 @@ const (
 	// maxTokenURLs and maxTokenURL bound the peer URLs of a token, and one of them in bytes.
 	maxTokenURLs = 16
 	maxTokenURL  = 512
-	// clockSlack is how many seconds the clocks of two members may differ.
-	clockSlack = 5 * 60
-	// ed25519Key is the size of a token's key in bytes.
-	ed25519Key = 32
+	// maxClockSkew is how many seconds the clocks of two members may differ.
+	maxClockSkew = 5 * 60
+	// tokenKeySize is the size of a token's key in bytes.
+	tokenKeySize = 32
 )
 
 // CreateToken returns the command that adds a join token. CreateToken, UseToken and RevokeToken need
@@ -91,7 +91,7 @@ func (v *View) UsableToken(u *pb.JoinTokenUse, now int64) (*pb.JoinToken, error)
 		return t, ErrTokenUsed
 	case now >= t.GetNotAfter():
 		return t, ErrTokenExpired
-	case now < t.GetCreated()-clockSlack:
+	case now < t.GetCreated()-maxClockSkew:
 		return t, ErrTokenEarly
 	}
 	return t, nil
@@ -138,7 +138,7 @@ func (l *Ledger) createToken(t *pb.JoinToken, now int64) (bool, error) {
 		return false, nil
 	case cur.Token(t.GetId()) != nil:
 		return false, reject("there is a join token with this key")
-	case len(cur.tokens) >= maxTokens && !l.makeRoom(now):
+	case len(cur.tokens) >= maxTokens && !l.evictUnusableToken(now):
 		return false, reject("%d join tokens are waiting to be used: revoke some, or wait until they have ended", maxTokens)
 	}
 
@@ -148,7 +148,7 @@ func (l *Ledger) createToken(t *pb.JoinToken, now int64) (bool, error) {
 
 func checkToken(t *pb.JoinToken, now int64) error {
 	switch {
-	case len(t.GetKey()) != ed25519Key || !bytes.Equal(t.GetId(), TokenID(t.GetKey())):
+	case len(t.GetKey()) != tokenKeySize || !bytes.Equal(t.GetId(), TokenID(t.GetKey())):
 		return reject("join token whose id is not that of its key")
 	case (t.GetUser() == "") == (t.GetMember() == 0):
 		return reject("a join token is for a user or for a member")
@@ -174,8 +174,8 @@ func checkToken(t *pb.JoinToken, now int64) error {
 	return nil
 }
 
-// makeRoom removes the token that expires first among those that cannot be used any more.
-func (l *Ledger) makeRoom(now int64) bool {
+// evictUnusableToken removes the token that expires first among those that cannot be used any more.
+func (l *Ledger) evictUnusableToken(now int64) bool {
 	for _, t := range l.current().Tokens() {
 		if t.GetRevoked() != 0 || t.GetUsed() != 0 || t.GetNotAfter() <= now {
 			l.dropToken(string(t.GetId()))
@@ -228,8 +228,8 @@ func (l *Ledger) revokeTokens(matches func(*pb.JoinToken) bool, now int64) (chan
 	return changed
 }
 
-// isFor returns a function that reports whether a token is for the user. No user is called "".
-func (l *Ledger) isFor(user string) func(*pb.JoinToken) bool {
+// matchTokenUser returns a function that reports whether a token is for the user. No user is called "".
+func (l *Ledger) matchTokenUser(user string) func(*pb.JoinToken) bool {
 	return func(t *pb.JoinToken) bool { return user != "" && l.subjectOf(t.GetUser()) == user }
 }
 
@@ -245,17 +245,17 @@ func (l *Ledger) dropTokens(now int64) (dropped bool) {
 }
 
 func (l *Ledger) putToken(t *pb.JoinToken) {
-	l.ownTokens().tokens[string(t.GetId())] = t
+	l.mutableTokens().tokens[string(t.GetId())] = t
 	l.changes.tokens[string(t.GetId())] = t
 }
 
 func (l *Ledger) dropToken(id string) {
-	delete(l.ownTokens().tokens, id)
+	delete(l.mutableTokens().tokens, id)
 	l.changes.tokens[id] = nil
 }
 
-// ownTokens makes the tokens of the draft writable.
-func (l *Ledger) ownTokens() *View {
+// mutableTokens makes the tokens of the draft writable.
+func (l *Ledger) mutableTokens() *View {
 	d := l.openDraft()
 	copyOnce(&d.tokens, &l.owned.tokens)
 	return d

@@ -12,7 +12,7 @@ import (
 
 // tokenFor returns a join token for a user, which is created at 1000 and expires at 2800.
 func tokenFor(user string, mark byte) *pb.JoinToken {
-	key := bytes.Repeat([]byte{mark}, ed25519Key)
+	key := bytes.Repeat([]byte{mark}, tokenKeySize)
 	return &pb.JoinToken{Id: TokenID(key), Key: key, User: user, Created: 1000, NotAfter: 2800, By: "root"}
 }
 
@@ -20,8 +20,8 @@ func useBy(t *pb.JoinToken, mark byte) *pb.JoinTokenUse {
 	return &pb.JoinTokenUse{Id: t.GetId(), Key: bytes.Repeat([]byte{mark}, 32)}
 }
 
-// refused applies a command that must be refused for that reason, and change nothing.
-func (f *fixture) refused(reason error) func(cmd []byte, err error) {
+// wantRejectedWith applies a command that must be refused for that reason, and change nothing.
+func (f *fixture) wantRejectedWith(reason error) func(cmd []byte, err error) {
 	return func(cmd []byte, err error) {
 		f.t.Helper()
 		if err != nil {
@@ -44,15 +44,15 @@ func TestToken_oneKey(t *testing.T) {
 	}
 	f.commit()
 
-	f.refused(ErrTokenEarly)(UseToken(useBy(token, 7), 1000-clockSlack-1))
+	f.wantRejectedWith(ErrTokenEarly)(UseToken(useBy(token, 7), 1000-maxClockSkew-1))
 	f.apply(UseToken(useBy(token, 7), 1500))
 	if f.apply(UseToken(useBy(token, 7), 1600)) {
 		t.Error("the same key changed something")
 	}
 
-	f.refused(ErrTokenUsed)(UseToken(useBy(token, 8), 1600))
-	f.refused(ErrTokenExpired)(UseToken(useBy(token, 7), 2800))
-	f.refused(ErrTokenUnknown)(UseToken(useBy(tokenFor("alice", 2), 7), 1600))
+	f.wantRejectedWith(ErrTokenUsed)(UseToken(useBy(token, 8), 1600))
+	f.wantRejectedWith(ErrTokenExpired)(UseToken(useBy(token, 7), 2800))
+	f.wantRejectedWith(ErrTokenUnknown)(UseToken(useBy(tokenFor("alice", 2), 7), 1600))
 	if used := f.commit().Token(token.GetId()); used.GetUsed() != 1500 || !bytes.Equal(used.GetUsedBy(), useBy(token, 7).GetKey()) {
 		t.Errorf("the ledger has %v", used)
 	}
@@ -73,14 +73,14 @@ func TestToken_revoked(t *testing.T) {
 	if f.apply(RevokeToken(byID.GetId(), 1200)) {
 		t.Error("a second revocation changed something")
 	}
-	f.refused(ErrTokenUnknown)(RevokeToken([]byte("none"), 1100))
+	f.wantRejectedWith(ErrTokenUnknown)(RevokeToken([]byte("none"), 1100))
 
 	f.apply(Revoke(&pb.Revoke{User: "bob"}, 1100))
 	f.l.DeleteUser("carol")
 	f.commit()
 
 	for _, token := range []*pb.JoinToken{byID, ofUser, ofDeleted} {
-		f.refused(ErrTokenRevoked)(UseToken(useBy(token, 7), 1200))
+		f.wantRejectedWith(ErrTokenRevoked)(UseToken(useBy(token, 7), 1200))
 	}
 	f.apply(UseToken(useBy(other, 7), 1200))
 }
@@ -92,14 +92,14 @@ func TestToken_distrust(t *testing.T) {
 	token := tokenFor("alice", 1)
 	f.apply(CreateToken(token, 1000))
 
-	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(1), Generation: next(2), Admission: &pb.Admission{Ca: []byte("ca")}}, 1100))
+	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(1), Generation: nextGeneration(2), Admission: &pb.Admission{Ca: []byte("ca")}}, 1100))
 	if f.commit().Token(token.GetId()).GetRevoked() != 0 {
 		t.Error("new CAs revoke tokens")
 	}
 
-	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(2), Generation: next(3), Distrust: true}, 1200))
+	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(2), Generation: nextGeneration(3), Distrust: true}, 1200))
 	f.commit()
-	f.refused(ErrTokenRevoked)(UseToken(useBy(token, 7), 1300))
+	f.wantRejectedWith(ErrTokenRevoked)(UseToken(useBy(token, 7), 1300))
 }
 
 func TestToken_forgotten(t *testing.T) {
@@ -125,7 +125,7 @@ func TestToken_bound(t *testing.T) {
 	f.apply(Create(generation(1, "x")))
 	numbered := func(n int) *pb.JoinToken {
 		token := tokenFor("alice", 0)
-		token.Key = append(bytes.Repeat([]byte{9}, ed25519Key-2), byte(n>>8), byte(n))
+		token.Key = append(bytes.Repeat([]byte{9}, tokenKeySize-2), byte(n>>8), byte(n))
 		token.Id = TokenID(token.GetKey())
 		return token
 	}
@@ -133,7 +133,7 @@ func TestToken_bound(t *testing.T) {
 	for n := range maxTokens {
 		f.apply(CreateToken(numbered(n), 1000))
 	}
-	f.refused(ErrRejected)(CreateToken(numbered(maxTokens), 1000))
+	f.wantRejectedWith(ErrRejected)(CreateToken(numbered(maxTokens), 1000))
 
 	f.apply(UseToken(useBy(numbered(5), 1), 1000))
 	f.apply(CreateToken(numbered(maxTokens), 1000))
@@ -144,7 +144,7 @@ func TestToken_bound(t *testing.T) {
 
 func TestToken_malformed(t *testing.T) {
 	f := open(t)
-	f.refused(ErrRejected)(CreateToken(tokenFor("alice", 1), 1000)) // no CAs yet
+	f.wantRejectedWith(ErrRejected)(CreateToken(tokenFor("alice", 1), 1000)) // no CAs yet
 	f.apply(Create(generation(1, "x")))
 
 	for name, change := range map[string]func(*pb.JoinToken){
@@ -173,8 +173,8 @@ func TestToken_malformed(t *testing.T) {
 		}
 	}
 
-	f.refused(ErrRejected)(UseToken(&pb.JoinTokenUse{Key: []byte("short")}, 1000))
-	f.refused(ErrRejected)(CreateToken(tokenFor("alice", 1), 0))
+	f.wantRejectedWith(ErrRejected)(UseToken(&pb.JoinTokenUse{Key: []byte("short")}, 1000))
+	f.wantRejectedWith(ErrRejected)(CreateToken(tokenFor("alice", 1), 0))
 }
 
 func TestToken_usableForAMember(t *testing.T) {

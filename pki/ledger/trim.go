@@ -16,9 +16,9 @@ import (
 const (
 	// trimLevel is the feature level from which the inventory is trimmed.
 	trimLevel = 8
-	// The inventory is trimmed when it has at least trimFrom records, of which keptExpired are trimmable.
-	trimFrom    = 1 << 14
-	keptExpired = 1 << 12
+	// The inventory is trimmed when it has at least trimThreshold records, of which keptExpired are trimmable.
+	trimThreshold = 1 << 14
+	keptExpired   = 1 << 12
 	// trimBatch is how many records are dropped beyond the excess, so that few commands have to trim.
 	trimBatch = 1 << 10
 )
@@ -36,7 +36,7 @@ func trimmable(i *pb.Issued, now int64) bool {
 // negative number.
 func (v *View) excess(now int64) int {
 	expired := v.issued.expired(allRecords, now)
-	if v.issued.len() < trimFrom || expired.Len() < keptExpired {
+	if v.issued.len() < trimThreshold || expired.Len() < keptExpired {
 		return -1
 	}
 	n := 0
@@ -45,7 +45,7 @@ func (v *View) excess(now int64) int {
 			n++
 		}
 	}
-	return min(v.issued.len()-trimFrom, n-keptExpired)
+	return min(v.issued.len()-trimThreshold, n-keptExpired)
 }
 
 // trim drops records if there are too many, and reports whether it did.
@@ -82,7 +82,7 @@ func (v *View) trimOrder(now int64) []*pb.Issued {
 	rank := make(map[*pb.Issued]int, len(list)) // 1 for the newest of each caller, 0 for those that come last
 	counts := map[string]int{}
 	for _, i := range slices.Backward(list) {
-		if isOf(i, i.GetBy()) || !isParent[string(i.GetSerial())] {
+		if namesUser(i, i.GetBy()) || !isParent[string(i.GetSerial())] {
 			counts[i.GetBy()]++
 			rank[i] = counts[i.GetBy()]
 		}
@@ -99,11 +99,11 @@ func (l *Ledger) dropEarly(i *pb.Issued) {
 	d := l.current()
 	serial := string(i.GetSerial())
 	revocation := d.revoked[serial]
-	user := d.noted[i.GetSubject()]
+	user := d.inventoryOnly[i.GetSubject()]
 	if revocation == nil || user == nil {
 		return
 	}
-	if isOf(i, user.GetUser()) && user.GetNameless() == revocation.GetNameless() {
+	if namesUser(i, user.GetUser()) && user.GetNameless() == revocation.GetNameless() {
 		l.dropRevocation(serial)
 	}
 }

@@ -49,7 +49,7 @@ func TestTrim_shortCertificatesStopNobody(t *testing.T) {
 	for now := int64(1000); now < 2400; now += 100 {
 		f.fill("app", 5000, now+60)
 		f.mustRenew("app", now)
-		if n := f.l.current().issued.len(); n > trimFrom {
+		if n := f.l.current().issued.len(); n > trimThreshold {
 			t.Fatalf("%d records at %d", n, now)
 		}
 	}
@@ -68,9 +68,9 @@ func TestTrim_keepsEverything(t *testing.T) {
 		level          uint32
 		valid, expired int
 	}{
-		"at the previous level": {trimLevel - 1, 0, trimFrom},
-		"in a small inventory":  {trimLevel, 0, trimFrom - 1},
-		"if few have expired":   {trimLevel, trimFrom, keptExpired - 1},
+		"at the previous level": {trimLevel - 1, 0, trimThreshold},
+		"in a small inventory":  {trimLevel, 0, trimThreshold - 1},
+		"if few have expired":   {trimLevel, trimThreshold, keptExpired - 1},
 	} {
 		f := openAtLevel(t, c.level)
 		f.fill("other", c.valid, 9000)
@@ -87,7 +87,7 @@ func TestTrim_revokedStaysRevoked(t *testing.T) {
 	t.Parallel()
 	f := openAtLevel(t, trimLevel)
 	f.fill("app", 2, 1100)
-	f.fill("app", trimFrom, 1200)
+	f.fill("app", trimThreshold, 1200)
 
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("app/1100/0"), NotAfter: 1100}}, 1000))
 	f.l.DeleteUser("app")
@@ -131,8 +131,8 @@ func TestTrim_keepsLineage(t *testing.T) {
 		}
 		f.commit()
 
-		f.fill("ci", trimFrom/2, 900)
-		f.fill("app", trimFrom/2, 900)
+		f.fill("ci", trimThreshold/2, 900)
+		f.fill("app", trimThreshold/2, 900)
 		f.mustRenew("app", 1000)
 		return f
 	}

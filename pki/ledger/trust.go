@@ -48,7 +48,7 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 		next.Admission = c.GetAdmission()
 	}
 	for _, g := range current.GetGenerations() {
-		next.Generations = append(next.Generations, aged(g, c, now))
+		next.Generations = append(next.Generations, updatedGeneration(g, c, now))
 	}
 	if g := c.GetGeneration(); g != nil {
 		next.Generations = append(next.Generations, g)
@@ -94,13 +94,13 @@ func (l *Ledger) markEvicted(m *pb.CertifiedMember) {
 	m = proto.CloneOf(m)
 	m.Evicted = true
 	m.HostKey = ""
-	l.ownMembers()[m.GetId()] = m
+	l.mutableMembers()[m.GetId()] = m
 	l.changes.members[m.GetId()] = m
 }
 
-// aged returns a generation as it is after the change. From the first change on, its keys are in
+// updatedGeneration returns a generation as it is after the change. From the first change on, its keys are in
 // the vault.
-func aged(g *pb.Generation, c *pb.ChangeTrust, now int64) *pb.Generation {
+func updatedGeneration(g *pb.Generation, c *pb.ChangeTrust, now int64) *pb.Generation {
 	g = proto.CloneOf(g)
 	g.SealedPeerKey = nil
 	g.SealedClientKey = nil

@@ -14,7 +14,7 @@ func vaultOf(number uint64) *pb.Vault {
 	return &pb.Vault{Number: number, Sealed: []byte("sealed"), Openers: []*pb.Opener{{Recipient: "age1x", Member: 7}}}
 }
 
-func next(n uint64) *pb.Generation {
+func nextGeneration(n uint64) *pb.Generation {
 	g := generation(n, "g")
 	g.SealedPeerKey = nil
 	g.SealedClientKey = nil
@@ -28,14 +28,14 @@ func TestTrust_replacesCAs(t *testing.T) {
 	f.apply(Certify(member(7, "a"), nil, 1000))
 	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(1), Admission: &pb.Admission{Ca: []byte("ca")}}, 1000))
 
-	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(2), Generation: next(2)}, 2000))
+	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(2), Generation: nextGeneration(2)}, 2000))
 	trust := f.commit().Trust()
 	if g := trust.GetGenerations(); len(g) != 2 || g[0].GetSealedPeerKey() != nil || g[0].GetRetired() != 0 || string(trust.GetAdmission().GetCa()) != "ca" {
 		t.Fatalf("after new CAs: %v", trust)
 	}
 
 	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(3), Retire: 1}, 3000))
-	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(4), Generation: next(3), Distrust: true, Evict: 7, Admission: &pb.Admission{Since: 4000}}, 4000))
+	f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(4), Generation: nextGeneration(3), Distrust: true, Evict: 7, Admission: &pb.Admission{Since: 4000}}, 4000))
 	view := f.commit()
 	g := view.Trust().GetGenerations()
 	if g[0].GetRetired() != 3000 || g[0].GetDistrusted() != 4000 || g[1].GetRetired() != 0 || g[1].GetDistrusted() != 4000 || g[2].GetDistrusted() != 0 {
@@ -84,15 +84,15 @@ func TestTrust_refusals(t *testing.T) {
 	refused(&pb.ChangeTrust{Vault: &pb.Vault{Number: 2, Sealed: []byte("x")}}, ErrRejected)
 	refused(&pb.ChangeTrust{Vault: vaultOf(2), Retire: 1}, ErrRejected)
 	refused(&pb.ChangeTrust{Vault: vaultOf(2), Distrust: true}, ErrRejected)
-	refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: next(3)}, ErrRejected)
+	refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: nextGeneration(3)}, ErrRejected)
 	refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: generation(2, "g")}, ErrRejected)
 
-	foreignDomain := next(2)
+	foreignDomain := nextGeneration(2)
 	foreignDomain.TrustDomain = "other"
 	refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: foreignDomain}, ErrRejected)
 
 	for _, issuers := range [][][]byte{make([][]byte, 1), {make([]byte, maxBlob+1)}, slices.Repeat([][]byte{[]byte("ca")}, MaxIssuers+1)} {
-		invalid := next(2)
+		invalid := nextGeneration(2)
 		invalid.ClientCaIssuers = issuers
 		refused(&pb.ChangeTrust{Vault: vaultOf(2), Generation: invalid}, ErrRejected)
 	}

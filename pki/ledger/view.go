@@ -17,15 +17,15 @@ import (
 // View is the ledger at one point of the log. It is immutable and safe for concurrent use.
 // Callers must not change the messages that it returns.
 type View struct {
-	trust    *pb.Trust // generations by number, from 1
-	members  map[uint64]*pb.CertifiedMember
-	issued   inventory
-	revoked  map[string]*pb.Revoked   // by serial
-	noted    map[string]*pb.NotedOnly // users whose certificates are valid only if they are in the inventory, by name
-	tokens   map[string]*pb.JoinToken // by id
-	rules    map[string]*pb.LoginRule // by name
-	tally    *tally                   // of the logins in issued; nil if it is not known
-	earliest int64                    // no recorded certificate expires before this
+	trust          *pb.Trust // generations by number, from 1
+	members        map[uint64]*pb.CertifiedMember
+	issued         inventory
+	revoked        map[string]*pb.Revoked   // by serial
+	inventoryOnly  map[string]*pb.NotedOnly // users whose certificates are valid only if they are in the inventory, by name
+	tokens         map[string]*pb.JoinToken // by id
+	rules          map[string]*pb.LoginRule // by name
+	tally          *tally                   // of the logins in issued; nil if it is not known
+	earliestExpiry int64                    // no recorded certificate expires before this
 
 	revocations *version // replaced when the result of Revocations may change
 }
@@ -110,8 +110,8 @@ func (v *View) Digest() [sha256.Size]byte {
 		for _, serial := range slices.Sorted(maps.Keys(v.revoked)) {
 			hashMessage(h, v.revoked[serial])
 		}
-		for _, user := range slices.Sorted(maps.Keys(v.noted)) {
-			hashMessage(h, v.noted[user])
+		for _, user := range slices.Sorted(maps.Keys(v.inventoryOnly)) {
+			hashMessage(h, v.inventoryOnly[user])
 		}
 
 		for _, t := range v.Tokens() {
@@ -128,7 +128,7 @@ func (v *View) Digest() [sha256.Size]byte {
 func hashMessage(h io.Writer, m proto.Message) {
 	b := mustMarshal(m)
 	_, _ = io.WriteString(h, string(m.ProtoReflect().Descriptor().Name())) // a hash does not fail
-	_, _ = h.Write(number(uint64(len(b))))
+	_, _ = h.Write(numberKey(uint64(len(b))))
 	_, _ = h.Write(b)
 }
 

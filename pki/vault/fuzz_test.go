@@ -30,7 +30,7 @@ func FuzzLoadHostKey(tf *testing.F) {
 
 	const good = "# A key.\n" + patternKey + "\n#distrusted d 2\n#distrusted-key d 2 ab\n#replaced-key d 0 cd\n"
 	f.Add([]byte(good))
-	f.Add(append([]byte("\xff\xfe"), textfile.Addition([]byte("\xff\xfe"), good)...)) // UTF-16
+	f.Add(append([]byte("\xff\xfe"), textfile.EncodeAppend([]byte("\xff\xfe"), good)...)) // UTF-16
 
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if err := os.WriteFile(path, text, 0o600); err != nil {

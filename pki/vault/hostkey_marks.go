@@ -36,8 +36,8 @@ type marks struct {
 	keys       map[string]bool // by key ID in hex; true: distrusted, false: only replaced
 }
 
-// of returns the records of a trust domain. The caller holds mu.
-func (k *HostKey) of(trustDomain string) *marks {
+// marksFor returns the records of a trust domain. The caller holds mu.
+func (k *HostKey) marksFor(trustDomain string) *marks {
 	if k.marks[trustDomain] == nil {
 		k.marks[trustDomain] = &marks{keys: map[string]bool{}}
 	}
@@ -55,7 +55,7 @@ func (k *HostKey) parseMark(line string) {
 		return
 	}
 
-	switch m := k.of(fields[1]); {
+	switch m := k.marksFor(fields[1]); {
 	case fields[0] == distrustLine:
 		m.generation = max(m.generation, generation)
 	case fields[0] == distrustKeyLine && len(fields) == 4:
@@ -79,7 +79,7 @@ func (k *HostKey) appendMarks(lines []string) error {
 	content, err := io.ReadAll(f)
 	if err == nil {
 		// The first line break ends a line that a crash cut off.
-		_, err = f.Write(textfile.Addition(content, "\n"+strings.Join(lines, "\n")+"\n"))
+		_, err = f.Write(textfile.EncodeAppend(content, "\n"+strings.Join(lines, "\n")+"\n"))
 	}
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
@@ -96,14 +96,14 @@ func (k *HostKey) appendMarks(lines []string) error {
 func (k *HostKey) Distrusted(trustDomain string) uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.of(trustDomain).generation
+	return k.marksFor(trustDomain).generation
 }
 
 // Distrust records that an evicted host may have the keys of the CAs up to a generation.
 func (k *HostKey) Distrust(trustDomain string, generation uint64) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.of(trustDomain).generation >= generation {
+	if k.marksFor(trustDomain).generation >= generation {
 		return nil
 	}
 	return k.appendMarks([]string{fmt.Sprintf("%s %s %d", distrustLine, trustDomain, generation)})
@@ -113,7 +113,7 @@ func (k *HostKey) Distrust(trustDomain string, generation uint64) error {
 // had. If the eviction is new to this host, all secrets that were replaced before it are distrusted too.
 func (k *HostKey) DistrustKeys(trustDomain string, generation uint64, ids ...[]byte) error {
 	k.mu.Lock()
-	m := k.of(trustDomain)
+	m := k.marksFor(trustDomain)
 	add := map[string]bool{}
 	for _, id := range ids {
 		if hexID := hex.EncodeToString(id); !m.keys[hexID] {
@@ -143,7 +143,7 @@ func (k *HostKey) DistrustKeys(trustDomain string, generation uint64, ids ...[]b
 func (k *HostKey) MarkReplaced(trustDomain string, id []byte) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if _, known := k.of(trustDomain).keys[hex.EncodeToString(id)]; known {
+	if _, known := k.marksFor(trustDomain).keys[hex.EncodeToString(id)]; known {
 		return nil
 	}
 	return k.appendMarks([]string{fmt.Sprintf("%s %s 0 %x", replacedKeyLine, trustDomain, id)})
@@ -154,7 +154,7 @@ func (k *HostKey) MarkReplaced(trustDomain string, id []byte) error {
 func (k *HostKey) Marked(trustDomain string, id []byte) (replaced, distrusted bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	distrusted, replaced = k.of(trustDomain).keys[hex.EncodeToString(id)]
+	distrusted, replaced = k.marksFor(trustDomain).keys[hex.EncodeToString(id)]
 	return replaced, distrusted
 }
 
@@ -163,7 +163,7 @@ func (k *HostKey) Marked(trustDomain string, id []byte) (replaced, distrusted bo
 func (k *HostKey) Unidentified(trustDomain string) uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if m := k.of(trustDomain); m.generation > m.identified {
+	if m := k.marksFor(trustDomain); m.generation > m.identified {
 		return m.generation
 	}
 	return 0

@@ -185,7 +185,7 @@ func ParseSecret(content []byte) (*Secret, error) {
 	case blocks[0].Type != pemSecret && bytes.Contains(text, []byte(pemSecret)):
 		return nil, textfile.Explain(content, errors.New("not a cluster secret, or its first block is damaged"), textfile.PEM)
 	case blocks[0].Type != pemSecret:
-		return nil, textfile.Naming(errors.New("not a cluster secret"), content)
+		return nil, textfile.AnnotateKind(errors.New("not a cluster secret"), content)
 	case blocks[0].Headers[headerVersion] != secretVersion:
 		return nil, textfile.Explain(content,
 			fmt.Errorf("unsupported cluster secret format %.20q (this version supports format %s)", blocks[0].Headers[headerVersion], secretVersion), textfile.PEM)

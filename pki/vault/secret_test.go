@@ -159,7 +159,7 @@ func TestParseSecret_malformed(t *testing.T) {
 		"cut":           {s[:len(s)-20], "damaged"},
 		"cut key":       {strings.Replace(s, cert, "", 1), "incomplete"},
 		"another CA":    {strings.Replace(s, cert, otherCert, 1), "does not belong"},
-		"another key":   {strings.Replace(s, seal(s), seal(string(other)), 1), "checksum"},
+		"another key":   {strings.Replace(s, sealKeyLine(s), sealKeyLine(string(other)), 1), "checksum"},
 		"not a CA":      {strings.Replace(s, cert, string(leaf), 1), "not that of a CA"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -172,8 +172,8 @@ func TestParseSecret_malformed(t *testing.T) {
 	}
 }
 
-// seal returns the line of a secret file that holds the seal key.
-func seal(s string) string {
+// sealKeyLine returns the line of a secret file that holds the seal key.
+func sealKeyLine(s string) string {
 	_, s, _ = strings.Cut(s, "\n\n")
 	s, _, _ = strings.Cut(s, "\n")
 	return s

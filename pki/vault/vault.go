@@ -47,7 +47,7 @@ func (k Keychain) Open(t *pb.Trust) (*pb.VaultKeys, error) {
 			ErrSecretFile, k.Secret.path, k.Secret.trustDomain, domain)
 	}
 	if t.GetVault() == nil {
-		return k.openFirst(t)
+		return k.openInitial(t)
 	}
 
 	ids := k.identities()
@@ -73,9 +73,9 @@ func (k Keychain) Open(t *pb.Trust) (*pb.VaultKeys, error) {
 	return keys, nil
 }
 
-// openFirst opens the keys of a cluster that has no vault yet. They are sealed under the
+// openInitial opens the keys of a cluster that has no vault yet. They are sealed under the
 // cluster secret.
-func (k Keychain) openFirst(t *pb.Trust) (*pb.VaultKeys, error) {
+func (k Keychain) openInitial(t *pb.Trust) (*pb.VaultKeys, error) {
 	s := k.Secret
 	if s == nil {
 		return nil, ErrLocked

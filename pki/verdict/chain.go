@@ -12,10 +12,10 @@ import (
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 
-// signature finds the CA that signed the certificate, and describes it.
-func (j *verifier) signature() {
+// checkSignature finds the CA that signed the certificate, and describes it.
+func (j *verifier) checkSignature() {
 	if slices.ContainsFunc(j.Cluster.GetClientRoots(), func(root []byte) bool { return bytes.Equal(root, j.cert.Raw) }) {
-		j.v.find("signature", OK, "self-signed: this is the root of the CA for the cluster's clients and servers")
+		j.v.addFinding("signature", OK, "self-signed: this is the root of the CA for the cluster's clients and servers")
 		return
 	}
 
@@ -25,26 +25,26 @@ func (j *verifier) signature() {
 			if ca.retired != retired {
 				continue
 			}
-			err := j.upTo(ca.cert)
+			err := j.verifyChainTo(ca.cert)
 			if err == nil {
-				j.by = &j.cas[i]
-				j.authority()
+				j.issuer = &j.cas[i]
+				j.checkIssuer()
 				return
 			}
 			if !certificate.IsUnknownAuthority(err) {
-				j.v.find("signature", Failed, "CA %q is not permitted to issue it: %v", ca.cert.Subject.CommonName, err)
+				j.v.addFinding("signature", Failed, "CA %q is not permitted to issue it: %v", ca.cert.Subject.CommonName, err)
 				return
 			}
 		}
 	}
 
-	j.v.find("signature", Failed, "%s", j.unsigned())
+	j.v.addFinding("signature", Failed, "%s", j.unknownIssuerReason())
 }
 
-// upTo verifies the signatures up to a CA. Dates have a finding of their own and must not matter
+// verifyChainTo verifies the signatures up to a CA. Dates have a finding of their own and must not matter
 // here. So it tries two times: when the certificate becomes valid, and when the last of the chain
 // does.
-func (j *verifier) upTo(ca *x509.Certificate) error {
+func (j *verifier) verifyChainTo(ca *x509.Certificate) error {
 	o := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}
 	o.Roots.AddCert(ca)
 	latest := j.cert.NotBefore
@@ -66,32 +66,32 @@ func (j *verifier) upTo(ca *x509.Certificate) error {
 	return err
 }
 
-// authority describes the CA that signed.
-func (j *verifier) authority() {
-	ca := j.by
-	name := j.by.cert.Subject.CommonName
-	expiry := j.by.cert.NotAfter.UTC().Format(time.RFC3339)
+// checkIssuer describes the CA that signed.
+func (j *verifier) checkIssuer() {
+	ca := j.issuer
+	name := j.issuer.cert.Subject.CommonName
+	expiry := j.issuer.cert.NotAfter.UTC().Format(time.RFC3339)
 
 	switch now := j.Now; {
 	case ca.retired && j.cert.IsCA:
-		j.v.find("signature", Failed, "the cluster has retired this CA: distribute the new CA file to the programs that trust it")
+		j.v.addFinding("signature", Failed, "the cluster has retired this CA: distribute the new CA file to the programs that trust it")
 	case ca.retired:
-		j.v.find("signature", Failed, "signed by CA %q, which the cluster has retired: issue a new certificate", name)
+		j.v.addFinding("signature", Failed, "signed by CA %q, which the cluster has retired: issue a new certificate", name)
 	case now.After(ca.cert.NotAfter):
-		j.v.find("signature", Failed, "signed by CA %q, which expired at %s: its certificates are no longer valid", name, expiry)
-	case j.Cluster != nil && !j.cert.IsCA && ca.peers != (j.v.Profile == certificate.ProfilePeer):
-		j.v.find("signature", Failed, "signed by CA %q, which issues certificates for %s only: the members reject it", name, map[bool]string{true: "peer connections", false: "clients and servers"}[ca.peers])
-	case ca.newer:
-		j.v.find("signature", Warning, "signed by CA %q, which was replaced and is trusted until it is retired: renew the certificate", name)
+		j.v.addFinding("signature", Failed, "signed by CA %q, which expired at %s: its certificates are no longer valid", name, expiry)
+	case j.Cluster != nil && !j.cert.IsCA && ca.isPeerCA != (j.v.Profile == certificate.ProfilePeer):
+		j.v.addFinding("signature", Failed, "signed by CA %q, which issues certificates for %s only: the members reject it", name, map[bool]string{true: "peer connections", false: "clients and servers"}[ca.isPeerCA])
+	case ca.superseded:
+		j.v.addFinding("signature", Warning, "signed by CA %q, which was replaced and is trusted until it is retired: renew the certificate", name)
 	case certificate.ExpiresSoon(ca.cert, now):
-		j.v.find("signature", Warning, "signed by CA %q, which expires at %s, in %s: replace the CA before then", name, expiry, wording.Duration(ca.cert.NotAfter.Sub(now)))
+		j.v.addFinding("signature", Warning, "signed by CA %q, which expires at %s, in %s: replace the CA before then", name, expiry, wording.Duration(ca.cert.NotAfter.Sub(now)))
 	default:
-		j.v.find("signature", OK, "signed by CA %q", name)
+		j.v.addFinding("signature", OK, "signed by CA %q", name)
 	}
 }
 
-// unsigned says why no known CA signed the certificate.
-func (j *verifier) unsigned() string {
+// unknownIssuerReason says why no known CA signed the certificate.
+func (j *verifier) unknownIssuerReason() string {
 	last := j.cert // the one whose issuer is missing
 	// The chain may be in any order, so search it once for each of its certificates.
 	for range j.chain {
@@ -130,9 +130,9 @@ func (j *verifier) unsigned() string {
 	return foreign
 }
 
-// listDue returns when the next revocation list of the certificate's issuer is due, the zero time
+// crlNextUpdate returns when the next revocation list of the certificate's issuer is due, the zero time
 // if the list does not say.
-func (j *verifier) listDue() (nextUpdate time.Time) {
+func (j *verifier) crlNextUpdate() (nextUpdate time.Time) {
 	blocks, _ := pemfile.Blocks(j.Lists) // the caller has already parsed the lists
 	for _, b := range blocks {
 		if list, err := x509.ParseRevocationList(b.Bytes); err == nil && bytes.Equal(list.RawIssuer, j.cert.RawIssuer) && list.NextUpdate.After(nextUpdate) {

@@ -40,8 +40,8 @@ type Verdict struct {
 	Findings []Finding `json:"findings"`
 }
 
-// find appends a Finding.
-func (v *Verdict) find(check, state, format string, args ...any) {
+// addFinding appends a Finding.
+func (v *Verdict) addFinding(check, state, format string, args ...any) {
 	v.Findings = append(v.Findings, Finding{check, state, fmt.Sprintf(format, args...)})
 }
 
@@ -66,18 +66,18 @@ type Evidence struct {
 // be used. The Verdict lists the faults of the certificate.
 func Verify(text []byte, e Evidence) (*Verdict, error) {
 	j := &verifier{Evidence: e, v: new(Verdict)}
-	if err := j.trusts(); err != nil {
+	if err := j.loadTrustedCAs(); err != nil {
 		return nil, err
 	}
-	if j.read(text) {
-		j.purpose()
-		j.signature()
-		j.dates()
-		j.key(text)
-		if err := j.revoked(); err != nil {
+	if j.parseCertificate(text) {
+		j.checkPurpose()
+		j.checkSignature()
+		j.checkValidity()
+		j.checkKey(text)
+		if err := j.checkRevocation(); err != nil {
 			return nil, err
 		}
-		j.user()
+		j.checkUser()
 	}
 	j.v.Good = !slices.ContainsFunc(j.v.Findings, func(f Finding) bool { return f.State == Failed })
 	return j.v, nil
@@ -86,23 +86,23 @@ func Verify(text []byte, e Evidence) (*Verdict, error) {
 // A verifier is one run of Verify.
 type verifier struct {
 	Evidence
-	v     *Verdict
-	cas   []authority
-	cert  *x509.Certificate
-	chain []*x509.Certificate // possible intermediates
-	by    *authority          // the issuer; nil if no known CA signed it
+	v      *Verdict
+	cas    []authority
+	cert   *x509.Certificate
+	chain  []*x509.Certificate // possible intermediates
+	issuer *authority          // the issuer; nil if no known CA signed it
 }
 
 // authority is a CA that is trusted, or was.
 type authority struct {
-	cert    *x509.Certificate
-	peers   bool // the peer CA of a cluster
-	retired bool
-	newer   bool // the cluster has a newer one of the kind
+	cert       *x509.Certificate
+	isPeerCA   bool // the peer CA of a cluster
+	retired    bool
+	superseded bool // the cluster has a newer one of the kind
 }
 
-// trusts loads the trusted CAs, from the cluster's response or else from the CA file.
-func (j *verifier) trusts() error {
+// loadTrustedCAs loads the trusted CAs, from the cluster's response or else from the CA file.
+func (j *verifier) loadTrustedCAs() error {
 	for _, ca := range j.Cluster.GetAuthorities() {
 		cert, err := x509.ParseCertificate(ca.GetCertificate())
 		if err != nil {
@@ -136,11 +136,11 @@ func (j *verifier) trusts() error {
 	return fmt.Errorf("--cacert: %w", err)
 }
 
-// read finds the certificate in the file.
-func (j *verifier) read(text []byte) bool {
+// parseCertificate finds the certificate in the file.
+func (j *verifier) parseCertificate(text []byte) bool {
 	blocks, err := pemfile.Blocks(text)
 	if err != nil && len(blocks) == 0 {
-		j.v.find("certificate", Failed, "%v", err)
+		j.v.addFinding("certificate", Failed, "%v", err)
 		return false
 	}
 
@@ -152,7 +152,7 @@ func (j *verifier) read(text []byte) bool {
 		cert, parseErr := x509.ParseCertificate(b.Bytes)
 		switch {
 		case parseErr != nil && j.cert == nil:
-			j.v.find("certificate", Failed, "damaged or truncated: copy the file again")
+			j.v.addFinding("certificate", Failed, "damaged or truncated: copy the file again")
 			return false
 		case j.cert == nil:
 			j.cert = cert
@@ -173,12 +173,12 @@ func (j *verifier) read(text []byte) bool {
 	if err != nil {
 		contents += ", and " + err.Error()
 	}
-	j.v.find("certificate", Failed, "the file contains %s", contents)
+	j.v.addFinding("certificate", Failed, "the file contains %s", contents)
 	return false
 }
 
-// purpose checks that the certificate is valid for the requested use, and fills in the Verdict's summary.
-func (j *verifier) purpose() {
+// checkPurpose checks that the certificate is valid for the requested use, and fills in the Verdict's summary.
+func (j *verifier) checkPurpose() {
 	profile, use := purposeOf(j.cert)
 	j.v.Profile = profile
 	j.v.Holder = wording.Printable(certificate.Holder(j.cert))
@@ -188,21 +188,21 @@ func (j *verifier) purpose() {
 	n, err := certificate.NameOf(j.cert)
 	switch {
 	case j.cert.IsCA && j.For != "":
-		j.v.find("purpose", Failed, "this is a CA certificate, which signs other certificates and cannot be used for %s", usesOf[j.For])
+		j.v.addFinding("purpose", Failed, "this is a CA certificate, which signs other certificates and cannot be used for %s", profileUsages[j.For])
 	case j.cert.IsCA:
-		j.v.find("purpose", OK, "CA %q, for use as a trusted CA (--cacert)", wording.Printable(j.cert.Subject.CommonName))
+		j.v.addFinding("purpose", OK, "CA %q, for use as a trusted CA (--cacert)", wording.Printable(j.cert.Subject.CommonName))
 	case use == "":
-		j.v.find("purpose", Failed, "valid for neither client nor server authentication")
+		j.v.addFinding("purpose", Failed, "valid for neither client nor server authentication")
 	case j.For != "" && profile != "" && j.For != profile:
-		j.v.find("purpose", Failed, "valid for %s, not for %s: issue one with --profile %s", use, usesOf[j.For], j.For)
+		j.v.addFinding("purpose", Failed, "valid for %s, not for %s: issue one with --profile %s", use, profileUsages[j.For], j.For)
 	case profile == certificate.ProfileClient && err == nil && n.User != j.cert.Subject.CommonName:
-		j.v.find("purpose", Failed, "the user %q in the URI differs from the common name %q: the members reject it", n.User, j.cert.Subject.CommonName)
+		j.v.addFinding("purpose", Failed, "the user %q in the URI differs from the common name %q: the members reject it", n.User, j.cert.Subject.CommonName)
 	default:
-		j.v.find("purpose", OK, "%s, for %s", j.v.Holder, use)
+		j.v.addFinding("purpose", OK, "%s, for %s", j.v.Holder, use)
 	}
 }
 
-var usesOf = map[certificate.Profile]string{certificate.ProfileClient: "clients", certificate.ProfileServer: "servers", certificate.ProfilePeer: "members on their peer ports"}
+var profileUsages = map[certificate.Profile]string{certificate.ProfileClient: "clients", certificate.ProfileServer: "servers", certificate.ProfilePeer: "members on their peer ports"}
 
 // purposeOf returns the profile of a certificate, and its purpose in words. The profile is "" if the
 // certificate is valid for all profiles. The words are empty if it is valid for none.
@@ -220,11 +220,11 @@ func purposeOf(cert *x509.Certificate) (certificate.Profile, string) {
 	case client:
 		p = certificate.ProfileClient
 	}
-	return p, usesOf[p]
+	return p, profileUsages[p]
 }
 
-// dates compares the dates of the certificate with the clocks.
-func (j *verifier) dates() {
+// checkValidity compares the dates of the certificate with the clocks.
+func (j *verifier) checkValidity() {
 	now := j.Now
 	clockLocation := "here"
 	if memberTime := j.Cluster.GetNow(); memberTime != 0 {
@@ -232,25 +232,25 @@ func (j *verifier) dates() {
 		now = time.Unix(memberTime, 0)
 		clockLocation = "on the member"
 		if skew := j.Now.Sub(now); skew.Abs() > tolerated {
-			j.v.find("clock", Warning, "this host's clock differs from the member's by %s: synchronize it, or programs on this host may reject valid certificates", wording.Off(skew.Abs()))
+			j.v.addFinding("clock", Warning, "this host's clock differs from the member's by %s: synchronize it, or programs on this host may reject valid certificates", wording.Off(skew.Abs()))
 		}
 	}
 
 	notBefore, notAfter := j.cert.NotBefore, j.cert.NotAfter
 	switch {
 	case now.Before(notBefore):
-		j.v.find("dates", Failed, "not valid before %s, and it is %s %s: the clock of this host or of the issuing host is off by %s", wording.Time(notBefore), wording.Time(now), clockLocation, wording.Off(notBefore.Sub(now)))
+		j.v.addFinding("dates", Failed, "not valid before %s, and it is %s %s: the clock of this host or of the issuing host is off by %s", wording.Time(notBefore), wording.Time(now), clockLocation, wording.Off(notBefore.Sub(now)))
 	case now.After(notAfter):
-		j.v.find("dates", Failed, "expired at %s, and it is %s %s: issue a new one, or synchronize the clock if it is wrong", wording.Time(notAfter), wording.Time(now), clockLocation)
+		j.v.addFinding("dates", Failed, "expired at %s, and it is %s %s: issue a new one, or synchronize the clock if it is wrong", wording.Time(notAfter), wording.Time(now), clockLocation)
 	case certificate.ExpiresSoon(j.cert, now):
-		j.v.find("dates", Warning, "expires at %s, in %s: renew it", wording.Time(notAfter), wording.Duration(notAfter.Sub(now)))
+		j.v.addFinding("dates", Warning, "expires at %s, in %s: renew it", wording.Time(notAfter), wording.Duration(notAfter.Sub(now)))
 	default:
-		j.v.find("dates", OK, "valid until %s", wording.Time(notAfter))
+		j.v.addFinding("dates", OK, "valid until %s", wording.Time(notAfter))
 	}
 }
 
-// key checks whether a key matches the certificate. The key is in the same file, or in one beside it.
-func (j *verifier) key(text []byte) {
+// checkKey checks whether a key matches the certificate. The key is in the same file, or in one beside it.
+func (j *verifier) checkKey(text []byte) {
 	content := j.Key
 	where := j.KeyFile
 	if content == nil && certificate.HasKey(text) {
@@ -262,36 +262,36 @@ func (j *verifier) key(text []byte) {
 		return // those who trust a CA do not have its key
 	}
 	if content == nil {
-		j.v.find("key", Unknown, "not checked: specify --key-file")
+		j.v.addFinding("key", Unknown, "not checked: specify --key-file")
 		return
 	}
 
 	key, err := j.Passphrases.ParseKey(content)
 	switch {
 	case errors.Is(err, certificate.ErrKeyLocked):
-		j.v.find("key", Unknown, "in %s: %v", where, err)
+		j.v.addFinding("key", Unknown, "in %s: %v", where, err)
 	case err != nil:
-		j.v.find("key", Failed, "in %s: %v", where, err)
+		j.v.addFinding("key", Failed, "in %s: %v", where, err)
 	case !certificate.Matches(j.cert, key):
-		j.v.find("key", Failed, "the key in %s does not match the certificate", where)
+		j.v.addFinding("key", Failed, "the key in %s does not match the certificate", where)
 	default:
-		j.v.find("key", OK, "the key in %s matches the certificate", where)
+		j.v.addFinding("key", OK, "the key in %s matches the certificate", where)
 	}
 }
 
-// revoked checks the revocation, by the cluster's answer or the lists.
-func (j *verifier) revoked() error {
+// checkRevocation checks the revocation, by the cluster's answer or the lists.
+func (j *verifier) checkRevocation() error {
 	switch {
-	case j.by == nil:
+	case j.issuer == nil:
 		return nil // only the issuer can revoke it
 	case j.Cluster.GetRevoked() != 0:
-		j.v.find("revocation", Failed, "revoked at %s: issue a new one", time.Unix(j.Cluster.GetRevoked(), 0).UTC().Format(time.RFC3339))
+		j.v.addFinding("revocation", Failed, "revoked at %s: issue a new one", time.Unix(j.Cluster.GetRevoked(), 0).UTC().Format(time.RFC3339))
 	case j.Cluster.GetRefusal() != "":
-		j.v.find("revocation", Failed, "rejected by the members: %s", j.Cluster.GetRefusal())
+		j.v.addFinding("revocation", Failed, "rejected by the members: %s", j.Cluster.GetRefusal())
 	case j.Cluster != nil:
-		j.v.find("revocation", OK, "not revoked")
+		j.v.addFinding("revocation", OK, "not revoked")
 	case j.Lists == nil:
-		j.v.find("revocation", Unknown, "not checked: specify --crl-file, or query a cluster")
+		j.v.addFinding("revocation", Unknown, "not checked: specify --crl-file, or query a cluster")
 	default:
 		lists, err := certificate.ParseRevocations(j.Lists)
 		if err != nil {
@@ -299,29 +299,29 @@ func (j *verifier) revoked() error {
 		}
 
 		if lists.Has(j.cert) {
-			j.v.find("revocation", Failed, "revoked by %s: issue a new one", j.ListsIn)
-		} else if nextUpdate := j.listDue(); !nextUpdate.IsZero() && j.Now.After(nextUpdate) {
-			j.v.find("revocation", Warning, "not revoked by %s, but the list has been out of date since %s: fetch a new one", j.ListsIn, nextUpdate.UTC().Format(time.RFC3339))
+			j.v.addFinding("revocation", Failed, "revoked by %s: issue a new one", j.ListsIn)
+		} else if nextUpdate := j.crlNextUpdate(); !nextUpdate.IsZero() && j.Now.After(nextUpdate) {
+			j.v.addFinding("revocation", Warning, "not revoked by %s, but the list has been out of date since %s: fetch a new one", j.ListsIn, nextUpdate.UTC().Format(time.RFC3339))
 		} else {
-			j.v.find("revocation", OK, "not revoked by %s", j.ListsIn)
+			j.v.addFinding("revocation", OK, "not revoked by %s", j.ListsIn)
 		}
 	}
 	return nil
 }
 
-// user checks whether the certificate's user exists.
-func (j *verifier) user() {
+// checkUser checks whether the certificate's user exists.
+func (j *verifier) checkUser() {
 	name := j.cert.Subject.CommonName
 	switch c := j.Cluster; {
-	case c == nil || j.v.Profile != certificate.ProfileClient || j.by == nil:
+	case c == nil || j.v.Profile != certificate.ProfileClient || j.issuer == nil:
 	case c.GetRevoked() != 0, c.GetRefusal() != "": // the cluster does not look up the user of a rejected certificate
 	case c.GetNameless():
-		j.v.find("user", Failed, "%q was deleted after the certificate was issued, so it authenticates no user: issue a new one", name)
+		j.v.addFinding("user", Failed, "%q was deleted after the certificate was issued, so it authenticates no user: issue a new one", name)
 	case !c.GetAuthentication():
-		j.v.find("user", OK, "authentication is disabled, so the certificate grants full access")
+		j.v.addFinding("user", OK, "authentication is disabled, so the certificate grants full access")
 	case !c.GetUser():
-		j.v.find("user", Failed, "user %q does not exist: create it with conclave user add NAME --no-password", name)
+		j.v.addFinding("user", Failed, "user %q does not exist: create it with conclave user add NAME --no-password", name)
 	default:
-		j.v.find("user", OK, "%q exists", name)
+		j.v.addFinding("user", OK, "%q exists", name)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/verdict"
 )
 
-func TestJudge_files(t *testing.T) {
+func TestVerify_files(t *testing.T) {
 	authority := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: "td"})
 	leaf := pkitest.Issue(t, authority, certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}).Leaf
 	ca := certificate.EncodeCertificates(authority.Certificate())

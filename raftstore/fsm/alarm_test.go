@@ -11,15 +11,15 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// answers applies requests as one entry and returns their results.
-type answers struct {
+// resultSink applies requests as one entry and returns their results.
+type resultSink struct {
 	noSink
 	got []Result
 }
 
-func (a *answers) Wants(uint64) bool                { return true }
-func (a *answers) Deliver(_, _ uint64, rs []Result) { a.got = append(a.got[:0], rs...) }
-func (a *answers) ask(t *testing.T, m *Machine, parts ...any) []Result {
+func (a *resultSink) Wants(uint64) bool                { return true }
+func (a *resultSink) Deliver(_, _ uint64, rs []Result) { a.got = append(a.got[:0], rs...) }
+func (a *resultSink) apply(t *testing.T, m *Machine, parts ...any) []Result {
 	t.Helper()
 	m.SetSink(a)
 	m.Command(m.Applied()+1, 2, entryOf(t, 2, 9, parts...))
@@ -32,19 +32,19 @@ func alarmRequest(action pb.AlarmRequest_AlarmAction, alarm pb.AlarmType, member
 }
 
 const (
-	raise  = pb.AlarmRequest_ACTIVATE
-	disarm = pb.AlarmRequest_DEACTIVATE
-	full   = pb.AlarmType_NOSPACE
-	wrong  = pb.AlarmType_CORRUPT
+	raise        = pb.AlarmRequest_ACTIVATE
+	disarm       = pb.AlarmRequest_DEACTIVATE
+	alarmNoSpace = pb.AlarmType_NOSPACE
+	alarmCorrupt = pb.AlarmType_CORRUPT
 )
 
 // Requests about alarms are answered as in etcd, and a member clears only own alarms.
-func TestAlarms_raisedAndTakenBack(t *testing.T) {
+func TestAlarms_activateAndDisarm(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer m.Close()
 	m.Configure(1, 1, members(1))
 
-	var a answers
+	var a resultSink
 	for i, c := range []struct {
 		kind     Kind
 		r        *pb.AlarmRequest
@@ -52,19 +52,19 @@ func TestAlarms_raisedAndTakenBack(t *testing.T) {
 		want     []Alarm
 	}{
 		{KindAlarm, alarmRequest(raise, pb.AlarmType_NONE, 1), false, nil},
-		{KindAlarm, alarmRequest(disarm, full, 1), false, nil},
-		{KindOwnAlarm, alarmRequest(raise, full, 2), true, []Alarm{{2, full, true}}},
-		{KindAlarm, alarmRequest(raise, full, 0), true, []Alarm{{0, full, false}, {2, full, true}}},
-		{KindOwnAlarm, alarmRequest(raise, full, 0), true, []Alarm{{0, full, false}, {2, full, true}}},
-		{KindOwnAlarm, alarmRequest(disarm, full, 0), false, []Alarm{{0, full, false}, {2, full, true}}},
-		{KindAlarm, alarmRequest(raise, full, 2), true, []Alarm{{0, full, false}, {2, full, false}}},
-		{KindOwnAlarm, alarmRequest(disarm, full, 2), false, []Alarm{{0, full, false}, {2, full, false}}},
-		{KindAlarm, alarmRequest(disarm, full, 2), true, []Alarm{{0, full, false}}},
-		{KindOwnAlarm, alarmRequest(raise, wrong, 3), true, []Alarm{{0, full, false}, {3, wrong, true}}},
-		{KindAlarm, alarmRequest(disarm, full, 0), true, []Alarm{{3, wrong, true}}},
-		{KindOwnAlarm, alarmRequest(disarm, wrong, 3), true, nil},
+		{KindAlarm, alarmRequest(disarm, alarmNoSpace, 1), false, nil},
+		{KindOwnAlarm, alarmRequest(raise, alarmNoSpace, 2), true, []Alarm{{2, alarmNoSpace, true}}},
+		{KindAlarm, alarmRequest(raise, alarmNoSpace, 0), true, []Alarm{{0, alarmNoSpace, false}, {2, alarmNoSpace, true}}},
+		{KindOwnAlarm, alarmRequest(raise, alarmNoSpace, 0), true, []Alarm{{0, alarmNoSpace, false}, {2, alarmNoSpace, true}}},
+		{KindOwnAlarm, alarmRequest(disarm, alarmNoSpace, 0), false, []Alarm{{0, alarmNoSpace, false}, {2, alarmNoSpace, true}}},
+		{KindAlarm, alarmRequest(raise, alarmNoSpace, 2), true, []Alarm{{0, alarmNoSpace, false}, {2, alarmNoSpace, false}}},
+		{KindOwnAlarm, alarmRequest(disarm, alarmNoSpace, 2), false, []Alarm{{0, alarmNoSpace, false}, {2, alarmNoSpace, false}}},
+		{KindAlarm, alarmRequest(disarm, alarmNoSpace, 2), true, []Alarm{{0, alarmNoSpace, false}}},
+		{KindOwnAlarm, alarmRequest(raise, alarmCorrupt, 3), true, []Alarm{{0, alarmNoSpace, false}, {3, alarmCorrupt, true}}},
+		{KindAlarm, alarmRequest(disarm, alarmNoSpace, 0), true, []Alarm{{3, alarmCorrupt, true}}},
+		{KindOwnAlarm, alarmRequest(disarm, alarmCorrupt, 3), true, nil},
 	} {
-		got := a.ask(t, m, c.kind, c.r)
+		got := a.apply(t, m, c.kind, c.r)
 		resp := got[0].Response.(*pb.AlarmResponse)
 		want := []*pb.AlarmMember(nil)
 		if c.answered {
@@ -82,12 +82,12 @@ func TestAlarms_raisedAndTakenBack(t *testing.T) {
 
 // A request that an alarm forbids is refused when it is applied, even if the alarm was raised in
 // the same entry.
-func TestAlarms_barRequests(t *testing.T) {
+func TestAlarms_rejectRequests(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer m.Close()
 	m.Configure(1, 1, members(1))
 
-	var a answers
+	var a resultSink
 	put := &pb.PutRequest{Key: []byte("k")}
 	puts := &pb.TxnRequest{Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: put}}}}}}}}
@@ -99,11 +99,11 @@ func TestAlarms_barRequests(t *testing.T) {
 		want  [5]error // put, txn that may put, txn that deletes, delete, compaction
 	}{
 		{"none", pb.AlarmType_NONE, [5]error{}},
-		{"no space", full, [5]error{ErrNoSpace, ErrNoSpace}},
-		{"corrupt", wrong, [5]error{ErrCorruptCluster, ErrCorruptCluster, ErrCorruptCluster, ErrCorruptCluster, ErrCorruptCluster}},
+		{"no space", alarmNoSpace, [5]error{ErrNoSpace, ErrNoSpace}},
+		{"corrupt", alarmCorrupt, [5]error{ErrCorruptCluster, ErrCorruptCluster, ErrCorruptCluster, ErrCorruptCluster, ErrCorruptCluster}},
 	} {
 		rev := m.View().KV.Rev()
-		got := a.ask(t, m, KindPut, put, KindAlarm, alarmRequest(raise, c.alarm, 1),
+		got := a.apply(t, m, KindPut, put, KindAlarm, alarmRequest(raise, c.alarm, 1),
 			KindPut, put, KindTxn, puts, KindTxn, deletes, KindDeleteRange, &pb.DeleteRangeRequest{Key: []byte("k")},
 			KindCompact, &pb.CompactionRequest{Revision: rev + 1},
 			KindAlarm, alarmRequest(disarm, c.alarm, 1), KindPut, put)
@@ -126,14 +126,14 @@ func TestAlarms_onDisk(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	m := openMachine(t, path)
 	m.Configure(1, 1, members(1))
-	var a answers
-	a.ask(t, m, KindOwnAlarm, alarmRequest(raise, full, 7), KindAlarm, alarmRequest(raise, wrong, 300), KindAlarm, alarmRequest(raise, full, 1))
+	var a resultSink
+	a.apply(t, m, KindOwnAlarm, alarmRequest(raise, alarmNoSpace, 7), KindAlarm, alarmRequest(raise, alarmCorrupt, 300), KindAlarm, alarmRequest(raise, alarmNoSpace, 1))
 	if err := m.Commit(); err != nil {
 		t.Fatal(err)
 	}
 
-	a.ask(t, m, KindAlarm, alarmRequest(disarm, full, 1))
-	want := []Alarm{{7, full, true}, {300, wrong, false}}
+	a.apply(t, m, KindAlarm, alarmRequest(disarm, alarmNoSpace, 1))
+	want := []Alarm{{7, alarmNoSpace, true}, {300, alarmCorrupt, false}}
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -142,7 +142,7 @@ func TestAlarms_onDisk(t *testing.T) {
 	if got := m.View().Alarms.All(); !slices.Equal(got, want) {
 		t.Errorf("%v after opening, want %v", got, want)
 	}
-	if got := a.ask(t, m, KindPut, &pb.PutRequest{Key: []byte("k")})[0].Err; !errors.Is(got, ErrCorruptCluster) {
+	if got := a.apply(t, m, KindPut, &pb.PutRequest{Key: []byte("k")})[0].Err; !errors.Is(got, ErrCorruptCluster) {
 		t.Errorf("put after opening: %v", got)
 	}
 
@@ -167,16 +167,16 @@ func TestAlarms_onDisk(t *testing.T) {
 func TestAlarms_bounded(t *testing.T) {
 	list := newAlarms(nil)
 	for i := range uint64(maxAlarms) {
-		next, err := list.activate(Alarm{Member: i, Type: full})
+		next, err := list.activate(Alarm{Member: i, Type: alarmNoSpace})
 		if err != nil {
 			t.Fatal(i, err)
 		}
 		list = next
 	}
-	if _, err := list.activate(Alarm{Member: maxAlarms, Type: full}); !errors.Is(err, ErrTooManyAlarms) {
+	if _, err := list.activate(Alarm{Member: maxAlarms, Type: alarmNoSpace}); !errors.Is(err, ErrTooManyAlarms) {
 		t.Errorf("one more: %v", err)
 	}
-	if _, err := list.activate(Alarm{Member: 3, Type: full}); err != nil {
+	if _, err := list.activate(Alarm{Member: 3, Type: alarmNoSpace}); err != nil {
 		t.Errorf("one that is raised: %v", err)
 	}
 }

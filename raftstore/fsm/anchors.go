@@ -22,10 +22,10 @@ var ErrAnchorBack = errors.New("fsm: the audit log of a member must not go back"
 // chain: a newer anchor also covers all records before it.
 const (
 	maxAnchors = 1440 // for each member: one a minute for a day
-	// maxAnchored bounds the members with anchors. Removed members count too, because a
+	// maxAnchoredMembers bounds the members with anchors. Removed members count too, because a
 	// user may still check their files. Beyond the bound, the member whose newest anchor is
 	// the oldest loses its anchors.
-	maxAnchored = 64
+	maxAnchoredMembers = 64
 )
 
 // Anchor holds the hash of one record of a member's audit log.
@@ -38,15 +38,15 @@ type Anchor struct {
 
 // Anchors is the immutable set of anchors.
 type Anchors struct {
-	of map[uint64][]Anchor // by member, in the order of Seq
+	byMember map[uint64][]Anchor // by member, in the order of Seq
 }
 
 // Of returns the anchors of a member, the oldest first. The caller must not change them.
-func (a *Anchors) Of(member uint64) []Anchor { return a.of[member] }
+func (a *Anchors) Of(member uint64) []Anchor { return a.byMember[member] }
 
 // Newest returns the newest anchor of a member.
 func (a *Anchors) Newest(member uint64) (Anchor, bool) {
-	list := a.of[member]
+	list := a.byMember[member]
 	if len(list) == 0 {
 		return Anchor{}, false
 	}
@@ -56,24 +56,24 @@ func (a *Anchors) Newest(member uint64) (Anchor, bool) {
 // anchorChange is one record to write to the bucket, or to remove from it.
 type anchorChange struct {
 	Anchor
-	gone bool // remove the record
+	deleted bool // remove the record
 }
 
 // add returns the set with one more anchor, and the changes to write.
 func (a *Anchors) add(e Anchor) (*Anchors, []anchorChange) {
-	next := &Anchors{of: maps.Clone(a.of)}
-	if next.of == nil {
-		next.of = make(map[uint64][]Anchor)
+	next := &Anchors{byMember: maps.Clone(a.byMember)}
+	if next.byMember == nil {
+		next.byMember = make(map[uint64][]Anchor)
 	}
 
 	changes := []anchorChange{{Anchor: e}}
-	list, known := next.of[e.Member]
-	if !known && len(next.of) >= maxAnchored {
-		evicted := next.longestSilent()
-		for _, anchor := range next.of[evicted] {
+	list, known := next.byMember[e.Member]
+	if !known && len(next.byMember) >= maxAnchoredMembers {
+		evicted := next.stalestMember()
+		for _, anchor := range next.byMember[evicted] {
 			changes = append(changes, anchorChange{anchor, true})
 		}
-		delete(next.of, evicted)
+		delete(next.byMember, evicted)
 	}
 
 	for len(list) >= maxAnchors {
@@ -81,14 +81,14 @@ func (a *Anchors) add(e Anchor) (*Anchors, []anchorChange) {
 		list = list[1:]
 	}
 	// Older views share the array, but their slices end before the new element.
-	next.of[e.Member] = append(list, e)
+	next.byMember[e.Member] = append(list, e)
 	return next, changes
 }
 
-// longestSilent returns the member whose newest anchor is the oldest.
-func (a *Anchors) longestSilent() (member uint64) {
+// stalestMember returns the member whose newest anchor is the oldest.
+func (a *Anchors) stalestMember() (member uint64) {
 	oldest := uint64(0)
-	for id, list := range a.of {
+	for id, list := range a.byMember {
 		if index := list[len(list)-1].Index; oldest == 0 || index < oldest {
 			member = id
 			oldest = index
@@ -118,7 +118,7 @@ func (m *Machine) applyAnchor(index uint64, body []byte) Result {
 	next, changes := m.anchors.add(e)
 	m.anchors = next
 	m.changed.anchors = append(m.changed.anchors, changes...)
-	m.changed.other += len(changes) * anchorBytes
+	m.changed.otherBytes += len(changes) * anchorBytes
 	return Result{}
 }
 
@@ -127,17 +127,17 @@ func (m *Machine) applyAnchor(index uint64, body []byte) Result {
 var bucketAnchors = []byte("conclave_audit_anchors")
 
 const (
-	anchorKey   = 16
-	anchorValue = sha256.Size + 16
-	anchorBytes = anchorKey + anchorValue
+	anchorKeyLen   = 16
+	anchorValueLen = sha256.Size + 16
+	anchorBytes    = anchorKeyLen + anchorValueLen
 )
 
 func (e *Anchor) key() []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(make([]byte, 0, anchorKey), e.Member), e.Seq)
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(make([]byte, 0, anchorKeyLen), e.Member), e.Seq)
 }
 
 func (e *Anchor) value() []byte {
-	v := append(make([]byte, 0, anchorValue), e.Hash[:]...)
+	v := append(make([]byte, 0, anchorValueLen), e.Hash[:]...)
 	v = binary.BigEndian.AppendUint64(v, uint64(e.Time))
 	return binary.BigEndian.AppendUint64(v, e.Index)
 }
@@ -145,7 +145,7 @@ func (e *Anchor) value() []byte {
 func writeAnchors(tx *bbolt.Tx, changes []anchorChange) error {
 	for _, c := range changes {
 		var value []byte
-		if !c.gone {
+		if !c.deleted {
 			value = c.value()
 		}
 		if err := digest.Set(tx, bucketAnchors, c.key(), value); err != nil {
@@ -157,14 +157,14 @@ func writeAnchors(tx *bbolt.Tx, changes []anchorChange) error {
 
 // loadAnchors reads what writeAnchors wrote.
 func loadAnchors(tx *bbolt.Tx) (*Anchors, error) {
-	a := &Anchors{of: make(map[uint64][]Anchor)}
+	a := &Anchors{byMember: make(map[uint64][]Anchor)}
 	bucket := tx.Bucket(bucketAnchors)
 	if bucket == nil {
 		return a, nil
 	}
 
 	err := bucket.ForEach(func(k, v []byte) error {
-		if len(k) != anchorKey || len(v) != anchorValue {
+		if len(k) != anchorKeyLen || len(v) != anchorValueLen {
 			return boltfile.Damagef("audit log anchor %x is truncated", k)
 		}
 		e := Anchor{
@@ -172,12 +172,12 @@ func loadAnchors(tx *bbolt.Tx) (*Anchors, error) {
 			Time: int64(binary.BigEndian.Uint64(v[sha256.Size:])), Index: binary.BigEndian.Uint64(v[sha256.Size+8:]),
 		}
 		copy(e.Hash[:], v)
-		a.of[e.Member] = append(a.of[e.Member], e) // bbolt keeps the order of keys
+		a.byMember[e.Member] = append(a.byMember[e.Member], e) // bbolt keeps the order of keys
 		return nil
 	})
 
-	for id, list := range a.of {
-		a.of[id] = slices.Clip(list)
+	for id, list := range a.byMember {
+		a.byMember[id] = slices.Clip(list)
 	}
 	return a, err
 }

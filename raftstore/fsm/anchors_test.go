@@ -82,7 +82,7 @@ func TestAnchors_areBounded(t *testing.T) {
 	for seq := range uint64(maxAnchors + 10) {
 		addAnchor(1, seq+1)
 	}
-	for member := range uint64(maxAnchored - 1) {
+	for member := range uint64(maxAnchoredMembers - 1) {
 		addAnchor(member+2, 1)
 	}
 
@@ -96,8 +96,8 @@ func TestAnchors_areBounded(t *testing.T) {
 		if want := anchorOf(1, maxAnchors+10); newest.Seq != want.Seq || !bytes.Equal(newest.Hash[:], want.Hash) {
 			t.Errorf("%s: the newest is %+v", when, newest)
 		}
-		if len(a.of) != maxAnchored || len(a.Of(999)) != 0 {
-			t.Errorf("%s: %d members are kept, and %d anchors of the one that fell silent", when, len(a.of), len(a.Of(999)))
+		if len(a.byMember) != maxAnchoredMembers || len(a.Of(999)) != 0 {
+			t.Errorf("%s: %d members are kept, and %d anchors of the one that fell silent", when, len(a.byMember), len(a.Of(999)))
 		}
 
 		if when == "applied" {
@@ -169,7 +169,7 @@ func hasAnchors(t *testing.T, path string) (found bool) {
 	return found
 }
 
-func TestAnchors_damageIsTold(t *testing.T) {
+func TestAnchors_damageIsReported(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	m := openMachine(t, path)
 	m.Configure(1, 1, members(1))

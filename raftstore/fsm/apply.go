@@ -51,7 +51,7 @@ func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
 	}
 
 	first := len(m.results)
-	timed := m.timed()
+	timed := m.recordsTimes()
 	_, revBefore := m.revisions()
 	for {
 		tasks := m.nextTasks(index, &e)
@@ -90,7 +90,7 @@ func (m *Machine) apply(index uint64, t *task, wantResults bool) Result {
 	case KindLeaseGrant, KindLeaseRevoke, KindLeaseClock, KindLeaseExpire:
 		return m.applyLeases(index, req)
 	case KindTermOpen:
-		m.opened = m.at.term
+		m.openedTerm = m.at.term
 	case KindAttributes:
 		var a conclavepb.Attributes
 		m.decode(index, req.body, &a)
@@ -124,7 +124,7 @@ func (m *Machine) apply(index uint64, t *task, wantResults bool) Result {
 	case KindTokenIssue, KindTokenRenew:
 		return m.applyToken(index, req)
 	case KindLedger, KindTrust:
-		m.changed.other += len(req.body)
+		m.changed.otherBytes += len(req.body)
 		m.ledger.SetLevel(m.level)
 		_, err := m.ledger.Apply(req.body)
 		if err != nil && !errors.Is(err, ledger.ErrRejected) {
@@ -132,7 +132,7 @@ func (m *Machine) apply(index uint64, t *task, wantResults bool) Result {
 		}
 		return Result{Err: err}
 	case KindDiscovery:
-		m.changed.other += len(req.body)
+		m.changed.otherBytes += len(req.body)
 		err := m.discovery.Apply(req.body)
 		if errors.Is(err, registry.ErrUnknownCommand) {
 			m.fatal(index, err)

@@ -113,7 +113,7 @@ func changeLoginRule(m *Machine, index uint64, req *request) Result {
 				return fmt.Errorf("%w: %w", ledger.ErrRejected, err)
 			}
 		}
-		m.changed.other += len(req.body)
+		m.changed.otherBytes += len(req.body)
 		m.ledger.SetLevel(m.level)
 		return m.ledger.ChangeLoginRule(r)
 	}

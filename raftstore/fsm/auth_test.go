@@ -20,30 +20,30 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// authBed is a Machine that applies and publishes each command separately.
-type authBed struct {
+// authFixture is a Machine that applies and publishes each command separately.
+type authFixture struct {
 	t    *testing.T
 	m    *Machine
 	r    *recorder
 	next uint64
 }
 
-func newAuthBed(t *testing.T) *authBed {
+func newAuthFixture(t *testing.T) *authFixture {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	t.Cleanup(func() {
 		if err := m.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	b := &authBed{t: t, m: m, r: &recorder{wants: map[uint64]bool{}, delivered: map[uint64][]Result{}}, next: 1}
+	b := &authFixture{t: t, m: m, r: &recorder{wants: map[uint64]bool{}, delivered: map[uint64][]Result{}}, next: 1}
 	m.SetSink(b.r)
 	m.Configure(1, 1, members(1))
 	m.Publish()
 	return b
 }
 
-// as applies one request of a user and returns its result.
-func (b *authBed) as(origin Origin, kind Kind, msg proto.Message) Result {
+// applyAs applies one request of a user and returns its result.
+func (b *authFixture) applyAs(origin Origin, kind Kind, msg proto.Message) Result {
 	b.t.Helper()
 	b.next++
 	data, err := AppendRequest(AppendHeader(nil, 2, b.next), kind, origin, msg)
@@ -56,48 +56,48 @@ func (b *authBed) as(origin Origin, kind Kind, msg proto.Message) Result {
 	return b.r.delivered[b.next][0]
 }
 
-func (b *authBed) origin(user string) Origin {
+func (b *authFixture) origin(user string) Origin {
 	return Origin{User: user, AuthRevision: b.m.View().Auth.User(user).Identity().Revision}
 }
 
-// must applies a request of root, or of anybody while authentication is off.
-func (b *authBed) must(kind Kind, msg proto.Message) {
+// mustApply applies a request of root, or of anybody while authentication is off.
+func (b *authFixture) mustApply(kind Kind, msg proto.Message) {
 	b.t.Helper()
 	origin := Origin{}
 	if b.m.View().Auth.Enabled() {
 		origin = b.origin(auth.Root)
 	}
-	if r := b.as(origin, kind, msg); r.Err != nil {
+	if r := b.applyAs(origin, kind, msg); r.Err != nil {
 		b.t.Fatalf("%T: %v", msg, r.Err)
 	}
 }
 
 // setUp makes root, and users alice and bob, who may read and write a/ and b/.
-func (b *authBed) setUp() {
+func (b *authFixture) setUp() {
 	b.t.Helper()
 	for _, user := range []string{auth.Root, "alice", "bob"} {
-		b.must(KindUserAdd, &pb.AuthUserAddRequest{Name: user, HashedPassword: base64.StdEncoding.EncodeToString([]byte("hash"))})
+		b.mustApply(KindUserAdd, &pb.AuthUserAddRequest{Name: user, HashedPassword: base64.StdEncoding.EncodeToString([]byte("hash"))})
 	}
-	b.must(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root})
+	b.mustApply(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root})
 	for user, prefix := range map[string]string{"alice": "a", "bob": "b"} {
-		b.must(KindRoleAdd, &pb.AuthRoleAddRequest{Name: prefix})
-		b.must(KindRoleGrantPermission, &pb.AuthRoleGrantPermissionRequest{Name: prefix, Perm: &authpb.Permission{
+		b.mustApply(KindRoleAdd, &pb.AuthRoleAddRequest{Name: prefix})
+		b.mustApply(KindRoleGrantPermission, &pb.AuthRoleGrantPermissionRequest{Name: prefix, Perm: &authpb.Permission{
 			PermType: authpb.Permission_READWRITE, Key: []byte(prefix + "/"), RangeEnd: []byte(prefix + "0")}})
-		b.must(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: user, Role: prefix})
+		b.mustApply(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: user, Role: prefix})
 	}
-	b.must(KindAuthEnable, &pb.AuthEnableRequest{})
+	b.mustApply(KindAuthEnable, &pb.AuthEnableRequest{})
 }
 
 // A refused request changes nothing, even if parts of it would be allowed.
 func TestAuthorize_deniedChangesNothing(t *testing.T) {
-	b := newAuthBed(t)
+	b := newAuthFixture(t)
 	b.setUp()
 	put := func(key string) *pb.RequestOp {
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key)}}}
 	}
 
-	b.must(KindLeaseGrant, &pb.LeaseGrantRequest{ID: 7, TTL: 100})
-	b.must(KindPut, &pb.PutRequest{Key: []byte("b/1"), Lease: 7})
+	b.mustApply(KindLeaseGrant, &pb.LeaseGrantRequest{ID: 7, TTL: 100})
+	b.mustApply(KindPut, &pb.PutRequest{Key: []byte("b/1"), Lease: 7})
 	alice := b.origin("alice")
 	kvRevision := b.m.View().KV.Rev()
 	authRevision := b.m.View().Auth.Revision()
@@ -116,10 +116,10 @@ func TestAuthorize_deniedChangesNothing(t *testing.T) {
 		KindUserGrantRole:       &pb.AuthUserGrantRoleRequest{User: "alice", Role: auth.Root},
 		KindRoleGrantPermission: &pb.AuthRoleGrantPermissionRequest{Name: "a", Perm: &authpb.Permission{Key: []byte("b/")}},
 	} {
-		if r := b.as(alice, kind, msg); !errors.Is(r.Err, auth.ErrPermissionDenied) || r.Response != nil {
+		if r := b.applyAs(alice, kind, msg); !errors.Is(r.Err, auth.ErrPermissionDenied) || r.Response != nil {
 			t.Errorf("kind %d: %+v", kind, r)
 		}
-		if r := b.as(Origin{}, kind, msg); !errors.Is(r.Err, auth.ErrUserEmpty) {
+		if r := b.applyAs(Origin{}, kind, msg); !errors.Is(r.Err, auth.ErrUserEmpty) {
 			t.Errorf("kind %d without a user: %+v", kind, r)
 		}
 	}
@@ -129,10 +129,10 @@ func TestAuthorize_deniedChangesNothing(t *testing.T) {
 		t.Errorf("something changed: %d, %d, %+v", v.KV.Rev(), v.Auth.Revision(), v)
 	}
 
-	if r := b.as(alice, KindTxn, &pb.TxnRequest{Success: []*pb.RequestOp{put("a/1")}}); r.Err != nil {
+	if r := b.applyAs(alice, KindTxn, &pb.TxnRequest{Success: []*pb.RequestOp{put("a/1")}}); r.Err != nil {
 		t.Error(r.Err)
 	}
-	if r := b.as(ByMember, KindCompact, &pb.CompactionRequest{Revision: kvRevision}); r.Err != nil {
+	if r := b.applyAs(ByMember, KindCompact, &pb.CompactionRequest{Revision: kvRevision}); r.Err != nil {
 		t.Errorf("a member's own compaction: %v", r.Err)
 	}
 }
@@ -140,30 +140,30 @@ func TestAuthorize_deniedChangesNothing(t *testing.T) {
 // A write is denied if its permission was revoked before it is applied, no matter when the client sent it.
 // Changes to other users' permissions do not matter.
 func TestAuthorize_atApply(t *testing.T) {
-	b := newAuthBed(t)
+	b := newAuthFixture(t)
 	b.setUp()
 	alice := b.origin("alice")
 	bob := b.origin("bob")
 
-	b.must(KindRoleRevokePermission, &pb.AuthRoleRevokePermissionRequest{Role: "a", Key: []byte("a/"), RangeEnd: []byte("a0")})
-	if r := b.as(alice, KindPut, &pb.PutRequest{Key: []byte("a/1")}); !errors.Is(r.Err, auth.ErrOldRevision) {
+	b.mustApply(KindRoleRevokePermission, &pb.AuthRoleRevokePermissionRequest{Role: "a", Key: []byte("a/"), RangeEnd: []byte("a0")})
+	if r := b.applyAs(alice, KindPut, &pb.PutRequest{Key: []byte("a/1")}); !errors.Is(r.Err, auth.ErrOldRevision) {
 		t.Error(r.Err)
 	}
-	if r := b.as(b.origin("alice"), KindPut, &pb.PutRequest{Key: []byte("a/1")}); !errors.Is(r.Err, auth.ErrPermissionDenied) {
+	if r := b.applyAs(b.origin("alice"), KindPut, &pb.PutRequest{Key: []byte("a/1")}); !errors.Is(r.Err, auth.ErrPermissionDenied) {
 		t.Error(r.Err)
 	}
-	if r := b.as(bob, KindPut, &pb.PutRequest{Key: []byte("b/1")}); r.Err != nil {
+	if r := b.applyAs(bob, KindPut, &pb.PutRequest{Key: []byte("b/1")}); r.Err != nil {
 		t.Error(r.Err)
 	}
 
-	b.must(KindUserDelete, &pb.AuthUserDeleteRequest{Name: "bob"})
-	if r := b.as(bob, KindPut, &pb.PutRequest{Key: []byte("b/1")}); !errors.Is(r.Err, auth.ErrPermissionDenied) {
+	b.mustApply(KindUserDelete, &pb.AuthUserDeleteRequest{Name: "bob"})
+	if r := b.applyAs(bob, KindPut, &pb.PutRequest{Key: []byte("b/1")}); !errors.Is(r.Err, auth.ErrPermissionDenied) {
 		t.Error(r.Err)
 	}
 
 	// Both are in one entry, and the revocation comes first.
-	b.must(KindUserAdd, &pb.AuthUserAddRequest{Name: "bob"})
-	b.must(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "bob", Role: "b"})
+	b.mustApply(KindUserAdd, &pb.AuthUserAddRequest{Name: "bob"})
+	b.mustApply(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "bob", Role: "b"})
 	data, err := AppendRequest(AppendHeader(nil, 2, 900), KindUserRevokeRole, b.origin(auth.Root), &pb.AuthUserRevokeRoleRequest{Name: "bob", Role: "b"})
 	if err == nil {
 		data, err = AppendRequest(data, KindPut, b.origin("bob"), &pb.PutRequest{Key: []byte("b/2")})
@@ -183,7 +183,7 @@ func TestAuthorize_atApply(t *testing.T) {
 
 // A lagging member accepts a certificate, and the request takes effect after its user was deleted and added again.
 func TestAuthorize_certificateOfAnEarlierUser(t *testing.T) {
-	b := newAuthBed(t)
+	b := newAuthFixture(t)
 	b.setUp()
 	name := "bob"
 	lagging := b.m.View().Auth
@@ -195,8 +195,8 @@ func TestAuthorize_certificateOfAnEarlierUser(t *testing.T) {
 		for operation, err := range map[string]error{
 			"a request":                      auth.Authorize(current, id, pb.KV_Put_FullMethodName, put, b.m.View().KV),
 			"a stream":                       auth.Reauthorize(current, id, pb.KV_Put_FullMethodName, put, b.m.View().KV),
-			"an entry of the lagging member": b.as(Origin{User: "bob", AuthRevision: lagging.Stamp(id)}, KindPut, put).Err,
-			"an entry after catching up":     b.as(Origin{User: "bob", AuthRevision: current.Stamp(id)}, KindPut, put).Err,
+			"an entry of the lagging member": b.applyAs(Origin{User: "bob", AuthRevision: lagging.Stamp(id)}, KindPut, put).Err,
+			"an entry after catching up":     b.applyAs(Origin{User: "bob", AuthRevision: current.Stamp(id)}, KindPut, put).Err,
 		} {
 			if (err == nil) != allowed {
 				t.Errorf("%s %s: %v", operation, when, err)
@@ -204,19 +204,19 @@ func TestAuthorize_certificateOfAnEarlierUser(t *testing.T) {
 		}
 	}
 
-	b.must(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "bob", Role: "a"})
+	b.mustApply(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "bob", Role: "a"})
 	check("after a change of roles", true)
 
-	b.must(KindUserDelete, &pb.AuthUserDeleteRequest{Name: "bob"})
+	b.mustApply(KindUserDelete, &pb.AuthUserDeleteRequest{Name: "bob"})
 	name = ""
-	b.must(KindUserAdd, &pb.AuthUserAddRequest{Name: "bob"})
-	b.must(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "bob", Role: "b"})
+	b.mustApply(KindUserAdd, &pb.AuthUserAddRequest{Name: "bob"})
+	b.mustApply(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: "bob", Role: "b"})
 	check("after the user was added again", false)
 }
 
 // A member on which no client waits for the result denies a write too. Otherwise the members would diverge.
 func TestAuthorize_withoutWaitingClient(t *testing.T) {
-	b := newAuthBed(t)
+	b := newAuthFixture(t)
 	b.setUp()
 	for key, want := range map[string]int64{"a/1": 1, "b/1": 0} {
 		b.next++
@@ -359,7 +359,7 @@ func TestAuth_batchesAndCrashesDoNotMatter(t *testing.T) {
 
 // Authorizing an entry's request allocates nothing.
 func TestAuthorize_allocatesNothing(t *testing.T) {
-	b := newAuthBed(t)
+	b := newAuthFixture(t)
 	b.setUp()
 	origin := b.origin("alice")
 	req := &request{kind: KindPut, user: []byte(origin.User), authRevision: origin.AuthRevision}

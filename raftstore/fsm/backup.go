@@ -24,8 +24,8 @@ const (
 	// minPinned is how many bytes of replaced pages copies may always keep in the state
 	// file. For a large file the limit is half of the oldest copy's size.
 	minPinned = 256 << 20
-	// commitRoom is how many bytes of new pages a commit may need beyond twice its size.
-	commitRoom = 64 << 20
+	// commitHeadroom is how many bytes of new pages a commit may need beyond twice its size.
+	commitHeadroom = 64 << 20
 )
 
 // Backup is a copy of the state file as of one Commit. A client may read it at its own pace,
@@ -44,17 +44,17 @@ type Backup struct {
 	db    *bbolt.DB // whose pages it keeps
 
 	checksummed bool
-	found       func(error) // is called with any damage that a scan finds
+	onDamage    func(error) // is called with any damage that a scan finds
 
-	install  atomic.Bool   // another member receives it
-	released chan struct{} // closed when its transaction has ended
+	forInstall atomic.Bool   // another member receives it
+	released   chan struct{} // closed when its transaction has ended
 
-	mu   sync.Mutex
-	tx   *bbolt.Tx // nil once it is closed
-	file *os.File
-	head []byte // both meta pages
-	next int64  // offset of the next Read
-	why  error  // what Read returns after the copy was ended early
+	mu        sync.Mutex
+	tx        *bbolt.Tx // nil once it is closed
+	file      *os.File
+	metaPages []byte // both meta pages
+	next      int64  // offset of the next Read
+	abortErr  error  // what Read returns after the copy was ended early
 
 	plain  *plainCopy // nil: the copy is the state file itself
 	length int64      // of the copy
@@ -70,14 +70,14 @@ func (m *Machine) Backup() (b *Backup, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("copy of the state file: %w", err)
 	}
-	b.found = func(err error) { m.foundInCopy(b.db, err) }
+	b.onDamage = func(err error) { m.reportBackupDamage(b.db, err) }
 	return b, nil
 }
 
 // EndBackups ends all copies that clients are reading. They get ErrBackupEnded with reason as the
 // text. Copies for other members continue. Safe for concurrent use.
 func (m *Machine) EndBackups(reason string) {
-	m.file.Load().backups.end(nil, (*Backup).forClient, reason)
+	m.file.Load().backups.abort(nil, (*Backup).forClient, reason)
 }
 
 func (f *stateFile) backup() (*Backup, error) {
@@ -86,7 +86,7 @@ func (f *stateFile) backup() (*Backup, error) {
 		return nil, err
 	}
 	b := &Backup{size: tx.Size(), length: tx.Size(), owner: &f.backups, db: tx.DB(), tx: tx, file: file, released: make(chan struct{})}
-	if err := b.with(b.readHead); err != nil {
+	if err := b.withTx(b.readMetaPages); err != nil {
 		return nil, errors.Join(f.classify(err), b.release(nil))
 	}
 	if !f.backups.add(b) {
@@ -95,9 +95,9 @@ func (f *stateFile) backup() (*Backup, error) {
 	return b, nil
 }
 
-// readHead prepares the meta pages of the copy. Read takes the other pages from the file.
-func (b *Backup) readHead(tx *bbolt.Tx) (err error) {
-	if b.head, err = boltfile.MetaPages(tx); err == nil {
+// readMetaPages prepares the meta pages of the copy. Read takes the other pages from the file.
+func (b *Backup) readMetaPages(tx *bbolt.Tx) (err error) {
+	if b.metaPages, err = boltfile.MetaPages(tx); err == nil {
 		b.checksummed = digest.Enabled(tx)
 	}
 	return err
@@ -105,8 +105,8 @@ func (b *Backup) readHead(tx *bbolt.Tx) (err error) {
 
 // beginCopy begins a transaction, and opens the file that it reads.
 func (f *stateFile) beginCopy() (*bbolt.Tx, *os.File, error) {
-	f.commits.Lock() // so that no defragmentation ends meanwhile
-	defer f.commits.Unlock()
+	f.commitMu.Lock() // so that no defragmentation ends meanwhile
+	defer f.commitMu.Unlock()
 	tx, err := f.beginRead()
 	if err != nil {
 		return nil, nil, err
@@ -115,7 +115,7 @@ func (f *stateFile) beginCopy() (*bbolt.Tx, *os.File, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, tx.Rollback())
 	}
-	if info, err := file.Stat(); err != nil || !os.SameFile(info, f.opened) {
+	if info, err := file.Stat(); err != nil || !os.SameFile(info, f.fileInfo) {
 		return nil, nil, errors.Join(fmt.Errorf("%w: another state takes its place; ask again", ErrBackupEnded), err, tx.Rollback(), file.Close())
 	}
 	return tx, file, nil
@@ -129,8 +129,8 @@ func (b *Backup) Read(p []byte) (n int, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case b.why != nil:
-		return 0, b.why
+	case b.abortErr != nil:
+		return 0, b.abortErr
 	case b.tx == nil:
 		return 0, os.ErrClosed
 	case b.next == b.length:
@@ -142,8 +142,8 @@ func (b *Backup) Read(p []byte) (n int, err error) {
 	}
 	if b.plain != nil {
 		n, err = b.plain.Read(p)
-	} else if b.next < int64(len(b.head)) {
-		n = copy(p, b.head[b.next:])
+	} else if b.next < int64(len(b.metaPages)) {
+		n = copy(p, b.metaPages[b.next:])
 	} else if n, err = b.file.ReadAt(p, b.next); err != nil {
 		err = fmt.Errorf("read state file: %w", err)
 	}
@@ -167,9 +167,9 @@ func (b *Backup) release(cause error) error {
 	}
 	err := errors.Join(b.tx.Rollback(), b.file.Close())
 	b.tx = nil
-	b.head = nil
+	b.metaPages = nil
 	b.plain = nil
-	b.why = cause
+	b.abortErr = cause
 	close(b.released)
 	return err
 }
@@ -178,15 +178,15 @@ func (b *Backup) release(cause error) error {
 // or of files that defragmentations have replaced. Methods with a db mean the copies of that
 // file; nil means all of them.
 type backups struct {
-	mu   sync.Mutex
-	open []*Backup
-	over bool // the file is closed, or about to be
+	mu     sync.Mutex
+	open   []*Backup
+	closed bool // the file is closed, or about to be
 }
 
 func (s *backups) add(b *Backup) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.over {
+	if s.closed {
 		return false
 	}
 	s.open = append(s.open, b)
@@ -209,8 +209,8 @@ func (s *backups) oldest(db *bbolt.DB) *Backup {
 	return nil
 }
 
-// end ends the copies of db that match.
-func (s *backups) end(db *bbolt.DB, matches func(*Backup) bool, reason string) {
+// abort ends the copies of db that match.
+func (s *backups) abort(db *bbolt.DB, matches func(*Backup) bool, reason string) {
 	s.mu.Lock()
 	open := slices.Clone(s.open)
 	s.mu.Unlock()
@@ -222,27 +222,27 @@ func (s *backups) end(db *bbolt.DB, matches func(*Backup) bool, reason string) {
 	}
 }
 
-func (b *Backup) forClient() bool { return !b.install.Load() }
+func (b *Backup) forClient() bool { return !b.forInstall.Load() }
 
-// endAll ends all copies of db, including any that are opened during the call.
-func (s *backups) endAll(db *bbolt.DB, reason string) {
+// abortAll ends all copies of db, including any that are opened during the call.
+func (s *backups) abortAll(db *bbolt.DB, reason string) {
 	for s.oldest(db) != nil {
-		s.end(db, func(*Backup) bool { return true }, reason)
+		s.abort(db, func(*Backup) bool { return true }, reason)
 	}
 }
 
 // close ends all copies. No more can be opened afterwards.
 func (s *backups) close() {
 	s.mu.Lock()
-	s.over = true
+	s.closed = true
 	s.mu.Unlock()
-	s.endAll(nil, "the state file was replaced, or this member is stopping; ask again")
+	s.abortAll(nil, "the state file was replaced, or this member is stopping; ask again")
 }
 
-// makeWay ends copies that pin too many pages, and those that would delay the next commit. bytes is
+// abortBlockingBackups ends copies that pin too many pages, and those that would delay the next commit. bytes is
 // the approximate size of that commit. If the file outgrows its mapping, bbolt maps it again, and waits for
 // all readers first.
-func (f *stateFile) makeWay(bytes int64) {
+func (f *stateFile) abortBlockingBackups(bytes int64) {
 	db := f.db.Load()
 	oldest := f.backups.oldest(db)
 	if oldest == nil {
@@ -256,11 +256,11 @@ func (f *stateFile) makeWay(bytes int64) {
 	limit := max(f.minPinned, oldest.size/2)
 	if pinned > limit && oldest.forClient() {
 		reason := fmt.Sprintf("it is read so slowly that %d MiB of replaced pages were kept for it (the limit is %d MiB); read it faster", pinned>>20, limit>>20)
-		f.backups.end(db, func(b *Backup) bool { return b == oldest }, reason)
+		f.backups.abort(db, func(b *Backup) bool { return b == oldest }, reason)
 	}
 
-	if f.headroom(size) < 2*bytes+commitRoom {
-		f.backups.endAll(db, "the state file has to be mapped anew, which waits for readers; ask again")
+	if f.headroom(size) < 2*bytes+commitHeadroom {
+		f.backups.abortAll(db, "the state file has to be mapped anew, which waits for readers; ask again")
 	}
 }
 

@@ -13,9 +13,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// bulk applies and commits entries that put values of 64 KiB to the same keys again and again,
+// overwriteLargeValues applies and commits entries that put values of 64 KiB to the same keys again and again,
 // so that pages are replaced. It returns how long the longest commit took.
-func bulk(t *testing.T, m *Machine, from, to uint64) (longest time.Duration) {
+func overwriteLargeValues(t *testing.T, m *Machine, from, to uint64) (longest time.Duration) {
 	t.Helper()
 	value := bytes.Repeat([]byte("v"), 64<<10)
 	for index := from; index <= to; index++ {
@@ -35,7 +35,7 @@ func bulk(t *testing.T, m *Machine, from, to uint64) (longest time.Duration) {
 func TestBackup_readWhileWriting(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)
-	feed(t, m, "a", 1, 50)
+	putLargeValues(t, m, "a", 1, 50)
 	commit(t, m)
 	wantHash := hashOf(t, m)
 
@@ -51,7 +51,7 @@ func TestBackup_readWhileWriting(t *testing.T) {
 
 	piece := make([]byte, 1000) // not aligned with pages
 	for index := uint64(51); ; index++ {
-		feed(t, m, "b", index, index)
+		putLargeValues(t, m, "b", index, index)
 		commit(t, m)
 		n, err := b.Read(piece)
 		if _, err := out.Write(piece[:n]); err != nil {
@@ -83,15 +83,15 @@ func TestBackup_readWhileWriting(t *testing.T) {
 func TestBackup_endsWhenItKeepsTooMuch(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)
-	feed(t, m, "a", 1, 1)
-	bulk(t, m, 2, 20)
+	putLargeValues(t, m, "a", 1, 1)
+	overwriteLargeValues(t, m, 2, 20)
 	m.file.Load().minPinned = 1 << 20
 
 	first, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
 	}
-	bulk(t, m, 21, 22)
+	overwriteLargeValues(t, m, 21, 22)
 	second, err := m.Backup()
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +102,7 @@ func TestBackup_endsWhenItKeepsTooMuch(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	bulk(t, m, 23, 300)
+	overwriteLargeValues(t, m, 23, 300)
 
 	piece := make([]byte, 100)
 	if _, err := first.Read(piece); !errors.Is(err, ErrBackupEnded) || !strings.Contains(err.Error(), "read so slowly") {
@@ -123,7 +123,7 @@ func TestBackup_endsForMapping(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer closeMachine(t, m)
-	feed(t, m, "a", 1, 1)
+	putLargeValues(t, m, "a", 1, 1)
 	commit(t, m)
 
 	b, err := m.Backup()
@@ -138,7 +138,7 @@ func TestBackup_endsForMapping(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		bulk(t, m, 2, 100) // 6 MiB at once in use, beyond the mapping of 2 MiB
+		overwriteLargeValues(t, m, 2, 100) // 6 MiB at once in use, beyond the mapping of 2 MiB
 		for index := uint64(101); index < 200; index++ {
 			m.Command(index, 2, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: []byte{byte(index)}, Value: make([]byte, 64<<10)}))
 			m.Publish()
@@ -169,7 +169,7 @@ func TestBackup_endsForMapping(t *testing.T) {
 func TestBackup_endsForClients(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)
-	feed(t, m, "a", 1, 20)
+	putLargeValues(t, m, "a", 1, 20)
 	commit(t, m)
 
 	b, err := m.Backup()
@@ -194,7 +194,7 @@ func TestBackup_endsForClients(t *testing.T) {
 // Readers of copies do not delay Machine.Close, and no copy of a closed file can be opened.
 func TestBackup_endsAtClose(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
-	feed(t, m, "a", 1, 5)
+	putLargeValues(t, m, "a", 1, 5)
 	commit(t, m)
 	b, err := m.Backup()
 	if err != nil {

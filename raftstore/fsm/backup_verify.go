@@ -21,10 +21,10 @@ func (b *Backup) step(s *fileScan) (more bool, err error) {
 		return err
 	})
 	for _, d := range s.unreadable[known:] {
-		b.found(d)
+		b.onDamage(d)
 	}
 	if err != nil && b.checksummed {
-		b.found(err)
+		b.onDamage(err)
 	}
 	return more, err
 }
@@ -32,7 +32,7 @@ func (b *Backup) step(s *fileScan) (more bool, err error) {
 // scan runs a complete scan of the copy. It calls throttle between the steps.
 func (b *Backup) scan(s *fileScan, throttle func() error) (err error) {
 	for more := true; more && err == nil; {
-		err = b.with(func(tx *bbolt.Tx) (err error) {
+		err = b.withTx(func(tx *bbolt.Tx) (err error) {
 			s.tx = tx
 			more, err = b.step(s)
 			return err
@@ -44,16 +44,16 @@ func (b *Backup) scan(s *fileScan, throttle func() error) (err error) {
 	return err
 }
 
-// foundInCopy passes on damage that a copy of db has met, if that is still the file in use.
-func (m *Machine) foundInCopy(db *bbolt.DB, err error) {
+// reportBackupDamage passes on damage that a copy of db has met, if that is still the file in use.
+func (m *Machine) reportBackupDamage(db *bbolt.DB, err error) {
 	f := m.file.Load()
 	d, ok := errors.AsType[*kv.Damage](err)
 	switch {
 	case f.db.Load() != db:
 	case !ok || d.Kind == kv.DamagedFile:
 		m.Halt(corrupt(f.path, err))
-	case m.keys.OnDamage != nil:
-		(*m.keys.OnDamage)(d)
+	case m.kvOptions.OnDamage != nil:
+		(*m.kvOptions.OnDamage)(d)
 	}
 }
 
@@ -69,15 +69,15 @@ type verifiedCopy struct {
 func (c *verifiedCopy) Read(p []byte) (int, error) {
 	// Keep the scan ahead of the reader, and finish it before the last bytes are read.
 	for end := c.sent + int64(len(p)); !c.done && (c.scan.read < end || end >= c.from.Size()); {
-		err := c.from.with(func(tx *bbolt.Tx) error {
+		err := c.from.withTx(func(tx *bbolt.Tx) error {
 			known := len(c.scan.unreadable)
 			c.scan.tx = tx
 			more, err := c.from.step(&c.scan)
 			c.done = !more
-			return errors.Join(err, c.scan.unreadable[known:].of(kv.DamagedValue).err())
+			return errors.Join(err, c.scan.unreadable[known:].ofKind(kv.DamagedValue).err())
 		})
 		if err == nil && c.done {
-			err = c.from.unasked(c.scan.unreadable).err()
+			err = c.from.newlyMissing(c.scan.unreadable).err()
 		}
 		if err != nil {
 			return 0, err
@@ -89,14 +89,14 @@ func (c *verifiedCopy) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// unasked returns the missing values that the Machine did not know of when the copy began, as after a
+// newlyMissing returns the missing values that the Machine did not know of when the copy began, as after a
 // start with a saved index. The receiver was not asked for them, and may have their only copy.
-func (s *snapshot) unasked(found unreadable) unreadable {
+func (s *snapshot) newlyMissing(found unreadable) unreadable {
 	known := make(map[string]bool, len(s.known))
 	for _, d := range s.known {
 		known[string(d.ID)] = true
 	}
-	return slices.DeleteFunc(found.of(kv.MissingValue), func(d *kv.Damage) bool {
+	return slices.DeleteFunc(found.ofKind(kv.MissingValue), func(d *kv.Damage) bool {
 		if known[string(d.ID)] {
 			return true
 		}
@@ -117,7 +117,7 @@ func (s *snapshot) content() io.Reader {
 func (f *stateFile) verifyReceived() error {
 	err := f.view(func(tx *bbolt.Tx) error {
 		values, err := verifyFile(tx)
-		return errors.Join(err, values.of(kv.DamagedValue).err(), boltfile.Unmap(tx))
+		return errors.Join(err, values.ofKind(kv.DamagedValue).err(), boltfile.Unmap(tx))
 	})
 	if err != nil {
 		return loadError(f.path, err)
@@ -125,29 +125,29 @@ func (f *stateFile) verifyReceived() error {
 	return nil
 }
 
-// heldReports keeps the reports about a received file until it is installed. Before that they would
+// deferredReports keeps the reports about a received file until it is installed. Before that they would
 // be taken for damage of the file in use.
-type heldReports struct {
-	to *func(*kv.Damage) // may be nil
+type deferredReports struct {
+	onDamage *func(*kv.Damage) // may be nil
 
 	mu       sync.Mutex
 	held     []*kv.Damage
 	released bool
 }
 
-func (h *heldReports) report(d *kv.Damage) {
+func (h *deferredReports) report(d *kv.Damage) {
 	h.mu.Lock()
 	released := h.released
 	if !released {
 		h.held = append(h.held, d)
 	}
 	h.mu.Unlock()
-	if released && h.to != nil {
-		(*h.to)(d)
+	if released && h.onDamage != nil {
+		(*h.onDamage)(d)
 	}
 }
 
-func (h *heldReports) release() {
+func (h *deferredReports) release() {
 	h.mu.Lock()
 	held := h.held
 	h.held = nil

@@ -39,6 +39,6 @@ func (m *Machine) applyBranch(index uint64, body []byte) {
 func (b Branch) row() []byte { return []byte(b.ID + " " + b.Record) }
 
 func loadBranch(tx *bbolt.Tx) (b Branch) {
-	b.ID, b.Record, _ = strings.Cut(string(ownValue(tx, keyBranch)), " ")
+	b.ID, b.Record, _ = strings.Cut(string(conclaveValue(tx, keyBranch)), " ")
 	return b
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// diskWaits evicts the state file from the page cache, and returns how often read then needs a page that is
+// countMajorFaults evicts the state file from the page cache, and returns how often read then needs a page that is
 // neither cached nor being read ahead.
-func diskWaits(t *testing.T, m *Machine, read func() error) int64 {
+func countMajorFaults(t *testing.T, m *Machine, read func() error) int64 {
 	t.Helper()
 	file, err := os.Open(m.Path())
 	if err != nil {
@@ -40,11 +40,11 @@ func diskWaits(t *testing.T, m *Machine, read func() error) int64 {
 
 // Readers of all records do not wait for the disk at each page.
 func TestMachine_readsAhead(t *testing.T) {
-	m := openPacking(t, filepath.Join(t.TempDir(), "db"), false, PackedLevel)
+	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), false, PackedLevel)
 	defer closeMachine(t, m)
-	feedObjects(t, m, 1, 3000)
+	putObjects(t, m, 1, 3000)
 
-	baseline := diskWaits(t, m, func() error {
+	baseline := countMajorFaults(t, m, func() error {
 		return m.file.Load().view(func(tx *bbolt.Tx) error {
 			return tx.Bucket(kv.BucketKey).ForEach(func(_, _ []byte) error { return nil })
 		})
@@ -70,7 +70,7 @@ func TestMachine_readsAhead(t *testing.T) {
 			return errors.Join(err, d.Abort())
 		},
 	} {
-		if waits := diskWaits(t, m, read); waits > baseline/2 {
+		if waits := countMajorFaults(t, m, read); waits > baseline/2 {
 			t.Errorf("%s: %d waits for the disk, and %d without reading ahead", name, waits, baseline)
 		}
 	}

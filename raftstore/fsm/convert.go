@@ -66,30 +66,30 @@ func (d *Defrag) Fingerprint(index uint64, throttle func() error) (sum Fingerpri
 	}
 
 	markPos := slices.IndexFunc(sets, func(c *changeSet) bool { return c.mark != nil && c.at.index == index })
-	if markPos < 0 || len(d.names) > 0 {
+	if markPos < 0 || len(d.buckets) > 0 {
 		return sum, errNoMark
 	}
-	d.later = sets[markPos+1:]
+	d.pendingSets = sets[markPos+1:]
 	if err := d.writeSynced(sets[:markPos+1]); err != nil {
 		return sum, err
 	}
 
-	err = boltfile.View(d.to, func(tx *bbolt.Tx) (err error) {
+	err = boltfile.View(d.dst, func(tx *bbolt.Tx) (err error) {
 		withTx := func(step func(*bbolt.Tx) error) error { return step(tx) }
-		sum, err = fingerprintOf(sets[markPos].mark.view, withTx, func() error { return errors.Join(d.follow(), throttle()) })
+		sum, err = fingerprintOf(sets[markPos].mark.view, withTx, func() error { return errors.Join(d.catchUp(), throttle()) })
 		return err
 	})
 	return sum, err
 }
 
-// follow writes the committed changes to the new file while a transaction reads it. It leaves them for
+// catchUp writes the committed changes to the new file while a transaction reads it. It leaves them for
 // later if the file may outgrow its mapping, because bbolt would wait for that transaction.
-func (d *Defrag) follow() error {
+func (d *Defrag) catchUp() error {
 	var size int64
-	if err := boltfile.View(d.to, func(tx *bbolt.Tx) error { size = tx.Size(); return nil }); err != nil {
+	if err := boltfile.View(d.dst, func(tx *bbolt.Tx) error { size = tx.Size(); return nil }); err != nil {
 		return err
 	}
-	if d.f.headroom(size) < 4*d.m.defrag.kept+commitRoom {
+	if d.f.headroom(size) < 4*d.m.defrag.pendingBytes+commitHeadroom {
 		return nil
 	}
 	sets, err := d.takeChanges()
@@ -104,5 +104,5 @@ func (d *Defrag) writeSynced(sets []*changeSet) error {
 	if err := d.write(sets, false, nil); err != nil {
 		return err
 	}
-	return d.to.Sync()
+	return d.dst.Sync()
 }

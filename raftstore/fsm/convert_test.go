@@ -25,10 +25,10 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// atChecksumLevel opens a machine of one member at ChecksumLevel. Its file is a legacy one.
-func atChecksumLevel(t *testing.T, compress bool) *Machine {
+// openAtChecksumLevel opens a machine of one member at ChecksumLevel. Its file is a legacy one.
+func openAtChecksumLevel(t *testing.T, compress bool) *Machine {
 	t.Helper()
-	m := openPacking(t, filepath.Join(t.TempDir(), "db"), compress, FirstLevel)
+	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), compress, FirstLevel)
 	t.Cleanup(func() { _ = m.Close() })
 	m.Configure(1, 1, members(1))
 	applyNext(m, entryOf(t, 2, 0, KindAttributes, attributes(1, ChecksumLevel), KindFeatureLevel, &conclavepb.FeatureLevel{Level: ChecksumLevel}))
@@ -40,27 +40,27 @@ func applyNext(m *Machine, entry []byte) {
 	m.Publish()
 }
 
-var succeeds = testkit.Must
+var must = testkit.Must
 
-// copied begins a conversion and copies everything. It calls between before each step.
-func copied(t *testing.T, m *Machine, between func()) *Defrag {
+// startConversion begins a conversion and copies everything. It calls between before each step.
+func startConversion(t *testing.T, m *Machine, between func()) *Defrag {
 	t.Helper()
 	d, err := m.Convert()
-	succeeds(t, err)
+	must(t, err)
 	t.Cleanup(func() { _ = d.Abort() })
 	for more := true; more; {
 		between()
 		_, more, err = d.Step()
-		succeeds(t, err)
+		must(t, err)
 	}
 	return d
 }
 
-func finished(t *testing.T, d *Defrag) {
+func mustFinishDefrag(t *testing.T, d *Defrag) {
 	t.Helper()
 	old, err := d.Finish()
-	succeeds(t, err)
-	succeeds(t, old.Close())
+	must(t, err)
+	must(t, old.Close())
 }
 
 // The copy has the fingerprint of a member that pruned at other times, exactly at the mark. Afterwards
@@ -68,15 +68,15 @@ func finished(t *testing.T, d *Defrag) {
 func TestConvert_randomHistories(t *testing.T) {
 	for seed := range uint64(3) {
 		rng := rand.New(rand.NewPCG(seed, 3))
-		entries := slices.Concat(history(t, rng, 300), authHistory(t, rng, 100))
+		entries := slices.Concat(randomHistory(t, rng, 300), authHistory(t, rng, 100))
 		rng.Shuffle(len(entries), func(i, j int) { entries[i], entries[j] = entries[j], entries[i] })
 
-		m := atChecksumLevel(t, seed == 1)
-		peer := atChecksumLevel(t, false)
+		m := openAtChecksumLevel(t, seed == 1)
+		peer := openAtChecksumLevel(t, false)
 		m.defrag.records = 40
-		peer.file.Load().readAtMark = 0
+		peer.file.Load().eagerFingerprintBytes = 0
 		if seed == 2 {
-			m.defrag.kept = 1 << 20 // so the new file takes changes while it is read
+			m.defrag.pendingBytes = 1 << 20 // so the new file takes changes while it is read
 		}
 
 		applyToBoth := func(entry []byte) {
@@ -95,7 +95,7 @@ func TestConvert_randomHistories(t *testing.T) {
 			applyToBoth(entryOf(t, 2, 0, KindPut, &pb.PutRequest{Key: fmt.Appendf(nil, "/pods/%d", i), Value: object(i)}))
 		}
 		applySome(150)
-		d := copied(t, m, func() { applySome(4) })
+		d := startConversion(t, m, func() { applySome(4) })
 
 		done := m.ExpectMark()
 		peerDone := peer.ExpectMark()
@@ -108,15 +108,15 @@ func TestConvert_randomHistories(t *testing.T) {
 		applySome(20)
 
 		got, err := d.Fingerprint(index, func() error { applySome(2); return nil })
-		succeeds(t, err)
-		want, err := peer.Fingerprint(index, noRest)
+		must(t, err)
+		want, err := peer.Fingerprint(index, noThrottle)
 		if err != nil || !got.Verified || want.Verified || len(got.Buckets) < 6 || !maps.Equal(got.Buckets, want.Buckets) {
 			t.Fatalf("seed %d: the copy has %v, the peer %v, %v", seed, got, want, err)
 		}
 		done()
 		peerDone()
 
-		finished(t, d)
+		mustFinishDefrag(t, d)
 		mustDefragment(t, m, func() { applySome(4) })
 		applySome(len(entries))
 		commit(t, peer)
@@ -141,25 +141,25 @@ func TestConvert_needsTheLevel(t *testing.T) {
 	}
 }
 
-// converted returns a machine with a checksummed file that has leases, a user and several pages of keys.
-func converted(t *testing.T) *Machine {
+// newChecksummedMachine returns a machine with a checksummed file that has leases, a user and several pages of keys.
+func newChecksummedMachine(t *testing.T) *Machine {
 	t.Helper()
-	m := atChecksumLevel(t, false)
+	m := openAtChecksumLevel(t, false)
 	applyNext(m, entryOf(t, 2, 0, KindUserAdd, &pb.AuthUserAddRequest{Name: "alice"}))
 	for i := range int64(300) {
 		applyNext(m, entryOf(t, 2, 0, KindLeaseGrant, &pb.LeaseGrantRequest{ID: i + 1, TTL: 60}, KindPut, put(fmt.Sprint("k", i), "value")))
 	}
-	finished(t, copied(t, m, func() {}))
+	mustFinishDefrag(t, startConversion(t, m, func() {}))
 	return m
 }
 
 // Open refuses a file with a changed record in any bucket.
 func TestOpen_verifiesAllBuckets(t *testing.T) {
-	m := converted(t)
+	m := newChecksummedMachine(t)
 	closeMachine(t, m)
 	for _, bucket := range []string{"auth", "authUsers", "conclave", "lease", "members", "meta", "checksums", "total"} {
 		path := copyOf(t, m.Path())
-		succeeds(t, editSnapshotUnchecked(path, func(tx *bbolt.Tx) error { return flipStored(tx, bucket, nil) }))
+		must(t, editSnapshotUnchecked(path, func(tx *bbolt.Tx) error { return flipStored(tx, bucket, nil) }))
 		if opened, err := openAtLevel(path, 0); !errors.Is(err, ErrCorrupt) || !errors.Is(err, digest.ErrMismatch) {
 			t.Errorf("bucket %s: %v", bucket, err)
 			if err == nil {
@@ -188,17 +188,17 @@ func TestDefragment_refusesDamage(t *testing.T) {
 		"changed user":   {func(tx *bbolt.Tx) error { return flipStored(tx, "authUsers", nil) }, true},
 		"missing bucket": {func(tx *bbolt.Tx) error { return tx.DeleteBucket([]byte("lease")) }, true},
 	} {
-		m := converted(t)
+		m := newChecksummedMachine(t)
 		reported := false
-		m.keys.OnDamage = new(func(*kv.Damage) { reported = true })
-		succeeds(t, m.file.Load().db.Load().Update(c.damage))
+		m.kvOptions.OnDamage = new(func(*kv.Damage) { reported = true })
+		must(t, m.file.Load().db.Load().Update(c.damage))
 
 		old, err := defragment(m, func() {})
 		if !errors.Is(err, kv.ErrCorrupt) || (m.Halted() != nil) != c.halts || reported == c.halts {
 			t.Errorf("%s: %v; halted: %v; reported: %v", name, err, m.Halted(), reported)
 		}
 		if old != nil {
-			succeeds(t, old.Close())
+			must(t, old.Close())
 		}
 	}
 }
@@ -227,7 +227,7 @@ func TestCommit_damagedPage(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := converted(t)
+			m := newChecksummedMachine(t)
 			applyNext(m, entryOf(t, 2, 0, KindPut, put("k", "v")))
 			commit(t, m)
 			damagePage(t, m, c.bucket, c.leaf, c.damage)
@@ -250,13 +250,13 @@ func TestCommit_damagedPage(t *testing.T) {
 func damagePage(t *testing.T, m *Machine, bucket string, leaf bool, damage func([]byte)) {
 	t.Helper()
 	content, err := os.ReadFile(m.Path())
-	succeeds(t, err)
+	must(t, err)
 
-	meta := newest(t, m.Path())
+	meta := newestMeta(t, m.Path())
 	id := meta.Txn % 2
 	page := func() boltfile.Page { return bytes.Clone(content[int64(id)*meta.PageSize:][:meta.PageSize]) }
 	if bucket != "" {
-		succeeds(t, m.file.Load().view(func(tx *bbolt.Tx) error { id = uint64(tx.Bucket([]byte(bucket)).Root()); return nil }))
+		must(t, m.file.Load().view(func(tx *bbolt.Tx) error { id = uint64(tx.Bucket([]byte(bucket)).Root()); return nil }))
 	}
 	for p := page(); leaf && p.Type() == boltfile.Branch; p = page() {
 		id = p.Child(p.Count() - 1)
@@ -265,9 +265,9 @@ func damagePage(t *testing.T, m *Machine, bucket string, leaf bool, damage func(
 	p := page()
 	damage(p)
 	file, err := os.OpenFile(m.Path(), os.O_WRONLY, 0)
-	succeeds(t, err)
+	must(t, err)
 	_, err = file.WriteAt(p, int64(id)*meta.PageSize)
-	succeeds(t, errors.Join(err, file.Close()))
+	must(t, errors.Join(err, file.Close()))
 }
 
 // Records that were taken over from etcd may differ between intact members in some fields.

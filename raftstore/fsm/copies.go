@@ -57,11 +57,11 @@ func (m *Machine) applyCopy(index uint64, body []byte) {
 
 func writeCopies(tx *bbolt.Tx, all []copies.Rejection) error {
 	if len(all) == 0 {
-		return digest.Delete(tx, bucketOwn, keyCopies)
+		return digest.Delete(tx, bucketConclave, keyCopies)
 	}
 	value, err := json.Marshal(all)
 	if err != nil {
 		return err
 	}
-	return digest.Put(tx, bucketOwn, keyCopies, value)
+	return digest.Put(tx, bucketConclave, keyCopies, value)
 }

@@ -56,7 +56,7 @@ func TestMembers_copies(t *testing.T) {
 
 	commit(t, m)
 	snapshot := filepath.Join(t.TempDir(), "copy")
-	send(t, m, snapshot)
+	writeSnapshot(t, m, snapshot)
 
 	apply(KindCopy, &conclavepb.CopyRejection{Member: 2, Lift: true})
 	want("after lifting", "1co")

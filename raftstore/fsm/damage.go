@@ -14,20 +14,20 @@ import (
 // ErrCorrupt: the state file is damaged. The text says where.
 var ErrCorrupt = errors.New("state file is damaged")
 
-// corruption is ErrCorrupt with the file and the cause.
-type corruption struct {
+// corruptionError is ErrCorrupt with the file and the cause.
+type corruptionError struct {
 	path  string
 	cause error
 }
 
-func (c corruption) Error() string {
+func (c corruptionError) Error() string {
 	return fmt.Sprintf("%v: %s: %v", ErrCorrupt, c.path, c.cause)
 }
 
-func (c corruption) Unwrap() []error { return []error{ErrCorrupt, kv.ErrCorrupt, c.cause} }
+func (c corruptionError) Unwrap() []error { return []error{ErrCorrupt, kv.ErrCorrupt, c.cause} }
 
 // corrupt returns an error that tells a user in one line what is damaged.
-func corrupt(path string, cause error) error { return corruption{path, cause} }
+func corrupt(path string, cause error) error { return corruptionError{path, cause} }
 
 // classify turns an error that reports damage of the file into ErrCorrupt.
 func (f *stateFile) classify(err error) error {

@@ -33,9 +33,9 @@ func TestLoadError_lackOfResources(t *testing.T) {
 	}
 }
 
-// damageable makes a state file with every kind of page: branches, leaves with
+// fileWithAllPageKinds makes a state file with every kind of page: branches, leaves with
 // and without overflow, inline buckets, free pages.
-func damageable(t *testing.T) (path string) {
+func fileWithAllPageKinds(t *testing.T) (path string) {
 	t.Helper()
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	m.Configure(1, 1, members(1, 2, 3))
@@ -74,13 +74,13 @@ func damageable(t *testing.T) (path string) {
 	commit(t, m)
 
 	path = filepath.Join(t.TempDir(), "sent") // without the room to grow that a file in use has
-	send(t, m, path)
+	writeSnapshot(t, m, path)
 	closeMachine(t, m)
 	return path
 }
 
-// content is everything that a state file holds, as a member sees it.
-func content(m *Machine) (string, error) {
+// dumpState is everything that a state file holds, as a member sees it.
+func dumpState(m *Machine) (string, error) {
 	h, err := m.HashKV(0)
 	if err != nil {
 		return "", err
@@ -100,9 +100,9 @@ func content(m *Machine) (string, error) {
 // A region is a part of the file, [from, to).
 type region struct{ from, to int }
 
-// records returns the regions of the file that hold keys and values. Changes there do not affect its
+// recordRegions returns the regions of the file that hold keys and values. Changes there do not affect its
 // structure.
-func records(t *testing.T, path string, content []byte) (list []region) {
+func recordRegions(t *testing.T, path string, content []byte) (list []region) {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true})
 	if err != nil {
@@ -147,19 +147,19 @@ func records(t *testing.T, path string, content []byte) (list []region) {
 // unnoticed, because they have no checksum.
 func TestOpen_damage(t *testing.T) {
 	t.Parallel()
-	path := damageable(t)
+	path := fileWithAllPageKinds(t)
 	good, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	m := openMachine(t, path)
-	want, err := content(m)
+	want, err := dumpState(m)
 	if err != nil {
 		t.Fatal(err)
 	}
 	closeMachine(t, m)
-	recordRegions := records(t, path, good)
+	recordRegions := recordRegions(t, path, good)
 
 	trial := filepath.Join(t.TempDir(), "db")
 	counts := map[string]int{}
@@ -185,7 +185,7 @@ func TestOpen_damage(t *testing.T) {
 		}
 		defer m.file.Load().db.Load().Close()
 
-		got, err := content(m)
+		got, err := dumpState(m)
 		inRecord := slices.ContainsFunc(recordRegions, func(r region) bool { return r.from <= offset && offset < r.to })
 		switch {
 		case err != nil:
@@ -255,7 +255,7 @@ func TestOpen_damagedMeta(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	m := openMachine(t, path)
 	for i := range uint64(3) {
-		feed(t, m, "k", 5*i+1, 5*i+5)
+		putLargeValues(t, m, "k", 5*i+1, 5*i+5)
 		commit(t, m)
 	}
 	closeMachine(t, m)

@@ -36,11 +36,11 @@ type defragLimits struct {
 	// systems a sync of the log also waits for unsynced data of other files, so this bounds
 	// that wait.
 	bytes, records int
-	// kept bounds what may be committed between two steps, in bytes.
-	kept int64
+	// pendingBytes bounds what may be committed between two steps, in bytes.
+	pendingBytes int64
 }
 
-var defaultDefrag = defragLimits{bytes: 1 << 20, records: 5000, kept: 64 << 20}
+var defaultDefrag = defragLimits{bytes: 1 << 20, records: 5000, pendingBytes: 64 << 20}
 
 // Defrag copies the state file into a new one without free pages, and replaces the old file by
 // it. The Machine keeps working meanwhile. One goroutine calls Step until there is no more to
@@ -55,40 +55,40 @@ var defaultDefrag = defragLimits{bytes: 1 << 20, records: 5000, kept: 64 << 20}
 // An install has priority: while a received state is being prepared or installed, Finish replaces
 // nothing and returns ErrReplaced.
 type Defrag struct {
-	m     *Machine
-	f     *stateFile
-	to    *bbolt.DB
-	info  os.FileInfo // of the new file
-	names [][]byte    // of the buckets that are left to copy
-	after []byte      // last key copied from the first of them; nil: none
-	done  bool        // the new file was put in place, or Abort was called
-	size  int64       // bytes in use when it began
-	txn   uint64      // ID of the new file's last transaction, once it is complete
+	m       *Machine
+	f       *stateFile
+	dst     *bbolt.DB
+	info    os.FileInfo // of the new file
+	buckets [][]byte    // of the buckets that are left to copy
+	lastKey []byte      // last key copied from the first of them; nil: none
+	done    bool        // the new file was put in place, or Abort was called
+	size    int64       // bytes in use when it began
+	txn     uint64      // ID of the new file's last transaction, once it is complete
 
 	checksummed bool         // the new file has checksums
-	later       []*changeSet // taken from the old file, and not written yet
+	pendingSets []*changeSet // taken from the old file, and not written yet
 
-	values  *kv.Compressor // for the new file; nil: it gets plain values
-	records kv.Decompressor
-	ahead   readahead.Window
+	compressor   *kv.Compressor // for the new file; nil: it gets plain values
+	decompressor kv.Decompressor
+	ahead        readahead.Window
 }
 
 // defragChanges are the change sets that were committed since the last step of a defragmentation.
 // The new file does not have them yet.
 type defragChanges struct {
-	sets  []*changeSet
-	bytes int64
-	limit int64
-	over  bool // the limit was exceeded, and the sets were dropped
+	sets       []*changeSet
+	bytes      int64
+	limit      int64
+	overflowed bool // the limit was exceeded, and the sets were dropped
 }
 
 // add keeps committed change sets for the next step. The caller holds commitMu of the file.
 func (k *defragChanges) add(sets []*changeSet, bytes int64) {
-	if k == nil || k.over {
+	if k == nil || k.overflowed {
 		return
 	}
 	if k.bytes+bytes > k.limit {
-		*k = defragChanges{over: true}
+		*k = defragChanges{overflowed: true}
 		return
 	}
 	k.sets = append(k.sets, sets...)
@@ -97,7 +97,7 @@ func (k *defragChanges) add(sets []*changeSet, bytes int64) {
 
 // drain returns the kept change sets and removes them. The caller holds commitMu of the file.
 func (k *defragChanges) drain() ([]*changeSet, error) {
-	if k.over {
+	if k.overflowed {
 		return nil, ErrOutrun
 	}
 	sets := k.sets
@@ -126,11 +126,11 @@ func (d *Defrag) prepare() (err error) {
 		return err
 	}
 
-	f.commits.Lock()
-	defer f.commits.Unlock()
+	f.commitMu.Lock()
+	defer f.commitMu.Unlock()
 	switch {
-	case f.failed != nil:
-		return f.failed
+	case f.commitErr != nil:
+		return f.commitErr
 	case f.closed:
 		return ErrReplaced
 	case f.defragging != nil:
@@ -141,7 +141,7 @@ func (d *Defrag) prepare() (err error) {
 	if err := d.create(); err != nil {
 		return err
 	}
-	f.defragging = &defragChanges{limit: d.m.defrag.kept}
+	f.defragging = &defragChanges{limit: d.m.defrag.pendingBytes}
 	return nil
 }
 
@@ -149,25 +149,25 @@ func (d *Defrag) create() (err error) {
 	if err := durable.Remove(d.path()); err != nil {
 		return err
 	}
-	d.to, d.info, err = openBolt(d.path(), os.O_CREATE|os.O_EXCL, d.m.quota)
+	d.dst, d.info, err = openBolt(d.path(), os.O_CREATE|os.O_EXCL, d.m.quota)
 	if err != nil {
 		return err
 	}
 
-	d.to.NoSync, d.to.NoGrowSync = true, true // until Finish; steps are synced as a whole
+	d.dst.NoSync, d.dst.NoGrowSync = true, true // until Finish; steps are synced as a whole
 	err = d.f.view(func(from *bbolt.Tx) error {
-		return boltfile.Update(d.to, func(tx *bbolt.Tx) error { return d.createBuckets(from, tx) })
+		return boltfile.Update(d.dst, func(tx *bbolt.Tx) error { return d.createBuckets(from, tx) })
 	})
 	if err != nil {
-		return errors.Join(err, d.to.Close(), os.Remove(d.path()))
+		return errors.Join(err, d.dst.Close(), os.Remove(d.path()))
 	}
 	d.m.reportStep("new file made")
 	return nil
 }
 
 func (d *Defrag) createBuckets(from, to *bbolt.Tx) error {
-	if d.f.packs(from) {
-		d.values = kv.NewCompressor()
+	if d.f.compresses(from) {
+		d.compressor = kv.NewCompressor()
 	}
 	if d.checksummed {
 		if err := digest.Enable(to); err != nil {
@@ -187,7 +187,7 @@ func (d *Defrag) createBuckets(from, to *bbolt.Tx) error {
 		if err != nil {
 			return err
 		}
-		d.names = append(d.names, bytes.Clone(name))
+		d.buckets = append(d.buckets, bytes.Clone(name))
 		return bucket.SetSequence(b.Sequence())
 	})
 }
@@ -214,7 +214,7 @@ func (d *Defrag) Step() (copied int, more bool, err error) {
 		return 0, false, fmt.Errorf("defragment %s: %w", d.f.path, d.m.noteDamage(d.f, err))
 	}
 	d.m.reportStep("step synced")
-	return copied, len(d.names) > 0, nil
+	return copied, len(d.buckets) > 0, nil
 }
 
 // copyNext writes the changes committed since the last step, and copies the next records.
@@ -233,17 +233,17 @@ func (d *Defrag) copyNext() (copied int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	return copied, d.to.Sync()
+	return copied, d.dst.Sync()
 }
 
 // write writes change sets to the new file, and calls extra, which may be nil, in the same transaction. With
 // learn, the file may get a new dictionary. write does not sync the file.
 func (d *Defrag) write(sets []*changeSet, learn bool, extra func(*bbolt.Tx) error) error {
-	return boltfile.Update(d.to, func(tx *bbolt.Tx) error {
-		if err := d.values.Begin(tx, learn); err != nil {
+	return boltfile.Update(d.dst, func(tx *bbolt.Tx) error {
+		if err := d.compressor.Begin(tx, learn); err != nil {
 			return err
 		}
-		if err := writeSets(tx, sets, d.values); err != nil || extra == nil {
+		if err := writeSets(tx, sets, d.compressor); err != nil || extra == nil {
 			return err
 		}
 		return extra(tx)
@@ -251,8 +251,8 @@ func (d *Defrag) write(sets []*changeSet, learn bool, extra func(*bbolt.Tx) erro
 }
 
 func (d *Defrag) takeChanges() ([]*changeSet, error) {
-	d.f.commits.Lock()
-	defer d.f.commits.Unlock()
+	d.f.commitMu.Lock()
+	defer d.f.commitMu.Unlock()
 	if d.done || d.f.closed || d.m.file.Load() != d.f {
 		return nil, ErrReplaced
 	}
@@ -262,7 +262,7 @@ func (d *Defrag) takeChanges() ([]*changeSet, error) {
 // drain returns the committed changes that the new file lacks. The caller holds commitMu.
 func (d *Defrag) drain() ([]*changeSet, error) {
 	sets, err := d.f.defragging.drain()
-	sets, d.later = append(d.later, sets...), nil
+	sets, d.pendingSets = append(d.pendingSets, sets...), nil
 	return sets, err
 }
 
@@ -298,10 +298,10 @@ func writeSets(tx *bbolt.Tx, sets []*changeSet, values *kv.Compressor) error {
 // After an error nothing was replaced, and only Abort may follow. The exception is a disk that
 // fails right after the new file got its name: then no later Commit succeeds.
 func (d *Defrag) Finish() (old *Replaced, err error) {
-	d.m.installs.Lock() // so that no received file gets the name meanwhile
-	defer d.m.installs.Unlock()
-	d.f.commits.Lock()
-	defer d.f.commits.Unlock()
+	d.m.installMu.Lock() // so that no received file gets the name meanwhile
+	defer d.m.installMu.Unlock()
+	d.f.commitMu.Lock()
+	defer d.f.commitMu.Unlock()
 
 	err = boltfile.Guard(d.complete)
 	if err == nil {
@@ -318,11 +318,11 @@ func (d *Defrag) Finish() (old *Replaced, err error) {
 func (d *Defrag) complete() error {
 	f := d.f
 	switch {
-	case f.failed != nil:
-		return f.failed
+	case f.commitErr != nil:
+		return f.commitErr
 	case d.done, f.closed, d.m.file.Load() != f, d.m.preparing > 0, d.m.Halted() != nil:
 		return ErrReplaced
-	case len(d.names) > 0:
+	case len(d.buckets) > 0:
 		return errors.New("it is not copied yet")
 	}
 
@@ -336,7 +336,7 @@ func (d *Defrag) complete() error {
 		var indexName uint64 // the name of the saved index, which stays valid
 		err := f.view(func(from *bbolt.Tx) error {
 			indexName = from.Bucket(bucketCluster).Sequence()
-			return sameDigests(from, tx)
+			return compareDigests(from, tx)
 		})
 		if err != nil {
 			return err
@@ -355,20 +355,20 @@ func (d *Defrag) complete() error {
 		return fmt.Errorf("the new file is at index %d of term %d, the old one at %d of %d", at.index, at.term, synced.index, synced.term)
 	}
 
-	if err := d.to.Sync(); err != nil {
+	if err := d.dst.Sync(); err != nil {
 		return err
 	}
 	d.m.reportStep("new file complete")
-	return f.named()
+	return f.checkPath()
 }
 
-// named returns an error unless the file's path still leads to the file that is open.
-func (f *stateFile) named() error {
+// checkPath returns an error unless the file's path still leads to the file that is open.
+func (f *stateFile) checkPath() error {
 	info, err := os.Stat(f.path)
 	if err != nil {
 		return err
 	}
-	if !os.SameFile(info, f.opened) {
+	if !os.SameFile(info, f.fileInfo) {
 		return ErrReplaced
 	}
 	return nil
@@ -387,22 +387,22 @@ func (d *Defrag) replace() (old *Replaced, err error) {
 		// After a crash the old file may have the name again. So nothing may be
 		// committed to the new one: the log would be truncated, and the old file would
 		// lack the entries.
-		f.failed = fmt.Errorf("write state file %s: %w", f.path, err)
+		f.commitErr = fmt.Errorf("write state file %s: %w", f.path, err)
 		f.queue.close()
-		return nil, errors.Join(f.failed, d.to.Close())
+		return nil, errors.Join(f.commitErr, d.dst.Close())
 	}
 
-	d.to.NoSync = false
-	d.to.NoGrowSync = false
-	old = &Replaced{copies: &f.backups, db: f.db.Swap(d.to)}
-	f.keys.UseDB(d.to)
+	d.dst.NoSync = false
+	d.dst.NoGrowSync = false
+	old = &Replaced{copies: &f.backups, db: f.db.Swap(d.dst)}
+	f.keys.UseDB(d.dst)
 	f.checksummed.Store(d.checksummed)
-	f.opened = d.info
+	f.fileInfo = d.info
 	f.defragging = nil
-	f.values = d.values
+	f.values = d.compressor
 	f.txn = d.txn
 
-	f.measure()
+	f.updateUsed()
 	d.m.reportStep("switched")
 	return old, nil
 }
@@ -427,16 +427,16 @@ func (r *Replaced) Close() error {
 }
 
 // EndBackups ends the copies of this file that are being read, as Machine.EndBackups ends all.
-func (r *Replaced) EndBackups(reason string) { r.copies.end(r.db, (*Backup).forClient, reason) }
+func (r *Replaced) EndBackups(reason string) { r.copies.abort(r.db, (*Backup).forClient, reason) }
 
 // Abort removes the new file, unless Finish has put it in place. It may be called again.
 func (d *Defrag) Abort() error {
-	d.f.commits.Lock()
-	defer d.f.commits.Unlock()
+	d.f.commitMu.Lock()
+	defer d.f.commitMu.Unlock()
 	if d.done {
 		return nil
 	}
 	d.done = true
 	d.f.defragging = nil
-	return errors.Join(d.to.Close(), os.Remove(d.path()))
+	return errors.Join(d.dst.Close(), os.Remove(d.path()))
 }

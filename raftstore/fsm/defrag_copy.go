@@ -37,8 +37,8 @@ func (p *progress) reached(l defragLimits) bool {
 func (d *Defrag) copy(from, to *bbolt.Tx) (copied int, err error) {
 	var p progress
 	// d.names[0] and d.after are the bucket and key at which the next step resumes.
-	for ; len(d.names) > 0; d.names, d.after = d.names[1:], nil {
-		name := d.names[0]
+	for ; len(d.buckets) > 0; d.buckets, d.lastKey = d.buckets[1:], nil {
+		name := d.buckets[0]
 		copyRecords := d.copyBucket
 		if from.Bucket(name) == nil || to.Bucket(name) == nil {
 			return 0, boltfile.Damagef("bucket %q is missing", name)
@@ -56,13 +56,13 @@ func (d *Defrag) copy(from, to *bbolt.Tx) (copied int, err error) {
 
 // copyKeys copies the next records of the key bucket, and reports whether there are more.
 func (d *Defrag) copyKeys(from, to *bbolt.Tx, p *progress) (more bool, err error) {
-	w, err := kv.NewRecordWriter(to, d.values)
+	w, err := kv.NewRecordWriter(to, d.compressor)
 	if err != nil {
 		return false, err
 	}
 
-	records := kv.NewRecordReader(from, &d.records)
-	err = kv.WalkRecords(from, d.after, func(id, stored []byte) (bool, error) {
+	records := kv.NewRecordReader(from, &d.decompressor)
+	err = kv.WalkRecords(from, d.lastKey, func(id, stored []byte) (bool, error) {
 		if more = p.reached(d.m.defrag); more {
 			return false, nil
 		}
@@ -73,7 +73,7 @@ func (d *Defrag) copyKeys(from, to *bbolt.Tx, p *progress) (more bool, err error
 		d.ahead.Reach(stored)
 		size, err := w.Copy(records, id, stored)
 		p.add(len(id)+len(stored), len(id)+size)
-		d.after = append(d.after[:0], id...)
+		d.lastKey = append(d.lastKey[:0], id...)
 		return true, err
 	})
 	if err != nil {
@@ -84,18 +84,18 @@ func (d *Defrag) copyKeys(from, to *bbolt.Tx, p *progress) (more bool, err error
 
 // copyBucket copies the next records of any other bucket, and reports whether there are more.
 func (d *Defrag) copyBucket(from, to *bbolt.Tx, p *progress) (more bool, err error) {
-	name := d.names[0]
+	name := d.buckets[0]
 	to.Bucket(name).FillPercent = 0.9 // records come in rising order, and some change later
 
 	c := from.Bucket(name).Cursor()
-	for k, v := seekAfter(c, d.after); k != nil; k, v = c.Next() {
+	for k, v := seekAfter(c, d.lastKey); k != nil; k, v = c.Next() {
 		if p.reached(d.m.defrag) {
 			return true, nil
 		}
 		if err := checkRecord(from, name, k, v); err != nil {
 			return false, err
 		}
-		if bytes.Compare(k, d.after) <= 0 {
+		if bytes.Compare(k, d.lastKey) <= 0 {
 			return false, boltfile.Damagef("the records of bucket %q are out of order", name)
 		}
 
@@ -103,7 +103,7 @@ func (d *Defrag) copyBucket(from, to *bbolt.Tx, p *progress) (more bool, err err
 			return false, fmt.Errorf("copy a record of bucket %s: %w", name, err)
 		}
 		p.add(len(k)+len(v), len(k)+len(v))
-		d.after = append(d.after[:0], k...)
+		d.lastKey = append(d.lastKey[:0], k...)
 	}
 	return false, nil
 }
@@ -116,9 +116,9 @@ func checkRecord(tx *bbolt.Tx, bucket, k, v []byte) error {
 	return nil
 }
 
-// sameDigests checks that the new file has the records that the old one should have. The files may
+// compareDigests checks that the new file has the records that the old one should have. The files may
 // have different dictionaries.
-func sameDigests(from, to *bbolt.Tx) error {
+func compareDigests(from, to *bbolt.Tx) error {
 	if !digest.Enabled(from) {
 		return nil
 	}
@@ -143,8 +143,8 @@ func sameDigests(from, to *bbolt.Tx) error {
 // returns the error for the caller.
 func (m *Machine) noteDamage(f *stateFile, err error) error {
 	if d, ok := errors.AsType[*kv.Damage](err); ok && d.Kind != kv.DamagedFile {
-		if m.keys.OnDamage != nil {
-			(*m.keys.OnDamage)(d)
+		if m.kvOptions.OnDamage != nil {
+			(*m.kvOptions.OnDamage)(d)
 		}
 		return err
 	}

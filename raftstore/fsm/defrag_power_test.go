@@ -26,12 +26,12 @@ const (
 	victimPoint = "CONCLAVE_TEST_VICTIM_POINT"
 )
 
-// prepare makes a state file that is mostly free.
-func prepare(t *testing.T, path string) *Machine {
+// newFragmentedMachine makes a state file that is mostly free.
+func newFragmentedMachine(t *testing.T, path string) *Machine {
 	t.Helper()
 	m := openMachine(t, path)
-	m.defrag.bytes = 8 * large // more than is added beside a step
-	feed(t, m, "k", 1, 100)
+	m.defrag.bytes = 8 * largeValueSize // more than is added beside a step
+	putLargeValues(t, m, "k", 1, 100)
 	commit(t, m)
 	compact(t, m)
 	return m
@@ -50,13 +50,13 @@ func TestDefragment_victim(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	m := prepare(t, path)
+	m := newFragmentedMachine(t, path)
 	if err := durable.SyncDir(filepath.Dir(path)); err != nil {
 		t.Fatal(err)
 	}
 
 	point := 0
-	m.after = func(step string) {
+	m.afterStep = func(step string) {
 		if point++; point < killAt {
 			return
 		}
@@ -67,23 +67,23 @@ func TestDefragment_victim(t *testing.T) {
 	}
 
 	mustDefragment(t, m, func() {
-		feed(t, m, "k", m.Applied()+1, m.Applied()+3)
+		putLargeValues(t, m, "k", m.Applied()+1, m.Applied()+3)
 		commit(t, m)
-		feed(t, m, "k", m.Applied()+1, m.Applied()+1) // applied, and not committed
+		putLargeValues(t, m, "k", m.Applied()+1, m.Applied()+1) // applied, and not committed
 	})
 
-	feed(t, m, "k", m.Applied()+1, m.Applied()+1)
+	putLargeValues(t, m, "k", m.Applied()+1, m.Applied()+1)
 	commit(t, m)
 	m.reportStep("commit to the new file")
 	fmt.Printf("\nvictim: 0 the end\n")
 }
 
-// victimTold is the format of the line that a victim prints.
-var victimTold = regexp.MustCompile(`(?m)^victim: (\d+) (.+)$`)
+// victimOutput is the format of the line that a victim prints.
+var victimOutput = regexp.MustCompile(`(?m)^victim: (\d+) (.+)$`)
 
-// die runs a victim until it kills itself at a point, and returns the index that it considered
+// runVictim runs a victim until it kills itself at a point, and returns the index that it considered
 // durable there. The returned point is empty if the victim ran to its end.
-func die(t *testing.T, path string, killAt int) (synced uint64, point string) {
+func runVictim(t *testing.T, path string, killAt int) (synced uint64, point string) {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -93,7 +93,7 @@ func die(t *testing.T, path string, killAt int) (synced uint64, point string) {
 	cmd := exec.CommandContext(t.Context(), self, "-test.run=^TestDefragment_victim$")
 	cmd.Env = append(os.Environ(), victimFile+"="+path, fmt.Sprintf("%s=%d", victimPoint, killAt))
 	out, err := cmd.CombinedOutput()
-	match := victimTold.FindSubmatch(out)
+	match := victimOutput.FindSubmatch(out)
 	if match == nil {
 		t.Fatalf("the victim of point %d: %v\n%s", killAt, err, out)
 	}
@@ -166,7 +166,7 @@ func cutPower(t *testing.T, disk *faultdisk.Disk, killAt int) (point string) {
 		}
 
 		var synced uint64
-		if synced, point = die(t, path, killAt); point == "" {
+		if synced, point = runVictim(t, path, killAt); point == "" {
 			return ""
 		}
 		if _, err := disk.Do("crash", lost); err != nil {
@@ -183,7 +183,7 @@ func cutPower(t *testing.T, disk *faultdisk.Disk, killAt int) (point string) {
 			continue
 		}
 
-		if err := restored(t, m, synced); err != nil {
+		if err := checkRecovered(t, m, synced); err != nil {
 			t.Errorf("cut at %d, %s, lost %v: %v", killAt, point, lost, err)
 		}
 		closeMachine(t, m)
@@ -191,25 +191,25 @@ func cutPower(t *testing.T, disk *faultdisk.Disk, killAt int) (point string) {
 	return point
 }
 
-// restored returns what is wrong with a state file after a crash: it lacks synced changes, or
+// checkRecovered returns what is wrong with a state file after a crash: it lacks synced changes, or
 // replaying the log from there does not lead to the same state.
-func restored(t *testing.T, m *Machine, synced uint64) error {
+func checkRecovered(t *testing.T, m *Machine, synced uint64) error {
 	t.Helper()
 	index, _ := m.Synced().Position()
 	if index < synced {
 		return fmt.Errorf("it is at index %d, and %d was synced", index, synced)
 	}
 
-	reference := prepare(t, filepath.Join(t.TempDir(), "db"))
+	reference := newFragmentedMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, reference)
 	last := synced + 10
-	feed(t, reference, "k", reference.Applied()+1, last)
-	feed(t, m, "k", index+1, last)
+	putLargeValues(t, reference, "k", reference.Applied()+1, last)
+	putLargeValues(t, m, "k", index+1, last)
 	if got, want := hashOf(t, m), hashOf(t, reference); got != want {
 		return fmt.Errorf("it has\n%s, want\n%s", got, want)
 	}
 
 	mustDefragment(t, m, func() {})
-	consistent(t, m)
+	assertConsistent(t, m)
 	return nil
 }

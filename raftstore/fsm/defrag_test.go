@@ -47,9 +47,9 @@ func mustDefragment(t *testing.T, m *Machine, between func()) {
 	}
 }
 
-// consistent commits everything, compares memory and file, and checks that defragmenting left no
+// assertConsistent commits everything, compares memory and file, and checks that defragmenting left no
 // files.
-func consistent(t *testing.T, m *Machine) {
+func assertConsistent(t *testing.T, m *Machine) {
 	t.Helper()
 	commit(t, m)
 	f := m.file.Load()
@@ -72,17 +72,17 @@ func compact(t *testing.T, m *Machine) {
 	}
 	commit(t, m)
 	for range 2 { // transactions that free the pages
-		feed(t, m, "k", m.Applied()+1, m.Applied()+1)
+		putLargeValues(t, m, "k", m.Applied()+1, m.Applied()+1)
 		commit(t, m)
 	}
 }
 
 // A file that is mostly free becomes small and keeps its content, with everything that was
 // written meanwhile. All operations continue with the new file.
-func TestDefragment_comesOutSmall(t *testing.T) {
+func TestDefragment_shrinksFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	m := openMachine(t, path)
-	feed(t, m, "k", 1, 2000)
+	putLargeValues(t, m, "k", 1, 2000)
 	commit(t, m)
 	compact(t, m)
 	before, inUse, err := m.Size()
@@ -96,9 +96,9 @@ func TestDefragment_comesOutSmall(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	m.defrag.bytes = 3 * large
+	m.defrag.bytes = 3 * largeValueSize
 	replaced, err := defragment(m, func() {
-		feed(t, m, "k", m.Applied()+1, m.Applied()+1)
+		putLargeValues(t, m, "k", m.Applied()+1, m.Applied()+1)
 		commit(t, m)
 	})
 	if err != nil {
@@ -106,12 +106,12 @@ func TestDefragment_comesOutSmall(t *testing.T) {
 	}
 
 	after, _, err := m.Size()
-	if info, err2 := os.Stat(path); err != nil || err2 != nil || after > inUse+inUse/2+10*large || info.Size() != after {
+	if info, err2 := os.Stat(path); err != nil || err2 != nil || after > inUse+inUse/2+10*largeValueSize || info.Size() != after {
 		t.Fatalf("%d bytes became %d, %v bytes of file: %v %v", inUse, after, info.Size(), err, err2)
 	}
 	t.Logf("%d bytes, %d in use, became %d", before, inUse, after)
 
-	if v, err := get(view, "k3", 0); err != nil || len(v) != large {
+	if v, err := get(view, "k3", 0); err != nil || len(v) != largeValueSize {
 		t.Errorf("a view from before: %d bytes, %v", len(v), err)
 	}
 	var sent bytes.Buffer
@@ -122,12 +122,12 @@ func TestDefragment_comesOutSmall(t *testing.T) {
 	if err := errors.Join(snapshot.Close(), replaced.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if v, err := get(view, "k3", 0); err != nil || len(v) != large {
+	if v, err := get(view, "k3", 0); err != nil || len(v) != largeValueSize {
 		t.Errorf("a view from before, after the old file was closed: %d bytes, %v", len(v), err)
 	}
 
-	feed(t, m, "k", m.Applied()+1, m.Applied()+50)
-	consistent(t, m)
+	putLargeValues(t, m, "k", m.Applied()+1, m.Applied()+50)
+	assertConsistent(t, m)
 	want := hashOf(t, m)
 	closeMachine(t, m)
 
@@ -146,7 +146,7 @@ func TestDefragment_randomHistories(t *testing.T) {
 	seeds := testkit.Cases(3, 12)
 	for seed := range uint64(seeds) {
 		rng := rand.New(rand.NewPCG(seed, 7))
-		entries := history(t, rng, 300)
+		entries := randomHistory(t, rng, 300)
 		m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 		reference := openMachine(t, filepath.Join(t.TempDir(), "db"))
 		m.defrag.records = 5 + rng.IntN(40)
@@ -177,7 +177,7 @@ func TestDefragment_randomHistories(t *testing.T) {
 		if got, want := hashOf(t, m), hashOf(t, reference); got != want {
 			t.Fatalf("seed %d:\n got %s\nwant %s", seed, got, want)
 		}
-		consistent(t, m)
+		assertConsistent(t, m)
 
 		path := m.Path()
 		closeMachine(t, m)
@@ -198,7 +198,7 @@ func TestDefragment_randomHistories(t *testing.T) {
 func TestDefragment_oneAtATime(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)
-	feed(t, m, "k", 1, 20)
+	putLargeValues(t, m, "k", 1, 20)
 	commit(t, m)
 
 	d, err := m.Defragment()
@@ -221,23 +221,23 @@ func TestDefragment_oneAtATime(t *testing.T) {
 		t.Fatalf("a step after the end: %v", err)
 	}
 
-	consistent(t, m)
+	assertConsistent(t, m)
 	mustDefragment(t, m, func() {})
-	consistent(t, m)
+	assertConsistent(t, m)
 }
 
 // Too many changes between two steps abort the defragmentation, and affect nothing else.
 func TestDefragment_outrun(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)
-	m.defrag.kept = 20 * large
-	m.defrag.bytes = 4 * large
-	feed(t, m, "k", 1, 40)
+	m.defrag.pendingBytes = 20 * largeValueSize
+	m.defrag.bytes = 4 * largeValueSize
+	putLargeValues(t, m, "k", 1, 40)
 	commit(t, m)
 
 	writes := func(n uint64) func() {
 		return func() {
-			feed(t, m, "k", m.Applied()+1, m.Applied()+n)
+			putLargeValues(t, m, "k", m.Applied()+1, m.Applied()+n)
 			commit(t, m)
 		}
 	}
@@ -245,10 +245,10 @@ func TestDefragment_outrun(t *testing.T) {
 	if _, err := defragment(m, writes(30)); !errors.Is(err, ErrOutrun) {
 		t.Fatalf("defragmenting with too many concurrent writes: %v", err)
 	}
-	consistent(t, m)
+	assertConsistent(t, m)
 
 	mustDefragment(t, m, writes(3))
-	consistent(t, m)
+	assertConsistent(t, m)
 }
 
 // A defragmentation never replaces an installed state by a copy of the earlier one, at whatever
@@ -257,7 +257,7 @@ func TestDefragment_installWins(t *testing.T) {
 	dir := t.TempDir()
 	sender := openMachine(t, filepath.Join(dir, "sender"))
 	defer closeMachine(t, sender)
-	feed(t, sender, "k", 1, 50)
+	putLargeValues(t, sender, "k", 1, 50)
 	commit(t, sender)
 	want := hashOf(t, sender)
 
@@ -265,8 +265,8 @@ func TestDefragment_installWins(t *testing.T) {
 		t.Run(when, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "db")
 			m := openMachine(t, path)
-			m.defrag.bytes = 4 * large
-			feed(t, m, "old", 1, 40)
+			m.defrag.bytes = 4 * largeValueSize
+			putLargeValues(t, m, "old", 1, 40)
 			commit(t, m)
 
 			d, err := m.Defragment()
@@ -281,7 +281,7 @@ func TestDefragment_installWins(t *testing.T) {
 				}
 			}
 
-			send(t, sender, path+".part")
+			writeSnapshot(t, sender, path+".part")
 			p, err := m.Prepare(path + ".part")
 			if err != nil {
 				t.Fatal(err)
@@ -317,7 +317,7 @@ func TestDefragment_installWins(t *testing.T) {
 
 			if when != "given up after the renaming" {
 				mustDefragment(t, m, func() {})
-				consistent(t, m)
+				assertConsistent(t, m)
 			}
 			closeMachine(t, m)
 
@@ -331,11 +331,11 @@ func TestDefragment_installWins(t *testing.T) {
 }
 
 // All other operations of a member may run during a defragmentation.
-func TestDefragment_besideEverything(t *testing.T) {
+func TestDefragment_concurrentOperations(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)
-	m.defrag.bytes = 8 * large
-	feed(t, m, "k", 1, 100)
+	m.defrag.bytes = 8 * largeValueSize
+	putLargeValues(t, m, "k", 1, 100)
 	commit(t, m)
 
 	var pause atomic.Int64 // of the writer, in nanoseconds
@@ -347,7 +347,7 @@ func TestDefragment_besideEverything(t *testing.T) {
 				m.Command(i, 2, entryOf(t, 2, i, KindCompact, &pb.CompactionRequest{Revision: m.View().KV.Rev() - 20}))
 				m.Publish()
 			} else {
-				feed(t, m, "k", i, i)
+				putLargeValues(t, m, "k", i, i)
 			}
 			return nil
 		},
@@ -370,7 +370,7 @@ func TestDefragment_besideEverything(t *testing.T) {
 	}
 
 	stop()
-	consistent(t, m)
+	assertConsistent(t, m)
 }
 
 // A crash at any point leaves one complete file, and the log continues from there.
@@ -378,8 +378,8 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "db")
 	m := openMachine(t, path)
-	m.defrag.bytes = 20 * large
-	feed(t, m, "k", 1, 300)
+	m.defrag.bytes = 20 * largeValueSize
+	putLargeValues(t, m, "k", 1, 300)
 	commit(t, m)
 	compact(t, m)
 
@@ -391,7 +391,7 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 	prevDir := "" // directory as of the point before
 
 	// After each step, copy the files in the states in which a crash there could leave them.
-	m.after = func(step string) {
+	m.afterStep = func(step string) {
 		index, _ := m.Synced().Position()
 		save := func(name string, change func(dir string) error) string {
 			dir := t.TempDir()
@@ -429,11 +429,11 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 	}
 
 	mustDefragment(t, m, func() {
-		feed(t, m, "k", m.Applied()+1, m.Applied()+3)
+		putLargeValues(t, m, "k", m.Applied()+1, m.Applied()+3)
 		commit(t, m)
-		feed(t, m, "k", m.Applied()+1, m.Applied()+1) // applied, and not committed
+		putLargeValues(t, m, "k", m.Applied()+1, m.Applied()+1) // applied, and not committed
 	})
-	m.after = nil
+	m.afterStep = nil
 
 	want := hashOf(t, m)
 	last := m.Applied()
@@ -451,12 +451,12 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 				t.Fatalf("it is at index %d, and was at %d", index, p.synced)
 			}
 
-			feed(t, m, "k", index+1, last)
+			putLargeValues(t, m, "k", index+1, last)
 			if got := hashOf(t, m); got != want {
 				t.Fatalf("got %s\nwant %s", got, want)
 			}
 			mustDefragment(t, m, func() {})
-			consistent(t, m)
+			assertConsistent(t, m)
 		})
 	}
 }
@@ -465,7 +465,7 @@ func TestDefragment_crashAnywhere(t *testing.T) {
 func TestDefragment_diskFull(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)
-	feed(t, m, "k", 1, 300)
+	putLargeValues(t, m, "k", 1, 300)
 	commit(t, m)
 	want := hashOf(t, m)
 
@@ -473,7 +473,7 @@ func TestDefragment_diskFull(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.to.MaxSize = 300 << 10
+	d.dst.MaxSize = 300 << 10
 	for more := true; more && err == nil; {
 		_, more, err = d.Step()
 	}
@@ -488,8 +488,8 @@ func TestDefragment_diskFull(t *testing.T) {
 	if got := hashOf(t, m); got != want {
 		t.Errorf("the state is %s", got)
 	}
-	consistent(t, m)
+	assertConsistent(t, m)
 
 	mustDefragment(t, m, func() {})
-	consistent(t, m)
+	assertConsistent(t, m)
 }

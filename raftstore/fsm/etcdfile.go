@@ -46,11 +46,11 @@ func (f *EtcdFile) Close() error {
 }
 
 func (f *EtcdFile) load(tx *bbolt.Tx) error {
-	if err := isSnapshot(tx); err != nil {
+	if err := checkSnapshotBuckets(tx); err != nil {
 		return err
 	}
 
-	f.Index = number(tx.Bucket(bucketMeta).Get(keyConsistentIndex))
+	f.Index = decodeUint64(tx.Bucket(bucketMeta).Get(keyConsistentIndex))
 	f.Authentication = auth.EnabledIn(tx)
 	f.Revision = storeRevision(tx)
 	f.Compacted = compactedTo(tx)
@@ -58,7 +58,7 @@ func (f *EtcdFile) load(tx *bbolt.Tx) error {
 	if leases := tx.Bucket([]byte("lease")); leases != nil {
 		c := leases.Cursor()
 		for id, _ := c.First(); id != nil; id, _ = c.Next() {
-			f.Leases[int64(number(id))] = true
+			f.Leases[int64(decodeUint64(id))] = true
 		}
 	}
 

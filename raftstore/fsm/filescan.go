@@ -39,24 +39,24 @@ const (
 type fileScan struct {
 	tx   *bbolt.Tx
 	form recordForm
-	// record gets each record. v is valid until it returns. May be nil.
-	record func(bucket, k, v []byte) error
-	// begin and end get the name of each bucket. May be nil.
-	begin, end func(bucket []byte)
+	// onRecord gets each record. v is valid until it returns. May be nil.
+	onRecord func(bucket, k, v []byte) error
+	// onBucketStart and onBucketEnd get the name of each bucket. May be nil.
+	onBucketStart, onBucketEnd func(bucket []byte)
 
-	// unreadable has the records that lack an intact value. record gets their heads, except in formStored.
+	// unreadable has the records that lack an intact value. onRecord gets their heads, except in formStored.
 	unreadable unreadable
 	read       int64 // bytes of the file so far
 
 	checksummed bool
 	names       [][]byte // of the buckets that are left; nil before the first step
-	after       []byte   // last key read from the first of them; nil: none
+	lastKey     []byte   // last key read from the first of them; nil: none
 	sum         digest.Sum
 	values      kv.Decompressor
 	records     *kv.RecordReader
 	buf         []byte
 	ahead       readahead.Window
-	mapped      *boltfile.Resident
+	mapped      *boltfile.RSSLimiter
 }
 
 // start lists the buckets, and verifies the list.
@@ -64,7 +64,7 @@ func (s *fileScan) start() error {
 	s.checksummed = digest.Enabled(s.tx)
 	s.records = kv.NewRecordReader(s.tx, &s.values)
 	s.names = [][]byte{}
-	s.mapped = boltfile.ResidentOf(s.tx)
+	s.mapped = boltfile.NewRSSLimiter(s.tx)
 
 	c := s.tx.Cursor()
 	for name, _ := c.First(); name != nil; name, _ = c.Next() {
@@ -72,7 +72,7 @@ func (s *fileScan) start() error {
 			return boltfile.Damagef("the list of buckets is damaged")
 		}
 		withDictionaries := s.form == formNative && bytes.Equal(name, kv.BucketDictionaries)
-		if isState(name) || withDictionaries || s.form == formStored {
+		if isStateBucket(name) || withDictionaries || s.form == formStored {
 			s.names = append(s.names, bytes.Clone(name))
 		}
 	}
@@ -87,16 +87,16 @@ func (s *fileScan) start() error {
 
 	// The key bucket, and every state bucket that has a digest, must exist.
 	checkListed := func(name []byte, _ digest.Sum) error {
-		if isState(name) && !slices.ContainsFunc(s.names, func(n []byte) bool { return bytes.Equal(n, name) }) {
-			return &digest.Error{Bucket: string(name), What: "it is missing"}
+		if isStateBucket(name) && !slices.ContainsFunc(s.names, func(n []byte) bool { return bytes.Equal(n, name) }) {
+			return &digest.Error{Bucket: string(name), Detail: "it is missing"}
 		}
 		return nil
 	}
 	return errors.Join(checkListed(kv.BucketKey, digest.Sum{}), digest.Buckets(s.tx, checkListed))
 }
 
-// all runs the whole scan.
-func (s *fileScan) all() error {
+// run runs the whole scan.
+func (s *fileScan) run() error {
 	for {
 		if more, err := s.step(); !more {
 			return err
@@ -116,46 +116,46 @@ func (s *fileScan) step() (more bool, err error) {
 	}
 
 	name := s.names[0]
-	if s.after == nil {
+	if s.lastKey == nil {
 		s.sum = digest.Empty()
-		if s.begin != nil {
-			s.begin(name)
+		if s.onBucketStart != nil {
+			s.onBucketStart(name)
 		}
 	}
 
-	if more, err = s.stepIn(name); more || err != nil {
+	if more, err = s.stepBucket(name); more || err != nil {
 		return err == nil, err
 	}
 
 	// The bucket is complete: verify its digest before reporting its end.
 	if s.checksummed && !digest.Owns(name) {
 		if want, err := s.digestOf(name); err != nil || want != s.sum {
-			return false, errors.Join(err, &digest.Error{Bucket: fmt.Sprintf("%.32s", name), What: "its records do not match their digest"})
+			return false, errors.Join(err, &digest.Error{Bucket: fmt.Sprintf("%.32s", name), Detail: "its records do not match their digest"})
 		}
 	}
 
-	if s.end != nil {
-		s.end(name)
+	if s.onBucketEnd != nil {
+		s.onBucketEnd(name)
 	}
 	s.names = s.names[1:]
-	s.after = nil
+	s.lastKey = nil
 	return true, nil
 }
 
-// stepIn reads the next records of a bucket. It reports false at the end of the bucket.
-func (s *fileScan) stepIn(name []byte) (more bool, err error) {
+// stepBucket reads the next records of a bucket. It reports false at the end of the bucket.
+func (s *fileScan) stepBucket(name []byte) (more bool, err error) {
 	isKeyBucket := bytes.Equal(name, kv.BucketKey)
 	recordsLeft := stepRecords
 	size := 0
 
 	c := s.tx.Bucket(name).Cursor()
-	for k, stored := seekAfter(c, s.after); k != nil; k, stored = c.Next() {
-		v, err := s.verified(name, isKeyBucket, k, stored)
-		if err == nil && s.record != nil {
-			err = s.record(name, k, v)
+	for k, stored := seekAfter(c, s.lastKey); k != nil; k, stored = c.Next() {
+		v, err := s.verifyRecord(name, isKeyBucket, k, stored)
+		if err == nil && s.onRecord != nil {
+			err = s.onRecord(name, k, v)
 		}
 
-		s.after = append(s.after[:0], k...)
+		s.lastKey = append(s.lastKey[:0], k...)
 		s.read += int64(len(k) + len(stored))
 		s.mapped.Read(len(k) + len(stored))
 		recordsLeft--
@@ -177,12 +177,12 @@ func (s *fileScan) digestOf(name []byte) (digest.Sum, error) {
 	return total, err
 }
 
-// verified returns a stored record in the form of the scan.
-func (s *fileScan) verified(bucket []byte, isKeyBucket bool, k, stored []byte) (v []byte, err error) {
+// verifyRecord returns a stored record in the form of the scan.
+func (s *fileScan) verifyRecord(bucket []byte, isKeyBucket bool, k, stored []byte) (v []byte, err error) {
 	switch {
 	case stored == nil && !s.tx.Writable():
 		return nil, boltfile.Damagef("bucket %.32q contains a bucket", bucket)
-	case len(k) == 0, int64(len(k)+len(stored)) > s.tx.Size(), bytes.Compare(k, s.after) <= 0:
+	case len(k) == 0, int64(len(k)+len(stored)) > s.tx.Size(), bytes.Compare(k, s.lastKey) <= 0:
 		return nil, boltfile.Damagef("bucket %.32q has a record of invalid size, or out of order", bucket)
 	case !isKeyBucket:
 		if s.checksummed {
@@ -217,10 +217,10 @@ func (s *fileScan) verified(bucket []byte, isKeyBucket bool, k, stored []byte) (
 	return v, nil
 }
 
-// lacking returns an error that names the values without which the records are unusable in the form of the scan.
-func (s *fileScan) lacking() error {
+// unreadableErr returns an error that names the values without which the records are unusable in the form of the scan.
+func (s *fileScan) unreadableErr() error {
 	if s.form == formStored {
-		return s.unreadable.of(kv.DamagedValue, kv.MissingValue).err()
+		return s.unreadable.ofKind(kv.DamagedValue, kv.MissingValue).err()
 	}
 	return s.unreadable.err()
 }
@@ -231,6 +231,6 @@ func verifyFile(tx *bbolt.Tx) (unreadable, error) {
 		return nil, nil
 	}
 	s := fileScan{tx: tx, form: formNative}
-	err := s.all()
+	err := s.run()
 	return s.unreadable, err
 }

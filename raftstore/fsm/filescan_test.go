@@ -26,7 +26,7 @@ func copySource(t *testing.T, checksummed, compress bool) (*Machine, string) {
 		}
 	}
 
-	m := openPacking(t, path, compress, PackedLevel)
+	m := openWithCompression(t, path, compress, PackedLevel)
 	t.Cleanup(func() { _ = m.Close() })
 	m.Configure(1, 1, members(1, 2, 3))
 	for i := uint64(2); i <= 1200; i++ {
@@ -43,20 +43,20 @@ func copySource(t *testing.T, checksummed, compress bool) (*Machine, string) {
 	return m, path
 }
 
-// copyFor returns what a client reads, up to the first error.
-func copyFor(m *Machine, prepare func(*Backup, func() error) error) ([]byte, error) {
+// readBackup returns what a client reads, up to the first error.
+func readBackup(m *Machine, prepare func(*Backup, func() error) error) ([]byte, error) {
 	b, err := m.Backup()
 	if err != nil {
 		return nil, err
 	}
 	defer b.Close()
-	if err := prepare(b, noRest); err != nil {
+	if err := prepare(b, noThrottle); err != nil {
 		return nil, err
 	}
 	return io.ReadAll(b)
 }
 
-func savedAs(t *testing.T, content []byte) string {
+func writeTempSnapshot(t *testing.T, content []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "copy")
 	if err := os.WriteFile(path, content, 0o600); err != nil {
@@ -76,7 +76,7 @@ func TestCopies_ofAChecksummedFile(t *testing.T) {
 
 	for _, compress := range []bool{false, true} {
 		m, _ := copySource(t, true, compress)
-		native, err := copyFor(m, (*Backup).MakeNative)
+		native, err := readBackup(m, (*Backup).MakeNative)
 		if hash, errHash := m.Hash(); err != nil || errHash != nil || hash != wantHash {
 			t.Fatalf("hash %x, want %x; %v, %v", hash, wantHash, err, errHash)
 		}
@@ -85,8 +85,8 @@ func TestCopies_ofAChecksummedFile(t *testing.T) {
 		}
 
 		raw := filepath.Join(t.TempDir(), "raw")
-		send(t, m, raw)
-		for name, path := range map[string]string{"plain": plainSnapshot(t, m), "native": savedAs(t, native), "raw": raw} {
+		writeSnapshot(t, m, raw)
+		for name, path := range map[string]string{"plain": plainSnapshot(t, m), "native": writeTempSnapshot(t, native), "raw": raw} {
 			got, err := InspectSnapshot(path)
 			if got.Size = want.Size; err != nil || got != want {
 				t.Errorf("%s: %+v, %v; want %+v", name, got, err, want)
@@ -142,7 +142,7 @@ func TestCopies_damageDoesNotLeave(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m, path := copySource(t, true, false)
 			reported := false
-			m.keys.OnDamage = new(func(d *kv.Damage) { reported = bytes.Equal(d.ID, id) })
+			m.kvOptions.OnDamage = new(func(d *kv.Damage) { reported = bytes.Equal(d.ID, id) })
 			if err := m.file.Load().db.Load().Update(tt.damage); err != nil {
 				t.Fatal(err)
 			}
@@ -166,19 +166,19 @@ func TestCopies_damageDoesNotLeave(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, errPlain := copyFor(m, (*Backup).MakePlain)
-			_, errNative := copyFor(m, (*Backup).MakeNative)
+			_, errPlain := readBackup(m, (*Backup).MakePlain)
+			_, errNative := readBackup(m, (*Backup).MakeNative)
 			_, errHash := m.Hash()
-			_, errStatus := InspectSnapshot(savedAs(t, content))
-			_, errSource := OpenSource(savedAs(t, content))
+			_, errStatus := InspectSnapshot(writeTempSnapshot(t, content))
+			_, errSource := OpenSource(writeTempSnapshot(t, content))
 			for i, err := range []error{errPlain, errNative, errHash, errStatus, errSource} {
 				if err == nil || (tt.value && !strings.Contains(err.Error(), `"ki" at revision 1100`)) {
 					t.Errorf("reader %d: %v", i, err)
 				}
 			}
-			checkReceived(t, savedAs(t, content), tt.installs)
+			checkReceived(t, writeTempSnapshot(t, content), tt.installs)
 
-			imported := savedAs(t, content)
+			imported := writeTempSnapshot(t, content)
 			found, err := Import(imported, ImportOptions{Members: members(9)})
 			if (err == nil) != tt.value || strings.Contains(found.Warning, `"ki"`) != tt.value {
 				t.Errorf("imported %+v, %v", found, err)
@@ -195,7 +195,7 @@ func TestCopies_damageDoesNotLeave(t *testing.T) {
 func checkWithheldOnce(t *testing.T, m *Machine) {
 	t.Helper()
 	s, err := m.Snapshot()
-	succeeds(t, err)
+	must(t, err)
 	defer s.Close()
 	if n, err := s.WriteTo(io.Discard); !errors.Is(err, kv.ErrCorrupt) || n == s.Size() || len(m.Unreadable()) != 1 {
 		t.Errorf("sent %d bytes of %d: %v; unreadable: %v", n, s.Size(), err, m.Unreadable())
@@ -207,17 +207,17 @@ func TestImport_erasesUnusedPages(t *testing.T) {
 	m, path := copySource(t, true, false)
 	unfinished := []byte("written by an unfinished commit")
 	db := m.file.Load().db.Load()
-	succeeds(t, db.Update(func(tx *bbolt.Tx) error {
+	must(t, db.Update(func(tx *bbolt.Tx) error {
 		return digest.Put(tx, bucketMeta, unfinished, bytes.Repeat(unfinished, 5000))
 	}))
-	succeeds(t, db.Update(func(tx *bbolt.Tx) error { return digest.Delete(tx, bucketMeta, unfinished) }))
+	must(t, db.Update(func(tx *bbolt.Tx) error { return digest.Delete(tx, bucketMeta, unfinished) }))
 
 	content, err := os.ReadFile(path)
-	succeeds(t, err)
-	restored := savedAs(t, append(content, bytes.Repeat(unfinished, 4096)...))
+	must(t, err)
+	restored := writeTempSnapshot(t, append(content, bytes.Repeat(unfinished, 4096)...))
 
 	_, err = Import(restored, ImportOptions{Members: members(9)})
-	succeeds(t, err)
+	must(t, err)
 	if content, err = os.ReadFile(restored); err != nil || bytes.Contains(content, unfinished) {
 		t.Errorf("unused pages are left; %v", err)
 	}
@@ -226,10 +226,10 @@ func TestImport_erasesUnusedPages(t *testing.T) {
 // checkReceived offers a file to a healthy member, which must not mistake the file's damage for its own.
 func checkReceived(t *testing.T, path string, accepted bool) {
 	t.Helper()
-	m := openPacking(t, filepath.Join(t.TempDir(), "db"), false, PackedLevel)
+	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), false, PackedLevel)
 	defer closeMachine(t, m)
 	reports := 0
-	m.keys.OnDamage = new(func(*kv.Damage) { reports++ })
+	m.kvOptions.OnDamage = new(func(*kv.Damage) { reports++ })
 
 	p, err := m.Prepare(path)
 	if (err == nil) != accepted || reports > 0 || m.Halted() != nil {
@@ -252,7 +252,7 @@ func TestCopies_damageWhileReading(t *testing.T) {
 	defer b.Close()
 
 	content, err := os.ReadFile(path)
-	if err = errors.Join(err, b.MakePlain(noRest)); err != nil {
+	if err = errors.Join(err, b.MakePlain(noThrottle)); err != nil {
 		t.Fatal(err)
 	}
 

@@ -88,7 +88,7 @@ func (p *fingerprinter) otherBuckets(tx *bbolt.Tx) error {
 		switch {
 		case b == nil:
 			return boltfile.Damagef("bucket %.32q cannot be opened", name)
-		case !isState(name), bytes.Equal(name, kv.BucketKey):
+		case !isStateBucket(name), bytes.Equal(name, kv.BucketKey):
 			return nil
 		}
 		return b.ForEach(func(k, v []byte) error {

@@ -48,9 +48,9 @@ type Following struct {
 	// following began, or if this cluster was below IncarnationLevel.
 	Incarnation string
 
-	main int64 // the last record of the copy in progress
-	sub  uint32
-	then conclavepb.FollowPhase // the phase after the copy
+	main      int64 // the last record of the copy in progress
+	sub       uint32
+	nextPhase conclavepb.FollowPhase // the phase after the copy
 }
 
 // Copying reports whether a copy is incomplete. The state then mixes revisions, and no client may
@@ -80,7 +80,7 @@ func (f *Following) State() *conclavepb.FollowState {
 	if f == nil {
 		return nil
 	}
-	return &conclavepb.FollowState{Source: f.Source, Name: f.Name, Phase: f.Phase, Copy: f.Copy, Main: f.main, Sub: f.sub, Then: f.then, Incarnation: f.Incarnation}
+	return &conclavepb.FollowState{Source: f.Source, Name: f.Name, Phase: f.Phase, Copy: f.Copy, Main: f.main, Sub: f.sub, Then: f.nextPhase, Incarnation: f.Incarnation}
 }
 
 // checkFollowing refuses changes of keys, leases, users and roles while this cluster follows
@@ -103,7 +103,7 @@ func (m *Machine) checkFollowing(kind Kind) error {
 func (m *Machine) applyFollow(index uint64, body []byte) Result {
 	var r conclavepb.FollowStep
 	m.decode(index, body, &r)
-	m.changed.other += len(body)
+	m.changed.otherBytes += len(body)
 
 	if begin := r.GetBegin(); begin != nil {
 		return Result{Err: m.followBegin(r.GetSource(), begin)}
@@ -132,7 +132,7 @@ func (m *Machine) applyFollow(index uint64, body []byte) Result {
 	case *conclavepb.FollowStep_Users:
 		err = m.followUsers(s.Users)
 	case *conclavepb.FollowStep_Switch:
-		err = next.move(conclavepb.FollowPhase_FOLLOW_PHASE_LEVEL, conclavepb.FollowPhase_FOLLOW_PHASE_SWITCHING, s.Switch.GetBack())
+		err = next.transition(conclavepb.FollowPhase_FOLLOW_PHASE_LEVEL, conclavepb.FollowPhase_FOLLOW_PHASE_SWITCHING, s.Switch.GetBack())
 	case *conclavepb.FollowStep_End:
 		if next.Phase != conclavepb.FollowPhase_FOLLOW_PHASE_SWITCHING || m.batch.Rev() != s.End.GetRevision() {
 			err = ErrFollowStep
@@ -162,7 +162,7 @@ func (m *Machine) setFollowing(next Following) {
 		}
 	}
 	m.changed.following = m.following
-	m.covered = m.covered || next.Copying()
+	m.stateReplaced = m.stateReplaced || next.Copying()
 }
 
 // followBegin makes an empty cluster follow another one.
@@ -189,7 +189,7 @@ func (m *Machine) followBegin(source uint64, r *conclavepb.FollowBegin) error {
 	}
 	m.setFollowing(Following{
 		Source: source, Incarnation: incarnation, Name: r.GetName(),
-		Phase: conclavepb.FollowPhase_FOLLOW_PHASE_COPYING, main: m.batch.Rev(), sub: kv.WholeRevision, then: conclavepb.FollowPhase_FOLLOW_PHASE_LEVEL,
+		Phase: conclavepb.FollowPhase_FOLLOW_PHASE_COPYING, main: m.batch.Rev(), sub: kv.WholeRevision, nextPhase: conclavepb.FollowPhase_FOLLOW_PHASE_LEVEL,
 	})
 	return nil
 }
@@ -202,7 +202,7 @@ func (m *Machine) followCopy(f *Following, r *conclavepb.FollowCopy) error {
 	case !f.Copying():
 		f.main = m.batch.Rev()
 		f.sub = kv.WholeRevision
-		f.then = f.Phase
+		f.nextPhase = f.Phase
 	}
 	f.Phase = conclavepb.FollowPhase_FOLLOW_PHASE_COPYING
 	f.Copy = r.GetNumber()
@@ -279,12 +279,12 @@ func (m *Machine) followCopied(f *Following, r *conclavepb.FollowCopied) error {
 		return nil
 	}
 	m.batch.ImportCompaction(r.GetCompact())
-	f.Phase, f.main, f.sub, f.then = f.then, 0, 0, 0
+	f.Phase, f.main, f.sub, f.nextPhase = f.nextPhase, 0, 0, 0
 	return nil
 }
 
-// move changes the phase from one to another, or back.
-func (f *Following) move(from, to conclavepb.FollowPhase, back bool) error {
+// transition changes the phase from one to another, or back.
+func (f *Following) transition(from, to conclavepb.FollowPhase, back bool) error {
 	if back {
 		from, to = to, from
 	}
@@ -323,6 +323,6 @@ func loadFollowing(tx *bbolt.Tx) (*Following, error) {
 		return nil, boltfile.Damagef("cannot decode the replication state")
 	}
 	return &Following{
-		Source: s.GetSource(), Incarnation: s.GetIncarnation(), Name: s.GetName(), Phase: s.GetPhase(), Copy: s.GetCopy(), main: s.GetMain(), sub: s.GetSub(), then: s.GetThen(),
+		Source: s.GetSource(), Incarnation: s.GetIncarnation(), Name: s.GetName(), Phase: s.GetPhase(), Copy: s.GetCopy(), main: s.GetMain(), sub: s.GetSub(), nextPhase: s.GetThen(),
 	}, nil
 }

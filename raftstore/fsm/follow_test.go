@@ -26,7 +26,7 @@ type follower struct {
 	index uint64
 }
 
-const followed = 77
+const sourceClusterID = 77
 
 func newFollower(t *testing.T, path string) *follower {
 	f := &follower{Machine: openMachine(t, path), t: t}
@@ -56,13 +56,13 @@ func (f *follower) ask(kind Kind, msg proto.Message) error {
 func (f *follower) step(s *conclavepb.FollowStep) error {
 	f.t.Helper()
 	if s.Source == 0 {
-		s.Source = followed
+		s.Source = sourceClusterID
 	}
 	return f.ask(KindFollow, s)
 }
 
-// must applies steps that have to succeed.
-func (f *follower) must(steps ...*conclavepb.FollowStep) {
+// mustStep applies steps that have to succeed.
+func (f *follower) mustStep(steps ...*conclavepb.FollowStep) {
 	f.t.Helper()
 	for _, s := range steps {
 		if err := f.step(s); err != nil {
@@ -72,7 +72,7 @@ func (f *follower) must(steps ...*conclavepb.FollowStep) {
 }
 
 var (
-	begin      = &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Begin{Begin: &conclavepb.FollowBegin{Name: "https://old:2379"}}}
+	beginStep  = &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Begin{Begin: &conclavepb.FollowBegin{Name: "https://old:2379"}}}
 	switchOver = &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Switch{Switch: &conclavepb.FollowSwitch{}}}
 )
 
@@ -101,7 +101,7 @@ func keyBucket(t *testing.T, m *Machine) (records []*conclavepb.FollowRecord) {
 	err := m.file.Load().view(func(tx *bbolt.Tx) error {
 		return tx.Bucket([]byte("key")).ForEach(func(k, v []byte) error {
 			// A revision key has 8 bytes of main revision, '_', 8 bytes of sub revision, and one more byte for a tombstone.
-			r := &conclavepb.FollowRecord{Main: int64(number(k[:8])), Sub: uint32(number(k[9:17])), Deleted: len(k) > 17, Value: append([]byte(nil), v...)}
+			r := &conclavepb.FollowRecord{Main: int64(decodeUint64(k[:8])), Sub: uint32(decodeUint64(k[9:17])), Deleted: len(k) > 17, Value: append([]byte(nil), v...)}
 			records = append(records, r)
 			return nil
 		})
@@ -131,10 +131,10 @@ func TestFollow_copiesThenTakesOver(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	f := newFollower(t, path)
 	// Steps are repeated on purpose, here and below: a retry must be harmless.
-	f.must(begin, begin, copyStep(5))
+	f.mustStep(beginStep, beginStep, copyStep(5))
 	records := keyBucket(t, source.Machine)
 	for i, r := range records {
-		f.must(feedStep(&conclavepb.FollowFeed{Copy: 5, Records: []*conclavepb.FollowRecord{r}}), feedStep(&conclavepb.FollowFeed{Copy: 5, Records: records[:i+1]}))
+		f.mustStep(feedStep(&conclavepb.FollowFeed{Copy: 5, Records: []*conclavepb.FollowRecord{r}}), feedStep(&conclavepb.FollowFeed{Copy: 5, Records: records[:i+1]}))
 		if i == 20 {
 			if err := f.Close(); err != nil {
 				t.Fatal(err)
@@ -149,16 +149,16 @@ func TestFollow_copiesThenTakesOver(t *testing.T) {
 		t.Errorf("a client's write: %v", err)
 	}
 
-	f.must(copiedStep(5, -1), copiedStep(5, -1), feedStep(&conclavepb.FollowFeed{After: f.View().KV.Rev(), Newest: 99}))
+	f.mustStep(copiedStep(5, -1), copiedStep(5, -1), feedStep(&conclavepb.FollowFeed{After: f.View().KV.Rev(), Newest: 99}))
 	if err := f.step(endStep(f.View().KV.Rev())); !errors.Is(err, ErrFollowStep) {
 		t.Errorf("an end without a switch: %v", err)
 	}
 
-	f.must(switchOver)
+	f.mustStep(switchOver)
 	if err := f.step(endStep(12)); !errors.Is(err, ErrFollowStep) {
 		t.Errorf("an end at another revision: %v", err)
 	}
-	f.must(endStep(f.View().KV.Rev()), endStep(f.View().KV.Rev()))
+	f.mustStep(endStep(f.View().KV.Rev()), endStep(f.View().KV.Rev()))
 
 	want, _ := source.HashKV(0)
 	// Check before and after a restart.
@@ -176,22 +176,22 @@ func TestFollow_copiesThenTakesOver(t *testing.T) {
 	if err := f.ask(KindPut, put("k1", "mine")); err != nil {
 		t.Errorf("a write after the end: %v", err)
 	}
-	if err := f.step(begin); !errors.Is(err, ErrFollowEnded) {
+	if err := f.step(beginStep); !errors.Is(err, ErrFollowEnded) {
 		t.Errorf("another beginning: %v", err)
 	}
 }
 
 // Late steps, and steps from another process or another source, change nothing.
-func TestFollow_refusesWhatDoesNotGoOn(t *testing.T) {
+func TestFollow_rejectsOutOfOrderSteps(t *testing.T) {
 	f := newFollower(t, filepath.Join(t.TempDir(), "db"))
 	defer f.Close()
 	if err := f.step(copyStep(1)); !errors.Is(err, ErrFollowStep) {
 		t.Errorf("a copy without a beginning: %v", err)
 	}
 
-	f.must(begin, copyStep(2), copyStep(4))
+	f.mustStep(beginStep, copyStep(2), copyStep(4))
 	rev := f.View().KV.Rev()
-	otherSource := proto.Clone(begin).(*conclavepb.FollowStep)
+	otherSource := proto.Clone(beginStep).(*conclavepb.FollowStep)
 	otherSource.Source = 78
 
 	for name, c := range map[string]struct {
@@ -210,7 +210,7 @@ func TestFollow_refusesWhatDoesNotGoOn(t *testing.T) {
 		}
 	}
 
-	f.must(copiedStep(4, 0))
+	f.mustStep(copiedStep(4, 0))
 	if err := f.step(copyStep(4)); !errors.Is(err, ErrFollowStep) {
 		t.Errorf("a copy that has ended began again: %v", err)
 	}
@@ -227,7 +227,7 @@ func TestFollow_needsAnEmptyCluster(t *testing.T) {
 		if err := f.ask(kind, msg); err != nil {
 			t.Fatal(err)
 		}
-		if err := f.step(begin); !errors.Is(err, ErrNotEmpty) {
+		if err := f.step(beginStep); !errors.Is(err, ErrNotEmpty) {
 			t.Errorf("with %v: %v", msg, err)
 		}
 		f.Close()
@@ -253,13 +253,13 @@ func TestFollow_users(t *testing.T) {
 		}}}
 	}
 
-	f.must(begin, users(9, "one"), users(9, "one"), users(11, "one", "root"))
+	f.mustStep(beginStep, users(9, "one"), users(9, "one"), users(11, "one", "root"))
 	v := f.View().Auth
 	if amy := v.User("amy"); !v.Enabled() || v.Revision() != 11 || amy.Credential() != 9 || amy.Identity().Revision != 11 || v.User("root").Identity().Revision != 9 {
 		t.Errorf("amy has credential %d and rights of %d, root rights of %d", amy.Credential(), amy.Identity().Revision, v.User("root").Identity().Revision)
 	}
 
-	f.must(users(12, "two"))
+	f.mustStep(users(12, "two"))
 	for range 2 {
 		if amy := f.View().Auth.User("amy"); amy.Credential() != 12 || string(amy.PasswordHash()) != "two" || len(amy.Roles()) != 0 {
 			t.Errorf("amy has password %q of %d and roles %v", amy.PasswordHash(), amy.Credential(), amy.Roles())
@@ -293,7 +293,7 @@ func TestFollow_deletedUser(t *testing.T) {
 		if err := errors.Join(f.ask(KindAttributes, attributes(1, level)), f.ask(KindFeatureLevel, &conclavepb.FeatureLevel{Level: level}), f.ask(KindLedger, cas)); err != nil {
 			t.Fatal(err)
 		}
-		f.must(begin, users("amy", "bob"), users("bob"), users("amy", "bob"))
+		f.mustStep(beginStep, users("amy", "bob"), users("bob"), users("amy", "bob"))
 		if v := f.View().Ledger; v.Status(b, "amy") != want || v.Status(b, "bob") != ledger.Valid {
 			t.Errorf("level %d: amy's certificate has status %v, bob's %v", level, v.Status(b, "amy"), v.Status(b, "bob"))
 		}
@@ -301,9 +301,9 @@ func TestFollow_deletedUser(t *testing.T) {
 	}
 }
 
-// updates returns what a stream of watches has to deliver now: "+revision" or "-revision" for
+// drainEvents returns what a stream of watches has to deliver now: "+revision" or "-revision" for
 // each event, and the reason if a watch was canceled.
-func updates(t *testing.T, m *Machine, s *kv.Stream) (got []string) {
+func drainEvents(t *testing.T, m *Machine, s *kv.Stream) (got []string) {
 	t.Helper()
 	m.Hub().Route()
 	for {
@@ -352,7 +352,7 @@ func TestFollow_watches(t *testing.T) {
 		return feedStep(&conclavepb.FollowFeed{Copy: copy, After: after, Records: list})
 	}
 
-	f.must(begin, copyStep(1), copiedStep(1, -1))
+	f.mustStep(beginStep, copyStep(1), copiedStep(1, -1))
 	s := f.Hub().NewStream()
 	defer s.Close()
 	if _, err := s.Create(0, kv.Watch{Key: []byte{0}, End: []byte{0}}); err != nil {
@@ -361,22 +361,22 @@ func TestFollow_watches(t *testing.T) {
 
 	wantUpdates := func(description string, want ...string) {
 		t.Helper()
-		if got := updates(t, f.Machine, s); !slices.Equal(got, want) {
+		if got := drainEvents(t, f.Machine, s); !slices.Equal(got, want) {
 			t.Errorf("%s: the watch saw %q, want %q", description, got, want)
 		}
 	}
 
-	f.must(records(0, 1, recordAt(t, "a", 2, 0, false), recordAt(t, "b", 3, 0, false), recordAt(t, "a", 3, 1, true)))
+	f.mustStep(records(0, 1, recordAt(t, "a", 2, 0, false), recordAt(t, "b", 3, 0, false), recordAt(t, "a", 3, 1, true)))
 	wantUpdates("events", "+2", "+3", "-3")
 
-	f.must(copyStep(2), records(2, 0, recordAt(t, "c", 4, 0, false)))
+	f.mustStep(copyStep(2), records(2, 0, recordAt(t, "c", 4, 0, false)))
 	wantUpdates("a part of a revision")
-	f.must(records(2, 0, recordAt(t, "d", 4, 1, false)), copiedStep(2, -1))
+	f.mustStep(records(2, 0, recordAt(t, "d", 4, 1, false)), copiedStep(2, -1))
 	wantUpdates("the whole revision", "+4", "+4")
 
-	f.must(copyStep(3), records(3, 0, recordAt(t, "b", 5, 1<<29, true), recordAt(t, "e", 9, 0, false)))
+	f.mustStep(copyStep(3), records(3, 0, recordAt(t, "b", 5, 1<<29, true), recordAt(t, "e", 9, 0, false)))
 	wantUpdates("a copy over a gap")
-	f.must(copiedStep(3, 8))
+	f.mustStep(copiedStep(3, 8))
 	wantUpdates("what was compacted", "compacted 8")
 	if v := f.View().KV; v.Rev() != 9 || v.Len() != 3 {
 		t.Errorf("%d keys at revision %d", v.Len(), v.Rev())
@@ -387,7 +387,7 @@ func TestFollow_watches(t *testing.T) {
 func TestFollow_halfACopyIsNotRestored(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	f := newFollower(t, path)
-	f.must(begin, copyStep(1), feedStep(&conclavepb.FollowFeed{Copy: 1, Records: []*conclavepb.FollowRecord{recordAt(t, "a", 2, 0, false)}}))
+	f.mustStep(beginStep, copyStep(1), feedStep(&conclavepb.FollowFeed{Copy: 1, Records: []*conclavepb.FollowRecord{recordAt(t, "a", 2, 0, false)}}))
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -396,7 +396,7 @@ func TestFollow_halfACopyIsNotRestored(t *testing.T) {
 	}
 
 	f = newFollower(t, path)
-	f.must(copiedStep(1, -1))
+	f.mustStep(copiedStep(1, -1))
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}

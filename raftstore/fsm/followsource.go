@@ -30,18 +30,18 @@ type Source struct {
 // OpenSource checks a snapshot and opens it for reading. Errors: ErrNotSnapshot, fs.ErrNotExist.
 func OpenSource(path string) (s *Source, err error) {
 	s = &Source{}
-	if s.db, err = openSnapshot(path, s.measure); err != nil {
+	if s.db, err = openSnapshot(path, s.loadRevisions); err != nil {
 		return nil, err
 	}
 	if s.tx, err = boltfile.Begin(s.db.DB, false); err != nil {
-		return nil, notSnapshot(path, errors.Join(err, s.db.Close()))
+		return nil, notSnapshotError(path, errors.Join(err, s.db.Close()))
 	}
 	return s, nil
 }
 
-// measure sets Revision and Compacted.
-func (s *Source) measure(tx *bbolt.Tx) error {
-	if err := isSnapshot(tx); err != nil {
+// loadRevisions sets Revision and Compacted.
+func (s *Source) loadRevisions(tx *bbolt.Tx) error {
+	if err := checkSnapshotBuckets(tx); err != nil {
 		return err
 	}
 	if damaged, err := verifyFile(tx); err != nil || len(damaged) > 0 {
@@ -73,14 +73,14 @@ func (s *Source) Close() error { return errors.Join(s.tx.Rollback(), s.db.Close(
 
 // revisionKey is the key of a record in the key bucket; deletions append 't'.
 func revisionKey(main int64, sub uint32) []byte {
-	k := binary.BigEndian.AppendUint64(make([]byte, 0, recordKey+1), uint64(main))
+	k := binary.BigEndian.AppendUint64(make([]byte, 0, recordKeyLen+1), uint64(main))
 	return binary.BigEndian.AppendUint64(append(k, '_'), uint64(sub))
 }
 
 // recordOf parses a key in etcd's format: 8 bytes of main revision, '_', 8 bytes of sub revision, and 't' for a deletion.
 func recordOf(k, v []byte) (*conclavepb.FollowRecord, error) {
-	isTombstone := len(k) == recordKey+1 && k[recordKey] == 't'
-	badLength := len(k) != recordKey && !isTombstone
+	isTombstone := len(k) == recordKeyLen+1 && k[recordKeyLen] == 't'
+	badLength := len(k) != recordKeyLen && !isTombstone
 	if badLength || k[8] != '_' {
 		return nil, boltfile.Damagef("the key bucket has the key %x, which is not a valid revision", k)
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 )
 
-// mappedFiles is how many bytes of files are mapped into this process and in
+// mappedFileBytes is how many bytes of files are mapped into this process and in
 // memory.
-func mappedFiles(t *testing.T) int {
+func mappedFileBytes(t *testing.T) int {
 	t.Helper()
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {
@@ -32,7 +32,7 @@ func mappedFiles(t *testing.T) int {
 }
 
 // Loading looks at every page of the file; none stays mapped.
-func TestOpen_forgetsPages(t *testing.T) {
+func TestOpen_unmapsPages(t *testing.T) {
 	const keys, value = 1500, 20 << 10 // 30 MiB
 	o := Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 1 << 30, Log: zerolog.Nop()}
 	m, err := Open(o)
@@ -53,11 +53,11 @@ func TestOpen_forgetsPages(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	before := mappedFiles(t)
+	before := mappedFileBytes(t)
 	if m, err = Open(o); err != nil {
 		t.Fatal(err)
 	}
-	grown := mappedFiles(t) - before
+	grown := mappedFileBytes(t) - before
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func TestOpen_forgetsPages(t *testing.T) {
 }
 
 // Pages that were read do not stay mapped: a scan unmaps them as it goes, and commits unmap the others.
-func TestMachine_forgetsPages(t *testing.T) {
+func TestMachine_unmapsPages(t *testing.T) {
 	const value = 64 << 10
 	m, err := Open(Options{Path: filepath.Join(t.TempDir(), "db"), Quota: 1 << 30, Log: zerolog.Nop()})
 	if err != nil {
@@ -87,12 +87,12 @@ func TestMachine_forgetsPages(t *testing.T) {
 		commit(t, m)
 	}
 
-	write(boltfile.ResidentStep + 1<<20)
-	before := mappedFiles(t)
+	write(boltfile.UnmapInterval + 1<<20)
+	before := mappedFileBytes(t)
 	if _, err := m.Hash(); err != nil {
 		t.Fatal(err)
 	}
-	if grown := mappedFiles(t) - before; grown > boltfile.ResidentStep/2 {
+	if grown := mappedFileBytes(t) - before; grown > boltfile.UnmapInterval/2 {
 		t.Errorf("%d MiB stay mapped after a scan", grown>>20)
 	}
 
@@ -100,7 +100,7 @@ func TestMachine_forgetsPages(t *testing.T) {
 		t.Fatal(err)
 	}
 	write(unmapEvery)
-	if grown := mappedFiles(t) - before; grown > boltfile.ResidentStep/2 {
+	if grown := mappedFileBytes(t) - before; grown > boltfile.UnmapInterval/2 {
 		t.Errorf("%d MiB stay mapped after a list and more commits", grown>>20)
 	}
 }

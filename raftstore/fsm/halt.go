@@ -102,9 +102,9 @@ func (m *Machine) abandonBatch() {
 	m.applying.Unlock()
 }
 
-// writable returns an error if the Machine has halted and its file must stay as it is. A file with
+// checkWritable returns an error if the Machine has halted and its file must stay as it is. A file with
 // one unusable value still accepts the changes that were published before.
-func (m *Machine) writable() error {
+func (m *Machine) checkWritable() error {
 	err := m.Halted()
 	if d, ok := errors.AsType[*kv.Damage](err); ok && d.Kind != kv.DamagedFile {
 		return nil
@@ -118,7 +118,7 @@ func CheckFile(o Options) (index, term uint64, incarnation string, err error) {
 	if _, err := os.Stat(o.Path); err != nil {
 		return 0, 0, "", err
 	}
-	m := &Machine{quota: o.Quota, keys: kv.Options{Counts: &kv.Counts{}}, newest: NewestLevel, log: o.Log}
+	m := &Machine{quota: o.Quota, kvOptions: kv.Options{Counts: &kv.Counts{}}, maxLevel: NewestLevel, log: o.Log}
 	m.file.Store(&stateFile{path: o.Path})
 	file, err := m.Prepare(o.Path)
 	if err != nil {

@@ -12,36 +12,36 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// hashTries limits the attempts of Hash. Each one reads a Backup, which may be aborted (ErrBackupEnded).
-const hashTries = 3
+// maxHashAttempts limits the attempts of Hash. Each one reads a Backup, which may be aborted (ErrBackupEnded).
+const maxHashAttempts = 3
 
 // Hash returns etcd's checksum of the whole state file, as of the last Commit: CRC-32C over the
 // names and records of all buckets. It omits the records of the file's log position, so that members
 // with the same state have the same hash. Safe for concurrent use. Errors: ErrBackupEnded, kv.ErrClosed.
 func (m *Machine) Hash() (sum uint32, err error) {
-	for range hashTries {
-		if sum, err = m.hash(); !errors.Is(err, ErrBackupEnded) {
+	for range maxHashAttempts {
+		if sum, err = m.hashOnce(); !errors.Is(err, ErrBackupEnded) {
 			break
 		}
 	}
 	return sum, err
 }
 
-// hash opens a Backup and hashes it. A record whose value the whole cluster has lost is hashed without
+// hashOnce opens a Backup and hashes it. A record whose value the whole cluster has lost is hashed without
 // the value, so all members still agree. A value that is damaged or missing only here is an error.
-func (m *Machine) hash() (uint32, error) {
+func (m *Machine) hashOnce() (uint32, error) {
 	b, err := m.Backup()
 	if err != nil {
 		return 0, err
 	}
 
 	h := crc32.New(crc32.MakeTable(crc32.Castagnoli))
-	s := &fileScan{begin: func(bucket []byte) { h.Write(bucket) }}
-	s.record = func(bucket, k, v []byte) error {
+	s := &fileScan{onBucketStart: func(bucket []byte) { h.Write(bucket) }}
+	s.onRecord = func(bucket, k, v []byte) error {
 		if bytes.Equal(bucket, bucketMembersRemoved) {
 			v = removedValue // normalize: the stored value depends on the version that wrote it
 		}
-		if !tellsPosition(bucket, k) {
+		if !excludedFromHash(bucket, k) {
 			h.Write(k)
 			h.Write(v)
 		}
@@ -50,31 +50,31 @@ func (m *Machine) hash() (uint32, error) {
 
 	unthrottled := func() error { return nil }
 	if err = b.scan(s, unthrottled); err == nil {
-		err = s.unreadable.of(kv.DamagedValue, kv.MissingValue).err()
+		err = s.unreadable.ofKind(kv.DamagedValue, kv.MissingValue).err()
 	}
 	return h.Sum32(), errors.Join(err, b.Close())
 }
 
-// tellsPosition reports whether a record only describes the file's log position or storage version.
+// excludedFromHash reports whether a record only describes the file's log position or storage version.
 // Among etcd's records, these are the ones that etcd excludes from its hash.
-func tellsPosition(bucket, key []byte) bool {
+func excludedFromHash(bucket, key []byte) bool {
 	switch {
 	case bytes.Equal(bucket, bucketMeta):
 		return bytes.Equal(key, keyConsistentIndex) || bytes.Equal(key, keyTerm) || bytes.Equal(key, keyStorageVersion)
-	case bytes.Equal(bucket, bucketOwn):
+	case bytes.Equal(bucket, bucketConclave):
 		return bytes.Equal(key, keyPositionSum)
 	}
 	return false
 }
 
-// with runs fn in the backup's read transaction, and turns a panic on a damaged page into an error.
+// withTx runs fn in the backup's read transaction, and turns a panic on a damaged page into an error.
 // The backup cannot be aborted or closed during the call, so fn must return quickly.
-func (b *Backup) with(fn func(*bbolt.Tx) error) error {
+func (b *Backup) withTx(fn func(*bbolt.Tx) error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case b.why != nil:
-		return b.why
+	case b.abortErr != nil:
+		return b.abortErr
 	case b.tx == nil:
 		return os.ErrClosed
 	}

@@ -69,22 +69,22 @@ type Imported struct {
 	Index  uint64
 	// Warning names the keys whose values are not in the state, and says what to do. It is empty if
 	// there are none. The file keeps its checksums, so such values are never served.
-	Warning string
-	ended   *[]*conclavepb.Issued // a pointer, because two Imported can be compared
+	Warning     string
+	invalidated *[]*conclavepb.Issued // a pointer, because two Imported can be compared
 }
 
 // Ended returns the certificates of users and servers that the new cluster does not accept, because
 // of NewCAs. Some of them may have expired already.
 func (i Imported) Ended() []*conclavepb.Issued {
-	if i.ended == nil {
+	if i.invalidated == nil {
 		return nil
 	}
-	return *i.ended
+	return *i.invalidated
 }
 
-// imported are the buckets that every member's state has. Files of older etcds lack some of the
+// requiredBuckets are the buckets that every member's state has. Files of older etcds lack some of the
 // others.
-var imported = []string{"key", "meta"}
+var requiredBuckets = []string{"key", "meta"}
 
 // Import turns a snapshot into the state file of a new cluster's member. It changes the file at
 // path, which must hold bbolt's pages only, without etcd's checksum after them. Import removes
@@ -106,7 +106,7 @@ func Import(path string, o ImportOptions) (result Imported, err error) {
 			return err
 		}
 		ended, err := ledger.Forget(tx)
-		result.ended = &ended
+		result.invalidated = &ended
 		return err
 	})
 	if err != nil {
@@ -115,7 +115,7 @@ func Import(path string, o ImportOptions) (result Imported, err error) {
 
 	f, l, err := openFile(path, 0, 0, kv.Options{}, NewestLevel) // as the member will do
 	if err != nil {
-		return result, notSnapshot(path, err)
+		return result, notSnapshotError(path, err)
 	}
 	view := f.keys.View()
 	result.Revision = view.Rev()
@@ -125,7 +125,7 @@ func Import(path string, o ImportOptions) (result Imported, err error) {
 	err = f.view(func(tx *bbolt.Tx) error {
 		result.Auth = auth.EnabledIn(tx)
 		result.Origin, damaged, err = originOf(tx, o.Salted)
-		return notSnapshot(path, err)
+		return notSnapshotError(path, err)
 	})
 
 	compacted := map[string][]byte{} // no read reaches these records, so their heads can stand in for them
@@ -150,10 +150,10 @@ func Import(path string, o ImportOptions) (result Imported, err error) {
 }
 
 func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
-	if err := isSnapshot(tx); err != nil {
+	if err := checkSnapshotBuckets(tx); err != nil {
 		return err
 	}
-	if own := tx.Bucket(bucketOwn); own != nil {
+	if own := tx.Bucket(bucketConclave); own != nil {
 		if err := checkFormat(own); err != nil {
 			return err
 		}
@@ -172,7 +172,7 @@ func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
 	if err := keepHostKeys(tx, oldLevel); err != nil {
 		return err
 	}
-	for _, name := range [][]byte{bucketMembers, bucketMembersRemoved, bucketCluster, bucketOwn, bucketAnchors, bucketFollowing, pruned.Bucket} {
+	for _, name := range [][]byte{bucketMembers, bucketMembersRemoved, bucketCluster, bucketConclave, bucketAnchors, bucketFollowing, pruned.Bucket} {
 		if err := digest.Drop(tx, name); err != nil {
 			return err
 		}
@@ -185,8 +185,8 @@ func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
 	}
 	packed := tx.Bucket(kv.BucketDictionaries) != nil
 	return errors.Join(
-		createBuckets(tx), levelFor(tx, packed, oldLevel), ledger.CreateBuckets(tx), ledger.ForgetMembers(tx), auth.ForgetTokens(tx), registry.Forget(tx),
-		suspendTimes(tx), o.bump(tx), keepAlarms(tx, members), members.write(tx), at.write(tx),
+		createBuckets(tx), setImportLevel(tx, packed, oldLevel), ledger.CreateBuckets(tx), ledger.ForgetMembers(tx), auth.ForgetTokens(tx), registry.Forget(tx),
+		suspendTimes(tx), o.bump(tx), pruneAlarms(tx, members), members.write(tx), at.write(tx),
 	)
 }
 
@@ -208,8 +208,8 @@ func (o ImportOptions) bump(tx *bbolt.Tx) error {
 	return errors.Join(w.Put(k, nil), w.Flush(), digest.Put(tx, bucketMeta, []byte("scheduledCompactRev"), k))
 }
 
-// keepAlarms removes the alarms of all ids that are not members.
-func keepAlarms(tx *bbolt.Tx, members *Members) error {
+// pruneAlarms removes the alarms of all ids that are not members.
+func pruneAlarms(tx *bbolt.Tx, members *Members) error {
 	var staleKeys [][]byte
 	c := tx.Bucket(bucketAlarm).Cursor()
 	for k, _ := c.First(); k != nil; k, _ = c.Next() {
@@ -239,11 +239,11 @@ func originOf(tx *bbolt.Tx, salted bool) (string, unreadable, error) {
 		h.Write(b)
 	}
 
-	scan := fileScan{tx: tx, begin: func(name []byte) {
+	scan := fileScan{tx: tx, onBucketStart: func(name []byte) {
 		h.Write([]byte{'/'})
 		put(name)
 	}}
-	scan.record = func(name, k, v []byte) (err error) {
+	scan.onRecord = func(name, k, v []byte) (err error) {
 		if salted && string(name) == "authUsers" {
 			if v, err = withoutPassword(v); err != nil {
 				return boltfile.Damagef("user %q cannot be decoded", k)
@@ -254,7 +254,7 @@ func originOf(tx *bbolt.Tx, salted bool) (string, unreadable, error) {
 		return nil
 	}
 
-	err := boltfile.Guard(scan.all)
+	err := boltfile.Guard(scan.run)
 	return hex.EncodeToString(h.Sum(nil)), scan.unreadable, err
 }
 

@@ -13,9 +13,9 @@ import (
 // incarnationFile returns a snapshot with an incarnation ID and a branch.
 func incarnationFile(t *testing.T, incarnation, branch string) string {
 	path := etcdFile(t, 6)
-	succeeds(t, editSnapshotUnchecked(path, func(tx *bbolt.Tx) error {
-		succeeds(t, createBuckets(tx))
-		own := tx.Bucket(bucketOwn)
+	must(t, editSnapshotUnchecked(path, func(tx *bbolt.Tx) error {
+		must(t, createBuckets(tx))
+		own := tx.Bucket(bucketConclave)
 		return errors.Join(own.Put(keyIncarnation, []byte(incarnation)), own.Put(keyBranch, []byte(branch)))
 	}))
 	return path
@@ -27,14 +27,14 @@ func withCAs(t *testing.T, path string, old ...*conclavepb.OldAccess) string {
 	create, err := ledger.Create(&conclavepb.Generation{
 		Number: 1, TrustDomain: "td", PeerCa: x, PeerCaCross: x, ClientCa: x, SealedPeerKey: x, SealedClientKey: x, OldAccess: old,
 	})
-	succeeds(t, err)
-	succeeds(t, editSnapshotUnchecked(path, func(tx *bbolt.Tx) error {
-		succeeds(t, ledger.CreateBuckets(tx))
+	must(t, err)
+	must(t, editSnapshotUnchecked(path, func(tx *bbolt.Tx) error {
+		must(t, ledger.CreateBuckets(tx))
 		l, err := ledger.Open(tx)
-		succeeds(t, err)
+		must(t, err)
 		l.SetLevel(NewestLevel)
 		_, err = l.Apply(create)
-		succeeds(t, err)
+		must(t, err)
 		_, changes := l.Freeze()
 		return changes.Write(tx)
 	}))
@@ -57,7 +57,7 @@ func TestReplaceLedger_snapshotBeforeAdoption(t *testing.T) {
 	} {
 		refusal := ReplaceLedger(c.snapshot, c.newer, 0)
 		view, err := ReadLedger(c.snapshot)
-		succeeds(t, err)
+		must(t, err)
 
 		if hasCAs := view.Trust() != nil; hasCAs != c.accepted || (refusal == nil) != c.accepted {
 			t.Errorf("%s: %v; has CAs: %t", name, refusal, hasCAs)

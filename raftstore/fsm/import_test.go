@@ -170,7 +170,7 @@ func TestImport_ofEtcd(t *testing.T) {
 			t.Errorf("3.%d: lease %v, users %v, auth %v, cluster %v", minor, dump(t, m, "lease"), dump(t, m, "authUsers"), dump(t, m, "auth"), dump(t, m, "cluster"))
 		}
 
-		feed(t, m, "later", 2, 9) // the state accepts writes
+		putLargeValues(t, m, "later", 2, 9) // the state accepts writes
 		commit(t, m)
 		closeMachine(t, m)
 	}
@@ -186,13 +186,13 @@ func TestImport_ofEtcd(t *testing.T) {
 // tool does.
 func TestImport_ofConclave(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
-	feed(t, m, "a", 1, 30)
+	putLargeValues(t, m, "a", 1, 30)
 	commit(t, m)
 	path := filepath.Join(t.TempDir(), "copy")
-	send(t, m, path)
+	writeSnapshot(t, m, path)
 	closeMachine(t, m)
 
-	before := get1(t, path)
+	before := mustInspectSnapshot(t, path)
 	found, err := Import(path, ImportOptions{Members: members(7), Bump: 1000})
 	if err != nil || found.Revision != before.Revision+1000 || found.Keys != before.Keys {
 		t.Fatalf("was %+v, became %+v, %v", before, found, err)
@@ -210,7 +210,7 @@ func TestImport_ofConclave(t *testing.T) {
 
 	for m.Prune() {
 	}
-	feed(t, m, "b", 2, 3)
+	putLargeValues(t, m, "b", 2, 3)
 	commit(t, m)
 	if got, err := get(m.View(), "a3", 0); err != nil || got == nil {
 		t.Errorf("a key from before: %d bytes, %v", len(got), err)
@@ -225,10 +225,10 @@ func TestImport_ofConclave(t *testing.T) {
 // conclave's bucket, but replaces the position in the log.
 func TestImport_afterEtcd(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
-	feed(t, m, "a", 1, 30)
+	putLargeValues(t, m, "a", 1, 30)
 	commit(t, m)
 	path := filepath.Join(t.TempDir(), "copy")
-	send(t, m, path)
+	writeSnapshot(t, m, path)
 	closeMachine(t, m)
 
 	put := func(bucket, key, value []byte) {
@@ -238,7 +238,7 @@ func TestImport_afterEtcd(t *testing.T) {
 		}
 	}
 
-	put(bucketOwn, keyIncarnation, []byte("old"))
+	put(bucketConclave, keyIncarnation, []byte("old"))
 	direct, err := Import(copyOf(t, path), ImportOptions{Members: members(7)})
 	if err != nil || direct.Index == 0 {
 		t.Fatalf("without etcd: %+v, %v", direct, err)
@@ -251,8 +251,8 @@ func TestImport_afterEtcd(t *testing.T) {
 	}
 }
 
-// get1 returns the status of a snapshot, or fails the test.
-func get1(t *testing.T, path string) SnapshotStatus {
+// mustInspectSnapshot returns the status of a snapshot, or fails the test.
+func mustInspectSnapshot(t *testing.T, path string) SnapshotStatus {
 	t.Helper()
 	s, err := InspectSnapshot(path)
 	if err != nil {
@@ -329,7 +329,7 @@ func TestImport_refuses(t *testing.T) {
 		"flipped in a page": {flipped(good, int(binary.NativeEndian.Uint64(good[32:]))*os.Getpagesize()+8), "at byte"},
 	}
 
-	usedSize := int(get1(t, fileOf(t, good)).Size) // no page beyond this size is in use
+	usedSize := int(mustInspectSnapshot(t, fileOf(t, good)).Size) // no page beyond this size is in use
 	for size := 512; size < usedSize; size += 1 + usedSize/60 {
 		files[fmt.Sprintf("cut at %d", size)] = struct {
 			data []byte

@@ -24,7 +24,7 @@ func incomplete(tx *bbolt.Tx) (bool, error) {
 // its checksums and placeholders, so that no program can mistake a lost value for an empty one.
 func (b *Backup) MakeBackup(throttle func() error) error {
 	form := formNative
-	err := b.with(func(tx *bbolt.Tx) error {
+	err := b.withTx(func(tx *bbolt.Tx) error {
 		lacksValues, err := incomplete(tx)
 		if lacksValues {
 			form = formStored

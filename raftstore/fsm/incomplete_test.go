@@ -15,31 +15,31 @@ import (
 
 func TestMakeBackup_lostValue(t *testing.T) {
 	m, _ := copySource(t, true, true)
-	update := func(change func(*bbolt.Tx) error) { succeeds(t, m.file.Load().db.Load().Update(change)) }
+	update := func(change func(*bbolt.Tx) error) { must(t, m.file.Load().db.Load().Update(change)) }
 	id := revisionKey(1200, 0)
 	otherID := revisionKey(1100, 0)
 	record, err := m.ReadValue(id, []byte("ke"))
-	succeeds(t, err)
+	must(t, err)
 
 	m.Command(1202, 2, entryOf(t, 2, 1202, KindLost, &conclavepb.ValueRevisions{Revisions: []*conclavepb.ValueRevision{{Id: id, Head: record}}}))
 	m.Publish()
 	commit(t, m)
 
 	update(func(tx *bbolt.Tx) error { return writeLevel(tx, IncompleteLevel-1) })
-	if _, err := copyFor(m, (*Backup).MakeBackup); !errors.Is(err, kv.ErrLost) {
+	if _, err := readBackup(m, (*Backup).MakeBackup); !errors.Is(err, kv.ErrLost) {
 		t.Errorf("a backup that older members would not recognize: %v", err)
 	}
 
 	update(func(tx *bbolt.Tx) error { return writeLevel(tx, IncompleteLevel) })
 	for _, forClient := range []func(*Backup, func() error) error{(*Backup).MakePlain, (*Backup).MakeNative} {
-		if _, err := copyFor(m, forClient); !errors.Is(err, kv.ErrLost) {
+		if _, err := readBackup(m, forClient); !errors.Is(err, kv.ErrLost) {
 			t.Errorf("a client's snapshot: %v", err)
 		}
 	}
 
-	content, err := copyFor(m, (*Backup).MakeBackup)
-	succeeds(t, err)
-	path := savedAs(t, content)
+	content, err := readBackup(m, (*Backup).MakeBackup)
+	must(t, err)
+	path := writeTempSnapshot(t, content)
 	status, err := InspectSnapshot(path)
 	incomplete, incompleteErr := Incomplete(path)
 	if err != nil || incompleteErr != nil || !incomplete || status.Keys != 26 || status.Lost != `"ke" at revision 1200` {
@@ -47,22 +47,22 @@ func TestMakeBackup_lostValue(t *testing.T) {
 	}
 
 	otherRecord, err := m.ReadValue(otherID, []byte("ki"))
-	succeeds(t, err)
+	must(t, err)
 	for want, copied := range map[error][]byte{kv.ErrLost: otherRecord, nil: record} {
-		path := savedAs(t, content)
-		succeeds(t, RestoreLost(path, map[string][]byte{string(id): copied}))
+		path := writeTempSnapshot(t, content)
+		must(t, RestoreLost(path, map[string][]byte{string(id): copied}))
 		file, err := OpenSnapshot(path)
-		succeeds(t, err)
+		must(t, err)
 		got, err := file.Range(&pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")})
 		if !errors.Is(err, want) || (err == nil && len(got.Kvs[4].Value) != 300) {
 			t.Errorf("got %v, want %v", err, want)
 		}
-		succeeds(t, file.Close())
+		must(t, file.Close())
 	}
 
 	// Another member may have this value, so the backup is left to that one.
 	update(func(tx *bbolt.Tx) error { return flipStored(tx, "key", otherID) })
-	if _, err := copyFor(m, (*Backup).MakeBackup); !errors.Is(err, kv.ErrCorrupt) || !strings.Contains(err.Error(), `"ki"`) {
+	if _, err := readBackup(m, (*Backup).MakeBackup); !errors.Is(err, kv.ErrCorrupt) || !strings.Contains(err.Error(), `"ki"`) {
 		t.Errorf("with a damaged value: %v", err)
 	}
 }
@@ -72,11 +72,11 @@ func TestImport_compactedLoss(t *testing.T) {
 	m, path := copySource(t, true, false)
 	id := revisionKey(1100, 0)
 	record, err := m.ReadValue(id, []byte("ki"))
-	succeeds(t, err)
+	must(t, err)
 	m.Command(1202, 2, entryOf(t, 2, 1202, KindLost, &conclavepb.ValueRevisions{Revisions: []*conclavepb.ValueRevision{{Id: id, Head: record}}}))
 	m.Publish()
-	succeeds(t, m.Close())
-	succeeds(t, editSnapshot(path, func(tx *bbolt.Tx) error {
+	must(t, m.Close())
+	must(t, editSnapshot(path, func(tx *bbolt.Tx) error {
 		return digest.Put(tx, bucketMeta, []byte("scheduledCompactRev"), revisionKey(1200, 0))
 	}))
 	if found, err := Import(path, ImportOptions{Members: members(9)}); err != nil || found.Warning != "" {

@@ -24,7 +24,7 @@ import (
 // another file, or with one that another program has written to since. The sequence numbers of three buckets
 // detect both cases. Nothing else uses them, no hash covers them, and they change in the same transaction as
 // the data:
-//   - conclave: identifies the last transaction, see lastWrite. Programs that do not know the index do not
+//   - conclave: identifies the last transaction, see writeStamp. Programs that do not know the index do not
 //     update it.
 //   - cluster: the random name of the index.
 //   - meta: the length of the index. It grows when a compaction removes keys, see kv.Changes.AppendRemoved.
@@ -37,39 +37,39 @@ const (
 	partSuffix  = ".part" // while it is being written
 
 	// indexMagic begins the file. The eight bytes of its name follow.
-	indexMagic = "conclave index\r\n"
-	indexHead  = len(indexMagic) + 8
+	indexMagic     = "conclave index\r\n"
+	indexHeaderLen = len(indexMagic) + 8
 
 	// An index is saved again when a start would read this many records or bytes from the state
 	// file. Reading fewer takes a fraction of a second.
-	leastUnsaved      = 200_000
-	leastUnsavedBytes = 256 << 20
+	minUnsavedRecords = 200_000
+	minUnsavedBytes   = 256 << 20
 	// The records must also reach this share of the keys, or the bytes this many times the length of
 	// the last index. So the cost of saving follows the writes, and a start reads little in
 	// proportion to the index.
-	unsavedShare = 2
-	unsavedTimes = 2
-	// indexStep is how many bytes are written between two syncs.
-	indexStep = 4 << 20
-	// maxMeanwhile bounds the blocks that wait for an index that is being saved, in bytes.
-	maxMeanwhile = 64 << 20
+	unsavedDivisor = 2
+	unsavedFactor  = 2
+	// indexSyncBytes is how many bytes are written between two syncs.
+	indexSyncBytes = 4 << 20
+	// maxPendingRemovals bounds the blocks that wait for an index that is being saved, in bytes.
+	maxPendingRemovals = 64 << 20
 )
 
 // savedIndex is the index beside a stateFile. stateFile.commitMu guards the fields that are not atomic.
 type savedIndex struct {
-	unsaved atomic.Int64 // records that a start would read from the file
-	bytes   atomic.Int64 // of them, since this start
-	last    atomic.Int64 // length of the index when it was saved
+	unsaved     atomic.Int64 // records that a start would read from the file
+	bytes       atomic.Int64 // of them, since this start
+	savedLength atomic.Int64 // length of the index when it was saved
 
-	file      *os.File // nil: there is none, or it cannot be used any more
-	length    int64
-	longer    bool   // the file is longer than length
-	saving    bool   // a new one is being written
-	meanwhile []byte // blocks of keys that were removed during the save, to append to the new index
-	limit     int64  // of meanwhile, in bytes
+	file             *os.File // nil: there is none, or it cannot be used any more
+	length           int64
+	hasTrailingBytes bool   // the file is longer than length
+	saving           bool   // a new one is being written
+	pendingRemovals  []byte // blocks of keys that were removed during the save, to append to the new index
+	limit            int64  // of meanwhile, in bytes
 
 	unread atomic.Pointer[unreadLeaves] // of the state file; nil: all leaves have been checked
-	found  atomic.Pointer[error]        // damage that a read has found
+	damage atomic.Pointer[error]        // damage that a read has found
 }
 
 // count counts the records of committed sets.
@@ -82,9 +82,9 @@ func (x *savedIndex) count(sets []*changeSet) {
 	}
 }
 
-// follow appends the keys that sets remove to the index, before they are committed. If that fails, the
+// appendRemovals appends the keys that sets remove to the index, before they are committed. If that fails, the
 // index is discarded.
-func (x *savedIndex) follow(sets []*changeSet) {
+func (x *savedIndex) appendRemovals(sets []*changeSet) {
 	if x.file == nil && !x.saving {
 		return
 	}
@@ -92,9 +92,9 @@ func (x *savedIndex) follow(sets []*changeSet) {
 	var blocks []byte
 	for _, set := range sets {
 		if set.following.Copying() { // the copy of another cluster has older revisions than the index
-			x.giveUp()
+			x.invalidate()
 			x.saving = false
-			x.meanwhile = nil
+			x.pendingRemovals = nil
 			return
 		}
 		if set.keys != nil {
@@ -105,12 +105,12 @@ func (x *savedIndex) follow(sets []*changeSet) {
 		return
 	}
 
-	if x.saving && int64(len(x.meanwhile)) <= x.limit {
-		x.meanwhile = append(x.meanwhile, blocks...)
+	if x.saving && int64(len(x.pendingRemovals)) <= x.limit {
+		x.pendingRemovals = append(x.pendingRemovals, blocks...)
 	}
 	if x.file != nil {
 		if err := durable.WriteAt(x.file, blocks, x.length); err != nil {
-			x.giveUp()
+			x.invalidate()
 			return
 		}
 		x.length += int64(len(blocks))
@@ -120,7 +120,7 @@ func (x *savedIndex) follow(sets []*changeSet) {
 // checkAll checks all leaves that were not read yet. It calls throttle periodically, and stops if that returns an
 // error. Errors: ErrCorrupt, kv.ErrClosed, that of throttle.
 func (x *savedIndex) checkAll(throttle func() error) error {
-	if damage := x.found.Load(); damage != nil {
+	if damage := x.damage.Load(); damage != nil {
 		return *damage
 	}
 	u := x.unread.Load()
@@ -140,14 +140,14 @@ func (x *savedIndex) checkAll(throttle func() error) error {
 
 // drop ends the use of the index and of the state file.
 func (x *savedIndex) drop() {
-	x.giveUp()
+	x.invalidate()
 	if u := x.unread.Swap(nil); u != nil {
 		_ = u.Close(kv.ErrClosed) // it was only read
 	}
 }
 
-// giveUp ends the use of the index. The next commit says so in the state file.
-func (x *savedIndex) giveUp() {
+// invalidate ends the use of the index. The next commit says so in the state file.
+func (x *savedIndex) invalidate() {
 	if x.file != nil {
 		_ = x.file.Close() // it is not used any more
 	}
@@ -164,15 +164,15 @@ func (x *savedIndex) mark(tx *bbolt.Tx) error {
 		}
 	}
 	meta := tx.Bucket(bucketMeta)
-	if err := tx.Bucket(bucketOwn).SetSequence(lastWrite(tx, uint64(tx.ID()))); err != nil || meta.Sequence() == uint64(x.length) {
+	if err := tx.Bucket(bucketConclave).SetSequence(writeStamp(tx, uint64(tx.ID()))); err != nil || meta.Sequence() == uint64(x.length) {
 		return err
 	}
 	return meta.SetSequence(uint64(x.length))
 }
 
-// lastWrite returns a number that stands for a transaction and the position in the log that it left. The
+// writeStamp returns a number that stands for a transaction and the position in the log that it left. The
 // number of the transaction alone could repeat, because it restarts in a defragmented file.
-func lastWrite(tx *bbolt.Tx, id uint64) uint64 {
+func writeStamp(tx *bbolt.Tx, id uint64) uint64 {
 	meta := tx.Bucket(bucketMeta)
 	h := fnv.New64a()
 	h.Write(binary.BigEndian.AppendUint64(nil, id))
@@ -187,9 +187,9 @@ func lastWrite(tx *bbolt.Tx, id uint64) uint64 {
 func indexOf(tx *bbolt.Tx, listed bool) (name uint64, length int64) {
 	last := uint64(tx.ID())
 	if listed {
-		last -= boltfile.ListStep
+		last -= boltfile.FreelistTxStep
 	}
-	if tx.Bucket(bucketOwn).Sequence() != lastWrite(tx, last) {
+	if tx.Bucket(bucketConclave).Sequence() != writeStamp(tx, last) {
 		return 0, 0
 	}
 	return tx.Bucket(bucketCluster).Sequence(), int64(tx.Bucket(bucketMeta).Sequence())
@@ -201,8 +201,8 @@ func encodeIndexHead(name uint64) []byte {
 
 // openIndex opens the saved index of a file. If none matches the file, f.index.file stays nil.
 func (f *stateFile) openIndex(tx *bbolt.Tx) {
-	name, length := indexOf(tx, f.listed)
-	if length <= int64(indexHead) {
+	name, length := indexOf(tx, f.hadFreelist)
+	if length <= int64(indexHeaderLen) {
 		return
 	}
 
@@ -211,7 +211,7 @@ func (f *stateFile) openIndex(tx *bbolt.Tx) {
 		return
 	}
 
-	head := make([]byte, indexHead)
+	head := make([]byte, indexHeaderLen)
 	info, err := file.Stat()
 	if err == nil {
 		_, err = io.ReadFull(file, head)
@@ -223,25 +223,25 @@ func (f *stateFile) openIndex(tx *bbolt.Tx) {
 
 	f.index.file = file
 	f.index.length = length
-	f.index.longer = info.Size() > length
-	f.index.last.Store(length)
+	f.index.hasTrailingBytes = info.Size() > length
+	f.index.savedLength.Store(length)
 }
 
 // loadKeys opens the store of keys, with the saved index if that can be used.
 func (f *stateFile) loadKeys(tx *bbolt.Tx, o kv.Options) error {
-	if f.skipped {
+	if f.leavesUnchecked {
 		path := f.path // an install changes f.path
-		u, err := boltfile.FindUnread(path, string(kv.BucketKey), func() { removeIndex(path) })
+		u, err := boltfile.NewLazyChecker(path, string(kv.BucketKey), func() { removeIndex(path) })
 		if err != nil {
 			return err
 		}
-		f.index.unread.Store(&unreadLeaves{Unread: u, db: tx.DB(), path: path})
+		f.index.unread.Store(&unreadLeaves{LazyChecker: u, db: tx.DB(), path: path})
 	}
 
 	f.openIndex(tx)
 	err := f.openKeys(tx, o)
 	if errors.Is(err, kv.ErrIndex) {
-		f.index.giveUp()
+		f.index.invalidate()
 		err = f.openKeys(tx, o)
 	}
 	if err != nil {
@@ -249,8 +249,8 @@ func (f *stateFile) loadKeys(tx *bbolt.Tx, o kv.Options) error {
 	}
 
 	f.index.unsaved.Store(int64(f.keys.Loaded))
-	if f.index.file != nil && f.index.longer {
-		f.index.giveUp()
+	if f.index.file != nil && f.index.hasTrailingBytes {
+		f.index.invalidate()
 		f.index.unsaved.Store(math.MaxInt32) // so that IndexDue reports true
 	}
 	return nil
@@ -261,7 +261,7 @@ func (f *stateFile) loadKeys(tx *bbolt.Tx, o kv.Options) error {
 func (f *stateFile) openKeys(tx *bbolt.Tx, o kv.Options) (err error) {
 	from := int64(0)
 	if x := &f.index; x.file != nil {
-		content := io.NewSectionReader(x.file, int64(indexHead), x.length-int64(indexHead))
+		content := io.NewSectionReader(x.file, int64(indexHeaderLen), x.length-int64(indexHeaderLen))
 		if from, err = kv.IndexRevision(content); err != nil {
 			return err
 		}
@@ -287,8 +287,8 @@ func (m *Machine) IndexDue() bool {
 	}
 
 	x := &m.file.Load().index
-	enoughRecords := x.unsaved.Load() >= max(leastUnsaved, int64(v.KV.Len()/unsavedShare))
-	enoughBytes := x.bytes.Load() >= max(leastUnsavedBytes, unsavedTimes*x.last.Load())
+	enoughRecords := x.unsaved.Load() >= max(minUnsavedRecords, int64(v.KV.Len()/unsavedDivisor))
+	enoughBytes := x.bytes.Load() >= max(minUnsavedBytes, unsavedFactor*x.savedLength.Load())
 	return enoughRecords || enoughBytes
 }
 
@@ -306,8 +306,8 @@ func (m *Machine) SaveIndex(name uint64, throttle func() error) error {
 }
 
 func (f *stateFile) saveIndex(m *Machine, name uint64, throttle func() error) error {
-	f.collect(true, m.maxMeanwhile)
-	defer f.collect(false, 0)
+	f.setIndexSaving(true, m.maxPendingRemovals)
+	defer f.setIndexSaving(false, 0)
 
 	m.applying.Lock() // so that all changes up to this view are in the queue
 	view := m.View()
@@ -333,35 +333,35 @@ func (f *stateFile) saveIndex(m *Machine, name uint64, throttle func() error) er
 
 	f.index.unsaved.Add(-unsaved)
 	f.index.bytes.Add(-bytes)
-	f.index.last.Store(length)
+	f.index.savedLength.Store(length)
 	return nil
 }
 
-// collect starts or stops collecting the blocks for an index that is being saved.
-func (f *stateFile) collect(saving bool, limit int64) {
-	f.commits.Lock()
-	defer f.commits.Unlock()
+// setIndexSaving starts or stops collecting the blocks for an index that is being saved.
+func (f *stateFile) setIndexSaving(saving bool, limit int64) {
+	f.commitMu.Lock()
+	defer f.commitMu.Unlock()
 	f.index.saving = saving
-	f.index.meanwhile = nil
+	f.index.pendingRemovals = nil
 	f.index.limit = limit
 }
 
 // putIndex completes an index and renames it. The state file uses it from the commit on.
 func (f *stateFile) putIndex(m *Machine, name uint64, file *os.File, length int64) error {
-	f.commits.Lock()
-	defer f.commits.Unlock()
+	f.commitMu.Lock()
+	defer f.commitMu.Unlock()
 
 	x := &f.index
 	switch {
-	case f.failed != nil || f.closed || m.file.Load() != f:
-		return errors.Join(ErrReplaced, f.failed)
+	case f.commitErr != nil || f.closed || m.file.Load() != f:
+		return errors.Join(ErrReplaced, f.commitErr)
 	case !x.saving:
 		return ErrCopying
-	case int64(len(x.meanwhile)) > x.limit:
-		return fmt.Errorf("%d MiB of keys were removed while the index was being saved", len(x.meanwhile)>>20)
+	case int64(len(x.pendingRemovals)) > x.limit:
+		return fmt.Errorf("%d MiB of keys were removed while the index was being saved", len(x.pendingRemovals)>>20)
 	}
 
-	if err := durable.WriteAt(file, x.meanwhile, length); err != nil {
+	if err := durable.WriteAt(file, x.pendingRemovals, length); err != nil {
 		return err
 	}
 	path := f.path + indexSuffix
@@ -370,13 +370,13 @@ func (f *stateFile) putIndex(m *Machine, name uint64, file *os.File, length int6
 	}
 	m.reportStep("index renamed")
 
-	x.giveUp()
-	x.length = length + int64(len(x.meanwhile))
+	x.invalidate()
+	x.length = length + int64(len(x.pendingRemovals))
 	err := f.update(func(tx *bbolt.Tx, _ spanCheck) error {
 		return errors.Join(tx.Bucket(bucketCluster).SetSequence(name), x.mark(tx))
 	})
 	if err != nil {
-		x.giveUp()
+		x.invalidate()
 		return err
 	}
 	x.file = file
@@ -393,7 +393,7 @@ func writeIndex(path string, head []byte, v *kv.View, throttle func() error) (fi
 	var synced int64
 	if _, err = file.Write(head); err == nil {
 		err = v.SaveIndex(file, func() (err error) { // it is called after each write
-			if length, err = file.Seek(0, io.SeekCurrent); err != nil || length < synced+indexStep {
+			if length, err = file.Seek(0, io.SeekCurrent); err != nil || length < synced+indexSyncBytes {
 				return err
 			}
 			synced = length

@@ -66,7 +66,7 @@ func TestSaveIndex_released(t *testing.T) {
 	program := released.First.TestBinary(t, "raftstore/fsm", map[string]string{"write_on_test.go": releasedDriver})
 	x := newIndexed(t)
 	for _, envVar := range []string{"CRASH=1", "", "DEFRAGMENT=1"} {
-		if n := x.loadsAfter(program, envVar); n < 50 {
+		if n := x.reopenAfterRelease(program, envVar); n < 50 {
 			t.Errorf("%q: only %d records were read", envVar, n)
 		}
 
@@ -75,7 +75,7 @@ func TestSaveIndex_released(t *testing.T) {
 		x.save()
 		x.write(10)
 		x.close()
-		if n := x.loads(); n > fewRecords {
+		if n := x.reopenAndCount(); n > fewRecords {
 			t.Errorf("%q: %d records were read with a new index", envVar, n)
 		}
 	}
@@ -124,15 +124,15 @@ func sharesIndex(t *testing.T, r released.Release) {
 	r.SkipUnlessSelected(t)
 	program := r.TestBinary(t, "raftstore/fsm", map[string]string{"write_on_test.go": indexDriver})
 	x := newIndexed(t)
-	if n := x.loadsAfter(program, ""); n > fewRecords {
+	if n := x.reopenAfterRelease(program, ""); n > fewRecords {
 		t.Errorf("the release's index was not used: %d records were read", n)
 	}
 	x.close()
 }
 
-// loadsAfter runs a released driver on the state file, with one more environment variable. It then
+// reopenAfterRelease runs a released driver on the state file, with one more environment variable. It then
 // opens the file, compares its hash with the driver's, and returns how many records a start reads.
-func (x *indexed) loadsAfter(program, variable string) int {
+func (x *indexed) reopenAfterRelease(program, variable string) int {
 	x.t.Helper()
 	cmd := exec.Command(program, "-test.run=^TestWriteOn$")
 	cmd.Env = append(os.Environ(), "STATE="+x.path, variable)
@@ -146,7 +146,7 @@ func (x *indexed) loadsAfter(program, variable string) int {
 	}
 
 	x.want = ""
-	read := x.loads()
+	read := x.reopenAndCount()
 	x.m = openMachine(x.t, x.path)
 	h, err := x.m.HashKV(0)
 	if got := fmt.Sprint(h.Sum, h.Revision, h.CompactRev); err != nil || got != string(want) {

@@ -59,15 +59,15 @@ func (x *indexed) save() {
 func (x *indexed) close() {
 	x.t.Helper()
 	var err error
-	if x.want, err = content(x.m); err != nil {
+	if x.want, err = dumpState(x.m); err != nil {
 		x.t.Fatal(err)
 	}
 	closeMachine(x.t, x.m)
 }
 
-// loads opens the file, compares the content and index with it, and returns how many records were
+// reopenAndCount opens the file, compares the content and index with it, and returns how many records were
 // read from the file.
-func (x *indexed) loads() int {
+func (x *indexed) reopenAndCount() int {
 	x.t.Helper()
 	x.m = openMachine(x.t, x.path)
 	f := x.m.file.Load()
@@ -75,7 +75,7 @@ func (x *indexed) loads() int {
 	if err := f.db.Load().View(f.keys.Check); err != nil {
 		x.t.Error(err)
 	}
-	if got, err := content(x.m); err != nil || (x.want != "" && got != x.want) {
+	if got, err := dumpState(x.m); err != nil || (x.want != "" && got != x.want) {
 		x.t.Errorf("other content (%v):\n%s\nwant\n%s", err, got, x.want)
 	}
 	x.close()
@@ -89,7 +89,7 @@ const fewRecords = 30 // more than those after the saved index
 func TestSaveIndex_starts(t *testing.T) {
 	x := newIndexed(t)
 	for range 3 {
-		if n := x.loads(); n > fewRecords {
+		if n := x.reopenAndCount(); n > fewRecords {
 			t.Errorf("%d records were read", n)
 		}
 	}
@@ -112,7 +112,7 @@ func TestSaveIndex_starts(t *testing.T) {
 	defer old.Close()
 
 	x.close()
-	if n := x.loads(); n > fewRecords {
+	if n := x.reopenAndCount(); n > fewRecords {
 		t.Errorf("%d records were read after a defragmentation", n)
 	}
 }
@@ -123,7 +123,7 @@ func TestSaveIndex_defragmentationCrash(t *testing.T) {
 	x.m = openMachine(t, x.path)
 
 	crashed := map[string]string{}
-	x.m.after = func(step string) {
+	x.m.afterStep = func(step string) {
 		dir := t.TempDir()
 		if err := os.CopyFS(dir, os.DirFS(filepath.Dir(x.path))); err != nil {
 			t.Error(err)
@@ -133,7 +133,7 @@ func TestSaveIndex_defragmentationCrash(t *testing.T) {
 
 	x.remove("key-3")
 	mustDefragment(t, x.m, func() {})
-	x.m.after = nil
+	x.m.afterStep = nil
 	x.close()
 
 	if len(crashed) < 5 {
@@ -141,7 +141,7 @@ func TestSaveIndex_defragmentationCrash(t *testing.T) {
 	}
 	for step, path := range crashed {
 		y := &indexed{t: t, path: path, want: x.want}
-		if n := y.loads(); n > fewRecords {
+		if n := y.reopenAndCount(); n > fewRecords {
 			t.Errorf("%d records were read after a crash with the %s", n, step)
 		}
 	}
@@ -163,7 +163,7 @@ func TestSaveIndex_distrusted(t *testing.T) {
 				x.t.Fatal(err)
 			}
 			err = db.Update(func(tx *bbolt.Tx) error {
-				own := tx.Bucket(bucketOwn)
+				own := tx.Bucket(bucketConclave)
 				return own.Put(keyFormat, bytes.Clone(own.Get(keyFormat)))
 			})
 			if err := errors.Join(err, db.Close()); err != nil {
@@ -198,7 +198,7 @@ func TestSaveIndex_distrusted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			x := newIndexed(t)
 			change(x)
-			if n := x.loads(); n < 100 {
+			if n := x.reopenAndCount(); n < 100 {
 				t.Errorf("only %d records were read", n)
 			}
 		})
@@ -223,7 +223,7 @@ func TestSaveIndex_newerThanFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	x.want = want
-	if n := x.loads(); n < 100 {
+	if n := x.reopenAndCount(); n < 100 {
 		t.Errorf("only %d records were read", n)
 	}
 }
@@ -319,7 +319,7 @@ func TestSaveIndex_crashBeforeCommit(t *testing.T) {
 				t.Fatal(err)
 			}
 			x.want = want
-			x.loads()
+			x.reopenAndCount()
 		}
 	}
 }
@@ -332,7 +332,7 @@ func TestSaveIndex_crash(t *testing.T) {
 	x.write(200)
 
 	crashed := map[string]string{}
-	x.m.after = func(step string) {
+	x.m.afterStep = func(step string) {
 		dir := t.TempDir()
 		if err := os.CopyFS(dir, os.DirFS(filepath.Dir(x.path))); err != nil {
 			t.Error(err)
@@ -341,7 +341,7 @@ func TestSaveIndex_crash(t *testing.T) {
 	}
 
 	x.save()
-	x.m.after = nil
+	x.m.afterStep = nil
 	if _, err := os.Stat(x.path + indexSuffix + partSuffix); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the unfinished file is still there: %v", err)
 	}
@@ -349,11 +349,11 @@ func TestSaveIndex_crash(t *testing.T) {
 
 	for step, maxRecords := range map[string]int{"index written": 250, "index renamed": 1000} {
 		y := &indexed{t: t, path: crashed[step], want: x.want}
-		if n := y.loads(); n < 200 || n > maxRecords {
+		if n := y.reopenAndCount(); n < 200 || n > maxRecords {
 			t.Errorf("%d records were read after a crash with the %s", n, step)
 		}
 	}
-	if n := x.loads(); n > 1 {
+	if n := x.reopenAndCount(); n > 1 {
 		t.Errorf("%d records were read with the new index", n)
 	}
 }
@@ -368,7 +368,7 @@ func TestSaveIndex_deletedAndCompacted(t *testing.T) {
 	x.apply(KindCompact, &pb.CompactionRequest{Revision: x.m.View().KV.Rev()})
 	x.write(1)
 	x.close()
-	if n := x.loads(); n > fewRecords {
+	if n := x.reopenAndCount(); n > fewRecords {
 		t.Errorf("%d records were read", n)
 	}
 }
@@ -381,15 +381,15 @@ func TestSaveIndex_copying(t *testing.T) {
 	f := x.m.file.Load()
 	copying := []*changeSet{{following: &Following{Phase: conclavepb.FollowPhase_FOLLOW_PHASE_COPYING}}}
 
-	f.collect(true, maxMeanwhile)
-	f.index.follow(copying)
+	f.setIndexSaving(true, maxPendingRemovals)
+	f.index.appendRemovals(copying)
 	if err := f.putIndex(x.m, 1, nil, 0); !errors.Is(err, ErrCopying) {
 		t.Errorf("an index from before the copy: %v", err)
 	}
 
 	x.write(1)
 	x.close()
-	if n := x.loads(); n < 100 {
+	if n := x.reopenAndCount(); n < 100 {
 		t.Errorf("only %d records were read", n)
 	}
 }
@@ -408,7 +408,7 @@ func TestSaveIndex_interrupted(t *testing.T) {
 
 	x.save()
 	x.close()
-	if n := x.loads(); n > 1 {
+	if n := x.reopenAndCount(); n > 1 {
 		t.Errorf("%d records were read", n)
 	}
 }

@@ -36,12 +36,12 @@ func (m *Machine) Snapshot() (interface {
 		return nil, err
 	}
 
-	b.install.Store(true)
+	b.forInstall.Store(true)
 	s := &snapshot{Backup: b, machine: m, known: m.Unreadable()}
-	err = b.with(func(tx *bbolt.Tx) error {
+	err = b.withTx(func(tx *bbolt.Tx) error {
 		err := boltfile.Guard(func() (err error) { s.position, err = loadPosition(tx); return err })
 		if err != nil && b.checksummed {
-			b.found(err)
+			b.onDamage(err)
 		}
 		return err
 	})
@@ -83,11 +83,11 @@ func (m *Machine) Prepare(path string) (interface {
 		return nil, fmt.Errorf("%w: %s is empty", ErrNotReceived, path)
 	}
 
-	m.expect(1)
-	reports := &heldReports{to: m.keys.OnDamage}
-	keys := m.keys
+	m.addPreparing(1)
+	reports := &deferredReports{onDamage: m.kvOptions.OnDamage}
+	keys := m.kvOptions
 	keys.OnDamage = new(reports.report)
-	f, l, err := openFile(path, 0, m.quota, keys, m.newest)
+	f, l, err := openFile(path, 0, m.quota, keys, m.maxLevel)
 	if err == nil {
 		if err = f.verifyReceived(); err == nil && l.at.index == 0 {
 			err = fmt.Errorf("%w: %s has no position in the log", ErrNotReceived, path)
@@ -97,7 +97,7 @@ func (m *Machine) Prepare(path string) (interface {
 		}
 	}
 	if err != nil {
-		m.expect(-1)
+		m.addPreparing(-1)
 		return nil, err
 	}
 
@@ -106,11 +106,11 @@ func (m *Machine) Prepare(path string) (interface {
 	return &prepared{position: l.at, loaded: l, machine: m, file: f, reports: reports}, nil
 }
 
-// expect counts the prepared files that may replace the one in use. While there are any, no
+// addPreparing counts the prepared files that may replace the one in use. While there are any, no
 // defragmentation may replace it.
-func (m *Machine) expect(n int) {
-	m.installs.Lock()
-	defer m.installs.Unlock()
+func (m *Machine) addPreparing(n int) {
+	m.installMu.Lock()
+	defer m.installMu.Unlock()
 	m.preparing += n
 }
 
@@ -120,7 +120,7 @@ type prepared struct {
 	loaded
 	machine *Machine
 	file    *stateFile
-	reports *heldReports
+	reports *deferredReports
 }
 
 // Install replaces the Machine's state by the file's: everything in memory, the queue of
@@ -134,11 +134,11 @@ func (p *prepared) Install() (drain func() error) {
 	m.loaded = p.loaded
 	m.file.Store(p.file)
 	view := m.publishView()
-	m.covered = true
+	m.stateReplaced = true
 	m.notifyWatches(view, nil)
 	m.applying.Unlock()
 
-	m.expect(-1)
+	m.addPreparing(-1)
 	m.sink.Installed(view)
 	p.reports.release()
 	return old.close
@@ -146,7 +146,7 @@ func (p *prepared) Install() (drain func() error) {
 
 // Close closes the file. Call it instead of Install.
 func (p *prepared) Close() error {
-	p.machine.expect(-1)
+	p.machine.addPreparing(-1)
 	return p.file.close()
 }
 

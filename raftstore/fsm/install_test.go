@@ -16,11 +16,11 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// large is more than a view keeps of a value in memory.
-const large = 8 << 10
+// largeValueSize is more than a view keeps of a value in memory.
+const largeValueSize = 8 << 10
 
-// feed applies puts of large values, an entry each, and publishes them.
-func feed(t *testing.T, m *Machine, name string, from, to uint64) {
+// putLargeValues applies puts of large values, an entry each, and publishes them.
+func putLargeValues(t *testing.T, m *Machine, name string, from, to uint64) {
 	t.Helper()
 	for i := from; i <= to; i++ {
 		if i == 1 {
@@ -28,7 +28,7 @@ func feed(t *testing.T, m *Machine, name string, from, to uint64) {
 			continue
 		}
 		m.Command(i, 2, entryOf(t, 2, i, KindPut, &pb.PutRequest{
-			Key: fmt.Appendf(nil, "%s%d", name, i%7), Value: bytes.Repeat([]byte{byte(i)}, large),
+			Key: fmt.Appendf(nil, "%s%d", name, i%7), Value: bytes.Repeat([]byte{byte(i)}, largeValueSize),
 		}))
 	}
 	m.Publish()
@@ -41,8 +41,8 @@ func commit(t *testing.T, m *Machine) {
 	}
 }
 
-// send writes a snapshot of a machine to a file.
-func send(t *testing.T, m *Machine, path string) {
+// writeSnapshot writes a snapshot of a machine to a file.
+func writeSnapshot(t *testing.T, m *Machine, path string) {
 	t.Helper()
 	s, err := m.Snapshot()
 	if err != nil {
@@ -93,16 +93,16 @@ func TestInstall_replacesEverything(t *testing.T) {
 	dir := t.TempDir()
 	sender := openMachine(t, filepath.Join(dir, "sender"))
 	defer closeMachine(t, sender)
-	feed(t, sender, "k", 1, 50)
+	putLargeValues(t, sender, "k", 1, 50)
 	commit(t, sender)
 	want := hashOf(t, sender)
 	path := filepath.Join(dir, "db")
-	send(t, sender, path+".part")
+	writeSnapshot(t, sender, path+".part")
 
 	m := openMachine(t, path)
 	sink := &recorder{}
 	m.SetSink(sink)
-	feed(t, m, "old", 1, 20)
+	putLargeValues(t, m, "old", 1, 20)
 	commit(t, m)
 
 	p, err := m.Prepare(path + ".part")
@@ -116,7 +116,7 @@ func TestInstall_replacesEverything(t *testing.T) {
 		t.Fatalf("prepared membership %v at %d", conf, index)
 	}
 
-	feed(t, m, "old", 21, 30) // queued when the other state comes
+	putLargeValues(t, m, "old", 21, 30) // queued when the other state comes
 	before := m.View()
 	if err := os.Rename(path+".part", path); err != nil {
 		t.Fatal(err)
@@ -133,7 +133,7 @@ func TestInstall_replacesEverything(t *testing.T) {
 		t.Fatalf("the sink was told of %d installs", len(sink.installed))
 	}
 
-	if v, err := get(before, "old4", 11); err != nil || len(v) != large || v[0] != 11 {
+	if v, err := get(before, "old4", 11); err != nil || len(v) != largeValueSize || v[0] != 11 {
 		t.Fatalf("the old view before drain: %d bytes, %v", len(v), err)
 	}
 	if err := drain(); err != nil {
@@ -146,11 +146,11 @@ func TestInstall_replacesEverything(t *testing.T) {
 	}
 
 	commit(t, m)
-	feed(t, m, "k", 51, 60)
-	feed(t, sender, "k", 51, 60)
+	putLargeValues(t, m, "k", 51, 60)
+	putLargeValues(t, sender, "k", 51, 60)
 	commit(t, m)
 	want = hashOf(t, sender)
-	send(t, m, filepath.Join(dir, "again"))
+	writeSnapshot(t, m, filepath.Join(dir, "again"))
 	closeMachine(t, m)
 
 	for _, path := range []string{path, filepath.Join(dir, "again")} {
@@ -171,12 +171,12 @@ func TestInstall_commitUnderWay(t *testing.T) {
 	dir := t.TempDir()
 	sender := openMachine(t, filepath.Join(dir, "sender"))
 	defer closeMachine(t, sender)
-	feed(t, sender, "k", 1, 50)
+	putLargeValues(t, sender, "k", 1, 50)
 	commit(t, sender)
 
 	m := openMachine(t, filepath.Join(dir, "db"))
 	defer closeMachine(t, m)
-	feed(t, m, "old", 1, 99)
+	putLargeValues(t, m, "old", 1, 99)
 
 	old := m.file.Load()
 	tx, err := old.db.Load().Begin(true) // holds the commit up
@@ -184,7 +184,7 @@ func TestInstall_commitUnderWay(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	send(t, sender, filepath.Join(dir, "part"))
+	writeSnapshot(t, sender, filepath.Join(dir, "part"))
 	p, err := m.Prepare(filepath.Join(dir, "part"))
 	if err != nil {
 		t.Fatal(err)
@@ -216,7 +216,7 @@ func TestInstall_commitUnderWay(t *testing.T) {
 // installFrom replaces the state at path by that of another member.
 func installFrom(t *testing.T, m, sender *Machine, path string) {
 	t.Helper()
-	send(t, sender, path+".part")
+	writeSnapshot(t, sender, path+".part")
 	p, err := m.Prepare(path + ".part")
 	if err != nil {
 		t.Fatal(err)
@@ -278,14 +278,14 @@ func runInBackground(t *testing.T, m *Machine, allowed error, extra map[string]f
 }
 
 // All other operations of a member may run during installs.
-func TestInstall_besideEverything(t *testing.T) {
+func TestInstall_concurrentOperations(t *testing.T) {
 	dir := t.TempDir()
 	sender := openMachine(t, filepath.Join(dir, "sender"))
 	defer closeMachine(t, sender)
 
 	path := filepath.Join(dir, "db")
 	m := openMachine(t, path)
-	feed(t, m, "k", 1, 2)
+	putLargeValues(t, m, "k", 1, 2)
 	commit(t, m)
 
 	stop := runInBackground(t, m, nil, map[string]func() error{
@@ -300,9 +300,9 @@ func TestInstall_besideEverything(t *testing.T) {
 
 	next := uint64(1)
 	for range 15 {
-		feed(t, sender, "k", next, next+20)
+		putLargeValues(t, sender, "k", next, next+20)
 		next += 21
-		feed(t, m, "k", m.Applied()+1, next-5) // falls behind a little
+		putLargeValues(t, m, "k", m.Applied()+1, next-5) // falls behind a little
 		commit(t, sender)
 		installFrom(t, m, sender, path)
 	}
@@ -319,7 +319,7 @@ func TestPrepare_refuses(t *testing.T) {
 	dir := t.TempDir()
 	m := openMachine(t, filepath.Join(dir, "db"))
 	defer closeMachine(t, m)
-	feed(t, m, "k", 1, 9)
+	putLargeValues(t, m, "k", 1, 9)
 	commit(t, m)
 	want := hashOf(t, m)
 
@@ -352,10 +352,10 @@ func TestPrepare_close(t *testing.T) {
 	dir := t.TempDir()
 	m := openMachine(t, filepath.Join(dir, "db"))
 	defer closeMachine(t, m)
-	feed(t, m, "k", 1, 9)
+	putLargeValues(t, m, "k", 1, 9)
 	commit(t, m)
-	send(t, m, filepath.Join(dir, "part"))
-	feed(t, m, "k", 10, 20)
+	writeSnapshot(t, m, filepath.Join(dir, "part"))
+	putLargeValues(t, m, "k", 10, 20)
 	want := hashOf(t, m)
 
 	p, err := m.Prepare(filepath.Join(dir, "part"))

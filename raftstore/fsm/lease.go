@@ -29,7 +29,7 @@ func (m *Machine) applyLeases(index uint64, req *request) Result {
 		if err := m.batch.Grant(r.ID, r.TTL); err != nil {
 			return Result{Err: err}
 		}
-		return Result{Response: &pb.LeaseGrantResponse{Header: m.revision(), ID: r.ID, TTL: r.TTL}}
+		return Result{Response: &pb.LeaseGrantResponse{Header: m.responseHeader(), ID: r.ID, TTL: r.TTL}}
 	case KindLeaseRevoke:
 		var r pb.LeaseRevokeRequest
 		m.decode(index, req.body, &r)
@@ -39,7 +39,7 @@ func (m *Machine) applyLeases(index uint64, req *request) Result {
 		if err := m.batch.Revoke(r.ID); err != nil {
 			return Result{Err: err}
 		}
-		return Result{Response: &pb.LeaseRevokeResponse{Header: m.revision()}}
+		return Result{Response: &pb.LeaseRevokeResponse{Header: m.responseHeader()}}
 	case KindLeaseClock:
 		var r conclavepb.LeaseClock
 		m.decode(index, req.body, &r)
@@ -67,6 +67,6 @@ func (m *Machine) applyLeases(index uint64, req *request) Result {
 	return Result{}
 }
 
-func (m *Machine) revision() *pb.ResponseHeader {
+func (m *Machine) responseHeader() *pb.ResponseHeader {
 	return &pb.ResponseHeader{Revision: m.batch.Rev()}
 }

@@ -12,7 +12,7 @@ import (
 
 // A leader's requests about the lease clock have no effect in another term, even if the batch is
 // proposed again there.
-func TestLease_deposedLeaderEndsNothing(t *testing.T) {
+func TestLease_deposedLeaderExpiresNothing(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer m.Close()
 	r := &recorder{wants: map[uint64]bool{1: true, 2: true}, delivered: map[uint64][]Result{}}

@@ -13,15 +13,15 @@ import (
 // A start with a saved index needs few records of a large file. So its check of the pages skips the leaves
 // of the key bucket. Each of them is checked before its first use, or by CheckPages.
 
-// lightFrom is the smallest size in bytes of a file whose leaves are skipped. A smaller one is read in a
+// lazyCheckMinBytes is the smallest size in bytes of a file whose leaves are skipped. A smaller one is read in a
 // fraction of a second.
-const lightFrom = 512 << 20
+const lazyCheckMinBytes = 512 << 20
 
 // skipsLeaves reports whether the file is large and has a saved index.
 func (f *stateFile) skipsLeaves() bool {
 	info, err := os.Stat(f.path)
 	_, indexErr := os.Stat(f.path + indexSuffix)
-	return err == nil && indexErr == nil && info.Size() >= lightFrom
+	return err == nil && indexErr == nil && info.Size() >= lazyCheckMinBytes
 }
 
 // removeIndex is called when a damaged page is found. The next start then reads all leaves, and fails.
@@ -29,7 +29,7 @@ func removeIndex(path string) { _ = os.Remove(path + indexSuffix) }
 
 // unreadLeaves are the leaves that the start has skipped in one file.
 type unreadLeaves struct {
-	*boltfile.Unread
+	*boltfile.LazyChecker
 	db   *bbolt.DB
 	path string
 }
@@ -66,6 +66,6 @@ func (p *pages) report(err error) error {
 	}
 	err = corrupt(p.path, err)
 	removeIndex(p.path)
-	p.index.found.CompareAndSwap(nil, &err)
+	p.index.damage.CompareAndSwap(nil, &err)
 	return err
 }

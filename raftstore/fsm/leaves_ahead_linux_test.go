@@ -35,7 +35,7 @@ func openScattered(t *testing.T) *Machine {
 // A list does not wait for the disk at each record.
 func TestMachine_listReadsAhead(t *testing.T) {
 	m := openScattered(t)
-	singly := diskWaits(t, m, func() (err error) {
+	singly := countMajorFaults(t, m, func() (err error) {
 		for i := 0; i < scatteredKeys && err == nil; i++ {
 			_, err = m.View().KV.Range(&pb.RangeRequest{Key: fmt.Appendf(nil, "/07/%03d", i)})
 		}
@@ -45,7 +45,7 @@ func TestMachine_listReadsAhead(t *testing.T) {
 		testkit.SkipHost(t, "the temporary directory keeps files in memory: %d waits for the disk", singly)
 	}
 
-	waits := diskWaits(t, m, func() error {
+	waits := countMajorFaults(t, m, func() error {
 		resp, err := m.View().KV.Range(&pb.RangeRequest{Key: []byte("/07/"), RangeEnd: []byte("/070")})
 		if len(resp.GetKvs()) != scatteredKeys {
 			t.Errorf("%d keys", len(resp.GetKvs()))

@@ -12,7 +12,7 @@ import (
 )
 
 // readAll reads all keys at every revision. It returns the responses, and how many reads found damage.
-func (x *unread) readAll() (answers map[int64]*pb.RangeResponse, damaged int) {
+func (x *lazyCheckFixture) readAll() (answers map[int64]*pb.RangeResponse, damaged int) {
 	x.t.Helper()
 	answers = map[int64]*pb.RangeResponse{}
 	v := x.m.View().KV
@@ -34,7 +34,7 @@ func (x *unread) readAll() (answers map[int64]*pb.RangeResponse, damaged int) {
 // the member.
 func TestPages_read(t *testing.T) {
 	t.Parallel()
-	x := newUnread(t)
+	x := newLazyCheckFixture(t)
 	x.m = openMachine(t, x.path)
 	want, damaged := x.readAll()
 	if damaged > 0 {
@@ -75,7 +75,7 @@ func TestPages_read(t *testing.T) {
 
 // Truncating a file that is in use also stops the member, and does not crash the process.
 func TestPages_cut(t *testing.T) {
-	x := newUnread(t)
+	x := newLazyCheckFixture(t)
 	x.m = openMachine(t, x.path)
 	if err := x.m.CheckPages(func() error { return nil }); err != nil {
 		t.Fatal(err)

@@ -15,16 +15,16 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// An unread is a state file that is large enough for a light check, with a saved index and few newer records.
-type unread struct {
+// A lazyCheckFixture is a state file that is large enough for a light check, with a saved index and few newer records.
+type lazyCheckFixture struct {
 	*indexed
 	good   []byte  // content without the empty end
 	index  []byte  // content of the saved index
 	leaves []int64 // offsets of the key bucket's leaves
 }
 
-func newUnread(t *testing.T) *unread {
-	x := &unread{indexed: &indexed{t: t, path: filepath.Join(t.TempDir(), "db"), at: 1}}
+func newLazyCheckFixture(t *testing.T) *lazyCheckFixture {
+	x := &lazyCheckFixture{indexed: &indexed{t: t, path: filepath.Join(t.TempDir(), "db"), at: 1}}
 	x.m = openMachine(t, x.path)
 	x.m.Configure(1, 1, members(1, 2, 3))
 	for range 3 {
@@ -53,7 +53,7 @@ func newUnread(t *testing.T) *unread {
 	return x
 }
 
-func (x *unread) findLeaves(id uint64, pageSize int64) {
+func (x *lazyCheckFixture) findLeaves(id uint64, pageSize int64) {
 	p := boltfile.Page(x.good[int64(id)*pageSize:])
 	if p.Type() == boltfile.Leaf {
 		x.leaves = append(x.leaves, int64(id)*pageSize)
@@ -65,11 +65,11 @@ func (x *unread) findLeaves(id uint64, pageSize int64) {
 }
 
 // restore rewrites the file and the index, with a change to the file.
-func (x *unread) restore(change func([]byte)) {
+func (x *lazyCheckFixture) restore(change func([]byte)) {
 	x.t.Helper()
 	content := bytes.Clone(x.good)
 	change(content)
-	if err := errors.Join(os.WriteFile(x.path, content, 0o600), os.Truncate(x.path, lightFrom),
+	if err := errors.Join(os.WriteFile(x.path, content, 0o600), os.Truncate(x.path, lazyCheckMinBytes),
 		os.WriteFile(x.path+indexSuffix, x.index, 0o600)); err != nil {
 		x.t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ var leafDamages = map[string]func(leaf []byte){
 }
 
 // wantDamage fails the test unless err says what is damaged.
-func (x *unread) wantDamage(err error) {
+func (x *lazyCheckFixture) wantDamage(err error) {
 	x.t.Helper()
 	if !errors.Is(err, ErrCorrupt) || strings.Count(err.Error(), x.path) == 0 {
 		x.t.Errorf("got %v", err)
@@ -109,7 +109,7 @@ func (x *unread) wantDamage(err error) {
 func TestUnreadLeaves_damage(t *testing.T) {
 	testkit.SkipSlowUnderRace(t, "repeats one check for many damaged pages")
 	t.Parallel()
-	x := newUnread(t)
+	x := newLazyCheckFixture(t)
 	old := x.leaves[3]
 	newest := x.leaves[len(x.leaves)-1]
 	for name, damage := range leafDamages {
@@ -154,7 +154,7 @@ func TestUnreadLeaves_damage(t *testing.T) {
 
 			// With a damaged index, the start reads all records.
 			x.restore(func(b []byte) { damage(b[old:]) })
-			succeeds(t, os.Truncate(x.path+indexSuffix, int64(len(x.index)/2)))
+			must(t, os.Truncate(x.path+indexSuffix, int64(len(x.index)/2)))
 			_, err = Open(Options{Path: x.path, Quota: 64 << 20})
 			x.wantDamage(err)
 		})
@@ -162,8 +162,8 @@ func TestUnreadLeaves_damage(t *testing.T) {
 }
 
 // CheckPages accepts leaves that commits rewrite while it reads them.
-func TestCheckPages_besideCommits(t *testing.T) {
-	x := newUnread(t)
+func TestCheckPages_concurrentCommits(t *testing.T) {
+	x := newLazyCheckFixture(t)
 	for range 5 {
 		x.restore(func([]byte) {})
 		x.m = openMachine(t, x.path)
@@ -181,6 +181,6 @@ func TestCheckPages_besideCommits(t *testing.T) {
 			t.Error(err)
 		}
 		x.close()
-		x.loads()
+		x.reopenAndCount()
 	}
 }

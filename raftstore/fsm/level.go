@@ -79,8 +79,8 @@ func (m *Machine) applyLevel(index uint64, body []byte) Result {
 		return Result{}
 	case r.Level > m.members.Capable():
 		return Result{Err: ErrLevelNotReady}
-	case r.Level > m.newest:
-		m.log.Panic().Uint64("index", index).Uint32("feature-level", r.Level).Uint32("understood", m.newest).
+	case r.Level > m.maxLevel:
+		m.log.Panic().Uint64("index", index).Uint32("feature-level", r.Level).Uint32("understood", m.maxLevel).
 			Msg("the log continues at a feature level that this version does not support; start a newer version on this data directory")
 	}
 
@@ -97,12 +97,12 @@ func (m *Machine) applyLevel(index uint64, body []byte) Result {
 }
 
 func writeLevel(tx *bbolt.Tx, level uint32) error {
-	return digest.Put(tx, bucketOwn, keyLevel, binary.BigEndian.AppendUint32(nil, level))
+	return digest.Put(tx, bucketConclave, keyLevel, binary.BigEndian.AppendUint32(nil, level))
 }
 
 // loadLevel reads what writeLevel wrote. It refuses a level above newest.
 func loadLevel(tx *bbolt.Tx, newest uint32) (uint32, error) {
-	raw := ownValue(tx, keyLevel)
+	raw := conclaveValue(tx, keyLevel)
 	switch {
 	case raw == nil:
 		return FirstLevel, nil
@@ -124,4 +124,4 @@ const IncarnationLevel = 5
 var keyIncarnation = []byte("incarnation")
 
 // loadIncarnation returns the incarnation ID in a state file or snapshot, or "" if it has none.
-func loadIncarnation(tx *bbolt.Tx) string { return string(ownValue(tx, keyIncarnation)) }
+func loadIncarnation(tx *bbolt.Tx) string { return string(conclaveValue(tx, keyIncarnation)) }

@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-const newer = NewestLevel + 1
+const futureLevel = NewestLevel + 1
 
 func openAtLevel(path string, level uint32) (*Machine, error) {
 	return Open(Options{Path: path, Quota: 64 << 20, Level: level, Log: zerolog.Nop()})
@@ -30,7 +30,7 @@ func raiseLevel(t *testing.T, m *Machine, published ...*conclavepb.Attributes) {
 	for _, a := range published {
 		parts = append(parts, KindAttributes, a)
 	}
-	parts = append(parts, KindFeatureLevel, &conclavepb.FeatureLevel{Level: newer})
+	parts = append(parts, KindFeatureLevel, &conclavepb.FeatureLevel{Level: futureLevel})
 	m.Command(2, 1, entryOf(t, 1, 1, parts...))
 	m.Publish()
 }
@@ -40,13 +40,13 @@ func TestMachine_levelNeedsAll(t *testing.T) {
 		told []*conclavepb.Attributes
 		want uint32
 	}{
-		"all":             {[]*conclavepb.Attributes{attributes(1, newer), attributes(2, newer)}, newer},
-		"one is older":    {[]*conclavepb.Attributes{attributes(1, newer), attributes(2, NewestLevel)}, FirstLevel},
-		"one is not told": {[]*conclavepb.Attributes{attributes(1, newer)}, FirstLevel},
+		"all":             {[]*conclavepb.Attributes{attributes(1, futureLevel), attributes(2, futureLevel)}, futureLevel},
+		"one is older":    {[]*conclavepb.Attributes{attributes(1, futureLevel), attributes(2, NewestLevel)}, FirstLevel},
+		"one is not told": {[]*conclavepb.Attributes{attributes(1, futureLevel)}, FirstLevel},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "db")
-			m, err := openAtLevel(path, newer)
+			m, err := openAtLevel(path, futureLevel)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -60,7 +60,7 @@ func TestMachine_levelNeedsAll(t *testing.T) {
 			if err := m.Close(); err != nil {
 				t.Fatal(err)
 			}
-			if m, err = openAtLevel(path, newer); err != nil {
+			if m, err = openAtLevel(path, futureLevel); err != nil {
 				t.Fatal(err)
 			}
 			defer m.Close()
@@ -75,16 +75,16 @@ func TestMachine_levelNeedsAll(t *testing.T) {
 // level to a newer one.
 func TestMachine_olderStops(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
-	m, err := openAtLevel(path, newer)
+	m, err := openAtLevel(path, futureLevel)
 	if err != nil {
 		t.Fatal(err)
 	}
-	raiseLevel(t, m, attributes(1, newer), attributes(2, newer))
+	raiseLevel(t, m, attributes(1, futureLevel), attributes(2, futureLevel))
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
 
-	if m, err := openAtLevel(path, NewestLevel); !errors.Is(err, ErrNewerFormat) || !strings.Contains(err.Error(), fmt.Sprintf("feature level %d", newer)) {
+	if m, err := openAtLevel(path, NewestLevel); !errors.Is(err, ErrNewerFormat) || !strings.Contains(err.Error(), fmt.Sprintf("feature level %d", futureLevel)) {
 		t.Errorf("an older version opens it: %v, %v", m, err)
 	}
 	if _, err := Import(path, ImportOptions{Members: members(1)}); !errors.Is(err, ErrNewerFormat) {
@@ -93,7 +93,7 @@ func TestMachine_olderStops(t *testing.T) {
 
 	older := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	for name, entry := range map[string]func(){
-		"a level": func() { raiseLevel(t, older, attributes(1, newer), attributes(2, newer)) },
+		"a level": func() { raiseLevel(t, older, attributes(1, futureLevel), attributes(2, futureLevel)) },
 		"a kind": func() {
 			older.Command(3, 1, entryOf(t, 1, 2, KindReserved, &conclavepb.FeatureLevel{}))
 		},

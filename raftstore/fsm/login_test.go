@@ -24,26 +24,26 @@ func TestLoginRule_checkedWhenApplied(t *testing.T) {
 		t.Errorf("login rules need level %d", LevelOf(KindLoginRule))
 	}
 
-	b := newAuthBed(t)
-	b.must(KindAttributes, attributes(1, ledger.LoginLevel))
-	b.must(KindFeatureLevel, &conclavepb.FeatureLevel{Level: ledger.LoginLevel})
+	b := newAuthFixture(t)
+	b.mustApply(KindAttributes, attributes(1, ledger.LoginLevel))
+	b.mustApply(KindFeatureLevel, &conclavepb.FeatureLevel{Level: ledger.LoginLevel})
 	b.setUp()
 
 	for user, want := range map[string]string{"nobody": "does not exist", auth.Root: "allow-root"} {
-		if err := b.as(b.origin(auth.Root), KindLoginRule, setLoginRule(user, false)).Err; !errors.Is(err, ledger.ErrRejected) || !strings.Contains(err.Error(), want) {
+		if err := b.applyAs(b.origin(auth.Root), KindLoginRule, setLoginRule(user, false)).Err; !errors.Is(err, ledger.ErrRejected) || !strings.Contains(err.Error(), want) {
 			t.Errorf("a rule for %s: %v", user, err)
 		}
 	}
 
-	b.must(KindLoginRule, setLoginRule(auth.Root, true))
-	b.must(KindLoginRule, setLoginRule("alice", false))
+	b.mustApply(KindLoginRule, setLoginRule(auth.Root, true))
+	b.mustApply(KindLoginRule, setLoginRule("alice", false))
 	for _, change := range []*conclavepb.LoginRuleChange{setLoginRule("bob", false), {Remove: auth.Root, Now: 1}} {
-		if err := b.as(b.origin("bob"), KindLoginRule, change).Err; !errors.Is(err, auth.ErrPermissionDenied) {
+		if err := b.applyAs(b.origin("bob"), KindLoginRule, change).Err; !errors.Is(err, auth.ErrPermissionDenied) {
 			t.Errorf("%v by a user without the role root: %v", change, err)
 		}
 	}
 
-	b.must(KindUserDelete, &pb.AuthUserDeleteRequest{Name: "alice"})
+	b.mustApply(KindUserDelete, &pb.AuthUserDeleteRequest{Name: "alice"})
 	if rules := b.m.View().Ledger.LoginRules(); len(rules) != 1 || rules[0].GetName() != auth.Root {
 		t.Errorf("rules %v, want only root's", rules)
 	}
@@ -54,7 +54,7 @@ func TestLoginRule_refusedWhileFollowing(t *testing.T) {
 	f := newFollower(t, filepath.Join(t.TempDir(), "db"))
 	defer f.Close()
 	alice, _ := proto.Marshal(&authpb.User{Name: []byte("alice")})
-	f.must(begin, &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Users{Users: &conclavepb.FollowUsers{Users: [][]byte{alice}}}})
+	f.mustStep(beginStep, &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Users{Users: &conclavepb.FollowUsers{Users: [][]byte{alice}}}})
 	if err := f.ask(KindLoginRule, setLoginRule("alice", false)); !errors.Is(err, ErrFollowing) {
 		t.Errorf("got %v, want %v", err, ErrFollowing)
 	}

@@ -54,33 +54,33 @@ type Options struct {
 
 // Machine is the replicated state of one member.
 type Machine struct {
-	quota    int64
-	keys     kv.Options
-	newest   uint32 // Options.Level
-	compress bool   // Options.CompressValues
-	sink     Sink
-	log      zerolog.Logger
-	file     atomic.Pointer[stateFile] // replaced by an install, with applying held
-	view     atomic.Pointer[View]
-	hub      *kv.Hub
-	pruned   atomic.Uint64
-	stats    Stats
-	marks    marks
-	findings *findings
-	halted   atomic.Pointer[error] // see Halt
-	onHalt   func(error)           // Options.Halted
-	losses   []Loss
+	quota     int64
+	kvOptions kv.Options
+	maxLevel  uint32 // Options.Level
+	compress  bool   // Options.CompressValues
+	sink      Sink
+	log       zerolog.Logger
+	file      atomic.Pointer[stateFile] // replaced by an install, with applying held
+	view      atomic.Pointer[View]
+	hub       *kv.Hub
+	pruned    atomic.Uint64
+	stats     Stats
+	marks     marks
+	damaged   *damageSet
+	halted    atomic.Pointer[error] // see Halt
+	onHalt    func(error)           // Options.Halted
+	losses    []Loss
 
 	// The constants of the same names, after Options.Scale.
-	maxBacklog, dueBytes, maxTxBytes, maxMeanwhile int64
-	pauses                                         zerolog.Logger // logs a sample of the waits at maxBacklog
+	maxBacklog, dueBytes, maxTxBytes, maxPendingRemovals int64
+	backlogLog                                           zerolog.Logger // logs a sample of the waits at maxBacklog
 
-	// installs guards preparing, which counts the received files that may replace the one
+	// installMu guards preparing, which counts the received files that may replace the one
 	// in use. Defrag.Finish holds it too.
-	installs  sync.Mutex
+	installMu sync.Mutex
 	preparing int
 	defrag    defragLimits
-	after     func(what string) // called after each step of a Defrag; nil, except in tests
+	afterStep func(what string) // called after each step of a Defrag; nil, except in tests
 
 	// applying is held from the first entry after a Publish until the next Publish, by
 	// Prune, and by an install.
@@ -89,14 +89,14 @@ type Machine struct {
 
 	// Guarded by applying.
 	loaded
-	batch      *kv.Batch // begun with the first key change since Publish
-	opened     uint64    // term opened since Publish, 0 if none
-	deliveries []delivery
-	results    []Result // of all deliveries; reused
-	tasks      [kv.PrefetchGroup]task
-	changed    changeSet
-	covered    bool // since the last Publish, the state was replaced or an incomplete copy
-	hidden     bool // at the last Publish, the state was an incomplete copy; watches wait
+	batch         *kv.Batch // begun with the first key change since Publish
+	openedTerm    uint64    // term opened since Publish, 0 if none
+	deliveries    []delivery
+	results       []Result // of all deliveries; reused
+	tasks         [kv.PrefetchGroup]task
+	changed       changeSet
+	stateReplaced bool // since the last Publish, the state was replaced or an incomplete copy
+	watchesPaused bool // at the last Publish, the state was an incomplete copy; watches wait
 }
 
 type delivery struct {
@@ -105,8 +105,8 @@ type delivery struct {
 	first, end  int  // of its results in Machine.results
 }
 
-// keepResults bounds the buffer for results that is kept for the next publication.
-const keepResults = 16 << 10
+// maxRetainedResults bounds the buffer for results that is kept for the next publication.
+const maxRetainedResults = 16 << 10
 
 // deliver passes the results on to the sink and removes them.
 func (m *Machine) deliver() {
@@ -123,7 +123,7 @@ func (m *Machine) deliver() {
 
 	m.deliveries = m.deliveries[:0]
 	clear(m.results)
-	if m.results = m.results[:0]; cap(m.results) > keepResults {
+	if m.results = m.results[:0]; cap(m.results) > maxRetainedResults {
 		m.results = nil
 	}
 }
@@ -142,8 +142,8 @@ func (noSink) Installed(*View)                 {}
 func Open(o Options) (*Machine, error) {
 	keys := kv.Options{PruneStep: min(o.PruneStep, kv.DefaultPruneStep), PruneApart: o.PruneApart, HashCompactions: o.HashCompactions, Counts: &kv.Counts{}}
 	keys.InlineBudget = o.scaled(inlineBytes)
-	found := newFindings()
-	keys.OnDamage = new(found.note)
+	found := newDamageSet()
+	keys.OnDamage = new(found.add)
 
 	newest := cmp.Or(o.Level, NewestLevel)
 	f, l, err := openFile(o.Path, os.O_CREATE, o.Quota, keys, newest)
@@ -161,18 +161,18 @@ func Open(o Options) (*Machine, error) {
 		return nil, errors.Join(fmt.Errorf("remove files left by an interrupted defragmentation: %w", err), f.close())
 	}
 
-	m := &Machine{quota: o.Quota, keys: keys, newest: newest, compress: o.CompressValues, defrag: defaultDefrag, sink: noSink{}, log: o.Log, loaded: l}
+	m := &Machine{quota: o.Quota, kvOptions: keys, maxLevel: newest, compress: o.CompressValues, defrag: defaultDefrag, sink: noSink{}, log: o.Log, loaded: l}
 	f.compress = m.compress
 	m.onHalt = o.Halted
 	m.losses = o.Losses
 	m.boundMemory(&o)
-	m.pauses = o.Log.Sample(&zerolog.BasicSampler{N: 100})
+	m.backlogLog = o.Log.Sample(&zerolog.BasicSampler{N: 100})
 
 	m.file.Store(f)
-	m.findings = found
+	m.damaged = found
 	found.machine.Store(m)
 	m.hub = kv.NewHub(m.publishView().KV)
-	m.hidden = m.following.Copying()
+	m.watchesPaused = m.following.Copying()
 	return m, nil
 }
 
@@ -181,8 +181,8 @@ func (m *Machine) SetSink(s Sink) { m.sink = s }
 
 // reportStep tells a test which step has been done on the files.
 func (m *Machine) reportStep(step string) {
-	if m.after != nil {
-		m.after(step)
+	if m.afterStep != nil {
+		m.afterStep(step)
 	}
 }
 
@@ -212,7 +212,7 @@ func (m *Machine) beginApply() {
 		return
 	}
 	if drained := m.file.Load().queue.full(m.maxBacklog); drained != nil {
-		m.pauses.Warn().Int64("bytes", m.Backlog()).Msg("the disk cannot keep up with database writes; pausing apply")
+		m.backlogLog.Warn().Int64("bytes", m.Backlog()).Msg("the disk cannot keep up with database writes; pausing apply")
 		<-drained
 	}
 	m.applying.Lock()
@@ -240,7 +240,7 @@ func (m *Machine) Prune() bool {
 }
 
 // Counts returns the numbers of operations on keys since the start. Safe for concurrent use.
-func (m *Machine) Counts() *kv.Counts { return m.keys.Counts }
+func (m *Machine) Counts() *kv.Counts { return m.kvOptions.Counts }
 
 // OpenReads returns the number of open read transactions of the state file. Safe for concurrent
 // use.
@@ -288,9 +288,9 @@ func (m *Machine) Publish() {
 	}
 
 	m.deliver()
-	if m.opened != 0 {
-		m.sink.Opened(m.opened)
-		m.opened = 0
+	if m.openedTerm != 0 {
+		m.sink.Opened(m.openedTerm)
+		m.openedTerm = 0
 	}
 
 	m.applyHeld = false
@@ -301,11 +301,11 @@ func (m *Machine) Publish() {
 // notifyWatches passes the applied changes on to the watches. If the state was replaced or
 // hidden since the last call, the watches read the changes from the history instead.
 func (m *Machine) notifyWatches(view *View, keys *kv.Changes) {
-	mustReset := m.covered || m.hidden
-	m.covered = false
-	m.hidden = m.following.Copying()
+	mustReset := m.stateReplaced || m.watchesPaused
+	m.stateReplaced = false
+	m.watchesPaused = m.following.Copying()
 	switch {
-	case m.hidden:
+	case m.watchesPaused:
 	case mustReset:
 		m.hub.Reset(view.KV)
 	case keys != nil:
@@ -362,7 +362,7 @@ func (m *Machine) Backlog() int64 { return m.file.Load().queue.backlog.Load() }
 // an error the file lacks some of these changes, each later call returns the same error, and the member must
 // stop. Damage halts the Machine. No data is lost, because the log still has the entries.
 func (m *Machine) Commit() error {
-	if err := m.writable(); err != nil {
+	if err := m.checkWritable(); err != nil {
 		return err
 	}
 	return m.haltOnDamage(m.file.Load().commit(m.maxTxBytes))
@@ -429,7 +429,7 @@ func (m *Machine) Size() (total, inUse int64, err error) {
 // it. It does not write to a damaged file. No entry may be applied afterwards.
 func (m *Machine) Close() error {
 	f := m.file.Load()
-	if m.writable() != nil {
+	if m.checkWritable() != nil {
 		return f.close()
 	}
 	return errors.Join(f.commit(m.maxTxBytes), f.close())

@@ -47,8 +47,8 @@ func members(ids ...uint64) *conclavepb.Configuration {
 	return conf
 }
 
-// history is a random sequence of entries over a few keys.
-func history(t *testing.T, rng *rand.Rand, n int) [][]byte {
+// randomHistory is a random sequence of entries over a few keys.
+func randomHistory(t *testing.T, rng *rand.Rand, n int) [][]byte {
 	t.Helper()
 	var out [][]byte
 	for i := range n {
@@ -143,7 +143,7 @@ func hashOf(t *testing.T, m *Machine) string {
 func TestMachine_batchesAndCrashesDoNotMatter(t *testing.T) {
 	for seed := range uint64(20) {
 		rng := rand.New(rand.NewPCG(seed, 0))
-		entries := history(t, rng, 60)
+		entries := randomHistory(t, rng, 60)
 		apply := func(m *Machine, i int) {
 			if i == 0 {
 				m.Configure(1, 1, members(3, 1, 2))

@@ -25,7 +25,7 @@ type mark struct {
 type marks struct {
 	mu       sync.Mutex
 	expected int
-	kept     map[uint64]*mark // by log index
+	byIndex  map[uint64]*mark // by log index
 }
 
 // ExpectMark makes the Machine keep its state file at each mark, until done is called. Calling done
@@ -35,18 +35,18 @@ func (m *Machine) ExpectMark() (done func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.expected++
-	if s.kept == nil {
-		s.kept = map[uint64]*mark{}
+	if s.byIndex == nil {
+		s.byIndex = map[uint64]*mark{}
 	}
 
 	return sync.OnceFunc(func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.expected--; s.expected == 0 {
-			for _, k := range s.kept {
+			for _, k := range s.byIndex {
 				k.close()
 			}
-			s.kept = nil
+			s.byIndex = nil
 		}
 	})
 }
@@ -61,9 +61,9 @@ func (m *Machine) applyCompare(index uint64) Result {
 	return Result{Response: index}
 }
 
-// keep keeps the file, whose last transaction ended at the mark. It reads a small file at once, so that
+// capture keeps the file, whose last transaction ended at the mark. It reads a small file at once, so that
 // later commits are not delayed by a reader.
-func (k *mark) keep(f *stateFile) {
+func (k *mark) capture(f *stateFile) {
 	b, err := f.backup()
 	if err != nil {
 		return
@@ -71,8 +71,8 @@ func (k *mark) keep(f *stateFile) {
 
 	k.file = f
 	k.backup = b
-	k.read = func(throttle func() error) (Fingerprint, error) { return fingerprintOf(k.view, b.with, throttle) }
-	if b.size <= f.readAtMark {
+	k.read = func(throttle func() error) (Fingerprint, error) { return fingerprintOf(k.view, b.withTx, throttle) }
+	if b.size <= f.eagerFingerprintBytes {
 		sum, err := k.read(func() error { return nil })
 		k.close()
 		k.read = func(func() error) (Fingerprint, error) { return sum, err }
@@ -85,11 +85,11 @@ func (k *mark) keep(f *stateFile) {
 		k.close()
 		return
 	}
-	s.kept[k.view.Applied] = k
+	s.byIndex[k.view.Applied] = k
 }
 
-// readAtMark is the size of a file up to which keep reads it, in bytes.
-const readAtMark = 16 << 20
+// eagerFingerprintBytes is the size of a file up to which keep reads it, in bytes.
+const eagerFingerprintBytes = 16 << 20
 
 func (k *mark) close() {
 	if k.backup != nil {
@@ -107,8 +107,8 @@ func (m *Machine) Fingerprint(index uint64, throttle func() error) (Fingerprint,
 	}
 
 	m.marks.mu.Lock()
-	k := m.marks.kept[index]
-	delete(m.marks.kept, index)
+	k := m.marks.byIndex[index]
+	delete(m.marks.byIndex, index)
 	m.marks.mu.Unlock()
 	if k == nil {
 		return Fingerprint{}, errNoMark

@@ -170,7 +170,7 @@ func (f Former) row() ([]byte, error) {
 // from etcd's buckets.
 func loadMembers(tx *bbolt.Tx, conf *conclavepb.Configuration) (*Members, error) {
 	m := &Members{removed: make(map[uint64]Former), size: loadSize(tx)}
-	if raw := ownValue(tx, keyCopies); raw != nil {
+	if raw := conclaveValue(tx, keyCopies); raw != nil {
 		if err := json.Unmarshal(raw, &m.copies); err != nil {
 			return nil, fmt.Errorf("read rejected copies: %w", err)
 		}

@@ -14,8 +14,8 @@ const (
 const (
 	// minBacklog leaves room for the entries that are in flight when proposers stop.
 	minBacklog = 40 << 20
-	// minDefragKept lets a defragmentation outlast the commit of a full backlog.
-	minDefragKept = minBacklog
+	// minDefragPending lets a defragmentation outlast the commit of a full backlog.
+	minDefragPending = minBacklog
 )
 
 // scaled applies o.Scale to a size.
@@ -31,8 +31,8 @@ func (m *Machine) boundMemory(o *Options) {
 	m.maxBacklog = max(o.scaled(maxBacklog), minBacklog)
 	m.dueBytes = o.scaled(dueBytes)
 	m.maxTxBytes = o.scaled(maxTxBytes)
-	m.maxMeanwhile = o.scaled(maxMeanwhile)
-	m.defrag.kept = max(o.scaled(defaultDefrag.kept), minDefragKept)
+	m.maxPendingRemovals = o.scaled(maxPendingRemovals)
+	m.defrag.pendingBytes = max(o.scaled(defaultDefrag.pendingBytes), minDefragPending)
 }
 
 // endLargeBatch commits the open batch if it fills a transaction. A short entry can delete many keys, and a

@@ -23,13 +23,13 @@ var (
 	bucketMembers        = []byte("members")
 	bucketMembersRemoved = []byte("members_removed")
 	bucketCluster        = []byte("cluster")
-	bucketOwn            = []byte("conclave")
+	bucketConclave       = []byte("conclave")
 )
 
 // fixedBuckets are those of every state file. Tools that open the file expect all of etcd's buckets,
 // including those that packages kv and auth write.
 var fixedBuckets = [][]byte{
-	bucketMeta, bucketMembers, bucketMembersRemoved, bucketCluster, bucketAlarm, bucketOwn,
+	bucketMeta, bucketMembers, bucketMembersRemoved, bucketCluster, bucketAlarm, bucketConclave,
 	[]byte("key"), []byte("auth"), []byte("authUsers"), []byte("authRoles"), []byte("lease"),
 }
 
@@ -73,7 +73,7 @@ func hasBuckets(tx *bbolt.Tx) bool {
 			return false
 		}
 	}
-	return tx.Bucket(bucketOwn).Get(keyFormat) != nil
+	return tx.Bucket(bucketConclave).Get(keyFormat) != nil
 }
 
 // createBuckets creates the fixed buckets of a new file.
@@ -83,8 +83,8 @@ func createBuckets(tx *bbolt.Tx) error {
 			return err
 		}
 	}
-	if tx.Bucket(bucketOwn).Get(keyFormat) == nil {
-		return digest.Put(tx, bucketOwn, keyFormat, []byte{stateFormat})
+	if tx.Bucket(bucketConclave).Get(keyFormat) == nil {
+		return digest.Put(tx, bucketConclave, keyFormat, []byte{stateFormat})
 	}
 	return nil
 }
@@ -98,16 +98,16 @@ func checkFormat(own *bbolt.Bucket) error {
 
 // loadPosition reads what position.write wrote.
 func loadPosition(tx *bbolt.Tx) (position, error) {
-	own := tx.Bucket(bucketOwn)
+	own := tx.Bucket(bucketConclave)
 	meta := tx.Bucket(bucketMeta)
 	if err := checkFormat(own); err != nil {
 		return position{}, err
 	}
 
 	p := position{
-		index:     number(meta.Get(keyConsistentIndex)),
-		term:      number(meta.Get(keyTerm)),
-		confIndex: number(own.Get(keyMembershipIndex)),
+		index:     decodeUint64(meta.Get(keyConsistentIndex)),
+		term:      decodeUint64(meta.Get(keyTerm)),
+		confIndex: decodeUint64(own.Get(keyMembershipIndex)),
 	}
 	if raw := own.Get(keyMembership); raw != nil {
 		p.conf = &conclavepb.Configuration{}
@@ -170,23 +170,23 @@ func (p position) write(tx *bbolt.Tx) error {
 		digest.Put(tx, bucketMeta, keyTerm, binary.BigEndian.AppendUint64(nil, p.term)),
 		digest.Put(tx, bucketMeta, keyConfState, state),
 		digest.Put(tx, bucketMeta, keyStorageVersion, []byte(version.Storage)),
-		digest.Put(tx, bucketOwn, keyMembership, membership),
-		digest.Put(tx, bucketOwn, keyPositionSum, p.sum(membership)),
-		digest.Put(tx, bucketOwn, keyMembershipIndex, binary.BigEndian.AppendUint64(nil, p.confIndex)),
+		digest.Put(tx, bucketConclave, keyMembership, membership),
+		digest.Put(tx, bucketConclave, keyPositionSum, p.sum(membership)),
+		digest.Put(tx, bucketConclave, keyMembershipIndex, binary.BigEndian.AppendUint64(nil, p.confIndex)),
 	)
 }
 
-// number decodes a big-endian uint64. It returns 0 for a missing or malformed value.
-func number(b []byte) uint64 {
+// decodeUint64 decodes a big-endian uint64. It returns 0 for a missing or malformed value.
+func decodeUint64(b []byte) uint64 {
 	if len(b) != 8 {
 		return 0
 	}
 	return binary.BigEndian.Uint64(b)
 }
 
-// ownValue returns a record of conclave's own bucket. It returns nil if there is none, as in a file from etcd.
-func ownValue(tx *bbolt.Tx, key []byte) []byte {
-	if own := tx.Bucket(bucketOwn); own != nil {
+// conclaveValue returns a record of conclave's own bucket. It returns nil if there is none, as in a file from etcd.
+func conclaveValue(tx *bbolt.Tx, key []byte) []byte {
+	if own := tx.Bucket(bucketConclave); own != nil {
 		return own.Get(key)
 	}
 	return nil

@@ -24,8 +24,8 @@ type plainCopy struct {
 
 // begin starts a scan.
 func (c *plainCopy) begin(tx *bbolt.Tx, form recordForm) {
-	c.scan = &fileScan{tx: tx, form: form, record: c.record}
-	c.scan.end = func(name []byte) { c.tree.EndBucket(name, c.scan.tx.Bucket(name).Sequence()) }
+	c.scan = &fileScan{tx: tx, form: form, onRecord: c.record}
+	c.scan.onBucketEnd = func(name []byte) { c.tree.EndBucket(name, c.scan.tx.Bucket(name).Sequence()) }
 }
 
 func (c *plainCopy) record(bucket, k, v []byte) (err error) {
@@ -46,11 +46,11 @@ func (c *plainCopy) Read(p []byte) (n int, err error) {
 		}
 		more, err := c.from.step(c.scan)
 		if err == nil {
-			err = c.scan.lacking()
+			err = c.scan.unreadableErr()
 		}
 		if err != nil {
-			c.from.why = fmt.Errorf("read state file: %w", err)
-			return 0, c.from.why
+			c.from.abortErr = fmt.Errorf("read state file: %w", err)
+			return 0, c.from.abortErr
 		}
 		if c.done = !more; c.done {
 			c.tree.Finish()
@@ -82,9 +82,9 @@ func omitsBucket(tx *bbolt.Tx, form recordForm) bool {
 // written. It does nothing if the file can be sent as it is.
 func (b *Backup) rewrite(measured, written recordForm, throttle func() error) error {
 	var c *plainCopy
-	err := b.with(func(tx *bbolt.Tx) error {
+	err := b.withTx(func(tx *bbolt.Tx) error {
 		if b.checksummed || omitsBucket(tx, written) {
-			c = &plainCopy{from: b, tree: boltfile.NewWriter(len(b.head) / boltfile.FirstPage)}
+			c = &plainCopy{from: b, tree: boltfile.NewWriter(len(b.metaPages) / boltfile.FirstPage)}
 			c.begin(tx, measured)
 		}
 		return nil
@@ -94,13 +94,13 @@ func (b *Backup) rewrite(measured, written recordForm, throttle func() error) er
 	}
 
 	if err = b.scan(c.scan, throttle); err == nil {
-		err = c.scan.lacking()
+		err = c.scan.unreadableErr()
 	}
 	if err != nil {
 		return fmt.Errorf("cannot take a snapshot: %w", err)
 	}
 
-	return b.with(func(tx *bbolt.Tx) error {
+	return b.withTx(func(tx *bbolt.Tx) error {
 		c.tree.Finish()
 		b.plain = c
 		b.length = c.tree.Rewind(uint64(tx.ID()))

@@ -15,7 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-func noRest() error { return nil }
+func noThrottle() error { return nil }
 
 // plainSnapshot saves the state of a machine in etcd's form.
 func plainSnapshot(t *testing.T, m *Machine) (path string) {
@@ -24,7 +24,7 @@ func plainSnapshot(t *testing.T, m *Machine) (path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := b.MakePlain(noRest); err != nil {
+	if err := b.MakePlain(noThrottle); err != nil {
 		t.Fatal(err)
 	}
 
@@ -44,8 +44,8 @@ func plainSnapshot(t *testing.T, m *Machine) (path string) {
 // all buckets, and in whole pages that bbolt can change.
 func TestMakePlain_isEtcdsForm(t *testing.T) {
 	t.Parallel()
-	m := openPacking(t, filepath.Join(t.TempDir(), "db"), true, PackedLevel)
-	feedObjects(t, m, 1, 3000)
+	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), true, PackedLevel)
+	putObjects(t, m, 1, 3000)
 	i := m.Applied() + 1
 	m.Command(i, 2, entryOf(t, 2, i, KindPut, &pb.PutRequest{Key: []byte("long"), Value: bytes.Repeat([]byte("long"), 300_000)},
 		KindPut, &pb.PutRequest{Key: bytes.Repeat([]byte("key"), 5000), Value: []byte("v")}, KindLeaseGrant, &pb.LeaseGrantRequest{ID: 7, TTL: 70}))
@@ -54,7 +54,7 @@ func TestMakePlain_isEtcdsForm(t *testing.T) {
 
 	path := plainSnapshot(t, m)
 	nativePath := filepath.Join(t.TempDir(), "native")
-	send(t, m, nativePath)
+	writeSnapshot(t, m, nativePath)
 	native, nativeErr := InspectSnapshot(nativePath)
 	plain, plainErr := InspectSnapshot(path)
 	if nativeErr != nil || plainErr != nil || plain.Size < 2*native.Size {
@@ -68,7 +68,7 @@ func TestMakePlain_isEtcdsForm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	change(t, db)
+	mutateRandomly(t, db)
 
 	err = db.View(func(tx *bbolt.Tx) error {
 		if tx.Bucket(kv.BucketDictionaries) != nil {
@@ -85,8 +85,8 @@ func TestMakePlain_isEtcdsForm(t *testing.T) {
 	closeMachine(t, m)
 }
 
-// change deletes and adds records in random places, so that bbolt merges and splits pages.
-func change(t *testing.T, db *bbolt.DB) {
+// mutateRandomly deletes and adds records in random places, so that bbolt merges and splits pages.
+func mutateRandomly(t *testing.T, db *bbolt.DB) {
 	t.Helper()
 	rng := rand.New(rand.NewPCG(3, 3))
 
@@ -115,8 +115,8 @@ func change(t *testing.T, db *bbolt.DB) {
 
 // The limits for slow readers hold for a plain copy, too, while it is measured and while it is read.
 func TestMakePlain_canEnd(t *testing.T) {
-	m := openPacking(t, filepath.Join(t.TempDir(), "db"), true, PackedLevel)
-	feedObjects(t, m, 1, 2000)
+	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), true, PackedLevel)
+	putObjects(t, m, 1, 2000)
 
 	b, err := m.Backup()
 	if err != nil {
@@ -130,7 +130,7 @@ func TestMakePlain_canEnd(t *testing.T) {
 	if b, err = m.Backup(); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.MakePlain(noRest); err != nil {
+	if err := b.MakePlain(noThrottle); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.CopyN(io.Discard, b, 100_000); err != nil {

@@ -46,7 +46,7 @@ type changeSet struct {
 	incarnation    string
 	branch         Branch
 	mark           *mark // members compare their files at this position
-	other          int   // bytes of the requests that changed other things than keys
+	otherBytes     int   // bytes of the requests that changed other things than keys
 }
 
 // write writes the set. lastAuth are the last changes of users and roles in the transaction.
@@ -88,10 +88,10 @@ func (c *changeSet) write(tx *bbolt.Tx, values *kv.Compressor, lastAuth *auth.Ch
 		errs = append(errs, writeLevel(tx, c.level))
 	}
 	if c.incarnation != "" {
-		errs = append(errs, digest.Put(tx, bucketOwn, keyIncarnation, []byte(c.incarnation)))
+		errs = append(errs, digest.Put(tx, bucketConclave, keyIncarnation, []byte(c.incarnation)))
 	}
 	if c.branch.ID != "" {
-		errs = append(errs, digest.Put(tx, bucketOwn, keyBranch, c.branch.row()))
+		errs = append(errs, digest.Put(tx, bucketConclave, keyBranch, c.branch.row()))
 	}
 	if c.clusterVersion != "" {
 		errs = append(errs, digest.Put(tx, bucketCluster, keyClusterVersion, []byte(c.clusterVersion)))
@@ -123,7 +123,7 @@ const setBytes = 256
 
 // bytes returns about how much memory the set takes.
 func (c *changeSet) bytes() int64 {
-	n := setBytes + c.other
+	n := setBytes + c.otherBytes
 	if c.keys != nil {
 		n += c.keys.Bytes()
 	}
@@ -135,12 +135,12 @@ func (c *changeSet) bytes() int64 {
 
 // queue holds change sets between apply and commit.
 type queue struct {
-	mu      sync.Mutex
-	sets    []*changeSet
-	records int
-	pending int64         // bytes of sets
-	room    chan struct{} // closed when backlog has fallen; nil: nobody waits
-	ended   bool          // nothing will be committed any more
+	mu         sync.Mutex
+	sets       []*changeSet
+	records    int
+	pending    int64         // bytes of sets
+	spaceFreed chan struct{} // closed when backlog has fallen; nil: nobody waits
+	closed     bool          // nothing will be committed any more
 
 	backlog atomic.Int64 // bytes of sets and of those being committed
 }
@@ -203,14 +203,14 @@ func (q *queue) done(bytes int64) {
 func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.ended = true
+	q.closed = true
 	q.wake()
 }
 
 func (q *queue) wake() {
-	if q.room != nil {
-		close(q.room)
-		q.room = nil
+	if q.spaceFreed != nil {
+		close(q.spaceFreed)
+		q.spaceFreed = nil
 	}
 }
 
@@ -223,13 +223,13 @@ func (q *queue) full(limit int64) <-chan struct{} {
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.ended || q.backlog.Load() < limit {
+	if q.closed || q.backlog.Load() < limit {
 		return nil
 	}
-	if q.room == nil {
-		q.room = make(chan struct{})
+	if q.spaceFreed == nil {
+		q.spaceFreed = make(chan struct{})
 	}
-	return q.room
+	return q.spaceFreed
 }
 
 func (q *queue) size() (records int, bytes int64) {

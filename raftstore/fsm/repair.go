@@ -19,57 +19,57 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// findings are the values that reads have found damaged or missing in the state file.
-type findings struct {
+// damageSet are the values that reads have found damaged or missing in the state file.
+type damageSet struct {
 	machine atomic.Pointer[Machine] // nil while the file is opened
-	more    chan struct{}           // see Machine.Found
+	added   chan struct{}           // see Machine.Found
 
 	mu     sync.Mutex
 	values map[string]*kv.Damage // by ID
 }
 
-func newFindings() *findings {
-	return &findings{more: make(chan struct{}, 1), values: map[string]*kv.Damage{}}
+func newDamageSet() *damageSet {
+	return &damageSet{added: make(chan struct{}, 1), values: map[string]*kv.Damage{}}
 }
 
-// note is kv.Options.OnDamage. Damage to more than a value halts the Machine.
-func (s *findings) note(d *kv.Damage) {
+// add is kv.Options.OnDamage. Damage to more than a value halts the Machine.
+func (s *damageSet) add(d *kv.Damage) {
 	switch d.Kind {
 	case kv.DamagedFile:
 		if m := s.machine.Load(); m != nil {
 			m.Halt(corrupt(m.Path(), d))
 		}
 	case kv.LostValue:
-		s.forget(string(d.ID))
+		s.remove(string(d.ID))
 	case kv.DamagedValue, kv.MissingValue:
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		_, known := s.values[string(d.ID)]
 		s.values[string(d.ID)] = d
-		if !known && len(s.more) == 0 {
-			s.more <- struct{}{}
+		if !known && len(s.added) == 0 {
+			s.added <- struct{}{}
 		}
 	}
 }
 
-func (s *findings) forget(id string) {
+func (s *damageSet) remove(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.values, id)
 }
 
-func (s *findings) list() []*kv.Damage {
+func (s *damageSet) list() []*kv.Damage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.values))
 }
 
 // Found gets a signal when a value is added to Unreadable.
-func (m *Machine) Found() <-chan struct{} { return m.findings.more }
+func (m *Machine) Found() <-chan struct{} { return m.damaged.added }
 
 // Unreadable returns the values that are known to be damaged or missing in the state file. It does
 // not read the file. Safe for concurrent use.
-func (m *Machine) Unreadable() []*kv.Damage { return m.findings.list() }
+func (m *Machine) Unreadable() []*kv.Damage { return m.damaged.list() }
 
 // ReadValue is kv.View.ReadRecord on the newest view. It removes a value that is compacted or lost from
 // Unreadable. A state file without checksums cannot verify a value, and returns kv.ErrNoRecord. Safe for
@@ -80,7 +80,7 @@ func (m *Machine) ReadValue(id, key []byte) (record []byte, err error) {
 		record, err = m.View().KV.ReadRecord(id, key)
 	}
 	if errors.Is(err, kv.ErrCompacted) || errors.Is(err, kv.ErrFutureRevision) || !m.Checksummed() {
-		m.findings.forget(string(id))
+		m.damaged.remove(string(id))
 	}
 	return record, err
 }
@@ -112,19 +112,19 @@ func (m *Machine) MarkMissing(ids []string) (evidencePath string, err error) {
 // rewrite sets the damaged values among ids aside, and then calls change for each ID, in one transaction.
 func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) error) (evidencePath string, err error) {
 	f := m.file.Load()
-	f.commits.Lock()
-	defer f.commits.Unlock()
+	f.commitMu.Lock()
+	defer f.commitMu.Unlock()
 	if f.closed {
 		return "", kv.ErrClosed
 	}
-	if err := cmp.Or(m.writable(), f.failed); err != nil {
+	if err := cmp.Or(m.checkWritable(), f.commitErr); err != nil {
 		return "", err
 	}
 
 	if f.defragging != nil { // it may have copied a placeholder already
-		*f.defragging = defragChanges{over: true}
+		*f.defragging = defragChanges{overflowed: true}
 	}
-	f.makeWay(0)
+	f.abortBlockingBackups(0)
 
 	remainingDamage := map[string]error{}
 	err = f.update(func(tx *bbolt.Tx, check spanCheck) error {
@@ -151,7 +151,7 @@ func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) err
 			}
 		}
 
-		if evidencePath, err = keepRecords(f.path, evidence); err != nil {
+		if evidencePath, err = saveDamagedRecords(f.path, evidence); err != nil {
 			return err
 		}
 		return f.index.mark(tx)
@@ -160,12 +160,12 @@ func (m *Machine) rewrite(ids []string, change func(tx *bbolt.Tx, id string) err
 		return "", m.haltOnDamage(err)
 	}
 
-	f.measure()
+	f.updateUsed()
 	for _, id := range ids {
 		if d, ok := errors.AsType[*kv.Damage](remainingDamage[id]); ok {
-			m.findings.note(d)
+			m.damaged.add(d)
 		} else {
-			m.findings.forget(id)
+			m.damaged.remove(id)
 		}
 	}
 	return evidencePath, nil
@@ -178,17 +178,17 @@ type damagedRecord struct {
 	Record   []byte `json:"record"` // as it was stored
 }
 
-// maxKept is the size in bytes at which the file of damaged values is rotated.
-const maxKept = 16 << 20
+// maxDamageFileBytes is the size in bytes at which the file of damaged values is rotated.
+const maxDamageFileBytes = 16 << 20
 
-// keepRecords appends records to a file beside the state file, and returns its path.
-func keepRecords(state string, records []damagedRecord) (path string, err error) {
+// saveDamagedRecords appends records to a file beside the state file, and returns its path.
+func saveDamagedRecords(state string, records []damagedRecord) (path string, err error) {
 	if len(records) == 0 {
 		return "", nil
 	}
 
 	path = filepath.Join(filepath.Dir(state), "damaged-values.jsonl")
-	if info, err := os.Stat(path); err == nil && info.Size() >= maxKept {
+	if info, err := os.Stat(path); err == nil && info.Size() >= maxDamageFileBytes {
 		if err := os.Rename(path, path+".1"); err != nil {
 			return "", err
 		}
@@ -208,7 +208,7 @@ func keepRecords(state string, records []damagedRecord) (path string, err error)
 func (m *Machine) applyLost(index uint64, body []byte) Result {
 	var lost conclavepb.ValueRevisions
 	m.decode(index, body, &lost)
-	m.changed.other += len(body)
+	m.changed.otherBytes += len(body)
 	m.beginBatch()
 	for _, r := range lost.GetRevisions() {
 		if m.batch.MarkLost(r.GetId(), r.GetHead()) {

@@ -31,10 +31,10 @@ func deletedFiles(t *testing.T, dir string) (names []string) {
 
 // A backup from before a defragmentation can be read completely from the replaced file. It pins no pages of
 // the new file, and so is not aborted if other backups pin too many there.
-func TestReplaced_copyGoesOn(t *testing.T) {
+func TestReplaced_backupContinues(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)
-	feed(t, m, "a", 1, 50)
+	putLargeValues(t, m, "a", 1, 50)
 	commit(t, m)
 	wantHash := hashOf(t, m)
 
@@ -57,7 +57,7 @@ func TestReplaced_copyGoesOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.file.Load().minPinned = 1 << 20
-	bulk(t, m, 51, 200)
+	overwriteLargeValues(t, m, 51, 200)
 	if _, err := newBackup.Read(make([]byte, 1)); !errors.Is(err, ErrBackupEnded) {
 		t.Errorf("the backup of the new file: %v", err)
 	}
@@ -78,7 +78,7 @@ func TestReplaced_copyGoesOn(t *testing.T) {
 // Backups can be aborted while Close waits for them.
 func TestReplaced_closeBlocksNoCopy(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
-	feed(t, m, "a", 1, 50)
+	putLargeValues(t, m, "a", 1, 50)
 	commit(t, m)
 	for range 2 {
 		if _, err := m.Backup(); err != nil {
@@ -117,7 +117,7 @@ func TestReplaced_endsItsCopies(t *testing.T) {
 	dir := t.TempDir()
 	m := openMachine(t, filepath.Join(dir, "db"))
 	defer closeMachine(t, m)
-	feed(t, m, "a", 1, 50)
+	putLargeValues(t, m, "a", 1, 50)
 	commit(t, m)
 
 	oldBackup, err := m.Backup()

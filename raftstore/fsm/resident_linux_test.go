@@ -53,8 +53,8 @@ func bigSnapshot(t *testing.T, records int) string {
 	return path
 }
 
-// peak returns the peak resident memory of this process since the last call, in bytes.
-func peak(t *testing.T) int {
+// peakRSS returns the peak resident memory of this process since the last call, in bytes.
+func peakRSS(t *testing.T) int {
 	t.Helper()
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {
@@ -84,16 +84,16 @@ func TestInspectSnapshot_takesLittleMemory(t *testing.T) {
 
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	debug.FreeOSMemory() // garbage from creating the file
-	peak(t)              // resets the peak
-	before := peak(t)
+	peakRSS(t)           // resets the peak
+	before := peakRSS(t)
 	s, err := InspectSnapshot(path)
 	if err != nil || s.Keys != records {
 		t.Fatalf("%+v, %v", s, err)
 	}
 
-	grown := peak(t) - before
+	grown := peakRSS(t) - before
 	t.Logf("%d MiB for a file of %d MiB", grown>>20, s.Size>>20)
-	if grown > boltfile.ResidentStep+64<<20 {
+	if grown > boltfile.UnmapInterval+64<<20 {
 		t.Errorf("it took %d MiB for a file of %d MiB", grown>>20, s.Size>>20)
 	}
 }

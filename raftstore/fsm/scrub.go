@@ -42,7 +42,7 @@ func (m *Machine) Scrub(pace func(bytes int) error) error {
 
 // scrubPart repeats step until it reports no more work, and calls pace after each step.
 func (m *Machine) scrubPart(step func(*stateFile) (read int, more bool, err error), pace func(bytes int) error) error {
-	mapped := boltfile.Resident{Unmap: func() { m.file.Load().unmap() }}
+	mapped := boltfile.RSSLimiter{Unmap: func() { m.file.Load().unmap() }}
 	for more := true; more; {
 		var read int
 		err := m.read(func(f *stateFile) error {
@@ -112,8 +112,8 @@ func (f *stateFile) scrubBuckets() (read int, more bool, err error) {
 }
 
 func (f *stateFile) scrubMeta() error {
-	f.commits.Lock()
-	defer f.commits.Unlock()
+	f.commitMu.Lock()
+	defer f.commitMu.Unlock()
 	if f.closed {
 		return kv.ErrClosed
 	}

@@ -13,19 +13,19 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// scrubbed returns a checksummed Machine whose file takes several steps to scrub, and passes.
-func scrubbed(t *testing.T) *Machine {
+// newScrubbedMachine returns a checksummed Machine whose file takes several steps to scrub, and passes.
+func newScrubbedMachine(t *testing.T) *Machine {
 	t.Helper()
-	m := converted(t)
+	m := newChecksummedMachine(t)
 	for i := range 600 {
 		put := &pb.PutRequest{Key: fmt.Appendf(nil, "scrub/%d", i), Value: fmt.Appendf(bytes.Repeat([]byte{'v'}, 5000), "<%d>", i)}
 		applyNext(m, entryOf(t, m.View().Term, 0, KindPut, put))
 	}
 	m.Publish()
-	succeeds(t, m.Commit())
+	must(t, m.Commit())
 
 	steps := 0
-	succeeds(t, m.Scrub(func(int) error {
+	must(t, m.Scrub(func(int) error {
 		if steps++; m.OpenReads() != 0 {
 			t.Error("a transaction is open during a pause")
 		}
@@ -40,20 +40,20 @@ func scrubbed(t *testing.T) *Machine {
 func noPause(int) error { return nil }
 
 func TestScrub_findsValuesThatAreThenRestored(t *testing.T) {
-	m := scrubbed(t)
+	m := newScrubbedMachine(t)
 	want, err := m.HashKV(0)
-	succeeds(t, err)
-	intact := scrubbed(t)
+	must(t, err)
+	intact := newScrubbedMachine(t)
 
 	// Damage one byte of the last value in the file.
 	raw, err := os.ReadFile(m.Path())
-	succeeds(t, err)
+	must(t, err)
 	file, err := os.OpenFile(m.Path(), os.O_WRONLY, 0)
-	succeeds(t, err)
+	must(t, err)
 	_, err = file.WriteAt([]byte("!"), int64(bytes.Index(raw, []byte("<599>"))))
-	succeeds(t, errors.Join(err, file.Close()))
+	must(t, errors.Join(err, file.Close()))
 
-	succeeds(t, m.Scrub(noPause))
+	must(t, m.Scrub(noPause))
 	found := m.Unreadable()
 	if len(found) != 1 || string(found[0].Key) != "scrub/599" || len(m.Found()) != 1 {
 		t.Fatalf("found %v", found)
@@ -61,21 +61,21 @@ func TestScrub_findsValuesThatAreThenRestored(t *testing.T) {
 
 	id := string(found[0].ID)
 	asidePath, err := m.MarkMissing([]string{id})
-	succeeds(t, err)
+	must(t, err)
 	if kept, err := os.ReadFile(asidePath); !bytes.Contains(kept, []byte("scrub/599")) || m.Unreadable()[0].Kind != kv.MissingValue {
 		t.Fatalf("set aside %.50q, %v; unreadable: %v", kept, err, m.Unreadable())
 	}
 
 	// Restore the value from the intact machine. A second attempt has nothing to do.
 	record, err := intact.ReadValue(found[0].ID, found[0].Key)
-	succeeds(t, err)
+	must(t, err)
 	for _, want := range []int{1, 0} {
 		if n, _, err := m.RestoreValues(map[string][]byte{id: record}); n != want || err != nil {
 			t.Fatalf("restored %d values, want %d: %v", n, want, err)
 		}
 	}
 
-	succeeds(t, m.Scrub(noPause))
+	must(t, m.Scrub(noPause))
 	if got, err := m.HashKV(0); got != want || err != nil || len(m.Unreadable()) > 0 {
 		t.Errorf("hash %v, %v, want %v; unreadable: %v", got, err, want, m.Unreadable())
 	}
@@ -92,7 +92,7 @@ func TestScrub_haltsOnOtherDamage(t *testing.T) {
 		},
 		"a leaf": func(m *Machine) { damagePage(t, m, "key", true, func(p []byte) { clear(p) }) },
 	} {
-		m := scrubbed(t)
+		m := newScrubbedMachine(t)
 		damage(m)
 		if err := m.Scrub(noPause); !errors.Is(err, ErrCorrupt) || m.Halted() == nil {
 			t.Errorf("%s: %v; halted: %v", name, err, m.Halted())

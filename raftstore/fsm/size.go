@@ -62,13 +62,13 @@ func writeSize(tx *bbolt.Tx, size targetSize) error {
 	if size.voters == 0 {
 		return nil
 	}
-	err := digest.Put(tx, bucketOwn, keySize, binary.BigEndian.AppendUint64(nil, uint64(size.voters)))
+	err := digest.Put(tx, bucketConclave, keySize, binary.BigEndian.AppendUint64(nil, uint64(size.voters)))
 	if err != nil || size.origin == sizeUnrecorded {
 		return err
 	}
-	return digest.Put(tx, bucketOwn, keySizeOrigin, binary.BigEndian.AppendUint64(nil, uint64(size.origin)))
+	return digest.Put(tx, bucketConclave, keySizeOrigin, binary.BigEndian.AppendUint64(nil, uint64(size.origin)))
 }
 
 func loadSize(tx *bbolt.Tx) targetSize {
-	return targetSize{voters: int(number(ownValue(tx, keySize))), origin: sizeOrigin(number(ownValue(tx, keySizeOrigin)))}
+	return targetSize{voters: int(decodeUint64(conclaveValue(tx, keySize))), origin: sizeOrigin(decodeUint64(conclaveValue(tx, keySizeOrigin)))}
 }

@@ -46,7 +46,7 @@ func TestMembers_size(t *testing.T) {
 
 	commit(t, m)
 	snapshot := filepath.Join(t.TempDir(), "copy")
-	send(t, m, snapshot)
+	writeSnapshot(t, m, snapshot)
 	closeMachine(t, m)
 
 	if _, err := Import(snapshot, ImportOptions{Members: members(7)}); err != nil {

@@ -16,12 +16,12 @@ func TestSnapshot_mostPagesStay(t *testing.T) {
 
 	write := func(from, to uint64) {
 		for ; from < to; from += 20 {
-			feed(t, m, "key", from, from+19)
+			putLargeValues(t, m, "key", from, from+19)
 			commit(t, m)
 		}
 	}
 	pieces := func(name string) (all [][]byte) {
-		send(t, m, filepath.Join(dir, name))
+		writeSnapshot(t, m, filepath.Join(dir, name))
 		raw, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			t.Fatal(err)

@@ -39,12 +39,12 @@ func InspectSnapshot(path string) (s SnapshotStatus, err error) {
 	if err != nil {
 		return s, err
 	}
-	return s, notSnapshot(path, db.Close())
+	return s, notSnapshotError(path, db.Close())
 }
 
-// isSnapshot refuses a bbolt file of another program.
-func isSnapshot(tx *bbolt.Tx) error {
-	for _, name := range imported {
+// checkSnapshotBuckets refuses a bbolt file of another program.
+func checkSnapshotBuckets(tx *bbolt.Tx) error {
+	for _, name := range requiredBuckets {
 		if tx.Bucket([]byte(name)) == nil {
 			return boltfile.Damagef("bucket %q is missing; every etcd or conclave snapshot has it", name)
 		}
@@ -53,7 +53,7 @@ func isSnapshot(tx *bbolt.Tx) error {
 }
 
 func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
-	if err := isSnapshot(tx); err != nil {
+	if err := checkSnapshotBuckets(tx); err != nil {
 		return err
 	}
 
@@ -63,8 +63,8 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 
 	h := crc32.New(crc32.MakeTable(crc32.Castagnoli))
 	liveKeys := make(map[string]struct{})
-	scan := fileScan{tx: tx, begin: func(name []byte) { h.Write(name) }}
-	scan.record = func(name, k, v []byte) error {
+	scan := fileScan{tx: tx, onBucketStart: func(name []byte) { h.Write(name) }}
+	scan.onRecord = func(name, k, v []byte) error {
 		h.Write(k)
 		h.Write(v)
 		if string(name) == "key" {
@@ -73,9 +73,9 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 		return nil
 	}
 
-	err := scan.all()
+	err := scan.run()
 	if err == nil {
-		err = scan.unreadable.of(kv.DamagedValue, kv.MissingValue).err()
+		err = scan.unreadable.ofKind(kv.DamagedValue, kv.MissingValue).err()
 	}
 
 	s.Lost = NameValues(scan.unreadable)
@@ -85,8 +85,8 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 	return err
 }
 
-// recordKey is the length of a key in the key bucket; deletions append 't'.
-const recordKey = 17
+// recordKeyLen is the length of a key in the key bucket; deletions append 't'.
+const recordKeyLen = 17
 
 // record counts one record of the key bucket.
 func (s *SnapshotStatus) record(liveKeys map[string]struct{}, k, v []byte) error {
@@ -116,7 +116,7 @@ func editSnapshot(path string, edit func(*bbolt.Tx) error) error {
 
 	db, err := boltfile.Open(path, bbolt.Options{})
 	if err != nil {
-		return notSnapshot(path, err)
+		return notSnapshotError(path, err)
 	}
 
 	if err = boltfile.View(db, digest.Verify); err == nil {
@@ -125,7 +125,7 @@ func editSnapshot(path string, edit func(*bbolt.Tx) error) error {
 	if err == nil {
 		err = boltfile.View(db, eraseFreePages)
 	}
-	return notSnapshot(path, errors.Join(err, db.Close()))
+	return notSnapshotError(path, errors.Join(err, db.Close()))
 }
 
 // eraseFreePages erases the unused pages of a checksummed file. They may have the old cluster's
@@ -145,7 +145,7 @@ func openSnapshot(path string, load func(*bbolt.Tx) error) (*boltfile.ReadOnly, 
 		return nil, err
 	}
 	db, err := boltfile.OpenReadOnly(path, load)
-	return db, notSnapshot(path, err)
+	return db, notSnapshotError(path, err)
 }
 
 // viewSnapshot verifies the digests of a snapshot, and calls read. It returns an error of read unchanged.
@@ -167,15 +167,15 @@ func checkSnapshot(path string, write bool) error {
 		return fmt.Errorf("%w: %s is empty", ErrNotSnapshot, path)
 	}
 	_, err = checkFile(path, boltfile.CheckOptions{Write: write})
-	return notSnapshot(path, err)
+	return notSnapshotError(path, err)
 }
 
-// notSnapshot turns an error about a state file into ErrNotSnapshot. It returns nil for nil.
-func notSnapshot(path string, err error) error {
+// notSnapshotError turns an error about a state file into ErrNotSnapshot. It returns nil for nil.
+func notSnapshotError(path string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if c, ok := errors.AsType[corruption](err); ok {
+	if c, ok := errors.AsType[corruptionError](err); ok {
 		err = c.cause // without the advice to rebuild a member
 	}
 	if errors.Is(err, ErrNotSnapshot) || errors.Is(err, ErrInUse) || errors.Is(err, ErrNewerFormat) {

@@ -79,7 +79,7 @@ func (s *Snapshot) keys(within *pb.RangeRequest) (keys *kv.Store, err error) {
 func (s *Snapshot) view(fn func(*bbolt.Tx) error) error {
 	return s.guarded(func() error {
 		return s.db.View(func(tx *bbolt.Tx) error {
-			if err := isSnapshot(tx); err != nil {
+			if err := checkSnapshotBuckets(tx); err != nil {
 				return err
 			}
 			return fn(tx)
@@ -94,7 +94,7 @@ func (s *Snapshot) guarded(fn func() error) error {
 	if kv.IsRequestError(err) {
 		return err
 	}
-	return notSnapshot(s.path, err)
+	return notSnapshotError(s.path, err)
 }
 
 // HashSnapshot checks a whole snapshot, and returns the hash of its history as Machine.HashKV

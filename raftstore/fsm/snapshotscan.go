@@ -63,7 +63,7 @@ func (s *Snapshot) Scan(key, end []byte) (*SnapshotScan, error) {
 
 func sampleKeys(tx *bbolt.Tx, every int) (samples [][]byte, err error) {
 	i := 0
-	mapped := boltfile.ResidentOf(tx)
+	mapped := boltfile.NewRSSLimiter(tx)
 	var ahead readahead.Window
 	err = tx.Bucket([]byte("key")).ForEach(func(k, v []byte) error {
 		ahead.Reach(v)
@@ -84,7 +84,7 @@ func sampleKeys(tx *bbolt.Tx, every int) (samples [][]byte, err error) {
 // Next returns the next key, or nil after the last one. Error: ErrNotSnapshot.
 func (c *SnapshotScan) Next() (*mvccpb.KeyValue, error) {
 	for len(c.read) == 0 {
-		if more, err := c.more(); !more {
+		if more, err := c.fill(); !more {
 			return nil, err
 		}
 	}
@@ -93,8 +93,8 @@ func (c *SnapshotScan) Next() (*mvccpb.KeyValue, error) {
 	return kv, nil
 }
 
-// more reads more keys, from the next part if this one has ended.
-func (c *SnapshotScan) more() (more bool, err error) {
+// fill reads more keys, from the next part if this one has ended.
+func (c *SnapshotScan) fill() (more bool, err error) {
 	if c.keys == nil || c.last {
 		c.Close()
 		if len(c.ends) == 0 {

@@ -23,32 +23,32 @@ import (
 // wait to be written to it. An install replaces all of it at once, so that changes for one file
 // never get into another.
 type stateFile struct {
-	path    string                   // its path, or the one that it gets when it is installed
-	db      atomic.Pointer[bbolt.DB] // replaced by a defragmentation, with commitMu held
-	keys    *kv.Store
-	queue   queue
-	synced  atomic.Pointer[position]
-	used    atomic.Int64                // bytes in use; see measure
-	changed atomic.Int64                // see Machine.LastChanged
-	took    atomic.Pointer[CommitTimes] // see Machine.LastCommit
+	path        string                   // its path, or the one that it gets when it is installed
+	db          atomic.Pointer[bbolt.DB] // replaced by a defragmentation, with commitMu held
+	keys        *kv.Store
+	queue       queue
+	synced      atomic.Pointer[position]
+	used        atomic.Int64                // bytes in use; see measure
+	changed     atomic.Int64                // see Machine.LastChanged
+	commitTimes atomic.Pointer[CommitTimes] // see Machine.LastCommit
 
-	checksummed atomic.Bool // set when the file is loaded or converted
-	readAtMark  int64       // the constant readAtMark; tests lower it
-	marking     sync.Mutex  // held by commit, so that nothing is written before a mark is kept
+	checksummed           atomic.Bool // set when the file is loaded or converted
+	eagerFingerprintBytes int64       // the constant eagerFingerprintBytes; tests lower it
+	markMu                sync.Mutex  // held by commit, so that nothing is written before a mark is kept
 
-	mapped    int64 // address space asked for, in bytes
-	minPinned int64 // the constant minPinned; tests lower it
-	backups   backups
-	index     savedIndex
-	listed    bool // the file had a list of its free pages when it was opened
-	skipped   bool // the leaves of the key bucket were not checked when it was opened
+	mapped          int64 // address space asked for, in bytes
+	minPinned       int64 // the constant minPinned; tests lower it
+	backups         backups
+	index           savedIndex
+	hadFreelist     bool // the file had a list of its free pages when it was opened
+	leavesUnchecked bool // the leaves of the key bucket were not checked when it was opened
 
-	commits    sync.Mutex // held by commit, close, and the end of a defragmentation
-	failed     error      // of the first commit that failed
+	commitMu   sync.Mutex // held by commit, close, and the end of a defragmentation
+	commitErr  error      // of the first commit that failed
 	closed     bool
 	txn        uint64         // ID of the last transaction that is known to be committed
 	defragging *defragChanges // changes committed during a defragmentation; nil: there is none
-	opened     os.FileInfo    // of the file that db has open
+	fileInfo   os.FileInfo    // of the file that db has open
 	values     *kv.Compressor // nil until it is needed
 	compress   bool           // Options.CompressValues
 	written    int64          // bytes committed since the pages were last unmapped
@@ -75,12 +75,12 @@ type loaded struct {
 // openFile opens and loads a state file. With flag os.O_CREATE it creates a missing file.
 // Errors: ErrInUse, ErrCorrupt, ErrNewerFormat.
 func openFile(path string, flag int, quota int64, keys kv.Options, maxLevel uint32) (f *stateFile, l loaded, err error) {
-	f = &stateFile{path: path, mapped: 2 * quota, minPinned: minPinned, readAtMark: readAtMark}
+	f = &stateFile{path: path, mapped: 2 * quota, minPinned: minPinned, eagerFingerprintBytes: eagerFingerprintBytes}
 	check := boltfile.CheckOptions{Write: true}
-	if f.skipped = f.skipsLeaves(); f.skipped {
+	if f.leavesUnchecked = f.skipsLeaves(); f.leavesUnchecked {
 		check.Skip = string(kv.BucketKey)
 	}
-	if f.listed, err = checkFile(path, check); err != nil {
+	if f.hadFreelist, err = checkFile(path, check); err != nil {
 		return nil, l, err
 	}
 
@@ -94,11 +94,11 @@ func openFile(path string, flag int, quota int64, keys kv.Options, maxLevel uint
 		return nil, l, fmt.Errorf("open state file %s: %w", path, err)
 	}
 	f.db.Store(db)
-	f.opened = opened
+	f.fileInfo = opened
 
 	err = boltfile.Guard(func() error {
 		if l, err = f.load(keys, maxLevel); err == nil {
-			f.measure()
+			f.updateUsed()
 		}
 		return err
 	})
@@ -219,7 +219,7 @@ func (f *stateFile) makeBuckets() error {
 	initialized := false
 	db := f.db.Load()
 	err := db.View(func(tx *bbolt.Tx) error {
-		initialized = ownValue(tx, keyFormat) != nil
+		initialized = conclaveValue(tx, keyFormat) != nil
 		complete = hasBuckets(tx) && ledger.HasBuckets(tx)
 		return nil
 	})
@@ -238,8 +238,8 @@ func (f *stateFile) makeBuckets() error {
 // commit writes the changes that are queued now, in synced transactions of about txBytes; see Machine.Commit. It
 // does not change a closed file.
 func (f *stateFile) commit(txBytes int64) error {
-	f.marking.Lock()
-	defer f.marking.Unlock()
+	f.markMu.Lock()
+	defer f.markMu.Unlock()
 
 	// Count the sets once, so that a steady stream of new ones cannot keep this call from returning.
 	for remaining := f.queue.len(); ; {
@@ -248,7 +248,7 @@ func (f *stateFile) commit(txBytes int64) error {
 			return err
 		}
 		if mark := sets[len(sets)-1].mark; mark != nil {
-			mark.keep(f)
+			mark.capture(f)
 		}
 		if remaining -= len(sets); remaining <= 0 {
 			return nil
@@ -258,10 +258,10 @@ func (f *stateFile) commit(txBytes int64) error {
 
 // commitNext writes the oldest queued sets in one transaction, and returns them; see queue.drain.
 func (f *stateFile) commitNext(txBytes int64) ([]*changeSet, error) {
-	f.commits.Lock()
-	defer f.commits.Unlock()
-	if f.failed != nil || f.closed {
-		return nil, f.failed
+	f.commitMu.Lock()
+	defer f.commitMu.Unlock()
+	if f.commitErr != nil || f.closed {
+		return nil, f.commitErr
 	}
 
 	sets, bytes := f.queue.drain(txBytes)
@@ -269,12 +269,12 @@ func (f *stateFile) commitNext(txBytes int64) ([]*changeSet, error) {
 		return nil, nil
 	}
 
-	f.makeWay(bytes)
+	f.abortBlockingBackups(bytes)
 	at := sets[len(sets)-1].at
 	if err := f.write(sets); err != nil {
-		f.failed = fmt.Errorf("write state file %s: %w", f.path, err)
+		f.commitErr = fmt.Errorf("write state file %s: %w", f.path, err)
 		f.queue.close()
-		return nil, f.failed
+		return nil, f.commitErr
 	}
 
 	f.index.count(sets)
@@ -287,7 +287,7 @@ func (f *stateFile) commitNext(txBytes int64) ([]*changeSet, error) {
 
 	f.synced.Store(&at)
 	f.queue.done(bytes)
-	f.measure()
+	f.updateUsed()
 	f.defragging.add(sets, bytes)
 	f.unmapAfter(bytes)
 	return sets, nil
@@ -301,7 +301,7 @@ func (f *stateFile) write(sets []*changeSet) error {
 		}
 	}
 
-	f.index.follow(sets)
+	f.index.appendRemovals(sets)
 	return f.update(func(tx *bbolt.Tx, check spanCheck) error {
 		if err := checkSpans(sets, check); err != nil {
 			return err
@@ -311,7 +311,7 @@ func (f *stateFile) write(sets []*changeSet) error {
 		tx.OnCommit(func() {
 			s := tx.Stats()
 			f.changed.Store(s.GetNodeCount() * page)
-			f.took.Store(&CommitTimes{Rebalance: s.GetRebalanceTime().Seconds(), Spill: s.GetSpillTime().Seconds(), Write: s.GetWriteTime().Seconds()})
+			f.commitTimes.Store(&CommitTimes{Rebalance: s.GetRebalanceTime().Seconds(), Spill: s.GetSpillTime().Seconds(), Write: s.GetWriteTime().Seconds()})
 		})
 
 		values, err := f.compressor(tx)
@@ -361,8 +361,8 @@ func (f *stateFile) close() error {
 	f.queue.close()
 	f.backups.close()
 
-	f.commits.Lock()
-	defer f.commits.Unlock()
+	f.commitMu.Lock()
+	defer f.commitMu.Unlock()
 	f.closed = true
 	f.index.drop()
 	return f.db.Load().Close()

@@ -13,15 +13,15 @@ import (
 // clock, so the caller measures all requests that are applied together. Each counts with an equal
 // share of that time.
 type Stats struct {
-	all [2][kinds]ApplyTimes // by outcome (0: succeeded, 1: refused) and kind
+	all [2][numKinds]ApplyTimes // by outcome (0: succeeded, 1: refused) and kind
 
 	// Requests applied since the last Took. Only the goroutine that applies uses these.
-	counts [2][kinds]uint32
+	counts [2][numKinds]uint32
 	seen   [2]uint64 // bits of the kinds in counts
 }
 
-// kinds is greater than every Kind in a log.
-const kinds = 64
+// numKinds is greater than every Kind in a log.
+const numKinds = 64
 
 // applyBuckets is the number of buckets with an upper bound. One more has none.
 const applyBuckets = 20
@@ -70,7 +70,7 @@ func (f *Stats) countRequest(kind Kind, err error) {
 	if err != nil && !errors.Is(err, kv.ErrCompacted) {
 		refused = 1
 	}
-	if kind < kinds {
+	if kind < numKinds {
 		f.counts[refused][kind]++
 		f.seen[refused] |= 1 << kind
 	}
@@ -112,7 +112,7 @@ type CommitTimes struct{ Rebalance, Spill, Write float64 }
 
 // LastCommit returns the times of the newest commit. Safe for concurrent use.
 func (m *Machine) LastCommit() CommitTimes {
-	if t := m.file.Load().took.Load(); t != nil {
+	if t := m.file.Load().commitTimes.Load(); t != nil {
 		return *t
 	}
 	return CommitTimes{}

@@ -9,7 +9,7 @@ import (
 )
 
 // Requests that are applied together count with equal shares of the time, by kind and outcome.
-func TestFigures_shares(t *testing.T) {
+func TestStats_apportionsTime(t *testing.T) {
 	var f Stats
 	f.Took(1) // no request was counted yet
 	for range 3 {

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// answersTo applies requests, size of them in each entry. It returns the responses and everything
+// applyRequests applies requests, size of them in each entry. It returns the responses and everything
 // that must be equal on all members.
-func answersTo(t *testing.T, requests []request, size func() int) (answers []string, state string) {
+func applyRequests(t *testing.T, requests []request, size func() int) (answers []string, state string) {
 	t.Helper()
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer m.Close()
@@ -55,7 +55,7 @@ func TestMachine_requestsOfAnEntry(t *testing.T) {
 	for seed := range uint64(10) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var requests []request
-		for _, data := range history(t, rng, 150) {
+		for _, data := range randomHistory(t, rng, 150) {
 			e, err := decodeEntry(data)
 			for err == nil && len(e.rest) > 0 {
 				var r request
@@ -67,8 +67,8 @@ func TestMachine_requestsOfAnEntry(t *testing.T) {
 			}
 		}
 
-		want, wantState := answersTo(t, requests, func() int { return 1 })
-		got, gotState := answersTo(t, requests, func() int { return 1 + rng.IntN(70) })
+		want, wantState := applyRequests(t, requests, func() int { return 1 })
+		got, gotState := applyRequests(t, requests, func() int { return 1 + rng.IntN(70) })
 		if len(want) != len(requests) || len(got) != len(requests) {
 			t.Fatalf("seed %d: %d and %d answers to %d requests", seed, len(want), len(got), len(requests))
 		}

@@ -33,9 +33,9 @@ func (s *Snapshot) LookupTimes(r *conclavepb.LookupRequest, now int64) (resp *co
 	return resp, err
 }
 
-// timed reports whether new revisions get a time. Those that are copied from a followed cluster do not,
+// recordsTimes reports whether new revisions get a time. Those that are copied from a followed cluster do not,
 // because they may have been written there long before.
-func (m *Machine) timed() bool { return m.level >= TimesLevel && m.following.Ended() }
+func (m *Machine) recordsTimes() bool { return m.level >= TimesLevel && m.following.Ended() }
 
 // Revision returns the revision after the applied entries, published or not. Only the goroutine
 // that applies may call it.
@@ -62,7 +62,7 @@ func (m *Machine) recordTime(wasTimed bool, prevRevision, second int64) {
 
 	compacted, current := m.revisions()
 	next := m.times
-	switch timed := m.timed(); {
+	switch timed := m.recordsTimes(); {
 	case timed && !wasTimed: // recording starts with the next revision
 		next = next.Add(current+1, second)
 	case !timed: // time 0 marks revisions without a time
@@ -121,5 +121,5 @@ func storeRevision(tx *bbolt.Tx) int64 { return max(1, compactedTo(tx), int64(ne
 // newestRecord returns the revision of the newest record in a file, or 0.
 func newestRecord(tx *bbolt.Tx) uint64 {
 	k, _ := tx.Bucket(kv.BucketKey).Cursor().Last()
-	return number(k[:min(len(k), revisionBytes)])
+	return decodeUint64(k[:min(len(k), revisionBytes)])
 }

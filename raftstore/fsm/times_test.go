@@ -15,12 +15,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
-const someDay = 1_800_000_000
+const baseTime = 1_800_000_000
 
-// applyAt applies and publishes an entry whose timestamp is the given number of seconds after someDay.
+// applyAt applies and publishes an entry whose timestamp is the given number of seconds after baseTime.
 func applyAt(t *testing.T, m *Machine, second int64, parts ...any) {
 	t.Helper()
-	m.CommandAt(m.at.index+1, 2, (someDay+second)*1e9, entryOf(t, 2, 0, parts...))
+	m.CommandAt(m.at.index+1, 2, (baseTime+second)*1e9, entryOf(t, 2, 0, parts...))
 	m.Publish()
 }
 
@@ -28,16 +28,16 @@ func toTimesLevel(id uint64) []any {
 	return []any{KindAttributes, attributes(id, TimesLevel), KindFeatureLevel, &conclavepb.FeatureLevel{Level: TimesLevel}}
 }
 
-// wantTimes checks the seconds after someDay of the revisions from 2 on; -1 means no time.
+// wantTimes checks the seconds after baseTime of the revisions from 2 on; -1 means no time.
 func wantTimes(t *testing.T, m *Machine, want ...int64) {
 	t.Helper()
 	r := &conclavepb.LookupRequest{}
 	for rev := int64(2); rev <= m.View().KV.Rev(); rev++ {
 		r.Revisions = append(r.Revisions, rev)
 	}
-	got := m.View().LookupTimes(r, 2*someDay).GetTimes()
+	got := m.View().LookupTimes(r, 2*baseTime).GetTimes()
 	for i := range got {
-		got[i] = max(got[i]-someDay, -1)
+		got[i] = max(got[i]-baseTime, -1)
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the times are %v, want %v", got, want)
@@ -45,7 +45,7 @@ func wantTimes(t *testing.T, m *Machine, want ...int64) {
 }
 
 func revisionAt(m *Machine, second int64) int64 {
-	return m.View().LookupTimes(&conclavepb.LookupRequest{Time: someDay + second}, 2*someDay).GetRevision()
+	return m.View().LookupTimes(&conclavepb.LookupRequest{Time: baseTime + second}, 2*baseTime).GetRevision()
 }
 
 // Members have the same records, however they group entries, restart, defragment or receive their state.
@@ -55,7 +55,7 @@ func TestTimes_sameOnAllMembers(t *testing.T) {
 	var machines [2]*Machine
 	for i := range machines {
 		paths[i] = filepath.Join(t.TempDir(), "db")
-		succeeds(t, digest.NewFile(paths[i]))
+		must(t, digest.NewFile(paths[i]))
 		machines[i] = openMachine(t, paths[i])
 		machines[i].Configure(1, 1, members(1))
 		applyAt(t, machines[i], 0, toTimesLevel(1)...)
@@ -72,7 +72,7 @@ func TestTimes_sameOnAllMembers(t *testing.T) {
 			parts = append(parts, KindCompact, &pb.CompactionRequest{Revision: machines[0].View().KV.Rev() - 400})
 		}
 		for _, m := range machines {
-			m.CommandAt(index, 2, (someDay+now+offset)*1e9, entryOf(t, 2, 0, parts...))
+			m.CommandAt(index, 2, (baseTime+now+offset)*1e9, entryOf(t, 2, 0, parts...))
 		}
 		machines[0].Publish()
 	}
@@ -102,7 +102,7 @@ func TestTimes_sameOnAllMembers(t *testing.T) {
 	}
 
 	for _, m := range machines {
-		succeeds(t, m.file.Load().view(digest.Verify))
+		must(t, m.file.Load().view(digest.Verify))
 		closeMachine(t, m)
 	}
 }
@@ -116,7 +116,7 @@ func TestTimes_waitForLevel(t *testing.T) {
 	applyAt(t, m, 1, KindAttributes, attributes(2, TimesLevel-1))
 	applyAt(t, m, 2, append(toTimesLevel(1), KindPut, put("k", "v"))...)
 	commit(t, m)
-	succeeds(t, m.file.Load().view(func(tx *bbolt.Tx) error {
+	must(t, m.file.Load().view(func(tx *bbolt.Tx) error {
 		if tx.Bucket(bucketTimes) != nil {
 			t.Error("times are recorded below their level")
 		}
@@ -139,11 +139,11 @@ func TestTimes_notWhileFollowing(t *testing.T) {
 	m.Configure(1, 1, members(1))
 	applyAt(t, m, 0, toTimesLevel(1)...)
 	for i, step := range []*conclavepb.FollowStep{
-		begin, copyStep(1), feedStep(&conclavepb.FollowFeed{Copy: 1, Records: []*conclavepb.FollowRecord{recordAt(t, "a", 2, 0, false)}}),
+		beginStep, copyStep(1), feedStep(&conclavepb.FollowFeed{Copy: 1, Records: []*conclavepb.FollowRecord{recordAt(t, "a", 2, 0, false)}}),
 		copiedStep(1, 0), switchOver, endStep(2),
 	} {
 		step = proto.CloneOf(step)
-		step.Source = followed
+		step.Source = sourceClusterID
 		applyAt(t, m, int64(10+i), KindFollow, step)
 	}
 	applyAt(t, m, 30, KindPut, put("k", "v"))
@@ -165,16 +165,16 @@ func TestTimes_surviveRestore(t *testing.T) {
 
 	for _, bump := range []uint64{0, 2} {
 		path := filepath.Join(t.TempDir(), "db")
-		send(t, old, path)
+		writeSnapshot(t, old, path)
 		s, err := OpenSnapshot(path)
-		succeeds(t, err)
-		if r, err := s.LookupTimes(&conclavepb.LookupRequest{Time: someDay + 25}, 2*someDay); err != nil || r.GetRevision() != 3 {
+		must(t, err)
+		if r, err := s.LookupTimes(&conclavepb.LookupRequest{Time: baseTime + 25}, 2*baseTime); err != nil || r.GetRevision() != 3 {
 			t.Errorf("in the snapshot: %v, %v", r, err)
 		}
-		succeeds(t, s.Close())
+		must(t, s.Close())
 
 		_, err = Import(path, ImportOptions{Members: members(7), Bump: bump})
-		succeeds(t, err)
+		must(t, err)
 		m := openMachine(t, path)
 		applyAt(t, m, 30, KindPut, put("k", "v"))
 		applyAt(t, m, 40, toTimesLevel(7)...)

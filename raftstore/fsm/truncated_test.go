@@ -42,13 +42,13 @@ var truncatedUses = map[string]func(t *testing.T, m *Machine, truncate func()) e
 	},
 	"commit beside a copy": func(t *testing.T, m *Machine, truncate func()) error {
 		_, err := m.Backup()
-		succeeds(t, err)
+		must(t, err)
 		truncate()
 		return commitLargeValues(t, m)
 	},
 	"end of a commit": func(t *testing.T, m *Machine, truncate func()) error {
 		truncate()
-		m.file.Load().measure()
+		m.file.Load().updateUsed()
 		m.file.Load().unmap()
 		return commitLargeValues(t, m)
 	},
@@ -73,7 +73,7 @@ var truncatedUses = map[string]func(t *testing.T, m *Machine, truncate func()) e
 	},
 	"step of a defragmentation": func(t *testing.T, m *Machine, truncate func()) error {
 		d, err := m.Defragment()
-		succeeds(t, err)
+		must(t, err)
 		truncate()
 		_, _, err = d.Step()
 		return errors.Join(err, d.Abort())
@@ -83,28 +83,28 @@ var truncatedUses = map[string]func(t *testing.T, m *Machine, truncate func()) e
 		for more := true; more && err == nil; {
 			_, more, err = d.Step()
 		}
-		succeeds(t, err)
+		must(t, err)
 		truncate()
 		_, err = d.Finish()
 		return errors.Join(err, d.Abort())
 	},
 	"copy for a member": func(t *testing.T, m *Machine, truncate func()) error {
 		s, err := m.Snapshot()
-		succeeds(t, err)
+		must(t, err)
 		truncate()
 		_, err = s.WriteTo(io.Discard)
 		return err
 	},
 	"start of a copy for a client": func(t *testing.T, m *Machine, truncate func()) error {
 		b, err := m.Backup()
-		succeeds(t, err)
+		must(t, err)
 		truncate()
 		return b.MakePlain(func() error { return nil })
 	},
 	"copy for a client": func(t *testing.T, m *Machine, truncate func()) error {
 		b, err := m.Backup()
-		succeeds(t, err)
-		succeeds(t, b.MakePlain(func() error { return nil }))
+		must(t, err)
+		must(t, b.MakePlain(func() error { return nil }))
 		truncate()
 		_, err = io.Copy(io.Discard, b)
 		return err
@@ -124,33 +124,33 @@ func commitLargeValues(t *testing.T, m *Machine) error {
 // Each use of a file that is truncated while it is mapped reports damage, and the file can still be closed.
 func TestMachine_truncatedWhileOpen(t *testing.T) {
 	for _, checksummed := range []bool{false, true} {
-		m := atChecksumLevel(t, false)
+		m := openAtChecksumLevel(t, false)
 		if checksummed {
-			finished(t, copied(t, m, func() {}))
+			mustFinishDefrag(t, startConversion(t, m, func() {}))
 		}
 
-		succeeds(t, commitLargeValues(t, m))
+		must(t, commitLargeValues(t, m))
 		size, _, err := m.Size()
-		succeeds(t, errors.Join(err, m.Close()))
+		must(t, errors.Join(err, m.Close()))
 		intact, err := os.ReadFile(m.Path())
-		succeeds(t, err)
+		must(t, err)
 
 		for _, pages := range []int{0, 2} { // without and with the meta pages
 			for name, use := range truncatedUses {
 				t.Run(fmt.Sprintf("%s/checksummed=%t/pages=%d", name, checksummed, pages), func(t *testing.T) {
 					t.Parallel()
 					path := filepath.Join(t.TempDir(), "db")
-					succeeds(t, os.WriteFile(path, intact[:size], 0o600))
+					must(t, os.WriteFile(path, intact[:size], 0o600))
 					m := openMachine(t, path)
 
-					err := use(t, m, func() { succeeds(t, os.Truncate(path, int64(pages*os.Getpagesize()))) })
+					err := use(t, m, func() { must(t, os.Truncate(path, int64(pages*os.Getpagesize()))) })
 					switch {
 					case err == nil:
 						t.Error("no error")
 					case checksummed && !errors.Is(err, kv.ErrCorrupt) && m.Halted() == nil:
 						t.Errorf("not reported as damage: %v", err)
 					}
-					succeeds(t, m.file.Load().close())
+					must(t, m.file.Load().close())
 				})
 			}
 		}

@@ -11,30 +11,30 @@ import (
 // unreadable lists the records of a file whose values are damaged, missing or lost.
 type unreadable []*kv.Damage
 
-// namedKeys is how many keys a message names.
-const namedKeys = 10
+// maxKeysInMessage is how many keys a message names.
+const maxKeysInMessage = 10
 
 // NameValues names the keys and revisions of the first few values, for a message.
 func NameValues(u []*kv.Damage) string {
 	var names []string
-	for _, d := range u[:min(len(u), namedKeys)] {
+	for _, d := range u[:min(len(u), maxKeysInMessage)] {
 		names = append(names, fmt.Sprintf("%.200q at revision %d", d.Key, d.Revision))
 	}
-	if len(u) > namedKeys {
-		names = append(names, fmt.Sprintf("and %d more", len(u)-namedKeys))
+	if len(u) > maxKeysInMessage {
+		names = append(names, fmt.Sprintf("and %d more", len(u)-maxKeysInMessage))
 	}
 	return strings.Join(names, ", ")
 }
 
-// of returns the records with one of the kinds.
-func (u unreadable) of(kinds ...kv.DamageKind) unreadable {
+// ofKind returns the records with one of the kinds.
+func (u unreadable) ofKind(kinds ...kv.DamageKind) unreadable {
 	return slices.DeleteFunc(slices.Clone(u), func(d *kv.Damage) bool { return !slices.Contains(kinds, d.Kind) })
 }
 
 // err returns nil if the list is empty. Otherwise the error matches kv.ErrCorrupt if a repair may still
 // restore a value, and kv.ErrLost if all are lost.
 func (u unreadable) err() error {
-	if repairable := u.of(kv.DamagedValue, kv.MissingValue); len(repairable) > 0 {
+	if repairable := u.ofKind(kv.DamagedValue, kv.MissingValue); len(repairable) > 0 {
 		return unreadableError{"values are damaged in this copy of the database: " + NameValues(repairable) + "; use another member, or wait for the repair", repairable[0]}
 	}
 	if len(u) > 0 {

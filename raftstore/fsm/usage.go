@@ -6,8 +6,8 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// packedTimes is the assumed compression ratio of values. It is that of Kubernetes pods.
-const packedTimes = 8
+// assumedCompressionRatio is the assumed compression ratio of values. It is that of Kubernetes pods.
+const assumedCompressionRatio = 8
 
 // Used returns how many bytes the state takes: those in use in the state file, and those that
 // wait to be written to it. Free pages do not count, even if the file cannot reuse them yet
@@ -17,16 +17,16 @@ func (m *Machine) Used() int64 {
 	return f.used.Load() + f.queue.backlog.Load()
 }
 
-// measure stores how many bytes are in use. It is called whenever that may have changed. An
+// updateUsed stores how many bytes are in use. It is called whenever that may have changed. An
 // error means that the file was closed, or has damage that the next commit reports.
-func (f *stateFile) measure() {
+func (f *stateFile) updateUsed() {
 	if total, free, pending, err := f.pages(); err == nil {
 		f.used.Store(max(total-free-pending, 0))
 	}
 	_ = f.view(func(tx *bbolt.Tx) error {
 		plain := f.used.Load()
 		if tx.Bucket(kv.BucketDictionaries) != nil {
-			plain *= packedTimes
+			plain *= assumedCompressionRatio
 		}
 		f.keys.SetSize(plain)
 		return nil

@@ -15,12 +15,12 @@ import (
 // sent to other members, and programs that do not know the level cannot read such values.
 const PackedLevel = 4
 
-// levelFor sets the feature level of a new cluster, if its file has compressed values or checksums.
+// setImportLevel sets the feature level of a new cluster, if its file has compressed values or checksums.
 // Versions that cannot read those must refuse it from the beginning. It stays below ChecksumLevel, so
 // that the entry which raises it gives the cluster its incarnation ID. before is the level of the
 // cluster that the file came from. A cluster that began at PackedLevel would look like one whose
 // upgrade is not finished, and keep that level.
-func levelFor(tx *bbolt.Tx, packed bool, before uint32) error {
+func setImportLevel(tx *bbolt.Tx, packed bool, before uint32) error {
 	switch {
 	case digest.Enabled(tx), packed && before >= IncarnationLevel:
 		return writeLevel(tx, IncarnationLevel)
@@ -30,15 +30,15 @@ func levelFor(tx *bbolt.Tx, packed bool, before uint32) error {
 	return nil
 }
 
-// packs reports whether new values of a file are compressed.
-func (f *stateFile) packs(tx *bbolt.Tx) bool {
-	level := tx.Bucket(bucketOwn).Get(keyLevel)
+// compresses reports whether new values of a file are compressed.
+func (f *stateFile) compresses(tx *bbolt.Tx) bool {
+	level := tx.Bucket(bucketConclave).Get(keyLevel)
 	return f.compress && len(level) == 4 && binary.BigEndian.Uint32(level) >= PackedLevel
 }
 
 // compressor returns the Compressor for a commit, or nil. The caller holds commitMu.
 func (f *stateFile) compressor(tx *bbolt.Tx) (*kv.Compressor, error) {
-	if !f.packs(tx) {
+	if !f.compresses(tx) {
 		return nil, nil
 	}
 	if f.values == nil {
@@ -48,15 +48,15 @@ func (f *stateFile) compressor(tx *bbolt.Tx) (*kv.Compressor, error) {
 	return f.values, f.values.Begin(tx, f.defragging == nil)
 }
 
-// isState reports whether a bucket is a part of the state. The others only serve this file.
-func isState(bucket []byte) bool {
+// isStateBucket reports whether a bucket is a part of the state. The others only serve this file.
+func isStateBucket(bucket []byte) bool {
 	return !bytes.Equal(bucket, kv.BucketDictionaries) && !bytes.Equal(bucket, pruned.Bucket) && !digest.Owns(bucket)
 }
 
 // copyDictionaries copies the dictionaries to the new file of a defragmentation, if it gets compressed
 // values. The old file gets no others meanwhile. So a compressed value can be copied as it is.
 func (d *Defrag) copyDictionaries(to *bbolt.Tx, old *bbolt.Bucket) error {
-	if d.values == nil {
+	if d.compressor == nil {
 		return nil
 	}
 	if err := digest.VerifyBucket(old.Tx(), kv.BucketDictionaries); err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// openPacking opens a machine at a feature level, which compresses values or not.
-func openPacking(t *testing.T, path string, compress bool, level uint32) *Machine {
+// openWithCompression opens a machine at a feature level, which compresses values or not.
+func openWithCompression(t *testing.T, path string, compress bool, level uint32) *Machine {
 	t.Helper()
 	m, err := Open(Options{Path: path, Quota: 64 << 20, CompressValues: compress, Log: zerolog.Nop()})
 	if err != nil {
@@ -40,8 +40,8 @@ func object(n uint64) []byte {
 	return b.Bytes()
 }
 
-// feedObjects applies puts of objects, an entry each, and commits them by tens.
-func feedObjects(t *testing.T, m *Machine, from, to uint64) {
+// putObjects applies puts of objects, an entry each, and commits them by tens.
+func putObjects(t *testing.T, m *Machine, from, to uint64) {
 	t.Helper()
 	for i := from; i <= to; i++ {
 		if i == 1 {
@@ -56,9 +56,9 @@ func feedObjects(t *testing.T, m *Machine, from, to uint64) {
 	}
 }
 
-// packedRecords returns how many records of the state file have compressed values, and how many
+// countCompressed returns how many records of the state file have compressed values, and how many
 // dictionaries there are.
-func packedRecords(t *testing.T, m *Machine) (packed, all, dictionaries int) {
+func countCompressed(t *testing.T, m *Machine) (packed, all, dictionaries int) {
 	t.Helper()
 	err := m.file.Load().view(func(tx *bbolt.Tx) error {
 		if b := tx.Bucket(kv.BucketDictionaries); b != nil {
@@ -78,8 +78,8 @@ func packedRecords(t *testing.T, m *Machine) (packed, all, dictionaries int) {
 	return packed, all, dictionaries
 }
 
-// sameHashes compares the histories, and the whole states, of two members.
-func sameHashes(t *testing.T, when string, a, b *Machine) {
+// assertSameHashes compares the histories, and the whole states, of two members.
+func assertSameHashes(t *testing.T, when string, a, b *Machine) {
 	t.Helper()
 	ha, errA := a.HashKV(0)
 	hb, errB := b.HashKV(0)
@@ -98,29 +98,29 @@ func sameHashes(t *testing.T, when string, a, b *Machine) {
 func TestCompressValues_amongMembers(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	belowLevel := openPacking(t, filepath.Join(dir, "early"), true, PackedLevel-1)
-	feedObjects(t, belowLevel, 1, 50)
-	if packed, _, dictionaries := packedRecords(t, belowLevel); packed+dictionaries != 0 {
+	belowLevel := openWithCompression(t, filepath.Join(dir, "early"), true, PackedLevel-1)
+	putObjects(t, belowLevel, 1, 50)
+	if packed, _, dictionaries := countCompressed(t, belowLevel); packed+dictionaries != 0 {
 		t.Errorf("below the level, %d records are compressed", packed)
 	}
 	closeMachine(t, belowLevel)
 
-	plain := openPacking(t, filepath.Join(dir, "a"), false, PackedLevel)
-	compressing := openPacking(t, filepath.Join(dir, "b"), true, PackedLevel)
+	plain := openWithCompression(t, filepath.Join(dir, "a"), false, PackedLevel)
+	compressing := openWithCompression(t, filepath.Join(dir, "b"), true, PackedLevel)
 	for _, m := range []*Machine{plain, compressing} {
-		feedObjects(t, m, 1, 900)
+		putObjects(t, m, 1, 900)
 	}
-	if packed, all, dictionaries := packedRecords(t, compressing); packed != all || dictionaries != 1 {
+	if packed, all, dictionaries := countCompressed(t, compressing); packed != all || dictionaries != 1 {
 		t.Fatalf("%d of %d records are compressed, with %d dictionaries", packed, all, dictionaries)
 	}
-	if packed, _, dictionaries := packedRecords(t, plain); packed+dictionaries != 0 {
+	if packed, _, dictionaries := countCompressed(t, plain); packed+dictionaries != 0 {
 		t.Errorf("%d records are compressed without the option", packed)
 	}
-	sameHashes(t, "at first", plain, compressing)
+	assertSameHashes(t, "at first", plain, compressing)
 
 	exchange := func(when string, from, to *Machine) {
 		path := filepath.Join(t.TempDir(), "sent")
-		send(t, from, path)
+		writeSnapshot(t, from, path)
 		p, err := to.Prepare(path)
 		if err == nil {
 			err = os.Rename(path, to.Path())
@@ -134,13 +134,13 @@ func TestCompressValues_amongMembers(t *testing.T) {
 
 		i := to.Applied()
 		for _, m := range []*Machine{plain, compressing} {
-			feedObjects(t, m, i+1, i+100)
+			putObjects(t, m, i+1, i+100)
 		}
-		sameHashes(t, when, plain, compressing)
+		assertSameHashes(t, when, plain, compressing)
 	}
 
 	exchange("after a plain member got compressed values", compressing, plain)
-	if packed, all, _ := packedRecords(t, plain); packed != all-100 {
+	if packed, all, _ := countCompressed(t, plain); packed != all-100 {
 		t.Errorf("%d of %d records are compressed, of which 100 are new", packed, all)
 	}
 	exchange("after a member that compresses got some plain ones", plain, compressing)
@@ -156,14 +156,14 @@ func TestCompressValues_defragment(t *testing.T) {
 
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
-	reference := openPacking(t, filepath.Join(dir, "twin"), false, PackedLevel)
-	feedObjects(t, reference, 1, 1000)
-	m := openPacking(t, path, false, PackedLevel)
-	feedObjects(t, m, 1, 1000)
+	reference := openWithCompression(t, filepath.Join(dir, "twin"), false, PackedLevel)
+	putObjects(t, reference, 1, 1000)
+	m := openWithCompression(t, path, false, PackedLevel)
+	putObjects(t, m, 1, 1000)
 
 	for _, compress := range []bool{true, true, false} {
 		closeMachine(t, m)
-		m = openPacking(t, path, compress, PackedLevel)
+		m = openWithCompression(t, path, compress, PackedLevel)
 		m.defrag.records = 300
 		before := m.View()
 
@@ -180,19 +180,19 @@ func TestCompressValues_defragment(t *testing.T) {
 
 		mustDefragment(t, m, func() {
 			i := m.Applied()
-			feedObjects(t, m, i+1, i+100)
-			feedObjects(t, reference, i+1, i+100)
+			putObjects(t, m, i+1, i+100)
+			putObjects(t, reference, i+1, i+100)
 		})
 
-		packed, all, dictionaries := packedRecords(t, m)
+		packed, all, dictionaries := countCompressed(t, m)
 		if (compress && (packed != all || dictionaries != 1)) || (!compress && packed+dictionaries != 0) {
 			t.Errorf("compress %v: %d of %d records are compressed, with %d dictionaries", compress, packed, all, dictionaries)
 		}
-		sameHashes(t, fmt.Sprint("compress ", compress), m, reference)
+		assertSameHashes(t, fmt.Sprint("compress ", compress), m, reference)
 		if v, err := get(before, "/registry/pods/7", 0); err != nil || len(v) < 300 {
 			t.Errorf("a view from before: %d bytes, %v", len(v), err)
 		}
-		consistent(t, m)
+		assertConsistent(t, m)
 	}
 
 	closeMachine(t, m)
@@ -203,10 +203,10 @@ func TestCompressValues_defragment(t *testing.T) {
 // that cannot read them can join.
 func TestImport_compressedValues(t *testing.T) {
 	dir := t.TempDir()
-	m := openPacking(t, filepath.Join(dir, "db"), true, PackedLevel)
-	feedObjects(t, m, 1, 900)
+	m := openWithCompression(t, filepath.Join(dir, "db"), true, PackedLevel)
+	putObjects(t, m, 1, 900)
 	path := filepath.Join(dir, "snapshot")
-	send(t, m, path)
+	writeSnapshot(t, m, path)
 
 	status, err := InspectSnapshot(path)
 	if err != nil || status.Keys != 300 {

@@ -31,14 +31,14 @@ func (m *Mesh) acceptLoop(ln net.Listener) {
 		case m.ctx.Err() != nil || errors.Is(err, net.ErrClosed):
 			return
 		default:
-			m.warnStranger("accept", "accept: "+stableText(err), ln.Addr().String(), err)
+			m.warnUnidentified("accept", "accept: "+stableText(err), ln.Addr().String(), err)
 			wait.For(m.ctx, retry.Next())
 			continue
 		}
 
 		element, dropped := m.halfOpen.add(raw)
 		if dropped {
-			m.warnStranger("too many pending handshakes on the peer port; closing the oldest connection", "no hello", raw.RemoteAddr().String(), nil)
+			m.warnUnidentified("too many pending handshakes on the peer port; closing the oldest connection", "no hello", raw.RemoteAddr().String(), nil)
 		}
 		m.wg.Go(func() { m.serveAccepted(raw, element) })
 	}
@@ -50,7 +50,7 @@ func (m *Mesh) serveAccepted(raw net.Conn, element *list.Element) {
 	raw = newDirectConn(raw)
 	s, err := m.acceptSession(raw)
 	if !m.halfOpen.remove(element) && err != nil {
-		err = errNotOurs // evicted by a newer connection, which was already logged
+		err = errNotSession // evicted by a newer connection, which was already logged
 	}
 
 	if errors.Is(err, errHandedOver) {
@@ -59,8 +59,8 @@ func (m *Mesh) serveAccepted(raw net.Conn, element *list.Element) {
 	if err != nil {
 		raw.Close()
 		m.old.remove(raw)
-		if !errors.Is(err, errNotOurs) && m.ctx.Err() == nil {
-			m.warnStranger("rejected connection on peer endpoint", hostOf(raw)+": "+stableText(err), raw.RemoteAddr().String(), err)
+		if !errors.Is(err, errNotSession) && m.ctx.Err() == nil {
+			m.warnUnidentified("rejected connection on peer endpoint", hostOf(raw)+": "+stableText(err), raw.RemoteAddr().String(), err)
 		}
 		return
 	}
@@ -69,8 +69,8 @@ func (m *Mesh) serveAccepted(raw net.Conn, element *list.Element) {
 }
 
 var (
-	// errNotOurs: the connection sent nothing, or its closure is already recorded.
-	errNotOurs = errors.New("not a session")
+	// errNotSession: the connection sent nothing, or its closure is already recorded.
+	errNotSession = errors.New("not a session")
 	// errHandedOver: the connection now belongs to the HTTP server.
 	errHandedOver = errors.New("not a session but HTTP")
 )
@@ -91,7 +91,7 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 
 	if g := m.cfg.Guests; g != nil && state != nil && state.NegotiatedProtocol == g.Protocol {
 		g.Serve(m.ctx, conn)
-		return nil, errNotOurs
+		return nil, errNotSession
 	}
 
 	s := newSession(m, raw, conn, nil)
@@ -99,7 +99,7 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 	s.br = newFrameReader(s.conn)
 	first, err := s.br.Peek(1)
 	if errors.Is(err, io.EOF) {
-		return nil, errNotOurs // a port check
+		return nil, errNotSession // a port check
 	}
 	if err != nil {
 		return nil, err
@@ -113,14 +113,14 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 	if state != nil && state.NegotiatedProtocol != ALPN {
 		return nil, fmt.Errorf("%q was negotiated, not %s", state.NegotiatedProtocol, ALPN)
 	}
-	return s, m.answerHello(s, state)
+	return s, m.handleHello(s, state)
 }
 
-// answerHello reads the peer's hello, attaches the session if the peer is admitted, and replies with the result.
-func (m *Mesh) answerHello(s *session, state *tls.ConnectionState) error {
+// handleHello reads the peer's hello, attaches the session if the peer is admitted, and replies with the result.
+func (m *Mesh) handleHello(s *session, state *tls.ConnectionState) error {
 	h, err := m.receiveHello(s.br, s.mainState(state))
-	h.expires = expiry(state)
-	h.shown = peerCertificates(state)
+	h.peerExpiry = expiry(state)
+	h.peerCerts = peerCertificates(state)
 	var refused *RefusedError
 	if err != nil && !errors.As(err, &refused) {
 		return err
@@ -133,11 +133,11 @@ func (m *Mesh) answerHello(s *session, state *tls.ConnectionState) error {
 	if err != nil {
 		_ = m.replyToHello(s.conn, h, refused)
 		if errors.Is(err, errNoControl) {
-			return errNotOurs
+			return errNotSession
 		}
 		// Record the failure only for a control connection of a peer that has no other inbound session.
 		if p := m.Peer(h.from); p != nil && !h.bulk && !p.hasInbound() {
-			p.noteFailure(err)
+			p.recordFailure(err)
 		}
 		return err
 	}
@@ -147,7 +147,7 @@ func (m *Mesh) answerHello(s *session, state *tls.ConnectionState) error {
 	if err := m.replyToHello(s.conn, h, nil); err != nil {
 		s.close(err)
 		s.peer.detach(s, err)
-		return errNotOurs
+		return errNotSession
 	}
 	s.raw.SetDeadline(time.Time{})
 	return nil
@@ -157,7 +157,7 @@ func (m *Mesh) answerHello(s *session, state *tls.ConnectionState) error {
 func (m *Mesh) serverTLS(raw net.Conn) (conn net.Conn, state *tls.ConnectionState, old bool, err error) {
 	switch {
 	case m.usesOld():
-		return m.acceptEither(raw)
+		return m.acceptWithFallback(raw)
 	case m.cfg.ServerTLS == nil:
 		return raw, nil, false, nil
 	}
@@ -190,7 +190,7 @@ func (m *Mesh) acceptTLS(raw net.Conn, cfg *tls.Config) (net.Conn, *tls.Connecti
 	defer cancel()
 	if err := conn.HandshakeContext(ctx); err != nil {
 		if errors.Is(err, io.EOF) {
-			return nil, nil, errNotOurs // a port check
+			return nil, nil, errNotSession // a port check
 		}
 		return nil, nil, err
 	}
@@ -256,9 +256,9 @@ func (h *halfOpen) remove(element *list.Element) bool {
 	return h.order.Len() < before
 }
 
-// warnStranger logs a failure of an unidentified connection, at most once a minute per key: such clients retry.
-func (m *Mesh) warnStranger(msg, key, addr string, err error) {
-	if m.strangers.Due(key, time.Minute, time.Now()) {
+// warnUnidentified logs a failure of an unidentified connection, at most once a minute per key: such clients retry.
+func (m *Mesh) warnUnidentified(msg, key, addr string, err error) {
+	if m.unidentifiedLog.Due(key, time.Minute, time.Now()) {
 		m.cfg.Log.Warn().Str("remote-addr", addr).Err(err).Msg(msg)
 	}
 }

@@ -17,8 +17,8 @@ func (m *Mesh) attach(s *session, h handshake, inbound bool) error {
 	s.nonce = h.nonce
 	s.pair = h.pair
 	s.renews = h.renews
-	s.expires = h.expires
-	s.shown = h.shown
+	s.expires = h.peerExpiry
+	s.peerCerts = h.peerCerts
 	s.skew = h.skew
 	s.incarnation = h.incarnation
 	s.starts = h.starts
@@ -30,7 +30,7 @@ func (m *Mesh) attach(s *session, h handshake, inbound bool) error {
 		return s.peer.attachBulk(s)
 	}
 
-	p, err := m.peerOrNew(h.from)
+	p, err := m.getOrCreatePeer(h.from)
 	if err != nil {
 		return err
 	}
@@ -84,9 +84,9 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 	p.instance = s.instance
 	p.starts = s.starts
 	p.skew = s.skew
-	wasDisconnected := p.since.IsZero()
+	wasDisconnected := p.connectedSince.IsZero()
 	if wasDisconnected {
-		p.since = time.Now()
+		p.connectedSince = time.Now()
 	}
 	if p.in != nil && p.out != nil {
 		p.lastErr = nil
@@ -139,7 +139,7 @@ func (p *Peer) detach(s *session, cause error) {
 	disconnected := p.in == nil && p.out == nil
 	removed := p.removed
 	if disconnected {
-		p.since = time.Time{}
+		p.connectedSince = time.Time{}
 		p.mesh.metrics.setActive(p, false)
 	}
 	p.mu.Unlock()
@@ -147,12 +147,12 @@ func (p *Peer) detach(s *session, cause error) {
 	if removed {
 		return
 	}
-	p.noteEnd(fmt.Errorf("connection %s: %w", s.direction(), cause), disconnected)
+	p.recordClose(fmt.Errorf("connection %s: %w", s.direction(), cause), disconnected)
 }
 
-// noteLoss is called when a replaced connection ended before all frames on it had
+// onFramesLost is called when a replaced connection ended before all frames on it had
 // arrived.
-func (p *Peer) noteLoss() {
+func (p *Peer) onFramesLost() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.failPendingLocked()
@@ -191,7 +191,7 @@ func (m *Mesh) anyAlive(duplicates []*session) bool {
 
 	for _, s := range duplicates {
 		s.close(errSuperseded)
-		s.peer.detach(s, s.endCause())
+		s.peer.detach(s, s.closeCause())
 	}
 	return false
 }

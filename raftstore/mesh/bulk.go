@@ -18,17 +18,17 @@ var errNoControl = refuse(conclavepb.PeerRefusal_CLOSING, "the control connectio
 // bulkSlot holds the bulk connection of a control connection. Peer.mu guards it. It stays zero if the peer's
 // version has no bulk connections.
 type bulkSlot struct {
-	session *session
-	filled  chan struct{} // closed when session is set
-	due     time.Time     // frames wait for session until then
+	session  *session
+	filled   chan struct{} // closed when session is set
+	deadline time.Time     // frames wait for session until then
 }
 
 func emptyBulkSlot() bulkSlot {
-	return bulkSlot{filled: make(chan struct{}), due: time.Now().Add(bulkWait)}
+	return bulkSlot{filled: make(chan struct{}), deadline: time.Now().Add(bulkWait)}
 }
 
 // awaited reports whether the connection is missing, and frames should wait for it.
-func (b bulkSlot) awaited() bool { return b.session == nil && time.Now().Before(b.due) }
+func (b bulkSlot) awaited() bool { return b.session == nil && time.Now().Before(b.deadline) }
 
 func (s *session) isBulk() bool { return s.control != nil }
 
@@ -41,7 +41,7 @@ func (s *session) dialBulkLoop(via transport) {
 		bulk, err := s.dialBulk(via)
 		if err == nil {
 			if !first {
-				s.peer.noteLoss() // the peer may have responded on the previous one until now
+				s.peer.onFramesLost() // the peer may have responded on the previous one until now
 			}
 			retry.Reset()
 			bulk.run()
@@ -49,7 +49,7 @@ func (s *session) dialBulkLoop(via transport) {
 
 		select {
 		case <-time.After(wait.Jitter(retry.Next())):
-		case <-s.full:
+		case <-s.queueClosed:
 			return
 		case <-m.ctx.Done():
 			return
@@ -74,10 +74,10 @@ func (s *session) logBulkFailure(err error) {
 	p.mu.Lock()
 	awaited := s.bulk.awaited()
 	p.mu.Unlock()
-	if awaited || !s.mesh.strangers.Due("bulk "+p.text, time.Minute, time.Now()) {
+	if awaited || !s.mesh.unidentifiedLog.Due("bulk "+p.idString, time.Minute, time.Now()) {
 		return
 	}
-	s.mesh.cfg.Log.Warn().Str("remote-peer-id", p.text).Err(err).
+	s.mesh.cfg.Log.Warn().Str("remote-peer-id", p.idString).Err(err).
 		Msg("cannot open a second connection to peer; large writes may delay heartbeats")
 }
 
@@ -97,7 +97,7 @@ func (p *Peer) attachBulk(s *session) error {
 		s.retire() // the peer may have sent frames on it already
 		return nil
 	}
-	if control.endCause() != nil {
+	if control.closeCause() != nil {
 		return errNoControl
 	}
 
@@ -158,7 +158,7 @@ func (s *session) isOrphan() bool {
 	if s.peer.removed {
 		return true
 	}
-	return s.control.endCause() != nil && !s.isRetired()
+	return s.control.closeCause() != nil && !s.isRetired()
 }
 
 // routeLane returns the connection for a frame of that lane, or nil. If it is the control connection only
@@ -184,7 +184,7 @@ func (p *Peer) awaitRoute(ctx context.Context, l Lane) (*session, error) {
 	for {
 		s, opening := p.routeLane(l)
 		if s == nil {
-			return nil, p.unreachable()
+			return nil, p.unreachableError()
 		}
 		if opening == nil {
 			return s, nil
@@ -192,8 +192,8 @@ func (p *Peer) awaitRoute(ctx context.Context, l Lane) (*session, error) {
 
 		select {
 		case <-opening.filled:
-		case <-time.After(time.Until(opening.due)):
-		case <-s.full:
+		case <-time.After(time.Until(opening.deadline)):
+		case <-s.queueClosed:
 			return s, nil // it refuses the frame, and the caller tries the next one
 		case <-ctx.Done():
 			return nil, ctx.Err()

@@ -23,9 +23,9 @@ import (
 
 var megabyte = strings.Repeat("x", 1<<20)
 
-// A distantPair is members 1 and 2 in fake time, 150 ms apart. A megabyte takes half a minute.
+// A slowLinkPair is members 1 and 2 in fake time, 150 ms apart. A megabyte takes half a minute.
 // Only member 1 dials.
-type distantPair struct {
+type slowLinkPair struct {
 	a, b     *Mesh
 	log      testkit.Buffer
 	refusing atomic.Bool // dials fail
@@ -35,7 +35,7 @@ type distantPair struct {
 // lossyConn discards what is written once it is dead.
 type lossyConn struct {
 	net.Conn
-	pair         *distantPair
+	pair         *slowLinkPair
 	dead, closed atomic.Bool
 }
 
@@ -53,15 +53,15 @@ func (c *lossyConn) Close() error {
 	return c.Conn.Close()
 }
 
-// withDistantPair runs test as soon as the control connection is open.
-func withDistantPair(t *testing.T, test func(*testing.T, *distantPair)) {
+// withSlowLinkPair runs test as soon as the control connection is open.
+func withSlowLinkPair(t *testing.T, test func(*testing.T, *slowLinkPair)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New()
 		one := network.NewHost(netip.MustParseAddr("127.0.0.1"))
 		two := network.NewHost(netip.MustParseAddr("127.0.0.2"))
 		network.SetLink(one, two, memnet.Link{Latency: 75 * time.Millisecond, BytesPerSecond: 35_000})
 
-		d := &distantPair{}
+		d := &slowLinkPair{}
 		dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if d.refusing.Load() {
 				return nil, errors.New("too many connections")
@@ -93,7 +93,7 @@ func withDistantPair(t *testing.T, test func(*testing.T, *distantPair)) {
 	})
 }
 
-func (d *distantPair) startLargeCall(t *testing.T) <-chan error {
+func (d *slowLinkPair) startLargeCall(t *testing.T) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- call(t, d.a, 2, megabyte, 2*time.Minute) }()
 	return done
@@ -106,14 +106,14 @@ func awaitBulk(t *testing.T, control *session) (bulk *session) {
 		control.peer.mu.Lock()
 		defer control.peer.mu.Unlock()
 		bulk = control.bulk.session
-		return bulk != nil && bulk.endCause() == nil
+		return bulk != nil && bulk.closeCause() == nil
 	})
 	return bulk
 }
 
 // The large call begins before the bulk connection is open. Its response is large too.
 func TestBulk_delaysNoSmallCall(t *testing.T) {
-	withDistantPair(t, func(t *testing.T, d *distantPair) {
+	withSlowLinkPair(t, func(t *testing.T, d *slowLinkPair) {
 		done := d.startLargeCall(t)
 		for len(done) == 0 {
 			if err := call(t, d.a, 2, "small", 2*time.Second); err != nil {
@@ -130,7 +130,7 @@ func TestBulk_delaysNoSmallCall(t *testing.T) {
 }
 
 func TestBulkProgress_withinAFrame(t *testing.T) {
-	withDistantPair(t, func(t *testing.T, d *distantPair) {
+	withSlowLinkPair(t, func(t *testing.T, d *slowLinkPair) {
 		time.Sleep(10 * time.Second)
 		if at, known := d.a.Peer(2).BulkProgress(); !known || !at.IsZero() {
 			t.Fatalf("after only pings: %v, known %t", at, known)
@@ -147,7 +147,7 @@ func TestBulkProgress_withinAFrame(t *testing.T) {
 }
 
 func TestBulk_deadConnectionIsReplacedAlone(t *testing.T) {
-	withDistantPair(t, func(t *testing.T, d *distantPair) {
+	withSlowLinkPair(t, func(t *testing.T, d *slowLinkPair) {
 		awaitBulk(t, outboundTo(d.a, 2)).raw.(*lossyConn).dead.Store(true)
 		changedA := d.a.Changed()
 		changedB := d.b.Changed()
@@ -173,12 +173,12 @@ func TestBulk_deadConnectionIsReplacedAlone(t *testing.T) {
 }
 
 func TestBulk_controlConnectionIsTheFallback(t *testing.T) {
-	withDistantPair(t, func(t *testing.T, d *distantPair) {
+	withSlowLinkPair(t, func(t *testing.T, d *slowLinkPair) {
 		control := outboundTo(d.a, 2)
 		bulk := awaitBulk(t, control)
 		d.refusing.Store(true)
 		bulk.close(errSilent)
-		<-bulk.ended
+		<-bulk.detached
 
 		if err := call(t, d.a, 2, megabyte[:20_000], 5*time.Second); err != nil {
 			t.Error(err)
@@ -198,7 +198,7 @@ func TestBulk_controlConnectionIsTheFallback(t *testing.T) {
 
 // A renewed certificate causes the same handover as a new URL.
 func TestBulk_slowHandoverLosesNothing(t *testing.T) {
-	withDistantPair(t, func(t *testing.T, d *distantPair) {
+	withSlowLinkPair(t, func(t *testing.T, d *slowLinkPair) {
 		first := awaitBulk(t, outboundTo(d.a, 2))
 		done := d.startLargeCall(t)
 		d.a.SetPeers(map[uint64][]string{2: {"http://127.0.0.2:2"}})
@@ -206,7 +206,7 @@ func TestBulk_slowHandoverLosesNothing(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
-		if cause := first.endCause(); !errors.Is(cause, errRetired) || d.open.Load() != 2 {
+		if cause := first.closeCause(); !errors.Is(cause, errRetired) || d.open.Load() != 2 {
 			t.Errorf("%d connections; the first bulk connection ended with %v", d.open.Load(), cause)
 		}
 	})
@@ -225,11 +225,11 @@ func TestBulk_closesWhenTrustEnds(t *testing.T) {
 			}
 
 			ca := newTestCA(t)
-			one := ca.secured(t, 1, time.Hour)
-			two := ca.secured(t, 2, time.Hour)
+			one := ca.withTLS(t, 1, time.Hour)
+			two := ca.withTLS(t, 2, time.Hour)
 			if reason == "adopted" {
 				two = sharedCertificate(t)
-				one = ca.adopting(t, 1, two)
+				one = ca.withOldTransport(t, 1, two)
 			}
 			a, _ := connect(t, "https", func(c *Config) {
 				one(c)
@@ -249,14 +249,14 @@ func TestBulk_closesWhenTrustEnds(t *testing.T) {
 			a.KnowRemoved(func(uint64) bool { return reason == "removed" })
 			a.SetPeers(nil)
 			for _, s := range bulks {
-				testkit.Until(t, "the bulk connection is closed", func() bool { return s.endCause() != nil })
+				testkit.Until(t, "the bulk connection is closed", func() bool { return s.closeCause() != nil })
 			}
 		})
 	}
 }
 
-// greet sends the hello of member 2 in plaintext, and reports whether it was accepted.
-func greet(t *testing.T, url string, nonce, pair uint64, bulk bool) (net.Conn, bool) {
+// sendPlainHello sends the hello of member 2 in plaintext, and reports whether it was accepted.
+func sendPlainHello(t *testing.T, url string, nonce, pair uint64, bulk bool) (net.Conn, bool) {
 	t.Helper()
 	conn, err := net.Dial("tcp", strings.TrimPrefix(url, "http://"))
 	if err != nil {
@@ -278,36 +278,36 @@ func greet(t *testing.T, url string, nonce, pair uint64, bulk bool) (net.Conn, b
 func TestBulk_needsItsControlConnection(t *testing.T) {
 	const nonce, pair = 5, 7
 	a, url := tcpMesh(t, 1, func(c *Config) { c.Times = Times{Ping: 10 * time.Millisecond, Silence: time.Hour} })
-	if _, ok := greet(t, url, nonce, pair, true); ok {
+	if _, ok := sendPlainHello(t, url, nonce, pair, true); ok {
 		t.Error("accepted without a control connection")
 	}
 
-	control, _ := greet(t, url, nonce, pair, false)
-	if _, ok := greet(t, url, nonce+1, pair, true); ok {
+	control, _ := sendPlainHello(t, url, nonce, pair, false)
+	if _, ok := sendPlainHello(t, url, nonce+1, pair, true); ok {
 		t.Error("accepted from another process")
 	}
-	if _, ok := greet(t, url, nonce, pair+1, true); ok {
+	if _, ok := sendPlainHello(t, url, nonce, pair+1, true); ok {
 		t.Error("accepted for another control connection")
 	}
 
-	greet(t, url, nonce, pair, true)
+	sendPlainHello(t, url, nonce, pair, true)
 	bulk := awaitBulk(t, a.Peer(2).route())
 	control.Close()
-	testkit.Until(t, "it closes with its control connection", func() bool { return bulk.endCause() != nil })
+	testkit.Until(t, "it closes with its control connection", func() bool { return bulk.closeCause() != nil })
 }
 
 func TestBulk_oldTransportJoinsNoProvedPeer(t *testing.T) {
 	ca := newTestCA(t)
-	a, b := connect(t, "http", ca.adopting(t, 1, plaintext), ca.adopting(t, 2, plaintext))
+	a, b := connect(t, "http", ca.withOldTransport(t, 1, plaintext), ca.withOldTransport(t, 2, plaintext))
 	in, _ := sessionsWith(a, 2)
-	if _, ok := greet(t, statusOf(b, 1).URLs[0], in.nonce, in.pair, true); ok {
+	if _, ok := sendPlainHello(t, statusOf(b, 1).URLs[0], in.nonce, in.pair, true); ok {
 		t.Error("accepted in plaintext")
 	}
 	awaitBulk(t, in)
 }
 
 func TestBulk_followsTheHint(t *testing.T) {
-	first := newHintWorld(t).start(t)
+	first := newHintCluster(t).start(t)
 	testkit.Until(t, "connected", func() bool { return statusOf(first, 3).Outbound })
 	awaitBulk(t, outboundTo(first, 3))
 }

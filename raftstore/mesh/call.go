@@ -11,8 +11,8 @@ const (
 	// maxCalls bounds the calls to one peer that wait for an answer, and the
 	// calls of one peer that are handled at a time.
 	maxCalls = 1024
-	// longestCall bounds a call whose context has no deadline.
-	longestCall = 30 * time.Second
+	// defaultCallTimeout bounds a call whose context has no deadline.
+	defaultCallTimeout = 30 * time.Second
 )
 
 // Call sends a request and returns the response. ErrUnreachable, ErrBusy and
@@ -28,7 +28,7 @@ func (m *Mesh) Call(ctx context.Context, peer uint64, kind Kind, payload []byte)
 	answer := make(chan Answer, 1)
 	deadline, ok := ctx.Deadline()
 	if !ok {
-		deadline = time.Now().Add(longestCall)
+		deadline = time.Now().Add(defaultCallTimeout)
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline)
 		defer cancel()
@@ -69,7 +69,7 @@ func (m *Mesh) StartCall(peer uint64, kind Kind, payload []byte, timeout time.Du
 	}
 	if !p.sendOrDrop(laneOf(len(payload)), f) {
 		p.Cancel(id)
-		return nil, p.unreachable()
+		return nil, p.unreachableError()
 	}
 	return func() { p.Cancel(id) }, nil
 }
@@ -80,7 +80,7 @@ func (p *Peer) newCall(kind Kind, payload []byte, timeout time.Duration, answers
 	if len(payload) > MaxPayload {
 		return id, nil, ErrTooLarge
 	}
-	if err := p.addPending(id, &pendingRequest{answers: answers, counted: true}); err != nil {
+	if err := p.addPending(id, &pendingRequest{responses: answers, counted: true}); err != nil {
 		return id, nil, err
 	}
 	f = newOutFrame(frameRequest, id, kind, timeout, len(payload))

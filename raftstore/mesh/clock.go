@@ -13,11 +13,11 @@ func (p *Peer) checkClock(trip, skew time.Duration) {
 	if skew.Abs()-trip <= maxDrift {
 		return
 	}
-	missed, ok := p.clocks.Due("", 1, time.Now())
+	missed, ok := p.driftLog.Due("", 1, time.Now())
 	if !ok {
 		return
 	}
-	event := p.mesh.cfg.Log.Warn().Str("remote-peer-id", p.text).Str("clock-drift", skew.Round(time.Millisecond).String()).Str("rtt", trip.String())
+	event := p.mesh.cfg.Log.Warn().Str("remote-peer-id", p.idString).Str("clock-drift", skew.Round(time.Millisecond).String()).Str("rtt", trip.String())
 	if missed > 0 {
 		event = event.Int("repeated", missed)
 	}

@@ -17,19 +17,19 @@ func TestMesh_clockDrift(t *testing.T) {
 	var log bytes.Buffer
 	a := New(Config{Self: 1, ElectionTimeout: time.Second, Log: zerolog.New(&log), Registry: prometheus.NewRegistry()})
 	defer a.Close()
-	peer, err := a.peerOrNew(0xb2)
+	peer, err := a.getOrCreatePeer(0xb2)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	peer.noteRoundTrip(time.Millisecond, 900*time.Millisecond)
-	peer.noteRoundTrip(3*time.Second, -1500*time.Millisecond)
+	peer.recordRoundTrip(time.Millisecond, 900*time.Millisecond)
+	peer.recordRoundTrip(3*time.Second, -1500*time.Millisecond)
 	if log.Len() > 0 {
 		t.Errorf("warned about clocks that may be in sync: %s", log.String())
 	}
 
 	for range 3 {
-		peer.noteRoundTrip(time.Millisecond, -90*time.Second)
+		peer.recordRoundTrip(time.Millisecond, -90*time.Second)
 	}
 	text := log.String()
 	for _, part := range []string{`"level":"warn"`, `"remote-peer-id":"b2"`, `"clock-drift":"-1m30s"`, "high clock drift", "NTP"} {

@@ -146,16 +146,16 @@ type Times struct {
 
 const (
 	maxBackoff = time.Second
-	// defaultLimit is the default of several Times.
-	defaultLimit = 5 * time.Second
+	// defaultTimeout is the default of several Times.
+	defaultTimeout = 5 * time.Second
 )
 
 func (t Times) withDefaults(election time.Duration) Times {
 	return Times{
 		Ping:      cmp.Or(t.Ping, time.Second),
-		Silence:   cmp.Or(t.Silence, max(defaultLimit, election)),
-		Write:     cmp.Or(t.Write, defaultLimit),
-		Handshake: cmp.Or(t.Handshake, defaultLimit),
+		Silence:   cmp.Or(t.Silence, max(defaultTimeout, election)),
+		Write:     cmp.Or(t.Write, defaultTimeout),
+		Handshake: cmp.Or(t.Handshake, defaultTimeout),
 		Backoff:   cmp.Or(t.Backoff, 50*time.Millisecond),
 		Removed:   cmp.Or(t.Removed, 10*time.Second),
 		Grace:     cmp.Or(t.Grace, election),

@@ -35,20 +35,20 @@ func (m *Mesh) reportOwnCopy(h handshake, state *tls.ConnectionState) {
 	}
 }
 
-// isNamed reports whether SetPeers named the address of target for a peer. The scheme may differ,
+// isConfiguredAddr reports whether SetPeers named the address of target for a peer. The scheme may differ,
 // as it does while a cluster changes to TLS.
-func (m *Mesh) isNamed(peer uint64, target string) bool {
-	_, addr, _, _ := dialTarget(target)
+func (m *Mesh) isConfiguredAddr(peer uint64, target string) bool {
+	_, addr, _, _ := parsePeerURL(target)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.ContainsFunc(m.named[peer], func(url string) bool {
-		_, named, _, _ := dialTarget(url)
+	return slices.ContainsFunc(m.peerURLs[peer], func(url string) bool {
+		_, named, _, _ := parsePeerURL(url)
 		return named == addr
 	})
 }
 
-// discountRemoval turns a refusal with ErrRemoved into a transient one.
-func discountRemoval(err error) error {
+// makeRemovalTransient turns a refusal with ErrRemoved into a transient one.
+func makeRemovalTransient(err error) error {
 	if refused, ok := errors.AsType[*RefusedError](err); ok && errors.Is(err, ErrRemoved) {
 		transient := *refused
 		transient.code = conclavepb.PeerRefusal_CLOSING

@@ -65,7 +65,7 @@ func TestMesh_rejectedLosesItsSessions(t *testing.T) {
 	copied, urlCopy := tcpMesh(t, 2, withStarts("o,c"))
 	a.SetPeers(map[uint64][]string{2: {urlCopy}})
 	copied.SetPeers(map[uint64][]string{1: {urlA}})
-	awaitBoth(t, a, 2)
+	awaitConnected(t, a, 2)
 
 	rejects.Store(true)
 	if r := awaitRefusal(t, copied, 1); !r.ByPeer || !r.Passing() || !errors.Is(r, ErrDuplicate) || r.Text != "a known copy" {
@@ -74,7 +74,7 @@ func TestMesh_rejectedLosesItsSessions(t *testing.T) {
 	testkit.Until(t, "no session is left", func() bool { return !a.Peer(2).Connected() })
 }
 
-func TestMesh_rejectedIsNotBelieved(t *testing.T) {
+func TestMesh_rejectedPeerIsIgnored(t *testing.T) {
 	a, _ := tcpMesh(t, 1, func(c *Config) { c.Rejected = rejectC })
 	copied, urlCopy := tcpMesh(t, 2, withStarts("o,c"))
 	copied.KnowRemoved(func(uint64) bool { return true })
@@ -129,7 +129,7 @@ func TestMesh_duplicateAtAddedAddress(t *testing.T) {
 		testkit.Until(t, "Duplicate yields", func() bool { return len(m.Duplicate()) > 0 })
 		p := m.Peer(2)
 		p.mu.Lock()
-		since[i] = p.duplicate
+		since[i] = p.duplicateSince
 		p.mu.Unlock()
 		<-m.Duplicate()
 	}

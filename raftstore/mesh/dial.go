@@ -26,14 +26,14 @@ func (p *Peer) dialLoop(ctx context.Context, urls []string) {
 			var s *session
 			target = urls[attempt%len(urls)]
 			s, err = p.mesh.dial(ctx, p, target)
-			if err == nil || p.mesh.isNamed(p.id, target) {
-				p.noteDial(err)
+			if err == nil || p.mesh.isConfiguredAddr(p.id, target) {
+				p.recordDial(err)
 			} else { // a copy may have answered
-				err = discountRemoval(err)
+				err = makeRemovalTransient(err)
 			}
 			if err == nil {
 				retry.Reset()
-				if s.awaitEnd(ctx) {
+				if s.awaitClose(ctx) {
 					attempt-- // the same URL, which is known to answer
 					continue
 				}
@@ -47,22 +47,22 @@ func (p *Peer) dialLoop(ctx context.Context, urls []string) {
 		}
 		pause := retry.Next()
 		if err != nil { // a closed session has already recorded its cause
-			p.noteFailure(err)
+			p.recordFailure(err)
 			if errors.Is(err, ErrRemoved) {
 				pause = p.mesh.times.Removed
 			}
 			if !p.wasReached(err) {
-				p.followHints(ctx, target, failedAddr(err))
+				p.dialHints(ctx, target, failedAddr(err))
 			}
 		}
 		wait.For(ctx, wait.Jitter(pause))
 	}
 }
 
-// awaitEnd waits until a dialled session has ended or ctx ends. It returns true earlier
+// awaitClose waits until a dialled session has ended or ctx ends. It returns true earlier
 // when it is time to dial the connection that replaces it. It replaces an old session itself, once the
 // peer accepts the main settings.
-func (s *session) awaitEnd(ctx context.Context) bool {
+func (s *session) awaitClose(ctx context.Context) bool {
 	var renew <-chan time.Time
 	if !s.renewAt.IsZero() {
 		timer := time.NewTimer(time.Until(s.renewAt))
@@ -79,11 +79,11 @@ func (s *session) awaitEnd(ctx context.Context) bool {
 		select {
 		case <-retry:
 			if next, err := s.mesh.dialWith(ctx, s.peer, s.target, mainTLS); err == nil {
-				return next.awaitEnd(ctx)
+				return next.awaitClose(ctx)
 			}
 		case <-renew:
 			return true
-		case <-s.ended:
+		case <-s.detached:
 			return false
 		case <-ctx.Done():
 			return false
@@ -106,13 +106,13 @@ const (
 // dial opens a session with a peer at one of its URLs, and starts it.
 func (m *Mesh) dial(ctx context.Context, p *Peer, target string) (*session, error) {
 	if m.cfg.Old != nil {
-		return m.dialEither(ctx, p, target)
+		return m.dialWithFallback(ctx, p, target)
 	}
 	return m.dialWith(ctx, p, target, byScheme)
 }
 
-// dialSettings returns nil for plaintext. secure says that the URL requires TLS.
-func (m *Mesh) dialSettings(peer uint64, secure bool, via transport) (*tls.Config, error) {
+// dialTLSConfig returns nil for plaintext. secure says that the URL requires TLS.
+func (m *Mesh) dialTLSConfig(peer uint64, secure bool, via transport) (*tls.Config, error) {
 	if !secure && via != mainTLS {
 		if m.cfg.Plaintext != nil && !m.cfg.Plaintext(peer) {
 			return nil, errPlaintext
@@ -131,7 +131,7 @@ func (m *Mesh) dialSettings(peer uint64, secure bool, via transport) (*tls.Confi
 
 func (m *Mesh) dialWith(ctx context.Context, p *Peer, target string, via transport) (*session, error) {
 	connect := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		stop := p.followHintsMeanwhile(ctx, target)
+		stop := p.dialHintsInBackground(ctx, target)
 		defer stop()
 		return m.cfg.Dial(ctx, network, addr)
 	}
@@ -168,11 +168,11 @@ func (m *Mesh) dialSession(ctx context.Context, p *Peer, plan dialPlan) (*sessio
 	ctx, cancel := context.WithTimeout(ctx, m.times.Handshake)
 	defer cancel()
 
-	network, addr, secure, err := dialTarget(plan.target)
+	network, addr, secure, err := parsePeerURL(plan.target)
 	if err != nil {
 		return nil, err
 	}
-	settings, err := m.dialSettings(p.id, secure, plan.via)
+	settings, err := m.dialTLSConfig(p.id, secure, plan.via)
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +187,7 @@ func (m *Mesh) dialSession(ctx context.Context, p *Peer, plan dialPlan) (*sessio
 	s, h, err := m.openSession(ctx, raw, settings, p, addr, plan)
 	if err == nil {
 		s.target = plan.target
-		s.renewAt = renewal(time.Now(), h, m.times.Renewal)
+		s.renewAt = renewalTime(time.Now(), h, m.times.Renewal)
 		s.hint = plan.hint
 		err = m.attach(s, h, false)
 	}
@@ -199,13 +199,13 @@ func (m *Mesh) dialSession(ctx context.Context, p *Peer, plan dialPlan) (*sessio
 	return s, nil
 }
 
-// renewal returns when a connection must be replaced, so that a new one is ready when the earlier of its two
+// renewalTime returns when a connection must be replaced, so that a new one is ready when the earlier of its two
 // certificates expires. Zero means never. That includes a certificate that expires within a second, because a
 // replacement would already be in use.
-func renewal(now time.Time, h handshake, maxLead time.Duration) time.Time {
-	earliestExpiry := h.expires
-	if earliestExpiry.IsZero() || (!h.ends.IsZero() && h.ends.Before(earliestExpiry)) {
-		earliestExpiry = h.ends
+func renewalTime(now time.Time, h handshake, maxLead time.Duration) time.Time {
+	earliestExpiry := h.peerExpiry
+	if earliestExpiry.IsZero() || (!h.localExpiry.IsZero() && h.localExpiry.Before(earliestExpiry)) {
+		earliestExpiry = h.localExpiry
 	}
 	remaining := earliestExpiry.Sub(now)
 	if earliestExpiry.IsZero() || remaining < time.Second {
@@ -231,7 +231,7 @@ func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Conf
 	conn := raw
 	var state *tls.ConnectionState
 	if settings != nil {
-		tlsConn := tls.Client(raw, clientSettings(settings, addr))
+		tlsConn := tls.Client(raw, clientTLSConfig(settings, addr))
 		if err := tlsConn.HandshakeContext(ctx); err != nil {
 			if errors.Is(err, io.EOF) {
 				return nil, handshake{}, errors.New("closed by the peer during the TLS handshake; check whether the peer listens on http")
@@ -262,12 +262,12 @@ func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Conf
 		return nil, handshake{}, ctx.Err()
 	}
 	raw.SetDeadline(time.Time{})
-	h.expires = expiry(state)
-	h.shown = peerCertificates(state)
+	h.peerExpiry = expiry(state)
+	h.peerCerts = peerCertificates(state)
 	return s, h, nil
 }
 
-func clientSettings(settings *tls.Config, addr string) *tls.Config {
+func clientTLSConfig(settings *tls.Config, addr string) *tls.Config {
 	settings = settings.Clone()
 	settings.NextProtos = append([]string{ALPN}, settings.NextProtos...)
 	if settings.ServerName == "" {
@@ -281,8 +281,8 @@ func clientSettings(settings *tls.Config, addr string) *tls.Config {
 	return settings
 }
 
-// dialTarget reads a peer URL.
-func dialTarget(target string) (network, addr string, secure bool, err error) {
+// parsePeerURL reads a peer URL.
+func parsePeerURL(target string) (network, addr string, secure bool, err error) {
 	u, err := url.Parse(target)
 	if err != nil {
 		return "", "", false, fmt.Errorf("peer URL: %w", err)

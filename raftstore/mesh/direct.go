@@ -14,7 +14,7 @@ type directConn struct {
 
 	mu          sync.Mutex
 	nonblocking bool
-	rest        []byte // accepted by Write, but not yet by the socket
+	unsent      []byte // accepted by Write, but not yet by the socket
 }
 
 // newDirectConn wraps a TCP connection, and returns any other as it is.
@@ -42,12 +42,12 @@ func (d *directConn) Write(p []byte) (sent int, err error) {
 		return d.Conn.Write(p)
 	}
 
-	if len(d.rest) == 0 {
+	if len(d.unsent) == 0 {
 		if sent, err = d.TryWrite(p); err != nil {
 			return 0, err
 		}
 	}
-	d.rest = append(d.rest, p[sent:]...)
+	d.unsent = append(d.unsent, p[sent:]...)
 	return len(p), nil
 }
 
@@ -55,7 +55,7 @@ func (d *directConn) Write(p []byte) (sent int, err error) {
 func (d *directConn) pending() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return len(d.rest) > 0
+	return len(d.unsent) > 0
 }
 
 // finish writes the buffered bytes, and blocks until the deadline if necessary.
@@ -66,10 +66,10 @@ func (d *directConn) finish() error {
 }
 
 func (d *directConn) finishLocked() error {
-	if len(d.rest) == 0 {
+	if len(d.unsent) == 0 {
 		return nil
 	}
-	_, err := d.Conn.Write(d.rest)
-	d.rest = d.rest[:0]
+	_, err := d.Conn.Write(d.unsent)
+	d.unsent = d.unsent[:0]
 	return err
 }

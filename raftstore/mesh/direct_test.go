@@ -14,8 +14,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// tcpEnds is a connection on loopback; ours is a directConn.
-func tcpEnds(t *testing.T) (ours *directConn, theirs net.Conn) {
+// tcpConnPair is a connection on loopback; ours is a directConn.
+func tcpConnPair(t *testing.T) (ours *directConn, theirs net.Conn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -57,7 +57,7 @@ func fill(t *testing.T, conn io.Writer, d *directConn) []byte {
 
 // A non-blocking write never waits. Bytes that the socket did not accept are sent later, in order.
 func TestDirectConn_keepsTheRestInOrder(t *testing.T) {
-	ours, theirs := tcpEnds(t)
+	ours, theirs := tcpConnPair(t)
 	written := fill(t, ours, ours)
 
 	after := []byte("after")
@@ -84,8 +84,8 @@ func TestDirectConn_keepsTheRestInOrder(t *testing.T) {
 
 func TestDirectConn_belowTLS(t *testing.T) {
 	ca := newTestCA(t)
-	ours, theirs := tcpEnds(t)
-	cert := ca.member(t, 1, time.Hour)
+	ours, theirs := tcpConnPair(t)
+	cert := ca.issue(t, 1, time.Hour)
 	server := tls.Server(ours, &tls.Config{Certificates: []tls.Certificate{cert}})
 	client := tls.Client(theirs, &tls.Config{RootCAs: ca.pool, ServerName: "127.0.0.1"})
 
@@ -117,7 +117,7 @@ func TestDirectConn_belowTLS(t *testing.T) {
 }
 
 func TestDirectConn_errors(t *testing.T) {
-	ours, theirs := tcpEnds(t)
+	ours, theirs := tcpConnPair(t)
 	theirs.(*net.TCPConn).SetLinger(0)
 	theirs.Close()
 	ours.setNonblocking(true)
@@ -130,7 +130,7 @@ func TestDirectConn_errors(t *testing.T) {
 // Queueing a frame for a peer that reads nothing does not block, and the frames
 // arrive in order once it reads them.
 func TestSession_directWritesKeepOrder(t *testing.T) {
-	ours, theirs := tcpEnds(t)
+	ours, theirs := tcpConnPair(t)
 	m := New(Config{Self: 1, ElectionTimeout: time.Second, Log: zerolog.Nop(), Times: Times{Ping: time.Hour, Write: 2 * testTimeout}})
 	defer m.Close()
 	s := newSession(m, ours, ours, nil)
@@ -161,7 +161,7 @@ func TestSession_directWritesKeepOrder(t *testing.T) {
 	for id := uint64(1); id < frames; id++ {
 		push(id)
 		if id < 300 {
-			time.Sleep(2 * directPause) // idle, so that the frame is written directly
+			time.Sleep(2 * directWriteIdle) // idle, so that the frame is written directly
 		}
 	}
 	if took := time.Since(start); took > testTimeout {

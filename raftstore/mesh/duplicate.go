@@ -12,16 +12,16 @@ import (
 // count. Duplicate yields again while they continue.
 func (m *Mesh) Duplicate() <-chan error { return m.duplicate }
 
-// noteDial records since when the peer has refused this process as a duplicate. Any other result of a dial resets that.
-func (p *Peer) noteDial(err error) {
+// recordDial records since when the peer has refused this process as a duplicate. Any other result of a dial resets that.
+func (p *Peer) recordDial(err error) {
 	var refused *RefusedError
 	duplicate := errors.As(err, &refused) && refused.ByPeer && errors.Is(err, ErrDuplicate)
 	p.mu.Lock()
 	switch {
 	case !duplicate:
-		p.duplicate = time.Time{}
-	case p.duplicate.IsZero():
-		p.duplicate = time.Now()
+		p.duplicateSince = time.Time{}
+	case p.duplicateSince.IsZero():
+		p.duplicateSince = time.Now()
 	}
 	p.mu.Unlock()
 	if duplicate {
@@ -39,7 +39,7 @@ func (m *Mesh) checkDuplicate(err error) {
 	for _, p := range m.peers {
 		p.mu.Lock()
 		switch {
-		case !p.duplicate.IsZero() && time.Since(p.duplicate) >= m.times.Duplicate:
+		case !p.duplicateSince.IsZero() && time.Since(p.duplicateSince) >= m.times.Duplicate:
 			refusing++
 		case p.in != nil || p.out != nil:
 			accepting++

@@ -47,8 +47,8 @@ func TestMesh_copyIsRefused(t *testing.T) {
 
 	original := meshes[2]
 	for id := uint64(1); id <= 2; id++ {
-		awaitBoth(t, original, id)
-		awaitBoth(t, meshes[id-1], 3)
+		awaitConnected(t, original, id)
+		awaitConnected(t, meshes[id-1], 3)
 	}
 	in, out := sessionsWith(meshes[0], 3)
 
@@ -138,7 +138,7 @@ func TestMesh_silentProcessIsSuperseded(t *testing.T) {
 		t.Errorf("accepted after %v, want half an election timeout of 500 ms", took)
 	}
 
-	if cause := old.endCause(); !errors.Is(cause, errSuperseded) {
+	if cause := old.closeCause(); !errors.Is(cause, errSuperseded) {
 		t.Errorf("the first ended with %v", cause)
 	}
 	if p := statusOf(a, 2); p.Since.Equal(since) {
@@ -224,7 +224,7 @@ func TestMesh_quickRestarts(t *testing.T) {
 }
 
 // Of two processes with the same ID, the one with fewer connected peers exits. In a tie, both do.
-func TestMesh_judgeDuplicate(t *testing.T) {
+func TestMesh_checkDuplicate(t *testing.T) {
 	for _, c := range []struct {
 		against, with int  // how many peers refuse this process, and how many are connected to it
 		fresh         bool // the refusals began just now
@@ -245,9 +245,9 @@ func TestMesh_judgeDuplicate(t *testing.T) {
 			case i >= c.against:
 				p.in = &session{}
 			case c.fresh:
-				p.duplicate = time.Now()
+				p.duplicateSince = time.Now()
 			default:
-				p.duplicate = time.Now().Add(-11 * time.Second)
+				p.duplicateSince = time.Now().Add(-11 * time.Second)
 			}
 		}
 

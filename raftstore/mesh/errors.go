@@ -138,8 +138,8 @@ func stableText(err error) string {
 // errClosedByPeer is the usual end of a connection.
 var errClosedByPeer = errors.New("closed by the peer")
 
-// connectionEnd describes the usual reasons why a connection closes.
-func connectionEnd(err error) error {
+// closeReason describes the usual reasons why a connection closes.
+func closeReason(err error) error {
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return errClosedByPeer

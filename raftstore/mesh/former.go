@@ -16,7 +16,7 @@ func (m *Mesh) KnowRemoved(removed func(id uint64) bool) {
 	defer m.mu.Unlock()
 	for _, p := range m.peers {
 		if !p.listed() {
-			m.leaveLocked(p)
+			m.unlistLocked(p)
 		}
 	}
 }
@@ -26,10 +26,10 @@ func (m *Mesh) isRemoved(id uint64) bool {
 	return removed != nil && (*removed)(id)
 }
 
-// refuseFormer returns an error for an ID that was removed. It admits any other unknown ID: that member may
+// refuseRemoved returns an error for an ID that was removed. It admits any other unknown ID: that member may
 // have been added since this one last heard of a change, and may be the only one that can report the change.
 // While a joining member replays the log, that applies to every member that was added after it.
-func (m *Mesh) refuseFormer(id uint64) error {
+func (m *Mesh) refuseRemoved(id uint64) error {
 	if m.isRemoved(id) {
 		return refuse(conclavepb.PeerRefusal_REMOVED, "member %x was removed from the cluster; "+
 			"to use its host again, run \"conclave member add\", then run \"conclave reset\" on that host, and start it with --initial-cluster-state existing. "+
@@ -38,9 +38,9 @@ func (m *Mesh) refuseFormer(id uint64) error {
 	return nil
 }
 
-// leaveLocked stops dialing a member that SetPeers no longer names. The connections of a removed member stay
+// unlistLocked stops dialing a member that SetPeers no longer names. The connections of a removed member stay
 // for Times.Grace, so that it can still learn of its removal. Those of any other member stay open.
-func (m *Mesh) leaveLocked(p *Peer) {
+func (m *Mesh) unlistLocked(p *Peer) {
 	removed := m.isRemoved(p.id)
 	if !p.listed() && !removed {
 		return // it is not being dialed, and may stay connected

@@ -15,12 +15,12 @@ import (
 )
 
 // A removed member learns of its removal, and tries again rarely.
-func TestMesh_removedIsTold(t *testing.T) {
+func TestMesh_removedPeerIsNotified(t *testing.T) {
 	t.Parallel()
 	a, urlA := tcpMesh(t, 1, nil)
 	b, urlB := tcpPeer(t, 2, urlA)
 	a.SetPeers(map[uint64][]string{2: {urlB}})
-	awaitBoth(t, a, 2)
+	awaitConnected(t, a, 2)
 
 	var dials atomic.Int32
 	var lastDial atomic.Int64
@@ -81,7 +81,7 @@ func TestMesh_removedPeerHasAGrace(t *testing.T) {
 	var removed atomic.Bool
 	a.KnowRemoved(func(uint64) bool { return removed.Load() })
 	a.SetPeers(map[uint64][]string{2: {urlB}})
-	awaitBoth(t, a, 2)
+	awaitConnected(t, a, 2)
 
 	start := time.Now()
 	removed.Store(true)
@@ -103,13 +103,13 @@ func TestMesh_removedPeerHasAGrace(t *testing.T) {
 
 // A member that is dropped from the peers but was not removed keeps its connection, and may reconnect. It may
 // be a leader whose addition this member has not applied yet.
-func TestMesh_laterPeerIsLetIn(t *testing.T) {
+func TestMesh_laterPeerIsAdmitted(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, func(c *Config) { c.Times = Times{Grace: time.Millisecond} })
 	b, urlB := tcpPeer(t, 2, urlA)
 	a.KnowRemoved(func(id uint64) bool { return id == 3 })
 	a.SetPeers(map[uint64][]string{2: {urlB}})
-	awaitBoth(t, a, 2)
-	awaitBoth(t, b, 1)
+	awaitConnected(t, a, 2)
+	awaitConnected(t, b, 1)
 
 	in, out := sessionsWith(a, 2)
 	a.SetPeers(nil)
@@ -120,7 +120,7 @@ func TestMesh_laterPeerIsLetIn(t *testing.T) {
 
 	in.close(errors.New("lost"))
 	out.close(errors.New("lost"))
-	<-out.ended
+	<-out.detached
 	testkit.Until(t, "connected again", func() bool {
 		now, _ := sessionsWith(a, 2)
 		theirs := statusOf(b, 1)
@@ -135,11 +135,11 @@ func TestMesh_laterPeerIsLetIn(t *testing.T) {
 	}
 
 	a.SetPeers(map[uint64][]string{2: {urlB}})
-	awaitBoth(t, a, 2)
+	awaitConnected(t, a, 2)
 }
 
 // A member that missed the addition of another one may learn of it only when that one connects.
-func TestMesh_unknownMemberIsHeard(t *testing.T) {
+func TestMesh_unknownMemberIsAccepted(t *testing.T) {
 	a, urlA := tcpMesh(t, 1, nil)
 	a.KnowRemoved(func(uint64) bool { return false })
 	a.SetPeers(nil)
@@ -158,7 +158,7 @@ func TestMesh_notYetAMember(t *testing.T) {
 	ca := newTestCA(t)
 	var added atomic.Bool
 	_, url := tcpMesh(t, 2, func(c *Config) {
-		ca.secured(t, 2, time.Hour)(c)
+		ca.withTLS(t, 2, time.Hour)(c)
 		c.Refusal = func(tls.ConnectionState) error {
 			if !added.Load() {
 				return fmt.Errorf("add it first: %w", ErrNotMember)
@@ -168,7 +168,7 @@ func TestMesh_notYetAMember(t *testing.T) {
 	})
 
 	a, _ := tcpMesh(t, 1, func(c *Config) {
-		ca.secured(t, 1, time.Hour)(c)
+		ca.withTLS(t, 1, time.Hour)(c)
 		c.Times.Removed = time.Hour // it must not wait as a removed member does
 	})
 

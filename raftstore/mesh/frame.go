@@ -73,7 +73,7 @@ func (f Frame) Answered() bool { return f.typ == frameRequest }
 // Peek reads a frame that an Interceptor sees; ok is false if it is neither a request nor
 // a notice. The payload is in raw's memory.
 func Peek(raw []byte) (f Frame, ok bool) {
-	f = fields(raw[4:])
+	f = decodeFrameFields(raw[4:])
 	return f, f.typ == frameRequest || f.typ == frameOneWay
 }
 
@@ -197,15 +197,15 @@ func parseFrame(body []byte, lengthCRC uint32) (Frame, error) {
 	if crc32.Update(lengthCRC, castagnoli, body[:end]) != binary.BigEndian.Uint32(body[end:]) {
 		return Frame{}, fmt.Errorf("%w: checksum differs", errBadFrame)
 	}
-	f := fields(body)
+	f := decodeFrameFields(body)
 	if f.typ < frameRequest || f.typ > frameLast {
 		return Frame{}, fmt.Errorf("%w: type %d", errBadFrame, f.typ)
 	}
 	return f, nil
 }
 
-// fields reads what follows the length, unchecked.
-func fields(body []byte) Frame {
+// decodeFrameFields reads what follows the length, unchecked.
+func decodeFrameFields(body []byte) Frame {
 	end := len(body) - 4
 	return Frame{
 		typ:     frameType(body[0]),

@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-func sealed(t testing.TB, typ frameType, id uint64, kind Kind, wait time.Duration, payload []byte) []byte {
+func encodeFrame(t testing.TB, typ frameType, id uint64, kind Kind, wait time.Duration, payload []byte) []byte {
 	t.Helper()
 	f := newOutFrame(typ, id, kind, wait, len(payload))
 	f.b = append(f.b, payload...)
@@ -25,7 +25,7 @@ func sealed(t testing.TB, typ frameType, id uint64, kind Kind, wait time.Duratio
 func TestFrame_roundTrip(t *testing.T) {
 	payload := bytes.Repeat([]byte("payload"), 50_000)
 	for _, size := range []int{0, 1, 1000, readStep, len(payload)} {
-		raw := sealed(t, frameFailure, 1<<63, 9, 1500*time.Microsecond, payload[:size])
+		raw := encodeFrame(t, frameFailure, 1<<63, 9, 1500*time.Microsecond, payload[:size])
 		f, err := readFrame(bufio.NewReader(bytes.NewReader(raw)))
 		if err != nil {
 			t.Fatal(err)
@@ -37,7 +37,7 @@ func TestFrame_roundTrip(t *testing.T) {
 }
 
 func TestPR22147_unboundedFrames(t *testing.T) {
-	raw := sealed(t, frameRequest, 1, 2, 0, []byte("text"))
+	raw := encodeFrame(t, frameRequest, 1, 2, 0, []byte("text"))
 	for at := range raw {
 		bad := bytes.Clone(raw)
 		bad[at] ^= 0x40
@@ -54,7 +54,7 @@ func TestPR22147_unboundedFrames(t *testing.T) {
 	}
 
 	for _, typ := range []frameType{0, frameLast + 1} {
-		if _, err := readFrame(bufio.NewReader(bytes.NewReader(sealed(t, typ, 1, 2, 0, nil)))); !errors.Is(err, errBadFrame) {
+		if _, err := readFrame(bufio.NewReader(bytes.NewReader(encodeFrame(t, typ, 1, 2, 0, nil)))); !errors.Is(err, errBadFrame) {
 			t.Errorf("type %d: %v", typ, err)
 		}
 	}
@@ -74,7 +74,7 @@ func TestPR22147_unboundedFrames(t *testing.T) {
 // FuzzFrame reads arbitrary bytes as frames, which must not be larger than the input.
 func FuzzFrame(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
-	f.Add(sealed(f, frameRequest, 1, 2, time.Second, []byte("text")))
+	f.Add(encodeFrame(f, frameRequest, 1, 2, time.Second, []byte("text")))
 	f.Add([]byte{0, 0, 0, 21, 1})
 	f.Add([]byte{3, 0xff, 0xff, 0xff})
 
@@ -91,7 +91,7 @@ func FuzzFrame(tf *testing.F) {
 			if total > len(b) {
 				t.Fatalf("%d bytes of frames from %d", total, len(b))
 			}
-			resealed := sealed(t, got.typ, got.ID, got.Kind, got.wait, got.Payload)
+			resealed := encodeFrame(t, got.typ, got.ID, got.Kind, got.wait, got.Payload)
 			if _, err := readFrame(bufio.NewReader(bytes.NewReader(resealed))); err != nil {
 				t.Fatal(err)
 			}
@@ -127,7 +127,7 @@ func TestSendQueue_orderAndBounds(t *testing.T) {
 		t.Errorf("%d MiB were queued", n)
 	}
 
-	room := q.nextRoom()
+	room := q.spaceFreed()
 	select {
 	case <-room:
 		t.Error("room before anything was taken")

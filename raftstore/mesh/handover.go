@@ -8,10 +8,10 @@ import (
 // handover closes a session that another one has replaced. Nothing more is queued. Each side sends its queued
 // frames and then a final frame. Once both have, no frame can have been lost.
 type handover struct {
-	retired bool
-	since   time.Time
-	said    bool // this side's final frame was sent
-	heard   bool // the peer's final frame was received
+	retired     bool
+	since       time.Time
+	endSent     bool // this side's final frame was sent
+	endReceived bool // the peer's final frame was received
 }
 
 // retire begins the handover; it returns false if the session is closed. The session must
@@ -25,7 +25,7 @@ func (s *session) retire() bool {
 	}
 	s.handover.retired = true
 	s.handover.since = time.Now()
-	close(s.full)
+	close(s.queueClosed)
 	s.wakeWriter()
 	return true
 }
@@ -33,7 +33,7 @@ func (s *session) retire() bool {
 // flushEnd flushes. If the session is retired, it first writes this side's final frame.
 func (s *session) flushEnd(bw *bufio.Writer) error {
 	s.mu.Lock()
-	mustSendEnd := s.handover.retired && !s.handover.said
+	mustSendEnd := s.handover.retired && !s.handover.endSent
 	s.mu.Unlock()
 	if !mustSendEnd {
 		return bw.Flush()
@@ -53,8 +53,8 @@ func (s *session) flushEnd(bw *bufio.Writer) error {
 	}
 
 	s.mu.Lock()
-	s.handover.said = true
-	complete := s.handover.heard
+	s.handover.endSent = true
+	complete := s.handover.endReceived
 	s.mu.Unlock()
 	if complete {
 		s.close(errRetired)
@@ -64,22 +64,22 @@ func (s *session) flushEnd(bw *bufio.Writer) error {
 
 func (s *session) receiveEnd() {
 	s.mu.Lock()
-	s.handover.heard = true
-	complete := s.handover.said
+	s.handover.endReceived = true
+	complete := s.handover.endSent
 	s.mu.Unlock()
 	if complete {
 		s.close(errRetired)
 	}
 }
 
-// endIsLeaving reports whether the peer's final frame has arrived and this side's is being sent. The peer
+// sendingFinalFrame reports whether the peer's final frame has arrived and this side's is being sent. The peer
 // closes the connection when it receives that frame, possibly before the writer has recorded that it was
 // sent. The writer then closes the session.
-func (s *session) endIsLeaving() bool {
+func (s *session) sendingFinalFrame() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	sendingEnd := s.handover.retired && !s.handover.said
-	return s.cause == nil && sendingEnd && s.handover.heard
+	sendingEnd := s.handover.retired && !s.handover.endSent
+	return s.cause == nil && sendingEnd && s.handover.endReceived
 }
 
 func (s *session) isRetired() bool {
@@ -88,15 +88,15 @@ func (s *session) isRetired() bool {
 	return s.handover.retired
 }
 
-// bulkHandover bounds the handover of a bulk connection that is not silent. It allows for a full queue
+// bulkHandoverTimeout bounds the handover of a bulk connection that is not silent. It allows for a full queue
 // at 100 kB/s.
-const bulkHandover = 5 * time.Minute
+const bulkHandoverTimeout = 5 * time.Minute
 
-// overdue says whether the handover takes too long.
-func (s *session) overdue(now time.Time) bool {
+// handoverOverdue says whether the handover takes too long.
+func (s *session) handoverOverdue(now time.Time) bool {
 	limit := s.mesh.times.Write
 	if s.isBulk() {
-		limit = bulkHandover
+		limit = bulkHandoverTimeout
 	}
 
 	s.mu.Lock()
@@ -109,7 +109,7 @@ func (s *session) probe() <-chan struct{} {
 	s.mu.Lock()
 	if s.probed == nil {
 		s.probed = make(chan struct{})
-		s.asked = time.Since(s.mesh.start)
+		s.probeSentAt = time.Since(s.mesh.start)
 	}
 	pong := s.probed
 	s.mu.Unlock()
@@ -121,7 +121,7 @@ func (s *session) probe() <-chan struct{} {
 func (s *session) receivePong(sent time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.probed != nil && sent >= s.asked {
+	if s.probed != nil && sent >= s.probeSentAt {
 		close(s.probed)
 		s.probed = nil
 	}

@@ -31,14 +31,14 @@ const (
 
 // handshake has the facts about the other side from its hello, or from its answer to one.
 type handshake struct {
-	from     uint64
-	instance string
-	nonce    uint64              // of the other side's process
-	renews   bool                // the connection replaces one that is still open
-	skew     time.Duration       // how far the other side's clock is ahead
-	expires  time.Time           // expiry of the other side's certificate; zero for none
-	shown    []*x509.Certificate // the certificates that the other side presented
-	ends     time.Time           // expiry of this side's certificate, as the other side sees it; zero for none
+	from        uint64
+	instance    string
+	nonce       uint64              // of the other side's process
+	renews      bool                // the connection replaces one that is still open
+	skew        time.Duration       // how far the other side's clock is ahead
+	peerExpiry  time.Time           // expiry of the other side's certificate; zero for none
+	peerCerts   []*x509.Certificate // the certificates that the other side presented
+	localExpiry time.Time           // expiry of this side's certificate, as the other side sees it; zero for none
 
 	incarnation string // of the other side; empty if it knew none
 	starts      string // of the other side
@@ -101,7 +101,7 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 	sentAt := time.Now()
 	err := writeHello(s.conn, &conclavepb.PeerHello{
 		Protocol: peerProtocol, ClusterId: m.cfg.ClusterID, From: m.cfg.Self, To: peer,
-		Instance: m.cfg.Instance, UnixNanos: sentAt.UnixNano(), Plan: printable(m.cfg.Plan),
+		Instance: m.cfg.Instance, UnixNanos: sentAt.UnixNano(), Plan: sanitize(m.cfg.Plan),
 		Nonce: m.nonce, Renews: renews, Incarnation: m.incarnation(), Starts: m.cfg.Starts,
 		Pair: pair, Bulk: s.isBulk(),
 	})
@@ -120,14 +120,14 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 		return handshake{}, err
 	}
 	if reply.ClusterId != m.cfg.ClusterID {
-		return handshake{}, m.otherCluster(fmt.Sprintf("the address of member %x leads", peer), reply.ClusterId, reply.Plan)
+		return handshake{}, m.otherClusterError(fmt.Sprintf("the address of member %x leads", peer), reply.ClusterId, reply.Plan)
 	}
 	if err := m.checkIncarnation(reply.MemberId, reply.Incarnation); err != nil {
 		return handshake{}, err
 	}
 
 	if refusal := reply.Refusal; refusal != nil {
-		refused := refuse(refusal.Code, "%s", printable(refusal.Text))
+		refused := refuse(refusal.Code, "%s", sanitize(refusal.Text))
 		refused.ByPeer = true
 		refused.Peer = Hello{From: reply.MemberId, Instance: reply.Instance, Starts: reply.Starts}
 		if refusal.Code == conclavepb.PeerRefusal_REVOKED && m.cfg.Renew != nil {
@@ -148,7 +148,7 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 		skew: time.Unix(0, reply.UnixNanos).Sub(sentAt.Add(halfRTT)), incarnation: reply.Incarnation, starts: reply.Starts,
 	}
 	if reply.Expires != 0 { // by the other side's clock
-		h.ends = time.Now().Add(time.Duration(reply.Expires - reply.UnixNanos))
+		h.localExpiry = time.Now().Add(time.Duration(reply.Expires - reply.UnixNanos))
 	}
 	return h, nil
 }
@@ -158,7 +158,7 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 func (m *Mesh) receiveHello(br *bufio.Reader, state *tls.ConnectionState) (handshake, error) {
 	var hello conclavepb.PeerHello
 	if err := readHello(br, &hello); err != nil {
-		return handshake{}, connectionEnd(err)
+		return handshake{}, closeReason(err)
 	}
 	h := handshake{
 		from: hello.From, instance: hello.Instance, nonce: hello.Nonce, renews: hello.Renews, incarnation: hello.Incarnation,
@@ -172,7 +172,7 @@ func (m *Mesh) receiveHello(br *bufio.Reader, state *tls.ConnectionState) (hands
 	case hello.Protocol != peerProtocol:
 		return h, refuse(conclavepb.PeerRefusal_PROTOCOL, "peer protocol %d is not spoken here, but %d", hello.Protocol, peerProtocol)
 	case hello.ClusterId != m.cfg.ClusterID:
-		return h, m.otherCluster(fmt.Sprintf("member %x belongs", hello.From), hello.ClusterId, hello.Plan)
+		return h, m.otherClusterError(fmt.Sprintf("member %x belongs", hello.From), hello.ClusterId, hello.Plan)
 	case hello.To != m.cfg.Self:
 		return h, refuse(conclavepb.PeerRefusal_OTHER_MEMBER, "this is member %x, not %x", m.cfg.Self, hello.To)
 	case hello.From == m.cfg.Self:
@@ -182,7 +182,7 @@ func (m *Mesh) receiveHello(br *bufio.Reader, state *tls.ConnectionState) (hands
 	if err := m.checkIncarnation(hello.From, hello.Incarnation); err != nil {
 		return h, err
 	}
-	if err := m.refuseFormer(hello.From); err != nil {
+	if err := m.refuseRemoved(hello.From); err != nil {
 		return h, err
 	}
 	if state != nil {
@@ -200,14 +200,14 @@ func (m *Mesh) receiveHello(br *bufio.Reader, state *tls.ConnectionState) (hands
 func (m *Mesh) replyToHello(w io.Writer, h handshake, refused *RefusedError) error {
 	msg := &conclavepb.PeerHelloReply{
 		Protocol: peerProtocol, ClusterId: m.cfg.ClusterID, MemberId: m.cfg.Self,
-		Instance: m.cfg.Instance, UnixNanos: time.Now().UnixNano(), Plan: printable(m.cfg.Plan),
+		Instance: m.cfg.Instance, UnixNanos: time.Now().UnixNano(), Plan: sanitize(m.cfg.Plan),
 		Nonce: m.nonce, Incarnation: m.incarnation(), Starts: m.cfg.Starts, Pair: h.pair,
 	}
-	if !h.expires.IsZero() {
-		msg.Expires = h.expires.UnixNano()
+	if !h.peerExpiry.IsZero() {
+		msg.Expires = h.peerExpiry.UnixNano()
 	}
 	if refused != nil {
-		msg.Refusal = &conclavepb.PeerRefusal{Code: refused.code, Text: printable(refused.Text)}
+		msg.Refusal = &conclavepb.PeerRefusal{Code: refused.code, Text: sanitize(refused.Text)}
 	}
 	return writeHello(w, msg)
 }
@@ -269,10 +269,10 @@ func (m *Mesh) checkIncarnation(peer uint64, theirs string) error {
 	}
 	return refuse(conclavepb.PeerRefusal_OTHER_CLUSTER,
 		"member %x belongs to incarnation %s of cluster %x, and member %x to incarnation %s: one of them was restored or formed again",
-		peer, printable(theirs), m.cfg.ClusterID, m.cfg.Self, ours)
+		peer, sanitize(theirs), m.cfg.ClusterID, m.cfg.Self, ours)
 }
 
-func (m *Mesh) otherCluster(subject string, cluster uint64, plan string) *RefusedError {
+func (m *Mesh) otherClusterError(subject string, cluster uint64, plan string) *RefusedError {
 	return refuse(conclavepb.PeerRefusal_OTHER_CLUSTER, "%s to cluster %x%s; this is member %x of cluster %x%s",
 		subject, cluster, inBrackets(plan), m.cfg.Self, m.cfg.ClusterID, inBrackets(m.cfg.Plan))
 }
@@ -281,11 +281,11 @@ func inBrackets(plan string) string {
 	if plan == "" {
 		return ""
 	}
-	return " (" + printable(plan) + ")"
+	return " (" + sanitize(plan) + ")"
 }
 
-// printable sanitizes a peer's text for a log line or a terminal.
-func printable(text string) string {
+// sanitize sanitizes a peer's text for a log line or a terminal.
+func sanitize(text string) string {
 	text = strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
 			return r

@@ -52,7 +52,7 @@ func TestMesh_duplicateIdentity(t *testing.T) {
 	b, urlB := tcpMesh(t, 2, nil)
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	b.SetPeers(map[uint64][]string{1: {urlA}})
-	awaitBoth(t, a, 2)
+	awaitConnected(t, a, 2)
 
 	twin, urlTwin := tcpMesh(t, 2, func(c *Config) { c.Instance = "wiped" })
 	twin.SetPeers(map[uint64][]string{1: {urlA}})
@@ -161,7 +161,7 @@ func TestMesh_garbageFromPeer(t *testing.T) {
 	testkit.Until(t, "all announcements are read", func() bool {
 		n := 0
 		for _, p := range a.Peers() {
-			if p.Inbound && a.Peer(p.ID).in.conn.heard.Load() > 0 {
+			if p.Inbound && a.Peer(p.ID).in.conn.lastRead.Load() > 0 {
 				n++
 			}
 		}
@@ -219,7 +219,7 @@ func TestMesh_laterIncarnationClosesSessions(t *testing.T) {
 	b, urlB := tcpMesh(t, 2, func(c *Config) { c.Incarnation = func() string { return "old" } })
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	b.SetPeers(map[uint64][]string{1: {urlA}})
-	awaitBoth(t, a, 2)
+	awaitConnected(t, a, 2)
 
 	learned.Store("new")
 	testkit.Until(t, "both connections are closed", func() bool {

@@ -35,7 +35,7 @@ type Hint struct {
 
 // hintable returns the host:port of a peer URL, if hints apply to it: it has a host name, and uses TLS.
 func hintable(target string) (named string, ok bool) {
-	network, named, secure, err := dialTarget(target)
+	network, named, secure, err := parsePeerURL(target)
 	if err != nil || network != "tcp" || !secure {
 		return "", false
 	}
@@ -43,9 +43,9 @@ func hintable(target string) (named string, ok bool) {
 	return named, err != nil // a host name does not parse as an IP address
 }
 
-// followHintsMeanwhile follows hints until stop is called. An old address often drops packets, so a connection to it
+// dialHintsInBackground follows hints until stop is called. An old address often drops packets, so a connection to it
 // takes seconds to fail. stop waits, because two concurrent hellos could each replace the other's session.
-func (p *Peer) followHintsMeanwhile(ctx context.Context, target string) (stop func()) {
+func (p *Peer) dialHintsInBackground(ctx context.Context, target string) (stop func()) {
 	if _, ok := hintable(target); !ok {
 		return func() {}
 	}
@@ -53,7 +53,7 @@ func (p *Peer) followHintsMeanwhile(ctx context.Context, target string) (stop fu
 	var following sync.WaitGroup
 	following.Go(func() {
 		for wait.For(ctx, hintInterval) {
-			p.followHints(ctx, target, netip.Addr{})
+			p.dialHints(ctx, target, netip.Addr{})
 		}
 	})
 	return func() {
@@ -88,9 +88,9 @@ func (p *Peer) needsOutbound() bool {
 	return !p.out.renewAt.IsZero() && !time.Now().Before(p.out.renewAt)
 }
 
-// followHints tries each hinted address if an outbound session is needed, except the one to which the name has just
+// dialHints tries each hinted address if an outbound session is needed, except the one to which the name has just
 // led. It ignores failures and refusals, because a copy may answer there.
-func (p *Peer) followHints(ctx context.Context, target string, tried netip.Addr) {
+func (p *Peer) dialHints(ctx context.Context, target string, tried netip.Addr) {
 	named, ok := hintable(target)
 	if !ok || !p.needsOutbound() {
 		return
@@ -103,7 +103,7 @@ func (p *Peer) followHints(ctx context.Context, target string, tried netip.Addr)
 
 		hint := Hint{Named: named, Addr: net.JoinHostPort(ip.String(), port), Since: time.Now()}
 		if p.dialHint(ctx, target, hint) == nil {
-			p.mesh.cfg.Log.Info().Str("remote-peer-id", p.text).Str("peer-url", target).Str("address", hint.Addr).
+			p.mesh.cfg.Log.Info().Str("remote-peer-id", p.idString).Str("peer-url", target).Str("address", hint.Addr).
 				Msg("connected to peer by its IP address, because its host name does not lead to it")
 			return
 		}
@@ -178,8 +178,8 @@ func (p *Peer) locate(ctx context.Context, id uint64) netip.Addr {
 	return ip
 }
 
-// answerLocate is the QuickHandler of kindLocate.
-func (m *Mesh) answerLocate(_ uint64, payload []byte) ([]byte, bool) {
+// handleLocate is the QuickHandler of kindLocate.
+func (m *Mesh) handleLocate(_ uint64, payload []byte) ([]byte, bool) {
 	if len(payload) != 8 {
 		return nil, true
 	}

@@ -16,20 +16,20 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// hintedAddr is where member 2 of a hintWorld sees member 3.
+// hintedAddr is where member 2 of a hintCluster sees member 3.
 const hintedAddr = "192.0.2.3:2380"
 
-// A hintWorld has three members with host names. Member 1 cannot reach member 3 by its name, but member 2 can.
+// A hintCluster has three members with host names. Member 1 cannot reach member 3 by its name, but member 2 can.
 // All connections use loopback.
-type hintWorld struct {
-	ca      *testCA
-	members [4]*Mesh
-	routes  sync.Map                    // from a dialed address to a URL
-	fresh   atomic.Bool                 // member 1 can reach member 3 by its name again
-	stale   func(context.Context) error // the result of dialing the name
-	seenAt  string
-	named   atomic.Int32 // failed dials of the name
-	hinted  atomic.Int32 // dials of seenAt
+type hintCluster struct {
+	ca           *testCA
+	members      [4]*Mesh
+	routes       sync.Map                    // from a dialed address to a URL
+	nameResolves atomic.Bool                 // member 1 can reach member 3 by its name again
+	stale        func(context.Context) error // the result of dialing the name
+	seenAt       string
+	nameDials    atomic.Int32 // failed dials of the name
+	hintDials    atomic.Int32 // dials of seenAt
 }
 
 type relocatedConn struct {
@@ -41,13 +41,13 @@ func (c relocatedConn) RemoteAddr() net.Addr {
 	return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(c.remote))
 }
 
-func newHintWorld(t *testing.T) *hintWorld {
-	w := &hintWorld{ca: newTestCA(t), seenAt: hintedAddr}
+func newHintCluster(t *testing.T) *hintCluster {
+	w := &hintCluster{ca: newTestCA(t), seenAt: hintedAddr}
 	w.stale = func(context.Context) error { return errors.New("no such host") }
 	for id := uint64(1); id <= 3; id++ {
 		var url string
 		w.members[id], url = tcpMesh(t, id, func(c *Config) {
-			w.ca.secured(t, id, time.Hour)(c)
+			w.ca.withTLS(t, id, time.Hour)(c)
 			settings := c.ClientTLS(0)
 			settings.ServerName = "127.0.0.1"
 			c.ClientTLS = func(uint64) *tls.Config { return settings }
@@ -60,13 +60,13 @@ func newHintWorld(t *testing.T) *hintWorld {
 	return w
 }
 
-func (w *hintWorld) dial(ctx context.Context, from uint64, addr string) (net.Conn, error) {
-	if from == 1 && addr == "m3:2380" && !w.fresh.Load() {
-		w.named.Add(1)
+func (w *hintCluster) dial(ctx context.Context, from uint64, addr string) (net.Conn, error) {
+	if from == 1 && addr == "m3:2380" && !w.nameResolves.Load() {
+		w.nameDials.Add(1)
 		return nil, w.stale(ctx)
 	}
 	if addr == w.seenAt {
-		w.hinted.Add(1)
+		w.hintDials.Add(1)
 	}
 	url, ok := w.routes.Load(addr)
 	if !ok {
@@ -80,7 +80,7 @@ func (w *hintWorld) dial(ctx context.Context, from uint64, addr string) (net.Con
 }
 
 // start connects the members, and returns member 1.
-func (w *hintWorld) start(t *testing.T) *Mesh {
+func (w *hintCluster) start(t *testing.T) *Mesh {
 	first := w.members[1]
 	second := w.members[2]
 	first.SetPeers(map[uint64][]string{2: {"https://m2:2380"}})
@@ -90,15 +90,15 @@ func (w *hintWorld) start(t *testing.T) *Mesh {
 	return first
 }
 
-func (w *hintWorld) awaitRounds(t *testing.T) {
-	testkit.Until(t, "several rounds have failed", func() bool { return w.named.Load() > 3 })
+func (w *hintCluster) awaitRounds(t *testing.T) {
+	testkit.Until(t, "several rounds have failed", func() bool { return w.nameDials.Load() > 3 })
 }
 
 func TestHints_untilTheNameWorks(t *testing.T) {
-	w := newHintWorld(t)
+	w := newHintCluster(t)
 	m := w.start(t)
 	testkit.Until(t, "the hint is used", func() bool { return statusOf(m, 3).Hint.Addr == hintedAddr })
-	w.fresh.Store(true)
+	w.nameResolves.Store(true)
 	testkit.Until(t, "the name is used again", func() bool {
 		if err := call(t, m, 3, "x", testTimeout); err != nil {
 			t.Fatal(err)
@@ -108,7 +108,7 @@ func TestHints_untilTheNameWorks(t *testing.T) {
 }
 
 func TestHints_oldAddressDropsPackets(t *testing.T) {
-	w := newHintWorld(t)
+	w := newHintCluster(t)
 	w.stale = func(ctx context.Context) error {
 		<-ctx.Done()
 		return ctx.Err()
@@ -120,21 +120,21 @@ func TestHints_oldAddressDropsPackets(t *testing.T) {
 func TestHints_proveNothing(t *testing.T) {
 	for name, startImpostor := range map[string]func(*testing.T, *testCA) string{
 		"another CA": func(t *testing.T, _ *testCA) string {
-			_, url := tcpMesh(t, 3, newTestCA(t).secured(t, 3, time.Hour))
+			_, url := tcpMesh(t, 3, newTestCA(t).withTLS(t, 3, time.Hour))
 			return url
 		},
 		"another member's certificate": func(t *testing.T, ca *testCA) string {
-			_, url := tcpMesh(t, 3, ca.secured(t, 4, time.Hour))
+			_, url := tcpMesh(t, 3, ca.withTLS(t, 4, time.Hour))
 			return url
 		},
 		"a copy that reports a removal": func(t *testing.T, ca *testCA) string {
-			m, url := tcpMesh(t, 3, ca.secured(t, 3, time.Hour))
+			m, url := tcpMesh(t, 3, ca.withTLS(t, 3, time.Hour))
 			m.KnowRemoved(func(id uint64) bool { return id == 1 })
 			return url
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newHintWorld(t)
+			w := newHintCluster(t)
 			w.routes.Store(hintedAddr, startImpostor(t, w.ca))
 			m := w.start(t)
 
@@ -142,31 +142,31 @@ func TestHints_proveNothing(t *testing.T) {
 				if p := statusOf(m, 3); p.Outbound || errors.Is(p.LastError, ErrHandshake) {
 					t.Fatalf("status %+v", p)
 				}
-				return w.hinted.Load() > 2
+				return w.hintDials.Load() > 2
 			})
 		})
 	}
 }
 
 func TestHints_ignoreLoopback(t *testing.T) {
-	w := newHintWorld(t)
+	w := newHintCluster(t)
 	w.seenAt = "127.0.0.6:2380"
 	w.start(t)
 	w.awaitRounds(t)
-	if n := w.hinted.Load(); n > 0 {
+	if n := w.hintDials.Load(); n > 0 {
 		t.Errorf("dialed %s %d times", w.seenAt, n)
 	}
 }
 
 func TestHints_olderMemberIsNotAskedAgain(t *testing.T) {
-	w := newHintWorld(t)
+	w := newHintCluster(t)
 	var requests atomic.Int32
 	w.members[2].HandleQuickly(kindLocate, func(uint64, []byte) ([]byte, bool) {
 		requests.Add(1)
 		return nil, false
 	})
 	w.start(t)
-	testkit.Until(t, "rounds pass without a request", func() bool { return requests.Load() > 0 && w.named.Load() > requests.Load()+3 })
+	testkit.Until(t, "rounds pass without a request", func() bool { return requests.Load() > 0 && w.nameDials.Load() > requests.Load()+3 })
 }
 
 // withoutDNS resolves no name, and remembers each peer at the loopback address.
@@ -189,9 +189,9 @@ func withoutDNS(c *Config) {
 
 func TestHints_rememberedAddressConnectsAndRenews(t *testing.T) {
 	ca := newTestCA(t)
-	_, url := tcpMesh(t, 2, ca.secured(t, 2, time.Hour))
+	_, url := tcpMesh(t, 2, ca.withTLS(t, 2, time.Hour))
 	m, _ := tcpMesh(t, 1, func(c *Config) {
-		ca.secured(t, 1, time.Hour)(c)
+		ca.withTLS(t, 1, time.Hour)(c)
 		withoutDNS(c)
 	})
 	m.SetPeers(map[uint64][]string{2: {strings.Replace(url, "http://127.0.0.1", "https://m2", 1)}})

@@ -110,7 +110,7 @@ func (w *httpServer) close() {
 		return
 	}
 	_ = w.ln.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), farewell)
+	ctx, cancel := context.WithTimeout(context.Background(), closeFlushTimeout)
 	defer cancel()
 	if w.server.Shutdown(ctx) != nil {
 		_ = w.server.Close()

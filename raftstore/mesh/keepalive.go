@@ -11,7 +11,7 @@ import (
 
 // startKeepalive makes keepaliveLoop check s until stopKeepalive. The first session starts the loop.
 func (m *Mesh) startKeepalive(s *session) {
-	s.conn.noteHeard()
+	s.conn.recordRead()
 	m.keepaliveMu.Lock()
 	defer m.keepaliveMu.Unlock()
 	if m.keptAlive == nil {
@@ -44,7 +44,7 @@ func (m *Mesh) keepaliveLoop() {
 // keepalive closes a connection that is silent or whose peer is no longer trusted. Only the side that dialed
 // pings, because the ping and the pong show both sides that the other is alive.
 func (s *session) keepalive(now time.Time) {
-	silence := now.Sub(s.mesh.start) - time.Duration(s.conn.heard.Load())
+	silence := now.Sub(s.mesh.start) - time.Duration(s.conn.lastRead.Load())
 	if err := s.checkRevoked(); err != nil {
 		s.close(err)
 		return
@@ -68,7 +68,7 @@ func (s *session) keepalive(now time.Time) {
 		s.close(errNoControl)
 	case !s.expires.IsZero() && now.After(s.expires):
 		s.close(errExpired)
-	case s.overdue(now):
+	case s.handoverOverdue(now):
 		s.close(errReplaced)
 	case !s.inbound:
 		s.ping()

@@ -18,8 +18,8 @@ import (
 const ALPN = "conclave-peer/1"
 
 const (
-	// farewell is how long a closing Mesh waits for queued frames to be sent.
-	farewell = 200 * time.Millisecond
+	// closeFlushTimeout is how long a closing Mesh waits for queued frames to be sent.
+	closeFlushTimeout = 200 * time.Millisecond
 	// MaxPeers bounds the members that a Mesh remembers only because they connected to it. It applies even
 	// without Config.Admit.
 	MaxPeers = 256
@@ -27,19 +27,19 @@ const (
 
 // Mesh holds the sessions between this member and its peers, which carry all traffic on the peer port.
 type Mesh struct {
-	created   time.Time
-	cfg       Config
-	times     Times
-	metrics   *metrics
-	start     time.Time
-	nonce     uint64 // of this process
-	lastID    atomic.Uint64
-	strangers loglimit.Keys
-	http      *httpServer
-	halfOpen  halfOpen
-	old       oldSockets
-	removed   atomic.Pointer[func(id uint64) bool] // see KnowRemoved; may be nil
-	duplicate chan error                           // room for one
+	created         time.Time
+	cfg             Config
+	times           Times
+	metrics         *metrics
+	start           time.Time
+	nonce           uint64 // of this process
+	lastID          atomic.Uint64
+	unidentifiedLog loglimit.Keys
+	http            *httpServer
+	halfOpen        halfOpen
+	old             oldSockets
+	removed         atomic.Pointer[func(id uint64) bool] // see KnowRemoved; may be nil
+	duplicate       chan error                           // room for one
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -51,7 +51,7 @@ type Mesh struct {
 	mu          sync.Mutex
 	closed      bool
 	peers       map[uint64]*Peer
-	named       map[uint64][]string // by the last SetPeers
+	peerURLs    map[uint64][]string // by the last SetPeers
 	handle      map[Kind]Handler
 	handleQuick map[Kind]QuickHandler
 	changed     chan struct{}
@@ -81,7 +81,7 @@ func New(cfg Config) *Mesh {
 	// Request IDs start at a random number, so that a response for an earlier process of this member matches
 	// no request of this one.
 	m.lastID.Store(randomID())
-	m.HandleQuickly(kindLocate, m.answerLocate)
+	m.HandleQuickly(kindLocate, m.handleLocate)
 	m.http = newHTTPServer(m)
 	return m
 }
@@ -117,7 +117,7 @@ func (m *Mesh) SetPeers(peers map[uint64][]string) {
 func (m *Mesh) Redial() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.setPeersLocked(m.named)
+	m.setPeersLocked(m.peerURLs)
 }
 
 func (m *Mesh) setPeersLocked(peers map[uint64][]string) {
@@ -125,10 +125,10 @@ func (m *Mesh) setPeersLocked(peers map[uint64][]string) {
 		return
 	}
 
-	m.named = peers
+	m.peerURLs = peers
 	for id, p := range m.peers {
 		if _, ok := peers[id]; !ok {
-			m.leaveLocked(p)
+			m.unlistLocked(p)
 		}
 	}
 
@@ -149,14 +149,14 @@ func (m *Mesh) Peer(id uint64) *Peer {
 	return m.peers[id]
 }
 
-func (m *Mesh) peerOrNew(id uint64) (*Peer, error) {
+func (m *Mesh) getOrCreatePeer(id uint64) (*Peer, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		return nil, refuse(conclavepb.PeerRefusal_CLOSING, "this member is shutting down")
 	}
 	if m.peers[id] == nil && len(m.peers) >= MaxPeers {
-		m.dropStrangersLocked()
+		m.dropUnlistedLocked()
 		if len(m.peers) >= MaxPeers {
 			return nil, refuse(conclavepb.PeerRefusal_NOT_ADMITTED, "too many members are connected")
 		}
@@ -164,9 +164,9 @@ func (m *Mesh) peerOrNew(id uint64) (*Peer, error) {
 	return m.peerLocked(id), nil
 }
 
-// dropStrangersLocked forgets members that connected earlier, are not connected, and were
+// dropUnlistedLocked forgets members that connected earlier, are not connected, and were
 // never named by SetPeers.
-func (m *Mesh) dropStrangersLocked() {
+func (m *Mesh) dropUnlistedLocked() {
 	for id, p := range m.peers {
 		if s := p.status(); !p.listed() && !s.Inbound && !s.Outbound {
 			delete(m.peers, id)

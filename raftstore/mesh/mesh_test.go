@@ -58,8 +58,8 @@ func tcpPair(t testing.TB) (a, b *Mesh) {
 	b, urlB := tcpMesh(t, 2, nil)
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	b.SetPeers(map[uint64][]string{1: {urlA}})
-	awaitBoth(t, a, 2)
-	awaitBoth(t, b, 1)
+	awaitConnected(t, a, 2)
+	awaitConnected(t, b, 1)
 	return a, b
 }
 
@@ -72,7 +72,7 @@ func statusOf(m *Mesh, peer uint64) PeerStatus {
 	return PeerStatus{}
 }
 
-func awaitBoth(t testing.TB, m *Mesh, peer uint64) {
+func awaitConnected(t testing.TB, m *Mesh, peer uint64) {
 	t.Helper()
 	testkit.Until(t, "both connections are up", func() bool {
 		p := statusOf(m, peer)
@@ -213,7 +213,7 @@ func TestMesh_closeLeavesNothing(t *testing.T) {
 	b, urlB := tcpMesh(t, 2, nil)
 	a.SetPeers(map[uint64][]string{2: {urlB}, 3: {"http://127.0.0.1:1"}})
 	b.SetPeers(map[uint64][]string{1: {urlA}})
-	awaitBoth(t, a, 2)
+	awaitConnected(t, a, 2)
 
 	client := &http.Client{Transport: &http.Transport{}}
 	resp, err := client.Get(urlA + "/x")
@@ -231,7 +231,7 @@ func TestMesh_closeLeavesNothing(t *testing.T) {
 		_, err := a.Call(context.Background(), 2, 1, nil)
 		failed <- err
 	}()
-	testkit.Until(t, "the call is handled", func() bool { return b.Peer(1).handling.Load() == 1 })
+	testkit.Until(t, "the call is handled", func() bool { return b.Peer(1).activeHandlers.Load() == 1 })
 
 	a.Close()
 	b.Close()

@@ -13,9 +13,9 @@ type metrics struct {
 	self                          string
 	sent, received                *prometheus.CounterVec
 	sendFailures, receiveFailures *prometheus.CounterVec
-	trips                         *prometheus.HistogramVec
+	roundTrips                    *prometheus.HistogramVec
 	drifts                        *prometheus.GaugeVec
-	actives, knowns               *prometheus.GaugeVec
+	activePeers, knownPeers       *prometheus.GaugeVec
 	disconnects                   *prometheus.CounterVec
 }
 
@@ -30,7 +30,7 @@ func newMetrics(reg prometheus.Registerer, self uint64) *metrics {
 			"The total number of send failures from peers."), []string{"To"})),
 		receiveFailures: prom.Register(reg, prometheus.NewCounterVec(networkOpts("peer_received_failures_total",
 			"The total number of receive failures from peers."), []string{"From"})),
-		trips: prom.Register(reg, prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		roundTrips: prom.Register(reg, prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: "etcd", Subsystem: "network", Name: "peer_round_trip_time_seconds",
 			Help: "Round-trip time between peers.",
 			// 0.1 ms to 3.3 s.
@@ -39,15 +39,15 @@ func newMetrics(reg prometheus.Registerer, self uint64) *metrics {
 		drifts: prom.Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "conclave_peer_clock_drift_seconds", Help: "Offset of a peer's clock from this member's in seconds; positive if the peer is ahead.",
 		}, []string{"To"})),
-		actives: prom.Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts(networkOpts("active_peers",
+		activePeers: prom.Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts(networkOpts("active_peers",
 			"The current number of active peer connections.")), []string{"Local", "Remote"})),
-		knowns: prom.Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts(networkOpts("known_peers",
+		knownPeers: prom.Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts(networkOpts("known_peers",
 			"The current number of known peers.")), []string{"Local", "Remote"})),
 		disconnects: prom.Register(reg, prometheus.NewCounterVec(networkOpts("disconnected_peers_total",
 			"The total number of disconnected peers."), []string{"Local", "Remote"})),
 	}
 
-	m.knowns.WithLabelValues(m.self, m.self).Set(1)
+	m.knownPeers.WithLabelValues(m.self, m.self).Set(1)
 	return m
 }
 
@@ -57,26 +57,26 @@ func networkOpts(name, help string) prometheus.CounterOpts {
 
 // addPeer starts the series of a peer.
 func (m *metrics) addPeer(p *Peer) {
-	p.sent = m.sent.WithLabelValues(p.text)
-	p.received = m.received.WithLabelValues(p.text)
-	p.sendFailures = m.sendFailures.WithLabelValues(p.text)
-	p.receiveFailures = m.receiveFailures.WithLabelValues(p.text)
-	p.trips = m.trips.WithLabelValues(p.text)
-	p.drift = m.drifts.WithLabelValues(p.text)
-	m.knowns.WithLabelValues(m.self, p.text).Set(1)
-	m.actives.WithLabelValues(m.self, p.text).Set(0)
-	m.disconnects.WithLabelValues(m.self, p.text)
+	p.sent = m.sent.WithLabelValues(p.idString)
+	p.received = m.received.WithLabelValues(p.idString)
+	p.sendFailures = m.sendFailures.WithLabelValues(p.idString)
+	p.receiveFailures = m.receiveFailures.WithLabelValues(p.idString)
+	p.roundTrips = m.roundTrips.WithLabelValues(p.idString)
+	p.drift = m.drifts.WithLabelValues(p.idString)
+	m.knownPeers.WithLabelValues(m.self, p.idString).Set(1)
+	m.activePeers.WithLabelValues(m.self, p.idString).Set(0)
+	m.disconnects.WithLabelValues(m.self, p.idString)
 }
 
 // removePeer ends the series of a former peer.
 func (m *metrics) removePeer(p *Peer) {
 	for _, vec := range []*prometheus.MetricVec{
-		m.sent.MetricVec, m.received.MetricVec, m.sendFailures.MetricVec, m.receiveFailures.MetricVec, m.trips.MetricVec, m.drifts.MetricVec,
+		m.sent.MetricVec, m.received.MetricVec, m.sendFailures.MetricVec, m.receiveFailures.MetricVec, m.roundTrips.MetricVec, m.drifts.MetricVec,
 	} {
-		vec.DeleteLabelValues(p.text)
+		vec.DeleteLabelValues(p.idString)
 	}
-	for _, vec := range []*prometheus.MetricVec{m.knowns.MetricVec, m.actives.MetricVec, m.disconnects.MetricVec} {
-		vec.DeleteLabelValues(m.self, p.text)
+	for _, vec := range []*prometheus.MetricVec{m.knownPeers.MetricVec, m.activePeers.MetricVec, m.disconnects.MetricVec} {
+		vec.DeleteLabelValues(m.self, p.idString)
 	}
 }
 
@@ -87,9 +87,9 @@ func (m *metrics) setActive(p *Peer, up bool) {
 		return
 	}
 	if up {
-		m.actives.WithLabelValues(m.self, p.text).Set(1)
+		m.activePeers.WithLabelValues(m.self, p.idString).Set(1)
 		return
 	}
-	m.actives.WithLabelValues(m.self, p.text).Set(0)
-	m.disconnects.WithLabelValues(m.self, p.text).Inc()
+	m.activePeers.WithLabelValues(m.self, p.idString).Set(0)
+	m.disconnects.WithLabelValues(m.self, p.idString).Inc()
 }

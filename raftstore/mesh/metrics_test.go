@@ -47,7 +47,7 @@ func TestMesh_metrics(t *testing.T) {
 	b, urlB := tcpMesh(t, 0xb2, nil)
 	a.SetPeers(map[uint64][]string{0xb2: {urlB}})
 	b.SetPeers(map[uint64][]string{0xa1: {urlA}})
-	awaitBoth(t, a, 0xb2)
+	awaitConnected(t, a, 0xb2)
 
 	if err := call(t, a, 0xb2, "hello", testTimeout); err != nil {
 		t.Fatal(err)

@@ -41,15 +41,15 @@ func (m *Mesh) Proved(id uint64) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	proves := func(s *session) bool { return s != nil && !s.old && len(s.shown) > 0 }
+	proves := func(s *session) bool { return s != nil && !s.old && len(s.peerCerts) > 0 }
 	return proves(p.in) || proves(p.out)
 }
 
 func (m *Mesh) usesOld() bool { return m.cfg.Old != nil && !m.old.isClosed() }
 
-// dialEither dials with the main settings, whatever the scheme of target. It falls back to the old transport if
+// dialWithFallback dials with the main settings, whatever the scheme of target. It falls back to the old transport if
 // a process responds, but opens no session.
-func (m *Mesh) dialEither(ctx context.Context, p *Peer, target string) (*session, error) {
+func (m *Mesh) dialWithFallback(ctx context.Context, p *Peer, target string) (*session, error) {
 	s, mainErr := m.dialWith(ctx, p, target, mainTLS)
 	if !errors.Is(mainErr, ErrHandshake) || !m.usesOld() {
 		return s, mainErr
@@ -64,12 +64,12 @@ func (m *Mesh) dialEither(ctx context.Context, p *Peer, target string) (*session
 // tlsHandshakeRecord is the first byte of a TLS connection (RFC 8446, section 5.1).
 const tlsHandshakeRecord = 22
 
-// acceptEither is serverTLS for a member that also accepts its old transport.
-func (m *Mesh) acceptEither(raw net.Conn) (conn net.Conn, state *tls.ConnectionState, old bool, err error) {
+// acceptWithFallback is serverTLS for a member that also accepts its old transport.
+func (m *Mesh) acceptWithFallback(raw net.Conn) (conn net.Conn, state *tls.ConnectionState, old bool, err error) {
 	if m.cfg.Old.ServerTLS == nil {
 		first := make([]byte, 1)
 		if _, err := io.ReadFull(raw, first); err != nil {
-			return nil, nil, false, errNotOurs // a port check
+			return nil, nil, false, errNotSession // a port check
 		}
 		raw = &peekedConn{Conn: raw, r: io.MultiReader(bytes.NewReader(first), raw)}
 		if first[0] != tlsHandshakeRecord {
@@ -82,19 +82,19 @@ func (m *Mesh) acceptEither(raw net.Conn) (conn net.Conn, state *tls.ConnectionS
 		old = !slices.Contains(hello.SupportedProtos, m.cfg.Old.Marker)
 		switch {
 		case !old:
-			return settingsFor(m.cfg.ServerTLS(), hello)
+			return tlsConfigFor(m.cfg.ServerTLS(), hello)
 		case m.cfg.Old.ServerTLS == nil:
 			return nil, errors.New("the other side uses TLS without --adopt-ca, but this cluster still uses plaintext")
 		}
-		return settingsFor(m.cfg.Old.ServerTLS(), hello)
+		return tlsConfigFor(m.cfg.Old.ServerTLS(), hello)
 	}
 
 	conn, state, err = m.acceptTLS(raw, either)
 	return conn, state, old, err
 }
 
-// settingsFor applies cfg.GetConfigForClient, which crypto/tls calls only on the outermost settings.
-func settingsFor(cfg *tls.Config, hello *tls.ClientHelloInfo) (*tls.Config, error) {
+// tlsConfigFor applies cfg.GetConfigForClient, which crypto/tls calls only on the outermost settings.
+func tlsConfigFor(cfg *tls.Config, hello *tls.ClientHelloInfo) (*tls.Config, error) {
 	if cfg.GetConfigForClient != nil {
 		chosen, err := cfg.GetConfigForClient(hello)
 		if err != nil {
@@ -174,8 +174,8 @@ func (s *session) checkRevoked() error {
 	if s.old {
 		revoked = s.mesh.cfg.Old.Revoked
 	}
-	if revoked == nil || len(s.shown) == 0 {
+	if revoked == nil || len(s.peerCerts) == 0 {
 		return nil
 	}
-	return revoked(s.shown)
+	return revoked(s.peerCerts)
 }

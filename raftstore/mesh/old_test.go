@@ -18,13 +18,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// adopting gives a mesh the certificate of member id, and an old transport that old configures.
-func (ca *testCA) adopting(t *testing.T, id uint64, old func(*Config)) func(*Config) {
+// withOldTransport gives a mesh the certificate of member id, and an old transport that old configures.
+func (ca *testCA) withOldTransport(t *testing.T, id uint64, old func(*Config)) func(*Config) {
 	return func(c *Config) {
 		var oldConfig Config
 		old(&oldConfig)
 		c.Old = &OldTransport{ServerTLS: oldConfig.ServerTLS, ClientTLS: oldConfig.ClientTLS, Revoked: oldConfig.Revoked, Marker: "new", Retry: time.Hour}
-		ca.secured(t, id, time.Hour)(c)
+		ca.withTLS(t, id, time.Hour)(c)
 		client := c.ClientTLS(0)
 		client.NextProtos = []string{c.Old.Marker}
 		c.ClientTLS = func(uint64) *tls.Config { return client }
@@ -35,7 +35,7 @@ func plaintext(*Config) {}
 
 // sharedCertificate is an old transport whose certificate names no member of the test.
 func sharedCertificate(t *testing.T) func(*Config) {
-	secure := newTestCA(t).secured(t, 99, time.Hour)
+	secure := newTestCA(t).withTLS(t, 99, time.Hour)
 	return func(c *Config) {
 		secure(c)
 		c.PeerID = nil
@@ -49,8 +49,8 @@ func connect(t *testing.T, scheme string, one, two func(*Config)) (a, b *Mesh) {
 	b, urlB := tcpMesh(t, 2, two)
 	a.SetPeers(map[uint64][]string{2: {strings.Replace(urlB, "http", scheme, 1)}})
 	b.SetPeers(map[uint64][]string{1: {strings.Replace(urlA, "http", scheme, 1)}})
-	awaitBoth(t, a, 2)
-	awaitBoth(t, b, 1)
+	awaitConnected(t, a, 2)
+	awaitConnected(t, b, 1)
 	return a, b
 }
 
@@ -62,11 +62,11 @@ func TestOldTransport_onlyProvedPeersOutlastIt(t *testing.T) {
 			proved   bool
 		}{
 			"old flags":      {old, false},
-			"another secret": {newTestCA(t).adopting(t, 2, old), false},
-			"same secret":    {ca.adopting(t, 2, old), true},
+			"another secret": {newTestCA(t).withOldTransport(t, 2, old), false},
+			"same secret":    {ca.withOldTransport(t, 2, old), true},
 		} {
 			t.Run(scheme+"/"+name, func(t *testing.T) {
-				a, b := connect(t, scheme, ca.adopting(t, 1, old), peer.settings)
+				a, b := connect(t, scheme, ca.withOldTransport(t, 1, old), peer.settings)
 				if err := call(t, a, 2, "before", testTimeout); err != nil || a.Proved(2) != peer.proved {
 					t.Fatalf("proved %t, call: %v", a.Proved(2), err)
 				}
@@ -89,7 +89,7 @@ func TestOldTransport_replacedAfterAnAccidentalFallback(t *testing.T) {
 	ca := newTestCA(t)
 	var works atomic.Bool
 	a, _ := connect(t, "http", func(c *Config) {
-		ca.adopting(t, 1, plaintext)(c)
+		ca.withOldTransport(t, 1, plaintext)(c)
 		c.Old.Retry = 10 * time.Millisecond
 		c.Refusal = func(tls.ConnectionState) error {
 			if works.Load() {
@@ -97,7 +97,7 @@ func TestOldTransport_replacedAfterAnAccidentalFallback(t *testing.T) {
 			}
 			return ErrNotMember
 		}
-	}, ca.adopting(t, 2, plaintext))
+	}, ca.withOldTransport(t, 2, plaintext))
 	if a.Proved(2) {
 		t.Fatal("a rejected certificate counts as proof")
 	}
@@ -108,13 +108,13 @@ func TestOldTransport_replacedAfterAnAccidentalFallback(t *testing.T) {
 func TestOldTransport_keepsItsRevocations(t *testing.T) {
 	old := sharedCertificate(t)
 	a, b := connect(t, "https", func(c *Config) {
-		newTestCA(t).adopting(t, 1, old)(c)
+		newTestCA(t).withOldTransport(t, 1, old)(c)
 		c.Times.Ping = time.Hour
 		c.Old.Revoked = func([]*x509.Certificate) error { return ErrRevoked }
 	}, old)
 	s := a.Peer(2).route()
 	s.keepalive(time.Now())
-	if err := s.endCause(); !errors.Is(err, ErrRevoked) {
+	if err := s.closeCause(); !errors.Is(err, ErrRevoked) {
 		t.Errorf("the session has ended with %v", err)
 	}
 	b.Close()
@@ -126,7 +126,7 @@ func TestOldTransport_keepsItsRevocations(t *testing.T) {
 }
 
 func TestCloseOld_closesHTTPConnections(t *testing.T) {
-	a, url := tcpMesh(t, 1, newTestCA(t).adopting(t, 1, plaintext))
+	a, url := tcpMesh(t, 1, newTestCA(t).withOldTransport(t, 1, plaintext))
 	conn, err := net.Dial("tcp", strings.TrimPrefix(url, "http://"))
 	if err != nil {
 		t.Fatal(err)

@@ -20,41 +20,41 @@ import (
 // Peer is another member: the connections with it, and the requests that wait for its responses. They
 // belong to the Peer and not to a connection, because a request and its response may use different ones.
 type Peer struct {
-	mesh *Mesh
-	id   uint64
-	text string // id as metrics and logs show it
+	mesh     *Mesh
+	id       uint64
+	idString string // id as metrics and logs show it
 
 	sent, received                prometheus.Counter // bytes
 	sendFailures, receiveFailures prometheus.Counter // messages
-	trips                         prometheus.Observer
+	roundTrips                    prometheus.Observer
 	drift                         prometheus.Gauge
-	handling                      atomic.Int32 // its calls that are being handled
+	activeHandlers                atomic.Int32 // its calls that are being handled
 
-	mu        sync.Mutex
-	urls      []string
-	stopDial  context.CancelFunc // nil: not dialled
-	stopGrace context.CancelFunc // ends the grace of a former peer; nil: none
-	removed   bool
-	in, out   *session  // control connections: dialled by the peer, dialled by us
-	progress  time.Time // see BulkProgress
-	instance  string
-	starts    string
-	since     time.Time
-	// duplicate is the time at which the peer began to refuse this process because of another
+	mu             sync.Mutex
+	urls           []string
+	stopDial       context.CancelFunc // nil: not dialled
+	stopGrace      context.CancelFunc // ends the grace of a former peer; nil: none
+	removed        bool
+	in, out        *session  // control connections: dialled by the peer, dialled by us
+	progress       time.Time // see BulkProgress
+	instance       string
+	starts         string
+	connectedSince time.Time
+	// duplicateSince is the time at which the peer began to refuse this process because of another
 	// one under its id; zero: it does not.
-	duplicate time.Time
-	lastErr   error
-	downs     loglimit.Lines // limits the log lines about the current outage
-	ups       loglimit.Lines
-	clocks    loglimit.Lines
-	rtt       time.Duration
-	skew      time.Duration
-	pending   map[uint64]*pendingRequest
-	calls     int // pending requests that count toward maxCalls
+	duplicateSince time.Time
+	lastErr        error
+	failureLog     loglimit.Lines // limits the log lines about the current outage
+	connectLog     loglimit.Lines
+	driftLog       loglimit.Lines
+	rtt            time.Duration
+	skew           time.Duration
+	pending        map[uint64]*pendingRequest
+	calls          int // pending requests that count toward maxCalls
 }
 
 func newPeer(m *Mesh, id uint64) *Peer {
-	p := &Peer{mesh: m, id: id, text: fmt.Sprintf("%x", id), pending: map[uint64]*pendingRequest{}}
+	p := &Peer{mesh: m, id: id, idString: fmt.Sprintf("%x", id), pending: map[uint64]*pendingRequest{}}
 	m.metrics.addPeer(p)
 	return p
 }
@@ -63,7 +63,7 @@ func newPeer(m *Mesh, id uint64) *Peer {
 func (p *Peer) ID() uint64 { return p.id }
 
 // String is the member's id as logs and metrics show it.
-func (p *Peer) String() string { return p.text }
+func (p *Peer) String() string { return p.idString }
 
 // Connected reports whether a frame to the peer has a connection to travel on.
 func (p *Peer) Connected() bool { return p.route() != nil }
@@ -131,14 +131,14 @@ func (p *Peer) close() {
 	p.mesh.metrics.removePeer(p)
 }
 
-// noteFailure records err as the peer's last error. It logs it at once, and then with backoff while it
+// recordFailure records err as the peer's last error. It logs it at once, and then with backoff while it
 // repeats.
-func (p *Peer) noteFailure(err error) {
+func (p *Peer) recordFailure(err error) {
 	p.setLastError(err)
 	if p.mesh.ctx.Err() != nil {
 		return
 	}
-	if suppressed, ok := p.downs.Due(stableText(err), 1, time.Now()); ok {
+	if suppressed, ok := p.failureLog.Due(stableText(err), 1, time.Now()); ok {
 		p.logFailure(err, suppressed)
 	}
 }
@@ -159,21 +159,21 @@ func (p *Peer) logFailure(err error, suppressed int) {
 	if time.Since(p.mesh.created) < startGrace && mayBeStarting(err) {
 		newEvent = p.mesh.cfg.Log.Info
 	}
-	event := newEvent().Str("remote-peer-id", p.text).Err(err)
+	event := newEvent().Str("remote-peer-id", p.idString).Err(err)
 	if suppressed > 0 {
 		event = event.Int("repeated", suppressed)
 	}
 	event.Msg("connection with peer failed")
 }
 
-// noteEnd records why a connection closed. It does not log a close by the peer, because the peer is dialed
+// recordClose records why a connection closed. It does not log a close by the peer, because the peer is dialed
 // again at once, and a failure of that is logged.
-func (p *Peer) noteEnd(cause error, disconnected bool) {
+func (p *Peer) recordClose(cause error, disconnected bool) {
 	p.setLastError(cause)
 	if p.mesh.ctx.Err() != nil || !disconnected || errors.Is(cause, errClosedByPeer) {
 		return
 	}
-	if suppressed, ok := p.downs.Due("ended", 1, time.Now()); ok {
+	if suppressed, ok := p.failureLog.Due("ended", 1, time.Now()); ok {
 		p.logFailure(cause, suppressed)
 	}
 }
@@ -188,20 +188,20 @@ func (p *Peer) setLastError(err error) {
 // logConnected logs that a disconnected peer has connected. The next failure is logged at once again, unless
 // the peer is flapping.
 func (p *Peer) logConnected(direction string) {
-	suppressed, ok := p.ups.Due("", flapping, time.Now())
+	suppressed, ok := p.connectLog.Due("", flapThreshold, time.Now())
 	if !ok {
 		return
 	}
-	p.downs.Forget()
-	event := p.mesh.cfg.Log.Info().Str("remote-peer-id", p.text).Str("direction", direction)
+	p.failureLog.Reset()
+	event := p.mesh.cfg.Log.Info().Str("remote-peer-id", p.idString).Str("direction", direction)
 	if suppressed > 0 {
 		event = event.Int("repeated", suppressed)
 	}
 	event.Msg("established connection with peer")
 }
 
-// flapping is how often a peer may reconnect within a minute before that is only counted, and not logged.
-const flapping = 10
+// flapThreshold is how often a peer may reconnect within a minute before that is only counted, and not logged.
+const flapThreshold = 10
 
 // route returns the control connection that a frame to the peer travels on: the one that the peer
 // dialled or, only while there is none, the one that we dialled.
@@ -236,7 +236,7 @@ func (p *Peer) send(ctx context.Context, l Lane, f *outFrame) error {
 			p.sendFailures.Inc()
 			return err
 		}
-		p.detach(s, s.endCause()) // then retry on the peer's other connection, if any
+		p.detach(s, s.closeCause()) // then retry on the peer's other connection, if any
 	}
 }
 
@@ -262,17 +262,17 @@ func (p *Peer) trySend(l Lane, f *outFrame) bool {
 	return queued
 }
 
-func (p *Peer) unreachable() error {
+func (p *Peer) unreachableError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.lastErr == nil {
-		return fmt.Errorf("%w: %s", ErrUnreachable, p.text)
+		return fmt.Errorf("%w: %s", ErrUnreachable, p.idString)
 	}
-	return fmt.Errorf("%w: %s: %w", ErrUnreachable, p.text, p.lastErr)
+	return fmt.Errorf("%w: %s: %w", ErrUnreachable, p.idString, p.lastErr)
 }
 
-func (p *Peer) noteRoundTrip(trip, skew time.Duration) {
-	p.trips.Observe(trip.Seconds())
+func (p *Peer) recordRoundTrip(trip, skew time.Duration) {
+	p.roundTrips.Observe(trip.Seconds())
 	p.mu.Lock()
 	p.rtt = trip
 	p.skew = skew
@@ -286,7 +286,7 @@ func (p *Peer) status() PeerStatus {
 	status := PeerStatus{
 		ID: p.id, URLs: slices.Clone(p.urls), Instance: p.instance, Starts: p.starts,
 		Inbound: p.in != nil, Outbound: p.out != nil, Addr: p.addrLocked(),
-		Since: p.since, LastError: p.lastErr, RTT: p.rtt, Skew: p.skew,
+		Since: p.connectedSince, LastError: p.lastErr, RTT: p.rtt, Skew: p.skew,
 	}
 	if p.out == nil {
 		return status

@@ -33,15 +33,15 @@ func (s *session) nextFrame() (Frame, error) {
 		return readFrame(s.br)
 	}
 
-	s.noteProgress()
+	s.scheduleProgressReport()
 	s.conn.reporter = s
 	f, err := readFrame(s.br)
 	s.conn.reporter = nil
 	return f, err
 }
 
-// noteProgress schedules a report, unless one is scheduled already.
-func (s *session) noteProgress() {
+// scheduleProgressReport schedules a report, unless one is scheduled already.
+func (s *session) scheduleProgressReport() {
 	if s.reportDue.CompareAndSwap(false, true) {
 		time.AfterFunc(progressDelay, s.reportProgress)
 	}
@@ -73,7 +73,7 @@ func (p *Peer) receiveProgress(pair uint64) {
 	defer m.keepaliveMu.Unlock()
 	for s := range m.keptAlive {
 		if s.peer == p && s.pair == pair && s.isBulk() {
-			s.conn.noteHeard()
+			s.conn.recordRead()
 		}
 	}
 }

@@ -91,8 +91,8 @@ func (q *sendQueue) popSingle() *outFrame {
 	return f
 }
 
-// nextRoom returns a channel that is closed when frames have been taken.
-func (q *sendQueue) nextRoom() <-chan struct{} {
+// spaceFreed returns a channel that is closed when frames have been taken.
+func (q *sendQueue) spaceFreed() <-chan struct{} {
 	if q.waiting == nil {
 		q.waiting = make(chan struct{})
 	}

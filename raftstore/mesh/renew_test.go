@@ -15,9 +15,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// traffic makes calls in both directions, some with delayed responses, until stop is called. stop returns the
+// startTraffic makes calls in both directions, some with delayed responses, until stop is called. stop returns the
 // number of successful calls, and the failures.
-func traffic(t *testing.T, a, b *Mesh) (stop func() (answered int, failures []error)) {
+func startTraffic(t *testing.T, a, b *Mesh) (stop func() (answered int, failures []error)) {
 	t.Helper()
 	for _, m := range []*Mesh{a, b} {
 		m.Handle(kindLate, func(ctx context.Context, _ uint64, payload []byte) ([]byte, error) {
@@ -72,8 +72,8 @@ func traffic(t *testing.T, a, b *Mesh) (stop func() (answered int, failures []er
 
 const kindLate Kind = 78
 
-// rotating issues a mesh certificates of the given lifetime, and renews each one halfway through it.
-func (ca *testCA) rotating(t *testing.T, id uint64, lifetime time.Duration) func(*Config) {
+// withRotatingCerts issues a mesh certificates of the given lifetime, and renews each one halfway through it.
+func (ca *testCA) withRotatingCerts(t *testing.T, id uint64, lifetime time.Duration) func(*Config) {
 	var mu sync.Mutex
 	var cert tls.Certificate
 	var issuedAt time.Time
@@ -81,7 +81,7 @@ func (ca *testCA) rotating(t *testing.T, id uint64, lifetime time.Duration) func
 		mu.Lock()
 		defer mu.Unlock()
 		if time.Since(issuedAt) > lifetime/2 {
-			cert = ca.member(t, id, lifetime)
+			cert = ca.issue(t, id, lifetime)
 			issuedAt = time.Now()
 		}
 		return cert
@@ -101,7 +101,7 @@ func (ca *testCA) rotating(t *testing.T, id uint64, lifetime time.Duration) func
 
 // Connections are replaced before their certificates expire, so no call fails. That includes the dialer's
 // certificate, because member 2 closes the connection when it expires.
-func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
+func TestMesh_renewsBeforeCertificatesExpire(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	t.Parallel()
 	testkit.SkipIfShort(t, "the race detector is too slow for certificates that expire within seconds")
@@ -114,13 +114,13 @@ func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 			t.Parallel()
 			stalls := testkit.MeasureStalls(t)
 			ca := newTestCA(t)
-			a, _ := tcpMesh(t, 1, ca.rotating(t, 1, lifetimes[0]))
-			b, urlB := tcpMesh(t, 2, ca.rotating(t, 2, lifetimes[1]))
+			a, _ := tcpMesh(t, 1, ca.withRotatingCerts(t, 1, lifetimes[0]))
+			b, urlB := tcpMesh(t, 2, ca.withRotatingCerts(t, 2, lifetimes[1]))
 			a.SetPeers(map[uint64][]string{2: {https(urlB)}})
 			testkit.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound && statusOf(b, 1).Inbound })
 
 			since := statusOf(a, 2).Since
-			stop := traffic(t, a, b)
+			stop := startTraffic(t, a, b)
 			previous := outboundTo(a, 2)
 			var failures []error
 			// Observe three handovers. Each connection must be retired before its certificate expires.
@@ -129,8 +129,8 @@ func TestMesh_renewsBeforeCertificatesEnd(t *testing.T) {
 					current := outboundTo(a, 2)
 					return current != nil && current != previous
 				})
-				testkit.Until(t, "the former one was handed over", func() bool { return previous.endCause() != nil })
-				if cause := previous.endCause(); !errors.Is(cause, errRetired) {
+				testkit.Until(t, "the former one was handed over", func() bool { return previous.closeCause() != nil })
+				if cause := previous.closeCause(); !errors.Is(cause, errRetired) {
 					failures = append(failures, fmt.Errorf("connection %d ended: %w", i, cause))
 				}
 				testkit.Until(t, "it is connected", func() bool {
@@ -159,8 +159,8 @@ func TestMesh_connectionEndsWithItsCertificate(t *testing.T) {
 	t.Parallel()
 	ca := newTestCA(t)
 	quick := func(c *Config) { c.Times = Times{Ping: 20 * time.Millisecond} }
-	a, _ := tcpMesh(t, 1, func(c *Config) { ca.secured(t, 1, time.Hour)(c); quick(c) })
-	_, url := tcpMesh(t, 2, ca.secured(t, 2, 3*time.Second))
+	a, _ := tcpMesh(t, 1, func(c *Config) { ca.withTLS(t, 1, time.Hour)(c); quick(c) })
+	_, url := tcpMesh(t, 2, ca.withTLS(t, 2, 3*time.Second))
 	a.SetPeers(map[uint64][]string{2: {https(url)}})
 	testkit.Until(t, "connected", func() bool { return statusOf(a, 2).Outbound })
 
@@ -171,7 +171,7 @@ func TestMesh_connectionEndsWithItsCertificate(t *testing.T) {
 		}
 		return !statusOf(a, 2).Outbound
 	})
-	if cause := last.endCause(); !errors.Is(cause, errExpired) {
+	if cause := last.closeCause(); !errors.Is(cause, errExpired) {
 		t.Errorf("ended for %v", cause)
 	}
 }
@@ -192,17 +192,17 @@ func TestRenewal_times(t *testing.T) {
 	} {
 		var h handshake
 		if c.expires != 0 {
-			h.expires = now.Add(c.expires)
+			h.peerExpiry = now.Add(c.expires)
 		}
 		if c.ends != 0 {
-			h.ends = now.Add(c.ends)
+			h.localExpiry = now.Add(c.ends)
 		}
 
 		var want time.Time
 		if c.want != 0 {
 			want = now.Add(c.want)
 		}
-		if got := renewal(now, h, time.Minute); !got.Equal(want) {
+		if got := renewalTime(now, h, time.Minute); !got.Equal(want) {
 			t.Errorf("%+v: in %v", c, got.Sub(now))
 		}
 	}
@@ -223,7 +223,7 @@ func TestSession_brokenHandoverFailsWhatWaits(t *testing.T) {
 	b, urlB := tcpMesh(t, 2, nil)
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	b.SetPeers(map[uint64][]string{1: {urlA}})
-	awaitBoth(t, a, 2)
+	awaitConnected(t, a, 2)
 
 	release := make(chan struct{})
 	defer close(release)
@@ -236,7 +236,7 @@ func TestSession_brokenHandoverFailsWhatWaits(t *testing.T) {
 		_, err := a.Call(context.Background(), 2, 1, nil)
 		failed <- err
 	}()
-	testkit.Until(t, "the call is handled", func() bool { return b.Peer(1).handling.Load() == 1 })
+	testkit.Until(t, "the call is handled", func() bool { return b.Peer(1).activeHandlers.Load() == 1 })
 
 	p := a.Peer(2)
 	p.mu.Lock()
@@ -264,7 +264,7 @@ func TestMesh_peersChange(t *testing.T) {
 	a, b := tcpPair(t)
 	changed := a.Changed()
 	first := outboundTo(a, 2)
-	stop := traffic(t, a, b)
+	stop := startTraffic(t, a, b)
 
 	_, elsewhere := tcpMesh(t, 3, nil)
 	a.SetPeers(map[uint64][]string{2: {elsewhere}})
@@ -296,8 +296,8 @@ func TestMesh_peersChange(t *testing.T) {
 		return s != nil && s.target == url
 	})
 
-	testkit.Until(t, "the former connection ended", func() bool { return first.endCause() != nil })
-	if cause := first.endCause(); !errors.Is(cause, errRetired) {
+	testkit.Until(t, "the former connection ended", func() bool { return first.closeCause() != nil })
+	if cause := first.closeCause(); !errors.Is(cause, errRetired) {
 		t.Errorf("the connection closed with %v", cause)
 	}
 	if n, failures := stop(); n == 0 || len(failures) > 0 {
@@ -310,7 +310,7 @@ func TestMesh_peersChange(t *testing.T) {
 
 // A member that comes back under an address nobody knows yet is reached through
 // the connections that it dials itself.
-func TestMesh_comesBackElsewhere(t *testing.T) {
+func TestMesh_reconnectsAtNewAddress(t *testing.T) {
 	a, b := tcpPair(t)
 	urlA := statusOf(b, 1).URLs[0]
 	b.Close()

@@ -28,13 +28,13 @@ type Answer struct {
 // no room, or its bulk connection is being opened. Then exactly one Answer goes to answers,
 // which must have room, unless Cancel comes first. After an error nothing was sent.
 func (p *Peer) Request(r Request, answers chan Answer) (id uint64, err error) {
-	return p.request(r, &pendingRequest{answers: answers})
+	return p.request(r, &pendingRequest{responses: answers})
 }
 
 // RequestFunc is Request for an answer that goes to a function. The goroutine that reads
 // the peer's connection calls it, so it must not block.
 func (p *Peer) RequestFunc(r Request, onAnswer func(Answer)) (id uint64, err error) {
-	return p.request(r, &pendingRequest{onAnswer: onAnswer})
+	return p.request(r, &pendingRequest{onResponse: onAnswer})
 }
 
 func (p *Peer) request(r Request, pending *pendingRequest) (id uint64, err error) {
@@ -69,24 +69,24 @@ func (p *Peer) Cancel(id uint64) { p.removePending(id) }
 
 // pendingRequest is a request that waits for its answer, which goes to either field.
 type pendingRequest struct {
-	answers  chan Answer // has room
-	onAnswer func(Answer)
-	counted  bool // it is a call, and counts towards maxCalls
+	responses  chan Answer // has room
+	onResponse func(Answer)
+	counted    bool // it is a call, and counts towards maxCalls
 }
 
 func (r *pendingRequest) deliver(a Answer) {
-	if r.onAnswer != nil {
-		r.onAnswer(a)
+	if r.onResponse != nil {
+		r.onResponse(a)
 		return
 	}
-	r.answers <- a
+	r.responses <- a
 }
 
 func (p *Peer) addPending(id uint64, r *pendingRequest) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r.counted && p.calls >= maxCalls {
-		return fmt.Errorf("%w: %s", ErrBusy, p.text)
+		return fmt.Errorf("%w: %s", ErrBusy, p.idString)
 	}
 	p.pending[id] = r
 	if r.counted {
@@ -112,13 +112,13 @@ func (p *Peer) removePending(id uint64) *pendingRequest {
 // failPendingLocked fails all requests. p.mu is held. A response callback may need that lock, so it runs on
 // its own goroutine.
 func (p *Peer) failPendingLocked() {
-	lost := Answer{Err: fmt.Errorf("%w: %s", ErrConnectionLost, p.text)}
+	lost := Answer{Err: fmt.Errorf("%w: %s", ErrConnectionLost, p.idString)}
 	for _, r := range p.pending {
-		if r.onAnswer != nil {
-			go r.onAnswer(lost)
+		if r.onResponse != nil {
+			go r.onResponse(lost)
 			continue
 		}
-		r.answers <- lost
+		r.responses <- lost
 	}
 	clear(p.pending)
 	p.calls = 0

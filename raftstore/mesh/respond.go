@@ -28,14 +28,14 @@ func (p *Peer) receiveRequest(s *session, f Frame) {
 		return
 	}
 
-	if p.handling.Add(1) > maxCalls {
-		p.handling.Add(-1)
+	if p.activeHandlers.Add(1) > maxCalls {
+		p.activeHandlers.Add(-1)
 		p.Refuse(f, CodeBusy, "too many calls are being handled")
 		return
 	}
 	p.mesh.wg.Go(func() {
-		defer p.handling.Add(-1)
-		ctx, cancel := context.WithTimeout(p.mesh.ctx, cmp.Or(f.wait, longestCall))
+		defer p.activeHandlers.Add(-1)
+		ctx, cancel := context.WithTimeout(p.mesh.ctx, cmp.Or(f.wait, defaultCallTimeout))
 		defer cancel()
 		payload, err := h(ctx, p.id, f.Payload)
 		if f.Answered() && !errors.Is(err, wait.ErrNoResponse) {
@@ -135,11 +135,11 @@ func newResponse(id uint64, payload []byte) *outFrame {
 	return f
 }
 
-// failureText bounds the text of an error that is sent to a peer, in bytes.
-const failureText = 4 << 10
+// maxFailureText bounds the text of an error that is sent to a peer, in bytes.
+const maxFailureText = 4 << 10
 
 func newFailure(id uint64, e *CallError) *outFrame {
-	text := e.Text[:min(len(e.Text), failureText)]
+	text := e.Text[:min(len(e.Text), maxFailureText)]
 	f := newOutFrame(frameFailure, id, Kind(e.Code), 0, len(text))
 	f.b = append(f.b, text...)
 	if f.seal() != nil {

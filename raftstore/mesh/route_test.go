@@ -23,9 +23,9 @@ type proxy struct {
 	ln     net.Listener
 	target string
 
-	mu    sync.Mutex
-	black bool // traffic is silently discarded
-	conns []net.Conn
+	mu         sync.Mutex
+	blackholed bool // traffic is silently discarded
+	conns      []net.Conn
 }
 
 func newProxy(t *testing.T, target string) *proxy {
@@ -71,7 +71,7 @@ func (p *proxy) copy(to, from net.Conn) {
 	for {
 		n, err := from.Read(buf)
 		p.mu.Lock()
-		black := p.black
+		black := p.blackholed
 		p.mu.Unlock()
 		if black {
 			continue // silently dropped; the peer sees no EOF either
@@ -88,14 +88,14 @@ func (p *proxy) copy(to, from net.Conn) {
 func (p *proxy) blackhole(on bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.black = on
+	p.blackholed = on
 }
 
 // drop ends all connections.
 func (p *proxy) drop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.black = false
+	p.blackholed = false
 	for _, c := range p.conns {
 		c.Close()
 	}
@@ -111,8 +111,8 @@ func proxiedPair(t *testing.T, limits Times) (a, b *Mesh, p *proxy) {
 	p = newProxy(t, urlB[len("http://"):])
 	a.SetPeers(map[uint64][]string{2: {p.url()}})
 	b.SetPeers(map[uint64][]string{1: {urlA}})
-	awaitBoth(t, a, 2)
-	awaitBoth(t, b, 1)
+	awaitConnected(t, a, 2)
+	awaitConnected(t, b, 1)
 	return a, b, p
 }
 
@@ -161,7 +161,7 @@ func TestMesh_blackholedAddressCutsOff(t *testing.T) {
 	}
 
 	p.drop()
-	awaitBoth(t, a, 2)
+	awaitConnected(t, a, 2)
 }
 
 // The other connection is a black hole, so that the response can only have come back on the
@@ -240,7 +240,7 @@ func TestRemote_newConnectionFailsWhatWaits(t *testing.T) {
 	defer m.Close()
 	p := newPeer(m, 2)
 
-	waiting := &pendingRequest{answers: make(chan Answer, 1), counted: true}
+	waiting := &pendingRequest{responses: make(chan Answer, 1), counted: true}
 	if err := p.addPending(1, waiting); err != nil {
 		t.Fatal(err)
 	}
@@ -249,7 +249,7 @@ func TestRemote_newConnectionFailsWhatWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	select {
-	case a := <-waiting.answers:
+	case a := <-waiting.responses:
 		if !errors.Is(a.Err, ErrConnectionLost) {
 			t.Fatalf("answered with %v", a.Err)
 		}
@@ -339,7 +339,7 @@ func stuckPeer(t *testing.T, url string, id uint64) net.Conn {
 	return conn
 }
 
-func TestMesh_stuckPeerHoldsUpNobody(t *testing.T) {
+func TestMesh_stuckPeerDoesNotBlockOthers(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	t.Parallel()
 	shorten := func(c *Config) { c.Times = Times{Silence: 5 * time.Second, Write: 5 * time.Second} }
@@ -347,7 +347,7 @@ func TestMesh_stuckPeerHoldsUpNobody(t *testing.T) {
 	b, urlB := tcpMesh(t, 2, nil)
 	a.SetPeers(map[uint64][]string{2: {urlB}})
 	b.SetPeers(map[uint64][]string{1: {urlA}})
-	awaitBoth(t, a, 2)
+	awaitConnected(t, a, 2)
 	stuckPeer(t, urlA, 3)
 	testkit.Until(t, "the stuck member is connected", func() bool { return statusOf(a, 3).Inbound })
 

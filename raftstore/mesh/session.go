@@ -32,21 +32,21 @@ var (
 // because waking writeLoop would cost more. So a peer that reads nothing delays only its own queue.
 // Mesh.keepaliveLoop pings and detects silence.
 type session struct {
-	mesh     *Mesh
-	peer     *Peer
-	inbound  bool
-	old      bool // it uses Config.Old
-	instance string
-	nonce    uint64   // of the peer's process
-	target   string   // URL that was dialled
-	raw      net.Conn // closed directly: TLS's close_notify could block
-	conn     *timedConn
-	br       *bufio.Reader
-	renews   bool                // it takes the place of one that is still open
-	expires  time.Time           // expiry of the peer's certificate; zero for none
-	shown    []*x509.Certificate // presented by the peer
-	renewAt  time.Time           // when we dial the next one; zero for not at all
-	skew     time.Duration
+	mesh      *Mesh
+	peer      *Peer
+	inbound   bool
+	old       bool // it uses Config.Old
+	instance  string
+	nonce     uint64   // of the peer's process
+	target    string   // URL that was dialled
+	raw       net.Conn // closed directly: TLS's close_notify could block
+	conn      *timedConn
+	br        *bufio.Reader
+	renews    bool                // it takes the place of one that is still open
+	expires   time.Time           // expiry of the peer's certificate; zero for none
+	peerCerts []*x509.Certificate // presented by the peer
+	renewAt   time.Time           // when we dial the next one; zero for not at all
+	skew      time.Duration
 
 	incarnation, starts string // in the peer's hello
 
@@ -58,21 +58,21 @@ type session struct {
 	hint    Hint        // zero unless it was dialed at a hinted address
 	noHints atomic.Bool // the peer does not know kindLocate
 
-	done  chan struct{} // closed by close
-	full  chan struct{} // closed once the queue takes nothing more
-	ended chan struct{} // closed when run has detached it
-	wake  chan struct{} // the queue is not empty
+	done        chan struct{} // closed by close
+	queueClosed chan struct{} // closed once the queue takes nothing more
+	detached    chan struct{} // closed when run has detached it
+	wake        chan struct{} // the queue is not empty
 
-	writing sync.Mutex // held while writing; locked before mu
-	bw      *bufio.Writer
-	wrote   time.Time // when something was written last
+	writeMu   sync.Mutex // held while writing; locked before mu
+	bw        *bufio.Writer
+	lastWrite time.Time // when something was written last
 
-	mu       sync.Mutex
-	cause    error
-	queue    sendQueue
-	handover handover
-	probed   chan struct{} // closed at the answer to a ping sent since the probe began; or nil
-	asked    time.Duration // since the mesh's start
+	mu          sync.Mutex
+	cause       error
+	queue       sendQueue
+	handover    handover
+	probed      chan struct{} // closed at the answer to a ping sent since the probe began; or nil
+	probeSentAt time.Duration // since the mesh's start
 }
 
 func newSession(m *Mesh, raw, conn net.Conn, br *bufio.Reader) *session {
@@ -80,13 +80,13 @@ func newSession(m *Mesh, raw, conn net.Conn, br *bufio.Reader) *session {
 	timed.direct, _ = raw.(*directConn)
 	s := &session{
 		mesh: m, raw: raw, br: br, conn: timed,
-		bw:    bufio.NewWriterSize(timed, 64<<10),
-		done:  make(chan struct{}),
-		full:  make(chan struct{}),
-		ended: make(chan struct{}),
-		wake:  make(chan struct{}, 1),
+		bw:          bufio.NewWriterSize(timed, 64<<10),
+		done:        make(chan struct{}),
+		queueClosed: make(chan struct{}),
+		detached:    make(chan struct{}),
+		wake:        make(chan struct{}, 1),
 	}
-	s.writing.Lock() // until run: the hello's answer goes first
+	s.writeMu.Lock() // until run: the hello's answer goes first
 	return s
 }
 
@@ -104,16 +104,16 @@ func (s *session) close(cause error) {
 	if s.cause != nil {
 		return
 	}
-	s.cause = connectionEnd(cause)
+	s.cause = closeReason(cause)
 	close(s.done)
 	if !s.handover.retired {
-		close(s.full)
+		close(s.queueClosed)
 	}
 	s.raw.Close()
 	s.mesh.old.remove(s.raw)
 }
 
-func (s *session) endCause() error {
+func (s *session) closeCause() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.cause
@@ -121,9 +121,9 @@ func (s *session) endCause() error {
 
 // run serves an attached session until it ends.
 func (s *session) run() {
-	s.conn.count(s.peer)
-	s.writing.Unlock()
-	stop := context.AfterFunc(s.mesh.ctx, func() { s.raw.SetWriteDeadline(time.Now().Add(farewell)) })
+	s.conn.setPeer(s.peer)
+	s.writeMu.Unlock()
+	stop := context.AfterFunc(s.mesh.ctx, func() { s.raw.SetWriteDeadline(time.Now().Add(closeFlushTimeout)) })
 	defer stop()
 	s.mesh.startKeepalive(s)
 	defer s.mesh.stopKeepalive(s)
@@ -143,7 +143,7 @@ func (s *session) run() {
 			if !errors.Is(err, io.EOF) && !errors.Is(err, net.ErrClosed) {
 				s.peer.receiveFailures.Inc()
 			}
-			if !s.endIsLeaving() {
+			if !s.sendingFinalFrame() {
 				s.close(err)
 			}
 			break
@@ -152,13 +152,13 @@ func (s *session) run() {
 	}
 
 	writer.Wait()
-	cause := s.endCause()
+	cause := s.closeCause()
 	if s.handover.retired && !errors.Is(cause, errRetired) {
-		s.peer.noteLoss()
+		s.peer.onFramesLost()
 	}
 	s.peer.detach(s, cause)
 	s.closeBulk(cause)
-	close(s.ended)
+	close(s.detached)
 }
 
 // handleFrame must not block, because it runs on the goroutine that reads the connection.
@@ -182,7 +182,7 @@ func (s *session) handleFrame(f Frame) {
 			s.receivePong(sent)
 			roundTrip := time.Since(s.mesh.start) - sent
 			peerClock := time.Unix(0, int64(binary.BigEndian.Uint64(f.Payload[8:])))
-			s.peer.noteRoundTrip(roundTrip, time.Until(peerClock)+roundTrip/2)
+			s.peer.recordRoundTrip(roundTrip, time.Until(peerClock)+roundTrip/2)
 		}
 	case frameProgress:
 		s.peer.receiveProgress(f.ID)
@@ -202,7 +202,7 @@ func (s *session) send(ctx context.Context, l Lane, f *outFrame) error {
 		}
 		select {
 		case <-room:
-		case <-s.full:
+		case <-s.queueClosed:
 			return errSessionClosed
 		case <-ctx.Done():
 			f.release()
@@ -224,11 +224,11 @@ func (s *session) push(l Lane, f *outFrame) (queued bool, room <-chan struct{}) 
 	s.mu.Lock()
 	if s.cause != nil || s.handover.retired {
 		s.mu.Unlock()
-		return false, s.full
+		return false, s.queueClosed
 	}
 	if !s.queue.add(l, f) {
 		defer s.mu.Unlock()
-		return false, s.queue.nextRoom()
+		return false, s.queue.spaceFreed()
 	}
 	s.mu.Unlock()
 	// Frames in Latest are often replaced, so they are left to writeLoop and not written by the caller.

@@ -55,8 +55,8 @@ func newTestCA(t *testing.T) *testCA {
 	return &testCA{cert, key, pool}
 }
 
-// member issues a certificate for id that expires after life.
-func (ca *testCA) member(t *testing.T, id uint64, life time.Duration) tls.Certificate {
+// issue issues a certificate for id that expires after life.
+func (ca *testCA) issue(t *testing.T, id uint64, life time.Duration) tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -84,9 +84,9 @@ func memberOf(state tls.ConnectionState) (uint64, error) {
 	return id, err
 }
 
-// secured gives a mesh the certificate of member id.
-func (ca *testCA) secured(t *testing.T, id uint64, life time.Duration) func(*Config) {
-	cert := ca.member(t, id, life)
+// withTLS gives a mesh the certificate of member id.
+func (ca *testCA) withTLS(t *testing.T, id uint64, life time.Duration) func(*Config) {
+	cert := ca.issue(t, id, life)
 	return func(c *Config) {
 		c.ServerTLS = func() *tls.Config {
 			return &tls.Config{Certificates: []tls.Certificate{cert}, ClientCAs: ca.pool, ClientAuth: tls.RequireAndVerifyClientCert}
@@ -105,12 +105,12 @@ func https(url string) string { return strings.Replace(url, "http://", "https://
 
 func TestMesh_overTLS(t *testing.T) {
 	ca := newTestCA(t)
-	a, urlA := tcpMesh(t, 1, ca.secured(t, 1, time.Hour))
-	b, urlB := tcpMesh(t, 2, ca.secured(t, 2, time.Hour))
+	a, urlA := tcpMesh(t, 1, ca.withTLS(t, 1, time.Hour))
+	b, urlB := tcpMesh(t, 2, ca.withTLS(t, 2, time.Hour))
 	a.SetPeers(map[uint64][]string{2: {https(urlB)}})
 	b.SetPeers(map[uint64][]string{1: {https(urlA)}})
-	awaitBoth(t, a, 2)
-	awaitBoth(t, b, 1)
+	awaitConnected(t, a, 2)
+	awaitConnected(t, b, 1)
 
 	for _, size := range []int{10, 5 << 20} {
 		if err := call(t, a, 2, strings.Repeat("s", size), testTimeout); err != nil {
@@ -118,7 +118,7 @@ func TestMesh_overTLS(t *testing.T) {
 		}
 	}
 
-	cert := ca.member(t, 7, time.Hour)
+	cert := ca.issue(t, 7, time.Hour)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{
 		Certificates: []tls.Certificate{cert}, RootCAs: ca.pool,
 	}}}
@@ -137,7 +137,7 @@ func TestMesh_overTLS(t *testing.T) {
 func TestMesh_tlsRefusals(t *testing.T) {
 	ca := newTestCA(t)
 	other := newTestCA(t)
-	_, urlB := tcpMesh(t, 2, ca.secured(t, 2, time.Hour))
+	_, urlB := tcpMesh(t, 2, ca.withTLS(t, 2, time.Hour))
 	_, plain := tcpMesh(t, 2, nil)
 
 	for name, c := range map[string]struct {
@@ -145,11 +145,11 @@ func TestMesh_tlsRefusals(t *testing.T) {
 		url      string
 		want     string
 	}{
-		"another member's certificate": {ca.secured(t, 9, time.Hour), https(urlB), "the certificate is member 9's, not 1's"},
-		"another authority":            {other.secured(t, 1, time.Hour), https(urlB), "unknown authority"},
-		"expired":                      {ca.secured(t, 1, -time.Minute), https(urlB), "certificate"},
+		"another member's certificate": {ca.withTLS(t, 9, time.Hour), https(urlB), "the certificate is member 9's, not 1's"},
+		"another authority":            {other.withTLS(t, 1, time.Hour), https(urlB), "unknown authority"},
+		"expired":                      {ca.withTLS(t, 1, -time.Minute), https(urlB), "certificate"},
 		"plaintext to TLS":             {nil, urlB, "whether the peer listens on https"},
-		"TLS to plaintext":             {ca.secured(t, 1, time.Hour), https(plain), "whether the peer listens on http"},
+		"TLS to plaintext":             {ca.withTLS(t, 1, time.Hour), https(plain), "whether the peer listens on http"},
 		"no certificate configured":    {nil, https(urlB), "no peer certificate is configured"},
 		"no port":                      {nil, "http://example.com", "has no port"},
 		"odd scheme":                   {nil, "ftp://example.com:1", "the scheme must be http or https"},
@@ -169,11 +169,11 @@ func TestMesh_tlsRefusals(t *testing.T) {
 func TestMesh_refusalNamesTheReason(t *testing.T) {
 	ca := newTestCA(t)
 	_, url := tcpMesh(t, 2, func(c *Config) {
-		ca.secured(t, 2, time.Hour)(c)
+		ca.withTLS(t, 2, time.Hour)(c)
 		c.Refusal = func(tls.ConnectionState) error { return errors.New("trust domain aaa is not bbb") }
 	})
 
-	a, _ := tcpMesh(t, 1, ca.secured(t, 1, time.Hour))
+	a, _ := tcpMesh(t, 1, ca.withTLS(t, 1, time.Hour))
 	a.SetPeers(map[uint64][]string{2: {https(url)}})
 	testkit.Until(t, "the reason arrives", func() bool {
 		err := statusOf(a, 2).LastError
@@ -195,9 +195,9 @@ func TestMesh_refusalNamesTheReason(t *testing.T) {
 // A client that negotiates another protocol must not be accepted as a member.
 func TestMesh_sessionNeedsItsProtocol(t *testing.T) {
 	ca := newTestCA(t)
-	a, url := tcpMesh(t, 1, ca.secured(t, 1, time.Hour))
+	a, url := tcpMesh(t, 1, ca.withTLS(t, 1, time.Hour))
 	conn, err := tls.Dial("tcp", url[len("http://"):], &tls.Config{
-		Certificates: []tls.Certificate{ca.member(t, 2, time.Hour)}, RootCAs: ca.pool, NextProtos: []string{"http/1.1"},
+		Certificates: []tls.Certificate{ca.issue(t, 2, time.Hour)}, RootCAs: ca.pool, NextProtos: []string{"http/1.1"},
 	})
 	if err != nil {
 		t.Fatal(err)

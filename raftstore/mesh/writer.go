@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// directPause is how long a connection must have been idle for writeNow. On a busier connection writeLoop
+// directWriteIdle is how long a connection must have been idle for writeNow. On a busier connection writeLoop
 // combines many frames into one write.
-const directPause = 100 * time.Microsecond
+const directWriteIdle = 100 * time.Microsecond
 
 func (s *session) writeLoop() {
 	for {
@@ -31,9 +31,9 @@ func (s *session) writeLoop() {
 
 // flush completes any partial write of writeNow, then writes frames until the queue is empty.
 func (s *session) flush() error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	defer func() { s.wrote = time.Now() }()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	defer func() { s.lastWrite = time.Now() }()
 	s.conn.inWrite.Store(true)
 	defer s.conn.inWrite.Store(false)
 
@@ -61,13 +61,13 @@ func (s *session) flush() error {
 // writeNow writes the one small frame that is queued, without blocking. It returns false if
 // writeLoop has to write the frame or a rest of it.
 func (s *session) writeNow() bool {
-	if s.conn.direct == nil || !s.writing.TryLock() {
+	if s.conn.direct == nil || !s.writeMu.TryLock() {
 		return false
 	}
-	defer s.writing.Unlock()
+	defer s.writeMu.Unlock()
 
 	now := time.Now()
-	if now.Sub(s.wrote) < directPause || s.conn.direct.pending() {
+	if now.Sub(s.lastWrite) < directWriteIdle || s.conn.direct.pending() {
 		return false
 	}
 
@@ -80,7 +80,7 @@ func (s *session) writeNow() bool {
 
 	incomplete, err := s.conn.writeNow(f.b)
 	f.release()
-	s.wrote = now
+	s.lastWrite = now
 	if err != nil {
 		s.peer.sendFailures.Inc()
 		s.close(err)
@@ -97,26 +97,26 @@ type timedConn struct {
 	net.Conn
 	direct   *directConn // below Conn; nil unless it is a TCP connection
 	start    time.Time
-	heard    atomic.Int64 // nanoseconds since start
+	lastRead atomic.Int64 // nanoseconds since start
 	inWrite  atomic.Bool  // a write that may block is in progress
 	peer     atomic.Pointer[Peer]
 	reporter *session // reports each read as progress; may be nil; only the reader uses it
 }
 
-// writePiece is how many bytes are written and counted at a time.
-const writePiece = 256 << 10
+// writeChunkBytes is how many bytes are written and counted at a time.
+const writeChunkBytes = 256 << 10
 
-func (c *timedConn) noteHeard() { c.heard.Store(int64(time.Since(c.start))) }
+func (c *timedConn) recordRead() { c.lastRead.Store(int64(time.Since(c.start))) }
 
-// count attributes further traffic to the byte counters of p.
-func (c *timedConn) count(p *Peer) { c.peer.Store(p) }
+// setPeer attributes further traffic to the byte counters of p.
+func (c *timedConn) setPeer(p *Peer) { c.peer.Store(p) }
 
 func (c *timedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 {
-		c.noteHeard()
+		c.recordRead()
 		if c.reporter != nil {
-			c.reporter.noteProgress()
+			c.reporter.scheduleProgressReport()
 		}
 		if peer := c.peer.Load(); peer != nil {
 			peer.received.Add(float64(n))
@@ -131,7 +131,7 @@ func (c *timedConn) Write(p []byte) (int, error) {
 		if err := c.limitWrite(); err != nil {
 			return written, err
 		}
-		n, err := c.Conn.Write(p[written:min(len(p), written+writePiece)])
+		n, err := c.Conn.Write(p[written:min(len(p), written+writeChunkBytes)])
 		written += n
 		if peer := c.peer.Load(); peer != nil {
 			peer.sent.Add(float64(n))
@@ -148,7 +148,7 @@ func (c *timedConn) limitWrite() error {
 	if !c.closing() {
 		return nil
 	}
-	return c.SetWriteDeadline(time.Now().Add(farewell))
+	return c.SetWriteDeadline(time.Now().Add(closeFlushTimeout))
 }
 
 func (c *timedConn) closing() bool {

@@ -21,8 +21,8 @@ const (
 	// groupBytes bounds one group, unless a single entry is larger. Encoding a group copies it in memory, and
 	// the bound lets the first entries of a long queue become durable before the rest.
 	groupBytes = 8 << 20
-	// spareWaits is how many durableWait values are kept for reuse.
-	spareWaits = 16
+	// maxFreeWaits is how many durableWait values are kept for reuse.
+	maxFreeWaits = 16
 )
 
 // groupLimit is groupBytes for this member's memory.
@@ -63,13 +63,13 @@ func (s *Log) enqueue(logs []*raft.Log) (wait bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// An empty queue accepts a call of any size; an oversized one would otherwise wait forever.
-	for s.queued > 0 && s.queued+size > queueBytes && s.usable() == nil {
+	for s.queued > 0 && s.queued+size > queueBytes && s.checkUsable() == nil {
 		s.idle.Wait()
 	}
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		return false, err
 	}
-	if err := s.checkContinues(logs); err != nil {
+	if err := s.checkContiguous(logs); err != nil {
 		return false, err
 	}
 
@@ -89,17 +89,17 @@ func (s *Log) enqueue(logs []*raft.Log) (wait bool, err error) {
 	return wait, nil
 }
 
-// usable returns nil while the log can be changed. s.mu is held.
-func (s *Log) usable() error {
+// checkUsable returns nil while the log can be changed. s.mu is held.
+func (s *Log) checkUsable() error {
 	if s.failed == nil && s.closed {
 		return ErrClosed
 	}
 	return s.failed
 }
 
-// checkContinues returns an error unless the entries continue the log. The first entry of a new
+// checkContiguous returns an error unless the entries continue the log. The first entry of a new
 // log may have any index. s.mu is held.
-func (s *Log) checkContinues(logs []*raft.Log) error {
+func (s *Log) checkContiguous(logs []*raft.Log) error {
 	next := s.last.Load() + 1
 	if next == 1 {
 		next = logs[0].Index
@@ -112,9 +112,9 @@ func (s *Log) checkContinues(logs []*raft.Log) error {
 	return nil
 }
 
-// write is the writer's goroutine. It writes the queued entries in groups until the log is closed and the
+// writeLoop is the writer's goroutine. It writes the queued entries in groups until the log is closed and the
 // queue is empty, or a write fails.
-func (s *Log) write() {
+func (s *Log) writeLoop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for {
@@ -158,7 +158,7 @@ func (s *Log) writeGroup(group []*raft.Log) {
 		dataBytes += len(l.Data)
 	}
 	if err == nil {
-		s.meters.group(len(group), dataBytes, took)
+		s.metrics.observeGroup(len(group), dataBytes, took)
 	}
 
 	s.mu.Lock()
@@ -174,7 +174,7 @@ func (s *Log) writeGroup(group []*raft.Log) {
 func (s *Log) advance(index uint64) {
 	s.durable.Store(index)
 	s.cache.evict(index)
-	s.answerWaits()
+	s.notifyWaiters()
 }
 
 // fail records the first failure of the log and returns it. The log cannot be used any more, and
@@ -188,7 +188,7 @@ func (s *Log) fail(err error) error {
 	}
 
 	s.failed = err
-	s.answerWaits()
+	s.notifyWaiters()
 	s.work.Broadcast()
 	s.idle.Broadcast()
 	fatal := s.fatal
@@ -209,9 +209,9 @@ func (s *Log) Close() error {
 	s.idle.Broadcast()
 	s.mu.Unlock()
 
-	s.ended.Wait()
+	s.writerWG.Wait()
 	s.mu.Lock()
-	s.answerWaits()
+	s.notifyWaiters()
 	failed := s.failed
 	s.mu.Unlock()
 	return errors.Join(failed, s.disk.Close())
@@ -264,8 +264,8 @@ func (s *Log) await(index uint64, flush bool, quit <-chan struct{}) error {
 	case err := <-w.result:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if len(s.spare) < spareWaits {
-			s.spare = append(s.spare, w)
+		if len(s.freeWaits) < maxFreeWaits {
+			s.freeWaits = append(s.freeWaits, w)
 		}
 		return err
 	case <-quit:
@@ -281,8 +281,8 @@ func (s *Log) registerWait(index uint64, flush bool) *durableWait {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var w *durableWait
-	if n := len(s.spare); n > 0 {
-		w, s.spare = s.spare[n-1], s.spare[:n-1]
+	if n := len(s.freeWaits); n > 0 {
+		w, s.freeWaits = s.freeWaits[n-1], s.freeWaits[:n-1]
 	} else {
 		w = &durableWait{result: make(chan error, 1)}
 	}
@@ -290,13 +290,13 @@ func (s *Log) registerWait(index uint64, flush bool) *durableWait {
 	w.index = index
 	w.flush = flush
 	s.waits = append(s.waits, w)
-	s.answerWaits()
+	s.notifyWaiters()
 	return w
 }
 
-// answerWaits answers the waits whose outcome is known. There are few waits: one for each peer,
+// notifyWaiters answers the waits whose outcome is known. There are few waits: one for each peer,
 // and one for the applier. s.mu is held.
-func (s *Log) answerWaits() {
+func (s *Log) notifyWaiters() {
 	kept := s.waits[:0]
 	for _, w := range s.waits {
 		if w.flush { // removed entries need no wait

@@ -11,7 +11,7 @@ import (
 
 const slowWrite = 10 * time.Millisecond
 
-func slowly(string) time.Duration { return slowWrite }
+func slowWriteDelay(string) time.Duration { return slowWrite }
 
 // Entries can be read at once, and are durable later. Entries that come while a group is being
 // written form one group.
@@ -19,7 +19,7 @@ func TestLog_groups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newMemoryDisk()
 		s := openMemory(t, b, true)
-		b.hooks(slowly, nil)
+		b.setHooks(slowWriteDelay, nil)
 
 		start := time.Now()
 		for i := uint64(1); i <= 100; i++ {
@@ -49,7 +49,7 @@ func TestLog_configurationIsDurable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newMemoryDisk()
 		s := openMemory(t, b, true)
-		b.hooks(slowly, nil)
+		b.setHooks(slowWriteDelay, nil)
 		logs := entries(1, 3, 1)
 		logs[1].Type = raft.LogConfiguration
 		for _, l := range logs[:2] {
@@ -72,7 +72,7 @@ func TestLog_waitersOfFailedWrite(t *testing.T) {
 		fatal := 0
 		s.fatal = func(error) { fatal++ }
 		broken := errors.New("broken")
-		b.hooks(slowly, func(string) error { return broken })
+		b.setHooks(slowWriteDelay, func(string) error { return broken })
 		must(t, s.StoreLogs(entries(1, 2, 1)))
 
 		answers := make(chan error, 3)
@@ -85,7 +85,7 @@ func TestLog_waitersOfFailedWrite(t *testing.T) {
 			}
 		}
 
-		b.hooks(nil, nil)
+		b.setHooks(nil, nil)
 		if err := s.StoreLogs(entries(3, 3, 1)); !errors.Is(err, broken) {
 			t.Errorf("stored after a failure: %v", err)
 		}
@@ -102,7 +102,7 @@ func TestLog_tailRemovedInQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newMemoryDisk()
 		s := openMemory(t, b, true)
-		b.hooks(slowly, nil)
+		b.setHooks(slowWriteDelay, nil)
 		for i := uint64(1); i <= 6; i++ { // 1 is being written, the rest is queued
 			must(t, s.StoreLogs(entries(i, i, 1)))
 			synctest.Wait()
@@ -150,7 +150,7 @@ func TestLog_queueBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newMemoryDisk()
 		s := openMemory(t, b, true)
-		b.hooks(slowly, nil)
+		b.setHooks(slowWriteDelay, nil)
 
 		data := make([]byte, groupBytes)
 		start := time.Now()
@@ -175,7 +175,7 @@ func TestLog_closeWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newMemoryDisk()
 		s := openMemory(t, b, true)
-		b.hooks(slowly, nil)
+		b.setHooks(slowWriteDelay, nil)
 		for i := uint64(1); i <= 5; i++ {
 			must(t, s.StoreLogs(entries(i, i, 1)))
 			synctest.Wait() // the first is being written
@@ -220,7 +220,7 @@ func TestLog_stuck(t *testing.T) {
 		must(t, s.StoreLogs(entries(1, 3, 1)))
 		must(t, s.Flush(nil))
 
-		b.hooks(func(string) time.Duration { return time.Hour }, nil)
+		b.setHooks(func(string) time.Duration { return time.Hour }, nil)
 		for name, hang := range map[string]func(){
 			opStoreLogs:   func() { s.StoreLog(&raft.Log{Index: 4, Type: raft.LogConfiguration}) },
 			opDeleteRange: func() { s.DeleteRange(1, 2) },
@@ -250,7 +250,7 @@ func TestLog_resetInterrupted(t *testing.T) {
 		must(t, s.Flush(nil))
 
 		var crashed *memoryDisk
-		b.hooks(nil, func(o string) error {
+		b.setHooks(nil, func(o string) error {
 			if o == op {
 				crashed = b.crash(false)
 			}

@@ -15,10 +15,10 @@ func TestCheck_newSegmentWithoutItsSize(t *testing.T) {
 		dir := t.TempDir()
 		rng := rand.New(rand.NewPCG(5, 5))
 		s := mustOpenSmall(t, dir)
-		if err := s.StoreLogs(noise(rng, 1, 3, 1500)); err != nil { // seals the first segment
+		if err := s.StoreLogs(randomEntries(rng, 1, 3, 1500)); err != nil { // seals the first segment
 			t.Fatal(err)
 		}
-		begin(t, s, 4)
+		beginSegment(t, s, 4)
 		must(t, s.Close())
 
 		tail := tailOf(t, dir)
@@ -32,7 +32,7 @@ func TestCheck_newSegmentWithoutItsSize(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%d bytes, %d entries: %v", size, last-1, err)
 			}
-			must(t, errors.Join(s.StoreLogs(noise(rng, last, last, 100)), s.Close()))
+			must(t, errors.Join(s.StoreLogs(randomEntries(rng, last, last, 100)), s.Close()))
 		}
 	}
 }

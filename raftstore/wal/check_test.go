@@ -23,7 +23,7 @@ func TestCheck_anyByte(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 2))
 	step := testkit.Cases(240, 24)
 
-	for _, file := range s.parts {
+	for _, file := range s.files {
 		used := s.used(t, file)
 		tried := 0
 		refused := 0
@@ -50,9 +50,9 @@ func TestCheck_anyByte(t *testing.T) {
 				return b
 			}
 
-			s.with(t, file, change, func() {
+			s.withModifiedFile(t, file, change, func() {
 				description := fmt.Sprintf("%s, byte %d of %d, was %02x", file, offset, used, original)
-				if s.outcome(t, description, file) != nil {
+				if s.openAndVerify(t, description, file) != nil {
 					refused++
 				} else if offset < used {
 					t.Errorf("%s: not noticed", description)
@@ -69,33 +69,33 @@ func TestCheck_anyByte(t *testing.T) {
 func TestCheck_sectorsAndFiles(t *testing.T) {
 	s := sampleLog(t, false)
 	last := s.lastBatch(t)
-	for _, file := range s.parts {
+	for _, file := range s.files {
 		used := s.used(t, file)
-		for offset := 0; offset < used; offset += sector {
-			s.with(t, file, func(b []byte) []byte {
-				clear(b[offset:min(offset+sector, len(b))])
+		for offset := 0; offset < used; offset += sectorSize {
+			s.withModifiedFile(t, file, func(b []byte) []byte {
+				clear(b[offset:min(offset+sectorSize, len(b))])
 				return b
 			}, func() {
-				if file == s.tailName() && offset+sector > last {
+				if file == s.tailName() && offset+sectorSize > last {
 					return // this looks like a torn write; see TestCheck_lastBatch
 				}
-				if s.outcome(t, fmt.Sprintf("%s without the sector at %d", file, offset), file) == nil {
+				if s.openAndVerify(t, fmt.Sprintf("%s without the sector at %d", file, offset), file) == nil {
 					t.Errorf("%s: the zeroed sector at %d was not detected", file, offset)
 				}
 			})
 		}
 
 		for _, size := range []int{0, 1, 31, 32, 511, used / 2, used - 1, used} {
-			s.with(t, file, func(b []byte) []byte { return b[:size] }, func() {
-				intact := s.outcome(t, fmt.Sprintf("%s cut to %d", file, size), file) == nil
+			s.withModifiedFile(t, file, func(b []byte) []byte { return b[:size] }, func() {
+				intact := s.openAndVerify(t, fmt.Sprintf("%s cut to %d", file, size), file) == nil
 				if sealedOrMeta := file != s.tailName(); intact != (sealedOrMeta && size == used) {
 					t.Errorf("%s truncated to %d of %d: intact %v", file, size, used, intact)
 				}
 			})
 		}
 
-		s.with(t, file, func([]byte) []byte { return nil }, func() {
-			if s.outcome(t, file+" missing", file) == nil {
+		s.withModifiedFile(t, file, func([]byte) []byte { return nil }, func() {
+			if s.openAndVerify(t, file+" missing", file) == nil {
 				t.Errorf("the loss of %s was not detected", file)
 			}
 		})
@@ -107,11 +107,11 @@ func TestCheck_sectorsAndFiles(t *testing.T) {
 func TestCheck_lastBatch(t *testing.T) {
 	s := sampleLog(t, true)
 	from := s.lastBatch(t)
-	s.with(t, s.tailName(), func(b []byte) []byte {
+	s.withModifiedFile(t, s.tailName(), func(b []byte) []byte {
 		clear(b[from:])
 		return b
 	}, func() {
-		if s.outcome(t, "without the last batch", s.tailName()) == nil {
+		if s.openAndVerify(t, "without the last batch", s.tailName()) == nil {
 			t.Error("the loss of the last batch was not detected")
 		}
 	})
@@ -123,11 +123,11 @@ func TestCheck_sealedBeforeRotation(t *testing.T) {
 	dir := t.TempDir()
 	s := mustOpenSmall(t, dir)
 	rng := rand.New(rand.NewPCG(5, 5))
-	must(t, s.StoreLogs(noise(rng, 1, 2, 1000)))
+	must(t, s.StoreLogs(randomEntries(rng, 1, 2, 1000)))
 	copied := t.TempDir()
 	copyTree(t, dir, copied)
 
-	must(t, s.StoreLogs(noise(rng, 3, 5, 1000)))
+	must(t, s.StoreLogs(randomEntries(rng, 3, 5, 1000)))
 	segments, err := filepath.Glob(filepath.Join(copied, "*.wal"))
 	if err != nil || len(segments) != 1 {
 		t.Fatalf("%v: %v", segments, err)
@@ -139,7 +139,7 @@ func TestCheck_sealedBeforeRotation(t *testing.T) {
 	must(t, err)
 
 	reopened := mustOpenSmall(t, copied)
-	must(t, reopened.StoreLogs(noise(rng, 6, 7, 1000)))
+	must(t, reopened.StoreLogs(randomEntries(rng, 6, 7, 1000)))
 	for i := uint64(1); i <= 7; i++ {
 		var l raft.Log
 		if err := reopened.disk.GetLog(i, &l); err != nil || l.Index != i {
@@ -152,13 +152,13 @@ func TestCheck_sealedBeforeRotation(t *testing.T) {
 func TestCheck_oldMeta(t *testing.T) {
 	dir := t.TempDir()
 	s := mustOpenSmall(t, dir)
-	begin(t, s, 1)
+	beginSegment(t, s, 1)
 	old, err := os.ReadFile(filepath.Join(dir, listName))
 	must(t, err)
 
 	rng := rand.New(rand.NewPCG(6, 6))
 	for i := uint64(1); i < 10; i++ {
-		must(t, s.StoreLogs(noise(rng, i, i, 1500)))
+		must(t, s.StoreLogs(randomEntries(rng, i, i, 1500)))
 	}
 
 	must(t, errors.Join(s.Close(), os.WriteFile(filepath.Join(dir, listName), old, 0o600)))
@@ -195,7 +195,7 @@ func TestCheck_contents(t *testing.T) {
 	if first != 6 || last != s.logs[len(s.logs)-1].Index || size != want || logs.committed != last-1 {
 		t.Errorf("%d to %d, %d of %d bytes, committed %d", first, last, size, want, logs.committed)
 	}
-	if s.parts[len(s.parts)-1] != listName || !slices.IsSorted(s.parts) {
-		t.Errorf("files are %v", s.parts)
+	if s.files[len(s.files)-1] != listName || !slices.IsSorted(s.files) {
+		t.Errorf("files are %v", s.files)
 	}
 }

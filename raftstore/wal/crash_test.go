@@ -28,8 +28,8 @@ func tornCopy(t *testing.T, rng *rand.Rand, from, later string) string {
 
 		b = append(b, make([]byte, max(0, len(after)-len(b)))...)
 		all := rng.IntN(4) == 0
-		for at := 0; at < len(after); at += sector {
-			if end := min(at+sector, len(after)); all || rng.IntN(2) == 0 {
+		for at := 0; at < len(after); at += sectorSize {
+			if end := min(at+sectorSize, len(after)); all || rng.IntN(2) == 0 {
 				copy(b[at:end], after[at:end])
 			}
 		}
@@ -38,8 +38,8 @@ func tornCopy(t *testing.T, rng *rand.Rand, from, later string) string {
 	return dir
 }
 
-// both plays a script line in a log and in the reference model, checks that they match, and returns their contents.
-func both(t *testing.T, s player, want *naiveLog, line string) string {
+// playAndCompare plays a script line in a log and in the reference model, checks that they match, and returns their contents.
+func playAndCompare(t *testing.T, s player, want *naiveLog, line string) string {
 	t.Helper()
 	contents, err := play(want, line)
 	must(t, err)
@@ -49,9 +49,9 @@ func both(t *testing.T, s player, want *naiveLog, line string) string {
 	return contents
 }
 
-// crashed plays some lines in the log in dir. It returns a directory as a crash during the last
+// playUntilCrash plays some lines in the log in dir. It returns a directory as a crash during the last
 // line leaves it, and its contents.
-func crashed(t *testing.T, rng *rand.Rand, dir string, want *naiveLog) (string, *naiveLog) {
+func playUntilCrash(t *testing.T, rng *rand.Rand, dir string, want *naiveLog) (string, *naiveLog) {
 	t.Helper()
 	var copies []string
 	record := func(string) {
@@ -68,18 +68,18 @@ func crashed(t *testing.T, rng *rand.Rand, dir string, want *naiveLog) (string, 
 	defer s.Close()
 
 	for range rng.IntN(5) {
-		both(t, s, want, want.line(rng))
+		playAndCompare(t, s, want, want.randomOp(rng))
 	}
 	rotation := &s.disk.(*files).rotation
 	rotation.Wait()
 
 	// Copy the directory before one more line, at each of its steps, and after it.
 	modelBefore := want.clone()
-	before := both(t, s, want, "")
+	before := playAndCompare(t, s, want, "")
 	record("")
 	step = record
-	line := want.line(rng)
-	after := both(t, s, want, line)
+	line := want.randomOp(rng)
+	after := playAndCompare(t, s, want, line)
 	rotation.Wait()
 	record("")
 
@@ -118,7 +118,7 @@ func TestLog_crashAnywhere(t *testing.T) {
 			dir := t.TempDir()
 			want := newNaiveLog()
 			for range 25 {
-				dir, want = crashed(t, rng, dir, want)
+				dir, want = playUntilCrash(t, rng, dir, want)
 			}
 		})
 	}

@@ -30,23 +30,23 @@ var errCrashed = errors.New("disk has crashed")
 // before use, or with hooks. The disk keeps a copy of each entry, so that a test notices if a
 // stored entry is changed.
 type memoryDisk struct {
-	mu     sync.Mutex
-	first  uint64 // index of logs[0]
-	logs   []*raft.Log
-	stable map[string][]byte
-	flight []*raft.Log // of a StoreLogs that has not returned
-	down   error       // returned by every call once set
-	delay  func(op string) time.Duration
-	fail   func(op string) error
-	writes int // StoreLogs that succeeded
+	mu       sync.Mutex
+	first    uint64 // index of logs[0]
+	logs     []*raft.Log
+	stable   map[string][]byte
+	inFlight []*raft.Log // of a StoreLogs that has not returned
+	down     error       // returned by every call once set
+	delay    func(op string) time.Duration
+	fail     func(op string) error
+	writes   int // StoreLogs that succeeded
 }
 
 var _ Disk = (*memoryDisk)(nil)
 
 func newMemoryDisk() *memoryDisk { return &memoryDisk{stable: map[string][]byte{}} }
 
-// hooks replaces delay and fail.
-func (b *memoryDisk) hooks(delay func(string) time.Duration, fail func(string) error) {
+// setHooks replaces delay and fail.
+func (b *memoryDisk) setHooks(delay func(string) time.Duration, fail func(string) error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.delay = delay
@@ -64,8 +64,8 @@ func (b *memoryDisk) crash(kept bool) *memoryDisk {
 	next.first = b.first
 	next.logs = slices.Clone(b.logs)
 	next.stable = maps.Clone(b.stable)
-	if kept && len(b.flight) > 0 {
-		next.append(b.flight)
+	if kept && len(b.inFlight) > 0 {
+		next.append(b.inFlight)
 	}
 	return next
 }
@@ -78,8 +78,8 @@ func (b *memoryDisk) Close() error {
 	return nil
 }
 
-// await runs the hooks of op. The caller holds b.mu, which is released while they run.
-func (b *memoryDisk) await(op string) error {
+// runHooks runs the hooks of op. The caller holds b.mu, which is released while they run.
+func (b *memoryDisk) runHooks(op string) error {
 	delay := b.delay
 	fail := b.fail
 	b.mu.Unlock()
@@ -100,7 +100,7 @@ func (b *memoryDisk) change(op string, effect func() error) error {
 	if b.down != nil {
 		return b.down
 	}
-	if err := b.await(op); err != nil {
+	if err := b.runHooks(op); err != nil {
 		return err
 	}
 	if b.down != nil {
@@ -119,8 +119,8 @@ func (b *memoryDisk) StoreLogs(logs []*raft.Log) error {
 			return fmt.Errorf("entry %d does not follow", l.Index)
 		}
 	}
-	b.flight = logs
-	defer func() { b.flight = nil }()
+	b.inFlight = logs
+	defer func() { b.inFlight = nil }()
 	return b.change(opStoreLogs, func() error {
 		b.writes++
 		b.append(logs)
@@ -219,7 +219,7 @@ func TestMemoryDisk_forgets(t *testing.T) {
 
 	for _, kept := range []bool{false, true} {
 		var next *memoryDisk
-		b.hooks(func(string) time.Duration { next = b.crash(kept); return 0 }, nil)
+		b.setHooks(func(string) time.Duration { next = b.crash(kept); return 0 }, nil)
 		if err := b.StoreLogs(entries(3, 3, 0)); !errors.Is(err, errCrashed) {
 			t.Fatalf("stored during a crash: %v", err)
 		}

@@ -23,23 +23,23 @@ const entryCodec = 0x1c0c1
 //   - the extensions
 //   - the data, up to the end
 const (
-	entryChecksum = 4
-	entryType     = 8
-	entryFields   = 9
-	timeless      = 0x80
-	entryHead     = entryFields + 6*binary.MaxVarintLen64
+	entryChecksumLen  = 4
+	entryTypeOffset   = 8
+	entryFieldsOffset = 9
+	flagNoTime        = 0x80
+	maxEntryHeaderLen = entryFieldsOffset + 6*binary.MaxVarintLen64
 )
 
 // errBadEntry: the bytes are not an encoded entry.
 var errBadEntry = errors.New("raftstore: invalid log entry")
 
 // appendEntry appends the encoding of an entry to b. Each entry records synced, the newest index on stable
-// storage at that time. Open needs that to distinguish a torn write from damage to synced entries: see tear.
+// storage at that time. Open needs that to distinguish a torn write from damage to synced entries: see tornWrite.
 func appendEntry(b []byte, l *raft.Log, synced uint64) []byte {
 	start := len(b)
 	b = append(b, 0, 0, 0, 0, 0, 0, 0, 0, byte(l.Type)) // the checksum and the size are filled in last
 	if l.AppendedAt.IsZero() {
-		b[start+entryType] |= timeless
+		b[start+entryTypeOffset] |= flagNoTime
 	}
 
 	b = binary.AppendUvarint(b, l.Index)
@@ -53,8 +53,8 @@ func appendEntry(b []byte, l *raft.Log, synced uint64) []byte {
 	b = append(b, l.Extensions...)
 	b = append(b, l.Data...)
 
-	binary.LittleEndian.PutUint32(b[start+entryChecksum:], uint32(len(b)-start))
-	binary.LittleEndian.PutUint32(b[start:], crc32.Checksum(b[start+entryChecksum:], castagnoli))
+	binary.LittleEndian.PutUint32(b[start+entryChecksumLen:], uint32(len(b)-start))
+	binary.LittleEndian.PutUint32(b[start:], crc32.Checksum(b[start+entryChecksumLen:], castagnoli))
 	return b
 }
 
@@ -62,24 +62,24 @@ func appendEntry(b []byte, l *raft.Log, synced uint64) []byte {
 // index that was on stable storage when the entry was written.
 func decodeEntry(b []byte, l *raft.Log) (synced uint64, err error) {
 	*l = raft.Log{}
-	if len(b) <= entryType {
+	if len(b) <= entryTypeOffset {
 		return 0, fmt.Errorf("%w: %d bytes", errBadEntry, len(b))
 	}
-	if size := binary.LittleEndian.Uint32(b[entryChecksum:]); uint64(size) != uint64(len(b)) {
+	if size := binary.LittleEndian.Uint32(b[entryChecksumLen:]); uint64(size) != uint64(len(b)) {
 		return 0, fmt.Errorf("%w: %d bytes, recorded %d", errBadEntry, len(b), size)
 	}
 	want := binary.LittleEndian.Uint32(b)
-	if got := crc32.Checksum(b[entryChecksum:], castagnoli); got != want {
+	if got := crc32.Checksum(b[entryChecksumLen:], castagnoli); got != want {
 		return 0, fmt.Errorf("%w: checksum %08x, recorded %08x", errBadEntry, got, want)
 	}
 
-	r := entryReader{b: b[entryFields:]}
-	kind := b[entryType]
-	l.Type = raft.LogType(kind &^ timeless)
+	r := entryReader{b: b[entryFieldsOffset:]}
+	kind := b[entryTypeOffset]
+	l.Type = raft.LogType(kind &^ flagNoTime)
 	l.Index = r.uvarint()
 	l.Term = r.uvarint()
 	behind := r.uvarint()
-	if kind&timeless == 0 {
+	if kind&flagNoTime == 0 {
 		seconds := r.varint()
 		nanos := r.uvarint()
 		l.AppendedAt = time.Unix(seconds, int64(nanos))
@@ -107,17 +107,17 @@ type entryReader struct {
 
 func (r *entryReader) uvarint() uint64 {
 	v, n := binary.Uvarint(r.b)
-	return shortest(r, v, n)
+	return canonicalVarint(r, v, n)
 }
 
 func (r *entryReader) varint() int64 {
 	v, n := binary.Varint(r.b)
-	return shortest(r, v, n)
+	return canonicalVarint(r, v, n)
 }
 
-// shortest accepts a number that took n bytes, if that is its shortest form. No other one is
+// canonicalVarint accepts a number that took n bytes, if that is its shortest form. No other one is
 // ever written.
-func shortest[T int64 | uint64](r *entryReader, v T, n int) T {
+func canonicalVarint[T int64 | uint64](r *entryReader, v T, n int) T {
 	overlong := n > 1 && r.b[n-1] == 0
 	if n <= 0 || overlong {
 		r.bad = true

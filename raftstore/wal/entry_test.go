@@ -126,13 +126,13 @@ func FuzzEntry(tf *testing.F) {
 		{Index: 1, Term: 1, Data: []byte("x")},
 		{Index: 20, Term: 3, Type: raft.LogNoop, Extensions: RecordCommit(19), AppendedAt: time.Unix(5, 7)},
 	} {
-		f.Add(appendEntry(nil, l, 12)[entryType:])
+		f.Add(appendEntry(nil, l, 12)[entryTypeOffset:])
 	}
 
 	f.Fuzz(func(t *testing.T, body []byte) {
-		b := binary.LittleEndian.AppendUint32(make([]byte, entryChecksum), uint32(entryType+len(body)))
+		b := binary.LittleEndian.AppendUint32(make([]byte, entryChecksumLen), uint32(entryTypeOffset+len(body)))
 		b = append(b, body...)
-		binary.LittleEndian.PutUint32(b, crc32.Checksum(b[entryChecksum:], castagnoli))
+		binary.LittleEndian.PutUint32(b, crc32.Checksum(b[entryChecksumLen:], castagnoli))
 
 		var l raft.Log
 		synced, err := decodeEntry(b, &l)

@@ -15,8 +15,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
-// keptBuffer bounds the buffer that is kept for the next batch, in bytes.
-var keptBuffer = 2 * groupLimit
+// maxRetainedBuffer bounds the buffer that is kept for the next batch, in bytes.
+var maxRetainedBuffer = 2 * groupLimit
 
 var errReadOnly = errors.New("raftstore: the log is open read-only")
 
@@ -25,17 +25,17 @@ var errReadOnly = errors.New("raftstore: the log is open read-only")
 type files struct {
 	dir    string
 	opts   Options
-	list   *list
+	list   *segmentList
 	writes prometheus.Observer
 
-	// changes is held while files or the list of them change. mu is held only while the fields
+	// writeMu is held while files or the list of them change. mu is held only while the fields
 	// below change, so that reads never wait for a write.
-	changes  sync.Mutex
-	buf      []byte // of the last batch
-	rotation sync.WaitGroup
-	failed   error // of a rotation
-	mu       sync.RWMutex
-	segments []segment // in order; the last one is written to
+	writeMu   sync.Mutex
+	buf       []byte // of the last batch
+	rotation  sync.WaitGroup
+	rotateErr error // of a rotation
+	mu        sync.RWMutex
+	segments  []segment // in order; the last one is written to
 }
 
 // FirstIndex returns the index of the first entry, 0 if there is none.
@@ -79,8 +79,8 @@ func (f *files) GetLog(index uint64, l *raft.Log) error {
 
 // StoreLogs writes entries as one batch. They must follow the last one.
 func (f *files) StoreLogs(logs []*raft.Log) error {
-	f.changes.Lock()
-	defer f.changes.Unlock()
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
 	if _, last := f.span(); last > 0 && logs[0].Index != last+1 {
 		return fmt.Errorf("%w: got entry %d, expected %d", errGap, logs[0].Index, last+1)
 	}
@@ -108,7 +108,7 @@ func (f *files) write(s *segment, logs []*raft.Log, seal bool) error {
 	if err != nil {
 		return err
 	}
-	if f.buf = b.bytes; cap(f.buf) > keptBuffer {
+	if f.buf = b.bytes; cap(f.buf) > maxRetainedBuffer {
 		f.buf = nil
 	}
 
@@ -123,7 +123,7 @@ func (f *files) write(s *segment, logs []*raft.Log, seal bool) error {
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s.added(b)
+	s.recordBatch(b)
 	return nil
 }
 
@@ -133,8 +133,8 @@ func (f *files) tail(index uint64) (*segment, error) {
 	if f.opts.ReadOnly {
 		return nil, errReadOnly
 	}
-	if f.failed != nil {
-		return nil, f.failed
+	if f.rotateErr != nil {
+		return nil, f.rotateErr
 	}
 
 	segments := slices.Clone(f.segments)
@@ -169,9 +169,9 @@ func (f *files) tail(index uint64) (*segment, error) {
 // markDirectory gives a log that has never had a segment an empty one, for the entry next. Without a file
 // named *.wal, etcd would take the directory for a new member's, and apply its log again to our state file.
 func (f *files) markDirectory(next uint64) error {
-	f.changes.Lock()
-	defer f.changes.Unlock()
-	if f.list.next() > 0 || f.opts.ReadOnly {
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
+	if f.list.nextID() > 0 || f.opts.ReadOnly {
 		return nil
 	}
 	if err := f.replace(nil, next); err != nil {
@@ -201,10 +201,10 @@ func createSegment(path string, size int64) (*os.File, error) {
 // error. There is no second attempt, because its success would not prove that the first one left
 // nothing behind.
 func (f *files) rotate() {
-	f.changes.Lock()
-	defer f.changes.Unlock()
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
 	if n := len(f.segments); n > 0 && f.segments[n-1].full() {
-		_, f.failed = f.tail(f.segments[n-1].last() + 1)
+		_, f.rotateErr = f.tail(f.segments[n-1].last() + 1)
 	}
 }
 
@@ -218,7 +218,7 @@ func (f *files) replace(segments []segment, next uint64) error {
 		}
 	}
 
-	id := f.list.next()
+	id := f.list.nextID()
 	if next > 0 {
 		segments = append(segments, segment{segmentInfo: segmentInfo{
 			ID: id, BaseIndex: next, MinIndex: next, Codec: entryCodec, CreateTime: now, SizeLimit: f.opts.segmentBytes(),
@@ -264,8 +264,8 @@ func (f *files) discard(s segment) {
 
 // DeleteRange removes entries from either end.
 func (f *files) DeleteRange(lo, hi uint64) error {
-	f.changes.Lock()
-	defer f.changes.Unlock()
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
 	first, last := f.span()
 	switch {
 	case !overlaps(lo, hi, first, last):
@@ -334,8 +334,8 @@ func (f *files) reportStep(name string) {
 // Close records in the list how far the log goes, and closes the files.
 func (f *files) Close() error {
 	f.rotation.Wait()
-	f.changes.Lock()
-	defer f.changes.Unlock()
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
 
 	var err error
 	if !f.opts.ReadOnly {

@@ -17,7 +17,7 @@ import (
 // closedLog returns the directory of a log with the entries 1 to 30, in several segments.
 func closedLog(t testing.TB) string {
 	dir := t.TempDir()
-	s, err := Open(dir, Options{SegmentBytes: sector})
+	s, err := Open(dir, Options{SegmentBytes: sectorSize})
 	must(t, err)
 	for first := uint64(1); first <= 30; first += 5 {
 		err = errors.Join(err, s.StoreLogs(entries(first, first+4, 1)))
@@ -40,7 +40,7 @@ func FuzzOpen_damagedSegment(tf *testing.F) {
 	f.Fuzz(func(t *testing.T, edits []byte, which uint8) {
 		path := paths[int(which)%len(paths)]
 		good, err := os.ReadFile(path)
-		data := testfuzz.Edit(good, sector, edits)
+		data := testfuzz.Edit(good, sectorSize, edits)
 		must(t, errors.Join(err, os.WriteFile(path, data, 0o600)))
 		defer func() { _ = os.WriteFile(path, good, 0o600) }()
 
@@ -76,15 +76,15 @@ func FuzzReadList(tf *testing.F) {
 		if correct {
 			summed = body
 		}
-		raw := append(fmt.Appendf(nil, listHead, crc32.Checksum(summed, castagnoli)), body...)
+		raw := append(fmt.Appendf(nil, listHeader, crc32.Checksum(summed, castagnoli)), body...)
 		must(t, os.WriteFile(filepath.Join(dir, listName), raw, 0o600))
 
 		m, err := readList(dir)
 		switch {
 		case err != nil && (!errors.Is(err, ErrCorrupt) || string(body) == good):
 			t.Error(err)
-		case err == nil && (!bytes.Equal(body, summed) || m.kept.Stable == nil):
-			t.Errorf("accepted as %+v", m.kept)
+		case err == nil && (!bytes.Equal(body, summed) || m.stored.Stable == nil):
+			t.Errorf("accepted as %+v", m.stored)
 		}
 	})
 }

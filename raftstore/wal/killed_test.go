@@ -16,8 +16,8 @@ import (
 	"github.com/conclave-kv/conclave/test/faultdisk/faultdisktest"
 )
 
-// durably copies the files of a directory.
-func durably(t *testing.T, from, to string) {
+// copyDurably copies the files of a directory.
+func copyDurably(t *testing.T, from, to string) {
 	t.Helper()
 	must(t, durable.MkdirAll(to, 0o700))
 	names, err := os.ReadDir(from)
@@ -39,9 +39,9 @@ func TestCheck_killedBeforeSync(t *testing.T) {
 	for name, size := range map[string]int{"in a segment": 100, "seals it": 3000} {
 		t.Run(name, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(12, 12))
-			s := tearLog(t, [][]*raft.Log{noise(rng, 1, 3, 500)}, noise(rng, 4, 4, size))
+			s := tearLog(t, [][]*raft.Log{randomEntries(rng, 1, 3, 500)}, randomEntries(rng, 4, 4, size))
 			dir := filepath.Join(disk.Path, name)
-			durably(t, s.dir, dir)
+			copyDurably(t, s.dir, dir)
 
 			file, err := os.OpenFile(filepath.Join(dir, s.file), os.O_RDWR, 0)
 			must(t, err)
@@ -73,8 +73,8 @@ func TestCheck_killedBeforeSyncOfSeal(t *testing.T) {
 	dir := filepath.Join(disk.Path, "wal")
 	rng := rand.New(rand.NewPCG(13, 13))
 	s := mustOpenSmall(t, live)
-	must(t, errors.Join(s.StoreLogs(noise(rng, 1, 6, 300)), s.Close()))
-	durably(t, live, dir)
+	must(t, errors.Join(s.StoreLogs(randomEntries(rng, 1, 6, 300)), s.Close()))
+	copyDurably(t, live, dir)
 
 	tail := tailOf(t, live)
 	name := tail.fileName()
@@ -98,7 +98,7 @@ func TestLogMeta_killedBeforeSync(t *testing.T) {
 	live := t.TempDir()
 	dir := filepath.Join(disk.Path, "wal")
 	s := mustOpenSmall(t, live)
-	durably(t, live, dir)
+	copyDurably(t, live, dir)
 
 	must(t, s.SetUint64(keyLastVoteTerm, 7))
 	b, err := os.ReadFile(filepath.Join(live, listName))

@@ -23,20 +23,20 @@ const (
 	listName = "log-meta"
 	// oldListName is the name of that file in builds before the first release.
 	oldListName = "wal-meta.db"
-	// listHead is its first line: the CRC-32C of all that follows, which is JSON.
-	listHead = "conclave log 1, crc32c %08x\n"
+	// listHeader is its first line: the CRC-32C of all that follows, which is JSON.
+	listHeader = "conclave log 1, crc32c %08x\n"
 )
 
 // ErrOldFormat: a build before the first release wrote the log, in a form that is not supported.
 var ErrOldFormat = errors.New("raftstore: the log format is no longer supported")
 
-// list is the list of segments with raft's settings. It is one small file that is always
+// segmentList is the list of segments with raft's settings. It is one small file that is always
 // replaced as a whole. It has a checksum, because a damaged vote could elect two leaders.
-type list struct {
+type segmentList struct {
 	path string
 
-	mu   sync.Mutex
-	kept listContent // the content of the file
+	mu     sync.Mutex
+	stored listContent // the content of the file
 	// reached is the newest index known to be on stable storage. The one in the file may be
 	// older.
 	reached uint64
@@ -58,32 +58,32 @@ type listContent struct {
 }
 
 // readList reads the file in dir. A directory without it has no log yet.
-func readList(dir string) (*list, error) {
-	m := &list{path: filepath.Join(dir, listName)}
-	m.kept.Stable = map[string][]byte{}
+func readList(dir string) (*segmentList, error) {
+	m := &segmentList{path: filepath.Join(dir, listName)}
+	m.stored.Stable = map[string][]byte{}
 	raw, err := os.ReadFile(m.path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return m, m.mayBeNew(dir)
+		return m, m.checkNoSegments(dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read log: %w", err)
 	}
 
-	head := len(fmt.Sprintf(listHead, 0))
+	head := len(fmt.Sprintf(listHeader, 0))
 	if len(raw) < head {
 		return nil, damaged(m.path, int64(len(raw)), "the file is truncated")
 	}
-	if want := fmt.Sprintf(listHead, crc32.Checksum(raw[head:], castagnoli)); string(raw[:head]) != want {
+	if want := fmt.Sprintf(listHeader, crc32.Checksum(raw[head:], castagnoli)); string(raw[:head]) != want {
 		return nil, damaged(m.path, 0, "checksum mismatch")
 	}
 
-	if err := json.Unmarshal(raw[head:], &m.kept); err != nil {
+	if err := json.Unmarshal(raw[head:], &m.stored); err != nil {
 		return nil, damaged(m.path, int64(head), err.Error())
 	}
-	if m.kept.Stable == nil {
-		m.kept.Stable = map[string][]byte{}
+	if m.stored.Stable == nil {
+		m.stored.Stable = map[string][]byte{}
 	}
-	m.reached = m.kept.Reached
+	m.reached = m.stored.Reached
 	m.raw = raw
 	return m, nil
 }
@@ -126,19 +126,19 @@ func Files(dir string) (paths []string, err error) {
 		switch name := e.Name(); {
 		case name == listName, name == oldListName:
 			lists = append(lists, filepath.Join(dir, name))
-		case name == asideName, isTemporary(name), filepath.Ext(name) == ".wal":
+		case name == damagedDirName, isTemporary(name), filepath.Ext(name) == ".wal":
 			paths = append(paths, filepath.Join(dir, name))
 		}
 	}
 	return append(paths, lists...), err
 }
 
-// mayBeNew returns an error if a directory without the file has segments. The file is always
+// checkNoSegments returns an error if a directory without the file has segments. The file is always
 // written before the first segment.
-func (m *list) mayBeNew(dir string) error {
+func (m *segmentList) checkNoSegments(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, oldListName)); err == nil {
 		cause := fmt.Errorf("%w: %s", ErrOldFormat, filepath.Join(dir, oldListName))
-		return problem.Remedied(problem.UnusableLog, cause, problem.Do(WayBack))
+		return problem.WithRemedies(problem.UnusableLog, cause, problem.Do(WayBack))
 	}
 	segments, err := filepath.Glob(filepath.Join(dir, "*.wal"))
 	if err == nil && len(segments) > 0 {
@@ -147,22 +147,22 @@ func (m *list) mayBeNew(dir string) error {
 	return err
 }
 
-func (m *list) next() uint64 {
+func (m *segmentList) nextID() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.kept.NextSegmentID
+	return m.stored.NextSegmentID
 }
 
-func (m *list) replace(segments []segment, nextID uint64) error {
+func (m *segmentList) replace(segments []segment, nextID uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	next := m.kept
+	next := m.stored
 	next.NextSegmentID = nextID
 	next.Segments = make([]segmentInfo, len(segments))
 	for i, s := range segments {
 		next.Segments[i] = s.segmentInfo
 	}
-	if nextID > m.kept.NextSegmentID { // the new segment may begin below reached, after a removal
+	if nextID > m.stored.NextSegmentID { // the new segment may begin below reached, after a removal
 		m.reached = min(m.reached, segments[len(segments)-1].BaseIndex-1)
 	}
 	return m.write(next)
@@ -170,27 +170,27 @@ func (m *list) replace(segments []segment, nextID uint64) error {
 
 // recordSynced records that the entries up to index are on stable storage. For the first entries of a segment
 // it also writes that to the file, so that Open can tell a lost segment from one that never got an entry.
-func (m *list) recordSynced(index uint64) error {
+func (m *segmentList) recordSynced(index uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.reached = index
-	if m.kept.Reached >= m.kept.Segments[len(m.kept.Segments)-1].BaseIndex {
+	if m.stored.Reached >= m.stored.Segments[len(m.stored.Segments)-1].BaseIndex {
 		return nil
 	}
-	return m.write(m.kept)
+	return m.write(m.stored)
 }
 
-func (m *list) get(key []byte) []byte {
+func (m *segmentList) get(key []byte) []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return append([]byte(nil), m.kept.Stable[string(key)]...)
+	return append([]byte(nil), m.stored.Stable[string(key)]...)
 }
 
 // set stores settings with one write.
-func (m *list) set(settings []Setting) error {
+func (m *segmentList) set(settings []Setting) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	next := m.kept
+	next := m.stored
 	next.Stable = maps.Clone(next.Stable)
 	for _, s := range settings {
 		next.Stable[string(s.Key)] = append([]byte(nil), s.Value...)
@@ -198,27 +198,27 @@ func (m *list) set(settings []Setting) error {
 	return m.write(next)
 }
 
-// reserve returns the id for a segment that is written before the list names it.
-func (m *list) reserve() (uint64, error) {
+// reserveID returns the id for a segment that is written before the list names it.
+func (m *segmentList) reserveID() (uint64, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	next := m.kept
+	next := m.stored
 	next.NextSegmentID++
 	return next.NextSegmentID - 1, m.store(next)
 }
 
 // reopen clears Closed.
-func (m *list) reopen() error {
+func (m *segmentList) reopen() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.kept.Closed {
+	if !m.stored.Closed {
 		return nil
 	}
-	return m.write(m.kept)
+	return m.write(m.stored)
 }
 
 // scrub returns ErrCorrupt if the file differs from what was written.
-func (m *list) scrub() error {
+func (m *segmentList) scrub() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.raw == nil {
@@ -236,43 +236,43 @@ func (m *list) scrub() error {
 }
 
 // rewrite writes the file again from memory.
-func (m *list) rewrite() error {
+func (m *segmentList) rewrite() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.store(m.kept)
+	return m.store(m.stored)
 }
 
 // write replaces the file of a log that is in use. m.mu is held.
-func (m *list) write(next listContent) error {
+func (m *segmentList) write(next listContent) error {
 	next.Closed = false
 	return m.store(next)
 }
 
 // store replaces the file. m.mu is held.
-func (m *list) store(next listContent) error {
+func (m *segmentList) store(next listContent) error {
 	next.Reached = m.reached
 	body, err := json.Marshal(next)
 	if err != nil {
 		return fmt.Errorf("encode list of segments: %w", err)
 	}
-	raw := append(fmt.Appendf(nil, listHead, crc32.Checksum(body, castagnoli)), body...)
+	raw := append(fmt.Appendf(nil, listHeader, crc32.Checksum(body, castagnoli)), body...)
 	if err := durable.WriteFile(m.path, raw, 0o600); err != nil {
 		return err
 	}
-	m.kept = next
+	m.stored = next
 	m.raw = raw
 	return nil
 }
 
 // close records in the file where the log ends, so that Open detects damage to its end.
-func (m *list) close() error {
+func (m *segmentList) close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	upToDate := m.kept.Closed && m.reached == m.kept.Reached
+	upToDate := m.stored.Closed && m.reached == m.stored.Reached
 	if m.raw == nil || upToDate {
 		return nil
 	}
-	next := m.kept
+	next := m.stored
 	next.Closed = true
 	return m.store(next)
 }

@@ -72,11 +72,11 @@ type Disk interface {
 //     are committed as described above.
 //   - Configuration entries take effect when they are stored, and are durable by then.
 type Log struct {
-	dir    string // "" in some tests
-	disk   Disk
-	log    zerolog.Logger
-	meters meters
-	async  bool // see WriteBehind
+	dir     string // "" in some tests
+	disk    Disk
+	log     zerolog.Logger
+	metrics logMetrics
+	async   bool // see WriteBehind
 	// committed is the highest commit index that the entries recorded when the log was opened.
 	committed uint64
 	fatal     func(error) // see WriteBehind
@@ -87,8 +87,8 @@ type Log struct {
 	watch         stuckWatch
 	syncs         recentSyncs
 	space         *Space
-	stables       slowLock // one change of the stable store at a time
-	changes       slowLock // one removal at a time
+	stableMu      slowLock // one change of the stable store at a time
+	removeMu      slowLock // one removal at a time
 
 	mu           sync.RWMutex
 	first        uint64 // 0: the log is empty
@@ -100,11 +100,11 @@ type Log struct {
 	failed       error
 	closed       bool
 	// writing: a group is being written. paused: the writer must not start another one.
-	writing, paused bool
-	work            sync.Cond // wakes the writer: there may be entries to write
-	idle            sync.Cond // wakes others: a group was written, or the queue has room
-	waits, spare    []*durableWait
-	ended           sync.WaitGroup // the writer
+	writing, paused  bool
+	work             sync.Cond // wakes the writer: there may be entries to write
+	idle             sync.Cond // wakes others: a group was written, or the queue has room
+	waits, freeWaits []*durableWait
+	writerWG         sync.WaitGroup // the writer
 }
 
 // Options are the options of Open and New. The zero value is valid.
@@ -123,7 +123,7 @@ type Options struct {
 }
 
 func (o Options) segmentBytes() uint32 {
-	return uint32(cmp.Or(o.SegmentBytes, override.LogSegmentBytes, defaultSegment))
+	return uint32(cmp.Or(o.SegmentBytes, override.LogSegmentBytes, defaultSegmentBytes))
 }
 
 // Open opens the log in dir and checks all its entries. It creates dir if needed.
@@ -136,7 +136,7 @@ func Open(dir string, opts Options) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.writes = s.meters.writes
+	r.writes = s.metrics.writes
 	s.dir = dir
 	s.space = WatchSpace(dir)
 	return s, nil
@@ -156,7 +156,7 @@ func newLog(disk Disk, contents contents, opts Options) (*Log, error) {
 	s := &Log{
 		disk:      disk,
 		log:       opts.Logger,
-		meters:    newMeters(opts.Registry),
+		metrics:   newLogMetrics(opts.Registry),
 		watch:     stuckWatch{base: time.Now()},
 		space:     &Space{base: time.Now()},
 		cache:     cache{limit: cacheLimit},
@@ -168,7 +168,7 @@ func newLog(disk Disk, contents contents, opts Options) (*Log, error) {
 	if err := s.load(); err != nil {
 		return nil, errors.Join(err, disk.Close())
 	}
-	s.ended.Go(s.write)
+	s.writerWG.Go(s.writeLoop)
 	return s, nil
 }
 
@@ -255,7 +255,7 @@ func (s *Log) Begin() uint64 {
 func (s *Log) Committed() uint64 { return s.committed }
 
 // SyncTimes returns a histogram of how long writes to the log took, in seconds.
-func (s *Log) SyncTimes() prometheus.Histogram { return s.meters.fsync }
+func (s *Log) SyncTimes() prometheus.Histogram { return s.metrics.fsync }
 
 // Span returns the first and last index of the log and the size of its entries, exact to 256
 // KiB. It returns zeros if the log is empty.
@@ -296,7 +296,7 @@ func (s *Log) GetLog(index uint64, log *raft.Log) error {
 	for {
 		s.mu.RLock()
 		cached := s.cache.get(index)
-		inLog := s.holds(index)
+		inLog := s.contains(index)
 		removalsBefore := s.tailRemovals
 		s.mu.RUnlock()
 		if cached != nil {
@@ -313,7 +313,7 @@ func (s *Log) GetLog(index uint64, log *raft.Log) error {
 		}
 
 		s.mu.RLock()
-		inLog = s.holds(index) && !s.closed
+		inLog = s.contains(index) && !s.closed
 		replaced := s.tailRemovals != removalsBefore
 		s.mu.RUnlock()
 		if !inLog { // removed meanwhile
@@ -330,8 +330,8 @@ func (s *Log) GetLog(index uint64, log *raft.Log) error {
 	}
 }
 
-// holds reports whether the log has an entry at index. s.mu is held.
-func (s *Log) holds(index uint64) bool {
+// contains reports whether the log has an entry at index. s.mu is held.
+func (s *Log) contains(index uint64) bool {
 	return s.first > 0 && index >= s.first && index <= s.last.Load()
 }
 

@@ -38,13 +38,13 @@ func TestLog_failedWriteStays(t *testing.T) {
 	s.fatal = func(error) { fatal++ }
 	must(t, s.StoreLogs(entries(1, 1, 1)))
 
-	b.hooks(nil, func(string) error { return syscall.ENOSPC })
+	b.setHooks(nil, func(string) error { return syscall.ENOSPC })
 	err := s.StoreLogs(entries(2, 2, 1))
 	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "disk is full") {
 		t.Fatalf("written to a full disk: %v", err)
 	}
 
-	b.hooks(nil, nil) // the disk is back
+	b.setHooks(nil, nil) // the disk is back
 	if err := s.StoreLogs(entries(3, 3, 1)); err == nil {
 		t.Error("written after a write that failed")
 	}

@@ -7,16 +7,16 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// meters are the log's metrics, with etcd's names where etcd has them.
-type meters struct {
+// logMetrics are the log's metrics, with etcd's names where etcd has them.
+type logMetrics struct {
 	fsync   prometheus.Histogram
 	writes  prometheus.Histogram // without syncs
 	written prometheus.Gauge     // it only grows, but is a gauge in etcd
 	groups  prometheus.Histogram
 }
 
-func newMeters(reg prometheus.Registerer) meters {
-	m := meters{
+func newLogMetrics(reg prometheus.Registerer) logMetrics {
+	m := logMetrics{
 		fsync: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name:    "etcd_disk_wal_fsync_duration_seconds",
 			Help:    "Time to write and sync a batch of entries to the raft log, in seconds.",
@@ -44,7 +44,7 @@ func newMeters(reg prometheus.Registerer) meters {
 	return m
 }
 
-func (m meters) group(entries, bytes int, took time.Duration) {
+func (m logMetrics) observeGroup(entries, bytes int, took time.Duration) {
 	m.fsync.Observe(took.Seconds())
 	m.written.Add(float64(bytes))
 	m.groups.Observe(float64(entries))

@@ -35,14 +35,14 @@ type model struct {
 	opsUntilCrash int         // disk operations until the crash; 0: none is planned
 }
 
-// next returns the disk as a crash left it, nil if there was none.
-func (m *model) next() *memoryDisk {
+// crashImage returns the disk as a crash left it, nil if there was none.
+func (m *model) crashImage() *memoryDisk {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.after
 }
 
-func (m *model) crashed(disk *memoryDisk) {
+func (m *model) setCrashImage(disk *memoryDisk) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.after = disk
@@ -77,7 +77,7 @@ func (m *model) open() {
 	m.mu.Lock()
 	m.live = m.disk
 	m.mu.Unlock()
-	m.disk.hooks(m.hook(m.disk), nil)
+	m.disk.setHooks(m.hook(m.disk), nil)
 	m.store = openMemory(m.t, m.disk, true)
 }
 
@@ -111,7 +111,7 @@ func (m *model) verifyDisk(disk Disk, durable uint64) error {
 
 // restart verifies the disk image from the crash against the model, and reopens the log.
 func (m *model) restart() {
-	next := m.next()
+	next := m.crashImage()
 	durable := m.store.Durable()
 	storedStart := uint64(0)
 	if raw, _ := next.Get(keyStart); len(raw) == 8 {
@@ -135,7 +135,7 @@ func (m *model) restart() {
 
 	m.disk = next
 	m.pending = nil
-	m.crashed(nil)
+	m.setCrashImage(nil)
 	m.open()
 
 	last := m.store.Durable()
@@ -147,10 +147,10 @@ func (m *model) restart() {
 
 // restartIfCrashed takes an operation's error, and reports whether the process crashed.
 func (m *model) restartIfCrashed(err error) bool {
-	if err == nil && m.next() == nil {
+	if err == nil && m.crashImage() == nil {
 		return false
 	}
-	if m.next() == nil || (err != nil && !errors.Is(err, errCrashed)) {
+	if m.crashImage() == nil || (err != nil && !errors.Is(err, errCrashed)) {
 		m.t.Fatal(err)
 	}
 	m.restart()
@@ -226,10 +226,10 @@ func (m *model) step() {
 			m.mu.Lock()
 			m.opsUntilCrash = 0 // cancel a scheduled crash that has not happened yet
 			m.mu.Unlock()
-			if m.next() == nil {
+			if m.crashImage() == nil {
 				must(m.t, s.Close())
-				m.crashed(m.disk.crash(false))
-				if err := m.verifyDisk(m.next(), m.end()); err != nil {
+				m.setCrashImage(m.disk.crash(false))
+				if err := m.verifyDisk(m.crashImage(), m.end()); err != nil {
 					m.t.Fatalf("after Close: %v", err)
 				}
 			}
@@ -243,7 +243,7 @@ func (m *model) step() {
 		m.mu.Unlock()
 	case 11: // let background writes run
 		time.Sleep(time.Duration(m.rng.IntN(8)) * time.Millisecond)
-		if m.next() != nil {
+		if m.crashImage() != nil {
 			m.restart()
 		}
 	}
@@ -260,7 +260,7 @@ func (m *model) check() {
 	}
 	want := m.logs[m.rng.IntN(len(m.logs))]
 	var got raft.Log
-	if err := m.store.GetLog(want.Index, &got); m.next() == nil && (err != nil || !reflect.DeepEqual(*want, got)) {
+	if err := m.store.GetLog(want.Index, &got); m.crashImage() == nil && (err != nil || !reflect.DeepEqual(*want, got)) {
 		m.t.Fatalf("entry %d is %v, not %v: %v", want.Index, got, *want, err)
 	}
 	if m.store.Durable() > m.end() {

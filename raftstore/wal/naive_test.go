@@ -75,8 +75,8 @@ func (n *naiveLog) Span() (first, last uint64, bytes int64) {
 
 func (n *naiveLog) Start() uint64 { return n.start }
 
-// line returns a random operation that raft might perform next on this log, as its name and three numbers.
-func (n *naiveLog) line(rng *rand.Rand) string {
+// randomOp returns a random operation that raft might perform next on this log, as its name and three numbers.
+func (n *naiveLog) randomOp(rng *rand.Rand) string {
 	randomIndex := func() uint64 { return n.first + rng.Uint64N(n.last-n.first+1) }
 	switch choice := rng.IntN(10); {
 	case n.first > 0 && choice == 0: // a conflict

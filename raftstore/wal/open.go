@@ -81,13 +81,13 @@ func openFiles(dir string, opts Options) (*opener, error) {
 
 // run opens all segments, and finishes changes that a crash interrupted.
 func (r *opener) run() error {
-	leftovers, err := r.leftovers()
+	leftovers, err := r.orphanedFiles()
 	if err != nil {
 		return err
 	}
 
 	next := uint64(0)
-	for _, info := range r.list.kept.Segments {
+	for _, info := range r.list.stored.Segments {
 		if next > 0 && info.BaseIndex != next {
 			return damaged(r.list.path, 0, fmt.Sprintf("it lists no segment that starts at entry %d", next))
 		}
@@ -95,9 +95,9 @@ func (r *opener) run() error {
 		r.segments = append(r.segments, segment{segmentInfo: info})
 		s := &r.segments[len(r.segments)-1]
 		if info.SealTime.IsZero() {
-			err = r.tail(s)
+			err = r.openTail(s)
 		} else {
-			err = r.full(s)
+			err = r.openSealed(s)
 		}
 		if err != nil {
 			return err
@@ -115,10 +115,10 @@ func (r *opener) run() error {
 	return nil
 }
 
-// leftovers returns the files in the directory that the list does not name: a crash interrupted
+// orphanedFiles returns the files in the directory that the list does not name: a crash interrupted
 // their creation or removal. A segment with an id that the list has not given out yet is an
 // error.
-func (r *opener) leftovers() (paths []string, err error) {
+func (r *opener) orphanedFiles() (paths []string, err error) {
 	names, err := os.ReadDir(r.dir)
 	if err != nil {
 		return nil, fmt.Errorf("read log: %w", err)
@@ -137,10 +137,10 @@ func (r *opener) leftovers() (paths []string, err error) {
 		if _, err := fmt.Sscanf(n.Name(), segmentName, &base, &id); err != nil {
 			return nil, damaged(path, 0, "invalid segment name")
 		}
-		if id >= r.list.kept.NextSegmentID {
+		if id >= r.list.stored.NextSegmentID {
 			return nil, damaged(r.list.path, 0, fmt.Sprintf("it is older than %s", n.Name()))
 		}
-		if !slices.ContainsFunc(r.list.kept.Segments, func(s segmentInfo) bool { return s.ID == id }) {
+		if !slices.ContainsFunc(r.list.stored.Segments, func(s segmentInfo) bool { return s.ID == id }) {
 			paths = append(paths, path)
 		}
 	}
@@ -171,8 +171,8 @@ func (r *opener) open(s *segment, flag int) (*segmentScan, error) {
 	}), nil
 }
 
-// full opens a sealed segment. It must be complete.
-func (r *opener) full(s *segment) error {
+// openSealed opens a sealed segment. It must be complete.
+func (r *opener) openSealed(s *segment) error {
 	scan, err := r.open(s, os.O_RDONLY)
 	if err != nil {
 		return err
@@ -193,8 +193,8 @@ func (r *opener) full(s *segment) error {
 	return nil
 }
 
-// tail opens the last segment, which entries are appended to.
-func (r *opener) tail(s *segment) error {
+// openTail opens the last segment, which entries are appended to.
+func (r *opener) openTail(s *segment) error {
 	syncedIndex := r.list.reached
 	scan, err := r.open(s, os.O_RDWR)
 	if errors.Is(err, ErrCorrupt) && syncedIndex < s.BaseIndex {
@@ -212,14 +212,14 @@ func (r *opener) tail(s *segment) error {
 		if syncedIndex >= s.BaseIndex {
 			return damaged(scan.path, stat.Size(), "the file is truncated")
 		}
-		return r.empty(s) // a crash or a full disk interrupted the preallocation, before any entry was written
+		return r.closeEmpty(s) // a crash or a full disk interrupted the preallocation, before any entry was written
 	}
 
 	stop, stopOffset, err := scan.run()
 	if err != nil {
 		return err
 	}
-	torn, err := readTear(s.file, scan, stop, stopOffset)
+	torn, err := readTornWrite(s.file, scan, stop, stopOffset)
 	if err == nil && torn != nil {
 		err = torn.check()
 	}
@@ -234,7 +234,7 @@ func (r *opener) tail(s *segment) error {
 		return err
 	}
 	if scan.next == s.BaseIndex {
-		return r.empty(s)
+		return r.closeEmpty(s)
 	}
 
 	s.offsets = scan.offsets[:scan.next-s.BaseIndex]
@@ -248,7 +248,7 @@ func (r *opener) tail(s *segment) error {
 }
 
 // repair erases a torn write. It also writes the last batch again if that may not be durable.
-func (r *opener) repair(s *segment, scan *segmentScan, torn *tear, stop scanStop) error {
+func (r *opener) repair(s *segment, scan *segmentScan, torn *tornWrite, stop scanStop) error {
 	if torn != nil {
 		r.opts.Logger.Warn().Str("file", scan.path).Int64("offset", scan.end).Int("bytes", len(torn.rest)).Msg("discarding a torn write at the end of the log; it was never acknowledged")
 	}
@@ -268,8 +268,8 @@ func (r *opener) repair(s *segment, scan *segmentScan, torn *tear, stop scanStop
 	return nil
 }
 
-// empty closes a segment without entries. Its first entry creates the file again.
-func (r *opener) empty(s *segment) error {
+// closeEmpty closes a segment without entries. Its first entry creates the file again.
+func (r *opener) closeEmpty(s *segment) error {
 	file := s.file
 	s.file = nil
 	s.IndexStart = 0

@@ -7,13 +7,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// beforeRead is a disk that calls a function before each read.
-type beforeRead struct {
+// readHookDisk is a disk that calls a function before each read.
+type readHookDisk struct {
 	*memoryDisk
 	before func()
 }
 
-func (b *beforeRead) GetLog(index uint64, l *raft.Log) error {
+func (b *readHookDisk) GetLog(index uint64, l *raft.Log) error {
 	b.before()
 	return b.memoryDisk.GetLog(index, l)
 }
@@ -21,7 +21,7 @@ func (b *beforeRead) GetLog(index uint64, l *raft.Log) error {
 // An entry may be replaced while it is read, because a deposed leader may still replicate. That
 // is not damage, and the process continues.
 func TestLog_replacedWhileRead(t *testing.T) {
-	b := &beforeRead{newMemoryDisk(), func() {}}
+	b := &readHookDisk{newMemoryDisk(), func() {}}
 	s := openMemory(t, b, true)
 	s.cache.limit = 0 // what is durable is read from the disk
 	s.fatal = func(err error) { t.Errorf("fatal error: %v", err) }
@@ -33,7 +33,7 @@ func TestLog_replacedWhileRead(t *testing.T) {
 		if err := s.DeleteRange(4, 9); err != nil {
 			t.Error(err)
 		}
-		b.hooks(func(string) time.Duration { return 100 * time.Millisecond }, nil)
+		b.setHooks(func(string) time.Duration { return 100 * time.Millisecond }, nil)
 		if err := s.StoreLogs(entries(4, 9, 2)); err != nil {
 			t.Error(err)
 		}

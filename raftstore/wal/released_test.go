@@ -88,7 +88,7 @@ func takeTurns(t *testing.T, r released.Release) {
 			for turn := range 12 {
 				script := ""
 				for range 1 + rng.IntN(12) {
-					line := want.line(rng)
+					line := want.randomOp(rng)
 					script += line
 					if _, err := play(want, line); err != nil {
 						t.Fatal(err)
@@ -103,7 +103,7 @@ func takeTurns(t *testing.T, r released.Release) {
 					t.Fatalf("turn %d, after %s the released version has\n%s, want\n%s", turn, script, got, contents)
 				}
 
-				dir, want = crashed(t, rng, dir, want)
+				dir, want = playUntilCrash(t, rng, dir, want)
 			}
 		})
 	}

@@ -13,13 +13,13 @@ import (
 // without a record of where it continues. A log that loses all entries continues at its first
 // index, as after a conflict.
 func (s *Log) DeleteRange(lo, hi uint64) error {
-	s.changes.Lock()
-	defer s.changes.Unlock()
+	s.removeMu.Lock()
+	defer s.removeMu.Unlock()
 
 	s.mu.Lock()
 	first := s.first
 	last := s.last.Load()
-	err := s.usable()
+	err := s.checkUsable()
 	s.mu.Unlock()
 
 	switch {
@@ -28,7 +28,7 @@ func (s *Log) DeleteRange(lo, hi uint64) error {
 	case !overlaps(lo, hi, first, last):
 		return nil
 	case lo <= first && hi >= last:
-		return s.empty(first - 1)
+		return s.removeAll(first - 1)
 	case lo <= first:
 		return s.deleteHead(hi)
 	case hi >= last:
@@ -47,7 +47,7 @@ func (s *Log) deleteHead(hi uint64) error {
 		return err
 	}
 	first := s.dropHead(hi + 1)
-	return s.change(func() error { return s.disk.DeleteRange(first, hi) })
+	return s.removeFromDisk(func() error { return s.disk.DeleteRange(first, hi) })
 }
 
 // dropHead removes the entries before first from memory, and returns the previous first index.
@@ -64,18 +64,18 @@ func (s *Log) dropHead(first uint64) (previous uint64) {
 func (s *Log) deleteTail(lo uint64) error {
 	s.mu.Lock()
 	s.pauseWriter()
-	if err := s.usable(); err != nil {
+	if err := s.checkUsable(); err != nil {
 		s.resumeWriter()
 		s.mu.Unlock()
 		return err
 	}
 	written := s.durable.Load()
-	s.cut(lo)
+	s.dropTail(lo)
 	s.mu.Unlock()
 
 	var err error
 	if lo <= written {
-		err = s.change(func() error { return s.disk.DeleteRange(lo, written) })
+		err = s.removeFromDisk(func() error { return s.disk.DeleteRange(lo, written) })
 	}
 
 	s.mu.Lock()
@@ -84,8 +84,8 @@ func (s *Log) deleteTail(lo uint64) error {
 	return err
 }
 
-// cut removes the entries from lo on from memory. s.mu is held.
-func (s *Log) cut(lo uint64) {
+// dropTail removes the entries from lo on from memory. s.mu is held.
+func (s *Log) dropTail(lo uint64) {
 	s.tailRemovals++
 	// Only entries that are not yet durable count toward s.queued.
 	for index := max(lo, s.durable.Load()+1); index <= s.last.Load(); index++ {
@@ -96,7 +96,7 @@ func (s *Log) cut(lo uint64) {
 	s.spans.dropTail(lo)
 	s.durable.Store(min(s.durable.Load(), lo-1))
 	s.last.Store(lo - 1)
-	s.answerWaits()
+	s.notifyWaiters()
 }
 
 // Reset durably empties the log, which then continues after the given index. It records that index first, so
@@ -104,8 +104,8 @@ func (s *Log) cut(lo uint64) {
 // that index in place. The log must not begin after the index, which holds because it is truncated only up to
 // the position of the state file. Reset is idempotent.
 func (s *Log) Reset(after uint64) error {
-	s.changes.Lock()
-	defer s.changes.Unlock()
+	s.removeMu.Lock()
+	defer s.removeMu.Unlock()
 
 	s.mu.RLock()
 	first := s.first
@@ -114,22 +114,22 @@ func (s *Log) Reset(after uint64) error {
 		return fmt.Errorf("%w: reset after %d, the log begins at %d", errMiddle, after, first)
 	}
 
-	err := s.empty(after)
+	err := s.removeAll(after)
 	if f, ok := s.disk.(*files); ok && err == nil {
-		err = s.change(func() error { return f.markDirectory(after + 1) })
+		err = s.removeFromDisk(func() error { return f.markDirectory(after + 1) })
 	}
 	return err
 }
 
-// empty removes all entries. The log continues after the given index. s.removeMu is held.
-func (s *Log) empty(after uint64) error {
+// removeAll removes all entries. The log continues after the given index. s.removeMu is held.
+func (s *Log) removeAll(after uint64) error {
 	s.mu.Lock()
 	s.pauseWriter()
 	first := s.first
 	written := s.durable.Load()
-	err := s.usable()
+	err := s.checkUsable()
 	if err == nil && first > 0 {
-		s.cut(first)
+		s.dropTail(first)
 	}
 	s.mu.Unlock()
 
@@ -137,7 +137,7 @@ func (s *Log) empty(after uint64) error {
 		err = s.SetUint64(keyStart, after)
 	}
 	if err == nil && first > 0 && first <= written {
-		err = s.change(func() error { return s.disk.DeleteRange(first, written) })
+		err = s.removeFromDisk(func() error { return s.disk.DeleteRange(first, written) })
 	}
 
 	s.mu.Lock()
@@ -169,8 +169,8 @@ func (s *Log) resumeWriter() {
 	s.idle.Broadcast()
 }
 
-// change removes entries from the disk.
-func (s *Log) change(remove func() error) error {
+// removeFromDisk removes entries from the disk.
+func (s *Log) removeFromDisk(remove func() error) error {
 	s.watch.begin(watchChange)
 	err := remove()
 	s.watch.end(watchChange)
@@ -204,8 +204,8 @@ type atomicDisk interface {
 // SetAll is Set for several settings. They are stored atomically in a log from Open, and on any Disk with a
 // method SetAll([]Setting) error. Other Disks store them one by one, in order.
 func (s *Log) SetAll(settings ...Setting) error {
-	s.stables.Lock()
-	defer s.stables.Unlock()
+	s.stableMu.Lock()
+	defer s.stableMu.Unlock()
 
 	s.mu.RLock()
 	closed := s.closed

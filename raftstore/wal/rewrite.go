@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// asideName is the directory beside the segments that keeps the files of the newest repair.
-	asideName = "log-damaged"
+	// damagedDirName is the directory beside the segments that keeps the files of the newest repair.
+	damagedDirName = "log-damaged"
 	// rewriteName is the name of a segment while a repair writes it.
 	rewriteName = ".segment.tmp"
 	// maxRewrite bounds such a segment, in bytes, because its offsets have 32 bits.
@@ -71,7 +71,7 @@ func fillSegment(file *os.File, info segmentInfo, last uint64, read func(uint64,
 		if _, err := out.Write(b.bytes); err != nil {
 			return s, err
 		}
-		s.added(b)
+		s.recordBatch(b)
 		if s.end > maxRewrite {
 			return s, errors.New("the log is too large")
 		}
@@ -84,7 +84,7 @@ func fillSegment(file *os.File, info segmentInfo, last uint64, read func(uint64,
 // setAside keeps damaged files in place of those of the previous repair, and returns their
 // directory. It returns "" if it could keep none, which must not prevent a repair.
 func setAside(dir string, paths ...string) (kept string) {
-	aside := filepath.Join(dir, asideName)
+	aside := filepath.Join(dir, damagedDirName)
 	if len(paths) == 0 || os.RemoveAll(aside) != nil || durable.MkdirAll(aside, 0o700) != nil {
 		return ""
 	}

@@ -46,26 +46,26 @@ func tailOf(t *testing.T, dir string) segmentInfo {
 	t.Helper()
 	l, err := readList(dir)
 	must(t, err)
-	tail := l.kept.Segments[len(l.kept.Segments)-1]
+	tail := l.stored.Segments[len(l.stored.Segments)-1]
 	if !tail.SealTime.IsZero() {
 		t.Fatalf("the list ends with %+v", tail)
 	}
 	return tail
 }
 
-// begin creates the segment for the next entry. A log does so when that entry comes, or before.
-func begin(t *testing.T, s *Log, next uint64) {
+// beginSegment creates the segment for the next entry. A log does so when that entry comes, or before.
+func beginSegment(t *testing.T, s *Log, next uint64) {
 	t.Helper()
 	f := s.disk.(*files)
-	f.changes.Lock()
-	defer f.changes.Unlock()
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
 	if _, err := f.tail(next); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// noise makes entries whose data has no zeros.
-func noise(rng *rand.Rand, first, last uint64, size int) []*raft.Log {
+// randomEntries makes entries whose data has no zeros.
+func randomEntries(rng *rand.Rand, first, last uint64, size int) []*raft.Log {
 	logs := entries(first, last, 3)
 	for _, l := range logs {
 		l.Data = make([]byte, size)
@@ -81,7 +81,7 @@ func noise(rng *rand.Rand, first, last uint64, size int) []*raft.Log {
 type sample struct {
 	dir   string
 	logs  []*raft.Log
-	parts []string // its files
+	files []string // its files
 
 	content map[string][]byte // of the files
 	opened  bool              // outcome has opened the log successfully
@@ -103,7 +103,7 @@ func sampleLog(t *testing.T, late bool) *sample {
 	must(t, s.SetUint64(keyCurrentTerm, 3))
 	next := uint64(1)
 	for _, n := range []uint64{1, 3, 2, 4, 1, 3, 2, 3, 4, 2} {
-		store(noise(rng, next, next+n-1, 300))
+		store(randomEntries(rng, next, next+n-1, 300))
 		next += n
 	}
 	must(t, errors.Join(s.DeleteRange(next-2, next-1), s.DeleteRange(1, 5)))
@@ -116,7 +116,7 @@ func sampleLog(t *testing.T, late bool) *sample {
 	vote()
 	next -= 2
 	for _, n := range []uint64{1, 2, 2, 3} {
-		store(noise(rng, next, next+n-1, 250))
+		store(randomEntries(rng, next, next+n-1, 250))
 		next += n
 	}
 	if late {
@@ -134,20 +134,20 @@ func sampleLog(t *testing.T, late bool) *sample {
 	names, err := os.ReadDir(live)
 	must(t, err)
 	for _, n := range names {
-		sample.parts = append(sample.parts, n.Name())
+		sample.files = append(sample.files, n.Name())
 	}
-	if len(sample.parts) < 4 {
-		t.Fatalf("only %v", sample.parts)
+	if len(sample.files) < 4 {
+		t.Fatalf("only %v", sample.files)
 	}
 	return sample
 }
 
 // tailName is the segment that is written to.
-func (s *sample) tailName() string { return s.parts[len(s.parts)-2] }
+func (s *sample) tailName() string { return s.files[len(s.files)-2] }
 
-// outcome opens the log in its current state. It returns nil if everything is there, and
+// openAndVerify opens the log in its current state. It returns nil if everything is there, and
 // ErrCorrupt if the log was refused with the name of the file. Any other result fails the test.
-func (s *sample) outcome(t *testing.T, description, file string) error {
+func (s *sample) openAndVerify(t *testing.T, description, file string) error {
 	t.Helper()
 	logs, err := openSmall(t, s.dir)
 	if err != nil {
@@ -178,12 +178,12 @@ func (s *sample) outcome(t *testing.T, description, file string) error {
 	return nil
 }
 
-// with changes a file, calls run, and restores everything. A change to nil removes the file.
-func (s *sample) with(t *testing.T, file string, change func(b []byte) []byte, run func()) {
+// withModifiedFile changes a file, calls run, and restores everything. A change to nil removes the file.
+func (s *sample) withModifiedFile(t *testing.T, file string, change func(b []byte) []byte, run func()) {
 	t.Helper()
 	if s.content == nil {
 		s.content = map[string][]byte{}
-		for _, p := range s.parts {
+		for _, p := range s.files {
 			b, err := os.ReadFile(filepath.Join(s.dir, p))
 			must(t, err)
 			s.content[p] = b
@@ -248,8 +248,8 @@ func (s *sample) scan(t *testing.T, batch func(*segmentScan)) {
 	}
 }
 
-// examine opens a log, changing nothing.
-func examine(dir string) error {
+// checkOpens opens a log, changing nothing.
+func checkOpens(dir string) error {
 	s, err := Open(dir, Options{ReadOnly: true})
 	if err != nil {
 		return err

@@ -26,14 +26,14 @@ const WayBack = `replace this member: run "conclave member readmit NAME" on the 
 
 // damaged returns the error for a file of the log that differs from what was written.
 func damaged(path string, offset int64, reason string) error {
-	return problem.Remedied(problem.UnusableLog, &damageError{path, offset, reason}, problem.Do(WayBack))
+	return problem.WithRemedies(problem.UnusableLog, &damageError{path, offset, reason}, problem.Do(WayBack))
 }
 
 // damageError is an ErrCorrupt in one file.
 type damageError struct {
 	path   string
 	offset int64
-	what   string
+	reason string
 }
 
 func (e *damageError) Error() string {
@@ -45,17 +45,17 @@ func (e *damageError) Unwrap() error { return ErrCorrupt }
 // Describe returns what is damaged according to an error of this package, without advice.
 func Describe(damage error) string {
 	if e, ok := errors.AsType[*damageError](damage); ok {
-		return fmt.Sprintf("%s at byte %d: %s", e.path, e.offset, e.what)
+		return fmt.Sprintf("%s at byte %d: %s", e.path, e.offset, e.reason)
 	}
 	return damage.Error()
 }
 
 // segmentScan reads a segment and checks everything in it.
 type segmentScan struct {
-	path  string
-	info  segmentInfo
-	file  *bufio.Reader
-	entry func(e scannedEntry) // called for each entry of a whole batch
+	path    string
+	info    segmentInfo
+	file    *bufio.Reader
+	onEntry func(e scannedEntry) // called for each entry of a whole batch
 
 	offset  int64    // of the next frame
 	crc     uint32   // of the batch so far
@@ -68,10 +68,10 @@ type segmentScan struct {
 	end   int64  // offset after the last whole batch
 	next  uint64 // index after the last entry of the whole batches
 	index int64  // offset of the entries' offsets; 0: the segment is not sealed
-	// sure is the offset up to which the positions of frames are certain. Beyond the whole
+	// certainUpTo is the offset up to which the positions of frames are certain. Beyond the whole
 	// batches, a position is certain if headers and contents agree on the sizes of all frames
 	// before it.
-	sure int64
+	certainUpTo int64
 }
 
 // scannedEntry holds the facts about an entry until its batch is known to be whole.
@@ -80,11 +80,11 @@ type scannedEntry struct {
 	size          int
 }
 
-// fault is a frame that differs from what was written. wrong means that the difference is in a sector that is
+// fault is a frame that differs from what was written. corrupt means that the difference is in a sector that is
 // not blank: the sector of the frame's header, or one with a flipped bit.
 type fault struct {
 	from, to int64
-	wrong    bool
+	corrupt  bool
 }
 
 // scanStop is the reason why a scan ended.
@@ -109,13 +109,13 @@ func newSegmentScan(path string, file *os.File, info segmentInfo, entry func(sca
 	if stat, err := file.Stat(); err == nil {
 		buf = int(min(stat.Size(), scanBuffer))
 	}
-	return &segmentScan{path: path, info: info, file: bufio.NewReaderSize(file, buf), entry: entry, next: info.BaseIndex}
+	return &segmentScan{path: path, info: info, file: bufio.NewReaderSize(file, buf), onEntry: entry, next: info.BaseIndex}
 }
 
 // run reads batches until one is not intact. It returns the reason, and the offset of the frame
 // at which it stopped. Errors: those of reading.
 func (s *segmentScan) run() (scanStop, int64, error) {
-	if err := s.header(); err != nil {
+	if err := s.readHeader(); err != nil {
 		return 0, 0, err
 	}
 
@@ -146,7 +146,7 @@ func (s *segmentScan) run() (scanStop, int64, error) {
 		}
 
 		s.crc = crc32.Update(s.crc, castagnoli, head[:])
-		if err := s.body(at, kind, size); err != nil {
+		if err := s.readBody(at, kind, size); err != nil {
 			return 0, at, err
 		}
 	}
@@ -182,22 +182,22 @@ func (s *segmentScan) read(b []byte) error {
 	return nil
 }
 
-// header reads the file header, which is part of the first batch.
-func (s *segmentScan) header() error {
-	var got [segmentHeader]byte
+// readHeader reads the file header, which is part of the first batch.
+func (s *segmentScan) readHeader() error {
+	var got [segmentHeaderLen]byte
 	if err := s.read(got[:]); err != nil {
 		return err
 	}
 	if got != s.info.header() {
-		s.faults = append(s.faults, fault{0, segmentHeader, false})
+		s.faults = append(s.faults, fault{0, segmentHeaderLen, false})
 	}
 	s.crc = crc32.Checksum(got[:], castagnoli)
-	s.sure = s.offset
+	s.certainUpTo = s.offset
 	return nil
 }
 
-// body reads the content of a frame, and records a fault if it differs from what was written.
-func (s *segmentScan) body(at int64, kind uint8, size int64) error {
+// readBody reads the content of a frame, and records a fault if it differs from what was written.
+func (s *segmentScan) readBody(at int64, kind uint8, size int64) error {
 	padded := int((size + frameHeaderLen - 1) &^ (frameHeaderLen - 1))
 	if cap(s.payload) < padded {
 		s.payload = make([]byte, padded)
@@ -208,7 +208,7 @@ func (s *segmentScan) body(at int64, kind uint8, size int64) error {
 	}
 	s.crc = crc32.Update(s.crc, castagnoli, s.payload)
 
-	known := s.sure == at // the frame's position is certain, and so is its size
+	known := s.certainUpTo == at // the frame's position is certain, and so is its size
 	if kind == frameIndex {
 		s.index = at + frameHeaderLen
 		if !bytes.Equal(s.payload, pad(appendOffsets(nil, s.offsets))) {
@@ -222,14 +222,14 @@ func (s *segmentScan) body(at int64, kind uint8, size int64) error {
 	want := s.next + uint64(len(s.batch))
 	if _, err := decodeEntry(s.payload[:size], &l); err != nil || l.Index != want {
 		// The bytes in the same sector as the frame header were written with it, so a torn write cannot explain them.
-		inSector := min(int64(padded), sector-1-(at+frameHeaderLen-1)%sector)
+		inSector := min(int64(padded), sectorSize-1-(at+frameHeaderLen-1)%sectorSize)
 		wrong := !beginsEntry(s.payload[:inSector], size, want) || flippedBit(s.payload[:size], at+frameHeaderLen)
 		s.faults = append(s.faults, fault{at, s.offset, wrong})
-		known = known && !wrong && inSector >= entryType
+		known = known && !wrong && inSector >= entryTypeOffset
 	}
 
 	if known {
-		s.sure = s.offset
+		s.certainUpTo = s.offset
 	}
 	s.batch = append(s.batch, scannedEntry{l.Index, RecordedCommit(&l), Size(&l)})
 	return nil
@@ -237,25 +237,25 @@ func (s *segmentScan) body(at int64, kind uint8, size int64) error {
 
 // beginsEntry reports whether b can be the beginning of an encoded entry.
 func beginsEntry(b []byte, size int64, index uint64) bool {
-	if len(b) >= entryType && int64(binary.LittleEndian.Uint32(b[entryChecksum:])) != size {
+	if len(b) >= entryTypeOffset && int64(binary.LittleEndian.Uint32(b[entryChecksumLen:])) != size {
 		return false
 	}
-	if len(b) <= entryFields {
+	if len(b) <= entryFieldsOffset {
 		return true
 	}
-	got, n := binary.Uvarint(b[entryFields:])
+	got, n := binary.Uvarint(b[entryFieldsOffset:])
 	return n == 0 || (n > 0 && got == index)
 }
 
 // commit adds a whole batch to the result of the scan.
 func (s *segmentScan) commit() {
 	for _, e := range s.batch {
-		s.entry(e)
+		s.onEntry(e)
 	}
 	s.next += uint64(len(s.batch))
 	s.batch = s.batch[:0]
 	s.crc = 0
-	s.begin, s.end, s.sure = s.end, s.offset, s.offset
+	s.begin, s.end, s.certainUpTo = s.end, s.offset, s.offset
 }
 
 // resyncLastBatch writes the last whole batch again, and syncs it. The process that wrote it may

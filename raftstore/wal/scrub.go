@@ -46,7 +46,7 @@ func (s *Log) Scrub(pace func(bytes int) error) error {
 
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.usable()
+	return s.checkUsable()
 }
 
 // segmentAt returns the segment in a file, and false if the log does not use that file.
@@ -94,7 +94,7 @@ func (s segment) scrub(path string, pace func(int) error) error {
 	}
 
 	reader := bufio.NewReaderSize(pacedReader{io.LimitReader(file, s.end), pace}, scanBuffer)
-	scan := &segmentScan{path: path, info: s.segmentInfo, file: reader, entry: func(scannedEntry) {}, next: s.BaseIndex}
+	scan := &segmentScan{path: path, info: s.segmentInfo, file: reader, onEntry: func(scannedEntry) {}, next: s.BaseIndex}
 	_, at, err := scan.run()
 	switch {
 	case errors.Is(err, syscall.EIO):
@@ -133,10 +133,10 @@ func (s *Log) Repair(damage error, keep uint64) (string, error) {
 		return "", damage
 	}
 
-	s.changes.Lock()
-	defer s.changes.Unlock()
+	s.removeMu.Lock()
+	defer s.removeMu.Unlock()
 	s.mu.Lock()
-	err := s.usable()
+	err := s.checkUsable()
 	s.mu.Unlock()
 	if err != nil {
 		return "", err
@@ -168,8 +168,8 @@ func (s *Log) repairSegment(f *files, path string, keep uint64) (string, error) 
 		s.resumeWriter()
 	}()
 
-	f.changes.Lock()
-	defer f.changes.Unlock()
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
 	s.watch.begin(watchChange)
 	defer s.watch.end(watchChange)
 
@@ -203,7 +203,7 @@ func (s *Log) repairSegment(f *files, path string, keep uint64) (string, error) 
 		action = fmt.Sprintf("truncated the log through entry %d, which the database has", first-1)
 	}
 
-	id, err := f.list.reserve()
+	id, err := f.list.reserveID()
 	if err != nil {
 		return "", err
 	}

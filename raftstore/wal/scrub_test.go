@@ -33,7 +33,7 @@ func TestLog_Repair(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			s := mustOpenSmall(t, dir)
-			want := noise(rand.New(rand.NewPCG(1, 1)), 1, 27, 330)
+			want := randomEntries(rand.New(rand.NewPCG(1, 1)), 1, 27, 330)
 			if !c.cached {
 				s.cache.limit = 0
 			}
@@ -63,7 +63,7 @@ func TestLog_Repair(t *testing.T) {
 
 			s.disk.(*files).rotation.Wait()
 			killed := t.TempDir()
-			must(t, os.RemoveAll(filepath.Join(dir, asideName)))
+			must(t, os.RemoveAll(filepath.Join(dir, damagedDirName)))
 			copyTree(t, dir, killed)
 
 			for _, logs := range []*Log{s, mustOpenSmall(t, killed)} {
@@ -89,7 +89,7 @@ func TestLog_Scrub_whileChanged(t *testing.T) {
 	next := uint64(1)
 	write := func(n int) (err error) {
 		for range n {
-			err = errors.Join(err, s.StoreLogs(noise(rng, next, next, 900)))
+			err = errors.Join(err, s.StoreLogs(randomEntries(rng, next, next, 900)))
 			next++
 		}
 		return err

@@ -23,13 +23,13 @@ import (
 //   - The last batch of a full segment has an index frame before its commit frame: the offsets of all
 //     entries, 4 bytes each.
 const (
-	segmentHeader  = 32
-	segmentMagic   = 0x58eb6b0d
-	frameHeaderLen = 8
+	segmentHeaderLen = 32
+	segmentMagic     = 0x58eb6b0d
+	frameHeaderLen   = 8
 	// maxEntry is the largest valid size of an encoded entry, in bytes.
 	maxEntry = 64 << 20
-	// defaultSegment is the default size of a segment, in bytes. Its last batch may exceed it.
-	defaultSegment = 64 << 20
+	// defaultSegmentBytes is the default size of a segment, in bytes. Its last batch may exceed it.
+	defaultSegmentBytes = 64 << 20
 )
 
 // Kinds of frames.
@@ -62,7 +62,7 @@ func (i segmentInfo) fileName() string { return fmt.Sprintf(segmentName, i.BaseI
 
 const segmentName = "%020d-%016x.wal"
 
-func (i segmentInfo) header() (b [segmentHeader]byte) {
+func (i segmentInfo) header() (b [segmentHeaderLen]byte) {
 	binary.LittleEndian.PutUint64(b[0:], segmentMagic)
 	binary.LittleEndian.PutUint64(b[8:], i.BaseIndex)
 	binary.LittleEndian.PutUint64(b[16:], i.ID)
@@ -99,9 +99,9 @@ type batch struct {
 // full with them, or if seal is true.
 func (s *segment) encode(buf []byte, logs []*raft.Log, seal bool) (batch, error) {
 	// Reserve the largest possible size. Padding is counted as one more frame header for the index and for each entry.
-	size := segmentHeader + 4*(len(s.offsets)+len(logs)) + 3*frameHeaderLen
+	size := segmentHeaderLen + 4*(len(s.offsets)+len(logs)) + 3*frameHeaderLen
 	for _, l := range logs {
-		size += frameHeaderLen + entryHead + len(l.Extensions) + len(l.Data) + frameHeaderLen
+		size += frameHeaderLen + maxEntryHeaderLen + len(l.Extensions) + len(l.Data) + frameHeaderLen
 	}
 	b := batch{bytes: slices.Grow(buf[:0], size), offsets: make([]uint32, 0, len(logs))}
 
@@ -149,8 +149,8 @@ func appendOffsets(b []byte, offsets []uint32) []byte {
 // pad adds zeros up to the next frame.
 func pad(b []byte) []byte { return append(b, make([]byte, -len(b)&(frameHeaderLen-1))...) }
 
-// added updates the segment after a batch is on stable storage.
-func (s *segment) added(b batch) {
+// recordBatch updates the segment after a batch is on stable storage.
+func (s *segment) recordBatch(b batch) {
 	s.offsets = append(s.offsets, b.offsets...)
 	s.end += int64(len(b.bytes))
 	s.IndexStart = b.indexStart

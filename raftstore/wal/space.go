@@ -13,19 +13,19 @@ const (
 	// the quorum for writes. That is room for two segments of 64 MiB. The next one is reserved as a whole when
 	// one is full, and the one after it may be reserved before a truncation frees any.
 	LowSpaceBytes = 128 << 20
-	// lowSpaceEvery is how often the free space is checked at most.
-	lowSpaceEvery = time.Second
+	// spaceCheckInterval is how often the free space is checked at most.
+	spaceCheckInterval = time.Second
 )
 
 // Space knows whether the disk is nearly full.
 type Space struct {
-	free    func() (int64, error) // nil: there is no disk
-	base    time.Time
-	looking atomic.Bool  // a check is in progress
-	looked  atomic.Int64 // time of the last check, in nanoseconds from base plus one; 0: never
-	low     atomic.Bool
-	known   atomic.Bool
-	left    atomic.Int64 // bytes that were free at the last check
+	free      func() (int64, error) // nil: there is no disk
+	base      time.Time
+	checking  atomic.Bool  // a check is in progress
+	lastCheck atomic.Int64 // time of the last check, in nanoseconds from base plus one; 0: never
+	low       atomic.Bool
+	known     atomic.Bool
+	left      atomic.Int64 // bytes that were free at the last check
 }
 
 // WatchSpace returns a Space for the disk that a directory is on. The zero Space has no disk,
@@ -50,21 +50,21 @@ func (w *Space) Known() bool { return w.known.Load() }
 func (w *Space) Left() int64 { return w.left.Load() }
 
 // Low reports whether less than LowSpaceBytes are free. It checks the disk at most once in
-// lowSpaceEvery, and returns the last result otherwise. An error of the check counts as not low.
+// spaceCheckInterval, and returns the last result otherwise. An error of the check counts as not low.
 func (w *Space) Low() bool {
 	now := int64(time.Since(w.base)) + 1
-	lastCheck := w.looked.Load()
-	fresh := lastCheck > 0 && now-lastCheck < int64(lowSpaceEvery)
-	if w.free == nil || fresh || !w.looking.CompareAndSwap(false, true) {
+	lastCheck := w.lastCheck.Load()
+	fresh := lastCheck > 0 && now-lastCheck < int64(spaceCheckInterval)
+	if w.free == nil || fresh || !w.checking.CompareAndSwap(false, true) {
 		return w.low.Load()
 	}
-	defer w.looking.Store(false)
+	defer w.checking.Store(false)
 
 	free, err := w.free()
 	w.left.Store(free)
 	w.known.Store(err == nil)
 	w.low.Store(err == nil && free < LowSpaceBytes)
-	w.looked.Store(now)
+	w.lastCheck.Store(now)
 	return w.low.Load()
 }
 
@@ -74,7 +74,7 @@ func (s *Log) Space() *Space { return s.space }
 // LowSpace reports whether the log's disk is nearly full. It is cheap. While the
 // disk hangs it returns the last result, because a check might hang too.
 func (s *Log) LowSpace() bool {
-	if s.watch.stuck() > lowSpaceEvery {
+	if s.watch.stuck() > spaceCheckInterval {
 		return s.space.low.Load()
 	}
 	return s.space.Low()

@@ -40,22 +40,22 @@ func TestLog_lowSpace(t *testing.T) {
 		check("enough", false, 1)
 		free--
 		check("one byte less, at once", false, 0)
-		time.Sleep(lowSpaceEvery)
+		time.Sleep(spaceCheckInterval)
 		check("one byte less", true, 1)
 		free++
-		time.Sleep(lowSpaceEvery)
+		time.Sleep(spaceCheckInterval)
 		check("enough again", false, 1)
 
 		free--
-		disk.hooks(func(string) time.Duration { return time.Minute }, nil)
+		disk.setHooks(func(string) time.Duration { return time.Minute }, nil)
 		must(t, s.StoreLogs(entries(1, 1, 1)))
-		time.Sleep(2 * lowSpaceEvery)
+		time.Sleep(2 * spaceCheckInterval)
 		check("the disk hangs", false, 0)
 		must(t, s.Flush(nil))
 		check("the disk recovers", true, 1)
 
 		queryErr = errors.New("no answer")
-		time.Sleep(lowSpaceEvery)
+		time.Sleep(spaceCheckInterval)
 		check("it cannot be asked", false, 1)
 	})
 }

@@ -34,16 +34,16 @@ type Survey struct {
 	// a removal. Otherwise it is 0.
 	Unmixed uint64
 
-	dir     string
-	list    *list
-	nextID  uint64
-	places  map[uint64]place // of the intact entries
-	damaged []string         // paths of files
+	dir       string
+	list      *segmentList
+	nextID    uint64
+	locations map[uint64]entryLocation // of the intact entries
+	damaged   []string                 // paths of files
 }
 
 // Examine surveys the log in dir. It changes nothing.
 func Examine(dir string) (*Survey, error) {
-	s := &Survey{dir: dir, places: map[uint64]place{}}
+	s := &Survey{dir: dir, locations: map[uint64]entryLocation{}}
 	r, err := openFiles(dir, Options{ReadOnly: true})
 	if errors.Is(err, ErrCorrupt) {
 		s.Damage = err
@@ -80,17 +80,17 @@ func (s *Survey) read() error {
 	if err != nil && !errors.Is(err, ErrCorrupt) {
 		return err
 	}
-	if s.ListLost = err != nil || s.list.kept.NextSegmentID < s.nextID; s.ListLost {
-		s.list = &list{path: filepath.Join(s.dir, listName), kept: listContent{Segments: found, Stable: map[string][]byte{}}}
+	if s.ListLost = err != nil || s.list.stored.NextSegmentID < s.nextID; s.ListLost {
+		s.list = &segmentList{path: filepath.Join(s.dir, listName), stored: listContent{Segments: found, Stable: map[string][]byte{}}}
 		s.damaged = append(s.damaged, s.list.path)
 	}
-	s.nextID = max(s.nextID, s.list.kept.NextSegmentID)
+	s.nextID = max(s.nextID, s.list.stored.NextSegmentID)
 
 	start := s.Uint64(keyStart)
 	s.First = start + 1
 	s.Last = start
 	s.Complete = !s.ListLost
-	segments := s.list.kept.Segments
+	segments := s.list.stored.Segments
 	if len(segments) == 0 || segments[0].MinIndex <= start { // see Log.load
 		return nil
 	}
@@ -99,9 +99,9 @@ func (s *Survey) read() error {
 	for _, info := range segments {
 		s.readSegment(info)
 	}
-	if reached := s.list.kept.Reached; reached > s.Last || (reached == s.Last && s.list.kept.Closed) {
+	if reached := s.list.stored.Reached; reached > s.Last || (reached == s.Last && s.list.stored.Closed) {
 		s.Last = reached
-		s.Complete = s.list.kept.Closed
+		s.Complete = s.list.stored.Closed
 	}
 	return nil
 }
@@ -135,14 +135,14 @@ func (s *Survey) readSegment(info segmentInfo) {
 	w := walkSegment(data, info.BaseIndex)
 
 	if info.MinIndex <= s.Last {
-		maps.DeleteFunc(s.places, func(index uint64, _ place) bool { return index >= info.MinIndex })
+		maps.DeleteFunc(s.locations, func(index uint64, _ entryLocation) bool { return index >= info.MinIndex })
 	}
 	s.First = min(s.First, info.MinIndex)
 	s.Last = cmp.Or(info.MaxIndex, max(w.next(), info.MinIndex)-1)
-	for i, p := range w.places {
+	for i, p := range w.locations {
 		if index := info.BaseIndex + uint64(i); p.size > 0 && index >= info.MinIndex && index <= s.Last {
 			p.path = path
-			s.places[index] = p
+			s.locations[index] = p
 		}
 	}
 
@@ -150,13 +150,13 @@ func (s *Survey) readSegment(info segmentInfo) {
 		s.Complete = w.complete && !w.sealed
 		s.Unmixed = info.MinIndex
 	} else {
-		unused := len(data) < int(info.SizeLimit) && s.list.kept.Reached < info.BaseIndex // see opener.tail
+		unused := len(data) < int(info.SizeLimit) && s.list.stored.Reached < info.BaseIndex // see opener.tail
 		s.Complete = w.complete || info.MaxIndex > 0 || unused
 	}
 
 	e, ok := errors.AsType[*damageError](s.Damage)
 	blamed := ok && e.path == path
-	if blamed || !w.complete || slices.Contains(w.places, place{}) {
+	if blamed || !w.complete || slices.Contains(w.locations, entryLocation{}) {
 		s.damaged = append(s.damaged, path)
 	}
 }
@@ -171,7 +171,7 @@ func (s *Survey) Uint64(key []byte) uint64 {
 
 // Term returns the term of an intact entry, and false for any other index.
 func (s *Survey) Term(index uint64) (uint64, bool) {
-	p, ok := s.places[index]
+	p, ok := s.locations[index]
 	return p.term, ok && index <= s.Last
 }
 
@@ -181,7 +181,7 @@ func (s *Survey) GetLog(index uint64, l *raft.Log) error {
 		return raft.ErrLogNotFound
 	}
 
-	p := s.places[index]
+	p := s.locations[index]
 	file, err := os.Open(p.path)
 	if err != nil {
 		return err
@@ -204,18 +204,18 @@ func (s *Survey) GetLog(index uint64, l *raft.Log) error {
 // Survey is outdated afterwards.
 func (s *Survey) Rewrite(first, last uint64, read func(uint64, *raft.Log) error, settings ...Setting) (damagedDir string, err error) {
 	damagedDir = setAside(s.dir, s.damaged...)
-	next := listContent{NextSegmentID: s.nextID + 1, Stable: maps.Clone(s.list.kept.Stable), Closed: true}
+	next := listContent{NextSegmentID: s.nextID + 1, Stable: maps.Clone(s.list.stored.Stable), Closed: true}
 	for _, set := range append(settings, Setting{keyStart, binary.LittleEndian.AppendUint64(nil, first-1)}) {
 		next.Stable[string(set.Key)] = set.Value
 	}
 
 	if last >= first {
 		if !s.ListLost {
-			if _, err := s.list.reserve(); err != nil {
+			if _, err := s.list.reserveID(); err != nil {
 				return "", err
 			}
 		}
-		info := segmentInfo{ID: s.nextID, BaseIndex: first, MinIndex: first, Codec: entryCodec, CreateTime: time.Now(), SizeLimit: defaultSegment}
+		info := segmentInfo{ID: s.nextID, BaseIndex: first, MinIndex: first, Codec: entryCodec, CreateTime: time.Now(), SizeLimit: defaultSegmentBytes}
 		written, err := writeSegment(s.dir, info, last, read)
 		if err != nil {
 			return "", err
@@ -226,7 +226,7 @@ func (s *Survey) Rewrite(first, last uint64, read func(uint64, *raft.Log) error,
 		next.Segments = []segmentInfo{written.segmentInfo}
 	}
 
-	if err := (&list{path: s.list.path, reached: last}).store(next); err != nil {
+	if err := (&segmentList{path: s.list.path, reached: last}).store(next); err != nil {
 		return "", err
 	}
 

@@ -41,10 +41,10 @@ func TestExamine_flippedBit(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 7))
 	lastBatchStart := s.lastBatch(t)
 
-	for _, file := range s.parts {
+	for _, file := range s.files {
 		used := s.used(t, file)
 		for offset := 0; offset < used+100; offset += 1 + rng.IntN(48) {
-			s.with(t, file, func(b []byte) []byte {
+			s.withModifiedFile(t, file, func(b []byte) []byte {
 				b[min(offset, len(b)-1)] ^= 1 << rng.IntN(8)
 				return b
 			}, func() {
@@ -66,7 +66,7 @@ func TestExamine_flippedBit(t *testing.T) {
 func TestExamine_sectorsAndFiles(t *testing.T) {
 	s := sampleLog(t, false)
 	must(t, mustOpenSmall(t, s.dir).Close())
-	for _, file := range s.parts[:len(s.parts)-1] {
+	for _, file := range s.files[:len(s.files)-1] {
 		check := func(scenario string, maxLost int) func() {
 			return func() {
 				if v, lost := s.survey(t, scenario); v.Damage == nil || !v.Complete || lost > maxLost {
@@ -75,15 +75,15 @@ func TestExamine_sectorsAndFiles(t *testing.T) {
 			}
 		}
 
-		for offset := 0; offset < s.used(t, file); offset += sector {
-			s.with(t, file, func(b []byte) []byte {
-				clear(b[offset:min(offset+sector, len(b))])
+		for offset := 0; offset < s.used(t, file); offset += sectorSize {
+			s.withModifiedFile(t, file, func(b []byte) []byte {
+				clear(b[offset:min(offset+sectorSize, len(b))])
 				return b
 			}, check(fmt.Sprintf("%s without the sector at %d", file, offset), 7))
 		}
 
-		s.with(t, file, func(b []byte) []byte { return b[:700] }, check(file+" truncated", 14))
-		s.with(t, file, func([]byte) []byte { return nil }, check(file+" missing", 14))
+		s.withModifiedFile(t, file, func(b []byte) []byte { return b[:700] }, check(file+" truncated", 14))
+		s.withModifiedFile(t, file, func([]byte) []byte { return nil }, check(file+" missing", 14))
 	}
 }
 
@@ -93,8 +93,8 @@ func TestExamine_closedOnlyUntilTheNextEntry(t *testing.T) {
 	dir := t.TempDir()
 	rng := rand.New(rand.NewPCG(1, 2))
 	s := mustOpenSmall(t, live)
-	must(t, errors.Join(s.StoreLogs(noise(rng, 1, 2, 100)), s.Close()))
-	must(t, mustOpenSmall(t, live).StoreLogs(noise(rng, 3, 3, 100)))
+	must(t, errors.Join(s.StoreLogs(randomEntries(rng, 1, 2, 100)), s.Close()))
+	must(t, mustOpenSmall(t, live).StoreLogs(randomEntries(rng, 3, 3, 100)))
 	copyTree(t, live, dir)
 	must(t, os.Remove(filepath.Join(dir, tailOf(t, dir).fileName())))
 	if v, err := Examine(dir); err != nil || v.Complete {
@@ -110,16 +110,16 @@ func TestExamine_dataLikeFrames(t *testing.T) {
 
 	// Try each alignment of the forged batch relative to the real frames.
 	for shift := range frameHeaderLen {
-		s := &sample{dir: t.TempDir(), logs: noise(rng, 1, 4, 20)}
-		s.logs[1].Data = append(bytes.Repeat([]byte{1}, sector+shift), forged.bytes...)
+		s := &sample{dir: t.TempDir(), logs: randomEntries(rng, 1, 4, 20)}
+		s.logs[1].Data = append(bytes.Repeat([]byte{1}, sectorSize+shift), forged.bytes...)
 		logs := mustOpenSmall(t, s.dir)
 		for _, l := range s.logs {
 			must(t, logs.StoreLog(l))
 		}
 
-		s.parts = []string{tailOf(t, s.dir).fileName()}
-		s.with(t, s.parts[0], func(b []byte) []byte {
-			clear(b[:sector])
+		s.files = []string{tailOf(t, s.dir).fileName()}
+		s.withModifiedFile(t, s.files[0], func(b []byte) []byte {
+			clear(b[:sectorSize])
 			return b
 		}, func() {
 			if v, lost := s.survey(t, "forged"); lost != 2 || !v.Complete {
@@ -132,7 +132,7 @@ func TestExamine_dataLikeFrames(t *testing.T) {
 // A rewritten log opens with its entries and settings. An interrupted rewrite loses nothing.
 func TestSurvey_Rewrite(t *testing.T) {
 	s := sampleLog(t, false)
-	flip(t, filepath.Join(s.dir, s.parts[1]), 200)
+	flip(t, filepath.Join(s.dir, s.files[1]), 200)
 	first, last := s.logs[0].Index, s.logs[len(s.logs)-1].Index
 
 	v, lost := s.survey(t, "damaged")
@@ -147,10 +147,10 @@ func TestSurvey_Rewrite(t *testing.T) {
 		*l = *s.logs[index-first]
 		return nil
 	})
-	if err != nil || s.outcome(t, "rewritten", "") != nil {
+	if err != nil || s.openAndVerify(t, "rewritten", "") != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(filepath.Join(aside, s.parts[1])); err != nil {
+	if _, err := os.Stat(filepath.Join(aside, s.files[1])); err != nil {
 		t.Error(err)
 	}
 }

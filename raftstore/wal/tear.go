@@ -13,11 +13,11 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// sector is the number of bytes that a disk, and the kernel, writes either completely or not at
+// sectorSize is the number of bytes that a disk, and the kernel, writes either completely or not at
 // all.
-const sector = 512
+const sectorSize = 512
 
-// tear holds the bytes after the last whole batch of the segment that is written to. They are
+// tornWrite holds the bytes after the last whole batch of the segment that is written to. They are
 // either a torn write or damage. A crash tears the batch that is being written, which was not
 // acknowledged yet. Damage concerns batches that were on stable storage.
 //
@@ -36,20 +36,20 @@ const sector = 512
 // last batch that turns whole sectors into zeros, or that changes several bits of an entry with such sectors.
 // Open detects even that if the log was closed properly after the batch, or the list of segments was written
 // since.
-type tear struct {
+type tornWrite struct {
 	scan *segmentScan
 	stop scanStop
 	at   int64  // of the frame at which the scan stopped
 	rest []byte // from the end of the last whole batch to the last byte that is not zero
 }
 
-// readTear reads the bytes after the last whole batch. It returns nil if all of them are zero.
-func readTear(file *os.File, scan *segmentScan, stop scanStop, at int64) (*tear, error) {
+// readTornWrite reads the bytes after the last whole batch. It returns nil if all of them are zero.
+func readTornWrite(file *os.File, scan *segmentScan, stop scanStop, at int64) (*tornWrite, error) {
 	used, err := lastByte(file, scan.end)
 	if err != nil || used == scan.end {
 		return nil, err
 	}
-	t := &tear{scan: scan, stop: stop, at: at, rest: make([]byte, used-scan.end)}
+	t := &tornWrite{scan: scan, stop: stop, at: at, rest: make([]byte, used-scan.end)}
 	if _, err := file.ReadAt(t.rest, scan.end); err != nil {
 		return nil, fmt.Errorf("read log: %w", err)
 	}
@@ -77,7 +77,7 @@ func lastByte(file *os.File, from int64) (int64, error) {
 }
 
 // check returns an error if the bytes are damage and not a torn write.
-func (t *tear) check() error {
+func (t *tornWrite) check() error {
 	s := t.scan
 	switch {
 	case t.stop == stopSealed:
@@ -88,16 +88,16 @@ func (t *tear) check() error {
 		return damaged(s.path, s.end, "a batch of entries is corrupt, and more batches follow it")
 	case t.stop == stopChecksum && len(s.faults) == 0:
 		return damaged(s.path, t.at, "checksum mismatch in a batch of entries")
-	case t.stop == stopZero && !t.zero(t.at/sector*sector, (t.at/sector+1)*sector):
+	case t.stop == stopZero && !t.isZero(t.at/sectorSize*sectorSize, (t.at/sectorSize+1)*sectorSize):
 		return damaged(s.path, t.at, "missing frame header")
 	}
 
 	for _, f := range s.faults {
-		if f.wrong || !t.lacks(f.from, f.to) {
+		if f.corrupt || !t.hasZeroSector(f.from, f.to) {
 			return damaged(s.path, f.from, "corrupt frame")
 		}
 	}
-	if t.committed() && !t.lacks(s.end, s.end+int64(len(t.rest))) {
+	if t.endsWithCommit() && !t.hasZeroSector(s.end, s.end+int64(len(t.rest))) {
 		return damaged(s.path, s.end, "a batch of entries is complete but corrupt")
 	}
 	return t.checkLater()
@@ -106,11 +106,11 @@ func (t *tear) check() error {
 // flippedBit reports whether one bit explains the wrong checksum of the encoded entry at an offset, and
 // a torn write does not explain that bit. The difference between the checksums gives its position.
 func flippedBit(entry []byte, offset int64) bool {
-	if len(entry) <= entryFields {
+	if len(entry) <= entryFieldsOffset {
 		return false
 	}
 
-	difference := binary.LittleEndian.Uint32(entry) ^ crc32.Checksum(entry[entryChecksum:], castagnoli)
+	difference := binary.LittleEndian.Uint32(entry) ^ crc32.Checksum(entry[entryChecksumLen:], castagnoli)
 	flippedByte := int64(-1)
 	if bits.OnesCount32(difference) == 1 {
 		flippedByte = 0 // in the checksum itself
@@ -118,21 +118,21 @@ func flippedBit(entry []byte, offset int64) bool {
 
 	// A CRC is linear, so the effect of flipping a bit depends only on its distance from the end. Step the
 	// CRC register once for each bit, from the last one backward, until that effect equals the difference.
-	for bit, effect := 8*int64(len(entry))-1, uint32(1); flippedByte < 0 && bit >= 8*entryChecksum; bit-- {
+	for bit, effect := 8*int64(len(entry))-1, uint32(1); flippedByte < 0 && bit >= 8*entryChecksumLen; bit-- {
 		if effect = effect>>1 ^ crc32.Castagnoli*(effect&1); effect == difference {
 			flippedByte = bit / 8
 		}
 	}
 
 	// A torn write leaves whole sectors zero, so it cannot explain a bit in a sector with data.
-	sectorStart := (offset+flippedByte)/sector*sector - offset
-	return flippedByte >= 0 && len(bytes.TrimRight(entry[max(sectorStart, 0):min(sectorStart+sector, int64(len(entry)))], "\x00")) > 0
+	sectorStart := (offset+flippedByte)/sectorSize*sectorSize - offset
+	return flippedByte >= 0 && len(bytes.TrimRight(entry[max(sectorStart, 0):min(sectorStart+sectorSize, int64(len(entry)))], "\x00")) > 0
 }
 
-// committed reports whether the last bytes can be a commit frame. They must look like one, and
+// endsWithCommit reports whether the last bytes can be a commit frame. They must look like one, and
 // must not be part of an entry, whose data may look like anything.
-func (t *tear) committed() bool {
-	if t.scan.end+int64(len(t.rest)) <= t.scan.sure {
+func (t *tornWrite) endsWithCommit() bool {
+	if t.scan.end+int64(len(t.rest)) <= t.scan.certainUpTo {
 		return false
 	}
 	// t.rest lacks its trailing zeros, so pad it to the frame alignment first.
@@ -142,16 +142,16 @@ func (t *tear) committed() bool {
 	return ok && kind == frameCommit
 }
 
-// laterEffort bounds the bytes that checkLater decodes, because a client can send data that
+// maxLaterScanBytes bounds the bytes that checkLater decodes, because a client can send data that
 // looks like many entries.
-const laterEffort = 1 << 30
+const maxLaterScanBytes = 1 << 30
 
 // checkLater returns an error if it finds an entry that was written when the missing ones were
 // already on stable storage. It searches after the frames whose positions are certain.
-func (t *tear) checkLater() error {
+func (t *tornWrite) checkLater() error {
 	s := t.scan
 	decodedBytes := int64(0)
-	for at := max(s.sure-s.end, 0); at+frameHeaderLen <= int64(len(t.rest)) && decodedBytes < laterEffort; at += frameHeaderLen {
+	for at := max(s.certainUpTo-s.end, 0); at+frameHeaderLen <= int64(len(t.rest)) && decodedBytes < maxLaterScanBytes; at += frameHeaderLen {
 		kind, size, ok := parseFrame([frameHeaderLen]byte(t.rest[at:]))
 		if !ok || kind != frameEntry || at+frameHeaderLen+size > int64(len(t.rest)) {
 			continue
@@ -167,19 +167,19 @@ func (t *tear) checkLater() error {
 	return nil
 }
 
-// lacks reports whether a part of the file has a sector of zeros. Only the bytes of a sector
+// hasZeroSector reports whether a part of the file has a sector of zeros. Only the bytes of a sector
 // that belong to the batch count.
-func (t *tear) lacks(from, to int64) bool {
-	for at := from / sector * sector; at < to; at += sector {
-		if t.zero(at, at+sector) {
+func (t *tornWrite) hasZeroSector(from, to int64) bool {
+	for at := from / sectorSize * sectorSize; at < to; at += sectorSize {
+		if t.isZero(at, at+sectorSize) {
 			return true
 		}
 	}
 	return false
 }
 
-// zero reports whether a part of the file after the whole batches has only zeros.
-func (t *tear) zero(from, to int64) bool {
+// isZero reports whether a part of the file after the whole batches has only zeros.
+func (t *tornWrite) isZero(from, to int64) bool {
 	from = max(from-t.scan.end, 0)
 	to = min(to-t.scan.end, int64(len(t.rest)))
 	for ; from < to; from++ {
@@ -192,7 +192,7 @@ func (t *tear) zero(from, to int64) bool {
 
 // erase overwrites the torn write with zeros, durably. Otherwise its last frames would remain
 // after a shorter batch.
-func (t *tear) erase(file *os.File) error {
+func (t *tornWrite) erase(file *os.File) error {
 	clear(t.rest)
 	if _, err := file.WriteAt(t.rest, t.scan.end); err != nil {
 		return fmt.Errorf("erase a torn write: %w", err)

@@ -25,12 +25,12 @@ func TestCheck_tornInDataLikeFrames(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for shift := range 8 {
 				rng := rand.New(rand.NewPCG(11, 11))
-				batch := noise(rng, 4, 4, 4*sector)
-				data := append(bytes.Repeat([]byte{5}, shift), bytes.Repeat(pattern, 4*sector/len(pattern)+1)...)
+				batch := randomEntries(rng, 4, 4, 4*sectorSize)
+				data := append(bytes.Repeat([]byte{5}, shift), bytes.Repeat(pattern, 4*sectorSize/len(pattern)+1)...)
 				copy(batch[0].Data, data)
-				s := tearLog(t, [][]*raft.Log{noise(rng, 1, 3, 100)}, batch)
+				s := tearLog(t, [][]*raft.Log{randomEntries(rng, 1, 3, 100)}, batch)
 
-				for at := (s.from/sector + 1) * sector; at < len(bytes.TrimRight(s.after, "\x00")); at += sector {
+				for at := (s.from/sectorSize + 1) * sectorSize; at < len(bytes.TrimRight(s.after, "\x00")); at += sectorSize {
 					torn := bytes.Clone(s.before)
 					copy(torn, s.after[:at])
 					s.check(t, torn, "the beginning of the batch")

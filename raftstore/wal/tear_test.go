@@ -35,7 +35,7 @@ func tearLog(t *testing.T, before [][]*raft.Log, batch []*raft.Log) *tornSample 
 	if last, _ := s.LastIndex(); last >= batch[0].Index {
 		must(t, s.DeleteRange(batch[0].Index, last))
 	}
-	begin(t, s, batch[0].Index)
+	beginSegment(t, s, batch[0].Index)
 
 	sample := &tornSample{dir: t.TempDir(), last: batch[0].Index - 1, end: batch[len(batch)-1].Index}
 	copyTree(t, live, sample.dir)
@@ -65,19 +65,19 @@ func TestCheck_tornWrite(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(3, 3))
 	maxCombinations := testkit.Cases(6, 64) // per test case
-	zeros := noise(rng, 4, 6, 500)
+	zeros := randomEntries(rng, 4, 6, 500)
 	clear(zeros[1].Data)
 
 	for name, c := range map[string]struct{ before, batch []*raft.Log }{
-		"first of the log":     {nil, noise(rng, 1, 3, 600)},
-		"one small entry":      {noise(rng, 1, 3, 100), noise(rng, 4, 4, 20)},
-		"several sectors":      {noise(rng, 1, 3, 100), noise(rng, 4, 6, 700)},
-		"zeros in the data":    {noise(rng, 1, 3, 100), zeros},
-		"seals its segment":    {noise(rng, 1, 3, 700), noise(rng, 4, 6, 700)},
-		"first of a segment":   {noise(rng, 1, 3, 1500), noise(rng, 4, 7, 500)},
-		"beyond the file":      {noise(rng, 1, 3, 100), noise(rng, 4, 4, 5000)},
-		"after a conflict":     {noise(rng, 1, 9, 100), noise(rng, 4, 6, 700)},
-		"headers, data behind": {noise(rng, 1, 3, 157), noise(rng, 4, 9, 504)},
+		"first of the log":     {nil, randomEntries(rng, 1, 3, 600)},
+		"one small entry":      {randomEntries(rng, 1, 3, 100), randomEntries(rng, 4, 4, 20)},
+		"several sectors":      {randomEntries(rng, 1, 3, 100), randomEntries(rng, 4, 6, 700)},
+		"zeros in the data":    {randomEntries(rng, 1, 3, 100), zeros},
+		"seals its segment":    {randomEntries(rng, 1, 3, 700), randomEntries(rng, 4, 6, 700)},
+		"first of a segment":   {randomEntries(rng, 1, 3, 1500), randomEntries(rng, 4, 7, 500)},
+		"beyond the file":      {randomEntries(rng, 1, 3, 100), randomEntries(rng, 4, 4, 5000)},
+		"after a conflict":     {randomEntries(rng, 1, 9, 100), randomEntries(rng, 4, 6, 700)},
+		"headers, data behind": {randomEntries(rng, 1, 3, 157), randomEntries(rng, 4, 9, 504)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var before [][]*raft.Log
@@ -85,7 +85,7 @@ func TestCheck_tornWrite(t *testing.T) {
 				before = [][]*raft.Log{c.before}
 			}
 			s := tearLog(t, before, c.batch)
-			sectors := (len(bytes.TrimRight(s.after, "\x00"))+sector-1)/sector - s.from/sector
+			sectors := (len(bytes.TrimRight(s.after, "\x00"))+sectorSize-1)/sectorSize - s.from/sectorSize
 
 			// Bit i of the mask is set if sector i reached the disk. If there are too many combinations, try a random sample.
 			for combination := range min(1<<sectors, maxCombinations) {
@@ -97,8 +97,8 @@ func TestCheck_tornWrite(t *testing.T) {
 				torn := make([]byte, max(len(s.before), len(s.after)))
 				copy(torn, s.before)
 				for i := range sectors {
-					at := (s.from/sector + i) * sector
-					if end := min(at+sector, len(s.after)); writtenMask>>i&1 == 1 {
+					at := (s.from/sectorSize + i) * sectorSize
+					if end := min(at+sectorSize, len(s.after)); writtenMask>>i&1 == 1 {
 						copy(torn[at:end], s.after[at:end])
 					}
 				}
@@ -145,16 +145,16 @@ func (s *tornSample) check(t *testing.T, torn []byte, scenario string) {
 // The rest of a torn write is not found again after a shorter batch, even if it looks like a batch.
 func TestCheck_leftovers(t *testing.T) {
 	rng := rand.New(rand.NewPCG(4, 4))
-	inner := tearLog(t, [][]*raft.Log{noise(rng, 1, 2, 100)}, noise(rng, 3, 4, 40))
+	inner := tearLog(t, [][]*raft.Log{randomEntries(rng, 1, 2, 100)}, randomEntries(rng, 3, 4, 40))
 	forged := inner.after[inner.from:len(bytes.TrimRight(inner.after, "\x00"))]
 
-	batch := noise(rng, 3, 3, 2000)
+	batch := randomEntries(rng, 3, 3, 2000)
 	// Embed eight copies of the forged batch, each padded to a multiple of 8 bytes, in the entry's data.
 	copy(batch[0].Data[500:], bytes.Repeat(append(forged, 0, 0, 0, 0, 0, 0, 0)[:len(forged)&^7+8], 8))
-	s := tearLog(t, [][]*raft.Log{noise(rng, 1, 2, 100)}, batch)
+	s := tearLog(t, [][]*raft.Log{randomEntries(rng, 1, 2, 100)}, batch)
 
 	torn := bytes.Clone(s.after)
-	clear(torn[s.from : s.from+sector-s.from%sector])
+	clear(torn[s.from : s.from+sectorSize-s.from%sectorSize])
 	clear(torn[len(bytes.TrimRight(torn, "\x00"))-9:]) // the commit frame
 	must(t, os.WriteFile(filepath.Join(s.dir, s.file), torn, 0o600))
 
@@ -167,7 +167,7 @@ func TestCheck_leftovers(t *testing.T) {
 		t.Fatalf("the log ends at %d", last)
 	}
 
-	must(t, errors.Join(logs.StoreLogs(noise(rng, 3, 3, 40)), logs.Close()))
+	must(t, errors.Join(logs.StoreLogs(randomEntries(rng, 3, 3, 40)), logs.Close()))
 	if _, last, _ := mustOpenSmall(t, s.dir).Span(); last != 3 {
 		t.Fatalf("the log ends at %d", last)
 	}
@@ -177,13 +177,13 @@ func TestCheck_leftovers(t *testing.T) {
 func TestCheck_lastBatchWithZeros(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(8, 8))
-	batch := noise(rng, 4, 6, 300)
+	batch := randomEntries(rng, 4, 6, 300)
 	batch[1].Data = make([]byte, 2000)
-	s := tearLog(t, [][]*raft.Log{noise(rng, 1, 3, 100)}, batch)
+	s := tearLog(t, [][]*raft.Log{randomEntries(rng, 1, 3, 100)}, batch)
 
 	first := s.from
-	second := first + frameHeaderLen + padded(t, batch[0])
-	third := second + frameHeaderLen + padded(t, batch[1])
+	second := first + frameHeaderLen + paddedSize(t, batch[0])
+	third := second + frameHeaderLen + paddedSize(t, batch[1])
 	used := len(bytes.TrimRight(s.after, "\x00"))
 	if s.after[second] != 1 || s.after[third] != 1 {
 		t.Fatal("the entries are not where they should be")
@@ -193,7 +193,7 @@ func TestCheck_lastBatchWithZeros(t *testing.T) {
 		b := bytes.Clone(s.after)
 		change(b)
 		must(t, os.WriteFile(filepath.Join(s.dir, s.file), b, 0o600))
-		err := examine(s.dir)
+		err := checkOpens(s.dir)
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			t.Fatal(err)
 		}
@@ -201,7 +201,7 @@ func TestCheck_lastBatchWithZeros(t *testing.T) {
 	}
 
 	for at := first; at < used; at++ {
-		if at >= second && at < third && (at < second+entryType || at%37 != 0) {
+		if at >= second && at < third && (at < second+entryTypeOffset || at%37 != 0) {
 			continue // a sample of the large entry, whose length is not tested here
 		}
 		if !refused(func(b []byte) { b[at] ^= 1 << rng.IntN(8) }) {
@@ -219,14 +219,14 @@ func TestCheck_lastBatchWithZeros(t *testing.T) {
 // Damage to the last batch does not hide damage to the one before.
 func TestCheck_lastTwoBatches(t *testing.T) {
 	rng := rand.New(rand.NewPCG(9, 9))
-	zeroed := noise(rng, 4, 4, 2000)
+	zeroed := randomEntries(rng, 4, 4, 2000)
 	clear(zeroed[0].Data[100:])
-	s := tearLog(t, [][]*raft.Log{noise(rng, 1, 3, 100), zeroed}, noise(rng, 5, 5, 100))
+	s := tearLog(t, [][]*raft.Log{randomEntries(rng, 1, 3, 100), zeroed}, randomEntries(rng, 5, 5, 100))
 	b := bytes.Clone(s.after)
 	b[s.from-1000]++
 	b[s.from+60]++
 	must(t, os.WriteFile(filepath.Join(s.dir, s.file), b, 0o600))
-	if err := examine(s.dir); !errors.Is(err, ErrCorrupt) {
+	if err := checkOpens(s.dir); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -234,19 +234,19 @@ func TestCheck_lastTwoBatches(t *testing.T) {
 // A wrong length is noticed, even if a sector ends right after the header that has it.
 func TestCheck_lengthAtSectorEnd(t *testing.T) {
 	t.Parallel()
-	for size := 200; size < 200+sector; size += frameHeaderLen {
+	for size := 200; size < 200+sectorSize; size += frameHeaderLen {
 		rng := rand.New(rand.NewPCG(10, 10))
-		batch := noise(rng, 4, 5, size)
-		s := tearLog(t, [][]*raft.Log{noise(rng, 1, 3, 100)}, batch)
-		second := s.from + frameHeaderLen + padded(t, batch[0])
-		if second%sector != sector-frameHeaderLen {
+		batch := randomEntries(rng, 4, 5, size)
+		s := tearLog(t, [][]*raft.Log{randomEntries(rng, 1, 3, 100)}, batch)
+		second := s.from + frameHeaderLen + paddedSize(t, batch[0])
+		if second%sectorSize != sectorSize-frameHeaderLen {
 			continue
 		}
 
 		b := bytes.Clone(s.after)
 		b[second+6]++ // 64 KiB more
 		must(t, os.WriteFile(filepath.Join(s.dir, s.file), b, 0o600))
-		if err := examine(s.dir); !errors.Is(err, ErrCorrupt) {
+		if err := checkOpens(s.dir); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("got %v", err)
 		}
 
@@ -258,7 +258,7 @@ func TestCheck_lengthAtSectorEnd(t *testing.T) {
 	t.Fatal("no header is at the end of a sector")
 }
 
-// padded returns the size of an encoded entry with its padding, excluding the frame header.
-func padded(t *testing.T, l *raft.Log) int {
+// paddedSize returns the size of an encoded entry with its padding, excluding the frame header.
+func paddedSize(t *testing.T, l *raft.Log) int {
 	return (len(appendEntry(nil, l, 0)) + frameHeaderLen - 1) / frameHeaderLen * frameHeaderLen
 }

@@ -23,14 +23,14 @@ type segmentWalk struct {
 	// used is the offset from which the file is blank, except for at most one flipped byte.
 	used int64
 
-	places []place // of the entries from base on
-	sealed bool    // the walk reached the index frame
+	locations []entryLocation // of the entries from base on
+	sealed    bool            // the walk reached the index frame
 	// complete: the walk reached the end of the last batch, so the segment has no further entries.
 	complete bool
 }
 
-// place is where an intact entry is encoded. It is zero for a damaged entry.
-type place struct {
+// entryLocation is where an intact entry is encoded. It is zero for a damaged entry.
+type entryLocation struct {
 	path     string
 	at, size int64
 	term     uint64
@@ -42,7 +42,7 @@ func walkSegment(data []byte, base uint64) *segmentWalk {
 	if trimmed := trimZeros(data); len(trimmed) > 0 {
 		w.used = int64(len(trimZeros(trimmed[:len(trimmed)-1])))
 	}
-	at := w.follow()
+	at := w.walkFromStart()
 	if !w.complete {
 		w.resume(at)
 	}
@@ -57,7 +57,7 @@ func trimZeros(data []byte) []byte {
 	return bytes.TrimRight(data, "\x00")
 }
 
-func (w *segmentWalk) next() uint64 { return w.base + uint64(len(w.places)) }
+func (w *segmentWalk) next() uint64 { return w.base + uint64(len(w.locations)) }
 
 // frame decodes the frame header at an offset. An invalid header has the kind frameNone.
 func (w *segmentWalk) frame(at int64) (kind uint8, size int64, ok bool) {
@@ -76,30 +76,30 @@ func frameEnd(at, size int64) int64 {
 
 // entry decodes the entry in the frame at an offset, whatever the frame header says. Its index is 0
 // if there is no intact entry. first reports whether it began a batch.
-func (w *segmentWalk) entry(at int64) (p place, index uint64, first bool) {
+func (w *segmentWalk) entry(at int64) (p entryLocation, index uint64, first bool) {
 	content := w.data[min(at+frameHeaderLen, int64(len(w.data))):]
-	if len(content) < entryFields {
-		return place{}, 0, false
+	if len(content) < entryFieldsOffset {
+		return entryLocation{}, 0, false
 	}
-	size := int64(binary.LittleEndian.Uint32(content[entryChecksum:]))
+	size := int64(binary.LittleEndian.Uint32(content[entryChecksumLen:]))
 	if size > int64(len(content)) {
-		return place{}, 0, false
+		return entryLocation{}, 0, false
 	}
 	var l raft.Log
 	synced, err := decodeEntry(content[:size], &l)
 	if err != nil {
-		return place{}, 0, false
+		return entryLocation{}, 0, false
 	}
-	return place{at: at + frameHeaderLen, size: size, term: l.Term}, l.Index, synced+1 == l.Index
+	return entryLocation{at: at + frameHeaderLen, size: size, term: l.Term}, l.Index, synced+1 == l.Index
 }
 
-// follow walks from the start of the file while positions are certain. It returns where it stopped.
-func (w *segmentWalk) follow() int64 {
-	at := int64(segmentHeader)
+// walkFromStart walks from the start of the file while positions are certain. It returns where it stopped.
+func (w *segmentWalk) walkFromStart() int64 {
+	at := int64(segmentHeaderLen)
 	inBatch := false
 	for {
 		if p, index, _ := w.entry(at); index == w.next() {
-			w.places = append(w.places, p)
+			w.locations = append(w.locations, p)
 			at = frameEnd(at, p.size)
 			inBatch = true
 			continue
@@ -108,10 +108,10 @@ func (w *segmentWalk) follow() int64 {
 		kind, size, _ := w.frame(at)
 		switch {
 		case kind == frameEntry && w.canSkip(at, size):
-			w.places = append(w.places, place{})
+			w.locations = append(w.locations, entryLocation{})
 			at = frameEnd(at, size)
 			inBatch = true
-		case kind == frameIndex && size == int64(4*len(w.places)) && size > 0:
+		case kind == frameIndex && size == int64(4*len(w.locations)) && size > 0:
 			w.sealed = true
 			w.complete = true
 			return at
@@ -127,7 +127,7 @@ func (w *segmentWalk) follow() int64 {
 
 // canSkip reports whether the damaged entry at an offset has the next index, and the size in its frame header.
 func (w *segmentWalk) canSkip(at, size int64) bool {
-	fits := size > entryFields && frameEnd(at, size) <= int64(len(w.data))
+	fits := size > entryFieldsOffset && frameEnd(at, size) <= int64(len(w.data))
 	return fits && beginsEntry(w.data[at+frameHeaderLen:][:size], size, w.next())
 }
 
@@ -143,7 +143,7 @@ func (w *segmentWalk) damagedCommit(at int64) bool {
 // resume searches for the run of batches that continues to the end of the data, after the position
 // was lost at from. The entries before that run count as damaged.
 func (w *segmentWalk) resume(from int64) {
-	for at, decodedBytes := from+frameHeaderLen, int64(0); at < w.used && decodedBytes < laterEffort; at += frameHeaderLen {
+	for at, decodedBytes := from+frameHeaderLen, int64(0); at < w.used && decodedBytes < maxLaterScanBytes; at += frameHeaderLen {
 		kind, size, _ := w.frame(at)
 		if kind != frameEntry {
 			continue
@@ -157,7 +157,7 @@ func (w *segmentWalk) resume(from int64) {
 
 		run, sealed, end, stopped := w.batches(at, index)
 		if end >= w.used {
-			w.places = append(append(w.places, make([]place, index-w.next())...), run...)
+			w.locations = append(append(w.locations, make([]entryLocation, index-w.next())...), run...)
 			w.sealed = sealed
 			w.complete = sealed || end+frameHeaderLen <= int64(len(w.data))
 			return
@@ -169,7 +169,7 @@ func (w *segmentWalk) resume(from int64) {
 
 // batches reads intact batches from an offset on, whose first entry is index. It returns their
 // entries, the offset after them, and the offset at which it stopped reading.
-func (w *segmentWalk) batches(at int64, index uint64) (run []place, sealed bool, end, stopped int64) {
+func (w *segmentWalk) batches(at int64, index uint64) (run []entryLocation, sealed bool, end, stopped int64) {
 	end = at
 	intact := 0
 	indexed := false

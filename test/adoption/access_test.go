@@ -9,7 +9,7 @@ import (
 )
 
 func TestRevocation_saysWhatRemains(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 
 	remains := map[transport]string{
@@ -32,7 +32,7 @@ func TestRevocation_saysWhatRemains(t *testing.T) {
 		}
 
 		warns("conclave cert revoke --user app")
-		c.rejects("a revoked certificate", c.newCredentials("app"))
+		c.expectRejected("a revoked certificate", c.newCredentials("app"))
 		c.await("to serve an old client", c.oldCredentials("app"), get)
 		c.awaitCheck(c.newShell("conclave doctor -w json"), "old-clients", reported[old])
 
@@ -42,7 +42,7 @@ func TestRevocation_saysWhatRemains(t *testing.T) {
 }
 
 func TestOldClients_needACertificateToChangeTrust(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 	for _, old := range []transport{plaintext, autoTLS} {
 		t.Run(string(old), func(t *testing.T) {
@@ -58,12 +58,12 @@ func TestOldClients_needACertificateToChangeTrust(t *testing.T) {
 				"conclave cert ca rotate",
 			}
 			for _, command := range changes {
-				c.fails("requires https and a client certificate", c.oldShell(command))
+				c.expectFailure("requires https and a client certificate", c.oldShell(command))
 			}
 
 			c.enableAuthentication()
 			for _, command := range changes {
-				c.fails("requires https and a client certificate", c.oldShell("ETCDCTL_USER=root:password "+command))
+				c.expectFailure("requires https and a client certificate", c.oldShell("ETCDCTL_USER=root:password "+command))
 				c.asNewClient(command)
 			}
 		})
@@ -71,7 +71,7 @@ func TestOldClients_needACertificateToChangeTrust(t *testing.T) {
 }
 
 func TestCAFile_verifiesNamesAndAddresses(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 	forEachTransport(t, func(t *testing.T, old transport) {
 		c := newCluster(t, old, 3)

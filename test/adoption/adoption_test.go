@@ -20,7 +20,7 @@ func TestPage_securesTheCluster(t *testing.T) {
 }
 
 func TestEtcd_toAutopilot(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	forEachTransport(t, func(t *testing.T, old transport) {
 		c := newCluster(t, old, 3)
 		c.startEtcd()
@@ -31,18 +31,18 @@ func TestEtcd_toAutopilot(t *testing.T) {
 		c.adoptAndMove()
 		c.removeOldFlags()
 		c.replaceHost(c.newHost(4), c.listHosts)
-		c.checkWaits()
+		c.checkWriteGaps()
 	})
 }
 
 func TestEtcd_preparedAtTheTakeover(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 	forEachTransport(t, func(t *testing.T, old transport) {
 		c := newCluster(t, old, 3)
 		c.startEtcd()
 		for _, h := range c.hosts {
-			c.giveSecret(h)
+			c.installSecret(h)
 			h.stage = prepared
 		}
 		c.takeOver()
@@ -52,7 +52,7 @@ func TestEtcd_preparedAtTheTakeover(t *testing.T) {
 
 // After the command, a new host may have the old flags too, as kubeadm's hosts do.
 func TestMembers_addedBeforeAndAfterTheCommand(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 	forEachTransport(t, func(t *testing.T, old transport) {
 		c := newCluster(t, old, 1)
@@ -60,7 +60,7 @@ func TestMembers_addedBeforeAndAfterTheCommand(t *testing.T) {
 		c.startTraffic()
 		c.prepare(c.hosts...)
 
-		c.extra = append(c.extra, "--initial-cluster-state=existing")
+		c.extraFlags = append(c.extraFlags, "--initial-cluster-state=existing")
 		add := func(h *host, scheme string) {
 			c.asOldClient("conclave member add " + h.name + " --peer-urls " + h.peerURL(scheme))
 			c.hosts = append(c.hosts, h)
@@ -73,7 +73,7 @@ func TestMembers_addedBeforeAndAfterTheCommand(t *testing.T) {
 		c.prepare(before)
 		c.adopt()
 
-		c.giveSecret(after)
+		c.installSecret(after)
 		after.stage = prepared
 		add(after, "https")
 		c.awaitMembers()
@@ -124,7 +124,7 @@ func (c *cluster) replaceHost(next *host, publish func()) {
 	publish()
 
 	next.stage = autopilot
-	c.giveSecret(next)
+	c.installSecret(next)
 	c.start(next)
 	c.awaitMembers()
 	c.checkTraffic()

@@ -22,7 +22,7 @@ const requestTimeout = 2 * time.Second
 type credentials = *clientv3.SecureConfig
 
 func (c *cluster) oldCredentials(user string) credentials {
-	switch c.old {
+	switch c.oldTransport {
 	case autoTLS:
 		return &clientv3.SecureConfig{InsecureSkipVerify: true}
 	case ownCertificates:
@@ -40,7 +40,7 @@ func (c *cluster) newCredentials(user string) credentials {
 
 // credentials returns what a user has at this point of the adoption.
 func (c *cluster) credentials(user string) credentials {
-	if c.moved {
+	if c.clientsMigrated {
 		return c.newCredentials(user)
 	}
 	return c.oldCredentials(user)
@@ -93,8 +93,8 @@ func (c *cluster) await(description string, creds credentials, send request) {
 	}
 }
 
-// rejects checks that a host that serves other clients does not serve this one.
-func (c *cluster) rejects(clientName string, creds credentials) {
+// expectRejected checks that a host that serves other clients does not serve this one.
+func (c *cluster) expectRejected(clientName string, creds credentials) {
 	c.t.Helper()
 	c.awaitServing(c.hosts[0])
 	if c.call(creds, c.hosts[0], get) == nil {
@@ -182,8 +182,8 @@ func (c *cluster) checkTraffic() {
 	}
 }
 
-// checkWaits verifies that the writer has never waited five seconds for an acknowledgment.
-func (c *cluster) checkWaits() {
+// checkWriteGaps verifies that the writer has never waited five seconds for an acknowledgment.
+func (c *cluster) checkWriteGaps() {
 	c.t.Helper()
 	writes := c.traffic.Acknowledged()
 	var longest time.Duration

@@ -22,7 +22,7 @@ var all = flag.Bool("all", false, "also run the long tests, which need etcd, BIN
 // timeout bounds each wait for an expected event.
 const timeout = time.Minute
 
-func inSuite(t *testing.T) {
+func skipUnlessInSuite(t *testing.T) {
 	t.Helper()
 	if !*all {
 		testkit.SkipForSuite(t, "adoption", "takes long, or needs other programs")
@@ -76,20 +76,20 @@ func (h *host) clientURL(scheme string) string { return url(scheme, h.advertised
 
 // cluster has the hosts, and the directory in which the operator works.
 type cluster struct {
-	t       *testing.T
-	dir     string
-	old     transport
-	program string   // what the hosts run at their next start
-	domain  string   // of the SRV records; empty for a static list
-	extra   []string // further flags of all hosts
-	hosts   []*host
-	moved   bool // the clients use the built-in CA
-	traffic *traffic
+	t               *testing.T
+	dir             string
+	oldTransport    transport
+	program         string   // what the hosts run at their next start
+	domain          string   // of the SRV records; empty for a static list
+	extraFlags      []string // further flags of all hosts
+	hosts           []*host
+	clientsMigrated bool // the clients use the built-in CA
+	traffic         *traffic
 }
 
 // newCluster returns hosts that have not started.
 func newCluster(t *testing.T, old transport, size int) *cluster {
-	c := &cluster{t: t, dir: t.TempDir(), old: old, program: testproc.Binary(t), extra: []string{"--bcrypt-cost=4"}}
+	c := &cluster{t: t, dir: t.TempDir(), oldTransport: old, program: testproc.Binary(t), extraFlags: []string{"--bcrypt-cost=4"}}
 	for i := range size {
 		c.hosts = append(c.hosts, c.newHost(i+1))
 	}
@@ -135,7 +135,7 @@ func (c *cluster) write(path string, content []byte) {
 }
 
 func (c *cluster) scheme(s stage) string {
-	if c.old == plaintext && s < secured {
+	if c.oldTransport == plaintext && s < secured {
 		return "http"
 	}
 	return "https"
@@ -147,7 +147,7 @@ func (c *cluster) flags(h *host) []string {
 		PeerURL: h.peerURL(scheme), ListenPeerURL: url(scheme, h.ip, h.peerPort),
 		ClientURL: h.clientURL(scheme), ListenClientURL: url(scheme, h.ip, h.clientPort),
 	}
-	flags := slices.Concat(urls.Flags(h.name, h.dataDir()), c.discoveryFlags(h), c.extra)
+	flags := slices.Concat(urls.Flags(h.name, h.dataDir()), c.discoveryFlags(h), c.extraFlags)
 	switch h.stage {
 	case original:
 		return append(flags, c.oldFlags()...)
@@ -171,7 +171,7 @@ func (c *cluster) discoveryFlags(h *host) []string {
 }
 
 func (c *cluster) oldFlags() []string {
-	switch c.old {
+	switch c.oldTransport {
 	case autoTLS:
 		return []string{"--auto-tls", "--peer-auto-tls"}
 	case ownCertificates:

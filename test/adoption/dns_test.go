@@ -83,7 +83,7 @@ func (s *nameServer) publish(services ...string) {
 }
 
 func TestEtcd_withSRVRecords(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	if !isolated(t) {
 		return
 	}
@@ -98,7 +98,7 @@ func TestEtcd_withSRVRecords(t *testing.T) {
 
 	const withTLS = " --cacert root/ca.pem --cert root/root.pem --key root/root-key.pem"
 	etcdctl := testproc.Tool(t, "etcdctl") + " put found by-dns --discovery-srv " + c.domain
-	doctorReports := func(want string) { c.awaitCheck(c.doctorOn(c.hosts[0]), "srv-records", want) }
+	doctorReports := func(want string) { c.awaitCheck(c.doctorCommand(c.hosts[0]), "srv-records", want) }
 	dns := nameServer{cluster: c}
 
 	dns.publish("server", "client")
@@ -120,9 +120,9 @@ func TestEtcd_withSRVRecords(t *testing.T) {
 	doctorReports(checkPasses)
 	// The data directory still has the members' first URLs.
 	kill(c.hosts[1])
-	c.awaitCheck(c.doctorOn(c.hosts[0]), "members", "m2 ("+c.hosts[1].peerURL("https"))
+	c.awaitCheck(c.doctorCommand(c.hosts[0]), "members", "m2 ("+c.hosts[1].peerURL("https"))
 	c.start(c.hosts[1])
 	c.replaceHost(next, publish)
 	c.retry("OK", c.shell(etcdctl+withTLS))
-	c.checkWaits()
+	c.checkWriteGaps()
 }

@@ -25,7 +25,7 @@ func (c *cluster) killEach() {
 }
 
 func TestKill_afterEachStep(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 	forEachTransport(t, func(t *testing.T, old transport) {
 		c := startCluster(t, old)
@@ -59,7 +59,7 @@ func (h *host) hasCAs() bool {
 }
 
 func TestKill_duringTheCommand(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 
 	// Each function gets the hosts with the leader first.
@@ -116,10 +116,10 @@ func (c *cluster) interruptCommand(reached func([]*host) bool, choose func([]*ho
 	c.moveClients()
 }
 
-// refusesAdoption checks that the command fails with a text, changes nothing, and leaves a serving cluster.
-func (c *cluster) refusesAdoption(want, command string) {
+// expectAdoptionRefused checks that the command fails with a text, changes nothing, and leaves a serving cluster.
+func (c *cluster) expectAdoptionRefused(want, command string) {
 	c.t.Helper()
-	c.fails(want, c.oldShell(command))
+	c.expectFailure(want, c.oldShell(command))
 	for _, h := range c.hosts {
 		if h.hasClosedOldPeers() || h.hasCAs() {
 			c.t.Fatalf("%s has begun the adoption", h.name)
@@ -129,16 +129,16 @@ func (c *cluster) refusesAdoption(want, command string) {
 }
 
 func TestMistakes_changeNothing(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 	forEachTransport(t, func(t *testing.T, old transport) {
 		c := startCluster(t, old)
 		last := c.hosts[2]
 		c.prepare(c.hosts[:2]...)
-		c.refusesAdoption(last.name, c.adoptCommand())
+		c.expectAdoptionRefused(last.name, c.adoptCommand())
 
 		t.Log("a member has a secret without --adopt-ca")
-		c.giveSecret(last)
+		c.installSecret(last)
 		last.process.Stop()
 		last.stage = secured
 		c.launch(last)
@@ -150,25 +150,25 @@ func TestMistakes_changeNothing(t *testing.T) {
 		c.write(last.secretFile(), c.read(c.path("wrong.secret")))
 		last.stage = prepared
 		c.start(last)
-		c.refusesAdoption(last.name, c.adoptCommand())
+		c.expectAdoptionRefused(last.name, c.adoptCommand())
 		c.killEach()
 
 		t.Log("the operator has the wrong secret, or does not confirm")
 		c.prepare(last)
 		c.awaitReady()
-		c.refusesAdoption("secret", c.adoptCommand()+" --cluster-secret-file wrong.secret")
-		c.refusesAdoption("--yes", c.commands(stepAdopt)[0])
+		c.expectAdoptionRefused("secret", c.adoptCommand()+" --cluster-secret-file wrong.secret")
+		c.expectAdoptionRefused("--yes", c.commands(stepAdopt)[0])
 
 		t.Log("a member is down")
 		kill(last)
-		c.refusesAdoption(last.name, c.adoptCommand())
+		c.expectAdoptionRefused(last.name, c.adoptCommand())
 		c.start(last)
 		c.adopt()
 	})
 }
 
 func TestGoingBack_onlyBeforeTheCommand(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 	forEachTransport(t, func(t *testing.T, old transport) {
 		c := startCluster(t, old)
@@ -202,7 +202,7 @@ func TestGoingBack_onlyBeforeTheCommand(t *testing.T) {
 const adoptionLevel = 8
 
 func TestUpgrade_mustBeFinished(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 	forEachTransport(t, func(t *testing.T, old transport) {
 		c := newCluster(t, old, 3)
@@ -213,7 +213,7 @@ func TestUpgrade_mustBeFinished(t *testing.T) {
 		c.asOldClient(previous + " upgrade finish")
 		c.program = testproc.Binary(t)
 		c.prepare(c.hosts...)
-		c.refusesAdoption("upgrade finish", c.adoptCommand())
+		c.expectAdoptionRefused("upgrade finish", c.adoptCommand())
 
 		c.program = previous
 		c.restart(original, c.hosts[0])
@@ -226,7 +226,7 @@ func TestUpgrade_mustBeFinished(t *testing.T) {
 
 // Version 0.4.0 converts a cluster whose members get a secret in place of their certificates.
 func TestUpgrade_convertedClusterKeepsRunning(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 
 	c := newCluster(t, ownCertificates, 3)
@@ -235,7 +235,7 @@ func TestUpgrade_convertedClusterKeepsRunning(t *testing.T) {
 
 	kill(c.hosts...)
 	for _, h := range c.hosts {
-		c.giveSecret(h)
+		c.installSecret(h)
 		h.stage = secured
 		c.launch(h)
 	}
@@ -243,7 +243,7 @@ func TestUpgrade_convertedClusterKeepsRunning(t *testing.T) {
 	for _, user := range []string{"root", "app"} {
 		c.asNewClient("conclave cert issue --data-dir m1/data --cluster-secret-file cluster.secret --out " + user + " " + user)
 	}
-	c.moved = true
+	c.clientsMigrated = true
 	c.startTraffic()
 	c.checkTraffic()
 

@@ -81,7 +81,7 @@ func (a *apiServer) check() {
 func (a *apiServer) stop() { testproc.KillAll(a.watch.Process, a.process.Process) }
 
 func TestEtcd_withKubernetes(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	if *kubernetesDir == "" {
 		testkit.SkipForSuite(t, "adoption", "needs -kubernetes")
 	}
@@ -111,5 +111,5 @@ func TestEtcd_withKubernetes(t *testing.T) {
 	api.check()
 	c.replaceHost(c.newHost(4), c.listHosts)
 	api.check()
-	c.checkWaits()
+	c.checkWriteGaps()
 }

@@ -62,7 +62,7 @@ func (c *cluster) newShell(script string) []string {
 func (c *cluster) oldShell(script string) []string {
 	root := c.oldCredentials("root")
 	env := []string{"ETCDCTL_ENDPOINTS=" + strings.Join(endpoints(root, c.hosts...), ",")}
-	switch c.old {
+	switch c.oldTransport {
 	case autoTLS:
 		env = append(env, "ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true", "ETCDCTL_INSECURE_TRANSPORT=false")
 	case ownCertificates:
@@ -102,8 +102,8 @@ func (c *cluster) try(argv []string) (string, error) {
 	return out, err
 }
 
-// fails runs a command that must fail, and print a text.
-func (c *cluster) fails(want string, argv []string) {
+// expectFailure runs a command that must fail, and print a text.
+func (c *cluster) expectFailure(want string, argv []string) {
 	c.t.Helper()
 	out, err := c.try(argv)
 	if err == nil || !strings.Contains(out, want) {
@@ -111,13 +111,13 @@ func (c *cluster) fails(want string, argv []string) {
 	}
 }
 
-func (c *cluster) giveSecret(h *host) { c.write(h.secretFile(), c.read(c.path("cluster.secret"))) }
+func (c *cluster) installSecret(h *host) { c.write(h.secretFile(), c.read(c.path("cluster.secret"))) }
 
 // prepare does step 1 on some hosts.
 func (c *cluster) prepare(hosts ...*host) {
 	c.t.Helper()
 	for _, h := range hosts {
-		c.giveSecret(h)
+		c.installSecret(h)
 		c.restart(prepared, h)
 	}
 }
@@ -195,7 +195,7 @@ func (c *cluster) moveClients() {
 	}
 	c.asNewClient("conclave cert issue root --out root")
 	c.retry("open connections", c.newShell("conclave status"))
-	c.moved = true
+	c.clientsMigrated = true
 	c.reconnectTraffic()
 	c.checkTraffic()
 }
@@ -214,7 +214,7 @@ func (c *cluster) removeOldFlags() {
 	c.t.Helper()
 	c.restart(secured, c.hosts...)
 	c.checkTraffic()
-	c.rejects("an old client", c.oldCredentials("app"))
+	c.expectRejected("an old client", c.oldCredentials("app"))
 	commands := c.commands(stepRemove)
 	c.awaitCheck(c.newShell(commands[0]+" -w json"), "old-clients", checkPasses)
 	testkit.UntilNoError(c.t, timeout, "a ca.pem without the old CA", func() error {
@@ -227,8 +227,8 @@ func (c *cluster) removeOldFlags() {
 	c.checkTraffic()
 }
 
-// doctorOn returns the command that examines a host with its flags.
-func (c *cluster) doctorOn(h *host) []string {
+// doctorCommand returns the command that examines a host with its flags.
+func (c *cluster) doctorCommand(h *host) []string {
 	return append([]string{c.program, "doctor", "-w", "json"}, c.flags(h)...)
 }
 

@@ -30,14 +30,14 @@ func (c *cluster) checkRestored() {
 	c.start(c.hosts...)
 	c.retry("before", c.newShell("conclave get period"))
 	c.await("to accept a valid certificate", c.newCredentials("app"), get)
-	c.rejects("a revoked certificate", c.newCredentials("former"))
+	c.expectRejected("a revoked certificate", c.newCredentials("former"))
 	if strings.Contains(c.asNewClient("conclave cert revoke --user app"), "access remains") {
 		c.t.Error("the restored cluster warns about an http port that it does not have")
 	}
 }
 
 func TestRestore_earlierSnapshot(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 	c := newCluster(t, plaintext, 1)
 	c.start(c.hosts...)
@@ -53,10 +53,10 @@ func TestRestore_earlierSnapshot(t *testing.T) {
 }
 
 func TestRestore_earlierTime(t *testing.T) {
-	inSuite(t)
+	skipUnlessInSuite(t)
 	t.Parallel()
 	c := newCluster(t, plaintext, 1)
-	c.extra = []string{"--backup-to", c.path("backups"), "--backup-continuous"}
+	c.extraFlags = []string{"--backup-to", c.path("backups"), "--backup-continuous"}
 	c.start(c.hosts...)
 	c.startTraffic()
 
@@ -67,6 +67,6 @@ func TestRestore_earlierTime(t *testing.T) {
 	c.asNewClient("conclave snapshot take")
 
 	c.loseData()
-	c.extra = append(c.extra, "--restore-from", c.path("backups"), "--restore-to", target.UTC().Format(time.RFC3339))
+	c.extraFlags = append(c.extraFlags, "--restore-from", c.path("backups"), "--restore-to", target.UTC().Format(time.RFC3339))
 	c.checkRestored()
 }

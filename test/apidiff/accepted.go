@@ -7,18 +7,18 @@ import (
 	"strings"
 )
 
-// An acceptance holds the accepted differences, one per line.
-type acceptance []string
+// An allowlist holds the accepted differences, one per line.
+type allowlist []string
 
 // readAccepted reads paragraphs of differences. Each begins with its reason, in
 // lines with a #.
-func readAccepted(file string) (acceptance, error) {
+func readAccepted(file string) (allowlist, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
 
-	var lines acceptance
+	var lines allowlist
 	reason := false
 	number := 0
 	for line := range strings.Lines(string(text)) {
@@ -39,8 +39,8 @@ func readAccepted(file string) (acceptance, error) {
 	return lines, nil
 }
 
-// without returns the differences that are not accepted, and the accepted ones that no longer occur.
-func (a acceptance) without(differences []string) (broken, stale []string) {
+// filter returns the differences that are not accepted, and the accepted ones that no longer occur.
+func (a allowlist) filter(differences []string) (broken, stale []string) {
 	for _, line := range differences {
 		if !slices.Contains(a, line) {
 			broken = append(broken, line)

@@ -16,13 +16,13 @@ type module struct {
 	packages map[string]*types.Package
 }
 
-// below returns a package's path relative to the module. Paths in other modules are unchanged.
-func (m module) below(path string) string {
+// relativePath returns a package's path relative to the module. Paths in other modules are unchanged.
+func (m module) relativePath(path string) string {
 	return strings.TrimPrefix(strings.TrimPrefix(path, m.path), "/")
 }
 
 // name returns an object's package and name, as differences show them.
-func (m module) name(o types.Object) string { return m.below(o.Pkg().Path()) + "." + o.Name() }
+func (m module) name(o types.Object) string { return m.relativePath(o.Pkg().Path()) + "." + o.Name() }
 
 // lookup returns the object of that package and name, or nil.
 func (m module) lookup(pkg, name string) types.Object {
@@ -51,7 +51,7 @@ func differences(old, new module) []string {
 		}
 		for _, name := range p.Scope().Names() {
 			if token.IsExported(name) {
-				c.object(p.Scope().Lookup(name), new.lookup(path, name))
+				c.compareObjects(p.Scope().Lookup(name), new.lookup(path, name))
 			}
 		}
 	}
@@ -62,8 +62,8 @@ func (c *comparison) add(name, format string, args ...any) {
 	c.found[name+": "+fmt.Sprintf(format, args...)] = true
 }
 
-// object compares the old and new declarations of an exported name.
-func (c *comparison) object(old, new types.Object) {
+// compareObjects compares the old and new declarations of an exported name.
+func (c *comparison) compareObjects(old, new types.Object) {
 	name := c.old.name(old)
 	if new == nil {
 		c.add(name, "removed")
@@ -76,11 +76,11 @@ func (c *comparison) object(old, new types.Object) {
 		return
 	}
 	if t, ok := old.(*types.TypeName); ok && !t.IsAlias() {
-		c.defined(name, t.Type().(*types.Named), new.Type())
+		c.compareDefinitions(name, t.Type().(*types.Named), new.Type())
 		return
 	}
 
-	c.typed(name, old.Type(), new.Type())
+	c.compareTypes(name, old.Type(), new.Type())
 	if was, ok := old.(*types.Const); ok {
 		if is := new.(*types.Const); !constant.Compare(was.Val(), token.EQL, is.Val()) {
 			c.add(name, "was %s, is %s", was.Val(), is.Val())
@@ -100,23 +100,23 @@ func kind(o types.Object) string {
 	return "type"
 }
 
-// typed records a difference if the two types are incompatible.
-func (c *comparison) typed(name string, old, new types.Type) {
+// compareTypes records a difference if the two types are incompatible.
+func (c *comparison) compareTypes(name string, old, new types.Type) {
 	if !c.same(old, new) {
-		c.add(name, "was %s, is %s", c.old.text(old), c.new.text(new))
+		c.add(name, "was %s, is %s", c.old.typeString(old), c.new.typeString(new))
 	}
 }
 
-// text formats a type with package paths. It omits most parameter names, which are not part of the type.
-func (m module) text(t types.Type) string {
+// typeString formats a type with package paths. It omits most parameter names, which are not part of the type.
+func (m module) typeString(t types.Type) string {
 	t = types.Unalias(t)
 	if s, ok := t.(*types.Signature); ok && s.TypeParams().Len() == 0 {
-		t = types.NewSignatureType(nil, nil, nil, nameless(s.Params()), nameless(s.Results()), s.Variadic())
+		t = types.NewSignatureType(nil, nil, nil, stripNames(s.Params()), stripNames(s.Results()), s.Variadic())
 	}
-	return types.TypeString(t, func(p *types.Package) string { return m.below(p.Path()) })
+	return types.TypeString(t, func(p *types.Package) string { return m.relativePath(p.Path()) })
 }
 
-func nameless(vars *types.Tuple) *types.Tuple {
+func stripNames(vars *types.Tuple) *types.Tuple {
 	var out []*types.Var
 	for v := range vars.Variables() {
 		out = append(out, types.NewParam(token.NoPos, v.Pkg(), "", v.Type()))
@@ -124,9 +124,9 @@ func nameless(vars *types.Tuple) *types.Tuple {
 	return types.NewTuple(out...)
 }
 
-// defined compares the definition of a type: its fields, methods, and what else
+// compareDefinitions compares the definition of a type: its fields, methods, and what else
 // can be done with its values.
-func (c *comparison) defined(name string, old *types.Named, new types.Type) {
+func (c *comparison) compareDefinitions(name string, old *types.Named, new types.Type) {
 	var parameters *types.TypeParamList
 	if n, ok := types.Unalias(new).(*types.Named); ok {
 		parameters = n.TypeParams()
@@ -140,29 +140,29 @@ func (c *comparison) defined(name string, old *types.Named, new types.Type) {
 	switch was := was.(type) {
 	case *types.Struct:
 		if _, ok := is.(*types.Struct); !ok {
-			c.add(name, "was a struct, is %s", c.new.text(is))
+			c.add(name, "was a struct, is %s", c.new.typeString(is))
 			return
 		}
-		c.fields(name, old, new)
+		c.compareFields(name, old, new)
 	case *types.Interface:
 		is, ok := is.(*types.Interface)
 		if !ok {
-			c.add(name, "was an interface, is %s", c.new.text(new.Underlying()))
+			c.add(name, "was an interface, is %s", c.new.typeString(new.Underlying()))
 			return
 		}
-		c.implementations(name, was, is)
+		c.checkAddedMethods(name, was, is)
 	default:
-		c.typed(name, was, is)
+		c.compareTypes(name, was, is)
 	}
 
 	if types.Comparable(old) && !types.Comparable(new) {
 		c.add(name, "was comparable")
 	}
-	c.methods(name, old, new)
+	c.compareMethods(name, old, new)
 }
 
-// fields compares the exported fields, with those of embedded structs.
-func (c *comparison) fields(name string, old *types.Named, new types.Type) {
+// compareFields compares the exported fields, with those of embedded structs.
+func (c *comparison) compareFields(name string, old *types.Named, new types.Type) {
 	names := map[string]bool{}
 	collectFields(old, names, map[types.Type]bool{})
 	for field := range names {
@@ -178,7 +178,7 @@ func (c *comparison) fields(name string, old *types.Named, new types.Type) {
 		if len(was) == 1 && len(is) > 1 {
 			c.add(name+"."+field, "is in an embedded struct, where literals do not reach it")
 		}
-		c.typed(name+"."+field, o.Type(), n.Type())
+		c.compareTypes(name+"."+field, o.Type(), n.Type())
 	}
 }
 
@@ -201,9 +201,9 @@ func collectFields(t types.Type, names map[string]bool, seen map[types.Type]bool
 	}
 }
 
-// implementations reports methods added to an interface, which break users' implementations. An
+// checkAddedMethods reports methods added to an interface, which break users' implementations. An
 // interface that already had an unexported method has no such implementations.
-func (c *comparison) implementations(name string, old, new *types.Interface) {
+func (c *comparison) checkAddedMethods(name string, old, new *types.Interface) {
 	was := map[string]bool{}
 	for m := range old.Methods() {
 		if !m.Exported() {
@@ -218,8 +218,8 @@ func (c *comparison) implementations(name string, old, new *types.Interface) {
 	}
 }
 
-// methods compares the exported methods that values and pointers have.
-func (c *comparison) methods(name string, old *types.Named, new types.Type) {
+// compareMethods compares the exported methods that values and pointers have.
+func (c *comparison) compareMethods(name string, old *types.Named, new types.Type) {
 	oldValue, newValue := types.NewMethodSet(old), types.NewMethodSet(new)
 	oldAll, newAll := oldValue, newValue
 	if !types.IsInterface(old) {
@@ -237,7 +237,7 @@ func (c *comparison) methods(name string, old *types.Named, new types.Type) {
 			c.add(name+"."+method, "removed")
 			continue
 		}
-		c.typed(name+"."+method, m.Type(), is.Type())
+		c.compareTypes(name+"."+method, m.Type(), is.Type())
 		if oldValue.Lookup(nil, method) != nil && newValue.Lookup(nil, method) == nil {
 			c.add(name+"."+method, "needs a pointer")
 		}

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// checked type-checks the files and returns them as a module. Dependencies must come first. A path with
+// typeCheck type-checks the files and returns them as a module. Dependencies must come first. A path with
 // a dot belongs to another module.
-func checked(t *testing.T, files ...string) module {
+func typeCheck(t *testing.T, files ...string) module {
 	t.Helper()
 	m := module{path: "m", packages: map[string]*types.Package{}}
 	all := map[string]*types.Package{}
@@ -25,7 +25,7 @@ func checked(t *testing.T, files ...string) module {
 			t.Fatal(err)
 		}
 
-		conf := types.Config{Importer: importing(func(path string) (*types.Package, error) {
+		conf := types.Config{Importer: importerFunc(func(path string) (*types.Package, error) {
 			return all[path], nil
 		})}
 		full := "m/" + path
@@ -45,9 +45,9 @@ func checked(t *testing.T, files ...string) module {
 	return m
 }
 
-type importing func(string) (*types.Package, error)
+type importerFunc func(string) (*types.Package, error)
 
-func (f importing) Import(path string) (*types.Package, error) { return f(path) }
+func (f importerFunc) Import(path string) (*types.Package, error) { return f(path) }
 
 func TestDifferences_ofOnePackage(t *testing.T) {
 	for _, c := range []struct{ name, old, new, want string }{
@@ -72,7 +72,7 @@ func TestDifferences_ofOnePackage(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			foreign := "x.org/x: type (A int; B int)"
-			got := differences(checked(t, foreign, "a: "+c.old), checked(t, foreign, "a: "+c.new))
+			got := differences(typeCheck(t, foreign, "a: "+c.old), typeCheck(t, foreign, "a: "+c.new))
 			if got := strings.Join(got, "\n"); got != c.want {
 				t.Errorf("got\n%s\nwant\n%s", got, c.want)
 			}
@@ -98,7 +98,7 @@ func TestDifferences_ofMoves(t *testing.T) {
 		{"a package lost", []string{old[0]}, "b: package removed"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			got := differences(checked(t, old...), checked(t, c.new...))
+			got := differences(typeCheck(t, old...), typeCheck(t, c.new...))
 			if got := strings.Join(got, "\n"); got != c.want {
 				t.Errorf("got\n%s\nwant\n%s", got, c.want)
 			}
@@ -106,8 +106,8 @@ func TestDifferences_ofMoves(t *testing.T) {
 	}
 }
 
-func TestAcceptance_without(t *testing.T) {
-	broken, stale := acceptance{"a.F: removed", "a.G: removed"}.without([]string{"a.F: removed", "a.H: removed"})
+func TestAllowlist_filter(t *testing.T) {
+	broken, stale := allowlist{"a.F: removed", "a.G: removed"}.filter([]string{"a.F: removed", "a.H: removed"})
 	if !slices.Equal(broken, []string{"a.H: removed"}) || !slices.Equal(stale, []string{"a.G: removed"}) {
 		t.Errorf("broken %q, stale %q", broken, stale)
 	}

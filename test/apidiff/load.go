@@ -51,7 +51,7 @@ func read(path string, files map[string]string) (module, error) {
 		if err != nil {
 			return module{}, fmt.Errorf("package %s: %w", p, err)
 		}
-		m.packages[m.below(p)] = types
+		m.packages[m.relativePath(p)] = types
 	}
 	return m, nil
 }

@@ -56,7 +56,7 @@ func run(r released.Release, file string) error {
 		return err
 	}
 
-	broken, stale := accepted.without(differences(old, new))
+	broken, stale := accepted.filter(differences(old, new))
 	for _, line := range broken {
 		fmt.Println(line)
 	}

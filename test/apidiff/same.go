@@ -66,12 +66,12 @@ func (c *comparison) sameNamed(old *types.Named, new types.Type) bool {
 
 	old = old.Origin()
 	o := old.Obj()
-	if o.Pkg() == nil || !within(o.Pkg().Path(), c.old.path) {
+	if o.Pkg() == nil || !inModule(o.Pkg().Path(), c.old.path) {
 		n, ok := origin.(*types.Named)
 		return ok && o.Name() == n.Obj().Name() && path(o) == path(n.Obj())
 	}
 
-	pkg := c.old.below(o.Pkg().Path())
+	pkg := c.old.relativePath(o.Pkg().Path())
 	if o.Exported() && c.old.packages[pkg] != nil {
 		today := c.new.lookup(pkg, o.Name())
 		return today != nil && types.Identical(types.Unalias(today.Type()), origin)
@@ -81,7 +81,7 @@ func (c *comparison) sameNamed(old *types.Named, new types.Type) bool {
 		return types.Identical(paired, origin)
 	}
 	c.unnamed[old] = origin
-	c.defined(c.old.name(o), old, origin)
+	c.compareDefinitions(c.old.name(o), old, origin)
 	return true
 }
 
@@ -92,7 +92,7 @@ func path(o types.Object) string {
 	return o.Pkg().Path()
 }
 
-func within(path, module string) bool {
+func inModule(path, module string) bool {
 	return path == module || strings.HasPrefix(path, module+"/")
 }
 

@@ -19,7 +19,7 @@ var binary = flag.String("arm64", "", "absolute path of conclave for linux/arm64
 const timeout = 3 * time.Minute
 
 func TestCluster_formsAndWrites(t *testing.T) {
-	arm64 := emulated(t)
+	arm64 := emulatorScript(t)
 	c := newCluster(t, 3)
 	start(c, arm64, c.Members...)
 	load := c.StartLoad(20 * time.Millisecond)
@@ -44,7 +44,7 @@ func TestCluster_formsAndWrites(t *testing.T) {
 
 // The member is alone, because peers could repair files that it cannot read.
 func TestDataDir_movesBetweenProcessors(t *testing.T) {
-	arm64 := emulated(t)
+	arm64 := emulatorScript(t)
 	amd64 := testproc.Binary(t)
 	c := newCluster(t, 1)
 	m := c.Members[0]
@@ -64,8 +64,8 @@ func TestDataDir_movesBetweenProcessors(t *testing.T) {
 	}
 }
 
-// emulated returns a script that runs the arm64 binary, so that the host needs no binfmt_misc.
-func emulated(t *testing.T) string {
+// emulatorScript returns a script that runs the arm64 binary, so that the host needs no binfmt_misc.
+func emulatorScript(t *testing.T) string {
 	if *binary == "" {
 		testkit.SkipForSuite(t, "arm64", "needs qemu-user and a binary for arm64")
 	}

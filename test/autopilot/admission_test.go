@@ -28,12 +28,12 @@ func TestAdmission_needsListingAndProof(t *testing.T) {
 	g := newGroup(t, 4, 1)
 	g.form("m1")
 	g.run("m1", "member", "resize", "2")
-	g.own["m2"], g.own["m3"] = g.seeEveryHost, g.useNewSecret()
-	g.list("m1 m3 m4")
+	g.configureHost["m2"], g.configureHost["m3"] = g.discoverAllHosts, g.useNewSecret()
+	g.setDiscovered("m1 m3 m4")
 	g.start("m2 m3")
 	g.awaitLog("m3", "a cluster may exist at "+g.host("m1").PeerURL)
 	g.awaitLog("m1", "m2 ")
-	g.neverLogged("automatically added")
+	g.expectNotLogged("automatically added")
 	g.awaitLog("m2", "the leader's discovery does not list "+g.host("m2").PeerURL)
 
 	// A certificate that the peer port accepts does not admit a host either, unless it derives from the secret.
@@ -48,7 +48,7 @@ func TestAdmission_needsListingAndProof(t *testing.T) {
 	var resp start.Peer
 	g.await("a response", func() error {
 		join := &peerport.Join{Name: "m3", PeerURLs: []string{g.host("m3").PeerURL}, Level: fsm.NewestLevel}
-		if resp = client.Ask(t.Context(), g.host("m1").PeerURL, peerport.Request{Join: join}); resp.Reach != start.Answers {
+		if resp = client.Query(t.Context(), g.host("m1").PeerURL, peerport.Request{Join: join}); resp.Reach != start.Responding {
 			return errors.New(resp.Failure)
 		}
 		return nil
@@ -60,7 +60,7 @@ func TestAdmission_needsListingAndProof(t *testing.T) {
 	// Autopilot prefers lower names, so the others would be added before this one.
 	g.start("m4")
 	g.awaitAllMembers("m1 m4")
-	g.neverStarted("m2 m3")
+	g.expectNeverJoined("m2 m3")
 }
 
 // useOwnCA gives each host a peer certificate of the operator's CA, and revokes that of one host.
@@ -71,7 +71,7 @@ func (g *group) useOwnCA(revoked string) {
 
 	for _, m := range g.Members {
 		// Connections between loopback addresses come from 127.0.0.1.
-		cert := testcluster.Certify(g.t, ca, certificate.Request{Profile: certificate.ProfilePeer, CN: m.Name, Hosts: []string{address(m).String(), "127.0.0.1"}})
+		cert := testcluster.IssueCert(g.t, ca, certificate.Request{Profile: certificate.ProfilePeer, CN: m.Name, Hosts: []string{address(m).String(), "127.0.0.1"}})
 		key, err := certificate.EncodeKey(cert.PrivateKey.(crypto.Signer))
 		must(g.t, err)
 		must(g.t, os.WriteFile(g.path(m.Name+".pem"), certificate.EncodeCertificates(cert.Leaf), 0o600))
@@ -94,11 +94,11 @@ func (g *group) useOwnCA(revoked string) {
 }
 
 func TestAdmission_ownCertificates(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroupWith(t, 5, 3, false)
 	g.useOwnCA("m4")
 	g.form("m1 m2 m3")
-	g.list("m1 m2 m3 m4 m5")
+	g.setDiscovered("m1 m2 m3 m4 m5")
 	g.run("m1", "member", "resize", "5")
 	g.start("m4")
 	g.awaitLog("m4", "a cluster may exist at")
@@ -108,8 +108,8 @@ func TestAdmission_ownCertificates(t *testing.T) {
 	g.wipe("m2")
 	g.start("m2")
 	g.awaitData("m1 m2 m3 m5")
-	g.neverLogged("automatically added m4")
-	g.neverStarted("m4")
+	g.expectNotLogged("automatically added m4")
+	g.expectNeverJoined("m4")
 }
 
 // useToken creates a join token for a host, which then has no cluster secret.
@@ -117,14 +117,14 @@ func (g *group) useToken(name string) {
 	g.t.Helper()
 	file := g.path(name + "/join.token")
 	g.run("m1", "join-token", "create", "--member", name, "--peer-urls", g.host(name).PeerURL, "--out", file)
-	g.own[name] = func(cfg *daemon.Config) {
+	g.configureHost[name] = func(cfg *daemon.Config) {
 		cfg.ClusterSecretFile = ""
 		cfg.JoinTokenFile = file
 	}
 }
 
 func TestAdmission_joinToken(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 3, 2)
 	g.form("m1 m2")
 	g.run("m1", "cluster-secret", "forget")
@@ -132,23 +132,23 @@ func TestAdmission_joinToken(t *testing.T) {
 	g.useToken("m3")
 	g.start("m3")
 	g.awaitLog("", "m3 asks to join, but the leader's discovery does not list")
-	g.list("m1 m2 m3")
+	g.setDiscovered("m1 m2 m3")
 	g.awaitData("m1 m2 m3")
 
 	// The token is used up. A new one replaces the member.
 	g.wipe("m3")
 	g.start("m3")
-	if err := g.host("m3").AwaitEnd(); err == nil || !strings.Contains(err.Error(), "already used") {
+	if err := g.host("m3").AwaitExit(); err == nil || !strings.Contains(err.Error(), "already used") {
 		t.Fatalf("the second use of a token: %v", err)
 	}
-	g.neverLogged("automatically removed")
+	g.expectNotLogged("automatically removed")
 	g.useToken("m3")
 	g.start("m3")
 	g.awaitData("m1 m2 m3")
 }
 
 func TestAdmission_afterEviction(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 5, 3)
 	g.form("m1 m2 m3")
 	g.awaitTarget("m1", 3)
@@ -158,47 +158,47 @@ func TestAdmission_afterEviction(t *testing.T) {
 	g.awaitReport("m1", func(r report) bool { return r.NoSecret })
 
 	// The evicted host keeps running and stays listed. m4 has a copy of its secret.
-	g.list("m1 m2 m3 m4 m5")
+	g.setDiscovered("m1 m2 m3 m4 m5")
 	g.start("m4")
 	g.awaitLog("m4", "a cluster may exist at")
 
 	secret := g.path("new.secret")
 	g.run("m1", "cluster-secret", "rotate", "--out", secret)
 	g.awaitReport("m1", func(r report) bool { return !r.NoSecret })
-	g.own["m5"] = useSecret(secret)
+	g.configureHost["m5"] = useSecret(secret)
 	g.start("m5")
 	g.awaitData("m1 m2 m5")
 
 	// The host is still refused without its host key, which records the eviction.
-	_ = g.host("m3").End() // it may have exited
+	_ = g.host("m3").Shutdown() // it may have exited
 	g.wipe("m3")
 	must(t, os.Remove(g.hostKey("m3")))
 	g.stop("m4")
-	refusals := len(g.logged("m3", "a cluster may exist at"))
+	refusals := len(g.logLines("m3", "a cluster may exist at"))
 	g.start("m3")
 	g.await("another refusal", func() error {
-		if len(g.logged("m3", "a cluster may exist at")) == refusals {
+		if len(g.logLines("m3", "a cluster may exist at")) == refusals {
 			return errors.New("m3 has logged none")
 		}
 		return nil
 	})
 	g.awaitAllMembers("m1 m2 m5")
-	g.neverLogged("automatically added m3")
-	g.neverLogged("automatically added m4")
+	g.expectNotLogged("automatically added m3")
+	g.expectNotLogged("automatically added m4")
 }
 
 // m2 waits as a candidate during the rotation, and m3 starts after the old CAs are retired.
 func TestAdmission_afterCARotation(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 3, 1)
 	g.form("m1")
-	g.own["m2"] = g.seeEveryHost
+	g.configureHost["m2"] = g.discoverAllHosts
 	g.start("m2")
 	g.awaitLog("m2", "this host is a standby")
 	g.run("m1", "cert", "ca", "rotate")
 	g.admin = g.newUser("root", g.host("m1"))
 	g.runUnless("nothing to retire", "m1", "cert", "ca", "retire", "--yes")
-	g.list("m1 m2 m3")
+	g.setDiscovered("m1 m2 m3")
 	g.start("m3")
 	g.run("m1", "member", "resize", "3")
 	g.awaitData("m1 m2 m3")
@@ -207,22 +207,22 @@ func TestAdmission_afterCARotation(t *testing.T) {
 
 // A standby may wait for months. It must not need a restart after the secret is rotated.
 func TestAdmission_standbyReloadsTheSecret(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 2, 1)
 	g.form("m1")
-	g.own["m2"] = g.seeEveryHost
+	g.configureHost["m2"] = g.discoverAllHosts
 	g.start("m2")
 	g.awaitLog("m2", "this host is a standby")
 	g.run("m1", "cluster-secret", "rotate", "--out", g.path("new.secret"))
 	must(t, os.Rename(g.path("new.secret"), g.SecretFile))
-	g.list("m1 m2")
+	g.setDiscovered("m1 m2")
 	g.run("m1", "member", "resize", "2")
 	g.awaitData("m1 m2")
 }
 
 // A removed host rejoins with its secret. The eviction of its old ID would leave it a member.
 func TestAdmission_evictionOfARejoinedHost(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 3, 3)
 	g.form("m1 m2 m3")
 	g.awaitTarget("m1", 3)
@@ -237,5 +237,5 @@ func TestAdmission_evictionOfARejoinedHost(t *testing.T) {
 	g.run("m1", "member", "evict", current, "--yes")
 	g.run("m1", "member", "evict", old, "--yes")
 	g.awaitAllMembers("m1 m2")
-	_ = g.host("m3").End() // it may have exited
+	_ = g.host("m3").Shutdown() // it may have exited
 }

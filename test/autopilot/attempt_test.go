@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 )
 
-// restoreNothing returns settings with which founders consent to a plan, but find no backup.
-func (g *group) restoreNothing() func(*daemon.Config) {
+// restoreFromEmptyStore returns settings with which founders consent to a plan, but find no backup.
+func (g *group) restoreFromEmptyStore() func(*daemon.Config) {
 	empty := "file://" + g.t.TempDir()
 	return func(cfg *daemon.Config) { cfg.RestoreFrom = empty }
 }
@@ -21,11 +21,11 @@ func (g *group) restoreNothing() func(*daemon.Config) {
 // failFirstAttempt runs m1, m2 and m3 until their first start has failed.
 func (g *group) failFirstAttempt() {
 	g.t.Helper()
-	g.configure = g.restoreNothing()
-	g.list("m1 m2 m3")
+	g.configure = g.restoreFromEmptyStore()
+	g.setDiscovered("m1 m2 m3")
 	g.start("m1 m2 m3")
 	for _, m := range g.hosts("m1 m2 m3") {
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--restore-from") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "--restore-from") {
 			g.t.Fatalf("%s exits with %v", m.Name, err)
 		}
 	}
@@ -40,7 +40,7 @@ func (g *group) moveDisk(from, to string) {
 }
 
 func TestFormation_correctedAttemptAtOtherAddresses(t *testing.T) {
-	medium(t)
+	skipUnlessLong(t)
 	g := newGroup(t, 4, 3)
 	g.failFirstAttempt()
 	g.moveDisk("m3", "m4")
@@ -50,10 +50,10 @@ func TestFormation_correctedAttemptAtOtherAddresses(t *testing.T) {
 	g.start("m1 m2 m3")
 	g.awaitLog("m3", "an earlier attempt may have formed a cluster")
 	g.awaitLog("m2", "is waiting for the hosts of an earlier attempt")
-	g.neverStarted("m1 m2 m3")
+	g.expectNeverJoined("m1 m2 m3")
 	g.stop("m2")
 
-	g.list("m1 m3 m4")
+	g.setDiscovered("m1 m3 m4")
 	g.start("m4")
 	g.adopt("m1 m3 m4")
 	for _, m := range g.hosts("m1 m3 m4") {
@@ -65,18 +65,18 @@ func TestFormation_correctedAttemptAtOtherAddresses(t *testing.T) {
 
 // m1 has all consents, and waits as a founder, because the others have a flag by mistake.
 func TestFormation_waitingFounderFollowsACorrection(t *testing.T) {
-	medium(t)
+	skipUnlessLong(t)
 	g := newGroup(t, 5, 3)
-	g.own["m2"] = g.restoreNothing()
-	g.own["m3"] = g.own["m2"]
-	g.list("m1 m2 m3")
+	g.configureHost["m2"] = g.restoreFromEmptyStore()
+	g.configureHost["m3"] = g.configureHost["m2"]
+	g.setDiscovered("m1 m2 m3")
 	g.start("m1 m2 m3")
 	g.awaitLog("m2", "does not restore with --restore-from")
 	g.stop("m2 m3")
 	g.moveDisk("m2", "m4")
 	g.moveDisk("m3", "m5")
 
-	g.list("m1 m4 m5")
+	g.setDiscovered("m1 m4 m5")
 	g.start("m4 m5")
 	g.adopt("m1 m4 m5")
 }

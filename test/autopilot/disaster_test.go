@@ -13,7 +13,7 @@ import (
 
 // All hosts are lost. Four new ones start with one command line: three restore, and one is a standby.
 func TestDisaster_restoreFrom(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 7, 3)
 	backups := "file://" + t.TempDir() + "?shared=true"
 	g.configure = func(cfg *daemon.Config) { cfg.BackupTo = backups }
@@ -26,7 +26,7 @@ func TestDisaster_restoreFrom(t *testing.T) {
 		cfg.RestoreFrom = backups
 		cfg.RestoreCAs = "keep"
 	}
-	g.list("m4 m5 m6 m7")
+	g.setDiscovered("m4 m5 m6 m7")
 	g.start("m4 m5 m6 m7")
 	g.awaitData("m4 m5 m6")
 	g.awaitAllMembers("m4 m5 m6 m7")
@@ -45,7 +45,7 @@ func TestDisaster_restoreFrom(t *testing.T) {
 
 // The steps of "Restore with missing hosts" in docs/restore.md.
 func TestDisaster_restoreOnFewerHosts(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 4, 3)
 	backups := "file://" + t.TempDir() + "?shared=true"
 	g.configure = func(cfg *daemon.Config) { cfg.BackupTo = backups }
@@ -59,20 +59,20 @@ func TestDisaster_restoreOnFewerHosts(t *testing.T) {
 		cfg.RestoreCAs = "keep"
 		cfg.ClusterSize = 2
 	}
-	g.list("m1 m2")
+	g.setDiscovered("m1 m2")
 	g.start("m1 m2")
 	g.awaitData("m1 m2")
 	g.run("m1", "member", "resize", "3")
 
 	g.configure = nil
-	g.list("m1 m2 m4")
+	g.setDiscovered("m1 m2 m4")
 	g.start("m4")
 	g.awaitData("m1 m2 m4")
 	g.awaitVoters("m1 m2 m4")
 }
 
 func TestDisaster_recoverAndRegrow(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 3, 3)
 	g.form("m1 m2 m3")
 	g.awaitData("m1 m2 m3")
@@ -129,7 +129,7 @@ func TestDisaster_rejectedOldMembersExit(t *testing.T) {
 func (g *group) startSuperseded(name string) {
 	g.t.Helper()
 	g.start(name)
-	if err := g.host(name).AwaitEnd(); err == nil || !strings.Contains(err.Error(), "recovered without it") {
+	if err := g.host(name).AwaitExit(); err == nil || !strings.Contains(err.Error(), "recovered without it") {
 		g.t.Fatalf("%s exits with %v", name, err)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 )
 
-// neverStarted checks that the hosts have not become members of any cluster.
-func (g *group) neverStarted(names string) {
+// expectNeverJoined checks that the hosts have not become members of any cluster.
+func (g *group) expectNeverJoined(names string) {
 	g.t.Helper()
 	for _, m := range g.hosts(names) {
 		if _, err := os.Stat(filepath.Join(m.Dir, "member", "identity.json")); err == nil {
@@ -36,7 +36,7 @@ func useSecret(file string) func(*daemon.Config) {
 
 func TestFormation_surplusHostsAreStandbys(t *testing.T) {
 	g := newGroup(t, 5, 3)
-	g.list("m1 m2 m3 m4 m5")
+	g.setDiscovered("m1 m2 m3 m4 m5")
 	g.start("m5 m4 m3 m2 m1")
 	g.adopt("m1 m2 m3")
 
@@ -56,25 +56,25 @@ func TestFormation_surplusHostsAreStandbys(t *testing.T) {
 	g.awaitAllMembers("m1 m2 m3 " + learner)
 	g.awaitReport("m1", func(r report) bool { return r.Size == 3 && len(r.Standbys) == 1 && r.Standbys[0] == waiting })
 	g.run(learner, "put", "through", "a standby")
-	g.neverStarted(waiting)
+	g.expectNeverJoined(waiting)
 	g.awaitData("m1 m2 m3")
 }
 
 func TestFormation_plaintextWaitsForTheSize(t *testing.T) {
-	medium(t)
-	notShort(t)
+	skipUnlessLong(t)
+	skipIfShort(t)
 	g := newGroupWith(t, 4, 3, false)
-	g.list("m1")
+	g.setDiscovered("m1")
 	g.start("m1 m2 m3")
 	g.awaitLog("m1", "1 of 3 hosts are present")
-	g.list("m1 m2")
+	g.setDiscovered("m1 m2")
 	g.awaitLog("m1", "2 of 3 hosts are present")
-	g.neverStarted("m1 m2 m3")
-	g.list("m1 m2 m3")
+	g.expectNeverJoined("m1 m2 m3")
+	g.setDiscovered("m1 m2 m3")
 	g.adopt("m1 m2 m3")
 
 	// Without --autopilot, a later host waits for the operator.
-	g.list("m1 m2 m3 m4")
+	g.setDiscovered("m1 m2 m3 m4")
 	g.start("m4")
 	g.awaitLog("m4", "conclave member add m4 --peer-urls="+g.host("m4").PeerURL)
 	g.runUnless("already exists", "m1", "member", "add", "m4", "--learner", "--peer-urls", g.host("m4").PeerURL)
@@ -83,35 +83,35 @@ func TestFormation_plaintextWaitsForTheSize(t *testing.T) {
 
 // Enough blank hosts are present, but the cluster that they would duplicate has no quorum to add them.
 func TestFormation_refusedBesideACluster(t *testing.T) {
-	notShort(t)
+	skipIfShort(t)
 	g := newGroup(t, 4, 2)
 	g.form("m1 m2")
 	g.stop("m2")
-	g.list("m1 m3 m4")
+	g.setDiscovered("m1 m3 m4")
 	g.start("m3 m4")
 	g.awaitLog("m3", "a cluster exists")
 	g.awaitLog("m4", "a cluster exists")
 
 	// They remember that, even if they restart and discovery lists only them.
 	g.stop("m1 m3 m4")
-	g.list("m3 m4")
+	g.setDiscovered("m3 m4")
 	g.start("m3 m4")
 	g.awaitLog("m3", "no member of the existing cluster responds")
 	g.awaitLog("m4", "no member of the existing cluster responds")
-	g.neverStarted("m3 m4")
+	g.expectNeverJoined("m3 m4")
 }
 
 // A host that cannot be authenticated may belong to a cluster.
 func TestFormation_refusedBesideAnotherSecret(t *testing.T) {
-	notShort(t)
+	skipIfShort(t)
 	g := newGroup(t, 3, 2)
-	g.own["m3"] = g.useNewSecret()
-	g.list("m1 m2 m3")
+	g.configureHost["m3"] = g.useNewSecret()
+	g.setDiscovered("m1 m2 m3")
 	g.start("m3 m1 m2")
 	g.awaitLog("m1", "a cluster may exist at "+g.host("m3").PeerURL)
 	g.awaitLog("m2", "a cluster may exist at "+g.host("m3").PeerURL)
-	g.neverStarted("m1 m2 m3")
-	g.list("m1 m2")
+	g.expectNeverJoined("m1 m2 m3")
+	g.setDiscovered("m1 m2")
 	g.adopt("m1 m2")
-	g.neverStarted("m3")
+	g.expectNeverJoined("m3")
 }

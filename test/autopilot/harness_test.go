@@ -28,36 +28,36 @@ var (
 
 const (
 	domain = "conclave.test"
-	// usualName is the name that hosts look up. everyName has the addresses of all hosts.
-	usualName, everyName = "peers." + domain, "every." + domain
+	// peersDNSName is the name that hosts look up. allHostsDNSName has the addresses of all hosts.
+	peersDNSName, allHostsDNSName = "peers." + domain, "every." + domain
 )
 
-// election scales all of autopilot's delays. With less, a busy machine causes elections.
-const election = time.Second
+// electionTimeout scales all of autopilot's delays. With less, a busy machine causes elections.
+const electionTimeout = time.Second
 
 func TestMain(m *testing.M) {
 	testcluster.SetConfigHome(os.DevNull)
 	testkit.RunParallel(m)
 }
 
-// long skips a test unless -all is set.
-func long(t *testing.T) {
+// skipUnlessAll skips a test unless -all is set.
+func skipUnlessAll(t *testing.T) {
 	t.Helper()
 	if !*all {
 		testkit.SkipForSuite(t, "autopilot", "a long scenario that needs -all")
 	}
 }
 
-// medium skips a test unless TEST_LONG or -all is set.
-func medium(t *testing.T) {
+// skipUnlessLong skips a test unless TEST_LONG or -all is set.
+func skipUnlessLong(t *testing.T) {
 	t.Helper()
 	if !*all {
 		testkit.SkipUnlessLong(t)
 	}
 }
 
-// notShort skips a test with -short. The remaining ones run the same goroutines.
-func notShort(t *testing.T) {
+// skipIfShort skips a test with -short. The remaining ones run the same goroutines.
+func skipIfShort(t *testing.T) {
 	t.Helper()
 	testkit.SkipIfShort(t, "the remaining tests run the same goroutines")
 }
@@ -75,8 +75,8 @@ type group struct {
 	// admin is the operator, or nil until form has run.
 	admin *user
 	// Before each start, configure changes the settings of every host, and then own changes those of the named host.
-	configure func(*daemon.Config)
-	own       map[string]func(*daemon.Config)
+	configure     func(*daemon.Config)
+	configureHost map[string]func(*daemon.Config)
 }
 
 type host = *testcluster.Member
@@ -94,21 +94,21 @@ func newGroupWith(t *testing.T, n int, size uint, builtInCA bool) *group {
 	t.Parallel()
 
 	ports := testkit.Ports(t, 3)
-	g := &group{t: t, dir: t.TempDir(), peerPort: ports[0], own: map[string]func(*daemon.Config){}}
+	g := &group{t: t, dir: t.TempDir(), peerPort: ports[0], configureHost: map[string]func(*daemon.Config){}}
 	g.serveDNS("127.0.0.1:" + ports[2])
 	t.Cleanup(func() { _ = g.dns.Close() })
 
-	g.Cluster = testcluster.New(t, n, testcluster.Options{Secure: builtInCA, ElectionTimeout: election, Log: &g.log, Configure: func(_ int, cfg *daemon.Config) {
+	g.Cluster = testcluster.New(t, n, testcluster.Options{Secure: builtInCA, ElectionTimeout: electionTimeout, Log: &g.log, Configure: func(_ int, cfg *daemon.Config) {
 		cfg.InitialCluster = ""
 		cfg.Dial = nil
-		cfg.DiscoveryDNS = usualName + ":" + g.peerPort
+		cfg.DiscoveryDNS = peersDNSName + ":" + g.peerPort
 		cfg.DiscoverySRVServer = g.dns.Addr()
 		cfg.ClusterSize = size
 		cfg.Autopilot = builtInCA
 		if builtInCA { // the host key and the record of the membership beside it are per host
 			cfg.HostKeyFile = g.hostKey(cfg.Name)
 		}
-		for _, change := range []func(*daemon.Config){g.configure, g.own[cfg.Name]} {
+		for _, change := range []func(*daemon.Config){g.configure, g.configureHost[cfg.Name]} {
 			if change != nil {
 				change(cfg)
 			}
@@ -149,11 +149,11 @@ func (g *group) hosts(names string) (hosts []host) {
 	return hosts
 }
 
-// list sets the hosts that discovery returns.
-func (g *group) list(names string) {
+// setDiscovered sets the hosts that discovery returns.
+func (g *group) setDiscovered(names string) {
 	g.t.Helper()
 	var records []dnssrv.Record
-	for name, hosts := range map[string][]host{usualName: g.hosts(names), everyName: g.Members} {
+	for name, hosts := range map[string][]host{peersDNSName: g.hosts(names), allHostsDNSName: g.Members} {
 		for _, m := range hosts {
 			records = append(records, dnssrv.Record{Host: name, Addr: address(m)})
 		}
@@ -161,8 +161,10 @@ func (g *group) list(names string) {
 	must(g.t, g.dns.SetRecords(records))
 }
 
-// seeEveryHost makes discovery return all hosts, but only to this one.
-func (g *group) seeEveryHost(cfg *daemon.Config) { cfg.DiscoveryDNS = everyName + ":" + g.peerPort }
+// discoverAllHosts makes discovery return all hosts, but only to this one.
+func (g *group) discoverAllHosts(cfg *daemon.Config) {
+	cfg.DiscoveryDNS = allHostsDNSName + ":" + g.peerPort
+}
 
 func (g *group) start(names string) {
 	g.t.Helper()
@@ -190,7 +192,7 @@ func (g *group) wipe(names string) {
 // form lists and starts hosts, waits until they are the voters, and writes a key.
 func (g *group) form(names string) {
 	g.t.Helper()
-	g.list(names)
+	g.setDiscovered(names)
 	g.start(names)
 	g.adopt(names)
 }
@@ -208,8 +210,8 @@ func (g *group) adopt(names string) {
 	g.run(g.hosts(names)[0].Name, "put", key, value)
 }
 
-// logged returns the lines that a host has logged with a text. The empty name means any host.
-func (g *group) logged(name, text string) (lines []string) {
+// logLines returns the lines that a host has logged with a text. The empty name means any host.
+func (g *group) logLines(name, text string) (lines []string) {
 	for line := range strings.Lines(g.log.String()) {
 		if strings.HasPrefix(line, `{"level":"debug"`) {
 			continue
@@ -224,16 +226,16 @@ func (g *group) logged(name, text string) (lines []string) {
 func (g *group) awaitLog(name, text string) {
 	g.t.Helper()
 	g.await("a log message of "+name, func() error {
-		if len(g.logged(name, text)) == 0 {
+		if len(g.logLines(name, text)) == 0 {
 			return fmt.Errorf("no line contains %q", text)
 		}
 		return nil
 	})
 }
 
-func (g *group) neverLogged(text string) {
+func (g *group) expectNotLogged(text string) {
 	g.t.Helper()
-	if lines := g.logged("", text); len(lines) > 0 {
+	if lines := g.logLines("", text); len(lines) > 0 {
 		g.t.Fatalf("unexpected log message: %s", lines[0])
 	}
 }
@@ -244,7 +246,7 @@ func (g *group) await(description string, check func() error) {
 	testkit.UntilNoError(g.t, *timeout, description, func() error {
 		err := check()
 		if err != nil {
-			time.Sleep(election / 5)
+			time.Sleep(electionTimeout / 5)
 		}
 		return err
 	})

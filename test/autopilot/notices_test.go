@@ -65,7 +65,7 @@ func TestNotices_sideFeaturesOnlyStopAFirstStart(t *testing.T) {
 
 	g := newGroup(t, 2, 1)
 	g.form("m1")
-	g.list("m2") // so that it would form a cluster of its own
+	g.setDiscovered("m2") // so that it would form a cluster of its own
 	must(t, os.Symlink("unmounted/disk", g.path("backups")))
 
 	for text, change := range map[string]func(*daemon.Config){
@@ -79,7 +79,7 @@ func TestNotices_sideFeaturesOnlyStopAFirstStart(t *testing.T) {
 		g.awaitOutput("status", false, text)
 
 		g.start("m2")
-		if err := g.host("m2").AwaitEnd(); err == nil || !strings.Contains(err.Error(), text) {
+		if err := g.host("m2").AwaitExit(); err == nil || !strings.Contains(err.Error(), text) {
 			t.Fatalf("a first start ended with %v, want an error about %s", err, text)
 		}
 	}
@@ -159,10 +159,10 @@ func TestNotices_renamedHost(t *testing.T) {
 
 // A busy machine causes other warnings, so this test names those that every first start would have.
 func TestFormation_routineStepsAreNoWarnings(t *testing.T) {
-	notShort(t)
+	skipIfShort(t)
 	g := newGroup(t, 3, 3)
 	g.form("m1 m2 m3")
-	for _, line := range g.logged("", `"level":"warn"`) {
+	for _, line := range g.logLines("", `"level":"warn"`) {
 		for _, routine := range []string{`"last-leader-id":""`, `"waiting to form or join a cluster"`, "failed to get previous log"} {
 			if strings.Contains(line, routine) {
 				t.Errorf("unexpected warning: %s", line)

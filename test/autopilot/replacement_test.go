@@ -13,7 +13,7 @@ import (
 )
 
 func TestReplacement_wipedHostReturns(t *testing.T) {
-	medium(t)
+	skipUnlessLong(t)
 	g := newGroup(t, 3, 3)
 	g.form("m1 m2 m3")
 	before := g.id("m2", "m1")
@@ -25,17 +25,17 @@ func TestReplacement_wipedHostReturns(t *testing.T) {
 	}
 }
 
-// soonDead sets the shortest --replace-dead-after.
-func soonDead(cfg *daemon.Config) { cfg.ReplaceDeadAfter = 10 * election }
+// replaceDeadSoon sets the shortest --replace-dead-after.
+func replaceDeadSoon(cfg *daemon.Config) { cfg.ReplaceDeadAfter = 10 * electionTimeout }
 
 // A member that is still listed is replaced after --replace-dead-after. Its host returns as a standby.
 func TestReplacement_replacedWhileDown(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 4, 3)
-	g.configure = soonDead
+	g.configure = replaceDeadSoon
 	g.form("m1 m2 m3")
 	g.stop("m3")
-	g.list("m1 m2 m3 m4")
+	g.setDiscovered("m1 m2 m3 m4")
 	g.start("m4")
 	g.awaitData("m1 m2 m4")
 	g.start("m3")
@@ -44,16 +44,16 @@ func TestReplacement_replacedWhileDown(t *testing.T) {
 }
 
 func TestReplacement_allKnownPeersAreGone(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 6, 3)
 	g.form("m1 m2 m3")
 	for _, step := range []struct{ old, next, voters string }{{"m3", "m4", "m1 m2 m4"}, {"m2", "m5", "m1 m4 m5"}, {"m1", "m6", "m4 m5 m6"}} {
 		g.stop(step.old)
-		g.list(step.voters)
+		g.setDiscovered(step.voters)
 		g.start(step.next)
 		g.awaitData(step.voters)
 	}
-	g.list("m3 m4 m5 m6")
+	g.setDiscovered("m3 m4 m5 m6")
 	g.start("m3")
 	g.run("m4", "member", "resize", "4")
 	g.awaitData("m3 m4 m5 m6")
@@ -61,13 +61,13 @@ func TestReplacement_allKnownPeersAreGone(t *testing.T) {
 
 // The data of a removed member may be the only copy of a cluster that was formed again by mistake.
 func TestReplacement_keepsDataOfAnotherIncarnation(t *testing.T) {
-	medium(t)
+	skipUnlessLong(t)
 	g := newGroup(t, 2, 1)
 	g.form("m1")
-	g.list("m1 m2")
+	g.setDiscovered("m1 m2")
 	g.start("m2")
 	g.awaitAllMembers("m1 m2")
-	g.list("m1")
+	g.setDiscovered("m1")
 	g.runUnless("member not found", "m1", "member", "remove", g.id("m2", "m1"))
 	g.awaitLog("m2", "but not this host")
 	g.stop("m2")
@@ -77,9 +77,9 @@ func TestReplacement_keepsDataOfAnotherIncarnation(t *testing.T) {
 	g.admin = nil
 	g.form("m1")
 	g.awaitTarget("m1", 1)
-	g.list("m1 m2")
+	g.setDiscovered("m1 m2")
 	g.start("m2")
-	if err := g.host("m2").AwaitEnd(); err == nil || !strings.Contains(err.Error(), "a removed member of another cluster") {
+	if err := g.host("m2").AwaitExit(); err == nil || !strings.Contains(err.Error(), "a removed member of another cluster") {
 		t.Fatalf("m2 exits with %v", err)
 	}
 	out, err := g.command("snapshot", "get", filepath.Join(g.host("m2").Dir, "member", "snap", "db"), key)
@@ -90,40 +90,40 @@ func TestReplacement_keepsDataOfAnotherIncarnation(t *testing.T) {
 }
 
 func TestReplacement_badDiscoveryRemovesNobody(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 4, 3)
-	g.configure = soonDead
+	g.configure = replaceDeadSoon
 	g.form("m1 m2 m3")
 	g.stop("m3")
 	g.awaitLog("", "m3 is down, and there is no standby")
 	// A slow machine can hide a removal from this check, but cannot cause one.
 	stays := func() {
 		t.Helper()
-		time.Sleep(20 * election)
-		g.neverLogged("automatically removed")
+		time.Sleep(20 * electionTimeout)
+		g.expectNotLogged("automatically removed")
 		g.awaitVoters("m1 m2 m3")
 	}
-	g.list("") // the name does not exist
+	g.setDiscovered("") // the name does not exist
 	stays()
-	g.list("m4") // the answer is for other hosts
+	g.setDiscovered("m4") // the answer is for other hosts
 	stays()
 	server := g.dns.Addr()
 	must(t, g.dns.Close())
 	stays()
 
 	g.serveDNS(server)
-	g.list("m1 m2")
+	g.setDiscovered("m1 m2")
 	g.awaitAllMembers("m1 m2")
 	g.awaitTarget("m1", 3)
 }
 
 // A discovery command that succeeds without output lists no hosts.
 func TestReplacement_emptyCommandRemovesNobody(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 3, 3)
 	file := g.path("hosts")
 	g.configure = func(cfg *daemon.Config) {
-		soonDead(cfg)
+		replaceDeadSoon(cfg)
 		cfg.DiscoveryDNS = ""
 		cfg.DiscoverySRVServer = ""
 		cfg.DiscoveryExec = "cat " + file
@@ -144,8 +144,8 @@ func TestReplacement_emptyCommandRemovesNobody(t *testing.T) {
 	write("")
 	g.stop("m3")
 	g.awaitLog("", "m3 is down, and there is no standby")
-	time.Sleep(30 * election)
-	g.neverLogged("automatically removed")
+	time.Sleep(30 * electionTimeout)
+	g.expectNotLogged("automatically removed")
 
 	write("m1 m2")
 	g.awaitAllMembers("m1 m2")
@@ -153,10 +153,10 @@ func TestReplacement_emptyCommandRemovesNobody(t *testing.T) {
 
 // Without --autopilot and --replace-dead-after, only the operator promotes a learner.
 func TestReplacement_offByDefault(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroupWith(t, 4, 3, false)
 	g.form("m1 m2 m3")
-	g.list("m1 m2 m3 m4")
+	g.setDiscovered("m1 m2 m3 m4")
 	g.runUnless("already exists", "m1", "member", "add", "m4", "--learner", "--peer-urls", g.host("m4").PeerURL)
 	g.start("m4")
 	g.host("m4").AwaitReady()
@@ -165,8 +165,8 @@ func TestReplacement_offByDefault(t *testing.T) {
 		g.stop(name)
 		g.start(name)
 		g.host(name).AwaitReady()
-		time.Sleep(6 * election)
+		time.Sleep(6 * electionTimeout)
 		g.awaitVoters("m1 m2")
 	}
-	g.neverLogged("automatically promoted")
+	g.expectNotLogged("automatically promoted")
 }

@@ -28,13 +28,13 @@ func (g *group) snapshotVolume(name string) (rollBack func()) {
 	}
 }
 
-// refusesRollback starts a host until it exits for a reason. It must leave its data in place. Like a supervisor,
+// expectRollbackRefused starts a host until it exits for a reason. It must leave its data in place. Like a supervisor,
 // it repeats the start, because on a busy machine the others may have no leader for a while.
-func (g *group) refusesRollback(name, reason string) {
+func (g *group) expectRollbackRefused(name, reason string) {
 	g.t.Helper()
 	g.await("the refusal of "+name, func() error {
 		g.start(name)
-		if err := g.host(name).AwaitEnd(); err == nil || !strings.Contains(err.Error(), reason) {
+		if err := g.host(name).AwaitExit(); err == nil || !strings.Contains(err.Error(), reason) {
 			return fmt.Errorf("want %q, got %w", reason, err)
 		}
 		return nil
@@ -44,16 +44,16 @@ func (g *group) refusesRollback(name, reason string) {
 	g.awaitDoctor(name, reason)
 }
 
-// healsRollback starts a host until it sets its data aside.
-func (g *group) healsRollback(name string) {
+// expectRollbackHealed starts a host until it sets its data aside.
+func (g *group) expectRollbackHealed(name string) {
 	g.t.Helper()
 	g.awaitDoctor(name, "it sets its data aside")
-	resetsBefore := len(g.logged(name, resetText))
+	resetsBefore := len(g.logLines(name, resetText))
 	handledExits := -1 // below any count, so that the first poll starts the host
 
 	g.await("the reset of "+name, func() error {
-		loggedExits := len(g.logged(name, `"message":"stopped"`))
-		if len(g.logged(name, resetText)) > resetsBefore {
+		loggedExits := len(g.logLines(name, `"message":"stopped"`))
+		if len(g.logLines(name, resetText)) > resetsBefore {
 			return nil
 		}
 
@@ -61,7 +61,7 @@ func (g *group) healsRollback(name string) {
 		var err error
 		if loggedExits > handledExits {
 			handledExits = loggedExits
-			err = g.host(name).End()
+			err = g.host(name).Shutdown()
 			g.start(name)
 		}
 		return errors.Join(errors.New("it still has its data"), err)
@@ -84,9 +84,9 @@ func (g *group) awaitDoctor(name, text string) {
 
 // From the second time on, the volume has a member that the cluster has removed.
 func TestRollback_healsUpToTheLimit(t *testing.T) {
-	medium(t)
+	skipUnlessLong(t)
 	g := newGroup(t, 3, 3)
-	g.own["m3"] = func(cfg *daemon.Config) { cfg.AuditLog = g.path("audit.log") }
+	g.configureHost["m3"] = func(cfg *daemon.Config) { cfg.AuditLog = g.path("audit.log") }
 	g.form("m1 m2 m3")
 	g.awaitIncarnation("m3")
 	g.stop("m3")
@@ -97,7 +97,7 @@ func TestRollback_healsUpToTheLimit(t *testing.T) {
 	used := map[string]bool{g.id("m3", "m1"): true}
 	for range 3 {
 		rollBack()
-		g.healsRollback("m3")
+		g.expectRollbackHealed("m3")
 		g.awaitData("m1 m2 m3")
 		id := g.id("m3", "m1")
 		if used[id] {
@@ -115,12 +115,12 @@ func TestRollback_healsUpToTheLimit(t *testing.T) {
 	}
 
 	rollBack()
-	g.refusesRollback("m3", "already replaced 3")
+	g.expectRollbackRefused("m3", "already replaced 3")
 
 	records, err := os.ReadFile(g.path("audit.log"))
 	must(t, err)
 	audited := strings.Count(string(records), "was rolled back")
-	logged := len(g.logged("m3", resetText))
+	logged := len(g.logLines("m3", resetText))
 	if audited != 3 || logged != 3 {
 		t.Errorf("%d resets were audited and %d logged, want 3", audited, logged)
 	}
@@ -128,8 +128,8 @@ func TestRollback_healsUpToTheLimit(t *testing.T) {
 
 // The other machines were rolled back even further, with their records, so only this volume has a write.
 func TestRollback_keepsWritesThatTheLeaderLacks(t *testing.T) {
-	medium(t)
-	notShort(t)
+	skipUnlessLong(t)
+	skipIfShort(t)
 	g := newGroup(t, 3, 3)
 	g.form("m1 m2 m3")
 	g.awaitIncarnation("m1 m2 m3")
@@ -150,10 +150,10 @@ func TestRollback_keepsWritesThatTheLeaderLacks(t *testing.T) {
 	must(t, os.RemoveAll(g.path("m2/membership")))
 
 	g.start("m1")
-	g.refusesRollback("m3", "no leader confirms a quorum")
+	g.expectRollbackRefused("m3", "no leader confirms a quorum")
 	g.start("m2")
 	g.run("m1", "put", key, value)
-	g.refusesRollback("m3", "may have writes that the leader")
+	g.expectRollbackRefused("m3", "may have writes that the leader")
 }
 
 // awaitIncarnation waits until the hosts have recorded their cluster's incarnation ID.

@@ -47,13 +47,13 @@ func (g *group) awaitMetrics(name string, lines ...string) {
 }
 
 func TestResize_needsRootAndIsAudited(t *testing.T) {
-	medium(t)
-	notShort(t)
+	skipUnlessLong(t)
+	skipIfShort(t)
 	g := newGroup(t, 2, 1)
 	audit := g.path("audit.log")
-	g.own["m1"] = func(cfg *daemon.Config) { cfg.AuditLog = audit }
+	g.configureHost["m1"] = func(cfg *daemon.Config) { cfg.AuditLog = audit }
 	g.form("m1")
-	g.list("m1 m2")
+	g.setDiscovered("m1 m2")
 	g.start("m2")
 	g.awaitTarget("m1", 1)
 	g.runUnless("already exists", "m1", "user", "add", "root", "--no-password")
@@ -84,11 +84,11 @@ func TestResize_needsRootAndIsAudited(t *testing.T) {
 
 // The target size outlasts a restart with the old --cluster-size. Removed voters become standbys.
 func TestResize_upAndDown(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 5, 3)
 	g.form("m1 m2 m3")
 	g.run("m1", "member", "resize", "5")
-	g.list("m1 m2 m3 m4 m5")
+	g.setDiscovered("m1 m2 m3 m4 m5")
 	g.stop("m1 m2 m3")
 	g.start("m1 m2 m3 m4 m5")
 	g.awaitData("m1 m2 m3 m4 m5")
@@ -100,21 +100,21 @@ func TestResize_upAndDown(t *testing.T) {
 
 // The voter to remove is the one that is leaving discovery, even if it leads.
 func TestResize_removesTheUnlistedVoter(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 4, 4)
-	g.own["m1"] = func(cfg *daemon.Config) { cfg.LeaderPriority = 1 }
+	g.configureHost["m1"] = func(cfg *daemon.Config) { cfg.LeaderPriority = 1 }
 	g.form("m1 m2 m3 m4")
 	g.awaitLeader("m1")
-	time.Sleep(10 * election) // all voters become stable, and the leader's last answer from discovery expires
-	g.list("m2 m3 m4")
+	time.Sleep(10 * electionTimeout) // all voters become stable, and the leader's last answer from discovery expires
+	g.setDiscovered("m2 m3 m4")
 	g.run("m2", "member", "resize", "3")
 	g.awaitLog("", "automatically removed")
-	g.neverLogged("automatically removed m4")
+	g.expectNotLogged("automatically removed m4")
 	g.awaitData("m2 m3 m4")
 }
 
 func TestApply_keepsTheTargetInStep(t *testing.T) {
-	long(t)
+	skipUnlessAll(t)
 	g := newGroup(t, 5, 3)
 	apply := func(names string) {
 		t.Helper()
@@ -130,7 +130,7 @@ func TestApply_keepsTheTargetInStep(t *testing.T) {
 	g.form("m1 m2 m3")
 	g.awaitTarget("m1", 3)
 
-	g.list("m1 m2 m3 m4 m5")
+	g.setDiscovered("m1 m2 m3 m4 m5")
 	g.start("m4 m5")
 	apply("m1 m2 m3 m4 m5")
 

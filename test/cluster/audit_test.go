@@ -60,9 +60,9 @@ func readAuditLog(t *testing.T, name string) (out []map[string]any, text string)
 	return out, string(raw)
 }
 
-// has reports whether a record has all the given fields, which are name/value pairs. Values are compared as fmt
+// hasRecord reports whether a record has all the given fields, which are name/value pairs. Values are compared as fmt
 // prints them, and "-" means that the field must be absent.
-func has(records []map[string]any, fields ...string) bool {
+func hasRecord(records []map[string]any, fields ...string) bool {
 	for _, r := range records {
 		matches := true
 		for i := 0; i < len(fields); i += 2 {
@@ -215,7 +215,7 @@ func TestAudit_whatIsRecorded(t *testing.T) {
 			{"rpc", "/etcdserverpb.KV/Range", "key", b64("a/1"), "user", "-", "via", "json", "decision", "denied", "code", "Unauthenticated"},
 			{"rpc", "POST /v3/kv/put", "decision", "denied", "code", "403"},
 		} {
-			if !has(records, want...) {
+			if !hasRecord(records, want...) {
 				t.Errorf("no record of %q", want)
 			}
 		}
@@ -257,11 +257,11 @@ func TestAudit_levels(t *testing.T) {
 				records, text := readAuditLog(t, file(0))
 				for call, want := range wants {
 					method, decision, _ := strings.Cut(call, " ")
-					if has(records, "rpc", "/etcdserverpb."+method, "decision", decision) != want {
+					if hasRecord(records, "rpc", "/etcdserverpb."+method, "decision", decision) != want {
 						t.Errorf("%s: want %t in\n%s", call, want, text)
 					}
 				}
-				if has(records, "rpc", "/etcdserverpb.KV/Range", "decision", "allowed") || strings.Count(text, "KV/Txn") > 1 {
+				if hasRecord(records, "rpc", "/etcdserverpb.KV/Range", "decision", "allowed") || strings.Count(text, "KV/Txn") > 1 {
 					t.Errorf("a read is recorded:\n%s", text)
 				}
 			})
@@ -350,7 +350,7 @@ func TestAudit_certificates(t *testing.T) {
 			{"key", b64("a/2"), "user", "alice", "proof", "certificate", "certificate_cn", "alice", "auth", "-", "decision", "allowed"},
 			{"key", b64("a/3"), "user", "poor", "proof", "certificate", "via", "json", "decision", "denied"},
 		} {
-			if !has(records, want...) {
+			if !hasRecord(records, want...) {
 				t.Errorf("no record of %q in\n%s", want, text)
 			}
 		}
@@ -379,7 +379,7 @@ func TestAudit_jwt(t *testing.T) {
 		c.Stop()
 		records, text := readAuditLog(t, file(0))
 		// "eyJ" is how the base64-encoded header of a JWT begins.
-		if !has(records, "key", b64("a/1"), "user", "alice", "proof", "jwt", "decision", "allowed") || strings.Contains(text, "eyJ") {
+		if !hasRecord(records, "key", b64("a/1"), "user", "alice", "proof", "jwt", "decision", "allowed") || strings.Contains(text, "eyJ") {
 			t.Errorf("recorded\n%s", text)
 		}
 	})

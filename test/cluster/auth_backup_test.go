@@ -20,7 +20,7 @@ import (
 
 // A user whose role has the backup privilege can save snapshots on every member. If the user loses the role during
 // a download, the download is aborted.
-func TestAuth_backupRight(t *testing.T) {
+func TestAuth_backupPrivilege(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 2, testcluster.Options{})
 		setUpUsersOn(t, c)

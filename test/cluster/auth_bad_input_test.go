@@ -24,13 +24,13 @@ func TestAuth_badInput(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		url := c.Members[0].ClientURL
-		conn := raw(t, url)
+		conn := dialGRPC(t, url)
 		users := pb.NewAuthClient(conn)
 
 		hugeName := strings.Repeat("n", 32769)
 		longPassword := strings.Repeat("p", 73) // one byte more than bcrypt reads
 		add := func(name, password string) error {
-			return second(users.UserAdd(testContext(t), &pb.AuthUserAddRequest{Name: name, Password: password}))
+			return errorOf(users.UserAdd(testContext(t), &pb.AuthUserAddRequest{Name: name, Password: password}))
 		}
 		if err := add("alice", longPassword[:72]); err != nil {
 			t.Fatal(err)
@@ -41,9 +41,9 @@ func TestAuth_badInput(t *testing.T) {
 			want string
 		}{
 			"huge user":        {add(hugeName, "p"), "name is longer"},
-			"huge role":        {second(users.RoleAdd(testContext(t), &pb.AuthRoleAddRequest{Name: hugeName})), "name is longer"},
+			"huge role":        {errorOf(users.RoleAdd(testContext(t), &pb.AuthRoleAddRequest{Name: hugeName})), "name is longer"},
 			"long password":    {add("bob", longPassword), "longer than 72 bytes"},
-			"to be changed so": {second(users.UserChangePassword(testContext(t), &pb.AuthUserChangePasswordRequest{Name: "alice", Password: longPassword})), "longer than 72 bytes"},
+			"to be changed so": {errorOf(users.UserChangePassword(testContext(t), &pb.AuthUserChangePasswordRequest{Name: "alice", Password: longPassword})), "longer than 72 bytes"},
 		} {
 			if status.Code(c.err) != codes.InvalidArgument || !strings.Contains(c.err.Error(), c.want) {
 				t.Errorf("%s: %v", scenario, c.err)
@@ -79,9 +79,9 @@ func setUpRoot(t *testing.T, conn *grpc.ClientConn) {
 	ctx := testContext(t)
 	users := pb.NewAuthClient(conn)
 	for _, err := range []error{
-		second(users.UserAdd(ctx, &pb.AuthUserAddRequest{Name: "root", Password: "root"})),
-		second(users.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})),
-		second(users.AuthEnable(ctx, &pb.AuthEnableRequest{})),
+		errorOf(users.UserAdd(ctx, &pb.AuthUserAddRequest{Name: "root", Password: "root"})),
+		errorOf(users.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})),
+		errorOf(users.AuthEnable(ctx, &pb.AuthEnableRequest{})),
 	} {
 		if err != nil {
 			t.Fatal(err)
@@ -89,10 +89,10 @@ func setUpRoot(t *testing.T, conn *grpc.ClientConn) {
 	}
 }
 
-// readsWith reads a key with a token, over gRPC and JSON; both must agree.
-func readsWith(t *testing.T, url, token string) codes.Code {
+// readWithToken reads a key with a token, over gRPC and JSON; both must agree.
+func readWithToken(t *testing.T, url, token string) codes.Code {
 	t.Helper()
-	_, err := pb.NewKVClient(raw(t, url)).Range(withToken(testContext(t), token), &pb.RangeRequest{Key: []byte("a/1")})
+	_, err := pb.NewKVClient(dialGRPC(t, url)).Range(withToken(testContext(t), token), &pb.RangeRequest{Key: []byte("a/1")})
 	code, answer := post(t, nil, url, rangePath, token, getA)
 	messagesDiffer := err != nil && !strings.Contains(answer, status.Convert(err).Message())
 	if (err == nil) != (code == http.StatusOK) || messagesDiffer {
@@ -104,7 +104,7 @@ func readsWith(t *testing.T, url, token string) codes.Code {
 // deleteUser removes a user, authenticated as root.
 func deleteUser(t *testing.T, url, user string) {
 	t.Helper()
-	conn := raw(t, url)
+	conn := dialGRPC(t, url)
 	if _, err := pb.NewAuthClient(conn).UserDelete(withToken(testContext(t), login(t, conn, "root")), &pb.AuthUserDeleteRequest{Name: user}); err != nil {
 		t.Fatal(err)
 	}
@@ -145,17 +145,17 @@ func TestAuth_badSignedTokens(t *testing.T) {
 			"expired":          sign(jwt.SigningMethodHS256, key, "root", "kv", now.Add(-time.Second)),
 			"not a token":      "forged", "long": strings.Repeat("x.", 2000),
 		} {
-			if code := readsWith(t, url, token); code != codes.Unauthenticated {
+			if code := readWithToken(t, url, token); code != codes.Unauthenticated {
 				t.Errorf("%s: %v", scenario, code)
 			}
 		}
-		if code := readsWith(t, url, sign(jwt.SigningMethodHS256, key, "nobody", "kv", later)); code != codes.PermissionDenied {
+		if code := readWithToken(t, url, sign(jwt.SigningMethodHS256, key, "nobody", "kv", later)); code != codes.PermissionDenied {
 			t.Errorf("token of an unknown user: %v", code)
 		}
 
-		validToken := login(t, raw(t, url), "alice")
+		validToken := login(t, dialGRPC(t, url), "alice")
 		for range 2 { // the second verification uses the cache
-			if code := readsWith(t, url, validToken); code != codes.OK {
+			if code := readWithToken(t, url, validToken); code != codes.OK {
 				t.Errorf("alice's: %v", code)
 			}
 		}
@@ -163,12 +163,12 @@ func TestAuth_badSignedTokens(t *testing.T) {
 		// A restored cluster has the same key and users, and its auth revision may be lower.
 		otherCluster := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthToken = c.Members[0].Config().AuthToken }})
 		setUpUsers(t, client(t, otherCluster.Members[0].ClientURL))
-		if code := readsWith(t, otherCluster.Members[0].ClientURL, validToken); code != codes.Unauthenticated {
+		if code := readWithToken(t, otherCluster.Members[0].ClientURL, validToken); code != codes.Unauthenticated {
 			t.Errorf("in another cluster: %v", code)
 		}
 
 		deleteUser(t, url, "alice")
-		if code := readsWith(t, url, validToken); code != codes.PermissionDenied {
+		if code := readWithToken(t, url, validToken); code != codes.PermissionDenied {
 			t.Errorf("token of a deleted user: %v", code)
 		}
 	})
@@ -181,17 +181,17 @@ func TestAuth_tokenOfADeletedUser(t *testing.T) {
 		url := c.Members[0].ClientURL
 		setUpUsers(t, client(t, url))
 
-		token := login(t, raw(t, url), "alice")
-		if code := readsWith(t, url, token); code != codes.OK {
+		token := login(t, dialGRPC(t, url), "alice")
+		if code := readWithToken(t, url, token); code != codes.OK {
 			t.Fatal(code)
 		}
 
 		deleteUser(t, url, "alice")
-		if code := readsWith(t, url, token); code != codes.Unauthenticated {
+		if code := readWithToken(t, url, token); code != codes.Unauthenticated {
 			t.Errorf("%v", code)
 		}
 
-		conn := raw(t, url)
+		conn := dialGRPC(t, url)
 		root := withToken(testContext(t), login(t, conn, "root"))
 		_, err := pb.NewAuthClient(conn).UserAdd(root, &pb.AuthUserAddRequest{Name: "alice", Password: "alice"})
 		if err == nil {
@@ -201,10 +201,10 @@ func TestAuth_tokenOfADeletedUser(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if code := readsWith(t, url, token); code != codes.Unauthenticated {
+		if code := readWithToken(t, url, token); code != codes.Unauthenticated {
 			t.Errorf("old token after alice was recreated: %v", code)
 		}
-		if code := readsWith(t, url, login(t, conn, "alice")); code != codes.OK {
+		if code := readWithToken(t, url, login(t, conn, "alice")); code != codes.OK {
 			t.Errorf("token of the recreated alice: %v", code)
 		}
 	})

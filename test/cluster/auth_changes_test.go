@@ -15,7 +15,7 @@ import (
 
 // A watch is canceled when its user loses read permission or gets a new password, and delivers no later events.
 // Other auth changes do not affect it.
-func TestAuth_watchEndsWithTheRight(t *testing.T) {
+func TestAuth_watchCanceledByRevocation(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		setUpUsersOn(t, c)
@@ -24,8 +24,8 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 		otherURL := c.Members[2].ClientURL
 
 		for reason, revokeAccess := range map[string]func() error{
-			"permission denied":  func() error { return second(root.RoleRevokePermission(ctx, "a", "a/", "a0")) },
-			"invalid auth token": func() error { return second(root.UserChangePassword(ctx, "alice", "alice")) },
+			"permission denied":  func() error { return errorOf(root.RoleRevokePermission(ctx, "a", "a/", "a0")) },
+			"invalid auth token": func() error { return errorOf(root.UserChangePassword(ctx, "alice", "alice")) },
 		} {
 			_, err := root.RoleGrantPermission(ctx, "a", "a/", "a0", clientv3.PermissionType(clientv3.PermReadWrite))
 			if err != nil {
@@ -37,7 +37,7 @@ func TestAuth_watchEndsWithTheRight(t *testing.T) {
 				t.Fatalf("watch outside the permitted range: %v", r.Err())
 			}
 
-			conn := raw(t, otherURL)
+			conn := dialGRPC(t, otherURL)
 			watch, err := pb.NewWatchClient(conn).Watch(withToken(ctx, login(t, conn, "alice")))
 			if err != nil {
 				t.Fatal(err)
@@ -94,7 +94,7 @@ func TestAuth_membersDecideAlike(t *testing.T) {
 		written := map[string]bool{}
 		denied := 0
 		for i, m := range c.Members {
-			conn := raw(t, m.ClientURL)
+			conn := dialGRPC(t, m.ClientURL)
 			token := login(t, conn, "alice")
 			work.Go(func() {
 				for n := 0; ; n++ {

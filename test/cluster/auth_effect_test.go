@@ -35,17 +35,17 @@ type effectRun struct {
 	root   *grpc.ClientConn
 	issuer *testissuer.Issuer
 	login  oidclogin.Cluster
-	held   []*heldCertificate
-	seen   map[string]int // how many certificates each method has invalidated, and how many were "suspended"
+	certs  []*trackedCertificate
+	counts map[string]int // how many certificates each method has invalidated, and how many were "suspended"
 }
 
-type heldCertificate struct {
+type trackedCertificate struct {
 	pair      tls.Certificate
 	rule      string // "" unless it is from a login
 	suspended bool
 }
 
-func (h *heldCertificate) serial() string { return h.pair.Leaf.SerialNumber.Text(16) }
+func (h *trackedCertificate) serial() string { return h.pair.Leaf.SerialNumber.Text(16) }
 
 func (r *effectRun) must(err error) {
 	r.t.Helper()
@@ -60,10 +60,10 @@ func (r *effectRun) file(text string) string {
 	return path
 }
 
-func (r *effectRun) hold(certPEM, keyPEM []byte, rule string) {
+func (r *effectRun) trackCertificate(certPEM, keyPEM []byte, rule string) {
 	pair, err := tls.X509KeyPair(certPEM, keyPEM)
 	r.must(err)
-	r.held = append(r.held, &heldCertificate{pair: pair, rule: rule})
+	r.certs = append(r.certs, &trackedCertificate{pair: pair, rule: rule})
 }
 
 func (r *effectRun) issue(user string) {
@@ -75,11 +75,11 @@ func (r *effectRun) issue(user string) {
 	r.must(err)
 	resp, err := conclavepb.NewPKIClient(r.root).Issue(testContext(r.t), &conclavepb.IssueRequest{Profile: "client", Cn: user, Csr: csr})
 	r.must(err)
-	r.hold(resp.GetCertificatePem(), keyPEM, "")
+	r.trackCertificate(resp.GetCertificatePem(), keyPEM, "")
 }
 
-// identifies reports whether the member authenticates a new connection as the certificate's user.
-func (r *effectRun) identifies(h *heldCertificate) bool {
+// authenticates reports whether the member authenticates a new connection as the certificate's user.
+func (r *effectRun) authenticates(h *trackedCertificate) bool {
 	config := r.tls.Clone()
 	config.Certificates = []tls.Certificate{h.pair}
 	config.GetClientCertificate = nil
@@ -118,19 +118,19 @@ func (r *effectRun) change(method string, request proto.Message) bool {
 			return f.GetKind() == kind && strings.Contains(f.GetText()+strings.Join(f.GetDetails(), ""), text)
 		})
 	}
-	r.held = slices.DeleteFunc(r.held, func(h *heldCertificate) bool {
+	r.certs = slices.DeleteFunc(r.certs, func(h *trackedCertificate) bool {
 		invalid := hasFinding(effect.KindCertificates, h.serial())
 		switch {
 		case invalid:
-			r.seen[method]++
+			r.counts[method]++
 		case hasFinding(effect.KindRule, `"`+h.rule+`" and its certificates stop working`):
 			h.suspended = true
-			r.seen["suspended"]++
+			r.counts["suspended"]++
 		case hasFinding(effect.KindRule, `"`+h.rule+`" starts working`):
 			h.suspended = false
 		}
 
-		if works := r.identifies(h); works != (!invalid && !h.suspended) {
+		if works := r.authenticates(h); works != (!invalid && !h.suspended) {
 			r.t.Fatalf("%s {%v}: certificate %s works: %t, despite the preview %v", method, request, h.serial(), works, preview)
 		}
 		return invalid
@@ -154,7 +154,7 @@ func (r *effectRun) step(random *rand.Rand) {
 		if r.change(conclavepb.PKI_SetLoginRule_FullMethodName, set) {
 			got, err := r.login.Login(testContext(r.t), oidclogin.Source{File: r.file(r.issuer.Token(map[string]any{"sub": rule}))})
 			r.must(err)
-			r.hold(got.CertPEM, got.KeyPEM, rule)
+			r.trackCertificate(got.CertPEM, got.KeyPEM, rule)
 		}
 	case 7:
 		r.change(conclavepb.PKI_RemoveLoginRule_FullMethodName, &conclavepb.RemoveLoginRuleRequest{Name: rule})
@@ -167,8 +167,8 @@ func (r *effectRun) step(random *rand.Rand) {
 	case 12:
 		r.change(conclavepb.PKI_Revoke_FullMethodName, &conclavepb.RevokeRequest{User: user})
 	case 13:
-		if len(r.held) > 0 {
-			r.change(conclavepb.PKI_Revoke_FullMethodName, &conclavepb.RevokeRequest{Serial: r.held[random.IntN(len(r.held))].serial()})
+		if len(r.certs) > 0 {
+			r.change(conclavepb.PKI_Revoke_FullMethodName, &conclavepb.RevokeRequest{Serial: r.certs[random.IntN(len(r.certs))].serial()})
 		}
 	}
 }
@@ -185,7 +185,7 @@ func TestPreview_agreesWithMemberOnCertificates(t *testing.T) {
 
 	r := &effectRun{
 		t: t, url: c.Members[0].ClientURL, tls: c.ClientTLS("root"), root: root.ActiveConnection(),
-		issuer: testissuer.New(t), seen: map[string]int{},
+		issuer: testissuer.New(t), counts: map[string]int{},
 	}
 	_, ca := c.Authorities()
 	r.login.Endpoints = []string{r.url}
@@ -197,8 +197,8 @@ func TestPreview_agreesWithMemberOnCertificates(t *testing.T) {
 		r.step(random)
 	}
 
-	t.Log(r.seen)
-	if len(r.seen) != 5 {
-		t.Errorf("not every way in which a certificate stops working has occurred: %v", r.seen)
+	t.Log(r.counts)
+	if len(r.counts) != 5 {
+		t.Errorf("not every way in which a certificate stops working has occurred: %v", r.counts)
 	}
 }

@@ -39,10 +39,10 @@ func (encodedBytes) Unmarshal(b []byte, v any) error {
 	return nil
 }
 
-// badAuth lists requests, most of them bad, in an order in which each finds the users and roles that it needs.
+// badAuthSteps lists requests, most of them bad, in an order in which each finds the users and roles that it needs.
 // Names are empty, long, blank or invalid UTF-8. Ranges are inverted, empty, open, adjacent or overlap. Other
 // requests grant to unknown users or roles, add names in use, or send invalid tokens.
-func badAuth() (steps []authStep) {
+func badAuthSteps() (steps []authStep) {
 	add := func(sender, method string, reqs ...proto.Message) {
 		for _, r := range reqs {
 			steps = append(steps, authStep{method, r, sender})
@@ -164,7 +164,7 @@ func TestAuth_badInputAsEtcd(t *testing.T) {
 	etcdConn := dialWithoutRetries(t, etcdServer.member)
 
 	refused := 0
-	for i, step := range badAuth() {
+	for i, step := range badAuthSteps() {
 		got := authResponse(t, conclaveConn, step)
 		want := authResponse(t, etcdConn, step)
 		if got != want {

@@ -18,9 +18,9 @@ type command struct {
 	line  string // space-separated arguments
 }
 
-// rbac is a walkthrough of users and roles: setup, denied requests, changes to permissions and users, and
+// rbacCommands is a walkthrough of users and roles: setup, denied requests, changes to permissions and users, and
 // teardown.
-var rbac = []command{
+var rbacCommands = []command{
 	{"", "auth status"},
 	{"", "auth enable"}, // without root
 	{"", "role add root"}, {"", "role get root"}, {"", "role add root"},
@@ -57,55 +57,55 @@ var rbac = []command{
 	{"", "--user=root:rootpw auth disable"}, {"", "auth status"}, {"", "get foo"}, {"", "user delete root"},
 }
 
-// noise matches the client's log lines, which have times and addresses.
-var noise = regexp.MustCompile(`(?m)^\{"level".*\n`)
+// clientLogLine matches the client's log lines, which have times and addresses.
+var clientLogLine = regexp.MustCompile(`(?m)^\{"level".*\n`)
 
 // TestAuth_asEtcd runs the walkthrough against conclave and etcd with the real etcdctl, and compares the output.
 func TestAuth_asEtcd(t *testing.T) {
 	t.Parallel()
-	etcdctl := realTool(t, "etcdctl")
-	ours, theirs := kinds(t)
+	etcdctl := toolPath(t, "etcdctl")
+	ours, theirs := toolsets(t)
 
 	var outputs [2][]string
-	for i, k := range []kind{ours, theirs} {
+	for i, k := range []toolset{ours, theirs} {
 		g := groupOf(t, k, 1)
 		g.Launch("--bcrypt-cost", "4")
 		g.AwaitReady()
 
-		for _, c := range rbac {
+		for _, c := range rbacCommands {
 			argv := append([]string{etcdctl, "--endpoints", g.Members[0].ClientURL()}, strings.Split(c.line, " ")...)
-			out, err := output(g.Dir, c.stdin, argv...)
+			out, err := tryRun(g.Dir, c.stdin, argv...)
 			outcome := "done: "
 			if err != nil {
 				outcome = "failed: "
 			}
-			outputs[i] = append(outputs[i], outcome+noise.ReplaceAllString(out, ""))
+			outputs[i] = append(outputs[i], outcome+clientLogLine.ReplaceAllString(out, ""))
 		}
 	}
 
-	for i, c := range rbac {
+	for i, c := range rbacCommands {
 		if outputs[0][i] != outputs[1][i] {
 			t.Errorf("%s\nconclave %s\netcd     %s", c.line, outputs[0][i], outputs[1][i])
 		}
 	}
-	contains(t, "etcdctl", strings.Join(outputs[0], ""), "Role root created", "User user0 created", "Authentication Enabled", "OK", "foo\nbar",
+	wantContains(t, "etcdctl", strings.Join(outputs[0], ""), "Role root created", "User user0 created", "Authentication Enabled", "OK", "foo\nbar",
 		"permission denied", "user name is empty", "invalid auth management", "authentication failed", "SUCCESS", "AuthRevision", "Authentication Disabled")
 }
 
 // Users and their permissions survive a snapshot, whether conclave or etcd saves or restores it.
 func TestAuth_crossesInSnapshots(t *testing.T) {
 	t.Parallel()
-	etcdctl := realTool(t, "etcdctl")
-	ours, theirs := kinds(t)
+	etcdctl := toolPath(t, "etcdctl")
+	ours, theirs := toolsets(t)
 
 	for _, tt := range []struct {
 		name     string
-		from, to kind
+		from, to toolset
 	}{{"conclave to etcd", ours, theirs}, {"etcd to conclave", theirs, ours}, {"conclave to conclave", ours, ours}} {
 		t.Run(tt.name, func(t *testing.T) {
 			ctl := func(g *group, line string) (string, error) {
-				out, err := output(g.Dir, "", append([]string{etcdctl, "--dial-timeout=1m", "--command-timeout=1m", "--endpoints", g.Members[0].ClientURL()}, strings.Split(line, " ")...)...)
-				return noise.ReplaceAllString(out, ""), err
+				out, err := tryRun(g.Dir, "", append([]string{etcdctl, "--dial-timeout=1m", "--command-timeout=1m", "--endpoints", g.Members[0].ClientURL()}, strings.Split(line, " ")...)...)
+				return clientLogLine.ReplaceAllString(out, ""), err
 			}
 
 			from := groupOf(t, tt.from, 1)
@@ -135,7 +135,7 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 			}
 
 			file := filepath.Join(from.Dir, "backup.db")
-			must(t, from.Dir, slices.Concat(tt.from.save, []string{file, "--endpoints", from.Members[0].ClientURL(), "--user=root:rootpw"})...)
+			mustRun(t, from.Dir, slices.Concat(tt.from.save, []string{file, "--endpoints", from.Members[0].ClientURL(), "--user=root:rootpw"})...)
 			before := runProbes(from)
 			stopAll(from)
 
@@ -154,7 +154,7 @@ func TestAuth_crossesInSnapshots(t *testing.T) {
 			}
 
 			for _, line := range []string{"--user=root:rootpw user passwd alice:pw2", "--user=root:rootpw role revoke-permission app shared", "--user=root:rootpw user add bob:pw"} {
-				if out, err := output(to.Dir, "pw2\n", append([]string{etcdctl, "--dial-timeout=1m", "--command-timeout=1m", "--endpoints", to.Members[0].ClientURL()}, strings.Split(strings.ReplaceAll(line, "alice:pw2", "alice --interactive=false"), " ")...)...); err != nil {
+				if out, err := tryRun(to.Dir, "pw2\n", append([]string{etcdctl, "--dial-timeout=1m", "--command-timeout=1m", "--endpoints", to.Members[0].ClientURL()}, strings.Split(strings.ReplaceAll(line, "alice:pw2", "alice --interactive=false"), " ")...)...); err != nil {
 					t.Error(line, out, err)
 				}
 			}

@@ -18,8 +18,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// setUpBoss creates root and boss, who both have the role root.
-func setUpBoss(t *testing.T, c *clientv3.Client) {
+// setUpSecondAdmin creates root and boss, who both have the role root.
+func setUpSecondAdmin(t *testing.T, c *clientv3.Client) {
 	t.Helper()
 	for _, user := range []string{"root", "boss"} {
 		if _, err := c.UserAdd(testContext(t), user, user); err != nil {
@@ -55,9 +55,9 @@ func afterRevocation(t *testing.T, c *testcluster.Cluster, reader *http.Client, 
 func TestAuth_revokedAdministratorChangesNoMembers(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		setUpBoss(t, client(t, c.Members[0].ClientURL))
+		setUpSecondAdmin(t, client(t, c.Members[0].ClientURL))
 		root := userClient(t, "root", c.Members[0].ClientURL, c.Members[1].ClientURL)
-		conn := raw(t, c.Members[2].ClientURL)
+		conn := dialGRPC(t, c.Members[2].ClientURL)
 		boss := login(t, conn, "boss")
 		before, err := root.MemberList(testContext(t))
 		if err != nil {
@@ -83,7 +83,7 @@ func TestAuth_revokedAdministratorChangesNoMembers(t *testing.T) {
 func TestAuth_revokedAdministratorGetsNoCertificate(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-		setUpBoss(t, secureClient(t, c, "root"))
+		setUpSecondAdmin(t, secureClient(t, c, "root"))
 		root := secureClient(t, c, "root")
 		boss := secureClient(t, c, "boss")
 

@@ -21,15 +21,15 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// from returns a connection with the given local source address.
-func from(t *testing.T, address, url string) *grpc.ClientConn {
+// dialFrom returns a connection with the given local source address.
+func dialFrom(t *testing.T, address, url string) *grpc.ClientConn {
 	t.Helper()
 	dial := testcluster.DialerFrom(t, netip.MustParseAddr(address))
-	return raw(t, url, grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return dial(ctx, "tcp", addr) }))
+	return dialGRPC(t, url, grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return dial(ctx, "tcp", addr) }))
 }
 
-// guess tries wrong passwords until logins are throttled, and then tries the correct one.
-func guess(t *testing.T, conn *grpc.ClientConn, url, user string) {
+// guessUntilThrottled tries wrong passwords until logins are throttled, and then tries the correct one.
+func guessUntilThrottled(t *testing.T, conn *grpc.ClientConn, url, user string) {
 	// tryWrongPassword returns nil for an ordinary rejection. The second guess uses the JSON gateway.
 	tryWrongPassword := func(i int) error {
 		if i == 1 {
@@ -79,14 +79,14 @@ func TestAuth_failedLoginsAreDelayed(t *testing.T) {
 		url := c.Members[0].ClientURL
 		setUpUsers(t, client(t, url))
 
-		guesser := from(t, "127.0.0.1", url)
+		guesser := dialFrom(t, "127.0.0.1", url)
 		var work sync.WaitGroup
 		for _, user := range []string{"root", "nobody"} {
-			work.Go(func() { guess(t, guesser, url, user) })
+			work.Go(func() { guessUntilThrottled(t, guesser, url, user) })
 		}
 		work.Wait()
 
-		for conn, user := range map[*grpc.ClientConn]string{from(t, "127.0.0.2", url): "root", guesser: "alice"} {
+		for conn, user := range map[*grpc.ClientConn]string{dialFrom(t, "127.0.0.2", url): "root", guesser: "alice"} {
 			if login(t, conn, user) == "" {
 				t.Error(user)
 			}

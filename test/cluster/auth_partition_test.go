@@ -31,7 +31,7 @@ func awaitReadCode(t *testing.T, conn *grpc.ClientConn, token string, want codes
 }
 
 // A partitioned member cannot learn that permissions were revoked, so it serves reads only for a limited time.
-func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
+func TestAuth_partitionedMemberServesBriefly(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		electionTimeout := c.Members[0].Config().ElectionTimeout
@@ -39,7 +39,7 @@ func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 		leader := c.Members[c.AwaitLeader()]
 		follower := c.Members[(leader.Index+1)%3]
 		root := userClient(t, "root", leader.ClientURL)
-		conn := raw(t, follower.ClientURL)
+		conn := dialGRPC(t, follower.ClientURL)
 		aliceToken := login(t, conn, "alice")
 		rootToken := login(t, conn, "root")
 		awaitReadCode(t, conn, aliceToken, codes.OK)
@@ -81,8 +81,8 @@ func TestAuth_cutOffMemberAnswersForAWhile(t *testing.T) {
 		}
 
 		refused := postStream(t, nil, follower.ClientURL+watchPath, rootToken, watchRangeJSON("a/", "a0"))
-		refused.says("no leader")
-		refused.ends() // so that the client retries, possibly at another member
+		refused.expectLine("no leader")
+		refused.expectEOF() // so that the client retries, possibly at another member
 		if r, err := pb.NewMaintenanceClient(conn).Status(withToken(testContext(t), rootToken), &pb.StatusRequest{}); err != nil || r.Leader != 0 {
 			t.Errorf("member status: %v, %v", r, err)
 		}

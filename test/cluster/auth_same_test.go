@@ -79,7 +79,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 		setUpUsersOn(t, c)
 		tokens := map[string]string{}
 		for user := range userPerms {
-			tokens[user] = login(t, raw(t, c.Members[0].ClientURL), user)
+			tokens[user] = login(t, dialGRPC(t, c.Members[0].ClientURL), user)
 		}
 
 		permits := func(user string, want authpb.Permission_Type, k string) bool {
@@ -92,7 +92,7 @@ func TestAuth_sameDecisionsOnAllMembers(t *testing.T) {
 
 		var members []pb.KVClient
 		for _, m := range c.Members {
-			members = append(members, pb.NewKVClient(raw(t, m.ClientURL)))
+			members = append(members, pb.NewKVClient(dialGRPC(t, m.ClientURL)))
 		}
 
 		allowed := 0

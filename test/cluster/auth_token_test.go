@@ -22,12 +22,12 @@ import (
 )
 
 // A token in use stays valid on all members. An idle token expires.
-func TestAuth_tokensEndUnlessUsed(t *testing.T) {
+func TestAuth_idleTokensExpire(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		const ttl = 4 // seconds
 		c := testcluster.Start(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuthTokenTTL = ttl }})
 		setUpUsersOn(t, c)
-		conns := []*grpc.ClientConn{raw(t, c.Members[0].ClientURL), raw(t, c.Members[1].ClientURL), raw(t, c.Members[2].ClientURL)}
+		conns := []*grpc.ClientConn{dialGRPC(t, c.Members[0].ClientURL), dialGRPC(t, c.Members[1].ClientURL), dialGRPC(t, c.Members[2].ClientURL)}
 		token := login(t, conns[0], "alice")
 		idle := login(t, conns[0], "poor")
 		use := func(i int, token string) error {
@@ -85,11 +85,11 @@ func TestAuth_jwt(t *testing.T) {
 			}
 		}})
 		setUpUsersOn(t, c)
-		signer := raw(t, c.Members[0].ClientURL)
+		signer := dialGRPC(t, c.Members[0].ClientURL)
 		token := login(t, signer, "alice")
 
 		put := func(i int) error {
-			_, err := pb.NewKVClient(raw(t, c.Members[i].ClientURL)).Put(withToken(testContext(t), token), &pb.PutRequest{Key: []byte("a/1")})
+			_, err := pb.NewKVClient(dialGRPC(t, c.Members[i].ClientURL)).Put(withToken(testContext(t), token), &pb.PutRequest{Key: []byte("a/1")})
 			return err
 		}
 		for i := range c.Members {
@@ -98,7 +98,7 @@ func TestAuth_jwt(t *testing.T) {
 			}
 		}
 
-		if _, err := pb.NewAuthClient(raw(t, c.Members[1].ClientURL)).Authenticate(testContext(t), &pb.AuthenticateRequest{Name: "alice", Password: "alice"}); err == nil {
+		if _, err := pb.NewAuthClient(dialGRPC(t, c.Members[1].ClientURL)).Authenticate(testContext(t), &pb.AuthenticateRequest{Name: "alice", Password: "alice"}); err == nil {
 			t.Error("a member without a private key issued a token")
 		}
 
@@ -134,13 +134,13 @@ func TestAuth_tokensLast(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		setUpUsersOn(t, c)
 
-		token := login(t, raw(t, c.Members[0].ClientURL), "alice")
-		if secondToken := login(t, raw(t, c.Members[0].ClientURL), "alice"); secondToken != token {
+		token := login(t, dialGRPC(t, c.Members[0].ClientURL), "alice")
+		if secondToken := login(t, dialGRPC(t, c.Members[0].ClientURL), "alice"); secondToken != token {
 			t.Error("a second login did not return the existing token")
 		}
 
 		put := func(m *testcluster.Member) error {
-			_, err := pb.NewKVClient(raw(t, m.ClientURL)).Put(withToken(testContext(t), token), &pb.PutRequest{Key: []byte("a/1")})
+			_, err := pb.NewKVClient(dialGRPC(t, m.ClientURL)).Put(withToken(testContext(t), token), &pb.PutRequest{Key: []byte("a/1")})
 			return err
 		}
 		for _, m := range c.Members {

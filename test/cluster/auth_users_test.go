@@ -106,13 +106,13 @@ func TestAuth_usersOnACluster(t *testing.T) {
 			}
 
 			for op, err := range map[string]error{
-				"put":     second(alice.Put(ctx, "b", "v")),
-				"shared":  second(alice.Put(ctx, "shared", "v")),
-				"get":     second(alice.Get(ctx, "", clientv3.WithPrefix())),
-				"delete":  second(alice.Delete(ctx, "a/", clientv3.WithFromKey())),
-				"txn":     second(alice.Txn(ctx).Then(clientv3.OpPut("a/x", ""), clientv3.OpGet("b")).Commit()),
-				"users":   second(alice.UserList(ctx)),
-				"compact": second(alice.Compact(ctx, 2)),
+				"put":     errorOf(alice.Put(ctx, "b", "v")),
+				"shared":  errorOf(alice.Put(ctx, "shared", "v")),
+				"get":     errorOf(alice.Get(ctx, "", clientv3.WithPrefix())),
+				"delete":  errorOf(alice.Delete(ctx, "a/", clientv3.WithFromKey())),
+				"txn":     errorOf(alice.Txn(ctx).Then(clientv3.OpPut("a/x", ""), clientv3.OpGet("b")).Commit()),
+				"users":   errorOf(alice.UserList(ctx)),
+				"compact": errorOf(alice.Compact(ctx, 2)),
 			} {
 				if !errors.Is(err, rpctypes.ErrPermissionDenied) {
 					t.Errorf("%s through %s: %v", op, m.Name, err)
@@ -147,10 +147,10 @@ func TestAuth_usersOnACluster(t *testing.T) {
 	})
 }
 
-func second[T any](_ T, err error) error { return err }
+func errorOf[T any](_ T, err error) error { return err }
 
-// raw returns a plain gRPC connection, without the retries and logins of etcd's client.
-func raw(t *testing.T, url string, options ...grpc.DialOption) *grpc.ClientConn {
+// dialGRPC returns a plain gRPC connection, without the retries and logins of etcd's client.
+func dialGRPC(t *testing.T, url string, options ...grpc.DialOption) *grpc.ClientConn {
 	t.Helper()
 	defaults := []grpc.DialOption{testcluster.DialOption(t), grpc.WithTransportCredentials(insecure.NewCredentials())}
 	conn, err := grpc.NewClient(strings.TrimPrefix(url, "http://"), append(defaults, options...)...)
@@ -175,8 +175,8 @@ func withToken(ctx context.Context, token string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, token)
 }
 
-// services visits each method of every registered gRPC service.
-func services(visit func(method string, d protoreflect.MethodDescriptor)) {
+// forEachMethod visits each method of every registered gRPC service.
+func forEachMethod(visit func(method string, d protoreflect.MethodDescriptor)) {
 	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
 		for i := range f.Services().Len() {
 			methods := f.Services().Get(i).Methods()
@@ -239,13 +239,13 @@ func TestAuth_everyCallIsDecided(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		setUpUsers(t, client(t, c.Members[0].ClientURL))
-		conn := raw(t, c.Members[0].ClientURL)
+		conn := dialGRPC(t, c.Members[0].ClientURL)
 		poorToken := login(t, conn, "poor")
 
 		publicMethods := []string{"/Check", "Health/List", "/AuthStatus", "/Authenticate"}
 		anyUserMethods := []string{"Txn", "LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases", "MemberList", "Timeline/Lookup", "Alarm", "Maintenance/Status", "Upgrade/Status", "Overview/Show", "Raft", "Proclaim", "Resign"}
 		called := 0
-		services(func(method string, d protoreflect.MethodDescriptor) {
+		forEachMethod(func(method string, d protoreflect.MethodDescriptor) {
 			if strings.HasPrefix(method, "/grpc.health.v1.Health/Watch") {
 				return
 			}

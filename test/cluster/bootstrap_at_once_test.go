@@ -17,8 +17,8 @@ import (
 
 var starts = flag.Int("starts", 1, "how often TestForming_atOnce starts a cluster of each size")
 
-// callsForAction matches log messages that tell the operator to take action.
-var callsForAction = regexp.MustCompile(`(?i)\bconclave (member|snapshot|cert|alarm|debug)|\b(remove|restore|replace|give|start|run) (it|them|the|a|an|another|with)\b`)
+// actionRequiredPattern matches log messages that tell the operator to take action.
+var actionRequiredPattern = regexp.MustCompile(`(?i)\bconclave (member|snapshot|cert|alarm|debug)|\b(remove|restore|replace|give|start|run) (it|them|the|a|an|another|with)\b`)
 
 // Members started simultaneously on empty directories form a cluster without any warning that calls for action.
 // Each eventually records the data directories of the others.
@@ -32,11 +32,11 @@ func TestForming_atOnce(t *testing.T) {
 				g.AwaitReady()
 
 				for _, m := range g.Members {
-					testkit.UntilNoError(t, serveTimeout, m.Name+" to know the directories of all", func() error { return knowsDirectories(m, size) })
+					testkit.UntilNoError(t, serveTimeout, m.Name+" to know the directories of all", func() error { return checkFirstStartsRecorded(m, size) })
 				}
 				for _, m := range g.Members {
 					for _, line := range warningsOf(m) {
-						if callsForAction.MatchString(line) {
+						if actionRequiredPattern.MatchString(line) {
 							t.Errorf("round %d, %s: %s", round, m.Name, line)
 						}
 					}
@@ -54,8 +54,8 @@ func TestForming_atOnce(t *testing.T) {
 	}
 }
 
-// knowsDirectories returns an error unless the member has recorded the first start of n members.
-func knowsDirectories(m *member, n int) error {
+// checkFirstStartsRecorded returns an error unless the member has recorded the first start of n members.
+func checkFirstStartsRecorded(m *member, n int) error {
 	raw, err := os.ReadFile(filepath.Join(m.DataDir, "member", "claims.json"))
 	if err != nil {
 		return err

@@ -30,7 +30,7 @@ func TestAuto_formsAndJoins(t *testing.T) {
 
 				join := func(m *testcluster.Member) {
 					t.Helper()
-					until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+					retryChange(t, "add "+m.Name, func(ctx context.Context) error { return errorOf(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 					m.AwaitReady()
 					if r, err := dialer(t, c)(m.ClientURL).Get(testContext(t), "k"); err != nil || len(r.Kvs) != 1 {
 						t.Errorf("%s reads %v, %v", m.Name, r, err)
@@ -40,8 +40,8 @@ func TestAuto_formsAndJoins(t *testing.T) {
 				join(added[1])
 
 				removed := added[1]
-				until(t, "remove "+removed.Name, func(ctx context.Context) error { return second(cl.MemberRemove(ctx, removed.Daemon.ID())) })
-				if err := removed.AwaitEnd(); err != nil {
+				retryChange(t, "remove "+removed.Name, func(ctx context.Context) error { return errorOf(cl.MemberRemove(ctx, removed.Daemon.ID())) })
+				if err := removed.AwaitExit(); err != nil {
 					t.Fatalf("the removed member exited with %v", err)
 				}
 				removed.Launch()
@@ -72,22 +72,22 @@ func TestAuto_otherCluster(t *testing.T) {
 		otherCluster := testcluster.Start(t, 1, testcluster.Options{})
 
 		removed := c.Members[1]
-		until(t, "remove "+removed.Name, func(ctx context.Context) error {
+		retryChange(t, "remove "+removed.Name, func(ctx context.Context) error {
 			_, err := dialer(t, c)(c.Members[0].ClientURL).MemberRemove(ctx, removed.Daemon.ID())
 			return err
 		})
-		if err := removed.AwaitEnd(); err != nil {
+		if err := removed.AwaitExit(); err != nil {
 			t.Fatal(err)
 		}
 
-		until(t, "add "+removed.Name, func(ctx context.Context) error {
+		retryChange(t, "add "+removed.Name, func(ctx context.Context) error {
 			_, err := dialer(t, otherCluster)(otherCluster.Members[0].ClientURL).MemberAdd(ctx, []string{removed.PeerURL})
 			return err
 		})
 
 		initialCluster = "x=" + otherCluster.Members[0].PeerURL + "," + removed.Name + "=" + removed.PeerURL
 		removed.Launch()
-		if err := removed.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "contains a removed member of another cluster") {
+		if err := removed.AwaitExit(); err == nil || !strings.Contains(err.Error(), "contains a removed member of another cluster") {
 			t.Errorf("started: %v", err)
 		}
 		if _, err := os.Stat(filepath.Join(removed.Dir, "member", "snap", "db")); err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-const ownDomain = "conclave.test"
+const testDomain = "conclave.test"
 
 // resolverFor returns a resolver that queries one DNS server.
 func resolverFor(t *testing.T, server string) *dnssrv.Resolver {
@@ -36,7 +36,7 @@ func resolverFor(t *testing.T, server string) *dnssrv.Resolver {
 func awaitPublished(t *testing.T, r *dnssrv.Resolver, service string, count int) {
 	t.Helper()
 	testkit.Until(t, service+" to have other records", func() bool {
-		found, err := r.LookupSRV(testContext(t), service, ownDomain)
+		found, err := r.LookupSRV(testContext(t), service, testDomain)
 		return err == nil && len(found) == count && !slices.ContainsFunc(found, func(s dnssrv.SRV) bool {
 			_, err := r.LookupHost(testContext(t), s.Target)
 			return err != nil
@@ -53,11 +53,11 @@ func TestDNS_followsMembers(t *testing.T) {
 	var joins bool
 	c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: func(i int, cfg *daemon.Config) {
 		cfg.ListenDNS = "127.0.0.1:" + ports[i]
-		cfg.DNSDomain = ownDomain
+		cfg.DNSDomain = testDomain
 		if i == 3 && joins {
 			cfg.InitialCluster = ""
 			cfg.Dial = nil
-			cfg.DiscoverySRV = ownDomain
+			cfg.DiscoverySRV = testDomain
 			cfg.DiscoverySRVServer = "127.0.0.1:" + ports[0]
 		}
 	}})
@@ -65,7 +65,7 @@ func TestDNS_followsMembers(t *testing.T) {
 	r := resolverFor(t, "127.0.0.1:"+ports[1])
 	awaitPublished(t, r, "etcd-client-ssl", 3)
 	awaitPublished(t, r, "etcd-server-ssl", 3)
-	found, err := dnssrv.ClientEndpoints(testContext(t), r, ownDomain, "")
+	found, err := dnssrv.ClientEndpoints(testContext(t), r, testDomain, "")
 	if err != nil || len(found.TLS) != 3 || !strings.HasPrefix(found.TLS[0], "https://m1.conclave.test:") {
 		t.Fatalf("found %v, %v", found, err)
 	}
@@ -90,7 +90,7 @@ func TestDNS_followsMembers(t *testing.T) {
 
 	late := c.Extend()
 	joins = true
-	until(t, "add a member", func(ctx context.Context) error {
+	retryChange(t, "add a member", func(ctx context.Context) error {
 		_, err := secureClient(t, c, "admin").MemberAdd(ctx, []string{late.PeerURL})
 		return err
 	})
@@ -107,13 +107,15 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 
 	dnsAddr := "127.0.0.1:" + testkit.Ports(t, 1)[0]
 	formed := false
-	inDomain := func(peerURL, name string) string { return strings.Replace(peerURL, "127.0.0.1", name+"."+ownDomain, 1) }
+	inDomain := func(peerURL, name string) string {
+		return strings.Replace(peerURL, "127.0.0.1", name+"."+testDomain, 1)
+	}
 	c := testcluster.New(t, 3, testcluster.Options{Configure: func(i int, cfg *daemon.Config) {
 		cfg.InitialCluster = ""
 		cfg.Dial = nil
-		cfg.DiscoverySRV = ownDomain
+		cfg.DiscoverySRV = testDomain
 		cfg.DiscoverySRVServer = dnsAddr
-		cfg.DNSDomain = ownDomain
+		cfg.DNSDomain = testDomain
 		cfg.AdvertisePeerURLs = daemon.MustParseURLs(inDomain(cfg.ListenPeerURLs[0].String(), cfg.Name))
 		if formed && i == 0 {
 			cfg.ListenDNS = dnsAddr
@@ -124,13 +126,13 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 	for _, m := range c.Members {
 		fmt.Fprintln(&hosts, m.Name, strings.NewReplacer("http://", "", ":", " ").Replace(m.PeerURL), m.ClientURL[strings.LastIndex(m.ClientURL, ":")+1:])
 	}
-	members, err := dnssrv.ParseHostList(strings.NewReader(hosts.String()), ownDomain, "http")
+	members, err := dnssrv.ParseHostList(strings.NewReader(hosts.String()), testDomain, "http")
 	if err != nil {
 		t.Fatal(err)
 	}
-	records, _ := dnssrv.Layout(ownDomain, members, nil)
+	records, _ := dnssrv.Layout(testDomain, members, nil)
 
-	bootstrapDNS, err := dnssrv.NewServer(ownDomain, records, zerolog.Nop())
+	bootstrapDNS, err := dnssrv.NewServer(testDomain, records, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -145,8 +147,8 @@ func TestDNS_ofTheirOwnNames(t *testing.T) {
 		r := resolverFor(t, dnsAddr)
 		awaitPublished(t, r, "etcd-server", 3)
 		awaitPublished(t, r, "etcd-client", 3)
-		found, err := r.LookupSRV(testContext(t), "etcd-server", ownDomain)
-		if err != nil || found[0].Target != "m1."+ownDomain {
+		found, err := r.LookupSRV(testContext(t), "etcd-server", testDomain)
+		if err != nil || found[0].Target != "m1."+testDomain {
 			t.Errorf("found %v, %v", found, err)
 		}
 

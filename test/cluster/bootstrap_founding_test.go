@@ -53,7 +53,7 @@ func wantNoCluster(t *testing.T, m *testcluster.Member, want string) {
 		case <-ended:
 		}
 	}()
-	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), want) {
+	if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("%s exited with %v, want %q", m.Name, err, want)
 	}
 }
@@ -78,7 +78,7 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 			t.Errorf("a restart changed the ID from %s to %s", firstID, restartedID)
 		}
 
-		snapshot := save(t, memberClient(t, c, m))
+		snapshot := saveSnapshot(t, memberClient(t, c, m))
 		seen := map[string]string{firstID: "first start"}
 		expectNewID := func(event string) {
 			id := incarnationOf(t, c, m)
@@ -99,7 +99,7 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 		}
 
 		c.Stop()
-		recovered(t, m, daemon.RecoverOptions{})
+		mustRecover(t, m, daemon.RecoverOptions{})
 		launchAll(m)
 		expectNewID("recovery")
 	})
@@ -131,10 +131,10 @@ func TestFounding_rejectedByPlannedMember(t *testing.T) {
 				a.Launch()
 				b.Launch()
 				// The second one may be left waiting for the first.
-				if _, err := testcluster.AwaitFirstEnd(a, b); err == nil || !strings.Contains(err.Error(), "conclave member readmit") {
+				if _, err := testcluster.AwaitFirstExit(a, b); err == nil || !strings.Contains(err.Error(), "conclave member readmit") {
 					t.Errorf("got %v", err)
 				}
-				_, _ = a.End(), b.End()
+				_, _ = a.Shutdown(), b.Shutdown()
 			})
 		})
 	}
@@ -180,7 +180,7 @@ func TestFounding_formerMembersNeedAll(t *testing.T) {
 
 		c.Members[0].Launch()
 		c.Members[1].Launch()
-		says(t, &log, "not forming an empty cluster", "whose data may be at "+c.Members[2].PeerURL)
+		awaitLogged(t, &log, "not forming an empty cluster", "whose data may be at "+c.Members[2].PeerURL)
 
 		launchAll(c.Members[2])
 		c.Members[0].AwaitReady()
@@ -214,7 +214,7 @@ func TestFounding_formerPeerRuns(t *testing.T) {
 		joiner.Stop()
 		founder.Launch()
 		record := filepath.Join(filepath.Dir(config.HostKeyFile(founder.Config())), "membership", founder.Name+".json")
-		says(t, &log, "whose data may be at "+joiner.PeerURL, "conclave reset --forget-cluster", record)
+		awaitLogged(t, &log, "whose data may be at "+joiner.PeerURL, "conclave reset --forget-cluster", record)
 		resetHost(t, founder, reset.Options{ForgetCluster: true})
 		founder.Launch()
 		founder.AwaitReady()
@@ -252,7 +252,7 @@ func TestFounding_predecessorIsRefused(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Log: &log})
 		incarnationOf(t, c, c.Members[0])
 		learner := addLearner(t, c)
-		file := save(t, client(t, c.Members[0].ClientURL))
+		file := saveSnapshot(t, client(t, c.Members[0].ClientURL))
 
 		c.Stop()
 		c.Members = c.Members[:3]
@@ -305,7 +305,7 @@ func TestFounding_lateMemberReplacesFirstLeader(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		t.Run(fmt.Sprint("secure=", secure), func(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
-				log := &firstLog{text: "entering leader state", first: make(chan string, 1)}
+				log := &firstMatchWriter{text: "entering leader state", first: make(chan string, 1)}
 				c := testcluster.New(t, 3, testcluster.Options{Secure: secure, Log: log})
 				c.SetLinks(memnet.Link{Latency: 10 * time.Millisecond})
 				leader := c.Members[0]

@@ -21,9 +21,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// firstChanges is the number of user and role changes in the file of writeFirstState. Enabling authentication does
+// firstStateChanges is the number of user and role changes in the file of writeFirstState. Enabling authentication does
 // not count.
-const firstChanges = 7
+const firstStateChanges = 7
 
 // writeFirstState writes a --first-state whose users have their names as passwords.
 func writeFirstState(t *testing.T, extraYAML string) (path string) {
@@ -53,13 +53,13 @@ roles:
 	return path
 }
 
-// firstLog is a log writer that reports which member first logged a text.
-type firstLog struct {
+// firstMatchWriter is a log writer that reports which member first logged a text.
+type firstMatchWriter struct {
 	text  string
 	first chan string // capacity 1
 }
 
-func (l *firstLog) Write(p []byte) (int, error) {
+func (l *firstMatchWriter) Write(p []byte) (int, error) {
 	if bytes.Contains(p, []byte(l.text)) {
 		var line struct {
 			Of string `json:"log-of"`
@@ -79,8 +79,8 @@ func checkFirstState(t *testing.T, m *testcluster.Member) {
 	t.Helper()
 	root := userClient(t, "root", m.ClientURL)
 	status, err := root.AuthStatus(testContext(t))
-	if err != nil || !status.Enabled || status.AuthRevision != 1+firstChanges {
-		t.Fatalf("%s: authentication is %v, want on and revision %d; error %v", m.Name, status, 1+firstChanges, err)
+	if err != nil || !status.Enabled || status.AuthRevision != 1+firstStateChanges {
+		t.Fatalf("%s: authentication is %v, want on and revision %d; error %v", m.Name, status, 1+firstStateChanges, err)
 	}
 	users, err := root.UserList(testContext(t))
 	if err != nil || !slices.Equal(users.Users, []string{"alice", "root"}) {
@@ -97,12 +97,12 @@ func checkFirstState(t *testing.T, m *testcluster.Member) {
 
 // No member serves clients before the users exist, even if the leader dies before or right
 // after they are committed.
-func TestFirstState_leaderEnds(t *testing.T) {
+func TestFirstState_leaderStops(t *testing.T) {
 	for _, when := range []string{"entering leader state", "applied the initial users"} {
 		t.Run(when, func(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				file := writeFirstState(t, "")
-				log := &firstLog{text: when, first: make(chan string, 1)}
+				log := &firstMatchWriter{text: when, first: make(chan string, 1)}
 				c := testcluster.New(t, 3, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
 
 				ctx, cancel := context.WithCancel(testContext(t))
@@ -170,13 +170,13 @@ func TestFirstState_differs(t *testing.T) {
 					m.Launch()
 				}
 
-				_, err := testcluster.AwaitFirstEnd(c.Members[0], c.Members[1])
+				_, err := testcluster.AwaitFirstExit(c.Members[0], c.Members[1])
 				if err == nil || !strings.Contains(err.Error(), tt.want) {
 					t.Errorf("a member exited with %v, want %q", err, tt.want)
 				}
 
 				for _, m := range c.Members {
-					_ = m.End() // the other one may have exited for the same reason
+					_ = m.Shutdown() // the other one may have exited for the same reason
 					if _, err := os.Stat(filepath.Join(m.Dir, "member")); !os.IsNotExist(err) {
 						t.Errorf("%s wrote something: %v", m.Name, err)
 					}
@@ -235,7 +235,7 @@ func TestFirstState_refusesBadFiles(t *testing.T) {
 
 				c := testcluster.New(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.FirstState = file }})
 				c.Members[0].Launch()
-				if err := c.Members[0].AwaitEnd(); err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "--first-state") {
+				if err := c.Members[0].AwaitExit(); err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "--first-state") {
 					t.Errorf("the start failed with %v, want --first-state and %q", err, tt.want)
 				}
 				if _, err := os.Stat(c.Members[0].Dir); !os.IsNotExist(err) {
@@ -262,7 +262,7 @@ func TestApply_runningCluster(t *testing.T) {
 		}
 
 		anonymous := client(t, url)
-		const steps = firstChanges + 2 // a limit, and authentication
+		const steps = firstStateChanges + 2 // a limit, and authentication
 		for _, tt := range []struct {
 			dry  bool
 			want int

@@ -35,7 +35,7 @@ func TestForming_interrupted(t *testing.T) {
 				}
 
 				g.AwaitReady()
-				sameMemberList(g)
+				wantSameMemberList(g)
 			})
 		}
 	}

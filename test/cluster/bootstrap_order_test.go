@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-var late = flag.Duration("late", 6*time.Second, "how much later the third member of TestForming starts, while two serve")
+var lateStartDelay = flag.Duration("late", 6*time.Second, "how much later the third member of TestForming starts, while two serve")
 
 // Any start order forms one cluster: two serve, and the third finds them.
 func TestForming_anyOrder(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, true)
-	server := onLoopback(t, zoneOf(g))
+	server := serveZoneOnLoopback(t, zoneOf(g))
 	findByDNS(g, server)
 
 	for i, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
@@ -38,7 +38,7 @@ func TestForming_anyOrder(t *testing.T) {
 
 			pause := time.Duration(0)
 			if i == 0 {
-				pause = *late
+				pause = *lateStartDelay
 			}
 			form(t, g, order, pause)
 		})
@@ -49,7 +49,7 @@ func TestForming_anyOrder(t *testing.T) {
 func TestForming_knot(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, false)
-	findByDNS(g, knot(t, zoneOf(g), "127.0.0.1", freePort(t)))
+	findByDNS(g, startKnot(t, zoneOf(g), "127.0.0.1", freePort(t)))
 	form(t, g, [3]int{2, 0, 1}, 0)
 }
 
@@ -80,10 +80,10 @@ func form(t *testing.T, g *group, order [3]int, pause time.Duration) {
 
 	third.Launch()
 	third.AwaitReady()
-	sameMemberList(g)
+	wantSameMemberList(g)
 
 	for _, m := range g.Members {
-		out, err := m.Ctl(realTool(t, "etcdctl"), "get", "before", "--print-value-only")
+		out, err := m.Ctl(toolPath(t, "etcdctl"), "get", "before", "--print-value-only")
 		if want := fmt.Sprintf("%d\n", writes-1); err != nil || out != want {
 			t.Errorf("etcdctl through %s reads %q, %v; want %q", m.Name, out, err, want)
 		}

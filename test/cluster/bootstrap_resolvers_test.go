@@ -11,42 +11,42 @@ import (
 )
 
 func TestResolversRoot_systemdResolved(t *testing.T) {
-	inDNSSuite(t)
+	skipUnlessDNSSuite(t)
 	c := newSRVCluster(t)
 	for _, h := range c.hosts {
 		h.startResolved(t)
 	}
 
-	c.formRestartAndEmpty()
+	c.formRestartAndWipe()
 }
 
 func TestResolversRoot_dnsmasq(t *testing.T) {
-	inDNSSuite(t)
+	skipUnlessDNSSuite(t)
 	c := newSRVCluster(t)
 	for _, h := range c.hosts {
 		h.startDnsmasq(t)
 	}
 
-	c.formRestartAndEmpty()
+	c.formRestartAndWipe()
 }
 
 func TestResolversRoot_firstServerSilent(t *testing.T) {
-	inDNSSuite(t)
+	skipUnlessDNSSuite(t)
 	c := newSRVCluster(t)
-	c.servers[0].silence(t)
+	c.servers[0].ignoreQueries(t)
 
-	c.formRestartAndEmpty()
+	c.formRestartAndWipe()
 }
 
 // If this control fails too, the cause is not DNS.
 func TestResolversRoot_noFault(t *testing.T) {
-	inDNSSuite(t)
-	newSRVCluster(t).formRestartAndEmpty()
+	skipUnlessDNSSuite(t)
+	newSRVCluster(t).formRestartAndWipe()
 }
 
-// formRestartAndEmpty follows the README. Then, while a client writes, it restarts each member and
+// formRestartAndWipe follows the README. Then, while a client writes, it restarts each member and
 // empties one host.
-func (c *srvCluster) formRestartAndEmpty() {
+func (c *srvCluster) formRestartAndWipe() {
 	c.followReadme()
 	ids := c.awaitVoters(c.members...)
 	load := c.startWriter()
@@ -73,30 +73,30 @@ func (c *srvCluster) formRestartAndEmpty() {
 }
 
 func TestResolversRoot_outage(t *testing.T) {
-	inDNSSuite(t)
-	newSRVCluster(t).outliveNameServers(firstNameServer)
+	skipUnlessDNSSuite(t)
+	newSRVCluster(t).restartWithoutDNS(firstNameServer)
 }
 
 func TestResolversRoot_outageBehindResolved(t *testing.T) {
-	inDNSSuite(t)
+	skipUnlessDNSSuite(t)
 	c := newSRVCluster(t)
 	for _, h := range c.members {
 		h.startResolved(t)
 	}
 
-	c.outliveNameServers("127.0.0.53")
+	c.restartWithoutDNS("127.0.0.53")
 }
 
-// outliveNameServers restarts all members without DNS, before and after their addresses change.
+// restartWithoutDNS restarts all members without DNS, before and after their addresses change.
 // The status must name the server that the members ask.
-func (c *srvCluster) outliveNameServers(server string) {
+func (c *srvCluster) restartWithoutDNS(server string) {
 	c.followReadme()
 	ids := c.awaitVoters(c.members...)
 	load := c.startWriter()
 	load.Stop()
 
 	for _, s := range c.servers {
-		s.silence(c.t)
+		s.ignoreQueries(c.t)
 	}
 	c.killMembers()
 	c.startMembers(c.members...)
@@ -107,7 +107,7 @@ func (c *srvCluster) outliveNameServers(server string) {
 	// The members start with remembered addresses that are all wrong, and must recover without a restart.
 	c.killMembers()
 	for i, h := range c.members {
-		c.renumber(h, fmt.Sprint("10.0.1.", 100+i))
+		c.changeAddress(h, fmt.Sprint("10.0.1.", 100+i))
 	}
 	c.startMembers(c.members...)
 	for _, h := range c.members {
@@ -132,7 +132,7 @@ func (c *srvCluster) stopNameServers() {
 }
 
 func TestResolversRoot_addressOfAnotherCluster(t *testing.T) {
-	inDNSSuite(t)
+	skipUnlessDNSSuite(t)
 	c := newSRVCluster(t)
 	c.followReadme()
 	ids := c.awaitVoters(c.members...)
@@ -144,10 +144,10 @@ func TestResolversRoot_addressOfAnotherCluster(t *testing.T) {
 	stayed := c.members[:2]
 	moved := c.members[2]
 	remembered := moved.addr
-	c.renumber(moved, "10.0.1.100")
+	c.changeAddress(moved, "10.0.1.100")
 	c.list(c.members...)
 
-	other := c.formTwin(moved.name, remembered)
+	other := c.formSecondCluster(moved.name, remembered)
 	stranger := other.members[0]
 	before, _ := other.awaitStatus(stranger)
 
@@ -172,14 +172,14 @@ func TestResolversRoot_addressOfAnotherCluster(t *testing.T) {
 	other.awaitServing("in the other cluster", stranger)
 }
 
-// formTwin forms a cluster of one member with its own name server. It has the same domain and secret,
+// formSecondCluster forms a cluster of one member with its own name server. It has the same domain and secret,
 // as if it came from the same image, which makes it the hardest to tell apart.
-func (c *srvCluster) formTwin(name, addr string) *srvCluster {
+func (c *srvCluster) formSecondCluster(name, addr string) *srvCluster {
 	const server = "10.0.1.4"
 	h := c.addHost(c.t)
 	h.name = name
 	h.writeEtc(c.t, "resolv.conf", "nameserver "+server)
-	c.renumber(h, addr)
+	c.changeAddress(h, addr)
 	c.copySecret(h)
 
 	twin := &srvCluster{fleet: newSRVFleet(c.t, c.lan, 1), members: []*host{h}}
@@ -188,7 +188,7 @@ func (c *srvCluster) formTwin(name, addr string) *srvCluster {
 	twin.dns = twin.serveZone(server)
 
 	// Its client certificate needs another directory.
-	twin.lan = &lan{hub: &host{space: c.hub.space, home: c.t.TempDir()}}
+	twin.lan = &lan{hub: &host{namespace: c.hub.namespace, home: c.t.TempDir()}}
 	twin.form()
 	return twin
 }

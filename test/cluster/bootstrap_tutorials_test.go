@@ -53,7 +53,7 @@ func (l *lan) run(t *testing.T, script, tools string, env ...string) {
 	t.Helper()
 	// The script is PID 1 of its namespace, so its servers are killed when it exits.
 	argv := append([]string{
-		"env", "HOSTS=" + l.dir, "SPACES=" + l.prefix, `ENTER=mount --bind "` + tools + `" /usr/local/bin && ` + enter,
+		"env", "HOSTS=" + l.dir, "SPACES=" + l.prefix, `ENTER=mount --bind "` + tools + `" /usr/local/bin && ` + enterHostScript,
 		"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
 	}, env...)
 	p := launch(t, script, l.dir, append(argv, "unshare", "--pid", "--fork", "--kill-child", "bash", "-c", "cd "+scripts(t)+" && . ./"+script+".sh")...)
@@ -85,7 +85,7 @@ func tutorialTools(t *testing.T) string {
 	}
 	dir := t.TempDir()
 	for name, path := range map[string]string{
-		"conclave": conclave, "etcd": realTool(t, "etcd"), "etcdctl": realTool(t, "etcdctl"), "etcd-3.4": debianEtcd(t), systemctl: self,
+		"conclave": conclave, "etcd": toolPath(t, "etcd"), "etcdctl": toolPath(t, "etcdctl"), "etcd-3.4": debianEtcd(t), systemctl: self,
 	} {
 		if err := os.Symlink(path, filepath.Join(dir, name)); err != nil {
 			t.Fatal(err)

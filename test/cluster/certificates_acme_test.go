@@ -29,13 +29,13 @@ type stepCA struct {
 func newStepCA(t *testing.T, dir, addr string) *stepCA {
 	t.Helper()
 	s := &stepCA{dir: dir, addr: net.JoinHostPort(addr, freePort(t)), http: freePort(t), tls: freePort(t)}
-	openssl := installed(t, "openssl")
-	must(t, dir, openssl, "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "root-key.pem", "-out", "root.pem", "-days", "30",
+	openssl := requireProgram(t, "openssl")
+	mustRun(t, dir, openssl, "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "root-key.pem", "-out", "root.pem", "-days", "30",
 		"-subj", "/CN=Example Root", "-config", "/dev/null", "-addext", "basicConstraints=critical,CA:TRUE", "-addext", "keyUsage=critical,keyCertSign,cRLSign")
 
-	must(t, dir, conclave, "cert", "ca", "init", "--dir", "ca", "--csr", "--cn", "conclave at Example")
-	must(t, dir, openssl, "x509", "-req", "-in", "ca/ca.csr", "-CA", "root.pem", "-CAkey", "root-key.pem", "-CAcreateserial", "-days", "30", "-copy_extensions", "copy", "-out", "signed.pem")
-	must(t, dir, conclave, "cert", "ca", "import", "--dir", "ca", "signed.pem", "root.pem")
+	mustRun(t, dir, conclave, "cert", "ca", "init", "--dir", "ca", "--csr", "--cn", "conclave at Example")
+	mustRun(t, dir, openssl, "x509", "-req", "-in", "ca/ca.csr", "-CA", "root.pem", "-CAkey", "root-key.pem", "-CAcreateserial", "-days", "30", "-copy_extensions", "copy", "-out", "signed.pem")
+	mustRun(t, dir, conclave, "cert", "ca", "import", "--dir", "ca", "signed.pem", "root.pem")
 
 	lifetimes := map[string]string{"minTLSCertDuration": "5s", "defaultTLSCertDuration": "20s", "maxTLSCertDuration": "24h"}
 	config, err := json.Marshal(map[string]any{
@@ -53,7 +53,7 @@ func newStepCA(t *testing.T, dir, addr string) *stepCA {
 }
 
 func (s *stepCA) launch(t *testing.T) {
-	s.proc = launch(t, "step-ca", s.dir, realTool(t, "step-ca"), "--insecure", "--acme-http-port", s.http, "--acme-tls-port", s.tls, "ca.json")
+	s.proc = launch(t, "step-ca", s.dir, toolPath(t, "step-ca"), "--insecure", "--acme-http-port", s.http, "--acme-tls-port", s.tls, "ca.json")
 }
 
 // A member obtains its server certificate as soon as step-ca is available, renews it, and keeps using it while
@@ -75,9 +75,9 @@ func TestACME_stepCA(t *testing.T) {
 			s := newStepCA(t, g.Dir, m.IP)
 
 			ca := filepath.Join(g.Dir, "ca")
-			must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "peer", "--cn", m.Name, "--hosts", m.IP+",127.0.0.1", "--out", filepath.Join(m.Home, "peer"))
+			mustRun(t, g.Dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "peer", "--cn", m.Name, "--hosts", m.IP+",127.0.0.1", "--out", filepath.Join(m.Home, "peer"))
 			g.Admin = filepath.Join(g.Dir, "admin")
-			must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "client", "--cn", "admin", "--out", g.Admin)
+			mustRun(t, g.Dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "client", "--cn", "admin", "--out", g.Admin)
 
 			start := func() {
 				trusted := filepath.Join(ca, "ca.pem")
@@ -127,11 +127,11 @@ func TestACME_stepCA(t *testing.T) {
 func checkTrusted(t *testing.T, m *member) {
 	t.Helper()
 	m.AwaitReady()
-	if out, err := m.Ctl(realTool(t, "etcdctl"), "put", "k", "v"); err != nil || out != "OK\n" {
+	if out, err := m.Ctl(toolPath(t, "etcdctl"), "put", "k", "v"); err != nil || out != "OK\n" {
 		t.Errorf("etcdctl: %q, %v", out, err)
 	}
 	admin := m.Cluster.Certificate()
-	out := must(t, admin, installed(t, "curl"), "--silent", "--show-error", "--cacert", "ca.pem", "--cert", "admin.pem", "--key", "admin-key.pem", m.ClientURL()+"/health")
+	out := mustRun(t, admin, requireProgram(t, "curl"), "--silent", "--show-error", "--cacert", "ca.pem", "--cert", "admin.pem", "--key", "admin-key.pem", m.ClientURL()+"/health")
 	if !strings.Contains(out, `"health":"true"`) {
 		t.Errorf("curl: %s", out)
 	}

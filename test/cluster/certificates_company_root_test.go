@@ -136,7 +136,7 @@ func TestTrust_companyRoot(t *testing.T) {
 		config := &tls.Config{RootCAs: rootPool, Certificates: []tls.Certificate{pair}}
 		awaitServing := func(m *testcluster.Member) {
 			t.Helper()
-			testkit.Until(t, m.Name+" serves a client that trusts only the root", func() bool { return serves(t, m.ClientURL, config) })
+			testkit.Until(t, m.Name+" serves a client that trusts only the root", func() bool { return acceptsClient(t, m.ClientURL, config) })
 		}
 		for _, m := range c.Members {
 			awaitServing(m)
@@ -145,7 +145,7 @@ func TestTrust_companyRoot(t *testing.T) {
 		// Add a member with a join token.
 		cl = clientWith(t, config, c.Endpoints()...)
 		m := c.Extend()
-		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+		retryChange(t, "add "+m.Name, func(ctx context.Context) error { return errorOf(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 		writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
 		launchAll(m)
 		awaitServing(m)

@@ -39,7 +39,7 @@ func TestCertificates_byHand(t *testing.T) {
 		t.Run("etcd", func(t *testing.T) {
 			testkit.SkipSlow(t, "tests only etcd and cfssl, which takes a minute to build")
 			t.Parallel()
-			etcdSteps = newOperator(t, realTool(t, "etcd"), "ops").run("etcd")
+			etcdSteps = newOperator(t, toolPath(t, "etcd"), "ops").run("etcd")
 		})
 		t.Run("conclave", func(t *testing.T) {
 			t.Parallel()
@@ -113,17 +113,17 @@ type operator struct {
 	address map[string]string
 	client  string // port
 	running map[string]*process
-	loads   map[string]*certifiedLoad
+	loads   map[string]*tlsLoad
 
-	steps []*operation
-	began time.Time // start of the current step
+	steps     []*operation
+	stepStart time.Time // start of the current step
 }
 
-var certifiedHosts = []string{"ops", "m1", "m2", "m3", "m4", "app", "bob"}
+var scriptHosts = []string{"ops", "m1", "m2", "m3", "m4", "app", "bob"}
 
 func newOperator(t *testing.T, program, admin string) *operator {
-	o := &operator{t: t, program: program, admin: admin, dir: t.TempDir(), address: map[string]string{}, running: map[string]*process{}, loads: map[string]*certifiedLoad{}}
-	for _, h := range certifiedHosts {
+	o := &operator{t: t, program: program, admin: admin, dir: t.TempDir(), address: map[string]string{}, running: map[string]*process{}, loads: map[string]*tlsLoad{}}
+	for _, h := range scriptHosts {
 		if err := os.Mkdir(filepath.Join(o.dir, h), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -140,7 +140,7 @@ func (o *operator) run(script string) []*operation {
 	t.Helper()
 	tools := t.TempDir()
 	for _, name := range map[string][]string{"etcd": {"etcdctl", "cfssl", "cfssljson"}, "conclave": {"etcdctl"}}[script] {
-		link(t, realTool(t, name), filepath.Join(tools, name))
+		link(t, toolPath(t, name), filepath.Join(tools, name))
 	}
 	link(t, conclave, filepath.Join(tools, "conclave"))
 
@@ -204,10 +204,10 @@ func (o *operator) do(verb, arg string) {
 	case "step":
 		o.step(arg)
 	case "typed":
-		o.typed(arg)
+		o.countCommand(arg)
 	case "copied":
 		host, n, _ := strings.Cut(arg, " ")
-		o.typed(host)
+		o.countCommand(host)
 		files, _ := strconv.Atoi(n)
 		o.steps[len(o.steps)-1].files += files
 	case "start":
@@ -220,9 +220,9 @@ func (o *operator) do(verb, arg string) {
 		o.running[arg].Kill()
 		delete(o.running, arg)
 	case "healthy":
-		o.healthy()
+		o.awaitHealthy()
 	case "load":
-		o.loads[arg] = newCertifiedLoad(o, arg)
+		o.loads[arg] = newTLSLoad(o, arg)
 	case "reload":
 		o.loads[arg].reload()
 	case "served":
@@ -239,18 +239,18 @@ func (o *operator) step(title string) {
 	now := time.Now()
 	if len(o.steps) > 0 {
 		last := o.steps[len(o.steps)-1]
-		last.took = now.Sub(o.began)
+		last.took = now.Sub(o.stepStart)
 		if app := o.loads["app"]; app != nil {
 			last.requests = app.requests.Swap(0)
 			last.failed = app.failed.Swap(0)
 		}
 	}
 	o.steps = append(o.steps, &operation{title: title, hosts: map[string]bool{}})
-	o.began = now
+	o.stepStart = now
 }
 
-// typed counts a command that the operator ran on host.
-func (o *operator) typed(host string) {
+// countCommand counts a command that the operator ran on host.
+func (o *operator) countCommand(host string) {
 	step := o.steps[len(o.steps)-1]
 	step.commands++
 	step.hosts[host] = true
@@ -261,8 +261,8 @@ func (o *operator) start(host string) {
 	o.running[host] = launch(o.t, host, filepath.Join(o.dir, host), "sh", "-c", `set -a; . ./settings; exec "$0"`, o.program)
 }
 
-// healthy waits until all running members serve, as an operator would between restarts.
-func (o *operator) healthy() {
+// awaitHealthy waits until all running members serve, as an operator would between restarts.
+func (o *operator) awaitHealthy() {
 	o.t.Helper()
 	for _, p := range o.running {
 		p.AwaitOutput(serveTimeout, "ready to serve client requests")
@@ -308,20 +308,20 @@ func (o *operator) dial(dir, name string, members ...string) *clientv3.Client {
 	return client
 }
 
-// certifiedLoad is a client that writes continuously with its certificate.
-type certifiedLoad struct {
+// tlsLoad is a client that writes continuously with its certificate.
+type tlsLoad struct {
 	o                *operator
 	name             string
 	timeout          time.Duration
 	requests, failed atomic.Int64
 
-	using  sync.RWMutex
+	mu     sync.RWMutex
 	client *clientv3.Client
 }
 
-func newCertifiedLoad(o *operator, name string) *certifiedLoad {
+func newTLSLoad(o *operator, name string) *tlsLoad {
 	o.t.Helper()
-	l := &certifiedLoad{o: o, name: name, timeout: 5 * time.Second, client: o.dial(name, name, "m1", "m2")} // the timeout is etcdctl's default
+	l := &tlsLoad{o: o, name: name, timeout: 5 * time.Second, client: o.dial(name, name, "m1", "m2")} // the timeout is etcdctl's default
 	if name == "bob" {
 		l.timeout = 500 * time.Millisecond // this client will be rejected
 	}
@@ -332,7 +332,7 @@ func newCertifiedLoad(o *operator, name string) *certifiedLoad {
 		writers.Go(func() {
 			for ctx.Err() == nil {
 				l.write()
-				time.Sleep(lightLoad)
+				time.Sleep(lightLoadPause)
 			}
 		})
 	}
@@ -345,9 +345,9 @@ func newCertifiedLoad(o *operator, name string) *certifiedLoad {
 	return l
 }
 
-func (l *certifiedLoad) write() {
-	l.using.RLock()
-	defer l.using.RUnlock()
+func (l *tlsLoad) write() {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
 	ctx, cancel := context.WithTimeout(context.Background(), l.timeout)
 	defer cancel()
 	_, err := l.client.Put(ctx, l.name, "")
@@ -361,17 +361,17 @@ func (l *certifiedLoad) write() {
 }
 
 // reload reconnects with the current certificate files.
-func (l *certifiedLoad) reload() {
+func (l *tlsLoad) reload() {
 	l.o.t.Helper()
 	next := l.o.dial(l.name, l.name, "m1", "m2")
-	l.using.Lock()
-	defer l.using.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	l.client.Close()
 	l.client = next
 }
 
 // await waits until several consecutive requests all succeed or, if served is false, all fail.
-func (l *certifiedLoad) await(served bool) {
+func (l *tlsLoad) await(served bool) {
 	l.o.t.Helper()
 	testkit.UntilNoError(l.o.t, serveTimeout, fmt.Sprintf("%s to be served: %t", l.name, served), func() error {
 		requests := l.requests.Load()

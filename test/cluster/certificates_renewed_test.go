@@ -24,7 +24,7 @@ func TestRenewed_etcdctlUnderLoad(t *testing.T) {
 	m.Run(conclave, "cert", "issue", "--profile", "client", "--cn", "app", "--lifetime", "9s", "--out", "app")
 	ca := filepath.Join(admin, "ca.pem")
 	renewal := launch(t, "renewal", g.Dir, conclave, "--endpoints", m.ClientURL(), "cert", "renew", "app/app.pem", "--daemon")
-	mirror := launch(t, "mirror", g.Dir, realTool(t, "etcdctl"), "--endpoints", m.ClientURL(),
+	mirror := launch(t, "mirror", g.Dir, toolPath(t, "etcdctl"), "--endpoints", m.ClientURL(),
 		"--cacert", ca, "--cert", filepath.Join(admin, "admin.pem"), "--key", filepath.Join(admin, "admin-key.pem"),
 		"make-mirror", "--prefix", "from/", "--dest-prefix", "to/", "--dest-insecure-transport=false",
 		"--dest-cacert", ca, "--dest-cert", "app/app.pem", "--dest-key", "app/app-key.pem", m.ClientURL())
@@ -39,7 +39,7 @@ func TestRenewed_etcdctlUnderLoad(t *testing.T) {
 		if _, err := client.Put(t.Context(), fmt.Sprintf("from/%06d", keys), ""); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * briskLoad)
+		time.Sleep(2 * heavyLoadPause)
 	}
 	testkit.UntilNoError(t, serveTimeout, "all keys to be copied", func() error {
 		resp, err := client.Get(t.Context(), "to/", clientv3.WithPrefix(), clientv3.WithCountOnly())

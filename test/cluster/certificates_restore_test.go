@@ -43,7 +43,7 @@ func TestTrust_restoredCluster(t *testing.T) {
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM(issued.GetCaPem())
 		alice := &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}}}
-		file := save(t, admin)
+		file := saveSnapshot(t, admin)
 
 		restoreCluster := func(newCAs bool) (*testcluster.Cluster, daemon.Restored) {
 			t.Helper()
@@ -65,13 +65,13 @@ func TestTrust_restoredCluster(t *testing.T) {
 			t.Errorf("certificates that the restore invalidates: %v", r.Ended())
 		}
 		launchAll(fresh.Members[0])
-		if serves(t, fresh.Members[0].ClientURL, alice) || !serves(t, fresh.Members[0].ClientURL, fresh.ClientTLS("alice")) {
+		if acceptsClient(t, fresh.Members[0].ClientURL, alice) || !acceptsClient(t, fresh.Members[0].ClientURL, fresh.ClientTLS("alice")) {
 			t.Error("new CAs: the old certificate is accepted, or a new one is rejected")
 		}
 
 		kept, r := restoreCluster(false)
 		launchAll(kept.Members[0])
-		if len(r.Ended()) != 0 || !serves(t, kept.Members[0].ClientURL, alice) {
+		if len(r.Ended()) != 0 || !acceptsClient(t, kept.Members[0].ClientURL, alice) {
 			t.Errorf("kept CAs: the old certificate is rejected (%v)", r.Ended())
 		}
 
@@ -91,7 +91,7 @@ func TestTrust_restoredCluster(t *testing.T) {
 		}
 
 		evicted.Members[0].Launch()
-		if err := evicted.Members[0].AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--keep-cas") {
+		if err := evicted.Members[0].AwaitExit(); err == nil || !strings.Contains(err.Error(), "--keep-cas") {
 			t.Errorf("with %v: %v", host, err)
 		}
 	})

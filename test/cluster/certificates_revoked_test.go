@@ -39,15 +39,15 @@ func openConnection(t *testing.T, addr string, cfg *tls.Config) *tls.Conn {
 	return conn
 }
 
-// open reports whether a connection stays open until the timeout.
-func open(conn *tls.Conn, timeout time.Duration) bool {
+// staysOpen reports whether a connection stays open until the timeout.
+func staysOpen(conn *tls.Conn, timeout time.Duration) bool {
 	_ = conn.SetReadDeadline(time.Now().Add(timeout))
 	_, err := io.Copy(io.Discard, conn)
 	return errors.Is(err, os.ErrDeadlineExceeded)
 }
 
 // Revoking a certificate closes its connections on every listener of every member, and new ones are rejected.
-func TestRevoked_offEveryListener(t *testing.T) {
+func TestRevoked_rejectedByEveryListener(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		metrics := testkit.Ports(t, 3)
 		httpPort := testkit.Ports(t, 1)
@@ -93,14 +93,14 @@ func TestRevoked_offEveryListener(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, conn := range aliceConns {
-			if open(conn, time.Minute) {
+			if staysOpen(conn, time.Minute) {
 				t.Errorf("%s kept the connection open", ports[i].addr)
 			}
 		}
 		t.Logf("all connections closed after %v", time.Since(began).Round(time.Millisecond))
 
 		for i, conn := range bobConns {
-			if !open(conn, 10*time.Millisecond) {
+			if !staysOpen(conn, 10*time.Millisecond) {
 				t.Errorf("%s: the connection of another user was closed", ports[i].addr)
 			}
 			if err := handshakeAgain(t, ports[i].addr, alice); err == nil {
@@ -126,7 +126,7 @@ func handshakeAgain(t *testing.T, addr string, cfg *tls.Config) error {
 
 // A member whose certificate is revoked issues itself a new one and stays in the cluster, even if it was down at
 // the time.
-func TestRevoked_memberComesBack(t *testing.T) {
+func TestRevoked_memberRejoins(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		awaitFeatureLevel(t, c)

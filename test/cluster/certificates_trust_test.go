@@ -23,8 +23,8 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// serves reports whether a port accepts a client with the given certificate.
-func serves(t *testing.T, url string, config *tls.Config) bool {
+// acceptsClient reports whether a port accepts a client with the given certificate.
+func acceptsClient(t *testing.T, url string, config *tls.Config) bool {
 	client := testcluster.HTTPClient(t, config)
 	client.Timeout = time.Minute
 	resp, err := client.Get(url + "/version")
@@ -36,7 +36,7 @@ func serves(t *testing.T, url string, config *tls.Config) bool {
 }
 
 // Copies of an evicted host's disk, host key and secret file give no access to any port of any member.
-func TestTrust_evictedDiskOpensNothing(t *testing.T) {
+func TestTrust_evictedDiskGrantsNoAccess(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		admin := secureClient(t, c, "root")
@@ -76,9 +76,9 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 		addStolen := func(name string, certs ...tls.Certificate) {
 			stolen[name] = &tls.Config{InsecureSkipVerify: true, Certificates: certs}
 		}
-		addStolen("root, by the stolen CA", testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"}))
+		addStolen("root, by the stolen CA", testcluster.IssueCert(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"}))
 		for _, id := range ids {
-			addStolen(fmt.Sprintf("member %x, by the stolen CA", id), testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
+			addStolen(fmt.Sprintf("member %x, by the stolen CA", id), testcluster.IssueCert(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
 		}
 		peerCert, err := tls.LoadX509KeyPair(filepath.Join(copied, "pki", "peer.pem"), filepath.Join(copied, "pki", "peer.pem"))
 		if err != nil {
@@ -87,7 +87,7 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 		addStolen("its own certificate", peerCert)
 
 		remaining := slices.DeleteFunc(slices.Clone(c.Members), func(m *testcluster.Member) bool { return m == evicted })
-		if !serves(t, remaining[0].ClientURL, stolen["root, by the stolen CA"]) || !serves(t, remaining[0].PeerURL, stolen["its own certificate"]) {
+		if !acceptsClient(t, remaining[0].ClientURL, stolen["root, by the stolen CA"]) || !acceptsClient(t, remaining[0].PeerURL, stolen["its own certificate"]) {
 			t.Fatal("the stolen credentials do not work even before the eviction")
 		}
 		// The eviction revokes the caller's certificate too, so its connection may close before the response.
@@ -100,7 +100,7 @@ func TestTrust_evictedDiskOpensNothing(t *testing.T) {
 			for name, config := range stolen {
 				for port, u := range map[string]string{"client": m.ClientURL, "peer": m.PeerURL} {
 					testkit.Until(t, fmt.Sprintf("%s is refused on the %s port of %s", name, port, m.Name), func() bool {
-						return !serves(t, u, config)
+						return !acceptsClient(t, u, config)
 					})
 				}
 			}
@@ -173,7 +173,7 @@ func TestRecover_takesTheCAsFromTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		recovered(t, m, daemon.RecoverOptions{})
+		mustRecover(t, m, daemon.RecoverOptions{})
 		if _, err := pki.ClientAuthority(m.Dir, vault.Keychain{Recovery: key}); err != nil {
 			t.Error(err)
 		}

@@ -20,39 +20,39 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-// useFixture is a cluster whose clients have certificates valid for 200 seconds.
-type useFixture struct {
+// certUseFixture is a cluster whose clients have certificates valid for 200 seconds.
+type certUseFixture struct {
 	*testcluster.Cluster
 	t    *testing.T
 	root *tls.Config
 }
 
-func newUseFixture(t *testing.T) useFixture {
+func newCertUseFixture(t *testing.T) certUseFixture {
 	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 	time.Sleep(5 * time.Second) // for the newest feature level
-	return useFixture{c, t, c.ClientTLS("root")}
+	return certUseFixture{c, t, c.ClientTLS("root")}
 }
 
-func (b useFixture) check(err error) {
+func (b certUseFixture) check(err error) {
 	b.t.Helper()
 	if err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-func (b useFixture) connect(member int, as *tls.Config) *clientv3.Client {
+func (b certUseFixture) connect(member int, as *tls.Config) *clientv3.Client {
 	cl := clientWith(b.t, as, b.Members[member].ClientURL)
 	_, err := cl.Get(testContext(b.t), "key")
 	b.check(err)
 	return cl
 }
 
-func (b useFixture) admin() conclavepb.PKIClient {
+func (b certUseFixture) admin() conclavepb.PKIClient {
 	return conclavepb.NewPKIClient(b.connect(0, b.root).ActiveConnection())
 }
 
 // issue requests a certificate from the first member.
-func (b useFixture) issue(as *tls.Config, user string) *tls.Config {
+func (b certUseFixture) issue(as *tls.Config, user string) *tls.Config {
 	cl := b.connect(0, as)
 	defer cl.Close()
 
@@ -66,7 +66,7 @@ func (b useFixture) issue(as *tls.Config, user string) *tls.Config {
 }
 
 // wantOverdue checks the list, the metric and the status of the first member.
-func (b useFixture) wantOverdue(want ...string) []*conclavepb.CertificateRecord {
+func (b certUseFixture) wantOverdue(want ...string) []*conclavepb.CertificateRecord {
 	b.t.Helper()
 	list, err := b.admin().List(testContext(b.t), &conclavepb.ListRequest{NeedsAttention: true})
 	b.check(err)
@@ -95,7 +95,7 @@ func (b useFixture) wantOverdue(want ...string) []*conclavepb.CertificateRecord 
 	return list.GetCertificates()
 }
 
-func (b useFixture) wantWarning(t *testing.T) {
+func (b certUseFixture) wantWarning(t *testing.T) {
 	overview, err := conclavepb.NewOverviewClient(b.connect(0, b.root).ActiveConnection()).Show(testContext(t), &conclavepb.OverviewRequest{})
 	b.check(err)
 
@@ -109,7 +109,7 @@ func (b useFixture) wantWarning(t *testing.T) {
 // The clients connect to other members than the one that renews and reports.
 func TestCertificateUse_attention(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		b := newUseFixture(t)
+		b := newCertUseFixture(t)
 		certs := map[string]*tls.Config{}
 		for _, user := range []string{"cron", "healthy", "stale", "restarted", "replica", "unused"} {
 			certs[user] = b.issue(b.root, user)
@@ -158,7 +158,7 @@ func TestCertificateUse_attention(t *testing.T) {
 // What one host of a user does must not hide the certificate of another.
 func TestCertificateUse_twoHosts(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		b := newUseFixture(t)
+		b := newCertUseFixture(t)
 		first := b.issue(b.root, "pair")
 		copied := b.issue(b.root, "copy")
 
@@ -184,7 +184,7 @@ func TestCertificateUse_twoHosts(t *testing.T) {
 
 func TestCertificateUse_rotation(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		b := newUseFixture(t)
+		b := newCertUseFixture(t)
 		certs := map[string]*tls.Config{}
 		for _, user := range []string{"api", "web", "cron", "spare"} {
 			certs[user] = b.issue(b.root, user)

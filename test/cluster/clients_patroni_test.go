@@ -22,7 +22,7 @@ var patroniAll = flag.Bool("patroni", false, "TestPatroni_failover has all scena
 type patroniFixture struct {
 	*group
 	*databases
-	enabled bool // whether authentication is enabled
+	authEnabled bool // whether authentication is enabled
 }
 
 func (b *patroniFixture) admin(line ...string) {
@@ -32,7 +32,7 @@ func (b *patroniFixture) admin(line ...string) {
 
 func newPatroniFixture(t *testing.T, enabled bool) *patroniFixture {
 	t.Helper()
-	b := &patroniFixture{group: start(t, 3, true), enabled: enabled}
+	b := &patroniFixture{group: start(t, 3, true), authEnabled: enabled}
 	// The certificate of these tests is admin's.
 	for _, line := range []string{
 		"user add root --no-password", "user grant-role root root", "user add admin --no-password", "user grant-role admin root",
@@ -46,7 +46,7 @@ func newPatroniFixture(t *testing.T, enabled bool) *patroniFixture {
 	}
 
 	dir := filepath.Join(b.group.Dir, "patroni")
-	must(t, b.group.Dir, conclave, "cert", "issue", "--profile", "client", "--cn", "patroni",
+	mustRun(t, b.group.Dir, conclave, "cert", "issue", "--profile", "client", "--cn", "patroni",
 		"--cluster-secret-file", b.Secret, "--data-dir", b.Members[0].DataDir, "--out", dir)
 
 	var hosts []string
@@ -80,15 +80,15 @@ func TestPatroni_failover(t *testing.T) {
 	for _, s := range scenarios {
 		t.Run(s.name, func(t *testing.T) {
 			b := newPatroniFixture(t, s.enabled)
-			primary := b.primary(databaseTimeout, "a first primary")
-			b.follows(primary)
+			primary := b.awaitPrimary(databaseTimeout, "a first primary")
+			b.awaitReplica(primary)
 
 			s.disturb(b)
-			primary = b.primary(databaseTimeout, "a primary after the disturbance")
-			other := b.follows(primary)
+			primary = b.awaitPrimary(databaseTimeout, "a primary after the disturbance")
+			other := b.awaitReplica(primary)
 
-			primary.end()
-			if next := b.primary(databaseTimeout, "the other server to take over"); next != other {
+			primary.kill()
+			if next := b.awaitPrimary(databaseTimeout, "the other server to take over"); next != other {
 				t.Errorf("%s is the primary, not %s", next.name, other.name)
 			}
 		})

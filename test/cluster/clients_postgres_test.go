@@ -25,15 +25,15 @@ const postgresBin = "/usr/lib/postgresql/15/bin"
 type databases struct {
 	t     *testing.T
 	dir   string // readable by the user that runs them
-	as    *user.User
+	owner *user.User
 	nodes []*database
 }
 
 // database is a PostgreSQL server and the Patroni that manages it.
 type database struct {
-	of                   *databases
+	cluster              *databases
 	name, addr           string
-	port, rest           string // of PostgreSQL and of Patroni
+	port, restPort       string // of PostgreSQL and of Patroni
 	home, data, settings string
 	proc                 *process
 }
@@ -64,14 +64,14 @@ postgresql:
 // to use.
 func startDatabases(t *testing.T, etcd3 string, files ...string) *databases {
 	t.Helper()
-	installed(t, "patroni")
+	requireProgram(t, "patroni")
 	d := &databases{t: t}
 	var err error
-	if d.as, err = user.Current(); err != nil {
+	if d.owner, err = user.Current(); err != nil {
 		t.Fatal(err)
 	}
-	if d.as.Uid == "0" { // PostgreSQL refuses to run as root
-		if d.as, err = user.Lookup("postgres"); err != nil {
+	if d.owner.Uid == "0" { // PostgreSQL refuses to run as root
+		if d.owner, err = user.Lookup("postgres"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -89,30 +89,30 @@ func startDatabases(t *testing.T, etcd3 string, files ...string) *databases {
 	}
 
 	for i := range 2 {
-		n := &database{of: d, name: fmt.Sprintf("pg%d", i+1), addr: loopback()}
+		n := &database{cluster: d, name: fmt.Sprintf("pg%d", i+1), addr: loopback()}
 		n.port = freePort(t)
-		n.rest = freePort(t)
+		n.restPort = freePort(t)
 		n.home = filepath.Join(d.dir, fmt.Sprintf("pg%d", i+1))
 		n.data = filepath.Join(n.home, "data")
 		if err := os.Mkdir(n.home, 0o700); err != nil {
 			t.Fatal(err)
 		}
 		n.settings = writeFile(t, filepath.Join(n.home, "patroni.yml"), fmt.Sprintf(patroniSettings,
-			n.name, n.addr, n.port, n.rest, n.home, strings.ReplaceAll(etcd3, "DIR", d.dir), postgresBin))
+			n.name, n.addr, n.port, n.restPort, n.home, strings.ReplaceAll(etcd3, "DIR", d.dir), postgresBin))
 		d.nodes = append(d.nodes, n)
 	}
 
-	d.own()
+	d.chownFiles()
 	for _, n := range d.nodes {
 		n.launch()
 	}
 	return d
 }
 
-// own makes the database user the owner of all files.
-func (d *databases) own() {
-	uid, _ := strconv.Atoi(d.as.Uid)
-	gid, _ := strconv.Atoi(d.as.Gid)
+// chownFiles makes the database user the owner of all files.
+func (d *databases) chownFiles() {
+	uid, _ := strconv.Atoi(d.owner.Uid)
+	gid, _ := strconv.Atoi(d.owner.Gid)
 	err := filepath.WalkDir(d.dir, func(path string, _ os.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -125,23 +125,23 @@ func (d *databases) own() {
 }
 
 func (n *database) launch() {
-	n.of.t.Helper()
-	argv := []string{installed(n.of.t, "patroni"), n.settings}
+	n.cluster.t.Helper()
+	argv := []string{requireProgram(n.cluster.t, "patroni"), n.settings}
 	if os.Geteuid() == 0 {
-		argv = append([]string{installed(n.of.t, "setpriv"), "--reuid", n.of.as.Uid, "--regid", n.of.as.Gid, "--clear-groups", "--pdeathsig", "KILL", "--"}, argv...)
+		argv = append([]string{requireProgram(n.cluster.t, "setpriv"), "--reuid", n.cluster.owner.Uid, "--regid", n.cluster.owner.Gid, "--clear-groups", "--pdeathsig", "KILL", "--"}, argv...)
 	}
-	n.of.t.Cleanup(func() { n.endServer() }) // runs after its Patroni has exited
-	n.proc = launch(n.of.t, n.name, n.home, argv...)
+	n.cluster.t.Cleanup(func() { n.stopServer() }) // runs after its Patroni has exited
+	n.proc = launch(n.cluster.t, n.name, n.home, argv...)
 }
 
-// end kills Patroni and its server at once, as the loss of their host would.
-func (n *database) end() {
+// kill kills Patroni and its server at once, as the loss of their host would.
+func (n *database) kill() {
 	n.proc.Kill()
-	n.endServer()
+	n.stopServer()
 }
 
-// endServer stops the server, which is not a child of Patroni, and waits for it to exit.
-func (n *database) endServer() {
+// stopServer stops the server, which is not a child of Patroni, and waits for it to exit.
+func (n *database) stopServer() {
 	text, err := os.ReadFile(filepath.Join(n.data, "postmaster.pid"))
 	if err != nil {
 		return // not running
@@ -153,7 +153,7 @@ func (n *database) endServer() {
 		return
 	}
 	_ = syscall.Kill(pid, syscall.SIGQUIT) // immediate shutdown
-	testkit.UntilNoError(n.of.t, 15*time.Second, n.name+" to exit", func() error {
+	testkit.UntilNoError(n.cluster.t, 15*time.Second, n.name+" to exit", func() error {
 		if syscall.Kill(pid, 0) == nil {
 			return fmt.Errorf("process %d is still running", pid)
 		}
@@ -161,9 +161,9 @@ func (n *database) endServer() {
 	})
 }
 
-// is asks Patroni whether the server has a role.
-func (n *database) is(role string) error {
-	resp, err := (&http.Client{Timeout: 5 * time.Second}).Get("http://" + n.addr + ":" + n.rest + "/" + role)
+// checkRole asks Patroni whether the server has a role.
+func (n *database) checkRole(role string) error {
+	resp, err := (&http.Client{Timeout: 5 * time.Second}).Get("http://" + n.addr + ":" + n.restPort + "/" + role)
 	if err != nil {
 		return err
 	}
@@ -176,13 +176,13 @@ func (n *database) is(role string) error {
 
 // sql runs a statement.
 func (n *database) sql(statement string) (string, error) {
-	out, err := output(n.home, "", installed(n.of.t, "psql"), "-XAtq", "-v", "ON_ERROR_STOP=1",
+	out, err := tryRun(n.home, "", requireProgram(n.cluster.t, "psql"), "-XAtq", "-v", "ON_ERROR_STOP=1",
 		fmt.Sprintf("host=%s port=%s user=postgres dbname=postgres connect_timeout=5", n.addr, n.port), "-c", statement)
 	return strings.TrimSpace(out), err
 }
 
-// primary waits until one of the running servers accepts writes, and returns it.
-func (d *databases) primary(timeout time.Duration, description string) *database {
+// awaitPrimary waits until one of the running servers accepts writes, and returns it.
+func (d *databases) awaitPrimary(timeout time.Duration, description string) *database {
 	d.t.Helper()
 	var found *database
 	testkit.UntilNoError(d.t, timeout, description, func() error {
@@ -191,7 +191,7 @@ func (d *databases) primary(timeout time.Duration, description string) *database
 			if !n.proc.Running() {
 				continue
 			}
-			if err = n.is("primary"); err != nil {
+			if err = n.checkRole("primary"); err != nil {
 				continue
 			}
 			if _, err = n.sql("create table if not exists seen(what text); insert into seen values ('" + n.name + "')"); err == nil {
@@ -205,15 +205,15 @@ func (d *databases) primary(timeout time.Duration, description string) *database
 	return found
 }
 
-// follows waits until the other server streams from the primary and Patroni reports it as a replica. It returns that server.
-func (d *databases) follows(primary *database) *database {
+// awaitReplica waits until the other server streams from the primary and Patroni reports it as a replica. It returns that server.
+func (d *databases) awaitReplica(primary *database) *database {
 	d.t.Helper()
 	replica := d.nodes[0]
 	if replica == primary {
 		replica = d.nodes[1]
 	}
 	testkit.UntilNoError(d.t, databaseTimeout, replica.name+" to follow", func() error {
-		if err := replica.is("replica"); err != nil {
+		if err := replica.checkRole("replica"); err != nil {
 			return err
 		}
 		streaming, err := primary.sql("select count(*) from pg_stat_replication where state = 'streaming'")

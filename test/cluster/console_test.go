@@ -46,7 +46,7 @@ func TestConsole_passwordWithoutCertificate(t *testing.T) {
 }
 
 // The overview reports the state of all members, even if one is down.
-func TestConsole_overviewTellsOfLostMember(t *testing.T) {
+func TestConsole_overviewReportsLostMember(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 

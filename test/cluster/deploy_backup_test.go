@@ -44,10 +44,10 @@ func TestBackupTimer_afterRootWasRevoked(t *testing.T) {
 	check(root.UserGrantRole(t.Context(), "root", "root"))
 	check(root.AuthEnable(t.Context()))
 	testkit.UntilNoError(t, time.Minute, "the revocation", func() error {
-		return second(conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(t.Context(), &conclavepb.RevokeRequest{User: "root"}))
+		return errorOf(conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(t.Context(), &conclavepb.RevokeRequest{User: "root"}))
 	})
 
-	cmd := exec.CommandContext(t.Context(), installed(t, "unshare"), "-m", "sh", "-ec", nightlyBackup)
+	cmd := exec.CommandContext(t.Context(), requireProgram(t, "unshare"), "-m", "sh", "-ec", nightlyBackup)
 	cmd.Env = append(os.Environ(), "PATH="+filepath.Dir(conclave)+":"+os.Getenv("PATH"), "CONCLAVE_ENDPOINTS="+m.ClientURL,
 		"CONCLAVE_DIAL_TIMEOUT=30s", "SECRET="+m.Config().ClusterSecretFile, "DATA="+m.Dir, "OUT="+out)
 	log, err := cmd.CombinedOutput()
@@ -55,7 +55,7 @@ func TestBackupTimer_afterRootWasRevoked(t *testing.T) {
 		t.Fatalf("%v\n%s", err, log)
 	}
 
-	facts := must(t, "", conclave, "--data-dir", t.TempDir(), "--restore-from", out, "--restore-copy", "--restore-dry-run")
+	facts := mustRun(t, "", conclave, "--data-dir", t.TempDir(), "--restore-from", out, "--restore-copy", "--restore-dry-run")
 	if !strings.Contains(facts, "Target: the snapshot") {
 		t.Errorf("the dry run of a restore: %s", facts)
 	}

@@ -15,7 +15,7 @@ import (
 func TestOperatorRoot_commandsOfThePages(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
-	installed(t, "curl")
+	requireProgram(t, "curl")
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -32,7 +32,7 @@ func TestOperatorRoot_commandsOfThePages(t *testing.T) {
 func TestPagesRoot_commands(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
-	installed(t, "curl")
+	requireProgram(t, "curl")
 	docs, err := filepath.Abs(filepath.Join("..", "..", "docs"))
 	if err != nil {
 		t.Fatal(err)

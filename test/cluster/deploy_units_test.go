@@ -16,21 +16,21 @@ func TestUnits_verified(t *testing.T) {
 	if err := os.CopyFS(units, os.DirFS(from)); err != nil {
 		t.Fatal(err)
 	}
-	must(t, "", "cp", filepath.Join(from, "..", "release", "scripts", "etcd-compat", "etcd.service"), units)
+	mustRun(t, "", "cp", filepath.Join(from, "..", "release", "scripts", "etcd-compat", "etcd.service"), units)
 
 	targets, err := filepath.Glob("/usr/lib/systemd/system/*.target")
 	if err != nil || len(targets) == 0 {
 		t.Fatalf("no targets of systemd: %v", err)
 	}
-	must(t, "", append([]string{"cp", "--target-directory=" + units}, targets...)...)
+	mustRun(t, "", append([]string{"cp", "--target-directory=" + units}, targets...)...)
 
 	for to, program := range map[string]string{
 		"usr/bin/conclave": conclave, "usr/bin/etcd": "/bin/true", "usr/lib/conclave/backup": filepath.Join(from, "backup"),
 	} {
-		must(t, "", "install", "-D", program, filepath.Join(root, to))
+		mustRun(t, "", "install", "-D", program, filepath.Join(root, to))
 	}
 
-	argv := []string{installed(t, "systemd-analyze"), "verify", "--root=" + root}
+	argv := []string{requireProgram(t, "systemd-analyze"), "verify", "--root=" + root}
 	for _, pattern := range []string{"*.service", "*.timer"} {
 		files, err := filepath.Glob(filepath.Join(units, pattern))
 		if err != nil || len(files) == 0 {
@@ -41,7 +41,7 @@ func TestUnits_verified(t *testing.T) {
 		}
 	}
 
-	if out := must(t, "", argv...); out != "" {
+	if out := mustRun(t, "", argv...); out != "" {
 		t.Error(out)
 	}
 }

@@ -33,8 +33,8 @@ func TestDescriptors_leakedOnEveryPort(t *testing.T) {
 	c.AwaitReady()
 
 	writer := m.Client()
-	write := func(ctx context.Context) error { return second(writer.Put(ctx, "k", "v")) }
-	until(t, "a write", write)
+	write := func(ctx context.Context) error { return errorOf(writer.Put(ctx, "k", "v")) }
+	retryChange(t, "a write", write)
 
 	for _, addr := range []string{clientAddr, metricsAddr, peerAddr} {
 		leakConnections(t, addr, "GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n")
@@ -44,7 +44,7 @@ func TestDescriptors_leakedOnEveryPort(t *testing.T) {
 
 	peer.Proc.Kill()
 	peer.Launch()
-	until(t, "a write after the peer has reconnected", write)
+	retryChange(t, "a write after the peer has reconnected", write)
 	for _, addr := range []string{clientAddr, metricsAddr} {
 		if _, _, err := (testproc.URLs{MetricsURL: "http://" + addr}).Get("/livez", time.Minute); err != nil {
 			t.Errorf("health check at %s: %v", addr, err)

@@ -24,34 +24,34 @@ func TestDiskRoot_crashForgetsNothingAcknowledged(t *testing.T) {
 		// A directory entry is durable only after the directory is synced, as in POSIX.
 		{"conclaveStrictNames", func(*testing.T) string { return conclave }, []string{"-forget", "-strict-names"}},
 		// etcd is the control: if both fail, the test is at fault.
-		{"etcd", func(t *testing.T) string { skipUnlessEtcdControl(t); return realTool(t, "etcd") }, []string{"-forget"}},
+		{"etcd", func(t *testing.T) string { skipUnlessEtcdControl(t); return toolPath(t, "etcd") }, []string{"-forget"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			random := seededRand(t)
 			g := startDisks(t, c.program(t), c.options...)
 
-			l := g.StartLoad(briskLoad)
+			l := g.StartLoad(heavyLoadPause)
 			for range *diskCrashes {
 				crashLeader(t, g, l, random)
 			}
 			l.Stop()
 
 			for range *diskCrashes {
-				crashAll(t, g, g.StartLoad(briskLoad), random)
+				crashAll(t, g, g.StartLoad(heavyLoadPause), random)
 			}
-			sameOnDisk(t, g.group)
+			wantSameOnDisk(t, g.group)
 		})
 	}
 }
 
-// forget crashes a member's disk, which loses some or all unsynced data.
-func (g *diskGroup) forget(m *member, random *rand.Rand) {
+// crashDisk crashes a member's disk, which loses some or all unsynced data.
+func (g *diskGroup) crashDisk(m *member, random *rand.Rand) {
 	g.T.Helper()
 	if random.IntN(3) == 0 {
-		g.disk(m, "crash", "all")
+		g.diskCommand(m, "crash", "all")
 		return
 	}
-	g.disk(m, "crash", random.Uint32())
+	g.diskCommand(m, "crash", random.Uint32())
 }
 
 func crashLeader(t *testing.T, g *diskGroup, l *testproc.Load, random *rand.Rand) {
@@ -59,7 +59,7 @@ func crashLeader(t *testing.T, g *diskGroup, l *testproc.Load, random *rand.Rand
 	leader := g.AwaitLeader()
 	l.AwaitWrite(t, outageLimit) // so that a write is in flight at the crash
 	leader.Proc.Kill()
-	g.forget(leader, random)
+	g.crashDisk(leader, random)
 	l.AwaitWrite(t, outageLimit)
 
 	acked := l.Acknowledged()
@@ -76,7 +76,7 @@ func crashAll(t *testing.T, g *diskGroup, l *testproc.Load, random *rand.Rand) {
 	l.AwaitWrite(t, outageLimit)
 	g.Kill()
 	for _, m := range g.Members {
-		g.forget(m, random)
+		g.crashDisk(m, random)
 	}
 
 	l.Stop()

@@ -11,7 +11,7 @@ func TestDiskRoot_errorEndsTheProcess(t *testing.T) {
 	t.Parallel()
 	random := seededRand(t)
 	g := startDisks(t, conclave, "-forget")
-	l := g.StartLoad(lightLoad) // each error strikes a write in flight
+	l := g.StartLoad(lightLoadPause) // each error strikes a write in flight
 
 	for _, c := range []struct {
 		name, kind, below string
@@ -30,11 +30,11 @@ func TestDiskRoot_errorEndsTheProcess(t *testing.T) {
 
 		t.Logf("%s: %s", c.name, failing.Name)
 		l.AwaitWrite(t, outageLimit)
-		g.disk(failing, "fail", c.kind, "EIO", 1, c.below)
-		refusal(t, failing.Proc, failing.DataDir, "input/output error")
+		g.diskCommand(failing, "fail", c.kind, "EIO", 1, c.below)
+		awaitRefusal(t, failing.Proc, failing.DataDir, "input/output error")
 		l.AwaitWrite(t, outageLimit)
 
-		g.forget(failing, random)
+		g.crashDisk(failing, random)
 		restartAfterFault(t, g, l, failing)
 		if t.Failed() {
 			t.FailNow()
@@ -42,5 +42,5 @@ func TestDiskRoot_errorEndsTheProcess(t *testing.T) {
 	}
 
 	l.Stop()
-	sameOnDisk(t, g.group)
+	wantSameOnDisk(t, g.group)
 }

@@ -19,9 +19,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// fullDisk is the size of the test's small disk: room for some segments of the log
+// smallDiskSize is the size of the test's small disk: room for some segments of the log
 // and a state file that grows by doubling.
-const fullDisk = 512 << 20
+const smallDiskSize = 512 << 20
 
 // Two of three disks fill up. Writes are rejected with etcd's error before space runs out. Reads and deletes still
 // work, no member exits, and writes resume automatically once space is freed.
@@ -30,15 +30,15 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 	g := startDisks(t, conclave)
 	small := g.AwaitLeader()
 	second := g.other(small)
-	g.disk(small, "space", fullDisk)
-	g.disk(second, "space", fullDisk)
+	g.diskCommand(small, "space", smallDiskSize)
+	g.diskCommand(second, "space", smallDiskSize)
 
 	value := strings.Repeat("x", 1<<20)
 	var acked []string
 	var refusal error
 	client := g.client(g.other(small))
 	// Write 1 MiB values until one is rejected, up to twice the size of the disk.
-	for n := 0; n < 2*fullDisk>>20 && refusal == nil; n++ {
+	for n := 0; n < 2*smallDiskSize>>20 && refusal == nil; n++ {
 		key := fmt.Sprintf("full/%04d", n)
 		if refusal = put(t, client, key, value); refusal == nil {
 			acked = append(acked, key)
@@ -78,12 +78,12 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 		t.Errorf("%s does not say which disk is full, and how full", small.Name)
 	}
 
-	g.disk(small, "space", "off")
-	g.disk(second, "space", "off")
+	g.diskCommand(small, "space", "off")
+	g.diskCommand(second, "space", "off")
 	testkit.UntilNoError(t, serveTimeout, "writes to resume after space is freed", func() error {
 		return put(t, client, "after", "x")
 	})
-	sameOnDisk(t, g.group)
+	wantSameOnDisk(t, g.group)
 }
 
 // The leader's disk has no free byte left. It exits while the others accept writes, and catches up later.
@@ -102,7 +102,7 @@ func TestDiskRoot_fullMinorityExitsAndReturns(t *testing.T) {
 
 	filler := leaveFree(t, dirs[full], 0)
 	load := g.StartLoad(10*time.Millisecond, others...)
-	refusal(t, full.Proc, "the disk is full")
+	awaitRefusal(t, full.Proc, "the disk is full")
 	load.AwaitWrites(t, serveTimeout, 100)
 
 	testkit.Must(t, os.Remove(filler))

@@ -17,45 +17,45 @@ import (
 func TestDiskRoot_leaderHangs(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
-	l := g.StartLoad(lightLoad)
+	l := g.StartLoad(lightLoadPause)
 
 	for round := range *diskHangs {
 		stuck := g.AwaitLeader()
 		l.AwaitWrite(t, outageLimit)
-		g.disk(stuck, "hang", "sync")
+		g.diskCommand(stuck, "hang", "sync")
 		t.Logf("round %d: next write %v after the hang", round, l.AwaitWrite(t, outageLimit).Round(time.Millisecond))
 		g.AwaitLeader(g.Others(stuck)...)
 
-		testkit.UntilNoError(t, serveTimeout, stuck.Name+" to fail its liveness check", func() error { return notAlive(stuck) })
+		testkit.UntilNoError(t, serveTimeout, stuck.Name+" to fail its liveness check", func() error { return checkLivezFails(stuck) })
 		if !stuck.Proc.Running() {
 			t.Errorf("%s did not fail its liveness check before it exited", stuck.Name)
 		}
-		refusal(t, stuck.Proc, stuck.DataDir, "disk")
+		awaitRefusal(t, stuck.Proc, stuck.DataDir, "disk")
 		restartAfterFault(t, g, l, stuck)
 	}
 
 	l.Stop()
-	sameOnDisk(t, g.group)
+	wantSameOnDisk(t, g.group)
 }
 
 // A hung disk on a follower does not affect the other members.
 func TestDiskRoot_followerHangs(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
-	l := g.StartLoad(lightLoad)
+	l := g.StartLoad(lightLoadPause)
 	leader := g.AwaitLeader()
 	stuck := g.other(leader)
 
-	g.disk(stuck, "hang", "sync")
+	g.diskCommand(stuck, "hang", "sync")
 	l.AwaitWrite(t, outageLimit)
-	refusal(t, stuck.Proc, stuck.DataDir, "disk")
+	awaitRefusal(t, stuck.Proc, stuck.DataDir, "disk")
 	if now := g.AwaitLeader(); now != leader {
 		t.Errorf("the leader is %s, was %s, although only %s had a fault", now.Name, leader.Name, stuck.Name)
 	}
 
 	restartAfterFault(t, g, l, stuck)
 	l.Stop()
-	sameOnDisk(t, g.group)
+	wantSameOnDisk(t, g.group)
 }
 
 // The disk hangs so hard that the process cannot exit, and its connections stay open but silent. The other members
@@ -63,24 +63,24 @@ func TestDiskRoot_followerHangs(t *testing.T) {
 func TestDiskRoot_leaderHangsAndCannotEnd(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)
-	l := g.StartLoad(lightLoad)
+	l := g.StartLoad(lightLoadPause)
 	stuck := g.AwaitLeader()
 	l.AwaitWrite(t, outageLimit)
 
-	g.disk(stuck, "hang-hard", "sync")
+	g.diskCommand(stuck, "hang-hard", "sync")
 	t.Logf("next write %v after the hang", l.AwaitWrite(t, outageLimit).Round(time.Millisecond))
 	stuck.Proc.AwaitOutput(refusalTimeout, "Error: ")
 	l.AwaitWrite(t, outageLimit)
 
-	g.disk(stuck, "release")
-	refusal(t, stuck.Proc, stuck.DataDir, "disk")
+	g.diskCommand(stuck, "release")
+	awaitRefusal(t, stuck.Proc, stuck.DataDir, "disk")
 	restartAfterFault(t, g, l, stuck)
 	l.Stop()
-	sameOnDisk(t, g.group)
+	wantSameOnDisk(t, g.group)
 }
 
-// notAlive returns an error unless /livez reports a failure.
-func notAlive(m *member) error {
+// checkLivezFails returns an error unless /livez reports a failure.
+func checkLivezFails(m *member) error {
 	client := http.Client{Timeout: time.Second}
 	resp, err := client.Get(m.ClientURL() + "/livez")
 	if err != nil {

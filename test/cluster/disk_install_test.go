@@ -34,7 +34,7 @@ func TestDiskRoot_installCrashAtEveryStep(t *testing.T) {
 	g.AwaitReady()
 	b := newLaggingMember(t, g)
 
-	steps := b.count(t)
+	steps := b.countDiskChanges(t)
 	stride := 1
 	if *installCrashes > 0 {
 		stride = max(1, steps / *installCrashes)
@@ -51,7 +51,7 @@ func TestDiskRoot_installCrashAtEveryStep(t *testing.T) {
 	b.reset(t)
 	b.m.Launch()
 	b.m.AwaitReady()
-	sameOnDisk(t, g.group)
+	wantSameOnDisk(t, g.group)
 }
 
 // laggingMember is a member that needs a snapshot install after each reset.
@@ -65,7 +65,7 @@ type laggingMember struct {
 // newLaggingMember stops a member, and writes until the others have truncated the log entries that it needs.
 func newLaggingMember(t *testing.T, g *diskGroup) *laggingMember {
 	t.Helper()
-	l := g.StartLoad(briskLoad)
+	l := g.StartLoad(heavyLoadPause)
 	l.AwaitWrites(t, outageLimit, 80)
 
 	leader := g.AwaitLeader()
@@ -88,7 +88,7 @@ func newLaggingMember(t *testing.T, g *diskGroup) *laggingMember {
 	l.Stop()
 	b.acked = l.Acknowledged()
 	b.saved = filepath.Join(g.Dir, "saved")
-	must(t, "", "cp", "-a", b.backing(), b.saved)
+	mustRun(t, "", "cp", "-a", b.backing(), b.saved)
 	return b
 }
 
@@ -111,21 +111,21 @@ func (b *laggingMember) backing() string { return filepath.Join(b.m.Home, "backi
 func (b *laggingMember) reset(t *testing.T) {
 	t.Helper()
 	b.m.Proc.Kill()
-	b.g.replace(b.m, func() {
+	b.g.remount(b.m, func() {
 		if err := os.RemoveAll(b.backing()); err != nil {
 			t.Fatal(err)
 		}
-		must(t, "", "cp", "-a", b.saved, b.backing())
+		mustRun(t, "", "cp", "-a", b.saved, b.backing())
 	})
 }
 
-// count lets the member catch up once, and returns the number of changes to its disk.
-func (b *laggingMember) count(t *testing.T) int {
+// countDiskChanges lets the member catch up once, and returns the number of changes to its disk.
+func (b *laggingMember) countDiskChanges(t *testing.T) int {
 	t.Helper()
 	b.reset(t)
 	b.m.Launch()
 	b.m.AwaitReady()
-	if text := b.m.Proc.Output(); !strings.Contains(text, installedWords) {
+	if text := b.m.Proc.Output(); !strings.Contains(text, installedMessage) {
 		t.Fatalf("%s caught up without an install:\n%s", b.m.Name, tail(text, 20))
 	}
 	n, err := b.g.disks[b.g.index(b.m)].Count()
@@ -135,8 +135,8 @@ func (b *laggingMember) count(t *testing.T) int {
 	return int(n)
 }
 
-// installedWords is in the log of a member that has received another's state.
-const installedWords = "installed"
+// installedMessage is in the log of a member that has received another's state.
+const installedMessage = "installed"
 
 // crashAt simulates a power failure at the k-th change to the disk.
 func (b *laggingMember) crashAt(t *testing.T, k int, random *rand.Rand) {
@@ -145,11 +145,11 @@ func (b *laggingMember) crashAt(t *testing.T, k int, random *rand.Rand) {
 	b.put(t, fmt.Sprintf("k/step/%05d", k))
 
 	disk := b.g.disks[b.g.index(b.m)]
-	b.g.disk(b.m, "stop", k)
+	b.g.diskCommand(b.m, "stop", k)
 	b.m.Launch()
 	reached := b.awaitStop(t, disk)
 	b.m.Proc.Kill()
-	b.g.forget(b.m, random)
+	b.g.crashDisk(b.m, random)
 
 	b.m.Launch()
 	b.m.AwaitReady()

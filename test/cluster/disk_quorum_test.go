@@ -14,7 +14,7 @@ import (
 const (
 	littleSpace, ampleSpace = 100 << 20, 100 << 30
 	// The longest times until members notice a change of disk space, and until they clear their alarms.
-	spaceNoticed, spaceAlarmCleared = 6 * time.Second, 15 * time.Second
+	spaceDetectionTimeout, alarmClearTimeout = 6 * time.Second, 15 * time.Second
 )
 
 // wantSpaceAlarms checks the number of alarms, and that each member accepts a put only if there is none.
@@ -43,15 +43,15 @@ func TestFullDisks_stopWritesOnlyWithoutAQuorum(t *testing.T) {
 			for _, m := range c.Members[:tolerated] {
 				m.SetFreeSpace(littleSpace)
 			}
-			time.Sleep(spaceNoticed)
+			time.Sleep(spaceDetectionTimeout)
 			wantSpaceAlarms(t, 0, c.Members...)
 
 			c.Members[tolerated].SetFreeSpace(littleSpace)
-			time.Sleep(spaceNoticed)
+			time.Sleep(spaceDetectionTimeout)
 			wantSpaceAlarms(t, tolerated+1, c.Members...)
 
 			c.Members[0].SetFreeSpace(ampleSpace)
-			time.Sleep(spaceAlarmCleared)
+			time.Sleep(alarmClearTimeout)
 			wantSpaceAlarms(t, 0, c.Members...)
 		})
 	}
@@ -62,7 +62,7 @@ func TestFullDisks_leaderHandsOver(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		full := c.Members[c.AwaitLeader()]
 		full.SetFreeSpace(littleSpace)
-		time.Sleep(spaceNoticed)
+		time.Sleep(spaceDetectionTimeout)
 
 		leader := c.Members[c.AwaitLeader()]
 		if leader == full {
@@ -88,11 +88,11 @@ func TestFullDisks_oneFullAndOneDown(t *testing.T) {
 		down := c.Members[(leader+2)%3]
 		full.SetFreeSpace(littleSpace)
 		down.Stop()
-		time.Sleep(spaceNoticed)
+		time.Sleep(spaceDetectionTimeout)
 		wantSpaceAlarms(t, 1, c.Members[leader], full)
 
 		launchAll(down)
-		time.Sleep(spaceNoticed)
+		time.Sleep(spaceDetectionTimeout)
 		wantSpaceAlarms(t, 0, c.Members...)
 	})
 }
@@ -106,13 +106,13 @@ func TestFullDisks_partitionedMemberRaisesNoAlarm(t *testing.T) {
 		other := (leader + 2) % 3
 		c.Members[full].SetFreeSpace(littleSpace)
 		c.Cut(full, other)
-		time.Sleep(spaceNoticed)
+		time.Sleep(spaceDetectionTimeout)
 		wantSpaceAlarms(t, 0, c.Members...)
 
 		c.Isolate(full)
-		time.Sleep(spaceNoticed)
+		time.Sleep(spaceDetectionTimeout)
 		c.Heal()
-		time.Sleep(spaceNoticed)
+		time.Sleep(spaceDetectionTimeout)
 		wantSpaceAlarms(t, 0, c.Members...)
 	})
 }
@@ -123,12 +123,12 @@ func TestFullDisks_learnerDoesNotCount(t *testing.T) {
 		voter := c.Members[0]
 		learner := addLearner(t, c)
 		learner.SetFreeSpace(littleSpace)
-		time.Sleep(spaceNoticed)
+		time.Sleep(spaceDetectionTimeout)
 		wantSpaceAlarms(t, 0, voter)
 
 		learner.SetFreeSpace(ampleSpace)
 		voter.SetFreeSpace(littleSpace)
-		time.Sleep(spaceNoticed)
+		time.Sleep(spaceDetectionTimeout)
 		wantSpaceAlarms(t, 1, voter)
 	})
 }
@@ -141,12 +141,12 @@ func TestFullDisks_alarmOfAStoppedMemberIsCleared(t *testing.T) {
 		freed := c.Members[(leader+2)%3]
 		stopped.SetFreeSpace(littleSpace)
 		freed.SetFreeSpace(littleSpace)
-		time.Sleep(spaceNoticed)
+		time.Sleep(spaceDetectionTimeout)
 		wantSpaceAlarms(t, 2, c.Members...)
 
 		stopped.Stop()
 		freed.SetFreeSpace(1 << 40)
-		time.Sleep(spaceNoticed)
+		time.Sleep(spaceDetectionTimeout)
 		wantSpaceAlarms(t, 0, c.Members[leader], freed)
 	})
 }

@@ -53,7 +53,7 @@ func TestDiskRoot_startOnAFullDisk(t *testing.T) {
 		})
 
 		if !ready {
-			refusal(t, p, "the disk is full")
+			awaitRefusal(t, p, "the disk is full")
 		}
 		p.Kill()
 		if t.Failed() || strings.Contains(p.Output(), "\ngoroutine ") {
@@ -122,7 +122,7 @@ func TestDiskRoot_electionOnAFullDisk(t *testing.T) {
 	leader.Launch() // so that the second of them finds a majority for its pre-vote
 	for _, m := range g.Members {
 		if m != leader {
-			refusal(t, m.Proc, "the disk is full")
+			awaitRefusal(t, m.Proc, "the disk is full")
 		}
 	}
 }

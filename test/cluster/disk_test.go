@@ -75,8 +75,8 @@ func (g *diskGroup) mount(m *member) *faultdisk.Disk {
 	return d
 }
 
-// replace remounts the disk of a stopped member, and calls between while it is unmounted.
-func (g *diskGroup) replace(m *member, between func()) {
+// remount remounts the disk of a stopped member, and calls between while it is unmounted.
+func (g *diskGroup) remount(m *member, between func()) {
 	g.T.Helper()
 	if err := g.disks[g.index(m)].Close(); err != nil {
 		g.T.Fatal(err)
@@ -96,8 +96,8 @@ func startDisks(t *testing.T, program string, options ...string) *diskGroup {
 	return g
 }
 
-// disk sends a command to a member's disk.
-func (g *diskGroup) disk(m *member, command string, args ...any) {
+// diskCommand sends a command to a member's disk.
+func (g *diskGroup) diskCommand(m *member, command string, args ...any) {
 	g.T.Helper()
 	if _, err := g.disks[g.index(m)].Do(command, args...); err != nil {
 		g.T.Fatal(err)
@@ -114,7 +114,7 @@ func (g *diskGroup) other(than *member) *member { return g.Others(than)[0] }
 func restartAfterFault(t *testing.T, g *diskGroup, l *testproc.Load, m *member) {
 	t.Helper()
 	acked := l.Acknowledged()
-	g.disk(m, "release")
+	g.diskCommand(m, "release")
 	m.Launch()
 	m.AwaitReady()
 	acked.Verify(t, m.Name+" after its return", g.client(m), clientv3.WithSerializable())

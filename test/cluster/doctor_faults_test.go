@@ -31,13 +31,13 @@ import (
 
 // fault is a typical operator mistake in the first member's configuration or environment.
 type fault struct {
-	name  string
-	opts  testcluster.Options
-	plant func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config)
-	check string   // the check that must report it
-	words []string // expected in the check's problem
-	// start is set if starting the member must fail with the same words.
-	start bool
+	name      string
+	opts      testcluster.Options
+	inject    func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config)
+	check     string   // the check that must report it
+	wantTexts []string // expected in the check's problem
+	// failsStart is set if starting the member must fail with the same words.
+	failsStart bool
 }
 
 // Before a cluster's first start the doctor names the cause of each fault.
@@ -49,16 +49,16 @@ func TestDoctor_faultsBeforeTheStart(t *testing.T) {
 			t.Parallel()
 			c := testcluster.New(t, 3, f.opts)
 			cfg := c.Members[0].Config()
-			f.plant(t, c, &cfg)
-			awaitFinding(t, cfg, f.check, f.words...)
-			if f.start {
-				refusesToStart(t, cfg, f.words)
+			f.inject(t, c, &cfg)
+			awaitFinding(t, cfg, f.check, f.wantTexts...)
+			if f.failsStart {
+				wantStartFailure(t, cfg, f.wantTexts)
 			}
 		})
 	}
 }
 
-func refusesToStart(t *testing.T, cfg daemon.Config, words []string) {
+func wantStartFailure(t *testing.T, cfg daemon.Config, words []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -76,12 +76,12 @@ func refusesToStart(t *testing.T, cfg daemon.Config, words []string) {
 // wantFinding fails unless a check has found a problem with all the words in it.
 func wantFinding(t *testing.T, results []doctor.Result, check string, words ...string) {
 	t.Helper()
-	if !finds(results, check, words...) {
-		t.Errorf("%s does not say %q; problems:\n%s", check, words, problems(results))
+	if !hasFinding(results, check, words...) {
+		t.Errorf("%s does not say %q; problems:\n%s", check, words, formatProblems(results))
 	}
 }
 
-func finds(results []doctor.Result, check string, words ...string) bool {
+func hasFinding(results []doctor.Result, check string, words ...string) bool {
 	for _, r := range results {
 		for _, p := range r.Problems {
 			lacks := func(word string) bool { return !strings.Contains(p, word) }
@@ -117,33 +117,33 @@ func listFaults() []fault {
 	}
 
 	return []fault{{
-		name: "doubled URL in the list", start: true, check: "peers", words: []string{"duplicate url"},
-		plant: func(_ *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
+		name: "doubled URL in the list", failsStart: true, check: "peers", wantTexts: []string{"duplicate url"},
+		inject: func(_ *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
 			cfg.InitialCluster += ",m4=" + c.Members[1].PeerURL
 		},
 	}, {
-		name: "two members of one name", check: "peers", words: []string{"2 URLs for the name m1", "a different name for each"},
-		plant: func(_ *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
+		name: "two members of one name", check: "peers", wantTexts: []string{"2 URLs for the name m1", "a different name for each"},
+		inject: func(_ *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			cfg.InitialCluster = strings.Replace(cfg.InitialCluster, "m2=", "m1=", 1)
 		},
 	}, {
-		name: "no record of its own in DNS", check: "peers", words: []string{"_etcd-server._tcp.example.com"},
-		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
+		name: "no record of its own in DNS", check: "peers", wantTexts: []string{"_etcd-server._tcp.example.com"},
+		inject: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			zone(t, cfg, member("m2", "127.0.0.2"), member("m3", "127.0.0.3"))
 		},
 	}, {
-		name: "host in DNS without an address", check: "peers", words: []string{"m2.example.com", "does not resolve"},
-		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
+		name: "host in DNS without an address", check: "peers", wantTexts: []string{"m2.example.com", "does not resolve"},
+		inject: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			zone(t, cfg, member("m1", "127.0.0.1"), member("m2", ""))
 		},
 	}, {
-		name: "records for plaintext, and a secret", start: true, opts: testcluster.Options{Secure: true}, check: "peers", words: []string{"only plaintext records"},
-		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
+		name: "records for plaintext, and a secret", failsStart: true, opts: testcluster.Options{Secure: true}, check: "peers", wantTexts: []string{"only plaintext records"},
+		inject: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			zone(t, cfg, member("m1", "127.0.0.1"))
 		},
 	}, {
-		name: "name server that does not answer", check: "peers", words: []string{"timed out", "--discovery-srv-server"},
-		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
+		name: "name server that does not answer", check: "peers", wantTexts: []string{"timed out", "--discovery-srv-server"},
+		inject: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			silent, err := net.ListenPacket("udp", "127.0.0.1:0")
 			if err != nil {
 				t.Fatal(err)
@@ -154,14 +154,14 @@ func listFaults() []fault {
 			cfg.DiscoverySRVServer = silent.LocalAddr().String()
 		},
 	}, {
-		name: "discovery service that does not run", check: "peers", words: []string{"connection refused", "check that the discovery service is running"},
-		plant: func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
+		name: "discovery service that does not run", check: "peers", wantTexts: []string{"connection refused", "check that the discovery service is running"},
+		inject: func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
 			cfg.InitialCluster = ""
 			cfg.Discovery = strings.Replace(c.Members[2].ClientURL, "https", "http", 1) + "/token"
 		},
 	}, {
-		name: "discovery token full", start: true, check: "peers", words: []string{"cluster is full", "conclave member add"},
-		plant: func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
+		name: "discovery token full", failsStart: true, check: "peers", wantTexts: []string{"cluster is full", "conclave member add"},
+		inject: func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
 			cfg.InitialCluster = ""
 			cfg.Discovery = newToken(t, 2)
 			for _, m := range c.Members[1:] {
@@ -169,15 +169,15 @@ func listFaults() []fault {
 			}
 		},
 	}, {
-		name: "discovery token unknown", start: true, check: "peers", words: []string{"create a new token"},
-		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
+		name: "discovery token unknown", failsStart: true, check: "peers", wantTexts: []string{"create a new token"},
+		inject: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			url := newToken(t, 3)
 			cfg.InitialCluster = ""
 			cfg.Discovery = url[:len(url)-4] + "0000"
 		},
 	}, {
-		name: "two ways to find peers", start: true, check: "settings", words: []string{"Choose one of"},
-		plant: func(_ *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) { cfg.DiscoverySRV = "example.com" },
+		name: "two ways to find peers", failsStart: true, check: "settings", wantTexts: []string{"Choose one of"},
+		inject: func(_ *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) { cfg.DiscoverySRV = "example.com" },
 	}}
 }
 
@@ -221,26 +221,26 @@ func registerMember(t *testing.T, address string, m *testcluster.Member) {
 
 func hostFaults() []fault {
 	return []fault{{
-		name: "port taken", start: true, check: "ports", words: []string{"--listen-client-urls", "already in use"},
-		plant: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) {
+		name: "port taken", failsStart: true, check: "ports", wantTexts: []string{"--listen-client-urls", "already in use"},
+		inject: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) {
 			occupyPort(t, c.Members[0].ClientURL)
 		},
 	}, {
-		name: "DNS port taken", start: true, check: "ports", words: []string{"--listen-dns", "already in use"},
-		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
+		name: "DNS port taken", failsStart: true, check: "ports", wantTexts: []string{"--listen-dns", "already in use"},
+		inject: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			port := testkit.Ports(t, 1)[0]
 			occupyPort(t, "http://127.0.0.1:"+port)
 			cfg.ListenDNS = "127.0.0.1:" + port
 			cfg.DNSDomain = "example.com"
 		},
 	}, {
-		name: "address of another host", start: true, check: "ports", words: []string{"--listen-client-urls", "not an address of this host"},
-		plant: func(_ *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
+		name: "address of another host", failsStart: true, check: "ports", wantTexts: []string{"--listen-client-urls", "not an address of this host"},
+		inject: func(_ *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			cfg.ListenClientURLs = daemon.MustParseURLs("http://192.0.2.1:2379")
 		},
 	}, {
-		name: "firewall that drops", check: "members", words: []string{"m2", "is unreachable", "firewalls"},
-		plant: func(_ *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
+		name: "firewall that drops", check: "members", wantTexts: []string{"m2", "is unreachable", "firewalls"},
+		inject: func(_ *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
 			dial := cfg.Dial
 			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if strings.HasSuffix(c.Members[1].PeerURL, addr) {
@@ -251,11 +251,11 @@ func hostFaults() []fault {
 			}
 		},
 	}, {
-		name: "process that hangs", check: "members", words: []string{"m2", "accepts connections but does not respond"},
-		plant: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) { occupyPort(t, c.Members[1].PeerURL) },
+		name: "process that hangs", check: "members", wantTexts: []string{"m2", "accepts connections but does not respond"},
+		inject: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) { occupyPort(t, c.Members[1].PeerURL) },
 	}, {
-		name: "clock", check: "this-clock", words: []string{"this host's clock is out of sync", "timedatectl"},
-		plant: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) {
+		name: "clock", check: "this-clock", wantTexts: []string{"this host's clock is out of sync", "timedatectl"},
+		inject: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) {
 			for _, m := range c.Members[1:] {
 				server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 					w.Header().Set("Date", time.Now().Add(time.Hour).UTC().Format(http.TimeFormat))
@@ -279,28 +279,28 @@ func occupyPort(t *testing.T, url string) net.Listener {
 func certificateFaults() []fault {
 	secure := testcluster.Options{Secure: true}
 	return []fault{{
-		name: "wrong secret", opts: secure, check: "shown-certificates", words: []string{"m2", "--cluster-secret-file must be the same file"},
-		plant: func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
+		name: "wrong secret", opts: secure, check: "shown-certificates", wantTexts: []string{"m2", "--cluster-secret-file must be the same file"},
+		inject: func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
 			c.Members[1].Launch()
 			awaitPeerPort(t, c.Members[1])
 			cfg.ClusterSecretFile = otherSecret(t)
 		},
 	}, {
-		name: "secret that everybody reads", start: true, opts: secure, check: "certificate-files", words: []string{"chmod 600"},
-		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
+		name: "secret that everybody reads", failsStart: true, opts: secure, check: "certificate-files", wantTexts: []string{"chmod 600"},
+		inject: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			if err := os.Chmod(cfg.ClusterSecretFile, 0o644); err != nil { //nolint:gosec // the fault
 				t.Fatal(err)
 			}
 		},
 	}, {
-		name: "http among https", start: true, opts: secure, check: "schemes", words: []string{"plaintext", "m2"},
-		plant: func(_ *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
+		name: "http among https", failsStart: true, opts: secure, check: "schemes", wantTexts: []string{"plaintext", "m2"},
+		inject: func(_ *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
 			url := c.Members[1].PeerURL
 			cfg.InitialCluster = strings.Replace(cfg.InitialCluster, url, strings.Replace(url, "https", "http", 1), 1)
 		},
 	}, {
-		name: "plaintext, and the others speak TLS", opts: secure, check: "shown-certificates", words: []string{"m2", "uses TLS", "https"},
-		plant: func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
+		name: "plaintext, and the others speak TLS", opts: secure, check: "shown-certificates", wantTexts: []string{"m2", "uses TLS", "https"},
+		inject: func(t *testing.T, c *testcluster.Cluster, cfg *daemon.Config) {
 			c.Members[1].Launch()
 			awaitPeerPort(t, c.Members[1])
 			cfg.ClusterSecretFile = ""
@@ -310,8 +310,8 @@ func certificateFaults() []fault {
 			}
 		},
 	}, {
-		name: "TLS, and the others speak plaintext", opts: secure, check: "shown-certificates", words: []string{"m2", "uses plaintext"},
-		plant: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) {
+		name: "TLS, and the others speak plaintext", opts: secure, check: "shown-certificates", wantTexts: []string{"m2", "uses plaintext"},
+		inject: func(t *testing.T, c *testcluster.Cluster, _ *daemon.Config) {
 			server := httptest.NewUnstartedServer(http.NotFoundHandler())
 			_ = server.Listener.Close()
 			server.Listener = occupyPort(t, c.Members[1].PeerURL)
@@ -319,13 +319,13 @@ func certificateFaults() []fault {
 			t.Cleanup(server.Close)
 		},
 	}, {
-		name: "expired certificate", check: "certificate-files", words: []string{"--cert-file", "expired", "issue"},
-		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
+		name: "expired certificate", check: "certificate-files", wantTexts: []string{"--cert-file", "expired", "issue"},
+		inject: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			clientCertificate(t, cfg, time.Now().Add(-48*time.Hour), "127.0.0.1")
 		},
 	}, {
-		name: "certificate without the host's name", check: "certificate-files", words: []string{"--cert-file", "is not valid for 127.0.0.1"},
-		plant: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
+		name: "certificate without the host's name", check: "certificate-files", wantTexts: []string{"--cert-file", "is not valid for 127.0.0.1"},
+		inject: func(t *testing.T, _ *testcluster.Cluster, cfg *daemon.Config) {
 			clientCertificate(t, cfg, time.Now(), "another.example.com")
 		},
 	}}
@@ -365,7 +365,7 @@ func clientCertificate(t *testing.T, cfg *daemon.Config, from time.Time, host st
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert := testcluster.Certify(t, ca, certificate.Request{Profile: certificate.ProfileServer, CN: "m1", Hosts: []string{host}, Now: from, Lifetime: 24 * time.Hour})
+	cert := testcluster.IssueCert(t, ca, certificate.Request{Profile: certificate.ProfileServer, CN: "m1", Hosts: []string{host}, Now: from, Lifetime: 24 * time.Hour})
 	key, err := certificate.EncodeKey(cert.PrivateKey.(crypto.Signer))
 	if err != nil {
 		t.Fatal(err)

@@ -51,19 +51,19 @@ func startBehindNAT(t *testing.T) *testcluster.Member {
 func TestDoctor_behindNAT(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		m := startBehindNAT(t)
-		healthy(t, m.Config(), false)
+		awaitDoctorHealthy(t, m.Config(), false)
 
 		// Another cluster has a certificate for the same address.
 		other := startBehindNAT(t)
 		cfg := m.Config()
 		cfg.ListenPeerURLs = other.Config().ListenPeerURLs
-		wantFinding(t, examine(t, cfg), "shown-certificates", "trust domain")
+		wantFinding(t, runDoctor(t, cfg), "shown-certificates", "trust domain")
 
 		m.Stop()
-		results := examine(t, m.Config())
+		results := runDoctor(t, m.Config())
 		wantFinding(t, results, "service", "not serving")
-		if finds(results, "members") {
-			t.Errorf("a stopped member is mistaken for a network fault:\n%s", problems(results))
+		if hasFinding(results, "members") {
+			t.Errorf("a stopped member is mistaken for a network fault:\n%s", formatProblems(results))
 		}
 	})
 }
@@ -102,19 +102,19 @@ func TestDoctor_hostOfAReplacedCluster(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				c := testcluster.Start(t, 3, testcluster.Options{Secure: secure})
 				old := c.Members[0].Config()
-				healthy(t, old, false)
+				awaitDoctorHealthy(t, old, false)
 				c.Stop()
 
 				for _, m := range c.Members {
 					m.Dir = filepath.Join(t.TempDir(), m.Name)
 				}
 				launchAll(c.Members...)
-				healthy(t, c.Members[0].Config(), false)
+				awaitDoctorHealthy(t, c.Members[0].Config(), false)
 				c.Members[0].Stop()
 
 				wantWords := []string{"its peers belong to a different cluster", "conclave reset", "keep the old data"}
-				wantFinding(t, examine(t, old), "membership", wantWords...)
-				refusesToStart(t, old, wantWords)
+				wantFinding(t, runDoctor(t, old), "membership", wantWords...)
+				wantStartFailure(t, old, wantWords)
 			})
 		})
 	}
@@ -131,7 +131,7 @@ func TestDoctor_certificateLacksARecordedHost(t *testing.T) {
 		cfg := c.Members[0].Config()
 		cfg.ListenClientURLs = nil
 		cfg.AdvertiseClientURLs = nil
-		wantFinding(t, examine(t, cfg), "certificate-files", "is not valid for m1.example.com")
+		wantFinding(t, runDoctor(t, cfg), "certificate-files", "is not valid for m1.example.com")
 	})
 }
 
@@ -145,10 +145,10 @@ func TestDoctor_asRoot(t *testing.T) {
 		if err := os.Chown(m.Dir, 12345, 12345); err != nil {
 			t.Fatal(err)
 		}
-		healthy(t, m.Config(), false) // the member runs as root
+		awaitDoctorHealthy(t, m.Config(), false) // the member runs as root
 
 		m.Stop()
-		wantFinding(t, examine(t, m.Config()), "data-directory", "user 12345", "permission denied")
+		wantFinding(t, runDoctor(t, m.Config()), "data-directory", "user 12345", "permission denied")
 	})
 }
 
@@ -156,18 +156,18 @@ func TestDoctor_slowLinks(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		cfg := c.Members[0].Config()
-		healthy(t, cfg, false)
+		awaitDoctorHealthy(t, cfg, false)
 
 		c.SetLinks(memnet.Link{Latency: 150 * time.Millisecond})
 		time.Sleep(time.Minute)
-		if found := problems(examine(t, cfg)); found != "" {
+		if found := formatProblems(runDoctor(t, cfg)); found != "" {
 			t.Errorf("with a round trip of 300 ms:\n%s", found)
 		}
 
 		dropPackets(&cfg, func(address string) bool { return strings.HasSuffix(c.Members[2].PeerURL, address) })
-		results := examine(t, cfg)
+		results := runDoctor(t, cfg)
 		wantFinding(t, results, "members", "m3", "is unreachable")
-		if found := problems(results); strings.Contains(found, "timed out after") {
+		if found := formatProblems(results); strings.Contains(found, "timed out after") {
 			t.Errorf("with a silent member:\n%s", found)
 		}
 	})

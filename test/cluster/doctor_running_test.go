@@ -40,7 +40,7 @@ func TestDoctor_faultsOfACluster(t *testing.T) {
 
 				cl := dialer(t, c)(m1.ClientURL)
 				id := idOf(t, cl, m3)
-				until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, id)) })
+				retryChange(t, "remove", func(ctx context.Context) error { return errorOf(cl.MemberRemove(ctx, id)) })
 				awaitFinding(t, m3.Config(), "membership", "permanently removed", "conclave member add m3")
 
 				m2.Stop()
@@ -54,11 +54,11 @@ func TestDoctor_faultsOfACluster(t *testing.T) {
 func awaitFinding(t *testing.T, cfg daemon.Config, check string, words ...string) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		if finds(examine(t, cfg), check, words...) {
+		if hasFinding(runDoctor(t, cfg), check, words...) {
 			return
 		}
 	}
-	wantFinding(t, examine(t, cfg), check, words...)
+	wantFinding(t, runDoctor(t, cfg), check, words...)
 }
 
 // The doctor recognizes the data directory of another cluster, even if its members have the

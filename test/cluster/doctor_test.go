@@ -18,13 +18,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// examine runs the doctor with the settings of a member.
-func examine(t *testing.T, cfg daemon.Config) []doctor.Result {
+// runDoctor runs the doctor with the settings of a member.
+func runDoctor(t *testing.T, cfg daemon.Config) []doctor.Result {
 	t.Helper()
-	return examineFrom(t, cfg, false)
+	return runDoctorFrom(t, cfg, false)
 }
 
-func examineFrom(t *testing.T, cfg daemon.Config, elsewhere bool) []doctor.Result {
+func runDoctorFrom(t *testing.T, cfg daemon.Config, elsewhere bool) []doctor.Result {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -32,21 +32,21 @@ func examineFrom(t *testing.T, cfg daemon.Config, elsewhere bool) []doctor.Resul
 	return doctor.Run(ctx, doctor.Command, doctor.Patient{Host: e, Elsewhere: elsewhere, Members: e.Members})
 }
 
-// healthy reruns the doctor until it finds no problem, and returns those results. A new cluster needs a moment to
+// awaitDoctorHealthy reruns the doctor until it finds no problem, and returns those results. A new cluster needs a moment to
 // raise its feature level.
-func healthy(t *testing.T, cfg daemon.Config, elsewhere bool) (results []doctor.Result) {
+func awaitDoctorHealthy(t *testing.T, cfg daemon.Config, elsewhere bool) (results []doctor.Result) {
 	t.Helper()
 	testkit.UntilNoError(t, time.Minute, "a report without problems", func() error {
-		if results = examineFrom(t, cfg, elsewhere); problems(results) != "" {
-			return errors.New(problems(results))
+		if results = runDoctorFrom(t, cfg, elsewhere); formatProblems(results) != "" {
+			return errors.New(formatProblems(results))
 		}
 		return nil
 	})
 	return results
 }
 
-// problems returns the lines of all checks that failed or could not run, with their names.
-func problems(results []doctor.Result) string {
+// formatProblems returns the lines of all checks that failed or could not run, with their names.
+func formatProblems(results []doctor.Result) string {
 	var out []string
 	for _, r := range results {
 		if r.State == doctor.Unknown {
@@ -66,13 +66,13 @@ func TestDoctor_healthy(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
 				c := testcluster.New(t, 3, opts)
-				healthy(t, c.Members[0].Config(), false)
+				awaitDoctorHealthy(t, c.Members[0].Config(), false)
 				if _, err := os.Stat(c.Members[0].Dir); !errors.Is(err, fs.ErrNotExist) {
 					t.Errorf("the doctor created the data directory: %v", err)
 				}
 
 				launchAll(c.Members...)
-				for _, r := range healthy(t, c.Members[0].Config(), false) {
+				for _, r := range awaitDoctorHealthy(t, c.Members[0].Config(), false) {
 					optional := slices.Contains([]string{"last-snapshot", "memory", "autopilot", "zones", "nodes"}, r.Check) // not in use, or no limit
 					expectedSkip := optional && r.State == doctor.Skipped
 					if r.State != doctor.OK && !expectedSkip {
@@ -81,7 +81,7 @@ func TestDoctor_healthy(t *testing.T) {
 				}
 
 				c.Members[0].Stop()
-				healthy(t, c.Members[0].Config(), false)
+				awaitDoctorHealthy(t, c.Members[0].Config(), false)
 				launchAll(c.Members[0])
 			})
 		})
@@ -96,8 +96,8 @@ func TestDoctor_registersNobody(t *testing.T) {
 	cfg := c.Members[0].Config()
 	cfg.InitialCluster = ""
 	cfg.Discovery = newToken(t, 1)
-	healthy(t, cfg, false)
-	healthy(t, cfg, true)
+	awaitDoctorHealthy(t, cfg, false)
+	awaitDoctorHealthy(t, cfg, true)
 	resp, err := testcluster.HTTPClient(t, nil).Get(cfg.Discovery)
 	if err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestDoctor_fromElsewhere(t *testing.T) {
 	registry.Discovery = token
 
 	for name, cfg := range map[string]daemon.Config{"list": list, "registry": registry} {
-		results := healthy(t, cfg, true)
+		results := awaitDoctorHealthy(t, cfg, true)
 		leads := false
 		for _, r := range results {
 			leads = leads || (r.Check == "leader" && strings.Contains(r.Note, "is the leader of 3 voters"))

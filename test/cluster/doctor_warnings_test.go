@@ -29,7 +29,7 @@ func TestDoctor_warnsOfASharedHostKey(t *testing.T) {
 		launchAll(c.Members...)
 
 		time.Sleep(15 * time.Second)
-		testhealth.Provoked(t, "host-key-shared", noticesOf(healthy(t, c.Members[0].Config(), false))...)
+		testhealth.Provoked(t, "host-key-shared", noticesOf(awaitDoctorHealthy(t, c.Members[0].Config(), false))...)
 	})
 }
 
@@ -37,7 +37,7 @@ func TestDoctor_warnsOfLocalhostAfterGrowth(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		cfg := c.Members[0].Config()
-		if found := noticesOf(healthy(t, cfg, false)); len(found) > 0 {
+		if found := noticesOf(awaitDoctorHealthy(t, cfg, false)); len(found) > 0 {
 			t.Errorf("a single member reports %q", found)
 		}
 
@@ -47,6 +47,6 @@ func TestDoctor_warnsOfLocalhostAfterGrowth(t *testing.T) {
 		_, err = client.MemberAddAsLearner(t.Context(), []string{"http://192.0.2.2:2380"}) // the network is in memory
 		testkit.Must(t, err)
 
-		testhealth.Provoked(t, "local-clients-only", noticesOf(examine(t, cfg))...)
+		testhealth.Provoked(t, "local-clients-only", noticesOf(runDoctor(t, cfg))...)
 	})
 }

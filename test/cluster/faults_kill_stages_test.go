@@ -28,11 +28,11 @@ var (
 	stageSeed   = flag.Uint64("stageseed", 0, "of TestStages; 0: a new one")
 )
 
-// stageCheck is the number of rounds between full comparisons.
-const stageCheck = 4
+// roundsPerCheck is the number of rounds between full comparisons.
+const roundsPerCheck = 4
 
-// stages kills members in the middle of an operation, under load.
-type stages struct {
+// stageKiller kills members in the middle of an operation, under load.
+type stageKiller struct {
 	t       *testing.T
 	g       *group
 	rng     *rand.Rand
@@ -51,7 +51,7 @@ func TestStages_killedInTheMiddle(t *testing.T) {
 	}
 	t.Logf("seed %d", seed)
 
-	s := &stages{t: t, g: newGroupOnDisk(t, 3, false), rng: rand.New(rand.NewPCG(seed, 1)), hits: map[string]int{}}
+	s := &stageKiller{t: t, g: newGroupOnDisk(t, 3, false), rng: rand.New(rand.NewPCG(seed, 1)), hits: map[string]int{}}
 	s.g.Launch()
 	s.g.AwaitReady()
 	for _, m := range s.g.Members {
@@ -59,16 +59,16 @@ func TestStages_killedInTheMiddle(t *testing.T) {
 		watchRevision(t, m)
 	}
 
-	l := s.g.StartLoad(briskLoad)
+	l := s.g.StartLoad(heavyLoadPause)
 	acks := 0
 	for round := 1; round <= *stageRounds && !t.Failed(); round++ {
 		s.round(l, round)
-		if round%stageCheck == 0 || round == *stageRounds {
+		if round%roundsPerCheck == 0 || round == *stageRounds {
 			l.Stop()
 			acked := l.Acknowledged()
 			acks += len(acked)
 			s.check(acked)
-			l = s.g.StartLoad(briskLoad)
+			l = s.g.StartLoad(heavyLoadPause)
 		}
 	}
 
@@ -79,11 +79,11 @@ func TestStages_killedInTheMiddle(t *testing.T) {
 			t.Errorf("no %s was in progress when a member was killed", stage)
 		}
 	}
-	sameOnDisk(t, s.g)
+	wantSameOnDisk(t, s.g)
 }
 
 // round starts an operation, kills members during it, and restarts them.
-func (s *stages) round(l *testproc.Load, round int) {
+func (s *stageKiller) round(l *testproc.Load, round int) {
 	l.AwaitWrite(s.t, outageLimit)
 	victims := s.victims()
 	first := victims[0]
@@ -112,7 +112,7 @@ func (s *stages) round(l *testproc.Load, round int) {
 
 // restart starts killed members, which must delete the copy of an interrupted defragmentation. The
 // name does not identify that copy: a member that has no checksums yet creates a new one at once.
-func (s *stages) restart(killed []*member) {
+func (s *stageKiller) restart(killed []*member) {
 	copies := map[*member]*os.File{}
 	for _, m := range killed {
 		if f, err := os.Open(defragFile(m)); err == nil {
@@ -139,14 +139,14 @@ func (s *stages) restart(killed []*member) {
 }
 
 // victims picks one member, two, or all.
-func (s *stages) victims() []*member {
+func (s *stageKiller) victims() []*member {
 	all := slices.Clone(s.g.Members)
 	s.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	return all[:1+s.rng.IntN(len(all))]
 }
 
 // fill writes n large values, repeatedly overwriting the same keys.
-func (s *stages) fill(n int) {
+func (s *stageKiller) fill(n int) {
 	client := s.g.Client()
 	value := string(bytes.Repeat([]byte{byte('a' + s.rng.IntN(26))}, 50<<10))
 	for i := range n {
@@ -159,7 +159,7 @@ func (s *stages) fill(n int) {
 	}
 }
 
-func (s *stages) compact() {
+func (s *stageKiller) compact() {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
 	defer cancel()
 	client := s.g.Client()
@@ -175,7 +175,7 @@ func (s *stages) compact() {
 func defragFile(m *member) string { return filepath.Join(m.DataDir, "member", "snap", "db.defrag") }
 
 // defragment starts a defragmentation, and returns while it is in progress or nearly done.
-func (s *stages) defragment(m *member) {
+func (s *stageKiller) defragment(m *member) {
 	client := m.Client()
 	ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
 	ended := make(chan struct{})
@@ -198,7 +198,7 @@ func (s *stages) defragment(m *member) {
 }
 
 // check compares all members, and deletes the load's keys.
-func (s *stages) check(acked testproc.Writes) {
+func (s *stageKiller) check(acked testproc.Writes) {
 	for i, m := range s.g.Members {
 		m.AwaitReady()
 		acked.Verify(s.t, m.Name, s.clients[i])

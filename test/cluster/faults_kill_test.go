@@ -29,13 +29,13 @@ const outageLimit = 15 * time.Second
 
 // The leader dies repeatedly while clients write, then all members die at once. No acknowledged write is lost and
 // no member's revision goes back.
-func TestKill_leaderAgainAndAgainThenAll(t *testing.T) {
+func TestKill_leaderRepeatedlyThenAll(t *testing.T) {
 	t.Parallel()
 	g := newGroupOnDisk(t, 3, true)
 	g.Launch()
 	g.AwaitReady()
 
-	etcdctl := realTool(t, "etcdctl")
+	etcdctl := toolPath(t, "etcdctl")
 	for _, m := range g.Members {
 		if out, err := m.Ctl(etcdctl, "put", "through", m.Name); err != nil || out != "OK\n" {
 			t.Fatalf("put through %s: %q, %v", m.Name, out, err)
@@ -50,11 +50,11 @@ func TestKill_leaderAgainAndAgainThenAll(t *testing.T) {
 	for _, m := range g.Members {
 		watchRevision(t, m)
 	}
-	killLeaders(t, g, g.StartLoad(briskLoad))
+	killLeaders(t, g, g.StartLoad(heavyLoadPause))
 	for range *blackouts {
-		killAll(t, g, g.StartLoad(briskLoad))
+		killAll(t, g, g.StartLoad(heavyLoadPause))
 	}
-	sameOnDisk(t, g)
+	wantSameOnDisk(t, g)
 }
 
 func killLeaders(t *testing.T, g *group, l *testproc.Load) {
@@ -110,8 +110,8 @@ func killAll(t *testing.T, g *group, l *testproc.Load) {
 	}
 }
 
-// sameOnDisk stops all members and compares their histories with etcd's tool.
-func sameOnDisk(t *testing.T, g *group) {
+// wantSameOnDisk stops all members and compares their histories with etcd's tool.
+func wantSameOnDisk(t *testing.T, g *group) {
 	t.Helper()
 	g.AwaitReady() // so all members have caught up
 	stopAll(g)
@@ -133,7 +133,7 @@ func sameOnDisk(t *testing.T, g *group) {
 // revision that was hashed.
 func hashOnDisk(t *testing.T, m *member, revision int64) (hash uint32, hashedRev int64) {
 	t.Helper()
-	out := must(t, m.Home, conclave, "snapshot", "hashkv", filepath.Join(m.DataDir, "member", "snap", "db"),
+	out := mustRun(t, m.Home, conclave, "snapshot", "hashkv", filepath.Join(m.DataDir, "member", "snap", "db"),
 		"--rev", strconv.FormatInt(revision, 10), "-w", "json")
 	var result struct {
 		Hash     uint32 `json:"hash"`

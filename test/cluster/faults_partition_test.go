@@ -28,13 +28,13 @@ var (
 // register is one key with one writer, whose values only grow. Every read has
 // to return at least what was acknowledged, or read by anybody, before it began.
 type register struct {
-	key   string
-	acked atomic.Int64 // newest value acknowledged or read
-	tried atomic.Int64 // newest value that may be in the store
+	key       string
+	acked     atomic.Int64 // newest value acknowledged or read
+	attempted atomic.Int64 // newest value that may be in the store
 }
 
-// seen raises acked to v, unless it is already higher.
-func (r *register) seen(v int64) {
+// observe raises acked to v, unless it is already higher.
+func (r *register) observe(v int64) {
 	for {
 		old := r.acked.Load()
 		if v <= old || r.acked.CompareAndSwap(old, v) {
@@ -46,14 +46,14 @@ func (r *register) seen(v int64) {
 // write tries the next value through one member. The comparison keeps a write
 // of unknown outcome from taking effect after a later one.
 func (r *register) write(ctx context.Context, c *clientv3.Client) {
-	next := r.tried.Add(1)
+	next := r.attempted.Add(1)
 	value := fmt.Sprintf("%020d", next)
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	resp, err := c.Txn(ctx).If(clientv3.Compare(clientv3.Value(r.key), "<", value)).
 		Then(clientv3.OpPut(r.key, value)).Commit()
 	if err == nil && resp.Succeeded {
-		r.seen(next)
+		r.observe(next)
 	}
 }
 
@@ -70,10 +70,10 @@ func (r *register) read(ctx context.Context, c *clientv3.Client) (ok bool, err e
 	if err != nil {
 		return false, err
 	}
-	if upperBound := r.tried.Load(); got < lowerBound || got > upperBound {
+	if upperBound := r.attempted.Load(); got < lowerBound || got > upperBound {
 		return true, fmt.Errorf("stale read of %s: %d, after %d was acknowledged (newest tried %d)", r.key, got, lowerBound, upperBound)
 	}
-	r.seen(got)
+	r.observe(got)
 	return true, nil
 }
 
@@ -89,7 +89,7 @@ func TestCluster_partitionRounds(t *testing.T) {
 func partitionRounds(t *testing.T, first, end uint64) {
 	c := testcluster.Start(t, 3, testcluster.Options{ElectionTimeout: 200 * time.Millisecond})
 	c.SetLinks(memnet.Link{Latency: time.Millisecond})
-	clients := perMember(t, c)
+	clients := clientPerMember(t, c)
 
 	registers := make([]*register, 4)
 	for i := range registers {
@@ -110,7 +110,7 @@ func partitionRounds(t *testing.T, first, end uint64) {
 	}
 }
 
-func perMember(t *testing.T, c *testcluster.Cluster) []*clientv3.Client {
+func clientPerMember(t *testing.T, c *testcluster.Cluster) []*clientv3.Client {
 	t.Helper()
 	var out []*clientv3.Client
 	for _, m := range c.Members {
@@ -153,7 +153,7 @@ func partitionRound(c *testcluster.Cluster, clients []*clientv3.Client, register
 	}
 
 	for range 1 + rng.IntN(3) {
-		cut(c, rng)
+		cutRandomLinks(c, rng)
 		time.Sleep(time.Duration(50+rng.IntN(400)) * time.Millisecond)
 		c.Heal()
 		time.Sleep(time.Duration(rng.IntN(150)) * time.Millisecond)
@@ -168,8 +168,8 @@ func partitionRound(c *testcluster.Cluster, clients []*clientv3.Client, register
 	return checked.Load(), err
 }
 
-// cut takes down one link, or all links of one member, most often the leader's.
-func cut(c *testcluster.Cluster, rng *rand.Rand) {
+// cutRandomLinks takes down one link, or all links of one member, most often the leader's.
+func cutRandomLinks(c *testcluster.Cluster, rng *rand.Rand) {
 	n := len(c.Members)
 	switch i := rng.IntN(n); rng.IntN(4) {
 	case 0:
@@ -215,7 +215,7 @@ func awaitEqual(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client
 func TestCluster_cutOffLeaderConfirmsNothing(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		clients := perMember(t, c)
+		clients := clientPerMember(t, c)
 		putThrough(t, clients[0], "k", "old")
 
 		oldLeader := c.AwaitLeader()

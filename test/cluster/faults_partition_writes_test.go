@@ -17,7 +17,7 @@ func TestCluster_writesOfFollowerThatWasCutOff(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		c.SetLinks(memnet.Link{Latency: 5 * time.Millisecond}) // so that time passes during the writes
-		clients := perMember(t, c)
+		clients := clientPerMember(t, c)
 		putThrough(t, clients[0], "k", "v")
 
 		leader := c.AwaitLeader()

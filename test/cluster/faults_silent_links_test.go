@@ -14,8 +14,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// wire is a cluster in network namespaces, with its client credentials.
-type wire struct {
+// lanCluster is a cluster in network namespaces, with its client credentials.
+type lanCluster struct {
 	*lan
 	t           *testing.T
 	procs       []*process
@@ -23,45 +23,45 @@ type wire struct {
 	etcdctl     string
 }
 
-// newWire forms a cluster of three hosts with two flags each.
-func newWire(t *testing.T, clientPort func(i int) string) *wire {
+// newLANCluster forms a cluster of three hosts with two flags each.
+func newLANCluster(t *testing.T, clientPort func(i int) string) *lanCluster {
 	t.Helper()
-	w := &wire{lan: newLAN(t, 3), t: t, etcdctl: realTool(t, "etcdctl")}
+	w := &lanCluster{lan: newLAN(t, 3), t: t, etcdctl: toolPath(t, "etcdctl")}
 	z := &zone{}
 	for i, h := range w.hosts {
-		z.srv("_etcd-server-ssl._tcp", h.name, "2380")
-		z.a(h.name, h.addr)
-		if h.client = clientPort(i); h.client != "2379" {
-			z.srv("_etcd-client-ssl._tcp", h.name, h.client)
+		z.addSRV("_etcd-server-ssl._tcp", h.name, "2380")
+		z.addA(h.name, h.addr)
+		if h.clientPort = clientPort(i); h.clientPort != "2379" {
+			z.addSRV("_etcd-client-ssl._tcp", h.name, h.clientPort)
 		}
 	}
-	bind9(t, z, hubAddr, "53", w.hub.in()...)
+	startBind9(t, z, hubAddr, "53", w.hub.command()...)
 
 	secret := newSecret(t, t.TempDir())
 	for _, h := range w.hosts {
-		w.procs = append(w.procs, launch(t, h.name, h.home, h.in(conclave, "--discovery-srv", "example.com", "--cluster-secret-file", secret)...))
+		w.procs = append(w.procs, launch(t, h.name, h.home, h.command(conclave, "--discovery-srv", "example.com", "--cluster-secret-file", secret)...))
 	}
 	for _, p := range w.procs {
 		p.AwaitOutput(serveTimeout, "serving client traffic securely")
 	}
 
 	home := w.hosts[0].home
-	must(t, home, conclave, "cert", "issue", "--profile", "client", "--cn", "admin", "--cluster-secret-file", secret,
+	mustRun(t, home, conclave, "cert", "issue", "--profile", "client", "--cn", "admin", "--cluster-secret-file", secret,
 		"--data-dir", filepath.Join(home, "default.conclave"))
 	w.credentials = []string{"--cacert", filepath.Join(home, "ca.pem"), "--cert", filepath.Join(home, "admin.pem"), "--key", filepath.Join(home, "admin-key.pem")}
 	return w
 }
 
-func (h *host) clientURL() string { return "https://" + h.name + ".example.com:" + h.client }
+func (h *host) clientURL() string { return "https://" + h.name + ".example.com:" + h.clientPort }
 
 // ctl runs etcdctl on a host against its own member.
-func (w *wire) ctl(h *host, args ...string) (string, error) {
+func (w *lanCluster) ctl(h *host, args ...string) (string, error) {
 	argv := append([]string{w.etcdctl, "--endpoints", h.clientURL(), "--command-timeout", "2s", "--dial-timeout", "2s"}, w.credentials...)
-	return output(h.home, "", h.in(append(argv, args...)...)...)
+	return tryRun(h.home, "", h.command(append(argv, args...)...)...)
 }
 
 // leader returns the host whose member says that it leads.
-func (w *wire) leader() *host {
+func (w *lanCluster) leader() *host {
 	w.t.Helper()
 	var leader *host
 	testkit.UntilNoError(w.t, serveTimeout, "a leader", func() error {
@@ -76,26 +76,26 @@ func (w *wire) leader() *host {
 	return leader
 }
 
-// nowhere is an unused MAC address.
-const nowhere = "02:00:00:00:00:ee"
+// unusedMAC is an unused MAC address.
+const unusedMAC = "02:00:00:00:00:ee"
 
 // drop silently drops all packets from one host to another.
-func (w *wire) drop(from, to *host) {
+func (w *lanCluster) drop(from, to *host) {
 	w.t.Helper()
-	must(w.t, "", "ip", "-n", from.space, "neigh", "replace", to.addr, "lladdr", nowhere, "dev", "eth0", "nud", "permanent")
+	mustRun(w.t, "", "ip", "-n", from.namespace, "neigh", "replace", to.addr, "lladdr", unusedMAC, "dev", "eth0", "nud", "permanent")
 }
 
 // heal undoes all calls of drop.
-func (w *wire) heal() {
+func (w *lanCluster) heal() {
 	w.t.Helper()
 	for _, h := range w.hosts {
-		must(w.t, "", "ip", "-n", h.space, "neigh", "flush", "dev", "eth0", "nud", "permanent")
+		mustRun(w.t, "", "ip", "-n", h.namespace, "neigh", "flush", "dev", "eth0", "nud", "permanent")
 	}
 }
 
-// spareTime is how long a leader that keeps its majority must not be disturbed:
+// stableLeaderPeriod is how long a leader that keeps its majority must not be disturbed:
 // several election timeouts.
-const spareTime = 5 * time.Second
+const stableLeaderPeriod = 5 * time.Second
 
 // Links drop packets in one direction or both. Members that reach a majority continue, and when the links work
 // again, all members do.
@@ -103,7 +103,7 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
 
-	w := newWire(t, func(int) string { return "2379" })
+	w := newLANCluster(t, func(int) string { return "2379" })
 	for _, c := range []struct {
 		name string
 		cut  func(leader, b, c *host)
@@ -139,7 +139,7 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 			})
 			t.Logf("a write succeeded %v after the cut", time.Since(cut).Round(10*time.Millisecond))
 
-			for ; c.spared && time.Since(cut) < spareTime; time.Sleep(200 * time.Millisecond) {
+			for ; c.spared && time.Since(cut) < stableLeaderPeriod; time.Sleep(200 * time.Millisecond) {
 				for _, h := range []*host{leader, writer} {
 					if _, err := w.ctl(h, "put", "x", value); err != nil {
 						t.Errorf("request failed although a majority reaches the leader: %v", err)
@@ -174,7 +174,7 @@ func TestNamespacesRoot_silentLinks(t *testing.T) {
 
 	var hashes []string
 	for _, h := range w.hosts {
-		hashes = append(hashes, must(t, h.home, conclave, "snapshot", "hashkv", "default.conclave/member/snap/db", "-w", "json"))
+		hashes = append(hashes, mustRun(t, h.home, conclave, "snapshot", "hashkv", "default.conclave/member/snap/db", "-w", "json"))
 	}
 	if hashes[1] != hashes[0] || hashes[2] != hashes[0] {
 		t.Errorf("histories differ: %q", fmt.Sprint(hashes))

@@ -53,7 +53,7 @@ func TestSlowLinks_clusterFormsAndFailsOver(t *testing.T) {
 			m.SlowSyncs(10 * time.Millisecond)
 		}
 		launchAll(c.Members...)
-		healthy(t, c.Members[0].Config(), false)
+		awaitDoctorHealthy(t, c.Members[0].Config(), false)
 
 		leader := c.AwaitLeader()
 		c.Isolate(leader)

@@ -46,7 +46,7 @@ func passesLiveness(t *testing.T, m *testcluster.Member) bool {
 	return resp.StatusCode == http.StatusOK && m.Daemon.Alive(t.Context())
 }
 
-func TestStall_sharedByAllMembersEndsNone(t *testing.T) {
+func TestStall_ofAllMembersStopsNone(t *testing.T) {
 	for name, tc := range map[string]struct {
 		members int
 		pause   time.Duration
@@ -87,7 +87,7 @@ func TestStall_sharedByAllMembersEndsNone(t *testing.T) {
 	}
 }
 
-func TestStall_ofTheLeaderAloneReplacesAndEndsIt(t *testing.T) {
+func TestStall_ofTheLeaderReplacesAndStopsIt(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
 		i := c.AwaitLeader()
@@ -104,7 +104,7 @@ func TestStall_ofTheLeaderAloneReplacesAndEndsIt(t *testing.T) {
 		if passesLiveness(t, leader) {
 			t.Error("the liveness probe succeeds")
 		}
-		if leader.AwaitEnd() == nil {
+		if leader.AwaitExit() == nil {
 			t.Error("the member exited without an error")
 		}
 	})

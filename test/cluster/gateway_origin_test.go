@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// browser sends a request like a browser that presents root's certificate, and returns the response status.
-func browser(t *testing.T, settings *tls.Config, method, url, body string, headers map[string]string) int {
+// browserRequest sends a request like a browser that presents root's certificate, and returns the response status.
+func browserRequest(t *testing.T, settings *tls.Config, method, url, body string, headers map[string]string) int {
 	t.Helper()
 	req, err := http.NewRequestWithContext(testContext(t), method, url, strings.NewReader(body))
 	if err != nil {
@@ -33,8 +33,8 @@ func browser(t *testing.T, settings *tls.Config, method, url, body string, heade
 	return resp.StatusCode
 }
 
-// with returns the default headers of a modern browser, plus the given ones.
-func with(agent string, headers ...string) map[string]string {
+// browserHeaders returns the default headers of a modern browser, plus the given ones.
+func browserHeaders(agent string, headers ...string) map[string]string {
 	all := map[string]string{"User-Agent": agent, "Accept-Language": "en-US,en;q=0.5", "Accept-Encoding": "gzip, deflate, br"}
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
@@ -77,25 +77,25 @@ func TestGateway_otherOriginWithCertificate(t *testing.T) {
 			method, path, body string
 			headers            map[string]string
 		}{
-			"plain text, Chrome":        {http.MethodPost, put, putA, with(chrome, append(crossFetch, evil, plain)...)},
-			"plain text, Firefox":       {http.MethodPost, put, putA, with(firefox, append(crossFetch, evil, plain)...)},
-			"plain text, older browser": {http.MethodPost, put, putA, with(firefox, evil, plain)},
-			"plain text, no origin":     {http.MethodPost, put, putA, with(firefox, plain)},
-			"text without a type":       {http.MethodPost, put, putA, with(chrome, crossFetch...)},
-			"form":                      {http.MethodPost, put, "key=YS8x&value=dg%3D%3D", with(chrome, append(crossForm, evil, form)...)},
-			"form of plain text":        {http.MethodPost, put, putA[:len(putA)-1] + `,"x":"="}`, with(firefox, append(crossForm, evil, "Content-Type: text/plain")...)},
-			"form of a sandboxed frame": {http.MethodPost, put, putA, with(chrome, append(crossForm, "Origin: null", form)...)},
-			"same site, other origin":   {http.MethodPost, put, putA, with(chrome, "Sec-Fetch-Site: same-site", "Origin: https://127.0.0.1:1", plain)},
-			"JSON without asking":       {http.MethodPost, put, putA, with(chrome, append(crossFetch, evil, "Content-Type: application/json")...)},
-			"question before JSON":      {http.MethodOptions, put, "", with(chrome, append(crossFetch, evil, "Access-Control-Request-Method: POST", "Access-Control-Request-Headers: content-type")...)},
-			"WebSocket, Chrome":         {http.MethodGet, put, "", with(chrome, append(upgrade, evil)...)},
-			"WebSocket, Firefox":        {http.MethodGet, put, "", with(firefox, append(upgrade, evil, "Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: websocket", "Sec-Fetch-Dest: empty")...)},
-			"WebSocket for a watch":     {http.MethodGet, "/v3/watch", "", with(chrome, append(upgrade, evil)...)},
-			"WebSocket of a frame":      {http.MethodGet, put, "", with(chrome, append(upgrade, "Origin: null")...)},
-			"login":                     {http.MethodPost, "/v3/auth/authenticate", `{"name":"root","password":"root"}`, with(chrome, append(crossFetch, evil, plain)...)},
-			"turning it off":            {http.MethodPost, "/v3/auth/disable", "{}", with(chrome, append(crossFetch, evil, plain)...)},
+			"plain text, Chrome":        {http.MethodPost, put, putA, browserHeaders(chrome, append(crossFetch, evil, plain)...)},
+			"plain text, Firefox":       {http.MethodPost, put, putA, browserHeaders(firefox, append(crossFetch, evil, plain)...)},
+			"plain text, older browser": {http.MethodPost, put, putA, browserHeaders(firefox, evil, plain)},
+			"plain text, no origin":     {http.MethodPost, put, putA, browserHeaders(firefox, plain)},
+			"text without a type":       {http.MethodPost, put, putA, browserHeaders(chrome, crossFetch...)},
+			"form":                      {http.MethodPost, put, "key=YS8x&value=dg%3D%3D", browserHeaders(chrome, append(crossForm, evil, form)...)},
+			"form of plain text":        {http.MethodPost, put, putA[:len(putA)-1] + `,"x":"="}`, browserHeaders(firefox, append(crossForm, evil, "Content-Type: text/plain")...)},
+			"form of a sandboxed frame": {http.MethodPost, put, putA, browserHeaders(chrome, append(crossForm, "Origin: null", form)...)},
+			"same site, other origin":   {http.MethodPost, put, putA, browserHeaders(chrome, "Sec-Fetch-Site: same-site", "Origin: https://127.0.0.1:1", plain)},
+			"JSON without asking":       {http.MethodPost, put, putA, browserHeaders(chrome, append(crossFetch, evil, "Content-Type: application/json")...)},
+			"question before JSON":      {http.MethodOptions, put, "", browserHeaders(chrome, append(crossFetch, evil, "Access-Control-Request-Method: POST", "Access-Control-Request-Headers: content-type")...)},
+			"WebSocket, Chrome":         {http.MethodGet, put, "", browserHeaders(chrome, append(upgrade, evil)...)},
+			"WebSocket, Firefox":        {http.MethodGet, put, "", browserHeaders(firefox, append(upgrade, evil, "Sec-Fetch-Site: cross-site", "Sec-Fetch-Mode: websocket", "Sec-Fetch-Dest: empty")...)},
+			"WebSocket for a watch":     {http.MethodGet, "/v3/watch", "", browserHeaders(chrome, append(upgrade, evil)...)},
+			"WebSocket of a frame":      {http.MethodGet, put, "", browserHeaders(chrome, append(upgrade, "Origin: null")...)},
+			"login":                     {http.MethodPost, "/v3/auth/authenticate", `{"name":"root","password":"root"}`, browserHeaders(chrome, append(crossFetch, evil, plain)...)},
+			"turning it off":            {http.MethodPost, "/v3/auth/disable", "{}", browserHeaders(chrome, append(crossFetch, evil, plain)...)},
 		} {
-			if code := browser(t, cert, r.method, url+r.path, r.body, r.headers); code != http.StatusForbidden && code != http.StatusUnsupportedMediaType {
+			if code := browserRequest(t, cert, r.method, url+r.path, r.body, r.headers); code != http.StatusForbidden && code != http.StatusUnsupportedMediaType {
 				t.Errorf("%s: %d", name, code)
 			}
 		}
@@ -109,12 +109,12 @@ func TestGateway_otherOriginWithCertificate(t *testing.T) {
 			headers      map[string]string
 			want         int
 		}{
-			"own page":             {http.MethodPost, putA, with(chrome, own...), http.StatusOK},
-			"own page's WebSocket": {http.MethodGet, "", with(chrome, append(upgrade, "Origin: "+url)...), http.StatusSwitchingProtocols},
+			"own page":             {http.MethodPost, putA, browserHeaders(chrome, own...), http.StatusOK},
+			"own page's WebSocket": {http.MethodGet, "", browserHeaders(chrome, append(upgrade, "Origin: "+url)...), http.StatusSwitchingProtocols},
 			"curl -d":              {http.MethodPost, getB, map[string]string{"User-Agent": "curl/8.14.1", "Accept": "*/*", "Content-Type": "application/x-www-form-urlencoded"}, http.StatusOK},
 			"a program":            {http.MethodPost, putA, nil, http.StatusOK},
 		} {
-			if code := browser(t, cert, r.method, url+put, r.body, r.headers); code != r.want {
+			if code := browserRequest(t, cert, r.method, url+put, r.body, r.headers); code != r.want {
 				t.Errorf("%s: %d", name, code)
 			}
 		}

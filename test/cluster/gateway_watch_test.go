@@ -21,14 +21,14 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// posted is the streamed response to a POST.
-type posted struct {
+// responseStream is the streamed response to a POST.
+type responseStream struct {
 	t     *testing.T
 	lines chan string // closed at the end of the response
 }
 
 // postStream starts a streaming call to the JSON gateway.
-func postStream(t *testing.T, settings *tls.Config, url, token, body string) *posted {
+func postStream(t *testing.T, settings *tls.Config, url, token, body string) *responseStream {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(body))
@@ -45,7 +45,7 @@ func postStream(t *testing.T, settings *tls.Config, url, token, body string) *po
 		t.Fatal(err)
 	}
 
-	p := &posted{t: t, lines: make(chan string)}
+	p := &responseStream{t: t, lines: make(chan string)}
 	go func() {
 		defer close(p.lines)
 		for s := bufio.NewScanner(resp.Body); s.Scan(); {
@@ -63,8 +63,8 @@ func postStream(t *testing.T, settings *tls.Config, url, token, body string) *po
 	return p
 }
 
-// says fails unless the next line has the text.
-func (p *posted) says(text string) {
+// expectLine fails unless the next line has the text.
+func (p *responseStream) expectLine(text string) {
 	p.t.Helper()
 	select {
 	case line, more := <-p.lines:
@@ -76,8 +76,8 @@ func (p *posted) says(text string) {
 	}
 }
 
-// ends fails unless the response ends without another line.
-func (p *posted) ends() {
+// expectEOF fails unless the response ends without another line.
+func (p *responseStream) expectEOF() {
 	p.t.Helper()
 	select {
 	case line, more := <-p.lines:
@@ -99,7 +99,7 @@ const watchPath = "/v3/watch"
 
 // A client like Patroni reads only events. Once all of its watches are canceled, the server closes the response,
 // so that the client retries.
-func TestGateway_watchAnswerEnds(t *testing.T) {
+func TestGateway_watchResponseEnds(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		url := c.Members[0].ClientURL
@@ -111,21 +111,21 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 
 		// Enabling authentication cancels anonymous watches.
 		anonymous := postStream(t, nil, url+watchPath, "", watchRangeJSON("a/", "a0"))
-		anonymous.says(`"created":true`)
-		count, err := conclavepb.NewAccessClient(raw(t, url)).Watches(testContext(t), &conclavepb.AccessWatchesRequest{})
+		anonymous.expectLine(`"created":true`)
+		count, err := conclavepb.NewAccessClient(dialGRPC(t, url)).Watches(testContext(t), &conclavepb.AccessWatchesRequest{})
 		if err != nil || count.GetAnonymous() != 1 || count.GetDenied() != 0 {
 			t.Errorf("watches that will be canceled: %v, %v", count, err)
 		}
 		setUpUsers(t, client(t, url))
-		anonymous.says("user name is empty")
-		anonymous.ends()
+		anonymous.expectLine("user name is empty")
+		anonymous.expectEOF()
 
 		root := userClient(t, "root", url)
-		conn := raw(t, url)
+		conn := dialGRPC(t, url)
 		prefixWatch := watchRangeJSON("a/", "a0")
-		watch := func(requests string) *posted {
+		watch := func(requests string) *responseStream {
 			p := postStream(t, nil, url+watchPath, login(t, conn, "alice"), requests)
-			p.says(`"created":true`)
+			p.expectLine(`"created":true`)
 			return p
 		}
 		changePermission := func(change func(context.Context, string, string, string) error) {
@@ -135,62 +135,62 @@ func TestGateway_watchAnswerEnds(t *testing.T) {
 			}
 		}
 		revoke := func(ctx context.Context, role, key, end string) error {
-			return second(root.RoleRevokePermission(ctx, role, key, end))
+			return errorOf(root.RoleRevokePermission(ctx, role, key, end))
 		}
 		grant := func(ctx context.Context, role, key, end string) error {
-			return second(root.RoleGrantPermission(ctx, role, key, end, clientv3.PermissionType(clientv3.PermRead)))
+			return errorOf(root.RoleGrantPermission(ctx, role, key, end, clientv3.PermissionType(clientv3.PermRead)))
 		}
 
 		// Revoking a permission cancels only the watches that need it.
 		revoked := watch(prefixWatch)
 		both := watch(prefixWatch + watchRangeJSON("shared", ""))
-		both.says(`"created":true`)
+		both.expectLine(`"created":true`)
 		changePermission(revoke)
-		revoked.says("permission denied")
-		revoked.ends()
-		both.says("permission denied") // the other watch continues
+		revoked.expectLine("permission denied")
+		revoked.expectEOF()
+		both.expectLine("permission denied") // the other watch continues
 		refused := postStream(t, nil, url+watchPath, login(t, conn, "alice"), prefixWatch)
-		refused.says("permission denied")
-		refused.ends()
+		refused.expectLine("permission denied")
+		refused.expectEOF()
 		changePermission(grant)
 
 		// Changing the password cancels all of the user's watches.
 		changed := watch(prefixWatch)
 		putThrough(t, root, "shared", "v")
-		both.says(`"events"`)
+		both.expectLine(`"events"`)
 		if _, err := root.UserChangePassword(testContext(t), "alice", "alice"); err != nil {
 			t.Fatal(err)
 		}
-		for _, p := range []*posted{changed, both} {
-			p.says("invalid auth token")
-			p.ends()
+		for _, p := range []*responseStream{changed, both} {
+			p.expectLine("invalid auth token")
+			p.expectEOF()
 		}
 	})
 }
 
 // A permission change does not cancel a watch whose keys the user can still read.
-func TestGateway_watchKeepsItsRight(t *testing.T) {
+func TestGateway_watchKeepsItsPermission(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		url := c.Members[0].ClientURL
 		setUpUsers(t, client(t, url))
 		root := userClient(t, "root", url)
 
-		p := postStream(t, nil, url+watchPath, login(t, raw(t, url), "alice"), watchRangeJSON("a/", "a0"))
-		p.says(`"created":true`)
+		p := postStream(t, nil, url+watchPath, login(t, dialGRPC(t, url), "alice"), watchRangeJSON("a/", "a0"))
+		p.expectLine(`"created":true`)
 
 		ctx := testContext(t)
 		read := clientv3.PermissionType(clientv3.PermRead)
 		for i, change := range []func() error{
-			func() error { return second(root.RoleGrantPermission(ctx, "a", "a/", "a0", read)) }, // less than before
-			func() error { return second(root.RoleAdd(ctx, "b")) },
-			func() error { return second(root.RoleGrantPermission(ctx, "b", "a/", "a/m", read)) },
-			func() error { return second(root.RoleGrantPermission(ctx, "b", "a/m", "b", read)) },
-			func() error { return second(root.UserGrantRole(ctx, "alice", "b")) },
-			func() error { return second(root.RoleRevokePermission(ctx, "a", "a/", "a0")) },
-			func() error { return second(root.UserRevokeRole(ctx, "alice", "a")) },
-			func() error { return second(root.RoleDelete(ctx, "a")) },
-			func() error { return second(root.UserChangePassword(ctx, "poor", "other")) },
+			func() error { return errorOf(root.RoleGrantPermission(ctx, "a", "a/", "a0", read)) }, // less than before
+			func() error { return errorOf(root.RoleAdd(ctx, "b")) },
+			func() error { return errorOf(root.RoleGrantPermission(ctx, "b", "a/", "a/m", read)) },
+			func() error { return errorOf(root.RoleGrantPermission(ctx, "b", "a/m", "b", read)) },
+			func() error { return errorOf(root.UserGrantRole(ctx, "alice", "b")) },
+			func() error { return errorOf(root.RoleRevokePermission(ctx, "a", "a/", "a0")) },
+			func() error { return errorOf(root.UserRevokeRole(ctx, "alice", "a")) },
+			func() error { return errorOf(root.RoleDelete(ctx, "a")) },
+			func() error { return errorOf(root.UserChangePassword(ctx, "poor", "other")) },
 		} {
 			if err := change(); err != nil {
 				t.Fatal(err)
@@ -198,7 +198,7 @@ func TestGateway_watchKeepsItsRight(t *testing.T) {
 			if _, err := root.Put(ctx, "a/x", fmt.Sprint(i)); err != nil {
 				t.Fatal(err)
 			}
-			p.says(`"events"`)
+			p.expectLine(`"events"`)
 		}
 	})
 }
@@ -211,10 +211,10 @@ func TestGateway_certificateWatchesThroughEnable(t *testing.T) {
 		url := c.Members[0].ClientURL
 		admin := secureClient(t, c, "whoever")
 
-		watches := map[string]*posted{}
+		watches := map[string]*responseStream{}
 		for _, user := range []string{"alice", "poor", "stranger"} {
 			watches[user] = postStream(t, c.ClientTLS(user), url+watchPath, "", watchRangeJSON("a/", "a0"))
-			watches[user].says(`"created":true`)
+			watches[user].expectLine(`"created":true`)
 		}
 
 		ctx, cancel := context.WithCancel(testContext(t))
@@ -225,38 +225,38 @@ func TestGateway_certificateWatchesThroughEnable(t *testing.T) {
 		}
 
 		putThrough(t, admin, "a/lead/1", "old")
-		watches["alice"].says(`"events"`)
-		watches["poor"].says(`"events"`)
-		watches["stranger"].says(`"events"`)
+		watches["alice"].expectLine(`"events"`)
+		watches["poor"].expectLine(`"events"`)
+		watches["stranger"].expectLine(`"events"`)
 		<-overGRPC
 		observed := postStream(t, c.ClientTLS("alice"), url+"/v3/election/observe", "", `{"name":"YS9sZWFk"}`) // a/lead
-		observed.says(`"value":"b2xk"`)
+		observed.expectLine(`"value":"b2xk"`)
 
 		setUpUsers(t, admin)
 		for _, user := range []string{"poor", "stranger"} {
-			watches[user].says("permission denied")
-			watches[user].ends()
+			watches[user].expectLine("permission denied")
+			watches[user].expectEOF()
 		}
 
 		if _, err := secureClient(t, c, "root").Put(testContext(t), "a/lead/1", "new"); err != nil {
 			t.Fatal(err)
 		}
-		watches["alice"].says(`"events"`)
+		watches["alice"].expectLine(`"events"`)
 		if r := <-overGRPC; r.Err() != nil || len(r.Events) != 1 {
 			t.Errorf("over gRPC: %v, %v", r, r.Err())
 		}
-		observed.says(`"value":"bmV3"`)
+		observed.expectLine(`"value":"bmV3"`)
 	})
 }
 
 // gRPC and WebSocket streams stay open without any watch, as in etcd, because the client can create another one.
-func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
+func TestGateway_streamsStayOpenWithoutWatches(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		url := c.Members[0].ClientURL
 		ctx := testContext(t)
 		setUpUsers(t, client(t, url))
-		conn := raw(t, url)
+		conn := dialGRPC(t, url)
 		token := login(t, conn, "alice")
 
 		stream, err := pb.NewWatchClient(conn).Watch(withToken(ctx, token))
@@ -306,7 +306,7 @@ func TestGateway_streamsGoOnWithoutWatches(t *testing.T) {
 		}
 
 		ended := make(chan error, 1)
-		go func() { ended <- second(stream.Recv()) }()
+		go func() { ended <- errorOf(stream.Recv()) }()
 		if _, err := userClient(t, "root", url).Put(ctx, "b", "v"); err != nil { // which wakes all streams
 			t.Fatal(err)
 		}

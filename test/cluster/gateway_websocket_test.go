@@ -15,10 +15,10 @@ import (
 
 // socketTranscript records a transcript of a WebSocket session.
 type socketTranscript struct {
-	t    *testing.T
-	ctx  context.Context
-	conn *websocket.Conn
-	said strings.Builder
+	t          *testing.T
+	ctx        context.Context
+	conn       *websocket.Conn
+	transcript strings.Builder
 }
 
 func openSocket(t *testing.T, m *member, path string) *socketTranscript {
@@ -33,10 +33,10 @@ func openSocket(t *testing.T, m *member, path string) *socketTranscript {
 	return &socketTranscript{t: t, ctx: ctx, conn: conn}
 }
 
-// say sends a message and records it.
-func (s *socketTranscript) say(message string) {
+// send sends a message and records it.
+func (s *socketTranscript) send(message string) {
 	s.t.Helper()
-	fmt.Fprintln(&s.said, message)
+	fmt.Fprintln(&s.transcript, message)
 	if err := s.conn.Write(s.ctx, websocket.MessageText, []byte(message)); err != nil {
 		s.t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func (s *socketTranscript) recordMessage() {
 	s.t.Helper()
 	_, message, err := s.conn.Read(s.ctx)
 	if err != nil {
-		s.t.Fatalf("%v after\n%s", err, s.said.String())
+		s.t.Fatalf("%v after\n%s", err, s.transcript.String())
 	}
 	var m map[string]any
 	if err := json.Unmarshal(message, &m); err != nil {
@@ -60,7 +60,7 @@ func (s *socketTranscript) recordMessage() {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	fmt.Fprintf(&s.said, "  %s\n", text)
+	fmt.Fprintf(&s.transcript, "  %s\n", text)
 }
 
 // Watches and keep-alives over WebSockets get the same responses as from etcd. Other calls differ, because etcd
@@ -76,10 +76,10 @@ func TestWebSocket_answersAsEtcd(t *testing.T) {
 			`{"create_request":{"key":"YQ=="}}`, `{"create_request":{"key":"YQ==","range_end":"Yg==","prev_kv":true,"watch_id":"5"}}`,
 			`{"create_request":{"key":"Yg==","range_end":"YQ=="}}`, `{"create_request":{"key":"YQ==","watch_id":5}}`,
 		} {
-			watchSocket.say(create)
+			watchSocket.send(create)
 			watchSocket.recordMessage()
 		}
-		watchSocket.say(`{"cancel_request":{"watch_id":"0"}}`)
+		watchSocket.send(`{"cancel_request":{"watch_id":"0"}}`)
 		watchSocket.recordMessage()
 
 		for i := range 2 {
@@ -88,7 +88,7 @@ func TestWebSocket_answersAsEtcd(t *testing.T) {
 			}
 			watchSocket.recordMessage()
 		}
-		watchSocket.say(`{"progress_request":{}}`)
+		watchSocket.send(`{"progress_request":{}}`)
 		watchSocket.recordMessage()
 		if _, err := client.Delete(t.Context(), "a1"); err != nil {
 			t.Fatal(err)
@@ -99,12 +99,12 @@ func TestWebSocket_answersAsEtcd(t *testing.T) {
 		keepAliveSocket := openSocket(t, m, "/v3/lease/keepalive")
 		newLockTranscript(t, m).lease(int64(id))
 		for range 2 {
-			keepAliveSocket.say(`{"ID":"77"}`)
+			keepAliveSocket.send(`{"ID":"77"}`)
 			keepAliveSocket.recordMessage()
 		}
-		keepAliveSocket.say(`{"ID":78}`)
+		keepAliveSocket.send(`{"ID":78}`)
 		keepAliveSocket.recordMessage()
-		return watchSocket.said.String() + keepAliveSocket.said.String()
+		return watchSocket.transcript.String() + keepAliveSocket.transcript.String()
 	}
 
 	got := runSession(s.member)

@@ -37,19 +37,19 @@ func runWithBinary(m *testing.M) int {
 	return m.Run()
 }
 
-var trialsOfEtcd = flag.Bool("etcd", false, "tries faults of disks and what Kubernetes relies on with etcd too: what fails for both is the trial's fault")
+var etcdControl = flag.Bool("etcd", false, "tries faults of disks and what Kubernetes relies on with etcd too: what fails for both is the trial's fault")
 
 // skipUnlessEtcdControl marks a control run against etcd, which only validates the test itself and is skipped by default.
 func skipUnlessEtcdControl(t *testing.T) {
 	t.Helper()
-	if !*trialsOfEtcd {
+	if !*etcdControl {
 		testkit.SkipForSuite(t, "trials", "checks the test itself against etcd, and needs -etcd")
 	}
 }
 
-// installed returns the path of one of Debian's programs. If it is missing, the test
+// requireProgram returns the path of one of Debian's programs. If it is missing, the test
 // fails: a run with the tag interop must not skip it.
-func installed(t *testing.T, name string) string {
+func requireProgram(t *testing.T, name string) string {
 	t.Helper()
 	for _, dir := range append(filepath.SplitList(os.Getenv("PATH")), "/usr/sbin", "/sbin") {
 		path := filepath.Join(dir, name)
@@ -93,8 +93,8 @@ func writeFile(t testing.TB, path, text string) string {
 	return path
 }
 
-// contains fails for every part that text lacks.
-func contains(t testing.TB, what, text string, parts ...string) {
+// wantContains fails for every part that text lacks.
+func wantContains(t testing.TB, what, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(text, part) {

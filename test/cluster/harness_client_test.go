@@ -20,7 +20,7 @@ func client(t *testing.T, endpoints ...string) *clientv3.Client {
 	return c
 }
 
-func withAll() []clientv3.OpOption {
+func withAllKeys() []clientv3.OpOption {
 	return []clientv3.OpOption{clientv3.WithPrefix()}
 }
 

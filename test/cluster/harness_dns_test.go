@@ -12,17 +12,17 @@ import (
 	"time"
 )
 
-// zone holds the records of example.com, without the zone file's header; see zone.srv and zone.a.
+// zone holds the records of example.com, without the zone file's header; see zone.addSRV and zone.addA.
 type zone struct{ text strings.Builder }
 
-// srv adds a record of a service, such as _etcd-server-ssl._tcp. Targets are
+// addSRV adds a record of a service, such as _etcd-server-ssl._tcp. Targets are
 // relative to example.com.
-func (z *zone) srv(service, target, port string) {
+func (z *zone) addSRV(service, target, port string) {
 	fmt.Fprintf(&z.text, "%s IN SRV 0 0 %s %s\n", service, port, target)
 }
 
-// a adds an address.
-func (z *zone) a(host, addr string) { fmt.Fprintf(&z.text, "%s IN A %s\n", host, addr) }
+// addA adds an address.
+func (z *zone) addA(host, addr string) { fmt.Fprintf(&z.text, "%s IN A %s\n", host, addr) }
 
 // file returns the text of the zone file. The serial number distinguishes reloads.
 func (z *zone) file(serial int) string {
@@ -37,9 +37,9 @@ type nameServer struct {
 	proc *process
 }
 
-// bind9 serves a zone on an address and port of its own. prefix is an optional command prefix, such as
+// startBind9 serves a zone on an address and port of its own. prefix is an optional command prefix, such as
 // "ip netns exec NAME".
-func bind9(t *testing.T, z *zone, addr, port string, prefix ...string) *nameServer {
+func startBind9(t *testing.T, z *zone, addr, port string, prefix ...string) *nameServer {
 	t.Helper()
 	s := &nameServer{addr: net.JoinHostPort(addr, port), dir: t.TempDir()}
 	writeFile(t, filepath.Join(s.dir, "example.com.zone"), z.file(1))
@@ -52,13 +52,13 @@ options {
 controls { };
 zone "example.com" { type primary; file "example.com.zone"; };
 `, s.dir, port, addr))
-	s.proc = launch(t, "named", s.dir, append(prefix, installed(t, "named"), "-g", "-n", "1", "-c", conf)...)
+	s.proc = launch(t, "named", s.dir, append(prefix, requireProgram(t, "named"), "-g", "-n", "1", "-c", conf)...)
 	s.proc.AwaitOutput(30*time.Second, "all zones loaded", "running")
 	return s
 }
 
-// knot is like bind9, but runs Knot DNS.
-func knot(t *testing.T, z *zone, addr, port string) *nameServer {
+// startKnot is like bind9, but runs Knot DNS.
+func startKnot(t *testing.T, z *zone, addr, port string) *nameServer {
 	t.Helper()
 	s := &nameServer{addr: net.JoinHostPort(addr, port), dir: t.TempDir()}
 	writeFile(t, filepath.Join(s.dir, "example.com.zone"), z.file(1))
@@ -85,16 +85,16 @@ zone:
     file: example.com.zone
 `, s.dir, addr, port, filepath.Join(s.dir, "db")))
 
-	s.proc = launch(t, "knotd", s.dir, installed(t, "knotd"), "-c", conf)
+	s.proc = launch(t, "knotd", s.dir, requireProgram(t, "knotd"), "-c", conf)
 	s.proc.AwaitOutput(30*time.Second, "[example.com.] loaded", "server started")
 	return s
 }
 
-// onLoopback serves a zone on 127.0.0.1: bind9 listens only on addresses that
+// serveZoneOnLoopback serves a zone on 127.0.0.1: bind9 listens only on addresses that
 // an interface has.
-func onLoopback(t *testing.T, z *zone) *nameServer {
+func serveZoneOnLoopback(t *testing.T, z *zone) *nameServer {
 	t.Helper()
-	return bind9(t, z, "127.0.0.1", freePort(t))
+	return startBind9(t, z, "127.0.0.1", freePort(t))
 }
 
 // publish replaces the zone of a running bind9.

@@ -56,7 +56,7 @@ type fleet struct {
 	observers map[string]*clientv3.Client
 }
 
-func addressRecord(z *zone, h *host) { z.a("conclave", h.addr) }
+func addressRecord(z *zone, h *host) { z.addA("conclave", h.addr) }
 
 // newFleet starts the DNS server. records adds a host to its zone.
 func newFleet(t *testing.T, records func(*zone, *host), flags ...string) *fleet {
@@ -68,7 +68,7 @@ func newFleet(t *testing.T, records func(*zone, *host), flags ...string) *fleet 
 	needRoot(t)
 	f := &fleet{lan: newLAN(t, 0), t: t, records: records, secret: newSecret(t, t.TempDir()), serial: 1, procs: map[*host]*process{}}
 	f.flags = slices.Concat(flags, []string{"--cluster-size", "3", "--cluster-secret-file", "/etc/cluster.secret", "--data-dir", "/var/lib/conclave"})
-	f.dns = bind9(t, &zone{}, hubAddr, "53", f.hub.in()...)
+	f.dns = startBind9(t, &zone{}, hubAddr, "53", f.hub.command()...)
 	return f
 }
 
@@ -92,7 +92,7 @@ func (f *fleet) unlist(h *host) {
 // boot adds a host to DNS, and starts it.
 func (f *fleet) boot(h *host) *host {
 	f.t.Helper()
-	must(f.t, "", "cp", "-p", f.secret, filepath.Join(h.home, "etc", "cluster.secret"))
+	mustRun(f.t, "", "cp", "-p", f.secret, filepath.Join(h.home, "etc", "cluster.secret"))
 	f.list(append(f.listed, h)...)
 	f.start(h)
 	return h
@@ -100,13 +100,13 @@ func (f *fleet) boot(h *host) *host {
 
 func (f *fleet) start(h *host) {
 	f.t.Helper()
-	f.procs[h] = launch(f.t, h.name, h.home, h.in(append([]string{conclave}, f.flags...)...)...)
+	f.procs[h] = launch(f.t, h.name, h.home, h.command(append([]string{conclave}, f.flags...)...)...)
 }
 
 // unplug disconnects a host, so that its peers and clients get no response at all.
 func (f *fleet) unplug(h *host) {
 	f.t.Helper()
-	must(f.t, "", "ip", "-n", h.space, "link", "set", "eth0", "down")
+	mustRun(f.t, "", "ip", "-n", h.namespace, "link", "set", "eth0", "down")
 }
 
 // shutDown, crash and powerOff are the ways in which a host goes down.
@@ -118,7 +118,7 @@ func (f *fleet) powerOff(h *host) { f.unplug(h); f.procs[h].Kill() }
 func (f *fleet) wipe(h *host) {
 	f.t.Helper()
 	f.procs[h].Kill()
-	must(f.t, "", "rm", "-r", h.dataDir())
+	mustRun(f.t, "", "rm", "-r", h.dataDir())
 	f.start(h)
 }
 
@@ -135,7 +135,7 @@ func (f *fleet) dial(ctx context.Context, network, addr string) (net.Conn, error
 	}
 	defer own.Close()
 
-	hub, err := os.Open(filepath.Join("/run/netns", f.hub.space))
+	hub, err := os.Open(filepath.Join("/run/netns", f.hub.namespace))
 	if err != nil {
 		return nil, err
 	}
@@ -161,14 +161,14 @@ func (f *fleet) resolver() *net.Resolver {
 	}}
 }
 
-// formed waits for the first cluster, and issues the certificate of all clients.
-func (f *fleet) formed() {
+// awaitFormed waits for the first cluster, and issues the certificate of all clients.
+func (f *fleet) awaitFormed() {
 	f.t.Helper()
 	for _, h := range f.listed {
 		f.procs[h].AwaitOutput(fleetTimeout, "serving client traffic securely")
 	}
 
-	must(f.t, f.hub.home, conclave, "cert", "issue", "admin", "--cluster-secret-file", f.secret, "--data-dir", f.listed[0].dataDir())
+	mustRun(f.t, f.hub.home, conclave, "cert", "issue", "admin", "--cluster-secret-file", f.secret, "--data-dir", f.listed[0].dataDir())
 	file := func(name string) string { return filepath.Join(f.hub.home, name) }
 	config, err := clientv3.NewClientConfig(&clientv3.ConfigSpec{
 		Secure: &clientv3.SecureConfig{Cert: file("admin.pem"), Key: file("admin-key.pem"), Cacert: file("ca.pem")},
@@ -288,7 +288,7 @@ type fleetWriters struct {
 func (f *fleet) startWriters() *fleetWriters {
 	byName := f.client(fleetName)
 	byAddresses := f.client(fleetName)
-	w := &fleetWriters{f: f, Load: testproc.StartLoad(20*time.Millisecond, retrying(byName), retrying(byAddresses))}
+	w := &fleetWriters{f: f, Load: testproc.StartLoad(20*time.Millisecond, retryingWriter(byName), retryingWriter(byAddresses))}
 	var resolving sync.WaitGroup
 	resolving.Go(func() { w.resolve(f.t.Context(), byAddresses) })
 	f.t.Cleanup(func() {
@@ -314,8 +314,8 @@ func (w *fleetWriters) resolve(ctx context.Context, c *clientv3.Client) {
 	}
 }
 
-// retrying returns a writer that retries each write for retryBudget.
-func retrying(c *clientv3.Client) testproc.Writer {
+// retryingWriter returns a writer that retries each write for retryBudget.
+func retryingWriter(c *clientv3.Client) testproc.Writer {
 	return func(ctx context.Context, key string) (int64, error) {
 		for began := time.Now(); ; {
 			revision, err := createKey(ctx, c, key)

@@ -22,10 +22,10 @@ type (
 
 var (
 	launch   = testproc.Launch
-	output   = testproc.Try
-	must     = testproc.Run
+	tryRun   = testproc.Try
+	mustRun  = testproc.Run
 	tail     = testproc.Tail
-	realTool = testproc.Tool
+	toolPath = testproc.Tool
 )
 
 const serveTimeout = testproc.ReadyTimeout
@@ -73,7 +73,7 @@ func start(t *testing.T, n int, secure bool) *group {
 func newSecret(t *testing.T, dir string) string {
 	t.Helper()
 	path := filepath.Join(dir, "cluster.secret")
-	must(t, dir, conclave, "cluster-secret", "new", "--out", path)
+	mustRun(t, dir, conclave, "cluster-secret", "new", "--out", path)
 	return path
 }
 
@@ -85,9 +85,9 @@ func zoneOf(g *group) *zone {
 		suffix = "-ssl"
 	}
 	for _, m := range g.Members {
-		z.srv("_etcd-server"+suffix+"._tcp", m.Name, m.PeerPort)
-		z.srv("_etcd-client"+suffix+"._tcp", m.Name, m.ClientPort)
-		z.a(m.Name, m.IP)
+		z.addSRV("_etcd-server"+suffix+"._tcp", m.Name, m.PeerPort)
+		z.addSRV("_etcd-client"+suffix+"._tcp", m.Name, m.ClientPort)
+		z.addA(m.Name, m.IP)
 	}
 	return z
 }
@@ -100,8 +100,8 @@ func findByDNS(g *group, server *nameServer) {
 	}
 }
 
-// sameMemberList fails unless all members name the same cluster with the same members.
-func sameMemberList(g *group) {
+// wantSameMemberList fails unless all members name the same cluster with the same members.
+func wantSameMemberList(g *group) {
 	g.T.Helper()
 	var first string
 	for _, m := range g.Members {

@@ -23,11 +23,11 @@ const initialWindow = 65535
 // A rawConn is a misbehaving gRPC client connection: its flow-control window lets the server send only headers,
 // and it does not read them.
 type rawConn struct {
-	t    *testing.T
-	conn net.Conn
-	fr   *http2.Framer
-	next uint32
-	room map[uint32]int // remaining send window by stream; 0 is the connection
+	t            *testing.T
+	conn         net.Conn
+	fr           *http2.Framer
+	nextStreamID uint32
+	sendWindow   map[uint32]int // remaining send window by stream; 0 is the connection
 }
 
 func dialRaw(t *testing.T, endpoint string) *rawConn {
@@ -45,7 +45,7 @@ func dialRaw(t *testing.T, endpoint string) *rawConn {
 	if _, err := io.WriteString(conn, http2.ClientPreface); err != nil {
 		t.Fatal(err)
 	}
-	c := &rawConn{t: t, conn: conn, fr: http2.NewFramer(conn, conn), next: 1, room: map[uint32]int{0: initialWindow}}
+	c := &rawConn{t: t, conn: conn, fr: http2.NewFramer(conn, conn), nextStreamID: 1, sendWindow: map[uint32]int{0: initialWindow}}
 	if err := c.fr.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0}); err != nil {
 		t.Fatal(err)
 	}
@@ -55,9 +55,9 @@ func dialRaw(t *testing.T, endpoint string) *rawConn {
 // open begins a call and returns its stream.
 func (c *rawConn) open(method string) uint32 {
 	c.t.Helper()
-	id := c.next
-	c.next += 2 // clients use odd stream IDs
-	c.room[id] = initialWindow
+	id := c.nextStreamID
+	c.nextStreamID += 2 // clients use odd stream IDs
+	c.sendWindow[id] = initialWindow
 
 	var block bytes.Buffer
 	enc := hpack.NewEncoder(&block)
@@ -101,8 +101,8 @@ func (c *rawConn) data(stream uint32, data []byte) {
 	if err := c.fr.WriteData(stream, false, data); err != nil {
 		c.t.Fatal(err)
 	}
-	c.room[0] -= len(data)
-	c.room[stream] -= len(data)
+	c.sendWindow[0] -= len(data)
+	c.sendWindow[stream] -= len(data)
 }
 
 // flood sends a message up to n times, as flow control allows, and returns the number sent. It gives up when the
@@ -138,13 +138,13 @@ func (c *rawConn) flood(stream uint32, msg proto.Message, n int) (sent int) {
 	})
 
 	for ; sent < n; sent++ {
-		for c.room[0] < len(data) || c.room[stream] < len(data) {
+		for c.sendWindow[0] < len(data) || c.sendWindow[stream] < len(data) {
 			select {
 			case u, ok := <-updates:
 				if !ok {
 					c.t.Fatalf("the server ended the stream after %d messages", sent)
 				}
-				c.room[u.StreamID] += int(u.Increment)
+				c.sendWindow[u.StreamID] += int(u.Increment)
 			case <-time.After(2 * time.Second):
 				return sent
 			}

@@ -20,7 +20,7 @@ func startInProcess(t *testing.T) *inProcess {
 	t.Helper()
 	return &inProcess{Cluster: testcluster.Start(t, 3, testcluster.Options{
 		Secure: true, ElectionTimeout: 2 * time.Second, // with more, the shortest TTL would exceed that of kubeLease
-		Configure: func(_ int, cfg *daemon.Config) { cfg.WatchProgressInterval = kubeProgress },
+		Configure: func(_ int, cfg *daemon.Config) { cfg.WatchProgressInterval = kubeProgressInterval },
 	})}
 }
 
@@ -35,9 +35,9 @@ func (s *inProcess) config(members ...int) clientv3.Config {
 	return cfg
 }
 
-func (s *inProcess) leader() int      { return s.Leader() }
-func (s *inProcess) end(member int)   { s.Members[member].Stop() }
-func (s *inProcess) begin(member int) { s.Members[member].Launch() }
+func (s *inProcess) leader() int            { return s.Leader() }
+func (s *inProcess) stopMember(member int)  { s.Members[member].Stop() }
+func (s *inProcess) startMember(member int) { s.Members[member].Launch() }
 
 // launchAll starts members, and waits until all of them serve.
 func launchAll(members ...*testcluster.Member) {

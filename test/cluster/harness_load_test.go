@@ -16,10 +16,10 @@ import (
 
 // The pauses of a load's writers.
 const (
-	// briskLoad has a write in flight at nearly every moment, as a kill needs.
-	briskLoad = 5 * time.Millisecond
-	// lightLoad is for tests that run for a long time, and only need writes to continue.
-	lightLoad = 40 * time.Millisecond
+	// heavyLoadPause has a write in flight at nearly every moment, as a kill needs.
+	heavyLoadPause = 5 * time.Millisecond
+	// lightLoadPause is for tests that run for a long time, and only need writes to continue.
+	lightLoadPause = 40 * time.Millisecond
 )
 
 // watchRevision reads a member's local state until the test ends, also across its restarts. Its revision must

@@ -19,7 +19,7 @@ type processes struct {
 func startProcesses(t *testing.T, program string) *processes {
 	t.Helper()
 	s := &processes{group: newGroup(t, 3, false), flags: []string{
-		"--heartbeat-interval", "50", "--election-timeout", "500", "--watch-progress-notify-interval", kubeProgress.String(),
+		"--heartbeat-interval", "50", "--election-timeout", "500", "--watch-progress-notify-interval", kubeProgressInterval.String(),
 	}}
 	s.Program = program
 	s.Launch(s.flags...)
@@ -35,6 +35,6 @@ func (s *processes) config(members ...int) clientv3.Config {
 	return clientv3.Config{Endpoints: s.ClientConfig(chosen...).Endpoints}
 }
 
-func (s *processes) leader() int      { return slices.Index(s.Members, s.Leader()) }
-func (s *processes) end(member int)   { s.Members[member].Proc.Kill() }
-func (s *processes) begin(member int) { s.Members[member].Launch(s.flags...) }
+func (s *processes) leader() int            { return slices.Index(s.Members, s.Leader()) }
+func (s *processes) stopMember(member int)  { s.Members[member].Proc.Kill() }
+func (s *processes) startMember(member int) { s.Members[member].Launch(s.flags...) }

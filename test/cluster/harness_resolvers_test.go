@@ -47,7 +47,7 @@ func newSRVCluster(t *testing.T) *srvCluster {
 		h.writeEtc(t, "resolv.conf", "nameserver "+firstNameServer, "nameserver "+secondNameServer)
 	}
 
-	c.dns = bind9(t, &zone{}, hubAddr, "53", c.hub.in()...)
+	c.dns = startBind9(t, &zone{}, hubAddr, "53", c.hub.command()...)
 	c.startNameServers()
 	return c
 }
@@ -55,14 +55,14 @@ func newSRVCluster(t *testing.T) *srvCluster {
 func newSRVFleet(t *testing.T, l *lan, size int) *fleet {
 	flags := []string{"--discovery-srv", "example.com", "--cluster-size", fmt.Sprint(size), "--autopilot", "--data-dir", "/var/lib/conclave"}
 	records := func(z *zone, h *host) {
-		z.a(h.name, h.addr)
-		z.srv("_etcd-server-ssl._tcp", h.name, "2380")
-		z.srv("_etcd-client-ssl._tcp", h.name, "2379")
+		z.addA(h.name, h.addr)
+		z.addSRV("_etcd-server-ssl._tcp", h.name, "2380")
+		z.addSRV("_etcd-client-ssl._tcp", h.name, "2379")
 	}
 	return &fleet{lan: l, t: t, flags: flags, records: records, serial: 1, procs: map[*host]*process{}}
 }
 
-func inDNSSuite(t *testing.T) {
+func skipUnlessDNSSuite(t *testing.T) {
 	t.Helper()
 	if *resolverDir == "" {
 		testkit.SkipForSuite(t, "dns", "needs root, systemd-resolved and dnsmasq")
@@ -90,12 +90,12 @@ func (c *srvCluster) serveZone(addr string) *nameServer {
 		c.records(z, h)
 	}
 
-	must(c.t, "", "ip", "-n", c.hub.space, "addr", "replace", addr+"/24", "dev", "eth0")
-	return bind9(c.t, z, addr, "53", c.hub.in()...)
+	mustRun(c.t, "", "ip", "-n", c.hub.namespace, "addr", "replace", addr+"/24", "dev", "eth0")
+	return startBind9(c.t, z, addr, "53", c.hub.command()...)
 }
 
-// silence makes the server ignore queries. Its port stays open, so that the kernel refuses none.
-func (s *nameServer) silence(t *testing.T) {
+// ignoreQueries makes the server ignore queries. Its port stays open, so that the kernel refuses none.
+func (s *nameServer) ignoreQueries(t *testing.T) {
 	t.Helper()
 	testkit.Must(t, s.proc.Pause())
 }
@@ -109,27 +109,27 @@ func (h *host) writeEtc(t *testing.T, name string, lines ...string) {
 	testkit.Must(t, os.Chmod(path, 0o644))
 }
 
-// booted is like in, but the command also has the host's own name, /run and saved contexts.
-func (h *host) booted(argv ...string) []string {
+// isolatedCommand is like in, but the command also has the host's own name, /run and saved contexts.
+func (h *host) isolatedCommand(argv ...string) []string {
 	const script = `hostname "$1"; shift; mkdir -p "$0/run/systemd"; mount --bind "$0/run" /run; XDG_CONFIG_HOME="$0/config" exec "$@"`
-	return h.in(slices.Concat([]string{"unshare", "--uts", "sh", "-ec", script, h.home, h.name}, argv)...)
+	return h.command(slices.Concat([]string{"unshare", "--uts", "sh", "-ec", script, h.home, h.name}, argv)...)
 }
 
 // runConclave runs a command of conclave on the host.
 func (h *host) runConclave(args ...string) (string, error) {
-	return testproc.Try(h.home, "", h.booted(append([]string{conclave}, args...)...)...)
+	return testproc.Try(h.home, "", h.isolatedCommand(append([]string{conclave}, args...)...)...)
 }
 
-// renumber replaces the host's address.
-func (c *srvCluster) renumber(h *host, addr string) {
+// changeAddress replaces the host's address.
+func (c *srvCluster) changeAddress(h *host, addr string) {
 	c.t.Helper()
-	must(c.t, "", "ip", "-n", h.space, "addr", "del", h.addr+"/24", "dev", "eth0")
+	mustRun(c.t, "", "ip", "-n", h.namespace, "addr", "del", h.addr+"/24", "dev", "eth0")
 	h.addr = addr
 	h.connect(c.t)
 
 	// The address may have belonged to another host.
 	for _, neighbor := range append([]*host{c.hub}, c.hosts...) {
-		must(c.t, "", "ip", "-n", neighbor.space, "neigh", "flush", "all")
+		mustRun(c.t, "", "ip", "-n", neighbor.namespace, "neigh", "flush", "all")
 	}
 }
 
@@ -140,7 +140,7 @@ func (h *host) startResolved(t *testing.T) {
 	h.writeEtc(t, "machine-id", "0123456789abcdef0123456789abcdef")
 	h.writeEtc(t, "systemd/resolved.conf", "[Resolve]", "DNS="+firstNameServer+" "+secondNameServer,
 		"Domains=example.com", "FallbackDNS=", "LLMNR=no", "MulticastDNS=no")
-	must(t, h.home, "ln", "-sf", "/run/systemd/resolve/stub-resolv.conf", "etc/resolv.conf")
+	mustRun(t, h.home, "ln", "-sf", "/run/systemd/resolve/stub-resolv.conf", "etc/resolv.conf")
 
 	h.startResolver(t, "systemd-resolved")
 }
@@ -165,11 +165,11 @@ func (h *host) startResolver(t *testing.T, program string, args ...string) {
 	h.writeEtc(t, "nsswitch.conf", "hosts: files dns")
 
 	argv := []string{"env", "SYSTEMD_LOG_TARGET=console", "LD_LIBRARY_PATH=" + *resolverDir, filepath.Join(*resolverDir, program)}
-	launch(t, h.name+"-"+program, h.home, h.booted(append(argv, args...)...)...)
+	launch(t, h.name+"-"+program, h.home, h.isolatedCommand(append(argv, args...)...)...)
 
-	dig := installed(t, "dig")
-	testproc.Retry(t, h.home, "2380", h.booted(dig, "+short", "_etcd-server-ssl._tcp.example.com", "SRV")...)
-	testproc.Retry(t, h.home, "127.0.1.1", h.booted(dig, "+short", fullName)...)
+	dig := requireProgram(t, "dig")
+	testproc.Retry(t, h.home, "2380", h.isolatedCommand(dig, "+short", "_etcd-server-ssl._tcp.example.com", "SRV")...)
+	testproc.Retry(t, h.home, "127.0.1.1", h.isolatedCommand(dig, "+short", fullName)...)
 }
 
 // followReadme runs the commands of the README's section "A cluster on three hosts".
@@ -183,7 +183,7 @@ func (c *srvCluster) followReadme() {
 	c.form()
 
 	c.run(first, "join-token", "create", "--user", "root")
-	must(c.t, first.home, "mv", "root.token", c.workstation.home)
+	mustRun(c.t, first.home, "mv", "root.token", c.workstation.home)
 	c.run(c.workstation, "cert", "request", "--join-token-file", "root.token", "--save-context", "prod")
 	c.awaitHealthy("after forming")
 }
@@ -196,7 +196,7 @@ func (c *srvCluster) createSecret() {
 
 func (c *srvCluster) copySecret(h *host) {
 	c.t.Helper()
-	must(c.t, "", "install", "-D", "-m", "600", c.secret, filepath.Join(h.home, readmeSecret))
+	mustRun(c.t, "", "install", "-D", "-m", "600", c.secret, filepath.Join(h.home, readmeSecret))
 }
 
 func (c *srvCluster) form() {
@@ -205,7 +205,7 @@ func (c *srvCluster) form() {
 	for _, h := range c.members {
 		c.procs[h].AwaitOutput(srvTimeout, "serving client traffic securely")
 	}
-	c.formed()
+	c.awaitFormed()
 }
 
 func (c *srvCluster) run(h *host, args ...string) {
@@ -217,7 +217,7 @@ func (c *srvCluster) run(h *host, args ...string) {
 func (c *srvCluster) startMembers(hosts ...*host) {
 	c.t.Helper()
 	for _, h := range hosts {
-		c.procs[h] = launch(c.t, h.name, h.home, h.booted(append([]string{conclave}, c.flags...)...)...)
+		c.procs[h] = launch(c.t, h.name, h.home, h.isolatedCommand(append([]string{conclave}, c.flags...)...)...)
 	}
 }
 
@@ -278,7 +278,7 @@ func (c *srvCluster) startWriter() *testproc.Load {
 	client := c.client(c.hostname(c.members[0]))
 	client.SetEndpoints(endpoints...)
 
-	load := testproc.StartLoad(100*time.Millisecond, retrying(client))
+	load := testproc.StartLoad(100*time.Millisecond, retryingWriter(client))
 	c.t.Cleanup(load.Stop)
 	load.AwaitWrites(c.t, srvTimeout, 10)
 	return load

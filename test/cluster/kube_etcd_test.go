@@ -8,5 +8,5 @@ import "testing"
 func TestKube_contractOfEtcd(t *testing.T) {
 	t.Parallel()
 	skipUnlessEtcdControl(t)
-	kubeContract(t, startProcesses(t, realTool(t, "etcd")))
+	kubeContract(t, startProcesses(t, toolPath(t, "etcd")))
 }

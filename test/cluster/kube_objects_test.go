@@ -17,7 +17,7 @@ import (
 // kubeHealth checks the health probe, which accepts an empty response but no error.
 func kubeHealth(k *kube) {
 	resp, err := k.KV.Get(k.ctx, "/registry/health")
-	k.ok(err)
+	k.must(err)
 	if resp.Count != 0 || resp.Header.Revision < 1 {
 		k.t.Errorf("%v", resp)
 	}
@@ -29,13 +29,13 @@ func kubeGet(k *kube) {
 	second := k.put("a", "2", first)
 	for revision, want := range map[int64]string{0: "2", first: "1", second: "2"} {
 		resp, err := k.Kubernetes.Get(k.ctx, k.key("a"), kubernetes.GetOptions{Revision: revision})
-		k.ok(err)
+		k.must(err)
 		if resp.KV == nil || string(resp.KV.Value) != want || resp.Revision < second {
 			k.t.Errorf("at %d: %+v, want the value %s", revision, resp, want)
 		}
 	}
 	resp, err := k.Kubernetes.Get(k.ctx, k.key("none"), kubernetes.GetOptions{})
-	k.ok(err)
+	k.must(err)
 	if resp.KV != nil || resp.Revision != second {
 		k.t.Errorf("missing object: %+v, want the revision %d", resp, second)
 	}
@@ -53,11 +53,11 @@ func kubeListInPages(k *kube) {
 	start := k.prefix
 	for n := 0; ; n++ {
 		resp, err := k.KV.Get(k.ctx, start, clientv3.WithRange(clientv3.GetPrefixRangeEnd(k.prefix)), clientv3.WithLimit(page), clientv3.WithRev(revision))
-		k.ok(err)
+		k.must(err)
 		if resp.Count != int64(objects-page*n) || resp.More != (objects > page*(n+1)) {
 			k.t.Errorf("page %d: count %d, more %t", n, resp.Count, resp.More)
 		}
-		if now := k.now(); resp.Header.Revision != now {
+		if now := k.currentRevision(); resp.Header.Revision != now {
 			k.t.Errorf("page %d has the revision %d in its header, the current one is %d", n, resp.Header.Revision, now)
 		}
 
@@ -101,7 +101,7 @@ func kubeCountAndKeys(k *kube) {
 	}
 
 	resp, err := k.KV.Get(k.ctx, k.prefix, clientv3.WithPrefix(), clientv3.WithKeysOnly())
-	k.ok(err)
+	k.must(err)
 	if len(resp.Kvs) != objects || resp.Count != objects {
 		k.t.Errorf("keys: %d of %d", len(resp.Kvs), resp.Count)
 	}
@@ -160,14 +160,14 @@ func kubeUpdate(k *kube) {
 	first := k.create("a", "1")
 	second := k.put("a", "2", first)
 	stale, err := k.Kubernetes.OptimisticPut(k.ctx, k.key("a"), []byte("3"), first, kubernetes.PutOptions{GetOnFailure: true})
-	k.ok(err)
+	k.must(err)
 	if stale.Succeeded || stale.KV == nil || string(stale.KV.Value) != "2" || stale.KV.ModRevision != second || stale.Revision != second {
 		k.t.Errorf("an update from an old revision: %+v", stale)
 	}
 
 	resp, err := k.Txn(k.ctx).If(clientv3.Compare(clientv3.ModRevision(k.key("a")), "=", second)).
 		Then(clientv3.OpPut(k.key("a"), "3")).Else(clientv3.OpGet(k.key("a"))).Commit()
-	k.ok(err)
+	k.must(err)
 	put := resp.Responses[0].GetResponsePut()
 	if !resp.Succeeded || put.GetHeader().GetRevision() != second+1 || resp.Header.Revision != second+1 {
 		k.t.Errorf("the transaction's response is %v", resp)
@@ -183,7 +183,7 @@ func kubeDelete(k *kube) {
 	second := k.put("a", "2", first)
 
 	stale, err := k.Kubernetes.OptimisticDelete(k.ctx, k.key("a"), first, kubernetes.DeleteOptions{GetOnFailure: true})
-	k.ok(err)
+	k.must(err)
 	if stale.Succeeded || stale.KV == nil || stale.KV.ModRevision != second || stale.Revision != second {
 		k.t.Errorf("a delete from an old revision: %+v", stale)
 	}
@@ -191,7 +191,7 @@ func kubeDelete(k *kube) {
 	for n, succeeds := range []bool{true, false} {
 		resp, err := k.Txn(k.ctx).If(clientv3.Compare(clientv3.ModRevision(k.key("a")), "=", second)).
 			Then(clientv3.OpDelete(k.key("a"))).Else(clientv3.OpGet(k.key("a"))).Commit()
-		k.ok(err)
+		k.must(err)
 		inner := resp.Responses[0].GetResponseDeleteRange().GetHeader()
 		if !succeeds {
 			inner = resp.Responses[0].GetResponseRange().GetHeader()
@@ -223,7 +223,7 @@ func kubeRevisions(k *kube) {
 		}
 		for m, c := range readers {
 			resp, err := c.Kubernetes.Get(k.ctx, k.key("a"), kubernetes.GetOptions{})
-			k.ok(err)
+			k.must(err)
 			if resp.Revision < last || resp.KV == nil || resp.KV.ModRevision != last {
 				k.t.Errorf("member %d returned %+v after revision %d was acknowledged", m, resp, last)
 			}
@@ -262,7 +262,7 @@ func kubeFeatures(k *kube) {
 	cfg := k.sys.config()
 	for _, e := range cfg.Endpoints {
 		s, err := k.Status(k.ctx, e)
-		k.ok(err)
+		k.must(err)
 		var v [3]int
 		n, err := fmt.Sscanf(s.Version, "%d.%d.%d", &v[0], &v[1], &v[2])
 		if err != nil || n != 3 || s.Version != fmt.Sprintf("%d.%d.%d", v[0], v[1], v[2]) {
@@ -281,7 +281,7 @@ func kubeFeatures(k *kube) {
 // large.
 func kubeLargeObjects(k *kube) {
 	const objects = 8
-	before := k.now()
+	before := k.currentRevision()
 	ch := k.watch(before)
 	value := bytes.Repeat([]byte("x"), 1400<<10)
 	for i := range objects {
@@ -295,7 +295,7 @@ func kubeLargeObjects(k *kube) {
 	}
 
 	resp, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{})
-	k.ok(err)
+	k.must(err)
 	for _, kv := range resp.Kvs {
 		if !bytes.Equal(kv.Value, value) {
 			k.t.Errorf("%s has %d bytes", kv.Key, len(kv.Value))
@@ -311,5 +311,5 @@ func kubeLargeObjects(k *kube) {
 	}
 
 	_, err = k.Delete(k.ctx, k.prefix, clientv3.WithPrefix())
-	k.ok(err)
+	k.must(err)
 }

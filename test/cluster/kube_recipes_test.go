@@ -60,7 +60,7 @@ func recipeSTM(k *kube) {
 	for i := range accounts {
 		kv := k.object(i)
 		n, err := strconv.Atoi(string(kv.Value))
-		k.ok(err)
+		k.must(err)
 		sum += n
 		versions += kv.Version - 1
 	}
@@ -73,7 +73,7 @@ func recipeSTM(k *kube) {
 func (k *kube) session(members ...int) *concurrency.Session {
 	k.t.Helper()
 	s, err := concurrency.NewSession(k.dial(members...).Client, concurrency.WithTTL(10), concurrency.WithContext(k.ctx))
-	k.ok(err)
+	k.must(err)
 	k.t.Cleanup(func() { s.Close() })
 	return s
 }
@@ -143,14 +143,14 @@ func recipeElection(k *kube) {
 		}
 	}
 
-	k.ok(candidates[0].Campaign(k.ctx, "first"))
+	k.must(candidates[0].Campaign(k.ctx, "first"))
 	expectLeader("first")
-	k.ok(candidates[0].Proclaim(k.ctx, "first, again"))
+	k.must(candidates[0].Proclaim(k.ctx, "first, again"))
 	expectLeader("first, again")
 
 	elected := make(chan error, 1)
 	go func() { elected <- candidates[1].Campaign(k.ctx, "second") }()
-	testkit.UntilNoError(k.t, kubeLimit, "a second candidate", func() error {
+	testkit.UntilNoError(k.t, kubeTimeout, "a second candidate", func() error {
 		resp, err := k.KV.Get(k.ctx, k.key("office"), clientv3.WithPrefix(), clientv3.WithCountOnly())
 		if err == nil && resp.Count != 2 {
 			err = fmt.Errorf("%d candidates", resp.Count)
@@ -158,30 +158,30 @@ func recipeElection(k *kube) {
 		return err
 	})
 
-	k.ok(candidates[0].Resign(k.ctx))
-	k.ok(<-elected)
+	k.must(candidates[0].Resign(k.ctx))
+	k.must(<-elected)
 	expectLeader("second")
 
 	go func() { elected <- candidates[2].Campaign(k.ctx, "third") }()
-	k.ok(sessions[1].Close())
-	k.ok(<-elected)
+	k.must(sessions[1].Close())
+	k.must(<-elected)
 	expectLeader("third")
 }
 
 // recipeEndpoints: services find each other by etcd's naming package.
 func recipeEndpoints(k *kube) {
 	m, err := endpoints.NewManager(k.Client.Client, k.prefix+"service")
-	k.ok(err)
+	k.must(err)
 	name := func(n int) string { return fmt.Sprintf("%sservice/%d", k.prefix, n) }
-	k.ok(m.AddEndpoint(k.ctx, name(1), endpoints.Endpoint{Addr: "10.0.0.1:80"}))
+	k.must(m.AddEndpoint(k.ctx, name(1), endpoints.Endpoint{Addr: "10.0.0.1:80"}))
 
 	updates, err := m.NewWatchChannel(k.ctx)
-	k.ok(err)
+	k.must(err)
 	if first := <-updates; len(first) != 1 || first[0].Endpoint.Addr != "10.0.0.1:80" {
 		k.t.Fatalf("the watch began with %+v", first)
 	}
 
-	k.ok(m.Update(k.ctx, []*endpoints.UpdateWithOpts{
+	k.must(m.Update(k.ctx, []*endpoints.UpdateWithOpts{
 		endpoints.NewAddUpdateOpts(name(2), endpoints.Endpoint{Addr: "10.0.0.2:80"}),
 		endpoints.NewDeleteUpdateOpts(name(1)),
 	}))
@@ -195,7 +195,7 @@ func recipeEndpoints(k *kube) {
 		k.t.Errorf("the watch saw %v, want %v", got, want)
 	}
 
-	testkit.UntilNoError(k.t, kubeLimit, "the list", func() error { // the list is a serializable read, so it may lag
+	testkit.UntilNoError(k.t, kubeTimeout, "the list", func() error { // the list is a serializable read, so it may lag
 		list, err := m.List(k.ctx)
 		if err == nil && (len(list) != 1 || list[name(2)].Addr != "10.0.0.2:80") {
 			err = fmt.Errorf("%v", list)
@@ -211,7 +211,7 @@ func recipeLeasing(k *kube) {
 	var kvs []clientv3.KV
 	for i := range 2 {
 		kv, stop, err := leasing.NewKV(k.dial(i).Client, k.key("leases/"), concurrency.WithTTL(10))
-		k.ok(err)
+		k.must(err)
 		k.t.Cleanup(stop)
 		kvs = append(kvs, kv)
 	}
@@ -220,12 +220,12 @@ func recipeLeasing(k *kube) {
 	for n := range rounds {
 		want := strconv.Itoa(n)
 		_, err := kvs[n%2].Put(k.ctx, key, want)
-		k.ok(err)
+		k.must(err)
 
 		for i, kv := range kvs {
 			for range 2 { // the second is cached
 				resp, err := kv.Get(k.ctx, key)
-				k.ok(err)
+				k.must(err)
 				if len(resp.Kvs) != 1 || string(resp.Kvs[0].Value) != want {
 					k.t.Fatalf("round %d: client %d returned %v", n, i, resp.Kvs)
 				}
@@ -244,11 +244,11 @@ func recipeOrdering(k *kube) {
 	last := int64(0)
 	for n := range 30 {
 		_, err := k.Put(k.ctx, k.key("a"), strconv.Itoa(n))
-		k.ok(err)
+		k.must(err)
 		for range 3 {
 			onViolation = ordering.NewOrderViolationSwitchEndpointClosure(k.Client.Client)
 			resp, err := kv.Get(k.ctx, k.key("a"), clientv3.WithSerializable())
-			k.ok(err)
+			k.must(err)
 			if resp.Header.Revision < last {
 				k.t.Fatalf("revision %d after %d", resp.Header.Revision, last)
 			}
@@ -265,11 +265,11 @@ func recipeNamespace(k *kube) {
 	ch := watcher.Watch(k.ctx, "", clientv3.WithPrefix())
 
 	granted, err := lease.Grant(k.ctx, 60)
-	k.ok(err)
+	k.must(err)
 	_, err = kv.Put(k.ctx, "a", "1", clientv3.WithLease(granted.ID))
-	k.ok(err)
+	k.must(err)
 	resp, err := kv.Txn(k.ctx).If(clientv3.Compare(clientv3.Value("a"), "=", "1")).Then(clientv3.OpPut("b", "2"), clientv3.OpGet("a")).Commit()
-	k.ok(err)
+	k.must(err)
 	if !resp.Succeeded || string(resp.Responses[1].GetResponseRange().Kvs[0].Key) != "a" {
 		k.t.Errorf("%v", resp)
 	}
@@ -289,7 +289,7 @@ func recipeNamespace(k *kube) {
 	}
 
 	_, err = lease.Revoke(k.ctx, granted.ID)
-	k.ok(err)
+	k.must(err)
 	if ev := k.events(ch, 1)[0]; string(ev.Kv.Key) != "a" || ev.Type != clientv3.EventTypeDelete {
 		k.t.Errorf("%v", ev)
 	}

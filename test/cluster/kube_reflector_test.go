@@ -16,7 +16,7 @@ import (
 // kube-apiserver's do.
 type reflector struct {
 	cancel context.CancelFunc
-	wait   sync.WaitGroup
+	wg     sync.WaitGroup
 	lists  int
 
 	mu    sync.Mutex
@@ -28,22 +28,22 @@ func startReflector(k *kube) *reflector {
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(k.ctx))
 	r := &reflector{cancel: cancel}
 	c := k.dial()
-	r.wait.Go(func() {
+	r.wg.Go(func() {
 		for ctx.Err() == nil {
-			if err := r.round(ctx, k, c); err != nil && ctx.Err() == nil {
+			if err := r.listAndWatch(ctx, k, c); err != nil && ctx.Err() == nil {
 				k.t.Logf("the reflector lists again: %v", err)
 			}
 		}
 	})
-	k.t.Cleanup(func() { cancel(); r.wait.Wait() })
+	k.t.Cleanup(func() { cancel(); r.wg.Wait() })
 	return r
 }
 
 // errInconsistentWatch means that a watch delivered inconsistent data.
 var errInconsistentWatch = errors.New("a watch delivered inconsistent data")
 
-// round lists into a new cache, and applies watch events to it until the watch fails.
-func (r *reflector) round(ctx context.Context, k *kube, c *kubernetes.Client) error {
+// listAndWatch lists into a new cache, and applies watch events to it until the watch fails.
+func (r *reflector) listAndWatch(ctx context.Context, k *kube, c *kubernetes.Client) error {
 	listCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	list, err := c.Kubernetes.List(listCtx, k.prefix, kubernetes.ListOptions{})
 	cancel()
@@ -63,7 +63,7 @@ func (r *reflector) round(ctx context.Context, k *kube, c *kubernetes.Client) er
 		if err := resp.Err(); err != nil {
 			return err
 		}
-		if err := cache.note(resp); err != nil {
+		if err := cache.apply(resp); err != nil {
 			k.t.Error(errors.Join(errInconsistentWatch, err))
 			return err
 		}
@@ -76,17 +76,17 @@ func (r *reflector) round(ctx context.Context, k *kube, c *kubernetes.Client) er
 func (r *reflector) stop(k *kube) (lists int) {
 	k.t.Helper()
 	list, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{})
-	k.ok(err)
-	testkit.UntilNoError(k.t, kubeLimit, "the reflector to catch up", func() error {
+	k.must(err)
+	testkit.UntilNoError(k.t, kubeTimeout, "the reflector to catch up", func() error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if r.cache == nil {
 			return errors.New("the reflector has no cache yet")
 		}
-		return r.cache.differs(list)
+		return r.cache.compare(list)
 	})
 	r.cancel()
-	r.wait.Wait()
+	r.wg.Wait()
 	return r.lists
 }
 
@@ -96,16 +96,16 @@ func (k *kube) awaitFresh(ctx context.Context, cache *cacher, want int64, began 
 	k.t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
-	timeout := time.After(kubeLimit) // kube-apiserver waits 3 s, but a busy machine can stall for that long
+	timeout := time.After(kubeTimeout) // kube-apiserver waits 3 s, but a busy machine can stall for that long
 	for {
-		revision, advanced := cache.at()
+		revision, advanced := cache.current()
 		if revision >= want {
 			return time.Since(began)
 		}
 		select {
 		case <-advanced:
 		case <-tick.C:
-			k.ok(k.RequestProgress(ctx))
+			k.must(k.RequestProgress(ctx))
 		case <-timeout:
 			k.t.Fatalf("the cache is at revision %d, want %d; waited %v", revision, want, time.Since(began))
 		}

@@ -61,7 +61,7 @@ func (c *compactor) round(ctx context.Context) (int64, error) {
 // then fail below the compacted revision, and succeed from it on.
 func kubeCompaction(k *kube) {
 	const rounds = 5
-	compactions := k.Watch(k.ctx, compactKey, clientv3.WithRev(k.now()+1))
+	compactions := k.Watch(k.ctx, compactKey, clientv3.WithRev(k.currentRevision()+1))
 	var compactors []*compactor
 	for i := range 3 {
 		compactors = append(compactors, &compactor{client: k.dial(i)})
@@ -106,23 +106,23 @@ func kubeCompaction(k *kube) {
 	}
 
 	_, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{Revision: firstRev})
-	k.gone("a list", err)
+	k.wantCompacted("a list", err)
 	_, err = k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{Revision: firstRev, Limit: 500, Continue: k.key("a") + "\x00"})
-	k.gone("the next page of a list", err)
+	k.wantCompacted("the next page of a list", err)
 	_, err = k.Kubernetes.Get(k.ctx, k.key("a"), kubernetes.GetOptions{Revision: compacted - 1})
-	k.gone("a read right before the compaction", err)
+	k.wantCompacted("a read right before the compaction", err)
 	if resp, err := k.Kubernetes.Get(k.ctx, k.key("a"), kubernetes.GetOptions{Revision: compacted}); err != nil || resp.KV == nil {
 		k.t.Errorf("a read at the compaction, %d: %+v, %v", compacted, resp, err)
 	}
 
 	_, err = k.Compact(k.ctx, compacted)
-	k.gone("the same compaction again", err)
+	k.wantCompacted("the same compaction again", err)
 
 	resp, open := <-k.watch(firstRev - 1)
 	if !open || resp.CompactRevision != compacted || !resp.Canceled {
 		k.t.Errorf("a watch from %d got %+v, want a cancellation for the compaction at %d", firstRev, resp, compacted)
 	}
-	k.gone("a watch", resp.Err())
+	k.wantCompacted("a watch", resp.Err())
 	for _, ev := range k.events(k.watch(compacted-1), int(latestRev-compacted+1)/2) { // each round writes twice, this key once
 		if ev.Kv.ModRevision < compacted {
 			k.t.Errorf("a watch from the compaction saw %v", ev)
@@ -130,8 +130,8 @@ func kubeCompaction(k *kube) {
 	}
 }
 
-// gone fails unless kube-apiserver would recognize err as a compaction error.
-func (k *kube) gone(op string, err error) {
+// wantCompacted fails unless kube-apiserver would recognize err as a compaction error.
+func (k *kube) wantCompacted(op string, err error) {
 	k.t.Helper()
 	if !errors.Is(err, rpctypes.ErrCompacted) || !strings.Contains(err.Error(), "mvcc: required revision has been compacted") {
 		k.t.Errorf("%s: %v, want a compaction error", op, err)
@@ -142,12 +142,12 @@ func (k *kube) gone(op string, err error) {
 // are deleted in one revision, and the watch reports each with its previous value.
 func kubeLease(k *kube) {
 	const objects, ttl = 1000, 4
-	before := k.now()
+	before := k.currentRevision()
 	ch := k.watch(before)
 
 	granted := time.Now()
 	lease, err := k.Grant(k.ctx, ttl)
-	k.ok(err)
+	k.must(err)
 	if lease.ID <= 0 || lease.TTL != ttl {
 		k.t.Errorf("%+v", lease)
 	}
@@ -161,7 +161,7 @@ func kubeLease(k *kube) {
 		batches = append(batches, clientv3.OpTxn(nil, ops, nil))
 	}
 	_, err = k.Txn(k.ctx).Then(batches...).Commit()
-	k.ok(err)
+	k.must(err)
 	puts := k.events(ch, objects)
 
 	resp := <-ch
@@ -198,14 +198,14 @@ func kubeRangeStream(k *kube) {
 	const objects = 3000
 	k.fill(objects, 1000)
 	want, err := k.KV.Get(k.ctx, k.prefix, clientv3.WithPrefix())
-	k.ok(err)
+	k.must(err)
 
 	parts, err := k.GetStream(k.ctx, k.prefix, clientv3.WithPrefix())
-	k.ok(err)
+	k.must(err)
 	got := &pb.RangeResponse{}
 	last := ""
 	for p := range parts {
-		k.ok(p.Err())
+		k.must(p.Err())
 		if got.Header != nil {
 			k.t.Error("there is more after the part with the header")
 		}
@@ -235,7 +235,7 @@ func (k *kube) fill(n, size int) {
 			i++
 		}
 		_, err := k.Txn(k.ctx).Then(ops...).Commit()
-		k.ok(err)
+		k.must(err)
 	}
 }
 
@@ -248,15 +248,15 @@ func kubeRangeStreamCompacted(k *kube) {
 	c := k.dialWith(cfg)
 
 	stream, err := pb.NewKVClient(c.ActiveConnection()).RangeStream(k.ctx, &pb.RangeRequest{Key: []byte(k.prefix), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(k.prefix))})
-	k.ok(err)
+	k.must(err)
 	if _, err := stream.Recv(); err != nil {
 		k.t.Fatal(err)
 	}
 
 	resp, err := c.Put(k.ctx, k.key("more"), "v")
-	k.ok(err)
+	k.must(err)
 	_, err = c.Compact(k.ctx, resp.Header.Revision, clientv3.WithCompactPhysical())
-	k.ok(err)
+	k.must(err)
 
 	for err == nil {
 		_, err = stream.Recv()
@@ -264,8 +264,8 @@ func kubeRangeStreamCompacted(k *kube) {
 	if errors.Is(err, io.EOF) {
 		k.t.Fatal("the stream has ended as if nothing had been compacted")
 	}
-	k.gone("the stream", rpctypes.Error(err))
+	k.wantCompacted("the stream", rpctypes.Error(err))
 
 	_, err = k.Delete(k.ctx, k.prefix, clientv3.WithPrefix())
-	k.ok(err)
+	k.must(err)
 }

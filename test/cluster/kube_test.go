@@ -15,22 +15,22 @@ import (
 )
 
 // system is a running cluster of three members, of conclave or of etcd. Both send watches
-// a progress notification every kubeProgress.
+// a progress notification every kubeProgressInterval.
 type system interface {
 	// config returns a client configuration for the given members, or for all if none is given.
 	config(members ...int) clientv3.Config
 	// leader returns the leader's index, or -1 if there is none.
 	leader() int
-	// end stops a member.
-	end(member int)
-	// begin restarts a member without waiting for it.
-	begin(member int)
+	// stopMember stops a member.
+	stopMember(member int)
+	// startMember restarts a member without waiting for it.
+	startMember(member int)
 }
 
 const (
-	kubeProgress = 200 * time.Millisecond
-	// kubeLimit bounds each case. Some make hundreds of writes in a row, in parallel with other tests.
-	kubeLimit = 3 * time.Minute
+	kubeProgressInterval = 200 * time.Millisecond
+	// kubeTimeout bounds each case. Some make hundreds of writes in a row, in parallel with other tests.
+	kubeTimeout = 3 * time.Minute
 )
 
 // kube is the input of one case of the contract. The keys below prefix belong to the
@@ -81,7 +81,7 @@ func kubeContract(t *testing.T, sys system) {
 		{"noLeader", kubeNoLeader},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), kubeLimit)
+			ctx, cancel := context.WithTimeout(t.Context(), kubeTimeout)
 			defer cancel()
 
 			k := &kube{t: t, ctx: ctx, sys: sys, prefix: "/registry/" + c.name + "/"}
@@ -111,8 +111,8 @@ func (k *kube) dialWith(cfg clientv3.Config) *kubernetes.Client {
 	return c
 }
 
-// ok fails the test immediately if err is not nil.
-func (k *kube) ok(err error) {
+// must fails the test immediately if err is not nil.
+func (k *kube) must(err error) {
 	k.t.Helper()
 	if err != nil {
 		k.t.Fatal(err)
@@ -150,11 +150,11 @@ func (k *kube) remove(name any, at int64) int64 {
 	return resp.Revision
 }
 
-// now returns the current revision, as kube-apiserver asks for it.
-func (k *kube) now() int64 {
+// currentRevision returns the current revision, as kube-apiserver asks for it.
+func (k *kube) currentRevision() int64 {
 	k.t.Helper()
 	resp, err := k.KV.Get(k.ctx, k.prefix, clientv3.WithPrefix(), clientv3.WithLimit(1))
-	k.ok(err)
+	k.must(err)
 	return resp.Header.Revision
 }
 

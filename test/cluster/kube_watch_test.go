@@ -22,7 +22,7 @@ import (
 func kubeWatch(k *kube) {
 	k.create("before", "x")
 	list, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{})
-	k.ok(err)
+	k.must(err)
 
 	first := k.create("a", "1")
 	ch := k.watch(list.Revision) // one from history, the others live
@@ -52,7 +52,7 @@ func kubeWatch(k *kube) {
 // kubeWatchesOfOneStream opens a watch per resource, all on one stream. Half of them start from history.
 func kubeWatchesOfOneStream(k *kube) {
 	const resources = 300
-	before := k.now()
+	before := k.currentRevision()
 	ctx := clientv3.WithRequireLeader(k.ctx)
 	var chans []clientv3.WatchChan
 	watch := func(r int) {
@@ -80,7 +80,7 @@ func kubeWatchesOfOneStream(k *kube) {
 	// last revision.
 	last := k.create("none", "v")
 	for progressRev := int64(0); progressRev < last && !k.t.Failed(); {
-		k.ok(k.RequestProgress(ctx))
+		k.must(k.RequestProgress(ctx))
 		for r, ch := range chans {
 			resp := <-ch
 			if !resp.IsProgressNotify() || resp.Header.Revision < progressRev {
@@ -93,34 +93,34 @@ func kubeWatchesOfOneStream(k *kube) {
 
 // A cacher is the part of a watch cache that tracks its revision.
 type cacher struct {
-	mu       sync.Mutex
-	revision int64            // everything up to it was seen
-	progress int64            // the newest notification
-	answers  int              // number of progress notifications
-	objects  map[string]int64 // revision by key
-	grown    chan struct{}    // closed when revision grows
+	mu            sync.Mutex
+	revision      int64            // everything up to it was seen
+	progress      int64            // the newest notification
+	notifications int              // number of progress notifications
+	objects       map[string]int64 // revision by key
+	advanced      chan struct{}    // closed when revision grows
 }
 
 // newCacher starts from a list.
 func newCacher(list kubernetes.ListResponse) *cacher {
-	c := &cacher{revision: list.Revision, objects: map[string]int64{}, grown: make(chan struct{})}
+	c := &cacher{revision: list.Revision, objects: map[string]int64{}, advanced: make(chan struct{})}
 	for _, kv := range list.Kvs {
 		c.objects[string(kv.Key)] = kv.ModRevision
 	}
 	return c
 }
 
-// note applies a watch response. It returns an error if a progress notification overtook events.
-func (c *cacher) note(resp clientv3.WatchResponse) error {
+// apply applies a watch response. It returns an error if a progress notification overtook events.
+func (c *cacher) apply(resp clientv3.WatchResponse) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	if resp.IsProgressNotify() {
-		if c.answers++; resp.Header.Revision < c.progress {
+		if c.notifications++; resp.Header.Revision < c.progress {
 			return fmt.Errorf("progress went back from %d to %d", c.progress, resp.Header.Revision)
 		}
 		c.progress = resp.Header.Revision
-		c.reach(c.progress)
+		c.advance(c.progress)
 		return nil
 	}
 
@@ -134,28 +134,28 @@ func (c *cacher) note(resp clientv3.WatchResponse) error {
 			delete(c.objects, string(ev.Kv.Key))
 		}
 	}
-	c.reach(last)
+	c.advance(last)
 	return nil
 }
 
-// reach advances the cache's revision. The caller must hold mu.
-func (c *cacher) reach(revision int64) {
+// advance advances the cache's revision. The caller must hold mu.
+func (c *cacher) advance(revision int64) {
 	if revision > c.revision {
 		c.revision = revision
-		close(c.grown)
-		c.grown = make(chan struct{})
+		close(c.advanced)
+		c.advanced = make(chan struct{})
 	}
 }
 
-// at returns the cache's revision, and a channel that is closed when that changes.
-func (c *cacher) at() (int64, <-chan struct{}) {
+// current returns the cache's revision, and a channel that is closed when that changes.
+func (c *cacher) current() (int64, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.revision, c.grown
+	return c.revision, c.advanced
 }
 
-// differs compares what is cached with a list of the same revision.
-func (c *cacher) differs(list kubernetes.ListResponse) error {
+// compare compares what is cached with a list of the same revision.
+func (c *cacher) compare(list kubernetes.ListResponse) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(list.Kvs) != len(c.objects) {
@@ -174,7 +174,7 @@ func (c *cacher) differs(list kubernetes.ListResponse) error {
 func kubeRequestProgress(k *kube) {
 	const lists, writers = 20, 4
 	list, err := k.Kubernetes.List(k.ctx, k.prefix, kubernetes.ListOptions{})
-	k.ok(err)
+	k.must(err)
 	cache := newCacher(list)
 
 	ctx := clientv3.WithRequireLeader(k.ctx)
@@ -183,7 +183,7 @@ func kubeRequestProgress(k *kube) {
 	var cached sync.WaitGroup
 	cached.Go(func() {
 		for resp := range ch {
-			if err := errors.Join(resp.Err(), cache.note(resp)); err != nil && watchCtx.Err() == nil {
+			if err := errors.Join(resp.Err(), cache.apply(resp)); err != nil && watchCtx.Err() == nil {
 				k.t.Error(err)
 			}
 		}
@@ -191,27 +191,27 @@ func kubeRequestProgress(k *kube) {
 
 	// The watch covers the first prefix, but not the second.
 	for _, prefix := range []string{k.prefix, "/registry/elsewhere/"} {
-		stopWriters := k.write(prefix, writers)
+		stopWriters := k.startWriters(prefix, writers)
 		var longest time.Duration
 		for range lists {
 			began := time.Now()
-			longest = max(longest, k.awaitFresh(ctx, cache, k.now(), began))
+			longest = max(longest, k.awaitFresh(ctx, cache, k.currentRevision(), began))
 		}
 		stopWriters()
 		cache.mu.Lock()
-		k.t.Logf("writes to %s: %d consistent lists, the longest after %v; %d progress notifications so far", prefix, lists, longest.Round(time.Millisecond), cache.answers)
+		k.t.Logf("writes to %s: %d consistent lists, the longest after %v; %d progress notifications so far", prefix, lists, longest.Round(time.Millisecond), cache.notifications)
 		cache.mu.Unlock()
 	}
 
 	stop()
 	cached.Wait()
-	if cache.answers == 0 {
+	if cache.notifications == 0 {
 		k.t.Error("no progress notification arrived")
 	}
 }
 
-// write starts n clients that write under a prefix until end is called. It returns once they are writing.
-func (k *kube) write(prefix string, n int) (end func()) {
+// startWriters starts n clients that write under a prefix until end is called. It returns once they are writing.
+func (k *kube) startWriters(prefix string, n int) (end func()) {
 	var wg, started sync.WaitGroup
 	stop := make(chan struct{})
 	for w := range n {
@@ -244,14 +244,14 @@ func (k *kube) write(prefix string, n int) (end func()) {
 // kubeBookmarks checks that idle watches get periodic progress notifications if they requested them. Other watches
 // get only events.
 func kubeBookmarks(k *kube) {
-	before := k.now()
+	before := k.currentRevision()
 	ch := k.watch(before)
 	plain := k.Watch(k.ctx, k.prefix, clientv3.WithPrefix(), clientv3.WithRev(before+1))
 	otherPrefix := "/registry/other/"
 
 	for n := range 3 {
 		put, err := k.Put(k.ctx, otherPrefix+strconv.Itoa(n), "v")
-		k.ok(err)
+		k.must(err)
 		for progressRev := int64(0); progressRev < put.Header.Revision; {
 			select {
 			case resp := <-ch:
@@ -259,7 +259,7 @@ func kubeBookmarks(k *kube) {
 					k.t.Fatalf("%+v, want progress after %d", resp, progressRev)
 				}
 				progressRev = resp.Header.Revision
-			case <-time.After(kubeLimit):
+			case <-time.After(kubeTimeout):
 				k.t.Fatalf("no progress up to %d", put.Header.Revision)
 			}
 		}
@@ -285,7 +285,7 @@ func kubeBookmarks(k *kube) {
 // kubeSlowWatcher checks that a watcher that stops reading loses no events and blocks no other client.
 func kubeSlowWatcher(k *kube) {
 	const objects = 2000
-	before := k.now()
+	before := k.currentRevision()
 	slow := k.dial().Watch(k.ctx, k.prefix, clientv3.WithPrefix(), clientv3.WithRev(before+1), clientv3.WithPrevKV())
 	quick := k.watch(before)
 
@@ -315,7 +315,7 @@ func kubeSlowWatcher(k *kube) {
 func kubeNoLeader(k *kube) {
 	survivor := (awaitLeader(k) + 1) % 3
 	c := k.dial(survivor)
-	before := k.now()
+	before := k.currentRevision()
 	opts := []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithRev(before + 1), clientv3.WithCreatedNotify()}
 	strict := c.Watch(clientv3.WithRequireLeader(k.ctx), k.prefix, opts...)
 	tolerant := c.Watch(k.ctx, k.prefix, opts...)
@@ -327,7 +327,7 @@ func kubeNoLeader(k *kube) {
 
 	for i := range 3 {
 		if i != survivor {
-			k.sys.end(i)
+			k.sys.stopMember(i)
 		}
 	}
 
@@ -344,10 +344,10 @@ func kubeNoLeader(k *kube) {
 
 	for i := range 3 {
 		if i != survivor {
-			k.sys.begin(i)
+			k.sys.startMember(i)
 		}
 	}
-	testkit.UntilNoError(k.t, kubeLimit, "a write", func() error {
+	testkit.UntilNoError(k.t, kubeTimeout, "a write", func() error {
 		_, err := c.Put(k.ctx, k.key("a"), "v")
 		return err
 	})
@@ -359,7 +359,7 @@ func kubeNoLeader(k *kube) {
 // awaitLeader waits until a member leads.
 func awaitLeader(k *kube) (leader int) {
 	k.t.Helper()
-	testkit.UntilNoError(k.t, kubeLimit, "a leader", func() error {
+	testkit.UntilNoError(k.t, kubeTimeout, "a leader", func() error {
 		if leader = k.sys.leader(); leader < 0 {
 			return errors.New("no leader")
 		}
@@ -388,7 +388,7 @@ func memberDies(k *kube, victim int) {
 	r := startReflector(k)
 	acked := map[string]int64{}
 	write := func(n int) {
-		testkit.UntilNoError(k.t, kubeLimit, "a write", func() error {
+		testkit.UntilNoError(k.t, kubeTimeout, "a write", func() error {
 			key := k.key(n)
 			resp, err := k.Kubernetes.OptimisticPut(k.ctx, key, []byte("v"), acked[key], kubernetes.PutOptions{GetOnFailure: true})
 			switch {
@@ -409,7 +409,7 @@ func memberDies(k *kube, victim int) {
 		write(n % 10)
 	}
 
-	k.sys.end(victim)
+	k.sys.stopMember(victim)
 	began := time.Now()
 	write(0)
 	first := time.Since(began)
@@ -417,8 +417,8 @@ func memberDies(k *kube, victim int) {
 		write(n % 10)
 	}
 
-	k.sys.begin(victim)
-	testkit.UntilNoError(k.t, kubeLimit, "the member's return", func() error {
+	k.sys.startMember(victim)
+	testkit.UntilNoError(k.t, kubeTimeout, "the member's return", func() error {
 		cfg := k.sys.config(victim)
 		_, err := k.Status(k.ctx, cfg.Endpoints[0])
 		return err

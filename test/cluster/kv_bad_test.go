@@ -27,15 +27,15 @@ type rejectedRequest struct {
 }
 
 const (
-	noKey     = "etcdserver: key is not provided"
-	tooMany   = "etcdserver: too many operations in txn request"
-	twice     = "etcdserver: duplicate key given in txn request"
-	notFound  = "etcdserver: key not found"
-	badSort   = "etcdserver: invalid sort option"
-	compacted = "etcdserver: mvcc: required revision has been compacted"
-	future    = "etcdserver: mvcc: required revision is a future revision"
-	noLease   = "etcdserver: requested lease not found"
-	tooLarge  = "etcdserver: request is too large"
+	msgEmptyKey       = "etcdserver: key is not provided"
+	msgTooManyOps     = "etcdserver: too many operations in txn request"
+	msgDuplicateKey   = "etcdserver: duplicate key given in txn request"
+	msgKeyNotFound    = "etcdserver: key not found"
+	msgInvalidSort    = "etcdserver: invalid sort option"
+	msgCompacted      = "etcdserver: mvcc: required revision has been compacted"
+	msgFutureRevision = "etcdserver: mvcc: required revision is a future revision"
+	msgLeaseNotFound  = "etcdserver: requested lease not found"
+	msgTooLarge       = "etcdserver: request is too large"
 )
 
 func putKeyOp(key string) *pb.RequestOp { return putOp(&pb.PutRequest{Key: []byte(key)}) }
@@ -44,42 +44,42 @@ func putOp(r *pb.PutRequest) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: r}}
 }
 
-func get(r *pb.RangeRequest) *pb.RequestOp {
+func getOp(r *pb.RangeRequest) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
 }
 
-func del(key, end string) *pb.RequestOp {
+func deleteOp(key, end string) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: []byte(key), RangeEnd: []byte(end)}}}
 }
 
-func nested(success ...*pb.RequestOp) *pb.RequestOp {
+func nestedTxnOp(success ...*pb.RequestOp) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: success}}}
 }
 
-func then(ops ...*pb.RequestOp) *pb.TxnRequest { return &pb.TxnRequest{Success: ops} }
+func txnThen(ops ...*pb.RequestOp) *pb.TxnRequest { return &pb.TxnRequest{Success: ops} }
 
-func otherwise(ops ...*pb.RequestOp) *pb.TxnRequest { return &pb.TxnRequest{Failure: ops} }
+func txnElse(ops ...*pb.RequestOp) *pb.TxnRequest { return &pb.TxnRequest{Failure: ops} }
 
-// puts returns puts of n different keys.
-func puts(n int) (ops []*pb.RequestOp) {
+// putOps returns puts of n different keys.
+func putOps(n int) (ops []*pb.RequestOp) {
 	for i := range n {
 		ops = append(ops, putKeyOp(fmt.Sprint("many-", i)))
 	}
 	return ops
 }
 
-// deep returns a put nested in n transactions.
-func deep(n int) *pb.RequestOp {
+// deeplyNestedPut returns a put nested in n transactions.
+func deeplyNestedPut(n int) *pb.RequestOp {
 	op := putKeyOp("deep")
 	for range n {
-		op = nested(op)
+		op = nestedTxnOp(op)
 	}
 	return op
 }
 
-// refusals returns invalid requests for a store at revision 12 with the keys a and b, compacted at 10, and the
+// rejectedRequests returns invalid requests for a store at revision 12 with the keys a and b, compacted at 10, and the
 // default limits.
-func refusals() []rejectedRequest {
+func rejectedRequests() []rejectedRequest {
 	bad := codes.InvalidArgument
 	k := []byte("a")
 	compares := func(n int) (cs []*pb.Compare) {
@@ -89,57 +89,57 @@ func refusals() []rejectedRequest {
 		return cs
 	}
 	return []rejectedRequest{
-		{"range without key", &pb.RangeRequest{}, bad, noKey},
-		{"range without key, with end", &pb.RangeRequest{RangeEnd: k}, bad, noKey},
-		{"unknown sort order", &pb.RangeRequest{Key: k, SortOrder: 3}, bad, badSort},
-		{"negative sort order", &pb.RangeRequest{Key: k, SortOrder: -1}, bad, badSort},
-		{"unknown sort target", &pb.RangeRequest{Key: k, SortTarget: 5}, bad, badSort},
-		{"future range", &pb.RangeRequest{Key: k, Revision: 13}, codes.OutOfRange, future},
-		{"compacted range", &pb.RangeRequest{Key: k, Revision: 9}, codes.OutOfRange, compacted},
-		{"compacted count", &pb.RangeRequest{Key: k, Revision: 9, CountOnly: true, Serializable: true}, codes.OutOfRange, compacted},
+		{"range without key", &pb.RangeRequest{}, bad, msgEmptyKey},
+		{"range without key, with end", &pb.RangeRequest{RangeEnd: k}, bad, msgEmptyKey},
+		{"unknown sort order", &pb.RangeRequest{Key: k, SortOrder: 3}, bad, msgInvalidSort},
+		{"negative sort order", &pb.RangeRequest{Key: k, SortOrder: -1}, bad, msgInvalidSort},
+		{"unknown sort target", &pb.RangeRequest{Key: k, SortTarget: 5}, bad, msgInvalidSort},
+		{"future range", &pb.RangeRequest{Key: k, Revision: 13}, codes.OutOfRange, msgFutureRevision},
+		{"compacted range", &pb.RangeRequest{Key: k, Revision: 9}, codes.OutOfRange, msgCompacted},
+		{"compacted count", &pb.RangeRequest{Key: k, Revision: 9, CountOnly: true, Serializable: true}, codes.OutOfRange, msgCompacted},
 
-		{"put without key", &pb.PutRequest{Value: k}, bad, noKey},
+		{"put without key", &pb.PutRequest{Value: k}, bad, msgEmptyKey},
 		{"put of a value to ignore", &pb.PutRequest{Key: k, Value: k, IgnoreValue: true}, bad, "etcdserver: value is provided"},
 		{"put of a lease to ignore", &pb.PutRequest{Key: k, Lease: 1, IgnoreLease: true}, bad, "etcdserver: lease is provided"},
-		{"put that keeps no value", &pb.PutRequest{Key: []byte("new"), IgnoreValue: true}, bad, notFound},
-		{"put that keeps no lease", &pb.PutRequest{Key: []byte("new"), IgnoreLease: true}, bad, notFound},
-		{"put on no lease", &pb.PutRequest{Key: k, Lease: 77}, codes.NotFound, noLease},
-		{"put too large", &pb.PutRequest{Key: k, Value: make([]byte, 1572864)}, bad, tooLarge},
+		{"put that keeps no value", &pb.PutRequest{Key: []byte("new"), IgnoreValue: true}, bad, msgKeyNotFound},
+		{"put that keeps no lease", &pb.PutRequest{Key: []byte("new"), IgnoreLease: true}, bad, msgKeyNotFound},
+		{"put on no lease", &pb.PutRequest{Key: k, Lease: 77}, codes.NotFound, msgLeaseNotFound},
+		{"put too large", &pb.PutRequest{Key: k, Value: make([]byte, 1572864)}, bad, msgTooLarge},
 		{"put far too large", &pb.PutRequest{Key: k, Value: make([]byte, 3<<20)}, codes.ResourceExhausted,
 			"grpc: received message larger than max (3145736 vs. 2097152)"},
-		{"delete without key", &pb.DeleteRangeRequest{RangeEnd: k}, bad, noKey},
-		{"delete too large", &pb.DeleteRangeRequest{Key: make([]byte, 1572864)}, bad, tooLarge},
+		{"delete without key", &pb.DeleteRangeRequest{RangeEnd: k}, bad, msgEmptyKey},
+		{"delete too large", &pb.DeleteRangeRequest{Key: make([]byte, 1572864)}, bad, msgTooLarge},
 
-		{"txn of too many", then(puts(129)...), bad, tooMany},
-		{"txn of too many else", otherwise(puts(129)...), bad, tooMany},
-		{"txn of too many compares", &pb.TxnRequest{Compare: compares(129)}, bad, tooMany},
-		{"nested beyond what is left", then(append(puts(127), nested(puts(2)...))...), bad, tooMany},
-		{"too deep", then(deep(128)), bad, tooMany},
-		{"compare without key", &pb.TxnRequest{Compare: []*pb.Compare{{}}}, bad, noKey},
-		{"txn of an empty operation", then(&pb.RequestOp{}), bad, notFound},
-		{"else of an empty operation", otherwise(putKeyOp("new"), &pb.RequestOp{}), bad, notFound},
-		{"nested empty operation", then(putKeyOp("new"), nested(&pb.RequestOp{})), bad, notFound},
-		{"txn with a bad range", then(putKeyOp("new"), get(&pb.RangeRequest{Key: k, SortTarget: 9})), bad, badSort},
-		{"txn with a bad put", then(putKeyOp("new"), putOp(&pb.PutRequest{Key: k, Value: k, IgnoreValue: true})), bad, "etcdserver: value is provided"},
-		{"txn with a bad delete", otherwise(putKeyOp("new"), del("", "b")), bad, noKey},
-		{"same key twice", then(putKeyOp("new"), putKeyOp("new")), bad, twice},
-		{"same key twice otherwise", otherwise(putKeyOp("new"), putKeyOp("new")), bad, twice},
-		{"put in a deleted range", then(del("n", "o"), putKeyOp("new")), bad, twice},
-		{"put before a deletion of all", then(putKeyOp("new"), del("a", "\x00")), bad, twice},
-		{"nested against outer", then(putKeyOp("new"), nested(putKeyOp("new"))), bad, twice},
-		{"txn reads the future", then(putKeyOp("new"), get(&pb.RangeRequest{Key: k, Revision: 13})), codes.OutOfRange, future},
-		{"txn reads what is compacted", then(putKeyOp("new"), get(&pb.RangeRequest{Key: k, Revision: 9})), codes.OutOfRange, compacted},
-		{"txn that only reads what is compacted", then(get(&pb.RangeRequest{Key: k, Revision: 9})), codes.OutOfRange, compacted},
-		{"nested reads the future", then(putKeyOp("new"), nested(get(&pb.RangeRequest{Key: k, Revision: 13}))), codes.OutOfRange, future},
-		{"txn on no lease", then(putKeyOp("new"), putOp(&pb.PutRequest{Key: k, Lease: 77})), codes.NotFound, noLease},
-		{"txn that keeps no value", then(putKeyOp("new"), putOp(&pb.PutRequest{Key: []byte("newer"), IgnoreValue: true})), bad, notFound},
-		{"txn that keeps what it deletes", then(del("a", "c"), nested(putOp(&pb.PutRequest{Key: k, IgnoreValue: true}))), bad, twice},
-		{"txn too large", then(putOp(&pb.PutRequest{Key: k, Value: make([]byte, 1572864)})), bad, tooLarge},
+		{"txn of too many", txnThen(putOps(129)...), bad, msgTooManyOps},
+		{"txn of too many else", txnElse(putOps(129)...), bad, msgTooManyOps},
+		{"txn of too many compares", &pb.TxnRequest{Compare: compares(129)}, bad, msgTooManyOps},
+		{"nested beyond what is left", txnThen(append(putOps(127), nestedTxnOp(putOps(2)...))...), bad, msgTooManyOps},
+		{"too deep", txnThen(deeplyNestedPut(128)), bad, msgTooManyOps},
+		{"compare without key", &pb.TxnRequest{Compare: []*pb.Compare{{}}}, bad, msgEmptyKey},
+		{"txn of an empty operation", txnThen(&pb.RequestOp{}), bad, msgKeyNotFound},
+		{"else of an empty operation", txnElse(putKeyOp("new"), &pb.RequestOp{}), bad, msgKeyNotFound},
+		{"nested empty operation", txnThen(putKeyOp("new"), nestedTxnOp(&pb.RequestOp{})), bad, msgKeyNotFound},
+		{"txn with a bad range", txnThen(putKeyOp("new"), getOp(&pb.RangeRequest{Key: k, SortTarget: 9})), bad, msgInvalidSort},
+		{"txn with a bad put", txnThen(putKeyOp("new"), putOp(&pb.PutRequest{Key: k, Value: k, IgnoreValue: true})), bad, "etcdserver: value is provided"},
+		{"txn with a bad delete", txnElse(putKeyOp("new"), deleteOp("", "b")), bad, msgEmptyKey},
+		{"same key twice", txnThen(putKeyOp("new"), putKeyOp("new")), bad, msgDuplicateKey},
+		{"same key twice otherwise", txnElse(putKeyOp("new"), putKeyOp("new")), bad, msgDuplicateKey},
+		{"put in a deleted range", txnThen(deleteOp("n", "o"), putKeyOp("new")), bad, msgDuplicateKey},
+		{"put before a deletion of all", txnThen(putKeyOp("new"), deleteOp("a", "\x00")), bad, msgDuplicateKey},
+		{"nested against outer", txnThen(putKeyOp("new"), nestedTxnOp(putKeyOp("new"))), bad, msgDuplicateKey},
+		{"txn reads the future", txnThen(putKeyOp("new"), getOp(&pb.RangeRequest{Key: k, Revision: 13})), codes.OutOfRange, msgFutureRevision},
+		{"txn reads what is compacted", txnThen(putKeyOp("new"), getOp(&pb.RangeRequest{Key: k, Revision: 9})), codes.OutOfRange, msgCompacted},
+		{"txn that only reads what is compacted", txnThen(getOp(&pb.RangeRequest{Key: k, Revision: 9})), codes.OutOfRange, msgCompacted},
+		{"nested reads the future", txnThen(putKeyOp("new"), nestedTxnOp(getOp(&pb.RangeRequest{Key: k, Revision: 13}))), codes.OutOfRange, msgFutureRevision},
+		{"txn on no lease", txnThen(putKeyOp("new"), putOp(&pb.PutRequest{Key: k, Lease: 77})), codes.NotFound, msgLeaseNotFound},
+		{"txn that keeps no value", txnThen(putKeyOp("new"), putOp(&pb.PutRequest{Key: []byte("newer"), IgnoreValue: true})), bad, msgKeyNotFound},
+		{"txn that keeps what it deletes", txnThen(deleteOp("a", "c"), nestedTxnOp(putOp(&pb.PutRequest{Key: k, IgnoreValue: true}))), bad, msgDuplicateKey},
+		{"txn too large", txnThen(putOp(&pb.PutRequest{Key: k, Value: make([]byte, 1572864)})), bad, msgTooLarge},
 
-		{"compaction of the future", &pb.CompactionRequest{Revision: 13}, codes.OutOfRange, future},
-		{"compaction again", &pb.CompactionRequest{Revision: 10, Physical: true}, codes.OutOfRange, compacted},
-		{"compaction of nothing", &pb.CompactionRequest{}, codes.OutOfRange, compacted},
-		{"negative compaction", &pb.CompactionRequest{Revision: -5}, codes.OutOfRange, compacted},
+		{"compaction of the future", &pb.CompactionRequest{Revision: 13}, codes.OutOfRange, msgFutureRevision},
+		{"compaction again", &pb.CompactionRequest{Revision: 10, Physical: true}, codes.OutOfRange, msgCompacted},
+		{"compaction of nothing", &pb.CompactionRequest{}, codes.OutOfRange, msgCompacted},
+		{"negative compaction", &pb.CompactionRequest{Revision: -5}, codes.OutOfRange, msgCompacted},
 	}
 }
 
@@ -160,8 +160,8 @@ func sendKV(ctx context.Context, kv pb.KVClient, req proto.Message) (resp proto.
 	return nil, fmt.Errorf("no RPC for a %T", req)
 }
 
-// prepare brings a new store into the state that refusals assumes.
-func prepare(t *testing.T, kv pb.KVClient) {
+// seedStore brings a new store into the state that refusals assumes.
+func seedStore(t *testing.T, kv pb.KVClient) {
 	t.Helper()
 	for i := range 11 {
 		key := []byte{"ab"[i%2]}
@@ -174,8 +174,8 @@ func prepare(t *testing.T, kv pb.KVClient) {
 	}
 }
 
-// contents returns everything that a client can see of the store.
-func contents(t *testing.T, kv pb.KVClient) string {
+// dumpStore returns everything that a client can see of the store.
+func dumpStore(t *testing.T, kv pb.KVClient) string {
 	t.Helper()
 	resp, err := kv.Range(testContext(t), &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
 	if err != nil {
@@ -189,14 +189,14 @@ func TestKV_refusals(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		kv := pb.NewKVClient(client(t, c.Endpoints()...).ActiveConnection())
-		prepare(t, kv)
-		before := contents(t, kv)
-		for _, r := range refusals() {
+		seedStore(t, kv)
+		before := dumpStore(t, kv)
+		for _, r := range rejectedRequests() {
 			_, err := sendKV(testContext(t), kv, r.req)
 			if s := status.Convert(err); s.Code() != r.code || s.Message() != r.text {
 				t.Errorf("%s: %v %q, want %v %q", r.name, s.Code(), s.Message(), r.code, r.text)
 			}
-			if now := contents(t, kv); now != before {
+			if now := dumpStore(t, kv); now != before {
 				t.Fatalf("%s changed %s to %s", r.name, before, now)
 			}
 		}
@@ -210,26 +210,26 @@ func TestKV_limitsAreInclusive(t *testing.T) {
 		kv := pb.NewKVClient(client(t, c.Endpoints()...).ActiveConnection())
 
 		for name, req := range map[string]proto.Message{
-			"--max-txn-ops":        then(puts(200)...),
-			"nested":               then(append(puts(197), nested(putKeyOp("x"), putKeyOp("y")))...),
-			"deep":                 then(deep(199)),
+			"--max-txn-ops":        txnThen(putOps(200)...),
+			"nested":               txnThen(append(putOps(197), nestedTxnOp(putKeyOp("x"), putKeyOp("y")))...),
+			"deep":                 txnThen(deeplyNestedPut(199)),
 			"largest":              &pb.PutRequest{Key: []byte("k"), Value: make([]byte, 1572864-8)}, // the default limit of 1.5 MiB, less the encoding overhead
-			"unknown compare":      &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("k"), Result: 9, Target: 9}}, Success: puts(1)},
-			"overlapping deletes":  then(del("a", "c"), del("b", "\x00")),
-			"either of two":        then(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: puts(1), Failure: puts(1)}}}),
+			"unknown compare":      &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("k"), Result: 9, Target: 9}}, Success: putOps(1)},
+			"overlapping deletes":  txnThen(deleteOp("a", "c"), deleteOp("b", "\x00")),
+			"either of two":        txnThen(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: &pb.TxnRequest{Success: putOps(1), Failure: putOps(1)}}}),
 			"backward range":       &pb.RangeRequest{Key: []byte("z"), RangeEnd: []byte("a")},
 			"deletion of nothing":  &pb.DeleteRangeRequest{Key: []byte("z"), RangeEnd: []byte("a")},
 			"revision below zero":  &pb.RangeRequest{Key: []byte("k"), Revision: -1, Limit: -1},
 			"huge limit":           &pb.RangeRequest{Key: []byte("k"), Limit: 1<<63 - 1},
 			"transaction of none":  &pb.TxnRequest{},
-			"a nested one of none": then(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{}}),
+			"a nested one of none": txnThen(&pb.RequestOp{Request: &pb.RequestOp_RequestTxn{}}),
 		} {
 			if _, err := sendKV(testContext(t), kv, req); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
 
-		if _, err := kv.Txn(testContext(t), then(puts(201)...)); status.Convert(err).Message() != tooMany {
+		if _, err := kv.Txn(testContext(t), txnThen(putOps(201)...)); status.Convert(err).Message() != msgTooManyOps {
 			t.Errorf("one more than --max-txn-ops: %v", err)
 		}
 	})
@@ -254,8 +254,8 @@ func TestKV_malformedRequests(t *testing.T) {
 		cl := client(t, c.Endpoints()...)
 		conn := cl.ActiveConnection()
 		kv := pb.NewKVClient(cl.ActiveConnection())
-		prepare(t, kv)
-		before := contents(t, kv)
+		seedStore(t, kv)
+		before := dumpStore(t, kv)
 
 		nestedTxns := []byte{} // transactions nested until the encoding exceeds 50 kB
 		for len(nestedTxns) < 1<<20 {
@@ -285,7 +285,7 @@ func TestKV_malformedRequests(t *testing.T) {
 			}
 		}
 
-		if now := contents(t, kv); now != before {
+		if now := dumpStore(t, kv); now != before {
 			t.Errorf("%s became %s", before, now)
 		}
 		if _, err := cl.Put(testContext(t), "after", "v"); err != nil {

@@ -61,7 +61,7 @@ func TestKV_keysOnlyDiffersFromEtcdInTheLease(t *testing.T) {
 		_, grantErr := pb.NewLeaseClient(conn).LeaseGrant(t.Context(), &pb.LeaseGrantRequest{ID: id, TTL: 600})
 		_, putErr := kv.Put(t.Context(), &pb.PutRequest{Key: get.Key, Value: []byte("v"), Lease: id})
 		unary, rangeErr := kv.Range(t.Context(), get)
-		merged, streamErr := streamed(t.Context(), kv, get)
+		merged, streamErr := rangeByStream(t.Context(), kv, get)
 		if err := errors.Join(grantErr, putErr, rangeErr, streamErr); err != nil {
 			t.Fatal(err)
 		}
@@ -94,7 +94,7 @@ func rawResponse(t *testing.T, kv pb.KVClient, req proto.Message, stream bool) (
 	switch r := req.(type) {
 	case *pb.RangeRequest:
 		if stream {
-			resp, err = streamed(ctx, kv, r)
+			resp, err = rangeByStream(ctx, kv, r)
 		} else {
 			resp, err = kv.Range(ctx, r)
 		}
@@ -123,8 +123,8 @@ func rawResponse(t *testing.T, kv pb.KVClient, req proto.Message, stream bool) (
 	return fmt.Sprintf("%x: %v", wire, resp), h.Revision
 }
 
-// streamed calls RangeStream and merges the parts into one response.
-func streamed(ctx context.Context, kv pb.KVClient, r *pb.RangeRequest) (*pb.RangeResponse, error) {
+// rangeByStream calls RangeStream and merges the parts into one response.
+func rangeByStream(ctx context.Context, kv pb.KVClient, r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	stream, err := kv.RangeStream(ctx, r)
 	if err != nil {
 		return nil, err
@@ -142,8 +142,8 @@ func streamed(ctx context.Context, kv pb.KVClient, r *pb.RangeRequest) (*pb.Rang
 	}
 }
 
-// outermost is the depth to which transactions nest.
-const outermost = 2
+// maxTxnDepth is the depth to which transactions nest.
+const maxTxnDepth = 2
 
 // requestGenerator generates random requests, some of them invalid.
 type requestGenerator struct {
@@ -154,17 +154,17 @@ type requestGenerator struct {
 	putting bool
 }
 
-// one returns true with a probability of 1 in n.
-func (w *requestGenerator) one(n int) bool { return w.rnd.IntN(n) == 0 }
+// oneIn returns true with a probability of 1 in n.
+func (w *requestGenerator) oneIn(n int) bool { return w.rnd.IntN(n) == 0 }
 
 func (w *requestGenerator) key() []byte {
-	if w.one(150) {
+	if w.oneIn(150) {
 		return nil
 	}
 	return fmt.Appendf(nil, "k%02d", w.rnd.IntN(60))
 }
 
-func (w *requestGenerator) end() []byte {
+func (w *requestGenerator) rangeEnd() []byte {
 	switch w.rnd.IntN(6) {
 	case 0:
 		return []byte{0}
@@ -202,31 +202,31 @@ func (w *requestGenerator) request() (req proto.Message, stream bool) {
 		}
 		return r, true
 	case n < 98:
-		return w.txn(outermost), false
+		return w.txn(maxTxnDepth), false
 	}
-	return &pb.CompactionRequest{Revision: w.rev - w.rnd.Int64N(20) + 2, Physical: w.one(2)}, false
+	return &pb.CompactionRequest{Revision: w.rev - w.rnd.Int64N(20) + 2, Physical: w.oneIn(2)}, false
 }
 
 func (w *requestGenerator) get() *pb.RangeRequest {
 	r := &pb.RangeRequest{
-		Key: w.key(), RangeEnd: w.end(), Revision: w.oldRev(),
-		KeysOnly: w.one(4), CountOnly: w.one(8), Serializable: w.one(3),
+		Key: w.key(), RangeEnd: w.rangeEnd(), Revision: w.oldRev(),
+		KeysOnly: w.oneIn(4), CountOnly: w.oneIn(8), Serializable: w.oneIn(3),
 	}
 
-	if w.one(3) {
+	if w.oneIn(3) {
 		r.Limit = w.rnd.Int64N(30) - 1
 	}
-	if w.one(4) {
+	if w.oneIn(4) {
 		r.SortOrder = pb.RangeRequest_SortOrder(w.rnd.IntN(3))
 	}
-	if w.one(40) {
+	if w.oneIn(40) {
 		r.SortOrder = pb.RangeRequest_SortOrder(w.rnd.IntN(6) - 1)
 		r.SortTarget = pb.RangeRequest_SortTarget(w.rnd.IntN(8) - 1)
 		r.RangeEnd = nil // etcd orders ties differently
 	}
 
 	for _, f := range []*int64{&r.MinModRevision, &r.MaxModRevision, &r.MinCreateRevision, &r.MaxCreateRevision} {
-		if w.one(25) {
+		if w.oneIn(25) {
 			*f = w.rnd.Int64N(w.rev + 2)
 		}
 	}
@@ -234,32 +234,32 @@ func (w *requestGenerator) get() *pb.RangeRequest {
 }
 
 func (w *requestGenerator) put() *pb.PutRequest {
-	r := &pb.PutRequest{Key: w.key(), PrevKv: w.one(3), IgnoreValue: w.one(15), IgnoreLease: w.one(15)}
-	if !r.IgnoreValue || w.one(5) {
+	r := &pb.PutRequest{Key: w.key(), PrevKv: w.oneIn(3), IgnoreValue: w.oneIn(15), IgnoreLease: w.oneIn(15)}
+	if !r.IgnoreValue || w.oneIn(5) {
 		r.Value = make([]byte, w.rnd.IntN(40))
 	}
-	if w.one(50) {
+	if w.oneIn(50) {
 		r.Lease = 7
 	}
 	return r
 }
 
 func (w *requestGenerator) deletion() *pb.DeleteRangeRequest {
-	r := &pb.DeleteRangeRequest{Key: w.key(), PrevKv: w.one(2)}
-	if w.one(8) {
-		r.RangeEnd = w.end()
+	r := &pb.DeleteRangeRequest{Key: w.key(), PrevKv: w.oneIn(2)}
+	if w.oneIn(8) {
+		r.RangeEnd = w.rangeEnd()
 	}
 	return r
 }
 
 func (w *requestGenerator) compare() *pb.Compare {
 	c := &pb.Compare{Key: w.key(), Result: pb.Compare_CompareResult(w.rnd.IntN(4)), Target: pb.Compare_CompareTarget(w.rnd.IntN(5))}
-	if w.one(20) {
+	if w.oneIn(20) {
 		c.Result = 9
 		c.Target = pb.Compare_CompareTarget(w.rnd.IntN(7) - 1)
 	}
-	if w.one(4) {
-		c.RangeEnd = w.end()
+	if w.oneIn(4) {
+		c.RangeEnd = w.rangeEnd()
 	}
 
 	n := w.rnd.Int64N(w.rev + 2)
@@ -280,8 +280,8 @@ func (w *requestGenerator) compare() *pb.Compare {
 
 func (w *requestGenerator) txn(depth int) *pb.TxnRequest {
 	r := &pb.TxnRequest{}
-	if depth == outermost {
-		w.putting = w.one(2)
+	if depth == maxTxnDepth {
+		w.putting = w.oneIn(2)
 	}
 
 	for range w.rnd.IntN(3) {
@@ -294,7 +294,7 @@ func (w *requestGenerator) txn(depth int) *pb.TxnRequest {
 	}
 
 	// Occasionally reach or exceed the default limit of 128 operations.
-	if w.one(60) {
+	if w.oneIn(60) {
 		for range 128 {
 			r.Failure = append(r.Failure, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: w.key()}}})
 		}
@@ -304,9 +304,9 @@ func (w *requestGenerator) txn(depth int) *pb.TxnRequest {
 
 // op returns a random operation. Only the outermost transaction mixes puts and deletes; see putting.
 func (w *requestGenerator) op(depth int) *pb.RequestOp {
-	isOutermost := depth == outermost
+	isOutermost := depth == maxTxnDepth
 	switch n := w.rnd.IntN(20); {
-	case n == 0 && w.one(4):
+	case n == 0 && w.oneIn(4):
 		return &pb.RequestOp{}
 	case n < 6:
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: w.get()}}

@@ -40,8 +40,8 @@ func fill(t *testing.T, c *clientv3.Client, n, size int) {
 	}
 }
 
-// merged reads a complete stream and merges its parts.
-func merged(t *testing.T, stream pb.KV_RangeStreamClient) (all *pb.RangeResponse, parts int) {
+// mergeStream reads a complete stream and merges its parts.
+func mergeStream(t *testing.T, stream pb.KV_RangeStreamClient) (all *pb.RangeResponse, parts int) {
 	t.Helper()
 	all = &pb.RangeResponse{}
 	for ; ; parts++ {
@@ -95,7 +95,7 @@ func TestRangeStream_mergesToRange(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got, parts := merged(t, stream); !proto.Equal(got, want) {
+			if got, parts := mergeStream(t, stream); !proto.Equal(got, want) {
 				t.Errorf("%s: %d parts have %d keys, %v, count %d; want %d keys, %v, count %d",
 					name, parts, len(got.Kvs), got.Header, got.Count, len(want.Kvs), want.Header, want.Count)
 			}
@@ -197,7 +197,7 @@ func TestRangeStream_stalledReaders(t *testing.T) {
 
 		// Half of them resume reading, at the revision they began with.
 		for _, s := range streams[:readers/2] {
-			all, _ := merged(t, s)
+			all, _ := mergeStream(t, s)
 			if len(all.Kvs) != keys-10 { // without the part received above
 				t.Errorf("%d keys", len(all.Kvs))
 			}

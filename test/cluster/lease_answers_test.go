@@ -40,8 +40,8 @@ func newLeaseTranscript(t *testing.T, client *clientv3.Client) *leaseTranscript 
 	return &leaseTranscript{t: t, ctx: ctx, c: pb.NewLeaseClient(conn), kv: pb.NewKVClient(conn), alarms: pb.NewMaintenanceClient(conn)}
 }
 
-// say records a request with its formatted response, or with its gRPC status if it failed.
-func (l *leaseTranscript) say(request string, err error, format string, args ...any) {
+// record records a request with its formatted response, or with its gRPC status if it failed.
+func (l *leaseTranscript) record(request string, err error, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	if err != nil {
 		s := grpcstatus.Convert(err)
@@ -56,24 +56,24 @@ func (l *leaseTranscript) grant(id, ttl int64) int64 {
 	if id == 0 && r.GetID() > 0 {
 		grantedID = "positive"
 	}
-	l.say(fmt.Sprintf("grant %d for %d", id, ttl), err, "id %s, TTL %d, revision %d, %q", grantedID, r.GetTTL(), r.GetHeader().GetRevision(), r.GetError())
+	l.record(fmt.Sprintf("grant %d for %d", id, ttl), err, "id %s, TTL %d, revision %d, %q", grantedID, r.GetTTL(), r.GetHeader().GetRevision(), r.GetError())
 	return r.GetID()
 }
 
 func (l *leaseTranscript) revoke(id int64) {
 	r, err := l.c.LeaseRevoke(l.ctx, &pb.LeaseRevokeRequest{ID: id})
-	l.say(fmt.Sprintf("revoke %d", id), err, "revision %d", r.GetHeader().GetRevision())
+	l.record(fmt.Sprintf("revoke %d", id), err, "revision %d", r.GetHeader().GetRevision())
 }
 
-// left records the remaining TTL and the keys of a lease. It hides up to 30 s of elapsed time, which varies between runs.
-func (l *leaseTranscript) left(label string, id int64) {
+// timeToLive records the remaining TTL and the keys of a lease. It hides up to 30 s of elapsed time, which varies between runs.
+func (l *leaseTranscript) timeToLive(label string, id int64) {
 	r, err := l.c.LeaseTimeToLive(l.ctx, &pb.LeaseTimeToLiveRequest{ID: id, Keys: true})
 	slices.SortFunc(r.GetKeys(), bytes.Compare) // etcd returns them in any order
 	left := fmt.Sprint(r.GetTTL())
 	if elapsed := r.GetGrantedTTL() - r.GetTTL(); elapsed >= 0 && elapsed < 30 && r.GetTTL() > 0 {
 		left = "most of it"
 	}
-	l.say("time to live of "+label, err, "%s of %d, keys %q, same id %t", left, r.GetGrantedTTL(), r.GetKeys(), r.GetID() == id)
+	l.record("time to live of "+label, err, "%s of %d, keys %q, same id %t", left, r.GetGrantedTTL(), r.GetKeys(), r.GetID() == id)
 }
 
 // renew renews leases on one stream, and then closes it.
@@ -88,7 +88,7 @@ func (l *leaseTranscript) renew(ids ...int64) {
 			l.t.Fatal(err)
 		}
 		r, err := stream.Recv()
-		l.say(fmt.Sprintf("renew %d", id), err, "id %d, TTL %d, revision %d", r.GetID(), r.GetTTL(), r.GetHeader().GetRevision())
+		l.record(fmt.Sprintf("renew %d", id), err, "id %d, TTL %d, revision %d", r.GetID(), r.GetTTL(), r.GetHeader().GetRevision())
 	}
 	if err := stream.CloseSend(); err != nil {
 		l.t.Fatal(err)
@@ -99,7 +99,7 @@ func (l *leaseTranscript) renew(ids ...int64) {
 
 func (l *leaseTranscript) put(key string, lease int64) error {
 	r, err := l.kv.Put(l.ctx, &pb.PutRequest{Key: []byte(key), Lease: lease})
-	l.say("put under a lease", err, "revision %d", r.GetHeader().GetRevision())
+	l.record("put under a lease", err, "revision %d", r.GetHeader().GetRevision())
 	return err
 }
 
@@ -124,8 +124,8 @@ func (l *leaseTranscript) count() int {
 	return len(r.Leases)
 }
 
-// play sends a mix of valid and invalid requests, and returns the transcript.
-func (l *leaseTranscript) play() []string {
+// run sends a mix of valid and invalid requests, and returns the transcript.
+func (l *leaseTranscript) run() []string {
 	l.t.Helper()
 	for _, ttl := range []int64{-1, 0, 1, 2, 3, math.MinInt64, 9_000_000_000, 9_000_000_001, math.MaxInt64} {
 		l.grant(0, ttl)
@@ -139,7 +139,7 @@ func (l *leaseTranscript) play() []string {
 	l.put("c", -7)
 	l.put("d", 12345)
 	for _, id := range []int64{7, -7, 12345, 0, -1, math.MinInt64} {
-		l.left(fmt.Sprint(id), id)
+		l.timeToLive(fmt.Sprint(id), id)
 	}
 	l.renew(7, -7, 12345, 0, -1, 7, math.MaxInt64)
 
@@ -147,7 +147,7 @@ func (l *leaseTranscript) play() []string {
 		l.revoke(id)
 	}
 	l.renew(7)
-	l.left("one revoked", 7)
+	l.timeToLive("one revoked", 7)
 
 	// The next lease and those with a TTL of up to 3 s expire, which leaves the four long ones that were not revoked.
 	const lasting = 4
@@ -159,11 +159,11 @@ func (l *leaseTranscript) play() []string {
 		return nil
 	})
 
-	l.left("one expired", short)
+	l.timeToLive("one expired", short)
 	l.lines = append(l.lines, fmt.Sprint(l.count(), " leases"))
 	l.put("f", short)
 	r, err := l.kv.Range(l.ctx, &pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}})
-	l.say("all keys", err, "%v", r.GetKvs())
+	l.record("all keys", err, "%v", r.GetKvs())
 	return l.lines
 }
 
@@ -177,9 +177,9 @@ func TestLease_answersAsEtcd(t *testing.T) {
 	etcdRun := newLeaseTranscript(t, etcdServer.Client())
 	go func() {
 		defer close(done)
-		want = etcdRun.play()
+		want = etcdRun.run()
 	}()
-	got = conclaveRun.play()
+	got = conclaveRun.run()
 	<-done
 	compareTranscripts(t, got, want)
 }
@@ -261,7 +261,7 @@ func compareTranscripts(t *testing.T, got, want []string) {
 func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 	t.Parallel()
 	var transcripts [2][]string
-	for i, program := range []string{conclave, realTool(t, "etcd")} {
+	for i, program := range []string{conclave, toolPath(t, "etcd")} {
 		g := newGroup(t, 3, false)
 		g.Program = program
 		g.Launch()
@@ -282,7 +282,7 @@ func TestLease_withoutMajorityAsEtcd(t *testing.T) {
 			return err
 		})
 
-		l.left("7", 7)
+		l.timeToLive("7", 7)
 		l.renewOnce(7)
 		l.lines = append(l.lines, fmt.Sprint(l.count(), " leases"))
 		transcripts[i] = l.lines
@@ -301,5 +301,5 @@ func (l *leaseTranscript) renewOnce(id int64) {
 		l.t.Fatal(err)
 	}
 	_, err = stream.Recv()
-	l.say("renew without a leader", err, "")
+	l.record("renew without a leader", err, "")
 }

@@ -32,7 +32,7 @@ func TestLeaseFault_allKilled(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
 	others := g.Others(g.AwaitLeader())
-	b := newLeaseFixture(t, g, (*leaseFixture).renewAgain, others...)
+	b := newLeaseFixture(t, g, (*leaseFixture).renewOnNewStreams, others...)
 	g.Kill()
 	time.Sleep(6 * time.Second) // longer than the shortest TTL
 	g.Launch()
@@ -47,12 +47,12 @@ func TestDiskRoot_leasesOfASlowLeader(t *testing.T) {
 	g := startDisks(t, conclave)
 	leader := g.AwaitLeader()
 	others := g.Others(leader)
-	b := newLeaseFixture(t, g.group, (*leaseFixture).renewAgain, others...)
+	b := newLeaseFixture(t, g.group, (*leaseFixture).renewOnNewStreams, others...)
 	const sync = 400 * time.Millisecond
-	b.slow = 4 * sync // the previous entry and the revocation each wait for a running sync and their own
-	g.disk(leader, "delay", "sync", sync)
+	b.diskDelay = 4 * sync // the previous entry and the revocation each wait for a running sync and their own
+	g.diskCommand(leader, "delay", "sync", sync)
 	b.verifyExpiry(others[0])
-	g.disk(leader, "release")
+	g.diskCommand(leader, "release")
 }
 
 // A leader whose disk hangs is replaced, and exits.
@@ -62,7 +62,7 @@ func TestDiskRoot_leasesOfAHungLeader(t *testing.T) {
 	leader := g.AwaitLeader()
 	others := g.Others(leader)
 	b := newLeaseFixture(t, g.group, (*leaseFixture).renew, others...)
-	g.disk(leader, "hang", "sync")
+	g.diskCommand(leader, "hang", "sync")
 	b.verifyExpiry(others[0])
-	g.disk(leader, "release")
+	g.diskCommand(leader, "release")
 }

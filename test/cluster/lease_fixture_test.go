@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	keptLeases      = 1000 // renewed all the time
+	renewedLeases   = 1000 // renewed all the time
 	unrenewedLeases = 300  // never renewed
-	// leaseLate is how late a lease may expire, excluding time without a leader. It allows for a check every 250 ms,
+	// leaseExpirySlack is how late a lease may expire, excluding time without a leader. It allows for a check every 250 ms,
 	// 1,000 expiries per second, and a busy machine.
-	leaseLate = 2 * time.Second
-	// leaseChange is the time that each change of the leader may add.
-	leaseChange = 3 * time.Second
-	// outageOfLeases is the write latency above which the cluster counts as leaderless.
-	outageOfLeases = time.Second
+	leaseExpirySlack = 2 * time.Second
+	// leaderChangeSlack is the time that each change of the leader may add.
+	leaderChangeSlack = 3 * time.Second
+	// leaderlessThreshold is the write latency above which the cluster counts as leaderless.
+	leaderlessThreshold = time.Second
 )
 
 // leaseTTL returns the TTL of the n-th lease, from 5 to 15 seconds, or to 9 for those that nobody renews, so that
@@ -40,12 +40,12 @@ func leaseTTL(n int, kept bool) time.Duration {
 
 // leaseKey is one key and its lease.
 type leaseKey struct {
-	key         string
-	id          clientv3.LeaseID
-	ttl         time.Duration
-	from, until time.Time // when the grant was sent and acknowledged
-	revision    int64
-	givenUp     atomic.Bool // set if the client stopped renewing
+	key                   string
+	id                    clientv3.LeaseID
+	ttl                   time.Duration
+	grantSent, grantAcked time.Time // when the grant was sent and acknowledged
+	revision              int64
+	abandoned             atomic.Bool // set if the client stopped renewing
 }
 
 // renewable reports whether a client that renews every third of the TTL can keep the lease through an outage.
@@ -55,18 +55,18 @@ func (l *leaseKey) renewable(outage time.Duration) bool { return outage < l.ttl*
 // leaseFixture holds leases with one key each, and a watch on those keys. It connects to two members that the fault
 // does not affect.
 type leaseFixture struct {
-	t          *testing.T
-	ctx        context.Context
-	client     *clientv3.Client
-	kept, left []*leaseKey // the renewed and the unrenewed leases
-	renewed    atomic.Int64
-	outage     atomic.Int64  // how long writes waited for a leader, in nanoseconds
-	writing    atomic.Int64  // start of the write in flight, in nanoseconds, or 0
-	slow       time.Duration // how much a slow disk may delay an expiry
-	term       uint64        // the raft term before the fault
+	t                    *testing.T
+	ctx                  context.Context
+	client               *clientv3.Client
+	keptAlive, unrenewed []*leaseKey // the renewed and the unrenewed leases
+	renewed              atomic.Int64
+	outage               atomic.Int64  // how long writes waited for a leader, in nanoseconds
+	writeStart           atomic.Int64  // start of the write in flight, in nanoseconds, or 0
+	diskDelay            time.Duration // how much a slow disk may delay an expiry
+	term                 uint64        // the raft term before the fault
 
-	mu   sync.Mutex
-	gone map[string]time.Time // when the watch saw each key's deletion
+	mu        sync.Mutex
+	deletedAt map[string]time.Time // when the watch saw each key's deletion
 }
 
 // newLeaseFixture grants the leases through the given members, and starts the renewals, the watch and a background writer.
@@ -75,12 +75,12 @@ func newLeaseFixture(t *testing.T, g *group, renew func(*leaseFixture, *leaseKey
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	var work sync.WaitGroup
 	t.Cleanup(func() { cancel(); work.Wait() })
-	b := &leaseFixture{t: t, ctx: ctx, client: g.Client(through...), gone: map[string]time.Time{}}
+	b := &leaseFixture{t: t, ctx: ctx, client: g.Client(through...), deletedAt: map[string]time.Time{}}
 	b.term = b.raftTerm(through[0])
 	work.Go(b.watch)
 	work.Go(b.write)
-	b.kept = b.grant("l/kept/", keptLeases, true, func(l *leaseKey) { work.Go(func() { renew(b, l) }) })
-	b.left = b.grant("l/left/", unrenewedLeases, false, func(*leaseKey) {})
+	b.keptAlive = b.grant("l/kept/", renewedLeases, true, func(l *leaseKey) { work.Go(func() { renew(b, l) }) })
+	b.unrenewed = b.grant("l/left/", unrenewedLeases, false, func(*leaseKey) {})
 	return b
 }
 
@@ -93,14 +93,14 @@ func (b *leaseFixture) grant(prefix string, n int, kept bool, onGrant func(*leas
 	for worker := range 50 {
 		wg.Go(func() {
 			for i := worker; i < n; i += 50 {
-				l := &leaseKey{key: fmt.Sprint(prefix, i), ttl: leaseTTL(i, kept), from: time.Now()}
+				l := &leaseKey{key: fmt.Sprint(prefix, i), ttl: leaseTTL(i, kept), grantSent: time.Now()}
 				resp, err := b.client.Grant(b.ctx, int64(l.ttl/time.Second))
 				if err != nil {
 					b.t.Error(err)
 					return
 				}
 				l.id = resp.ID
-				l.until = time.Now()
+				l.grantAcked = time.Now()
 
 				put, err := b.client.Put(b.ctx, l.key, "v", clientv3.WithLease(l.id))
 				if err != nil {
@@ -141,13 +141,13 @@ func (b *leaseFixture) renew(l *leaseKey) {
 		b.renewed.Add(1)
 	}
 	if b.ctx.Err() == nil {
-		l.givenUp.Store(true)
+		l.abandoned.Store(true)
 	}
 }
 
-// renewAgain renews a lease every third of its TTL, on a new stream each time. Unlike etcd's client, it never
+// renewOnNewStreams renews a lease every third of its TTL, on a new stream each time. Unlike etcd's client, it never
 // gives up.
-func (b *leaseFixture) renewAgain(l *leaseKey) {
+func (b *leaseFixture) renewOnNewStreams(l *leaseKey) {
 	for b.ctx.Err() == nil {
 		if _, err := b.client.KeepAliveOnce(b.ctx, l.id); errors.Is(err, rpctypes.ErrLeaseNotFound) {
 			b.t.Errorf("%s: its lease of %v no longer exists", l.key, l.ttl)
@@ -170,7 +170,7 @@ func (b *leaseFixture) watch() {
 		}
 		b.mu.Lock()
 		for _, ev := range resp.Events {
-			b.gone[string(ev.Kv.Key)] = time.Now()
+			b.deletedAt[string(ev.Kv.Key)] = time.Now()
 		}
 		b.mu.Unlock()
 	}
@@ -180,14 +180,14 @@ func (b *leaseFixture) watch() {
 func (b *leaseFixture) write() {
 	for b.ctx.Err() == nil {
 		began := time.Now()
-		b.writing.Store(began.UnixNano())
+		b.writeStart.Store(began.UnixNano())
 		ctx, cancel := context.WithTimeout(b.ctx, 10*time.Second)
 		_, _ = b.client.Put(ctx, "other", "v") // only the latency matters
 		cancel()
-		if took := time.Since(began); took > outageOfLeases {
+		if took := time.Since(began); took > leaderlessThreshold {
 			b.outage.Add(int64(took))
 		}
-		b.writing.Store(0)
+		b.writeStart.Store(0)
 		time.Sleep(50 * time.Millisecond) // leaves CPU time for the members
 	}
 }
@@ -195,8 +195,8 @@ func (b *leaseFixture) write() {
 // leaderless returns how long writes waited for a leader so far.
 func (b *leaseFixture) leaderless() time.Duration {
 	waited := time.Duration(b.outage.Load())
-	if began := b.writing.Load(); began != 0 {
-		if inFlight := time.Since(time.Unix(0, began)); inFlight > outageOfLeases {
+	if began := b.writeStart.Load(); began != 0 {
+		if inFlight := time.Since(time.Unix(0, began)); inFlight > leaderlessThreshold {
 			waited += inFlight
 		}
 	}
@@ -211,30 +211,30 @@ func (b *leaseFixture) verifyExpiry(witness *member) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		n := 0
-		for _, l := range b.left {
-			if b.gone[l.key].IsZero() {
+		for _, l := range b.unrenewed {
+			if b.deletedAt[l.key].IsZero() {
 				n++
 			}
 		}
 		if n > 0 {
-			return fmt.Errorf("%d of %d remain", n, len(b.left))
+			return fmt.Errorf("%d of %d remain", n, len(b.unrenewed))
 		}
 		return nil
 	})
 
 	leaderChanges := b.raftTerm(witness) - b.term
 	outage := b.leaderless()
-	allowedDelay := leaseLate + b.slow + time.Duration(leaderChanges)*leaseChange + outage
+	allowedDelay := leaseExpirySlack + b.diskDelay + time.Duration(leaderChanges)*leaderChangeSlack + outage
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var maxDelay time.Duration
-	for _, l := range b.left {
-		deletedAt := b.gone[l.key]
-		if lived := deletedAt.Sub(l.from); lived < l.ttl {
+	for _, l := range b.unrenewed {
+		deletedAt := b.deletedAt[l.key]
+		if lived := deletedAt.Sub(l.grantSent); lived < l.ttl {
 			b.t.Errorf("%s was deleted %v after its lease of %v was requested", l.key, lived, l.ttl)
 		}
-		delay := deletedAt.Sub(l.until) - l.ttl
+		delay := deletedAt.Sub(l.grantAcked) - l.ttl
 		if maxDelay = max(maxDelay, delay); delay > allowedDelay {
 			b.t.Errorf("%s was deleted %v after the expiry of its lease of %v, %v are allowed", l.key, delay, l.ttl, allowedDelay)
 		}
@@ -250,15 +250,15 @@ func (b *leaseFixture) verifyExpiry(witness *member) {
 	}
 
 	excused := 0
-	for _, l := range b.kept {
-		if l.givenUp.Load() && !l.renewable(outage) {
+	for _, l := range b.keptAlive {
+		if l.abandoned.Load() && !l.renewable(outage) {
 			excused++
 			continue
 		}
-		if l.givenUp.Load() {
+		if l.abandoned.Load() {
 			b.t.Errorf("%s: its lease of %v could not be renewed any more", l.key, l.ttl)
 		}
-		if !b.gone[l.key].IsZero() || modRevisions[l.key] != l.revision {
+		if !b.deletedAt[l.key].IsZero() || modRevisions[l.key] != l.revision {
 			b.t.Errorf("%s, of a lease of %v that was renewed, is gone", l.key, l.ttl)
 		}
 	}

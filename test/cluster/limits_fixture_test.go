@@ -28,25 +28,25 @@ import (
 
 const mebibyte = 1 << 20
 
-// capped is a member process with a cap on its memory.
-type capped struct {
+// cappedMember is a member process with a cap on its memory.
+type cappedMember struct {
 	*member
 	t    *testing.T
 	conn *grpc.ClientConn
 	http *http.Client
 }
 
-// newCapped configures a cluster of one member without starting it.
-func newCapped(t *testing.T) *capped {
+// newCappedMember configures a cluster of one member without starting it.
+func newCappedMember(t *testing.T) *cappedMember {
 	t.Helper()
-	c := &capped{member: newGroup(t, 1, false).Members[0], t: t, http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
+	c := &cappedMember{member: newGroup(t, 1, false).Members[0], t: t, http: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}}
 	t.Cleanup(c.http.CloseIdleConnections)
 	c.conn = c.connect()
 	return c
 }
 
 // connect returns a new connection. Its fixed window keeps it from buffering what nobody reads.
-func (c *capped) connect() *grpc.ClientConn {
+func (c *cappedMember) connect() *grpc.ClientConn {
 	c.t.Helper()
 	conn, err := grpc.NewClient("passthrough:///"+c.IP+":"+c.ClientPort, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithStaticStreamWindowSize(64<<10), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
@@ -59,7 +59,7 @@ func (c *capped) connect() *grpc.ClientConn {
 
 // start starts the member with environment variables (NAME=value) and flags. As soon as its peak resident
 // memory exceeds capMiB, the member is killed and the test fails.
-func (c *capped) start(capMiB int, settings ...string) *capped {
+func (c *cappedMember) start(capMiB int, settings ...string) *cappedMember {
 	c.t.Helper()
 	// The member adjusts its garbage collector after each cycle, which is late on a busy machine.
 	argv := []string{"env", "GOGC=100"}
@@ -136,21 +136,21 @@ var (
 
 // A protocol is how a test talks to a capped member: gRPC or JSON.
 type protocol struct {
-	*capped
+	*cappedMember
 	json bool
 }
 
-// next reads the next response of a call into a message. With nil it discards it.
-type next func(proto.Message) error
+// recvFunc reads the next response of a call into a message. With nil it discards it.
+type recvFunc func(proto.Message) error
 
 // prepare encodes a request once. The function that it returns sends it, and reads no response.
-func (p protocol) prepare(r route, req proto.Message) func(context.Context) next {
+func (p protocol) prepare(r route, req proto.Message) func(context.Context) recvFunc {
 	if p.json {
 		body, err := protojson.Marshal(req)
 		if err != nil {
 			p.t.Fatal(err)
 		}
-		return func(ctx context.Context) next { return p.post(ctx, r.path, body) }
+		return func(ctx context.Context) recvFunc { return p.post(ctx, r.path, body) }
 	}
 
 	body, err := proto.Marshal(req)
@@ -161,7 +161,7 @@ func (p protocol) prepare(r route, req proto.Message) func(context.Context) next
 	encoded := req.ProtoReflect().New()
 	encoded.SetUnknown(body)
 
-	return func(ctx context.Context) next {
+	return func(ctx context.Context) recvFunc {
 		s, err := p.conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, r.method)
 		if err != nil {
 			return func(proto.Message) error { return err }
@@ -176,7 +176,7 @@ func (p protocol) prepare(r route, req proto.Message) func(context.Context) next
 	}
 }
 
-func (p protocol) post(ctx context.Context, path string, body []byte) next {
+func (p protocol) post(ctx context.Context, path string, body []byte) recvFunc {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.ClientURL()+path, bytes.NewReader(body))
 	var resp *http.Response
 	if err == nil {
@@ -243,19 +243,19 @@ func (p protocol) expect(n int, r route, req proto.Message, texts ...string) {
 	}
 }
 
-// both runs a test by gRPC and then by JSON.
-func (c *capped) both(test func(protocol)) {
+// forEachProtocol runs a test by gRPC and then by JSON.
+func (c *cappedMember) forEachProtocol(test func(protocol)) {
 	test(protocol{c, false})
 	test(protocol{c, true})
 }
 
 // fill writes the keys k000, k001 and so on with values of a size.
-func (c *capped) fill(keys, size int) *capped {
+func (c *cappedMember) fill(keys, size int) *cappedMember {
 	c.t.Helper()
 	value := make([]byte, size)
 	batch := min(max(mebibyte/size, 1), 128) // about 1 MiB, within the default --max-txn-ops
 	for first := 0; first < keys; first += batch {
-		protocol{capped: c}.expect(1, txnRoute, txnOf(min(batch, keys-first), func(i int) *pb.RequestOp {
+		protocol{cappedMember: c}.expect(1, txnRoute, txnOf(min(batch, keys-first), func(i int) *pb.RequestOp {
 			return putOp(&pb.PutRequest{Key: keyOf(first + i), Value: value})
 		}), "")
 	}

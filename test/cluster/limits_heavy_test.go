@@ -65,7 +65,7 @@ func TestCluster_heavyRequests(t *testing.T) {
 	before := terms()
 	l := startLoad(t, followerClient, 4)
 	compareAll := clientv3.Compare(clientv3.ModRevision("heavy/"), ">", 0).WithPrefix()
-	rate, maxLatency := l.during(func() {
+	rate, maxLatency := l.measure(func() {
 		_, err := followerClient.Txn(testContext(t)).If(slices.Repeat([]clientv3.Cmp{compareAll}, 128)...).Then(clientv3.OpPut("x", "")).Commit()
 		if !errors.Is(err, rpctypes.ErrTooManyOps) {
 			t.Errorf("128 compares with all keys: %v", err)
@@ -95,6 +95,6 @@ func TestCluster_heavyRequests(t *testing.T) {
 		t.Errorf("the longest put took %v", maxLatency)
 	}
 
-	l.end()
+	l.stopAndWait()
 	awaitEqualHistory(t, c)
 }

@@ -16,12 +16,12 @@ func TestLimitsRoot_loneLongListIsServed(t *testing.T) {
 		"large values, grpc-go": {valueSize: 1_000_000, flags: []string{"--client-server=grpc"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newCapped(t)
+			c := newCappedMember(t)
 			c.start(750, append(test.flags, "GOMEMLIMIT=512MiB")...) // the cap includes the mapped database
 			c.fill(listBytes/test.valueSize, test.valueSize)
 
-			byGRPC := protocol{capped: c}
-			byJSON := protocol{capped: c, json: true}
+			byGRPC := protocol{cappedMember: c}
+			byJSON := protocol{cappedMember: c, json: true}
 			for range 3 {
 				byGRPC.expect(1, rangeRoute, allKeys(), "")
 			}

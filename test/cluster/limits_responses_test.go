@@ -24,18 +24,18 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// stalling is a connection from which nothing is read beyond the first bytes.
-type stalling struct {
+// stalledConn is a connection from which nothing is read beyond the first bytes.
+type stalledConn struct {
 	net.Conn
-	mu     sync.Mutex
-	left   int
-	closed chan struct{}
-	once   sync.Once
+	mu        sync.Mutex
+	remaining int
+	closed    chan struct{}
+	once      sync.Once
 }
 
-func (c *stalling) Read(p []byte) (int, error) {
+func (c *stalledConn) Read(p []byte) (int, error) {
 	c.mu.Lock()
-	left := c.left
+	left := c.remaining
 	c.mu.Unlock()
 	if left <= 0 {
 		<-c.closed
@@ -43,18 +43,18 @@ func (c *stalling) Read(p []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(p[:min(len(p), left)])
 	c.mu.Lock()
-	c.left -= n
+	c.remaining -= n
 	c.mu.Unlock()
 	return n, err
 }
 
-func (c *stalling) Close() error {
+func (c *stalledConn) Close() error {
 	c.once.Do(func() { close(c.closed) })
 	return c.Conn.Close()
 }
 
-// longValue and longKeys are the size and the number of the values that startWithLargeValues writes.
-const longValue, longKeys = 1 << 20, 24
+// largeValueSize and largeValueCount are the size and the number of the values that startWithLargeValues writes.
+const largeValueSize, largeValueCount = 1 << 20, 24
 
 // startWithLargeValues starts a member whose range from "large" to "largf" yields a large response. It also returns a
 // function that reports the response bytes that the member accounts for.
@@ -62,20 +62,20 @@ func startWithLargeValues(t *testing.T) (m *testcluster.Member, cli *clientv3.Cl
 	t.Helper()
 	m = testcluster.Start(t, 1, testcluster.Options{}).Members[0]
 	cli = client(t, m.ClientURL)
-	for i := range longKeys {
-		putThrough(t, cli, fmt.Sprintf("large%02d", i), strings.Repeat("x", longValue))
+	for i := range largeValueCount {
+		putThrough(t, cli, fmt.Sprintf("large%02d", i), strings.Repeat("x", largeValueSize))
 	}
 	return m, cli, func() float64 { return metricSum(t, m, "conclave_answers_bytes") }
 }
 
 // A large response counts towards the limit until its client has received it or has gone. A client that does not
 // read one does not delay short responses.
-func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
+func TestCluster_responsesAreCountedUntilRead(t *testing.T) {
 	testcluster.RealTime(t, "fills real sockets")
 	m, cli, counted := startWithLargeValues(t)
 	readAll := func() {
 		t.Helper()
-		if resp, err := cli.Get(testContext(t), "large", clientv3.WithPrefix()); err != nil || len(resp.Kvs) != longKeys {
+		if resp, err := cli.Get(testContext(t), "large", clientv3.WithPrefix()); err != nil || len(resp.Kvs) != largeValueCount {
 			t.Fatalf("a read of all: %v", err)
 		}
 	}
@@ -84,7 +84,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 	readAll()
 	testkit.Until(t, "a received response to be released", func() bool { return counted() == 0 })
 	// An election's own reads do not count, since they are not sent.
-	putThrough(t, cli, "office/1", strings.Repeat("x", longValue))
+	putThrough(t, cli, "office/1", strings.Repeat("x", largeValueSize))
 	if _, err := lockpb.NewElectionClient(cli.ActiveConnection()).Leader(testContext(t), &lockpb.LeaderRequest{Name: []byte("office")}); err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1<<30)),
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
-			return &stalling{Conn: conn, left: 64 << 10, closed: make(chan struct{})}, err
+			return &stalledConn{Conn: conn, remaining: 64 << 10, closed: make(chan struct{})}, err
 		}))
 	if err != nil {
 		t.Fatal(err)
@@ -116,7 +116,10 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 			}
 		})
 	}
-	testkit.Until(t, "two responses to be counted", func() bool { n := counted(); return n >= 2*longValue*longKeys && n < 2.1*longValue*longKeys })
+	testkit.Until(t, "two responses to be counted", func() bool {
+		n := counted()
+		return n >= 2*largeValueSize*largeValueCount && n < 2.1*largeValueSize*largeValueCount
+	})
 	readAll()
 
 	if err := conn.Close(); err != nil {
@@ -130,7 +133,7 @@ func TestCluster_answersAreCountedUntilTaken(t *testing.T) {
 }
 
 // A large response to a JSON client counts towards the limit until the client has received it or has gone.
-func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
+func TestCluster_jsonResponsesAreCountedUntilRead(t *testing.T) {
 	testcluster.RealTime(t, "fills real sockets")
 	testkit.SkipIfShort(t, "makes two answers of many MiB of JSON")
 
@@ -152,13 +155,13 @@ func TestCluster_answersAreCountedUntilTakenAsJSON(t *testing.T) {
 	received := rangeAll()
 	text, err := io.ReadAll(received.Body)
 	received.Body.Close()
-	if err != nil || len(text) < longValue*longKeys {
+	if err != nil || len(text) < largeValueSize*largeValueCount {
 		t.Fatalf("%d bytes of JSON: %v", len(text), err)
 	}
 	testkit.Until(t, "a received response to be released", func() bool { return counted() == 0 })
 
 	stalled := rangeAll()
-	if n := counted(); n < longValue*longKeys {
+	if n := counted(); n < largeValueSize*largeValueCount {
 		t.Errorf("only %v bytes are counted for an unread response", n)
 	}
 	stalled.Body.Close()

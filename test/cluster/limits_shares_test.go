@@ -24,9 +24,9 @@ func limitOf(user string) *conclavepb.LimitSubject {
 	return &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_User{User: user}}
 }
 
-// putAtOnce sends five puts at once, which exceeds a limit of one a second however slowly they complete. It
+// putConcurrently sends five puts at once, which exceeds a limit of one a second however slowly they complete. It
 // returns one of their errors.
-func putAtOnce(t *testing.T, c *clientv3.Client) (refused error) {
+func putConcurrently(t *testing.T, c *clientv3.Client) (refused error) {
 	t.Helper()
 	errs := make(chan error)
 	for range 5 {
@@ -47,7 +47,7 @@ func putAtOnce(t *testing.T, c *clientv3.Client) (refused error) {
 func putUntilLimited(t *testing.T, c *clientv3.Client) (refused error) {
 	t.Helper()
 	testkit.Until(t, "a put beyond the limit to be refused", func() bool {
-		refused = putAtOnce(t, c)
+		refused = putConcurrently(t, c)
 		return refused != nil
 	})
 	return refused
@@ -57,7 +57,7 @@ func putUntilLimited(t *testing.T, c *clientv3.Client) (refused error) {
 func TestLimits_onACluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		setUpBoss(t, client(t, c.Members[0].ClientURL))
+		setUpSecondAdmin(t, client(t, c.Members[0].ClientURL))
 		root := userClient(t, "root", c.Endpoints()...)
 		for _, do := range []func() error{
 			func() error { _, err := root.UserAdd(testContext(t), "ci", "ci"); return err },
@@ -113,7 +113,7 @@ func TestLimits_onACluster(t *testing.T) {
 		}
 		testkit.Until(t, "the member to have the changed limit", func() bool { return reporting() != nil })
 		testkit.Until(t, "a report-only limit to count a request", func() bool {
-			if err := putAtOnce(t, ci); err != nil {
+			if err := putConcurrently(t, ci); err != nil {
 				t.Fatalf("a report-only limit rejected a request: %v", err)
 			}
 			return reporting().GetRefused() > 0
@@ -191,7 +191,7 @@ func TestRestore_keepsLimits(t *testing.T) {
 			return err == nil
 		})
 
-		file := save(t, cl)
+		file := saveSnapshot(t, cl)
 		restored := testcluster.New(t, 1, testcluster.Options{})
 		restore(t, restored.Members[0], file, 0)
 		launchAll(restored.Members[0])

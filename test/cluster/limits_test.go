@@ -24,7 +24,7 @@ import (
 
 // limitTests has a test for each row of the table in docs/limits.md. Each runs a member under a memory
 // cap, and exceeds the limit by gRPC and by JSON where these can reach it.
-var limitTests = map[string]func(*capped){
+var limitTests = map[string]func(*cappedMember){
 	"initial members":                              limitOfMembers,
 	"cluster size":                                 limitOfClusterSize,
 	"learners":                                     limitOfLearners,
@@ -70,39 +70,39 @@ func TestLimitsRoot_holdUnderAMemoryCap(t *testing.T) {
 	for row, test := range tests {
 		t.Run(row, func(t *testing.T) {
 			t.Parallel()
-			test(newCapped(t))
+			test(newCappedMember(t))
 		})
 	}
 }
 
 // The flag is tested here, and member resize in cmd/conclave.
-func limitOfClusterSize(c *capped) {
-	refusal(c.t, launch(c.t, "refused", c.Home, conclave, "--initial-cluster", "default="+c.PeerURL(), "--cluster-size", "10"), "10", "9")
+func limitOfClusterSize(c *cappedMember) {
+	awaitRefusal(c.t, launch(c.t, "refused", c.Home, conclave, "--initial-cluster", "default="+c.PeerURL(), "--cluster-size", "10"), "10", "9")
 }
 
 // The initial members are a flag, so no request reaches this limit.
-func limitOfMembers(c *capped) {
+func limitOfMembers(c *cappedMember) {
 	list := c.Name + "=" + c.PeerURL()
 	for i := range 64 {
 		list += fmt.Sprintf(",other%d=http://%s:%d", i, c.IP, i+1)
 	}
 	flags := c.Flags()
 	flags[len(flags)-1] = list
-	refusal(c.t, launch(c.t, "refused", c.Home, append([]string{conclave}, flags...)...), "65", "64")
+	awaitRefusal(c.t, launch(c.t, "refused", c.Home, append([]string{conclave}, flags...)...), "65", "64")
 	c.start(100)
 }
 
-func limitOfLearners(c *capped) {
+func limitOfLearners(c *cappedMember) {
 	learner := func() *pb.MemberAddRequest {
 		return &pb.MemberAddRequest{PeerURLs: []string{"http://" + c.IP + ":" + freePort(c.t)}, IsLearner: true}
 	}
-	protocol{capped: c.start(100, "--strict-reconfig-check=false")}.expect(1, memberRoute, learner(), "")
-	c.both(func(p protocol) { p.expect(1, memberRoute, learner(), "too many learner members") })
+	protocol{cappedMember: c.start(100, "--strict-reconfig-check=false")}.expect(1, memberRoute, learner(), "")
+	c.forEachProtocol(func(p protocol) { p.expect(1, memberRoute, learner(), "too many learner members") })
 }
 
-func limitOfRequestSize(c *capped) {
+func limitOfRequestSize(c *cappedMember) {
 	put := func(size int) *pb.PutRequest { return &pb.PutRequest{Key: []byte("k"), Value: make([]byte, size)} }
-	c.start(250).both(func(p protocol) {
+	c.start(250).forEachProtocol(func(p protocol) {
 		p.expect(1, putRoute, put(3*mebibyte/2-16), "")
 		p.expect(4, putRoute, put(3*mebibyte/2), "request is too large")
 		p.expect(64, putRoute, put(3*mebibyte), "larger than max") // just beyond the limit of a JSON body
@@ -111,10 +111,10 @@ func limitOfRequestSize(c *capped) {
 
 const tooManyOps = "too many operations in txn request"
 
-func limitOfOperations(c *capped) {
+func limitOfOperations(c *cappedMember) {
 	get := rangeOp(&pb.RangeRequest{Key: []byte("k")})
 	flood := repeated(1_000_000, &pb.RequestOp{})
-	c.start(300).both(func(p protocol) {
+	c.start(300).forEachProtocol(func(p protocol) {
 		p.expect(1, txnRoute, repeated(128, get), "")
 		p.expect(1, txnRoute, repeated(129, get), tooManyOps)
 		p.expect(1, txnRoute, repeated(64, txnOp(repeated(65, get))), tooManyOps)
@@ -149,9 +149,9 @@ func limitOfOperations(c *capped) {
 }
 
 // These requests exceed no limit on list length, so only the memory limit stops them.
-func limitOfBulkRequests(c *capped) {
+func limitOfBulkRequests(c *cappedMember) {
 	empty := repeated(8, txnOp(repeated(36, txnOp(repeated(36, txnOp(repeated(36, &pb.RequestOp{})))))))
-	c.start(512, "GOMEMLIMIT=512MiB").both(func(p protocol) {
+	c.start(512, "GOMEMLIMIT=512MiB").forEachProtocol(func(p protocol) {
 		p.expect(1, txnRoute, empty, "key not found")
 		n := 24
 		if p.json { // takes ten times as long to decode
@@ -161,20 +161,20 @@ func limitOfBulkRequests(c *capped) {
 	})
 }
 
-func limitOfCompares(c *capped) {
+func limitOfCompares(c *cappedMember) {
 	compares := func(n int) *pb.TxnRequest {
 		all := &pb.Compare{Key: []byte("k"), RangeEnd: []byte("l"), Target: pb.Compare_VALUE, Result: pb.Compare_GREATER}
 		return &pb.TxnRequest{Compare: slices.Repeat([]*pb.Compare{all}, n), Success: []*pb.RequestOp{putOp(&pb.PutRequest{Key: []byte("x")})}}
 	}
-	c.start(150).fill(512, 100).both(func(p protocol) { // a value counts as 8 keys
+	c.start(150).fill(512, 100).forEachProtocol(func(p protocol) { // a value counts as 8 keys
 		p.expect(1, txnRoute, compares(64), "")
 		p.expect(8, txnRoute, compares(65), tooManyOps)
 	})
 }
 
-func limitOfKeptValues(c *capped) {
+func limitOfKeptValues(c *cappedMember) {
 	keep := func(i int) *pb.RequestOp { return putOp(&pb.PutRequest{Key: keyOf(i), IgnoreValue: true}) }
-	c.start(400).fill(17, mebibyte).both(func(p protocol) {
+	c.start(400).fill(17, mebibyte).forEachProtocol(func(p protocol) {
 		p.expect(1, txnRoute, txnOf(16, keep), "")
 		p.expect(16, txnRoute, txnOf(17, keep), "request is too large")
 	})
@@ -183,14 +183,14 @@ func limitOfKeptValues(c *capped) {
 const tooMuchMemory = "more than half of the member's memory"
 
 // On a small host, or for JSON, the limit on memory may come first.
-func limitOfResponseSize(c *capped) {
+func limitOfResponseSize(c *cappedMember) {
 	reads := repeated(128, rangeOp(allKeys()))
-	c.start(500).fill(10_000, 2000).both(func(p protocol) {
+	c.start(500).fill(10_000, 2000).forEachProtocol(func(p protocol) {
 		p.expect(1, txnRoute, reads, "larger than max", tooMuchMemory)
 	})
 }
 
-func limitOfResponseMemory(c *capped) {
+func limitOfResponseMemory(c *cappedMember) {
 	reads := repeated(32, rangeOp(allKeys()))
 	writes := repeated(32, rangeOp(allKeys()))
 	writes.Success[0] = putOp(&pb.PutRequest{Key: []byte("x")})
@@ -198,7 +198,7 @@ func limitOfResponseMemory(c *capped) {
 	newest.SortTarget = pb.RangeRequest_MOD
 	newest.SortOrder = pb.RangeRequest_DESCEND
 	newest.Limit = 1
-	c.start(700, "GOMEMLIMIT=600MiB").fill(24, mebibyte).both(func(p protocol) {
+	c.start(700, "GOMEMLIMIT=600MiB").fill(24, mebibyte).forEachProtocol(func(p protocol) {
 		for _, r := range []*pb.TxnRequest{reads, writes, repeated(2, txnOp(reads))} {
 			p.expect(2, txnRoute, r, tooMuchMemory, "timed out", "too many requests")
 		}
@@ -208,8 +208,8 @@ func limitOfResponseMemory(c *capped) {
 }
 
 // Clients request 1 GiB and read nothing. The member keeps serving short reads.
-func limitOfAllResponses(c *capped) {
-	c.start(1000).fill(16, mebibyte).both(func(p protocol) {
+func limitOfAllResponses(c *cappedMember) {
+	c.start(1000).fill(16, mebibyte).forEachProtocol(func(p protocol) {
 		ctx, cancel := context.WithCancel(c.t.Context())
 		var calls sync.WaitGroup
 		defer calls.Wait()
@@ -222,7 +222,7 @@ func limitOfAllResponses(c *capped) {
 		})
 		for _, load := range []struct {
 			n    int
-			send func(context.Context) next
+			send func(context.Context) recvFunc
 		}{{1, p.prepare(txnRoute, previous)}, {32, p.prepare(rangeRoute, allKeys())}, {512, p.prepare(rangeRoute, &pb.RangeRequest{Key: keyOf(0)})}} {
 			for range load.n {
 				calls.Go(func() { load.send(ctx) })
@@ -242,14 +242,14 @@ func limitOfAllResponses(c *capped) {
 }
 
 // metric returns the value of one series.
-func (c *capped) metric(name string) (value float64) {
+func (c *cappedMember) metric(name string) (value float64) {
 	_, text := c.get("/metrics")
 	_, rest, _ := strings.Cut(text, "\n"+name+" ")
 	_, _ = fmt.Sscan(rest, &value)
 	return value
 }
 
-func (c *capped) get(path string) (code int, text string) {
+func (c *cappedMember) get(path string) (code int, text string) {
 	resp, err := c.http.Get(c.ClientURL() + path)
 	if err != nil {
 		return 0, err.Error()
@@ -261,9 +261,9 @@ func (c *capped) get(path string) (code int, text string) {
 
 const noSpace = "database space exceeded"
 
-func limitOfQuota(c *capped) {
+func limitOfQuota(c *cappedMember) {
 	put := &pb.PutRequest{Key: []byte("k"), Value: make([]byte, mebibyte)}
-	c.start(250, "--quota-backend-bytes=4194304").both(func(p protocol) {
+	c.start(250, "--quota-backend-bytes=4194304").forEachProtocol(func(p protocol) {
 		for range 8 {
 			p.expect(1, putRoute, put, "", noSpace)
 		}
@@ -272,9 +272,9 @@ func limitOfQuota(c *capped) {
 	})
 }
 
-func limitOfDisk(c *capped) {
+func limitOfDisk(c *cappedMember) {
 	mountSmallDisk(c.member, 127)
-	c.start(100).both(func(p protocol) {
+	c.start(100).forEachProtocol(func(p protocol) {
 		p.expect(8, putRoute, &pb.PutRequest{Key: []byte("k")}, noSpace)
 		p.expect(1, rangeRoute, allKeys(), "")
 	})
@@ -287,7 +287,7 @@ func watchOf(prevKV bool) *pb.WatchRequest {
 }
 
 // watch opens a watch, and waits until it is created.
-func (p protocol) watch(r *pb.WatchRequest) next {
+func (p protocol) watch(r *pb.WatchRequest) recvFunc {
 	p.t.Helper()
 	receive := p.prepare(watchRoute, r)(p.t.Context())
 	var created pb.WatchResponse
@@ -298,9 +298,9 @@ func (p protocol) watch(r *pb.WatchRequest) next {
 }
 
 // 16 watches that read nothing have a backlog of 1 GiB. Later ones ask for the previous values of deletions.
-func limitOfSlowWatches(c *capped) {
+func limitOfSlowWatches(c *cappedMember) {
 	const keys = 128
-	c.start(700).both(func(p protocol) {
+	c.start(700).forEachProtocol(func(p protocol) {
 		for range 8 {
 			p.watch(watchOf(true))
 		}
@@ -308,19 +308,19 @@ func limitOfSlowWatches(c *capped) {
 
 	c.fill(keys, mebibyte/4)
 	for i := range keys {
-		protocol{capped: c}.expect(1, deleteRoute, &pb.DeleteRangeRequest{Key: keyOf(i)}, "")
+		protocol{cappedMember: c}.expect(1, deleteRoute, &pb.DeleteRangeRequest{Key: keyOf(i)}, "")
 	}
 
 	deletions := watchOf(true)
 	deletions.GetCreateRequest().StartRevision = 1
 	deletions.GetCreateRequest().Filters = []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT}
-	c.both(func(p protocol) {
+	c.forEachProtocol(func(p protocol) {
 		for range 6 {
 			p.watch(deletions)
 		}
 	})
 
-	receive := protocol{capped: c}.watch(deletions)
+	receive := protocol{cappedMember: c}.watch(deletions)
 	for n := 0; n < keys; {
 		var r pb.WatchResponse
 		if err := receive(&r); err != nil || len(r.Events) == 0 || len(r.Events) > 5 {
@@ -330,15 +330,15 @@ func limitOfSlowWatches(c *capped) {
 	}
 }
 
-func limitOfTTL(c *capped) {
-	c.start(100).both(func(p protocol) {
+func limitOfTTL(c *cappedMember) {
+	c.start(100).forEachProtocol(func(p protocol) {
 		p.expect(1, grantRoute, &pb.LeaseGrantRequest{TTL: 9_000_000_000}, "")
 		p.expect(1, grantRoute, &pb.LeaseGrantRequest{TTL: 9_000_000_001}, "too large lease TTL")
 	})
 }
 
-func limitOfNothing(c *capped) {
-	c.start(250).both(func(p protocol) {
+func limitOfNothing(c *cappedMember) {
+	c.start(250).forEachProtocol(func(p protocol) {
 		for range 10 {
 			p.expect(100, grantRoute, &pb.LeaseGrantRequest{TTL: 600}, "")
 		}
@@ -349,8 +349,8 @@ func limitOfNothing(c *capped) {
 	})
 }
 
-func limitOfSnapshots(c *capped) {
-	c.start(300).fill(24, mebibyte).both(func(p protocol) {
+func limitOfSnapshots(c *cappedMember) {
+	c.start(300).fill(24, mebibyte).forEachProtocol(func(p protocol) {
 		ctx, cancel := context.WithCancel(c.t.Context())
 		defer cancel()
 		download := func() error { return p.prepare(snapshotRoute, &pb.SnapshotRequest{})(ctx)(&pb.SnapshotResponse{}) }
@@ -363,8 +363,8 @@ func limitOfSnapshots(c *capped) {
 	})
 }
 
-func limitOfNames(c *capped) {
-	c.start(100, "--bcrypt-cost=4").both(func(p protocol) {
+func limitOfNames(c *cappedMember) {
+	c.start(100, "--bcrypt-cost=4").forEachProtocol(func(p protocol) {
 		name := fmt.Sprintf("%32768t", p.json)
 		p.expect(1, userRoute, &pb.AuthUserAddRequest{Name: name, Password: "a password"}, "")
 		p.expect(1, roleRoute, &pb.AuthRoleAddRequest{Name: name}, "")
@@ -373,8 +373,8 @@ func limitOfNames(c *capped) {
 	})
 }
 
-func limitOfPasswords(c *capped) {
-	c.start(100, "--bcrypt-cost=4").both(func(p protocol) {
+func limitOfPasswords(c *cappedMember) {
+	c.start(100, "--bcrypt-cost=4").forEachProtocol(func(p protocol) {
 		name := fmt.Sprint("user-", p.json)
 		p.expect(1, userRoute, &pb.AuthUserAddRequest{Name: name, Password: strings.Repeat("x", 73)}, "longer than 72 bytes")
 		p.expect(1, userRoute, &pb.AuthUserAddRequest{Name: name, Password: strings.Repeat("x", 72)}, "")
@@ -382,7 +382,7 @@ func limitOfPasswords(c *capped) {
 }
 
 // Discovery is served over HTTP only. A new token replaces the oldest unused one.
-func limitOfTokens(c *capped) {
+func limitOfTokens(c *cappedMember) {
 	if code, text := c.start(150, "--enable-discovery").get("/new?size=65"); code != http.StatusBadRequest {
 		c.t.Errorf("a token for 65 members: %d %s", code, text)
 	}

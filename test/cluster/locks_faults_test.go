@@ -19,7 +19,7 @@ import (
 func TestLocks_leaderChange(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		clients := perMember(t, c)
+		clients := clientPerMember(t, c)
 		leader := leaderOf(t, c, clients)
 		follower := (leader + 1) % 3
 		cl := clients[follower]
@@ -100,13 +100,13 @@ func leaderOf(t *testing.T, c *testcluster.Cluster, clients []*clientv3.Client) 
 }
 
 // An observer sees no value that is proclaimed after it loses read permission.
-func TestLocks_observerLosesTheRight(t *testing.T) {
+func TestLocks_observerLosesThePermission(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		setUpUsers(t, client(t, c.Members[0].ClientURL))
 		ctx := testContext(t)
 		root := userClient(t, "root", c.Members[0].ClientURL)
-		conn := raw(t, c.Members[0].ClientURL)
+		conn := dialGRPC(t, c.Members[0].ClientURL)
 		elections := lockpb.NewElectionClient(conn)
 
 		asRoot := withToken(ctx, login(t, conn, "root"))
@@ -142,7 +142,7 @@ func TestLocks_waiterLosesThePermission(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		setUpUsers(t, client(t, c.Members[0].ClientURL))
 		ctx := testContext(t)
-		conn := raw(t, c.Members[0].ClientURL)
+		conn := dialGRPC(t, c.Members[0].ClientURL)
 		root := userClient(t, "root", c.Members[0].ClientURL)
 		locks := lockpb.NewLockClient(conn)
 		asRoot := withToken(ctx, login(t, conn, "root"))
@@ -166,7 +166,7 @@ func TestLocks_waiterLosesThePermission(t *testing.T) {
 		}
 		results := make(chan error, 2)
 		for _, id := range []int64{0, int64(lease.ID)} {
-			go func() { results <- second(locks.Lock(asAlice, &lockpb.LockRequest{Name: []byte("a"), Lease: id})) }()
+			go func() { results <- errorOf(locks.Lock(asAlice, &lockpb.LockRequest{Name: []byte("a"), Lease: id})) }()
 		}
 		testkit.Until(t, "two waiters", func() bool { return queued() == 3 })
 

@@ -22,9 +22,9 @@ import (
 // lockRounds is how often each contender takes the lock.
 const lockRounds = 4
 
-// held checks, while a contender has the lock, that no other one has it: script does
+// lockChecker checks, while a contender has the lock, that no other one has it: script does
 // so in the shell, and hold in Go.
-type held struct {
+type lockChecker struct {
 	t   *testing.T
 	dir string
 	mu  sync.Mutex // guards appends to the list
@@ -32,13 +32,13 @@ type held struct {
 
 // script notes the create revision of the lock's key, and that nobody else holds
 // the lock meanwhile.
-func (h *held) script(get string) string {
+func (h *lockChecker) script(get string) string {
 	return fmt.Sprintf(`cd %s && mkdir held || echo twice >>list
 %s get "$ETCD_LOCK_KEY" -w fields | sed -n 's/^"CreateRevision" : //p' >>list
 rmdir held`, h.dir, get)
 }
 
-func (h *held) hold(client *clientv3.Client, key string) {
+func (h *lockChecker) hold(client *clientv3.Client, key string) {
 	list := ""
 	dir := filepath.Join(h.dir, "held")
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -49,13 +49,13 @@ func (h *held) hold(client *clientv3.Client, key string) {
 		h.t.Errorf("reading the key of the held lock: %v, %v", resp, err)
 		return
 	}
-	h.note(list + fmt.Sprintln(resp.Kvs[0].CreateRevision))
+	h.record(list + fmt.Sprintln(resp.Kvs[0].CreateRevision))
 	if err := os.Remove(dir); err != nil {
 		h.t.Error(err)
 	}
 }
 
-func (h *held) note(text string) {
+func (h *lockChecker) record(text string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f, err := os.OpenFile(filepath.Join(h.dir, "list"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
@@ -71,7 +71,7 @@ func (h *held) note(text string) {
 // contender takes the lock once, through a member.
 type contender func(m *member, client *clientv3.Client) error
 
-func (h *held) contenders() []contender {
+func (h *lockChecker) contenders() []contender {
 	byProgram := func(program string) contender {
 		return func(m *member, _ *clientv3.Client) error {
 			get := program + " --endpoints " + m.ClientURL()
@@ -105,7 +105,7 @@ func (h *held) contenders() []contender {
 		return err
 	}
 
-	return []contender{byProgram(conclave), byProgram(realTool(h.t, "etcdctl")), byMutex, byService}
+	return []contender{byProgram(conclave), byProgram(toolPath(h.t, "etcdctl")), byMutex, byService}
 }
 
 // conclave lock, etcdctl lock, a mutex of etcd's client and the Lock service, each on every member, acquire one
@@ -113,7 +113,7 @@ func (h *held) contenders() []contender {
 func TestLocks_mixedClients(t *testing.T) {
 	t.Parallel()
 	g := start(t, 3, false)
-	h := &held{t: t, dir: t.TempDir()}
+	h := &lockChecker{t: t, dir: t.TempDir()}
 
 	var running sync.WaitGroup
 	for _, m := range g.Members {

@@ -27,13 +27,13 @@ import (
 // A lockTranscript records one server's responses to lock and election requests, as text that can be compared between
 // servers.
 type lockTranscript struct {
-	t         *testing.T
-	ctx       context.Context
-	url       string
-	client    *clientv3.Client
-	locks     lockpb.LockClient
-	elections lockpb.ElectionClient
-	said      strings.Builder
+	t          *testing.T
+	ctx        context.Context
+	url        string
+	client     *clientv3.Client
+	locks      lockpb.LockClient
+	elections  lockpb.ElectionClient
+	transcript strings.Builder
 }
 
 func newLockTranscript(t *testing.T, m *member) *lockTranscript {
@@ -57,10 +57,10 @@ func (k *lockTranscript) lease(id int64) {
 	}
 }
 
-// note records a response.
-func (k *lockTranscript) note(request string, resp proto.Message, err error) {
+// record records a response.
+func (k *lockTranscript) record(request string, resp proto.Message, err error) {
 	k.t.Helper()
-	fmt.Fprintf(&k.said, "%s: %s\n", request, formatResponse(k.t, resp, err))
+	fmt.Fprintf(&k.transcript, "%s: %s\n", request, formatResponse(k.t, resp, err))
 }
 
 // formatResponse formats an error's code, message and details, or a response without the IDs and term in its header.
@@ -98,44 +98,44 @@ func formatResponse(t *testing.T, resp proto.Message, err error) string {
 func (k *lockTranscript) lock(name string, lease int64) *lockpb.LockResponse {
 	k.t.Helper()
 	resp, err := k.locks.Lock(k.ctx, &lockpb.LockRequest{Name: []byte(name), Lease: lease})
-	k.note(fmt.Sprintf("lock %.20q %d", name, lease), resp, err)
+	k.record(fmt.Sprintf("lock %.20q %d", name, lease), resp, err)
 	return resp
 }
 
 func (k *lockTranscript) unlock(key string) {
 	k.t.Helper()
 	resp, err := k.locks.Unlock(k.ctx, &lockpb.UnlockRequest{Key: []byte(key)})
-	k.note(fmt.Sprintf("unlock %q", key), resp, err)
+	k.record(fmt.Sprintf("unlock %q", key), resp, err)
 }
 
 func (k *lockTranscript) leader(name string) {
 	k.t.Helper()
 	resp, err := k.elections.Leader(k.ctx, &lockpb.LeaderRequest{Name: []byte(name)})
-	k.note(fmt.Sprintf("leader %q", name), resp, err)
+	k.record(fmt.Sprintf("leader %q", name), resp, err)
 }
 
 func (k *lockTranscript) campaign(name string, lease int64, value string) *lockpb.LeaderKey {
 	k.t.Helper()
 	resp, err := k.elections.Campaign(k.ctx, &lockpb.CampaignRequest{Name: []byte(name), Lease: lease, Value: []byte(value)})
-	k.note(fmt.Sprintf("campaign %q %d %.20q", name, lease, value), resp, err)
+	k.record(fmt.Sprintf("campaign %q %d %.20q", name, lease, value), resp, err)
 	return resp.GetLeader()
 }
 
 func (k *lockTranscript) proclaim(l *lockpb.LeaderKey, value string) {
 	k.t.Helper()
 	resp, err := k.elections.Proclaim(k.ctx, &lockpb.ProclaimRequest{Leader: l, Value: []byte(value)})
-	k.note(fmt.Sprintf("proclaim %s %q", l.GetKey(), value), resp, err)
+	k.record(fmt.Sprintf("proclaim %s %q", l.GetKey(), value), resp, err)
 }
 
 func (k *lockTranscript) resign(l *lockpb.LeaderKey) {
 	k.t.Helper()
 	resp, err := k.elections.Resign(k.ctx, &lockpb.ResignRequest{Leader: l})
-	k.note(fmt.Sprintf("resign %s", l.GetKey()), resp, err)
+	k.record(fmt.Sprintf("resign %s", l.GetKey()), resp, err)
 }
 
-// later starts a blocking call, and returns once its key is in the queue. The returned function records the
+// startCall starts a blocking call, and returns once its key is in the queue. The returned function records the
 // response.
-func (k *lockTranscript) later(ctx context.Context, request, key string, call func(context.Context) (proto.Message, error)) (recordResponse func()) {
+func (k *lockTranscript) startCall(ctx context.Context, request, key string, call func(context.Context) (proto.Message, error)) (recordResponse func()) {
 	k.t.Helper()
 	type answer struct {
 		resp proto.Message
@@ -150,20 +150,20 @@ func (k *lockTranscript) later(ctx context.Context, request, key string, call fu
 	return func() {
 		k.t.Helper()
 		a := <-out
-		k.note(request, a.resp, a.err)
+		k.record(request, a.resp, a.err)
 	}
 }
 
-func (k *lockTranscript) laterLock(ctx context.Context, name string, lease int64) func() {
+func (k *lockTranscript) startLock(ctx context.Context, name string, lease int64) func() {
 	k.t.Helper()
-	return k.later(ctx, fmt.Sprintf("waited for lock %q %d", name, lease), fmt.Sprintf("%s/%x", name, lease), func(ctx context.Context) (proto.Message, error) {
+	return k.startCall(ctx, fmt.Sprintf("waited for lock %q %d", name, lease), fmt.Sprintf("%s/%x", name, lease), func(ctx context.Context) (proto.Message, error) {
 		return k.locks.Lock(ctx, &lockpb.LockRequest{Name: []byte(name), Lease: lease})
 	})
 }
 
-func (k *lockTranscript) laterCampaign(ctx context.Context, name string, lease int64, value string) func() {
+func (k *lockTranscript) startCampaign(ctx context.Context, name string, lease int64, value string) func() {
 	k.t.Helper()
-	return k.later(ctx, fmt.Sprintf("waited to lead %q %d", name, lease), fmt.Sprintf("%s/%x", name, lease), func(ctx context.Context) (proto.Message, error) {
+	return k.startCall(ctx, fmt.Sprintf("waited to lead %q %d", name, lease), fmt.Sprintf("%s/%x", name, lease), func(ctx context.Context) (proto.Message, error) {
 		return k.elections.Campaign(ctx, &lockpb.CampaignRequest{Name: []byte(name), Lease: lease, Value: []byte(value)})
 	})
 }
@@ -184,7 +184,7 @@ func (k *lockTranscript) await(prefix string, keys int64) {
 func (k *lockTranscript) keys(prefix string) {
 	k.t.Helper()
 	resp, err := k.client.Get(k.ctx, prefix, clientv3.WithPrefix())
-	k.note("keys of "+prefix, (*pb.RangeResponse)(resp), err)
+	k.record("keys of "+prefix, (*pb.RangeResponse)(resp), err)
 }
 
 // curl posts JSON to the gateway.
@@ -194,7 +194,7 @@ func (k *lockTranscript) curl(path string, body any) map[string]any {
 	if err != nil {
 		k.t.Fatal(err)
 	}
-	out, err := output(k.t.TempDir(), "", installed(k.t, "curl"), "-sS", "-m", "20", "-w", "%{http_code}", k.url+path, "-d", string(text))
+	out, err := tryRun(k.t.TempDir(), "", requireProgram(k.t, "curl"), "-sS", "-m", "20", "-w", "%{http_code}", k.url+path, "-d", string(text))
 	if err != nil {
 		k.t.Fatal(err)
 	}
@@ -213,7 +213,7 @@ func (k *lockTranscript) curl(path string, body any) map[string]any {
 	if err != nil {
 		k.t.Fatal(err)
 	}
-	fmt.Fprintf(&k.said, "curl %s %s: %s %s\n", path, text, out[statusStart:], normalized)
+	fmt.Fprintf(&k.transcript, "curl %s %s: %s %s\n", path, text, out[statusStart:], normalized)
 	return resp
 }
 
@@ -222,8 +222,8 @@ func compareLockTranscripts(t *testing.T, ours, theirs *lockTranscript, play fun
 	t.Helper()
 	play(ours)
 	play(theirs)
-	got := strings.Split(ours.said.String(), "\n")
-	want := strings.Split(theirs.said.String(), "\n")
+	got := strings.Split(ours.transcript.String(), "\n")
+	want := strings.Split(theirs.transcript.String(), "\n")
 	if len(got) != len(want) {
 		t.Errorf("%d responses, want %d", len(got), len(want))
 	}
@@ -233,7 +233,7 @@ func compareLockTranscripts(t *testing.T, ours, theirs *lockTranscript, play fun
 		}
 	}
 	if testing.Verbose() {
-		t.Log(theirs.said.String())
+		t.Log(theirs.transcript.String())
 	}
 }
 
@@ -254,8 +254,8 @@ func TestLocks_answerAsEtcd(t *testing.T) {
 func playLocks(k *lockTranscript) {
 	k.lock("a", 1)
 	k.lock("a", 1) // the same lease counts as the same holder
-	awaitSecond := k.laterLock(k.ctx, "a", 2)
-	awaitThird := k.laterLock(k.ctx, "a", 3)
+	awaitSecond := k.startLock(k.ctx, "a", 2)
+	awaitThird := k.startLock(k.ctx, "a", 3)
 	k.keys("a/")
 	k.unlock("a/1")
 	awaitSecond()
@@ -271,8 +271,8 @@ func playLocks(k *lockTranscript) {
 	// A waiter in the middle of the queue cancels. Its key is deleted, and the lock does not change hands.
 	k.lock("b", 5)
 	ctx, cancel := context.WithCancel(k.ctx)
-	awaitCanceled := k.laterLock(ctx, "b", 6)
-	awaitLast := k.laterLock(k.ctx, "b", 7)
+	awaitCanceled := k.startLock(ctx, "b", 6)
+	awaitLast := k.startLock(k.ctx, "b", 7)
 	cancel()
 	awaitCanceled()
 	k.await("b/", 2)
@@ -281,14 +281,14 @@ func playLocks(k *lockTranscript) {
 
 	// The same for a waiter that times out. The test must see its key before the deadline.
 	ctx, cancel = context.WithTimeout(k.ctx, 5*time.Second)
-	awaitCanceled = k.laterLock(ctx, "b", 8)
+	awaitCanceled = k.startLock(ctx, "b", 8)
 	awaitCanceled()
 	cancel()
 	k.await("b/", 1)
 
 	// A holder that revokes its lease, and a waiter whose lease ends.
-	awaitNext := k.laterLock(k.ctx, "b", 9)
-	awaitRevoked := k.laterLock(k.ctx, "b", 10)
+	awaitNext := k.startLock(k.ctx, "b", 9)
+	awaitRevoked := k.startLock(k.ctx, "b", 10)
 	k.revoke(10)
 	k.await("b/", 2)
 	k.revoke(7)
@@ -298,15 +298,15 @@ func playLocks(k *lockTranscript) {
 	k.keys("b/")
 
 	// A request without a lease is granted a new one.
-	held := k.lockWithout("c")
+	held := k.lockWithoutLease("c")
 	ttl, err := k.client.TimeToLive(k.ctx, leaseOfKey(k.t, held))
 	if err != nil || ttl.GrantedTTL != 60 || ttl.TTL < 50 {
 		k.t.Errorf("lease of a lock without one: %+v, %v", ttl, err)
 	}
 }
 
-// lockWithout locks without a lease, and returns the key.
-func (k *lockTranscript) lockWithout(name string) string {
+// lockWithoutLease locks without a lease, and returns the key.
+func (k *lockTranscript) lockWithoutLease(name string) string {
 	k.t.Helper()
 	resp, err := k.locks.Lock(k.ctx, &lockpb.LockRequest{Name: []byte(name)})
 	if err != nil {
@@ -314,7 +314,7 @@ func (k *lockTranscript) lockWithout(name string) string {
 	}
 	key := string(resp.Key)
 	resp.Key = []byte(name)
-	k.note("lock without a lease", resp, nil)
+	k.record("lock without a lease", resp, nil)
 	return key
 }
 
@@ -344,14 +344,14 @@ func playElections(k *lockTranscript) {
 	k.proclaim(leaderKey, "three")
 	k.leader("e")
 
-	awaitNext := k.laterCampaign(k.ctx, "e", 12, "next")
-	awaitDuplicate := k.laterCampaign(k.ctx, "e", 12, "again") // the same candidate
+	awaitNext := k.startCampaign(k.ctx, "e", 12, "next")
+	awaitDuplicate := k.startCampaign(k.ctx, "e", 12, "again") // the same candidate
 	k.awaitValue("e/c", "again")
 	k.leader("e")
 	k.keys("e/")
 
 	ctx, cancel := context.WithCancel(k.ctx)
-	awaitCanceled := k.laterCampaign(ctx, "e", 13, "gone")
+	awaitCanceled := k.startCampaign(ctx, "e", 13, "gone")
 	cancel()
 	awaitCanceled()
 	k.await("e/", 2)
@@ -408,7 +408,7 @@ func (k *lockTranscript) observe() {
 	recordMessage := func() {
 		k.t.Helper()
 		resp, err := stream.Recv()
-		k.note("observed", resp, err)
+		k.record("observed", resp, err)
 	}
 
 	leaderKey := k.campaign("o", 15, "first")
@@ -418,7 +418,7 @@ func (k *lockTranscript) observe() {
 	k.proclaim(leaderKey, "third")
 	recordMessage()
 
-	awaitNext := k.laterCampaign(k.ctx, "o", 16, "waits")
+	awaitNext := k.startCampaign(k.ctx, "o", 16, "waits")
 	k.resign(leaderKey)
 	awaitNext()
 	recordMessage()
@@ -433,7 +433,7 @@ func (k *lockTranscript) observe() {
 		k.t.Fatal(err)
 	}
 	resp, err := second.Recv()
-	k.note("observed by another", resp, err)
+	k.record("observed by another", resp, err)
 
 	cancel()
 	recordMessage()
@@ -450,7 +450,7 @@ func playRefusals(k *lockTranscript) {
 	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(k.ctx, "hasleader", "true"), serveTimeout)
 	defer cancel()
 	resp, err := k.locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("with a leader"), Lease: 21})
-	k.note("lock that wants a leader", resp, err)
+	k.record("lock that wants a leader", resp, err)
 }
 
 // Over the JSON gateway, too, the Lock and Election services respond as etcd's do.
@@ -465,7 +465,7 @@ func TestLocks_answerAsEtcdInJSON(t *testing.T) {
 
 		type m = map[string]any
 		k.curl("/v3/lock/lock", m{"name": b64([]byte("a")), "lease": "1"})
-		waiting := k.laterLock(k.ctx, "a", 2)
+		waiting := k.startLock(k.ctx, "a", 2)
 		k.curl("/v3/lock/unlock", m{"key": b64([]byte("a/1"))})
 		waiting()
 		k.curl("/v3/lock/lock", m{"name": b64([]byte("a")), "lease": 1000})

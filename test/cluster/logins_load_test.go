@@ -43,7 +43,7 @@ type loginGroup struct {
 	*group
 	issuer *testissuer.Issuer
 	pki    conclavepb.PKIClient
-	to     oidclogin.Cluster
+	target oidclogin.Cluster
 
 	rotations uint64
 }
@@ -55,15 +55,15 @@ func startLoginGroup(t *testing.T, subjects ...string) *loginGroup {
 	g.Launch("--first-state", writeFile(t, filepath.Join(g.Dir, "users.yaml"), users), "--audit-log", "audit.log", "--audit-level", "writes")
 	g.AwaitReady()
 	g.pki = conclavepb.NewPKIClient(g.Client().ActiveConnection())
-	g.to = loginOptions(filepath.Join(g.Certificate(), "ca.pem"), g.ClientConfig().Endpoints...)
-	g.to.CommandTimeout = 5 * time.Second // the default
+	g.target = loginOptions(filepath.Join(g.Certificate(), "ca.pem"), g.ClientConfig().Endpoints...)
+	g.target.CommandTimeout = 5 * time.Second // the default
 	for _, subject := range subjects {
-		g.set(loginRule(g.issuer, subject))
+		g.setRule(loginRule(g.issuer, subject))
 	}
 	return g
 }
 
-func (g *loginGroup) set(rule *conclavepb.LoginRule) {
+func (g *loginGroup) setRule(rule *conclavepb.LoginRule) {
 	g.T.Helper()
 	testkit.UntilNoError(g.T, time.Minute, "a login rule", func() error {
 		_, err := g.pki.SetLoginRule(g.T.Context(), &conclavepb.SetLoginRuleRequest{Rule: rule})
@@ -82,7 +82,7 @@ func (g *loginGroup) logIn(subject string, pod int) (*oidclogin.Certificate, err
 		return nil, err
 	}
 	defer os.Remove(file)
-	return g.to.Login(g.T.Context(), oidclogin.Source{File: file})
+	return g.target.Login(g.T.Context(), oidclogin.Source{File: file})
 }
 
 // timed runs a step that must succeed, and logs its duration.
@@ -172,7 +172,7 @@ func TestLogins_manyPods(t *testing.T) {
 	// One pod in a crash loop fills its rule, which has room for 50 more. It must not lock out the others.
 	full := loginRule(g.issuer, "batch")
 	full.MaxCertificates = 150
-	g.set(full)
+	g.setRule(full)
 	certs = append(certs, g.logInPods(0, 100, func(int) string { return "batch" })...)
 	g.timed("300 logins of one pod under a full rule", func() (err error) {
 		for i := 0; i < 300 && err == nil; i++ {
@@ -190,7 +190,7 @@ func TestLogins_manyPods(t *testing.T) {
 	if n := strings.Count(g.command("cert", "list"), "by login rule"); n != pods+150 {
 		t.Errorf("cert list shows %d logins", n)
 	}
-	contains(t, "the removal", g.command("login-rule", "remove", "web"), fmt.Sprintf("revoked %d certificates", (pods+3)/4))
+	wantContains(t, "the removal", g.command("login-rule", "remove", "web"), fmt.Sprintf("revoked %d certificates", (pods+3)/4))
 	g.command("cert", "issue", "app", "--out", "app")
 	g.command("cert", "crl")
 	g.inventory()
@@ -244,7 +244,7 @@ func (g *loginGroup) badTokens() []string {
 
 // flood sends bad tokens to all members until stop is called.
 func (g *loginGroup) flood(connections int) (refused *atomic.Int64, stop func()) {
-	config, err := filetls.ClientFiles{CACert: g.to.TLS.Cacert}.Config()
+	config, err := filetls.ClientFiles{CACert: g.target.TLS.Cacert}.Config()
 	if err != nil {
 		g.T.Fatal(err)
 	}
@@ -259,7 +259,7 @@ func (g *loginGroup) flood(connections int) (refused *atomic.Int64, stop func())
 		workers.Go(func() {
 			for i := w; ctx.Err() == nil; i++ {
 				resp := new(conclavepb.JoinResponse)
-				err := joinwire.Exchange(ctx, g.to.Dial, g.to.Endpoints[w%3], config, &conclavepb.JoinRequest{IdToken: tokens[i%len(tokens)]}, resp)
+				err := joinwire.Exchange(ctx, g.target.Dial, g.target.Endpoints[w%3], config, &conclavepb.JoinRequest{IdToken: tokens[i%len(tokens)]}, resp)
 				if err == nil && resp.GetRefusal() == "" {
 					g.T.Errorf("bad token %d is accepted", i%len(tokens))
 				} else if err == nil {

@@ -57,7 +57,7 @@ type loginFixture struct {
 	root     *clientv3.Client
 	pki      conclavepb.PKIClient
 	follower string
-	to       oidclogin.Cluster
+	target   oidclogin.Cluster
 }
 
 func newLoginFixture(t *testing.T, members int) *loginFixture {
@@ -70,7 +70,7 @@ func newLoginFixture(t *testing.T, members int) *loginFixture {
 	f.follower = f.Members[(leader+1)%members].ClientURL
 	f.pki = conclavepb.NewPKIClient(f.root.ActiveConnection())
 	_, ca := f.Authorities()
-	f.to = loginOptions(f.file(string(certificate.EncodeCertificates(ca.Certificate()))), f.follower)
+	f.target = loginOptions(f.file(string(certificate.EncodeCertificates(ca.Certificate()))), f.follower)
 	return f
 }
 
@@ -83,7 +83,7 @@ func (f *loginFixture) file(text string) string {
 	return path
 }
 
-func (f *loginFixture) ok(_ any, err error) {
+func (f *loginFixture) must(_ any, err error) {
 	f.t.Helper()
 	if err != nil {
 		f.t.Fatal(err)
@@ -94,8 +94,8 @@ func (f *loginFixture) token(subject string) oidclogin.Source {
 	return oidclogin.Source{File: f.file(f.issuer.Token(map[string]any{"sub": subject}))}
 }
 
-// set repeats the request until a new cluster has raised its feature level.
-func (f *loginFixture) set(rule *conclavepb.LoginRule) {
+// setRule repeats the request until a new cluster has raised its feature level.
+func (f *loginFixture) setRule(rule *conclavepb.LoginRule) {
 	f.t.Helper()
 	testkit.UntilNoError(f.t, time.Minute, "a login rule", func() error {
 		_, err := f.pki.SetLoginRule(testContext(f.t), &conclavepb.SetLoginRuleRequest{Rule: rule})
@@ -106,33 +106,33 @@ func (f *loginFixture) set(rule *conclavepb.LoginRule) {
 // catchUp waits until the follower has applied all changes.
 func (f *loginFixture) catchUp() {
 	f.t.Helper()
-	f.ok(clientWith(f.t, f.ClientTLS("root"), f.follower).Get(testContext(f.t), "k"))
+	f.must(clientWith(f.t, f.ClientTLS("root"), f.follower).Get(testContext(f.t), "k"))
 }
 
 func (f *loginFixture) logIn(subject string) *oidclogin.Certificate {
 	f.t.Helper()
-	got, err := f.to.Login(testContext(f.t), f.token(subject))
-	f.ok(got, err)
+	got, err := f.target.Login(testContext(f.t), f.token(subject))
+	f.must(got, err)
 	return got
 }
 
-func (f *loginFixture) settings(c *oidclogin.Certificate) *tls.Config {
+func (f *loginFixture) tlsConfig(c *oidclogin.Certificate) *tls.Config {
 	f.t.Helper()
 	pair, err := tls.X509KeyPair(c.CertPEM, c.KeyPEM)
-	f.ok(pair, err)
+	f.must(pair, err)
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
 	config.RootCAs.AppendCertsFromPEM(c.CAPEM)
 	return config
 }
 
-// rejects fails unless the follower rejects a certificate, and a new token of its subject.
-func (f *loginFixture) rejects(when, subject string, c *oidclogin.Certificate) {
+// wantRejected fails unless the follower rejects a certificate, and a new token of its subject.
+func (f *loginFixture) wantRejected(when, subject string, c *oidclogin.Certificate) {
 	f.t.Helper()
 	f.catchUp()
-	if serves(f.t, f.follower, f.settings(c)) {
+	if acceptsClient(f.t, f.follower, f.tlsConfig(c)) {
 		f.t.Errorf("%s, the certificate is accepted", when)
 	}
-	if _, err := f.to.Login(testContext(f.t), f.token(subject)); !errors.Is(err, oidclogin.ErrRefused) {
+	if _, err := f.target.Login(testContext(f.t), f.token(subject)); !errors.Is(err, oidclogin.ErrRefused) {
 		f.t.Errorf("%s, a login returns %v", when, err)
 	}
 }
@@ -149,18 +149,18 @@ func TestLogins_atFollower(t *testing.T) {
 // Not even root's certificate from a login can create one that outlasts the rule.
 func loginCreatesNoCredential(f *loginFixture) {
 	key, err := certificate.NewKey()
-	f.ok(key, err)
+	f.must(key, err)
 	csr, err := certificate.NewRequest(key)
-	f.ok(csr, err)
+	f.must(csr, err)
 
 	for _, user := range []string{"app", "root"} {
 		rule := loginRule(f.issuer, user)
 		rule.User = user
 		rule.AllowRoot = user == "root"
-		f.set(rule)
+		f.setRule(rule)
 
-		cl := clientWith(f.t, f.settings(f.logIn(user)), f.follower)
-		f.ok(cl.Put(testContext(f.t), "/app/k", "v"))
+		cl := clientWith(f.t, f.tlsConfig(f.logIn(user)), f.follower)
+		f.must(cl.Put(testContext(f.t), "/app/k", "v"))
 		if _, err := cl.Put(testContext(f.t), "/other", "v"); (err == nil) != rule.GetAllowRoot() {
 			f.t.Errorf("%s writes outside /app/: %v", user, err)
 		}
@@ -180,54 +180,54 @@ func loginCreatesNoCredential(f *loginFixture) {
 func loginEndsWithItsRule(f *loginFixture) {
 	ctx := testContext(f.t)
 	rule := loginRule(f.issuer, "job")
-	f.set(rule)
+	f.setRule(rule)
 	got := f.logIn("job")
-	open := clientWith(f.t, f.settings(got), f.follower)
-	f.ok(open.Get(ctx, "/app/k"))
+	open := clientWith(f.t, f.tlsConfig(got), f.follower)
+	f.must(open.Get(ctx, "/app/k"))
 
-	f.ok(f.root.AuthDisable(ctx))
-	f.rejects("while authentication is disabled", "job", got)
+	f.must(f.root.AuthDisable(ctx))
+	f.wantRejected("while authentication is disabled", "job", got)
 	testkit.Until(f.t, "the open connection closes", func() bool { return open.ActiveConnection().GetState() != connectivity.Ready })
-	f.ok(f.root.AuthEnable(ctx))
-	f.ok(f.root.UserGrantRole(ctx, "app", "root"))
-	f.rejects("while the user has the role root", "job", got)
-	f.ok(f.root.UserRevokeRole(ctx, "app", "root"))
+	f.must(f.root.AuthEnable(ctx))
+	f.must(f.root.UserGrantRole(ctx, "app", "root"))
+	f.wantRejected("while the user has the role root", "job", got)
+	f.must(f.root.UserRevokeRole(ctx, "app", "root"))
 
 	f.issuer.Down.Store(true)
-	if f.catchUp(); !serves(f.t, f.follower, f.settings(got)) {
+	if f.catchUp(); !acceptsClient(f.t, f.follower, f.tlsConfig(got)) {
 		f.t.Error("while the issuer is down, a valid certificate is rejected")
 	}
 	f.issuer.Down.Store(false)
 
 	rule.Claims["ref"] = "main"
-	f.set(rule)
-	f.rejects("after the rule was narrowed", "job", got)
-	f.set(loginRule(f.issuer, "job"))
+	f.setRule(rule)
+	f.wantRejected("after the rule was narrowed", "job", got)
+	f.setRule(loginRule(f.issuer, "job"))
 	got = f.logIn("job")
-	f.ok(f.pki.RemoveLoginRule(ctx, &conclavepb.RemoveLoginRuleRequest{Name: "job"}))
-	f.rejects("after the rule was removed", "job", got)
+	f.must(f.pki.RemoveLoginRule(ctx, &conclavepb.RemoveLoginRuleRequest{Name: "job"}))
+	f.wantRejected("after the rule was removed", "job", got)
 
-	f.set(loginRule(f.issuer, "job"))
+	f.setRule(loginRule(f.issuer, "job"))
 	got = f.logIn("job")
-	f.ok(f.root.UserDelete(ctx, "app"))
-	f.ok(f.root.UserAddWithOptions(ctx, "app", "", &clientv3.UserAddOptions{NoPassword: true}))
-	f.rejects("after the user was replaced", "job", got)
-	f.set(loginRule(f.issuer, "job"))
-	if f.catchUp(); serves(f.t, f.follower, f.settings(got)) {
+	f.must(f.root.UserDelete(ctx, "app"))
+	f.must(f.root.UserAddWithOptions(ctx, "app", "", &clientv3.UserAddOptions{NoPassword: true}))
+	f.wantRejected("after the user was replaced", "job", got)
+	f.setRule(loginRule(f.issuer, "job"))
+	if f.catchUp(); acceptsClient(f.t, f.follower, f.tlsConfig(got)) {
 		f.t.Error("a new user and rule make an old certificate valid")
 	}
 }
 
 // These are the calls of cert request --daemon. Its --cacert keeps the first CA.
 func loginFollowsRotation(f *loginFixture) {
-	f.set(loginRule(f.issuer, "sidecar"))
+	f.setRule(loginRule(f.issuer, "sidecar"))
 	last := f.logIn("sidecar")
 
 	renews := func(when string, want bool) {
 		f.t.Helper()
 		// A member that has not applied a change yet, or does not have a certificate from the new CA, causes a retry.
 		testkit.UntilNoError(f.t, time.Minute, when, func() error {
-			got, err := f.to.Renew(testContext(f.t), f.token("sidecar"), last)
+			got, err := f.target.Renew(testContext(f.t), f.token("sidecar"), last)
 			if err == nil && want && got == last {
 				err = errors.New("the certificate is kept")
 			}
@@ -240,7 +240,7 @@ func loginFollowsRotation(f *loginFixture) {
 			last = got
 			return nil
 		})
-		testkit.Until(f.t, when+", the certificate works", func() bool { return serves(f.t, f.follower, f.settings(last)) })
+		testkit.Until(f.t, when+", the certificate works", func() bool { return acceptsClient(f.t, f.follower, f.tlsConfig(last)) })
 	}
 
 	f.catchUp()
@@ -249,32 +249,32 @@ func loginFollowsRotation(f *loginFixture) {
 	last.Leaf.NotAfter = time.Now().Add(time.Hour)
 	renews("when it is due", true)
 
-	f.ok(f.pki.Revoke(testContext(f.t), &conclavepb.RevokeRequest{Certificate: last.Leaf.Raw}))
+	f.must(f.pki.Revoke(testContext(f.t), &conclavepb.RevokeRequest{Certificate: last.Leaf.Raw}))
 	renews("after a revocation", true)
-	f.ok(f.pki.RotateCA(testContext(f.t), &conclavepb.RotateCARequest{}))
+	f.must(f.pki.RotateCA(testContext(f.t), &conclavepb.RotateCARequest{}))
 	renews("after a rotation", true)
 
 	rule := loginRule(f.issuer, "operator") // the certificate of f.root is about to become invalid
 	rule.User = "root"
 	rule.AllowRoot = true
-	f.set(rule)
-	operator := conclavepb.NewPKIClient(clientWith(f.t, f.settings(f.logIn("operator")), f.follower).ActiveConnection())
+	f.setRule(rule)
+	operator := conclavepb.NewPKIClient(clientWith(f.t, f.tlsConfig(f.logIn("operator")), f.follower).ActiveConnection())
 
 	testkit.UntilNoError(f.t, time.Minute, "the retirement", func() error {
 		_, err := operator.RetireCA(testContext(f.t), &conclavepb.RetireCARequest{Confirmed: true})
 		return err
 	})
 	testkit.Until(f.t, "the first CA no longer verifies the member", func() bool {
-		_, err := f.to.Login(testContext(f.t), f.token("nobody"))
+		_, err := f.target.Login(testContext(f.t), f.token("nobody"))
 		return strings.Contains(err.Error(), "current ca.pem")
 	})
 	renews("after the retirement", true) // so that its ca.pem loses the first CA
 
 	var warnings strings.Builder
-	withStderr := f.to
+	withStderr := f.target
 	withStderr.Stderr = &warnings
 	last.Leaf.NotAfter = time.Now()
-	if f.ok(withStderr.Renew(testContext(f.t), f.token("sidecar"), last)); !strings.Contains(warnings.String(), "has a CA that this cluster does not use") {
+	if f.must(withStderr.Renew(testContext(f.t), f.token("sidecar"), last)); !strings.Contains(warnings.String(), "has a CA that this cluster does not use") {
 		f.t.Errorf("the retired CA in --cacert causes the warning %q", warnings.String())
 	}
 
@@ -302,9 +302,9 @@ func TestLogins_onlyToMembers(t *testing.T) {
 		{"another server of the cluster's CA", "127.0.0.1", "not a member", ca, 0},
 		{"a member for another host", "db.example.com", "IP SANs", ca, 1},
 	} {
-		serverCert := testcluster.Certify(t, c.ca, certificate.Request{Profile: certificate.ProfileServer, CN: c.host, Hosts: []string{c.host}, Member: c.member})
+		serverCert := testcluster.IssueCert(t, c.ca, certificate.Request{Profile: certificate.ProfileServer, CN: c.host, Hosts: []string{c.host}, Member: c.member})
 		server, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{serverCert}, NextProtos: []string{joinwire.Protocol}})
-		f.ok(server, err)
+		f.must(server, err)
 
 		received := make(chan int, 1)
 		go func() {

@@ -23,13 +23,13 @@ func (f *fleet) form() {
 	for range 3 {
 		f.boot(f.addHost(f.t))
 	}
-	f.formed()
+	f.awaitFormed()
 }
 
 // resize runs the only operator command that autopilot needs.
 func (f *fleet) resize(size string) {
 	f.t.Helper()
-	must(f.t, f.hub.home, f.hub.in(conclave, "--endpoints", "https://"+fleetName+":2379", "--cacert", "ca.pem", "--cert", "admin.pem", "--key", "admin-key.pem",
+	mustRun(f.t, f.hub.home, f.hub.command(conclave, "--endpoints", "https://"+fleetName+":2379", "--cacert", "ca.pem", "--cert", "admin.pem", "--key", "admin-key.pem",
 		"member", "resize", size, "--wait", "2m")...)
 }
 
@@ -47,10 +47,10 @@ func (f *fleet) pick(hosts []*host, leader bool) (_ *host, role string) {
 
 // replacement is one way to replace a host.
 type replacement struct {
-	how      string
-	end      func(*fleet, *host)
-	leader   bool // prefer the leader among the remaining hosts
-	newFirst bool // the new host is a learner before the old one goes down
+	description string
+	stop        func(*fleet, *host)
+	leader      bool // prefer the leader among the remaining hosts
+	newFirst    bool // the new host is a learner before the old one goes down
 }
 
 // replaceAll replaces each host once. The reported time begins at the start of the new host.
@@ -69,7 +69,7 @@ func (f *fleet) replaceAll(w *fleetWriters, steps ...replacement) {
 			f.awaitStatus(f.boot(fresh))
 		}
 
-		r.end(f, old)
+		r.stop(f, old)
 		f.unlist(old)
 		if !r.newFirst {
 			began = time.Now()
@@ -77,7 +77,7 @@ func (f *fleet) replaceAll(w *fleetWriters, steps ...replacement) {
 		}
 
 		f.awaitVoters(f.listed...)
-		w.report(fmt.Sprintf("a new host starts %s %s of a %s", order, r.how, role), time.Since(began))
+		w.report(fmt.Sprintf("a new host starts %s %s of a %s", order, r.description, role), time.Since(began))
 	}
 }
 
@@ -162,11 +162,11 @@ func TestFleetRoot_staleRecord(t *testing.T) {
 func TestFleetRoot_dualStack(t *testing.T) {
 	ipv6 := func(h *host) string { return "fd00:1::" + h.addr[strings.LastIndex(h.addr, ".")+1:] }
 	f := newFleet(t, func(z *zone, h *host) {
-		must(t, "", "ip", "-n", h.space, "addr", "replace", ipv6(h)+"/64", "dev", "eth0", "nodad")
+		mustRun(t, "", "ip", "-n", h.namespace, "addr", "replace", ipv6(h)+"/64", "dev", "eth0", "nodad")
 		addressRecord(z, h)
 		fmt.Fprintf(&z.text, "conclave IN AAAA %s\n", ipv6(h))
 	}, autopilotByDNS...)
-	must(t, "", "ip", "-n", f.hub.space, "addr", "add", ipv6(f.hub)+"/64", "dev", "eth0", "nodad")
+	mustRun(t, "", "ip", "-n", f.hub.namespace, "addr", "add", ipv6(f.hub)+"/64", "dev", "eth0", "nodad")
 
 	for range 2 {
 		f.boot(f.addHost(t))
@@ -176,7 +176,7 @@ func TestFleetRoot_dualStack(t *testing.T) {
 	}
 
 	f.boot(f.addHost(t))
-	f.formed()
+	f.awaitFormed()
 
 	w := f.startWriters()
 	f.replaceAll(w, replacement{"kill -9", (*fleet).crash, true, false})
@@ -186,8 +186,8 @@ func TestFleetRoot_dualStack(t *testing.T) {
 // With --cluster-size, the first host in the SRV records does not serve alone.
 func TestFleetRoot_srvRecordsOneByOne(t *testing.T) {
 	f := newFleet(t, func(z *zone, h *host) {
-		z.srv("_etcd-server-ssl._tcp", h.name, "2380")
-		z.a(h.name, h.addr)
+		z.addSRV("_etcd-server-ssl._tcp", h.name, "2380")
+		z.addA(h.name, h.addr)
 	}, "--discovery-srv", "example.com")
 	for n := 1; n < 3; n++ {
 		f.boot(f.addHost(t))
@@ -200,7 +200,7 @@ func TestFleetRoot_srvRecordsOneByOne(t *testing.T) {
 		}
 	}
 	f.boot(f.addHost(t))
-	f.formed()
+	f.awaitFormed()
 }
 
 // All members restart with their data at other addresses, as containers do. They keep their IDs.
@@ -222,11 +222,11 @@ func TestFleetRoot_addressesChange(t *testing.T) {
 	} {
 		for i, h := range f.listed {
 			f.procs[h].Stop()
-			must(t, "", "ip", "-n", h.space, "addr", "del", h.addr+"/24", "dev", "eth0")
+			mustRun(t, "", "ip", "-n", h.namespace, "addr", "del", h.addr+"/24", "dev", "eth0")
 			h.addr = fmt.Sprintf("10.0.1.%d", step.addrs[i])
 			h.connect(t)
 		}
-		must(t, "", "ip", "-n", f.hub.space, "neigh", "flush", "dev", "eth0")
+		mustRun(t, "", "ip", "-n", f.hub.namespace, "neigh", "flush", "dev", "eth0")
 		f.list(f.listed...)
 
 		began := time.Now()

@@ -54,7 +54,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 
 		cl := secureClient(t, c, "root")
 		m := c.Extend()
-		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+		retryChange(t, "add "+m.Name, func(ctx context.Context) error { return errorOf(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 		writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
 		launchAll(m)
 		joinerClient, err := testcluster.NewClient(t, clientv3.Config{Endpoints: []string{m.ClientURL}, TLS: c.ClientTLS("root"), DialTimeout: time.Minute})
@@ -132,7 +132,7 @@ func TestJoinToken_fourthMember(t *testing.T) {
 			{"decision", "denied", "proof", "none", "id", memberTokenID},
 			{"decision", "allowed", "proof", "join-token", "id", token.ID(), "cn", "alice"},
 		} {
-			if !has(allRecords, append(want, "rpc", pki.JoinProtocol)...) {
+			if !hasRecord(allRecords, append(want, "rpc", pki.JoinProtocol)...) {
 				t.Errorf("no record has %q", want)
 			}
 		}
@@ -156,7 +156,7 @@ func TestJoinToken_interrupted(t *testing.T) {
 
 		cl := secureClient(t, c, "root")
 		m := c.Extend()
-		until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+		retryChange(t, "add "+m.Name, func(ctx context.Context) error { return errorOf(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 		writeToken(t, cl, file, &conclavepb.CreateJoinTokenRequest{Member: m.Name, PeerUrls: []string{m.PeerURL}})
 
 		token, err := pki.LoadJoinToken(file)

@@ -25,15 +25,15 @@ const (
 	longElection = "--election-timeout=4000"
 )
 
-// steady is a continuous write load through one member. None of its writes may fail.
-type steady struct {
+// steadyLoad is a continuous write load through one member. None of its writes may fail.
+type steadyLoad struct {
 	*testproc.Load
-	t      *testing.T
-	looked time.Time // time of the previous call of look
+	t         *testing.T
+	lastCheck time.Time // time of the previous call of look
 }
 
-func newSteady(t *testing.T, m *member) *steady {
-	s := &steady{t: t, looked: time.Now(), Load: m.Cluster.StartLoad(briskLoad, m)}
+func newSteadyLoad(t *testing.T, m *member) *steadyLoad {
+	s := &steadyLoad{t: t, lastCheck: time.Now(), Load: m.Cluster.StartLoad(heavyLoadPause, m)}
 	t.Cleanup(func() {
 		if failures := s.Failures(); len(failures) > 0 {
 			t.Errorf("%d writes have failed, first: %v", len(failures), failures[0])
@@ -42,11 +42,11 @@ func newSteady(t *testing.T, m *member) *steady {
 	return s
 }
 
-// look checks the longest pause in writes since the previous call.
-func (s *steady) look(phase string) {
+// checkPauses checks the longest pause in writes since the previous call.
+func (s *steadyLoad) checkPauses(phase string) {
 	s.t.Helper()
 	var longest time.Duration
-	last := s.looked
+	last := s.lastCheck
 	now := time.Now()
 	for _, w := range s.Acknowledged() {
 		if w.Ended.After(last) {
@@ -54,7 +54,7 @@ func (s *steady) look(phase string) {
 		}
 	}
 	longest = max(longest, now.Sub(last))
-	s.looked = now
+	s.lastCheck = now
 	s.t.Logf("%s: the longest pause of the writers is %v", phase, longest.Round(time.Millisecond))
 	if longest > pauseLimit {
 		s.t.Errorf("%s: no write succeeded for %v", phase, longest)
@@ -67,7 +67,7 @@ func retryEtcdctl(m *member, args ...string) string {
 	var out string
 	testkit.UntilNoError(m.Cluster.T, 30*time.Second, strings.Join(args, " "), func() error {
 		var err error
-		out, err = m.Ctl(realTool(m.Cluster.T, "etcdctl"), args...)
+		out, err = m.Ctl(toolPath(m.Cluster.T, "etcdctl"), args...)
 		if err != nil && !strings.Contains(out, "etcdserver: unhealthy cluster") && !strings.Contains(out, "in sync with leader") {
 			m.Cluster.T.Fatal(err)
 		}
@@ -103,7 +103,7 @@ var idPattern = regexp.MustCompile(`(?m)^([0-9a-f]+), `)
 // hexID returns the member's ID as etcdctl prints it.
 func hexID(m *member, through *member) string {
 	m.Cluster.T.Helper()
-	out := through.Run(realTool(m.Cluster.T, "etcdctl"), "member", "list")
+	out := through.Run(toolPath(m.Cluster.T, "etcdctl"), "member", "list")
 	for line := range strings.Lines(out) {
 		if strings.Contains(line, m.PeerURL()) {
 			return idPattern.FindStringSubmatch(line)[1]
@@ -119,7 +119,7 @@ func awaitVoters(t *testing.T, g *group) {
 	t.Helper()
 	testkit.UntilNoError(t, serveTimeout, "all members to list all names", func() error {
 		for _, m := range g.Members {
-			out, err := m.Ctl(realTool(t, "etcdctl"), "member", "list")
+			out, err := m.Ctl(toolPath(t, "etcdctl"), "member", "list")
 			if n := strings.Count(out, ", started, "); err != nil || n != len(g.Members) || strings.Contains(out, ", true") {
 				return fmt.Errorf("%s lists %s (%w)", m.Name, out, err)
 			}
@@ -136,12 +136,12 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 	g.Launch(longElection)
 	g.AwaitReady()
 	first := g.Members[0]
-	s := newSteady(t, first)
+	s := newSteadyLoad(t, first)
 
 	for range 2 {
 		m := addMember(t, first, false)
 		m.AwaitReady()
-		s.look("one more, " + m.Name)
+		s.checkPauses("one more, " + m.Name)
 	}
 
 	learner := addMember(t, first, true)
@@ -153,14 +153,14 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 	})
 	retryEtcdctl(first, "member", "promote", hexID(learner, first))
 	learner.AwaitReady()
-	s.look("a learner, promoted")
+	s.checkPauses("a learner, promoted")
 
 	addMember(t, first, false).AwaitReady()
 	awaitVoters(t, g)
-	s.look("one more")
+	s.checkPauses("one more")
 
 	// Move leadership to the third member, which then removes itself. Then remove the newest member.
-	etcdctl := realTool(t, "etcdctl")
+	etcdctl := toolPath(t, "etcdctl")
 	removed := g.Members[2]
 	testkit.UntilNoError(t, serveTimeout, "leadership to move", func() error {
 		args := []string{"--endpoints", first.ClientURL() + "," + removed.ClientURL() + "," + g.Members[1].ClientURL() + "," + learner.ClientURL() + "," + g.Members[4].ClientURL()}
@@ -170,33 +170,33 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 		}
 		return err
 	})
-	s.look("leadership handed over")
+	s.checkPauses("leadership handed over")
 
 	out := retryEtcdctl(removed, "member", "remove", hexID(removed, first))
 	if !strings.Contains(out, "removed from cluster") {
 		t.Errorf("etcdctl prints %s", out)
 	}
-	s.look("the leader removed")
+	s.checkPauses("the leader removed")
 	if code := removed.Proc.AwaitExit(serveTimeout); code != 0 {
 		t.Errorf("the removed leader exited with %d", code)
 	}
-	contains(t, removed.Name, removed.Proc.Output(), "the member has been permanently removed from the cluster", "the data-dir used by this member must be removed.")
+	wantContains(t, removed.Name, removed.Proc.Output(), "the member has been permanently removed from the cluster", "the data-dir used by this member must be removed.")
 
 	last := g.Members[4]
 	retryEtcdctl(first, "member", "remove", hexID(last, first))
 	if code := last.Proc.AwaitExit(serveTimeout); code != 0 {
 		t.Errorf("the removed member exited with %d", code)
 	}
-	s.look("another one removed")
-	refusal(t, last.Launch(), "--data-dir", last.DataDir, "permanently removed", "conclave member add "+last.Name)
+	s.checkPauses("another one removed")
+	awaitRefusal(t, last.Launch(), "--data-dir", last.DataDir, "permanently removed", "conclave member add "+last.Name)
 
 	g.Members = []*member{first, g.Members[1], learner}
 	s.Stop()
 	for _, m := range g.Members {
 		s.Acknowledged().Verify(t, m.Name, m.Client())
 	}
-	sameMemberList(g)
-	sameOnDisk(t, g)
+	wantSameMemberList(g)
+	wantSameOnDisk(t, g)
 	t.Logf("%d writes, none failed", len(s.Acknowledged()))
 }
 
@@ -204,7 +204,7 @@ func TestMembers_growAndShrinkUnderLoad(t *testing.T) {
 func TestMembers_replaceDeadByDNS(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, true)
-	dns := onLoopback(t, zoneOf(g))
+	dns := serveZoneOnLoopback(t, zoneOf(g))
 	findByDNS(g, dns)
 	g.Launch(longElection)
 	g.AwaitReady()
@@ -212,12 +212,12 @@ func TestMembers_replaceDeadByDNS(t *testing.T) {
 
 	first := g.Members[0]
 	dead := g.Members[2]
-	s := newSteady(t, first)
+	s := newSteadyLoad(t, first)
 
 	dead.Proc.Kill()
 	id := hexID(dead, first)
 	retryEtcdctl(first, "member", "remove", id)
-	s.look("the dead one removed")
+	s.checkPauses("the dead one removed")
 
 	g.Members = g.Members[:2]
 	fresh := g.Add()
@@ -226,16 +226,16 @@ func TestMembers_replaceDeadByDNS(t *testing.T) {
 	dns.publish(t, zoneOf(g), 2)
 	fresh.Launch("--initial-cluster-state", "existing", longElection)
 	fresh.AwaitReady()
-	s.look("the new one added")
+	s.checkPauses("the new one added")
 
 	s.Stop()
 	for _, m := range g.Members {
 		s.Acknowledged().Verify(t, m.Name, m.Client())
 	}
-	sameMemberList(g)
+	wantSameMemberList(g)
 
 	// The dead member restarts, and its error says that it was removed.
-	refusal(t, dead.Launch(), "permanently removed from the cluster", "member m3 ("+id+")")
+	awaitRefusal(t, dead.Launch(), "permanently removed from the cluster", "member m3 ("+id+")")
 	if _, err := os.Stat(dead.DataDir); err != nil {
 		t.Errorf("its directory: %v", err)
 	}
@@ -271,7 +271,7 @@ func (p *etcdctlCluster) run(t *testing.T, step etcdctlStep) string {
 	var out string
 	testkit.UntilNoError(t, 30*time.Second, strings.Join(args, " "), func() error {
 		var err error
-		out, err = p.Members[0].Ctl(realTool(t, "etcdctl"), args...)
+		out, err = p.Members[0].Ctl(toolPath(t, "etcdctl"), args...)
 		if err != nil && step.retry && strings.Contains(out, "unhealthy cluster") {
 			return err
 		}
@@ -281,7 +281,7 @@ func (p *etcdctlCluster) run(t *testing.T, step etcdctlStep) string {
 	if m := regexp.MustCompile(`Member +([0-9a-f]+) added`).FindStringSubmatch(out); m != nil {
 		p.ids[args[2]] = m[1]
 	}
-	return p.anonymous(out)
+	return p.normalize(out)
 }
 
 var (
@@ -290,8 +290,8 @@ var (
 	warningLine    = regexp.MustCompile(`(?m)^\{.*\n`)
 )
 
-// anonymous replaces IDs and URLs with placeholders and sorts the lines, so that the outputs of two clusters are comparable.
-func (p *etcdctlCluster) anonymous(out string) string {
+// normalize replaces IDs and URLs with placeholders and sorts the lines, so that the outputs of two clusters are comparable.
+func (p *etcdctlCluster) normalize(out string) string {
 	out = warningLine.ReplaceAllString(out, "") // the client's own log
 	for name, id := range p.ids {
 		out = strings.ReplaceAll(out, id, name+".id")
@@ -371,7 +371,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	t.Parallel()
 	ours := &etcdctlCluster{group: newGroup(t, 3, false)}
 	theirs := &etcdctlCluster{group: newGroup(t, 3, false)}
-	theirs.Program = realTool(t, "etcd")
+	theirs.Program = toolPath(t, "etcd")
 	both := []*etcdctlCluster{ours, theirs}
 
 	for _, p := range both {
@@ -394,7 +394,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 		for _, step := range earlySteps() {
 			earlyOutputs[p] = append(earlyOutputs[p], p.run(t, step))
 		}
-		p.lead(t, p.Members[0])
+		p.moveLeader(t, p.Members[0])
 	}
 
 	compare := func(step etcdctlStep, got, want string) {
@@ -416,7 +416,7 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	for _, p := range both {
 		p.Members[2].Proc.Stop()
 		testkit.UntilNoError(t, 10*time.Second, "the stop to be noticed", func() error {
-			out, err := p.Members[0].Ctl(realTool(t, "etcdctl"), "member", "remove", p.ids["m2"])
+			out, err := p.Members[0].Ctl(toolPath(t, "etcdctl"), "member", "remove", p.ids["m2"])
 			if err == nil || !strings.Contains(out, "unhealthy cluster") {
 				return fmt.Errorf("removal of the second: %s", out)
 			}
@@ -434,12 +434,12 @@ func TestMembers_sameAnswersAsEtcd(t *testing.T) {
 	}
 }
 
-// lead transfers leadership to m.
-func (p *etcdctlCluster) lead(t *testing.T, m *member) {
+// moveLeader transfers leadership to m.
+func (p *etcdctlCluster) moveLeader(t *testing.T, m *member) {
 	t.Helper()
 	var endpoints []string
 	for _, each := range p.Members {
 		endpoints = append(endpoints, each.ClientURL())
 	}
-	must(t, p.Dir, realTool(t, "etcdctl"), "--endpoints", strings.Join(endpoints, ","), "move-leader", p.ids[m.Name])
+	mustRun(t, p.Dir, toolPath(t, "etcdctl"), "--endpoints", strings.Join(endpoints, ","), "move-leader", p.ids[m.Name])
 }

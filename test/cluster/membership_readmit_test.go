@@ -32,8 +32,8 @@ func memberClient(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) *
 	return clientWith(t, &tls.Config{InsecureSkipVerify: true}, m.ClientURL)
 }
 
-// refusedReadmission checks that readmitting the member fails with an error that contains why.
-func refusedReadmission(t *testing.T, cl *clientv3.Client, name, why string) {
+// wantReadmitRefused checks that readmitting the member fails with an error that contains why.
+func wantReadmitRefused(t *testing.T, cl *clientv3.Client, name, why string) {
 	t.Helper()
 	if r, err := readmit(testContext(t), cl, name); err == nil || !strings.Contains(err.Error(), why) {
 		t.Errorf("readmit %q: %v, %v; want %q", name, r, err, why)
@@ -52,18 +52,18 @@ func TestReadmit_lostDisk(t *testing.T) {
 				putThrough(t, cl, "k", "v")
 				oldID := idOf(t, cl, lost)
 
-				refusedReadmission(t, cl, "m3", "the member runs")
-				refusedReadmission(t, cl, "m4", "no member has or had that name")
-				refusedReadmission(t, cl, "", "no member has or had that name")
+				wantReadmitRefused(t, cl, "m3", "the member runs")
+				wantReadmitRefused(t, cl, "m4", "no member has or had that name")
+				wantReadmitRefused(t, cl, "", "no member has or had that name")
 
 				destroy(t, lost)
-				refusedStart(t, lost, "member remove", `was already started as "m3"`, "conclave member readmit m3")
+				wantStartRefused(t, lost, "member remove", `was already started as "m3"`, "conclave member readmit m3")
 				if entries, _ := os.ReadDir(lost.Dir); len(entries) > 0 && !o.AutoTLS { // auto-TLS leaves its certificates
 					t.Errorf("the refused start left %v", entries)
 				}
 
 				var r *conclavepb.ReadmitResponse
-				until(t, "readmit", func(ctx context.Context) (err error) {
+				retryChange(t, "readmit", func(ctx context.Context) (err error) {
 					r, err = readmit(ctx, cl, "m3")
 					return err
 				})
@@ -123,10 +123,10 @@ func TestReadmit_foundPeers(t *testing.T) {
 			lost := c.Members[2]
 			oldID := lost.Daemon.ID()
 			destroy(t, lost)
-			refusedStart(t, lost, "member remove", "conclave member readmit m3")
+			wantStartRefused(t, lost, "member remove", "conclave member readmit m3")
 
 			cl := client(t, c.Members[0].ClientURL)
-			until(t, "readmit", func(ctx context.Context) error { return second(readmit(ctx, cl, "m3")) })
+			retryChange(t, "readmit", func(ctx context.Context) error { return errorOf(readmit(ctx, cl, "m3")) })
 			launchAll(lost)
 
 			list, err := cl.MemberList(testContext(t))
@@ -138,8 +138,8 @@ func TestReadmit_foundPeers(t *testing.T) {
 	}
 }
 
-// awaitVotes waits for the given number of voters. A new member serves before it can vote.
-func awaitVotes(t *testing.T, cl *clientv3.Client, want int) {
+// awaitVoterCount waits for the given number of voters. A new member serves before it can vote.
+func awaitVoterCount(t *testing.T, cl *clientv3.Client, want int) {
 	t.Helper()
 	testkit.Until(t, fmt.Sprint(want, " members to have a vote"), func() bool {
 		r, err := conclavepb.NewDebugClient(cl.ActiveConnection()).Raft(testContext(t), &conclavepb.RaftReportRequest{})
@@ -165,9 +165,9 @@ func TestReadmit_allInTurn(t *testing.T) {
 				for i, lost := range c.Members {
 					cl := memberClient(t, c, c.Members[(i+1)%3])
 					destroy(t, lost)
-					until(t, "readmit", func(ctx context.Context) error { return second(readmit(ctx, cl, lost.Name)) })
+					retryChange(t, "readmit", func(ctx context.Context) error { return errorOf(readmit(ctx, cl, lost.Name)) })
 					launchAll(lost)
-					awaitVotes(t, cl, 3)
+					awaitVoterCount(t, cl, 3)
 				}
 				awaitEqualHistory(t, c)
 			})
@@ -191,7 +191,7 @@ func TestReadmit_interrupted(t *testing.T) {
 		cl := dialer(t, c)(c.Members[0].ClientURL)
 
 		learner := c.Extend()
-		until(t, "add "+learner.Name, func(ctx context.Context) error {
+		retryChange(t, "add "+learner.Name, func(ctx context.Context) error {
 			_, err := cl.MemberAddAsLearner(ctx, []string{learner.PeerURL})
 			return err
 		})
@@ -199,7 +199,7 @@ func TestReadmit_interrupted(t *testing.T) {
 		// Removing the member by hand leaves the state of a readmission that was interrupted halfway.
 		oldID := idOf(t, cl, lost)
 		destroy(t, lost)
-		until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, oldID)) })
+		retryChange(t, "remove", func(ctx context.Context) error { return errorOf(cl.MemberRemove(ctx, oldID)) })
 
 		// readmitReplacing readmits m3, checks which ID was removed (0 for none), and returns the new ID.
 		readmitReplacing := func(removed uint64) uint64 {
@@ -265,7 +265,7 @@ func TestReadmit_afterRecovery(t *testing.T) {
 			destroy(t, m)
 		}
 		survivor.Stop()
-		recovered(t, survivor, daemon.RecoverOptions{})
+		mustRecover(t, survivor, daemon.RecoverOptions{})
 		launchAll(survivor)
 
 		for _, m := range lost {
@@ -273,7 +273,7 @@ func TestReadmit_afterRecovery(t *testing.T) {
 		}
 		cl := client(t, survivor.ClientURL)
 		for _, m := range lost {
-			if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "refusing to form a new cluster") || !strings.Contains(err.Error(), "member add "+m.Name) {
+			if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "refusing to form a new cluster") || !strings.Contains(err.Error(), "member add "+m.Name) {
 				t.Errorf("%s said %v", m.Name, err)
 			}
 			if entries, _ := os.ReadDir(m.Dir); len(entries) > 0 {
@@ -282,7 +282,7 @@ func TestReadmit_afterRecovery(t *testing.T) {
 		}
 
 		for _, m := range lost {
-			until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+			retryChange(t, "add "+m.Name, func(ctx context.Context) error { return errorOf(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 			launchAll(m)
 		}
 	})

@@ -25,7 +25,7 @@ func TestReplaceDead_flag(t *testing.T) {
 		dead := c.Members[2]
 		standby := c.Extend()
 
-		until(t, "add a learner", func(ctx context.Context) error {
+		retryChange(t, "add a learner", func(ctx context.Context) error {
 			_, err := cl.MemberAddAsLearner(ctx, []string{standby.PeerURL})
 			return err
 		})
@@ -46,7 +46,7 @@ func TestReplaceDead_flag(t *testing.T) {
 		})
 
 		dead.Launch()
-		if err := dead.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
+		if err := dead.AwaitExit(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
 			t.Errorf("the replaced member was not refused as removed: %v", err)
 		}
 	})
@@ -55,12 +55,12 @@ func TestReplaceDead_flag(t *testing.T) {
 // A voter that only the leader cannot reach is not replaced, because other members are still connected to it.
 func TestReplaceDead_cutOffFromLeader(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		stillConnected := newWaitFor("is still connected to it")
+		stillConnected := newLogWaiter("is still connected to it")
 		c := testcluster.Start(t, 3, testcluster.Options{Log: stillConnected, Configure: replaceDeadSoon})
 		cl := client(t, c.Members[0].ClientURL)
 
 		standby := c.Extend()
-		until(t, "add a learner", func(ctx context.Context) error {
+		retryChange(t, "add a learner", func(ctx context.Context) error {
 			_, err := cl.MemberAddAsLearner(ctx, []string{standby.PeerURL})
 			return err
 		})

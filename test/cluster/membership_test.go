@@ -39,9 +39,9 @@ func clientWith(t *testing.T, settings *tls.Config, endpoints ...string) *client
 	return cl
 }
 
-// until repeats a change that the health check refuses while connections are new. A readmission is also
+// retryChange repeats a change that the health check refuses while connections are new. A readmission is also
 // refused until the others notice that the member has stopped.
-func until(t *testing.T, action string, change func(context.Context) error) {
+func retryChange(t *testing.T, action string, change func(context.Context) error) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; {
 		err := change(testContext(t))
@@ -89,7 +89,7 @@ func TestMembership_growAndLeave(t *testing.T) {
 
 				for range 2 {
 					m := c.Extend()
-					until(t, "add "+m.Name, func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+					retryChange(t, "add "+m.Name, func(ctx context.Context) error { return errorOf(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 					launchAll(m)
 					if _, err := dial(m.ClientURL).Put(testContext(t), "by "+m.Name, "v"); err != nil {
 						t.Fatal(err)
@@ -100,18 +100,18 @@ func TestMembership_growAndLeave(t *testing.T) {
 				if _, err := survivors.MemberRemove(testContext(t), idOf(t, cl, first)); err != nil {
 					t.Fatal(err)
 				}
-				if err := first.AwaitEnd(); err != nil {
+				if err := first.AwaitExit(); err != nil {
 					t.Fatalf("the removed member exited with %v", err)
 				}
 
-				resp, err := survivors.Get(testContext(t), "", withAll()...)
+				resp, err := survivors.Get(testContext(t), "", withAllKeys()...)
 				if err != nil || resp.Count != 102 {
 					t.Fatalf("got %v, %v", resp, err)
 				}
 
 				// The removed member cannot rejoin.
 				first.Launch()
-				if err := first.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") || !strings.Contains(err.Error(), "conclave member add") {
+				if err := first.AwaitExit(); err == nil || !strings.Contains(err.Error(), "permanently removed") || !strings.Contains(err.Error(), "conclave member add") {
 					t.Fatalf("started again: %v", err)
 				}
 			})
@@ -142,11 +142,11 @@ func TestMembership_removedWhileServing(t *testing.T) {
 		}()
 
 		id := idOf(t, admin, removed)
-		until(t, "remove", func(ctx context.Context) error { return second(app.MemberRemove(ctx, id)) })
+		retryChange(t, "remove", func(ctx context.Context) error { return errorOf(app.MemberRemove(ctx, id)) })
 		if err := <-failed; !errors.Is(err, rpctypes.ErrStopped) {
 			t.Errorf("the write in progress failed with %v, want %v", err, rpctypes.ErrStopped)
 		}
-		if err := removed.AwaitEnd(); err != nil {
+		if err := removed.AwaitExit(); err != nil {
 			t.Fatal(err)
 		}
 
@@ -169,15 +169,15 @@ func TestMembership_removedWhileOff(t *testing.T) {
 				id := idOf(t, cl, stopped)
 
 				stopped.Stop()
-				until(t, "remove", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, id)) })
+				retryChange(t, "remove", func(ctx context.Context) error { return errorOf(cl.MemberRemove(ctx, id)) })
 
 				stopped.Launch()
-				if err := stopped.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
+				if err := stopped.AwaitExit(); err == nil || !strings.Contains(err.Error(), "permanently removed") {
 					t.Fatalf("started: %v", err)
 				}
 
 				stopped.Launch()
-				if err := stopped.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "(recorded at ") {
+				if err := stopped.AwaitExit(); err == nil || !strings.Contains(err.Error(), "(recorded at ") {
 					t.Fatalf("started again: %v", err)
 				}
 			})
@@ -206,8 +206,8 @@ func TestMembership_learner(t *testing.T) {
 			t.Errorf("linearizable read: %v", err)
 		}
 
-		until(t, "promote", func(ctx context.Context) error { return second(cl.MemberPromote(ctx, added.Member.ID)) })
-		until(t, "write through the promoted one", func(ctx context.Context) error { // succeeds once it has applied the promotion
+		retryChange(t, "promote", func(ctx context.Context) error { return errorOf(cl.MemberPromote(ctx, added.Member.ID)) })
+		retryChange(t, "write through the promoted one", func(ctx context.Context) error { // succeeds once it has applied the promotion
 			_, err := learnerClient.Put(ctx, "k", "v")
 			return err
 		})
@@ -217,7 +217,7 @@ func TestMembership_learner(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was already started as \"m2\"") || !strings.Contains(err.Error(), "conclave member readmit m2") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "was already started as \"m2\"") || !strings.Contains(err.Error(), "conclave member readmit m2") {
 			t.Fatalf("a wiped member: %v", err)
 		}
 	})
@@ -231,7 +231,7 @@ func TestMembership_refusedJoins(t *testing.T) {
 
 		m := c.Extend()
 		m.Launch()
-		err := m.AwaitEnd()
+		err := m.AwaitExit()
 		if err == nil || !strings.Contains(err.Error(), "run \"conclave member add m2 --peer-urls="+m.PeerURL) {
 			t.Fatalf("not added: %v", err)
 		}
@@ -244,7 +244,7 @@ func TestMembership_refusedJoins(t *testing.T) {
 		}
 		extra := c.Extend() // now in m's initial member list, but not in the cluster
 		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "member count is unequal") || strings.Contains(err.Error(), "\n") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "member count is unequal") || strings.Contains(err.Error(), "\n") {
 			t.Fatalf("with an extra member in the list: %v", err)
 		}
 
@@ -274,7 +274,7 @@ func TestMembership_interruptedJoin(t *testing.T) {
 		}
 
 		launchAll(m)
-		resp, err := client(t, m.ClientURL).Get(testContext(t), "", withAll()...)
+		resp, err := client(t, m.ClientURL).Get(testContext(t), "", withAllKeys()...)
 		if err != nil || resp.Count != 200 {
 			t.Fatalf("got %v, %v", resp, err)
 		}
@@ -287,17 +287,17 @@ func TestMembership_moved(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		cl := perMember(t, c)
+		cl := clientPerMember(t, c)
 
 		moved := c.Members[2]
 		moved.Stop()
-		moved.Relocate()
+		moved.ChangePeerURL()
 		launchAll(moved)
 		awaitURL(t, cl[0], moved)
 
 		c.Stop()
 		for _, m := range c.Members {
-			m.Relocate()
+			m.ChangePeerURL()
 		}
 		launchAll(c.Members...)
 		for _, m := range c.Members {
@@ -305,7 +305,7 @@ func TestMembership_moved(t *testing.T) {
 		}
 
 		c.Stop()
-		moved.ExchangeURLs(c.Members[1])
+		moved.SwapPeerURLs(c.Members[1])
 		launchAll(c.Members...)
 		for _, m := range c.Members {
 			awaitURL(t, cl[0], m)
@@ -318,13 +318,13 @@ func TestMembership_movedBack(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		cl := perMember(t, c)[0]
+		cl := clientPerMember(t, c)[0]
 		moved := c.Members[1]
 		neighbor := c.Members[2]
 
 		moved.Stop()
 		neighbor.Stop()
-		moved.ExchangeURLs(neighbor)
+		moved.SwapPeerURLs(neighbor)
 		launchAll(moved)
 		testkit.Until(t, "a placeholder URL", func() bool {
 			resp, err := cl.MemberList(testContext(t))
@@ -332,7 +332,7 @@ func TestMembership_movedBack(t *testing.T) {
 		})
 
 		moved.Stop()
-		moved.ExchangeURLs(neighbor)
+		moved.SwapPeerURLs(neighbor)
 		launchAll(moved, neighbor)
 		awaitURL(t, cl, moved)
 	})
@@ -343,13 +343,13 @@ func TestMembership_movedTooLate(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		cl := perMember(t, c)[0]
+		cl := clientPerMember(t, c)[0]
 		moved := c.Members[1]
 		neighbor := c.Members[2]
 		id := idOf(t, cl, moved)
 
 		c.Stop()
-		moved.ExchangeURLs(neighbor)
+		moved.SwapPeerURLs(neighbor)
 		moved.Launch()
 		testkit.Until(t, "the record of the move", func() bool {
 			identity, _ := os.ReadFile(filepath.Join(moved.Dir, "member", "identity.json"))
@@ -357,7 +357,7 @@ func TestMembership_movedTooLate(t *testing.T) {
 		})
 
 		moved.Stop()
-		moved.ExchangeURLs(neighbor)
+		moved.SwapPeerURLs(neighbor)
 		launchAll(c.Members[0], neighbor)
 		if _, err := cl.MemberUpdate(testContext(t), id, []string{"http://127.0.0.1:" + testkit.Ports(t, 1)[0]}); err != nil {
 			t.Fatal(err)
@@ -404,7 +404,7 @@ func TestMembership_cutOffLeaderRefusesNothing(t *testing.T) {
 		}
 
 		c.Heal()
-		until(t, "a response from the current leader", func(ctx context.Context) error {
+		retryChange(t, "a response from the current leader", func(ctx context.Context) error {
 			_, err := cl.MemberUpdate(ctx, 1234, []string{"http://127.0.0.1:1"})
 			for err != nil && strings.Contains(err.Error(), "request timed out") && ctx.Err() == nil { // sent during the leader change
 				_, err = cl.MemberUpdate(ctx, 1234, []string{"http://127.0.0.1:1"})

@@ -20,7 +20,7 @@ func TestFollow_restoredEtcd(t *testing.T) {
 	source := newGroup(t, 1, false)
 	copied := start(t, 1, false)
 	mirrored := start(t, 1, false)
-	source.Program = realTool(t, "etcd")
+	source.Program = toolPath(t, "etcd")
 	source.Launch()
 	source.AwaitReady()
 
@@ -28,7 +28,7 @@ func TestFollow_restoredEtcd(t *testing.T) {
 	snapshot := filepath.Join(source.Dir, "old.db")
 	run := func(argv ...string) {
 		t.Helper()
-		must(t, source.Dir, argv...)
+		mustRun(t, source.Dir, argv...)
 	}
 
 	run(conclave, "--endpoints", etcd.ClientURL(), "put", "p", "old")
@@ -54,7 +54,7 @@ func TestFollow_restoredEtcd(t *testing.T) {
 
 	etcd.Proc.Kill()
 	restored := filepath.Join(source.Dir, "restored")
-	run(realTool(t, "etcdutl"), "snapshot", "restore", snapshot, "--data-dir", restored, "--bump-revision", "1000", "--mark-compacted",
+	run(toolPath(t, "etcdutl"), "snapshot", "restore", snapshot, "--data-dir", restored, "--bump-revision", "1000", "--mark-compacted",
 		"--name", etcd.Name, "--initial-cluster", etcd.Name+"="+etcd.PeerURL(), "--initial-advertise-peer-urls", etcd.PeerURL())
 	etcd.Launch("--data-dir", restored)
 
@@ -74,7 +74,7 @@ func TestFollow_restoredEtcdWithUsers(t *testing.T) {
 	t.Parallel()
 	source := newGroup(t, 1, false)
 	mirrored := start(t, 1, false)
-	source.Program = realTool(t, "etcd")
+	source.Program = toolPath(t, "etcd")
 	etcd := source.Members[0]
 	snapshot := filepath.Join(source.Dir, "old.db")
 	etcd.Launch("--bcrypt-cost=4")
@@ -83,7 +83,7 @@ func TestFollow_restoredEtcdWithUsers(t *testing.T) {
 	asRoot := []string{conclave, "--endpoints", etcd.ClientURL(), "--user", "root:right"}
 	run := func(argv ...string) {
 		t.Helper()
-		must(t, source.Dir, argv...)
+		mustRun(t, source.Dir, argv...)
 	}
 
 	run(append(asRoot, "user", "add", "root:right")...)
@@ -105,7 +105,7 @@ func TestFollow_restoredEtcdWithUsers(t *testing.T) {
 
 	etcd.Proc.Kill()
 	restored := filepath.Join(source.Dir, "restored")
-	run(realTool(t, "etcdutl"), "snapshot", "restore", snapshot, "--data-dir", restored,
+	run(toolPath(t, "etcdutl"), "snapshot", "restore", snapshot, "--data-dir", restored,
 		"--name", etcd.Name, "--initial-cluster", etcd.Name+"="+etcd.PeerURL(), "--initial-advertise-peer-urls", etcd.PeerURL())
 	etcd.Launch("--data-dir", restored)
 	mirror.AwaitOutput(2*time.Minute, "was restored, replaced or rolled back")

@@ -26,30 +26,30 @@ var (
 	followRounds = flag.Int("followrounds", 1, "how often TestFollow kills the source, a member and the process that follows")
 )
 
-// A move is a migration: a source etcd under load, a new cluster, and the replicator between them.
-type move struct {
-	t           *testing.T
-	source, new *group
-	process     *process
-	load        *followLoad
+// A migration is a migration: a source etcd under load, a new cluster, and the replicator between them.
+type migration struct {
+	t              *testing.T
+	source, target *group
+	process        *process
+	load           *followLoad
 }
 
-func newMove(t *testing.T, sources int) *move {
-	m := &move{t: t, source: newGroup(t, sources, false), new: newGroup(t, 3, false)}
-	m.source.Program = realTool(t, "etcd")
+func newMigration(t *testing.T, sources int) *migration {
+	m := &migration{t: t, source: newGroup(t, sources, false), target: newGroup(t, 3, false)}
+	m.source.Program = toolPath(t, "etcd")
 	for _, s := range m.source.Members {
 		s.Launch()
 	}
-	for _, n := range m.new.Members {
+	for _, n := range m.target.Members {
 		m.launch(n)
 	}
 	m.source.AwaitReady()
-	m.new.AwaitReady()
+	m.target.AwaitReady()
 	return m
 }
 
 // launch starts a member with a short log, so that it needs a snapshot after a brief downtime.
-func (m *move) launch(n *member) {
+func (m *migration) launch(n *member) {
 	n.Launch("--snapshot-count", "100", "--snapshot-catchup-entries", "20")
 }
 
@@ -61,18 +61,18 @@ func endpointsOf(g *group) string {
 	return strings.Join(all, ",")
 }
 
-func (m *move) argv(more ...string) []string {
-	argv := append([]string{conclave, "--endpoints", endpointsOf(m.new), "follow"}, more...)
+func (m *migration) argv(more ...string) []string {
+	argv := append([]string{conclave, "--endpoints", endpointsOf(m.target), "follow"}, more...)
 	return append(argv, endpointsOf(m.source))
 }
 
-func (m *move) follow() { m.process = launch(m.t, "follow", m.new.Dir, m.argv()...) }
+func (m *migration) startReplicator() { m.process = launch(m.t, "follow", m.target.Dir, m.argv()...) }
 
-// level waits until the new cluster has caught up with the source.
-func (m *move) level() {
+// awaitCaughtUp waits until the new cluster has caught up with the source.
+func (m *migration) awaitCaughtUp() {
 	m.t.Helper()
 	source := m.source.Client()
-	clients := []*clientv3.Client{m.new.Members[0].Client(), m.new.Members[1].Client(), m.new.Members[2].Client()}
+	clients := []*clientv3.Client{m.target.Members[0].Client(), m.target.Members[1].Client(), m.target.Members[2].Client()}
 
 	var want int64
 	testkit.UntilNoError(m.t, time.Minute, "the source's revision", func() error {
@@ -90,7 +90,7 @@ func (m *move) level() {
 				return err
 			}
 			if got.Header.Revision < want {
-				return fmt.Errorf("%s has revision %d of %d", m.new.Members[i].Name, got.Header.Revision, want)
+				return fmt.Errorf("%s has revision %d of %d", m.target.Members[i].Name, got.Header.Revision, want)
 			}
 		}
 		return nil
@@ -105,21 +105,21 @@ func serveContext(t *testing.T) context.Context {
 
 // A followLoad sends all kinds of writes to the source.
 type followLoad struct {
-	client  *clientv3.Client
-	stop    context.CancelFunc
-	acked   chan int64         // receives the last acknowledged revision when the load stops
-	lasting []clientv3.LeaseID // unexpired leases; read only after the load stops
+	client     *clientv3.Client
+	stop       context.CancelFunc
+	acked      chan int64         // receives the last acknowledged revision when the load stops
+	longLeases []clientv3.LeaseID // unexpired leases; read only after the load stops
 
-	granting      sync.Mutex // held while a short lease is granted
+	grantMu       sync.Mutex // held while a short lease is granted
 	noShortLeases bool
 }
 
-// endShortLeases waits until the source has no short lease left. One that expired after the cut-over
+// drainShortLeases waits until the source has no short lease left. One that expired after the cut-over
 // would change only the new cluster.
-func (l *followLoad) endShortLeases(t *testing.T) {
-	l.granting.Lock()
+func (l *followLoad) drainShortLeases(t *testing.T) {
+	l.grantMu.Lock()
 	l.noShortLeases = true
-	l.granting.Unlock()
+	l.grantMu.Unlock()
 	testkit.UntilNoError(t, time.Minute, "the short leases to expire", func() error {
 		all, err := l.client.Leases(serveContext(t))
 		if err != nil {
@@ -134,7 +134,7 @@ func (l *followLoad) endShortLeases(t *testing.T) {
 	})
 }
 
-func (m *move) write() {
+func (m *migration) startLoad() {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	m.load = &followLoad{client: m.source.Client(), stop: cancel, acked: make(chan int64, 1)}
 	go func() { m.load.acked <- m.load.run(ctx) }()
@@ -152,16 +152,16 @@ func (l *followLoad) run(ctx context.Context) (acked int64) {
 
 		switch n := rng.IntN(100); {
 		case n < 3: // a short lease, which expires during replication
-			l.granting.Lock()
+			l.grantMu.Lock()
 			if !l.noShortLeases {
 				if r, err := l.client.Grant(reqCtx, 2); err == nil {
 					lease = r.ID
 				}
 			}
-			l.granting.Unlock()
+			l.grantMu.Unlock()
 		case n < 4:
 			if r, err := l.client.Grant(reqCtx, 700); err == nil {
-				l.lasting = append(l.lasting, r.ID)
+				l.longLeases = append(l.longLeases, r.ID)
 			}
 		case n < 10:
 			if r, err := l.client.Put(reqCtx, key(), "leased", clientv3.WithLease(lease)); err == nil {
@@ -196,7 +196,7 @@ func (l *followLoad) run(ctx context.Context) (acked int64) {
 }
 
 // fill writes many keys, and deletes a few of them again.
-func (m *move) fill(keys int) {
+func (m *migration) fill(keys int) {
 	client := m.source.Client()
 	for from := 0; from < keys; from += 100 {
 		var ops []clientv3.Op
@@ -212,8 +212,8 @@ func (m *move) fill(keys int) {
 	}
 }
 
-// large writes a revision that is too large for one log entry, out of keys with long names.
-func (m *move) large() {
+// writeLargeRevision writes a revision that is too large for one log entry, out of keys with long names.
+func (m *migration) writeLargeRevision() {
 	client := m.source.Client()
 	name := "large/" + strings.Repeat("x", 1000)
 	for from := 0; from < 3000; from += 100 {
@@ -230,8 +230,8 @@ func (m *move) large() {
 	}
 }
 
-// same compares all keys and the hash of all history with the source's.
-func (m *move) same(phase string) {
+// wantSameData compares all keys and the hash of all history with the source's.
+func (m *migration) wantSameData(phase string) {
 	m.t.Helper()
 	source := m.source.Members[0]
 	sourceClient := source.Client()
@@ -244,7 +244,7 @@ func (m *move) same(phase string) {
 		m.t.Fatal(err)
 	}
 
-	for _, n := range m.new.Members {
+	for _, n := range m.target.Members {
 		targetClient := n.Client()
 		got, err := targetClient.Get(serveContext(m.t), "\x00", clientv3.WithFromKey())
 		if err != nil {
@@ -274,8 +274,8 @@ func (m *move) same(phase string) {
 	}
 }
 
-// disturb kills each kind of process once, under write load.
-func (m *move) disturb(round int) {
+// killProcesses kills each kind of process once, under write load.
+func (m *migration) killProcesses(round int) {
 	m.process.Kill()
 	// Only a new snapshot has the keys that were written and compacted meanwhile.
 	client := m.source.Client()
@@ -290,35 +290,35 @@ func (m *move) disturb(round int) {
 		m.t.Fatal(err)
 	}
 
-	downMember := m.new.Members[round%3]
+	downMember := m.target.Members[round%3]
 	downMember.Proc.Kill()
-	m.follow()
+	m.startReplicator()
 	time.Sleep(time.Duration(rand.IntN(700)) * time.Millisecond) // anywhere in the copy
 	m.process.Kill()
-	m.follow()
+	m.startReplicator()
 
 	sourceMember := m.source.Members[round%len(m.source.Members)]
 	sourceMember.Proc.Kill()
 	sourceMember.Launch()
 	m.launch(downMember)
 	downMember.Proc.AwaitOutput(serveTimeout, "ready to serve client requests")
-	m.level()
+	m.awaitCaughtUp()
 }
 
 // A new cluster follows an etcd under writes, while processes of both are killed, and then
 // takes its place. Nothing is missing or duplicated, and leases have their full TTL.
-func TestFollow_livingEtcd(t *testing.T) {
+func TestFollow_liveEtcd(t *testing.T) {
 	t.Parallel()
 	sources := 1
 	if *followRounds > 1 {
 		sources = 3
 	}
 
-	m := newMove(t, sources)
+	m := newMigration(t, sources)
 	m.fill(*followKeys)
 	client := m.source.Client()
 	for _, args := range [][]string{{"user", "add", "root:right"}, {"user", "grant-role", "root", "root"}, {"role", "add", "some"}} {
-		if out, err := m.source.Members[0].Ctl(realTool(t, "etcdctl"), args...); err != nil && !strings.Contains(out, "not found") {
+		if out, err := m.source.Members[0].Ctl(toolPath(t, "etcdctl"), args...); err != nil && !strings.Contains(out, "not found") {
 			t.Fatal(out, err)
 		}
 	}
@@ -332,53 +332,53 @@ func TestFollow_livingEtcd(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	m.write()
-	m.follow()
+	m.startLoad()
+	m.startReplicator()
 	m.process.AwaitOutput(time.Minute, "Caught up with the source")
-	m.large()
-	m.level()
+	m.writeLargeRevision()
+	m.awaitCaughtUp()
 	for round := range *followRounds {
-		m.disturb(round)
+		m.killProcesses(round)
 	}
 
-	m.load.endShortLeases(t)
-	if out, err := output(m.new.Dir, "", m.argv("--cut-over")...); err == nil || !strings.Contains(out, "other clients") {
+	m.load.drainShortLeases(t)
+	if out, err := tryRun(m.target.Dir, "", m.argv("--cut-over")...); err == nil || !strings.Contains(out, "other clients") {
 		t.Fatalf("the cut-over was not refused although a client writes to the source: %s", out)
 	}
 
 	cutOver := time.Now()
-	interrupted := launch(t, "cut-over", m.new.Dir, m.argv("--cut-over", "--force")...)
+	interrupted := launch(t, "cut-over", m.target.Dir, m.argv("--cut-over", "--force")...)
 	time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond) // anywhere in the cut-over
 	interrupted.Kill()
-	out := testproc.Retry(t, m.new.Dir, "", m.argv("--cut-over", "--force")...) // a gap may have to be closed first
-	contains(t, "the cut-over", out, "Cutover complete", "alarm disarm")
+	out := testproc.Retry(t, m.target.Dir, "", m.argv("--cut-over", "--force")...) // a gap may have to be closed first
+	wantContains(t, "the cut-over", out, "Cutover complete", "alarm disarm")
 	if code := m.process.AwaitExit(serveTimeout); code != 0 {
 		t.Errorf("the replicator exited with %d", code)
 	}
 
 	m.load.stop()
 	acked := <-m.load.acked
-	m.same("after the cut-over")
-	for _, id := range m.load.lasting {
-		if ttl, err := m.new.Members[2].Client().TimeToLive(serveContext(t), id); err != nil || ttl.GrantedTTL != 700 || ttl.TTL < 600 {
-			t.Errorf("a lease of %d that was granted for 700 s: %v, %v", len(m.load.lasting), ttl, err)
+	m.wantSameData("after the cut-over")
+	for _, id := range m.load.longLeases {
+		if ttl, err := m.target.Members[2].Client().TimeToLive(serveContext(t), id); err != nil || ttl.GrantedTTL != 700 || ttl.TTL < 600 {
+			t.Errorf("a lease of %d that was granted for 700 s: %v, %v", len(m.load.longLeases), ttl, err)
 			break
 		}
 	}
 
-	ttl, err := m.new.Members[0].Client().TimeToLive(serveContext(t), lease.ID)
+	ttl, err := m.target.Members[0].Client().TimeToLive(serveContext(t), lease.ID)
 	maxElapsed := int64(time.Since(cutOver).Seconds()) + 2 // the TTL starts again at the cut-over
 	if err != nil || ttl.TTL < 600-maxElapsed || ttl.GrantedTTL != 600 || time.Since(granted) < time.Second {
 		t.Errorf("the lease has %d of %d s (%v)", ttl.TTL, ttl.GrantedTTL, err)
 	}
 
-	for _, n := range m.new.Members {
+	for _, n := range m.target.Members {
 		n.Proc.Kill()
 		m.launch(n)
 	}
-	m.new.AwaitReady()
-	m.same("after a restart of all")
-	got, err := m.new.Members[1].Client().Put(serveContext(t), "here", "1")
+	m.target.AwaitReady()
+	m.wantSameData("after a restart of all")
+	got, err := m.target.Members[1].Client().Put(serveContext(t), "here", "1")
 	if err != nil || got.Header.Revision <= acked {
 		t.Errorf("a write to the new cluster: %v, %v, after %d was acknowledged", got, err, acked)
 	}

@@ -22,32 +22,32 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// A relayed is a new cluster that relays its clients' writes to an etcd.
-type relayed struct {
-	t            *testing.T
-	source, here *group   // the etcd, and the new cluster
-	follows      []string // the replicator's command line
-	process      *process
+// A relayFixture is a new cluster that relays its clients' writes to an etcd.
+type relayFixture struct {
+	t              *testing.T
+	source, target *group   // the etcd, and the new cluster
+	replicatorArgs []string // the replicator's command line
+	process        *process
 }
 
-func newRelayed(t *testing.T, flags ...string) *relayed {
-	r := &relayed{t: t, source: newGroup(t, 1, false), here: newGroup(t, 3, false)}
-	r.source.Program = realTool(t, "etcd")
+func newRelayFixture(t *testing.T, flags ...string) *relayFixture {
+	r := &relayFixture{t: t, source: newGroup(t, 1, false), target: newGroup(t, 3, false)}
+	r.source.Program = toolPath(t, "etcd")
 	r.source.Launch()
-	r.here.Launch()
+	r.target.Launch()
 	r.source.AwaitReady()
-	r.here.AwaitReady()
+	r.target.AwaitReady()
 	// One endpoint is enough: the replicator discovers the other members.
-	r.follows = append([]string{conclave, "--endpoints", r.here.Members[0].ClientURL(), "follow", r.source.Members[0].ClientURL()}, flags...)
+	r.replicatorArgs = append([]string{conclave, "--endpoints", r.target.Members[0].ClientURL(), "follow", r.source.Members[0].ClientURL()}, flags...)
 	return r
 }
 
-// follow starts the replicator and waits until each member can write.
-func (r *relayed) follow() {
+// startReplicator starts the replicator and waits until each member can write.
+func (r *relayFixture) startReplicator() {
 	r.t.Helper()
-	r.process = launch(r.t, "follow", r.here.Dir, r.follows...)
+	r.process = launch(r.t, "follow", r.target.Dir, r.replicatorArgs...)
 	r.process.AwaitOutput(time.Minute, "Caught up with the source")
-	for _, m := range r.here.Members {
+	for _, m := range r.target.Members {
 		client := m.Client()
 		testkit.UntilNoError(r.t, time.Minute, m.Name+" to take writes", func() error {
 			ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Second)
@@ -61,22 +61,22 @@ func (r *relayed) follow() {
 // Clients of a cluster that follows an etcd see one cluster, whichever side they connect to.
 func TestRelay_oneCluster(t *testing.T) {
 	t.Parallel()
-	r := newRelayed(t)
-	r.follow()
+	r := newRelayFixture(t)
+	r.startReplicator()
 	source := r.source.Members[0].Client()
 	var targets []*clientv3.Client
-	for _, m := range r.here.Members {
+	for _, m := range r.target.Members {
 		targets = append(targets, m.Client())
 	}
-	t.Run("reads", func(t *testing.T) { r.readsNewest(t, source, targets) })
-	t.Run("writes", func(t *testing.T) { r.writesLikeEtcd(t, source, targets[1]) })
-	t.Run("leases", func(t *testing.T) { r.renews(t, source, targets[2]) })
-	t.Run("locks", func(t *testing.T) { r.locks(t, append(targets, source)) })
-	t.Run("objects", func(t *testing.T) { r.updatesObjects(t, append(targets, source)) })
+	t.Run("reads", func(t *testing.T) { r.checkReads(t, source, targets) })
+	t.Run("writes", func(t *testing.T) { r.checkWrites(t, source, targets[1]) })
+	t.Run("leases", func(t *testing.T) { r.checkKeepAlive(t, source, targets[2]) })
+	t.Run("locks", func(t *testing.T) { r.checkLocks(t, append(targets, source)) })
+	t.Run("objects", func(t *testing.T) { r.checkUpdates(t, append(targets, source)) })
 }
 
-// readsNewest checks that a write acknowledged on either side is immediately readable on both.
-func (r *relayed) readsNewest(t *testing.T, source *clientv3.Client, targets []*clientv3.Client) {
+// checkReads checks that a write acknowledged on either side is immediately readable on both.
+func (r *relayFixture) checkReads(t *testing.T, source *clientv3.Client, targets []*clientv3.Client) {
 	all := append([]*clientv3.Client{source}, targets...)
 	for i := range 60 {
 		writer := all[i%len(all)]
@@ -93,8 +93,8 @@ func (r *relayed) readsNewest(t *testing.T, source *clientv3.Client, targets []*
 	}
 }
 
-// writesLikeEtcd compares the new cluster's responses with the source's state.
-func (r *relayed) writesLikeEtcd(t *testing.T, source, target *clientv3.Client) {
+// checkWrites compares the new cluster's responses with the source's state.
+func (r *relayFixture) checkWrites(t *testing.T, source, target *clientv3.Client) {
 	ctx := t.Context()
 	for _, v := range []string{"1", "2"} {
 		if _, err := target.Put(ctx, "w/a", v); err != nil {
@@ -106,7 +106,7 @@ func (r *relayed) writesLikeEtcd(t *testing.T, source, target *clientv3.Client) 
 	if err != nil || string(put.PrevKv.Value) != "2" || put.PrevKv.Version != 2 {
 		t.Fatalf("put: %v, %v", put, err)
 	}
-	status, err := target.Status(ctx, r.here.Members[1].ClientURL())
+	status, err := target.Status(ctx, r.target.Members[1].ClientURL())
 	if err != nil || put.Header.ClusterId != status.Header.ClusterId || put.Header.MemberId != status.Header.MemberId {
 		t.Errorf("a put is answered by %v, and the member is %v (%v)", put.Header, status.Header, err)
 	}
@@ -143,8 +143,8 @@ func (r *relayed) writesLikeEtcd(t *testing.T, source, target *clientv3.Client) 
 	}
 }
 
-// renews keeps a lease alive beyond its TTL through the new cluster, and then lets it expire.
-func (r *relayed) renews(t *testing.T, source, target *clientv3.Client) {
+// checkKeepAlive keeps a lease alive beyond its TTL through the new cluster, and then lets it expire.
+func (r *relayFixture) checkKeepAlive(t *testing.T, source, target *clientv3.Client) {
 	const seconds = 6 // the client renews after a third, which leaves time for a busy machine
 	lease, err := target.Grant(t.Context(), seconds)
 	if err != nil {
@@ -181,8 +181,8 @@ func (r *relayed) renews(t *testing.T, source, target *clientv3.Client) {
 	}
 }
 
-// locks checks that clients of both clusters take turns in one lock and one election.
-func (r *relayed) locks(t *testing.T, clients []*clientv3.Client) {
+// checkLocks checks that clients of both clusters take turns in one lock and one election.
+func (r *relayFixture) checkLocks(t *testing.T, clients []*clientv3.Client) {
 	var work sync.WaitGroup
 	holders := 0
 	rounds := 0
@@ -231,9 +231,9 @@ func (r *relayed) locks(t *testing.T, clients []*clientv3.Client) {
 	}
 }
 
-// updatesObjects increments a counter as kube-apiserver updates objects: a transaction writes if the object is
+// checkUpdates increments a counter as kube-apiserver updates objects: a transaction writes if the object is
 // unchanged, and otherwise returns the newer one.
-func (r *relayed) updatesObjects(t *testing.T, clients []*clientv3.Client) {
+func (r *relayFixture) checkUpdates(t *testing.T, clients []*clientv3.Client) {
 	const each = 10
 	var work sync.WaitGroup
 	for _, client := range clients {
@@ -266,11 +266,11 @@ func (r *relayed) updatesObjects(t *testing.T, clients []*clientv3.Client) {
 	}
 }
 
-// write starts writers that do not pause.
-func (r *relayed) write() *testproc.Load {
+// startLoad starts writers that do not pause.
+func (r *relayFixture) startLoad() *testproc.Load {
 	var writers []testproc.Writer
 	for range 8 {
-		writers = append(writers, testproc.Put(r.here.Client(), time.Minute))
+		writers = append(writers, testproc.Put(r.target.Client(), time.Minute))
 	}
 	l := testproc.StartLoad(0, writers...)
 	r.t.Cleanup(l.Stop)
@@ -287,13 +287,13 @@ func drain(l *testproc.Load) {
 // lost or duplicated, and clients do not notice the cut-over.
 func TestRelay_killedAndSwitched(t *testing.T) {
 	t.Parallel()
-	r := newRelayed(t)
-	r.follow()
-	client := r.here.Client()
-	load := r.write()
+	r := newRelayFixture(t)
+	r.startReplicator()
+	client := r.target.Client()
+	load := r.startLoad()
 	load.AwaitWrites(t, time.Minute, 100)
 	r.process.Kill()
-	r.follow()
+	r.startReplicator()
 	load.AwaitWrites(t, time.Minute, 100)
 	drain(load)
 	load.Acknowledged().Verify(t, "killed", client)
@@ -303,10 +303,10 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 		}
 	}
 
-	load = r.write()
+	load = r.startLoad()
 	load.AwaitWrites(t, time.Minute, 100)
 	r.process.Stop()
-	r.follow()
+	r.startReplicator()
 	load.AwaitWrites(t, time.Minute, 100)
 	drain(load)
 	load.Acknowledged().Verify(t, "stopped", client)
@@ -314,9 +314,9 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 		t.Errorf("%d writes have failed because the replicator was restarted: %v", len(failed), failed[0])
 	}
 
-	load = r.write()
+	load = r.startLoad()
 	load.AwaitWrites(t, time.Minute, 100)
-	must(t, r.here.Dir, append(r.follows, "--cut-over")...)
+	mustRun(t, r.target.Dir, append(r.replicatorArgs, "--cut-over")...)
 	load.AwaitWrites(t, time.Minute, 500)
 	drain(load)
 	load.Acknowledged().Verify(t, "switched", client)
@@ -331,12 +331,12 @@ func TestRelay_killedAndSwitched(t *testing.T) {
 // The new cluster enforces the source's users and permissions as soon as a change to them is acknowledged.
 func TestRelay_users(t *testing.T) {
 	t.Parallel()
-	r := newRelayed(t, "--source-user", "root")
-	password := filepath.Join(r.here.Dir, "password")
+	r := newRelayFixture(t, "--source-user", "root")
+	password := filepath.Join(r.target.Dir, "password")
 	if err := os.WriteFile(password, []byte("right\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r.follows = append(r.follows, "--source-password-file", password)
+	r.replicatorArgs = append(r.replicatorArgs, "--source-password-file", password)
 
 	source := r.source.Members[0].Client()
 	for _, change := range []func(context.Context) error{
@@ -349,16 +349,16 @@ func TestRelay_users(t *testing.T) {
 		}
 	}
 
-	r.follow()
-	anonymous := r.here.Client()
+	r.startReplicator()
+	anonymous := r.target.Client()
 	if _, err := anonymous.AuthEnable(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := r.here.Members[0].Client().Put(t.Context(), "a/b", "x"); !errors.Is(err, rpctypes.ErrUserEmpty) {
+	if got, err := r.target.Members[0].Client().Put(t.Context(), "a/b", "x"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 		t.Fatalf("anonymous write after authentication was enabled: %v, %v", got, err)
 	}
 
-	root := r.as("root", "right")
+	root := r.clientAs("root", "right")
 	if _, err := root.UserAdd(t.Context(), "alice", "wonder"); err != nil {
 		t.Fatal(err)
 	}
@@ -372,7 +372,7 @@ func TestRelay_users(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	alice := r.as("alice", "wonder")
+	alice := r.clientAs("alice", "wonder")
 	lease, err := alice.Grant(t.Context(), 60)
 	if err != nil {
 		t.Fatal(err)
@@ -402,10 +402,10 @@ func TestRelay_users(t *testing.T) {
 	}
 }
 
-func (r *relayed) as(user, password string) *clientv3.Client {
+func (r *relayFixture) clientAs(user, password string) *clientv3.Client {
 	r.t.Helper()
 	client, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{r.here.Members[1].ClientURL()}, Username: user, Password: password, DialTimeout: 10 * time.Second, Logger: zap.NewNop(),
+		Endpoints: []string{r.target.Members[1].ClientURL()}, Username: user, Password: password, DialTimeout: 10 * time.Second, Logger: zap.NewNop(),
 	})
 	if err != nil {
 		r.t.Fatal(err)

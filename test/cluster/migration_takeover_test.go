@@ -15,7 +15,7 @@ import (
 // IDs are preserved. etcd's files are kept, and allow a rollback.
 func TestTakeOver_stoppedMembers(t *testing.T) {
 	t.Parallel()
-	ours, theirs := kinds(t)
+	ours, theirs := toolsets(t)
 	g := groupOf(t, theirs, 3)
 	g.Launch()
 	g.AwaitReady()
@@ -26,14 +26,14 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 		if user == "reader" {
 			argv = append(argv, "--no-password")
 		}
-		g.Members[0].Run(realTool(t, "etcdctl"), argv...)
+		g.Members[0].Run(toolPath(t, "etcdctl"), argv...)
 	}
 
 	clusterState := func() string {
 		t.Helper()
 		g.AwaitReady()
-		users := g.Members[1].Run(realTool(t, "etcdctl"), "user", "list")
-		members := g.Members[1].Run(realTool(t, "etcdctl"), "member", "list")
+		users := g.Members[1].Run(toolPath(t, "etcdctl"), "user", "list")
+		members := g.Members[1].Run(toolPath(t, "etcdctl"), "member", "list")
 		return strings.Join([]string{hashAt(g, 0), listLeases(g), users, members}, "\n")
 	}
 	before := clusterState()
@@ -42,14 +42,14 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 	m := g.Members[0]
 	second := launch(t, "second", m.Home, append([]string{conclave}, m.Flags()...)...)
 	second.AwaitExit(serveTimeout)
-	contains(t, "beside a running etcd", tail(second.Output(), 1), "--data-dir", "etcd is running on this directory")
+	wantContains(t, "beside a running etcd", tail(second.Output(), 1), "--data-dir", "etcd is running on this directory")
 
 	// One member cannot switch while the others run etcd.
 	m.Proc.Stop()
-	unchanged(t, m.DataDir, func() {
+	wantUnchanged(t, m.DataDir, func() {
 		m.Launch("--heartbeat-interval", "10", "--election-timeout", "100").AwaitExit(serveTimeout)
 	})
-	contains(t, "beside other members of etcd", tail(m.Proc.Output(), 1), "runs etcd", "The directory is unchanged")
+	wantContains(t, "beside other members of etcd", tail(m.Proc.Output(), 1), "runs etcd", "The directory is unchanged")
 
 	g.Program = theirs.server
 	m.Launch()
@@ -58,7 +58,7 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 	stopAll(g)
 
 	// Without a majority, a member converts nothing.
-	unchanged(t, m.DataDir+"/member/snap", func() {
+	wantUnchanged(t, m.DataDir+"/member/snap", func() {
 		m.Launch().AwaitOutput(serveTimeout, "2 of 3 voters must report")
 		m.Proc.Stop()
 	})
@@ -68,7 +68,7 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 		t.Errorf("taken over:\n%s\nbefore:\n%s", after, before)
 	}
 	awaitChecksums(g.Members...)
-	sameMemberList(g)
+	wantSameMemberList(g)
 	if _, err := m.Client().Put(t.Context(), "key", "of conclave"); err != nil {
 		t.Error(err)
 	}
@@ -81,8 +81,8 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 	g.Program = theirs.server
 	m.Launch().AwaitExit(serveTimeout) // etcd refuses a converted directory
 	for _, m := range g.Members {
-		must(t, m.DataDir, "mv", "member", "member.conclave")
-		must(t, m.DataDir, "mv", "member.etcd", "member")
+		mustRun(t, m.DataDir, "mv", "member", "member.conclave")
+		mustRun(t, m.DataDir, "mv", "member.etcd", "member")
 	}
 	g.Launch()
 	if after := clusterState(); after != before {
@@ -94,7 +94,7 @@ func TestTakeOver_stoppedMembers(t *testing.T) {
 // works.
 func TestTakeOver_killedMember(t *testing.T) {
 	t.Parallel()
-	ours, theirs := kinds(t)
+	ours, theirs := toolsets(t)
 	g := groupOf(t, theirs, 1)
 	m := g.Members[0]
 	put := func(key string) {
@@ -110,12 +110,12 @@ func TestTakeOver_killedMember(t *testing.T) {
 	m.Proc.Kill()
 
 	g.Program = ours.server
-	unchanged(t, m.DataDir, func() {
+	wantUnchanged(t, m.DataDir, func() {
 		if code := m.Launch().AwaitExit(serveTimeout); code != 1 {
 			t.Errorf("exit code %d", code)
 		}
 	})
-	contains(t, "after a crash of etcd", m.Proc.Output(), "--data-dir", "WAL contains writes that are not in its database file",
+	wantContains(t, "after a crash of etcd", m.Proc.Output(), "--data-dir", "WAL contains writes that are not in its database file",
 		"start etcd on it once more, write a key, and stop it with SIGTERM")
 
 	g.Program = theirs.server
@@ -128,8 +128,8 @@ func TestTakeOver_killedMember(t *testing.T) {
 	if err := os.WriteFile(users, []byte("{version: 1, authentication: on, users: [{name: root, certificate: true, roles: [root]}]}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	unchanged(t, m.DataDir, func() { m.Launch("--first-state", users).AwaitExit(serveTimeout) })
-	contains(t, "with --first-state", tail(m.Proc.Output(), 1), "has authentication disabled")
+	wantUnchanged(t, m.DataDir, func() { m.Launch("--first-state", users).AwaitExit(serveTimeout) })
+	wantContains(t, "with --first-state", tail(m.Proc.Output(), 1), "has authentication disabled")
 
 	m.Launch()
 	m.AwaitReady()
@@ -142,7 +142,7 @@ func TestTakeOver_killedMember(t *testing.T) {
 // laggingEtcd returns three stopped members of etcd. The first lacks the last write, which sets key to new.
 func laggingEtcd(t *testing.T) *group {
 	t.Helper()
-	ours, theirs := kinds(t)
+	ours, theirs := toolsets(t)
 	g := groupOf(t, theirs, 3)
 	g.Launch()
 	g.AwaitReady()
@@ -191,11 +191,11 @@ func TestTakeOver_differentStates(t *testing.T) {
 			stopAll(g)
 			g.Launch()
 			g.AwaitReady()
-			sameMemberList(g)
+			wantSameMemberList(g)
 			hashAt(g, 0)
 			for _, m := range g.Members {
-				contains(t, m.Name, m.Run(conclave, "get", "--prefix", "key"), "new", "since")
-				must(t, m.DataDir, "test", "-f", "member.etcd/snap/db")
+				wantContains(t, m.Name, m.Run(conclave, "get", "--prefix", "key"), "new", "since")
+				mustRun(t, m.DataDir, "test", "-f", "member.etcd/snap/db")
 			}
 		})
 	}
@@ -204,7 +204,7 @@ func TestTakeOver_differentStates(t *testing.T) {
 // If a committed write is in no database, all members refuse, and the remedy works.
 func TestTakeOver_killedCluster(t *testing.T) {
 	t.Parallel()
-	ours, theirs := kinds(t)
+	ours, theirs := toolsets(t)
 	g := groupOf(t, theirs, 3)
 	for _, m := range g.Members {
 		m.Launch("--backend-batch-interval", "1h")
@@ -224,14 +224,14 @@ func TestTakeOver_killedCluster(t *testing.T) {
 		if code := m.Proc.AwaitExit(serveTimeout); code != 1 || fingerprint(t, m.DataDir+"/member/snap") != before[i] {
 			t.Errorf("%s: exit code %d, want 1 and an unchanged directory", m.Name, code)
 		}
-		contains(t, m.Name, m.Proc.Output(), "The directory is unchanged; start etcd on it once more")
+		wantContains(t, m.Name, m.Proc.Output(), "The directory is unchanged; start etcd on it once more")
 	}
 
 	for _, program := range []string{theirs.server, ours.server} {
 		g.Program = program
 		g.Launch()
 		g.AwaitReady()
-		contains(t, g.Program, g.Members[0].Run(conclave, "get", "key"), "acknowledged")
+		wantContains(t, g.Program, g.Members[0].Run(conclave, "get", "key"), "acknowledged")
 		stopAll(g)
 	}
 }

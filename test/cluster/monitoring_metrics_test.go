@@ -50,8 +50,8 @@ var etcdMetricNames = strings.Fields(`
 	process_resident_memory_bytes go_goroutines
 	etcd_debugging_store_reads_total etcd_debugging_store_writes_total`) // etcd exports these after a snapshot
 
-// rareNames are etcd metrics that appear only after certain events.
-var rareNames = strings.Fields(`
+// rareMetricNames are etcd metrics that appear only after certain events.
+var rareMetricNames = strings.Fields(`
 	etcd_network_peer_sent_failures_total etcd_network_peer_received_failures_total etcd_network_disconnected_peers_total
 	etcd_network_snapshot_send_success etcd_network_snapshot_send_failures etcd_network_snapshot_send_total_duration_seconds
 	etcd_network_snapshot_receive_success etcd_network_snapshot_receive_failures
@@ -61,23 +61,23 @@ var rareNames = strings.Fields(`
 func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 	t.Parallel()
 	scraped := map[string]map[string]series{}
-	for _, program := range []string{conclave, realTool(t, "etcd")} {
+	for _, program := range []string{conclave, toolPath(t, "etcd")} {
 		g := newGroup(t, 3, false)
 		for _, m := range g.Members {
 			m.Proc = launch(t, m.Name, m.Home, append([]string{program, "--snapshot-count=10", "--metrics=extensive"}, m.Flags()...)...)
 		}
 		g.AwaitReady()
-		scraped[program] = usedSeries(t, g)
+		scraped[program] = seriesAfterWorkload(t, g)
 	}
 
-	ours, theirs := scraped[conclave], scraped[realTool(t, "etcd")]
+	ours, theirs := scraped[conclave], scraped[toolPath(t, "etcd")]
 	for name, got := range ours {
 		if strings.HasPrefix(name, "conclave_") || strings.HasPrefix(name, "raft_") || strings.HasPrefix(name, "go_") || strings.HasPrefix(name, "process_") {
 			continue
 		}
 		want, known := theirs[name]
 		switch {
-		case !known && !slices.Contains(rareNames, name):
+		case !known && !slices.Contains(rareMetricNames, name):
 			t.Errorf("etcd has no %s", name)
 		case !known: // a rare metric that etcd has not exported in this run
 		case got.kind != want.kind || !slices.Equal(got.labels(), want.labels()):
@@ -101,7 +101,7 @@ func TestMetrics_sameNamesAsEtcds(t *testing.T) {
 	}
 
 	isBackground := func(labels, _ string) bool { return strings.Contains(labels, `op="Cluster`) } // background operations
-	for _, name := range sameCounts {
+	for _, name := range equalValueMetrics {
 		got := ours[name].counts
 		want := theirs[name].counts
 		maps.DeleteFunc(got, isBackground)
@@ -125,30 +125,30 @@ func failedCalls(all map[string]series) map[string]string {
 	return counts
 }
 
-// sameCounts are the metrics that must have equal values in conclave and etcd after the same workload.
-var sameCounts = strings.Fields(`etcd_server_apply_duration_seconds etcd_mvcc_put_total etcd_mvcc_delete_total etcd_mvcc_txn_total
+// equalValueMetrics are the metrics that must have equal values in conclave and etcd after the same workload.
+var equalValueMetrics = strings.Fields(`etcd_server_apply_duration_seconds etcd_mvcc_put_total etcd_mvcc_delete_total etcd_mvcc_txn_total
 	etcd_disk_backend_defrag_duration_seconds etcd_disk_backend_snapshot_duration_seconds
 	etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds`)
 
 // series is one metric in a scrape.
 type series struct {
-	kind   string
-	seen   map[string]bool   // label names
-	bounds []string          // of the buckets of a histogram
-	counts map[string]string // values by labels; for a histogram, the sample count
+	kind       string
+	labelNames map[string]bool   // label names
+	bounds     []string          // of the buckets of a histogram
+	counts     map[string]string // values by labels; for a histogram, the sample count
 }
 
-func (s series) labels() []string { return slices.Sorted(maps.Keys(s.seen)) }
+func (s series) labels() []string { return slices.Sorted(maps.Keys(s.labelNames)) }
 
-// usedSeries runs a mixed workload and returns the leader's metrics, waiting for those that appear late.
-func usedSeries(t *testing.T, g *group) map[string]series {
+// seriesAfterWorkload runs a mixed workload and returns the leader's metrics, waiting for those that appear late.
+func seriesAfterWorkload(t *testing.T, g *group) map[string]series {
 	t.Helper()
 	leader := g.AwaitLeader()
 	client := leader.Client()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 
-	useEverything(ctx, t, g, client, leader.ClientURL())
+	runMixedWorkload(ctx, t, g, client, leader.ClientURL())
 	status, err := client.Status(ctx, leader.ClientURL())
 	if err != nil {
 		t.Fatal(err)
@@ -170,8 +170,8 @@ func usedSeries(t *testing.T, g *group) map[string]series {
 	return metrics
 }
 
-// useEverything sends all kinds of requests to one member.
-func useEverything(ctx context.Context, t *testing.T, g *group, client *clientv3.Client, url string) {
+// runMixedWorkload sends all kinds of requests to one member.
+func runMixedWorkload(ctx context.Context, t *testing.T, g *group, client *clientv3.Client, url string) {
 	t.Helper()
 	must := func(_ any, err error) {
 		t.Helper()
@@ -214,8 +214,8 @@ func useEverything(ctx context.Context, t *testing.T, g *group, client *clientv3
 	must(client.Defragment(ctx, url))
 }
 
-var sample = regexp.MustCompile(`^([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{(.*)\})? (.*)`)
-var label = regexp.MustCompile(`([a-zA-Z_][a-zA-Z0-9_]*)="(?:[^"\\]|\\.)*"`)
+var samplePattern = regexp.MustCompile(`^([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{(.*)\})? (.*)`)
+var labelPattern = regexp.MustCompile(`([a-zA-Z_][a-zA-Z0-9_]*)="(?:[^"\\]|\\.)*"`)
 
 // scrape fetches all URLs and parses the last response.
 func scrape(t *testing.T, urls ...string) map[string]series {
@@ -236,12 +236,12 @@ func scrape(t *testing.T, urls ...string) map[string]series {
 	metrics := map[string]series{}
 	for line := range strings.Lines(string(text)) {
 		if fields := strings.Fields(line); len(fields) == 4 && fields[1] == "TYPE" {
-			metrics[fields[2]] = series{kind: fields[3], seen: map[string]bool{}, counts: map[string]string{}}
+			metrics[fields[2]] = series{kind: fields[3], labelNames: map[string]bool{}, counts: map[string]string{}}
 			continue
 		}
 
 		// The submatches are the metric's name, its labels and its value.
-		parts := sample.FindStringSubmatch(line)
+		parts := samplePattern.FindStringSubmatch(line)
 		if parts == nil || line[0] == '#' {
 			continue
 		}
@@ -260,9 +260,9 @@ func scrape(t *testing.T, urls ...string) map[string]series {
 		if parts[1] == name || parts[1] == name+"_count" {
 			s.counts[parts[2]] = parts[3]
 		}
-		for _, l := range label.FindAllStringSubmatch(parts[2], -1) {
+		for _, l := range labelPattern.FindAllStringSubmatch(parts[2], -1) {
 			if l[1] != "le" {
-				s.seen[l[1]] = true
+				s.labelNames[l[1]] = true
 			} else if !slices.Contains(s.bounds, l[0]) {
 				s.bounds = append(s.bounds, l[0])
 				metrics[name] = s

@@ -41,7 +41,7 @@ var (
 func readMixin(t *testing.T) mixin {
 	t.Helper()
 	dir := t.TempDir()
-	version := strings.Fields(must(t, dir, realTool(t, "etcd"), "--version"))[2]
+	version := strings.Fields(mustRun(t, dir, toolPath(t, "etcd"), "--version"))[2]
 	download := []string{"go", "mod", "download", "-json", "go.etcd.io/etcd/v3@v" + version}
 	out := testproc.Retry(t, dir, `"Dir"`, download...)
 	var module struct{ Dir string }

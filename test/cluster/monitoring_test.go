@@ -18,12 +18,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// monitoring is the directory of the files that users give Prometheus and Grafana.
-var monitoring = filepath.Join("..", "..", "deploy", "monitoring")
+// monitoringDir is the directory of the files that users give Prometheus and Grafana.
+var monitoringDir = filepath.Join("..", "..", "deploy", "monitoring")
 
 func TestMonitoring_alerts(t *testing.T) {
 	t.Parallel()
-	must(t, monitoring, installed(t, "promtool"), "test", "rules", "alerts_test.yaml")
+	mustRun(t, monitoringDir, requireProgram(t, "promtool"), "test", "rules", "alerts_test.yaml")
 }
 
 // Every query of the dashboard finds data on a Prometheus that scrapes a cluster as the
@@ -39,7 +39,7 @@ func TestMonitoring_dashboard(t *testing.T) {
 	g.AwaitReady()
 
 	// Adapt the sample configuration to this cluster's job name, certificates and addresses.
-	config := readFile(t, filepath.Join(monitoring, "prometheus.yaml"))
+	config := readFile(t, filepath.Join(monitoringDir, "prometheus.yaml"))
 	config = strings.Replace(config, "job_name: conclave\n", "job_name: "+etcdJob+"\n", 1)
 	for placeholder, actual := range map[string]string{
 		"ca.pem": "ca.pem", "prometheus.pem": "admin.pem", "prometheus-key.pem": "admin-key.pem",
@@ -51,9 +51,9 @@ func TestMonitoring_dashboard(t *testing.T) {
 	}
 
 	writeFile(t, filepath.Join(dir, "prometheus.yaml"), "global: {scrape_interval: 1s, evaluation_interval: 2s}\n"+config)
-	writeFile(t, filepath.Join(dir, "alerts.yaml"), readFile(t, filepath.Join(monitoring, "alerts.yaml")))
+	writeFile(t, filepath.Join(dir, "alerts.yaml"), readFile(t, filepath.Join(monitoringDir, "alerts.yaml")))
 	address := "127.0.0.1:" + testkit.Ports(t, 1)[0]
-	launch(t, "prometheus", dir, installed(t, "prometheus"), "--config.file=prometheus.yaml", "--storage.tsdb.path=data", "--web.listen-address="+address)
+	launch(t, "prometheus", dir, requireProgram(t, "prometheus"), "--config.file=prometheus.yaml", "--storage.tsdb.path=data", "--web.listen-address="+address)
 
 	var dashboard struct {
 		Panels []struct {
@@ -61,7 +61,7 @@ func TestMonitoring_dashboard(t *testing.T) {
 			Targets []struct{ Expr string }
 		}
 	}
-	if err := json.Unmarshal([]byte(readFile(t, filepath.Join(monitoring, "dashboard.json"))), &dashboard); err != nil {
+	if err := json.Unmarshal([]byte(readFile(t, filepath.Join(monitoringDir, "dashboard.json"))), &dashboard); err != nil {
 		t.Fatal(err)
 	}
 

@@ -56,7 +56,7 @@ func dialAt(t *testing.T, cfg clientv3.Config, addr string) *clientv3.Client {
 // A proxy routes clients to the members that are up, for both conclave and etcd.
 func TestProxy_members(t *testing.T) {
 	t.Parallel()
-	for _, program := range []string{conclave, realTool(t, "etcd")} {
+	for _, program := range []string{conclave, toolPath(t, "etcd")} {
 		g := newGroup(t, 3, false)
 		g.Program = program
 		g.Launch()
@@ -65,7 +65,7 @@ func TestProxy_members(t *testing.T) {
 		for _, kind := range []string{"gateway", "grpc-proxy"} {
 			client := dialAt(t, clientv3.Config{}, startProxy(g, kind))
 			name := filepath.Base(program) + " behind " + kind
-			t.Run(name, func(t *testing.T) { proxyServes(t, client) })
+			t.Run(name, func(t *testing.T) { checkProxy(t, client) })
 
 			watch := client.Watch(clientv3.WithRequireLeader(t.Context()), "watched")
 			killed := g.Members[0]
@@ -98,8 +98,8 @@ func TestProxy_members(t *testing.T) {
 	}
 }
 
-// proxyServes checks what a proxy could break: many streams, large responses, and half-closed streams.
-func proxyServes(t *testing.T, client *clientv3.Client) {
+// checkProxy checks what a proxy could break: many streams, large responses, and half-closed streams.
+func checkProxy(t *testing.T, client *clientv3.Client) {
 	const streams = 1000
 	watches := pb.NewWatchClient(client.ActiveConnection())
 	open := make([]grpc.BidiStreamingClient[pb.WatchRequest, pb.WatchResponse], 0, streams)

@@ -13,8 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// advised returns the command in text that begins with prefix, with its placeholders filled in.
-func advised(t *testing.T, text, prefix string, placeholders ...string) []string {
+// suggestedCommand returns the command in text that begins with prefix, with its placeholders filled in.
+func suggestedCommand(t *testing.T, text, prefix string, placeholders ...string) []string {
 	t.Helper()
 	found := regexp.MustCompile("`conclave (" + prefix + "[^`]*)`").FindStringSubmatch(text)
 	if found == nil {
@@ -68,34 +68,34 @@ func TestDiverged_adviceSavesTheWrites(t *testing.T) {
 	}
 
 	signal(syscall.SIGCONT)
-	refusal(t, keeper.Proc, "diverged", "Do not delete this data directory", "lost the revocations", "--initial-cluster-state existing")
-	diagnosis, err := output(g.Dir, "", append([]string{conclave, "doctor"}, keeper.Flags()...)...)
+	awaitRefusal(t, keeper.Proc, "diverged", "Do not delete this data directory", "lost the revocations", "--initial-cluster-state existing")
+	diagnosis, err := tryRun(g.Dir, "", append([]string{conclave, "doctor"}, keeper.Flags()...)...)
 	if err == nil || !strings.Contains(diagnosis, "has diverged") {
 		t.Errorf("doctor on the host of the diverged member: %v\n%s", err, diagnosis)
 	}
 
 	advice := keeper.Proc.Output()
-	diff, _ := output(g.Dir, "", append([]string{conclave}, advised(t, advice, "snapshot diff", " URL", " "+behind.ClientURL())...)...) // differences exit with 1
-	contains(t, "snapshot diff", diff, "lost", "acknowledged", "later")
-	refusal(t, keeper.Launch(), "diverged")
+	diff, _ := tryRun(g.Dir, "", append([]string{conclave}, suggestedCommand(t, advice, "snapshot diff", " URL", " "+behind.ClientURL())...)...) // differences exit with 1
+	wantContains(t, "snapshot diff", diff, "lost", "acknowledged", "later")
+	awaitRefusal(t, keeper.Launch(), "diverged")
 
 	recovered := copyMember(keeper)
-	readmitted := run(behind, advised(t, advice, "member readmit", "NAME", keeper.Name)...)
+	readmitted := run(behind, suggestedCommand(t, advice, "member readmit", "NAME", keeper.Name)...)
 	if err := os.Rename(keeper.DataDir, keeper.DataDir+".diverged"); err != nil {
 		t.Fatal(err)
 	}
 	keeper.Launch(strings.Fields(regexp.MustCompile(`--initial-cluster-state .*`).FindString(readmitted))...)
 	keeper.AwaitReady()
-	contains(t, "the readmitted member", run(keeper, "get", "later"), "value")
+	wantContains(t, "the readmitted member", run(keeper, "get", "later"), "value")
 
 	// The alternative keeps the diverged member's data instead.
 	stopAll(g)
 	if err := errors.Join(os.RemoveAll(keeper.DataDir), os.Rename(recovered.DataDir, keeper.DataDir)); err != nil {
 		t.Fatal(err)
 	}
-	contains(t, "recover", run(keeper, append(advised(t, advice, "recover"), "--data-dir", keeper.DataDir, "--yes")...), "only the others acknowledged are missing")
+	wantContains(t, "recover", run(keeper, append(suggestedCommand(t, advice, "recover"), "--data-dir", keeper.DataDir, "--yes")...), "only the others acknowledged are missing")
 	keeper.Launch()
-	contains(t, "the recovered member", run(keeper, "get", "lost"), "acknowledged")
+	wantContains(t, "the recovered member", run(keeper, "get", "lost"), "acknowledged")
 }
 
 // The last writes of a killed member are only in its log.
@@ -117,13 +117,13 @@ func TestSnapshotDiff_readsTheLog(t *testing.T) {
 	}
 
 	diff := func() string {
-		out, _ := output(g.Dir, "", conclave, "snapshot", "diff", m.DataDir+database, reference, "--values") // differences exit with 1
+		out, _ := tryRun(g.Dir, "", conclave, "snapshot", "diff", m.DataDir+database, reference, "--values") // differences exit with 1
 		return out
 	}
-	contains(t, "with the log", diff(), "- last", "- acknowledged")
+	wantContains(t, "with the log", diff(), "- last", "- acknowledged")
 
 	if err := os.RemoveAll(m.DataDir + "/member/wal"); err != nil {
 		t.Fatal(err)
 	}
-	contains(t, "without the log", diff(), "cannot add the newest writes")
+	wantContains(t, "without the log", diff(), "cannot add the newest writes")
 }

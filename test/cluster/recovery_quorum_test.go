@@ -36,7 +36,7 @@ func destroy(t *testing.T, m *testcluster.Member) {
 	}
 }
 
-func recovered(t *testing.T, m *testcluster.Member, o daemon.RecoverOptions) daemon.Recovery {
+func mustRecover(t *testing.T, m *testcluster.Member, o daemon.RecoverOptions) daemon.Recovery {
 	t.Helper()
 	r, err := daemon.Recover(t.Context(), m.Config(), o, zerolog.Nop())
 	if err != nil {
@@ -57,7 +57,7 @@ func TestRecover_twoOfThreeDisks(t *testing.T) {
 				c.SetLinks(memnet.Link{Latency: time.Millisecond}) // so that writes are in flight when members stop
 
 				var writers []testproc.Writer
-				for _, cl := range perMember(t, c) {
+				for _, cl := range clientPerMember(t, c) {
 					writers = append(writers, testproc.Put(cl, time.Second))
 				}
 				load := testproc.StartLoad(time.Millisecond, writers...)
@@ -86,7 +86,7 @@ func TestRecover_twoOfThreeDisks(t *testing.T) {
 }
 
 func checkRecovered(t *testing.T, m *testcluster.Member, written testproc.Writes) {
-	r := recovered(t, m, daemon.RecoverOptions{})
+	r := mustRecover(t, m, daemon.RecoverOptions{})
 	launchAll(m)
 	cl := client(t, m.ClientURL)
 	put, err := cl.Put(testContext(t), "after", "")
@@ -212,7 +212,7 @@ func TestRecover_newerSurvivor(t *testing.T) {
 		newer.Stop()
 		refusal(daemon.RecoverOptions{Survivors: []string{newer.Dir}}, newer.Dir)
 
-		r := recovered(t, newer, daemon.RecoverOptions{Survivors: []string{older.Dir}})
+		r := mustRecover(t, newer, daemon.RecoverOptions{Survivors: []string{older.Dir}})
 		if r.Whole {
 			t.Error("a recovery from two of five logs is reported as complete")
 		}
@@ -237,14 +237,14 @@ func TestRecover_oldMembersStop(t *testing.T) {
 				putThrough(t, cl, "k", "v")
 
 				c.Stop()
-				r := recovered(t, m, daemon.RecoverOptions{})
+				r := mustRecover(t, m, daemon.RecoverOptions{})
 				if r.ClusterID == r.OldCluster || r.MemberID == r.OldMember {
 					t.Errorf("old IDs: %+v", r)
 				}
 				launchAll(m)
 
 				old.Launch()
-				if err := old.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was recovered without it") || !strings.Contains(err.Error(), "member add m2") {
+				if err := old.AwaitExit(); err == nil || !strings.Contains(err.Error(), "was recovered without it") || !strings.Contains(err.Error(), "member add m2") {
 					t.Errorf("the old member said %v", err)
 				}
 				if got, err := cl.Get(testContext(t), "k"); err != nil || len(got.Kvs) != 1 {
@@ -262,7 +262,7 @@ func TestRecover_oldMembersStop(t *testing.T) {
 				m.Stop()
 				last.Launch()
 				defer last.Stop()
-				if err := last.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "was recovered without it") || !strings.Contains(err.Error(), old.PeerURL) {
+				if err := last.AwaitExit(); err == nil || !strings.Contains(err.Error(), "was recovered without it") || !strings.Contains(err.Error(), old.PeerURL) {
 					t.Errorf("the last member said %v", err)
 				}
 			})
@@ -313,7 +313,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		}
 
 		c.Stop()
-		recovered(t, m, daemon.RecoverOptions{})
+		mustRecover(t, m, daemon.RecoverOptions{})
 		launchAll(m)
 		// A new leader adds two seconds, which others may have promised. The renewal has replicated the clock.
 		if keptTTL, renewedTTL := remainingTTL(kept), remainingTTL(renewed); keptTTL > ttl-6 || renewedTTL <= ttl-6 {
@@ -340,13 +340,13 @@ func TestRecover_usersAndLeases(t *testing.T) {
 // running and log which cluster must be stopped, even if they learn of it during an election.
 func TestRecover_byMistake(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		twoClustersLog := newWaitFor("but this cluster has had a quorum since")
-		awaitingElectionLog := newWaitFor("this member stops unless a leader is elected")
+		twoClustersLog := newLogWaiter("but this cluster has had a quorum since")
+		awaitingElectionLog := newLogWaiter("this member stops unless a leader is elected")
 		c := testcluster.Start(t, 3, testcluster.Options{Log: io.MultiWriter(twoClustersLog, awaitingElectionLog)})
 
 		c.Isolate(0)
 		c.Members[0].Stop()
-		recovered(t, c.Members[0], daemon.RecoverOptions{})
+		mustRecover(t, c.Members[0], daemon.RecoverOptions{})
 		launchAll(c.Members[0])
 
 		// Separate the two remaining members, and wait until neither has a leader.
@@ -389,16 +389,16 @@ func TestRecover_byMistake(t *testing.T) {
 	})
 }
 
-// waitFor is a log writer that signals when a text appears.
-type waitFor struct {
+// logWaiter is a log writer that signals when a text appears.
+type logWaiter struct {
 	text  string
 	found chan struct{}
 	once  sync.Once
 }
 
-func newWaitFor(text string) *waitFor { return &waitFor{text: text, found: make(chan struct{})} }
+func newLogWaiter(text string) *logWaiter { return &logWaiter{text: text, found: make(chan struct{})} }
 
-func (w *waitFor) Write(line []byte) (int, error) {
+func (w *logWaiter) Write(line []byte) (int, error) {
 	if strings.Contains(string(line), w.text) {
 		w.once.Do(func() { close(w.found) })
 	}
@@ -417,7 +417,7 @@ func TestRecover_wayBack(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		r := recovered(t, m, daemon.RecoverOptions{})
+		r := mustRecover(t, m, daemon.RecoverOptions{})
 		m.Dir = r.Kept
 		launchAll(c.Members...)
 	})
@@ -440,16 +440,16 @@ func TestRecover_oldMembersStayStopped(t *testing.T) {
 			}
 		}
 
-		recovered(t, survivor, daemon.RecoverOptions{})
+		mustRecover(t, survivor, daemon.RecoverOptions{})
 		launchAll(survivor)
 		old.Launch()
-		expect(old.AwaitEnd(), "was recovered without it")
+		expect(old.AwaitExit(), "was recovered without it")
 
 		survivor.Stop()
 		old.Launch()
-		expect(old.AwaitEnd(), file)
-		expect(second(daemon.Recover(t.Context(), old.Config(), daemon.RecoverOptions{}, zerolog.Nop())), file)
-		expect(second(daemon.Recover(t.Context(), unaware.Config(), daemon.RecoverOptions{Survivors: []string{old.Dir}}, zerolog.Nop())), file)
+		expect(old.AwaitExit(), file)
+		expect(errorOf(daemon.Recover(t.Context(), old.Config(), daemon.RecoverOptions{}, zerolog.Nop())), file)
+		expect(errorOf(daemon.Recover(t.Context(), unaware.Config(), daemon.RecoverOptions{Survivors: []string{old.Dir}}, zerolog.Nop())), file)
 		if text, err := os.ReadFile(file); !strings.Contains(string(text), survivor.PeerURL) {
 			t.Errorf("the file does not name the new cluster: %q, %v", text, err)
 		}
@@ -469,13 +469,13 @@ func TestRecover_survivorHasMoved(t *testing.T) {
 		refused := func(m *testcluster.Member, want string) {
 			t.Helper()
 			m.Launch()
-			if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), want) {
+			if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: got %v, want %q", m.Name, err, want)
 			}
 		}
 
 		survivor := c.Members[0]
-		r := recovered(t, survivor, daemon.RecoverOptions{})
+		r := mustRecover(t, survivor, daemon.RecoverOptions{})
 		survivor.PeerURL = "http://127.0.0.1:" + testkit.Ports(t, 1)[0]
 		launchAll(survivor)
 		refused(c.Members[1], "was recovered without it")
@@ -501,7 +501,7 @@ func TestForceNewCluster_once(t *testing.T) {
 		m := c.Members[0]
 		m.Stop()
 		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "has not lost its quorum") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "has not lost its quorum") {
 			t.Errorf("with a majority: %v", err)
 		}
 
@@ -519,7 +519,7 @@ func TestForceNewCluster_once(t *testing.T) {
 		empty := c.Members[1]
 		empty.Dir += "-empty"
 		empty.Launch()
-		if err := empty.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "contains none") {
+		if err := empty.AwaitExit(); err == nil || !strings.Contains(err.Error(), "contains none") {
 			t.Errorf("without a member: %v", err)
 		}
 	})

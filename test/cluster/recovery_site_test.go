@@ -19,7 +19,7 @@ import (
 // secret and the host key. It records the commands that a test runs.
 type site struct {
 	*group
-	ran [][]string
+	commands [][]string
 }
 
 // newSite starts n members. They have the key "k", a client certificate for root in the directory
@@ -28,7 +28,7 @@ func newSite(t *testing.T, n int) *site {
 	t.Helper()
 	s := &site{group: newGroup(t, n, true)}
 	for _, m := range s.Members {
-		s.giveSecret(m, s.Secret)
+		s.installSecret(m, s.Secret)
 		s.boot(m, "--cluster-secret-file", secretOf(m))
 	}
 	s.awaitHostKeys() // until the feature level is raised, a certificate does not record its host
@@ -46,7 +46,7 @@ func newSite(t *testing.T, n int) *site {
 		})
 	}
 
-	s.ran = nil
+	s.commands = nil
 	return s
 }
 
@@ -62,7 +62,7 @@ func (s *site) check(err error) {
 	}
 }
 
-func (s *site) giveSecret(m *member, file string) {
+func (s *site) installSecret(m *member, file string) {
 	s.T.Helper()
 	text, err := os.ReadFile(file)
 	s.check(err)
@@ -88,7 +88,7 @@ func (s *site) serverFlags(m *member, more ...string) []string {
 func (s *site) boot(m *member, more ...string) *process {
 	s.T.Helper()
 	flags := s.serverFlags(m, more...)
-	s.ran = append(s.ran, flags)
+	s.commands = append(s.commands, flags)
 	m.Proc = launch(s.T, m.Name, m.Home, append([]string{conclave}, flags...)...)
 	return m.Proc
 }
@@ -101,8 +101,8 @@ func (s *site) bootAll(more ...string) {
 }
 
 func (s *site) try(args ...string) (string, error) {
-	s.ran = append(s.ran, args)
-	return output(s.Dir, "", append([]string{conclave}, args...)...)
+	s.commands = append(s.commands, args)
+	return tryRun(s.Dir, "", append([]string{conclave}, args...)...)
 }
 
 func (s *site) run(args ...string) string {
@@ -112,8 +112,8 @@ func (s *site) run(args ...string) string {
 	return out
 }
 
-// as runs a client command at a member, with the certificate in the directory of that user.
-func (s *site) as(user string, m *member, args ...string) (string, error) {
+// runAs runs a client command at a member, with the certificate in the directory of that user.
+func (s *site) runAs(user string, m *member, args ...string) (string, error) {
 	return s.try(append(slices.Clone(args), "--endpoints", m.ClientURL(), "--command-timeout", "2s", "--cacert", filepath.Join(user, "ca.pem"),
 		"--cert", filepath.Join(user, user+".pem"), "--key", filepath.Join(user, user+"-key.pem"))...)
 }
@@ -122,7 +122,7 @@ func (s *site) as(user string, m *member, args ...string) (string, error) {
 func (s *site) retry(user string, args ...string) (out string) {
 	s.T.Helper()
 	testkit.UntilNoError(s.T, serveTimeout, strings.Join(args, " "), func() (err error) {
-		out, err = s.as(user, s.Members[0], args...)
+		out, err = s.runAs(user, s.Members[0], args...)
 		return err
 	})
 	return out
@@ -152,15 +152,15 @@ func (s *site) awaitHostKeys() {
 	}
 }
 
-// works waits until every member serves the key of newSite to a user, and accepts a write.
-func (s *site) works(user string) {
+// awaitAccess waits until every member serves the key of newSite to a user, and accepts a write.
+func (s *site) awaitAccess(user string) {
 	s.T.Helper()
 	for _, m := range s.Members {
 		testkit.UntilNoError(s.T, serveTimeout, m.Name+" to serve "+user, func() error {
 			if !m.Proc.Running() {
 				s.T.Fatalf("%s has exited:\n%s", m.Name, tail(m.Proc.Output(), 5))
 			}
-			out, err := s.as(user, m, "get", "k", "--print-value-only")
+			out, err := s.runAs(user, m, "get", "k", "--print-value-only")
 			if err == nil && out != "v\n" {
 				s.T.Fatalf("%s has k=%q", m.Name, out)
 			}
@@ -170,14 +170,14 @@ func (s *site) works(user string) {
 	s.retry(user, "put", "written", "again")
 }
 
-// rejects checks that a serving cluster rejects a user's certificate, as opposed to the client rejecting the
+// wantRejected checks that a serving cluster rejects a user's certificate, as opposed to the client rejecting the
 // cluster's CA.
-func (s *site) rejects(user string) {
+func (s *site) wantRejected(user string) {
 	s.T.Helper()
 	ca, err := os.ReadFile(filepath.Join(s.Members[0].DataDir, "pki", "client-ca.pem"))
 	s.check(err)
 	writeFile(s.T, filepath.Join(s.Dir, user, "ca.pem"), string(ca))
-	if out, err := s.as(user, s.Members[0], "get", "k"); err == nil || !strings.Contains(out, "certificate") {
+	if out, err := s.runAs(user, s.Members[0], "get", "k"); err == nil || !strings.Contains(out, "certificate") {
 		s.T.Errorf("the certificate of %s is not rejected: %s", user, out)
 	}
 }
@@ -207,7 +207,7 @@ func (s *site) evictLast() {
 	last.Proc.Kill()
 	s.Members = s.Members[:len(s.Members)-1]
 	for _, m := range s.Members {
-		testkit.UntilNoError(s.T, serveTimeout, m.Name+" to record the eviction", func() error { return fileHas(hostKeyOf(m), "#distrusted ") })
+		testkit.UntilNoError(s.T, serveTimeout, m.Name+" to record the eviction", func() error { return checkFileContains(hostKeyOf(m), "#distrusted ") })
 	}
 }
 
@@ -248,19 +248,19 @@ func (s *site) restore(backup string, more ...string) (out string) {
 	return out
 }
 
-// refusesToStart checks that the first member exits with an error that has these parts.
-func (s *site) refusesToStart(flags []string, parts ...string) {
+// wantStartFailure checks that the first member exits with an error that has these parts.
+func (s *site) wantStartFailure(flags []string, parts ...string) {
 	s.T.Helper()
 	p := s.boot(s.Members[0], flags...)
 	if p.AwaitExit(serveTimeout) == 0 {
 		s.T.Error("exit code 0")
 	}
-	contains(s.T, "the error", tail(p.Output(), 3), parts...)
+	wantContains(s.T, "the error", tail(p.Output(), 3), parts...)
 }
 
-// diagnoses waits until the doctor on the first host prints a line that starts with state and
+// awaitDiagnosis waits until the doctor on the first host prints a line that starts with state and
 // check and has the text.
-func (s *site) diagnoses(flags []string, state, check, text string) {
+func (s *site) awaitDiagnosis(flags []string, state, check, text string) {
 	s.T.Helper()
 	testkit.UntilNoError(s.T, serveTimeout, "the doctor to say "+text, func() error {
 		out, err := s.try(append([]string{"doctor"}, s.serverFlags(s.Members[0], flags...)...)...)

@@ -86,7 +86,7 @@ func TestRecovery_rows(t *testing.T) {
 				s := newSite(t, n)
 				recoveryCases[name].run(s)
 				for _, command := range commands {
-					if !slices.ContainsFunc(s.ran, func(args []string) bool { return hasWords(args, command) }) {
+					if !slices.ContainsFunc(s.commands, func(args []string) bool { return hasWords(args, command) }) {
 						t.Errorf("the test does not run conclave %s", command)
 					}
 				}
@@ -107,28 +107,28 @@ func lostClientCertificates(s *site) {
 	s.retry("root", "user", "grant-role", "root", "root")
 	s.retry("root", "auth", "enable")
 	s.issue("root", "--host-key-file", hostKeyOf(s.Members[0]))
-	s.works("root")
+	s.awaitAccess("root")
 }
 
 func lostSecret(s *site) {
 	m := s.Members[0]
 	flags := []string{"--cluster-secret-file", secretOf(m)}
 	secret := s.rotateSecret()
-	s.diagnoses(flags, "failed", "cluster-secret", "is stale")
-	s.giveSecret(m, secret)
-	s.diagnoses(flags, "ok", "cluster-secret", "current")
+	s.awaitDiagnosis(flags, "failed", "cluster-secret", "is stale")
+	s.installSecret(m, secret)
+	s.awaitDiagnosis(flags, "ok", "cluster-secret", "current")
 	s.issue("alice", flags...)
-	s.works("alice")
+	s.awaitAccess("alice")
 }
 
 func lostHostKey(s *site) {
 	m := s.Members[0]
 	m.Proc.Kill()
 	s.check(os.Remove(hostKeyOf(m)))
-	s.diagnoses(nil, "failed", "cluster-secret", "cannot renew")
+	s.awaitDiagnosis(nil, "failed", "cluster-secret", "cannot renew")
 	s.boot(m, "--cluster-secret-file", secretOf(m))
 	s.awaitHostKeys()
-	s.works("root")
+	s.awaitAccess("root")
 }
 
 // encryptedBackup restarts the first member with a new backup key, and waits for a backup that this key decrypts.
@@ -146,7 +146,7 @@ func (s *site) encryptedBackup(keyFile string) {
 func lostBackupKey(s *site) {
 	s.encryptedBackup("lost.key")
 	s.encryptedBackup("backup.key")
-	contains(s.T, "the new backup", s.run("snapshot", "get", "backups", "k", "--decrypt-key-file", "backup.key"), "k\nv\n")
+	wantContains(s.T, "the new backup", s.run("snapshot", "get", "backups", "k", "--decrypt-key-file", "backup.key"), "k\nv\n")
 }
 
 func lostOneDisk(s *site) {
@@ -154,7 +154,7 @@ func lostOneDisk(s *site) {
 	s.loseDisks(m)
 	s.retry("root", "member", "readmit", m.Name)
 	s.boot(m, "--initial-cluster-state", "existing", "--cluster-secret-file", secretOf(m))
-	s.works("root")
+	s.awaitAccess("root")
 }
 
 func lostOneHost(s *site) {
@@ -167,7 +167,7 @@ func lostOneHost(s *site) {
 	s.retry("root", "member", "remove", id)
 	s.retry("root", "member", "add", m.Name, "--peer-urls", m.PeerURL(), "--join-token", "m3.token")
 	s.boot(m, "--join-token-file", s.path("m3.token"), "--join", s.Members[0].PeerURL())
-	s.works("root")
+	s.awaitAccess("root")
 }
 
 func lostQuorum(s *site) {
@@ -175,14 +175,14 @@ func lostQuorum(s *site) {
 	stale := []string{"--cluster-secret-file", secretOf(m)}
 	s.rotateSecret()
 	s.loseDisks(s.Members[1:]...)
-	s.diagnoses(stale, "failed", "leader", "permanently lost")
+	s.awaitDiagnosis(stale, "failed", "leader", "permanently lost")
 
 	m.Proc.Stop()
-	s.diagnoses(stale, "failed", "service", "conclave recover")
-	contains(s.T, "recover", s.run("recover", "--data-dir", m.DataDir, "--yes"), "evocations")
+	s.awaitDiagnosis(stale, "failed", "service", "conclave recover")
+	wantContains(s.T, "recover", s.run("recover", "--data-dir", m.DataDir, "--yes"), "evocations")
 	s.Members = s.Members[:1]
 	s.boot(m, stale...)
-	s.works("root")
+	s.awaitAccess("root")
 }
 
 func lostQuorumAndKeys(s *site) {
@@ -193,7 +193,7 @@ func lostQuorumAndKeys(s *site) {
 	s.run("recover", "--data-dir", m.DataDir, "--yes")
 	s.Members = s.Members[:1]
 	s.boot(m, "--recovery-key-file", s.path("recovery.key"))
-	s.works("root")
+	s.awaitAccess("root")
 	s.awaitHostKeys()
 }
 
@@ -204,17 +204,17 @@ func lostAllDisks(s *site) {
 	s.encryptedBackup("backup.key")
 	testkit.Must(s.T, os.CopyFS(s.path("earlier-backups"), os.DirFS(s.path("backups")))) // the rotation adds a newer one
 	s.rotateSecret()
-	testkit.UntilNoError(s.T, serveTimeout, "a record of the rotation", func() error { return fileHas(hostKeyOf(m), "#replaced-key ") })
+	testkit.UntilNoError(s.T, serveTimeout, "a record of the rotation", func() error { return checkFileContains(hostKeyOf(m), "#replaced-key ") })
 
 	s.loseDisks(m)
-	s.diagnoses(old, "failed", "service", "docs/recovery.md")
-	contains(s.T, "restore", s.restore("earlier-backups", "--keep-cas", "--decrypt-key-file", "backup.key"), "undoes all revocations", "--revocations-from")
-	s.diagnoses(old, "failed", "cluster-secret", "valid again")
+	s.awaitDiagnosis(old, "failed", "service", "docs/recovery.md")
+	wantContains(s.T, "restore", s.restore("earlier-backups", "--keep-cas", "--decrypt-key-file", "backup.key"), "undoes all revocations", "--revocations-from")
+	s.awaitDiagnosis(old, "failed", "cluster-secret", "valid again")
 
 	s.loseKeys(m)
-	s.refusesToStart([]string{"--cluster-secret-file", s.path("new.secret")}, "not encrypted to --cluster-secret-file", "--recovery-key-file with the public key")
+	s.wantStartFailure([]string{"--cluster-secret-file", s.path("new.secret")}, "not encrypted to --cluster-secret-file", "--recovery-key-file with the public key")
 	s.boot(m, "--cluster-secret-file", s.Secret)
-	s.works("root")
+	s.awaitAccess("root")
 }
 
 func lostAllDisksWithStaleSecret(s *site) {
@@ -223,7 +223,7 @@ func lostAllDisksWithStaleSecret(s *site) {
 	s.loseDisks(s.Members...)
 	s.restore("backup.db", "--keep-cas")
 	s.bootAll("--cluster-secret-file", s.Secret)
-	s.works("root")
+	s.awaitAccess("root")
 	s.awaitHostKeys()
 }
 
@@ -232,19 +232,19 @@ func lostAllHosts(s *site) {
 	s.loseDisks(s.Members...)
 	s.loseKeys(s.Members...)
 	s.restore("backup.db", "--keep-cas")
-	s.refusesToStart(nil, "no cluster secret, host key or recovery key")
-	s.refusesToStart([]string{"--cluster-secret-file", s.path("lost.secret")}, "a new secret cannot replace it", "--cluster-secret-file=")
+	s.wantStartFailure(nil, "no cluster secret, host key or recovery key")
+	s.wantStartFailure([]string{"--cluster-secret-file", s.path("lost.secret")}, "a new secret cannot replace it", "--cluster-secret-file=")
 
 	s.bootAll("--recovery-key-file", s.path("recovery.key"))
-	s.works("root")
+	s.awaitAccess("root")
 	s.awaitHostKeys()
 
 	s.Kill()
 	s.bootAll()
-	s.works("root")
+	s.awaitAccess("root")
 
 	s.issue("alice", "--recovery-key-file", "recovery.key")
-	s.works("alice")
+	s.awaitAccess("alice")
 	s.rotateSecret()
 }
 
@@ -255,11 +255,11 @@ func lostAllKeys(s *site) {
 	s.loseKeys(s.Members...)
 
 	s.run("cluster-secret", "new", "--out", "new.secret")
-	contains(s.T, "restore", s.restore("backup.db"), "alice")
+	wantContains(s.T, "restore", s.restore("backup.db"), "alice")
 	s.bootAll("--cluster-secret-file", s.path("new.secret"))
 	s.issue("root", "--cluster-secret-file", "new.secret")
-	s.works("root")
-	s.rejects("alice")
+	s.awaitAccess("root")
+	s.wantRejected("alice")
 }
 
 // alice is in the backup's inventory, and bob is not.
@@ -283,15 +283,15 @@ func lostAllDisksWithCRL(s *site) {
 	})
 
 	s.loseDisks(s.Members...)
-	s.refusesToRestore("backup.db", "not signed by a CA of the snapshot", "--keep-cas", "--crl-file", "rotated.crl")
-	s.refusesToRestore("backup.db", "not a certificate revocation list", "--keep-cas", "--crl-file", "root/ca.pem")
-	s.refusesToRestore("backup.db", "requires --keep-cas", "--crl-file", "good.crl")
+	s.wantRestoreFailure("backup.db", "not signed by a CA of the snapshot", "--keep-cas", "--crl-file", "rotated.crl")
+	s.wantRestoreFailure("backup.db", "not a certificate revocation list", "--keep-cas", "--crl-file", "root/ca.pem")
+	s.wantRestoreFailure("backup.db", "requires --keep-cas", "--crl-file", "good.crl")
 
-	contains(s.T, "restore", s.restore("backup.db", "--keep-cas", "--crl-file", "good.crl"), "added: 2", "are undone")
+	wantContains(s.T, "restore", s.restore("backup.db", "--keep-cas", "--crl-file", "good.crl"), "added: 2", "are undone")
 	s.bootAll()
-	s.works("root")
-	s.rejects("alice")
-	s.rejects("bob")
+	s.awaitAccess("root")
+	s.wantRejected("alice")
+	s.wantRejected("bob")
 }
 
 // The backup is from before a revocation and an eviction. The member was killed, so they may be
@@ -314,59 +314,59 @@ func wrongData(s *site) {
 	s.check(os.Rename(filepath.Join(s.Members[0].DataDir, "before-reset-1"), s.path("aside")))
 	s.loseDisks(s.Members...)
 
-	s.refusesToRestore("backup.db", "not newer than the snapshot", "--keep-cas", "--revocations-from", "older.db")
-	s.refusesToRestore("newer.db", "not newer than the snapshot", "--keep-cas", "--revocations-from", "backup.db")
+	s.wantRestoreFailure("backup.db", "not newer than the snapshot", "--keep-cas", "--revocations-from", "older.db")
+	s.wantRestoreFailure("newer.db", "not newer than the snapshot", "--keep-cas", "--revocations-from", "backup.db")
 	s.restore("backup.db", "--keep-cas")
-	s.refusesToStart(nil, "from before an eviction", "--revocations-from")
+	s.wantStartFailure(nil, "from before an eviction", "--revocations-from")
 	s.loseDisks(s.Members...)
 
 	s.restore("backup.db", "--keep-cas", "--revocations-from", "aside")
 	s.bootAll()
-	s.works("root")
-	s.rejects("alice")
+	s.awaitAccess("root")
+	s.wantRejected("alice")
 	if users := s.retry("root", "user", "list"); strings.Contains(users, "bob") {
 		s.T.Errorf("the deleted user is back: %s", users)
 	}
-	s.diagnoses(nil, "failed", "evicted-cas", " cert ca retire")
+	s.awaitDiagnosis(nil, "failed", "evicted-cas", " cert ca retire")
 }
 
 func lostAllDisksAfterEviction(s *site) {
 	s.evictLast()
-	s.diagnoses([]string{"--cluster-secret-file", s.Secret}, "failed", "cluster-secret", "has had no secret")
+	s.awaitDiagnosis([]string{"--cluster-secret-file", s.Secret}, "failed", "cluster-secret", "has had no secret")
 	secret := s.rotateSecret()
 	s.backup()
 
 	s.loseDisks(s.Members...)
 	s.restore("backup.db")
-	s.refusesToStart([]string{"--cluster-secret-file", s.Secret}, "an evicted host has this secret", "cluster-secret rotate")
+	s.wantStartFailure([]string{"--cluster-secret-file", s.Secret}, "an evicted host has this secret", "cluster-secret rotate")
 	s.bootAll("--cluster-secret-file", secret)
 	s.issue("root", "--cluster-secret-file", secret)
-	s.works("root")
+	s.awaitAccess("root")
 
 	s.awaitHostKeys()
 	s.Members[0].Proc.Kill()
 	s.boot(s.Members[0])
-	s.works("root")
+	s.awaitAccess("root")
 }
 
 func lostDisksAndBackupKey(s *site) {
 	s.encryptedBackup("backup.key")
 	s.loseDisks(s.Members...)
-	s.refusesToRestore("backups", "is encrypted")
+	s.wantRestoreFailure("backups", "is encrypted")
 }
 
-// refusesToRestore checks that a restore fails for the given reason, and leaves no directory.
-func (s *site) refusesToRestore(backup, reason string, flags ...string) {
+// wantRestoreFailure checks that a restore fails for the given reason, and leaves no directory.
+func (s *site) wantRestoreFailure(backup, reason string, flags ...string) {
 	s.T.Helper()
 	m := s.Members[0]
 	out, err := s.try(s.restoreArgs(m, backup, flags...)...)
 	if leftovers, _ := os.ReadDir(m.DataDir); err == nil || len(leftovers) > 0 {
 		s.T.Fatalf("restore %v: error %v, files %v", flags, err, leftovers)
 	}
-	contains(s.T, "the error", out, reason)
+	wantContains(s.T, "the error", out, reason)
 }
 
-func fileHas(path, part string) error {
+func checkFileContains(path, part string) error {
 	text, err := os.ReadFile(path)
 	if err == nil && !strings.Contains(string(text), part) {
 		err = fmt.Errorf("%s lacks %q", path, part)

@@ -14,12 +14,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// enforcesPermissions checks a client of alice that knows only the replica, before and after she
+// checkPermissionsEnforced checks a client of alice that knows only the replica, before and after she
 // loses her role. She gets the role back.
-func enforcesPermissions(t *testing.T, root, alice *clientv3.Client) {
+func checkPermissionsEnforced(t *testing.T, root, alice *clientv3.Client) {
 	t.Helper()
 	ctx := testContext(t)
-	readsLatest(t, root, alice, "a/1")
+	wantLatestReads(t, root, alice, "a/1")
 	for kind, read := range linearizableReads {
 		if _, err := read(ctx, alice, "b"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
 			t.Errorf("%s without a permission: %v", kind, err)
@@ -44,7 +44,7 @@ func enforcesPermissions(t *testing.T, root, alice *clientv3.Client) {
 	if _, err := root.UserGrantRole(ctx, "alice", "a"); err != nil {
 		t.Fatal(err)
 	}
-	readsLatest(t, root, alice, "a/1")
+	wantLatestReads(t, root, alice, "a/1")
 }
 
 func TestReplica_password(t *testing.T) {
@@ -57,7 +57,7 @@ func TestReplica_password(t *testing.T) {
 		if _, err := client(t, m.ClientURL).Get(testContext(t), "a/1"); !errors.Is(err, rpctypes.ErrUserEmpty) {
 			t.Errorf("a read without a user: %v", err)
 		}
-		enforcesPermissions(t, root, alice)
+		checkPermissionsEnforced(t, root, alice)
 
 		if _, err := root.UserChangePassword(testContext(t), "alice", "another password"); err != nil {
 			t.Fatal(err)
@@ -67,7 +67,7 @@ func TestReplica_password(t *testing.T) {
 		}
 
 		// A partitioned replica cannot learn of revocations, so it stops serving serializable reads too.
-		conn := raw(t, m.ClientURL)
+		conn := dialGRPC(t, m.ClientURL)
 		token := login(t, conn, "root")
 		awaitReadCode(t, conn, token, codes.OK)
 		c.Isolate(m.Index)
@@ -84,7 +84,7 @@ func TestReplica_certificate(t *testing.T) {
 		setUpUsers(t, root)
 		time.Sleep(time.Second) // the replica identifies callers only once it has applied that; see setUpUsersOn
 		settings := c.ClientTLS("alice")
-		enforcesPermissions(t, root, clientWith(t, settings, m.ClientURL))
+		checkPermissionsEnforced(t, root, clientWith(t, settings, m.ClientURL))
 
 		addr := daemon.MustParseURLs(m.ClientURL)[0].Host
 		conn := openConnection(t, addr, settings)
@@ -92,7 +92,7 @@ func TestReplica_certificate(t *testing.T) {
 		if _, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(testContext(t), revoke); err != nil {
 			t.Fatal(err)
 		}
-		if open(conn, time.Minute) || handshakeAgain(t, addr, settings) == nil {
+		if staysOpen(conn, time.Minute) || handshakeAgain(t, addr, settings) == nil {
 			t.Error("the replica still accepts the revoked certificate")
 		}
 	})

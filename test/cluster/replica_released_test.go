@@ -21,8 +21,8 @@ func TestReplica_releasedLeader(t *testing.T) {
 		leader := g.Members[0]
 		m := g.Add()
 		voter := leader.Client()
-		until(t, "add a learner", func(ctx context.Context) error {
-			return second(voter.MemberAddAsLearner(ctx, []string{m.PeerURL()}))
+		retryChange(t, "add a learner", func(ctx context.Context) error {
+			return errorOf(voter.MemberAddAsLearner(ctx, []string{m.PeerURL()}))
 		})
 
 		g.Program = conclave
@@ -37,9 +37,9 @@ func TestReplica_releasedLeader(t *testing.T) {
 		setUpUsers(t, voter)
 		root := userClient(t, "root", leader.ClientURL())
 		alice := userClient(t, "alice", m.ClientURL())
-		enforcesPermissions(t, root, alice)
+		checkPermissionsEnforced(t, root, alice)
 
 		leader.Proc.Stop()
-		readsFail(t, alice, "a/1")
+		wantReadsFail(t, alice, "a/1")
 	})
 }

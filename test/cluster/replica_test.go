@@ -30,8 +30,8 @@ func addLearner(t *testing.T, c *testcluster.Cluster) *testcluster.Member {
 	t.Helper()
 	m := c.Extend()
 	voter := dialer(t, c)(c.Members[0].ClientURL)
-	until(t, "add a learner", func(ctx context.Context) error {
-		return second(voter.MemberAddAsLearner(ctx, []string{m.PeerURL}))
+	retryChange(t, "add a learner", func(ctx context.Context) error {
+		return errorOf(voter.MemberAddAsLearner(ctx, []string{m.PeerURL}))
 	})
 	launchAll(m)
 	return m
@@ -58,8 +58,8 @@ var linearizableReads = map[string]func(context.Context, *clientv3.Client, strin
 	},
 }
 
-// readsLatest checks that each kind of read returns a value that was written just before it.
-func readsLatest(t *testing.T, writer, reader *clientv3.Client, key string) {
+// wantLatestReads checks that each kind of read returns a value that was written just before it.
+func wantLatestReads(t *testing.T, writer, reader *clientv3.Client, key string) {
 	t.Helper()
 	for kind, read := range linearizableReads {
 		putThrough(t, writer, key, kind)
@@ -69,8 +69,8 @@ func readsLatest(t *testing.T, writer, reader *clientv3.Client, key string) {
 	}
 }
 
-// readsFail checks that no kind of read succeeds within a second.
-func readsFail(t *testing.T, reader *clientv3.Client, key string) {
+// wantReadsFail checks that no kind of read succeeds within a second.
+func wantReadsFail(t *testing.T, reader *clientv3.Client, key string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
@@ -137,14 +137,14 @@ func TestReplica_servesReadsAndRefusesWrites(t *testing.T) {
 				}
 
 				for range 20 {
-					readsLatest(t, voter, replica, "a/1")
+					wantLatestReads(t, voter, replica, "a/1")
 				}
-				refusesWrites(t, voter, replica)
+				wantWritesRefused(t, voter, replica)
 
 				events := postStream(t, nil, url+watchPath, "", watchRangeJSON("a/", "a0"))
-				events.says(`"created":true`)
+				events.expectLine(`"created":true`)
 				putThrough(t, voter, "a/1", "new")
-				events.says(`"value":"bmV3"`)
+				events.expectLine(`"value":"bmV3"`)
 				if code, body := post(t, nil, url, "/v3/kv/range", "", getA); code != http.StatusOK || !strings.Contains(body, `"value":"bmV3"`) {
 					t.Errorf("range through the gateway: %d %s", code, body)
 				}
@@ -156,7 +156,7 @@ func TestReplica_servesReadsAndRefusesWrites(t *testing.T) {
 	}
 }
 
-func refusesWrites(t *testing.T, voter, replica *clientv3.Client) {
+func wantWritesRefused(t *testing.T, voter, replica *clientv3.Client) {
 	t.Helper()
 	ctx := testContext(t)
 	write := clientv3.OpPut("refused", "v")
@@ -166,18 +166,18 @@ func refusesWrites(t *testing.T, voter, replica *clientv3.Client) {
 	}
 
 	for operation, err := range map[string]error{
-		"put":           second(replica.Do(ctx, write)),
-		"delete":        second(replica.Delete(ctx, "a/1")),
-		"txn":           second(replica.Txn(ctx).Then(clientv3.OpGet("a/1"), write).Commit()),
-		"txn, else":     second(replica.Txn(ctx).Then(clientv3.OpGet("a/1")).Else(write).Commit()),
-		"nested txn":    second(replica.Txn(ctx).Then(clientv3.OpTxn(nil, []clientv3.Op{write}, nil)).Commit()),
-		"compact":       second(replica.Compact(ctx, 2)),
-		"lease grant":   second(replica.Grant(ctx, 600)),
-		"lease revoke":  second(replica.Revoke(ctx, lease.ID)),
+		"put":           errorOf(replica.Do(ctx, write)),
+		"delete":        errorOf(replica.Delete(ctx, "a/1")),
+		"txn":           errorOf(replica.Txn(ctx).Then(clientv3.OpGet("a/1"), write).Commit()),
+		"txn, else":     errorOf(replica.Txn(ctx).Then(clientv3.OpGet("a/1")).Else(write).Commit()),
+		"nested txn":    errorOf(replica.Txn(ctx).Then(clientv3.OpTxn(nil, []clientv3.Op{write}, nil)).Commit()),
+		"compact":       errorOf(replica.Compact(ctx, 2)),
+		"lease grant":   errorOf(replica.Grant(ctx, 600)),
+		"lease revoke":  errorOf(replica.Revoke(ctx, lease.ID)),
 		"keep-alive":    keepAliveStatus(ctx, replica, lease.ID),
-		"user add":      second(replica.UserAdd(ctx, "u", "p")),
-		"member remove": second(replica.MemberRemove(ctx, 1)),
-		"alarm disarm":  second(replica.AlarmDisarm(ctx, &clientv3.AlarmMember{MemberID: 1, Alarm: pb.AlarmType_NOSPACE})),
+		"user add":      errorOf(replica.UserAdd(ctx, "u", "p")),
+		"member remove": errorOf(replica.MemberRemove(ctx, 1)),
+		"alarm disarm":  errorOf(replica.AlarmDisarm(ctx, &clientv3.AlarmMember{MemberID: 1, Alarm: pb.AlarmType_NOSPACE})),
 	} {
 		if !refusedByLearner(err) {
 			t.Errorf("%s: got %v, want etcd's error for learners", operation, err)
@@ -193,7 +193,7 @@ func keepAliveStatus(ctx context.Context, cl *clientv3.Client, id clientv3.Lease
 		return err
 	}
 	_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: int64(id)}) // Recv returns the cause of a failure
-	return second(stream.Recv())
+	return errorOf(stream.Recv())
 }
 
 func TestReplica_offByDefault(t *testing.T) {
@@ -222,19 +222,19 @@ func TestReplica_healthAndMaintenance(t *testing.T) {
 
 		replica := client(t, url)
 		ctx := testContext(t)
-		health := grpc_health_v1.NewHealthClient(raw(t, url))
+		health := grpc_health_v1.NewHealthClient(dialGRPC(t, url))
 		stream, err := health.Watch(ctx, &grpc_health_v1.HealthCheckRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		for operation, err := range map[string]error{
-			"gRPC health check": second(health.Check(ctx, &grpc_health_v1.HealthCheckRequest{})),
-			"gRPC health watch": second(stream.Recv()),
-			"alarm list":        second(replica.AlarmList(ctx)),
-			"hashkv":            second(replica.HashKV(ctx, url, 0)),
-			"defragment":        second(replica.Defragment(ctx, url)),
-			"revision times":    second(conclavepb.NewTimelineClient(raw(t, url)).Lookup(ctx, &conclavepb.LookupRequest{Revisions: []int64{1}})),
+			"gRPC health check": errorOf(health.Check(ctx, &grpc_health_v1.HealthCheckRequest{})),
+			"gRPC health watch": errorOf(stream.Recv()),
+			"alarm list":        errorOf(replica.AlarmList(ctx)),
+			"hashkv":            errorOf(replica.HashKV(ctx, url, 0)),
+			"defragment":        errorOf(replica.Defragment(ctx, url)),
+			"revision times":    errorOf(conclavepb.NewTimelineClient(dialGRPC(t, url)).Lookup(ctx, &conclavepb.LookupRequest{Revisions: []int64{1}})),
 		} {
 			if err != nil {
 				t.Errorf("%s: %v", operation, err)
@@ -255,7 +255,7 @@ func TestReplica_clientEndpoints(t *testing.T) {
 		}
 		both := client(t, replicaURL, voterURL)
 		for range 4 { // the client retries a refused write on the voter
-			readsLatest(t, both, both, "k")
+			wantLatestReads(t, both, both, "k")
 		}
 		if err := both.Sync(testContext(t)); err != nil || !slices.Equal(both.Endpoints(), []string{voterURL}) {
 			t.Errorf("a client of both members has %v after a sync: %v", both.Endpoints(), err)
@@ -269,13 +269,13 @@ func TestReplica_partitioned(t *testing.T) {
 		m := addLearner(t, c)
 		voter := client(t, c.Members[0].ClientURL)
 		replica := client(t, m.ClientURL)
-		readsLatest(t, voter, replica, "k")
+		wantLatestReads(t, voter, replica, "k")
 		waiting := createdWatch(testContext(t), t, replica, "k")
 		strict := createdWatch(clientv3.WithRequireLeader(testContext(t)), t, replica, "k")
 
 		c.Isolate(m.Index)
 		putThrough(t, voter, "k", "unseen")
-		readsFail(t, replica, "k")
+		wantReadsFail(t, replica, "k")
 		if resp := <-strict; !errors.Is(resp.Err(), rpctypes.ErrNoLeader) {
 			t.Errorf("a watch that requires a leader got %v, %v", resp.Events, resp.Err())
 		}
@@ -284,7 +284,7 @@ func TestReplica_partitioned(t *testing.T) {
 
 		c.Heal()
 		wantEvent(t, waiting, "unseen")
-		readsLatest(t, voter, replica, "k")
+		wantLatestReads(t, voter, replica, "k")
 	})
 }
 
@@ -298,19 +298,19 @@ func TestReplica_partitionedWithLeader(t *testing.T) {
 		others := []*testcluster.Member{c.Members[(leader+1)%3], c.Members[(leader+2)%3]}
 		majority := client(t, others[0].ClientURL, others[1].ClientURL)
 		replica := client(t, m.ClientURL)
-		readsLatest(t, majority, replica, "k")
+		wantLatestReads(t, majority, replica, "k")
 
 		for _, other := range others {
 			c.Cut(other.Index, leader)
 			c.Cut(other.Index, m.Index)
 		}
-		readsFail(t, replica, "k") // begins before the leader steps down
-		testkit.UntilNoError(t, time.Minute, "a write under a new leader", func() error { return second(majority.Put(testContext(t), "k", "unseen")) })
-		readsFail(t, replica, "k")
+		wantReadsFail(t, replica, "k") // begins before the leader steps down
+		testkit.UntilNoError(t, time.Minute, "a write under a new leader", func() error { return errorOf(majority.Put(testContext(t), "k", "unseen")) })
+		wantReadsFail(t, replica, "k")
 
 		c.Heal()
-		testkit.UntilNoError(t, time.Minute, "the replica to find the new leader", func() error { return second(replica.Get(testContext(t), "k")) })
-		readsLatest(t, majority, replica, "k")
+		testkit.UntilNoError(t, time.Minute, "the replica to find the new leader", func() error { return errorOf(replica.Get(testContext(t), "k")) })
+		wantLatestReads(t, majority, replica, "k")
 	})
 }
 
@@ -320,18 +320,18 @@ func TestReplica_removed(t *testing.T) {
 		m := addLearner(t, c)
 		voter := client(t, c.Members[0].ClientURL)
 		replica := client(t, m.ClientURL)
-		readsLatest(t, voter, replica, "k")
+		wantLatestReads(t, voter, replica, "k")
 
 		c.Isolate(m.Index) // so that it does not learn of its removal
 		if _, err := voter.MemberRemove(testContext(t), m.Daemon.ID()); err != nil {
 			t.Fatal(err)
 		}
 		putThrough(t, voter, "k", "unseen")
-		readsFail(t, replica, "k")
+		wantReadsFail(t, replica, "k")
 
 		c.Heal()
-		readsFail(t, replica, "k")
-		if err := m.AwaitEnd(); err != nil {
+		wantReadsFail(t, replica, "k")
+		if err := m.AwaitExit(); err != nil {
 			t.Errorf("the removed replica exited with %v", err)
 		}
 	})
@@ -343,17 +343,17 @@ func TestReplica_several(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.ServeAsLearner, cfg.MaxLearners = true, 2 }})
 		voter := client(t, c.Members[0].ClientURL)
 		replicas := []*testcluster.Member{addLearner(t, c), addLearner(t, c)}
-		until(t, "add a third learner", func(ctx context.Context) error {
+		retryChange(t, "add a third learner", func(ctx context.Context) error {
 			if _, err := voter.MemberAddAsLearner(ctx, []string{"http://127.0.0.1:" + testkit.Ports(t, 1)[0]}); !errors.Is(err, rpctypes.ErrTooManyLearners) {
 				return fmt.Errorf("want %w, got %w", rpctypes.ErrTooManyLearners, err)
 			}
 			return nil
 		})
 		for _, m := range replicas {
-			readsLatest(t, voter, client(t, m.ClientURL), "k")
+			wantLatestReads(t, voter, client(t, m.ClientURL), "k")
 			m.Stop()
 		}
-		readsLatest(t, voter, voter, "k")
+		wantLatestReads(t, voter, voter, "k")
 	})
 }
 
@@ -372,7 +372,7 @@ func TestReplica_promotion(t *testing.T) {
 				replica := client(t, m.ClientURL)
 
 				removed := c.Members[1].Daemon.ID()
-				until(t, "remove a voter", func(ctx context.Context) error { return second(voter.MemberRemove(ctx, removed)) })
+				retryChange(t, "remove a voter", func(ctx context.Context) error { return errorOf(voter.MemberRemove(ctx, removed)) })
 				if deadAfter == 0 {
 					// The leader would promote it after one election timeout.
 					for end := time.Now().Add(3 * electionTimeout); time.Now().Before(end); time.Sleep(electionTimeout / 4) {
@@ -380,10 +380,10 @@ func TestReplica_promotion(t *testing.T) {
 							t.Fatalf("put: got %v, want etcd's error for learners", err)
 						}
 					}
-					until(t, "promote", func(ctx context.Context) error { return second(voter.MemberPromote(ctx, m.Daemon.ID())) })
+					retryChange(t, "promote", func(ctx context.Context) error { return errorOf(voter.MemberPromote(ctx, m.Daemon.ID())) })
 				}
 
-				until(t, "write through the promoted replica", func(ctx context.Context) error { return second(replica.Put(ctx, "k", "v")) })
+				retryChange(t, "write through the promoted replica", func(ctx context.Context) error { return errorOf(replica.Put(ctx, "k", "v")) })
 			})
 		})
 	}
@@ -397,7 +397,7 @@ func TestReplica_leftRunningDuringRestore(t *testing.T) {
 		voter := client(t, c.Members[0].ClientURL)
 		replica := addLearner(t, c)
 		putThrough(t, voter, "k", "saved")
-		file := save(t, voter)
+		file := saveSnapshot(t, voter)
 		putThrough(t, voter, "k", "later")
 
 		for _, m := range voters {
@@ -412,7 +412,7 @@ func TestReplica_leftRunningDuringRestore(t *testing.T) {
 		for _, m := range voters {
 			restore(t, m, file, 0)
 		}
-		refusedStart(t, voters[0], "snapshot restore", "left from before the restore")
+		wantStartRefused(t, voters[0], "snapshot restore", "left from before the restore")
 
 		replica.Stop()
 		launchAll(voters...)

@@ -49,10 +49,10 @@ func metricSumBy(t *testing.T, client *http.Client, m *testcluster.Member, name 
 
 // putLoad puts small values through a client until it is stopped.
 type putLoad struct {
-	puts  atomic.Int64
-	worst atomic.Int64 // longest put, in nanoseconds
-	stop  context.CancelFunc
-	wg    sync.WaitGroup
+	puts       atomic.Int64
+	maxLatency atomic.Int64 // longest put, in nanoseconds
+	stop       context.CancelFunc
+	wg         sync.WaitGroup
 }
 
 func startLoad(t *testing.T, c *clientv3.Client, workers int) *putLoad {
@@ -69,29 +69,29 @@ func startLoad(t *testing.T, c *clientv3.Client, workers int) *putLoad {
 					return
 				}
 				l.puts.Add(1)
-				if took := int64(time.Since(start)); took > l.worst.Load() {
-					l.worst.Store(took)
+				if took := int64(time.Since(start)); took > l.maxLatency.Load() {
+					l.maxLatency.Store(took)
 				}
 			}
 		})
 	}
 
-	t.Cleanup(l.end)
+	t.Cleanup(l.stopAndWait)
 	return l
 }
 
-func (l *putLoad) end() {
+func (l *putLoad) stopAndWait() {
 	l.stop()
 	l.wg.Wait()
 }
 
-// during returns the puts per second and the highest latency while f runs.
-func (l *putLoad) during(f func()) (rate float64, maxLatency time.Duration) {
+// measure returns the puts per second and the highest latency while f runs.
+func (l *putLoad) measure(f func()) (rate float64, maxLatency time.Duration) {
 	before := l.puts.Load()
 	start := time.Now()
-	l.worst.Store(0)
+	l.maxLatency.Store(0)
 	f()
-	return float64(l.puts.Load()-before) / time.Since(start).Seconds(), time.Duration(l.worst.Load())
+	return float64(l.puts.Load()-before) / time.Since(start).Seconds(), time.Duration(l.maxLatency.Load())
 }
 
 // A member that has fallen behind the truncated log receives the leader's snapshot under write load, and catches
@@ -122,19 +122,19 @@ func TestCluster_installUnderLoad(t *testing.T) {
 	wg.Wait()
 
 	l := startLoad(t, cli, 8)
-	rateBefore, maxBefore := l.during(func() { time.Sleep(time.Second) }) // only for the log
-	rateDuring, maxDuring := l.during(func() {
+	rateBefore, maxBefore := l.measure(func() { time.Sleep(time.Second) }) // only for the log
+	rateDuring, maxDuring := l.measure(func() {
 		launchAll(lagging)
 		testkit.Until(t, "the install", func() bool { return metricSum(t, lagging, "etcd_network_snapshot_receive_success") >= 1 })
 	})
-	rateAfter, maxAfter := l.during(func() { time.Sleep(3 * time.Second) })
+	rateAfter, maxAfter := l.measure(func() { time.Sleep(3 * time.Second) })
 	t.Logf("puts a second: %.0f before, %.0f during the install, %.0f after it with one member more; longest %v, %v, %v",
 		rateBefore, rateDuring, rateAfter, maxBefore, maxDuring, maxAfter)
 	if rateDuring < rateAfter/4 {
 		t.Errorf("the install reduces writes from %.0f to %.0f a second", rateAfter, rateDuring)
 	}
 
-	l.end()
+	l.stopAndWait()
 	awaitEqualHistory(t, c)
 	sent := 0.0
 	for _, m := range c.Members {

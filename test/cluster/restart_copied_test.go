@@ -87,27 +87,27 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			client := original.Client()
 
 			p := twin.Launch(ownHost...)
-			for ; p.Running(); time.Sleep(briskLoad) {
+			for ; p.Running(); time.Sleep(heavyLoadPause) {
 				ctx, cancel := context.WithTimeout(t.Context(), serveTimeout)
 				if _, err := client.Put(ctx, "k", "v"); err != nil {
 					t.Errorf("the original: %v", err)
 				}
 				cancel()
 			}
-			refusal(t, p, "--data-dir", twin.DataDir, "two processes run under one member id", original.PeerURL(), "to make it a separate cluster")
+			awaitRefusal(t, p, "--data-dir", twin.DataDir, "two processes run under one member id", original.PeerURL(), "to make it a separate cluster")
 
 			testkit.Until(t, "the rejection on all members", func() bool {
 				return !slices.ContainsFunc(g.Members, func(m *member) bool { return !strings.Contains(m.Proc.Output(), "rejected a process") })
 			})
 			original.Proc.Kill()
 			for range 20 { // more than the starts that a data directory remembers
-				refusal(t, twin.Launch(ownHost...), "the cluster has rejected this directory as a copy", "conclave member accept-copy")
+				awaitRefusal(t, twin.Launch(ownHost...), "the cluster has rejected this directory as a copy", "conclave member accept-copy")
 			}
 
 			// The copy stays rejected while no other member runs.
 			g.Members[0].Proc.Kill()
 			g.Members[1].Proc.Kill()
-			refusal(t, twin.Launch(ownHost...), "was rejected as a copy", "too few members respond")
+			awaitRefusal(t, twin.Launch(ownHost...), "was rejected as a copy", "too few members respond")
 
 			// Once an operator accepts the copy, it serves, and the original is refused.
 			g.Members[0].Launch()
@@ -119,7 +119,7 @@ func TestCopied_oneOfTwoRuns(t *testing.T) {
 			twin.AwaitReady()
 			t.Logf("after the kill the copy served within %v", time.Since(began).Round(time.Millisecond))
 
-			refusal(t, original.Launch(), "two processes run under one member id")
+			awaitRefusal(t, original.Launch(), "two processes run under one member id")
 			twin.AwaitReady()
 		})
 	}

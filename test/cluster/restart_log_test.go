@@ -23,7 +23,7 @@ func TestRestart_logOfAnotherDirectory(t *testing.T) {
 		other.Stop()
 		wal = filepath.Join(other.Dir, "member", "wal")
 		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "belongs to another data directory") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "belongs to another data directory") {
 			t.Errorf("the start: %v", err)
 		}
 		if _, err := datadir.Inspect(m.Dir, wal); err == nil || !strings.Contains(err.Error(), "belongs to another data directory") {
@@ -53,7 +53,7 @@ func TestRestart_databaseOfAnotherCluster(t *testing.T) {
 		}
 
 		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "is the database of another cluster") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "is the database of another cluster") {
 			t.Errorf("the start: %v", err)
 		}
 	})
@@ -79,7 +79,7 @@ func TestRestart_foreignDatabaseWithoutIncarnation(t *testing.T) {
 		}
 
 		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "it does not list this member") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "it does not list this member") {
 			t.Errorf("the start: %v", err)
 		}
 	})
@@ -96,13 +96,13 @@ func TestRestart_forgottenWALDir(t *testing.T) {
 
 		wal = ""
 		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "last ran with --wal-dir") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "last ran with --wal-dir") {
 			t.Errorf("the start: %v", err)
 		}
 
 		wal = filepath.Join(t.TempDir(), "mistyped")
 		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "check --wal-dir") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "check --wal-dir") {
 			t.Errorf("the start with another log: %v", err)
 		}
 	})

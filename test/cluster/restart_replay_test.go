@@ -11,7 +11,7 @@ import (
 
 // A member accepts clients only once it has caught up. Its log may end with acknowledged entries that no later
 // entry shows to be committed, and a serializable read must not return an older state than an earlier response.
-func TestMember_readyIsLevel(t *testing.T) {
+func TestMember_readyMeansCaughtUp(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		m := c.Members[0]

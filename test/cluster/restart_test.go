@@ -18,7 +18,7 @@ import (
 func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		clients := perMember(t, c)
+		clients := clientPerMember(t, c)
 		leader := c.AwaitLeader()
 
 		ctx, stop := context.WithCancel(context.Background())
@@ -74,7 +74,7 @@ func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 		wg.Wait()
 
 		launchAll(c.Members[leader])
-		resp, err := clients[leader].Get(testContext(t), "", withAll()...)
+		resp, err := clients[leader].Get(testContext(t), "", withAllKeys()...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,11 +90,11 @@ func TestCluster_writesSurviveLeaderStop(t *testing.T) {
 func TestCluster_restartKeepsEverything(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{})
-		clients := perMember(t, c)
+		clients := clientPerMember(t, c)
 		for i := range 30 {
 			putThrough(t, clients[i%3], fmt.Sprint(i%7), fmt.Sprint(i))
 		}
-		before, err := clients[0].Get(testContext(t), "", withAll()...)
+		before, err := clients[0].Get(testContext(t), "", withAllKeys()...)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -105,7 +105,7 @@ func TestCluster_restartKeepsEverything(t *testing.T) {
 		}
 		for i, m := range c.Members {
 			m.AwaitReady()
-			after, err := clients[i].Get(testContext(t), "", withAll()...)
+			after, err := clients[i].Get(testContext(t), "", withAllKeys()...)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -127,7 +127,7 @@ func TestCluster_wipedMemberIsRefused(t *testing.T) {
 		}
 
 		wiped.Launch()
-		err := wiped.AwaitEnd()
+		err := wiped.AwaitExit()
 		if err == nil || !strings.Contains(err.Error(), "with another data directory") || !strings.Contains(err.Error(), "conclave member readmit") {
 			t.Fatalf("got %v", err)
 		}
@@ -163,7 +163,7 @@ func TestCluster_lostStateIsRefused(t *testing.T) {
 				}
 			}
 			m.Launch()
-			if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "has lost the database") || !strings.Contains(err.Error(), "--data-dir") {
+			if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "has lost the database") || !strings.Contains(err.Error(), "--data-dir") {
 				t.Fatalf("state file empty: %v; got %v", empty, err)
 			}
 		}

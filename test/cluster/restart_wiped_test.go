@@ -13,9 +13,9 @@ import (
 // refusalTimeout bounds how long a start that must be refused may take.
 const refusalTimeout = 30 * time.Second
 
-// refusal waits for a start to be refused: exit status not 0, and one line for
+// awaitRefusal waits for a start to be refused: exit status not 0, and one line for
 // the operator that begins with Error: and has the given parts.
-func refusal(t *testing.T, p *process, parts ...string) {
+func awaitRefusal(t *testing.T, p *process, parts ...string) {
 	t.Helper()
 	if code := p.AwaitExit(refusalTimeout); code == 0 || code == -1 {
 		t.Errorf("%s exited with %s, want a nonzero exit code", p.Name, p.Cmd.ProcessState)
@@ -29,12 +29,12 @@ func refusal(t *testing.T, p *process, parts ...string) {
 	if len(lines) != 1 || !strings.HasPrefix(lines[0], "Error: ") {
 		t.Errorf("%s: want one line that begins with Error: besides the log, got %q", p.Name, lines)
 	}
-	contains(t, p.Name, strings.Join(lines, "\n"), parts...)
+	wantContains(t, p.Name, strings.Join(lines, "\n"), parts...)
 	t.Logf("%s", strings.Join(lines, "\n"))
 }
 
-// untouched fails if dir contains anything.
-func untouched(t *testing.T, dir string) {
+// wantEmptyDir fails if dir contains anything.
+func wantEmptyDir(t *testing.T, dir string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
 	if err != nil && !os.IsNotExist(err) {
@@ -75,8 +75,8 @@ func TestWiped_isRefused(t *testing.T) {
 					t.Fatal(err)
 				}
 
-				refusal(t, wiped.Launch(), c.parts...)
-				untouched(t, wiped.DataDir)
+				awaitRefusal(t, wiped.Launch(), c.parts...)
+				wantEmptyDir(t, wiped.DataDir)
 
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				if _, err := clients.Put(ctx, "k", "v"); err != nil {
@@ -110,8 +110,8 @@ func TestWiped_oneWitness(t *testing.T) {
 	if err := os.RemoveAll(wiped.DataDir); err != nil {
 		t.Fatal(err)
 	}
-	refusal(t, wiped.Launch(), "another data directory")
-	untouched(t, wiped.DataDir)
+	awaitRefusal(t, wiped.Launch(), "another data directory")
+	wantEmptyDir(t, wiped.DataDir)
 	down.Launch()
 	down.AwaitReady()
 	witness.AwaitReady()

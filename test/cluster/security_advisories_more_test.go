@@ -24,11 +24,11 @@ func TestAdvisories_withSignedTokens(t *testing.T) {
 		if err := os.WriteFile(key, []byte("a secret of some length"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		a := newAttacked(t, "jwt,sign-method=HS256,priv-key="+key)
+		a := newAdvisoryFixture(t, "jwt,sign-method=HS256,priv-key="+key)
 		if token := login(t, a.conn("nobody"), "alice"); strings.Count(token, ".") != 2 {
 			t.Fatalf("%s is not signed", token)
 		}
-		for _, attack := range []func(*attacked){nestedTransaction, leaseInTransaction, leaseTimeToLive, callsWithoutAuthentication, openEndedWatch, prevKVInTransaction} {
+		for _, attack := range []func(*advisoryFixture){nestedTransaction, leaseInTransaction, leaseTimeToLive, callsWithoutAuthentication, openEndedWatch, prevKVInTransaction} {
 			attack(a)
 		}
 	})
@@ -82,7 +82,7 @@ func TestGHSA5x4gq5rc36jp_weakCiphers(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
 		m := c.Members[0]
 		withSuites := func(suites ...uint16) *tls.Config {
-			cfg := upTo(c.ClientTLS("root"), tls.VersionTLS12)
+			cfg := withMaxVersion(c.ClientTLS("root"), tls.VersionTLS12)
 			cfg.CipherSuites = suites
 			return cfg
 		}
@@ -113,7 +113,7 @@ func TestCVE202128235_passwordsAreNowhere(t *testing.T) {
 			cfg.LogLevel = "debug"
 		}})
 		url := c.Members[0].ClientURL
-		conn := raw(t, url)
+		conn := dialGRPC(t, url)
 		cl := pb.NewAuthClient(conn)
 		setUpUsers(t, client(t, url))
 

@@ -26,8 +26,8 @@ import (
 // The tests here are named after advisories about etcd, and reproduce each one with every protocol and
 // authentication method.
 
-// attacked is a member with the users of setUpUsers, on which authentication is on.
-type attacked struct {
+// advisoryFixture is a member with the users of setUpUsers, on which authentication is on.
+type advisoryFixture struct {
 	t     *testing.T
 	c     *testcluster.Cluster
 	url   string
@@ -35,22 +35,22 @@ type attacked struct {
 	conns map[string]*grpc.ClientConn
 }
 
-// newAttacked starts the member with the given value of --auth-token.
-func newAttacked(t *testing.T, tokens string) *attacked {
+// newAdvisoryFixture starts the member with the given value of --auth-token.
+func newAdvisoryFixture(t *testing.T, tokens string) *advisoryFixture {
 	c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) { cfg.AuthToken = tokens }})
 	setUpUsers(t, secureClient(t, c, "admin"))
-	return &attacked{t: t, c: c, url: c.Members[0].ClientURL, certs: map[string]*tls.Config{}, conns: map[string]*grpc.ClientConn{}}
+	return &advisoryFixture{t: t, c: c, url: c.Members[0].ClientURL, certs: map[string]*tls.Config{}, conns: map[string]*grpc.ClientConn{}}
 }
 
 // cert returns a TLS configuration with a certificate for name.
-func (a *attacked) cert(name string) *tls.Config {
+func (a *advisoryFixture) cert(name string) *tls.Config {
 	if a.certs[name] == nil {
 		a.certs[name] = a.c.ClientTLS(name)
 	}
 	return a.certs[name]
 }
 
-func (a *attacked) conn(name string) *grpc.ClientConn {
+func (a *advisoryFixture) conn(name string) *grpc.ClientConn {
 	a.t.Helper()
 	if a.conns[name] == nil {
 		conn, err := grpc.NewClient(strings.TrimPrefix(a.url, "https://"), testcluster.DialOption(a.t), grpc.WithTransportCredentials(credentials.NewTLS(a.cert(name))))
@@ -63,9 +63,9 @@ func (a *attacked) conn(name string) *grpc.ClientConn {
 	return a.conns[name]
 }
 
-// ways returns the ways to send a request: with a token or a certificate, over gRPC or JSON. With a token, the
+// senders returns the ways to send a request: with a token or a certificate, over gRPC or JSON. With a token, the
 // certificate names no existing user.
-func (a *attacked) ways() map[string]func(user, method, path string, req proto.Message) (answer string, err error) {
+func (a *advisoryFixture) senders() map[string]func(user, method, path string, req proto.Message) (answer string, err error) {
 	overGRPC := func(ctx context.Context, cert, method string, req proto.Message) (string, error) {
 		resp := newResponseFor(a.t, method)
 		err := a.conn(cert).Invoke(ctx, method, req, resp)
@@ -100,7 +100,7 @@ func (a *attacked) ways() map[string]func(user, method, path string, req proto.M
 // newResponseFor returns an empty response message for a method.
 func newResponseFor(t *testing.T, method string) (resp proto.Message) {
 	t.Helper()
-	services(func(m string, d protoreflect.MethodDescriptor) {
+	forEachMethod(func(m string, d protoreflect.MethodDescriptor) {
 		if m == method {
 			resp = dynamicpb.NewMessage(d.Output())
 		}
@@ -122,10 +122,10 @@ var (
 	kvPut = func(r *pb.PutRequest) call { return call{pb.KV_Put_FullMethodName, "/v3/kv/put", r} }
 )
 
-// refused checks that the calls are denied to user, however they are sent.
-func (a *attacked) refused(user string, calls ...call) {
+// wantDenied checks that the calls are denied to user, however they are sent.
+func (a *advisoryFixture) wantDenied(user string, calls ...call) {
 	a.t.Helper()
-	for transport, send := range a.ways() {
+	for transport, send := range a.senders() {
 		for _, c := range calls {
 			if resp, err := send(user, c.method, c.path, c.req); err == nil || !strings.Contains(err.Error(), "permission denied") {
 				a.t.Errorf("%s of %s, %s: %s, %v", c.path, user, transport, resp, err)
@@ -134,10 +134,10 @@ func (a *attacked) refused(user string, calls ...call) {
 	}
 }
 
-// allowed checks that the calls succeed for user.
-func (a *attacked) allowed(user string, calls ...call) {
+// wantAllowed checks that the calls succeed for user.
+func (a *advisoryFixture) wantAllowed(user string, calls ...call) {
 	a.t.Helper()
-	for transport, send := range a.ways() {
+	for transport, send := range a.senders() {
 		for _, c := range calls {
 			if _, err := send(user, c.method, c.path, c.req); err != nil {
 				a.t.Errorf("%s of %s, %s: %v", c.path, user, transport, err)
@@ -147,9 +147,9 @@ func (a *attacked) allowed(user string, calls ...call) {
 }
 
 // asRoot sends a call as root, and checks that it succeeds.
-func (a *attacked) asRoot(c call) {
+func (a *advisoryFixture) asRoot(c call) {
 	a.t.Helper()
-	if _, err := a.ways()["certificate"]("root", c.method, c.path, c.req); err != nil {
+	if _, err := a.senders()["certificate"]("root", c.method, c.path, c.req); err != nil {
 		a.t.Fatal(err)
 	}
 }
@@ -168,43 +168,43 @@ func deletesOp(r *pb.DeleteRangeRequest) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: r}}
 }
 
-func inside(r *pb.TxnRequest) *pb.RequestOp {
+func wrapTxn(r *pb.TxnRequest) *pb.RequestOp {
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: r}}
 }
 
 // A nested transaction reached keys that its user had no permission for.
 func TestCVE202633343_nestedTransaction(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		nestedTransaction(newAttacked(t, "simple"))
+		nestedTransaction(newAdvisoryFixture(t, "simple"))
 	})
 }
 
-func nestedTransaction(a *attacked) {
+func nestedTransaction(a *advisoryFixture) {
 	deep := txnWith(readsOp("secret"))
 	for range 3 {
-		deep = &pb.TxnRequest{Failure: []*pb.RequestOp{inside(deep)}}
+		deep = &pb.TxnRequest{Failure: []*pb.RequestOp{wrapTxn(deep)}}
 	}
-	compared := txnWith(inside(&pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("secret"), Result: pb.Compare_GREATER}}}))
-	a.refused("alice",
-		kvTxn(txnWith(inside(txnWith(readsOp("secret"))))), kvTxn(deep), kvTxn(compared),
-		kvTxn(txnWith(putsOp(&pb.PutRequest{Key: []byte("a/1")}), inside(txnWith(putsOp(&pb.PutRequest{Key: []byte("secret")}))))),
-		kvTxn(txnWith(inside(txnWith(deletesOp(&pb.DeleteRangeRequest{Key: []byte("a/"), RangeEnd: []byte("b")}))))),
+	compared := txnWith(wrapTxn(&pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("secret"), Result: pb.Compare_GREATER}}}))
+	a.wantDenied("alice",
+		kvTxn(txnWith(wrapTxn(txnWith(readsOp("secret"))))), kvTxn(deep), kvTxn(compared),
+		kvTxn(txnWith(putsOp(&pb.PutRequest{Key: []byte("a/1")}), wrapTxn(txnWith(putsOp(&pb.PutRequest{Key: []byte("secret")}))))),
+		kvTxn(txnWith(wrapTxn(txnWith(deletesOp(&pb.DeleteRangeRequest{Key: []byte("a/"), RangeEnd: []byte("b")}))))),
 	)
-	a.allowed("alice", kvTxn(txnWith(inside(txnWith(readsOp("a/1"))))))
+	a.wantAllowed("alice", kvTxn(txnWith(wrapTxn(txnWith(readsOp("a/1"))))))
 }
 
 // A user who may only write a key could read its previous value.
 func TestPR21681_prevKVInTransaction(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		prevKVInTransaction(newAttacked(t, "simple"))
+		prevKVInTransaction(newAdvisoryFixture(t, "simple"))
 	})
 }
 
-func prevKVInTransaction(a *attacked) {
+func prevKVInTransaction(a *advisoryFixture) {
 	a.asRoot(call{pb.Auth_RoleGrantPermission_FullMethodName, "", &pb.AuthRoleGrantPermissionRequest{Name: "a", Perm: &authpb.Permission{PermType: authpb.Permission_WRITE, Key: []byte("blind")}}})
 	writeOnlyKey := []byte("blind")
-	a.allowed("alice", kvTxn(txnWith(putsOp(&pb.PutRequest{Key: writeOnlyKey}))))
-	a.refused("alice",
+	a.wantAllowed("alice", kvTxn(txnWith(putsOp(&pb.PutRequest{Key: writeOnlyKey}))))
+	a.wantDenied("alice",
 		kvPut(&pb.PutRequest{Key: writeOnlyKey, PrevKv: true}),
 		kvTxn(txnWith(putsOp(&pb.PutRequest{Key: writeOnlyKey, PrevKv: true}))), kvTxn(txnWith(deletesOp(&pb.DeleteRangeRequest{Key: writeOnlyKey, PrevKv: true}))),
 		call{pb.KV_DeleteRange_FullMethodName, "/v3/kv/deleterange", &pb.DeleteRangeRequest{Key: writeOnlyKey, PrevKv: true}},
@@ -215,47 +215,47 @@ func prevKVInTransaction(a *attacked) {
 // may not write, and the lease then revoked.
 func TestPR21685_leaseInTransaction(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		leaseInTransaction(newAttacked(t, "simple"))
+		leaseInTransaction(newAdvisoryFixture(t, "simple"))
 	})
 }
 
-func leaseInTransaction(a *attacked) {
+func leaseInTransaction(a *advisoryFixture) {
 	a.asRoot(call{pb.Lease_LeaseGrant_FullMethodName, "", &pb.LeaseGrantRequest{ID: 7, TTL: 1000}})
 	a.asRoot(kvPut(&pb.PutRequest{Key: []byte("secret"), Lease: 7}))
 	attach := &pb.PutRequest{Key: []byte("a/1"), Lease: 7}
 	revoke := &pb.LeaseRevokeRequest{ID: 7}
-	a.refused("alice", kvPut(attach), kvTxn(txnWith(putsOp(attach))), kvTxn(txnWith(inside(txnWith(putsOp(attach))))),
+	a.wantDenied("alice", kvPut(attach), kvTxn(txnWith(putsOp(attach))), kvTxn(txnWith(wrapTxn(txnWith(putsOp(attach))))),
 		call{pb.Lease_LeaseRevoke_FullMethodName, "/v3/lease/revoke", revoke}, call{pb.Lease_LeaseRevoke_FullMethodName, "/v3/kv/lease/revoke", revoke})
 }
 
 // LeaseTimeToLive returned the names of keys to everybody.
 func TestCVE202332082_leaseTimeToLive(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		leaseTimeToLive(newAttacked(t, "simple"))
+		leaseTimeToLive(newAdvisoryFixture(t, "simple"))
 	})
 }
 
-func leaseTimeToLive(a *attacked) {
+func leaseTimeToLive(a *advisoryFixture) {
 	a.asRoot(call{pb.Lease_LeaseGrant_FullMethodName, "", &pb.LeaseGrantRequest{ID: 8, TTL: 1000}})
 	a.asRoot(kvPut(&pb.PutRequest{Key: []byte("secret"), Lease: 8}))
 	timeToLive := func(keys bool) call {
 		return call{pb.Lease_LeaseTimeToLive_FullMethodName, "/v3/lease/timetolive", &pb.LeaseTimeToLiveRequest{ID: 8, Keys: keys}}
 	}
-	a.refused("poor", timeToLive(true))
-	a.refused("alice", timeToLive(true), call{pb.Lease_LeaseLeases_FullMethodName, "/v3/lease/leases", &pb.LeaseLeasesRequest{}})
-	a.allowed("alice", timeToLive(false))
-	a.allowed("root", timeToLive(true))
+	a.wantDenied("poor", timeToLive(true))
+	a.wantDenied("alice", timeToLive(true), call{pb.Lease_LeaseLeases_FullMethodName, "/v3/lease/leases", &pb.LeaseLeasesRequest{}})
+	a.wantAllowed("alice", timeToLive(false))
+	a.wantAllowed("root", timeToLive(true))
 }
 
 // Leases, alarms, compactions and the list of members needed no authentication. The first fix then kept ordinary
 // users from finding the members.
 func TestCVE202633413_callsWithoutAuthentication(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		callsWithoutAuthentication(newAttacked(t, "simple"))
+		callsWithoutAuthentication(newAdvisoryFixture(t, "simple"))
 	})
 }
 
-func callsWithoutAuthentication(a *attacked) {
+func callsWithoutAuthentication(a *advisoryFixture) {
 	adminCalls := []call{
 		{pb.KV_Compact_FullMethodName, "/v3/kv/compaction", &pb.CompactionRequest{Revision: 1}},
 		{pb.Maintenance_Alarm_FullMethodName, "/v3/maintenance/alarm", &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_NOSPACE}},
@@ -274,8 +274,8 @@ func callsWithoutAuthentication(a *attacked) {
 		{pb.Cluster_MemberList_FullMethodName, "/v3/cluster/member/list", &pb.MemberListRequest{}},
 	}
 
-	a.refused("alice", adminCalls...)
-	a.allowed("poor", userCalls...)
+	a.wantDenied("alice", adminCalls...)
+	a.wantAllowed("poor", userCalls...)
 
 	for _, c := range append(adminCalls, userCalls...) { // with a certificate of an unknown user
 		err := a.conn("stranger").Invoke(testContext(a.t), c.method, c.req, newResponseFor(a.t, c.method))
@@ -291,11 +291,11 @@ func callsWithoutAuthentication(a *attacked) {
 // A user who may read one key could watch all keys from that key on.
 func TestCVE202673499_openEndedWatch(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		openEndedWatch(newAttacked(t, "simple"))
+		openEndedWatch(newAdvisoryFixture(t, "simple"))
 	})
 }
 
-func openEndedWatch(a *attacked) {
+func openEndedWatch(a *advisoryFixture) {
 	const nobody = "nobody"
 	token := login(a.t, a.conn(nobody), "alice")
 	for end, allowed := range map[string]bool{"": true, "\x00": false, "shared\x00": true, "shared\x00\x00": false, "t": false} {
@@ -312,7 +312,7 @@ func openEndedWatch(a *attacked) {
 }
 
 // watch creates a watch, and returns the first response as text.
-func (a *attacked) watch(cert, token string, r *pb.WatchCreateRequest) string {
+func (a *advisoryFixture) watch(cert, token string, r *pb.WatchCreateRequest) string {
 	a.t.Helper()
 	ctx := testContext(a.t)
 	if token != "" {
@@ -333,7 +333,7 @@ func (a *attacked) watch(cert, token string, r *pb.WatchCreateRequest) string {
 }
 
 // watchJSON is like watch, but uses the JSON gateway.
-func (a *attacked) watchJSON(cert, token string, r *pb.WatchCreateRequest) string {
+func (a *advisoryFixture) watchJSON(cert, token string, r *pb.WatchCreateRequest) string {
 	a.t.Helper()
 	ctx, cancel := context.WithCancel(testContext(a.t)) // the stream stays open
 	defer cancel()
@@ -365,7 +365,7 @@ func (a *attacked) watchJSON(cert, token string, r *pb.WatchCreateRequest) strin
 // The JSON gateway used the server's own certificate, and so had the permissions of a user.
 func TestCVE201816886_gatewayHasNoIdentity(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		a := newAttacked(t, "simple")
+		a := newAdvisoryFixture(t, "simple")
 		for header, value := range map[string]string{"Grpc-Metadata-Conclave-Caller": "1", "Conclave-Caller": "1", "Grpc-Metadata-Grpcgateway-Accept": "x", "X": "x"} {
 			req, err := http.NewRequestWithContext(testContext(t), http.MethodPost, a.url+"/v3/auth/user/list", strings.NewReader("{}"))
 			if err != nil {
@@ -392,7 +392,7 @@ func TestCVE201816886_gatewayHasNoIdentity(t *testing.T) {
 // root's.
 func TestCVE20181098_pageOfAnotherOrigin(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		a := newAttacked(t, "simple")
+		a := newAdvisoryFixture(t, "simple")
 		for _, headers := range []map[string]string{
 			{"Origin": "https://evil.example", "Content-Type": "text/plain"},
 			{"Origin": "https://evil.example", "Content-Type": "application/json"},

@@ -17,7 +17,7 @@ func TestStatus_notesAStaleSecret(t *testing.T) {
 		awaitHealthyWithNote(t, cl, note, false)
 
 		var rotated *conclavepb.RotateSecretResponse
-		until(t, "rotate", func(ctx context.Context) (err error) {
+		retryChange(t, "rotate", func(ctx context.Context) (err error) {
 			rotated, err = conclavepb.NewPKIClient(cl.ActiveConnection()).RotateSecret(ctx, &conclavepb.RotateSecretRequest{})
 			return err
 		})

@@ -69,8 +69,8 @@ func admissionForger(t *testing.T, secretFile string) forger {
 	}
 }
 
-// strangerForger has a CA of its own that looks like the given one.
-func strangerForger(t *testing.T, original *x509.Certificate) forger {
+// untrustedForger has a CA of its own that looks like the given one.
+func untrustedForger(t *testing.T, original *x509.Certificate) forger {
 	t.Helper()
 	key := freshKey(t)
 	template := &x509.Certificate{
@@ -143,7 +143,7 @@ func withClientCerts(certs ...tls.Certificate) *tls.Config {
 	return &tls.Config{Certificates: certs, MaxVersion: tls.VersionTLS13}
 }
 
-func upTo(cfg *tls.Config, version uint16) *tls.Config {
+func withMaxVersion(cfg *tls.Config, version uint16) *tls.Config {
 	cfg = cfg.Clone()
 	cfg.MinVersion = tls.VersionTLS10
 	cfg.MaxVersion = version
@@ -167,24 +167,24 @@ func TestSecure_clientPortRefuses(t *testing.T) {
 			t.Fatalf("a user's certificate: %d, %v", status, err)
 		}
 
-		expired := testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root", Lifetime: time.Second})
+		expired := testcluster.IssueCert(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root", Lifetime: time.Second})
 		time.Sleep(time.Until(expired.Leaf.NotAfter.Add(time.Second)))
 		admission := admissionForger(t, c.SecretFile)
 		rootURI := "conclave://" + domain + "/user/root"
 
 		for name, cfg := range map[string]*tls.Config{
 			"no certificate":       withClientCerts(),
-			"TLS 1.0":              upTo(user, tls.VersionTLS10),
-			"TLS 1.1":              upTo(user, tls.VersionTLS11),
-			"member":               withClientCerts(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: m.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
-			"server":               withClientCerts(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, CN: "root", Hosts: []string{"root"}})),
-			"user by the peer CA":  withClientCerts(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
-			"member by client CA":  withClientCerts(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfilePeer, Member: m.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
+			"TLS 1.0":              withMaxVersion(user, tls.VersionTLS10),
+			"TLS 1.1":              withMaxVersion(user, tls.VersionTLS11),
+			"member":               withClientCerts(testcluster.IssueCert(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: m.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
+			"server":               withClientCerts(testcluster.IssueCert(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, CN: "root", Hosts: []string{"root"}})),
+			"user by the peer CA":  withClientCerts(testcluster.IssueCert(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
+			"member by client CA":  withClientCerts(testcluster.IssueCert(t, clientCA, certificate.Request{Profile: certificate.ProfilePeer, Member: m.Daemon.ID(), Hosts: []string{"127.0.0.1"}})),
 			"expired":              withClientCerts(expired),
 			"admission":            withClientCerts(admission.sign(t, "member", memberURI(domain, m.Daemon.ID()))),
 			"user by admission CA": withClientCerts(admission.sign(t, "root", rootURI)),
 			"another trust domain": withClientCerts(admissionForger(t, otherSecret(t)).sign(t, "root", rootURI)),
-			"a CA of that name":    withClientCerts(strangerForger(t, clientCA.Certificate()).sign(t, "root", rootURI)),
+			"a CA of that name":    withClientCerts(untrustedForger(t, clientCA.Certificate()).sign(t, "root", rootURI)),
 		} {
 			if status, err := probeVersion(t, m.ClientURL, cfg); err == nil {
 				t.Errorf("%s: served with status %d", name, status)
@@ -203,7 +203,7 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 		peerID := c.Members[1].Daemon.ID()
 
 		member := func(ca *certificate.Authority, id uint64) *tls.Config {
-			return withClientCerts(testcluster.Certify(t, ca, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
+			return withClientCerts(testcluster.IssueCert(t, ca, certificate.Request{Profile: certificate.ProfilePeer, Member: id, Hosts: []string{"127.0.0.1"}}))
 		}
 		if status, err := probeVersion(t, m.PeerURL, member(peerCA, peerID)); status != http.StatusOK {
 			t.Fatalf("a member's certificate: %d, %v", status, err)
@@ -214,15 +214,15 @@ func TestSecure_peerPortRefuses(t *testing.T) {
 		grpc.NextProtos = []string{"h2"}
 		for name, cfg := range map[string]*tls.Config{
 			"no certificate":       withClientCerts(),
-			"TLS 1.2":              upTo(member(peerCA, peerID), tls.VersionTLS12),
+			"TLS 1.2":              withMaxVersion(member(peerCA, peerID), tls.VersionTLS12),
 			"gRPC":                 grpc,
 			"user":                 c.ClientTLS("root"),
 			"member by client CA":  member(clientCA, peerID),
-			"user by the peer CA":  withClientCerts(testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
-			"server":               withClientCerts(testcluster.Certify(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, Member: peerID, Hosts: []string{"127.0.0.1"}})),
+			"user by the peer CA":  withClientCerts(testcluster.IssueCert(t, peerCA, certificate.Request{Profile: certificate.ProfileClient, CN: "root"})),
+			"server":               withClientCerts(testcluster.IssueCert(t, clientCA, certificate.Request{Profile: certificate.ProfileServer, Member: peerID, Hosts: []string{"127.0.0.1"}})),
 			"user, admission":      withClientCerts(admission.sign(t, "root", "conclave://"+domain+"/user/root")),
 			"another trust domain": withClientCerts(admissionForger(t, otherSecret(t)).sign(t, "member", memberURI(domain, peerID))),
-			"a CA of that name":    withClientCerts(strangerForger(t, peerCA.Certificate()).sign(t, "member", memberURI(domain, peerID))),
+			"a CA of that name":    withClientCerts(untrustedForger(t, peerCA.Certificate()).sign(t, "member", memberURI(domain, peerID))),
 			"two names in one":     withClientCerts(admission.sign(t, "member", memberURI(domain, peerID)+"?"+domain)),
 		} {
 			if status, err := probeVersion(t, m.PeerURL, cfg); err == nil {
@@ -356,7 +356,7 @@ func TestSecure_halfOpenConnections(t *testing.T) {
 	}
 
 	peerCA, _ := c.Authorities()
-	member := testcluster.Certify(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: m.Daemon.ID(), Hosts: []string{"127.0.0.1"}})
+	member := testcluster.IssueCert(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: m.Daemon.ID(), Hosts: []string{"127.0.0.1"}})
 	for base, cfg := range map[string]*tls.Config{m.ClientURL: c.ClientTLS("root"), m.PeerURL: withClientCerts(member)} {
 		begin := time.Now()
 		status, err := probeVersion(t, base, cfg)

@@ -16,7 +16,7 @@ import (
 // etcdctl and restored by etcdutl, and the native ones by conclave. All have the same hash.
 func TestSnapshot_compressedValues(t *testing.T) {
 	t.Parallel()
-	ours, theirs := kinds(t)
+	ours, theirs := toolsets(t)
 	from := groupOf(t, ours, 3)
 	from.Members[0].Launch("--compress-values")
 	from.Members[1].Launch()
@@ -36,8 +36,8 @@ func TestSnapshot_compressedValues(t *testing.T) {
 
 	plain := filepath.Join(t.TempDir(), "plain.db")
 	native := filepath.Join(t.TempDir(), "native.db")
-	must(t, compressing.Home, append(append([]string{}, theirs.save...), plain, "--endpoints", compressing.ClientURL())...)
-	must(t, compressing.Home, append(append([]string{}, ours.save...), native, "--native", "--endpoints", compressing.ClientURL())...)
+	mustRun(t, compressing.Home, append(append([]string{}, theirs.save...), plain, "--endpoints", compressing.ClientURL())...)
+	mustRun(t, compressing.Home, append(append([]string{}, ours.save...), native, "--native", "--endpoints", compressing.ClientURL())...)
 	plainInfo, plainErr := os.Stat(plain)
 	nativeInfo, nativeErr := os.Stat(native)
 	if plainErr != nil || nativeErr != nil || nativeInfo.Size() > plainInfo.Size()/3 {
@@ -46,11 +46,11 @@ func TestSnapshot_compressedValues(t *testing.T) {
 
 	stopAll(from)
 	for _, to := range []struct {
-		kind
+		toolset
 		file string
 	}{{theirs, plain}, {ours, plain}, {ours, native}} {
-		g := groupOf(t, to.kind, 1)
-		restoreAll(g, to.kind, to.file)
+		g := groupOf(t, to.toolset, 1)
+		restoreAll(g, to.toolset, to.file)
 		g.Launch()
 		g.AwaitReady()
 		if got := hashAt(g, 0); got != hash {

@@ -19,28 +19,28 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// kind is a program and its tools.
-type kind struct {
+// toolset is a program and its tools.
+type toolset struct {
 	server        string
 	save, restore []string // command prefixes
 }
 
-func kinds(t *testing.T) (ours, theirs kind) {
-	etcdctl := realTool(t, "etcdctl")
-	etcdutl := realTool(t, "etcdutl")
-	return kind{conclave, []string{conclave, "snapshot", "save"}, []string{conclave, "snapshot", "restore"}},
-		kind{realTool(t, "etcd"), []string{etcdctl, "snapshot", "save"}, []string{etcdutl, "snapshot", "restore"}}
+func toolsets(t *testing.T) (ours, theirs toolset) {
+	etcdctl := toolPath(t, "etcdctl")
+	etcdutl := toolPath(t, "etcdutl")
+	return toolset{conclave, []string{conclave, "snapshot", "save"}, []string{conclave, "snapshot", "restore"}},
+		toolset{toolPath(t, "etcd"), []string{etcdctl, "snapshot", "save"}, []string{etcdutl, "snapshot", "restore"}}
 }
 
 // groupOf configures members of a program.
-func groupOf(t *testing.T, k kind, n int) *group {
+func groupOf(t *testing.T, k toolset, n int) *group {
 	g := newGroup(t, n, false)
 	g.Program = k.server
 	return g
 }
 
 // restoreAll creates the data directories of a group from a file.
-func restoreAll(g *group, k kind, file string, more ...string) {
+func restoreAll(g *group, k toolset, file string, more ...string) {
 	g.T.Helper()
 	var all []string
 	for _, m := range g.Members {
@@ -49,7 +49,7 @@ func restoreAll(g *group, k kind, file string, more ...string) {
 	for _, m := range g.Members {
 		args := append(append([]string{}, k.restore...), file, "--data-dir", m.DataDir, "--name", m.Name,
 			"--initial-cluster", strings.Join(all, ","), "--initial-advertise-peer-urls", m.PeerURL(), "--initial-cluster-token", "after")
-		must(g.T, m.Home, append(args, more...)...)
+		mustRun(g.T, m.Home, append(args, more...)...)
 	}
 }
 
@@ -166,10 +166,10 @@ func listLeases(g *group) string {
 // etcd's tools restore conclave's snapshots, and vice versa. History and leases are preserved, and keep working.
 func TestSnapshot_crossesBothWays(t *testing.T) {
 	t.Parallel()
-	ours, theirs := kinds(t)
+	ours, theirs := toolsets(t)
 	for _, tt := range []struct {
 		name             string
-		from, to         kind
+		from, to         toolset
 		members, restore int
 	}{
 		{"conclave to etcd, one", ours, theirs, 1, 1},
@@ -188,7 +188,7 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 			file := filepath.Join(source.Dir, "backup.db")
 			last := source.Members[len(source.Members)-1]
 			awaitStoredVersion(last)
-			out := must(t, source.Dir, append(tt.from.save, file, "--endpoints", last.ClientURL())...)
+			out := mustRun(t, source.Dir, append(tt.from.save, file, "--endpoints", last.ClientURL())...)
 			if !strings.Contains(out, "Snapshot saved at "+file) || !strings.Contains(out, "Server version 3.7.0") {
 				t.Errorf("output of save: %s", out)
 			}
@@ -200,10 +200,10 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 			}
 
 			stopAll(source)
-			sameStatus(t, file)
-			etcdutl := realTool(t, "etcdutl")
-			must(t, source.Dir, "cp", file, file+".copy") // hashkv modifies its file
-			offline := strings.ReplaceAll(must(t, source.Dir, etcdutl, "hashkv", file+".copy"), " ", "")
+			wantSameStatus(t, file)
+			etcdutl := toolPath(t, "etcdutl")
+			mustRun(t, source.Dir, "cp", file, file+".copy") // hashkv modifies its file
+			offline := strings.ReplaceAll(mustRun(t, source.Dir, etcdutl, "hashkv", file+".copy"), " ", "")
 			if !strings.HasPrefix(savedHash, "hash "+strings.Split(offline, ",")[0]+" ") {
 				t.Errorf("etcdutl hashkv of the file: %s, the members: %s", offline, savedHash)
 			}
@@ -211,7 +211,7 @@ func TestSnapshot_crossesBothWays(t *testing.T) {
 			target := groupOf(t, tt.to, tt.restore)
 			restoreAll(target, tt.to, file)
 			if tt.to.server != conclave {
-				must(t, target.Dir, etcdutl, "defrag", "--data-dir", target.Members[0].DataDir)
+				mustRun(t, target.Dir, etcdutl, "defrag", "--data-dir", target.Members[0].DataDir)
 			}
 			target.Launch()
 			target.AwaitReady()
@@ -251,7 +251,7 @@ func TestSnapshot_progressOnTerminals(t *testing.T) {
 		{"saving", conclave + " snapshot save " + file + " --endpoints " + g.Members[0].ClientURL()},
 		{"restoring", conclave + " snapshot restore " + file + " --data-dir restored"},
 	} {
-		plain := must(t, g.Dir, "sh", "-c", tt.command)
+		plain := mustRun(t, g.Dir, "sh", "-c", tt.command)
 		if strings.ContainsAny(plain, "\r\x1b") || strings.Contains(plain, tt.verb) {
 			t.Errorf("into a pipe: %q", plain)
 		}
@@ -259,7 +259,7 @@ func TestSnapshot_progressOnTerminals(t *testing.T) {
 		if err := os.RemoveAll(filepath.Join(g.Dir, "restored")); err != nil {
 			t.Fatal(err)
 		}
-		terminalOutput := must(t, g.Dir, installed(t, "script"), "-qec", tt.command, "/dev/null")
+		terminalOutput := mustRun(t, g.Dir, requireProgram(t, "script"), "-qec", tt.command, "/dev/null")
 		if want := regexp.MustCompile(`\r` + tt.verb + ` \[={30}\] 100% \d+\.\d MB of \d+\.\d MB, [\d.]+ [kMG]?B/s`); !want.MatchString(terminalOutput) {
 			t.Errorf("on a terminal: %q", terminalOutput)
 		}
@@ -267,33 +267,33 @@ func TestSnapshot_progressOnTerminals(t *testing.T) {
 
 	// A text that does not fit into a line would be drawn repeatedly.
 	endpointFlag := " --endpoints " + g.Members[0].ClientURL()
-	terminalOutput := must(t, g.Dir, installed(t, "script"), "-qec", "stty cols 40; "+conclave+" snapshot save "+file+endpointFlag+"; "+conclave+" defrag"+endpointFlag, "/dev/null")
+	terminalOutput := mustRun(t, g.Dir, requireProgram(t, "script"), "-qec", "stty cols 40; "+conclave+" snapshot save "+file+endpointFlag+"; "+conclave+" defrag"+endpointFlag, "/dev/null")
 	if !regexp.MustCompile(`\rsaving 100% [^\r]{10,27}\x1b`).MatchString(terminalOutput) || !strings.Contains(terminalOutput, "\rdefragmenting 1 of 1: ") {
 		t.Errorf("on a narrow terminal: %q", terminalOutput)
 	}
 }
 
-// sameStatus compares what the two tools say about a file.
-func sameStatus(t *testing.T, file string) {
+// wantSameStatus compares what the two tools say about a file.
+func wantSameStatus(t *testing.T, file string) {
 	t.Helper()
-	etcdutl := realTool(t, "etcdutl")
+	etcdutl := toolPath(t, "etcdutl")
 	for _, form := range []string{"simple", "table", "json", "fields"} {
-		want := must(t, filepath.Dir(file), etcdutl, "snapshot", "status", file, "-w", form)
-		if got := must(t, filepath.Dir(file), conclave, "snapshot", "status", file, "-w", form); got != want {
+		want := mustRun(t, filepath.Dir(file), etcdutl, "snapshot", "status", file, "-w", form)
+		if got := mustRun(t, filepath.Dir(file), conclave, "snapshot", "status", file, "-w", form); got != want {
 			t.Errorf("conclave says\n%s, etcdutl\n%s", got, want)
 		}
 	}
 }
 
-// saved returns a snapshot of a member with some data, and its hash.
-func saved(t *testing.T, k kind, seed uint64) (file, hash string) {
+// sampleSnapshot returns a snapshot of a member with some data, and its hash.
+func sampleSnapshot(t *testing.T, k toolset, seed uint64) (file, hash string) {
 	t.Helper()
 	from := groupOf(t, k, 1)
 	from.Launch()
 	from.AwaitReady()
 	fillKeys(from, seed)
 	file = filepath.Join(from.Dir, "backup.db")
-	must(t, from.Dir, append(k.save, file, "--endpoints", from.Members[0].ClientURL())...)
+	mustRun(t, from.Dir, append(k.save, file, "--endpoints", from.Members[0].ClientURL())...)
 	hash = hashAt(from, 0)
 	stopAll(from)
 	return file, hash
@@ -303,14 +303,14 @@ func saved(t *testing.T, k kind, seed uint64) (file, hash string) {
 // same holds when conclave starts in directories that etcdutl restored.
 func TestSnapshot_restoresAsEtcdutl(t *testing.T) {
 	t.Parallel()
-	ours, theirs := kinds(t)
-	file, _ := saved(t, theirs, 5)
+	ours, theirs := toolsets(t)
+	file, _ := sampleSnapshot(t, theirs, 5)
 	g := newGroup(t, 3, false)
 	mixed := ours
 	mixed.restore = theirs.restore
 
 	var responses [3][]string
-	for i, k := range []kind{ours, theirs, mixed} {
+	for i, k := range []toolset{ours, theirs, mixed} {
 		g.Program = k.server
 		for _, m := range g.Members {
 			m.DataDir = filepath.Join(m.Home, fmt.Sprintf("data%d", i))

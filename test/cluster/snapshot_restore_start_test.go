@@ -128,11 +128,11 @@ func forgetClientURLs(t *testing.T, m *testcluster.Member) {
 	}
 }
 
-// refusedStart checks that a start is refused with an error that contains all parts, but not the forbidden text.
-func refusedStart(t *testing.T, m *testcluster.Member, forbidden string, parts ...string) {
+// wantStartRefused checks that a start is refused with an error that contains all parts, but not the forbidden text.
+func wantStartRefused(t *testing.T, m *testcluster.Member, forbidden string, parts ...string) {
 	t.Helper()
 	m.Launch()
-	err := m.AwaitEnd()
+	err := m.AwaitExit()
 	if err == nil {
 		t.Fatalf("%s has exited without an error", m.Name)
 	}
@@ -147,12 +147,12 @@ func refusedStart(t *testing.T, m *testcluster.Member, forbidden string, parts .
 	}
 }
 
-// replace removes a member and adds it again, as its startup error advises.
-func replace(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) {
+// replaceMember removes a member and adds it again, as its startup error advises.
+func replaceMember(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) {
 	t.Helper()
 	cl := client(t, c.Members[0].ClientURL)
-	until(t, "the removal", func(ctx context.Context) error { return second(cl.MemberRemove(ctx, idOf(t, cl, m))) })
-	until(t, "the addition", func(ctx context.Context) error { return second(cl.MemberAdd(ctx, []string{m.PeerURL})) })
+	retryChange(t, "the removal", func(ctx context.Context) error { return errorOf(cl.MemberRemove(ctx, idOf(t, cl, m))) })
+	retryChange(t, "the addition", func(ctx context.Context) error { return errorOf(cl.MemberAdd(ctx, []string{m.PeerURL})) })
 	if err := os.RemoveAll(m.Dir); err != nil {
 		t.Fatal(err)
 	}
@@ -184,18 +184,18 @@ func TestRestore_aloneAmongOthers(t *testing.T) {
 		}
 
 		restoreAlone()
-		wantFinding(t, examine(t, lost.Config()), "membership", "was restored for a cluster of m3=http://localhost:2380", "conclave member readmit m3")
-		refusedStart(t, lost, "conclave snapshot restore", "was restored for a cluster of m3=http://localhost:2380", "--initial-cluster lists m1=",
+		wantFinding(t, runDoctor(t, lost.Config()), "membership", "was restored for a cluster of m3=http://localhost:2380", "conclave member readmit m3")
+		wantStartRefused(t, lost, "conclave snapshot restore", "was restored for a cluster of m3=http://localhost:2380", "--initial-cluster lists m1=",
 			"conclave member readmit m3")
 
 		others := c.Members[:2]
 		for _, m := range others {
 			m.Stop()
 		}
-		refusedStart(t, lost, "member readmit", "None of the other members is serving", "start it first", "--initial-cluster m1=")
+		wantStartRefused(t, lost, "member readmit", "None of the other members is serving", "start it first", "--initial-cluster m1=")
 
 		launchAll(others...)
-		replace(t, c, lost)
+		replaceMember(t, c, lost)
 	})
 }
 
@@ -226,7 +226,7 @@ func TestRestore_aloneByDNS(t *testing.T) {
 	}
 
 	launchAll(c.Members[:2]...)
-	refusedStart(t, lost, "peer-urls=http://localhost", "--discovery-srv conclave.test lists m1=", "conclave member readmit m3")
+	wantStartRefused(t, lost, "peer-urls=http://localhost", "--discovery-srv conclave.test lists m1=", "conclave member readmit m3")
 }
 
 // A single restored member refuses to start with --discovery.
@@ -242,7 +242,7 @@ func TestRestore_aloneBesideRegistry(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		refusedStart(t, m, "member add", "was restored for a single-member cluster (m1="+m.PeerURL+")", "conclave member readmit m1", "remove --discovery")
+		wantStartRefused(t, m, "member add", "was restored for a single-member cluster (m1="+m.PeerURL+")", "conclave member readmit m1", "remove --discovery")
 		registry = ""
 		launchAll(m)
 	})
@@ -276,7 +276,7 @@ func TestRestore_otherMembersNamed(t *testing.T) {
 		})
 
 		wrong = "m1=" + first.PeerURL + ",m2=" + second.PeerURL
-		refusedStart(t, second, "member add", "None of the other members is serving", "conclave snapshot restore")
+		wantStartRefused(t, second, "member add", "None of the other members is serving", "conclave snapshot restore")
 
 		wrong = ""
 		second.Launch()
@@ -314,14 +314,14 @@ func TestRestore_laterLossOfOneMember(t *testing.T) {
 			c.again()
 
 			lost.Launch()
-			exitMessage := fmt.Sprint(lost.AwaitEnd())
+			exitMessage := fmt.Sprint(lost.AwaitExit())
 			restoresAll := strings.Contains(strings.ReplaceAll(exitMessage, "if none has, run `conclave snapshot restore`", ""), "snapshot restore")
 			if restoresAll || !regexp.MustCompile(c.way).MatchString(exitMessage) {
 				t.Errorf("m3 says %q, want %q and no restore", exitMessage, c.way)
 			}
 		}
 
-		replace(t, c, lost)
+		replaceMember(t, c, lost)
 	})
 }
 

@@ -19,8 +19,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// save writes a snapshot of a member, in the form of `conclave snapshot save`.
-func save(t *testing.T, client *clientv3.Client) string {
+// saveSnapshot writes a snapshot of a member, in the form of `conclave snapshot save`.
+func saveSnapshot(t *testing.T, client *clientv3.Client) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -64,7 +64,7 @@ func smallSnapshot(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
-	return save(t, cl)
+	return saveSnapshot(t, cl)
 }
 
 // A cluster that was restored works, keeps its state over a restart, and sends it to a member that is added later:
@@ -94,7 +94,7 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 		launchAll(c.Members...)
 		cl := client(t, c.Endpoints()...)
 		added := c.Extend()
-		until(t, "add a learner", func(ctx context.Context) error { return second(cl.MemberAddAsLearner(ctx, []string{added.PeerURL})) })
+		retryChange(t, "add a learner", func(ctx context.Context) error { return errorOf(cl.MemberAddAsLearner(ctx, []string{added.PeerURL})) })
 		launchAll(added)
 
 		testkit.Until(t, "the added member to reach revision 21", func() bool {
@@ -107,7 +107,7 @@ func TestRestore_laterMemberGetsEverything(t *testing.T) {
 
 		// A learner serves snapshots too.
 		c2 := testcluster.New(t, 1, testcluster.Options{})
-		if r := restore(t, c2.Members[0], save(t, client(t, added.ClientURL)), 0); r.Revision != 21 {
+		if r := restore(t, c2.Members[0], saveSnapshot(t, client(t, added.ClientURL)), 0); r.Revision != 21 {
 			t.Errorf("the learner's snapshot: %+v", r)
 		}
 	})
@@ -141,7 +141,7 @@ func TestSnapshot_stalledReader(t *testing.T) {
 			}
 		}
 
-		stream, err := pb.NewMaintenanceClient(raw(t, c.Members[0].ClientURL, smallWindow())).Snapshot(t.Context(), &pb.SnapshotRequest{})
+		stream, err := pb.NewMaintenanceClient(dialGRPC(t, c.Members[0].ClientURL, smallWindow())).Snapshot(t.Context(), &pb.SnapshotRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -183,7 +183,7 @@ func TestRestore_interrupted(t *testing.T) {
 		}
 
 		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "interrupted `conclave snapshot restore`") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "interrupted `conclave snapshot restore`") {
 			t.Fatalf("starting on the partial directory: %v", err)
 		}
 
@@ -212,7 +212,7 @@ func TestRestore_differentStatesRefuse(t *testing.T) {
 					m.Launch()
 				}
 				// Either member may detect the mismatch first. The other may then wait for a peer that has exited.
-				other, err := testcluster.AwaitFirstEnd(c.Members[0], c.Members[1])
+				other, err := testcluster.AwaitFirstExit(c.Members[0], c.Members[1])
 				if err == nil || !strings.Contains(err.Error(), "not restored from the same snapshot") {
 					t.Errorf("the first member to exit returned %v", err)
 				}
@@ -222,7 +222,7 @@ func TestRestore_differentStatesRefuse(t *testing.T) {
 					t.Errorf("%s serves", other.Name)
 				default:
 				}
-				_ = other.End() // it may have detected the mismatch too
+				_ = other.Shutdown() // it may have detected the mismatch too
 			})
 		})
 	}
@@ -230,7 +230,7 @@ func TestRestore_differentStatesRefuse(t *testing.T) {
 
 // A restore with the same cluster secret keeps the CAs, so client certificates stay valid. Members get new
 // certificates, although their IDs already had some.
-func TestRestore_clientCertificatesStayGood(t *testing.T) {
+func TestRestore_clientCertificatesStayValid(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
 		settings := c.ClientTLS("alice")
@@ -239,7 +239,7 @@ func TestRestore_clientCertificatesStayGood(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		file := save(t, cl)
+		file := saveSnapshot(t, cl)
 		c.Stop()
 		for _, m := range c.Members {
 			m.Dir += "-restored"

@@ -95,7 +95,7 @@ func (c *quotaCluster) restart() {
 func (c *quotaCluster) wantWarning() {
 	t := c.t
 	t.Helper()
-	found := noticesOf(examine(t, c.Members[0].Config()))
+	found := noticesOf(runDoctor(t, c.Members[0].Config()))
 	testhealth.Provoked(t, "compacted-early", found...)
 
 	revision := c.compacted()
@@ -154,7 +154,7 @@ func TestEarlyCompaction_keepsFiveMinutesAndReports(t *testing.T) {
 		}
 
 		time.Sleep(61 * time.Minute)
-		if found := fmt.Sprint(noticesOf(examine(t, c.Members[0].Config()))); strings.Contains(found, "compacted early") {
+		if found := fmt.Sprint(noticesOf(runDoctor(t, c.Members[0].Config()))); strings.Contains(found, "compacted early") {
 			t.Errorf("after an hour: %s", found)
 		}
 	})

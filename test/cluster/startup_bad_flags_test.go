@@ -12,45 +12,45 @@ import (
 	"testing"
 )
 
-// solo is a single-member cluster, which is enough to show that a command works.
-type solo struct {
+// singleMember is a single-member cluster, which is enough to show that a command works.
+type singleMember struct {
 	*member
 	dns   string
 	other *member // never started: its addresses are free
 }
 
-func newSolo(t *testing.T) *solo {
+func newSingleMember(t *testing.T) *singleMember {
 	t.Helper()
 	g := newGroup(t, 2, true)
-	s := &solo{member: g.Members[0], other: g.Members[1]}
+	s := &singleMember{member: g.Members[0], other: g.Members[1]}
 	s.Name = "one"
 
 	z := &zone{}
-	z.a("one", s.IP)
-	z.a("alias", s.IP)
-	z.a("elsewhere", s.other.IP)
-	z.srv("_etcd-server-ssl-one._tcp", "one", s.PeerPort)
-	z.srv("_etcd-server-ssl-others._tcp", "elsewhere", s.other.PeerPort)
-	z.srv("_etcd-server-ssl-twice._tcp", "one", s.PeerPort)
-	z.srv("_etcd-server-ssl-twice._tcp", "alias", s.PeerPort)
-	z.srv("_etcd-server-ssl-double._tcp", "one", s.PeerPort)
+	z.addA("one", s.IP)
+	z.addA("alias", s.IP)
+	z.addA("elsewhere", s.other.IP)
+	z.addSRV("_etcd-server-ssl-one._tcp", "one", s.PeerPort)
+	z.addSRV("_etcd-server-ssl-others._tcp", "elsewhere", s.other.PeerPort)
+	z.addSRV("_etcd-server-ssl-twice._tcp", "one", s.PeerPort)
+	z.addSRV("_etcd-server-ssl-twice._tcp", "alias", s.PeerPort)
+	z.addSRV("_etcd-server-ssl-double._tcp", "one", s.PeerPort)
 	fmt.Fprintf(&z.text, "_etcd-server-ssl-double._tcp IN SRV 1 0 %s one\n", s.PeerPort)
-	z.srv("_etcd-server-ssl-gone._tcp", "one", s.PeerPort)
-	z.srv("_etcd-server-ssl-gone._tcp", "nowhere", s.PeerPort)
-	z.srv("_etcd-server-plain._tcp", "one", s.PeerPort)
+	z.addSRV("_etcd-server-ssl-gone._tcp", "one", s.PeerPort)
+	z.addSRV("_etcd-server-ssl-gone._tcp", "nowhere", s.PeerPort)
+	z.addSRV("_etcd-server-plain._tcp", "one", s.PeerPort)
 
-	s.dns = onLoopback(t, z).addr
+	s.dns = serveZoneOnLoopback(t, z).addr
 	return s
 }
 
 // setting is a flag with its value.
 type setting struct{ name, value string }
 
-// line is a command line under construction.
-type line []setting
+// commandLine is a command line under construction.
+type commandLine []setting
 
 // set replaces or adds flags; an empty value removes the flag.
-func (l line) set(pairs ...string) line {
+func (l commandLine) set(pairs ...string) commandLine {
 	out := slices.Clone(l)
 	for i := 0; i < len(pairs); i += 2 {
 		name, value := pairs[i], pairs[i+1]
@@ -67,7 +67,7 @@ func (l line) set(pairs ...string) line {
 	return out
 }
 
-func (l line) argv() []string {
+func (l commandLine) argv() []string {
 	argv := []string{conclave}
 	for _, f := range l {
 		argv = append(argv, "--"+f.name+"="+f.value)
@@ -76,10 +76,10 @@ func (l line) argv() []string {
 }
 
 // static returns a correct command with the list of peers.
-func (s *solo) static() line {
+func (s *singleMember) static() commandLine {
 	peer := "https://" + s.IP + ":" + s.PeerPort
 	client := "https://" + s.IP + ":" + s.ClientPort
-	return line{
+	return commandLine{
 		{"name", "one"}, {"data-dir", s.DataDir}, {"cluster-secret-file", s.Cluster.Secret},
 		{"listen-peer-urls", peer}, {"initial-advertise-peer-urls", peer},
 		{"listen-client-urls", client}, {"advertise-client-urls", client},
@@ -88,7 +88,7 @@ func (s *solo) static() line {
 }
 
 // plain is static without TLS.
-func (s *solo) plain() line {
+func (s *singleMember) plain() commandLine {
 	l := s.static().set("cluster-secret-file", "")
 	for i := range l {
 		l[i].value = strings.ReplaceAll(l[i].value, "https://", "http://")
@@ -97,7 +97,7 @@ func (s *solo) plain() line {
 }
 
 // byDNS switches a command line to DNS discovery, with the given service name suffix.
-func (s *solo) byDNS(l line, suffix string) line {
+func (s *singleMember) byDNS(l commandLine, suffix string) commandLine {
 	return l.set("initial-cluster", "", "discovery-srv", "example.com", "discovery-srv-name", suffix,
 		"discovery-srv-server", s.dns, "discovery-timeout", "2s")
 }
@@ -105,19 +105,19 @@ func (s *solo) byDNS(l line, suffix string) line {
 // badInput is a command that is refused, and its corrected form. The latter is nil if a similar case covers it.
 type badInput struct {
 	name      string
-	bad, good line
+	bad, good commandLine
 	want      []string // expected in the error line
 }
 
 func TestBadInput_oneLineAndAnotherTry(t *testing.T) {
 	t.Parallel()
-	s := newSolo(t)
-	for _, c := range slices.Concat(s.badRecords(), s.badSecrets(t), s.badWords()) {
+	s := newSingleMember(t)
+	for _, c := range slices.Concat(s.badRecords(), s.badSecrets(t), s.badFlags()) {
 		t.Run(c.name, func(t *testing.T) {
-			refusal(t, launch(t, "one", s.Home, c.bad.argv()...), c.want...)
-			untouched(t, s.DataDir)
+			awaitRefusal(t, launch(t, "one", s.Home, c.bad.argv()...), c.want...)
+			wantEmptyDir(t, s.DataDir)
 			if c.good != nil {
-				s.works(t, c.good)
+				s.wantStarts(t, c.good)
 			}
 
 			if err := os.RemoveAll(s.DataDir); err != nil {
@@ -131,15 +131,15 @@ func TestBadInput_oneLineAndAnotherTry(t *testing.T) {
 	}
 }
 
-// works runs the corrected command.
-func (s *solo) works(t *testing.T, l line) {
+// wantStarts runs the corrected command.
+func (s *singleMember) wantStarts(t *testing.T, l commandLine) {
 	t.Helper()
 	p := launch(t, "one", s.Home, l.argv()...)
 	p.AwaitOutput(serveTimeout, "ready to serve client requests")
 	p.Stop()
 }
 
-func (s *solo) badRecords() []badInput {
+func (s *singleMember) badRecords() []badInput {
 	static := s.static()
 	plain := s.plain()
 	good := s.byDNS(static, "one")
@@ -173,7 +173,7 @@ func (s *solo) badRecords() []badInput {
 	}
 }
 
-func (s *solo) badSecrets(t *testing.T) []badInput {
+func (s *singleMember) badSecrets(t *testing.T) []badInput {
 	t.Helper()
 	static := s.static()
 	plain := s.plain()
@@ -208,7 +208,7 @@ func (s *solo) badSecrets(t *testing.T) []badInput {
 	}
 }
 
-func (s *solo) badWords() []badInput {
+func (s *singleMember) badFlags() []badInput {
 	good := s.static()
 	peer := "https://" + s.IP + ":" + s.PeerPort
 	var all []badInput

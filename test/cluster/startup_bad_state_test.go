@@ -33,8 +33,8 @@ func fingerprint(t *testing.T, dir string) string {
 	return out.String()
 }
 
-// unchanged checks that do does not modify dir.
-func unchanged(t *testing.T, dir string, do func()) {
+// wantUnchanged checks that do does not modify dir.
+func wantUnchanged(t *testing.T, dir string, do func()) {
 	t.Helper()
 	before := fingerprint(t, dir)
 	do()
@@ -47,7 +47,7 @@ func unchanged(t *testing.T, dir string, do func()) {
 
 func TestBadInput_portTaken(t *testing.T) {
 	t.Parallel()
-	s := newSolo(t)
+	s := newSingleMember(t)
 	good := s.static()
 	for _, c := range []struct{ name, port, flag string }{
 		{"client", s.ClientPort, "--listen-client-urls"}, {"peer", s.PeerPort, "--listen-peer-urls"},
@@ -57,17 +57,17 @@ func TestBadInput_portTaken(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			refusal(t, launch(t, "one", s.Home, good.argv()...), c.flag, s.IP+":"+c.port, "already in use", "stop", "another")
-			untouched(t, s.DataDir)
+			awaitRefusal(t, launch(t, "one", s.Home, good.argv()...), c.flag, s.IP+":"+c.port, "already in use", "stop", "another")
+			wantEmptyDir(t, s.DataDir)
 			listener.Close()
 		})
 	}
-	s.works(t, good)
+	s.wantStarts(t, good)
 }
 
 func TestBadInput_dataDirInUse(t *testing.T) {
 	t.Parallel()
-	s := newSolo(t)
+	s := newSingleMember(t)
 	first := launch(t, "one", s.Home, s.static().argv()...)
 	first.AwaitOutput(serveTimeout, "ready to serve client requests")
 
@@ -75,16 +75,16 @@ func TestBadInput_dataDirInUse(t *testing.T) {
 	peer := "https://" + s.other.IP + ":" + s.other.PeerPort
 	second := s.static().set("name", "two", "listen-peer-urls", peer, "initial-advertise-peer-urls", peer,
 		"listen-client-urls", client, "advertise-client-urls", client, "initial-cluster", "two="+peer)
-	refusal(t, launch(t, "two", s.Home, second.argv()...), fmt.Sprintf("--data-dir %q", s.DataDir), "in use", "stop that process or use another directory")
-	s.works(t, second.set("data-dir", filepath.Join(s.Home, "another")))
+	awaitRefusal(t, launch(t, "two", s.Home, second.argv()...), fmt.Sprintf("--data-dir %q", s.DataDir), "in use", "stop that process or use another directory")
+	s.wantStarts(t, second.set("data-dir", filepath.Join(s.Home, "another")))
 	first.Stop()
-	s.works(t, s.static())
+	s.wantStarts(t, s.static())
 }
 
 func TestBadInput_dataDirOfNewerVersion(t *testing.T) {
 	t.Parallel()
-	s := newSolo(t)
-	s.works(t, s.static())
+	s := newSingleMember(t)
+	s.wantStarts(t, s.static())
 
 	path := filepath.Join(s.DataDir, "member", "identity.json")
 	text, err := os.ReadFile(path)
@@ -99,14 +99,14 @@ func TestBadInput_dataDirOfNewerVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	unchanged(t, s.DataDir, func() {
-		refusal(t, launch(t, "one", s.Home, s.static().argv()...), fmt.Sprintf("--data-dir %q", s.DataDir), "newer version", "format 99", "start it with that version")
+	wantUnchanged(t, s.DataDir, func() {
+		awaitRefusal(t, launch(t, "one", s.Home, s.static().argv()...), fmt.Sprintf("--data-dir %q", s.DataDir), "newer version", "format 99", "start it with that version")
 	})
 
 	if err := durable.WriteChecked(path, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s.works(t, s.static())
+	s.wantStarts(t, s.static())
 }
 
 // A data directory is refused at the addresses of another cluster, and still works in its own.
@@ -151,7 +151,7 @@ func TestBadInput_dataDirOfAnotherCluster(t *testing.T) {
 			moved.Proc.Stop()
 			ownDir := moved.DataDir
 			moved.DataDir = foreignDir
-			refusal(t, moved.Launch("--initial-cluster-token", "a"), c.want...)
+			awaitRefusal(t, moved.Launch("--initial-cluster-token", "a"), c.want...)
 
 			moved.DataDir = ownDir
 			moved.Launch("--initial-cluster-token", "b")
@@ -175,13 +175,13 @@ func TestBadInput_anotherSecret(t *testing.T) {
 	}
 
 	g.Secret = newSecret(t, t.TempDir())
-	refusal(t, stranger.Launch(), "trust domain", domain(t, first), domain(t, g.Secret), "--cluster-secret-file must be the same file on every member")
-	untouched(t, stranger.DataDir)
+	awaitRefusal(t, stranger.Launch(), "trust domain", trustDomainOf(t, first), trustDomainOf(t, g.Secret), "--cluster-secret-file must be the same file on every member")
+	wantEmptyDir(t, stranger.DataDir)
 
 	g.Secret = first
 	stranger.Launch()
 	stranger.AwaitReady()
-	sameMemberList(g)
+	wantSameMemberList(g)
 }
 
 // The remedy in the error for a damaged copy of the CAs is enough. The member recreates the copy and its
@@ -196,8 +196,8 @@ func TestBadInput_damagedMirror(t *testing.T) {
 	if err := durable.WriteChecked(mirror, []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	unchanged(t, m.DataDir, func() {
-		refusal(t, m.Launch(), mirror+" is damaged: remove the file, and start the member with --cluster-secret-file")
+	wantUnchanged(t, m.DataDir, func() {
+		awaitRefusal(t, m.Launch(), mirror+" is damaged: remove the file, and start the member with --cluster-secret-file")
 	})
 
 	if err := os.Remove(mirror); err != nil {
@@ -205,7 +205,7 @@ func TestBadInput_damagedMirror(t *testing.T) {
 	}
 	m.Launch()
 	m.AwaitReady()
-	sameMemberList(g)
+	wantSameMemberList(g)
 }
 
 // A member refuses a cluster secret if its cluster uses plaintext, and refuses other
@@ -221,18 +221,18 @@ func TestBadInput_otherProtectionThanBefore(t *testing.T) {
 			restart := func(more ...string) *process {
 				return launch(t, m.Name, m.Home, append([]string{conclave, "--name", m.Name, "--data-dir", m.DataDir}, more...)...)
 			}
-			unchanged(t, m.DataDir, func() {
+			wantUnchanged(t, m.DataDir, func() {
 				if !secure {
 					secret := newSecret(t, g.Dir)
-					refusal(t, restart("--cluster-secret-file", secret), "--cluster-secret-file "+secret, m.DataDir, "--adopt-ca", "--cluster-secret-file=")
+					awaitRefusal(t, restart("--cluster-secret-file", secret), "--cluster-secret-file "+secret, m.DataDir, "--adopt-ca", "--cluster-secret-file=")
 					return
 				}
 
-				must(t, g.Dir, conclave, "cert", "ca", "init", "--dir", "ca")
-				must(t, g.Dir, conclave, "cert", "issue", "--ca-dir", "ca", "--profile", "server", "--cn", "own", "--hosts", m.IP, "--out", ".")
+				mustRun(t, g.Dir, conclave, "cert", "ca", "init", "--dir", "ca")
+				mustRun(t, g.Dir, conclave, "cert", "issue", "--ca-dir", "ca", "--profile", "server", "--cn", "own", "--hosts", m.IP, "--out", ".")
 				cert := filepath.Join(g.Dir, "own.pem")
 				key := filepath.Join(g.Dir, "own-key.pem")
-				refusal(t, restart("--cert-file", cert, "--key-file", key), "certificate flags", m.DataDir, "remove the flags")
+				awaitRefusal(t, restart("--cert-file", cert, "--key-file", key), "certificate flags", m.DataDir, "remove the flags")
 			})
 
 			m.Launch()
@@ -241,8 +241,8 @@ func TestBadInput_otherProtectionThanBefore(t *testing.T) {
 	}
 }
 
-// domain returns the trust domain of a secret file.
-func domain(t *testing.T, path string) string {
+// trustDomainOf returns the trust domain of a secret file.
+func trustDomainOf(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -261,14 +261,14 @@ func TestDiscovery_waitsForAName(t *testing.T) {
 	for name, change := range map[string]func(g *group, z *zone){
 		"name": func(g *group, z *zone) {
 			for _, m := range g.Members {
-				z.srv("_etcd-server-ssl._tcp", m.Name, m.PeerPort)
+				z.addSRV("_etcd-server-ssl._tcp", m.Name, m.PeerPort)
 			}
-			z.a(g.Members[0].Name, g.Members[0].IP)
+			z.addA(g.Members[0].Name, g.Members[0].IP)
 		},
 		"record": func(g *group, z *zone) {
 			for _, m := range g.Members[1:] {
-				z.srv("_etcd-server-ssl._tcp", m.Name, m.PeerPort)
-				z.a(m.Name, m.IP)
+				z.addSRV("_etcd-server-ssl._tcp", m.Name, m.PeerPort)
+				z.addA(m.Name, m.IP)
 			}
 		},
 		"zone": func(*group, *zone) {},
@@ -277,7 +277,7 @@ func TestDiscovery_waitsForAName(t *testing.T) {
 			g := newGroup(t, 2, true)
 			early := &zone{}
 			change(g, early)
-			server := onLoopback(t, early)
+			server := serveZoneOnLoopback(t, early)
 			findByDNS(g, server)
 
 			first := g.Members[0].Launch()
@@ -294,13 +294,13 @@ func TestDiscovery_waitsForAName(t *testing.T) {
 
 // A member that is stopped while it waits for the others leaves nothing behind. One that is
 // killed then can be started again.
-func TestDiscovery_endedWhileWaiting(t *testing.T) {
+func TestDiscovery_stoppedWhileWaiting(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, true)
 	first := g.Members[0]
 	first.Launch().AwaitOutput(serveTimeout, "found the initial members")
 	first.Proc.Stop()
-	untouched(t, first.DataDir)
+	wantEmptyDir(t, first.DataDir)
 	first.Launch().AwaitOutput(serveTimeout, "found the initial members")
 	first.Proc.Kill()
 	g.Launch()
@@ -312,7 +312,7 @@ func TestDiscovery_endedWhileWaiting(t *testing.T) {
 func TestDiscovery_movedMember(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, true)
-	server := onLoopback(t, zoneOf(g))
+	server := serveZoneOnLoopback(t, zoneOf(g))
 	findByDNS(g, server)
 	g.Launch()
 	g.AwaitReady()
@@ -327,7 +327,7 @@ func TestDiscovery_movedMember(t *testing.T) {
 
 	// No member has the address at which the cluster was formed.
 	g.AwaitReady()
-	sameMemberList(g)
+	wantSameMemberList(g)
 	for _, m := range g.Members {
 		out, err := m.Ctl(conclave, "put", "k", m.Name)
 		if err != nil || out != "OK\n" {

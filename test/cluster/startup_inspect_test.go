@@ -18,16 +18,16 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// A loneHost has the only member of a cluster with the built-in CA. A test changes its files and flags while it
+// A singleHost has the only member of a cluster with the built-in CA. A test changes its files and flags while it
 // is stopped.
-type loneHost struct {
+type singleHost struct {
 	*testcluster.Member
 	t         *testing.T
 	data, wal string // --data-dir and --wal-dir
 }
 
-func newLoneHost(t *testing.T) *loneHost {
-	h := &loneHost{t: t}
+func newSingleHost(t *testing.T) *singleHost {
+	h := &singleHost{t: t}
 	h.data = h.newPath()
 	configure := func(_ int, cfg *daemon.Config) { cfg.DataDir, cfg.WalDir = h.data, h.wal }
 	h.Member = testcluster.New(t, 1, testcluster.Options{Secure: true, Configure: configure}).Members[0]
@@ -35,10 +35,10 @@ func newLoneHost(t *testing.T) *loneHost {
 	return h
 }
 
-func (h *loneHost) newPath() string   { return filepath.Join(h.t.TempDir(), "dir") }
-func (h *loneHost) dir() *datadir.Dir { return datadir.At(h.data, h.wal) }
+func (h *singleHost) newPath() string   { return filepath.Join(h.t.TempDir(), "dir") }
+func (h *singleHost) dir() *datadir.Dir { return datadir.At(h.data, h.wal) }
 
-func (h *loneHost) check(err error) {
+func (h *singleHost) check(err error) {
 	h.t.Helper()
 	if err != nil {
 		h.t.Fatal(err)
@@ -46,7 +46,7 @@ func (h *loneHost) check(err error) {
 }
 
 // runOnce runs the member until the host record describes this start.
-func (h *loneHost) runOnce() {
+func (h *singleHost) runOnce() {
 	h.Launch()
 	h.AwaitReady()
 	stored, err := hostpkg.New(h.Config(), zerolog.Nop())
@@ -60,27 +60,27 @@ func (h *loneHost) runOnce() {
 	h.Stop()
 }
 
-func (h *loneHost) copyData() string {
+func (h *singleHost) copyData() string {
 	to := h.newPath()
 	h.check(exec.Command("cp", "-a", h.data, to).Run())
 	return to
 }
 
-func (h *loneHost) replace(path, by string) {
+func (h *singleHost) replace(path, by string) {
 	h.check(os.RemoveAll(path))
 	h.check(os.Rename(by, path))
 }
 
-func (h *loneHost) moveLog() {
+func (h *singleHost) moveLog() {
 	to := h.newPath()
 	h.replace(to, h.dir().WAL)
 	h.wal = to
 }
 
-func (h *loneHost) deleteMember() { h.check(os.RemoveAll(filepath.Join(h.data, "member"))) }
+func (h *singleHost) deleteMember() { h.check(os.RemoveAll(filepath.Join(h.data, "member"))) }
 
 // restore restores the database of the data directory from, and uses the result.
-func (h *loneHost) restore(from, data, wal string) {
+func (h *singleHost) restore(from, data, wal string) {
 	_, err := daemon.Restore(daemon.RestoreConfig{
 		Snapshot: datadir.At(from, "").StatePath(), SkipHash: true, NewCAs: true, DataDir: data, WalDir: wal,
 		Name: h.Name, PeerURLs: h.PeerURL, InitialCluster: h.Config().InitialCluster, Token: h.Config().InitialClusterToken,
@@ -90,48 +90,48 @@ func (h *loneHost) restore(from, data, wal string) {
 	h.wal = wal
 }
 
-func (h *loneHost) diagnose() error {
+func (h *singleHost) diagnose() error {
 	return daemon.Examine(h.t.Context(), h.Config(), false).Directory(h.t.Context())
 }
 
 var dataMistakes = map[string]struct {
 	want    string
-	mistake func(*loneHost)
+	mistake func(*singleHost)
 }{
-	"the old directory after a move": {"has since run from \"", func(h *loneHost) {
+	"the old directory after a move": {"has since run from \"", func(h *singleHost) {
 		old := h.data
 		h.data = h.copyData()
 		h.runOnce()
 		h.data = old
 	}},
-	"a volume that was rolled back": {"a later copy at the same path", func(h *loneHost) {
+	"a volume that was rolled back": {"a later copy at the same path", func(h *singleHost) {
 		old := h.copyData()
 		h.runOnce()
 		h.replace(h.data, old)
 	}},
-	"the volume from before a restore": {"a cluster that replaced this one", func(h *loneHost) {
+	"the volume from before a restore": {"a cluster that replaced this one", func(h *singleHost) {
 		old := h.newPath()
 		h.replace(old, h.data)
 		h.restore(old, h.data, "")
 		h.runOnce()
 		h.replace(h.data, old)
 	}},
-	"a foreign database": {"is the database of another cluster", func(h *loneHost) {
-		h.replace(h.dir().StatePath(), newLoneHost(h.t).dir().StatePath())
+	"a foreign database": {"is the database of another cluster", func(h *singleHost) {
+		h.replace(h.dir().StatePath(), newSingleHost(h.t).dir().StatePath())
 	}},
-	"a foreign log": {"belongs to another data directory", func(h *loneHost) { h.wal = newLoneHost(h.t).dir().WAL }},
-	"a forgotten --wal-dir": {"last ran with --wal-dir", func(h *loneHost) {
+	"a foreign log": {"belongs to another data directory", func(h *singleHost) { h.wal = newSingleHost(h.t).dir().WAL }},
+	"a forgotten --wal-dir": {"last ran with --wal-dir", func(h *singleHost) {
 		h.moveLog()
 		h.runOnce()
 		h.wal = ""
 	}},
-	"--wal-dir without the log": {"last ran without --wal-dir", func(h *loneHost) { h.wal = h.newPath() }},
-	"a restore without --wal-dir": {"was restored without --wal-dir", func(h *loneHost) {
+	"--wal-dir without the log": {"last ran without --wal-dir", func(h *singleHost) { h.wal = h.newPath() }},
+	"a restore without --wal-dir": {"was restored without --wal-dir", func(h *singleHost) {
 		h.restore(h.data, h.newPath(), "")
 		h.wal = h.newPath()
 		h.check(os.MkdirAll(filepath.Join(h.wal, "lost+found"), 0o700))
 	}},
-	"--wal-dir only for the restore": {"was restored with --wal-dir", func(h *loneHost) {
+	"--wal-dir only for the restore": {"was restored with --wal-dir", func(h *singleHost) {
 		h.restore(h.data, h.newPath(), h.newPath())
 		h.wal = ""
 	}},
@@ -141,7 +141,7 @@ func TestInspect_startDoctorAndRecoverNameTheSameCause(t *testing.T) {
 	for name, tt := range dataMistakes {
 		t.Run(name, func(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
-				h := newLoneHost(t)
+				h := newSingleHost(t)
 				tt.mistake(h)
 
 				diagnosed, _ := errors.AsType[startpkg.Problem](h.diagnose())
@@ -150,7 +150,7 @@ func TestInspect_startDoctorAndRecoverNameTheSameCause(t *testing.T) {
 				}
 
 				h.Launch()
-				started := h.AwaitEnd()
+				started := h.AwaitExit()
 				_, recovered := daemon.Recover(t.Context(), h.Config(), daemon.RecoverOptions{}, zerolog.Nop())
 				for who, err := range map[string]error{"the start": started, "recover": recovered, "the doctor afterwards": h.diagnose()} {
 					if p, _ := errors.AsType[startpkg.Problem](err); p.Error() != diagnosed.Error() {
@@ -163,21 +163,21 @@ func TestInspect_startDoctorAndRecoverNameTheSameCause(t *testing.T) {
 }
 
 func TestInspect_legitimateWork(t *testing.T) {
-	for name, work := range map[string]func(*loneHost){
-		"a move":                   func(h *loneHost) { h.data = h.copyData() },
-		"a new disk at the path":   func(h *loneHost) { h.replace(h.data, h.copyData()) },
-		"a move of the log":        (*loneHost).moveLog,
-		"a restore with --wal-dir": func(h *loneHost) { h.restore(h.data, h.newPath(), h.newPath()) },
-		"a restore, then a move of the log": func(h *loneHost) {
+	for name, work := range map[string]func(*singleHost){
+		"a move":                   func(h *singleHost) { h.data = h.copyData() },
+		"a new disk at the path":   func(h *singleHost) { h.replace(h.data, h.copyData()) },
+		"a move of the log":        (*singleHost).moveLog,
+		"a restore with --wal-dir": func(h *singleHost) { h.restore(h.data, h.newPath(), h.newPath()) },
+		"a restore, then a move of the log": func(h *singleHost) {
 			h.restore(h.data, h.newPath(), "")
 			h.moveLog()
 		},
-		"a database that the log rebuilds": func(h *loneHost) { h.check(os.Remove(h.dir().StatePath())) },
-		"a new cluster after deleting member": func(h *loneHost) {
+		"a database that the log rebuilds": func(h *singleHost) { h.check(os.Remove(h.dir().StatePath())) },
+		"a new cluster after deleting member": func(h *singleHost) {
 			h.deleteMember()
-			h.Relocate() // for another member ID than that of the certificates
+			h.ChangePeerURL() // for another member ID than that of the certificates
 		},
-		"a restore after deleting member": func(h *loneHost) {
+		"a restore after deleting member": func(h *singleHost) {
 			old := h.copyData()
 			h.deleteMember()
 			h.restore(old, h.data, "")
@@ -185,7 +185,7 @@ func TestInspect_legitimateWork(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
-				h := newLoneHost(t)
+				h := newSingleHost(t)
 				work(h)
 
 				h.check(h.diagnose())
@@ -201,7 +201,7 @@ func TestInspect_legitimateWork(t *testing.T) {
 // An unreadable database is treated as unknown, so that startup proceeds to repair it.
 func TestInspect_unreadableDatabase(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		h := newLoneHost(t)
+		h := newSingleHost(t)
 		h.Launch()
 		h.AwaitReady()
 		h.check(h.diagnose())

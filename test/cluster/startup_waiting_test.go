@@ -8,8 +8,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// says waits until all texts were logged.
-func says(t *testing.T, log *testkit.Buffer, texts ...string) {
+// awaitLogged waits until all texts were logged.
+func awaitLogged(t *testing.T, log *testkit.Buffer, texts ...string) {
 	t.Helper()
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -22,13 +22,13 @@ func says(t *testing.T, log *testkit.Buffer, texts ...string) {
 }
 
 // A start that waits logs the reason repeatedly.
-func TestStart_saysWhatItWaitsFor(t *testing.T) {
+func TestStart_logsWhatItWaitsFor(t *testing.T) {
 	t.Run("the other initial members", func(t *testing.T) {
 		testcluster.Run(t, func(t *testing.T) {
 			var log testkit.Buffer
 			c := testcluster.New(t, 3, testcluster.Options{Log: &log})
 			c.Members[0].Launch()
-			says(t, &log, "not serving yet: waiting for the other initial members", "1 of 3 members are reachable, 2 are required; missing ", c.Members[1].PeerURL+" (dial: ")
+			awaitLogged(t, &log, "not serving yet: waiting for the other initial members", "1 of 3 members are reachable, 2 are required; missing ", c.Members[1].PeerURL+" (dial: ")
 		})
 	})
 
@@ -38,7 +38,7 @@ func TestStart_saysWhatItWaitsFor(t *testing.T) {
 			c := testcluster.Start(t, 2, testcluster.Options{Log: &log})
 			c.Stop()
 			c.Members[0].Launch()
-			says(t, &log, "not serving yet: waiting for a leader", `"missing":"`+c.Members[1].PeerURL+" (dial: ")
+			awaitLogged(t, &log, "not serving yet: waiting for a leader", `"missing":"`+c.Members[1].PeerURL+" (dial: ")
 		})
 	})
 
@@ -48,7 +48,7 @@ func TestStart_saysWhatItWaitsFor(t *testing.T) {
 			c := testcluster.New(t, 2, testcluster.Options{Log: &log})
 			c.Members[0].Joins = true
 			c.Members[0].Launch()
-			says(t, &log, "not serving yet: waiting for a member of the running cluster", c.Members[1].PeerURL,
+			awaitLogged(t, &log, "not serving yet: waiting for a member of the running cluster", c.Members[1].PeerURL,
 				"start that cluster's members", "only if there never was a cluster")
 		})
 	})
@@ -64,7 +64,7 @@ func TestStart_allJoinNobody(t *testing.T) {
 			m.Launch()
 		}
 		for _, m := range c.Members {
-			err := m.AwaitEnd()
+			err := m.AwaitExit()
 			if err == nil || !strings.Contains(err.Error(), "cannot fetch cluster info from peer urls: ") || !strings.Contains(err.Error(), "start all hosts with --initial-cluster-state new") {
 				t.Errorf("%s: %v", m.Name, err)
 			}
@@ -80,6 +80,6 @@ func TestStart_someJoinTheFirst(t *testing.T) {
 		c.Members[0].Launch()
 		c.Members[1].Joins = true
 		c.Members[1].Launch()
-		says(t, &log, "waiting for a member of the running cluster", "it is waiting for the other initial members of a new cluster", "start all hosts with --initial-cluster-state new")
+		awaitLogged(t, &log, "waiting for a member of the running cluster", "it is waiting for the other initial members of a new cluster", "start all hosts with --initial-cluster-state new")
 	})
 }

@@ -19,7 +19,7 @@ import (
 // openRefusedStreams opens streams as alice while the member has no memory for them.
 func openRefusedStreams(t *testing.T, m *testcluster.Member) {
 	t.Helper()
-	conn := raw(t, m.ClientURL)
+	conn := dialGRPC(t, m.ClientURL)
 	defer conn.Close()
 	ctx := withToken(testContext(t), login(t, conn, "alice"))
 
@@ -73,7 +73,7 @@ func TestStatus_refusedClients(t *testing.T) {
 			}
 		}
 
-		results := examine(t, c.Members[0].Config())
+		results := runDoctor(t, c.Members[0].Config())
 		warns := func(r doctor.Result) bool { return r.Check == "clients" && strings.Contains(r.Note, "m2 refused") }
 		if !doctor.Passed(results) || !slices.ContainsFunc(results, warns) {
 			t.Errorf("the doctor must pass with a warning: %+v", results)

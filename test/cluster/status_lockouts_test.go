@@ -42,7 +42,7 @@ func TestStatus_lockedOutClients(t *testing.T) {
 
 		_, ca := c.Authorities()
 		web := c.ClientTLS("web")
-		web.Certificates[0] = testcluster.Certify(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "web", Lifetime: time.Minute})
+		web.Certificates[0] = testcluster.IssueCert(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "web", Lifetime: time.Minute})
 
 		alice := c.ClientTLS("alice")
 		revocation := &conclavepb.RevokeRequest{Certificate: alice.Certificates[0].Certificate[0]}

@@ -91,6 +91,6 @@ func TestRebuild_refusesRemovedMembers(t *testing.T) {
 		removalLogs := func() int { return log.Count(`"log-of":"`+removed.Name, "removed from the cluster") }
 		removed.Launch()
 		testkit.Until(t, "the refusal", func() bool { return removalLogs() > 0 })
-		_ = removed.End() // it may have stopped already
+		_ = removed.Shutdown() // it may have stopped already
 	})
 }

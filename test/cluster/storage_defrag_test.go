@@ -64,11 +64,11 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 	fragmentDatabases(t, g)
 
 	took := regexp.MustCompile(`took [^ \n]+`)
-	quiet := latencies(t, g, func() { time.Sleep(3 * time.Second) })
+	quiet := measureLatencies(t, g, func() { time.Sleep(3 * time.Second) })
 	slowestSync := measureSyncs(t, g.Dir)
-	busy := latencies(t, g, func() {
+	busy := measureLatencies(t, g, func() {
 		m := g.Members[0]
-		theirs := m.Run(realTool(t, "etcdctl"), "--command-timeout", "30s", "defrag", "--cluster")
+		theirs := m.Run(toolPath(t, "etcdctl"), "--command-timeout", "30s", "defrag", "--cluster")
 		ours, err := m.Ctl(conclave, "--command-timeout", "30s", "defrag", "--cluster")
 		if err != nil || took.ReplaceAllString(ours, "took") != took.ReplaceAllString(theirs, "took") || strings.Count(ours, "Finished") != 3 {
 			t.Errorf("conclave says %q, etcdctl %q, %v", ours, theirs, err)
@@ -95,10 +95,10 @@ func TestDefrag_toolsAndLoad(t *testing.T) {
 		t.Errorf("a stopped member: %q, %v", out, err)
 	}
 
-	sameOnDisk(t, g)
+	wantSameOnDisk(t, g)
 	m := g.Members[0]
 	before, _ := hashOnDisk(t, m, 0)
-	must(t, m.Home, realTool(t, "etcdutl"), "defrag", "--data-dir", m.DataDir)
+	mustRun(t, m.Home, toolPath(t, "etcdutl"), "defrag", "--data-dir", m.DataDir)
 	if after, _ := hashOnDisk(t, m, 0); after != before {
 		t.Errorf("got %d after etcdutl's defragmentation, want %d", after, before)
 	}
@@ -123,7 +123,7 @@ func measureSyncs(t *testing.T, dir string) (stop func() time.Duration) {
 	go func() {
 		defer file.Close()
 		var maxSync time.Duration
-		for ; ctx.Err() == nil; time.Sleep(lightLoad) {
+		for ; ctx.Err() == nil; time.Sleep(lightLoadPause) {
 			began := time.Now()
 			if _, err := file.WriteString("x"); err != nil {
 				t.Error(err)
@@ -138,11 +138,11 @@ func measureSyncs(t *testing.T, dir string) (stop func() time.Duration) {
 	return stop
 }
 
-// spread summarizes put latencies.
-type spread struct{ median, p99, worst time.Duration }
+// latencySummary summarizes put latencies.
+type latencySummary struct{ median, p99, worst time.Duration }
 
-// latencies measures one client's puts while do runs, and until it has enough samples.
-func latencies(t *testing.T, g *group, do func()) spread {
+// measureLatencies measures one client's puts while do runs, and until it has enough samples.
+func measureLatencies(t *testing.T, g *group, do func()) latencySummary {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	client := g.Client(g.Members[0])
@@ -169,5 +169,5 @@ func latencies(t *testing.T, g *group, do func()) spread {
 	if t.Failed() {
 		t.FailNow()
 	}
-	return spread{samples[len(samples)/2], samples[len(samples)*99/100], samples[len(samples)-1]}
+	return latencySummary{samples[len(samples)/2], samples[len(samples)*99/100], samples[len(samples)-1]}
 }

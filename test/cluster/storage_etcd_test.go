@@ -15,18 +15,18 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// steps is how many requests the two servers are given.
-const steps = 400
+// comparedRequests is how many requests the two servers are given.
+const comparedRequests = 400
 
 // startBesideEtcd starts single-member clusters of conclave and etcd, in plaintext, for comparison.
-func startBesideEtcd(t *testing.T) (s *solo, ours *process, etcdMember *solo, theirs *process) {
+func startBesideEtcd(t *testing.T) (s *singleMember, ours *process, etcdMember *singleMember, theirs *process) {
 	t.Helper()
-	s = newSolo(t)
+	s = newSingleMember(t)
 	ours = launch(t, "one", s.Home, s.plain().set("bcrypt-cost", "4").argv()...)
 	home := t.TempDir()
-	etcdMember = &solo{member: s.other, dns: s.dns}
+	etcdMember = &singleMember{member: s.other, dns: s.dns}
 	etcdMember.DataDir = filepath.Join(home, "data")
-	argv := append([]string{realTool(t, "etcd")}, etcdMember.plain().set("data-dir", etcdMember.DataDir, "bcrypt-cost", "4").argv()[1:]...)
+	argv := append([]string{toolPath(t, "etcd")}, etcdMember.plain().set("data-dir", etcdMember.DataDir, "bcrypt-cost", "4").argv()[1:]...)
 	theirs = launch(t, "etcd", home, argv...)
 	for _, p := range []*process{ours, theirs} {
 		p.AwaitOutput(serveTimeout, "ready to serve client requests")
@@ -45,7 +45,7 @@ func TestDataDirectory_equalsEtcds(t *testing.T) {
 
 	rng := rand.New(rand.NewPCG(3, 7))
 	revision := int64(1)
-	for i := range steps {
+	for i := range comparedRequests {
 		op, compact := randomRequest(rng, revision)
 		got := perform(t, ourClient, op, compact)
 		want := perform(t, etcdClient, op, compact)
@@ -57,17 +57,17 @@ func TestDataDirectory_equalsEtcds(t *testing.T) {
 		}
 	}
 
-	must(t, s.Home, conclave, "--endpoints", ourClient.Endpoints()[0], "snapshot", "save", "ours.db")
+	mustRun(t, s.Home, conclave, "--endpoints", ourClient.Endpoints()[0], "snapshot", "save", "ours.db")
 	theirs.Stop()
 	ours.Stop()
 
-	etcdutl := realTool(t, "etcdutl")
+	etcdutl := toolPath(t, "etcdutl")
 	ourFile := filepath.Join(s.Home, "ours.db")
 	theirFile := filepath.Join(etcdMember.DataDir, "member", "snap", "db")
 	for _, at := range []int64{0, revision, revision - 1, revision - 10} {
 		rev := fmt.Sprintf("--rev=%d", at)
-		got, err := output(s.Home, "", etcdutl, "hashkv", ourFile, rev, "-w", "json")
-		want, _ := output(s.Home, "", etcdutl, "hashkv", theirFile, rev, "-w", "json") // may be compacted, for both
+		got, err := tryRun(s.Home, "", etcdutl, "hashkv", ourFile, rev, "-w", "json")
+		want, _ := tryRun(s.Home, "", etcdutl, "hashkv", theirFile, rev, "-w", "json") // may be compacted, for both
 		if got != want || (at == 0 && err != nil) {
 			t.Errorf("etcdutl hashkv %s of our file: %s, of etcd's: %s", rev, got, want)
 		}
@@ -78,7 +78,7 @@ func TestDataDirectory_equalsEtcds(t *testing.T) {
 	if got != want {
 		t.Errorf("etcdutl snapshot status of our file: %+v, of etcd's: %+v", got, want)
 	}
-	t.Logf("%d requests, revision %d, %+v", steps, revision, got)
+	t.Logf("%d requests, revision %d, %+v", comparedRequests, revision, got)
 }
 
 // etcdutlStatus has the fields of etcdutl's status that must be equal. The file's hash
@@ -91,7 +91,7 @@ type etcdutlStatus struct {
 func snapshotStatus(t *testing.T, etcdutl, file string) etcdutlStatus {
 	t.Helper()
 	var s etcdutlStatus
-	out := must(t, filepath.Dir(file), etcdutl, "snapshot", "status", file, "-w", "json")
+	out := mustRun(t, filepath.Dir(file), etcdutl, "snapshot", "status", file, "-w", "json")
 	if err := json.Unmarshal([]byte(out), &s); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -148,7 +148,7 @@ func perform(t testing.TB, client *clientv3.Client, op clientv3.Op, compact int6
 	} else {
 		var resp clientv3.OpResponse
 		if resp, err = client.Do(t.Context(), op); err == nil {
-			msg = answer(resp, op)
+			msg = responseMessage(resp, op)
 		}
 	}
 	if err != nil {
@@ -159,10 +159,10 @@ func perform(t testing.TB, client *clientv3.Client, op clientv3.Op, compact int6
 	if err != nil {
 		t.Fatal(err)
 	}
-	return anonymous(t, text)
+	return normalizeHeader(t, text)
 }
 
-func answer(resp clientv3.OpResponse, op clientv3.Op) proto.Message {
+func responseMessage(resp clientv3.OpResponse, op clientv3.Op) proto.Message {
 	switch {
 	case op.IsPut():
 		return (*pb.PutResponse)(resp.Put())
@@ -174,8 +174,8 @@ func answer(resp clientv3.OpResponse, op clientv3.Op) proto.Message {
 	return (*pb.RangeResponse)(resp.Get())
 }
 
-// anonymous returns the response with only the revision in its header.
-func anonymous(t testing.TB, text []byte) string {
+// normalizeHeader returns the response with only the revision in its header.
+func normalizeHeader(t testing.TB, text []byte) string {
 	t.Helper()
 	var fields map[string]any
 	if err := json.Unmarshal(text, &fields); err != nil {
@@ -196,7 +196,7 @@ func anonymous(t testing.TB, text []byte) string {
 // A real etcd continues from a snapshot of our checksummed state file, restored with etcd's own tool.
 func TestDataDirectory_startsEtcd(t *testing.T) {
 	t.Parallel()
-	s := newSolo(t)
+	s := newSingleMember(t)
 	s.Cluster.Secret = ""
 	const keys = 20
 	ours := launch(t, "one", s.Home, s.plain().argv()...)
@@ -211,14 +211,14 @@ func TestDataDirectory_startsEtcd(t *testing.T) {
 	}
 
 	ours.AwaitOutput(serveTimeout, "added checksums to the database")
-	must(t, s.Home, conclave, "--endpoints", s.Client().Endpoints()[0], "snapshot", "save", "ours.db")
+	mustRun(t, s.Home, conclave, "--endpoints", s.Client().Endpoints()[0], "snapshot", "save", "ours.db")
 	ours.Stop()
 
 	restored := filepath.Join(t.TempDir(), "data")
 	peer := "http://" + s.IP + ":" + s.PeerPort
-	must(t, s.Home, realTool(t, "etcdutl"), "snapshot", "restore", "ours.db",
+	mustRun(t, s.Home, toolPath(t, "etcdutl"), "snapshot", "restore", "ours.db",
 		"--data-dir", restored, "--name", "one", "--initial-cluster", "one="+peer, "--initial-advertise-peer-urls", peer)
-	etcd := launch(t, "etcd", s.Home, append([]string{realTool(t, "etcd")}, s.plain().set("data-dir", restored).argv()[1:]...)...)
+	etcd := launch(t, "etcd", s.Home, append([]string{toolPath(t, "etcd")}, s.plain().set("data-dir", restored).argv()[1:]...)...)
 	etcd.AwaitOutput(serveTimeout, "ready to serve client requests")
 
 	resp, err := s.Client().Get(t.Context(), "k", clientv3.WithPrefix())

@@ -42,7 +42,7 @@ func loseAtEntry(t *testing.T) (m *testcluster.Member, intact []byte) {
 	intact, err := os.ReadFile(databaseOf(m))
 	flipInPlace(t, m, value)
 	_, refused := cli.Txn(testContext(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).Then(clientv3.OpPut("result", "was equal")).Commit()
-	if err != nil || refused == nil || m.AwaitEnd() == nil {
+	if err != nil || refused == nil || m.AwaitExit() == nil {
 		t.Fatalf("the member did not halt: %v, %v", err, refused)
 	}
 
@@ -82,11 +82,11 @@ func TestRebuild_givenUpValueStaysAway(t *testing.T) {
 		if err := errors.Join(err, durable.WriteChecked(databaseOf(m)+".halt", note, 0o600), os.WriteFile(databaseOf(m)+".damaged", intact, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		if n, err := rebuild.ReadNote(databaseOf(m)); err != nil || len(n.Losses) != 0 || len(n.GivenUp) != 1 {
+		if n, err := rebuild.ReadHaltRecord(databaseOf(m)); err != nil || len(n.Losses) != 0 || len(n.GivenUp) != 1 {
 			t.Fatalf("the note is %+v, %v", n, err)
 		}
 		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "a client may have received the result") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "a client may have received the result") {
 			t.Errorf("the member did not stop at the transaction: %v", err)
 		}
 	})

@@ -157,7 +157,7 @@ func TestRebuild_fromTheLog(t *testing.T) {
 
 	repair = false
 	m.Launch()
-	if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false. Restart it without that flag. Keep this data directory") {
+	if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false. Restart it without that flag. Keep this data directory") {
 		t.Fatalf("without repairs: %v", err)
 	}
 
@@ -184,7 +184,7 @@ func TestRebuild_withoutASource(t *testing.T) {
 		}
 
 		m.Launch()
-		err := m.AwaitEnd()
+		err := m.AwaitExit()
 		if err == nil || !strings.Contains(err.Error(), "there is no other member") || !strings.Contains(err.Error(), "conclave snapshot restore") || strings.Contains(err.Error(), "readmit") {
 			t.Errorf("got %v", err)
 		}
@@ -320,7 +320,7 @@ func TestRebuild_haltOutlivesTheProcess(t *testing.T) {
 		if _, err := cli.Txn(testContext(t)).If(clientv3.Compare(clientv3.Value("account"), "=", value)).Then(clientv3.OpDelete("account")).Commit(); err == nil {
 			t.Fatal("the transaction has a result")
 		}
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "--auto-repair=false") {
 			t.Fatalf("without repairs: %v", err)
 		}
 
@@ -331,7 +331,7 @@ func TestRebuild_haltOutlivesTheProcess(t *testing.T) {
 		}
 		repair = true
 		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "a client may have received the result") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "a client may have received the result") {
 			t.Fatalf("without the record: %v", err)
 		}
 

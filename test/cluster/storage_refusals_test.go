@@ -64,7 +64,7 @@ func TestRebuild_removedAndDiverged(t *testing.T) {
 		}
 
 		m.Launch()
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "diverged") || !strings.Contains(err.Error(), "Keep this data directory") {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), "diverged") || !strings.Contains(err.Error(), "Keep this data directory") {
 			t.Errorf("the diverged member: %v", err)
 		}
 	})

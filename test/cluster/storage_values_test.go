@@ -131,9 +131,9 @@ func cancelReasonOf(t *testing.T, cli *clientv3.Client, key string) string {
 	return resp.GetCancelReason()
 }
 
-// hidesLostKeys turns authentication on, and checks the report for a user who may read nothing. It returns
+// checkLostKeysHidden turns authentication on, and checks the report for a user who may read nothing. It returns
 // root's client.
-func hidesLostKeys(t *testing.T, cli *clientv3.Client) (root *clientv3.Client) {
+func checkLostKeysHidden(t *testing.T, cli *clientv3.Client) (root *clientv3.Client) {
 	t.Helper()
 	_, err1 := cli.UserAdd(testContext(t), "alice", "password")
 	_, err2 := cli.UserAdd(testContext(t), "root", "password")
@@ -200,7 +200,7 @@ func TestValues_lostEverywhere(t *testing.T) {
 			t.Errorf("the report names %q", keys)
 		}
 
-		cli = hidesLostKeys(t, cli)
+		cli = checkLostKeysHidden(t, cli)
 		before := integrityOf(t, cli).GetLostEarlierValues()
 		put, err := cli.Put(testContext(t), "a", "new")
 		if after := integrityOf(t, cli).GetLostEarlierValues(); before != 0 || after != 1 {

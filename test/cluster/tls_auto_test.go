@@ -74,7 +74,7 @@ func TestAutoTLS_cluster(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		until(t, "add "+m.Name, func(ctx context.Context) error { return second(kv.MemberAdd(ctx, []string{m.PeerURL})) })
+		retryChange(t, "add "+m.Name, func(ctx context.Context) error { return errorOf(kv.MemberAdd(ctx, []string{m.PeerURL})) })
 		launchAll(m)
 		put("c")
 	})
@@ -119,7 +119,7 @@ func ownCertificate(t *testing.T) func(name string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert := testcluster.Certify(t, ca, certificate.Request{Profile: certificate.ProfilePeer, CN: "s", Hosts: []string{"127.0.0.1"}})
+	cert := testcluster.IssueCert(t, ca, certificate.Request{Profile: certificate.ProfilePeer, CN: "s", Hosts: []string{"127.0.0.1"}})
 	key, err := certificate.EncodeKey(cert.PrivateKey.(crypto.Signer))
 	if err != nil {
 		t.Fatal(err)

@@ -36,7 +36,7 @@ func awaitCertificates(g *group) {
 			testkit.UntilNoError(g.T, serveTimeout, m.Name+"'s "+name, func() error {
 				_, err := os.Stat(pkiFile(m, name))
 				if err == nil {
-					_, err = output(m.Home, "", conclave, "cert", "show", pkiFile(m, name))
+					_, err = tryRun(m.Home, "", conclave, "cert", "show", pkiFile(m, name))
 				}
 				return err
 			})
@@ -46,10 +46,10 @@ func awaitCertificates(g *group) {
 
 // testVerify checks that openssl accepts each chain for its intended purpose, and rejects it for others.
 func testVerify(t *testing.T, g *group) {
-	openssl := installed(t, "openssl")
+	openssl := requireProgram(t, "openssl")
 	admin := g.Certificate()
 	verify := func(ca, file, purpose string) (string, error) {
-		return output(g.Dir, "", openssl, "verify", "-x509_strict", "-check_ss_sig", "-purpose", purpose,
+		return tryRun(g.Dir, "", openssl, "verify", "-x509_strict", "-check_ss_sig", "-purpose", purpose,
 			"-no-CApath", "-no-CAstore", "-CAfile", ca, "-untrusted", file, file)
 	}
 
@@ -79,14 +79,14 @@ func testVerify(t *testing.T, g *group) {
 	}
 }
 
-// ask sends an HTTP request through openssl, and returns the output.
-func ask(t *testing.T, addr, path string, flags ...string) (string, error) {
+// opensslRequest sends an HTTP request through openssl, and returns the output.
+func opensslRequest(t *testing.T, addr, path string, flags ...string) (string, error) {
 	t.Helper()
-	argv := append([]string{installed(t, "openssl"), "s_client", "-connect", addr, "-verify_return_error", "-ign_eof"}, flags...)
-	return output(t.TempDir(), fmt.Sprintf("GET %s HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", path), argv...)
+	argv := append([]string{requireProgram(t, "openssl"), "s_client", "-connect", addr, "-verify_return_error", "-ign_eof"}, flags...)
+	return tryRun(t.TempDir(), fmt.Sprintf("GET %s HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", path), argv...)
 }
 
-var versions = []string{"-tls1_2", "-tls1_3"}
+var tlsVersionFlags = []string{"-tls1_2", "-tls1_3"}
 
 func testClientPort(t *testing.T, g *group) {
 	admin := g.Certificate()
@@ -94,16 +94,16 @@ func testClientPort(t *testing.T, g *group) {
 	adminCertFlags := []string{"-cert", filepath.Join(admin, "admin.pem"), "-key", filepath.Join(admin, "admin-key.pem")}
 	for _, m := range g.Members {
 		addr := net.JoinHostPort(m.IP, m.ClientPort)
-		for _, version := range versions {
+		for _, version := range tlsVersionFlags {
 			base := []string{version, "-CAfile", ca, "-verify_ip", m.IP}
-			out, err := ask(t, addr, "/version", append(base, adminCertFlags...)...)
-			contains(t, "with a certificate", out, "Verify return code: 0 (ok)", "HTTP/1.1 200", `"etcdserver":"3.7.1"`)
+			out, err := opensslRequest(t, addr, "/version", append(base, adminCertFlags...)...)
+			wantContains(t, "with a certificate", out, "Verify return code: 0 (ok)", "HTTP/1.1 200", `"etcdserver":"3.7.1"`)
 			if err != nil {
 				t.Errorf("with a certificate: %v", err)
 			}
-			refused(t, "without a certificate", addr, base)
+			wantHandshakeFailure(t, "without a certificate", addr, base)
 			peer := pkiFile(m, "peer.pem")
-			refused(t, "with a member's certificate", addr, append(base, "-cert", peer, "-key", peer))
+			wantHandshakeFailure(t, "with a member's certificate", addr, append(base, "-cert", peer, "-key", peer))
 		}
 	}
 }
@@ -119,29 +119,29 @@ func testPeerPort(t *testing.T, g *group) {
 		server := pkiFile(other, "server.pem")
 		base := append([]string{"-tls1_3"}, trust...)
 
-		out, err := ask(t, addr, "/version", append(base, "-cert", peer, "-key", peer)...)
-		contains(t, "with another member's certificate", out, "Verify return code: 0 (ok)", "HTTP/1.1 200", `"conclave":`)
+		out, err := opensslRequest(t, addr, "/version", append(base, "-cert", peer, "-key", peer)...)
+		wantContains(t, "with another member's certificate", out, "Verify return code: 0 (ok)", "HTTP/1.1 200", `"conclave":`)
 		if err != nil {
 			t.Errorf("with another member's certificate: %v", err)
 		}
 
-		refused(t, "without a certificate", addr, base)
-		refused(t, "with a client's certificate", addr,
+		wantHandshakeFailure(t, "without a certificate", addr, base)
+		wantHandshakeFailure(t, "with a client's certificate", addr,
 			append(base, "-cert", filepath.Join(admin, "admin.pem"), "-key", filepath.Join(admin, "admin-key.pem")))
-		refused(t, "with a server's certificate", addr, append(base, "-cert", server, "-key", server))
-		refused(t, "with TLS 1.2", addr, append([]string{"-tls1_2"}, append(trust, "-cert", peer, "-key", peer)...))
+		wantHandshakeFailure(t, "with a server's certificate", addr, append(base, "-cert", server, "-key", server))
+		wantHandshakeFailure(t, "with TLS 1.2", addr, append([]string{"-tls1_2"}, append(trust, "-cert", peer, "-key", peer)...))
 	}
 }
 
-// refused checks that the TLS handshake fails with an alert from the server, and without any response data. With
+// wantHandshakeFailure checks that the TLS handshake fails with an alert from the server, and without any response data. With
 // TLS 1.3 the client sends its request before it sees the rejection, so a TCP reset may overtake the alert. In
 // that case the attempt is repeated.
-func refused(t *testing.T, scenario, addr string, flags []string) {
+func wantHandshakeFailure(t *testing.T, scenario, addr string, flags []string) {
 	t.Helper()
 	const reset = "write:errno=104" // ECONNRESET
-	out, err := ask(t, addr, "/version", flags...)
+	out, err := opensslRequest(t, addr, "/version", flags...)
 	for attempt := 1; attempt < 10 && strings.Contains(out, reset) && !strings.Contains(out, "HTTP/1."); attempt++ {
-		out, err = ask(t, addr, "/version", flags...)
+		out, err = opensslRequest(t, addr, "/version", flags...)
 	}
 	if strings.Contains(out, "HTTP/1.") || !strings.Contains(out, "alert") {
 		t.Errorf("%s at %s, %s: %v\n%s", scenario, addr, flags[0], err, out)
@@ -149,20 +149,20 @@ func refused(t *testing.T, scenario, addr string, flags []string) {
 }
 
 func testCurl(t *testing.T, g *group) {
-	curl := installed(t, "curl")
+	curl := requireProgram(t, "curl")
 	dir := g.Certificate()
 	url := g.Members[0].ClientURL() + "/health"
 	cacert := filepath.Join(dir, "ca.pem")
-	if out, err := output(g.Dir, "", curl, "-sS", "--max-time", "10", "--cacert", cacert, url); err == nil || strings.Contains(out, "health") {
+	if out, err := tryRun(g.Dir, "", curl, "-sS", "--max-time", "10", "--cacert", cacert, url); err == nil || strings.Contains(out, "health") {
 		t.Errorf("curl without a certificate: %v %s", err, out)
 	}
-	out, err := output(g.Dir, "", curl, "-sS", "--max-time", "10", "--cacert", cacert,
+	out, err := tryRun(g.Dir, "", curl, "-sS", "--max-time", "10", "--cacert", cacert,
 		"--cert", filepath.Join(dir, "admin.pem"), "--key", filepath.Join(dir, "admin-key.pem"), url)
 	if err != nil || !strings.Contains(out, `"health":"true"`) {
 		t.Errorf("curl with a certificate: %v %s", err, out)
 	}
 	plain := strings.Replace(url, "https", "http", 1)
-	if out, err := output(g.Dir, "", curl, "-sS", "--fail", "--max-time", "10", plain); err == nil {
+	if out, err := tryRun(g.Dir, "", curl, "-sS", "--fail", "--max-time", "10", plain); err == nil {
 		t.Errorf("curl over plaintext: %s", out)
 	}
 }
@@ -173,8 +173,8 @@ func testForeignSecret(t *testing.T, g *group) {
 	dir := theirs.Certificate()
 	cert := []string{"-cert", filepath.Join(dir, "admin.pem"), "-key", filepath.Join(dir, "admin-key.pem")}
 	m := g.Members[0]
-	for _, version := range versions {
+	for _, version := range tlsVersionFlags {
 		base := []string{version, "-CAfile", filepath.Join(g.Certificate(), "ca.pem")}
-		refused(t, "with another cluster's certificate", net.JoinHostPort(m.IP, m.ClientPort), append(base, cert...))
+		wantHandshakeFailure(t, "with another cluster's certificate", net.JoinHostPort(m.IP, m.ClientPort), append(base, cert...))
 	}
 }

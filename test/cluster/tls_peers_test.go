@@ -10,9 +10,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
-// toTLS starts three members with http peer URLs, and returns a function that switches one to https at its next
+// startHTTPPeers starts three members with http peer URLs, and returns a function that switches one to https at its next
 // start.
-func toTLS(t *testing.T, log *testkit.Buffer, configure func(*daemon.Config)) (c *testcluster.Cluster, useHTTPS func(*testcluster.Member)) {
+func startHTTPPeers(t *testing.T, log *testkit.Buffer, configure func(*daemon.Config)) (c *testcluster.Cluster, useHTTPS func(*testcluster.Member)) {
 	t.Helper()
 	file := ownCertificate(t)
 	c = testcluster.Start(t, 3, testcluster.Options{Log: log, Configure: func(_ int, cfg *daemon.Config) {
@@ -27,7 +27,7 @@ func toTLS(t *testing.T, log *testkit.Buffer, configure func(*daemon.Config)) (c
 	return c, func(m *testcluster.Member) { m.PeerURL = strings.Replace(m.PeerURL, "http://", "https://", 1) }
 }
 
-const allSpeakTLS = "all members use https for peer traffic"
+const allHTTPSMessage = "all members use https for peer traffic"
 
 // Members that speak http to each other change to https one by one while the cluster
 // serves, and never go back.
@@ -35,7 +35,7 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)
 		log := &testkit.Buffer{}
-		c, useHTTPS := toTLS(t, log, nil)
+		c, useHTTPS := startHTTPPeers(t, log, nil)
 
 		for i, m := range c.Members {
 			m.Stop()
@@ -49,7 +49,7 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 			}
 		}
 
-		awaitLog(t, log, allSpeakTLS, 3)
+		awaitLog(t, log, allHTTPSMessage, 3)
 		kv := client(t, c.Endpoints()...)
 		list, err := kv.MemberList(testContext(t))
 		if err != nil {
@@ -71,7 +71,7 @@ func TestPeers_fromHTTPToHTTPS(t *testing.T) {
 		reverted.Stop()
 		reverted.PeerURL = strings.Replace(reverted.PeerURL, "https://", "http://", 1)
 		reverted.Launch()
-		if err := reverted.AwaitEnd(); err == nil || !strings.Contains(err.Error(), "keep the scheme") {
+		if err := reverted.AwaitExit(); err == nil || !strings.Contains(err.Error(), "keep the scheme") {
 			t.Fatal(err)
 		}
 	})
@@ -82,13 +82,13 @@ func TestPeers_fromHTTPToHTTPSTogether(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)
 		log := &testkit.Buffer{}
-		c, useHTTPS := toTLS(t, log, nil)
+		c, useHTTPS := startHTTPPeers(t, log, nil)
 		c.Stop()
 		for _, m := range c.Members {
 			useHTTPS(m)
 		}
 		launchAll(c.Members...)
-		awaitLog(t, log, allSpeakTLS, 3)
+		awaitLog(t, log, allHTTPSMessage, 3)
 	})
 }
 
@@ -98,19 +98,19 @@ func TestPeers_fromHTTPToHTTPSAsWithEtcd(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		skipRaftAddressRace(t)
 		log := &testkit.Buffer{}
-		c, useHTTPS := toTLS(t, log, func(cfg *daemon.Config) {
+		c, useHTTPS := startHTTPPeers(t, log, func(cfg *daemon.Config) {
 			cfg.AdvertisePeerURLs = daemon.MustParseURLs(strings.Replace(cfg.ListenPeerURLs.String(), "https://", "http://", 1))
 		})
 		for _, m := range c.Members {
 			kv := client(t, m.ClientURL)
 			id := idOf(t, kv, m)
 			useHTTPS(m)
-			until(t, "update "+m.Name, func(ctx context.Context) error { return second(kv.MemberUpdate(ctx, id, []string{m.PeerURL})) })
+			retryChange(t, "update "+m.Name, func(ctx context.Context) error { return errorOf(kv.MemberUpdate(ctx, id, []string{m.PeerURL})) })
 			m.Stop()
 			launchAll(m)
 			writeThrough(t, m, m.Name)
 		}
-		awaitLog(t, log, allSpeakTLS, 3)
+		awaitLog(t, log, allHTTPSMessage, 3)
 	})
 }
 

@@ -54,11 +54,11 @@ func continueReleasedBackup(t *testing.T, r released.Release) {
 		want += key
 		testkit.UntilNoError(t, serveTimeout, "the backup of "+key, func() error {
 			dir := filepath.Join(t.TempDir(), "data")
-			_, err := output(g.Dir, "", step.program, "snapshot", "restore", store, "--data-dir", dir)
+			_, err := tryRun(g.Dir, "", step.program, "snapshot", "restore", store, "--data-dir", dir)
 			if err != nil {
 				return err
 			}
-			out, err := output(g.Dir, "", conclave, "snapshot", "get", filepath.Join(dir, "member", "snap", "db"), key)
+			out, err := tryRun(g.Dir, "", conclave, "snapshot", "get", filepath.Join(dir, "member", "snap", "db"), key)
 			if err == nil && !strings.Contains(out, key) {
 				err = fmt.Errorf("a restore lacks it: %q", out)
 			}

@@ -77,7 +77,7 @@ func dataOfLevels3And4(t *testing.T, r released.Release) {
 			t.Fatal(err)
 		}
 	}
-	restoreAll(c.group, kind{restore: []string{conclave, "snapshot", "restore"}}, backups, "--keep-cas", "--decrypt-key-file", c.path("backup.key"))
+	restoreAll(c.group, toolset{restore: []string{conclave, "snapshot", "restore"}}, backups, "--keep-cas", "--decrypt-key-file", c.path("backup.key"))
 	c.valid = []string{"alice"}
 	c.revoked = []string{"bob"}
 	c.token = "" // a restore deletes discovery tokens
@@ -101,7 +101,7 @@ func newReleasedCluster(t *testing.T, old string) *releasedCluster {
 	c := &releasedCluster{group: newGroup(t, 3, false), old: old, discovery: freePort(t)}
 	c.Secret = c.path("cluster.secret")
 	c.Admin = c.path("admin")
-	must(t, c.Dir, old, "cluster-secret", "new", "--out", c.Secret)
+	mustRun(t, c.Dir, old, "cluster-secret", "new", "--out", c.Secret)
 
 	c.Program = old
 	for _, m := range c.Members {
@@ -174,7 +174,7 @@ func (c *releasedCluster) issue(program, user string) {
 // redeem exchanges a join token of the release for a certificate.
 func (c *releasedCluster) redeem(program, user string) {
 	c.T.Helper()
-	must(c.T, c.Dir, program, "cert", "request", "--join-token-file", c.path(user+".token"), "--out", c.path(user))
+	mustRun(c.T, c.Dir, program, "cert", "request", "--join-token-file", c.path(user+".token"), "--out", c.path(user))
 	c.valid = append(c.valid, user)
 }
 
@@ -218,7 +218,7 @@ func (c *releasedCluster) populate() {
 // takeBackup lets a member of the release store an encrypted backup, and returns the directory.
 func (c *releasedCluster) takeBackup() string {
 	c.T.Helper()
-	out := must(c.T, c.Dir, c.old, "snapshot", "keygen", "--out", "backup.key")
+	out := mustRun(c.T, c.Dir, c.old, "snapshot", "keygen", "--out", "backup.key")
 	recipient := strings.Fields(out[strings.Index(out, "age1"):])[0]
 	m := c.Members[0]
 	dir := c.path("backups")
@@ -276,7 +276,7 @@ func (c *releasedCluster) verify(stage string) {
 	} {
 		c.offline++
 		user := fmt.Sprint("offline", c.offline)
-		must(c.T, c.Dir, c.Program, "cert", "issue", "--profile", "client", "--cn", user, flag, file, "--data-dir", first.DataDir, "--out", c.path(user))
+		mustRun(c.T, c.Dir, c.Program, "cert", "issue", "--profile", "client", "--cn", user, flag, file, "--data-dir", first.DataDir, "--out", c.path(user))
 		c.valid = append(c.valid, user)
 	}
 
@@ -301,7 +301,7 @@ func (c *releasedCluster) verify(stage string) {
 
 // readAs reads a key with the certificate of a user.
 func (c *releasedCluster) readAs(user string, m *member) error {
-	_, err := output(c.Dir, "", c.old, "--endpoints", m.ClientURL(), "--cacert", c.path(user, "ca.pem"),
+	_, err := tryRun(c.Dir, "", c.old, "--endpoints", m.ClientURL(), "--cacert", c.path(user, "ca.pem"),
 		"--cert", c.path(user, user+".pem"), "--key", c.path(user, user+"-key.pem"), "get", "nothing")
 	return err
 }

@@ -51,26 +51,26 @@ func TestReleased_explainsErrors(t *testing.T) {
 		}
 		for _, c := range cases {
 			out := refused(old, c.command)
-			contains(t, "the released "+c.command, out, c.before)
+			wantContains(t, "the released "+c.command, out, c.before)
 			if earlier, ok := printedByOld[c.command]; ok && earlier != out {
 				t.Errorf("the server's text has changed from\n%s\nto\n%s", earlier, out)
 			}
 			printedByOld[c.command] = out
 
 			out = refused(conclave, c.command)
-			contains(t, c.command, out, c.now)
+			wantContains(t, c.command, out, c.now)
 			if strings.Contains(out, c.obscure) {
 				t.Errorf("%s still prints the server's text:\n%s", c.command, out)
 			}
 		}
-		contains(t, "the remedy", refused(conclave, "cert ca retire --yes"), "\n         conclave --endpoints "+m.ClientURL())
+		wantContains(t, "the remedy", refused(conclave, "cert ca retire --yes"), "\n         conclave --endpoints "+m.ClientURL())
 		m.Proc.Stop()
 	}
 
 	m.Launch()
 	m.AwaitReady()
 	_, body := post(t, g.ClientConfig().TLS, m.ClientURL(), "/v3/conclave/ca/retire", "", "{}")
-	contains(t, "the JSON gateway", body, "and nothing to retire", "google.rpc.ErrorInfo", `"NOTHING_TO_RETIRE"`)
+	wantContains(t, "the JSON gateway", body, "and nothing to retire", "google.rpc.ErrorInfo", `"NOTHING_TO_RETIRE"`)
 	_, body = post(t, g.ClientConfig().TLS, m.ClientURL(), "/v3/kv/put", "", "{}")
 	if !strings.Contains(body, "key is not provided") || strings.Contains(body, "details") {
 		t.Errorf("etcd's error is %s", body)

@@ -38,8 +38,8 @@ func confirmsRenewals(t *testing.T, program string, canRevoke bool) {
 	}
 	expectRefused := func(user, reason string) {
 		t.Helper()
-		out, _ := output(g.Dir, "", renewCommand(user)...)
-		contains(t, "the renewal of "+user, out, "Error: cannot renew", reason)
+		out, _ := tryRun(g.Dir, "", renewCommand(user)...)
+		wantContains(t, "the renewal of "+user, out, "Error: cannot renew", reason)
 	}
 
 	for _, user := range []string{"alice", "bob", "mallory"} {

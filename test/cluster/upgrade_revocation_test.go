@@ -31,7 +31,7 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 			testproc.Retry(t, g.Dir, "", program, "cert", "issue", "--profile", "client", "--cn", user, "--cluster-secret-file", g.Secret, "--data-dir", last.DataDir, "--out", dir)
 		}
 		put := func(user, dir string) error {
-			_, err := output(g.Dir, "", conclave, "--endpoints", first.ClientURL(), "--cacert", filepath.Join(dir, "ca.pem"),
+			_, err := tryRun(g.Dir, "", conclave, "--endpoints", first.ClientURL(), "--cacert", filepath.Join(dir, "ca.pem"),
 				"--cert", filepath.Join(dir, user+".pem"), "--key", filepath.Join(dir, user+"-key.pem"), "put", "a", "b")
 			return err
 		}
@@ -85,7 +85,7 @@ func TestReleased_certificatesAndRevocations(t *testing.T) {
 		if r.Level < ledger.LoginLevel {
 			for _, args := range [][]string{rule, {"apply", "-f", users}} {
 				out, _ := first.Ctl(conclave, args...)
-				contains(t, args[0]+" below feature level 7", out, "Error: ", "upgrade finish")
+				wantContains(t, args[0]+" below feature level 7", out, "Error: ", "upgrade finish")
 			}
 		}
 

@@ -28,14 +28,14 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 	g.AwaitReady()
 
 	g.Program = conclave // both versions use the same credentials
-	writes := g.StartLoad(lightLoad)
+	writes := g.StartLoad(lightLoadPause)
 	for round, program := range []string{conclave, old, conclave} {
 		for _, m := range g.Members {
 			m.Proc.Stop()
 			g.Program = program
 			m.Launch()
 			m.AwaitReady()
-			sameMemberList(g)
+			wantSameMemberList(g)
 		}
 		if out, err := g.Members[0].Ctl(conclave, "--command-timeout", "1m", "endpoint", "hashkv", "--cluster"); err != nil {
 			t.Errorf("round %d: %v %s", round, err, out)
@@ -134,7 +134,7 @@ func recoverReleased(t *testing.T, r released.Release) {
 	g.Launch()
 	g.AwaitReady()
 
-	writes := g.StartLoad(briskLoad)
+	writes := g.StartLoad(heavyLoadPause)
 	writes.AwaitWrites(t, serveTimeout, 100)
 	writes.Stop()
 	acked := writes.Acknowledged()
@@ -148,8 +148,8 @@ func recoverReleased(t *testing.T, r released.Release) {
 	survivor.AwaitReady() // with everything that was acknowledged
 
 	g.Kill()
-	out := must(t, g.Dir, conclave, "recover", "--data-dir", survivor.DataDir, "--cluster-secret-file", g.Secret, "--yes")
-	contains(t, "recover", out, "acknowledged write", "is now member")
+	out := mustRun(t, g.Dir, conclave, "recover", "--data-dir", survivor.DataDir, "--cluster-secret-file", g.Secret, "--yes")
+	wantContains(t, "recover", out, "acknowledged write", "is now member")
 
 	g.Program = conclave
 	survivor.Launch()
@@ -165,5 +165,5 @@ func recoverReleased(t *testing.T, r released.Release) {
 		t.Errorf("the users are %v, %v", users, err)
 	}
 
-	refusal(t, off.Launch(), "was recovered without it", "member add "+off.Name)
+	awaitRefusal(t, off.Launch(), "was recovered without it", "member add "+off.Name)
 }

@@ -37,18 +37,18 @@ func openWatches(ctx context.Context, t *testing.T, conn *grpc.ClientConn) watch
 // create creates a watch, and reads the response.
 func (w watchStream) create(r *pb.WatchCreateRequest) *pb.WatchResponse {
 	w.t.Helper()
-	w.ask(r)
-	return w.created()
+	w.sendCreate(r)
+	return w.awaitCreated()
 }
 
-func (w watchStream) ask(r *pb.WatchCreateRequest) {
+func (w watchStream) sendCreate(r *pb.WatchCreateRequest) {
 	w.t.Helper()
 	if err := w.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}}); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w watchStream) created() *pb.WatchResponse {
+func (w watchStream) awaitCreated() *pb.WatchResponse {
 	w.t.Helper()
 	resp, err := w.Recv()
 	if err != nil || !resp.GetCreated() {
@@ -57,8 +57,8 @@ func (w watchStream) created() *pb.WatchResponse {
 	return resp
 }
 
-// canceled reads until the server cancels a watch.
-func (w watchStream) canceled() *pb.WatchResponse {
+// awaitCanceled reads until the server cancels a watch.
+func (w watchStream) awaitCanceled() *pb.WatchResponse {
 	w.t.Helper()
 	for {
 		resp, err := w.Recv()
@@ -108,11 +108,11 @@ func TestWatches_slowClient(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Log: &log})
 		m := c.Members[0]
 		cl := client(t, m.ClientURL)
-		conn := raw(t, m.ClientURL, smallWindow())
+		conn := dialGRPC(t, m.ClientURL, smallWindow())
 
 		stream := openWatches(t.Context(), t, conn)
 		stream.create(&pb.WatchCreateRequest{Key: []byte("key-"), RangeEnd: []byte("key.")})
-		openWatches(t.Context(), t, raw(t, m.ClientURL)).create(&pb.WatchCreateRequest{Key: []byte("other")})
+		openWatches(t.Context(), t, dialGRPC(t, m.ClientURL)).create(&pb.WatchCreateRequest{Key: []byte("other")})
 
 		const revisions = 200
 		value := strings.Repeat("v", 10_000)
@@ -153,13 +153,13 @@ func TestWatches_slowClient(t *testing.T) {
 		if _, err := cl.Compact(testContext(t), last); err != nil {
 			t.Fatal(err)
 		}
-		if resp := stream.canceled(); resp.GetCompactRevision() != last {
+		if resp := stream.awaitCanceled(); resp.GetCompactRevision() != last {
 			t.Errorf("%v", resp)
 		}
 		wantCancelLogged(t, testcluster.HTTPClient(t, nil), m, &log, "slow", 1, map[string]any{"key": "key-", "range-end": "key.", "compact-revision": last, "level": "info"})
 
 		stream.create(&pb.WatchCreateRequest{Key: []byte("a\x00\""), StartRevision: 1})
-		stream.canceled()
+		stream.awaitCanceled()
 		wantCancelLogged(t, testcluster.HTTPClient(t, nil), m, &log, "compacted", 1, map[string]any{"key": `a\x00\"`, "revision": 0, "compact-revision": last})
 
 		if !strings.Contains(log.String(), `"message":"a watch fell behind`) {
@@ -180,13 +180,13 @@ func TestWatches_slowClient(t *testing.T) {
 }
 
 // A watch is canceled when its user loses read permission or gets a new password.
-func TestWatches_lostRight(t *testing.T) {
+func TestWatches_lostPermission(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 1, testcluster.Options{Log: &log})
 		m := c.Members[0]
 		setUpUsers(t, client(t, m.ClientURL))
-		conn := raw(t, m.ClientURL)
+		conn := dialGRPC(t, m.ClientURL)
 		root := userClient(t, "root", m.ClientURL)
 
 		stream := openWatches(withToken(testContext(t), login(t, conn, "alice")), t, conn)
@@ -196,13 +196,13 @@ func TestWatches_lostRight(t *testing.T) {
 		if _, err := root.RoleRevokePermission(testContext(t), "a", "shared", ""); err != nil {
 			t.Fatal(err)
 		}
-		stream.canceled()
+		stream.awaitCanceled()
 		wantCancelLogged(t, testcluster.HTTPClient(t, nil), m, &log, "denied", 1, map[string]any{"key": "shared", "range-end": nil, "user": "alice"})
 
 		if _, err := root.UserChangePassword(testContext(t), "alice", "another"); err != nil {
 			t.Fatal(err)
 		}
-		stream.canceled()
+		stream.awaitCanceled()
 		wantCancelLogged(t, testcluster.HTTPClient(t, nil), m, &log, "credentials", 1, map[string]any{"key": "a/1", "user": "alice"})
 
 		for user, want := range map[string]codes.Code{"poor": codes.PermissionDenied, "root": codes.OK} {
@@ -227,10 +227,10 @@ func TestWatches_revokedCertificate(t *testing.T) {
 		stream := openWatches(testContext(t), t, alice.ActiveConnection())
 		const watches = 1000
 		for i := range watches {
-			stream.ask(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "k%d", i)})
+			stream.sendCreate(&pb.WatchCreateRequest{Key: fmt.Appendf(nil, "k%d", i)})
 		}
 		for range watches {
-			stream.created()
+			stream.awaitCreated()
 		}
 
 		if _, err := conclavepb.NewPKIClient(root.ActiveConnection()).Revoke(testContext(t), &conclavepb.RevokeRequest{User: "alice"}); err != nil {

@@ -47,7 +47,7 @@ func (b *badWatch) send(reqs ...*pb.WatchRequest) {
 func (b *badWatch) create(r *pb.WatchCreateRequest) {
 	b.t.Helper()
 	b.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}})
-	b.take(fmt.Sprintf("create %q to %q at %d as %d", r.Key, r.RangeEnd, r.StartRevision, r.WatchId))
+	b.receive(fmt.Sprintf("create %q to %q at %d as %d", r.Key, r.RangeEnd, r.StartRevision, r.WatchId))
 }
 
 func (b *badWatch) cancel(id int64) {
@@ -55,8 +55,8 @@ func (b *badWatch) cancel(id int64) {
 	b.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}})
 }
 
-// take receives the next response and records it.
-func (b *badWatch) take(step string) {
+// receive receives the next response and records it.
+func (b *badWatch) receive(step string) {
 	b.t.Helper()
 	r, err := b.stream.Recv()
 	if err != nil {
@@ -73,7 +73,7 @@ func (b *badWatch) put(key string) {
 	}
 }
 
-func (b *badWatch) play() []string {
+func (b *badWatch) run() []string {
 	b.t.Helper()
 	for range 6 {
 		b.put("a")
@@ -88,7 +88,7 @@ func (b *badWatch) play() []string {
 	for _, start := range []int64{-1, math.MinInt64, 4, 1} {
 		b.create(&pb.WatchCreateRequest{Key: a, StartRevision: start})
 		if start > 0 {
-			b.take("compacted")
+			b.receive("compacted")
 		}
 	}
 
@@ -109,10 +109,10 @@ func (b *badWatch) play() []string {
 	b.send(&pb.WatchRequest{})                                                 // an empty request
 	b.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{}}) // ignored: a watch starts in the future
 	b.send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{}})
-	b.take("cancel 0 by saying nothing")
+	b.receive("cancel 0 by saying nothing")
 	for _, id := range []int64{-5, 100} {
 		b.cancel(id)
-		b.take(fmt.Sprint("cancel ", id))
+		b.receive(fmt.Sprint("cancel ", id))
 	}
 
 	b.create(&pb.WatchCreateRequest{Key: z, WatchId: 100})
@@ -120,10 +120,10 @@ func (b *badWatch) play() []string {
 		b.t.Fatal(err)
 	}
 	b.put("\xff") // only the open-ended range from z matches
-	b.take("after the client's end")
+	b.receive("after the client's end")
 
-	b.garbage("etcdserverpb.Watch/Watch")
-	b.garbage("etcdserverpb.Lease/LeaseKeepAlive")
+	b.sendGarbage("etcdserverpb.Watch/Watch")
+	b.sendGarbage("etcdserverpb.Lease/LeaseKeepAlive")
 	b.burst(10_000)
 	return b.lines
 }
@@ -138,8 +138,8 @@ func (rawBytes) Unmarshal(data []byte, v any) error {
 	return nil
 }
 
-// garbage sends malformed messages on streams of a method.
-func (b *badWatch) garbage(method string) {
+// sendGarbage sends malformed messages on streams of a method.
+func (b *badWatch) sendGarbage(method string) {
 	b.t.Helper()
 	for _, body := range [][]byte{{0xff}, {0, 0}, {0x0a, 0x7f, 1}, {0x0b, 0x0b}, {0x0a, 0x02, 0x0a, 0x05}} {
 		ctx, cancel := context.WithTimeout(b.t.Context(), serveTimeout)
@@ -193,7 +193,7 @@ func TestWatch_badInputAsEtcd(t *testing.T) {
 	s, _, etcdServer, _ := startBesideEtcd(t)
 	var transcripts [2][]string
 	for i, client := range []*clientv3.Client{s.Client(), etcdServer.Client()} {
-		transcripts[i] = (&badWatch{t: t, client: client}).play()
+		transcripts[i] = (&badWatch{t: t, client: client}).run()
 	}
 	compareTranscripts(t, transcripts[0], transcripts[1])
 }

@@ -16,11 +16,11 @@ import (
 
 // A rawWatch is one stream of watches, without the client's own handling.
 type rawWatch struct {
-	t      *testing.T
-	client *clientv3.Client
-	stream pb.Watch_WatchClient
-	end    context.CancelFunc
-	said   strings.Builder // the transcript
+	t          *testing.T
+	client     *clientv3.Client
+	stream     pb.Watch_WatchClient
+	cancel     context.CancelFunc
+	transcript strings.Builder // the transcript
 }
 
 func openWatch(t *testing.T, client *clientv3.Client) *rawWatch {
@@ -31,7 +31,7 @@ func openWatch(t *testing.T, client *clientv3.Client) *rawWatch {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &rawWatch{t: t, client: client, stream: stream, end: cancel}
+	return &rawWatch{t: t, client: client, stream: stream, cancel: cancel}
 }
 
 func (w *rawWatch) create(r *pb.WatchCreateRequest, responses int) {
@@ -42,20 +42,20 @@ func (w *rawWatch) create(r *pb.WatchCreateRequest, responses int) {
 // send sends a request and reads the expected number of responses.
 func (w *rawWatch) send(r *pb.WatchRequest, responses int) {
 	w.t.Helper()
-	fmt.Fprintf(&w.said, "%v\n", prototext.MarshalOptions{}.Format(r))
+	fmt.Fprintf(&w.transcript, "%v\n", prototext.MarshalOptions{}.Format(r))
 	if err := w.stream.Send(r); err != nil {
 		w.t.Fatal(err)
 	}
-	w.take(responses)
+	w.receive(responses)
 }
 
-// take receives and records responses, without the header fields that differ between servers.
-func (w *rawWatch) take(responses int) {
+// receive receives and records responses, without the header fields that differ between servers.
+func (w *rawWatch) receive(responses int) {
 	w.t.Helper()
 	for range responses {
 		resp, err := w.stream.Recv()
 		if err != nil {
-			w.t.Fatalf("%v after\n%s", err, w.said.String())
+			w.t.Fatalf("%v after\n%s", err, w.transcript.String())
 		}
 
 		resp.Header.MemberId = 0
@@ -70,7 +70,7 @@ func (w *rawWatch) take(responses int) {
 		if len(encoded) > 2000 {
 			encoded = encoded[:100]
 		}
-		fmt.Fprintf(&w.said, "  %d events, fragment %t, id %d, revision %d, created %t, canceled %t, compacted %d, %q: %x\n", len(resp.Events), resp.Fragment, resp.WatchId,
+		fmt.Fprintf(&w.transcript, "  %d events, fragment %t, id %d, revision %d, created %t, canceled %t, compacted %d, %q: %x\n", len(resp.Events), resp.Fragment, resp.WatchId,
 			resp.Header.Revision, resp.Created, resp.Canceled, resp.CompactRevision, resp.CancelReason, encoded)
 	}
 }
@@ -81,7 +81,7 @@ func (w *rawWatch) do(op clientv3.Op, responses int) {
 	if _, err := w.client.Do(w.t.Context(), op); err != nil {
 		w.t.Fatal(err)
 	}
-	w.take(responses)
+	w.receive(responses)
 }
 
 // playWatches runs a fixed series of watch requests, and returns the transcript. It fails if a fragment of a
@@ -136,7 +136,7 @@ func playWatches(t *testing.T, client *clientv3.Client, maxFragmentBytes int) st
 		}
 		events += len(resp.Events)
 	}
-	return w.said.String()
+	return w.transcript.String()
 }
 
 // Watches of one stream behave as in etcd: created, refused, canceled, replayed, filtered, compacted.

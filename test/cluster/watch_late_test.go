@@ -19,38 +19,38 @@ import (
 )
 
 const (
-	lateReaders = 10              // clients that read 5 MB each, repeatedly
-	lateRounds  = 20              // events, and progress after each
-	lateBound   = 2 * time.Second // for the slowest response, on a busy machine
+	latencyReaders  = 10              // clients that read 5 MB each, repeatedly
+	latencyRounds   = 20              // events, and progress after each
+	maxWatchLatency = 2 * time.Second // for the slowest response, on a busy machine
 )
 
 // secureBesideEtcd starts a member of conclave and one of etcd with the same certificates.
-func secureBesideEtcd(t *testing.T) (ours, theirs *solo) {
+func secureBesideEtcd(t *testing.T) (ours, theirs *singleMember) {
 	t.Helper()
-	ours = newSolo(t)
+	ours = newSingleMember(t)
 	ours.Proc = launch(t, "one", ours.Home, ours.static().argv()...)
 	ours.AwaitReady()
 
-	theirs = &solo{member: ours.other, dns: ours.dns}
+	theirs = &singleMember{member: ours.other, dns: ours.dns}
 	theirs.IP, theirs.Host = ours.IP, ours.IP // which is in the certificate
 	home := t.TempDir()
 	theirs.DataDir = filepath.Join(home, "data")
 	line := theirs.plain().set("listen-client-urls", theirs.ClientURL(), "advertise-client-urls", theirs.ClientURL(),
 		"cert-file", pkiFile(ours.member, "server.pem"), "key-file", pkiFile(ours.member, "server.pem"), // the file has the certificate and the key
 		"trusted-ca-file", pkiFile(ours.member, "client-ca.pem"), "client-cert-auth", "true")
-	argv := append([]string{realTool(t, "etcd")}, line.argv()[1:]...)
+	argv := append([]string{toolPath(t, "etcd")}, line.argv()[1:]...)
 	launch(t, "etcd", home, argv...).AwaitOutput(serveTimeout, "ready to serve client requests")
 	return ours, theirs
 }
 
-// lateness holds the sorted latencies of progress notifications and events.
-type lateness struct {
+// watchLatencies holds the sorted latencies of progress notifications and events.
+type watchLatencies struct {
 	progress, events []time.Duration
 	read             int64 // MB that the readers received meanwhile
 }
 
-// measureLate measures watch latencies while a server is under heavy read load.
-func measureLate(t *testing.T, s *solo) (l lateness) {
+// measureWatchLatency measures watch latencies while a server is under heavy read load.
+func measureWatchLatency(t *testing.T, s *singleMember) (l watchLatencies) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
@@ -65,7 +65,7 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 	var readers sync.WaitGroup
 	var readMB, completedReads atomic.Int64
 	ctx, stop := context.WithCancel(ctx)
-	for range lateReaders {
+	for range latencyReaders {
 		client := s.Client()
 		readers.Go(func() {
 			for ctx.Err() == nil {
@@ -87,32 +87,32 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 
 	var err error
 	testkit.UntilNoError(t, time.Minute, "all readers to read", func() error {
-		if completedReads.Load() < lateReaders {
+		if completedReads.Load() < latencyReaders {
 			return context.DeadlineExceeded
 		}
 		return nil
 	})
 	readMB.Store(0)
 
-	w := &lateWatch{t: t, answers: make(chan *pb.WatchResponse)}
+	w := &progressWatch{t: t, responses: make(chan *pb.WatchResponse)}
 	if w.stream, err = pb.NewWatchClient(s.Client().ActiveConnection()).Watch(ctx); err != nil {
 		t.Fatal(err)
 	}
 	w.create("k")
 	readers.Go(w.receive)
-	<-w.answers // created
+	<-w.responses // created
 
-	for range lateRounds {
+	for range latencyRounds {
 		put, err := writer.Put(ctx, "k", "v")
 		if err != nil {
 			t.Fatal(err)
 		}
 		begin := time.Now()
-		w.until(ctx, func(r *pb.WatchResponse) bool { return len(r.Events) > 0 })
+		w.await(ctx, func(r *pb.WatchResponse) bool { return len(r.Events) > 0 })
 		l.events = append(l.events, time.Since(begin))
 
 		begin = time.Now()
-		w.until(ctx, func(r *pb.WatchResponse) bool { return len(r.Events) == 0 && r.Header.Revision >= put.Header.Revision })
+		w.await(ctx, func(r *pb.WatchResponse) bool { return len(r.Events) == 0 && r.Header.Revision >= put.Header.Revision })
 		l.progress = append(l.progress, time.Since(begin))
 	}
 
@@ -122,14 +122,14 @@ func measureLate(t *testing.T, s *solo) (l lateness) {
 	return l
 }
 
-// lateWatch is a stream that asks for progress as kube-apiserver does.
-type lateWatch struct {
-	t       *testing.T
-	stream  pb.Watch_WatchClient
-	answers chan *pb.WatchResponse
+// progressWatch is a stream that asks for progress as kube-apiserver does.
+type progressWatch struct {
+	t         *testing.T
+	stream    pb.Watch_WatchClient
+	responses chan *pb.WatchResponse
 }
 
-func (w *lateWatch) create(key string) {
+func (w *progressWatch) create(key string) {
 	w.t.Helper()
 	r := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte(key)}}}
 	if err := w.stream.Send(r); err != nil {
@@ -138,24 +138,24 @@ func (w *lateWatch) create(key string) {
 }
 
 // receive forwards responses until the stream ends.
-func (w *lateWatch) receive() {
-	defer close(w.answers)
+func (w *progressWatch) receive() {
+	defer close(w.responses)
 	for {
 		r, err := w.stream.Recv()
 		if err != nil {
 			return
 		}
 		select {
-		case w.answers <- r:
+		case w.responses <- r:
 		case <-w.stream.Context().Done():
 			return
 		}
 	}
 }
 
-// until waits for a matching response. It requests progress every 100 ms, because etcd ignores the request while a
+// await waits for a matching response. It requests progress every 100 ms, because etcd ignores the request while a
 // watch lags.
-func (w *lateWatch) until(ctx context.Context, matches func(*pb.WatchResponse) bool) {
+func (w *progressWatch) await(ctx context.Context, matches func(*pb.WatchResponse) bool) {
 	w.t.Helper()
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
@@ -167,7 +167,7 @@ func (w *lateWatch) until(ctx context.Context, matches func(*pb.WatchResponse) b
 
 		for resend := false; !resend; {
 			select {
-			case r, ok := <-w.answers:
+			case r, ok := <-w.responses:
 				if !ok || ctx.Err() != nil {
 					w.t.Fatal("the stream has ended")
 				}
@@ -185,8 +185,8 @@ func (w *lateWatch) until(ctx context.Context, matches func(*pb.WatchResponse) b
 // etcd's, or within a fixed bound.
 func TestWatch_notLateUnderReads(t *testing.T) {
 	ours, theirs := secureBesideEtcd(t)
-	got := measureLate(t, ours)
-	want := measureLate(t, theirs)
+	got := measureWatchLatency(t, ours)
+	want := measureWatchLatency(t, theirs)
 	for _, x := range []struct {
 		what         string
 		ours, theirs []time.Duration
@@ -194,7 +194,7 @@ func TestWatch_notLateUnderReads(t *testing.T) {
 		last := len(x.ours) - 1
 		t.Logf("%s: median %v, at most %v; etcd: %v, %v (readers got %d MB, %d MB)", x.what,
 			x.ours[last/2], x.ours[last], x.theirs[last/2], x.theirs[last], got.read, want.read)
-		if limit := max(lateBound, 2*x.theirs[last]); x.ours[last] > limit {
+		if limit := max(maxWatchLatency, 2*x.theirs[last]); x.ours[last] > limit {
 			t.Errorf("%s took %v, want at most %v", x.what, x.ours[last], limit)
 		}
 	}

@@ -76,7 +76,7 @@ func TestMetrics_watchesAsEtcds(t *testing.T) {
 		awaitMetrics("another stream", 4, 2, 4)
 
 		for _, stream := range []*rawWatch{w, secondStream} {
-			stream.end()
+			stream.cancel()
 		}
 		awaitMetrics("nobody watches", 4, 0, 0)
 	}

@@ -59,7 +59,7 @@ var leaderCalls = map[string]func(ctx context.Context, t *testing.T, url string)
 		return errors.Join(first.Err(), ctx.Err())
 	},
 	"keep-alive": func(ctx context.Context, t *testing.T, url string) error {
-		stream, err := pb.NewLeaseClient(raw(t, url)).LeaseKeepAlive(ctx)
+		stream, err := pb.NewLeaseClient(dialGRPC(t, url)).LeaseKeepAlive(ctx)
 		if err != nil {
 			return err
 		}
@@ -98,7 +98,7 @@ var leaderCalls = map[string]func(ctx context.Context, t *testing.T, url string)
 // isolateUntilLeaderless returns when the member refuses a read that requires a leader.
 func isolateUntilLeaderless(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) {
 	t.Helper()
-	kv := pb.NewKVClient(raw(t, m.ClientURL)) // etcd's client would retry
+	kv := pb.NewKVClient(dialGRPC(t, m.ClientURL)) // etcd's client would retry
 	ctx := clientv3.WithRequireLeader(testContext(t))
 
 	c.Isolate(m.Index)

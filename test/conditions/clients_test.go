@@ -40,7 +40,7 @@ type load struct {
 	small   []*series
 	large   series
 
-	sending  context.Context // requests start until it is canceled
+	sendCtx  context.Context // requests start until it is canceled
 	cancel   context.CancelFunc
 	requests sync.WaitGroup
 
@@ -65,7 +65,7 @@ func newLoad(c *cluster, stopped target) *load {
 		}
 	}
 
-	l.sending, l.cancel = context.WithCancel(c.t.Context())
+	l.sendCtx, l.cancel = context.WithCancel(c.t.Context())
 	c.t.Cleanup(l.stop)
 	return l
 }
@@ -92,7 +92,7 @@ func (l *load) repeat(name string, request func() error) {
 
 	l.requests.Go(func() {
 		time.Sleep(offset)
-		for range wait.Every(l.sending, requestInterval) {
+		for range wait.Every(l.sendCtx, requestInterval) {
 			l.requests.Go(func() { s.record(request) })
 		}
 	})
@@ -102,11 +102,11 @@ func (l *load) repeat(name string, request func() error) {
 func (l *load) startLargePuts() {
 	l.large.name = "large puts"
 	l.requests.Go(func() {
-		for i := 0; l.sending.Err() == nil; i++ {
+		for i := 0; l.sendCtx.Err() == nil; i++ {
 			next := time.Now().Add(largeInterval)
 			client := l.clients[i%len(l.clients)]
 			l.large.record(func() error { return l.put(client, largeSize, largeTimeout) })
-			wait.For(l.sending, time.Until(next))
+			wait.For(l.sendCtx, time.Until(next))
 		}
 	})
 }

@@ -25,11 +25,11 @@ var (
 )
 
 const (
-	settleTime = 2 * time.Second  // for a new cluster, before the row
-	rowTime    = 20 * time.Second // at least
-	calmTime   = 3 * time.Second  // before and after each action and pause
-	downTime   = 6 * time.Second  // of a stopped member
-	stopGrace  = 10 * time.Second // from SIGTERM to SIGKILL
+	settleTime  = 2 * time.Second  // for a new cluster, before the row
+	rowTime     = 20 * time.Second // at least
+	quietPeriod = 3 * time.Second  // before and after each action and pause
+	downTime    = 6 * time.Second  // of a stopped member
+	stopGrace   = 10 * time.Second // from SIGTERM to SIGKILL
 
 	backlogWrites = 3000
 )
@@ -109,7 +109,7 @@ func measure(t *testing.T, conditions row, s system) *result {
 	firstTerm := c.term()
 
 	r.impair()
-	r.play()
+	r.execute()
 	r.heal()
 
 	r.result.elections = c.term() - firstTerm
@@ -126,15 +126,15 @@ func measure(t *testing.T, conditions row, s system) *result {
 	return &r.result
 }
 
-// note logs a step with its time, to compare with the members' logs.
-func (r *run) note(format string, args ...any) {
+// logStep logs a step with its time, to compare with the members' logs.
+func (r *run) logStep(format string, args ...any) {
 	r.t.Helper()
 	r.t.Log(time.Now().Format("15:04:05.000"), fmt.Sprintf(format, args...))
 }
 
 // impair applies the conditions that last for the entire row.
 func (r *run) impair() {
-	r.note("start; clients 1 to 3 belong to %s (the leader), %s and %s", r.members[0].Name, r.members[1].Name, r.members[2].Name)
+	r.logStep("start; clients 1 to 3 belong to %s (the leader), %s and %s", r.members[0].Name, r.members[1].Name, r.members[2].Name)
 	if r.row.distant {
 		r.network.SetLinksOf(r.selected(follower)[0].machine, r.row.link)
 	} else {
@@ -146,8 +146,8 @@ func (r *run) impair() {
 	}
 }
 
-// play runs the clients, and meanwhile the row's action and pauses.
-func (r *run) play() {
+// execute runs the clients, and meanwhile the row's action and pauses.
+func (r *run) execute() {
 	if r.row.action == rollingRestart {
 		r.interrupt(r.selected(follower)[0], r.writeBacklog)
 	}
@@ -158,7 +158,7 @@ func (r *run) play() {
 		r.load.startLargePuts()
 	}
 	if !r.row.idle {
-		time.Sleep(calmTime)
+		time.Sleep(quietPeriod)
 	}
 
 	if r.row.action != "" {
@@ -166,11 +166,11 @@ func (r *run) play() {
 	}
 
 	for range r.row.pauses {
-		r.note("pause on %s", r.row.paused)
+		r.logStep("pause on %s", r.row.paused)
 		for _, m := range r.selected(r.row.paused) {
 			m.machine.Disk.Pause(r.row.pause)
 		}
-		time.Sleep(r.row.pause + calmTime)
+		time.Sleep(r.row.pause + quietPeriod)
 	}
 
 	time.Sleep(time.Until(end))
@@ -179,7 +179,7 @@ func (r *run) play() {
 
 // interrupt stops a member while meanwhile runs.
 func (r *run) interrupt(m *member, meanwhile func()) {
-	r.note("%s of %s", r.row.action, m.Name)
+	r.logStep("%s of %s", r.row.action, m.Name)
 	switch {
 	case !m.Process.Running():
 		r.countExit(m)
@@ -187,15 +187,15 @@ func (r *run) interrupt(m *member, meanwhile func()) {
 		m.Process.Kill()
 	default:
 		if err := m.Process.Stop(stopGrace); err != nil {
-			r.note("killed %s: %v", m.Name, err)
+			r.logStep("killed %s: %v", m.Name, err)
 		}
 	}
 
 	meanwhile()
 
-	r.note("starting %s", m.Name)
+	r.logStep("starting %s", m.Name)
 	r.start(m)
-	time.Sleep(calmTime)
+	time.Sleep(quietPeriod)
 }
 
 // writeBacklog writes one key at a time, so that each needs a log entry.
@@ -209,7 +209,7 @@ func (r *run) writeBacklog() {
 
 // heal removes the conditions, restarts members that have exited, and waits until all serve.
 func (r *run) heal() {
-	r.note("end")
+	r.logStep("end")
 	r.network.SetLinks(slowhost.Link{})
 
 	for _, m := range r.members {
@@ -227,7 +227,7 @@ func (r *run) heal() {
 }
 
 func (r *run) countExit(m *member) {
-	r.note("%s has exited (%s):\n%s", m.Name, m.Process.Cmd.ProcessState, testproc.Tail(m.Process.Output(), 3))
+	r.logStep("%s has exited (%s):\n%s", m.Name, m.Process.Cmd.ProcessState, testproc.Tail(m.Process.Output(), 3))
 	r.result.exits++
 }
 

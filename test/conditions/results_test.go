@@ -20,8 +20,8 @@ type series struct {
 }
 
 type request struct {
-	began, ended time.Time
-	err          error
+	start, end time.Time
+	err        error
 }
 
 func (s *series) record(send func() error) {
@@ -48,9 +48,9 @@ func (s *series) longestWait() (longest time.Duration) {
 	var served time.Time
 	for _, r := range slices.Backward(s.requests) {
 		if r.err == nil || served.IsZero() {
-			served = r.ended
+			served = r.end
 		}
-		longest = max(longest, served.Sub(r.began))
+		longest = max(longest, served.Sub(r.start))
 	}
 	return longest
 }

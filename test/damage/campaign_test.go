@@ -20,13 +20,13 @@ import (
 )
 
 var (
-	faults  = flag.Int("faults", 0, "run cases until this many faults are injected, instead of -seeds")
-	first   = flag.Uint64("first", 1, "seed of the first case of -faults")
-	seeds   = flag.String("seeds", "1,2,3", "the cases to run; only the first with -short")
-	atOnce  = flag.Int("at-once", 5, "cases that run at the same time")
-	etcd    = flag.String("etcd", "", "damage the state files of this etcd binary, and only count the outcomes")
-	timeout = flag.Duration("step-timeout", 40*time.Second, "time limit for anything that must happen")
-	keep    = flag.Bool("keep", false, "keep the files and logs of failed cases, and of all cases of -seeds")
+	faults      = flag.Int("faults", 0, "run cases until this many faults are injected, instead of -seeds")
+	first       = flag.Uint64("first", 1, "seed of the first case of -faults")
+	seeds       = flag.String("seeds", "1,2,3", "the cases to run; only the first with -short")
+	concurrency = flag.Int("at-once", 5, "cases that run at the same time")
+	etcd        = flag.String("etcd", "", "damage the state files of this etcd binary, and only count the outcomes")
+	timeout     = flag.Duration("step-timeout", 40*time.Second, "time limit for anything that must happen")
+	keep        = flag.Bool("keep", false, "keep the files and logs of failed cases, and of all cases of -seeds")
 )
 
 func plans(t *testing.T) (all []plan) {
@@ -70,7 +70,7 @@ func TestCampaign(t *testing.T) {
 		workers sync.WaitGroup
 		mu      sync.Mutex
 		results []result
-		slots   = make(chan struct{}, *atOnce)
+		slots   = make(chan struct{}, *concurrency)
 	)
 
 	for _, lane := range byLane {
@@ -110,12 +110,12 @@ func TestCampaign(t *testing.T) {
 func report(t *testing.T, r result, dir string, took time.Duration) {
 	text := fmt.Sprintf("%q in %.1fs: %v%s", r.outcomes, took.Seconds(), r.plan, r.detail)
 	if *keep && (r.failed() || *faults == 0) {
-		kept := got(os.MkdirTemp("", fmt.Sprint("damage-", r.seed, "-"))) //nolint:usetesting // the files must outlive the test
-		must(got(diskdamage.ReadImage(dir)).Write(kept))
+		kept := mustValue(os.MkdirTemp("", fmt.Sprint("damage-", r.seed, "-"))) //nolint:usetesting // the files must outlive the test
+		must(mustValue(diskdamage.ReadImage(dir)).Write(kept))
 		text += "\n  files: " + kept
 	}
 	// With -etcd, outcomes are only counted, unless the case itself is broken.
-	if r.failed() && (!r.etcd || r.outcomes[0] == broken) {
+	if r.failed() && (!r.etcd || r.outcomes[0] == outcomeTestError) {
 		t.Error(text)
 	} else {
 		t.Log(text)

@@ -53,7 +53,7 @@ type member struct {
 func newMembers(v variant, binary, dir string) (members []*member) {
 	scheme := map[bool]string{false: "https", true: "http"}[v.etcd]
 	for i := range v.size {
-		host := got(testproc.NewHost(fmt.Sprint("m", i+1), dir, scheme))
+		host := mustValue(testproc.NewHost(fmt.Sprint("m", i+1), dir, scheme))
 		host.Program = binary
 		host.Home = "" // -etcd may be a relative path
 		host.DataDir = filepath.Join(dir, host.Name)
@@ -70,7 +70,7 @@ func newMembers(v variant, binary, dir string) (members []*member) {
 		}
 		m.Args = append(m.Args, "--cluster-secret-file", filepath.Join(dir, "secret"), "--host-key-file", m.DataDir+".key",
 			"--election-timeout", "500", "--scrub-interval", "400ms", fmt.Sprint("--compress-values=", v.compressed))
-		if !v.wholeLog {
+		if !v.fullLog {
 			m.Args = append(m.Args, "--snapshot-count", "50", "--snapshot-catchup-entries", "40")
 		}
 	}
@@ -95,8 +95,8 @@ func halt(sig syscall.Signal, members ...*member) {
 	}
 }
 
-// frozen calls f while no thread of the member runs.
-func (m *member) frozen(f func()) {
+// whilePaused calls f while no thread of the member runs.
+func (m *member) whilePaused(f func()) {
 	defer m.Process.Signal(syscall.SIGCONT)
 	must(m.Process.Pause())
 	f()
@@ -113,7 +113,7 @@ func (m *member) dial(config *tls.Config) *grpc.ClientConn {
 	if config != nil {
 		creds = credentials.NewTLS(config)
 	}
-	return got(grpc.NewClient("passthrough:///"+m.ClientAddr(), grpc.WithTransportCredentials(creds), grpc.WithNoProxy(), testproc.ReconnectQuickly))
+	return mustValue(grpc.NewClient("passthrough:///"+m.ClientAddr(), grpc.WithTransportCredentials(creds), grpc.WithNoProxy(), testproc.ReconnectQuickly))
 }
 
 func (m *member) kv() pb.KVClient                   { return pb.NewKVClient(m.conn) }

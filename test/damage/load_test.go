@@ -50,7 +50,7 @@ func (l *load) write(ctx context.Context, m *member, condition *mvccpb.KeyValue)
 		return err
 	}
 	if !resp.GetSucceeded() {
-		return wrong("the compare with the value of %s failed", condition.GetKey())
+		return wrongAnswerf("the compare with the value of %s failed", condition.GetKey())
 	}
 	return l.record(resp.GetHeader().GetRevision(), n)
 }
@@ -60,7 +60,7 @@ func (l *load) record(revision int64, n uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if recorded, ok := l.written[revision]; (ok && recorded != n) || n > l.issued {
-		return wrong("revision %d is write %d, but was write %d", revision, n, recorded)
+		return wrongAnswerf("revision %d is write %d, but was write %d", revision, n, recorded)
 	}
 	l.written[revision] = n
 	return nil
@@ -77,7 +77,7 @@ func (l *load) observe(kv *mvccpb.KeyValue) error {
 	var n uint64
 	fmt.Sscan(string(kv.Value), &n)
 	if want := loadWrite(n); !bytes.Equal(kv.Key, want.Key) || !bytes.Equal(kv.Value, want.Value) {
-		return wrong("nobody wrote %v", kv)
+		return wrongAnswerf("nobody wrote %v", kv)
 	}
 	return l.record(kv.ModRevision, n)
 }
@@ -100,7 +100,7 @@ func (l *load) checkNewest(ctx context.Context, m *member) error {
 
 	for revision, n := range known {
 		if key := fmt.Sprint(loadPrefix, n%loadKeys); newest[key] < revision {
-			return wrong("%s is at revision %d, but was written at revision %d", key, newest[key], revision)
+			return wrongAnswerf("%s is at revision %d, but was written at revision %d", key, newest[key], revision)
 		}
 	}
 	return nil
@@ -121,7 +121,7 @@ func (l *load) checkHistory(first int64) probe {
 		request := &pb.WatchCreateRequest{Key: []byte(loadPrefix), RangeEnd: []byte(loadEnd), StartRevision: first}
 		return watch(ctx, m, request, func(e *mvccpb.Event) (bool, error) {
 			if e.Kv.ModRevision != next {
-				return false, wrong("an event at revision %d, want %d", e.Kv.ModRevision, next)
+				return false, wrongAnswerf("an event at revision %d, want %d", e.Kv.ModRevision, next)
 			}
 			next++
 			return next > last, l.observe(e.Kv)

@@ -32,71 +32,71 @@ const (
 )
 
 var (
-	dataKey  = regexp.MustCompile(dataPrefix + `\d{3}`)
-	errWrong = errors.New("wrong answer")
+	dataKey        = regexp.MustCompile(dataPrefix + `\d{3}`)
+	errWrongAnswer = errors.New("wrong answer")
 )
 
-func wrong(format string, args ...any) error {
-	return fmt.Errorf("%w: %.600s", errWrong, fmt.Sprintf(format, args...))
+func wrongAnswerf(format string, args ...any) error {
+	return fmt.Errorf("%w: %.600s", errWrongAnswer, fmt.Sprintf(format, args...))
 }
 
-// judge turns an error that makes a claim about the data, such as "user not found", into a wrong answer.
-func judge(err error) error {
+// classifyError turns an error that makes a claim about the data, such as "user not found", into a wrong answer.
+func classifyError(err error) error {
 	switch status.Code(err) {
 	case codes.NotFound, codes.OutOfRange, codes.PermissionDenied, codes.InvalidArgument, codes.FailedPrecondition, codes.Unauthenticated:
-		return wrong("%v", err)
+		return wrongAnswerf("%v", err)
 	default:
 		return err
 	}
 }
 
-// A probe sends requests to one member. It returns nil, the member's error, or errWrong.
+// A probe sends requests to one member. It returns nil, the member's error, or errWrongAnswer.
 type probe func(context.Context, *member) error
 
-// A question is a query whose result never changes after the template is prepared.
-type question func(context.Context, *member) (string, error)
+// A query is a query whose result never changes after the template is prepared.
+type query func(context.Context, *member) (string, error)
 
-func (t *template) questions() map[string]question {
-	questions := map[string]question{"users": askUsers, "leases": askLeases, "members": askMembers}
+func (t *template) queries() map[string]query {
+	questions := map[string]query{"users": queryUsers, "leases": queryLeases, "members": queryMembers}
 	if !t.etcd {
-		questions["certificates"] = askCertificates
-		questions["access"] = t.askAccess
+		questions["certificates"] = queryCertificates
+		questions["access"] = t.queryAccess
 	}
 	return questions
 }
 
-func askUsers(ctx context.Context, m *member) (answer string, err error) {
+func queryUsers(ctx context.Context, m *member) (answer string, err error) {
 	auth := pb.NewAuthClient(m.conn)
 	err = catch(func() {
-		answer = fmt.Sprint(got(auth.UserList(ctx, &pb.AuthUserListRequest{})).GetUsers(), got(auth.RoleList(ctx, &pb.AuthRoleListRequest{})).GetRoles())
-		state := got(auth.AuthStatus(ctx, &pb.AuthStatusRequest{}))
+		answer = fmt.Sprint(mustValue(auth.UserList(ctx, &pb.AuthUserListRequest{})).GetUsers(), mustValue(auth.RoleList(ctx, &pb.AuthRoleListRequest{})).GetRoles())
+		state := mustValue(auth.AuthStatus(ctx, &pb.AuthStatusRequest{}))
 		for _, name := range users {
-			answer += fmt.Sprint(state.GetEnabled(), state.GetAuthRevision(), got(auth.UserGet(ctx, &pb.AuthUserGetRequest{Name: name})).GetRoles(),
-				got(auth.RoleGet(ctx, &pb.AuthRoleGetRequest{Role: name})).GetPerm())
+			answer += fmt.Sprint(state.GetEnabled(), state.GetAuthRevision(), mustValue(auth.UserGet(ctx, &pb.AuthUserGetRequest{Name: name})).GetRoles(),
+				mustValue(auth.RoleGet(ctx, &pb.AuthRoleGetRequest{Role: name})).GetPerm())
 			if state.GetEnabled() {
-				got(auth.Authenticate(ctx, &pb.AuthenticateRequest{Name: name, Password: "password of " + name}))
+				mustValue(auth.Authenticate(ctx, &pb.AuthenticateRequest{Name: name, Password: "password of " + name}))
 			}
 		}
 	})
 	return answer, err
 }
 
-func askLeases(ctx context.Context, m *member) (string, error) {
+func queryLeases(ctx context.Context, m *member) (string, error) {
 	var lines []string
 	err := catch(func() {
 		c := pb.NewLeaseClient(m.conn)
-		for _, l := range got(c.LeaseLeases(ctx, &pb.LeaseLeasesRequest{})).GetLeases() {
-			lease := got(c.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: l.GetID(), Keys: true}))
+		for _, l := range mustValue(c.LeaseLeases(ctx, &pb.LeaseLeasesRequest{})).GetLeases() {
+			lease := mustValue(c.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: l.GetID(), Keys: true}))
 			lines = append(lines, fmt.Sprintf("%d %d %s", l.GetID(), lease.GetGrantedTTL(), slices.SortedFunc(slices.Values(lease.GetKeys()), bytes.Compare)))
 		}
 	})
 	return sortedLines(lines), err
 }
 
-func askMembers(ctx context.Context, m *member) (string, error) {
+func queryMembers(ctx context.Context, m *member) (string, error) {
 	list, err := pb.NewClusterClient(m.conn).MemberList(ctx, &pb.MemberListRequest{Linearizable: true})
 	if id := list.GetHeader().GetMemberId(); err == nil && id != m.id {
-		return "", wrong("its ID is %x, want %x", id, m.id)
+		return "", wrongAnswerf("its ID is %x, want %x", id, m.id)
 	}
 	lines := []string{fmt.Sprint(list.GetHeader().GetClusterId())}
 	for _, e := range list.GetMembers() {
@@ -105,7 +105,7 @@ func askMembers(ctx context.Context, m *member) (string, error) {
 	return sortedLines(lines), err
 }
 
-func askCertificates(ctx context.Context, m *member) (string, error) {
+func queryCertificates(ctx context.Context, m *member) (string, error) {
 	list, err := conclavepb.NewPKIClient(m.conn).List(ctx, &conclavepb.ListRequest{})
 	var lines []string
 	for _, c := range list.GetCertificates() {
@@ -116,8 +116,8 @@ func askCertificates(ctx context.Context, m *member) (string, error) {
 	return sortedLines(lines), err
 }
 
-// askAccess checks that a user can read only her keys, and only with her valid certificate.
-func (t *template) askAccess(ctx context.Context, m *member) (string, error) {
+// queryAccess checks that a user can read only her keys, and only with her valid certificate.
+func (t *template) queryAccess(ctx context.Context, m *member) (string, error) {
 	read := func(config *tls.Config, key string) error {
 		conn := m.dial(config)
 		defer conn.Close()
@@ -125,7 +125,7 @@ func (t *template) askAccess(ctx context.Context, m *member) (string, error) {
 		return err
 	}
 	if read(t.revoked, "alice/key") == nil || read(t.alice, "bob/key") == nil {
-		return "", wrong("a forbidden read succeeded")
+		return "", wrongAnswerf("a forbidden read succeeded")
 	}
 	return "", read(t.alice, "alice/key")
 }
@@ -134,8 +134,8 @@ func sortedLines(lines []string) string {
 	return strings.Join(slices.Sorted(slices.Values(lines)), "\n")
 }
 
-// at returns the keys at a revision, in their order.
-func (t *template) at(revision int64) []*mvccpb.KeyValue {
+// keysAt returns the keys at a revision, in their order.
+func (t *template) keysAt(revision int64) []*mvccpb.KeyValue {
 	live := map[string]*mvccpb.KeyValue{}
 	for _, e := range t.history {
 		if e.Kv.ModRevision > revision {
@@ -150,15 +150,15 @@ func (t *template) at(revision int64) []*mvccpb.KeyValue {
 
 func (t *template) lastRevision() int64 { return t.history[len(t.history)-1].Kv.ModRevision }
 
-// after returns the events after a revision.
-func (t *template) after(revision int64) []*mvccpb.Event {
+// eventsAfter returns the events after a revision.
+func (t *template) eventsAfter(revision int64) []*mvccpb.Event {
 	return t.history[slices.IndexFunc(t.history, func(e *mvccpb.Event) bool { return e.Kv.ModRevision > revision }):]
 }
 
 // readable returns every version of a key that a client can read at floor or later.
 func (t *template) readable(floor int64) []*mvccpb.KeyValue {
-	versions := t.at(floor)
-	for _, e := range t.after(floor) {
+	versions := t.keysAt(floor)
+	for _, e := range t.eventsAfter(floor) {
 		if e.Type == mvccpb.Event_PUT {
 			versions = append(versions, e.Kv)
 		}
@@ -174,14 +174,14 @@ func checkRange(request *pb.RangeRequest, want ...*mvccpb.KeyValue) probe {
 		}
 
 		if len(resp.GetKvs()) != len(want) || resp.GetCount() != int64(len(want)) {
-			return wrong("%d keys and the count %d, want %d", len(resp.GetKvs()), resp.GetCount(), len(want))
+			return wrongAnswerf("%d keys and the count %d, want %d", len(resp.GetKvs()), resp.GetCount(), len(want))
 		}
 		for i, kv := range resp.GetKvs() {
 			if request.GetKeysOnly() && bytes.Equal(kv.Key, want[i].Key) && kv.ModRevision == want[i].ModRevision {
 				continue
 			}
 			if !proto.Equal(kv, want[i]) {
-				return wrong("%.250v, want %.250v", kv, want[i])
+				return wrongAnswerf("%.250v, want %.250v", kv, want[i])
 			}
 		}
 		return nil
@@ -202,7 +202,7 @@ func watch(ctx context.Context, m *member, request *pb.WatchCreateRequest, visit
 		case err != nil:
 			return err
 		case resp.GetCompactRevision() != 0:
-			return wrong("revision %d is compacted", resp.GetCompactRevision())
+			return wrongAnswerf("revision %d is compacted", resp.GetCompactRevision())
 		case resp.GetCanceled():
 			return fmt.Errorf("the watch was canceled: %s", resp.GetCancelReason())
 		}
@@ -217,11 +217,11 @@ func watch(ctx context.Context, m *member, request *pb.WatchCreateRequest, visit
 
 func (t *template) checkWatch(floor int64) probe {
 	return func(ctx context.Context, m *member) error {
-		want := t.after(floor)
+		want := t.eventsAfter(floor)
 		request := &pb.WatchCreateRequest{Key: []byte(dataPrefix), RangeEnd: []byte(dataEnd), StartRevision: floor + 1, PrevKv: true}
 		return watch(ctx, m, request, func(e *mvccpb.Event) (bool, error) {
 			if !proto.Equal(e, want[0]) {
-				return false, wrong("%.250v, want %.250v", e, want[0])
+				return false, wrongAnswerf("%.250v, want %.250v", e, want[0])
 			}
 			want = want[1:]
 			return len(want) == 0, nil
@@ -242,7 +242,7 @@ func (t *template) checkSnapshot(floor int64) probe {
 
 		records, err := diskdamage.LiveRecords(file.Bytes())
 		if err != nil {
-			return wrong("%v", err)
+			return wrongAnswerf("%v", err)
 		}
 
 		name := func(kv *mvccpb.KeyValue) string { return fmt.Sprint(string(kv.Key), "@", kv.ModRevision) }
@@ -250,7 +250,7 @@ func (t *template) checkSnapshot(floor int64) probe {
 		for _, rec := range records {
 			if kv := new(mvccpb.KeyValue); rec.Bucket == "key" {
 				if err := proto.Unmarshal(rec.Value, kv); err != nil {
-					return wrong("record %q: %v", rec.Key, err)
+					return wrongAnswerf("record %q: %v", rec.Key, err)
 				}
 				found[name(kv)] = kv
 			}
@@ -258,7 +258,7 @@ func (t *template) checkSnapshot(floor int64) probe {
 
 		for _, want := range t.readable(floor) {
 			if kv := found[name(want)]; !proto.Equal(kv, want) {
-				return wrong("%.250v, want %.250v", kv, want)
+				return wrongAnswerf("%.250v, want %.250v", kv, want)
 			}
 		}
 		return nil
@@ -269,19 +269,19 @@ func (t *template) checkSnapshot(floor int64) probe {
 func (t *template) probes(floor int64) map[string]probe {
 	from, to, last := []byte(dataPrefix), []byte(dataEnd), t.lastRevision()
 	probes := map[string]probe{
-		"range":              checkRange(&pb.RangeRequest{Key: from, RangeEnd: to}, t.at(last)...),
-		"range of keys":      checkRange(&pb.RangeRequest{Key: from, RangeEnd: to, KeysOnly: true}, t.at(last)...),
-		"range of history":   checkRange(&pb.RangeRequest{Key: from, RangeEnd: to, Revision: floor}, t.at(floor)...),
-		"serializable range": checkRange(&pb.RangeRequest{Key: from, RangeEnd: to, Serializable: true}, t.at(last)...),
+		"range":              checkRange(&pb.RangeRequest{Key: from, RangeEnd: to}, t.keysAt(last)...),
+		"range of keys":      checkRange(&pb.RangeRequest{Key: from, RangeEnd: to, KeysOnly: true}, t.keysAt(last)...),
+		"range of history":   checkRange(&pb.RangeRequest{Key: from, RangeEnd: to, Revision: floor}, t.keysAt(floor)...),
+		"serializable range": checkRange(&pb.RangeRequest{Key: from, RangeEnd: to, Serializable: true}, t.keysAt(last)...),
 		"watch":              t.checkWatch(floor),
 		"whole snapshot":     t.checkSnapshot(floor),
 	}
 
-	for name, ask := range t.questions() {
+	for name, ask := range t.queries() {
 		probes[name] = func(ctx context.Context, m *member) error {
 			answer, err := ask(ctx, m)
-			if err == nil && answer != t.answers[name] {
-				return wrong("%q, want %q", answer, t.answers[name])
+			if err == nil && answer != t.wantResults[name] {
+				return wrongAnswerf("%q, want %q", answer, t.wantResults[name])
 			}
 			return err
 		}

@@ -13,32 +13,32 @@ import (
 type variant struct {
 	size       int
 	compressed bool
-	wholeLog   bool // the log begins at entry 1, so a member can rebuild its state alone
+	fullLog    bool // the log begins at entry 1, so a member can rebuild its state alone
 	etcd       bool
 }
 
 // Each of the lanes prepares one cluster, and runs its cases on copies of it.
 var lanes = []variant{
 	{size: 3}, {size: 3, compressed: true}, {size: 3}, {size: 1},
-	{size: 3}, {size: 3, compressed: true}, {size: 3}, {size: 3, wholeLog: true},
+	{size: 3}, {size: 3, compressed: true}, {size: 3}, {size: 3, fullLog: true},
 }
 
 // The states of a member when it is damaged.
 const (
-	cold    = "cluster stopped"
-	stopped = "stopped"
-	killed  = "killed under load"
-	running = "running"
+	clusterStopped = "cluster stopped"
+	stopped        = "stopped"
+	killed         = "killed under load"
+	running        = "running"
 )
 
 // The members that are damaged.
 const (
-	leader     = "leader"
-	follower   = "follower"
-	two        = "two members"
-	three      = "three members"
-	everywhere = "same record everywhere"
-	single     = "single member"
+	leader       = "leader"
+	follower     = "follower"
+	twoMembers   = "two members"
+	threeMembers = "three members"
+	everywhere   = "same record everywhere"
+	singleMember = "single member"
 )
 
 const (
@@ -67,8 +67,8 @@ func laneOf(seed uint64) int { return int(seed % uint64(len(lanes))) }
 func newPlan(seed uint64, etcd bool) plan {
 	r := rand.New(rand.NewPCG(seed, 0))
 	p := plan{variant: lanes[laneOf(seed)], seed: seed}
-	p.state = pick(r, cold, stopped, killed, killed, running, running)
-	p.victims = pick(r, leader, leader, leader, follower, follower, follower, two, two, three, three, everywhere)
+	p.state = pick(r, clusterStopped, stopped, killed, killed, running, running)
+	p.victims = pick(r, leader, leader, leader, follower, follower, follower, twoMembers, twoMembers, threeMembers, threeMembers, everywhere)
 	p.compares = r.IntN(2) == 0
 	p.maintenance = pick(r, "", "", "", "compact", "defragment")
 	p.restarts = r.IntN(5) == 0 || p.state == running
@@ -78,10 +78,10 @@ func newPlan(seed uint64, etcd bool) plan {
 		p.victims = pick(r, leader, follower)
 	}
 	if p.size == 1 {
-		p.victims = single
+		p.victims = singleMember
 	}
 
-	for range max(1, map[string]int{two: 2, three: 3, everywhere: 3}[p.victims]) {
+	for range max(1, map[string]int{twoMembers: 2, threeMembers: 3, everywhere: 3}[p.victims]) {
 		f := diskdamage.Fault{Seed: r.Uint64(), Aimed: r.IntN(2) == 0, Kind: pick(r, flipped, flipped, flipped, diskdamage.Zeroed, diskdamage.Misdirected, diskdamage.Stale, diskdamage.Truncated)}
 		f.Class = pick(r, stateFile, stateFile, stateFile, segment, voteFile, otherFile, otherFile, otherFile)
 		if f.Aimed {

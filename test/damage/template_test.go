@@ -39,22 +39,22 @@ type template struct {
 
 	root, alice, revoked *tls.Config // nil for etcd
 
-	history   []*mvccpb.Event // of the keys below dataPrefix, with their previous values
-	compacted int64
-	answers   map[string]string // the undamaged cluster's response to each question
+	history     []*mvccpb.Event // of the keys below dataPrefix, with their previous values
+	compacted   int64
+	wantResults map[string]string // the undamaged cluster's response to each question
 }
 
-// got returns v, and aborts the case if err is not nil.
-func got[T any](v T, err error) T {
+// mustValue returns v, and aborts the case if err is not nil.
+func mustValue[T any](v T, err error) T {
 	must(err)
 	return v
 }
 
 func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
-	t := &template{variant: v, dir: dir, members: newMembers(v, binary, dir), images: map[*member][]diskdamage.Image{}, answers: map[string]string{}}
+	t := &template{variant: v, dir: dir, members: newMembers(v, binary, dir), images: map[*member][]diskdamage.Image{}, wantResults: map[string]string{}}
 	defer t.shutDown()
 
-	secret := got(vault.NewSecret(time.Now()))
+	secret := mustValue(vault.NewSecret(time.Now()))
 	must(secret.Write(filepath.Join(dir, "secret")))
 	for _, m := range t.members {
 		must(m.Start())
@@ -68,7 +68,7 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 		var ca *certificate.Authority
 		must(testproc.Poll(*timeout, func() (err error) { ca, err = pki.OpenClientAuthority(t.members[0].DataDir, secret); return err }))
 		t.root = clientTLS(ca, func(csr []byte) []byte {
-			return got(ca.Issue(certificate.Request{Profile: certificate.ProfileClient, CN: "root", CSR: csr, Now: time.Now()})).Raw
+			return mustValue(ca.Issue(certificate.Request{Profile: certificate.ProfileClient, CN: "root", CSR: csr, Now: time.Now()})).Raw
 		})
 		t.connect()
 		t.addCertificates(ctx, ca)
@@ -78,16 +78,16 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 
 	t.addUsers(ctx)
 	t.addKeys(ctx)
-	if !v.etcd && !v.wholeLog {
+	if !v.etcd && !v.fullLog {
 		t.awaitLog("truncated the log")
 	}
 
 	for _, m := range t.members {
-		got(m.kv().Range(ctx, &pb.RangeRequest{Key: []byte(dataPrefix)})) // it has applied everything
-		m.id = got(m.maintenance().Status(ctx, &pb.StatusRequest{})).GetHeader().GetMemberId()
+		mustValue(m.kv().Range(ctx, &pb.RangeRequest{Key: []byte(dataPrefix)})) // it has applied everything
+		m.id = mustValue(m.maintenance().Status(ctx, &pb.StatusRequest{})).GetHeader().GetMemberId()
 	}
-	for name, query := range t.questions() {
-		t.answers[name] = got(query(ctx, t.members[0]))
+	for name, query := range t.queries() {
+		t.wantResults[name] = mustValue(query(ctx, t.members[0]))
 	}
 
 	t.leader = t.findLeader(ctx)
@@ -96,7 +96,7 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 	halt(syscall.SIGTERM, t.leader)
 
 	t.takeImages()
-	t.records = got(diskdamage.ReadImage(filepath.Join(dir, "membership")))
+	t.records = mustValue(diskdamage.ReadImage(filepath.Join(dir, "membership")))
 	return t
 }
 
@@ -126,7 +126,7 @@ func (t *template) reset() {
 
 func (t *template) takeImages() {
 	for _, m := range t.members {
-		t.images[m] = append(t.images[m], got(diskdamage.ReadImage(m.DataDir)))
+		t.images[m] = append(t.images[m], mustValue(diskdamage.ReadImage(m.DataDir)))
 	}
 }
 
@@ -156,8 +156,8 @@ func (t *template) findLeader(ctx context.Context) (found *member) {
 }
 
 func clientTLS(ca *certificate.Authority, sign func(csr []byte) []byte) *tls.Config {
-	key := got(certificate.NewKey())
-	cert := tls.Certificate{Certificate: [][]byte{sign(got(certificate.NewRequest(key)))}, PrivateKey: key}
+	key := mustValue(certificate.NewKey())
+	cert := tls.Certificate{Certificate: [][]byte{sign(mustValue(certificate.NewRequest(key)))}, PrivateKey: key}
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{cert}, CurvePreferences: []tls.CurveID{tls.X25519}}
 	config.RootCAs.AddCert(ca.Certificate())
 	return config
@@ -167,14 +167,14 @@ func (t *template) addCertificates(ctx context.Context, ca *certificate.Authorit
 	client := conclavepb.NewPKIClient(t.members[0].conn)
 	serial := ""
 	issue := func(csr []byte) []byte {
-		resp := got(client.Issue(ctx, &conclavepb.IssueRequest{Profile: "client", Cn: "alice", Csr: csr}))
+		resp := mustValue(client.Issue(ctx, &conclavepb.IssueRequest{Profile: "client", Cn: "alice", Csr: csr}))
 		block, _ := pem.Decode(resp.GetCertificatePem())
 		serial = resp.GetSerial()
 		return block.Bytes
 	}
 	t.alice = clientTLS(ca, issue)
 	t.revoked = clientTLS(ca, issue)
-	got(client.Revoke(ctx, &conclavepb.RevokeRequest{Serial: serial}))
+	mustValue(client.Revoke(ctx, &conclavepb.RevokeRequest{Serial: serial}))
 }
 
 var users = []string{"root", "alice"}
@@ -182,15 +182,15 @@ var users = []string{"root", "alice"}
 func (t *template) addUsers(ctx context.Context) {
 	auth := pb.NewAuthClient(t.members[0].conn)
 	for _, name := range users {
-		got(auth.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: name}))
-		got(auth.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{
+		mustValue(auth.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: name}))
+		mustValue(auth.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{
 			Name: name, Perm: &authpb.Permission{PermType: authpb.Permission_READWRITE, Key: []byte(name + "/"), RangeEnd: []byte(name + "0")},
 		}))
-		got(auth.UserAdd(ctx, &pb.AuthUserAddRequest{Name: name, Password: "password of " + name}))
-		got(auth.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: name, Role: name}))
+		mustValue(auth.UserAdd(ctx, &pb.AuthUserAddRequest{Name: name, Password: "password of " + name}))
+		mustValue(auth.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: name, Role: name}))
 	}
 	if !t.etcd {
-		got(auth.AuthEnable(ctx, &pb.AuthEnableRequest{}))
+		mustValue(auth.AuthEnable(ctx, &pb.AuthEnableRequest{}))
 	}
 }
 
@@ -205,7 +205,7 @@ func (t *template) addKeys(ctx context.Context) {
 	live := map[string]*mvccpb.KeyValue{}
 
 	for id := range int64(leases) {
-		got(pb.NewLeaseClient(m.conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: id + 1, TTL: 100000 + id}))
+		mustValue(pb.NewLeaseClient(m.conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: id + 1, TTL: 100000 + id}))
 	}
 
 	for i := range transactions {
@@ -225,7 +225,7 @@ func (t *template) addKeys(ctx context.Context) {
 			txn.Success = append(txn.Success, putOp(&pb.PutRequest{Key: key, Value: e.Kv.Value, Lease: e.Kv.Lease}))
 		}
 
-		revision := got(m.kv().Txn(ctx, &txn)).GetHeader().GetRevision()
+		revision := mustValue(m.kv().Txn(ctx, &txn)).GetHeader().GetRevision()
 		// Apply the transaction to the model.
 		for _, e := range events {
 			delete(live, string(e.Kv.Key))
@@ -243,7 +243,7 @@ func (t *template) addKeys(ctx context.Context) {
 
 		if i == transactions/2 {
 			t.compacted = revision - transactions/4
-			got(m.kv().Compact(ctx, &pb.CompactionRequest{Revision: t.compacted, Physical: true}))
+			mustValue(m.kv().Compact(ctx, &pb.CompactionRequest{Revision: t.compacted, Physical: true}))
 		}
 		if i%20 == 10 {
 			time.Sleep(150 * time.Millisecond) // a commit interval, so that pages have earlier contents

@@ -26,15 +26,15 @@ import (
 
 // The outcomes of a fault, apart from "repaired: KIND". Those in capitals are failures.
 const (
-	harmless     = "harmless"
-	lost         = "lost and named"
-	safeStop     = "safe stop"
-	twoLogs      = "safe stop: two logs" // a good copy may exist, but no majority can prove it
-	wrongAnswer  = "WRONG ANSWER"
-	spread       = "SPREAD"
-	notRecovered = "NOT RECOVERED"
-	crash        = "CRASH"
-	broken       = "TEST ERROR"
+	outcomeHarmless     = "harmless"
+	outcomeLost         = "lost and named"
+	outcomeSafeStop     = "safe stop"
+	outcomeTwoLogs      = "safe stop: two logs" // a good copy may exist, but no majority can prove it
+	outcomeWrongAnswer  = "WRONG ANSWER"
+	outcomeSpread       = "SPREAD"
+	outcomeNotRecovered = "NOT RECOVERED"
+	outcomeCrash        = "CRASH"
+	outcomeTestError    = "TEST ERROR"
 )
 
 // stopTimeout is how long a cluster that need not recover may try.
@@ -77,15 +77,15 @@ func (t *template) run(ctx context.Context, p plan) result {
 
 	defer t.shutDown()
 	var unrecovered error
-	err := catch(func() { unrecovered = c.play(ctx) })
+	err := catch(func() { unrecovered = c.execute(ctx) })
 
 	r := result{plan: p}
-	outcome, cause := c.verdict(err, unrecovered)
+	outcome, cause := c.outcome(err, unrecovered)
 	for i, f := range p.faults {
 		faultOutcome := outcome
 		if i < len(c.victims) {
 			r.detail += fmt.Sprintf("\n  %s: %v", c.victims[i].Name, f)
-			if kinds := c.repairs[c.victims[i]]; faultOutcome == harmless && len(kinds) > 0 {
+			if kinds := c.repairs[c.victims[i]]; faultOutcome == outcomeHarmless && len(kinds) > 0 {
 				faultOutcome = "repaired: " + strings.Join(kinds, "+")
 			}
 		}
@@ -98,20 +98,20 @@ func (t *template) run(ctx context.Context, p plan) result {
 	return r
 }
 
-// play damages the victims, and returns nil if the cluster has recovered.
-func (c *trial) play(ctx context.Context) error {
+// execute damages the victims, and returns nil if the cluster has recovered.
+func (c *trial) execute(ctx context.Context) error {
 	c.reset()
 	c.connect()
 	first := c.leader
-	if c.plan.state != cold {
+	if c.plan.state != clusterStopped {
 		c.start(c.members)
-		must(testproc.Poll(*timeout, func() error { return c.each(func(m *member) error { return c.write(ctx, m, nil) }) }))
+		must(testproc.Poll(*timeout, func() error { return c.forEachMember(func(m *member) error { return c.write(ctx, m, nil) }) }))
 		first = c.findLeader(ctx)
 	}
 
 	// The victims are consecutive members, starting at the leader or at the member after it.
 	i := slices.Index(c.members, first)
-	twoFollowers := c.plan.victims == two && c.plan.seed/8%2 == 0
+	twoFollowers := c.plan.victims == twoMembers && c.plan.seed/8%2 == 0
 	if c.plan.victims == follower || twoFollowers {
 		i++
 	}
@@ -122,9 +122,9 @@ func (c *trial) play(ctx context.Context) error {
 	stopClients := c.startClients(ctx)
 	defer stopClients()
 	c.damage()
-	c.disturb(ctx)
+	c.exerciseVictims(ctx)
 
-	if err := c.await(func() error { return c.each(func(m *member) error { return c.write(ctx, m, nil) }) }); err != nil {
+	if err := c.await(func() error { return c.forEachMember(func(m *member) error { return c.write(ctx, m, nil) }) }); err != nil {
 		return err
 	}
 	if err := c.await(c.scrubbedTwice()); err != nil {
@@ -132,11 +132,11 @@ func (c *trial) play(ctx context.Context) error {
 	}
 
 	stopClients()
-	err := c.await(func() error { return c.recovered(ctx) })
+	err := c.await(func() error { return c.checkRecovered(ctx) })
 	if err == nil && c.plan.restarts {
 		halt(syscall.SIGTERM, c.victims...)
 		c.start(c.victims)
-		err = c.await(func() error { return c.recovered(ctx) })
+		err = c.await(func() error { return c.checkRecovered(ctx) })
 	}
 
 	if err == nil && c.lost {
@@ -151,7 +151,7 @@ func (c *trial) start(members []*member) {
 	}
 }
 
-func (c *trial) each(try func(*member) error) error {
+func (c *trial) forEachMember(try func(*member) error) error {
 	for _, m := range c.members {
 		if err := try(m); err != nil {
 			return err
@@ -162,7 +162,7 @@ func (c *trial) each(try func(*member) error) error {
 
 func (c *trial) damage() {
 	state := c.plan.state
-	if state != cold {
+	if state != clusterStopped {
 		time.Sleep(time.Duration(150+c.plan.seed*37%200) * time.Millisecond) // a commit or two of the load
 	}
 	switch state {
@@ -175,26 +175,26 @@ func (c *trial) damage() {
 	for i, m := range c.victims {
 		f := &c.plan.faults[i]
 		if inject := func() { must(f.Inject(m.DataDir, c.images[m])) }; state == running {
-			m.frozen(inject)
+			m.whilePaused(inject)
 		} else {
 			inject()
 		}
 
 		c.mu.Lock()
-		c.suspect = append(c.suspect, slices.DeleteFunc(c.at(c.lastRevision()), func(kv *mvccpb.KeyValue) bool { return string(kv.Key) != string(dataKey.Find(f.Hit.Value)) })...)
+		c.suspect = append(c.suspect, slices.DeleteFunc(c.keysAt(c.lastRevision()), func(kv *mvccpb.KeyValue) bool { return string(kv.Key) != string(dataKey.Find(f.Hit.Value)) })...)
 		c.mu.Unlock()
 	}
 
 	switch state {
-	case cold:
+	case clusterStopped:
 		c.start(c.members)
 	case stopped, killed:
 		c.start(c.victims)
 	}
 }
 
-// disturb uses the victims as soon as they respond, so that requests can find the damage before the scrub.
-func (c *trial) disturb(ctx context.Context) {
+// exerciseVictims uses the victims as soon as they respond, so that requests can find the damage before the scrub.
+func (c *trial) exerciseVictims(ctx context.Context) {
 	for _, m := range c.victims {
 		testproc.Poll(time.Second, func() error { return c.try(ctx, m, "range of keys", c.probes["range of keys"]) })
 		requestCtx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -219,7 +219,7 @@ func (c *trial) try(ctx context.Context, m *member, name string, p probe) error 
 		defer cancel()
 	}
 
-	err := judge(p(ctx, m))
+	err := classifyError(p(ctx, m))
 	if err == nil {
 		return nil
 	}
@@ -227,7 +227,7 @@ func (c *trial) try(ctx context.Context, m *member, name string, p probe) error 
 	err = fmt.Errorf("%s: %s: %w", m.Name, name, err)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if errors.Is(err, errWrong) && c.wrong == nil {
+	if errors.Is(err, errWrongAnswer) && c.wrong == nil {
 		c.wrong = err
 	}
 	return err
@@ -250,7 +250,7 @@ func (c *trial) startClients(ctx context.Context) (stop func()) {
 	}
 
 	names := slices.Sorted(maps.Keys(c.probes))
-	current := c.at(c.lastRevision())
+	current := c.keysAt(c.lastRevision())
 	for i, m := range c.members {
 		reads := rand.New(rand.NewPCG(c.plan.seed, uint64(10+i)))
 		writes := rand.New(rand.NewPCG(c.plan.seed, uint64(20+i)))
@@ -282,7 +282,7 @@ func (c *trial) await(try func() error) error {
 	mayStop := !c.plan.recoverable()
 
 	err := testproc.Poll(*timeout, func() error {
-		fatalErr = c.each(func(m *member) error {
+		fatalErr = c.forEachMember(func(m *member) error {
 			if m.hasExited() {
 				return fmt.Errorf("%s exited: %s", m.Name, lastLine(m.log()))
 			}
@@ -334,16 +334,16 @@ func (c *trial) scrubbedTwice() func() error {
 	}
 }
 
-// recovered returns nil if all members are ready and have the same data, and every probe succeeds or
+// checkRecovered returns nil if all members are ready and have the same data, and every probe succeeds or
 // needs a lost value.
-func (c *trial) recovered(ctx context.Context) error {
-	if err := c.each(func(m *member) error { _, err := m.get("/readyz"); return err }); err != nil {
+func (c *trial) checkRecovered(ctx context.Context) error {
+	if err := c.forEachMember(func(m *member) error { _, err := m.get("/readyz"); return err }); err != nil {
 		return err
 	}
 
 	c.lost = false
 	hashes := map[string]bool{}
-	err := c.each(func(m *member) error {
+	err := c.forEachMember(func(m *member) error {
 		for _, name := range slices.Sorted(maps.Keys(c.probes)) {
 			requestCtx, cancel := context.WithTimeout(ctx, *timeout/2) // some probes make a dozen requests
 			err := c.try(requestCtx, m, name, c.probes[name])
@@ -354,7 +354,7 @@ func (c *trial) recovered(ctx context.Context) error {
 			c.lost = c.lost || err != nil
 		}
 		if c.lost {
-			return c.servesTheRest(ctx, m)
+			return c.checkUndamagedKeys(ctx, m)
 		}
 
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -374,7 +374,7 @@ func (c *trial) recovered(ctx context.Context) error {
 		return err
 	}
 
-	return c.each(c.readRepairs)
+	return c.forEachMember(c.readRepairs)
 }
 
 func (c *trial) readRepairs(m *member) error {
@@ -387,8 +387,8 @@ var lostKey = regexp.MustCompile(`(?s)lost.*(data|load)/\d|(data|load)/\d.*lost`
 
 func namesLostKey(err error) bool { return lostKey.MatchString(err.Error()) }
 
-// servesTheRest reads every version alone. Only those that a fault has destroyed may be lost.
-func (c *trial) servesTheRest(ctx context.Context, m *member) error {
+// checkUndamagedKeys reads every version alone. Only those that a fault has destroyed may be lost.
+func (c *trial) checkUndamagedKeys(ctx context.Context, m *member) error {
 	missing := 0
 	for _, kv := range c.readable(c.floor) {
 		err := c.try(ctx, m, "get", checkRange(&pb.RangeRequest{Key: kv.Key, Revision: max(c.floor, kv.ModRevision), Serializable: true}, kv))
@@ -408,28 +408,28 @@ func (c *trial) overwrite(ctx context.Context) error {
 	defer cancel()
 	return catch(func() {
 		for _, kv := range c.suspect {
-			got(c.members[0].kv().Put(ctx, &pb.PutRequest{Key: kv.Key, Value: kv.Value}))
+			mustValue(c.members[0].kv().Put(ctx, &pb.PutRequest{Key: kv.Key, Value: kv.Value}))
 			for _, m := range c.members {
-				got(m.kv().Range(ctx, &pb.RangeRequest{Key: kv.Key}))
+				mustValue(m.kv().Range(ctx, &pb.RangeRequest{Key: kv.Key}))
 			}
 		}
 	})
 }
 
-var crashed = regexp.MustCompile(`(?m)^(panic: |fatal error: |unexpected fault address|SIG[A-Z]+: ).*`)
+var crashPattern = regexp.MustCompile(`(?m)^(panic: |fatal error: |unexpected fault address|SIG[A-Z]+: ).*`)
 
-// verdict returns the outcome of the case, and its cause.
-func (c *trial) verdict(testErr, unrecovered error) (string, error) {
+// outcome returns the outcome of the case, and its cause.
+func (c *trial) outcome(testErr, unrecovered error) (string, error) {
 	if err := c.firstWrong(); err != nil {
-		return wrongAnswer, err
+		return outcomeWrongAnswer, err
 	}
 	for _, m := range c.members {
-		if line := crashed.FindString(m.log()); line != "" {
-			return crash, fmt.Errorf("%s: %s", m.Name, line)
+		if line := crashPattern.FindString(m.log()); line != "" {
+			return outcomeCrash, fmt.Errorf("%s: %s", m.Name, line)
 		}
 	}
 	if testErr != nil {
-		return broken, testErr
+		return outcomeTestError, testErr
 	}
 
 	halted := false
@@ -441,19 +441,19 @@ func (c *trial) verdict(testErr, unrecovered error) (string, error) {
 			c.readRepairs(m)
 		}
 		if !slices.Contains(c.victims, m) && (m.hasExited() || len(c.repairs[m]) > 0) {
-			return spread, fmt.Errorf("%s was not damaged; repairs %v; %s", m.Name, c.repairs[m], lastLine(m.log()))
+			return outcomeSpread, fmt.Errorf("%s was not damaged; repairs %v; %s", m.Name, c.repairs[m], lastLine(m.log()))
 		}
 	}
 
 	switch {
 	case unrecovered == nil && c.lost:
-		return lost, nil
+		return outcomeLost, nil
 	case unrecovered == nil:
-		return harmless, nil
+		return outcomeHarmless, nil
 	case !halted || c.plan.recoverable():
-		return notRecovered, unrecovered
+		return outcomeNotRecovered, unrecovered
 	case damagedLogs(c.plan.faults) > 1:
-		return twoLogs, unrecovered
+		return outcomeTwoLogs, unrecovered
 	}
-	return safeStop, unrecovered
+	return outcomeSafeStop, unrecovered
 }

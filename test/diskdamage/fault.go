@@ -95,7 +95,7 @@ func (f *Fault) Inject(dir string, earlier []Image) error {
 
 		f.File = pick(r, names...)
 		before := now[f.File].Data
-		f.Offset = f.aim(r, before, records)
+		f.Offset = f.chooseOffset(r, before, records)
 		if after := f.apply(r, now, earlier); !bytes.Equal(before, after) {
 			f.describe(records, before, after)
 			return f.write(filepath.Join(dir, f.File), after)
@@ -123,7 +123,7 @@ func pageAround(offset, size int) (from, to int) {
 	return from, min(from+pageSize, size)
 }
 
-func (f *Fault) aim(r *rand.Rand, data []byte, records []Record) int {
+func (f *Fault) chooseOffset(r *rand.Rand, data []byte, records []Record) int {
 	switch {
 	case f.Class == Segment && f.Aimed:
 		return len(data) - 1 - r.IntN(min(len(data), pick(r, 256, 4096)))

@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// answerTimeout bounds one command. A crash has to unmount, discard data and mount again.
-const answerTimeout = 30 * time.Second
+// responseTimeout bounds one command. A crash has to unmount, discard data and mount again.
+const responseTimeout = 30 * time.Second
 
 // Available returns why such a disk cannot run here, or nil.
 func Available() error {
@@ -50,13 +50,13 @@ func Build(ctx context.Context, top, dir string) (string, error) {
 type Disk struct {
 	Path string // where it is mounted
 
-	cmd     *exec.Cmd
-	ended   chan struct{}
-	errors  bytes.Buffer // the process's stderr; read it only after ended is closed
-	mu      sync.Mutex   // one command at a time
-	in      io.WriteCloser
-	answers *bufio.Reader
-	pipe    *os.File
+	cmd       *exec.Cmd
+	exited    chan struct{}
+	stderr    bytes.Buffer // the process's stderr; read it only after ended is closed
+	mu        sync.Mutex   // one command at a time
+	in        io.WriteCloser
+	responses *bufio.Reader
+	pipe      *os.File
 }
 
 // Start mounts backing's files at mountpoint, and creates both if they are missing. The options
@@ -70,10 +70,10 @@ func Start(program, backing, mountpoint string, options ...string) (*Disk, error
 
 	d := &Disk{
 		Path: mountpoint, cmd: exec.Command(program, append(options, backing, mountpoint)...),
-		ended: make(chan struct{}), answers: bufio.NewReader(answers), pipe: answers,
+		exited: make(chan struct{}), responses: bufio.NewReader(answers), pipe: answers,
 	}
 	d.cmd.Stdout = out
-	d.cmd.Stderr = &d.errors
+	d.cmd.Stderr = &d.stderr
 	d.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a terminal's Ctrl-C must reach only the parent
 
 	if d.in, err = d.cmd.StdinPipe(); err == nil {
@@ -85,9 +85,9 @@ func Start(program, backing, mountpoint string, options ...string) (*Disk, error
 
 	go func() {
 		_ = d.cmd.Wait() // ProcessState has the outcome
-		close(d.ended)
+		close(d.exited)
 	}()
-	if _, err := d.answer(); err != nil {
+	if _, err := d.readResponse(); err != nil {
 		return nil, errors.Join(fmt.Errorf("mount %s: %w", mountpoint, err), d.Close())
 	}
 	return d, nil
@@ -105,21 +105,21 @@ func (d *Disk) Do(command string, args ...any) (string, error) {
 	if _, err := fmt.Fprintln(d.in, line); err != nil {
 		return "", fmt.Errorf("disk %s: %s: %w", d.Path, line, err)
 	}
-	answer, err := d.answer()
+	answer, err := d.readResponse()
 	if err != nil {
 		return "", fmt.Errorf("disk %s: %s: %w", d.Path, line, err)
 	}
 	return answer, nil
 }
 
-func (d *Disk) answer() (string, error) {
-	if err := d.pipe.SetReadDeadline(time.Now().Add(answerTimeout)); err != nil {
+func (d *Disk) readResponse() (string, error) {
+	if err := d.pipe.SetReadDeadline(time.Now().Add(responseTimeout)); err != nil {
 		return "", err
 	}
-	line, err := d.answers.ReadString('\n')
+	line, err := d.responses.ReadString('\n')
 	if errors.Is(err, io.EOF) {
-		<-d.ended
-		return "", fmt.Errorf("the program has ended: %s: %s", d.cmd.ProcessState, strings.TrimSpace(d.errors.String()))
+		<-d.exited
+		return "", fmt.Errorf("the program has ended: %s: %s", d.cmd.ProcessState, strings.TrimSpace(d.stderr.String()))
 	}
 	if err != nil {
 		return "", err
@@ -154,15 +154,15 @@ func (d *Disk) Close() error {
 	err := d.in.Close()
 	defer d.pipe.Close()
 	select {
-	case <-d.ended:
+	case <-d.exited:
 	case <-time.After(closeGrace):
 		_ = d.cmd.Process.Kill() // fails only if it is already exiting
-		<-d.ended
+		<-d.exited
 		return errors.Join(err, fmt.Errorf("disk %s: not unmounted within %v", d.Path, closeGrace),
 			detach(d.Path))
 	}
-	if !d.cmd.ProcessState.Success() || d.errors.Len() > 0 {
-		return fmt.Errorf("disk %s: %s: %s", d.Path, d.cmd.ProcessState, strings.TrimSpace(d.errors.String()))
+	if !d.cmd.ProcessState.Success() || d.stderr.Len() > 0 {
+		return fmt.Errorf("disk %s: %s: %s", d.Path, d.cmd.ProcessState, strings.TrimSpace(d.stderr.String()))
 	}
 	return err
 }

@@ -36,7 +36,7 @@ func diagram() []byte {
 		for i, a := range floor {
 			x := gap + i*(boxWidth+gap)
 			class := "public"
-			if below("internal", a.dir) {
+			if isUnder("internal", a.dir) {
 				class = "internal"
 			}
 			fmt.Fprintf(&body, `<rect class="%s" x="%d" y="%d" width="%d" height="%d" rx="5"/>`, class, x, y, boxWidth, boxHeight)

@@ -26,7 +26,7 @@ func badDocs(sources []source) []string {
 	}
 
 	for _, dir := range dirs {
-		if area := areaOf(dir); below("internal", area) && !slices.Contains(dirs, area) {
+		if area := areaOf(dir); isUnder("internal", area) && !slices.Contains(dirs, area) {
 			dirs = append(dirs, area)
 		}
 	}
@@ -48,7 +48,7 @@ func badDocs(sources []source) []string {
 }
 
 func TestBadDocs_found(t *testing.T) {
-	expect(t, badDocs(model(t, map[string]string{
+	expect(t, badDocs(fakeSources(t, map[string]string{
 		"api/a.go": "package api", "api/doc.go": "// Package api speaks. It owns no goroutine.\npackage api",
 		"auth/a.go": "package auth", "auth/doc.go": "package auth",
 		"internal/x/y/doc.go": "// Package y is in an area without a doc.go.\npackage y",
@@ -82,7 +82,7 @@ func badFileLists(sources []source) (bad []string) {
 }
 
 func TestBadFileLists_found(t *testing.T) {
-	expect(t, badFileLists(model(t, map[string]string{
+	expect(t, badFileLists(fakeSources(t, map[string]string{
 		"kv/doc.go": "// Package kv keeps keys.\n//\n// # Files\n//\n//\ta.go, b*.go  keys\n//\tgone.go    more\npackage kv",
 		"kv/a.go":   "package kv", "kv/b1.go": "package kv", "api/gone.go": "package api",
 	})), "kv/doc.go lists gone.go, which does not exist")

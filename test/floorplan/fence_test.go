@@ -6,18 +6,18 @@ import (
 	"testing"
 )
 
-func TestFence_keepsClockChanceNetworkOut(t *testing.T) { report(t, badFence(moduleSources(t))) }
+func TestFence_noClockRandomnessOrNetwork(t *testing.T) { report(t, badDeterminism(moduleSources(t))) }
 
-// badFence lists the imports and go statements that could make members apply the same log with different results.
-func badFence(sources []source) []string {
+// badDeterminism lists the imports and go statements that could make members apply the same log with different results.
+func badDeterminism(sources []source) []string {
 	var bad []string
 	for _, s := range sources {
-		if s.test || !anyCovers(fenced, s.dir()) {
+		if s.test || !anyCovers(deterministicPackages, s.dir()) {
 			continue
 		}
 
 		for _, path := range s.imports() {
-			if isOutside(path) {
+			if isNondeterministic(path) {
 				bad = append(bad, fmt.Sprintf("%s imports %q: %s applies committed entries, so it must be deterministic; "+
 					"do it before the log (member, auth/token or pki) and put the result into the command", s.name, path, s.dir()))
 			}
@@ -34,23 +34,23 @@ func badFence(sources []source) []string {
 	return bad
 }
 
-// isOutside reports whether deterministic packages must not import path. The list inside has the exceptions.
-func isOutside(path string) bool {
-	for _, p := range inside {
-		if below(p, path) {
+// isNondeterministic reports whether deterministic packages must not import path. The list inside has the exceptions.
+func isNondeterministic(path string) bool {
+	for _, p := range allowedImports {
+		if isUnder(p, path) {
 			return false
 		}
 	}
-	for _, p := range outside {
-		if below(p, path) {
+	for _, p := range nondeterministicImports {
+		if isUnder(p, path) {
 			return true
 		}
 	}
 	return false
 }
 
-func TestBadFence_found(t *testing.T) {
-	expect(t, badFence(model(t, map[string]string{
+func TestBadDeterminism_found(t *testing.T) {
+	expect(t, badDeterminism(fakeSources(t, map[string]string{
 		"auth/a.go":       `package auth; import (_ "net/http"; _ "net/url"; _ "sort")`,
 		"auth/token/a.go": `package token; import (_ "time"; _ "crypto/rand")`,
 		"kv/a.go":         "package kv\n\nfunc f() {\n\tgo f()\n}\n",
@@ -87,7 +87,7 @@ func badLoggers(sources []source) []string {
 
 func TestBadLoggers_found(t *testing.T) {
 	const builds = "package p\n\nimport \"github.com/rs/zerolog\"\n\nvar l = zerolog.New(nil)\n"
-	expect(t, badLoggers(model(t, map[string]string{
+	expect(t, badLoggers(fakeSources(t, map[string]string{
 		"cmd/conclave/a.go": builds, "kv/a.go": builds, "kv/a_test.go": builds,
 		"pki/a.go": "package pki\n\nimport \"github.com/rs/zerolog\"\n\nvar l = zerolog.Nop()\n",
 	})), "kv/a.go:5 builds a logger")

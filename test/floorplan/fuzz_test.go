@@ -35,7 +35,7 @@ func badFuzzTargets(sources []source) []string {
 }
 
 func TestBadFuzzTargets_found(t *testing.T) {
-	expect(t, badFuzzTargets(model(t, map[string]string{
+	expect(t, badFuzzTargets(fakeSources(t, map[string]string{
 		"kv/a_test.go": "package kv\nfunc FuzzA(f *testing.F) {}\nfunc FuzzB(f *testing.F) { testfuzz.New(f, 1) }",
 	})), "kv/a_test.go:2: FuzzA must call")
 }

@@ -77,6 +77,6 @@ func f() {
 	switch n := count(); { case busy: case n > 0: }
 	switch n := count(); n {}
 }`
-	expect(t, badHeaders(model(t, map[string]string{"kv/a.go": code, "kv/a_test.go": code})),
+	expect(t, badHeaders(fakeSources(t, map[string]string{"kv/a.go": code, "kv/a_test.go": code})),
 		"kv/a.go:3:", "kv/a.go:4:", "kv/a.go:5:")
 }

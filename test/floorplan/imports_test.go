@@ -9,7 +9,7 @@ import (
 
 func TestImports_followFloorPlan(t *testing.T) { report(t, badImports(moduleSources(t))) }
 
-func TestImports_enterByTheirDoor(t *testing.T) { report(t, badDoors(moduleSources(t))) }
+func TestImports_followLibraryRules(t *testing.T) { report(t, badLibraryImports(moduleSources(t))) }
 
 // areaOf returns the area that a package directory belongs to.
 func areaOf(dir string) string {
@@ -51,8 +51,8 @@ func badImports(sources []source) (bad []string) {
 	return bad
 }
 
-// badDoors lists the third-party imports that the libraryRules table does not allow.
-func badDoors(sources []source) []string {
+// badLibraryImports lists the third-party imports that the libraryRules table does not allow.
+func badLibraryImports(sources []source) []string {
 	var bad []string
 	for _, s := range sources {
 		if s.test {
@@ -60,35 +60,35 @@ func badDoors(sources []source) []string {
 		}
 
 		for _, path := range s.imports() {
-			if !strings.Contains(strings.Split(path, "/")[0], ".") || below(modulePath, path) {
+			if !strings.Contains(strings.Split(path, "/")[0], ".") || isUnder(modulePath, path) {
 				continue // the standard library, or ours
 			}
 
-			d, ok := doorOf(path)
+			d, ok := libraryRuleFor(path)
 			switch {
 			case !ok:
 				bad = append(bad, fmt.Sprintf("%s imports %s, which has no door: do without it, or name the one package "+
 					"that may import it in libraryRules (test/floorplan/plan_test.go)", s.name, path))
 			case !anyCovers(d.packages, s.dir()):
-				bad = append(bad, fmt.Sprintf("%s imports %s: %s; its door is %s", s.name, path, d.reason, doorNames(d)))
+				bad = append(bad, fmt.Sprintf("%s imports %s: %s; its door is %s", s.name, path, d.reason, allowedImporters(d)))
 			}
 		}
 	}
 	return bad
 }
 
-// doorOf returns the entry of libraryRules whose library is the longest prefix of path.
-func doorOf(path string) (door, bool) {
-	var best door
+// libraryRuleFor returns the entry of libraryRules whose library is the longest prefix of path.
+func libraryRuleFor(path string) (libraryRule, bool) {
+	var best libraryRule
 	for _, d := range libraryRules {
-		if below(d.library, path) && len(d.library) > len(best.library) {
+		if isUnder(d.library, path) && len(d.library) > len(best.library) {
 			best = d
 		}
 	}
 	return best, best.library != ""
 }
 
-func doorNames(d door) string {
+func allowedImporters(d libraryRule) string {
 	if len(d.packages) == 0 {
 		return "closed"
 	}
@@ -96,7 +96,7 @@ func doorNames(d door) string {
 }
 
 func TestPlan_namesExistingPackages(t *testing.T) {
-	names := slices.Concat(fenced, tools)
+	names := slices.Concat(deterministicPackages, tools)
 	for _, a := range slices.Concat(floors...) {
 		names = append(names, a.dir+"/...")
 	}
@@ -112,7 +112,7 @@ func TestPlan_namesExistingPackages(t *testing.T) {
 
 func TestBadImports_found(t *testing.T) {
 	importing := func(dir string) string { return `package p; import _ "` + modulePath + "/" + dir + `"` }
-	expect(t, badImports(model(t, map[string]string{
+	expect(t, badImports(fakeSources(t, map[string]string{
 		"bench/a.go":               importing("internal/testkit"),
 		"internal/repair/up/a.go":  importing("member/offline"),
 		"internal/repair/own/a.go": importing("internal/repair"),
@@ -125,8 +125,8 @@ func TestBadImports_found(t *testing.T) {
 		"member/tool.go imports internal/testkit/testcluster")
 }
 
-func TestBadDoors_found(t *testing.T) {
-	expect(t, badDoors(model(t, map[string]string{
+func TestBadLibraryImports_found(t *testing.T) {
+	expect(t, badLibraryImports(fakeSources(t, map[string]string{
 		"api/a.go":              `package api; import (_ "google.golang.org/grpc/codes"; _ "strings")`,
 		"bench/internal/x/a.go": `package x; import _ "google.golang.org/grpc"`,
 		"kv/a.go":               `package kv; import _ "google.golang.org/grpc/codes"`,

@@ -123,7 +123,7 @@ func literal(value ast.Expr) (uint32, error) {
 }
 
 func TestBadKinds_found(t *testing.T) {
-	expect(t, badKinds(model(t, map[string]string{
+	expect(t, badKinds(fakeSources(t, map[string]string{
 		"a/a.go":          "package a\n\nconst (\n\tKindOne mesh.Kind = 1 + iota\n\tKindTwo\n)\n",
 		"b/b.go":          "package b\n\nconst (\n\tkindThree mesh.Kind = 4\n\tkindFour mesh.Kind = 4\n\tkindSix mesh.Kind = 6\n)\n",
 		"c/c.go":          "package c\n\nconst kindFour mesh.Kind = 0x4\n",

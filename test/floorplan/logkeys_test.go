@@ -93,7 +93,7 @@ func fieldKey(call *ast.CallExpr) string {
 }
 
 func TestBadLogKeys_found(t *testing.T) {
-	sources := model(t, map[string]string{"member/a.go": `package member
+	sources := fakeSources(t, map[string]string{"member/a.go": `package member
 func f(log L, err error) {
 	log.Info().Str("a", "x").Int("b", 1).Msg("fine")
 	log.Info().Uint32("level", 3).Msg("x")

@@ -37,7 +37,7 @@ func badModule(text string) []string {
 		if pin, ok := pins[name]; ok && version != pin.version {
 			bad = append(bad, fmt.Sprintf("go.mod: %s %s, pinned to %s: %s", name, version, pin.version, pin.reason))
 		}
-		if below("go.etcd.io/etcd/server/v3", name) || below("go.etcd.io/etcd/etcdctl/v3", name) || below("go.etcd.io/raft/v3", name) {
+		if isUnder("go.etcd.io/etcd/server/v3", name) || isUnder("go.etcd.io/etcd/etcdctl/v3", name) || isUnder("go.etcd.io/raft/v3", name) {
 			bad = append(bad, fmt.Sprintf("go.mod: %s: etcd's own server is built in a nested module under test/, never a dependency of the product", name))
 		}
 	}

@@ -26,19 +26,19 @@ var floors = [][]area{
 // tools are the areas beside the floors. They may import anything, and only tests may import them.
 var tools = []string{"bench", "internal/testkit", "test"}
 
-// door names the packages that may import one third-party library.
-type door struct {
+// libraryRule names the packages that may import one third-party library.
+type libraryRule struct {
 	library  string   // import path, and everything below it
 	packages []string // the allowed importers; nil for none, anyone for all
 	reason   string
 }
 
-// anyone, in door.packages, allows every package to import the library.
-const anyone = "*"
+// anyPackage, in libraryRule.packages, allows every package to import the library.
+const anyPackage = "*"
 
 // libraryRules lists every third-party library the module imports directly. The
 // longest matching library decides.
-var libraryRules = []door{
+var libraryRules = []libraryRule{
 	{"github.com/hashicorp/raft", []string{"raftstore", "raftstore/wal", "bench/stages"}, "raftstore wraps the library, and wal stores its entries"},
 	{"github.com/hashicorp/go-hclog", []string{"raftstore"}, "raft's logger is bridged to zerolog in one place"},
 	{"github.com/hashicorp/go-metrics", []string{"raftstore"}, "raft's metrics are bridged to Prometheus in one place"},
@@ -54,16 +54,16 @@ var libraryRules = []door{
 	{"google.golang.org/genproto", []string{"internal/pb/conclavepb", "internal/pb/lockpb", "internal/base/errcode"}, "messages that generated code imports, and the detail of errors"},
 	{"github.com/grpc-ecosystem/grpc-gateway", []string{"internal/server/jsongateway", "internal/pb/conclavepb", "internal/pb/lockpb"}, "the JSON gateway carries the verified identity, so it lives beside it"},
 	{"github.com/coreos/go-systemd/v22", []string{"cmd/conclave", "cmd/conclave/commands"}, "only the command line talks to the service manager"},
-	{"github.com/dustin/go-humanize", []string{anyone}, "sizes are formatted one way"},
+	{"github.com/dustin/go-humanize", []string{anyPackage}, "sizes are formatted one way"},
 	{"github.com/coder/websocket", []string{"internal/server/jsongateway", "test/overload"}, "only the JSON gateway serves WebSockets"},
-	{"github.com/rs/zerolog", []string{anyone}, "the logger is passed in"},
+	{"github.com/rs/zerolog", []string{anyPackage}, "the logger is passed in"},
 	{"github.com/rs/zerolog/log", nil, "a global logger has no owner; take a zerolog.Logger as an argument"},
-	{"go.etcd.io/etcd/api/v3", []string{anyone}, "etcd's messages are the shared vocabulary"},
+	{"go.etcd.io/etcd/api/v3", []string{anyPackage}, "etcd's messages are the shared vocabulary"},
 	{"go.etcd.io/etcd/client/v3", []string{"embed", "cmd/conclave/commands", "cmd/conclave/dev", "cmd/conclave/printing", "bootstrap/discovery", "bench/...", "cmd/conclave/internal/...", "internal/client/...", "internal/testkit/testcluster", "test/testproc", "test/overload"},
 		"the server never calls itself through a client"},
 	{"go.etcd.io/etcd/client/pkg/v3", []string{"bootstrap/discovery", "bench/..."},
 		"the server never calls itself through a client"},
-	{"google.golang.org/protobuf", []string{anyone}, "messages are protobuf"},
+	{"google.golang.org/protobuf", []string{anyPackage}, "messages are protobuf"},
 	{"github.com/prometheus/client_golang", []string{"api", "internal/server/listener", "daemon", "member", "raftstore", "raftstore/mesh", "raftstore/wal", "pki", "internal/base/prom", "internal/client/proxy", "internal/storage/repairlog"},
 		"deterministic packages have no metrics; their callers count"},
 	{"github.com/prometheus/client_model", []string{"api", "raftstore"}, "reports read what a histogram has counted"},
@@ -85,15 +85,15 @@ var libraryRules = []door{
 	{"go.uber.org/zap", []string{"embed", "cmd/conclave/dev", "bootstrap/discovery", "bench/...", "internal/client", "internal/testkit/testcluster", "test/testproc", "test/overload"}, "only etcd's client wants zap"},
 }
 
-// fenced packages apply committed entries. Every member must get the same result, so they use no
+// deterministicPackages packages apply committed entries. Every member must get the same result, so they use no
 // clock, randomness, network or goroutine.
-var fenced = []string{"kv", "kv/compressed", "auth", "pki/ledger", "bootstrap/discovery/registry", "raftstore/fsm"}
+var deterministicPackages = []string{"kv", "kv/compressed", "auth", "pki/ledger", "bootstrap/discovery/registry", "raftstore/fsm"}
 
-// outside lists the packages that fenced packages must not import, including their subpackages. inside
+// nondeterministicImports lists the packages that fenced packages must not import, including their subpackages. inside
 // lists the exceptions.
 var (
-	outside = []string{"time", "math/rand", "crypto/rand", "net"}
-	inside  = []string{"net/url", "net/netip"}
+	nondeterministicImports = []string{"time", "math/rand", "crypto/rand", "net"}
+	allowedImports          = []string{"net/url", "net/netip"}
 )
 
 // The limits of size, in lines without blank lines and comments. Tests count only toward the first.

@@ -24,7 +24,7 @@ var (
 	quoted   = regexp.MustCompile("`([^`]+)`")
 )
 
-func TestRoutes_lead(t *testing.T) {
+func TestRoutes_referToExistingCode(t *testing.T) {
 	declared := map[string][]string{}
 	for _, s := range moduleSources(t) {
 		declared[s.name] = declarations(s)
@@ -129,7 +129,7 @@ func badRoutes(doc, text, heading string, declared map[string][]string) []string
 
 func TestBadRoutes_found(t *testing.T) {
 	declared := map[string][]string{}
-	for _, s := range model(t, map[string]string{
+	for _, s := range fakeSources(t, map[string]string{
 		"a.go": "package p\ntype T[X any] struct{}\nfunc (t *T[X]) M() {}\nfunc f() {}\nconst c = 1",
 		"b.go": "package p",
 	}) {

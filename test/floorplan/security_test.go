@@ -15,7 +15,7 @@ var advisories = map[string][]string{
 	"CVE-2018-16886":                          {"TestSecure_clientPortRefuses", "TestClients_port"},
 	"GHSA-528j-9r78-wffx, PR 20941, PR 21993": {"TestGHSA528j9r78wffx_secretsInFlags", "TestGHSA528j9r78wffx_passwordsInURLs", "TestSecure_noSecretInLogs", "TestPR20941AndPR21993_contentInLogs"},
 	"GHSA-5x4g-q5rc-36jp":                     {"TestGHSA5x4gq5rc36jp_weakCiphers", "TestClients_port", "TestListener_refusesOldTLS", "TestPeers_tls12IsRefused"},
-	"CVE-2021-28235":                          {"TestCVE202128235_passwordsAreNowhere", "TestHTTP_profilingOnlyWhenAsked"},
+	"CVE-2021-28235":                          {"TestCVE202128235_passwordsAreNowhere", "TestHTTP_profilingIsOptIn"},
 	"CVE-2020-15115":                          {"TestCVE202015115_leastLengthOfPasswords"},
 	"CVE-2020-15114":                          {"TestGateway_CVE_2020_15114"},
 	"CVE-2020-15136":                          {"TestGateway_CVE_2020_15136"},
@@ -27,7 +27,7 @@ var advisories = map[string][]string{
 	"GHSA-6vch-q96h-7gc3, PR 22143":           {"TestGHSA6vchq96h7gc3_noHandshake", "TestPR22143_noHeaders", "TestSecure_halfOpenConnections", "TestMesh_garbageOnThePort"},
 	"PR 22147":                                {"TestPR22147_unboundedFrames", "TestMesh_garbageFromPeer"},
 	"PR 22145":                                {"TestPR22145_snapshotOfAnySize"},
-	"PR 22139":                                {"TestPR22139_nestedTransactionsAndTheQuota", "TestCost_asEtcdReckons"},
+	"PR 22139":                                {"TestPR22139_nestedTransactionsAndTheQuota", "TestCost_matchesEtcd"},
 	"GHSA-9gp7-6833-wv89":                     {"TestGHSA9gp76833wv89_clusterSize"},
 	"GHSA-pm3m-32r3-7mfh":                     {"TestGHSApm3m32r37mfh_negativeRetention"},
 	"CVE-2018-1098 (CSRF), CVE-2018-1099 (DNS rebinding)": {"TestGuard_attacks", "TestCVE20181098_pageOfAnotherOrigin", "TestCVE20181099_dnsRebinding", "TestGateway_otherOriginWithCertificate"},
@@ -38,12 +38,12 @@ var advisories = map[string][]string{
 var protections = []string{
 	"TestLoadSecret_permissions",
 	"TestGateway_carriesTheIdentity",
-	"TestGateway_ticketsAreOfNoUseElsewhere",
+	"TestGateway_ticketsInvalidElsewhere",
 	"TestWebSocket_foreignOrigin",
 	"TestWebSocket_limits",
 	"TestSource_neverMixed",
 	"TestGuard_attacks",
-	"TestGuard_letsPass",
+	"TestGuard_allowedRequests",
 	"TestAdvisories_withSignedTokens",
 }
 

@@ -48,7 +48,7 @@ func TestBadSizes_found(t *testing.T) {
 	body := func(lines int) string {
 		return "func f() {\n" + strings.Repeat("\t// A comment.\n\tf()\n\n", lines-2) + "}\n"
 	}
-	expect(t, badSizes(model(t, map[string]string{
+	expect(t, badSizes(fakeSources(t, map[string]string{
 		"a.go":      "package p\n" + body(70),
 		"b.go":      "package p\n" + body(71),
 		"c.go":      "package p\n" + strings.Repeat("var _ int\n", 500),

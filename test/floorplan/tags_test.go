@@ -44,7 +44,7 @@ func badTags(sources []source) []string {
 
 func TestBadTags_found(t *testing.T) {
 	file := func(line string) string { return line + "\n\npackage p\n" }
-	expect(t, badTags(model(t, map[string]string{
+	expect(t, badTags(fakeSources(t, map[string]string{
 		"a.go": file("//go:build interop"), "b.go": file("//go:build linux && interop"), "c.go": file("//go:build !linux"),
 		"d.go": file("//go:build slow || interop"), "e.go": file("//go:build !interop"), "f.go": file("//go:build linux &&"),
 	})), "d.go:1: the tag slow", "e.go:1: !interop keeps", "f.go:1: ")

@@ -64,7 +64,7 @@ var readModuleSources = sync.OnceValues(func() ([]source, error) {
 			return err
 		}
 		if d.IsDir() {
-			return enter(root, name, d.Name())
+			return skipIgnoredDir(root, name, d.Name())
 		}
 		if !strings.HasSuffix(name, ".go") {
 			return nil
@@ -88,9 +88,9 @@ var readModuleSources = sync.OnceValues(func() ([]source, error) {
 	return sources, err
 })
 
-// enter skips what the go command skips: hidden directories, testdata, and
+// skipIgnoredDir skips what the go command skips: hidden directories, testdata, and
 // nested modules.
-func enter(root, name, base string) error {
+func skipIgnoredDir(root, name, base string) error {
 	if name == root {
 		return nil
 	}
@@ -113,8 +113,8 @@ func parse(name string, text []byte) (source, error) {
 	return source{name: name, test: strings.HasSuffix(name, "_test.go"), lines: lines, set: set, ast: f}, nil
 }
 
-// model builds a small source tree for testing the rules themselves.
-func model(t *testing.T, files map[string]string) []source {
+// fakeSources builds a small source tree for testing the rules themselves.
+func fakeSources(t *testing.T, files map[string]string) []source {
 	t.Helper()
 	var sources []source
 	for name, text := range files {
@@ -138,15 +138,15 @@ func covers(pattern, dir string) bool {
 
 func anyCovers(patterns []string, dir string) bool {
 	for _, pattern := range patterns {
-		if pattern == anyone || covers(pattern, dir) {
+		if pattern == anyPackage || covers(pattern, dir) {
 			return true
 		}
 	}
 	return false
 }
 
-// below reports whether an import path is library or one of its subpackages.
-func below(library, path string) bool {
+// isUnder reports whether an import path is library or one of its subpackages.
+func isUnder(library, path string) bool {
 	return path == library || strings.HasPrefix(path, library+"/")
 }
 

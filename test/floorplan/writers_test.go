@@ -48,7 +48,7 @@ func isRecordWriter(x ast.Expr) bool {
 
 func TestBadWriters_found(t *testing.T) {
 	const head = "package a\n\nimport \"go.etcd.io/bbolt\"\n\n"
-	expect(t, badWriters(model(t, map[string]string{
+	expect(t, badWriters(fakeSources(t, map[string]string{
 		"a/bad.go":     head + "func f() {\n\ttx.Bucket(n).Put(k, v)\n\tc.Delete()\n\ttx.DeleteBucket(n)\n}\n",
 		"a/good.go":    head + "func g() {\n\tdigest.Put(tx, n, k, v)\n\tdigest.Delete(tx, n, k)\n\tw.Put(k, v)\n}\n",
 		"a/allowed.go": head + "func h() { b.Put(k, v) }\n",

@@ -36,7 +36,7 @@ func (w *world) formByAdoption(transport string) {
 
 	setScheme(founders, scheme)
 	for _, h := range founders {
-		w.giveSecret(h, w.secret)
+		w.installSecret(h, w.secret)
 		h.member = true
 		h.data = intact
 		w.start(h, original...)
@@ -75,6 +75,6 @@ func setScheme(founders []*host, scheme string) {
 		}
 	}
 	for _, h := range founders {
-		h.plan(founders, "new")
+		h.setInitialCluster(founders, "new")
 	}
 }

@@ -42,7 +42,7 @@ func (w *world) followStartAdvice(h *host) {
 
 	switch {
 	case advice != "":
-		w.follow(h, advice)
+		w.followAdvice(h, advice)
 	case h.member:
 		w.readmit(h)
 	default:
@@ -70,14 +70,14 @@ func (w *world) followDirectoryAdvice(h *host) {
 	h.data = stale
 	switch advice := adviceIn(out); {
 	case advice != "":
-		w.follow(h, advice)
+		w.followAdvice(h, advice)
 	case w.autopilot && strings.Contains(out, resetCommand):
 		w.reset(h)
 		w.join(h, false)
 	case !strings.Contains(out, "another directory") && !strings.Contains(out, "empty data directory"):
 		fail(available, "%s exits without a remedy: %s", h.name, testproc.Tail(out, 2))
 	case w.autopilot:
-		w.returnWiped(h)
+		w.rejoinWiped(h)
 	default:
 		w.wipe(h)
 		w.followStartAdvice(h)
@@ -102,12 +102,12 @@ func (w *world) followMoveAdvice(h *host) {
 	})
 }
 
-func (w *world) followRecoverAdvice(h *host) { w.follow(h, w.recoverAdvice) }
+func (w *world) followRecoverAdvice(h *host) { w.followAdvice(h, w.recoverAdvice) }
 
-// follow does what a message says, and no more: it runs the commands up to the first one that lets
+// followAdvice does what a message says, and no more: it runs the commands up to the first one that lets
 // h join, empties the data directory and changes the flags only if told to, and starts h. The
 // operator fills in placeholders, and knows that a host needs the current secret or a join token.
-func (w *world) follow(h *host, advice string) {
+func (w *world) followAdvice(h *host, advice string) {
 	w.record("# advice: %s", strings.Join(strings.Fields(advice), " "))
 	w.halt(syscall.SIGTERM, h)
 	switch {

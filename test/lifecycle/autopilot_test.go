@@ -22,13 +22,13 @@ func (w *world) enableAutopilot(string) {
 	w.clusterSize = 3
 	w.disks = nil
 	w.seedTarget()
-	w.restartInTurn()
+	w.rollingRestart()
 }
 
-// restartInTurn gives the members new flags.
-func (w *world) restartInTurn() {
-	w.halt(syscall.SIGTERM, w.all((*host).outsider)...)
-	for _, h := range w.all((*host).up) {
+// rollingRestart gives the members new flags.
+func (w *world) rollingRestart() {
+	w.halt(syscall.SIGTERM, w.hostsWhere((*host).outsider)...)
+	for _, h := range w.hostsWhere((*host).up) {
 		w.halt(syscall.SIGTERM, h)
 		w.start(h)
 		w.settle()
@@ -55,29 +55,29 @@ func (w *world) resize(size int) {
 	w.target = size
 }
 
-func (m *model) mayReturnWiped(h *host) bool {
+func (m *model) mayRejoinWiped(h *host) bool {
 	return m.autopilot && h.member && m.count(func(o *host) bool { return o != h && o.up() }) > m.size()/2
 }
 
-// returnWiped starts a member's host with an empty disk, and runs no membership command.
-func (w *world) returnWiped(h *host) {
+// rejoinWiped starts a member's host with an empty disk, and runs no membership command.
+func (w *world) rejoinWiped(h *host) {
 	w.prepareToJoin(h)
 	w.join(h, false)
 }
 
 // mayLose reports whether h is the only member that autopilot could remove, once it is stopped.
-func (m *model) mayLose(h *host) bool { return m.mayReturnWiped(h) && m.othersUp(h) }
+func (m *model) mayLose(h *host) bool { return m.mayRejoinWiped(h) && m.othersUp(h) }
 
 // terminate kills a member's host, and takes it out of discovery.
 func (w *world) terminate(h *host) {
 	w.halt(syscall.SIGKILL, h)
-	w.removed(h)
+	w.recordRemoval(h)
 	w.listMembers(nil)
 }
 
 // replaceHost terminates a host and starts another one, as an auto-scaling group does.
 func (w *world) replaceHost(old *host) {
-	next := w.all(func(h *host) bool { return !h.member })[0]
+	next := w.hostsWhere(func(h *host) bool { return !h.member })[0]
 	if w.target != w.size() { // the new host would fill the vacancy, and the old one would stay for a minute
 		w.resize(w.size())
 	}

@@ -19,16 +19,16 @@ import (
 type stores struct {
 	destination string // --backup-to; empty until continuous backup is enabled
 	source      string // --restore-from: the first destination, because nobody updates the flag
-	shipped     *shipment
-	// rivals are the ends of the branches that a rollback or a recovery has left behind, until a restore chooses.
-	rivals []*shipment
-	// mixedUp has the stores in which a cluster that was restored from a file has met its predecessor.
+	shipped     *shippedState
+	// abandonedBranches are the ends of the branches that a rollback or a recovery has left behind, until a restore chooses.
+	abandonedBranches []*shippedState
+	// ambiguousStores has the stores in which a cluster that was restored from a file has met its predecessor.
 	// Members may report a conflict there, and a restore may ask.
-	mixedUp []string
+	ambiguousStores []string
 }
 
-// A shipment is a state of the cluster that has reached a store.
-type shipment struct {
+// A shippedState is a state of the cluster that has reached a store.
+type shippedState struct {
 	cluster
 	writes        testproc.Writes
 	evictions     int
@@ -42,9 +42,9 @@ type diskCopy struct {
 	writes testproc.Writes
 }
 
-// rivalIn returns the newest rival in one of the stores, or nil.
-func (m *model) rivalIn(stores ...string) *shipment {
-	for _, r := range slices.Backward(m.rivals) {
+// abandonedBranchIn returns the newest rival in one of the stores, or nil.
+func (m *model) abandonedBranchIn(stores ...string) *shippedState {
+	for _, r := range slices.Backward(m.abandonedBranches) {
 		if slices.Contains(stores, r.store) {
 			return r
 		}
@@ -64,7 +64,7 @@ func (w *world) moveBackups(string) {
 		w.source = w.destination
 	}
 	w.sh("mkdir %s", w.destination)
-	w.restartInTurn()
+	w.rollingRestart()
 }
 
 // backupReport is a member's report of its backups.
@@ -83,7 +83,7 @@ type backupReport struct {
 func (w *world) shipperReport() (backupReport, error) {
 	w.checkRunning()
 	errs := errors.New("no member ships the changes")
-	for _, h := range w.all((*host).up) {
+	for _, h := range w.hostsWhere((*host).up) {
 		var report struct{ Backup backupReport }
 		err := w.writers.client.Load().call(h, "conclave/debug/raft", struct{}{}, &report)
 		if err == nil && report.Backup.Continuous.Shipping {
@@ -114,14 +114,14 @@ func (w *world) awaitShipped() (r backupReport) {
 		switch {
 		case branch == "" || !w.exists(w.destination+"/"+r.Stored.Name) || r.Continuous.NeedsSnapshot || r.Continuous.Revision < newest:
 			return fmt.Errorf("revision %d is not in %s: %+v", newest, w.destination, r)
-		case slices.ContainsFunc(w.rivals, func(rival *shipment) bool { return rival.branch == branch }):
+		case slices.ContainsFunc(w.abandonedBranches, func(rival *shippedState) bool { return rival.branch == branch }):
 			return fmt.Errorf("the cluster continues a branch whose changes it lacks: %+v", r)
 		}
 		return nil
 	})
 
 	writes := slices.DeleteFunc(w.writers.Acknowledged(), func(wr testproc.Write) bool { return wr.Revision > r.Continuous.Revision })
-	w.shipped = &shipment{cluster: w.cluster.clone(), writes: writes, evictions: w.evictions, store: w.destination, branch: branch}
+	w.shipped = &shippedState{cluster: w.cluster.clone(), writes: writes, evictions: w.evictions, store: w.destination, branch: branch}
 	return r
 }
 
@@ -132,13 +132,13 @@ func (w *world) checkBackups() {
 	}
 
 	r := w.awaitShipped()
-	if w.rivalIn(w.destination) != nil {
+	if w.abandonedBranchIn(w.destination) != nil {
 		w.awaitConflict()
-	} else if r.Conflict != "" && !slices.Contains(w.mixedUp, w.destination) {
+	} else if r.Conflict != "" && !slices.Contains(w.ambiguousStores, w.destination) {
 		fail(conflicts, "the cluster continues all backups in %s, but reports: %s", w.destination, r.Conflict)
 	}
 
-	for _, rival := range w.rivals {
+	for _, rival := range w.abandonedBranches {
 		for path, sum := range rival.objects {
 			if content, err := os.ReadFile(path); err != nil || sha256.Sum256(content) != sum {
 				fail(backupsKept, "%s was changed or deleted (read error: %v)", path, err)
@@ -159,8 +159,8 @@ func (w *world) awaitConflict() (conflict string) {
 	return conflict
 }
 
-// leaveBranch notes that the cluster will continue without the last shipment. No member may run.
-func (w *world) leaveBranch() {
+// abandonBranch notes that the cluster will continue without the last shipment. No member may run.
+func (w *world) abandonBranch() {
 	rival := w.shipped
 	if rival == nil {
 		return
@@ -178,12 +178,12 @@ func (w *world) leaveBranch() {
 	if len(paths) == 0 {
 		fail(testError, "%s has no objects of %s", rival.store, rival.branch)
 	}
-	w.rivals = append(w.rivals, rival)
+	w.abandonedBranches = append(w.abandonedBranches, rival)
 }
 
 // copyDisks takes simultaneous snapshots of all members' virtual machines.
 func (w *world) copyDisks(string) {
-	members := w.all((*host).up)
+	members := w.hostsWhere((*host).up)
 	w.disks = &diskCopy{w.cluster.clone(), w.writers.Acknowledged()}
 	w.freeze(members...)
 	for _, h := range members {
@@ -194,10 +194,10 @@ func (w *world) copyDisks(string) {
 
 // rollBackDisks reverts all members. Only the store can tell them what they have lost.
 func (w *world) rollBackDisks(string) {
-	members := w.all((*host).up)
+	members := w.hostsWhere((*host).up)
 	disks := w.disks
 	w.halt(syscall.SIGKILL, w.hosts...)
-	w.leaveBranch()
+	w.abandonBranch()
 
 	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return disks.writes })
 	w.rewind(disks.cluster, true)

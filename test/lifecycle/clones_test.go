@@ -25,7 +25,7 @@ func (m *model) mayClone(h *host) bool { return m.upgraded && m.allUp() && h.up(
 
 // hasClone reports whether h has a clone whose certificate the members still trust.
 func (m *model) hasClone(h *host) bool {
-	return h.clone != nil && h.hasData() && h.clone.knows.ca == m.ca
+	return h.clone != nil && h.hasData() && h.clone.lastKnownState.ca == m.ca
 }
 
 // cloneHosts copies the virtual machines of running members, and boots the copies at other
@@ -39,7 +39,7 @@ func (w *world) cloneHosts(originals ...*host) {
 		c := w.newExtra(h.name + "clone")
 		c.memberName = h.name
 		c.key = h.key
-		c.knows = w.cluster.clone()
+		c.lastKnownState = w.cluster.clone()
 		w.sh("cp -a --sparse=always %s %s", h.name, c.name)
 		h.clone = c
 		clones = append(clones, c)
@@ -120,7 +120,7 @@ func (w *world) separateClone(h *host) {
 	command := strings.NewReplacer("DATA_DIR", c.dataDir()+".old", "NEW_DIR", c.dataDir()).Replace(w.printedCommand(c, separateCommand))
 	w.run("", strings.Fields(command)...)
 
-	w.giveSecret(c, w.newSecret())
+	w.installSecret(c, w.newSecret())
 	w.listOnly(c, c)
 	w.start(c)
 	w.awaitReady(c)

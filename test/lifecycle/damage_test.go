@@ -26,7 +26,7 @@ func (w *world) damage(target string) {
 		return nil
 	})
 	w.halt(syscall.SIGKILL, h)
-	w.flipEach(h.dataDir()+"/"+damageable[part].file, damageable[part].text)
+	w.flipEach(h.dataDir()+"/"+damageTargets[part].file, damageTargets[part].text)
 	// A disk that needs many repairs in a day counts as failing.
 	w.sh("rm -f %s/member/repairs.json", h.dataDir())
 	w.start(h)
@@ -34,8 +34,8 @@ func (w *world) damage(target string) {
 
 const digestBucket = "checksums"
 
-// damageable has the files that damage changes, and a text that occurs in their live data.
-var damageable = map[string]struct{ file, text string }{
+// damageTargets has the files that damage changes, and a text that occurs in their live data.
+var damageTargets = map[string]struct{ file, text string }{
 	"keys":        {"member/snap/db", keyPrefix},
 	"users":       {"member/snap/db", "root"},
 	"vote":        {"member/wal/log-meta", "CurrentTerm"},
@@ -43,8 +43,8 @@ var damageable = map[string]struct{ file, text string }{
 	"certificate": {"pki/peer.pem", "MII"},
 }
 
-// losable has the files that loseFile deletes, relative to the host's directory.
-var losable = map[string]string{
+// deletableFiles has the files that loseFile deletes, relative to the host's directory.
+var deletableFiles = map[string]string{
 	"record":    "etc/membership/*.json",
 	"host-key":  "etc/host.key",
 	"formation": "data/formation.json",
@@ -64,7 +64,7 @@ func (w *world) loseFile(target string) {
 	part, name, _ := strings.Cut(target, "@")
 	h := w.host(name)
 	w.halt(syscall.SIGKILL, h)
-	w.sh("rm -f %s/%s %s/member/repairs.json", h.name, losable[part], h.dataDir())
+	w.sh("rm -f %s/%s %s/member/repairs.json", h.name, deletableFiles[part], h.dataDir())
 	w.start(h)
 
 	switch part {

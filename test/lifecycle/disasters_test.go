@@ -25,8 +25,8 @@ var (
 func (w *world) backUp(string) {
 	b := &backup{cluster: w.cluster.clone(), writes: w.writers.Acknowledged(), evictions: w.evictions}
 	b.file = fmt.Sprint(snapshotDir, "/backup", w.newID(), ".db")
-	b.besideOthers = w.backup != nil && (w.backup.diverged || w.backup.besideOthers)
-	for _, h := range w.all((*host).isMember) {
+	b.hasOlderBranches = w.backup != nil && (w.backup.diverged || w.backup.hasOlderBranches)
+	for _, h := range w.hostsWhere((*host).isMember) {
 		b.keys = append(b.keys, h.key)
 	}
 	w.sh("mkdir -p %s", snapshotDir)
@@ -39,7 +39,7 @@ func (m *model) mayKeepCAs() bool { return m.backup != nil && m.backup.evictions
 
 // backupHosts returns the hosts whose host keys open the backup.
 func (m *model) backupHosts() []*host {
-	return m.all(func(h *host) bool { return slices.Contains(m.backup.keys, h.key) })
+	return m.hostsWhere(func(h *host) bool { return slices.Contains(m.backup.keys, h.key) })
 }
 
 // firstHosts returns the given number of hosts, and gives them the secret.
@@ -49,7 +49,7 @@ func (w *world) firstHosts(number, secret string) []*host {
 	w.halt(syscall.SIGKILL, w.hosts...)
 	for _, h := range w.hosts[:n] {
 		w.prepareToJoin(h)
-		w.giveSecret(h, secret)
+		w.installSecret(h, secret)
 	}
 	return w.hosts[:n]
 }
@@ -70,7 +70,7 @@ func (w *world) restore(size string) {
 // restoreThenFormerDatabase restores the backup, and then starts the new member with the old cluster's database file,
 // and with one from a second restore.
 func (w *world) restoreThenFormerDatabase(string) {
-	old := w.via(nil)
+	old := w.endpointHost(nil)
 	restored := w.hosts[0]
 	w.awaitIncarnation(old)
 	index := w.raftIndex(old)
@@ -85,13 +85,13 @@ func (w *world) restoreThenFormerDatabase(string) {
 	for w.raftIndex(restored) < index+20 {
 		w.await(w.writers.put)
 	}
-	w.refusedInPlace(restored, restored.database(), "former.db", "database of another cluster")
+	w.expectRefusedWithData(restored, restored.database(), "former.db", "database of another cluster")
 	w.settle()
 
 	w.run("", "snapshot", "restore", w.backup.file, "--name", restored.name, "--data-dir", "scratch",
 		"--initial-cluster", initialCluster([]*host{restored}), "--initial-advertise-peer-urls", restored.PeerURL)
 	w.sh("mv scratch/member/snap/db unused.db; rm -r scratch")
-	w.refusedInPlace(restored, restored.database(), "unused.db", "database of another cluster")
+	w.expectRefusedWithData(restored, restored.database(), "unused.db", "database of another cluster")
 }
 
 func (w *world) raftIndex(h *host) uint64 {
@@ -123,7 +123,7 @@ func (w *world) restoreWithRecoveryKey(string) {
 
 // restoreWithRevocations restores the data, but keeps the current CAs, secret and revocations.
 func (w *world) restoreWithRevocations(string) {
-	hosts := w.all((*host).up)
+	hosts := w.hostsWhere((*host).up)
 	source := fmt.Sprint("source", w.newID())
 	w.halt(syscall.SIGTERM, w.hosts...)
 	w.sh("mv %s %s", hosts[w.step%len(hosts)].dataDir(), source)
@@ -157,8 +157,8 @@ func (w *world) restoreOn(hosts []*host, flags ...string) (out string) {
 	w.backup.diverged = true
 	w.disks = nil
 	if w.destination != "" {
-		w.rivals = nil
-		w.mixedUp = append(w.mixedUp, w.source, w.destination)
+		w.abandonedBranches = nil
+		w.ambiguousStores = append(w.ambiguousStores, w.source, w.destination)
 	}
 
 	w.restoredOn(hosts)
@@ -167,8 +167,8 @@ func (w *world) restoreOn(hosts []*host, flags ...string) (out string) {
 			"--initial-cluster", initialCluster(hosts), "--initial-advertise-peer-urls", h.PeerURL}, flags...)...)
 		h.member = true
 		h.data = intact
-		h.knows = cluster{}
-		h.plan(hosts, "new")
+		h.lastKnownState = cluster{}
+		h.setInitialCluster(hosts, "new")
 	}
 
 	w.seedTarget()
@@ -198,8 +198,8 @@ func (w *world) recoverQuorum(string) {
 // recoverWithoutFlag forgets the discovery flag, and then follows one of the two printed remedies.
 func (w *world) recoverWithoutFlag(remedy string) {
 	w.halt(syscall.SIGTERM, w.hosts...)
-	for _, h := range w.all((*host).hasData) {
-		if out := w.refusedRecovery(h); !strings.Contains(out, discoveryFlags[remedy][0]) {
+	for _, h := range w.hostsWhere((*host).hasData) {
+		if out := w.expectRecoverRefused(h); !strings.Contains(out, discoveryFlags[remedy][0]) {
 			fail(available, "recover does not mention %s:\n%s", discoveryFlags[remedy][0], out)
 		}
 	}
@@ -208,17 +208,17 @@ func (w *world) recoverWithoutFlag(remedy string) {
 
 // mayRecoverOutsider reports whether h is a stopped former member that can ask the running cluster.
 func (m *model) mayRecoverOutsider(h *host) bool {
-	return h.discovers && !h.member && h.data == stale && !h.started && h.knows.ca == m.ca && m.quorum()
+	return h.usesDiscovery && !h.member && h.data == stale && !h.started && h.lastKnownState.ca == m.ca && m.quorum()
 }
 
 // recoverOutsider tries to recover a former member beside the running cluster.
 func (w *world) recoverOutsider(h *host) {
-	w.refusedRecovery(h)
-	w.refusedRecovery(h, discoveryFlags["pass"]...)
+	w.expectRecoverRefused(h)
+	w.expectRecoverRefused(h, discoveryFlags["pass"]...)
 }
 
-// refusedRecovery returns the output of a recover that must fail.
-func (w *world) refusedRecovery(h *host, flags ...string) string {
+// expectRecoverRefused returns the output of a recover that must fail.
+func (w *world) expectRecoverRefused(h *host, flags ...string) string {
 	out, err := w.try(append(w.recoverArgs(h), flags...)...)
 	if err == nil {
 		fail(oneCluster, "recover on %s does not refuse, although the cluster may run on other hosts:\n%s", h.name, out)
@@ -229,8 +229,8 @@ func (w *world) refusedRecovery(h *host, flags ...string) string {
 // recoverWith runs recover on the survivors in turn: it refuses on all but the newest.
 func (w *world) recoverWith(flags []string) {
 	w.halt(syscall.SIGTERM, w.hosts...)
-	survivors := w.all((*host).hasData)
-	slices.SortStableFunc(survivors, func(a, b *host) int { return cmp.Compare(b.knows.step, a.knows.step) })
+	survivors := w.hostsWhere((*host).hasData)
+	slices.SortStableFunc(survivors, func(a, b *host) int { return cmp.Compare(b.lastKnownState.step, a.lastKnownState.step) })
 
 	var refusals error
 	for _, h := range survivors {
@@ -243,7 +243,7 @@ func (w *world) recoverWith(flags []string) {
 
 		out, err := w.try(args...)
 		if err == nil {
-			w.recovered(h, out)
+			w.recordRecovery(h, out)
 			return
 		}
 		refusals = errors.Join(refusals, err)
@@ -252,7 +252,7 @@ func (w *world) recoverWith(flags []string) {
 	fail(available, "%v", refusals)
 }
 
-func (w *world) recovered(survivor *host, out string) {
+func (w *world) recordRecovery(survivor *host, out string) {
 	if match := completeRevision.FindStringSubmatch(out); match != nil {
 		complete, err := strconv.ParseInt(match[1], 10, 64)
 		must(err)
@@ -263,14 +263,14 @@ func (w *world) recovered(survivor *host, out string) {
 
 	for _, h := range w.hosts {
 		if h != survivor {
-			w.removed(h)
+			w.recordRemoval(h)
 		}
 	}
 
-	if w.shipped != nil && survivor.knows.step < w.shipped.step {
-		w.leaveBranch()
+	if w.shipped != nil && survivor.lastKnownState.step < w.shipped.step {
+		w.abandonBranch()
 	}
-	w.rewind(survivor.knows, announcesRevocations.MatchString(out))
+	w.rewind(survivor.lastKnownState, announcesRevocations.MatchString(out))
 	w.seedTarget()
 	if w.recoverAdvice = out; w.backup != nil {
 		w.backup.diverged = true

@@ -29,7 +29,7 @@ func (w *world) writeScript(file, list string) {
 // listMembers makes discovery list the neighbor and the members, except one that is omitted or about
 // to be removed. Autopilot would add that host again.
 func (w *world) listMembers(except *host) {
-	hosts := w.all(func(h *host) bool { return h.member && h != except })
+	hosts := w.hostsWhere(func(h *host) bool { return h.member && h != except })
 	if w.neighbor != nil {
 		hosts = append(hosts, w.neighbor)
 	}
@@ -41,7 +41,7 @@ func (w *world) listMembers(except *host) {
 
 // listOnly gives an extra host its own list of peers.
 func (w *world) listOnly(h *host, peers ...*host) {
-	h.plan(peers, "new")
+	h.setInitialCluster(peers, "new")
 	if w.autopilot {
 		h.script = "./" + h.name + ".discover"
 		w.writeScript(h.script, addressList(peers))
@@ -51,21 +51,21 @@ func (w *world) listOnly(h *host, peers ...*host) {
 // move gives a stopped member other addresses, and updates the flags of the hosts that list it.
 func (w *world) move(h *host, to testproc.URLs) {
 	w.writers.Between(func() { h.URLs = to })
-	for _, o := range w.all(func(o *host) bool { return slices.Contains(o.planned, h) }) {
-		o.plan(o.planned, o.peers[len(o.peers)-1])
+	for _, o := range w.hostsWhere(func(o *host) bool { return slices.Contains(o.initialMembers, h) }) {
+		o.setInitialCluster(o.initialMembers, o.peers[len(o.peers)-1])
 	}
 	w.membershipChanged()
 }
 
-// renumber restarts members at other addresses. If all of them move, each lists all new addresses.
-func (w *world) renumber(hosts ...*host) {
+// changeAddresses restarts members at other addresses. If all of them move, each lists all new addresses.
+func (w *world) changeAddresses(hosts ...*host) {
 	w.halt(syscall.SIGTERM, hosts...)
 	for _, h := range hosts {
 		w.move(h, newAddresses())
 	}
 	for _, h := range hosts {
-		if len(hosts) > 1 && !slices.Equal(h.planned, hosts) {
-			h.plan(hosts, "existing")
+		if len(hosts) > 1 && !slices.Equal(h.initialMembers, hosts) {
+			h.setInitialCluster(hosts, "existing")
 		}
 		w.start(h)
 	}
@@ -76,15 +76,15 @@ func (w *world) renumber(hosts ...*host) {
 func (w *world) awaitAddresses(hosts ...*host) {
 	w.await(w.writers.put)
 	for _, h := range hosts {
-		w.memberIDAt(w.via(nil), h)
+		w.memberIDAt(w.endpointHost(nil), h)
 	}
 }
 
 // awaitStatus waits until the output of status has a text, or no longer has it.
 func (w *world) awaitStatus(text string, want bool) {
-	w.eventually(reported, func() error {
+	w.eventually(statusReports, func() error {
 		w.checkRunning()
-		out, _ := w.try(as(w.admin, w.via(nil), "status")...) // it fails while the cluster is degraded
+		out, _ := w.try(clientArgs(w.admin, w.endpointHost(nil), "status")...) // it fails while the cluster is degraded
 		if !strings.Contains(out, "Leader") || strings.Contains(strings.Join(strings.Fields(out), " "), text) != want {
 			return fmt.Errorf("status contains %q: want %t:\n%s", text, want, out)
 		}
@@ -105,10 +105,10 @@ func (w *world) omit(h *host) {
 // listOtherCluster forms a second cluster with the same secret. Then discovery lists the hosts of
 // both clusters to both, as a filter that is too wide does.
 func (w *world) listOtherCluster(string) {
-	w.halt(syscall.SIGTERM, w.all((*host).outsider)...)
+	w.halt(syscall.SIGTERM, w.hostsWhere((*host).outsider)...)
 	n := w.newExtra("neighbor")
 	w.sh("mkdir -p %s/etc", n.name)
-	w.giveSecret(n, w.secret)
+	w.installSecret(n, w.secret)
 	w.listOnly(n, n)
 	w.start(n, "--cluster-size", "1")
 	w.awaitReady(n)

@@ -36,18 +36,18 @@ func (w *world) form(kind string) {
 	w.createHosts()
 	w.previousBinary = w.releases[kind]
 	for _, h := range founders {
-		h.previous = strings.HasPrefix(kind, "previous")
+		h.previousRelease = strings.HasPrefix(kind, "previous")
 	}
 
-	w.upgraded = !w.mixed()
+	w.upgraded = !w.mixedVersions()
 	w.ca = w.newID()
 	w.secret = w.newSecret()
 
 	for _, h := range founders {
-		w.giveSecret(h, w.secret)
+		w.installSecret(h, w.secret)
 		h.member = true
 		h.data = intact
-		h.plan(founders, "new")
+		h.setInitialCluster(founders, "new")
 		w.start(h)
 	}
 
@@ -75,14 +75,14 @@ func (w *world) newSecret() string {
 	return file
 }
 
-func (w *world) giveSecret(h *host, file string) { w.sh("cp -p %s %s", file, h.secretFile()) }
+func (w *world) installSecret(h *host, file string) { w.sh("cp -p %s %s", file, h.secretFile()) }
 
 func initialCluster(hosts []*host) string {
 	return testproc.InitialCluster(hosts, func(h *host) (string, string) { return cmp.Or(h.memberName, h.name), h.PeerURL })
 }
 
-func (h *host) plan(members []*host, state string) {
-	h.planned = members
+func (h *host) setInitialCluster(members []*host, state string) {
+	h.initialMembers = members
 	h.peers = []string{"--initial-cluster", initialCluster(members), "--initial-cluster-state", state}
 }
 
@@ -97,7 +97,7 @@ func (w *world) wipe(h *host) {
 }
 
 func (w *world) wipeAllBut(survivor *host) {
-	for _, h := range w.all(func(h *host) bool { return h.hasData() && h != survivor }) {
+	for _, h := range w.hostsWhere(func(h *host) bool { return h.hasData() && h != survivor }) {
 		w.wipe(h)
 	}
 }
@@ -106,22 +106,22 @@ func (w *world) wipeAllBut(survivor *host) {
 func (w *world) replaceMachine(h *host) {
 	w.wipe(h)
 	w.sh("rm -r %s; mkdir -p %[1]s/etc", h.name)
-	h.former = append(h.former, h.machine)
+	h.formerMachines = append(h.formerMachines, h.machine)
 	h.machine = w.newID()
 	h.key = w.newID()
 	h.record = nil
-	h.planned = nil
+	h.initialMembers = nil
 	h.peers = nil
 }
 
 // wipeHost reinstalls a host with the same flags, and the current secret if there is one.
 func (w *world) wipeHost(h *host) {
-	planned := h.planned
+	planned := h.initialMembers
 	peers := h.peers
 	w.replaceMachine(h)
 	if w.secret != "" && planned != nil {
-		w.giveSecret(h, w.secret)
-		h.planned = planned
+		w.installSecret(h, w.secret)
+		h.initialMembers = planned
 		h.peers = peers
 	}
 }
@@ -150,26 +150,26 @@ func (w *world) forgetMovedDirectory(h *host) {
 	})
 
 	w.halt(syscall.SIGTERM, h)
-	w.refusedStart(h, outOfDate)
+	w.expectStartRefused(h, outOfDateMessage)
 	w.sh("rm -r %s; mv %s %[1]s", h.dataDir(), moved)
 	w.start(h)
 }
 
-const outOfDate = "may be out of date"
+const outOfDateMessage = "may be out of date"
 
-// refusedStart starts h with old data. It must exit, and give the reason.
-func (w *world) refusedStart(h *host, reason string) {
+// expectStartRefused starts h with old data. It must exit, and give the reason.
+func (w *world) expectStartRefused(h *host, reason string) {
 	w.start(h)
 	if !h.process.ExitsWithin(w.timeout) || !strings.Contains(h.process.Output(), reason) {
 		fail(durable, "%s starts with old data, and does not exit with %q:\n%s", h.name, reason, testproc.Tail(h.process.Output(), 2))
 	}
 }
 
-// refusedInPlace stops h, and puts old data in the place of path for one start.
-func (w *world) refusedInPlace(h *host, path, old, reason string) {
+// expectRefusedWithData stops h, and puts old data in the place of path for one start.
+func (w *world) expectRefusedWithData(h *host, path, old, reason string) {
 	w.halt(syscall.SIGTERM, h)
 	w.sh("mv %s %[1]s.own; mv %s %[1]s", path, old)
-	w.refusedStart(h, reason)
+	w.expectStartRefused(h, reason)
 	w.sh("rm -r %s; mv %[1]s.own %[1]s", path)
 	w.start(h)
 }
@@ -189,9 +189,9 @@ func (w *world) returnFormerDirectory(h *host) {
 		return nil
 	})
 
-	others := w.all(func(o *host) bool { return o.up() && o != h })
+	others := w.hostsWhere(func(o *host) bool { return o.up() && o != h })
 	w.halt(syscall.SIGTERM, others...)
-	w.refusedInPlace(h, h.dataDir(), former, outOfDate)
+	w.expectRefusedWithData(h, h.dataDir(), former, outOfDateMessage)
 	for _, o := range others {
 		w.start(o)
 	}
@@ -215,7 +215,7 @@ func (w *world) rollBack(h *host) {
 // Raft cannot prevent that. The remaining member has the only copy: it must keep it, and not serve.
 // It is paused or stopped meanwhile.
 func (w *world) rollBackAllBut(keeper *host, paused bool) {
-	others := w.all(func(h *host) bool { return h.up() && h != keeper })
+	others := w.hostsWhere(func(h *host) bool { return h.up() && h != keeper })
 	before := w.writers.Acknowledged()
 	w.copyDirectories(others...)
 	w.await(w.writers.put)
@@ -234,7 +234,7 @@ func (w *world) rollBackAllBut(keeper *host, paused bool) {
 
 	term := w.term()
 	w.halt(syscall.SIGKILL, others...)
-	w.leaveBranch()
+	w.abandonBranch()
 	w.writers.Rewind(func(testproc.Writes) testproc.Writes { return before })
 	for _, h := range others {
 		w.revertDirectory(h)
@@ -289,12 +289,12 @@ func (w *world) term() (term uint64) {
 
 func (w *world) switchBinary(h *host) {
 	w.halt(syscall.SIGTERM, h)
-	h.previous = !h.previous
+	h.previousRelease = !h.previousRelease
 	w.start(h)
 }
 
 // memberID returns the ID of the member at the peer URL of h, in hex.
-func (w *world) memberID(h *host) string { return w.memberIDAt(w.via(h), h) }
+func (w *world) memberID(h *host) string { return w.memberIDAt(w.endpointHost(h), h) }
 
 func (w *world) memberIDAt(via, h *host) (id string) {
 	w.eventually(available, func() error {
@@ -347,36 +347,36 @@ func (w *world) join(h *host, printedFlags bool) {
 		token := h.name + "/etc/join.token"
 		w.sh("rm -f %s %s", h.secretFile(), token)
 		w.ctl("", "join-token", "create", "--member", h.name, "--peer-urls", h.PeerURL, "--out", token)
-		h.planned = nil
-		h.peers = []string{"--join", w.via(h).PeerURL, "--join-token-file", token}
+		h.initialMembers = nil
+		h.peers = []string{"--join", w.endpointHost(h).PeerURL, "--join-token-file", token}
 	} else {
-		w.giveSecret(h, w.secret)
-		if printedFlags || h.planned == nil {
-			h.plan(w.all(func(o *host) bool { return o.member || o == h }), "existing")
+		w.installSecret(h, w.secret)
+		if printedFlags || h.initialMembers == nil {
+			h.setInitialCluster(w.hostsWhere(func(o *host) bool { return o.member || o == h }), "existing")
 		}
 	}
 
 	h.member = true
 	h.data = intact
-	h.knows = cluster{}
+	h.lastKnownState = cluster{}
 	w.membershipChanged()
 	if w.autopilot && w.size() > w.target {
 		w.resize(w.size())
 	}
 
 	w.start(h)
-	if w.autopilot && h.record != nil && h.record.family != w.family {
+	if w.autopilot && h.record != nil && h.record.lineage != w.lineage {
 		w.followMoveAdvice(h)
 	}
 }
 
 func (w *world) remove(h *host) {
 	w.listMembers(h)
-	w.run(alreadyRemoved, as(w.admin, w.via(h), "member", "remove", w.memberID(h))...)
-	w.removed(h)
+	w.run(alreadyRemoved, clientArgs(w.admin, w.endpointHost(h), "member", "remove", w.memberID(h))...)
+	w.recordRemoval(h)
 }
 
-func (w *world) removed(h *host) {
+func (w *world) recordRemoval(h *host) {
 	w.halt(syscall.SIGTERM, h)
 	if h.member = false; h.hasData() {
 		h.data = stale

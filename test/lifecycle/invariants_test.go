@@ -17,23 +17,23 @@ import (
 type invariant string
 
 const (
-	durable      invariant = "every acknowledged write is readable"
-	oneCluster   invariant = "at most one cluster accepts writes"
-	revocation   invariant = "a revoked certificate stays rejected"
-	validWorks   invariant = "a valid certificate works"
-	tokenRefused invariant = "a token that no login rule allows is refused"
-	tokenWorks   invariant = "a token that a login rule allows obtains a certificate"
-	available    invariant = "the documented commands succeed and bring the cluster back"
-	honest       invariant = "doctor and /readyz fail while clients cannot work"
-	ownCluster   invariant = "no host changes its cluster"
-	copyStops    invariant = "a copy of a member stops, and says what to do"
-	reported     invariant = "status reports what is wrong with discovery or the flags"
-	shipping     invariant = "continuous backup ships every acknowledged write"
-	conflicts    invariant = "the cluster reports a conflict if and only if its store has changes that it lacks"
-	backupsKept  invariant = "the backups of a branch that was left behind stay untouched"
-	asksToChoose invariant = "a restore asks if and only if no branch continues all others"
-	exactState   invariant = "--restore-from gives the state of a snapshot file, at a raised revision"
-	testError    invariant = "the test itself works"
+	durable        invariant = "every acknowledged write is readable"
+	oneCluster     invariant = "at most one cluster accepts writes"
+	revocation     invariant = "a revoked certificate stays rejected"
+	validCertWorks invariant = "a valid certificate works"
+	tokenRefused   invariant = "a token that no login rule allows is refused"
+	tokenWorks     invariant = "a token that a login rule allows obtains a certificate"
+	available      invariant = "the documented commands succeed and bring the cluster back"
+	healthAccurate invariant = "doctor and /readyz fail while clients cannot work"
+	ownCluster     invariant = "no host changes its cluster"
+	copyStops      invariant = "a copy of a member stops, and says what to do"
+	statusReports  invariant = "status reports what is wrong with discovery or the flags"
+	shipping       invariant = "continuous backup ships every acknowledged write"
+	conflicts      invariant = "the cluster reports a conflict if and only if its store has changes that it lacks"
+	backupsKept    invariant = "the backups of a branch that was left behind stay untouched"
+	asksToChoose   invariant = "a restore asks if and only if no branch continues all others"
+	exactState     invariant = "--restore-from gives the state of a snapshot file, at a raised revision"
+	testError      invariant = "the test itself works"
 )
 
 type violation struct {
@@ -41,7 +41,7 @@ type violation struct {
 	detail    string
 }
 
-// fail ends the sequence. play recovers the panic.
+// fail ends the sequence. runSequence recovers the panic.
 func fail(broken invariant, format string, args ...any) {
 	panic(&violation{broken, fmt.Sprintf(format, args...)})
 }
@@ -51,13 +51,13 @@ func (w *world) check() {
 	if w.quorum() {
 		w.settle()
 		w.checkWrites()
-		w.checkTokens(w.all((*host).up)...)
+		w.checkTokens(w.hostsWhere((*host).up)...)
 		w.logIn()
-		w.checkCertificates(w.all((*host).up)...)
+		w.checkCertificates(w.hostsWhere((*host).up)...)
 		w.checkBackups()
-		for _, h := range w.all((*host).up) {
-			h.knows = w.cluster.clone()
-			h.record = &record{w.family, w.all((*host).isMember)}
+		for _, h := range w.hostsWhere((*host).up) {
+			h.lastKnownState = w.cluster.clone()
+			h.record = &record{w.lineage, w.hostsWhere((*host).isMember)}
 		}
 	} else {
 		w.checkHealthReports()
@@ -68,7 +68,7 @@ func (w *world) check() {
 
 // await waits until try succeeds for every member that is up.
 func (w *world) await(try func(*host) error) {
-	for _, h := range w.all((*host).up) {
+	for _, h := range w.hostsWhere((*host).up) {
 		w.eventually(available, func() error {
 			w.checkRunning()
 			return try(h)
@@ -77,7 +77,7 @@ func (w *world) await(try func(*host) error) {
 }
 
 func (w *world) checkRunning() {
-	for _, h := range w.all((*host).up) {
+	for _, h := range w.hostsWhere((*host).up) {
 		if h.hasExited() {
 			fail(available, "%s exited: %s", h.name, testproc.Tail(h.process.Output(), 2))
 		}
@@ -94,21 +94,21 @@ func (w *world) settle() {
 			}
 			return nil
 		})
-		w.newAdmin(w.via(nil))
+		w.newAdmin(w.endpointHost(nil))
 	}
 
 	c := w.writers.client.Load()
 	w.await(w.writers.put)
 	w.await(func(h *host) error {
-		id, err := w.allVote(c, h)
-		return errors.Join(err, w.levelRaised(c, h), hasCurrentKeys(c, h, id), w.hasRecord(h))
+		id, err := w.checkAllVoters(c, h)
+		return errors.Join(err, w.checkLevelRaised(c, h), checkCurrentKeys(c, h, id), w.checkHostRecord(h))
 	})
 }
 
-// hasRecord returns an error unless h has recorded the addresses of the other members.
-func (w *world) hasRecord(h *host) error {
+// checkHostRecord returns an error unless h has recorded the addresses of the other members.
+func (w *world) checkHostRecord(h *host) error {
 	text, err := os.ReadFile(w.path(h.recordFile()))
-	for _, o := range w.all((*host).isMember) {
+	for _, o := range w.hostsWhere((*host).isMember) {
 		if err == nil && o != h && !strings.Contains(string(text), o.PeerURL) {
 			err = fmt.Errorf("%s lacks %s at %s: %s", h.recordFile(), o.name, o.PeerURL, text)
 		}
@@ -116,8 +116,8 @@ func (w *world) hasRecord(h *host) error {
 	return err
 }
 
-// allVote returns an error unless h knows that all members are voters. It returns the ID of h.
-func (w *world) allVote(c *client, h *host) (uint64, error) {
+// checkAllVoters returns an error unless h knows that all members are voters. It returns the ID of h.
+func (w *world) checkAllVoters(c *client, h *host) (uint64, error) {
 	type server struct{ Suffrage string }
 	var report struct {
 		ID        string                     `json:"member_id"`
@@ -133,7 +133,7 @@ func (w *world) allVote(c *client, h *host) (uint64, error) {
 	return strconv.ParseUint(report.ID, 16, 64)
 }
 
-func (w *world) levelRaised(c *client, h *host) error {
+func (w *world) checkLevelRaised(c *client, h *host) error {
 	var status struct{ Level, Capable int }
 	err := c.call(h, "conclave/upgrade/status", struct{}{}, &status)
 	raisePending := status.Level == 1 || (w.upgraded && status.Level != status.Capable)
@@ -143,8 +143,8 @@ func (w *world) levelRaised(c *client, h *host) error {
 	return err
 }
 
-// hasCurrentKeys returns an error unless a member has a host key, and a certificate of the newest CA.
-func hasCurrentKeys(c *client, h *host, id uint64) error {
+// checkCurrentKeys returns an error unless a member has a host key, and a certificate of the newest CA.
+func checkCurrentKeys(c *client, h *host, id uint64) error {
 	var status struct {
 		CAs     []struct{ Generation string }
 		Members []struct {
@@ -167,11 +167,11 @@ func hasCurrentKeys(c *client, h *host, id uint64) error {
 // checkWrites reads on every member what settle and the writers have written through all of them.
 func (w *world) checkWrites() {
 	writes := w.writers.Acknowledged()
-	w.await(func(h *host) error { return w.hasWrites(h, writes) })
+	w.await(func(h *host) error { return w.checkHostWrites(h, writes) })
 }
 
-// hasWrites returns an error if h does not respond. A missing write is a violation.
-func (w *world) hasWrites(h *host, writes testproc.Writes) error {
+// checkHostWrites returns an error if h does not respond. A missing write is a violation.
+func (w *world) checkHostWrites(h *host, writes testproc.Writes) error {
 	keys, err := w.writers.client.Load().keys(h)
 	for _, wr := range writes {
 		if err == nil && !keys[wr.Key] {
@@ -195,7 +195,7 @@ func (w *world) checkCertificates(up ...*host) {
 		}
 
 		client := w.newClient(c, want == valid)
-		w.eventually(validWorks, func() error {
+		w.eventually(validCertWorks, func() error {
 			defer client.CloseIdleConnections()
 			switch err := client.read(h); {
 			case err == nil && (want == revoked || want == orphaned):
@@ -216,7 +216,7 @@ const probeTimeout = 300 * time.Millisecond
 
 // checkOutsiders verifies that only members with their data serve.
 func (w *world) checkOutsiders() {
-	for _, h := range w.all((*host).outsider) {
+	for _, h := range w.hostsWhere((*host).outsider) {
 		if h.hasExited() || !ready(h, probeTimeout) {
 			continue
 		}
@@ -224,35 +224,35 @@ func (w *world) checkOutsiders() {
 		if err != nil { // a second cluster has its own CAs
 			c := w.newCert("root")
 			if _, err = w.try(w.offlineArgs(c, h)...); err == nil {
-				_, err = w.try(as(c, h, "put", "second", "cluster")...)
+				_, err = w.try(clientArgs(c, h, "put", "second", "cluster")...)
 			}
 		}
 		if err == nil {
 			fail(oneCluster, "%s accepts writes, but is not a member of the cluster", h.name)
 		}
-		fail(honest, "/readyz of %s succeeds, but: %v", h.name, err)
+		fail(healthAccurate, "/readyz of %s succeeds, but: %v", h.name, err)
 	}
 }
 
 // checkHealthReports runs while the cluster has no quorum.
 func (w *world) checkHealthReports() {
 	w.checkRunning()
-	up := w.all((*host).up)
+	up := w.hostsWhere((*host).up)
 	for _, h := range up {
 		if ready(h, probeTimeout) {
-			fail(honest, "/readyz of %s succeeds without a quorum", h.name)
+			fail(healthAccurate, "/readyz of %s succeeds without a quorum", h.name)
 		}
 	}
 
 	if len(up) == 0 {
 		return
 	}
-	h := w.via(nil)
-	args := as(w.admin, h, "doctor")
+	h := w.endpointHost(nil)
+	args := clientArgs(w.admin, h, "doctor")
 	if w.step%2 == 0 {
 		args = append([]string{"doctor"}, w.serverFlags(h)...)
 	}
 	if out, err := w.try(args...); err == nil {
-		fail(honest, "doctor succeeds without a quorum:\n%s", out)
+		fail(healthAccurate, "doctor succeeds without a quorum:\n%s", out)
 	}
 }

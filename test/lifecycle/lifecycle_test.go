@@ -19,16 +19,16 @@ import (
 )
 
 var (
-	sequences  = flag.Int("sequences", 0, "number of random sequences to run instead of the fixed seeds")
-	first      = flag.Uint64("first", 1, "seed of the first of -sequences")
-	steps      = flag.Int("steps", 16, "random steps in a sequence, including the one that forms the cluster")
-	atOnce     = flag.Int("at-once", 10, "sequences that run at the same time")
-	minRuns    = flag.Int("min-runs", 0, "fail if an action ran less often; it can only raise the minimum")
-	favor      = flag.String("favor", "", "actions to choose more often, separated by commas")
-	replayText = flag.String("replay", "", "run these steps instead of random ones")
-	shrinkTime = flag.Duration("shrink", 2*time.Minute, "time limit for shrinking a failed sequence")
-	timeout    = flag.Duration("step-timeout", time.Minute, "time limit for anything that must happen")
-	keep       = flag.Bool("keep", false, "keep the files of failed sequences")
+	sequences   = flag.Int("sequences", 0, "number of random sequences to run instead of the fixed seeds")
+	first       = flag.Uint64("first", 1, "seed of the first of -sequences")
+	steps       = flag.Int("steps", 16, "random steps in a sequence, including the one that forms the cluster")
+	concurrency = flag.Int("at-once", 10, "sequences that run at the same time")
+	minRuns     = flag.Int("min-runs", 0, "fail if an action ran less often; it can only raise the minimum")
+	favor       = flag.String("favor", "", "actions to choose more often, separated by commas")
+	replayText  = flag.String("replay", "", "run these steps instead of random ones")
+	shrinkTime  = flag.Duration("shrink", 2*time.Minute, "time limit for shrinking a failed sequence")
+	timeout     = flag.Duration("step-timeout", time.Minute, "time limit for anything that must happen")
+	keep        = flag.Bool("keep", false, "keep the files of failed sequences")
 )
 
 var fixedSeeds = []uint64{2}
@@ -138,7 +138,7 @@ func TestLifecycle(t *testing.T) {
 
 	var (
 		running sync.WaitGroup
-		slots   = make(chan struct{}, *atOnce)
+		slots   = make(chan struct{}, *concurrency)
 		ran     coverage
 	)
 
@@ -168,7 +168,7 @@ func TestLifecycle(t *testing.T) {
 		running.Go(func() {
 			defer func() { <-slots }()
 			t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-				r := play(s, random(seed, length, strings.Split(*favor, ",")))
+				r := runSequence(s, random(seed, length, strings.Split(*favor, ",")))
 				ran.add(r)
 				report(t, s, r)
 			})
@@ -184,7 +184,7 @@ func testReplay(t *testing.T, s setup, text string) result {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := play(s, replay(wanted))
+	r := runSequence(s, replay(wanted))
 	report(t, s, r)
 	if r.violation == nil && len(r.steps) < len(wanted) {
 		t.Error("some steps were skipped because their preconditions did not hold")
@@ -198,7 +198,7 @@ func report(t *testing.T, s setup, r result) {
 		return
 	}
 	t.Errorf("step %d violated: %s\n%s", len(r.steps), r.violation.invariant, r.violation.detail)
-	t.Log(shrink(r, time.Now().Add(*shrinkTime), func(steps sequence) result { return play(s, replay(steps)) }))
+	t.Log(shrink(r, time.Now().Add(*shrinkTime), func(steps sequence) result { return runSequence(s, replay(steps)) }))
 }
 
 func TestShrink_keepsOnlyTheCause(t *testing.T) {

@@ -66,14 +66,14 @@ func (w *world) setRule(user string, to rule) {
 	w.ctl("", append(args, "--user", user, "--issuer", w.issuer.URL, "--audience", testissuer.Audience, "--ca-file", issuerCAFile)...)
 	w.changeRule(user, to)
 	if !w.allows(user, "dev") {
-		w.refusedLogin(user, "dev")
+		w.expectLoginRefused(user, "dev")
 	}
 }
 
 func (w *world) removeRule(user string) {
 	w.ctl("does not exist", "login-rule", "remove", user)
 	w.changeRule(user, noRule)
-	w.refusedLogin(user, "main")
+	w.expectLoginRefused(user, "main")
 }
 
 func (w *world) token(user, branch string) string {
@@ -82,13 +82,13 @@ func (w *world) token(user, branch string) string {
 
 // loginArgs returns the command that requests c from a member. It has the current CAs.
 func (w *world) loginArgs(c *cert) []string {
-	h := w.via(nil)
+	h := w.endpointHost(nil)
 	file := c.user + "-" + c.branch + ".jwt"
 	must(os.WriteFile(w.path(file), []byte(w.token(c.user, c.branch)), 0o600))
 	return []string{"cert", "request", "--id-token-file", file, "--out", c.dir, "--endpoints", h.ClientURL, "--cacert", h.dataDir() + "/pki/client-ca.pem"}
 }
 
-func (w *world) refusedLogin(user, branch string) {
+func (w *world) expectLoginRefused(user, branch string) {
 	w.await(w.writers.put) // whichever member decides, it has the new rule
 	c := w.newCert(user)
 	c.branch = branch
@@ -184,7 +184,7 @@ func (w *world) signerOf(serial string) (*host, error) {
 			IssuedOn struct{ Name string } `json:"issued_on"`
 		}
 	}
-	err := w.writers.client.Load().call(w.via(nil), "conclave/certificates/list", struct{}{}, &list)
+	err := w.writers.client.Load().call(w.endpointHost(nil), "conclave/certificates/list", struct{}{}, &list)
 	for _, c := range list.Certificates {
 		if c.Serial == serial && slices.Contains(hostNames, c.IssuedOn.Name) {
 			return w.host(c.IssuedOn.Name), nil

@@ -21,7 +21,7 @@ type model struct {
 	evictions     int     // a restore does not undo these: the hosts are still stolen
 	logins        bool    // a login rule was added, even if it is gone now
 	lastID        int
-	family        int // identifies the cluster, and the successors that hosts recognize as such
+	lineage       int // identifies the cluster, and the successors that hosts recognize as such
 
 	// With autopilot, discovery lists the members, and the neighbor if there is one.
 	autopilot   bool
@@ -84,28 +84,28 @@ const (
 
 // host is a machine with a fixed name.
 type host struct {
-	name      string
-	machine   int   // changes when the machine is replaced
-	former    []int // the machines that had this name before
-	key       int   // changes when the host key is lost, alone or with the machine
-	member    bool
-	data      dataState
-	started   bool     // and not stopped; a host that is not a member can have exited
-	previous  bool     // runs the previous release
-	planned   []*host  // its --initial-cluster
-	peers     []string // the flags by which it finds its cluster; nil if it was never configured
-	knows     cluster  // the state when it last served
-	hasCopy   bool     // of its data directory, taken since the last membership change
-	clone     *host    // a stopped copy of the whole host, rejected since the last membership change
-	record    *record  // nil if it has never served, or has lost the file
-	discovers bool     // its last start was with --discovery-exec
+	name            string
+	machine         int   // changes when the machine is replaced
+	formerMachines  []int // the machines that had this name before
+	key             int   // changes when the host key is lost, alone or with the machine
+	member          bool
+	data            dataState
+	started         bool     // and not stopped; a host that is not a member can have exited
+	previousRelease bool     // runs the previous release
+	initialMembers  []*host  // its --initial-cluster
+	peers           []string // the flags by which it finds its cluster; nil if it was never configured
+	lastKnownState  cluster  // the state when it last served
+	hasCopy         bool     // of its data directory, taken since the last membership change
+	clone           *host    // a stopped copy of the whole host, rejected since the last membership change
+	record          *record  // nil if it has never served, or has lost the file
+	usesDiscovery   bool     // its last start was with --discovery-exec
 
 	runtime
 }
 
 // record is the host record: the cluster membership that a host stores outside the data directory.
 type record struct {
-	family  int
+	lineage int
 	members []*host
 }
 
@@ -122,8 +122,8 @@ type backup struct {
 	keys      []int           // the members' host keys
 	evictions int
 	diverged  bool // the cluster was restored or recovered since, so it may lack what the backup has
-	// besideOthers says that its directory also has files from before a restore, a recovery or a rollback.
-	besideOthers bool
+	// hasOlderBranches says that its directory also has files from before a restore, a recovery or a rollback.
+	hasOlderBranches bool
 }
 
 func (m *model) newID() int {
@@ -131,11 +131,11 @@ func (m *model) newID() int {
 	return m.lastID
 }
 
-func (m *model) all(matches func(*host) bool) []*host {
+func (m *model) hostsWhere(matches func(*host) bool) []*host {
 	return slices.DeleteFunc(slices.Clone(m.hosts), func(h *host) bool { return !matches(h) })
 }
 
-func (m *model) count(matches func(*host) bool) int { return len(m.all(matches)) }
+func (m *model) count(matches func(*host) bool) int { return len(m.hostsWhere(matches)) }
 func (m *model) size() int                          { return m.count((*host).isMember) }
 func (m *model) quorum() bool                       { return m.count((*host).up) > m.size()/2 }
 func (m *model) allUp() bool                        { return m.count((*host).up) == m.size() }
@@ -150,8 +150,10 @@ func (m *model) mayWipe(h *host) bool {
 	return h.hasData() && (m.count((*host).hasData) > 1 || m.backup != nil)
 }
 
-// mixed reports whether a member runs the previous release.
-func (m *model) mixed() bool { return m.count(func(h *host) bool { return h.previous }) > 0 }
+// mixedVersions reports whether a member runs the previous release.
+func (m *model) mixedVersions() bool {
+	return m.count(func(h *host) bool { return h.previousRelease }) > 0
+}
 
 // quorumWithout reports whether the cluster has a quorum now, and after h is removed.
 func (m *model) quorumWithout(h *host) bool {
@@ -201,7 +203,7 @@ func (m *model) mark(v validity, matches func(*cert) bool) {
 // issuedOffline adds a certificate that was signed with the data directory of h.
 func (m *model) issuedOffline(c *cert, h *host) {
 	serving := h.up() && m.quorum()
-	c.ca = h.knows.ca
+	c.ca = h.lastKnownState.ca
 	c.origins = []int{h.machine}
 	if serving {
 		c.ca = m.ca
@@ -228,7 +230,7 @@ func (m *model) issuedOnline(c *cert, h *host, requester *cert) {
 func (m *model) evict(h *host) {
 	m.mark(suspect, func(c *cert) bool { return !m.recorded[c] && m.cluster.certs[c] != orphaned })
 	m.mark(suspect, func(c *cert) bool { // an eviction also matches by name and member ID
-		return m.cluster.certs[c] != orphaned && slices.ContainsFunc(c.origins, func(o int) bool { return slices.Contains(h.former, o) })
+		return m.cluster.certs[c] != orphaned && slices.ContainsFunc(c.origins, func(o int) bool { return slices.Contains(h.formerMachines, o) })
 	})
 	m.mark(revoked, func(c *cert) bool { return m.recorded[c] && slices.Contains(c.origins, h.machine) })
 	m.evicted[h.machine] = true
@@ -240,8 +242,8 @@ func (m *model) evict(h *host) {
 
 // restoredOn starts a new family, unless the records of the hosts make the restored cluster a successor.
 func (m *model) restoredOn(hosts []*host) {
-	if slices.ContainsFunc(hosts, func(h *host) bool { return h.record == nil || h.record.family != m.family }) {
-		m.family = m.newID()
+	if slices.ContainsFunc(hosts, func(h *host) bool { return h.record == nil || h.record.lineage != m.lineage }) {
+		m.lineage = m.newID()
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// longerThanSilence exceeds the ten seconds that a host without a host record waits for unresponsive peers.
-const longerThanSilence = 13 * time.Second
+// beyondPeerTimeout exceeds the ten seconds that a host without a host record waits for unresponsive peers.
+const beyondPeerTimeout = 13 * time.Second
 
 // waiting reports whether h was started without data.
 func (h *host) waiting() bool { return h.started && h.data == blank }
@@ -27,7 +27,7 @@ func (m *model) mayStart(h *host) bool {
 	}
 
 	// With autopilot, a removed member responds as a host without data.
-	empty := m.all(func(o *host) bool {
+	empty := m.hostsWhere(func(o *host) bool {
 		wouldRun := o == h || o.started
 		appearsEmpty := o.data == blank || (m.autopilot && !o.member)
 		return wouldRun && appearsEmpty
@@ -39,13 +39,13 @@ func (m *model) mayStart(h *host) bool {
 // that h lists or has recorded must be empty. Otherwise it only needs enough empty hosts without a
 // record.
 func (m *model) mayFormCluster(h *host, empty []*host) bool {
-	listed := h.planned
-	founders := len(h.planned)/2 + 1
+	listed := h.initialMembers
+	founders := len(h.initialMembers)/2 + 1
 	switch {
 	case m.autopilot && !h.member: // discovery does not list it
 		return false
 	case m.autopilot:
-		listed = m.all((*host).isMember)
+		listed = m.hostsWhere((*host).isMember)
 		founders = m.clusterSize
 	case !slices.Contains(h.peers, "new"):
 		return false

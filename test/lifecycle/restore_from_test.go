@@ -32,7 +32,7 @@ func (m *model) mayRestoreFrom() bool { return m.destination != "" && m.allUp() 
 // restoreFrom destroys all disks, and restores with one command per host. Certificates, revocations
 // and users stay as they are. The standby may be nil.
 func (w *world) restoreFrom(standby *host) {
-	hosts := w.all((*host).up)
+	hosts := w.hostsWhere((*host).up)
 	w.clusterSize = len(hosts)
 	if standby != nil {
 		w.startStandby(standby)
@@ -47,7 +47,7 @@ func (w *world) restoreFrom(standby *host) {
 
 	w.loseEverything(hosts, w.shipped)
 	w.checkChoice(w.startRestore(hosts, "--restore-from", w.location(w.source)), w.source, w.destination)
-	w.rivals = nil
+	w.abandonedBranches = nil
 
 	if standby != nil { // any of the hosts can be the standby now, and the model has only voters
 		w.await(w.writers.put)
@@ -58,31 +58,31 @@ func (w *world) restoreFrom(standby *host) {
 // mayFollowConflict reports whether the cluster reports a conflict, and the operator can restore any
 // branch that it may name.
 func (m *model) mayFollowConflict() bool {
-	unusable := func(r *shipment) bool { return r.secret == "" || r.evictions != m.evictions }
-	return m.allUp() && m.rivalIn(m.destination) != nil && !slices.ContainsFunc(m.rivals, unusable) && !slices.Contains(m.mixedUp, m.destination)
+	unusable := func(r *shippedState) bool { return r.secret == "" || r.evictions != m.evictions }
+	return m.allUp() && m.abandonedBranchIn(m.destination) != nil && !slices.ContainsFunc(m.abandonedBranches, unusable) && !slices.Contains(m.ambiguousStores, m.destination)
 }
 
 // followConflict restores the changes that the cluster lacks, by following the remedy in its report.
 func (w *world) followConflict(string) {
-	hosts := w.all((*host).up)
+	hosts := w.hostsWhere((*host).up)
 	conflict := w.awaitConflict()
 	w.record("# advice: %s", conflict)
 	remedy := conflictRemedy.FindStringSubmatch(conflict)
-	i := slices.IndexFunc(w.rivals, func(r *shipment) bool { return remedy != nil && r.branch == remedy[2] })
+	i := slices.IndexFunc(w.abandonedBranches, func(r *shippedState) bool { return remedy != nil && r.branch == remedy[2] })
 	if i < 0 {
 		fail(conflicts, "the remedy names no branch with changes that the cluster lacks: %s", conflict)
 	}
 
 	w.clusterSize = len(hosts)
-	w.loseEverything(hosts, w.rivals[i])
+	w.loseEverything(hosts, w.abandonedBranches[i])
 	if refusal := w.tryRestore(hosts, "--restore-from", w.location(w.source), choiceFlag, remedy[1]); refusal != "" {
 		fail(available, "the remedy of the conflict is refused: %s", refusal)
 	}
-	w.rivals = nil
+	w.abandonedBranches = nil
 }
 
 // loseEverything destroys all disks, and prepares the hosts for a restore that must give a state.
-func (w *world) loseEverything(hosts []*host, want *shipment) {
+func (w *world) loseEverything(hosts []*host, want *shippedState) {
 	w.halt(syscall.SIGKILL, w.hosts...)
 	for _, h := range w.hosts {
 		w.wipe(h)
@@ -99,10 +99,10 @@ func (w *world) loseEverything(hosts []*host, want *shipment) {
 	w.restoredOn(hosts)
 	w.seedTarget()
 	for _, h := range hosts {
-		w.giveSecret(h, w.secret)
+		w.installSecret(h, w.secret)
 		h.data = intact
-		h.knows = cluster{}
-		h.plan(hosts, "new")
+		h.lastKnownState = cluster{}
+		h.setInitialCluster(hosts, "new")
 	}
 }
 
@@ -151,11 +151,11 @@ func (w *world) startRestore(hosts []*host, flags ...string) []string {
 
 // checkChoice verifies that a restore from some stores has needed a choice only if there was one to make.
 func (w *world) checkChoice(flags []string, stores ...string) {
-	mixedUp := slices.ContainsFunc(stores, func(s string) bool { return slices.Contains(w.mixedUp, s) })
-	switch chosen, rival := slices.Contains(flags, choiceFlag), w.rivalIn(stores...); {
+	mixedUp := slices.ContainsFunc(stores, func(s string) bool { return slices.Contains(w.ambiguousStores, s) })
+	switch chosen, rival := slices.Contains(flags, choiceFlag), w.abandonedBranchIn(stores...); {
 	case !chosen && rival != nil:
 		fail(asksToChoose, "the restore did not ask, although branch %s in %s has changes and revocations that the newest lacks", rival.branch, rival.store)
-	case chosen && len(w.rivals) == 0 && !mixedUp:
+	case chosen && len(w.abandonedBranches) == 0 && !mixedUp:
 		fail(asksToChoose, "the restore needed %s, although one branch continues all others", choiceFlag)
 	}
 }
@@ -165,7 +165,7 @@ func (w *world) checkChoice(flags []string, stores ...string) {
 func (w *world) drill(kind string) {
 	d := w.newExtra("drill")
 	w.sh("mkdir -p %s/etc %s", d.name, drillStore)
-	w.giveSecret(d, w.secret)
+	w.installSecret(d, w.secret)
 	w.listOnly(d, d)
 
 	// With the original's CAs, the drill also tests the certificates and the revocations.
@@ -184,7 +184,7 @@ func (w *world) drill(kind string) {
 		fail(asksToChoose, "a repeated drill did not ask for %s", copyFlag)
 	}
 
-	w.eventually(available, func() error { return w.hasWrites(d, w.shipped.writes) })
+	w.eventually(available, func() error { return w.checkHostWrites(d, w.shipped.writes) })
 	w.checkTokens(d)
 	w.checkCertificates(d)
 
@@ -209,11 +209,11 @@ func (w *world) drillSnapshots() int {
 func (w *world) startStandby(h *host) {
 	w.resize(w.size())
 	w.replaceMachine(h)
-	w.giveSecret(h, w.secret)
+	w.installSecret(h, w.secret)
 	h.member = true
 	h.data = intact
 	w.start(h)
 	w.await(w.writers.put)
-	h.record = &record{w.family, w.all((*host).isMember)}
-	w.await(w.hasRecord)
+	h.record = &record{w.lineage, w.hostsWhere((*host).isMember)}
+	w.await(w.checkHostRecord)
 }

@@ -37,10 +37,10 @@ func (w *world) resetMember(h *host) {
 		}
 	}
 
-	knowsOthers := h.up() && w.allUp() && h.planned != nil && slices.Equal(h.planned, w.all((*host).isMember))
+	knowsOthers := h.up() && w.allUp() && h.initialMembers != nil && slices.Equal(h.initialMembers, w.hostsWhere((*host).isMember))
 	w.halt(syscall.SIGTERM, h)
 	if knowsOthers || !w.quorum() {
-		w.eventually(reported, func() error {
+		w.eventually(statusReports, func() error {
 			if out, _ := w.try(w.resetArgs(h)...); strings.Contains(out, quorumWarning) == w.quorum() {
 				return fmt.Errorf("the others have a quorum: %t, but reset prints: %s", w.quorum(), out)
 			}
@@ -89,17 +89,17 @@ func (w *world) failRestore(h *host) {
 	w.rejoin(h)
 }
 
-// newTenant returns the only member of another cluster. It has the member name of h, and its own ports and secret.
-func (w *world) newTenant(h *host) *host {
+// newForeignMember returns the only member of another cluster. It has the member name of h, and its own ports and secret.
+func (w *world) newForeignMember(h *host) *host {
 	t := w.newExtra("tenant")
 	t.memberName = h.name
 	w.sh("mkdir -p %s/etc", t.name)
-	w.giveSecret(t, w.newSecret())
+	w.installSecret(t, w.newSecret())
 	w.listOnly(t, t)
 	return t
 }
 
-func (w *world) startTenant(t *host, flags ...string) {
+func (w *world) startForeignMember(t *host, flags ...string) {
 	if w.autopilot {
 		flags = append(flags, "--cluster-size", "1")
 	}
@@ -122,15 +122,15 @@ func (w *world) awaitAdvice(h *host, text string) {
 
 // reuseHost moves a member's host to another cluster, and back.
 func (w *world) reuseHost(h *host) {
-	t := w.newTenant(h)
+	t := w.newForeignMember(h)
 	onHost := []string{"--data-dir", h.dataDir(), "--host-key-file", h.hostKey()}
 
 	w.reset(h)
-	w.startTenant(t, onHost...)
+	w.startForeignMember(t, onHost...)
 	w.awaitAdvice(t, "--forget-cluster")
 
 	w.reset(h, "--forget-cluster")
-	w.startTenant(t, onHost...)
+	w.startForeignMember(t, onHost...)
 	w.awaitReady(t)
 
 	w.halt(syscall.SIGTERM, t)
@@ -141,10 +141,10 @@ func (w *world) reuseHost(h *host) {
 
 // secondCluster forms another cluster beside a running member. That needs its own directory for the host key.
 func (w *world) secondCluster(h *host) {
-	t := w.newTenant(h)
-	w.startTenant(t, "--host-key-file", h.hostKey())
+	t := w.newForeignMember(h)
+	w.startForeignMember(t, "--host-key-file", h.hostKey())
 	w.awaitAdvice(t, "--host-key-file")
-	w.startTenant(t)
+	w.startForeignMember(t)
 	w.awaitReady(t)
 	w.check()
 	w.halt(syscall.SIGKILL, t)

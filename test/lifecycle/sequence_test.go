@@ -71,7 +71,7 @@ func random(seed uint64, steps int, favored []string) source {
 			}
 
 			weight := a.weight
-			disabledBySeed := (a.enables && seed%3 != 0) || (a.ships && seed%2 != 0) || (a.logsIn && seed%5 > 1)
+			disabledBySeed := (a.enablesAutopilot && seed%3 != 0) || (a.enablesBackup && seed%2 != 0) || (a.enablesLogins && seed%5 > 1)
 			if slices.Contains(favored, a.name) {
 				weight *= 5
 			} else if disabledBySeed {
@@ -79,7 +79,7 @@ func random(seed uint64, steps int, favored []string) source {
 			}
 
 			targets = slices.DeleteFunc(targets, func(target string) bool { return !a.possible(m, target) })
-			if len(targets) > 0 && (steps >= 0 || (a.repairs && !m.quorum())) {
+			if len(targets) > 0 && (steps >= 0 || (a.restoresQuorum && !m.quorum())) {
 				choices = append(choices, slices.Repeat([]step{{a, targets[r.IntN(len(targets))]}}, weight)...)
 			}
 		}
@@ -111,8 +111,8 @@ type result struct {
 	logs       string
 }
 
-// play runs a sequence in a new world, and checks the invariants after every step.
-func play(s setup, next source) (r result) {
+// runSequence runs a sequence in a new world, and checks the invariants after every step.
+func runSequence(s setup, next source) (r result) {
 	dir, err := os.MkdirTemp("", "lifecycle-")
 	if err != nil {
 		return result{violation: &violation{testError, err.Error()}}

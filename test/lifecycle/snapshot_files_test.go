@@ -27,8 +27,8 @@ const (
 // outdatedRemedy matches the choice of a snapshot that a store or a host record shows to be out of date.
 var outdatedRemedy = regexp.MustCompile(`(?m)--restore-incarnation (\S+)$`)
 
-func (b *backup) state() shipment {
-	return shipment{cluster: b.cluster, writes: b.writes, evictions: b.evictions}
+func (b *backup) state() shippedState {
+	return shippedState{cluster: b.cluster, writes: b.writes, evictions: b.evictions}
 }
 
 func (m *model) mayRestoreFromFile(cas string) bool {
@@ -46,8 +46,8 @@ func (m *model) mayRestoreFromDirectory(cas string) bool {
 	if m.backup == nil || m.destination == "" {
 		return m.mayRestoreFromFile(cas)
 	}
-	sameCluster := !m.backup.diverged && !m.backup.besideOthers
-	oneBranch := len(m.rivals) == 0 && len(m.mixedUp) == 0
+	sameCluster := !m.backup.diverged && !m.backup.hasOlderBranches
+	oneBranch := len(m.abandonedBranches) == 0 && len(m.ambiguousStores) == 0
 	return sameCluster && oneBranch && m.mayRestoreFrom()
 }
 
@@ -64,8 +64,8 @@ func (w *world) restoreFromDirectory(cas string) {
 }
 
 // prepareRestore destroys all disks, and returns the hosts that must restore a state. New CAs get a new secret.
-func (w *world) prepareRestore(want shipment, cas string) []*host {
-	hosts := w.all((*host).up)
+func (w *world) prepareRestore(want shippedState, cas string) []*host {
+	hosts := w.hostsWhere((*host).up)
 	w.clusterSize = len(hosts)
 	if cas == keepCAs {
 		w.loseEverything(hosts, &want)
@@ -92,12 +92,12 @@ func (w *world) restoreSnapshot(source, cas string) {
 	}
 
 	// The choice abandons only the branches at --backup-to that are known to be related to the file.
-	w.rivals = nil
+	w.abandonedBranches = nil
 	if w.source != w.destination {
-		w.mixedUp = append(w.mixedUp, w.source)
+		w.ambiguousStores = append(w.ambiguousStores, w.source)
 	}
 	if w.destination != "" && diverged {
-		w.mixedUp = append(w.mixedUp, w.destination)
+		w.ambiguousStores = append(w.ambiguousStores, w.destination)
 	}
 
 	w.settle()
@@ -116,7 +116,7 @@ func (w *world) startFromSnapshot(hosts []*host, source, cas string) (_ string, 
 		advice := strings.Join(strings.Fields(refusal), " ")
 		w.record("# advice: %s", advice)
 		switch choice := outdatedRemedy.FindStringSubmatch(refusal); {
-		case source == snapshotDir && w.backup.besideOthers && strings.Contains(advice, fileRemedy):
+		case source == snapshotDir && w.backup.hasOlderBranches && strings.Contains(advice, fileRemedy):
 			source = w.backup.file
 		case choice != nil && !slices.Contains(flags, choiceFlag):
 			flags = append(flags, choiceFlag, choice[1])

@@ -37,7 +37,7 @@ func (w *world) newAdmin(h *host) {
 func (w *world) issueOnline(user string) {
 	c := w.newCert(user)
 	w.ctl("", issueArgs(c)...)
-	w.issuedOnline(c, w.via(nil), w.admin)
+	w.issuedOnline(c, w.endpointHost(nil), w.admin)
 }
 
 func (w *world) issueOffline(target string) {
@@ -56,9 +56,9 @@ func (w *world) issueOffline(target string) {
 func (w *world) renew(user string) {
 	old := w.renewableCert(user)
 	c := w.newCert(user)
-	h := w.via(nil)
+	h := w.endpointHost(nil)
 	w.sh("cp -a %s %s", old.dir, c.dir)
-	w.run("", as(c, h, "cert", "renew", "--force", c.file())...)
+	w.run("", clientArgs(c, h, "cert", "renew", "--force", c.file())...)
 	w.issuedOnline(c, h, old)
 }
 
@@ -66,18 +66,18 @@ func (w *world) revoke(user string) {
 	c := w.validCert(user)
 	w.ctl("already", "cert", "revoke", c.file())
 	w.cluster.certs[c] = revoked
-	w.refusedRenewal(c)
+	w.expectRenewalRefused(c)
 }
 
-// refusedRenewal tries to renew certificates that have lost their access, as a forgotten timer would.
-func (w *world) refusedRenewal(c *cert) {
-	if c == nil || c.branch != "" || w.mixed() {
+// expectRenewalRefused tries to renew certificates that have lost their access, as a forgotten timer would.
+func (w *world) expectRenewalRefused(c *cert) {
+	if c == nil || c.branch != "" || w.mixedVersions() {
 		return
 	}
 
-	via := w.via(nil)
+	via := w.endpointHost(nil)
 	renew := []string{"cert", "renew", "--force", c.file()}
-	commands := [][]string{as(w.admin, via, renew...)}
+	commands := [][]string{clientArgs(w.admin, via, renew...)}
 	for _, h := range w.hosts {
 		if h == via || h.down() { // a stopped member has missed the change
 			commands = append(commands, slices.Concat(renew, []string{"--data-dir", h.dataDir(), "--host-key-file", h.hostKey()}))
@@ -93,9 +93,9 @@ func (w *world) refusedRenewal(c *cert) {
 
 func (w *world) revokeUser(user string) {
 	w.eventually(available, func() error {
-		_, err := w.try(as(w.admin, w.via(nil), "cert", "revoke", "--user", user)...)
+		_, err := w.try(clientArgs(w.admin, w.endpointHost(nil), "cert", "revoke", "--user", user)...)
 		if err != nil && user == "root" { // the attempt can have revoked the operator's certificate
-			w.newAdmin(w.via(nil))
+			w.newAdmin(w.endpointHost(nil))
 		} else if err != nil { // the command fails if the cluster knows no certificate of the user
 			w.issueOnline(user)
 		}
@@ -116,7 +116,7 @@ func (w *world) deleteUser(user string) {
 	w.ctl("user name already exists", "user", "add", user, "--no-password")
 	w.ctl("", "user", "grant-role", user, "app")
 	w.changeRule(user, noRule)
-	w.refusedRenewal(w.renewableCert(user))
+	w.expectRenewalRefused(w.renewableCert(user))
 	w.mark(orphaned, func(c *cert) bool { return c.user == user })
 	w.everRevoked[user] = true
 }
@@ -128,10 +128,10 @@ func (w *world) deleteUserUnseen(user string) {
 	w.enableAuth("")
 	w.issueOnline(user)
 	c := w.certs[len(w.certs)-1]
-	h := w.via(nil)
+	h := w.endpointHost(nil)
 
 	var watch io.ReadCloser
-	w.eventually(validWorks, func() (err error) {
+	w.eventually(validCertWorks, func() (err error) {
 		watch, err = w.newClient(c, true).watch(h, key, w.timeout)
 		return err
 	})
@@ -156,7 +156,7 @@ func (w *world) rotateCA(string) {
 
 func (w *world) retireCA(string) {
 	if w.admin.ca != w.ca {
-		w.newAdmin(w.via(nil))
+		w.newAdmin(w.endpointHost(nil))
 	}
 	w.ctl("nothing to retire", "cert", "ca", "retire", "--yes")
 	w.mark(revoked, func(c *cert) bool { return c.ca != w.ca })
@@ -164,14 +164,14 @@ func (w *world) retireCA(string) {
 }
 
 func (w *world) evict(h *host) {
-	via := w.via(h)
+	via := w.endpointHost(h)
 	id := w.memberID(h)
 	w.listMembers(h)
 	w.newAdmin(via) // the operator's certificate can originate from h
-	w.run(alreadyRemoved, as(w.admin, via, "member", "evict", id, "--yes")...)
+	w.run(alreadyRemoved, clientArgs(w.admin, via, "member", "evict", id, "--yes")...)
 	w.model.evict(h)
 	w.cluster.certs[w.admin] = valid
-	w.removed(h)
+	w.recordRemoval(h)
 }
 
 // rotateSecret leaves the old file on the hosts: members need no new one.

@@ -22,7 +22,7 @@ func (w *world) rollBackVolume(h *host) {
 	if w.autopilot {
 		w.join(h, false)
 	} else {
-		w.refusedStart(h, outOfDate)
+		w.expectStartRefused(h, outOfDateMessage)
 		w.followDirectoryAdvice(h)
 	}
 
@@ -56,24 +56,24 @@ func (w *world) moveDirectory(h *host) {
 	w.restartAndRecord(h, h.dataDir())
 }
 
-// stoppedTenant forms a separate single-member cluster, stops it, and returns its host.
-func (w *world) stoppedTenant(h *host) *host {
-	foreign := w.newTenant(h)
-	w.startTenant(foreign)
+// stoppedForeignMember forms a separate single-member cluster, stops it, and returns its host.
+func (w *world) stoppedForeignMember(h *host) *host {
+	foreign := w.newForeignMember(h)
+	w.startForeignMember(foreign)
 	w.awaitReady(foreign)
 	w.awaitIncarnation(foreign)
 	w.halt(syscall.SIGTERM, foreign)
 	return foreign
 }
 
-// foreignDatabase checks that a member refuses to start with another cluster's database file.
-func (w *world) foreignDatabase(h *host) {
+// startWithForeignDatabase checks that a member refuses to start with another cluster's database file.
+func (w *world) startWithForeignDatabase(h *host) {
 	w.awaitIncarnation(h)
-	w.refusedInPlace(h, h.database(), w.stoppedTenant(h).database(), "database of another cluster")
+	w.expectRefusedWithData(h, h.database(), w.stoppedForeignMember(h).database(), "database of another cluster")
 }
 
-// foreignLog checks that a member refuses to start with another cluster's Raft log.
-func (w *world) foreignLog(h *host) {
+// startWithForeignLog checks that a member refuses to start with another cluster's Raft log.
+func (w *world) startWithForeignLog(h *host) {
 	const walDir = "/member/wal"
-	w.refusedInPlace(h, h.dataDir()+walDir, w.stoppedTenant(h).dataDir()+walDir, "belongs to another data directory")
+	w.expectRefusedWithData(h, h.dataDir()+walDir, w.stoppedForeignMember(h).dataDir()+walDir, "belongs to another data directory")
 }

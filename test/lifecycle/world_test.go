@@ -127,7 +127,7 @@ func must(err error) {
 func (w *world) eventually(broken invariant, try func() error) {
 	if err := testproc.Poll(w.timeout, try); err != nil {
 		if rejected(err) {
-			broken = validWorks
+			broken = validCertWorks
 		}
 		fail(broken, "after %v: %v", w.timeout, err)
 	}
@@ -153,7 +153,7 @@ func (w *world) sh(format string, args ...any) {
 
 // try runs conclave once. Until every member is upgraded, the operator uses the previous release.
 func (w *world) try(args ...string) (string, error) {
-	binary, name := w.program(w.mixed())
+	binary, name := w.program(w.mixedVersions())
 	line := name + " " + strings.Join(args, " ")
 	if n := len(w.transcript); n == 0 || w.transcript[n-1] != line {
 		w.record("%s", line)
@@ -196,19 +196,19 @@ func (w *world) run(alreadyDone string, args ...string) (out string) {
 	return out
 }
 
-// as returns the arguments of a client command that c sends to h.
-func as(c *cert, h *host, args ...string) []string {
+// clientArgs returns the arguments of a client command that c sends to h.
+func clientArgs(c *cert, h *host, args ...string) []string {
 	return slices.Concat(args, []string{"--endpoints", h.ClientURL, "--cacert", c.caFile(), "--cert", c.file(), "--key", c.keyFile()})
 }
 
 // ctl runs a client command as the operator.
 func (w *world) ctl(alreadyDone string, args ...string) string {
-	return w.run(alreadyDone, as(w.admin, w.via(nil), args...)...)
+	return w.run(alreadyDone, clientArgs(w.admin, w.endpointHost(nil), args...)...)
 }
 
-// via returns the member that the operator sends commands to.
-func (m *model) via(except *host) *host {
-	up := m.all(func(h *host) bool { return h.up() && h != except })
+// endpointHost returns the member that the operator sends commands to.
+func (m *model) endpointHost(except *host) *host {
+	up := m.hostsWhere(func(h *host) bool { return h.up() && h != except })
 	return up[m.step%len(up)]
 }
 
@@ -232,14 +232,14 @@ func (w *world) secretFlag(h *host) []string {
 
 func (w *world) start(h *host, extra ...string) {
 	w.listMembers(nil)
-	binary, name := w.program(h.previous)
+	binary, name := w.program(h.previousRelease)
 	args := append(w.serverFlags(h), extra...)
 	w.record("%s %s & %s=$!", name, strings.Join(args, " "), h.name)
 	process, err := testproc.Start(w.command(context.Background(), binary, args...), w.path(h.name+".log"))
 	must(err)
 	h.process = process
 	h.started = true
-	h.discovers = w.autopilot
+	h.usesDiscovery = w.autopilot
 }
 
 var signalNames = map[syscall.Signal]string{syscall.SIGTERM: "TERM", syscall.SIGKILL: "KILL", syscall.SIGSTOP: "STOP", syscall.SIGCONT: "CONT"}

@@ -19,7 +19,7 @@ import (
 )
 
 func TestDocs_usersFile(t *testing.T) {
-	state, err := wanted.Parse([]byte(users + blocks(t, "login.md", "Rules")[0]))
+	state, err := wanted.Parse([]byte(users + codeBlocks(t, "login.md", "Rules")[0]))
 	testkit.Must(t, err)
 	if len(state.LoginRules) != 1 || state.LoginRules[0].GetClaims()["email"] == "" {
 		t.Errorf("the example has the rules %v", state.LoginRules)

@@ -40,8 +40,8 @@ func write(t *testing.T, dir, name, text string) string {
 	return filepath.Join(dir, name)
 }
 
-// blocks returns the code in a section of a page in docs.
-func blocks(t *testing.T, page, heading string) []string {
+// codeBlocks returns the code in a section of a page in docs.
+func codeBlocks(t *testing.T, page, heading string) []string {
 	t.Helper()
 	return testkit.ReadPage(t, root, "docs", page).Section(heading).Blocks("")
 }
@@ -98,8 +98,8 @@ func (s *shell) retry(script string) {
 	testproc.Retry(s.t, s.dir, "", s.command(script)...)
 }
 
-// fails runs a script that must fail, and print a text.
-func (s *shell) fails(want, script string) string {
+// expectFailure runs a script that must fail, and print a text.
+func (s *shell) expectFailure(want, script string) string {
 	s.t.Helper()
 	out, err := testproc.Try(s.dir, "", s.command(script)...)
 	if err == nil || !strings.Contains(out, want) {
@@ -130,7 +130,7 @@ func launchCluster(t *testing.T, members *testproc.Cluster, flags ...string) *cl
 	c.AwaitReady()
 	c.url = c.Members[0].ClientURL()
 
-	c.root.run(adapt(t, blocks(t, "kubernetes.md", "Connect")[0],
+	c.root.run(adapt(t, codeBlocks(t, "kubernetes.md", "Connect")[0],
 		"kubectl exec conclave-0 -- ", "", "kubectl port-forward conclave-0 2379 &", "", "https://localhost:2379", c.url,
 		"cert issue root", "cert issue root --cluster-secret-file "+c.Secret+" --data-dir "+c.Members[0].DataDir))
 	if ca := read(t, c.root.dir, "ca.pem"); ca != read(t, c.Certificate(), "ca.pem") {
@@ -154,20 +154,20 @@ func (c *cluster) login(file, out string) string {
 	return "conclave cert request --endpoints " + c.url + " --cacert ca.pem --id-token-file " + file + " --out " + out
 }
 
-// refuses checks that a token is refused, and that only root learns the reason.
-func (c *cluster) refuses(token, reason string) {
+// expectRefused checks that a token is refused, and that only root learns the reason.
+func (c *cluster) expectRefused(token, reason string) {
 	t := c.root.t
 	s := c.caller()
 	t.Helper()
 	file := write(t, s.dir, "token", token)
-	if out := s.fails("the cluster refused the token", c.login(file, "certs")); strings.Contains(out, reason) {
+	if out := s.expectFailure("the cluster refused the token", c.login(file, "certs")); strings.Contains(out, reason) {
 		t.Errorf("the caller learns the reason: %s", out)
 	}
-	c.root.fails(reason, "conclave login-rule explain --id-token-file "+file)
+	c.root.expectFailure(reason, "conclave login-rule explain --id-token-file "+file)
 }
 
-// confines checks that etcdctl, with a user's certificate in a directory, can use only the keys below /app/.
-func (c *cluster) confines(dir, user string) {
+// expectConfined checks that etcdctl, with a user's certificate in a directory, can use only the keys below /app/.
+func (c *cluster) expectConfined(dir, user string) {
 	t := c.root.t
 	s := c.caller()
 	t.Helper()
@@ -175,6 +175,6 @@ func (c *cluster) confines(dir, user string) {
 	if out := s.run(etcdctl + "put /app/k " + dir + "; " + etcdctl + "get --print-value-only /app/k"); out != "OK\n"+dir+"\n" {
 		t.Errorf("etcdctl printed %q", out)
 	}
-	s.fails("etcdserver: permission denied", etcdctl+"put /other/k v")
-	s.fails("etcdserver: permission denied", etcdctl+"get /other/k")
+	s.expectFailure("etcdserver: permission denied", etcdctl+"put /other/k v")
+	s.expectFailure("etcdserver: permission denied", etcdctl+"get /other/k")
 }

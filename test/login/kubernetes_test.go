@@ -164,7 +164,7 @@ func (a *apiServer) startPod(manifest string, c *cluster) string {
 	paths := strings.NewReplacer(a.mount(p, sidecar, dir)...)
 	probe := paths.Replace(strings.Join(sidecar.StartupProbe.Exec.Command, " "))
 	s := newShell(t)
-	s.fails("no such file", probe)
+	s.expectFailure("no such file", probe)
 
 	args := adapt(t, paths.Replace(strings.Join(sidecar.Args, " ")), "https://conclave.default.svc:2379", c.url)
 	daemon := testproc.Launch(t, "sidecar", s.dir, s.command("exec conclave "+args)...)
@@ -184,18 +184,18 @@ func TestKubernetes_podRecipe(t *testing.T) {
 	store.AwaitReady()
 	homeAPI := startAPIServer(t, store, "own")
 	foreignAPI := startAPIServer(t, store, "other")
-	homeAPI.fails("error: 403", "curl -sSf --noproxy '*' --cacert "+homeAPI.ca+" "+homeAPI.keys)
+	homeAPI.expectFailure("error: 403", "curl -sSf --noproxy '*' --cacert "+homeAPI.ca+" "+homeAPI.keys)
 
 	c := startCluster(t, append(homeAPI.memberFlags(), "--audit-log=audit.log")...)
 	c.root.env = append(c.root.env, "KUBECONFIG="+filepath.Join(homeAPI.dir, "config"))
-	recipe := blocks(t, "login.md", "A pod")
+	recipe := codeBlocks(t, "login.md", "A pod")
 	c.root.run(adapt(t, recipe[0], inClusterKeys, homeAPI.keys))
 	certs := homeAPI.startPod(recipe[1], c)
-	c.confines(certs, "app")
+	c.expectConfined(certs, "app")
 	if out := c.root.run("conclave cert list"); !strings.Contains(out, "login rule shop for pod app") {
 		t.Errorf("the inventory does not name the pod:\n%s", out)
 	}
-	if out := c.root.run(blocks(t, "login.md", "Find out why a login is refused")[0]); !strings.Contains(out, `Accepted by login rule "shop"`) {
+	if out := c.root.run(codeBlocks(t, "login.md", "Find out why a login is refused")[0]); !strings.Contains(out, `Accepted by login rule "shop"`) {
 		t.Errorf("login-rule explain printed:\n%s", out)
 	}
 
@@ -203,10 +203,10 @@ func TestKubernetes_podRecipe(t *testing.T) {
 	homeAPI.run("kubectl -n shop create serviceaccount other")
 	foreignAPI.run("kubectl -n shop create serviceaccount app")
 	foreignToken := foreignAPI.run(request + "app --audience conclave.example.com")
-	c.refuses(homeAPI.run(request+"app --audience vault.example.com"), "but must include")
-	c.refuses(homeAPI.run(request+"app"), "but must include") // the token that every pod has for the API server
-	c.refuses(homeAPI.run(request+"other --audience conclave.example.com"), `but must be "system:serviceaccount:shop:app"`)
-	c.refuses(foreignToken, "no key of the issuer verifies the signature")
+	c.expectRefused(homeAPI.run(request+"app --audience vault.example.com"), "but must include")
+	c.expectRefused(homeAPI.run(request+"app"), "but must include") // the token that every pod has for the API server
+	c.expectRefused(homeAPI.run(request+"other --audience conclave.example.com"), `but must be "system:serviceaccount:shop:app"`)
+	c.expectRefused(foreignToken, "no key of the issuer verifies the signature")
 	c.Members[0].Proc.Await(testproc.RunTimeout, "to record the logins", func() error {
 		_, err := testproc.Try(c.Members[0].Home, "", "jq", "-se", `map(select(.rpc == "conclave-join/1")) |
 			(.[0] | .user == "app" and .proof == "id-token" and .rule == "shop" and .verified and .serial and any(.claims[]; . == "pod=\"app\"")) and
@@ -219,14 +219,14 @@ func TestKubernetes_podRecipe(t *testing.T) {
 	file := write(t, caller.dir, "token", foreignToken)
 	c.root.run("conclave login-rule set other --user deployer --audience conclave.example.com --issuer " + kubernetesIssuer +
 		" --key-url " + foreignAPI.keys + " --ca-file " + foreignAPI.ca + " sub=system:serviceaccount:shop:app")
-	c.root.fails("status 403", "conclave login-rule explain --id-token-file "+file) // a foreign token would get 401
+	c.root.expectFailure("status 403", "conclave login-rule explain --id-token-file "+file) // a foreign token would get 401
 	foreignAPI.run("kubectl create clusterrolebinding public --clusterrole system:service-account-issuer-discovery --group system:unauthenticated")
 	caller.retry(c.login(file, "certs"))
-	c.confines(filepath.Join(caller.dir, "certs"), "deployer")
+	c.expectConfined(filepath.Join(caller.dir, "certs"), "deployer")
 	if out := c.root.run("conclave login-rule explain --id-token-file token"); !strings.Contains(out, `as user "app"`) {
 		t.Errorf("the first cluster's token became another user's:\n%s", out)
 	}
 
 	homeAPI.process.Kill()
-	c.confines(certs, "app")
+	c.expectConfined(certs, "app")
 }

@@ -17,8 +17,8 @@ const (
 	noOwner = "no claim names an owner"
 )
 
-// prints runs a script that must succeed, and print a text.
-func (s *shell) prints(want, script string) {
+// expectOutput runs a script that must succeed, and print a text.
+func (s *shell) expectOutput(want, script string) {
 	s.t.Helper()
 	if out := s.run("exec 2>&1; " + script); !strings.Contains(out, want) {
 		s.t.Errorf("%s: want %q, got:\n%s", script, want, out)
@@ -39,7 +39,7 @@ func TestOwner_storedRule(t *testing.T) {
 
 	setRule := " login-rule set ci --user app --audience conclave --issuer " + github + " --key-url " + issuer.URL + "/keys" +
 		" --ca-file " + write(t, c.root.dir, "issuer.pem", issuer.CA) + " ref=main"
-	c.root.fails(noOwner, "conclave"+setRule)
+	c.root.expectFailure(noOwner, "conclave"+setRule)
 	c.root.run(old.Binary(t) + setRule)
 
 	token := issuer.Token(map[string]any{"iss": github, "ref": "main", "repository_id": "1"})
@@ -51,15 +51,15 @@ func TestOwner_storedRule(t *testing.T) {
 		t.Helper()
 		c.Launch()
 		c.root.retry(put)
-		c.refuses(token, noOwner)
-		c.root.fails("login-rule remove NAME", "conclave doctor --command-timeout 20s")
-		c.root.prints(`login rule "ci": `+noOwner, "conclave login-rule list")
+		c.expectRefused(token, noOwner)
+		c.root.expectFailure("login-rule remove NAME", "conclave doctor --command-timeout 20s")
+		c.root.expectOutput(`login rule "ci": `+noOwner, "conclave login-rule list")
 	}
 
 	c.Kill()
 	c.Program = ""
 	restart()
-	c.root.fails(noOwner, old.Binary(t)+setRule)
+	c.root.expectFailure(noOwner, old.Binary(t)+setRule)
 
 	c.Kill()
 	m.DataDir = filepath.Join(m.Home, "restored")
@@ -67,10 +67,10 @@ func TestOwner_storedRule(t *testing.T) {
 		" --initial-cluster " + c.InitialCluster() + " --initial-advertise-peer-urls " + m.PeerURL())
 	restart()
 
-	c.root.prints("revoked 1 certificate", "conclave login-rule remove ci")
-	c.root.fails("Error", put)
+	c.root.expectOutput("revoked 1 certificate", "conclave login-rule remove ci")
+	c.root.expectFailure("Error", put)
 	c.root.run("conclave" + setRule + " repository_id=1; " + c.login("token", "owned"))
-	c.root.prints("ok       login-rules", "conclave doctor --command-timeout 20s || true")
+	c.root.expectOutput("ok       login-rules", "conclave doctor --command-timeout 20s || true")
 }
 
 func TestRules_refusalsAndWarnings(t *testing.T) {
@@ -80,9 +80,9 @@ func TestRules_refusalsAndWarnings(t *testing.T) {
 		return write(t, c.root.dir, "rules.yaml", users+
 			"login-rules: [{name: ci, user: app, audience: kv, issuer: '"+github+"', claims: {"+claims+"}}]")
 	}
-	c.root.fails(noOwner, "conclave apply -f "+file("ref: main"))
-	c.root.prints("not a wildcard", "conclave apply -f "+file("repository: acme/*"))
-	c.root.prints("usually a list", "conclave login-rule set ops --user app --audience kv --issuer https://id.invalid groups=ops")
+	c.root.expectFailure(noOwner, "conclave apply -f "+file("ref: main"))
+	c.root.expectOutput("not a wildcard", "conclave apply -f "+file("repository: acme/*"))
+	c.root.expectOutput("usually a list", "conclave login-rule set ops --user app --audience kv --issuer https://id.invalid groups=ops")
 
 	first := testproc.NewCluster(t, 1)
 	first.Secret = c.Secret
@@ -98,7 +98,7 @@ func TestEntraAndOkta_recipe(t *testing.T) {
 	issuer := testissuer.New(t)
 	c := launchCluster(t, testproc.NewCluster(t, 1))
 	mock := issuer.URL + " --ca-file " + write(t, c.root.dir, "issuer.pem", issuer.CA)
-	c.root.run(adapt(t, blocks(t, "login.md", "Entra ID and Okta")[0],
+	c.root.run(adapt(t, codeBlocks(t, "login.md", "Entra ID and Okta")[0],
 		"https://login.microsoftonline.com/TENANT_ID/v2.0", mock, "https://example.okta.com", mock))
 	for claim, id := range map[string]string{"oid": "OBJECT_ID", "sub": "USER_ID"} {
 		token := issuer.Token(map[string]any{"aud": "CLIENT_ID", "email": "alice@example.com", claim: id})

@@ -53,15 +53,15 @@ func TestProvider_personRecipe(t *testing.T) {
 	p := newProvider(t)
 	c := startCluster(t)
 	p.restart("first")
-	recipe := blocks(t, "login.md", "A person")
+	recipe := codeBlocks(t, "login.md", "A person")
 	alice := c.caller()
 	c.root.run(adapt(t, recipe[0], "https://id.example.com", p.url+" --ca-file "+p.ca))
 	alice.run(adapt(t, recipe[1], "https://m1.example.com:2379", c.url,
 		"step oauth --oidc --bare --provider https://id.example.com --client-id conclave", p.tokenCommand("conclave", "alice")))
 
-	c.refuses(p.run(p.tokenCommand("wiki", "alice")), "but must include")
-	c.refuses(p.run(p.tokenCommand("conclave", "bob")), `but must be "alice@example.com"`)
-	c.refuses(p.run(p.tokenCommand("conclave", "unverified")), "but must be true")
+	c.expectRefused(p.run(p.tokenCommand("wiki", "alice")), "but must include")
+	c.expectRefused(p.run(p.tokenCommand("conclave", "bob")), `but must be "alice@example.com"`)
+	c.expectRefused(p.run(p.tokenCommand("conclave", "unverified")), "but must be true")
 	c.root.run("conclave cert revoke --user alice")
 	alice.run("conclave cert renew; conclave put /app/color green")
 
@@ -70,7 +70,7 @@ func TestProvider_personRecipe(t *testing.T) {
 		t.Helper()
 		alice.run(p.tokenCommand("conclave", "alice") + " >" + name + ".token")
 		alice.retry(c.login(name+".token", name))
-		c.confines(filepath.Join(alice.dir, name), "alice")
+		c.expectConfined(filepath.Join(alice.dir, name), "alice")
 	}
 	obtain("first")
 	p.restart("second", "first")
@@ -78,7 +78,7 @@ func TestProvider_personRecipe(t *testing.T) {
 	alice.run(c.login("first.token", "overlap"))
 	p.restart("third", "second")
 	obtain("third")
-	c.refuses(read(t, alice.dir, "first.token"), "no key of the issuer verifies the signature")
+	c.expectRefused(read(t, alice.dir, "first.token"), "no key of the issuer verifies the signature")
 
 	// In an outage, members use the keys that they have. A restart discards those.
 	p.process.Kill()
@@ -86,11 +86,11 @@ func TestProvider_personRecipe(t *testing.T) {
 	c.Kill()
 	c.Launch()
 	c.root.retry("conclave get k")
-	c.refuses(read(t, alice.dir, "third.token"), "cannot fetch the issuer's keys")
-	alice.fails("--id-token-command", "conclave cert renew")
+	c.expectRefused(read(t, alice.dir, "third.token"), "cannot fetch the issuer's keys")
+	alice.expectFailure("--id-token-command", "conclave cert renew")
 	alice.run("conclave put /app/color red")
 	for _, name := range []string{"first", "third"} {
-		c.confines(filepath.Join(alice.dir, name), "alice")
+		c.expectConfined(filepath.Join(alice.dir, name), "alice")
 	}
 
 	p.restart("third")
@@ -119,11 +119,11 @@ func TestGitHub_recipe(t *testing.T) {
 		return c.caller("ACTIONS_ID_TOKEN_REQUEST_URL="+service.URL+"?id="+id, "ACTIONS_ID_TOKEN_REQUEST_TOKEN=request-token", "GITHUB_SHA=abc", "no_proxy=*")
 	}
 
-	recipe := blocks(t, "login.md", "GitHub Actions")
+	recipe := codeBlocks(t, "login.md", "GitHub Actions")
 	c.root.run(adapt(t, recipe[0], "https://token.actions.githubusercontent.com", issuer.URL+" --ca-file "+write(t, c.root.dir, "issuer.pem", issuer.CA)))
 	step := adapt(t, recipe[1], "https://m1.example.com:2379", c.url)
 
-	job("987654321").fails("the cluster refused the token", step) // a new repository with the same name
+	job("987654321").expectFailure("the cluster refused the token", step) // a new repository with the same name
 
 	runner := job("123456789")
 	runner.run(step)

@@ -29,8 +29,8 @@ func newTree(root, scratch string) *tree {
 	return &tree{root: root, scratch: scratch, binaries: map[[2]string]string{}}
 }
 
-// plant makes the go command, and those that tests start, see the patched file.
-func (tr *tree) plant(ctx context.Context, p patch) error {
+// applyPatch makes the go command, and those that tests start, see the patched file.
+func (tr *tree) applyPatch(ctx context.Context, p patch) error {
 	text, err := p.apply(tr.root)
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (tr *tree) goCommand(ctx context.Context, dir string, args ...string) *exec
 }
 
 // compile returns the path of a package's test binary, which it builds once.
-func (tr *tree) compile(ctx context.Context, t try) (string, error) {
+func (tr *tree) compile(ctx context.Context, t testSelector) (string, error) {
 	key := [2]string{t.tags, t.pkg}
 	if path, ok := tr.binaries[key]; ok {
 		return path, nil
@@ -89,7 +89,7 @@ type testRun struct {
 }
 
 // test runs tests until the first one fails.
-func (tr *tree) test(ctx context.Context, t try) (testRun, error) {
+func (tr *tree) test(ctx context.Context, t testSelector) (testRun, error) {
 	binary, err := tr.compile(ctx, t)
 	if err != nil {
 		return testRun{}, err

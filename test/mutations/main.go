@@ -64,10 +64,10 @@ func run(ctx context.Context, o options) error {
 			break
 		}
 		fmt.Fprintf(o.log, "[%d/%d] %s\n", i+1, len(o.names), name)
-		var c catch
+		var c detection
 		p, err := readPatch(dir, name)
 		if err == nil {
-			c, err = hunt(ctx, clean, p)
+			c, err = detect(ctx, clean, p)
 		}
 		if err != nil {
 			result := "ERROR"
@@ -87,7 +87,7 @@ func run(ctx context.Context, o options) error {
 			ci = "yes"
 			inCI++
 		}
-		fmt.Fprintf(table, "%s\t%s %s\t%s\t%.1fs\t%s\n", name, strings.TrimPrefix(c.try.pkg, "./"), c.test, ci, c.took.Seconds(), p.bug)
+		fmt.Fprintf(table, "%s\t%s %s\t%s\t%.1fs\t%s\n", name, strings.TrimPrefix(c.selector.pkg, "./"), c.test, ci, c.took.Seconds(), p.bug)
 	}
 	fmt.Fprintf(table, "\n%d of %d bugs caught, %d by tests that CI runs. Times exclude compiling.\n", caught, len(o.names), inCI)
 	if err := table.Flush(); err != nil {

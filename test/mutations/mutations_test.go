@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-const top = "../.."
+const repoRoot = "../.."
 
 // After a change of the code, update the patch so that it plants the same bug.
 func TestPatches_apply(t *testing.T) {
@@ -24,13 +24,13 @@ func TestPatches_apply(t *testing.T) {
 	for _, name := range names {
 		p, err := readPatch("testdata", name)
 		if err == nil {
-			_, err = p.apply(top)
+			_, err = p.apply(repoRoot)
 		}
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 
-		for _, try := range p.tries {
+		for _, try := range p.selectors {
 			topLevel, _, _ := strings.Cut(try.run, "/")
 			if !slices.ContainsFunc(testsOf(t, try.pkg), regexp.MustCompile(topLevel).MatchString) {
 				t.Errorf("%s: no test of %s matches %q", name, try.pkg, try.run)
@@ -43,7 +43,7 @@ var testFunc = regexp.MustCompile(`\nfunc (Test\w+)`)
 
 func testsOf(t *testing.T, pkg string) (names []string) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(top, pkg, "*_test.go"))
+	files, err := filepath.Glob(filepath.Join(repoRoot, pkg, "*_test.go"))
 	if err != nil {
 		t.Fatal(err)
 	}

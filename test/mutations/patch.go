@@ -11,13 +11,13 @@ import (
 // A patch is one planted bug.
 type patch struct {
 	bug           string
-	tries         []try
+	selectors     []testSelector
 	file          string // relative to the top of the repository
 	before, after string // the hunk with its context
 }
 
-// A try selects tests of one package.
-type try struct {
+// A testSelector selects tests of one package.
+type testSelector struct {
 	tags, pkg, run string
 	flags          []string // of the test binary
 }
@@ -55,17 +55,17 @@ func parsePatch(text string) (p patch, err error) {
 		case "Bug:":
 			p.bug = value
 		case "Try:":
-			t, err := parseTry(value)
+			t, err := parseSelector(value)
 			if err != nil {
 				return p, err
 			}
-			p.tries = append(p.tries, t)
+			p.selectors = append(p.selectors, t)
 		case "+++":
 			p.file = strings.TrimPrefix(value, "b/")
 		}
 	}
 
-	if p.bug == "" || len(p.tries) == 0 || p.file == "" {
+	if p.bug == "" || len(p.selectors) == 0 || p.file == "" {
 		return p, errors.New("the patch needs a Bug line, a Try line and a diff")
 	}
 	if strings.HasSuffix(p.file, "_test.go") {
@@ -98,7 +98,7 @@ func parsePatch(text string) (p patch, err error) {
 	return p, nil
 }
 
-func parseTry(line string) (t try, err error) {
+func parseSelector(line string) (t testSelector, err error) {
 	args := strings.Fields(line)
 	if len(args) >= 2 && args[0] == "-tags" {
 		t.tags, args = args[1], args[2:]

@@ -77,7 +77,7 @@ func (c *client) call(ctx context.Context, m method, request []byte) error {
 // open starts a call, which lasts until its response is closed or ctx is done.
 func (c *client) open(ctx context.Context, m method, requests []byte) (*response, error) {
 	if c.protocol == overGRPC && m.streams {
-		return c.post(ctx, m, withoutEnd(ctx, requests))
+		return c.post(ctx, m, blockingBody(ctx, requests))
 	}
 	if c.protocol != overWebSocket {
 		return c.post(ctx, m, bytes.NewReader(requests))
@@ -95,12 +95,12 @@ func (c *client) open(ctx context.Context, m method, requests []byte) (*response
 	return &response{ReadCloser: conn, decoder: json.NewDecoder(conn)}, nil
 }
 
-// sendPart sends most of a request, and never the rest. It calls begun when it has started the call.
-func (c *client) sendPart(ctx context.Context, m method, request []byte, begun func()) error {
+// sendPartial sends most of a request, and never the rest. It calls begun when it has started the call.
+func (c *client) sendPartial(ctx context.Context, m method, request []byte, begun func()) error {
 	part := request[:len(request)*9/10]
 	if c.protocol != overWebSocket {
 		traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: begun})
-		resp, err := c.post(traced, m, withoutEnd(ctx, part))
+		resp, err := c.post(traced, m, blockingBody(ctx, part))
 		if err != nil {
 			return err
 		}
@@ -125,8 +125,8 @@ func (c *client) sendPart(ctx context.Context, m method, request []byte, begun f
 	return err
 }
 
-// withoutEnd returns a request body that blocks after the data, until it is closed or ctx is done.
-func withoutEnd(ctx context.Context, data []byte) io.ReadCloser {
+// blockingBody returns a request body that blocks after the data, until it is closed or ctx is done.
+func blockingBody(ctx context.Context, data []byte) io.ReadCloser {
 	rest, writer := io.Pipe()
 	context.AfterFunc(ctx, func() { writer.CloseWithError(ctx.Err()) })
 	return struct {

@@ -62,7 +62,7 @@ func (f *Fleet) Grow(n int) error {
 
 	var started atomic.Int64
 	var mu sync.Mutex
-	together(atOnce, func(int) {
+	runConcurrently(atOnce, func(int) {
 		for growing.Err() == nil && started.Add(1) <= int64(n) {
 			c := &fleetClient{}
 			if err := c.connect(f.ctx, f.job); err != nil {
@@ -169,7 +169,7 @@ func (f *Fleet) deliver(revision int64) error {
 // all runs a step for all clients at once.
 func (f *Fleet) all(action string, step func(*fleetClient) error) error {
 	results := make([]error, len(f.clients))
-	together(len(f.clients), func(i int) { results[i] = step(f.clients[i]) })
+	runConcurrently(len(f.clients), func(i int) { results[i] = step(f.clients[i]) })
 
 	failures := slices.DeleteFunc(results, func(err error) bool { return err == nil })
 	if len(failures) > 0 {

@@ -155,14 +155,14 @@ func (c *fleetClient) readAndWrite(ctx context.Context) error {
 	written := make(chan error, 1)
 	go func() {
 		status := &pb.PutRequest{Key: fmt.Append(nil, loadPrefix, c.lease), Value: newValue(500)}
-		written <- untilAdmitted(ctx, c.keys.Put, status)
+		written <- retryUntilAdmitted(ctx, c.keys.Put, status)
 	}()
-	err := untilAdmitted(ctx, c.keys.Range, &pb.RangeRequest{Key: []byte(fleetKey)})
+	err := retryUntilAdmitted(ctx, c.keys.Range, &pb.RangeRequest{Key: []byte(fleetKey)})
 	return errors.Join(err, <-written)
 }
 
-// untilAdmitted repeats a call whose wait for memory has timed out, which depends on the host's speed.
-func untilAdmitted[Q, R any](ctx context.Context, call func(context.Context, Q, ...grpc.CallOption) (R, error), request Q) error {
+// retryUntilAdmitted repeats a call whose wait for memory has timed out, which depends on the host's speed.
+func retryUntilAdmitted[Q, R any](ctx context.Context, call func(context.Context, Q, ...grpc.CallOption) (R, error), request Q) error {
 	for {
 		_, err := call(ctx, request)
 		if !hasMessage(err, "too many requests") || !wait.For(ctx, time.Second) {

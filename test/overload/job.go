@@ -70,8 +70,8 @@ func (j *job) repeat(ctx context.Context, operation func() error) {
 	}
 }
 
-// together runs n goroutines, and waits for them.
-func together(n int, f func(i int)) {
+// runConcurrently runs n goroutines, and waits for them.
+func runConcurrently(n int, f func(i int)) {
 	var running sync.WaitGroup
 	for i := range n {
 		running.Go(func() { f(i) })

@@ -23,30 +23,30 @@ type load struct {
 func (l load) name() string { return l.kind + string(l.protocol) }
 
 var loads = slices.Concat(
-	load{kind: "leaked-connections", clients: 1300, minimum: 400, run: (*job).leakConnections}.over(overGRPC, overJSON),
-	load{kind: "reconnect-storm", clients: 2000, minimum: 200, run: (*job).reconnect}.over(overGRPC),
-	load{kind: "logins", clients: 100, minimum: 5, run: (*job).logIn}.over(overGRPC),
-	load{kind: "certificates", clients: 16, minimum: 10, run: (*job).renew, conclaveOnly: true}.over(overGRPC),
+	load{kind: "leaked-connections", clients: 1300, minimum: 400, run: (*job).leakConnections}.forProtocols(overGRPC, overJSON),
+	load{kind: "reconnect-storm", clients: 2000, minimum: 200, run: (*job).reconnect}.forProtocols(overGRPC),
+	load{kind: "logins", clients: 100, minimum: 5, run: (*job).logIn}.forProtocols(overGRPC),
+	load{kind: "certificates", clients: 16, minimum: 10, run: (*job).renew, conclaveOnly: true}.forProtocols(overGRPC),
 
-	load{kind: "lists", clients: 8, minimum: 2, run: (*job).list}.over(overGRPC, overJSON),
-	load{kind: "paused-lists", clients: 6, minimum: 1, run: (*job).pauseLists}.over(overGRPC, overJSON),
-	load{kind: "huge-list", clients: 1, minimum: 1, run: (*job).listEverything}.over(overGRPC, overJSON),
-	load{kind: "put-burst", clients: 400, minimum: 20, run: (*job).putBurst}.over(overGRPC, overJSON, overJSONHTTP2),
-	load{kind: "limited-put-burst", clients: 400, minimum: 2, run: (*job).putLimitedBurst}.over(overGRPC),
-	load{kind: "small-calls", clients: 4000, minimum: 2000, run: (*job).flood}.over(overGRPC),
-	load{kind: "small-calls", clients: 300, minimum: 500, run: (*job).flood}.over(overJSON),
-	load{kind: "half-sent", clients: 600, minimum: 100, run: (*job).sendParts}.over(overGRPC, overJSON, overWebSocket),
+	load{kind: "lists", clients: 8, minimum: 2, run: (*job).list}.forProtocols(overGRPC, overJSON),
+	load{kind: "paused-lists", clients: 6, minimum: 1, run: (*job).pauseLists}.forProtocols(overGRPC, overJSON),
+	load{kind: "huge-list", clients: 1, minimum: 1, run: (*job).listEverything}.forProtocols(overGRPC, overJSON),
+	load{kind: "put-burst", clients: 400, minimum: 20, run: (*job).putBurst}.forProtocols(overGRPC, overJSON, overJSONHTTP2),
+	load{kind: "limited-put-burst", clients: 400, minimum: 2, run: (*job).putLimitedBurst}.forProtocols(overGRPC),
+	load{kind: "small-calls", clients: 4000, minimum: 2000, run: (*job).flood}.forProtocols(overGRPC),
+	load{kind: "small-calls", clients: 300, minimum: 500, run: (*job).flood}.forProtocols(overJSON),
+	load{kind: "half-sent", clients: 600, minimum: 100, run: (*job).sendPartialRequests}.forProtocols(overGRPC, overJSON, overWebSocket),
 
 	load{kind: "resumed-watches", clients: 400, minimum: 100, prepare: (*job).writeHistory, run: (*job).resumeWatches}.
-		over(overGRPC, overWebSocket),
+		forProtocols(overGRPC, overWebSocket),
 	load{kind: "prefix-delete", clients: 80, minimum: 5, prepare: (*job).fillOwnPrefix, run: (*job).deleteWatched}.
-		over(overGRPC, overJSON, overWebSocket),
-	load{kind: "leaked-watches", clients: 20, minimum: 200, run: (*job).leakWatches}.over(overGRPC, overWebSocket),
-	load{kind: "leaked-streams", clients: 20, minimum: 200, run: (*job).leakStreams}.over(overGRPC, overJSON),
+		forProtocols(overGRPC, overJSON, overWebSocket),
+	load{kind: "leaked-watches", clients: 20, minimum: 200, run: (*job).leakWatches}.forProtocols(overGRPC, overWebSocket),
+	load{kind: "leaked-streams", clients: 20, minimum: 200, run: (*job).leakStreams}.forProtocols(overGRPC, overJSON),
 )
 
-// over returns a variant of the load for each protocol.
-func (l load) over(protocols ...protocol) (variants []load) {
+// forProtocols returns a variant of the load for each protocol.
+func (l load) forProtocols(protocols ...protocol) (variants []load) {
 	for _, p := range protocols {
 		l.protocol = p
 		variants = append(variants, l)

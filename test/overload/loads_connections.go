@@ -17,7 +17,7 @@ func (j *job) smallGet() []byte { return j.protocol.encode(&pb.RangeRequest{Key:
 // leakConnections creates a client for each request, and closes none.
 func (j *job) leakConnections(ctx context.Context) {
 	const callers = 100
-	together(callers, func(int) {
+	runConcurrently(callers, func(int) {
 		for range j.clients / callers {
 			attempt, cancel := context.WithTimeout(ctx, requestTimeout)
 			j.record(attempt, j.client(ctx).call(attempt, methodRange, j.smallGet()))
@@ -28,7 +28,7 @@ func (j *job) leakConnections(ctx context.Context) {
 
 // reconnect connects all clients at once. Each is slow to finish its handshake, makes one request, and leaves.
 func (j *job) reconnect(ctx context.Context) {
-	together(j.clients, func(int) {
+	runConcurrently(j.clients, func(int) {
 		ctx, disconnect := context.WithCancel(ctx)
 		defer disconnect()
 		c := j.client(ctx)
@@ -43,7 +43,7 @@ func (j *job) reconnect(ctx context.Context) {
 // logIn sends the right password from clients that give up after one to three seconds, and try again.
 func (j *job) logIn(ctx context.Context) {
 	request := j.protocol.encode(&pb.AuthenticateRequest{Name: loadUser, Password: j.cluster.password})
-	together(j.clients, func(i int) {
+	runConcurrently(j.clients, func(i int) {
 		c := j.client(ctx)
 		for range wait.Every(ctx, 500*time.Millisecond) {
 			attempt, cancel := context.WithTimeout(ctx, time.Duration(1+i%3)*time.Second)
@@ -67,7 +67,7 @@ func (j *job) renew(ctx context.Context) {
 	}
 	request := j.protocol.encode(&conclavepb.IssueRequest{Profile: "client", Cn: loadUser, Csr: csr, LifetimeSeconds: 2})
 	c := j.client(ctx)
-	together(j.clients, func(int) {
+	runConcurrently(j.clients, func(int) {
 		j.repeat(ctx, func() error { return c.call(ctx, methodIssue, request) })
 	})
 }

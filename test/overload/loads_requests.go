@@ -24,7 +24,7 @@ func (j *job) largePut() []byte {
 
 // list reads large lists at full speed.
 func (j *job) list(ctx context.Context) {
-	together(j.clients, func(int) {
+	runConcurrently(j.clients, func(int) {
 		c := j.client(ctx)
 		j.repeat(ctx, func() error { return c.call(ctx, methodRange, j.largeList()) })
 	})
@@ -32,7 +32,7 @@ func (j *job) list(ctx context.Context) {
 
 // pauseLists stops reading in the middle of large lists.
 func (j *job) pauseLists(ctx context.Context) {
-	together(j.clients, func(int) {
+	runConcurrently(j.clients, func(int) {
 		resp, err := j.client(ctx).open(ctx, methodRange, j.largeList())
 		if err == nil {
 			err = resp.skip(megabyte)
@@ -51,7 +51,7 @@ func (j *job) listEverything(ctx context.Context) {
 		m, request = methodTxn, j.protocol.encode(txn)
 	}
 	c := j.client(ctx)
-	together(j.clients, func(int) {
+	runConcurrently(j.clients, func(int) {
 		j.repeat(ctx, func() error { return c.call(ctx, m, request) })
 	})
 }
@@ -72,16 +72,16 @@ func (b *burstWrites) put(ctx context.Context, c *client, request []byte) error 
 	return err
 }
 
-func (j *job) putBurst(ctx context.Context) { j.putAtOnce(ctx, j.client(ctx)) }
+func (j *job) putBurst(ctx context.Context) { j.putConcurrently(ctx, j.client(ctx)) }
 
 func (j *job) putLimitedBurst(ctx context.Context) {
-	j.putAtOnce(ctx, j.clientOf(ctx, limitedUser, j.protocol))
+	j.putConcurrently(ctx, j.clientOf(ctx, limitedUser, j.protocol))
 }
 
-// putAtOnce does not repeat its puts, which bounds the history of a round.
-func (j *job) putAtOnce(ctx context.Context, c *client) {
+// putConcurrently does not repeat its puts, which bounds the history of a round.
+func (j *job) putConcurrently(ctx context.Context, c *client) {
 	request := j.largePut()
-	together(j.clients, func(int) { j.record(ctx, j.cluster.bursts.put(ctx, c, request)) })
+	runConcurrently(j.clients, func(int) { j.record(ctx, j.cluster.bursts.put(ctx, c, request)) })
 }
 
 // flood makes small calls without a pause. A quarter of the callers write.
@@ -89,7 +89,7 @@ func (j *job) flood(ctx context.Context) {
 	get := j.smallGet()
 	put := j.protocol.encode(&pb.PutRequest{Key: []byte(smallKey), Value: newValue(256)})
 	c := j.client(ctx)
-	together(j.clients, func(i int) {
+	runConcurrently(j.clients, func(i int) {
 		j.repeat(ctx, func() error {
 			if i%4 == 0 {
 				return c.call(ctx, methodPut, put)
@@ -99,17 +99,17 @@ func (j *job) flood(ctx context.Context) {
 	})
 }
 
-// sendParts begins large requests, and finishes none. A request counts as served when it has begun.
-func (j *job) sendParts(ctx context.Context) {
+// sendPartialRequests begins large requests, and finishes none. A request counts as served when it has begun.
+func (j *job) sendPartialRequests(ctx context.Context) {
 	m, request := methodPut, j.largePut()
 	if j.protocol == overWebSocket {
 		m, request = methodWatch, j.encodeWatch(&pb.WatchCreateRequest{Key: newValue(megabyte)})
 	}
 	const callsPerClient = 50
-	together(j.clients/callsPerClient, func(int) {
+	runConcurrently(j.clients/callsPerClient, func(int) {
 		c := j.client(ctx)
-		together(callsPerClient, func(int) {
-			if err := c.sendPart(ctx, m, request, func() { j.record(ctx, nil) }); err != nil {
+		runConcurrently(callsPerClient, func(int) {
+			if err := c.sendPartial(ctx, m, request, func() { j.record(ctx, nil) }); err != nil {
 				j.record(ctx, err)
 			}
 		})

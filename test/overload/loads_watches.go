@@ -55,7 +55,7 @@ func (j *job) writeHistory() (err error) {
 // resumeWatches resumes watches of quiet prefixes from before the writes of writeHistory.
 func (j *job) resumeWatches(ctx context.Context) {
 	c := j.client(ctx)
-	together(j.clients, func(i int) {
+	runConcurrently(j.clients, func(i int) {
 		wait.For(ctx, time.Duration(i)*5*time.Millisecond)
 		_, err := openWatch(ctx, c, j.prefixWatch(keyAt(j.ownPrefix(), i), j.revision))
 		j.record(ctx, err)
@@ -72,7 +72,7 @@ func (j *job) fillOwnPrefix() error {
 func (j *job) deleteWatched(ctx context.Context) {
 	prefix := j.ownPrefix()
 	streams := make([]*response, j.clients)
-	together(j.clients, func(i int) {
+	runConcurrently(j.clients, func(i int) {
 		stream, err := openWatch(ctx, j.client(ctx), j.prefixWatch(prefix, 0))
 		if err == nil {
 			streams[i] = stream
@@ -109,7 +109,7 @@ func (j *job) leakWatches(ctx context.Context) {
 		watchesPerStream = 1000 // all are sent before the first response is read, so they must fit the socket
 	}
 	requests := bytes.Repeat(j.prefixWatch(j.ownPrefix(), 0), watchesPerStream)
-	together(j.clients, func(int) {
+	runConcurrently(j.clients, func(int) {
 		c := j.client(ctx)
 		for range streams {
 			stream, err := openWatch(ctx, c, requests)
@@ -125,7 +125,7 @@ func (j *job) leakWatches(ctx context.Context) {
 // leakStreams opens 1,000 watch streams for each client, and never reads them again. The first ten receive the
 // writes of all other loads. The rest are quiet, so that the test does not have to buffer events for them.
 func (j *job) leakStreams(ctx context.Context) {
-	together(j.clients, func(int) {
+	runConcurrently(j.clients, func(int) {
 		c := j.client(ctx)
 		for i := 0; i < 1000 && ctx.Err() == nil; i++ {
 			prefix := j.ownPrefix()

@@ -27,13 +27,13 @@ var overloadLimits = limits{memory: 512 << 20, descriptors: 1024}
 // member is a process with limits, which is restarted when it exits.
 type member struct {
 	*testproc.Host
-	t       *testing.T
-	output  string // the beginning of the paths of its log and its profiles
-	cgroup  string // empty if the memory limit is not enforced
-	limits  limits
-	nearing chan struct{}      // signals that the memory use approaches the limit
-	cancel  context.CancelFunc // ends supervise
-	running sync.WaitGroup
+	t         *testing.T
+	output    string // the beginning of the paths of its log and its profiles
+	cgroup    string // empty if the memory limit is not enforced
+	limits    limits
+	nearLimit chan struct{}      // signals that the memory use approaches the limit
+	cancel    context.CancelFunc // ends supervise
+	running   sync.WaitGroup
 
 	// These are valid when nothing is running.
 	exits, peakMemory, peakDescriptors int
@@ -42,7 +42,7 @@ type member struct {
 func newMember(t *testing.T, name, outputDir string, l limits) *member {
 	host, err := testproc.NewHost(name, t.TempDir(), "https")
 	testkit.Must(t, err)
-	m := &member{Host: host, t: t, limits: l, output: filepath.Join(outputDir, name), nearing: make(chan struct{}, 1)}
+	m := &member{Host: host, t: t, limits: l, output: filepath.Join(outputDir, name), nearLimit: make(chan struct{}, 1)}
 	m.Log = m.output + ".log"
 	if *enforce {
 		if m.cgroup, err = newCgroup(t, m.Home, l.memory); err != nil {
@@ -118,7 +118,7 @@ func (m *member) monitor(ctx context.Context, p *testproc.Process) error {
 
 		if memory > profileAt {
 			profileAt = memory + m.limits.memory/20
-			wait.Signal(m.nearing)
+			wait.Signal(m.nearLimit)
 		}
 	}
 	return nil
@@ -157,7 +157,7 @@ func (m *member) saveProfiles(ctx context.Context, root *tls.Config) {
 			return
 		case <-time.After(2 * time.Second):
 			download(client, m.ClientURL+"/version") // keeps a connection, since a full member accepts none
-		case <-m.nearing:
+		case <-m.nearLimit:
 			path := m.output + time.Now().Format("-150405.000") + ".heap"
 			profile, err := download(client, m.ClientURL+"/debug/pprof/heap")
 			if err == nil {

@@ -35,9 +35,9 @@ type Result struct {
 
 // Row is a line of the published table.
 type Row struct {
-	Title    string
-	Count    Count
-	promised bool
+	Title      string
+	Count      Count
+	guaranteed bool
 }
 
 // Rows returns the counts with their titles.
@@ -57,7 +57,7 @@ func (r *Result) Rows() []Row {
 // Problems returns the guarantees that were violated, or that could not be checked.
 func (r *Result) Problems() (problems []string) {
 	for _, row := range r.Rows() {
-		if row.promised && (row.Count.Failed > 0 || row.Count.Total == 0) {
+		if row.guaranteed && (row.Count.Failed > 0 || row.Count.Total == 0) {
 			problems = append(problems, fmt.Sprintf("%s: %v", row.Title, row.Count))
 		}
 	}

@@ -79,7 +79,7 @@ func (w *witness) verifyEvents(result *Result, writes testproc.Writes) {
 		_, received := w.events.Load(write.Revision)
 		result.Events.record(received)
 	}
-	if n := w.disordered.Load(); n > 0 {
+	if n := w.outOfOrder.Load(); n > 0 {
 		result.problemf("m%d sent %d events twice or out of order", w.member+1, n)
 	}
 }

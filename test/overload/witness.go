@@ -34,7 +34,7 @@ type witness struct {
 	leaseLost  atomic.Bool
 	events     sync.Map     // the revisions that the watch has received
 	revision   atomic.Int64 // of the last event
-	disordered atomic.Int64 // events that were repeated or out of order
+	outOfOrder atomic.Int64 // events that were repeated or out of order
 
 	stop                     func()
 	status, liveness, health Count // valid after stop
@@ -61,7 +61,7 @@ func startWitness(c *cluster, member int) *witness {
 		return err
 	}))
 
-	running.Go(func() { w.holdLease(ctx, renewals) })
+	running.Go(func() { w.keepLeaseAlive(ctx, renewals) })
 	running.Go(func() { w.watch(ctx) })
 	running.Go(func() { w.status = w.probe(ctx, "status", w.requestStatus) })
 	running.Go(func() { w.health = w.probe(ctx, "health check", w.requestHealth) })
@@ -73,8 +73,8 @@ func (w *witness) logf(format string, args ...any) {
 	w.cluster.t.Logf("%s m%d: %s", time.Now().Format(time.TimeOnly), w.member+1, fmt.Sprintf(format, args...))
 }
 
-// holdLease gives the lease up when etcd's client does, as a session or a lock would.
-func (w *witness) holdLease(ctx context.Context, renewals <-chan *clientv3.LeaseKeepAliveResponse) {
+// keepLeaseAlive gives the lease up when etcd's client does, as a session or a lock would.
+func (w *witness) keepLeaseAlive(ctx context.Context, renewals <-chan *clientv3.LeaseKeepAliveResponse) {
 	count := 0
 	for range renewals {
 		count++
@@ -95,7 +95,7 @@ func (w *witness) watch(ctx context.Context) {
 			revision := event.Kv.ModRevision
 			w.events.Store(revision, true)
 			if w.revision.Swap(revision) >= revision {
-				w.disordered.Add(1)
+				w.outOfOrder.Add(1)
 			}
 		}
 	}

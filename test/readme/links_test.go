@@ -13,10 +13,10 @@ import (
 )
 
 var (
-	link     = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	heading  = regexp.MustCompile(`(?m)^#+ (.*)$`)
-	fence    = regexp.MustCompile("(?ms)^ *```.*?^ *```")
-	noAnchor = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
+	link           = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	heading        = regexp.MustCompile(`(?m)^#+ (.*)$`)
+	fence          = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	nonAnchorChars = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 )
 
 // pages returns the Markdown files of the repository.
@@ -43,7 +43,7 @@ func page(t *testing.T, path string) string {
 func anchors(text string) []string {
 	var out []string
 	for _, h := range heading.FindAllStringSubmatch(text, -1) {
-		plain := noAnchor.ReplaceAllString(strings.ToLower(h[1]), "")
+		plain := nonAnchorChars.ReplaceAllString(strings.ToLower(h[1]), "")
 		out = append(out, strings.ReplaceAll(plain, " ", "-"))
 	}
 	return out

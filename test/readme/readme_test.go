@@ -15,8 +15,8 @@ import (
 // root is the top of the repository, seen from this package.
 var root = filepath.Join("..", "..")
 
-// lines returns the conclave command lines in a page's code, without shell syntax.
-func lines(t *testing.T, name string) []string {
+// commandLines returns the conclave command lines in a page's code, without shell syntax.
+func commandLines(t *testing.T, name string) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, name))
 	if err != nil {
@@ -27,7 +27,7 @@ func lines(t *testing.T, name string) []string {
 	for i := 1; i < len(parts); i += 2 {
 		for line := range strings.SplitSeq(parts[i], "\n") {
 			line = strings.TrimPrefix(strings.TrimSpace(line), "$ ")
-			line = shell.Split(quotedValue.ReplaceAllString(line, "$1 00:00"), 2)[0]
+			line = argsEndPattern.Split(quotedValue.ReplaceAllString(line, "$1 00:00"), 2)[0]
 			if strings.HasPrefix(line, "conclave ") {
 				found = append(found, strings.TrimSpace(line))
 			}
@@ -36,9 +36,9 @@ func lines(t *testing.T, name string) []string {
 	return found
 }
 
-// shell matches where conclave's arguments end: at a comment, a pipe, another command, a command to run,
+// argsEndPattern matches where conclave's arguments end: at a comment, a pipe, another command, a command to run,
 // an ellipsis, or an explanation after three spaces.
-var shell = regexp.MustCompile(`\s#|\||&&|>|\s--(\s|$)|\s\.\.\.|\s{3,}|;|'`)
+var argsEndPattern = regexp.MustCompile(`\s#|\||&&|>|\s--(\s|$)|\s\.\.\.|\s{3,}|;|'`)
 
 // quotedValue matches a flag whose value has several words, such as a time or a command.
 var quotedValue = regexp.MustCompile(`(--(?:at|since|until|to|restore-to|id-token-command)) '[^']*'`)
@@ -54,7 +54,7 @@ func TestDocs_commandsAndFlagsExist(t *testing.T) {
 		if name == "docs/reference/commands.md" { // generated from the binary's help
 			continue
 		}
-		for _, line := range lines(t, name) {
+		for _, line := range commandLines(t, name) {
 			if checked[line] {
 				continue
 			}

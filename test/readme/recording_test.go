@@ -91,13 +91,13 @@ func TestRecording(t *testing.T) {
 
 	cancel()
 	_ = dev.Wait() // it was interrupted
-	if err := os.WriteFile(filepath.Clean(*recordTo), []byte(picture(server, client)), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Clean(*recordTo), []byte(renderSVG(server, client)), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// picture draws terminals below each other, with each line at its time.
-func picture(windows ...*terminal) string {
+// renderSVG draws terminals below each other, with each line at its time.
+func renderSVG(windows ...*terminal) string {
 	const lineHeight, charWidth, margin = 17, 7.25, 14
 	var body strings.Builder
 	y := 0

@@ -23,15 +23,15 @@ func readFile(t *testing.T, name string) string {
 	return string(text)
 }
 
-// shownTime is a time at the start of a line, in the format for a terminal or for a pipe.
-var shownTime = regexp.MustCompile(`^\d{4}-\d\d-\d\d[ T][^,]+`)
+// timestampPattern is a time at the start of a line, in the format for a terminal or for a pipe.
+var timestampPattern = regexp.MustCompile(`^\d{4}-\d\d-\d\d[ T][^,]+`)
 
 // outputPattern returns the expression for a line of output on a page, where "..." stands for any lines, or for a part of one.
 func outputPattern(line string) string {
 	if line == "...\n" {
 		return `(?:.*\n)+?`
 	}
-	if timestamp := shownTime.FindString(line); timestamp != "" {
+	if timestamp := timestampPattern.FindString(line); timestamp != "" {
 		return `\S+` + regexp.QuoteMeta(line[len(timestamp):])
 	}
 	return strings.ReplaceAll(regexp.QuoteMeta(line), regexp.QuoteMeta("..."), ".+")
@@ -46,9 +46,9 @@ type step struct {
 }
 
 var (
-	commandBlock = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")
-	prompt       = regexp.MustCompile(`^(\w+@\w+)?\$ (.*)`)
-	refusal      = regexp.MustCompile(`^(Error|denied): `)
+	commandBlock     = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")
+	prompt           = regexp.MustCompile(`^(\w+@\w+)?\$ (.*)`)
+	errorLinePattern = regexp.MustCompile(`^(Error|denied): `)
 )
 
 const anyOutput = `(?s:.*)`
@@ -68,7 +68,7 @@ func steps(text string) []step {
 			}
 			last := &parsed[len(parsed)-1]
 			last.output += outputPattern(line)
-			last.fails = last.fails || refusal.MatchString(line)
+			last.fails = last.fails || errorLinePattern.MatchString(line)
 		}
 	}
 	return parsed

@@ -15,7 +15,7 @@ func TestReadme_clusterCommandsAreRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := lines(t, "README.md")
+	all := commandLines(t, "README.md")
 	first := slices.IndexFunc(all, func(line string) bool { return strings.HasPrefix(line, "conclave cluster-secret new") })
 	if first < 0 {
 		t.Fatal("README.md does not create a cluster secret")

@@ -12,7 +12,7 @@ import (
 var errUsage = errors.New("usage: releasecheck list | run SUITE... | check [SUITE...] | full [SUITE...] | stage NAME SCRIPT")
 
 func main() {
-	if err := dispatch(untilSignal(), os.Args[1:]); err != nil {
+	if err := dispatch(signalContext(), os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "releasecheck:", err)
 		os.Exit(1)
 	}
@@ -45,9 +45,9 @@ func dispatch(ctx context.Context, args []string) error {
 	return errUsage
 }
 
-// untilSignal returns a context that a termination signal cancels. A signal that was ignored at the
+// signalContext returns a context that a termination signal cancels. A signal that was ignored at the
 // start, as by nohup, is caught and discarded: otherwise the tests of signals would inherit that, and skip.
-func untilSignal() context.Context {
+func signalContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	stop := make(chan os.Signal, 1)
 	discard := make(chan os.Signal, 1)

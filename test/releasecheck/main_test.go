@@ -17,16 +17,16 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// ran is a script that appends a name to bin/ran. Files in bin make it fail or hang.
-func ran(name string) string {
+// recordingScript is a script that appends a name to bin/ran. Files in bin make it fail or hang.
+func recordingScript(name string) string {
 	return strings.ReplaceAll(`
 		echo NAME${SIZE:-} >>bin/ran
 		test ! -e bin/fail-NAME
 		test ! -e bin/hang-NAME || { (trap '' TERM; touch bin/hanging; exec sleep 600) 3>bin/fifo & wait; }`, "NAME", name)
 }
 
-// skipping is a script that prints a skipped test.
-func skipping(message string) string {
+// skippingScript is a script that prints a skipped test.
+func skippingScript(message string) string {
 	return `printf '=== RUN   TestA\n    a_test.go:1: ` + message + `\n--- SKIP: TestA (0.00s)\n'`
 }
 
@@ -34,18 +34,18 @@ func inLane(lane string) plan { return plan{Lane: lane, Limit: 5 * time.Minute} 
 
 var fakeSuites = table{
 	{
-		Name: "a", Group: "soak", Run: ran("a"), Sizes: map[string]string{"SIZE": "9"},
+		Name: "a", Group: "soak", Run: recordingScript("a"), Sizes: map[string]string{"SIZE": "9"},
 		Check: plan{Lane: laneFirst, Limit: 5 * time.Minute, Sizes: map[string]string{"SIZE": "1"}},
 	},
-	{Name: "b", Group: "soak", Run: ran("b"), Check: inLane(laneLow)},
-	{Name: "new", Run: ran("new"), Check: inLane(laneMain)},
-	{Name: "shared", Run: ran("shared"), Check: inLane(laneCI)},
-	{Name: "benchmark", Run: ran("benchmark")},
+	{Name: "b", Group: "soak", Run: recordingScript("b"), Check: inLane(laneLow)},
+	{Name: "new", Run: recordingScript("new"), Check: inLane(laneMain)},
+	{Name: "shared", Run: recordingScript("shared"), Check: inLane(laneCI)},
+	{Name: "benchmark", Run: recordingScript("benchmark")},
 	{Name: "hangs", Run: "exec sleep 600", Check: plan{Lane: laneFirst, Limit: 50 * time.Millisecond}},
 	{Name: "edits", Run: "echo >>.gitignore", Check: inLane(laneMain)},
 	{Name: "commits", Run: "git commit -q --allow-empty -m more", Check: inLane(laneMain)},
-	{Name: "skips", Run: skipping("[host] needs root"), Check: inLane(laneMain)},
-	{Name: "stalls", Run: skipping("[inconclusive] stalled"), Check: inLane(laneMain)},
+	{Name: "skips", Run: skippingScript("[host] needs root"), Check: inLane(laneMain)},
+	{Name: "stalls", Run: skippingScript("[inconclusive] stalled"), Check: inLane(laneMain)},
 	{Name: "environment", Run: `[[ -z $MAKEFLAGS && $TEST_LONG = 1 && $GOFLAGS = *-test.v* ]]`, Check: inLane(laneMain)},
 }
 
@@ -242,18 +242,18 @@ func TestRunDirectly_selectsAndSizesSuites(t *testing.T) {
 func TestRunStage_result(t *testing.T) {
 	o := options{root: newRepository(t).root, table: fakeSuites, out: io.Discard}
 	for script, passes := range map[string]bool{
-		"true":                                                  true,
-		"false; true":                                           false,
-		skipping("[short] large"):                               true,
-		skipping("[slow] large"):                                true,
-		skipping("[inconclusive] stalled"):                      true,
-		skipping("[suite] b: takes minutes"):                    true,
-		skipping("[suite] a: the suite that is running"):        false,
-		skipping("[suite] benchmark: not in the release check"): false,
-		skipping("[suite] unknown: takes minutes"):              false,
-		skipping("[host] needs root"):                           false,
-		skipping("[long] set TEST_LONG"):                        false,
-		skipping("no category"):                                 false,
+		"true":                                                        true,
+		"false; true":                                                 false,
+		skippingScript("[short] large"):                               true,
+		skippingScript("[slow] large"):                                true,
+		skippingScript("[inconclusive] stalled"):                      true,
+		skippingScript("[suite] b: takes minutes"):                    true,
+		skippingScript("[suite] a: the suite that is running"):        false,
+		skippingScript("[suite] benchmark: not in the release check"): false,
+		skippingScript("[suite] unknown: takes minutes"):              false,
+		skippingScript("[host] needs root"):                           false,
+		skippingScript("[long] set TEST_LONG"):                        false,
+		skippingScript("no category"):                                 false,
 	} {
 		if err := runStage(t.Context(), o, suite{Name: "a", Run: script}); (err == nil) != passes {
 			t.Errorf("%s: the stage returned %v", script, err)

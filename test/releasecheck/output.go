@@ -116,7 +116,7 @@ func (r *outputReader) printLog(test string) {
 func skipMessage(log []string) (message string) {
 	for _, line := range log {
 		m := testMessage.FindStringSubmatch(line)
-		if m != nil && (categorized.MatchString(m[1]) || !categorized.MatchString(message)) {
+		if m != nil && (categoryPattern.MatchString(m[1]) || !categoryPattern.MatchString(message)) {
 			message = m[1]
 		}
 	}

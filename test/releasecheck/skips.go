@@ -11,10 +11,10 @@ import (
 // A skip is a test that skipped itself, or a package in which no test ran.
 type skip struct{ Test, Message string }
 
-var categorized = regexp.MustCompile(`^\[(\w+)\] (.*)`)
+var categoryPattern = regexp.MustCompile(`^\[(\w+)\] (.*)`)
 
 func (s skip) parse() (category testkit.SkipCategory, reason string) {
-	if m := categorized.FindStringSubmatch(s.Message); m != nil {
+	if m := categoryPattern.FindStringSubmatch(s.Message); m != nil {
 		return testkit.SkipCategory(m[1]), m[2]
 	}
 	return "", s.Message
@@ -25,8 +25,8 @@ func (s skip) inconclusive() bool {
 	return category == testkit.CategoryInconclusive
 }
 
-// expects reports whether a test that skips in the running suite or stage is run by another one, or need not be.
-func (t table) expects(running string, s skip) bool {
+// isExpectedSkip reports whether a test that skips in the running suite or stage is run by another one, or need not be.
+func (t table) isExpectedSkip(running string, s skip) bool {
 	category, reason := s.parse()
 	switch category {
 	case testkit.CategorySlow, testkit.CategoryShort, testkit.CategoryRace, testkit.CategoryManual:
@@ -46,7 +46,7 @@ func (t table) reviewSkips(running string, skips []skip) (notes []string, expect
 	for _, s := range skips {
 		if s.inconclusive() {
 			notes = append(notes, fmt.Sprintf("%s: no result for %s: %s", running, s.Test, s.Message))
-		} else if !t.expects(running, s) {
+		} else if !t.isExpectedSkip(running, s) {
 			notes = append(notes, fmt.Sprintf("%s: unexpected skip of %s: %s", running, s.Test, s.Message))
 			expected = false
 		}

@@ -9,10 +9,10 @@ import (
 	"testing"
 )
 
-const top = "../.."
+const repoRoot = "../.."
 
 func realTable(t *testing.T) table {
-	suites, err := readTable(filepath.Join(top, tableFile))
+	suites, err := readTable(filepath.Join(repoRoot, tableFile))
 	must(t, err)
 	return suites
 }
@@ -24,7 +24,7 @@ func TestTable_isConsistent(t *testing.T) {
 			t.Errorf("%s needs a unique name, a description and one of the groups %v", s.Name, groups)
 		}
 		seen[s.Name] = true
-		if _, err := os.Stat(filepath.Join(top, s.Name)); err == nil {
+		if _, err := os.Stat(filepath.Join(repoRoot, s.Name)); err == nil {
 			t.Errorf("make %s would do nothing, because a file has that name", s.Name)
 		}
 
@@ -56,7 +56,7 @@ var (
 
 // Most suites run only before a release. go test passes if a pattern names a test that no longer exists.
 func TestTable_commandsSelectTests(t *testing.T) {
-	makefile, err := os.ReadFile(filepath.Join(top, "Makefile"))
+	makefile, err := os.ReadFile(filepath.Join(repoRoot, "Makefile"))
 	must(t, err)
 	commands := strings.ReplaceAll(string(makefile), "$$", "$")
 	for _, s := range realTable(t) {
@@ -70,14 +70,14 @@ func TestTable_commandsSelectTests(t *testing.T) {
 
 	sources := testSources{}
 	for _, m := range found {
-		for _, problem := range sources.problems(filepath.Join(top, m[1]), strings.Fields(m[2])) {
+		for _, problem := range sources.problems(filepath.Join(repoRoot, m[1]), strings.Fields(m[2])) {
 			t.Errorf("%s in: %.200s", problem, m[0])
 		}
 	}
 }
 
 func TestProblems_found(t *testing.T) {
-	got := testSources{}.problems(top, strings.Fields("./test/releasecheck ./gone -v -unknown -run '^Test(Problems_(found|lost)|FindSkips(|Not))$'"))
+	got := testSources{}.problems(repoRoot, strings.Fields("./test/releasecheck ./gone -v -unknown -run '^Test(Problems_(found|lost)|FindSkips(|Not))$'"))
 	want := []string{"./gone does not exist", "no test has the flag -unknown", "no test matches ^TestFindSkipsNot$", "no test matches ^TestProblems_lost$"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

@@ -110,16 +110,16 @@ func TestDisaster(t *testing.T) {
 
 	took := d.restore()
 	acked := load.Acknowledged()
-	lost := d.lost(acked)
+	lost := d.lossWindow(acked)
 	t.Logf("%d target times match; the restore took %v; %.1f seconds of %d acknowledged writes were lost", len(original), took, lost.Seconds(), len(acked))
 	if lost > 5*time.Second {
 		t.Error("more than 5 seconds were lost")
 	}
 }
 
-// lost returns the time from the first to the last acknowledged write that the cluster lacks. It
+// lossWindow returns the time from the first to the last acknowledged write that the cluster lacks. It
 // also checks that the leases of its keys exist.
-func (d *deployment) lost(acked testproc.Writes) time.Duration {
+func (d *deployment) lossWindow(acked testproc.Writes) time.Duration {
 	resp, err := d.client.Get(d.t.Context(), "/", clientv3.WithPrefix())
 	must(d.t, err)
 

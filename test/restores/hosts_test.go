@@ -129,7 +129,7 @@ func (s *site) wantRefusal(text string, members ...*testcluster.Member) {
 		m.Launch()
 	}
 	for _, m := range members {
-		if err := m.AwaitEnd(); err == nil || !strings.Contains(err.Error(), text) || daemon.IsDataDir(m.Dir) {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), text) || daemon.IsDataDir(m.Dir) {
 			s.t.Fatalf("%s exited with %v; want %q and no data", m.Name, err, text)
 		}
 	}

@@ -20,7 +20,7 @@ const compactedTo = 17
 // The leases: one with many keys, one with the highest ID, one without keys, and one whose key was moved
 // to another lease.
 const (
-	leaseMany, leaseGreat, leaseNone, leaseLeft = 0x1234, 1<<63 - 1, 77, 78
+	leaseManyKeys, leaseMaxID, leaseNoKeys, leaseKeyMoved = 0x1234, 1<<63 - 1, 77, 78
 )
 
 // write creates a history that uses every kind of data in a snapshot.
@@ -101,7 +101,7 @@ func (s *server) transaction() error {
 func (s *server) writeLeases() {
 	s.t.Helper()
 	leases := pb.NewLeaseClient(s.client.ActiveConnection())
-	for id, ttl := range map[int64]int64{leaseMany: 600, leaseGreat: 9_000_000_000, leaseNone: 60, leaseLeft: 3600, 79: 60} {
+	for id, ttl := range map[int64]int64{leaseManyKeys: 600, leaseMaxID: 9_000_000_000, leaseNoKeys: 60, leaseKeyMoved: 3600, 79: 60} {
 		_, err := leases.LeaseGrant(s.ctx, &pb.LeaseGrantRequest{ID: id, TTL: ttl})
 		s.must(err)
 	}
@@ -113,13 +113,13 @@ func (s *server) writeLeases() {
 	}
 
 	for i := range 5 {
-		put(fmt.Sprintf("l/%d", i), leaseMany)
+		put(fmt.Sprintf("l/%d", i), leaseManyKeys)
 	}
 
-	put("l/great", leaseGreat)
-	put("l/moved", leaseLeft)
-	put("l/moved", leaseMany)
-	put("l/detached", leaseMany)
+	put("l/great", leaseMaxID)
+	put("l/moved", leaseKeyMoved)
+	put("l/moved", leaseManyKeys)
+	put("l/detached", leaseManyKeys)
 	_, err := s.client.Put(s.ctx, "l/detached", "not leased")
 	s.must(err)
 	_, err = s.client.Delete(s.ctx, "l/4")
@@ -128,7 +128,7 @@ func (s *server) writeLeases() {
 	put("l/ends", 79)
 	_, err = s.client.Revoke(s.ctx, 79)
 	s.must(err)
-	_, err = s.client.KeepAliveOnce(s.ctx, leaseMany)
+	_, err = s.client.KeepAliveOnce(s.ctx, leaseManyKeys)
 	s.must(err)
 }
 

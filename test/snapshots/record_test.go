@@ -25,8 +25,8 @@ import (
 
 var record = flag.Bool("record", false, "regenerate testdata")
 
-// forms lists the output formats of `etcdutl snapshot status`.
-var forms = []string{"simple", "json", "table", "fields"}
+// outputFormats lists the output formats of `etcdutl snapshot status`.
+var outputFormats = []string{"simple", "json", "table", "fields"}
 
 // TestRecord_history generates testdata.
 func TestRecord_history(t *testing.T) {
@@ -40,7 +40,7 @@ func TestRecord_history(t *testing.T) {
 			r := server.queryState()
 			data := server.save()
 			r.Status = status(t, data)
-			keep(t, minor, r, data)
+			saveRecording(t, minor, r, data)
 		})
 	}
 }
@@ -139,7 +139,7 @@ func status(t *testing.T, data []byte) map[string]string {
 		t.Fatal(err)
 	}
 	outputs := map[string]string{}
-	for _, format := range forms {
+	for _, format := range outputFormats {
 		outputs[format] = run(t, filepath.Join("..", "..", "bin", "interop", "etcdutl"), "snapshot", "status", path, "-w", format)
 	}
 	return outputs
@@ -157,8 +157,8 @@ func run(t *testing.T, program string, args ...string) string {
 	return out.String()
 }
 
-// keep writes a recording and its snapshot.
-func keep(t *testing.T, minor string, r recording, data []byte) {
+// saveRecording writes a recording and its snapshot.
+func saveRecording(t *testing.T, minor string, r recording, data []byte) {
 	t.Helper()
 	text, err := json.MarshalIndent(r, "", "\t")
 	if err != nil {

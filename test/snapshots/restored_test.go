@@ -43,7 +43,7 @@ func TestRestore_ofRealEtcd(t *testing.T) {
 				if want := len(r.state(r.Revision)); restored.Revision != r.Revision || restored.Keys != want || restored.Auth {
 					t.Errorf("restored %+v, want revision %d and %d keys", restored, r.Revision, want)
 				}
-				sameUsers(t, r, file, m)
+				compareUsers(t, r, file, m)
 
 				for range 2 {
 					m.Launch()
@@ -105,10 +105,10 @@ func newVerifier(t *testing.T, m *testcluster.Member, r recording) verifier {
 
 func (v verifier) compareAll() {
 	v.t.Helper()
-	v.hashes()
-	v.keys()
-	v.events()
-	v.leases()
+	v.checkHashes()
+	v.checkKeys()
+	v.checkEvents()
+	v.checkLeases()
 
 	alarms, err := v.client.AlarmList(v.ctx)
 	if err != nil || len(alarms.Alarms) != 0 {
@@ -120,7 +120,7 @@ func (v verifier) compareAll() {
 	}
 }
 
-func (v verifier) hashes() {
+func (v verifier) checkHashes() {
 	v.t.Helper()
 	if len(v.r.Hashes) < 2 || v.r.Hashes[0].Revision != v.r.Revision {
 		v.t.Fatalf("hashes %+v of revision %d", v.r.Hashes, v.r.Revision)
@@ -136,8 +136,8 @@ func (v verifier) hashes() {
 	}
 }
 
-// keys compares every readable revision, and checks that reading a compacted one fails.
-func (v verifier) keys() {
+// checkKeys compares every readable revision, and checks that reading a compacted one fails.
+func (v verifier) checkKeys() {
 	v.t.Helper()
 	for revision := v.r.Compacted; revision <= v.r.Revision; revision++ {
 		got, err := v.client.Get(v.ctx, "", clientv3.WithPrefix(), clientv3.WithRev(revision))
@@ -157,8 +157,8 @@ func (v verifier) keys() {
 	}
 }
 
-// events compares the history that a watch replays.
-func (v verifier) events() {
+// checkEvents compares the history that a watch replays.
+func (v verifier) checkEvents() {
 	v.t.Helper()
 	var got []event
 	watch := v.client.Watch(v.ctx, "", clientv3.WithPrefix(), clientv3.WithRev(v.r.Compacted+1))
@@ -174,9 +174,9 @@ func (v verifier) events() {
 	}
 }
 
-// leases checks that the leases exist with their keys and granted TTLs. A remaining TTL is reduced only
+// checkLeases checks that the leases exist with their keys and granted TTLs. A remaining TTL is reduced only
 // by the member's uptime; a new leader adds up to two seconds.
-func (v verifier) leases() {
+func (v verifier) checkLeases() {
 	v.t.Helper()
 	list, err := v.client.Leases(v.ctx)
 	if err != nil {
@@ -220,9 +220,9 @@ func (v verifier) checkNewWrites() {
 	}
 }
 
-// sameUsers compares users, roles and the like, record by record, between the
+// compareUsers compares users, roles and the like, record by record, between the
 // snapshot and the state file restored from it.
-func sameUsers(t *testing.T, r recording, file string, m *testcluster.Member) {
+func compareUsers(t *testing.T, r recording, file string, m *testcluster.Member) {
 	t.Helper()
 	original := records(t, file)
 	restored := records(t, filepath.Join(m.Dir, "member", "snap", "db"))

@@ -20,24 +20,24 @@ const (
 	writersPerMember = 2
 	writePause       = 20 * time.Millisecond
 	expiringPause    = 200 * time.Millisecond
-	lastingPause     = time.Second
+	longLeasePause   = time.Second
 
 	expiringPrefix = "expiring/"
 	expiringTTL    = 2 // etcd's minimum, with its default timing
-	lastingTTL     = 3600
+	longLeaseTTL   = 3600
 )
 
 // clients keep a cluster busy, and record what it has acknowledged.
 type clients struct {
-	plain, expiring, lasting *testproc.Load
-	lastingLeases            sync.Map // the set of their IDs
+	plain, expiring, longLived *testproc.Load
+	longLeases                 sync.Map // the set of their IDs
 }
 
 // startClients returns when leases are expiring and the writers are at full speed.
 func (c *cluster) startClients() *clients {
 	load := &clients{}
 	load.expiring = c.startLoad(expiringPause, 1, putExpiring)
-	load.lasting = c.startLoad(lastingPause, 1, load.putLasting)
+	load.longLived = c.startLoad(longLeasePause, 1, load.putWithLongLease)
 	load.expiring.AwaitWrite(c.t, stepTimeout)
 	c.awaitExpiry(expiringPrefix + load.expiring.Acknowledged()[0].Key)
 
@@ -50,7 +50,7 @@ func (c *cluster) startClients() *clients {
 func (load *clients) stop() {
 	load.plain.Stop()
 	load.expiring.Stop()
-	load.lasting.Stop()
+	load.longLived.Stop()
 }
 
 type putFunc func(ctx context.Context, client *clientv3.Client, key string) (*clientv3.PutResponse, error)
@@ -87,12 +87,12 @@ func putExpiring(ctx context.Context, client *clientv3.Client, key string) (*cli
 	return client.Put(ctx, expiringPrefix+key, key, clientv3.WithLease(lease.ID))
 }
 
-func (load *clients) putLasting(ctx context.Context, client *clientv3.Client, key string) (*clientv3.PutResponse, error) {
-	lease, err := client.Grant(ctx, lastingTTL)
+func (load *clients) putWithLongLease(ctx context.Context, client *clientv3.Client, key string) (*clientv3.PutResponse, error) {
+	lease, err := client.Grant(ctx, longLeaseTTL)
 	if err != nil {
 		return nil, err
 	}
-	load.lastingLeases.Store(lease.ID, true)
+	load.longLeases.Store(lease.ID, true)
 	return client.Put(ctx, key, key, clientv3.WithLease(lease.ID))
 }
 
@@ -110,7 +110,7 @@ func (c *cluster) awaitExpiry(prefix string) {
 
 // verify checks that every member has all that the stopped clients have written.
 func (c *cluster) verify(load *clients) {
-	writes := append(load.plain.Acknowledged(), load.lasting.Acknowledged()...)
+	writes := append(load.plain.Acknowledged(), load.longLived.Acknowledged()...)
 	for _, m := range c.members {
 		c.retry(m, "to accept a write", m.write)
 		revision := writes.Verify(c.t, m.proc.Name, m.client)
@@ -155,7 +155,7 @@ func (c *cluster) verifyLeases(m *member, load *clients) {
 		return nil
 	})
 
-	for id := range load.lastingLeases.Range {
+	for id := range load.longLeases.Range {
 		if !found[id.(clientv3.LeaseID)] {
 			c.t.Errorf("%s: lease %x is lost", m.proc.Name, id)
 		}

@@ -127,7 +127,7 @@ func (c *cluster) interruptConversion() {
 	first := -1
 	testkit.Until(c.t, "a conversion or a refusal", func() bool {
 		// A busy machine can miss stagingDir, which exists only briefly.
-		first = slices.IndexFunc(c.members, func(m *member) bool { return m.has(c.KillAt) || m.has(keptDir) })
+		first = slices.IndexFunc(c.members, func(m *member) bool { return m.hasFile(c.KillAt) || m.hasFile(keptDir) })
 		return first >= 0 || len(c.exited()) > 0
 	})
 	if first < 0 {
@@ -144,7 +144,7 @@ func (c *cluster) interruptConversion() {
 
 	for _, m := range victims {
 		m.proc.AwaitExit(stepTimeout)
-		c.t.Logf("killed %s; %s: %t, %s: %t", m.name, stagingDir, m.has(stagingDir), keptDir, m.has(keptDir))
+		c.t.Logf("killed %s; %s: %t, %s: %t", m.name, stagingDir, m.hasFile(stagingDir), keptDir, m.hasFile(keptDir))
 		c.launch(m, testproc.Binary(c.t))
 	}
 }
@@ -169,7 +169,7 @@ func (m *member) write(ctx context.Context) error {
 	return err
 }
 
-func (m *member) has(name string) bool {
+func (m *member) hasFile(name string) bool {
 	_, err := os.Stat(filepath.Join(m.home, dataDir, name))
 	return err == nil
 }

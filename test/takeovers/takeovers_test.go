@@ -82,7 +82,7 @@ func run(t *testing.T, s scenario) (refused bool) {
 	}
 	c.verify(load)
 	c.awaitExpiry(expiringPrefix)
-	same(t, "the IDs", c.listIDs(), ids)
+	expectEqual(t, "the IDs", c.listIDs(), ids)
 	return refused
 }
 
@@ -92,7 +92,7 @@ func (c *cluster) takeOver() bool {
 	etcdFiles := c.listFiles(filepath.Join(dataDir, "member"), walDir)
 	exited := c.startConclave()
 	if len(exited) == 0 {
-		same(c.t, "etcd's files", c.listFiles(filepath.Join(dataDir, keptDir), walDir+".etcd"), etcdFiles)
+		expectEqual(c.t, "etcd's files", c.listFiles(filepath.Join(dataDir, keptDir), walDir+".etcd"), etcdFiles)
 		return true
 	}
 
@@ -100,7 +100,7 @@ func (c *cluster) takeOver() bool {
 	if len(exited) < len(c.members) {
 		c.t.Fatalf("%d members have exited, but the others serve", len(exited))
 	}
-	same(c.t, "the directories", c.listFiles(dataDir, walDir), allFiles)
+	expectEqual(c.t, "the directories", c.listFiles(dataDir, walDir), allFiles)
 	return false
 }
 
@@ -155,7 +155,7 @@ func (c *cluster) listIDs() string {
 	return list.String()
 }
 
-func same(t *testing.T, subject, got, want string) {
+func expectEqual(t *testing.T, subject, got, want string) {
 	t.Helper()
 	if got != want {
 		t.Errorf("%s have changed to:\n%s\nfrom:\n%s", subject, got, want)

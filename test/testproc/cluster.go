@@ -177,14 +177,14 @@ func (c *Cluster) AwaitReady() {
 func (c *Cluster) Leader(among ...*Member) *Member {
 	c.T.Helper()
 	for _, m := range c.orAll(among) {
-		if m.Proc != nil && m.Proc.Running() && m.leads() {
+		if m.Proc != nil && m.Proc.Running() && m.isLeader() {
 			return m
 		}
 	}
 	return nil
 }
 
-func (m *Member) leads() bool {
+func (m *Member) isLeader() bool {
 	client := m.Client()
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(m.Cluster.T.Context(), time.Second)

@@ -36,9 +36,9 @@ func duration() time.Duration {
 	return cmp.Or(*trustTime, 5*time.Second)
 }
 
-// holder is a client that reconnects after its certificate is replaced, as an application does with
+// renewingClient is a client that reconnects after its certificate is replaced, as an application does with
 // `conclave cert renew --then`.
-type holder struct {
+type renewingClient struct {
 	t      *testing.T
 	urls   []string
 	serial string // of the latest renewal
@@ -46,7 +46,7 @@ type holder struct {
 }
 
 // renew requests a new certificate with the current one, and switches to it.
-func (h *holder) renew() {
+func (h *renewingClient) renew() {
 	h.t.Helper()
 	key, err := certificate.NewKey()
 	if err != nil {
@@ -74,7 +74,7 @@ func (h *holder) renew() {
 	h.connect(&tls.Config{RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}}})
 }
 
-func (h *holder) connect(config *tls.Config) {
+func (h *renewingClient) connect(config *tls.Config) {
 	h.t.Helper()
 	client, err := testcluster.NewClient(h.t, clientv3.Config{Endpoints: h.urls, DialTimeout: time.Minute, TLS: config})
 	if err != nil {
@@ -84,7 +84,7 @@ func (h *holder) connect(config *tls.Config) {
 }
 
 // write puts keys until ctx ends. No request may fail.
-func (h *holder) write(ctx context.Context, name string, writes *atomic.Int64) {
+func (h *renewingClient) write(ctx context.Context, name string, writes *atomic.Int64) {
 	for ctx.Err() == nil {
 		reqCtx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		_, err := h.client.Load().Put(reqCtx, name, "")
@@ -98,8 +98,8 @@ func (h *holder) write(ctx context.Context, name string, writes *atomic.Int64) {
 	}
 }
 
-// settled returns an error unless every member has a host key, and a certificate of the newest CAs.
-func (h *holder) settled() error {
+// checkRotated returns an error unless every member has a host key, and a certificate of the newest CAs.
+func (h *renewingClient) checkRotated() error {
 	trust, err := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).Trust(testContext(h.t), &conclavepb.TrustRequest{})
 	for _, m := range trust.GetMembers() {
 		if !m.GetHostKey() || m.GetGeneration() != uint64(len(trust.GetCas())) {
@@ -110,7 +110,7 @@ func (h *holder) settled() error {
 }
 
 // awaitExpiryAfter waits until a member has a certificate that expires after a time.
-func (h *holder) awaitExpiryAfter(at time.Time) {
+func (h *renewingClient) awaitExpiryAfter(at time.Time) {
 	h.t.Helper()
 	testkit.Until(h.t, "a member to renew its certificate", func() bool {
 		list, _ := conclavepb.NewPKIClient(h.client.Load().ActiveConnection()).List(testContext(h.t), &conclavepb.ListRequest{})
@@ -131,7 +131,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 		})
 
 		evicted := (c.AwaitLeader() + 1) % 3
-		h := &holder{t: t}
+		h := &renewingClient{t: t}
 		for i, m := range c.Members {
 			if i != evicted {
 				h.urls = append(h.urls, m.ClientURL)
@@ -149,7 +149,7 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 
 		advanceTo := func(fraction float64) { // waits until this fraction of the test has passed, and the previous step has settled
 			time.Sleep(time.Until(began.Add(time.Duration(fraction * float64(duration())))))
-			testkit.UntilNoError(t, time.Minute, "the members to use the newest CAs", h.settled)
+			testkit.UntilNoError(t, time.Minute, "the members to use the newest CAs", h.checkRotated)
 		}
 		runStep := func(name string, do func(context.Context, conclavepb.PKIClient) error) {
 			t.Helper()

@@ -45,7 +45,7 @@ func (r *Registry) Apply(cmd []byte) error {
 	if err != nil {
 		return err
 	}
-	r.drop(c.GetNow())
+	r.dropExpired(c.GetNow())
 	switch k := c.GetKind().(type) {
 	case *pb.RegistryCommand_SetSize:
 		return r.setSize(k.SetSize)
@@ -71,7 +71,7 @@ func (r *Registry) setSize(c *pb.SetTokenSize) error {
 		return nil
 	case len(old.GetMembers()) > 0:
 		return ErrInUse
-	case old == nil && !r.makeRoom():
+	case old == nil && !r.evictIfFull():
 		return ErrFull
 	}
 
@@ -106,7 +106,7 @@ func (r *Registry) register(c *pb.RegisterMember) error {
 		return ErrFull
 	}
 
-	t := change(old)
+	t := cloneToken(old)
 	m := &pb.DiscoveryMember{Member: c.GetMember(), Value: c.GetValue()}
 	t.Members = append(t.Members, m)
 	r.put(t)
@@ -120,19 +120,19 @@ func (r *Registry) remove(c *pb.RemoveRegistration) error {
 	case old == nil:
 		return ErrNoToken
 	case c.GetMember() == "":
-		r.forget(c.GetToken())
+		r.deleteToken(c.GetToken())
 		return nil
 	case find(old, c.GetMember()) == nil:
 		return ErrNoMember
 	}
-	t := change(old)
+	t := cloneToken(old)
 	t.Members = slices.DeleteFunc(t.Members, func(m *pb.DiscoveryMember) bool { return m.GetMember() == c.GetMember() })
 	r.put(t)
 	return nil
 }
 
-// change returns a copy of a token whose member list may be modified.
-func change(t *pb.DiscoveryToken) *pb.DiscoveryToken {
+// cloneToken returns a copy of a token whose member list may be modified.
+func cloneToken(t *pb.DiscoveryToken) *pb.DiscoveryToken {
 	return &pb.DiscoveryToken{
 		Path: t.GetPath(), Size: t.GetSize(), Expires: t.GetExpires(), Created: t.GetCreated(),
 		Members: slices.Clone(t.GetMembers()),
@@ -148,9 +148,9 @@ func find(t *pb.DiscoveryToken, member string) *pb.DiscoveryMember {
 	return nil
 }
 
-// makeRoom deletes the oldest unused token if there are too many. So tokens that nobody uses do
+// evictIfFull deletes the oldest unused token if there are too many. So tokens that nobody uses do
 // not block new clusters.
-func (r *Registry) makeRoom() bool {
+func (r *Registry) evictIfFull() bool {
 	v := r.current()
 	if len(v.tokens) < maxTokens {
 		return true
@@ -164,13 +164,13 @@ func (r *Registry) makeRoom() bool {
 	if oldest == nil {
 		return false
 	}
-	r.forget(oldest.GetPath())
+	r.deleteToken(oldest.GetPath())
 	return true
 }
 
-// drop deletes the tokens that expired before now.
-func (r *Registry) drop(now int64) {
-	if now <= r.current().earliest {
+// dropExpired deletes the tokens that expired before now.
+func (r *Registry) dropExpired(now int64) {
+	if now <= r.current().earliestExpiry {
 		return
 	}
 
@@ -182,13 +182,13 @@ func (r *Registry) drop(now int64) {
 	}
 	slices.Sort(expired) // all members delete them in the same order
 	for _, path := range expired {
-		r.forget(path)
+		r.deleteToken(path)
 	}
 
 	d := r.openDraft()
-	d.earliest = math.MaxInt64
+	d.earliestExpiry = math.MaxInt64
 	for _, t := range d.tokens {
-		d.earliest = min(d.earliest, t.GetExpires())
+		d.earliestExpiry = min(d.earliestExpiry, t.GetExpires())
 	}
 }
 
@@ -220,7 +220,7 @@ func (r *Registry) put(t *pb.DiscoveryToken) {
 	r.changes.tokens[t.GetPath()] = t
 }
 
-func (r *Registry) forget(path string) {
+func (r *Registry) deleteToken(path string) {
 	d := r.openDraft()
 	d.index++
 	d.remove(path)

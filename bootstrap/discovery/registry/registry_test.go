@@ -60,7 +60,7 @@ func (f *fixture) apply(want error, cmd []byte, err error) *View {
 	}
 
 	got := f.load().View()
-	if got.index != v.index || got.bytes != v.bytes || got.earliest < v.earliest ||
+	if got.index != v.index || got.bytes != v.bytes || got.earliestExpiry < v.earliestExpiry ||
 		fmt.Sprint(got.Tokens()) != fmt.Sprint(v.Tokens()) {
 		f.t.Fatalf("the file holds %v at %d, the view %v at %d", got.Tokens(), got.index, v.Tokens(), v.index)
 	}
@@ -170,8 +170,8 @@ func TestRegistry_expires(t *testing.T) {
 	}
 
 	cmd, err := Register("t1", "1", "m1=http://127.0.0.1:1", 250)
-	if v := f.apply(nil, cmd, err); len(v.Tokens()) != 1 || v.earliest != 300 {
-		t.Errorf("remaining tokens %v, earliest expiry %d", v.Tokens(), v.earliest)
+	if v := f.apply(nil, cmd, err); len(v.Tokens()) != 1 || v.earliestExpiry != 300 {
+		t.Errorf("remaining tokens %v, earliest expiry %d", v.Tokens(), v.earliestExpiry)
 	}
 	cmd, err = Register("t1", "2", "m2=http://127.0.0.1:2", 301)
 	f.apply(ErrNoToken, cmd, err)

@@ -12,10 +12,10 @@ import (
 // View is the registry at one point of its history. It never changes and is safe for concurrent
 // use. So are the messages that it returns, which callers must not modify.
 type View struct {
-	tokens   map[string]*pb.DiscoveryToken
-	index    uint64 // of the newest change
-	bytes    int    // approximate size of all tokens
-	earliest int64  // no token expires before this
+	tokens         map[string]*pb.DiscoveryToken
+	index          uint64 // of the newest change
+	bytes          int    // approximate size of all tokens
+	earliestExpiry int64  // no token expires before this
 }
 
 // Index counts the changes so far.
@@ -36,24 +36,24 @@ func (v *View) Tokens() []*pb.DiscoveryToken {
 }
 
 func newView() *View {
-	return &View{tokens: make(map[string]*pb.DiscoveryToken), earliest: math.MaxInt64}
+	return &View{tokens: make(map[string]*pb.DiscoveryToken), earliestExpiry: math.MaxInt64}
 }
 
 func (v *View) add(t *pb.DiscoveryToken) {
 	v.remove(t.GetPath())
 	v.tokens[t.GetPath()] = t
-	v.bytes += cost(t)
-	v.earliest = min(v.earliest, t.GetExpires())
+	v.bytes += tokenSize(t)
+	v.earliestExpiry = min(v.earliestExpiry, t.GetExpires())
 }
 
 func (v *View) remove(path string) {
 	if old, ok := v.tokens[path]; ok {
-		v.bytes -= cost(old)
+		v.bytes -= tokenSize(old)
 		delete(v.tokens, path)
 	}
 }
 
-func cost(t *pb.DiscoveryToken) int {
+func tokenSize(t *pb.DiscoveryToken) int {
 	n := len(t.GetPath())
 	for _, m := range t.GetMembers() {
 		n += len(m.GetMember()) + len(m.GetValue())

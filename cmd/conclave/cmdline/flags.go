@@ -17,10 +17,10 @@ type KnownFlag struct {
 	Boolean bool   // needs no value
 }
 
-// takeFlag reads the flag at args[0] and returns how many arguments it took.
+// parseFlag reads the flag at args[0] and returns how many arguments it took.
 // Both -name and --name are accepted, and -w json, -w=json and -wjson for
 // one-letter names.
-func (l *Line) takeFlag(args []string) (int, error) {
+func (l *Line) parseFlag(args []string) (int, error) {
 	spelled, value, hasValue := strings.Cut(args[0], "=")
 	name := strings.TrimPrefix(strings.TrimPrefix(spelled, "-"), "-")
 	if name == "h" || name == "help" {
@@ -29,12 +29,12 @@ func (l *Line) takeFlag(args []string) (int, error) {
 	}
 
 	flag, ok := l.find(name)
-	if !ok && !strings.HasPrefix(spelled, "--") && l.takeShort(args[0]) {
+	if !ok && !strings.HasPrefix(spelled, "--") && l.parseShortFlag(args[0]) {
 		return 1, nil
 	}
 
 	switch {
-	case !ok && l.last() == doctorWord:
+	case !ok && l.last() == doctorCommand:
 		l.Rest = append(l.Rest, args[0])
 		return 1, nil
 	case !ok:
@@ -57,11 +57,11 @@ func (l *Line) takeFlag(args []string) (int, error) {
 	return 2, nil
 }
 
-// takeShort reads -wjson: a one-letter flag with its value attached. It reports
+// parseShortFlag reads -wjson: a one-letter flag with its value attached. It reports
 // whether arg is that.
-func (l *Line) takeShort(arg string) bool {
+func (l *Line) parseShortFlag(arg string) bool {
 	flag, ok := l.find(arg[1:2])
-	if !ok || flag.Boolean || (l.server() && settings.Known(flag.name)) {
+	if !ok || flag.Boolean || (l.mayBeServer() && settings.Known(flag.name)) {
 		return false
 	}
 	l.Flags = append(l.Flags, settings.Given{Name: flag.name, Value: strings.TrimPrefix(arg[2:], "=")})
@@ -71,7 +71,7 @@ func (l *Line) takeShort(arg string) bool {
 // usageCode is the exit code for a wrong flag: etcd's before a command word is
 // seen, etcdctl's afterwards.
 func (l *Line) usageCode() int {
-	if l.server() {
+	if l.mayBeServer() {
 		return exit.Usage
 	}
 	return exit.Failed
@@ -87,7 +87,7 @@ func (l *Line) find(name string) (KnownFlag, bool) {
 	if (name == "o" || name == outputFlag) && l.App.Name == Conclave {
 		return KnownFlag{name: outputFlag}, true
 	}
-	if l.server() {
+	if l.mayBeServer() {
 		if f, ok := settings.Named(name); ok {
 			return KnownFlag{name: f.Name, Boolean: f.Boolean}, true
 		}
@@ -114,8 +114,8 @@ func (l *Line) Candidates() []cli.Flag {
 	return out
 }
 
-// runningWords maps the commands that run a child process to the arguments that precede it.
-var runningWords = map[string]string{"lock": "NAME", "register": "KEY VALUE", WatchWord: "KEY"}
+// execCommands maps the commands that run a child process to the arguments that precede it.
+var execCommands = map[string]string{"lock": "NAME", "register": "KEY VALUE", WatchWord: "KEY"}
 
 func (l *Line) unknownFlag(spelled, name string) error {
 	var names []string
@@ -125,8 +125,8 @@ func (l *Line) unknownFlag(spelled, name string) error {
 		}
 	}
 
-	if !l.server() {
-		if argsUsage := runningWords[l.last()]; argsUsage != "" && len(l.Rest) > 1 {
+	if !l.mayBeServer() {
+		if argsUsage := execCommands[l.last()]; argsUsage != "" && len(l.Rest) > 1 {
 			return exit.Failf(exit.Failed, "unknown flag: %s for %q; put the command to run after --, as in %s %s -- ls -l", spelled, l.path(), l.path(), argsUsage)
 		}
 		if settings.Known(name) {
@@ -143,8 +143,8 @@ func (l *Line) unknownFlag(spelled, name string) error {
 	return exit.Failf(exit.Usage, "flag provided but not defined: -%s%s", name, hint)
 }
 
-// doctorWord is the command that gets unknown flags as arguments, so that it can list them with its other findings.
-const doctorWord = "doctor"
+// doctorCommand is the command that gets unknown flags as arguments, so that it can list them with its other findings.
+const doctorCommand = "doctor"
 
 // UnknownFlags returns an error for each flag among the arguments of the doctor.
 func UnknownFlags(c *cli.Context) (errs []error) {

@@ -64,7 +64,7 @@ func ApplyEnvironment(c *cli.Context, names ...string) error {
 			}
 
 			parsable, parseErr := canonical(c.App, f, value)
-			if alreadySet && parseErr == nil && asGiven(root.Value(name)) == parsable {
+			if alreadySet && parseErr == nil && formatEnvValue(root.Value(name)) == parsable {
 				continue // no conflict; an earlier call may have set the flag from this variable
 			}
 			if alreadySet {
@@ -102,8 +102,8 @@ func Source(c *cli.Context, flag string) string {
 	return variable
 }
 
-// asGiven formats a flag's value in the syntax of its environment variable.
-func asGiven(value any) string {
+// formatEnvValue formats a flag's value in the syntax of its environment variable.
+func formatEnvValue(value any) string {
 	if list, ok := value.(cli.StringSlice); ok {
 		return strings.Join(list.Value(), ",")
 	}

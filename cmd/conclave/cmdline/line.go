@@ -16,13 +16,13 @@ import (
 // stops looking for flags at the first other word, and would read `get foo --prefix` as the
 // range [foo, --prefix).
 type Line struct {
-	App   *cli.App
-	Words []*cli.Command   // the command, from the root's child down
-	Flags []settings.Given // in the order given
-	Rest  []string         // positional arguments
-	early int              // number of Flags before the first command word
-	// former is the word of etcd's earlier tools that stood for the command.
-	former string
+	App          *cli.App
+	Words        []*cli.Command   // the command, from the root's child down
+	Flags        []settings.Given // in the order given
+	Rest         []string         // positional arguments
+	leadingFlags int              // number of Flags before the first command word
+	// legacyCommand is the word of etcd's earlier tools that stood for the command.
+	legacyCommand string
 	// Awaits is the flag at the end of the line that still needs a value.
 	Awaits string
 	// Help is set by -h, --help or the word help, and by a topic.
@@ -44,7 +44,7 @@ func Arrange(app *cli.App, args []string) (Line, error) {
 	if err != nil {
 		return line, err
 	}
-	if line.former == "ls" && len(line.Rest) == 0 {
+	if line.legacyCommand == "ls" && len(line.Rest) == 0 {
 		line.Rest = []string{""}
 	}
 	if len(line.Words) == 0 && len(line.Rest) > 0 {
@@ -77,7 +77,7 @@ func Begin(app *cli.App, args []string) (Line, error) {
 			line.Rest = append(line.Rest, args[i+1:]...)
 			i = len(args)
 		case len(arg) > 1 && arg[0] == '-':
-			n, err := line.takeFlag(args[i:])
+			n, err := line.parseFlag(args[i:])
 			if err != nil {
 				return line, err
 			}
@@ -89,10 +89,10 @@ func Begin(app *cli.App, args []string) (Line, error) {
 			if expansion := typed.SameWords[arg]; expansion != nil && len(line.Words) == 0 && app.Command(expansion[0]) != nil {
 				args = slices.Concat(expansion, args[i+1:])
 				i = -1
-				line.former = arg
+				line.legacyCommand = arg
 				continue
 			}
-			if err := line.takeWord(arg); err != nil {
+			if err := line.parseCommandWord(arg); err != nil {
 				return line, err
 			}
 		}
@@ -111,7 +111,7 @@ func (l *Line) checkOwners() error {
 			// The flag was read before the command was known. In other commands it needs no
 			// value.
 			return exit.Failf(exit.Failed, "flag needs an argument: --%s: specify it after %q", f.Name, l.path())
-		case l.server() && !settings.Known(f.Name) && !l.Help:
+		case l.mayBeServer() && !settings.Known(f.Name) && !l.Help:
 			return exit.Failf(exit.Usage, "flag provided but not defined: -%s: this is a client flag, but no command was specified; see conclave help", f.Name)
 		}
 	}
@@ -186,7 +186,7 @@ func (l *Line) last() string {
 	return l.Words[len(l.Words)-1].Name
 }
 
-func (l *Line) takeWord(word string) error {
+func (l *Line) parseCommandWord(word string) error {
 	topics := []string{TopicCommands, TopicFlags, TopicOptions}
 	isTopic := word == TopicOptions || (l.Help && slices.Contains(topics, word))
 	switch {
@@ -220,17 +220,17 @@ func (l *Line) takeWord(word string) error {
 		l.add(byPrefix[0])
 		return nil
 	}
-	return l.unknownWord(word, names)
+	return l.unknownCommand(word, names)
 }
 
 func (l *Line) add(word *cli.Command) {
 	if len(l.Words) == 0 {
-		l.early = len(l.Flags)
+		l.leadingFlags = len(l.Flags)
 	}
 	l.Words = append(l.Words, word)
 }
 
-func (l *Line) unknownWord(word string, names []string) error {
+func (l *Line) unknownCommand(word string, names []string) error {
 	if len(l.Words) == 0 {
 		if n := len(l.Flags); n > 0 && l.Flags[n-1].Bare && settings.Known(l.Flags[n-1].Name) && isBool(word) {
 			name := l.Flags[n-1].Name
@@ -285,7 +285,7 @@ func (l *Line) Argv() []string {
 // ownerAt is owner for Flags[n], which also depends on the flag's place.
 func (l *Line) ownerAt(n int) int {
 	name := l.Flags[n].Name
-	if n < l.early && flagOf(l.App.Flags, name) != nil {
+	if n < l.leadingFlags && flagOf(l.App.Flags, name) != nil {
 		return 0
 	}
 	return l.owner(name)
@@ -307,7 +307,7 @@ func (l *Line) HasDifferentValues(name string) bool {
 // be read as words, such as a key. It also refuses words in impossible places.
 func (l *Line) checkPasted(arg string) error {
 	spelled, _, _ := strings.Cut(arg, "=")
-	at := strings.IndexFunc(spelled, textfile.IsOdd)
+	at := strings.IndexFunc(spelled, textfile.IsTypographic)
 	if at < 0 {
 		return nil
 	}

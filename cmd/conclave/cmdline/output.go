@@ -10,16 +10,16 @@ import (
 // Output is the standard output of a command. It remembers the first error, because most
 // callers that print do not check for one, and output to a full disk would be lost unnoticed.
 type Output struct {
-	to  io.Writer
+	w   io.Writer
 	mu  sync.Mutex
 	err error
 }
 
 // NewOutput writes to a stream.
-func NewOutput(to io.Writer) *Output { return &Output{to: to} }
+func NewOutput(to io.Writer) *Output { return &Output{w: to} }
 
 func (o *Output) Write(b []byte) (int, error) {
-	n, err := o.to.Write(b)
+	n, err := o.w.Write(b)
 	if err != nil && !errors.Is(err, syscall.EBADF) { // or the caller has closed it, and wants nothing
 		o.mu.Lock()
 		defer o.mu.Unlock()
@@ -31,7 +31,7 @@ func (o *Output) Write(b []byte) (int, error) {
 }
 
 // Unwrap returns the underlying stream, so that package term can find the terminal.
-func (o *Output) Unwrap() io.Writer { return o.to }
+func (o *Output) Unwrap() io.Writer { return o.w }
 
 // Err is the first error of writing.
 func (o *Output) Err() error {

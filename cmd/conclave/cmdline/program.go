@@ -11,5 +11,5 @@ const (
 // Serves reports whether the program of that name is a server when there is no command word.
 func Serves(name string) bool { return name == Conclave || name == Etcd }
 
-// server reports whether the line can still become the server's.
-func (l *Line) server() bool { return len(l.Words) == 0 && Serves(l.App.Name) }
+// mayBeServer reports whether the line can still become the server's.
+func (l *Line) mayBeServer() bool { return len(l.Words) == 0 && Serves(l.App.Name) }

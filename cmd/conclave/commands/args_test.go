@@ -60,7 +60,7 @@ func TestArrange_order(t *testing.T) {
 }
 
 // A flag after the name of a child command is probably meant for that command.
-func TestArrange_flagOfAnother(t *testing.T) {
+func TestArrange_flagOfOtherCommand(t *testing.T) {
 	_, arranged := testApp(t)
 	for commandLine, want := range map[string]string{
 		"lock n sh -c true":        `unknown flag: -c for "conclave lock"; put the command to run after --, as in conclave lock NAME -- ls -l`,
@@ -198,7 +198,7 @@ func FuzzArrange(tf *testing.F) {
 }
 
 // Errors identify typographic dashes and quotes pasted from a web page.
-func TestArrange_copiedFromAPage(t *testing.T) {
+func TestArrange_pastedCharacters(t *testing.T) {
 	for _, tt := range []struct {
 		args []string
 		want string

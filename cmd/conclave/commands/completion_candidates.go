@@ -24,14 +24,14 @@ import (
 const Candidates = "__complete"
 
 const (
-	// candidatesTime bounds the request to the cluster. Including startup, the shell then blocks for
+	// completionTimeout bounds the request to the cluster. Including startup, the shell then blocks for
 	// less than half a second.
-	candidatesTime = 400 * time.Millisecond
-	maxTypedLine   = 1 << 20
+	completionTimeout = 400 * time.Millisecond
+	maxLineBytes      = 1 << 20
 )
 
 // candidate is a possible completion of the word at the cursor.
-type candidate struct{ text, about string }
+type candidate struct{ text, description string }
 
 func candidatesCommand() *cli.Command {
 	return &cli.Command{
@@ -47,19 +47,19 @@ func candidatesCommand() *cli.Command {
 // runCandidates reads the line from its input, since the arguments of a process can be seen
 // by others, and the line may have a password.
 func runCandidates(c *cli.Context) error {
-	line, err := io.ReadAll(io.LimitReader(c.App.Reader, maxTypedLine))
+	line, err := io.ReadAll(io.LimitReader(c.App.Reader, maxLineBytes))
 	if err != nil {
 		return exit.ErrSilent
 	}
 
 	shell := c.Args().First()
-	typed, ok := readTyped(shell, string(line), c.Args().Get(1))
+	typed, ok := parsePartialLine(shell, string(line), c.Args().Get(1))
 	if !ok {
 		return exit.ErrSilent
 	}
 	typed.program = c.App.Name
 
-	ctx, cancel := context.WithTimeout(c.Context, cmp.Or(override.CompletionTime, candidatesTime))
+	ctx, cancel := context.WithTimeout(c.Context, cmp.Or(override.CompletionTime, completionTimeout))
 	defer cancel()
 	found, known := candidates(ctx, c.App, typed)
 	if !known {
@@ -74,11 +74,11 @@ func runCandidates(c *cli.Context) error {
 		// zsh and fish get whole candidates with descriptions. bash gets only the quoted text to insert.
 		if shell != "bash" {
 			out.WriteString(f.text)
-			if f.about != "" && term.IsPrintable(f.about) {
-				out.WriteString("\t" + f.about)
+			if f.description != "" && term.IsPrintable(f.description) {
+				out.WriteString("\t" + f.description)
 			}
 			out.WriteByte('\n')
-		} else if word, ok := quoted(f.text[typed.kept:], typed.quote); ok {
+		} else if word, ok := quoted(f.text[typed.keptPrefixLen:], typed.quote); ok {
 			out.WriteString(word + "\n")
 		}
 	}
@@ -89,7 +89,7 @@ func runCandidates(c *cli.Context) error {
 
 // candidates lists what could be at the cursor. Some candidates may not begin like the word
 // there. It returns false if the candidates are unknown, as for file names.
-func candidates(ctx context.Context, app *cli.App, typed typedLine) ([]candidate, bool) {
+func candidates(ctx context.Context, app *cli.App, typed partialLine) ([]candidate, bool) {
 	line, err := cmdline.Begin(app, typed.before)
 	if line.Awaits != "" {
 		return valuesOfFlag(ctx, line, line.Awaits, "", typed)
@@ -163,8 +163,8 @@ var flagChoices = map[string]string{
 }
 
 // valuesOfFlag lists a flag's values, each prefixed with head.
-func valuesOfFlag(ctx context.Context, line cmdline.Line, name, head string, typed typedLine) ([]candidate, bool) {
-	out, known := names(ctx, "--"+name, typed)
+func valuesOfFlag(ctx context.Context, line cmdline.Line, name, head string, typed partialLine) ([]candidate, bool) {
+	out, known := nameCandidates(ctx, "--"+name, typed)
 	if len(line.Words) > 0 && flagChoices[line.Words[0].Name+" "+name] != "" {
 		name = line.Words[0].Name + " " + name
 	}
@@ -208,8 +208,8 @@ var lookups = []struct {
 	{regexp.MustCompile(`^rule name$`), lookupLoginRules},
 }
 
-// names lists the existing names for a flag or an argument. It returns false if that takes none.
-func names(ctx context.Context, parameter string, typed typedLine) ([]candidate, bool) {
+// nameCandidates lists the existing names for a flag or an argument. It returns false if that takes none.
+func nameCandidates(ctx context.Context, parameter string, typed partialLine) ([]candidate, bool) {
 	if parameter == "context name" || parameter == "--context" || parameter == "--save-context" {
 		var out []candidate
 		list, _ := contexts.Default().List() // a damaged one is not offered
@@ -231,7 +231,7 @@ func names(ctx context.Context, parameter string, typed typedLine) ([]candidate,
 	return nil, false
 }
 
-func argumentCandidates(ctx context.Context, line cmdline.Line, typed typedLine) ([]candidate, bool) {
+func argumentCandidates(ctx context.Context, line cmdline.Line, typed partialLine) ([]candidate, bool) {
 	command := line.Words[len(line.Words)-1]
 	var name string
 	if arguments := argumentPattern.FindAllStringSubmatch(command.ArgsUsage, -1); len(line.Rest) < len(arguments) {
@@ -249,6 +249,6 @@ func argumentCandidates(ctx context.Context, line cmdline.Line, typed typedLine)
 		return nil, true
 	}
 
-	found, known := names(ctx, name, typed)
+	found, known := nameCandidates(ctx, name, typed)
 	return found, known || !filesPattern.MatchString(command.ArgsUsage)
 }

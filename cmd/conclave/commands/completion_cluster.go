@@ -24,7 +24,7 @@ type lookup func(ctx context.Context, cl *clientv3.Client, typed string) ([]cand
 // queryCluster connects with the flags of the typed line and the environment, like the command
 // itself, but prints nothing and never prompts. After a timeout it returns no candidates; its
 // goroutine may still wait for DNS until the process exits.
-func queryCluster(ctx context.Context, typed typedLine, query lookup) []candidate {
+func queryCluster(ctx context.Context, typed partialLine, query lookup) []candidate {
 	app := newApp(cmdline.Streams{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard})
 	app.Name = cmp.Or(typed.program, app.Name)
 	line, _ := cmdline.Begin(app, typed.before) // a flag without its value is left out
@@ -72,8 +72,8 @@ func lookupMembers(ctx context.Context, cl *clientv3.Client, _ string) ([]candid
 func lookupMemberNames(ctx context.Context, cl *clientv3.Client, typed string) ([]candidate, error) {
 	members, err := lookupMembers(ctx, cl, typed)
 	for i, m := range members {
-		if m.about != "" && strings.HasPrefix(m.about, typed) {
-			members[i] = candidate{m.about, m.text}
+		if m.description != "" && strings.HasPrefix(m.description, typed) {
+			members[i] = candidate{m.description, m.text}
 		}
 	}
 	return members, err
@@ -120,10 +120,10 @@ func lookupRoles(ctx context.Context, cl *clientv3.Client, _ string) ([]candidat
 }
 
 const (
-	// keysAtOnce bounds one response. After enoughKeys, the search looks only for keys that shorten
+	// keyPageSize bounds one response. After keyCandidateLimit, the search looks only for keys that shorten
 	// the common prefix.
-	keysAtOnce = 100
-	enoughKeys = 200
+	keyPageSize       = 100
+	keyCandidateLimit = 200
 )
 
 // lookupKeys lists the keys that begin with the typed text, up to their next slash. It reads a few
@@ -133,7 +133,7 @@ func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candi
 	from, end := max(typed, "\x00"), clientv3.GetPrefixRangeEnd(typed) // the start key must not be empty
 	var out []candidate
 	for {
-		resp, err := cl.Get(ctx, from, clientv3.WithRange(end), clientv3.WithKeysOnly(), clientv3.WithLimit(keysAtOnce), clientv3.WithSerializable())
+		resp, err := cl.Get(ctx, from, clientv3.WithRange(end), clientv3.WithKeysOnly(), clientv3.WithLimit(keyPageSize), clientv3.WithSerializable())
 		if err != nil {
 			return nil, err
 		}
@@ -162,8 +162,8 @@ func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candi
 			next = clientv3.GetPrefixRangeEnd(dir)
 		}
 		// There are enough candidates: only keys outside their common prefix can still change the completion.
-		if len(out) >= enoughKeys {
-			common := samePrefix(out[0].text, out[len(out)-1].text)
+		if len(out) >= keyCandidateLimit {
+			common := commonPrefix(out[0].text, out[len(out)-1].text)
 			if common == typed {
 				return out, nil
 			}
@@ -178,9 +178,9 @@ func lookupKeys(ctx context.Context, cl *clientv3.Client, typed string) ([]candi
 	}
 }
 
-// samePrefix returns the longest common prefix of a and b. In a sorted list, all words between
+// commonPrefix returns the longest common prefix of a and b. In a sorted list, all words between
 // them have it too.
-func samePrefix(a, b string) string {
+func commonPrefix(a, b string) string {
 	n := 0
 	for n < min(len(a), len(b)) && a[n] == b[n] {
 		n++

@@ -8,13 +8,13 @@ import (
 	"unicode/utf8"
 )
 
-// typedLine is a shell line up to the cursor, parsed as the shell would, without running anything.
-type typedLine struct {
-	program string   // the name under which the binary runs; empty: conclave
-	before  []string // the complete words, without the program's name
-	current string   // the last word, up to the cursor
-	kept    int      // length of the prefix of current that bash keeps; it inserts candidates after that
-	quote   byte     // the quote that is open at the cursor, or 0
+// partialLine is a shell line up to the cursor, parsed as the shell would, without running anything.
+type partialLine struct {
+	program       string   // the name under which the binary runs; empty: conclave
+	before        []string // the complete words, without the program's name
+	current       string   // the last word, up to the cursor
+	keptPrefixLen int      // length of the prefix of current that bash keeps; it inserts candidates after that
+	quote         byte     // the quote that is open at the cursor, or 0
 }
 
 var (
@@ -22,10 +22,10 @@ var (
 	variablePattern   = regexp.MustCompile(`^\$(?:([A-Za-z_][A-Za-z0-9_]*)|\{([A-Za-z_][A-Za-z0-9_]*)\})`)
 )
 
-// readTyped parses a line. breaks is bash's COMP_WORDBREAKS. It returns false if only the shell can
+// parsePartialLine parses a line. breaks is bash's COMP_WORDBREAKS. It returns false if only the shell can
 // expand the words, or the last word is not an argument of the command.
-func readTyped(shell, line, breaks string) (typedLine, bool) {
-	var t typedLine
+func parsePartialLine(shell, line, breaks string) (partialLine, bool) {
+	var t partialLine
 	var word []byte
 	var inWord bool    // true even for an empty word such as ""
 	var quoteStart int // where in word the quote was opened
@@ -60,7 +60,7 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 			}
 			word = nil
 			inWord = false
-			t.kept = 0
+			t.keptPrefixLen = 0
 			continue
 		case b == '\'' || b == '"':
 			t.quote = b
@@ -76,14 +76,14 @@ func readTyped(shell, line, breaks string) (typedLine, bool) {
 		default:
 			word = append(word, b)
 			if strings.IndexByte(breaks, b) >= 0 {
-				t.kept = len(word)
+				t.keptPrefixLen = len(word)
 			}
 		}
 		inWord = true
 	}
 
 	if t.quote != 0 {
-		t.kept = quoteStart
+		t.keptPrefixLen = quoteStart
 	}
 
 	// Skip the variable assignments before the program's name.

@@ -161,14 +161,14 @@ func TestQuoted_staysText(t *testing.T) {
 	}
 }
 
-// countedKeys is a fake store with sorted keys, which counts requests and returned keys.
-type countedKeys struct {
+// countingKV is a fake store with sorted keys, which counts requests and returned keys.
+type countingKV struct {
 	clientv3.KV
-	keys            []string
-	requests, given int
+	keys               []string
+	requests, returned int
 }
 
-func (k *countedKeys) Get(_ context.Context, from string, opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+func (k *countingKV) Get(_ context.Context, from string, opts ...clientv3.OpOption) (*clientv3.GetResponse, error) {
 	op := clientv3.OpGet(from, opts...)
 	k.requests++
 	end := string(op.RangeBytes())
@@ -185,13 +185,13 @@ func (k *countedKeys) Get(_ context.Context, from string, opts ...clientv3.OpOpt
 		}
 		resp.Kvs = append(resp.Kvs, &mvccpb.KeyValue{Key: []byte(key)})
 	}
-	k.given += len(resp.Kvs)
+	k.returned += len(resp.Kvs)
 	return (*clientv3.GetResponse)(resp), nil
 }
 
 // Completion reads only a few of a million keys, and still finds their common prefix.
-func TestAskKeys_ofMany(t *testing.T) {
-	store := &countedKeys{}
+func TestAskKeys_manyKeys(t *testing.T) {
+	store := &countingKV{}
 	for i := range 500_000 {
 		store.keys = append(store.keys, fmt.Sprintf("app/%06d", i), fmt.Sprintf("many%06d", i))
 	}
@@ -210,7 +210,7 @@ func TestAskKeys_ofMany(t *testing.T) {
 		{"none", "", ""},
 	} {
 		store.requests = 0
-		store.given = 0
+		store.returned = 0
 		found, err := lookupKeys(t.Context(), cl, c.typed)
 		if err != nil {
 			t.Fatal(err)
@@ -221,11 +221,11 @@ func TestAskKeys_ofMany(t *testing.T) {
 		if len(found) > 0 {
 			first, last = found[0].text, found[len(found)-1].text
 		}
-		if first != c.first || samePrefix(first, last) != c.same {
+		if first != c.first || commonPrefix(first, last) != c.same {
 			t.Errorf("%q: from %q to %q, want %q first and %q in all", c.typed, first, last, c.first, c.same)
 		}
-		if store.requests > 20 || store.given > 2000 {
-			t.Errorf("%q: %d requests for %d keys", c.typed, store.requests, store.given)
+		if store.requests > 20 || store.returned > 2000 {
+			t.Errorf("%q: %d requests for %d keys", c.typed, store.requests, store.returned)
 		}
 	}
 }
@@ -243,7 +243,7 @@ func TestCandidates_coverAllNames(t *testing.T) {
 			return
 		}
 		// The empty endpoint keeps the lookup from connecting.
-		if _, known := names(ctx, parameter, typedLine{before: []string{"--endpoints="}}); !known {
+		if _, known := nameCandidates(ctx, parameter, partialLine{before: []string{"--endpoints="}}); !known {
 			t.Errorf("%s: completion offers nothing for %s; add it to lookups", path, parameter)
 		}
 	}

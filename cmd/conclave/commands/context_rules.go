@@ -9,9 +9,9 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 )
 
-// destructive commands delete data, take away access, or change members. They first name the cluster
+// destructiveCommands commands delete data, take away access, or change members. They first name the cluster
 // if a context selects it.
-var destructive = []string{
+var destructiveCommands = []string{
 	"del", "edit", "txn", "revert", "import", "compaction", "lease revoke", "defrag", "alarm disarm", "follow", "check perf", "check datascale",
 	"member add", "member remove", "member update", "member promote", "member apply", "member evict", "member readmit", "member resize", "member accept-copy", "move-leader",
 	"upgrade finish", "downgrade enable", "apply", "limits set", "limits remove", "auth enable", "auth disable",
@@ -19,13 +19,13 @@ var destructive = []string{
 	"cert revoke", "cert ca adopt", "cert ca rotate", "cert ca retire", "join-token revoke", "login-rule set", "login-rule remove", "cluster-secret rotate", "cluster-secret forget", "recovery-key new",
 }
 
-// forwarding commands give their own clients access to a cluster, so they never use the current
+// proxyCommands commands give their own clients access to a cluster, so they never use the current
 // context implicitly.
-var forwarding = []string{"gateway start", "grpc-proxy start"}
+var proxyCommands = []string{"gateway start", "grpc-proxy start"}
 
-// administers reports whether a command may act as root on a member's host. Commands for keys never do: a
+// isAdminCommand reports whether a command may act as root on a member's host. Commands for keys never do: a
 // forgotten variable must not send them to production.
-func administers(path string) bool {
+func isAdminCommand(path string) bool {
 	group, _, _ := strings.Cut(path, " ")
 	hasOwnCredential := path == "cert renew" || path == "cert request"
 	return slices.Contains([]string{"cert", "join-token", "user", "role", "auth", "member"}, group) && !hasOwnCredential
@@ -37,21 +37,21 @@ func withContextRules(commands []*cli.Command, parentPath string) []*cli.Command
 		path := parentPath + command.Name
 		action := command.Action
 		switch {
-		case slices.Contains(destructive, path):
+		case slices.Contains(destructiveCommands, path):
 			command.Action = func(c *cli.Context) error {
-				if err := session.NameCluster(c); err != nil {
+				if err := session.PrintTargetCluster(c); err != nil {
 					return err
 				}
 				return action(c)
 			}
-		case slices.Contains(forwarding, path):
+		case slices.Contains(proxyCommands, path):
 			command.Action = func(c *cli.Context) error {
 				session.IgnoreCurrentContext(c)
 				return action(c)
 			}
 		}
 
-		if action != nil && administers(path) {
+		if action != nil && isAdminCommand(path) {
 			command.Action = session.WithLocalAdmin(command.Action)
 		}
 		withContextRules(command.Subcommands, path+" ")

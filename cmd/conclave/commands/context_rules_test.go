@@ -9,7 +9,7 @@ import (
 )
 
 func TestContextRules_nameCommands(t *testing.T) {
-	for _, path := range slices.Concat(destructive, forwarding) {
+	for _, path := range slices.Concat(destructiveCommands, proxyCommands) {
 		if line, err := cmdline.Arrange(newApp(cmdline.Streams{}), strings.Fields(path)); err != nil || !line.Leaf() {
 			t.Errorf("%q is not a command: %v", path, err)
 		}
@@ -24,7 +24,7 @@ func TestAdministers_onlyAccessAndMembers(t *testing.T) {
 		"cert renew": false, "cert request": false, "del": false, "export": false, "snapshot save": false,
 		"console": false, "gateway start": false, "grpc-proxy start": false,
 	} {
-		if got := administers(path); got != want {
+		if got := isAdminCommand(path); got != want {
 			t.Errorf("%s may act as root: %t, want %t", path, got, want)
 		}
 	}

@@ -27,15 +27,15 @@ func ReportIgnored(line cmdline.Line) {
 		return
 	}
 	leaf.Before = func(c *cli.Context) error {
-		for _, text := range slices.Concat(ignoredBy(c, strings.Join(words, " ")), cmdline.UnknownVariables(c)) {
+		for _, text := range slices.Concat(ignoredInputWarnings(c, strings.Join(words, " ")), cmdline.UnknownVariables(c)) {
 			session.Warn(c, text)
 		}
 		return nil
 	}
 }
 
-// ignoredBy returns one sentence for each reason why the command at path ignores some input.
-func ignoredBy(c *cli.Context, path string) (out []string) {
+// ignoredInputWarnings returns one sentence for each reason why the command at path ignores some input.
+func ignoredInputWarnings(c *cli.Context, path string) (out []string) {
 	var reported []string
 	add := func(names []string, reason string) {
 		names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(reported, name) })
@@ -47,7 +47,7 @@ func ignoredBy(c *cli.Context, path string) (out []string) {
 
 	for _, r := range unusedFlags {
 		if r.appliesTo(path) && (r.when == nil || r.when(c)) {
-			add(givenFlags(c, r.flags), r.why)
+			add(givenFlags(c, r.flags), r.reason)
 		}
 	}
 

@@ -11,15 +11,15 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 )
 
-// unused says that some commands accept flags without using them.
-type unused struct {
+// ignoreRule says that some commands accept flags without using them.
+type ignoreRule struct {
 	commands []string                // nil: all but doctor and reset, which take the server's flags
 	when     func(*cli.Context) bool // nil: always
 	flags    []string
-	why      string
+	reason   string
 }
 
-func (u unused) appliesTo(path string) bool {
+func (u ignoreRule) appliesTo(path string) bool {
 	if u.commands == nil {
 		return path != "doctor" && path != "reset"
 	}
@@ -41,8 +41,8 @@ func locationFlags() []string {
 	return []string{"endpoints", "discovery-dns", "discovery-srv", "discovery-srv-name", "discovery-srv-server"}
 }
 
-// with is the condition that any of the command's own flags is set.
-func with(names ...string) func(*cli.Context) bool {
+// withFlag is the condition that any of the command's own flags is set.
+func withFlag(names ...string) func(*cli.Context) bool {
 	return func(c *cli.Context) bool { return slices.ContainsFunc(names, c.IsSet) }
 }
 
@@ -74,86 +74,86 @@ const (
 )
 
 // unusedFlags are all such cases. The first row that applies to a flag gives the reason.
-var unusedFlags = []unused{
+var unusedFlags = []ignoreRule{
 	{commands: []string{
 		"snapshot status", "snapshot list", "snapshot get", "snapshot hashkv", "hashkv", "snapshot restore", "snapshot keygen",
 		"cert show", "cluster-secret new", "host-key new", "version", "context list", "context use", "context remove",
-	}, flags: connectionFlags(), why: offlineCommand},
-	{commands: []string{"context show"}, flags: connectionFlags(append([]string{globals.Context}, session.CredentialFlags...)...), why: offlineCommand},
-	{commands: []string{"context add"}, flags: connectionFlags(append(locationFlags(), "cacert", "cert", "key", passphraseFlag, "user", "password", "auth-jwt-token")...), why: "a context does not store it"},
-	{commands: []string{"dns serve"}, flags: connectionFlags("discovery-srv-name"), why: offlineCommand},
-	{commands: []string{"cert ca init", "cert ca import", "discovery serve"}, flags: connectionFlags(passphraseFlag), why: offlineCommand},
-	{commands: []string{"recover"}, flags: connectionFlags(passphraseFlag), why: `recover uses only its own flags, which follow the word "recover"`},
-	{commands: []string{"reset"}, flags: connectionFlags(settings.Taken()...), why: "reset works on this host's files, with the server's settings"},
-	{commands: []string{"dev"}, flags: connectionFlags("debug"), why: "dev starts its own cluster"},
-	{commands: []string{"cert request"}, when: not(with("id-token-file", "id-token-command")), flags: connectionFlags("endpoints", "discovery-srv-server"), why: "the join token identifies both sides"},
-	{commands: []string{"cert request"}, flags: session.CredentialFlags, why: "the OIDC token identifies the caller"},
-	{commands: []string{"cert issue", "cert renew"}, when: with("data-dir", "ca-dir"), flags: connectionFlags(append(locationFlags(), passphraseFlag)...), why: offlineSigner},
+	}, flags: connectionFlags(), reason: offlineCommand},
+	{commands: []string{"context show"}, flags: connectionFlags(append([]string{globals.Context}, session.CredentialFlags...)...), reason: offlineCommand},
+	{commands: []string{"context add"}, flags: connectionFlags(append(locationFlags(), "cacert", "cert", "key", passphraseFlag, "user", "password", "auth-jwt-token")...), reason: "a context does not store it"},
+	{commands: []string{"dns serve"}, flags: connectionFlags("discovery-srv-name"), reason: offlineCommand},
+	{commands: []string{"cert ca init", "cert ca import", "discovery serve"}, flags: connectionFlags(passphraseFlag), reason: offlineCommand},
+	{commands: []string{"recover"}, flags: connectionFlags(passphraseFlag), reason: `recover uses only its own flags, which follow the word "recover"`},
+	{commands: []string{"reset"}, flags: connectionFlags(settings.Taken()...), reason: "reset works on this host's files, with the server's settings"},
+	{commands: []string{"dev"}, flags: connectionFlags("debug"), reason: "dev starts its own cluster"},
+	{commands: []string{"cert request"}, when: not(withFlag("id-token-file", "id-token-command")), flags: connectionFlags("endpoints", "discovery-srv-server"), reason: "the join token identifies both sides"},
+	{commands: []string{"cert request"}, flags: session.CredentialFlags, reason: "the OIDC token identifies the caller"},
+	{commands: []string{"cert issue", "cert renew"}, when: withFlag("data-dir", "ca-dir"), flags: connectionFlags(append(locationFlags(), passphraseFlag)...), reason: offlineSigner},
 	{
-		commands: []string{"cert issue", "cert renew"}, when: func(c *cli.Context) bool { return with("data-dir", "ca-dir")(c) && !c.IsSet("save-context") },
-		flags: locationFlags(), why: offlineSigner,
+		commands: []string{"cert issue", "cert renew"}, when: func(c *cli.Context) bool { return withFlag("data-dir", "ca-dir")(c) && !c.IsSet("save-context") },
+		flags: locationFlags(), reason: offlineSigner,
 	},
-	{commands: []string{"debug raft"}, when: with("data-dir"), flags: append(connectionFlags(), "cluster"), why: "with --data-dir, " + offlineCommand},
-	{commands: []string{"dns zone"}, when: with("hosts"), flags: connectionFlags("discovery-srv-server", "discovery-srv-name", "command-timeout"), why: "with --hosts, " + offlineCommand},
-	{commands: []string{"snapshot diff"}, when: func(c *cli.Context) bool { return c.NArg() == 2 }, flags: connectionFlags(), why: "with two files, " + offlineCommand},
+	{commands: []string{"debug raft"}, when: withFlag("data-dir"), flags: append(connectionFlags(), "cluster"), reason: "with --data-dir, " + offlineCommand},
+	{commands: []string{"dns zone"}, when: withFlag("hosts"), flags: connectionFlags("discovery-srv-server", "discovery-srv-name", "command-timeout"), reason: "with --hosts, " + offlineCommand},
+	{commands: []string{"snapshot diff"}, when: func(c *cli.Context) bool { return c.NArg() == 2 }, flags: connectionFlags(), reason: "with two files, " + offlineCommand},
 	{
-		commands: []string{"audit verify"}, when: not(with("endpoints", "discovery-srv", "discovery-dns", globals.Context)),
-		flags: connectionFlags(), why: "without --endpoints, " + offlineCommand,
+		commands: []string{"audit verify"}, when: not(withFlag("endpoints", "discovery-srv", "discovery-dns", globals.Context)),
+		flags: connectionFlags(), reason: "without --endpoints, " + offlineCommand,
 	},
 	{
 		commands: []string{"cert verify"}, when: func(c *cli.Context) bool {
 			return withGlobal("cacert")(c) && !withGlobal("endpoints", "discovery-srv", "discovery-dns", "cert", globals.Context)(c)
-		}, flags: connectionFlags("cacert", passphraseFlag), why: "with --cacert and without --endpoints or --cert, " + offlineCommand,
+		}, flags: connectionFlags("cacert", passphraseFlag), reason: "with --cacert and without --endpoints or --cert, " + offlineCommand,
 	},
 
 	{commands: []string{
 		"follow", "register", "recover", "reset", "auth explain", "snapshot keygen", "check probe", "check rollout", "dns zone",
 		"cert issue", "cert renew", "cert request", "cert crl", "cert ca init", "cert ca import", "cluster-secret new", "cluster-secret rotate", "host-key new",
 		"login-rule set", "login-rule remove",
-	}, when: func(c *cli.Context) bool { return otherFormat(c) && !isJSON(c) }, flags: []string{"write-out"}, why: "this command supports only simple and json"},
-	{commands: []string{"dns zone"}, when: func(c *cli.Context) bool { return isJSON(c) && c.IsSet("output") }, flags: []string{"write-out"}, why: "--output takes precedence"},
+	}, when: func(c *cli.Context) bool { return otherFormat(c) && !isJSON(c) }, flags: []string{"write-out"}, reason: "this command supports only simple and json"},
+	{commands: []string{"dns zone"}, when: func(c *cli.Context) bool { return isJSON(c) && c.IsSet("output") }, flags: []string{"write-out"}, reason: "--output takes precedence"},
 	{commands: []string{
 		"compaction", "defrag", "check perf", "check datascale", "make-mirror", "auth enable", "auth disable", "snapshot save", "snapshot restore",
 		"dns serve", "discovery serve", "gateway start", "grpc-proxy start", "version",
-	}, when: formatIgnored, flags: []string{"write-out"}, why: "it does not apply to this command"},
+	}, when: formatIgnored, flags: []string{"write-out"}, reason: "it does not apply to this command"},
 
-	{when: withGlobal("discovery-srv"), flags: []string{"endpoints"}, why: "--discovery-srv or its variable takes precedence"},
-	{when: withGlobal("discovery-dns"), flags: []string{"endpoints"}, why: "--discovery-dns or its variable takes precedence"},
+	{when: withGlobal("discovery-srv"), flags: []string{"endpoints"}, reason: "--discovery-srv or its variable takes precedence"},
+	{when: withGlobal("discovery-dns"), flags: []string{"endpoints"}, reason: "--discovery-dns or its variable takes precedence"},
 	{
 		when: func(c *cli.Context) bool {
 			return !withGlobal("discovery-srv")(c) && !c.IsSet("dns-domain") && !usesContext(c)
 		},
-		flags: []string{"discovery-srv-name"}, why: "it needs --discovery-srv",
+		flags: []string{"discovery-srv-name"}, reason: "it needs --discovery-srv",
 	},
-	{when: withGlobal("auth-jwt-token"), flags: []string{"user", "password"}, why: "--auth-jwt-token or its variable takes precedence"},
-	{when: func(c *cli.Context) bool { return !withGlobal("user")(c) && !c.IsSet("user") && !usesContext(c) }, flags: []string{"password"}, why: "it needs --user"},
+	{when: withGlobal("auth-jwt-token"), flags: []string{"user", "password"}, reason: "--auth-jwt-token or its variable takes precedence"},
+	{when: func(c *cli.Context) bool { return !withGlobal("user")(c) && !c.IsSet("user") && !usesContext(c) }, flags: []string{"password"}, reason: "it needs --user"},
 
 	{
-		commands: []string{"get", "history", "revert"}, when: not(with("backup-from")),
-		flags: []string{"decrypt-key-file", "backup-credentials-file", "backup-credentials-source", "backup-proxy"}, why: "it needs --backup-from",
+		commands: []string{"get", "history", "revert"}, when: not(withFlag("backup-from")),
+		flags: []string{"decrypt-key-file", "backup-credentials-file", "backup-credentials-source", "backup-proxy"}, reason: "it needs --backup-from",
 	},
-	{commands: []string{"user add"}, when: func(c *cli.Context) bool { return c.Bool("no-password") }, flags: []string{"new-user-password"}, why: "--no-password takes precedence"},
+	{commands: []string{"user add"}, when: func(c *cli.Context) bool { return c.Bool("no-password") }, flags: []string{"new-user-password"}, reason: "--no-password takes precedence"},
 	{
 		commands: []string{"get", "snapshot get"}, when: otherFormat,
-		flags: []string{"print-value-only"}, why: "it needs --write-out simple",
+		flags: []string{"print-value-only"}, reason: "it needs --write-out simple",
 	},
 	{
 		commands: []string{"grpc-proxy start"}, when: func(c *cli.Context) bool { return !c.Bool("auto-tls") || c.IsSet("cert-file") },
-		flags: []string{"data-dir", "self-signed-cert-validity"}, why: "it only applies to the certificate of --auto-tls",
+		flags: []string{"data-dir", "self-signed-cert-validity"}, reason: "it only applies to the certificate of --auto-tls",
 	},
 	{
 		commands: []string{"grpc-proxy start"}, when: func(c *cli.Context) bool { return c.Duration("grpc-keepalive-timeout") <= 0 },
-		flags: []string{"grpc-keepalive-interval"}, why: "--grpc-keepalive-timeout 0 turns pings off",
+		flags: []string{"grpc-keepalive-interval"}, reason: "--grpc-keepalive-timeout 0 turns pings off",
 	},
-	{commands: []string{"grpc-proxy start"}, when: with("cert-file"), flags: []string{"auto-tls"}, why: "--cert-file takes precedence"},
+	{commands: []string{"grpc-proxy start"}, when: withFlag("cert-file"), flags: []string{"auto-tls"}, reason: "--cert-file takes precedence"},
 	{
-		commands: []string{"grpc-proxy start"}, when: not(with("cert-file", "auto-tls")),
-		flags: []string{"tls-min-version", "tls-max-version", "listen-cipher-suites"}, why: "without --cert-file or --auto-tls, clients connect without TLS",
+		commands: []string{"grpc-proxy start"}, when: not(withFlag("cert-file", "auto-tls")),
+		flags: []string{"tls-min-version", "tls-max-version", "listen-cipher-suites"}, reason: "without --cert-file or --auto-tls, clients connect without TLS",
 	},
-	{commands: []string{"grpc-proxy start"}, flags: []string{"enable-pprof"}, why: "profile the members instead, with their --enable-pprof"},
-	{commands: []string{"grpc-proxy start"}, flags: []string{"experimental-enable-grpc-logging"}, why: "use --audit-log on the members to record requests"},
-	{commands: []string{"grpc-proxy start"}, flags: []string{"experimental-leasing-prefix"}, why: "the proxy does not cache reads"},
-	{commands: []string{"snapshot restore"}, flags: []string{"initial-memory-map-size"}, why: "the size is chosen automatically"},
+	{commands: []string{"grpc-proxy start"}, flags: []string{"enable-pprof"}, reason: "profile the members instead, with their --enable-pprof"},
+	{commands: []string{"grpc-proxy start"}, flags: []string{"experimental-enable-grpc-logging"}, reason: "use --audit-log on the members to record requests"},
+	{commands: []string{"grpc-proxy start"}, flags: []string{"experimental-leasing-prefix"}, reason: "the proxy does not cache reads"},
+	{commands: []string{"snapshot restore"}, flags: []string{"initial-memory-map-size"}, reason: "the size is chosen automatically"},
 }
 
 // usedArguments has the commands that accept more positional arguments than they use, as those of

@@ -96,7 +96,7 @@ func TestReportIgnored_tablesMatchCommands(t *testing.T) {
 	}
 	walk("", All())
 
-	for _, row := range append(slices.Clone(unusedFlags), unused{commands: slices.Collect(maps.Keys(usedArguments))}) {
+	for _, row := range append(slices.Clone(unusedFlags), ignoreRule{commands: slices.Collect(maps.Keys(usedArguments))}) {
 		for _, path := range row.commands {
 			command := leaves[path]
 			if command == nil || len(command.Subcommands) > 0 {

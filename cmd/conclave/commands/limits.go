@@ -85,7 +85,7 @@ func runLimitsSet(c *cli.Context) error {
 
 	return changeLimit(c, func(ctx context.Context, shares conclavepb.SharesClient) (any, string, error) {
 		_, err := shares.SetLimit(ctx, limit, client.WaitForReady)
-		return printing.Regular(listed(&conclavepb.LimitState{Limit: limit})), "Limit set: " + wanted.LimitText(limit) + "\n", err
+		return printing.Regular(newListedLimit(&conclavepb.LimitState{Limit: limit})), "Limit set: " + wanted.LimitText(limit) + "\n", err
 	})
 }
 
@@ -134,7 +134,7 @@ type listedLimit struct {
 	Refused    uint64  `json:"refused"`
 }
 
-func listed(s *conclavepb.LimitState) listedLimit {
+func newListedLimit(s *conclavepb.LimitState) listedLimit {
 	l := s.GetLimit()
 	out := listedLimit{Reads: l.GetReads(), Writes: l.GetWrites(), Bytes: l.GetBytes(), ReportOnly: l.GetReportOnly(), Delayed: s.GetDelayed(), Refused: s.GetRefused()}
 	switch subject := l.GetSubject().GetOf().(type) {
@@ -166,7 +166,7 @@ func runLimitsList(c *cli.Context) error {
 			limit := wanted.LimitText(l.GetLimit())
 			fmt.Fprintf(&text, "%s\n\tdelayed %d, refused %d\n", limit, l.GetDelayed(), l.GetRefused())
 			table = append(table, []string{limit, strconv.FormatUint(l.GetDelayed(), 10), strconv.FormatUint(l.GetRefused(), 10)})
-			list = append(list, listed(l))
+			list = append(list, newListedLimit(l))
 			subject := l.GetLimit().GetSubject().Text()
 			screen.Row(subject, strings.TrimPrefix(limit, subject+": "), l.GetDelayed(), l.GetRefused())
 		}

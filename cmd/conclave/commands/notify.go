@@ -12,22 +12,22 @@ import (
 // which must not prevent a shutdown.
 const notifyTimeout = time.Second
 
-// notifying allows one notification at a time, so that blocked ones do not accumulate.
-var notifying = make(chan struct{}, 1)
+// notifySem allows one notification at a time, so that blocked ones do not accumulate.
+var notifySem = make(chan struct{}, 1)
 
 // NotifySystemd sends a state to systemd, for units of Type=notify. Elsewhere it does nothing.
 func NotifySystemd(state string) error {
 	timeout := time.After(notifyTimeout)
 	result := make(chan error, 1)
 	select {
-	case notifying <- struct{}{}:
+	case notifySem <- struct{}{}:
 	case <-timeout:
 		return os.ErrDeadlineExceeded
 	}
 
 	go func() {
 		_, err := systemd.SdNotify(false, state)
-		<-notifying
+		<-notifySem
 		result <- err
 	}()
 	select {

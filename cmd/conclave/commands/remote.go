@@ -50,7 +50,7 @@ func (r remote) options(s *session.Session) (client.Options, error) {
 // login returns the credentials, and prompts if neither passwordFlag nor the user flag has a password.
 func (r remote) login(c *cli.Context, prompt, passwordFlag string) (*clientv3.AuthConfig, error) {
 	return session.Login(c.String(r.flagPrefix+"user"), c.String(passwordFlag), func() (string, error) {
-		password, err := session.AskSecret(c, prompt)
+		password, err := session.PromptSecret(c, prompt)
 		if err != nil && password == "" {
 			return "", fmt.Errorf("no password entered: type it, or specify --%s", passwordFlag)
 		}

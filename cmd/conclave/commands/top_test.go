@@ -52,7 +52,7 @@ func TestTopRows(t *testing.T) {
 
 // A caller that was evicted from the table and added again is counted from zero, even if some counters have
 // grown.
-func TestTopRows_countedAnew(t *testing.T) {
+func TestTopRows_counterReset(t *testing.T) {
 	singleMember := func(list ...*conclavepb.Usage) map[uint64]*conclavepb.UsageResponse {
 		return map[uint64]*conclavepb.UsageResponse{1: {Callers: list}}
 	}

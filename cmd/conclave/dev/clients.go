@@ -19,23 +19,23 @@ import (
 )
 
 const (
-	devHealthPoll = 100 * time.Millisecond
-	devHealthTry  = 2 * time.Second // timeout of one request to one member
-	devStatusTry  = time.Second
+	devHealthPoll    = 100 * time.Millisecond
+	devHealthTimeout = 2 * time.Second // timeout of one request to one member
+	devStatusTimeout = time.Second
 )
 
 // awaitHealthy waits until every member answers a linearizable read. The first
 // certificate for a client can be made as soon as a member holds the CAs.
 func (d *dev) awaitHealthy(ctx context.Context) error {
 	began := time.Now()
-	ctx, cancel := context.WithTimeoutCause(ctx, d.timeout, errDevLate)
+	ctx, cancel := context.WithTimeoutCause(ctx, d.timeout, errDevTimeout)
 	defer cancel()
 	ca, err := d.awaitAuthority(ctx)
 	if err == nil {
 		err = d.connect(ca)
 	}
 	if err == nil {
-		err = d.awaitAnswers(ctx)
+		err = d.awaitReads(ctx)
 	}
 	if err == nil {
 		d.out.line("healthy", "all members serve requests over mutual TLS, after %s", time.Since(began).Round(10*time.Millisecond))
@@ -43,8 +43,8 @@ func (d *dev) awaitHealthy(ctx context.Context) error {
 	return err
 }
 
-// errDevLate is the cause of giving up on members that do not become healthy.
-var errDevLate = errors.New("timed out")
+// errDevTimeout is the cause of giving up on members that do not become healthy.
+var errDevTimeout = errors.New("timed out")
 
 // awaitAuthority waits for the client CA in any member's data directory.
 func (d *dev) awaitAuthority(ctx context.Context) (*certificate.Authority, error) {
@@ -74,7 +74,7 @@ func (d *dev) pause(ctx context.Context, readErrs []error) error {
 		return fmt.Errorf("%s is not running, so the cluster is incomplete", name)
 	case <-ctx.Done():
 	}
-	if !errors.Is(context.Cause(ctx), errDevLate) {
+	if !errors.Is(context.Cause(ctx), errDevTimeout) {
 		return ctx.Err()
 	}
 
@@ -154,8 +154,8 @@ func (d *dev) issue(ca *certificate.Authority) (tls.Certificate, error) {
 	return tls.X509KeyPair(certPEM, keyPEM)
 }
 
-// awaitAnswers polls all members until each serves a linearizable read.
-func (d *dev) awaitAnswers(ctx context.Context) error {
+// awaitReads polls all members until each serves a linearizable read.
+func (d *dev) awaitReads(ctx context.Context) error {
 	var readErrs []error
 	for {
 		latest := d.readAll(ctx)
@@ -177,7 +177,7 @@ func (d *dev) readAll(ctx context.Context) []error {
 	var wg sync.WaitGroup
 	for i, client := range d.clients {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, devHealthTry)
+			ctx, cancel := context.WithTimeout(ctx, devHealthTimeout)
 			defer cancel()
 			_, errs[i] = client.Get(ctx, "health")
 		})
@@ -200,7 +200,7 @@ func (d *dev) leader(ctx context.Context) (string, error) {
 }
 
 func leaderFrom(ctx context.Context, client *clientv3.Client, url string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, devStatusTry)
+	ctx, cancel := context.WithTimeout(ctx, devStatusTimeout)
 	defer cancel()
 	status, err := client.Status(ctx, url)
 	if err != nil {

@@ -16,25 +16,25 @@ import (
 const (
 	// devGrace is how long a member may take to stop before it is killed.
 	devGrace = 10 * time.Second
-	// devSettled is the uptime after which a member's count of consecutive failures is reset. After devMaxFailures
+	// devStableUptime is the uptime after which a member's count of consecutive failures is reset. After devMaxFailures
 	// consecutive failures, it is not restarted.
-	devSettled     = 10 * time.Second
-	devMaxFailures = 5
-	// devFirstPause is before the first restart; it doubles with each failure.
-	devFirstPause = 500 * time.Millisecond
+	devStableUptime = 10 * time.Second
+	devMaxFailures  = 5
+	// devInitialBackoff is before the first restart; it doubles with each failure.
+	devInitialBackoff = 500 * time.Millisecond
 )
 
 // devCluster keeps the members' processes running.
 type devCluster struct {
-	out     *devOut
-	members []*devMember
-	failed  chan string    // names of members that were given up; never blocks
-	allGone chan struct{}  // closed when every member was given up
-	left    sync.WaitGroup // the restartOnExit goroutines
+	out       *devOut
+	members   []*devMember
+	failed    chan string    // names of members that were given up; never blocks
+	allFailed chan struct{}  // closed when every member was given up
+	wg        sync.WaitGroup // the restartOnExit goroutines
 
-	mu     sync.Mutex
-	gaveUp int // members left stopped
-	size   int // members started
+	mu        sync.Mutex
+	numFailed int // members left stopped
+	size      int // members started
 }
 
 // devMember is one member across restarts of its process. Each has a goroutine that restarts it.
@@ -46,11 +46,11 @@ type devMember struct {
 	pid     atomic.Int64    // of the latest process
 	quit    chan struct{}   // closed to stop it
 	stopped chan struct{}   // closed when it is stopped or given up
-	hurry   <-chan struct{} // when closed, kill without a grace period; set before quit is closed
+	force   <-chan struct{} // when closed, kill without a grace period; set before quit is closed
 }
 
 func newDevCluster(out *devOut) *devCluster {
-	return &devCluster{out: out, failed: make(chan string, devMaxMembers), allGone: make(chan struct{})}
+	return &devCluster{out: out, failed: make(chan string, devMaxMembers), allFailed: make(chan struct{})}
 }
 
 // start adds a member and starts it.
@@ -74,7 +74,7 @@ func (c *devCluster) start(name string, dir devDir, args []string) error {
 	c.mu.Lock()
 	c.size++
 	c.mu.Unlock()
-	c.left.Go(func() { c.restartOnExit(m, p) })
+	c.wg.Go(func() { c.restartOnExit(m, p) })
 	return nil
 }
 
@@ -101,7 +101,7 @@ func (c *devCluster) restartOnExit(m *devMember, p *devProcess) {
 		case <-p.exited:
 		}
 
-		if time.Since(p.started) > devSettled {
+		if time.Since(p.started) > devStableUptime {
 			failures = 0
 		}
 		failures++
@@ -125,7 +125,7 @@ func (c *devCluster) restart(m *devMember, failures int) (*devProcess, error) {
 		return nil, fmt.Errorf("exited %d times in a row", failures)
 	}
 
-	pause := (&wait.Backoff{Min: devFirstPause, Max: devSettled}).Delay(failures - 1)
+	pause := (&wait.Backoff{Min: devInitialBackoff, Max: devStableUptime}).Delay(failures - 1)
 	c.out.line("", "restarting in %s; log: %s", pause, m.log)
 	select {
 	case <-time.After(pause):
@@ -149,8 +149,8 @@ func (c *devCluster) giveUp(m *devMember, err error) {
 	c.failed <- m.name // never blocks: the buffer has a slot for each member
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.gaveUp++; c.gaveUp == c.size {
-		close(c.allGone)
+	if c.numFailed++; c.numFailed == c.size {
+		close(c.allFailed)
 	}
 }
 
@@ -158,7 +158,7 @@ func (c *devCluster) giveUp(m *devMember, err error) {
 func (c *devCluster) stop(order []string, hurry <-chan struct{}) {
 	byName := map[string]*devMember{}
 	for _, m := range c.members {
-		m.hurry = hurry
+		m.force = hurry
 		byName[m.name] = m
 	}
 	for _, name := range order {
@@ -169,7 +169,7 @@ func (c *devCluster) stop(order []string, hurry <-chan struct{}) {
 		close(m.quit)
 		<-m.stopped
 	}
-	c.left.Wait()
+	c.wg.Wait()
 }
 
 // stopProcess stops a member's process with SIGTERM, and with SIGKILL after the grace period.
@@ -182,7 +182,7 @@ func (m *devMember) stopProcess(p *devProcess, out *devOut) {
 		return
 	case <-time.After(devGrace):
 		out.line(m.name, "did not stop within %s and was killed; last log message: %s", devGrace, lastMessage(m.log))
-	case <-m.hurry:
+	case <-m.force:
 		out.line(m.name, "killed")
 	}
 	p.signal(syscall.SIGKILL)

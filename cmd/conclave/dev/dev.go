@@ -120,7 +120,7 @@ func (d *dev) run(interrupt *devInterrupt) (err error) {
 	select {
 	case <-interrupt.ctx.Done():
 		return nil
-	case <-d.cluster.allGone:
+	case <-d.cluster.allFailed:
 		return errors.New("all members have exited; see their logs")
 	}
 }
@@ -131,7 +131,7 @@ func (d *dev) close(interrupt *devInterrupt) (err error) {
 		err = d.console.Close()
 	}
 	if d.cluster != nil {
-		d.cluster.stop(d.stopOrder(), interrupt.hurry)
+		d.cluster.stop(d.stopOrder(), interrupt.force)
 	}
 	for _, client := range d.clients {
 		_ = client.Close() // the members are gone

@@ -44,9 +44,9 @@ func (d devDir) membershipPath(member string) string {
 	return filepath.Join(d.membershipDir(), member+".json")
 }
 
-// made lists the paths that dev creates, in order of deletion. The state file is last, because it marks the
+// createdPaths lists the paths that dev creates, in order of deletion. The state file is last, because it marks the
 // directory as dev's.
-func (d devDir) made(members []devMemberState) []string {
+func (d devDir) createdPaths(members []devMemberState) []string {
 	var list []string
 	for _, m := range members {
 		list = append(list, d.dataPath(m.Name), d.hostKeyPath(m.Name), d.membershipPath(m.Name), d.logPath(m.Name), d.oldLogPath(m.Name))
@@ -115,11 +115,11 @@ func (d *dev) checkForeign() error {
 
 // removeAll deletes what an earlier run made, and nothing else.
 func (d *dev) removeAll(ctx context.Context) error {
-	if stray := d.awaitStrays(ctx); stray != nil {
+	if stray := d.awaitOrphans(ctx); stray != nil {
 		return fmt.Errorf("--reset: %s is a member of this cluster and is still running; stop it first", stray)
 	}
 
-	for _, path := range d.dir.made(d.state.Members) {
+	for _, path := range d.dir.createdPaths(d.state.Members) {
 		if path == d.dir.programPath() { // this process may be running from it; prepare replaces it
 			continue
 		}

@@ -13,13 +13,13 @@ import (
 func TestDev_realEtcdctl(t *testing.T) {
 	etcdctl := testproc.Tool(t, "etcdctl")
 	r := startDev(t, "--dir", string(newDevDir(t)))
-	members := r.ready()
-	checkLines(t, etcdctl, r.pasted())
+	members := r.awaitReady()
+	checkLines(t, etcdctl, r.printedCommands())
 	if err := r.cmd.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.finish(); err != nil {
 		t.Errorf("after Ctrl-C dev ends with %v", err)
 	}
-	gone(t, members)
+	awaitExited(t, members)
 }

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// devOnePress is how long further signals count as the first: a wrapper that
+// devSignalDebounce is how long further signals count as the first: a wrapper that
 // forwards what the terminal has sent to the whole group doubles it.
-const devOnePress = time.Second
+const devSignalDebounce = time.Second
 
 // devInterrupt is the user's wish to stop: the first signal ends ctx, a later
 // one closes hurry.
 type devInterrupt struct {
 	ctx     context.Context
-	hurry   <-chan struct{}
+	force   <-chan struct{}
 	release func()
 }
 
@@ -47,14 +47,14 @@ func catchInterrupts(parent context.Context) *devInterrupt {
 			case first.IsZero():
 				first = time.Now()
 				cancel()
-			case time.Since(first) > devOnePress:
+			case time.Since(first) > devSignalDebounce:
 				close(hurry)
 				return
 			}
 		}
 	}()
 
-	return &devInterrupt{ctx: ctx, hurry: hurry, release: func() {
+	return &devInterrupt{ctx: ctx, force: hurry, release: func() {
 		signal.Stop(signals)
 		close(quit)
 		<-done

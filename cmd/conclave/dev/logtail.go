@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// maxLogTail is how much of a log's end is looked at, maxWords how much of
+	// maxLogTail is how much of a log's end is looked at, maxMessageLen how much of
 	// a line is shown, both in bytes.
-	maxLogTail = 64 << 10
-	maxWords   = 400
+	maxLogTail    = 64 << 10
+	maxMessageLen = 400
 )
 
 // lastMessage returns the last message in a member's log, formatted for people: the message and fields of a JSON
@@ -69,8 +69,8 @@ func lastMessageOf(tail string) string {
 }
 
 func clip(s string) string {
-	if len(s) <= maxWords {
+	if len(s) <= maxMessageLen {
 		return s
 	}
-	return strings.ToValidUTF8(s[:maxWords], "") + "..."
+	return strings.ToValidUTF8(s[:maxMessageLen], "") + "..."
 }

@@ -75,9 +75,9 @@ func (d *dev) table(leader string) string {
 	return b.String()
 }
 
-// access returns the settings by which clients reach the cluster: the names of
+// clientSettings returns the settings by which clients reach the cluster: the names of
 // global flags, and of environment variables, with their values.
-func (d *dev) access() [][2]string {
+func (d *dev) clientSettings() [][2]string {
 	return [][2]string{
 		{"endpoints", strings.Join(d.state.clientURLs(), ",")},
 		{"cacert", d.dir.caPath()},
@@ -97,7 +97,7 @@ func (d *dev) env() string {
 	fmt.Fprintf(&b, "# Source this file to use the conclave dev cluster and binary in this directory.\n")
 	fmt.Fprintf(&b, "export PATH=%s:\"$PATH\"\n", term.ShellQuote(filepath.Dir(d.dir.programPath())))
 	for _, prefix := range globals.Prefixes {
-		for _, a := range d.access() {
+		for _, a := range d.clientSettings() {
 			fmt.Fprintf(&b, "export %s=%s\n", globals.Variable(prefix, a[0]), term.ShellQuote(a[1]))
 		}
 	}

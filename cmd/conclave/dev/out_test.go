@@ -11,7 +11,7 @@ import (
 )
 
 func TestDevFlags_withoutContext(t *testing.T) {
-	d := &dev{dir: "/my tests", state: usualDevState(t, 1)}
+	d := &dev{dir: "/my tests", state: defaultDevState(t, 1)}
 	want := `--endpoints=https://127.0.0.1:2379 '--cacert=/my tests/ca.crt' '--cert=/my tests/root.crt' '--key=/my tests/root.key'`
 	if got := d.flags(); got != want {
 		t.Errorf("got %s, want %s", got, want)
@@ -24,7 +24,7 @@ func TestDevEnv_readByShell(t *testing.T) {
 	if err := os.Mkdir(string(dir), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	d := &dev{dir: dir, state: usualDevState(t, 1)}
+	d := &dev{dir: dir, state: defaultDevState(t, 1)}
 	if err := os.WriteFile(dir.envPath(), []byte(d.env()), 0o600); err != nil {
 		t.Fatal(err)
 	}

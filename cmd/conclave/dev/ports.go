@@ -14,12 +14,12 @@ const (
 	devDNSPort = 2353
 	// devPortTries bounds the search for each free port or pair; the next one
 	// is devPortStep further, which keeps the three kinds of port apart, and
-	// away from devEphemeral.
+	// away from firstEphemeralPort.
 	devPortTries = 100
 	devPortStep  = 10
-	// devEphemeral is the first port that Linux takes for outgoing connections.
+	// firstEphemeralPort is the first port that Linux takes for outgoing connections.
 	// One of them could have a member's port at the next start.
-	devEphemeral = 32768
+	firstEphemeralPort = 32768
 	// devPortTimeout is how long members that a killed dev left behind may
 	// take to give their ports back.
 	devPortTimeout = 10 * time.Second
@@ -29,20 +29,20 @@ const (
 // devClientPorts are the preferred client ports of the members. The first three are those of etcd's Procfile.
 var devClientPorts = [devMaxMembers]int{2379, 22379, 32379, 12379, 14379, 24379, 26379}
 
-// devDetour is a port that dev uses because the usual one is taken.
-type devDetour struct {
-	use         string
-	port, usual int
+// portFallback is a port that dev uses because the usual one is taken.
+type portFallback struct {
+	purpose         string
+	port, preferred int
 }
 
 // String names the process that has the usual port.
-func (d devDetour) String() string {
-	return fmt.Sprintf("%d for %s instead of %s", d.port, d.use, takenBy(d.usual))
+func (d portFallback) String() string {
+	return fmt.Sprintf("%d for %s instead of %s", d.port, d.purpose, takenBy(d.preferred))
 }
 
 // chooseDevState names n members and chooses their ports, the usual ones if they are free. free checks every
 // port; the DNS port must also pass freeForDNS.
-func chooseDevState(n int, free, freeForDNS func(port int) bool) (s devState, detours []devDetour, err error) {
+func chooseDevState(n int, free, freeForDNS func(port int) bool) (s devState, detours []portFallback, err error) {
 	dnsPortFree := func(port int) bool { return free(port) && freeForDNS(port) }
 	pairFree := func(port int) bool { return free(port) && free(port+1) }
 
@@ -50,14 +50,14 @@ func chooseDevState(n int, free, freeForDNS func(port int) bool) (s devState, de
 		for i := range devPortTries {
 			port := usual + i*devPortStep
 			// Search downwards if searching upwards could reach the ephemeral ports.
-			if usual+devPortTries*devPortStep > devEphemeral {
+			if usual+devPortTries*devPortStep > firstEphemeralPort {
 				port = usual - i*devPortStep
 			}
 			if !isFree(port) {
 				continue
 			}
 			if i > 0 {
-				detours = append(detours, devDetour{use: use, port: port, usual: usual})
+				detours = append(detours, portFallback{purpose: use, port: port, preferred: usual})
 			}
 			return port, nil
 		}
@@ -110,7 +110,7 @@ func freeUDP(port int) bool {
 
 // awaitPorts refuses to continue a cluster when somebody has one of its ports.
 func (d *dev) awaitPorts(ctx context.Context) error {
-	d.awaitStrays(ctx)
+	d.awaitOrphans(ctx)
 	for _, p := range d.state.allPorts() {
 		if freeTCP(p.number) && (!p.udp || freeUDP(p.number)) {
 			continue
@@ -120,32 +120,32 @@ func (d *dev) awaitPorts(ctx context.Context) error {
 			ownerName = owner.String()
 		}
 		return fmt.Errorf("port %d (%s) is in use by %s: stop it, start another cluster with a different --dir, or recreate this one with --reset",
-			p.number, p.use, ownerName)
+			p.number, p.purpose, ownerName)
 	}
 	return nil
 }
 
-// awaitStrays waits for the members of an earlier run to exit, which they do automatically after dev is killed.
+// awaitOrphans waits for the members of an earlier run to exit, which they do automatically after dev is killed.
 // It returns one that is still running at the timeout, or nil.
-func (d *dev) awaitStrays(ctx context.Context) *portOwner {
+func (d *dev) awaitOrphans(ctx context.Context) *portOwner {
 	ctx, cancel := context.WithTimeout(ctx, devPortTimeout)
 	defer cancel()
-	stray := d.findStray()
+	stray := d.findOrphan()
 	if stray == nil {
 		return nil
 	}
 	d.out.line("waiting", "for process %d, a member from an earlier run, to exit", stray.pid)
 	for range wait.Every(ctx, devPortPoll) {
-		if stray = d.findStray(); stray == nil {
+		if stray = d.findOrphan(); stray == nil {
 			break
 		}
 	}
 	return stray
 }
 
-// findStray finds a process that runs from dev's copy of the program and has
+// findOrphan finds a process that runs from dev's copy of the program and has
 // a port of the cluster.
-func (d *dev) findStray() *portOwner {
+func (d *dev) findOrphan() *portOwner {
 	for _, p := range d.state.allPorts() {
 		if freeTCP(p.number) {
 			continue

@@ -13,7 +13,7 @@ import (
 
 func anyPort(int) bool { return true }
 
-func TestDevPorts_usualOnes(t *testing.T) {
+func TestDevPorts_defaults(t *testing.T) {
 	s, detours, err := chooseDevState(7, anyPort, anyPort)
 	if err != nil || len(detours) != 0 {
 		t.Fatalf("detours %v, error %v", detours, err)

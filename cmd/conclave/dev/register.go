@@ -68,7 +68,7 @@ func (d *dev) flags() string {
 		return "--context " + d.context
 	}
 	var words []string
-	for _, a := range d.access() {
+	for _, a := range d.clientSettings() {
 		words = append(words, term.ShellQuote("--"+a[0]+"="+a[1]))
 	}
 	return strings.Join(words, " ")

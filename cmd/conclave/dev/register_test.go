@@ -14,7 +14,7 @@ func TestRegister_leavesOtherContexts(t *testing.T) {
 	store := contexts.Default()
 	register := func(dir, want string) {
 		t.Helper()
-		d := &dev{dir: devDir(dir), state: usualDevState(t, 1), out: &devOut{w: io.Discard}}
+		d := &dev{dir: devDir(dir), state: defaultDevState(t, 1), out: &devOut{w: io.Discard}}
 		before, _ := store.Current()
 		if err := d.register(t.Context()); err != nil || d.context != want {
 			t.Fatalf("registered %q, want %q: %v", d.context, want, err)

@@ -16,11 +16,11 @@ import (
 
 // devRun is a running `conclave dev`, with what it prints.
 type devRun struct {
-	t     *testing.T
-	cmd   *exec.Cmd
-	lines chan string
-	seen  []string
-	ended chan error
+	t      *testing.T
+	cmd    *exec.Cmd
+	lines  chan string
+	seen   []string
+	exited chan error
 }
 
 // testTimeout bounds each wait of a test, on a slow and busy machine.
@@ -30,7 +30,7 @@ const testTimeout = time.Minute
 // what is left of it can be killed when the test ends.
 func startDev(t *testing.T, args ...string) *devRun {
 	t.Helper()
-	r := &devRun{t: t, cmd: exec.Command("conclave", append([]string{"dev"}, args...)...), lines: make(chan string, 1000), ended: make(chan error, 1)}
+	r := &devRun{t: t, cmd: exec.Command("conclave", append([]string{"dev"}, args...)...), lines: make(chan string, 1000), exited: make(chan error, 1)}
 	read, write, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func startDev(t *testing.T, args ...string) *devRun {
 			r.lines <- scan.Text()
 		}
 		close(r.lines)
-		r.ended <- r.cmd.Wait()
+		r.exited <- r.cmd.Wait()
 	}()
 
 	t.Cleanup(func() {
@@ -92,7 +92,7 @@ func (r *devRun) finish() error {
 		select {
 		case line, ok := <-r.lines:
 			if !ok {
-				return <-r.ended
+				return <-r.exited
 			}
 			r.seen = append(r.seen, line)
 		case <-timeout:
@@ -101,15 +101,15 @@ func (r *devRun) finish() error {
 	}
 }
 
-// said is all output so far.
-func (r *devRun) said() string { return strings.Join(r.seen, "\n") + "\n" }
+// output is all output so far.
+func (r *devRun) output() string { return strings.Join(r.seen, "\n") + "\n" }
 
-// ready waits until the cluster runs and returns the processes of its members.
-func (r *devRun) ready() []int {
+// awaitReady waits until the cluster runs and returns the processes of its members.
+func (r *devRun) awaitReady() []int {
 	r.t.Helper()
 	r.await(`^  conclave put greeting hello$`)
 	var pids []int
-	for _, m := range regexp.MustCompile(`(?m)^m\d .* (\d+) +m\d\.log$`).FindAllStringSubmatch(r.said(), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^m\d .* (\d+) +m\d\.log$`).FindAllStringSubmatch(r.output(), -1) {
 		pid, err := strconv.Atoi(m[1])
 		if err != nil {
 			r.t.Fatal(err)
@@ -119,10 +119,10 @@ func (r *devRun) ready() []int {
 	return pids
 }
 
-// pasted returns the commands dev prints to be pasted.
-func (r *devRun) pasted() []string {
+// printedCommands returns the commands dev prints to be pasted.
+func (r *devRun) printedCommands() []string {
 	r.t.Helper()
-	_, text, ok := strings.Cut(r.said(), "in another terminal:\n")
+	_, text, ok := strings.Cut(r.output(), "in another terminal:\n")
 	if !ok {
 		r.t.Fatal("no lines to paste")
 	}
@@ -136,15 +136,15 @@ func (r *devRun) pasted() []string {
 	return commands
 }
 
-// gone waits until none of the processes runs any more.
-func gone(t *testing.T, pids []int) {
+// awaitExited waits until none of the processes runs any more.
+func awaitExited(t *testing.T, pids []int) {
 	t.Helper()
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()
 	for deadline := time.Now().Add(testTimeout); ; <-ticker.C {
 		running := 0
 		for _, pid := range pids {
-			if syscall.Kill(pid, 0) == nil && !zombie(pid) {
+			if syscall.Kill(pid, 0) == nil && !isZombie(pid) {
 				running = pid
 			}
 		}
@@ -157,8 +157,8 @@ func gone(t *testing.T, pids []int) {
 	}
 }
 
-// zombie reports whether a process has exited but was not reaped. A container's PID 1 may not reap orphans.
-func zombie(pid int) bool {
+// isZombie reports whether a process has exited but was not reaped. A container's PID 1 may not reap orphans.
+func isZombie(pid int) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	_, afterName, _ := strings.Cut(string(stat), ") ")
 	return err == nil && strings.HasPrefix(afterName, "Z")

@@ -41,26 +41,26 @@ func ownEtcdctl(t *testing.T, dir devDir) string {
 func TestDev_session(t *testing.T) {
 	dir := newDevDir(t)
 	first := startDev(t, "--dir", string(dir))
-	members := first.ready()
+	members := first.awaitReady()
 	if len(members) != devDefaultMembers {
 		t.Fatalf("member processes %v, want %d", members, devDefaultMembers)
 	}
-	checkLines(t, ownEtcdctl(t, dir), first.pasted())
-	if n := strings.Count(first.said(), "\n"); n > 16 {
+	checkLines(t, ownEtcdctl(t, dir), first.printedCommands())
+	if n := strings.Count(first.output(), "\n"); n > 16 {
 		t.Errorf("dev printed %d lines", n)
 	}
-	context := regexp.MustCompile(`--context [\w-]+`).FindString(first.said())
+	context := regexp.MustCompile(`--context [\w-]+`).FindString(first.output())
 
 	t.Run("second dev is refused", func(t *testing.T) {
 		second := startDev(t, "--dir", string(dir), "--reset")
-		if err := second.finish(); err == nil || !strings.Contains(second.said(), "another conclave dev is running there") {
-			t.Errorf("a second dev on the directory: %v\n%s", err, second.said())
+		if err := second.finish(); err == nil || !strings.Contains(second.output(), "another conclave dev is running there") {
+			t.Errorf("a second dev on the directory: %v\n%s", err, second.output())
 		}
 	})
 
-	leader := regexp.MustCompile(`(?m)^m(\d) +leader `).FindStringSubmatch(first.said())
+	leader := regexp.MustCompile(`(?m)^m(\d) +leader `).FindStringSubmatch(first.output())
 	if leader == nil {
-		t.Fatalf("no member is marked as the leader:\n%s", first.said())
+		t.Fatalf("no member is marked as the leader:\n%s", first.output())
 	}
 	follower := "1"
 	if leader[1] == follower {
@@ -82,13 +82,13 @@ func TestDev_session(t *testing.T) {
 
 	t.Run("Ctrl-C stops the leader last", func(t *testing.T) {
 		checkInterrupt(t, first, context)
-		gone(t, members)
+		awaitExited(t, members)
 	})
 
 	t.Run("the same command continues", func(t *testing.T) {
 		resumed := startDev(t, "--dir", string(dir))
-		members := resumed.ready()
-		if !strings.Contains(resumed.said(), "resuming the existing cluster of 3 members") {
+		members := resumed.awaitReady()
+		if !strings.Contains(resumed.output(), "resuming the existing cluster of 3 members") {
 			t.Error("dev does not say that it continues")
 		}
 
@@ -101,15 +101,15 @@ func TestDev_session(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = resumed.finish() // killed
-		gone(t, members)
+		awaitExited(t, members)
 	})
 
 	t.Run("port taken", func(t *testing.T) { checkTakenPort(t, dir) })
 	t.Run("too late", func(t *testing.T) {
 		late := startDev(t, "--dir", string(dir), "--timeout", "1ms")
-		if err := late.finish(); err == nil || !strings.Contains(late.said(), "Error: cluster is not healthy after 1ms") ||
-			!regexp.MustCompile(`(?m)^m3 .*last log message: .`).MatchString(late.said()) {
-			t.Errorf("dev ended with %v:\n%s", err, late.said())
+		if err := late.finish(); err == nil || !strings.Contains(late.output(), "Error: cluster is not healthy after 1ms") ||
+			!regexp.MustCompile(`(?m)^m3 .*last log message: .`).MatchString(late.output()) {
+			t.Errorf("dev ended with %v:\n%s", err, late.output())
 		}
 	})
 	t.Run("reset deletes its own", func(t *testing.T) { checkReset(t, dir) })
@@ -136,7 +136,7 @@ func checkInterrupt(t *testing.T, r *devRun, context string) {
 		t.Errorf("after Ctrl-C dev ends with %v", err)
 	}
 
-	stops := regexp.MustCompile(`(?m)^m(\d) +stopped in `).FindAllStringSubmatch(r.said(), -1)
+	stops := regexp.MustCompile(`(?m)^m(\d) +stopped in `).FindAllStringSubmatch(r.output(), -1)
 	if len(stops) != 3 || stops[2][1] != leader[1] {
 		t.Errorf("stopped %q; want three, the last m%s, which leads", stops, leader[1])
 	}
@@ -147,7 +147,7 @@ func checkTakenPort(t *testing.T, dir devDir) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := listenSoon(t, devAddr(s.Members[2].PeerPort))
+	l := listenWithRetry(t, devAddr(s.Members[2].PeerPort))
 	defer l.Close() //nolint:errcheck // a test's listener
 
 	r := startDev(t, "--dir", string(dir))
@@ -156,14 +156,14 @@ func checkTakenPort(t *testing.T, dir devDir) {
 	if _, statErr := os.Stat("/proc/net/tcp"); statErr != nil {
 		want = "(peers of m3) is in use by another process" // named on Linux only
 	}
-	if err == nil || !strings.Contains(r.said(), want) {
-		t.Errorf("dev ended with %v:\n%s\nwant %s", err, r.said(), want)
+	if err == nil || !strings.Contains(r.output(), want) {
+		t.Errorf("dev ended with %v:\n%s\nwant %s", err, r.output(), want)
 	}
 }
 
-// listenSoon retries listening on the port of a killed process, which is already a zombie while its last
+// listenWithRetry retries listening on the port of a killed process, which is already a zombie while its last
 // threads still hold the port.
-func listenSoon(t *testing.T, addr string) net.Listener {
+func listenWithRetry(t *testing.T, addr string) net.Listener {
 	t.Helper()
 	ticker := time.NewTicker(10 * time.Millisecond)
 	defer ticker.Stop()

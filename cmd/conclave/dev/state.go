@@ -73,7 +73,7 @@ func (s devState) check() error {
 	}
 	for _, p := range s.allPorts() {
 		if p.number < 1 || p.number > 65535 || seen[p.number] {
-			return fmt.Errorf("%s: invalid or duplicate port %d", p.use, p.number)
+			return fmt.Errorf("%s: invalid or duplicate port %d", p.purpose, p.number)
 		}
 		seen[p.number] = true
 	}
@@ -92,9 +92,9 @@ func devMemberName(i int) string { return "m" + strconv.Itoa(i+1) }
 
 // devPort is a port and what it is for.
 type devPort struct {
-	number int
-	use    string
-	udp    bool // as well as TCP
+	number  int
+	purpose string
+	udp     bool // as well as TCP
 }
 
 func (s devState) allPorts() []devPort {

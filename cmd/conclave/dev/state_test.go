@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func usualDevState(t *testing.T, members int) devState {
+func defaultDevState(t *testing.T, members int) devState {
 	t.Helper()
 	s, _, err := chooseDevState(members, anyPort, anyPort)
 	if err != nil {
@@ -24,7 +24,7 @@ func TestDevState_savedAndLoaded(t *testing.T) {
 	if _, err := loadDevState(dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("without a file: %v", err)
 	}
-	want := usualDevState(t, 5)
+	want := defaultDevState(t, 5)
 	if err := want.save(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func TestDevState_savedAndLoaded(t *testing.T) {
 
 // --reset deletes the directories that the state file names, so a strange file is
 // refused.
-func TestDevState_strange(t *testing.T) {
+func TestDevState_invalid(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"garbage":     {`{"format"`, "unexpected end"},
 		"empty":       {`{}`, "not a conclave dev state file"},
@@ -61,7 +61,7 @@ func TestDevState_strange(t *testing.T) {
 }
 
 func TestDevState_arguments(t *testing.T) {
-	s := usualDevState(t, 3)
+	s := defaultDevState(t, 3)
 	got := strings.Join(s.arguments("/d", s.Members[1]), " ")
 	const want = "--name=m2 --data-dir=/d/m2.conclave --discovery-srv=conclave.test --discovery-srv-server=127.0.0.1:2353 " +
 		"--cluster-secret-file=/d/cluster.secret --host-key-file=/d/m2.host.key --listen-peer-urls=https://127.0.0.1:22380 " +
@@ -86,7 +86,7 @@ func TestLastWords_forms(t *testing.T) {
 		{"{\"msg\":\"one\"}\n{\"level\":\"info\",\"ts\":\"t\",\"caller\":\"c\",\"msg\":\"waiting\",\"b\":2,\"a\":\"x\",\"error\":\"no record\"}\n", "waiting: no record (a=x, b=2)"},
 		{"{\"msg\":\"one\"}\nError: --name is bad\n", "Error: --name is bad"},
 		{"{\"msg\":\"one\"}\npanic: boom\n\ngoroutine 1 [running]:\nmain.main()\n", "panic: boom"},
-		{strings.Repeat("x", 2*maxWords), strings.Repeat("x", maxWords) + "..."},
+		{strings.Repeat("x", 2*maxMessageLen), strings.Repeat("x", maxMessageLen) + "..."},
 	} {
 		if got := lastMessageOf(c.log); got != c.want {
 			t.Errorf("last log message of %q: %q, want %q", c.log, got, c.want)

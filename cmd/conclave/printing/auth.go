@@ -21,7 +21,7 @@ func (p *simplePrinter) Auth(_ authMessage, text string) error {
 }
 
 func (p *protobufPrinter) Auth(m authMessage, _ string) error { return p.write(m) }
-func (u unsupported) Auth(authMessage, string) error          { return u.refuse() }
+func (u unsupported) Auth(authMessage, string) error          { return u.err() }
 
 // Auth prints a role, and adds the rights for which etcdctl has no field.
 func (p *jsonPrinter) Auth(m authMessage, _ string) error {
@@ -42,7 +42,7 @@ func (p *jsonPrinter) Auth(m authMessage, _ string) error {
 func (p *fieldsPrinter) Auth(m authMessage, _ string) error {
 	switch m.(type) {
 	case *pb.AuthUserGetResponse, *pb.AuthUserListResponse, *pb.AuthStatusResponse:
-		return p.refuse()
+		return p.err()
 	}
 
 	p.header(m.GetHeader())

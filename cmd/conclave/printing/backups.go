@@ -59,7 +59,7 @@ func (b Backup) row() []string {
 	return []string{b.Name, b.Time.Format(time.RFC3339), fmt.Sprint(b.Revision), BytesText(b.Size), strings.Join(marks, " ")}
 }
 
-func (u unsupported) Backups([]Backup) error { return u.refuse() }
+func (u unsupported) Backups([]Backup) error { return u.err() }
 
 func (p *simplePrinter) Backups(all []Backup) error {
 	if term.IsScreen(p.Out) && len(all) > 0 {

@@ -7,7 +7,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-func (u unsupported) Downgrade(string, *clientv3.DowngradeResponse) error { return u.refuse() }
+func (u unsupported) Downgrade(string, *clientv3.DowngradeResponse) error { return u.err() }
 
 func (p *simplePrinter) Downgrade(action string, r *clientv3.DowngradeResponse) error {
 	_, err := fmt.Fprintf(p.Out, "Downgrade %s success, cluster version %s\n", action, (*pb.DowngradeResponse)(r).GetVersion())

@@ -66,41 +66,41 @@ func New(format string, hex bool, out, errOut io.Writer) (Printer, error) {
 // unsupported returns an error for every result. A printer embeds it, and overrides the methods that its format supports.
 type unsupported struct{ format string }
 
-func (u unsupported) refuse() error {
+func (u unsupported) err() error {
 	return exit.Failf(exit.BadFeature, "%s not supported as output format", u.format)
 }
 
-func (u unsupported) Get(*clientv3.GetResponse) error             { return u.refuse() }
-func (u unsupported) Put(*clientv3.PutResponse) error             { return u.refuse() }
-func (u unsupported) Del(*clientv3.DeleteResponse) error          { return u.refuse() }
-func (u unsupported) Txn(*clientv3.TxnResponse) error             { return u.refuse() }
-func (u unsupported) Watch(*clientv3.WatchResponse) error         { return u.refuse() }
-func (u unsupported) Leases(*clientv3.LeaseLeasesResponse) error  { return u.refuse() }
-func (u unsupported) MemberAdd(*clientv3.MemberAddResponse) error { return u.refuse() }
-func (u unsupported) Alarm(*clientv3.AlarmResponse) error         { return u.refuse() }
-func (u unsupported) EndpointHealth([]EndpointHealth) error       { return u.refuse() }
-func (u unsupported) EndpointStatus([]EndpointStatus) error       { return u.refuse() }
-func (u unsupported) EndpointHashKV([]EndpointHashKV) error       { return u.refuse() }
-func (u unsupported) RaftReports([]RaftAnswer) error              { return u.refuse() }
-func (u unsupported) WatchReports([]WatchAnswer) error            { return u.refuse() }
+func (u unsupported) Get(*clientv3.GetResponse) error             { return u.err() }
+func (u unsupported) Put(*clientv3.PutResponse) error             { return u.err() }
+func (u unsupported) Del(*clientv3.DeleteResponse) error          { return u.err() }
+func (u unsupported) Txn(*clientv3.TxnResponse) error             { return u.err() }
+func (u unsupported) Watch(*clientv3.WatchResponse) error         { return u.err() }
+func (u unsupported) Leases(*clientv3.LeaseLeasesResponse) error  { return u.err() }
+func (u unsupported) MemberAdd(*clientv3.MemberAddResponse) error { return u.err() }
+func (u unsupported) Alarm(*clientv3.AlarmResponse) error         { return u.err() }
+func (u unsupported) EndpointHealth([]EndpointHealth) error       { return u.err() }
+func (u unsupported) EndpointStatus([]EndpointStatus) error       { return u.err() }
+func (u unsupported) EndpointHashKV([]EndpointHashKV) error       { return u.err() }
+func (u unsupported) RaftReports([]RaftAnswer) error              { return u.err() }
+func (u unsupported) WatchReports([]WatchAnswer) error            { return u.err() }
 
-func (u unsupported) LeaseGrant(*clientv3.LeaseGrantResponse) error { return u.refuse() }
+func (u unsupported) LeaseGrant(*clientv3.LeaseGrantResponse) error { return u.err() }
 func (u unsupported) LeaseRevoke(clientv3.LeaseID, *clientv3.LeaseRevokeResponse) error {
-	return u.refuse()
+	return u.err()
 }
 
-func (u unsupported) LeaseKeepAlive(*clientv3.LeaseKeepAliveResponse) error { return u.refuse() }
+func (u unsupported) LeaseKeepAlive(*clientv3.LeaseKeepAliveResponse) error { return u.err() }
 func (u unsupported) LeaseTimeToLive(*clientv3.LeaseTimeToLiveResponse, bool) error {
-	return u.refuse()
+	return u.err()
 }
 
-func (u unsupported) MemberRemove(uint64, *clientv3.MemberRemoveResponse) error { return u.refuse() }
-func (u unsupported) MemberUpdate(uint64, *clientv3.MemberUpdateResponse) error { return u.refuse() }
+func (u unsupported) MemberRemove(uint64, *clientv3.MemberRemoveResponse) error { return u.err() }
+func (u unsupported) MemberUpdate(uint64, *clientv3.MemberUpdateResponse) error { return u.err() }
 func (u unsupported) MemberPromote(uint64, *clientv3.MemberPromoteResponse) error {
-	return u.refuse()
+	return u.err()
 }
 func (u unsupported) MoveLeader(_, _ uint64, _ *clientv3.MoveLeaderResponse) error {
-	return u.refuse()
+	return u.err()
 }
 
 func memberRows(r *clientv3.MemberListResponse) [][]string {

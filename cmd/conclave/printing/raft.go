@@ -44,15 +44,15 @@ func (p *tablePrinter) RaftReports(list []RaftAnswer) error {
 // RaftReports prints a paragraph for each member.
 func (p *simplePrinter) RaftReports(list []RaftAnswer) error {
 	for i, a := range list {
-		if paragraph(p.Out, i, a.Endpoint, a.Error) {
+		if printHeading(p.Out, i, a.Endpoint, a.Error) {
 			printReport(p.Out, a.Report)
 		}
 	}
 	return nil
 }
 
-// paragraph prints the heading for the i-th endpoint, and its failure, if any. It reports whether the endpoint responded.
-func paragraph(w io.Writer, i int, endpoint, failure string) bool {
+// printHeading prints the heading for the i-th endpoint, and its failure, if any. It reports whether the endpoint responded.
+func printHeading(w io.Writer, i int, endpoint, failure string) bool {
 	if i > 0 {
 		fmt.Fprintln(w)
 	}
@@ -83,7 +83,7 @@ func printReport(w io.Writer, r *conclavepb.RaftReport) {
 	if !r.Ready && !stopped {
 		ready = ", not ready"
 	}
-	reportLine(w, "member", "%s of cluster %s, %s%s", called(r, r.MemberId), r.ClusterId, r.Role, ready)
+	reportLine(w, "member", "%s of cluster %s, %s%s", memberLabel(r, r.MemberId), r.ClusterId, r.Role, ready)
 
 	heading := "problems"
 	for _, t := range r.Troubles {
@@ -93,7 +93,7 @@ func printReport(w io.Writer, r *conclavepb.RaftReport) {
 
 	vote := "has not voted"
 	if r.VotedFor != "" {
-		vote = fmt.Sprintf("voted for %s in term %d", called(r, r.VotedFor), r.VotedTerm)
+		vote = fmt.Sprintf("voted for %s in term %d", memberLabel(r, r.VotedFor), r.VotedTerm)
 	}
 	reportLine(w, "term", "%d, %s", r.Term, vote)
 	if !stopped {
@@ -109,16 +109,16 @@ func printReport(w io.Writer, r *conclavepb.RaftReport) {
 
 	printPeers(w, r)
 	if in := r.Install; in.GetReceivingFrom() != "" {
-		reportLine(w, "install", "receiving the snapshot at entry %d from %s: %s of %s", in.ReceivingIndex, called(r, in.ReceivingFrom), BytesText(in.ReceivingBytes), BytesText(in.TotalBytes))
+		reportLine(w, "install", "receiving the snapshot at entry %d from %s: %s of %s", in.ReceivingIndex, memberLabel(r, in.ReceivingFrom), BytesText(in.ReceivingBytes), BytesText(in.TotalBytes))
 	}
 	if r.Install.GetSending() {
 		reportLine(w, "install", "sending a snapshot to another member")
 	}
 
 	d := r.Disk
-	text := fmt.Sprintf("write latency p50 %s, p99 %s; %s free", span(d.GetSyncP50Seconds()), span(d.GetSyncP99Seconds()), BytesText(d.GetFreeBytes()))
+	text := fmt.Sprintf("write latency p50 %s, p99 %s; %s free", formatSeconds(d.GetSyncP50Seconds()), formatSeconds(d.GetSyncP99Seconds()), BytesText(d.GetFreeBytes()))
 	if d.GetStuckSeconds() > 0 {
-		text += fmt.Sprintf("; the current write has taken %s", span(d.GetStuckSeconds()))
+		text += fmt.Sprintf("; the current write has taken %s", formatSeconds(d.GetStuckSeconds()))
 	}
 	reportLine(w, "disk", "%s", text)
 	if len(r.Alarms) > 0 {
@@ -128,14 +128,14 @@ func printReport(w io.Writer, r *conclavepb.RaftReport) {
 
 func printLeader(w io.Writer, r *conclavepb.RaftReport) {
 	if r.Leader == "" {
-		reportLine(w, "leader", "none for %s", span(r.LeaderSeconds))
+		reportLine(w, "leader", "none for %s", formatSeconds(r.LeaderSeconds))
 		return
 	}
 	contact := ""
 	if r.Leader != r.MemberId {
-		contact = ", last contact " + span(r.ContactSeconds) + " ago"
+		contact = ", last contact " + formatSeconds(r.ContactSeconds) + " ago"
 	}
-	reportLine(w, "leader", "%s for %s%s", called(r, r.Leader), span(r.LeaderSeconds), contact)
+	reportLine(w, "leader", "%s for %s%s", memberLabel(r, r.Leader), formatSeconds(r.LeaderSeconds), contact)
 }
 
 func printLog(w io.Writer, r *conclavepb.RaftReport) {
@@ -166,7 +166,7 @@ func printMembers(w io.Writer, heading string, r *conclavepb.RaftReport, m *conc
 	}
 	reportLine(w, heading, "%d%s", len(m.Servers), at)
 	for _, s := range m.Servers {
-		reportLine(w, "", "%s %s %s", called(r, s.Id), s.Suffrage, strings.Join(s.PeerUrls, ","))
+		reportLine(w, "", "%s %s %s", memberLabel(r, s.Id), s.Suffrage, strings.Join(s.PeerUrls, ","))
 	}
 }
 
@@ -176,15 +176,15 @@ func printPeers(w io.Writer, r *conclavepb.RaftReport) {
 		parts := []string{"not connected"}
 		switch {
 		case p.Inbound && p.Outbound:
-			parts = []string{"inbound and outbound for " + span(p.ConnectedSeconds)}
+			parts = []string{"inbound and outbound for " + formatSeconds(p.ConnectedSeconds)}
 		case p.Inbound:
-			parts = []string{"inbound only for " + span(p.ConnectedSeconds)}
+			parts = []string{"inbound only for " + formatSeconds(p.ConnectedSeconds)}
 		case p.Outbound:
-			parts = []string{"outbound only for " + span(p.ConnectedSeconds)}
+			parts = []string{"outbound only for " + formatSeconds(p.ConnectedSeconds)}
 		}
 
 		if p.RoundTripSeconds > 0 {
-			parts = append(parts, "round trip "+span(p.RoundTripSeconds), clock(p.ClockSkewSeconds))
+			parts = append(parts, "round trip "+formatSeconds(p.RoundTripSeconds), formatClockSkew(p.ClockSkewSeconds))
 		}
 		if p.AckedIndex > 0 {
 			parts = append(parts, fmt.Sprintf("acknowledged %d", p.AckedIndex))
@@ -193,20 +193,20 @@ func printPeers(w io.Writer, r *conclavepb.RaftReport) {
 			parts = append(parts, p.Error)
 		}
 
-		reportLine(w, heading, "%s %s", called(r, p.Id), strings.Join(parts, ", "))
+		reportLine(w, heading, "%s %s", memberLabel(r, p.Id), strings.Join(parts, ", "))
 		heading = ""
 	}
 }
 
-func clock(ahead float64) string {
+func formatClockSkew(ahead float64) string {
 	if ahead < 0 {
-		return "clock " + span(-ahead) + " behind"
+		return "clock " + formatSeconds(-ahead) + " behind"
 	}
-	return "clock " + span(ahead) + " ahead"
+	return "clock " + formatSeconds(ahead) + " ahead"
 }
 
-// called formats a member as "name (id)", or as its ID alone if the report has no name for it.
-func called(r *conclavepb.RaftReport, id string) string {
+// memberLabel formats a member as "name (id)", or as its ID alone if the report has no name for it.
+func memberLabel(r *conclavepb.RaftReport, id string) string {
 	name := ""
 	if id == r.MemberId {
 		name = r.Name
@@ -222,8 +222,8 @@ func called(r *conclavepb.RaftReport, id string) string {
 	return name + " (" + id + ")"
 }
 
-// span formats a number of seconds as a rounded duration, such as 12.3ms.
-func span(seconds float64) string {
+// formatSeconds formats a number of seconds as a rounded duration, such as 12.3ms.
+func formatSeconds(seconds float64) string {
 	d := time.Duration(seconds * float64(time.Second))
 	for _, unit := range []time.Duration{time.Second, time.Millisecond, time.Microsecond} {
 		if d.Abs() >= 10*unit {

@@ -23,11 +23,11 @@ func (p *simplePrinter) Report(r Report) error {
 }
 
 func (p *jsonPrinter) Report(r Report) error { return p.write(r.Value) }
-func (u unsupported) Report(Report) error    { return u.refuse() }
+func (u unsupported) Report(Report) error    { return u.err() }
 
 func (p *tablePrinter) Report(r Report) error {
 	if r.Table == nil {
-		return p.refuse()
+		return p.err()
 	}
 	return writeTable(p.out, r.Table[0], r.Table[1:])
 }

@@ -1,6 +1,6 @@
 package printing
 
-func (u unsupported) SnapshotStatus(SnapshotStatus) error { return u.refuse() }
+func (u unsupported) SnapshotStatus(SnapshotStatus) error { return u.err() }
 
 func (p *simplePrinter) SnapshotStatus(s SnapshotStatus) error {
 	return p.table(snapshotHeader, s.row())

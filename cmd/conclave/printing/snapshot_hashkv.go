@@ -17,7 +17,7 @@ func (h SnapshotHashKV) row() []string {
 	return []string{fmt.Sprint(h.Hash), fmt.Sprint(h.HashRevision), fmt.Sprint(h.CompactRevision)}
 }
 
-func (u unsupported) SnapshotHashKV(SnapshotHashKV) error { return u.refuse() }
+func (u unsupported) SnapshotHashKV(SnapshotHashKV) error { return u.err() }
 
 func (p *simplePrinter) SnapshotHashKV(h SnapshotHashKV) error {
 	return p.table(snapshotHashHeader, h.row())

@@ -48,21 +48,21 @@ func writeTable(w io.Writer, header []string, rows [][]string) error {
 	}
 
 	var b strings.Builder
-	b.WriteString(rule(widths, "┌", "┬", "┐"))
-	b.WriteString(tableRow(heads, widths, centre))
+	b.WriteString(horizontalRule(widths, "┌", "┬", "┐"))
+	b.WriteString(tableRow(heads, widths, alignCenter))
 	if len(rows) > 0 {
-		b.WriteString(rule(widths, "├", "┼", "┤"))
+		b.WriteString(horizontalRule(widths, "├", "┼", "┤"))
 	}
 	for _, row := range rows {
-		b.WriteString(tableRow(row, widths, right))
+		b.WriteString(tableRow(row, widths, alignRight))
 	}
-	b.WriteString(rule(widths, "└", "┴", "┘"))
+	b.WriteString(horizontalRule(widths, "└", "┴", "┘"))
 
 	_, err := fmt.Fprint(w, b.String())
 	return err
 }
 
-func rule(widths []int, left, middle, end string) string {
+func horizontalRule(widths []int, left, middle, end string) string {
 	parts := make([]string, len(widths))
 	for i, n := range widths {
 		parts[i] = strings.Repeat("─", n+2)
@@ -78,13 +78,13 @@ func tableRow(cells []string, widths []int, align func(string, int) string) stri
 	return "│" + strings.Join(parts, "│") + "│\n"
 }
 
-// right and centre fill a cell up to width characters; an odd space goes to
+// alignRight and centre fill a cell up to width characters; an odd space goes to
 // the right of a centred cell.
-func right(s string, width int) string {
+func alignRight(s string, width int) string {
 	return strings.Repeat(" ", width-utf8.RuneCountInString(s)) + s
 }
 
-func centre(s string, width int) string {
+func alignCenter(s string, width int) string {
 	space := width - utf8.RuneCountInString(s)
 	return strings.Repeat(" ", space/2) + s + strings.Repeat(" ", space-space/2)
 }

@@ -30,7 +30,7 @@ func (p *tablePrinter) WatchReports(list []WatchAnswer) error {
 		for _, w := range a.Report.GetWatches() {
 			rows = append(rows, []string{
 				a.Endpoint, strconv.Quote(string(w.Key)), strconv.Quote(string(w.RangeEnd)), w.User, w.RemoteAddr, w.State,
-				fmt.Sprint(w.Revision), fmt.Sprint(w.Lag), BytesText(w.WaitingBytes), span(w.BlockedSeconds), span(w.AgeSeconds), "",
+				fmt.Sprint(w.Revision), fmt.Sprint(w.Lag), BytesText(w.WaitingBytes), formatSeconds(w.BlockedSeconds), formatSeconds(w.AgeSeconds), "",
 			})
 		}
 	}
@@ -40,7 +40,7 @@ func (p *tablePrinter) WatchReports(list []WatchAnswer) error {
 // WatchReports prints a paragraph for each member, with two lines for each watch.
 func (p *simplePrinter) WatchReports(list []WatchAnswer) error {
 	for i, a := range list {
-		if !paragraph(p.Out, i, a.Endpoint, a.Error) {
+		if !printHeading(p.Out, i, a.Endpoint, a.Error) {
 			continue
 		}
 
@@ -50,9 +50,9 @@ func (p *simplePrinter) WatchReports(list []WatchAnswer) error {
 			reportLine(p.Out, w.State, "%s by %s", watchedRange(w), watchClient(w))
 			blocked := ""
 			if w.BlockedSeconds >= 1 {
-				blocked = "; the client has read nothing for " + span(w.BlockedSeconds)
+				blocked = "; the client has read nothing for " + formatSeconds(w.BlockedSeconds)
 			}
-			reportLine(p.Out, "", "at revision %d, %d behind; %s waiting; %s old%s", w.Revision, w.Lag, BytesText(w.WaitingBytes), span(w.AgeSeconds), blocked)
+			reportLine(p.Out, "", "at revision %d, %d behind; %s waiting; %s old%s", w.Revision, w.Lag, BytesText(w.WaitingBytes), formatSeconds(w.AgeSeconds), blocked)
 		}
 		if r.LeftOut > 0 {
 			reportLine(p.Out, "", "and %d more", r.LeftOut)

@@ -15,8 +15,8 @@ import (
 // open to everybody, or start it without its data, so each of those is honored or refused.
 
 const (
-	rootPassword = "ETCD_ROOT_PASSWORD"
-	allowNone    = "ALLOW_NONE_AUTHENTICATION"
+	rootPasswordVariable = "ETCD_ROOT_PASSWORD"
+	allowNoAuthVariable  = "ALLOW_NONE_AUTHENTICATION"
 )
 
 // bitnamiVolume is where users of that image mount their volume.
@@ -28,9 +28,9 @@ var mountTable = "/proc/self/mounts"
 // bitnamiConfigs is the directory in which the image looks for a configuration file.
 var bitnamiConfigs = "/opt/bitnami/etcd/conf"
 
-// indirect are the variables about security and identity whose value the image also takes from the file in NAME_FILE.
-var indirect = []string{
-	allowNone, "ETCD_AUTO_TLS", "ETCD_CERT_FILE", "ETCD_KEY_FILE", "ETCD_TRUSTED_CA_FILE", "ETCD_CLIENT_CERT_AUTH",
+// fileVariables are the variables about security and identity whose value the image also takes from the file in NAME_FILE.
+var fileVariables = []string{
+	allowNoAuthVariable, "ETCD_AUTO_TLS", "ETCD_CERT_FILE", "ETCD_KEY_FILE", "ETCD_TRUSTED_CA_FILE", "ETCD_CLIENT_CERT_AUTH",
 	"ETCD_PEER_AUTO_TLS", "ETCD_LISTEN_CLIENT_URLS", "ETCD_LISTEN_PEER_URLS", "ETCD_INITIAL_CLUSTER", "ETCD_INITIAL_CLUSTER_STATE", "ETCD_DATA_DIR",
 }
 
@@ -47,17 +47,17 @@ func (s *Settings) readBitnami(environ []string, hasFile bool) {
 		}
 	}
 
-	s.Config.RootPassword = getenv(environ, rootPassword)
-	if path := getenv(environ, rootPassword+"_FILE"); path != "" {
+	s.Config.RootPassword = getenv(environ, rootPasswordVariable)
+	if path := getenv(environ, rootPasswordVariable+"_FILE"); path != "" {
 		var err error
 		if s.Config.RootPassword, err = textfile.ReadPassword(path); err != nil {
-			s.refuse(fmt.Errorf("%s_FILE: %w", rootPassword, err))
+			s.refuse(fmt.Errorf("%s_FILE: %w", rootPasswordVariable, err))
 		}
 	}
 
-	allowNoAuth := getenv(environ, allowNone)
+	allowNoAuth := getenv(environ, allowNoAuthVariable)
 	if allowNoAuth != "" && !isYes(allowNoAuth) && s.Config.RootPassword == "" {
-		s.refuse(fmt.Errorf("%s=%s requires authentication, but %s is empty: set the password, or unset %[1]s", allowNone, allowNoAuth, rootPassword))
+		s.refuse(fmt.Errorf("%s=%s requires authentication, but %s is empty: set the password, or unset %[1]s", allowNoAuthVariable, allowNoAuth, rootPasswordVariable))
 	}
 	if usesBitnami := allowNoAuth+s.Config.RootPassword != ""; usesBitnami && s.Config.DataDir == "" && hasBitnamiVolume() {
 		s.refuse(errors.New("the data directory would be outside the volume of Bitnami's etcd image: set ETCD_DATA_DIR=/bitnami/etcd/data"))
@@ -82,7 +82,7 @@ func bitnamiRemedy(key, value string) string {
 	if name, ok := strings.CutPrefix(key, "ETCD_CFG_"); ok {
 		return "rename it to ETCD_" + name + "; see docs/reference/flags.md"
 	}
-	if name, ok := strings.CutSuffix(key, "_FILE"); ok && slices.Contains(indirect, name) {
+	if name, ok := strings.CutSuffix(key, "_FILE"); ok && slices.Contains(fileVariables, name) {
 		return "set " + name + " to the content of that file instead"
 	}
 	if (key == "ETCD_START_FROM_SNAPSHOT" || key == "ETCD_DISASTER_RECOVERY") && isYes(value) {

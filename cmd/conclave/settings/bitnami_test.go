@@ -109,7 +109,7 @@ func TestBitnami_directoriesOfTheImage(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if _, err := New(nil, []string{allowNone + "=yes"}); (err != nil) != c.refused {
+		if _, err := New(nil, []string{allowNoAuthVariable + "=yes"}); (err != nil) != c.refused {
 			t.Errorf("%+v: got %v", c, err)
 		}
 	}

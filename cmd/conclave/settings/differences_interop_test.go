@@ -65,8 +65,8 @@ func TestDifferences_servers(t *testing.T) {
 			etcd.Kill()
 
 			conclave, _ := d.start(t, testproc.Binary(t))
-			if conclave.Running() != (d.verdict == "starts") || !strings.Contains(conclave.Output(), d.message) {
-				t.Errorf("%q: want: %s with %q, got:\n%s", d.settings, d.verdict, d.message, conclave.Output())
+			if conclave.Running() != (d.outcome == "starts") || !strings.Contains(conclave.Output(), d.message) {
+				t.Errorf("%q: want: %s with %q, got:\n%s", d.settings, d.outcome, d.message, conclave.Output())
 			}
 		})
 	}

@@ -20,7 +20,7 @@ import (
 
 // A difference is a line of testdata/differences.txt, which describes the format.
 type difference struct {
-	verdict, message string
+	outcome, message string
 	settings         []string
 }
 
@@ -92,7 +92,7 @@ func TestDifferences_read(t *testing.T) {
 	writeCertificate(t, dir)
 
 	for _, d := range readDifferences(t) {
-		if d.verdict == "exits" {
+		if d.outcome == "exits" {
 			continue
 		}
 
@@ -103,8 +103,8 @@ func TestDifferences_read(t *testing.T) {
 		if err := cmp.Or(cmp.Or(s.Refusals()...), s.Config.Validate()); err != nil {
 			verdict, output = "refuses", err.Error()
 		}
-		if verdict != d.verdict || !strings.Contains(output, d.message) {
-			t.Errorf("%q: %s with %q, want: %s with %q", d.settings, verdict, output, d.verdict, d.message)
+		if verdict != d.outcome || !strings.Contains(output, d.message) {
+			t.Errorf("%q: %s with %q, want: %s with %q", d.settings, verdict, output, d.outcome, d.message)
 		}
 	}
 }

@@ -10,8 +10,8 @@ import (
 
 // Paths below a data directory that stand for its content.
 const (
-	ofEtcd     = "/member/snap"
-	ofConclave = "/member/identity.json"
+	etcdMarker     = "/member/snap"
+	conclaveMarker = "/member/identity.json"
 )
 
 // inImage changes to the working directory of an image, whose root is "..", and creates directories.
@@ -27,7 +27,7 @@ func inImage(t *testing.T, dirs []string) {
 
 	for _, dir := range dirs {
 		// A conclave member also has the directory that marks an etcd member.
-		for _, path := range []string{dir, strings.Replace(dir, ofConclave, ofEtcd, 1)} {
+		for _, path := range []string{dir, strings.Replace(dir, conclaveMarker, etcdMarker, 1)} {
 			if err := os.MkdirAll(filepath.FromSlash(path), 0o700); err != nil {
 				t.Fatal(err)
 			}
@@ -47,17 +47,17 @@ func TestDefaultDirectory_startAndRestore(t *testing.T) {
 		"nothing":              {nil, byName{own, etcd}, byName{own, etcd}, false},
 		"empty volume":         {[]string{etcd}, byName{own, etcd}, byName{own, etcd}, false},
 		"empty own volume":     {[]string{own, etcd}, byName{own, own}, byName{own, own}, false},
-		"own member":           {[]string{own + ofConclave, etcd}, byName{own, own}, byName{own, own}, false},
-		"etcd":                 {[]string{etcd + ofEtcd}, byName{etcd, etcd}, byName{own, etcd}, false},
+		"own member":           {[]string{own + conclaveMarker, etcd}, byName{own, own}, byName{own, own}, false},
+		"etcd":                 {[]string{etcd + etcdMarker}, byName{etcd, etcd}, byName{own, etcd}, false},
 		"interrupted takeover": {[]string{etcd + "/member.etcd"}, byName{etcd, etcd}, byName{own, etcd}, false},
-		"taken over":           {[]string{etcd + ofConclave}, byName{etcd, etcd}, byName{refused, etcd}, false},
-		"both":                 {[]string{own + ofConclave, etcd + ofEtcd}, byName{own, own}, byName{own, own}, true},
-		"hidden member":        {[]string{own, etcd + ofConclave}, byName{own, own}, byName{refused, refused}, true},
+		"taken over":           {[]string{etcd + conclaveMarker}, byName{etcd, etcd}, byName{refused, etcd}, false},
+		"both":                 {[]string{own + conclaveMarker, etcd + etcdMarker}, byName{own, own}, byName{own, own}, true},
+		"hidden member":        {[]string{own, etcd + conclaveMarker}, byName{own, own}, byName{refused, refused}, true},
 		"old volume":           {[]string{old}, byName{own, old}, byName{own, old}, false},
-		"old data":             {[]string{old + ofEtcd}, byName{old, old}, byName{own, old}, false},
-		"old data taken over":  {[]string{old + ofConclave}, byName{old, old}, byName{refused, old}, false},
-		"empty beside old":     {[]string{etcd, old + ofEtcd}, byName{refused, refused}, byName{own, etcd}, false},
-		"member beside old":    {[]string{etcd + ofEtcd, old + ofEtcd}, byName{etcd, etcd}, byName{own, etcd}, true},
+		"old data":             {[]string{old + etcdMarker}, byName{old, old}, byName{own, old}, false},
+		"old data taken over":  {[]string{old + conclaveMarker}, byName{old, old}, byName{refused, old}, false},
+		"empty beside old":     {[]string{etcd, old + etcdMarker}, byName{refused, refused}, byName{own, etcd}, false},
+		"member beside old":    {[]string{etcd + etcdMarker, old + etcdMarker}, byName{etcd, etcd}, byName{own, etcd}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inImage(t, c.dirs)
@@ -87,7 +87,7 @@ func TestDefaultDirectory_startAndRestore(t *testing.T) {
 
 // On a host, /default.etcd belongs to a service that runs in /, and not to a member in another directory.
 func TestDefaultDirectory_outsideAnImage(t *testing.T) {
-	inImage(t, []string{"../default.etcd" + ofEtcd})
+	inImage(t, []string{"../default.etcd" + etcdMarker})
 	imageDirs = nil
 	s := Read(nil, nil, EtcdDefaults)
 	if s.Config.DataDir != "default.etcd" || len(s.Warnings)+len(s.Refusals()) > 0 {

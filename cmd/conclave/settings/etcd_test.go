@@ -195,7 +195,7 @@ func TestServerFlags_linesOfEtcd(t *testing.T) {
 }
 
 // One warning lists all flags and feature gates that have no effect.
-func TestServerSettings_oneLineForWhatChangesNothing(t *testing.T) {
+func TestServerSettings_oneWarningForNoopFlags(t *testing.T) {
 	t.Parallel()
 	s, err := New([]Given{
 		{Name: "v2-deprecation", Value: "gone"}, {Name: "unsafe-no-fsync", Value: "true"}, {Name: "log-outputs", Value: "systemd/journal"},
@@ -215,7 +215,7 @@ func TestServerSettings_oneLineForWhatChangesNothing(t *testing.T) {
 }
 
 // Durations in nanoseconds, as in etcd's files, are also accepted for settings that have no effect.
-func TestServerFile_idleDurations(t *testing.T) {
+func TestServerFile_noopDurations(t *testing.T) {
 	t.Parallel()
 	s, err := fromFile(t, "raft-read-timeout: 5000000000\nbackend-batch-interval: 100000000\nunsafe-no-fsync: no\nforce-new-cluster: no\nbackend-batch-limit: 10_000\n")
 	if err != nil {

@@ -37,16 +37,16 @@ var fileSections = map[string]map[string]string{
 	"socket-options": {"reuse-port": "socket-reuse-port", "reuse-address": "socket-reuse-address"},
 }
 
-// fileIgnores are the keys for etcd's removed proxy. etcd's sample file still has them, but etcd 3.7 ignores them.
-var fileIgnores = []string{
+// ignoredFileKeys are the keys for etcd's removed proxy. etcd's sample file still has them, but etcd 3.7 ignores them.
+var ignoredFileKeys = []string{
 	"discovery-fallback", "proxy", "proxy-dial-timeout", "proxy-failure-wait", "proxy-read-timeout", "proxy-refresh-interval", "proxy-write-timeout",
 }
 
 // settingsFile is a configuration file while it is applied.
 type settingsFile struct {
-	path string
-	text string
-	to   *Settings
+	path     string
+	text     string
+	settings *Settings
 }
 
 // readFile applies a configuration file, YAML or JSON, whose keys are flag names. As in etcd, an unknown key is
@@ -57,9 +57,9 @@ func (s *Settings) readFile(path string) error {
 		return fmt.Errorf("--config-file: %w", err)
 	}
 
-	f := &settingsFile{path: path, text: textfile.Text(data), to: s}
+	f := &settingsFile{path: path, text: textfile.Text(data), settings: s}
 	if err := textfile.CheckEncoding(data); err != nil {
-		return fmt.Errorf("--config-file %s: %w", path, cmp.Or(wrongKind(data), err))
+		return fmt.Errorf("--config-file %s: %w", path, cmp.Or(checkFileType(data), err))
 	}
 	if yaml.Unmarshal([]byte(f.text), new(yaml.Node)) != nil { // YAML refuses a tab on an empty line
 		f.text = textfile.TrimEnds(f.text)
@@ -69,22 +69,22 @@ func (s *Settings) readFile(path string) error {
 	var keys, secondDocument map[string]yaml.Node
 	documents := yaml.NewDecoder(strings.NewReader(f.text))
 	if err := f.decode(documents, &keys); err != nil && !errors.Is(err, io.EOF) {
-		return fmt.Errorf("--config-file %s: %w", path, cmp.Or(wrongKind(data), explainYAML(f.text, err)))
+		return fmt.Errorf("--config-file %s: %w", path, cmp.Or(checkFileType(data), explainYAML(f.text, err)))
 	}
-	if err := wrongKind(data); err != nil && !slices.ContainsFunc(slices.Collect(maps.Keys(keys)), isFileKey) {
+	if err := checkFileType(data); err != nil && !slices.ContainsFunc(slices.Collect(maps.Keys(keys)), isFileKey) {
 		return fmt.Errorf("--config-file %s: %w", path, err) // it is valid YAML only by accident
 	}
 
 	// Only the first YAML document is applied, so report any settings in a second one.
 	if err := documents.Decode(&secondDocument); !errors.Is(err, io.EOF) && (err != nil || len(secondDocument) > 0) {
-		if err := outdented(f.text); err != nil {
+		if err := checkIndentation(f.text); err != nil {
 			return fmt.Errorf("--config-file %s: %w", path, err)
 		}
 		for key, value := range secondDocument {
 			if slices.Contains(restrictions, key) {
 				return fmt.Errorf("--config-file %s: %s follows a --- in the middle of the file, and would be ignored; move it before that line", path, key)
-			} else if slices.Contains(origins, key) || (key == "data-dir" && hasData(value.Value)) {
-				s.lostOrigin = fmt.Sprintf("%s follows a --- in the middle of %s; move it before that line", key, path)
+			} else if slices.Contains(bootstrapSettings, key) || (key == "data-dir" && hasData(value.Value)) {
+				s.ignoredBootstrap = fmt.Sprintf("%s follows a --- in the middle of %s; move it before that line", key, path)
 			}
 		}
 		s.ignore(path+": ignoring the settings after a --- in the middle of the file; move them before it", true)
@@ -140,9 +140,9 @@ func (f *settingsFile) setKey(key string, value yaml.Node) error {
 
 	var discovery struct{ Token string }
 	if strings.EqualFold(key, "discovery-config") && (value.Decode(&discovery) != nil || discovery.Token != "") {
-		f.to.lostOrigin = "discovery-config is not supported: " +
+		f.settings.ignoredBootstrap = "discovery-config is not supported: " +
 			"use the keys discovery-token, discovery-endpoints and so on, which have the names of the flags"
-		f.to.ignore(f.to.lostOrigin, true)
+		f.settings.ignore(f.settings.ignoredBootstrap, true)
 		return nil
 	}
 
@@ -150,7 +150,7 @@ func (f *settingsFile) setKey(key string, value yaml.Node) error {
 		return f.setSection(key, section, value)
 	}
 	flag, ok := Named(key)
-	if !ok || key == "config-file" || key == "version" || slices.Contains(fileIgnores, key) {
+	if !ok || key == "config-file" || key == "version" || slices.Contains(ignoredFileKeys, key) {
 		return f.unknownKey(key, value, "", append(slices.Collect(maps.Keys(fileSections)), Names()...))
 	}
 	return f.setText(key, flag, value)
@@ -188,8 +188,8 @@ func (f *settingsFile) setSection(name string, section map[string]string, value 
 // pasting, such as typographic quotes: otherwise the member would ignore a setting that the file appears to have.
 func (f *settingsFile) unknownKey(key string, value yaml.Node, section string, known []string) error {
 	if plain := strings.TrimSpace(textfile.Plain(key)); plain != key && slices.Contains(known, strings.Trim(plain, `"'`)) {
-		odd, _ := textfile.RuneAt(key, strings.IndexFunc(key, textfile.IsOdd))
-		return fmt.Errorf("%s%s: %s", place(f.text, 1, odd), strings.TrimFunc(key, textfile.IsOdd), textfile.Advice(odd))
+		odd, _ := textfile.RuneAt(key, strings.IndexFunc(key, textfile.IsTypographic))
+		return fmt.Errorf("%s%s: %s", positionPrefix(f.text, 1, odd), strings.TrimFunc(key, textfile.IsTypographic), textfile.Advice(odd))
 	}
 
 	written, err := f.flagText(Flag{}, &value)
@@ -204,11 +204,11 @@ func (f *settingsFile) unknownKey(key string, value yaml.Node, section string, k
 	text := fmt.Sprintf("%s: ignoring unknown key %s%s%s", f.path, key, where, typed.DidYouMean(key, "", known))
 
 	// Any other key there may restrict access, as allowed-cn does for etcd's clients.
-	if slices.Contains(restrictions, section) && key != "skip-client-san-verification" && !requestsNothing(written) {
-		f.to.unknownRestrictions = append(f.to.unknownRestrictions, unknownRestriction{meantInSection(section, key), written, text})
+	if slices.Contains(restrictions, section) && key != "skip-client-san-verification" && !isOffValue(written) {
+		f.settings.unknownRestrictions = append(f.settings.unknownRestrictions, unknownRestriction{intendedFlag(section, key), written, text})
 		return nil
 	}
-	f.to.ignoreUnknown(key, written, text, !slices.Contains(fileIgnores, key))
+	f.settings.ignoreUnknown(key, written, text, !slices.Contains(ignoredFileKeys, key))
 	return nil
 }
 
@@ -218,9 +218,9 @@ func (f *settingsFile) setText(key string, flag Flag, value yaml.Node) error {
 	text, err := f.flagText(flag, &value)
 	if err == nil && text != "" {
 		if odd, found := typed.FindOdd(flag.Name, text); found {
-			return fmt.Errorf("%s%s: %s", place(f.text, value.Line, odd), key, textfile.Advice(odd))
+			return fmt.Errorf("%s%s: %s", positionPrefix(f.text, value.Line, odd), key, textfile.Advice(odd))
 		}
-		err = f.to.set(flag, text)
+		err = f.settings.set(flag, text)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w (line %d)", key, err, value.Line)

@@ -29,17 +29,17 @@ func (f *settingsFile) dropRepeated(mapping *yaml.Node, section string) {
 			kept = append(kept, pair...)
 			continue
 		}
-		f.to.ignore(fmt.Sprintf("%s, line %d: ignoring %q: the key is repeated, and only its last value is used",
+		f.settings.ignore(fmt.Sprintf("%s, line %d: ignoring %q: the key is repeated, and only its last value is used",
 			f.path, pair[0].Line, key), false)
 	}
 	mapping.Content = kept
 }
 
 func isCritical(key string) bool {
-	return slices.Contains(restrictions, key) || slices.Contains(origins, key) || key == "data-dir" || key == "wal-dir"
+	return slices.Contains(restrictions, key) || slices.Contains(bootstrapSettings, key) || key == "data-dir" || key == "wal-dir"
 }
 
 // isRedundant reports whether an earlier value requests nothing, or the same as the last one.
 func isRedundant(earlier, last *yaml.Node) bool {
-	return earlier.Kind == yaml.ScalarNode && (requestsNothing(earlier.Value) || earlier.Value == last.Value)
+	return earlier.Kind == yaml.ScalarNode && (isOffValue(earlier.Value) || earlier.Value == last.Value)
 }

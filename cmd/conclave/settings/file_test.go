@@ -21,7 +21,7 @@ func fromFile(t *testing.T, text string) (*Settings, error) {
 }
 
 // Names are read as strings, even if they look like another YAML type.
-func TestServerFile_textStays(t *testing.T) {
+func TestServerFile_preservesStrings(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"007", "1.10", "0x1f", "0o17", "1e3", "1_000", "yes", "no", "on", "true", "null", "Null", ".inf", "2026-01-02", "12:30:45", "+1"} {
 		s, err := fromFile(t, "name: "+name+"\ninitial-cluster-token: "+name+"\n")
@@ -75,7 +75,7 @@ name: ""
 }
 
 // A member that was started as 7 when its file said 007 finds its data again.
-func TestServerFile_directoryOfTheNameAsReadBefore(t *testing.T) {
+func TestServerFile_legacyDirectoryName(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.Mkdir("7.conclave", 0o700); err != nil {
 		t.Fatal(err)
@@ -120,7 +120,7 @@ func encode16(order binary.AppendByteOrder, units []uint16) []byte {
 }
 
 // The error for a character pasted from a web page has its position and the remedy.
-func TestServerFile_copiedFromAPage(t *testing.T) {
+func TestServerFile_pastedCharacters(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ name, text, want string }{
 		{"non-breaking space behind a key", "name:\u00a0m1\ndata-dir: d\n", "line 1, character 6: a non-breaking space (U+00A0)"},
@@ -162,7 +162,7 @@ func TestServerFile_copiedFromAPage(t *testing.T) {
 }
 
 // The same in variables and on the command line.
-func TestServerSettings_copiedFromAPage(t *testing.T) {
+func TestServerSettings_pastedCharacters(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		flags   []Given

@@ -10,8 +10,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
-// wrongKind names a file that is not a configuration file at all. It returns nil if it may be one.
-func wrongKind(data []byte) error {
+// checkFileType names a file that is not a configuration file at all. It returns nil if it may be one.
+func checkFileType(data []byte) error {
 	err := textfile.WrongKind(data)
 	if found, ok := errors.AsType[*textfile.KindError](err); ok && found.Kind == textfile.Settings {
 		return fmt.Errorf("%w, not YAML: remove --config-file and load the variables instead, with EnvironmentFile= in systemd or --env-file in Docker", err)
@@ -19,8 +19,8 @@ func wrongKind(data []byte) error {
 	return err
 }
 
-// place returns the position of the first occurrence of odd at or after fromLine, as a prefix for a message.
-func place(text string, fromLine int, odd rune) string {
+// positionPrefix returns the position of the first occurrence of odd at or after fromLine, as a prefix for a message.
+func positionPrefix(text string, fromLine int, odd rune) string {
 	lines := strings.Split(text, "\n")
 	for i := max(fromLine, 1) - 1; i < len(lines); i++ {
 		line := textfile.WithoutComment(lines[i])
@@ -34,9 +34,9 @@ func place(text string, fromLine int, odd rune) string {
 // keyWithoutSpace matches the mistakes "key:value" and "key=value".
 var keyWithoutSpace = regexp.MustCompile(`^[\s-]*["']?([A-Za-z0-9_-]+)["']?(:[^\s:/]|\s*=)`)
 
-// outdented finds a setting that begins before the column of the first one. YAML takes
+// checkIndentation finds a setting that begins before the column of the first one. YAML takes
 // that for the end of the text, and what follows would be ignored.
-func outdented(text string) error {
+func checkIndentation(text string) error {
 	firstLine := 0
 	column := 0
 	for i, full := range strings.Split(text, "\n") {
@@ -65,7 +65,7 @@ func explainYAML(text string, parseErr error) error {
 		line := textfile.WithoutComment(full)
 		indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]
 		setting := keyWithoutSpace.FindStringSubmatch(line)
-		odd := strings.IndexFunc(line, textfile.IsOdd)
+		odd := strings.IndexFunc(line, textfile.IsTypographic)
 
 		switch {
 		case strings.HasPrefix(strings.TrimSpace(line), "```") || strings.HasPrefix(strings.TrimSpace(line), "~~~"):

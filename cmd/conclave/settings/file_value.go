@@ -42,7 +42,7 @@ func (f *settingsFile) flagText(flag Flag, value *yaml.Node) (string, error) {
 
 func (f *settingsFile) scalarText(flag Flag, value *yaml.Node) string {
 	switch {
-	case value.Tag == nullTag && !f.isWord(flag, value.Value):
+	case value.Tag == nullTag && !f.isLiteralNull(flag, value.Value):
 		return ""
 	case value.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle|yaml.LiteralStyle|yaml.FoldedStyle) != 0:
 		return value.Value
@@ -64,14 +64,14 @@ func (f *settingsFile) checkNanoseconds(flag Flag, value *yaml.Node) {
 	d := time.Duration(n)
 	implausible := d < 10*time.Millisecond || d%time.Millisecond != 0
 	if err == nil && d > 0 && implausible {
-		f.to.Warnings = append(f.to.Warnings, fmt.Sprintf("%s, line %d: %s: %d has no unit and means %[4]d nanoseconds, as in etcd; add the unit that you mean, as in %[4]ds or %[4]dms",
+		f.settings.Warnings = append(f.settings.Warnings, fmt.Sprintf("%s, line %d: %s: %d has no unit and means %[4]d nanoseconds, as in etcd; add the unit that you mean, as in %[4]ds or %[4]dms",
 			f.path, value.Line, flag.Name, n))
 	}
 }
 
-// isWord reports whether null is text, which it is for a name or a token. Everywhere else, and
+// isLiteralNull reports whether null is text, which it is for a name or a token. Everywhere else, and
 // in JSON, it means no value, because programs that generate such files write it so.
-func (f *settingsFile) isWord(flag Flag, written string) bool {
+func (f *settingsFile) isLiteralNull(flag Flag, written string) bool {
 	named := flag.Name == "name" || flag.Name == "initial-cluster-token"
 	return named && strings.EqualFold(written, "null") && !strings.HasPrefix(strings.TrimSpace(f.text), "{")
 }

@@ -19,13 +19,13 @@ type Flag struct {
 	Name, Group, Usage string
 	// Default is the value if none is given, or describes what happens then. It is empty if
 	// nothing happens.
-	Default     string
-	Boolean     bool
-	duration    bool              // a configuration file may specify it in nanoseconds
-	number      bool              // a file may have a number in any of YAML's forms
-	meaningless bool              // it is accepted, but has no effect
-	ignores     func(string) bool // reports whether a value changes nothing; may be nil
-	set         func(*daemon.Config, string) error
+	Default  string
+	Boolean  bool
+	duration bool              // a configuration file may specify it in nanoseconds
+	number   bool              // a file may have a number in any of YAML's forms
+	noop     bool              // it is accepted, but has no effect
+	ignores  func(string) bool // reports whether a value changes nothing; may be nil
+	set      func(*daemon.Config, string) error
 }
 
 // Known reports whether the server form knows the flag, even if only to refuse it.
@@ -37,20 +37,20 @@ func Known(name string) bool {
 // Named finds a flag: one that has an effect here, one of etcd's that changes nothing or is
 // refused, one that etcd itself ignores, or one of earlier versions of etcd.
 func Named(name string) (Flag, bool) {
-	for _, flags := range [][]Flag{Flags(), idleFlags} {
+	for _, flags := range [][]Flag{Flags(), noopFlags} {
 		for i := range flags {
 			if flags[i].Name == name {
 				return flags[i], true
 			}
 		}
 	}
-	for _, r := range refusedFlags {
+	for _, r := range unsupportedFlags {
 		if r.name == name {
 			return r.flag(), true
 		}
 	}
 	if slices.Contains(ignoredFlags, name) {
-		return Flag{Name: name, Boolean: true, meaningless: true, set: func(*daemon.Config, string) error { return nil }}, true
+		return Flag{Name: name, Boolean: true, noop: true, set: func(*daemon.Config, string) error { return nil }}, true
 	}
 	return experimentalFlag(name)
 }
@@ -100,8 +100,8 @@ func shortDuration(d time.Duration) string {
 	return s
 }
 
-// absent describes what happens if the flag is not set.
-func (f Flag) absent(description string) Flag {
+// withDefaultText describes what happens if the flag is not set.
+func (f Flag) withDefaultText(description string) Flag {
 	f.Default = description
 	return f
 }

@@ -36,7 +36,7 @@ var Flags = sync.OnceValue(func() []Flag {
 func memberFlags() []Flag {
 	return []Flag{
 		textFlag("name", "name of this member", func(c *daemon.Config) *string { return &c.Name }),
-		textFlag("data-dir", "path to the data directory; under the name etcd, the default is NAME.etcd", func(c *daemon.Config) *string { return &c.DataDir }).absent("NAME.conclave"),
+		textFlag("data-dir", "path to the data directory; under the name etcd, the default is NAME.etcd", func(c *daemon.Config) *string { return &c.DataDir }).withDefaultText("NAME.conclave"),
 		textFlag("wal-dir", "path to a separate directory for the write-ahead log", func(c *daemon.Config) *string { return &c.WalDir }),
 		urlsFlag("listen-peer-urls", "URLs to listen on for peer traffic", func(c *daemon.Config) *daemon.URLs { return &c.ListenPeerURLs }),
 		urlsFlag("listen-client-urls", "URLs to listen on for client traffic", func(c *daemon.Config) *daemon.URLs { return &c.ListenClientURLs }),
@@ -67,9 +67,9 @@ func clusteringFlags() []Flag {
 		boolFlag("autopilot", "add, promote and remove members automatically to keep the cluster at its target size", func(c *daemon.Config) *bool { return &c.Autopilot }),
 		textFlag("zone", "failure domain of this host, such as an availability zone", func(c *daemon.Config) *string { return &c.Zone }),
 		numberFlag("leader-priority", "leadership moves to the healthy voter with the highest priority", func(c *daemon.Config) *int64 { return &c.LeaderPriority }),
-		textFlag("discovery-srv-server", "DNS server (host:port) to query", func(c *daemon.Config) *string { return &c.DiscoverySRVServer }).absent("system resolver"),
+		textFlag("discovery-srv-server", "DNS server (host:port) to query", func(c *daemon.Config) *string { return &c.DiscoverySRVServer }).withDefaultText("system resolver"),
 		durationFlag("discovery-timeout", "timeout for discovering peers", func(c *daemon.Config) *time.Duration { return &c.DiscoveryTimeout }),
-		textFlag("initial-cluster", "initial members, as NAME=URL,...", func(c *daemon.Config) *string { return &c.InitialCluster }).absent("this member only"),
+		textFlag("initial-cluster", "initial members, as NAME=URL,...", func(c *daemon.Config) *string { return &c.InitialCluster }).withDefaultText("this member only"),
 		textFlag("initial-cluster-state", "new, existing (join a running cluster after member add), or auto (decide from the state of the listed members)", func(c *daemon.Config) *string { return &c.InitialClusterState }),
 		textFlag("initial-cluster-token", "token that distinguishes this cluster from others during bootstrap", func(c *daemon.Config) *string { return &c.InitialClusterToken }),
 		textFlag("first-state", "file with the initial users and roles of a new cluster; must be the same on all initial members", func(c *daemon.Config) *string { return &c.FirstState }),
@@ -78,18 +78,18 @@ func clusteringFlags() []Flag {
 		numberFlag("max-learners", "maximum number of learners", func(c *daemon.Config) *int64 { return &c.MaxLearners }),
 		boolFlag("serve-as-learner", "serve watches and linearizable reads while this member is a learner, as a read replica", func(c *daemon.Config) *bool { return &c.ServeAsLearner }),
 		durationFlag("replace-dead-after", "how long a voter must be unreachable before a caught-up learner replaces it; 0 means never, or 1m with --autopilot", func(c *daemon.Config) *time.Duration { return &c.ReplaceDeadAfter }),
-		urlsFlag("initial-advertise-peer-urls", "peer URLs to advertise to the other members", func(c *daemon.Config) *daemon.URLs { return &c.AdvertisePeerURLs }).absent("from --listen-peer-urls"),
-		urlsFlag("advertise-client-urls", "client URLs to advertise", func(c *daemon.Config) *daemon.URLs { return &c.AdvertiseClientURLs }).absent("from --listen-client-urls"),
+		urlsFlag("initial-advertise-peer-urls", "peer URLs to advertise to the other members", func(c *daemon.Config) *daemon.URLs { return &c.AdvertisePeerURLs }).withDefaultText("from --listen-peer-urls"),
+		urlsFlag("advertise-client-urls", "client URLs to advertise", func(c *daemon.Config) *daemon.URLs { return &c.AdvertiseClientURLs }).withDefaultText("from --listen-client-urls"),
 	}
 }
 
 func securityFlags() []Flag {
 	return []Flag{
-		textFlag("cluster-secret-file", "file with the secret shared by all members; enables the built-in CA, which issues all certificates", func(c *daemon.Config) *string { return &c.ClusterSecretFile }).absent(daemon.DefaultClusterSecretFile + " if present"),
+		textFlag("cluster-secret-file", "file with the secret shared by all members; enables the built-in CA, which issues all certificates", func(c *daemon.Config) *string { return &c.ClusterSecretFile }).withDefaultText(daemon.DefaultClusterSecretFile + " if present"),
 		boolFlag("adopt-ca", "prepare a running cluster for the built-in CA (conclave cert ca adopt), and keep serving its old clients", func(c *daemon.Config) *bool { return &c.AdoptCA }),
 		textFlag("join-token-file", "file with a join token, used at first start to join a running cluster without the cluster secret", func(c *daemon.Config) *string { return &c.JoinTokenFile }),
 		urlsFlag("join", "peer URLs to present --join-token-file to; tried before the URLs in the token", func(c *daemon.Config) *daemon.URLs { return &c.Join }),
-		textFlag("host-key-file", "this host's key file, generated if missing; together with a member's data it decrypts the CA keys, so keep it out of backups", func(c *daemon.Config) *string { return &c.HostKeyFile }).absent("host.key next to --cluster-secret-file or --join-token-file"),
+		textFlag("host-key-file", "this host's key file, generated if missing; together with a member's data it decrypts the CA keys, so keep it out of backups", func(c *daemon.Config) *string { return &c.HostKeyFile }).withDefaultText("host.key next to --cluster-secret-file or --join-token-file"),
 		textFlag("recovery-key-file", "key file from conclave recovery-key new; use it for one start after all host keys and the cluster secret are lost", func(c *daemon.Config) *string { return &c.RecoveryKeyFile }),
 		textFlag("cert-file", "server certificate file for the client port", func(c *daemon.Config) *string { return &c.ClientTLS.CertFile }),
 		textFlag("key-file", "private key file for --cert-file", func(c *daemon.Config) *string { return &c.ClientTLS.KeyFile }),
@@ -109,9 +109,9 @@ func securityFlags() []Flag {
 		textFlag("client-crl-file", "certificate revocation lists for client certificates (PEM or DER)", func(c *daemon.Config) *string { return &c.ClientTLS.CRLFile }),
 		listFlag("client-cert-allowed-hostname", "SAN host names allowed in client certificates", func(c *daemon.Config) *[]string { return &c.ClientTLS.AllowedHostnames }),
 		listFlag("server-cert-hosts", "additional host names and IP addresses, such as a load balancer's, for the server certificate that the built-in CA issues", func(c *daemon.Config) *[]string { return &c.ServerCertHosts }),
-		listFlag("cipher-suites", "allowed TLS 1.2 cipher suites", func(c *daemon.Config) *[]string { return &c.CipherSuites }).absent("Go's"),
-		listFlag("cors", "origins allowed to make cross-origin requests to the JSON gateway", func(c *daemon.Config) *[]string { return &c.CORS }).absent("same origin only"),
-		listFlag("host-whitelist", "host names accepted in plaintext HTTP requests", func(c *daemon.Config) *[]string { return &c.HostWhitelist }).absent("any; for browsers, only this member's"),
+		listFlag("cipher-suites", "allowed TLS 1.2 cipher suites", func(c *daemon.Config) *[]string { return &c.CipherSuites }).withDefaultText("Go's"),
+		listFlag("cors", "origins allowed to make cross-origin requests to the JSON gateway", func(c *daemon.Config) *[]string { return &c.CORS }).withDefaultText("same origin only"),
+		listFlag("host-whitelist", "host names accepted in plaintext HTTP requests", func(c *daemon.Config) *[]string { return &c.HostWhitelist }).withDefaultText("any; for browsers, only this member's"),
 		textFlag("login-key-url", "key URL of login rules that requires this member's token, such as https://kubernetes.default.svc/openid/v1/jwks", func(c *daemon.Config) *string { return &c.LoginKeyURL }),
 		textFlag("login-key-token-file", "file with the bearer token for --login-key-url; it is sent nowhere else", func(c *daemon.Config) *string { return &c.LoginKeyTokenFile }),
 		textFlag("login-key-ca-file", "CA bundle for verifying the server of --login-key-url, instead of a rule's CA", func(c *daemon.Config) *string { return &c.LoginKeyCAFile }),
@@ -120,7 +120,7 @@ func securityFlags() []Flag {
 		numberFlag("auth-min-password-length", "minimum length of new passwords, in bytes", func(c *daemon.Config) *uint { return &c.AuthMinPasswordLength }),
 		numberFlag("bcrypt-cost", "bcrypt cost for hashing passwords, 4 to 31", func(c *daemon.Config) *uint { return &c.BcryptCost }),
 		textFlag("tls-min-version", "minimum TLS version: TLS1.2 or TLS1.3", func(c *daemon.Config) *string { return &c.TLSMinVersion }),
-		textFlag("tls-max-version", "maximum TLS version: TLS1.2 or TLS1.3", func(c *daemon.Config) *string { return &c.TLSMaxVersion }).absent("Go's"),
+		textFlag("tls-max-version", "maximum TLS version: TLS1.2 or TLS1.3", func(c *daemon.Config) *string { return &c.TLSMaxVersion }).withDefaultText("Go's"),
 	}
 }
 
@@ -148,7 +148,7 @@ func limitFlags() []Flag {
 		numberFlag("bootstrap-defrag-threshold-megabytes", "defragment at startup if at least this many MiB of the database are unused; 0 disables it", func(c *daemon.Config) *uint { return &c.DefragAtStart }),
 		textFlag("auto-compaction-mode", "compaction mode: periodic, or revision to retain a number of revisions", func(c *daemon.Config) *string { return &c.AutoCompactionMode }),
 		textFlag("auto-compaction-retention", "history to retain: hours, a duration, or a number of revisions; 0 retains all", func(c *daemon.Config) *string { return &c.AutoCompactionRetention }).
-			absent("1h, or less if history nearly fills the quota"),
+			withDefaultText("1h, or less if history nearly fills the quota"),
 		numberFlag("compaction-batch-limit", "maximum number of revisions removed in one compaction batch; 0 sizes batches automatically", func(c *daemon.Config) *uint { return &c.CompactionBatchLimit }).orNegative(),
 		durationFlag("compaction-sleep-interval", "pause between compaction batches; 0 interleaves them with writes", func(c *daemon.Config) *time.Duration { return &c.CompactionSleepInterval }),
 		numberFlag("snapshot-count", "number of log entries after which the log is truncated", func(c *daemon.Config) *uint64 { return &c.SnapshotCount }),
@@ -168,7 +168,7 @@ func loggingFlags() []Flag {
 	return []Flag{
 		textFlag("log-level", "log level: debug, info, warn, error, panic or fatal", func(c *daemon.Config) *string { return &c.LogLevel }),
 		textFlag("log-format", "log format: json, text or console; if it is not set, a terminal gets text", func(c *daemon.Config) *string { return &c.LogFormat }),
-		logOutputs(listFlag("log-outputs", "log destinations: stderr, stdout or file paths", func(c *daemon.Config) *[]string { return &c.LogOutputs }).absent("stderr")),
+		logOutputs(listFlag("log-outputs", "log destinations: stderr, stdout or file paths", func(c *daemon.Config) *[]string { return &c.LogOutputs }).withDefaultText("stderr")),
 		boolFlag("enable-log-rotation", "rotate the log file; --log-outputs must name exactly one file", func(c *daemon.Config) *bool { return &c.EnableLogRotation }),
 		textFlag("log-rotation-config-json", "log rotation and retention settings, as JSON", func(c *daemon.Config) *string { return &c.LogRotation }),
 		durationFlag("warning-unary-request-duration", "log requests that take longer than this; 0 disables it", func(c *daemon.Config) *time.Duration { return &c.WarnRequest }),

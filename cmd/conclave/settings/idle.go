@@ -11,8 +11,8 @@ import (
 // Idle flags are flags of etcd that have no effect in conclave, such as those that tune etcd's implementation.
 // They accept any value that etcd accepts, and are listed in one log line.
 
-func idle(name string, check func(string) error) Flag {
-	return Flag{Name: name, meaningless: true, set: func(_ *daemon.Config, s string) error {
+func noopFlag(name string, check func(string) error) Flag {
+	return Flag{Name: name, noop: true, set: func(_ *daemon.Config, s string) error {
 		if s == "" {
 			return nil
 		}
@@ -20,11 +20,11 @@ func idle(name string, check func(string) error) Flag {
 	}}
 }
 
-func idleText(name string) Flag { return idle(name, func(string) error { return nil }) }
+func noopText(name string) Flag { return noopFlag(name, func(string) error { return nil }) }
 
-// idleAs is a flag that is parsed like f, whose value is discarded.
-func idleAs(f Flag) Flag {
-	out := idle(f.Name, func(s string) error { return f.set(nil, s) })
+// noopAs is a flag that is parsed like f, whose value is discarded.
+func noopAs(f Flag) Flag {
+	out := noopFlag(f.Name, func(s string) error { return f.set(nil, s) })
 	out.Boolean = f.Boolean
 	out.number = f.number
 	out.duration = f.duration
@@ -33,29 +33,29 @@ func idleAs(f Flag) Flag {
 
 func discard[T any](*daemon.Config) *T { return new(T) }
 
-func idleBool(name string) Flag     { return idleAs(boolFlag(name, "", discard[bool])) }
-func idleCount(name string) Flag    { return idleAs(numberFlag(name, "", discard[int64])) }
-func idleDuration(name string) Flag { return idleAs(durationFlag(name, "", discard[time.Duration])) }
+func noopBool(name string) Flag     { return noopAs(boolFlag(name, "", discard[bool])) }
+func noopCount(name string) Flag    { return noopAs(numberFlag(name, "", discard[int64])) }
+func noopDuration(name string) Flag { return noopAs(durationFlag(name, "", discard[time.Duration])) }
 
-// idleFlags are the flags of etcd 3.4 to 3.7 that are accepted, but have no effect.
-var idleFlags = []Flag{
-	idleBool("initial-election-tick-advance"), idleDuration("raft-read-timeout"), idleDuration("raft-write-timeout"),
-	idleCount("max-snapshots"), idleCount("max-wals"),
-	idleText("backend-bbolt-freelist-type"), idleDuration("backend-batch-interval"), idleCount("backend-batch-limit"),
-	idleBool("memory-mlock"), idleBool("enable-v2"), idleText("experimental-enable-v2v3"),
-	idleBool("unsafe-no-fsync"), idleDuration("downgrade-check-time"),
-	idleText("logger"), idleText("log-package-levels"),
-	idleText("v2-deprecation"),
-	idleDuration("experimental-wait-cluster-ready-timeout"), idleBool("experimental-stop-grpc-service-on-defrag"), idleBool("experimental-txn-mode-write-with-shared-buffer"),
-	idleCount("proxy-dial-timeout"), idleCount("proxy-failure-wait"), idleCount("proxy-read-timeout"),
-	idleCount("proxy-refresh-interval"), idleCount("proxy-write-timeout"),
-	idleBool("enable-distributed-tracing"), idleText("distributed-tracing-address"), idleText("distributed-tracing-service-name"),
-	idleText("distributed-tracing-instance-id"), idleCount("distributed-tracing-sampling-rate"),
+// noopFlags are the flags of etcd 3.4 to 3.7 that are accepted, but have no effect.
+var noopFlags = []Flag{
+	noopBool("initial-election-tick-advance"), noopDuration("raft-read-timeout"), noopDuration("raft-write-timeout"),
+	noopCount("max-snapshots"), noopCount("max-wals"),
+	noopText("backend-bbolt-freelist-type"), noopDuration("backend-batch-interval"), noopCount("backend-batch-limit"),
+	noopBool("memory-mlock"), noopBool("enable-v2"), noopText("experimental-enable-v2v3"),
+	noopBool("unsafe-no-fsync"), noopDuration("downgrade-check-time"),
+	noopText("logger"), noopText("log-package-levels"),
+	noopText("v2-deprecation"),
+	noopDuration("experimental-wait-cluster-ready-timeout"), noopBool("experimental-stop-grpc-service-on-defrag"), noopBool("experimental-txn-mode-write-with-shared-buffer"),
+	noopCount("proxy-dial-timeout"), noopCount("proxy-failure-wait"), noopCount("proxy-read-timeout"),
+	noopCount("proxy-refresh-interval"), noopCount("proxy-write-timeout"),
+	noopBool("enable-distributed-tracing"), noopText("distributed-tracing-address"), noopText("distributed-tracing-service-name"),
+	noopText("distributed-tracing-instance-id"), noopCount("distributed-tracing-sampling-rate"),
 }
 
-// idleGates are the feature gates of etcd that are accepted, but have no effect. AllAlpha and AllBeta do not change
+// noopGates are the feature gates of etcd that are accepted, but have no effect. AllAlpha and AllBeta do not change
 // the other gates.
-var idleGates = []string{
+var noopGates = []string{
 	"AllAlpha", "AllBeta", "FastLeaseKeepAlive", "LeaseCheckpoint", "LeaseCheckpointPersist",
 	"PriorityRequest", "SetMemberLocalAddr", "StopGRPCServiceOnDefrag", "TxnModeWriteWithSharedBuffer",
 }
@@ -71,14 +71,14 @@ func logOutputs(f Flag) Flag {
 	return f
 }
 
-// idleParts returns the entries of a list that change nothing. It leaves out the gates of lease
+// noopEntries returns the entries of a list that change nothing. It leaves out the gates of lease
 // checkpoints, because those are always on.
-func idleParts(flag, list string) []string {
+func noopEntries(flag, list string) []string {
 	var out []string
 	for part := range strings.SplitSeq(list, ",") {
 		part = strings.TrimSpace(part)
 		gate, _, _ := strings.Cut(part, "=")
-		idleGate := slices.Contains(idleGates, strings.TrimSpace(gate)) && !strings.HasPrefix(gate, "LeaseCheckpoint")
+		idleGate := slices.Contains(noopGates, strings.TrimSpace(gate)) && !strings.HasPrefix(gate, "LeaseCheckpoint")
 		if (flag == "log-outputs" && part == journal) || (flag == "feature-gates" && idleGate) {
 			out = append(out, flag+"="+part)
 		}

@@ -29,7 +29,7 @@ func (s *Settings) ignore(text string, mistake bool) {
 // and doctor shows them. Mistakes are about ignored input that the user probably relies on.
 func (s *Settings) Report() (mistakes, notes []string) {
 	mistakes = slices.Clone(s.mistakes)
-	for _, d := range dependents {
+	for _, d := range dependentFlags {
 		if names := s.changed(d.flags); len(names) > 0 && !d.used(s.Config) {
 			mistakes = append(mistakes, Ignoring(names, d.why))
 		}
@@ -73,20 +73,20 @@ var restrictions = []string{
 	"client-transport-security", "peer-transport-security", // sections of the file
 }
 
-// origins are the settings that decide where an empty member gets its cluster or its data. An empty member does
+// bootstrapSettings are the settings that decide where an empty member gets its cluster or its data. An empty member does
 // not start if it would ignore one, because it could form a second cluster or restore another state.
-var origins = []string{
+var bootstrapSettings = []string{
 	"cluster-size", "discovery", "discovery-dns", "discovery-exec", "discovery-srv", "discovery-token",
 	"initial-cluster", "initial-cluster-state", "join-token-file",
 	"restore-from", "restore-to", "restore-incarnation", "restore-copy", "restore-dry-run",
 }
 
-// checkOrigin refuses to start an empty member that would ignore one of origins.
-func (s *Settings) checkOrigin() error {
-	if s.lostOrigin == "" || hasData(s.Config.WithDefaults().DataDir) {
+// checkIgnoredBootstrap refuses to start an empty member that would ignore one of origins.
+func (s *Settings) checkIgnoredBootstrap() error {
+	if s.ignoredBootstrap == "" || hasData(s.Config.WithDefaults().DataDir) {
 		return nil
 	}
-	return fmt.Errorf("the data directory is empty, and a setting that chooses its cluster or data would be ignored: %s", s.lostOrigin)
+	return fmt.Errorf("the data directory is empty, and a setting that chooses its cluster or data would be ignored: %s", s.ignoredBootstrap)
 }
 
 // hasData reports whether a directory has the files of a member of conclave or etcd.
@@ -102,24 +102,24 @@ func (s *Settings) ignoreUnknown(name, value, text string, mistake bool) {
 	resembles := func(flag string) bool { return typed.Misspells(name, flag) }
 
 	switch {
-	case requestsNothing(value):
+	case isOffValue(value):
 		s.ignore(text, mistake)
 	case resembles("root-password"), resembles("root-password-file"):
-		s.refuse(fmt.Errorf("%s: unknown setting; for the password of root, set the variable %s", name, rootPassword))
+		s.refuse(fmt.Errorf("%s: unknown setting; for the password of root, set the variable %s", name, rootPasswordVariable))
 	case resembles("backup-encrypt"), resembles("backup-encryption"), resembles("backup-encrypted-to"):
 		s.unknownRestrictions = append(s.unknownRestrictions, unknownRestriction{"backup-encrypt-to", value, text})
 	case slices.ContainsFunc(restrictions, resembles):
 		flag := restrictions[slices.IndexFunc(restrictions, resembles)]
 		s.unknownRestrictions = append(s.unknownRestrictions, unknownRestriction{flag, value, text})
-	case slices.ContainsFunc(origins, resembles), resembles("data-dir") && hasData(value):
-		s.lostOrigin = strings.Replace(text, "ignoring ", "", 1)
+	case slices.ContainsFunc(bootstrapSettings, resembles), resembles("data-dir") && hasData(value):
+		s.ignoredBootstrap = strings.Replace(text, "ignoring ", "", 1)
 		s.ignore(text, mistake)
 	default:
 		s.ignore(text, mistake)
 	}
 }
 
-func requestsNothing(value string) bool {
+func isOffValue(value string) bool {
 	return slices.Contains([]string{"", "false", "null", "~"}, strings.ToLower(value))
 }
 
@@ -128,9 +128,9 @@ func (s *Settings) reportShadowed(file string, flags []Given, environ []string) 
 	var ignored, shared []string // shared are also for client commands
 	add := func(name, spelled, value string) {
 		isDefault := sameEffect(name, value, daemon.NewConfig()) || value == daemon.DefaultClusterSecretFile || value == "*"
-		isOrigin := (slices.Contains(origins, name) && name != "initial-cluster-state") || (name == "data-dir" && hasData(value))
+		isOrigin := (slices.Contains(bootstrapSettings, name) && name != "initial-cluster-state") || (name == "data-dir" && hasData(value))
 		if isOrigin && !isDefault && s.given[name] == "" {
-			s.lostOrigin = fmt.Sprintf("with --config-file, the server reads no other flags or variables; move %s into %s", spelled, file)
+			s.ignoredBootstrap = fmt.Sprintf("with --config-file, the server reads no other flags or variables; move %s into %s", spelled, file)
 		}
 
 		switch {
@@ -175,9 +175,9 @@ func isClientFlag(name string) bool {
 	return false
 }
 
-// dependents are the flags that only have an effect together with other settings, and that the
+// dependentFlags are the flags that only have an effect together with other settings, and that the
 // server accepts without those.
-var dependents = []struct {
+var dependentFlags = []struct {
 	flags []string
 	used  func(daemon.Config) bool
 	why   string

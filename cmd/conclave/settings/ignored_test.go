@@ -63,7 +63,7 @@ func TestSettings_report(t *testing.T) {
 
 func TestDependents_areFlags(t *testing.T) {
 	t.Parallel()
-	for _, d := range dependents {
+	for _, d := range dependentFlags {
 		for _, name := range d.flags {
 			if !Known(name) {
 				t.Errorf("there is no flag --%s", name)

@@ -26,7 +26,7 @@ func integrityFlags() []Flag {
 		durationFlag("compact-hash-check-time", "interval between checks for a new compaction, after which the members' hashes are compared", compactCheckInterval),
 		{Name: "experimental-enable-lease-checkpoint", Boolean: true, Usage: "same as --feature-gates=LeaseCheckpoint=...", set: setGate("LeaseCheckpoint")},
 		{Name: "experimental-enable-lease-checkpoint-persist", Boolean: true, Usage: "same as --feature-gates=LeaseCheckpointPersist=...", set: setGate("LeaseCheckpointPersist")},
-		{Name: "experimental-set-member-localaddr", Boolean: true, meaningless: true, Usage: "same as --feature-gates=SetMemberLocalAddr=...", set: setGate("SetMemberLocalAddr")},
+		{Name: "experimental-set-member-localaddr", Boolean: true, noop: true, Usage: "same as --feature-gates=SetMemberLocalAddr=...", set: setGate("SetMemberLocalAddr")},
 		boolFlag("experimental-initial-corrupt-check", "same as --feature-gates=InitialCorruptCheck=...", initialCheck),
 		boolFlag("experimental-compact-hash-check-enabled", "same as --feature-gates=CompactHashCheck=...", compactCheck),
 	}
@@ -52,7 +52,7 @@ func setGates(c *daemon.Config, list string) error {
 			c.InitialCorruptCheck = on
 		case name == "CompactHashCheck" && err == nil:
 			c.CompactHashCheck = on
-		case !slices.Contains(append([]string{"InitialCorruptCheck", "CompactHashCheck"}, idleGates...), name):
+		case !slices.Contains(append([]string{"InitialCorruptCheck", "CompactHashCheck"}, noopGates...), name):
 			return fmt.Errorf("unrecognized feature gate: %s", name)
 		case err != nil:
 			return errors.New("use " + name + "=true or " + name + "=false")

@@ -10,35 +10,35 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/version"
 )
 
-// refusedFlag is an etcd flag that conclave does not support. A value that disables the feature is accepted with
+// unsupportedFlag is an etcd flag that conclave does not support. A value that disables the feature is accepted with
 // a warning, so that files which list etcd's defaults work. Any other value is rejected, because a host that was
 // meant to be a proxy would become a member.
-type refusedFlag struct {
-	name    string
-	accept  []string // values that disable the feature; "" is always accepted
-	instead string   // the remedy, for the error message
+type unsupportedFlag struct {
+	name   string
+	accept []string // values that disable the feature; "" is always accepted
+	hint   string   // the remedy, for the error message
 }
 
 // flag returns a Flag whose setter rejects the unsupported values.
-func (r refusedFlag) flag() Flag {
-	return Flag{Name: r.name, meaningless: true, set: func(_ *daemon.Config, s string) error {
+func (r unsupportedFlag) flag() Flag {
+	return Flag{Name: r.name, noop: true, set: func(_ *daemon.Config, s string) error {
 		if s == "" || slices.Contains(r.accept, s) {
 			return nil
 		}
-		return &notSupported{fmt.Sprintf("--%s=%s is not supported by conclave %s: %s", r.name, s, version.Conclave, cmp.Or(r.instead, "remove it"))}
+		return &unsupportedError{fmt.Sprintf("--%s=%s is not supported by conclave %s: %s", r.name, s, version.Conclave, cmp.Or(r.hint, "remove it"))}
 	}}
 }
 
-// meaninglessWarning returns a single warning for all flags that were accepted but have no effect.
-func meaninglessWarning(names []string) string {
+// noopWarning returns a single warning for all flags that were accepted but have no effect.
+func noopWarning(names []string) string {
 	slices.Sort(names)
 	return "these etcd settings have no effect in conclave: --" + strings.Join(slices.Compact(names), ", --")
 }
 
-// notSupported is an error that already names the flag.
-type notSupported struct{ text string }
+// unsupportedError is an error that already names the flag.
+type unsupportedError struct{ text string }
 
-func (e *notSupported) Error() string { return e.text }
+func (e *unsupportedError) Error() string { return e.text }
 
 // ignoredFlags are the flags etcd accepts and ignores.
 var ignoredFlags = []string{
@@ -47,10 +47,10 @@ var ignoredFlags = []string{
 	"retry-interval", "snapshot", "v", "vv", "test.coverprofile", "test.outputdir",
 }
 
-// refusedFlags are the flags of etcd 3.4 to 3.7 that are neither in Flags nor in idleFlags.
-var refusedFlags = []refusedFlag{
-	{name: "proxy", accept: []string{"off"}, instead: "proxy mode is not available, as in etcd 3.6; configure clients with the endpoints of all members"},
-	{name: "discovery-fallback", accept: []string{"exit"}, instead: "there is no proxy mode to fall back to, as in etcd 3.7; remove the flag"},
+// unsupportedFlags are the flags of etcd 3.4 to 3.7 that are neither in Flags nor in noopFlags.
+var unsupportedFlags = []unsupportedFlag{
+	{name: "proxy", accept: []string{"off"}, hint: "proxy mode is not available, as in etcd 3.6; configure clients with the endpoints of all members"},
+	{name: "discovery-fallback", accept: []string{"exit"}, hint: "there is no proxy mode to fall back to, as in etcd 3.7; remove the flag"},
 }
 
 // experimentalPrefix began the names of flags that etcd 3.7 has without it.

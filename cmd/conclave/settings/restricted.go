@@ -58,9 +58,9 @@ func requiresCertificates(files daemon.TLSFiles, listen daemon.URLs) bool {
 	return usesTLS && files.TrustedCAFile != ""
 }
 
-// meantInSection returns the flag that an unknown key of a security section stands for, or else the section.
+// intendedFlag returns the flag that an unknown key of a security section stands for, or else the section.
 // Old samples have ca-file, and the names of the peer flags.
-func meantInSection(section, key string) string {
+func intendedFlag(section, key string) string {
 	key = strings.ToLower(strings.ReplaceAll(key, "_", "-"))
 	if strings.HasPrefix(section, "peer-") {
 		key = strings.TrimPrefix(key, "peer-")

@@ -25,7 +25,7 @@ var serverPrefixes = []string{"CONCLAVE_", "ETCD_"}
 
 // serverExempt are variables with such a prefix that no flag belongs to:
 // switches etcd reads elsewhere, and those of readBitnami.
-var serverExempt = []string{"ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY", rootPassword, rootPassword + "_FILE"}
+var serverExempt = []string{"ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY", rootPasswordVariable, rootPasswordVariable + "_FILE"}
 
 // Settings is a Config while flags, variables and file are read into it, with the messages
 // about them that are logged once there is a logger.
@@ -41,14 +41,14 @@ type Settings struct {
 	DataLoss string
 	// mistakes are those of Warnings that are about ignored input that the user probably relies on.
 	mistakes []string
-	// meaningless are the flags given that change nothing.
-	meaningless []string
+	// noopFlags are the flags given that change nothing.
+	noopFlags []string
 	// refusals are the reasons why a member must not start with this input.
 	refusals []error
 	// unknownRestrictions wait for checkRestrictions, which needs all other settings.
 	unknownRestrictions []unknownRestriction
-	// lostOrigin describes one of origins that is ignored.
-	lostOrigin string
+	// ignoredBootstrap describes one of origins that is ignored.
+	ignoredBootstrap string
 }
 
 // New reads flags and environment variables, or the configuration file if one is named. environ
@@ -75,12 +75,12 @@ func Read(flags []Given, environ []string, defaults Defaults) *Settings {
 	s.checkRestrictions()
 	s.readBitnami(environ, file != "")
 	s.refuse(s.chooseDirectory(defaults))
-	s.refuse(s.checkOrigin())
+	s.refuse(s.checkIgnoredBootstrap())
 	s.refuse(s.checkV2(environ))
 	s.adjust()
 
-	if len(s.meaningless) > 0 {
-		s.ignore(meaninglessWarning(s.meaningless), false)
+	if len(s.noopFlags) > 0 {
+		s.ignore(noopWarning(s.noopFlags), false)
 	}
 	return s
 }
@@ -162,7 +162,7 @@ func (s *Settings) set(flag Flag, value string) error {
 		return errors.New("it contains " + textfile.Advice(odd))
 	}
 	if flag.ignores != nil && flag.ignores(value) {
-		s.meaningless = append(s.meaningless, flag.Name+"="+value)
+		s.noopFlags = append(s.noopFlags, flag.Name+"="+value)
 		return nil
 	}
 	if flag.set == nil {
@@ -175,16 +175,16 @@ func (s *Settings) set(flag Flag, value string) error {
 		return err
 	}
 
-	if flag.meaningless && value != "" {
-		s.meaningless = append(s.meaningless, flag.Name)
+	if flag.noop && value != "" {
+		s.noopFlags = append(s.noopFlags, flag.Name)
 	}
-	s.meaningless = append(s.meaningless, idleParts(flag.Name, value)...)
+	s.noopFlags = append(s.noopFlags, noopEntries(flag.Name, value)...)
 	return nil
 }
 
 // flagError returns the error for a flag's value in the words of Go's flag package, as in etcd.
 func flagError(flag Flag, value string, err error) error {
-	if ns, ok := errors.AsType[*notSupported](err); ok {
+	if ns, ok := errors.AsType[*unsupportedError](err); ok {
 		return ns
 	}
 	if flag.Boolean {
@@ -254,7 +254,7 @@ func (s *Settings) readVariable(environ []string, name string) error {
 
 	flag, _ := Named(name)
 	if err := s.set(flag, value); err != nil {
-		if ns, ok := errors.AsType[*notSupported](err); ok {
+		if ns, ok := errors.AsType[*unsupportedError](err); ok {
 			return fmt.Errorf("%s: %w", key, ns)
 		}
 		return fmt.Errorf("invalid value %q for %s: %w", daemon.HideUsers(value), key, err)
@@ -288,10 +288,10 @@ func (s *Settings) warnUnknown(environ []string) {
 // Taken returns the names of all flags of the server form.
 func Taken() []string {
 	out := Names()
-	for _, f := range idleFlags {
+	for _, f := range noopFlags {
 		out = append(out, f.Name)
 	}
-	for _, r := range refusedFlags {
+	for _, r := range unsupportedFlags {
 		out = append(out, r.name)
 	}
 	for _, name := range experimentalFlags {

@@ -229,7 +229,7 @@ func TestServerSettings_unknownKeys(t *testing.T) {
 
 // Spelling out etcd's defaults asks for nothing and is accepted.
 func TestRefusedFlags_defaultsAccepted(t *testing.T) {
-	for _, r := range refusedFlags {
+	for _, r := range unsupportedFlags {
 		flag, _ := Named(r.name)
 		for _, value := range append(r.accept, "") {
 			s := &Settings{given: map[string]string{}}
@@ -252,11 +252,11 @@ func TestRefusedFlags_documented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, r := range refusedFlags {
+	for _, r := range unsupportedFlags {
 		if !strings.Contains(string(page), "`--"+r.name+"`") {
 			t.Errorf("docs/reference/settings.md says nothing about --%s", r.name)
 		}
-		if flag, ok := Named(r.name); !ok || !flag.meaningless {
+		if flag, ok := Named(r.name); !ok || !flag.noop {
 			t.Errorf("--%s is honoured, too", r.name)
 		}
 	}

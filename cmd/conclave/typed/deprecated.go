@@ -5,7 +5,7 @@ import "github.com/conclave-kv/conclave/internal/base/textfile"
 // IsOdd reports whether a character was probably pasted by accident.
 //
 // Deprecated: use FindOdd.
-func IsOdd(r rune) bool { return textfile.IsOdd(r) }
+func IsOdd(r rune) bool { return textfile.IsTypographic(r) }
 
 // Advice names such a character and says what to type instead.
 //

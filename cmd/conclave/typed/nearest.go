@@ -36,14 +36,14 @@ var UtlWords = map[string]string{
 	"migrate": "it starts directly on the data directory of a stopped etcd 3.4 to 3.7",
 }
 
-// maxNearWord is the length in bytes of the longest word to find a suggestion for. Longer ones are not typos, and
+// maxSuggestLen is the length in bytes of the longest word to find a suggestion for. Longer ones are not typos, and
 // the search is quadratic.
-const maxNearWord = 64
+const maxSuggestLen = 64
 
 // DidYouMean returns a hint that names the candidate nearest to word, or "".
 // prefix stands before the candidate ("--" for flags).
 func DidYouMean(word, prefix string, candidates []string) string {
-	if len(word) > maxNearWord {
+	if len(word) > maxSuggestLen {
 		return ""
 	}
 
@@ -71,7 +71,7 @@ func DidYouMean(word, prefix string, candidates []string) string {
 
 // Misspells reports whether word is name, with at most one typo.
 func Misspells(word, name string) bool {
-	return len(word) <= maxNearWord && editDistance(word, name) <= 1
+	return len(word) <= maxSuggestLen && editDistance(word, name) <= 1
 }
 
 // editDistance counts the insertions, deletions, replacements and swaps of

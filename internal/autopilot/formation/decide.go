@@ -32,7 +32,7 @@ type Plan []Ticket
 // Equal reports whether both plans have the same tickets.
 func (p Plan) Equal(o Plan) bool { return slices.EqualFunc(p, o, Ticket.equal) }
 
-func (p Plan) has(t Ticket) bool { return slices.ContainsFunc(p, t.equal) }
+func (p Plan) contains(t Ticket) bool { return slices.ContainsFunc(p, t.equal) }
 
 // Phase says whether a host can form a cluster.
 type Phase string
@@ -74,9 +74,9 @@ func (s Status) rulesOut(p Plan, t Ticket) bool {
 type View struct {
 	// Hosts have responded. The asking host is not among them, and no host appears twice.
 	Hosts []Status
-	// Silent addresses accept no connection. SilenceLasted says that this has been so for a while.
-	Silent        []string
-	SilenceLasted bool
+	// Unreachable addresses accept no connection. GraceExpired says that this has been so for a while.
+	Unreachable  []string
+	GraceExpired bool
 	// Unknown addresses accept connections, but send no status. Each is followed by the error.
 	Unknown []string
 }
@@ -86,12 +86,12 @@ type Action int
 
 // The actions. Record.Apply must have stored them before the host publishes its status again.
 const (
-	Wait     Action = iota // propose Decision.Plan, and ask again
-	Consent                // consent to Decision.Plan
-	Release                // give up the plan, and take a new ticket
-	Found                  // start as a founding member of the plan
-	Join                   // never form a cluster: join the one that exists
-	Withdraw               // never start as a member of the plan, and only join until the plan is void
+	Wait      Action = iota // propose Decision.Plan, and ask again
+	Consent                 // consent to Decision.Plan
+	Release                 // give up the plan, and take a new ticket
+	Bootstrap               // start as a founding member of the plan
+	Join                    // never form a cluster: join the one that exists
+	Withdraw                // never start as a member of the plan, and only join until the plan is void
 )
 
 // Decision is the result of Decide.
@@ -117,18 +117,18 @@ func Decide(self Status, v View) Decision {
 	case shouldWithdraw(self, v.Hosts):
 		return Decision{Action: Withdraw, Reason: reasonChanged}
 	case self.Consented:
-		return complete(self, v.Hosts)
+		return collectConsents(self, v.Hosts)
 	case slices.ContainsFunc(v.Hosts, self.awaitedToWithdraw): // without this host's consent, nobody has started
 		return Decision{Action: Release, Reason: reasonChanged}
 	}
 
-	if reason := obstacle(self, v); reason != "" {
+	if reason := blockingReason(self, v); reason != "" {
 		return Decision{Reason: reason}
 	}
 
 	var consentedElsewhere *Status
 	for i, h := range v.Hosts {
-		if h.Consented && h.Plan.has(self.Ticket) {
+		if h.Consented && h.Plan.contains(self.Ticket) {
 			return Decision{Action: Consent, Plan: h.Plan}
 		} else if h.Consented {
 			consentedElsewhere = &v.Hosts[i]
@@ -141,9 +141,9 @@ func Decide(self Status, v View) Decision {
 	return propose(self, v.Hosts)
 }
 
-// obstacle returns why a host must not consent to any plan: a cluster may exist, or the hosts are
+// blockingReason returns why a host must not consent to any plan: a cluster may exist, or the hosts are
 // configured differently.
-func obstacle(self Status, v View) string {
+func blockingReason(self Status, v View) string {
 	if len(v.Unknown) > 0 {
 		return unknownReason(v)
 	}
@@ -165,11 +165,11 @@ func obstacle(self Status, v View) string {
 		names[h.Name] = true
 	}
 
-	silent := strings.Join(v.Silent, ", ")
+	silent := strings.Join(v.Unreachable, ", ")
 	switch {
-	case len(v.Silent) > self.Size/2:
+	case len(v.Unreachable) > self.Size/2:
 		return fmt.Sprintf("%s do not respond, and could be the quorum of a cluster; start them or, only if those hosts no longer exist, remove them from discovery", silent)
-	case len(v.Silent) > 0 && !v.SilenceLasted:
+	case len(v.Unreachable) > 0 && !v.GraceExpired:
 		return fmt.Sprintf("%d of %d hosts are present; no response from %s", len(v.Hosts)+1, self.Size, silent)
 	}
 	return ""
@@ -197,26 +197,26 @@ func propose(self Status, hosts []Status) Decision {
 		plan = append(plan, h.Ticket)
 	}
 
-	if !plan.has(self.Ticket) {
+	if !plan.contains(self.Ticket) {
 		return wait("%d other hosts are about to form the cluster", self.Size)
 	}
 	for _, h := range hosts {
-		if plan.has(h.Ticket) && !h.Plan.Equal(plan) {
+		if plan.contains(h.Ticket) && !h.Plan.Equal(plan) {
 			return Decision{Plan: plan, Reason: fmt.Sprintf("%s has not discovered the same hosts yet", h.Label())}
 		}
 	}
 	return Decision{Action: Consent, Plan: plan}
 }
 
-// complete collects the consents to the host's plan.
-func complete(self Status, hosts []Status) Decision {
+// collectConsents collects the consents to the host's plan.
+func collectConsents(self Status, hosts []Status) Decision {
 	var missing []string
 	for _, t := range self.Plan {
 		h := self.Plan.holder(t, hosts)
 		switch consents := h.consentsTo(self.Plan); {
 		case t.equal(self.Ticket):
 		case consents && h.Phase == Member: // it has seen all consents
-			return Decision{Action: Found, Plan: self.Plan}
+			return Decision{Action: Bootstrap, Plan: self.Plan}
 		case consents:
 		case h.rulesOut(self.Plan, t):
 			return Decision{Action: Release, Reason: t.Label() + " has consented to another plan"}
@@ -228,5 +228,5 @@ func complete(self Status, hosts []Status) Decision {
 	if len(missing) > 0 {
 		return wait("this host has consented to form a cluster, and needs the consent of %s", strings.Join(missing, " and "))
 	}
-	return Decision{Action: Found, Plan: self.Plan}
+	return Decision{Action: Bootstrap, Plan: self.Plan}
 }

@@ -5,15 +5,15 @@ import "slices"
 // This file has the behavior of version 0.4.0, for the simulation. It shares only obstacle and propose with
 // the current version.
 
-// releasedResume is Record.Resume. The host always stores the result, without the fields that it does not know.
-func releasedResume(r Record, instance, name string, peerURLs []string) Record {
+// legacyResume is Record.Resume. The host always stores the result, without the fields that it does not know.
+func legacyResume(r Record, instance, name string, peerURLs []string) Record {
 	if r.Instance != "" && r.Name == name && slices.Equal(r.PeerURLs, peerURLs) {
 		return Record{Ticket: r.Ticket, Consent: r.Consent, Joining: r.Joining}
 	}
 	return Record{Ticket: Ticket{Instance: instance, Name: name, PeerURLs: peerURLs}, Joining: r.Joining || r.Consent != nil}
 }
 
-func releasedApply(r Record, d Decision) (_ Record, changed bool) {
+func legacyApply(r Record, d Decision) (_ Record, changed bool) {
 	switch {
 	case d.Action == Consent:
 		r.Consent = d.Plan
@@ -29,17 +29,17 @@ func releasedApply(r Record, d Decision) (_ Record, changed bool) {
 	return r, true
 }
 
-func releasedDecide(self Status, v View) Decision {
+func legacyDecide(self Status, v View) Decision {
 	switch {
 	case slices.ContainsFunc(v.Hosts, func(h Status) bool { return h.Formed }):
 		return Decision{Action: Join}
 	case self.Consented:
-		return releasedComplete(self, v.Hosts)
-	case self.Phase == Joining, obstacle(self, v) != "":
+		return legacyCollectConsents(self, v.Hosts)
+	case self.Phase == Joining, blockingReason(self, v) != "":
 		return Decision{}
 	}
 	for _, h := range v.Hosts {
-		if h.Consented && h.Plan.has(self.Ticket) {
+		if h.Consented && h.Plan.contains(self.Ticket) {
 			return Decision{Action: Consent, Plan: h.Plan}
 		}
 	}
@@ -49,10 +49,10 @@ func releasedDecide(self Status, v View) Decision {
 	return propose(self, v.Hosts)
 }
 
-// releasedComplete decides for a host that has consented to a plan. It forms the cluster if all hosts of the plan have
+// legacyCollectConsents decides for a host that has consented to a plan. It forms the cluster if all hosts of the plan have
 // consented, or one is already a member. It releases its consent if a host has moved on to another round or plan.
-func releasedComplete(self Status, hosts []Status) Decision {
-	d := Decision{Action: Found, Plan: self.Plan}
+func legacyCollectConsents(self Status, hosts []Status) Decision {
+	d := Decision{Action: Bootstrap, Plan: self.Plan}
 	for _, t := range self.Plan {
 		var h Status
 		if i := slices.IndexFunc(hosts, func(h Status) bool { return h.Instance == t.Instance }); i >= 0 {
@@ -62,7 +62,7 @@ func releasedComplete(self Status, hosts []Status) Decision {
 		switch consents := h.Consented && h.Plan.Equal(self.Plan); {
 		case t.equal(self.Ticket):
 		case consents && h.Phase == Member:
-			return Decision{Action: Found, Plan: self.Plan}
+			return Decision{Action: Bootstrap, Plan: self.Plan}
 		case consents:
 		case h.Round > t.Round, h.Round == t.Round && h.Consented:
 			return Decision{Action: Release}

@@ -28,7 +28,7 @@ func TestSimulation(t *testing.T) {
 	counts := map[string]int{}
 	for i := range *simSchedules {
 		seed := *simFirst + i
-		w := &world{t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), counts: counts}
+		w := &simulation{t: t, seed: seed, rand: rand.New(rand.NewPCG(seed, 0)), counts: counts}
 		w.run()
 	}
 
@@ -49,8 +49,8 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-// world is the state of one random schedule of host steps and faults.
-type world struct {
+// simulation is the state of one random schedule of host steps and faults.
+type simulation struct {
 	t      *testing.T
 	seed   uint64
 	rand   *rand.Rand
@@ -60,43 +60,43 @@ type world struct {
 	hosts               []*simHost
 	// faulty: hosts crash at writes. failing: no founder gets as far as creating its member.
 	faulty, failing bool
-	founded         Plan
-	givenUp         []Plan
+	formedPlan      Plan
+	abandoned       []Plan
 }
 
 type simHost struct {
-	address  string
-	released bool // it runs 0.4.0
-	// silent: nobody reaches it. hidden: discovery does not list it.
-	silent, hidden bool
+	address string
+	legacy  bool // it runs 0.4.0
+	// unreachable: nobody reaches it. hidden: discovery does not list it.
+	unreachable, unlisted bool
 
-	file     []byte // its Record
-	member   bool
-	promised Plan // for the checks: the last consent in its file
-	*process      // nil while it is down
+	file        []byte // its Record
+	member      bool
+	lastConsent Plan // for the checks: the last consent in its file
+	*process         // nil while it is down
 }
 
 // process is the state that a host loses in a crash.
 type process struct {
 	record   Record
 	proposal Plan
-	founder  bool // it has decided Found
-	unasked  []*simHost
+	founder  bool // it has decided Bootstrap
+	pending  []*simHost
 	view     View
 }
 
-func (w *world) run() {
+func (w *simulation) run() {
 	w.size = []int{1, 2, 3, 3, 3, 3, 4, 5}[w.rand.IntN(8)]
 	w.disks = w.size + w.rand.IntN(w.size)
 	// A correctable schedule loses no data and runs no old version, so it must form a cluster once the faults stop.
 	correctable := w.oneIn(3)
 	for range w.disks {
-		w.hosts = append(w.hosts, &simHost{address: w.newID(), released: !correctable && w.oneIn(12)})
+		w.hosts = append(w.hosts, &simHost{address: w.newID(), legacy: !correctable && w.oneIn(12)})
 	}
 
-	faults := []func(*simHost){w.move, w.exchange, w.moveAll, w.crash, w.silence, w.hide, w.heal, w.heal}
+	faults := []func(*simHost){w.move, w.swapAddresses, w.moveAll, w.crash, w.isolate, w.hide, w.heal, w.heal}
 	if !correctable {
-		faults = append(faults, w.empty, w.deleteMembers, w.switchVersion)
+		faults = append(faults, w.wipeDisk, w.deleteMembers, w.switchVersion)
 	}
 
 	w.faulty = true
@@ -109,7 +109,7 @@ func (w *world) run() {
 		faults[w.rand.IntN(len(faults))](w.anyHost())
 	}
 
-	w.correct()
+	w.converge()
 	if !correctable {
 		return
 	}
@@ -119,8 +119,8 @@ func (w *world) run() {
 	w.counts["corrected attempt"]++
 }
 
-// correct ends all faults, restarts some hosts, and runs until a cluster has formed or should have.
-func (w *world) correct() {
+// converge ends all faults, restarts some hosts, and runs until a cluster has formed or should have.
+func (w *simulation) converge() {
 	w.faulty = false
 	w.failing = false
 	w.heal(nil)
@@ -136,9 +136,9 @@ func (w *world) correct() {
 	}
 }
 
-func (w *world) formed() bool { return w.majority(func(h *simHost) bool { return h.member }) }
+func (w *simulation) formed() bool { return w.majority(func(h *simHost) bool { return h.member }) }
 
-func (w *world) majority(match func(*simHost) bool) bool {
+func (w *simulation) majority(match func(*simHost) bool) bool {
 	n := 0
 	for _, h := range w.hosts {
 		if match(h) {
@@ -148,20 +148,20 @@ func (w *world) majority(match func(*simHost) bool) bool {
 	return 2*n > w.size
 }
 
-func (w *world) step(h *simHost) {
+func (w *simulation) step(h *simHost) {
 	switch {
 	case h.process == nil:
 		w.start(h)
 	case h.member:
-	case len(h.unasked) > 0:
-		w.ask(h, h.unasked[0])
-		h.unasked = h.unasked[1:]
+	case len(h.pending) > 0:
+		w.queryPeer(h, h.pending[0])
+		h.pending = h.pending[1:]
 	default:
 		w.decide(h)
 	}
 }
 
-func (w *world) start(h *simHost) {
+func (w *simulation) start(h *simHost) {
 	var old Record
 	if h.file != nil {
 		if err := json.Unmarshal(h.file, &old); err != nil {
@@ -175,8 +175,8 @@ func (w *world) start(h *simHost) {
 	}
 
 	resume := Record.Resume
-	if h.released {
-		resume = releasedResume
+	if h.legacy {
+		resume = legacyResume
 		w.countIf(old.Abandoned != nil, "0.4.0 after a withdrawal")
 		w.countIf(old.Revocable, "0.4.0 after a revocable consent")
 	}
@@ -185,17 +185,17 @@ func (w *world) start(h *simHost) {
 	w.store(h, resume(old, w.newID(), h.address, []string{h.address}), "resume")
 }
 
-func (w *world) beginRound(h *simHost) {
-	h.view = View{SilenceLasted: true}
-	h.unasked = slices.DeleteFunc(slices.Clone(w.hosts), func(o *simHost) bool { return o == h })
-	w.rand.Shuffle(len(h.unasked), func(i, j int) { h.unasked[i], h.unasked[j] = h.unasked[j], h.unasked[i] })
+func (w *simulation) beginRound(h *simHost) {
+	h.view = View{GraceExpired: true}
+	h.pending = slices.DeleteFunc(slices.Clone(w.hosts), func(o *simHost) bool { return o == h })
+	w.rand.Shuffle(len(h.pending), func(i, j int) { h.pending[i], h.pending[j] = h.pending[j], h.pending[i] })
 }
 
-func (w *world) ask(h, peer *simHost) {
+func (w *simulation) queryPeer(h, peer *simHost) {
 	switch {
-	case peer.hidden != h.hidden: // discovery shows the hidden hosts only to each other
-	case peer.silent || peer.process == nil:
-		h.view.Silent = append(h.view.Silent, peer.address)
+	case peer.unlisted != h.unlisted: // discovery shows the hidden hosts only to each other
+	case peer.unreachable || peer.process == nil:
+		h.view.Unreachable = append(h.view.Unreachable, peer.address)
 	case peer.founder:
 		r := peer.record
 		h.view.Hosts = append(h.view.Hosts, Status{
@@ -209,22 +209,22 @@ func (w *world) ask(h, peer *simHost) {
 
 var actionNames = map[Action]string{Consent: "consent", Release: "release", Join: "join", Withdraw: "withdrawal"}
 
-func (w *world) decide(h *simHost) {
+func (w *simulation) decide(h *simHost) {
 	decide := Decide
 	apply := Record.Apply
-	if h.released {
-		decide = releasedDecide
-		apply = releasedApply
+	if h.legacy {
+		decide = legacyDecide
+		apply = legacyApply
 	}
 
 	self := h.record.Status(w.size, h.proposal)
 	d := decide(self, h.view)
 	w.beginRound(h)
 
-	w.countIf(self.Withdrawing() && self.Plan.Equal(w.founded), "withdrawn beside a member")
+	w.countIf(self.Withdrawing() && self.Plan.Equal(w.formedPlan), "withdrawn beside a member")
 	if d.Action == Release && (self.Consented || self.Withdrawing()) {
 		w.countIf(self.Withdrawing(), "plan is void")
-		w.givenUp = append(w.givenUp, self.Plan)
+		w.abandoned = append(w.abandoned, self.Plan)
 	}
 
 	h.proposal = d.Plan
@@ -233,38 +233,38 @@ func (w *world) decide(h *simHost) {
 		w.countIf(h.founder && d.Action == Withdraw, "founder gives up")
 		h.founder = false
 		w.store(h, next, actionNames[d.Action])
-	case d.Action == Found && h.founder:
+	case d.Action == Bootstrap && h.founder:
 		w.createMember(h, d.Plan)
-	case d.Action == Found:
+	case d.Action == Bootstrap:
 		h.founder = true
 	}
 
-	if slices.ContainsFunc(w.givenUp, w.founded.Equal) {
+	if slices.ContainsFunc(w.abandoned, w.formedPlan.Equal) {
 		w.failf("a host has given up a plan that has a member")
 	}
 }
 
 // createMember ends the first start, if a majority of the plan has got that far.
-func (w *world) createMember(h *simHost, plan Plan) {
+func (w *simulation) createMember(h *simHost, plan Plan) {
 	agrees := func(o *simHost) bool { return o.process != nil && o.founder && o.record.Consent.Equal(plan) }
 	if w.failing || !w.majority(agrees) {
 		return
 	}
-	if !h.released && !w.store(h, h.record.Commit(), "commit") {
+	if !h.legacy && !w.store(h, h.record.Commit(), "commit") {
 		return
 	}
 
-	if w.founded != nil && !w.founded.Equal(plan) {
-		w.failf("two clusters: %v and %v", w.founded, plan)
+	if w.formedPlan != nil && !w.formedPlan.Equal(plan) {
+		w.failf("two clusters: %v and %v", w.formedPlan, plan)
 	}
-	w.founded = plan
+	w.formedPlan = plan
 	h.member = true
-	w.countIf(h.released, "member of 0.4.0")
-	w.countIf(len(w.givenUp) > 0, "member after a plan was given up")
+	w.countIf(h.legacy, "member of 0.4.0")
+	w.countIf(len(w.abandoned) > 0, "member after a plan was given up")
 }
 
 // store writes a record, and reports whether the host has survived that.
-func (w *world) store(h *simHost, r Record, event string) bool {
+func (w *simulation) store(h *simHost, r Record, event string) bool {
 	if w.crashes(h, "before "+event) {
 		return false
 	}
@@ -273,11 +273,11 @@ func (w *world) store(h *simHost, r Record, event string) bool {
 		w.failf("%v", err)
 	}
 
-	if r.Consent != nil && !r.Consent.Equal(h.promised) {
-		if h.promised != nil && !slices.ContainsFunc(w.givenUp, h.promised.Equal) {
+	if r.Consent != nil && !r.Consent.Equal(h.lastConsent) {
+		if h.lastConsent != nil && !slices.ContainsFunc(w.abandoned, h.lastConsent.Equal) {
 			w.failf("%s consents again, although its last plan may have a member", h.address)
 		}
-		h.promised = r.Consent
+		h.lastConsent = r.Consent
 	}
 
 	h.file = file
@@ -285,7 +285,7 @@ func (w *world) store(h *simHost, r Record, event string) bool {
 	return !w.crashes(h, "after "+event)
 }
 
-func (w *world) crashes(h *simHost, when string) bool {
+func (w *simulation) crashes(h *simHost, when string) bool {
 	if w.faulty && w.oneIn(10) {
 		w.counts["crash "+when]++
 		w.crash(h)
@@ -293,53 +293,53 @@ func (w *world) crashes(h *simHost, when string) bool {
 	return h.process == nil
 }
 
-func (w *world) crash(h *simHost)   { h.process = nil }
-func (w *world) silence(h *simHost) { h.silent = true }
+func (w *simulation) crash(h *simHost)   { h.process = nil }
+func (w *simulation) isolate(h *simHost) { h.unreachable = true }
 
-func (w *world) hide(*simHost) {
+func (w *simulation) hide(*simHost) {
 	for _, h := range w.hosts {
-		h.hidden = w.oneIn(3)
+		h.unlisted = w.oneIn(3)
 	}
 }
 
-func (w *world) heal(*simHost) {
+func (w *simulation) heal(*simHost) {
 	for _, h := range w.hosts {
-		h.silent = false
-		h.hidden = false
+		h.unreachable = false
+		h.unlisted = false
 	}
 }
 
-func (w *world) move(h *simHost) { h.process, h.address = nil, w.newID() }
+func (w *simulation) move(h *simHost) { h.process, h.address = nil, w.newID() }
 
-func (w *world) moveAll(*simHost) {
+func (w *simulation) moveAll(*simHost) {
 	for _, h := range w.hosts {
 		w.move(h)
 	}
 }
 
-// exchange stops two hosts and swaps their addresses.
-func (w *world) exchange(h *simHost) {
+// swapAddresses stops two hosts and swaps their addresses.
+func (w *simulation) swapAddresses(h *simHost) {
 	other := w.anyHost()
 	h.process, other.process = nil, nil
 	h.address, other.address = other.address, h.address
 }
 
-func (w *world) switchVersion(h *simHost) { h.process, h.released = nil, !h.released }
+func (w *simulation) switchVersion(h *simHost) { h.process, h.legacy = nil, !h.legacy }
 
-// empty wipes a host's disk, unless there would then have been enough disks for two disjoint clusters.
-func (w *world) empty(h *simHost) {
+// wipeDisk wipes a host's disk, unless there would then have been enough disks for two disjoint clusters.
+func (w *simulation) wipeDisk(h *simHost) {
 	if w.disks+1 < 2*w.size {
 		w.disks++
 		w.counts["emptied disk"]++
 		h.process = nil
 		h.file = nil
-		h.promised = nil
+		h.lastConsent = nil
 		h.member = false
 	}
 }
 
 // deleteMembers deletes the files of all members, but not their records.
-func (w *world) deleteMembers(*simHost) {
+func (w *simulation) deleteMembers(*simHost) {
 	for _, h := range w.hosts {
 		w.countIf(h.member, "deleted member")
 		h.process = nil
@@ -348,21 +348,21 @@ func (w *world) deleteMembers(*simHost) {
 }
 
 // newID returns a unique string. The strings do not sort by age.
-func (w *world) newID() string {
+func (w *simulation) newID() string {
 	w.serial++
 	return fmt.Sprintf("%d.%d", w.rand.IntN(10), w.serial)
 }
 
-func (w *world) anyHost() *simHost { return w.hosts[w.rand.IntN(len(w.hosts))] }
-func (w *world) oneIn(n int) bool  { return w.rand.IntN(n) == 0 }
+func (w *simulation) anyHost() *simHost { return w.hosts[w.rand.IntN(len(w.hosts))] }
+func (w *simulation) oneIn(n int) bool  { return w.rand.IntN(n) == 0 }
 
-func (w *world) countIf(occurred bool, event string) {
+func (w *simulation) countIf(occurred bool, event string) {
 	if occurred {
 		w.counts[event]++
 	}
 }
 
-func (w *world) failf(format string, args ...any) {
+func (w *simulation) failf(format string, args ...any) {
 	w.t.Helper()
 	for _, h := range w.hosts {
 		w.t.Logf("%s, member %t: %s", h.address, h.member, h.file)

@@ -24,7 +24,9 @@ func (s Status) Needs(other Status) bool {
 	return s.Consented || s.Withdrawing() || s.awaitedToWithdraw(other)
 }
 
-func (s Status) awaitedToWithdraw(by Status) bool { return by.Withdrawing() && by.Plan.has(s.Ticket) }
+func (s Status) awaitedToWithdraw(by Status) bool {
+	return by.Withdrawing() && by.Plan.contains(s.Ticket)
+}
 
 func (s Status) withdrew(t Ticket) bool {
 	return slices.ContainsFunc(s.Withdrawn, func(w Withdrawal) bool { return w.Instance == t.Instance && w.Round >= t.Round })

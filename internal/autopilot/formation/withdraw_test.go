@@ -28,7 +28,7 @@ func TestDecide_withdrawal(t *testing.T) {
 		want Action
 	}{
 		"all have withdrawn":         {a, hosts(b, c), Release},
-		"one is silent":              {a, View{Hosts: []Status{b}, Silent: []string{"c"}, SilenceLasted: true}, Wait},
+		"one is silent":              {a, View{Hosts: []Status{b}, Unreachable: []string{"c"}, GraceExpired: true}, Wait},
 		"one was emptied":            {a, hosts(b, movedTo(Record{}, 'c')), Wait},
 		"one has had a member":       {a, hosts(b, movedTo(revocable('c').Commit(), 'a')), Wait},
 		"one has not withdrawn yet":  {a, hosts(b, stays('c')), Wait},
@@ -38,12 +38,12 @@ func TestDecide_withdrawal(t *testing.T) {
 
 		"an unchanged host follows":     {stays('b'), hosts(a, stays('c')), Withdraw},
 		"unless a silent host needs it": {stays('b'), hosts(a), Wait},
-		"or a member needs it":          {stays('b'), hosts(a, founder), Found},
+		"or a member needs it":          {stays('b'), hosts(a, founder), Bootstrap},
 		"a final consent stays":         {consented('b', "abc"), hosts(a, c), Wait},
 		"an unused ticket is replaced":  {blank('b', "abc"), hosts(a), Release},
-		"nothing has changed":           {stays('a'), hosts(stays('b'), stays('c')), Found},
+		"nothing has changed":           {stays('a'), hosts(stays('b'), stays('c')), Bootstrap},
 		"the size was corrected":        {revocable('a').Status(5, nil), hosts(stays('b'), stays('c')), Withdraw},
-		"the size is unknown":           {revocable('a').Status(0, nil), hosts(stays('b'), stays('c')), Found},
+		"the size is unknown":           {revocable('a').Status(0, nil), hosts(stays('b'), stays('c')), Bootstrap},
 	} {
 		if d := Decide(tt.self, tt.view); d.Action != tt.want {
 			t.Errorf("%s: got %+v, want action %d", name, d, tt.want)

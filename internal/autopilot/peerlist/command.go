@@ -27,8 +27,8 @@ func Command(line string) List {
 		cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) } // the whole pipeline
 		cmd.WaitDelay = time.Second
 
-		stdout := &prefix{limit: maxOutput}
-		stderr := &prefix{limit: maxErrorText}
+		stdout := &limitedBuffer{limit: maxOutput}
+		stderr := &limitedBuffer{limit: maxErrorText}
 		cmd.Stdout = stdout
 		cmd.Stderr = stderr
 
@@ -43,13 +43,13 @@ func Command(line string) List {
 		case stdout.truncated:
 			return nil, fmt.Errorf("the command printed more than %d KiB", maxOutput>>10)
 		}
-		return words(stdout.data), nil
+		return splitWords(stdout.data), nil
 	}
 }
 
-// words splits a text file without its comments. Quotes separate words too, so that a JSON array
+// splitWords splits a text file without its comments. Quotes separate words too, so that a JSON array
 // becomes its elements and brackets.
-func words(output []byte) (list []string) {
+func splitWords(output []byte) (list []string) {
 	for line := range strings.Lines(textfile.Plain(textfile.Text(output))) {
 		list = append(list, strings.FieldsFunc(textfile.WithoutComment(line), func(r rune) bool {
 			return unicode.IsSpace(r) || strings.ContainsRune(`,;"'`, r)
@@ -58,14 +58,14 @@ func words(output []byte) (list []string) {
 	return list
 }
 
-// prefix keeps the beginning of what is written to it.
-type prefix struct {
+// limitedBuffer keeps the beginning of what is written to it.
+type limitedBuffer struct {
 	limit     int
 	data      []byte
 	truncated bool
 }
 
-func (p *prefix) Write(b []byte) (int, error) {
+func (p *limitedBuffer) Write(b []byte) (int, error) {
 	remaining := p.limit - len(p.data)
 	p.data = append(p.data, b[:min(remaining, len(b))]...)
 	p.truncated = p.truncated || len(b) > remaining

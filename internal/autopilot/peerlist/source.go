@@ -65,9 +65,9 @@ func Split(address string) (host, port string) {
 // validHost matches host names and IP addresses. URLs allow more characters.
 var validHost = regexp.MustCompile(`^[a-z0-9._:-]+$`)
 
-// noHost matches the punctuation of JSON and YAML lists, and what the AWS CLI, jq and kubectl print
+// placeholderPattern matches the punctuation of JSON and YAML lists, and what the AWS CLI, jq and kubectl print
 // for an instance without an address.
-var noHost = regexp.MustCompile(`^(?i)[][]*(-*|(none|null|<none>)(:\d+)?)[][]*$`)
+var placeholderPattern = regexp.MustCompile(`^(?i)[][]*(-*|(none|null|<none>)(:\d+)?)[][]*$`)
 
 // entry is one listed address.
 type entry struct{ host, port, url string }
@@ -115,7 +115,7 @@ func (s *Source) entries(ctx context.Context) ([]entry, error) {
 			}
 			item = strings.TrimSuffix(rest, "/")
 		}
-		if noHost.MatchString(item) {
+		if placeholderPattern.MatchString(item) {
 			continue
 		}
 

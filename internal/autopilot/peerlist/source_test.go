@@ -108,8 +108,8 @@ func TestDNS_portAndMissingName(t *testing.T) {
 	}
 }
 
-// printing returns a source whose command prints the peers of a world.
-func printing(t *testing.T, world bootstraptest.World) bootstrap.Source {
+// commandSource returns a source whose command prints the peers of a world.
+func commandSource(t *testing.T, world bootstraptest.World) bootstrap.Source {
 	line := "echo"
 	for _, p := range world.Peers {
 		u, err := url.Parse(p.PeerURLs[0])
@@ -124,17 +124,17 @@ func printing(t *testing.T, world bootstraptest.World) bootstrap.Source {
 	return source
 }
 
-func TestCommand_conformance(t *testing.T) { bootstraptest.Run(t, printing) }
+func TestCommand_conformance(t *testing.T) { bootstraptest.Run(t, commandSource) }
 
 func TestCommand_forming(t *testing.T) {
 	t.Parallel()
 	bootstraptest.RunForming(t, func(t *testing.T, world bootstraptest.World) bootstraptest.Place {
-		source := printing(t, world)
+		source := commandSource(t, world)
 		return bootstraptest.Place{Source: func(*testing.T) bootstrap.Source { return source }}
 	})
 }
 
-func TestCommand_ownHost(t *testing.T) { bootstraptest.RunOwnHost(t, printing) }
+func TestCommand_ownHost(t *testing.T) { bootstraptest.RunOwnHost(t, commandSource) }
 
 func TestDNS_ownHost(t *testing.T) {
 	t.Parallel()

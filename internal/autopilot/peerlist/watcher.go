@@ -19,7 +19,7 @@ type Watcher struct {
 	source   bootstrap.Source
 	self     bootstrap.Self
 	interval time.Duration
-	wanted   chan struct{}
+	refresh  chan struct{}
 	latest   atomic.Pointer[result]
 }
 
@@ -31,14 +31,14 @@ type result struct {
 
 // NewWatcher returns a Watcher that pauses for interval between two lookups.
 func NewWatcher(source bootstrap.Source, self bootstrap.Self, interval time.Duration) *Watcher {
-	return &Watcher{source: source, self: self, interval: interval, wanted: make(chan struct{}, 1)}
+	return &Watcher{source: source, self: self, interval: interval, refresh: make(chan struct{}, 1)}
 }
 
 // Run does the lookups until ctx is done.
 func (w *Watcher) Run(ctx context.Context) {
 	for {
 		select {
-		case <-w.wanted:
+		case <-w.refresh:
 		case <-ctx.Done():
 			return
 		}
@@ -55,12 +55,12 @@ func (w *Watcher) Run(ctx context.Context) {
 }
 
 // Latest returns the result of the last lookup, and requests another one. The error is
-// autopilot.ErrLooking if no recent lookup has finished. The caller must not change the answer.
+// autopilot.ErrLookupPending if no recent lookup has finished. The caller must not change the answer.
 func (w *Watcher) Latest() (bootstrap.Answer, error) {
-	wait.Signal(w.wanted)
+	wait.Signal(w.refresh)
 	r := w.latest.Load()
 	if r == nil || time.Now().After(r.expires) {
-		return bootstrap.Answer{}, autopilot.ErrLooking
+		return bootstrap.Answer{}, autopilot.ErrLookupPending
 	}
 	return r.answer, r.err
 }

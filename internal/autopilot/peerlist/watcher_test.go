@@ -36,10 +36,10 @@ func TestWatcher(t *testing.T) {
 			}
 		}
 
-		want("while nobody asks", time.Minute, autopilot.ErrLooking, 0)
+		want("while nobody asks", time.Minute, autopilot.ErrLookupPending, 0)
 		want("after a lookup", 0, nil, 1)
 		want("while a lookup hangs", 2*time.Second, nil, 2)
-		want("when the answer has expired", 2*time.Second, autopilot.ErrLooking, 2)
+		want("when the answer has expired", 2*time.Second, autopilot.ErrLookupPending, 2)
 		want("after the timeout", LookupTimeout-2500*time.Millisecond, context.DeadlineExceeded, 2)
 		want("after the next lookup", time.Second, nil, 3)
 	})

@@ -30,23 +30,23 @@ func (t *Tree) Check(b *Branch) (f Finding) {
 		switch {
 		case o == b:
 		case o.replaces(b) && (isHead || !slices.Contains(heads, b)):
-			f.Conflict = t.claimed(b, o)
+			f.Conflict = t.describeClaim(b, o)
 			return f
 		case !o.restorable(): // without a snapshot, it cannot compete
-		case isHead && t.lacks(b, o) && reportedBehind:
+		case isHead && t.lostChangesOf(b, o) && reportedBehind:
 			f.Conflict += fmt.Sprintf(" (another candidate is incarnation %s: %s)", t.Selector(o), t.Describe(o))
-		case isHead && t.lacks(b, o):
-			f.Conflict = t.behind(b, o)
+		case isHead && t.lostChangesOf(b, o):
+			f.Conflict = t.describeMissingChanges(b, o)
 			reportedBehind = true
 		case isHead && b.Copy != o.Copy && t.related(b, o):
-			f.Conflict = t.shared(o)
+			f.Conflict = t.describeCopy(o)
 			reportedBehind = false
 		case isHead && o.emptyBeside(b):
 			needsLaterBackup := t.interrupted(b, o) && !b.End.Time.After(o.End.Time)
 			f.Note = foreignNote
 			f.Superseded = f.Superseded || needsLaterBackup
 		case isHead && t.interrupted(b, o):
-			f.Conflict = cmp.Or(f.Conflict, t.formedAgain(o))
+			f.Conflict = cmp.Or(f.Conflict, t.describeRecreated(o))
 		default:
 			f.Note = foreignNote
 		}
@@ -54,12 +54,12 @@ func (t *Tree) Check(b *Branch) (f Finding) {
 	return f
 }
 
-// lacks reports whether the cluster of b has lost the changes in o: it has replaced o, was rolled back, or was
+// lostChangesOf reports whether the cluster of b has lost the changes in o: it has replaced o, was rolled back, or was
 // created again with the same cluster ID. An unrelated cluster never had those changes.
-func (t *Tree) lacks(b, o *Branch) bool {
+func (t *Tree) lostChangesOf(b, o *Branch) bool {
 	sameOrigin := b.Copy == o.Copy && t.root(b) == t.root(o)
 	rolledBack := sameOrigin && (b.Cause == Rollback || o.Cause == Rollback)
-	createdAgain := !b.Copy && o.sameClusterID(b) && o.began().Before(b.began())
+	createdAgain := !b.Copy && o.sameClusterID(b) && o.startTime().Before(b.startTime())
 	revisionWentBack := createdAgain && o.End.Revision > b.First
 	return t.succeeds(b, o) || rolledBack || revisionWentBack
 }
@@ -67,7 +67,7 @@ func (t *Tree) lacks(b, o *Branch) bool {
 // interrupted reports whether o is a new cluster that was formed with the ID of b after b had begun.
 func (t *Tree) interrupted(b, o *Branch) bool {
 	reusesID := o.Cause == "" && o.sameClusterID(b) && t.root(o) != t.root(b)
-	return reusesID && o.began().After(b.began())
+	return reusesID && o.startTime().After(b.startTime())
 }
 
 // succeeds reports whether b has taken the place of o, directly or through its ancestors.
@@ -75,31 +75,31 @@ func (t *Tree) succeeds(b, o *Branch) bool {
 	return slices.ContainsFunc(t.Lineage(b), func(a *Branch) bool { return a.Copy == b.Copy && a.replaces(o) })
 }
 
-// claimed describes a branch o that claims to succeed the running cluster's.
-func (t *Tree) claimed(b, o *Branch) string {
+// describeClaim describes a branch o that claims to succeed the running cluster's.
+func (t *Tree) describeClaim(b, o *Branch) string {
 	objects := claimName(b.ID)
 	if o.ID != "" {
 		objects += " and the objects whose names contain " + o.ID
 	}
 	return fmt.Sprintf("another cluster claims to succeed this one (%s), so a restore must ask which of them to use. If it has replaced this cluster, stop this one. "+
-		"If it is only a copy, give it its own --backup-to, and move %s out of %s", t.Describe(o), objects, t.where(o))
+		"If it is only a copy, give it its own --backup-to, and move %s out of %s", t.Describe(o), objects, t.location(o))
 }
 
-// shared describes a branch o that is a copy of the running cluster, or the reverse.
-func (t *Tree) shared(o *Branch) string {
+// describeCopy describes a branch o that is a copy of the running cluster, or the reverse.
+func (t *Tree) describeCopy(o *Branch) string {
 	return fmt.Sprintf("a copy shares its destination with a cluster that is not one (incarnation %s: %s), so a restore must ask which to use. "+
 		"Give the copy a --backup-to of its own, and move the backups of all drills out of the original's destination", o.ID, t.Describe(o))
 }
 
-// formedAgain describes a branch o that has interrupted the running cluster's.
-func (t *Tree) formedAgain(o *Branch) string {
+// describeRecreated describes a branch o that has interrupted the running cluster's.
+func (t *Tree) describeRecreated(o *Branch) string {
 	return fmt.Sprintf("the destination has backups of a later cluster with the same ID (incarnation %s: %s), so a restore must ask which to use. "+
 		"The hosts may have started without their volumes. Read any keys that you need from those backups with \"conclave snapshot get\", "+
 		"and then move them elsewhere (\"conclave snapshot list\" shows them)", o.ID, t.Describe(o))
 }
 
-// behind describes a branch o with changes that the running cluster lacks.
-func (t *Tree) behind(b, o *Branch) string {
+// describeMissingChanges describes a branch o with changes that the running cluster lacks.
+func (t *Tree) describeMissingChanges(b, o *Branch) string {
 	verb := "have"
 	cause := "from an earlier cluster with the same ID"
 	if o.mayBeIn(b) {

@@ -71,7 +71,7 @@ func (t *Tree) Choose(r Request) (c Choice, err error) {
 	}
 	if !r.Copy && t.precedes(c.Head, r.Former) {
 		if r.Selector == "" && r.To == "" { // either flag asks for an earlier state
-			return c, t.outdated(r.Former)
+			return c, t.outdatedError(r.Former)
 		}
 		c.Abandoned = append(c.Abandoned, r.Former.String())
 	}
@@ -156,25 +156,25 @@ func (t *Tree) head(r Request) (*Branch, error) {
 	heads := t.Heads()
 	switch {
 	case t.find((*Branch).restorable) == nil:
-		return nil, t.noBackups()
+		return nil, t.noBackupsError()
 	case r.Selector == "" && len(heads) == 1 && heads[0].restorable():
 		if own := t.displaced(heads[0], r.Former); own != nil {
-			return nil, t.ambiguous(own, "cannot choose among the backups in %s, because the newest are not of this host's former cluster", t.names())
+			return nil, t.ambiguousError(own, "cannot choose among the backups in %s, because the newest are not of this host's former cluster", t.names())
 		}
 		return heads[0], nil
 	case r.Selector == "" && len(heads) == 1:
-		return nil, t.ambiguous(nil, "the newest cluster has no backups in %s. If it stores them elsewhere, restore from there", t.names())
+		return nil, t.ambiguousError(nil, "the newest cluster has no backups in %s. If it stores them elsewhere, restore from there", t.names())
 	case r.Selector == "":
-		return nil, t.ambiguous(nil, "cannot choose among the backups in %s, because no cluster continues all others", t.names())
+		return nil, t.ambiguousError(nil, "cannot choose among the backups in %s, because no cluster continues all others", t.names())
 	case b == nil || !b.restorable():
-		return nil, t.ambiguous(nil, "--restore-incarnation %s has no backups in %s", r.Selector, t.names())
+		return nil, t.ambiguousError(nil, "--restore-incarnation %s has no backups in %s", r.Selector, t.names())
 	case r.Selector != t.Selector(b) && !r.Manual:
-		return nil, t.ambiguous(b, "--restore-incarnation %s is out of date, because %s has a successor of that incarnation. Remove the flag to restore the newest state", r.Selector, t.names())
+		return nil, t.ambiguousError(b, "--restore-incarnation %s is out of date, because %s has a successor of that incarnation. Remove the flag to restore the newest state", r.Selector, t.names())
 	}
 	return b, nil
 }
 
-func (t *Tree) noBackups() error {
+func (t *Tree) noBackupsError() error {
 	var namingHint string
 	if len(t.listings) > 0 && t.listings[0].Store.Directory != "" {
 		namingHint = "snapshot files must be uncompressed, and named *.db or *.db.age; "
@@ -183,9 +183,9 @@ func (t *Tree) noBackups() error {
 		"%sonly to create a new, empty cluster, start without --restore-from", t.names(), namingHint)
 }
 
-// ambiguous returns an error that lists the candidates: the heads that have backups, the nearest branch with
+// ambiguousError returns an error that lists the candidates: the heads that have backups, the nearest branch with
 // backups before each other head, and extra, unless that is nil.
-func (t *Tree) ambiguous(extra *Branch, format string, args ...any) error {
+func (t *Tree) ambiguousError(extra *Branch, format string, args ...any) error {
 	heads := t.Heads()
 	e := &AmbiguousError{}
 	var unrestorable, options strings.Builder
@@ -215,23 +215,23 @@ func (t *Tree) Locate(b *Branch, target segment.Target) *Branch {
 		if o.restorable() {
 			b = o
 		}
-		if o.beganBy(target) {
+		if o.startedBy(target) {
 			break
 		}
 	}
 	return b
 }
 
-// beganBy reports whether the branch had begun at a target. The zero target means the newest state.
-func (b *Branch) beganBy(target segment.Target) bool {
+// startedBy reports whether the branch had begun at a target. The zero target means the newest state.
+func (b *Branch) startedBy(target segment.Target) bool {
 	if target.Revision != 0 {
 		return target.Revision >= b.First
 	}
-	return target.Time.IsZero() || target.Time.Unix() >= b.began().Unix()
+	return target.Time.IsZero() || target.Time.Unix() >= b.startTime().Unix()
 }
 
-// began returns the earliest time at which the branch is known to have existed.
-func (b *Branch) began() time.Time {
+// startTime returns the earliest time at which the branch is known to have existed.
+func (b *Branch) startTime() time.Time {
 	if b.restorable() && b.Snapshots[0].Time.Before(b.At) {
 		return b.Snapshots[0].Time
 	}
@@ -247,7 +247,7 @@ func (c Choice) Window(target segment.Target) (*Branch, segment.Window, error) {
 		return b, w, nil
 	}
 
-	err = fmt.Errorf("incarnation %s in %s: %w", b.ID, t.where(b), err)
+	err = fmt.Errorf("incarnation %s in %s: %w", b.ID, t.location(b), err)
 	for _, o := range t.filter(func(o *Branch) bool { return target != segment.Target{} && o.restorable() && t.related(o, b) }) {
 		if _, outside := segment.Find(o.Windows(), target); outside == nil {
 			err = fmt.Errorf("%w\nAnother incarnation has that time. To restore it, pass --restore-incarnation %s (%s)", err, t.Selector(o), t.Describe(o))

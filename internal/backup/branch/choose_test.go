@@ -16,7 +16,7 @@ func TestChoose_withoutRecords(t *testing.T) {
 	c := strings.Repeat("c", 32)
 	snapshots := map[rune]backup.Name{
 		'a': {Time: at(10), Revision: 50, Incarnation: a},
-		'b': {Time: at(20), Revision: 50 + Margin, Incarnation: b},
+		'b': {Time: at(20), Revision: 50 + RevisionBump, Incarnation: b},
 		'A': {Time: at(25), Revision: 60, Incarnation: a}, // after the restore
 		'<': {Time: at(26), Revision: 52, Incarnation: a}, // after a rollback
 		'c': {Time: at(30), Revision: 3, Incarnation: c},  // created again, empty
@@ -34,8 +34,8 @@ func TestChoose_withoutRecords(t *testing.T) {
 		"one":                       {"a", Request{}, a, 50},
 		"no incarnation":            {"0", Request{}, "0000000000000000", 40},
 		"upgraded":                  {"0ua", Request{}, a, 50},
-		"successor":                 {"abr", Request{}, b, 50 + Margin},
-		"successor, named":          {"abr", Request{Selector: b}, b, 50 + Margin},
+		"successor":                 {"abr", Request{}, b, 50 + RevisionBump},
+		"successor, named":          {"abr", Request{Selector: b}, b, 50 + RevisionBump},
 		"unrelated":                 {"ac", Request{}, "--restore-incarnation " + c, 0},
 		"unrelated, named":          {"ac", Request{Selector: a}, a, 50},
 		"unknown name":              {"a", Request{Selector: b}, "has no backups in", 0},
@@ -47,31 +47,31 @@ func TestChoose_withoutRecords(t *testing.T) {
 		"leftover time, replaced":   {"aber", Request{To: "10:30", Time: at(20)}, "left over", 0},
 		"leftover time, reordered":  {"abre", Request{To: "10:42", Time: at(20)}, "left over", 0},
 		"leftover time, a deleted":  {"br", Request{To: "10:42", Time: at(20)}, "left over", 0},
-		"time of the parent":        {"abr", Request{To: "other", Time: at(10)}, a, 50 + Margin},
+		"time of the parent":        {"abr", Request{To: "other", Time: at(10)}, a, 50 + RevisionBump},
 		"time before all":           {"abr", Request{To: "other", Time: at(1)}, "first restorable point is 2023-11-14T22:13:30Z", 0},
 		"time of another":           {"abrA", Request{Selector: b, To: "other", Time: at(25)}, "pass --restore-incarnation " + a + ".", 0},
-		"new time":                  {"abr", Request{To: "other", Time: at(20)}, b, 50 + Margin},
+		"new time":                  {"abr", Request{To: "other", Time: at(20)}, b, 50 + RevisionBump},
 		"successor without backups": {"acr", Request{}, "recorded in /from, which has no snapshot of it", 0},
 		"successor not listed":      {"abrs", Request{}, "the newest cluster has no backups", 0},
 		"successor elsewhere":       {"ad", Request{}, "recorded in /to", 0},
 		"drill":                     {"ad", Request{}, "pass --restore-copy", 0},
-		"drill, declared":           {"ad", Request{Copy: true}, a, 50 + Margin},
+		"drill, declared":           {"ad", Request{Copy: true}, a, 50 + RevisionBump},
 		"kept running":              {"abrA", Request{}, "has backups that its successor lacks", 0},
 		"kept shipping":             {"abrS", Request{}, "has backups that its successor lacks", 0},
-		"kept running, successor":   {"abrA", Request{Selector: b}, b, 50 + Margin},
+		"kept running, successor":   {"abrA", Request{Selector: b}, b, 50 + RevisionBump},
 		"kept running, leftover":    {"abrA", Request{Selector: a}, "--restore-incarnation " + a + ".", 0},
-		"deliberately":              {"abr", Request{Selector: a, Manual: true}, a, 50 + Margin},
+		"deliberately":              {"abr", Request{Selector: a, Manual: true}, a, 50 + RevisionBump},
 		"rolled back":               {"aA<", Request{}, "began with a rollback of " + a, 0},
 		"rolled back, segments":     {"aS<", Request{}, "began with a rollback of " + a, 0},
 		"damaged claim":             {"abx", Request{}, "conclave-" + a + ".successor in /from is damaged, so delete it", 0},
-		"damaged claim, named":      {"abx", Request{Selector: b}, b, 50 + Margin},
+		"damaged claim, named":      {"abx", Request{Selector: b}, b, 50 + RevisionBump},
 		"damaged claim, leftover":   {"ax", Request{Selector: a}, "out of date", 0},
-		"damaged claim, replaced":   {"abxr", Request{}, b, 50 + Margin},
+		"damaged claim, replaced":   {"abxr", Request{}, b, 50 + RevisionBump},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, from := newStore("/from")
 			_, to := newStore("/to")
-			claim := Claim{Predecessor: a, Revision: 50 + Margin, To: "10:42", At: at(15)}
+			claim := Claim{Predecessor: a, Revision: 50 + RevisionBump, To: "10:42", At: at(15)}
 			for _, item := range tc.store {
 				switch item {
 				case 'r': // the claim of a restore, in the source store
@@ -121,11 +121,11 @@ func TestChoose_strayCluster(t *testing.T) {
 		"alone in the source":  {store: 1, asks: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, true)
-			c := w.found(0)
+			w := newSimulation(t, true)
+			c := w.newCluster(0)
 			c.change(false)
 
-			stray := w.start(disks{State: State{ID: w.newID(), Index: 3, Revision: 1}, cluster: 2}, tc.store)
+			stray := w.start(diskState{State: State{ID: w.newID(), Index: 3, Revision: 1}, cluster: 2}, tc.store)
 			if stray.snapshot(); tc.written {
 				stray.change(false)
 			}
@@ -163,8 +163,8 @@ func TestChoose_strayCluster(t *testing.T) {
 
 // A copy in the original's store would hide a restore that was meant to replace the original.
 func TestChoose_copyNeedsItsOwnStore(t *testing.T) {
-	w := newWorld(t, true)
-	w.found(0)
+	w := newSimulation(t, true)
+	w.newCluster(0)
 	if _, err := w.read(0, 0).Choose(Request{Copy: true}); err == nil || !strings.Contains(err.Error(), "/store0 has backups of the original") {
 		t.Error(err)
 	}
@@ -172,15 +172,15 @@ func TestChoose_copyNeedsItsOwnStore(t *testing.T) {
 
 // The nightly copies continue each other, also in their revisions, and none continues the original.
 func TestChoose_nightlyCopies(t *testing.T) {
-	w := newWorld(t, true)
-	original := w.found(0)
+	w := newSimulation(t, true)
+	original := w.newCluster(0)
 	previous := int64(0)
 
 	for range 3 {
 		original.change(false)
 		c := w.restore(0, staging, Request{Copy: true})
 		c.change(false)
-		c.minute()
+		c.tick()
 		own, err := w.read(staging, staging).Choose(Request{})
 		if err != nil || own.Head.ID != c.ID || c.Revision <= previous+1 || c.finding.Conflict != "" {
 			t.Fatalf("%v; revision %d after %d; %+v", err, c.Revision, previous, c.finding)
@@ -206,8 +206,8 @@ func TestClaim_lockedBucket(t *testing.T) {
 }
 
 func TestRead_storeIsDown(t *testing.T) {
-	w := newWorld(t, true)
-	w.found(0)
+	w := newSimulation(t, true)
+	w.newCluster(0)
 	w.memory[1].down = true
 	if _, err := Read(t.Context(), w.stores[0], w.stores[1]); err == nil || !strings.Contains(err.Error(), "/store1") {
 		t.Error(err)

@@ -29,7 +29,7 @@ func (t *Tree) histories(snapshots []backup.Stored, listedIn map[backup.Name][]i
 			all[i] = append(all[i], h...)
 			continue
 		}
-		if h.Newest().Incarnation != "" && !anyMemberWentBack(series[id]) {
+		if h.Newest().Incarnation != "" && !anyRevisionRegressed(series[id]) {
 			latest[id] = len(all)
 		}
 		all = append(all, h)
@@ -37,8 +37,8 @@ func (t *Tree) histories(snapshots []backup.Stored, listedIn map[backup.Name][]i
 	return all
 }
 
-// anyMemberWentBack reports whether a member's snapshot has a lower revision than its previous one, which no clock explains.
-func anyMemberWentBack(series []backup.Stored) bool {
+// anyRevisionRegressed reports whether a member's snapshot has a lower revision than its previous one, which no clock explains.
+func anyRevisionRegressed(series []backup.Stored) bool {
 	reached := map[uint64]int64{}
 	for _, s := range series {
 		if s.Revision < reached[s.Member] {

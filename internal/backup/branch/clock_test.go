@@ -82,14 +82,14 @@ func TestChoose_wrongClockBeforeRestore(t *testing.T) {
 		l.Store.perMember = tc.joined
 		choice, err := New(l).Choose(Request{Selector: l.Snapshots[0].Incarnation, Manual: true})
 		testkit.Must(t, err)
-		record := choice.Record(choice.Head, segment.Point{}, Margin, l.At)
+		record := choice.Record(choice.Head, segment.Point{}, RevisionBump, l.At)
 		record.ID = strings.Repeat("b", 32)
 
 		l = combined(t, tc.snapshots, 99)
-		first := backup.Name{Cluster: 1, Incarnation: record.ID, Revision: Margin, Time: record.At}
+		first := backup.Name{Cluster: 1, Incarnation: record.ID, Revision: RevisionBump, Time: record.At}
 		l.Records = []Record{record}
 		l.Snapshots = append(l.Snapshots, backup.Stored{Name: first})
-		if got := restoredRevision(t, l); got != Margin {
+		if got := restoredRevision(t, l); got != RevisionBump {
 			t.Errorf("%s: revision %d", name, got)
 		}
 	}
@@ -106,9 +106,9 @@ func TestStoreOf_perMember(t *testing.T) {
 }
 
 func TestTracker_notesFutureBackups(t *testing.T) {
-	w := newWorld(t, false)
+	w := newSimulation(t, false)
 	w.stores[0].Own = true
-	c := w.found(0)
+	c := w.newCluster(0)
 	if c.finding != (Finding{}) {
 		t.Errorf("with a correct clock: %+v", c.finding)
 	}

@@ -39,7 +39,7 @@ func (t *Tree) addFile() {
 		return
 	}
 
-	b := t.named(f.Record.ID, 0)
+	b := t.findOrAdd(f.Record.ID, 0)
 	if f.Record.Cause != "" {
 		b.Record = f.Record
 	} else if b.First == 0 {
@@ -50,7 +50,7 @@ func (t *Tree) addFile() {
 		b.onlyFile = f
 	}
 	b.Snapshots = append(b.Snapshots, backup.Stored{Name: backup.Name{Revision: f.End.Revision, Time: f.Date}})
-	b.End = b.End.reach(f.End)
+	b.End = b.End.max(f.End)
 }
 
 // Outranks reports whether a request is for the tree's backups, and not for f, the newest File in the source's

@@ -14,20 +14,20 @@ import (
 // at returns a time of the fixtures.
 func at(second int) time.Time { return time.Unix(1_700_000_000+int64(second), 0).UTC() }
 
-// memory is a store.
-type memory struct {
+// memStore is a store.
+type memStore struct {
 	objects map[string][]byte
 	hidden  []string // listings omit the names that contain one
 	locked  bool
 	down    bool
 }
 
-func newStore(name string) (*memory, Store) {
-	m := &memory{objects: map[string][]byte{}}
+func newStore(name string) (*memStore, Store) {
+	m := &memStore{objects: map[string][]byte{}}
 	return m, Store{Store: m, Name: name}
 }
 
-func (m *memory) ListFrom(_ context.Context, prefix, after string, each func(string, int64) bool) error {
+func (m *memStore) ListFrom(_ context.Context, prefix, after string, each func(string, int64) bool) error {
 	if m.down {
 		return io.ErrClosedPipe
 	}
@@ -39,7 +39,7 @@ func (m *memory) ListFrom(_ context.Context, prefix, after string, each func(str
 	return nil
 }
 
-func (m *memory) PutObject(_ context.Context, name string, from io.ReadSeeker, _ int64) (err error) {
+func (m *memStore) PutObject(_ context.Context, name string, from io.ReadSeeker, _ int64) (err error) {
 	if _, exists := m.objects[name]; exists && m.locked {
 		return fs.ErrPermission
 	}
@@ -47,7 +47,7 @@ func (m *memory) PutObject(_ context.Context, name string, from io.ReadSeeker, _
 	return err
 }
 
-func (m *memory) OpenObject(_ context.Context, name string) (io.ReadCloser, error) {
+func (m *memStore) OpenObject(_ context.Context, name string) (io.ReadCloser, error) {
 	data, ok := m.objects[name]
 	if !ok {
 		return nil, fs.ErrNotExist
@@ -55,12 +55,12 @@ func (m *memory) OpenObject(_ context.Context, name string) (io.ReadCloser, erro
 	return io.NopCloser(bytes.NewReader(data)), nil
 }
 
-func (m *memory) DeleteObject(_ context.Context, name string) error {
+func (m *memStore) DeleteObject(_ context.Context, name string) error {
 	delete(m.objects, name)
 	return nil
 }
 
 // remove deletes the objects whose names contain a text.
-func (m *memory) remove(text string) {
+func (m *memStore) remove(text string) {
 	maps.DeleteFunc(m.objects, func(name string, _ []byte) bool { return strings.Contains(name, text) })
 }

@@ -53,9 +53,9 @@ func (f Former) String() string {
 	return fmt.Sprintf("this host has been a member of the later incarnation %s (recorded in %q)", f.Incarnation, f.Path)
 }
 
-// outdated returns the error of a restore whose backups precede the former cluster.
-func (t *Tree) outdated(f *Former) error {
-	return t.ambiguous(nil, "the backups in %s are out of date: %s, which has no backups there.\n"+
+// outdatedError returns the error of a restore whose backups precede the former cluster.
+func (t *Tree) outdatedError(f *Former) error {
+	return t.ambiguousError(nil, "the backups in %s are out of date: %s, which has no backups there.\n"+
 		"Mount that cluster's data or backup volume, or set --restore-from to its backups. For a drill, pass --restore-copy. "+
 		`Only if you no longer want its data, run "conclave reset --forget-cluster" on each host, with the member's flags.`,
 		t.names(), f)

@@ -8,8 +8,8 @@ import (
 
 // The hosts were restored from store 0, and then stored their backups in store 1. Store 2 is empty.
 func TestChoose_formerCluster(t *testing.T) {
-	w := newWorld(t, true)
-	parent := w.found(0)
+	w := newSimulation(t, true)
+	parent := w.newCluster(0)
 	parent.change(false)
 	child := w.restore(0, 1, Request{})
 	former := Former{Incarnation: child.ID, Ancestors: []string{parent.ID}, Path: "/etc/m1.json"}
@@ -56,11 +56,11 @@ func TestChoose_formerCluster(t *testing.T) {
 
 // A host records incarnation IDs, which the backups no longer have in their names after a rollback.
 func TestChoose_formerClusterAfterRollback(t *testing.T) {
-	w := newWorld(t, true)
-	c := w.found(0)
-	saved := c.disks
+	w := newSimulation(t, true)
+	c := w.newCluster(0)
+	saved := c.diskState
 	c.change(false)
-	w.start(saved, 0).minute()
+	w.start(saved, 0).tick()
 	w.memory[0].remove(c.ID)
 	for incarnation, ancestor := range map[string]string{c.ID: "earlier", "later": c.ID} {
 		_, err := w.read(0, 0).Choose(Request{Former: &Former{Incarnation: incarnation, Ancestors: []string{ancestor}}})

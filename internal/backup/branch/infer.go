@@ -16,9 +16,9 @@ import (
 // Below feature level 7, and until a new cluster has stored its record, the names of the backups and
 // the claims are all that is known about a branch.
 
-// Margin is how far the first revision of a restored or recovered cluster is above the newest one in
+// RevisionBump is how far the first revision of a restored or recovered cluster is above the newest one in
 // the backups. It covers the writes that never reached the store.
-const Margin = 1_000_000_000
+const RevisionBump = 1_000_000_000
 
 // idOf returns the branch ID in a snapshot's name. Below feature level 5, the cluster ID takes its place.
 func idOf(n backup.Name) string { return cmp.Or(n.Incarnation, fmt.Sprintf("%016x", n.Cluster)) }
@@ -44,11 +44,11 @@ func (t *Tree) group() {
 		var b *Branch
 		for _, s := range h {
 			if b == nil || t.rewinds(b, s, listedIn[s.Name]) {
-				b = t.begin(id, s, parts[id])
+				b = t.addBranch(id, s, parts[id])
 				parts[id] = append(parts[id], b)
 			}
 			b.Snapshots = append(b.Snapshots, s)
-			b.End = b.End.reach(Mark{s.Index, s.Revision, s.Time})
+			b.End = b.End.max(Mark{s.Index, s.Revision, s.Time})
 			b.stores = slices.Compact(slices.Sorted(slices.Values(append(b.stores, listedIn[s.Name]...))))
 		}
 	}
@@ -59,11 +59,11 @@ func (t *Tree) group() {
 		}
 		for _, s := range l.Segments {
 			if parts[s.Incarnation] == nil {
-				parts[s.Incarnation] = []*Branch{t.named(s.Incarnation, i)}
+				parts[s.Incarnation] = []*Branch{t.findOrAdd(s.Incarnation, i)}
 			}
 			b := partFor(s, i, parts[s.Incarnation])
 			b.Segments = append(b.Segments, s)
-			b.End = b.End.reach(Mark{s.Last, s.Revision, s.To})
+			b.End = b.End.max(Mark{s.Last, s.Revision, s.To})
 		}
 	}
 
@@ -78,9 +78,9 @@ func (t *Tree) group() {
 	}
 }
 
-// begin adds a branch that begins with a snapshot. If earlier ones have the same ID in their names,
+// addBranch adds a branch that begins with a snapshot. If earlier ones have the same ID in their names,
 // the cluster was rolled back or created again without a record, and the branch needs an ID of its own.
-func (t *Tree) begin(id string, s backup.Stored, earlier []*Branch) *Branch {
+func (t *Tree) addBranch(id string, s backup.Stored, earlier []*Branch) *Branch {
 	b := &Branch{Record: Record{ID: id, First: s.Revision, At: s.Time}}
 	if len(earlier) > 0 {
 		b.ID = inferredID(s.Name)
@@ -136,7 +136,7 @@ func (t *Tree) inferRestores() {
 				return ok && b.First >= c.Revision
 			})
 			if !explained {
-				t.claimant(c, i, recorded).claims(c)
+				t.claimant(c, i, recorded).applyClaim(c)
 			}
 		}
 	}
@@ -148,9 +148,9 @@ func (t *Tree) inferRestores() {
 			where := name + " in " + l.Store.Name
 			if rest, ok := strings.CutPrefix(name, recordPrefix); ok {
 				id, _, _ := strings.Cut(rest, "-")
-				b = t.named(id, i)
+				b = t.findOrAdd(id, i)
 			} else if t.find(func(b *Branch) bool { return b.damaged == where }) == nil {
-				b = t.named("", i)
+				b = t.findOrAdd("", i)
 				b.Parent = strings.TrimSuffix(strings.TrimPrefix(name, claimPrefix), claimSuffix)
 			}
 			if b != nil && !slices.Contains(recorded, b) {
@@ -171,14 +171,14 @@ func (t *Tree) claimant(c Claim, listing int, recorded []*Branch) *Branch {
 	if len(candidates) > 0 {
 		return slices.MinFunc(candidates, func(a, b *Branch) int { return cmp.Compare(a.First, b.First) })
 	}
-	b := t.named("", listing)
+	b := t.findOrAdd("", listing)
 	b.First = c.Revision
 	return b
 }
 
-// claims makes b the successor that a claim announced. A claim does not say how far the parent had
+// applyClaim makes b the successor that a claim announced. A claim does not say how far the parent had
 // come, so its time decides whether the parent has kept running.
-func (b *Branch) claims(c Claim) {
+func (b *Branch) applyClaim(c Claim) {
 	if b.Cause == "" || c.At.After(b.At) {
 		b.Cause = Restore
 		b.Parent = c.Predecessor
@@ -190,5 +190,5 @@ func (b *Branch) claims(c Claim) {
 // continuesRevisions reports whether the revisions of b, which has no record, suggest that it was
 // recovered or restored from o.
 func (b *Branch) continuesRevisions(o *Branch) bool {
-	return b.Cause == "" && b.At.After(o.End.Time) && b.First >= o.End.Revision+Margin/2
+	return b.Cause == "" && b.At.After(o.End.Time) && b.First >= o.End.Revision+RevisionBump/2
 }

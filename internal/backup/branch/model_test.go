@@ -20,18 +20,18 @@ var (
 
 // A sequence is a production cluster and its drills under an operator who forgets flags.
 type sequence struct {
-	*world
+	*simulation
 	r          *rand.Rand
 	production *cluster
 	drill      *cluster
-	saved      *disks // a copy of the production cluster's disks
+	saved      *diskState // a copy of the production cluster's disks
 	// from and flags are still in the configuration of the production hosts.
 	from  int
 	flags Request
-	// ordinary says that nothing has happened that may need a choice.
-	ordinary bool
-	log      []string
-	counts   map[string]int
+	// unambiguous says that nothing has happened that may need a choice.
+	unambiguous bool
+	log         []string
+	counts      map[string]int
 }
 
 // staging is the store of the drills. The others are for production.
@@ -52,9 +52,9 @@ func TestModel(t *testing.T) {
 	counts := map[string]int{}
 	for seed := *firstSeed; seed < *firstSeed+uint64(*sequences); seed++ {
 		r := rand.New(rand.NewPCG(seed, 0))
-		s := &sequence{world: newWorld(t, r.IntN(4) > 0), r: r, ordinary: true, counts: counts}
+		s := &sequence{simulation: newSimulation(t, r.IntN(4) > 0), r: r, unambiguous: true, counts: counts}
 		s.logf("seed %d, continuous: %t", seed, s.continuous)
-		s.production = s.found(0)
+		s.production = s.newCluster(0)
 		for range 14 {
 			s.step()
 		}
@@ -87,22 +87,22 @@ func (s *sequence) step() {
 		s.check(c)
 	case n < 9:
 		s.logf("save the disks")
-		s.saved = new(c.disks)
+		s.saved = new(c.diskState)
 		c.change(false)
 	case n < 10:
-		s.production = s.start(c.disks, s.r.IntN(staging))
-		s.logf("move to store %d", s.production.to)
+		s.production = s.start(c.diskState, s.r.IntN(staging))
+		s.logf("move to store %d", s.production.storeIndex)
 		s.production.snapshot()
 	case n < 11 && s.saved != nil:
 		s.rollBack()
 	case n < 12:
-		survivor := c.disks
+		survivor := c.diskState
 		if s.saved != nil && s.r.IntN(2) == 0 {
 			survivor = *s.saved
-			s.ordinary = false
+			s.unambiguous = false
 		}
 		s.logf("recover from %s at entry %d", survivor.ID, survivor.Index)
-		s.production = s.start(s.recovered(survivor), c.to)
+		s.production = s.start(s.recovered(survivor), c.storeIndex)
 		s.saved = nil
 		s.production.snapshot()
 	case n < 14:
@@ -115,9 +115,9 @@ func (s *sequence) step() {
 // rollBack returns to the saved disks. The store may be down until the clients have written beyond its
 // end. If the store has never had the branch, only the low revision of the next snapshot shows the rollback.
 func (s *sequence) rollBack() {
-	to := s.production.to
+	to := s.production.storeIndex
 	s.production = s.start(*s.saved, to)
-	s.ordinary = false
+	s.unambiguous = false
 	s.logf("rollback to %s at entry %d", s.saved.ID, s.saved.Index)
 
 	if s.memory[to].down = s.r.IntN(2) == 0 && s.read(to, to).Find(s.saved.ID) != nil; s.memory[to].down {
@@ -134,11 +134,11 @@ func (s *sequence) rollBack() {
 // check lets a minute pass. A restore from the cluster's store must then choose it, unless it has warned.
 func (s *sequence) check(c *cluster) {
 	last := c.last
-	if c.minute(); c.last != last {
+	if c.tick(); c.last != last {
 		s.logf("alive")
 	}
 	s.logf("minute: %+v", c.finding)
-	choice, err := s.read(c.to, c.to).Choose(Request{})
+	choice, err := s.read(c.storeIndex, c.storeIndex).Choose(Request{})
 	switch {
 	case err == nil && choice.Head.Snapshots[len(choice.Head.Snapshots)-1].Name != c.last:
 		s.fail("a restore chooses %s beside the running %s", choice.Head.ID, c.ID)
@@ -152,14 +152,14 @@ func (s *sequence) check(c *cluster) {
 // runDrill restores the production backups into a second cluster. The operator sometimes forgets to declare it a
 // copy, and may then even use the production store as its destination.
 func (s *sequence) runDrill() {
-	from := s.production.to
+	from := s.production.storeIndex
 	to := staging
 	r := Request{Copy: s.r.IntN(3) > 0}
 	if !r.Copy && s.r.IntN(3) == 0 {
 		to = from
 	}
 
-	s.ordinary = s.ordinary && r.Copy
+	s.unambiguous = s.unambiguous && r.Copy
 	s.logf("drill from store %d to %d, copy: %t", from, to, r.Copy)
 	if _, err := s.read(from, from).Choose(Request{}); r.Copy && err == nil {
 		if _, err := s.read(from, to).Choose(r); err != nil {
@@ -175,7 +175,7 @@ func (s *sequence) runDrill() {
 
 // disaster destroys the production cluster, and restores it.
 func (s *sequence) disaster() {
-	to := s.production.to
+	to := s.production.storeIndex
 	if s.r.IntN(3) == 0 {
 		s.from = to
 	}
@@ -200,7 +200,7 @@ func (s *sequence) disaster() {
 		if err == nil {
 			testkit.Must(s.t, claim.Put(s.t.Context(), s.stores[to]))
 			s.logf("restore that never stores a backup")
-			s.ordinary = false
+			s.unambiguous = false
 			s.from = to
 			s.production = s.restoreAs(to, to, &s.flags)
 		}
@@ -208,14 +208,14 @@ func (s *sequence) disaster() {
 }
 
 // stored returns the facts in some stores, those that their clusters had given up, and the latest backup.
-func (s *sequence) stored(stores ...int) (present, waived facts, latest disks) {
+func (s *sequence) stored(stores ...int) (present, waived changeSet, latest diskState) {
 	var latestPoint segment.Point
 	for _, i := range stores {
 		c, err := segment.List(s.t.Context(), s.stores[i])
 		testkit.Must(s.t, err)
 		for name := range s.memory[i].objects {
-			present = present | s.content[name].has
-			waived = waived | s.content[name].waived
+			present = present | s.content[name].changes
+			waived = waived | s.content[name].discarded
 		}
 		if d, p := s.state(segment.Window{Bases: c.Snapshots, Segments: c.Segments}, Request{}.Time); p.Time.After(latestPoint.Time) {
 			latest = d
@@ -252,13 +252,13 @@ func (s *sequence) restoreAs(from, to int, r *Request) *cluster {
 		case r.Selector != "":
 			s.logf("leftover selector")
 			r.Selector = ""
-		case s.ordinary:
+		case s.unambiguous:
 			s.fail("an ordinary chain needs a flag: %v", err)
 		default:
 			s.logf("ambiguous: %v", err)
 			if !slices.ContainsFunc(ambiguous.Selectors, func(selector string) bool {
 				d, _, err := s.restored(tree, Request{Selector: selector, Copy: r.Copy})
-				return err == nil && latest.has&^d.has == 0
+				return err == nil && latest.changes&^d.changes == 0
 			}) {
 				s.fail("no candidate has the latest backup, of %s", latest.ID)
 			}
@@ -269,8 +269,8 @@ func (s *sequence) restoreAs(from, to int, r *Request) *cluster {
 	}
 
 	if operatorChose {
-		d.waived |= present | waived
-	} else if lost := present &^ (d.has | d.waived); lost != 0 {
+		d.discarded |= present | waived
+	} else if lost := present &^ (d.changes | d.discarded); lost != 0 {
 		s.fail("the restore of %s silently loses %b, of which %b are revocations", claim.Predecessor, lost, lost&s.revocations)
 	}
 	if head, _ := tree.Choose(*r); head.Head.ID != claim.Predecessor {

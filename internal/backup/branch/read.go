@@ -133,7 +133,7 @@ func (l *Listing) load(ctx context.Context, parents []string, cache map[string]R
 
 // Objects returns a store for reading the objects of all stores of the tree. It is for one goroutine.
 func (t *Tree) Objects() segment.Store {
-	u := &union{Store: t.listings[0].Store}
+	u := &unionStore{Store: t.listings[0].Store}
 	for _, l := range t.listings[1:] {
 		if l.Store.Name != t.listings[0].Store.Name {
 			u.others = append(u.others, l.Store)
@@ -142,13 +142,13 @@ func (t *Tree) Objects() segment.Store {
 	return u
 }
 
-// union reads from several stores. Its listing is not in order.
-type union struct {
+// unionStore reads from several stores. Its listing is not in order.
+type unionStore struct {
 	Store
 	others []Store
 }
 
-func (u *union) ListFrom(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
+func (u *unionStore) ListFrom(ctx context.Context, prefix, after string, each func(string, int64) bool) error {
 	err := u.Store.ListFrom(ctx, prefix, after, each)
 	for _, s := range u.others {
 		err = errors.Join(err, s.ListFrom(ctx, prefix, after, each))
@@ -157,7 +157,7 @@ func (u *union) ListFrom(ctx context.Context, prefix, after string, each func(st
 }
 
 // OpenObject first tries the store that had the previous object.
-func (u *union) OpenObject(ctx context.Context, name string) (io.ReadCloser, error) {
+func (u *unionStore) OpenObject(ctx context.Context, name string) (io.ReadCloser, error) {
 	body, err := u.Store.OpenObject(ctx, name)
 	for i := 0; i < len(u.others) && errors.Is(err, fs.ErrNotExist); i++ {
 		u.Store, u.others[i] = u.others[i], u.Store

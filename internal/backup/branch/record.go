@@ -33,8 +33,8 @@ type Mark struct {
 	Time     time.Time `json:"time"`
 }
 
-// reach returns the maximum of both marks in each field.
-func (m Mark) reach(o Mark) Mark {
+// max returns the maximum of both marks in each field.
+func (m Mark) max(o Mark) Mark {
 	if o.Time.After(m.Time) {
 		m.Time = o.Time
 	}
@@ -114,7 +114,7 @@ func (r *Record) supersede(id string, end Mark) {
 	if r.Supersedes == nil {
 		r.Supersedes = map[string]Mark{}
 	}
-	r.Supersedes[id] = end.reach(r.Supersedes[id])
+	r.Supersedes[id] = end.max(r.Supersedes[id])
 	if len(r.Supersedes) > maxAncestry {
 		oldest := id
 		for other, at := range r.Supersedes {

@@ -57,7 +57,7 @@ func (t *Tracker) takeBaseline(ctx context.Context) {
 }
 
 func (f *baseline) valid() bool {
-	return f != nil && (f.leaderChanged == nil || !wait.Passed(f.leaderChanged))
+	return f != nil && (f.leaderChanged == nil || !wait.IsClosed(f.leaderChanged))
 }
 
 // checkRollback starts a new branch if the store has a state of this one that the cluster never had.

@@ -84,8 +84,8 @@ func (t *Tracker) Snapshots(ctx context.Context) ([]backup.Stored, error) {
 	return segment.ListSnapshots(ctx, t.o.Store, t.o.Cluster, t.o.Now())
 }
 
-// aliveEvery is the minimum time between two snapshots that are taken only to show that the cluster is alive.
-const aliveEvery = 10 * time.Minute
+// livenessInterval is the minimum time between two snapshots that are taken only to show that the cluster is alive.
+const livenessInterval = 10 * time.Minute
 
 // Examine checks the store before this member stores a snapshot. snapshots is the result of Snapshots, and
 // last is the newest one that the cluster has verified. conflict and note are those of a Finding, and due
@@ -135,7 +135,7 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 		f.Note = strings.TrimSpace(f.Note + "\n" + futureNote(last))
 	}
 
-	intervalElapsed := t.aliveAt.IsZero() || time.Since(t.aliveAt) > aliveEvery
+	intervalElapsed := t.aliveAt.IsZero() || time.Since(t.aliveAt) > livenessInterval
 	due = f.Superseded && intervalElapsed
 	if due {
 		t.aliveAt = time.Now()
@@ -243,14 +243,14 @@ func (t *Tracker) addClaims(ctx context.Context, l *Listing, own string) error {
 }
 
 const (
-	foreignEvery   = time.Hour
-	foreignTimeout = 10 * time.Second
+	foreignCheckInterval = time.Hour
+	foreignTimeout       = 10 * time.Second
 )
 
 // hasForeign reports whether the store has backups with another cluster ID. Names begin with that ID,
 // so it is enough to look at the first backup, and at the first one after this cluster's.
 func (t *Tracker) hasForeign(ctx context.Context) bool {
-	if !t.foreignAt.IsZero() && time.Since(t.foreignAt) < foreignEvery {
+	if !t.foreignAt.IsZero() && time.Since(t.foreignAt) < foreignCheckInterval {
 		return t.foreign
 	}
 

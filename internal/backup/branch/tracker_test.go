@@ -12,7 +12,7 @@ import (
 // wantConflict runs the periodic check, and expects a conflict that contains all parts, or none if there are no parts.
 func wantConflict(t *testing.T, c *cluster, parts ...string) {
 	t.Helper()
-	c.minute()
+	c.tick()
 	for _, part := range parts {
 		if !strings.Contains(c.finding.Conflict, part) {
 			t.Errorf("%q lacks %q", c.finding.Conflict, part)
@@ -25,8 +25,8 @@ func wantConflict(t *testing.T, c *cluster, parts ...string) {
 
 // An idle cluster shows with one snapshot that it is alive. Its advice ends the conflict.
 func TestTracker_claimedWhileIdle(t *testing.T) {
-	w := newWorld(t, true)
-	original := w.found(0)
+	w := newSimulation(t, true)
+	original := w.newCluster(0)
 	drill := w.restore(0, 0, Request{})
 	wantConflict(t, original, "claims to succeed", claimName(original.ID), drill.ID, "/store0")
 	if _, err := w.read(0, 0).Choose(Request{}); err == nil {
@@ -34,7 +34,7 @@ func TestTracker_claimedWhileIdle(t *testing.T) {
 	}
 
 	last := original.last
-	if original.minute(); original.last != last {
+	if original.tick(); original.last != last {
 		t.Error("it takes another snapshot")
 	}
 	wantConflict(t, drill, "from a predecessor", "--restore-incarnation "+original.ID+".")
@@ -46,9 +46,9 @@ func TestTracker_claimedWhileIdle(t *testing.T) {
 
 func TestTracker_rollback(t *testing.T) {
 	for _, continuous := range []bool{false, true} {
-		w := newWorld(t, continuous)
-		c := w.found(0)
-		saved := c.disks
+		w := newSimulation(t, continuous)
+		c := w.newCluster(0)
+		saved := c.diskState
 		if c.change(false); !continuous {
 			c.snapshot()
 		}
@@ -69,7 +69,7 @@ func TestTracker_rollback(t *testing.T) {
 }
 
 func TestTracker_forkBelowLevel7(t *testing.T) {
-	c := newWorld(t, true).found(0)
+	c := newSimulation(t, true).newCluster(0)
 	c.CanRecord = false
 	if err := c.tracker.Fork(t.Context(), c.ID); !errors.Is(err, ErrRolledBack) || c.Record != "" {
 		t.Errorf("%v; record %q", err, c.Record)
@@ -79,16 +79,16 @@ func TestTracker_forkBelowLevel7(t *testing.T) {
 // A recovery continues the backups, unless they have writes that the survivor lacked.
 func TestTracker_recovery(t *testing.T) {
 	for _, behind := range []bool{false, true} {
-		w := newWorld(t, true)
-		c := w.found(0)
+		w := newSimulation(t, true)
+		c := w.newCluster(0)
 		c.change(false)
-		survivor := c.disks
+		survivor := c.diskState
 		if behind {
 			c.change(true)
 		}
 
 		next := w.start(w.recovered(survivor), 0)
-		next.minute()
+		next.tick()
 		choice, err := w.read(0, 0).Choose(Request{})
 		if (err != nil) != behind || (next.finding.Conflict != "") != behind || (!behind && choice.Head.ID != next.ID) {
 			t.Errorf("survivor behind: %t; %v; %+v", behind, err, next.finding)
@@ -100,9 +100,9 @@ func TestTracker_recovery(t *testing.T) {
 // A higher revision in the backups still proves a loss. The first remedy loses nothing.
 func TestTracker_returnFromEtcd(t *testing.T) {
 	for writes, want := range []string{"the backups may have changes", "the backups have changes"} {
-		w := newWorld(t, true)
-		c := w.found(0)
-		saved := c.disks
+		w := newSimulation(t, true)
+		c := w.newCluster(0)
+		saved := c.diskState
 		saved.Index = 0
 		for range writes {
 			c.change(false)
@@ -126,27 +126,27 @@ func TestTracker_returnFromEtcd(t *testing.T) {
 
 // A recovery makes no choice between the branches, so the conflict stays.
 func TestTracker_recoveryAfterRollback(t *testing.T) {
-	w := newWorld(t, true)
-	c := w.found(0)
-	saved := c.disks
+	w := newSimulation(t, true)
+	c := w.newCluster(0)
+	saved := c.diskState
 	c.change(true)
 	rolledBack := w.start(saved, 0)
-	rolledBack.minute()
-	wantConflict(t, w.start(w.recovered(rolledBack.disks), 0), "from a predecessor", "--restore-incarnation "+c.ID+".")
+	rolledBack.tick()
+	wantConflict(t, w.start(w.recovered(rolledBack.diskState), 0), "from a predecessor", "--restore-incarnation "+c.ID+".")
 }
 
 // A damaged record makes a restore ask, and the running cluster stores it again.
 func TestTracker_repairsItsRecord(t *testing.T) {
-	w := newWorld(t, true)
-	c := w.start(w.recovered(w.found(0).disks), 0)
-	c.minute()
+	w := newSimulation(t, true)
+	c := w.start(w.recovered(w.newCluster(0).diskState), 0)
+	c.tick()
 	name := recordName(c.ID, c.Record)
 	w.memory[0].objects[name][20] ^= 1
 	if _, err := w.read(0, 0).Choose(Request{}); err == nil || !strings.Contains(err.Error(), name+" in /store0 is damaged") {
 		t.Error(err)
 	}
 
-	c.minute()
+	c.tick()
 	if _, err := w.read(0, 0).Choose(Request{}); err != nil {
 		t.Error(err)
 	}
@@ -154,13 +154,13 @@ func TestTracker_repairsItsRecord(t *testing.T) {
 
 // An empty cluster with the same flags competes with its namesake. One with another ID is only noted.
 func TestTracker_unrelatedClusters(t *testing.T) {
-	w := newWorld(t, false)
-	c := w.found(0)
+	w := newSimulation(t, false)
+	c := w.newCluster(0)
 	c.change(false)
 	c.snapshot()
-	wantConflict(t, w.found(0), "an earlier cluster with the same ID")
+	wantConflict(t, w.newCluster(0), "an earlier cluster with the same ID")
 	for _, id := range []uint64{0, 2} {
-		unrelated := w.start(disks{State: State{ID: w.newID(), Revision: 1}, cluster: id}, 0)
+		unrelated := w.start(diskState{State: State{ID: w.newID(), Revision: 1}, cluster: id}, 0)
 		if wantConflict(t, unrelated); unrelated.finding.Note == "" {
 			t.Errorf("cluster %d has no note", id)
 		}
@@ -168,21 +168,21 @@ func TestTracker_unrelatedClusters(t *testing.T) {
 }
 
 // The changes that the new cluster lacks are only in the segments of its namesake.
-func TestTracker_namesakeWithSegments(t *testing.T) {
-	w := newWorld(t, true)
-	c := w.found(0)
+func TestTracker_sameIDWithSegments(t *testing.T) {
+	w := newSimulation(t, true)
+	c := w.newCluster(0)
 	c.snapshot()
 	c.change(false)
-	wantConflict(t, w.found(0), "an earlier cluster with the same ID")
+	wantConflict(t, w.newCluster(0), "an earlier cluster with the same ID")
 }
 
 // The report names each branch that a rollback has left behind.
 func TestTracker_twoRollbacks(t *testing.T) {
-	w := newWorld(t, false)
-	c := w.found(0)
+	w := newSimulation(t, false)
+	c := w.newCluster(0)
 	var abandoned []string
 	for range 2 {
-		image := c.disks
+		image := c.diskState
 		c.change(false)
 		c.snapshot()
 		abandoned, c = append(abandoned, c.ID), w.start(image, 0)
@@ -192,10 +192,10 @@ func TestTracker_twoRollbacks(t *testing.T) {
 
 // A backup that a deposed leader finishes late is not a rollback. One from before the restart is, although
 // the clients have written beyond it while the store was down.
-func TestTracker_backupBeyondTheFloor(t *testing.T) {
+func TestTracker_backupBeyondBaseline(t *testing.T) {
 	for age, rollback := range map[time.Duration]bool{0: false, time.Hour: true} {
-		w := newWorld(t, false)
-		c := w.found(0)
+		w := newSimulation(t, false)
+		c := w.newCluster(0)
 		id := c.ID
 		w.memory[0].down = true
 		if _, err := c.examine(); err == nil {
@@ -205,7 +205,7 @@ func TestTracker_backupBeyondTheFloor(t *testing.T) {
 		c.change(false)
 		w.memory[0].down = false
 		c.store(backup.Name{Cluster: 1, Member: 2, Incarnation: id, Revision: c.Revision, Time: w.now().Add(-age)}.String())
-		if c.minute(); (c.ID != id) != rollback {
+		if c.tick(); (c.ID != id) != rollback {
 			t.Errorf("a backup of %v ago: branch %s", age, c.ID)
 		}
 	}
@@ -213,9 +213,9 @@ func TestTracker_backupBeyondTheFloor(t *testing.T) {
 
 // A record that cannot be stored is reported, and does not stop the snapshots.
 func TestTracker_lockedDamage(t *testing.T) {
-	w := newWorld(t, true)
-	c := w.start(w.recovered(w.found(0).disks), 0)
-	c.minute()
+	w := newSimulation(t, true)
+	c := w.start(w.recovered(w.newCluster(0).diskState), 0)
+	c.tick()
 	w.memory[0].locked = true
 	w.memory[0].objects[recordName(c.ID, c.Record)] = nil
 	wantConflict(t, c, "cannot tell", recordName(c.ID, c.Record))
@@ -223,22 +223,22 @@ func TestTracker_lockedDamage(t *testing.T) {
 
 // A copy that was restarted with the original's destination is a conflict for both.
 func TestTracker_copyInOriginalsStore(t *testing.T) {
-	w := newWorld(t, true)
-	original := w.found(0)
-	moved := w.start(w.restore(0, staging, Request{Copy: true}).disks, 0)
+	w := newSimulation(t, true)
+	original := w.newCluster(0)
+	moved := w.start(w.restore(0, staging, Request{Copy: true}).diskState, 0)
 	wantConflict(t, moved, "a copy shares", original.ID)
 	wantConflict(t, original, "a copy shares", moved.ID)
 }
 
 // Only a restore settles a conflict. Later recoveries, each with another cluster ID, do not hide it.
 func TestTracker_conflictWithGrandparent(t *testing.T) {
-	w := newWorld(t, true)
-	c := w.found(0)
-	behind := c.disks
+	w := newSimulation(t, true)
+	c := w.newCluster(0)
+	behind := c.diskState
 	c.change(false)
 	first := w.start(w.recovered(behind), 0)
-	first.minute()
-	wantConflict(t, w.start(w.recovered(first.disks), 0), "--restore-incarnation "+c.ID+".")
+	first.tick()
+	wantConflict(t, w.start(w.recovered(first.diskState), 0), "--restore-incarnation "+c.ID+".")
 }
 
 // The hosts boot once without their volumes. When the cluster is back, a restore chooses it, or it reports why not.
@@ -251,13 +251,13 @@ func TestTracker_emptyBoot(t *testing.T) {
 		"written, in a segment":  {written: true, continuous: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWorld(t, tc.continuous)
-			c := w.found(0)
+			w := newSimulation(t, tc.continuous)
+			c := w.newCluster(0)
 			if c.change(false); tc.restored {
 				c = w.restore(0, 0, Request{})
 			}
 
-			empty := w.found(0)
+			empty := w.newCluster(0)
 			if tc.written {
 				empty.change(false)
 			}
@@ -268,7 +268,7 @@ func TestTracker_emptyBoot(t *testing.T) {
 				t.Error("a restore does not ask, although the empty cluster is the latest")
 			}
 
-			restarted := w.start(c.disks, 0)
+			restarted := w.start(c.diskState, 0)
 			restarted.last = c.last // no snapshot is due
 			if tc.written {
 				wantConflict(t, restarted, "a later cluster with the same ID", empty.ID)

@@ -43,7 +43,7 @@ func New(listings ...Listing) *Tree {
 	t.group()
 	for i, l := range listings {
 		for _, r := range l.Records {
-			t.named(r.ID, i).Record = r
+			t.findOrAdd(r.ID, i).Record = r
 		}
 	}
 	t.addFile()
@@ -88,8 +88,8 @@ func (t *Tree) filter(match func(*Branch) bool) []*Branch {
 	return slices.DeleteFunc(slices.Clone(t.Branches), func(b *Branch) bool { return !match(b) })
 }
 
-// named returns the branch with an ID. If there is none, it adds one, and notes the listing that mentions it.
-func (t *Tree) named(id string, listing int) *Branch {
+// findOrAdd returns the branch with an ID. If there is none, it adds one, and notes the listing that mentions it.
+func (t *Tree) findOrAdd(id string, listing int) *Branch {
 	b := t.Find(id)
 	if b == nil {
 		b = &Branch{Record: Record{ID: id}, stores: []int{listing}}
@@ -131,7 +131,7 @@ func (b *Branch) empty() bool {
 
 // mayDescendFrom reports whether o may be an ancestor of b. The branches between them may be in another store.
 func (b *Branch) mayDescendFrom(o *Branch) bool {
-	return b.Parent == o.ID || (b.Cause != "" && !b.At.Before(o.began()))
+	return b.Parent == o.ID || (b.Cause != "" && !b.At.Before(o.startTime()))
 }
 
 // replaces reports whether b was meant to take the place of o, even if o has kept running.
@@ -200,9 +200,9 @@ func (t *Tree) Describe(b *Branch) string {
 		text = "the snapshot " + b.onlyFile.String()
 	case len(b.Snapshots) > 0:
 		first := b.Snapshots[0]
-		text = fmt.Sprintf("cluster %x, from %s to %s, in %s", first.Cluster, Mark{0, first.Revision, first.Time}, b.End, t.where(b))
+		text = fmt.Sprintf("cluster %x, from %s to %s, in %s", first.Cluster, Mark{0, first.Revision, first.Time}, b.End, t.location(b))
 	case b.damaged == "":
-		text = fmt.Sprintf("recorded in %s, which has no snapshot of it", t.where(b))
+		text = fmt.Sprintf("recorded in %s, which has no snapshot of it", t.location(b))
 	default:
 		text = "an unknown cluster"
 	}
@@ -232,7 +232,7 @@ func (b *Branch) mayBeIn(o *Branch) bool {
 	return ok && end.Index == 0 && !(Mark{0, b.End.Revision, b.End.Time}).exceeds(end)
 }
 
-func (t *Tree) where(b *Branch) string {
+func (t *Tree) location(b *Branch) string {
 	var names []string
 	for _, i := range b.stores {
 		names = append(names, t.listings[i].Store.Name)

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// confirmWithin is how long a confirmation is valid. Members repeat it every minute or two.
-	confirmWithin = 5 * time.Minute
+	// confirmationTTL is how long a confirmation is valid. Members repeat it every minute or two.
+	confirmationTTL = 5 * time.Minute
 	// handoverGrace is how long an election or a first snapshot may delay the backups.
 	handoverGrace = 10 * time.Second
 )
@@ -73,36 +73,36 @@ func Assess(reports []*conclavepb.RaftReport) (a Assessment) {
 		} else {
 			sharing = append(sharing, r)
 		}
-		if c := r.Backup.Continuous; a.Continuous == nil || shipsSooner(c, a.Continuous) {
+		if c := r.Backup.Continuous; a.Continuous == nil || hasLessLag(c, a.Continuous) {
 			a.Continuous = c
 		}
 	}
 
 	if len(sharing) > 0 {
-		a.addStore(bestInformed(sharing))
+		a.addStore(authoritativeReport(sharing))
 		a.compareSettings(reports, sharing)
 	}
 	return a
 }
 
-func shipsSooner(c, other *conclavepb.ContinuousReport) bool {
+func hasLessLag(c, other *conclavepb.ContinuousReport) bool {
 	return c.GetShipping() && (!other.Shipping || c.LagSeconds < other.LagSeconds)
 }
 
-// bestInformed returns the report that counts for a shared store. That is the leader's, since the
+// authoritativeReport returns the report that counts for a shared store. That is the leader's, since the
 // others still report a backup that it found missing. A new leader may not have asked them yet.
-func bestInformed(sharing []*conclavepb.RaftReport) *conclavepb.RaftReport {
+func authoritativeReport(sharing []*conclavepb.RaftReport) *conclavepb.RaftReport {
 	if i := slices.IndexFunc(sharing, TakesBackups); i >= 0 {
 		leader := sharing[i]
 		established := seconds(leader.LeaderSeconds) > handoverGrace
-		if established || stored(leader).Name != "" {
+		if established || newestStored(leader).Name != "" {
 			return leader
 		}
 	}
 
 	// Otherwise use the report with the newest snapshot. Reports without one sort last.
 	return slices.MinFunc(sharing, func(a, b *conclavepb.RaftReport) int {
-		x, y := stored(a), stored(b)
+		x, y := newestStored(a), newestStored(b)
 		if x.Name == "" || y.Name == "" {
 			return len(y.Name) - len(x.Name)
 		}
@@ -110,8 +110,8 @@ func bestInformed(sharing []*conclavepb.RaftReport) *conclavepb.RaftReport {
 	})
 }
 
-// stored returns the newest snapshot that a member knows in the store. Its name is empty if there is none.
-func stored(r *conclavepb.RaftReport) *conclavepb.StoredBackup {
+// newestStored returns the newest snapshot that a member knows in the store. Its name is empty if there is none.
+func newestStored(r *conclavepb.RaftReport) *conclavepb.StoredBackup {
 	switch b := r.Backup; {
 	case b.Stored != nil:
 		return b.Stored
@@ -129,7 +129,7 @@ func (a *Assessment) addStore(r *conclavepb.RaftReport) {
 	if p == nil {
 		return
 	}
-	a.note("newest snapshot: " + stored(r).Name)
+	a.note("newest snapshot: " + newestStored(r).Name)
 	if a.Point == nil || p.Age < a.Point.Age {
 		a.Point = p
 	}
@@ -137,7 +137,7 @@ func (a *Assessment) addStore(r *conclavepb.RaftReport) {
 
 // pointOf returns the newest snapshot in a member's store, or the end of the segments that continue it.
 func pointOf(r *conclavepb.RaftReport) *Point {
-	s := stored(r)
+	s := newestStored(r)
 	c := r.Backup.Continuous
 	if s.Name == "" {
 		return nil
@@ -158,9 +158,9 @@ func pointOf(r *conclavepb.RaftReport) *Point {
 		p.Confirmation = OldVersion
 	case s.Command:
 		p.Confirmation = ByCommand
-	case p.Confirmed >= 0 && p.Confirmed <= confirmWithin:
+	case p.Confirmed >= 0 && p.Confirmed <= confirmationTTL:
 		p.Confirmation = Recent
-	case !r.Backup.Own && seconds(r.LeaderSeconds) <= confirmWithin:
+	case !r.Backup.Own && seconds(r.LeaderSeconds) <= confirmationTTL:
 		p.Confirmation = Pending
 	default:
 		p.Confirmation = Overdue

@@ -109,7 +109,7 @@ func (a *Assessment) addFaults(r *conclavepb.RaftReport) {
 // addStoreFaults adds what is wrong with the content of a member's store. p may be nil.
 func (a *Assessment) addStoreFaults(r *conclavepb.RaftReport, p *Point) {
 	b := r.Backup
-	s := stored(r)
+	s := newestStored(r)
 	age := s.AgeSeconds
 	if p == nil {
 		age = r.UnsavedSeconds
@@ -131,7 +131,7 @@ func (a *Assessment) addStoreFaults(r *conclavepb.RaftReport, p *Point) {
 		a.add(Incomplete, health.BackupIncomplete.New(health.Args{"member": name(r), "backup": s.Name}))
 	}
 	if p != nil && p.Confirmation == Overdue {
-		a.add(Unconfirmed, health.BackupUnconfirmed.New(health.Args{"member": name(r), "minutes": confirmWithin.Minutes()}))
+		a.add(Unconfirmed, health.BackupUnconfirmed.New(health.Args{"member": name(r), "minutes": confirmationTTL.Minutes()}))
 	}
 }
 
@@ -149,7 +149,7 @@ func (a *Assessment) compareSettings(all, sharing []*conclavepb.RaftReport) {
 		case first.Backup.Destination != "" && b.Destination != "" && b.Destination != first.Backup.Destination:
 			a.addDifference("%s backs up to %s, but %s to %s, so a change of the leader leaves gaps in both: set the same --backup-to on all members",
 				name(first), first.Backup.Destination, name(r), b.Destination)
-		case first.Backup.Keep != "" && b.Keep != "" && keepOf(b) != keepOf(first.Backup):
+		case first.Backup.Keep != "" && b.Keep != "" && retentionOf(b) != retentionOf(first.Backup):
 			a.addDifference("%s and %s have different values of --backup-keep (%s; %s), so a change of the leader can delete backups: set the same value on all members",
 				name(first), name(r), first.Backup.Keep, b.Keep)
 		case keys != "" && b.EncryptedTo != "" && b.EncryptedTo != keys:
@@ -161,8 +161,8 @@ func (a *Assessment) compareSettings(all, sharing []*conclavepb.RaftReport) {
 	}
 }
 
-// keepOf returns a member's retention, which has several spellings.
-func keepOf(b *conclavepb.BackupReport) backup.Keep {
+// retentionOf returns a member's retention, which has several spellings.
+func retentionOf(b *conclavepb.BackupReport) backup.Keep {
 	keep, _ := backup.ParseKeep(b.Keep) // the member has started with it
 	return keep
 }

@@ -99,7 +99,7 @@ func Decide(self Status, peers []Status, majority bool) Decision {
 	}
 
 	present := slices.DeleteFunc(slices.Clone(peers), func(p Status) bool { return p.Phase == Absent })
-	if reason := obstacle(self, peers, present, majority); reason != "" {
+	if reason := waitReason(self, peers, present, majority); reason != "" {
 		return Decision{Reason: reason}
 	}
 
@@ -147,8 +147,8 @@ func find(hosts []Status, match func(Status) bool) (Status, bool) {
 	return Status{}, false
 }
 
-// obstacle returns why the hosts may not restore yet, or "".
-func obstacle(self Status, peers, present []Status, majority bool) string {
+// waitReason returns why the hosts may not restore yet, or "".
+func waitReason(self Status, peers, present []Status, majority bool) string {
 	if p, ok := find(present, func(p Status) bool { return p.Phase != Empty && p.Phase != Restored }); ok {
 		return fmt.Sprintf("%s may have data: %s", p.Host, p.Reason)
 	}

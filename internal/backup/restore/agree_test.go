@@ -69,29 +69,29 @@ func TestDecide(t *testing.T) {
 
 // simHost is a host of the simulation.
 type simHost struct {
-	running, cut bool
-	disk         *Status // the restored directory, nil if it is empty
-	cluster      int     // the cluster that the directory has run in, 0 for none
-	self         Status
-	answers      []Status // of the round in progress; hosts are asked one at a time
+	running, partitioned bool
+	disk                 *Status // the restored directory, nil if it is empty
+	cluster              int     // the cluster that the directory has run in, 0 for none
+	self                 Status
+	responses            []Status // of the round in progress; hosts are asked one at a time
 }
 
 // simulation models the hosts, the store, and the first start that follows a commit. Clusters are
 // numbered from 1, and the backups of cluster n have the revisions from 1000n on.
 type simulation struct {
 	*testing.T
-	rng      *rand.Rand
-	hosts    []*simHost
-	named    int // --restore-incarnation, which stays in the configuration
-	newest   int // cluster; all earlier ones have a record
-	faults   bool
-	diskLost bool
-	clock    int64
+	rng             *rand.Rand
+	hosts           []*simHost
+	incarnationFlag int // --restore-incarnation, which stays in the configuration
+	newest          int // cluster; all earlier ones have a record
+	faults          bool
+	diskLost        bool
+	clock           int64
 }
 
 func (s *simulation) status(h *simHost) Status {
 	switch {
-	case !h.running || h.cut:
+	case !h.running || h.partitioned:
 		return Status{Phase: Absent}
 	case h.cluster != 0:
 		return Status{Phase: Member}
@@ -116,20 +116,20 @@ func (s *simulation) step(h *simHost) {
 	switch s.clock++; {
 	case !h.running:
 		h.running = true
-		h.answers = nil
+		h.responses = nil
 		h.self = Status{Phase: Empty, Time: s.clock, Relative: true} // as with "2 hours ago"
 	case h.cluster != 0:
 	case h.disk != nil:
-		s.found(h)
-	case len(h.answers) < len(others):
-		answer := s.status(others[len(h.answers)])
-		if h.cut {
+		s.formCluster(h)
+	case len(h.responses) < len(others):
+		answer := s.status(others[len(h.responses)])
+		if h.partitioned {
 			answer = Status{Phase: Absent}
 		}
-		h.answers = append(h.answers, answer)
+		h.responses = append(h.responses, answer)
 	default:
-		next := Decide(h.self, h.answers, s.named != 0)
-		h.answers = nil
+		next := Decide(h.self, h.responses, s.incarnationFlag != 0)
+		h.responses = nil
 		s.act(h, next)
 	}
 }
@@ -148,7 +148,7 @@ func (s *simulation) act(h *simHost, next Decision) {
 		// A current listing ends at revision 1000n+9. A stale one may end up to two revisions earlier.
 		revision := int64(1000*s.newest + 9)
 		stale := s.faults && s.rng.IntN(3) == 0
-		namesOldCluster := s.named != 0 && s.named != s.newest
+		namesOldCluster := s.incarnationFlag != 0 && s.incarnationFlag != s.newest
 		if namesOldCluster || (stale && s.newest > 1 && s.rng.IntN(2) == 0) { // refused because of a record
 			h.self.Phase = Failed
 			return
@@ -166,17 +166,17 @@ func (s *simulation) act(h *simHost, next Decision) {
 	case Commit:
 		h.disk = new(h.self)
 		h.disk.Phase = Restored
-		if s.named == 0 && !s.diskLost && s.count(func(o *simHost) bool { return o.disk != nil && o.disk.State != h.disk.State }) > 0 {
+		if s.incarnationFlag == 0 && !s.diskLost && s.count(func(o *simHost) bool { return o.disk != nil && o.disk.State != h.disk.State }) > 0 {
 			s.Fatal("two hosts have committed different states")
 		}
 	}
 }
 
-// found starts a cluster if enough reachable hosts have the same state, and none objects.
-func (s *simulation) found(h *simHost) {
+// formCluster starts a cluster if enough reachable hosts have the same state, and none objects.
+func (s *simulation) formCluster(h *simHost) {
 	same := func(o *simHost) bool { return s.status(o).Phase == Restored && o.disk.State == h.disk.State }
 	n := s.count(same)
-	needsAllHosts := s.named == 0 && n < len(s.hosts)
+	needsAllHosts := s.incarnationFlag == 0 && n < len(s.hosts)
 	if !same(h) || n+s.count(func(o *simHost) bool { return s.status(o).Phase == Absent }) < len(s.hosts) || n <= len(s.hosts)/2 || needsAllHosts {
 		return
 	}
@@ -185,7 +185,7 @@ func (s *simulation) found(h *simHost) {
 	if source := int(h.disk.Offer.Revision / 1000); source != s.newest {
 		s.Fatalf("cluster %d was rewound to cluster %d", s.newest, source)
 	}
-	if survivors > len(s.hosts)/2 || (s.named == 0 && survivors > 0) {
+	if survivors > len(s.hosts)/2 || (s.incarnationFlag == 0 && survivors > 0) {
 		s.Fatalf("a second cluster was formed beside %d members of the first", survivors)
 	}
 
@@ -204,9 +204,9 @@ func (s *simulation) run(steps int) {
 		case fault < 3:
 			h.running = false
 		case fault < 5:
-			h.cut = true
+			h.partitioned = true
 		case fault < 11:
-			h.cut = false
+			h.partitioned = false
 		case h.cluster != 0:
 			*h, s.diskLost = simHost{}, true
 		}
@@ -219,7 +219,7 @@ func TestDecide_simulation(t *testing.T) {
 	restores := 0
 	for seed := range uint64(*schedules) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			s := &simulation{T: t, rng: rand.New(rand.NewPCG(seed, 0)), named: int(seed % 2), newest: 1, faults: true}
+			s := &simulation{T: t, rng: rand.New(rand.NewPCG(seed, 0)), incarnationFlag: int(seed % 2), newest: 1, faults: true}
 			// Use two to five hosts. Each still has the data of cluster 1 with a probability of 1/3.
 			for range 2 + seed/2%4 {
 				s.hosts = append(s.hosts, &simHost{cluster: s.rng.IntN(3) / 2})
@@ -228,13 +228,13 @@ func TestDecide_simulation(t *testing.T) {
 
 			s.faults = false
 			for _, h := range s.hosts {
-				h.cut = false
+				h.partitioned = false
 			}
 			s.run(1000)
 
 			// A host that committed what all saw in a stale listing stops the restore, and says so.
 			stale := s.count(func(h *simHost) bool { return h.disk != nil && h.disk.Offer.Revision%1000 != 9 })
-			if s.named == 0 && stale == 0 && s.count(func(h *simHost) bool { return h.cluster != 0 }) == 0 {
+			if s.incarnationFlag == 0 && stale == 0 && s.count(func(h *simHost) bool { return h.cluster != 0 }) == 0 {
 				t.Error("no cluster was formed")
 			}
 			restores += s.newest - 1

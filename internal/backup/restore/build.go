@@ -49,7 +49,7 @@ func (p Plan) Build(ctx context.Context, path string) (r Result, err error) {
 	}
 
 	if p.Margin > 0 {
-		r.Bump = uint64(max(p.Choice.Newest-r.At.Revision, 0)+p.used) + p.Margin
+		r.Bump = uint64(max(p.Choice.Newest-r.At.Revision, 0)+p.skippedRevisions) + p.Margin
 	}
 
 	ledger, err := fsm.ReadLedger(path)
@@ -94,7 +94,7 @@ func (p Plan) replay(ctx context.Context, path string) (r Result, err error) {
 
 // explain adds the last restorable point to the error of a window without a usable snapshot.
 func (p Plan) explain(err error) error {
-	if !permanent(err) {
+	if !isPermanent(err) {
 		return err
 	}
 	if errors.Is(err, backup.ErrNoKey) {

@@ -11,7 +11,7 @@ import (
 )
 
 // Margin is how far the first revision of a restored cluster is above the newest one in the backups.
-const Margin = branch.Margin
+const Margin = branch.RevisionBump
 
 // Request says what to restore.
 type Request struct {
@@ -44,8 +44,8 @@ type Plan struct {
 
 	// file, if set, takes the place of From and the windows.
 	file *file
-	// used is the number of revisions above Choice.Newest that earlier restores have skipped.
-	used int64
+	// skippedRevisions is the number of revisions above Choice.Newest that earlier restores have skipped.
+	skippedRevisions int64
 	// warnings are about snapshot files that were not chosen.
 	warnings []string
 }
@@ -86,15 +86,15 @@ func chooseBackups(tree *branch.Tree, r Request) (Plan, error) {
 	p, err := ChooseIn(tree, r)
 	if err == nil && len(r.Stores) > 1 && r.Stores[1].Own {
 		// Each host has other snapshots in its own directory. Unless they are newer, all use those of the source.
-		if fromSource, err := ChooseIn(tree.Source(), r); err == nil && fromSource.reaches(p) {
+		if fromSource, err := ChooseIn(tree.Source(), r); err == nil && fromSource.covers(p) {
 			return fromSource, nil
 		}
 	}
 	return p, err
 }
 
-// reaches reports whether both plans continue one branch, and p has all the entries that other has.
-func (p Plan) reaches(other Plan) bool {
+// covers reports whether both plans continue one branch, and p has all the entries that other has.
+func (p Plan) covers(other Plan) bool {
 	last := p.Windows[len(p.Windows)-1].Last
 	end := other.Choice.Head.End
 	sameChoice := p.Choice.Selector == other.Choice.Selector && p.Choice.Newest == other.Choice.Newest

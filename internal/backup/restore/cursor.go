@@ -43,7 +43,7 @@ func Open(ctx context.Context, from segment.Reader, w segment.Window, target seg
 			return c, nil
 		}
 		err = errors.Join(fmt.Errorf("read %s: %w", base.Name, err), durable.Remove(path))
-		if !permanent(err) {
+		if !isPermanent(err) {
 			return nil, err
 		}
 		c.Skipped = append(c.Skipped, err)
@@ -54,8 +54,8 @@ func Open(ctx context.Context, from segment.Reader, w segment.Window, target seg
 	return nil, c.Skipped[0]
 }
 
-// permanent reports whether an error is caused by the content of the store, and not by a failed request.
-func permanent(err error) bool {
+// isPermanent reports whether an error is caused by the content of the store, and not by a failed request.
+func isPermanent(err error) bool {
 	return slices.ContainsFunc([]error{errBadSnapshot, fsm.ErrNotSnapshot, segment.ErrDamaged, offline.ErrDiverged, backup.ErrNoKey, fs.ErrNotExist},
 		func(kind error) bool { return errors.Is(err, kind) })
 }
@@ -77,7 +77,7 @@ func (c *Cursor) open(ctx context.Context, name backup.Name, target segment.Targ
 	}
 
 	// A snapshot is taken shortly after the time in its name. That only matters if a later target is possible.
-	if at := c.WrittenAt(); timed(target) && at.Unix() > target.Time.Unix() && !at.After(c.window.Last.Time) {
+	if at := c.WrittenAt(); isTimeTarget(target) && at.Unix() > target.Time.Unix() && !at.After(c.window.Last.Time) {
 		return errors.Join(fmt.Errorf("%w for %s: its first restorable point is %s", errBadSnapshot, target, segment.Point{Revision: name.Revision, Time: at}), c.Close())
 	}
 
@@ -87,13 +87,13 @@ func (c *Cursor) open(ctx context.Context, name backup.Name, target segment.Targ
 	return nil
 }
 
-func timed(t segment.Target) bool { return t.Revision == 0 && !t.Time.IsZero() }
+func isTimeTarget(t segment.Target) bool { return t.Revision == 0 && !t.Time.IsZero() }
 
 // Advance applies the entries up to a target. One entry can have several revisions, so it may pass
 // a target revision by some. After an error, which is a *segment.BrokenError if the content of the
 // store caused it, the state is unusable.
 func (c *Cursor) Advance(ctx context.Context, target segment.Target) error {
-	byTime := timed(target)
+	byTime := isTimeTarget(target)
 	reached := func() bool { return target.Revision > 0 && c.At.Revision >= target.Revision }
 	if reached() {
 		return nil
@@ -103,10 +103,10 @@ func (c *Cursor) Advance(ctx context.Context, target segment.Target) error {
 	for e, err := range c.entries(ctx) {
 		if err != nil {
 			atTarget := byTime && c.At == c.verified && target.Time.Unix() == c.At.Time.Unix()
-			if atTarget && permanent(err) {
+			if atTarget && isPermanent(err) {
 				return nil // the target is the last restorable point
 			}
-			return c.broken(err)
+			return c.brokenError(err)
 		}
 
 		timeCounts := byTime && e.Index > before && !e.Time.IsZero()
@@ -119,7 +119,7 @@ func (c *Cursor) Advance(ctx context.Context, target segment.Target) error {
 		}
 
 		if err := c.Apply(offline.Entry(e)); errors.Is(err, offline.ErrDiverged) {
-			return c.broken(err)
+			return c.brokenError(err)
 		} else if err != nil {
 			return err
 		}
@@ -138,7 +138,7 @@ func (c *Cursor) Advance(ctx context.Context, target segment.Target) error {
 
 	needsWindowEnd := !byTime || target.Time.Unix() >= c.window.Last.Time.Unix()
 	if c.At.Revision < c.window.Last.Revision && needsWindowEnd {
-		return c.broken(fmt.Errorf("the segments up to revision %d are missing: %w", c.window.Last.Revision, fs.ErrNotExist))
+		return c.brokenError(fmt.Errorf("the segments up to revision %d are missing: %w", c.window.Last.Revision, fs.ErrNotExist))
 	}
 	return nil
 }
@@ -149,8 +149,8 @@ func (c *Cursor) entries(ctx context.Context) iter.Seq2[segment.Entry, error] {
 	return c.from.Entries(ctx, c.window, segment.Position{ID: segment.ID{Index: index, Term: term}, Revision: c.At.Revision})
 }
 
-func (c *Cursor) broken(err error) error {
-	if !permanent(err) {
+func (c *Cursor) brokenError(err error) error {
+	if !isPermanent(err) {
 		return err
 	}
 	return &segment.BrokenError{Last: c.verified, Err: withoutPoint(err)}
@@ -186,7 +186,7 @@ func (c *Cursor) lookAhead(ctx context.Context, next segment.Entry, target time.
 	for e, err := range c.entries(ctx) {
 		switch {
 		case err != nil:
-			return 0, c.broken(err)
+			return 0, c.brokenError(err)
 		case !corrected(e.Time):
 		case e.Time.Unix() <= target.Unix():
 			return e.Index, nil

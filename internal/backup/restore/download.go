@@ -25,7 +25,7 @@ func download(ctx context.Context, from segment.Reader, name backup.Name, path s
 		}
 
 		pathErr, ok := errors.AsType[*fs.PathError](err)
-		final := err == nil || permanent(err)
+		final := err == nil || isPermanent(err)
 		diskFailed := ok && pathErr.Path == path
 		if final || diskFailed || !segment.Retry(ctx, failures) {
 			return err
@@ -52,8 +52,8 @@ func writePlain(ctx context.Context, body io.Reader, keyFile, path string) error
 	t := &transfer{ctx: ctx, from: body, to: file}
 	err = t.run(keyFile)
 	switch {
-	case t.failed != nil:
-		err = t.failed
+	case t.ioErr != nil:
+		err = t.ioErr
 	case err != nil && !errors.Is(err, backup.ErrNoKey):
 		err = fmt.Errorf("%w: %w", errBadSnapshot, err)
 	}
@@ -62,10 +62,10 @@ func writePlain(ctx context.Context, body io.Reader, keyFile, path string) error
 
 // transfer records the errors of the store and of the disk, to distinguish them from damaged content.
 type transfer struct {
-	ctx    context.Context
-	from   io.Reader
-	to     io.Writer
-	failed error
+	ctx   context.Context
+	from  io.Reader
+	to    io.Writer
+	ioErr error
 }
 
 func (t *transfer) run(keyFile string) (err error) {
@@ -88,14 +88,14 @@ func (t *transfer) Read(p []byte) (n int, err error) {
 		n, err = t.from.Read(p)
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		t.failed = err
+		t.ioErr = err
 	}
 	return n, err
 }
 
 func (t *transfer) Write(p []byte) (n int, err error) {
 	if n, err = t.to.Write(p); err != nil {
-		t.failed = err
+		t.ioErr = err
 	}
 	return n, err
 }

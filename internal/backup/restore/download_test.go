@@ -20,7 +20,7 @@ import (
 type outage struct {
 	segment.Store
 	kind, object string
-	lasts        time.Duration
+	duration     time.Duration
 	until        time.Time
 }
 
@@ -38,7 +38,7 @@ func (o *outage) ListFrom(ctx context.Context, prefix, after string, each func(s
 
 func (o *outage) OpenObject(ctx context.Context, name string) (io.ReadCloser, error) {
 	if name == o.object && o.until.IsZero() {
-		o.until = time.Now().Add(o.lasts)
+		o.until = time.Now().Add(o.duration)
 	}
 	body, err := o.Store.OpenObject(ctx, name)
 	if err != nil || !o.down() {
@@ -66,7 +66,7 @@ func TestBuild_unavailableStore(t *testing.T) {
 		for _, object := range []string{s.segments[1], newer, s.segments[len(s.segments)-1]} {
 			for _, lasts := range []time.Duration{10 * time.Second, time.Hour} {
 				synctest.Test(t, func(t *testing.T) {
-					store := &outage{Store: storeAt(t, s.dir), kind: kind, object: filepath.Base(object), lasts: lasts}
+					store := &outage{Store: storeAt(t, s.dir), kind: kind, object: filepath.Base(object), duration: lasts}
 					plan, err := Choose(t.Context(), Request{Stores: []branch.Store{{Store: storeAt(t, s.dir)}}, KeyFile: s.key, Request: branch.Request{Time: at(35)}})
 					must(t, err)
 

@@ -139,7 +139,7 @@ func (p *Plan) skipUsedRevisions(ctx context.Context) error {
 		p.warnings = append(p.warnings, "the new revision does not account for unreadable files beside the snapshot: "+err.Error())
 	}
 	for _, f := range files {
-		p.used = max(p.used, restoresBetween(p.Choice.Newest, f.End.Revision)*Margin)
+		p.skippedRevisions = max(p.skippedRevisions, restoresBetween(p.Choice.Newest, f.End.Revision)*Margin)
 	}
 	return ctx.Err()
 }
@@ -165,8 +165,8 @@ func (p Plan) fileOffer() Offer {
 	if p.Choice.Newest > p.file.End.Revision {
 		text += fmt.Sprintf(", and backups up to revision %d", p.Choice.Newest)
 	}
-	if p.used > 0 {
-		text += fmt.Sprintf(", and snapshot files beside it with revisions near %d", p.Choice.Newest+p.used)
+	if p.skippedRevisions > 0 {
+		text += fmt.Sprintf(", and snapshot files beside it with revisions near %d", p.Choice.Newest+p.skippedRevisions)
 	}
-	return Offer{Text: text, Revision: p.Choice.Newest + p.used, Index: p.file.End.Index}
+	return Offer{Text: text, Revision: p.Choice.Newest + p.skippedRevisions, Index: p.file.End.Index}
 }

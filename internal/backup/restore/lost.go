@@ -29,14 +29,14 @@ func (c *Cursor) Finish(ctx context.Context, target segment.Target, windows []se
 		return err
 	}
 
-	s := search{from: c.from, path: c.path + ".earlier", wanted: c.Lost(), copies: map[string][]byte{}}
+	s := valueSearch{from: c.from, path: c.path + ".earlier", lost: c.Lost(), copies: map[string][]byte{}}
 	for _, w := range windows {
 		for i := range w.Bases {
 			err := s.read(ctx, w, i)
 			if err == nil {
 				continue
 			}
-			if err = fmt.Errorf("search for lost values: %w", withoutPoint(err)); !permanent(err) {
+			if err = fmt.Errorf("search for lost values: %w", withoutPoint(err)); !isPermanent(err) {
 				return err // another host may not get this error, and would build another state
 			}
 			c.Skipped = append(c.Skipped, err)
@@ -49,22 +49,22 @@ func (c *Cursor) Finish(ctx context.Context, target segment.Target, windows []se
 	return c.RestoreLost(s.copies)
 }
 
-// A search reads lost values from the earliest state that has their revision. If a value is lost there
+// A valueSearch reads lost values from the earliest state that has their revision. If a value is lost there
 // already, no later state has it. So it reads only the snapshots that can help.
-type search struct {
+type valueSearch struct {
 	from   segment.Reader
 	path   string
-	wanted []*kv.Damage      // in order of revision
+	lost   []*kv.Damage      // in order of revision
 	copies map[string][]byte // by ID
 }
 
 // read searches a base of a window, and the segments up to the next one.
-func (s *search) read(ctx context.Context, w segment.Window, base int) (err error) {
+func (s *valueSearch) read(ctx context.Context, w segment.Window, base int) (err error) {
 	end := w.Last.Revision
 	if base+1 < len(w.Bases) {
 		end = w.Bases[base+1].Revision
 	}
-	nextInRange := func() bool { return len(s.wanted) > 0 && s.wanted[0].Revision <= end }
+	nextInRange := func() bool { return len(s.lost) > 0 && s.lost[0].Revision <= end }
 	if !nextInRange() {
 		return nil
 	}
@@ -76,8 +76,8 @@ func (s *search) read(ctx context.Context, w segment.Window, base int) (err erro
 	}
 	defer func() { err = errors.Join(err, c.Close(), durable.Remove(s.path)) }()
 
-	for ; nextInRange(); s.wanted = s.wanted[1:] {
-		damage := s.wanted[0]
+	for ; nextInRange(); s.lost = s.lost[1:] {
+		damage := s.lost[0]
 		if err := c.Advance(ctx, segment.Target{Revision: damage.Revision}); err != nil {
 			return err
 		}

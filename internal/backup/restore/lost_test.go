@@ -22,8 +22,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// lose declares the current value of a key lost.
-func (s *source) lose(second int, key string) {
+// markLost declares the current value of a key lost.
+func (s *source) markLost(second int, key string) {
 	found, err := s.machine.View().KV.Range(&pb.RangeRequest{Key: []byte(key), KeysOnly: true})
 	must(s.t, err)
 	record := found.Kvs[0]
@@ -34,9 +34,9 @@ func (s *source) lose(second int, key string) {
 	s.apply(second, fsm.KindLost, &conclavepb.ValueRevisions{Revisions: []*conclavepb.ValueRevision{{Id: id, Head: head}}})
 }
 
-// play runs a script, one step in each second: a key is written, -KEY is lost, ?KEY is compared by a
+// runScript runs a script, one step in each second: a key is written, -KEY is lost, ?KEY is compared by a
 // transaction that would write z, S is a snapshot, and X is one that is damaged. | ships a segment, and / drops it.
-func (s *source) play(script string) {
+func (s *source) runScript(script string) {
 	for second, step := range strings.Fields(script) {
 		switch second++; step[0] {
 		case 'S':
@@ -49,7 +49,7 @@ func (s *source) play(script string) {
 			s.ship()
 			must(s.t, os.Remove(s.segments[len(s.segments)-1]))
 		case '-':
-			s.lose(second, step[1:])
+			s.markLost(second, step[1:])
 		case '?':
 			s.apply(second, fsm.KindTxn, &pb.TxnRequest{
 				Compare: []*pb.Compare{{Key: []byte(step[1:]), Target: pb.Compare_VALUE, TargetUnion: &pb.Compare_Value{Value: []byte("v")}}},
@@ -61,8 +61,8 @@ func (s *source) play(script string) {
 	}
 }
 
-// readable returns the keys that have their value in a file. A lost one is in upper case.
-func readable(t *testing.T, path string) (keys string) {
+// readableKeys returns the keys that have their value in a file. A lost one is in upper case.
+func readableKeys(t *testing.T, path string) (keys string) {
 	file, err := fsm.OpenSnapshot(path)
 	must(t, err)
 	defer file.Close()
@@ -99,7 +99,7 @@ func TestBuild_lostValues(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newSource(t)
-			s.play(tc.script)
+			s.runScript(tc.script)
 
 			plan, err := Choose(t.Context(), Request{Stores: []branch.Store{{Store: storeAt(t, s.dir)}}, KeyFile: s.key, Margin: Margin})
 			must(t, err)
@@ -118,17 +118,17 @@ func TestBuild_lostValues(t *testing.T) {
 			found, err := fsm.Import(path, fsm.ImportOptions{Bump: r.Bump, Members: &conclavepb.Configuration{Servers: []*conclavepb.Server{{Id: 2, PeerUrls: []string{"http://m2:2380"}}}}})
 			must(t, err)
 			status, err := fsm.InspectSnapshot(path)
-			if keys := readable(t, path); err != nil || keys != tc.keys || status.Lost != tc.lost || (found.Warning == "") != (tc.lost == "") {
+			if keys := readableKeys(t, path); err != nil || keys != tc.keys || status.Lost != tc.lost || (found.Warning == "") != (tc.lost == "") {
 				t.Errorf("restored %q, lost %q, %v: %s", keys, status.Lost, err, found.Warning)
 			}
 		})
 	}
 }
 
-// withoutComplete is a store that fails to serve complete snapshots.
-type withoutComplete struct{ segment.Store }
+// failingSnapshotStore is a store that fails to serve complete snapshots.
+type failingSnapshotStore struct{ segment.Store }
 
-func (s withoutComplete) OpenObject(ctx context.Context, name string) (io.ReadCloser, error) {
+func (s failingSnapshotStore) OpenObject(ctx context.Context, name string) (io.ReadCloser, error) {
 	if !strings.Contains(name, "incomplete") {
 		return nil, os.ErrDeadlineExceeded
 	}
@@ -138,10 +138,10 @@ func (s withoutComplete) OpenObject(ctx context.Context, name string) (io.ReadCl
 // A host that cannot reach the copy must not build another state than the others.
 func TestBuild_copyUnavailable(t *testing.T) {
 	s := newSource(t)
-	s.play("a | S -a | S")
+	s.runScript("a | S -a | S")
 	plan, err := Choose(t.Context(), Request{Stores: []branch.Store{{Store: storeAt(t, s.dir)}}, KeyFile: s.key})
 	must(t, err)
-	plan.From.Store = withoutComplete{plan.From.Store}
+	plan.From.Store = failingSnapshotStore{plan.From.Store}
 	synctest.Test(t, func(t *testing.T) { // Build pauses between its attempts
 		if _, err := plan.Build(t.Context(), filepath.Join(t.TempDir(), "db")); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("got %v", err)

@@ -45,7 +45,7 @@ func (r *Result) keepFrom(ctx context.Context, path string, b *branch.Branch, be
 				return closeErr
 			}
 		}
-		if err != nil && !permanent(err) {
+		if err != nil && !isPermanent(err) {
 			return err
 		}
 

@@ -15,7 +15,7 @@ import (
 // ErrDamaged means that a segment was read, and is not what its name says.
 var ErrDamaged = errors.New("the segment is damaged")
 
-func damaged(format string, args ...any) error {
+func damagedError(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
 }
 
@@ -111,7 +111,7 @@ func readFrame(r io.Reader, buf *bytes.Buffer) (f frame, err error) {
 	fill := func(n int64) error {
 		_, err := io.CopyN(buf, r, n) // allocates only for data that exists
 		if errors.Is(err, io.EOF) && buf.Len() > 0 {
-			return damaged("it is truncated")
+			return damagedError("it is truncated")
 		}
 		return err
 	}
@@ -121,7 +121,7 @@ func readFrame(r io.Reader, buf *bytes.Buffer) (f frame, err error) {
 		return f, err
 	}
 	if _, err := binary.Decode(buf.Bytes(), binary.BigEndian, &f.header); err != nil || f.Magic != magic {
-		return f, damaged("unknown format; it may be from a newer version of conclave")
+		return f, damagedError("unknown format; it may be from a newer version of conclave")
 	}
 
 	// Read the body and the 4-byte checksum.
@@ -130,10 +130,10 @@ func readFrame(r io.Reader, buf *bytes.Buffer) (f frame, err error) {
 	}
 	f.raw = buf.Bytes()
 	if end := len(f.raw) - 4; crc32.Checksum(f.raw[:end], castagnoli) != binary.BigEndian.Uint32(f.raw[end:]) {
-		return f, damaged("checksum mismatch")
+		return f, damagedError("checksum mismatch")
 	}
 	if f.Last.Index <= f.Prev.Index {
-		return f, damaged("a frame has no entries")
+		return f, damagedError("a frame has no entries")
 	}
 	return f, nil
 }
@@ -149,13 +149,13 @@ type Summary struct {
 func (s *Summary) add(f frame) error {
 	switch {
 	case f.Cluster != s.Cluster || string(f.Incarnation[:]) != s.Incarnation:
-		return damaged("it belongs to another cluster (%x, incarnation %q)", f.Cluster, f.Incarnation[:])
+		return damagedError("it belongs to another cluster (%x, incarnation %q)", f.Cluster, f.Incarnation[:])
 	case s.Size == 0:
 		s.First = f.Prev.Index + 1
 		s.After = f.After
 		s.From = time.Unix(0, f.From).UTC().Truncate(time.Second)
 	case f.Prev.Index > s.Last || (f.Prev.Index == s.Last && !f.Prev.Matches(s.End.ID)):
-		return damaged("a frame does not continue entry %d", s.Last)
+		return damagedError("a frame does not continue entry %d", s.Last)
 	}
 
 	if f.Last.Index > s.Last {
@@ -182,11 +182,11 @@ func scan(r io.Reader, name Name, each func(frame) error) (Summary, error) {
 		f, err := readFrame(r, &buf)
 		switch {
 		case errors.Is(err, io.EOF) && s.Size == 0:
-			return s, damaged("it is empty")
+			return s, damagedError("it is empty")
 		case errors.Is(err, io.EOF) && s.Last < name.Last:
-			return s, damaged("it is truncated after entry %d", s.Last)
+			return s, damagedError("it is truncated after entry %d", s.Last)
 		case errors.Is(err, io.EOF) && s.String() != name.String():
-			return s, damaged("its content does not match its name")
+			return s, damagedError("its content does not match its name")
 		case errors.Is(err, io.EOF):
 			return s, nil
 		case err != nil:
@@ -197,7 +197,7 @@ func scan(r io.Reader, name Name, each func(frame) error) (Summary, error) {
 			return s, err
 		}
 		if s.First != name.First {
-			return s, damaged("it begins with entry %d, expected %d", s.First, name.First)
+			return s, damagedError("it begins with entry %d, expected %d", s.First, name.First)
 		}
 		if err := each(f); err != nil {
 			return s, err

@@ -90,13 +90,13 @@ func (r Series) From(ctx context.Context, s Store, index uint64) (Catalog, error
 // before returns a name that sorts just before those of the segments that begin at an index.
 func (r Series) before(index uint64) string { return fmt.Sprintf("%s%012d", r.prefix(), index) }
 
-// page is how many objects a store returns for one request.
-const page = 1000
+// pageSize is how many objects a store returns for one request.
+const pageSize = 1000
 
 // Containing searches backward from an index for usable segments with that entry.
 func (r Series) Containing(ctx context.Context, s Store, index uint64, usable func(Name) bool) (found []Stored, err error) {
 	// Names sort by their first index, so look further back in each round, until a segment is found or index 0 is reached.
-	for step, from := uint64(page/2), index; from > 0 && len(found) == 0 && err == nil; step *= 4 {
+	for step, from := uint64(pageSize/2), index; from > 0 && len(found) == 0 && err == nil; step *= 4 {
 		from = index - min(step, index)
 		err = s.ListFrom(ctx, r.prefix(), r.before(from), func(text string, size int64) bool {
 			name, ok := ParseName(text)
@@ -114,9 +114,9 @@ func (r Series) Containing(ctx context.Context, s Store, index uint64, usable fu
 func (r Series) Tail(ctx context.Context, s Store, index uint64) ([]Stored, error) {
 	// The last segment begins at low or later, and probably not after high.
 	low, high := uint64(0), index
-	for step := uint64(page / 2); ; {
+	for step := uint64(pageSize / 2); ; {
 		from := high - min(step, high-low)
-		c, err := list(ctx, s, r.prefix(), r.before(from), page)
+		c, err := list(ctx, s, r.prefix(), r.before(from), pageSize)
 		n := len(c.Segments)
 		switch {
 		case err != nil, n == 0 && from == low:
@@ -124,7 +124,7 @@ func (r Series) Tail(ctx context.Context, s Store, index uint64) ([]Stored, erro
 		case n == 0: // a step too far costs a request for each page of delete markers
 			high = from
 			step *= 2
-		case n+len(c.Others) < page, c.Segments[n-1].First == low: // the listing has reached the end, or makes no progress
+		case n+len(c.Others) < pageSize, c.Segments[n-1].First == low: // the listing has reached the end, or makes no progress
 			return c.Segments, nil
 		default: // a full page, so more segments may follow
 			if low = c.Segments[n-1].First; low > high {

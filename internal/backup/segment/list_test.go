@@ -14,20 +14,20 @@ import (
 	"github.com/conclave-kv/conclave/backup"
 )
 
-// paged is a Store that only lists. It counts the pages, and fails after too many.
-type paged struct {
+// pagedStore is a Store that only lists. It counts the pages, and fails after too many.
+type pagedStore struct {
 	Store
-	names       []string // sorted
-	pages, most int
+	names           []string // sorted
+	pages, maxPages int
 }
 
-func (p *paged) ListFrom(_ context.Context, prefix, after string, each func(string, int64) bool) error {
+func (p *pagedStore) ListFrom(_ context.Context, prefix, after string, each func(string, int64) bool) error {
 	first, _ := slices.BinarySearch(p.names, max(prefix, after+"\x00"))
 	for i := first; ; i++ {
 		end := i == len(p.names) || !strings.HasPrefix(p.names[i], prefix)
 		// Count one request for the first page, even if it is empty, and one for each further page.
-		if i == first || (!end && (i-first)%page == 0) {
-			if p.pages++; p.pages > p.most {
+		if i == first || (!end && (i-first)%pageSize == 0) {
+			if p.pages++; p.pages > p.maxPages {
 				return errors.New("too many requests")
 			}
 		}
@@ -39,8 +39,8 @@ func (p *paged) ListFrom(_ context.Context, prefix, after string, each func(stri
 
 // randomSeries returns a store with n segments of a series, which may overlap or have gaps, and
 // with the objects around them.
-func randomSeries(r *rand.Rand, series Series, n int) (store *paged, all []Stored) {
-	store = &paged{}
+func randomSeries(r *rand.Rand, series Series, n int) (store *pagedStore, all []Stored) {
+	store = &pagedStore{}
 	first := 1 + r.Uint64N(1<<r.IntN(30))
 	stride := uint64(2) << r.IntN(12)
 	for i := range n {
@@ -65,7 +65,7 @@ func randomSeries(r *rand.Rand, series Series, n int) (store *paged, all []Store
 // From any index, Tail finds the end of the complete listing, with a logarithmic number of requests.
 func TestTail_random(t *testing.T) {
 	series := Series{1, incarnation}
-	for seed, n := range []int{0, 1, 2, 30, 30, page - 1, page, page + 1, 3 * page} {
+	for seed, n := range []int{0, 1, 2, 30, 30, pageSize - 1, pageSize, pageSize + 1, 3 * pageSize} {
 		r := rand.New(rand.NewPCG(uint64(seed), 0))
 		store, all := randomSeries(r, series, n)
 		last := uint64(0)
@@ -74,8 +74,8 @@ func TestTail_random(t *testing.T) {
 		}
 
 		for _, index := range []uint64{0, last, last + 1, r.Uint64N(last + 1), last + r.Uint64N(1<<r.IntN(36))} {
-			if store.pages, store.most = 0, 2*bits.Len64(max(index, last))+1; index == last {
-				store.most = 2
+			if store.pages, store.maxPages = 0, 2*bits.Len64(max(index, last))+1; index == last {
+				store.maxPages = 2
 			}
 			tail, err := series.Tail(t.Context(), store, index)
 			if err != nil || len(tail) < min(n, 1) || !slices.Equal(tail, all[n-len(tail):]) {
@@ -87,8 +87,8 @@ func TestTail_random(t *testing.T) {
 
 // Overlapping segments can fill a page that ends exactly at the index.
 func TestTail_pageEndsAtIndex(t *testing.T) {
-	store := &paged{most: 20}
-	for i := range uint64(2*page + 10) {
+	store := &pagedStore{maxPages: 20}
+	for i := range uint64(2*pageSize + 10) {
 		store.names = append(store.names, Name{Cluster: 1, Incarnation: incarnation, First: 1000 + i/2, Last: 3000, Sum: i}.String())
 	}
 	if tail, err := (Series{1, incarnation}).Tail(t.Context(), store, 1499); err != nil || len(tail) == 0 || tail[len(tail)-1].First != 2004 {
@@ -107,7 +107,7 @@ func TestContaining_random(t *testing.T) {
 			index := all[r.IntN(len(all))].Last + r.Uint64N(2)
 			wrong := func(s Stored) bool { return s.First > index || s.Last < index || !usable(s.Name) }
 			store.pages = 0
-			store.most = bits.Len64(index)/2 + 1
+			store.maxPages = bits.Len64(index)/2 + 1
 			found, err := series.Containing(t.Context(), store, index, usable)
 			if want := slices.DeleteFunc(slices.Clone(all), wrong); err != nil || (len(found) == 0) != (len(want) == 0) || slices.ContainsFunc(found, wrong) {
 				t.Errorf("seed %d: entry %d is in %v, but found %v, %v", seed, index, want, found, err)
@@ -126,7 +126,7 @@ func TestListSnapshots_random(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		date := func() time.Time { return time.Date(years[r.IntN(len(years))], 1, 1, 0, 0, r.IntN(60), 0, time.UTC) }
 		now := date()
-		store := &paged{most: 2}
+		store := &pagedStore{maxPages: 2}
 
 		var want Catalog
 		for i := range int64(20) {
@@ -141,12 +141,12 @@ func TestListSnapshots_random(t *testing.T) {
 			id := (idPrefixes[r.IntN(len(idPrefixes))] + fmt.Sprintf("%016x%016x", r.Uint64(), r.Uint64()))[:32]
 			segments := uint64(3)
 			if seed%10 == 0 {
-				segments = 2*page + 1
+				segments = 2*pageSize + 1
 			}
 			for i := range segments {
 				store.names = append(store.names, Name{Cluster: 1, Incarnation: id, First: i + 1, Last: i + 1}.String())
 			}
-			store.most++
+			store.maxPages++
 		}
 
 		slices.Sort(store.names)

@@ -24,20 +24,20 @@ type Name struct {
 	Sum uint64
 }
 
-const layout = "20060102T150405Z"
+const timeLayout = "20060102T150405Z"
 
 func (n Name) contains(index uint64) bool { return n.First <= index && index <= n.Last }
 
 func (n Name) String() string {
 	return fmt.Sprintf("conclave-%016x-%s-x%012d-%012d-r%d-%d-%s-%s-%016x-l%d-%016x.seg", n.Cluster, n.Incarnation, n.First, n.Last,
-		n.After, n.Revision, n.From.UTC().Format(layout), n.To.UTC().Format(layout), n.Member, n.Level, n.Sum)
+		n.After, n.Revision, n.From.UTC().Format(timeLayout), n.To.UTC().Format(timeLayout), n.Member, n.Level, n.Sum)
 }
 
-var nameForm = regexp.MustCompile(`^conclave-([0-9a-f]{16})-([0-9a-f]{32})-x(\d+)-(\d+)-r(\d+)-(\d+)-(\d{8}T\d{6}Z)-(\d{8}T\d{6}Z)-([0-9a-f]{16})-l(\d)-([0-9a-f]{16})\.seg$`)
+var namePattern = regexp.MustCompile(`^conclave-([0-9a-f]{16})-([0-9a-f]{32})-x(\d+)-(\d+)-r(\d+)-(\d+)-(\d{8}T\d{6}Z)-(\d{8}T\d{6}Z)-([0-9a-f]{16})-l(\d)-([0-9a-f]{16})\.seg$`)
 
 // ParseName parses a name. ok is false if it is not the name of a segment.
 func ParseName(s string) (n Name, ok bool) {
-	m := nameForm.FindStringSubmatch(s)
+	m := namePattern.FindStringSubmatch(s)
 	if m == nil {
 		return n, false
 	}
@@ -52,8 +52,8 @@ func ParseName(s string) (n Name, ok bool) {
 		After: int64(number(5, 10, 63)), Revision: int64(number(6, 10, 63)),
 		Member: number(9, 16, 64), Level: int(number(10, 10, 8)), Sum: number(11, 16, 64),
 	}
-	n.From, _ = time.Parse(layout, m[7])
-	n.To, _ = time.Parse(layout, m[8])
+	n.From, _ = time.Parse(timeLayout, m[7])
+	n.To, _ = time.Parse(timeLayout, m[8])
 	return n, n.String() == s && n.First > 0 && n.First <= n.Last
 }
 

@@ -48,15 +48,15 @@ type Reader struct {
 const (
 	// A segment that a listing shows may have been merged since, or the listing may be stale. So it
 	// counts as missing only after several listings.
-	listings = 4
-	// retries bounds the attempts without progress. The pauses add up to 16 seconds.
-	retries    = 6
+	maxListings = 4
+	// maxRetries bounds the attempts without progress. The pauses add up to 16 seconds.
+	maxRetries = 6
 	retryPause = 250 * time.Millisecond // doubles
 )
 
 // Retry pauses after a number of failed attempts to read from a store, and reports whether to make another.
 func Retry(ctx context.Context, failures int) bool {
-	return failures <= retries && wait.For(ctx, retryPause<<(failures-1))
+	return failures <= maxRetries && wait.For(ctx, retryPause<<(failures-1))
 }
 
 // Available is called after an object was not found. It fails if that may only be because the store
@@ -72,8 +72,8 @@ func Available(ctx context.Context, s Store) error {
 	return nil
 }
 
-// unusable reports whether an error is caused by the content of the store.
-func unusable(err error) bool {
+// isUnusable reports whether an error is caused by the content of the store.
+func isUnusable(err error) bool {
 	return errors.Is(err, ErrDamaged) || errors.Is(err, backup.ErrNoKey) || errors.Is(err, fs.ErrNotExist)
 }
 
@@ -87,13 +87,13 @@ func (r Reader) Entries(ctx context.Context, w Window, from Position) iter.Seq2[
 			return
 		}
 
-		c := cursor{Reader: r, at: from.ID, end: w.Segments.End().Last, yield: yield, good: Point{from.Index, from.Revision, time.Unix(0, from.Time)}}
+		c := cursor{Reader: r, at: from.ID, end: w.Segments.End().Last, yield: yield, lastRestorable: Point{from.Index, from.Revision, time.Unix(0, from.Time)}}
 		if i := slices.IndexFunc(w.Bases, func(b backup.Stored) bool { return b.Index == from.Index }); i >= 0 {
-			c.good = pointOf(w.Bases[i])
+			c.lastRestorable = pointOf(w.Bases[i])
 		}
 
-		if err := c.run(ctx, w); unusable(err) {
-			yield(Entry{}, &BrokenError{Last: c.good, Err: err})
+		if err := c.run(ctx, w); isUnusable(err) {
+			yield(Entry{}, &BrokenError{Last: c.lastRestorable, Err: err})
 		} else if err != nil {
 			yield(Entry{}, err)
 		}
@@ -106,11 +106,11 @@ var errStop = errors.New("stop")
 // cursor is the state of Entries.
 type cursor struct {
 	Reader
-	at    ID    // the last entry that the consumer has
-	good  Point // the last one with a revision
-	end   uint64
-	yield func(Entry, error) bool
-	zstd  *zstd.Decoder
+	at             ID    // the last entry that the consumer has
+	lastRestorable Point // the last one with a revision
+	end            uint64
+	yield          func(Entry, error) bool
+	zstd           *zstd.Decoder
 }
 
 // run yields the entries up to c.end. If a segment is missing or unusable, it lists the store for another one with
@@ -143,10 +143,10 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 				err = fmt.Errorf("read %s: %w", s.Name, err)
 			}
 			// It is missing only if a listing has shown that the store is available.
-			if confirmed := listCount > 0 || !errors.Is(err, fs.ErrNotExist); confirmed && unusable(err) {
+			if confirmed := listCount > 0 || !errors.Is(err, fs.ErrNotExist); confirmed && isUnusable(err) {
 				bad[s.Name] = true
 			}
-		} else if listCount >= listings || (listCount > 0 && !errors.Is(cause, fs.ErrNotExist)) {
+		} else if listCount >= maxListings || (listCount > 0 && !errors.Is(cause, fs.ErrNotExist)) {
 			return cause
 		}
 
@@ -157,9 +157,9 @@ func (c *cursor) run(ctx context.Context, w Window) (err error) {
 			listCount = 0
 		}
 
-		if unusable(err) {
+		if isUnusable(err) {
 			cause = cmp.Or(cause, err)
-			if listCount > 0 && !Retry(ctx, min(listCount, listings)) {
+			if listCount > 0 && !Retry(ctx, min(listCount, maxListings)) {
 				return ctx.Err()
 			}
 			if alternatives, err = c.alternatives(ctx, remaining[0].Name, bad); err == nil {
@@ -222,7 +222,7 @@ func (c *cursor) segment(ctx context.Context, name Name) error {
 func (c *cursor) frame(f frame) error {
 	foreign := func(id ID) bool { return id.Index == c.at.Index && !id.Matches(c.at) }
 	if foreign(f.Prev) || foreign(f.Last) || f.Prev.Index > c.at.Index {
-		return c.foreign()
+		return c.foreignError()
 	}
 	if f.Last.Index <= c.at.Index {
 		return nil
@@ -235,7 +235,7 @@ func (c *cursor) frame(f frame) error {
 
 	for _, e := range entries {
 		if foreign(e.ID()) {
-			return c.foreign()
+			return c.foreignError()
 		}
 		if e.Index <= c.at.Index {
 			continue
@@ -243,7 +243,7 @@ func (c *cursor) frame(f frame) error {
 
 		c.at = e.ID()
 		if e.Revision > 0 {
-			c.good = Point{e.Index, e.Revision, e.Time}
+			c.lastRestorable = Point{e.Index, e.Revision, e.Time}
 		}
 		if !c.yield(e, nil) || e.Index == c.end {
 			return errStop
@@ -252,8 +252,8 @@ func (c *cursor) frame(f frame) error {
 	return nil
 }
 
-func (c *cursor) foreign() error {
-	return damaged("it does not continue log entry %d of term %d, so it belongs to another history", c.at.Index, c.at.Term)
+func (c *cursor) foreignError() error {
+	return damagedError("it does not continue log entry %d of term %d, so it belongs to another history", c.at.Index, c.at.Term)
 }
 
 // maxPlain bounds a decompressed frame, which ends with an entry of any size.
@@ -275,16 +275,16 @@ func (c *cursor) open(f frame) ([]Entry, error) {
 	}
 
 	if err := c.zstd.Reset(struct{ io.Reader }{body}); err != nil { // a stream, whose claimed size allocates nothing
-		return nil, damaged("%v", err)
+		return nil, damagedError("%v", err)
 	}
 	plain, err := io.ReadAll(io.LimitReader(c.zstd, maxPlain))
 	if err != nil {
-		return nil, damaged("%v", err)
+		return nil, damagedError("%v", err)
 	}
 
 	payload, ok := bytes.CutPrefix(plain, f.raw[:headerSize])
 	if !ok {
-		return nil, damaged("the header of a frame was altered")
+		return nil, damagedError("the header of a frame was altered")
 	}
 	return decodeEntries(f.header, payload)
 }
@@ -297,7 +297,7 @@ func decodeEntries(h header, data []byte) (entries []Entry, err error) {
 		timeDelta, err2 := binary.ReadVarint(r)
 		size, err3 := binary.ReadUvarint(r)
 		if errors.Join(err1, err2, err3) != nil || size > uint64(r.Len()) || at.Index >= h.Last.Index {
-			return nil, damaged("entry %d is malformed", at.Index+1)
+			return nil, damagedError("entry %d is malformed", at.Index+1)
 		}
 
 		at = ID{at.Index + 1, term, at.Time + timeDelta}
@@ -309,7 +309,7 @@ func decodeEntries(h header, data []byte) (entries []Entry, err error) {
 	}
 
 	if at != h.Last {
-		return nil, damaged("a frame ends with entry %d, expected %d", at.Index, h.Last.Index)
+		return nil, damagedError("a frame ends with entry %d, expected %d", at.Index, h.Last.Index)
 	}
 	entries[len(entries)-1].Revision = h.Revision
 	return entries, nil

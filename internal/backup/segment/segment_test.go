@@ -27,10 +27,10 @@ var (
 	epoch       = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 )
 
-// memory is a Store.
-type memory map[string][]byte
+// memStore is a Store.
+type memStore map[string][]byte
 
-func (m memory) ListFrom(_ context.Context, prefix, after string, each func(string, int64) bool) error {
+func (m memStore) ListFrom(_ context.Context, prefix, after string, each func(string, int64) bool) error {
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		if strings.HasPrefix(name, prefix) && name > after && !each(name, int64(len(m[name]))) {
 			break
@@ -39,12 +39,12 @@ func (m memory) ListFrom(_ context.Context, prefix, after string, each func(stri
 	return nil
 }
 
-func (m memory) PutObject(_ context.Context, name string, from io.ReadSeeker, _ int64) (err error) {
+func (m memStore) PutObject(_ context.Context, name string, from io.ReadSeeker, _ int64) (err error) {
 	m[name], err = io.ReadAll(from)
 	return err
 }
 
-func (m memory) OpenObject(_ context.Context, name string) (io.ReadCloser, error) {
+func (m memStore) OpenObject(_ context.Context, name string) (io.ReadCloser, error) {
 	data, ok := m[name]
 	if !ok {
 		return nil, fs.ErrNotExist
@@ -52,7 +52,7 @@ func (m memory) OpenObject(_ context.Context, name string) (io.ReadCloser, error
 	return io.NopCloser(bytes.NewReader(data)), nil
 }
 
-func (m memory) DeleteObject(_ context.Context, name string) error { delete(m, name); return nil }
+func (m memStore) DeleteObject(_ context.Context, name string) error { delete(m, name); return nil }
 
 // history is a log in which entry N has revision N, and is written N minutes after epoch.
 type history struct {
@@ -74,7 +74,7 @@ func (h *history) entry(index uint64) Entry {
 func (h *history) at(index uint64) Position { return Position{h.entry(index).ID(), int64(index)} }
 
 // put stores the entries from first to last, and returns the segment's name.
-func (h *history) put(t testing.TB, m memory, first, last uint64) Name {
+func (h *history) put(t testing.TB, m memStore, first, last uint64) Name {
 	var out bytes.Buffer
 	s, err := h.Write(&out, h.at(first-1), h.at(last), func(yield func(Entry, error) bool) {
 		for i := first; i <= last && yield(h.entry(i), nil); i++ {
@@ -87,11 +87,11 @@ func (h *history) put(t testing.TB, m memory, first, last uint64) Name {
 	return s.Name
 }
 
-func snapshot(m memory, index uint64, revision int64) {
+func snapshot(m memStore, index uint64, revision int64) {
 	m[backup.Name{Cluster: 1, Incarnation: incarnation, Index: index, Revision: revision, Time: minute(index)}.String()] = []byte("db")
 }
 
-func windows(t *testing.T, m memory) []Window {
+func windows(t *testing.T, m memStore) []Window {
 	c, err := List(t.Context(), m)
 	if err != nil {
 		t.Fatal(err)
@@ -134,7 +134,7 @@ func newKey(t *testing.T) (file string, o backup.Options) {
 func TestEntries_encryptedAndMerged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		key, o := newKey(t)
-		m := memory{}
+		m := memStore{}
 		h := newHistory()
 		h.To = o.To
 		h.Keys = o.KeyIDs()
@@ -176,10 +176,10 @@ func reseal(frame []byte) {
 }
 
 func TestEntries_badSegments(t *testing.T) {
-	replace := func(change func(*history)) func(*testing.T, memory, string, string) {
-		return func(t *testing.T, m memory, second, _ string) {
+	replace := func(change func(*history)) func(*testing.T, memStore, string, string) {
+		return func(t *testing.T, m memStore, second, _ string) {
 			h := newHistory()
-			elsewhere := memory{}
+			elsewhere := memStore{}
 			change(h)
 			name := h.put(t, elsewhere, 21, 30)
 			m[second] = elsewhere[name.String()]
@@ -187,22 +187,22 @@ func TestEntries_badSegments(t *testing.T) {
 	}
 
 	for name, tt := range map[string]struct {
-		spoil func(t *testing.T, m memory, second, third string)
+		spoil func(t *testing.T, m memStore, second, third string)
 		want  string
 	}{
-		"missing":         {func(_ *testing.T, m memory, s, _ string) { delete(m, s) }, "does not exist"},
-		"empty":           {func(_ *testing.T, m memory, s, _ string) { m[s] = nil }, "it is empty"},
-		"truncated":       {func(_ *testing.T, m memory, s, _ string) { m[s] = m[s][:len(m[s])-1] }, "it is truncated"},
-		"changed":         {func(_ *testing.T, m memory, s, _ string) { m[s][headerSize+9] ^= 1 }, "checksum mismatch"},
-		"not a segment":   {func(_ *testing.T, m memory, s, _ string) { m[s] = make([]byte, 999) }, "unknown format"},
-		"reordered":       {func(_ *testing.T, m memory, s, third string) { m[s], m[third] = m[third], m[s] }, "begins with entry 31, expected 21"},
-		"altered header":  {func(_ *testing.T, m memory, s, _ string) { m[s][headerSize-73]++; reseal(m[s]) }, "header of a frame was altered"},
+		"missing":         {func(_ *testing.T, m memStore, s, _ string) { delete(m, s) }, "does not exist"},
+		"empty":           {func(_ *testing.T, m memStore, s, _ string) { m[s] = nil }, "it is empty"},
+		"truncated":       {func(_ *testing.T, m memStore, s, _ string) { m[s] = m[s][:len(m[s])-1] }, "it is truncated"},
+		"changed":         {func(_ *testing.T, m memStore, s, _ string) { m[s][headerSize+9] ^= 1 }, "checksum mismatch"},
+		"not a segment":   {func(_ *testing.T, m memStore, s, _ string) { m[s] = make([]byte, 999) }, "unknown format"},
+		"reordered":       {func(_ *testing.T, m memStore, s, third string) { m[s], m[third] = m[third], m[s] }, "begins with entry 31, expected 21"},
+		"altered header":  {func(_ *testing.T, m memStore, s, _ string) { m[s][headerSize-73]++; reseal(m[s]) }, "header of a frame was altered"},
 		"foreign cluster": {replace(func(h *history) { h.Incarnation = strings.Repeat("cd", 16) }), "belongs to another cluster"},
 		"foreign history": {replace(func(h *history) { h.term++ }), "belongs to another history"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := memory{}
+				m := memStore{}
 				h := newHistory()
 				snapshot(m, 10, 10)
 				h.put(t, m, 11, 20)
@@ -227,7 +227,7 @@ func TestEntries_badSegments(t *testing.T) {
 
 // A segment that lost whole frames has only correct checksums.
 func TestVerify_truncatedBetweenFrames(t *testing.T) {
-	m := memory{}
+	m := memStore{}
 	h := newHistory()
 	h.size = frameBytes
 	name := h.put(t, m, 11, 12)
@@ -238,7 +238,7 @@ func TestVerify_truncatedBetweenFrames(t *testing.T) {
 }
 
 func TestFind(t *testing.T) {
-	m := memory{}
+	m := memStore{}
 	h := newHistory()
 	snapshot(m, 2, 2) // a weekly one
 	snapshot(m, 10, 10)
@@ -284,7 +284,7 @@ func TestFind(t *testing.T) {
 // and the name. Whatever is accepted has no gap.
 func FuzzSegment(tf *testing.F) {
 	f := testfuzz.New(tf, 600)
-	m := memory{}
+	m := memStore{}
 	h := newHistory()
 	name := h.put(tf, m, 11, 13)
 	raw := m[name.String()]
@@ -314,7 +314,7 @@ func FuzzSegment(tf *testing.F) {
 		defer cancel()
 
 		at := uint64(10)
-		r := Reader{Store: cancelOnList{memory{name.String(): data}, cancel}}
+		r := Reader{Store: cancelOnList{memStore{name.String(): data}, cancel}}
 		for e, err := range r.Entries(ctx, Window{Incarnation: incarnation, Segments: Run{{Name: name}}}, h.at(10)) {
 			if err != nil {
 				return
@@ -331,7 +331,7 @@ func FuzzSegment(tf *testing.F) {
 
 // cancelOnList spares the fuzzer the pauses between attempts.
 type cancelOnList struct {
-	memory
+	memStore
 	cancel func()
 }
 

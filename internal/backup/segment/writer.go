@@ -25,9 +25,9 @@ type Writer struct {
 	To   []backup.Recipient
 	Keys string
 
-	zstd          *zstd.Encoder
-	plain, packed []byte
-	out           bytes.Buffer
+	zstd              *zstd.Encoder
+	plain, compressed []byte
+	out               bytes.Buffer
 }
 
 // Write writes a segment with the entries after the position from, up to the position to.
@@ -98,14 +98,14 @@ func (w *Writer) seal(h header) (f frame, err error) {
 	}
 
 	copy(w.plain, h.appendTo(nil))
-	w.packed = w.zstd.EncodeAll(w.plain, w.packed[:0])
+	w.compressed = w.zstd.EncodeAll(w.plain, w.compressed[:0])
 
 	w.out.Reset()
 	w.out.Write(w.plain[:headerSize])
 	w.out.Write([]byte{0, 0, 0, 0}) // placeholder for the size of the body
 	if len(w.To) == 0 {
-		w.out.Write(w.packed)
-	} else if err := encrypt(&w.out, w.packed, w.To); err != nil {
+		w.out.Write(w.compressed)
+	} else if err := encrypt(&w.out, w.compressed, w.To); err != nil {
 		return f, err
 	}
 

@@ -17,10 +17,10 @@ import (
 
 const pageSize = 1000
 
-// requests counts the requests to a bucket. Each page of a listing is one request.
-type requests struct{ List, Get, Put, Delete int }
+// requestCounts counts the requests to a bucket. Each page of a listing is one request.
+type requestCounts struct{ List, Get, Put, Delete int }
 
-func (r requests) total() int { return r.List + r.Get + r.Put + r.Delete }
+func (r requestCounts) total() int { return r.List + r.Get + r.Put + r.Delete }
 
 // bucket is a model of a versioned S3 bucket. A deleted object leaves a marker, which takes its
 // place in a page of a listing, so that pages may be empty.
@@ -28,7 +28,7 @@ type bucket struct {
 	mu      sync.Mutex
 	names   []string          // sorted, with those of markers
 	data    map[string][]byte // without markers
-	count   requests
+	count   requestCounts
 	latency time.Duration // of each request
 	slow    string        // the page with this name takes slowPage
 	locked  bool
@@ -36,7 +36,7 @@ type bucket struct {
 
 const slowPage = 10 * time.Minute
 
-func (b *bucket) do(f func()) {
+func (b *bucket) withLock(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f()
@@ -44,7 +44,7 @@ func (b *bucket) do(f func()) {
 
 // set stores an object, or a marker if data is nil.
 func (b *bucket) set(name string, data []byte) {
-	b.do(func() {
+	b.withLock(func() {
 		if i, found := slices.BinarySearch(b.names, name); !found {
 			b.names = slices.Insert(b.names, i, name)
 		}
@@ -54,15 +54,15 @@ func (b *bucket) set(name string, data []byte) {
 	})
 }
 
-// taken returns the requests since the last call.
-func (b *bucket) taken() (r requests) {
-	b.do(func() { r, b.count = b.count, requests{} })
+// takeCounts returns the requests since the last call.
+func (b *bucket) takeCounts() (r requestCounts) {
+	b.withLock(func() { r, b.count = b.count, requestCounts{} })
 	return r
 }
 
 func (b *bucket) request(ctx context.Context, counter *int) error {
 	var latency time.Duration
-	if b.do(func() { *counter++; latency = b.latency }); latency > 0 {
+	if b.withLock(func() { *counter++; latency = b.latency }); latency > 0 {
 		wait.For(ctx, latency)
 	}
 	return ctx.Err()
@@ -77,7 +77,7 @@ func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(s
 		var names []string
 		var sizes []int64
 		slow := false
-		b.do(func() {
+		b.withLock(func() {
 			i, _ := slices.BinarySearch(b.names, max(prefix, after+"\x00"))
 			matches := func() bool { return i < len(b.names) && strings.HasPrefix(b.names[i], prefix) }
 			for end := i + pageSize; i < end && matches(); i++ {
@@ -116,7 +116,7 @@ func (b *bucket) OpenObject(ctx context.Context, name string) (io.ReadCloser, er
 		return nil, err
 	}
 	var data []byte
-	if b.do(func() { data = b.data[name] }); data == nil {
+	if b.withLock(func() { data = b.data[name] }); data == nil {
 		return nil, fs.ErrNotExist
 	}
 	return io.NopCloser(bytes.NewReader(data)), nil
@@ -132,20 +132,20 @@ func (b *bucket) DeleteObject(ctx context.Context, name string) error {
 	return nil
 }
 
-// A past fills the log and the bucket of a world before its members start.
-type past struct {
-	*world
+// A historyBuilder fills the log and the bucket of a world before its members start.
+type historyBuilder struct {
+	*simCluster
 	writer segment.Writer
 }
 
-func newPast(w *world) *past {
+func newHistoryBuilder(w *simCluster) *historyBuilder {
 	time.Sleep(day)
 	w.bucket = &bucket{data: map[string][]byte{}}
-	return &past{w, segment.Writer{Cluster: 1, Member: 1, Incarnation: incarnation}}
+	return &historyBuilder{w, segment.Writer{Cluster: 1, Member: 1, Incarnation: incarnation}}
 }
 
 // ship adds n changes, and passes the segment of each to use.
-func (p *past) ship(n int, use func(segment.Name, []byte)) {
+func (p *historyBuilder) ship(n int, use func(segment.Name, []byte)) {
 	at := func(e segment.Entry) segment.Position { return segment.Position{ID: e.ID(), Revision: e.Revision} }
 	for range n {
 		last := p.last()
@@ -160,25 +160,25 @@ func (p *past) ship(n int, use func(segment.Name, []byte)) {
 	}
 }
 
-// expired adds the markers of n segments.
-func (p *past) expired(n int) {
+// addExpired adds the markers of n segments.
+func (p *historyBuilder) addExpired(n int) {
 	p.ship(n, func(name segment.Name, _ []byte) { p.bucket.set(name.String(), nil) })
 }
 
-// stored adds n segments of a level.
-func (p *past) stored(n, level int) {
+// addStored adds n segments of a level.
+func (p *historyBuilder) addStored(n, level int) {
 	p.ship(n, func(name segment.Name, data []byte) { name.Level = level; p.bucket.set(name.String(), data) })
 }
 
-// merged adds the markers of n segments, and the segments of level 2 that have replaced them.
-func (p *past) merged(n int) {
+// addMerged adds the markers of n segments, and the segments of level 2 that have replaced them.
+func (p *historyBuilder) addMerged(n int) {
 	first := len(p.bucket.names)
-	p.stored(n, 0)
+	p.addStored(n, 0)
 	p.merge(slices.Clone(p.bucket.names[first:]))
 }
 
 // merge replaces segments by those of level 2.
-func (p *past) merge(names []string) {
+func (p *historyBuilder) merge(names []string) {
 	for group := range slices.Chunk(names, fanIn*fanIn) {
 		var out bytes.Buffer
 		sum := segment.NewSummary(segment.Name{Cluster: 1, Incarnation: incarnation, Level: 2})

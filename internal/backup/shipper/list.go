@@ -13,12 +13,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/backup/segment"
 )
 
-// relistEvery is how often all segments of the branch are listed.
-const relistEvery = day
+// relistInterval is how often all segments of the branch are listed.
+const relistInterval = day
 
-// listed caches the segments in the store. Only this member changes them during its
+// listCache caches the segments in the store. Only this member changes them during its
 // turn, so it lists all of them once, and from then on only those that the newest state depends on.
-type listed struct {
+type listCache struct {
 	mu       sync.Mutex // not held during requests
 	series   segment.Series
 	at       time.Time // of the last complete listing
@@ -30,9 +30,9 @@ func (s *Shipper) series() segment.Series {
 	return segment.Series{Cluster: s.o.Cluster, ID: incarnation}
 }
 
-// own removes the segments of other members, if each has its own store.
-func (s *Shipper) own(list []segment.Stored) []segment.Stored {
-	return slices.DeleteFunc(list, func(b segment.Stored) bool { return s.o.Own && b.Member != s.o.ID })
+// filterOwn removes the segments of other members, if each has its own store.
+func (s *Shipper) filterOwn(list []segment.Stored) []segment.Stored {
+	return slices.DeleteFunc(list, func(b segment.Stored) bool { return s.o.PerMemberStore && b.Member != s.o.ID })
 }
 
 // catalog lists the snapshots that this member's segments may continue, and adds the result of known.
@@ -41,41 +41,41 @@ func (s *Shipper) catalog(ctx context.Context, series segment.Series) (c segment
 		return segment.Catalog{}, false, fmt.Errorf("list the backups: %w", err)
 	}
 	c.Snapshots = slices.DeleteFunc(c.Snapshots, func(b backup.Stored) bool {
-		ofOtherMember := s.o.Own && b.Member != s.o.ID
+		ofOtherMember := s.o.PerMemberStore && b.Member != s.o.ID
 		return b.Incarnation != series.ID || ofOtherMember
 	})
-	c.Segments, complete = s.known(series)
+	c.Segments, complete = s.knownSegments(series)
 	return c, complete, nil
 }
 
-// known returns the segments of the last listing with this member's changes since. complete says
+// knownSegments returns the segments of the last listing with this member's changes since. complete says
 // that these are all segments of a series.
-func (s *Shipper) known(series segment.Series) (list []segment.Stored, complete bool) {
-	l := &s.listed
+func (s *Shipper) knownSegments(series segment.Series) (list []segment.Stored, complete bool) {
+	l := &s.listCache
 	_, t := s.state()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.segments = s.corrected(l.series, l.segments)
-	return slices.Clone(l.segments), l.series == series && !l.at.Before(t.began)
+	l.segments = s.withRecentChanges(l.series, l.segments)
+	return slices.Clone(l.segments), l.series == series && !l.at.Before(t.startedAt)
 }
 
 // list updates the known segments, and returns the names of unfinished ones. Only the upkeep calls it.
 func (s *Shipper) list(ctx context.Context) (unfinished []string, err error) {
-	l := &s.listed
+	l := &s.listCache
 	series := s.series()
 	begun := time.Now()
 	p, _ := s.state()
-	known, complete := s.known(series)
+	known, complete := s.knownSegments(series)
 	from := cmp.Or(s.o.Member.Base(), p.Tip.Index) + 1
 
 	l.mu.Lock()
-	if !complete || time.Since(l.at) > relistEvery {
+	if !complete || time.Since(l.at) > relistInterval {
 		from = 0
 	}
 	l.mu.Unlock()
 
-	s.locked(func() {
-		maps.DeleteFunc(s.recent, func(_ segment.Name, c change) bool { return begun.Sub(c.at) > staleFor })
+	s.withLock(func() {
+		maps.DeleteFunc(s.recent, func(_ segment.Name, c change) bool { return begun.Sub(c.at) > maxListingLag })
 	})
 
 	c, err := series.From(ctx, s.o.Store, from)
@@ -95,7 +95,7 @@ func (s *Shipper) list(ctx context.Context) (unfinished []string, err error) {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.segments = append(list, s.own(c.Segments)...)
+	l.segments = append(list, s.filterOwn(c.Segments)...)
 	if from == 0 {
 		l.series = series
 		l.at = begun
@@ -103,17 +103,17 @@ func (s *Shipper) list(ctx context.Context) (unfinished []string, err error) {
 	return c.Others, nil
 }
 
-// forget makes the next listing a complete one.
-func (l *listed) forget() {
+// invalidate makes the next listing a complete one.
+func (l *listCache) invalidate() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.at = time.Time{}
 }
 
-// corrected applies this member's recent changes to a list of a series, and sorts it.
-func (s *Shipper) corrected(series segment.Series, list []segment.Stored) []segment.Stored {
+// withRecentChanges applies this member's recent changes to a list of a series, and sorts it.
+func (s *Shipper) withRecentChanges(series segment.Series, list []segment.Stored) []segment.Stored {
 	var recent map[segment.Name]change
-	s.locked(func() { recent = maps.Clone(s.recent) }) // a long list must not delay shipping
+	s.withLock(func() { recent = maps.Clone(s.recent) }) // a long list must not delay shipping
 	list = slices.DeleteFunc(list, func(b segment.Stored) bool { _, ok := recent[b.Name]; return ok })
 	for name, c := range recent {
 		if !c.deleted && name.Incarnation == series.ID {

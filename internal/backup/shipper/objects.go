@@ -27,10 +27,10 @@ const (
 	maxCopies = 256 << 20
 	// diskMargin is how many bytes copies and large segments leave free for the member.
 	diskMargin = 512 << 20
-	// spaceCheck is after how many bytes of a file the free space is checked.
-	spaceCheck = 8 << 20
-	// staleFor is how long a listing may take to show a change.
-	staleFor = 2 * time.Minute
+	// spaceCheckBytes is after how many bytes of a file the free space is checked.
+	spaceCheckBytes = 8 << 20
+	// maxListingLag is how long a listing may take to show a change.
+	maxListingLag = 2 * time.Minute
 )
 
 // errCopy means that a local file is unusable.
@@ -53,20 +53,20 @@ func (s *Shipper) create(file string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(write(&sparingWriter{file: f}), f.Close()); err != nil {
+	if err := errors.Join(write(&spaceCheckingWriter{file: f}), f.Close()); err != nil {
 		return errors.Join(err, durable.Remove(f.Name()))
 	}
 	return nil
 }
 
-// sparingWriter fails before a large file fills the member's disk.
-type sparingWriter struct {
+// spaceCheckingWriter fails before a large file fills the member's disk.
+type spaceCheckingWriter struct {
 	file      *os.File
 	unchecked int
 }
 
-func (w *sparingWriter) Write(p []byte) (int, error) {
-	if w.unchecked += len(p); w.unchecked > spaceCheck {
+func (w *spaceCheckingWriter) Write(p []byte) (int, error) {
+	if w.unchecked += len(p); w.unchecked > spaceCheckBytes {
 		w.unchecked = 0
 		dir := filepath.Dir(w.file.Name())
 		if free, err := durable.Free(dir); err == nil && free < diskMargin {
@@ -90,10 +90,10 @@ func (s *Shipper) put(ctx context.Context, file string, stored segment.Stored) e
 	if err := s.o.Store.PutObject(ctx, stored.String(), io.NewSectionReader(f, 0, stored.Size), stored.Size); err != nil {
 		return fmt.Errorf("store a segment: %w", err)
 	}
-	s.locked(func() { s.recent[stored.Name] = change{at: time.Now(), size: stored.Size} })
+	s.withLock(func() { s.recent[stored.Name] = change{at: time.Now(), size: stored.Size} })
 
 	free, _ := durable.Free(s.o.Dir)
-	keepCopy := mergeable(stored) && free >= 2*diskMargin && s.copied.Add(stored.Size) <= maxCopies
+	keepCopy := mergeable(stored) && free >= 2*diskMargin && s.copyBytes.Add(stored.Size) <= maxCopies
 	if !keepCopy || os.Rename(f.Name(), s.path(stored.String())) != nil {
 		os.Remove(f.Name())
 	}
@@ -118,7 +118,7 @@ func (s *Shipper) pruneCopies(list []segment.Stored) {
 			os.Remove(s.path(e.Name()))
 		}
 	}
-	s.copied.Store(total)
+	s.copyBytes.Store(total)
 }
 
 func (s *Shipper) storedRecently(name segment.Name) bool {
@@ -153,6 +153,6 @@ func (s *Shipper) remove(ctx context.Context, name segment.Name) error {
 	if err := s.o.Store.DeleteObject(ctx, name.String()); err != nil {
 		return fmt.Errorf("delete %s: %w", name, err)
 	}
-	s.locked(func() { s.recent[name] = change{at: time.Now(), deleted: true} })
+	s.withLock(func() { s.recent[name] = change{at: time.Now(), deleted: true} })
 	return nil
 }

@@ -39,9 +39,9 @@ const (
 // mergeable reports whether a segment may become part of a larger one.
 func mergeable(s segment.Stored) bool { return s.Level < maxLevel && s.Size < maxMerged/2 }
 
-// merges returns the groups of consecutive segments that are due at the lowest level, and the level
+// dueMerges returns the groups of consecutive segments that are due at the lowest level, and the level
 // of the results. A group is due when it is full, or when it cannot grow.
-func merges(list []segment.Stored) (groups []segment.Run, level int) {
+func dueMerges(list []segment.Stored) (groups []segment.Run, level int) {
 	runs := segment.Runs(list)
 	for ; level < maxLevel && groups == nil; level++ {
 		for i, run := range runs {
@@ -150,8 +150,8 @@ func expired(c segment.Catalog, keep backup.Keep, now time.Time) (out []segment.
 	return out
 }
 
-// reach returns the lowest index from which the segments lead to tip without a gap.
-func reach(list []segment.Stored, tip uint64) uint64 {
+// contiguousFrom returns the lowest index from which the segments lead to tip without a gap.
+func contiguousFrom(list []segment.Stored, tip uint64) uint64 {
 	for _, run := range segment.Runs(list) {
 		if run[0].First <= tip && tip <= run.End().Last {
 			return run[0].First - 1

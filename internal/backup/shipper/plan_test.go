@@ -28,9 +28,9 @@ func TestPlan_week(t *testing.T) {
 			}
 			t.Parallel()
 
-			step := 5 * upkeepEvery
+			step := 5 * upkeepInterval
 			if *long {
-				step = upkeepEvery
+				step = upkeepInterval
 			}
 
 			begun := time.Date(2030, 1, 1, 9, 0, 0, 0, time.UTC)
@@ -56,7 +56,7 @@ func TestPlan_week(t *testing.T) {
 							oldestDaily = b
 						}
 					}
-					if from := reach(c.Segments, index); from > oldestDaily.Index {
+					if from := contiguousFrom(c.Segments, index); from > oldestDaily.Index {
 						t.Fatalf("at %v the chain begins at %d, after the snapshot of %v", now, from, oldestDaily.Time)
 					}
 				}
@@ -74,7 +74,7 @@ func TestPlan_week(t *testing.T) {
 // mergeAll does the merges that are due in a list without overlaps, and returns their size.
 func mergeAll(list *[]segment.Stored) (written int64) {
 	for {
-		groups, level := merges(*list)
+		groups, level := dueMerges(*list)
 		if groups == nil {
 			return written
 		}

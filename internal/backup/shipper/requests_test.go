@@ -19,34 +19,36 @@ import (
 	"github.com/conclave-kv/conclave/internal/backup/branch"
 )
 
-// keptMember connects a Keeper and a Tracker to a member, as package daemon does.
-type keptMember struct {
+// keeperMember connects a Keeper and a Tracker to a member, as package daemon does.
+type keeperMember struct {
 	*simMember
 	*branch.Tracker
 	record string
 }
 
-func (m keptMember) State() branch.State {
+func (m keeperMember) State() branch.State {
 	at, id := m.Applied()
 	return branch.State{ID: id, Record: m.record, CanRecord: true, Index: at.Index, Revision: at.Revision}
 }
 
-func (keptMember) Start(context.Context, branch.Record, branch.State) error {
+func (keeperMember) Start(context.Context, branch.Record, branch.State) error {
 	return errors.New("no new branch is expected")
 }
 
-func (keptMember) Try(context.Context, string, string) error     { return nil }
-func (keptMember) Tell(context.Context, backup.Good) backup.Good { return backup.Good{} }
-func (m keptMember) Stored(g backup.Good)                        { m.world.do(func() { m.world.base = g.Name.Index }) }
+func (keeperMember) Try(context.Context, string, string) error     { return nil }
+func (keeperMember) Tell(context.Context, backup.Good) backup.Good { return backup.Good{} }
+func (m keeperMember) Stored(g backup.Good) {
+	m.cluster.withLock(func() { m.cluster.base = g.Name.Index })
+}
 
-func (m keptMember) Save(_ context.Context, path string) (int64, error) {
+func (m keeperMember) Save(_ context.Context, path string) (int64, error) {
 	at, _ := m.Applied()
 	content := fmt.Appendln(nil, at.Index)
 	sum := sha256.Sum256(content)
 	return at.Revision, os.WriteFile(path, append(content, sum[:]...), 0o600)
 }
 
-func (keptMember) IndexOf(path string) (index uint64, err error) {
+func (keeperMember) IndexOf(path string) (index uint64, err error) {
 	content, err := os.ReadFile(path)
 	if err == nil {
 		_, err = fmt.Sscan(string(content), &index)
@@ -65,7 +67,7 @@ type snapshotStore struct {
 func (s snapshotStore) Put(_ context.Context, name backup.Name, from io.Reader, _ int64) error {
 	data, err := io.ReadAll(from)
 	s.set(name.String(), data)
-	s.do(func() { s.count.List++; s.count.Put += 3; s.count.Get += 2 })
+	s.withLock(func() { s.count.List++; s.count.Put += 3; s.count.Get += 2 })
 	return err
 }
 
@@ -81,20 +83,20 @@ type workload struct {
 }
 
 // count returns the requests of the leader during a span, after a warm-up.
-func (l workload) count(t *testing.T, warmUp, span time.Duration) (r requests) {
+func (l workload) count(t *testing.T, warmUp, span time.Duration) (r requestCounts) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, defaultMaxLoss, func(w *world) {
-			p := newPast(w)
+		w := newSimCluster(t, defaultMaxLoss, func(w *simCluster) {
+			p := newHistoryBuilder(w)
 			p.snapshot()
-			p.stored(l.objects, maxLevel)
-			p.merged(l.objects)
+			p.addStored(l.objects, maxLevel)
+			p.addMerged(l.objects)
 			time.Sleep(2 * day)
-			w.kept = true
+			w.hasKeeper = true
 		})
 
-		m := keptMember{simMember: w.members[0], record: l.record}
+		m := keeperMember{simMember: w.members[0], record: l.record}
 		m.Tracker = branch.NewTracker(branch.TrackerOptions{
-			Store: branch.Store{Store: w.bucket}, Member: m, Cluster: 1, ID: 1, Resumed: m.Resumed, Now: time.Now, Log: zerolog.Nop(),
+			Store: branch.Store{Store: w.bucket}, Member: m, Cluster: 1, ID: 1, Resumed: m.WaitResumed, Now: time.Now, Log: zerolog.Nop(),
 		})
 
 		keep, _ := backup.ParseKeep(backup.DefaultKeep)
@@ -109,21 +111,21 @@ func (l workload) count(t *testing.T, warmUp, span time.Duration) (r requests) {
 		defer cancel()
 		running.Go(func() { keeper.Run(ctx) })
 
-		w.pass(10*time.Second, 1)
-		w.pass(warmUp, l.changes)
+		w.advance(10*time.Second, 1)
+		w.advance(warmUp, l.changes)
 		synctest.Wait()
-		w.bucket.taken() // resets the counters
+		w.bucket.takeCounts() // resets the counters
 
 		for range span / (10 * time.Second) {
-			w.pass(10*time.Second, l.changes)
-			if s, k := m.Stats(), keeper.Stats(); time.Since(s.Confirmed) > idleEvery || time.Since(k.Confirmed) > idleEvery ||
+			w.advance(10*time.Second, l.changes)
+			if s, k := m.Stats(), keeper.Stats(); time.Since(s.Confirmed) > idleInterval || time.Since(k.Confirmed) > idleInterval ||
 				s.Failures+s.Gaps+k.Failures > 0 || s.Upkeep+k.RetentionFailure != "" {
 				t.Fatalf("%+v, %+v", s, k)
 			}
 		}
 
 		synctest.Wait()
-		r = w.bucket.taken()
+		r = w.bucket.takeCounts()
 	})
 	return r
 }
@@ -133,11 +135,11 @@ func TestRequests_perDay(t *testing.T) {
 	restored := branch.Record{ID: incarnation, Cause: branch.Restore, Parent: forked, Cluster: 2}.String()
 	for name, tt := range map[string]struct {
 		workload
-		most requests
+		most requestCounts
 	}{
-		"busy":                 {workload{changes: 1}, requests{List: 6500, Get: 1700, Put: 36_000, Delete: 36_000}},
-		"idle":                 {workload{}, requests{List: 3900, Get: 1600, Put: 100, Delete: 40}},
-		"idle after a restore": {workload{record: restored}, requests{List: 5400, Get: 3100, Put: 100, Delete: 40}},
+		"busy":                 {workload{changes: 1}, requestCounts{List: 6500, Get: 1700, Put: 36_000, Delete: 36_000}},
+		"idle":                 {workload{}, requestCounts{List: 3900, Get: 1600, Put: 100, Delete: 40}},
+		"idle after a restore": {workload{record: restored}, requestCounts{List: 5400, Get: 3100, Put: 100, Delete: 40}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -166,7 +168,7 @@ func TestRequests_largeStore(t *testing.T) {
 	t.Parallel()
 	const span = 5 * time.Minute
 	small := workload{changes: 1}.count(t, 3*time.Minute, span)
-	big := workload{changes: 1, objects: large()}.count(t, 3*time.Minute, span)
+	big := workload{changes: 1, objects: largeStoreSize()}.count(t, 3*time.Minute, span)
 	// Allow 5% more, because timers that fire at the same instant may run in any order.
 	if t.Logf("%+v, and in a large store %+v", small, big); big.List > small.List*21/20 || big.Get > small.Get*21/20 {
 		t.Error("a large store takes more requests")

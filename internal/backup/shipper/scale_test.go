@@ -21,8 +21,8 @@ const (
 	latency        = 100 * time.Millisecond
 )
 
-// large returns how many objects a large store has, and how many delete markers.
-func large() int {
+// largeStoreSize returns how many objects a large store has, and how many delete markers.
+func largeStoreSize() int {
 	if *long {
 		return 300_000
 	}
@@ -30,9 +30,13 @@ func large() int {
 }
 
 // layouts have one snapshot, which all segments follow. A page among the older ones is slow.
-var layouts = map[string]func(*past){
-	"markers first": func(p *past) { p.expired(large()); p.snapshot(); p.stored(large(), 0) },
-	"markers last":  func(p *past) { p.snapshot(); p.stored(large(), 0); p.merged(large()) },
+var layouts = map[string]func(*historyBuilder){
+	"markers first": func(p *historyBuilder) {
+		p.addExpired(largeStoreSize())
+		p.snapshot()
+		p.addStored(largeStoreSize(), 0)
+	},
+	"markers last": func(p *historyBuilder) { p.snapshot(); p.addStored(largeStoreSize(), 0); p.addMerged(largeStoreSize()) },
 }
 
 // usage returns the CPU time of the process, and the size of its live heap.
@@ -45,8 +49,8 @@ func usage() (cpu time.Duration, heap int64) {
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano()), int64(m.HeapAlloc)
 }
 
-func idleWorld(t *testing.T) *past {
-	return newPast(&world{t: t, branch: incarnation, log: []segment.Entry{{}, {Index: 1, Term: 1, Revision: 1}}})
+func idleCluster(t *testing.T) *historyBuilder {
+	return newHistoryBuilder(&simCluster{t: t, branch: incarnation, log: []segment.Entry{{}, {Index: 1, Term: 1, Revision: 1}}})
 }
 
 // A restore lists the store once, and reads each segment once. The test is not parallel, because it
@@ -55,10 +59,10 @@ func TestRestore_largeStore(t *testing.T) {
 	for name, fill := range layouts {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := idleWorld(t)
+				p := idleCluster(t)
 				fill(p)
 				p.bucket.latency = latency
-				p.bucket.slow = p.bucket.names[large()/2]
+				p.bucket.slow = p.bucket.names[largeStoreSize()/2]
 
 				cpuAtStart, heapBefore := usage()
 				plan, err := restore.Choose(t.Context(), restore.Request{Stores: []branch.Store{{Store: p.bucket}}})
@@ -72,7 +76,7 @@ func TestRestore_largeStore(t *testing.T) {
 				}
 				cpuAfterRead, _ := usage()
 
-				r := p.bucket.taken()
+				r := p.bucket.takeCounts()
 				objects := len(p.bucket.data)
 				t.Logf("%+v; choosing took %v of CPU time and keeps %d MiB; reading took %v", r, cpuAfterChoose-cpuAtStart, (heap-heapBefore)>>20, cpuAfterRead-cpuAfterChoose)
 				if r.List > len(p.bucket.names)/pageSize+1 || r.Get > objects || heap-heapBefore > int64(objects)*1024 {
@@ -92,13 +96,13 @@ func TestRestore_largeStore(t *testing.T) {
 // racingMerge is a bucket in which segments are merged just before they are read.
 type racingMerge struct {
 	*bucket
-	past   *past
-	groups [][]string
+	history *historyBuilder
+	groups  [][]string
 }
 
 func (r *racingMerge) OpenObject(ctx context.Context, name string) (io.ReadCloser, error) {
 	if len(r.groups) > 0 && r.groups[0][0] == name {
-		r.past.merge(r.groups[0])
+		r.history.merge(r.groups[0])
 		r.groups = r.groups[1:]
 	}
 	return r.bucket.OpenObject(ctx, name)
@@ -108,18 +112,18 @@ func (r *racingMerge) OpenObject(ctx context.Context, name string) (io.ReadClose
 func TestRestore_mergedMeanwhile(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		p := idleWorld(t)
+		p := idleCluster(t)
 		layouts["markers first"](p)
-		groups := slices.Collect(slices.Chunk(slices.Sorted(maps.Keys(p.bucket.data))[1:], min(large()/10, fanIn*fanIn)))
+		groups := slices.Collect(slices.Chunk(slices.Sorted(maps.Keys(p.bucket.data))[1:], min(largeStoreSize()/10, fanIn*fanIn)))
 		plan, err := restore.Choose(t.Context(), restore.Request{Stores: []branch.Store{{Store: &racingMerge{p.bucket, p, groups}}}})
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		p.bucket.taken()
+		p.bucket.takeCounts()
 		err = p.replay(plan.From, plan.Window)
 		// Each listing ends at the next object, behind the markers of the parts.
-		if r := p.bucket.taken(); err != nil || r.List > 2*len(groups) || r.Get != 2*len(groups) {
+		if r := p.bucket.takeCounts(); err != nil || r.List > 2*len(groups) || r.Get != 2*len(groups) {
 			t.Errorf("%v; %+v for %d merges", err, r, len(groups))
 		}
 	})
@@ -131,10 +135,10 @@ func TestShipper_newLeaderInLargeStore(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, defaultMaxLoss, func(w *world) {
-					fill(newPast(w))
+				w := newSimCluster(t, defaultMaxLoss, func(w *simCluster) {
+					fill(newHistoryBuilder(w))
 					w.bucket.latency = latency
-					w.bucket.slow = w.bucket.names[large()/2]
+					w.bucket.slow = w.bucket.names[largeStoreSize()/2]
 					w.bucket.locked = true
 					w.hang = true
 				})
@@ -143,17 +147,17 @@ func TestShipper_newLeaderInLargeStore(t *testing.T) {
 					for _, m := range w.members {
 						m.stop()
 					}
-					w.do(func() { w.leader = -1 })
+					w.withLock(func() { w.leader = -1 })
 					for i := range w.members {
 						w.start(i)
 					}
 				}
 
 				idle := func() {
-					w.pass(defaultMaxLoss, 0)
+					w.advance(defaultMaxLoss, 0)
 					restart()
-					w.do(func() {
-						for range min(20_000, large()/2) {
+					w.withLock(func() {
+						for range min(20_000, largeStoreSize()/2) {
 							e := w.last()
 							e.Index++
 							w.log = append(w.log, e)
@@ -173,10 +177,10 @@ func TestShipper_newLeaderInLargeStore(t *testing.T) {
 					{"a restart of all members but one", func() { restart(); w.members[0].stop() }, 1, 3},
 					{"a restart after hours without a change", idle, 2, 20},
 				} {
-					w.pass(10*time.Second, 1)
+					w.advance(10*time.Second, 1)
 					tt.event()
-					w.bucket.taken()
-					w.do(func() { w.log = append(w.log, nextChange(w.last())) })
+					w.bucket.takeCounts()
+					w.withLock(func() { w.log = append(w.log, nextChange(w.last())) })
 					w.elect(tt.leader)
 
 					elected := time.Now()
@@ -185,14 +189,14 @@ func TestShipper_newLeaderInLargeStore(t *testing.T) {
 						time.Sleep(10 * time.Millisecond)
 					}
 
-					r := w.bucket.taken()
+					r := w.bucket.takeCounts()
 					took := time.Since(elected)
 					if t.Logf("after %s: %v, %+v", tt.after, took, r); took > defaultMaxLoss || r.List > tt.lists || r.Get > 1 || w.snapshots > 1 {
 						t.Errorf("too slow, too many requests, or %d snapshots: %+v", w.snapshots, m.Stats())
 					}
 				}
 
-				w.pass(upkeepEvery+20*time.Second, 1) // the complete listing waits for the slow page
+				w.advance(upkeepInterval+20*time.Second, 1) // the complete listing waits for the slow page
 				if s := w.members[2].Stats(); s.Lag > defaultMaxLoss || w.last().Revision-s.Revision > 5 {
 					t.Errorf("at revision %d: %+v", w.last().Revision, s)
 				}
@@ -204,50 +208,50 @@ func TestShipper_newLeaderInLargeStore(t *testing.T) {
 // The newest segments are confirmed, and a missing one is noticed, however long the upkeep takes.
 func TestShipper_auditsDuringSlowUpkeep(t *testing.T) {
 	for name, tt := range map[string]struct {
-		fill func(*past)
-		busy func(requests) int
+		fill func(*historyBuilder)
+		busy func(requestCounts) int
 	}{
-		"listing": {func(p *past) { p.merged(large()); p.bucket.slow = p.bucket.names[1] }, nil},
-		"merging": {func(p *past) { p.stored(large(), 0) }, func(r requests) int { return r.Get }},
-		"deleting": {func(p *past) {
-			p.stored(large(), 0)
+		"listing": {func(p *historyBuilder) { p.addMerged(largeStoreSize()); p.bucket.slow = p.bucket.names[1] }, nil},
+		"merging": {func(p *historyBuilder) { p.addStored(largeStoreSize(), 0) }, func(r requestCounts) int { return r.Get }},
+		"deleting": {func(p *historyBuilder) {
+			p.addStored(largeStoreSize(), 0)
 			time.Sleep(30 * day)
 			p.bucket.set(p.bucket.names[0], nil) // the snapshot
 			p.snapshots--
-		}, func(r requests) int { return r.Delete }},
+		}, func(r requestCounts) int { return r.Delete }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var victim string
-				w := newWorld(t, defaultMaxLoss, func(w *world) {
-					p := newPast(w)
+				w := newSimCluster(t, defaultMaxLoss, func(w *simCluster) {
+					p := newHistoryBuilder(w)
 					p.snapshot()
 					tt.fill(p)
 					time.Sleep(2 * day)
-					p.stored(5, 0)
+					p.addStored(5, 0)
 					p.snapshot()
-					p.stored(5, 0)
+					p.addStored(5, 0)
 					victim = p.bucket.names[len(p.bucket.names)-2]
-					p.bucket.latency = 15 * time.Minute / time.Duration(large())
+					p.bucket.latency = 15 * time.Minute / time.Duration(largeStoreSize())
 				})
 
 				snapshots := w.snapshots
 				for range 4 * 60 {
-					if w.pass(time.Second, 0); time.Since(w.members[0].Stats().Confirmed) > idleEvery {
+					if w.advance(time.Second, 0); time.Since(w.members[0].Stats().Confirmed) > idleInterval {
 						t.Fatalf("not confirmed: %+v", w.members[0].Stats())
 					}
 				}
 
 				w.bucket.set(victim, nil)
-				w.pass(5*time.Minute, 0)
+				w.advance(5*time.Minute, 0)
 				if s := w.members[0].Stats(); w.snapshots != snapshots+1 || s.Gaps != 1 {
 					t.Errorf("%d new snapshots: %+v", w.snapshots-snapshots, s)
 				}
 
-				w.bucket.taken()
-				w.pass(30*time.Second, 0)
-				if _, listed := w.members[0].known(w.members[0].series()); (tt.busy == nil && listed) || (tt.busy != nil && tt.busy(w.bucket.taken()) < 10) {
+				w.bucket.takeCounts()
+				w.advance(30*time.Second, 0)
+				if _, listed := w.members[0].knownSegments(w.members[0].series()); (tt.busy == nil && listed) || (tt.busy != nil && tt.busy(w.bucket.takeCounts()) < 10) {
 					t.Error("the upkeep has ended too early for this test")
 				}
 
@@ -264,16 +268,16 @@ func TestShipper_auditsDuringSlowUpkeep(t *testing.T) {
 func TestShipper_mergesBacklog(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, defaultMaxLoss, func(w *world) {
-			layouts["markers first"](newPast(w))
+		w := newSimCluster(t, defaultMaxLoss, func(w *simCluster) {
+			layouts["markers first"](newHistoryBuilder(w))
 			time.Sleep(2 * day)
 			w.snapshot()
 		})
-		w.pass(3*upkeepEvery, 0)
+		w.advance(3*upkeepInterval, 0)
 		synctest.Wait()
 
-		r := w.bucket.taken()
-		maxRequests := large() * 11 / 10
+		r := w.bucket.takeCounts()
+		maxRequests := largeStoreSize() * 11 / 10
 		if _, err := w.restore(); err != nil || len(w.catalog().Segments) > maxLevel*fanIn || r.Get > maxRequests || r.Delete > maxRequests {
 			t.Errorf("%v; %d segments after %+v", err, len(w.catalog().Segments), r)
 		}

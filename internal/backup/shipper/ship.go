@@ -22,7 +22,7 @@ var errLevel = errors.New(`continuous backup requires feature level 6: upgrade a
 func (s *Shipper) step(ctx context.Context) error {
 	if _, t := s.state(); !t.resumed {
 		err := s.resume(ctx)
-		s.locked(func() {
+		s.withLock(func() {
 			s.turn.attempted = true
 			s.turn.resumed = err == nil
 			stillInConflict := s.turn.conflict && err != nil
@@ -63,7 +63,7 @@ func (s *Shipper) step(ctx context.Context) error {
 	s.advance(Progress{Tip: s.pending.End})
 	s.pending = nil
 	s.backlog = backlog{}
-	s.locked(func() { s.turn.exposed = time.Time{}; s.stats.Segments++ })
+	s.withLock(func() { s.turn.unshippedSince = time.Time{}; s.stats.Segments++ })
 	return nil
 }
 
@@ -90,11 +90,11 @@ func (s *Shipper) seal() error {
 	}
 
 	mustShip := s.backlog.due(p.Tip, applied)
-	s.locked(func() {
+	s.withLock(func() {
 		if !mustShip {
-			s.turn.exposed = time.Time{}
-		} else if s.turn.exposed.IsZero() || oldestChange.Before(s.turn.exposed) {
-			s.turn.exposed = oldestChange
+			s.turn.unshippedSince = time.Time{}
+		} else if s.turn.unshippedSince.IsZero() || oldestChange.Before(s.turn.unshippedSince) {
+			s.turn.unshippedSince = oldestChange
 		}
 	})
 	if !mustShip {
@@ -133,11 +133,11 @@ func (s *Shipper) skipGap() {
 		Msg("continuous backup has a gap, because the log no longer has the changes; taking a snapshot")
 	s.advance(Progress{Tip: applied, Since: applied.Index})
 	s.backlog = backlog{}
-	s.locked(func() {
-		if s.turn.baseless.IsZero() {
-			s.turn.baseless = s.turn.exposed
+	s.withLock(func() {
+		if s.turn.noBaseSince.IsZero() {
+			s.turn.noBaseSince = s.turn.unshippedSince
 		}
-		s.turn.exposed = time.Time{}
+		s.turn.unshippedSince = time.Time{}
 		s.stats.Gaps++
 	})
 }
@@ -145,11 +145,11 @@ func (s *Shipper) skipGap() {
 // noteBase records since when the segments continue no snapshot.
 func (s *Shipper) noteBase() {
 	base := s.o.Member.Base()
-	s.locked(func() {
+	s.withLock(func() {
 		if base >= s.progress.Since {
-			s.turn.baseless = time.Time{}
-		} else if s.turn.baseless.IsZero() {
-			s.turn.baseless = time.Now()
+			s.turn.noBaseSince = time.Time{}
+		} else if s.turn.noBaseSince.IsZero() {
+			s.turn.noBaseSince = time.Now()
 		}
 	})
 }
@@ -161,7 +161,7 @@ func (s *Shipper) resume(ctx context.Context) error {
 		return errLevel
 	}
 
-	if !s.o.Own {
+	if !s.o.PerMemberStore {
 		ctx, cancel := context.WithTimeout(ctx, s.o.MaxLoss/4) // the previous leader may be down
 		s.exchange(ctx)
 		cancel()
@@ -221,7 +221,7 @@ func (s *Shipper) findTip(ctx context.Context, series segment.Series) (found Pro
 		return found, fmt.Errorf("list the backups: %w", err)
 	}
 
-	tail = s.own(tail)
+	tail = s.filterOwn(tail)
 	slices.SortStableFunc(tail, func(a, b segment.Stored) int { return cmp.Compare(b.Last, a.Last) })
 	for _, stored := range tail {
 		sum, err := s.verify(ctx, stored.Name)

@@ -59,8 +59,8 @@ type Progress struct {
 type Options struct {
 	Store  segment.Store
 	Member Member
-	// Own says that every member has a store for itself. Otherwise only the leader ships.
-	Own bool
+	// PerMemberStore says that every member has a store for itself. Otherwise only the leader ships.
+	PerMemberStore bool
 	// MaxLoss is how long a change may take to reach the store. Half of it is left for the upload.
 	MaxLoss time.Duration
 	// TrialSpan is how long the daily test restore collects segments. The first begins after that time.
@@ -94,13 +94,13 @@ type Stats struct {
 
 // Shipper is one member's part of continuous backup.
 type Shipper struct {
-	o        Options
-	news     chan struct{} // there is progress to send
-	needBase chan struct{} // Since has risen
-	copied   atomic.Int64  // an upper bound of the bytes in local copies
+	o               Options
+	progressChanged chan struct{} // there is progress to send
+	needBase        chan struct{} // Since has risen
+	copyBytes       atomic.Int64  // an upper bound of the bytes in local copies
 
-	trial  trial
-	listed listed
+	trial     trial
+	listCache listCache
 
 	// Only the goroutine of Run uses these fields.
 	writer  segment.Writer
@@ -117,22 +117,22 @@ type Shipper struct {
 
 // turn is the state of one period in which this member ships.
 type turn struct {
-	began                        time.Time
+	startedAt                    time.Time
 	attempted, resumed, conflict bool
-	// exposed is the time of the oldest change that is not shipped, and baseless since when the
+	// unshippedSince is the time of the oldest change that is not shipped, and baseless since when the
 	// segments continue no snapshot. Each is zero if that does not apply.
-	exposed, baseless time.Time
+	unshippedSince, noBaseSince time.Time
 }
 
 // New returns a Shipper. It does nothing until Run is called.
 func New(o Options) *Shipper {
 	return &Shipper{
-		o: o, news: make(chan struct{}, 1), needBase: make(chan struct{}, 1), recent: map[segment.Name]change{},
+		o: o, progressChanged: make(chan struct{}, 1), needBase: make(chan struct{}, 1), recent: map[segment.Name]change{},
 		writer: segment.Writer{Cluster: o.Cluster, Member: o.ID, To: o.To, Keys: o.Keys},
 	}
 }
 
-func (s *Shipper) locked(do func()) {
+func (s *Shipper) withLock(do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	do()
@@ -157,17 +157,17 @@ func (s *Shipper) Stats() Stats {
 
 	stats.Revision = s.progress.Tip.Revision
 	stats.Damage = cmp.Or(stats.Damage, s.failedTrial)
-	if !s.turn.exposed.IsZero() {
-		stats.Lag = time.Since(s.turn.exposed)
+	if !s.turn.unshippedSince.IsZero() {
+		stats.Lag = time.Since(s.turn.unshippedSince)
 	}
-	if !s.turn.baseless.IsZero() && base < s.progress.Since {
-		stats.Lag = max(stats.Lag, time.Since(s.turn.baseless))
+	if !s.turn.noBaseSince.IsZero() && base < s.progress.Since {
+		stats.Lag = max(stats.Lag, time.Since(s.turn.noBaseSince))
 	}
 	return stats
 }
 
-// Heard notes another member's progress, and returns the best that either knows.
-func (s *Shipper) Heard(p Progress) Progress {
+// MergeProgress notes another member's progress, and returns the best that either knows.
+func (s *Shipper) MergeProgress(p Progress) Progress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if p.Tip.Index > s.progress.Tip.Index {
@@ -182,8 +182,8 @@ func (s *Shipper) Heard(p Progress) Progress {
 
 // advance notes this member's own progress.
 func (s *Shipper) advance(p Progress) {
-	s.Heard(p)
-	wait.Signal(s.news)
+	s.MergeProgress(p)
+	wait.Signal(s.progressChanged)
 }
 
 // Retain returns the index of the first entry that the log should keep, 0 for none.
@@ -225,8 +225,8 @@ func (s *Shipper) FirstBases(ctx context.Context) (names []backup.Name, err erro
 // resumeWait bounds how long a snapshot waits for shipping to resume.
 const resumeWait = 10 * time.Second
 
-// Resumed waits until this member has found that the segments in the store are its cluster's.
-func (s *Shipper) Resumed(ctx context.Context) error {
+// WaitResumed waits until this member has found that the segments in the store are its cluster's.
+func (s *Shipper) WaitResumed(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, resumeWait)
 	defer cancel()
 	for {
@@ -243,15 +243,15 @@ func (s *Shipper) Resumed(ctx context.Context) error {
 // waits for shipping to resume, so that the snapshot is not just too early for the first segment.
 func (s *Shipper) Continues(ctx context.Context) bool {
 	if _, t := s.state(); !t.attempted {
-		_ = s.Resumed(ctx) // the snapshot is a backup even without segments
+		_ = s.WaitResumed(ctx) // the snapshot is a backup even without segments
 	}
 	_, incarnation := s.o.Member.Applied()
 	return incarnation != ""
 }
 
 const (
-	// exchangeEvery is how often members compare their progress while nothing is shipped.
-	exchangeEvery = 30 * time.Second
+	// exchangeInterval is how often members compare their progress while nothing is shipped.
+	exchangeInterval = 30 * time.Second
 	// conflictPause is the pause before a store with another history is examined again.
 	conflictPause = time.Minute
 	// finalTimeout bounds how long the last segment may delay a shutdown.
@@ -265,15 +265,15 @@ func (s *Shipper) Run(ctx context.Context) {
 	defer workers.Wait()
 	s.clearCopies()
 
-	workers.Go(func() { s.keepUp(ctx) })
-	workers.Go(func() { s.keepTrying(ctx) })
-	if !s.o.Own {
+	workers.Go(func() { s.runUpkeep(ctx) })
+	workers.Go(func() { s.runTrials(ctx) })
+	if !s.o.PerMemberStore {
 		workers.Go(func() {
 			for ctx.Err() == nil {
 				s.exchange(ctx)
 				select {
-				case <-s.news:
-				case <-time.After(exchangeEvery):
+				case <-s.progressChanged:
+				case <-time.After(exchangeInterval):
 				case <-ctx.Done():
 				}
 			}
@@ -282,7 +282,7 @@ func (s *Shipper) Run(ctx context.Context) {
 
 	for ctx.Err() == nil {
 		ownTurn, changed := s.o.Member.Leads()
-		if s.o.Own {
+		if s.o.PerMemberStore {
 			ownTurn = true
 			changed = nil
 		}
@@ -323,20 +323,20 @@ func (s *Shipper) exchange(ctx context.Context) {
 	}
 	own, _ := s.state()
 	for _, p := range s.o.Member.Exchange(ctx, own) {
-		s.Heard(p)
+		s.MergeProgress(p)
 	}
 }
 
 // setTurn begins or ends this member's turn.
 func (s *Shipper) setTurn(mine bool) {
 	unchanged := false
-	s.locked(func() {
+	s.withLock(func() {
 		if unchanged = mine == s.stats.Shipping; !unchanged {
 			s.stats.Shipping = mine
 			s.stats.Failure = ""
 			s.stats.Upkeep = ""
 			s.stats.Damage = ""
-			s.turn = turn{began: time.Now(), exposed: time.Now()}
+			s.turn = turn{startedAt: time.Now(), unshippedSince: time.Now()}
 			s.stats.Confirmed = time.Now()
 		}
 	})
@@ -349,7 +349,7 @@ func (s *Shipper) setTurn(mine bool) {
 
 // clearCopies removes all local files. They are only a cache.
 func (s *Shipper) clearCopies() {
-	s.copied.Store(0)
+	s.copyBytes.Store(0)
 	if err := os.RemoveAll(s.o.Dir); err != nil {
 		s.o.Log.Warn().Err(err).Msg("cannot remove the local copies of backup segments")
 	}

@@ -15,9 +15,9 @@ import (
 
 var long = flag.Bool("long", false, "run 200 simulations with faults, the weeks with the most segments, and the largest stores")
 
-func simulate(t *testing.T, maxLoss time.Duration, test func(*testing.T, *world)) {
+func simulate(t *testing.T, maxLoss time.Duration, test func(*testing.T, *simCluster)) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, maxLoss)) })
+	synctest.Test(t, func(t *testing.T) { test(t, newSimCluster(t, maxLoss)) })
 }
 
 // Whatever fails, the first snapshot and the segments restore every revision, and no other snapshot is needed.
@@ -29,20 +29,20 @@ func TestShipper_faults(t *testing.T) {
 
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			simulate(t, 5*time.Second, func(t *testing.T, w *world) {
+			simulate(t, 5*time.Second, func(t *testing.T, w *simCluster) {
 				r := rand.New(rand.NewPCG(seed, 0))
 				for range 40 {
-					f := faults{down: r.IntN(6) == 0, full: r.IntN(8) == 0, lose: r.IntN(8) == 0, apart: r.IntN(4) == 0}
+					f := faults{down: r.IntN(6) == 0, full: r.IntN(8) == 0, dropResponses: r.IntN(8) == 0, partitioned: r.IntN(4) == 0}
 					if r.IntN(3) == 0 {
 						f.delay = time.Duration(r.IntN(20)) * time.Second
 					}
-					if w.do(func() { f.stale = w.sizes() }); r.IntN(3) > 0 {
+					if w.withLock(func() { f.stale = w.sizes() }); r.IntN(3) > 0 {
 						f.stale = nil
 					}
-					w.set(f)
+					w.setFaults(f)
 
 					for range 3 {
-						w.pass(time.Duration(r.IntN(25))*time.Second, r.IntN(3))
+						w.advance(time.Duration(r.IntN(25))*time.Second, r.IntN(3))
 						switch r.IntN(6) {
 						case 0:
 							w.kill(w.leader)
@@ -53,9 +53,9 @@ func TestShipper_faults(t *testing.T) {
 					}
 				}
 
-				w.set(faults{})
-				// The last listing may have missed a duplicate, and an idle leader lists only every idleEvery.
-				w.pass(idleEvery+5*upkeepEvery, 0)
+				w.setFaults(faults{})
+				// The last listing may have missed a duplicate, and an idle leader lists only every idleInterval.
+				w.advance(idleInterval+5*upkeepInterval, 0)
 
 				window, err := w.restore()
 				c := w.catalog()
@@ -72,10 +72,10 @@ func TestShipper_faults(t *testing.T) {
 func TestShipper_boundsLoss(t *testing.T) {
 	for _, maxLoss := range []time.Duration{time.Second, 5 * time.Second} {
 		t.Run(maxLoss.String(), func(t *testing.T) {
-			simulate(t, maxLoss, func(t *testing.T, w *world) {
-				w.set(faults{stale: map[string]int64{}})
+			simulate(t, maxLoss, func(t *testing.T, w *simCluster) {
+				w.setFaults(faults{stale: map[string]int64{}})
 				for i := range 50 {
-					w.pass(time.Second, 1)
+					w.advance(time.Second, 1)
 					if i%7 == 0 {
 						synctest.Wait() // the leader's timer fires at this instant too
 						w.elect(i % 3)
@@ -102,10 +102,10 @@ func TestShipper_boundsLoss(t *testing.T) {
 
 // Quiet entries wait in the log for the next change, across restarts of all members.
 func TestShipper_idle(t *testing.T) {
-	simulate(t, 5*time.Second, func(t *testing.T, w *world) {
+	simulate(t, 5*time.Second, func(t *testing.T, w *simCluster) {
 		for range 2 { // at first the store has no segment to continue
 			puts := w.puts
-			w.pass(10*time.Minute, 0)
+			w.advance(10*time.Minute, 0)
 
 			for i := range w.members {
 				w.members[i].stop()
@@ -115,13 +115,13 @@ func TestShipper_idle(t *testing.T) {
 			}
 
 			w.elect(1)
-			w.pass(10*time.Minute, 0)
+			w.advance(10*time.Minute, 0)
 			if s := w.members[1].Stats(); w.puts != puts || s.Lag != 0 {
 				t.Errorf("%d uploads; %+v", w.puts-puts, s)
 			}
 
-			w.pass(time.Second, 1)
-			w.pass(5*time.Second, 0)
+			w.advance(time.Second, 1)
+			w.advance(5*time.Second, 0)
 			if _, err := w.restore(); err != nil || w.snapshots != 1 || w.first < w.last().Index-10 {
 				t.Errorf("%v; %d snapshots; the log begins at %d of %d", err, w.snapshots, w.first, w.last().Index)
 			}
@@ -131,21 +131,21 @@ func TestShipper_idle(t *testing.T) {
 
 // The lag continues with a new leader. If the log overflows, a snapshot begins a new window.
 func TestShipper_longOutage(t *testing.T) {
-	simulate(t, 5*time.Second, func(t *testing.T, w *world) {
+	simulate(t, 5*time.Second, func(t *testing.T, w *simCluster) {
 		w.retain = 300
-		w.pass(10*time.Second, 1)
+		w.advance(10*time.Second, 1)
 
-		w.set(faults{full: true})
-		w.pass(time.Minute, 1)
+		w.setFaults(faults{full: true})
+		w.advance(time.Minute, 1)
 		w.elect(1)
-		w.pass(5*time.Minute, 1)
+		w.advance(5*time.Minute, 1)
 		if s := w.members[1].Stats(); s.Lag < 6*time.Minute-time.Second || !strings.Contains(s.Failure, errFull.Error()) {
 			t.Errorf("after six minutes: %+v", s)
 		}
 
-		w.set(faults{})
-		w.pass(20*time.Second, 1)
-		w.pass(5*time.Second, 0)
+		w.setFaults(faults{})
+		w.advance(20*time.Second, 1)
+		w.advance(5*time.Second, 0)
 
 		_, err := w.restore()
 		if s := w.members[1].Stats(); err != nil || len(w.catalog().Windows()) != 2 || s.Lag != 0 || s.Failure != "" || s.Gaps != 1 {
@@ -159,11 +159,11 @@ func TestShipper_longOutage(t *testing.T) {
 
 // The leader replays its segments once a day, and reports a difference until a later trial succeeds.
 func TestShipper_trial(t *testing.T) {
-	simulate(t, 5*time.Second, func(t *testing.T, w *world) {
+	simulate(t, 5*time.Second, func(t *testing.T, w *simCluster) {
 		trial := func(after time.Duration, diverge bool) string {
-			w.do(func() { w.diverge = diverge })
+			w.withLock(func() { w.diverge = diverge })
 			time.Sleep(after)
-			w.pass(20*time.Second, 1)
+			w.advance(20*time.Second, 1)
 			time.Sleep(10 * time.Minute)
 			return w.members[0].Stats().Damage
 		}
@@ -175,7 +175,7 @@ func TestShipper_trial(t *testing.T) {
 		damage := trial(time.Hour, false)
 		trial(time.Hour, true) // none is due
 		left, _ := filepath.Glob(filepath.Join(w.dir, "*", trialDir))
-		w.do(func() {
+		w.withLock(func() {
 			if damage != "" || !slices.Equal(w.replayed, []int{20, 20}) || len(left) > 0 {
 				t.Errorf("damage %q; replayed %v changes; left %v", damage, w.replayed, left)
 			}
@@ -187,16 +187,16 @@ func TestShipper_trial(t *testing.T) {
 func TestShipper_lostSegment(t *testing.T) {
 	for name, damage := range map[string]bool{"deleted": false, "damaged": true} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, 5*time.Second, func(t *testing.T, w *world) {
-				w.pass(20*time.Second, 1)
+			simulate(t, 5*time.Second, func(t *testing.T, w *simCluster) {
+				w.advance(20*time.Second, 1)
 
 				victim := w.catalog().Segments[2].String()
-				w.do(func() {
+				w.withLock(func() {
 					if w.objects[victim][200] ^= 1; !damage {
 						delete(w.objects, victim)
 					}
 				})
-				w.pass(15*time.Minute, 0)
+				w.advance(15*time.Minute, 0)
 
 				windows := w.catalog().Windows()
 				bases := windows[len(windows)-1].Bases
@@ -210,25 +210,25 @@ func TestShipper_lostSegment(t *testing.T) {
 
 // A listed segment that is damaged neither ends the chain, nor replaces the segments that it seems to contain.
 func TestShipper_distrustsListing(t *testing.T) {
-	simulate(t, 5*time.Second, func(t *testing.T, w *world) {
-		w.pass(70*time.Second, 1) // beyond the first check
-		w.pass(5*time.Second, 0)
+	simulate(t, 5*time.Second, func(t *testing.T, w *simCluster) {
+		w.advance(70*time.Second, 1) // beyond the first check
+		w.advance(5*time.Second, 0)
 
 		list := w.catalog().Segments
 		wide := list[0].Name
 		wide.Last = list[len(list)-1].Last
-		w.do(func() { w.objects[wide.String()] = bytes.Clone(w.objects[list[0].String()]) })
-		w.pass(2*time.Minute, 1)
+		w.withLock(func() { w.objects[wide.String()] = bytes.Clone(w.objects[list[0].String()]) })
+		w.advance(2*time.Minute, 1)
 
-		w.set(faults{down: true})
-		w.pass(10*time.Second, 1)
+		w.setFaults(faults{down: true})
+		w.advance(10*time.Second, 1)
 		wide.First, wide.Last = w.last().Index-3, w.last().Index
-		w.do(func() { w.objects[wide.String()] = []byte("an upload that could not be verified") })
+		w.withLock(func() { w.objects[wide.String()] = []byte("an upload that could not be verified") })
 
-		w.set(faults{})
+		w.setFaults(faults{})
 		w.kill(0)
-		w.pass(10*time.Second, 1)
-		w.pass(5*time.Second, 0)
+		w.advance(10*time.Second, 1)
+		w.advance(5*time.Second, 0)
 
 		if _, err := w.restore(); err != nil {
 			t.Error(err)
@@ -240,46 +240,46 @@ func TestShipper_distrustsListing(t *testing.T) {
 func TestShipper_rolledBack(t *testing.T) {
 	for _, name := range []string{"disks", "disks, below level 7", "disks and memory"} {
 		t.Run(name, func(t *testing.T) {
-			simulate(t, 5*time.Second, func(t *testing.T, w *world) {
-				w.pass(10*time.Second, 1)
-				w.pass(5*time.Second, 0)
+			simulate(t, 5*time.Second, func(t *testing.T, w *simCluster) {
+				w.advance(10*time.Second, 1)
+				w.advance(5*time.Second, 0)
 				synctest.Wait()
 
 				progress, _ := w.members[0].state()
 				length := len(w.log)
-				w.pass(3*time.Minute, 1)
+				w.advance(3*time.Minute, 1)
 
 				for _, m := range w.members {
 					m.stop()
 				}
-				w.do(func() { w.log, w.first, w.lowLevel = w.log[:length], 1, strings.Contains(name, "level") })
+				w.withLock(func() { w.log, w.first, w.lowLevel = w.log[:length], 1, strings.Contains(name, "level") })
 				before := w.catalog().Segments
 
-				w.set(faults{down: true})
+				w.setFaults(faults{down: true})
 				for i := range w.members {
 					w.start(i)
 				}
 				if strings.Contains(name, "memory") {
-					w.members[0].Heard(progress)
-					w.pass(5*time.Second, 0)
+					w.members[0].MergeProgress(progress)
+					w.advance(5*time.Second, 0)
 				} else {
-					w.pass(5*time.Minute, 1) // beyond the last index in the store
+					w.advance(5*time.Minute, 1) // beyond the last index in the store
 				}
 
-				w.set(faults{})
-				w.pass(2*time.Minute, 0)
-				w.pass(10*time.Second, 1)
-				w.pass(5*time.Second, 0)
+				w.setFaults(faults{})
+				w.advance(2*time.Minute, 0)
+				w.advance(10*time.Second, 1)
+				w.advance(5*time.Second, 0)
 
 				m := w.members[0]
 				if after := w.catalog().Of(incarnation).Segments; !slices.Equal(after, before) {
 					t.Errorf("%d segments of the parent became %d", len(before), len(after))
 				}
 				if w.lowLevel {
-					if s := m.Stats(); !strings.Contains(s.Failure, "rolled back") || m.Resumed(t.Context()) == nil {
+					if s := m.Stats(); !strings.Contains(s.Failure, "rolled back") || m.WaitResumed(t.Context()) == nil {
 						t.Errorf("backups continue: %+v", s)
 					}
-				} else if window, err := w.restore(); err != nil || window.Incarnation != forked || m.Resumed(t.Context()) != nil {
+				} else if window, err := w.restore(); err != nil || window.Incarnation != forked || m.WaitResumed(t.Context()) != nil {
 					t.Errorf("restored branch %s: %v; %+v", window.Incarnation, err, m.Stats())
 				}
 			})

@@ -33,34 +33,34 @@ type trial struct {
 	err     error
 }
 
-// keepTrying runs the trials during this member's turns, until ctx is canceled.
-func (s *Shipper) keepTrying(ctx context.Context) {
+// runTrials runs the trials during this member's turns, until ctx is canceled.
+func (s *Shipper) runTrials(ctx context.Context) {
 	for pause := s.o.TrialSpan; wait.For(ctx, pause); {
 		if _, t := s.state(); !t.resumed {
 			pause = s.o.TrialSpan
 			continue
 		}
 
-		replayed, err := s.try(ctx)
-		pause = checkEvery - s.o.TrialSpan
+		replayed, err := s.runTrial(ctx)
+		pause = checkInterval - s.o.TrialSpan
 		switch {
 		case ctx.Err() != nil:
 		case errors.Is(err, backup.ErrDiffers):
 			s.o.Log.Error().Err(err).Msg("the test restore of continuous backup failed")
-			s.locked(func() { s.failedTrial = "the test restore of the segments failed: " + err.Error(); s.stats.Failures++ })
+			s.withLock(func() { s.failedTrial = "the test restore of the segments failed: " + err.Error(); s.stats.Failures++ })
 			pause = trialRetry
 		case err != nil:
 			s.o.Log.Warn().Err(err).Msg("cannot complete the test restore of continuous backup; retrying in an hour")
 			pause = trialRetry
 		case replayed > 0:
 			s.o.Log.Info().Int("segments", replayed).Msg("the test restore of continuous backup succeeded")
-			s.locked(func() { s.failedTrial = "" })
+			s.withLock(func() { s.failedTrial = "" })
 		}
 	}
 }
 
-// try runs one trial, and returns the number of segments. There are none if the cluster is idle.
-func (s *Shipper) try(ctx context.Context) (replayed int, err error) {
+// runTrial runs one trial, and returns the number of segments. There are none if the cluster is idle.
+func (s *Shipper) runTrial(ctx context.Context) (replayed int, err error) {
 	dir := s.path(trialDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return 0, err

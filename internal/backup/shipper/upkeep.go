@@ -18,21 +18,21 @@ import (
 )
 
 const (
-	// The newest segments are listed every upkeepEvery while segments are shipped, and otherwise every idleEvery.
-	upkeepEvery = time.Minute
-	idleEvery   = 2 * time.Minute
-	// checkEvery is how often the new segments are read back.
-	checkEvery = day
-	// expireEvery is how often the snapshots are listed, to find the segments that have expired.
-	expireEvery = time.Hour
+	// The newest segments are listed every upkeepInterval while segments are shipped, and otherwise every idleInterval.
+	upkeepInterval = time.Minute
+	idleInterval   = 2 * time.Minute
+	// checkInterval is how often the new segments are read back.
+	checkInterval = day
+	// expireInterval is how often the snapshots are listed, to find the segments that have expired.
+	expireInterval = time.Hour
 )
 
 // upkeep merges, deletes and checks the segments in the store.
 type upkeep struct {
 	*Shipper
 	// These two are shared with watch, under mu.
-	damaged map[segment.Name]bool // they count as missing
-	broken  time.Time             // since when the listings show no chain from the newest snapshot to the tip
+	damaged     map[segment.Name]bool // they count as missing
+	brokenSince time.Time             // since when the listings show no chain from the newest snapshot to the tip
 	// compared is the tip of the last pass, 0 if this turn has had none.
 	compared uint64
 	// checked is the index up to which the last check has read.
@@ -40,23 +40,23 @@ type upkeep struct {
 	checkedAt, expiredAt time.Time
 }
 
-// keepUp runs the upkeep during this member's turns, until ctx is canceled.
-func (s *Shipper) keepUp(ctx context.Context) {
+// runUpkeep runs the upkeep during this member's turns, until ctx is canceled.
+func (s *Shipper) runUpkeep(ctx context.Context) {
 	u := upkeep{Shipper: s, damaged: map[segment.Name]bool{}}
 	var tip uint64
 	var lastPass time.Time
-	for range wait.Every(ctx, upkeepEvery) {
+	for range wait.Every(ctx, upkeepInterval) {
 		progress, t := s.state()
 		if !t.resumed {
-			u.broken = time.Time{}
+			u.brokenSince = time.Time{}
 			u.compared = 0
 			lastPass = time.Time{}
 			continue
 		}
 
 		// Half a tick of tolerance keeps timer jitter from delaying the pass by a whole tick.
-		idle := progress.Tip.Index == tip && time.Since(lastPass) < idleEvery-upkeepEvery/2
-		if idle && u.broken.IsZero() && len(duplicates(u.intact())) == 0 {
+		idle := progress.Tip.Index == tip && time.Since(lastPass) < idleInterval-upkeepInterval/2
+		if idle && u.brokenSince.IsZero() && len(duplicates(u.intact())) == 0 {
 			continue
 		}
 		tip = progress.Tip.Index
@@ -65,18 +65,18 @@ func (s *Shipper) keepUp(ctx context.Context) {
 		watchCtx, stopWatch := context.WithCancel(ctx)
 		var watcher sync.WaitGroup
 		watcher.Go(func() { u.watch(watchCtx) })
-		err := u.pass(ctx, tip)
+		err := u.runOnce(ctx, tip)
 		stopWatch()
 		watcher.Wait()
 
 		if errors.Is(err, fs.ErrNotExist) {
-			s.listed.forget()
+			s.listCache.invalidate()
 		}
 		if ctx.Err() != nil {
 			return
 		}
 
-		s.locked(func() {
+		s.withLock(func() {
 			if err != nil && s.stats.Upkeep == "" {
 				s.o.Log.Warn().Err(err).Msg("cannot merge, delete or check backup segments; retrying")
 			}
@@ -89,10 +89,10 @@ func (s *Shipper) keepUp(ctx context.Context) {
 	}
 }
 
-// pass does all that is due. Deletions come before merges, because the store may be full. If they
+// runOnce does all that is due. Deletions come before merges, because the store may be full. If they
 // fail, nothing is merged: that would only add objects. The parts of a merge stay until the next
 // pass, so that a listing in progress cannot miss both them and the result.
-func (u *upkeep) pass(ctx context.Context, tip uint64) error {
+func (u *upkeep) runOnce(ctx context.Context, tip uint64) error {
 	unfinished, err := u.list(ctx)
 	if err != nil {
 		return err
@@ -113,7 +113,7 @@ func (u *upkeep) pass(ctx context.Context, tip uint64) error {
 		return errors.Join(checkErr, err)
 	}
 
-	for groups, level := merges(u.intact()); groups != nil; groups, level = merges(u.intact()) {
+	for groups, level := dueMerges(u.intact()); groups != nil; groups, level = dueMerges(u.intact()) {
 		for _, group := range groups {
 			if _, t := u.state(); !t.resumed {
 				return checkErr
@@ -135,7 +135,7 @@ func (u *upkeep) compare(ctx context.Context, tip uint64) (forked bool, err erro
 		}
 
 		sum, err := u.verify(ctx, stored.Name)
-		if u.noteDamage(stored.Name, err) || errors.Is(err, fs.ErrNotExist) {
+		if u.recordDamage(stored.Name, err) || errors.Is(err, fs.ErrNotExist) {
 			continue
 		} else if err == nil {
 			forked, err = u.forkUnlessCommitted(ctx, segment.Series{Cluster: stored.Cluster, ID: stored.Incarnation}, sum.End)
@@ -155,17 +155,17 @@ func (u *upkeep) compare(ctx context.Context, tip uint64) (forked bool, err erro
 
 // intact returns the segments that are not known to be damaged.
 func (u *upkeep) intact() []segment.Stored {
-	list, _ := u.known(u.series())
+	list, _ := u.knownSegments(u.series())
 	return slices.DeleteFunc(list, func(s segment.Stored) bool { return u.damaged[s.Name] })
 }
 
-// noteDamage remembers a segment if err says that it is damaged in the store.
-func (u *upkeep) noteDamage(name segment.Name, err error) bool {
+// recordDamage remembers a segment if err says that it is damaged in the store.
+func (u *upkeep) recordDamage(name segment.Name, err error) bool {
 	if !errors.Is(err, segment.ErrDamaged) {
 		return false
 	}
 	u.o.Log.Error().Err(err).Int64("revision", name.After).Msg("a backup segment is damaged; revisions after this one may not be restorable up to the next snapshot")
-	u.locked(func() {
+	u.withLock(func() {
 		u.damaged[name] = true
 		u.stats.Damage = err.Error()
 		u.stats.Failures++
@@ -176,18 +176,18 @@ func (u *upkeep) noteDamage(name segment.Name, err error) bool {
 // audit requests a snapshot if no chain leads from the newest one to the tip, and a stale listing
 // cannot be the reason any more.
 func (u *upkeep) audit(list []segment.Stored, tip uint64) {
-	from := reach(list, tip)
+	from := contiguousFrom(list, tip)
 	base := u.o.Member.Base()
 	gap := false
-	u.locked(func() {
+	u.withLock(func() {
 		switch {
 		case from <= max(base, u.progress.Since):
-			u.broken = time.Time{}
+			u.brokenSince = time.Time{}
 			u.stats.Confirmed = time.Now()
-		case u.broken.IsZero():
-			u.broken = time.Now()
-		case time.Since(u.broken) >= staleFor:
-			u.broken = time.Time{}
+		case u.brokenSince.IsZero():
+			u.brokenSince = time.Now()
+		case time.Since(u.brokenSince) >= maxListingLag:
+			u.brokenSince = time.Time{}
 			gap = true
 			u.stats.Gaps++
 		}
@@ -195,7 +195,7 @@ func (u *upkeep) audit(list []segment.Stored, tip uint64) {
 
 	if gap {
 		u.o.Log.Warn().Uint64("index", from).Msg("continuous backup has a gap, because a segment is missing or damaged; taking a snapshot")
-		u.listed.forget()
+		u.listCache.invalidate()
 		u.advance(Progress{Since: from})
 	}
 }
@@ -203,11 +203,11 @@ func (u *upkeep) audit(list []segment.Stored, tip uint64) {
 // watch keeps auditing during a slow pass, with listings of its own.
 func (u *upkeep) watch(ctx context.Context) {
 	usable := func(n segment.Name) (ok bool) {
-		u.locked(func() { ok = !u.damaged[n] && (!u.o.Own || n.Member == u.o.ID) })
+		u.withLock(func() { ok = !u.damaged[n] && (!u.o.PerMemberStore || n.Member == u.o.ID) })
 		return ok
 	}
 
-	for pause := 5 * time.Second; wait.For(ctx, pause); pause = upkeepEvery {
+	for pause := 5 * time.Second; wait.For(ctx, pause); pause = upkeepInterval {
 		p, t := u.state()
 		series := u.series()
 		next := max(u.o.Member.Base(), p.Since) + 1
@@ -218,7 +218,7 @@ func (u *upkeep) watch(ctx context.Context) {
 		}
 
 		if err == nil && t.resumed { // otherwise Stats.Confirmed ages
-			list := u.corrected(series, append(first, c.Segments...))
+			list := u.withRecentChanges(series, append(first, c.Segments...))
 			u.audit(slices.DeleteFunc(list, func(s segment.Stored) bool { return !usable(s.Name) }), p.Tip.Index)
 		}
 	}
@@ -227,7 +227,7 @@ func (u *upkeep) watch(ctx context.Context) {
 // check reads back the segments since the last check, or at first those of the last day,
 // if that is due. It verifies their checksums, and that each continues the previous one.
 func (u *upkeep) check(ctx context.Context) error {
-	if !u.checkedAt.IsZero() && time.Since(u.checkedAt) < checkEvery {
+	if !u.checkedAt.IsZero() && time.Since(u.checkedAt) < checkInterval {
 		return nil
 	}
 	list := u.intact()
@@ -235,7 +235,7 @@ func (u *upkeep) check(ctx context.Context) error {
 		return nil
 	}
 
-	recent := slices.IndexFunc(list, func(s segment.Stored) bool { return time.Since(s.To) < checkEvery })
+	recent := slices.IndexFunc(list, func(s segment.Stored) bool { return time.Since(s.To) < checkInterval })
 	if u.checkedAt.IsZero() {
 		u.checked = u.o.Member.Base()
 		if recent >= 0 {
@@ -243,7 +243,7 @@ func (u *upkeep) check(ctx context.Context) error {
 		}
 	}
 
-	u.locked(func() { u.stats.Damage = "" })
+	u.withLock(func() { u.stats.Damage = "" })
 	for _, run := range segment.Runs(list) {
 		chain := segment.NewSummary(run[0].Name)
 		for _, stored := range run {
@@ -251,7 +251,7 @@ func (u *upkeep) check(ctx context.Context) error {
 				continue
 			}
 			err := u.read(ctx, stored.Name, func(r io.Reader) error { return chain.Append(io.Discard, r, stored.Name) })
-			if u.noteDamage(stored.Name, err) || errors.Is(err, fs.ErrNotExist) { // audit finds a gap
+			if u.recordDamage(stored.Name, err) || errors.Is(err, fs.ErrNotExist) { // audit finds a gap
 				chain = segment.NewSummary(run[0].Name)
 			} else if err != nil {
 				return err
@@ -266,7 +266,7 @@ func (u *upkeep) check(ctx context.Context) error {
 
 // removeExpired deletes the segments that retention no longer keeps, if that is due.
 func (u *upkeep) removeExpired(ctx context.Context) error {
-	if time.Since(u.expiredAt) < expireEvery {
+	if time.Since(u.expiredAt) < expireInterval {
 		return nil
 	}
 	c, complete, err := u.catalog(ctx, u.series())
@@ -288,7 +288,7 @@ func (u *upkeep) removeDuplicates(ctx context.Context) error {
 	var verified segment.Name
 	for _, d := range duplicates(u.intact()) {
 		if d.in.Name != verified && !u.storedRecently(d.in.Name) {
-			if _, err := u.verify(ctx, d.in.Name); u.noteDamage(d.in.Name, err) {
+			if _, err := u.verify(ctx, d.in.Name); u.recordDamage(d.in.Name, err) {
 				return u.removeDuplicates(ctx)
 			} else if err != nil {
 				return err
@@ -310,7 +310,7 @@ func (u *upkeep) removeUnfinished(ctx context.Context, names []string, tip uint6
 		stem, _, _ := strings.Cut(text, ".seg.")
 		name, ok := segment.ParseName(stem + ".seg")
 		unfinished := ok && strings.HasSuffix(text, ".part")
-		ours := name.Incarnation == incarnation && (!u.o.Own || name.Member == u.o.ID)
+		ours := name.Incarnation == incarnation && (!u.o.PerMemberStore || name.Member == u.o.ID)
 		if unfinished && ours && name.Last <= tip {
 			_ = u.o.Store.DeleteObject(ctx, text) // the next pass tries again
 		}
@@ -348,7 +348,7 @@ func (u *upkeep) appendPart(ctx context.Context, merged *segment.Summary, w io.W
 	f, err := os.Open(u.path(part.String()))
 	if err != nil {
 		err = u.read(ctx, part, func(r io.Reader) error { return merged.Append(w, r, part) })
-		u.noteDamage(part, err)
+		u.recordDamage(part, err)
 		return err
 	}
 	defer f.Close()

@@ -33,22 +33,22 @@ var (
 
 // faults are those of the store and the network.
 type faults struct {
-	down, full bool
-	lose       bool             // responses to uploads
-	delay      time.Duration    // of uploads, which complete even if their sender gives up
-	stale      map[string]int64 // the listing, if it is frozen
-	apart      bool             // members cannot reach each other
-	hang       bool             // requests to dead members time out
+	down, full    bool
+	dropResponses bool             // responses to uploads
+	delay         time.Duration    // of uploads, which complete even if their sender gives up
+	stale         map[string]int64 // the listing, if it is frozen
+	partitioned   bool             // members cannot reach each other
+	hang          bool             // requests to dead members time out
 }
 
-// world is a cluster of three members with one log, and their store, in fake time.
-type world struct {
-	t       *testing.T
-	dir     string
-	maxLoss time.Duration
-	retain  uint64  // how many entries the log keeps at most for shipping
-	bucket  *bucket // if set, it replaces objects and their faults
-	kept    bool    // a Keeper takes the snapshots
+// simCluster is a cluster of three members with one log, and their store, in fake time.
+type simCluster struct {
+	t         *testing.T
+	dir       string
+	maxLoss   time.Duration
+	retain    uint64  // how many entries the log keeps at most for shipping
+	bucket    *bucket // if set, it replaces objects and their faults
+	hasKeeper bool    // a Keeper takes the snapshots
 
 	mu        sync.Mutex
 	log       []segment.Entry // by index; Revision is always set
@@ -67,8 +67,8 @@ type world struct {
 	faults
 }
 
-func newWorld(t *testing.T, maxLoss time.Duration, prepare ...func(*world)) *world {
-	w := &world{t: t, dir: t.TempDir(), maxLoss: maxLoss, retain: 1 << 30, first: 1, branch: incarnation, changed: make(chan struct{}), objects: map[string][]byte{}}
+func newSimCluster(t *testing.T, maxLoss time.Duration, prepare ...func(*simCluster)) *simCluster {
+	w := &simCluster{t: t, dir: t.TempDir(), maxLoss: maxLoss, retain: 1 << 30, first: 1, branch: incarnation, changed: make(chan struct{}), objects: map[string][]byte{}}
 	w.log = []segment.Entry{{}, {Index: 1, Term: 1, Revision: 1}}
 	for _, f := range prepare {
 		f(w)
@@ -82,20 +82,20 @@ func newWorld(t *testing.T, maxLoss time.Duration, prepare ...func(*world)) *wor
 			m.stop()
 		}
 	})
-	w.pass(time.Second, 0)
+	w.advance(time.Second, 0)
 	return w
 }
 
-func (w *world) do(f func()) {
+func (w *simCluster) withLock(f func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f()
 }
 
-func (w *world) set(f faults) { w.do(func() { w.faults = f }) }
+func (w *simCluster) setFaults(f faults) { w.withLock(func() { w.faults = f }) }
 
-func (w *world) start(i int) {
-	m := &simMember{world: w, id: i}
+func (w *simCluster) start(i int) {
+	m := &simMember{cluster: w, id: i}
 	m.Shipper = New(Options{
 		Store: m.store(), Member: m, MaxLoss: w.maxLoss, TrialSpan: 10 * time.Minute, Keep: backup.Keep{Days: 7}, Dir: filepath.Join(w.dir, fmt.Sprint(i)),
 		Cluster: 1, ID: uint64(i + 1), Log: zerolog.Nop(),
@@ -103,16 +103,16 @@ func (w *world) start(i int) {
 
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var running sync.WaitGroup
-	m.stop = func() { w.do(func() { m.dead = true }); cancel(); running.Wait() }
-	w.do(func() { w.members[i] = m })
+	m.stop = func() { w.withLock(func() { m.dead = true }); cancel(); running.Wait() }
+	w.withLock(func() { w.members[i] = m })
 	running.Go(func() { m.Run(ctx) })
 }
 
 // kill restarts a member without its last attempt.
-func (w *world) kill(i int) { w.members[i].stop(); w.start(i) }
+func (w *simCluster) kill(i int) { w.members[i].stop(); w.start(i) }
 
-func (w *world) elect(i int) {
-	w.do(func() {
+func (w *simCluster) elect(i int) {
+	w.withLock(func() {
 		close(w.changed)
 		w.leader = i
 		w.changed = make(chan struct{})
@@ -121,11 +121,11 @@ func (w *world) elect(i int) {
 	})
 }
 
-func (w *world) last() segment.Entry { return w.log[len(w.log)-1] }
+func (w *simCluster) last() segment.Entry { return w.log[len(w.log)-1] }
 
-// pass lets time pass. Each second has a quiet entry and some changes. The log is truncated, and a
+// advance lets time pass. Each second has a quiet entry and some changes. The log is truncated, and a
 // snapshot is stored if the leader needs one.
-func (w *world) pass(d time.Duration, changes int) {
+func (w *simCluster) advance(d time.Duration, changes int) {
 	for range d / time.Second {
 		time.Sleep(time.Second)
 
@@ -136,7 +136,7 @@ func (w *world) pass(d time.Duration, changes int) {
 		}
 		needed, _ := leader.MinIndex()
 
-		w.do(func() {
+		w.withLock(func() {
 			for i := range changes + 1 {
 				e := w.last()
 				e.Index++
@@ -152,7 +152,7 @@ func (w *world) pass(d time.Duration, changes int) {
 			last := w.last()
 			// Truncate the log up to the first entry that a member retains, but keep at most w.retain entries before the last.
 			w.first = max(w.first, min(last.Index, max(keep, last.Index-min(last.Index, w.retain))))
-			if needed > w.base && !w.down && !w.full && !w.kept {
+			if needed > w.base && !w.down && !w.full && !w.hasKeeper {
 				w.snapshot()
 			}
 		})
@@ -160,7 +160,7 @@ func (w *world) pass(d time.Duration, changes int) {
 }
 
 // snapshot stores a snapshot of the current state.
-func (w *world) snapshot() {
+func (w *simCluster) snapshot() {
 	last := w.last()
 	w.base = last.Index
 	w.snapshots++
@@ -173,22 +173,22 @@ func (w *world) snapshot() {
 }
 
 // catalog returns what the store really has.
-func (w *world) catalog() segment.Catalog {
-	c, _ := segment.List(w.t.Context(), (&simMember{world: w, direct: true}).store())
+func (w *simCluster) catalog() segment.Catalog {
+	c, _ := segment.List(w.t.Context(), (&simMember{cluster: w, direct: true}).store())
 	return c
 }
 
 // restore replays the newest window from its first snapshot, and compares it with the log.
-func (w *world) restore() (segment.Window, error) {
+func (w *simCluster) restore() (segment.Window, error) {
 	window, err := segment.Find(w.catalog().Windows(), segment.Target{})
 	if err != nil {
 		return window, err
 	}
-	return window, w.replay(segment.Reader{Store: (&simMember{world: w, direct: true}).store()}, window)
+	return window, w.replay(segment.Reader{Store: (&simMember{cluster: w, direct: true}).store()}, window)
 }
 
 // replay compares a window with the log.
-func (w *world) replay(from segment.Reader, window segment.Window) error {
+func (w *simCluster) replay(from segment.Reader, window segment.Window) error {
 	at := w.log[window.First.Index]
 	for e, err := range from.Entries(w.t.Context(), window, segment.Position{ID: at.ID(), Revision: at.Revision}) {
 		if err != nil {
@@ -204,7 +204,7 @@ func (w *world) replay(from segment.Reader, window segment.Window) error {
 	return nil
 }
 
-func (w *world) sizes() map[string]int64 {
+func (w *simCluster) sizes() map[string]int64 {
 	sizes := map[string]int64{}
 	for name, data := range w.objects {
 		sizes[name] = int64(len(data))
@@ -215,39 +215,39 @@ func (w *world) sizes() map[string]int64 {
 // simMember is a Member, and its connection to the store.
 type simMember struct {
 	*Shipper
-	world        *world
+	cluster      *simCluster
 	id           int
 	stop         func()
 	dead, direct bool // direct: no fault applies
 }
 
 func (m *simMember) store() segment.Store {
-	if m.world.bucket != nil {
-		return m.world.bucket
+	if m.cluster.bucket != nil {
+		return m.cluster.bucket
 	}
 	return m
 }
 
 func (m *simMember) Leads() (leads bool, changed <-chan struct{}) {
-	m.world.do(func() { leads, changed = m.world.leader == m.id, m.world.changed })
+	m.cluster.withLock(func() { leads, changed = m.cluster.leader == m.id, m.cluster.changed })
 	return leads, changed
 }
 
 func (m *simMember) Applied() (at segment.Position, id string) {
-	m.world.do(func() {
-		at = segment.Position{ID: m.world.last().ID(), Revision: m.world.last().Revision}
-		id = m.world.branch
+	m.cluster.withLock(func() {
+		at = segment.Position{ID: m.cluster.last().ID(), Revision: m.cluster.last().Revision}
+		id = m.cluster.branch
 	})
 	return at, id
 }
 
 func (m *simMember) Fork(_ context.Context, id string) (err error) {
-	m.world.do(func() {
-		if m.world.lowLevel {
+	m.cluster.withLock(func() {
+		if m.cluster.lowLevel {
 			err = branch.ErrRolledBack
-		} else if id == m.world.branch {
-			m.world.branch = forked
-			m.world.base = 0
+		} else if id == m.cluster.branch {
+			m.cluster.branch = forked
+			m.cluster.base = 0
 		}
 	})
 	return err
@@ -257,7 +257,7 @@ func (*simMember) Sync(context.Context) error { return nil }
 func (*simMember) Quiet(e segment.Entry) bool { return e.Data == nil }
 
 func (m *simMember) Base() (index uint64) {
-	m.world.do(func() { index = m.world.base })
+	m.cluster.withLock(func() { index = m.cluster.base })
 	return index
 }
 
@@ -280,8 +280,8 @@ func (m *simMember) Replay(ctx context.Context, path string, from segment.Reader
 		}
 	}
 
-	m.world.do(func() {
-		if m.world.replayed = append(m.world.replayed, changes); m.world.diverge {
+	m.cluster.withLock(func() {
+		if m.cluster.replayed = append(m.cluster.replayed, changes); m.cluster.diverge {
 			err = backup.ErrDiffers
 		}
 	})
@@ -289,9 +289,9 @@ func (m *simMember) Replay(ctx context.Context, path string, from segment.Reader
 }
 
 func (m *simMember) Entry(index uint64) (e segment.Entry, err error) {
-	m.world.do(func() {
-		if err = ErrTruncated; index >= m.world.first && index <= m.world.last().Index {
-			e = m.world.log[index]
+	m.cluster.withLock(func() {
+		if err = ErrTruncated; index >= m.cluster.first && index <= m.cluster.last().Index {
+			e = m.cluster.log[index]
 			err = nil
 		}
 	})
@@ -301,17 +301,17 @@ func (m *simMember) Entry(index uint64) (e segment.Entry, err error) {
 func (m *simMember) Exchange(ctx context.Context, p Progress) (all []Progress) {
 	var peers []*simMember
 	hangs := false
-	m.world.do(func() {
-		for _, peer := range m.world.members {
-			if peer != nil && peer != m && !peer.dead && !m.dead && !m.world.apart {
+	m.cluster.withLock(func() {
+		for _, peer := range m.cluster.members {
+			if peer != nil && peer != m && !peer.dead && !m.dead && !m.cluster.partitioned {
 				peers = append(peers, peer)
 			}
-			hangs = hangs || (m.world.hang && peer != nil && peer.dead)
+			hangs = hangs || (m.cluster.hang && peer != nil && peer.dead)
 		}
 	})
 
 	for _, peer := range peers {
-		all = append(all, peer.Heard(p))
+		all = append(all, peer.MergeProgress(p))
 	}
 	if hangs {
 		wait.For(ctx, 5*time.Second)
@@ -320,17 +320,17 @@ func (m *simMember) Exchange(ctx context.Context, p Progress) (all []Progress) {
 }
 
 // request calls f unless the store is down.
-func (m *simMember) request(f func(*world) error) error {
-	m.world.mu.Lock()
-	defer m.world.mu.Unlock()
-	if !m.direct && (m.world.down || m.dead) {
+func (m *simMember) request(f func(*simCluster) error) error {
+	m.cluster.mu.Lock()
+	defer m.cluster.mu.Unlock()
+	if !m.direct && (m.cluster.down || m.dead) {
 		return errDown
 	}
-	return f(m.world)
+	return f(m.cluster)
 }
 
 func (m *simMember) ListFrom(_ context.Context, prefix, after string, each func(string, int64) bool) error {
-	return m.request(func(w *world) error {
+	return m.request(func(w *simCluster) error {
 		sizes := w.stale
 		if sizes == nil || m.direct {
 			sizes = w.sizes()
@@ -347,26 +347,26 @@ func (m *simMember) ListFrom(_ context.Context, prefix, after string, each func(
 func (m *simMember) PutObject(ctx context.Context, name string, from io.ReadSeeker, _ int64) error {
 	data, err := io.ReadAll(from)
 	var f faults
-	if err := errors.Join(err, m.request(func(w *world) error { f = w.faults; return nil })); err != nil {
+	if err := errors.Join(err, m.request(func(w *simCluster) error { f = w.faults; return nil })); err != nil {
 		return err
 	}
 	if f.full {
 		return errFull
 	}
 
-	store := func() { m.world.do(func() { m.world.objects[name] = data; m.world.puts++ }) }
+	store := func() { m.cluster.withLock(func() { m.cluster.objects[name] = data; m.cluster.puts++ }) }
 	if f.delay > 0 && !wait.For(ctx, f.delay) {
 		time.AfterFunc(f.delay, store)
 		return ctx.Err()
 	}
-	if store(); f.lose {
+	if store(); f.dropResponses {
 		return errDown
 	}
 	return nil
 }
 
 func (m *simMember) OpenObject(_ context.Context, name string) (r io.ReadCloser, err error) {
-	err = m.request(func(w *world) error {
+	err = m.request(func(w *simCluster) error {
 		data, ok := w.objects[name]
 		if r = io.NopCloser(bytes.NewReader(data)); !ok {
 			return fs.ErrNotExist
@@ -377,5 +377,5 @@ func (m *simMember) OpenObject(_ context.Context, name string) (r io.ReadCloser,
 }
 
 func (m *simMember) DeleteObject(_ context.Context, name string) error {
-	return m.request(func(w *world) error { delete(w.objects, name); return nil })
+	return m.request(func(w *simCluster) error { delete(w.objects, name); return nil })
 }

@@ -27,8 +27,8 @@ func (k Kind) String() string {
 	return [Kinds]string{"connections", "streams", "requests", "responses", "events", "queued", "elements"}[k]
 }
 
-// lasts reports whether a client decides how long it keeps memory of this kind.
-func (k Kind) lasts() bool { return k == Connections || k == Streams }
+// isLongLived reports whether a client decides how long it keeps memory of this kind.
+func (k Kind) isLongLived() bool { return k == Connections || k == Streams }
 
 // A Client is a user, or the address of clients without a name.
 type Client = fair.Client
@@ -51,27 +51,27 @@ type Budget struct {
 	collector   atomic.Pointer[collector] // nil: garbage is left to Go
 	connections atomic.Int64              // held by connections; each read of a socket needs it, so it has no lock
 
-	mu     sync.Mutex
-	own    int64 // the server's own data, as last measured
-	proven int64 // the part of own that connections and streams cannot explain, even at twice their holds
-	used   int64 // by all holds
-	peak   int64 // of used, since the last measurement
-	kinds  [Kinds]kindState
-	held   map[account]int64 // without oversize holds
-	queues map[account]*queue
-	turns  []*queue // the values of queues; the one that was served last is at the end
+	mu             sync.Mutex
+	serverBytes    int64 // the server's own data, as last measured
+	minServerBytes int64 // the part of own that connections and streams cannot explain, even at twice their holds
+	used           int64 // by all holds
+	peak           int64 // of used, since the last measurement
+	kinds          [Kinds]kindState
+	held           map[account]int64 // without oversize holds
+	queues         map[account]*queue
+	roundRobin     []*queue // the values of queues; the one that was served last is at the end
 
 	oversize oversizeHolds
 }
 
 type kindState struct {
-	shared   int64 // held within the shares
-	oversize int64 // held by the holds that exceed them
-	waiting  int
-	refused  time.Time
+	shared    int64 // held within the shares
+	oversize  int64 // held by the holds that exceed them
+	waiting   int
+	refusedAt time.Time
 }
 
-func (k *kindState) justRefused() bool { return time.Since(k.refused) < contentionPeriod }
+func (k *kindState) recentlyRefused() bool { return time.Since(k.refusedAt) < contentionPeriod }
 
 // An account is the unit of fairness.
 type account struct {
@@ -122,10 +122,12 @@ func (b *Budget) Limit() int64 {
 func (b *Budget) HeapLimit() int64 { return b.limit.Load() - b.limit.Load()/8 }
 
 // Largest returns the size above which a hold is refused without waiting.
-func (b *Budget) Largest() int64 { return min(max(b.limit.Load()/2, maxOutgoing), b.loneLimit()) }
+func (b *Budget) Largest() int64 {
+	return min(max(b.limit.Load()/2, maxOutgoing), b.singleRequestLimit())
+}
 
-// loneLimit returns how much memory the process may use while it serves only one large request.
-func (b *Budget) loneLimit() int64 { return b.system.Load() - b.system.Load()/16 }
+// singleRequestLimit returns how much memory the process may use while it serves only one large request.
+func (b *Budget) singleRequestLimit() int64 { return b.system.Load() - b.system.Load()/16 }
 
 // Measured tells the Budget how many bytes of the process were alive in a garbage collection that has just
 // ended. Without such calls, the Budget assumes that the server's own data is small.
@@ -135,11 +137,11 @@ func (b *Budget) Measured(alive int64) {
 
 	// Holds are upper bounds, so clients had between nothing and b.peak of these bytes.
 	minOwn := alive - b.peak
-	lasting := b.lasting()
-	b.proven = min(max(b.proven, minOwn-lasting), alive)
+	lasting := b.longLivedBytes()
+	b.minServerBytes = min(max(b.minServerBytes, minOwn-lasting), alive)
 	// A fleet keeps alive high for as long as it stays. That must not make a past peak of own permanent.
-	maxOwn := max(alive-lasting, b.proven)
-	b.own = min(max(b.own, minOwn), maxOwn)
+	maxOwn := max(alive-lasting, b.minServerBytes)
+	b.serverBytes = min(max(b.serverBytes, minOwn), maxOwn)
 
 	b.peak = b.used
 	b.serveWaiters()
@@ -156,7 +158,7 @@ type Usage struct {
 func (b *Budget) Usage() Usage {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	u := Usage{Own: b.own, Capacity: b.capacity()}
+	u := Usage{Own: b.serverBytes, Capacity: b.capacity()}
 	for kind, k := range b.kinds {
 		u.Held[kind] = k.shared + k.oversize
 	}
@@ -172,7 +174,7 @@ func (b *Budget) Contended(kinds ...Kind) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, kind := range kinds {
-		if k := &b.kinds[kind]; k.waiting > 0 || k.justRefused() {
+		if k := &b.kinds[kind]; k.waiting > 0 || k.recentlyRefused() {
 			return true
 		}
 	}
@@ -185,25 +187,25 @@ func (b *Budget) Constrained() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	lacking := len(b.turns) > 0 || b.kinds[Connections].justRefused() || b.kinds[Streams].justRefused()
-	return lacking && b.room() < b.ceiling()
+	lacking := len(b.roundRobin) > 0 || b.kinds[Connections].recentlyRefused() || b.kinds[Streams].recentlyRefused()
+	return lacking && b.headroom() < b.maxCapacity()
 }
 
-// lasting returns what connections and streams hold. b.mu is held.
-func (b *Budget) lasting() int64 { return b.kinds[Connections].shared + b.kinds[Streams].shared }
+// longLivedBytes returns what connections and streams hold. b.mu is held.
+func (b *Budget) longLivedBytes() int64 { return b.kinds[Connections].shared + b.kinds[Streams].shared }
 
 // capacity returns the memory for all clients. b.mu is held.
-func (b *Budget) capacity() int64 { return min(b.room(), b.ceiling()) }
+func (b *Budget) capacity() int64 { return min(b.headroom(), b.maxCapacity()) }
 
-// room returns what the server's own data leaves. Clients always get some, so that they can delete data. b.mu is held.
-func (b *Budget) room() int64 {
+// headroom returns what the server's own data leaves. Clients always get some, so that they can delete data. b.mu is held.
+func (b *Budget) headroom() int64 {
 	garbage := b.limit.Load() / 8 // with less room, the collector would run all the time
-	return max(b.HeapLimit()-garbage-b.own, b.limit.Load()/16)
+	return max(b.HeapLimit()-garbage-b.serverBytes, b.limit.Load()/16)
 }
 
-// ceiling returns the capacity of a server without data. Only connections raise it above half of the limit, so
+// maxCapacity returns the capacity of a server without data. Only connections raise it above half of the limit, so
 // a few clients that leak streams cannot take the memory that the data may need later. b.mu is held.
-func (b *Budget) ceiling() int64 { return b.limit.Load()/2 + b.kinds[Connections].shared }
+func (b *Budget) maxCapacity() int64 { return b.limit.Load()/2 + b.kinds[Connections].shared }
 
 // Overdrawn reports whether connections and streams have grown beyond their share, through Hold.Force, and
 // connections are a large part of that. A nil Budget is never overdrawn.
@@ -214,7 +216,7 @@ func (b *Budget) Overdrawn() bool {
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.lasting() > b.room()/16*15
+	return b.longLivedBytes() > b.headroom()/16*15
 }
 
 // hasManyConnections reports whether closing connections could free a useful part of the memory.
@@ -228,13 +230,13 @@ func (b *Budget) share(a account) int64 {
 	otherAccounts := k.shared - b.held[a]
 	minShare := min(capacity, b.limit.Load()/2) / 16
 
-	if a.kind.lasts() {
+	if a.kind.isLongLived() {
 		kindShare := max((capacity-otherKinds)/16*15, minShare)
 		return (kindShare - otherAccounts) / 8 * 7
 	}
 
 	if canWait := a.kind != Queued; canWait { // a fleet leaves no room for the full minimum of every kind
-		minShare = min(minShare, max((capacity-b.lasting())/16, minShare/4))
+		minShare = min(minShare, max((capacity-b.longLivedBytes())/16, minShare/4))
 	}
 	kindShare := max((capacity-otherKinds)/2, minShare)
 	if a.kind == Responses || a.kind == Events || a.kind == Elements {
@@ -244,13 +246,15 @@ func (b *Budget) share(a account) int64 {
 }
 
 // neverFits reports whether the server's own data leaves too little for a large hold. b.mu is held.
-func (b *Budget) neverFits(size int64) bool { return size > smallHold && b.own+size > b.loneLimit() }
+func (b *Budget) neverFits(size int64) bool {
+	return size > smallHold && b.serverBytes+size > b.singleRequestLimit()
+}
 
-// hasRoomFor reports whether the process has n bytes for an oversize hold. b.mu is held.
-func (b *Budget) hasRoomFor(n int64) bool {
+// hasHeadroom reports whether the process has n bytes for an oversize hold. b.mu is held.
+func (b *Budget) hasHeadroom(n int64) bool {
 	limit := b.HeapLimit()
 	if idle := b.used <= b.limit.Load()/16; idle {
-		limit = b.loneLimit()
+		limit = b.singleRequestLimit()
 	}
-	return b.own+b.used+n <= limit
+	return b.serverBytes+b.used+n <= limit
 }

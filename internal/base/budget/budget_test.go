@@ -213,7 +213,7 @@ func TestBudget_randomUseStaysWithinTheLimitAndLeavesNothing(t *testing.T) {
 		if b.peak > b.Limit() || b.peak < b.Limit()/4 {
 			t.Errorf("clients held up to %d of %d bytes", b.peak, b.Limit())
 		}
-		if b.used != 0 || len(b.held)+len(b.oversize.held)+len(b.queues)+len(b.turns) != 0 {
+		if b.used != 0 || len(b.held)+len(b.oversize.held)+len(b.queues)+len(b.roundRobin) != 0 {
 			t.Errorf("%d bytes, %d accounts and %d queues are left", b.used, len(b.held), len(b.queues))
 		}
 	})

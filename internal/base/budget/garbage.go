@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// roomInterval is how long AwaitRoom skips measuring the heap after it has found enough free memory.
-const roomInterval = time.Millisecond
+// headroomCheckInterval is how long AwaitRoom skips measuring the heap after it has found enough free memory.
+const headroomCheckInterval = time.Millisecond
 
 // A Heap is the memory that Go manages.
 type Heap interface {
@@ -20,11 +20,11 @@ type Heap interface {
 // A collector frees garbage before its memory is needed again. Go's memory limit is soft: an allocation succeeds
 // at once, and a collection only follows.
 type collector struct {
-	heap    Heap
-	hadRoom atomic.Pointer[time.Time] // when AwaitRoom last found room
+	heap           Heap
+	lastHeadroomAt atomic.Pointer[time.Time] // when AwaitRoom last found room
 
-	mu      sync.Mutex // held during a collection, so that others wait for it
-	settled int64      // the lowest size of the heap since the last collection
+	mu          sync.Mutex // held during a collection, so that others wait for it
+	minHeapSize int64      // the lowest size of the heap since the last collection
 }
 
 // Manage makes large holds and AwaitRoom collect the garbage of a heap that is nearly full.
@@ -41,9 +41,9 @@ func (b *Budget) safeHeap() int64 {
 	return system - system/8 - min(sockets, system/16)
 }
 
-// grew collects garbage if the heap is nearly full. It checks each time that a hold grows past a multiple of 1/32
+// collectAfterGrowth collects garbage if the heap is nearly full. It checks each time that a hold grows past a multiple of 1/32
 // of the limit. b.mu is not held.
-func (b *Budget) grew(oldSize, newSize int64) {
+func (b *Budget) collectAfterGrowth(oldSize, newSize int64) {
 	if newSize <= smallHold {
 		return
 	}
@@ -71,7 +71,7 @@ func (b *Budget) AwaitRoom() bool {
 	if c == nil || !b.hasManyConnections() {
 		return true
 	}
-	if seen := c.hadRoom.Load(); seen != nil && time.Since(*seen) < roomInterval {
+	if seen := c.lastHeadroomAt.Load(); seen != nil && time.Since(*seen) < headroomCheckInterval {
 		return true
 	}
 
@@ -80,19 +80,19 @@ func (b *Budget) AwaitRoom() bool {
 
 	inUse := c.heap.InUse()
 	safe := b.safeHeap()
-	c.settled = min(c.settled, inUse)
+	c.minHeapSize = min(c.minHeapSize, inUse)
 	if inUse <= safe {
-		c.hadRoom.Store(new(time.Now()))
+		c.lastHeadroomAt.Store(new(time.Now()))
 		return true
 	}
-	if mayHaveGarbage := inUse-c.settled > safe/64; mayHaveGarbage {
+	if mayHaveGarbage := inUse-c.minHeapSize > safe/64; mayHaveGarbage {
 		c.collect()
 	}
-	return c.settled <= safe
+	return c.minHeapSize <= safe
 }
 
 // collect frees the garbage. c.mu is held.
 func (c *collector) collect() {
 	c.heap.Collect()
-	c.settled = c.heap.InUse()
+	c.minHeapSize = c.heap.InUse()
 }

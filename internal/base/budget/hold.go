@@ -45,7 +45,7 @@ func (h *Hold) TryGrow(n int64) bool {
 
 	size, ok := h.growNow(n)
 	if ok {
-		b.grew(size-n, size)
+		b.collectAfterGrowth(size-n, size)
 	}
 	return ok
 }
@@ -56,9 +56,9 @@ func (h *Hold) growNow(n int64) (size int64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	ok = h.growInTurn(n)
+	ok = h.growInOrder(n)
 	if !ok {
-		b.kinds[h.account.kind].refused = time.Now()
+		b.kinds[h.account.kind].refusedAt = time.Now()
 	}
 	return h.bytes, ok
 }
@@ -73,7 +73,7 @@ func (h *Hold) Grow(ctx context.Context, n int64) error {
 	}
 
 	size := h.Bytes()
-	h.budget.grew(size-n, size)
+	h.budget.collectAfterGrowth(size-n, size)
 	h.budget.AwaitRoom() // what the previous holder released is still garbage
 	return nil
 }
@@ -89,10 +89,10 @@ func (h *Hold) await(ctx context.Context, n int64) error {
 		case <-w.granted:
 			return nil
 		case <-ctx.Done():
-			return h.budget.abandon(w, ctx.Err())
+			return h.budget.cancelWait(w, ctx.Err())
 		case <-w.remeasured:
-			if h.budget.hopeless(w) {
-				return h.budget.abandon(w, ErrTooLarge)
+			if h.budget.cannotFit(w) {
+				return h.budget.cancelWait(w, ErrTooLarge)
 			}
 		}
 	}
@@ -143,8 +143,8 @@ func (h *Hold) accountAfter(n int64) account {
 	return a
 }
 
-// growInTurn is grow, unless the hold would overtake one that waits in the same account.
-func (h *Hold) growInTurn(n int64) bool {
+// growInOrder is grow, unless the hold would overtake one that waits in the same account.
+func (h *Hold) growInOrder(n int64) bool {
 	a := h.accountAfter(n)
 	admitted := h.bytes > 0 && a == h.account
 	return (admitted || h.budget.queues[a] == nil) && h.grow(n)

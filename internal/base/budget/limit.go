@@ -26,9 +26,9 @@ var processLimits = sync.OnceValues(func() (system, configured int64) {
 	return system, configuredLimit(debug.SetMemoryLimit(-1), system)
 })
 
-// LeastConfigured is the lowest GOMEMLIMIT that counts. No server runs with less. Such a value has lost its unit,
+// MinConfigured is the lowest GOMEMLIMIT that counts. No server runs with less. Such a value has lost its unit,
 // as that of a Kubernetes resourceFieldRef with a divisor does.
-const LeastConfigured = 16 << 20
+const MinConfigured = 16 << 20
 
 // configuredLimit returns the limit that a value of GOMEMLIMIT adds to that of the system.
 func configuredLimit(value, system int64) int64 {
@@ -36,7 +36,7 @@ func configuredLimit(value, system int64) int64 {
 
 	// A copy of the container's limit would be out of date after a resize.
 	copied := value >= system && value-system < largestPage
-	if copied || value < LeastConfigured {
+	if copied || value < MinConfigured {
 		return unlimited
 	}
 	return value

@@ -30,7 +30,7 @@ func TestBudget_activeFleetStaysWithinTheHeap(t *testing.T) {
 	for kind := range Kinds {
 		flood(b, kind, "app", mib/16)
 	}
-	if b.own+b.used > b.HeapLimit() {
+	if b.serverBytes+b.used > b.HeapLimit() {
 		t.Errorf("clients hold %d MiB", b.used/mib)
 	}
 }
@@ -42,8 +42,8 @@ func TestBudget_forgetsAPeakBesideAFleet(t *testing.T) {
 
 	b.Measured(b.used + 100*mib)
 	b.Measured(b.used - 30*mib)
-	if b.own != 20*mib {
-		t.Errorf("own data is %d MiB, want 20", b.own/mib)
+	if b.serverBytes != 20*mib {
+		t.Errorf("own data is %d MiB, want 20", b.serverBytes/mib)
 	}
 }
 

@@ -17,14 +17,14 @@ type oversizeHolds struct {
 // The Budget's lock is held, and its sums do not include h.
 func (h *Hold) allowsOversize(a account, size int64) bool {
 	b := h.budget
-	excluded := a.kind.lasts() || a.kind == Queued
+	excluded := a.kind.isLongLived() || a.kind == Queued
 	if excluded {
 		return false
 	}
 	if b.kinds[a.kind].oversize > 0 && !h.passesSlowResponses(a, size) {
 		return false
 	}
-	return size > b.share(a) && size <= b.Largest() && b.hasRoomFor(size)
+	return size > b.share(a) && size <= b.Largest() && b.hasHeadroom(size)
 }
 
 // passesSlowResponses reports whether h may be oversize beside other oversize holds of its kind.

@@ -22,7 +22,7 @@ type waiter struct {
 	granted    chan struct{}
 	remeasured <-chan time.Time // nil unless the hold does not fit beside the server's own data
 	queue      *queue           // nil once it has stopped waiting
-	place      *list.Element
+	element    *list.Element
 }
 
 // growOrEnqueue adds n bytes to the hold, or returns a waiter for them.
@@ -34,7 +34,7 @@ func (h *Hold) growOrEnqueue(n int64) (*waiter, error) {
 	if h.bytes+n > b.Largest() {
 		return nil, ErrTooLarge
 	}
-	if h.growInTurn(n) {
+	if h.growInOrder(n) {
 		return nil, nil
 	}
 
@@ -43,34 +43,34 @@ func (h *Hold) growOrEnqueue(n int64) (*waiter, error) {
 	if q == nil {
 		q = &queue{account: a}
 		b.queues[a] = q
-		b.turns = append(b.turns, q)
+		b.roundRobin = append(b.roundRobin, q)
 	}
 
 	w := &waiter{hold: h, bytes: n, granted: make(chan struct{}), queue: q}
 	if b.neverFits(h.bytes + n) {
 		w.remeasured = time.After(remeasureTime)
 	}
-	w.place = q.waiters.PushBack(w)
+	w.element = q.waiters.PushBack(w)
 	b.kinds[a.kind].waiting++
 	return w, nil
 }
 
-// hopeless reports whether a waiter still does not fit beside the server's own data.
-func (b *Budget) hopeless(w *waiter) bool {
+// cannotFit reports whether a waiter still does not fit beside the server's own data.
+func (b *Budget) cannotFit(w *waiter) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.neverFits(w.hold.bytes + w.bytes)
 }
 
-// abandon ends a wait, and returns the error for Hold.Grow.
-func (b *Budget) abandon(w *waiter, cause error) error {
+// cancelWait ends a wait, and returns the error for Hold.Grow.
+func (b *Budget) cancelWait(w *waiter, cause error) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if w.queue == nil { // granted at the same moment
 		return nil
 	}
 	a := w.queue.account
-	b.kinds[a.kind].refused = time.Now()
+	b.kinds[a.kind].refusedAt = time.Now()
 	b.dequeue(w)
 	b.serveWaiters() // a smaller one may have waited behind it
 	return cause
@@ -78,8 +78,8 @@ func (b *Budget) abandon(w *waiter, cause error) error {
 
 // serveWaiters grants what has become available. The accounts take turns. b.mu is held.
 func (b *Budget) serveWaiters() {
-	for i := 0; i < len(b.turns); {
-		q := b.turns[i]
+	for i := 0; i < len(b.roundRobin); {
+		q := b.roundRobin[i]
 		w := q.waiters.Front().Value.(*waiter)
 		if !w.hold.grow(w.bytes) {
 			i++
@@ -87,7 +87,7 @@ func (b *Budget) serveWaiters() {
 		}
 
 		// The served account moves to the end, so i now indexes the next one.
-		b.turns = append(slices.Delete(b.turns, i, i+1), q)
+		b.roundRobin = append(slices.Delete(b.roundRobin, i, i+1), q)
 		b.dequeue(w)
 		close(w.granted)
 	}
@@ -97,10 +97,10 @@ func (b *Budget) serveWaiters() {
 func (b *Budget) dequeue(w *waiter) {
 	q := w.queue
 	w.queue = nil
-	q.waiters.Remove(w.place)
+	q.waiters.Remove(w.element)
 	b.kinds[q.account.kind].waiting--
 	if q.waiters.Len() == 0 {
 		delete(b.queues, q.account)
-		b.turns = slices.DeleteFunc(b.turns, func(other *queue) bool { return other == q })
+		b.roundRobin = slices.DeleteFunc(b.roundRobin, func(other *queue) bool { return other == q })
 	}
 }

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// own is reserved for files, listening sockets, sessions with peers and outgoing connections.
-	own = 128
+	// reserved is reserved for files, listening sockets, sessions with peers and outgoing connections.
+	reserved = 128
 	// minorPorts is how many ports take ForMinorPort: HTTP on the peer port, DNS and ACME.
 	minorPorts = 3
 	// minFree is the number that clients leave free if the process uses more than its reserve, as a program that
@@ -40,7 +40,7 @@ func (l Limit) ForMinorPort() int { return min(max(int(l)/64, 8), 256) }
 // how many descriptors are open for other purposes.
 func (l Limit) ForClients(others int) int {
 	limit := int(l)
-	reserve := min(own+l.ForPeerHandshakes()+minorPorts*l.ForMinorPort(), limit/2)
+	reserve := min(reserved+l.ForPeerHandshakes()+minorPorts*l.ForMinorPort(), limit/2)
 	reserve = max(reserve, others+min(minFree, limit/4))
 	return max(limit-reserve, minClients)
 }

@@ -4,5 +4,5 @@ package durable
 
 import "os"
 
-// born returns 0: creation times are only read on Linux.
-func born(*os.File) int64 { return 0 }
+// birthTime returns 0: creation times are only read on Linux.
+func birthTime(*os.File) int64 { return 0 }

@@ -105,8 +105,8 @@ func Repair(path string, allow func() error) (repaired string, err error) {
 	return found.damaged, nil
 }
 
-// examined is the result of comparing a checked file with its copy.
-type examined struct {
+// checkResult is the result of comparing a checked file with its copy.
+type checkResult struct {
 	data    []byte // the correct content
 	origin  origin
 	perm    fs.FileMode
@@ -114,7 +114,7 @@ type examined struct {
 	current bool   // both are intact, and the copy was made from this file
 }
 
-func examine(path string) (e examined, err error) {
+func examine(path string) (e checkResult, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return e, err

@@ -18,7 +18,7 @@ type fileID struct {
 func idOf(f *os.File) (id fileID) {
 	if info, err := f.Stat(); err == nil {
 		if s, ok := info.Sys().(*syscall.Stat_t); ok {
-			id = fileID{Inode: s.Ino, Born: born(f)}
+			id = fileID{Inode: s.Ino, Born: birthTime(f)}
 		}
 	}
 	return id

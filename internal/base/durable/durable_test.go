@@ -27,7 +27,7 @@ func TestWriteFile_replaces(t *testing.T) {
 			t.Fatalf("mode %v, want %v", info.Mode().Perm(), c.perm)
 		}
 	}
-	onlyFile(t, path)
+	assertOnlyFile(t, path)
 }
 
 func TestWriteFile_missingDirectory(t *testing.T) {
@@ -46,7 +46,7 @@ func TestWriteFile_failedRenameLeavesNothing(t *testing.T) {
 	if err := WriteFile(path, []byte("x"), 0o600); err == nil {
 		t.Fatal("replaced a directory by a file")
 	}
-	onlyFile(t, path)
+	assertOnlyFile(t, path)
 }
 
 func TestWriteFile_keepsPipe(t *testing.T) {
@@ -63,7 +63,7 @@ func TestWriteFile_keepsPipe(t *testing.T) {
 			t.Errorf("%s: %v; the pipe is %v, %v", name, err, info, statErr)
 		}
 	}
-	onlyFile(t, path)
+	assertOnlyFile(t, path)
 }
 
 func TestCreateFile_keepsExisting(t *testing.T) {
@@ -77,7 +77,7 @@ func TestCreateFile_keepsExisting(t *testing.T) {
 	if got, _ := os.ReadFile(path); string(got) != "one" {
 		t.Fatalf("content %q", got)
 	}
-	onlyFile(t, path)
+	assertOnlyFile(t, path)
 }
 
 func TestCreateFile_keepsDanglingLink(t *testing.T) {
@@ -144,8 +144,8 @@ func TestWriteFiles_allOrNone(t *testing.T) {
 	}
 }
 
-// TestSwap_takenBack removes a file before it is renamed into place.
-func TestSwap_takenBack(t *testing.T) {
+// TestSwap_rollback removes a file before it is renamed into place.
+func TestSwap_rollback(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "f")
 	if err := os.WriteFile(path, []byte("old"), 0o600); err != nil {
 		t.Fatal(err)
@@ -157,7 +157,7 @@ func TestSwap_takenBack(t *testing.T) {
 	if got, _ := os.ReadFile(path); string(got) != "old" {
 		t.Fatalf("content %q", got)
 	}
-	onlyFile(t, path)
+	assertOnlyFile(t, path)
 }
 
 func TestMkdirAll_parents(t *testing.T) {
@@ -223,8 +223,8 @@ func TestLock_staleFile(t *testing.T) {
 	_ = l.Unlock()
 }
 
-// onlyFile fails when the directory of path holds anything but path.
-func onlyFile(t *testing.T, path string) {
+// assertOnlyFile fails when the directory of path holds anything but path.
+func assertOnlyFile(t *testing.T, path string) {
 	t.Helper()
 	list, err := os.ReadDir(filepath.Dir(path))
 	if err != nil || len(list) != 1 || list[0].Name() != filepath.Base(path) {

@@ -12,20 +12,20 @@ import (
 	"syscall"
 )
 
-// explained is an error of the file system with its cause and remedy.
-type explained struct {
+// explainedError is an error of the file system with its cause and remedy.
+type explainedError struct {
 	error
-	more string
+	detail string
 }
 
-func (e *explained) Error() string { return e.error.Error() + ": " + e.more }
-func (e *explained) Unwrap() error { return e.error }
+func (e *explainedError) Error() string { return e.error.Error() + ": " + e.detail }
+func (e *explainedError) Unwrap() error { return e.error }
 
 // Explain adds the cause and the remedy to an error of the file system: which user owns a file,
 // or that a disk is full or read-only. dir is the directory in use, for errors that name no
 // file. It returns other errors, and explained ones, unchanged.
 func Explain(err error, dir string) error {
-	if _, alreadyExplained := errors.AsType[*explained](err); alreadyExplained || err == nil {
+	if _, alreadyExplained := errors.AsType[*explainedError](err); alreadyExplained || err == nil {
 		return err
 	}
 	errno, ok := errors.AsType[syscall.Errno](err)
@@ -42,18 +42,18 @@ func Explain(err error, dir string) error {
 	advice := ""
 	switch errno {
 	case syscall.ENOSPC, syscall.EDQUOT:
-		advice = full(nearest(path))
+		advice = explainDiskFull(nearestExistingDir(path))
 	case syscall.EROFS:
-		advice = fmt.Sprintf("the file system of %s is read-only, which can be caused by disk errors; check the kernel log, then remount it read-write", nearest(path))
+		advice = fmt.Sprintf("the file system of %s is read-only, which can be caused by disk errors; check the kernel log, then remount it read-write", nearestExistingDir(path))
 	case syscall.EACCES, syscall.EPERM:
-		advice = forbidden(path, isMkdir)
+		advice = explainPermission(path, isMkdir)
 	case syscall.EIO:
-		advice = fmt.Sprintf("the disk of %s reports I/O errors; check the kernel log", nearest(path))
+		advice = fmt.Sprintf("the disk of %s reports I/O errors; check the kernel log", nearestExistingDir(path))
 	}
 	if advice == "" {
 		return err
 	}
-	return &explained{err, advice}
+	return &explainedError{err, advice}
 }
 
 // pathOf returns the path in an error, and whether the failed operation was mkdir.
@@ -67,8 +67,8 @@ func pathOf(err error) (path string, isMkdir bool) {
 	return "", false
 }
 
-// nearest returns the closest existing directory at or above path.
-func nearest(path string) string {
+// nearestExistingDir returns the closest existing directory at or above path.
+func nearestExistingDir(path string) string {
 	for dir := filepath.Clean(path); ; dir = filepath.Dir(dir) {
 		if info, err := os.Stat(dir); (err == nil && info.IsDir()) || dir == filepath.Dir(dir) {
 			return dir
@@ -76,8 +76,8 @@ func nearest(path string) string {
 	}
 }
 
-// full describes a full disk. Its free space may be above zero, but less than the write needs.
-func full(dir string) string {
+// explainDiskFull describes a full disk. Its free space may be above zero, but less than the write needs.
+func explainDiskFull(dir string) string {
 	var disk syscall.Statfs_t
 	if err := syscall.Statfs(dir, &disk); err != nil {
 		return fmt.Sprintf("the disk is full: free up space for %s, then try again", dir)
@@ -89,9 +89,9 @@ func full(dir string) string {
 	return fmt.Sprintf("the disk is full: %s has %d bytes free; free up space, then try again", dir, free)
 }
 
-// forbidden explains a permission error with the owner of path, or of its closest existing ancestor. It never
+// explainPermission explains a permission error with the owner of path, or of its closest existing ancestor. It never
 // suggests a new owner for a directory above the parent, which other programs may share.
-func forbidden(path string, isMkdir bool) string {
+func explainPermission(path string, isMkdir bool) string {
 	existing := path
 	info, err := os.Stat(existing)
 	for err != nil && existing != filepath.Dir(existing) {

@@ -40,7 +40,7 @@ func CreateFileFunc(path string, write func(io.Writer) error, perm fs.FileMode) 
 	if err != nil {
 		return err
 	}
-	if err := install(tmp, path, os.Link, renameNew); err != nil {
+	if err := install(tmp, path, os.Link, renameNoReplace); err != nil {
 		_ = os.Remove(tmp) // a leftover harms nothing
 		return err
 	}
@@ -60,9 +60,9 @@ func Initialize(path string, open func() error) error {
 	return err
 }
 
-// special has the types that no file may replace. As root, a rename would destroy
+// specialFileModes has the types that no file may replace. As root, a rename would destroy
 // a device for the whole host.
-const special = fs.ModeDevice | fs.ModeNamedPipe | fs.ModeSocket | fs.ModeIrregular
+const specialFileModes = fs.ModeDevice | fs.ModeNamedPipe | fs.ModeSocket | fs.ModeIrregular
 
 var errSpecial = errors.New("it is a device, a pipe or a socket; specify a regular file")
 
@@ -79,7 +79,7 @@ func writeBytes(data []byte) func(io.Writer) error {
 }
 
 func writeTempFunc(path string, write func(io.Writer) error, perm fs.FileMode) (name string, err error) {
-	if info, err := os.Lstat(path); err == nil && info.Mode()&special != 0 {
+	if info, err := os.Lstat(path); err == nil && info.Mode()&specialFileModes != 0 {
 		return "", &fs.PathError{Op: "replace", Path: path, Err: errSpecial}
 	}
 

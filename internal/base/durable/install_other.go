@@ -4,5 +4,5 @@ package durable
 
 import "errors"
 
-// renameNew is a system call of Linux.
-func renameNew(_, _ string) error { return errors.ErrUnsupported }
+// renameNoReplace is a system call of Linux.
+func renameNoReplace(_, _ string) error { return errors.ErrUnsupported }

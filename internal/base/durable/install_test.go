@@ -16,7 +16,7 @@ func TestInstall_withoutHardLinks(t *testing.T) {
 		return &os.LinkError{Op: "link", Old: from, New: to, Err: syscall.EPERM}
 	}
 
-	for name, rename := range map[string]func(string, string) error{"rename": renameNew, "neither": refuse} {
+	for name, rename := range map[string]func(string, string) error{"rename": renameNoReplace, "neither": refuse} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "f")
 			for i, want := range []error{nil, fs.ErrExist} {
@@ -34,7 +34,7 @@ func TestInstall_withoutHardLinks(t *testing.T) {
 				if got, err := os.ReadFile(path); err != nil || string(got) != "1" {
 					t.Fatalf("content %q, %v", got, err)
 				}
-				onlyFile(t, path)
+				assertOnlyFile(t, path)
 			}
 		})
 	}

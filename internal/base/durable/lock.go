@@ -39,12 +39,12 @@ func Lock(dir string) (*DirLock, error) {
 		if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 			defer f.Close()
 			if errors.Is(err, syscall.EWOULDBLOCK) {
-				return nil, fmt.Errorf("directory %s: %w%s", dir, ErrInUse, holder(f))
+				return nil, fmt.Errorf("directory %s: %w%s", dir, ErrInUse, holderSuffix(f))
 			}
 			return nil, fmt.Errorf("lock directory %s: %w", dir, err)
 		}
 
-		if !named(f, path) {
+		if !isFileAt(f, path) {
 			_ = f.Close()
 			continue
 		}
@@ -76,8 +76,8 @@ func CloseLocked(f *os.File) error {
 	return f.Close()
 }
 
-// named reports whether path still names the open file.
-func named(f *os.File, path string) bool {
+// isFileAt reports whether path still names the open file.
+func isFileAt(f *os.File, path string) bool {
 	opened, err := f.Stat()
 	if err != nil {
 		return false
@@ -86,8 +86,8 @@ func named(f *os.File, path string) bool {
 	return err == nil && os.SameFile(opened, current)
 }
 
-// holder reads the process id in a lock file, as a suffix for an error.
-func holder(f *os.File) string {
+// holderSuffix reads the process id in a lock file, as a suffix for an error.
+func holderSuffix(f *os.File) string {
 	b, err := io.ReadAll(io.LimitReader(f, 32))
 	pid, _, _ := strings.Cut(string(b), "\n")
 	if err != nil || pid == "" {

@@ -20,10 +20,10 @@ var (
 	errSyntax = errors.New("must be a duration, such as 500ms, 5m or 30d")
 	errRange  = errors.New("must be shorter than 292 years")
 
-	part      = regexp.MustCompile(`(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d|w|y)`)
-	whole     = regexp.MustCompile(`^[-+]?(` + part.String() + `)+$`)
-	number    = regexp.MustCompile(`^\d+(\.\d+)?$`)
-	longUnits = map[string]time.Duration{"d": Day, "w": Week, "y": Year}
+	partPattern     = regexp.MustCompile(`(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d|w|y)`)
+	durationPattern = regexp.MustCompile(`^[-+]?(` + partPattern.String() + `)+$`)
+	numberPattern   = regexp.MustCompile(`^\d+(\.\d+)?$`)
+	longUnits       = map[string]time.Duration{"d": Day, "w": Week, "y": Year}
 )
 
 // Parse parses a duration such as 500ms, 5m, 30d or 1d12h. Its errors say what is expected, and do
@@ -32,16 +32,16 @@ func Parse(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
-	if number.MatchString(text) {
+	if numberPattern.MatchString(text) {
 		return 0, fmt.Errorf("missing unit: use %ss, %[1]sm, %[1]sh or %[1]sd", text)
 	}
-	if !whole.MatchString(text) {
+	if !durationPattern.MatchString(text) {
 		return 0, errSyntax
 	}
 
 	// time.ParseDuration has no days, weeks or years, so parse those as hours, and multiply.
 	var sum time.Duration
-	for _, match := range part.FindAllStringSubmatch(text, -1) {
+	for _, match := range partPattern.FindAllStringSubmatch(text, -1) {
 		stdText := match[0]
 		factor := int64(1)
 		if unit, long := longUnits[match[2]]; long {

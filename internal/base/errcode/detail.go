@@ -67,7 +67,7 @@ func Find(err error) *problem.Fixed {
 			return &problem.Fixed{Err: text, Code: problem.Code(code), Message: info.GetMetadata()[messageKey]}
 		}
 	}
-	if code := firstIn(st.Message(), olderMembers); code != "" {
+	if code := firstIn(st.Message(), legacyPhrases); code != "" {
 		return &problem.Fixed{Err: text, Code: code}
 	}
 	return nil

@@ -60,7 +60,7 @@ func TestReasons_areInTheReference(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range olderMembers {
+	for _, p := range legacyPhrases {
 		info := status.Convert(New(p.code, codes.Unknown, p.text)).Details()[0].(*errdetails.ErrorInfo)
 		if !strings.Contains(string(page), "| `"+info.GetReason()+"` |") {
 			t.Errorf("the page lacks %s", info.GetReason())

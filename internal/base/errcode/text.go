@@ -35,8 +35,8 @@ type phrase struct {
 	code problem.Code
 }
 
-// olderMembers are the errors that members up to 0.5.0 send without a detail. A new error needs no row.
-var olderMembers = []phrase{
+// legacyPhrases are the errors that members up to 0.5.0 send without a detail. A new error needs no row.
+var legacyPhrases = []phrase{
 	{"was asked to throw out itself", problem.EvictsItself},
 	{"was thrown out", problem.Evicted},
 	{"eviction refused: no certificate names member", problem.EvictsUnknown}, // the prefix is the command's: a revocation gets the same text
@@ -57,8 +57,8 @@ var olderMembers = []phrase{
 	{"is damaged on this member", problem.DataDamaged},
 }
 
-// etcd has the errors of etcd, its client, etcdctl and gRPC. They often arrive as part of another text.
-var etcd = []phrase{
+// etcdPhrases has the errors of etcd, its client, etcdctl and gRPC. They often arrive as part of another text.
+var etcdPhrases = []phrase{
 	{"etcdserver: not capable", NotCapable},
 	{"rpc not supported for learner", IsLearner},
 	{"too many learner members", TooManyLearners},
@@ -81,7 +81,7 @@ var etcd = []phrase{
 
 // OfText returns the code of an error that exists only as text, such as the reason of a canceled watch, or "".
 func OfText(text string) problem.Code {
-	return cmp.Or(firstIn(text, olderMembers), firstIn(text, etcd))
+	return cmp.Or(firstIn(text, legacyPhrases), firstIn(text, etcdPhrases))
 }
 
 func firstIn(text string, phrases []phrase) problem.Code {
@@ -93,11 +93,11 @@ func firstIn(text string, phrases []phrase) problem.Code {
 	return ""
 }
 
-var timedOut = regexp.MustCompile(`context deadline exceeded|etcdserver: (request timed out|no leader)`)
+var timeoutPattern = regexp.MustCompile(`context deadline exceeded|etcdserver: (request timed out|no leader)`)
 
 // UnexplainedTimeout reports whether err is a timeout that does not already refer to the doctor.
 func UnexplainedTimeout(err error) bool {
-	return timedOut.MatchString(err.Error()) && !strings.Contains(err.Error(), "conclave doctor")
+	return timeoutPattern.MatchString(err.Error()) && !strings.Contains(err.Error(), "conclave doctor")
 }
 
 // CertificateRefusal returns the reason in a refusal of the certificate service, without the prefix that all have.
@@ -114,29 +114,29 @@ func RequiresLogin(body string) bool {
 	return strings.Contains(body, "user name is empty") || strings.HasPrefix(body, "CommonName of client")
 }
 
-// IsSilence reports whether the error in a member's overview says that a peer did not respond in time, also in
+// IsPeerTimeout reports whether the error in a member's overview says that a peer did not respond in time, also in
 // the words of 0.2.0.
-func IsSilence(text string) bool {
+func IsPeerTimeout(text string) bool {
 	return strings.HasPrefix(text, "no response within ") || strings.HasPrefix(text, "no answer within ")
 }
 
 // These patterns find commands in the prose of older members, and of errors that are not a problem.Problem.
 var (
-	mention = regexp.MustCompile(`\bconclave(?: [a-z][a-z-]*){1,3}"?`)
-	// notHere matches the commands that do not connect, that messages send to another host, or that are only named.
-	notHere = regexp.MustCompile(`^conclave (context|dev|recover|reset|version|completion|dns|discovery|host-key|cluster-secret new|` +
+	commandMention = regexp.MustCompile(`\bconclave(?: [a-z][a-z-]*){1,3}"?`)
+	// noFlagsCommand matches the commands that do not connect, that messages send to another host, or that are only named.
+	noFlagsCommand = regexp.MustCompile(`^conclave (context|dev|recover|reset|version|completion|dns|discovery|host-key|cluster-secret new|` +
 		`snapshot (restore|list|get|status|keygen)|cert (show|request|issue|ca init|ca import)|doctor (on|with)|follow")`)
-	// pasted matches an indented line, or a command up to the end of its clause.
-	pasted = regexp.MustCompile(`(?m)^\s+conclave .*|\bconclave .*?(?:[;,.:)"] | (?:and|or|to|on|with|for|if|is|shows) |$)`)
+	// commandLine matches an indented line, or a command up to the end of its clause.
+	commandLine = regexp.MustCompile(`(?m)^\s+conclave .*|\bconclave .*?(?:[;,.:)"] | (?:and|or|to|on|with|for|if|is|shows) |$)`)
 )
 
 // InsertFlags adds flags to the commands in prose that connect to the user's cluster. isCommand reports whether
 // the words after "conclave" begin with a command.
 func InsertFlags(prose, flags string, isCommand func(words []string) bool) string {
-	return mention.ReplaceAllStringFunc(prose, func(text string) string {
+	return commandMention.ReplaceAllStringFunc(prose, func(text string) string {
 		program, rest, _ := strings.Cut(text, " ")
 		words := strings.Fields(strings.TrimSuffix(rest, `"`))
-		if notHere.MatchString(text) || !isCommand(words) {
+		if noFlagsCommand.MatchString(text) || !isCommand(words) {
 			return text
 		}
 		return program + " " + flags + " " + rest
@@ -145,7 +145,7 @@ func InsertFlags(prose, flags string, isCommand func(words []string) bool) strin
 
 // GlueCommands replaces the spaces within the commands in prose.
 func GlueCommands(prose, glue string) string {
-	return pasted.ReplaceAllStringFunc(prose, func(command string) string {
+	return commandLine.ReplaceAllStringFunc(prose, func(command string) string {
 		// A match may end with the space after the command, which must stay a space.
 		last := len(command) - 1
 		return strings.ReplaceAll(command[:last], " ", glue) + command[last:]

@@ -19,7 +19,7 @@ func TestAnonymous_sourcesTakeTurns(t *testing.T) {
 
 		check := func(source string) {
 			work.Go(func() {
-				if err := p.Begin(t.Context(), named(source)); err != nil {
+				if err := p.Begin(t.Context(), namedFlow(source)); err != nil {
 					t.Error(err)
 					return
 				}
@@ -44,7 +44,7 @@ func TestAnonymous_sourcesTakeTurns(t *testing.T) {
 		if got := order[1:7]; got[0] != "many" || got[1] != "few" || got[2] != "one" || got[3] != "many" || got[4] != "few" || got[5] != "one" {
 			t.Errorf("served in the order %v", order[:10])
 		}
-		if len(order) != 104 || p.Waiting() != 0 || len(p.waitingOf) != 0 {
+		if len(order) != 104 || p.Waiting() != 0 || len(p.waitingByClient) != 0 {
 			t.Errorf("%d turns, then %+v", len(order), p)
 		}
 	})
@@ -56,14 +56,14 @@ func TestAnonymous_bounds(t *testing.T) {
 		p := Anonymous(1)
 		ctx, cancel := context.WithCancel(t.Context())
 		var work sync.WaitGroup
-		if err := p.Begin(ctx, named("a")); err != nil {
+		if err := p.Begin(ctx, namedFlow("a")); err != nil {
 			t.Fatal(err)
 		}
 
 		fill := func(source string) {
-			for range maxWaitingOfOne {
+			for range maxWaitingPerClient {
 				work.Go(func() {
-					if err := p.Begin(ctx, named(source)); !errors.Is(err, context.Canceled) {
+					if err := p.Begin(ctx, namedFlow(source)); !errors.Is(err, context.Canceled) {
 						t.Error(err)
 					}
 				})
@@ -72,27 +72,27 @@ func TestAnonymous_bounds(t *testing.T) {
 		}
 
 		fill("a")
-		if err := p.Begin(ctx, named("a")); !errors.Is(err, ErrBusy) {
+		if err := p.Begin(ctx, namedFlow("a")); !errors.Is(err, ErrBusy) {
 			t.Errorf("above the limit for one source: %v", err)
 		}
 
 		for _, source := range []string{"b", "c", "d"} {
 			fill(source)
 		}
-		if err := p.Begin(ctx, named("e")); !errors.Is(err, ErrBusy) {
+		if err := p.Begin(ctx, namedFlow("e")); !errors.Is(err, ErrBusy) {
 			t.Errorf("above the total limit: %v", err)
 		}
 
 		cancel()
 		work.Wait()
-		if p.End(); p.Waiting() != 0 || len(p.waitingOf) != 0 {
+		if p.End(); p.Waiting() != 0 || len(p.waitingByClient) != 0 {
 			t.Errorf("after all requests were canceled: %+v", p)
 		}
 	})
 }
 
 // The number of slots stays the same if a request is canceled just as it is granted one.
-func TestAnonymous_givingUp(t *testing.T) {
+func TestAnonymous_canceled(t *testing.T) {
 	p := Anonymous(2)
 	var work sync.WaitGroup
 	for i := range 8 {
@@ -100,7 +100,7 @@ func TestAnonymous_givingUp(t *testing.T) {
 		work.Go(func() {
 			for n := range 2000 {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(n%50)*time.Microsecond)
-				if p.Begin(ctx, named(source)) == nil {
+				if p.Begin(ctx, namedFlow(source)) == nil {
 					p.End()
 				}
 				cancel()
@@ -109,7 +109,7 @@ func TestAnonymous_givingUp(t *testing.T) {
 	}
 
 	work.Wait()
-	if p.Waiting() != 0 || len(p.waitingOf) != 0 {
+	if p.Waiting() != 0 || len(p.waitingByClient) != 0 {
 		t.Errorf("%+v", p)
 	}
 }
@@ -117,14 +117,14 @@ func TestAnonymous_givingUp(t *testing.T) {
 // An endless stream of one-time clients does not starve a client that has been served before.
 func TestAnonymous_newClientsDoNotStarveOthers(t *testing.T) {
 	q := &Anonymous(1).queue
-	regular := &place{}
+	regular := &waiter{}
 	for range 10 {
-		q.Push(named("regular"), 1, regular)
+		q.Push(namedFlow("regular"), 1, regular)
 	}
 
 	served := 0
 	for n := range 100 {
-		q.Push(flowOf(n), 1, &place{})
+		q.Push(flowOf(n), 1, &waiter{})
 		if next, _ := q.Pop(); next == regular {
 			served++
 		}
@@ -134,4 +134,4 @@ func TestAnonymous_newClientsDoNotStarveOthers(t *testing.T) {
 	}
 }
 
-func named(name string) Flow { return Flow{Caller: Client{Name: name}} }
+func namedFlow(name string) Flow { return Flow{Caller: Client{Name: name}} }

@@ -12,11 +12,11 @@ type Client struct {
 	Addr netip.Addr // of a client without a name; see At
 }
 
-// network is the part of an IPv6 address that one host or customer usually has, in bits.
-const network = 64
+// ipv6PrefixBits is the part of an IPv6 address that one host or customer usually has, in bits.
+const ipv6PrefixBits = 64
 
-// local stands for clients without an address, at a Unix socket.
-var local = netip.IPv6Unspecified()
+// localAddr stands for clients without an address, at a Unix socket.
+var localAddr = netip.IPv6Unspecified()
 
 // At returns the client for clients without a name at an address. Those in one IPv6 network are one
 // client, because each of them can choose its address there.
@@ -24,9 +24,9 @@ func At(addr netip.Addr) Client {
 	addr = addr.Unmap().WithZone("")
 	switch {
 	case !addr.IsValid():
-		addr = local
+		addr = localAddr
 	case addr.Is6() && !addr.IsLoopback():
-		prefix, _ := addr.Prefix(network) // cannot fail for an IPv6 address
+		prefix, _ := addr.Prefix(ipv6PrefixBits) // cannot fail for an IPv6 address
 		addr = prefix.Addr()
 	}
 	return Client{Addr: addr}
@@ -35,7 +35,7 @@ func At(addr netip.Addr) Client {
 // Remote is At for the remote address of a connection, which may be nil.
 func Remote(remote net.Addr) Client {
 	if remote == nil {
-		return Client{Addr: local}
+		return Client{Addr: localAddr}
 	}
 	if tcp, ok := remote.(*net.TCPAddr); ok {
 		return At(tcp.AddrPort().Addr())
@@ -53,10 +53,10 @@ func (c Client) Address() string {
 	switch {
 	case c.Name != "" || c.IsMember():
 		return ""
-	case c.Addr == local:
+	case c.Addr == localAddr:
 		return "local socket"
 	case c.Addr.Is6() && !c.Addr.IsLoopback():
-		return netip.PrefixFrom(c.Addr, network).String()
+		return netip.PrefixFrom(c.Addr, ipv6PrefixBits).String()
 	}
 	return c.Addr.String()
 }

@@ -7,7 +7,7 @@ const maxFlows = 64
 // A Queue returns items in fair order. Each client gets the same share of the cost, however many items it has
 // queued, and its prefixes divide that share in the same way. A Queue is not safe for concurrent use.
 type Queue[T any] struct {
-	clients rounds[Client, rounds[string, []item[T]]]
+	clients scheduler[Client, scheduler[string, []item[T]]]
 	length  int
 	delay   int64 // of a client that was idle, in units of cost
 }
@@ -22,14 +22,14 @@ func (q *Queue[T]) Len() int { return q.length }
 
 // Push adds an item. The cost must be positive.
 func (q *Queue[T]) Push(f Flow, cost int, value T) {
-	prefixes := &q.clients.add(f.Caller, cost, q.delay).has
-	p := prefixes.add(turnOf(prefixes, f.Prefix), cost, 0)
-	p.has = append(p.has, item[T]{value, cost})
+	prefixes := &q.clients.add(f.Caller, cost, q.delay).items
+	p := prefixes.add(queuePrefix(prefixes, f.Prefix), cost, 0)
+	p.items = append(p.items, item[T]{value, cost})
 	q.length++
 }
 
-// turnOf returns the prefix under which the requests of a prefix are queued.
-func turnOf[V any](prefixes *rounds[string, V], prefix string) string {
+// queuePrefix returns the prefix under which the requests of a prefix are queued.
+func queuePrefix[V any](prefixes *scheduler[string, V], prefix string) string {
 	if prefixes.all[prefix] == nil && len(prefixes.all) >= maxFlows {
 		return ""
 	}
@@ -42,11 +42,11 @@ func (q *Queue[T]) Pop() (value T, ok bool) {
 		return value, false
 	}
 
-	prefixes := &q.clients.next().has
+	prefixes := &q.clients.next().items
 	p := prefixes.next()
-	first := p.has[0]
-	p.has[0] = item[T]{}
-	p.has = p.has[1:]
+	first := p.items[0]
+	p.items[0] = item[T]{}
+	p.items = p.items[1:]
 
 	prefixes.served(first.cost)
 	q.clients.served(first.cost)
@@ -57,25 +57,25 @@ func (q *Queue[T]) Pop() (value T, ok bool) {
 // Drop removes the newest item of the heaviest client's heaviest prefix, measured by their cost in the queue.
 // It removes nothing if f would become that flow by adding cost.
 func (q *Queue[T]) Drop(f Flow, cost int) (value T, ok bool) {
-	client := q.clients.greatest(q.clients.costOf(f.Caller) + cost)
+	client := q.clients.heaviest(q.clients.costOf(f.Caller) + cost)
 	threshold := 0
 	if client == nil { // the caller is the heaviest client, so compare its own prefixes
 		if client = q.clients.all[f.Caller]; client == nil {
 			return value, false
 		}
-		threshold = client.has.costOf(turnOf(&client.has, f.Prefix)) + cost
+		threshold = client.items.costOf(queuePrefix(&client.items, f.Prefix)) + cost
 	}
 
-	p := client.has.greatest(threshold)
+	p := client.items.heaviest(threshold)
 	if p == nil {
 		return value, false
 	}
 
-	n := len(p.has) - 1
-	last := p.has[n]
-	p.has[n] = item[T]{}
-	p.has = p.has[:n]
-	client.has.remove(p, last.cost)
+	n := len(p.items) - 1
+	last := p.items[n]
+	p.items[n] = item[T]{}
+	p.items = p.items[:n]
+	client.items.remove(p, last.cost)
 	q.clients.remove(client, last.cost)
 	q.length--
 	return last.value, true

@@ -186,7 +186,7 @@ func TestQueue_prefixes(t *testing.T) {
 	if got["spread"] != 100 || got["event"] != 50 || got["lease"] != 50 {
 		t.Errorf("the turns went to %v", got)
 	}
-	if n := len(q.clients.all[user(2)].has.all); n > maxFlows+1 {
+	if n := len(q.clients.all[user(2)].items.all); n > maxFlows+1 {
 		t.Errorf("%d prefixes are in memory", n)
 	}
 

@@ -5,27 +5,27 @@ import (
 	"maps"
 )
 
-// rounds implements start-time fair queueing (Goyal, Vin and Cheng, 1996): each party gets the same share of
+// scheduler implements start-time fair queueing (Goyal, Vin and Cheng, 1996): each party gets the same share of
 // the cost, however much it has queued. K identifies a party, and V holds its queued items.
-type rounds[K comparable, V any] struct {
-	all     map[K]*party[K, V]
-	waiting parties[K, V] // the parties with queued items
-	now     int64         // virtual time: the start of what was served last
-	tickets int64         // the last ticket
-	sweep   int           // number of parties above which idle ones are dropped
+type scheduler[K comparable, V any] struct {
+	all            map[K]*party[K, V]
+	waiting        partyHeap[K, V] // the parties with queued items
+	now            int64           // virtual time: the start of what was served last
+	lastSeq        int64           // the last ticket
+	sweepThreshold int             // number of parties above which idle ones are dropped
 }
 
 type party[K comparable, V any] struct {
-	name   K
-	has    V     // its queued items
-	cost   int   // total cost of those items
-	start  int64 // virtual time at which its next item starts
-	ticket int64 // orders parties with the same start by arrival
-	at     int   // index in the heap while it waits
+	name      K
+	items     V     // its queued items
+	cost      int   // total cost of those items
+	start     int64 // virtual time at which its next item starts
+	seq       int64 // orders parties with the same start by arrival
+	heapIndex int   // index in the heap while it waits
 }
 
 // add increases the queued cost of a party, and returns the party. An idle party starts after a delay in virtual time.
-func (r *rounds[K, V]) add(name K, cost int, delay int64) *party[K, V] {
+func (r *scheduler[K, V]) add(name K, cost int, delay int64) *party[K, V] {
 	p := r.all[name]
 	if p == nil {
 		if r.all == nil {
@@ -43,17 +43,17 @@ func (r *rounds[K, V]) add(name K, cost int, delay int64) *party[K, V] {
 }
 
 // schedule sets the next turn of a party, behind the others with the same start.
-func (r *rounds[K, V]) schedule(p *party[K, V], start int64) {
-	r.tickets++
-	p.ticket = r.tickets
+func (r *scheduler[K, V]) schedule(p *party[K, V], start int64) {
+	r.lastSeq++
+	p.seq = r.lastSeq
 	p.start = start
 }
 
 // next returns the party whose turn it is. Some party must be waiting.
-func (r *rounds[K, V]) next() *party[K, V] { return r.waiting[0] }
+func (r *scheduler[K, V]) next() *party[K, V] { return r.waiting[0] }
 
 // served ends the turn of the next party, which was served an item of this cost.
-func (r *rounds[K, V]) served(cost int) {
+func (r *scheduler[K, V]) served(cost int) {
 	p := r.next()
 	r.now = p.start
 	r.schedule(p, p.start+int64(cost))
@@ -62,15 +62,15 @@ func (r *rounds[K, V]) served(cost int) {
 }
 
 // remove decreases the queued cost of a party.
-func (r *rounds[K, V]) remove(p *party[K, V], cost int) {
+func (r *scheduler[K, V]) remove(p *party[K, V], cost int) {
 	if p.cost -= cost; p.cost == 0 {
-		heap.Remove(&r.waiting, p.at)
-		r.forget()
+		heap.Remove(&r.waiting, p.heapIndex)
+		r.dropIdle()
 	}
 }
 
-// greatest returns the party with the highest queued cost, or nil if none exceeds threshold.
-func (r *rounds[K, V]) greatest(threshold int) (heaviest *party[K, V]) {
+// heaviest returns the party with the highest queued cost, or nil if none exceeds threshold.
+func (r *scheduler[K, V]) heaviest(threshold int) (heaviest *party[K, V]) {
 	for _, p := range r.waiting {
 		if p.cost > threshold {
 			heaviest = p
@@ -81,48 +81,48 @@ func (r *rounds[K, V]) greatest(threshold int) (heaviest *party[K, V]) {
 }
 
 // costOf returns the queued cost of a party.
-func (r *rounds[K, V]) costOf(name K) int {
+func (r *scheduler[K, V]) costOf(name K) int {
 	if p := r.all[name]; p != nil {
 		return p.cost
 	}
 	return 0
 }
 
-// forget drops idle parties whenever the number of parties has doubled. Those that are ahead of the others
+// dropIdle drops idle parties whenever the number of parties has doubled. Those that are ahead of the others
 // stay, because they would otherwise get more than their share when they return.
-func (r *rounds[K, V]) forget() {
+func (r *scheduler[K, V]) dropIdle() {
 	if len(r.waiting) == 0 {
-		*r = rounds[K, V]{}
-	} else if len(r.all) > r.sweep {
+		*r = scheduler[K, V]{}
+	} else if len(r.all) > r.sweepThreshold {
 		maps.DeleteFunc(r.all, func(_ K, p *party[K, V]) bool { return p.cost == 0 && p.start <= r.now })
-		r.sweep = 2*len(r.all) + 16
+		r.sweepThreshold = 2*len(r.all) + 16
 	}
 }
 
-// parties is a heap.Interface with the party whose turn it is on top.
-type parties[K comparable, V any] []*party[K, V]
+// partyHeap is a heap.Interface with the party whose turn it is on top.
+type partyHeap[K comparable, V any] []*party[K, V]
 
-func (h parties[K, V]) Len() int { return len(h) }
+func (h partyHeap[K, V]) Len() int { return len(h) }
 
-func (h parties[K, V]) Less(i, j int) bool {
+func (h partyHeap[K, V]) Less(i, j int) bool {
 	if h[i].start == h[j].start {
-		return h[i].ticket < h[j].ticket
+		return h[i].seq < h[j].seq
 	}
 	return h[i].start < h[j].start
 }
 
-func (h parties[K, V]) Swap(i, j int) {
+func (h partyHeap[K, V]) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].at, h[j].at = i, j
+	h[i].heapIndex, h[j].heapIndex = i, j
 }
 
-func (h *parties[K, V]) Push(x any) {
+func (h *partyHeap[K, V]) Push(x any) {
 	p := x.(*party[K, V])
-	p.at = len(*h)
+	p.heapIndex = len(*h)
 	*h = append(*h, p)
 }
 
-func (h *parties[K, V]) Pop() any {
+func (h *partyHeap[K, V]) Pop() any {
 	last := len(*h) - 1
 	p := (*h)[last]
 	(*h)[last] = nil

@@ -9,8 +9,8 @@ import (
 
 // The most requests that wait for an Anonymous semaphore, in total and of one client.
 const (
-	maxWaiting      = 1000
-	maxWaitingOfOne = maxWaiting / 4
+	maxWaiting          = 1000
+	maxWaitingPerClient = maxWaiting / 4
 )
 
 // ErrBusy means that too many requests wait for an Anonymous semaphore.
@@ -24,28 +24,28 @@ type Semaphore struct {
 	held    atomic.Int32
 	waiting atomic.Int32 // queued requests that are not canceled
 
-	mu        sync.Mutex
-	queue     Queue[*place]
-	waitingOf map[Client]int // nil unless the semaphore is Anonymous
+	mu              sync.Mutex
+	queue           Queue[*waiter]
+	waitingByClient map[Client]int // nil unless the semaphore is Anonymous
 }
 
 // Anonymous returns a Semaphore for clients that have not authenticated yet. Its queue is bounded. A new client
 // waits for one turn of each other client, so that a stream of new addresses cannot starve those.
 func Anonymous(seats int) *Semaphore {
-	return &Semaphore{Seats: seats, queue: Queue[*place]{delay: 1}, waitingOf: make(map[Client]int)}
+	return &Semaphore{Seats: seats, queue: Queue[*waiter]{delay: 1}, waitingByClient: make(map[Client]int)}
 }
 
-// A place is the queue entry of one waiting request.
-type place struct {
-	ready chan struct{} // closed when the request holds the semaphore
-	gone  bool          // the request was canceled
-	flow  Flow
+// A waiter is the queue entry of one waiting request.
+type waiter struct {
+	ready    chan struct{} // closed when the request holds the semaphore
+	canceled bool          // the request was canceled
+	flow     Flow
 }
 
 // Begin waits until the request holds the semaphore, which End releases. Errors: those of ctx, and
 // ErrBusy if the semaphore is Anonymous.
 func (s *Semaphore) Begin(ctx context.Context, f Flow) error {
-	if s.waiting.Load() == 0 && s.take() {
+	if s.waiting.Load() == 0 && s.tryAcquire() {
 		return nil
 	}
 
@@ -65,43 +65,43 @@ func (s *Semaphore) Begin(ctx context.Context, f Flow) error {
 	select {
 	case <-p.ready: // granted just as ctx was canceled: pass the seat on
 		s.held.Add(-1)
-		s.pass()
+		s.wakeWaiters()
 	default:
-		p.gone = true
-		s.count(f.Caller, -1)
+		p.canceled = true
+		s.addWaiting(f.Caller, -1)
 		s.sweep()
 	}
 	return ctx.Err()
 }
 
 // enqueue adds a request to the queue, unless that is full.
-func (s *Semaphore) enqueue(f Flow) (*place, error) {
+func (s *Semaphore) enqueue(f Flow) (*waiter, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	bounded := s.waitingOf != nil
-	full := s.waiting.Load() >= maxWaiting || s.waitingOf[f.Caller] >= maxWaitingOfOne
+	bounded := s.waitingByClient != nil
+	full := s.waiting.Load() >= maxWaiting || s.waitingByClient[f.Caller] >= maxWaitingPerClient
 	if bounded && full {
 		return nil, ErrBusy
 	}
 
-	p := &place{ready: make(chan struct{}), flow: f}
+	p := &waiter{ready: make(chan struct{}), flow: f}
 	s.queue.Push(f, 1, p)
-	s.count(f.Caller, 1)
-	s.pass() // a concurrent End may have freed a seat without seeing this request
+	s.addWaiting(f.Caller, 1)
+	s.wakeWaiters() // a concurrent End may have freed a seat without seeing this request
 	return p, nil
 }
 
-// count changes the number of a client's waiting requests. mu is held.
-func (s *Semaphore) count(c Client, change int32) {
+// addWaiting changes the number of a client's waiting requests. mu is held.
+func (s *Semaphore) addWaiting(c Client, change int32) {
 	s.waiting.Add(change)
-	if s.waitingOf == nil {
+	if s.waitingByClient == nil {
 		return
 	}
 
-	s.waitingOf[c] += int(change)
-	if s.waitingOf[c] == 0 {
-		delete(s.waitingOf, c)
+	s.waitingByClient[c] += int(change)
+	if s.waitingByClient[c] == 0 {
+		delete(s.waitingByClient, c)
 	}
 }
 
@@ -111,15 +111,15 @@ func (s *Semaphore) End() {
 	if s.waiting.Load() > 0 {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.pass()
+		s.wakeWaiters()
 	}
 }
 
 // Waiting returns how many requests hold the semaphore or wait for it.
 func (s *Semaphore) Waiting() int { return int(s.held.Load() + s.waiting.Load()) }
 
-// take takes a seat if one is free.
-func (s *Semaphore) take() bool {
+// tryAcquire takes a seat if one is free.
+func (s *Semaphore) tryAcquire() bool {
 	for {
 		held := s.held.Load()
 		if int(held) >= max(s.Seats, 1) {
@@ -131,14 +131,14 @@ func (s *Semaphore) take() bool {
 	}
 }
 
-// pass gives free seats to the next waiters. mu is held.
-func (s *Semaphore) pass() {
-	for s.waiting.Load() > 0 && s.take() {
+// wakeWaiters gives free seats to the next waiters. mu is held.
+func (s *Semaphore) wakeWaiters() {
+	for s.waiting.Load() > 0 && s.tryAcquire() {
 		next, _ := s.queue.Pop()
-		for next.gone {
+		for next.canceled {
 			next, _ = s.queue.Pop()
 		}
-		s.count(next.flow.Caller, -1)
+		s.addWaiting(next.flow.Caller, -1)
 		close(next.ready)
 	}
 }
@@ -150,9 +150,9 @@ func (s *Semaphore) sweep() {
 		return
 	}
 
-	kept := Queue[*place]{delay: s.queue.delay}
+	kept := Queue[*waiter]{delay: s.queue.delay}
 	for p, ok := s.queue.Pop(); ok; p, ok = s.queue.Pop() {
-		if !p.gone {
+		if !p.canceled {
 			kept.Push(p.flow, 1, p)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // The second client waits for one request of the first, not for all of them.
-func TestSemaphore_inTurns(t *testing.T) {
+func TestSemaphore_fairOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sem Semaphore
 		if err := sem.Begin(t.Context(), flowOf(1)); err != nil {
@@ -49,7 +49,7 @@ func TestSemaphore_inTurns(t *testing.T) {
 }
 
 // Canceled requests hold neither a seat nor memory.
-func TestSemaphore_givenUp(t *testing.T) {
+func TestSemaphore_canceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sem Semaphore
 		if err := sem.Begin(t.Context(), flowOf(1)); err != nil {
@@ -82,7 +82,7 @@ func TestSemaphore_givenUp(t *testing.T) {
 	})
 }
 
-func TestSemaphore_seats(t *testing.T) {
+func TestSemaphore_capacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sem := Semaphore{Seats: 3}
 		var running, peak atomic.Int64
@@ -127,7 +127,7 @@ func TestSemaphore_costsNothing(t *testing.T) {
 }
 
 // No request waits for a free seat, however Begin, End and cancellations interleave.
-func TestSemaphore_noneIsForgotten(t *testing.T) {
+func TestSemaphore_noLostWakeups(t *testing.T) {
 	sem := Semaphore{Seats: 2}
 	var running atomic.Int64
 	var wg sync.WaitGroup

@@ -17,12 +17,12 @@ var ErrInUse = errors.New("the file is in use; use a separate file for each proc
 // File is a rotated file of lines that nothing else writes to. One goroutine at a time may call
 // Write and Append, and another one Sync. Call Close when both are done.
 type File struct {
-	f         *rotated
+	f         *rotatingFile
 	rotations int
 
-	mu  sync.Mutex
-	now *os.File   // the current file
-	old []*os.File // rotated away since the last Sync, still open
+	mu      sync.Mutex
+	current *os.File   // the current file
+	old     []*os.File // rotated away since the last Sync, still open
 }
 
 // OpenFile opens a file to append to it, with mode 0600 if it is new. Errors:
@@ -30,7 +30,7 @@ type File struct {
 func OpenFile(name string, r Rotation) (*File, error) {
 	f := &File{}
 	var err error
-	f.f, err = openRotatedBy(name, r, f.open, f.retire)
+	f.f, err = openRotatedWith(name, r, f.open, f.retire)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (f *File) open(name string) (*os.File, error) {
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.now = file
+	f.current = file
 	return file, nil
 }
 
@@ -80,7 +80,7 @@ func (f *File) Rotations() int { return f.rotations }
 func (f *File) Sync() error {
 	f.mu.Lock()
 	old := f.old
-	current := f.now
+	current := f.current
 	f.old = nil
 	f.mu.Unlock()
 
@@ -93,7 +93,7 @@ func (f *File) Sync() error {
 
 // Old lists the rotated files that still exist, newest first.
 func (f *File) Old() ([]string, error) {
-	old, err := f.f.old()
+	old, err := f.f.oldFiles()
 	names := make([]string, len(old))
 	for i, o := range old {
 		names[i] = o.name
@@ -106,7 +106,7 @@ func (f *File) Close() error {
 	f.mu.Lock()
 	old := f.old
 	f.old = nil
-	_ = syscall.Flock(int(f.now.Fd()), syscall.LOCK_UN) // see durable.CloseLocked
+	_ = syscall.Flock(int(f.current.Fd()), syscall.LOCK_UN) // see durable.CloseLocked
 	f.mu.Unlock()
 
 	var errs []error

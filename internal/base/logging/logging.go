@@ -69,7 +69,7 @@ func New(level zerolog.Level, format Format, out io.Writer) zerolog.Logger {
 
 // NewWithNames is New for a logger that adds names to member IDs, unless names is nil.
 func NewWithNames(level zerolog.Level, format Format, out io.Writer, names *Names) zerolog.Logger {
-	nameKeys()
+	setKeyNames()
 	color := false
 	if o, ok := out.(*Output); ok {
 		o.mu.Lock()
@@ -91,9 +91,9 @@ func NewWithNames(level zerolog.Level, format Format, out io.Writer, names *Name
 	return zerolog.New(out).Level(level).With().Timestamp().Caller().Logger()
 }
 
-// nameKeys sets the key names, which zerolog keeps in package variables, once
+// setKeyNames sets the key names, which zerolog keeps in package variables, once
 // and before the first logger exists.
-var nameKeys = sync.OnceFunc(func() {
+var setKeyNames = sync.OnceFunc(func() {
 	zerolog.TimestampFieldName = "ts"
 	zerolog.TimeFieldFormat = timeLayout
 	zerolog.MessageFieldName = "msg"

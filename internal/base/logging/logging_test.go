@@ -30,7 +30,7 @@ func TestNew_jsonKeysAreEtcds(t *testing.T) {
 			t.Errorf("key %q = %v, want %v", key, line[key], value)
 		}
 	}
-	if ts, _ := line["ts"].(string); !parses(ts) {
+	if ts, _ := line["ts"].(string); !isTimestamp(ts) {
 		t.Errorf("ts = %q, want layout %s", ts, timeLayout)
 	}
 	caller, _ := line["caller"].(string)
@@ -42,7 +42,7 @@ func TestNew_jsonKeysAreEtcds(t *testing.T) {
 	}
 }
 
-func parses(ts string) bool {
+func isTimestamp(ts string) bool {
 	_, err := time.Parse(timeLayout, ts)
 	return err == nil
 }
@@ -68,7 +68,7 @@ func TestNew_consoleIsTabSeparated(t *testing.T) {
 		t.Fatalf("want two lines, got %q", out.String())
 	}
 	first := strings.Split(lines[0], "\t")
-	if len(first) != 5 || !parses(first[0]) || first[1] != "debug" ||
+	if len(first) != 5 || !isTimestamp(first[0]) || first[1] != "debug" ||
 		first[3] != `"first\nsecond"` || first[4] != `{"peer":"m1"}` {
 		t.Errorf("first line = %q", first)
 	}
@@ -124,7 +124,7 @@ func TestParse_refusalNamesFlagAndValue(t *testing.T) {
 
 // Package signal must not start its goroutine inside a synctest bubble.
 func TestMain(m *testing.M) {
-	outliveReaders()
+	ignoreSIGPIPE()
 	m.Run()
 }
 

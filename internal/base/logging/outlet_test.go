@@ -19,11 +19,11 @@ import (
 
 // pipe is an output whose reader may stall or be gone.
 type pipe struct {
-	stall chan struct{} // if set, the reader stalls until it is closed
-	mu    sync.Mutex
-	gone  error
-	short int // bytes that a failing write still accepts
-	text  strings.Builder
+	stall    chan struct{} // if set, the reader stalls until it is closed
+	mu       sync.Mutex
+	writeErr error
+	short    int // bytes that a failing write still accepts
+	text     strings.Builder
 }
 
 func (p *pipe) Write(b []byte) (int, error) {
@@ -32,9 +32,9 @@ func (p *pipe) Write(b []byte) (int, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.gone != nil {
+	if p.writeErr != nil {
 		p.text.Write(b[:p.short])
-		return p.short, p.gone
+		return p.short, p.writeErr
 	}
 	return p.text.Write(b)
 }
@@ -49,7 +49,7 @@ func (p *pipe) read() string {
 func outputTo(pipes ...*pipe) *Output {
 	o := &Output{}
 	for i, p := range pipes {
-		o.outlets = append(o.outlets, o.outlet([]string{"stderr", "stdout"}[i], p))
+		o.sinks = append(o.sinks, o.newSink([]string{"stderr", "stdout"}[i], p))
 	}
 	return o
 }
@@ -98,7 +98,7 @@ func TestOutput_stalledReader(t *testing.T) {
 
 		stalled.stall = make(chan struct{})
 		const n = 40
-		filler := strings.Repeat("x", mostWaiting/n*2) // half of the lines fit into the buffer
+		filler := strings.Repeat("x", maxBufferedBytes/n*2) // half of the lines fit into the buffer
 		begin := time.Now()
 		for i := 1; i <= n; i++ {
 			log.Info().Int("n", i).Str("filler", filler).Msg("")
@@ -137,12 +137,12 @@ func TestOutput_readerGone(t *testing.T) {
 		log := New(zerolog.InfoLevel, JSON, outputTo(p, healthy))
 		log.Info().Int("n", 0).Msg("")
 
-		p.gone = errors.New("broken pipe")
+		p.writeErr = errors.New("broken pipe")
 		p.short = 5
 		log.Info().Int("n", 1).Msg("")
 		p.short = 0
 		log.Info().Int("n", 2).Msg("")
-		p.gone = nil
+		p.writeErr = nil
 		log.Info().Int("n", 3).Msg("")
 
 		text := p.read()
@@ -165,7 +165,7 @@ func TestOutput_closeStalled(t *testing.T) {
 	}
 
 	p := &pipe{stall: make(chan struct{})}
-	out.outlets[0].out = p
+	out.sinks[0].out = p
 	defer close(p.stall)
 	for range 2 {
 		if _, err := out.Write([]byte("line\n")); err != nil {

@@ -20,11 +20,11 @@ import (
 // and each line reaches every output whole. An output that stalls or fails delays nobody: it
 // misses lines, and later gets a line that says how many.
 type Output struct {
-	mu      sync.Mutex
-	outlets []*outlet
-	files   map[*outlet]io.Closer
-	format  Format
-	color   bool // text may have colors
+	mu     sync.Mutex
+	sinks  []*sink
+	files  map[*sink]io.Closer
+	format Format
+	color  bool // text may have colors
 }
 
 // Open opens the outputs named by --log-outputs: stderr, stdout, default (stderr, alone) or
@@ -32,7 +32,7 @@ type Output struct {
 // given twice counts once. If rotation is not nil, it says how files are rotated. From then on,
 // the process survives when the reader of its stderr or stdout ends.
 func Open(names []string, rotation *Rotation) (*Output, error) {
-	outliveReaders()
+	ignoreSIGPIPE()
 	if slices.Contains(names, "default") && len(names) > 1 {
 		return nil, fmt.Errorf("--log-outputs %q: default cannot be combined with other outputs; use stderr instead", strings.Join(names, ","))
 	}
@@ -40,7 +40,7 @@ func Open(names []string, rotation *Rotation) (*Output, error) {
 		names = []string{"default"}
 	}
 
-	o := &Output{files: map[*outlet]io.Closer{}, color: DefaultFormat(names) == Text && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
+	o := &Output{files: map[*sink]io.Closer{}, color: DefaultFormat(names) == Text && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
 	for i, name := range names {
 		if slices.Contains(names[:i], name) {
 			continue
@@ -52,17 +52,17 @@ func Open(names []string, rotation *Rotation) (*Output, error) {
 	return o, nil
 }
 
-// outliveReaders makes a write to a broken stdout or stderr pipe return an error. By default the process would die
+// ignoreSIGPIPE makes a write to a broken stdout or stderr pipe return an error. By default the process would die
 // of SIGPIPE, which systemd treats as a clean exit. The signal is caught rather than ignored, because child processes
 // inherit ignored signals.
-var outliveReaders = sync.OnceFunc(func() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) })
+var ignoreSIGPIPE = sync.OnceFunc(func() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) })
 
 func (o *Output) add(name string, rotation *Rotation) error {
 	switch name {
 	case "default", "stderr":
-		o.outlets = append(o.outlets, o.outlet(name, os.Stderr))
+		o.sinks = append(o.sinks, o.newSink(name, os.Stderr))
 	case "stdout":
-		o.outlets = append(o.outlets, o.outlet(name, os.Stdout))
+		o.sinks = append(o.sinks, o.newSink(name, os.Stdout))
 	case "systemd/journal":
 		return fmt.Errorf("--log-outputs %q: use stderr, which systemd's journal collects from a unit", name)
 	case "":
@@ -73,9 +73,9 @@ func (o *Output) add(name string, rotation *Rotation) error {
 			return err
 		}
 
-		file := o.outlet(name, f)
+		file := o.newSink(name, f)
 		o.files[file] = f
-		o.outlets = append(o.outlets, file)
+		o.sinks = append(o.sinks, file)
 	}
 	return nil
 }
@@ -90,15 +90,15 @@ func openFile(name string, rotation *Rotation) (io.WriteCloser, error) {
 	return openRotated(name, *rotation)
 }
 
-func (o *Output) outlet(name string, out io.Writer) *outlet {
-	return &outlet{name: name, out: out, missing: o.missing, failed: o.failed}
+func (o *Output) newSink(name string, out io.Writer) *sink {
+	return &sink{name: name, out: out, droppedWarning: o.droppedWarning, onError: o.reportFailure}
 }
 
 // Write writes one line to every output. It waits for outputs only as long as they keep up, and
 // never fails.
 func (o *Output) Write(line []byte) (int, error) {
 	o.mu.Lock()
-	outlets := o.outlets
+	outlets := o.sinks
 	o.mu.Unlock()
 
 	written := make([]<-chan struct{}, len(outlets))
@@ -106,7 +106,7 @@ func (o *Output) Write(line []byte) (int, error) {
 		written[i] = out.add(line)
 	}
 
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(writeTimeout)
 	defer timer.Stop()
 	for i, out := range outlets {
 		if written[i] != nil && !out.await(written[i], timer.C) {
@@ -116,21 +116,21 @@ func (o *Output) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// missing formats the warning about dropped lines.
-func (o *Output) missing(lines uint64) []byte {
+// droppedWarning formats the warning about dropped lines.
+func (o *Output) droppedWarning(lines uint64) []byte {
 	return o.line(func(log zerolog.Logger) {
 		log.Warn().Uint64("lines", lines).Msg("dropped log lines because the output was blocked")
 	})
 }
 
-// failed reports to the other outputs, and to stderr, that one fails.
-func (o *Output) failed(name string, err error) {
+// reportFailure reports to the other outputs, and to stderr, that one fails.
+func (o *Output) reportFailure(name string, err error) {
 	line := o.line(func(log zerolog.Logger) {
 		log.Error().Err(err).Str("output", name).Msg("failed to write to a log output; continuing with the other outputs")
 	})
 
 	o.mu.Lock()
-	outlets := o.outlets
+	outlets := o.sinks
 	o.mu.Unlock()
 
 	stderrCovered := isStderr(name)
@@ -141,7 +141,7 @@ func (o *Output) failed(name string, err error) {
 		}
 	}
 	if !stderrCovered {
-		o.outlet("stderr", os.Stderr).add(line)
+		o.newSink("stderr", os.Stderr).add(line)
 	}
 }
 
@@ -161,15 +161,15 @@ func (o *Output) line(emit func(zerolog.Logger)) []byte {
 // open, and later lines reach only them.
 func (o *Output) Close() error {
 	o.mu.Lock()
-	outlets := o.outlets
-	o.outlets = slices.DeleteFunc(slices.Clone(outlets), func(out *outlet) bool { return o.files[out] != nil })
+	outlets := o.sinks
+	o.sinks = slices.DeleteFunc(slices.Clone(outlets), func(out *sink) bool { return o.files[out] != nil })
 	o.mu.Unlock()
 
-	timer := time.NewTimer(farewell)
+	timer := time.NewTimer(closeTimeout)
 	defer timer.Stop()
 	var errs []error
 	for _, out := range outlets {
-		done := out.await(out.rest(), timer.C)
+		done := out.await(out.drained(), timer.C)
 		if !done {
 			timer.Reset(0) // all outputs share one deadline
 		}

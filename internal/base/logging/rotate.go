@@ -20,7 +20,7 @@ const DefaultRotation = `{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localti
 // Bounds of a Rotation.
 const (
 	defaultMaxSize = 100
-	mostMaxSize    = 1 << 20 // a TiB
+	maxSizeLimit   = 1 << 20 // a TiB
 )
 
 // Rotation says when a log file is rotated, and how long old files are kept. Its JSON has
@@ -65,8 +65,8 @@ func ParseRotationOf(flag, text string) (*Rotation, error) {
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%s %s: %w; expected a JSON object such as %s", flag, text, err, DefaultRotation)
-	case r.MaxSize < 0 || r.MaxSize > mostMaxSize || r.MaxAge < 0 || r.MaxBackups < 0:
-		return nil, fmt.Errorf("%s %s: numbers must not be negative, and maxsize must be at most %d (MiB)", flag, text, mostMaxSize)
+	case r.MaxSize < 0 || r.MaxSize > maxSizeLimit || r.MaxAge < 0 || r.MaxBackups < 0:
+		return nil, fmt.Errorf("%s %s: numbers must not be negative, and maxsize must be at most %d (MiB)", flag, text, maxSizeLimit)
 	case r.MaxSize == 0:
 		r.MaxSize = defaultMaxSize
 	}

@@ -14,22 +14,22 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// small returns a file that is rotated at ten bytes, and its fake clock.
-func small(t *testing.T, r Rotation) (*rotated, *time.Time) {
+// newSmallFile returns a file that is rotated at ten bytes, and its fake clock.
+func newSmallFile(t *testing.T, r Rotation) (*rotatingFile, *time.Time) {
 	t.Helper()
 	f, err := openRotated(filepath.Join(t.TempDir(), "conclave.log"), Rotation{MaxSize: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	close(f.tidy) // tests call tidyUp explicitly
-	f.tidier.Wait()
-	f.tidy = make(chan struct{}, 1)
+	close(f.cleanupSignal) // tests call cleanUp explicitly
+	f.cleanupDone.Wait()
+	f.cleanupSignal = make(chan struct{}, 1)
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	f.Rotation, f.most, f.now = r, 10, func() time.Time { return at }
+	f.Rotation, f.maxBytes, f.now = r, 10, func() time.Time { return at }
 	return f, &at
 }
 
-func write(t *testing.T, f *rotated, lines ...string) {
+func write(t *testing.T, f *rotatingFile, lines ...string) {
 	t.Helper()
 	for _, line := range lines {
 		if n, err := f.Write([]byte(line)); err != nil || n != len(line) {
@@ -38,7 +38,7 @@ func write(t *testing.T, f *rotated, lines ...string) {
 	}
 }
 
-func names(t *testing.T, f *rotated) []string {
+func names(t *testing.T, f *rotatingFile) []string {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Dir(f.name))
 	if err != nil {
@@ -52,7 +52,7 @@ func names(t *testing.T, f *rotated) []string {
 }
 
 func TestRotated_renames(t *testing.T) {
-	f, _ := small(t, Rotation{})
+	f, _ := newSmallFile(t, Rotation{})
 	write(t, f, "one\n", "two\n", "three\n", "a line that alone is longer\n", "six\n")
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestRotated_keepsWithinBounds(t *testing.T) {
 		"a day": {Rotation{MaxAge: 1}, []string{"conclave-1.log", "conclave-2026-01-03T00-00-00.000.log", "conclave.log", "other-2020-01-01T00-00-00.000.log"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f, at := small(t, c.r)
+			f, at := newSmallFile(t, c.r)
 			*at = time.Date(2026, 1, 3, 12, 0, 0, 0, time.UTC)
 			for _, old := range []string{"conclave-2026-01-01T00-00-00.000.log", "conclave-2026-01-02T00-00-00.000.log.gz", "conclave-2026-01-03T00-00-00.000.log", "conclave-1.log", "other-2020-01-01T00-00-00.000.log"} {
 				if err := os.WriteFile(filepath.Join(filepath.Dir(f.name), old), nil, 0o600); err != nil {
@@ -95,7 +95,7 @@ func TestRotated_keepsWithinBounds(t *testing.T) {
 				}
 			}
 
-			if err := f.tidyUp(); err != nil {
+			if err := f.cleanUp(); err != nil {
 				t.Fatal(err)
 			}
 			if got := names(t, f); !slices.Equal(got, c.want) {
@@ -106,9 +106,9 @@ func TestRotated_keepsWithinBounds(t *testing.T) {
 }
 
 func TestRotated_compresses(t *testing.T) {
-	f, _ := small(t, Rotation{Compress: true})
+	f, _ := newSmallFile(t, Rotation{Compress: true})
 	write(t, f, "old line\n", "new line\n")
-	if err := f.tidyUp(); err != nil {
+	if err := f.cleanUp(); err != nil {
 		t.Fatal(err)
 	}
 	packed := filepath.Join(filepath.Dir(f.name), "conclave-2026-01-02T03-04-05.000.log.gz")
@@ -123,7 +123,7 @@ func TestRotated_compresses(t *testing.T) {
 // A line matters more than the limit: if no new file can be created, it goes to the existing
 // one.
 func TestRotated_cannotRename(t *testing.T) {
-	f, _ := small(t, Rotation{})
+	f, _ := newSmallFile(t, Rotation{})
 	write(t, f, "old line\n")
 	if err := os.Rename(f.name, f.name+".away"); err != nil {
 		t.Fatal(err)

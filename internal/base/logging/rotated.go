@@ -19,25 +19,25 @@ import (
 // backupLayout formats the time of rotation in the name of an old file, as etcd does.
 const backupLayout = "2006-01-02T15-04-05.000"
 
-// rotated is a log file that is rotated by size. Write is not safe for concurrent use.
-type rotated struct {
+// rotatingFile is a log file that is rotated by size. Write is not safe for concurrent use.
+type rotatingFile struct {
 	Rotation
-	name string
-	most int64 // size limit in bytes
-	now  func() time.Time
-	file *os.File
-	size int64
+	name     string
+	maxBytes int64 // size limit in bytes
+	now      func() time.Time
+	file     *os.File
+	size     int64
 	// open opens a file for appending. retire receives the previous file after a rotation.
 	open   func(name string) (*os.File, error)
 	retire func(*os.File) error
 
-	tidy   chan struct{} // wakes the goroutine that removes and compresses old files
-	tidier sync.WaitGroup
-	failed error // that goroutine's last error; read only after it has exited
+	cleanupSignal chan struct{} // wakes the goroutine that removes and compresses old files
+	cleanupDone   sync.WaitGroup
+	cleanupErr    error // that goroutine's last error; read only after it has exited
 }
 
-func openRotated(name string, r Rotation) (*rotated, error) {
-	return openRotatedBy(name, r, openLog, (*os.File).Close)
+func openRotated(name string, r Rotation) (*rotatingFile, error) {
+	return openRotatedWith(name, r, openLog, (*os.File).Close)
 }
 
 // checkAppendable rejects an existing file that log lines would damage, such as a snapshot or a key.
@@ -59,7 +59,7 @@ func checkAppendable(name string) error {
 	return nil
 }
 
-func openRotatedBy(name string, r Rotation, open func(string) (*os.File, error), retire func(*os.File) error) (*rotated, error) {
+func openRotatedWith(name string, r Rotation, open func(string) (*os.File, error), retire func(*os.File) error) (*rotatingFile, error) {
 	if err := checkAppendable(name); err != nil {
 		return nil, err
 	}
@@ -72,15 +72,15 @@ func openRotatedBy(name string, r Rotation, open func(string) (*os.File, error),
 		return nil, errors.Join(err, file.Close())
 	}
 
-	f := &rotated{
-		Rotation: r, name: name, most: int64(r.MaxSize) << 20, now: time.Now,
-		file: file, size: info.Size(), open: open, retire: retire, tidy: make(chan struct{}, 1),
+	f := &rotatingFile{
+		Rotation: r, name: name, maxBytes: int64(r.MaxSize) << 20, now: time.Now,
+		file: file, size: info.Size(), open: open, retire: retire, cleanupSignal: make(chan struct{}, 1),
 	}
 
-	f.tidy <- struct{}{} // for the old files of earlier runs
-	f.tidier.Go(func() {
-		for range f.tidy {
-			f.failed = f.tidyUp()
+	f.cleanupSignal <- struct{}{} // for the old files of earlier runs
+	f.cleanupDone.Go(func() {
+		for range f.cleanupSignal {
+			f.cleanupErr = f.cleanUp()
 		}
 	})
 	return f, nil
@@ -88,9 +88,9 @@ func openRotatedBy(name string, r Rotation, open func(string) (*os.File, error),
 
 // Write writes a line, to a new file if the old one has no room for it. If it cannot create a
 // new file, it writes to the old one: the line matters more than the limit.
-func (f *rotated) Write(line []byte) (int, error) {
+func (f *rotatingFile) Write(line []byte) (int, error) {
 	var rotateErr error
-	if f.size > 0 && f.size+int64(len(line)) > f.most {
+	if f.size > 0 && f.size+int64(len(line)) > f.maxBytes {
 		rotateErr = f.rotate()
 	}
 	n, err := f.file.Write(line)
@@ -98,9 +98,9 @@ func (f *rotated) Write(line []byte) (int, error) {
 	return n, errors.Join(err, rotateErr)
 }
 
-func (f *rotated) rotate() error {
+func (f *rotatingFile) rotate() error {
 	f.size = 0 // after a failure, retry only when the limit is reached again
-	backup := f.backup()
+	backup := f.backupName()
 	if err := os.Rename(f.name, backup); err != nil {
 		return fmt.Errorf("rotate the log file: %w", err)
 	}
@@ -111,18 +111,18 @@ func (f *rotated) rotate() error {
 
 	old := f.file
 	f.file = next
-	wait.Signal(f.tidy)
+	wait.Signal(f.cleanupSignal)
 	return f.retire(old)
 }
 
 // parts returns what is before and after the time in the name of an old file.
-func (f *rotated) parts() (prefix, ext string) {
+func (f *rotatingFile) parts() (prefix, ext string) {
 	ext = filepath.Ext(f.name)
 	return strings.TrimSuffix(f.name, ext) + "-", ext
 }
 
-// backup returns an unused name for the file that is being rotated.
-func (f *rotated) backup() string {
+// backupName returns an unused name for the file that is being rotated.
+func (f *rotatingFile) backupName() string {
 	prefix, ext := f.parts()
 	at := f.now().UTC()
 	if f.LocalTime {
@@ -146,9 +146,9 @@ type oldFile struct {
 	at   time.Time
 }
 
-// tidyUp removes the old files beyond MaxBackups or MaxAge, and compresses the others if Compress is set.
-func (f *rotated) tidyUp() error {
-	old, err := f.old()
+// cleanUp removes the old files beyond MaxBackups or MaxAge, and compresses the others if Compress is set.
+func (f *rotatingFile) cleanUp() error {
+	old, err := f.oldFiles()
 	errs := []error{err}
 	for i, o := range old {
 		switch {
@@ -156,14 +156,14 @@ func (f *rotated) tidyUp() error {
 			f.MaxAge > 0 && f.now().Sub(o.at) > time.Duration(f.MaxAge)*24*time.Hour:
 			errs = append(errs, os.Remove(o.name))
 		case f.Compress && !strings.HasSuffix(o.name, ".gz"):
-			errs = append(errs, pack(o.name))
+			errs = append(errs, compressFile(o.name))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// old lists the old files, the newest first.
-func (f *rotated) old() ([]oldFile, error) {
+// oldFiles lists the old files, the newest first.
+func (f *rotatingFile) oldFiles() ([]oldFile, error) {
 	prefix, ext := f.parts()
 	entries, err := os.ReadDir(filepath.Dir(f.name))
 	if err != nil {
@@ -191,8 +191,8 @@ func (f *rotated) old() ([]oldFile, error) {
 	return out, nil
 }
 
-// pack replaces a file with a gzip-compressed copy. A crash leaves at least one of them intact.
-func pack(name string) (err error) {
+// compressFile replaces a file with a gzip-compressed copy. A crash leaves at least one of them intact.
+func compressFile(name string) (err error) {
 	in, err := os.Open(name)
 	if err != nil {
 		return err
@@ -214,8 +214,8 @@ func pack(name string) (err error) {
 }
 
 // Close waits until old files are compressed or removed.
-func (f *rotated) Close() error {
-	close(f.tidy)
-	f.tidier.Wait()
-	return errors.Join(f.failed, f.file.Close())
+func (f *rotatingFile) Close() error {
+	close(f.cleanupSignal)
+	f.cleanupDone.Wait()
+	return errors.Join(f.cleanupErr, f.file.Close())
 }

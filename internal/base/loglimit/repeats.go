@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	// firstPause is how long a repeated line is suppressed at first. The pause then doubles, up to lastPause.
-	// A line that has not occurred for firstPause counts as new.
-	firstPause = time.Minute
-	lastPause  = time.Hour
+	// minPause is how long a repeated line is suppressed at first. The pause then doubles, up to maxPause.
+	// A line that has not occurred for minPause counts as new.
+	minPause = time.Minute
+	maxPause = time.Hour
 	// maxRepeats bounds the lines that are remembered.
 	maxRepeats = 256
 )
@@ -22,10 +22,10 @@ type Lines struct {
 }
 
 type line struct {
-	seen, began time.Time // the last occurrence, and the start of the current pause
-	pause       time.Duration
-	told        int // lines logged since began
-	missed      int // lines suppressed since the last one that was logged
+	lastSeen, pauseStart time.Time // the last occurrence, and the start of the current pause
+	pause                time.Duration
+	logged               int // lines logged since began
+	suppressed           int // lines suppressed since the last one that was logged
 }
 
 // Due reports whether to log a line, and how many with its key were suppressed since the last one.
@@ -39,33 +39,33 @@ func (r *Lines) Due(key string, burst int, now time.Time) (missed int, ok bool) 
 		if r.lines == nil || len(r.lines) >= maxRepeats {
 			r.lines = map[string]*line{}
 		}
-		l = &line{began: now, seen: now, pause: firstPause}
+		l = &line{pauseStart: now, lastSeen: now, pause: minPause}
 		r.lines[key] = l
 	}
 
 	switch {
-	case now.Sub(l.seen) >= firstPause: // it had stopped repeating: allow a new burst
-		l.began = now
-		l.pause = firstPause
-		l.told = 0
-	case now.Sub(l.began) >= l.pause: // still repeating: allow one line
-		l.began = now
-		l.pause = min(2*l.pause, lastPause)
-		l.told = burst - 1
+	case now.Sub(l.lastSeen) >= minPause: // it had stopped repeating: allow a new burst
+		l.pauseStart = now
+		l.pause = minPause
+		l.logged = 0
+	case now.Sub(l.pauseStart) >= l.pause: // still repeating: allow one line
+		l.pauseStart = now
+		l.pause = min(2*l.pause, maxPause)
+		l.logged = burst - 1
 	}
-	l.seen = now
+	l.lastSeen = now
 
-	if l.told >= burst {
-		l.missed++
+	if l.logged >= burst {
+		l.suppressed++
 		return 0, false
 	}
-	l.told++
-	missed, l.missed = l.missed, 0
+	l.logged++
+	missed, l.suppressed = l.suppressed, 0
 	return missed, true
 }
 
-// Forget resets the limits of all lines.
-func (r *Lines) Forget() {
+// Reset resets the limits of all lines.
+func (r *Lines) Reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lines = nil

@@ -7,7 +7,7 @@ import (
 
 // A line that repeats every second for a day is logged about 30 times, with a count of the suppressed
 // ones. After a quiet minute it is logged immediately.
-func TestLines_everMoreRarely(t *testing.T) {
+func TestLines_backoff(t *testing.T) {
 	for _, burst := range []int{1, 10} {
 		var r Lines
 		now := time.Now()
@@ -30,7 +30,7 @@ func TestLines_everMoreRarely(t *testing.T) {
 			t.Error("another line was suppressed")
 		}
 
-		now = now.Add(firstPause)
+		now = now.Add(minPause)
 		if missed, ok := r.Due("peer", burst, now); !ok || missed == 0 {
 			t.Errorf("burst %d: after a quiet minute: %d, %v", burst, missed, ok)
 		}

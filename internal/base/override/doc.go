@@ -4,7 +4,7 @@ package override
 
 import "time"
 
-// See SegmentBytes in wal.Options, candidatesTime in commands, and renewTimeout in login.
+// See SegmentBytes in wal.Options, completionTimeout in commands, and renewTimeout in login.
 var (
 	LogSegmentBytes int
 	CompletionTime  time.Duration

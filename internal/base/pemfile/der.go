@@ -92,8 +92,8 @@ func fromArchive(der []byte) (blocks []*pem.Block, err error) {
 	return blocks, nil
 }
 
-// cutDER reports whether the content is a truncated DER file.
-func cutDER(b []byte) bool {
+// isTruncatedDER reports whether the content is a truncated DER file.
+func isTruncatedDER(b []byte) bool {
 	const sequence, twoBytes = 0x30, 0x82 // a SEQUENCE with a two-byte length, as in nearly all certificates and keys
 	return len(b) > 4 && b[0] == sequence && b[1] == twoBytes && len(b) < 4+int(b[2])<<8+int(b[3])
 }

@@ -28,7 +28,7 @@ const (
 	Key         = "PRIVATE KEY" // PKCS#8
 )
 
-var begin = []byte("-----BEGIN ")
+var beginMarker = []byte("-----BEGIN ")
 
 // Text returns a file's content as PEM text that Go's parsers read. DER becomes one
 // block, a PKCS#7 archive one for each certificate in it. Errors are short phrases with a remedy; they never quote the content.
@@ -51,7 +51,7 @@ func Text(content []byte) ([]byte, error) {
 
 	kindErr := textfile.WrongKind(content, textfile.PEM)
 	switch {
-	case len(starts(text)) > 0 && (kindErr == nil || !onlyEncrypted(text)):
+	case len(beginOffsets(text)) > 0 && (kindErr == nil || !onlyEncrypted(text)):
 		return unpack(text)
 	case kindErr != nil:
 		return nil, kindErr
@@ -59,7 +59,7 @@ func Text(content []byte) ([]byte, error) {
 		return nil, errors.New("the dashes of its BEGIN line were changed: copy the file again, not through a word processor or a web page")
 	case bytes.HasPrefix(text, []byte("MII")): // DER with a two-byte length, in base64
 		return nil, errors.New("its BEGIN and END lines are missing, such as -----BEGIN CERTIFICATE----- and -----END CERTIFICATE-----: copy the file again with both")
-	case cutDER(content):
+	case isTruncatedDER(content):
 		return nil, ErrDamaged
 	}
 	return nil, ErrNoPEM
@@ -76,13 +76,13 @@ func RejectSecret(content []byte) error {
 
 // onlyEncrypted reports whether text is one block of age or GnuPG, which only looks like PEM.
 func onlyEncrypted(text []byte) bool {
-	return len(starts(text)) == 1 && (bytes.Contains(text, []byte("-----BEGIN AGE ")) || bytes.Contains(text, []byte("-----BEGIN PGP ")))
+	return len(beginOffsets(text)) == 1 && (bytes.Contains(text, []byte("-----BEGIN AGE ")) || bytes.Contains(text, []byte("-----BEGIN PGP ")))
 }
 
 // unpack replaces each PKCS#7 archive with its certificates. It ignores the block type, because Windows labels
 // such archives CERTIFICATE.
 func unpack(text []byte) ([]byte, error) {
-	offsets := append(starts(text), len(text))
+	offsets := append(beginOffsets(text), len(text))
 	for i := len(offsets) - 2; i >= 0; i-- { // backward, so that a replacement does not shift the remaining offsets
 		block, rest := pem.Decode(text[offsets[i]:offsets[i+1]])
 		if block == nil || !isArchive(block.Bytes) {
@@ -114,7 +114,7 @@ func Blocks(content []byte) ([]*pem.Block, error) {
 	}
 
 	var blocks []*pem.Block
-	offsets := append(starts(text), len(text))
+	offsets := append(beginOffsets(text), len(text))
 	for i, from := range offsets[:len(offsets)-1] {
 		block, _ := pem.Decode(text[from:offsets[i+1]])
 		switch {
@@ -142,11 +142,11 @@ func First(content []byte, types ...string) ([]byte, error) {
 	return nil, err
 }
 
-// starts returns the offsets of the BEGIN lines.
-func starts(text []byte) (offsets []int) {
+// beginOffsets returns the offsets of the BEGIN lines.
+func beginOffsets(text []byte) (offsets []int) {
 	offset := 0
 	for line := range bytes.Lines(text) {
-		if bytes.HasPrefix(line, begin) {
+		if bytes.HasPrefix(line, beginMarker) {
 			offsets = append(offsets, offset)
 		}
 		offset += len(line)

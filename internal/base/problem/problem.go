@@ -79,8 +79,8 @@ func From(err error) (Problem, bool) {
 	return p, true
 }
 
-// Remedied returns err as a Problem with the same message.
-func Remedied(code Code, err error, remedies ...Remedy) Problem {
+// WithRemedies returns err as a Problem with the same message.
+func WithRemedies(code Code, err error, remedies ...Remedy) Problem {
 	return Problem{Code: code, Message: err.Error(), Remedies: remedies, Err: err}
 }
 

@@ -9,9 +9,9 @@ import (
 	"syscall"
 )
 
-// short is the size limit in bytes for system calls that bypass the Go scheduler. The garbage collector may have
+// maxRawBytes is the size limit in bytes for system calls that bypass the Go scheduler. The garbage collector may have
 // to wait for such a call.
-const short = 64 << 10
+const maxRawBytes = 64 << 10
 
 // A Conn is a TCP connection. Its methods behave like those of net.TCPConn.
 type Conn struct {
@@ -82,7 +82,7 @@ func (c *Conn) run(t *transfer, op string, rawIO func(func(uintptr) bool) error,
 
 // Read implements net.Conn.
 func (c *Conn) Read(p []byte) (int, error) {
-	if len(p) == 0 || len(p) > short {
+	if len(p) == 0 || len(p) > maxRawBytes {
 		return c.TCPConn.Read(p)
 	}
 	c.in.mu.Lock()
@@ -98,7 +98,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 func (c *Conn) Write(p []byte) (n int, err error) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	if len(p) <= short {
+	if len(p) <= maxRawBytes {
 		if n, err = c.run(&c.out, "write", c.sys.Write, p); n == len(p) || err != nil {
 			return n, err
 		}
@@ -111,5 +111,5 @@ func (c *Conn) Write(p []byte) (n int, err error) {
 func (c *Conn) TryWrite(p []byte) (int, error) {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	return c.run(&c.out, "write", c.sys.Write, p[:min(len(p), short)])
+	return c.run(&c.out, "write", c.sys.Write, p[:min(len(p), maxRawBytes)])
 }

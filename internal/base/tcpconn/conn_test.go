@@ -54,7 +54,7 @@ func TestConn_carriesEverythingInOrder(t *testing.T) {
 	go func() {
 		defer writer.Close()
 		for len(unsent) > 0 {
-			piece := unsent[:min(len(unsent), rand.IntN(2*short))]
+			piece := unsent[:min(len(unsent), rand.IntN(2*maxRawBytes))]
 			if n, err := writer.Write(piece); n != len(piece) || err != nil {
 				t.Errorf("wrote %d bytes of %d: %v", n, len(piece), err)
 				return
@@ -64,7 +64,7 @@ func TestConn_carriesEverythingInOrder(t *testing.T) {
 	}()
 
 	var got []byte
-	for buf := make([]byte, 2*short); ; {
+	for buf := make([]byte, 2*maxRawBytes); ; {
 		n, err := reader.Read(buf[:rand.IntN(len(buf))])
 		if got = append(got, buf[:n]...); errors.Is(err, io.EOF) {
 			break

@@ -17,11 +17,11 @@ const (
 
 // Progress draws a progress bar with amounts and rate on a terminal, and nothing elsewhere.
 type Progress struct {
-	out   io.Writer // nil: nothing is drawn
-	label string
-	Unit  func(int64) string // formats an amount; bytes by default
-	start time.Time
-	drawn time.Time
+	out       io.Writer // nil: nothing is drawn
+	label     string
+	Unit      func(int64) string // formats an amount; bytes by default
+	start     time.Time
+	lastDrawn time.Time
 }
 
 // NewProgress returns a Progress that draws on out.
@@ -38,11 +38,11 @@ func (p *Progress) Update(done, total int64) {
 	if p.out == nil {
 		return
 	}
-	if done < total && time.Since(p.drawn) < RedrawInterval {
+	if done < total && time.Since(p.lastDrawn) < RedrawInterval {
 		return
 	}
-	p.drawn = time.Now()
-	Redraw(p.out, p.line(done, total, p.drawn.Sub(p.start)))
+	p.lastDrawn = time.Now()
+	Redraw(p.out, p.line(done, total, p.lastDrawn.Sub(p.start)))
 }
 
 func (p *Progress) line(done, total int64, elapsed time.Duration) string {
@@ -63,7 +63,7 @@ func (p *Progress) line(done, total int64, elapsed time.Duration) string {
 
 // Done moves the cursor below the bar.
 func (p *Progress) Done() {
-	if p.out != nil && !p.drawn.IsZero() {
+	if p.out != nil && !p.lastDrawn.IsZero() {
 		fmt.Fprintln(p.out)
 	}
 }

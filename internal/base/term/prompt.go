@@ -26,8 +26,8 @@ func NewInput(in io.Reader, out io.Writer) *Input {
 	return &Input{LineReader: textfile.NewLineReader(in), file: file, prompts: out}
 }
 
-// Attended reports whether in is a terminal that this process can read. Reading would stop a background job.
-func Attended(in io.Reader) bool {
+// IsInteractive reports whether in is a terminal that this process can read. Reading would stop a background job.
+func IsInteractive(in io.Reader) bool {
 	file, isFile := in.(*os.File)
 	return isFile && IsTerminal(file) && !inBackground(int(file.Fd()))
 }

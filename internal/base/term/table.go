@@ -52,7 +52,7 @@ func (t *Table) Len() int { return len(t.rows) }
 // Cells returns the header and the rows as plain text, without the columns that OmitEmpty hides.
 func (t *Table) Cells() [][]string {
 	cells := make([][]string, 1+len(t.rows))
-	for _, i := range t.present() {
+	for _, i := range t.visibleColumns() {
 		cells[0] = append(cells[0], t.columns[i].Name)
 		for n, row := range t.rows {
 			cells[n+1] = append(cells[n+1], row[i].Value)
@@ -61,8 +61,8 @@ func (t *Table) Cells() [][]string {
 	return cells
 }
 
-// present returns the columns that OmitEmpty does not hide.
-func (t *Table) present() (shown []int) {
+// visibleColumns returns the columns that OmitEmpty does not hide.
+func (t *Table) visibleColumns() (shown []int) {
 	for i, c := range t.columns {
 		if !c.OmitEmpty || slices.ContainsFunc(t.rows, func(row []Text) bool { return row[i].Value != "" }) {
 			shown = append(shown, i)
@@ -75,7 +75,7 @@ func (t *Table) present() (shown []int) {
 func (t *Table) Print(w io.Writer) error {
 	var dropped []string
 	// Drop one column at a time until the table fits.
-	for shown := t.present(); ; {
+	for shown := t.visibleColumns(); ; {
 		if widths, ok := t.fit(shown, Columns(w)); ok {
 			if err := t.printRows(w, shown, widths); err != nil || t.More == "" || dropped == nil {
 				return err

@@ -21,7 +21,7 @@ func FuzzText(tf *testing.F) {
 		if strings.Contains(text, "\r") || strings.Count(Tidy(data), "\n") != strings.Count(text, "\n") {
 			t.Errorf("read as %q, and tidied to %q", text, Tidy(data))
 		}
-		if more := Text(slices.Concat(data, Addition(data, "\nadded\n"))); len(data) >= 2 && !strings.HasSuffix(more, "\nadded\n") {
+		if more := Text(slices.Concat(data, EncodeAppend(data, "\nadded\n"))); len(data) >= 2 && !strings.HasSuffix(more, "\nadded\n") {
 			t.Errorf("with another line: %q", more)
 		}
 

@@ -85,11 +85,11 @@ var preamble = regexp.MustCompile(`^((#.*)?\n)*`)
 
 // A KindError says what a file is, and how to convert it if that is possible.
 type KindError struct {
-	Kind Kind
-	is   string
+	Kind        Kind
+	description string
 }
 
-func (e *KindError) Error() string { return "the file is " + e.is }
+func (e *KindError) Error() string { return "the file is " + e.description }
 
 // WrongKind returns a [*KindError] if it recognizes the content as something other than the
 // expected kinds, and otherwise nil.
@@ -122,14 +122,14 @@ func Explain(data []byte, parseErr error, expected ...Kind) error {
 	if err := WrongKind(data, expected...); err != nil {
 		return err
 	}
-	if err := Pasted(Text(data)); err != nil {
+	if err := CheckPasted(Text(data)); err != nil {
 		return err
 	}
 	return parseErr
 }
 
-// Naming adds to an error what the content is, if that is not the expected kind.
-func Naming(err error, data []byte, expected ...Kind) error {
+// AnnotateKind adds to an error what the content is, if that is not the expected kind.
+func AnnotateKind(err error, data []byte, expected ...Kind) error {
 	if found := WrongKind(data, expected...); found != nil {
 		return fmt.Errorf("%w; %w", err, found)
 	}

@@ -45,8 +45,8 @@ func pastedRune(r rune) (pastedKind, bool) {
 	return otherSpace, unicode.Is(unicode.Zs, r)
 }
 
-// IsOdd reports whether r is a typographic quote, dash or space, or an invisible character.
-func IsOdd(r rune) bool {
+// IsTypographic reports whether r is a typographic quote, dash or space, or an invisible character.
+func IsTypographic(r rune) bool {
 	_, ok := pastedRune(r)
 	return ok
 }
@@ -59,7 +59,7 @@ func Advice(r rune) string {
 
 // Plain returns the text with the ordinary characters that it looks like.
 func Plain(s string) string {
-	if !strings.ContainsFunc(s, IsOdd) {
+	if !strings.ContainsFunc(s, IsTypographic) {
 		return s
 	}
 	var out strings.Builder
@@ -90,15 +90,15 @@ func IsInvisible(r rune) bool {
 	return ok && k.plain == ""
 }
 
-// OddEdge finds a pasted character that is not meant as part of a value: a curly quote at its
+// TypographicEdge finds a pasted character that is not meant as part of a value: a curly quote at its
 // start, or a special space or invisible character at either end.
-func OddEdge(value string) (rune, bool) {
+func TypographicEdge(value string) (rune, bool) {
 	first, _ := utf8.DecodeRuneInString(value)
 	if k, ok := pastedRune(first); ok && !strings.HasPrefix(k.plain, "-") {
 		return first, true
 	}
 	last, _ := utf8.DecodeLastRuneInString(value)
-	return last, IsOdd(last) && isBlank(last)
+	return last, IsTypographic(last) && isBlank(last)
 }
 
 // comment may match a # inside of quotes, too. At worst that hides a finding.
@@ -107,11 +107,11 @@ var comment = regexp.MustCompile(`(^|[\s\p{Zs}])#.*`)
 // WithoutComment returns a line without the comment that a # begins.
 func WithoutComment(line string) string { return comment.ReplaceAllString(line, "") }
 
-// Pasted returns an error with the place of the first pasted character outside of comments, or nil.
-func Pasted(text string) error {
+// CheckPasted returns an error with the place of the first pasted character outside of comments, or nil.
+func CheckPasted(text string) error {
 	for i, line := range strings.Split(text, "\n") {
 		line = WithoutComment(line)
-		at := strings.IndexFunc(line, IsOdd)
+		at := strings.IndexFunc(line, IsTypographic)
 		if r, found := RuneAt(line, at); found {
 			return fmt.Errorf("line %d, character %d: %s", i+1, utf8.RuneCountInString(line[:at])+1, Advice(r))
 		}

@@ -15,8 +15,8 @@ func TestLineReader_encodings(t *testing.T) {
 	for name, content := range map[string][]byte{
 		"UTF-8":     []byte(text),
 		"UTF-8 BOM": []byte(byteOrderMark + text),
-		"UTF-16LE":  append(le, Addition(le, text)...),
-		"UTF-16BE":  append(be, Addition(be, text)...),
+		"UTF-16LE":  append(le, EncodeAppend(le, text)...),
+		"UTF-16BE":  append(be, EncodeAppend(be, text)...),
 	} {
 		l := NewLineReader(bytes.NewReader(content))
 		for _, want := range []string{"", "上 a\rb", ""} {

@@ -86,8 +86,8 @@ func CheckEncoding(data []byte) error {
 	return nil
 }
 
-// Addition returns the bytes that append text to a file with this content, in the file's encoding.
-func Addition(content []byte, text string) []byte {
+// EncodeAppend returns the bytes that append text to a file with this content, in the file's encoding.
+func EncodeAppend(content []byte, text string) []byte {
 	order := utf16Order(content)
 	if order == nil {
 		return []byte(text)
@@ -107,7 +107,7 @@ func Addition(content []byte, text string) []byte {
 // any byte may be part of a secret. The others undo, step by step, what an editor may have done.
 func Secrets(data []byte) []string {
 	text := Text(data)
-	return distinct(append([]string{string(bytes.TrimRight(data, "\r\n"))}, readings(strings.Trim(text, "\n"))...))
+	return distinct(append([]string{string(bytes.TrimRight(data, "\r\n"))}, variants(strings.Trim(text, "\n"))...))
 }
 
 // SecretLines is Secrets for a file with one secret on each line. The exact lines come first, with
@@ -128,7 +128,7 @@ func SecretLines(data []byte) (values []string, count int) {
 	count = max(len(values), min(len(blank), 1))
 	values = append(values, blank...)
 	for line := range strings.SplitSeq(Text(data), "\n") {
-		values = append(values, readings(line)...)
+		values = append(values, variants(line)...)
 	}
 	return distinct(values), count
 }
@@ -136,8 +136,8 @@ func SecretLines(data []byte) (values []string, count int) {
 // withoutUTF16 removes what UTF-16 adds to an empty line.
 var withoutUTF16 = strings.NewReplacer("\xff\xfe", "", "\xfe\xff", "", "\x00", "")
 
-// readings returns text unchanged, then trimmed, and then also with pasted characters replaced.
-func readings(text string) []string {
+// variants returns text unchanged, then trimmed, and then also with pasted characters replaced.
+func variants(text string) []string {
 	trimmed := strings.TrimFunc(text, isBlank)
 	return []string{text, trimmed, Plain(trimmed)}
 }

@@ -21,7 +21,7 @@ const (
 // The zero value is ready for use. It is not safe for concurrent use.
 type Rounds struct {
 	growing   bool // the next round tries to grow
-	wanted    int
+	target    int
 	pause     int // rounds until the next attempt to grow
 	lastPause int
 }
@@ -31,18 +31,18 @@ func (r *Rounds) Begin(requests int) (wanted int) {
 	switch {
 	case !r.growing:
 		r.pause = max(r.pause-1, 0)
-	case requests >= r.wanted: // the attempt to grow has succeeded
+	case requests >= r.target: // the attempt to grow has succeeded
 		r.lastPause = 0
 	default: // it has failed: back off
 		r.lastPause = min(max(2*r.lastPause, 1), maxPause)
 		r.pause = r.lastPause
 	}
 
-	r.wanted = requests
+	r.target = requests
 	if r.growing = requests >= LargeRound && r.pause == 0; r.growing {
-		r.wanted += requests / 2
+		r.target += requests / 2
 	}
-	return r.wanted
+	return r.target
 }
 
 // RoundLimit returns the longest wait for the next round, given the size and duration of the last one.

@@ -33,14 +33,14 @@ func TestSharedTimer_fewTimersWithinTheirBounds(t *testing.T) {
 	})
 }
 
-// counting is a context that counts the calls of Done.
-type counting struct {
+// countingContext is a context that counts the calls of Done.
+type countingContext struct {
 	context.Context
-	asked int
+	doneCalls int
 }
 
-func (c *counting) Done() <-chan struct{} {
-	c.asked++
+func (c *countingContext) Done() <-chan struct{} {
+	c.doneCalls++
 	return c.Context.Done()
 }
 
@@ -66,11 +66,11 @@ func TestReceive_ends(t *testing.T) {
 			time.AfterFunc(c.cancel, cancel)
 			synctest.Wait()
 
-			ctx := &counting{Context: limited}
+			ctx := &countingContext{Context: limited}
 			began := time.Now()
 			v, ok := Receive(ctx, values, new(SharedTimer))
-			if took := time.Since(began); ok != c.ok || ok != (v == 7) || took != c.took || c.watched != (ctx.asked > 0) {
-				t.Errorf("%s: %d, %v after %v; asked %d times for the channel", name, v, ok, took, ctx.asked)
+			if took := time.Since(began); ok != c.ok || ok != (v == 7) || took != c.took || c.watched != (ctx.doneCalls > 0) {
+				t.Errorf("%s: %d, %v after %v; asked %d times for the channel", name, v, ok, took, ctx.doneCalls)
 			}
 		})
 	}

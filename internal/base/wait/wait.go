@@ -58,9 +58,9 @@ func HalfSpeed(ctx context.Context) func() error {
 	}
 }
 
-// Passed reports whether a channel that marks an event is closed, or nil because there is nothing
+// IsClosed reports whether a channel that marks an event is closed, or nil because there is nothing
 // to wait for. It never blocks.
-func Passed(event <-chan struct{}) bool {
+func IsClosed(event <-chan struct{}) bool {
 	select {
 	case <-event:
 		return true

@@ -26,8 +26,8 @@ const (
 	responseTimeout = 30 * time.Second
 )
 
-// members sends requests to one endpoint for as long as it works, and then to the next.
-type members struct {
+// failoverTransport sends requests to one endpoint for as long as it works, and then to the next.
+type failoverTransport struct {
 	cluster   client.Options
 	transport *http.Transport
 	scheme    string
@@ -38,7 +38,7 @@ type members struct {
 	token string // of the login
 }
 
-func newMembers(cluster client.Options) (*members, error) {
+func newFailoverTransport(cluster client.Options) (*failoverTransport, error) {
 	if len(cluster.Endpoints) == 0 {
 		return nil, client.ConfigErrorf("the console requires an endpoint")
 	}
@@ -47,7 +47,7 @@ func newMembers(cluster client.Options) (*members, error) {
 		return nil, err
 	}
 
-	m := &members{cluster: cluster, scheme: "http", token: cfg.Token}
+	m := &failoverTransport{cluster: cluster, scheme: "http", token: cfg.Token}
 	if client.UsesTLS(cfg) { // as for other commands, the first endpoint decides for all
 		m.scheme = "https"
 	}
@@ -78,7 +78,7 @@ func newMembers(cluster client.Options) (*members, error) {
 
 // RoundTrip forwards a request. Unless the page has its own login, it adds the proxy's, and renews
 // that if the cluster rejects it.
-func (m *members) RoundTrip(r *http.Request) (*http.Response, error) {
+func (m *failoverTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	var body []byte
 	if r.Body != nil {
 		var err error
@@ -124,7 +124,7 @@ func rejectsToken(resp *http.Response) bool {
 
 // login returns the token, or a new one if it is the rejected one. It returns "" while authentication
 // is disabled.
-func (m *members) login(ctx context.Context, rejected string) (string, error) {
+func (m *failoverTransport) login(ctx context.Context, rejected string) (string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
@@ -162,7 +162,7 @@ func (m *members) login(ctx context.Context, rejected string) (string, error) {
 
 // send tries the endpoints in turn until one accepts a connection. A request that may have reached
 // a member is never repeated, since it may be a write; only later requests go to the next member.
-func (m *members) send(r *http.Request, body []byte) (*http.Response, error) {
+func (m *failoverTransport) send(r *http.Request, body []byte) (*http.Response, error) {
 	var failures []string
 	first := m.current.Load()
 	n := int64(len(m.hosts))

@@ -56,7 +56,7 @@ type Options struct {
 type Proxy struct {
 	o       Options
 	host    string // address and port
-	members *members
+	members *failoverTransport
 	server  *http.Server
 	cancel  context.CancelFunc
 	served  chan struct{}
@@ -70,7 +70,7 @@ type Proxy struct {
 
 // Start listens and serves. It does not connect to the cluster yet.
 func Start(ctx context.Context, o Options) (*Proxy, error) {
-	members, err := newMembers(o.Cluster)
+	members, err := newFailoverTransport(o.Cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +126,7 @@ func (p *Proxy) routes() http.Handler {
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
-			refuse(w, http.StatusBadGateway, codeUnavailable, err.Error())
+			writeError(w, http.StatusBadGateway, codeUnavailable, err.Error())
 		},
 	}))
 	return mux
@@ -152,9 +152,9 @@ func (p *Proxy) guard(next http.Handler) http.Handler {
 		navigation := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Mode") == "navigate"
 		switch {
 		case r.Host != p.host:
-			refuse(w, http.StatusMisdirectedRequest, codeFailedPrecondition, "the console is served only at http://"+p.host)
+			writeError(w, http.StatusMisdirectedRequest, codeFailedPrecondition, "the console is served only at http://"+p.host)
 		case origin != "" && origin != "http://"+p.host, site != "" && site != "same-origin" && !navigation:
-			refuse(w, http.StatusForbidden, codeFailedPrecondition, "requests from other origins are not allowed")
+			writeError(w, http.StatusForbidden, codeFailedPrecondition, "requests from other origins are not allowed")
 		default:
 			next.ServeHTTP(w, r)
 		}
@@ -166,7 +166,7 @@ func equal(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []by
 // signIn exchanges the token for the session secret. A browser that has the secret may open the link again.
 func (p *Proxy) signIn(w http.ResponseWriter, r *http.Request) {
 	if !equal(r.Header.Get(sessionHeader), p.session) && !p.redeem(r.Header.Get("Conclave-Token")) {
-		refuse(w, http.StatusForbidden, codeFailedPrecondition, "This link is invalid or was already used. For a new one, run conclave console.")
+		writeError(w, http.StatusForbidden, codeFailedPrecondition, "This link is invalid or was already used. For a new one, run conclave console.")
 		return
 	}
 
@@ -209,7 +209,7 @@ func (p *Proxy) requireSession(next http.Handler) http.Handler {
 			secret = r.URL.Query().Get(sessionParameter)
 		}
 		if !equal(secret, p.session) {
-			refuse(w, http.StatusForbidden, codeFailedPrecondition, "this browser has no session; open the link that conclave console prints")
+			writeError(w, http.StatusForbidden, codeFailedPrecondition, "this browser has no session; open the link that conclave console prints")
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -231,8 +231,8 @@ func stripBrowser(r *httputil.ProxyRequest) {
 	}
 }
 
-// refuse responds with an error in the gateway's format.
-func refuse(w http.ResponseWriter, status, code int, message string) {
+// writeError responds with an error in the gateway's format.
+func writeError(w http.ResponseWriter, status, code int, message string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_ = json.NewEncoder(w).Encode(map[string]any{"code": code, "message": message}) // an error means that the client is gone

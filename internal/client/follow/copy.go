@@ -235,7 +235,7 @@ func (r *replicator) sendLeases(ctx context.Context, number uint64, granted []*c
 }
 
 func (r *replicator) send(ctx context.Context, part *conclavepb.FollowFeed) error {
-	part.Newest = r.progress.newest.Load()
+	part.Newest = r.progress.sourceRevision.Load()
 	_, err := r.proposeStep(ctx, &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Feed{Feed: part}})
 	return err
 }
@@ -296,7 +296,7 @@ func (c *copier) deleteStale(ctx context.Context, tombstoneRev int64, nextSub ui
 		return err
 	}
 	if len(stale) > 0 && tombstoneRev > c.from.Compacted {
-		return c.diverged("it is missing revisions up to %d that were copied from it", tombstoneRev-1)
+		return c.divergedError("it is missing revisions up to %d that were copied from it", tombstoneRev-1)
 	}
 
 	for len(stale) > 0 {

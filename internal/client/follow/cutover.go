@@ -125,7 +125,7 @@ func (r *replicator) fence(ctx context.Context, cluster uint64) (last int64, err
 		return 0, r.sourceError(rpctypes.Error(err))
 	}
 	if last = resp.GetHeader().GetRevision(); last == 0 { // etcd 3.4 omits it
-		last, _, err = r.newest(ctx)
+		last, _, err = r.sourceRevision(ctx)
 	}
 	return last, err
 }

@@ -17,11 +17,11 @@ const logInterval = 30 * time.Second
 // reporter prints the replication lag: on one status line of a terminal, or else as periodic lines.
 // It is safe for concurrent use.
 type reporter struct {
-	out        io.Writer
-	terminal   bool
-	json       bool
-	newest     atomic.Int64 // revision of the source
-	replicated atomic.Int64 // revision of the new cluster
+	out            io.Writer
+	terminal       bool
+	json           bool
+	sourceRevision atomic.Int64 // revision of the source
+	replicated     atomic.Int64 // revision of the new cluster
 
 	mu       sync.Mutex
 	drawn    bool // the status line is on the screen
@@ -29,13 +29,13 @@ type reporter struct {
 	last     time.Time
 }
 
-func (p *reporter) observeSource(revision int64) { raise(&p.newest, revision) }
+func (p *reporter) observeSource(revision int64) { storeMax(&p.sourceRevision, revision) }
 
 // observeCopy records a revision that the new cluster has.
-func (p *reporter) observeCopy(revision int64) { raise(&p.replicated, revision) }
+func (p *reporter) observeCopy(revision int64) { storeMax(&p.replicated, revision) }
 
-// raise atomically sets highest to revision, unless it is already at least that high.
-func raise(highest *atomic.Int64, revision int64) {
+// storeMax atomically sets highest to revision, unless it is already at least that high.
+func storeMax(highest *atomic.Int64, revision int64) {
 	for current := highest.Load(); revision > current && !highest.CompareAndSwap(current, revision); current = highest.Load() {
 	}
 }
@@ -51,7 +51,7 @@ func (p *reporter) line(message string) string {
 		return message
 	}
 	text, _ := json.Marshal(map[string]any{ // cannot fail for strings and numbers
-		"time": time.Now().UTC().Format(time.RFC3339), "message": message, "revision": p.replicated.Load(), "source_revision": p.newest.Load(),
+		"time": time.Now().UTC().Format(time.RFC3339), "message": message, "revision": p.replicated.Load(), "source_revision": p.sourceRevision.Load(),
 	})
 	return string(text)
 }
@@ -69,7 +69,7 @@ func (p *reporter) fprintf(to io.Writer, format string, args ...any) {
 
 func (p *reporter) show() {
 	replicated := p.replicated.Load()
-	newest := p.newest.Load()
+	newest := p.sourceRevision.Load()
 	lag := max(newest-replicated, 0)
 
 	p.mu.Lock()

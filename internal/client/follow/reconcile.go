@@ -90,7 +90,7 @@ func (r *reconciler) run(ctx context.Context) error {
 
 // syncOnce runs the synchronizations that are due.
 func (r *reconciler) syncOnce(ctx context.Context, st *conclavepb.FollowStatusResponse) error {
-	newest, id, err := r.newest(ctx)
+	newest, id, err := r.sourceRevision(ctx)
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (r *reconciler) syncOnce(ctx context.Context, st *conclavepb.FollowStatusRe
 	case id != r.id.ClusterID: // the read may have used a different endpoint than the watch
 		return fmt.Errorf("the cluster ID of %s is now %x instead of %x: specify the endpoints of the original source", &r.from, id, r.id.ClusterID)
 	case newest < st.GetRevision():
-		return r.diverged("it is at revision %d, and revision %d was already copied", newest, st.GetRevision())
+		return r.divergedError("it is at revision %d, and revision %d was already copied", newest, st.GetRevision())
 	}
 
 	r.progress.observeSource(newest)

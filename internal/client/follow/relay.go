@@ -193,7 +193,7 @@ func (r *relay) serveOnce(ctx context.Context, address string) error {
 		return err
 	}
 
-	s := &relayStream{Relay_ServeClient: stream, source: r.source, lastBeat: time.Now()}
+	s := &relayStream{Relay_ServeClient: stream, source: r.source, lastHeartbeat: time.Now()}
 	defer s.calls.Wait()
 	defer cancel()
 	s.calls.Go(func() { s.sendHeartbeats(ctx, drainCtx, cancel) })
@@ -221,8 +221,8 @@ type relayStream struct {
 	source *relaySource
 	calls  sync.WaitGroup
 
-	mu       sync.Mutex // serializes Send
-	lastBeat time.Time
+	mu            sync.Mutex // serializes Send
+	lastHeartbeat time.Time
 }
 
 func (s *relayStream) send(a *conclavepb.RelayAnswer) error {
@@ -236,7 +236,7 @@ func (s *relayStream) send(a *conclavepb.RelayAnswer) error {
 func (s *relayStream) stalled() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Since(s.lastBeat) > heartbeatTimeout
+	return time.Since(s.lastHeartbeat) > heartbeatTimeout
 }
 
 // sendHeartbeats sends heartbeats until drainCtx is done, and announces the shutdown when ctx is
@@ -256,9 +256,9 @@ func (s *relayStream) sendHeartbeats(ctx, drainCtx context.Context, abort func()
 		}
 
 		s.mu.Lock()
-		stalled := time.Since(s.lastBeat) > heartbeatTimeout
+		stalled := time.Since(s.lastHeartbeat) > heartbeatTimeout
 		if !stalled {
-			s.lastBeat = time.Now()
+			s.lastHeartbeat = time.Now()
 		}
 		s.mu.Unlock()
 		if stalled || s.send(heartbeat) != nil {

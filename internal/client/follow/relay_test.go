@@ -13,13 +13,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// beats counts heartbeats.
-type beats struct {
+// heartbeatCounter counts heartbeats.
+type heartbeatCounter struct {
 	conclavepb.Relay_ServeClient
 	sent atomic.Int32
 }
 
-func (b *beats) Send(*conclavepb.RelayAnswer) error {
+func (b *heartbeatCounter) Send(*conclavepb.RelayAnswer) error {
 	b.sent.Add(1)
 	return nil
 }
@@ -28,8 +28,8 @@ func (b *beats) Send(*conclavepb.RelayAnswer) error {
 func TestRelayStream_stalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		b := &beats{}
-		s := &relayStream{Relay_ServeClient: b, lastBeat: time.Now()}
+		b := &heartbeatCounter{}
+		s := &relayStream{Relay_ServeClient: b, lastHeartbeat: time.Now()}
 		go s.sendHeartbeats(t.Context(), ctx, cancel)
 
 		time.Sleep(10 * heartbeatInterval)
@@ -39,7 +39,7 @@ func TestRelayStream_stalled(t *testing.T) {
 		}
 
 		s.mu.Lock()
-		s.lastBeat = time.Now().Add(-heartbeatTimeout - time.Second)
+		s.lastHeartbeat = time.Now().Add(-heartbeatTimeout - time.Second)
 		s.mu.Unlock()
 		if !s.stalled() {
 			t.Error("a request is accepted after a stall")

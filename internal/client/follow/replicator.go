@@ -35,7 +35,7 @@ type Options struct {
 // source.ErrStopped.
 func Run(ctx context.Context, o Options) error {
 	r := newReplicator(o)
-	return r.connected(ctx, func() error {
+	return r.withConnections(ctx, func() error {
 		ctx, cancel := context.WithCancel(ctx)
 		var relaying sync.WaitGroup
 		defer relaying.Wait()
@@ -49,7 +49,7 @@ func Run(ctx context.Context, o Options) error {
 // it does not check that all clients have left the source.
 func CutOver(ctx context.Context, o Options, force bool) error {
 	r := newReplicator(o)
-	return r.connected(ctx, func() error { return r.cutOver(ctx, force) })
+	return r.withConnections(ctx, func() error { return r.cutOver(ctx, force) })
 }
 
 // A replicator sends the records of the source to the new cluster.
@@ -81,8 +81,8 @@ func newReplicator(o Options) *replicator {
 	return r
 }
 
-// connected calls do with both clusters connected.
-func (r *replicator) connected(ctx context.Context, do func() error) error {
+// withConnections calls do with both clusters connected.
+func (r *replicator) withConnections(ctx context.Context, do func() error) error {
 	return source.Connect(ctx, &r.from, &r.to, func(source, dest *clientv3.Client) error {
 		r.source = source
 		r.cluster = dest

@@ -78,13 +78,13 @@ etcd_debugging_mvcc_watch_stream_total 3
 	}
 }
 
-// lagging is a member whose HashKV fails with ErrGRPCFutureRev for the given number of calls.
-type lagging struct {
+// laggingMember is a member whose HashKV fails with ErrGRPCFutureRev for the given number of calls.
+type laggingMember struct {
 	pb.MaintenanceClient
 	calls int
 }
 
-func (l *lagging) HashKV(_ context.Context, r *pb.HashKVRequest, _ ...grpc.CallOption) (*pb.HashKVResponse, error) {
+func (l *laggingMember) HashKV(_ context.Context, r *pb.HashKVRequest, _ ...grpc.CallOption) (*pb.HashKVResponse, error) {
 	if l.calls--; l.calls >= 0 {
 		return nil, rpctypes.ErrGRPCFutureRev
 	}
@@ -94,10 +94,10 @@ func (l *lagging) HashKV(_ context.Context, r *pb.HashKVRequest, _ ...grpc.CallO
 // The member that computes the hash may lag behind the one that reported the revision.
 func TestHashAt_laggingMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if hash, err := hashAt(t.Context(), &lagging{calls: 3}, 7); err != nil || hash.GetHashRevision() != 7 {
+		if hash, err := hashAt(t.Context(), &laggingMember{calls: 3}, 7); err != nil || hash.GetHashRevision() != 7 {
 			t.Errorf("a member that catches up: %v, %v", hash, err)
 		}
-		if _, err := hashAt(t.Context(), &lagging{calls: math.MaxInt}, 7); err == nil || !strings.Contains(err.Error(), "revision 7 was not applied") {
+		if _, err := hashAt(t.Context(), &laggingMember{calls: math.MaxInt}, 7); err == nil || !strings.Contains(err.Error(), "revision 7 was not applied") {
 			t.Errorf("a member that stays behind: %v", err)
 		}
 	})

@@ -150,8 +150,8 @@ func (r *replicator) rejectSameCluster(ctx context.Context, st *conclavepb.Follo
 		&r.from, &r.to)
 }
 
-// newest returns the source's current revision and cluster ID.
-func (r *replicator) newest(ctx context.Context) (revision int64, id uint64, err error) {
+// sourceRevision returns the source's current revision and cluster ID.
+func (r *replicator) sourceRevision(ctx context.Context) (revision int64, id uint64, err error) {
 	ctx, cancel := r.withTimeout(ctx)
 	defer cancel()
 	resp, err := r.source.Get(ctx, "\x00", clientv3.WithFromKey(), clientv3.WithLimit(1), clientv3.WithKeysOnly())

@@ -28,8 +28,8 @@ const (
 	compareAttempts  = 5       // comparisons that compactions may interrupt before a cutover fails
 )
 
-// diverged returns the error for a source whose history no longer matches the copy.
-func (r *replicator) diverged(format string, args ...any) error {
+// divergedError returns the error for a source whose history no longer matches the copy.
+func (r *replicator) divergedError(format string, args ...any) error {
 	return problem.New("source-diverged", "the source %s was restored, replaced or rolled back: %s", &r.from, fmt.Sprintf(format, args...)).With(
 		problem.Do("point clients back to the source, and follow it with a new, empty cluster"),
 		problem.Do("keep the data of %s: it may have writes that the source has lost. To read them", &r.to).
@@ -53,11 +53,11 @@ func (r *replicator) checkSource(ctx context.Context, st *conclavepb.FollowStatu
 		return 0, fmt.Errorf("%s (%v) is not the original source, which was at %s (%v): specify that source, or a new cluster with --endpoints",
 			&r.from, current, st.GetState().GetName(), recorded)
 	case recorded.ReplacedBy(current):
-		return 0, r.diverged("it is %v, and the copy was taken from %v", current, recorded)
+		return 0, r.divergedError("it is %v, and the copy was taken from %v", current, recorded)
 	case r.id.ClusterID != 0 && r.id.ReplacedBy(current): // a cluster below level 5 records no incarnation
-		return 0, r.diverged("it is %v, and the copy was taken from %v", current, r.id)
+		return 0, r.divergedError("it is %v, and the copy was taken from %v", current, r.id)
 	case newest < st.GetRevision() && st.GetState().GetPhase() != conclavepb.FollowPhase_FOLLOW_PHASE_ENDED:
-		return 0, r.diverged("it is at revision %d, and revision %d was already copied", newest, st.GetRevision())
+		return 0, r.divergedError("it is at revision %d, and revision %d was already copied", newest, st.GetRevision())
 	}
 
 	r.id = current
@@ -102,7 +102,7 @@ func (r *replicator) compareHashes(ctx context.Context, revision int64) (compare
 	case max(dst.GetCompactRevision(), 0) != max(src.GetCompactRevision(), 0): // -1 and 0 both mean none
 		return false, nil
 	case dst.GetHash() != src.GetHash():
-		return true, r.diverged("at revision %d its HashKV is %d, and that of the copy is %d", revision, src.GetHash(), dst.GetHash())
+		return true, r.divergedError("at revision %d its HashKV is %d, and that of the copy is %d", revision, src.GetHash(), dst.GetHash())
 	}
 	return true, nil
 }
@@ -160,7 +160,7 @@ func (r *replicator) compareKeys(ctx context.Context, revision int64) error {
 		}
 
 		if src.More || !slices.EqualFunc(dst.Kvs, src.Kvs, func(a, b *mvccpb.KeyValue) bool { return proto.Equal(a, b) }) {
-			return r.diverged("at revision %d its keys differ from those of the copy", revision)
+			return r.divergedError("at revision %d its keys differ from those of the copy", revision)
 		}
 		if !dst.More {
 			return nil
@@ -198,7 +198,7 @@ func (r *replicator) verifySnapshot(ctx context.Context, snapshot *offline.Sourc
 	} else if st.GetRevision() != revision {
 		return errStateChanged
 	}
-	return r.diverged("%d of its keys from before revision %d differ from those of the copy", len(unmatched), revision+1)
+	return r.divergedError("%d of its keys from before revision %d differ from those of the copy", len(unmatched), revision+1)
 }
 
 // keysAsOf returns the keys that existed at a revision, as far as a snapshot still has their

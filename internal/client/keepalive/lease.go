@@ -54,7 +54,7 @@ func (l *Lease) Lost() <-chan struct{} { return l.Session.Done() }
 
 // IsLost reports whether Lost is closed.
 func (l *Lease) IsLost() bool {
-	return wait.Passed(l.Lost())
+	return wait.IsClosed(l.Lost())
 }
 
 // Release revokes the lease, which deletes its keys. It returns rpctypes.ErrLeaseNotFound if the

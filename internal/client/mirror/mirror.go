@@ -97,7 +97,7 @@ type mirror struct {
 	id        client.Identity // of the source; zero before the first connection
 	previous  *state          // of the previous run; nil if there is none, and after the first copy
 	stateFile string
-	saved     time.Time
+	savedAt   time.Time
 
 	// The progress of the full copy that precedes watching. It is repeated after a compaction.
 	copied   bool
@@ -191,7 +191,7 @@ func (m *mirror) copyAll(ctx context.Context) error {
 
 		var b batch
 		for _, kv := range page.Kvs {
-			m.expect(kv.Key)
+			m.markPending(kv.Key)
 			if kv.ModRevision >= m.next { // older versions are already at the destination
 				if err := m.add(ctx, &b, clientv3.OpPut(m.destKey(kv.Key), string(kv.Value)), maxBatchBytes); err != nil {
 					return err
@@ -236,7 +236,7 @@ func (m *mirror) loadDestKeys(ctx context.Context) error {
 			return fmt.Errorf("destination: %w", err)
 		}
 		for _, kv := range page.Kvs {
-			m.expect([]byte(m.prefix + string(kv.Key[len(m.destPrefix):])))
+			m.markPending([]byte(m.prefix + string(kv.Key[len(m.destPrefix):])))
 			from = string(kv.Key) + "\x00"
 		}
 		more = page.More
@@ -289,7 +289,7 @@ func (m *mirror) watch(ctx context.Context, w *source.Watch) error {
 			events = events[n:]
 		}
 
-		if time.Since(m.saved) < saveInterval {
+		if time.Since(m.savedAt) < saveInterval {
 			return nil
 		}
 		return m.saveState()
@@ -302,7 +302,7 @@ func (m *mirror) applyRevision(ctx context.Context, events []*clientv3.Event) er
 		op := clientv3.OpDelete(m.destKey(ev.Kv.Key))
 		if ev.Type == clientv3.EventTypePut {
 			op = clientv3.OpPut(m.destKey(ev.Kv.Key), string(ev.Kv.Value))
-			m.expect(ev.Kv.Key)
+			m.markPending(ev.Kv.Key)
 		}
 		if err := m.add(ctx, &b, op, 0); err != nil {
 			return err

@@ -19,15 +19,15 @@ import (
 // lateKV is a cluster whose first transaction times out, and can be applied later.
 type lateKV struct {
 	pb.KVClient
-	rev    int64
-	keys   map[string]*pb.PutRequest
-	mods   map[string]int64 // the mod revision of each key
-	missed *pb.TxnRequest   // the transaction that timed out
+	rev      int64
+	keys     map[string]*pb.PutRequest
+	mods     map[string]int64 // the mod revision of each key
+	timedOut *pb.TxnRequest   // the transaction that timed out
 }
 
 func (kv *lateKV) Txn(_ context.Context, r *pb.TxnRequest, _ ...grpc.CallOption) (*pb.TxnResponse, error) {
-	if kv.missed == nil {
-		kv.missed = r
+	if kv.timedOut == nil {
+		kv.timedOut = r
 		return nil, status.Error(codes.DeadlineExceeded, "too late")
 	}
 	return kv.apply(r), nil
@@ -69,14 +69,14 @@ func TestMirror_lateWrite(t *testing.T) {
 		}
 	}
 
-	if kv.apply(kv.missed).Succeeded || string(kv.keys["k"].Value) != "new" {
+	if kv.apply(kv.timedOut).Succeeded || string(kv.keys["k"].Value) != "new" {
 		t.Errorf("the late write was applied: %s", kv.keys["k"].Value)
 	}
 }
 
 // A destination whose revision decreases has lost writes, so resuming would leave it incomplete.
 func TestMirror_rewoundDestination(t *testing.T) {
-	kv := &lateKV{rev: 7, keys: map[string]*pb.PutRequest{}, mods: map[string]int64{}, missed: &pb.TxnRequest{}}
+	kv := &lateKV{rev: 7, keys: map[string]*pb.PutRequest{}, mods: map[string]int64{}, timedOut: &pb.TxnRequest{}}
 	m := &mirror{dest: &clientv3.Client{KV: clientv3.NewKVFromKVClient(kv, nil)}, destRev: 20}
 	if err := m.write(t.Context(), &batch{ops: []clientv3.Op{clientv3.OpPut("k", "v")}}); !errors.As(err, new(fatalError)) {
 		t.Errorf("got %v, want a fatal error", err)

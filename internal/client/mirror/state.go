@@ -31,9 +31,9 @@ func hashOfKey(kv *mvccpb.KeyValue) uint64 {
 	return h.Sum64()
 }
 
-// expect records a key that may be at the destination, so that a later copy deletes it if the source
+// markPending records a key that may be at the destination, so that a later copy deletes it if the source
 // no longer has it.
-func (m *mirror) expect(key []byte) {
+func (m *mirror) markPending(key []byte) {
 	if _, known := m.known[string(key)]; !known {
 		m.known[string(key)] = keyRecord{}
 	}
@@ -94,7 +94,7 @@ func (m *mirror) saveState() error {
 	if m.stateFile == "" || !m.copied {
 		return nil
 	}
-	m.saved = time.Now()
+	m.savedAt = time.Now()
 	return m.writeState(state{Source: m.id, Prefix: []byte(m.prefix), Revision: m.next - 1, Digest: m.digest})
 }
 

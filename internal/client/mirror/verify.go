@@ -21,8 +21,8 @@ type fatalError struct{ error }
 
 func (e fatalError) Unwrap() error { return e.error }
 
-// diverged returns the error for a source whose history no longer matches the mirror.
-func (m *mirror) diverged(format string, args ...any) error {
+// divergedError returns the error for a source whose history no longer matches the mirror.
+func (m *mirror) divergedError(format string, args ...any) error {
 	remedy := "run the command again without --rev"
 	if m.stateFile != "" {
 		remedy = "delete " + m.stateFile + " and " + remedy
@@ -56,9 +56,9 @@ func (m *mirror) verify(ctx context.Context) error {
 	}
 	switch {
 	case recorded.ClusterID != 0 && recorded.ReplacedBy(current):
-		return m.diverged("it is %v, and the keys were copied from %v", current, recorded)
+		return m.divergedError("it is %v, and the keys were copied from %v", current, recorded)
 	case newest < mirrored:
-		return m.diverged("it is at revision %d, and the mirror is at revision %d", newest, mirrored)
+		return m.divergedError("it is at revision %d, and the mirror is at revision %d", newest, mirrored)
 	}
 
 	if err := m.verifyKeys(ctx); err != nil {
@@ -127,7 +127,7 @@ func (m *mirror) verifyKeys(ctx context.Context) error {
 			inPartialCopy := !m.copied && kv.ModRevision <= m.copyRev && string(kv.Key) < m.cursor
 			mirrored := kv.ModRevision < m.next || inPartialCopy
 			if mirrored && m.known[string(kv.Key)].hash != hashOfKey(kv) {
-				return m.diverged("its key %q of revision %d is not the one that was mirrored", kv.Key, kv.ModRevision)
+				return m.divergedError("its key %q of revision %d is not the one that was mirrored", kv.Key, kv.ModRevision)
 			}
 		}
 		return nil
@@ -143,7 +143,7 @@ func (m *mirror) verifyDigest(ctx context.Context, revision int64, want uint64) 
 		return nil
 	})
 	if err == nil && digest != want {
-		return m.diverged("its keys at revision %d are not those that were mirrored", revision)
+		return m.divergedError("its keys at revision %d are not those that were mirrored", revision)
 	}
 	return err
 }
@@ -168,7 +168,7 @@ func (m *mirror) verifyResume(ctx context.Context) error {
 				newestMissing = max(newestMissing, kv.ModRevision)
 				missing++
 			case !bytes.Equal(value, kv.Value):
-				return m.diverged("its key %q is older than --rev %d and has a different value at the destination, unless it was changed there", kv.Key, m.next)
+				return m.divergedError("its key %q is older than --rev %d and has a different value at the destination, unless it was changed there", kv.Key, m.next)
 			default:
 				oldestFound = min(oldestFound, kv.ModRevision)
 			}
@@ -180,7 +180,7 @@ func (m *mirror) verifyResume(ctx context.Context) error {
 	case err != nil:
 		return err
 	case newestMissing >= oldestFound:
-		return m.diverged("its revision %d is older than --rev %d and was never mirrored, unless keys were deleted at the destination", newestMissing, m.next)
+		return m.divergedError("its revision %d is older than --rev %d and was never mirrored, unless keys were deleted at the destination", newestMissing, m.next)
 	case missing > 0:
 		fmt.Fprintf(m.stderr, "Warning: %d source keys are older than --rev %d and missing at the destination; omit --rev to copy them\n", missing, m.next)
 	}

@@ -115,7 +115,7 @@ func (b *Backups) InCluster(ctx context.Context, target segment.Target) (bool, e
 // Branched reports whether the backups that were read have ancestors, so that a revision may not identify a state.
 func (b *Backups) Branched() bool { return b.tree != nil && len(b.tree.Lineage(b.head)) > 1 }
 
-const nameAnother = "to read another incarnation, append the name of one of its backups to the location (see conclave snapshot list)"
+const otherIncarnationHint = "to read another incarnation, append the name of one of its backups to the location (see conclave snapshot list)"
 
 // locate returns the branch that was current at a target.
 func (b *Backups) locate(ctx context.Context, target segment.Target) (*branch.Branch, error) {
@@ -123,15 +123,15 @@ func (b *Backups) locate(ctx context.Context, target segment.Target) (*branch.Br
 		return nil, err
 	}
 	if b.head == nil {
-		return nil, fmt.Errorf("%s has no backup of incarnation %s; %s", b.Store.Name, b.Cluster, nameAnother)
+		return nil, fmt.Errorf("%s has no backup of incarnation %s; %s", b.Store.Name, b.Cluster, otherIncarnationHint)
 	}
 	return b.tree.Locate(b.head, target), nil
 }
 
-// within adds the branch and the store to an error, which may be nil.
-func (b *Backups) within(o *branch.Branch, err error) error {
+// wrapError adds the branch and the store to an error, which may be nil.
+func (b *Backups) wrapError(o *branch.Branch, err error) error {
 	if errors.Is(err, segment.ErrOutside) && len(b.tree.Branches) > 1 {
-		err = fmt.Errorf("%w; %s", err, nameAnother)
+		err = fmt.Errorf("%w; %s", err, otherIncarnationHint)
 	}
 	if err != nil {
 		err = fmt.Errorf("incarnation %s in %s: %w", o.ID, b.Store.Name, err)
@@ -173,7 +173,7 @@ func (b *Backups) At(ctx context.Context, target segment.Target) (*State, error)
 		return nil, err
 	}
 	s, err := b.at(ctx, o, target)
-	return s, b.within(o, err)
+	return s, b.wrapError(o, err)
 }
 
 func (b *Backups) at(ctx context.Context, o *branch.Branch, target segment.Target) (*State, error) {

@@ -54,7 +54,7 @@ func (b *Backups) History(ctx context.Context, keys Keys, after, upTo segment.Ta
 	// The lineage is ordered newest first. Replay the ancestors here, oldest first, and the last branch below.
 	for i := slices.Index(lineage, first); i > 0; i-- {
 		parent, child := lineage[i], lineage[i-1]
-		err := b.within(parent, r.branch(ctx, parent, segment.Target{Time: child.At})) // it may have kept running
+		err := b.wrapError(parent, r.branch(ctx, parent, segment.Target{Time: child.At})) // it may have kept running
 		if errors.Is(err, errGap) && after == Beginning {
 			b.Notef("Warning: %v", err)
 		} else if err != nil {
@@ -74,7 +74,7 @@ func (b *Backups) History(ctx context.Context, keys Keys, after, upTo segment.Ta
 	if err = r.branch(ctx, lineage[0], upTo); err == nil && !r.started {
 		err = ErrNoChanges
 	}
-	return fork, b.within(lineage[0], err)
+	return fork, b.wrapError(lineage[0], err)
 }
 
 // boundary describes the start of a branch.

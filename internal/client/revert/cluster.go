@@ -34,8 +34,8 @@ type Cluster struct {
 	Timeout time.Duration // of one request
 }
 
-// attempts is how often a request is sent while the cluster is unavailable or throttles the caller.
-const attempts = 8
+// maxAttempts is how often a request is sent while the cluster is unavailable or throttles the caller.
+const maxAttempts = 8
 
 // retry repeats a request that is safe to repeat.
 func (c *Cluster) retry(ctx context.Context, request func(context.Context) error) error {
@@ -45,7 +45,7 @@ func (c *Cluster) retry(ctx context.Context, request func(context.Context) error
 		err := request(attemptCtx)
 		cancel()
 		transient := client.IsUnavailable(err) || errors.Is(err, rpctypes.ErrTooManyRequests)
-		if !transient || attempt == attempts || !wait.For(ctx, backoff.Next()) {
+		if !transient || attempt == maxAttempts || !wait.For(ctx, backoff.Next()) {
 			return err
 		}
 	}

@@ -24,9 +24,9 @@ func (e *CompactedError) Error() string {
 
 func (e *CompactedError) Unwrap() error { return rpctypes.ErrCompacted }
 
-// progressEvery is the interval of progress requests. A member ignores them while it has not
+// progressInterval is the interval of progress requests. A member ignores them while it has not
 // reached the start of the watch.
-const progressEvery = 200 * time.Millisecond
+const progressInterval = 200 * time.Millisecond
 
 // History calls each with the events of the revisions from first to last, in order and with their
 // previous values, unless those are compacted. Error: *CompactedError.
@@ -77,7 +77,7 @@ func (c *Cluster) replay(ctx context.Context, keys Keys, first, last int64, prev
 		err := stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{
 			Key: []byte(keys.Key), RangeEnd: []byte(keys.End), StartRevision: first, PrevKv: prevKV, Fragment: true,
 		}}})
-		for more := true; more && err == nil; more = wait.For(ctx, progressEvery) { // Recv reports a broken stream
+		for more := true; more && err == nil; more = wait.For(ctx, progressInterval) { // Recv reports a broken stream
 			err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}})
 		}
 	})

@@ -186,7 +186,7 @@ func (p *Plan) fill(ctx context.Context) error {
 		if current.err != nil {
 			return current.err
 		}
-		if err := p.consider(ctx, out, c, currentKV); err != nil {
+		if err := p.planChange(ctx, out, c, currentKV); err != nil {
 			return err
 		}
 	}
@@ -197,8 +197,8 @@ func (p *Plan) fill(ctx context.Context) error {
 	return nil
 }
 
-// consider plans, skips or ignores the change of one key. current is its record at the current revision.
-func (p *Plan) consider(ctx context.Context, out *bufio.Writer, c Change, current *mvccpb.KeyValue) error {
+// planChange plans, skips or ignores the change of one key. current is its record at the current revision.
+func (p *Plan) planChange(ctx context.Context, out *bufio.Writer, c Change, current *mvccpb.KeyValue) error {
 	if same(c.Before, c.After) {
 		return nil
 	}

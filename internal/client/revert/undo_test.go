@@ -28,7 +28,7 @@ var manyKeys = flag.Int("keys", 1000, "number of keys that TestRevert_resumes re
 type fixture struct {
 	*Cluster
 	t       *testing.T
-	around  func(send func() error) error
+	txnHook func(send func() error) error
 	skipped map[string]Reason
 }
 
@@ -37,8 +37,8 @@ func start(t *testing.T, configure func(int, *daemon.Config)) *fixture {
 	f := &fixture{t: t, skipped: map[string]Reason{}}
 	hook := func(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		send := func() error { return invoke(ctx, method, req, reply, cc, opts...) }
-		if f.around != nil && method == pb.KV_Txn_FullMethodName {
-			return f.around(send)
+		if f.txnHook != nil && method == pb.KV_Txn_FullMethodName {
+			return f.txnHook(send)
 		}
 		return send()
 	}
@@ -70,10 +70,10 @@ func (f *fixture) set(changes string, opts ...clientv3.OpOption) int64 {
 		}
 		f.check(err)
 	}
-	return f.now()
+	return f.revision()
 }
 
-func (f *fixture) now() int64 {
+func (f *fixture) revision() int64 {
 	rev, err := f.Revision(f.t.Context(), Keys{Key: "any"})
 	f.check(err)
 	return rev
@@ -116,7 +116,7 @@ func (f *fixture) plan(prefix string, target, preview int64, leases LeasePolicy)
 	f.t.Helper()
 	keys := Prefix(prefix)
 	p, err := f.Plan(f.t.Context(), Options{
-		Keys: keys, Target: f.Scan(f.t.Context(), keys, target), Preview: preview, Current: f.now(), Leases: leases,
+		Keys: keys, Target: f.Scan(f.t.Context(), keys, target), Preview: preview, Current: f.revision(), Leases: leases,
 		Report: func(c Change) error {
 			if c.Skipped != "" {
 				f.skipped[string(c.Key)] = c.Skipped
@@ -142,8 +142,8 @@ func TestRevert_isOneRevisionAndCanBeUndone(t *testing.T) {
 		target := f.set("p/deleted=1 p/changed=1 p/empty= p/rewritten=1 q=1")
 		preview := f.set("p/deleted p/changed=2 p/empty p/created=2 p/rewritten=1 q=2")
 		p := f.plan("p/", target, preview, SkipLeased)
-		if p.Created != 2 || p.Changed != 1 || p.Deleted != 1 || f.now() != preview {
-			t.Errorf("planned %+v, and the revision went from %d to %d", p.Counts, preview, f.now())
+		if p.Created != 2 || p.Changed != 1 || p.Deleted != 1 || f.revision() != preview {
+			t.Errorf("planned %+v, and the revision went from %d to %d", p.Counts, preview, f.revision())
 		}
 
 		_, err := f.Client.Compact(t.Context(), preview) // the plan does not need the target any more
@@ -153,11 +153,11 @@ func TestRevert_isOneRevisionAndCanBeUndone(t *testing.T) {
 		}
 		f.expect("", "p/changed=1 p/deleted=1 p/empty= p/rewritten=1 q=2")
 
-		f.apply(f.plan("p/", preview, f.now(), SkipLeased))
+		f.apply(f.plan("p/", preview, f.revision(), SkipLeased))
 		f.expect("", "p/changed=2 p/created=2 p/rewritten=1 q=2")
 
 		// An unreadable target is an error, and is not treated as empty.
-		_, err = f.Plan(t.Context(), Options{Keys: Prefix(""), Target: f.Scan(t.Context(), Prefix(""), target), Preview: f.now(), Report: func(Change) error { return nil }})
+		_, err = f.Plan(t.Context(), Options{Keys: Prefix(""), Target: f.Scan(t.Context(), Prefix(""), target), Preview: f.revision(), Report: func(Change) error { return nil }})
 		if !errors.Is(err, rpctypes.ErrCompacted) {
 			t.Errorf("a plan for a compacted revision: %v", err)
 		}
@@ -231,7 +231,7 @@ func (f *fixture) fill(n, perTxn int, value string) int64 {
 		_, err := f.Client.Txn(f.t.Context()).Then(ops...).Commit()
 		f.check(err)
 	}
-	return f.now()
+	return f.revision()
 }
 
 func TestRevert_resumes(t *testing.T) {
@@ -243,7 +243,7 @@ func TestRevert_resumes(t *testing.T) {
 
 		began := time.Now()
 		sent := 0
-		f.around = func(send func() error) error {
+		f.txnHook = func(send func() error) error {
 			switch sent++; sent {
 			case 2: // applied, but the response is lost
 				return errors.Join(send(), context.DeadlineExceeded)
@@ -263,8 +263,8 @@ func TestRevert_resumes(t *testing.T) {
 		}
 		t.Logf("%d keys in %v", n, time.Since(began))
 
-		if p := f.plan("k/", target, f.now(), SkipLeased); p.Writes() != 0 || f.now()-preview != (n+StepKeys-1)/StepKeys {
-			t.Errorf("%+v is left after %d revisions", p.Counts, f.now()-preview)
+		if p := f.plan("k/", target, f.revision(), SkipLeased); p.Writes() != 0 || f.revision()-preview != (n+StepKeys-1)/StepKeys {
+			t.Errorf("%+v is left after %d revisions", p.Counts, f.revision()-preview)
 		}
 	})
 }
@@ -283,7 +283,7 @@ func TestApply_knowsWhatToUndo(t *testing.T) {
 			{[]error{rpctypes.ErrGRPCPermissionDenied}, false},
 			{[]error{context.DeadlineExceeded, rpctypes.ErrGRPCPermissionDenied}, true},
 		} {
-			f.around = func(func() error) (err error) {
+			f.txnHook = func(func() error) (err error) {
 				err, c.errs = c.errs[0], c.errs[1:]
 				return err
 			}
@@ -292,14 +292,14 @@ func TestApply_knowsWhatToUndo(t *testing.T) {
 			}
 		}
 
-		f.around = nil
+		f.txnHook = nil
 		concurrentRev := f.set("b=3")
 		if r := f.apply(p); r.Base != concurrentRev || r.Uncertain {
 			t.Errorf("result %+v, want the base %d", r, concurrentRev)
 		}
 
 		f.set("a=4 b=2")
-		preview = f.now()
+		preview = f.revision()
 		f.set("a=1") // as if an earlier attempt had written it
 		if r := f.apply(f.plan("", target, preview, SkipLeased)); r.Base != preview {
 			t.Errorf("resumed with the result %+v, want the base %d", r, preview)

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// escaped begins a file name whose rest is percent-encoded. No URL-encoded name begins with it.
-	escaped = "%%"
-	// staging is the subdirectory that exists while an export runs. No key has this file name.
-	staging = escaped + "%incomplete-export"
+	// escapePrefix begins a file name whose rest is percent-encoded. No URL-encoded name begins with it.
+	escapePrefix = "%%"
+	// stagingDir is the subdirectory that exists while an export runs. No key has this file name.
+	stagingDir = escapePrefix + "%incomplete-export"
 )
 
 // gitFiles are not keys. An import skips them, and an export escapes keys with their names.
@@ -27,11 +27,11 @@ var gitFiles = []string{".git", ".gitattributes", ".gitignore", ".gitkeep", ".gi
 // fileName returns the name for one segment of a key. taken means that a directory has the same segment.
 func fileName(segment string, taken bool) string {
 	if taken {
-		return escaped + url.PathEscape(segment) + "%"
+		return escapePrefix + url.PathEscape(segment) + "%"
 	}
 	reserved := segment == "" || segment == "." || slices.Contains(gitFiles, strings.ToLower(segment)) || strings.HasPrefix(segment, "..")
-	if reserved || strings.HasPrefix(segment, escaped) || !term.IsPrintable(segment) {
-		return escaped + url.PathEscape(segment)
+	if reserved || strings.HasPrefix(segment, escapePrefix) || !term.IsPrintable(segment) {
+		return escapePrefix + url.PathEscape(segment)
 	}
 	return segment
 }
@@ -47,7 +47,7 @@ func (s *Set) writeDir(dir string) error {
 		return fmt.Errorf("the directory is not empty (it contains %q); choose a new one, so that no old files are mixed with the keys", entries[i].Name())
 	}
 
-	stage := filepath.Join(dir, staging)
+	stage := filepath.Join(dir, stagingDir)
 	if err == nil {
 		err = os.Mkdir(stage, 0o700)
 	}
@@ -126,9 +126,9 @@ func (s *Set) walk(root, dir, parent string, linked bool) error {
 			continue
 		}
 
-		if encoded, ok := strings.CutPrefix(name, escaped); ok {
+		if encoded, ok := strings.CutPrefix(name, escapePrefix); ok {
 			if name, err = url.PathUnescape(strings.TrimSuffix(encoded, "%")); err != nil {
-				return fmt.Errorf("%q is left from an interrupted export, or is not percent-encoded after %s", path, escaped)
+				return fmt.Errorf("%q is left from an interrupted export, or is not percent-encoded after %s", path, escapePrefix)
 			}
 		}
 

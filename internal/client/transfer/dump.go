@@ -58,11 +58,11 @@ func (d *etcdDump) add(item []byte) error {
 	if lease == "0" {
 		return d.keys.add(key, string(e.Value))
 	}
-	return d.keys.addLeased(key, string(e.Value), spellsID(lease, leaseInKey(key)))
+	return d.keys.addLeased(key, string(e.Value), matchesID(lease, leaseInKey(key)))
 }
 
-// spellsID reports whether a JSON number equals id, either exactly or after a program such as jq has rounded it to float64.
-func spellsID(number string, id int64) bool {
+// matchesID reports whether a JSON number equals id, either exactly or after a program such as jq has rounded it to float64.
+func matchesID(number string, id int64) bool {
 	spellings := []string{strconv.FormatInt(id, 10), strconv.FormatFloat(float64(id), 'f', -1, 64), strconv.FormatFloat(float64(id), 'e', -1, 64)}
 	return slices.Contains(spellings, strings.TrimSuffix(number, ".0"))
 }

@@ -34,7 +34,7 @@ func (s *Set) decodeEnv(in io.Reader) error {
 		}
 
 		name, value := match[1], match[2]
-		switch odd, pasted := textfile.OddEdge(value); {
+		switch odd, pasted := textfile.TypographicEdge(value); {
 		case pasted:
 			return fmt.Errorf("line %d: %s", line, textfile.Advice(odd))
 		case strings.HasPrefix(value, "'"):

@@ -99,7 +99,7 @@ func (s *Set) readFile(l Location, in io.Reader) error {
 
 	head = bytes.Clone(head)
 	if err := formats[l.Format].decode(s, buffered); err != nil {
-		return textfile.Naming(err, head, formats[l.Format].kinds...)
+		return textfile.AnnotateKind(err, head, formats[l.Format].kinds...)
 	}
 	return nil
 }

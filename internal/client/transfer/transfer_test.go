@@ -37,9 +37,9 @@ func parse(format, text string) (values, error) {
 	return s.Values, err
 }
 
-// pieces are strings with a special meaning in a path, a shell or one of the formats.
-var pieces = []string{
-	"a", "A", "b", "/", "/", "/", ".", "..", ".git", ".GIT", ".gitkeep", "..data", "%", "%%", "%2F", staging, base64Mark, "no", "1.10", "null", "~", "<<",
+// specialStrings are strings with a special meaning in a path, a shell or one of the formats.
+var specialStrings = []string{
+	"a", "A", "b", "/", "/", "/", ".", "..", ".git", ".GIT", ".gitkeep", "..data", "%", "%%", "%2F", stagingDir, base64Mark, "no", "1.10", "null", "~", "<<",
 	" ", "\t", "\n", "\n", "\r", "\x00", "\x1b", "\x7f", "\xff", "\u0085", "\u00a0", "\u2028", "\ufeff", "\ufffd", "é", "e\u0301", "“", "😀",
 	"'", `"`, `\`, `\n`, "$", "${a}", "`", "#", " #", ": ", "=", "- ", "---", "...", "|", "!", "&", "*", "{", "[", ";",
 }
@@ -47,7 +47,7 @@ var pieces = []string{
 // randomText joins up to five pieces, and occasionally inserts an arbitrary byte.
 func randomText(r *rand.Rand) (text string) {
 	for range r.IntN(6) {
-		if text += pieces[r.IntN(len(pieces))]; r.IntN(20) == 0 {
+		if text += specialStrings[r.IntN(len(specialStrings))]; r.IntN(20) == 0 {
 			text += string([]byte{byte(r.Uint32())})
 		}
 	}

@@ -247,7 +247,7 @@ func (w *yamlWalker) writeObject(out *strings.Builder, n *yaml.Node, depth int) 
 
 // scalar returns text as it is written. Its errors do not contain the text, which may be secret.
 func scalar(n *yaml.Node) (text string, err error) {
-	switch odd, pasted := textfile.OddEdge(n.Value); {
+	switch odd, pasted := textfile.TypographicEdge(n.Value); {
 	case n.Kind != yaml.ScalarNode:
 		err = errors.New("a list or a map cannot be the name of a key")
 	case n.Tag == binaryTag:

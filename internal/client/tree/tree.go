@@ -14,8 +14,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/client/revert"
 )
 
-// attempts bounds how often compactions may restart a measurement.
-const attempts = 8
+// maxAttempts bounds how often compactions may restart a measurement.
+const maxAttempts = 8
 
 // Options say what to measure.
 type Options struct {
@@ -61,7 +61,7 @@ func Measure(ctx context.Context, c *revert.Cluster, opts Options) (*Tree, error
 		} else {
 			oldest = 1 // only a watch from there always reports the compacted revision
 		}
-		if !errors.Is(err, rpctypes.ErrCompacted) || n == attempts {
+		if !errors.Is(err, rpctypes.ErrCompacted) || n == maxAttempts {
 			return t, err
 		}
 	}

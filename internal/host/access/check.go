@@ -24,30 +24,30 @@ const (
 	search fs.FileMode = 1
 )
 
-// A need is a file or directory that a start opens. The start creates a missing one that it writes to.
-type need struct {
+// A requirement is a file or directory that a start opens. The start creates a missing one that it writes to.
+type requirement struct {
 	flag, path string
-	wanted     fs.FileMode
+	perm       fs.FileMode
 	tree       string // the member's own directory that contains it, or ""
 }
 
 // Check returns a problem.Problem for the first file that the user could not open at a start with these settings.
 // If that depends on groups that only the service may have, the error is a warning of package health.
 func (u User) Check(c config.Config) error {
-	return u.check(slices.Concat(dataNeeds(c), logNeeds(c), credentialNeeds(c)))
+	return u.check(slices.Concat(dataRequirements(c), logRequirements(c), credentialRequirements(c)))
 }
 
 // CheckConfigFile is Check for the configuration file, if there is one. A file outside /etc gets only a warning,
 // because it may be root's draft.
 func (u User) CheckConfigFile(path string) error {
-	err := u.check([]need{{flag: "config-file", path: path, wanted: read}})
+	err := u.check([]requirement{{flag: "config-file", path: path, perm: read}})
 	if err != nil && !within("/etc", path) {
 		return health.FileMayBeDenied.From(err)
 	}
 	return err
 }
 
-func (u User) check(needs []need) error {
+func (u User) check(needs []requirement) error {
 	if u.uid == 0 {
 		return nil
 	}
@@ -59,59 +59,59 @@ func (u User) check(needs []need) error {
 
 	var warning error
 	for _, n := range needs {
-		if n.path == "" || u.getsFromUnit(service, n.path) {
+		if n.path == "" || u.grantedByUnit(service, n.path) {
 			continue
 		}
 
 		path := filepath.Clean(n.path)
-		if at, info := withUnitGroups.obstacle(path, n.wanted); info != nil {
+		if at, info := withUnitGroups.blockingPath(path, n.perm); info != nil {
 			return u.denial(n, at, info)
 		}
-		if at, info := u.obstacle(path, n.wanted); info != nil && warning == nil {
+		if at, info := u.blockingPath(path, n.perm); info != nil && warning == nil {
 			warning = health.FileMayBeDenied.From(u.denial(n, at, info))
 		}
 	}
 	return warning
 }
 
-// dataNeeds omits the files that a start does not open, such as an operator's copy of the database.
-func dataNeeds(c config.Config) []need {
+// dataRequirements omits the files that a start does not open, such as an operator's copy of the database.
+func dataRequirements(c config.Config) []requirement {
 	dir := datadir.At(c.DataDir, c.WalDir)
-	data := need{flag: "data-dir", tree: dir.Path}
+	data := requirement{flag: "data-dir", tree: dir.Path}
 	log := data
 	if c.WalDir != "" {
-		log = need{flag: "wal-dir", tree: dir.WAL}
+		log = requirement{flag: "wal-dir", tree: dir.WAL}
 	}
 
 	member := filepath.Join(dir.Path, "member")
 	return slices.Concat(
-		data.of(read|write|search, dir.Path, member, filepath.Dir(dir.StatePath()), dir.PKIPath()),
-		data.of(read|write, durable.LockPath(dir.Path), dir.StatePath()),
-		data.of(read, filesIn(member, ".json")...),
-		data.of(read, filesIn(dir.PKIPath(), ".pb", ".pem")...),
-		log.of(read|write|search, dir.WAL),
-		log.of(read|write, filesIn(dir.WAL, ".wal")...),
+		data.forPaths(read|write|search, dir.Path, member, filepath.Dir(dir.StatePath()), dir.PKIPath()),
+		data.forPaths(read|write, durable.LockPath(dir.Path), dir.StatePath()),
+		data.forPaths(read, filesIn(member, ".json")...),
+		data.forPaths(read, filesIn(dir.PKIPath(), ".pb", ".pem")...),
+		log.forPaths(read|write|search, dir.WAL),
+		log.forPaths(read|write, filesIn(dir.WAL, ".wal")...),
 	)
 }
 
-func logNeeds(c config.Config) (needs []need) {
+func logRequirements(c config.Config) (needs []requirement) {
 	if config.Audited(c) && audit.IsFile(c.AuditLog) {
-		needs = append(needs, need{flag: "audit-log", path: c.AuditLog, wanted: read | write})
+		needs = append(needs, requirement{flag: "audit-log", path: c.AuditLog, perm: read | write})
 	}
 
 	for _, output := range c.LogOutputs {
 		isStream := slices.Contains([]string{"default", "stderr", "stdout"}, output)
 		ofThisProcess := within("/dev", output) || within("/proc", output) // such as /dev/stderr
 		if !isStream && !ofThisProcess {
-			needs = append(needs, need{flag: "log-outputs", path: output, wanted: write})
+			needs = append(needs, requirement{flag: "log-outputs", path: output, perm: write})
 		}
 	}
 	return needs
 }
 
-func credentialNeeds(c config.Config) (needs []need) {
+func credentialRequirements(c config.Config) (needs []requirement) {
 	add := func(flag, path string) {
-		needs = append(needs, need{flag: flag, path: path, wanted: read})
+		needs = append(needs, requirement{flag: flag, path: path, perm: read})
 	}
 	addPort := func(prefix string, t config.TLSFiles) {
 		add(prefix+"cert-file", t.CertFile)
@@ -148,9 +148,9 @@ func hostKeyFile(c config.Config) string {
 	return config.HostKeyFile(c)
 }
 
-// of returns a copy of n for each path.
-func (n need) of(wanted fs.FileMode, paths ...string) (needs []need) {
-	n.wanted = wanted
+// forPaths returns a copy of n for each path.
+func (n requirement) forPaths(wanted fs.FileMode, paths ...string) (needs []requirement) {
+	n.perm = wanted
 	for _, path := range paths {
 		n.path = path
 		needs = append(needs, n)
@@ -168,8 +168,8 @@ func filesIn(dir string, extensions ...string) (paths []string) {
 	return paths
 }
 
-// getsFromUnit reports whether conclave.service gives a file to the user before each start.
-func (u User) getsFromUnit(service unit, path string) bool {
+// grantedByUnit reports whether conclave.service gives a file to the user before each start.
+func (u User) grantedByUnit(service unit, path string) bool {
 	if service.user() != nameOf(u.uid) {
 		return false
 	}
@@ -197,8 +197,8 @@ func within(dir, path string) bool {
 	return err == nil && filepath.IsLocal(relative)
 }
 
-// obstacle returns the file or directory that denies the user access to path. info is nil if there is none.
-func (u User) obstacle(path string, wanted fs.FileMode) (at string, info fs.FileInfo) {
+// blockingPath returns the file or directory that denies the user access to path. info is nil if there is none.
+func (u User) blockingPath(path string, wanted fs.FileMode) (at string, info fs.FileInfo) {
 	file, err := os.Stat(path)
 
 	if parent := filepath.Dir(path); parent != path {
@@ -206,7 +206,7 @@ func (u User) obstacle(path string, wanted fs.FileMode) (at string, info fs.File
 		if err != nil && wanted&write != 0 { // a missing file must be created
 			onParent |= write
 		}
-		if at, info = u.obstacle(parent, onParent); info != nil {
+		if at, info = u.blockingPath(parent, onParent); info != nil {
 			return at, info
 		}
 	}
@@ -215,20 +215,20 @@ func (u User) obstacle(path string, wanted fs.FileMode) (at string, info fs.File
 		return "", nil
 	}
 	if target, err := filepath.EvalSymlinks(path); err == nil && target != path {
-		return u.obstacle(target, wanted)
+		return u.blockingPath(target, wanted)
 	}
-	if !u.may(path, file, wanted) {
+	if !u.hasPermission(path, file, wanted) {
 		return path, file
 	}
 	return "", nil
 }
 
 // denial suggests a command only for the member's own directory. Others may be shared, like /var/log.
-func (u User) denial(n need, obstacle string, info fs.FileInfo) problem.Problem {
+func (u User) denial(n requirement, obstacle string, info fs.FileInfo) problem.Problem {
 	name := nameOf(u.uid)
 	owner, _ := ownerOf(info)
 	verb := "read"
-	if n.wanted&write != 0 {
+	if n.perm&write != 0 {
 		verb = "write to"
 	}
 

@@ -14,8 +14,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 )
 
-// layOut creates a member's files in a new working directory. Their group may use all of them.
-func layOut(t *testing.T) config.Config {
+// createMemberFiles creates a member's files in a new working directory. Their group may use all of them.
+func createMemberFiles(t *testing.T) config.Config {
 	t.Helper()
 	t.Chdir(t.TempDir())
 
@@ -54,7 +54,7 @@ func TestCheck_modes(t *testing.T) {
 		{"private", 0o700, "peer-key-file"},
 	} {
 		t.Run(tt.path, func(t *testing.T) {
-			c := layOut(t)
+			c := createMemberFiles(t)
 			testkit.Must(t, os.Chmod(tt.path, tt.mode))
 			info, err := os.Stat(tt.path)
 			testkit.Must(t, err)
@@ -81,7 +81,7 @@ func TestMemberUser_dataCopiedByRoot(t *testing.T) {
 		testkit.SkipHost(t, "needs root")
 	}
 
-	c := layOut(t)
+	c := createMemberFiles(t)
 	testkit.Must(t, os.Chmod(".", 0o711))
 	if u, known := MemberUser(c); known {
 		t.Errorf("root owns all files, but got %+v", u)
@@ -100,7 +100,7 @@ func TestCheck_groupOfAStoppedMember(t *testing.T) {
 		testkit.SkipHost(t, "needs root")
 	}
 
-	c := layOut(t)
+	c := createMemberFiles(t)
 	testkit.Must(t, os.Chown("log", 0, 54321))
 	u := User{uid: 12345, groups: []int{0}, stopped: true}
 	testhealth.Provoked(t, "file-may-be-denied", health.DirectoryUnusable.From(u.Check(c)))
@@ -113,7 +113,7 @@ func TestCheck_groupOfAStoppedMember(t *testing.T) {
 
 func TestCheckConfigFile_unreadable(t *testing.T) {
 	testkit.SkipUnlessLinux(t, "uses /etc/shadow as a file that only root can read")
-	layOut(t)
+	createMemberFiles(t)
 	u := User{uid: os.Geteuid() + 12345}
 
 	testkit.Must(t, u.CheckConfigFile(""))

@@ -149,8 +149,8 @@ func ownerOf(info fs.FileInfo) (uid, gid int) {
 	return 0, 0
 }
 
-// may reports whether the user has the permissions on a file.
-func (u User) may(path string, info fs.FileInfo, wanted fs.FileMode) bool {
+// hasPermission reports whether the user has the permissions on a file.
+func (u User) hasPermission(path string, info fs.FileInfo, wanted fs.FileMode) bool {
 	uid, gid := ownerOf(info)
 	granted := info.Mode().Perm()
 

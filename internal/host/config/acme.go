@@ -27,11 +27,11 @@ type ACME struct {
 	Challenge, Listen string
 }
 
-func (a ACME) given() bool { return a.Directory != "" }
+func (a ACME) isSet() bool { return a.Directory != "" }
 
 // validate checks the flags of an order together with those of the port that it is for.
 func (a ACME) validate(port TLSFiles) error {
-	if !a.given() {
+	if !a.isSet() {
 		for flag, isSet := range map[string]bool{
 			"acme-ca-file": a.CAFile != "", "acme-email": a.Email != "", "acme-eab-file": a.EABFile != "", "acme-hosts": len(a.Hosts) > 0, "listen-acme": a.Listen != "",
 		} {
@@ -64,7 +64,7 @@ func (a ACME) validate(port TLSFiles) error {
 // opened.
 func (c Config) validateChallengePort() error {
 	a := c.ClientTLS.ACME
-	if !a.given() {
+	if !a.isSet() {
 		return nil
 	}
 

@@ -37,21 +37,21 @@ func (a *adjuster) warn(format string, args ...any) {
 	a.warnings = append(a.warnings, fmt.Sprintf(format, args...))
 }
 
-func atMost[T cmp.Ordered](a *adjuster, flag string, value *T, limit T) {
+func clampMax[T cmp.Ordered](a *adjuster, flag string, value *T, limit T) {
 	if *value > limit {
 		a.warn("--%s %v is above the maximum; using %v", flag, *value, limit)
 		*value = limit
 	}
 }
 
-func atLeast[T cmp.Ordered](a *adjuster, flag string, value *T, limit T) {
+func clampMin[T cmp.Ordered](a *adjuster, flag string, value *T, limit T) {
 	if *value < limit {
 		a.warn("--%s %v is below the minimum; using %v", flag, *value, limit)
 		*value = limit
 	}
 }
 
-func nonZero[T uint | uint32 | uint64](a *adjuster, flag string, value *T, fallback T) {
+func defaultIfZero[T uint | uint32 | uint64](a *adjuster, flag string, value *T, fallback T) {
 	if *value == 0 {
 		a.warn("--%s 0 is below the minimum; using the default, %d", flag, fallback)
 		*value = fallback
@@ -60,27 +60,27 @@ func nonZero[T uint | uint32 | uint64](a *adjuster, flag string, value *T, fallb
 
 func (a *adjuster) adjustLimits() {
 	defaults := NewConfig()
-	nonZero(a, "max-txn-ops", &a.MaxTxnOps, defaults.MaxTxnOps)
-	nonZero(a, "max-concurrent-streams", &a.MaxConcurrentStreams, defaults.MaxConcurrentStreams)
-	nonZero(a, "snapshot-catchup-entries", &a.SnapshotCatchUpEntries, defaults.SnapshotCatchUpEntries)
-	atMost(a, "max-request-bytes", &a.MaxRequestBytes, maxRequest)
-	atMost(a, "quota-backend-bytes", &a.QuotaBackendBytes, maxQuota)
+	defaultIfZero(a, "max-txn-ops", &a.MaxTxnOps, defaults.MaxTxnOps)
+	defaultIfZero(a, "max-concurrent-streams", &a.MaxConcurrentStreams, defaults.MaxConcurrentStreams)
+	defaultIfZero(a, "snapshot-catchup-entries", &a.SnapshotCatchUpEntries, defaults.SnapshotCatchUpEntries)
+	clampMax(a, "max-request-bytes", &a.MaxRequestBytes, maxRequest)
+	clampMax(a, "quota-backend-bytes", &a.QuotaBackendBytes, maxQuota)
 	if a.SelfSigned() {
-		nonZero(a, "self-signed-cert-validity", &a.SelfSignedCertValidity, defaults.SelfSignedCertValidity)
-		atMost(a, "self-signed-cert-validity", &a.SelfSignedCertValidity, maxValidity)
+		defaultIfZero(a, "self-signed-cert-validity", &a.SelfSignedCertValidity, defaults.SelfSignedCertValidity)
+		clampMax(a, "self-signed-cert-validity", &a.SelfSignedCertValidity, maxValidity)
 	}
 }
 
 func (a *adjuster) adjustTimes() {
-	atLeast(a, "grpc-keepalive-min-time", &a.KeepAliveMinTime, 0)
-	atLeast(a, "grpc-keepalive-interval", &a.KeepAliveInterval, 0)
-	atLeast(a, "grpc-keepalive-timeout", &a.KeepAliveTimeout, 0)
-	atLeast(a, "warning-unary-request-duration", &a.WarnRequest, 0)
-	atLeast(a, "warning-apply-duration", &a.WarnApply, 0)
-	atLeast(a, "compaction-sleep-interval", &a.CompactionSleepInterval, 0)
-	atLeast(a, "watch-progress-notify-interval", &a.WatchProgressInterval, 0)
+	clampMin(a, "grpc-keepalive-min-time", &a.KeepAliveMinTime, 0)
+	clampMin(a, "grpc-keepalive-interval", &a.KeepAliveInterval, 0)
+	clampMin(a, "grpc-keepalive-timeout", &a.KeepAliveTimeout, 0)
+	clampMin(a, "warning-unary-request-duration", &a.WarnRequest, 0)
+	clampMin(a, "warning-apply-duration", &a.WarnApply, 0)
+	clampMin(a, "compaction-sleep-interval", &a.CompactionSleepInterval, 0)
+	clampMin(a, "watch-progress-notify-interval", &a.WatchProgressInterval, 0)
 	if a.WatchProgressInterval != 0 { // 0 selects the default
-		atLeast(a, "watch-progress-notify-interval", &a.WatchProgressInterval, minWatchProgress)
+		clampMin(a, "watch-progress-notify-interval", &a.WatchProgressInterval, minWatchProgress)
 	}
 }
 
@@ -101,7 +101,7 @@ func (a *adjuster) adjustRetention() {
 		a.AutoCompactionRetention = "0"
 	case cmp.Or(a.AutoCompactionMode, compactPeriodic) != compactPeriodic: // Validate reports the mode
 	case period > 0 && period < minRetention:
-		atLeast(a, "auto-compaction-retention", &period, minRetention)
+		clampMin(a, "auto-compaction-retention", &period, minRetention)
 		a.AutoCompactionRetention = period.String()
 	default:
 		a.warn("automatic compaction is off: --auto-compaction-retention %s is negative or longer than ten years", text)

@@ -107,7 +107,7 @@ func (t TLSFiles) verificationFlags(prefix string) (flags []string) {
 		{crlFlag(prefix), t.CRLFile != ""}, {prefix + "cert-allowed-cn", len(t.AllowedCNs) > 0},
 		{hostnameFlag(prefix), len(t.AllowedHostnames) > 0},
 	} {
-		if f.given {
+		if f.set {
 			flags = append(flags, "--"+f.name)
 		}
 	}

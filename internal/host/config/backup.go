@@ -51,7 +51,7 @@ func (c Config) validateBackup() error {
 		{"every", c.BackupEvery != 0}, {"keep", c.BackupKeep != ""}, {"encrypt-to", len(c.BackupEncryptTo) > 0}, {"credentials-file", c.BackupCredentialsFile != "" && c.RestoreFrom == ""},
 		{"credentials-source", c.BackupCredentialsSource != "" && c.RestoreFrom == ""}, {"proxy", c.BackupProxy != "" && c.RestoreFrom == ""}, {"continuous", c.BackupContinuous},
 	} {
-		if f.given {
+		if f.set {
 			return fmt.Errorf("--backup-%s requires --backup-to: set it to the backup destination", f.name)
 		}
 	}

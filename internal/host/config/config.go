@@ -434,7 +434,7 @@ func (c Config) withDefaults(host Network) Config {
 
 	// "Every address" does not say how others reach this member. If --initial-cluster does, use
 	// the member's own entry there.
-	useClusterEntry := c.InitialCluster != "" && c.ListenPeerURLs.wildcard()
+	useClusterEntry := c.InitialCluster != "" && c.ListenPeerURLs.hasWildcard()
 	if len(c.AdvertisePeerURLs) == 0 && !useClusterEntry {
 		c.AdvertisePeerURLs = AdvertiseURLs(c.ListenPeerURLs, host)
 	}

@@ -146,8 +146,8 @@ func ListenURLs(u URLs, h Network) URLs {
 	})
 }
 
-// wildcard reports whether the list contains a wildcard address.
-func (u URLs) wildcard() bool {
+// hasWildcard reports whether the list contains a wildcard address.
+func (u URLs) hasWildcard() bool {
 	return slices.ContainsFunc(u, func(v url.URL) bool { return !IsSocket(v) && IsWildcard(v.Hostname()) })
 }
 

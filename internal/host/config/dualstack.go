@@ -14,7 +14,7 @@ const maxOtherAddrs = 8
 // on all interfaces. It does not query DNS, so the certificate stays the same while DNS is down.
 func ExtraServerHosts(c Config, advertised []string) []string {
 	hosts := slices.Clone(c.ServerCertHosts)
-	if c.DiscoveryDNS == "" || !c.ListenClientURLs.wildcard() {
+	if c.DiscoveryDNS == "" || !c.ListenClientURLs.hasWildcard() {
 		return hosts
 	}
 	interfaces, _ := net.Interfaces() // on an error, the advertised addresses still work

@@ -7,8 +7,8 @@ type problemList []error
 
 func (l problemList) Error() string { return errors.Join(l...).Error() }
 
-// allOf combines the results of independent checks. It returns nil if all are nil.
-func allOf(results ...error) error {
+// combineErrors combines the results of independent checks. It returns nil if all are nil.
+func combineErrors(results ...error) error {
 	if list := flatten(results...); len(list) > 0 {
 		return list
 	}

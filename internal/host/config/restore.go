@@ -26,7 +26,7 @@ func (c Config) validateRestore() error {
 		{"to", c.RestoreTo != ""}, {"incarnation", c.RestoreIncarnation != ""}, {"key-file", c.RestoreKeyFile != ""}, {"cas", c.RestoreCAs != ""}, {"dry-run", c.RestoreDryRun},
 		{"copy", c.RestoreCopy},
 	} {
-		if f.given && c.RestoreFrom == "" {
+		if f.set && c.RestoreFrom == "" {
 			return fmt.Errorf("--restore-%s requires --restore-from: set it to the location of the backups", f.name)
 		}
 	}

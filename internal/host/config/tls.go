@@ -43,21 +43,21 @@ type TLSFiles struct {
 // Given reports whether there is a setting that the built-in CA would override.
 // ClientCertAuth does not count: with the CA it is always on.
 func (t TLSFiles) Given() bool {
-	return len(t.givenFlags("")) > 0
+	return len(t.specifiedFlags("")) > 0
 }
 
 // CertificateFlags lists the flags of both ports that make Given true.
 func CertificateFlags(c Config) string {
-	return strings.Join(slices.Concat(c.ClientTLS.givenFlags(""), c.PeerTLS.givenFlags("peer-")), ", ")
+	return strings.Join(slices.Concat(c.ClientTLS.specifiedFlags(""), c.PeerTLS.specifiedFlags("peer-")), ", ")
 }
 
-func (t TLSFiles) givenFlags(prefix string) (flags []string) {
+func (t TLSFiles) specifiedFlags(prefix string) (flags []string) {
 	for _, f := range []flagUse{
-		{"auto-tls", t.AutoTLS}, {"acme-*", t.ACME.given()}, {"cert-file", t.CertFile != ""}, {"key-file", t.KeyFile != ""},
+		{"auto-tls", t.AutoTLS}, {"acme-*", t.ACME.isSet()}, {"cert-file", t.CertFile != ""}, {"key-file", t.KeyFile != ""},
 		{"client-cert-file", t.ClientCertFile != ""}, {"client-key-file", t.ClientKeyFile != ""},
 		{"skip-client-san-verification", t.SkipClientSANVerify},
 	} {
-		if f.given {
+		if f.set {
 			flags = append(flags, "--"+prefix+f.name)
 		}
 	}
@@ -67,12 +67,12 @@ func (t TLSFiles) givenFlags(prefix string) (flags []string) {
 
 // HasCertificate reports whether the port has a certificate.
 func HasCertificate(t TLSFiles, builtInCA bool) bool {
-	return builtInCA || t.CertFile != "" || SelfSigned(t) || t.ACME.given()
+	return builtInCA || t.CertFile != "" || SelfSigned(t) || t.ACME.isSet()
 }
 
 // DefaultScheme returns the scheme of default URLs. With AutoTLS it is http, as in etcd.
 func DefaultScheme(t TLSFiles, builtInCA bool) string {
-	if builtInCA || t.CertFile != "" || t.ACME.given() {
+	if builtInCA || t.CertFile != "" || t.ACME.isSet() {
 		return "https"
 	}
 	return "http"
@@ -219,7 +219,7 @@ func (c Config) validateVerification() error {
 		}
 		problems = append(problems, fmt.Errorf("%s cannot be enforced, because the %s port %s, or remove %[1]s to admit everybody", flags[0], p.port, reason))
 	}
-	return allOf(problems...)
+	return combineErrors(problems...)
 }
 
 // BuiltInCA reports whether the member gets its certificates from the built-in CA: it has the cluster

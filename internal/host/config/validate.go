@@ -38,8 +38,8 @@ const (
 
 // flagUse says whether a flag was given.
 type flagUse struct {
-	name  string
-	given bool
+	name string
+	set  bool
 }
 
 // Validate checks the values as given, before WithDefaults. It opens the files of the TLS flags
@@ -190,7 +190,7 @@ func (c Config) validateTLS() error {
 	if c.ClientCertUser != "" && token.CertificateUser(c.ClientCertUser) == nil {
 		return fmt.Errorf("--client-cert-user %q: use cn, uri or dns", c.ClientCertUser)
 	}
-	return allOf(c.ClientTLS.ACME.validate(c.ClientTLS), c.validateChallengePort(), c.validateCertificates(), c.validateTLSVersions(),
+	return combineErrors(c.ClientTLS.ACME.validate(c.ClientTLS), c.validateChallengePort(), c.validateCertificates(), c.validateTLSVersions(),
 		c.validateSchemes(), c.validateSNI(), c.validateLoginKeys(), c.validateVerification())
 }
 
@@ -201,7 +201,7 @@ func (c Config) validateCertificates() error {
 		c.ClientTLS.ClientCertAuth = false // the built-in CA needs no file for it
 	}
 	if c.ClusterSecretFile == "" || c.AdoptCA {
-		return allOf(c.PeerTLS.effectiveForPeers().validate("peer-"), c.ClientTLS.effective().validate(""),
+		return combineErrors(c.PeerTLS.effectiveForPeers().validate("peer-"), c.ClientTLS.effective().validate(""),
 			c.validateValidity(), checkReadable("key-passphrase-file", c.KeyPassphraseFile))
 	}
 	if err := c.validateAutoTLSWithSecret(); err != nil {

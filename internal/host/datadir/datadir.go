@@ -43,14 +43,14 @@ func At(path, wal string) *Dir {
 // memberDir has all files of a member except its certificates.
 const memberDir = "member"
 
-func (d *Dir) in(elem ...string) string {
+func (d *Dir) memberPath(elem ...string) string {
 	return filepath.Join(d.Path, cmp.Or(d.root, memberDir), filepath.Join(elem...))
 }
 
-func (d *Dir) identityPath() string { return d.in("identity.json") }
+func (d *Dir) identityPath() string { return d.memberPath("identity.json") }
 
 // ClaimsPath returns the file that records which members have started.
-func (d *Dir) ClaimsPath() string { return d.in("claims.json") }
+func (d *Dir) ClaimsPath() string { return d.memberPath("claims.json") }
 
 // formationFile is outside the member directory, because it outlasts a member that is discarded or removed.
 const formationFile = "formation.json"
@@ -70,16 +70,16 @@ func (d *Dir) MarkTicketUsed() error {
 }
 
 // RepairsPath returns the file with the history of repairs and scrubs.
-func (d *Dir) RepairsPath() string { return d.in("repairs.json") }
+func (d *Dir) RepairsPath() string { return d.memberPath("repairs.json") }
 
 // AddressesPath returns the path of the cache of the peers' addresses.
-func (d *Dir) AddressesPath() string { return d.in("addresses.json") }
+func (d *Dir) AddressesPath() string { return d.memberPath("addresses.json") }
 
 // StatePath returns the state file.
-func (d *Dir) StatePath() string { return d.in("snap", "db") }
+func (d *Dir) StatePath() string { return d.memberPath("snap", "db") }
 
 // BackupPath returns the directory in which backups are staged.
-func (d *Dir) BackupPath() string { return d.in("backup") }
+func (d *Dir) BackupPath() string { return d.memberPath("backup") }
 
 // PKIPath returns the directory with the certificates of the built-in CA.
 func (d *Dir) PKIPath() string { return filepath.Join(d.Path, "pki") }
@@ -249,18 +249,18 @@ func (d *Dir) Wipe() error {
 		return err
 	}
 
-	entries, err := os.ReadDir(d.in())
+	entries, err := os.ReadDir(d.memberPath())
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		if path := d.in(e.Name()); path != d.identityPath() {
+		if path := d.memberPath(e.Name()); path != d.identityPath() {
 			if err := os.RemoveAll(path); err != nil {
 				return err
 			}
 		}
 	}
-	return os.RemoveAll(d.in())
+	return os.RemoveAll(d.memberPath())
 }
 
 // IsDataDir reports whether path is the data directory of a member.

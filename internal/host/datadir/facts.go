@@ -18,12 +18,12 @@ func (d *Dir) History(id Identity) start.History {
 	path, _ := filepath.Abs(d.Path) // it fails only without a working directory
 	inherits := id.Origin != nil || id.Predecessor != "" || id.Recovered != nil
 	h := start.History{
-		Absolute: path, Instance: id.Instance, StartCount: id.StartCount,
+		AbsPath: path, Instance: id.Instance, StartCount: id.StartCount,
 		Unstarted: !id.Started || (id.Recovered != nil && id.Starts == ""),
-		Joined:    id.Joining, BeganEmpty: !inherits && !id.Joining, Drill: id.Origin != nil && id.Origin.Copy,
+		Joined:    id.Joining, StartedEmpty: !inherits && !id.Joining, Drill: id.Origin != nil && id.Origin.Copy,
 	}
 	if id.Recovered != nil && id.Recovered.Kept != "" {
-		h.Kept = filepath.Join(path, id.Recovered.Kept)
+		h.KeptDir = filepath.Join(path, id.Recovered.Kept)
 	}
 	if IsKept(path) {
 		h.KeptBy = filepath.Dir(path)
@@ -55,7 +55,7 @@ func (d *Dir) DatabaseWith(id Identity, incarnation string, members *fsm.Members
 // Log describes the log. It reads entries only before the first start after a restore.
 func (d *Dir) Log(id Identity) start.Log {
 	log := start.Log{
-		Path: d.WAL, External: d.walFlag != "", Elsewhere: d.logElsewhere(id),
+		Path: d.WAL, External: d.walFlag != "", PreviousPath: d.logElsewhere(id),
 		Owner: raftstore.LogOwner(d.WAL), New: id.NewLog,
 	}
 	if log.New && log.Owner == "" {
@@ -68,7 +68,7 @@ func (d *Dir) Log(id Identity) start.Log {
 // logElsewhere returns start.Log.Elsewhere if --wal-dir was added or removed. If it was only changed, the log's
 // disk may have been replaced, and the member repairs the log.
 func (d *Dir) logElsewhere(id Identity) string {
-	previous := cmp.Or(id.WALDir, d.in("wal"))
+	previous := cmp.Or(id.WALDir, d.memberPath("wal"))
 	toggled := (id.WALDir == "") != (d.walFlag == "")
 	if !toggled || d.HasLog() || !At(d.Path, previous).HasLog() {
 		return ""

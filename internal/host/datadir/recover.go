@@ -40,7 +40,7 @@ func (d *Dir) recoverySwap(kept string) swap {
 	old := At(filepath.Join(d.Path, kept), "")
 	return swap{
 		dir: d, stage: recoverDir, member: filepath.Join(recoverDir, memberDir), walSuffix: ".recover",
-		oldMember: old.in(), oldWAL: d.walFlag + "." + kept, oldPKI: old.PKIPath(),
+		oldMember: old.memberPath(), oldWAL: d.walFlag + "." + kept, oldPKI: old.PKIPath(),
 	}
 }
 
@@ -57,14 +57,14 @@ func (d *Dir) checkLogMovable() error {
 // checkMovable refuses a member directory that cannot be set aside as a whole. A mount would move with it, and
 // the next boot would mount the old files over the new ones.
 func (d *Dir) checkMovable() error {
-	for _, path := range []string{d.in(), filepath.Dir(d.StatePath()), d.in("wal")} {
+	for _, path := range []string{d.memberPath(), filepath.Dir(d.StatePath()), d.memberPath("wal")} {
 		if isMountPoint(path) {
 			return fmt.Errorf("--data-dir %q cannot be converted, because %s is a mount point, or a link to another file system. The directory is unchanged: replace that path "+
 				"by an ordinary directory with the same files. To keep the log on its own disk, use a subdirectory of that disk as --wal-dir", d.Path, path)
 		}
 	}
-	if inside, err := filepath.Rel(d.in(), d.WAL); err == nil && d.walFlag != "" && filepath.IsLocal(inside) {
-		return fmt.Errorf("--data-dir %q cannot be converted, because --wal-dir is inside %s: move the log to %s, and remove the flag", d.Path, d.in(), d.in("wal"))
+	if inside, err := filepath.Rel(d.memberPath(), d.WAL); err == nil && d.walFlag != "" && filepath.IsLocal(inside) {
+		return fmt.Errorf("--data-dir %q cannot be converted, because --wal-dir is inside %s: move the log to %s, and remove the flag", d.Path, d.memberPath(), d.memberPath("wal"))
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (d *Dir) stageRecovery(s swap, id Identity, progress func(done, total int64
 		return recovered, err
 	}
 	staged := s.staged()
-	if err := durable.MkdirAll(staged.in("snap"), 0o700); err != nil {
+	if err := durable.MkdirAll(staged.memberPath("snap"), 0o700); err != nil {
 		return recovered, err
 	}
 

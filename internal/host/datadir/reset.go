@@ -41,7 +41,7 @@ type pendingReset struct {
 	KeepEtcd bool `json:"keep_etcd,omitempty"`
 }
 
-func (r pendingReset) in(dir string) string {
+func (r pendingReset) pathIn(dir string) string {
 	return filepath.Join(dir, asidePrefix+strconv.Itoa(r.Number))
 }
 
@@ -65,7 +65,7 @@ func (d *Dir) PlanAside() (Aside, error) {
 
 func (d *Dir) planReset() (r pendingReset, aside Aside, err error) {
 	files := d.MemberFiles()
-	for _, path := range append(files, d.in("snap"), d.in("wal")) {
+	for _, path := range append(files, d.memberPath("snap"), d.memberPath("wal")) {
 		if isMountPoint(path) {
 			return r, aside, fmt.Errorf("--data-dir %q cannot be reset, because %s is a mount point, or a link to another "+
 				"file system: mount disks at --data-dir and --wal-dir instead, or use a new --data-dir", d.Path, path)
@@ -73,19 +73,19 @@ func (d *Dir) planReset() (r pendingReset, aside Aside, err error) {
 	}
 
 	r.Number = lastReset(d.Path) + 1
-	if d.walFlag != "" && !Contains(d.in(), d.WAL) {
+	if d.walFlag != "" && !Contains(d.memberPath(), d.WAL) {
 		log, err := wal.Files(d.WAL)
 		if err != nil {
 			return r, aside, fmt.Errorf("--wal-dir %q: %w", d.WAL, err)
 		}
 		if len(log) > 0 {
 			r = pendingReset{Number: max(r.Number, lastReset(d.WAL)+1), WALDir: d.ExternalLog()}
-			aside.Log = r.in(d.WAL)
+			aside.Log = r.pathIn(d.WAL)
 		}
 	}
 
 	if len(files) > 0 {
-		aside.Data = r.in(d.Path)
+		aside.Data = r.pathIn(d.Path)
 	}
 	return r, aside, nil
 }
@@ -160,7 +160,7 @@ func (d *Dir) ResumeReset() error {
 func (d *Dir) finishReset(r pendingReset) error {
 	files := slices.DeleteFunc(d.MemberFiles(), func(path string) bool { return r.KeepEtcd && path == d.EtcdFiles() })
 	if r.WALDir != "" {
-		if _, err := os.Stat(r.in(r.WALDir)); err != nil {
+		if _, err := os.Stat(r.pathIn(r.WALDir)); err != nil {
 			return fmt.Errorf("%w; check that the disk of --wal-dir is mounted; if it is lost, use a new --data-dir", err)
 		}
 		log, err := wal.Files(r.WALDir)
@@ -172,7 +172,7 @@ func (d *Dir) finishReset(r pendingReset) error {
 
 	for _, path := range files {
 		name := filepath.Base(path)
-		if err := move(path, filepath.Join(r.in(filepath.Dir(path)), name)); err != nil {
+		if err := move(path, filepath.Join(r.pathIn(filepath.Dir(path)), name)); err != nil {
 			return err
 		}
 		d.step(name + " moved")
@@ -199,7 +199,7 @@ func lastReset(dir string) (last int) {
 // LastMember returns the directory with the newest member of a data directory: path itself, or else the one to which
 // the latest reset has moved it. It returns "" if there is none.
 func LastMember(path string) string {
-	for _, dir := range []string{path, pendingReset{Number: lastReset(path)}.in(path)} {
+	for _, dir := range []string{path, pendingReset{Number: lastReset(path)}.pathIn(path)} {
 		if IsDataDir(dir) {
 			return dir
 		}

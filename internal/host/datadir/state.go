@@ -33,9 +33,9 @@ func (d *Dir) checkFiles(id Identity) error {
 // as after a kill. It returns nil for any other file, and an error if it cannot tell. It takes no lock, so the
 // directory may be read-only.
 func LogAhead(path string) (*Dir, error) {
-	d := around(path)
+	d := dirOfStateFile(path)
 	if target, err := filepath.EvalSymlinks(path); err == nil && d == nil {
-		d = around(target)
+		d = dirOfStateFile(target)
 	}
 	if d == nil {
 		return nil, nil
@@ -62,8 +62,8 @@ func LogAhead(path string) (*Dir, error) {
 	return nil, nil
 }
 
-// around returns the directory that has a state file at path, or nil. Its member directory may have been renamed.
-func around(path string) *Dir {
+// dirOfStateFile returns the directory that has a state file at path, or nil. Its member directory may have been renamed.
+func dirOfStateFile(path string) *Dir {
 	path, _ = filepath.Abs(path) // it fails only without a working directory
 	member := filepath.Dir(filepath.Dir(path))
 	d := &Dir{Path: filepath.Dir(member), root: filepath.Base(member), WAL: filepath.Join(member, "wal")}

@@ -15,7 +15,7 @@ func TestLogAhead_externalLog(t *testing.T) {
 	link := filepath.Join(t.TempDir(), "link")
 	state := filepath.Join(renamed, "snap", "db")
 	if err := errors.Join(os.MkdirAll(filepath.Dir(d.StatePath()), 0o700), os.WriteFile(d.StatePath(), nil, 0o600),
-		d.Save(Identity{WALDir: t.TempDir()}), os.Rename(d.in(), renamed), os.Symlink(state, link)); err != nil {
+		d.Save(Identity{WALDir: t.TempDir()}), os.Rename(d.memberPath(), renamed), os.Symlink(state, link)); err != nil {
 		t.Fatal(err)
 	}
 	for _, path := range []string{state, link} {

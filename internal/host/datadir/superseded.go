@@ -11,13 +11,13 @@ const supersededFile = "superseded"
 
 // MarkSuperseded records that the member has met a cluster that was recovered from its own.
 func (d *Dir) MarkSuperseded(reason string) error {
-	return durable.WriteFile(d.in(supersededFile), []byte(reason+"\n"), 0o600)
+	return durable.WriteFile(d.memberPath(supersededFile), []byte(reason+"\n"), 0o600)
 }
 
 // Superseded returns the path of the file that MarkSuperseded has written, or "" if there is none.
 func (d *Dir) Superseded() string {
-	if _, err := os.Lstat(d.in(supersededFile)); err != nil {
+	if _, err := os.Lstat(d.memberPath(supersededFile)); err != nil {
 		return ""
 	}
-	return d.in(supersededFile)
+	return d.memberPath(supersededFile)
 }

@@ -43,7 +43,7 @@ func (s swap) externalWAL() string {
 // staged returns the new member's files as a data directory.
 func (s swap) staged() *Dir {
 	d := &Dir{Path: s.dir.Path, root: s.member}
-	d.WAL = cmp.Or(s.externalWAL(), d.in("wal"))
+	d.WAL = cmp.Or(s.externalWAL(), d.memberPath("wal"))
 	return d
 }
 
@@ -60,7 +60,7 @@ func (s swap) abort() error {
 
 // commit moves the old member aside, and finishes the swap.
 func (s swap) commit() error {
-	if err := move(s.dir.in(), s.oldMember); err != nil {
+	if err := move(s.dir.memberPath(), s.oldMember); err != nil {
 		return err
 	}
 	s.dir.step("committed")
@@ -68,7 +68,9 @@ func (s swap) commit() error {
 }
 
 // committed reports whether a swap was interrupted between commit and the end of finish.
-func (s swap) committed() bool { return !exists(s.dir.in()) && exists(s.staged().identityPath()) }
+func (s swap) committed() bool {
+	return !exists(s.dir.memberPath()) && exists(s.staged().identityPath())
+}
 
 // finish moves the new files into place. After an interruption it can be called again.
 func (s swap) finish() error {
@@ -80,7 +82,7 @@ func (s swap) finish() error {
 	if err := s.replace(filepath.Join(s.stagePath(), "pki"), s.dir.PKIPath(), s.oldPKI); err != nil {
 		return err
 	}
-	if err := move(s.staged().in(), s.dir.in()); err != nil {
+	if err := move(s.staged().memberPath(), s.dir.memberPath()); err != nil {
 		return err
 	}
 	s.dir.step("placed")

@@ -16,8 +16,8 @@ func TestSwap_memberComesLast(t *testing.T) {
 	d := At(filepath.Join(root, "data"), root+"/wal/") // as a shell completes it
 	s := d.recoverySwap("kept")
 	for content, dirs := range map[string][]string{
-		"old": {d.in(), d.WAL, d.PKIPath(), filepath.Dir(s.oldMember)},
-		"new": {s.staged().in(), s.externalWAL(), filepath.Join(s.stagePath(), "pki")},
+		"old": {d.memberPath(), d.WAL, d.PKIPath(), filepath.Dir(s.oldMember)},
+		"new": {s.staged().memberPath(), s.externalWAL(), filepath.Join(s.stagePath(), "pki")},
 	} {
 		for _, dir := range dirs {
 			if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "identity.json"), []byte(content), 0o600)); err != nil {
@@ -35,8 +35,8 @@ func TestSwap_memberComesLast(t *testing.T) {
 	}
 
 	d.OnStep = func(step string) {
-		if exists(d.in()) {
-			expect("new", d.in(), d.WAL, d.PKIPath())
+		if exists(d.memberPath()) {
+			expect("new", d.memberPath(), d.WAL, d.PKIPath())
 		} else if !s.committed() {
 			t.Errorf("after %q there is neither a member nor a swap to finish", step)
 		}
@@ -45,7 +45,7 @@ func TestSwap_memberComesLast(t *testing.T) {
 	if err := s.commit(); err != nil {
 		t.Fatal(err)
 	}
-	expect("new", d.in(), d.WAL, d.PKIPath())
+	expect("new", d.memberPath(), d.WAL, d.PKIPath())
 	expect("old", s.oldMember, s.oldWAL, s.oldPKI)
 	if exists(s.stagePath()) || s.committed() {
 		t.Error("the staging directory is left")

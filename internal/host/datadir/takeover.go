@@ -23,7 +23,7 @@ import (
 const etcdSuffix = ".etcd"
 
 func (d *Dir) takeOverSwap() swap {
-	return swap{dir: d, stage: restoreDir, member: restoreDir, walSuffix: ".restore", oldMember: d.in() + etcdSuffix, oldWAL: d.walFlag + etcdSuffix}
+	return swap{dir: d, stage: restoreDir, member: restoreDir, walSuffix: ".restore", oldMember: d.memberPath() + etcdSuffix, oldWAL: d.walFlag + etcdSuffix}
 }
 
 // EtcdFiles returns the directory in which a takeover has kept etcd's member, or "" if there is none.

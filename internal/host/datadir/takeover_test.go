@@ -43,14 +43,14 @@ func etcdMember(t *testing.T, wal string) (dir string) {
 	return dir
 }
 
-// startOn takes over a directory as a start does.
-func startOn(t *testing.T, dir, wal string, onStep func(string)) (Identity, error) {
+// takeOverDir takes over a directory as a start does.
+func takeOverDir(t *testing.T, dir, wal string, onStep func(string)) (Identity, error) {
 	t.Helper()
-	return startWith(t, takeover.Step{Action: takeover.Convert}, dir, wal, onStep)
+	return takeOverDirWith(t, takeover.Step{Action: takeover.Convert}, dir, wal, onStep)
 }
 
-// startWith is startOn for any decision.
-func startWith(t *testing.T, step takeover.Step, dir, wal string, onStep func(string)) (Identity, error) {
+// takeOverDirWith is takeOverDir for any decision.
+func takeOverDirWith(t *testing.T, step takeover.Step, dir, wal string, onStep func(string)) (Identity, error) {
 	t.Helper()
 	d, err := Open(dir, wal)
 	if err != nil {
@@ -76,7 +76,7 @@ func startWith(t *testing.T, step takeover.Step, dir, wal string, onStep func(st
 
 // steps returns the steps of a takeover, in order.
 func steps(t *testing.T, wal string) (all []string) {
-	if _, err := startOn(t, etcdMember(t, wal), wal, func(step string) { all = append(all, step) }); err != nil {
+	if _, err := takeOverDir(t, etcdMember(t, wal), wal, func(step string) { all = append(all, step) }); err != nil {
 		t.Fatal(err)
 	}
 	return all
@@ -100,7 +100,7 @@ func TestTakeOver_crashes(t *testing.T) {
 				dir := etcdMember(t, wal)
 				func() {
 					defer func() { _ = recover() }()
-					_, err := startOn(t, dir, wal, func(step string) {
+					_, err := takeOverDir(t, dir, wal, func(step string) {
 						if step == crashAfter {
 							panic("crash")
 						}
@@ -111,7 +111,7 @@ func TestTakeOver_crashes(t *testing.T) {
 					unpack(t, "etcd.wal.gz", filepath.Join(dir, restoreDir, "snap", "db"))
 				}
 
-				id, err := startOn(t, dir, wal, func(string) {})
+				id, err := takeOverDir(t, dir, wal, func(string) {})
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -123,14 +123,14 @@ func TestTakeOver_crashes(t *testing.T) {
 
 // A member keeps its own database only if that is the starting state, also after a crash.
 func TestTakeOver_adopts(t *testing.T) {
-	first, err := startOn(t, etcdMember(t, ""), "", nil)
+	first, err := takeOverDir(t, etcdMember(t, ""), "", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	step := takeover.Step{Action: takeover.Adopt, Start: *StartingState(first.Instance)}
 	dir := etcdMember(t, "")
-	id, err := startWith(t, step, dir, "", nil)
+	id, err := takeOverDirWith(t, step, dir, "", nil)
 	if err != nil || id.Joining || Origin(id.Instance) != Origin(first.Instance) {
 		t.Fatalf("with the same database: %+v, %v", id, err)
 	}
@@ -143,7 +143,7 @@ func TestTakeOver_adopts(t *testing.T) {
 		dir := etcdMember(t, wal)
 		func() {
 			defer func() { _ = recover() }()
-			_, err := startWith(t, step, dir, wal, func(done string) {
+			_, err := takeOverDirWith(t, step, dir, wal, func(done string) {
 				if done == crashAfter {
 					panic("crash")
 				}
@@ -151,7 +151,7 @@ func TestTakeOver_adopts(t *testing.T) {
 			t.Errorf("no crash after %s: %v", crashAfter, err)
 		}()
 
-		id, err := startWith(t, step, dir, wal, nil)
+		id, err := takeOverDirWith(t, step, dir, wal, nil)
 		if err != nil || !id.Joining || id.Added() {
 			t.Fatalf("after %s: %+v, %v", crashAfter, id, err)
 		}
@@ -168,7 +168,7 @@ func TestTakeOver_adopts(t *testing.T) {
 
 func TestTakeOver_usualWALDirSpelledOut(t *testing.T) {
 	dir := etcdMember(t, "")
-	id, err := startOn(t, dir, filepath.Join(dir, "member", "wal")+"/", func(string) {})
+	id, err := takeOverDir(t, dir, filepath.Join(dir, "member", "wal")+"/", func(string) {})
 	if err != nil || !At(dir, "").HasLog() {
 		t.Fatalf("the new log is missing: %v", err)
 	}
@@ -200,7 +200,7 @@ func TestTakeOver_dropsEarlierCAs(t *testing.T) {
 		t.Fatalf("etcd's database has no CAs: %v", err)
 	}
 
-	if _, err := startOn(t, dir, "", nil); err != nil {
+	if _, err := takeOverDir(t, dir, "", nil); err != nil {
 		t.Fatal(err)
 	}
 	if view, err := fsm.ReadLedger(state); err != nil || view.Trust() != nil {
@@ -285,7 +285,7 @@ func TestTakeOver_refusals(t *testing.T) {
 			dir := etcdMember(t, "")
 			tt.spoil(t, dir)
 
-			_, err := startOn(t, dir, "", func(string) {})
+			_, err := takeOverDir(t, dir, "", func(string) {})
 			if err == nil {
 				t.Fatal("taken over")
 			}

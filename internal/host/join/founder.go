@@ -26,7 +26,7 @@ var (
 // host can no longer withdraw its consent.
 func (c *Candidate) Confirm(ctx context.Context) error {
 	c.stopWatching()
-	return c.watching(ctx, func() error {
+	return c.withDiscoveryWatch(ctx, func() error {
 		step, err := c.await(ctx, false)
 		switch {
 		case err != nil:
@@ -62,7 +62,7 @@ func (c *Candidate) WatchPlan(ctx context.Context, group *sync.WaitGroup, fail f
 		if !wait.For(ctx, founderPoll) {
 			return
 		}
-		if err := c.watching(ctx, func() error { return c.pollPlan(ctx) }); err != nil {
+		if err := c.withDiscoveryWatch(ctx, func() error { return c.pollPlan(ctx) }); err != nil {
 			fail(err)
 		}
 	})
@@ -71,7 +71,7 @@ func (c *Candidate) WatchPlan(ctx context.Context, group *sync.WaitGroup, fail f
 // pollPlan stores no decision, and leaves other errors to Confirm. It returns nil when ctx ends.
 func (c *Candidate) pollPlan(ctx context.Context) error {
 	for {
-		if step, err := c.decide(ctx); err == nil && givesUp(step) {
+		if step, err := c.decide(ctx); err == nil && abandonsPlan(step) {
 			return ErrPlanChanged
 		}
 		if !wait.For(ctx, founderPoll) {
@@ -80,6 +80,6 @@ func (c *Candidate) pollPlan(ctx context.Context) error {
 	}
 }
 
-func givesUp(step start.Step) bool {
+func abandonsPlan(step start.Step) bool {
 	return step.Formation.Action == formation.Withdraw || step.Formation.Action == formation.Release
 }

@@ -53,7 +53,7 @@ func (c *Candidate) resolve(ctx context.Context) error {
 		if closer, ok := source.(io.Closer); ok {
 			defer closer.Close() //nolint:errcheck // the plan has everything it knew
 		}
-		if plan, err = h.Resolve(ctx, source, c.self, joining, c.o.Missing); err != nil {
+		if plan, err = h.Resolve(ctx, source, c.self, joining, c.o.OnWaiting); err != nil {
 			return err
 		}
 		if err := cmp.Or(h.CheckSchemes(plan), h.CheckPeerPort(plan)); err != nil {
@@ -66,7 +66,7 @@ func (c *Candidate) resolve(ctx context.Context) error {
 	}
 	c.self = bootstrap.Self{Name: plan.Name, PeerURLs: plan.PeerURLs, ClientURLs: plan.ClientURLs}
 	c.record.Ticket = formation.Ticket{Name: plan.Name, PeerURLs: plan.PeerURLs}
-	c.evidence.Discovery = host.Planned(h.Config, plan)
+	c.evidence.Discovery = host.DiscoveryFromPlan(h.Config, plan)
 	return nil
 }
 
@@ -86,7 +86,7 @@ func (c *Candidate) awaitListing(ctx context.Context) error {
 		switch {
 		case err == nil:
 			c.report(start.Problem{Cause: start.NoDiscovery, Reason: strings.Join(answer.Missing, "; ")})
-		case !errors.Is(err, autopilot.ErrLooking):
+		case !errors.Is(err, autopilot.ErrLookupPending):
 			c.report(start.Problem{Cause: start.NoDiscovery, Reason: err.Error()})
 		}
 
@@ -140,13 +140,13 @@ func (c *Candidate) lookUp() (size int) {
 			err = errors.New(strings.Join(listed.Missing, "; "))
 		}
 	}
-	c.evidence.Discovery = host.Listed(c.h.Config, listed, err)
+	c.evidence.Discovery = host.DiscoveryFromLookup(c.h.Config, listed, err)
 	c.evidence.Discovery.Plan = c.ownPlan()
 	return size
 }
 
-// found sets the identity of a founder.
-func (c *Candidate) found(ctx context.Context, step start.Step) (err error) {
+// initFounder sets the identity of a founder.
+func (c *Candidate) initFounder(ctx context.Context, step start.Step) (err error) {
 	plan := c.evidence.Discovery.Plan
 	if c.watcher != nil {
 		source := new(bootstrap.Static)
@@ -161,7 +161,7 @@ func (c *Candidate) found(ctx context.Context, step start.Step) (err error) {
 	var ancestors []string
 	if r := c.evidence.Record; r != nil {
 		ancestors = r.Lineage()
-		if step.Action == start.Found {
+		if step.Action == start.Form {
 			c.h.Log.Warn().Str("file", r.Path).Str("cluster-id", hex(r.ClusterID)).Str("data-dir", c.h.Dir.Path).
 				Msg("this host has been a cluster member, but its data directory is empty; it forms a new, empty cluster only together with all planned members. " +
 					"To get the old data back instead, stop it, and mount its volume, or restore a backup into an empty data directory (conclave snapshot restore)")

@@ -40,24 +40,24 @@ type Options struct {
 	FirstState string
 	// Listen opens the peer port.
 	Listen func(context.Context, config.URLs) ([]net.Listener, error)
-	// Missing is called with the reason why the host is waiting.
-	Missing func(string)
-	// Standby is called whenever the leader confirms that the host waits as a standby.
-	Standby func()
+	// OnWaiting is called with the reason why the host is waiting.
+	OnWaiting func(string)
+	// OnStandby is called whenever the leader confirms that the host waits as a standby.
+	OnStandby func()
 }
 
 // A Candidate is a host without a member.
 type Candidate struct {
-	o        Options
-	h        *host.Host
-	evidence start.Evidence
-	self     bootstrap.Self
-	watcher  *peerlist.Watcher // nil with a fixed list of members
-	record   formation.Record
-	size     int // the number of founders
-	last     start.Step
-	silent   map[string]time.Time // since when each address has been silent
-	reason   string               // as last logged
+	o                Options
+	h                *host.Host
+	evidence         start.Evidence
+	self             bootstrap.Self
+	watcher          *peerlist.Watcher // nil with a fixed list of members
+	record           formation.Record
+	size             int // the number of founders
+	last             start.Step
+	unreachableSince map[string]time.Time // since when each address has been silent
+	reason           string               // as last logged
 	// founding: Run has set the identity of a founder. stopWatching ends WatchPlan.
 	founding     bool
 	stopWatching func()
@@ -100,7 +100,7 @@ func (c *Candidate) Run(ctx context.Context) (out Outcome, err error) {
 		return c.joinByToken(ctx, joined)
 	}
 
-	err = c.watching(ctx, func() error {
+	err = c.withDiscoveryWatch(ctx, func() error {
 		if err := c.identify(ctx); err != nil {
 			return err
 		}
@@ -116,12 +116,12 @@ func (c *Candidate) Run(ctx context.Context) (out Outcome, err error) {
 		return out, err
 	}
 	c.founding = true
-	return out, c.found(ctx, out.Step)
+	return out, c.initFounder(ctx, out.Step)
 }
 
-// watching runs f, and repeats the lookups of discovery meanwhile.
-func (c *Candidate) watching(ctx context.Context, f func() error) (err error) {
-	if c.evidence.Settings.Consent && c.watcher == nil {
+// withDiscoveryWatch runs f, and repeats the lookups of discovery meanwhile.
+func (c *Candidate) withDiscoveryWatch(ctx context.Context, f func() error) (err error) {
+	if c.evidence.Settings.NeedsConsent && c.watcher == nil {
 		if c.watcher, err = c.h.Watcher(c.self); err != nil {
 			return err
 		}
@@ -157,7 +157,7 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 		switch {
 		case err != nil:
 			return step, err
-		case c.founding && givesUp(step): // the identity is only valid for that plan
+		case c.founding && abandonsPlan(step): // the identity is only valid for that plan
 			return step, ErrPlanChanged
 		case step.Action == start.Refuse && step.Problem.Cause == start.Disagreement:
 			return step, c.o.Refusal
@@ -185,7 +185,7 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 
 		c.report(step.Problem)
 		if slices.ContainsFunc(step.Cluster, func(p start.Peer) bool { return p.Standby }) {
-			c.o.Standby()
+			c.o.OnStandby()
 		}
 
 		if err := c.pause(ctx, step); err != nil {
@@ -248,12 +248,12 @@ func (c *Candidate) decide(ctx context.Context) (step start.Step, err error) {
 
 	c.size = c.lookUp()
 	c.publish(c.last.Formation.Plan)
-	c.h.Survey(ctx, c.credentials.Load().client, e, host.SurveyOptions{Request: c.request, Enough: c.enough})
+	c.h.Survey(ctx, c.credentials.Load().client, e, host.SurveyOptions{Request: c.request, StopWhen: c.sufficesToJoin})
 	if ctx.Err() != nil {
 		return step, ctx.Err()
 	}
 
-	c.timeSilence()
+	c.trackUnreachable()
 	return start.Decide(*e), nil
 }
 
@@ -286,35 +286,35 @@ func (c *Candidate) request(peerURL string) (r host.Request) {
 	return r
 }
 
-// enough reports whether this answer alone lets the host join. Then the host does not wait for the other
+// sufficesToJoin reports whether this answer alone lets the host join. Then the host does not wait for the other
 // addresses, one of which may be that of the dead member that it replaces.
-func (c *Candidate) enough(p start.Peer) bool {
+func (c *Candidate) sufficesToJoin(p start.Peer) bool {
 	e := c.evidence
 	e.Peers = []start.Peer{p}
 	chosen := c.watcher == nil || (len(c.last.Cluster) > 0 && p.Is(c.last.Cluster[0].Cluster))
 	return chosen && start.Decide(e).Action == start.Join
 }
 
-// timeSilence updates Peer.SilentFor for each unreachable peer. A peer that was reached starts from zero again.
-func (c *Candidate) timeSilence() {
+// trackUnreachable updates Peer.SilentFor for each unreachable peer. A peer that was reached starts from zero again.
+func (c *Candidate) trackUnreachable() {
 	silent := map[string]time.Time{}
 	for i, p := range c.evidence.Peers {
-		if p.Reach < start.Mute {
-			silent[p.URL] = cmp.Or(c.silent[p.URL], time.Now())
+		if p.Reach < start.Unresponsive {
+			silent[p.URL] = cmp.Or(c.unreachableSince[p.URL], time.Now())
 			c.evidence.Peers[i].SilentFor = time.Since(silent[p.URL])
 		}
 	}
-	c.silent = silent
+	c.unreachableSince = silent
 }
 
 // report logs why the host is waiting, when that changes. Every first start waits briefly, so it is
-// the receiver of Options.Missing that warns about a long wait.
+// the receiver of Options.OnWaiting that warns about a long wait.
 func (c *Candidate) report(p start.Problem) {
 	if p.Error() == c.reason || p.Reason == "" {
 		return
 	}
 	c.reason = p.Error()
-	c.o.Missing(c.reason)
+	c.o.OnWaiting(c.reason)
 	c.h.Log.Info().Str("missing", c.reason).Msg("waiting to form or join a cluster")
 }
 

@@ -24,17 +24,17 @@ import (
 // No test connects to these addresses: the host's dialer redirects urlB to a test server, and refuses the others.
 const urlA, urlB, urlC = "http://127.0.0.1:1", "http://127.0.0.1:2", "http://127.0.0.1:3"
 
-// A rig has host a as a candidate with a static list, and a server that answers as b. c is down.
-type rig struct {
+// A fixture has host a as a candidate with a static list, and a server that answers as b. c is down.
+type fixture struct {
 	*Candidate
-	b       atomic.Pointer[start.Answer] // nil: b is down
-	port    net.Listener                 // a's peer port, if it listens
-	waiting func(reason string)
+	b         atomic.Pointer[start.Answer] // nil: b is down
+	port      net.Listener                 // a's peer port, if it listens
+	onWaiting func(reason string)
 }
 
-func newRig(t *testing.T, state string) *rig {
+func newFixture(t *testing.T, state string) *fixture {
 	t.Helper()
-	r := &rig{waiting: func(reason string) { t.Errorf("the host waits: %s", reason) }}
+	r := &fixture{onWaiting: func(reason string) { t.Errorf("the host waits: %s", reason) }}
 	b := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { host.WriteAnswer(w, *r.b.Load()) }))
 	t.Cleanup(b.Close)
 
@@ -60,7 +60,7 @@ func newRig(t *testing.T, state string) *rig {
 	}
 	t.Cleanup(func() { _ = h.Dir.Close() })
 
-	r.Candidate = New(Options{Host: h, Missing: func(reason string) { r.waiting(reason) }, Listen: func(ctx context.Context, _ config.URLs) (_ []net.Listener, err error) {
+	r.Candidate = New(Options{Host: h, OnWaiting: func(reason string) { r.onWaiting(reason) }, Listen: func(ctx context.Context, _ config.URLs) (_ []net.Listener, err error) {
 		r.port, err = new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 		return []net.Listener{r.port}, err
 	}})
@@ -77,8 +77,8 @@ func cluster(name string) *start.Answer {
 }
 
 func TestRun_joinsAsTheAddedMember(t *testing.T) {
-	r := newRig(t, config.ClusterStateExisting)
-	r.waiting = func(string) { r.b.Store(cluster("")) } // b starts late
+	r := newFixture(t, config.ClusterStateExisting)
+	r.onWaiting = func(string) { r.b.Store(cluster("")) } // b starts late
 	out, err := r.Run(t.Context())
 	if err != nil || out.Action != start.Join || len(out.Witnesses) != 2 {
 		t.Fatalf("got %+v, %v", out, err)
@@ -92,7 +92,7 @@ func TestRun_joinsAsTheAddedMember(t *testing.T) {
 }
 
 func TestRun_refusesIfItsMemberHasStartedBefore(t *testing.T) {
-	r := newRig(t, config.ClusterStateNew)
+	r := newFixture(t, config.ClusterStateNew)
 	r.b.Store(cluster("a"))
 	_, err := r.Run(t.Context())
 	if p, ok := errors.AsType[start.Problem](err); !ok || p.Cause != start.NotAdded || r.h.ID.MemberID != 0 {
@@ -101,19 +101,19 @@ func TestRun_refusesIfItsMemberHasStartedBefore(t *testing.T) {
 }
 
 func TestRun_waitsAndAnswersWhileAPeerHasARecord(t *testing.T) {
-	r := newRig(t, config.ClusterStateNew)
+	r := newFixture(t, config.ClusterStateNew)
 	r.b.Store(&start.Answer{Status: formation.Status{Phase: formation.Blank}, Record: &start.Record{Cluster: start.Cluster{ClusterID: 31}}})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 
-	r.waiting = func(reason string) {
+	r.onWaiting = func(reason string) {
 		defer cancel()
 		if !strings.Contains(reason, urlC) || r.port == nil {
 			t.Fatalf("waits with port %v for: %s", r.port, reason)
 		}
 		client := (&host.Host{Config: config.Config{Dial: new(net.Dialer).DialContext}}).ClientWith(nil)
 		defer client.Close()
-		if p := client.Ask(ctx, "http://"+r.port.Addr().String(), host.Request{}); p.Phase != formation.Blank || p.Name != "a" {
+		if p := client.Query(ctx, "http://"+r.port.Addr().String(), host.Request{}); p.Phase != formation.Blank || p.Name != "a" {
 			t.Errorf("it answers %+v", p)
 		}
 	}
@@ -124,8 +124,8 @@ func TestRun_waitsAndAnswersWhileAPeerHasARecord(t *testing.T) {
 }
 
 func TestConfirm_noticesAClusterThatHasAppeared(t *testing.T) {
-	r := newRig(t, config.ClusterStateNew)
-	if out, err := r.Run(t.Context()); err != nil || out.Action != start.Found || len(r.h.ID.Members) != 3 {
+	r := newFixture(t, config.ClusterStateNew)
+	if out, err := r.Run(t.Context()); err != nil || out.Action != start.Form || len(r.h.ID.Members) != 3 {
 		t.Fatalf("got %+v, %v", out, err)
 	}
 	if err := r.Confirm(t.Context()); err != nil {

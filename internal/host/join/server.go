@@ -18,16 +18,16 @@ const credentialsAge = 5 * time.Second
 
 // credentials are a candidate's TLS settings. server is nil for plaintext.
 type credentials struct {
-	server  *tls.Config
-	client  *host.Client
-	hostKey string // the public half, or ""
-	loaded  time.Time
+	server   *tls.Config
+	client   *host.Client
+	hostKey  string // the public half, or ""
+	loadedAt time.Time
 }
 
 // loadCredentials loads the certificates unless they are recent. After an error the old ones stay.
 func (c *Candidate) loadCredentials() error {
 	old := c.credentials.Load()
-	if old != nil && time.Since(old.loaded) < credentialsAge {
+	if old != nil && time.Since(old.loadedAt) < credentialsAge {
 		return nil
 	}
 
@@ -38,7 +38,7 @@ func (c *Candidate) loadCredentials() error {
 		return err
 	}
 
-	next := &credentials{client: c.h.ClientWith(host.AskTLS(settings)), loaded: time.Now()}
+	next := &credentials{client: c.h.ClientWith(host.QueryTLS(settings)), loadedAt: time.Now()}
 	if settings != nil {
 		next.server = settings.PeerServer()
 	}

@@ -58,7 +58,7 @@ func (c *Candidate) joinByToken(ctx context.Context, joined *conclavepb.JoinResp
 
 // useToken gets this member's identity and certificates for a token.
 func (c *Candidate) useToken(ctx context.Context, token *pki.JoinToken) (*conclavepb.JoinResponse, error) {
-	switch name := c.h.Given.Name; {
+	switch name := c.h.UserConfig.Name; {
 	case c.h.Config.ClusterSecretFile != "":
 		return nil, fmt.Errorf("--join-token-file %q is for hosts without the cluster secret, but --cluster-secret-file %q is set: remove one of them", c.h.Config.JoinTokenFile, c.h.Config.ClusterSecretFile)
 	case name != "" && token.Member() != "" && name != token.Member():
@@ -78,9 +78,9 @@ func (c *Candidate) useToken(ctx context.Context, token *pki.JoinToken) (*concla
 		}
 
 		if errors.Is(err, joinwire.ErrStandby) {
-			c.o.Standby()
+			c.o.OnStandby()
 		}
-		c.o.Missing(err.Error())
+		c.o.OnWaiting(err.Error())
 		if err.Error() != lastLogged {
 			lastLogged = err.Error()
 			c.h.Log.Warn().Err(err).Msg("waiting for a member to accept the join token")
@@ -99,7 +99,7 @@ func (c *Candidate) joinedPlan(joined *conclavepb.JoinResponse) (bootstrap.Plan,
 		Name: joined.GetName(), PeerURLs: joined.GetPeerUrls(), ClientURLs: c.h.Config.AdvertiseClientURLs.Strings(), Secure: true,
 		Recovered: bootstrap.Recovered{From: cluster.GetRecoveredFrom(), At: cluster.GetRecoveredAt()},
 	}
-	if urls := c.h.Given.AdvertisePeerURLs; len(urls) > 0 && !bootstrap.SpelledAlike(urls.Strings(), plan.PeerURLs) {
+	if urls := c.h.UserConfig.AdvertisePeerURLs; len(urls) > 0 && !bootstrap.SpelledAlike(urls.Strings(), plan.PeerURLs) {
 		return plan, fmt.Errorf("--initial-advertise-peer-urls %s: member %s was added with %s: remove the flag, or change the URLs after the member has joined",
 			strings.Join(urls.Strings(), ","), plan.Name, strings.Join(plan.PeerURLs, ","))
 	}

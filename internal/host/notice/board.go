@@ -25,8 +25,8 @@ type Board struct {
 	notices []*Notice
 }
 
-// Post adds a notice, and reports whether it is new.
-func (b *Board) Post(n *Notice) bool {
+// Add adds a notice, and reports whether it is new.
+func (b *Board) Add(n *Notice) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if slices.ContainsFunc(b.notices, func(old *Notice) bool { return old.Message == n.Message }) {
@@ -36,8 +36,8 @@ func (b *Board) Post(n *Notice) bool {
 	return true
 }
 
-// Withdraw removes the notices of a kind.
-func (b *Board) Withdraw(kind health.Kind) {
+// Remove removes the notices of a kind.
+func (b *Board) Remove(kind health.Kind) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.notices = slices.DeleteFunc(b.notices, func(n *Notice) bool { return n.Code == string(kind.Code) })

@@ -117,9 +117,9 @@ func (d *DNS) Fails(host string) bool {
 	return (*d.failed.Load())[host] != nil
 }
 
-// Unexplained returns how long an address hint for a host has been in use, counting only the time since the last failed
+// HintAge returns how long an address hint for a host has been in use, counting only the time since the last failed
 // lookup. Otherwise the name would look stale at the end of a long DNS outage, until the next dial.
-func (d *DNS) Unexplained(host string, hintedAt time.Time) time.Duration {
+func (d *DNS) HintAge(host string, hintedAt time.Time) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return min(time.Since(hintedAt), time.Since(d.failedAt[host]))

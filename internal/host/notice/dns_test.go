@@ -30,7 +30,7 @@ func TestDNS_warnsWhileLookupsFail(t *testing.T) {
 	testhealth.Provoked(t, "peer-lookup", health.FromNotice(found[0]))
 
 	longAgo := time.Now().Add(-time.Hour)
-	if d.Unexplained(peer.Host, longAgo) >= maxDNSCache || d.Unexplained("other.test", longAgo) < time.Hour {
+	if d.HintAge(peer.Host, longAgo) >= maxDNSCache || d.HintAge("other.test", longAgo) < time.Hour {
 		t.Error("the outage must explain the hint for this name, and no other")
 	}
 

@@ -17,14 +17,14 @@ const (
 
 // A lookup gets a value on demand and in the background, so that DNS or a disk cannot block a report.
 type lookup[T any] struct {
-	fetch  func(context.Context) T
-	pause  time.Duration      // the shortest time between two lookups
-	wanted chan chan struct{} // Run closes the received channel after a lookup
-	last   atomic.Pointer[T]
+	fetch       func(context.Context) T
+	minInterval time.Duration      // the shortest time between two lookups
+	requests    chan chan struct{} // Run closes the received channel after a lookup
+	last        atomic.Pointer[T]
 }
 
 func newLookup[T any](fetch func(context.Context) T, pause time.Duration) *lookup[T] {
-	l := &lookup[T]{fetch: fetch, pause: pause, wanted: make(chan chan struct{})}
+	l := &lookup[T]{fetch: fetch, minInterval: pause, requests: make(chan chan struct{})}
 	l.last.Store(new(T))
 	return l
 }
@@ -33,12 +33,12 @@ func newLookup[T any](fetch func(context.Context) T, pause time.Duration) *looku
 func (l *lookup[T]) Run(ctx context.Context) {
 	for {
 		select {
-		case done := <-l.wanted:
+		case done := <-l.requests:
 			lookupCtx, cancel := context.WithTimeout(ctx, lookupTimeout)
 			l.last.Store(new(l.fetch(lookupCtx)))
 			cancel()
 			close(done)
-			wait.For(ctx, l.pause)
+			wait.For(ctx, l.minInterval)
 		case <-ctx.Done():
 			return
 		}
@@ -49,7 +49,7 @@ func (l *lookup[T]) Run(ctx context.Context) {
 func (l *lookup[T]) latest() T {
 	done := make(chan struct{})
 	select {
-	case l.wanted <- done:
+	case l.requests <- done:
 		select {
 		case <-done:
 		case <-time.After(lookupWait):

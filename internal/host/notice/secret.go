@@ -9,8 +9,8 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// secretPause is the shortest time between two reads of the secret file.
-const secretPause = 100 * time.Millisecond
+// secretInterval is the shortest time between two reads of the secret file.
+const secretInterval = 100 * time.Millisecond
 
 // Secret compares a serving member's --cluster-secret-file with the secret that the cluster accepts. It reads the
 // file again each time, because replacing it needs no restart.
@@ -18,7 +18,7 @@ type Secret struct{ *lookup[[]*Notice] }
 
 // NewSecret returns the Secret of a member. The file is empty if it has none.
 func NewSecret(file, dataDir string) Secret {
-	return Secret{newLookup(func(context.Context) []*Notice { return checkSecret(file, dataDir) }, secretPause)}
+	return Secret{newLookup(func(context.Context) []*Notice { return checkSecret(file, dataDir) }, secretInterval)}
 }
 
 // Notices returns a note if the file is stale.

@@ -71,7 +71,7 @@ func (e *Result) evidence(ctx context.Context, probe *peerProbe, known doctor.Pe
 	ev = h.Evidence()
 	ev.Settings.Name = known.Name
 	ev.Settings.PeerURLs = known.PeerURLs
-	ev.Discovery = host.Planned(h.Config, known.Plan)
+	ev.Discovery = host.DiscoveryFromPlan(h.Config, known.Plan)
 	ev.Dir.Peers = nil
 	if e.removed.Removed != "" {
 		ev.Dir.Content = start.Removed
@@ -121,10 +121,10 @@ func (e *Result) Membership(ctx context.Context) (string, error) {
 	case start.Local(ev).Action == start.Refuse: // Directory reports it
 	case step.Action == start.Heal:
 		return fmt.Sprintf("rolled back; it sets its data aside, and asks autopilot to add it to cluster %x again", known.ClusterID), nil
-	case step.Action == start.Leave && ev.Settings.Rejoins:
+	case step.Action == start.Leave && ev.Settings.CanRejoin:
 		return fmt.Sprintf("removed; it asks autopilot to add it to cluster %x again", known.ClusterID), nil
 	case step.Action == start.Join && len(step.Cluster) > 0:
-		return fmt.Sprintf("to join cluster %x as member %x", step.Cluster[0].ClusterID, step.Cluster[0].Seat.ID), nil
+		return fmt.Sprintf("to join cluster %x as member %x", step.Cluster[0].ClusterID, step.Cluster[0].ListedAs.ID), nil
 	case step.Problem.Cause == start.NoMember, step.Problem.Cause == start.NoPeer: // the check service reports it
 	case step.Action == start.Refuse, len(step.Problem.Remedies) > 0:
 		return "", step.Problem
@@ -132,7 +132,7 @@ func (e *Result) Membership(ctx context.Context) (string, error) {
 		return fmt.Sprintf("not a member; it asks autopilot to add it to cluster %x", step.Cluster[0].ClusterID), nil
 	case len(step.Conflicts) > 0:
 		return "", step.Conflicts[0]
-	case step.Action == start.Resume && len(ev.Fellows()) > 0, step.Action == start.Resume && e.survey().running != nil:
+	case step.Action == start.Resume && len(ev.ClusterPeers()) > 0, step.Action == start.Resume && e.survey().running != nil:
 		return fmt.Sprintf("member %x of cluster %x", known.Self, known.ClusterID), nil
 	case e.host.Fresh && !known.Joins:
 		return "", checkFirstBackups(e.host.Config)

@@ -16,7 +16,7 @@ var backupVariables = []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AW
 // InheritedVariables serves the doctor's check of --discovery-exec. A command that names a variable
 // is assumed to unset or replace it.
 func (e *Result) InheritedVariables(ctx context.Context) (names []string, err error) {
-	c := &e.host.Given
+	c := &e.host.UserConfig
 	usesS3 := strings.HasPrefix(c.BackupTo, "s3://") || strings.HasPrefix(c.RestoreFrom, "s3://")
 	if strings.TrimSpace(c.DiscoveryExec) == "" || !usesS3 {
 		return nil, nil

@@ -79,7 +79,7 @@ func (e *Result) etcdPeers() (doctor.Peers, error) {
 
 	var respondsAt string
 	if etcd.Running {
-		if respondsAt, err = e.askEtcdMembers(&etcd); err != nil {
+		if respondsAt, err = e.fetchEtcdMembers(&etcd); err != nil {
 			return doctor.Peers{}, err
 		}
 	}
@@ -93,13 +93,13 @@ func (e *Result) etcdPeers() (doctor.Peers, error) {
 		return m.ID == etcd.Member || !slices.Contains(etcd.Learners, m.ID)
 	})
 
-	h.SetIdentity(etcd.Identity(h.Config.InitialClusterToken, h.Given.AdvertisePeerURLs.Strings()))
+	h.SetIdentity(etcd.Identity(h.Config.InitialClusterToken, h.UserConfig.AdvertisePeerURLs.Strings()))
 	h.Fresh = false
 	e.etcd.resumeErr = h.Resume()
 
 	plan := h.ID.Plan()
-	plan.Members = e.named(etcd.Members)
-	if h.Alone() { // nobody dials the listed URL, which is often that of an earlier container
+	plan.Members = e.withNames(etcd.Members)
+	if h.IsSingleMember() { // nobody dials the listed URL, which is often that of an earlier container
 		plan.Members[selfIndex].PeerURLs = h.ID.PeerURLs
 		if etcd.Running {
 			plan.Members[selfIndex].PeerURLs = []string{respondsAt}
@@ -110,8 +110,8 @@ func (e *Result) etcdPeers() (doctor.Peers, error) {
 	return doctor.Peers{Plan: plan}, nil
 }
 
-// askEtcdMembers fills in the members from the peer port of the running etcd, which requires no user.
-func (e *Result) askEtcdMembers(etcd *datadir.EtcdPreview) (at string, err error) {
+// fetchEtcdMembers fills in the members from the peer port of the running etcd, which requires no user.
+func (e *Result) fetchEtcdMembers(etcd *datadir.EtcdPreview) (at string, err error) {
 	c := e.host.Config
 	urls := ownURLs(c.AdvertisePeerURLs, c.ListenPeerURLs, "http://localhost:2380")
 	probe, err := e.newPeerProbe(bootstrap.Plan{Self: etcd.Member, PeerURLs: urls})
@@ -185,9 +185,9 @@ func (a *peerProbe) version(ctx context.Context, peerURL string) (v serverVersio
 	return v, err
 }
 
-// askEtcdAuthentication reports whether the running etcd refuses an anonymous read. Unlike AuthStatus, that works
+// probeEtcdAuthentication reports whether the running etcd refuses an anonymous read. Unlike AuthStatus, that works
 // with etcd 3.4, and adds no entry to the log. known is false if no JSON gateway responds.
-func (e *Result) askEtcdAuthentication(ctx context.Context) (enabled, known bool) {
+func (e *Result) probeEtcdAuthentication(ctx context.Context) (enabled, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, host.ReportTimeout)
 	defer cancel()
 

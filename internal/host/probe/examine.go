@@ -83,13 +83,13 @@ func (e *Result) Peers(context.Context) (doctor.Peers, error) {
 		return known, err
 	}
 	if running := e.survey().running; running != nil && running.ClusterID == known.ClusterID {
-		known.Members = e.named(running.Members)
+		known.Members = e.withNames(running.Members)
 	}
 	return known, nil
 }
 
-// named gives members that have not published a name their initial one, or their ID.
-func (e *Result) named(members []bootstrap.Member) []bootstrap.Member {
+// withNames gives members that have not published a name their initial one, or their ID.
+func (e *Result) withNames(members []bootstrap.Member) []bootstrap.Member {
 	members = slices.Clone(members)
 	for i, m := range members {
 		members[i].Name = cmp.Or(m.Name, e.host.ID.InitialName(m.ID), strconv.FormatUint(m.ID, 16))
@@ -112,7 +112,7 @@ func (e *Result) findPeers() (doctor.Peers, error) {
 		h.SetIdentity(id)
 		h.Fresh = false
 		if e.dynamicPort() { // the last start has recorded the port that it got
-			h.Given.AdvertisePeerURLs = nil
+			h.UserConfig.AdvertisePeerURLs = nil
 		}
 
 		e.urlsErr = e.completeURLs()
@@ -161,7 +161,7 @@ func (e *Result) completeURLs() error {
 	if err != nil && missing != "" {
 		return errors.New("a start would wait for discovery: " + missing)
 	}
-	return unreachable(err, false)
+	return explainUnreachable(err, false)
 }
 
 // dynamicPort reports whether the member advertises a new peer port at each start.
@@ -217,20 +217,20 @@ func (e *Result) lookUp() (doctor.Peers, error) {
 	case err == nil:
 		return doctor.Peers{Plan: plan}, h.Identify(plan, joining, "", nil)
 	case registers && recorder.err == nil:
-		return e.registered(recorder.answer, self, missing), nil
+		return e.registeredPeers(recorder.answer, self, missing), nil
 	case errors.Is(err, bootstrap.ErrRefused):
 		return doctor.Peers{}, e.explainDuplicateName(err)
 	case recorder.err != nil:
-		return doctor.Peers{}, unreachable(recorder.err, registers)
+		return doctor.Peers{}, explainUnreachable(recorder.err, registers)
 	case missing != "":
 		return doctor.Peers{}, errors.New(missing)
 	}
 	return doctor.Peers{}, err
 }
 
-// unreachable adds advice to the error of a source that did not respond. A start would continue
+// explainUnreachable adds advice to the error of a source that did not respond. A start would continue
 // trying.
-func unreachable(err error, isRegistry bool) error {
+func explainUnreachable(err error, isRegistry bool) error {
 	switch {
 	case errors.Is(err, dnssrv.ErrUnavailable):
 		return fmt.Errorf("%w; check that this name server is running and accepts queries from this host, or specify another one with --discovery-srv-server", err)
@@ -242,9 +242,9 @@ func unreachable(err error, isRegistry bool) error {
 	return err
 }
 
-// registered returns the peers in a registry that lacks some members. This member is one of
+// registeredPeers returns the peers in a registry that lacks some members. This member is one of
 // them: it registers when it starts.
-func (e *Result) registered(a bootstrap.Answer, self bootstrap.Self, missing string) doctor.Peers {
+func (e *Result) registeredPeers(a bootstrap.Answer, self bootstrap.Self, missing string) doctor.Peers {
 	plan := bootstrap.Plan{Token: a.Token, Name: self.Name, PeerURLs: self.PeerURLs, ClientURLs: self.ClientURLs, Secure: config.AllSecure(self.PeerURLs)}
 	plan.Self = bootstrap.MemberID(self.PeerURLs, a.Token)
 	for _, p := range a.Peers {
@@ -279,11 +279,11 @@ func (e *Result) remotePeers() (doctor.Peers, error) {
 		ctx, cancel := context.WithTimeout(e.ctx, e.lookupTimeout())
 		defer cancel()
 		if answer, err = source.Lookup(ctx, self); err != nil {
-			return doctor.Peers{}, unreachable(err, !config.PeerSourceOf(h.Config).ListsMembers)
+			return doctor.Peers{}, explainUnreachable(err, !config.PeerSourceOf(h.Config).ListsMembers)
 		}
 	}
 
-	return e.registered(answer, self, fmt.Sprintf("%d members are listed", len(answer.Peers))), nil
+	return e.registeredPeers(answer, self, fmt.Sprintf("%d members are listed", len(answer.Peers))), nil
 }
 
 // explainDuplicateName adds a cause that the list of members cannot show: a name that is listed twice

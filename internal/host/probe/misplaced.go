@@ -27,8 +27,8 @@ func (e *Result) decide() start.Step {
 	dialed.Dir.Peers = e.currentPeers(dialed)
 	dialed.Running = new(start.Running)
 	for _, m := range dialed.Dir.Peers {
-		if reason := s.whyForeign(m); reason != "" {
-			dialed.Running.Foreign = append(dialed.Running.Foreign, reason)
+		if reason := s.foreignReason(m); reason != "" {
+			dialed.Running.ClusterMismatches = append(dialed.Running.ClusterMismatches, reason)
 		}
 	}
 
@@ -57,8 +57,8 @@ func (s survey) ownClusterHasLeader() bool {
 	})
 }
 
-// whyForeign says how a peer's address is known to lead to another cluster, or returns "".
-func (s survey) whyForeign(m bootstrap.Member) string {
+// foreignReason says how a peer's address is known to lead to another cluster, or returns "".
+func (s survey) foreignReason(m bootstrap.Member) string {
 	for _, p := range s.evidence.Peers {
 		isMember := p.HasRun || p.Incarnation != ""
 		if isMember && hasURL(m, p.URL) && !p.Is(s.evidence.Dir.Cluster) {

@@ -27,11 +27,11 @@ import (
 
 // survey has the responses of all peer URLs.
 type survey struct {
-	answers []doctor.Answer
-	running *bootstrap.Running // the cluster, if a member of it answered
-	at      string             // URL of that member
-	err     error              // why no peer could be asked
-	foreign string             // a peer in the settings that belongs to another cluster
+	answers    []doctor.Answer
+	running    *bootstrap.Running // the cluster, if a member of it answered
+	runningURL string             // URL of that member
+	err        error              // why no peer could be asked
+	foreign    string             // a peer in the settings that belongs to another cluster
 
 	evidence    start.Evidence // for start.Decide
 	evidenceErr error          // why it is incomplete
@@ -70,7 +70,7 @@ func (e *Result) surveyPeers() survey {
 	members := probe.probeAll(e.ctx, known.Members)
 	if members.running == nil && known.Formed {
 		requests.Wait()
-		members.running, members.at = e.findMovedCluster(probe, s.evidence, listed)
+		members.running, members.runningURL = e.findMovedCluster(probe, s.evidence, listed)
 	}
 
 	ownPortClosed := slices.ContainsFunc(members.answers, func(a doctor.Answer) bool { return a.Own && a.State == doctor.Closed })
@@ -84,10 +84,10 @@ func (e *Result) surveyPeers() survey {
 	requests.Wait()
 	s.answers = members.answers
 	s.running = members.running
-	s.at = members.at
+	s.runningURL = members.runningURL
 	s.err = members.err
 	if listed.running != nil && listed.running.ClusterID != known.ClusterID { // the directory may be in the wrong place
-		s.foreign = fmt.Sprintf("%s belongs to cluster %x", listed.at, listed.running.ClusterID)
+		s.foreign = fmt.Sprintf("%s belongs to cluster %x", listed.runningURL, listed.running.ClusterID)
 	}
 	return s
 }
@@ -95,7 +95,7 @@ func (e *Result) surveyPeers() survey {
 // findMovedCluster looks for the member's cluster after all members that its directory knows have moved or were
 // replaced. It tries discovery, --initial-cluster and the host record, and also returns the URL that answered.
 func (e *Result) findMovedCluster(probe *peerProbe, evidence start.Evidence, listed survey) (*bootstrap.Running, string) {
-	for _, p := range evidence.Fellows() {
+	for _, p := range evidence.ClusterPeers() {
 		if len(p.Members) > 0 {
 			return new(host.RunningOf(p)), p.URL
 		}
@@ -109,7 +109,7 @@ func (e *Result) findMovedCluster(probe *peerProbe, evidence start.Evidence, lis
 	if found.running == nil || found.running.ClusterID != evidence.Dir.Cluster.ClusterID {
 		return nil, ""
 	}
-	return found.running, found.at
+	return found.running, found.runningURL
 }
 
 func hasSameURLs(members []bootstrap.Member, peerURLs []string) bool {
@@ -118,7 +118,7 @@ func hasSameURLs(members []bootstrap.Member, peerURLs []string) bool {
 
 // surveyListed asks the members in --initial-cluster that the data directory does not know.
 func (e *Result) surveyListed(probe *peerProbe, known doctor.Peers) survey {
-	list, err := bootstrap.ParseRunningCluster(e.host.Given.InitialCluster)
+	list, err := bootstrap.ParseRunningCluster(e.host.UserConfig.InitialCluster)
 	if err != nil {
 		return survey{} // a restart does not use it
 	}
@@ -144,7 +144,7 @@ func (e *Result) surveyNewMembers(probe *peerProbe, s survey) survey {
 		notExpectedToRun := m.Name == "" && len(s.answers) == before
 		return notExpectedToRun || slices.ContainsFunc(s.answers, func(a doctor.Answer) bool { return hasURL(m, a.URL) })
 	})
-	s.answers = append(s.answers, probe.probeAll(e.ctx, e.named(added)).answers...)
+	s.answers = append(s.answers, probe.probeAll(e.ctx, e.withNames(added)).answers...)
 	return s
 }
 
@@ -157,12 +157,12 @@ type peerProbe struct {
 	client   *host.Client
 	settings pki.Settings // nil: plaintext, or self-signed certificates
 	tls      *tls.Config  // of client
-	own      []string
+	ownURLs  []string
 	listen   config.URLs // where this host's member listens for peers
 }
 
 func (e *Result) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
-	a := &peerProbe{host: e.host, own: plan.PeerURLs}
+	a := &peerProbe{host: e.host, ownURLs: plan.PeerURLs}
 	if !e.remote && !e.TakesOver() {
 		a.listen = e.host.Config.ListenPeerURLs
 	}
@@ -189,7 +189,7 @@ func (e *Result) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
 	}
 
 	a.settings = settings
-	a.tls = host.AskTLS(settings)
+	a.tls = host.QueryTLS(settings)
 	a.client = e.host.ClientWith(a.tls)
 	return a, nil
 }
@@ -199,7 +199,7 @@ func (a *peerProbe) probeAll(ctx context.Context, members []bootstrap.Member) su
 	var s survey
 	for _, m := range members {
 		for _, u := range m.PeerURLs {
-			s.answers = append(s.answers, doctor.Answer{Name: m.Name, URL: u, Own: slices.Contains(a.own, u)})
+			s.answers = append(s.answers, doctor.Answer{Name: m.Name, URL: u, Own: slices.Contains(a.ownURLs, u)})
 		}
 	}
 
@@ -223,7 +223,7 @@ func (a *peerProbe) probeAll(ctx context.Context, members []bootstrap.Member) su
 		// This member's own list may be old.
 		if r != nil && (s.running == nil || !s.answers[i].Own) {
 			s.running = r
-			s.at = s.answers[i].URL
+			s.runningURL = s.answers[i].URL
 		}
 	}
 	return s

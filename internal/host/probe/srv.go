@@ -16,8 +16,8 @@ import (
 // SRV has the values of --discovery-srv, --discovery-srv-name and --discovery-srv-server.
 type SRV struct{ Domain, Name, Server string }
 
-// progress is how far a cluster has come in adopting the built-in CA.
-type progress struct {
+// adoptionProgress is how far a cluster has come in adopting the built-in CA.
+type adoptionProgress struct {
 	pending, adopted bool
 	peerTLS          bool // the peer URLs are https
 	onlyClientTLS    bool // after the adoption, some member has no http client URL
@@ -59,7 +59,7 @@ func (s SRV) lookUp(ctx context.Context) (dnssrv.Services, error) {
 	return dnssrv.LookupServices(ctx, resolver, s.Domain, s.Name)
 }
 
-func progressOf(members []doctor.Member) (p progress) {
+func progressOf(members []doctor.Member) (p adoptionProgress) {
 	for _, m := range members {
 		if !m.Raft.GetReady() { // its notices are incomplete
 			continue
@@ -84,7 +84,7 @@ func progressOf(members []doctor.Member) (p progress) {
 
 // compareSRV says which records to publish, and which to remove. A domain may have records for only the members,
 // or only the clients.
-func compareSRV(found dnssrv.Services, p progress) (problems []string, note string) {
+func compareSRV(found dnssrv.Services, p adoptionProgress) (problems []string, note string) {
 	switch {
 	case p.peerTLS && found.Server.Published:
 		problems = append(problems, "the peer ports require TLS: "+replace(found.Server, found.ServerTLS)+" before you add a host")

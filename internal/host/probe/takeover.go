@@ -20,8 +20,8 @@ import (
 // The minor versions of etcd 3 whose data can be converted.
 const oldestEtcd, newestEtcd = 4, 7
 
-// spareBytes is the free space that a member needs to accept writes, as in the check free-space.
-const spareBytes = 128 << 20
+// minFreeBytes is the free space that a member needs to accept writes, as in the check free-space.
+const minFreeBytes = 128 << 20
 
 // TakesOver reports whether a start would take over an etcd. The methods whose names begin with Etcd require that.
 func (e *Result) TakesOver() bool { return e.etcd != nil }
@@ -78,9 +78,9 @@ func (e *Result) EtcdSettings(ctx context.Context) (f doctor.Finding) {
 	if err := e.etcd.resumeErr; err != nil {
 		f.Add(health.TakeoverBlocked.From(err))
 	}
-	if !h.Alone() && !bootstrap.SpelledAlike(h.ID.PeerURLs, h.Recorded().PeerURLs) {
+	if !h.IsSingleMember() && !bootstrap.SpelledAlike(h.ID.PeerURLs, h.Recorded().PeerURLs) {
 		f.Add(health.TakeoverBlocked.Text(fmt.Sprintf("etcd ignores --initial-advertise-peer-urls %s, but conclave would "+
-			"move the member there: set it to %s", h.Given.AdvertisePeerURLs, strings.Join(known.PeerURLs, ","))))
+			"move the member there: set it to %s", h.UserConfig.AdvertisePeerURLs, strings.Join(known.PeerURLs, ","))))
 	}
 
 	if !h.RequiresAuthentication() {
@@ -90,7 +90,7 @@ func (e *Result) EtcdSettings(ctx context.Context) (f doctor.Finding) {
 	enabled := files.Authentication
 	checked := true
 	if files.Running {
-		enabled, checked = e.askEtcdAuthentication(ctx)
+		enabled, checked = e.probeEtcdAuthentication(ctx)
 	}
 
 	const requirement = "--first-state and ETCD_ROOT_PASSWORD require that etcd has authentication enabled"
@@ -123,7 +123,7 @@ func (e *Result) EtcdDirectory(context.Context) (f doctor.Finding) {
 		return f
 	}
 
-	needed := database.Size() + spareBytes
+	needed := database.Size() + minFreeBytes
 	f.Note = fmt.Sprintf("the takeover copies the database, and requires at least %s of free space", humanize.Bytes(uint64(needed)))
 	if space.Free < needed {
 		f.Add(health.TakeoverBlocked.Text(fmt.Sprintf("--data-dir %q has %s free, but %s: free space on that disk, or enlarge it",

@@ -40,7 +40,7 @@ func (m stoppedMember) decide(ctx context.Context, e *start.Evidence, o Options)
 	if !o.SkipDiscovery {
 		e.Discovery = m.LookUp(ctx)
 	}
-	if err := m.askPeers(ctx, e); err != nil {
+	if err := m.queryPeers(ctx, e); err != nil {
 		return start.Step{}, fmt.Errorf("cannot check whether the other members are running: %w", err)
 	}
 
@@ -61,7 +61,7 @@ func (m stoppedMember) readLogs(e *start.Evidence, directories []string) error {
 		return err
 	}
 	if e.Recovery.Log = positionOf(report); report.Membership == nil || e.Recovery.Log == (start.Position{}) {
-		return fmt.Errorf("--data-dir %q: the member has not received any data from its cluster yet; run `conclave recover` on another member%s", m.Dir.Path, troubles(report))
+		return fmt.Errorf("--data-dir %q: the member has not received any data from its cluster yet; run `conclave recover` on another member%s", m.Dir.Path, describeProblems(report))
 	}
 
 	e.Dir.Peers = nil
@@ -96,7 +96,7 @@ func (m stoppedMember) readLogs(e *start.Evidence, directories []string) error {
 			return problem.New(start.Superseded, "--survivor %q: the cluster has already been recovered; %s says where the new cluster was seen", path, superseded).
 				With(start.AdviceForgetSuccessor)
 		case len(survivor.Troubles) > 0:
-			return fmt.Errorf("--survivor %q cannot be used%s; omit this survivor only if its log is lost, because it may have newer writes", path, troubles(survivor))
+			return fmt.Errorf("--survivor %q cannot be used%s; omit this survivor only if its log is lost, because it may have newer writes", path, describeProblems(survivor))
 		case survivor.MemberId != report.MemberId:
 			addSurvivor(e.Recovery, start.Survivor{Member: parseID(survivor.MemberId), Dir: path, Log: positionOf(survivor)})
 		}
@@ -114,8 +114,8 @@ func addSurvivor(r *start.Recovery, s start.Survivor) {
 	}
 }
 
-// askPeers asks the known members and the hosts in discovery, and adds those that may be members.
-func (m stoppedMember) askPeers(ctx context.Context, e *start.Evidence) error {
+// queryPeers asks the known members and the hosts in discovery, and adds those that may be members.
+func (m stoppedMember) queryPeers(ctx context.Context, e *start.Evidence) error {
 	lacksFlags := config.AllSecure(m.ID.PeerURLs) && !m.Config.PeerTLS.Given()
 	if builtIn, err := m.UsesBuiltInCA(); err == nil && !builtIn && lacksFlags {
 		if m.OldPeersClosed() {
@@ -133,18 +133,18 @@ func (m stoppedMember) askPeers(ctx context.Context, e *start.Evidence) error {
 	m.Survey(ctx, client, e, host.AsMember(*e))
 
 	for _, p := range e.Peers {
-		s := start.Survivor{Member: p.Member, URL: p.URL, Identified: p.Reach == start.Answers, Abstains: p.Abstains, Failure: p.Failure}
+		s := start.Survivor{Member: p.Member, URL: p.URL, Identified: p.Reach == start.Responding, Abstains: p.Abstains, Failure: p.Failure}
 		if i := slices.IndexFunc(e.Dir.Peers, func(k bootstrap.Member) bool { return slices.Contains(k.PeerURLs, p.URL) }); i >= 0 && s.Member == 0 {
 			s.Member = e.Dir.Peers[i].ID
 		}
 		// Any process that accepts connections is a survivor, unless it shows that it is something else. So a
 		// member that hangs, or does not trust this one's certificate, does not count as lost.
 		notMember := s.Member == 0 || (s.Identified && m.isImpostor(s.Member, p))
-		if p.Reach < start.Mute || notMember {
+		if p.Reach < start.Unresponsive || notMember {
 			continue
 		}
 		if s.Identified {
-			s.Log, s.Failure = askPosition(ctx, client, p.URL)
+			s.Log, s.Failure = fetchPosition(ctx, client, p.URL)
 		}
 		addSurvivor(e.Recovery, s)
 	}
@@ -161,8 +161,8 @@ func (m stoppedMember) isImpostor(member uint64, p start.Peer) bool {
 	return err == nil && p.Directory != "" && claims.Admit(mesh.Hello{From: member, Instance: p.Directory}) != nil
 }
 
-// askPosition returns the end of a running member's log, or why it is unknown.
-func askPosition(ctx context.Context, client *host.Client, peerURL string) (position start.Position, failure string) {
+// fetchPosition returns the end of a running member's log, or why it is unknown.
+func fetchPosition(ctx context.Context, client *host.Client, peerURL string) (position start.Position, failure string) {
 	ctx, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 	defer cancel()
 	report, err := client.Report(ctx, peerURL)
@@ -186,7 +186,7 @@ func positionOf(r *conclavepb.RaftReport) start.Position {
 	return log
 }
 
-func troubles(r *conclavepb.RaftReport) string {
+func describeProblems(r *conclavepb.RaftReport) string {
 	if len(r.Troubles) == 0 {
 		return ""
 	}

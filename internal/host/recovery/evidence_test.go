@@ -29,7 +29,7 @@ func peer(t *testing.T, r start.Answer) string {
 	return server.URL
 }
 
-func stopped(t *testing.T, listed string) stoppedMember {
+func newStoppedMember(t *testing.T, listed string) stoppedMember {
 	t.Helper()
 	cfg := config.NewConfig()
 	cfg.DataDir = t.TempDir()
@@ -62,13 +62,13 @@ func TestSurvivors_candidatesAndDiscovery(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			url := peer(t, c.response)
-			m := stopped(t, url)
+			m := newStoppedMember(t, url)
 			gather := func(known ...bootstrap.Member) start.Evidence {
 				e := m.Evidence()
 				e.Recovery = new(start.Recovery)
 				e.Dir.Peers = known
 				e.Discovery = m.LookUp(t.Context())
-				if err := m.askPeers(t.Context(), &e); err != nil {
+				if err := m.queryPeers(t.Context(), &e); err != nil {
 					t.Fatal(err)
 				}
 				return e

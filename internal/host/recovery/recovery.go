@@ -31,7 +31,7 @@ type Options struct {
 	Progress func(done, total int64) // may be nil
 
 	forced bool              // by --force-new-cluster
-	done   func(step string) // called after each step, in tests
+	onStep func(step string) // called after each step, in tests
 }
 
 // Result describes what a surviving member becomes.
@@ -72,7 +72,7 @@ func Recover(ctx context.Context, cfg config.Config, o Options, log zerolog.Logg
 	}
 	defer func() { err = durable.Explain(errors.Join(err, m.Dir.Close()), path) }()
 
-	m.Dir.OnStep = o.done
+	m.Dir.OnStep = o.onStep
 	finished, err := m.Dir.ResumeRecovery(log)
 	if err != nil {
 		return r, err
@@ -126,14 +126,14 @@ func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err er
 
 	err = m.Dir.Recover(next, o.Progress, func(found offline.Recovered) error {
 		r.Recovered = found
-		return m.confirmed(ctx, o, r)
+		return m.confirm(ctx, o, r)
 	}, m.Log)
 	return r, err
 }
 
-// confirmed asks for confirmation, and then checks the other members again: the confirmation may have
+// confirm asks for confirmation, and then checks the other members again: the confirmation may have
 // taken hours.
-func (m stoppedMember) confirmed(ctx context.Context, o Options, r Result) error {
+func (m stoppedMember) confirm(ctx context.Context, o Options, r Result) error {
 	if o.Confirm == nil {
 		return nil
 	}

@@ -72,8 +72,8 @@ func lastOfThree(t *testing.T, wal string) config.Config {
 	return cfg
 }
 
-// mirrored returns whose CAs a data directory has.
-func mirrored(t *testing.T, dir string) string {
+// mirrorOwner returns whose CAs a data directory has.
+func mirrorOwner(t *testing.T, dir string) string {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join(dir, "pki", "mirror.pb"))
 	if err != nil {
@@ -94,8 +94,8 @@ func assertComplete(t *testing.T, dir, wal string, members int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(r.Troubles) > 0 || len(r.Membership.GetServers()) != members || r.StateIndex == 0 || mirrored(t, dir) != r.MemberId {
-		t.Errorf("%s has CAs of %s and %v", dir, mirrored(t, dir), r)
+	if len(r.Troubles) > 0 || len(r.Membership.GetServers()) != members || r.StateIndex == 0 || mirrorOwner(t, dir) != r.MemberId {
+		t.Errorf("%s has CAs of %s and %v", dir, mirrorOwner(t, dir), r)
 	}
 }
 
@@ -104,7 +104,7 @@ func assertComplete(t *testing.T, dir, wal string, members int) {
 func TestRecover_crashes(t *testing.T) {
 	var steps []string
 	cfg := lastOfThree(t, filepath.Join(t.TempDir(), "wal"))
-	if _, err := Recover(t.Context(), cfg, Options{done: func(s string) { steps = append(steps, s) }}, zerolog.Nop()); err != nil {
+	if _, err := Recover(t.Context(), cfg, Options{onStep: func(s string) { steps = append(steps, s) }}, zerolog.Nop()); err != nil {
 		t.Fatal(err)
 	}
 	commitStep := slices.Index(steps, "committed")
@@ -118,7 +118,7 @@ func TestRecover_crashes(t *testing.T) {
 			cfg := lastOfThree(t, wal)
 			func() {
 				defer func() { _ = recover() }()
-				_, err := Recover(t.Context(), cfg, Options{done: func(step string) {
+				_, err := Recover(t.Context(), cfg, Options{onStep: func(step string) {
 					if step == crashAfter {
 						panic("crash")
 					}

@@ -35,17 +35,17 @@ type Plan struct {
 	// Member is zero if the directory has no readable identity.
 	Member datadir.Identity
 	Aside  datadir.Aside
-	// Forget has the files to delete, and Records the host records that stay.
-	Forget, Records []string
-	Warnings        []string
+	// ToDelete has the files to delete, and KeptRecords the host records that stay.
+	ToDelete, KeptRecords []string
+	Warnings              []string
 	// NoRecord reports that Options.ForgetCluster has found nothing to delete.
 	NoRecord bool
-	// Finished reports that Run has first finished an interrupted reset.
-	Finished bool
+	// Resumed reports that Run has first finished an interrupted reset.
+	Resumed bool
 }
 
 // Empty reports whether there is nothing to do.
-func (p Plan) Empty() bool { return p.Aside == datadir.Aside{} && len(p.Forget) == 0 }
+func (p Plan) Empty() bool { return p.Aside == datadir.Aside{} && len(p.ToDelete) == 0 }
 
 func (p *Plan) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
@@ -62,7 +62,7 @@ func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) 
 		return p, err
 	}
 
-	p = Plan{DataDir: h.Dir.Path, Finished: h.Dir.ResetPending()}
+	p = Plan{DataDir: h.Dir.Path, Resumed: h.Dir.ResetPending()}
 	if err := h.Lock(); errors.Is(err, durable.ErrInUse) {
 		return p, inUse(h.Dir.Path)
 	} else if err != nil {
@@ -88,13 +88,13 @@ func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) 
 	if err := o.Confirm(p); err != nil {
 		return p, err
 	}
-	return p, p.carryOut(h)
+	return p, p.execute(h)
 }
 
 // addRecords plans the deletion of host records, and of the file that marks the member as superseded.
 func (p *Plan) addRecords(h *host.Host, o Options) error {
 	if path := h.Dir.Superseded(); path != "" && o.ForgetSuccessor && o.KeepData {
-		p.Forget = append(p.Forget, path)
+		p.ToDelete = append(p.ToDelete, path)
 		p.warn("this member's cluster was recovered without it. If the new cluster ever runs again, clients can reach two clusters")
 	}
 
@@ -103,7 +103,7 @@ func (p *Plan) addRecords(h *host.Host, o Options) error {
 	switch {
 	case !o.ForgetCluster:
 		for _, r := range records {
-			p.Records = append(p.Records, r.Path)
+			p.KeptRecords = append(p.KeptRecords, r.Path)
 		}
 		return nil
 	case err != nil:
@@ -123,7 +123,7 @@ func (p *Plan) addRecords(h *host.Host, o Options) error {
 		if r.Unused != "" {
 			p.warn("%s is the host record of another data directory, %q, which still has a member", r.Path, r.Unused)
 		}
-		p.Forget = append(p.Forget, r.Path)
+		p.ToDelete = append(p.ToDelete, r.Path)
 	}
 
 	p.warn("without its host record, this host can form a second cluster, join another one, or start from outdated data")
@@ -151,15 +151,15 @@ func (p *Plan) addData(ctx context.Context, h *host.Host) (err error) {
 		p.warn("the log in %s may belong to another data directory; check --data-dir, --wal-dir and their mounts", d.WAL)
 	}
 	if d.CheckState() == nil || d.HasLog() {
-		p.checkOthers(ctx, h)
+		p.checkPeers(ctx, h)
 	}
 	return nil
 }
 
-// checkOthers warns if the member may have writes that no other member has.
-func (p *Plan) checkOthers(ctx context.Context, h *host.Host) {
+// checkPeers warns if the member may have writes that no other member has.
+func (p *Plan) checkPeers(ctx context.Context, h *host.Host) {
 	id := p.Member
-	others := probe.Run(ctx, h.Given, false)
+	others := probe.Run(ctx, h.UserConfig, false)
 	_, refusal := others.Membership(ctx)
 	switch {
 	case h.Dir.Superseded() != "" || start.CauseOf(refusal) == start.Superseded:
@@ -168,15 +168,15 @@ func (p *Plan) checkOthers(ctx context.Context, h *host.Host) {
 	case wasRemoved(id, probe.Evidence(others)):
 		p.warn("this member was removed from its cluster. Keep the data that is set aside until \"conclave status\" shows that the cluster is healthy")
 	case id.MemberID == 0 && recordedClusterServes(probe.Evidence(others)):
-	case !othersHaveQuorum(others.Members(ctx), id):
+	case !peersHaveQuorum(others.Members(ctx), id):
 		p.warn("cannot confirm that the other members have a quorum. This member may have the only copy of some writes, " +
 			"and cannot rejoin without a quorum. If the others are permanently lost, and no cluster has replaced theirs, " +
 			"run \"conclave recover\" instead. If it is the only member, this sets aside all of the cluster's data")
 	}
 }
 
-// carryOut deletes the host records last, so that an interruption never leaves old data without its guard.
-func (p *Plan) carryOut(h *host.Host) (err error) {
+// execute deletes the host records last, so that an interruption never leaves old data without its guard.
+func (p *Plan) execute(h *host.Host) (err error) {
 	if p.Aside != (datadir.Aside{}) {
 		if err := checkStopped(h.Dir); err != nil { // the confirmation may have taken long
 			return err
@@ -186,7 +186,7 @@ func (p *Plan) carryOut(h *host.Host) (err error) {
 		}
 	}
 
-	for _, path := range p.Forget {
+	for _, path := range p.ToDelete {
 		if err := os.Remove(path); err != nil {
 			return fmt.Errorf("the reset is incomplete: %w; run the command again with write access to that directory", err)
 		}

@@ -61,9 +61,9 @@ func hasOpenSegment(dir string) bool {
 	})
 }
 
-// othersHaveQuorum reports whether the member's cluster has a leader that a majority of the voters follows, not
+// peersHaveQuorum reports whether the member's cluster has a leader that a majority of the voters follows, not
 // counting the member itself.
-func othersHaveQuorum(members []doctor.Member, id datadir.Identity) bool {
+func peersHaveQuorum(members []doctor.Member, id datadir.Identity) bool {
 	others := map[string]*conclavepb.RaftReport{}
 	for _, m := range members {
 		cluster, _ := strconv.ParseUint(m.Raft.GetClusterId(), 16, 64) // raftstore has formatted it
@@ -92,7 +92,7 @@ func othersHaveQuorum(members []doctor.Member, id datadir.Identity) bool {
 	return false
 }
 
-// recordedClusterServes is othersHaveQuorum for a host that has lost its identity, to which members send no reports.
+// recordedClusterServes is peersHaveQuorum for a host that has lost its identity, to which members send no reports.
 // It reports whether most members of the cluster in the host record have a leader.
 func recordedClusterServes(e start.Evidence) bool {
 	if e.Record == nil {
@@ -112,5 +112,5 @@ func recordedClusterServes(e start.Evidence) bool {
 // wasRemoved reports whether the member or one of its peers knows of its removal. The peers then send it no
 // reports, but a quorum has committed the removal, and so all writes before it.
 func wasRemoved(id datadir.Identity, e start.Evidence) bool {
-	return id.Removed != "" || slices.ContainsFunc(e.Fellows(), func(p start.Peer) bool { return p.Removed })
+	return id.Removed != "" || slices.ContainsFunc(e.ClusterPeers(), func(p start.Peer) bool { return p.Removed })
 }

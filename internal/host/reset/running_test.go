@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-func TestOthersHaveQuorum(t *testing.T) {
+func TestPeersHaveQuorum(t *testing.T) {
 	servers := []*conclavepb.RaftServer{
 		{Id: "1", Suffrage: "voter"}, {Id: "2", Suffrage: "voter"}, {Id: "3", Suffrage: "voter"}, {Id: "4", Suffrage: "learner"},
 	}
@@ -42,7 +42,7 @@ func TestOthersHaveQuorum(t *testing.T) {
 			}})
 		}
 
-		if got := othersHaveQuorum(members, datadir.Identity{ClusterID: 0xc, MemberID: 1}); got != c.want {
+		if got := peersHaveQuorum(members, datadir.Identity{ClusterID: 0xc, MemberID: 1}); got != c.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}

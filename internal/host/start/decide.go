@@ -15,8 +15,8 @@ var localRules = []rule{
 
 // The rules for each situation. The first one that applies decides, and the last one always applies.
 var (
-	// blankRules are for a host without a member to resume; see join.go, etcd.go and found.go.
-	blankRules = []rule{
+	// bootstrapRules are for a host without a member to resume; see join.go, etcd.go and found.go.
+	bootstrapRules = []rule{
 		useToken, keepRemovedData, joinIfAdded, awaitAddition, awaitMembers, respectSilence,
 		awaitTakeOver, keepEtcdFiles, found,
 	}
@@ -38,19 +38,19 @@ func Decide(e Evidence) Step {
 	switch {
 	case e.Recovery != nil:
 		rules = recoveryRules
-	case e.Blank():
-		rules = blankRules
+	case e.NeedsBootstrap():
+		rules = bootstrapRules
 	}
-	if s := firstOf(rules, e); s.Action != undecided {
-		return e.blameDNS(e.suspectFirewall(s))
+	if s := firstMatch(rules, e); s.Action != undecided {
+		return e.addDNSHint(e.addFirewallHint(s))
 	}
 	panic("start: the last rule must always apply")
 }
 
-// suspectFirewall extends a long wait for silent hosts: from here, a blocked port looks like a stopped host.
-func (e Evidence) suspectFirewall(s Step) Step {
+// addFirewallHint extends a long wait for silent hosts: from here, a blocked port looks like a stopped host.
+func (e Evidence) addFirewallHint(s Step) Step {
 	blocked := func(p Peer) bool {
-		return (p.Reach == Silent || p.Reach == Closed) && p.SilentFor > silenceGrace && hasURL(s.Problem.URLs, p.URL)
+		return (p.Reach == Unreachable || p.Reach == ConnRefused) && p.SilentFor > unreachableGrace && hasURL(s.Problem.URLs, p.URL)
 	}
 	if s.Action == Wait && s.Problem.Reason != "" && slices.ContainsFunc(e.Peers, blocked) {
 		s.Problem.Reason += " (if a host runs but does not respond, check that firewalls allow its peer port)"
@@ -60,9 +60,9 @@ func (e Evidence) suspectFirewall(s Step) Step {
 
 // Local is the part of Decide that needs only the settings and this host's files. A host calls it before it
 // contacts other hosts. It returns TakeOver, Refuse or the zero Step.
-func Local(e Evidence) Step { return firstOf(localRules, e) }
+func Local(e Evidence) Step { return firstMatch(localRules, e) }
 
-func firstOf(rules []rule, e Evidence) Step {
+func firstMatch(rules []rule, e Evidence) Step {
 	for _, r := range rules {
 		if s := r(e); s.Action != undecided {
 			return s
@@ -76,7 +76,7 @@ const RemovedText = "the member has been permanently removed from the cluster"
 
 // RemovedMember returns the problem of a host whose member was removed.
 func RemovedMember(e Evidence) Problem {
-	p := because(WasRemoved, "--data-dir %q: %s: it was member %s (%x)", e.Dir.Path, RemovedText, e.Settings.Name, e.Dir.Member)
+	p := newProblem(WasRemoved, "--data-dir %q: %s: it was member %s (%x)", e.Dir.Path, RemovedText, e.Settings.Name, e.Dir.Member)
 	if e.Dir.RemovedAt != "" {
 		p.Reason += " (recorded at " + e.Dir.RemovedAt + ")"
 	}

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// blameDNS adds a failed lookup to a wait for other hosts. While name servers fail, those hosts may well be running,
+// addDNSHint adds a failed lookup to a wait for other hosts. While name servers fail, those hosts may well be running,
 // so it also drops the remedies that give up their data.
-func (e Evidence) blameDNS(s Step) Step {
+func (e Evidence) addDNSHint(s Step) Step {
 	if s.Action != Wait || s.Problem.Reason == "" {
 		return s
 	}
@@ -17,7 +17,7 @@ func (e Evidence) blameDNS(s Step) Step {
 		s.Problem.Reason += " (" + unresolved[0].Failure + ")"
 	}
 
-	reachesAny := slices.ContainsFunc(e.Peers, func(p Peer) bool { return !p.silent() })
+	reachesAny := slices.ContainsFunc(e.Peers, func(p Peer) bool { return !p.unreachable() })
 	discoveryFails := e.Discovery.DNSFails && !reachesAny
 	namesFail := slices.ContainsFunc(unresolved, func(p Peer) bool { return p.DNSFails })
 	if !discoveryFails && !namesFail {

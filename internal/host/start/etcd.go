@@ -12,7 +12,7 @@ func awaitTakeOver(e Evidence) Step {
 	if !ok {
 		return Step{}
 	}
-	return because(WrongData, "--data-dir %q has no member, but conclave at %s is waiting to take over an etcd", e.Dir.Path, p.URL).at(p).
+	return newProblem(WrongData, "--data-dir %q has no member, but conclave at %s is waiting to take over an etcd", e.Dir.Path, p.URL).withPeers(p).
 		or(FixSettings, "start this host with its etcd data directory").
 		or(OnlyJoin, "if that is lost, see the log of that host, and once it serves, join with --initial-cluster-state existing").
 		wait(e.waitLimit())
@@ -23,13 +23,13 @@ func keepEtcdFiles(e Evidence) Step {
 	if e.Dir.EtcdFiles == "" || e.Settings.Restore {
 		return Step{}
 	}
-	p := because(WrongData, "not forming an empty cluster: --data-dir %q has no member, but %s has etcd's data from before a takeover",
+	p := newProblem(WrongData, "not forming an empty cluster: --data-dir %q has no member, but %s has etcd's data from before a takeover",
 		e.Dir.Path, e.Dir.EtcdFiles).
 		or(FixSettings, `if you have moved the directory "member" aside, move it back`).
 		or(FixSettings, `to return to etcd's data on all hosts, rename member.etcd to "member" (docs/replace-etcd.md)`).
 		or(OnlyJoin, "to join a running cluster, start with --initial-cluster-state existing").
 		or(SetAside, "to start empty").runOnHost("reset")
-	if mayJoin := e.Settings.Consent || e.Settings.Auto; mayJoin && len(e.Peers) > 0 { // its cluster may be restarting
+	if mayJoin := e.Settings.NeedsConsent || e.Settings.Auto; mayJoin && len(e.Peers) > 0 { // its cluster may be restarting
 		return p.wait(e.waitLimit())
 	}
 	return p.refuse()

@@ -10,10 +10,10 @@ type event struct {
 
 // hostEvents happen to one of the operator's hosts. Its process restarts afterwards.
 var hostEvents = []event{
-	{"stop", func(_ *world, h *host) { h.enter(off) }},
+	{"stop", func(_ *world, h *host) { h.setPhase(off) }},
 	{"start", func(_ *world, h *host) {
 		if h.phase == off {
-			h.enter(booting)
+			h.setPhase(booting)
 		}
 	}},
 	{"lose the record of", func(_ *world, h *host) {
@@ -40,11 +40,11 @@ var hostEvents = []event{
 		h.wipeData()
 	}},
 	{"replace the machine of", func(w *world, h *host) {
-		w.renumber(h)
+		w.changeAddress(h)
 		*h = host{addr: h.addr, phase: booting, restore: h.restore}
 	}},
 	{"clone", (*world).clone},
-	{"renumber", (*world).renumber},
+	{"renumber", (*world).changeAddress},
 	{"omit from discovery", func(w *world, h *host) {
 		if w.autopilot {
 			w.listed &^= setOf(h.addr)
@@ -79,8 +79,8 @@ var worldEvents = []event{
 	}},
 }
 
-// renumber gives a host a new address. Discovery or the static list follows it.
-func (w *world) renumber(h *host) {
+// changeAddress gives a host a new address. Discovery or the static list follows it.
+func (w *world) changeAddress(h *host) {
 	a := w.unusedAddress()
 	if w.listed.has(h.addr) {
 		w.listed = w.listed&^setOf(h.addr) | setOf(a)

@@ -34,17 +34,17 @@ type Evidence struct {
 type Settings struct {
 	Name     string
 	PeerURLs []string
-	// Named: Name is set by --name.
-	Named bool
+	// NameSet: Name is set by --name.
+	NameSet bool
 	// InitialPeers are the other members' URLs in --initial-cluster. They may be newer than Directory.Peers.
 	InitialPeers []string
 	// Existing and Auto report that --initial-cluster-state is "existing" or "auto".
 	Existing, Auto bool
-	// Consent: forming a cluster needs the consent of all founders, as with --cluster-size.
-	Consent   bool
-	Autopilot bool
-	// Rejoins: the host has credentials with which it can ask autopilot to add it again.
-	Rejoins   bool
+	// NeedsConsent: forming a cluster needs the consent of all founders, as with --cluster-size.
+	NeedsConsent bool
+	Autopilot    bool
+	// CanRejoin: the host has credentials with which it can ask autopilot to add it again.
+	CanRejoin bool
 	JoinToken bool
 	// OwnCertificates: the peers use the operator's certificates, and not the built-in CA.
 	OwnCertificates bool
@@ -91,23 +91,23 @@ type Directory struct {
 	Name string
 	// Peers are the other members that the directory lists.
 	Peers []bootstrap.Member
-	// Initial lists the initial members, for messages.
-	Initial string
+	// InitialCluster lists the initial members, for messages.
+	InitialCluster string
 	// Starts and Copies are described in package copies.
 	Starts string
 	Copies []copies.Rejection
 	// RejectedAs is Step.RejectedAs of an earlier start, unless the member has resumed since.
 	RejectedAs string
-	// Superseded is the file which records that a recovery has stopped this member, or "" if there is none.
-	Superseded string
+	// SupersededFile is the file which records that a recovery has stopped this member, or "" if there is none.
+	SupersededFile string
 	// MovedFrom has the peer URLs of the member's last start, if they have changed since.
 	MovedFrom []string
 	// Discovery is the flag with which the member last found its peers, without the dashes.
 	Discovery string
-	// LateSource is a flag for finding peers that was set only after the member had formed a cluster alone.
-	LateSource string
-	// Former are the other members of the cluster that this member was recovered from.
-	Former []bootstrap.Member
+	// LateDiscoveryFlag is a flag for finding peers that was set only after the member had formed a cluster alone.
+	LateDiscoveryFlag string
+	// FormerPeers are the other members of the cluster that this member was recovered from.
+	FormerPeers []bootstrap.Member
 	// RemovedAt is when the member learned of its removal.
 	RemovedAt string
 }
@@ -152,38 +152,38 @@ type Discovery struct {
 	Failure string
 	// DNSFails is set if the failure is that no name server gave a usable answer.
 	DNSFails bool
-	// Plan is the cluster that the listed hosts would form. With Settings.Consent, it describes only this host.
+	// Plan is the cluster that the listed hosts would form. With Settings.NeedsConsent, it describes only this host.
 	Plan bootstrap.Plan
 	// Differs: the members in a restored directory are not those of Plan.
 	Differs bool
 }
 
-// Reach is the result of a request to a peer URL.
-type Reach int
+// Reachability is the result of a request to a peer URL.
+type Reachability int
 
 // The results. The first three are inconclusive: the host may still exist and have data.
 const (
-	Silent     Reach = iota // there is no route, or no response
-	Closed                  // the host refuses the connection
-	Unresolved              // the host name has no address
-	Mute                    // a process accepts the connection, but sends no answer
-	Rejects                 // one side does not accept the other's certificate
-	Answers
+	Unreachable  Reachability = iota // there is no route, or no response
+	ConnRefused                      // the host refuses the connection
+	Unresolved                       // the host name has no address
+	Unresponsive                     // a process accepts the connection, but sends no answer
+	TLSRejected                      // one side does not accept the other's certificate
+	Responding
 )
 
 // Peer holds a host's observations of one peer URL.
 type Peer struct {
 	URL   string
-	Reach Reach
+	Reach Reachability
 	// Failure is why there is no Answer, and SilentFor how long the address has been silent.
 	Failure string
 	// DNSFails is set if the failure is that no name server gave a usable answer.
 	DNSFails  bool
 	SilentFor time.Duration
 	Answer
-	// Seat is the member that the peer's cluster lists at this host's peer URLs. Its ID is 0 if there is no
+	// ListedAs is the member that the peer's cluster lists at this host's peer URLs. Its ID is 0 if there is no
 	// such member, and its name is empty if that member has never started.
-	Seat bootstrap.Member
+	ListedAs bootstrap.Member
 	// Mismatch is why this host's list of members does not match the peer's, or "".
 	Mismatch string
 }
@@ -235,17 +235,17 @@ type Running struct {
 	QuorumAt time.Time
 	// Voters are the voters that are running.
 	Voters []bootstrap.Member
-	// Foreign has an error for each of Directory.Peers whose address leads to another cluster.
-	Foreign []string
-	// Duplicate is the error with which the peers keep refusing this process because another one has its ID,
+	// ClusterMismatches has an error for each of Directory.Peers whose address leads to another cluster.
+	ClusterMismatches []string
+	// DuplicateError is the error with which the peers keep refusing this process because another one has its ID,
 	// or "".
-	Duplicate string
-	// Contested are the members that run twice, although the cluster has not rejected either process.
-	Contested []string
+	DuplicateError string
+	// DuplicateMembers are the members that run twice, although the cluster has not rejected either process.
+	DuplicateMembers []string
 }
 
-// Blank reports whether the host has no member to resume, so that it must form or join a cluster.
-func (e Evidence) Blank() bool {
+// NeedsBootstrap reports whether the host has no member to resume, so that it must form or join a cluster.
+func (e Evidence) NeedsBootstrap() bool {
 	c := e.Dir.Content
 	noMember := c == Empty || c == Joining || c == Removed
 	refusedFounder := c == Founding && e.Refusal != ""
@@ -257,13 +257,13 @@ func (e Evidence) Blank() bool {
 func (e Evidence) Targets() []string {
 	urls := slices.Concat(e.Discovery.URLs, e.Dir.MovedFrom, urlsOf(e.Dir.Peers))
 	if e.Recovery == nil {
-		urls = append(urls, urlsOf(e.Dir.Former)...)
+		urls = append(urls, urlsOf(e.Dir.FormerPeers)...)
 	}
 	if e.Running != nil || e.Recovery != nil {
 		urls = append(urls, e.Settings.InitialPeers...)
 	}
 
-	if e.Blank() {
+	if e.NeedsBootstrap() {
 		for _, r := range e.records() {
 			urls = append(urls, urlsOf(r.Peers)...)
 		}
@@ -288,32 +288,32 @@ func (e Evidence) records() (all []*Record) {
 		all = append(all, e.Record)
 	}
 	for _, p := range e.Peers {
-		if p.Record != nil && e.listed(p) {
+		if p.Record != nil && e.inDiscovery(p) {
 			all = append(all, p.Record)
 		}
 	}
 	return all
 }
 
-func (e Evidence) isSelf(url string) bool { return hasURL(e.Settings.PeerURLs, url) }
-func (e Evidence) listed(p Peer) bool     { return hasURL(e.Discovery.URLs, p.URL) }
+func (e Evidence) isSelf(url string) bool  { return hasURL(e.Settings.PeerURLs, url) }
+func (e Evidence) inDiscovery(p Peer) bool { return hasURL(e.Discovery.URLs, p.URL) }
 
-// known reports whether the data directory has a member at the peer's address.
-func (e Evidence) known(p Peer) bool { return hasURL(urlsOf(e.Dir.Peers), p.URL) }
+// inMembership reports whether the data directory has a member at the peer's address.
+func (e Evidence) inMembership(p Peer) bool { return hasURL(urlsOf(e.Dir.Peers), p.URL) }
 
-func (p Peer) silent() bool { return p.Reach < Mute }
+func (p Peer) unreachable() bool { return p.Reach < Unresponsive }
 
-// runs reports whether the peer lists the members of a cluster.
-func (p Peer) runs() bool { return len(p.Members) > 0 }
+// isRunning reports whether the peer lists the members of a cluster.
+func (p Peer) isRunning() bool { return len(p.Members) > 0 }
 
-// runsFormed reports whether the peer lists the members of a cluster that no longer waits for its founders.
-func (p Peer) runsFormed() bool { return p.runs() && !p.Founding }
+// inFormedCluster reports whether the peer lists the members of a cluster that no longer waits for its founders.
+func (p Peer) inFormedCluster() bool { return p.isRunning() && !p.Founding }
 
 // isMember reports whether the peer has the data of a cluster. It may still be loading that data.
-func (p Peer) isMember() bool { return p.HasRun || p.Incarnation != "" || p.runsFormed() }
+func (p Peer) isMember() bool { return p.HasRun || p.Incarnation != "" || p.inFormedCluster() }
 
-// succeeds reports whether the peer's cluster was restored or recovered from c.
-func (p Peer) succeeds(c Cluster) bool {
+// isSuccessorOf reports whether the peer's cluster was restored or recovered from c.
+func (p Peer) isSuccessorOf(c Cluster) bool {
 	return slices.Contains(p.Ancestors, c.Incarnation) || slices.Contains(p.Recovered.From, c.ClusterID)
 }
 

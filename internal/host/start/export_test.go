@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-var ruleLists = []*[]rule{&localRules, &blankRules, &memberRules, &recoveryRules}
+var ruleLists = []*[]rule{&localRules, &bootstrapRules, &memberRules, &recoveryRules}
 
 func (r rule) name() string {
 	name := runtime.FuncForPC(reflect.ValueOf(r).Pointer()).Name()
@@ -25,9 +25,9 @@ func RuleNames() (names []string) {
 	return names
 }
 
-// SwitchOff removes a rule until the test ends. The last rule of a list must always apply, so it is
+// DisableRule removes a rule until the test ends. The last rule of a list must always apply, so it is
 // replaced by one that waits. The test must not be parallel.
-func SwitchOff(t *testing.T, name string) {
+func DisableRule(t *testing.T, name string) {
 	for _, list := range ruleLists {
 		all := *list
 		t.Cleanup(func() { *list = all })
@@ -38,9 +38,9 @@ func SwitchOff(t *testing.T, name string) {
 	}
 }
 
-// WatchRules returns a set that gains the name of each rule that decides, until the test ends. The test must not
+// TraceRules returns a set that gains the name of each rule that decides, until the test ends. The test must not
 // be parallel.
-func WatchRules(t *testing.T) map[string]bool {
+func TraceRules(t *testing.T) map[string]bool {
 	reached := map[string]bool{}
 	for _, list := range ruleLists {
 		all := *list

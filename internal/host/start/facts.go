@@ -2,19 +2,19 @@ package start
 
 // History says how a data directory came to be. Together with the host's Record, it reveals old data.
 type History struct {
-	// Absolute is the absolute path of the directory, and Instance its random ID, which copies share.
-	Absolute, Instance string
+	// AbsPath is the absolute path of the directory, and Instance its random ID, which copies share.
+	AbsPath, Instance string
 	// StartCount counts the starts since the first.
 	StartCount uint64
 	// Unstarted: the member has never started, as just after a restore or a recovery.
 	Unstarted bool
-	// Joined: the member was added to a running cluster. BeganEmpty: it formed its cluster without any data.
-	Joined, BeganEmpty bool
+	// Joined: the member was added to a running cluster. StartedEmpty: it formed its cluster without any data.
+	Joined, StartedEmpty bool
 	// Drill: the member was restored as a copy of a cluster that continues.
 	Drill bool
-	// Kept is the absolute path of the directory that the member's recovery has kept, or "". In such a
+	// KeptDir is the absolute path of the directory that the member's recovery has kept, or "". In such a
 	// directory, KeptBy is the path of the recovered one.
-	Kept, KeptBy string
+	KeptDir, KeptBy string
 }
 
 // Database describes the database in a data directory.
@@ -35,8 +35,8 @@ type Log struct {
 	Path string
 	// External: Path is --wal-dir.
 	External bool
-	// Elsewhere is the previous place of the member's log, if there is a log there and none at Path.
-	Elsewhere string
+	// PreviousPath is the previous place of the member's log, if there is a log there and none at Path.
+	PreviousPath string
 	// Owner is the instance ID in the log. It is empty if the log is missing or damaged, or if no version after
 	// 0.3.0 has opened it.
 	Owner string

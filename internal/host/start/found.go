@@ -9,11 +9,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 )
 
-// silenceGrace is how long hosts without any host record wait for listed addresses that are silent.
-const silenceGrace = 10 * time.Second
+// unreachableGrace is how long hosts without any host record wait for listed addresses that are silent.
+const unreachableGrace = 10 * time.Second
 
-// replaceFounders is the advice for a restore with fewer hosts than --cluster-size.
-const replaceFounders = "add empty hosts in their place, or restart the remaining hosts with their number as --cluster-size"
+// adviceReplaceFounders is the advice for a restore with fewer hosts than --cluster-size.
+const adviceReplaceFounders = "add empty hosts in their place, or restart the remaining hosts with their number as --cluster-size"
 
 // respectSilence keeps hosts from replacing a cluster whose data may be on a host that does not respond.
 func respectSilence(e Evidence) Step {
@@ -31,20 +31,20 @@ func respectSilence(e Evidence) Step {
 	}
 
 	missing := e.unaccounted(required)
-	if unknown := filter(missing, Peer.unknown); len(records) > 0 && len(unknown) > 0 {
-		return e.orForget(mayExist(SilentHosts, unknown), records).wait(0)
+	if unknown := filter(missing, Peer.stateUnknown); len(records) > 0 && len(unknown) > 0 {
+		return e.orForget(clusterMayExist(SilentHosts, unknown), records).wait(0)
 	}
 
 	if e.Settings.Restore { // the backups are evidence of a cluster, but the hosts in old host records may be gone
-		missing = filter(missing, func(p Peer) bool { return e.listed(p) && p.silent() })
+		missing = filter(missing, func(p Peer) bool { return e.inDiscovery(p) && p.unreachable() })
 		if len(missing) == 0 || e.Settings.RestoreIncarnation {
 			return Step{}
 		}
 		extraAdvice := ""
-		if e.Settings.Consent && e.lacksFounders(e.view()) {
-			extraAdvice = "; in both cases, also " + replaceFounders
+		if e.Settings.NeedsConsent && e.lacksFounders(e.formationView()) {
+			extraAdvice = "; in both cases, also " + adviceReplaceFounders
 		}
-		return because(SilentHosts, "not restoring, because hosts that may still have newer data do not respond; missing %s", describe(missing)).at(missing...).
+		return newProblem(SilentHosts, "not restoring, because hosts that may still have newer data do not respond; missing %s", describe(missing)).withPeers(missing...).
 			or(StartHosts, "start them").
 			or(UnlistHosts, "if they are permanently lost, remove them from discovery, or pass --restore-incarnation with the ID that --restore-dry-run shows%s", extraAdvice).wait(0)
 	}
@@ -52,7 +52,7 @@ func respectSilence(e Evidence) Step {
 	if len(records) == 0 || len(missing) == 0 {
 		return Step{}
 	}
-	p := because(SilentHosts, "not forming an empty cluster: %s has been a member of cluster %x, whose data may be at %s", e.holder(records[0]), records[0].ClusterID, describe(missing)).at(missing...).
+	p := newProblem(SilentHosts, "not forming an empty cluster: %s has been a member of cluster %x, whose data may be at %s", e.recordOwner(records[0]), records[0].ClusterID, describe(missing)).withPeers(missing...).
 		or(StartHosts, "start those hosts, and list them in discovery").
 		or(RestoreBackup, "if all disks of that cluster are permanently lost, start all hosts with --restore-from")
 	return e.orForget(p, records).wait(0)
@@ -60,7 +60,7 @@ func respectSilence(e Evidence) Step {
 
 // unusedDirectory returns the problem of a host without data whose host record names a directory that has a member.
 func (e Evidence) unusedDirectory(r *Record) Problem {
-	p := because(WrongData, "%s has a member of cluster %x in %q, but runs with another --data-dir", e.holder(r), r.ClusterID, r.Unused).
+	p := newProblem(WrongData, "%s has a member of cluster %x in %q, but runs with another --data-dir", e.recordOwner(r), r.ClusterID, r.Unused).
 		or(FixSettings, "restart it with --data-dir %s", r.Unused).
 		or(FixSettings, "to run a second cluster there, give that cluster its own directory for --cluster-secret-file and any "+
 			"--host-key-file, because the host record is kept beside the host key")
@@ -78,20 +78,20 @@ func (e Evidence) unaccounted(urls []string) (missing []Peer) {
 	for _, u := range slices.Compact(urls) {
 		p, queried := find(e.Peers, func(p Peer) bool { return p.URL == u })
 		switch {
-		case e.isSelf(u), p.silent() && e.otherFamily(u):
+		case e.isSelf(u), p.unreachable() && e.otherIPFamily(u):
 		case !queried:
 			missing = append(missing, Peer{URL: u})
 		case p.isMember():
 			missing = append(missing, Peer{URL: u, Failure: "another cluster has this address now"})
-		case p.Reach != Answers:
+		case p.Reach != Responding:
 			missing = append(missing, p)
 		}
 	}
 	return missing
 }
 
-// holder names the host that has a host record.
-func (e Evidence) holder(r *Record) string {
+// recordOwner names the host that has a host record.
+func (e Evidence) recordOwner(r *Record) string {
 	if p, ok := find(e.Peers, func(p Peer) bool { return p.Record == r }); ok {
 		return "the host at " + p.URL
 	}
@@ -101,16 +101,16 @@ func (e Evidence) holder(r *Record) string {
 func (e Evidence) orForget(p Problem, records []*Record) Problem {
 	var files []string
 	for _, r := range records {
-		files = append(files, r.Path+" on "+e.holder(r))
+		files = append(files, r.Path+" on "+e.recordOwner(r))
 	}
 	return p.or(ForgetCluster, "only if you have deleted that cluster on purpose, "+
 		"stop each former member and delete its host record (%s)", strings.Join(files, ", ")).
 		runOnHost("reset", "--forget-cluster")
 }
 
-// otherFamily reports whether a URL has an IPv6 address while this host uses IPv4, or the reverse. A name
+// otherIPFamily reports whether a URL has an IPv6 address while this host uses IPv4, or the reverse. A name
 // with A and AAAA records lists each host twice, and a host may only be reachable at one of its addresses.
-func (e Evidence) otherFamily(peerURL string) bool {
+func (e Evidence) otherIPFamily(peerURL string) bool {
 	ownBits := addressBits(e.Settings.PeerURLs[0])
 	peerBits := addressBits(peerURL)
 	return ownBits != 0 && peerBits != 0 && ownBits != peerBits
@@ -126,34 +126,34 @@ func addressBits(peerURL string) int {
 // found forms or restores a cluster: with the listed members, or with those that package formation chooses.
 func found(e Evidence) Step {
 	s := e.Settings
-	autoWithStaticList := s.Auto && !s.Consent
-	step := Step{Action: Found, All: e.Record != nil || autoWithStaticList}
+	autoWithStaticList := s.Auto && !s.NeedsConsent
+	step := Step{Action: Form, NeedsAll: e.Record != nil || autoWithStaticList}
 	if s.Restore {
 		step.Action = Restore
 	}
 	if e.Refusal != "" { // no rule has found a cluster that explains it
-		return because(Disagreement, "%s", e.Refusal).refuse()
+		return newProblem(Disagreement, "%s", e.Refusal).refuse()
 	}
-	if !s.Consent {
+	if !s.NeedsConsent {
 		return step
 	}
 
-	view := e.view()
+	view := e.formationView()
 	d := formation.Decide(e.Ticket, view)
 	if e.Discovery.Failure != "" && !e.Ticket.Consented { // a cluster may be among the hosts that are missing
 		d = formation.Decision{Reason: e.Discovery.Failure}
 	}
-	if d.Action != formation.Found {
-		step = e.forming(d, view).wait(e.waitLimit())
+	if d.Action != formation.Bootstrap {
+		step = e.formationProblem(d, view).wait(e.waitLimit())
 	}
 	step.Formation = d
 	return step
 }
 
-// forming turns a decision of package formation into the problem for which the host waits.
-func (e Evidence) forming(d formation.Decision, view formation.View) Problem {
-	p := because(Forming, "%s", d.Reason)
-	p.URLs = view.Silent
+// formationProblem turns a decision of package formation into the problem for which the host waits.
+func (e Evidence) formationProblem(d formation.Decision, view formation.View) Problem {
+	p := newProblem(Forming, "%s", d.Reason)
+	p.URLs = view.Unreachable
 
 	joining := filter(e.Peers, func(p Peer) bool { return p.Phase == formation.Joining && !p.Withdrawing() })
 	switch {
@@ -161,18 +161,18 @@ func (e Evidence) forming(d formation.Decision, view formation.View) Problem {
 	case slices.ContainsFunc(view.Hosts, func(h formation.Status) bool { return h.Phase == formation.Blank && h.Size != e.Ticket.Size }):
 		p = p.or(FixSettings, "then restart the hosts whose flags you have changed")
 	case e.Ticket.Consented:
-		p = p.or(StartHosts, "%s", e.startPlanned(view)).
+		p = p.or(StartHosts, "%s", e.missingConsentAdvice(view)).
 			or(StartOver, "if one of them is permanently lost and no cluster has ever served, stop all hosts, and on each").runOnHost("reset").
 			then("start them again")
 		if len(e.records()) > 0 || e.Settings.Restore { // a cluster has served
 			p = p.or(AllowRestore, "if all disks of the former cluster are lost, do the same, and add --restore-from")
 		}
 	case len(joining) > 0:
-		p = p.at(joining...).or(AllowRestore, "hosts that only join cannot form or restore a cluster: see the log at %s", describe(joining))
-	case e.lacksFounders(view) && len(view.Silent) <= e.Ticket.Size/2: // not a remedy, because this wait is normal
+		p = p.withPeers(joining...).or(AllowRestore, "hosts that only join cannot form or restore a cluster: see the log at %s", describe(joining))
+	case e.lacksFounders(view) && len(view.Unreachable) <= e.Ticket.Size/2: // not a remedy, because this wait is normal
 		p.Reason += "; start the other hosts, and list them in discovery"
 		if e.Settings.Restore {
-			p.Reason += "; if they are permanently lost, " + replaceFounders
+			p.Reason += "; if they are permanently lost, " + adviceReplaceFounders
 		}
 	}
 	return p
@@ -184,8 +184,8 @@ func (e Evidence) lacksFounders(view formation.View) bool {
 	return len(view.Hosts)+1 < e.Ticket.Size && !slices.ContainsFunc(view.Hosts, unavailable)
 }
 
-// startPlanned returns the advice for a missing consent. The host may be running, but without its ticket.
-func (e Evidence) startPlanned(view formation.View) string {
+// missingConsentAdvice returns the advice for a missing consent. The host may be running, but without its ticket.
+func (e Evidence) missingConsentAdvice(view formation.View) string {
 	for _, t := range e.Ticket.Plan {
 		emptied := func(h formation.Status) bool { return h.URLs() == t.URLs() && h.Instance != t.Instance }
 		if slices.ContainsFunc(view.Hosts, emptied) {
@@ -197,11 +197,11 @@ func (e Evidence) startPlanned(view formation.View) string {
 
 // awaitWithdrawals returns the step of a host that has withdrawn from a plan which may have formed a cluster.
 func (e Evidence) awaitWithdrawals() Step {
-	view := e.view()
+	view := e.formationView()
 	d := formation.Decide(e.Ticket, view)
-	p := because(Forming, "%s", d.Reason)
+	p := newProblem(Forming, "%s", d.Reason)
 	if d.Action == formation.Wait {
-		p.URLs = view.Silent
+		p.URLs = view.Unreachable
 		p.Reason += suffix(strings.Join(view.Unknown, "; "))
 		p = e.orStopJoining(p.or(StartHosts, "start them with their data directories, at any address that discovery lists"))
 	}
@@ -210,20 +210,20 @@ func (e Evidence) awaitWithdrawals() Step {
 	return step
 }
 
-// view classifies the peers for formation.Decide.
-func (e Evidence) view() (v formation.View) {
+// formationView classifies the peers for formation.Decide.
+func (e Evidence) formationView() (v formation.View) {
 	seen := map[string]bool{e.Ticket.Instance: true}
-	v.SilenceLasted = true
+	v.GraceExpired = true
 
 	for _, p := range e.Peers {
 		planned := slices.ContainsFunc(e.Ticket.Plan, func(t formation.Ticket) bool { return hasURL(t.PeerURLs, p.URL) })
 		switch {
-		case !e.listed(p) && !planned, p.silent() && e.otherFamily(p.URL):
+		case !e.inDiscovery(p) && !planned, p.unreachable() && e.otherIPFamily(p.URL):
 		case p.Phase == formation.Joining && e.Settings.Restore && !e.Ticket.Needs(p.Status): // a standby has no data, and joins afterwards
-		case p.silent():
-			v.Silent = append(v.Silent, p.URL)
-			v.SilenceLasted = v.SilenceLasted && p.SilentFor > silenceGrace
-		case p.unknown():
+		case p.unreachable():
+			v.Unreachable = append(v.Unreachable, p.URL)
+			v.GraceExpired = v.GraceExpired && p.SilentFor > unreachableGrace
+		case p.stateUnknown():
 			v.Unknown = append(v.Unknown, p.describe())
 		case p.Phase == formation.Member || !seen[p.Instance]:
 			seen[p.Instance] = true

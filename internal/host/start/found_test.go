@@ -16,7 +16,7 @@ func TestForming_advice(t *testing.T) {
 		"as --cluster-size":     {Ticket: formation.Status{Size: 3}, Settings: Settings{Restore: true}},
 		"m2 was reset":          {Ticket: formation.Status{Size: 3, Consented: true, Plan: formation.Plan{planned}}},
 	} {
-		got := e.forming(formation.Decision{}, formation.View{Hosts: []formation.Status{other}}).Error()
+		got := e.formationProblem(formation.Decision{}, formation.View{Hosts: []formation.Status{other}}).Error()
 		if !strings.Contains(got, want) || strings.Contains(got, "--cluster-size") != e.Settings.Restore {
 			t.Errorf("got %q, want %q", got, want)
 		}

@@ -41,7 +41,7 @@ func (w *world) local(h *host) start.Evidence {
 	e := start.Evidence{
 		Settings: start.Settings{
 			Name: h.addr.name(), PeerURLs: h.addr.urls(), Existing: h.existing, Restore: h.restore,
-			Consent: w.autopilot, Autopilot: w.autopilot, Rejoins: w.autopilot,
+			NeedsConsent: w.autopilot, Autopilot: w.autopilot, CanRejoin: w.autopilot,
 			Timeout: time.Minute, NoPeerTimeout: time.Minute, ElectionTimeout: time.Second,
 		},
 		Dir: start.Directory{Content: d.content},
@@ -57,7 +57,7 @@ func (w *world) local(h *host) start.Evidence {
 	e.Dir.Peers = slices.DeleteFunc(d.log.members(), func(m bootstrap.Member) bool { return m.ID == e.Dir.Member })
 
 	if d.successor != 0 {
-		e.Dir.Superseded = "superseded"
+		e.Dir.SupersededFile = "superseded"
 	}
 	if d.addr != h.addr {
 		e.Dir.MovedFrom = d.addr.urls()
@@ -77,10 +77,10 @@ func (w *world) inspect(h *host) start.Evidence {
 		return e
 	}
 
-	e.Settings.Named = true
+	e.Settings.NameSet = true
 	e.Dir.Name = d.addr.name()
 	e.Dir.History = start.History{
-		Absolute: text(d.path), Instance: instanceOf(d.cluster, d.member), StartCount: uint64(d.starts), Joined: d.member > maxAddress,
+		AbsPath: text(d.path), Instance: instanceOf(d.cluster, d.member), StartCount: uint64(d.starts), Joined: d.member > maxAddress,
 	}
 
 	if d.content == start.Member {
@@ -105,13 +105,13 @@ func (w *world) asCandidate(h *host) start.Evidence {
 	e.Ticket = w.status(h)
 	e.Discovery.Plan = bootstrap.Plan{Self: uint64(h.addr), ClusterID: uint64(w.listed)}
 	// The answers of one round add to the targets of the next.
-	for w.survey(&e, 0); len(e.Targets()) > len(e.Peers); {
-		w.survey(&e, 0)
+	for w.queryPeers(&e, 0); len(e.Targets()) > len(e.Peers); {
+		w.queryPeers(&e, 0)
 	}
 
 	for i, p := range e.Peers {
 		if j := slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return addressOf(m.PeerURLs[0]) == h.addr }); j >= 0 {
-			e.Peers[i].Seat = p.Members[j]
+			e.Peers[i].ListedAs = p.Members[j]
 		}
 	}
 	return e
@@ -131,7 +131,7 @@ func (w *world) asResuming(h *host, e start.Evidence) start.Evidence {
 	case len(e.Dir.MovedFrom) == 0:
 		return e
 	}
-	w.survey(&e, h.disk.member)
+	w.queryPeers(&e, h.disk.member)
 	return e
 }
 
@@ -145,19 +145,19 @@ func (w *world) asRunning(h *host) start.Evidence {
 		e.Settings.InitialPeers = w.discovery().URLs
 	}
 
-	for _, s := range h.disk.log.seats {
+	for _, s := range h.disk.log.slots {
 		switch p := w.at(s.addr); {
 		case p == nil || p.phase != running:
 		case p.disk.cluster != h.disk.cluster:
 			if s.member != h.disk.member { // a member does not dial its own former address
-				e.Running.Foreign = append(e.Running.Foreign, s.addr.name())
+				e.Running.ClusterMismatches = append(e.Running.ClusterMismatches, s.addr.name())
 			}
 		case h.hasLeader && s.voter:
 			e.Running.Voters = append(e.Running.Voters, s.asMember())
 		}
 	}
 
-	w.survey(&e, h.disk.member)
+	w.queryPeers(&e, h.disk.member)
 	return e
 }
 
@@ -166,7 +166,7 @@ func (w *world) asRecovering(h *host, withFlag bool) start.Evidence {
 	e := w.inspect(h)
 	e.Dir.MovedFrom = nil
 	e.Recovery = &start.Recovery{Log: start.Position{Index: uint64(h.disk.log.index)}, Voters: make([][]bootstrap.Member, 1)}
-	for _, s := range h.disk.log.seats {
+	for _, s := range h.disk.log.slots {
 		if s.voter {
 			e.Recovery.Voters[0] = append(e.Recovery.Voters[0], s.asMember())
 		}
@@ -175,7 +175,7 @@ func (w *world) asRecovering(h *host, withFlag bool) start.Evidence {
 	if w.autopilot && withFlag {
 		e.Discovery = w.discovery()
 	}
-	w.survey(&e, h.disk.member)
+	w.queryPeers(&e, h.disk.member)
 
 	for _, p := range e.Peers {
 		if p.Phase == formation.Member && p.Is(e.Dir.Cluster) && !p.Founding {
@@ -194,8 +194,8 @@ func (w *world) discovery() start.Discovery {
 	return d
 }
 
-// survey fills e.Peers with the response of each target. requester is the host's member ID, or 0 if it has none.
-func (w *world) survey(e *start.Evidence, requester uint8) {
+// queryPeers fills e.Peers with the response of each target. requester is the host's member ID, or 0 if it has none.
+func (w *world) queryPeers(e *start.Evidence, requester uint8) {
 	urls := e.Targets()
 	e.Peers = make([]start.Peer, len(urls))
 
@@ -206,7 +206,7 @@ func (w *world) survey(e *start.Evidence, requester uint8) {
 		switch h := w.at(addressOf(u)); {
 		case h == nil || h.phase == off:
 		case h.phase == running:
-			p.Reach = start.Answers
+			p.Reach = start.Responding
 			p.Answer = w.memberAnswer(h)
 			sameIncarnation := e.Dir.Cluster.Incarnation == "" || e.Dir.Cluster.Incarnation == p.Incarnation
 			p.Removed = h.disk.log.removed(requester) && sameIncarnation
@@ -214,18 +214,18 @@ func (w *world) survey(e *start.Evidence, requester uint8) {
 				p.Leader = w.leaderView(h, requester, *c)
 			}
 		case h.phase == founding:
-			p.Reach = start.Answers
+			p.Reach = start.Responding
 			p.Answer = w.founderAnswer(h)
 		case h.listens:
-			p.Reach = start.Answers
+			p.Reach = start.Responding
 			p.Answer = start.Answer{Status: w.status(h), Record: w.recordOf(h)}
 		default:
-			p.Reach = start.Closed
+			p.Reach = start.ConnRefused
 		}
 	}
 }
 
-// memberAnswer and founderAnswer model the daemon's answerHost.
+// memberAnswer and founderAnswer model the daemon's handleHostStatus.
 func (w *world) memberAnswer(h *host) start.Answer {
 	d := h.disk
 	a := start.Answer{
@@ -251,12 +251,12 @@ func (h *host) memberStatus() formation.Status {
 	if h.ticket.consent == (plan{}) {
 		return formation.Status{Phase: formation.Member}
 	}
-	return formation.Status{Phase: formation.Member, Ticket: h.ticket.real(), Plan: h.ticket.consent.real(), Consented: true}
+	return formation.Status{Phase: formation.Member, Ticket: h.ticket.toTicket(), Plan: h.ticket.consent.toPlan(), Consented: true}
 }
 
 func (w *world) status(h *host) formation.Status {
-	r := formation.Record{Ticket: h.ticket.real(), Consent: h.ticket.consent.real(), Joining: h.ticket.joining || h.existing}
-	return r.Status(clusterSize, h.proposal.real())
+	r := formation.Record{Ticket: h.ticket.toTicket(), Consent: h.ticket.consent.toPlan(), Joining: h.ticket.joining || h.existing}
+	return r.Status(clusterSize, h.proposal.toPlan())
 }
 
 func (w *world) identity(c clusterRef, complete bool) start.Cluster {
@@ -287,7 +287,7 @@ func (w *world) recordOf(h *host) *start.Record {
 	return r
 }
 
-func (s seat) asMember() bootstrap.Member {
+func (s memberSlot) asMember() bootstrap.Member {
 	m := bootstrap.Member{ID: uint64(s.member), PeerURLs: s.addr.urls()}
 	if s.started {
 		m.Name = s.addr.name()
@@ -297,7 +297,7 @@ func (s seat) asMember() bootstrap.Member {
 
 func (r *replica) members() []bootstrap.Member {
 	all := make([]bootstrap.Member, 0, clusterSize)
-	for _, s := range r.seats {
+	for _, s := range r.slots {
 		if s.member != 0 {
 			all = append(all, s.asMember())
 		}
@@ -314,14 +314,14 @@ func (r *replica) copies() (all []copies.Rejection) {
 	return all
 }
 
-func (t ticketID) real() formation.Ticket {
+func (t ticketID) toTicket() formation.Ticket {
 	return formation.Ticket{Instance: text(t.instance), Round: uint64(t.round), Name: t.addr.name(), PeerURLs: t.addr.urls()}
 }
 
-func (p plan) real() (all formation.Plan) {
+func (p plan) toPlan() (all formation.Plan) {
 	for _, t := range p {
 		if t.addr != 0 {
-			all = append(all, t.real())
+			all = append(all, t.toTicket())
 		}
 	}
 	return all

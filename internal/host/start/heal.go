@@ -46,7 +46,7 @@ type LeaderView struct {
 // the other hosts only decide whether it is set aside or refused.
 func (e Evidence) MayHeal() bool {
 	starting := e.Running == nil && e.Recovery == nil
-	canRejoin := e.Settings.Rejoins && !e.Settings.JoinToken // an empty directory would present the spent token
+	canRejoin := e.Settings.CanRejoin && !e.Settings.JoinToken // an empty directory would present the spent token
 	return starting && canRejoin && e.Dir.Content == Member && e.RolledBack()
 }
 
@@ -57,7 +57,7 @@ func healRollback(e Evidence) Step {
 		return Step{}
 	}
 	incarnation := e.Dir.Cluster.Incarnation
-	fellows := filter(e.Fellows(), func(p Peer) bool { return p.Incarnation == incarnation })
+	fellows := filter(e.ClusterPeers(), func(p Peer) bool { return p.Incarnation == incarnation })
 	leader, hasQuorum := find(fellows, func(p Peer) bool { return p.Leader != nil && p.Leader.Quorum })
 	hasTwin := slices.ContainsFunc(fellows, func(p Peer) bool { return p.Member == e.Dir.Member })
 	limit := quorumTimeouts * e.Settings.ElectionTimeout

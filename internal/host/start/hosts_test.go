@@ -53,7 +53,7 @@ func (w *world) step(h *host, s schedule) {
 	case off:
 	case exited: // a supervisor restarts it all the time
 		if len(w.problems(h)) == 0 {
-			h.enter(booting)
+			h.setPhase(booting)
 		}
 	case booting:
 		if w.boot(h); h.phase == running && s == forward {
@@ -70,13 +70,13 @@ func (w *world) step(h *host, s schedule) {
 func (w *world) boot(h *host) {
 	switch e := w.inspect(h); {
 	case start.Local(e).Action == start.Refuse:
-		h.enter(exited)
-	case e.Blank():
-		h.enter(waiting)
+		h.setPhase(exited)
+	case e.NeedsBootstrap():
+		h.setPhase(waiting)
 	default:
 		step := start.Decide(w.asResuming(h, e))
 		if e.Dir.Content == start.Member && !e.MayHeal() {
-			w.tellOriginal(h)
+			w.notifyOriginal(h)
 		}
 
 		switch step.Action {
@@ -90,8 +90,8 @@ func (w *world) boot(h *host) {
 	}
 }
 
-// tellOriginal is the effect of a moved member's request to its former address.
-func (w *world) tellOriginal(h *host) {
+// notifyOriginal is the effect of a moved member's request to its former address.
+func (w *world) notifyOriginal(h *host) {
 	twin := w.at(h.disk.addr)
 	if twin == nil || twin == h || !twin.hasLeader {
 		return
@@ -106,7 +106,7 @@ func (w *world) resume(h *host) {
 	if h.disk.rejected { // the operator accepts no copy
 		w.violate(copyRuns)
 	}
-	h.enter(running)
+	h.setPhase(running)
 	w.saveRecord(h)
 }
 
@@ -130,13 +130,13 @@ func (w *world) exit(h *host, step start.Step) {
 	if w.checkExit(h, p); p.Cause == start.Superseded {
 		h.disk.successor = w.at(addressOf(p.URLs[0])).disk.cluster
 	}
-	h.enter(exited)
+	h.setPhase(exited)
 }
 
 // seekCluster is one round of a join.Candidate. For a founder, it is Confirm.
 func (w *world) seekCluster(h *host) {
 	if !w.listed.has(h.addr) {
-		h.enter(waiting) // until discovery lists it
+		h.setPhase(waiting) // until discovery lists it
 		return
 	}
 
@@ -151,13 +151,13 @@ func (w *world) seekCluster(h *host) {
 	}
 
 	switch step.Action {
-	case start.Found, start.Restore:
+	case start.Form, start.Restore:
 		if h.existing {
 			w.violate(createdByJoiner)
 		}
 
 		h.phase = founding
-		h.needsAll = step.All || step.Action == start.Restore
+		h.needsAll = step.NeedsAll || step.Action == start.Restore
 		h.founders = w.listed
 		if w.autopilot {
 			h.founders = 0
@@ -177,7 +177,7 @@ func (w *world) seekCluster(h *host) {
 			w.admit(h, w.at(addressOf(step.Cluster[0].URL)).disk.cluster)
 		}
 	default:
-		h.enter(exited)
+		h.setPhase(exited)
 	}
 }
 
@@ -195,7 +195,7 @@ func (w *world) loadTicket(h *host) {
 
 func (h *host) applyFormation(d formation.Decision) {
 	t := &h.ticket
-	r, _ := formation.Record{Ticket: t.real(), Consent: t.consent.real(), Joining: t.joining}.Apply(d)
+	r, _ := formation.Record{Ticket: t.toTicket(), Consent: t.consent.toPlan(), Joining: t.joining}.Apply(d)
 	t.round = uint8(r.Round)
 	t.consent = planOf(r.Consent)
 	t.joining = r.Joining
@@ -206,7 +206,7 @@ func (h *host) applyFormation(d formation.Decision) {
 func firstLog(founders set) replica {
 	log := replica{index: 1, nextID: maxAddress + 1}
 	for i, a := range founders.addresses() {
-		log.seats[i] = seat{member: uint8(a), addr: a, voter: true}
+		log.slots[i] = memberSlot{member: uint8(a), addr: a, voter: true}
 	}
 	return log
 }
@@ -236,7 +236,7 @@ func (w *world) firstStart(h *host) {
 	switch {
 	case strangers != 0, len(agreed) < h.founders.size() && h.needsAll, 2*len(agreed) <= h.founders.size():
 	case begun != nil:
-		if s := begun.disk.log.seatOf(uint8(h.addr)); s != nil && !s.started {
+		if s := begun.disk.log.slotOf(uint8(h.addr)); s != nil && !s.started {
 			w.becomeMember(h, begun.disk.cluster, s.member, begun.disk.log)
 		}
 	default:
@@ -250,7 +250,7 @@ func (w *world) create(h *host, agreed []*host) {
 	log := firstLog(h.founders)
 	for _, p := range agreed {
 		action := start.Decide(w.asCandidate(p)).Action
-		declines := action != start.Found && action != start.Restore
+		declines := action != start.Form && action != start.Restore
 		lacksFounders := p.needsAll && len(agreed) < h.founders.size()
 		if declines || lacksFounders {
 			return
@@ -282,13 +282,13 @@ func (w *world) lineage(c clusterRef, complete bool) set {
 func (w *world) becomeMember(h *host, c clusterRef, member uint8, log replica) {
 	h.disk = disk{content: start.Member, cluster: c, member: member, addr: h.addr, log: log, path: h.disk.path}
 	w.saveRecord(h)
-	h.enter(running)
+	h.setPhase(running)
 }
 
 // join needs a quorum, which records the first start.
 func (w *world) join(h, peer *host) {
 	if h.phase = waiting; peer.hasLeader {
-		s := peer.disk.log.seatAt(h.addr)
+		s := peer.disk.log.slotAt(h.addr)
 		if !s.addedByOperator {
 			w.checkJoin(h, peer.disk.cluster)
 		}
@@ -305,17 +305,17 @@ func (w *world) admit(h *host, c clusterRef) {
 	w.checkJoin(h, c)
 
 	log := leader.disk.log
-	s := log.seatAt(h.addr)
+	s := log.slotAt(h.addr)
 	if s != nil && !s.started && !s.voter {
 		return // it has been added
 	}
 
 	// Without a member at this address, use a vacant seat, or else one that no live host holds or is expected to take.
 	if s == nil {
-		s = log.seatOf(0)
+		s = log.slotOf(0)
 	}
 	if s == nil {
-		s = log.seat(func(s seat) bool {
+		s = log.findSlot(func(s memberSlot) bool {
 			return !w.any(func(p *host) bool {
 				holds := p.disk.content == start.Member && p.disk.cluster == c && p.disk.member == s.member && !log.rejects(p.disk)
 				expected := !s.started && p.addr == s.addr && !w.isForeign(p)
@@ -325,7 +325,7 @@ func (w *world) admit(h *host, c clusterRef) {
 	}
 
 	if s != nil {
-		*s = seat{member: log.nextID, addr: h.addr}
+		*s = memberSlot{member: log.nextID, addr: h.addr}
 		log.nextID++
 		w.commit(c, log)
 	}
@@ -373,7 +373,7 @@ func (w *world) elect() {
 }
 
 // follower returns the process that a leader works with as a member. It prefers the one at the member's address.
-func (w *world) follower(leader *host, s seat) *host {
+func (w *world) follower(leader *host, s memberSlot) *host {
 	if s.member == leader.disk.member {
 		return leader
 	}
@@ -391,24 +391,24 @@ func (w *world) follower(leader *host, s seat) *host {
 func (w *world) campaign(leader *host) {
 	c := leader.disk.cluster
 	log := leader.disk.log
-	if log.seatOf(leader.disk.member) == nil || !log.majority(func(s seat) bool {
+	if log.slotOf(leader.disk.member) == nil || !log.majority(func(s memberSlot) bool {
 		p := w.follower(leader, s)
 		return p != nil && p.disk.log.index <= log.index && !p.disk.log.rejects(leader.disk)
 	}) {
 		return
 	}
 
-	for i, s := range log.seats {
+	for i, s := range log.slots {
 		if p := w.follower(leader, s); p != nil {
 			p.hasLeader = true
 			p.ready = true
 			p.disk.addr = p.addr
 			p.disk.quorumAt = w.newest
-			log.seats[i] = seat{member: s.member, addr: p.addr, voter: true, started: true}
+			log.slots[i] = memberSlot{member: s.member, addr: p.addr, voter: true, started: true}
 		}
 	}
 
-	log.complete = log.complete || log.seat(func(s seat) bool { return s.voter && !s.started }) == nil
+	log.complete = log.complete || log.findSlot(func(s memberSlot) bool { return s.voter && !s.started }) == nil
 	if log == leader.disk.log {
 		log.index-- // the followers only catch up
 	}
@@ -418,7 +418,7 @@ func (w *world) campaign(leader *host) {
 		if p.hasLeader && p.disk.cluster == c && log.complete {
 			p.ticket = ticket{} // no founder needs its consent any more
 		}
-		if s := log.seatOf(p.disk.member); p.runs(c) && !p.hasLeader && s != nil && w.follower(leader, *s) != nil {
+		if s := log.slotOf(p.disk.member); p.runs(c) && !p.hasLeader && s != nil && w.follower(leader, *s) != nil {
 			w.rejectCopy(p, w.follower(leader, *s))
 		}
 	}
@@ -434,7 +434,7 @@ func (w *world) recover(h *host, withFlag bool) start.Step {
 		return start.Step{} // the command would concern another member
 	}
 
-	h.enter(booting)
+	h.setPhase(booting)
 	w.elect()
 	step := start.Decide(w.asRecovering(h, withFlag))
 	if p := step.Problem; p.Cause == start.Superseded && h.disk.successor == 0 {
@@ -453,6 +453,6 @@ func (w *world) recover(h *host, withFlag bool) start.Step {
 		id: 1<<(maxAddress+1) + uint16(w.newest), ancestors: w.lineage(old, h.disk.log.complete), recovered: w.clusters[old].recovered | setOf(old),
 	})
 	w.becomeMember(h, c, uint8(h.addr), firstLog(setOf(h.addr)))
-	h.enter(booting)
+	h.setPhase(booting)
 	return step
 }

@@ -65,11 +65,11 @@ type exemption uint8
 const (
 	// noEvidence: hosts without any host record have formed a cluster, and reached no member of the existing one.
 	noEvidence exemption = iota + 1
-	// joinedBlindly: a host without a host record has asked the only cluster that responds, which is somebody else's.
-	joinedBlindly
-	// outOfSight: the other cluster is at addresses that neither discovery, a membership nor a host record has.
+	// joinedWithoutRecord: a host without a host record has asked the only cluster that responds, which is somebody else's.
+	joinedWithoutRecord
+	// undiscoverable: the other cluster is at addresses that neither discovery, a membership nor a host record has.
 	// For a restore, only discovery counts.
-	outOfSight
+	undiscoverable
 	exemptions
 )
 
@@ -112,7 +112,7 @@ func (w *world) checkCreation(founders []*host, restore bool) {
 	switch {
 	case !w.any(w.hasData):
 	case hasRecord || restore:
-		w.exempt(outOfSight)
+		w.exempt(undiscoverable)
 	default:
 		w.exempt(noEvidence)
 	}
@@ -130,7 +130,7 @@ func (w *world) checkJoin(h *host, c clusterRef) {
 	case foreign && w.any(func(p *host) bool { return p.phase == running && w.hasData(p) && w.listed.has(p.addr) }):
 		w.violate(changedCluster)
 	case foreign:
-		w.exempt(joinedBlindly)
+		w.exempt(joinedWithoutRecord)
 	}
 }
 
@@ -163,8 +163,8 @@ func (w *world) checkExit(h *host, p start.Problem) {
 	}
 }
 
-// sees reports whether a member has another host's address, from its membership or from discovery.
-func (w *world) sees(h, other *host) bool {
+// knowsAddress reports whether a member has another host's address, from its membership or from discovery.
+func (w *world) knowsAddress(h, other *host) bool {
 	return h.disk.peers().has(other.addr) || (w.autopilot && w.listed.has(other.addr))
 }
 
@@ -172,15 +172,15 @@ func (w *world) sees(h, other *host) bool {
 func (w *world) checkRecovery(h *host) {
 	c := h.disk.cluster
 	serves := func(p *host) bool { return p.hasLeader && w.descends(p.disk.cluster, c) }
-	hasQuorum := h.disk.log.majority(func(s seat) bool {
+	hasQuorum := h.disk.log.majority(func(s memberSlot) bool {
 		p := w.at(s.addr)
 		return s.member == h.disk.member || (p != nil && p.runs(c) && p.disk.member == s.member)
 	})
 	switch {
-	case hasQuorum, w.any(func(p *host) bool { return serves(p) && w.sees(h, p) }):
+	case hasQuorum, w.any(func(p *host) bool { return serves(p) && w.knowsAddress(h, p) }):
 		w.violate(recoveredBesideQuorum)
 	case w.any(serves):
-		w.exempt(outOfSight)
+		w.exempt(undiscoverable)
 	}
 }
 
@@ -194,7 +194,7 @@ func (w *world) checkSettled() {
 		}
 		for p := range w.all() {
 			dials := h.disk.peers() != 0 && w.listed.has(p.addr) // also with a static list
-			if h.phase == running && p.hasLeader && (w.sees(h, p) || dials) {
+			if h.phase == running && p.hasLeader && (w.knowsAddress(h, p) || dials) {
 				w.checkPair(h, p)
 			}
 
@@ -202,13 +202,13 @@ func (w *world) checkSettled() {
 			ownQuorum := h != p && h.runs(p.disk.cluster) && h.disk.member == p.disk.member && h.disk.peers() == 0
 			if p.hasLeader && (twoClusters || ownQuorum) {
 				split = true
-				seen = seen || w.sees(h, p)
+				seen = seen || w.knowsAddress(h, p)
 			}
 		}
 	}
 
 	if split && !seen { // after a recovery while the other members were down, or a copy of a stopped single member
-		w.exempt(outOfSight)
+		w.exempt(undiscoverable)
 	}
 }
 

@@ -24,13 +24,13 @@ func useToken(e Evidence) Step {
 	return Step{}
 }
 
-// running returns the peers that list the members of a cluster, except a cluster that is still waiting
+// runningPeers returns the peers that list the members of a cluster, except a cluster that is still waiting
 // for this host as a founder.
-func (e Evidence) running() []Peer {
-	if e.Settings.Consent && e.Record == nil && slices.ContainsFunc(e.Peers, func(p Peer) bool { return p.HasRun && e.awaitedBy(p) }) {
+func (e Evidence) runningPeers() []Peer {
+	if e.Settings.NeedsConsent && e.Record == nil && slices.ContainsFunc(e.Peers, func(p Peer) bool { return p.HasRun && e.awaitedBy(p) }) {
 		return nil // this host has consented to form that cluster, so it must not join any other
 	}
-	return filter(e.Peers, func(p Peer) bool { return p.runs() && !e.awaitedBy(p) })
+	return filter(e.Peers, func(p Peer) bool { return p.isRunning() && !e.awaitedBy(p) })
 }
 
 // awaitedBy reports whether the peer is forming a cluster with this host, or has formed it with a
@@ -38,22 +38,22 @@ func (e Evidence) running() []Peer {
 func (e Evidence) awaitedBy(p Peer) bool {
 	plan := e.Discovery.Plan
 	switch {
-	case !p.runs() || e.onlyJoins():
+	case !p.isRunning() || e.joinOnly():
 		return false
 	case e.Settings.Restore: // once the peer has run, this host must join instead
 		return p.Founding
-	case p.Seat.ID == 0 || p.Seat.Name != "":
+	case p.ListedAs.ID == 0 || p.ListedAs.Name != "":
 		return false
-	case e.Settings.Consent:
+	case e.Settings.NeedsConsent:
 		sameConsent := p.Consented && e.Ticket.Consented && p.Plan.Equal(e.Ticket.Plan)
-		return sameConsent && p.Seat.ID == plan.Self
+		return sameConsent && p.ListedAs.ID == plan.Self
 	default:
-		return p.ClusterID == plan.ClusterID && p.Seat.ID == plan.Self
+		return p.ClusterID == plan.ClusterID && p.ListedAs.ID == plan.Self
 	}
 }
 
-// onlyJoins reports whether the host must neither found nor restore a cluster.
-func (e Evidence) onlyJoins() bool {
+// joinOnly reports whether the host must neither found nor restore a cluster.
+func (e Evidence) joinOnly() bool {
 	return e.Settings.Existing || e.Ticket.Phase == formation.Joining || e.HadMemberID()
 }
 
@@ -65,32 +65,32 @@ func (e Evidence) HadMemberID() bool {
 // ownCluster returns the running peers of the cluster that this host belongs to, or of its successor.
 // A host without a host record belongs to whichever cluster discovery lists.
 func (e Evidence) ownCluster() []Peer {
-	running := e.running()
+	running := e.runningPeers()
 	switch {
 	case e.Dir.Content == Removed:
 		return filter(running, func(p Peer) bool { return p.Is(e.Dir.Cluster) })
 	case e.Record == nil:
-		return clustersOf(running, e.listed)
+		return clustersOf(running, e.inDiscovery)
 	}
 
 	same := filter(running, func(p Peer) bool { return p.Is(e.Record.Cluster) })
 	successors := clustersOf(running, func(p Peer) bool {
 		// A second restore of the same backups also replaces the first.
 		sibling := slices.ContainsFunc(p.Ancestors, func(id string) bool { return slices.Contains(e.Record.Ancestors, id) })
-		return !p.Is(e.Record.Cluster) && (p.succeeds(e.Record.Cluster) || sibling)
+		return !p.Is(e.Record.Cluster) && (p.isSuccessorOf(e.Record.Cluster) || sibling)
 	})
 
 	continued := slices.ContainsFunc(same, func(p Peer) bool { return p.Serving }) ||
 		slices.ContainsFunc(successors, func(p Peer) bool { return quorumSince(same, p.Recovered) })
-	if len(successors) == 0 || continued || e.mayReturn(successors) {
+	if len(successors) == 0 || continued || e.oldClusterMayExist(successors) {
 		return same
 	}
 	return successors
 }
 
-// mayReturn reports whether the recorded cluster may still have its data on a listed host. Then its
+// oldClusterMayExist reports whether the recorded cluster may still have its data on a listed host. Then its
 // successors may only be copies of it, such as a test system that was restored from its backups.
-func (e Evidence) mayReturn(successors []Peer) bool {
+func (e Evidence) oldClusterMayExist(successors []Peer) bool {
 	recoveredInPlace := slices.ContainsFunc(successors, func(p Peer) bool {
 		return slices.Contains(p.Recovered.From, e.Record.ClusterID) && hasURL(urlsOf(e.Record.Peers), p.URL)
 	})
@@ -99,10 +99,10 @@ func (e Evidence) mayReturn(successors []Peer) bool {
 	}
 	return e.Record.Unused != "" || slices.ContainsFunc(e.Peers, func(p Peer) bool {
 		reused := slices.ContainsFunc(successors, func(s Peer) bool { return hasURL(urlsOf(s.Members), p.URL) })
-		formerPeer := e.listed(p) && hasURL(urlsOf(e.Record.Peers), p.URL) && !reused
+		formerPeer := e.inDiscovery(p) && hasURL(urlsOf(e.Record.Peers), p.URL) && !reused
 		stillMember := p.isMember() && p.Is(e.Record.Cluster)
 		hasUnusedDir := p.Record != nil && p.Record.Unused != ""
-		mayHaveData := p.Reach != Answers || stillMember || hasUnusedDir
+		mayHaveData := p.Reach != Responding || stillMember || hasUnusedDir
 		return formerPeer && mayHaveData
 	})
 }
@@ -119,21 +119,21 @@ func keepRemovedData(e Evidence) Step {
 	if e.Dir.Content != Removed || len(e.ownCluster()) > 0 {
 		return Step{}
 	}
-	p, ok := find(e.running(), func(p Peer) bool {
-		return e.added(p) || p.succeeds(e.Dir.Cluster) || p.ClusterID == e.Dir.Cluster.ClusterID
+	p, ok := find(e.runningPeers(), func(p Peer) bool {
+		return e.addedBy(p) || p.isSuccessorOf(e.Dir.Cluster) || p.ClusterID == e.Dir.Cluster.ClusterID
 	})
 	if !ok {
 		return Step{}
 	}
-	return because(OtherCluster, "--data-dir %q contains a removed member of another cluster than the one at %s", e.Dir.Path, p.URL).at(p).
+	return newProblem(OtherCluster, "--data-dir %q contains a removed member of another cluster than the one at %s", e.Dir.Path, p.URL).withPeers(p).
 		or(SetAside, "to join that cluster").runOnHost("reset").refuse()
 }
 
-// added reports whether the peer's cluster has a member for this host that has never started.
-func (e Evidence) added(p Peer) bool {
-	neverStarted := p.Seat.ID != 0 && p.Seat.Name == ""
-	ownRemovedID := e.Dir.Content == Removed && p.Seat.ID == e.Dir.Member
-	unusable := p.Seat.ID == e.RefusedID || ownRemovedID
+// addedBy reports whether the peer's cluster has a member for this host that has never started.
+func (e Evidence) addedBy(p Peer) bool {
+	neverStarted := p.ListedAs.ID != 0 && p.ListedAs.Name == ""
+	ownRemovedID := e.Dir.Content == Removed && p.ListedAs.ID == e.Dir.Member
+	unusable := p.ListedAs.ID == e.RefusedID || ownRemovedID
 	return neverStarted && !unusable && slices.ContainsFunc(p.Members, func(m bootstrap.Member) bool { return m.Name != "" })
 }
 
@@ -142,9 +142,9 @@ func (e Evidence) added(p Peer) bool {
 func joinIfAdded(e Evidence) Step {
 	peers := e.ownCluster()
 	if e.Dir.Content != Removed && (!e.Settings.Autopilot || len(peers) == 0) {
-		peers = append(peers, filter(e.running(), e.listed)...)
+		peers = append(peers, filter(e.runningPeers(), e.inDiscovery)...)
 	}
-	if p, ok := find(peers, func(p Peer) bool { return e.added(p) && p.Mismatch == "" }); ok {
+	if p, ok := find(peers, func(p Peer) bool { return e.addedBy(p) && p.Mismatch == "" }); ok {
 		return Step{Action: Join, Cluster: []Peer{p}, Formation: formation.Decision{Action: formation.Join}}
 	}
 	return Step{}
@@ -153,30 +153,30 @@ func joinIfAdded(e Evidence) Step {
 // awaitAddition keeps a host from forming a cluster beside a running one.
 func awaitAddition(e Evidence) Step {
 	own := e.ownCluster()
-	listed := filter(e.running(), e.listed)
+	listed := filter(e.runningPeers(), e.inDiscovery)
 	switch {
 	case len(own)+len(listed) == 0:
 		return Step{}
-	case !e.Settings.Consent:
+	case !e.Settings.NeedsConsent:
 		return e.notAdded(append(listed, own...))
 	case len(own) == 0:
-		return e.foreign(listed).wait(0)
+		return e.otherClusterProblem(listed).wait(0)
 	case len(listed) > 0 && e.Record != nil && !slices.ContainsFunc(listed, func(p Peer) bool { return p.Is(own[0].Cluster) }):
-		step := e.foreign(listed).wait(0)
+		step := e.otherClusterProblem(listed).wait(0)
 		step.Cluster = own // keep asking to join: its leader may use a different discovery source
 		return step
 	}
 
 	if outsider, ok := find(own, func(p Peer) bool { return !p.Is(own[0].Cluster) }); ok {
-		return because(OtherCluster, "discovery leads to two clusters, %x at %s and %x at %s", own[0].ClusterID, own[0].URL, outsider.ClusterID, outsider.URL).at(own...).
+		return newProblem(OtherCluster, "discovery leads to two clusters, %x at %s and %x at %s", own[0].ClusterID, own[0].URL, outsider.ClusterID, outsider.URL).withPeers(own...).
 			or(UnlistHosts, "correct discovery, so that it lists only the hosts of this host's cluster").wait(0)
 	}
 
-	p := because(NotAdded, "a cluster exists; waiting for its leader to add this host").at(own...)
+	p := newProblem(NotAdded, "a cluster exists; waiting for its leader to add this host").withPeers(own...)
 	if responder, ok := find(own, func(p Peer) bool { return p.Waiting != "" }); ok {
 		p.Reason = responder.Waiting
 	} else if !e.Settings.Autopilot {
-		p = because(NotAdded, "a cluster exists, and has not added this host").at(own...).
+		p = newProblem(NotAdded, "a cluster exists, and has not added this host").withPeers(own...).
 			or(AddHost, "add it there").run(e.addCommand()...).
 			or(AddHost, "if it has lost its data, readmit it instead").run(readmitCommand(e.Settings.Name)...)
 	}
@@ -185,7 +185,7 @@ func awaitAddition(e Evidence) Step {
 		p.Reason = "a cluster exists at " + describe(own) + ", but has no leader that could add this host"
 		p = p.or(StartHosts, "start its members that have their data").orRecover()
 	}
-	if p.Remedies == nil && own[0].Seat.ID != 0 && !slices.ContainsFunc(own, Peer.isMember) { // this host has lost its ticket
+	if p.Remedies == nil && own[0].ListedAs.ID != 0 && !slices.ContainsFunc(own, Peer.isMember) { // this host has lost its ticket
 		p = p.or(StartOver, "if its founders keep waiting for this host and no cluster has ever served, stop all hosts, and on each").runOnHost("reset").
 			then("start them again").
 			or(AllowRestore, "if all disks of a former cluster are lost, do the same, and add --restore-from")
@@ -207,18 +207,18 @@ func (e Evidence) waitLimit() time.Duration {
 	return e.Settings.Timeout
 }
 
-// foreign returns the problem of a host whose discovery lists only members of another cluster.
-func (e Evidence) foreign(listed []Peer) Problem {
-	p := because(OtherCluster, "%s belongs to cluster %x, which is not this host's, and no listed member of this host's cluster responds", listed[0].URL, listed[0].ClusterID).at(listed...).
+// otherClusterProblem returns the problem of a host whose discovery lists only members of another cluster.
+func (e Evidence) otherClusterProblem(listed []Peer) Problem {
+	p := newProblem(OtherCluster, "%s belongs to cluster %x, which is not this host's, and no listed member of this host's cluster responds", listed[0].URL, listed[0].ClusterID).withPeers(listed...).
 		or(UnlistHosts, "correct discovery, so that it lists only the hosts of this host's cluster, and start them")
 	if e.Dir.Content == Removed {
 		return p.or(ForgetCluster, "to move this host to that cluster instead, stop it and reset it").
 			runOnHost("reset", "--forget-cluster")
 	}
 	if i := slices.IndexFunc(e.records(), func(r *Record) bool { return r.Unused != "" }); i >= 0 {
-		p = p.or(FixSettings, "restart %s with --data-dir %s, which still has a member", e.holder(e.records()[i]), e.records()[i].Unused)
+		p = p.or(FixSettings, "restart %s with --data-dir %s, which still has a member", e.recordOwner(e.records()[i]), e.records()[i].Unused)
 	}
-	if listed[0].succeeds(e.Record.Cluster) {
+	if listed[0].isSuccessorOf(e.Record.Cluster) {
 		p = p.or(UnlistHosts, "if that cluster replaces this host's, start the former members without their data, or remove them from discovery")
 	}
 	return p.or(ForgetCluster, "to move this host to that cluster instead, stop it and delete its host record %s", e.Record.Path).
@@ -236,16 +236,16 @@ func (e Evidence) notAdded(running []Peer) Step {
 
 	const start = "start this host with an empty data directory and the flags that the command prints (--initial-cluster-state existing)"
 	var p Problem
-	peer, mismatch := find(running, e.added)
-	seatLister, started := find(running, func(p Peer) bool { return p.Seat.Name != "" })
+	peer, mismatch := find(running, e.addedBy)
+	listingPeer, started := find(running, func(p Peer) bool { return p.ListedAs.Name != "" })
 	switch {
 	case mismatch:
-		return because(NotAdded, "error validating peerURLs: %s", peer.Mismatch).at(peer).or(FixSettings, "then start this host again").wait(limit)
+		return newProblem(NotAdded, "error validating peerURLs: %s", peer.Mismatch).withPeers(peer).or(FixSettings, "then start this host again").wait(limit)
 	case started:
-		p = because(NotAdded, "member %x of the cluster (%s) was already started as %q with another data directory", seatLister.Seat.ID, strings.Join(seatLister.Seat.PeerURLs, ","), seatLister.Seat.Name).at(seatLister).
-			or(AddHost, "start it with that directory or, if it is lost, readmit it on the cluster").run(readmitCommand(seatLister.Seat.Name)...).then(start)
-	case slices.ContainsFunc(running, func(p Peer) bool { return p.Seat.ID != 0 }):
-		p = because(NoMember, "no member of the cluster at %s has published its name yet", describe(running))
+		p = newProblem(NotAdded, "member %x of the cluster (%s) was already started as %q with another data directory", listingPeer.ListedAs.ID, strings.Join(listingPeer.ListedAs.PeerURLs, ","), listingPeer.ListedAs.Name).withPeers(listingPeer).
+			or(AddHost, "start it with that directory or, if it is lost, readmit it on the cluster").run(readmitCommand(listingPeer.ListedAs.Name)...).then(start)
+	case slices.ContainsFunc(running, func(p Peer) bool { return p.ListedAs.ID != 0 }):
+		p = newProblem(NoMember, "no member of the cluster at %s has published its name yet", describe(running))
 		if !slices.ContainsFunc(running, Peer.isMember) { // they may be waiting for this host as a founder
 			p = p.or(StartHosts, "if those hosts have lost their data, start the members that have theirs").
 				or(AllowRestore, "if all disks are lost, start all hosts with --restore-from, and without --initial-cluster-state existing")
@@ -253,8 +253,8 @@ func (e Evidence) notAdded(running []Peer) Step {
 		return p.wait(s.Timeout)
 	default:
 		peer = running[0]
-		p = because(NotAdded, "member %q with peer URL %s is not in the cluster yet: cluster %x is running at %s, and has %s",
-			s.Name, strings.Join(s.PeerURLs, ","), peer.ClusterID, peer.URL, strings.Join(urlsOf(peer.Members), " ")).at(running...).
+		p = newProblem(NotAdded, "member %q with peer URL %s is not in the cluster yet: cluster %x is running at %s, and has %s",
+			s.Name, strings.Join(s.PeerURLs, ","), peer.ClusterID, peer.URL, strings.Join(urlsOf(peer.Members), " ")).withPeers(running...).
 			or(AddHost, "add it on the cluster first").run(e.addCommand()...).then(start)
 	}
 
@@ -285,30 +285,30 @@ func (e Evidence) notAdded(running []Peer) Step {
 // awaitMembers makes a host wait if it knows that a cluster exists, but has not received a member list yet.
 func awaitMembers(e Evidence) Step {
 	s := e.Settings
-	if p, ok := find(e.Peers, func(p Peer) bool { return p.isMember() && !p.runs() && e.concerns(p) }); ok {
-		return because(NoMember, "%s is a member of a cluster, and is starting or repairing its data", p.URL).at(p).wait(e.waitLimit())
+	if p, ok := find(e.Peers, func(p Peer) bool { return p.isMember() && !p.isRunning() && e.isRelevant(p) }); ok {
+		return newProblem(NoMember, "%s is a member of a cluster, and is starting or repairing its data", p.URL).withPeers(p).wait(e.waitLimit())
 	}
-	if !e.onlyJoins() {
+	if !e.joinOnly() {
 		return Step{}
 	}
 	if e.Ticket.Withdrawing() && !s.Existing {
 		return e.awaitWithdrawals()
 	}
 
-	others := filter(e.Peers, func(p Peer) bool { return e.listed(p) || !p.silent() })
-	if len(others) == 0 && !s.Consent {
-		return because(WrongData, "--initial-cluster-state \"existing\": the peer list contains only this member (%s)", e.Discovery.Plan).
+	others := filter(e.Peers, func(p Peer) bool { return e.inDiscovery(p) || !p.unreachable() })
+	if len(others) == 0 && !s.NeedsConsent {
+		return newProblem(WrongData, "--initial-cluster-state \"existing\": the peer list contains only this member (%s)", e.Discovery.Plan).
 			or(FixSettings, "add the other members of the cluster").refuse()
 	}
-	if unknown := filter(others, Peer.unknown); len(unknown) > 0 {
-		return mayExist(NoMember, unknown).wait(e.waitLimit())
+	if unknown := filter(others, Peer.stateUnknown); len(unknown) > 0 {
+		return clusterMayExist(NoMember, unknown).wait(e.waitLimit())
 	}
 
-	p := because(NoMember, "no member of the existing cluster responds%s", suffix(e.Discovery.Failure)).at(filter(others, Peer.silent)...)
+	p := newProblem(NoMember, "no member of the existing cluster responds%s", suffix(e.Discovery.Failure)).withPeers(filter(others, Peer.unreachable)...)
 	limit := e.waitLimit()
-	if !s.Consent {
+	if !s.NeedsConsent {
 		p.Reason = "cannot fetch cluster info from peer urls: no member is running at any peer address: " + describe(others)
-		if s.Existing && !slices.ContainsFunc(others, func(p Peer) bool { return p.Reach != Closed }) {
+		if s.Existing && !slices.ContainsFunc(others, func(p Peer) bool { return p.Reach != ConnRefused }) {
 			p.Cause = NoPeer
 			limit = s.NoPeerTimeout
 		}
@@ -327,7 +327,7 @@ func (e Evidence) orStopJoining(p Problem) Problem {
 	if e.Settings.Restore {
 		condition = "--restore-from has no effect on a host that only joins, as with --initial-cluster-state existing: " + condition
 	}
-	if e.Settings.Consent {
+	if e.Settings.NeedsConsent {
 		p = p.or(AllowRestore, "%s, stop this host and reset it", condition).runOnHost("reset").then(restart)
 	} else {
 		p = p.or(AllowRestore, "%s, %s", condition, restart)
@@ -339,16 +339,16 @@ func (e Evidence) orStopJoining(p Problem) Problem {
 	return p.or(ForgetCluster, "only if there never was a cluster, or you have deleted it on purpose, do that without --restore-from")
 }
 
-// concerns reports whether a member is at a listed address, or belongs to the recorded cluster.
-func (e Evidence) concerns(p Peer) bool {
-	return e.listed(p) || slices.ContainsFunc(e.records(), func(r *Record) bool { return p.Is(r.Cluster) || p.succeeds(r.Cluster) })
+// isRelevant reports whether a member is at a listed address, or belongs to the recorded cluster.
+func (e Evidence) isRelevant(p Peer) bool {
+	return e.inDiscovery(p) || slices.ContainsFunc(e.records(), func(r *Record) bool { return p.Is(r.Cluster) || p.isSuccessorOf(r.Cluster) })
 }
 
-// unknown reports whether a process runs at the address but has sent no answer. It may have data.
-func (p Peer) unknown() bool { return p.Reach == Mute || p.Reach == Rejects }
+// stateUnknown reports whether a process runs at the address but has sent no answer. It may have data.
+func (p Peer) stateUnknown() bool { return p.Reach == Unresponsive || p.Reach == TLSRejected }
 
-func mayExist(cause Cause, unknown []Peer) Problem {
-	return because(cause, "a cluster may exist at %s", describe(unknown)).at(unknown...).
+func clusterMayExist(cause Cause, unknown []Peer) Problem {
+	return newProblem(cause, "a cluster may exist at %s", describe(unknown)).withPeers(unknown...).
 		or(FixSettings, "check that this host has its current cluster secret or a trusted certificate: a rotation or an eviction invalidates the old secret")
 }
 

@@ -17,7 +17,7 @@ func takeOver(e Evidence) Step {
 
 // removedEarlier refuses a member that knows of its removal, unless its host may join again.
 func removedEarlier(e Evidence) Step {
-	mayRejoin := e.Recovery == nil && (e.Settings.Auto || e.Settings.Rejoins)
+	mayRejoin := e.Recovery == nil && (e.Settings.Auto || e.Settings.CanRejoin)
 	if e.Dir.Content != Removed || mayRejoin {
 		return Step{}
 	}
@@ -28,17 +28,17 @@ func removedEarlier(e Evidence) Step {
 func misplacedLog(e Evidence) Step {
 	log := e.Dir.Log
 	lastUse := "last ran"
-	if log.Elsewhere == "" {
+	if log.PreviousPath == "" {
 		return Step{}
 	}
 	if log.New {
 		lastUse = "was restored"
 	}
 	if log.External {
-		return because(WrongData, "--wal-dir %q has no log, because the member %s without --wal-dir", log.Path, lastUse).
-			or(FixSettings, "remove that flag, or move the files in %s to %s", log.Elsewhere, log.Path).refuse()
+		return newProblem(WrongData, "--wal-dir %q has no log, because the member %s without --wal-dir", log.Path, lastUse).
+			or(FixSettings, "remove that flag, or move the files in %s to %s", log.PreviousPath, log.Path).refuse()
 	}
-	return because(WrongData, "--data-dir %q has no log, because its member %s with --wal-dir %s", e.Dir.Path, lastUse, log.Elsewhere).
+	return newProblem(WrongData, "--data-dir %q has no log, because its member %s with --wal-dir %s", e.Dir.Path, lastUse, log.PreviousPath).
 		or(FixSettings, "pass that flag").refuse()
 }
 
@@ -47,7 +47,7 @@ func lostData(e Evidence) Step {
 	if e.Dir.Content != Lost {
 		return Step{}
 	}
-	return because(WrongData, "--data-dir %q has lost the database of member %s (%x), and its log", e.Dir.Path, e.Settings.Name, e.Dir.Member).
+	return newProblem(WrongData, "--data-dir %q has lost the database of member %s (%x), and its log", e.Dir.Path, e.Settings.Name, e.Dir.Member).
 		or(FixSettings, "check that its volume is mounted").
 		orReadmit(e, "if the files are lost").refuse()
 }
@@ -57,7 +57,7 @@ func foundedEmpty(e Evidence) Step {
 	if e.Dir.Content != Founding || !e.Settings.Restore {
 		return Step{}
 	}
-	return because(WrongData, "--data-dir %q was initialized for a new, empty cluster", e.Dir.Path).
+	return newProblem(WrongData, "--data-dir %q was initialized for a new, empty cluster", e.Dir.Path).
 		or(FixSettings, "to restore, first reset it, with this member's flags").runOnHost("reset").
 		or(FixSettings, "otherwise start without --restore-from").refuse()
 }
@@ -70,14 +70,14 @@ func anotherMember(e Evidence) Step {
 	other, ok := find(d.Peers, func(m bootstrap.Member) bool {
 		return m.Name == s.Name && slices.ContainsFunc(m.PeerURLs, e.isSelf)
 	})
-	newName := s.Named && s.Name != d.Name
-	if !ok || !newName || e.Blank() {
+	newName := s.NameSet && s.Name != d.Name
+	if !ok || !newName || e.NeedsBootstrap() {
 		return Step{}
 	}
 	if d.Content == Member && len(d.MovedFrom) == 0 { // it already has that address
 		return Step{}
 	}
-	return because(WrongData, "--data-dir %q belongs to member %s, but the settings are for %s (%s)",
+	return newProblem(WrongData, "--data-dir %q belongs to member %s, but the settings are for %s (%s)",
 		d.Path, d.Name, other.Name, strings.Join(other.PeerURLs, ",")).
 		or(FixSettings, "start %s with its own directory", other.Name).
 		or(FixSettings, "to move %s to this address, start it with --name %[1]s, and rename it afterwards", d.Name).
@@ -96,13 +96,13 @@ func foreignLog(e Evidence) Step {
 		return Step{}
 	}
 
-	p := because(WrongData, "the log in %s belongs to another data directory, for example from before a restore or a readmission", log.Path).
+	p := newProblem(WrongData, "the log in %s belongs to another data directory, for example from before a restore or a readmission", log.Path).
 		or(FixSettings, "check --data-dir, --wal-dir and their mounts")
 	if log.New && log.External {
 		p = p.or(FixSettings, "if the restore ran without this --wal-dir, reset this member, with its flags").runOnHost("reset").
 			then("repeat the restore with that --wal-dir")
 	}
-	if e.Blank() {
+	if e.NeedsBootstrap() {
 		return p.or(SetAside, "if this host is meant to start without data, reset it, with its flags").runOnHost("reset").refuse()
 	}
 	return p.orReadmit(e, "if this member's log is lost and the other members have a quorum").refuse()
@@ -127,7 +127,7 @@ func foreignDatabase(e Evidence) Step {
 		return Step{}
 	}
 
-	return because(WrongData, "%s is the database of %s", db.Path, owner).
+	return newProblem(WrongData, "%s is the database of %s", db.Path, owner).
 		or(FixSettings, "put the member's own file back").
 		orReadmit(e, "if that is lost and the other members have a quorum").
 		or(RestoreBackup, "to restore a snapshot instead, stop all members, and restore each, with its flags, into a new directory").

@@ -16,9 +16,9 @@ import (
 // one with a quorum.
 const quorumTimeouts = 10
 
-// Fellows returns the peers that are members of the data directory's cluster. It omits the copies that the
+// ClusterPeers returns the peers that are members of the data directory's cluster. It omits the copies that the
 // cluster has rejected, so that the rules ignore their answers.
-func (e Evidence) Fellows() []Peer {
+func (e Evidence) ClusterPeers() []Peer {
 	same := filter(e.Peers, func(p Peer) bool { return p.isMember() && p.Is(e.Dir.Cluster) })
 	return filter(same, func(p Peer) bool {
 		_, rejected := copies.Find(e.Dir.Copies, p.Member, p.Starts)
@@ -26,9 +26,9 @@ func (e Evidence) Fellows() []Peer {
 	})
 }
 
-// Twin returns another process that runs as the member in the data directory.
-func (e Evidence) Twin() (Peer, bool) {
-	return find(e.Fellows(), func(p Peer) bool {
+// DuplicateProcess returns another process that runs as the member in the data directory.
+func (e Evidence) DuplicateProcess() (Peer, bool) {
+	return find(e.ClusterPeers(), func(p Peer) bool {
 		return p.Member == e.Dir.Member && copies.Current(p.Starts) != copies.Current(e.Dir.Starts)
 	})
 }
@@ -43,8 +43,8 @@ func restoredForOthers(e Evidence) Step {
 	}
 
 	plan := e.Discovery.Plan
-	p := because(WrongData, "--data-dir %q was restored for a cluster of %s, but %s lists %s", e.Dir.Path, e.Dir.Initial, e.Discovery.Flag, plan)
-	peer, runs := find(e.Peers, Peer.runsFormed)
+	p := newProblem(WrongData, "--data-dir %q was restored for a cluster of %s, but %s lists %s", e.Dir.Path, e.Dir.InitialCluster, e.Discovery.Flag, plan)
+	peer, runs := find(e.Peers, Peer.inFormedCluster)
 	if !runs {
 		p.Reason += ". None of the other members is serving"
 		return p.or(StartHosts, "if any of them still has its data, start it first and then restart this member").
@@ -54,10 +54,10 @@ func restoredForOthers(e Evidence) Step {
 
 	p.Reason += fmt.Sprintf(". That cluster is running (%s responds) and has its data", peer.URL)
 	command := e.addCommand()
-	if peer.Seat.ID != 0 || len(e.Settings.PeerURLs) == 0 {
-		command = readmitCommand(cmp.Or(peer.Seat.Name, e.Settings.Name))
+	if peer.ListedAs.ID != 0 || len(e.Settings.PeerURLs) == 0 {
+		command = readmitCommand(cmp.Or(peer.ListedAs.Name, e.Settings.Name))
 	}
-	return p.at(peer).orJoinAgain(e, "do not restore it; to add this member to it again", command).refuse()
+	return p.withPeers(peer).orJoinAgain(e, "do not restore it; to add this member to it again", command).refuse()
 }
 
 // stopCopy stops a process whose data directory is a copy of a member that runs elsewhere. The original is the
@@ -65,7 +65,7 @@ func restoredForOthers(e Evidence) Step {
 // as a copy, and lists the member at another address.
 func stopCopy(e Evidence) Step {
 	const twoProcesses = "--data-dir %q: two processes run under one member id"
-	trusted := filter(e.Fellows(), func(p Peer) bool { return e.known(p) || e.Running == nil })
+	trusted := filter(e.ClusterPeers(), func(p Peer) bool { return e.inMembership(p) || e.Running == nil })
 	for _, p := range trusted {
 		r, rejected := copies.Find(p.Copies, e.Dir.Member, e.Dir.Starts)
 		m, isMember := find(p.Members, func(m bootstrap.Member) bool { return m.ID == e.Dir.Member })
@@ -73,33 +73,33 @@ func stopCopy(e Evidence) Step {
 		if !rejected || !isMember || isOriginal {
 			continue
 		}
-		step := e.isCopy(because(Copy, twoProcesses+": the cluster has rejected this directory as a copy of the member at %s", e.Dir.Path, strings.Join(m.PeerURLs, ",")))
-		return step.rejectedBy(p, r.Copy)
+		step := e.refuseAsCopy(newProblem(Copy, twoProcesses+": the cluster has rejected this directory as a copy of the member at %s", e.Dir.Path, strings.Join(m.PeerURLs, ",")))
+		return step.withRejection(p, r.Copy)
 	}
 
 	startsAfterMove := e.Running == nil && len(e.Dir.MovedFrom) > 0
-	if duplicate, ok := e.Twin(); ok && (startsAfterMove || e.outdatedBy(duplicate)) {
-		step := e.isCopy(because(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, duplicate.URL).at(duplicate))
+	if duplicate, ok := e.DuplicateProcess(); ok && (startsAfterMove || e.olderThan(duplicate)) {
+		step := e.refuseAsCopy(newProblem(Copy, twoProcesses+": this directory is a copy of the member that is answering at %s", e.Dir.Path, duplicate.URL).withPeers(duplicate))
 		if duplicate.Serving { // the duplicate has seen this start's request, and its cluster will record the rejection
-			return step.rejectedBy(duplicate, cmp.Or(e.Dir.RejectedAs, copies.Current(e.Dir.Starts)))
+			return step.withRejection(duplicate, cmp.Or(e.Dir.RejectedAs, copies.Current(e.Dir.Starts)))
 		}
 		return step
 	}
 
-	if r := e.Running; r != nil && r.Duplicate != "" && !r.HasLeader {
-		return e.isCopy(because(Copy, "--data-dir %q: %s", e.Dir.Path, r.Duplicate))
+	if r := e.Running; r != nil && r.DuplicateError != "" && !r.HasLeader {
+		return e.refuseAsCopy(newProblem(Copy, "--data-dir %q: %s", e.Dir.Path, r.DuplicateError))
 	}
 	return Step{}
 }
 
-// outdatedBy reports whether a duplicate process responds at this member's own peer URL, and has newer data.
+// olderThan reports whether a duplicate process responds at this member's own peer URL, and has newer data.
 // The URL alone is not enough, because its DNS name may point to an old copy.
-func (e Evidence) outdatedBy(duplicate Peer) bool {
+func (e Evidence) olderThan(duplicate Peer) bool {
 	return e.Running != nil && !e.Running.HasLeader && e.isSelf(duplicate.URL) && duplicate.QuorumAt.After(e.Running.QuorumAt)
 }
 
-// rejectedBy makes the copy record its rejection, unless the cluster has no other member that could lift it.
-func (s Step) rejectedBy(p Peer, start string) Step {
+// withRejection makes the copy record its rejection, unless the cluster has no other member that could lift it.
+func (s Step) withRejection(p Peer, start string) Step {
 	if len(p.Members) > 1 {
 		s.RejectedAs = start
 		s.RejectedBy = p.Members
@@ -110,19 +110,19 @@ func (s Step) rejectedBy(p Peer, start string) Step {
 // awaitAcceptance keeps a rejected copy from forming a quorum with members that have missed the rejection. A
 // majority has recorded the rejection, so any half of the members includes one that knows it.
 func awaitAcceptance(e Evidence) Step {
-	others := filter(e.Fellows(), func(p Peer) bool { return p.runs() && p.Member != e.Dir.Member })
+	others := filter(e.ClusterPeers(), func(p Peer) bool { return p.isRunning() && p.Member != e.Dir.Member })
 	confirmsAcceptance := func(p Peer) bool { return p.Serving || 2*len(others) >= len(p.Members) }
 	if e.Dir.RejectedAs == "" || slices.ContainsFunc(others, confirmsAcceptance) {
 		return Step{}
 	}
-	step := e.isCopy(because(Copy, "--data-dir %q was rejected as a copy, and too few members respond to confirm that the cluster has accepted it since", e.Dir.Path).
+	step := e.refuseAsCopy(newProblem(Copy, "--data-dir %q was rejected as a copy, and too few members respond to confirm that the cluster has accepted it since", e.Dir.Path).
 		or(StartHosts, "if it has, start the other members, list their present addresses in discovery or --initial-cluster, and start this host again"))
 	step.RejectedAs = e.Dir.RejectedAs
 	return step
 }
 
-// isCopy refuses to run a copied data directory, and adds the remedies for that case to p.
-func (e Evidence) isCopy(p Problem) Step {
+// refuseAsCopy refuses to run a copied data directory, and adds the remedies for that case to p.
+func (e Evidence) refuseAsCopy(p Problem) Step {
 	name := e.Settings.Name
 	urls := strings.Join(e.Settings.PeerURLs, ",")
 	return p.or(KeepStopped, "to make it a separate cluster").
@@ -139,11 +139,11 @@ func (e Evidence) isCopy(p Problem) Step {
 // leaveIfRemoved stops a member without a leader if another member reports its removal. That member may be one
 // that only discovery lists, because autopilot may have replaced all the known ones.
 func leaveIfRemoved(e Evidence) Step {
-	if _, duplicated := e.Twin(); duplicated || e.hasLeader() {
+	if _, duplicated := e.DuplicateProcess(); duplicated || e.hasLeader() {
 		return Step{}
 	}
-	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Removed }); ok {
-		return Step{Action: Leave, Problem: RemovedMember(e).at(p)}
+	if p, ok := find(e.ClusterPeers(), func(p Peer) bool { return p.Removed }); ok {
+		return Step{Action: Leave, Problem: RemovedMember(e).withPeers(p)}
 	}
 	return Step{}
 }
@@ -153,11 +153,11 @@ func (e Evidence) successor() (Peer, bool) {
 	return find(e.Peers, func(p Peer) bool { return slices.Contains(p.Recovered.From, e.Dir.Cluster.ClusterID) })
 }
 
-// continuedSince reports whether this member's cluster has had a quorum since a successor was recovered.
-func (e Evidence) continuedSince(successor Peer) bool {
+// hadQuorumSince reports whether this member's cluster has had a quorum since a successor was recovered.
+func (e Evidence) hadQuorumSince(successor Peer) bool {
 	at, err := time.Parse(time.RFC3339, successor.Recovered.At)
 	sawQuorum := err == nil && e.Running != nil && e.Running.QuorumAt.After(at)
-	return sawQuorum || quorumSince(e.Fellows(), successor.Recovered)
+	return sawQuorum || quorumSince(e.ClusterPeers(), successor.Recovered)
 }
 
 // quorumSince reports whether the cluster of any of the peers has had a quorum since a recovery.
@@ -169,13 +169,13 @@ func quorumSince(peers []Peer, r bootstrap.Recovered) bool {
 // yieldToSuccessor stops a member whose cluster was recovered without it. Clients would find two clusters.
 func yieldToSuccessor(e Evidence) Step {
 	peer, ok := e.successor()
-	if !ok || e.continuedSince(peer) {
+	if !ok || e.hadQuorumSince(peer) {
 		return Step{}
 	}
 
-	p := because(Superseded, "--data-dir %q: this member's cluster was recovered without it: cluster %x lost its quorum and continues", e.Dir.Path, e.Dir.Cluster.ClusterID).at(peer)
+	p := newProblem(Superseded, "--data-dir %q: this member's cluster was recovered without it: cluster %x lost its quorum and continues", e.Dir.Path, e.Dir.Cluster.ClusterID).withPeers(peer)
 	const keep = "keep the old data, which may have writes that the new cluster lacks"
-	if peer.Reach == Answers {
+	if peer.Reach == Responding {
 		p.Reason += fmt.Sprintf(" as cluster %x at %s", peer.ClusterID, peer.URL)
 		p = p.orJoinAgain(e, "to use this host again", e.addCommand()).then(keep)
 	} else {
@@ -190,7 +190,7 @@ func yieldToSuccessor(e Evidence) Step {
 	return p.refuse()
 }
 
-// AdviceForgetSuccessor follows a sentence that names the file Directory.Superseded.
+// AdviceForgetSuccessor follows a sentence that names the file Directory.SupersededFile.
 var AdviceForgetSuccessor = problem.Do("only if all members of the new cluster are lost or permanently stopped, and you give up its writes and revocations, "+
 	"on that data directory").RunOnHost("conclave", "reset", "--forget-successor", "--keep-data")
 
@@ -198,10 +198,10 @@ var AdviceForgetSuccessor = problem.Do("only if all members of the new cluster a
 // the old members, and they would resume during any outage of the new cluster. No peer can prove that the new
 // cluster is permanently lost, so an operator decides.
 func supersededEarlier(e Evidence) Step {
-	if e.Dir.Superseded == "" {
+	if e.Dir.SupersededFile == "" {
 		return Step{}
 	}
-	return because(Superseded, "--data-dir %q: this member's cluster was recovered without it; %s says where the new cluster was seen", e.Dir.Path, e.Dir.Superseded).
+	return newProblem(Superseded, "--data-dir %q: this member's cluster was recovered without it; %s says where the new cluster was seen", e.Dir.Path, e.Dir.SupersededFile).
 		or(StartHosts, "if the new cluster is down, start its members").
 		orStep(ForgetSuccessor, AdviceForgetSuccessor).
 		orJoinAgain(e, "to add this host to the new cluster", e.addCommand()).
@@ -212,13 +212,13 @@ func supersededEarlier(e Evidence) Step {
 func stopIfMisplaced(e Evidence) Step {
 	r := e.Running
 	starting := r != nil && !r.Ready
-	if !starting || 2*len(r.Foreign) <= len(e.Dir.Peers) || len(e.Fellows()) > 0 {
+	if !starting || 2*len(r.ClusterMismatches) <= len(e.Dir.Peers) || len(e.ClusterPeers()) > 0 {
 		return Step{}
 	}
-	if peer, ok := e.successor(); ok && e.continuedSince(peer) {
+	if peer, ok := e.successor(); ok && e.hadQuorumSince(peer) {
 		return Step{}
 	}
-	return because(OtherCluster, "--data-dir %q belongs to cluster %x, but its peers belong to a different cluster (%s)", e.Dir.Path, e.Dir.Cluster.ClusterID, strings.Join(r.Foreign, "; ")).
+	return newProblem(OtherCluster, "--data-dir %q belongs to cluster %x, but its peers belong to a different cluster (%s)", e.Dir.Path, e.Dir.Cluster.ClusterID, strings.Join(r.ClusterMismatches, "; ")).
 		or(FixSettings, "if those hosts have started without their data, stop them, and mount their volumes; otherwise specify this member's own directory").
 		orJoinAgain(e, "to move this host to their cluster", e.addCommand()).
 		then("keep the old data, which may have writes that their cluster lacks").refuse()
@@ -227,16 +227,16 @@ func stopIfMisplaced(e Evidence) Step {
 // explainRejection makes a member without a leader wait and say why, if it reaches no other member of its
 // cluster, and listed hosts reject its certificate.
 func explainRejection(e Evidence) Step {
-	rejecting := filter(e.Peers, func(p Peer) bool { return p.Reach == Rejects && e.listed(p) })
-	isolated := !e.hasLeader() && !slices.ContainsFunc(e.Fellows(), func(p Peer) bool { return p.Member != e.Dir.Member })
-	if e.Dir.Content != Member || !isolated || len(rejecting) == 0 || e.stillAlone() != nil {
+	rejecting := filter(e.Peers, func(p Peer) bool { return p.Reach == TLSRejected && e.inDiscovery(p) })
+	isolated := !e.hasLeader() && !slices.ContainsFunc(e.ClusterPeers(), func(p Peer) bool { return p.Member != e.Dir.Member })
+	if e.Dir.Content != Member || !isolated || len(rejecting) == 0 || e.accidentalStandalone() != nil {
 		return Step{}
 	}
 	if e.Settings.OwnCertificates {
-		return because(Rejected, "no member of this cluster responds, and this member is rejected at %s", describe(rejecting)).at(rejecting...).
+		return newProblem(Rejected, "no member of this cluster responds, and this member is rejected at %s", describe(rejecting)).withPeers(rejecting...).
 			or(FixSettings, "check the expiry, the names and the issuer of --peer-cert-file, and the --peer-trusted-ca-file of all members").wait(0)
 	}
-	return because(Rejected, "no member of this cluster responds, and this member is rejected at %s. It may have missed an eviction, after which the cluster trusts another CA", describe(rejecting)).at(rejecting...).
+	return newProblem(Rejected, "no member of this cluster responds, and this member is rejected at %s. It may have missed an eviction, after which the cluster trusts another CA", describe(rejecting)).withPeers(rejecting...).
 		or(UnlistHosts, "if those hosts belong to another cluster that has not replaced this one, remove them from discovery, and start the members of this one").
 		orReadmit(e, fmt.Sprintf("if \"conclave status\" on those hosts shows this cluster (%x) with a leader, stop this host, and give it the current cluster secret. Then",
 			e.Dir.Cluster.ClusterID)).wait(0)
@@ -247,27 +247,27 @@ func resume(e Evidence) Step {
 	if e.Dir.Content == Damaged {
 		return Step{Action: Repair}
 	}
-	if split := e.split(); split != nil { // the advice for unlisted voters would publish the wrong half
+	if split := e.splitBrain(); split != nil { // the advice for unlisted voters would publish the wrong half
 		return Step{Action: Resume, Conflicts: slices.Concat(split, e.otherClusters())}
 	}
-	return Step{Action: Resume, Conflicts: slices.Concat(e.stillAlone(), e.otherClusters(), e.contested(), e.unlisted())}
+	return Step{Action: Resume, Conflicts: slices.Concat(e.accidentalStandalone(), e.otherClusters(), e.duplicateMembers(), e.unlistedVoters())}
 }
 
-// split reports hosts that serve under this cluster's identity, although neither side lists the other as members.
+// splitBrain reports hosts that serve under this cluster's identity, although neither side lists the other as members.
 // This happens if removed members start from old copies. Neither side stops, because each may have removed the other.
-func (e Evidence) split() []Problem {
+func (e Evidence) splitBrain() []Problem {
 	hasMember := func(members []bootstrap.Member, id uint64) bool {
 		return slices.ContainsFunc(members, func(m bootstrap.Member) bool { return m.ID == id })
 	}
-	otherSide := filter(e.Fellows(), func(p Peer) bool {
+	otherSide := filter(e.ClusterPeers(), func(p Peer) bool {
 		unknownToEachOther := !hasMember(p.Members, e.Dir.Member) && !hasMember(e.Dir.Peers, p.Member)
-		return p.Serving && p.runs() && unknownToEachOther && p.Member != e.Dir.Member
+		return p.Serving && p.isRunning() && unknownToEachOther && p.Member != e.Dir.Member
 	})
 	if !e.hasLeader() || len(otherSide) == 0 {
 		return nil
 	}
-	return []Problem{because(OtherCluster, "this cluster also runs with other members, at %s. One side was started from old copies of removed members, and each may have writes that the other lacks",
-		describe(otherSide)).at(otherSide...).orCompare().
+	return []Problem{newProblem(OtherCluster, "this cluster also runs with other members, at %s. One side was started from old copies of removed members, and each may have writes that the other lacks",
+		describe(otherSide)).withPeers(otherSide...).orCompare().
 		or(StopHosts, "stop the hosts that were started from old copies, and keep them out of discovery")}
 }
 
@@ -275,24 +275,24 @@ func (e Evidence) split() []Problem {
 func (e Evidence) otherClusters() (problems []Problem) {
 	successor, hasSuccessor := e.successor()
 	if hasSuccessor {
-		p := because(Superseded, "%s was recovered as a new cluster, but this cluster has had a quorum since. Clients can reach both, and each may have writes that the other lacks",
-			successor.URL).at(successor).orCompare().
+		p := newProblem(Superseded, "%s was recovered as a new cluster, but this cluster has had a quorum since. Clients can reach both, and each may have writes that the other lacks",
+			successor.URL).withPeers(successor).orCompare().
 			or(SetOthersAside, "to keep this cluster, stop that member, and on its host").
 			runOnHost("reset", "--forget-cluster").
 			then("add the host to this cluster again with --initial-cluster-state existing")
 		if successorPeers := filter(e.Peers, func(o Peer) bool { return o.URL != successor.URL && o.isMember() && o.Is(successor.Cluster) }); len(successorPeers) > 0 {
-			p = p.at(successorPeers...)
+			p = p.withPeers(successorPeers...)
 			p = p.then("do the same at %s", describe(successorPeers))
 		}
 		problems = append(problems, p.or(StopHosts, "to keep the other, do that with all members of this one instead"))
 	}
 
 	former := filter(e.Peers, func(p Peer) bool {
-		return p.Serving && slices.Contains(e.Dir.Cluster.Ancestors, p.Incarnation) && hasURL(urlsOf(e.Dir.Former), p.URL)
+		return p.Serving && slices.Contains(e.Dir.Cluster.Ancestors, p.Incarnation) && hasURL(urlsOf(e.Dir.FormerPeers), p.URL)
 	})
 	if len(former) > 0 {
-		problems = append(problems, because(OtherCluster, "the cluster that this one was recovered from still serves at %s. Clients can reach both, and each may have writes that the other lacks",
-			describe(former)).at(former...).orCompare().
+		problems = append(problems, newProblem(OtherCluster, "the cluster that this one was recovered from still serves at %s. Clients can reach both, and each may have writes that the other lacks",
+			describe(former)).withPeers(former...).orCompare().
 			or(StopHosts, "choose one; for the steps, on a host of that cluster").runOnHost("status"))
 	}
 
@@ -301,35 +301,35 @@ func (e Evidence) otherClusters() (problems []Problem) {
 		ofSuccessor := hasSuccessor && p.ClusterID == successor.ClusterID
 		ofFormer := len(former) > 0 && p.Is(former[0].Cluster)
 		reportedAbove := ofSuccessor || ofFormer
-		return e.listed(p) && foreign && !reportedAbove
+		return e.inDiscovery(p) && foreign && !reportedAbove
 	})
 	// Group the remaining peers by cluster, and report each cluster once.
 	for len(others) > 0 {
 		first := others[0].Cluster
 		members := filter(others, func(p Peer) bool { return p.Is(first) })
 		others = filter(others, func(p Peer) bool { return !p.Is(first) })
-		problems = append(problems, e.listedCluster(members))
+		problems = append(problems, e.listedClusterProblem(members))
 	}
 
 	// Each cluster has its own CAs, even if two share a secret. So another cluster usually rejects the
 	// request.
-	rejecting := filter(e.Peers, func(p Peer) bool { return p.Reach == Rejects && e.listed(p) })
-	unknownHosts := filter(rejecting, func(p Peer) bool { return !e.known(p) && p.URL != successor.URL })
+	rejecting := filter(e.Peers, func(p Peer) bool { return p.Reach == TLSRejected && e.inDiscovery(p) })
+	unknownHosts := filter(rejecting, func(p Peer) bool { return !e.inMembership(p) && p.URL != successor.URL })
 	if len(unknownHosts) > 0 {
-		problems = append(problems, because(OtherCluster, "discovery lists hosts that belong to another cluster, or lack the current cluster secret: %s", strings.Join(Problem{}.at(unknownHosts...).URLs, ", ")).at(unknownHosts...).
+		problems = append(problems, newProblem(OtherCluster, "discovery lists hosts that belong to another cluster, or lack the current cluster secret: %s", strings.Join(Problem{}.withPeers(unknownHosts...).URLs, ", ")).withPeers(unknownHosts...).
 			or(UnlistHosts, "remove them from discovery").
 			or(FixSettings, "if they are meant to join this cluster and have no data, give them the current secret"))
 	}
 	return problems
 }
 
-// listedCluster reports the members of another cluster in discovery. Unless this member's cluster serves, they
+// listedClusterProblem reports the members of another cluster in discovery. Unless this member's cluster serves, they
 // may have replaced it by a restore on new hosts.
-func (e Evidence) listedCluster(members []Peer) Problem {
-	p := because(OtherCluster, "discovery lists another cluster, %x, at %s, so clients and new hosts may reach the wrong one",
-		members[0].ClusterID, describe(members)).at(members...)
+func (e Evidence) listedClusterProblem(members []Peer) Problem {
+	p := newProblem(OtherCluster, "discovery lists another cluster, %x, at %s, so clients and new hosts may reach the wrong one",
+		members[0].ClusterID, describe(members)).withPeers(members...)
 
-	serves := e.hasLeader() || slices.ContainsFunc(e.Fellows(), func(p Peer) bool { return p.Serving })
+	serves := e.hasLeader() || slices.ContainsFunc(e.ClusterPeers(), func(p Peer) bool { return p.Serving })
 	if serves {
 		return p.or(UnlistHosts, "remove those hosts from discovery")
 	}
@@ -339,50 +339,50 @@ func (e Evidence) listedCluster(members []Peer) Problem {
 		then("keep the old data, which may have writes that the restored cluster lacks")
 }
 
-// contested reports the members that have two running processes, if the cluster cannot stop either process.
-func (e Evidence) contested() (all []Problem) {
+// duplicateMembers reports the members that have two running processes, if the cluster cannot stop either process.
+func (e Evidence) duplicateMembers() (all []Problem) {
 	var names []string
 	if r := e.Running; r != nil {
-		names = slices.Clone(r.Contested)
+		names = slices.Clone(r.DuplicateMembers)
 	}
-	reportedByPeers := e.Running != nil && e.Running.Duplicate != ""
-	if _, responded := e.Twin(); responded || reportedByPeers {
+	reportedByPeers := e.Running != nil && e.Running.DuplicateError != ""
+	if _, responded := e.DuplicateProcess(); responded || reportedByPeers {
 		names = append(names, e.Settings.Name)
 	}
 
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		all = append(all, because(Copy, "two processes run as member %s, and the cluster has not rejected either of them", name).
+		all = append(all, newProblem(Copy, "two processes run as member %s, and the cluster has not rejected either of them", name).
 			or(StopHosts, "find the host that has a copy of that member's data directory in the members' logs, and stop it"))
 	}
 
 	// A copy of a cluster's only member is its own quorum. It serves if it starts while the original is down.
 	for _, p := range filter(e.Peers, func(p Peer) bool { return p.Serving && p.Is(e.Dir.Cluster) && p.Member == e.Dir.Member }) {
 		if _, rejected := copies.Find(e.Dir.Copies, p.Member, p.Starts); rejected {
-			all = append(all, because(Copy, "a copy of member %s serves at %s, although this process has rejected it. Each may have writes that the other lacks",
-				e.Settings.Name, p.URL).at(p).orCompare().
+			all = append(all, newProblem(Copy, "a copy of member %s serves at %s, although this process has rejected it. Each may have writes that the other lacks",
+				e.Settings.Name, p.URL).withPeers(p).orCompare().
 				or(StopHosts, "stop one of them permanently, and keep it out of discovery"))
 		}
 	}
 	return all
 }
 
-// stillAlone reports a member that was started once before its peers were configured. Each such host is a cluster of its own.
+// accidentalStandalone reports a member that was started once before its peers were configured. Each such host is a cluster of its own.
 // This causes other conflicts, so it comes first: the doctor shows only one.
-func (e Evidence) stillAlone() []Problem {
-	if e.Dir.LateSource == "" || len(e.Dir.Peers) > 0 {
+func (e Evidence) accidentalStandalone() []Problem {
+	if e.Dir.LateDiscoveryFlag == "" || len(e.Dir.Peers) > 0 {
 		return nil
 	}
-	return []Problem{because(OtherCluster, "%s formed a cluster of its own before --%s was set, and that setting does not apply to a member with data", e.Settings.Name, e.Dir.LateSource).
+	return []Problem{newProblem(OtherCluster, "%s formed a cluster of its own before --%s was set, and that setting does not apply to a member with data", e.Settings.Name, e.Dir.LateDiscoveryFlag).
 		or(StartOver, "if it has no data that you need, stop it and reset it").
 		runOnHost("reset", "--forget-cluster").then("start it again").
 		or(FixSettings, "to keep this cluster, remove the setting; or restart this member with --initial-advertise-peer-urls and --listen-peer-urls that other hosts can reach").
 		then("add each of those hosts, and start it with the settings that the command prints").run("member", "add", "NAME", "--peer-urls=URL")}
 }
 
-// unlisted reports the running voters that discovery omits. Autopilot would remove such a voter soon after it
+// unlistedVoters reports the running voters that discovery omits. Autopilot would remove such a voter soon after it
 // stops, and could not add it again.
-func (e Evidence) unlisted() (all []Problem) {
+func (e Evidence) unlistedVoters() (all []Problem) {
 	listed := e.Discovery.URLs
 	if e.Running == nil || e.Discovery.Flag == "" {
 		return nil
@@ -391,7 +391,7 @@ func (e Evidence) unlisted() (all []Problem) {
 		// A list of addresses says nothing about a member with a host name, and the reverse.
 		sameKind := slices.ContainsFunc(listed, func(u string) bool { return (addressBits(u) == 0) == (addressBits(m.PeerURLs[0]) == 0) })
 		if sameKind && !slices.ContainsFunc(m.PeerURLs, func(u string) bool { return hasURL(listed, u) }) {
-			p := because(Unlisted, "discovery (%s) does not list the voter %s at %s, so it could not rejoin after a failure", e.Discovery.Flag, m.Name, strings.Join(m.PeerURLs, ","))
+			p := newProblem(Unlisted, "discovery (%s) does not list the voter %s at %s, so it could not rejoin after a failure", e.Discovery.Flag, m.Name, strings.Join(m.PeerURLs, ","))
 			p.URLs = m.PeerURLs
 			all = append(all, p.or(ListHosts, "add it to discovery"))
 		}

@@ -63,7 +63,7 @@ func TestModel(t *testing.T) {
 			s.events += *extraEvents - testkit.Cases(1, 0)
 			x := explore(s)
 			t.Logf("%d states within %d events; remedies followed in %d; exempt: %d formed and %d joined without any evidence, %d out of sight",
-				len(x.origins), s.events, len(x.outcomes), x.exempt[noEvidence], x.exempt[joinedBlindly], x.exempt[outOfSight])
+				len(x.origins), s.events, len(x.outcomes), x.exempt[noEvidence], x.exempt[joinedWithoutRecord], x.exempt[undiscoverable])
 			for _, f := range x.failures {
 				t.Errorf("%d states: %s\n%s", f.states, f.summary, f.details)
 			}
@@ -108,11 +108,11 @@ func (s scenario) firstState() world {
 
 	if s.recovered {
 		for h := range w.all() {
-			h.enter(off)
+			h.setPhase(off)
 		}
 		w.recover(&w.hosts[s.hosts-1], true)
 		for i := s.hosts - 1; i >= 0; i-- {
-			w.hosts[i].enter(booting)
+			w.hosts[i].setPhase(booting)
 			w.settle(forward, map[world]bool{})
 		}
 	}
@@ -251,7 +251,7 @@ func (x *explorer) remedy(w world) (next world, action string) {
 	next.elect()
 	// If there was intact data, a remedy must neither remove all of it nor lead to a second cluster beside it.
 	next.settle(forward, x.idle)
-	secondCluster := next.exemption != 0 && next.exemption != joinedBlindly
+	secondCluster := next.exemption != 0 && next.exemption != joinedWithoutRecord
 	if w.any(w.hasData) && (secondCluster || !next.any(next.hasData)) {
 		next.violation = dataAbandoned
 	}

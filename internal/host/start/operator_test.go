@@ -22,9 +22,9 @@ func (w *world) problems(h *host) []start.Problem {
 		step = start.Decide(w.asRunning(h))
 	case start.Local(e).Action == start.Refuse:
 		step = start.Local(e)
-	case e.Blank() && w.listed.has(h.addr):
+	case e.NeedsBootstrap() && w.listed.has(h.addr):
 		step = start.Decide(w.asCandidate(h))
-	case e.Blank():
+	case e.NeedsBootstrap():
 	default: // a supervisor repeats the start that has failed
 		if step = start.Decide(w.asResuming(h, e)); step.Action == start.Resume {
 			step = start.Decide(w.asRunning(h))
@@ -50,7 +50,7 @@ func (w *world) healthy() bool {
 		if w.isForeign(h) {
 			return w.autopilot && w.listed.has(h.addr)
 		}
-		standby := w.autopilot && h.phase == waiting && h.ticket.joining && leader.disk.log.seat(func(s seat) bool { return w.follower(leader, s) == nil }) == nil
+		standby := w.autopilot && h.phase == waiting && h.ticket.joining && leader.disk.log.findSlot(func(s memberSlot) bool { return w.follower(leader, s) == nil }) == nil
 		return !standby && (!h.hasLeader || h.disk.cluster != leader.disk.cluster)
 	})
 }
@@ -62,7 +62,7 @@ func (w *world) intervene() string {
 			continue
 		}
 		for _, p := range w.problems(h) {
-			if text := w.follow(h, p); text != "" {
+			if text := w.followRemedy(h, p); text != "" {
 				return "on " + h.addr.name() + ": " + text
 			}
 		}
@@ -70,8 +70,8 @@ func (w *world) intervene() string {
 	return w.withoutAdvice()
 }
 
-// follow applies the first remedy whose condition is true, and returns its text.
-func (w *world) follow(h *host, p start.Problem) string {
+// followRemedy applies the first remedy whose condition is true, and returns its text.
+func (w *world) followRemedy(h *host, p start.Problem) string {
 	for _, r := range p.Remedies {
 		before := *w
 		if w.apply(h, p, r.Fix); *w != before {
@@ -84,7 +84,7 @@ func (w *world) follow(h *host, p start.Problem) string {
 // withoutAdvice has the actions that need no advice from Decide, because other messages ask for them.
 func (w *world) withoutAdvice() string {
 	if h := w.first(func(h *host) bool { return h.phase == off }); h != nil {
-		h.enter(booting)
+		h.setPhase(booting)
 		return "start the machine of " + h.addr.name() // status shows it as unreachable
 	}
 	if h := w.first(func(h *host) bool { return !w.listed.has(h.addr) && h.phase == waiting }); h != nil {
@@ -170,7 +170,7 @@ func (w *world) startHosts(named set, list bool) {
 			continue
 		}
 		if h.phase == off {
-			h.enter(booting)
+			h.setPhase(booting)
 		}
 		if list && w.autopilot {
 			w.listed |= setOf(h.addr)
@@ -238,16 +238,16 @@ func (w *world) add(h *host) {
 
 	c := leader.disk.cluster
 	log := leader.disk.log
-	s := log.seatAt(h.addr)
+	s := log.slotAt(h.addr)
 	if s == nil {
-		s = log.seat(func(s seat) bool { return !w.hasDisk(c, s.member) && (s.started || w.at(s.addr) == nil) })
+		s = log.findSlot(func(s memberSlot) bool { return !w.hasDisk(c, s.member) && (s.started || w.at(s.addr) == nil) })
 	}
 	if s == nil {
 		w.retire(h) // the cluster is complete without it
 		return
 	}
 
-	*s = seat{member: log.nextID, addr: h.addr, addedByOperator: true}
+	*s = memberSlot{member: log.nextID, addr: h.addr, addedByOperator: true}
 	log.nextID++
 	w.commit(c, log)
 
@@ -280,14 +280,14 @@ func (w *world) recoverSurvivor(force bool) {
 	if best == nil || w.serving(best.disk.cluster) != nil {
 		return
 	}
-	if !force && best.disk.log.majority(func(s seat) bool { return w.hasDisk(best.disk.cluster, s.member) }) {
+	if !force && best.disk.log.majority(func(s memberSlot) bool { return w.hasDisk(best.disk.cluster, s.member) }) {
 		return
 	}
 
 	before := *w
 	if step := w.recover(best, true); step.Action != start.Recover {
 		*w = before
-		w.follow(best, withoutFix(step.Problem, start.RecoverSurvivor))
+		w.followRemedy(best, withoutFix(step.Problem, start.RecoverSurvivor))
 	}
 }
 

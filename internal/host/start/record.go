@@ -8,8 +8,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/storage/copies"
 )
 
-// maxFormer bounds Record.Former.
-const maxFormer = 64
+// maxFormerInstances bounds Record.Former.
+const maxFormerInstances = 64
 
 // Record is a host record: the cluster that this host has been a member of. It keeps the host from returning to old
 // data and, after the loss of its data, from forming a second cluster or joining another one.
@@ -44,8 +44,8 @@ func NextRecord(e Evidence, peers []bootstrap.Member, hadLeader bool) *Record {
 	old := e.Record
 	d := e.Dir
 	next := &Record{
-		Cluster: d.Cluster, Peers: peers, Empty: d.BeganEmpty,
-		DataDir: d.Absolute, Instance: d.Instance, StartCount: d.StartCount, PeerURLs: e.Settings.PeerURLs,
+		Cluster: d.Cluster, Peers: peers, Empty: d.StartedEmpty,
+		DataDir: d.AbsPath, Instance: d.Instance, StartCount: d.StartCount, PeerURLs: e.Settings.PeerURLs,
 	}
 	if old == nil {
 		return next
@@ -54,7 +54,7 @@ func NextRecord(e Evidence, peers []bootstrap.Member, hadLeader bool) *Record {
 	drill := old.InUse || (d.Drill && old.Unused != "")
 	usedBefore := d.Starts != copies.Current(d.Starts)
 	mayBeWrong := !hadLeader && usedBefore && old.Instance != d.Instance
-	if old.DataDir != d.Absolute && (drill || mayBeWrong) {
+	if old.DataDir != d.AbsPath && (drill || mayBeWrong) {
 		return nil
 	}
 
@@ -63,7 +63,7 @@ func NextRecord(e Evidence, peers []bootstrap.Member, hadLeader bool) *Record {
 	sameIncarnation := d.Cluster.Incarnation == "" || d.Cluster.Incarnation == old.Incarnation
 	rejoined := d.Joined && old.ClusterID == d.Cluster.ClusterID && sameIncarnation
 	if rejoined && old.Instance != "" && old.Instance != d.Instance {
-		next.Former = append(slices.Clone(old.Former[max(0, len(old.Former)+1-maxFormer):]), old.Instance)
+		next.Former = append(slices.Clone(old.Former[max(0, len(old.Former)+1-maxFormerInstances):]), old.Instance)
 	}
 	return next
 }
@@ -72,7 +72,7 @@ func NextRecord(e Evidence, peers []bootstrap.Member, hadLeader bool) *Record {
 // does not count: the host may only have booted once without its volume.
 func (e Evidence) lastRun() *Record {
 	r := e.Record
-	if r == nil || (e.Blank() && e.Recovery == nil) {
+	if r == nil || (e.NeedsBootstrap() && e.Recovery == nil) {
 		return nil
 	}
 	if r.Empty && slices.Contains(r.Ancestors, e.Dir.Cluster.Incarnation) {
@@ -86,14 +86,14 @@ func (e Evidence) lastRun() *Record {
 func leftBehind(e Evidence) Step {
 	r := e.lastRun()
 	own := e.Dir.Cluster
-	if r == nil || r.DataDir == e.Dir.Absolute || e.switchedOnPurpose(r) {
+	if r == nil || r.DataDir == e.Dir.AbsPath || e.switchedOnPurpose(r) {
 		return Step{}
 	}
 	related := slices.ContainsFunc(r.Lineage(), func(id string) bool { return slices.Contains(own.Lineage(), id) })
 	if !r.Is(own) && !related {
 		return Step{}
 	}
-	return e.orKeepOldData(because(WrongData, outOfDate+"run from %q", e.Dir.Path, e.Settings.Name, r.DataDir).
+	return e.orKeepOldData(newProblem(WrongData, outOfDateFormat+"run from %q", e.Dir.Path, e.Settings.Name, r.DataDir).
 		or(FixSettings, "if clients have used that directory, make sure that it is mounted, use --data-dir %s, "+
 			"and make that setting permanent", r.DataDir)).refuse()
 }
@@ -103,7 +103,7 @@ func leftBehind(e Evidence) Step {
 func (e Evidence) switchedOnPurpose(r *Record) bool {
 	d := e.Dir
 	switch {
-	case d.Kept != "" && r.DataDir == d.Kept: // this directory's recovery was undone
+	case d.KeptDir != "" && r.DataDir == d.KeptDir: // this directory's recovery was undone
 		return false
 	case r.Instance == "", d.Unstarted, r.DataDir == d.KeptBy:
 		return true
@@ -118,10 +118,10 @@ func (e Evidence) switchedOnPurpose(r *Record) bool {
 // replacedCluster refuses the volume from before a restore or a recovery at the same path.
 func replacedCluster(e Evidence) Step {
 	r := e.lastRun()
-	if r == nil || r.DataDir != e.Dir.Absolute || !slices.Contains(r.Ancestors, e.Dir.Cluster.Incarnation) {
+	if r == nil || r.DataDir != e.Dir.AbsPath || !slices.Contains(r.Ancestors, e.Dir.Cluster.Incarnation) {
 		return Step{}
 	}
-	return e.orKeepOldData(because(WrongData, outOfDate+"belonged to a cluster that replaced this one", e.Dir.Path, e.Settings.Name).
+	return e.orKeepOldData(newProblem(WrongData, outOfDateFormat+"belonged to a cluster that replaced this one", e.Dir.Path, e.Settings.Name).
 		or(FixSettings, "if clients have used that cluster, mount its volume")).refuse()
 }
 
@@ -130,7 +130,7 @@ func replacedCluster(e Evidence) Step {
 func (e Evidence) RolledBack() bool {
 	r := e.lastRun()
 	d := e.Dir
-	if r == nil || r.DataDir != d.Absolute {
+	if r == nil || r.DataDir != d.AbsPath {
 		return false
 	}
 	missesStarts := r.Instance == d.Instance && d.StartCount < r.StartCount
@@ -147,12 +147,12 @@ func rolledBack(e Evidence) Step {
 }
 
 func (e Evidence) rollbackProblem() Problem {
-	return e.orKeepOldData(because(WrongData, outOfDate+"run from a later copy at the same path", e.Dir.Path, e.Settings.Name).
+	return e.orKeepOldData(newProblem(WrongData, outOfDateFormat+"run from a later copy at the same path", e.Dir.Path, e.Settings.Name).
 		or(FixSettings, "if that copy is on another volume, mount it").
 		orReadmit(e, "if it is lost and the other members have a quorum"))
 }
 
-const outOfDate = "--data-dir %q may be out of date: member %s has since "
+const outOfDateFormat = "--data-dir %q may be out of date: member %s has since "
 
 func (e Evidence) orKeepOldData(p Problem) Problem {
 	return p.or(ForgetCluster, "if that was only a test, or you want to give up its writes, "+

@@ -54,9 +54,9 @@ func needDiscovery(e Evidence) Step {
 	switch {
 	case e.Recovery.SkipDiscovery:
 	case e.Discovery.Failure != "":
-		return because(NoDiscovery, "%s: %s", unchecked, e.Discovery.Failure).or(PassDiscovery, skip).refuse()
+		return newProblem(NoDiscovery, "%s: %s", unchecked, e.Discovery.Failure).or(PassDiscovery, skip).refuse()
 	case e.Discovery.Flag == "" && e.Dir.Discovery != "":
-		return because(NoDiscovery, "%s: the member in --data-dir %q finds them with --%s", unchecked, e.Dir.Path, e.Dir.Discovery).
+		return newProblem(NoDiscovery, "%s: the member in --data-dir %q finds them with --%s", unchecked, e.Dir.Path, e.Dir.Discovery).
 			or(PassDiscovery, "pass the member's --%s to this command", e.Dir.Discovery).or(PassDiscovery, skip).refuse()
 	}
 	return Step{}
@@ -64,19 +64,19 @@ func needDiscovery(e Evidence) Step {
 
 // stillRuns refuses if the cluster continues without this member.
 func stillRuns(e Evidence) Step {
-	if p, ok := find(e.Peers, func(p Peer) bool { return p.unknown() && !e.known(p) }); ok {
-		return because(UnknownMember, "cannot tell whether the cluster is running at %s, which discovery lists", p.describe()).at(p).
+	if p, ok := find(e.Peers, func(p Peer) bool { return p.stateUnknown() && !e.inMembership(p) }); ok {
+		return newProblem(UnknownMember, "cannot tell whether the cluster is running at %s, which discovery lists", p.describe()).withPeers(p).
 			or(SetAside, "if that host has data of this cluster, this member may have been replaced: use the hosts that are members now").
 			or(UnlistHosts, "if it belongs to another cluster, remove it from discovery").
 			or(StopHosts, "if it has no data, stop the process there, and run this command again").refuse()
 	}
 
-	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Removed }); ok {
-		return because(WasRemoved, "--data-dir %q: the member at %s reports that this member was removed, so its data is out of date", e.Dir.Path, p.URL).at(p).
+	if p, ok := find(e.ClusterPeers(), func(p Peer) bool { return p.Removed }); ok {
+		return newProblem(WasRemoved, "--data-dir %q: the member at %s reports that this member was removed, so its data is out of date", e.Dir.Path, p.URL).withPeers(p).
 			or(SetAside, "use the hosts that are members now").refuse()
 	}
-	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Member == e.Dir.Member }); ok {
-		return e.isCopy(because(Copy, "--data-dir %q is a copy of the member that is running at %s", e.Dir.Path, p.URL).at(p))
+	if p, ok := find(e.ClusterPeers(), func(p Peer) bool { return p.Member == e.Dir.Member }); ok {
+		return e.refuseAsCopy(newProblem(Copy, "--data-dir %q is a copy of the member that is running at %s", e.Dir.Path, p.URL).withPeers(p))
 	}
 
 	// A member still reports a lost leader for a few seconds. So a leader is proof of a quorum only if the
@@ -84,13 +84,13 @@ func stillRuns(e Evidence) Step {
 	isUnknownMember := func(m bootstrap.Member) bool {
 		return m.ID != e.Dir.Member && !slices.ContainsFunc(e.Dir.Peers, func(k bootstrap.Member) bool { return k.ID == m.ID })
 	}
-	if p, ok := find(e.Fellows(), func(p Peer) bool { return p.Serving && slices.ContainsFunc(p.Members, isUnknownMember) }); ok {
-		return because(HasQuorum, "--data-dir %q: the cluster has not lost its quorum: the member at %s has a leader", e.Dir.Path, p.URL).at(p).
+	if p, ok := find(e.ClusterPeers(), func(p Peer) bool { return p.Serving && slices.ContainsFunc(p.Members, isUnknownMember) }); ok {
+		return newProblem(HasQuorum, "--data-dir %q: the cluster has not lost its quorum: the member at %s has a leader", e.Dir.Path, p.URL).withPeers(p).
 			or(StartMember, "start this member, and no data is lost").refuse()
 	}
 
-	if p, ok := find(e.Peers, func(p Peer) bool { return p.succeeds(e.Dir.Cluster) && !p.Founding }); ok {
-		return because(Superseded, "--data-dir %q: its cluster has already been recovered or restored, and continues at %s", e.Dir.Path, p.URL).at(p).
+	if p, ok := find(e.Peers, func(p Peer) bool { return p.isSuccessorOf(e.Dir.Cluster) && !p.Founding }); ok {
+		return newProblem(Superseded, "--data-dir %q: its cluster has already been recovered or restored, and continues at %s", e.Dir.Path, p.URL).withPeers(p).
 			orJoinAgain(e, "to add this host to that cluster", e.addCommand()).
 			or(SetOthersAside, "to continue from this member's data instead, first stop all members of that cluster, and on their hosts").
 			runOnHost("reset", "--forget-cluster").refuse()
@@ -107,7 +107,7 @@ func unresolved(e Evidence) Step {
 	for _, m := range e.Dir.Peers {
 		p, ok := find(e.Peers, func(p Peer) bool { return p.Reach == Unresolved && hasURL(m.PeerURLs, p.URL) })
 		if _, known := e.survivor(m.ID); ok && !known {
-			return because(UnknownMember, "cannot tell whether member %x is running: %s cannot be resolved (%s)", m.ID, p.URL, p.Failure).at(p).
+			return newProblem(UnknownMember, "cannot tell whether member %x is running: %s cannot be resolved (%s)", m.ID, p.URL, p.Failure).withPeers(p).
 				or(FixSettings, "set --discovery-srv and --discovery-srv-server as for the member, or add its address to /etc/hosts, even if the host is lost").refuse()
 		}
 	}
@@ -150,9 +150,9 @@ func (e Evidence) quorumOf(voters []bootstrap.Member) Step {
 	const notLost = "--data-dir %q: the cluster has not lost its quorum"
 	switch half := len(voters) / 2; {
 	case available > half && len(voters) == 1:
-		return because(OnlyVoter, notLost+": this member is the only voter", e.Dir.Path).or(StartMember, "start it").refuse()
+		return newProblem(OnlyVoter, notLost+": this member is the only voter", e.Dir.Path).or(StartMember, "start it").refuse()
 	case available > half:
-		return because(HasQuorum, notLost+": including this member, %d of %d voters are available: %s", e.Dir.Path, available, len(voters), strings.Join(responding, ", ")).
+		return newProblem(HasQuorum, notLost+": including this member, %d of %d voters are available: %s", e.Dir.Path, available, len(voters), strings.Join(responding, ", ")).
 			or(StartMember, "start this member, and no data is lost").
 			then("remove each lost member").run("member", "remove", "NAME").
 			then("add its replacement").run("member", "add", "NAME", "--peer-urls=URL").refuse()
@@ -175,7 +175,7 @@ func newerSurvivor(e Evidence) Step {
 	best := Survivor{Log: own}
 	for _, s := range e.Recovery.Survivors {
 		if s.Failure != "" {
-			return because(UnknownMember, "member %x responds at %s, but does not report its log position: %s", s.Member, s.URL, s.Failure).at(Peer{URL: s.URL}).
+			return newProblem(UnknownMember, "member %x responds at %s, but does not report its log position: %s", s.Member, s.URL, s.Failure).withPeers(Peer{URL: s.URL}).
 				or(StopHosts, "stop it and pass a copy of its data directory with --survivor, or recover on its host").runOnHost("recover").refuse()
 		}
 		if s.Log.Compare(best.Log) > 0 {
@@ -186,10 +186,10 @@ func newerSurvivor(e Evidence) Step {
 	newer := fmt.Sprintf("has a newer log (entry %d of term %d) than this one (entry %d of term %d)", best.Log.Index, best.Log.Term, own.Index, own.Term)
 	switch {
 	case best.URL != "":
-		return because(NewerSurvivor, "member %x at %s %s", best.Member, best.URL, newer).at(Peer{URL: best.URL}).
+		return newProblem(NewerSurvivor, "member %x at %s %s", best.Member, best.URL, newer).withPeers(Peer{URL: best.URL}).
 			or(RecoverSurvivor, "stop it, and recover on its host instead").runOnHost("recover").refuse()
 	case best.Dir != "":
-		return because(NewerSurvivor, "--survivor %q, member %x, %s", best.Dir, best.Member, newer).
+		return newProblem(NewerSurvivor, "--survivor %q, member %x, %s", best.Dir, best.Member, newer).
 			or(RecoverSurvivor, "recover that directory on its host").runOnHost("recover", "--data-dir", "DIR").refuse()
 	}
 	return Step{}

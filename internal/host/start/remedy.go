@@ -60,13 +60,13 @@ func readmitCommand(name string) []string {
 // begins with condition. command adds the host if autopilot does not.
 func (p Problem) orJoinAgain(e Evidence, condition string, command []string) Problem {
 	const start = "start it with --initial-cluster-state existing"
-	if e.Settings.Rejoins {
+	if e.Settings.CanRejoin {
 		return p.or(SetAside, "%s, reset this host", condition).runOnHost("reset").then(start)
 	}
 
 	p = p.or(SetAside, "%s, on the cluster", condition).run(command...).
 		then("on this host").runOnHost("reset")
-	if e.Settings.Consent {
+	if e.Settings.NeedsConsent {
 		return p.then(start)
 	}
 	return p.then(start + ", and the flags that the first command prints")
@@ -97,7 +97,7 @@ func (p Problem) orCompare() Problem {
 // only by its host record. members are the members of that cluster.
 func (p Problem) orLeaveRecorded(e Evidence, members []Peer) Problem {
 	recorded := e.Record != nil && e.Dir.Content == Empty && !e.Settings.Existing
-	stillTied := slices.ContainsFunc(members, func(peer Peer) bool { return e.listed(peer) || peer.Seat.ID != 0 })
+	stillTied := slices.ContainsFunc(members, func(peer Peer) bool { return e.inDiscovery(peer) || peer.ListedAs.ID != 0 })
 	if !recorded || stillTied || e.Discovery.Failure != "" {
 		return p
 	}

@@ -18,16 +18,16 @@ func TestRemovedHost_isToldOfItsRecord(t *testing.T) {
 		told   bool
 	}{
 		{"a list of its own", func(*Evidence) {}, true},
-		{"discovery of its own", func(e *Evidence) { e.Settings.Consent = true }, true},
+		{"discovery of its own", func(e *Evidence) { e.Settings.NeedsConsent = true }, true},
 		{"the cluster is listed", func(e *Evidence) { e.Discovery.URLs = []string{urlA, urlB} }, false},
 		{"discovery fails", func(e *Evidence) { e.Discovery.Failure = "timeout" }, false},
 		{"it is to join", func(e *Evidence) { e.Settings.Existing = true }, false},
-		{"it is still a member", func(e *Evidence) { e.Peers[0].Seat = abc[0] }, false},
+		{"it is still a member", func(e *Evidence) { e.Peers[0].ListedAs = membersABC[0] }, false},
 	} {
-		e := blank()
+		e := emptyHost()
 		e.Discovery.URLs = []string{urlA}
-		e.Record = &Record{Cluster: ours, Peers: abc[1:], Path: path}
-		e.Peers[0] = serves(urlB, 2, ours)
+		e.Record = &Record{Cluster: ourCluster, Peers: membersABC[1:], Path: path}
+		e.Peers[0] = servingPeer(urlB, 2, ourCluster)
 		tt.change(&e)
 
 		step := Decide(e)

@@ -15,15 +15,15 @@ var (
 	standby   = scenario{autopilot: true, hosts: 4, formed: true}
 )
 
-// A witness is a sequence of events that triggers a rule, and the violation that occurs if the rule is disabled.
+// A ruleExample is a sequence of events that triggers a rule, and the violation that occurs if the rule is disabled.
 // want is 0 if later rules still keep the host safe, though with worse advice.
-type witness struct {
+type ruleExample struct {
 	from   scenario
 	script []string
 	want   violation
 }
 
-func (w witness) explore() map[violation]*failure {
+func (w ruleExample) explore() map[violation]*failure {
 	s := w.from
 	s.volumes = true
 	s.events = len(w.script)
@@ -31,7 +31,7 @@ func (w witness) explore() map[violation]*failure {
 	return explore(s).failures
 }
 
-var witnesses = map[string]witness{
+var ruleExamples = map[string]ruleExample{
 	"supersededEarlier": {static, []string{"stop a", "stop b", "recover c", "start a", "stop c"}, supersededResumes},
 	"lostData":          {static, []string{"lose the database and the log of a"}, wrongFilesUsed},
 	"misplacedLog":      {static, []string{"restore without --wal-dir on a"}, wrongFilesUsed},
@@ -65,8 +65,8 @@ var witnesses = map[string]witness{
 	"recoverMember":    {autopilot, []string{"stop a", wipeAll}, deadEnd},
 }
 
-// beyondModel has the rules that only TestDecide reaches, and what the model lacks for them.
-var beyondModel = map[string]string{
+// unmodeledRules has the rules that only TestDecide reaches, and what the model lacks for them.
+var unmodeledRules = map[string]string{
 	"takeOver":         "etcd's files",
 	"awaitTakeOver":    "etcd's files",
 	"keepEtcdFiles":    "etcd's files",
@@ -80,16 +80,16 @@ var beyondModel = map[string]string{
 // checkRulesReached fails for a rule that never decides. So a new rule needs events that lead to it.
 func checkRulesReached(t *testing.T) {
 	names := start.RuleNames()
-	reached := start.WatchRules(t)
-	for _, w := range witnesses {
+	reached := start.TraceRules(t)
+	for _, w := range ruleExamples {
 		w.explore()
 	}
 	for _, name := range names {
-		switch missingFeature := beyondModel[name]; {
+		switch missingFeature := unmodeledRules[name]; {
 		case !reached[name] && missingFeature == "":
 			t.Errorf("the model never reaches %s: add a witness", name)
 		case reached[name] && missingFeature != "":
-			t.Errorf("the model reaches %s: remove it from beyondModel", name)
+			t.Errorf("the model reaches %s: remove it from unmodeledRules", name)
 		}
 	}
 	t.Logf("%d of %d rules reached", len(reached), len(names))
@@ -97,12 +97,12 @@ func checkRulesReached(t *testing.T) {
 
 // TestModel_withoutRule switches off each rule, and expects the model to find a violation.
 func TestModel_withoutRule(t *testing.T) {
-	for name, w := range witnesses {
+	for name, w := range ruleExamples {
 		t.Run(name, func(t *testing.T) {
 			for _, f := range w.explore() {
 				t.Errorf("with the rule: %s\n%s", f.summary, f.details)
 			}
-			start.SwitchOff(t, name)
+			start.DisableRule(t, name)
 			if found := w.explore(); w.want != 0 && found[w.want] == nil {
 				t.Errorf("without the rule, the model does not report %q, but %d other violations", w.want, len(found))
 			}
@@ -114,8 +114,8 @@ func TestModel_withoutRule(t *testing.T) {
 func TestDecide_withoutRule(t *testing.T) {
 	for _, name := range start.RuleNames() {
 		t.Run(name, func(t *testing.T) {
-			start.SwitchOff(t, name)
-			if !slices.ContainsFunc(decisions, func(d decision) bool { return d.check() != nil }) {
+			start.DisableRule(t, name)
+			if !slices.ContainsFunc(decisions, func(d decisionCase) bool { return d.check() != nil }) {
 				t.Error("all cases pass without the rule")
 			}
 		})

@@ -20,7 +20,7 @@ const (
 	Wait                    // gather the evidence again
 	Refuse                  // exit, and change nothing
 	Resume                  // run the member in the data directory
-	Found                   // form an empty cluster with the other founders
+	Form                    // form an empty cluster with the other founders
 	Restore                 // restore a backup with the other founders
 	Join                    // become the member that a running cluster has added
 	TakeOver                // convert the files of an etcd
@@ -136,8 +136,8 @@ type Step struct {
 	// Formation is the decision of package formation. The host must store it before it publishes its ticket
 	// again.
 	Formation formation.Decision
-	// All: Found needs every planned member, and not only a majority.
-	All bool
+	// NeedsAll: Found needs every planned member, and not only a majority.
+	NeedsAll bool
 	// RejectedAs is the start ID under which the cluster has rejected this copy, or "". RejectedBy are the
 	// cluster's members, which a later start must ask.
 	RejectedAs string
@@ -146,12 +146,12 @@ type Step struct {
 	Complete bool
 }
 
-func because(cause Cause, format string, args ...any) Problem {
+func newProblem(cause Cause, format string, args ...any) Problem {
 	return Problem{Cause: cause, Reason: fmt.Sprintf(format, args...)}
 }
 
-// at returns the problem with the URLs of the peers.
-func (p Problem) at(peers ...Peer) Problem {
+// withPeers returns the problem with the URLs of the peers.
+func (p Problem) withPeers(peers ...Peer) Problem {
 	for _, peer := range peers {
 		p.URLs = append(p.URLs, peer.URL)
 	}

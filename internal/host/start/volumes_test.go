@@ -13,12 +13,12 @@ var volumeEvents = []event{
 	{"snapshot the volume of", (*world).snapshotVolume},
 	{"roll back", (*world).rollBack},
 	{"move the directory of", (*world).moveDirectory},
-	{"pass the old directory to", mistaken(oldDirectory)},
-	{"pass another member's directory to", mistaken(swappedDirectory)},
-	{"put a foreign database on", mistaken(wrongDatabase)},
-	{"put a foreign log on", mistaken(wrongLog)},
-	{"restore a single-member snapshot on", mistaken(restoredAlone)},
-	{"restore without --wal-dir on", mistaken(restoredWithoutLog)},
+	{"pass the old directory to", mistakeEvent(oldDirectory)},
+	{"pass another member's directory to", mistakeEvent(swappedDirectory)},
+	{"put a foreign database on", mistakeEvent(wrongDatabase)},
+	{"put a foreign log on", mistakeEvent(wrongLog)},
+	{"restore a single-member snapshot on", mistakeEvent(restoredAlone)},
+	{"restore without --wal-dir on", mistakeEvent(restoredWithoutLog)},
 	{"remove the member of", (*world).removeMember},
 	{"reuse a host of a deleted cluster as", (*world).reuseHost},
 	{"start a second cluster on", (*world).shareHost},
@@ -36,7 +36,7 @@ const (
 	restoredWithoutLog
 )
 
-func mistaken(m mistake) func(*world, *host) {
+func mistakeEvent(m mistake) func(*world, *host) {
 	return func(w *world, h *host) {
 		switch {
 		case !w.hasCurrentData(h), h.disk.peers() == 0:
@@ -55,11 +55,11 @@ func (w *world) applyMistake(h *host, e *start.Evidence) {
 
 	switch h.mistake {
 	case oldDirectory:
-		d.Absolute = text(h.disk.path - 1)
+		d.AbsPath = text(h.disk.path - 1)
 		d.StartCount--
 	case swappedDirectory:
 		owner := d.Peers[0]
-		own := seat{member: h.disk.member, addr: h.addr, started: true}
+		own := memberSlot{member: h.disk.member, addr: h.addr, started: true}
 		d.Member, d.Name, d.MovedFrom, d.Peers[0] = owner.ID, "other", owner.PeerURLs, own.asMember()
 		d.Instance = "other"
 		d.Log.Owner = "other"
@@ -70,11 +70,11 @@ func (w *world) applyMistake(h *host, e *start.Evidence) {
 	case restoredAlone, restoredWithoutLog:
 		*d = start.Directory{
 			Content: start.Restored, Cluster: start.Cluster{Ancestors: d.Cluster.Lineage()}, Log: start.Log{New: true},
-			History: start.History{Absolute: "restored", Instance: "restored", Unstarted: true},
+			History: start.History{AbsPath: "restored", Instance: "restored", Unstarted: true},
 		}
 		if h.mistake == restoredWithoutLog {
 			d.Log.External = true
-			d.Log.Elsewhere = "restored/member/wal"
+			d.Log.PreviousPath = "restored/member/wal"
 		}
 	}
 }
@@ -135,7 +135,7 @@ func (w *world) removeMember(h *host) {
 		return
 	}
 	log := h.disk.log
-	*log.seatOf(h.disk.member) = seat{}
+	*log.slotOf(h.disk.member) = memberSlot{}
 	w.commit(h.disk.cluster, log)
 	h.disk.content = start.Removed
 	h.restart()
@@ -155,9 +155,9 @@ func (w *world) shareHost(h *host) {
 	}
 
 	e := w.local(&host{addr: maxAddress})
-	e.Settings.Consent = false
+	e.Settings.NeedsConsent = false
 	e.Discovery.URLs = e.Settings.PeerURLs
-	if start.Decide(e).Action != start.Found {
+	if start.Decide(e).Action != start.Form {
 		w.violate(needlessStep)
 	}
 
@@ -203,7 +203,7 @@ func (w *world) heal(h *host) {
 
 // leaderView models the daemon's leaderView. Any member that has a leader can stand in for the leader.
 func (w *world) leaderView(leader *host, member uint8, c start.Commit) *start.LeaderView {
-	s := leader.disk.log.seatOf(member)
+	s := leader.disk.log.slotOf(member)
 	return &start.LeaderView{
 		Quorum: true, Connected: s != nil && w.follower(leader, *s) != nil, HasCommitted: uint64(leader.disk.log.index) >= c.Index,
 	}

@@ -10,7 +10,7 @@ import (
 // withdrawn returns the evidence of host a after a, b and c have withdrawn from their plan.
 func withdrawn() Evidence {
 	var plan formation.Plan
-	for _, m := range abc {
+	for _, m := range membersABC {
 		plan = append(plan, formation.Ticket{Instance: m.Name, Name: m.Name, PeerURLs: m.PeerURLs})
 	}
 	status := func(i int) formation.Status {
@@ -18,18 +18,18 @@ func withdrawn() Evidence {
 		return r.Status(len(plan), nil)
 	}
 
-	e := blank()
-	e.Settings.Consent = true
+	e := emptyHost()
+	e.Settings.NeedsConsent = true
 	e.Ticket = status(0)
 	for i := range e.Peers {
-		e.Peers[i].Reach = Answers
+		e.Peers[i].Reach = Responding
 		e.Peers[i].Status = status(i + 1)
 	}
 	return e
 }
 
 func TestDecide_afterAWithdrawal(t *testing.T) {
-	founder := Answer{Status: formation.Status{Phase: formation.Member, Revocable: true}, Members: abc, Founding: true}
+	founder := Answer{Status: formation.Status{Phase: formation.Member, Revocable: true}, Members: membersABC, Founding: true}
 
 	for name, tt := range map[string]struct {
 		change   func(*Evidence)
@@ -41,7 +41,7 @@ func TestDecide_afterAWithdrawal(t *testing.T) {
 		"this host only joins":   {func(e *Evidence) { e.Settings.Existing = true }, formation.Wait, true},
 		"one is silent":          {func(e *Evidence) { e.Peers[0] = Peer{URL: urlB} }, formation.Wait, true},
 		"a founder may withdraw": {func(e *Evidence) { e.Peers[0].Answer = founder }, formation.Wait, true},
-		"a cluster runs":         {func(e *Evidence) { e.Peers[0] = serves(urlB, 2, ours) }, formation.Join, true},
+		"a cluster runs":         {func(e *Evidence) { e.Peers[0] = servingPeer(urlB, 2, ourCluster) }, formation.Join, true},
 	} {
 		e := withdrawn()
 		tt.change(&e)

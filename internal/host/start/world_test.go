@@ -115,15 +115,15 @@ type disk struct {
 // replica is the replicated state.
 type replica struct {
 	index  uint8
-	seats  [clusterSize]seat
+	slots  [clusterSize]memberSlot
 	nextID uint8
 	// complete: all founders have started, so the cluster has an incarnation ID.
 	complete bool
 	rejected [3]rejection
 }
 
-// A seat is one entry of the membership.
-type seat struct {
+// A memberSlot is one entry of the membership.
+type memberSlot struct {
 	member          uint8 // 0: vacant
 	addr            address
 	voter, started  bool
@@ -217,13 +217,13 @@ func (w *world) serving(c clusterRef) *host {
 	return w.first(func(h *host) bool { return h.hasLeader && h.disk.cluster == c })
 }
 
-// enter starts or ends a host's process.
-func (h *host) enter(p phase) { h.phase, h.process = p, process{} }
+// setPhase starts or ends a host's process.
+func (h *host) setPhase(p phase) { h.phase, h.process = p, process{} }
 
 // restart does nothing to a machine that is down.
 func (h *host) restart() {
 	if h.phase != off {
-		h.enter(booting)
+		h.setPhase(booting)
 	}
 }
 
@@ -236,19 +236,21 @@ func (h *host) wipeData() {
 
 func (h *host) runs(c clusterRef) bool { return h.phase == running && h.disk.cluster == c }
 
-func (r *replica) seat(match func(seat) bool) *seat {
-	if i := slices.IndexFunc(r.seats[:], match); i >= 0 {
-		return &r.seats[i]
+func (r *replica) findSlot(match func(memberSlot) bool) *memberSlot {
+	if i := slices.IndexFunc(r.slots[:], match); i >= 0 {
+		return &r.slots[i]
 	}
 	return nil
 }
 
-func (r *replica) seatOf(member uint8) *seat {
-	return r.seat(func(s seat) bool { return s.member == member })
+func (r *replica) slotOf(member uint8) *memberSlot {
+	return r.findSlot(func(s memberSlot) bool { return s.member == member })
 }
-func (r *replica) seatAt(a address) *seat { return r.seat(func(s seat) bool { return s.addr == a }) }
+func (r *replica) slotAt(a address) *memberSlot {
+	return r.findSlot(func(s memberSlot) bool { return s.addr == a })
+}
 func (r *replica) removed(member uint8) bool {
-	return member != 0 && member < r.nextID && r.seatOf(member) == nil
+	return member != 0 && member < r.nextID && r.slotOf(member) == nil
 }
 
 func (r *replica) rejects(d disk) bool {
@@ -256,9 +258,9 @@ func (r *replica) rejects(d disk) bool {
 }
 
 // majority reports whether most voters match.
-func (r *replica) majority(match func(seat) bool) bool {
+func (r *replica) majority(match func(memberSlot) bool) bool {
 	lead := 0
-	for _, s := range r.seats {
+	for _, s := range r.slots {
 		switch {
 		case s.voter && match(s):
 			lead++
@@ -271,7 +273,7 @@ func (r *replica) majority(match func(seat) bool) bool {
 
 // peers returns the addresses of the other members.
 func (d disk) peers() (all set) {
-	for _, s := range d.log.seats {
+	for _, s := range d.log.slots {
 		if s.member != 0 && s.member != d.member {
 			all |= setOf(s.addr)
 		}

@@ -12,8 +12,8 @@ import (
 type Evidence struct {
 	Self  Report   // has a Position
 	Peers []Report // one for each other member that responds now
-	// Early: silent voters may be about to respond, because this member has just started, or one has Vanished.
-	Early bool
+	// InGracePeriod: silent voters may be about to respond, because this member has just started, or one has Vanished.
+	InGracePeriod bool
 	// Force: --force-new-cluster makes this member the only voter.
 	Force bool
 }
@@ -58,17 +58,17 @@ func Decide(e Evidence) Step {
 		reason := fmt.Sprintf("the cluster was recovered without this member, and continues on %s", c.name(e.Peers[i].ID))
 		return Step{Action: Refuse, Reason: reason, Remedy: JoinSuccessor}
 	}
-	if i := slices.IndexFunc(e.Peers, e.excludedBy); i >= 0 {
-		return c.excluded(fmt.Sprintf("etcd has committed writes here that are not in the state with which %s was converted", c.name(e.Peers[i].ID)))
+	if i := slices.IndexFunc(e.Peers, e.losesWritesWith); i >= 0 {
+		return c.extraWritesStep(fmt.Sprintf("etcd has committed writes here that are not in the state with which %s was converted", c.name(e.Peers[i].ID)))
 	}
-	if !c.majority(c.witnesses) {
-		return c.withoutMajority()
+	if !c.isMajority(c.eligible) {
+		return c.noMajorityStep()
 	}
 
-	silent := c.without(c.all)
-	switch obstacle := c.obstacle(); {
+	silent := c.missingVoters(c.all)
+	switch obstacle := c.unsafeReason(); {
 	case obstacle != "" && len(silent) > 0:
-		return Step{Action: Wait, Reason: fmt.Sprintf("%s; no response from %v", obstacle, silent), Remedy: c.silenceRemedy()}
+		return Step{Action: Wait, Reason: fmt.Sprintf("%s; no response from %v", obstacle, silent), Remedy: c.unreachableRemedy()}
 	case obstacle != "":
 		return c.refuse(obstacle)
 	case c.source.Start != nil:
@@ -77,7 +77,7 @@ func Decide(e Evidence) Step {
 		return Step{Action: Wait, Reason: fmt.Sprintf("%s has the newest database, and converts it first", c.name(c.source.ID))}
 	case slices.ContainsFunc(e.Peers, func(r Report) bool { return r.Intent == Convert }):
 		return Step{Action: Wait, Reason: "another member is converting its database"}
-	case e.Early && len(silent) > 0:
+	case e.InGracePeriod && len(silent) > 0:
 		return Step{Action: Wait, Reason: fmt.Sprintf("no response from %v", silent)}
 	}
 	return Step{Action: Convert}
@@ -88,20 +88,20 @@ func (e Evidence) force() Step {
 	alone := e.Self
 	alone.Members = []Member{{ID: alone.ID}}
 	step := Decide(Evidence{Self: alone})
-	if step.Action == Refuse && (comparison{members: e.Self.Members}).voters() > 1 {
+	if step.Action == Refuse && (comparison{members: e.Self.Members}).voterCount() > 1 {
 		step.Remedy = ForceEtcd // without the flag, etcd would have no quorum
 	}
 	return step
 }
 
-// excludedBy reports whether this member would lose writes in the cluster of a converted peer. A peer that was
+// losesWritesWith reports whether this member would lose writes in the cluster of a converted peer. A peer that was
 // restored has no such cluster yet, unless it serves.
-func (e Evidence) excludedBy(peer Report) bool {
+func (e Evidence) losesWritesWith(peer Report) bool {
 	restored := peer.Position != nil && peer.Position.Restored
 	if peer.Start == nil || (restored && !peer.Serving) {
 		return false
 	}
-	return e.Self.exceeds(*peer.Start) || e.Self.diverges(peer)
+	return e.Self.isAheadOf(*peer.Start) || e.Self.diverges(peer)
 }
 
 // joinLate decides for a member whose cluster already has a quorum. Its uncommitted entries no longer matter.
@@ -109,7 +109,7 @@ func (e Evidence) joinLate(serving []Report) Step {
 	const runs = "the cluster already runs conclave, and "
 	converted := filter(serving, func(r Report) bool { return r.Start != nil })
 	switch self, listed := Find(serving[0].Members, e.Self.ID); {
-	case slices.ContainsFunc(converted, e.excludedBy):
+	case slices.ContainsFunc(converted, e.losesWritesWith):
 		reason := fmt.Sprintf("etcd has committed writes here that its starting state (revision %d) lacks", converted[0].Start.Revision)
 		return Step{Action: Refuse, Reason: runs + reason, Remedy: JoinEmpty}
 	case self.Name != "":
@@ -137,17 +137,17 @@ func removed() Step {
 
 // A comparison relates the reports to the best candidate for the starting state.
 type comparison struct {
-	all       []Report // by ID, so that all members give the same reason
-	witnesses []Report // those whose etcd directory is known, and has this member's history
-	source    Report   // the witness with the starting state; zero if there is none
-	start     State
-	members   []Member
+	all      []Report // by ID, so that all members give the same reason
+	eligible []Report // those whose etcd directory is known, and has this member's history
+	source   Report   // the witness with the starting state; zero if there is none
+	start    State
+	members  []Member
 }
 
 func (e Evidence) compare() comparison {
 	c := comparison{all: append([]Report{e.Self}, e.Peers...), members: e.Self.Members}
 	slices.SortFunc(c.all, func(a, b Report) int { return cmp.Compare(a.ID, b.ID) })
-	c.witnesses = filter(c.all, func(r Report) bool {
+	c.eligible = filter(c.all, func(r Report) bool {
 		if r.Position == nil {
 			return r.Start != nil // earlier versions converted only a database that had all writes of its log
 		}
@@ -156,7 +156,7 @@ func (e Evidence) compare() comparison {
 		return r.hasLog() && !slices.ContainsFunc(c.all, disagrees)
 	})
 
-	candidates := filter(c.witnesses, func(r Report) bool {
+	candidates := filter(c.eligible, func(r Report) bool {
 		self, _ := Find(r.Members, r.ID)
 		return r.Start != nil || !self.Learner // only a leader can send its database
 	})
@@ -193,19 +193,19 @@ func (r Report) state() State {
 	return State{Index: r.Position.Index, Revision: r.Position.Revision}
 }
 
-// obstacle says why the starting state may lack something that etcd has committed. It is empty if it cannot.
-func (c comparison) obstacle() string {
+// unsafeReason says why the starting state may lack something that etcd has committed. It is empty if it cannot.
+func (c comparison) unsafeReason() string {
 	const behind = "etcd's WAL contains writes that are not in its database file"
-	for _, r := range filter(c.witnesses, Report.hasLog) {
+	for _, r := range filter(c.eligible, Report.hasLog) {
 		if r.Position.Change > c.start.Index {
 			return fmt.Sprintf("etcd's membership was changing: %s has a change in entry %d", c.name(r.ID), r.Position.Change)
 		}
-		if r.exceeds(c.start) {
+		if r.isAheadOf(c.start) {
 			return fmt.Sprintf("%s: entry %d is committed, but the newest database is at entry %d", behind, r.Position.LastWrite, c.start.Index)
 		}
 		// A write may be committed if the voters that are not known to lack it form a quorum.
 		for _, write := range r.Position.Pending {
-			holders := c.without(filter(c.witnesses, func(w Report) bool { return w.lacks(write) }))
+			holders := c.missingVoters(filter(c.eligible, func(w Report) bool { return w.lacks(write) }))
 			if write.Index > c.start.Index && len(holders) >= c.quorum() {
 				return fmt.Sprintf("%s: entry %d may be committed, but the newest database is at entry %d", behind, write.Index, c.start.Index)
 			}
@@ -214,18 +214,18 @@ func (c comparison) obstacle() string {
 	return ""
 }
 
-// without returns the voters that have none of these reports.
-func (c comparison) without(reports []Report) []Member {
+// missingVoters returns the voters that have none of these reports.
+func (c comparison) missingVoters(reports []Report) []Member {
 	return filter(c.members, func(m Member) bool {
 		return !m.Learner && !slices.ContainsFunc(reports, func(r Report) bool { return r.ID == m.ID })
 	})
 }
 
-func (c comparison) voters() int { return len(c.without(nil)) }
-func (c comparison) quorum() int { return c.voters()/2 + 1 }
+func (c comparison) voterCount() int { return len(c.missingVoters(nil)) }
+func (c comparison) quorum() int     { return c.voterCount()/2 + 1 }
 
-func (c comparison) majority(reports []Report) bool {
-	return c.voters()-len(c.without(reports)) >= c.quorum()
+func (c comparison) isMajority(reports []Report) bool {
+	return c.voterCount()-len(c.missingVoters(reports)) >= c.quorum()
 }
 
 func (c comparison) name(id uint64) string {

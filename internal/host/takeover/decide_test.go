@@ -15,8 +15,8 @@ func voters(n int) (all []Member) {
 	return all
 }
 
-// at returns the report of one of three voters, whose entries up to index are applied writes.
-func at(id, index uint64, changes ...func(*Report)) Report {
+// reportAt returns the report of one of three voters, whose entries up to index are applied writes.
+func reportAt(id, index uint64, changes ...func(*Report)) Report {
 	r := Report{ID: id, Members: voters(3), Position: &etcdwal.Position{Index: index, Revision: int64(index), LastWrite: index}}
 	for _, change := range changes {
 		change(&r)
@@ -24,13 +24,13 @@ func at(id, index uint64, changes ...func(*Report)) Report {
 	return r
 }
 
-// holding gives a report one pending log entry.
-func holding(index, term uint64) func(*Report) {
+// withPending gives a report one pending log entry.
+func withPending(index, term uint64) func(*Report) {
 	return func(r *Report) { r.Position.Pending = []etcdwal.Entry{{Index: index, Term: term}} }
 }
 
-// history gives a report a log history with the checksum sum at index 4.
-func history(sum uint32) func(*Report) {
+// withHistory gives a report a log history with the checksum sum at index 4.
+func withHistory(sum uint32) func(*Report) {
 	return func(r *Report) {
 		r.Position.History = etcdwal.History{From: 1, To: r.Position.Index, Marks: []etcdwal.Mark{{Index: 4, Term: 2, Sum: sum}}}
 	}
@@ -49,10 +49,10 @@ func learner(r *Report)    { r.Members = append(r.Members, Member{ID: 4, Learner
 func firstGone(r *Report)  { r.Members = r.Members[1:] }
 func firstRan(r *Report)   { r.Members[0].Name = "first" }
 
-func sees(self Report, peers ...Report) Evidence { return Evidence{Self: self, Peers: peers} }
+func evidenceOf(self Report, peers ...Report) Evidence { return Evidence{Self: self, Peers: peers} }
 
 func TestDecide(t *testing.T) {
-	tail := holding(6, 2)
+	tail := withPending(6, 2)
 
 	for _, tt := range []struct {
 		name   string
@@ -60,45 +60,45 @@ func TestDecide(t *testing.T) {
 		action Action
 		remedy problem.Code
 	}{
-		{"alone", sees(at(1, 5)), Wait, StartOthersOrForce},
-		{"forced", Evidence{Self: at(1, 5), Force: true}, Convert, ""},
-		{"forced, with a tail", Evidence{Self: at(1, 5, tail), Force: true}, Refuse, ForceEtcd},
-		{"forced, and the only voter", Evidence{Self: at(3, 5, tail, firstGone, firstGone), Force: true}, Refuse, RestartEtcd},
-		{"another was forced", sees(at(1, 5), at(2, 5), Report{ID: 3, Successor: true}), Refuse, JoinSuccessor},
-		{"an empty majority", sees(at(1, 5), Report{ID: 2}, Report{ID: 3}), Wait, StartOthersOrForce},
-		{"one is down", sees(at(1, 5), at(2, 5)), Convert, ""},
-		{"one may be starting", Evidence{Self: at(1, 5), Peers: []Report{at(2, 5)}, Early: true}, Wait, ""},
-		{"another has announced", sees(at(1, 5), at(2, 5, announces)), Wait, ""},
-		{"tails of two terms", sees(at(1, 5, tail), at(2, 5, holding(6, 3)), at(3, 5)), Convert, ""},
-		{"a tail, and a silent voter", sees(at(1, 5, tail), at(2, 5)), Wait, StartOthersOrEtcd},
-		{"a tail, and an empty voter", sees(at(1, 5, tail), at(2, 5), Report{ID: 3}), Refuse, RestartEtcd},
-		{"a tail, and a restored voter", sees(at(1, 5, tail), at(2, 5), at(3, 5, restored)), Refuse, RestartEtcd},
-		{"a tail, and a converted voter", sees(at(1, 5, tail), at(2, 5), at(3, 5, converted)), Adopt, ""},
-		{"a tail, and a voter of 0.4.0", sees(at(1, 5, tail), at(2, 5), at(3, 5, converted, noPosition)), Refuse, RollBack},
-		{"a voter of 0.4.0, and one down", sees(at(1, 5), at(3, 5, converted, noPosition)), Adopt, ""},
-		{"a silent voter may have applied it", sees(at(1, 5, unapplied), at(2, 5)), Wait, StartOthersOrEtcd},
-		{"membership change", sees(at(1, 5), at(2, 5), at(3, 5, changing)), Refuse, RestartEtcd},
-		{"finished membership change", sees(at(1, 6), at(2, 6), at(3, 5, changing)), Convert, ""},
-		{"a learner makes no majority", sees(at(1, 5, learner), at(4, 5, learner)), Wait, StartOthersOrForce},
-		{"a learner holds no vote", sees(at(1, 5, learner, tail), at(2, 5), at(3, 5), at(4, 5, learner, tail)), Convert, ""},
-		{"a learner is ahead", sees(at(1, 5, learner), at(2, 5), at(3, 5), at(4, 6, learner)), Refuse, RestartEtcd},
-		{"restored", sees(at(1, 5, restored)), Convert, ""},
-		{"restored beside a log", sees(at(1, 5, restored), at(2, 5)), Wait, StartOthersOrForce},
-		{"restored beside a majority", sees(at(1, 5, restored), at(2, 6, converted), at(3, 6)), Adopt, ""},
-		{"a longer history of a minority", sees(at(1, 5, history(1)), at(2, 5, history(1)), at(3, 9, history(2))), Convert, ""},
-		{"that minority", sees(at(3, 9, history(2)), at(1, 5, history(1)), at(2, 5, history(1))), Wait, StartOthersOrForce},
-		{"a voter fits both histories", sees(at(1, 5, history(1)), at(2, 3), at(3, 9, history(2))), Wait, StartOthersOrForce},
-		{"one index, two revisions", sees(at(1, 5, corrupt), at(2, 5), at(3, 5)), Wait, StartOthersOrForce},
-		{"etcd ran after a conversion", sees(at(1, 6), at(2, 6), at(3, 5, converted)), Refuse, RollBack},
-		{"ahead of a cluster that has run", sees(at(1, 6), at(2, 6), at(3, 5, hasRun)), Refuse, StopMinority},
-		{"ahead of one voter, and one is silent", sees(at(1, 6), at(3, 5, hasRun)), Wait, StartOthers},
-		{"ahead of one that may run", sees(at(1, 6), at(2, 5, converted), at(3, 5, converted)), Refuse, JoinEmpty},
-		{"late, with a tail", sees(at(1, 5, tail), at(2, 5, serving, noPosition)), Adopt, ""},
-		{"late, with a commit", sees(at(1, 5, unapplied), at(2, 5, serving)), Refuse, JoinEmpty},
-		{"late, with another history", sees(at(1, 5, history(1)), at(2, 9, history(2), serving)), Refuse, JoinEmpty},
-		{"late, for an empty cluster", sees(at(1, 5), Report{ID: 2, Serving: true, Members: voters(3)}), Refuse, JoinEmpty},
-		{"late, and removed", sees(at(1, 5), at(2, 5, serving, firstGone)), Refuse, AddAgain},
-		{"rolled back alone", sees(at(1, 5), at(2, 5, serving, firstRan)), Refuse, Readmit},
+		{"alone", evidenceOf(reportAt(1, 5)), Wait, StartOthersOrForce},
+		{"forced", Evidence{Self: reportAt(1, 5), Force: true}, Convert, ""},
+		{"forced, with a tail", Evidence{Self: reportAt(1, 5, tail), Force: true}, Refuse, ForceEtcd},
+		{"forced, and the only voter", Evidence{Self: reportAt(3, 5, tail, firstGone, firstGone), Force: true}, Refuse, RestartEtcd},
+		{"another was forced", evidenceOf(reportAt(1, 5), reportAt(2, 5), Report{ID: 3, Successor: true}), Refuse, JoinSuccessor},
+		{"an empty majority", evidenceOf(reportAt(1, 5), Report{ID: 2}, Report{ID: 3}), Wait, StartOthersOrForce},
+		{"one is down", evidenceOf(reportAt(1, 5), reportAt(2, 5)), Convert, ""},
+		{"one may be starting", Evidence{Self: reportAt(1, 5), Peers: []Report{reportAt(2, 5)}, InGracePeriod: true}, Wait, ""},
+		{"another has announced", evidenceOf(reportAt(1, 5), reportAt(2, 5, announces)), Wait, ""},
+		{"tails of two terms", evidenceOf(reportAt(1, 5, tail), reportAt(2, 5, withPending(6, 3)), reportAt(3, 5)), Convert, ""},
+		{"a tail, and a silent voter", evidenceOf(reportAt(1, 5, tail), reportAt(2, 5)), Wait, StartOthersOrEtcd},
+		{"a tail, and an empty voter", evidenceOf(reportAt(1, 5, tail), reportAt(2, 5), Report{ID: 3}), Refuse, RestartEtcd},
+		{"a tail, and a restored voter", evidenceOf(reportAt(1, 5, tail), reportAt(2, 5), reportAt(3, 5, restored)), Refuse, RestartEtcd},
+		{"a tail, and a converted voter", evidenceOf(reportAt(1, 5, tail), reportAt(2, 5), reportAt(3, 5, converted)), Adopt, ""},
+		{"a tail, and a voter of 0.4.0", evidenceOf(reportAt(1, 5, tail), reportAt(2, 5), reportAt(3, 5, converted, noPosition)), Refuse, RollBack},
+		{"a voter of 0.4.0, and one down", evidenceOf(reportAt(1, 5), reportAt(3, 5, converted, noPosition)), Adopt, ""},
+		{"a silent voter may have applied it", evidenceOf(reportAt(1, 5, unapplied), reportAt(2, 5)), Wait, StartOthersOrEtcd},
+		{"membership change", evidenceOf(reportAt(1, 5), reportAt(2, 5), reportAt(3, 5, changing)), Refuse, RestartEtcd},
+		{"finished membership change", evidenceOf(reportAt(1, 6), reportAt(2, 6), reportAt(3, 5, changing)), Convert, ""},
+		{"a learner makes no majority", evidenceOf(reportAt(1, 5, learner), reportAt(4, 5, learner)), Wait, StartOthersOrForce},
+		{"a learner holds no vote", evidenceOf(reportAt(1, 5, learner, tail), reportAt(2, 5), reportAt(3, 5), reportAt(4, 5, learner, tail)), Convert, ""},
+		{"a learner is ahead", evidenceOf(reportAt(1, 5, learner), reportAt(2, 5), reportAt(3, 5), reportAt(4, 6, learner)), Refuse, RestartEtcd},
+		{"restored", evidenceOf(reportAt(1, 5, restored)), Convert, ""},
+		{"restored beside a log", evidenceOf(reportAt(1, 5, restored), reportAt(2, 5)), Wait, StartOthersOrForce},
+		{"restored beside a majority", evidenceOf(reportAt(1, 5, restored), reportAt(2, 6, converted), reportAt(3, 6)), Adopt, ""},
+		{"a longer history of a minority", evidenceOf(reportAt(1, 5, withHistory(1)), reportAt(2, 5, withHistory(1)), reportAt(3, 9, withHistory(2))), Convert, ""},
+		{"that minority", evidenceOf(reportAt(3, 9, withHistory(2)), reportAt(1, 5, withHistory(1)), reportAt(2, 5, withHistory(1))), Wait, StartOthersOrForce},
+		{"a voter fits both histories", evidenceOf(reportAt(1, 5, withHistory(1)), reportAt(2, 3), reportAt(3, 9, withHistory(2))), Wait, StartOthersOrForce},
+		{"one index, two revisions", evidenceOf(reportAt(1, 5, corrupt), reportAt(2, 5), reportAt(3, 5)), Wait, StartOthersOrForce},
+		{"etcd ran after a conversion", evidenceOf(reportAt(1, 6), reportAt(2, 6), reportAt(3, 5, converted)), Refuse, RollBack},
+		{"ahead of a cluster that has run", evidenceOf(reportAt(1, 6), reportAt(2, 6), reportAt(3, 5, hasRun)), Refuse, StopMinority},
+		{"ahead of one voter, and one is silent", evidenceOf(reportAt(1, 6), reportAt(3, 5, hasRun)), Wait, StartOthers},
+		{"ahead of one that may run", evidenceOf(reportAt(1, 6), reportAt(2, 5, converted), reportAt(3, 5, converted)), Refuse, JoinEmpty},
+		{"late, with a tail", evidenceOf(reportAt(1, 5, tail), reportAt(2, 5, serving, noPosition)), Adopt, ""},
+		{"late, with a commit", evidenceOf(reportAt(1, 5, unapplied), reportAt(2, 5, serving)), Refuse, JoinEmpty},
+		{"late, with another history", evidenceOf(reportAt(1, 5, withHistory(1)), reportAt(2, 9, withHistory(2), serving)), Refuse, JoinEmpty},
+		{"late, for an empty cluster", evidenceOf(reportAt(1, 5), Report{ID: 2, Serving: true, Members: voters(3)}), Refuse, JoinEmpty},
+		{"late, and removed", evidenceOf(reportAt(1, 5), reportAt(2, 5, serving, firstGone)), Refuse, AddAgain},
+		{"rolled back alone", evidenceOf(reportAt(1, 5), reportAt(2, 5, serving, firstRan)), Refuse, Readmit},
 	} {
 		if got := Decide(tt.e); got.Action != tt.action || got.Remedy != tt.remedy {
 			t.Errorf("%s: got %+v, want %s with %q", tt.name, got, tt.action, tt.remedy)
@@ -110,7 +110,7 @@ func TestDecide(t *testing.T) {
 }
 
 func TestVanished(t *testing.T) {
-	before := []Report{at(2, 5, announces), {ID: 3}}
+	before := []Report{reportAt(2, 5, announces), {ID: 3}}
 	if !Vanished(before, before[1:]) || Vanished(before, before[:1]) {
 		t.Error("only a member with an etcd directory counts")
 	}
@@ -130,7 +130,7 @@ func TestConflict_neverDiscardsAFormedCluster(t *testing.T) {
 }
 
 func TestAdvice_namesTheStaleMinority(t *testing.T) {
-	if step := Decide(sees(at(1, 6), at(2, 6), at(3, 5, hasRun))); !strings.HasSuffix(step.Reason, "is converted (member 3)") {
+	if step := Decide(evidenceOf(reportAt(1, 6), reportAt(2, 6), reportAt(3, 5, hasRun))); !strings.HasSuffix(step.Reason, "is converted (member 3)") {
 		t.Errorf("before the conversion: %s", step.Reason)
 	}
 	advice, yield := Conflict{Self: "n3", Peer: "n1", Order: -1, Formed: true, Leaderless: true}.Resolve()

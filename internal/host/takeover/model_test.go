@@ -55,7 +55,7 @@ func (w world) committed() uint64 {
 
 func (w world) reports() (all []Report) {
 	for i, d := range w {
-		r := at(uint64(i+1), d.applied)
+		r := reportAt(uint64(i+1), d.applied)
 		r.Members = voters(len(w))
 		r.Position.LastWrite = d.commit
 		if d.stale {
@@ -76,7 +76,7 @@ func (w world) round(t *testing.T, running []Report) (refusals []Step) {
 			continue
 		}
 
-		switch step := Decide(sees(self, slices.Delete(slices.Clone(running), i, i+1)...)); step.Action {
+		switch step := Decide(evidenceOf(self, slices.Delete(slices.Clone(running), i, i+1)...)); step.Action {
 		case Convert:
 			running[i].Start = &State{Hash: Member{ID: self.ID}.String(), Index: self.Position.Index, Revision: self.Position.Revision}
 		case Adopt:

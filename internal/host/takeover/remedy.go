@@ -30,8 +30,8 @@ const AdviceRestartEtcd = "start etcd on it once more, write a key, and stop it 
 	"In a cluster, first stop the clients and conclave, and do this on all members together"
 
 var (
-	addMember  = []string{"member", "add", "NAME", "--peer-urls=URL"}
-	startEmpty = problem.Then("start this member " + withEmptyDir)
+	addMemberArgs = []string{"member", "add", "NAME", "--peer-urls=URL"}
+	startEmpty    = problem.Then("start this member " + withEmptyDir)
 )
 
 // remedies maps each code to the instructions for the operator.
@@ -47,9 +47,9 @@ var remedies = map[problem.Code][]problem.Remedy{
 			"To join without those writes, start this member " + withEmptyDir),
 	},
 	Readmit:  {problem.Do("on the cluster").Run("member", "readmit", "NAME"), startEmpty},
-	AddAgain: {problem.Do("on the cluster").Run(addMember...), startEmpty},
+	AddAgain: {problem.Do("on the cluster").Run(addMemberArgs...), startEmpty},
 	JoinSuccessor: {
-		problem.Do("keep it, because it may have writes that the new cluster lacks. To join without them, on the cluster").Run(addMember...),
+		problem.Do("keep it, because it may have writes that the new cluster lacks. To join without them, on the cluster").Run(addMemberArgs...),
 		startEmpty,
 	},
 	ForceEtcd: {
@@ -67,7 +67,7 @@ var remedies = map[problem.Code][]problem.Remedy{
 		problem.Do("start conclave on the other members, with their data directories"),
 		problem.Do("only if a majority of the directories is permanently lost, stop all members, and start the one with the newest data " +
 			"once with --force-new-cluster, which may lose writes"),
-		problem.Then("add each other host").Run(addMember...),
+		problem.Then("add each other host").Run(addMemberArgs...),
 	},
 	StartOthersOrEtcd: {
 		problem.Do("start conclave on the other members"),
@@ -85,11 +85,11 @@ func (r Report) unconverted() bool { return r.Position != nil && r.Start == nil 
 
 func (c comparison) anyConverted() bool { return slices.ContainsFunc(c.all, Report.converted) }
 
-// excluded returns the step for a member that has writes which a converted peer lacks. The remedy depends on which
+// extraWritesStep returns the step for a member that has writes which a converted peer lacks. The remedy depends on which
 // side has a majority, so the member waits while unreachable voters could still change the outcome.
-func (c comparison) excluded(reason string) Step {
-	majorityKnown := c.majority(filter(c.all, Report.converted)) || c.majority(filter(c.witnesses, Report.unconverted))
-	if unreachable := c.without(c.all); len(unreachable) > 0 && !majorityKnown {
+func (c comparison) extraWritesStep(reason string) Step {
+	majorityKnown := c.isMajority(filter(c.all, Report.converted)) || c.isMajority(filter(c.eligible, Report.unconverted))
+	if unreachable := c.missingVoters(c.all); len(unreachable) > 0 && !majorityKnown {
 		return Step{Action: Wait, Reason: fmt.Sprintf("%s; no response from %v", reason, unreachable), Remedy: StartOthers}
 	}
 	return c.refuse(reason)
@@ -103,9 +103,9 @@ func (c comparison) refuse(reason string) Step {
 	switch {
 	case !c.anyConverted():
 		step.Remedy = RestartEtcd
-	case c.majority(unconverted) && !slices.ContainsFunc(c.all, hasRun):
+	case c.isMajority(unconverted) && !slices.ContainsFunc(c.all, hasRun):
 		step.Remedy = RollBack
-	case c.majority(filter(c.witnesses, Report.unconverted)):
+	case c.isMajority(filter(c.eligible, Report.unconverted)):
 		var minority []string
 		for _, r := range filter(c.all, Report.converted) {
 			minority = append(minority, c.name(r.ID))
@@ -117,20 +117,20 @@ func (c comparison) refuse(reason string) Step {
 	return step
 }
 
-func (c comparison) silenceRemedy() problem.Code {
+func (c comparison) unreachableRemedy() problem.Code {
 	if c.anyConverted() {
 		return StartOthers
 	}
 	return StartOthersOrEtcd
 }
 
-// withoutMajority returns the step for a member that has usable etcd reports from fewer than a majority of the voters.
+// noMajorityStep returns the step for a member that has usable etcd reports from fewer than a majority of the voters.
 // It waits, unless all voters have responded and some are converted. It then exits, because converted members do not
 // form a cluster while a peer responds without opening a session.
-func (c comparison) withoutMajority() Step {
-	missing := c.without(c.witnesses)
-	unreachable := c.without(c.all)
-	reason := fmt.Sprintf("%d of %d voters must report from their etcd data directories, but %v do not", c.quorum(), c.voters(), missing)
+func (c comparison) noMajorityStep() Step {
+	missing := c.missingVoters(c.eligible)
+	unreachable := c.missingVoters(c.all)
+	reason := fmt.Sprintf("%d of %d voters must report from their etcd data directories, but %v do not", c.quorum(), c.voterCount(), missing)
 	if len(unreachable) < len(missing) {
 		reason += " (a directory that is empty or was restored separately does not count)"
 	}

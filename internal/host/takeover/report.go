@@ -74,8 +74,8 @@ func (r Report) diverges(other Report) bool {
 	return ordersDisagree || a.History.Contradicts(b.History)
 }
 
-// exceeds reports whether the member has committed writes that a state lacks.
-func (r Report) exceeds(s State) bool {
+// isAheadOf reports whether the member has committed writes that a state lacks.
+func (r Report) isAheadOf(s State) bool {
 	return r.Position != nil && (r.Position.LastWrite > s.Index || r.Position.Revision > s.Revision)
 }
 

@@ -8,7 +8,7 @@ import "strings"
 func (q *Quota) Covers(name string) bool {
 	names := q.GetNames()
 	if q.GetProfile() == "server" {
-		name = strings.Map(lower, name)
+		name = strings.Map(lowerASCII, name)
 		if domain, below := strings.CutPrefix(names, "*"); below {
 			// A certificate for *.example.com is good for more hosts than were asked for.
 			return strings.HasSuffix(name, domain) && len(name) > len(domain) && name[0] != '*'
@@ -21,8 +21,8 @@ func (q *Quota) Covers(name string) bool {
 	return name == names
 }
 
-// lower is for ASCII alone, as names of hosts are.
-func lower(r rune) rune {
+// lowerASCII is for ASCII alone, as names of hosts are.
+func lowerASCII(r rune) rune {
 	if 'A' <= r && r <= 'Z' {
 		return r + 'a' - 'A'
 	}

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// troubledClients bounds ClientTrouble.Clients.
-const troubledClients = 5
+// maxAffectedClients bounds ClientTrouble.Clients.
+const maxAffectedClients = 5
 
 // MergeTrouble adds up the entries that have the same code, and sorts the sums by code. They share no
 // memory with parts.
@@ -51,7 +51,7 @@ func mostAffected(parts []*ClientTrouble_Client) []*ClientTrouble_Client {
 	sorted := slices.SortedFunc(maps.Values(sums), func(a, b *ClientTrouble_Client) int {
 		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.User, b.User), cmp.Compare(a.Address, b.Address))
 	})
-	return sorted[:min(len(sorted), troubledClients)]
+	return sorted[:min(len(sorted), maxAffectedClients)]
 }
 
 // HideClients removes the names and addresses, which only administrators may see.

@@ -43,7 +43,7 @@ func (m *merge) block(ctx context.Context, block uint64, want digest.Sum) ([]ite
 	}
 
 	var all []item
-	for _, c := range pool(lists) {
+	for _, c := range distinctItems(lists) {
 		all = append(all, c.item)
 	}
 

@@ -42,7 +42,7 @@ func (m *merge) computeTable() (rows []item) {
 	}
 
 	blocks := map[string]digest.Sum{}
-	m.own.answer(m.version, query{To: math.MaxUint64}, func(it item) bool {
+	m.own.runQuery(m.version, query{To: math.MaxUint64}, func(it item) bool {
 		if row, hash, err := kv.RecordDigest(it.Key); err == nil && it.Good {
 			blocks[string(row)] = blocks[string(row)].Plus(digest.Sum{Count: 1, Hash: hash})
 		}
@@ -104,7 +104,7 @@ func rereadElement(leaves []node, want digest.Sum) (rows []item, ok bool) {
 				if key, value := n.row(i, asStored); key != nil {
 					old.Add(digest.Hash(key, value))
 				}
-				for flip := 0; flip < flips && !ok; flip++ {
+				for flip := 0; flip < elementBits && !ok; flip++ {
 					key, value := n.row(i, flip)
 					if key != nil && len(key)+len(value) <= maxReread && need.Plus(old) == (digest.Sum{Count: 1, Hash: digest.Hash(key, value)}) {
 						rows = append(slices.DeleteFunc(rows, func(it item) bool { return it.Hash == old.Hash }), newItem(key, value, true))
@@ -137,7 +137,7 @@ func (m *merge) exchangeLeaves(leaves []node, want digest.Sum) ([]item, bool) {
 		for _, n := range leaves {
 			changes = append(changes, digest.Sum{}.Minus(sumOf(rowsOf(n))))
 		}
-		for _, page := range m.own.others {
+		for _, page := range m.own.otherLeaves {
 			n := m.own.node(page)
 			if withReached || !reached.Has(page) {
 				all = append(all, n)

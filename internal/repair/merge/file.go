@@ -32,18 +32,18 @@ type file struct {
 	data     []byte
 	pageSize int
 
-	places   []place          // in order of block
-	keyPages boltfile.PageSet // leaves with records of keys
-	others   []uint64         // all other leaves, except for those that list buckets
-	versions []*version       // the newest first
+	blockPages  []blockPage      // in order of block
+	keyPages    boltfile.PageSet // leaves with records of keys
+	otherLeaves []uint64         // all other leaves, except for those that list buckets
+	versions    []*version       // the newest first
 
 	scratch *bbolt.Tx // has the intact dictionaries, and is never committed
 	reader  *kv.RecordReader
-	cached  []stored // the records of the block that was read last
+	cached  []storedRecord // the records of the block that was read last
 }
 
-// A place says that a page has records of a block of revisions.
-type place struct{ block, page uint64 }
+// A blockPage says that a page has records of a block of revisions.
+type blockPage struct{ block, page uint64 }
 
 // A version is what one transaction has left, or a part of it. Its pages may have been reused.
 type version struct {
@@ -190,7 +190,7 @@ func (f *file) scan(ctx context.Context) error {
 		})
 	}
 
-	slices.SortFunc(f.places, func(a, b place) int { return cmp.Or(cmp.Compare(a.block, b.block), cmp.Compare(a.page, b.page)) })
+	slices.SortFunc(f.blockPages, func(a, b blockPage) int { return cmp.Or(cmp.Compare(a.block, b.block), cmp.Compare(a.page, b.page)) })
 
 	// A branch above a list of buckets may be a root too.
 	for _, page := range branches {
@@ -208,13 +208,13 @@ func (f *file) scan(ctx context.Context) error {
 // scanLeaf indexes a leaf, and returns how many of its bytes are intact records of keys.
 func (f *file) scanLeaf(page uint64, n node) int {
 	intact := n.records(func(id, _ []byte) {
-		if p := (place{blockOf(id), page}); len(f.places) == 0 || f.places[len(f.places)-1] != p {
-			f.places = append(f.places, p)
+		if p := (blockPage{blockOf(id), page}); len(f.blockPages) == 0 || f.blockPages[len(f.blockPages)-1] != p {
+			f.blockPages = append(f.blockPages, p)
 		}
 		f.keyPages.Add(page)
 	})
 	if !f.keyPages.Has(page) {
-		f.others = append(f.others, page)
+		f.otherLeaves = append(f.otherLeaves, page)
 		for i := range n.count {
 			f.addDictionary(n.row(i, asStored))
 		}

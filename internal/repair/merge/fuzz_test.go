@@ -61,16 +61,16 @@ func FuzzMerge_damagedFile(tf *testing.F) {
 	f.Add([]byte{17, 0, 8, 3, 21, 0, 28, 0x10, 25, 0, 90, 1, 29, 0, 16, 1})
 	f.Fuzz(func(t *testing.T, edits []byte) {
 		state, err := restore(t, dir, Options{}, testfuzz.Edit(img.data, testPage, edits))
-		if err == nil && !img.had(state) {
+		if err == nil && !img.hadState(state) {
 			t.Error("the member never had this state")
 		}
 	})
 }
 
 // servePeer returns a wire to member 1, which has an image.
-func servePeer(t testing.TB, img image) *wire {
+func servePeer(t testing.TB, img image) *fakeMesh {
 	path := filepath.Join(t.TempDir(), "db")
-	w := &wire{handlers: map[uint64]mesh.Handler{}, next: 1}
+	w := &fakeMesh{handlers: map[uint64]mesh.Handler{}, next: 1}
 	check(os.WriteFile(path, img.data, 0o600))
 	r := NewReader(path, path+".damaged")
 	t.Cleanup(r.Close)
@@ -88,7 +88,7 @@ func FuzzMerge_damagedResponses(tf *testing.F) {
 	peer := servePeer(f, img)
 	layout := img.layout(f)
 	o := Options{State: filepath.Join(dir, "db"), Aside: filepath.Join(dir, "none"), Out: filepath.Join(dir, "out"), Peers: []uint64{1}}
-	check(os.WriteFile(o.State, img.without(f, layout.leafPages("key")[0], layout.leafPages("still")[0]), 0o600))
+	check(os.WriteFile(o.State, img.withZeroedPages(f, layout.leafPages("key")[0], layout.leafPages("still")[0]), 0o600))
 
 	f.Add([]byte{0, 0, 20, 0}, uint8(0))
 	f.Add([]byte{0, 0, 60, 1}, uint8(255))
@@ -97,7 +97,7 @@ func FuzzMerge_damagedResponses(tf *testing.F) {
 	f.Fuzz(func(t *testing.T, edits []byte, callMask uint8) {
 		calls := 0
 		damaged := false
-		o.Mesh = &wire{handlers: map[uint64]mesh.Handler{1: func(ctx context.Context, _ uint64, request []byte) ([]byte, error) {
+		o.Mesh = &fakeMesh{handlers: map[uint64]mesh.Handler{1: func(ctx context.Context, _ uint64, request []byte) ([]byte, error) {
 			raw, err := peer.Call(ctx, 1, kindMerge, request)
 			// The bits of callMask select, cyclically, which responses are damaged.
 			if calls++; callMask>>(calls%8)&1 == 1 && len(raw) > 100 && calls < 100 {
@@ -116,7 +116,7 @@ func FuzzMerge_damagedResponses(tf *testing.F) {
 
 		db := must(bbolt.Open(o.Out, 0o600, &bbolt.Options{ReadOnly: true}))
 		defer db.Close()
-		if !img.had(dump(db)) {
+		if !img.hadState(dump(db)) {
 			t.Error("the member never had this state")
 		}
 	})

@@ -154,15 +154,15 @@ func dump(db *bbolt.DB) string {
 	return out.String()
 }
 
-// wire connects to members by their number. One without a handler is unreachable.
-type wire struct {
+// fakeMesh connects to members by their number. One without a handler is unreachable.
+type fakeMesh struct {
 	handlers map[uint64]mesh.Handler
 	next     uint64 // the member for which Handle registers a handler
 }
 
-func (w *wire) Handle(_ mesh.Kind, h mesh.Handler) { w.handlers[w.next] = h }
+func (w *fakeMesh) Handle(_ mesh.Kind, h mesh.Handler) { w.handlers[w.next] = h }
 
-func (w *wire) Call(ctx context.Context, peer uint64, _ mesh.Kind, payload []byte) ([]byte, error) {
+func (w *fakeMesh) Call(ctx context.Context, peer uint64, _ mesh.Kind, payload []byte) ([]byte, error) {
 	if h := w.handlers[peer]; h != nil {
 		return h(ctx, 0, payload)
 	}
@@ -171,7 +171,7 @@ func (w *wire) Call(ctx context.Context, peer uint64, _ mesh.Kind, payload []byt
 
 // restore merges the first of some files with the others as peers, and returns the new state.
 func restore(t *testing.T, dir string, o Options, files ...[]byte) (string, error) {
-	w := &wire{handlers: map[uint64]mesh.Handler{}}
+	w := &fakeMesh{handlers: map[uint64]mesh.Handler{}}
 	for i, data := range files {
 		path := filepath.Join(dir, fmt.Sprint(i))
 		check(os.WriteFile(path, data, 0o600))
@@ -204,8 +204,8 @@ func restore(t *testing.T, dir string, o Options, files ...[]byte) (string, erro
 	return dump(db), nil
 }
 
-// had reports whether the member had a state, except for values that are marked as missing.
-func (img image) had(state string) bool {
+// hadState reports whether the member had a state, except for values that are marked as missing.
+func (img image) hadState(state string) bool {
 	got := strings.Split(state, "\n")
 	return slices.ContainsFunc(img.states, func(s string) bool {
 		return slices.EqualFunc(strings.Split(s, "\n"), got, func(want, got string) bool {
@@ -236,8 +236,8 @@ func (f *file) leafPages(bucket string) (pages []int) {
 
 func pageOf(data []byte, page int) []byte { return data[page*testPage:][:testPage] }
 
-// without returns an image's file with some pages zeroed, and all free pages too.
-func (img image) without(t testing.TB, pages ...int) []byte {
+// withZeroedPages returns an image's file with some pages zeroed, and all free pages too.
+func (img image) withZeroedPages(t testing.TB, pages ...int) []byte {
 	path := filepath.Join(t.TempDir(), "db")
 	check(os.WriteFile(path, img.data, 0o600))
 	db := must(bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, PreLoadFreelist: true}))

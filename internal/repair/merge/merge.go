@@ -128,7 +128,7 @@ func (m *merge) run(ctx context.Context) (err error) {
 	}
 
 	want, _ := digest.Decode(valueOf(table, string(digest.RowOf([]byte(bucketMeta)))))
-	if m.meta, err = m.proveBucket(ctx, bucketMeta, want); err != nil {
+	if m.meta, err = m.verifiedRows(ctx, bucketMeta, want); err != nil {
 		return err
 	}
 
@@ -175,8 +175,8 @@ func (m *merge) run(ctx context.Context) (err error) {
 	return m.db.Sync()
 }
 
-// proveBucket returns the rows of a bucket, combined from the sources so that they match the digest want.
-func (m *merge) proveBucket(ctx context.Context, name string, want digest.Sum) ([]item, error) {
+// verifiedRows returns the rows of a bucket, combined from the sources so that they match the digest want.
+func (m *merge) verifiedRows(ctx context.Context, name string, want digest.Sum) ([]item, error) {
 	rows, ok := m.bucket(ctx, name, want.Minus(digest.Empty()), nil)
 	if !ok {
 		return nil, fmt.Errorf("no combination of copies matches the digest of bucket %q", name)
@@ -204,13 +204,13 @@ func (m *merge) writeRow(ctx context.Context, row item) (err error) {
 }
 
 func (m *merge) writeBucket(ctx context.Context, bucket []byte, want digest.Sum) error {
-	rows, err := m.proveBucket(ctx, string(bucket), want)
+	rows, err := m.verifiedRows(ctx, string(bucket), want)
 	if err == nil {
 		_, err = digest.Create(m.tx, bucket)
 	}
 	for i := 0; i < len(rows) && err == nil; i++ {
 		if err = digest.Put(m.tx, bucket, rows[i].Key, rows[i].Value); err == nil {
-			err = m.wrote(rows[i])
+			err = m.countWritten(rows[i])
 		}
 	}
 	if err != nil || string(bucket) != bucketMeta {
@@ -237,7 +237,7 @@ func (m *merge) writeBlock(ctx context.Context, block uint64, want digest.Sum) e
 			it := values[string(head.Key)]
 			err := m.writeRecord(head.Key, it)
 			if err == nil {
-				err = m.wrote(it)
+				err = m.countWritten(it)
 			}
 			if err != nil {
 				return err
@@ -300,8 +300,8 @@ func (m *merge) commit() error {
 	return m.tx.Commit()
 }
 
-// wrote counts an item, and begins a new transaction when this one is large.
-func (m *merge) wrote(it item) error {
+// countWritten counts an item, and begins a new transaction when this one is large.
+func (m *merge) countWritten(it item) error {
 	if m.written += len(it.Key) + len(it.Value) + itemOverhead; m.written < cmp.Or(m.txBytes, txBytes) {
 		return nil
 	}

@@ -73,7 +73,7 @@ func TestMerge_seededFaults(t *testing.T) {
 						continue
 					}
 
-					if !images[own].had(state) {
+					if !images[own].hadState(state) {
 						t.Fatalf("seed %d, member %d: it never had this state", seed, own)
 					}
 					if clustersRecovered++; i == 0 {
@@ -104,7 +104,7 @@ func expect(t *testing.T, name, want string, files ...[]byte) {
 func TestMerge_aloneAfterAFlipInAHeader(t *testing.T) {
 	img := build(t, plan{24, 0, false})
 	f := img.layout(t)
-	clean := img.without(t)
+	clean := img.withZeroedPages(t)
 	r := rand.New(rand.NewPCG(1, 1))
 	for _, bucket := range []string{"key", "still"} {
 		for _, page := range []int{f.leafPages(bucket)[1], int(boltfile.BucketRoot(f.versions[0].buckets[bucket]))} {
@@ -140,15 +140,15 @@ func TestMerge_alone(t *testing.T) {
 	dir := t.TempDir()
 	root := func(bucket string) int { return int(boltfile.BucketRoot(f.versions[0].buckets[bucket])) }
 
-	expect(t, "the branch of the keys", img.newest(), img.without(t, root("key")))
-	expect(t, "the branch of another bucket", img.newest(), img.without(t, root("still")))
+	expect(t, "the branch of the keys", img.newest(), img.withZeroedPages(t, root("key")))
+	expect(t, "the branch of another bucket", img.newest(), img.withZeroedPages(t, root("still")))
 
 	data := bytes.Clone(img.data)
 	clear(data[:2*testPage])
 	expect(t, "both meta pages", img.newest(), data)
 
 	for _, v := range [][]byte{f.rows(f.versions[0], digest.TotalBucket)[0].Value, f.rows(f.versions[0], digest.RowsBucket)[6].Value} {
-		data = img.without(t)
+		data = img.withZeroedPages(t)
 		data[bytes.Index(data, v)+12] ^= 4
 		expect(t, "the total or a row", img.newest(), data)
 	}
@@ -162,12 +162,12 @@ func TestMerge_alone(t *testing.T) {
 		t.Error("accepted a state that the log does not continue")
 	}
 
-	data = img.without(t, keys[3])
+	data = img.withZeroedPages(t, keys[3])
 	if _, err := restore(t, dir, Options{Peers: []uint64{9}}, data); err == nil || !strings.Contains(err.Error(), "block 0") || !strings.Contains(err.Error(), "member 9 did not respond") {
 		t.Errorf("a lost leaf: %v", err)
 	}
 
-	check(os.WriteFile(filepath.Join(dir, "0.damaged"), img.without(t, keys[5]), 0o600))
+	check(os.WriteFile(filepath.Join(dir, "0.damaged"), img.withZeroedPages(t, keys[5]), 0o600))
 	if got, err := restore(t, dir, Options{}, data); err != nil || got != img.newest() {
 		t.Errorf("with a file that was set aside: %v", err)
 	}
@@ -196,7 +196,7 @@ func TestMerge_damageSideBySide(t *testing.T) {
 				if bucket == "key" && i == 0 {
 					lost = leaves[:len(leaves)/2]
 				}
-				files = append(files, img.without(t, lost...))
+				files = append(files, img.withZeroedPages(t, lost...))
 			}
 			expect(t, name+", "+bucket, images[0].newest(), files...)
 		}
@@ -207,8 +207,8 @@ func TestMerge_dictionaryAndChangingBucket(t *testing.T) {
 	own := build(t, plan{20, 0, true})
 	peer := build(t, plan{21, 0, true})
 	f := own.layout(t)
-	data := own.without(t, f.leafPages("conclave_dictionaries")[0], f.leafPages("busy")[1])
-	if _, err := restore(t, t.TempDir(), Options{}, own.without(t, f.leafPages("conclave_dictionaries")[0])); err == nil {
+	data := own.withZeroedPages(t, f.leafPages("conclave_dictionaries")[0], f.leafPages("busy")[1])
+	if _, err := restore(t, t.TempDir(), Options{}, own.withZeroedPages(t, f.leafPages("conclave_dictionaries")[0])); err == nil {
 		t.Error("values were read without their dictionary")
 	}
 	expect(t, "with peers", own.newest(), data, peer.data, build(t, plan{19, 0, false}).data)
@@ -219,7 +219,7 @@ func TestMerge_recordsOfAnotherHistory(t *testing.T) {
 	img := build(t, plan{5, 0, false})
 	f := img.layout(t)
 	copies := f.block(0)
-	victim := copies[slices.IndexFunc(copies, func(s stored) bool { return len(s.record) > 300 })]
+	victim := copies[slices.IndexFunc(copies, func(s storedRecord) bool { return len(s.record) > 300 })]
 
 	path := filepath.Join(t.TempDir(), "other")
 	db := must(bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true, PageSize: testPage}))
@@ -235,14 +235,14 @@ func TestMerge_recordsOfAnotherHistory(t *testing.T) {
 	check(db.Close())
 
 	otherHistory := image{data: must(os.ReadFile(path))}
-	data := img.without(t)
+	data := img.withZeroedPages(t)
 	for _, page := range otherHistory.layout(t).leafPages("key") {
 		data = append(data, pageOf(otherHistory.data, page)...)
 	}
 
 	expect(t, "intact records", img.newest(), data)
 	data[bytes.Index(data, victim.record)+200] ^= 1
-	if state, err := restore(t, t.TempDir(), Options{}, data); err != nil || !img.had(state) {
+	if state, err := restore(t, t.TempDir(), Options{}, data); err != nil || !img.hadState(state) {
 		t.Errorf("a damaged value: the member never had this state; %v", err)
 	}
 }
@@ -250,14 +250,14 @@ func TestMerge_recordsOfAnotherHistory(t *testing.T) {
 func TestMerge_valueThatNobodyHas(t *testing.T) {
 	img := build(t, plan{5, 0, false})
 	f := img.layout(t)
-	data := img.without(t)
+	data := img.withZeroedPages(t)
 	dir := t.TempDir()
 	copies := f.block(0)
-	victim := copies[slices.IndexFunc(copies, func(s stored) bool { return len(s.record) > 300 })]
+	victim := copies[slices.IndexFunc(copies, func(s storedRecord) bool { return len(s.record) > 300 })]
 	data[bytes.Index(data, victim.record)+200] ^= 1
 
 	state, err := restore(t, dir, Options{}, data, data)
-	if err != nil || strings.Count(state, missingText) != 1 || !img.had(state) {
+	if err != nil || strings.Count(state, missingText) != 1 || !img.hadState(state) {
 		t.Errorf("no placeholder: %v", err)
 	}
 

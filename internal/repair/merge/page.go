@@ -8,8 +8,8 @@ import (
 
 // An element can be read as it is stored, or with one of the bits of its position and sizes inverted.
 const (
-	asStored = -1
-	flips    = 96 // three fields of 32 bits
+	asStored    = -1
+	elementBits = 96 // three fields of 32 bits
 )
 
 // maxRow bounds a record outside the key bucket, in bytes.
@@ -84,7 +84,7 @@ func (n node) records(fn func(id, stored []byte)) (intact int) {
 		start := next
 		_, _, next = n.element(i, asStored)
 
-		for flip := asStored; flip < flips; flip++ {
+		for flip := asStored; flip < elementBits; flip++ {
 			id, stored, end := n.element(i, flip)
 			// An ID is two 8-byte revisions with an underscore between them. That of a deletion has one more byte.
 			badLength := len(id) != 17 && len(id) != 18

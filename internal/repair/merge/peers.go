@@ -113,7 +113,7 @@ func (r *Reader) respond(ctx context.Context, q query) (resp response, err error
 	}
 
 	size := 0
-	f.answer(nil, q, func(it item) bool {
+	f.runQuery(nil, q, func(it item) bool {
 		resp.Items = append(resp.Items, it)
 		size += len(it.Key) + len(it.Value) + itemOverhead
 		resp.More = size >= r.limit
@@ -161,7 +161,7 @@ type source func(ctx context.Context, q query, fn func(item))
 
 func (f *file) source(v *version) source {
 	return func(ctx context.Context, q query, fn func(item)) {
-		f.answer(v, q, func(it item) bool { fn(it); return ctx.Err() == nil })
+		f.runQuery(v, q, func(it item) bool { fn(it); return ctx.Err() == nil })
 	}
 }
 

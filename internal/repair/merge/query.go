@@ -66,9 +66,9 @@ func valueOf(rows []item, key string) []byte {
 	return nil
 }
 
-// answer yields the response to a query in order of key, until yield returns false. v may be nil for the
+// runQuery yields the response to a query in order of key, until yield returns false. v may be nil for the
 // newest version.
-func (f *file) answer(v *version, q query, yield func(item) bool) {
+func (f *file) runQuery(v *version, q query, yield func(item) bool) {
 	if v == nil {
 		v = &version{}
 		if len(f.versions) > 0 {
@@ -94,8 +94,8 @@ func (f *file) answer(v *version, q query, yield func(item) bool) {
 			}
 		}
 	default:
-		for i := f.firstPlace(max(q.From, blockOf(q.After))); i < len(f.places) && f.places[i].block <= q.To; i = f.firstPlace(f.places[i].block + 1) {
-			for _, it := range f.heads(v, f.places[i].block) {
+		for i := f.firstBlockPage(max(q.From, blockOf(q.After))); i < len(f.blockPages) && f.blockPages[i].block <= q.To; i = f.firstBlockPage(f.blockPages[i].block + 1) {
+			for _, it := range f.heads(v, f.blockPages[i].block) {
 				if afterCursor(it.Key) && !yield(it) {
 					return
 				}
@@ -104,13 +104,13 @@ func (f *file) answer(v *version, q query, yield func(item) bool) {
 	}
 }
 
-func (f *file) firstPlace(block uint64) int {
-	i, _ := slices.BinarySearchFunc(f.places, block, func(p place, block uint64) int { return cmp.Compare(p.block, block) })
+func (f *file) firstBlockPage(block uint64) int {
+	i, _ := slices.BinarySearchFunc(f.blockPages, block, func(p blockPage, block uint64) int { return cmp.Compare(p.block, block) })
 	return i
 }
 
-// stored is one copy of a record whose head has verified.
-type stored struct {
+// storedRecord is one copy of a record whose head has verified.
+type storedRecord struct {
 	id     []byte
 	record []byte // in the mapped file
 	key    uint64 // a hash
@@ -118,23 +118,23 @@ type stored struct {
 }
 
 // block returns all copies of the records of a block, in order.
-func (f *file) block(block uint64) []stored {
+func (f *file) block(block uint64) []storedRecord {
 	if len(f.cached) > 0 && blockOf(f.cached[0].id) == block {
 		return f.cached
 	}
 	f.cached = nil
-	for i := f.firstPlace(block); i < len(f.places) && f.places[i].block == block; i++ {
-		page := f.places[i].page
+	for i := f.firstBlockPage(block); i < len(f.blockPages) && f.blockPages[i].block == block; i++ {
+		page := f.blockPages[i].page
 		guard(func() {
 			f.node(page).records(func(id, record []byte) {
 				if blockOf(id) == block {
 					key, _ := kv.StoredKey(record)
-					f.cached = append(f.cached, stored{bytes.Clone(id), record, digest.Hash(key, nil), page})
+					f.cached = append(f.cached, storedRecord{bytes.Clone(id), record, digest.Hash(key, nil), page})
 				}
 			})
 		})
 	}
-	slices.SortFunc(f.cached, func(a, b stored) int { return bytes.Compare(a.id, b.id) })
+	slices.SortFunc(f.cached, func(a, b storedRecord) int { return bytes.Compare(a.id, b.id) })
 	return f.cached
 }
 
@@ -162,9 +162,9 @@ func (f *file) heads(v *version, block uint64) (heads []item) {
 // copiesOf returns the copies of a record, beginning with the one in the key bucket. Digests do not cover
 // the content of records, and an unused page may contain anything, such as a part of a client's value. So the
 // copies must be of the same key.
-func (f *file) copiesOf(v *version, id []byte) (copies []stored) {
+func (f *file) copiesOf(v *version, id []byte) (copies []storedRecord) {
 	all := f.block(blockOf(id))
-	i, _ := slices.BinarySearchFunc(all, id, func(s stored, id []byte) int { return bytes.Compare(s.id, id) })
+	i, _ := slices.BinarySearchFunc(all, id, func(s storedRecord, id []byte) int { return bytes.Compare(s.id, id) })
 	for ; i < len(all) && bytes.Equal(all[i].id, id); i++ {
 		if f.isLive(v, all[i].page) {
 			copies = slices.Insert(copies, 0, all[i])
@@ -177,7 +177,7 @@ func (f *file) copiesOf(v *version, id []byte) (copies []stored) {
 	}
 
 	first := copies[0]
-	hasOtherKey := func(s stored) bool { return s.key != first.key }
+	hasOtherKey := func(s storedRecord) bool { return s.key != first.key }
 	if !f.isLive(v, first.page) && slices.ContainsFunc(copies, hasOtherKey) {
 		return nil // nothing says which is right
 	}

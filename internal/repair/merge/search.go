@@ -72,11 +72,11 @@ func subsets(changes []digest.Sum) []digest.Sum {
 // A candidate is an item, and a bit for each list that has it.
 type candidate struct {
 	item
-	in uint64
+	listMask uint64
 }
 
-// pool returns the distinct items of up to 64 lists, in order of key.
-func pool(lists [][]item) (all []candidate) {
+// distinctItems returns the distinct items of up to 64 lists, in order of key.
+func distinctItems(lists [][]item) (all []candidate) {
 	indexByHash := map[uint64]int{}
 	for bit, list := range lists {
 		for _, it := range list {
@@ -86,10 +86,10 @@ func pool(lists [][]item) (all []candidate) {
 				indexByHash[it.Hash] = len(all)
 				all = append(all, candidate{item: it})
 			}
-			all[i].in |= 1 << bit
+			all[i].listMask |= 1 << bit
 		}
 	}
-	slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(byKey(a.item, b.item), cmp.Compare(a.in, b.in)) })
+	slices.SortFunc(all, func(a, b candidate) int { return cmp.Or(byKey(a.item, b.item), cmp.Compare(a.listMask, b.listMask)) })
 	return all
 }
 
@@ -103,7 +103,7 @@ func combine(lists [][]item, want digest.Sum) ([]item, bool) {
 	}
 
 	lists = lists[:min(len(lists), 64)]
-	all := pool(lists)
+	all := distinctItems(lists)
 	allLists := uint64(1)
 	// Each mask selects the first list (bit 0) and one other.
 	var masks []uint64
@@ -133,7 +133,7 @@ func correct(all []candidate, mask uint64, runs bool, want digest.Sum) (items []
 	previous := mask
 
 	for i, c := range all {
-		inLists := c.in & mask
+		inLists := c.listMask & mask
 		if inLists == 0 {
 			continue
 		}
@@ -158,7 +158,7 @@ func correct(all []candidate, mask uint64, runs bool, want digest.Sum) (items []
 	chosen, ok := search(changes, want.Minus(firstSum))
 	// Keep the items of the first list that no chosen change removes, and those that one adds.
 	for i := 0; ok && i < len(all); i++ {
-		if (all[i].in&1 != 0) != slices.Contains(chosen, changeOf[i]-1) {
+		if (all[i].listMask&1 != 0) != slices.Contains(chosen, changeOf[i]-1) {
 			items = append(items, all[i].item)
 		}
 	}

@@ -8,17 +8,17 @@ import (
 	"github.com/conclave-kv/conclave/internal/storage/repairlog"
 )
 
-const keep = "Keep this data directory: it may hold the only copy of some writes."
+const adviceKeepDir = "Keep this data directory: it may hold the only copy of some writes."
 
 // advice says how an operator recovers a member that cannot repair itself. No step destroys data, and
 // each works only if the cluster has the data elsewhere.
 func (s *Stage) advice() string {
 	const restore = `restore the newest backup into a new data directory with "conclave snapshot restore" (see docs/restore.md); writes after that backup are lost`
-	const keep = keep + " "
-	if s.alone() && s.logDamaged && s.logRepair.Synced != nil {
-		return keep + "If the cluster has other members, start them and then this one. Otherwise " + s.Restore
+	const keep = adviceKeepDir + " "
+	if s.isOnlyMember() && s.logDamaged && s.logRepair.Synced != nil {
+		return keep + "If the cluster has other members, start them and then this one. Otherwise " + s.RestoreAdvice
 	}
-	if s.alone() {
+	if s.isOnlyMember() {
 		return keep + "If the cluster has other members, start them and then this one. Otherwise " + restore
 	}
 	return keep + "Start all other members. " +
@@ -30,7 +30,7 @@ func (s *Stage) advice() string {
 // refuse returns the error with which the member exits.
 func (s *Stage) refuse(reason error) error {
 	if errors.Is(reason, repairlog.ErrDisabled) {
-		return fmt.Errorf("%w. This member cannot repair itself: %w. Restart it without that flag. %s", s.Cause, reason, keep)
+		return fmt.Errorf("%w. This member cannot repair itself: %w. Restart it without that flag. %s", s.Cause, reason, adviceKeepDir)
 	}
 	return fmt.Errorf("%w. This member cannot repair itself: %w. %s", s.Cause, reason, s.advice())
 }

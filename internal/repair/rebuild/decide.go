@@ -5,36 +5,36 @@ import (
 	"slices"
 )
 
-// presence says how another member responded.
-type presence int
+// peerState says how another member responded.
+type peerState int
 
 const (
-	silent    presence = iota // not connected, starting or stopping: it may have anything
-	outdated                  // its version cannot help
-	repairing                 // it is in the repair stage too
+	unreachable peerState = iota // not connected, starting or stopping: it may have anything
+	outdated                     // its version cannot help
+	repairing                    // it is in the repair stage too
 	running
 )
 
 // peer is the state of another member, as observed in one round.
 type peer struct {
 	id       uint64
-	presence presence
+	state    peerState
 	failures int // how often its state could not be used
 	status
 }
 
 // facts are the observations of one round.
 type facts struct {
-	needs      uint64 // the lowest position of a state that fits the log
+	minIndex   uint64 // the lowest position of a state that fits the log
 	replayable bool   // the log has all entries
 	mayMerge   bool   // a merge may still succeed
 	removed    bool   // a member says that this one was removed
 	checksums  bool   // see Options
-	// settled: the others have had time to connect.
-	settled bool
-	// certain: peers has every other member, because the state file's membership is known.
-	certain bool
-	peers   []peer
+	// graceElapsed: the others have had time to connect.
+	graceElapsed bool
+	// membersKnown: peers has every other member, because the state file's membership is known.
+	membersKnown bool
+	peers        []peer
 	// valueOnly: the damage is that of one value, which the other members may lack too.
 	valueOnly bool
 	entry     *entryFacts // nil unless an entry needs that value
@@ -47,94 +47,94 @@ type entryFacts struct {
 	missing bool // this member has durably given up its copy
 	// reconfigured: the membership changes after the entry, so peers may lack a member that applied it.
 	reconfigured bool
-	// confirmed: nobodyApplies was true in the previous round too. The members are not asked at the same
+	// confirmed: allStuck was true in the previous round too. The members are not asked at the same
 	// instant, and a value may move between them.
 	confirmed bool
 }
 
-type verb int
+type actionKind int
 
 const (
-	await       verb = iota // wait for the next round
-	pull                    // copy the state file of a peer
-	replay                  // rebuild the state from this member's log
-	merge                   // combine the intact parts of damaged state files
-	markMissing             // durably give up this member's copy of a value
-	lose                    // declare that value lost
-	stop                    // exit without a repair
+	await       actionKind = iota // wait for the next round
+	pull                          // copy the state file of a peer
+	replay                        // rebuild the state from this member's log
+	merge                         // combine the intact parts of damaged state files
+	markMissing                   // durably give up this member's copy of a value
+	declareLost                   // declare that value lost
+	stop                          // exit without a repair
 )
 
 // action is the next step of a repair.
 type action struct {
-	verb    verb
-	peer    uint64 // of pull
-	atLeast uint64 // of pull
-	why     string // of await and stop
+	kind     actionKind
+	peer     uint64 // of pull
+	minIndex uint64 // of pull
+	reason   string // of await and stop
 }
 
 // decide returns the next action.
 func decide(f facts) action {
 	if f.removed {
-		return action{verb: stop, why: "this member was removed from the cluster"}
+		return action{kind: stop, reason: "this member was removed from the cluster"}
 	}
 
-	allResponded := f.certain && !f.some(silent)
-	doneWaiting := f.settled || allResponded
+	allResponded := f.membersKnown && !f.anyPeer(unreachable)
+	doneWaiting := f.graceElapsed || allResponded
 	if f.entry != nil {
 		return decideEntry(f, doneWaiting)
 	}
 
-	source, found := f.source(f.needs)
+	source, found := f.source(f.minIndex)
 	downgrade := found && f.downgrades(source)
 	untried := found && source.failures == 0
 	preferReplay := f.replayable && downgrade
 	mergeDue := f.mayMerge && source.failures%mergeEvery == 0
 	switch {
 	case f.valueOnly && f.replayable:
-		return action{verb: replay}
+		return action{kind: replay}
 	case downgrade && !f.replayable && !doneWaiting:
-		return action{verb: await, why: "waiting for a member with checksums to connect"}
+		return action{kind: await, reason: "waiting for a member with checksums to connect"}
 	case untried && !preferReplay:
-		return action{verb: pull, peer: source.id, atLeast: f.needs}
+		return action{kind: pull, peer: source.id, minIndex: f.minIndex}
 	case f.replayable && (doneWaiting || found):
-		return action{verb: replay}
+		return action{kind: replay}
 	case found && !mergeDue:
-		return action{verb: pull, peer: source.id, atLeast: f.needs}
+		return action{kind: pull, peer: source.id, minIndex: f.minIndex}
 	case !doneWaiting && !found:
-		return action{verb: await, why: "waiting for the other members to connect"}
+		return action{kind: await, reason: "waiting for the other members to connect"}
 	case f.mayMerge:
-		return action{verb: merge}
+		return action{kind: merge}
 	case len(f.peers) == 0:
-		return action{verb: stop, why: "there is no other member, and the log no longer has all entries"}
-	case f.all(outdated):
-		return action{verb: stop, why: "the other members run a version that cannot send their database for a repair"}
+		return action{kind: stop, reason: "there is no other member, and the log no longer has all entries"}
+	case f.allPeers(outdated):
+		return action{kind: stop, reason: "the other members run a version that cannot send their database for a repair"}
 	}
-	return action{verb: await, why: "waiting for a healthy member"}
+	return action{kind: await, reason: "waiting for a healthy member"}
 }
 
 // decideEntry returns the next action for an entry that needs a value.
 func decideEntry(f facts, doneWaiting bool) action {
 	e := f.entry
-	source, found := f.source(max(f.needs, e.index))
+	source, found := f.source(max(f.minIndex, e.index))
 	preferred := source.failures == 0 && !f.downgrades(source)
 
 	switch {
 	case found && f.downgrades(source) && !doneWaiting:
-		return action{verb: await, why: "waiting for a member with checksums to connect"}
+		return action{kind: await, reason: "waiting for a member with checksums to connect"}
 	case found && (preferred || !f.replayable):
-		return action{verb: pull, peer: source.id, atLeast: max(f.needs, e.index)}
+		return action{kind: pull, peer: source.id, minIndex: max(f.minIndex, e.index)}
 	case !doneWaiting:
-		return action{verb: await, why: "waiting for the other members to connect"}
+		return action{kind: await, reason: "waiting for the other members to connect"}
 	case f.replayable:
-		return action{verb: replay}
+		return action{kind: replay}
 	case !e.first && len(f.peers) == 0:
-		return action{verb: stop, why: "there is no other copy of the value, and a client may have received the result of that entry before the last shutdown"}
+		return action{kind: stop, reason: "there is no other copy of the value, and a client may have received the result of that entry before the last shutdown"}
 	case !e.missing:
-		return action{verb: markMissing}
-	case f.nobodyApplies() && e.confirmed:
-		return action{verb: lose}
+		return action{kind: markMissing}
+	case f.allStuck() && e.confirmed:
+		return action{kind: declareLost}
 	}
-	return action{verb: await, why: "waiting for a member that has a value that a committed request needs"}
+	return action{kind: await, reason: "waiting for a member that has a value that a committed request needs"}
 }
 
 // stuck reports whether this member has never applied the entry, and never can with the value. A log with
@@ -146,13 +146,13 @@ func (f facts) stuck() bool {
 	return f.entry.first && f.entry.missing && !f.replayable
 }
 
-// nobodyApplies reports whether all members are stuck. Then the value can count as lost from that entry on,
+// allStuck reports whether all members are stuck. Then the value can count as lost from that entry on,
 // and no result changes.
-func (f facts) nobodyApplies() bool {
+func (f facts) allStuck() bool {
 	if !f.stuck() {
 		return false
 	}
-	allKnown := f.certain && !f.entry.reconfigured
+	allKnown := f.membersKnown && !f.entry.reconfigured
 	return allKnown && !slices.ContainsFunc(f.peers, func(p peer) bool { return !p.Stuck })
 }
 
@@ -167,7 +167,7 @@ func (f facts) downgrades(p peer) bool { return f.checksums && !p.Checksums }
 // avoids the leader.
 func (f facts) source(index uint64) (best peer, found bool) {
 	candidates := slices.DeleteFunc(slices.Clone(f.peers), func(p peer) bool {
-		return p.presence != running || p.Applied < max(index, 1)
+		return p.state != running || p.Applied < max(index, 1)
 	})
 	if len(candidates) == 0 {
 		return peer{}, false
@@ -179,10 +179,10 @@ func (f facts) source(index uint64) (best peer, found bool) {
 	}), true
 }
 
-func (f facts) some(p presence) bool {
-	return slices.ContainsFunc(f.peers, func(e peer) bool { return e.presence == p })
+func (f facts) anyPeer(p peerState) bool {
+	return slices.ContainsFunc(f.peers, func(e peer) bool { return e.state == p })
 }
 
-func (f facts) all(p presence) bool {
-	return !slices.ContainsFunc(f.peers, func(e peer) bool { return e.presence != p })
+func (f facts) allPeers(p peerState) bool {
+	return !slices.ContainsFunc(f.peers, func(e peer) bool { return e.state != p })
 }

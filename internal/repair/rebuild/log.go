@@ -39,7 +39,7 @@ func (s *Stage) repairLog(ctx context.Context) (repairlog.Repair, error) {
 	case errors.Is(err, raftstore.ErrLogLost):
 		return repair, finalError{err}
 	case err != nil:
-		s.report("restoring the log: " + err.Error())
+		s.setProgress("restoring the log: " + err.Error())
 	case repair.Kind == "": // it counts as a repair, so that a disk that fails only at times reaches the limit
 		repair = repairlog.Repair{Kind: repairlog.Log, Damage: "the log could not be read", Source: "a second read of the log"}
 	}

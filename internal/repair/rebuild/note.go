@@ -13,11 +13,11 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// noteSuffix ends the name of the Note's file, which is beside the state file.
-const noteSuffix = ".halt"
+// haltSuffix ends the name of the HaltRecord's file, which is beside the state file.
+const haltSuffix = ".halt"
 
-// Note is a member's durable record of entries that needed a value that it did not have.
-type Note struct {
+// HaltRecord is a member's durable record of entries that needed a value that it did not have.
+type HaltRecord struct {
 	// Halt is the entry at which the member is halted, nil if there is none. While it is set, every
 	// start leads to the repair stage, so that the entry stays unapplied.
 	Halt *halt `json:"halt,omitempty"`
@@ -29,12 +29,12 @@ type Note struct {
 }
 
 // GaveUp reports whether the member has given up the value with an ID at an entry after index.
-func (n Note) GaveUp(id []byte, index uint64) bool {
+func (n HaltRecord) GaveUp(id []byte, index uint64) bool {
 	return slices.ContainsFunc(n.GivenUp, func(l fsm.Loss) bool { return l.Index > index && bytes.Equal(l.ID, id) })
 }
 
 // giveUp durably adds an entry to GivenUp in the note of a state file.
-func (n *Note) giveUp(state string, entry fsm.Loss) error {
+func (n *HaltRecord) giveUp(state string, entry fsm.Loss) error {
 	if n.GaveUp(entry.ID, entry.Index-1) {
 		return nil
 	}
@@ -47,12 +47,12 @@ func (n *Note) giveUp(state string, entry fsm.Loss) error {
 	return err
 }
 
-func (n Note) write(state string) error {
+func (n HaltRecord) write(state string) error {
 	raw, err := json.Marshal(n)
 	if err != nil {
 		return err
 	}
-	return durable.WriteChecked(state+noteSuffix, raw, 0o600)
+	return durable.WriteChecked(state+haltSuffix, raw, 0o600)
 }
 
 // halt is an entry whose result depends on a damaged or missing value.
@@ -64,21 +64,21 @@ type halt struct {
 	First bool `json:"first"`
 }
 
-// ReadNote returns the note of a state file. A missing or damaged note is empty. That is safe: the
+// ReadHaltRecord returns the note of a state file. A missing or damaged note is empty. That is safe: the
 // member then does not claim that it never applied an entry.
-func ReadNote(state string) (n Note, err error) {
-	raw, err := durable.ReadChecked(state + noteSuffix)
+func ReadHaltRecord(state string) (n HaltRecord, err error) {
+	raw, err := durable.ReadChecked(state + haltSuffix)
 	invalidJSON := err == nil && json.Unmarshal(raw, &n) != nil
 	damaged := errors.Is(err, durable.ErrDamaged) || invalidJSON
 	if damaged || errors.Is(err, fs.ErrNotExist) {
-		return Note{}, nil
+		return HaltRecord{}, nil
 	}
 	return n, err
 }
 
 // Pending returns the error with which the member halted, or nil. It also returns an index at or after which
 // the member has never applied an entry, 0 if the note does not say.
-func (n Note) Pending() (unseen uint64, err error) {
+func (n HaltRecord) Pending() (unseen uint64, err error) {
 	h := n.Halt
 	if h == nil {
 		return 0, nil
@@ -90,7 +90,7 @@ func (n Note) Pending() (unseen uint64, err error) {
 	return unseen, &fsm.HaltError{Index: h.Entry.Index, Err: damage}
 }
 
-// haltOf returns the halt that cause describes, or nil. unseen is Options.Unseen.
+// haltOf returns the halt that cause describes, or nil. unseen is Options.UnappliedFrom.
 func haltOf(cause error, unseen uint64) *halt {
 	entry, ok := errors.AsType[*fsm.HaltError](cause)
 	d := repair.ValueDamage(cause)
@@ -105,15 +105,15 @@ func haltOf(cause error, unseen uint64) *halt {
 
 func sameLoss(a, b fsm.Loss) bool { return a.Index == b.Index && bytes.Equal(a.ID, b.ID) }
 
-func (n Note) has(l fsm.Loss) bool {
+func (n HaltRecord) has(l fsm.Loss) bool {
 	return slices.ContainsFunc(n.Losses, func(known fsm.Loss) bool { return sameLoss(known, l) })
 }
 
-// updateNote stores a halt, which may be nil, and more losses. It drops the losses at entries that
+// updateHaltRecord stores a halt, which may be nil, and more losses. It drops the losses at entries that
 // have left the log.
-func (s *Stage) updateNote(h *halt, losses ...fsm.Loss) error {
-	old := s.note.Load()
-	n := Note{Halt: h, GivenUp: old.GivenUp}
+func (s *Stage) updateHaltRecord(h *halt, losses ...fsm.Loss) error {
+	old := s.haltRecord.Load()
+	n := HaltRecord{Halt: h, GivenUp: old.GivenUp}
 	for _, l := range slices.Concat(old.Losses, losses) {
 		if l.Index > s.log.After && !n.has(l) {
 			n.Losses = append(n.Losses, l)
@@ -125,22 +125,22 @@ func (s *Stage) updateNote(h *halt, losses ...fsm.Loss) error {
 	if err := n.write(s.State); err != nil {
 		return finalError{err}
 	}
-	s.note.Store(&n)
+	s.haltRecord.Store(&n)
 	return nil
 }
 
 // setStuck sets what the stage reports as status.Stuck.
 func (s *Stage) setStuck(stuck bool) error {
 	if stuck {
-		n := *s.note.Load()
+		n := *s.haltRecord.Load()
 		if err := n.giveUp(s.State, n.Halt.Entry); err != nil {
 			return finalError{err}
 		}
-		s.note.Store(&n)
+		s.haltRecord.Store(&n)
 	}
 	s.stuck.Store(stuck)
 	return nil
 }
 
-// GaveUp is Note.GaveUp for the current note. Safe for concurrent use.
-func (s *Stage) GaveUp(id []byte, index uint64) bool { return s.note.Load().GaveUp(id, index) }
+// GaveUp is HaltRecord.GaveUp for the current note. Safe for concurrent use.
+func (s *Stage) GaveUp(id []byte, index uint64) bool { return s.haltRecord.Load().GaveUp(id, index) }

@@ -55,7 +55,7 @@ func (s *Stage) verify(path string) (index, term uint64, err error) {
 
 // merge replaces the state file with one from Options.Merge.
 func (s *Stage) merge(ctx context.Context) (aside string, err error) {
-	s.report("no healthy member is reachable; combining the intact parts of damaged databases")
+	s.setProgress("no healthy member is reachable; combining the intact parts of damaged databases")
 	s.values.close()
 	for id := range s.failures {
 		s.failures[id]++ // so that the next round pulls again
@@ -72,11 +72,11 @@ func (s *Stage) merge(ctx context.Context) (aside string, err error) {
 		return s.adopt(r)
 	}
 
-	if s.mergeOver = errors.Is(err, ErrHopeless) || s.alone(); s.mergeOver {
+	if s.mergeExhausted = errors.Is(err, ErrUnrecoverable) || s.isOnlyMember(); s.mergeExhausted {
 		s.Logger.Warn().Err(err).Msg("cannot merge the damaged databases")
 		return "", errors.Join(err, durable.Remove(r.Path))
 	}
 	return "", attemptError{errors.Join(fmt.Errorf("merge the damaged databases: %w", err), durable.Remove(r.Path))}
 }
 
-func (s *Stage) alone() bool { return len(s.Members().GetServers()) <= 1 }
+func (s *Stage) isOnlyMember() bool { return len(s.Members().GetServers()) <= 1 }

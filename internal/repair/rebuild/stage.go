@@ -31,8 +31,8 @@ const (
 	adviceInterval = 30 * time.Second
 )
 
-// ErrHopeless is wrapped by the error of a repair that cannot succeed, whatever the other members do.
-var ErrHopeless = errors.New("no intact copy is left")
+// ErrUnrecoverable is wrapped by the error of a repair that cannot succeed, whatever the other members do.
+var ErrUnrecoverable = errors.New("no intact copy is left")
 
 // Options configure a Stage.
 type Options struct {
@@ -45,8 +45,8 @@ type Options struct {
 	Self  uint64
 	// Incarnation is the cluster's incarnation ID, empty if it is not known.
 	Incarnation string
-	// Restore is the advice for making a new single-member cluster from State.
-	Restore string
+	// RestoreAdvice is the advice for making a new single-member cluster from State.
+	RestoreAdvice string
 	// Checksums: the cluster has reached fsm.ChecksumLevel, so a state from the log has checksums.
 	Checksums bool
 	// Corrupt: the member has the CORRUPT alarm, and supplies no values.
@@ -56,15 +56,15 @@ type Options struct {
 	// Initial is the membership in the member's identity, and Last the one in its state file when the
 	// member halted. Last is zero if the member did not run.
 	Initial, Last Membership
-	// Unseen is an index at or after which this member has never applied an entry, 0 if none is known.
-	Unseen  uint64
-	Mesh    *raftstore.Mesh
-	History *repairlog.History
-	// Remains returns a verified record from any page of the state file, even if that does not open, or
+	// UnappliedFrom is an index at or after which this member has never applied an entry, 0 if none is known.
+	UnappliedFrom uint64
+	Mesh          *raftstore.Mesh
+	History       *repairlog.History
+	// Salvage returns a verified record from any page of the state file, even if that does not open, or
 	// nil. It may be slow. May be nil.
-	Remains func(ctx context.Context, id []byte) []byte
+	Salvage func(ctx context.Context, id []byte) []byte
 	// Merge writes a new state file to out, from this member's damaged file and those of others. It
-	// is called until it returns nil or ErrHopeless. May be nil.
+	// is called until it returns nil or ErrUnrecoverable. May be nil.
 	Merge  func(ctx context.Context, s *Stage, out string) error
 	Logger zerolog.Logger
 }
@@ -74,17 +74,17 @@ type Stage struct {
 	Options
 	membership atomic.Pointer[Membership]
 	progress   atomic.Pointer[string]
-	note       atomic.Pointer[Note]
+	haltRecord atomic.Pointer[HaltRecord]
 	stuck      atomic.Bool // see status.Stuck
 	values     valueFile
 
-	log        raftstore.LogExtent
-	logRepair  *raftstore.LogRepair
-	logDamaged bool
-	certain    bool // see facts
-	mergeOver  bool
-	confirmed  bool // see entryFacts
-	failures   map[uint64]int
+	log            raftstore.LogExtent
+	logRepair      *raftstore.LogRepair
+	logDamaged     bool
+	membersKnown   bool // see facts
+	mergeExhausted bool
+	confirmed      bool // see entryFacts
+	failures       map[uint64]int
 }
 
 // StateDamaged reports whether err says that the state file is damaged, or too old for the log.
@@ -99,22 +99,22 @@ func LogDamaged(err error) bool {
 
 // New returns a Stage that responds to other members.
 func New(o Options) *Stage {
-	s := &Stage{Options: o, failures: map[uint64]int{}, mergeOver: o.Merge == nil}
+	s := &Stage{Options: o, failures: map[uint64]int{}, mergeExhausted: o.Merge == nil}
 	s.membership.Store(&o.Initial)
-	s.note.Store(&Note{})
-	s.learn(o.Last)
-	s.report("starting")
-	o.Mesh.Handle(kindRepairStatus, s.answerStatus)
+	s.haltRecord.Store(&HaltRecord{})
+	s.updateMembership(o.Last)
+	s.setProgress("starting")
+	o.Mesh.Handle(kindRepairStatus, s.handleStatus)
 	return s
 }
 
 // Progress says what the stage is doing. The text names no keys. Safe for concurrent use.
 func (s *Stage) Progress() string { return *s.progress.Load() }
 
-func (s *Stage) report(progress string) { s.progress.Store(&progress) }
+func (s *Stage) setProgress(progress string) { s.progress.Store(&progress) }
 
-// Needs returns the lowest position of a state that fits the log.
-func (s *Stage) Needs() uint64 { return s.log.After }
+// MinIndex returns the lowest position of a state that fits the log.
+func (s *Stage) MinIndex() uint64 { return s.log.After }
 
 // Run returns nil once a repair is complete. It returns an error if ctx ends, or if no repair is
 // possible or allowed.
@@ -143,10 +143,10 @@ func (s *Stage) Run(ctx context.Context) error {
 	begun := time.Now()
 	advised := begun.Add(2*connectGrace - adviceInterval) // so that the first advice is logged after 2*connectGrace
 	for {
-		peers, removed := s.survey(ctx)
+		peers, removed := s.queryPeers(ctx)
 		result, err := s.round(ctx, facts{
-			needs: s.log.After, replayable: s.log.After == 0 && s.log.Last > 0, mayMerge: !s.mergeOver, removed: removed,
-			settled: time.Since(begun) > connectGrace, certain: s.certain, peers: peers, valueOnly: repair.ValueDamage(s.Cause) != nil,
+			minIndex: s.log.After, replayable: s.log.After == 0 && s.log.Last > 0, mayMerge: !s.mergeExhausted, removed: removed,
+			graceElapsed: time.Since(begun) > connectGrace, membersKnown: s.membersKnown, peers: peers, valueOnly: repair.ValueDamage(s.Cause) != nil,
 			checksums: s.Checksums,
 		})
 
@@ -154,7 +154,7 @@ func (s *Stage) Run(ctx context.Context) error {
 		switch {
 		case err == nil:
 			s.History.Record(result)
-			return s.updateNote(nil)
+			return s.updateHaltRecord(nil)
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case errors.As(err, new(finalError)):
@@ -200,15 +200,15 @@ func (s *Stage) examine() (err error) {
 	}
 
 	for index, conf := range s.log.Memberships {
-		s.learn(Membership{index, conf})
+		s.updateMembership(Membership{index, conf})
 	}
-	s.certain = s.Last.Conf != nil || len(s.log.Memberships) > 0
+	s.membersKnown = s.Last.Conf != nil || len(s.log.Memberships) > 0
 
 	minLastIndex := uint64(1) // an intact log reaches at least this index
 	if file, err := fsm.Inspect(s.State); err == nil && file.Membership != nil {
 		s.logRepair.Synced = inspected{file}
-		s.learn(Membership{file.MembershipIndex, file.Membership})
-		s.certain = s.certain || file.Index >= s.log.After
+		s.updateMembership(Membership{file.MembershipIndex, file.Membership})
+		s.membersKnown = s.membersKnown || file.Index >= s.log.After
 		minLastIndex = max(minLastIndex, file.Index)
 	}
 
@@ -225,9 +225,9 @@ func (s *Stage) round(ctx context.Context, f facts) (repairlog.Repair, error) {
 		return s.repairLog(ctx)
 	}
 
-	h := s.note.Load().Halt
+	h := s.haltRecord.Load().Halt
 	for _, p := range f.peers { // first, so that no replay ever passes such an entry without its loss
-		if err := s.updateNote(h, p.Losses...); err != nil {
+		if err := s.updateHaltRecord(h, p.Losses...); err != nil {
 			return repairlog.Repair{}, err
 		}
 	}
@@ -238,28 +238,28 @@ func (s *Stage) round(ctx context.Context, f facts) (repairlog.Repair, error) {
 	}
 
 	a := decide(f)
-	s.confirmed = f.nobodyApplies()
+	s.confirmed = f.allStuck()
 	if err := s.setStuck(f.stuck()); err != nil {
 		return repairlog.Repair{}, err
 	}
-	return s.act(ctx, a)
+	return s.execute(ctx, a)
 }
 
-func (s *Stage) act(ctx context.Context, a action) (result repairlog.Repair, err error) {
+func (s *Stage) execute(ctx context.Context, a action) (result repairlog.Repair, err error) {
 	result = repairlog.Repair{Kind: repairlog.State, Damage: s.damage()}
 
-	switch a.verb {
+	switch a.kind {
 	case markMissing:
 		err = s.markMissing()
-	case lose:
-		h := s.note.Load().Halt
-		if err = s.updateNote(h, h.Entry); err == nil {
+	case declareLost:
+		h := s.haltRecord.Load().Halt
+		if err = s.updateHaltRecord(h, h.Entry); err == nil {
 			result = s.reportLoss(h)
 		}
 	case pull:
-		s.report("copying the database from member " + hex(a.peer))
+		s.setProgress("copying the database from member " + hex(a.peer))
 		result.Source = "member " + hex(a.peer)
-		if result.Aside, err = s.Pull(ctx, a.peer, a.atLeast); err != nil {
+		if result.Aside, err = s.Pull(ctx, a.peer, a.minIndex); err != nil {
 			s.failures[a.peer]++
 			err = attemptError{fmt.Errorf("copy the database of member %s: %w", hex(a.peer), err)}
 		}
@@ -273,10 +273,10 @@ func (s *Stage) act(ctx context.Context, a action) (result repairlog.Repair, err
 		result.Source = "the intact parts of damaged databases"
 		result.Aside, err = s.merge(ctx)
 	case stop:
-		err = finalError{errors.New(a.why)}
+		err = finalError{errors.New(a.reason)}
 	case await:
-		s.report(a.why)
-		err = errors.New(a.why)
+		s.setProgress(a.reason)
+		err = errors.New(a.reason)
 	}
 	return result, err
 }

@@ -19,8 +19,8 @@ import (
 // kindRepairStatus asks a member for its status.
 const kindRepairStatus mesh.Kind = 44
 
-// askTimeout bounds the wait for a status.
-const askTimeout = 2 * time.Second
+// statusTimeout bounds the wait for a status.
+const statusTimeout = 2 * time.Second
 
 var errBetweenStages = errors.New("this member is starting or stopping")
 
@@ -34,13 +34,13 @@ type status struct {
 	// Membership is the newest one that it knows.
 	Membership Membership `json:"membership"`
 	// Stuck answers a question with an entry: the member has never applied that entry, has durably given
-	// up the value that it needs (see Note.GivenUp), and cannot restore the value from its log.
+	// up the value that it needs (see HaltRecord.GivenUp), and cannot restore the value from its log.
 	Stuck  bool       `json:"stuck,omitempty"`
-	Losses []fsm.Loss `json:"losses,omitempty"` // of its Note
+	Losses []fsm.Loss `json:"losses,omitempty"` // of its HaltRecord
 }
 
-// question is the payload of kindRepairStatus.
-type question struct {
+// statusRequest is the payload of kindRepairStatus.
+type statusRequest struct {
 	// Entry is the entry at which the asking member is halted, without Head. It is zero if there is none.
 	Entry fsm.Loss `json:"entry"`
 	Key   []byte   `json:"key,omitempty"`
@@ -52,25 +52,25 @@ type Membership struct {
 	Conf  *conclavepb.Configuration `json:"conf"`
 }
 
-// Announce tells peers that this member has not opened its state yet. Without an answer, they would mistake
+// ServeStarting tells peers that this member has not opened its state yet. Without an answer, they would mistake
 // it for a version that cannot help. Call it before the mesh connects.
-func Announce(m *raftstore.Mesh) {
+func ServeStarting(m *raftstore.Mesh) {
 	m.Handle(kindRepairStatus, func(context.Context, uint64, []byte) ([]byte, error) { return nil, errBetweenStages })
 }
 
 // Running is a member whose raft runs.
 type Running struct {
-	Self    uint64
-	Node    *raftstore.Node
-	Machine *fsm.Machine
-	Note    Note
-	Unseen  uint64 // see Options; Machine may have applied more since
+	Self          uint64
+	Node          *raftstore.Node
+	Machine       *fsm.Machine
+	HaltRecord    HaltRecord
+	UnappliedFrom uint64 // see Options; Machine may have applied more since
 }
 
-// Assist makes a running member respond to members that are in the repair stage.
-func Assist(m *raftstore.Mesh, r Running) {
+// ServeRunning makes a running member respond to members that are in the repair stage.
+func ServeRunning(m *raftstore.Mesh, r Running) {
 	var mu sync.Mutex // guards note
-	note := r.Note
+	note := r.HaltRecord
 	giveUp := func(entry fsm.Loss) error {
 		mu.Lock()
 		defer mu.Unlock()
@@ -78,13 +78,13 @@ func Assist(m *raftstore.Mesh, r Running) {
 	}
 
 	m.Handle(kindRepairStatus, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
-		var q question
+		var q statusRequest
 		if r.Machine.Halted() != nil || json.Unmarshal(payload, &q) != nil {
 			return nil, errBetweenStages
 		}
 
 		lead, _ := r.Node.Leadership()
-		s := status{Running: true, Leader: lead.Leader == r.Self, Applied: r.Machine.Applied(), Stuck: r.stuck(q), Losses: r.Note.Losses}
+		s := status{Running: true, Leader: lead.Leader == r.Self, Applied: r.Machine.Applied(), Stuck: r.stuck(q), Losses: r.HaltRecord.Losses}
 		if s.Stuck {
 			if err := giveUp(q.Entry); err != nil {
 				return nil, err
@@ -99,9 +99,9 @@ func Assist(m *raftstore.Mesh, r Running) {
 
 // stuck returns status.Stuck. A member that lacks the value halts when it reaches the entry, but it may
 // have no leader to take it there.
-func (r Running) stuck(q question) bool {
+func (r Running) stuck(q statusRequest) bool {
 	entry := q.Entry
-	if entry.Index < r.Unseen || repair.CopyOf(r.Machine.ReadValue(entry.ID, q.Key)).State != repair.Missing {
+	if entry.Index < r.UnappliedFrom || repair.CopyOf(r.Machine.ReadValue(entry.ID, q.Key)).State != repair.Missing {
 		return false
 	}
 	log := r.Node.Report(func(uint64) string { return "" }).GetLog()
@@ -109,12 +109,12 @@ func (r Running) stuck(q question) bool {
 	return r.Machine.AwaitBatch() < entry.Index && logIncomplete
 }
 
-func (s *Stage) answerStatus(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
-	var q question
+func (s *Stage) handleStatus(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
+	var q statusRequest
 	if err := json.Unmarshal(payload, &q); err != nil {
 		return nil, err
 	}
-	note := s.note.Load()
+	note := s.haltRecord.Load()
 	stuck := s.stuck.Load() && note.Halt != nil && sameLoss(note.Halt.Entry, q.Entry)
 	return json.Marshal(status{Membership: *s.membership.Load(), Stuck: stuck, Losses: note.Losses})
 }
@@ -122,8 +122,8 @@ func (s *Stage) answerStatus(_ context.Context, _ uint64, payload []byte) ([]byt
 // Members returns the newest membership that the stage knows. Safe for concurrent use.
 func (s *Stage) Members() *conclavepb.Configuration { return s.membership.Load().Conf }
 
-// learn takes a membership if it is newer than the known one, and dials its members.
-func (s *Stage) learn(m Membership) {
+// updateMembership takes a membership if it is newer than the known one, and dials its members.
+func (s *Stage) updateMembership(m Membership) {
 	known := s.membership.Load()
 	outdated := known != nil && m.Index <= known.Index
 	if m.Conf == nil || outdated {
@@ -139,9 +139,9 @@ func (s *Stage) learn(m Membership) {
 	}
 }
 
-// survey asks all members and connected peers, and returns the other members of the newest membership.
-func (s *Stage) survey(ctx context.Context) (peers []peer, removed bool) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// queryPeers asks all members and connected peers, and returns the other members of the newest membership.
+func (s *Stage) queryPeers(ctx context.Context) (peers []peer, removed bool) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 
 	answers := map[uint64]*peer{}
@@ -151,13 +151,13 @@ func (s *Stage) survey(ctx context.Context) (peers []peer, removed bool) {
 		p := &peer{id: link.ID}
 		answers[p.id] = p
 		if link.Inbound || link.Outbound {
-			requests.Go(func() { s.ask(ctx, p) })
+			requests.Go(func() { s.queryPeer(ctx, p) })
 		}
 	}
 	requests.Wait()
 
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
-		s.learn(answers[id].Membership)
+		s.updateMembership(answers[id].Membership)
 	}
 
 	for _, server := range s.Members().GetServers() {
@@ -173,10 +173,10 @@ func (s *Stage) survey(ctx context.Context) (peers []peer, removed bool) {
 	return peers, removed
 }
 
-func (s *Stage) ask(ctx context.Context, p *peer) {
-	var q question
-	if h := s.note.Load().Halt; h != nil {
-		q = question{Entry: fsm.Loss{Index: h.Entry.Index, ID: h.Entry.ID}, Key: h.Key}
+func (s *Stage) queryPeer(ctx context.Context, p *peer) {
+	var q statusRequest
+	if h := s.haltRecord.Load().Halt; h != nil {
+		q = statusRequest{Entry: fsm.Loss{Index: h.Entry.Index, ID: h.Entry.ID}, Key: h.Key}
 	}
 	payload, err := json.Marshal(q)
 	if err != nil {
@@ -185,7 +185,7 @@ func (s *Stage) ask(ctx context.Context, p *peer) {
 
 	answer, err := s.Mesh.Call(ctx, p.id, kindRepairStatus, payload)
 	if refusal, ok := errors.AsType[*mesh.CallError](err); ok && refusal.Code == mesh.CodeNoHandler {
-		p.presence = outdated
+		p.state = outdated
 	}
 
 	var reported status
@@ -193,8 +193,8 @@ func (s *Stage) ask(ctx context.Context, p *peer) {
 		return
 	}
 	p.status = reported
-	p.presence = repairing
+	p.state = repairing
 	if reported.Running {
-		p.presence = running
+		p.state = running
 	}
 }

@@ -73,33 +73,33 @@ func (r valueReader) ReadValue(rev repair.Rev) repair.Copy {
 	}
 	v.mu.RUnlock()
 
-	if record := r.stage.remains(r.ctx, []byte(rev.ID)); record != nil {
+	if record := r.stage.salvage(r.ctx, []byte(rev.ID)); record != nil {
 		return repair.Copy{State: repair.Intact, Record: record}
 	}
 	return repair.Copy{}
 }
 
-// remains calls Options.Remains for the ID of a record, unless this member has given up its value.
-func (s *Stage) remains(ctx context.Context, id []byte) []byte {
-	if s.Remains == nil || s.GaveUp(id, 0) {
+// salvage calls Options.Salvage for the ID of a record, unless this member has given up its value.
+func (s *Stage) salvage(ctx context.Context, id []byte) []byte {
+	if s.Salvage == nil || s.GaveUp(id, 0) {
 		return nil
 	}
-	return s.Remains(ctx, id)
+	return s.Salvage(ctx, id)
 }
 
 // recordHalt loads the note, and records in it the entry at which the member has halted, if any.
 func (s *Stage) recordHalt() error {
-	note, err := ReadNote(s.State)
+	note, err := ReadHaltRecord(s.State)
 	if err != nil {
 		return err
 	}
-	s.note.Store(&note)
+	s.haltRecord.Store(&note)
 
-	h := haltOf(s.Cause, s.Unseen)
+	h := haltOf(s.Cause, s.UnappliedFrom)
 	if h != nil && note.Halt == nil && note.has(h.Entry) { // otherwise the member would restart forever
 		h = nil
 	}
-	if err := s.updateNote(h); err != nil {
+	if err := s.updateHaltRecord(h); err != nil {
 		return err
 	}
 	if h != nil {
@@ -124,7 +124,7 @@ func (s *Stage) fetchValue(ctx context.Context, h *halt, f *facts) (_ repairlog.
 	_, err = m.ReadValue(h.Entry.ID, h.Key)
 	own := repair.CopyOf(nil, err).State
 	switch {
-	case s.note.Load().has(h.Entry):
+	case s.haltRecord.Load().has(h.Entry):
 		return s.reportLoss(h), true, nil
 	case err == nil || errors.Is(err, kv.ErrLost) || m.Applied() >= h.Entry.Index:
 		return fixed, true, nil
@@ -154,14 +154,14 @@ func (s *Stage) fetchValue(ctx context.Context, h *halt, f *facts) (_ repairlog.
 func (s *Stage) findValue(ctx context.Context, h *halt, peers []peer, own repair.State) (record []byte, source string) {
 	var ids []uint64
 	for _, p := range peers {
-		if p.presence == running || p.presence == repairing {
+		if p.state == running || p.state == repairing {
 			ids = append(ids, p.id)
 		}
 	}
 
 	askCtx, cancel := context.WithTimeout(ctx, valueTimeout)
 	defer cancel()
-	for _, a := range repair.Ask(askCtx, s.Mesh, ids, []repair.Rev{{ID: string(h.Entry.ID), Key: string(h.Key)}}) {
+	for _, a := range repair.FetchCopies(askCtx, s.Mesh, ids, []repair.Rev{{ID: string(h.Entry.ID), Key: string(h.Key)}}) {
 		if c := a.Copies[0]; c.State == repair.Intact {
 			return c.Record, "member " + hex(a.Peer)
 		}
@@ -169,12 +169,12 @@ func (s *Stage) findValue(ctx context.Context, h *halt, peers []peer, own repair
 	if own == repair.Missing { // the others may rely on that; see status.Stuck
 		return nil, ""
 	}
-	return s.remains(ctx, h.Entry.ID), "an unused page of the database"
+	return s.salvage(ctx, h.Entry.ID), "an unused page of the database"
 }
 
 // markMissing durably gives up this member's copy of the value that the entry needs.
 func (s *Stage) markMissing() error {
-	if _, err := s.values.machine.MarkMissing([]string{string(s.note.Load().Halt.Entry.ID)}); err != nil {
+	if _, err := s.values.machine.MarkMissing([]string{string(s.haltRecord.Load().Halt.Entry.ID)}); err != nil {
 		return attemptError{err}
 	}
 	return errors.New("no member has supplied a value that a committed request needs")

@@ -13,9 +13,9 @@ const maxBacklog = 8
 // A Backlog counts the messages on their way from one goroutine to another, through buffers that the
 // budget does not see. The zero value is empty. Its errors are gRPC statuses.
 type Backlog struct {
-	mu      sync.Mutex
-	length  int
-	shorter chan struct{} // nil unless the sender waits
+	mu       sync.Mutex
+	length   int
+	dequeued chan struct{} // nil unless the sender waits
 }
 
 // Add counts a message that is about to be sent. It waits while the Backlog is full.
@@ -34,9 +34,9 @@ func (b *Backlog) Done() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.length = max(b.length-1, 0)
-	if b.shorter != nil {
-		close(b.shorter)
-		b.shorter = nil
+	if b.dequeued != nil {
+		close(b.dequeued)
+		b.dequeued = nil
 	}
 }
 
@@ -51,7 +51,7 @@ func (b *Backlog) waitForLength(ctx context.Context, most int) error {
 			return nil
 		}
 		shorter := make(chan struct{})
-		b.shorter = shorter
+		b.dequeued = shorter
 		b.mu.Unlock()
 		select {
 		case <-shorter:

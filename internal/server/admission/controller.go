@@ -19,7 +19,7 @@ const (
 	Renewal         // of leases
 	Probe           // health checks and status
 	Scrape          // metrics
-	classes
+	numClasses
 )
 
 const (
@@ -55,8 +55,8 @@ type Options struct {
 // A Controller admits the calls of all ports of a member.
 type Controller struct {
 	opts     Options
-	reserves [classes]*budget.Budget
-	waiting  [classes]atomic.Int32
+	reserves [numClasses]*budget.Budget
+	waiting  [numClasses]atomic.Int32
 	refusing atomic.Int32 // HTTP refusals that are being written
 }
 

@@ -24,8 +24,8 @@ const (
 // A grpcCall is a call on one of grpc-go's own connections.
 type grpcCall struct {
 	*Call
-	conn *grpcConn
-	keep func() bool // stops the end of the call's context from finishing it
+	conn           *grpcConn
+	stopAutoFinish func() bool // stops the end of the call's context from finishing it
 }
 
 type grpcCallKey struct{}
@@ -67,7 +67,7 @@ func limitUnary(next grpc.MethodHandler) grpc.MethodHandler {
 			return next(service, ctx, decode, interceptor)
 		}
 
-		call.keep() // the handler keeps its memory until it returns, even if the call is canceled
+		call.stopAutoFinish() // the handler keeps its memory until it returns, even if the call is canceled
 		defer call.finish()
 		resp, err := next(service, ctx, func(req any) error { return call.receive(ctx, decode, req) }, interceptor)
 		if err != nil {
@@ -87,7 +87,7 @@ func (c *grpcCall) receive(ctx context.Context, decode func(any) error, req any)
 	}
 
 	c.abortRead = c.conn.abort // grpc-go has no way to end one call from outside
-	stop := c.watch(func() bool {
+	stop := c.watchStall(func() bool {
 		return time.Since(c.conn.lastRead()) >= c.opts.StallTimeout && c.readStalled()
 	})
 	err := decode(req)

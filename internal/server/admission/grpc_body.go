@@ -20,8 +20,8 @@ type grpcBody struct {
 	cancel func()
 	stream bool // the client may send many messages
 
-	left     int64 // unread bytes of the current message
-	reserved bool  // the current message has its own memory reservation
+	remaining int64 // unread bytes of the current message
+	reserved  bool  // the current message has its own memory reservation
 }
 
 // LimitGRPC prepares a request for grpc.Server.ServeHTTP. That server must use
@@ -36,14 +36,14 @@ func LimitGRPC(r *http.Request, stream bool) *http.Request {
 
 // Read fills p where it can, because grpc-go keeps a whole buffer for each read.
 func (b *grpcBody) Read(p []byte) (n int, err error) {
-	if b.left == 0 {
+	if b.remaining == 0 {
 		if err := b.nextMessage(); err != nil {
 			return 0, err
 		}
 	}
-	defer b.call.watch(b.call.readStalled)()
-	n, err = io.ReadFull(b.in, p[:min(int64(len(p)), b.left)])
-	b.left -= int64(n)
+	defer b.call.watchStall(b.call.readStalled)()
+	n, err = io.ReadFull(b.in, p[:min(int64(len(p)), b.remaining)])
+	b.remaining -= int64(n)
 	return n, err
 }
 
@@ -56,7 +56,7 @@ func (b *grpcBody) nextMessage() error {
 		b.call.ReleaseRequest()
 	}
 
-	stop := b.call.watch(b.call.readStalled)
+	stop := b.call.watchStall(b.call.readStalled)
 	prefix, err := b.in.Peek(prefixBytes)
 	stop()
 	if err != nil {
@@ -65,7 +65,7 @@ func (b *grpcBody) nextMessage() error {
 
 	size := int64(binary.BigEndian.Uint32(prefix[1:]))
 	largest := int64(b.call.opts.MaxMessageBytes)
-	b.left = prefixBytes + size
+	b.remaining = prefixBytes + size
 	// The decompressed size is not known yet, so assume the maximum. No message needs more.
 	if compressed := prefix[0] != 0; compressed || size > largest {
 		size = largest

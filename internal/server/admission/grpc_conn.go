@@ -89,7 +89,7 @@ func (c *grpcConn) lastRead() time.Time {
 }
 
 // abort makes grpc-go close the connection.
-func (c *grpcConn) abort() { _ = c.SetDeadline(longAgo) }
+func (c *grpcConn) abort() { _ = c.SetDeadline(pastDeadline) }
 
 func (c *grpcConn) Close() error {
 	err := c.Conn.Close()

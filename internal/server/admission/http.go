@@ -20,7 +20,7 @@ import (
 // httpCost is the fixed cost of an HTTP request without its headers and its Window, in bytes.
 // It includes both ends of the gRPC call that the JSON gateway makes. With its connection, and without TLS,
 // a JSON watch takes 62 KiB of heap and stacks.
-var httpCost = [classes]int64{
+var httpCost = [numClasses]int64{
 	Short:     64 << 10,
 	Probe:     64 << 10,
 	LongLived: 42 << 10,
@@ -35,8 +35,8 @@ const (
 	maxRefusing = 256
 )
 
-// longAgo is a deadline that has passed.
-var longAgo = time.Unix(1, 0)
+// pastDeadline is a deadline that has passed.
+var pastDeadline = time.Unix(1, 0)
 
 type connKey struct{}
 
@@ -68,7 +68,7 @@ func (c *Controller) Handler(next http.Handler) http.Handler {
 		defer call.finish()
 
 		control := http.NewResponseController(w)
-		call.abortRead = func() { _ = control.SetReadDeadline(longAgo) }
+		call.abortRead = func() { _ = control.SetReadDeadline(pastDeadline) }
 		out := &responseWriter{ResponseWriter: w, control: control, call: call}
 		out.conn, _ = ctx.Value(connKey{}).(net.Conn)
 

@@ -34,7 +34,7 @@ func (w *responseWriter) Write(p []byte) (int, error) {
 
 // FlushError is for http.ResponseController.
 func (w *responseWriter) FlushError() error {
-	defer w.call.watch(w.stalled)()
+	defer w.call.watchStall(w.stalled)()
 	w.unflushed = false
 	return w.control.Flush()
 }
@@ -67,7 +67,7 @@ func (w *responseWriter) stalled() (done bool) {
 	if c.opts.Memory.Contended(budget.Responses, budget.Events) || c.blocksRequests() {
 		w.aborted = true
 		c.opts.Refused.Report(c.peer, refusal.Stalled)
-		_ = w.control.SetWriteDeadline(longAgo)
+		_ = w.control.SetWriteDeadline(pastDeadline)
 	}
 	return false
 }
@@ -81,7 +81,7 @@ type watchedWriter struct {
 func (w watchedWriter) Write(p []byte) (int, error) {
 	written := 0
 	for piece := range slices.Chunk(p, progressBytes) {
-		stop := w.response.call.watch(w.response.stalled)
+		stop := w.response.call.watchStall(w.response.stalled)
 		n, err := w.to.Write(piece)
 		stop()
 		written += n

@@ -11,8 +11,8 @@ import (
 // checksPerTimeout is how often, in each further StallTimeout, a stalled client is checked for contention.
 const checksPerTimeout = 10
 
-// watch calls stalled repeatedly from StallTimeout on, until that returns true, stop is called, or the call finishes.
-func (c *Call) watch(stalled func() (done bool)) (stop func()) {
+// watchStall calls stalled repeatedly from StallTimeout on, until that returns true, stop is called, or the call finishes.
+func (c *Call) watchStall(stalled func() (done bool)) (stop func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var timer *time.Timer
@@ -35,7 +35,7 @@ func (c *Call) watch(stalled func() (done bool)) (stop func()) {
 // ReadReserved reads a part of a request that has reserved memory. The read fails as if its deadline had passed
 // if the client sends nothing for StallTimeout while other requests wait.
 func (c *Call) ReadReserved(r io.Reader, p []byte) (int, error) {
-	defer c.watch(c.readStalled)()
+	defer c.watchStall(c.readStalled)()
 	return r.Read(p)
 }
 

@@ -41,7 +41,7 @@ type fakeHost struct {
 }
 
 func newFakeCluster(t *testing.T) *fakeCluster {
-	c := &fakeCluster{t: t, secret: pkitest.NewSecret(t), state: Cluster{Leader: 1, Level: level}, before: func(string) {}}
+	c := &fakeCluster{t: t, secret: pkitest.NewSecret(t), state: Cluster{Leader: 1, Level: requiredLevel}, before: func(string) {}}
 	for id := uint64(1); id <= 3; id++ {
 		h := &fakeHost{c: c, id: id, secret: c.secret, phase: pb.MemberAdoption_PENDING}
 		h.start()
@@ -91,19 +91,19 @@ func (h *fakeHost) step(name string, do func() error) error {
 	return do()
 }
 
-func nothing() error { return nil }
+func noop() error { return nil }
 
 func (h *fakeHost) Ready() bool                           { return true }
-func (h *fakeHost) Sync(context.Context) error            { return h.step("sync", nothing) }
+func (h *fakeHost) Sync(context.Context) error            { return h.step("sync", noop) }
 func (h *fakeHost) Handle(kind mesh.Kind, f mesh.Handler) { h.handlers[kind] = f }
 func (h *fakeHost) Proved(id uint64) bool                 { return !h.c.hosts[id-1].unproved }
 
 func (h *fakeHost) Call(ctx context.Context, id uint64, kind mesh.Kind, payload []byte) ([]byte, error) {
 	to := h.c.hosts[id-1]
-	if err := h.step("send", nothing); err != nil {
+	if err := h.step("send", noop); err != nil {
 		return nil, err
 	}
-	if err := to.step("receive", nothing); err != nil {
+	if err := to.step("receive", noop); err != nil {
 		return nil, err
 	}
 	if to.handlers[kind] == nil {
@@ -140,7 +140,7 @@ func (h *fakeHost) Cluster() Cluster {
 	c := h.c.state
 	c.Members = slices.Clone(c.Members)
 	for i, other := range h.c.hosts {
-		c.Members[i].Moved = h.c.created != nil && !other.down
+		c.Members[i].Migrated = h.c.created != nil && !other.down
 	}
 	return c
 }

@@ -58,8 +58,8 @@ func (s *Service) progress() health.Condition {
 	switch {
 	case len(missing) > 0:
 		args["progress"] = text + "; waiting for " + strings.Join(missing, ", ") + " to run with --adopt-ca and the same cluster secret"
-	case c.Level < level:
-		args["level"] = level
+	case c.Level < requiredLevel:
+		args["level"] = requiredLevel
 	default:
 		args["step"] = "create the CAs"
 	}

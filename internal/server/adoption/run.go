@@ -18,10 +18,10 @@ const (
 	closeTimeout = 10 * time.Second
 	// runTimeout bounds all attempts to create the CAs, on any leader.
 	runTimeout = 25 * time.Second
-	// moveTimeout bounds the wait for all members to use the new CAs.
-	moveTimeout = 15 * time.Second
+	// migrationTimeout bounds the wait for all members to use the new CAs.
+	migrationTimeout = 15 * time.Second
 	// Timeout is enough for a call of Adopt.
-	Timeout = runTimeout + moveTimeout + 5*time.Second
+	Timeout = runTimeout + migrationTimeout + 5*time.Second
 
 	retryPause = 50 * time.Millisecond
 )
@@ -36,7 +36,7 @@ func (s *Service) Adopt(ctx context.Context, r *pb.AdoptRequest) (*pb.AdoptionSt
 		return nil, fmt.Errorf(`the adoption may be incomplete: %w; check "conclave status", and run the command again`, err)
 	}
 
-	moveErr := retry(ctx, moveTimeout, func(context.Context) error { return checkMoved(s.host.Cluster()) })
+	moveErr := retry(ctx, migrationTimeout, func(context.Context) error { return checkMigrated(s.host.Cluster()) })
 	status := s.status(ctx, s.host.Cluster())
 	if moveErr != nil {
 		status.Warnings = []string{moveErr.Error()}
@@ -188,11 +188,11 @@ func (s *Service) closeOldPeers(proof []byte) error {
 	return nil
 }
 
-// checkMoved returns an error that names the members that do not use the CAs yet.
-func checkMoved(c Cluster) error {
+// checkMigrated returns an error that names the members that do not use the CAs yet.
+func checkMigrated(c Cluster) error {
 	var names []string
 	for _, m := range c.Members {
-		if !m.Moved {
+		if !m.Migrated {
 			names = append(names, m.Name)
 		}
 	}

@@ -56,8 +56,8 @@ type Member struct {
 	ID uint64
 	// Name is the member's name, or its hexadecimal ID if it has never started.
 	Name string
-	// Moved: it has certificates of the built-in CA, and its peer URLs require TLS.
-	Moved bool
+	// Migrated: it has certificates of the built-in CA, and its peer URLs require TLS.
+	Migrated bool
 }
 
 // Service is one member's part in an adoption.

@@ -84,14 +84,14 @@ func scanLog(ctx context.Context, log *audit.Log, q query, from position) page {
 		if err != nil {
 			return page{End: from.abandoned(gapUnreadable, err.Error())}
 		}
-		s := scanner{query: q, at: from, seeking: from.File != 0, deadline: time.Now().Add(scanTime)}
+		s := scanner{query: q, pos: from, seeking: from.File != 0, deadline: time.Now().Add(scanTime)}
 		s.readFiles(names)
 
 		// Scan again only if something was missing and the files were rotated meanwhile.
 		scanned := names
 		names, err = log.Files()
 		if !s.lostTrack || slices.Equal(names, scanned) {
-			return page{Hits: s.hits, End: s.at}
+			return page{Hits: s.hits, End: s.pos}
 		}
 	}
 	return page{End: from.abandoned(gapUnreadable, "they are rotated too quickly")}
@@ -116,7 +116,7 @@ func newestPosition(ctx context.Context, log *audit.Log, q query) position {
 // scanner reads one page.
 type scanner struct {
 	query     query
-	at        position
+	pos       position
 	hits      []hit
 	seeking   bool // the file of the position has not been found yet
 	lostTrack bool // records or files are missing, possibly because of a rotation
@@ -146,25 +146,25 @@ func (s *scanner) readFiles(names []string) {
 			s.lostTrack = true
 			s.skipFile(gapUnreadable, err.Error())
 		}
-		if paused || s.at.Done {
+		if paused || s.pos.Done {
 			return
 		}
 	}
 
 	if s.seeking {
 		s.lostTrack = true
-		s.at = s.at.abandoned(gapUnreadable, "a file was compressed or deleted during the search")
+		s.pos = s.pos.abandoned(gapUnreadable, "a file was compressed or deleted during the search")
 		return
 	}
 	s.checkSequence(0, time.Time{})
 	s.checkLate(time.Time{})
-	s.at.Done = true
+	s.pos.Done = true
 }
 
 func (s *scanner) skipFile(reason, detail string) {
 	if !s.seeking {
-		s.noteLoss(gap{Reason: reason, To: s.at.Time, Detail: detail})
-		s.at.Skipped = true
+		s.recordLoss(gap{Reason: reason, To: s.pos.Time, Detail: detail})
+		s.pos.Skipped = true
 	}
 }
 
@@ -177,15 +177,15 @@ func (s *scanner) readFile(name string) (paused bool, err error) {
 	defer f.Close() //nolint:errcheck // it was only read
 
 	if s.seeking {
-		if f.id != s.at.File {
+		if f.id != s.pos.File {
 			return false, nil
 		}
-		f.start = min(f.start, s.at.Offset)
+		f.start = min(f.start, s.pos.Offset)
 		s.seeking = false
 	}
 
-	for f.offset() > 0 && !s.at.Done {
-		s.at.File, s.at.Offset = f.id, f.offset()
+	for f.offset() > 0 && !s.pos.Done {
+		s.pos.File, s.pos.Offset = f.id, f.offset()
 		if s.full() {
 			return true, nil
 		}
@@ -206,7 +206,7 @@ func (s *scanner) readLine(line []byte) {
 		return // a damaged record shows up as a gap in the sequence numbers
 	}
 
-	resume := s.at
+	resume := s.pos
 	s.advance(&r)
 	f, matches := s.query.match(&r)
 	if !matches {
@@ -215,7 +215,7 @@ func (s *scanner) readLine(line []byte) {
 
 	at := r.responded()
 	if f.truncated {
-		s.note(gap{Reason: gapTruncated, From: at, To: at, Records: 1})
+		s.addGap(gap{Reason: gapTruncated, From: at, To: at, Records: 1})
 	}
 	s.hits = append(s.hits, hit{finding: f, Time: at, Line: strings.ToValidUTF8(string(line), "\ufffd"), Resume: resume})
 	s.found += len(line)
@@ -225,85 +225,85 @@ func (s *scanner) readLine(line []byte) {
 func (s *scanner) advance(r *record) {
 	at := r.responded()
 	if r.automatic() {
-		at = s.at.Time
+		at = s.pos.Time
 	}
 
 	s.checkSequence(r.Seq, at)
 	s.checkLate(r.responded())
-	precedesStart := s.at.AtStart && r.Seq+1 == s.at.Seq
+	precedesStart := s.pos.AtStart && r.Seq+1 == s.pos.Seq
 	if precedesStart && r.Event != "stop" {
-		s.note(gap{Reason: gapCrash, From: at, To: s.at.Time})
+		s.addGap(gap{Reason: gapCrash, From: at, To: s.pos.Time})
 	}
 
 	switch {
 	case r.Event == "start":
 		s.readStart(r)
 	case r.Event == "dropped":
-		s.noteDropped(r)
+		s.recordDropped(r)
 	case r.Decision == audit.Allowed && !r.automatic():
-		s.at.RunEnd = time.Time{} // this run logged writes
+		s.pos.RunEnd = time.Time{} // this run logged writes
 	}
 
-	s.at.Seq = r.Seq
-	s.at.Time = at
-	s.at.AtStart = r.Event == "start"
-	s.at.Late = r.Late
-	s.at.Skipped = false
+	s.pos.Seq = r.Seq
+	s.pos.Time = at
+	s.pos.AtStart = r.Event == "start"
+	s.pos.Late = r.Late
+	s.pos.Skipped = false
 
 	if at.Add(clockSlack).Unix() < s.query.Since {
-		s.at.Older++
+		s.pos.Older++
 	} else {
-		s.at.Older = 0
+		s.pos.Older = 0
 	}
-	s.at.Done = s.at.Older > queuedRecords && !s.needsLevel()
+	s.pos.Done = s.pos.Older > queuedRecords && !s.needsLevel()
 }
 
-// noteDropped notes a dropped event. The log writes it when it recovers, and then the records that had filled the
+// recordDropped notes a dropped event. The log writes it when it recovers, and then the records that had filled the
 // queue. So the loss began after the next record in the file, which can be much older than the event.
-func (s *scanner) noteDropped(r *record) {
+func (s *scanner) recordDropped(r *record) {
 	g := gap{Reason: gapDropped, From: r.Arrived, To: r.Arrived, Records: r.Records}
-	if s.at.Time.Before(g.From) {
-		g.From = s.at.Time
+	if s.pos.Time.Before(g.From) {
+		g.From = s.pos.Time
 	}
-	s.note(g)
+	s.addGap(g)
 }
 
 func (s *scanner) readStart(r *record) {
 	if r.Level == audit.Denied.String() && s.query.Decision != audit.RefusedRight {
-		s.note(gap{Reason: gapLevel, From: r.Arrived, To: s.at.RunEnd})
+		s.addGap(gap{Reason: gapLevel, From: r.Arrived, To: s.pos.RunEnd})
 	}
-	s.at.RunEnd = r.Arrived
+	s.pos.RunEnd = r.Arrived
 }
 
 // checkLate notes if the member ran without the log between a time and the position.
 func (s *scanner) checkLate(from time.Time) {
-	if s.at.Late {
-		s.note(gap{Reason: gapLate, From: from, To: s.at.Time})
+	if s.pos.Late {
+		s.addGap(gap{Reason: gapLate, From: from, To: s.pos.Time})
 	}
 }
 
 // needsLevel reports whether the query includes a run that is not yet known to have logged writes.
-func (s *scanner) needsLevel() bool { return s.at.RunEnd.Unix() >= s.query.Since }
+func (s *scanner) needsLevel() bool { return s.pos.RunEnd.Unix() >= s.query.Since }
 
 // checkSequence notes the records that are missing between this one and the position.
 func (s *scanner) checkSequence(seq uint64, at time.Time) {
-	if seq+1 < s.at.Seq && !s.at.Skipped {
+	if seq+1 < s.pos.Seq && !s.pos.Skipped {
 		s.lostTrack = true
-		s.noteLoss(gap{Reason: gapMissing, From: at, To: s.at.Time, Records: s.at.Seq - seq - 1})
+		s.recordLoss(gap{Reason: gapMissing, From: at, To: s.pos.Time, Records: s.pos.Seq - seq - 1})
 	}
 }
 
-// noteLoss notes records that cannot be read. Even those before the query matter if they have a level that is needed.
-func (s *scanner) noteLoss(g gap) {
+// recordLoss notes records that cannot be read. Even those before the query matter if they have a level that is needed.
+func (s *scanner) recordLoss(g gap) {
 	if s.needsLevel() && g.To.Unix() < s.query.Since {
-		g.To = s.at.RunEnd
+		g.To = s.pos.RunEnd
 	}
-	s.note(g)
+	s.addGap(g)
 }
 
-// note adds a gap, if it is within the time of the query.
-func (s *scanner) note(g gap) {
+// addGap adds a gap, if it is within the time of the query.
+func (s *scanner) addGap(g gap) {
 	if s.query.covers(g.From, g.To) {
-		s.at.Gaps = withGap(s.at.Gaps, g)
+		s.pos.Gaps = withGap(s.pos.Gaps, g)
 	}
 }

@@ -150,11 +150,11 @@ func TestScan_gaps(t *testing.T) {
 
 		s := scanner{
 			query: query{About: "bob", Kinds: Kinds, Since: c.since * 3600, Limit: 10},
-			at:    position{Seq: uint64(len(c.lines) + 1), Time: time.Now()},
+			pos:   position{Seq: uint64(len(c.lines) + 1), Time: time.Now()},
 		}
 		s.readFiles(append([]string{file}, strings.Fields(c.older)...))
-		if got := reasons(s.at); got != c.want || !s.at.Done {
-			t.Errorf("%s: gaps %q, want %q; done: %v", name, got, c.want, s.at.Done)
+		if got := reasons(s.pos); got != c.want || !s.pos.Done {
+			t.Errorf("%s: gaps %q, want %q; done: %v", name, got, c.want, s.pos.Done)
 		}
 	}
 }
@@ -244,7 +244,7 @@ func (oldPeers) Call(context.Context, uint64, mesh.Kind, []byte) ([]byte, error)
 
 func TestFill_oldMember(t *testing.T) {
 	src := source{ID: 2}
-	New(Options{Self: 1, Peers: oldPeers{}}).fill(t.Context(), query{}, &src)
+	New(Options{Self: 1, Peers: oldPeers{}}).fetchPage(t.Context(), query{}, &src)
 	if got := reasons(src.At); got != gapOldVersion {
 		t.Errorf("gaps %q", got)
 	}

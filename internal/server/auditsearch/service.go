@@ -82,7 +82,7 @@ func (s *Service) Search(ctx context.Context, r *conclavepb.AuditSearchRequest) 
 	var scans sync.WaitGroup
 	for i := range sources {
 		if !sources[i].At.Done {
-			scans.Go(func() { s.fill(ctx, q, &sources[i]) })
+			scans.Go(func() { s.fetchPage(ctx, q, &sources[i]) })
 		}
 	}
 	scans.Wait()
@@ -173,8 +173,8 @@ type scanRequest struct {
 	From  position
 }
 
-// fill gets the next page of a source. A failure ends the search of that source with a gap.
-func (s *Service) fill(ctx context.Context, q query, src *source) {
+// fetchPage gets the next page of a source. A failure ends the search of that source with a gap.
+func (s *Service) fetchPage(ctx context.Context, q query, src *source) {
 	ctx, cancel := context.WithTimeout(ctx, MemberTimeout)
 	defer cancel()
 	p, err := s.scanMember(ctx, src.ID, scanRequest{Query: q, From: src.At})

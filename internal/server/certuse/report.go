@@ -33,7 +33,7 @@ func (t *Tracker) Overdue() map[string]time.Time {
 
 	overdue := map[string]time.Time{}
 	for serial, h := range t.histories() {
-		if !h.needsAttention(h.recorded().plus(local[serial]), now) {
+		if !h.needsAttention(h.recorded().merge(local[serial]), now) {
 			continue
 		}
 		if earliest, ok := overdue[h.GetSubject()]; !ok || h.GetNotAfter() < earliest.Unix() {
@@ -69,8 +69,8 @@ func (t *Tracker) Annotate(ctx context.Context, records []*pb.CertificateRecord)
 
 		serial := string(number.Bytes())
 		if h := histories[serial]; h != nil {
-			u := h.recorded().plus(uses[serial])
-			r.Seen = max(r.Seen, u.seen)
+			u := h.recorded().merge(uses[serial])
+			r.Seen = max(r.Seen, u.lastSeen)
 			r.Use = h.describe(u, len(silent) == 0)
 			r.Renewed = h.renewed != 0
 			r.NeedsAttention = h.needsAttention(u, now)
@@ -99,8 +99,8 @@ func (t *Tracker) collect(ctx context.Context) (uses map[string]use, silent []st
 			}
 			for _, u := range report.GetUses() {
 				s := u.GetSighting()
-				remote := use{open: u.GetConnections(), seen: s.GetAt(), handshake: s.GetHandshake(), successor: s.GetSuccessorHandshake()}
-				uses[string(s.GetSerial())] = remote.plus(uses[string(s.GetSerial())])
+				remote := use{open: u.GetConnections(), lastSeen: s.GetAt(), handshake: s.GetHandshake(), successor: s.GetSuccessorHandshake()}
+				uses[string(s.GetSerial())] = remote.merge(uses[string(s.GetSerial())])
 			}
 		})
 	}

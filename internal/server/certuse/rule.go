@@ -7,27 +7,27 @@ import (
 const (
 	// duePercent is the last part of the lifetime, in which a certificate should have been renewed.
 	duePercent = 30
-	// slack allows for the members' clocks, and for the time that a renewal takes to write its files, in seconds.
-	slack = 2
+	// clockSlack allows for the members' clocks, and for the time that a renewal takes to write its files, in seconds.
+	clockSlack = 2
 	// A reload may leave the old process running for this part of the lifetime, and at most maxOverlap seconds.
 	overlapPercent = 5
 	maxOverlap     = 5 * 60
-	// keptExpired is how long the inventory keeps an expired certificate, in seconds.
-	keptExpired = 24 * 60 * 60
+	// expiredRetention is how long the inventory keeps an expired certificate, in seconds.
+	expiredRetention = 24 * 60 * 60
 )
 
 // A use is what one or more members know about the connections with a certificate. Times are Unix times, or 0.
 type use struct {
 	open      uint32 // connections
-	seen      int64  // when one was last open
+	lastSeen  int64  // when one was last open
 	handshake int64  // when the last one was opened
 	successor int64  // the first handshake with its last renewal, before it expired
 }
 
-func (u use) plus(other use) use {
+func (u use) merge(other use) use {
 	return use{
 		open:      u.open + other.open,
-		seen:      max(u.seen, other.seen),
+		lastSeen:  max(u.lastSeen, other.lastSeen),
 		handshake: max(u.handshake, other.handshake),
 		successor: max(u.successor, other.successor),
 	}
@@ -44,7 +44,7 @@ type history struct {
 }
 
 func (h history) recorded() use {
-	return use{seen: h.GetSeen(), handshake: h.GetHandshake(), successor: h.GetSuccessorHandshake()}
+	return use{lastSeen: h.GetSeen(), handshake: h.GetHandshake(), successor: h.GetSuccessorHandshake()}
 }
 
 func (h history) lifetime() int64 { return h.GetNotAfter() - h.GetAt() }
@@ -53,21 +53,21 @@ func (h history) overlap() int64  { return min(h.lifetime()*overlapPercent/100, 
 
 // facts are all that the rule needs to know about past connections.
 type facts struct {
-	recent   bool // it was used in the second half of its lifetime
-	cutOff   bool // it had a connection until it expired
-	reused   bool // it had a handshake after its renewal
-	switched bool // its renewal has had a handshake
-	replaced bool // it had no handshake after its renewal, or none after the switch
+	recent          bool // it was used in the second half of its lifetime
+	usedUntilExpiry bool // it had a connection until it expired
+	reused          bool // it had a handshake after its renewal
+	switched        bool // its renewal has had a handshake
+	replaced        bool // it had no handshake after its renewal, or none after the switch
 }
 
 func (h history) facts(u use) facts {
 	f := facts{
-		recent: u.seen >= h.midlife() && h.GetLogin() == nil,
-		cutOff: u.seen >= h.GetNotAfter()-1,
+		recent:          u.lastSeen >= h.midlife() && h.GetLogin() == nil,
+		usedUntilExpiry: u.lastSeen >= h.GetNotAfter()-1,
 	}
 
 	if h.renewed != 0 {
-		f.reused = u.handshake > h.renewed+slack
+		f.reused = u.handshake > h.renewed+clockSlack
 		f.switched = u.successor >= h.renewed
 		restarted := f.switched && u.handshake <= u.successor+h.overlap()
 		f.replaced = !f.reused || restarted
@@ -79,7 +79,7 @@ func (h history) facts(u use) facts {
 func (h history) needsAttention(u use, now int64) bool {
 	remaining := h.GetNotAfter() - now
 	renewalDue := remaining*100 <= h.lifetime()*duePercent
-	if h.rejected || !renewalDue || remaining < -keptExpired {
+	if h.rejected || !renewalDue || remaining < -expiredRetention {
 		return false
 	}
 
@@ -87,7 +87,7 @@ func (h history) needsAttention(u use, now int64) bool {
 	switch {
 	case h.renewed != 0 && !f.reused: // a healthy watch stays on its old connection
 		return false
-	case u.open > 0, f.cutOff:
+	case u.open > 0, f.usedUntilExpiry:
 		return true
 	}
 	return f.recent && !f.replaced
@@ -99,7 +99,7 @@ func (h history) describe(u use, complete bool) string {
 	switch {
 	case u.open > 0:
 		return pb.UseConnected
-	case u.seen != 0 && !replaced:
+	case u.lastSeen != 0 && !replaced:
 		return pb.UseUsed
 	case !complete:
 		return pb.UseUnknown

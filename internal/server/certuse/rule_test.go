@@ -22,22 +22,22 @@ func TestRule_cases(t *testing.T) {
 		"not due":                 {plain, use{open: 1}, 1699, false, pb.UseConnected},
 		"due":                     {plain, use{open: 1}, 1700, true, pb.UseConnected},
 		"never used":              {plain, use{}, 1900, false, pb.UseUnused},
-		"abandoned early":         {plain, use{seen: 1499}, 1900, false, pb.UseUsed},
-		"cron job":                {plain, use{seen: 1500}, 1900, true, pb.UseUsed},
-		"expired":                 {plain, use{seen: 1500}, 2000 + keptExpired, true, pb.UseUsed},
-		"no longer listed":        {plain, use{seen: 1500}, 2001 + keptExpired, false, pb.UseUsed},
-		"revoked":                 {history{Issued: cert, rejected: true}, use{seen: 1800}, 1900, false, pb.UseUsed},
+		"abandoned early":         {plain, use{lastSeen: 1499}, 1900, false, pb.UseUsed},
+		"cron job":                {plain, use{lastSeen: 1500}, 1900, true, pb.UseUsed},
+		"expired":                 {plain, use{lastSeen: 1500}, 2000 + expiredRetention, true, pb.UseUsed},
+		"no longer listed":        {plain, use{lastSeen: 1500}, 2001 + expiredRetention, false, pb.UseUsed},
+		"revoked":                 {history{Issued: cert, rejected: true}, use{lastSeen: 1800}, 1900, false, pb.UseUsed},
 		"healthy watch":           {renewed, use{open: 1, handshake: 1661}, 1900, false, pb.UseConnected},
-		"healthy watch on 0.5.0":  {renewed, use{seen: 2000}, 2100, false, pb.UseReplaced},
-		"not reloaded":            {renewed, use{seen: 1700, handshake: 1700}, 1900, true, pb.UseUsed},
-		"restarted":               {renewed, use{seen: 1810, handshake: 1700, successor: 1800}, 2100, false, pb.UseReplaced},
+		"healthy watch on 0.5.0":  {renewed, use{lastSeen: 2000}, 2100, false, pb.UseReplaced},
+		"not reloaded":            {renewed, use{lastSeen: 1700, handshake: 1700}, 1900, true, pb.UseUsed},
+		"restarted":               {renewed, use{lastSeen: 1810, handshake: 1700, successor: 1800}, 2100, false, pb.UseReplaced},
 		"only the timer reloaded": {renewed, use{open: 1, handshake: 1700, successor: 1800}, 1900, true, pb.UseConnected},
-		"the same, expired":       {renewed, use{seen: 2000, handshake: 1700, successor: 1800}, 2100, true, pb.UseReplaced},
-		"graceful reload":         {renewed, use{seen: 1720, handshake: 1720, successor: 1670}, 1900, false, pb.UseReplaced},
-		"another copy":            {renewed, use{seen: 1721, handshake: 1721, successor: 1670}, 1900, true, pb.UseUsed},
-		"finished job":            {history{Issued: login}, use{seen: 1890}, 1900, false, pb.UseUsed},
+		"the same, expired":       {renewed, use{lastSeen: 2000, handshake: 1700, successor: 1800}, 2100, true, pb.UseReplaced},
+		"graceful reload":         {renewed, use{lastSeen: 1720, handshake: 1720, successor: 1670}, 1900, false, pb.UseReplaced},
+		"another copy":            {renewed, use{lastSeen: 1721, handshake: 1721, successor: 1670}, 1900, true, pb.UseUsed},
+		"finished job":            {history{Issued: login}, use{lastSeen: 1890}, 1900, false, pb.UseUsed},
 		"running job":             {history{Issued: login}, use{open: 1}, 1900, true, pb.UseConnected},
-		"job cut off":             {history{Issued: login}, use{seen: 2000}, 2100, true, pb.UseUsed},
+		"job cut off":             {history{Issued: login}, use{lastSeen: 2000}, 2100, true, pb.UseUsed},
 	} {
 		if got := c.needsAttention(c.use, c.now); got != c.attention {
 			t.Errorf("%s: needs attention: %t", name, got)
@@ -50,8 +50,8 @@ func TestRule_cases(t *testing.T) {
 
 // A member of version 0.5.0 stops at a command with an unknown field.
 func TestRecordable_byLevel(t *testing.T) {
-	u := use{seen: 3, handshake: 2, successor: 1}
-	if got := u.recordable(8); got != (use{seen: 3}) {
+	u := use{lastSeen: 3, handshake: 2, successor: 1}
+	if got := u.recordable(8); got != (use{lastSeen: 3}) {
 		t.Errorf("level 8: %+v", got)
 	}
 	if got := u.recordable(9); got != u {

@@ -19,8 +19,8 @@ const (
 	handshakeLevel = 9
 	// recordInterval is the pause between two entries in the log, and the timeout of each.
 	recordInterval = 5 * time.Second
-	// keptUnknown is how long a member waits for the record of a certificate that has disconnected, in seconds.
-	keptUnknown = 60
+	// unknownRetention is how long a member waits for the record of a certificate that has disconnected, in seconds.
+	unknownRetention = 60
 	// maxEntries bounds the certificates without a connection. It is twice the capacity of the inventory.
 	maxEntries = 1 << 17
 )
@@ -87,7 +87,7 @@ func (t *Tracker) Connected(cert *x509.Certificate) (closed func()) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
 		e.open--
-		e.seen = t.o.Now().Unix()
+		e.lastSeen = t.o.Now().Unix()
 		if e.open == 0 && len(t.entries) > maxEntries {
 			delete(t.entries, string(hash[:]))
 		}
@@ -106,7 +106,7 @@ func (e *entry) addSwitch(uses map[string]use, view *ledger.View) {
 	}
 
 	serial := string(old.GetSerial())
-	uses[serial] = uses[serial].plus(use{successor: max(e.first, renewal.GetAt())}) // the issuer's clock may be ahead
+	uses[serial] = uses[serial].merge(use{successor: max(e.first, renewal.GetAt())}) // the issuer's clock may be ahead
 }
 
 // Tracks reports whether a client's certificate is in the inventory of the built-in CA.
@@ -134,14 +134,14 @@ func (t *Tracker) local() map[string]use {
 	defer t.mu.Unlock()
 	for hash, e := range t.entries {
 		if e.open > 0 {
-			e.seen = now
+			e.lastSeen = now
 		}
 
 		view := t.o.Cluster.Ledger()
 		if string(view.Record(e.serial).GetSha256()) == hash {
-			uses[string(e.serial)] = e.plus(uses[string(e.serial)])
+			uses[string(e.serial)] = e.merge(uses[string(e.serial)])
 			e.addSwitch(uses, view)
-		} else if now-e.seen > keptUnknown {
+		} else if now-e.lastSeen > unknownRetention {
 			delete(t.entries, hash)
 		}
 	}
@@ -178,7 +178,7 @@ func (t *Tracker) unrecorded() (list []*pb.Sighting) {
 	histories := t.histories()
 	for serial, u := range t.local() {
 		u = u.recordable(t.o.Cluster.Level())
-		if h := histories[serial]; h != nil && h.facts(h.recorded()) != h.facts(h.recorded().plus(u)) {
+		if h := histories[serial]; h != nil && h.facts(h.recorded()) != h.facts(h.recorded().merge(u)) {
 			list = append(list, u.sighting(serial))
 		}
 	}
@@ -188,11 +188,11 @@ func (t *Tracker) unrecorded() (list []*pb.Sighting) {
 // recordable returns the part of u that all members at a feature level can apply.
 func (u use) recordable(level uint32) use {
 	if level < handshakeLevel {
-		return use{seen: u.seen}
+		return use{lastSeen: u.lastSeen}
 	}
 	return u
 }
 
 func (u use) sighting(serial string) *pb.Sighting {
-	return &pb.Sighting{Serial: []byte(serial), At: u.seen, Handshake: u.handshake, SuccessorHandshake: u.successor}
+	return &pb.Sighting{Serial: []byte(serial), At: u.lastSeen, Handshake: u.handshake, SuccessorHandshake: u.successor}
 }

@@ -18,28 +18,28 @@ const (
 	tinyMessage = 64
 )
 
-// A line has unary calls that wait for the memory of their messages, oldest first. One goroutine waits for
+// A waitQueue has unary calls that wait for the memory of their messages, oldest first. One goroutine waits for
 // all of them, so a waiting call takes a small part of the memory of a running one.
-type line struct {
+type waitQueue struct {
 	list.List      // of *waiter
-	served    bool // a goroutine is running serveLine
+	served    bool // a goroutine is running serveQueue
 }
 
 type waiter struct {
-	call   *call
-	length int   // of the message, with its prefix
-	bytes  int64 // of memory
-	since  time.Time
-	line   *line
-	place  *list.Element
+	call    *call
+	length  int   // of the message, with its prefix
+	bytes   int64 // of memory
+	since   time.Time
+	queue   *waitQueue
+	element *list.Element
 }
 
 // messageBytes returns the most memory that a message may need, given its prefix.
 func (c *call) messageBytes(format byte, size int) int64 {
-	if format == compressed {
-		return copies * min(int64(size)*maxExpansion, int64(c.conn.opts.MaxMessage))
+	if format == flagCompressed {
+		return messageCopies * min(int64(size)*maxExpansion, int64(c.conn.opts.MaxMessage))
 	}
-	return copies * int64(size)
+	return messageCopies * int64(size)
 }
 
 // decompressed corrects the memory of a call, now that the size of its message is known.
@@ -55,7 +55,7 @@ func (c *call) admit(format byte, size int) {
 	needed := handlerBytes + c.messageBytes(format, size)
 
 	var admitted bool
-	var queue *line
+	var queue *waitQueue
 	switch {
 	case c.request.method.blocking:
 		admitted = c.raise(&c.work, needed)
@@ -69,15 +69,15 @@ func (c *call) admit(format byte, size int) {
 
 	switch {
 	case admitted:
-		c.admitted = prefix + size
+		c.admitted = prefixLen + size
 	case queue == nil:
-		c.turnAway(refusal.Streams)
+		c.rejectExhausted(refusal.Streams)
 	default:
-		c.waiter = &waiter{call: c, length: prefix + size, bytes: needed, since: time.Now(), line: queue}
-		c.waiter.place = queue.PushBack(c.waiter)
+		c.waiter = &waiter{call: c, length: prefixLen + size, bytes: needed, since: time.Now(), queue: queue}
+		c.waiter.element = queue.PushBack(c.waiter)
 		if !queue.served {
 			queue.served = true
-			conn.running.Go(func() { conn.serveLine(queue) })
+			conn.running.Go(func() { conn.serveQueue(queue) })
 		}
 	}
 }
@@ -92,19 +92,19 @@ func (c *call) tryHold(n int64) bool {
 	return true
 }
 
-// leaveLine does nothing unless the call waits. conn.mu is held.
-func (c *call) leaveLine() {
+// leaveQueue does nothing unless the call waits. conn.mu is held.
+func (c *call) leaveQueue() {
 	if w := c.waiter; w != nil {
-		w.line.Remove(w.place)
+		w.queue.Remove(w.element)
 		c.waiter = nil
 	}
 }
 
-// serveLine admits calls until the queue is empty. It refuses a call that has waited for the timeout without any
+// serveQueue admits calls until the queue is empty. It refuses a call that has waited for the timeout without any
 // other call being admitted.
-func (c *conn) serveLine(l *line) {
+func (c *conn) serveQueue(l *waitQueue) {
 	var lastAdmission time.Time
-	for w := c.firstIn(l); w != nil; w = c.firstIn(l) {
+	for w := c.oldestWaiter(l); w != nil; w = c.oldestWaiter(l) {
 		waited := min(time.Since(w.since), time.Since(lastAdmission))
 		hold := w.call.awaitHold(w.bytes, c.opts.Memory.Timeout-waited)
 		if hold != nil {
@@ -121,8 +121,8 @@ func (c *conn) serveLine(l *line) {
 	}
 }
 
-// firstIn returns the oldest waiter. If there is none, the caller must stop serving the queue.
-func (c *conn) firstIn(l *line) *waiter {
+// oldestWaiter returns the oldest waiter. If there is none, the caller must stop serving the queue.
+func (c *conn) oldestWaiter(l *waitQueue) *waiter {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l.Len() == 0 {
@@ -156,34 +156,34 @@ func (c *conn) endWait(w *waiter, hold *budget.Hold) []byte {
 	defer c.mu.Unlock()
 
 	call := w.call
-	call.leaveLine()
+	call.leaveQueue()
 	switch {
-	case hold == nil && call.open() && call.expired():
+	case hold == nil && call.isOpen() && call.expired():
 		call.reject(context.DeadlineExceeded)
-	case hold == nil && call.open():
-		call.turnAway(refusal.Memory)
+	case hold == nil && call.isOpen():
+		call.rejectExhausted(refusal.Memory)
 	case hold == nil:
-	case !call.open():
+	case !call.isOpen():
 		hold.Release()
 	default:
 		call.keepHold(hold)
 		call.admitted = w.length
 		call.receivedAt = c.checks
 		c.lower(&call.input, int64(max(cap(call.body)-call.admitted, 0)))
-		if call.received {
+		if call.halfClosed {
 			return call.takeBody()
 		}
-		call.invite(len(call.body))
+		call.grantWindow(len(call.body))
 	}
 	return nil
 }
 
-// invite sends a WINDOW_UPDATE if the client needs one to finish an admitted message, and reports whether it did.
+// grantWindow sends a WINDOW_UPDATE if the client needs one to finish an admitted message, and reports whether it did.
 // sent is the number of bytes received so far. conn.mu is held.
-func (c *call) invite(sent int) bool {
+func (c *call) grantWindow(sent int) bool {
 	missing := max(c.admitted-sent, 0)
 	increment := c.unread + missing
-	if increment < c.conn.receiveWindow || c.received {
+	if increment < c.conn.receiveWindow || c.halfClosed {
 		return false
 	}
 
@@ -196,12 +196,12 @@ func (c *call) invite(sent int) bool {
 // unadmitted returns the size of the stream's next message and its memory, or zeros unless it needs admission.
 // conn.mu is held.
 func (s *stream) unadmitted() (size int, bytes int64) {
-	if s.admitted > 0 || len(s.in) < prefix {
+	if s.admitted > 0 || len(s.in) < prefixLen {
 		return 0, 0
 	}
 	size, _ = s.sizeOf(s.in) // next reports the error
 	bytes = s.messageBytes(s.in[0], size)
-	if size <= tinyMessage || bytes <= copies*streamBuffer {
+	if size <= tinyMessage || bytes <= messageCopies*streamBuffer {
 		return 0, 0
 	}
 	return size, bytes
@@ -221,9 +221,9 @@ func (s *stream) admitNext() error {
 	hold := s.awaitHold(bytes, c.opts.Memory.Timeout)
 	c.mu.Lock()
 
-	if hold != nil && s.open() {
+	if hold != nil && s.isOpen() {
 		s.keepHold(hold)
-		s.admitted = prefix + size
+		s.admitted = prefixLen + size
 		s.receivedAt = c.checks
 		return nil
 	}
@@ -231,7 +231,7 @@ func (s *stream) admitNext() error {
 	if hold != nil {
 		hold.Release()
 	}
-	if !s.open() || s.expired() {
+	if !s.isOpen() || s.expired() {
 		return s.closedError()
 	}
 	c.opts.Memory.Refused.Report(s.request.ctx, refusal.Memory)

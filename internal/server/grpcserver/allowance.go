@@ -14,10 +14,10 @@ type allowance struct {
 }
 
 var (
-	// ample makes a busy connection fast. Only a limited number of connections have it.
-	ample = &allowance{readBuffer: 32 << 10, fill: maxFill, spare: 2 * maxFill, queued: 12 << 10, requests: 20 << 10}
-	// lean is for all others. The listener counts it in the fixed cost of a connection.
-	lean = &allowance{readBuffer: 2 << 10, fill: maxFrame, spare: 1 << 10, queued: 2 << 10}
+	// largeAllowance makes a busy connection fast. Only a limited number of connections have it.
+	largeAllowance = &allowance{readBuffer: 32 << 10, fill: maxFill, spare: 2 * maxFill, queued: 12 << 10, requests: 20 << 10}
+	// smallAllowance is for all others. The listener counts it in the fixed cost of a connection.
+	smallAllowance = &allowance{readBuffer: 2 << 10, fill: maxFrame, spare: 1 << 10, queued: 2 << 10}
 )
 
 // A sharedBuffer has room for a frame of a small-allowance connection, and for the short frames around it.
@@ -43,8 +43,8 @@ func (c *conn) keepBuffer(b buffer) {
 	}
 }
 
-// maxAmple returns how many connections may have the large allowance: 256 with a limit of 512 MiB.
-func (s *Server) maxAmple() int64 {
+// maxLargeConns returns how many connections may have the large allowance: 256 with a limit of 512 MiB.
+func (s *Server) maxLargeConns() int64 {
 	const limitPerConnection, least = 2 << 20, 32
 
 	b := s.opts.Memory.Budget
@@ -56,17 +56,17 @@ func (s *Server) maxAmple() int64 {
 
 // takeAllowance returns the allowance of a new connection.
 func (s *Server) takeAllowance() *allowance {
-	if s.ampleConns.Add(1) > s.maxAmple() {
-		s.ampleConns.Add(-1)
-		return lean
+	if s.largeConns.Add(1) > s.maxLargeConns() {
+		s.largeConns.Add(-1)
+		return smallAllowance
 	}
-	return ample
+	return largeAllowance
 }
 
 // returnAllowance reverses takeAllowance.
 func (s *Server) returnAllowance(a *allowance) {
-	if a == ample {
-		s.ampleConns.Add(-1)
+	if a == largeAllowance {
+		s.largeConns.Add(-1)
 	}
 }
 
@@ -74,16 +74,16 @@ func (s *Server) returnAllowance(a *allowance) {
 // exemptions, because thousands of them may call at once.
 func (c *call) takeExemption() bool {
 	owner := c.conn
-	if owner.allowance == ample {
+	if owner.allowance == largeAllowance {
 		return true
 	}
 
-	limit := owner.maxAmple()
-	if c.itself.pool == &owner.streamPool { // may never end, so it must leave some for short calls
+	limit := owner.maxLargeConns()
+	if c.overhead.pool == &owner.streamPool { // may never end, so it must leave some for short calls
 		limit /= 2
 	}
-	if owner.leanExemptions.Add(1) > limit {
-		owner.leanExemptions.Add(-1)
+	if owner.smallExemptions.Add(1) > limit {
+		owner.smallExemptions.Add(-1)
 		return false
 	}
 	return true
@@ -91,7 +91,7 @@ func (c *call) takeExemption() bool {
 
 // returnExemption reverses takeExemption.
 func (c *call) returnExemption() {
-	if c.conn.allowance == lean {
-		c.conn.leanExemptions.Add(-1)
+	if c.conn.allowance == smallAllowance {
+		c.conn.smallExemptions.Add(-1)
 	}
 }

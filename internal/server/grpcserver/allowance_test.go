@@ -10,13 +10,13 @@ import (
 
 func TestAllowance_fleetWaitsForMemory(t *testing.T) {
 	var started atomic.Int64
-	withBudget(t, slowCalls(time.Second, &started), nil, func(t *testing.T, f *budgeted) {
+	withBudget(t, slowCalls(time.Second, &started), nil, func(t *testing.T, f *budgetFixture) {
 		release := f.exhaust(budget.Requests)
 		var bursts []func() int64
-		for range 3 * f.maxAmple() {
+		for range 3 * f.maxLargeConns() {
 			bursts = append(bursts, f.burst(f.client(t), 1, 10))
 		}
-		if got, want := started.Load(), 2*f.maxAmple(); got != want {
+		if got, want := started.Load(), 2*f.maxLargeConns(); got != want {
 			t.Errorf("%d calls run outside the budget, want %d", got, want)
 		}
 
@@ -28,7 +28,7 @@ func TestAllowance_fleetWaitsForMemory(t *testing.T) {
 		}
 
 		f.Stop()
-		if f.ampleConns.Load() != 0 || f.leanExemptions.Load() != 0 {
+		if f.largeConns.Load() != 0 || f.smallExemptions.Load() != 0 {
 			t.Error("allowances or exemptions have leaked")
 		}
 	})

@@ -18,7 +18,7 @@ type call struct {
 	request  *request
 	deadline time.Time // zero: none
 
-	waits    atomic.Pointer[cancelable] // created by the first Done
+	lazyCtx  atomic.Pointer[cancelable] // created by the first Done
 	canceled atomic.Bool                // the call was canceled, or has ended
 
 	// A unary call.
@@ -29,22 +29,22 @@ type call struct {
 	stream *stream // nil for a unary call
 
 	// Under conn.mu.
-	body       []byte          // the buffered part of a unary message that spans several frames, or waits for memory
-	waiter     *waiter         // nil unless the message waits for memory
-	unread     int             // bytes of the receive window not yet returned to the client; negative: extra credit
-	receivedAt uint32          // the last progress of the request, in conn.checks
-	sentAt     uint32          // the same for pending
-	expires    int64           // the age of the connection at which the stream is reset; 0: never
-	received   bool            // the client has half-closed the stream
-	running    bool            // a handler has started and not yet returned
-	counted    bool            // among conn.abandoned
-	opened     bool            // the headers of the response were sent
-	window     int64           // the stream's send window, in bytes
-	pending    mem.BufferSlice // messages that wait for a window
-	taken      int             // bytes of pending[0] that were sent
-	left       int             // unsent bytes in pending
-	hasStatus  bool            // the call ends with status when everything else is sent
-	status     *status.Status
+	body             []byte          // the buffered part of a unary message that spans several frames, or waits for memory
+	waiter           *waiter         // nil unless the message waits for memory
+	unread           int             // bytes of the receive window not yet returned to the client; negative: extra credit
+	receivedAt       uint32          // the last progress of the request, in conn.checks
+	sentAt           uint32          // the same for pending
+	expires          int64           // the age of the connection at which the stream is reset; 0: never
+	halfClosed       bool            // the client has half-closed the stream
+	running          bool            // a handler has started and not yet returned
+	countedAbandoned bool            // among conn.abandoned
+	headersSent      bool            // the headers of the response were sent
+	window           int64           // the stream's send window, in bytes
+	pending          mem.BufferSlice // messages that wait for a window
+	pendingOffset    int             // bytes of pending[0] that were sent
+	pendingBytes     int             // unsent bytes in pending
+	hasStatus        bool            // the call ends with status when everything else is sent
+	status           *status.Status
 	callMemory
 }
 
@@ -58,14 +58,14 @@ var _ context.Context = (*call)(nil)
 
 func (c *call) Deadline() (time.Time, bool) { return c.deadline, !c.deadline.IsZero() }
 
-func (c *call) Done() <-chan struct{} { return c.waiting().Done() }
+func (c *call) Done() <-chan struct{} { return c.cancelContext().Done() }
 
 func (c *call) Err() error {
-	if w := c.waits.Load(); w != nil {
+	if w := c.lazyCtx.Load(); w != nil {
 		return w.Err()
 	}
 	if c.canceled.Load() || c.expired() {
-		return c.waiting().Err()
+		return c.cancelContext().Err()
 	}
 	return nil
 }
@@ -73,15 +73,15 @@ func (c *call) Err() error {
 // Value implements context.Context. Derived contexts use it to find the underlying cancelable context, and
 // then need no goroutine to propagate cancellation.
 func (c *call) Value(key any) any {
-	if w := c.waits.Load(); w != nil {
+	if w := c.lazyCtx.Load(); w != nil {
 		return w.Value(key)
 	}
 	return c.request.ctx.Value(key)
 }
 
-// waiting returns the ordinary context, and creates it if necessary.
-func (c *call) waiting() *cancelable {
-	if w := c.waits.Load(); w != nil {
+// cancelContext returns the ordinary context, and creates it if necessary.
+func (c *call) cancelContext() *cancelable {
+	if w := c.lazyCtx.Load(); w != nil {
 		return w
 	}
 
@@ -92,9 +92,9 @@ func (c *call) waiting() *cancelable {
 		w.Context, w.cancel = context.WithDeadline(c.request.ctx, c.deadline)
 	}
 
-	if !c.waits.CompareAndSwap(nil, w) {
+	if !c.lazyCtx.CompareAndSwap(nil, w) {
 		w.cancel()
-		return c.waits.Load()
+		return c.lazyCtx.Load()
 	}
 	if c.canceled.Load() { // cancel may have come before the swap
 		w.cancel()
@@ -104,7 +104,7 @@ func (c *call) waiting() *cancelable {
 
 func (c *call) cancel() {
 	c.canceled.Store(true)
-	if w := c.waits.Load(); w != nil {
+	if w := c.lazyCtx.Load(); w != nil {
 		w.cancel()
 	}
 }
@@ -119,8 +119,8 @@ func (c *call) begin(ended bool) {
 	}
 }
 
-// open reports whether the stream has neither ended nor been reset. conn.mu is held.
-func (c *call) open() bool { return c.conn.calls[c.id] == c }
+// isOpen reports whether the stream has neither ended nor been reset. conn.mu is held.
+func (c *call) isOpen() bool { return c.conn.calls[c.id] == c }
 
 func (c *call) run() {
 	if c.stream != nil {
@@ -134,7 +134,7 @@ func (c *call) run() {
 func (c *call) drop() {
 	c.pending.Free()
 	c.pending = nil
-	c.left = 0
-	c.taken = 0
+	c.pendingBytes = 0
+	c.pendingOffset = 0
 	c.hasStatus = false
 }

@@ -28,7 +28,7 @@ import (
 func TestCall_sizes(t *testing.T) {
 	t.Parallel()
 	for _, useAppend := range []bool{false, true} {
-		f := start(t, &service{call: echo, talk: echoes}, func(o *Options) {
+		f := start(t, &service{call: echo, stream: echoStream}, func(o *Options) {
 			if useAppend {
 				o.Append = func(b []byte, m any) ([]byte, bool) {
 					if proto.Size(m.(proto.Message)) > cap(b)-len(b) {
@@ -41,7 +41,7 @@ func TestCall_sizes(t *testing.T) {
 		})
 
 		c := f.client(t)
-		talk := openTalk(t.Context(), t, c)
+		talk := openStream(t.Context(), t, c)
 		for _, size := range []int{0, 1, 1000, 1100, 16379, 16384, 16390, 65535, 70000, 600_000, 5 << 20, 0, 7} {
 			b := bytes.Repeat([]byte{byte(size)}, size)
 			if got, err := invoke(t.Context(), c, b); err != nil || !bytes.Equal(got, b) {
@@ -92,7 +92,7 @@ func TestCall_errors(t *testing.T) {
 	} {
 		f := start(t, &service{
 			call: func(context.Context, *message) (*message, error) { return nil, want },
-			talk: func(ss grpc.ServerStream) error {
+			stream: func(ss grpc.ServerStream) error {
 				_ = ss.SendMsg(&message{Value: []byte("first")})
 				return want
 			},
@@ -100,7 +100,7 @@ func TestCall_errors(t *testing.T) {
 
 		c := f.client(t)
 		_, err := invoke(t.Context(), c, nil)
-		talk := openTalk(t.Context(), t, c)
+		talk := openStream(t.Context(), t, c)
 		if err := talk.RecvMsg(new(message)); err != nil {
 			t.Fatalf("the message before the error: %v", err)
 		}
@@ -114,7 +114,7 @@ func TestCall_errors(t *testing.T) {
 }
 
 func TestCall_refused(t *testing.T) {
-	f := start(t, &service{call: echo, talk: echoes}, func(o *Options) { o.MaxMessage = 1000 })
+	f := start(t, &service{call: echo, stream: echoStream}, func(o *Options) { o.MaxMessage = 1000 })
 	c := f.client(t)
 
 	for name, test := range map[string]struct {
@@ -130,7 +130,7 @@ func TestCall_refused(t *testing.T) {
 			return err
 		}},
 		"size in a stream": {codes.ResourceExhausted, func() error {
-			s := openTalk(t.Context(), t, c)
+			s := openStream(t.Context(), t, c)
 			_ = s.SendMsg(&message{Value: make([]byte, 5<<20)}) // the error may arrive before the send completes
 			return s.RecvMsg(new(message))
 		}},
@@ -154,7 +154,7 @@ func TestCall_metadata(t *testing.T) {
 			}
 			return &message{Value: fmt.Appendf(nil, "%q %q %q", md["a"], md["b-bin"], metadata.ValueFromIncomingContext(ctx, "a"))}, nil
 		},
-		talk: func(ss grpc.ServerStream) error {
+		stream: func(ss grpc.ServerStream) error {
 			err := errors.Join(ss.SetHeader(metadata.Pairs("h", "1")), ss.SendHeader(metadata.Pairs("h", "2", "h-bin", "\x00")))
 			ss.SetTrailer(metadata.Pairs("t", "3"))
 			return err
@@ -170,7 +170,7 @@ func TestCall_metadata(t *testing.T) {
 	}
 
 	var header, trailer metadata.MD
-	talk := openTalk(t.Context(), t, c, grpc.Header(&header), grpc.Trailer(&trailer))
+	talk := openStream(t.Context(), t, c, grpc.Header(&header), grpc.Trailer(&trailer))
 	if err := talk.RecvMsg(new(message)); !errors.Is(err, io.EOF) {
 		t.Fatal(err)
 	}
@@ -179,8 +179,8 @@ func TestCall_metadata(t *testing.T) {
 	}
 }
 
-// inner is the key of a context value that a handler adds.
-type inner struct{}
+// innerKey is the key of a context value that a handler adds.
+type innerKey struct{}
 
 // A handler's context, and any context derived from it, is done when the client's deadline passes,
 // the client cancels the call, or the connection closes.
@@ -194,7 +194,7 @@ func TestCall_contextEnds(t *testing.T) {
 				if ok != (kind == "deadline") {
 					entered <- fmt.Errorf("a deadline: %v", ok)
 				}
-				derived, cancel := context.WithCancel(context.WithValue(ctx, inner{}, 1))
+				derived, cancel := context.WithCancel(context.WithValue(ctx, innerKey{}, 1))
 				defer cancel()
 				entered <- ctx.Err()
 				<-derived.Done()
@@ -202,8 +202,8 @@ func TestCall_contextEnds(t *testing.T) {
 				return ctx.Err()
 			}
 			f := startInMemory(t, &service{
-				call: func(ctx context.Context, _ *message) (*message, error) { return nil, wait(ctx) },
-				talk: func(ss grpc.ServerStream) error { return wait(ss.Context()) },
+				call:   func(ctx context.Context, _ *message) (*message, error) { return nil, wait(ctx) },
+				stream: func(ss grpc.ServerStream) error { return wait(ss.Context()) },
 			}, nil)
 
 			for _, stream := range []bool{false, true} {
@@ -215,7 +215,7 @@ func TestCall_contextEnds(t *testing.T) {
 				defer cancel()
 
 				if stream {
-					openTalk(ctx, t, c)
+					openStream(ctx, t, c)
 				} else {
 					go func() { _, _ = invoke(ctx, c, nil) }()
 				}
@@ -276,7 +276,7 @@ func TestServer_gracefulStop(t *testing.T) {
 // The kernel discards unsent data if a packet arrives for a closed socket, and clients send pings
 // and window updates while they read. So the server must not close the socket before the client has
 // the response.
-func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
+func TestServer_gracefulStopDeliversTheLastResponse(t *testing.T) {
 	const size = 256 << 10 // larger than the client's socket buffer, and smaller than the server's
 	entered := make(chan struct{})
 	release := make(chan struct{})
@@ -289,7 +289,7 @@ func TestServer_gracefulStopDeliversTheLastAnswer(t *testing.T) {
 	w := dial(t, f)
 	testkit.Must(t, errors.Join(w.Conn.(*net.TCPConn).SetReadBuffer(32<<10), w.SetReadDeadline(time.Now().Add(time.Minute)),
 		w.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: 2 * size}), w.WriteWindowUpdate(0, 2*size),
-		w.begin(1, callMethod), w.WriteData(1, true, make([]byte, prefix))))
+		w.begin(1, unaryMethod), w.WriteData(1, true, make([]byte, prefixLen))))
 	<-entered
 
 	stopped := make(chan struct{})

@@ -22,33 +22,33 @@ import (
 // appends it to the output, and one of them at a time writes.
 type conn struct {
 	*Server
-	net    net.Conn
-	base   context.Context // of all calls; has the peer, and never ends
-	plain  http.Handler    // for requests that are not gRPC; nil: they are refused
-	reader *bufio.Reader
-	framer *http2.Framer // reads for the reader; writes to out, under mu
+	net         net.Conn
+	baseCtx     context.Context // of all calls; has the peer, and never ends
+	httpHandler http.Handler    // for requests that are not gRPC; nil: they are refused
+	reader      *bufio.Reader
+	framer      *http2.Framer // reads for the reader; writes to out, under mu
 
 	// Used only by the reader goroutine.
-	headers     headerReader
-	taken       int64 // bytes received since the last WINDOW_UPDATE for the connection
-	pings       pingGuard
-	inlineScore int // consecutive sequential calls, minus slowPenalty for each slow one
+	headers      headerReader
+	unackedBytes int64 // bytes received since the last WINDOW_UPDATE for the connection
+	pings        pingGuard
+	inlineScore  int // consecutive sequential calls, minus slowPenalty for each slow one
 
 	inline atomic.Pointer[call] // the call whose handler runs on the reader goroutine, or nil
 	swept  atomic.Bool          // the sweeper checks this connection
 
-	born     time.Time
-	lastRead atomic.Int64 // age at the last read, in nanoseconds
+	createdAt time.Time
+	lastRead  atomic.Int64 // age at the last read, in nanoseconds
 
 	mu                 sync.Mutex
 	keepaliveTimer     *time.Timer      // the next keepalive check; nil: disabled
 	lastPing           int64            // age when the client was pinged last
 	calls              map[uint32]*call // open streams
 	streams            int              // those among calls that are not unary
-	last               uint32           // the highest stream of the client
-	final              uint32           // the highest stream that the final GOAWAY accepts
+	lastStreamID       uint32           // the highest stream of the client
+	goAwayStreamID     uint32           // the highest stream that the final GOAWAY accepts
 	refuseAll          bool             // the final GOAWAY was sent: later streams are ignored
-	reason             error            // why the server closes the connection; nil: it does not
+	closeReason        error            // why the server closes the connection; nil: it does not
 	expiry             *time.Timer      // resets calls after their deadlines; nil until a call has one
 	expiryAt           int64            // the deadline that it is set for, as an age; 0: none
 	draining           bool
@@ -63,13 +63,13 @@ type conn struct {
 }
 
 func newConn(s *Server, nc net.Conn, authInfo credentials.AuthInfo) *conn {
-	c := &conn{Server: s, net: nc, born: time.Now(), calls: make(map[uint32]*call)}
-	c.base = peer.NewContext(context.Background(), &peer.Peer{Addr: nc.RemoteAddr(), LocalAddr: nc.LocalAddr(), AuthInfo: authInfo})
+	c := &conn{Server: s, net: nc, createdAt: time.Now(), calls: make(map[uint32]*call)}
+	c.baseCtx = peer.NewContext(context.Background(), &peer.Peer{Addr: nc.RemoteAddr(), LocalAddr: nc.LocalAddr(), AuthInfo: authInfo})
 	c.output.init(&c.mu)
 	c.allowance = s.takeAllowance()
 	c.initMemory()
 	c.headers.init(s.opts.MaxHeaders, c.reserveHeaders)
-	c.reader = bufio.NewReaderSize(source{c}, c.allowance.readBuffer)
+	c.reader = bufio.NewReaderSize(connReader{c}, c.allowance.readBuffer)
 	c.resetFramer()
 	return c
 }
@@ -85,11 +85,11 @@ func (c *conn) resetFramer() {
 	c.framer.SetMaxReadFrameSize(maxFrame)
 }
 
-// source is where the reader's buffer is filled from.
-type source struct{ *conn }
+// connReader is where the reader's buffer is filled from.
+type connReader struct{ *conn }
 
 // Read is called once all buffered frames are handled, so it flushes their responses before it blocks.
-func (s source) Read(p []byte) (int, error) {
+func (s connReader) Read(p []byte) (int, error) {
 	s.flush()
 	if err := s.throttleReads(); err != nil {
 		return 0, err
@@ -104,7 +104,7 @@ func (c *conn) throttleReads() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for !c.ended && len(c.out) > maxOutput {
-		c.eased.Wait()
+		c.unthrottled.Wait()
 	}
 	if c.ended {
 		return net.ErrClosed
@@ -131,7 +131,7 @@ func (c *conn) exchangePrefaces() error {
 		return err
 	}
 	if s, ok := f.(*http2.SettingsFrame); !ok || s.IsAck() {
-		return violation(f, "before the client's settings")
+		return protocolError(f, "before the client's settings")
 	}
 
 	c.startKeepalive()
@@ -140,13 +140,13 @@ func (c *conn) exchangePrefaces() error {
 
 var errNotHTTP2 = errors.New("the client does not use HTTP/2")
 
-// flood returns the error for a client that exceeds a limit of the connection.
-func flood(format string, args ...any) error {
+// floodError returns the error for a client that exceeds a limit of the connection.
+func floodError(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", fmt.Sprintf(format, args...), http2.ConnectionError(http2.ErrCodeEnhanceYourCalm))
 }
 
-// violation returns the error for a frame that HTTP/2 does not allow.
-func violation(f http2.Frame, problem string) error {
+// protocolError returns the error for a frame that HTTP/2 does not allow.
+func protocolError(f http2.Frame, problem string) error {
 	h := f.Header()
 	return fmt.Errorf("%v frame on stream %d %s: %w", h.Type, h.StreamID, problem, http2.ConnectionError(http2.ErrCodeProtocol))
 }
@@ -160,16 +160,16 @@ func (c *conn) prefaceFailed(err error) {
 	defer c.mu.Unlock()
 	switch {
 	case errors.Is(err, errNotHTTP2):
-		c.closeFor(err)
+		c.setCloseReason(err)
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		c.closeFor(fmt.Errorf("the client sent no HTTP/2 settings within %v", c.opts.PrefaceTimeout))
+		c.setCloseReason(fmt.Errorf("the client sent no HTTP/2 settings within %v", c.opts.PrefaceTimeout))
 	}
 }
 
-// closeFor records why the server closes the connection. The first reason counts. c.mu is held.
-func (c *conn) closeFor(reason error) {
-	if c.reason == nil {
-		c.reason = reason
+// setCloseReason records why the server closes the connection. The first reason counts. c.mu is held.
+func (c *conn) setCloseReason(reason error) {
+	if c.closeReason == nil {
+		c.closeReason = reason
 	}
 }
 
@@ -274,7 +274,7 @@ func (c *conn) handleFrame(f http2.Frame) error {
 			return http2.StreamError{StreamID: f.StreamID, Code: http2.ErrCodeProtocol}
 		}
 	case *http2.PushPromiseFrame, *http2.ContinuationFrame:
-		return violation(f, "is unexpected")
+		return protocolError(f, "is unexpected")
 	}
 	return nil // GOAWAY, and unknown types
 }
@@ -287,15 +287,15 @@ func (c *conn) countControlFrame() error {
 		c.controlFrames = 0
 	}
 	if c.controlFrames++; c.controlFrames > maxControlFrames {
-		return flood("more than %d control frames within %v", maxControlFrames, controlFramePeriod)
+		return floodError("more than %d control frames within %v", maxControlFrames, controlFramePeriod)
 	}
 	return nil
 }
 
 // handleReset ends a call. c.mu is held.
 func (c *conn) handleReset(f *http2.RSTStreamFrame) error {
-	if f.StreamID > c.last {
-		return violation(f, notOpened)
+	if f.StreamID > c.lastStreamID {
+		return protocolError(f, notOpened)
 	}
 	if call := c.calls[f.StreamID]; call != nil {
 		c.abandon(call)
@@ -323,7 +323,7 @@ func (c *conn) abandon(call *call) {
 // removeCall ends a stream. c.mu is held.
 func (c *conn) removeCall(call *call) {
 	if call.running {
-		call.counted = true
+		call.countedAbandoned = true
 		c.abandoned++
 	} else {
 		call.releaseMemory()
@@ -342,11 +342,11 @@ func (c *conn) removeCall(call *call) {
 // handlerReturned notes that the handler of a call has ended. c.mu is held.
 func (c *conn) handlerReturned(call *call) {
 	call.running = false
-	if call.counted {
-		call.counted = false
+	if call.countedAbandoned {
+		call.countedAbandoned = false
 		c.abandoned--
 		call.releaseMemory()
-		c.eased.Broadcast()
+		c.unthrottled.Broadcast()
 	}
 }
 
@@ -354,13 +354,13 @@ func (c *conn) handlerReturned(call *call) {
 func (c *conn) goAway(code http2.ErrCode, debugData string, reason error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.closeFor(reason)
+	c.setCloseReason(reason)
 	if !c.refuseAll {
 		c.refuseAll = true
-		c.final = c.last
+		c.goAwayStreamID = c.lastStreamID
 	}
 	c.releaseAcks()
-	_ = c.framer.WriteGoAway(c.final, code, []byte(debugData))
+	_ = c.framer.WriteGoAway(c.goAwayStreamID, code, []byte(debugData))
 	for _, call := range c.calls {
 		c.abandon(call)
 	}
@@ -376,7 +376,7 @@ func (c *conn) drain() {
 		_ = c.framer.WritePing(false, drainPing)
 		time.AfterFunc(drainTimeout, func() {
 			c.mu.Lock()
-			c.drained()
+			c.finishDrain()
 			c.mu.Unlock()
 			c.flush()
 		})
@@ -388,14 +388,14 @@ func (c *conn) drain() {
 // drainPing is the ping whose acknowledgement shows that the client has seen the GOAWAY before it.
 var drainPing = [8]byte{'g', 'o', ' ', 'a', 'w', 'a', 'y', '!'}
 
-// drained sends the final GOAWAY of drain, and refuses further streams. c.mu is held.
-func (c *conn) drained() {
+// finishDrain sends the final GOAWAY of drain, and refuses further streams. c.mu is held.
+func (c *conn) finishDrain() {
 	if !c.draining || c.refuseAll {
 		return
 	}
 	c.refuseAll = true
-	c.final = c.last
-	_ = c.framer.WriteGoAway(c.final, http2.ErrCodeNo, nil)
+	c.goAwayStreamID = c.lastStreamID
+	_ = c.framer.WriteGoAway(c.goAwayStreamID, http2.ErrCodeNo, nil)
 	if len(c.calls) == 0 {
 		c.closeAfterFlush()
 	}
@@ -405,7 +405,7 @@ func (c *conn) drained() {
 func (c *conn) closeAfterFlush() {
 	if c.refuseAll {
 		c.closing = true
-		c.closeFor(ErrStopped)
+		c.setCloseReason(ErrStopped)
 	}
 }
 
@@ -424,14 +424,14 @@ func (c *conn) cancelAll() error {
 	defer c.mu.Unlock()
 
 	c.ended = true
-	reason := c.reason
+	reason := c.closeReason
 	for _, t := range []*time.Timer{c.keepaliveTimer, c.expiry, c.checkTimer} {
 		if t != nil {
 			t.Stop()
 		}
 	}
 
-	c.eased.Broadcast()
+	c.unthrottled.Broadcast()
 	for _, call := range c.calls {
 		c.abandon(call)
 	}

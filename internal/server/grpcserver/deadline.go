@@ -63,7 +63,7 @@ func (c *call) expired() bool { return !c.deadline.IsZero() && time.Until(c.dead
 func (c *conn) resetAt(call *call, t time.Time) {
 	call.expires = 0
 	if !t.IsZero() {
-		call.expires = max(int64(t.Sub(c.born)), 1)
+		call.expires = max(int64(t.Sub(c.createdAt)), 1)
 		c.expireAt(call.expires)
 	}
 }

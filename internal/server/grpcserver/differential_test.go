@@ -46,20 +46,20 @@ func TestDifferential(t *testing.T) {
 // A script is the client that generates a random sequence of frames.
 type script struct {
 	*rand.Rand
-	twins
+	serverPair
 	block bytes.Buffer
 	table *hpack.Encoder
 	log   []string
 
-	next    uint32
-	calls   []*scripted
-	tight   bool // responses may wait for a window
-	noPings bool // grpc-go does not reliably reset its count of early pings at a refusal or a deadline
-	stopped bool
+	next         uint32
+	calls        []*scriptedCall
+	smallWindows bool // responses may wait for a window
+	noPings      bool // grpc-go does not reliably reset its count of early pings at a refusal or a deadline
+	stopped      bool
 }
 
-// scripted is a stream of the client.
-type scripted struct {
+// scriptedCall is a stream of the client.
+type scriptedCall struct {
 	id      uint32
 	method  string
 	gzip    bool
@@ -71,7 +71,7 @@ type scripted struct {
 }
 
 func newScript(seed uint64, maxCalls uint32) *script {
-	s := &script{Rand: rand.New(rand.NewPCG(seed, 0)), twins: newTwins(maxCalls), next: 1}
+	s := &script{Rand: rand.New(rand.NewPCG(seed, 0)), serverPair: newServerPair(maxCalls), next: 1}
 	s.table = hpack.NewEncoder(&s.block)
 	return s
 }
@@ -80,22 +80,24 @@ func pick[T any](s *script, from ...T) T { return from[s.IntN(len(from))] }
 
 func (s *script) oneIn(n int) bool { return s.IntN(n) == 0 }
 
-func (s *script) notef(format string, args ...any) {
+func (s *script) logf(format string, args ...any) {
 	s.log = append(s.log, fmt.Sprintf(format, args...))
 }
 
-func word(n uint32) []byte { return binary.BigEndian.AppendUint32(nil, n) }
+func uint32Bytes(n uint32) []byte { return binary.BigEndian.AppendUint32(nil, n) }
 
 func setting(id http2.SettingID, value uint32) []byte {
-	return rawFrame(http2.FrameSettings, 0, 0, append([]byte{0, byte(id)}, word(value)...)...)
+	return rawFrame(http2.FrameSettings, 0, 0, append([]byte{0, byte(id)}, uint32Bytes(value)...)...)
 }
 
-func windowUpdate(id, n uint32) []byte { return rawFrame(http2.FrameWindowUpdate, 0, id, word(n)...) }
+func windowUpdate(id, n uint32) []byte {
+	return rawFrame(http2.FrameWindowUpdate, 0, id, uint32Bytes(n)...)
+}
 
 func ping(mark byte) []byte { return rawFrame(http2.FramePing, 0, 0, mark, 0, 0, 0, 0, 0, 0, 0) }
 
 func (s *script) sendSettings(streamWindow, connWindow uint32) {
-	s.notef("windows: %d for streams, %d more for the connection", streamWindow, connWindow)
+	s.logf("windows: %d for streams, %d more for the connection", streamWindow, connWindow)
 	s.send(slices.Concat([]byte(http2.ClientPreface), setting(http2.SettingInitialWindowSize, streamWindow), windowUpdate(0, connWindow)), step)
 }
 
@@ -107,10 +109,10 @@ func runSequence(seed uint64) string {
 
 	switch seed % 5 {
 	case 3:
-		s.tight = true
+		s.smallWindows = true
 		s.sendSettings(pick[uint32](s, 0, 3, 100, 20_000), 1<<30)
 	case 4: // how streams share the connection's window is up to the server, so there is only one
-		s.tight = true
+		s.smallWindows = true
 		s.sendSettings(1<<20, 1)
 	default:
 		s.sendSettings(1<<24, 1<<30)
@@ -120,11 +122,11 @@ func runSequence(seed uint64) string {
 	}
 
 	for stepsLeft := 5 + s.IntN(25); ; stepsLeft-- {
-		own, theirs := s.own.seen(), s.theirs.seen()
-		closing := s.over(own) || s.over(theirs)
+		own, theirs := s.own.snapshot(), s.reference.snapshot()
+		closing := s.isClosing(own) || s.isClosing(theirs)
 		if closing { // each server lets the client read for a while
 			s.send(nil, 2*time.Second)
-			own, theirs = s.own.seen(), s.theirs.seen()
+			own, theirs = s.own.snapshot(), s.reference.snapshot()
 			// grpc-go sends no GOAWAY for most connection errors.
 			own.Failed, own.Final, theirs.Failed, theirs.Final = false, false, false, false
 		}
@@ -132,39 +134,39 @@ func runSequence(seed uint64) string {
 		if !reflect.DeepEqual(own, theirs) {
 			return fmt.Sprintf("%s\n    own: %+v\ngrpc-go: %+v", strings.Join(s.log, "\n"), own, theirs)
 		}
-		if reasons := s.own.closedFor(); own.Closed != (len(reasons) == 1) {
+		if reasons := s.own.closeReasons(); own.Closed != (len(reasons) == 1) {
 			return fmt.Sprintf("%s\nclosed: %v, with the reasons %v", strings.Join(s.log, "\n"), own.Closed, reasons)
 		}
 
 		if closing || stepsLeft == 0 {
 			return ""
 		}
-		s.send(s.move(own), step)
+		s.send(s.nextFrames(own), step)
 	}
 }
 
-// over reports whether the connection is closed, or about to be.
-func (s *script) over(v view) bool {
+// isClosing reports whether the connection is closed, or about to be.
+func (s *script) isClosing(v view) bool {
 	if v.Closed || v.Failed {
 		return true
 	}
-	return v.Final && !slices.ContainsFunc(s.calls, func(c *scripted) bool {
+	return v.Final && !slices.ContainsFunc(s.calls, func(c *scriptedCall) bool {
 		return !c.reset && !c.ignored && v.Streams[c.id].End == ""
 	})
 }
 
 // quietWatch pings for more than a day, as often as the servers allow.
 func (s *script) quietWatch() {
-	s.notef("a quiet stream with %d pings", maxControlFrames+10)
-	s.send(s.headers(s.add(deafMethod).id, 0, fieldsOf(deafMethod)), step)
+	s.logf("a quiet stream with %d pings", maxControlFrames+10)
+	s.send(s.headers(s.add(noReadMethod).id, 0, fieldsOf(noReadMethod)), step)
 	for range maxControlFrames + 10 {
 		s.send(ping('q'), 10*time.Second)
 	}
 }
 
-// move returns the frames of the next step.
-func (s *script) move(v view) []byte {
-	var c *scripted
+// nextFrames returns the frames of the next step.
+func (s *script) nextFrames(v view) []byte {
+	var c *scriptedCall
 	if n := len(s.calls); n > 0 {
 		c = s.calls[n-1-s.IntN(min(n, 3))]
 	}
@@ -175,52 +177,52 @@ func (s *script) move(v view) []byte {
 	case n < 58:
 		return s.data(c)
 	case n < 62:
-		s.notef("reset %d", c.id)
+		s.logf("reset %d", c.id)
 		c.reset = true
-		return rawFrame(http2.FrameRSTStream, 0, c.id, word(s.Uint32N(14))...)
+		return rawFrame(http2.FrameRSTStream, 0, c.id, uint32Bytes(s.Uint32N(14))...)
 	case n < 72:
 		id := pick(s, 0, c.id, c.id)
 		more := pick[uint32](s, 1, 7, 5000, 100_000)
-		s.notef("window of %d: %d more", id, more)
+		s.logf("window of %d: %d more", id, more)
 		return windowUpdate(id, more)
 	case n < 75:
 		return s.settings()
 	case n < 83 && !s.noPings:
-		s.notef("ping")
+		s.logf("ping")
 		return ping(byte('0' + s.IntN(10)))
 	case n < 88:
 		d := pick(s, time.Second, 6*time.Second, 30*time.Second, 3*time.Hour)
-		s.notef("wait %v", d)
+		s.logf("wait %v", d)
 		s.send(nil, d)
 	case n < 89:
-		s.notef("the client stops acknowledging pings")
-		s.each(func(t *twin) { t.mute.Store(true) })
+		s.logf("the client stops acknowledging pings")
+		s.each(func(t *testServer) { t.ignorePings.Store(true) })
 	case n < 93 && !s.stopped:
-		s.notef("graceful stop")
+		s.logf("graceful stop")
 		s.stopped = true
 		s.drain()
-	case n < 94 && !s.tight && !s.stopped:
-		s.oneAtATime()
+	case n < 94 && !s.smallWindows && !s.stopped:
+		s.sequentialCalls()
 	default:
-		return s.odd(c)
+		return s.unusualFrame(c)
 	}
 	return nil
 }
 
-func (s *script) add(method string) *scripted {
-	c := &scripted{id: s.next, method: method}
+func (s *script) add(method string) *scriptedCall {
+	c := &scriptedCall{id: s.next, method: method}
 	s.next += pick[uint32](s, 2, 2, 6)
 	s.calls = append(s.calls, c)
 	return c
 }
 
-// oneAtATime makes enough sequential calls for handlers to run inline, on the reader goroutine.
-func (s *script) oneAtATime() {
-	s.notef("%d calls from stream %d on, one at a time", inlineAfter+1, s.next)
+// sequentialCalls makes enough sequential calls for handlers to run inline, on the reader goroutine.
+func (s *script) sequentialCalls() {
+	s.logf("%d calls from stream %d on, one at a time", inlineAfter+1, s.next)
 	for range inlineAfter + 1 {
-		c := s.add(callMethod)
+		c := s.add(unaryMethod)
 		c.ended = true
-		s.send(append(s.headers(c.id, 0, fieldsOf(callMethod)), rawFrame(http2.FrameData, http2.FlagDataEndStream, c.id, noFields...)...), step)
+		s.send(append(s.headers(c.id, 0, fieldsOf(unaryMethod)), rawFrame(http2.FrameData, http2.FlagDataEndStream, c.id, emptyMessage...)...), step)
 	}
 }
 
@@ -250,7 +252,7 @@ func (s *script) headers(id uint32, flags http2.Flags, fields []string) []byte {
 	block := s.block.Bytes()
 	switch cut := s.IntN(len(block) + 1); s.IntN(10) {
 	case 0:
-		if len(block) < twinHeaders/2 { // grpc-go closes the connection if a block continues beyond the limit
+		if len(block) < testMaxHeaders/2 { // grpc-go closes the connection if a block continues beyond the limit
 			return append(rawFrame(http2.FrameHeaders, flags, id, block[:cut]...), rawFrame(http2.FrameContinuation, http2.FlagHeadersEndHeaders, id, block[cut:]...)...)
 		}
 	case 1:
@@ -274,12 +276,12 @@ var (
 		{":authority", "-"}, {"host", "h", "host", "i"}, {"b-bin", "!"}, {"b-bin", "AA="},
 	}
 	malformedHeaders = [][]string{{"Upper", "case"}, {"a", "line\nbreak"}, {":late", "x"}, {"", "x"}}
-	tooLargeHeaders  = []string{"a", strings.Repeat("a", twinHeaders/2), "b", strings.Repeat("a", twinHeaders/2)}
+	tooLargeHeaders  = []string{"a", strings.Repeat("a", testMaxHeaders/2), "b", strings.Repeat("a", testMaxHeaders/2)}
 )
 
 // open starts a call. If late is set, the final GOAWAY has already arrived.
 func (s *script) open(late bool) []byte {
-	c := s.add(pick(s, callMethod, callMethod, callMethod, talkMethod, talkMethod, listMethod, deafMethod))
+	c := s.add(pick(s, unaryMethod, unaryMethod, unaryMethod, streamMethod, streamMethod, listMethod, noReadMethod))
 	c.ignored = late
 
 	var changes []string
@@ -287,7 +289,7 @@ func (s *script) open(late bool) []byte {
 	case n < 3:
 		c.gzip = true
 		changes = []string{"grpc-encoding", "gzip"}
-	case n < 11 && !s.tight:
+	case n < 11 && !s.smallWindows:
 		changes = []string{"grpc-timeout", pick(s, "300m", "1100000u", "7100m", "1n")}
 		s.noPings = true
 	case late:
@@ -300,9 +302,9 @@ func (s *script) open(late bool) []byte {
 		changes = tooLargeHeaders
 	}
 
-	s.notef("open %d: %s %.80q", c.id, c.method, changes)
+	s.logf("open %d: %s %.80q", c.id, c.method, changes)
 	if c.ended = s.oneIn(20); c.ended {
-		s.notef("  without a body")
+		s.logf("  without a body")
 		return s.headers(c.id, http2.FlagHeadersEndStream, fieldsOf(c.method, changes...))
 	}
 
@@ -314,18 +316,18 @@ func (s *script) open(late bool) []byte {
 }
 
 func framed(format byte, b []byte) []byte {
-	return slices.Concat([]byte{format}, word(uint32(len(b))), b)
+	return slices.Concat([]byte{format}, uint32Bytes(uint32(len(b))), b)
 }
 
 // bodies returns messages by name. The names of compressed ones begin with "gzip ".
 var bodies = sync.OnceValue(func() map[string][]byte {
 	all := map[string][]byte{
-		"bad format": framed(2, nil), "bad encoding": framed(0, []byte{0xff}), "too large": append([]byte{0}, word(twinMessage+1)...),
-		"bad gzip": framed(compressed, []byte("this is not in gzip format")),
+		"bad format": framed(2, nil), "bad encoding": framed(0, []byte{0xff}), "too large": append([]byte{0}, uint32Bytes(testMaxMessage+1)...),
+		"bad gzip": framed(flagCompressed, []byte("this is not in gzip format")),
 	}
 	for name, value := range map[string]string{
 		"empty": "", "echo": "e", "fail": "f", "big": "b", "metadata": "m", "wait": "w", "sleep": "s", "headers": "h",
-		"long": strings.Repeat("e", 17_000), "largest": strings.Repeat("e", twinMessage-4), "bomb": strings.Repeat("e", twinMessage-3),
+		"long": strings.Repeat("e", 17_000), "largest": strings.Repeat("e", testMaxMessage-4), "bomb": strings.Repeat("e", testMaxMessage-3),
 	} {
 		b, _ := proto.Marshal(&message{Value: []byte(value)})
 		var packed bytes.Buffer
@@ -333,20 +335,20 @@ var bodies = sync.OnceValue(func() map[string][]byte {
 		_, _ = w.Write(b) // writing to a buffer cannot fail
 		_ = w.Close()
 		all[name] = framed(0, b)
-		all["gzip "+name] = framed(compressed, packed.Bytes())
+		all["gzip "+name] = framed(flagCompressed, packed.Bytes())
 	}
-	all["cut gzip"] = framed(compressed, all["gzip echo"][prefix:len(all["gzip echo"])-3])
+	all["cut gzip"] = framed(flagCompressed, all["gzip echo"][prefixLen:len(all["gzip echo"])-3])
 	return all
 })
 
 // data sends a message, a part of one, or only the end of a stream.
-func (s *script) data(c *scripted) []byte {
-	unary := c.method == callMethod
-	end := s.oneIn(4) || (c.method != talkMethod && !s.oneIn(4))
+func (s *script) data(c *scriptedCall) []byte {
+	unary := c.method == unaryMethod
+	end := s.oneIn(4) || (c.method != streamMethod && !s.oneIn(4))
 	whole := !s.oneIn(5)
 
 	// Usually begin a new message if none is in progress. Methods other than Talk get a second one only rarely.
-	if len(c.unsent) == 0 && (c.sent == 0 || c.method == talkMethod || s.oneIn(4)) && !s.oneIn(15) {
+	if len(c.unsent) == 0 && (c.sent == 0 || c.method == streamMethod || s.oneIn(4)) && !s.oneIn(15) {
 		name := pick(s, "empty", "echo", "echo", "echo", "fail", "big", "metadata", "wait", "sleep", "headers", "long")
 		if s.oneIn(50) {
 			name = "largest"
@@ -367,7 +369,7 @@ func (s *script) data(c *scripted) []byte {
 			}
 		}
 
-		s.notef("message on %d: %s", c.id, name)
+		s.logf("message on %d: %s", c.id, name)
 		c.unsent = bodies()[name]
 	}
 
@@ -377,7 +379,7 @@ func (s *script) data(c *scripted) []byte {
 		end = s.oneIn(8)
 	}
 
-	s.notef("data on %d: %d of %d bytes, end %v", c.id, n, len(c.unsent), end)
+	s.logf("data on %d: %d of %d bytes, end %v", c.id, n, len(c.unsent), end)
 	b := c.unsent[:n]
 	c.unsent = c.unsent[n:]
 	c.ended = c.ended || end
@@ -406,22 +408,22 @@ func (s *script) settings() []byte {
 	id := pick(s, http2.SettingMaxFrameSize, http2.SettingHeaderTableSize, http2.SettingMaxConcurrentStreams, 99)
 	value := uint32(1 << 20)
 	switch {
-	case s.tight:
+	case s.smallWindows:
 		id = http2.SettingInitialWindowSize
 		value = pick[uint32](s, 0, 10, 30_000, 1<<20)
 	case id == http2.SettingHeaderTableSize:
 		value = pick[uint32](s, 0, 100, tableSize)
 	}
-	s.notef("setting %v: %d", id, value)
+	s.logf("setting %v: %d", id, value)
 	return setting(id, value)
 }
 
-// odd returns a frame that is malformed, or has no meaning for gRPC.
-func (s *script) odd(c *scripted) []byte {
+// unusualFrame returns a frame that is malformed, or has no meaning for gRPC.
+func (s *script) unusualFrame(c *scriptedCall) []byte {
 	if s.oneIn(5) && !s.stopped {
 		bad := pick(s, malformedHeaders...)
-		s.notef("malformed headers on %d: %q, then a call", s.next, bad)
-		b := s.headers(s.add(callMethod).id, 0, fieldsOf(callMethod, bad...))
+		s.logf("malformed headers on %d: %q, then a call", s.next, bad)
+		b := s.headers(s.add(unaryMethod).id, 0, fieldsOf(unaryMethod, bad...))
 		if b[4]&byte(http2.FlagHeadersEndHeaders) == 0 { // grpc-go closes the connection if such a block continues
 			b = append(rawFrame(http2.FrameHeaders, http2.FlagHeadersEndHeaders, s.calls[len(s.calls)-1].id), s.block.Bytes()...)
 			b[2] = byte(s.block.Len()) // the low byte of the frame length
@@ -429,8 +431,8 @@ func (s *script) odd(c *scripted) []byte {
 		return append(b, s.open(false)...) // grpc-go's GOAWAY would not count the malformed stream
 	}
 
-	if c.method == deafMethod && !c.ended && s.oneIn(10) {
-		s.notef("more than the window on %d", c.id)
+	if c.method == noReadMethod && !c.ended && s.oneIn(10) {
+		s.logf("more than the window on %d", c.id)
 		return bytes.Repeat(rawFrame(http2.FrameData, 0, c.id, make([]byte, maxFrame)...), streamWindow/maxFrame+1)
 	}
 
@@ -445,11 +447,11 @@ func (s *script) odd(c *scripted) []byte {
 		append(rawFrame(http2.FrameHeaders, 0, s.next, 0x83), ping('x')...), rawFrame(http2.FrameContinuation, http2.FlagHeadersEndHeaders, c.id),
 		rawFrame(http2.FramePing, 0, 0, 1), rawFrame(http2.FramePing, 0, c.id, make([]byte, 8)...), rawFrame(http2.FrameSettings, 0, 0, 1),
 		rawFrame(http2.FrameSettings, 0, c.id), setting(http2.SettingInitialWindowSize, 1<<31), windowUpdate(0, 0), rawFrame(http2.FrameWindowUpdate, 0, 0, 1),
-		rawFrame(http2.FrameRSTStream, 0, 0, word(0)...), rawFrame(http2.FrameRSTStream, 0, c.id, 1), rawFrame(http2.FramePriority, 0, c.id, 1),
+		rawFrame(http2.FrameRSTStream, 0, 0, uint32Bytes(0)...), rawFrame(http2.FrameRSTStream, 0, c.id, 1), rawFrame(http2.FramePriority, 0, c.id, 1),
 		rawFrame(http2.FrameGoAway, 0, c.id, make([]byte, 8)...), appendFrame(nil, maxFrame+1, http2.FrameData, 0, c.id),
 	}
 
 	b := pick(s, pick(s, harmless, harmless, fatal)...)
-	s.notef("frame %x", b)
+	s.logf("frame %x", b)
 	return b
 }

@@ -18,20 +18,20 @@ import (
 )
 
 type (
-	message = wrapperspb.BytesValue
-	unary   = func(context.Context, *message) (*message, error)
-	talk    = func(grpc.ServerStream) error
+	message       = wrapperspb.BytesValue
+	unary         = func(context.Context, *message) (*message, error)
+	streamHandler = func(grpc.ServerStream) error
 )
 
 const (
-	callMethod = "/test.Service/Call"
-	talkMethod = "/test.Service/Talk"
+	unaryMethod  = "/test.Service/Call"
+	streamMethod = "/test.Service/Talk"
 )
 
 // service has one method of each kind, which a test sets.
 type service struct {
-	call unary
-	talk talk
+	call   unary
+	stream streamHandler
 }
 
 func (s *service) desc() *grpc.ServiceDesc {
@@ -42,11 +42,11 @@ func (s *service) desc() *grpc.ServiceDesc {
 			if err := dec(in); err != nil {
 				return nil, err
 			}
-			return interceptor(ctx, in, &grpc.UnaryServerInfo{Server: srv, FullMethod: callMethod}, func(ctx context.Context, req any) (any, error) {
+			return interceptor(ctx, in, &grpc.UnaryServerInfo{Server: srv, FullMethod: unaryMethod}, func(ctx context.Context, req any) (any, error) {
 				return s.call(ctx, req.(*message))
 			})
 		}}},
-		Streams: []grpc.StreamDesc{{StreamName: "Talk", ClientStreams: true, ServerStreams: true, Handler: func(_ any, ss grpc.ServerStream) error { return s.talk(ss) }}},
+		Streams: []grpc.StreamDesc{{StreamName: "Talk", ClientStreams: true, ServerStreams: true, Handler: func(_ any, ss grpc.ServerStream) error { return s.stream(ss) }}},
 	}
 }
 
@@ -132,13 +132,13 @@ func (f *fixture) client(t testing.TB, opts ...grpc.DialOption) *grpc.ClientConn
 
 func invoke(ctx context.Context, c *grpc.ClientConn, b []byte, opts ...grpc.CallOption) ([]byte, error) {
 	out := new(message)
-	err := c.Invoke(ctx, callMethod, &message{Value: b}, out, opts...)
+	err := c.Invoke(ctx, unaryMethod, &message{Value: b}, out, opts...)
 	return out.Value, err
 }
 
-func openTalk(ctx context.Context, t testing.TB, c *grpc.ClientConn, opts ...grpc.CallOption) grpc.ClientStream {
+func openStream(ctx context.Context, t testing.TB, c *grpc.ClientConn, opts ...grpc.CallOption) grpc.ClientStream {
 	t.Helper()
-	s, err := c.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, talkMethod, opts...)
+	s, err := c.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, streamMethod, opts...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,8 +147,8 @@ func openTalk(ctx context.Context, t testing.TB, c *grpc.ClientConn, opts ...grp
 
 func echo(_ context.Context, m *message) (*message, error) { return m, nil }
 
-// echoes sends back all messages of a stream.
-func echoes(ss grpc.ServerStream) error {
+// echoStream sends back all messages of a stream.
+func echoStream(ss grpc.ServerStream) error {
 	for {
 		m := new(message)
 		if err := ss.RecvMsg(m); errors.Is(err, io.EOF) {

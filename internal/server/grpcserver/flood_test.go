@@ -95,10 +95,10 @@ func TestFlood_endsConnection(t *testing.T) {
 	t.Parallel()
 	for name, send := range map[string]func(w *rawClient, n uint32) error{
 		"rapid reset": func(w *rawClient, n uint32) error { // CVE-2023-44487
-			return errors.Join(w.begin(2*n+3, talkMethod), w.WriteRSTStream(2*n+3, http2.ErrCodeCancel))
+			return errors.Join(w.begin(2*n+3, streamMethod), w.WriteRSTStream(2*n+3, http2.ErrCodeCancel))
 		},
 		"faults that reset": func(w *rawClient, n uint32) error { // CVE-2025-8671
-			return errors.Join(w.begin(2*n+3, callMethod), w.WriteRawFrame(http2.FrameWindowUpdate, 0, 2*n+3, make([]byte, 4)))
+			return errors.Join(w.begin(2*n+3, unaryMethod), w.WriteRawFrame(http2.FrameWindowUpdate, 0, 2*n+3, make([]byte, 4)))
 		},
 		"pings":           func(w *rawClient, _ uint32) error { return w.WritePing(false, [8]byte{}) },                      // CVE-2019-9512
 		"settings":        func(w *rawClient, _ uint32) error { return w.WriteSettings() },                                  // CVE-2019-9515
@@ -111,9 +111,9 @@ func TestFlood_endsConnection(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var running atomic.Int32
 			var peakHandlers int32
-			f := start(t, &service{call: echo, talk: talkUntilEnd(&running)}, nil)
+			f := start(t, &service{call: echo, stream: streamUntilDone(&running)}, nil)
 			w := dial(t, f)
-			if err := w.begin(1, talkMethod); err != nil {
+			if err := w.begin(1, streamMethod); err != nil {
 				t.Fatal(err)
 			}
 
@@ -152,7 +152,7 @@ func TestFlood_resetsInOneWrite(t *testing.T) {
 	const calls = 3 * maxAbandoned
 	began := make(chan struct{}, calls)
 	release := make(chan struct{})
-	f := start(t, &service{talk: func(grpc.ServerStream) error {
+	f := start(t, &service{stream: func(grpc.ServerStream) error {
 		began <- struct{}{}
 		<-release
 		return nil
@@ -162,7 +162,7 @@ func TestFlood_resetsInOneWrite(t *testing.T) {
 	var burst bytes.Buffer
 	w.Framer = http2.NewFramer(&burst, nil)
 	for n := range uint32(calls) {
-		_ = errors.Join(w.begin(2*n+1, talkMethod), w.WriteRSTStream(2*n+1, http2.ErrCodeCancel)) // writing to a buffer cannot fail
+		_ = errors.Join(w.begin(2*n+1, streamMethod), w.WriteRSTStream(2*n+1, http2.ErrCodeCancel)) // writing to a buffer cannot fail
 	}
 	if _, err := burst.WriteTo(w.Conn); err != nil {
 		t.Fatal(err)
@@ -181,7 +181,7 @@ func TestFlood_resetsInOneWrite(t *testing.T) {
 	}
 }
 
-func talkUntilEnd(running *atomic.Int32) talk {
+func streamUntilDone(running *atomic.Int32) streamHandler {
 	return func(ss grpc.ServerStream) error {
 		running.Add(1)
 		defer running.Add(-1)
@@ -192,7 +192,7 @@ func talkUntilEnd(running *atomic.Int32) talk {
 
 func (w *rawClient) endlessHeaders(n uint32) error {
 	if n == 0 {
-		return w.WriteHeaders(http2.HeadersFrameParam{StreamID: 3, BlockFragment: w.headers(callMethod)})
+		return w.WriteHeaders(http2.HeadersFrameParam{StreamID: 3, BlockFragment: w.headers(unaryMethod)})
 	}
 	return w.WriteContinuation(3, false, nil)
 }
@@ -217,7 +217,7 @@ func TestFlood_clientThatNeverReads(t *testing.T) {
 		for ; n < 100_000; n++ {
 			id := uint32(2*n + 1)
 			_ = w.SetWriteDeadline(time.Now().Add(2 * time.Second)) // the server may stop reading
-			if errors.Join(w.begin(id, callMethod), w.WriteData(id, true, make([]byte, prefix))) != nil {
+			if errors.Join(w.begin(id, unaryMethod), w.WriteData(id, true, make([]byte, prefixLen))) != nil {
 				break
 			}
 		}
@@ -234,7 +234,7 @@ func TestFlood_clientThatNeverReads(t *testing.T) {
 }
 
 func TestPings_tooMany(t *testing.T) {
-	f := start(t, &service{call: echo, talk: echoes}, func(o *Options) { o.ClientPings = keepalive.EnforcementPolicy{MinTime: time.Hour} })
+	f := start(t, &service{call: echo, stream: echoStream}, func(o *Options) { o.ClientPings = keepalive.EnforcementPolicy{MinTime: time.Hour} })
 	w := dial(t, f)
 	for range maxStrikes + 2 {
 		if err := w.WritePing(false, [8]byte{}); err != nil {
@@ -247,7 +247,7 @@ func TestPings_tooMany(t *testing.T) {
 }
 
 // Clients ping while they receive data, to estimate the bandwidth. These pings are never too early.
-func TestPings_afterAnswers(t *testing.T) {
+func TestPings_afterResponses(t *testing.T) {
 	g := pingGuard{}
 	policy := keepalive.EnforcementPolicy{MinTime: time.Hour}
 	now := time.Now()
@@ -293,7 +293,7 @@ func TestPings_ofServer(t *testing.T) {
 }
 
 // A client with a small HPACK table gets headers that it can read.
-func TestAnswer_smallTable(t *testing.T) {
+func TestAnswer_smallHPACKTable(t *testing.T) {
 	f := start(t, &service{call: echo}, nil)
 	w := dial(t, f)
 	w.ReadMetaHeaders = hpack.NewDecoder(tableSize, nil)
@@ -305,7 +305,7 @@ func TestAnswer_smallTable(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := errors.Join(w.begin(id, callMethod), w.WriteData(id, true, make([]byte, prefix))); err != nil {
+		if err := errors.Join(w.begin(id, unaryMethod), w.WriteData(id, true, make([]byte, prefixLen))); err != nil {
 			t.Fatal(err)
 		}
 

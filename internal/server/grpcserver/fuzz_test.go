@@ -18,19 +18,19 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-// fuzzed is a server that gets arbitrary bytes after a valid preface.
-type fuzzed struct {
+// fuzzFixture is a server that gets arbitrary bytes after a valid preface.
+type fuzzFixture struct {
 	*fixture
 	client *grpc.ClientConn
 }
 
-func startFuzzed(t testing.TB) *fuzzed {
-	f := start(t, &service{call: echo, talk: echoes}, func(o *Options) { o.MaxMessage = 1 << 16 })
-	return &fuzzed{f, f.client(t)}
+func startFuzzed(t testing.TB) *fuzzFixture {
+	f := start(t, &service{call: echo, stream: echoStream}, func(o *Options) { o.MaxMessage = 1 << 16 })
+	return &fuzzFixture{f, f.client(t)}
 }
 
 // send writes b to a new connection. Afterwards the server must still serve other connections.
-func (f *fuzzed) send(t *testing.T, b []byte) {
+func (f *fuzzFixture) send(t *testing.T, b []byte) {
 	c, err := net.Dial("tcp", f.addr)
 	if err != nil {
 		testkit.SkipHost(t, "no port is free: %v", err)
@@ -52,7 +52,7 @@ func (f *fuzzed) send(t *testing.T, b []byte) {
 
 // seedFrames returns the frames of a unary call and of a streaming call.
 func seedFrames(t testing.TB) (all [][][]byte) {
-	for _, method := range []string{callMethod, talkMethod} {
+	for _, method := range []string{unaryMethod, streamMethod} {
 		var frames [][]byte
 		var sent bytes.Buffer
 		w := &rawClient{Framer: http2.NewFramer(&sent, nil), t: t}

@@ -8,11 +8,11 @@ import (
 )
 
 const (
-	// maxKnown is how many sets of headers a connection remembers. A client has one for each
+	// maxCachedHeaders is how many sets of headers a connection remembers. A client has one for each
 	// method that it calls.
-	maxKnown = 8
-	// maxKnownSize is the size of the largest one that is remembered.
-	maxKnownSize = 8 << 10
+	maxCachedHeaders = 8
+	// maxCachedHeaderSize is the size of the largest one that is remembered.
+	maxCachedHeaderSize = 8 << 10
 	// fieldOverhead counts for each field (RFC 9113, 6.5.2).
 	fieldOverhead = 32
 )
@@ -22,15 +22,15 @@ type headerReader struct {
 	decoder *hpack.Decoder
 	limit   uint32
 	reserve func(bytes int64) error // counts the memory of an incomplete block
-	known   []*request              // by their last use, the latest first
+	cache   []*request              // by their last use, the latest first
 
 	// The state of the current header block.
-	fields   []hpack.HeaderField // all but grpc-timeout, which differs for each call
-	timeout  string
-	timed    bool // there is a timeout, even if it is empty
-	size     uint32
-	tooLarge bool
-	bytes    int64 // the memory that its call keeps alive
+	fields     []hpack.HeaderField // all but grpc-timeout, which differs for each call
+	timeout    string
+	hasTimeout bool // there is a timeout, even if it is empty
+	size       uint32
+	tooLarge   bool
+	bytes      int64 // the memory that its call keeps alive
 }
 
 func (h *headerReader) init(limit uint32, reserve func(int64) error) {
@@ -48,7 +48,7 @@ func (h *headerReader) add(f hpack.HeaderField) {
 	}
 	if f.Name == "grpc-timeout" {
 		h.timeout = f.Value
-		h.timed = true
+		h.hasTimeout = true
 		return
 	}
 	h.fields = append(h.fields, f)
@@ -58,7 +58,7 @@ func (h *headerReader) add(f hpack.HeaderField) {
 func (h *headerReader) read(f *http2.HeadersFrame, readFrame func() (http2.Frame, error)) error {
 	h.fields = h.fields[:0]
 	h.timeout = ""
-	h.timed = false
+	h.hasTimeout = false
 	h.size = 0
 	h.tooLarge = false
 	h.decoder.SetEmitEnabled(true)
@@ -68,7 +68,7 @@ func (h *headerReader) read(f *http2.HeadersFrame, readFrame func() (http2.Frame
 	for wireBytes := uint64(0); ; {
 		// The frames themselves count too: they could be empty, and continue forever.
 		if wireBytes += uint64(len(block)) + fieldOverhead; wireBytes > 2*uint64(h.limit) {
-			return flood("a header block exceeds %d bytes", 2*uint64(h.limit))
+			return floodError("a header block exceeds %d bytes", 2*uint64(h.limit))
 		}
 		if _, err := h.decoder.Write(block); err != nil {
 			return http2.ConnectionError(http2.ErrCodeCompression)
@@ -101,25 +101,25 @@ func (h *headerReader) read(f *http2.HeadersFrame, readFrame func() (http2.Frame
 // request returns the parsed form of the current fields, from the cache h.known if possible.
 func (h *headerReader) request(parse func([]hpack.HeaderField) *request) *request {
 	h.bytes = int64(h.size)
-	for i, r := range h.known {
+	for i, r := range h.cache {
 		if slices.Equal(r.fields, h.fields) { // fast: equal strings mostly share their memory
-			copy(h.known[1:i+1], h.known[:i])
-			h.known[0] = r
+			copy(h.cache[1:i+1], h.cache[:i])
+			h.cache[0] = r
 			return r
 		}
 	}
 
 	r := parse(slices.Clone(h.fields))
-	h.bytes *= copies
-	if h.size > maxKnownSize {
+	h.bytes *= messageCopies
+	if h.size > maxCachedHeaderSize {
 		h.fields = nil
 		return r
 	}
 
-	h.known = slices.Insert(h.known, 0, r)
-	if len(h.known) > maxKnown {
-		h.known[maxKnown] = nil
-		h.known = h.known[:maxKnown]
+	h.cache = slices.Insert(h.cache, 0, r)
+	if len(h.cache) > maxCachedHeaders {
+		h.cache[maxCachedHeaders] = nil
+		h.cache = h.cache[:maxCachedHeaders]
 	}
 	return r
 }

@@ -16,16 +16,16 @@ const tooManyPings = "too_many_pings"
 const (
 	// ackDelay is how long the response to a ping may wait.
 	ackDelay = 100 * time.Millisecond
-	// fewBytes is the volume up to which an acknowledgement may be delayed. A client that receives so little
+	// delayedAckBytes is the volume up to which an acknowledgement may be delayed. A client that receives so little
 	// gains nothing from estimating the bandwidth-delay product.
-	fewBytes = 16 << 10
+	delayedAckBytes = 16 << 10
 	// ackSize is the size of a response to a ping, and maxAcks how many may wait.
 	ackSize = 9 + 8
 	maxAcks = 4
 	// maxStrikes is how many pings may come too early.
 	maxStrikes = 2
-	// idlePings is the minimum time between pings of a client without calls, unless PermitWithoutStream is set.
-	idlePings = 2 * time.Hour
+	// idlePingInterval is the minimum time between pings of a client without calls, unless PermitWithoutStream is set.
+	idlePingInterval = 2 * time.Hour
 )
 
 var errTooManyPings = errors.New("the client sends keepalive pings too often")
@@ -41,7 +41,7 @@ type pingGuard struct {
 func (c *conn) handlePing(f *http2.PingFrame) error {
 	if f.IsAck() {
 		if f.Data == drainPing {
-			c.drained()
+			c.finishDrain()
 		}
 		return nil
 	}
@@ -61,7 +61,7 @@ func (c *conn) handlePing(f *http2.PingFrame) error {
 func (c *conn) acknowledge(data [8]byte) {
 	c.acks = append(appendFrame(c.acks, len(data), http2.FramePing, http2.FlagPingAck, 0), data[:]...)
 	switch {
-	case c.volume > fewBytes || len(c.blocked) > 0 || len(c.acks) > maxAcks*ackSize:
+	case c.bytesSinceAck > delayedAckBytes || len(c.blocked) > 0 || len(c.acks) > maxAcks*ackSize:
 		c.releaseAcks()
 	case len(c.acks) > ackSize: // the timer runs
 	case c.ackTimer == nil:
@@ -75,7 +75,7 @@ func (c *conn) acknowledge(data [8]byte) {
 func (c *conn) releaseAcks() {
 	c.out = append(c.out, c.acks...)
 	c.acks = c.acks[:0]
-	c.volume = 0
+	c.bytesSinceAck = 0
 }
 
 func (c *conn) sendAcks() {
@@ -92,7 +92,7 @@ func (g *pingGuard) tooEarly(now time.Time, serverSent, hasCalls bool, policy ke
 	g.last = now
 	minInterval := policy.MinTime
 	if !hasCalls && !policy.PermitWithoutStream {
-		minInterval = idlePings
+		minInterval = idlePingInterval
 	}
 
 	switch {
@@ -116,7 +116,7 @@ func (c *conn) startKeepalive() {
 
 // age is the connection's time in nanoseconds. Unlike the time of day it never steps back, which would
 // make a response look older than its ping.
-func (c *conn) age() int64 { return int64(time.Since(c.born)) }
+func (c *conn) age() int64 { return int64(time.Since(c.createdAt)) }
 
 // checkClient pings a client that is silent. Without a response the connection ends.
 func (c *conn) checkClient() {
@@ -129,7 +129,7 @@ func (c *conn) checkClient() {
 	switch silent := time.Duration(now - lastRead); {
 	case c.ended:
 	case c.lastPing > lastRead:
-		c.closeFor(fmt.Errorf("the client did not respond to a keepalive ping within %v", c.opts.Pings.Timeout))
+		c.setCloseReason(fmt.Errorf("the client did not respond to a keepalive ping within %v", c.opts.Pings.Timeout))
 		_ = c.net.Close() // the reader notices
 	case silent < c.opts.Pings.Time:
 		c.keepaliveTimer.Reset(c.opts.Pings.Time - silent)

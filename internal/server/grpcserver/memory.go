@@ -19,8 +19,8 @@ const (
 	streamBuffer = 2 << 10
 	bufferBytes  = 64 // an element of call.pending, without its data
 
-	// copies is how often a message is in memory: as received, decoded, and twice more if it is stored.
-	copies = 4
+	// messageCopies is how often a message is in memory: as received, decoded, and twice more if it is stored.
+	messageCopies = 4
 )
 
 // exemptWindows bounds the memory of a connection's exempt calls, in stream windows.
@@ -32,7 +32,7 @@ type connMemory struct {
 
 	queuedPool, requestPool, streamPool pool
 
-	shortCalls, longCalls line
+	shortCalls, longCalls waitQueue
 	exempt                []*call // have exceeded the budget; at most one for each method
 	holds                 int     // calls that have a hold
 
@@ -42,7 +42,7 @@ type connMemory struct {
 
 // callMemory is a call's part of the budget. The conn's mu protects it.
 type callMemory struct {
-	itself   charge       // with its headers
+	overhead charge       // with its headers
 	input    charge       // data that came without being admitted
 	work     charge       // the handler of a unary call, with a short message
 	unsent   charge       // the responses of a stream
@@ -54,8 +54,8 @@ func (c *conn) initMemory() {
 	c.queuedPool = pool{kind: budget.Queued, included: c.allowance.queued}
 	c.requestPool = pool{kind: budget.Requests, included: c.allowance.requests}
 	c.streamPool = pool{kind: budget.Streams}
-	c.headerBuffers = c.holdFor(c.base, budget.Connections)
-	c.writeBuffers = c.holdFor(c.base, budget.Connections)
+	c.headerBuffers = c.holdFor(c.baseCtx, budget.Connections)
+	c.writeBuffers = c.holdFor(c.baseCtx, budget.Connections)
 }
 
 // trimPools returns unused memory to the budget. c.mu is held.
@@ -89,18 +89,18 @@ func (c *call) newHold(kind budget.Kind) budget.Hold { return c.conn.holdFor(c.r
 // reserveHeaders counts n bytes for a header block that continues in another frame. The connection cannot proceed
 // without decoding the block, so it ends if they are not available.
 func (c *conn) reserveHeaders(n int64) error {
-	missing := n - maxKnownSize - c.headerBuffers.Bytes()
+	missing := n - maxCachedHeaderSize - c.headerBuffers.Bytes()
 	if missing <= 0 || c.headerBuffers.TryGrow(missing) {
 		return nil
 	}
-	c.opts.Memory.Refused.Report(c.base, refusal.Memory)
-	return flood("not enough memory for a long header block")
+	c.opts.Memory.Refused.Report(c.baseCtx, refusal.Memory)
+	return floodError("not enough memory for a long header block")
 }
 
 // reserve counts a new call, or refuses it. conn.mu is held.
 func (c *call) reserve(headerBytes int64) bool {
 	owner := c.conn
-	c.itself.pool = &owner.queuedPool
+	c.overhead.pool = &owner.queuedPool
 	c.input.pool = &owner.queuedPool
 	c.work.pool = &owner.requestPool
 	c.unsent.pool = &owner.streamPool
@@ -110,17 +110,17 @@ func (c *call) reserve(headerBytes int64) bool {
 	lacking := refusal.Memory
 	switch {
 	case c.request.needsStream():
-		c.itself.pool = &owner.streamPool
+		c.overhead.pool = &owner.streamPool
 		n += streamBytes
 		lacking = refusal.Streams
 	case c.request.method.blocking:
-		c.itself.pool = &owner.streamPool
+		c.overhead.pool = &owner.streamPool
 		c.work.pool = &owner.streamPool
 		lacking = refusal.Streams
 	}
 
-	if !c.raise(&c.itself, n) {
-		c.turnAway(lacking)
+	if !c.raise(&c.overhead, n) {
+		c.rejectExhausted(lacking)
 		return false
 	}
 	return true
@@ -158,10 +158,10 @@ func (c *call) raiseExempt(ch *charge, n int64) bool {
 	return true
 }
 
-func (c *call) charged() int64 { return c.itself.bytes + c.input.bytes + c.work.bytes }
+func (c *call) charged() int64 { return c.overhead.bytes + c.input.bytes + c.work.bytes }
 
-// turnAway refuses an open call whose handler has not started. conn.mu is held.
-func (c *call) turnAway(lacking refusal.Resource) {
+// rejectExhausted refuses an open call whose handler has not started. conn.mu is held.
+func (c *call) rejectExhausted(lacking refusal.Resource) {
 	owner := c.conn
 	owner.opts.Memory.Refused.Report(c.request.ctx, lacking)
 	switch {
@@ -214,9 +214,9 @@ func (c *call) lowerWork(n int64) {
 func (c *call) releaseMemory() {
 	owner := c.conn
 	c.body = nil
-	c.leaveLine()
+	c.leaveQueue()
 	c.releaseHold()
-	for _, ch := range [...]*charge{&c.itself, &c.input, &c.work, &c.unsent} {
+	for _, ch := range [...]*charge{&c.overhead, &c.input, &c.work, &c.unsent} {
 		owner.lower(ch, 0)
 	}
 	if i := slices.Index(owner.exempt, c); i >= 0 {

@@ -30,8 +30,8 @@ const (
 
 var errExhausted = status.Error(codes.Unknown, "too many requests")
 
-// budgeted is a server with little memory, in fake time.
-type budgeted struct {
+// budgetFixture is a server with little memory, in fake time.
+type budgetFixture struct {
 	*fixture
 	t       *testing.T
 	budget  *budget.Budget
@@ -40,9 +40,9 @@ type budgeted struct {
 }
 
 // withBudget runs a test, and checks that the server then releases all memory.
-func withBudget(t *testing.T, s *service, change func(*MemoryOptions), test func(*testing.T, *budgeted)) {
+func withBudget(t *testing.T, s *service, change func(*MemoryOptions), test func(*testing.T, *budgetFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &budgeted{t: t, budget: budget.New(testLimit)}
+		f := &budgetFixture{t: t, budget: budget.New(testLimit)}
 		f.fixture = startInMemory(t, s, func(o *Options) {
 			o.MaxCalls = 1<<32 - 1
 			o.MaxMessage = 1 << 20
@@ -68,7 +68,7 @@ func userOf(ctx context.Context) budget.Client {
 	return budget.Client{Name: strings.Join(metadata.ValueFromIncomingContext(ctx, "user"), "")}
 }
 
-func (f *budgeted) report(_ context.Context, r refusal.Resource) {
+func (f *budgetFixture) report(_ context.Context, r refusal.Resource) {
 	if r == refusal.Stalled {
 		f.stalled.Add(1)
 	} else {
@@ -76,10 +76,10 @@ func (f *budgeted) report(_ context.Context, r refusal.Resource) {
 	}
 }
 
-func (f *budgeted) held(kind budget.Kind) int64 { return f.budget.Usage().Held[kind] }
+func (f *budgetFixture) held(kind budget.Kind) int64 { return f.budget.Usage().Held[kind] }
 
 // contend simulates another client that is refused memory for the duration d.
-func (f *budgeted) contend(kind budget.Kind, d time.Duration) {
+func (f *budgetFixture) contend(kind budget.Kind, d time.Duration) {
 	hold := f.budget.Hold(kind, budget.Client{Name: "another"})
 	for range d / time.Second {
 		hold.TryGrow(1 << 40)
@@ -88,7 +88,7 @@ func (f *budgeted) contend(kind budget.Kind, d time.Duration) {
 }
 
 // burst starts n calls. The returned function waits for them, and reports how many were refused.
-func (f *budgeted) burst(c *grpc.ClientConn, n, size int, opts ...grpc.CallOption) func() int64 {
+func (f *budgetFixture) burst(c *grpc.ClientConn, n, size int, opts ...grpc.CallOption) func() int64 {
 	var calls sync.WaitGroup
 	var refused atomic.Int64
 	value := make([]byte, size)
@@ -110,7 +110,7 @@ func (f *budgeted) burst(c *grpc.ClientConn, n, size int, opts ...grpc.CallOptio
 
 // slowCalls has a unary handler that takes some time, unless the client names a user.
 func slowCalls(d time.Duration, started *atomic.Int64) *service {
-	return &service{talk: echoes, call: func(ctx context.Context, _ *message) (*message, error) {
+	return &service{stream: echoStream, call: func(ctx context.Context, _ *message) (*message, error) {
 		if userOf(ctx).Name == "" {
 			started.Add(1)
 			time.Sleep(d)
@@ -135,9 +135,9 @@ func TestMemory_burstIsDelayed(t *testing.T) {
 		"compressed": {calls: 20, size: 300_000, opts: []grpc.CallOption{grpc.UseCompressor("gzip")}},
 	} {
 		var started atomic.Int64
-		withBudget(t, slowCalls(3*time.Second, &started), nil, func(t *testing.T, f *budgeted) {
+		withBudget(t, slowCalls(3*time.Second, &started), nil, func(t *testing.T, f *budgetFixture) {
 			refused := f.burst(f.client(t), c.calls, c.size, c.opts...)
-			if n := started.Load(); n < 2 || (n-2)*int64(handlerBytes+copies*c.size) > testShare {
+			if n := started.Load(); n < 2 || (n-2)*int64(handlerBytes+messageCopies*c.size) > testShare {
 				t.Errorf("%s: %d handlers run at once", name, n)
 			}
 			if n := refused(); n > 0 {
@@ -155,7 +155,7 @@ func TestMemory_burstIsDelayed(t *testing.T) {
 func TestMemory_floodIsRefusedWhileOthersPass(t *testing.T) {
 	const calls, size = 150, 100_000
 	var started atomic.Int64
-	withBudget(t, slowCalls(time.Minute, &started), nil, func(t *testing.T, f *budgeted) {
+	withBudget(t, slowCalls(time.Minute, &started), nil, func(t *testing.T, f *budgetFixture) {
 		c := f.client(t)
 		began := time.Now()
 		refused := f.burst(c, calls, size)
@@ -165,7 +165,7 @@ func TestMemory_floodIsRefusedWhileOthersPass(t *testing.T) {
 
 		_, smallErr := invoke(metadata.AppendToOutgoingContext(t.Context(), "user", "a"), c, nil)
 		_, largeErr := invoke(metadata.AppendToOutgoingContext(t.Context(), "user", "b"), f.client(t), make([]byte, size/4))
-		if err := errors.Join(smallErr, largeErr, roundTrip(openTalk(t.Context(), t, c), 10)); err != nil || time.Since(began) > 0 {
+		if err := errors.Join(smallErr, largeErr, roundTrip(openStream(t.Context(), t, c), 10)); err != nil || time.Since(began) > 0 {
 			t.Errorf("other calls during the flood: %v after %v", err, time.Since(began))
 		}
 
@@ -177,7 +177,7 @@ func TestMemory_floodIsRefusedWhileOthersPass(t *testing.T) {
 }
 
 // exhaust takes all memory of some kinds, and returns a function that releases it.
-func (f *budgeted) exhaust(kinds ...budget.Kind) func() {
+func (f *budgetFixture) exhaust(kinds ...budget.Kind) func() {
 	holds := make([]budget.Hold, len(kinds))
 	for i, kind := range kinds {
 		holds[i] = f.budget.Hold(kind, budget.Client{})
@@ -191,16 +191,16 @@ func (f *budgeted) exhaust(kinds ...budget.Kind) func() {
 }
 
 func TestMemory_oneSmallCallOfEachMethodIsExempt(t *testing.T) {
-	withBudget(t, slowCalls(time.Minute, new(atomic.Int64)), nil, func(t *testing.T, f *budgeted) {
+	withBudget(t, slowCalls(time.Minute, new(atomic.Int64)), nil, func(t *testing.T, f *budgetFixture) {
 		defer f.exhaust(budget.Queued, budget.Requests, budget.Streams)()
 		c := f.client(t)
 		refused := f.burst(c, 3, 5000)
 
-		first := openTalk(t.Context(), t, c)
+		first := openStream(t.Context(), t, c)
 		if err := roundTrip(first, 10); err != nil {
 			t.Errorf("the first stream: %v", err)
 		}
-		if err := roundTrip(openTalk(t.Context(), t, c), 10); status.Code(err) != codes.Unavailable {
+		if err := roundTrip(openStream(t.Context(), t, c), 10); status.Code(err) != codes.Unavailable {
 			t.Errorf("the second stream: %v", err)
 		}
 		if err := roundTrip(first, 300_000); status.Code(err) != codes.Unavailable {
@@ -214,9 +214,9 @@ func TestMemory_oneSmallCallOfEachMethodIsExempt(t *testing.T) {
 }
 
 func TestMemory_longMessagesOnAStream(t *testing.T) {
-	withBudget(t, &service{talk: echoes}, nil, func(t *testing.T, f *budgeted) {
+	withBudget(t, &service{stream: echoStream}, nil, func(t *testing.T, f *budgetFixture) {
 		time.AfterFunc(time.Second, f.exhaust(budget.Requests))
-		s := openTalk(t.Context(), t, f.client(t))
+		s := openStream(t.Context(), t, f.client(t))
 		began := time.Now()
 		for size := 1_000_000; size > 0; size = size * 2 / 3 {
 			if err := roundTrip(s, size); err != nil {
@@ -229,8 +229,8 @@ func TestMemory_longMessagesOnAStream(t *testing.T) {
 	})
 }
 
-func TestMemory_canceledCallsLeaveTheLine(t *testing.T) {
-	withBudget(t, &service{call: echo}, nil, func(t *testing.T, f *budgeted) {
+func TestMemory_canceledCallsLeaveTheQueue(t *testing.T) {
+	withBudget(t, &service{call: echo}, nil, func(t *testing.T, f *budgetFixture) {
 		defer f.exhaust(budget.Requests)()
 		ctx, cancel := context.WithCancel(t.Context())
 		c := f.client(t)
@@ -250,7 +250,7 @@ func TestMemory_canceledCallsLeaveTheLine(t *testing.T) {
 
 func TestMemory_blockingCallsCountAsStreams(t *testing.T) {
 	blocking := func(o *MemoryOptions) { o.Blocking = func(string) bool { return true } }
-	withBudget(t, slowCalls(time.Minute, new(atomic.Int64)), blocking, func(t *testing.T, f *budgeted) {
+	withBudget(t, slowCalls(time.Minute, new(atomic.Int64)), blocking, func(t *testing.T, f *budgetFixture) {
 		refused := f.burst(f.client(t), 1000, 10)
 		held := f.budget.Usage().Held
 		if n := refused(); n == 0 || held[budget.Requests] > 0 || held[budget.Streams] < testShare/2 {
@@ -260,10 +260,10 @@ func TestMemory_blockingCallsCountAsStreams(t *testing.T) {
 }
 
 func TestMemory_longHeaders(t *testing.T) {
-	withBudget(t, &service{talk: echoes}, nil, func(t *testing.T, f *budgeted) {
+	withBudget(t, &service{stream: echoStream}, nil, func(t *testing.T, f *budgetFixture) {
 		const size = 500_000
 		ctx := metadata.AppendToOutgoingContext(t.Context(), "long", strings.Repeat("x", size))
-		err := roundTrip(openTalk(ctx, t, f.client(t)), 1)
+		err := roundTrip(openStream(ctx, t, f.client(t)), 1)
 		if err != nil || f.held(budget.Streams) < size || f.held(budget.Connections) < size {
 			t.Errorf("%v with %v", err, f.budget.Usage().Held)
 		}
@@ -276,8 +276,8 @@ func TestMemory_longHeaders(t *testing.T) {
 }
 
 func TestStall_halfSentRequest(t *testing.T) {
-	for _, method := range []string{callMethod, talkMethod} {
-		withBudget(t, &service{call: echo, talk: echoes}, nil, func(t *testing.T, f *budgeted) {
+	for _, method := range []string{unaryMethod, streamMethod} {
+		withBudget(t, &service{call: echo, stream: echoStream}, nil, func(t *testing.T, f *budgetFixture) {
 			w := dial(t, f.fixture)
 			// Send only the gRPC prefix of a message of 500,000 bytes.
 			err := errors.Join(w.begin(1, method), w.WriteData(1, false, binary.BigEndian.AppendUint32([]byte{0}, 500_000)))
@@ -309,10 +309,10 @@ func sendForever(ss grpc.ServerStream) error {
 }
 
 func TestStall_unreadStream(t *testing.T) {
-	withBudget(t, &service{talk: sendForever}, nil, func(t *testing.T, f *budgeted) {
+	withBudget(t, &service{stream: sendForever}, nil, func(t *testing.T, f *budgetFixture) {
 		c := f.client(t, grpc.WithStaticStreamWindowSize(initialWindow))
-		slow := openTalk(t.Context(), t, c)
-		stopped := openTalk(t.Context(), t, c)
+		slow := openStream(t.Context(), t, c)
+		stopped := openStream(t.Context(), t, c)
 		time.Sleep(time.Minute) // nobody needs their memory
 		for range 5 {
 			if err := slow.RecvMsg(new(message)); err != nil {
@@ -327,9 +327,9 @@ func TestStall_unreadStream(t *testing.T) {
 }
 
 func TestStall_pacedStreamIsLeftAlone(t *testing.T) {
-	paced := func(o *MemoryOptions) { o.Paced = []string{talkMethod} }
-	withBudget(t, &service{talk: sendForever}, paced, func(t *testing.T, f *budgeted) {
-		openTalk(t.Context(), t, f.client(t, grpc.WithStaticStreamWindowSize(initialWindow)))
+	paced := func(o *MemoryOptions) { o.Paced = []string{streamMethod} }
+	withBudget(t, &service{stream: sendForever}, paced, func(t *testing.T, f *budgetFixture) {
+		openStream(t.Context(), t, f.client(t, grpc.WithStaticStreamWindowSize(initialWindow)))
 		f.contend(budget.Responses, time.Minute)
 		if f.stalled.Load() > 0 {
 			t.Error("the stream was reset")
@@ -341,12 +341,12 @@ func TestStall_pacedStreamIsLeftAlone(t *testing.T) {
 // once in several stall timeouts.
 func TestStall_unreadSocket(t *testing.T) {
 	const streams = 40
-	withBudget(t, &service{talk: sendForever}, nil, func(t *testing.T, f *budgeted) {
+	withBudget(t, &service{stream: sendForever}, nil, func(t *testing.T, f *budgetFixture) {
 		w := dial(t, f.fixture)
 		err := errors.Join(
 			w.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize, Val: maxWindow}), w.WriteWindowUpdate(0, 1<<30))
 		for id := range uint32(streams) {
-			err = errors.Join(err, w.begin(2*id+1, talkMethod))
+			err = errors.Join(err, w.begin(2*id+1, streamMethod))
 		}
 
 		for range 20 {
@@ -369,11 +369,11 @@ func TestStall_unreadSocket(t *testing.T) {
 // full stall timeout.
 func TestStall_frozenClientLosesItsWaitingCalls(t *testing.T) {
 	const calls = 20
-	withBudget(t, &service{call: echo}, nil, func(t *testing.T, f *budgeted) {
+	withBudget(t, &service{call: echo}, nil, func(t *testing.T, f *budgetFixture) {
 		w := dial(t, f.fixture)
 		messagePrefix := binary.BigEndian.AppendUint32([]byte{0}, 500_000)
 		for id := range uint32(calls) {
-			if err := errors.Join(w.begin(2*id+1, callMethod), w.WriteData(2*id+1, false, messagePrefix)); err != nil {
+			if err := errors.Join(w.begin(2*id+1, unaryMethod), w.WriteData(2*id+1, false, messagePrefix)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -387,15 +387,15 @@ func TestStall_frozenClientLosesItsWaitingCalls(t *testing.T) {
 
 func TestMemory_buffersOfAStream(t *testing.T) {
 	const size = 1000
-	sendOnly := &service{talk: func(ss grpc.ServerStream) (err error) {
+	sendOnly := &service{stream: func(ss grpc.ServerStream) (err error) {
 		for err == nil {
 			err = ss.SendMsg(&message{Value: make([]byte, size)})
 		}
 		return err
 	}}
 
-	withBudget(t, sendOnly, nil, func(t *testing.T, f *budgeted) {
-		s := openTalk(t.Context(), t, f.client(t, grpc.WithStaticStreamWindowSize(initialWindow)))
+	withBudget(t, sendOnly, nil, func(t *testing.T, f *budgetFixture) {
+		s := openStream(t.Context(), t, f.client(t, grpc.WithStaticStreamWindowSize(initialWindow)))
 		for range 60 {
 			if err := s.SendMsg(&message{Value: make([]byte, size)}); err != nil {
 				t.Fatal(err)

@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// prefix is the length of what precedes each message: a byte for compression, and the size.
-	prefix = 5
-	// compressed is the first byte of a compressed message.
-	compressed = 1
+	// prefixLen is the length of what precedes each message: a byte for compression, and the size.
+	prefixLen = 5
+	// flagCompressed is the first byte of a compressed message.
+	flagCompressed = 1
 )
 
 // The texts in this file are those of grpc-go: clients show them, and some match them.
 var (
-	errWithinMessage = status.Error(codes.Internal, io.ErrUnexpectedEOF.Error())
-	errNoMessage     = status.Error(codes.Internal, "cardinality violation: received no request message from non-client-streaming RPC")
-	errManyMessages  = status.Error(codes.Internal, "cardinality violation: received multiple request messages for non-client-streaming RPC")
+	errTruncatedMessage = status.Error(codes.Internal, io.ErrUnexpectedEOF.Error())
+	errNoMessage        = status.Error(codes.Internal, "cardinality violation: received no request message from non-client-streaming RPC")
+	errManyMessages     = status.Error(codes.Internal, "cardinality violation: received multiple request messages for non-client-streaming RPC")
 )
 
 // sizeOf reads the size of the message at the beginning of b.
@@ -38,7 +38,7 @@ func (c *call) sizeOf(b []byte) (int, error) {
 
 // unmarshal decodes a message with its prefix. It copies what v keeps of b.
 func (c *call) unmarshal(b []byte, v any) (err error) {
-	format, b := b[0], b[prefix:]
+	format, b := b[0], b[prefixLen:]
 	if format != 0 {
 		if b, err = c.decompress(format, b); err != nil {
 			return err
@@ -60,7 +60,7 @@ func (c *call) unmarshal(b []byte, v any) (err error) {
 // decompress stops as soon as the result exceeds Options.MaxMessage.
 func (c *call) decompress(format byte, b []byte) ([]byte, error) {
 	switch {
-	case format != compressed:
+	case format != flagCompressed:
 		return nil, status.Errorf(codes.Internal, "grpc: received unexpected payload format %d", format)
 	case c.request.compressor == nil:
 		return nil, status.Error(codes.Internal, "grpc: compressed flag set with identity or empty encoding")
@@ -106,13 +106,13 @@ func compress(compressor encoding.Compressor, message mem.BufferSlice) (mem.Buff
 		message.Free()
 		return mem.BufferSlice{mem.SliceBuffer(b)}, nil
 	}
-	return mem.BufferSlice{mem.NewBuffer(&b, original{message: message})}, nil
+	return mem.BufferSlice{mem.NewBuffer(&b, uncompressedPool{message: message})}, nil
 }
 
-// original is the buffer pool of one compressed message. Its Put frees the uncompressed message.
-type original struct {
+// uncompressedPool is the buffer pool of one compressed message. Its Put frees the uncompressed message.
+type uncompressedPool struct {
 	mem.NopBufferPool
 	message mem.BufferSlice
 }
 
-func (o original) Put(*[]byte) { o.message.Free() }
+func (o uncompressedPool) Put(*[]byte) { o.message.Free() }

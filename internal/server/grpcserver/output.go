@@ -26,30 +26,30 @@ const (
 
 // output holds the pending writes of a connection. The conn's mu protects it.
 type output struct {
-	out      buffer      // frames
-	acks     buffer      // responses to pings that wait, see acknowledge
-	ackTimer *time.Timer // sends them
-	volume   int         // bytes of messages since the last response to a ping
-	spare    buffer      // the array of the last write
-	inWrite  int         // the size of the array that is being written
-	soon     bool        // flushSoon has started a goroutine that has not run yet
-	writing  bool        // a goroutine is writing in flush
-	closing  bool        // the connection ends after the last write
-	eased    sync.Cond   // wakes a throttled reader
-	sent     uint64      // counts the HEADERS and DATA frames
+	out            buffer      // frames
+	acks           buffer      // responses to pings that wait, see acknowledge
+	ackTimer       *time.Timer // sends them
+	bytesSinceAck  int         // bytes of messages since the last response to a ping
+	spare          buffer      // the array of the last write
+	inWrite        int         // the size of the array that is being written
+	flushScheduled bool        // flushSoon has started a goroutine that has not run yet
+	writing        bool        // a goroutine is writing in flush
+	closing        bool        // the connection ends after the last write
+	unthrottled    sync.Cond   // wakes a throttled reader
+	sent           uint64      // counts the HEADERS and DATA frames
 
-	answers     responseHeaders
-	window      int64   // the connection's send window, in bytes
-	firstWindow int64   // the send window of a new stream
-	frame       int     // the client's SETTINGS_MAX_FRAME_SIZE
-	blocked     []*call // have messages that wait for a window, or for their turn
+	headerEncoder     responseHeaders
+	window            int64   // the connection's send window, in bytes
+	initialSendWindow int64   // the send window of a new stream
+	maxFrameSize      int     // the client's SETTINGS_MAX_FRAME_SIZE
+	blocked           []*call // have messages that wait for a window, or for their turn
 }
 
 func (o *output) init(mu *sync.Mutex) {
-	o.eased.L = mu
+	o.unthrottled.L = mu
 	o.window = initialWindow
-	o.firstWindow = initialWindow
-	o.frame = maxFrame
+	o.initialSendWindow = initialWindow
+	o.maxFrameSize = maxFrame
 }
 
 // buffer is where the framer writes to.
@@ -75,8 +75,8 @@ func (e encoded) size() int {
 	return len(e.short)
 }
 
-// rooms has buffers for short messages.
-var rooms = sync.Pool{New: func() any {
+// scratchPool has buffers for short messages.
+var scratchPool = sync.Pool{New: func() any {
 	b := make([]byte, 0, shortMessage)
 	return &b
 }}
@@ -90,8 +90,8 @@ func (c *call) encode(scratch []byte, message any, err error) (encoded, error) {
 	s := c.conn.Server
 	compressor := c.request.compressor
 	if s.opts.Append != nil && compressor == nil {
-		if b, ok := s.opts.Append(append(scratch, make([]byte, prefix)...), message); ok {
-			binary.BigEndian.PutUint32(b[1:], uint32(len(b)-prefix))
+		if b, ok := s.opts.Append(append(scratch, make([]byte, prefixLen)...), message); ok {
+			binary.BigEndian.PutUint32(b[1:], uint32(len(b)-prefixLen))
 			return encoded{short: b}, nil
 		}
 	}
@@ -101,9 +101,9 @@ func (c *call) encode(scratch []byte, message any, err error) (encoded, error) {
 		return encoded{}, status.Errorf(codes.Internal, "grpc: error while marshaling: %v", err)
 	}
 
-	head := make([]byte, prefix)
+	head := make([]byte, prefixLen)
 	if compressor != nil && long.Len() > 0 && long.Len() <= maxCompressed {
-		head[0] = compressed
+		head[0] = flagCompressed
 		if long, err = compress(compressor, long); err != nil {
 			return encoded{}, err
 		}
@@ -120,18 +120,18 @@ func (c *call) encode(scratch []byte, message any, err error) (encoded, error) {
 
 // openResponse sends the headers of a response, once. c.mu is held.
 func (c *conn) openResponse(call *call) {
-	if call.opened {
+	if call.headersSent {
 		return
 	}
-	call.opened = true
+	call.headersSent = true
 	c.sent++
 
 	var scratch [64]byte
 	var block []byte
 	if r := call.request; r.hasDefaultHeaders() {
-		block = c.answers.open(scratch[:0])
+		block = c.headerEncoder.open(scratch[:0])
 	} else {
-		block = appendField(append(c.answers.begin(scratch[:0]), status200...), "content-type", r.contentType())
+		block = appendField(append(c.headerEncoder.begin(scratch[:0]), status200...), "content-type", r.contentType())
 		if r.compressor != nil {
 			block = appendField(block, "grpc-encoding", r.encoding)
 		}
@@ -140,7 +140,7 @@ func (c *conn) openResponse(call *call) {
 		block = metadataFields(block, call.stream.header)
 	}
 
-	c.out = appendHeaders(c.out, call.id, block, c.frame, false)
+	c.out = appendHeaders(c.out, call.id, block, c.maxFrameSize, false)
 }
 
 // send sends a message, as far as the client's windows allow. c.mu is held.
@@ -149,24 +149,24 @@ func (c *conn) send(call *call, data encoded) {
 
 	// Fast path: a short message with nothing queued before it goes straight to the output.
 	n := len(data.short)
-	oneFrame := n > 0 && n <= c.frame && int64(n) <= min(c.window, call.window)
-	if oneFrame && call.left == 0 && len(c.out) < min(maxOutput, c.receiveWindow) {
+	oneFrame := n > 0 && n <= c.maxFrameSize && int64(n) <= min(c.window, call.window)
+	if oneFrame && call.pendingBytes == 0 && len(c.out) < min(maxOutput, c.receiveWindow) {
 		c.out = append(appendFrame(c.out, n, http2.FrameData, 0, call.id), data.short...)
 		c.window -= int64(n)
 		call.window -= int64(n)
-		c.volume += n
+		c.bytesSinceAck += n
 		c.sent++
 		c.dataSentAt = c.checks
 		return
 	}
 
-	if call.left == 0 {
+	if call.pendingBytes == 0 {
 		c.blocked = append(c.blocked, call)
 		call.sentAt = c.checks
 		c.checkSoon()
 	}
 
-	call.left += data.size()
+	call.pendingBytes += data.size()
 	if data.long != nil {
 		call.pending = append(call.pending, data.long...)
 		return
@@ -179,7 +179,7 @@ func (c *conn) setStatus(call *call, s *status.Status, httpCode int) {
 	if call.hasStatus { // the first status counts
 		return
 	}
-	if call.left > 0 {
+	if call.pendingBytes > 0 {
 		call.hasStatus = true
 		call.status = s
 		return
@@ -202,26 +202,26 @@ func (c *conn) sendStatus(call *call, s *status.Status, httpCode int) {
 	}
 
 	switch {
-	case call.opened && s.Code() == codes.OK && call.request.hasDefaultHeaders():
-		block = c.answers.success(block)
-	case call.opened:
-		block = statusFields(c.answers.begin(block), s)
+	case call.headersSent && s.Code() == codes.OK && call.request.hasDefaultHeaders():
+		block = c.headerEncoder.success(block)
+	case call.headersSent:
+		block = statusFields(c.headerEncoder.begin(block), s)
 	default:
-		block = appendField(httpStatus(c.answers.begin(block), httpCode), "content-type", call.request.contentType())
+		block = appendField(httpStatus(c.headerEncoder.begin(block), httpCode), "content-type", call.request.contentType())
 		block = statusFields(block, s)
 	}
 	if call.stream != nil {
 		block = metadataFields(block, call.stream.trailer)
 	}
 
-	c.out = appendHeaders(c.out, call.id, block, c.frame, true)
+	c.out = appendHeaders(c.out, call.id, block, c.maxFrameSize, true)
 	c.statusSent(call)
 }
 
 // statusSent forgets a call whose last frame is in the output. c.mu is held.
 func (c *conn) statusSent(call *call) {
 	c.sent++
-	if !call.received {
+	if !call.halfClosed {
 		_ = c.framer.WriteRSTStream(call.id, http2.ErrCodeNo)
 	}
 	c.removeCall(call)
@@ -241,12 +241,12 @@ func (c *conn) fill() {
 				return
 			}
 
-			if n := int(min(int64(call.left), int64(c.frame), int64(c.allowance.fill), c.window, call.window)); n > 0 {
+			if n := int(min(int64(call.pendingBytes), int64(c.maxFrameSize), int64(c.allowance.fill), c.window, call.window)); n > 0 {
 				c.sendPart(call, n)
 				progressed = true
 			}
 			switch {
-			case call.left > 0:
+			case call.pendingBytes > 0:
 				c.blocked = append(c.blocked, call)
 			case call.hasStatus:
 				c.sendStatus(call, call.status, http.StatusOK)
@@ -263,36 +263,36 @@ func (c *conn) sendPart(call *call, n int) {
 	c.sent++
 	c.window -= int64(n)
 	call.window -= int64(n)
-	c.volume += n
-	call.left -= n
+	c.bytesSinceAck += n
+	call.pendingBytes -= n
 	call.sentAt = c.checks
 	c.dataSentAt = c.checks
 
 	for n > 0 {
 		first := call.pending[0]
-		take := min(n, first.Len()-call.taken)
-		c.out = append(c.out, first.ReadOnlyData()[call.taken:call.taken+take]...)
+		take := min(n, first.Len()-call.pendingOffset)
+		c.out = append(c.out, first.ReadOnlyData()[call.pendingOffset:call.pendingOffset+take]...)
 		n -= take
-		if call.taken += take; call.taken == first.Len() {
+		if call.pendingOffset += take; call.pendingOffset == first.Len() {
 			first.Free()
 			call.pending[0] = nil
 			call.pending = call.pending[1:]
-			call.taken = 0
+			call.pendingOffset = 0
 		}
 	}
 
-	if call.left == 0 {
+	if call.pendingBytes == 0 {
 		c.lower(&call.unsent, 0)
 	}
-	if call.stream != nil && call.left <= maxUnsent {
-		call.stream.room.notify()
+	if call.stream != nil && call.pendingBytes <= maxUnsent {
+		call.stream.writable.notify()
 	}
 }
 
 // flushSoon flushes on another goroutine, so that consecutive messages share a write. c.mu is held.
 func (c *conn) flushSoon() {
-	if !c.soon && !c.writing {
-		c.soon = true
+	if !c.flushScheduled && !c.writing {
+		c.flushScheduled = true
 		c.running.Go(c.flush)
 	}
 }
@@ -302,7 +302,7 @@ func (c *conn) flush() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	c.soon = false
+	c.flushScheduled = false
 	if c.writing {
 		return
 	}
@@ -332,7 +332,7 @@ func (c *conn) flush() {
 			_ = c.net.Close() // the reader ends, and cancels all calls
 		}
 		if len(c.out) <= maxOutput {
-			c.eased.Broadcast()
+			c.unthrottled.Broadcast()
 		}
 	}
 

@@ -24,7 +24,7 @@ type difference struct {
 	frames       func(s *script) []byte
 	// Substrings of the result of stream 1: its trailers or reset, "open" if it has none, or "closed" if
 	// the connection is closed.
-	own, theirs string
+	own, reference string
 }
 
 func fixed(frames ...[]byte) func(*script) []byte {
@@ -39,7 +39,7 @@ func onOpen(method string, frames ...[]byte) func(*script) []byte {
 // echoWith makes a call with other headers.
 func echoWith(changes ...string) func(*script) []byte {
 	return func(s *script) []byte {
-		return append(s.headers(1, 0, fieldsOf(callMethod, changes...)), rawFrame(http2.FrameData, http2.FlagDataEndStream, 1, noFields...)...)
+		return append(s.headers(1, 0, fieldsOf(unaryMethod, changes...)), rawFrame(http2.FrameData, http2.FlagDataEndStream, 1, emptyMessage...)...)
 	}
 }
 
@@ -58,39 +58,39 @@ func after(first, then func(*script) []byte) func(*script) []byte {
 //   - A stream is reset up to expiryGrace after its deadline, which saves a timer for each call.
 var permitted = []difference{
 	{"DATA on an idle stream", byStandard, fixed(rawFrame(http2.FrameData, 0, 1)), "closed", "open"},
-	{"RST_STREAM on an idle stream", byStandard, fixed(rawFrame(http2.FrameRSTStream, 0, 1, word(0)...)), "closed", "open"},
+	{"RST_STREAM on an idle stream", byStandard, fixed(rawFrame(http2.FrameRSTStream, 0, 1, uint32Bytes(0)...)), "closed", "open"},
 	{"WINDOW_UPDATE on an idle stream", byStandard, fixed(windowUpdate(1, 1)), "closed", "open"},
 	{"overflow of the connection's window", byStandard, fixed(windowUpdate(0, maxWindow)), "closed", "open"},
-	{"overflow of a stream's window", byStandard, onOpen(deafMethod, windowUpdate(1, maxWindow)), "FLOW_CONTROL_ERROR", "open"},
+	{"overflow of a stream's window", byStandard, onOpen(noReadMethod, windowUpdate(1, maxWindow)), "FLOW_CONTROL_ERROR", "open"},
 	{"invalid setting", byStandard, fixed(setting(http2.SettingEnablePush, 2)), "closed", "open"},
-	{"PUSH_PROMISE", byStandard, fixed(rawFrame(http2.FramePushPromise, http2.FlagPushPromiseEndHeaders, 1, word(2)...)), "closed", "open"},
-	{"stream that depends on itself", byStandard, onOpen(deafMethod, rawFrame(http2.FramePriority, 0, 1, 0, 0, 0, 1, 0)), "PROTOCOL_ERROR", "open"},
+	{"PUSH_PROMISE", byStandard, fixed(rawFrame(http2.FramePushPromise, http2.FlagPushPromiseEndHeaders, 1, uint32Bytes(2)...)), "closed", "open"},
+	{"stream that depends on itself", byStandard, onOpen(noReadMethod, rawFrame(http2.FramePriority, 0, 1, 0, 0, 0, 1, 0)), "PROTOCOL_ERROR", "open"},
 	{"missing pseudo-header", byStandard, echoWith(":scheme", "-"), "PROTOCOL_ERROR", "grpc-status=0"},
 	{"connection-specific header", byStandard, echoWith("keep-alive", "1"), "PROTOCOL_ERROR", "grpc-status=0"},
 	{"te other than trailers", byStandard, echoWith("te", "gzip"), "PROTOCOL_ERROR", "grpc-status=0"},
 	{"invalid headers after the final GOAWAY", byStandard, func(s *script) []byte {
-		s.send(s.headers(3, 0, fieldsOf(deafMethod)), step)
+		s.send(s.headers(3, 0, fieldsOf(noReadMethod)), step)
 		s.drain()
 		s.send(nil, step)
 		s.next = 5 // the stream to check
-		return s.headers(5, 0, fieldsOf(callMethod, "Upper", "case"))
+		return s.headers(5, 0, fieldsOf(unaryMethod, "Upper", "case"))
 	}, "open", "PROTOCOL_ERROR"},
 
 	{"flood of control frames", byBound, fixed(bytes.Repeat(rawFrame(200, 0, 0), maxControlFrames+1)), "closed", "open"},
 	{"invalid message without the end of its request", byBound + ": a unary request is not decompressed or decoded before it is complete",
-		onOpen(callMethod, rawFrame(http2.FrameData, 0, 1, framed(2, nil)...)), "open", "grpc-status=13"},
+		onOpen(unaryMethod, rawFrame(http2.FrameData, 0, 1, framed(2, nil)...)), "open", "grpc-status=13"},
 	{"deadline while the response waits for a window", byBound,
 		after(fixed(setting(http2.SettingInitialWindowSize, 0)), echoWith("grpc-timeout", "1S")), deadlineExceeded, "open"},
 
-	{"second HEADERS on an open stream", byLeniency, after(onOpen(deafMethod), onOpen(deafMethod)), "PROTOCOL_ERROR", "closed"},
+	{"second HEADERS on an open stream", byLeniency, after(onOpen(noReadMethod), onOpen(noReadMethod)), "PROTOCOL_ERROR", "closed"},
 	{"continuation of invalid or oversized headers", byLeniency, func(s *script) []byte {
-		s.headers(1, 0, fieldsOf(callMethod, "Upper", "case"))
+		s.headers(1, 0, fieldsOf(unaryMethod, "Upper", "case"))
 		return append(rawFrame(http2.FrameHeaders, 0, 1, s.block.Bytes()...), rawFrame(http2.FrameContinuation, http2.FlagHeadersEndHeaders, 1)...)
 	}, "PROTOCOL_ERROR", "closed"},
 	{"the client's advisory limit on headers", byLeniency, after(fixed(setting(http2.SettingMaxHeaderListSize, 1)), echoWith()), "grpc-status=0", "INTERNAL_ERROR"},
 	{"pings between requests that are refused for their headers", byLeniency + ": any response resets the count of early pings", func(s *script) []byte {
 		for id := uint32(1); id < 10; id += 2 {
-			s.send(append(s.headers(id, 0, fieldsOf(callMethod, ":method", "GET")), ping('p')...), step)
+			s.send(append(s.headers(id, 0, fieldsOf(unaryMethod, ":method", "GET")), ping('p')...), step)
 		}
 		return nil
 	}, "grpc-status=13", "closed"},
@@ -115,8 +115,8 @@ func TestDifferential_permitted(t *testing.T) {
 				return "open"
 			}
 
-			if own, theirs := result(s.own.seen()), result(s.theirs.seen()); !strings.Contains(own, d.own) || !strings.Contains(theirs, d.theirs) {
-				t.Errorf("%s (%s): own %q, grpc-go %q; want %q and %q", d.name, d.reason, own, theirs, d.own, d.theirs)
+			if own, theirs := result(s.own.snapshot()), result(s.reference.snapshot()); !strings.Contains(own, d.own) || !strings.Contains(theirs, d.reference) {
+				t.Errorf("%s (%s): own %q, grpc-go %q; want %q and %q", d.name, d.reason, own, theirs, d.own, d.reference)
 			}
 		})
 	}
@@ -129,9 +129,9 @@ func TestDeadline_expiredCallIsNotExecuted(t *testing.T) {
 		s := newScript(0, 100)
 		defer s.close()
 		s.sendSettings(initialWindow, 1)
-		s.send(s.headers(1, 0, fieldsOf(callMethod, "grpc-timeout", "1m")), expiryGrace/2)
-		s.send(rawFrame(http2.FrameData, http2.FlagDataEndStream, 1, noFields...), step)
-		if v := s.own.seen(); v.Executed != 0 || v.Streams[1].End != deadlineExceeded {
+		s.send(s.headers(1, 0, fieldsOf(unaryMethod, "grpc-timeout", "1m")), expiryGrace/2)
+		s.send(rawFrame(http2.FrameData, http2.FlagDataEndStream, 1, emptyMessage...), step)
+		if v := s.own.snapshot(); v.Executed != 0 || v.Streams[1].End != deadlineExceeded {
 			t.Errorf("got %+v", v)
 		}
 	})
@@ -143,12 +143,12 @@ func TestStream_paddingIsGivenBack(t *testing.T) {
 		s := newScript(0, 100)
 		defer s.close()
 		s.sendSettings(initialWindow, 1)
-		s.send(s.headers(1, 0, fieldsOf(talkMethod)), step)
+		s.send(s.headers(1, 0, fieldsOf(streamMethod)), step)
 		padding := rawFrame(http2.FrameData, http2.FlagDataPadded, 1, append([]byte{255}, make([]byte, 255)...)...)
 		for range 3 {
 			s.send(bytes.Repeat(padding, streamWindow/2/256), step)
 		}
-		if v := s.own.seen(); v.Closed || v.Streams[1].End != "" {
+		if v := s.own.snapshot(); v.Closed || v.Streams[1].End != "" {
 			t.Errorf("got %+v", v)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 
 // The ACK of a ping after a small message is delayed, which saves small calls a write and a read. It
 // is still sent eventually, and immediately after a large message.
-func TestPings_answered(t *testing.T) {
+func TestPings_acknowledged(t *testing.T) {
 	f := start(t, &service{call: echo}, nil)
 	w := dial(t, f)
 	awaitAck := func(data [8]byte) {
@@ -43,7 +43,7 @@ func TestPings_answered(t *testing.T) {
 		t.Error("the ACK after a small message was not delayed")
 	}
 
-	c.volume = fewBytes + 1
+	c.bytesSinceAck = delayedAckBytes + 1
 	c.acknowledge([8]byte{3})
 	if got := len(c.out) - before; got != 2*ackSize {
 		t.Errorf("%d bytes of ACKs after a large message", got)

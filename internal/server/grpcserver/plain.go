@@ -33,12 +33,12 @@ type exchange struct {
 	head    bool // the method is HEAD
 
 	// Under conn.mu.
-	length   int64 // bytes of the body that are still to come; negative: unknown
-	sized    bool  // the request has a Content-Length
-	expects  bool  // the client waits for 100 Continue
-	closed   bool
-	readBy   time.Time
-	readWake *time.Timer
+	length          int64 // bytes of the body that are still to come; negative: unknown
+	hasLength       bool  // the request has a Content-Length
+	expectsContinue bool  // the client waits for 100 Continue
+	closed          bool
+	readDeadline    time.Time
+	readTimer       *time.Timer
 }
 
 func (s *stream) servePlain() {
@@ -56,7 +56,7 @@ func (s *stream) servePlain() {
 	if r, err := x.request(); err != nil {
 		http.Error(x, "Bad Request", http.StatusBadRequest)
 	} else {
-		s.conn.plain.ServeHTTP(x, r)
+		s.conn.httpHandler.ServeHTTP(x, r)
 	}
 	x.start(nil)
 
@@ -98,7 +98,7 @@ func (x *exchange) request() (*http.Request, error) {
 		r.ContentLength = int64(n)
 	}
 
-	if client, ok := peer.FromContext(s.conn.base); ok {
+	if client, ok := peer.FromContext(s.conn.baseCtx); ok {
 		if tlsInfo, ok := client.AuthInfo.(credentials.TLSInfo); ok {
 			r.TLS = &tlsInfo.State
 		}
@@ -106,13 +106,13 @@ func (x *exchange) request() (*http.Request, error) {
 
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
-	if s.received && len(s.in) == 0 && r.ContentLength <= 0 {
+	if s.halfClosed && len(s.in) == 0 && r.ContentLength <= 0 {
 		r.Body = http.NoBody
 		r.ContentLength = 0
 	}
 	x.length = r.ContentLength
-	x.sized = r.ContentLength >= 0
-	x.expects = strings.EqualFold(r.Header.Get("Expect"), "100-continue")
+	x.hasLength = r.ContentLength >= 0
+	x.expectsContinue = strings.EqualFold(r.Header.Get("Expect"), "100-continue")
 	return r.WithContext(context.WithValue(s.call, http.LocalAddrContextKey, s.conn.net.LocalAddr())), nil
 }
 
@@ -122,7 +122,7 @@ func (x *exchange) Read(p []byte) (int, error) {
 		if n > 0 || err != nil || len(p) == 0 {
 			return n, err
 		}
-		if x.s.await(x.s.came) != nil {
+		if x.s.await(x.s.readable) != nil {
 			return 0, x.s.Err()
 		}
 	}
@@ -138,9 +138,9 @@ func (x *exchange) take(p []byte) (int, error) {
 	if x.closed {
 		return 0, http.ErrBodyReadAfterClose
 	}
-	if x.expects && !s.opened && s.open() {
-		x.expects = false
-		c.out = appendHeaders(c.out, s.id, httpStatus(c.answers.begin(nil), http.StatusContinue), c.frame, false)
+	if x.expectsContinue && !s.headersSent && s.isOpen() {
+		x.expectsContinue = false
+		c.out = appendHeaders(c.out, s.id, httpStatus(c.headerEncoder.begin(nil), http.StatusContinue), c.maxFrameSize, false)
 		c.flushSoon()
 	}
 
@@ -151,16 +151,16 @@ func (x *exchange) take(p []byte) (int, error) {
 	}
 
 	x.length -= int64(n)
-	atEOF := s.received && len(s.in) == 0
+	atEOF := s.halfClosed && len(s.in) == 0
 	truncated := atEOF && x.length > 0
 	switch {
-	case x.sized && (x.length < 0 || truncated):
+	case x.hasLength && (x.length < 0 || truncated):
 		return 0, errBodyLength
 	case n > 0:
 		return n, nil
 	case atEOF:
 		return 0, io.EOF
-	case !x.readBy.IsZero() && time.Until(x.readBy) <= 0:
+	case !x.readDeadline.IsZero() && time.Until(x.readDeadline) <= 0:
 		return 0, os.ErrDeadlineExceeded
 	}
 	return 0, nil
@@ -170,22 +170,22 @@ func (x *exchange) Close() error {
 	x.s.conn.mu.Lock()
 	defer x.s.conn.mu.Unlock()
 	x.closed = true
-	if x.readWake != nil {
-		x.readWake.Stop()
+	if x.readTimer != nil {
+		x.readTimer.Stop()
 	}
-	x.s.came.notify()
+	x.s.readable.notify()
 	return nil
 }
 
 func (x *exchange) SetReadDeadline(t time.Time) error {
 	x.s.conn.mu.Lock()
 	defer x.s.conn.mu.Unlock()
-	if x.readWake != nil {
-		x.readWake.Stop()
+	if x.readTimer != nil {
+		x.readTimer.Stop()
 	}
-	x.readBy = t
+	x.readDeadline = t
 	if !t.IsZero() && !x.closed {
-		x.readWake = time.AfterFunc(time.Until(t), x.s.came.notify)
+		x.readTimer = time.AfterFunc(time.Until(t), x.s.readable.notify)
 	}
 	return nil
 }
@@ -251,10 +251,10 @@ func (x *exchange) start(body []byte) {
 	c := x.s.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.open() {
-		s.opened = true
+	if s.isOpen() {
+		s.headersSent = true
 		c.sent++
-		c.out = appendHeaders(c.out, s.id, plainFields(httpStatus(c.answers.begin(nil), x.code), h), c.frame, false)
+		c.out = appendHeaders(c.out, s.id, plainFields(httpStatus(c.headerEncoder.begin(nil), x.code), h), c.maxFrameSize, false)
 		c.flushSoon()
 	}
 }
@@ -274,7 +274,7 @@ func plainFields(b []byte, h http.Header) []byte {
 // finishPlain ends the response to a plain request. c.mu is held.
 func (c *conn) finishPlain(call *call) {
 	if trailers := call.stream.trailers; len(trailers) > 0 {
-		c.out = appendHeaders(c.out, call.id, append(c.answers.begin(nil), trailers...), c.frame, true)
+		c.out = appendHeaders(c.out, call.id, append(c.headerEncoder.begin(nil), trailers...), c.maxFrameSize, true)
 	} else {
 		c.out = appendFrame(c.out, 0, http2.FrameData, http2.FlagDataEndStream, call.id)
 	}

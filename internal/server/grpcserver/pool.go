@@ -3,8 +3,8 @@ package grpcserver
 import "github.com/conclave-kv/conclave/internal/base/budget"
 
 const (
-	// maxAdvance is how many bytes a pool takes from the budget beyond what it needs.
-	maxAdvance = 256 << 10
+	// maxPrealloc is how many bytes a pool takes from the budget beyond what it needs.
+	maxPrealloc = 256 << 10
 	// maxUnused is how many unused bytes a pool keeps until the connection's next check.
 	maxUnused = 2 << 20
 )
@@ -64,7 +64,7 @@ func (ch *charge) missing(n int64) int64 { return n - ch.bytes - ch.pool.unused(
 func (c *call) tryRaise(ch *charge, n int64) bool {
 	if missing := ch.missing(n); missing > 0 {
 		hold := c.newHold(ch.pool.kind)
-		size := missing + min(ch.pool.held/2, maxAdvance)
+		size := missing + min(ch.pool.held/2, maxPrealloc)
 		if !hold.TryGrow(size) {
 			return false
 		}

@@ -24,7 +24,7 @@ type request struct {
 	method *method
 	ctx    context.Context // with the peer and the metadata
 	// plain describes a request that is not gRPC, on a connection that serves those; otherwise nil.
-	plain *pseudo
+	plain *pseudoHeaders
 
 	subtype    string              // of the content type
 	encoding   string              // names the compression of messages; "": there is none
@@ -60,13 +60,13 @@ func refuse(httpStatus int, code codes.Code, format string, args ...any) *reject
 	return &rejection{httpStatus: httpStatus, grpcStatus: status.Newf(code, format, args...)}
 }
 
-// pseudo are the pseudo-header fields of a request (RFC 9113, 8.3.1).
-type pseudo struct{ method, scheme, path, authority string }
+// pseudoHeaders are the pseudo-header fields of a request (RFC 9113, 8.3.1).
+type pseudoHeaders struct{ method, scheme, path, authority string }
 
 // parse reads the headers of a call, as "gRPC over HTTP2" defines them. The statuses, their texts
 // and their precedence are those of grpc-go.
 func (c *conn) parse(fields []hpack.HeaderField) *request {
-	r := &request{fields: fields, ctx: c.base}
+	r := &request{fields: fields, ctx: c.baseCtx}
 	p, md, badMetadata := r.readFields()
 	if r.malformed {
 		return r
@@ -82,7 +82,7 @@ func (c *conn) parse(fields []hpack.HeaderField) *request {
 	}
 
 	contentType := strings.Join(md["content-type"], ",")
-	if c.plain != nil && !strings.HasPrefix(contentType, grpcType) {
+	if c.httpHandler != nil && !strings.HasPrefix(contentType, grpcType) {
 		r.plain = &p
 		return r
 	}
@@ -90,7 +90,7 @@ func (c *conn) parse(fields []hpack.HeaderField) *request {
 	// As in grpc-go, handlers see the host only as :authority.
 	delete(md, "host")
 	md[":authority"] = []string{p.authority}
-	r.ctx = metadata.NewIncomingContext(c.base, md)
+	r.ctx = metadata.NewIncomingContext(c.baseCtx, md)
 
 	isGRPC := r.parseContentType(md["content-type"])
 	switch {
@@ -113,7 +113,7 @@ func (c *conn) parse(fields []hpack.HeaderField) *request {
 
 // readFields separates the fields into pseudo-headers and metadata, and sets r.encoding and r.malformed.
 // badMetadata is the rejection for the last value that cannot be decoded, if there is one.
-func (r *request) readFields() (p pseudo, md metadata.MD, badMetadata *rejection) {
+func (r *request) readFields() (p pseudoHeaders, md metadata.MD, badMetadata *rejection) {
 	md = make(metadata.MD, len(r.fields))
 	for i, f := range r.fields {
 		valid := validField(f)
@@ -186,7 +186,7 @@ func (r *request) parseContentType(contentTypes []string) (isGRPC bool) {
 }
 
 // set stores a pseudo-header. It returns false if the field is unknown, repeated or empty.
-func (p *pseudo) set(f hpack.HeaderField) bool {
+func (p *pseudoHeaders) set(f hpack.HeaderField) bool {
 	var target *string
 	switch f.Name {
 	case ":method":
@@ -267,13 +267,13 @@ func (c *conn) handleHeaders(f *http2.HeadersFrame) error {
 	dependsOnItself := f.HasPriority() && f.Priority.StreamDep == id
 
 	if id%2 == 0 { // clients must use odd IDs (RFC 9113, 5.1.1)
-		return violation(f, "has an even ID")
+		return protocolError(f, "has an even ID")
 	}
 	if err := c.headers.read(f, c.framer.ReadFrame); err != nil {
 		return err
 	}
 
-	call := &call{conn: c, id: id, received: ended, request: c.headers.request(c.parse)}
+	call := &call{conn: c, id: id, halfClosed: ended, request: c.headers.request(c.parse)}
 	var invalid error
 	switch {
 	case c.headers.tooLarge:
@@ -299,7 +299,7 @@ func (c *conn) handleHeaders(f *http2.HeadersFrame) error {
 // differs from call to call, so headerReader keeps it out of the cached request.
 func (c *conn) applyTimeoutHeader(call *call) *rejection {
 	refused := call.request.refused
-	if !c.headers.timed {
+	if !c.headers.hasTimeout {
 		return refused
 	}
 
@@ -330,19 +330,19 @@ func (c *conn) accept(call *call, invalid error, refused *rejection) (bool, erro
 	defer c.mu.Unlock()
 
 	// Stream IDs only increase, so headers with an earlier ID can only be trailers.
-	if call.id <= c.last {
-		wellFormed := call.received && !slices.ContainsFunc(call.request.fields, hpack.HeaderField.IsPseudo)
+	if call.id <= c.lastStreamID {
+		wellFormed := call.halfClosed && !slices.ContainsFunc(call.request.fields, hpack.HeaderField.IsPseudo)
 		return false, c.handleTrailers(call.id, wellFormed)
 	}
 
 	// Wait while too many handlers of reset streams are still running. This is checked for each call,
 	// because a single read can contain a thousand calls and their resets.
 	for c.abandoned > maxAbandoned {
-		c.eased.Wait()
+		c.unthrottled.Wait()
 	}
 
 	// Record the ID even if the stream is ignored, because its other frames still arrive (RFC 9113, 6.8).
-	c.last = call.id
+	c.lastStreamID = call.id
 	switch {
 	case c.refuseAll:
 		return false, nil // GOAWAY tells the client to retry on another connection
@@ -352,7 +352,7 @@ func (c *conn) accept(call *call, invalid error, refused *rejection) (bool, erro
 		return false, http2.StreamError{StreamID: call.id, Code: http2.ErrCodeRefusedStream}
 	}
 
-	call.window = c.firstWindow
+	call.window = c.initialSendWindow
 	c.calls[call.id] = call
 	if refused == nil && !call.reserve(c.headers.bytes) {
 		return false, nil
@@ -369,15 +369,15 @@ func (c *conn) accept(call *call, invalid error, refused *rejection) (bool, erro
 func (c *conn) handleTrailers(id uint32, wellFormed bool) error {
 	call := c.calls[id]
 	switch {
-	case call == nil && wellFormed && c.plain != nil:
+	case call == nil && wellFormed && c.httpHandler != nil:
 		return c.countControlFrame() // the response was sent before the request was complete
 	case call == nil:
 		return fmt.Errorf("HEADERS frame on closed stream %d: %w", id, http2.ConnectionError(http2.ErrCodeStreamClosed))
-	case call.received:
+	case call.halfClosed:
 		return http2.StreamError{StreamID: id, Code: http2.ErrCodeStreamClosed}
 	case wellFormed && call.request.plain != nil:
-		call.received = true
-		call.stream.came.notify()
+		call.halfClosed = true
+		call.stream.readable.notify()
 		return nil
 	}
 	return http2.StreamError{StreamID: id, Code: http2.ErrCodeProtocol}

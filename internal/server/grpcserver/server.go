@@ -28,7 +28,7 @@ type Server struct {
 	receiveWindow int // of a new stream
 	sweeper       sweeper
 
-	ampleConns, leanExemptions atomic.Int64 // see allowance.go
+	largeConns, smallExemptions atomic.Int64 // see allowance.go
 
 	mu       sync.Mutex
 	conns    map[*conn]struct{}
@@ -118,7 +118,7 @@ func (s *Server) Serve(nc net.Conn, authInfo credentials.AuthInfo) {
 // reverse proxy does. They go to plain.
 func (s *Server) ServeShared(nc net.Conn, authInfo credentials.AuthInfo, plain http.Handler) {
 	c := newConn(s, nc, authInfo)
-	c.plain = plain
+	c.httpHandler = plain
 	if !s.add(c) {
 		s.returnAllowance(c.allowance)
 		_ = nc.Close()
@@ -160,7 +160,7 @@ func (s *Server) GracefulStop() {
 		c.drain()
 	}
 	s.mu.Unlock()
-	s.release()
+	s.stopWorkers()
 	s.running.Wait()
 }
 
@@ -171,21 +171,21 @@ func (s *Server) Stop() {
 	for c := range s.conns {
 		s.running.Go(func() {
 			c.mu.Lock()
-			c.closeFor(ErrStopped)
+			c.setCloseReason(ErrStopped)
 			c.mu.Unlock()
 			_ = c.net.Close() // which may take seconds when the client does not read
 		})
 	}
 	s.mu.Unlock()
-	s.release()
+	s.stopWorkers()
 	s.running.Wait()
 }
 
-// release ends the workers that wait for a call. Calls that come later run on goroutines of their own.
-func (s *Server) release() {
+// stopWorkers ends the workers that wait for a call. Calls that come later run on goroutines of their own.
+func (s *Server) stopWorkers() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !wait.Passed(s.stopped) {
+	if !wait.IsClosed(s.stopped) {
 		close(s.stopped)
 	}
 }

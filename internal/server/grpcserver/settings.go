@@ -13,14 +13,14 @@ func (c *conn) handleSettings(f *http2.SettingsFrame) error {
 	if f.IsAck() {
 		return nil
 	}
-	if err := f.ForeachSetting(c.set); err != nil {
+	if err := f.ForeachSetting(c.applySetting); err != nil {
 		return err
 	}
 	return c.framer.WriteSettingsAck()
 }
 
-// set applies one of the client's settings. c.mu is held.
-func (c *conn) set(s http2.Setting) error {
+// applySetting applies one of the client's settings. c.mu is held.
+func (c *conn) applySetting(s http2.Setting) error {
 	if err := s.Valid(); err != nil {
 		return err
 	}
@@ -28,25 +28,25 @@ func (c *conn) set(s http2.Setting) error {
 	switch s.ID {
 	case http2.SettingInitialWindowSize:
 		// The change also applies to the streams that are already open (RFC 9113, 6.9.2).
-		delta := int64(s.Val) - c.firstWindow
-		c.firstWindow = int64(s.Val)
+		delta := int64(s.Val) - c.initialSendWindow
+		c.initialSendWindow = int64(s.Val)
 		for _, call := range c.calls {
 			if call.window += delta; call.window > maxWindow {
 				return http2.ConnectionError(http2.ErrCodeFlowControl)
 			}
 		}
 	case http2.SettingMaxFrameSize:
-		c.frame = int(s.Val)
+		c.maxFrameSize = int(s.Val)
 	case http2.SettingHeaderTableSize:
-		c.answers.limitTable(s.Val)
+		c.headerEncoder.limitTable(s.Val)
 	}
 	return nil
 }
 
 // handleWindowUpdate lets more data through to the client. c.mu is held.
 func (c *conn) handleWindowUpdate(f *http2.WindowUpdateFrame) error {
-	if f.StreamID > c.last {
-		return violation(f, notOpened)
+	if f.StreamID > c.lastStreamID {
+		return protocolError(f, notOpened)
 	}
 	if f.StreamID == 0 {
 		if c.window += int64(f.Increment); c.window > maxWindow {

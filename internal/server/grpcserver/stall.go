@@ -57,7 +57,7 @@ func (c *conn) check() {
 		c.resetStalledRequests()
 	}
 
-	c.blocked = slices.DeleteFunc(c.blocked, func(call *call) bool { return call.left == 0 })
+	c.blocked = slices.DeleteFunc(c.blocked, func(call *call) bool { return call.pendingBytes == 0 })
 	c.trimPools()
 	hasBuffers := c.countWriteBuffers()
 
@@ -74,7 +74,7 @@ func (c *conn) stalledSince(check uint32) bool { return c.checks-check >= stallC
 // for their requests. c.mu is held.
 func (c *conn) resetStalledResponses(all bool) {
 	for _, call := range c.blocked {
-		stalled := call.left > 0 && c.stalledSince(call.sentAt)
+		stalled := call.pendingBytes > 0 && c.stalledSince(call.sentAt)
 		waitsForItsTurn := call.window > 0 && !c.stalledSince(c.dataSentAt)
 		if !stalled || waitsForItsTurn {
 			continue
@@ -92,9 +92,9 @@ func (c *conn) resetStalledRequests() {
 	unaryStalled := false
 	for _, call := range c.calls {
 		switch {
-		case call.received || call.waiter != nil || !c.stalledSince(call.receivedAt):
+		case call.halfClosed || call.waiter != nil || !c.stalledSince(call.receivedAt):
 		case call.stream == nil:
-			call.turnAway(refusal.Stalled)
+			call.rejectExhausted(refusal.Stalled)
 			unaryStalled = true
 		case len(call.stream.in) < call.admitted:
 			call.interrupt(refusal.Stalled)
@@ -106,8 +106,8 @@ func (c *conn) resetStalledRequests() {
 
 	// The whole client has stopped. Each of its waiting calls would stall in turn.
 	for _, call := range c.calls {
-		if call.waiter != nil && !call.received {
-			call.turnAway(refusal.Stalled)
+		if call.waiter != nil && !call.halfClosed {
+			call.rejectExhausted(refusal.Stalled)
 		}
 	}
 }

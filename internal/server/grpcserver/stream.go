@@ -24,8 +24,8 @@ const maxUnsent = 64 << 10
 type stream struct {
 	*call
 	// One goroutine may wait to read while another one waits to send.
-	came signal // input has arrived
-	room signal // the unsent messages have dropped to maxUnsent or less
+	readable signal // input has arrived
+	writable signal // the unsent messages have dropped to maxUnsent or less
 
 	// Under conn.mu.
 	in       []byte // received data that the handler has not read yet
@@ -33,15 +33,15 @@ type stream struct {
 	trailer  metadata.MD
 	trailers []byte // the encoded trailers of a plain HTTP response
 
-	gotOne bool // RecvMsg has returned a message
+	receivedFirst bool // RecvMsg has returned a message
 }
 
 var _ grpc.ServerStream = (*stream)(nil)
 
 func (c *call) openStream() {
-	s := &stream{call: c, came: make(signal, 1), room: make(signal, 1)}
+	s := &stream{call: c, readable: make(signal, 1), writable: make(signal, 1)}
 	c.conn.mu.Lock()
-	if !c.open() { // its deadline has passed
+	if !c.isOpen() { // its deadline has passed
 		c.conn.mu.Unlock()
 		return
 	}
@@ -83,7 +83,7 @@ func (s *stream) appendData(b []byte, length int) error {
 		return nil
 	}
 	s.in = append(s.in, b...)
-	s.came.notify()
+	s.readable.notify()
 	return nil
 }
 
@@ -117,11 +117,11 @@ func (s *stream) Context() context.Context { return s.call }
 func (s *stream) RecvMsg(m any) error {
 	err := s.receive(m)
 	if !s.request.method.info.IsClientStream {
-		err = s.onlyOne(m, err)
+		err = s.checkSingleMessage(m, err)
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		s.conn.mu.Lock()
-		if s.open() {
+		if s.isOpen() {
 			s.conn.setStatus(s.call, statusOf(err), http.StatusOK)
 			s.conn.flushSoon()
 		}
@@ -131,15 +131,15 @@ func (s *stream) RecvMsg(m any) error {
 	return err
 }
 
-// onlyOne checks that the client sends exactly one message. err is the result of receiving m.
-func (s *stream) onlyOne(m any, err error) error {
-	if errors.Is(err, io.EOF) && !s.gotOne {
+// checkSingleMessage checks that the client sends exactly one message. err is the result of receiving m.
+func (s *stream) checkSingleMessage(m any, err error) error {
+	if errors.Is(err, io.EOF) && !s.receivedFirst {
 		return errNoMessage
 	} else if err != nil {
 		return err
 	}
 
-	s.gotOne = true
+	s.receivedFirst = true
 	if err = s.receive(m); err == nil {
 		return errManyMessages
 	} else if errors.Is(err, io.EOF) {
@@ -165,7 +165,7 @@ func (s *stream) receive(m any) error {
 			return s.unmarshal(b, m)
 		}
 
-		if err := s.await(s.came); err != nil {
+		if err := s.await(s.readable); err != nil {
 			return err
 		}
 	}
@@ -185,12 +185,12 @@ func (s *stream) next() (b []byte, granted bool, err error) {
 		return nil, false, err
 	}
 
-	if len(s.in) < prefix {
+	if len(s.in) < prefixLen {
 		switch {
-		case !s.received:
+		case !s.halfClosed:
 			return nil, s.releaseWindow(len(s.in)), nil // padding uses the window too
 		case len(s.in) > 0:
-			return nil, false, errWithinMessage
+			return nil, false, errTruncatedMessage
 		}
 		return nil, false, io.EOF
 	}
@@ -199,15 +199,15 @@ func (s *stream) next() (b []byte, granted bool, err error) {
 	switch {
 	case err != nil:
 		return nil, false, err
-	case len(s.in) >= prefix+size:
-		b = s.in[: prefix+size : prefix+size]
+	case len(s.in) >= prefixLen+size:
+		b = s.in[: prefixLen+size : prefixLen+size]
 		s.consume(len(b))
 		s.admitted = 0
 		return b, s.releaseWindow(len(s.in)), nil
-	case s.received:
-		return nil, false, errWithinMessage
+	case s.halfClosed:
+		return nil, false, errTruncatedMessage
 	case s.admitted > 0:
-		return nil, s.open() && s.invite(len(s.in)), nil
+		return nil, s.isOpen() && s.grantWindow(len(s.in)), nil
 	}
 	return nil, s.releaseWindow(0), nil
 }
@@ -216,7 +216,7 @@ func (s *stream) next() (b []byte, granted bool, err error) {
 // quarter of the window. It reports whether it queued a WINDOW_UPDATE. conn.mu is held.
 func (s *stream) releaseWindow(kept int) bool {
 	n := s.unread - kept
-	if n < s.conn.receiveWindow/4 || s.received || !s.open() {
+	if n < s.conn.receiveWindow/4 || s.halfClosed || !s.isOpen() {
 		return false
 	}
 	s.unread -= n
@@ -225,8 +225,8 @@ func (s *stream) releaseWindow(kept int) bool {
 }
 
 func (s *stream) SendMsg(m any) error {
-	scratch := rooms.Get().(*[]byte)
-	defer rooms.Put(scratch)
+	scratch := scratchPool.Get().(*[]byte)
+	defer scratchPool.Put(scratch)
 	data, err := s.encode((*scratch)[:0], m, nil)
 	if err != nil {
 		return err
@@ -240,7 +240,7 @@ func (s *stream) send(data encoded) error {
 		if ok, err := s.trySend(data); ok || err != nil {
 			return err
 		}
-		if err := s.await(s.room); err != nil {
+		if err := s.await(s.writable); err != nil {
 			data.free()
 			return err
 		}
@@ -253,12 +253,12 @@ func (s *stream) trySend(data encoded) (bool, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case !s.open() || s.hasStatus:
+	case !s.isOpen() || s.hasStatus:
 		data.free()
 		return false, s.closedError()
-	case s.left > maxUnsent:
+	case s.pendingBytes > maxUnsent:
 		return false, nil
-	case s.left > 0 && !s.tryRaise(&s.unsent, s.unsentBytes(data.size())): // one message at a time needs no memory
+	case s.pendingBytes > 0 && !s.tryRaise(&s.unsent, s.unsentBytes(data.size())): // one message at a time needs no memory
 		return false, nil
 	}
 	c.send(s.call, data)
@@ -269,7 +269,7 @@ func (s *stream) trySend(data encoded) (bool, error) {
 // unsentBytes returns the memory of the waiting responses with n more bytes. The codec counts long messages.
 // conn.mu is held.
 func (s *stream) unsentBytes(n int) int64 {
-	return int64(min(s.left+n, maxUnsent) + len(s.pending)*bufferBytes - streamBuffer)
+	return int64(min(s.pendingBytes+n, maxUnsent) + len(s.pending)*bufferBytes - streamBuffer)
 }
 
 // closedError returns the error for a handler that uses a stream that has ended.
@@ -285,7 +285,7 @@ var errHeadersSent = errors.New("grpcserver: the response headers were already s
 func (s *stream) SetHeader(md metadata.MD) error {
 	s.conn.mu.Lock()
 	defer s.conn.mu.Unlock()
-	if s.opened {
+	if s.headersSent {
 		return errHeadersSent
 	}
 	s.header = metadata.Join(s.header, md)
@@ -297,7 +297,7 @@ func (s *stream) SendHeader(md metadata.MD) error {
 		return err
 	}
 	s.conn.mu.Lock()
-	if s.open() {
+	if s.isOpen() {
 		s.conn.openResponse(s.call)
 	}
 	s.conn.mu.Unlock()

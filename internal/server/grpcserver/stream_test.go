@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// noFields is an empty message with its prefix.
-var noFields = make([]byte, prefix)
+// emptyMessage is an empty message with its prefix.
+var emptyMessage = make([]byte, prefixLen)
 
 // await returns the next value of c.
 func await[T any](t *testing.T, c <-chan T, what string) T {
@@ -33,7 +33,7 @@ func await[T any](t *testing.T, c <-chan T, what string) T {
 func TestStream_lastMessageBeforeTheEnd(t *testing.T) {
 	began := make(chan struct{})
 	got := make(chan error)
-	f := start(t, &service{talk: func(ss grpc.ServerStream) error {
+	f := start(t, &service{stream: func(ss grpc.ServerStream) error {
 		began <- struct{}{}
 		for polls := 1; ; polls++ { // poll, because RecvMsg would block and miss the race
 			if b, _, err := ss.(*stream).next(); b != nil || err != nil || ss.Context().Err() != nil {
@@ -48,11 +48,11 @@ func TestStream_lastMessageBeforeTheEnd(t *testing.T) {
 
 	w := dial(t, f)
 	for id := uint32(1); id < 1000; id += 2 {
-		if err := w.begin(id, talkMethod); err != nil {
+		if err := w.begin(id, streamMethod); err != nil {
 			t.Fatal(err)
 		}
 		await(t, began, "the handler")
-		if err := errors.Join(w.WriteData(id, true, noFields), await(t, got, "the message")); err != nil {
+		if err := errors.Join(w.WriteData(id, true, emptyMessage), await(t, got, "the message")); err != nil {
 			t.Fatalf("stream %d: %v", id, err)
 		}
 	}
@@ -63,7 +63,7 @@ func TestStream_readerAndSenderBothWait(t *testing.T) {
 	const size = 2 * maxUnsent
 	read := make(chan struct{}, 1)
 	sent := make(chan struct{}, 1)
-	f := start(t, &service{talk: func(ss grpc.ServerStream) error {
+	f := start(t, &service{stream: func(ss grpc.ServerStream) error {
 		go func() {
 			for ss.RecvMsg(new(message)) == nil {
 				read <- struct{}{}
@@ -79,7 +79,7 @@ func TestStream_readerAndSenderBothWait(t *testing.T) {
 	// With large frames, as gRPC's C core uses, the send buffer drains in one step.
 	if err := errors.Join(
 		w.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize}, http2.Setting{ID: http2.SettingMaxFrameSize, Val: 1 << 20}),
-		w.WriteWindowUpdate(0, 1<<30), w.begin(1, talkMethod),
+		w.WriteWindowUpdate(0, 1<<30), w.begin(1, streamMethod),
 	); err != nil {
 		t.Fatal(err)
 	}
@@ -88,13 +88,13 @@ func TestStream_readerAndSenderBothWait(t *testing.T) {
 
 	for range 20 {
 		for range 2 {
-			if err := w.WriteData(1, false, noFields); err != nil {
+			if err := w.WriteData(1, false, emptyMessage); err != nil {
 				t.Fatal(err)
 			}
 			await(t, read, "the reader, while the sender is blocked")
 		}
 		for range 2 {
-			if err := w.WriteWindowUpdate(1, prefix+4+size); err != nil { // 4: the field's tag and length
+			if err := w.WriteWindowUpdate(1, prefixLen+4+size); err != nil { // 4: the field's tag and length
 				t.Fatal(err)
 			}
 			await(t, sent, "the sender, while the reader is blocked")

@@ -29,11 +29,11 @@ import (
 // They run in a bubble of testing/synctest, so waiting costs nothing and nothing is in flight between steps.
 
 const (
-	listMethod = "/test.Service/List" // one request, several responses
-	deafMethod = "/test.Service/Deaf" // a stream that reads nothing
+	listMethod   = "/test.Service/List" // one request, several responses
+	noReadMethod = "/test.Service/Deaf" // a stream that reads nothing
 
-	twinMessage = 40_000
-	twinHeaders = 4000
+	testMaxMessage = 40_000
+	testMaxHeaders = 4000
 	// step is the time after each step. It exceeds ackDelay. Deadlines and handlers end between steps.
 	step = 200 * time.Millisecond
 )
@@ -57,37 +57,37 @@ type view struct {
 	Executed int32 // number of unary handlers that ran
 }
 
-// A twin is a server with its client.
-type twin struct {
+// A testServer is a server with its client.
+type testServer struct {
 	server interface {
 		grpc.ServiceRegistrar
 		GracefulStop()
 		Stop()
 	}
-	out      chan []byte
-	executed atomic.Int32
-	mute     atomic.Bool // the client does not acknowledge pings
-	work     sync.WaitGroup
-	conn     net.Conn
+	out         chan []byte
+	executed    atomic.Int32
+	ignorePings atomic.Bool // the client does not acknowledge pings
+	work        sync.WaitGroup
+	conn        net.Conn
 
 	mu      sync.Mutex
 	view    view
 	reasons []error // passed to Options.Closed
 }
 
-type twins struct{ own, theirs *twin }
+type serverPair struct{ own, reference *testServer }
 
-func newTwins(maxCalls uint32) twins {
+func newServerPair(maxCalls uint32) serverPair {
 	o := options()
-	o.MaxMessage = twinMessage
+	o.MaxMessage = testMaxMessage
 	o.MaxCalls = maxCalls
-	o.MaxHeaders = twinHeaders
+	o.MaxHeaders = testMaxHeaders
 	o.Workers = 0
 	o.CloseTimeout = time.Second
 	o.Pings = keepalive.ServerParameters{Time: 2 * time.Hour, Timeout: 20 * time.Second}
 	o.ClientPings = keepalive.EnforcementPolicy{MinTime: 5 * time.Second}
 
-	w := twins{new(twin), new(twin)}
+	w := serverPair{new(testServer), new(testServer)}
 	o.Closed = func(_ net.Addr, reason error) {
 		w.own.mu.Lock()
 		defer w.own.mu.Unlock()
@@ -99,56 +99,56 @@ func newTwins(maxCalls uint32) twins {
 		grpc.MaxConcurrentStreams(o.MaxCalls), grpc.MaxHeaderListSize(o.MaxHeaders), grpc.KeepaliveParams(o.Pings),
 		grpc.KeepaliveEnforcementPolicy(o.ClientPings), grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow),
 		grpc.WaitForHandlers(true), grpc.ReadBufferSize(1<<10), grpc.WriteBufferSize(1<<10))
-	w.own.server, w.theirs.server = own, theirs
+	w.own.server, w.reference.server = own, theirs
 
 	w.own.connect(func(c net.Conn) { own.Serve(c, nil) })
-	w.theirs.connect(func(c net.Conn) {
-		l := &oneConn{conns: make(chan net.Conn, 1), addr: c.LocalAddr()}
+	w.reference.connect(func(c net.Conn) {
+		l := &singleConnListener{conns: make(chan net.Conn, 1), addr: c.LocalAddr()}
 		l.conns <- c
 		_ = theirs.Serve(l)
 	})
 	return w
 }
 
-// oneConn is a listener with one connection.
-type oneConn struct {
+// singleConnListener is a listener with one connection.
+type singleConnListener struct {
 	conns chan net.Conn
 	addr  net.Addr
 	once  sync.Once
 }
 
-func (l *oneConn) Addr() net.Addr { return l.addr }
+func (l *singleConnListener) Addr() net.Addr { return l.addr }
 
-func (l *oneConn) Close() error {
+func (l *singleConnListener) Close() error {
 	l.once.Do(func() { close(l.conns) })
 	return nil
 }
 
-func (l *oneConn) Accept() (net.Conn, error) {
+func (l *singleConnListener) Accept() (net.Conn, error) {
 	if c, ok := <-l.conns; ok {
 		return c, nil
 	}
 	return nil, net.ErrClosed
 }
 
-func (w twins) each(f func(*twin)) {
+func (w serverPair) each(f func(*testServer)) {
 	f(w.own)
-	f(w.theirs)
+	f(w.reference)
 }
 
 // send sends b to both servers, sleeps, and waits until both are idle.
-func (w twins) send(b []byte, wait time.Duration) {
+func (w serverPair) send(b []byte, wait time.Duration) {
 	if len(b) > 0 {
-		w.each(func(t *twin) { t.out <- b })
+		w.each(func(t *testServer) { t.out <- b })
 	}
 	time.Sleep(wait)
 	synctest.Wait()
 }
 
-func (w twins) drain() { w.each(func(t *twin) { t.work.Go(t.server.GracefulStop) }) }
+func (w serverPair) drain() { w.each(func(t *testServer) { t.work.Go(t.server.GracefulStop) }) }
 
-func (w twins) close() {
-	w.each(func(t *twin) {
+func (w serverPair) close() {
+	w.each(func(t *testServer) {
 		_ = t.conn.Close()
 		synctest.Wait()
 		t.server.Stop()
@@ -157,7 +157,7 @@ func (w twins) close() {
 	})
 }
 
-func (t *twin) seen() view {
+func (t *testServer) snapshot() view {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	v := t.view
@@ -166,16 +166,16 @@ func (t *twin) seen() view {
 	return v
 }
 
-func (t *twin) closedFor() []error {
+func (t *testServer) closeReasons() []error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.reasons
 }
 
-func (t *twin) connect(serve func(net.Conn)) {
-	s := &service{talk: t.talk, call: func(ctx context.Context, m *message) (*message, error) {
+func (t *testServer) connect(serve func(net.Conn)) {
+	s := &service{stream: t.handleStream, call: func(ctx context.Context, m *message) (*message, error) {
 		t.executed.Add(1)
-		return act(ctx, m)
+		return runBehavior(ctx, m)
 	}}
 	d := s.desc()
 	d.Streams = append(d.Streams,
@@ -200,8 +200,8 @@ func (t *twin) connect(serve func(net.Conn)) {
 	})
 }
 
-// act runs the behavior that the first byte of a message selects.
-func act(ctx context.Context, m *message) (*message, error) {
+// runBehavior runs the behavior that the first byte of a message selects.
+func runBehavior(ctx context.Context, m *message) (*message, error) {
 	switch string(m.Value[:min(1, len(m.Value))]) {
 	case "f":
 		return nil, status.Error(codes.NotFound, "100 % wörtlich")
@@ -225,7 +225,7 @@ func act(ctx context.Context, m *message) (*message, error) {
 	return m, nil
 }
 
-func (*twin) talk(ss grpc.ServerStream) error {
+func (*testServer) handleStream(ss grpc.ServerStream) error {
 	for {
 		m := new(message)
 		err := ss.RecvMsg(m)
@@ -241,7 +241,7 @@ func (*twin) talk(ss grpc.ServerStream) error {
 			continue
 		}
 
-		if m, err = act(ss.Context(), m); err == nil {
+		if m, err = runBehavior(ss.Context(), m); err == nil {
 			err = ss.SendMsg(m)
 		}
 		if err != nil {
@@ -254,7 +254,7 @@ func repeat(_ any, ss grpc.ServerStream) error {
 	m := new(message)
 	err := ss.RecvMsg(m)
 	if err == nil {
-		m, err = act(ss.Context(), m)
+		m, err = runBehavior(ss.Context(), m)
 	}
 	for n := 0; n < 3 && err == nil; n++ {
 		err = ss.SendMsg(m)
@@ -263,7 +263,7 @@ func repeat(_ any, ss grpc.ServerStream) error {
 }
 
 // read records the frames that the server sends.
-func (t *twin) read() {
+func (t *testServer) read() {
 	frames := http2.NewFramer(nil, t.conn)
 	frames.ReadMetaHeaders = hpack.NewDecoder(tableSize, nil)
 	frames.SetReuseFrames()
@@ -271,7 +271,7 @@ func (t *twin) read() {
 		f, err := frames.ReadFrame()
 		t.mu.Lock()
 		if t.view.Closed = err != nil; err == nil {
-			t.note(f)
+			t.recordFrame(f)
 		} else if _, bad := errors.AsType[http2.ConnectionError](err); bad || errors.As(err, new(http2.StreamError)) {
 			t.view.Streams[0] = outcome{End: "the server sent a malformed frame: " + err.Error()}
 		}
@@ -285,8 +285,8 @@ func (t *twin) read() {
 
 const deadlineExceeded = "deadline exceeded"
 
-// note adds a frame to the view, and normalizes differences that clients cannot observe. The caller holds t.mu.
-func (t *twin) note(f http2.Frame) {
+// recordFrame adds a frame to the view, and normalizes differences that clients cannot observe. The caller holds t.mu.
+func (t *testServer) recordFrame(f http2.Frame) {
 	v := &t.view
 	id := f.Header().StreamID
 	s := v.Streams[id]
@@ -327,7 +327,7 @@ func (t *twin) note(f http2.Frame) {
 	case *http2.PingFrame:
 		if f.IsAck() {
 			v.Acks = v.Acks[max(0, len(v.Acks)-100):] + string(f.Data[:1])
-		} else if !t.mute.Load() {
+		} else if !t.ignorePings.Load() {
 			t.out <- rawFrame(http2.FramePing, http2.FlagPingAck, 0, f.Data[:]...)
 		}
 	case *http2.GoAwayFrame:

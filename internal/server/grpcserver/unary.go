@@ -27,8 +27,8 @@ func (c *conn) receive(f *http2.DataFrame) (*call, []byte, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if f.StreamID > c.last {
-		return nil, nil, violation(f, notOpened)
+	if f.StreamID > c.lastStreamID {
+		return nil, nil, protocolError(f, notOpened)
 	}
 	if f.Length == 0 && !f.StreamEnded() {
 		if err := c.countControlFrame(); err != nil {
@@ -37,20 +37,20 @@ func (c *conn) receive(f *http2.DataFrame) (*call, []byte, error) {
 	}
 
 	// Padding, and data for calls that are gone, use up the window too.
-	if c.taken += int64(f.Length); c.taken >= connWindow/4 {
-		_ = c.framer.WriteWindowUpdate(0, uint32(c.taken))
-		c.taken = 0
+	if c.unackedBytes += int64(f.Length); c.unackedBytes >= connWindow/4 {
+		_ = c.framer.WriteWindowUpdate(0, uint32(c.unackedBytes))
+		c.unackedBytes = 0
 	}
 
 	call := c.calls[f.StreamID]
 	if call == nil || call.hasStatus {
 		return nil, nil, nil // it has ended or crossed the final GOAWAY, and the client does not know yet
 	}
-	if call.received {
+	if call.halfClosed {
 		return nil, nil, http2.StreamError{StreamID: f.StreamID, Code: http2.ErrCodeStreamClosed}
 	}
 
-	call.received = f.StreamEnded()
+	call.halfClosed = f.StreamEnded()
 	if len(f.Data()) > 0 {
 		call.receivedAt = c.checks
 	}
@@ -68,19 +68,19 @@ func (c *call) collect(b []byte) []byte {
 		return nil
 	}
 
-	ready := c.received && c.admitted > 0
+	ready := c.halfClosed && c.admitted > 0
 	switch {
 	case ready && len(c.body) == 0:
 		c.running = true
 		return b
 	case !c.appendBody(b):
-		c.turnAway(refusal.Memory)
+		c.rejectExhausted(refusal.Memory)
 	case ready:
 		return c.takeBody()
-	case len(c.body) > prefix+c.conn.opts.MaxMessage:
+	case len(c.body) > prefixLen+c.conn.opts.MaxMessage:
 		c.reject(errManyMessages)
 	case c.waiter == nil:
-		c.invite(len(c.body))
+		c.grantWindow(len(c.body))
 	}
 	return nil
 }
@@ -88,12 +88,12 @@ func (c *call) collect(b []byte) []byte {
 // readPrefix asks for the admission of the message if b completes its prefix. It reports whether the call
 // is still open. conn.mu is held.
 func (c *call) readPrefix(b []byte) bool {
-	var head [prefix]byte
+	var head [prefixLen]byte
 	n := copy(head[:], c.body)
 	n += copy(head[n:], b)
 
 	switch {
-	case n == prefix:
+	case n == prefixLen:
 		size, err := c.sizeOf(head[:])
 		if err != nil {
 			c.reject(err)
@@ -101,12 +101,12 @@ func (c *call) readPrefix(b []byte) bool {
 		}
 		c.admit(head[0], size)
 		return c.admitted > 0 || c.waiter != nil
-	case !c.received:
+	case !c.halfClosed:
 		return true
 	case n == 0:
 		c.reject(errNoMessage)
 	default:
-		c.reject(errWithinMessage)
+		c.reject(errTruncatedMessage)
 	}
 	return false
 }
@@ -115,7 +115,7 @@ func (c *call) readPrefix(b []byte) bool {
 func (c *call) appendBody(b []byte) bool {
 	if size := len(c.body) + len(b); size > cap(c.body) { // append would copy a long message five times
 		switch window := c.conn.receiveWindow; {
-		case c.received:
+		case c.halfClosed:
 		case size <= c.admitted:
 			size = min(8*size, c.admitted) // a prefix alone must not cause a large allocation
 		case size <= window:
@@ -123,7 +123,7 @@ func (c *call) appendBody(b []byte) bool {
 		default:
 			size *= 2
 		}
-		if !c.tryRaise(&c.input, int64(size-max(c.admitted, 2*prefix))) {
+		if !c.tryRaise(&c.input, int64(size-max(c.admitted, 2*prefixLen))) {
 			return false
 		}
 		c.body = append(make([]byte, 0, size), c.body...)
@@ -161,24 +161,24 @@ func (c *call) decode(b []byte) bool {
 func (c *call) unmarshalOnly(b []byte, v any) error {
 	// A second message is decoded too, so that an error in it takes precedence over errManyMessages.
 	for first := true; len(b) > 0; first = false {
-		if len(b) < prefix {
-			return errWithinMessage
+		if len(b) < prefixLen {
+			return errTruncatedMessage
 		}
 		size, err := c.sizeOf(b)
 		if err != nil {
 			return err
 		}
-		if size > len(b)-prefix {
-			return errWithinMessage
+		if size > len(b)-prefixLen {
+			return errTruncatedMessage
 		}
 
-		if err := c.unmarshal(b[:prefix+size], v); err != nil {
+		if err := c.unmarshal(b[:prefixLen+size], v); err != nil {
 			return err
 		}
 		if !first {
 			return errManyMessages
 		}
-		b = b[prefix+size:]
+		b = b[prefixLen+size:]
 	}
 	return nil
 }
@@ -203,10 +203,10 @@ func (c *call) runUnary() {
 	}
 	c.message = nil // a stopped timer may refer to the call for a while
 
-	scratch := rooms.Get().(*[]byte)
+	scratch := scratchPool.Get().(*[]byte)
 	data, err := c.encode((*scratch)[:0], resp, err)
 	busy := c.finish(data, err)
-	rooms.Put(scratch)
+	scratchPool.Put(scratch)
 	c.cancel()
 
 	if busy {
@@ -222,7 +222,7 @@ func (c *call) finish(data encoded, err error) (busy bool) {
 	owner.mu.Lock()
 	defer owner.mu.Unlock()
 	owner.handlerReturned(c)
-	if !c.open() {
+	if !c.isOpen() {
 		data.free()
 		return false
 	}
@@ -231,7 +231,7 @@ func (c *call) finish(data encoded, err error) (busy bool) {
 		owner.send(c, data)
 	}
 	owner.setStatus(c, statusOf(err), http.StatusOK)
-	if c.left > 0 {
+	if c.pendingBytes > 0 {
 		c.lowerWork(handlerBytes)
 	}
 	return len(owner.calls) > 0 && !owner.writing
@@ -243,7 +243,7 @@ func (c *call) refuse(r *rejection) {
 	owner.mu.Lock()
 	defer owner.mu.Unlock()
 	owner.handlerReturned(c)
-	if c.open() {
+	if c.isOpen() {
 		owner.setStatus(c, r.grpcStatus, r.httpStatus)
 	}
 }

@@ -10,15 +10,15 @@ import (
 )
 
 // A client that has used up its window gets a WINDOW_UPDATE, even if the server has nothing else to write.
-func TestStream_clientMayGoOn(t *testing.T) {
+func TestStream_clientCanKeepSending(t *testing.T) {
 	read := make(chan struct{})
-	f := start(t, &service{talk: func(ss grpc.ServerStream) error {
+	f := start(t, &service{stream: func(ss grpc.ServerStream) error {
 		<-read
 		return ss.RecvMsg(new(message))
 	}}, nil)
 
 	w := dial(t, f)
-	if err := w.begin(1, talkMethod); err != nil {
+	if err := w.begin(1, streamMethod); err != nil {
 		t.Fatal(err)
 	}
 

@@ -12,7 +12,7 @@ import (
 // Workers start on demand, and an idle one refers neither to its first call nor to its last.
 func TestWorkers_idle(t *testing.T) {
 	calls := make(chan weak.Pointer[call], 1)
-	f := start(t, &service{talk: func(ss grpc.ServerStream) error {
+	f := start(t, &service{stream: func(ss grpc.ServerStream) error {
 		calls <- weak.Make(ss.(*stream).call)
 		return nil
 	}}, func(o *Options) { o.Workers = 1 })
@@ -22,7 +22,7 @@ func TestWorkers_idle(t *testing.T) {
 
 	for i := range 3 {
 		client := f.client(t)
-		_ = openTalk(t.Context(), t, client).RecvMsg(new(message))
+		_ = openStream(t.Context(), t, client).RecvMsg(new(message))
 		last := <-calls
 		_ = client.Close()
 

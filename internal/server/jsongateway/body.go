@@ -38,25 +38,25 @@ type limits struct {
 // one goroutine at a time may read.
 type body struct {
 	io.ReadCloser
-	control *http.ResponseController
-	limits  limits
-	left    int64     // bytes that the current message may still have
-	due     time.Time // deadline for the current message; zero while none has begun
-	atEOF   bool
-	cancel  func() // cancels the call
+	control   *http.ResponseController
+	limits    limits
+	remaining int64     // bytes that the current message may still have
+	deadline  time.Time // deadline for the current message; zero while none has begun
+	atEOF     bool
+	cancel    func() // cancels the call
 
 	failed atomic.Pointer[error] // why reading has stopped
 	mu     sync.Mutex            // held while reading
 }
 
 func newBody(src io.ReadCloser, control *http.ResponseController, l limits, cancel func()) *body {
-	b := &body{ReadCloser: src, control: control, limits: l, left: l.size, cancel: cancel}
+	b := &body{ReadCloser: src, control: control, limits: l, remaining: l.size, cancel: cancel}
 	b.startMessage()
 	return b
 }
 
 // startMessage sets the deadline for a message that begins.
-func (b *body) startMessage() { b.due = time.Now().Add(messagePauses * b.limits.pause) }
+func (b *body) startMessage() { b.deadline = time.Now().Add(messagePauses * b.limits.pause) }
 
 // Read stops at the first limit that the body exceeds.
 func (b *body) Read(p []byte) (int, error) {
@@ -68,18 +68,18 @@ func (b *body) Read(p []byte) (int, error) {
 
 	// Read one byte more than allowed: otherwise an end at the limit looks like a longer
 	// message.
-	if int64(len(p)) > b.left+1 {
-		p = p[:b.left+1]
+	if int64(len(p)) > b.remaining+1 {
+		p = p[:b.remaining+1]
 	}
 	b.setDeadline()
 	n, err := b.ReadCloser.Read(p)
-	if n > 0 && b.due.IsZero() {
+	if n > 0 && b.deadline.IsZero() {
 		b.startMessage()
 	}
 
-	b.left -= int64(n)
+	b.remaining -= int64(n)
 	switch {
-	case b.left < 0:
+	case b.remaining < 0:
 		n, err = 0, fmt.Errorf("%w: JSON of %d bytes (--max-request-bytes)", errBodyTooLarge, b.limits.size)
 		b.failed.Store(&err)
 	case errors.Is(err, os.ErrDeadlineExceeded):
@@ -131,20 +131,20 @@ func (b *body) finish(duplex bool) {
 
 func (b *body) setDeadline() {
 	var deadline time.Time
-	if !b.due.IsZero() {
+	if !b.deadline.IsZero() {
 		deadline = time.Now().Add(b.limits.pause)
-		if deadline.After(b.due) {
-			deadline = b.due
+		if deadline.After(b.deadline) {
+			deadline = b.deadline
 		}
 	}
 	_ = b.control.SetReadDeadline(deadline)
 }
 
 // next prepares for another message. Its limits begin when it arrives.
-func (b *body) next() { b.left, b.due = b.limits.size, time.Time{} }
+func (b *body) next() { b.remaining, b.deadline = b.limits.size, time.Time{} }
 
-// untimed removes the deadline until the next read: HTTP/2 enforces it even while nothing reads.
-func (b *body) untimed(wait func() error) error {
+// withoutDeadline removes the deadline until the next read: HTTP/2 enforces it even while nothing reads.
+func (b *body) withoutDeadline(wait func() error) error {
 	b.mu.Lock()
 	if b.failed.Load() == nil && !b.atEOF {
 		_ = b.control.SetReadDeadline(time.Time{})
@@ -160,17 +160,17 @@ type pacedWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
 	timeout time.Duration // for a piece
-	begun   bool
+	started bool
 	duplex  bool // reads and writes at the same time
 }
 
 // Write fails if the client does not read the data. A stream responds while requests still
 // arrive. With HTTP/1.1 it needs full duplex, or net/http would first read all requests.
 func (w *pacedWriter) Write(p []byte) (n int, err error) {
-	if !w.begun && w.Header().Get("Transfer-Encoding") != "" {
+	if !w.started && w.Header().Get("Transfer-Encoding") != "" {
 		w.duplex = w.control.EnableFullDuplex() == nil
 	}
-	w.begun = true
+	w.started = true
 	for {
 		piece := p[n:min(n+responseChunk, len(p))]
 		_ = w.control.SetWriteDeadline(time.Now().Add(w.timeout))

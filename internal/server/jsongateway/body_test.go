@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// deadlines records the last read deadline.
-type deadlines struct {
+// deadlineRecorder records the last read deadline.
+type deadlineRecorder struct {
 	*httptest.ResponseRecorder
 	read time.Time
 	set  int
 }
 
-func (d *deadlines) SetReadDeadline(t time.Time) error {
+func (d *deadlineRecorder) SetReadDeadline(t time.Time) error {
 	d.read = t
 	d.set++
 	return nil
@@ -26,7 +26,7 @@ func (d *deadlines) SetReadDeadline(t time.Time) error {
 // cancel each later request on the connection.
 func TestBody_leavesEndedConnectionAlone(t *testing.T) {
 	for _, duplex := range []bool{false, true} {
-		w := &deadlines{ResponseRecorder: httptest.NewRecorder()}
+		w := &deadlineRecorder{ResponseRecorder: httptest.NewRecorder()}
 		b := newBody(io.NopCloser(strings.NewReader("{}")), http.NewResponseController(w), limits{100, time.Minute, time.Minute}, func() {})
 		if _, err := io.ReadAll(b); err != nil {
 			t.Fatal(err)

@@ -30,9 +30,9 @@ type jsonCounter struct {
 	quoted, escaped bool
 }
 
-// refuses reports whether the text is a bulk request with too long an array. A shorter request is
+// exceedsLimit reports whether the text is a bulk request with too long an array. A shorter request is
 // refused after it is decoded, and so appears in the metrics and the audit log.
-func (c *jsonCounter) refuses() bool { return c.tooLong && c.elements > c.bulkElements }
+func (c *jsonCounter) exceedsLimit() bool { return c.tooLong && c.elements > c.bulkElements }
 
 func (c *jsonCounter) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
@@ -47,7 +47,7 @@ func (c *jsonCounter) Read(p []byte) (int, error) {
 			c.count(b)
 		}
 	}
-	if c.refuses() {
+	if c.exceedsLimit() {
 		return 0, rpctypes.ErrGRPCTooManyOps
 	}
 	return n, err

@@ -168,8 +168,8 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	reqBody := newBody(r.Body, control, g.limits, cancel)
 	messages := g.newRequests(ctx, cancel, r, reqBody)
 	if !messages.stream && r.ContentLength >= 0 {
-		messages.oversize = r.ContentLength > messages.largest
-		messages.largest = min(r.ContentLength, messages.largest)
+		messages.oversize = r.ContentLength > messages.maxSize
+		messages.maxSize = min(r.ContentLength, messages.maxSize)
 	}
 
 	r = r.WithContext(context.WithValue(ctx, inboundKey{}, inbound{ticket, reqBody, messages}))
@@ -187,7 +187,7 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (g *Gateway) newRequests(ctx context.Context, cancel func(), r *http.Request, from source) *requests {
 	return &requests{
 		source: from, call: admission.CallOf(r.Context()), bulk: g.opts.Bulk, ctx: ctx, cancel: cancel,
-		stream: bidirectional(r.URL.Path), largest: g.limits.size,
+		stream: bidirectional(r.URL.Path), maxSize: g.limits.size,
 	}
 }
 

@@ -94,7 +94,7 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	g.allow(w.Header(), r.Header.Get("Origin"))
+	g.setCORSHeaders(w.Header(), r.Header.Get("Origin"))
 	if r.Method == http.MethodOptions {
 		w.WriteHeader(http.StatusOK)
 		return
@@ -181,9 +181,9 @@ func hostOf(r *http.Request) string {
 	return strings.ToLower(host)
 }
 
-// allow tells a browser that pages of this origin may read the response, if --cors has the
+// setCORSHeaders tells a browser that pages of this origin may read the response, if --cors has the
 // origin.
-func (g *guard) allow(h http.Header, origin string) {
+func (g *guard) setCORSHeaders(h http.Header, origin string) {
 	if len(g.Origins) == 0 {
 		return
 	}

@@ -228,7 +228,7 @@ func TestRequests_refusesBeforeDecoding(t *testing.T) {
 	text := strings.NewReader(`{"success":[` + strings.Repeat("{},", n) + `{}]}`)
 	q := &requests{bulk: BulkOptions{Elements: 1024, MaxTxnOps: 128}, source: textSource{text: text}}
 	txn := &pb.TxnRequest{}
-	err := q.decodeOnly(protojson.UnmarshalOptions{}, txn)
+	err := q.decodeSingle(protojson.UnmarshalOptions{}, txn)
 	read := text.Size() - int64(text.Len())
 	if !errors.Is(err, rpctypes.ErrGRPCTooManyOps) || read > n/10 || len(txn.Success) > 0 {
 		t.Errorf("%v after %d bytes and %d operations", err, read, len(txn.Success))

@@ -32,8 +32,8 @@ type source interface {
 	io.ReadCloser
 	// next prepares for another message.
 	next()
-	// untimed runs wait, whose duration is not the client's fault.
-	untimed(wait func() error) error
+	// withoutDeadline runs wait, whose duration is not the client's fault.
+	withoutDeadline(wait func() error) error
 }
 
 // requests decodes the messages of one call. It waits for memory before it reads more than the beginning
@@ -45,14 +45,14 @@ type requests struct {
 	ctx      context.Context
 	cancel   func()
 	stream   bool  // the call takes many messages
-	largest  int64 // the maximum size of a message, in bytes
+	maxSize  int64 // the maximum size of a message, in bytes
 	oversize bool  // Content-Length says that the one message is too large, so it is not buffered
 
-	decoder  *json.Decoder // of a stream
-	ahead    bytes.Reader  // what an earlier decoder has read beyond its message
-	size     int64         // read for the current message
-	reserved bool          // the current message has memory
-	decoded  bool          // the call's only message was decoded; further input is discarded
+	decoder   *json.Decoder // of a stream
+	readAhead bytes.Reader  // what an earlier decoder has read beyond its message
+	size      int64         // read for the current message
+	reserved  bool          // the current message has memory
+	decoded   bool          // the call's only message was decoded; further input is discarded
 
 	started atomic.Bool           // a message has been decoded
 	refusal atomic.Pointer[error] // for the client; the routes report every error of a decoder as InvalidArgument
@@ -60,14 +60,14 @@ type requests struct {
 
 func (q *requests) Read(p []byte) (n int, err error) {
 	if !q.reserved && !q.decoded && q.size >= admission.SmallMessage {
-		if err := q.reserve(requestWeight * q.largest); err != nil {
+		if err := q.reserve(requestWeight * q.maxSize); err != nil {
 			return 0, err
 		}
 	}
 
 	switch {
-	case q.ahead.Len() > 0:
-		n, err = q.ahead.Read(p)
+	case q.readAhead.Len() > 0:
+		n, err = q.readAhead.Read(p)
 	case q.reserved:
 		n, err = q.call.ReadReserved(q.source, p[:min(len(p), maxReadAhead)])
 	default:
@@ -78,7 +78,7 @@ func (q *requests) Read(p []byte) (n int, err error) {
 }
 
 func (q *requests) reserve(n int64) error {
-	if err := q.untimed(func() error { return q.call.ReserveRequest(q.ctx, n) }); err != nil {
+	if err := q.withoutDeadline(func() error { return q.call.ReserveRequest(q.ctx, n) }); err != nil {
 		return q.refuse(err)
 	}
 	q.reserved = true
@@ -98,7 +98,7 @@ func (q *requests) decode(o protojson.UnmarshalOptions, m proto.Message) (err er
 	case q.stream:
 		err = q.decodeNext(o, m)
 	default:
-		err = q.decodeOnly(o, m)
+		err = q.decodeSingle(o, m)
 	}
 	q.decoded = !q.stream
 	if err == nil {
@@ -116,9 +116,9 @@ func (q *requests) decode(o protojson.UnmarshalOptions, m proto.Message) (err er
 	return err
 }
 
-// decodeOnly reads the one message of a call. It refuses a transaction with too many operations as
+// decodeSingle reads the one message of a call. It refuses a transaction with too many operations as
 // soon as they have arrived.
-func (q *requests) decodeOnly(o protojson.UnmarshalOptions, m proto.Message) error {
+func (q *requests) decodeSingle(o protojson.UnmarshalOptions, m proto.Message) error {
 	counter := &jsonCounter{Reader: q, maxItems: math.MaxInt, bulkElements: q.bulk.Elements}
 	if _, txn := m.(*pb.TxnRequest); txn {
 		counter.maxItems = q.bulk.MaxTxnOps
@@ -139,7 +139,7 @@ func (q *requests) decodeOnly(o protojson.UnmarshalOptions, m proto.Message) err
 	})
 
 	err := json.NewDecoder(input).Decode(&decode)
-	if counter.refuses() {
+	if counter.exceedsLimit() {
 		return q.refuse(rpctypes.ErrGRPCTooManyOps)
 	}
 	return err
@@ -159,7 +159,7 @@ func (q *requests) decodeNext(o protojson.UnmarshalOptions, m proto.Message) err
 	}
 
 	q.shrink()
-	if q.untimed(func() error { return q.call.Inbound.Add(q.ctx) }) != nil {
+	if q.withoutDeadline(func() error { return q.call.Inbound.Add(q.ctx) }) != nil {
 		return io.EOF
 	}
 	return nil
@@ -173,8 +173,8 @@ func (q *requests) finishMessage() error {
 		return nil
 	}
 
-	ahead, _ := io.ReadAll(io.MultiReader(q.decoder.Buffered(), &q.ahead))
-	q.ahead.Reset(ahead)
+	ahead, _ := io.ReadAll(io.MultiReader(q.decoder.Buffered(), &q.readAhead))
+	q.readAhead.Reset(ahead)
 	q.decoder = json.NewDecoder(q) // a decoder never shrinks its buffer
 	q.reserved = false
 	defer q.call.ReleaseRequest()

@@ -35,9 +35,9 @@ const maxMessage = 512 << 10
 // repeats the first response forever.
 type echo struct {
 	pb.UnimplementedWatchServer
-	flood bool
-	later time.Duration // if set, one more response is sent this long after the last request
-	ended chan error
+	flood      bool
+	finalDelay time.Duration // if set, one more response is sent this long after the last request
+	ended      chan error
 }
 
 // awaitEnd waits until the stream's handler has returned.
@@ -57,8 +57,8 @@ func (e *echo) Watch(s pb.Watch_WatchServer) (err error) {
 		r, err := s.Recv()
 		if err != nil {
 			if errors.Is(err, io.EOF) {
-				if e.later > 0 {
-					time.Sleep(e.later) // simulates a slow server
+				if e.finalDelay > 0 {
+					time.Sleep(e.finalDelay) // simulates a slow server
 					_ = s.Send(&pb.WatchResponse{WatchId: 99, Created: true})
 				}
 				<-s.Context().Done() // a watch stays open after the last request
@@ -171,7 +171,7 @@ func TestGateway_streamLasts(t *testing.T) {
 	const pause = 250 * time.Millisecond // longer than the limits, which must not end the stream
 	limits := Options{BodyTimeout: 30 * time.Millisecond, ResponseTimeout: 30 * time.Millisecond}
 	eachHTTP(t, func(t *testing.T, h2 bool) {
-		e := &echo{later: pause}
+		e := &echo{finalDelay: pause}
 		c, url := startEcho(t, e, h2, limits)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()

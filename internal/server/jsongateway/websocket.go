@@ -29,16 +29,16 @@ func bidirectional(path string) bool { return path == "/v3/watch" || path == "/v
 // the response becomes one message to the client. To the gateway's routes it is the body of the
 // request and the writer of the response.
 type webSocket struct {
-	conn       *websocket.Conn
-	limits     limits
-	gatewayCtx context.Context
-	ctx        context.Context // of the call
-	cancel     func()
-	one        bool        // the call takes one message
-	begun      atomic.Bool // the first message has arrived
+	conn          *websocket.Conn
+	limits        limits
+	gatewayCtx    context.Context
+	ctx           context.Context // of the call
+	cancel        func()
+	singleMessage bool        // the call takes one message
+	started       atomic.Bool // the first message has arrived
 
-	message io.Reader   // the message being read; nil between messages
-	slow    *time.Timer // cancels the call if a message takes too long
+	message      io.Reader   // the message being read; nil between messages
+	messageTimer *time.Timer // cancels the call if a message takes too long
 
 	header http.Header
 	line   []byte // part of a line that is not complete yet
@@ -62,9 +62,9 @@ func (g *Gateway) serveWebSocket(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancel(g.ctx)
 	defer cancel()
 
-	s := &webSocket{conn: conn, limits: g.limits, gatewayCtx: g.ctx, ctx: ctx, cancel: cancel, one: !bidirectional(r.URL.Path), header: http.Header{}}
-	s.slow = time.AfterFunc(messagePauses*s.limits.pause, cancel)
-	defer s.slow.Stop()
+	s := &webSocket{conn: conn, limits: g.limits, gatewayCtx: g.ctx, ctx: ctx, cancel: cancel, singleMessage: !bidirectional(r.URL.Path), header: http.Header{}}
+	s.messageTimer = time.AfterFunc(messagePauses*s.limits.pause, cancel)
+	defer s.messageTimer.Stop()
 
 	q := g.newRequests(ctx, cancel, r, s)
 	defer context.AfterFunc(g.draining, func() { s.cancelIfIdle(q) })()
@@ -96,7 +96,7 @@ func tokenOf(r *http.Request) string {
 // cancelIfIdle cancels the call if no message has arrived. A stream can decode and serve its first message before
 // it has read the end of that message from the WebSocket.
 func (s *webSocket) cancelIfIdle(q *requests) {
-	if !s.begun.Load() && !q.started.Load() {
+	if !s.started.Load() && !q.started.Load() {
 		s.cancel()
 	}
 }
@@ -117,7 +117,7 @@ func (s *webSocket) ping(every time.Duration) {
 // Read reads the client's messages. If the client disconnects, it cancels the call. The gateway
 // must not take that for a truncated body and complain.
 func (s *webSocket) Read(p []byte) (int, error) {
-	if s.one && s.begun.Load() {
+	if s.singleMessage && s.started.Load() {
 		return 0, io.EOF
 	}
 	n, err := s.receive(p)
@@ -138,7 +138,7 @@ func (s *webSocket) receive(p []byte) (int, error) {
 			return 0, err
 		}
 		s.message = r
-		s.slow.Reset(messagePauses * s.limits.pause)
+		s.messageTimer.Reset(messagePauses * s.limits.pause)
 	}
 
 	n, err := s.message.Read(p)
@@ -147,9 +147,9 @@ func (s *webSocket) receive(p []byte) (int, error) {
 	}
 
 	s.message = nil
-	s.slow.Stop()
-	s.begun.Store(true)
-	if s.one { // from here on the client only matters when it disconnects
+	s.messageTimer.Stop()
+	s.started.Store(true)
+	if s.singleMessage { // from here on the client only matters when it disconnects
 		context.AfterFunc(s.conn.CloseRead(s.ctx), s.cancel)
 	}
 	return n + copy(p[n:], "\n"), nil
@@ -158,9 +158,9 @@ func (s *webSocket) receive(p []byte) (int, error) {
 // next does nothing, because the limits apply to the messages of the WebSocket.
 func (s *webSocket) next() {}
 
-func (s *webSocket) untimed(wait func() error) error {
-	if s.slow.Stop() {
-		defer s.slow.Reset(messagePauses * s.limits.pause)
+func (s *webSocket) withoutDeadline(wait func() error) error {
+	if s.messageTimer.Stop() {
+		defer s.messageTimer.Reset(messagePauses * s.limits.pause)
 	}
 	return wait()
 }

@@ -63,13 +63,13 @@ type acceptor struct {
 	slotFreed  chan struct{}
 
 	mu      sync.Mutex
-	pending map[*conn]*progress // connections without a server yet; nil after close
+	pending map[*conn]*handshakeProgress // connections without a server yet; nil after close
 }
 
 func newAcceptor(m *Mux, s *socket) *acceptor {
 	a := &acceptor{
 		mux: m, socket: s, http: m.http[s.role], ready: m.opts.Ready,
-		slots: handshakeSlots(m.opts), slotFreed: make(chan struct{}, 1), pending: make(map[*conn]*progress),
+		slots: handshakeSlots(m.opts), slotFreed: make(chan struct{}, 1), pending: make(map[*conn]*handshakeProgress),
 		log: m.opts.Log.Sample(&zerolog.BurstSampler{Burst: 20, Period: time.Second}),
 	}
 
@@ -153,7 +153,7 @@ func (a *acceptor) dispatch(c *conn) {
 		return
 	}
 
-	c.progress = new(progress)
+	c.progress = new(handshakeProgress)
 	a.pending[c] = c.progress
 	a.mux.wg.Go(func() {
 		serverQueue, negotiated, err := a.negotiate(c)
@@ -256,7 +256,7 @@ func noPreface(seen []byte) bool {
 
 // awaitReady returns once the member accepts clients. Debug connections do not wait.
 func (a *acceptor) awaitReady(c *conn) error {
-	if c.debug || wait.Passed(a.ready) {
+	if c.debug || wait.IsClosed(a.ready) {
 		return nil
 	}
 	select {
@@ -288,7 +288,7 @@ func (a *acceptor) handshake(c *conn) (*queue, net.Conn, error) {
 	c.tls.Store(&state)
 
 	if a.extra != nil && state.NegotiatedProtocol == a.extra.Protocol {
-		c.crowded = a.crowded()
+		c.congested = a.congested()
 		a.extra.Serve(tlsConn)
 		return nil, nil, errServed
 	}

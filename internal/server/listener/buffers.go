@@ -67,12 +67,12 @@ func (p *pool) useBuffers(c *conn, n int64) (grown int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	g := c.place.group
+	g := c.entry.group
 	if g == nil {
 		return 0
 	}
 
-	b := &c.place.buffers
+	b := &c.entry.buffers
 	b.used = time.Now()
 	if b.element == nil {
 		b.element = g.enlarged.PushBack(c)
@@ -84,7 +84,7 @@ func (p *pool) useBuffers(c *conn, n int64) (grown int64) {
 	}
 	grown = n - b.bytes
 	b.bytes = n
-	c.place.memory.Force(grown)
+	c.entry.memory.Force(grown)
 	return grown
 }
 
@@ -99,11 +99,11 @@ func (p *pool) evictIdleBuffers() (*conn, int64) {
 		return nil, 0
 	}
 	c := oldest.Value.(*conn)
-	b := c.place.buffers
+	b := c.entry.buffers
 	if time.Since(b.used) < buffersIdleTime {
 		return nil, 0
 	}
 
-	c.place.vacate()
+	c.entry.release()
 	return c, b.bytes
 }

@@ -50,12 +50,12 @@ type conn struct {
 	debug bool // the client only requests debug reports, possibly before the member is ready
 
 	mux      *Mux // nil for a connection in memory
-	place    place
-	progress *progress                           // nil once a server has the connection
+	entry    poolEntry
+	progress *handshakeProgress                  // nil once a server has the connection
 	tls      atomic.Pointer[tls.ConnectionState] // nil until a TLS handshake is complete
 
 	burst       int          // bytes of the latest reads that filled their buffers
-	crowded     bool         // see Crowded
+	congested   bool         // see Congested
 	handshaking bool         // TLS
 	sinceTurn   atomic.Int64 // bytes read; see turnstile
 
@@ -132,7 +132,7 @@ func (c *conn) Close() error {
 		c.onClose()
 	}
 	if c.mux != nil {
-		defer c.mux.pool.leave(c)
+		defer c.mux.pool.remove(c)
 	}
 	return c.Conn.Close()
 }

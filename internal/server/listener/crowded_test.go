@@ -14,14 +14,14 @@ import (
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
-func TestCrowded_beyondHalfOfTheSlots(t *testing.T) {
+func TestCongested_beyondHalfOfTheSlots(t *testing.T) {
 	cert := pkitest.Issue(t, pkitest.NewCA(t, certificate.AuthorityOptions{}), certificate.Request{Profile: certificate.ProfileClient, CN: "m1"})
 	config := &tls.Config{Certificates: []tls.Certificate{cert}, NextProtos: []string{"extra"}, InsecureSkipVerify: true}
 	for name, limits := range map[string]struct{ slots, descriptors int }{"few slots": {4, 1000}, "few descriptors": {1000, 32}} {
 		t.Run(name, func(t *testing.T) {
 			crowded := make(chan bool, 1)
 			extra := &ExtraProtocol{Protocol: "extra", TLS: func() (*tls.Config, error) { return config, nil }, Serve: func(c net.Conn) {
-				crowded <- Crowded(c)
+				crowded <- Congested(c)
 				_, _ = io.Copy(io.Discard, c)
 			}}
 

@@ -17,9 +17,9 @@ import (
 // then. So the server first sends a GOAWAY. The client then makes its next requests on a new
 // connection, where it presents its current certificate.
 
-// minNotice is the minimum time between the GOAWAY and the expiry. It also limits how often a
+// minGoAwayLead is the minimum time between the GOAWAY and the expiry. It also limits how often a
 // client reconnects that never renews its certificate.
-const minNotice = time.Second
+const minGoAwayLead = time.Second
 
 // goAwayTime returns when to send the GOAWAY on a connection that was opened now; the zero time
 // means never. Clients renew a certificate when a third of its lifetime is left. So the GOAWAY
@@ -32,7 +32,7 @@ func goAwayTime(chain []*x509.Certificate, now time.Time) time.Time {
 	remaining := cert.NotAfter.Sub(now)
 	lifetime := cert.NotAfter.Sub(cert.NotBefore)
 	notice := min(lifetime*3/10, remaining/2)
-	if notice < minNotice {
+	if notice < minGoAwayLead {
 		return time.Time{}
 	}
 	return cert.NotAfter.Add(-notice + rand.N(notice/6)) // jitter, for clients that share a certificate
@@ -89,51 +89,53 @@ func (g *goAwayConn) sendGoAway() {
 	}
 }
 
-// frameHeader is the size of an HTTP/2 frame header: length (3 bytes), type, flags and stream ID (4 bytes).
-const frameHeader = 9
+// frameHeaderLen is the size of an HTTP/2 frame header: length (3 bytes), type, flags and stream ID (4 bytes).
+const frameHeaderLen = 9
 
 // frameTracker follows everything written to a connection, to know where frames end.
 type frameTracker struct {
-	header [frameHeader]byte
-	have   int  // bytes of the header so far
-	rest   int  // bytes of the payload still to come
-	open   bool // a header block continues in the next frame
+	header        [frameHeaderLen]byte
+	headerLen     int  // bytes of the header so far
+	remaining     int  // bytes of the payload still to come
+	inHeaderBlock bool // a header block continues in the next frame
 
 	goAway []byte // the payload of the last GOAWAY frame
 }
 
 func (f *frameTracker) observe(b []byte) {
 	for len(b) > 0 {
-		if f.rest > 0 {
-			n := min(f.rest, len(b))
+		if f.remaining > 0 {
+			n := min(f.remaining, len(b))
 			if http2.FrameType(f.header[3]) == http2.FrameGoAway {
 				f.goAway = append(f.goAway, b[:n]...)
 			}
-			f.rest -= n
+			f.remaining -= n
 			b = b[n:]
 			continue
 		}
 
-		n := copy(f.header[f.have:], b)
-		f.have += n
+		n := copy(f.header[f.headerLen:], b)
+		f.headerLen += n
 		b = b[n:]
-		if f.have < frameHeader {
+		if f.headerLen < frameHeaderLen {
 			return
 		}
 
-		f.have = 0
-		f.rest = int(f.header[0])<<16 | int(f.header[1])<<8 | int(f.header[2])
+		f.headerLen = 0
+		f.remaining = int(f.header[0])<<16 | int(f.header[1])<<8 | int(f.header[2])
 		switch http2.FrameType(f.header[3]) {
 		case http2.FrameGoAway:
 			f.goAway = nil
 		case http2.FrameHeaders, http2.FramePushPromise, http2.FrameContinuation:
-			f.open = http2.Flags(f.header[4])&http2.FlagHeadersEndHeaders == 0 // the flag is the same bit in all these frames
+			f.inHeaderBlock = http2.Flags(f.header[4])&http2.FlagHeadersEndHeaders == 0 // the flag is the same bit in all these frames
 		}
 	}
 }
 
 // atBoundary reports whether any frame may come next.
-func (f *frameTracker) atBoundary() bool { return f.have == 0 && f.rest == 0 && !f.open }
+func (f *frameTracker) atBoundary() bool {
+	return f.headerLen == 0 && f.remaining == 0 && !f.inHeaderBlock
+}
 
 // httpConn is the TLS state of a connection of net/http's server, and its own context key.
 type httpConn struct {
@@ -154,7 +156,7 @@ func ConfigureHTTP(s *http.Server) {
 	s.Protocols.SetUnencryptedHTTP2(true) // also for h2-only connections, whose TLS net/http does not see
 
 	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
-		h := httpConn{raw: accepted(c)}
+		h := httpConn{raw: underlyingConn(c)}
 		if r, replayed := c.(*replayConn); replayed {
 			c = r.Conn
 		}

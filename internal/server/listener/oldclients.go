@@ -43,22 +43,22 @@ func isHealthCheck(r *http.Request) bool {
 	return slices.ContainsFunc(probeRequests, func(start string) bool { return strings.HasPrefix("GET "+r.URL.Path, start) })
 }
 
-// accepted returns the conn below c, nil if there is none.
-func accepted(c net.Conn) *conn {
+// underlyingConn returns the conn below c, nil if there is none.
+func underlyingConn(c net.Conn) *conn {
 	switch c := c.(type) {
 	case *conn:
 		return c
 	case *replayConn:
-		return accepted(c.Conn)
+		return underlyingConn(c.Conn)
 	case *tls.Conn:
-		return accepted(c.NetConn())
+		return underlyingConn(c.NetConn())
 	}
 	return nil
 }
 
 // stateOf replaces t.ConnectionState, which lacks the result of OldClients.Identify.
 func stateOf(t *tls.Conn) tls.ConnectionState {
-	if c := accepted(t); c != nil && c.tls.Load() != nil {
+	if c := underlyingConn(t); c != nil && c.tls.Load() != nil {
 		return *c.tls.Load()
 	}
 	return t.ConnectionState()

@@ -19,14 +19,14 @@ const (
 )
 
 // processPool is shared by all members of a process, as its descriptors are.
-var processPool = &pool{share: func(inPool int) int {
+var processPool = &pool{capacity: func(inPool int) int {
 	return descriptors.ProcessLimit().ForClients(descriptors.Open() - inPool)
 }}
 
 // A pool divides descriptors among connections. Established connections cannot take all of them: some
 // remain for handshakes, which tell who a new client is, and some for health checks.
 type pool struct {
-	share func(inPool int) int // returns the size, given how many descriptors the pool has open
+	capacity func(inPool int) int // returns the size, given how many descriptors the pool has open
 
 	mu          sync.Mutex
 	size        int
@@ -43,8 +43,8 @@ type client struct {
 	grpc bool
 }
 
-// A place is a connection's entry in a pool, whose lock guards it.
-type place struct {
+// A poolEntry is a connection's entry in a pool, whose lock guards it.
+type poolEntry struct {
 	group   *group // nil once the connection is closed
 	client  client
 	element *list.Element
@@ -61,7 +61,7 @@ type group struct {
 
 // add moves c to the group. c then owns memory.
 func (g *group) add(c *conn, who client, memory budget.Hold) {
-	c.place.vacate()
+	c.entry.release()
 	if g.clients == nil {
 		g.clients = make(map[client]*list.List)
 	}
@@ -69,7 +69,7 @@ func (g *group) add(c *conn, who client, memory budget.Hold) {
 		g.clients[who] = list.New()
 	}
 	g.len++
-	c.place = place{group: g, client: who, element: g.clients[who].PushBack(c), memory: memory}
+	c.entry = poolEntry{group: g, client: who, element: g.clients[who].PushBack(c), memory: memory}
 }
 
 func (g *group) count(who client) int {
@@ -90,7 +90,7 @@ func (g *group) heaviest() *list.List {
 	return largest
 }
 
-func (p *place) vacate() {
+func (p *poolEntry) release() {
 	if p.group == nil {
 		return
 	}
@@ -105,17 +105,17 @@ func (p *place) vacate() {
 		p.group.enlarged.Remove(p.buffers.element)
 	}
 	p.memory.Release()
-	*p = place{}
+	*p = poolEntry{}
 }
 
-// enter adds a connection for its handshake, if there is room or if force is set.
-func (p *pool) enter(c *conn, force bool) bool {
+// add adds a connection for its handshake, if there is room or if force is set.
+func (p *pool) add(c *conn, force bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	open := p.handshakes.len + p.established.len + p.probes.len
 	if now := time.Now(); now.After(p.resizeAt) {
-		p.size = p.share(open)
+		p.size = p.capacity(open)
 		p.resizeAt = now.Add(max(time.Second, 100*time.Since(now))) // counting many descriptors is slow
 	}
 	if open >= p.size && !force {
@@ -128,11 +128,11 @@ func (p *pool) enter(c *conn, force bool) bool {
 	return true
 }
 
-// leave removes a connection. It may be called more than once.
-func (p *pool) leave(c *conn) {
+// remove removes a connection. It may be called more than once.
+func (p *pool) remove(c *conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c.place.vacate()
+	c.entry.release()
 }
 
 func (p *pool) probeLimit() int { return min(max(p.size/16, 1), maxProbes) }
@@ -141,8 +141,8 @@ func (p *pool) handshakeReserve() int { return min(p.size/8, 1024) }
 
 func (p *pool) establishedLimit() int { return p.size - p.handshakeReserve() - p.probeLimit() }
 
-// crowded reports whether handshakes use more than half of the descriptors that are reserved for them.
-func (p *pool) crowded() bool {
+// congested reports whether handshakes use more than half of the descriptors that are reserved for them.
+func (p *pool) congested() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.handshakes.len > p.handshakeReserve()/2
@@ -175,7 +175,7 @@ func (p *pool) displace(c *conn, who client) (evicted *conn) {
 		return nil
 	}
 	evicted = heaviest.Back().Value.(*conn)
-	evicted.place.vacate()
+	evicted.entry.release()
 	p.established.add(c, who, forceMemory(c, who))
 	return evicted
 }
@@ -187,7 +187,7 @@ func (p *pool) admitProbe(c *conn, who client) (evicted *conn) {
 	defer p.mu.Unlock()
 	if p.probes.len >= p.probeLimit() {
 		evicted = p.probes.heaviest().Front().Value.(*conn)
-		evicted.place.vacate()
+		evicted.entry.release()
 	}
 	p.probes.add(c, who, forceMemory(c, who))
 	return evicted

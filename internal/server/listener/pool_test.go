@@ -15,7 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-func poolOf(size int) *pool { return &pool{share: func(int) int { return size }} }
+func poolOf(size int) *pool { return &pool{capacity: func(int) int { return size }} }
 
 func dial(t *testing.T, a *acceptor) net.Conn {
 	t.Helper()
@@ -90,7 +90,7 @@ func TestPool_heaviestClientLosesItsNewest(t *testing.T) {
 	p := poolOf(33)
 	connect := func(name string) (c, evicted *conn) {
 		c = &conn{mux: &Mux{}}
-		if !p.enter(c, false) {
+		if !p.add(c, false) {
 			t.Fatal("the pool refused a handshake")
 		}
 		owner := client{Client: budget.Client{Name: name}}
@@ -98,7 +98,7 @@ func TestPool_heaviestClientLosesItsNewest(t *testing.T) {
 			return c, nil
 		}
 		if evicted = p.displace(c, owner); evicted == nil {
-			p.leave(c)
+			p.remove(c)
 			return nil, nil
 		}
 		return c, evicted
@@ -130,9 +130,9 @@ func TestPool_heaviestClientLosesItsNewest(t *testing.T) {
 func TestPool_fullOfAnotherPortsHandshakes(t *testing.T) {
 	p := poolOf(32)
 	for range 32 {
-		p.enter(&conn{mux: &Mux{}}, false)
+		p.add(&conn{mux: &Mux{}}, false)
 	}
-	if p.enter(&conn{mux: &Mux{}}, false) {
+	if p.add(&conn{mux: &Mux{}}, false) {
 		t.Error("handshakes are not bounded by the pool")
 	}
 	must(t, get(dial(t, startHTTP(t, 8, func(m *Mux) { m.pool = p })), "/health"))
@@ -141,7 +141,7 @@ func TestPool_fullOfAnotherPortsHandshakes(t *testing.T) {
 func TestPool_countsEnlargedBuffersOnce(t *testing.T) {
 	memory := budget.New(1 << 30)
 	c := &conn{mux: &Mux{pool: poolOf(32), opts: Options{Budget: memory}}}
-	c.mux.pool.enter(c, false)
+	c.mux.pool.add(c, false)
 	c.mux.pool.establish(c, client{})
 
 	for _, step := range []struct{ read, wantKiB int }{{2 << 10, 0}, {8 << 10, 12}, {4 << 10, 12}, {1 << 20, 60}} {
@@ -175,14 +175,14 @@ func TestPool_closesAnIdleConnectionForTheBuffersOfAnother(t *testing.T) {
 	third := connect()
 
 	idle.transferred(largeTransfer)
-	idle.place.buffers.used = time.Now().Add(-buffersIdleTime)
+	idle.entry.buffers.used = time.Now().Add(-buffersIdleTime)
 	otherConns := memory.Hold(budget.Connections, budget.Client{})
 	otherConns.Force(400 << 20)
 
 	if !second.transferred(largeTransfer) || get(idle.Conn, "/version") == nil {
 		t.Error("the idle connection was not closed to free memory for the second one")
 	}
-	second.place.buffers.used = time.Now().Add(time.Hour) // in use, however slow the test is
+	second.entry.buffers.used = time.Now().Add(time.Hour) // in use, however slow the test is
 	if third.transferred(largeTransfer) || get(third.Conn, "/version") == nil {
 		t.Error("the third connection is open, although all buffers are in use")
 	}

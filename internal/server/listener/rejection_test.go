@@ -126,9 +126,9 @@ func TestRejection_causesAndNames(t *testing.T) {
 	}
 }
 
-// leaveAtCertificate returns a client that sends the bytes in last after it receives the server's
+// abortAfterCertificate returns a client that sends the bytes in last after it receives the server's
 // certificate, and then disconnects.
-func leaveAtCertificate(last string) func(net.Conn) {
+func abortAfterCertificate(last string) func(net.Conn) {
 	return func(c net.Conn) {
 		leave := func(tls.ConnectionState) error {
 			_, _ = io.WriteString(c, last)
@@ -141,7 +141,7 @@ func leaveAtCertificate(last string) func(net.Conn) {
 
 func TestRejection_unencryptedAlertOfOpenSSL(t *testing.T) {
 	const unknownCA = "\x15\x03\x03\x00\x02\x02\x30" // a TLS alert record: fatal, unknown_ca
-	newRejectingPort(t).expect(t, CauseServerCertificate, "", leaveAtCertificate(unknownCA))
+	newRejectingPort(t).expect(t, CauseServerCertificate, "", abortAfterCertificate(unknownCA))
 }
 
 func TestRejection_probesAreNotLockouts(t *testing.T) {
@@ -150,7 +150,7 @@ func TestRejection_probesAreNotLockouts(t *testing.T) {
 	p.expect(t, "", "", func(net.Conn) {})
 	p.expect(t, "", "", func(c net.Conn) { _ = c.(*net.TCPConn).SetLinger(0) })
 	p.expect(t, "", "", func(c net.Conn) { _, _ = io.WriteString(c, debugPreface) })
-	p.expect(t, CauseAborted, "", leaveAtCertificate(""))
+	p.expect(t, CauseAborted, "", abortAfterCertificate(""))
 	if p.log.Len() > 0 {
 		t.Errorf("probes cause warnings:\n%s", &p.log)
 	}

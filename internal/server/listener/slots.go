@@ -30,33 +30,33 @@ func handshakeSlots(o Options) int {
 	return int(min(int64(o.MaxHandshakes), affordable))
 }
 
-// progress tracks how long a handshake has waited for its client. The time in which the server
+// handshakeProgress tracks how long a handshake has waited for its client. The time in which the server
 // computes, or is not ready, does not count. Single bytes are not progress; a step is complete
 // when the server responds.
-type progress struct {
+type handshakeProgress struct {
 	responded atomic.Bool
 	reading   atomic.Bool
 	since     atomic.Pointer[time.Time] // the first read of this step; nil before it
 }
 
-func (p *progress) beginRead() {
+func (p *handshakeProgress) beginRead() {
 	p.since.CompareAndSwap(nil, new(time.Now()))
 	p.reading.Store(true)
 }
 
-func (p *progress) endRead() { p.reading.Store(false) }
+func (p *handshakeProgress) endRead() { p.reading.Store(false) }
 
 // respond begins the next step, and reports whether this is the server's first response.
-func (p *progress) respond() (first bool) {
+func (p *handshakeProgress) respond() (first bool) {
 	p.since.Store(nil)
 	return !p.responded.Swap(true)
 }
 
 // abandon keeps a connection that is only waiting to be closed from counting as progress.
-func (p *progress) abandon() { p.responded.Store(false) }
+func (p *handshakeProgress) abandon() { p.responded.Store(false) }
 
 // waited returns how long the server has waited for the client in this step, or 0 if it is not waiting.
-func (p *progress) waited(now time.Time) time.Duration {
+func (p *handshakeProgress) waited(now time.Time) time.Duration {
 	since := p.since.Load()
 	if since == nil || !p.reading.Load() {
 		return 0
@@ -68,7 +68,7 @@ func (p *progress) waited(now time.Time) time.Duration {
 func (a *acceptor) reserveSlot(c *conn) bool {
 	for {
 		taken := int(a.slotsTaken.Load())
-		if taken < a.slots && a.mux.pool.enter(c, taken < minSlots) {
+		if taken < a.slots && a.mux.pool.add(c, taken < minSlots) {
 			a.slotsTaken.Add(1)
 			return true
 		}
@@ -84,18 +84,18 @@ func (a *acceptor) reserveSlot(c *conn) bool {
 	}
 }
 
-// Crowded reports whether more than half of the slots were taken when ExtraProtocol.Serve got a connection.
+// Congested reports whether more than half of the slots were taken when ExtraProtocol.Serve got a connection.
 // Serve should then return as soon as it can, because the connection keeps its slot.
-func Crowded(served net.Conn) bool {
+func Congested(served net.Conn) bool {
 	if t, ok := served.(*tls.Conn); ok {
 		served = t.NetConn()
 	}
 	c, ok := served.(*conn)
-	return ok && c.crowded
+	return ok && c.congested
 }
 
-func (a *acceptor) crowded() bool {
-	return int(a.slotsTaken.Load()) > a.slots/2 || a.mux.pool.crowded()
+func (a *acceptor) congested() bool {
+	return int(a.slotsTaken.Load()) > a.slots/2 || a.mux.pool.congested()
 }
 
 // takeStalled removes and returns the pending connection that has been stalled longest, or nil.

@@ -10,12 +10,12 @@ import (
 
 func TestSlots_evictByLackOfProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := &acceptor{pending: make(map[*conn]*progress)}
+		a := &acceptor{pending: make(map[*conn]*handshakeProgress)}
 		accept := func(serve func(*conn)) (*conn, net.Conn) {
 			client, server := net.Pipe()
 			t.Cleanup(func() { _ = client.Close() })
 			c := newConn(server)
-			c.progress = new(progress)
+			c.progress = new(handshakeProgress)
 			c.mux = &Mux{opts: Options{HandshakeTimeout: time.Minute}}
 			a.pending[c] = c.progress
 			go serve(c)
@@ -59,7 +59,7 @@ func TestSlots_onlyTheFirstResponseRestartsTheTimeout(t *testing.T) {
 		t.Cleanup(func() { _ = client.Close() })
 		go func() { _, _ = io.Copy(io.Discard, client) }()
 		c := newConn(server)
-		c.progress = new(progress)
+		c.progress = new(handshakeProgress)
 		c.mux = &Mux{opts: Options{HandshakeTimeout: 10 * time.Second}}
 		must(t, c.SetDeadline(time.Now().Add(10*time.Second)))
 

@@ -16,8 +16,8 @@ const (
 	Interval = 10 * time.Second
 	// window is how long a step is kept.
 	window = 15 * time.Minute
-	// settle is how long Merge waits for all members to record a step.
-	settle = time.Second
+	// mergeDelay is how long Merge waits for all members to record a step.
+	mergeDelay = time.Second
 )
 
 // Requests is a number of requests, and the time that they took in total.
@@ -53,7 +53,7 @@ func (r *Recorder) Run(ctx context.Context, sample func() Sample) {
 	last := sample()
 	lastAt := time.Now()
 	// Wake at multiples of Interval, so that the steps of all members line up. Skip a multiple that is less than settle away.
-	for wait.For(ctx, time.Until(time.Now().Add(settle).Truncate(Interval).Add(Interval))) {
+	for wait.For(ctx, time.Until(time.Now().Add(mergeDelay).Truncate(Interval).Add(Interval))) {
 		s := sample()
 		now := time.Now()
 		seconds := now.Sub(lastAt).Seconds()
@@ -88,7 +88,7 @@ func (r *Recorder) Steps() []Step {
 
 // Merge combines the steps of several members into the history of their cluster.
 func Merge(now time.Time, steps []Step) *conclavepb.History {
-	newest := now.Add(-settle)
+	newest := now.Add(-mergeDelay)
 	sums := map[int64]Step{}
 	for _, s := range steps {
 		if s.End > newest.Unix() || s.End <= newest.Add(-window).Unix() {

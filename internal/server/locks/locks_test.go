@@ -42,7 +42,7 @@ func newQueue(t *testing.T) (*store, *queue) {
 	}))
 	s.hub = kv.NewHub(s.View())
 
-	return s, &queue{renewal: time.Millisecond, Options: Options{
+	return s, &queue{renewInterval: time.Millisecond, Options: Options{
 		KV: s, Leases: s, Member: s, CleanupTimeout: time.Minute, Status: func(err error) error { return err },
 		Client: func(context.Context) budget.Client { return budget.Client{} },
 		Grow:   func(context.Context, *budget.Hold, int64) error { return nil },
@@ -125,20 +125,20 @@ func TestQueue_renewsItsOwnLease(t *testing.T) {
 	}
 }
 
-// lagging is a member whose serializable reads see an earlier state.
-type lagging struct {
+// laggingStore is a member whose serializable reads see an earlier state.
+type laggingStore struct {
 	*store
 	own *kv.View
 }
 
-func (l lagging) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
+func (l laggingStore) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	if r.Serializable {
 		return l.own.Range(r)
 	}
 	return l.store.Range(ctx, r)
 }
 
-func (l lagging) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
+func (l laggingStore) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	for _, op := range r.Success {
 		if !op.GetRequestRange().GetSerializable() {
 			return l.store.Txn(ctx, r)
@@ -153,7 +153,7 @@ func TestQueue_expiredOnALaggingMember(t *testing.T) {
 	p, err := q.enqueue(t.Context(), []byte("a"), 0, nil)
 	testkit.Must(t, err)
 
-	q.KV = lagging{keys, keys.View()}
+	q.KV = laggingStore{keys, keys.View()}
 	_, err = q.awaitTurn(t.Context(), p)
 	testkit.Must(t, err)
 

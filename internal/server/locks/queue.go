@@ -58,7 +58,7 @@ type Options struct {
 
 // Register registers the Lock and Election services.
 func Register(to grpc.ServiceRegistrar, o Options) {
-	q := &queue{Options: o, renewal: implicitLeaseTTL * time.Second / 3}
+	q := &queue{Options: o, renewInterval: implicitLeaseTTL * time.Second / 3}
 	lockpb.RegisterLockServer(to, &lockService{queue: q})
 	lockpb.RegisterElectionServer(to, &electionService{queue: q})
 }
@@ -66,7 +66,7 @@ func Register(to grpc.ServiceRegistrar, o Options) {
 // queue implements the queues behind locks and elections.
 type queue struct {
 	Options
-	renewal time.Duration // between renewals of an implicit lease, while its caller waits
+	renewInterval time.Duration // between renewals of an implicit lease, while its caller waits
 }
 
 // waiter is a caller's key in a queue.
@@ -178,7 +178,7 @@ func (q *queue) awaitPredecessors(ctx context.Context, p *waiter) (*pb.ResponseH
 		if len(ahead) == 0 {
 			break
 		}
-		if err := q.untilDeleted(ctx, p, ahead[0].Key, resp.Header.Revision+1); err != nil {
+		if err := q.waitForDeletion(ctx, p, ahead[0].Key, resp.Header.Revision+1); err != nil {
 			return nil, err
 		}
 	}
@@ -193,9 +193,9 @@ func (q *queue) awaitPredecessors(ctx context.Context, p *waiter) (*pb.ResponseH
 	return resp.Header, nil
 }
 
-// untilDeleted returns when p or the key before it may have been deleted. Meanwhile it renews
+// waitForDeletion returns when p or the key before it may have been deleted. Meanwhile it renews
 // p's lease if that was granted here.
-func (q *queue) untilDeleted(ctx context.Context, p *waiter, ahead []byte, from int64) error {
+func (q *queue) waitForDeletion(ctx context.Context, p *waiter, ahead []byte, from int64) error {
 	s := q.Member.NewWatchStream()
 	defer s.Close()
 	for _, key := range [][]byte{ahead, p.key} {
@@ -206,7 +206,7 @@ func (q *queue) untilDeleted(ctx context.Context, p *waiter, ahead []byte, from 
 
 	var renew <-chan time.Time
 	if p.implicit {
-		renew = time.Tick(q.renewal)
+		renew = time.Tick(q.renewInterval)
 	}
 
 	for {

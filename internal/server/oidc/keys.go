@@ -45,11 +45,11 @@ type Credentials struct {
 type keySet struct {
 	rule *pb.LoginRule
 
-	mu             sync.Mutex
-	keys           []jose.JSONWebKey
-	fetched, tried time.Time     // the end of the last successful fetch, and of the last one
-	err            error         // of the last fetch
-	running        chan struct{} // closed when the running fetch ends; nil if there is none
+	mu                     sync.Mutex
+	keys                   []jose.JSONWebKey
+	fetchedAt, attemptedAt time.Time     // the end of the last successful fetch, and of the last one
+	err                    error         // of the last fetch
+	running                chan struct{} // closed when the running fetch ends; nil if there is none
 }
 
 // keys returns the keys of a set. It fetches them if they have expired or if refresh is set, but not more often
@@ -60,13 +60,13 @@ func (s *Service) keys(ctx context.Context, k *keySet, refresh bool) ([]jose.JSO
 
 	within := func(since time.Time, d time.Duration) bool { return s.o.Now().Sub(since).Abs() < d }
 	switch running := k.running; {
-	case within(k.fetched, keyLifetime) && !refresh:
+	case within(k.fetchedAt, keyLifetime) && !refresh:
 		return k.keys, nil
 	case running != nil && k.err == nil: // share the result of the fetch in progress
 		k.mu.Unlock()
 		<-running
 		k.mu.Lock()
-	case running == nil && !within(k.tried, fetchInterval):
+	case running == nil && !within(k.attemptedAt, fetchInterval):
 		k.running = make(chan struct{})
 		k.mu.Unlock()
 		keys, err := s.fetch(context.WithoutCancel(ctx), k.rule) // other requests share the result
@@ -74,25 +74,25 @@ func (s *Service) keys(ctx context.Context, k *keySet, refresh bool) ([]jose.JSO
 
 		close(k.running)
 		k.running = nil
-		k.tried = s.o.Now()
+		k.attemptedAt = s.o.Now()
 		k.err = err
 		if err == nil {
 			k.keys = keys
-			k.fetched = k.tried
+			k.fetchedAt = k.attemptedAt
 		} else if errors.Is(err, errNoKeys) { // the issuer has withdrawn them all
-			k.fetched = time.Time{}
+			k.fetchedAt = time.Time{}
 		}
 	}
 
 	if k.err != nil {
-		return nil, fmt.Errorf("%w: %w", errKeys, k.err)
+		return nil, fmt.Errorf("%w: %w", errFetchKeys, k.err)
 	}
 	return k.keys, nil
 }
 
 var (
-	errKeys   = errors.New("cannot fetch the issuer's keys")
-	errNoKeys = errors.New("no usable signing key")
+	errFetchKeys = errors.New("cannot fetch the issuer's keys")
+	errNoKeys    = errors.New("no usable signing key")
 )
 
 // fetch returns the signing keys from a rule's key URL, or from the one in its issuer's discovery document.

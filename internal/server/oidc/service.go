@@ -74,7 +74,7 @@ type decision struct {
 const maxReasons = 20
 
 func (d *decision) refuse(rule *pb.LoginRule, err error) {
-	d.noKeys = d.noKeys || errors.Is(err, errKeys)
+	d.noKeys = d.noKeys || errors.Is(err, errFetchKeys)
 	if rule != nil {
 		err = fmt.Errorf("rule %s: %w", rule.GetName(), err)
 	}
@@ -116,7 +116,7 @@ func (s *Service) decide(ctx context.Context, text string) decision {
 			if slices.ContainsFunc(matching[:i], rule.SameKeys) {
 				continue // during a rotation or an outage, the age of the caches would select the user
 			}
-			switch err := s.try(ctx, &d, t, rule, refresh); {
+			switch err := s.tryRule(ctx, &d, t, rule, refresh); {
 			case err == nil:
 				return d
 			case d.result.GetVerified(): // the caller must not silently become another user
@@ -137,13 +137,13 @@ func (s *Service) decide(ctx context.Context, text string) decision {
 		d.refuse(rule, t.match(rule))
 	}
 	if len(d.result.Reasons) == 0 {
-		d.refuse(nil, fmt.Errorf("iss is %s, and no rule has this issuer", t.show("iss")))
+		d.refuse(nil, fmt.Errorf("iss is %s, and no rule has this issuer", t.formatClaim("iss")))
 	}
 	return d
 }
 
-// try verifies a token whose claims match a rule. If the rule accepts it, try completes the decision.
-func (s *Service) try(ctx context.Context, d *decision, t *Token, rule *pb.LoginRule, refresh bool) error {
+// tryRule verifies a token whose claims match a rule. If the rule accepts it, try completes the decision.
+func (s *Service) tryRule(ctx context.Context, d *decision, t *Token, rule *pb.LoginRule, refresh bool) error {
 	keys, err := s.keys(ctx, s.keySet(rule), refresh)
 	if err == nil {
 		err = t.signedBy(keys)

@@ -72,22 +72,22 @@ func (t *Token) CheckTimes(now time.Time) error {
 // match returns an error unless the token has the audience and the claims of a rule.
 func (t *Token) match(rule *pb.LoginRule) error {
 	if audiences, _ := t.claims.GetAudience(); !slices.Contains(audiences, rule.GetAudience()) {
-		return fmt.Errorf("aud is %s, but must include %q", t.show("aud"), rule.GetAudience())
+		return fmt.Errorf("aud is %s, but must include %q", t.formatClaim("aud"), rule.GetAudience())
 	}
 	for _, name := range slices.Sorted(maps.Keys(rule.GetClaims())) {
 		if want := rule.GetClaims()[name]; t.claims[name] != want {
-			return fmt.Errorf("%s is %s, but must be %q", name, t.show(name), want)
+			return fmt.Errorf("%s is %s, but must be %q", name, t.formatClaim(name), want)
 		}
 	}
 	if verified, _ := t.claims["email_verified"].(bool); rule.GetClaims()["email"] != "" && !verified {
 		return fmt.Errorf("email_verified is %s, but must be true; if the issuer omits it, match sub or oid instead of email",
-			t.show("email_verified"))
+			t.formatClaim("email_verified"))
 	}
 	return nil
 }
 
-// show returns the beginning of a claim in JSON, so that its type is visible.
-func (t *Token) show(name string) string {
+// formatClaim returns the beginning of a claim in JSON, so that its type is visible.
+func (t *Token) formatClaim(name string) string {
 	value, ok := t.claims[name]
 	if !ok {
 		return "missing"
@@ -123,7 +123,7 @@ func (t *Token) Claims(names ...string) (list []string) {
 	names = append([]string{"iss", "sub", "aud", "email", "oid", "run_id", "jti"}, names...)
 	for i, name := range names {
 		if _, ok := t.claims[name]; ok && !slices.Contains(names[:i], name) {
-			list = append(list, name+"="+t.show(name))
+			list = append(list, name+"="+t.formatClaim(name))
 		}
 	}
 	if pod := t.pod(); pod != "" {

@@ -19,7 +19,7 @@ func isSecure(u url.URL) bool { return u.Scheme == "https" || u.Scheme == "unixs
 
 // usesFiles reports whether any listener uses the old certificates.
 func (p *Port) usesFiles() bool {
-	return p.o.Files != nil && slices.ContainsFunc(slices.Concat(p.o.ClientURLs, p.o.SideURLs), isSecure)
+	return p.o.Files != nil && slices.ContainsFunc(slices.Concat(p.o.ClientURLs, p.o.AuxiliaryURLs), isSecure)
 }
 
 // admitsAnonymous reports whether a port without an old client CA serves TLS clients that have no certificate. The
@@ -73,7 +73,7 @@ func (p *Port) Access() *pb.OldAccess {
 		a.ClientCas = subjectsIn(p.o.TrustedCAFile)
 	}
 	if c, err := p.oldConfig(); err == nil && !p.o.AutoTLS && c.Certificates[0].Leaf != nil {
-		a.ServerCas = [][]byte{p.anchor(c).Raw}
+		a.ServerCas = [][]byte{p.trustAnchor(c).Raw}
 	}
 	return a
 }
@@ -91,9 +91,9 @@ func subjectsIn(file string) (subjects []string) {
 	return subjects
 }
 
-// anchor returns what a client has to trust to verify the server certificate of c: a CA of --trusted-ca-file or of
+// trustAnchor returns what a client has to trust to verify the server certificate of c: a CA of --trusted-ca-file or of
 // the system, or else the last certificate that the server sends.
-func (p *Port) anchor(c *tls.Config) *x509.Certificate {
+func (p *Port) trustAnchor(c *tls.Config) *x509.Certificate {
 	pair := c.Certificates[0]
 	last := pair.Leaf
 	intermediates := x509.NewCertPool()

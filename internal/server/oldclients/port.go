@@ -27,10 +27,10 @@ type Options struct {
 	AutoTLS bool
 	// ServerHosts are the hosts of the built-in server certificate, and ExtraHosts those from --server-cert-hosts.
 	ServerHosts, ExtraHosts []string
-	// ClientURLs are the listeners for clients, and SideURLs those for metrics and the console.
-	ClientURLs, SideURLs []url.URL
-	AdvertisedURLs       []url.URL
-	Now                  func() time.Time
+	// ClientURLs are the listeners for clients, and AuxiliaryURLs those for metrics and the console.
+	ClientURLs, AuxiliaryURLs []url.URL
+	AdvertisedURLs            []url.URL
+	Now                       func() time.Time
 }
 
 // BuiltIn is the built-in CA of a member: a pki.Renewer.

@@ -20,7 +20,7 @@ const (
 	maxClients = 256
 )
 
-type client struct{ way, address, user string }
+type client struct{ method, address, user string }
 
 type usage struct {
 	open   uint32
@@ -42,15 +42,15 @@ func (p *Port) Track(remote net.Addr, state *tls.ConnectionState) (closed func()
 
 	switch {
 	case state == nil:
-		who.way = "plaintext"
+		who.method = "plaintext"
 	case len(state.PeerCertificates) == 0 && p.o.Files == nil: // --client-cert-optional, with the built-in CA alone
 		return func() {}
 	case len(state.PeerCertificates) == 0:
-		who.way = "anonymous"
+		who.method = "anonymous"
 	case p.IsBuiltIn(state.PeerCertificates[0]):
 		return func() {}
 	default:
-		who.way = "old-ca"
+		who.method = "old-ca"
 		who.user = strings.ToValidUTF8(state.PeerCertificates[0].Subject.CommonName, "?")
 	}
 
@@ -71,7 +71,7 @@ func (t *tracker) open(who client, now time.Time) *usage {
 	if t.clients[who] == nil {
 		t.expire(now)
 		if len(t.clients) >= maxClients {
-			who = client{way: who.way, address: "other addresses"}
+			who = client{method: who.method, address: "other addresses"}
 		}
 	}
 
@@ -99,7 +99,7 @@ func (t *tracker) list(now time.Time) (list []*pb.OldClient) {
 	t.expire(now)
 
 	for who, u := range t.clients {
-		c := &pb.OldClient{Way: who.way, Address: who.address, User: who.user, Connections: u.open, LastSeen: now.Unix()}
+		c := &pb.OldClient{Way: who.method, Address: who.address, User: who.user, Connections: u.open, LastSeen: now.Unix()}
 		if u.open == 0 {
 			c.LastSeen = u.closed.Unix()
 		}

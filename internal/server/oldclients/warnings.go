@@ -52,7 +52,7 @@ func (p *Port) Warnings() (warnings []string) {
 		return append([]string{warnExpired}, p.lostHostWarnings(leaf)...)
 	case certificate.IsRoot(leaf):
 		warnings = append(warnings, warnSelfSigned)
-	case !certificate.IsRoot(p.anchor(c)):
+	case !certificate.IsRoot(p.trustAnchor(c)):
 		warnings = append(warnings, warnUnknownRoot)
 	}
 

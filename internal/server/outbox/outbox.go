@@ -36,9 +36,9 @@ type Outbox struct {
 
 // A reservation is the memory of one message.
 type reservation struct {
-	of    *Outbox
-	hold  budget.Hold
-	bytes int64
+	outbox *Outbox
+	hold   budget.Hold
+	bytes  int64
 }
 
 // New returns an Outbox. Each reservation calls client to learn whom to charge. The caller must close the Outbox.
@@ -105,7 +105,7 @@ func (o *Outbox) Reserve(ctx context.Context, n int64) error {
 // replaceReservation ends the reservation, and returns one whose hold has yet to grow.
 func (o *Outbox) replaceReservation(n int64) *reservation {
 	o.Unreserve()
-	return &reservation{of: o, hold: o.memory.Hold(budget.Events, o.client()), bytes: n}
+	return &reservation{outbox: o, hold: o.memory.Hold(budget.Events, o.client()), bytes: n}
 }
 
 // Unreserve releases memory that no message has taken. Call it before the stream becomes idle.
@@ -144,7 +144,7 @@ func (o *Outbox) SendReserved(m *Message) error {
 
 func (r *reservation) release() {
 	r.hold.Release()
-	r.of.mu.Lock()
-	defer r.of.mu.Unlock()
-	delete(r.of.open, r)
+	r.outbox.mu.Lock()
+	defer r.outbox.mu.Unlock()
+	delete(r.outbox.open, r)
 }

@@ -231,7 +231,7 @@ var revisionProbe = &pb.RangeRequest{Key: []byte{0}, CountOnly: true}
 // Sync returns once this member has everything that was acknowledged before the call, here or by
 // the source.
 func (rl *Relay) Sync(ctx context.Context) error {
-	revision, err := rl.newest(ctx)
+	revision, err := rl.sourceRevision(ctx)
 	if errors.Is(err, errNotFollowing) {
 		return nil // the local read is linearizable
 	}
@@ -241,8 +241,8 @@ func (rl *Relay) Sync(ctx context.Context) error {
 	return rl.awaitRevision(ctx, revision)
 }
 
-// newest returns the source's current revision.
-func (rl *Relay) newest(ctx context.Context) (int64, error) {
+// sourceRevision returns the source's current revision.
+func (rl *Relay) sourceRevision(ctx context.Context) (int64, error) {
 	for {
 		rl.mu.Lock()
 		if rl.round == nil {
@@ -254,7 +254,7 @@ func (rl *Relay) newest(ctx context.Context) (int64, error) {
 		select {
 		case <-r.done:
 		case rl.probing <- struct{}{}:
-			rl.run(ctx, r)
+			rl.runRound(ctx, r)
 			<-rl.probing
 		case <-ctx.Done():
 			return 0, ctx.Err()
@@ -268,9 +268,9 @@ func (rl *Relay) newest(ctx context.Context) (int64, error) {
 	}
 }
 
-// run sends the request of a round, unless another caller has done so. The caller must hold
+// runRound sends the request of a round, unless another caller has done so. The caller must hold
 // probing.
-func (rl *Relay) run(ctx context.Context, r *round) {
+func (rl *Relay) runRound(ctx context.Context, r *round) {
 	rl.mu.Lock()
 	unsent := rl.round == r
 	if unsent {

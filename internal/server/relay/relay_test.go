@@ -17,15 +17,15 @@ import (
 	"github.com/conclave-kv/conclave/member"
 )
 
-// following is a member that follows another cluster, allows every request and has every revision.
-type following struct{ Member }
+// fakeMember is a member that follows another cluster, allows every request and has every revision.
+type fakeMember struct{ Member }
 
-func (following) Following() *member.Following               { return &member.Following{} }
-func (following) Shown(context.Context) error                { return nil }
-func (following) Confirm(context.Context, string, any) error { return nil }
-func (following) AwaitRevision(context.Context, int64) error { return nil }
-func (following) Changed() <-chan struct{}                   { return nil }
-func (following) Header(rev int64) *pb.ResponseHeader {
+func (fakeMember) Following() *member.Following               { return &member.Following{} }
+func (fakeMember) Shown(context.Context) error                { return nil }
+func (fakeMember) Confirm(context.Context, string, any) error { return nil }
+func (fakeMember) AwaitRevision(context.Context, int64) error { return nil }
+func (fakeMember) Changed() <-chan struct{}                   { return nil }
+func (fakeMember) Header(rev int64) *pb.ResponseHeader {
 	return &pb.ResponseHeader{MemberId: 7, Revision: rev}
 }
 
@@ -60,7 +60,7 @@ func (r *replicator) Recv() (*conclavepb.RelayAnswer, error) {
 func withReplicator(t *testing.T, authorize func() error, test func(*testing.T, *Relay, *replicator)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		rl := New(Options{Member: following{}, Timeout: time.Minute, MaxRequestBytes: 3, Work: new(sync.WaitGroup)})
+		rl := New(Options{Member: fakeMember{}, Timeout: time.Minute, MaxRequestBytes: 3, Work: new(sync.WaitGroup)})
 		r := &replicator{ctx: t.Context(), requests: make(chan *conclavepb.RelayRequest), responses: make(chan *conclavepb.RelayAnswer), served: make(chan error, 1)}
 		go func() {
 			_, err := rl.Serve(r.ctx, r, authorize)

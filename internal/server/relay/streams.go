@@ -45,7 +45,7 @@ type streams struct {
 	mu      sync.Mutex
 	open    []*stream
 	opened  chan struct{} // closed when another stream opens
-	number  uint64        // number of the newest request
+	lastID  uint64        // number of the newest request
 	waiting int           // number of waiting requests
 	bytes   int           // their size
 }
@@ -101,7 +101,7 @@ func (r *streams) awaitClose(ctx context.Context, s *stream) error {
 	for {
 		select {
 		case now := <-tick:
-			if r.silent(s, now) {
+			if r.heartbeatExpired(s, now) {
 				return errHeartbeat
 			}
 		case <-s.drained:
@@ -155,7 +155,7 @@ func (r *streams) receiveResponses(s *stream, srv serverStream) error {
 	}
 }
 
-func (r *streams) silent(s *stream, now time.Time) bool {
+func (r *streams) heartbeatExpired(s *stream, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return now.Sub(s.lastSeen) > heartbeatTimeout
@@ -239,7 +239,7 @@ func (r *streams) receiveResponse(s *stream, resp *conclavepb.RelayAnswer) {
 
 // finish completes a request. mu is held.
 func (r *streams) finish(c *call, err error) {
-	if wait.Passed(c.done) {
+	if wait.IsClosed(c.done) {
 		return
 	}
 
@@ -268,13 +268,13 @@ func (r *streams) send(method string, request []byte, timeout time.Duration) (*c
 		return nil, member.ErrTooManyRequests
 	}
 
-	r.number++
+	r.lastID++
 	r.waiting++
 	r.bytes += len(request)
 
-	s := r.open[r.number%uint64(len(r.open))]
+	s := r.open[r.lastID%uint64(len(r.open))]
 	c := &call{
-		request: &conclavepb.RelayRequest{Number: r.number, Method: method, Request: request, TimeoutMs: timeout.Milliseconds()},
+		request: &conclavepb.RelayRequest{Number: r.lastID, Method: method, Request: request, TimeoutMs: timeout.Milliseconds()},
 		stream:  s, done: make(chan struct{}),
 	}
 	s.queue = append(s.queue, c)

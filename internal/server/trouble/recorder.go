@@ -23,11 +23,11 @@ const (
 // A Recorder counts recent events by cause and client. The zero value is ready, and safe for concurrent use.
 type Recorder struct {
 	mu     sync.Mutex
-	causes map[problem.Code][]*minute // the oldest first
+	causes map[problem.Code][]*bucket // the oldest first
 }
 
-// A minute has the events of one cause, for up to a minute from the first of them.
-type minute struct {
+// A bucket has the events of one cause, for up to a minute from the first of them.
+type bucket struct {
 	first, last time.Time
 	count       uint64
 	clients     map[client]*conclavepb.ClientTrouble_Client
@@ -46,7 +46,7 @@ func (r *Recorder) Add(cause problem.Code, user, address string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
-	m := r.currentMinute(cause)
+	m := r.currentBucket(cause)
 	m.last = time.Now()
 	m.count++
 
@@ -58,22 +58,22 @@ func (r *Recorder) Add(cause problem.Code, user, address string) {
 	}
 }
 
-// currentMinute returns the minute for a new event. r.mu is held.
-func (r *Recorder) currentMinute(cause problem.Code) *minute {
+// currentBucket returns the minute for a new event. r.mu is held.
+func (r *Recorder) currentBucket(cause problem.Code) *bucket {
 	minutes := r.causes[cause]
 	if n := len(minutes); n > 0 && time.Since(minutes[n-1].first) < time.Minute {
 		return minutes[n-1]
 	}
 
 	if r.causes == nil {
-		r.causes = map[problem.Code][]*minute{}
+		r.causes = map[problem.Code][]*bucket{}
 	}
-	m := &minute{first: time.Now(), clients: map[client]*conclavepb.ClientTrouble_Client{}}
-	r.causes[cause] = append(slices.DeleteFunc(minutes, (*minute).expired), m)
+	m := &bucket{first: time.Now(), clients: map[client]*conclavepb.ClientTrouble_Client{}}
+	r.causes[cause] = append(slices.DeleteFunc(minutes, (*bucket).expired), m)
 	return m
 }
 
-func (m *minute) expired() bool { return time.Since(m.first) >= windowMinutes*time.Minute }
+func (m *bucket) expired() bool { return time.Since(m.first) >= windowMinutes*time.Minute }
 
 // Recent returns one entry for each cause that has occurred in the last ten minutes.
 func (r *Recorder) Recent() []*conclavepb.ClientTrouble {

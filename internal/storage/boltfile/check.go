@@ -16,7 +16,7 @@ import (
 type CheckOptions struct {
 	// Write makes Check store a free list in the file, which is about to be opened for writing.
 	Write bool
-	// Skip names a bucket whose leaves are left to Unread. Each of its keys must begin with a big-endian
+	// Skip names a bucket whose leaves are left to LazyChecker. Each of its keys must begin with a big-endian
 	// int64. Empty means none.
 	Skip string
 }
@@ -68,7 +68,7 @@ type walk struct {
 	image
 	seen     PageSet
 	next     []ref
-	resident Resident
+	resident RSSLimiter
 
 	skip    string       // see CheckOptions
 	skipped []unreadLeaf // in order of key

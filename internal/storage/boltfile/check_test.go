@@ -228,7 +228,7 @@ func TestPlaceFreelist_rows(t *testing.T) {
 	} {
 		m, page := before.placeFreelist(c.free)
 		count := uint64(page.Count())
-		if m.Freelist != c.at || m.Pages != c.pages || m.Txn != 7+ListStep || count != c.left {
+		if m.Freelist != c.at || m.Pages != c.pages || m.Txn != 7+FreelistTxStep || count != c.left {
 			t.Errorf("%s: the list of %d lies at %d of %d pages", name, count, m.Freelist, m.Pages)
 		}
 	}

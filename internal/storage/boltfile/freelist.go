@@ -11,12 +11,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
-// ListStep is how much the transaction ID rises when Check stores a free list. It is odd, because the two
+// FreelistTxStep is how much the transaction ID rises when Check stores a free list. It is odd, because the two
 // meta pages alternate, and so large that the commits of another program cannot be mistaken for it.
-const ListStep = 1<<16 + 1
+const FreelistTxStep = 1<<16 + 1
 
-// longList as the count of a free list means that the real count precedes the page IDs.
-const longList = 0xFFFF
+// freelistOverflowCount as the count of a free list means that the real count precedes the page IDs.
+const freelistOverflowCount = 0xFFFF
 
 // checkFreelist checks the free list, if the file has one. It must not contain pages that are in use,
 // because bbolt would overwrite them.
@@ -36,7 +36,7 @@ func (w *walk) checkFreelist() error {
 
 	list := p[HeaderSize:]
 	count := uint64(p.Count())
-	if count == longList {
+	if count == freelistOverflowCount {
 		list, count = list[8:], native.Uint64(list)
 	}
 	if count > uint64(len(list)/8) {
@@ -100,12 +100,12 @@ func (m Meta) placeFreelist(free []uint64) (Meta, Page) {
 		m.Freelist = m.Pages
 		m.Pages += uint64(pages)
 	}
-	m.Txn += ListStep
+	m.Txn += FreelistTxStep
 
 	page := make(Page, pages*int(m.PageSize))
-	page.setHeader(m.Freelist, typeFreelist, min(len(free), longList), int(m.PageSize))
+	page.setHeader(m.Freelist, typeFreelist, min(len(free), freelistOverflowCount), int(m.PageSize))
 	list := page[HeaderSize:]
-	if len(free) >= longList {
+	if len(free) >= freelistOverflowCount {
 		native.PutUint64(list, uint64(len(free)))
 		list = list[8:]
 	}
@@ -135,7 +135,7 @@ func EraseFreePages(tx *bbolt.Tx) (err error) {
 	defer func() { err = errors.Join(err, f.Close()) }()
 
 	zeros := make([]byte, tx.DB().Info().PageSize)
-	mapped := ResidentOf(tx)
+	mapped := NewRSSLimiter(tx)
 	for id := FirstPage; int64(id)*int64(len(zeros)) < tx.Size(); id++ {
 		page, err := tx.Page(id)
 		if err == nil && page.Type == "free" {

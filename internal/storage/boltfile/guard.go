@@ -19,14 +19,14 @@ var ErrInUse = errors.New("state file is in use")
 // damage reports content that no correct program writes.
 type damage struct {
 	offset int64 // in bytes; -1: unknown
-	what   string
+	reason string
 }
 
 func (d damage) Error() string {
 	if d.offset < 0 {
-		return d.what
+		return d.reason
 	}
-	return fmt.Sprintf("at byte %d: %s", d.offset, d.what)
+	return fmt.Sprintf("at byte %d: %s", d.offset, d.reason)
 }
 
 // Damagef returns an error for damage at an unknown offset.

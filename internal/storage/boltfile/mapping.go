@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// ResidentStep is how many bytes a Resident lets its reader map.
-	ResidentStep = 32 << 20
+	// UnmapInterval is how many bytes a RSSLimiter lets its reader map.
+	UnmapInterval = 32 << 20
 	// mapStep is the step in which bbolt's mapping of a large file grows, in bytes.
 	mapStep = 1 << 30
 )
@@ -46,20 +46,20 @@ func MappedSize(size int64) int64 {
 // advise passes a hint to the kernel. A failure only costs time or memory.
 func advise(mapped []byte, advice int) { _ = unix.Madvise(mapped, advice) }
 
-// A Resident bounds the resident memory of a process that reads a whole mapped file once.
-type Resident struct {
+// A RSSLimiter bounds the resident memory of a process that reads a whole mapped file once.
+type RSSLimiter struct {
 	Unmap func()
 	bytes int
 }
 
-// ResidentOf returns a Resident for reading the file of a transaction.
-func ResidentOf(tx *bbolt.Tx) *Resident {
-	return &Resident{Unmap: func() { _ = Unmap(tx) }} // a failure only costs memory
+// NewRSSLimiter returns a RSSLimiter for reading the file of a transaction.
+func NewRSSLimiter(tx *bbolt.Tx) *RSSLimiter {
+	return &RSSLimiter{Unmap: func() { _ = Unmap(tx) }} // a failure only costs memory
 }
 
-// Read counts bytes that were read, and unmaps the pages after each ResidentStep.
-func (r *Resident) Read(bytes int) {
-	if r.bytes += bytes; r.bytes >= ResidentStep {
+// Read counts bytes that were read, and unmaps the pages after each UnmapInterval.
+func (r *RSSLimiter) Read(bytes int) {
+	if r.bytes += bytes; r.bytes >= UnmapInterval {
 		r.bytes = 0
 		r.Unmap()
 	}

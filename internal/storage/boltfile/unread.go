@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	// leavesAhead is how many leaves measureLeaves asks the kernel to read at a time.
-	leavesAhead = 256
-	// leavesAtOnce is how many leaves CheckAll checks between two pauses. Calls of Check wait meanwhile.
-	leavesAtOnce = 32
+	// readAheadLeaves is how many leaves measureLeaves asks the kernel to read at a time.
+	readAheadLeaves = 256
+	// leafBatchSize is how many leaves CheckAll checks between two pauses. Calls of Check wait meanwhile.
+	leafBatchSize = 32
 )
 
 // An unreadLeaf is a leaf that a walk has skipped. A file has fewer than 2^32 pages.
@@ -49,7 +49,7 @@ func (w *walk) measureLeaves() error {
 	}
 	slices.Sort(ids)
 
-	for batch := range slices.Chunk(ids, leavesAhead) {
+	for batch := range slices.Chunk(ids, readAheadLeaves) {
 		for _, id := range batch {
 			w.prefetch(uint64(id), HeaderSize)
 		}
@@ -73,27 +73,27 @@ func (w *walk) claimOverflow(id uint64, p Page) error {
 	return w.claim(id, id+1, p.overflow())
 }
 
-// Unread checks the leaves that Check has skipped, while the file is in use. A commit rewrites whole leaves,
+// LazyChecker checks the leaves that Check has skipped, while the file is in use. A commit rewrites whole leaves,
 // and would turn a damaged one into one that looks intact. So the caller must check each leaf before bbolt
 // reads it. Until then the page cannot change, and CheckAll may read it at any time. Safe for concurrent use.
-type Unread struct {
+type LazyChecker struct {
 	file     *os.File
 	onDamage func()
 
-	mu    sync.Mutex
-	walk  walk   // has claimed all branches, and the first page of each leaf; the file is not mapped
-	buf   []byte // reused by read
-	found error  // damage, or the argument of Close
+	mu   sync.Mutex
+	walk walk   // has claimed all branches, and the first page of each leaf; the file is not mapped
+	buf  []byte // reused by read
+	err  error  // damage, or the argument of Close
 }
 
-// FindUnread finds the leaves of a bucket that Check has skipped. onDamage is called when the first of them
+// NewLazyChecker finds the leaves of a bucket that Check has skipped. onDamage is called when the first of them
 // fails its check. From then on, all checks return that error.
-func FindUnread(path, bucket string, onDamage func()) (*Unread, error) {
+func NewLazyChecker(path, bucket string, onDamage func()) (*LazyChecker, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	u := &Unread{file: f, onDamage: onDamage}
+	u := &LazyChecker{file: f, onDamage: onDamage}
 	err = walkFile(f, bucket, func(w *walk) error {
 		u.walk = walk{image: image{Meta: w.Meta}, seen: w.seen, skipped: w.skipped}
 		return nil
@@ -106,7 +106,7 @@ func FindUnread(path, bucket string, onDamage func()) (*Unread, error) {
 
 // Check checks the leaves that may have keys that begin with a number from first to last. It includes one
 // more leaf on either side, because bbolt merges a leaf with a neighbor after deletions.
-func (u *Unread) Check(first, last int64) error {
+func (u *LazyChecker) Check(first, last int64) error {
 	leaves := u.walk.skipped
 	// Go back two leaves: one that may contain first although it begins before it, and its neighbor.
 	from := sort.Search(len(leaves), func(i int) bool { return leaves[i].first >= first }) - 2
@@ -116,9 +116,9 @@ func (u *Unread) Check(first, last int64) error {
 
 // CheckAll checks all leaves, beginning with the highest keys, which are read most. It calls pause
 // periodically, and stops if that returns an error.
-func (u *Unread) CheckAll(pause func() error) error {
-	for to := len(u.walk.skipped); to > 0; to -= leavesAtOnce {
-		err := u.checkLeaves(max(to-leavesAtOnce, 0), to)
+func (u *LazyChecker) CheckAll(pause func() error) error {
+	for to := len(u.walk.skipped); to > 0; to -= leafBatchSize {
+		err := u.checkLeaves(max(to-leafBatchSize, 0), to)
 		if err == nil {
 			err = pause()
 		}
@@ -130,22 +130,22 @@ func (u *Unread) CheckAll(pause func() error) error {
 }
 
 // checkLeaves checks the leaves [from, to).
-func (u *Unread) checkLeaves(from, to int) error {
+func (u *LazyChecker) checkLeaves(from, to int) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	for i := from; i < to && u.found == nil; i++ {
+	for i := from; i < to && u.err == nil; i++ {
 		if l := &u.walk.skipped[i]; !l.checked {
-			u.found = u.checkLeaf(i)
+			u.err = u.checkLeaf(i)
 			l.checked = true
-			if u.found != nil {
+			if u.err != nil {
 				u.onDamage()
 			}
 		}
 	}
-	return u.found
+	return u.err
 }
 
-func (u *Unread) checkLeaf(i int) error {
+func (u *LazyChecker) checkLeaf(i int) error {
 	leaves := u.walk.skipped
 	r := ref{id: uint64(leaves[i].page), lo: binary.BigEndian.AppendUint64(nil, uint64(leaves[i].first))}
 	if i+1 < len(leaves) {
@@ -166,7 +166,7 @@ func (u *Unread) checkLeaf(i int) error {
 }
 
 // read returns pages, which are valid until the next call. The caller holds mu.
-func (u *Unread) read(id, count uint64) (Page, error) {
+func (u *LazyChecker) read(id, count uint64) (Page, error) {
 	size := int(int64(count) * u.walk.PageSize)
 	u.buf = slices.Grow(u.buf[:0], size)
 	p := u.buf[:size]
@@ -178,11 +178,11 @@ func (u *Unread) read(id, count uint64) (Page, error) {
 }
 
 // Close closes the file. Later checks return reason, unless damage was found before.
-func (u *Unread) Close(reason error) error {
+func (u *LazyChecker) Close(reason error) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.found == nil {
-		u.found = reason
+	if u.err == nil {
+		u.err = reason
 	}
 	return u.file.Close()
 }

@@ -65,7 +65,7 @@ func Drop(tx *bbolt.Tx, bucket []byte) error {
 
 // Put writes a record to an existing bucket. The value must stay unchanged during the transaction.
 func Put(tx *bbolt.Tx, bucket, key, value []byte) error {
-	b, delta, err := without(tx, bucket, key, false)
+	b, delta, err := removalDelta(tx, bucket, key, false)
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,7 @@ func Put(tx *bbolt.Tx, bucket, key, value []byte) error {
 
 // Delete deletes a record from an existing bucket, if the record exists.
 func Delete(tx *bbolt.Tx, bucket, key []byte) error {
-	b, delta, err := without(tx, bucket, key, true)
+	b, delta, err := removalDelta(tx, bucket, key, true)
 	if err != nil {
 		return err
 	}
@@ -99,13 +99,13 @@ func Set(tx *bbolt.Tx, bucket, key, value []byte) error {
 	return Put(tx, bucket, key, value)
 }
 
-// without returns a bucket, and the difference that removing a record makes to its digest.
-func without(tx *bbolt.Tx, bucket, key []byte, removes bool) (b *bbolt.Bucket, delta Sum, err error) {
+// removalDelta returns a bucket, and the difference that removing a record makes to its digest.
+func removalDelta(tx *bbolt.Tx, bucket, key []byte, removes bool) (b *bbolt.Bucket, delta Sum, err error) {
 	if err := guard(tx, bucket, key, removes); err != nil {
 		return nil, delta, err
 	}
 	if b = tx.Bucket(bucket); b == nil {
-		return nil, delta, &Error{Bucket: string(bucket), What: "it is missing"}
+		return nil, delta, &Error{Bucket: string(bucket), Detail: "it is missing"}
 	}
 	if tracked(tx, bucket) {
 		if k, v := b.Cursor().Seek(key); k != nil && bytes.Equal(k, key) {
@@ -140,11 +140,11 @@ func Compute(tx *bbolt.Tx, bucket []byte) (Sum, error) {
 	for k, v := c.First(); k != nil; k, v = c.Next() {
 		switch {
 		case bytes.Compare(k, last) <= 0:
-			return Sum{}, &Error{Bucket: string(bucket), What: "its records are out of order"}
+			return Sum{}, &Error{Bucket: string(bucket), Detail: "its records are out of order"}
 		case int64(len(k)+len(v)) > tx.Size() && !tx.Writable():
-			return Sum{}, &Error{Bucket: string(bucket), What: "a record is larger than the file"}
+			return Sum{}, &Error{Bucket: string(bucket), Detail: "a record is larger than the file"}
 		case v == nil && !tx.Writable():
-			return Sum{}, &Error{Bucket: string(bucket), What: "a record is marked as a bucket"}
+			return Sum{}, &Error{Bucket: string(bucket), Detail: "a record is marked as a bucket"}
 		}
 		sum.Add(Hash(k, v))
 		last = k
@@ -175,7 +175,7 @@ func VerifyBucket(tx *bbolt.Tx, bucket []byte) error {
 	case got.Count != want.Count:
 		problem = fmt.Sprintf("it has %d records, expected %d", got.Count-1, want.Count-1) // the counts include the bucket itself
 	}
-	return &Error{Bucket: string(bucket), What: problem}
+	return &Error{Bucket: string(bucket), Detail: problem}
 }
 
 // Verify checks the table of digests, and all buckets except for the key bucket. It does nothing in
@@ -200,7 +200,7 @@ func Verify(tx *bbolt.Tx) error {
 	c := tx.Cursor()
 	for name, _ := c.First(); name != nil; name, _ = c.Next() {
 		if Covers(name) && !verified[string(name)] {
-			return &Error{Bucket: fmt.Sprintf("%.32s", name), What: "it has no digest"}
+			return &Error{Bucket: fmt.Sprintf("%.32s", name), Detail: "it has no digest"}
 		}
 	}
 	return nil

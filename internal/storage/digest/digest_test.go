@@ -14,8 +14,8 @@ import (
 
 var bucketA, bucketB = []byte("a"), []byte("b")
 
-// inFile runs fn in a write transaction of a checksummed file, whose bucket a has two records.
-func inFile(t *testing.T, fn func(tx *bbolt.Tx)) {
+// withTestFile runs fn in a write transaction of a checksummed file, whose bucket a has two records.
+func withTestFile(t *testing.T, fn func(tx *bbolt.Tx)) {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bbolt.Options{NoSync: true})
 	if err != nil {
@@ -48,7 +48,7 @@ func TestHash_isStable(t *testing.T) {
 }
 
 func TestVerify_afterRandomWrites(t *testing.T) {
-	inFile(t, func(tx *bbolt.Tx) {
+	withTestFile(t, func(tx *bbolt.Tx) {
 		rng := rand.New(rand.NewPCG(1, 2))
 		for range 2000 {
 			bucket := [][]byte{bucketA, bucketB}[rng.IntN(2)]
@@ -87,7 +87,7 @@ func TestVerify_findsDamage(t *testing.T) {
 			return errors.Join(tx.DeleteBucket(bucketA), tx.Bucket(bucketRows).Delete(RowOf(bucketA)))
 		},
 	} {
-		inFile(t, func(tx *bbolt.Tx) {
+		withTestFile(t, func(tx *bbolt.Tx) {
 			testkit.Must(t, damage(tx))
 			if err := Verify(tx); !errors.Is(err, ErrMismatch) {
 				t.Errorf("%s: %v", name, err)
@@ -105,7 +105,7 @@ func TestVerify_findsDamage(t *testing.T) {
 }
 
 func TestEnable_onlyForEmptyFiles(t *testing.T) {
-	inFile(t, func(tx *bbolt.Tx) {
+	withTestFile(t, func(tx *bbolt.Tx) {
 		testkit.Must(t, errors.Join(tx.DeleteBucket(bucketRows), tx.DeleteBucket(bucketTotal)))
 		testkit.Must(t, Put(tx, bucketA, []byte("k"), nil))
 		if Enable(tx) == nil || Enabled(tx) {

@@ -28,15 +28,15 @@ var ErrMismatch = errors.New("checksum mismatch")
 type Error struct {
 	// Bucket is the damaged bucket. It is empty if the table of digests is damaged.
 	Bucket string
-	// What describes the mismatch. It contains no keys or values.
-	What string
+	// Detail describes the mismatch. It contains no keys or values.
+	Detail string
 }
 
 func (e *Error) Error() string {
 	if e.Bucket == "" {
-		return fmt.Sprintf("%v in the table of digests: %s", ErrMismatch, e.What)
+		return fmt.Sprintf("%v in the table of digests: %s", ErrMismatch, e.Detail)
 	}
-	return fmt.Sprintf("%v in bucket %q: %s", ErrMismatch, e.Bucket, e.What)
+	return fmt.Sprintf("%v in bucket %q: %s", ErrMismatch, e.Bucket, e.Detail)
 }
 
 func (e *Error) Unwrap() error { return ErrMismatch }
@@ -79,7 +79,7 @@ func rowsOf(tx *bbolt.Tx) (*bbolt.Bucket, error) {
 	if rows := tx.Bucket(bucketRows); rows != nil {
 		return rows, nil
 	}
-	return nil, &Error{What: "it is missing"}
+	return nil, &Error{Detail: "it is missing"}
 }
 
 // Total returns the stored digest of all rows of a checksummed file.
@@ -89,7 +89,7 @@ func Total(tx *bbolt.Tx) (Sum, error) {
 			return sum, nil
 		}
 	}
-	return Sum{}, &Error{What: "its total is missing"}
+	return Sum{}, &Error{Detail: "its total is missing"}
 }
 
 // Row returns a row of a checksummed file. A row that does not exist is the zero Sum.
@@ -108,7 +108,7 @@ func Row(tx *bbolt.Tx, name []byte) (Sum, error) {
 func decodeRow(name, v []byte) (Sum, error) {
 	sum, ok := Decode(v)
 	if !ok {
-		return Sum{}, &Error{What: fmt.Sprintf("row %.32x has %d bytes", name, len(v))}
+		return Sum{}, &Error{Detail: fmt.Sprintf("row %.32x has %d bytes", name, len(v))}
 	}
 	return sum, nil
 }
@@ -125,7 +125,7 @@ func RowsFrom(tx *bbolt.Tx, prefix, from []byte, fn func(name []byte, sum Sum) e
 	c := rows.Cursor()
 	for name, v := c.Seek(from); name != nil && bytes.HasPrefix(name, prefix); name, v = c.Next() {
 		if bytes.Compare(name, last) <= 0 {
-			return &Error{What: "its rows are out of order"}
+			return &Error{Detail: "its rows are out of order"}
 		}
 		sum, err := decodeRow(name, v)
 		if err != nil {
@@ -183,7 +183,7 @@ func VerifyRows(tx *bbolt.Tx) error {
 		return nil
 	})
 	if err == nil && got != want {
-		return &Error{What: "its rows do not match their total"}
+		return &Error{Detail: "its rows do not match their total"}
 	}
 	return err
 }

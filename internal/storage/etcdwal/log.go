@@ -110,17 +110,17 @@ func (l *Log) readFile(path string, chain *checksum, after uint64) error {
 		return err
 	}
 
-	r := newRecords(f, info.Size(), chain)
+	r := newRecordReader(f, info.Size(), chain)
 	for {
 		more, err := r.read()
 		if err != nil {
-			return fmt.Errorf("%w: %s, byte %d: %w", ErrDamaged, path, r.at, err)
+			return fmt.Errorf("%w: %s, byte %d: %w", ErrDamaged, path, r.offset, err)
 		}
 		if !more {
 			return nil
 		}
 		if err := l.addRecord(r.kind, r.data, after); err != nil {
-			return fmt.Errorf("%w: %s, before byte %d: %w", ErrDamaged, path, r.at, err)
+			return fmt.Errorf("%w: %s, before byte %d: %w", ErrDamaged, path, r.offset, err)
 		}
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-// place creates a directory with log files of the given content.
-func place(t testing.TB, files ...[]byte) (dir string) {
+// writeLogDir creates a directory with log files of the given content.
+func writeLogDir(t testing.TB, files ...[]byte) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	for i, data := range files {
@@ -41,7 +41,7 @@ func TestRead_ofEtcd(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		l, err := Read(place(t, data), 0)
+		l, err := Read(writeLogDir(t, data), 0)
 		if err != nil {
 			t.Fatalf("%s: %v", file, err)
 		}
@@ -53,7 +53,7 @@ func TestRead_ofEtcd(t *testing.T) {
 			t.Errorf("%s: changes %+v", file, l.Changes)
 		}
 
-		if l, err := Read(place(t, data), l.Requests[1].Index); err != nil || len(l.Requests) != 1 {
+		if l, err := Read(writeLogDir(t, data), l.Requests[1].Index); err != nil || len(l.Requests) != 1 {
 			t.Errorf("%s, after the second request: %v, %v", file, l.Requests, err)
 		}
 	}
@@ -130,20 +130,20 @@ func TestRead_whatMatters(t *testing.T) {
 
 	want := Log{Member: 7, Cluster: 8, Commit: 6, First: 1, last: 7, Published: map[uint64][]byte{}, Changes: []Change{}, applied: []uint64{1}, term: 1}
 	want.Requests = []Request{{Entry: Entry{2, 1}}, {Entry: Entry{6, 1}}, {Entry{7, 1}, grantRequest, 1}}
-	got, err := Read(place(t, first, second), 1)
+	got, err := Read(writeLogDir(t, first, second), 1)
 	got.marks = nil // see TestHistory
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
 
 	for name, files := range map[string][][]byte{
-		"a changed byte":       {changed(first, len(first)-30), second},
+		"a changed byte":       {flipBit(first, len(first)-30), second},
 		"a record cut off":     {first, w.out[:len(w.out)-3]},
 		"a file missing":       {first, second, first},
-		"another member's":     {first, slices.Concat(second[:len(w.out)], other(w))},
+		"another member's":     {first, slices.Concat(second[:len(w.out)], otherMemberRecord(w))},
 		"a length without end": {first, append(slices.Clone(w.out), 1, 2, 3, 4, 5, 6, 7, 0)},
 	} {
-		if got, err := Read(place(t, files...), 1); !errors.Is(err, ErrDamaged) {
+		if got, err := Read(writeLogDir(t, files...), 1); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}
@@ -153,15 +153,15 @@ func TestRead_whatMatters(t *testing.T) {
 	}
 }
 
-// changed returns a copy of data with one bit flipped.
-func changed(data []byte, offset int) []byte {
+// flipBit returns a copy of data with one bit flipped.
+func flipBit(data []byte, offset int) []byte {
 	data = slices.Clone(data)
 	data[offset] ^= 1
 	return data
 }
 
-// other returns a metadata record of another member that continues w's checksum.
-func other(w *writer) []byte {
+// otherMemberRecord returns a metadata record of another member that continues w's checksum.
+func otherMemberRecord(w *writer) []byte {
 	next := writer{sum: w.sum}
 	next.record(kindMetadata, fields(6, 8))
 	return next.out
@@ -179,7 +179,7 @@ func FuzzRead(tf *testing.F) {
 
 	f.Fuzz(func(t *testing.T, data []byte) {
 		l := Log{Published: map[uint64][]byte{}}
-		r := newRecords(bytes.NewReader(data), int64(len(data)), &checksum{})
+		r := newRecordReader(bytes.NewReader(data), int64(len(data)), &checksum{})
 		for more, _ := r.read(); more; more, _ = r.read() {
 			if l.addRecord(r.kind, r.data, 3) != nil {
 				return

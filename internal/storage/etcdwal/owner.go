@@ -23,7 +23,7 @@ func Owner(dir string) (member, cluster uint64, err error) {
 		return 0, 0, err
 	}
 
-	r := newRecords(f, info.Size(), &checksum{})
+	r := newRecordReader(f, info.Size(), &checksum{})
 	for r.kind != kindMetadata {
 		if more, err := r.read(); err != nil || !more {
 			return 0, 0, fmt.Errorf("%w: %s contains no member ID", ErrDamaged, f.Name())

@@ -41,7 +41,7 @@ type Database struct {
 // Position returns the position of the member that has this log and a database.
 func (l *Log) Position(db Database) Position {
 	commit := max(l.Commit, db.Index) // after a kill, the log lacks the latest commit index
-	p := Position{Index: l.contained(db, commit), Revision: db.Revision, Restored: l.term == 1, History: l.History()}
+	p := Position{Index: l.effectiveIndex(db, commit), Revision: db.Revision, Restored: l.term == 1, History: l.History()}
 
 	if n := len(l.applied); n > 0 {
 		p.LastWrite = l.applied[n-1]
@@ -66,9 +66,9 @@ func (l *Log) Position(db Database) Position {
 	return p
 }
 
-// contained returns the last committed entry up to which a replay would not change the database. etcd 3.4
+// effectiveIndex returns the last committed entry up to which a replay would not change the database. etcd 3.4
 // records its index only when a key changes, so the data must show whether it has applied the later requests.
-func (l *Log) contained(db Database, commit uint64) (index uint64) {
+func (l *Log) effectiveIndex(db Database, commit uint64) (index uint64) {
 	// differs has the leases whose state after the replay so far is not that of the database. index advances
 	// only while there are none.
 	differs, revoked := map[int64]bool{}, map[int64]bool{} // by lease

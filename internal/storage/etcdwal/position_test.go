@@ -12,7 +12,7 @@ import (
 func (w *writer) position(t *testing.T, commit int, db Database) Position {
 	t.Helper()
 	w.record(kindState, fields(2, 0, commit))
-	l, err := Read(place(t, w.out), db.Index)
+	l, err := Read(writeLogDir(t, w.out), db.Index)
 	if err != nil {
 		t.Fatal(err)
 	}

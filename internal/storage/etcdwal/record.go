@@ -31,28 +31,28 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // A checksum continues over the data of all records in all files.
 type checksum struct {
-	sum   uint32
-	begun bool
+	sum     uint32
+	started bool
 }
 
-type records struct {
-	r     *bufio.Reader
-	left  int64 // unread bytes of the file
-	chain *checksum
-	buf   []byte
+type recordReader struct {
+	r         *bufio.Reader
+	remaining int64 // unread bytes of the file
+	chain     *checksum
+	buf       []byte
 
-	at   int64 // where the next record begins
-	kind uint64
-	data []byte // valid until the next read
+	offset int64 // where the next record begins
+	kind   uint64
+	data   []byte // valid until the next read
 }
 
-func newRecords(r io.Reader, size int64, chain *checksum) *records {
-	return &records{r: bufio.NewReaderSize(r, 1<<20), left: size, chain: chain}
+func newRecordReader(r io.Reader, size int64, chain *checksum) *recordReader {
+	return &recordReader{r: bufio.NewReaderSize(r, 1<<20), remaining: size, chain: chain}
 }
 
 // read reads the next record, and reports whether there was one.
-func (r *records) read() (more bool, err error) {
-	if r.left < frameBytes {
+func (r *recordReader) read() (more bool, err error) {
+	if r.remaining < frameBytes {
 		return false, nil
 	}
 
@@ -71,8 +71,8 @@ func (r *records) read() (more bool, err error) {
 	if length&paddedBit != 0 {
 		padding = int64(length >> lengthBits & 7)
 	}
-	if size+padding > r.left-frameBytes {
-		return false, fmt.Errorf("record of %d bytes exceeds the remaining %d bytes", size, r.left-frameBytes)
+	if size+padding > r.remaining-frameBytes {
+		return false, fmt.Errorf("record of %d bytes exceeds the remaining %d bytes", size, r.remaining-frameBytes)
 	}
 
 	if int64(cap(r.buf)) < size+padding {
@@ -93,8 +93,8 @@ func (r *records) read() (more bool, err error) {
 
 	r.kind = m.number(recordType)
 	r.data = m.bytes(recordData)
-	r.left -= frameBytes + size + padding
-	r.at += frameBytes + size + padding
+	r.remaining -= frameBytes + size + padding
+	r.offset += frameBytes + size + padding
 	return true, nil
 }
 
@@ -105,9 +105,9 @@ func (c *checksum) check(m message) error {
 	want := uint32(m.number(recordCRC))
 	if m.number(recordType) != kindChecksum {
 		c.sum = crc32.Update(c.sum, castagnoli, m.bytes(recordData))
-	} else if !c.begun {
+	} else if !c.started {
 		c.sum = want
-		c.begun = true
+		c.started = true
 	}
 	if c.sum != want {
 		return errors.New("checksum mismatch")

@@ -91,7 +91,7 @@ func (k v2Keys) readLog(path string, chain *checksum, after uint64) error {
 		return err
 	}
 
-	for r := newRecords(f, info.Size(), chain); ; {
+	for r := newRecordReader(f, info.Size(), chain); ; {
 		if more, err := r.read(); !more {
 			return err
 		}

@@ -38,7 +38,7 @@ func TestHasV2Keys(t *testing.T) {
 		for i, data := range c.log {
 			w.record(kindEntry, fields(entryNormal, 1, i+1, data))
 		}
-		dir := place(t, append(w.out, "a record that etcd is still writing"...))
+		dir := writeLogDir(t, append(w.out, "a record that etcd is still writing"...))
 
 		if c.snapshot != "" {
 			snapshot := fields([]byte(`{"Root":{"Children":{"1":{"Children":`+c.snapshot+`}}}}`), fields(nil, 1))

@@ -35,7 +35,7 @@ func Decode(record []byte) (s *Summary, ok bool) {
 		return nil, false
 	}
 
-	f := fields{rest: record[:end]}
+	f := decoder{rest: record[:end]}
 	s = New(f.revision())
 	for len(f.rest) > 0 {
 		s.spans = append(s.spans, span{first: f.key(), last: f.key(), newest: f.revision()})
@@ -43,27 +43,27 @@ func Decode(record []byte) (s *Summary, ok bool) {
 	return s, !f.bad
 }
 
-// fields reads a record. After an error it is bad, and has nothing left.
-type fields struct {
+// decoder reads a record. After an error it is bad, and has nothing left.
+type decoder struct {
 	rest []byte
 	bad  bool
 }
 
-func (f *fields) revision() int64 {
+func (f *decoder) revision() int64 {
 	v, n := protowire.ConsumeVarint(f.rest)
 	f.skip(n)
 	return int64(v)
 }
 
-func (f *fields) key() string {
+func (f *decoder) key() string {
 	v, n := protowire.ConsumeString(f.rest)
 	f.skip(n)
 	return v
 }
 
-func (f *fields) skip(n int) {
+func (f *decoder) skip(n int) {
 	if n < 0 {
-		*f = fields{bad: true}
+		*f = decoder{bad: true}
 		return
 	}
 	f.rest = f.rest[n:]

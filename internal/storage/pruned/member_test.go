@@ -22,7 +22,7 @@ import (
 
 var membership = &conclavepb.Configuration{Servers: []*conclavepb.Server{{Id: 1, PeerUrls: []string{"http://m1:1"}}}}
 
-func noRest() error { return nil }
+func noPause() error { return nil }
 
 // A member is a state machine with its file.
 type member struct {
@@ -228,7 +228,7 @@ func TestSummary_notInBackups(t *testing.T) {
 		for _, convert := range []func(*fsm.Backup, func() error) error{(*fsm.Backup).MakePlain, (*fsm.Backup).MakeBackup} {
 			backup, err := m.Backup()
 			testkit.Must(t, err)
-			testkit.Must(t, convert(backup, noRest))
+			testkit.Must(t, convert(backup, noPause))
 			content, err := io.ReadAll(backup)
 			testkit.Must(t, err)
 			testkit.Must(t, backup.Close())

@@ -149,7 +149,7 @@ func (m *model) maintain() {
 		member.finishPruning()
 	case 11, 12:
 		testkit.Must(m.t, member.Commit())
-		testkit.Must(m.t, member.SaveIndex(m.rng.Uint64(), noRest))
+		testkit.Must(m.t, member.SaveIndex(m.rng.Uint64(), noPause))
 	case 13:
 		member.damageAndRepair()
 		m.replaceSummary()

@@ -12,7 +12,7 @@ func willNeed(from, size uintptr) {
 
 // inCore is Cached for at most one request.
 func inCore(from, size uintptr) bool {
-	var states [request / (4 << 10)]byte // no system has smaller pages
+	var states [requestSize / (4 << 10)]byte // no system has smaller pages
 	if _, _, errno := syscall.Syscall(syscall.SYS_MINCORE, from, size, uintptr(unsafe.Pointer(&states))); errno != 0 {
 		return true
 	}

@@ -8,8 +8,8 @@ import (
 // Request tells the kernel to read a part of a mapped file, and does not wait for it.
 func Request(b []byte) {
 	from, size := pagesOf(b)
-	for part := uintptr(0); part < size; part += request {
-		willNeed(from+part, min(size-part, request))
+	for part := uintptr(0); part < size; part += requestSize {
+		willNeed(from+part, min(size-part, requestSize))
 	}
 }
 
@@ -17,7 +17,7 @@ func Request(b []byte) {
 // reports true if the system does not tell.
 func Cached(b []byte) bool {
 	from, size := pagesOf(b)
-	return size == 0 || inCore(from, min(size, request))
+	return size == 0 || inCore(from, min(size, requestSize))
 }
 
 // pagesOf returns the addresses of b, from the beginning of its first page on.

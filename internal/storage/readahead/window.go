@@ -4,11 +4,11 @@ import "unsafe"
 
 // Sizes in bytes, all powers of two.
 const (
-	least = 32 << 10 // of a Window
-	most  = 1 << 20
-	// request is how much the kernel is asked for at a time. With its default settings Linux may leave
+	minWindow = 32 << 10 // of a Window
+	maxWindow = 1 << 20
+	// requestSize is how much the kernel is asked for at a time. With its default settings Linux may leave
 	// out the rest of a longer request.
-	request = 128 << 10
+	requestSize = 128 << 10
 )
 
 // A Window follows one reader. It grows while the reader continues in the file, forwards or backwards,
@@ -37,30 +37,30 @@ func (w *Window) reach(first, end uintptr, read func(from, size uintptr)) {
 		previous := *w
 		// near: in the window-sized range just before or just after the window.
 		if near := at+w.size-w.from < 3*w.size; near {
-			w.size = min(2*w.size, most)
+			w.size = min(2*w.size, maxWindow)
 		} else {
-			w.size = max(w.size/4, least)
+			w.size = max(w.size/4, minWindow)
 		}
 		w.from = at &^ (w.size - 1)
 		if w.from != w.next {
-			w.ask(w.from, read)
+			w.prefetch(w.from, read)
 		}
 
 		// At full size, also request the next window in the reader's direction.
 		w.next = 0
-		if previous.size == most && w.size == most {
-			w.next = w.from + most
+		if previous.size == maxWindow && w.size == maxWindow {
+			w.next = w.from + maxWindow
 			if w.from < previous.from {
-				w.next = w.from - most
+				w.next = w.from - maxWindow
 			}
-			w.ask(w.next, read)
+			w.prefetch(w.next, read)
 		}
 	}
 }
 
-// ask tells the kernel to read a window that begins at from.
-func (w *Window) ask(from uintptr, read func(from, size uintptr)) {
-	for part := uintptr(0); part < w.size; part += request {
-		read(from+part, min(w.size, request))
+// prefetch tells the kernel to read a window that begins at from.
+func (w *Window) prefetch(from uintptr, read func(from, size uintptr)) {
+	for part := uintptr(0); part < w.size; part += requestSize {
+		read(from+part, min(w.size, requestSize))
 	}
 }

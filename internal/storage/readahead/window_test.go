@@ -16,7 +16,7 @@ func TestWindow_follows(t *testing.T) {
 	}{
 		{"forwards", func(i int) int { return i }, 10, records * record * 11 / 10},
 		{"backwards", func(i int) int { return records - i }, 10, records * record * 11 / 10},
-		{"at random", func(i int) int { return order[i] }, records, records * least * 3 / 2},
+		{"at random", func(i int) int { return order[i] }, records, records * minWindow * 3 / 2},
 	} {
 		var w Window
 		asked := map[uintptr]bool{}
@@ -25,19 +25,19 @@ func TestWindow_follows(t *testing.T) {
 
 		for i := range records {
 			at := uintptr(base + tt.nth(i)*record)
-			if !asked[at&^(least-1)] || !asked[(at+record-1)&^(least-1)] {
+			if !asked[at&^(minWindow-1)] || !asked[(at+record-1)&^(minWindow-1)] {
 				waits++
 			}
 
 			w.reach(at, at+record, func(from, size uintptr) {
-				for part := from; part < from+size; part += least {
+				for part := from; part < from+size; part += minWindow {
 					if !asked[part] || tt.name == "at random" { // whose file is too large for the cache
-						bytes += least
+						bytes += minWindow
 					}
 					asked[part] = true
 				}
 			})
-			if !asked[at&^(least-1)] || !asked[(at+record-1)&^(least-1)] {
+			if !asked[at&^(minWindow-1)] || !asked[(at+record-1)&^(minWindow-1)] {
 				t.Fatalf("%s: record %d was not prefetched", tt.name, i)
 			}
 		}

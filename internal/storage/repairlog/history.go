@@ -30,8 +30,8 @@ const (
 	Limit = 10
 	// Window is the period in which incidents are counted.
 	Window = 24 * time.Hour
-	// sameIncident is how long after an incident began further repaired values belong to it.
-	sameIncident = time.Minute
+	// incidentWindow is how long after an incident began further repaired values belong to it.
+	incidentWindow = time.Minute
 	// maxUnaudited bounds the repairs that wait for the audit log.
 	maxUnaudited = 64
 )
@@ -58,9 +58,9 @@ type Options struct {
 	Disabled bool   // --auto-repair=false
 	Log      zerolog.Logger
 	Registry prometheus.Registerer // may be nil
-	// Earlier, if set, is a History of the same file that is no longer used. It takes the place of the
+	// Previous, if set, is a History of the same file that is no longer used. It takes the place of the
 	// file's content, so that the limit holds even if the file cannot be written.
-	Earlier *History
+	Previous *History
 }
 
 // History is safe for concurrent use. Only one may use a file at a time.
@@ -75,8 +75,8 @@ type History struct {
 func Open(o Options) *History {
 	h := &History{o: o}
 	var err error
-	if o.Earlier != nil {
-		h.data, h.o.Earlier = o.Earlier.contents(), nil
+	if o.Previous != nil {
+		h.data, h.o.Previous = o.Previous.contents(), nil
 	} else if h.data, err = load(o.Path); err != nil {
 		o.Log.Warn().Err(err).Str("path", o.Path).Msg("cannot read the repair history; starting a new one")
 		h.save()
@@ -130,7 +130,7 @@ func (h *History) Record(r Repair) {
 	d.Totals[r.Kind]++
 	d.Incidents = h.recent()
 	continuesLast := r.Kind == d.Last.Kind && (r.Kind == Values || r.Kind == Lost)
-	if n := len(d.Incidents); n == 0 || !continuesLast || r.Time.Sub(d.Incidents[n-1]) > sameIncident {
+	if n := len(d.Incidents); n == 0 || !continuesLast || r.Time.Sub(d.Incidents[n-1]) > incidentWindow {
 		d.Incidents = append(d.Incidents, r.Time)
 		if len(d.Incidents) == Limit {
 			h.o.Log.Error().Int("repairs", Limit).Msg("the disk is failing: too many repairs in 24 hours, so automatic repair has stopped; replace the disk")

@@ -36,7 +36,7 @@ func TestHistory_limit(t *testing.T) {
 func TestHistory_limitWithoutAFile(t *testing.T) {
 	var h *History
 	for range Limit {
-		h = Open(Options{Path: filepath.Join(t.TempDir(), "missing", "repairs.json"), Earlier: h})
+		h = Open(Options{Path: filepath.Join(t.TempDir(), "missing", "repairs.json"), Previous: h})
 		h.Record(Repair{Kind: State})
 	}
 	if err := h.Allow(); !errors.Is(err, ErrDiskFailing) {

@@ -9,8 +9,8 @@ import (
 // Minimum is how much history an early compaction always keeps.
 const Minimum = 5 * time.Minute
 
-// recordedError is how many seconds a recorded time may be off, through rounding and the skew between leaders.
-const recordedError = 3
+// timeTolerance is how many seconds a recorded time may be off, through rounding and the skew between leaders.
+const timeTolerance = 3
 
 // A Timeline has the recorded times of revisions, in seconds since 1970.
 type Timeline interface {
@@ -50,6 +50,6 @@ func (a *Ages) Limit(now time.Time, times Timeline) int64 {
 		return 0
 	}
 	present := min(now.Unix(), written+int64(elapsed.Seconds()))
-	cutoff := present - int64(Minimum.Seconds()) - recordedError
+	cutoff := present - int64(Minimum.Seconds()) - timeTolerance
 	return times.LookupTimes(&conclavepb.LookupRequest{Time: cutoff}, now.Unix()).GetRevision()
 }

@@ -28,8 +28,8 @@ type State struct {
 	Pruning bool
 	// Used and Quota are this member's, in bytes. A negative Quota means none.
 	Used, Quota int64
-	// Alarmed is how long a member has been at its quota since the previous compaction.
-	Alarmed time.Duration
+	// AlarmDuration is how long a member has been at its quota since the previous compaction.
+	AlarmDuration time.Duration
 	// Compacted is the revision of the previous compaction. Limit is that of [Ages.Limit].
 	Compacted, Limit int64
 }
@@ -38,7 +38,7 @@ type State struct {
 // quota lower. The present usage then counts as the quota.
 func (s State) percent(n int64) int64 {
 	quota := s.Quota
-	if s.Alarmed >= alarmGrace && (quota < 0 || s.Used < quota) {
+	if s.AlarmDuration >= alarmGrace && (quota < 0 || s.Used < quota) {
 		quota = s.Used
 	}
 	return quota * n / 100

@@ -29,10 +29,10 @@ func TestState_choose(t *testing.T) {
 		{"stays full", State{Leader: true, Used: 1350, Quota: 1000}, plenty, 0},
 		{"target out of reach", State{Leader: true, Used: 900, Quota: 1000}, []int64{60, 98, 99, 100}, 2},
 		{"just writable", State{Leader: true, Used: 1000, Quota: 1000}, []int64{48, 49, 50, 51}, 4},
-		{"alarm may clear", State{Leader: true, Used: 700, Quota: 1000, Alarmed: 15 * time.Second}, plenty, 0},
-		{"another is full", State{Leader: true, Used: 700, Quota: 1000, Alarmed: time.Minute}, plenty, 2},
-		{"only another has a quota", State{Leader: true, Used: 700, Quota: -1, Alarmed: time.Minute}, plenty, 2},
-		{"another is full of keys", State{Leader: true, Used: 700, Quota: 1000, Alarmed: time.Minute}, []int64{1, 2, 3, 4}, 0},
+		{"alarm may clear", State{Leader: true, Used: 700, Quota: 1000, AlarmDuration: 15 * time.Second}, plenty, 0},
+		{"another is full", State{Leader: true, Used: 700, Quota: 1000, AlarmDuration: time.Minute}, plenty, 2},
+		{"only another has a quota", State{Leader: true, Used: 700, Quota: -1, AlarmDuration: time.Minute}, plenty, 2},
+		{"another is full of keys", State{Leader: true, Used: 700, Quota: 1000, AlarmDuration: time.Minute}, []int64{1, 2, 3, 4}, 0},
 	} {
 		if got := c.state.Choose([]int64{1, 2, 3, 4}, c.frees); got != c.want {
 			t.Errorf("%s: revision %d, want %d", c.name, got, c.want)
@@ -55,12 +55,12 @@ func TestState_candidates(t *testing.T) {
 	}
 }
 
-type recorded struct {
+type fakeTimeline struct {
 	index   *timeline.Index
 	current int64
 }
 
-func (r recorded) LookupTimes(req *conclavepb.LookupRequest, now int64) *conclavepb.LookupResponse {
+func (r fakeTimeline) LookupTimes(req *conclavepb.LookupRequest, now int64) *conclavepb.LookupResponse {
 	return r.index.Lookup(req, 0, r.current, now)
 }
 
@@ -80,7 +80,7 @@ func TestAges_limit(t *testing.T) {
 		{"five minutes, no times", false, 300, 0, 1000},
 		{"old, clock ahead", true, 900, 3600, 1600},
 	} {
-		times := recorded{new(timeline.Index), start + c.uptime}
+		times := fakeTimeline{new(timeline.Index), start + c.uptime}
 		var ages Ages
 		var now time.Time
 		for revision := int64(1); revision <= times.current; revision++ {

@@ -16,9 +16,9 @@ type point struct {
 // chunkPoints is the number of points in each stored chunk but the last. A point takes about 2 bytes.
 const chunkPoints = 256
 
-// skew is how many seconds a clock may step back and still count as the same second. The clocks of two
+// maxSkew is how many seconds a clock may step back and still count as the same second. The clocks of two
 // leaders always differ a little.
-const skew = 2
+const maxSkew = 2
 
 // Index is an immutable index. The zero value is empty.
 type Index struct {
@@ -35,7 +35,7 @@ func (x *Index) Add(revision, second int64) *Index {
 	if n := len(x.points); n > 0 {
 		last = x.points[n-1].second
 	}
-	withinSkew := second > 0 && second < last && last-second <= skew
+	withinSkew := second > 0 && second < last && last-second <= maxSkew
 	if second == last || withinSkew {
 		return x
 	}

@@ -18,21 +18,21 @@ const Examples = "10:42, 'yesterday 23:00', '2 hours ago', '2026-01-31 10:42' or
 var (
 	errSyntax = errors.New("use a time such as " + Examples)
 
-	// pasted matches what surrounds a time in a log or a message.
-	pasted   = regexp.MustCompile(`^"|( \(revision \d+\))?"?[.,;]?$`)
-	unitWord = regexp.MustCompile(`(second|sec|minute|min|hour|hr|day|week)s?`)
-	article  = regexp.MustCompile(`^an? `)
-	// unclear matches a sign, or a number without a unit.
-	unclear = regexp.MustCompile(`[-+]|[\d.]( [\d.]|$)`)
-	// months matches a unit that is months in systemd, and would be minutes in lower case.
-	months = regexp.MustCompile(`^\W*\d+ ?M\b`)
+	// surroundingText matches what surrounds a time in a log or a message.
+	surroundingText = regexp.MustCompile(`^"|( \(revision \d+\))?"?[.,;]?$`)
+	unitWord        = regexp.MustCompile(`(second|sec|minute|min|hour|hr|day|week)s?`)
+	article         = regexp.MustCompile(`^an? `)
+	// ambiguousDuration matches a sign, or a number without a unit.
+	ambiguousDuration = regexp.MustCompile(`[-+]|[\d.]( [\d.]|$)`)
+	// monthsPattern matches a unit that is months in systemd, and would be minutes in lower case.
+	monthsPattern = regexp.MustCompile(`^\W*\d+ ?M\b`)
 
-	// written matches a time of day and its optional parts, in lower case.
-	written = regexp.MustCompile(`^(?:([^:]+)[ t])?` + // date
+	// timePattern matches a time of day and its optional parts, in lower case.
+	timePattern = regexp.MustCompile(`^(?:([^:]+)[ t])?` + // date
 		`(\d\d?:\d\d)(?:(:\d\d)(?:[.,]\d+)?)?(?: ?([ap]m)\b)?` + // hour and minute, second, AM or PM
 		` ?([a-z]+|[-+]\d\d(?::?\d\d)?|\S+ \([-+]\d\d:\d\d\))?` + // abbreviation, offset, or both as Format prints them
 		`( \d{4})?$`) // the year, where date(1) prints it
-	offset = regexp.MustCompile(`([-+]\d\d):?(\d\d)?\)?$`)
+	offsetPattern = regexp.MustCompile(`([-+]\d\d):?(\d\d)?\)?$`)
 )
 
 // Parse parses a time in the past, and returns it in whole seconds, in the location of now. A time without a
@@ -66,7 +66,7 @@ func ParsePeriod(text string, now time.Time) (start, end time.Time, err error) {
 
 // startOfDay returns when a day of parseDate begins in a zone.
 func startOfDay(day time.Time, zone *time.Location) time.Time {
-	if midnights := readings(day, zone); len(midnights) > 0 {
+	if midnights := matchingInstants(day, zone); len(midnights) > 0 {
 		return midnights[0]
 	}
 
@@ -105,11 +105,11 @@ func Ago(text string) (d time.Duration, relative bool) {
 	// Shorten the units to their first letter: "an hour" becomes "1 h".
 	length = unitWord.ReplaceAllStringFunc(article.ReplaceAllString(length, "1 "), func(word string) string { return word[:1] })
 	d, err := duration.Parse(strings.ReplaceAll(length, " ", ""))
-	return d, err == nil && !unclear.MatchString(length) && !months.MatchString(text)
+	return d, err == nil && !ambiguousDuration.MatchString(length) && !monthsPattern.MatchString(text)
 }
 
 func normalize(text string) string {
-	return pasted.ReplaceAllString(strings.ToLower(strings.Join(strings.Fields(text), " ")), "")
+	return surroundingText.ReplaceAllString(strings.ToLower(strings.Join(strings.Fields(text), " ")), "")
 }
 
 func parse(text string, now time.Time) (time.Time, error) {
@@ -121,7 +121,7 @@ func parse(text string, now time.Time) (time.Time, error) {
 		return t, nil
 	}
 
-	m := written.FindStringSubmatch(text)
+	m := timePattern.FindStringSubmatch(text)
 	if m == nil {
 		return now, errSyntax
 	}
@@ -154,9 +154,9 @@ func parse(text string, now time.Time) (time.Time, error) {
 		return now, errors.New("the time of day is out of range")
 	}
 
-	candidates := slices.DeleteFunc(readings(wall, local), func(t time.Time) bool { return zoneText != "" && zoneText != zoneName(t) })
+	candidates := slices.DeleteFunc(matchingInstants(wall, local), func(t time.Time) bool { return zoneText != "" && zoneText != zoneName(t) })
 	if zone != nil { // With TZ=UTC+3, date(1) also calls the local zone UTC.
-		candidates = slices.CompactFunc(append(candidates, readings(wall, zone)...), time.Time.Equal)
+		candidates = slices.CompactFunc(append(candidates, matchingInstants(wall, zone)...), time.Time.Equal)
 	}
 	switch {
 	case len(candidates) == 1:
@@ -174,7 +174,7 @@ func fixedZone(name string) (*time.Location, error) {
 	if name == "z" || name == "utc" || name == "gmt" {
 		return time.UTC, nil
 	}
-	o := offset.FindStringSubmatch(name)
+	o := offsetPattern.FindStringSubmatch(name)
 	if o == nil {
 		return nil, nil
 	}
@@ -208,8 +208,8 @@ func parseDate(text string, now time.Time) (time.Time, error) {
 	return today, fmt.Errorf("the date is not valid; %w", errSyntax)
 }
 
-// readings returns the times at which the clocks of a zone show what wall shows in UTC.
-func readings(wall time.Time, zone *time.Location) (found []time.Time) {
+// matchingInstants returns the times at which the clocks of a zone show what wall shows in UTC.
+func matchingInstants(wall time.Time, zone *time.Location) (found []time.Time) {
 	// Try the UTC offsets of the adjacent days too, because the offset may change around that time.
 	for _, shift := range []time.Duration{-duration.Day, 0, duration.Day} {
 		_, seconds := wall.Add(shift).In(zone).Zone()

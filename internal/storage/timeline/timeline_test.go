@@ -126,9 +126,9 @@ func TestLookup_clockStillWrong(t *testing.T) {
 }
 
 func TestLookup_smallStepBackKeepsTimes(t *testing.T) {
-	h := newHistory().write(10, 1, 0).write(10, 1, -skew-1)
+	h := newHistory().write(10, 1, 0).write(10, 1, -maxSkew-1)
 	for i, got := range h.times(t) {
-		if got > h.real[i] || got < h.real[i]-skew-1 {
+		if got > h.real[i] || got < h.real[i]-maxSkew-1 {
 			t.Errorf("revision %d has the time %d, want about %d", i+2, got, h.real[i])
 		}
 	}

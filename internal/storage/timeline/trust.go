@@ -11,7 +11,7 @@ const maxAhead = 60
 // behind. The points of the wrong side that overlap the other side are left out. A clock that was wrong for
 // a while also made a step forward that is at least as large, and that step shows which side was wrong.
 func (x *Index) trusted(now int64) []int32 {
-	t := trust{points: x.points, now: now, kept: make([]int32, 0, len(x.points))}
+	t := trustFilter{points: x.points, now: now, kept: make([]int32, 0, len(x.points))}
 	plausible := func(i int) bool { return x.points[i].second > 0 && x.points[i].second-maxAhead <= now }
 
 	// Split the plausible points into runs whose times do not decrease.
@@ -28,7 +28,7 @@ func (x *Index) trusted(now int64) []int32 {
 	return t.kept
 }
 
-type trust struct {
+type trustFilter struct {
 	points []point
 	now    int64
 	kept   []int32
@@ -36,10 +36,10 @@ type trust struct {
 	settled int
 }
 
-func (t *trust) second(k int) int64 { return t.points[t.kept[k]].second }
+func (t *trustFilter) second(k int) int64 { return t.points[t.kept[k]].second }
 
 // add adds a run of points whose times do not decrease.
-func (t *trust) add(from, to int) {
+func (t *trustFilter) add(from, to int) {
 	if n := len(t.kept); n > 0 && t.second(n-1) > t.points[from].second {
 		from = t.resolve(from, to)
 	}
@@ -49,7 +49,7 @@ func (t *trust) add(from, to int) {
 }
 
 // resolve removes the overlap between the kept points and a run. It returns where the rest of the run begins.
-func (t *trust) resolve(from, to int) int {
+func (t *trustFilter) resolve(from, to int) int {
 	newest := t.second(len(t.kept) - 1)
 	step := newest - t.points[from].second
 

@@ -58,7 +58,7 @@ type Cluster struct {
 	log     testkit.Buffer
 	dir     string
 	scheme  string
-	laidOut int // members so far, those dropped included
+	created int // members so far, those dropped included
 }
 
 // Member is one member, running or not.
@@ -105,15 +105,15 @@ func New(t testing.TB, n int, opts Options) *Cluster {
 	c.scheme = scheme
 
 	for i := range n {
-		c.layOut(ports[2*i], ports[2*i+1])
+		c.newMember(ports[2*i], ports[2*i+1])
 	}
 	t.Cleanup(c.Stop)
 	return c
 }
 
-func (c *Cluster) layOut(peer, client string) *Member {
-	i := c.laidOut
-	c.laidOut++
+func (c *Cluster) newMember(peer, client string) *Member {
+	i := c.created
+	c.created++
 	name := fmt.Sprintf("m%d", i+1)
 	m := &Member{
 		Index: i, Name: name, Dir: filepath.Join(c.dir, name),
@@ -125,7 +125,7 @@ func (c *Cluster) layOut(peer, client string) *Member {
 	}
 
 	c.Members = append(c.Members, m)
-	c.links.name(i, "127.0.0.1:"+peer)
+	c.links.register(i, "127.0.0.1:"+peer)
 	return m
 }
 
@@ -133,24 +133,24 @@ func (c *Cluster) layOut(peer, client string) *Member {
 func (c *Cluster) Extend() *Member {
 	c.t.Helper()
 	ports := testkit.Ports(c.t, 2)
-	m := c.layOut(ports[0], ports[1])
+	m := c.newMember(ports[0], ports[1])
 	m.Joins = true
 	return m
 }
 
-// Relocate gives a stopped member another peer URL, for its next start.
-func (m *Member) Relocate() {
+// ChangePeerURL gives a stopped member another peer URL, for its next start.
+func (m *Member) ChangePeerURL() {
 	m.cluster.t.Helper()
 	addr := "127.0.0.1:" + testkit.Ports(m.cluster.t, 1)[0]
 	m.PeerURL = m.cluster.scheme + "://" + addr
-	m.cluster.links.name(m.Index, addr)
+	m.cluster.links.register(m.Index, addr)
 }
 
-// ExchangeURLs gives two stopped members each other's peer URL, for their next start.
-func (m *Member) ExchangeURLs(other *Member) {
+// SwapPeerURLs gives two stopped members each other's peer URL, for their next start.
+func (m *Member) SwapPeerURLs(other *Member) {
 	m.PeerURL, other.PeerURL = other.PeerURL, m.PeerURL
 	for _, e := range []*Member{m, other} {
-		m.cluster.links.name(e.Index, strings.TrimPrefix(e.PeerURL, m.cluster.scheme+"://"))
+		m.cluster.links.register(e.Index, strings.TrimPrefix(e.PeerURL, m.cluster.scheme+"://"))
 	}
 }
 
@@ -325,21 +325,21 @@ func (m *Member) AwaitReady() {
 	}
 }
 
-// AwaitEnd waits until the member exits without being stopped, and returns its error.
-func (m *Member) AwaitEnd() error {
+// AwaitExit waits until the member exits without being stopped, and returns its error.
+func (m *Member) AwaitExit() error {
 	m.cluster.t.Helper()
 	select {
 	case <-m.exited:
-		return m.End()
+		return m.Shutdown()
 	case <-time.After(startTimeout):
 		m.cluster.t.Fatalf("member %s has not ended after %v", m.Name, startTimeout)
 		return errors.New("unreachable")
 	}
 }
 
-// AwaitFirstEnd waits until one of two members exits without being stopped. It returns the surviving member, and
+// AwaitFirstExit waits until one of two members exits without being stopped. It returns the surviving member, and
 // the error of the one that exited.
-func AwaitFirstEnd(a, b *Member) (survivor *Member, err error) {
+func AwaitFirstExit(a, b *Member) (survivor *Member, err error) {
 	a.cluster.t.Helper()
 	exited, survivor := a, b
 	select {
@@ -349,19 +349,19 @@ func AwaitFirstEnd(a, b *Member) (survivor *Member, err error) {
 	case <-time.After(startTimeout):
 		a.cluster.t.Fatalf("neither %s nor %s has ended after %v", a.Name, b.Name, startTimeout)
 	}
-	return survivor, exited.End()
+	return survivor, exited.Shutdown()
 }
 
 // Stop stops the member in an orderly way, if it runs.
 func (m *Member) Stop() {
 	m.cluster.t.Helper()
-	if err := m.End(); err != nil {
+	if err := m.Shutdown(); err != nil {
 		m.cluster.t.Errorf("member %s: %v", m.Name, err)
 	}
 }
 
-// End stops the member, if it runs, and returns its error, even if it had ended before.
-func (m *Member) End() error {
+// Shutdown stops the member, if it runs, and returns its error, even if it had ended before.
+func (m *Member) Shutdown() error {
 	if m.Daemon == nil {
 		return nil
 	}

@@ -28,7 +28,7 @@ func newLinks() *links {
 	return &links{owner: map[string]int{}, down: map[[2]int]bool{}, conns: map[*link]bool{}}
 }
 
-func (l *links) name(index int, addr string) {
+func (l *links) register(index int, addr string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.owner[addr] = index

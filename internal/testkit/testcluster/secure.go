@@ -49,12 +49,12 @@ func (c *Cluster) ClientTLS(user string) *tls.Config {
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS12,
 		RootCAs:      roots,
-		Certificates: []tls.Certificate{Certify(c.t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: user})},
+		Certificates: []tls.Certificate{IssueCert(c.t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: user})},
 	}
 }
 
-// Certify generates a key, and returns it with a certificate that ca has signed.
-func Certify(t testing.TB, ca *certificate.Authority, req certificate.Request) tls.Certificate {
+// IssueCert generates a key, and returns it with a certificate that ca has signed.
+func IssueCert(t testing.TB, ca *certificate.Authority, req certificate.Request) tls.Certificate {
 	t.Helper()
 	key, err := certificate.NewKey()
 	if err != nil {

@@ -19,23 +19,23 @@ func (m *member) withReaders() {
 // Before a role is deleted, the page shows which users lose which permissions, and the user must type
 // the cluster's name.
 func TestAccess_deletedRoleTellsWhoLosesWhat(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.withReaders()
 
-	p := shared(t).open(t, m.url+"/console/#access?who=alice&do=write&key=/config/x")
-	p.shows("alice cannot write /config/x")
-	p.on("combobox", "read or write", `function() { this.value = 'read'; this.dispatchEvent(new Event('input', {bubbles: true})); return true; }`)
-	p.shows("alice can read /config/x, through role readers")
+	p := sharedBrowser(t).open(t, m.url+"/console/#access?who=alice&do=write&key=/config/x")
+	p.awaitText("alice cannot write /config/x")
+	p.callOn("combobox", "read or write", `function() { this.value = 'read'; this.dispatchEvent(new Event('input', {bubbles: true})); return true; }`)
+	p.awaitText("alice can read /config/x, through role readers")
 
 	p.click("button", "delete role readers")
-	p.shows("user alice: loses read on [/config/, /config0)", "conclave --endpoints "+m.url+" role delete readers")
+	p.awaitText("user alice: loses read on [/config/, /config0)", "conclave --endpoints "+m.url+" role delete readers")
 	if !eval[bool](p, `document.querySelector('dialog [type=submit]').disabled`) {
 		t.Error("the role can be deleted without typing the cluster's name")
 	}
 
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
 	p.click("button", "^delete role readers$")
-	p.shows("deleted role readers")
+	p.awaitText("deleted role readers")
 	if left := m.run("role", "list"); strings.Contains(left, "readers") {
 		t.Errorf("the roles are now %s", left)
 	}
@@ -50,10 +50,10 @@ func TestAccess_firstPageOfUser(t *testing.T) {
 	m.withReaders()
 	m.set("/config/limit", "10")
 
-	p := launchBrowser(t, a.trusted([]string{m.url}, "alice")).open(t, m.url+"/console/")
+	p := launchBrowser(t, a.browserSetup([]string{m.url}, "alice")).open(t, m.url+"/console/")
 	showsWithoutError := func(texts ...string) {
 		t.Helper()
-		p.shows(texts...)
+		p.awaitText(texts...)
 		if eval[bool](p, `document.querySelector('.notice.bad') !== null`) {
 			t.Errorf("the page shows an error:\n%s", p.text())
 		}
@@ -83,28 +83,28 @@ func TestAccess_firstPageOfUser(t *testing.T) {
 	visit("you can read:", "/config/", "/services/")
 
 	eval[string](p, `location.hash = '#keys?prefix=/private/'`)
-	p.shows("you do not have permission to read these keys")
+	p.awaitText("you do not have permission to read these keys")
 
 	eval[string](p, `location.hash = '#keys?prefix=/config/&report=sizes'`)
-	p.shows("17 B in 1 key", "live")
+	p.awaitText("17 B in 1 key", "live")
 	m.run("user", "revoke-role", "alice", "readers")
-	p.until("the sizes to be hidden", func() bool { return !strings.Contains(p.text(), "17 B") })
+	p.await("the sizes to be hidden", func() bool { return !strings.Contains(p.text(), "17 B") })
 	visit("ask an administrator")
 	p.assertNoErrors()
 }
 
 // The audit log can be searched by key. The page reports if there is no audit log.
 func TestAuditLog_byKey(t *testing.T) {
-	m := launchMembers(t, 1, "http", func(int) []string { return []string{"--audit-log", filepath.Join(t.TempDir(), "audit.log")} })[0].ready()
+	m := launchMembers(t, 1, "http", func(int) []string { return []string{"--audit-log", filepath.Join(t.TempDir(), "audit.log")} })[0].awaitReady()
 	m.run("put", "/config/x", "1")
 	m.run("put", "/other", "2")
-	p := shared(t).open(t, m.url+"/console/#audit?key=/config/")
-	p.shows("KV/Put", "/config/x")
+	p := sharedBrowser(t).open(t, m.url+"/console/#audit?key=/config/")
+	p.awaitText("KV/Put", "/config/x")
 	if strings.Contains(p.text(), "/other") {
 		t.Error("records about other keys are shown")
 	}
 	p.assertNoErrors()
 
-	none := launchMembers(t, 1, "http", nil)[0].ready()
-	shared(t).open(t, none.url+"/console/#audit").shows("has no readable audit log")
+	none := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	sharedBrowser(t).open(t, none.url+"/console/#audit").awaitText("has no readable audit log")
 }

@@ -24,7 +24,7 @@ import (
 //	calls without a login at --listen-console-urls                      TestSignIn_byPassword
 
 func TestKeys_textStaysText(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	stranger := "http://" + testkit.Addr(t) // nothing listens there: the page must not even try
 	for i, markup := range []string{
 		`<img src="` + stranger + `/a" onerror="document.title='taken'">`,
@@ -35,11 +35,11 @@ func TestKeys_textStaysText(t *testing.T) {
 		m.run("put", fmt.Sprintf("/markup/%d%s", i, strings.ReplaceAll(markup, "/", "|")), markup)
 	}
 
-	p := shared(t).open(t, m.url+"/console/#keys?prefix=/markup/")
-	p.shows("<img src=", "<script>", "<svg onload", "javascript:")
+	p := sharedBrowser(t).open(t, m.url+"/console/#keys?prefix=/markup/")
+	p.awaitText("<img src=", "<script>", "<svg onload", "javascript:")
 	for i := range 4 {
 		p.click("link", fmt.Sprintf("^%d", i))
-		p.until("the value", func() bool {
+		p.await("the value", func() bool {
 			return strings.Contains(eval[string](p, `document.querySelector('.value pre')?.textContent ?? ''`), "taken")
 		})
 	}
@@ -81,9 +81,9 @@ func TestOrigins_crossOriginIsBlocked(t *testing.T) {
 	}))
 	defer stranger.Close()
 
-	b := launchBrowser(t, a.trusted([]string{m.url}, "root"))
+	b := launchBrowser(t, a.browserSetup([]string{m.url}, "root"))
 	consolePage := b.open(t, m.url+"/console/")
-	consolePage.shows("m1")
+	consolePage.awaitText("m1")
 	p := b.open(t, stranger.URL)
 
 	for name, attack := range map[string]string{
@@ -124,27 +124,27 @@ func TestRights_lostWhilePageIsOpen(t *testing.T) {
 	m.run("role", "grant-permission", "reader", "read", "/app/", "--prefix")
 	m.run("user", "grant-role", "alice", "reader")
 
-	p := launchBrowser(t, a.trusted([]string{m.url}, "alice")).open(t, m.url+"/console/#keys?prefix=/app/")
+	p := launchBrowser(t, a.browserSetup([]string{m.url}, "alice")).open(t, m.url+"/console/#keys?prefix=/app/")
 	p.click("link", "colour")
-	p.shows("green")
+	p.awaitText("green")
 	for _, offered := range [][2]string{{"button", "^(edit|delete|new key|delete these keys)$"}, {"link", "^(users and roles|certificates|audit log)$"}} {
-		if p.has(offered[0], offered[1]) {
+		if p.hasElement(offered[0], offered[1]) {
 			t.Errorf("a reader is offered a %s of %s", offered[0], offered[1])
 		}
 	}
 
 	m.run("user", "revoke-role", "alice", "reader")
-	p.shows("permission to read")
-	p.until("the keys to be gone from the page", func() bool { return !p.has("link", "colour") })
+	p.awaitText("permission to read")
+	p.await("the keys to be gone from the page", func() bool { return !p.hasElement("link", "colour") })
 }
 
 // DNS rebinding: the console cannot use a member through a host name that an attacker points at it.
 func TestOrigins_rebinding(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	_, port, _ := strings.Cut(strings.TrimPrefix(m.url, "http://"), ":")
 	b := launchBrowserWith(t, "MAP stranger.example 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
 	p := b.open(t, "http://stranger.example:"+port+"/console/")
-	p.shows("stranger.example", "is not known to be this member's") // the static files are public
+	p.awaitText("stranger.example", "is not known to be this member's") // the static files are public
 	if got := eval[int](p, `fetch('/v3/kv/range', {method: 'POST', headers: {'Content-Type': 'application/json'}, body: '{"key":"AA=="}'}).then(r => r.status)`); got < 400 {
 		t.Errorf("the gateway responded to an unknown host name with status %d", got)
 	}
@@ -152,15 +152,15 @@ func TestOrigins_rebinding(t *testing.T) {
 
 // The console does not load in a frame. If it did, the browser would request its style sheet.
 func TestOrigins_frame(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	stranger := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html")
 		fmt.Fprintf(w, "<!doctype html><title>stranger</title><iframe src='%s/console/' onload='document.title=`tried`'></iframe>", m.url)
 	}))
 	defer stranger.Close()
 
-	p := shared(t).open(t, stranger.URL)
-	p.until("the frame's request", func() bool { return eval[string](p, `document.title`) == "tried" })
+	p := sharedBrowser(t).open(t, stranger.URL)
+	p.await("the frame's request", func() bool { return eval[string](p, `document.title`) == "tried" })
 	requested := p.requestedURLs()
 	if !slices.Contains(requested, m.url+"/console/") || slices.Contains(requested, m.url+"/console/style.css") {
 		t.Errorf("the console loaded in a frame, or the frame was never requested: %v", requested)
@@ -169,7 +169,7 @@ func TestOrigins_frame(t *testing.T) {
 
 // A script injected into the console cannot send data to other servers.
 func TestPolicy_nothingLeaves(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	var reached atomic.Int64
 	stranger := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		reached.Add(1)
@@ -190,14 +190,14 @@ func TestPolicy_nothingLeaves(t *testing.T) {
 		})()`)
 	}
 
-	p := shared(t).open(t, m.url+"/console/")
-	p.shows("m1")
+	p := sharedBrowser(t).open(t, m.url+"/console/")
+	p.awaitText("m1")
 	exfiltrate(p)
 	if n := reached.Load(); n != 0 {
 		t.Errorf("a script in the console reached another server %d times", n)
 	}
 
-	exfiltrate(shared(t).open(t, stranger.URL))
+	exfiltrate(sharedBrowser(t).open(t, stranger.URL))
 	if reached.Load() < 5 {
 		t.Error("the control page without the policy reached no server, so the test proves nothing")
 	}
@@ -206,7 +206,7 @@ func TestPolicy_nothingLeaves(t *testing.T) {
 // Names of users, roles, locks and holders are not interpreted as markup either.
 func TestNames_textStaysText(t *testing.T) {
 	const markup = `<img src=x onerror=document.title='taken'>`
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.run("user", "add", markup, "--no-password")
 	m.run("role", "add", markup)
 	m.run("role", "grant-permission", markup, "read", markup)
@@ -214,8 +214,8 @@ func TestNames_textStaysText(t *testing.T) {
 	m.run("put", "--lease", lease, markup+"/"+lease, markup)
 
 	for _, view := range []string{"access", "leases", "keys?prefix="} {
-		p := shared(t).open(t, m.url+"/console/#"+view)
-		p.shows(markup)
+		p := sharedBrowser(t).open(t, m.url+"/console/#"+view)
+		p.awaitText(markup)
 		if n := eval[int](p, `document.querySelectorAll('img, [onerror]').length`); n != 0 || strings.Contains(eval[string](p, `document.title`), "taken") {
 			t.Errorf("%s: a name became markup", view)
 		}

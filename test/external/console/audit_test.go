@@ -18,7 +18,7 @@ func TestAuditLog_allMembers(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		m.ready().run("import", prefix, dir, "--yes")
+		m.awaitReady().run("import", prefix, dir, "--yes")
 		m.run("put", prefix+"put", "x")
 		m.put(1, func(int) (string, string) { return prefix + "txn", "x" })
 		m.run("del", "--prefix", prefix+"t")
@@ -31,14 +31,14 @@ func TestAuditLog_allMembers(t *testing.T) {
 	if !strings.Contains(listed, "prefix /app/c/t") || strings.Count(listed, "/app/") != 12 {
 		t.Errorf("the command lists:\n%s", listed)
 	}
-	p := shared(t).open(t, first.url+"/console/#audit?key=/app/&method=put,delete")
-	p.shows(keys...)
+	p := sharedBrowser(t).open(t, first.url+"/console/#audit?key=/app/&method=put,delete")
+	p.awaitText(keys...)
 	if text := p.text(); strings.Count(text, "KV/DeleteRange") != 3 || strings.Contains(text, "incomplete") {
 		t.Errorf("the page shows:\n%s", text)
 	}
 
 	members[2].kill()
 	eval[string](p, `location.hash = '#audit?about=alice'`)
-	p.shows("Auth/UserGrantRole", "role readers", "the result is incomplete", "did not respond", "conclave cert list")
+	p.awaitText("Auth/UserGrantRole", "role readers", "the result is incomplete", "did not respond", "conclave cert list")
 	p.assertNoErrors()
 }

@@ -11,10 +11,10 @@ func TestBackups_restorablePoint(t *testing.T) {
 	store := filepath.Join(t.TempDir(), "store")
 	m := launchMembers(t, 1, "http", func(int) []string {
 		return []string{"--backup-to", store, "--backup-continuous", "--backup-max-loss", "1s"}
-	})[0].ready()
+	})[0].awaitReady()
 
 	await := func(description string, ok func(revision string, failing bool) bool) {
-		m.until(description, func() bool {
+		m.await(description, func() bool {
 			var report struct {
 				Members []struct {
 					Raft struct {
@@ -35,8 +35,8 @@ func TestBackups_restorablePoint(t *testing.T) {
 	m.run("snapshot", "take")
 	m.run("put", "k", "1")
 	await("the change to be shipped", func(revision string, _ bool) bool { return revision == "2" })
-	p := shared(t).open(t, m.url+"/console/#backups")
-	p.shows("restorable to now (revision 2); confirmed", "Takes backups")
+	p := sharedBrowser(t).open(t, m.url+"/console/#backups")
+	p.awaitText("restorable to now (revision 2); confirmed", "Takes backups")
 	if eval[bool](p, `document.querySelector("main .notice:is(.bad, .warn)") !== null`) {
 		t.Errorf("a warning while the backups work:\n%s", p.text())
 	}
@@ -50,8 +50,8 @@ func TestBackups_restorablePoint(t *testing.T) {
 	}
 	m.run("put", "k", "2")
 	await("shipping to fail", func(_ string, failing bool) bool { return failing })
-	p = shared(t).open(t, m.url+"/console/#backups")
-	p.shows("shipping is failing", "not a directory")
+	p = sharedBrowser(t).open(t, m.url+"/console/#backups")
+	p.awaitText("shipping is failing", "not a directory")
 	if !eval[bool](p, `document.querySelector("main .notice.bad") !== null && document.querySelector("main .notice.good") === null`) {
 		t.Errorf("the page does not look failed:\n%s", p.text())
 	}

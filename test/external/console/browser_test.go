@@ -165,8 +165,8 @@ func (p *page) text() string {
 	return text
 }
 
-// until waits until the page satisfies the condition.
-func (p *page) until(description string, ok func() bool) {
+// await waits until the page satisfies the condition.
+func (p *page) await(description string, ok func() bool) {
 	p.t.Helper()
 	for deadline := time.Now().Add(testTimeout); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -175,10 +175,10 @@ func (p *page) until(description string, ok func() bool) {
 	}
 }
 
-// shows waits until each text can be read on the page; case does not matter.
-func (p *page) shows(texts ...string) {
+// awaitText waits until each text can be read on the page; case does not matter.
+func (p *page) awaitText(texts ...string) {
 	p.t.Helper()
 	for _, want := range texts {
-		p.until("the text "+want, func() bool { return strings.Contains(strings.ToLower(p.text()), strings.ToLower(want)) })
+		p.await("the text "+want, func() bool { return strings.Contains(strings.ToLower(p.text()), strings.ToLower(want)) })
 	}
 }

@@ -90,9 +90,9 @@ func (a *authority) launchMember() (*member, string) {
 		return []string{"--cert-file", a.file("server.pem"), "--key-file", a.file("server-key.pem"), "--trusted-ca-file", a.file("ca.pem"),
 			"--client-cert-auth", "--listen-console-urls", console}
 	})[0]
-	m.client = append(m.client, "--cacert", a.file("ca.pem"), "--cert", a.file("root.pem"), "--key", a.file("root-key.pem"))
+	m.clientFlags = append(m.clientFlags, "--cacert", a.file("ca.pem"), "--cert", a.file("root.pem"), "--key", a.file("root-key.pem"))
 	m.api = a.client("root")
-	m.ready()
+	m.awaitReady()
 
 	m.run("user", "add", "root:secret-of-root")
 	m.run("user", "grant-role", "root", "root")
@@ -117,9 +117,9 @@ func (a *authority) client(user string) *http.Client {
 	return &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}}, MaxIdleConnsPerHost: 16}}
 }
 
-// trusted prepares a browser that trusts the CA and has the users' certificates. It presents the first
+// browserSetup prepares a browser that trusts the CA and has the users' certificates. It presents the first
 // one to the members at urls without a prompt.
-func (a *authority) trusted(urls []string, users ...string) func(home string) {
+func (a *authority) browserSetup(urls []string, users ...string) func(home string) {
 	return func(home string) {
 		a.t.Helper()
 		store := filepath.Join(home, ".pki", "nssdb")

@@ -17,7 +17,7 @@ func TestCluster_refusedClients(t *testing.T) {
 
 	m := launchMembers(t, 1, "http", nil)[0]
 	testkit.Must(t, unix.Prlimit(m.proc.Pid(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: descriptors, Max: descriptors}, nil))
-	m.ready()
+	m.awaitReady()
 
 	leaker := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	for range descriptors {
@@ -27,7 +27,7 @@ func TestCluster_refusedClients(t *testing.T) {
 		io.WriteString(conn, "GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n") // the member may have closed it
 	}
 
-	p := shared(t).open(t, m.url+"/console/")
-	p.shows("Healthy: 1 of 1 member", "m1 closed connections for lack of file descriptors", "Most affected: 127.0.0.2", "LimitNOFILE")
+	p := sharedBrowser(t).open(t, m.url+"/console/")
+	p.awaitText("Healthy: 1 of 1 member", "m1 closed connections for lack of file descriptors", "Most affected: 127.0.0.2", "LimitNOFILE")
 	p.assertNoErrors()
 }

@@ -24,22 +24,22 @@ func TestCluster_noQuorum(t *testing.T) {
 		return []string{"--initial-cluster-token", "shop", "--zone", "east", "--leader-priority", "7"}
 	})
 	for _, m := range members {
-		m.ready()
+		m.awaitReady()
 	}
 
 	url := members[0].url + "/console/"
-	openedBefore := shared(t).open(t, url)
-	openedBefore.shows("shop", "Healthy: 3 of 3 members", "Leader", members[2].url, "Leader priority", "loss of zone east")
+	openedBefore := sharedBrowser(t).open(t, url)
+	openedBefore.awaitText("shop", "Healthy: 3 of 3 members", "Leader", members[2].url, "Leader priority", "loss of zone east")
 
 	signal(t, syscall.SIGSTOP, members[1:]...)
-	openedBefore.shows("writes fail")
-	openedDuring := shared(t).open(t, url)
-	openedDuring.shows("writes fail", "m2 is not responding", "m3 is not responding", "check this host's network")
+	openedBefore.awaitText("writes fail")
+	openedDuring := sharedBrowser(t).open(t, url)
+	openedDuring.awaitText("writes fail", "m2 is not responding", "m3 is not responding", "check this host's network")
 	signal(t, syscall.SIGCONT, members[1:]...)
-	openedDuring.shows("Healthy: 3 of 3 members", "Users and roles")
+	openedDuring.awaitText("Healthy: 3 of 3 members", "Users and roles")
 
 	members[0].kill()
-	openedDuring.shows("cannot get the status")
+	openedDuring.awaitText("cannot get the status")
 	if strings.Contains(openedDuring.text(), "Healthy") {
 		t.Error("the page still shows a stale health status for the cluster or a member")
 	}
@@ -50,49 +50,49 @@ func TestCluster_noQuorum(t *testing.T) {
 func TestCluster_healthOnEveryPage(t *testing.T) {
 	members := launchMembers(t, 3, "http", nil)
 	for _, m := range members {
-		m.ready()
+		m.awaitReady()
 	}
-	p := shared(t).open(t, members[0].url+"/console/#keys")
+	p := sharedBrowser(t).open(t, members[0].url+"/console/#keys")
 	for _, view := range []string{"leases", "users and roles", "certificates", "backups", "audit log"} {
 		p.click("link", "^"+view+"$")
-		p.shows("cluster healthy")
+		p.awaitText("cluster healthy")
 	}
 
 	members[2].kill()
-	p.shows("cluster degraded")
+	p.awaitText("cluster degraded")
 	members[1].kill()
 	p.click("link", "^cluster unavailable$")
-	p.shows("writes fail")
+	p.awaitText("writes fail")
 	members[0].kill()
-	p.shows("cluster unknown")
+	p.awaitText("cluster unknown")
 	p.assertNoErrors()
 }
 
 // The connections to a frozen member stay open. As soon as the page notices, it stops claiming to be current.
 func TestCluster_frozenMember(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.set("/a", "1")
 
 	for link, warning := range map[string]string{
 		m.url + "/console/": "m1 is not responding",
 		printedLink(t, t.TempDir(), "--endpoints", m.url, "console", "--no-browser"): "gets no response from the member",
 	} {
-		p := shared(t).open(t, link)
+		p := sharedBrowser(t).open(t, link)
 		p.click("link", "^keys$")
 		current := func() bool {
 			text := p.text()
 			return strings.Contains(text, "Cluster healthy") && strings.Contains(text, "Live") && !strings.Contains(text, warning)
 		}
-		p.until("a live list", current)
+		p.await("a live list", current)
 
 		signal(t, syscall.SIGSTOP, m)
-		p.shows(warning)
+		p.awaitText(warning)
 		if text := p.text(); strings.Contains(text, "Live") || !strings.Contains(text, "Cluster unknown") {
 			t.Errorf("while the member is frozen, the page shows:\n%s", text)
 		}
 
 		signal(t, syscall.SIGCONT, m)
-		p.until("a live list again", current)
+		p.await("a live list again", current)
 		p.assertNoErrors()
 		p.do(chromedp.Navigate("about:blank"))
 	}
@@ -100,8 +100,8 @@ func TestCluster_frozenMember(t *testing.T) {
 
 // A new page charts what happened before it was opened.
 func TestCluster_history(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
-	m.until("a step with writes", func() bool {
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	m.await("a step with writes", func() bool {
 		m.put(1, func(int) (string, string) { return "k", "v" })
 		var overview struct {
 			History struct {
@@ -115,10 +115,10 @@ func TestCluster_history(t *testing.T) {
 		return err == nil && len(points) > 0 && points[len(points)-1].Writes > 0
 	})
 
-	p := shared(t).open(t, m.url+"/console/")
-	p.shows("Healthy: 1 of 1")
+	p := sharedBrowser(t).open(t, m.url+"/console/")
+	p.awaitText("Healthy: 1 of 1")
 	for _, chart := range []string{"requests per second", "mean latency", "database size"} {
-		if !p.has("image", "^"+chart+`: peak [0.]*[1-9]`) {
+		if !p.hasElement("image", "^"+chart+`: peak [0.]*[1-9]`) {
 			t.Errorf("the first view has no data for %s", chart)
 		}
 	}
@@ -127,11 +127,11 @@ func TestCluster_history(t *testing.T) {
 
 // Text has the contrast that WCAG AA requires on each background that it is used on.
 func TestColors_contrast(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
-	p := shared(t).open(t, m.url+"/console/")
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	p := sharedBrowser(t).open(t, m.url+"/console/")
 
 	for _, scheme := range []string{"light", "dark"} {
-		p.prefer(scheme)
+		p.setColorScheme(scheme)
 		weak := eval[[]string](p, `(() => {
 			const luminance = token => {
 				if (!getComputedStyle(document.body).getPropertyValue('--' + token)) return NaN;

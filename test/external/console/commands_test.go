@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// paste runs the command that the page offers within an element, in a shell in dir.
-func (p *page) paste(dir, within string) {
+// runOfferedCommand runs the command that the page offers within an element, in a shell in dir.
+func (p *page) runOfferedCommand(dir, within string) {
 	p.t.Helper()
 	line := eval[string](p, `document.querySelector('`+within+` .command code').textContent`)
 	if strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
@@ -34,13 +34,13 @@ func (p *page) paste(dir, within string) {
 // Commands embedded in text, including the status, also specify the cluster. Settings that an earlier
 // conclave console stored for the same address are ignored.
 func TestCommands_inSentences(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.run("member", "add", "m2", "--learner", "--peer-urls", "http://"+testkit.Addr(t))
-	p := shared(t).openWithScript(t, `localStorage.setItem('conclave-proxy', '{"session": "old", "proxy": {"flags": "--context other"}}')`, m.url+"/console/")
+	p := sharedBrowser(t).openWithScript(t, `localStorage.setItem('conclave-proxy', '{"session": "old", "proxy": {"flags": "--context other"}}')`, m.url+"/console/")
 	commandPrefix := "conclave --endpoints " + m.url
-	p.shows(commandPrefix+" auth enable", commandPrefix+" member remove")
+	p.awaitText(commandPrefix+" auth enable", commandPrefix+" member remove")
 	p.click("link", "^leases$")
-	p.shows(commandPrefix + " lock NAME")
+	p.awaitText(commandPrefix + " lock NAME")
 	eval[bool](p, `localStorage.clear(), true`)
 	p.assertNoErrors()
 }
@@ -48,15 +48,15 @@ func TestCommands_inSentences(t *testing.T) {
 // If an environment variable selected the cluster for conclave console, a copied command still reaches
 // that cluster from a shell without the variable.
 func TestCommands_behindProxy(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.run("role", "add", "plain")
 	console := testproc.Launch(t, "console", t.TempDir(), append([]string{"env", "CONCLAVE_ENDPOINTS=" + m.url}, conclave(t, "console", "--no-browser")...)...)
-	p := shared(t).open(t, awaitMatch(console, `(http://127\.0\.0\.1:\d+/#\w+)\n`))
-	p.shows(m.url + " auth enable")
+	p := sharedBrowser(t).open(t, awaitMatch(console, `(http://127\.0\.0\.1:\d+/#\w+)\n`))
+	p.awaitText(m.url + " auth enable")
 	p.click("link", "^users and roles$")
 	p.click("button", "delete role plain")
-	p.shows("to confirm")
-	p.paste(t.TempDir(), "dialog")
+	p.awaitText("to confirm")
+	p.runOfferedCommand(t.TempDir(), "dialog")
 	if roles := m.run("role", "list"); roles != "" {
 		t.Errorf("the roles are now %q", roles)
 	}
@@ -66,13 +66,13 @@ func TestCommands_behindProxy(t *testing.T) {
 
 // A copied command reaches the cluster of the page, and names exactly what the page shows.
 func TestCommands_pasted(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.run("role", "add", "odd\x1b[2J\r\n'$(false)\\\u202e")
 	m.run("role", "add", "plain")
-	p := shared(t).open(t, m.url+"/console/#access")
+	p := sharedBrowser(t).open(t, m.url+"/console/#access")
 	p.click("button", "delete role odd")
-	p.shows("to confirm")
-	p.paste(t.TempDir(), "dialog")
+	p.awaitText("to confirm")
+	p.runOfferedCommand(t.TempDir(), "dialog")
 	if roles := m.run("role", "list"); roles != "plain" {
 		t.Errorf("the roles are now %q", roles)
 	}
@@ -81,8 +81,8 @@ func TestCommands_pasted(t *testing.T) {
 	if err := m.post("auth/role/grant", map[string]any{"name": "plain", "perm": map[string][]byte{"key": []byte("a\x00b")}}, nil); err != nil {
 		t.Fatal(err)
 	}
-	p = shared(t).open(t, m.url+"/console/#access")
+	p = sharedBrowser(t).open(t, m.url+"/console/#access")
 	p.click("button", "remove the permission")
-	p.shows("there is no equivalent command")
+	p.awaitText("there is no equivalent command")
 	p.assertNoErrors()
 }

@@ -26,25 +26,25 @@ func (m *member) set(key, value string) {
 	}
 }
 
-// editing waits until the editor contains a text.
-func (p *page) editing(text string) {
+// awaitEditorText waits until the editor contains a text.
+func (p *page) awaitEditorText(text string) {
 	p.t.Helper()
-	p.until("the editor to contain "+text, func() bool { return eval[string](p, `document.querySelector('textarea')?.value ?? ''`) == text })
+	p.await("the editor to contain "+text, func() bool { return eval[string](p, `document.querySelector('textarea')?.value ?? ''`) == text })
 }
 
 // Save never stores invalid JSON, and the error is on the screen, however small that is.
 func TestEditor_invalidJSON(t *testing.T) {
 	const original, broken = `{"limit": 10}`, "{\n  \"limit\": 20,\n}"
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.set("/app/config", original)
-	p := shared(t).open(t, m.url+"/console/#keys?key=/app/config")
+	p := sharedBrowser(t).open(t, m.url+"/console/#keys?key=/app/config")
 
 	p.click("button", "^edit$")
 	p.fill("textbox", "^value$", broken+strings.Repeat("\n", 100))
 	for _, size := range [][2]int64{{1280, 500}, {360, 640}} {
 		p.do(chromedp.EmulateViewport(size[0], size[1]))
 		p.click("button", "^save$")
-		p.shows("Invalid JSON at line 3, column 1: expected a name in double quotes. Nothing was saved.")
+		p.awaitText("Invalid JSON at line 3, column 1: expected a name in double quotes. Nothing was saved.")
 		if !eval[bool](p, `(box => box.top >= 0 && box.bottom <= innerHeight)(document.querySelector('.edit [role=alert]').getBoundingClientRect())`) {
 			t.Errorf("the error is outside a screen of %v", size)
 		}
@@ -57,7 +57,7 @@ func TestEditor_invalidJSON(t *testing.T) {
 	p.click("button", "^save$")
 	p.click("button", "^store as plain text")
 	p.click("button", "^store invalid json$")
-	p.shows("saved at revision")
+	p.awaitText("saved at revision")
 	if got := m.value("/app/config"); got != broken {
 		t.Errorf("after the confirmation, the value is %q", got)
 	}
@@ -66,7 +66,7 @@ func TestEditor_invalidJSON(t *testing.T) {
 	p.fill("textbox", "^key$", "/app/new")
 	p.fill("textbox", "^value$", `{"a": tru}`)
 	p.click("button", "^create key$")
-	p.shows("line 1, column 7: expected a value. Nothing was saved.")
+	p.awaitText("line 1, column 7: expected a value. Nothing was saved.")
 
 	for text, want := range map[string]string{
 		``: "line 1, column 1: expected a value, but the text ends", `{"a":[1,{}]`: `column 12: expected "," or "}", but`,
@@ -83,10 +83,10 @@ func TestEditor_invalidJSON(t *testing.T) {
 // An edit survives navigation within the console. Leaving the page and Cancel ask first.
 func TestEditor_unsavedChanges(t *testing.T) {
 	const leavingAsks = `!dispatchEvent(new Event('beforeunload', {cancelable: true}))`
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.set("/app/first", "old")
 	m.set("/app/second", "other")
-	p := shared(t).open(t, m.url+"/console/#keys?key=/app/first")
+	p := sharedBrowser(t).open(t, m.url+"/console/#keys?key=/app/first")
 
 	p.click("button", "^edit$")
 	if eval[bool](p, leavingAsks) {
@@ -101,15 +101,15 @@ func TestEditor_unsavedChanges(t *testing.T) {
 		func() { p.click("button", "^new key$") },
 		func() { p.click("button", "^revisions$") },
 		func() { p.click("link", "^all keys$") },
-		func() { p.click("link", "^leases$"); p.shows("locks and elections"); p.click("link", "^keys$") },
+		func() { p.click("link", "^leases$"); p.awaitText("locks and elections"); p.click("link", "^keys$") },
 	} {
 		navigate()
-		p.shows("you have unsaved changes")
+		p.awaitText("you have unsaved changes")
 		if !eval[bool](p, leavingAsks) {
 			t.Error("leaving the page with unsaved edits does not prompt")
 		}
 		p.click("button", "^resume /app/first$")
-		p.editing("draft")
+		p.awaitEditorText("draft")
 	}
 
 	p.click("button", "^cancel$")
@@ -120,10 +120,10 @@ func TestEditor_unsavedChanges(t *testing.T) {
 	m.set("/app/first", "theirs")
 	p.click("button", "^resume /app/first$")
 	p.click("button", "^save$")
-	p.shows("your change was not saved")
+	p.awaitText("your change was not saved")
 	p.click("button", "^cancel$")
 	p.click("button", "^discard changes$")
-	p.until("the editor to close", func() bool { return p.has("button", "^edit$") })
+	p.await("the editor to close", func() bool { return p.hasElement("button", "^edit$") })
 	if got := m.value("/app/first"); got != "theirs" || eval[bool](p, leavingAsks) {
 		t.Errorf("after discarding, the value is %q, or leaving the page still prompts", got)
 	}
@@ -132,25 +132,25 @@ func TestEditor_unsavedChanges(t *testing.T) {
 	p.fill("textbox", "^value$", "new draft")
 	p.click("link", "^all keys$")
 	p.click("button", "^resume the new key$")
-	p.editing("new draft")
+	p.awaitEditorText("new draft")
 	p.assertNoErrors()
 }
 
 func TestEditor_hex(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.set("blob", "\x00\xffa")
-	p := shared(t).open(t, m.url+"/console/#keys?key=blob")
-	p.shows("00000000  00 ff 61")
+	p := sharedBrowser(t).open(t, m.url+"/console/#keys?key=blob")
+	p.awaitText("00000000  00 ff 61")
 	p.click("button", "^edit$")
-	p.editing("00 ff 61")
+	p.awaitEditorText("00 ff 61")
 
 	p.fill("textbox", "^value$", "00 f 61")
 	p.click("button", "^save$")
-	p.shows("invalid hex at line 1, column 4", "nothing was saved")
+	p.awaitText("invalid hex at line 1, column 4", "nothing was saved")
 
 	p.fill("textbox", "^value$", "00 FE\n0d0a")
 	p.click("button", "^save$")
-	p.shows("saved at revision")
+	p.awaitText("saved at revision")
 	if got := m.value("blob"); got != "\x00\xfe\r\n" {
 		t.Errorf("saved %q", got)
 	}

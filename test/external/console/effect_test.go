@@ -9,8 +9,8 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// showsDryRun waits until the page has each line that a command prints with --dry-run.
-func (p *page) showsDryRun(m *member, command string) {
+// awaitDryRunOutput waits until the page has each line that a command prints with --dry-run.
+func (p *page) awaitDryRunOutput(m *member, command string) {
 	p.t.Helper()
 	out := m.run(strings.Fields(command + " --dry-run")...)
 	if out == "" {
@@ -18,7 +18,7 @@ func (p *page) showsDryRun(m *member, command string) {
 	}
 	for line := range strings.Lines(out) {
 		if !strings.Contains(line, "conclave ") { // the page has other connection flags
-			p.shows(strings.TrimSpace(line))
+			p.awaitText(strings.TrimSpace(line))
 		}
 	}
 }
@@ -27,49 +27,49 @@ func (p *page) showsDryRun(m *member, command string) {
 func (p *page) submit() {
 	p.t.Helper()
 	const button = `document.querySelector('dialog [type=submit]')`
-	p.until("an enabled button", func() bool { return eval[bool](p, "!"+button+".disabled") })
+	p.await("an enabled button", func() bool { return eval[bool](p, "!"+button+".disabled") })
 	eval[bool](p, button+".click(), true")
 }
 
 func TestEffect_sameAsDryRun(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.withReaders()
-	p := shared(t).open(t, m.url+"/console/#access")
+	p := sharedBrowser(t).open(t, m.url+"/console/#access")
 	p.click("button", "add a user")
 	p.fill("textbox", "^name$", "alice")
-	p.shows("user name already exists")
+	p.awaitText("user name already exists")
 	p.fill("textbox", "^name$", "bob")
 	eval[bool](p, `document.querySelector('dialog [type=password]').value = 'secret', true`)
 	p.submit()
 
 	p.click("button", "change password of bob")
 	p.fill("textbox", "new password", "another")
-	p.showsDryRun(m, "user passwd bob")
+	p.awaitDryRunOutput(m, "user passwd bob")
 	p.submit()
-	p.shows("changed the password")
+	p.awaitText("changed the password")
 
 	p.click("button", "add a role")
 	p.fill("textbox", "^name$", "writers")
-	p.showsDryRun(m, "role add writers")
+	p.awaitDryRunOutput(m, "role add writers")
 	p.submit()
-	p.shows("added role writers")
+	p.awaitText("added role writers")
 
 	p.click("button", "edit roles of bob")
 	p.click("checkbox", "readers")
-	p.showsDryRun(m, "user grant-role bob readers")
+	p.awaitDryRunOutput(m, "user grant-role bob readers")
 	p.submit()
-	p.shows("changed the roles")
+	p.awaitText("changed the roles")
 
 	p.click("button", "add a permission to readers")
 	eval[bool](p, `document.querySelector('dialog select').value = 'write', true`)
 	p.fill("textbox", "^key$", "/config/")
-	p.shows("user bob: loses read")
-	p.showsDryRun(m, "role grant-permission readers write --prefix /config/")
+	p.awaitText("user bob: loses read")
+	p.awaitDryRunOutput(m, "role grant-permission readers write --prefix /config/")
 	p.submit()
-	p.shows("can now write")
+	p.awaitText("can now write")
 
 	p.click("button", "remove the permission")
-	p.showsDryRun(m, "role revoke-permission readers --prefix /config/")
+	p.awaitDryRunOutput(m, "role revoke-permission readers --prefix /config/")
 	p.click("button", "^cancel$")
 
 	// An older member has no preview. The change is still possible.
@@ -79,9 +79,9 @@ func TestEffect_sameAsDryRun(t *testing.T) {
 		true }`)
 	p.click("button", "edit roles of alice")
 	p.click("checkbox", "readers")
-	p.shows("the member runs an older version")
+	p.awaitText("the member runs an older version")
 	p.submit()
-	p.shows("changed the roles of alice")
+	p.awaitText("changed the roles of alice")
 	p.assertNoErrors()
 }
 
@@ -98,33 +98,33 @@ func TestEffect_deletedUserKeepsIssuedCertificates(t *testing.T) {
 	testproc.Run(t, dir, conclave(t, "--endpoints", m.url, "--cacert", "ca.pem", "--cert", "dan.pem", "--key", "dan-key.pem",
 		"cert", "issue", "shop", "--out", "shop")...)
 
-	p := launchBrowser(t, a.trusted([]string{m.url}, "root")).open(t, m.url+"/console/#access")
+	p := launchBrowser(t, a.browserSetup([]string{m.url}, "root")).open(t, m.url+"/console/#access")
 	p.click("button", "delete user dan")
-	p.showsDryRun(m, "user delete dan")
-	if *everyWay {
-		p.picture("effect", 1280, "light")
+	p.awaitDryRunOutput(m, "user delete dan")
+	if *allVariants {
+		p.screenshot("effect", 1280, "light")
 	}
 
 	p.fill("textbox", "cluster name", "shop-production")
 	p.submit()
-	p.shows("deleted user dan", "cert revoke")
+	p.awaitText("deleted user dan", "cert revoke")
 	p.assertNoErrors()
 }
 
 // "Check access" is evaluated in the browser, so its result is compared with the command's.
 func TestAccess_checkAgreesWithExplain(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.withReaders()
 	m.run("role", "grant-permission", "readers", "write", "/config/", "/config/m")
 	m.run("role", "grant-permission", "readers", "readwrite", "--from-key", "/config/m")
 	for _, key := range []string{"/config", "/config/", "/z"} {
 		for verb, command := range map[string]string{"read": "get", "write": "del"} {
-			args := slices.Concat(m.client, []string{"auth", "explain", "--user", "alice", command, "--prefix", key})
+			args := slices.Concat(m.clientFlags, []string{"auth", "explain", "--user", "alice", command, "--prefix", key})
 			want := "Yes. alice"
 			if out, _ := testproc.Try("", "", conclave(t, args...)...); !strings.Contains(out, "allowed: user") {
 				want = "No. alice"
 			}
-			shared(t).open(t, fmt.Sprintf("%s/console/#access?who=alice&scope=below&do=%s&key=%s", m.url, verb, key)).shows(want)
+			sharedBrowser(t).open(t, fmt.Sprintf("%s/console/#access?who=alice&scope=below&do=%s&key=%s", m.url, verb, key)).awaitText(want)
 		}
 	}
 }

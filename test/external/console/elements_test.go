@@ -15,8 +15,8 @@ import (
 // Elements are located as a screen reader identifies them: by role and name. name is a case-insensitive
 // regular expression.
 
-// all returns the elements with a role and a name.
-func (p *page) all(role, name string) []cdp.BackendNodeID {
+// findAll returns the elements with a role and a name.
+func (p *page) findAll(role, name string) []cdp.BackendNodeID {
 	ctx, cancel := context.WithTimeout(p.ctx, testTimeout)
 	defer cancel()
 
@@ -47,13 +47,13 @@ func unquote(v *accessibility.Value) string {
 	return text
 }
 
-func (p *page) has(role, name string) bool { return len(p.all(role, name)) > 0 }
+func (p *page) hasElement(role, name string) bool { return len(p.findAll(role, name)) > 0 }
 
-// on calls a JavaScript function on the matching elements, and retries until one call neither throws nor returns false.
-func (p *page) on(role, name, function string) {
+// callOn calls a JavaScript function on the matching elements, and retries until one call neither throws nor returns false.
+func (p *page) callOn(role, name, function string) {
 	p.t.Helper()
-	p.until("a "+role+" named "+name, func() bool {
-		for _, id := range p.all(role, name) {
+	p.await("a "+role+" named "+name, func() bool {
+		for _, id := range p.findAll(role, name) {
 			object, err := chromedp.Call(p.ctx, dom.ResolveNode, dom.ResolveNodeParams{BackendNodeID: id})
 			if err != nil {
 				continue // the element was rendered again meanwhile
@@ -72,13 +72,13 @@ func (p *page) on(role, name, function string) {
 // click waits for an element that can be clicked, and clicks it.
 func (p *page) click(role, name string) {
 	p.t.Helper()
-	p.on(role, name, `function() { if (this.disabled || !this.isConnected) return false; this.focus(); this.click(); return true; }`)
+	p.callOn(role, name, `function() { if (this.disabled || !this.isConnected) return false; this.focus(); this.click(); return true; }`)
 }
 
 // fill replaces the contents of a field, as if the user had typed.
 func (p *page) fill(role, name, text string) {
 	p.t.Helper()
-	p.on(role, name, `function() { if (this.disabled) return false; this.focus(); this.select?.(); return true; }`)
+	p.callOn(role, name, `function() { if (this.disabled) return false; this.focus(); this.select?.(); return true; }`)
 	if text == "" {
 		p.do(chromedp.KeyEvent("\b"))
 		return

@@ -33,19 +33,19 @@ func (m *member) metricValue(name string) string {
 // A page polls only while it is open. After it is closed, it causes no work on the member.
 func TestMember_idle(t *testing.T) {
 	const receivedBytes, watchers = "etcd_network_client_grpc_received_bytes_total", "etcd_debugging_mvcc_watcher_total"
-	m := launchMembers(t, 1, "http", nil)[0].ready()
-	p := shared(t).open(t, m.url+"/console/#cluster")
-	p.shows("m1")
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	p := sharedBrowser(t).open(t, m.url+"/console/#cluster")
+	p.awaitText("m1")
 
 	before := m.metricValue(receivedBytes)
-	m.until("the page to poll again", func() bool { return m.metricValue(receivedBytes) != before })
+	m.await("the page to poll again", func() bool { return m.metricValue(receivedBytes) != before })
 	p.click("link", "^keys$")
-	m.until("the page to watch", func() bool { return m.metricValue(watchers) == "1" })
+	m.await("the page to watch", func() bool { return m.metricValue(watchers) == "1" })
 
 	if _, err := chromedp.Call(p.ctx, cdppage.Close, chromedp.Void{}); err != nil {
 		t.Fatal(err)
 	}
-	m.until("the watch to be canceled", func() bool { return m.metricValue(watchers) == "0" })
+	m.await("the watch to be canceled", func() bool { return m.metricValue(watchers) == "0" })
 
 	before = m.metricValue(receivedBytes)
 	time.Sleep(3 * time.Second) // an open page would poll in each of these seconds

@@ -12,10 +12,10 @@ var manyKeys = flag.Int("keys", 1_000_000, "keys of the cluster that is browsed"
 
 // However large a directory is, its first rows wait for one response, which has a page of names and no values.
 func TestKeys_firstPageOfMany(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.put(*manyKeys, func(i int) (string, string) { return fmt.Sprintf("/many/%07d", i), "value" })
-	p := shared(t).open(t, m.url+"/console/#cluster")
-	p.shows("m1")
+	p := sharedBrowser(t).open(t, m.url+"/console/#cluster")
+	p.awaitText("m1")
 
 	work := eval[struct{ Responses, Keys, Values, Milliseconds int }](p, `new Promise(done => {
 		const main = document.querySelector('main'), send = fetch, began = performance.now();
@@ -43,46 +43,46 @@ func TestKeys_firstPageOfMany(t *testing.T) {
 }
 
 func TestKeys_editConflict(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.run("put", "/config/limit", "10")
-	p := shared(t).open(t, m.url+"/console/#keys?key=/config/limit")
+	p := sharedBrowser(t).open(t, m.url+"/console/#keys?key=/config/limit")
 
 	p.click("button", "^(edit|change)")
 	m.run("put", "/config/limit", "20")
 	p.fill("textbox", "^value$", "30")
 	p.click("button", "^save")
-	p.shows("another client changed this key")
+	p.awaitText("another client changed this key")
 	if got := m.run("get", "/config/limit", "--print-value-only"); got != "20" {
 		t.Errorf("the console overwrote a concurrent change: %q", got)
 	}
 
 	p.click("button", "overwrite with mine")
-	p.until("the value to be written", func() bool { return m.run("get", "/config/limit", "--print-value-only") == "30" })
+	p.await("the value to be written", func() bool { return m.run("get", "/config/limit", "--print-value-only") == "30" })
 	p.assertNoErrors()
 }
 
 func TestKeys_deletionUndone(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	for i := range 5 {
 		m.run("put", fmt.Sprintf("/app/%d", i), fmt.Sprint("value ", i))
 	}
 
-	p := shared(t).open(t, m.url+"/console/#keys?prefix=/app/")
+	p := sharedBrowser(t).open(t, m.url+"/console/#keys?prefix=/app/")
 	p.click("button", "delete these keys")
-	p.shows("/app/4", "to confirm")
+	p.awaitText("/app/4", "to confirm")
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
 	p.click("button", "^delete 5 keys")
-	p.shows("deleted 5 keys")
+	p.awaitText("deleted 5 keys")
 	if left := m.run("get", "--prefix", "/app/", "--keys-only"); left != "" {
 		t.Fatalf("left after the deletion: %s", left)
 	}
 
 	p.click("link", "view or restore the deleted keys")
 	p.click("button", "revert to this revision")
-	p.shows("create 5, change 0 and delete 0 keys")
+	p.awaitText("create 5, change 0 and delete 0 keys")
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
 	p.click("button", "^revert 5 keys")
-	p.shows("reverted 5 keys")
+	p.awaitText("reverted 5 keys")
 	if got := m.run("get", "/app/3", "--print-value-only"); got != "value 3" {
 		t.Errorf("after the undo, got %q", got)
 	}
@@ -91,14 +91,14 @@ func TestKeys_deletionUndone(t *testing.T) {
 
 // A revert to a time leaves alone the keys with leases and those that changed after the preview.
 func TestKeys_revertToTime(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready().awaitRevisionTimes()
-	p := shared(t).open(t, m.url+"/console/#keys?prefix=/app/")
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady().awaitRevisionTimes()
+	p := sharedBrowser(t).open(t, m.url+"/console/#keys?prefix=/app/")
 	for _, key := range []string{"changed", "deleted", "raced", "same"} {
 		m.run("put", "/app/"+key, "old")
 	}
 
 	target := time.Now().Unix()
-	p.until("the next second", func() bool { return time.Now().Unix() > target })
+	p.await("the next second", func() bool { return time.Now().Unix() > target })
 	m.run("put", "/app/changed", "new")
 	m.run("put", "/app/raced", "new")
 	m.run("put", "/app/created", "new")
@@ -113,30 +113,30 @@ func TestKeys_revertToTime(t *testing.T) {
 	}
 
 	choose(target + 600)
-	p.shows("in the future")
+	p.awaitText("in the future")
 	choose(target - 600)
-	p.shows("the earliest available time is")
+	p.awaitText("the earliest available time is")
 
 	choose(target)
-	p.shows("viewing keys at revision 5, written at 20")
+	p.awaitText("viewing keys at revision 5, written at 20")
 	p.click("button", "revert to this revision")
-	p.shows("revision 5 of 20", "create 1, change 2 and delete 1 key", "delete /app/created", "because of leases: 1 key")
+	p.awaitText("revision 5 of 20", "create 1, change 2 and delete 1 key", "delete /app/created", "because of leases: 1 key")
 
 	m.run("put", "/app/raced", "newest")
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
 	p.click("button", "^revert 4 keys")
-	p.shows("reverted 3 keys", "changed after the preview: /app/raced", "revert to revision 10")
+	p.awaitText("reverted 3 keys", "changed after the preview: /app/raced", "revert to revision 10")
 	want := "/app/changed old /app/deleted old /app/leased new /app/raced newest /app/same old"
 	if got := strings.Join(strings.Fields(m.run("get", "--prefix", "/app/")), " "); got != want {
 		t.Errorf("after the revert: %s, want %s", got, want)
 	}
 
 	p.click("button", "revert to this revision")
-	p.shows("create 0, change 1 and delete 0 keys")
+	p.awaitText("create 0, change 1 and delete 0 keys")
 	m.run("put", "/app/raced", "again")
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
 	p.click("button", "^revert 1 key")
-	if p.shows("reverted 0 keys"); strings.Contains(p.text(), "To undo") {
+	if p.awaitText("reverted 0 keys"); strings.Contains(p.text(), "To undo") {
 		t.Error("a revert that wrote nothing offers an undo")
 	}
 	p.assertNoErrors()
@@ -145,7 +145,7 @@ func TestKeys_revertToTime(t *testing.T) {
 func TestKeys_leaderLost(t *testing.T) {
 	members := launchMembers(t, 3, "http", nil)
 	for _, m := range members {
-		m.ready()
+		m.awaitReady()
 	}
 
 	leader := 0
@@ -165,15 +165,15 @@ func TestKeys_leaderLost(t *testing.T) {
 	}
 
 	follower := members[(leader+1)%3]
-	p := shared(t).open(t, follower.url+"/console/#keys?prefix=/live/")
-	p.shows("no keys with the prefix")
+	p := sharedBrowser(t).open(t, follower.url+"/console/#keys?prefix=/live/")
+	p.awaitText("no keys with the prefix")
 
 	members[leader].kill()
-	follower.ready()
-	p.until("a write with the new leader", func() bool {
+	follower.awaitReady()
+	p.await("a write with the new leader", func() bool {
 		// The key is /live/one, in base64.
 		return follower.post("kv/put", map[string]string{"key": "L2xpdmUvb25l", "value": "MQ=="}, nil) == nil
 	})
-	p.until("the new key on the page", func() bool { return p.has("link", "one") })
+	p.await("the new key on the page", func() bool { return p.hasElement("link", "one") })
 	p.assertNoErrors()
 }

@@ -226,8 +226,8 @@ func sameAsYAML(t *testing.T, encoded string, want any) bool {
 // and the commands must decode the first to the second.
 func TestKubernetes_publishedObjects(t *testing.T) {
 	dir := filepath.Join(kubernetesModule(t, "api"), "testdata", "HEAD")
-	m := launchMembers(t, 1, "http", nil)[0].ready()
-	p := shared(t).open(t, m.url+"/console/#keys")
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	p := sharedBrowser(t).open(t, m.url+"/console/#keys")
 
 	for _, group := range kubernetesKinds {
 		prefix := "core.v1"

@@ -55,23 +55,23 @@ func TestLink_devToEditedKey(t *testing.T) {
 	}
 
 	run("put", "greeting", "hello")
-	p := shared(t).open(t, "about:blank")
+	p := sharedBrowser(t).open(t, "about:blank")
 	enter := func(link string) {
 		t.Helper()
 		p.do(chromedp.Navigate(link))
-		p.shows("m1", "m2", "m3")
+		p.awaitText("m1", "m2", "m3")
 	}
 
 	enter(link)
 	eval[string](p, `location.hash = '#keys?key=greeting'`)
-	p.shows("hello")
+	p.awaitText("hello")
 	run("put", "greeting", "watched") // arrives over a WebSocket
-	p.shows("watched")
+	p.awaitText("watched")
 
 	p.click("button", "^(edit|change)")
 	p.fill("textbox", "^value$", "edited")
 	p.click("button", "^save")
-	p.until("the value to be written", func() bool { return run("get", "greeting", "--print-value-only") == "edited" })
+	p.await("the value to be written", func() bool { return run("get", "greeting", "--print-value-only") == "edited" })
 	if cookies := eval[string](p, `document.cookie`); cookies != "" {
 		t.Errorf("cookies: %s", cookies)
 	}
@@ -79,6 +79,6 @@ func TestLink_devToEditedKey(t *testing.T) {
 
 	eval[bool](p, `localStorage.clear(), true`) // like another browser
 	p.do(chromedp.Navigate(link))
-	p.shows("already used")
+	p.awaitText("already used")
 	enter(printedLink(t, config, "--context", "dev", "console", "--no-browser"))
 }

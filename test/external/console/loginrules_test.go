@@ -29,8 +29,8 @@ func TestLoginRules_shown(t *testing.T) {
 		m.run(strings.Fields(line)...)
 	}
 
-	setRule := slices.Concat(m.client, []string{"login-rule", "set", "--issuer", issuer.URL, "--audience", testissuer.Audience, "--ca-file", write("issuer.pem", issuer.CA)})
-	m.until("the feature level of login rules", func() bool {
+	setRule := slices.Concat(m.clientFlags, []string{"login-rule", "set", "--issuer", issuer.URL, "--audience", testissuer.Audience, "--ca-file", write("issuer.pem", issuer.CA)})
+	m.await("the feature level of login rules", func() bool {
 		_, err := testproc.Try("", "", conclave(t, slices.Concat(setRule, []string{"--user", "shop", "--max-certificates", "2", "pods", "sub=" + pod})...)...)
 		return err == nil
 	})
@@ -51,46 +51,46 @@ func TestLoginRules_shown(t *testing.T) {
 		t.Fatal("a token without a rule was accepted")
 	}
 
-	b := launchBrowser(t, a.trusted([]string{m.url}, "root"))
+	b := launchBrowser(t, a.browserSetup([]string{m.url}, "root"))
 	p := b.open(t, m.url+"/console/#certificates")
-	p.lists(".login-rules td", fmt.Sprintf("admins root Root allowed %[1]s Audience: conclave sub=%[2]s team=ops 90 minutes 1 of 10,000 "+
+	p.awaitElementText(".login-rules td", fmt.Sprintf("admins root Root allowed %[1]s Audience: conclave sub=%[2]s team=ops 90 minutes 1 of 10,000 "+
 		"pods shop %[1]s Audience: conclave sub=%[3]s 1 day 2 of 2 At the limit", issuer.URL, markup, pod))
 	p.click("button", "^2 of 2$")
-	p.lists(".issued-by", "login rule pods for "+pod+" login rule pods for "+pod)
+	p.awaitElementText(".issued-by", "login rule pods for "+pod+" login rule pods for "+pod)
 
 	p.click("button", "revoke the certificate of shop")
 	p.fill("textbox", "cluster name", "shop-production")
 	p.click("button", "^revoke certificate$")
-	p.shows("login rule pods lets the caller obtain a new certificate", "login-rule remove pods", "1 of 2")
-	p.lists(".issued-by", "login rule pods for "+pod) // the filter is kept
+	p.awaitText("login rule pods lets the caller obtain a new certificate", "login-rule remove pods", "1 of 2")
+	p.awaitElementText(".issued-by", "login rule pods for "+pod) // the filter is kept
 
 	eval[string](p, `location.hash = '#audit?method=conclave-join/'`)
-	p.shows("OIDC login", "id-token", "rule admins, serial ", `team="ops"`, "unverified claims", `sub="mallory\xe2\x80\xae"`, "rule pods: sub is")
+	p.awaitText("OIDC login", "id-token", "rule admins, serial ", `team="ops"`, "unverified claims", `sub="mallory\xe2\x80\xae"`, "rule pods: sub is")
 
 	p.click("link", "^users and roles$")
 	p.click("button", "delete user shop")
-	p.shows(`login rule "pods" is removed`)
+	p.awaitText(`login rule "pods" is removed`)
 	p.fill("textbox", "cluster name", "shop-production")
-	p.on("dialog", "delete user shop", `function() { this.querySelector('[type=submit]').click(); }`)
-	p.shows("deleted user shop")
+	p.callOn("dialog", "delete user shop", `function() { this.querySelector('[type=submit]').click(); }`)
+	p.awaitText("deleted user shop")
 	eval[string](p, `location.hash = '#certificates?rule=pods'`)
-	p.shows("valid (0)", "revoked (2)")
-	p.lists(".login-rules b", "admins")
+	p.awaitText("valid (0)", "revoked (2)")
+	p.awaitElementText(".login-rules b", "admins")
 	p.assertNoErrors()
 
-	if *everyWay {
+	if *allVariants {
 		for name, place := range map[string]string{"login-rules": "certificates?state=all", "login-audit": "audit?method=conclave-join/"} {
 			p := b.open(t, m.url+"/console/#"+place)
-			p.shows("admins")
-			p.pictures(name)
+			p.awaitText("admins")
+			p.screenshots(name)
 		}
 	}
 }
 
 // The inventory is as full as logins can make it. All of their certificates expire within the hour.
 func TestLoginRules_manyCertificates(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
-	p := shared(t).openWithScript(t, `const send = fetch, now = Math.floor(Date.now() / 1000);
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	p := sharedBrowser(t).openWithScript(t, `const send = fetch, now = Math.floor(Date.now() / 1000);
 		window.lists = 0;
 		fetch = async (url, request) => {
 			if (/ca\/status|join-tokens/.test(url)) return Response.json({});
@@ -103,21 +103,21 @@ func TestLoginRules_manyCertificates(t *testing.T) {
 				rule: {name: 'rule' + i, user: 'shop', issuer: 'https://issuer.example', audience: 'conclave', claims: {sub: 's'}, lifetime_seconds: '86400', max_certificates: 10000}}))});
 		}`, m.url+"/console/#certificates")
 
-	p.shows("no certificates are due for renewal", "25 of 49,001", "all logins are refused")
+	p.awaitText("no certificates are due for renewal", "25 of 49,001", "all logins are refused")
 	p.click("button", "^show more$")
-	p.shows("125 of 49,001")
+	p.awaitText("125 of 49,001")
 	if n := eval[int](p, `document.querySelectorAll('.issued-by').length`); n != 125 {
 		t.Errorf("the page has %d rows of certificates", n)
 	}
 
 	p.click("button", "^7,000 of 10,000$")
-	p.shows("25 of 7,000")
+	p.awaitText("25 of 7,000")
 	p.fill("searchbox", "filter certificates", "web-48993")
-	p.lists(".issued-by", "login rule rule0 for pod web-48993")
+	p.awaitElementText(".issued-by", "login rule rule0 for pod web-48993")
 
 	p.fill("searchbox", "filter certificates", "")
-	p.on("combobox", "^login rule$", `function() { this.selectedIndex = 1; this.dispatchEvent(new Event('change')); }`)
-	p.shows("alice", "valid (1)")
+	p.callOn("combobox", "^login rule$", `function() { this.selectedIndex = 1; this.dispatchEvent(new Event('change')); }`)
+	p.awaitText("alice", "valid (1)")
 
 	if n := eval[int](p, `lists`); n != 1 {
 		t.Errorf("the page requested the list %d times", n)

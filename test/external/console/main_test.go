@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// common is the browser shared by all tests that need no certificate. It exits after the last test.
-var common struct {
+// sharedBrowserState is the browser shared by all tests that need no certificate. It exits after the last test.
+var sharedBrowserState struct {
 	browser *browser
 	ends    []func()
 }
@@ -15,21 +15,23 @@ var common struct {
 // deferredCleanup wraps a test, and defers its cleanups until all tests have finished.
 type deferredCleanup struct{ testing.TB }
 
-func (deferredCleanup) Cleanup(f func()) { common.ends = append(common.ends, f) }
+func (deferredCleanup) Cleanup(f func()) {
+	sharedBrowserState.ends = append(sharedBrowserState.ends, f)
+}
 
-func shared(t testing.TB) *browser {
+func sharedBrowser(t testing.TB) *browser {
 	t.Helper()
-	if common.browser == nil {
-		common.browser = launchBrowser(deferredCleanup{t})
+	if sharedBrowserState.browser == nil {
+		sharedBrowserState.browser = launchBrowser(deferredCleanup{t})
 	}
-	return common.browser
+	return sharedBrowserState.browser
 }
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	code := m.Run()
-	for i := len(common.ends) - 1; i >= 0; i-- {
-		common.ends[i]()
+	for i := len(sharedBrowserState.ends) - 1; i >= 0; i-- {
+		sharedBrowserState.ends[i]()
 	}
 	os.Exit(code)
 }

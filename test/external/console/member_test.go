@@ -23,13 +23,13 @@ func conclave(t testing.TB, args ...string) []string {
 
 // member is a running conclave.
 type member struct {
-	t      testing.TB
-	name   string
-	url    string // the client URL
-	dir    string
-	proc   *testproc.Program
-	client []string // flags of client commands
-	api    *http.Client
+	t           testing.TB
+	name        string
+	url         string // the client URL
+	dir         string
+	proc        *testproc.Program
+	clientFlags []string // flags of client commands
+	api         *http.Client
 }
 
 // launchMembers starts a cluster. flags is called with the number of each member.
@@ -39,7 +39,7 @@ func launchMembers(t testing.TB, n int, scheme string, flags func(i int) []strin
 	var members []*member
 	for i, host := range c.Members {
 		m := &member{t: t, name: host.Name, url: scheme + "://127.0.0.1:" + host.ClientPort, dir: host.Home, api: http.DefaultClient}
-		m.client = []string{"--endpoints", m.url}
+		m.clientFlags = []string{"--endpoints", m.url}
 		argv := []string{"--enable-console", "--listen-client-urls", m.url, "--advertise-client-urls", m.url}
 		if flags != nil {
 			argv = append(argv, flags(i)...)
@@ -56,11 +56,11 @@ func (m *member) kill() { m.proc.Kill() }
 // run runs a client command and returns what it prints.
 func (m *member) run(args ...string) string {
 	m.t.Helper()
-	return strings.TrimSpace(testproc.Run(m.t, "", conclave(m.t, slices.Concat(m.client, args)...)...))
+	return strings.TrimSpace(testproc.Run(m.t, "", conclave(m.t, slices.Concat(m.clientFlags, args)...)...))
 }
 
-// ready waits until the member serves reads.
-func (m *member) ready() *member {
+// awaitReady waits until the member serves reads.
+func (m *member) awaitReady() *member {
 	m.t.Helper()
 	testkit.UntilNoError(m.t, testTimeout, m.name+" to serve", func() error {
 		err := m.post("kv/range", map[string]any{"key": "AA=="}, nil)
@@ -75,7 +75,7 @@ func (m *member) ready() *member {
 // awaitRevisionTimes waits until the cluster records the times of revisions.
 func (m *member) awaitRevisionTimes() *member {
 	m.t.Helper()
-	m.until("times to be recorded", func() bool {
+	m.await("times to be recorded", func() bool {
 		var r struct {
 			Earliest string `json:"earliest_time"`
 		}
@@ -149,8 +149,8 @@ func (m *member) put(keys int, pair func(i int) (key, value string)) {
 	}
 }
 
-// until polls until ok returns true, and fails the test after a timeout.
-func (m *member) until(description string, ok func() bool) {
+// await polls until ok returns true, and fails the test after a timeout.
+func (m *member) await(description string, ok func() bool) {
 	m.t.Helper()
 	for deadline := time.Now().Add(testTimeout); !ok(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {

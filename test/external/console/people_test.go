@@ -27,15 +27,15 @@ func (p *page) tabTo(name string) {
 
 // A key is found, changed and deleted without a mouse.
 func TestKeyboard_alone(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.run("put", "/app/colour", "green")
 	m.run("put", "/app/size", "10")
-	p := shared(t).open(t, m.url+"/console/")
-	p.shows("m1")
+	p := sharedBrowser(t).open(t, m.url+"/console/")
+	p.awaitText("m1")
 
 	p.tabTo("Keys")
 	p.do(chromedp.KeyEvent("\r"))
-	p.shows("colour", "size")
+	p.awaitText("colour", "size")
 
 	p.tabTo("colour")
 	p.do(chromedp.KeyEvent(kb.ArrowDown))
@@ -44,24 +44,24 @@ func TestKeyboard_alone(t *testing.T) {
 	}
 
 	p.do(chromedp.KeyEvent("\r"))
-	p.shows("version")
+	p.awaitText("version")
 
 	p.tabTo("Edit")
 	p.do(chromedp.KeyEvent("\r"))
-	p.until("the value to have the focus", func() bool { return eval[string](p, `document.activeElement.value ?? ''`) == "10" })
+	p.await("the value to have the focus", func() bool { return eval[string](p, `document.activeElement.value ?? ''`) == "10" })
 	p.do(chromedp.KeyEvent("1")) // at the end or at the beginning
 	p.tabTo("Save")
 	p.do(chromedp.KeyEvent("\r"))
-	p.shows("saved at revision")
+	p.awaitText("saved at revision")
 	if got := m.run("get", "/app/size", "--print-value-only"); got != "110" && got != "101" {
 		t.Errorf("saved %q", got)
 	}
 
 	p.tabTo("Delete these keys")
 	p.do(chromedp.KeyEvent("\r"))
-	p.shows("to confirm")
+	p.awaitText("to confirm")
 	p.do(chromedp.KeyEvent(kb.Escape))
-	p.until("Escape to close the dialog", func() bool { return !p.has("dialog", "") })
+	p.await("Escape to close the dialog", func() bool { return !p.hasElement("dialog", "") })
 	p.assertNoErrors()
 }
 
@@ -70,17 +70,17 @@ var interactiveRoles = []string{"button", "link", "textbox", "searchbox", "combo
 
 // Every view has its landmarks and one heading, and every interactive element has an accessible name.
 func TestViews_named(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.withReaders()
 	m.run("put", "/config/x", `{"a": 1}`)
 	m.run("lease", "grant", "600")
 
-	b := shared(t)
+	b := sharedBrowser(t)
 	for _, view := range []string{"cluster", "keys?prefix=/config/&key=/config/x", "keys?prefix=/config/&key=/config/x&past=1", "keys?prefix=/config/&rev=2",
 		"keys?report=sizes", "keys?report=changes", "leases", "access", "certificates", "backups", "audit"} {
 		p := b.open(t, m.url+"/console/#"+view)
-		p.until(view+" to load", func() bool {
-			return p.has("heading", "") && p.has("navigation", "console") && p.has("main", "") && !strings.Contains(p.text(), "Loading")
+		p.await(view+" to load", func() bool {
+			return p.hasElement("heading", "") && p.hasElement("navigation", "console") && p.hasElement("main", "") && !strings.Contains(p.text(), "Loading")
 		})
 
 		tree, err := chromedp.Call(p.ctx, accessibility.GetFullAXTree, accessibility.GetFullAXTreeParams{})

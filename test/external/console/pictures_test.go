@@ -24,13 +24,13 @@ import (
 )
 
 var (
-	pictures = flag.String("pictures", "", "directory for pictures of the console")
-	everyWay = flag.Bool("everyway", false, "take screenshots of all views for review, also in dark mode and at phone width")
-	history  = flag.Duration("history", time.Minute, "how long the cluster is under load before its charts are pictured")
+	screenshotDir = flag.String("pictures", "", "directory for pictures of the console")
+	allVariants   = flag.Bool("everyway", false, "take screenshots of all views for review, also in dark mode and at phone width")
+	history       = flag.Duration("history", time.Minute, "how long the cluster is under load before its charts are pictured")
 )
 
-// maxPictureBytes is the maximum size of a screenshot, in bytes.
-const maxPictureBytes = 200_000
+// maxScreenshotBytes is the maximum size of a screenshot, in bytes.
+const maxScreenshotBytes = 200_000
 
 // launchDev starts a `conclave dev` cluster, which has all features of a real one.
 func launchDev(t *testing.T) (*member, *authority) {
@@ -52,7 +52,7 @@ func launchDev(t *testing.T) (*member, *authority) {
 	}
 
 	m := &member{t: t, name: "m1", url: url, api: a.client("root")}
-	m.client = []string{"--command-timeout", "1m", "--dial-timeout", "1m", "--endpoints", m.url, "--cacert", a.file("ca.pem"), "--cert", a.file("root.pem"), "--key", a.file("root-key.pem")}
+	m.clientFlags = []string{"--command-timeout", "1m", "--dial-timeout", "1m", "--endpoints", m.url, "--cacert", a.file("ca.pem"), "--cert", a.file("root.pem"), "--key", a.file("root-key.pem")}
 	return m, a
 }
 
@@ -84,7 +84,7 @@ func launchAsShop(t *testing.T, c *testproc.Cluster) ([]*member, *authority) {
 		members = append(members, &member{t: t, name: host.Name, url: host.ClientURL(), dir: host.Home, proc: host.Proc})
 	}
 
-	members[0].until("a certificate for root", func() bool {
+	members[0].await("a certificate for root", func() bool {
 		_, err := testproc.Try("", "", conclave(t, "cert", "issue", "--profile", "client", "--cn", "root", "--out", a.dir,
 			"--cluster-secret-file", c.Secret, "--data-dir", c.Members[0].DataDir)...)
 		return err == nil
@@ -92,8 +92,8 @@ func launchAsShop(t *testing.T, c *testproc.Cluster) ([]*member, *authority) {
 
 	for _, m := range members {
 		m.api = a.client("root")
-		m.client = []string{"--command-timeout", "1m", "--endpoints", m.url, "--cacert", a.file("ca.pem"), "--cert", a.file("root.pem"), "--key", a.file("root-key.pem")}
-		m.ready()
+		m.clientFlags = []string{"--command-timeout", "1m", "--endpoints", m.url, "--cacert", a.file("ca.pem"), "--cert", a.file("root.pem"), "--key", a.file("root-key.pem")}
+		m.awaitReady()
 	}
 	return members, a
 }
@@ -130,21 +130,21 @@ func writeSampleData(t *testing.T, m *member) {
 
 	for _, line := range []string{"lock --ttl 600 jobs/nightly-report", "lock --ttl 600 jobs/nightly-report", "lock --ttl 600 jobs/nightly-report", "lock --ttl 600 jobs/backup",
 		"elect shop/leader shop-1.example.com", "elect shop/leader shop-2.example.com"} {
-		testproc.Launch(t, "holder", t.TempDir(), conclave(t, slices.Concat(m.client, strings.Fields(line))...)...)
+		testproc.Launch(t, "holder", t.TempDir(), conclave(t, slices.Concat(m.clientFlags, strings.Fields(line))...)...)
 		time.Sleep(200 * time.Millisecond) // so that they queue in this order
 	}
 }
 
 // Empty pages look finished, too.
 func TestPictures_bare(t *testing.T) {
-	if !*everyWay {
+	if !*allVariants {
 		testkit.SkipManual(t, "-everyway takes screenshots of empty pages")
 	}
 	captureEmptyViews(t)
 }
 
 func TestPictures(t *testing.T) {
-	if *pictures == "" {
+	if *screenshotDir == "" {
 		testkit.SkipManual(t, "make record T=screenshots takes the screenshots in docs/")
 	}
 	members, a := launchShop(t)
@@ -157,10 +157,10 @@ func TestPictures(t *testing.T) {
 	defer close(done)
 	time.Sleep(*history)
 
-	b := launchBrowser(t, a.trusted([]string{m.url}, "root"))
+	b := launchBrowser(t, a.browserSetup([]string{m.url}, "root"))
 	visit := func(fragment, text string) *page {
 		p := b.open(t, m.url+"/console/#"+fragment)
-		p.shows(text)
+		p.awaitText(text)
 		time.Sleep(time.Second) // wait for the counts to load
 		return p
 	}
@@ -171,16 +171,16 @@ func TestPictures(t *testing.T) {
 		{"history", "keys?prefix=/config/shop/&key=/config/shop/limits&past=1", "all changes since"},
 		{"leases", "leases", "shop/leader"},
 	}
-	if *everyWay {
+	if *allVariants {
 		views = append(views, view{"keys", "keys?prefix=/config/shop/&key=/config/shop/limits", "basket"}, view{"keys-all", "keys", "jobs"},
 			view{"sizes", "keys?prefix=/&report=sizes", "sort by"}, view{"changes", "keys?prefix=/config/&report=changes", "all changes"},
 			view{"access", "access?who=alice&key=/config/shop/limits", "operator"}, view{"certificates", "certificates", "alice"},
 			view{"backups", "backups", "restorable to"}, view{"audit", "audit?method=Auth/", "allowed"})
 	}
 	for _, v := range views {
-		visit(v.place, v.text).pictures(v.name)
+		visit(v.place, v.text).screenshots(v.name)
 	}
-	if !*everyWay {
+	if !*allVariants {
 		return
 	}
 
@@ -190,19 +190,19 @@ func TestPictures(t *testing.T) {
 	} {
 		p := visit(v[0], "")
 		p.click("button", v[1])
-		p.shows("cancel")
-		p.pictures(name)
+		p.awaitText("cancel")
+		p.screenshots(name)
 	}
 
 	m.run("cert", "issue", "--profile", "client", "--cn", "bob", "--out", a.dir)
-	user := launchBrowser(t, a.trusted([]string{m.url}, "bob")).open(t, m.url+"/console/#keys")
-	user.shows("you can read")
-	user.pictures("keys-user")
+	user := launchBrowser(t, a.browserSetup([]string{m.url}, "bob")).open(t, m.url+"/console/#keys")
+	user.awaitText("you can read")
+	user.screenshots("keys-user")
 
 	members[2].kill()
-	visit("cluster", "degraded: 2 of 3").pictures("cluster-degraded")
+	visit("cluster", "degraded: 2 of 3").screenshots("cluster-degraded")
 	members[1].kill()
-	visit("cluster", "writes fail").pictures("cluster-no-quorum")
+	visit("cluster", "writes fail").screenshots("cluster-no-quorum")
 }
 
 // captureEmptyViews takes screenshots of the sign-in page and of an empty cluster.
@@ -210,15 +210,15 @@ func captureEmptyViews(t *testing.T) {
 	t.Helper()
 	a := newAuthority(t)
 	_, console := a.launchMember()
-	p := launchBrowser(t, a.trusted(nil)).open(t, console+"/console/")
-	p.shows("The session is kept only in this page")
-	p.pictures("signin")
+	p := launchBrowser(t, a.browserSetup(nil)).open(t, console+"/console/")
+	p.awaitText("The session is kept only in this page")
+	p.screenshots("signin")
 
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	for _, id := range []string{"cluster", "keys", "leases", "access", "certificates", "backups", "audit"} {
-		p := shared(t).open(t, m.url+"/console/#"+id)
+		p := sharedBrowser(t).open(t, m.url+"/console/#"+id)
 		time.Sleep(2 * time.Second) // wait for the responses
-		p.pictures(id + "-bare")
+		p.screenshots(id + "-bare")
 	}
 }
 
@@ -253,19 +253,19 @@ func generateLoad(m *member, done <-chan struct{}) {
 	}
 }
 
-func (p *page) pictures(name string) {
+func (p *page) screenshots(name string) {
 	p.t.Helper()
-	p.picture(name, 1280, "light")
-	if *everyWay {
-		p.picture(name+"-dark", 1280, "dark")
-		p.picture(name+"-phone", 360, "light")
+	p.screenshot(name, 1280, "light")
+	if *allVariants {
+		p.screenshot(name+"-dark", 1280, "dark")
+		p.screenshot(name+"-phone", 360, "light")
 	}
 	p.assertNoErrors()
 	p.do(chromedp.Navigate("about:blank")) // the page stops polling
 }
 
-// prefer sets the color scheme that the user prefers: light or dark.
-func (p *page) prefer(scheme string) {
+// setColorScheme sets the color scheme that the user prefers: light or dark.
+func (p *page) setColorScheme(scheme string) {
 	p.t.Helper()
 	if _, err := chromedp.Call(p.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
 		Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}}); err != nil {
@@ -273,10 +273,10 @@ func (p *page) prefer(scheme string) {
 	}
 }
 
-// picture saves a screenshot as console-NAME.png.
-func (p *page) picture(name string, width int64, scheme string) {
+// screenshot saves a screenshot as console-NAME.png.
+func (p *page) screenshot(name string, width int64, scheme string) {
 	p.t.Helper()
-	p.prefer(scheme)
+	p.setColorScheme(scheme)
 	p.do(chromedp.EmulateViewport(width, 720))
 	p.do(chromedp.EmulateViewport(width, eval[int64](p, `document.documentElement.scrollHeight`))) // the sidebar fills the window
 	time.Sleep(300 * time.Millisecond)                                                             // the page is drawn again
@@ -290,20 +290,20 @@ func (p *page) picture(name string, width int64, scheme string) {
 	}
 
 	encoded := shot
-	if !*everyWay { // screenshots from -everyway are only for review, so their size does not matter
-		encoded = pack(p.t, shot)
+	if !*allVariants { // screenshots from -everyway are only for review, so their size does not matter
+		encoded = compressScreenshot(p.t, shot)
 	}
-	if len(encoded) > maxPictureBytes && !*everyWay {
-		p.t.Errorf("%s has %d bytes, more than %d", name, len(encoded), maxPictureBytes)
+	if len(encoded) > maxScreenshotBytes && !*allVariants {
+		p.t.Errorf("%s has %d bytes, more than %d", name, len(encoded), maxScreenshotBytes)
 	}
 
-	if err := os.WriteFile(filepath.Join(*pictures, "console-"+name+".png"), encoded, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(*screenshotDir, "console-"+name+".png"), encoded, 0o644); err != nil {
 		p.t.Fatal(err)
 	}
 }
 
-// pack encodes a screenshot with a reduced palette, which suffices for text.
-func pack(t testing.TB, shot []byte) []byte {
+// compressScreenshot encodes a screenshot with a reduced palette, which suffices for text.
+func compressScreenshot(t testing.TB, shot []byte) []byte {
 	t.Helper()
 	original, err := png.Decode(bytes.NewReader(shot))
 	if err != nil {

@@ -10,14 +10,14 @@ import (
 // typeClusterName fills in the confirmation of a dangerous action.
 func (p *page) typeClusterName() {
 	p.t.Helper()
-	p.shows("to confirm")
+	p.awaitText("to confirm")
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
 }
 
-// focuses waits until the name or text of the focused element starts with a prefix.
-func (p *page) focuses(prefix string) {
+// awaitFocus waits until the name or text of the focused element starts with a prefix.
+func (p *page) awaitFocus(prefix string) {
 	p.t.Helper()
-	p.until("the focus on "+prefix, func() bool {
+	p.await("the focus on "+prefix, func() bool {
 		return strings.HasPrefix(eval[string](p, `document.activeElement.ariaLabel ?? document.activeElement.textContent`), prefix)
 	})
 }
@@ -31,23 +31,23 @@ func (m *member) putLeased(key string) string {
 }
 
 func TestKeys_undoKeepsLease(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	lease := m.putLeased("/lock")
-	p := shared(t).open(t, m.url+"/console/#keys?key=/lock")
+	p := sharedBrowser(t).open(t, m.url+"/console/#keys?key=/lock")
 
 	p.click("button", "^delete$")
 	p.click("button", "^undo$")
-	p.shows("restored the key")
+	p.awaitText("restored the key")
 	if got := m.run("lease", "timetolive", lease, "--keys"); !strings.Contains(got, "/lock") {
 		t.Fatalf("the key has lost its lease: %s", got)
 	}
-	p.focuses("Restored the key")
+	p.awaitFocus("Restored the key")
 
 	p.click("button", "^delete$")
-	p.focuses("Undo")
+	p.awaitFocus("Undo")
 	m.run("lease", "revoke", lease)
 	p.click("button", "^undo$")
-	p.shows("not restored, because its lease")
+	p.awaitText("not restored, because its lease")
 	if got := m.run("get", "/lock"); got != "" {
 		t.Errorf("the key has outlived its lease: %s", got)
 	}
@@ -55,12 +55,12 @@ func TestKeys_undoKeepsLease(t *testing.T) {
 }
 
 func TestResults_errorOnScreen(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.withReaders()
 	for i := range 24 {
 		m.run("user", "add", fmt.Sprint("user", i), "--no-password")
 	}
-	p := shared(t).open(t, m.url+"/console/#access")
+	p := sharedBrowser(t).open(t, m.url+"/console/#access")
 
 	p.click("button", "^add a role$")
 	p.fill("textbox", "^name$", "readers")
@@ -68,7 +68,7 @@ func TestResults_errorOnScreen(t *testing.T) {
 		t.Fatal("the page is too short for this test")
 	}
 	p.click("button", "^add a role$")
-	p.until("the error to be in the window", func() bool {
+	p.await("the error to be in the window", func() bool {
 		return eval[bool](p, `[...document.querySelectorAll('.content .notice')].some(e => {
 			const {top, bottom} = e.getBoundingClientRect();
 			return e.textContent.includes('already exists') && top >= 0 && bottom <= innerHeight;
@@ -79,55 +79,55 @@ func TestResults_errorOnScreen(t *testing.T) {
 
 // The focus returns to the button of an action, or moves to its result if the button is gone.
 func TestResults_focusKept(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.withReaders()
 	m.putLeased("/lock")
-	p := shared(t).open(t, m.url+"/console/#access")
+	p := sharedBrowser(t).open(t, m.url+"/console/#access")
 
 	p.click("button", "edit roles of alice")
 	p.click("checkbox", "readers")
 	p.click("button", "^update roles$")
-	p.shows("none (no access)")
-	p.focuses("Edit roles of alice")
+	p.awaitText("none (no access)")
+	p.awaitFocus("Edit roles of alice")
 
 	p.click("button", "delete role readers")
 	p.typeClusterName()
 	p.click("button", "^delete role readers$")
-	p.focuses("Deleted role readers")
+	p.awaitFocus("Deleted role readers")
 
 	eval[string](p, `location.hash = '#keys?key=/lock'`)
 	p.click("button", "^edit$")
 	p.fill("textbox", "value", "changed")
 	p.click("button", "^save$")
-	p.shows("saved at revision")
-	p.focuses("/lock")
+	p.awaitText("saved at revision")
+	p.awaitFocus("/lock")
 
 	p.click("link", "^leases$")
 	p.click("button", "^revoke lease .")
 	p.typeClusterName()
 	p.click("button", "^revoke lease$")
-	p.focuses("Revoked lease")
+	p.awaitFocus("Revoked lease")
 	p.assertNoErrors()
 }
 
 func TestAccess_rights(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready().awaitRevisionTimes()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady().awaitRevisionTimes()
 	m.withReaders()
-	p := shared(t).open(t, m.url+"/console/#access")
+	p := sharedBrowser(t).open(t, m.url+"/console/#access")
 
 	p.click("button", "add a right to readers")
-	p.shows("if you make this change", "role grant-right readers renew")
+	p.awaitText("if you make this change", "role grant-right readers renew")
 	p.click("button", "^add a right$")
 	p.click("button", "remove the right renew from readers")
 	p.typeClusterName()
 	p.click("button", "^remove right$")
-	p.focuses("Removed the right renew")
+	p.awaitFocus("Removed the right renew")
 
 	p.click("button", "add a right to readers")
-	p.on("combobox", "^right", `function() { this.value = 'issue client'; this.dispatchEvent(new Event('input', {bubbles: true})); return true; }`)
+	p.callOn("combobox", "^right", `function() { this.value = 'issue client'; this.dispatchEvent(new Event('input', {bubbles: true})); return true; }`)
 	p.fill("textbox", "name pattern", "app-*")
 	p.click("button", "^add a right$")
-	p.shows("role readers has the right")
+	p.awaitText("role readers has the right")
 
 	got := m.run("role", "get", "readers")
 	if !strings.Contains(got, "issue client app-* max 20") || strings.Contains(got, "renew") {
@@ -142,35 +142,35 @@ func TestCertificates_clientWithoutAccess(t *testing.T) {
 	m.run("user", "add", "bob", "--no-password")
 	m.run("user", "add", "root", "--no-password")
 	m.run("auth", "enable")
-	p := launchBrowser(t, a.trusted([]string{m.url}, "root")).open(t, m.url+"/console/#certificates")
+	p := launchBrowser(t, a.browserSetup([]string{m.url}, "root")).open(t, m.url+"/console/#certificates")
 
 	p.click("button", "add a client")
 	for _, permitted := range []string{"alice", "root"} {
 		p.fill("textbox", "^user$", "bob")
-		p.shows("user bob has no permissions")
+		p.awaitText("user bob has no permissions")
 		p.fill("textbox", "^user$", permitted)
-		p.until("no warning for "+permitted, func() bool { return !strings.Contains(p.text(), "no access") })
+		p.await("no warning for "+permitted, func() bool { return !strings.Contains(p.text(), "no access") })
 	}
 
 	p.fill("textbox", "^user$", "billing")
-	p.shows("user billing does not exist")
+	p.awaitText("user billing does not exist")
 	p.click("button", "create token")
-	p.shows("download the token now", "user billing does not exist")
+	p.awaitText("download the token now", "user billing does not exist")
 	p.assertNoErrors()
 }
 
 // A number in JavaScript has only 53 bits.
 func TestAuditLog_exactLeaseID(t *testing.T) {
 	const decimal, hex = "9223372036854775001", "7ffffffffffffcd9"
-	m := launchMembers(t, 1, "http", func(int) []string { return []string{"--audit-log", filepath.Join(t.TempDir(), "audit.log")} })[0].ready()
+	m := launchMembers(t, 1, "http", func(int) []string { return []string{"--audit-log", filepath.Join(t.TempDir(), "audit.log")} })[0].awaitReady()
 	if err := m.post("lease/grant", map[string]string{"ID": decimal, "TTL": "600"}, new(any)); err != nil {
 		t.Fatal(err)
 	}
 	m.run("put", "/lock", "held", "--lease", hex)
 
-	p := shared(t).open(t, m.url+"/console/#audit?key=/lock")
-	p.shows("lease " + hex)
+	p := sharedBrowser(t).open(t, m.url+"/console/#audit?key=/lock")
+	p.awaitText("lease " + hex)
 	p.click("button", "show full record")
-	p.shows(`"lease": "` + decimal)
+	p.awaitText(`"lease": "` + decimal)
 	p.assertNoErrors()
 }

@@ -20,47 +20,47 @@ func TestCertificates_revoked(t *testing.T) {
 	m.run("cert", "issue", "--profile", "client", "--cn", "alice", "--out", t.TempDir())
 	m.run("cert", "issue", "--profile", "client", "--cn", "zoe", "--lifetime", "24h", "--out", t.TempDir()) // last by name, first by expiry
 
-	p := launchBrowser(t, a.trusted([]string{m.url}, "root")).open(t, m.url+"/console/#certificates?name=alice")
-	p.shows("alice", "no certificates are due for renewal", "active", "conclave --endpoints "+m.url+" cert ca rotate")
+	p := launchBrowser(t, a.browserSetup([]string{m.url}, "root")).open(t, m.url+"/console/#certificates?name=alice")
+	p.awaitText("alice", "no certificates are due for renewal", "active", "conclave --endpoints "+m.url+" cert ca rotate")
 
 	p.click("button", "revoke the certificate of alice")
-	p.shows("conclave --endpoints "+m.url+" cert revoke", "its holder will need a new certificate", "stop working permanently")
+	p.awaitText("conclave --endpoints "+m.url+" cert revoke", "its holder will need a new certificate", "stop working permanently")
 	if strings.Contains(p.text(), "locks you out") {
 		t.Error("the page warns of a lockout for another user's certificate")
 	}
 
 	p.fill("textbox", "cluster name", eval[string](p, `document.querySelector('dialog label b').textContent`))
 	p.click("button", "^revoke certificate$")
-	p.shows("revoked the certificate of alice")
+	p.awaitText("revoked the certificate of alice")
 	if list := m.run("cert", "list"); !strings.Contains(list, "revoked") {
 		t.Errorf("the inventory has:\n%s", list)
 	}
 
 	p.fill("searchbox", "filter certificates", "")
-	p.shows("peer")
+	p.awaitText("peer")
 	expiries := eval[[]string](p, `[...document.querySelectorAll('[aria-label=Inventory] [data-head=Expires] time')].map(e => e.dateTime)`)
 	if len(expiries) < 7 || !slices.IsSorted(expiries) {
 		t.Errorf("the certificates are not sorted by expiry: %v", expiries)
 	}
 
 	p.click("button", "revoke the certificate of root")
-	p.shows("this change locks you out")
+	p.awaitText("this change locks you out")
 	p.assertNoErrors()
 }
 
 // Behind conclave console, the page knows exactly which certificate is in use.
 func TestCertificates_inUse(t *testing.T) {
-	p := shared(t).open(t, printedLink(t, t.TempDir(), "dev", "--members", "1", "--dir", filepath.Join(t.TempDir(), "dev")))
+	p := sharedBrowser(t).open(t, printedLink(t, t.TempDir(), "dev", "--members", "1", "--dir", filepath.Join(t.TempDir(), "dev")))
 	p.click("link", "^certificates$")
 	p.click("button", "revoke the certificate of root")
-	p.shows("this console uses this certificate", "this change locks you out", "conclave --context dev cert revoke")
+	p.awaitText("this console uses this certificate", "this change locks you out", "conclave --context dev cert revoke")
 	p.assertNoErrors()
 }
 
 // The command line accepts a join token whose file the browser wrote.
 func TestCertificates_joinToken(t *testing.T) {
 	m, a := launchDev(t)
-	p := launchBrowser(t, a.trusted([]string{m.url}, "root")).open(t, m.url+"/console/#certificates")
+	p := launchBrowser(t, a.browserSetup([]string{m.url}, "root")).open(t, m.url+"/console/#certificates")
 	dir := t.TempDir()
 	if _, err := chromedp.Call(p.ctx, cdpbrowser.SetDownloadBehavior, cdpbrowser.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: dir}); err != nil {
 		t.Fatal(err)
@@ -70,14 +70,14 @@ func TestCertificates_joinToken(t *testing.T) {
 	p.fill("textbox", "^user$", "carol")
 	p.click("button", "create token")
 	p.click("button", "download carol.token")
-	p.until("the download", func() bool {
+	p.await("the download", func() bool {
 		info, err := os.Stat(filepath.Join(dir, "carol.token"))
 		return err == nil && info.Size() > 0
 	})
 
-	p.paste(dir, "dialog")
+	p.runOfferedCommand(dir, "dialog")
 	p.click("button", "^done$")
-	p.shows("created a join token for carol", "used", "revoke")
+	p.awaitText("created a join token for carol", "used", "revoke")
 	if list := m.run("cert", "list"); !strings.Contains(list, "carol") {
 		t.Errorf("the inventory has:\n%s", list)
 	}

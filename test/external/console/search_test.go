@@ -31,19 +31,19 @@ func (p *page) find(text string) {
 
 // A search shows progress, can be stopped and continued, and pauses at its limit of matches.
 func TestSearch_bounded(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.put(*searchedKeys-1, func(i int) (string, string) { return fmt.Sprintf("/many/%07d", i), "value" })
 	m.set("/many/z/Needle.txt", "found it")
-	p := shared(t).openWithScript(t, observeRanges, m.url+"/console/#keys?prefix=/many/z")
+	p := sharedBrowser(t).openWithScript(t, observeRanges, m.url+"/console/#keys?prefix=/many/z")
 	p.fill("searchbox", "^key prefix$", "/many/")
-	p.shows("0000001")
+	p.awaitText("0000001")
 
 	eval[bool](p, `window.hold = true`)
 	p.find("needle.")
-	p.shows("searching: 0 matches in 100 of")
+	p.awaitText("searching: 0 matches in 100 of")
 	p.click("button", "^stop$")
-	p.shows("paused: 0 matches in 100 of")
-	if p.has("button", "delete these keys") {
+	p.awaitText("paused: 0 matches in 100 of")
+	if p.hasElement("button", "delete these keys") {
 		t.Error("a search offers to delete the whole prefix")
 	}
 
@@ -52,22 +52,22 @@ func TestSearch_bounded(t *testing.T) {
 	p.click("button", "^continue$")
 	for status := ""; !strings.HasPrefix(status, "1 match in"); { // a slow machine only has to make progress
 		before := status
-		p.until("progress", func() bool {
+		p.await("progress", func() bool {
 			status = eval[string](p, `document.querySelector('.search-status span').textContent`)
 			return status != before
 		})
 	}
 	t.Logf("searched %d keys in %v, and read %d bytes", *searchedKeys, time.Since(began), eval[int](p, `received`))
-	p.shows("/many/z/Needle.txt", "found it")
+	p.awaitText("/many/z/Needle.txt", "found it")
 
 	p.find("/000")
-	p.shows("paused: 200 matches in 200 of")
+	p.awaitText("paused: 200 matches in 200 of")
 	p.click("button", "^continue$")
-	p.shows("paused: 400 matches in 400 of", "/many/0000200", "/many/0000399")
+	p.awaitText("paused: 400 matches in 400 of", "/many/0000200", "/many/0000399")
 
 	p.fill("searchbox", "^key prefix$", "/many/0000")
 	p.find("0.0") // not a pattern
-	p.until("no match", func() bool { return strings.Contains(p.text(), `contains "0.0"`) })
+	p.await("no match", func() bool { return strings.Contains(p.text(), `contains "0.0"`) })
 	p.assertNoErrors()
 }
 
@@ -89,8 +89,8 @@ func TestSearch_withinPermissions(t *testing.T) {
 		m.run(strings.Fields(line)...)
 	}
 
-	p := launchBrowser(t, a.trusted([]string{m.url}, "alice")).open(t, m.url+"/console/#keys?find=db")
-	p.shows("4 matches in 4 keys that you can read")
+	p := launchBrowser(t, a.browserSetup([]string{m.url}, "alice")).open(t, m.url+"/console/#keys?find=db")
+	p.awaitText("4 matches in 4 keys that you can read")
 	if got := eval[string](p, `[...document.querySelectorAll('.keys a')].map(a => a.textContent).join(' ')`); got != "/a/b/db /a/db /single/db /z/db" {
 		t.Errorf("found %s", got)
 	}
@@ -99,27 +99,27 @@ func TestSearch_withinPermissions(t *testing.T) {
 
 // Previews follow changes, and read a limited amount.
 func TestPreviews_bounded(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	m.set("/small/a", "{\n  \"port\": 80\n}")
 	m.set("/small/b", "\x00\x01")
 	for i := range 8 {
 		m.set(fmt.Sprint("/large/", i), strings.Repeat("x", 1<<20))
 	}
 
-	p := shared(t).openWithScript(t, observeRanges, m.url+"/console/#keys?prefix=/small/")
-	p.shows(`{ "port": 80 }`, "binary, 2 B")
+	p := sharedBrowser(t).openWithScript(t, observeRanges, m.url+"/console/#keys?prefix=/small/")
+	p.awaitText(`{ "port": 80 }`, "binary, 2 B")
 	m.set("/small/a", "changed")
-	p.shows("changed")
+	p.awaitText("changed")
 
 	p.fill("searchbox", "^key prefix$", "/large/")
-	p.shows("previews paused")
+	p.awaitText("previews paused")
 	if received := eval[int](p, `received`); received > 7<<20 { // five values in base64
 		t.Errorf("the page read %d bytes", received)
 	}
 
 	p.click("button", "^load more previews$")
-	p.until("all previews", func() bool { return strings.Count(p.text(), "x…") == 8 })
+	p.await("all previews", func() bool { return strings.Count(p.text(), "x…") == 8 })
 	p.click("checkbox", "^previews$")
-	p.until("no previews", func() bool { return p.has("link", "^7$") && !strings.Contains(p.text(), "x…") })
+	p.await("no previews", func() bool { return p.hasElement("link", "^7$") && !strings.Contains(p.text(), "x…") })
 	p.assertNoErrors()
 }

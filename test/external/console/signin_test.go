@@ -9,8 +9,8 @@ import (
 func TestSignIn_byCertificate(t *testing.T) {
 	a := newAuthority(t)
 	m, _ := a.launchMember()
-	p := launchBrowser(t, a.trusted([]string{m.url}, "root")).open(t, m.url+"/console/")
-	p.shows("root (by certificate)", "m1")
+	p := launchBrowser(t, a.browserSetup([]string{m.url}, "root")).open(t, m.url+"/console/")
+	p.awaitText("root (by certificate)", "m1")
 	p.assertOnlyRequested(m.url)
 	p.assertNoErrors()
 }
@@ -18,7 +18,7 @@ func TestSignIn_byCertificate(t *testing.T) {
 func TestSignIn_byPassword(t *testing.T) {
 	a := newAuthority(t)
 	m, console := a.launchMember()
-	p := launchBrowser(t, a.trusted(nil)).open(t, console+"/console/#leases")
+	p := launchBrowser(t, a.browserSetup(nil)).open(t, console+"/console/#leases")
 	without := eval[int](p, `fetch('/v3/kv/range', {method: 'POST', headers: {'Content-Type': 'application/json'}, body: '{"key":"AA=="}'}).then(r => r.status)`)
 	if without < 400 {
 		t.Errorf("without a login a call got %d", without)
@@ -31,17 +31,17 @@ func TestSignIn_byPassword(t *testing.T) {
 	}
 
 	sign("guessed")
-	p.until("a refusal", func() bool { return p.has("alert", "") })
+	p.await("a refusal", func() bool { return p.hasElement("alert", "") })
 
 	sign("secret-of-root")
-	p.shows("root", "sign out", "locks and elections")
+	p.awaitText("root", "sign out", "locks and elections")
 	p.assertOnlyRequested(console)
 	p.assertNoErrors()
 
 	p.do(chromedp.Reload())
-	p.until("a new login prompt, because the session was only in memory", func() bool { return p.has("textbox", "^password$") })
+	p.await("a new login prompt, because the session was only in memory", func() bool { return p.hasElement("textbox", "^password$") })
 
 	m.run("auth", "disable")
 	p.do(chromedp.Reload())
-	p.shows("only while authentication is enabled")
+	p.awaitText("only while authentication is enabled")
 }

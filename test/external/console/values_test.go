@@ -13,7 +13,7 @@ func field(n byte, content ...byte) []byte {
 
 // A value is shown in the formats that match its content.
 func TestValues_forms(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	kind := append(field(1, []byte("v1")...), field(2, []byte("ConfigMap")...)...)
 	object := slices.Concat(field(1, field(1, []byte("shop-settings")...)...),
 		field(2, append(field(1, []byte("currency")...), field(2, []byte("EUR")...)...)...), field(15, []byte("future")...))
@@ -26,13 +26,13 @@ func TestValues_forms(t *testing.T) {
 		}
 	}
 
-	p := shared(t).open(t, m.url+"/console/#keys?sep=.&prefix=forms.") // a hierarchy with a different separator
+	p := sharedBrowser(t).open(t, m.url+"/console/#keys?sep=.&prefix=forms.") // a hierarchy with a different separator
 	for key, wantTexts := range map[string][]string{
 		"json": {"JSON", `  "b": 12345678901234567890,`}, "yaml": {"YAML", "colour: green"}, "text": {"Text", "plain"},
 		"object": {"Kubernetes", "kind: ConfigMap\nmetadata:\n  name: shop-settings\ndata:\n  currency: EUR\n15: future"},
 	} {
 		p.click("link", "^"+key+"$")
-		p.until(key+" to be shown", func() bool {
+		p.await(key+" to be shown", func() bool {
 			text := eval[string](p, `document.querySelector('.value')?.textContent ?? ''`)
 			return !slices.ContainsFunc(wantTexts, func(s string) bool { return !strings.Contains(text, s) })
 		})
@@ -41,23 +41,23 @@ func TestValues_forms(t *testing.T) {
 		}
 
 		p.click("button", "^hex$")
-		p.shows("00000000  ")
+		p.awaitText("00000000  ")
 	}
 	p.assertNoErrors()
 }
 
 // The history of a key shows what changed, and can restore an older value.
 func TestHistory_restoreValue(t *testing.T) {
-	m := launchMembers(t, 1, "http", nil)[0].ready()
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
 	for _, value := range []string{"one\nsame", "two\nsame", "three\nsame"} {
 		m.run("put", "/config/x", value)
 	}
-	p := shared(t).open(t, m.url+"/console/#keys?key=/config/x&past=1")
-	p.shows("all changes since revision 1", "- two", "+ three")
-	p.on("DisclosureTriangle", "revision 2: created", `function() { this.click(); return true; }`)
+	p := sharedBrowser(t).open(t, m.url+"/console/#keys?key=/config/x&past=1")
+	p.awaitText("all changes since revision 1", "- two", "+ three")
+	p.callOn("DisclosureTriangle", "revision 2: created", `function() { this.click(); return true; }`)
 	p.click("button", "^restore this value$")
 	p.click("button", "^restore$")
-	p.shows("restored at revision 5")
+	p.awaitText("restored at revision 5")
 	if got := m.run("get", "/config/x", "--print-value-only"); got != "one\nsame" {
 		t.Errorf("the restored value is %q", got)
 	}

@@ -13,7 +13,7 @@ func TestChart_autopilot(t *testing.T) {
 	t.Parallel()
 	tag := func(tag string) values { return values{"image": values{"tag": tag}} }
 	check := func(name string, v values, want bool, live ...*object) *object {
-		server := httptest.NewServer(existing(live))
+		server := httptest.NewServer(fakeAPIServer(live))
 		defer server.Close()
 		text, err := helm(t, server.URL, v, "template", "conclave", chartDir, fmt.Sprint("--is-upgrade=", live != nil), "--dry-run=server", "--disable-openapi-validation")
 		if err != nil {

@@ -19,7 +19,7 @@ import (
 
 // An API server accepts the chart with every pair of values. Its store is set up as deploy/kubernetes/kubeadm.yaml says.
 func TestAPIServerRoot_validatesChart(t *testing.T) {
-	c := startControl(t)
+	c := startControlPlane(t)
 	c.defineMonitoring()
 
 	var manifests []string
@@ -37,7 +37,7 @@ func TestAPIServerRoot_validatesChart(t *testing.T) {
 }
 
 // defineMonitoring defines the Prometheus Operator's kinds without their schemas, so only their metadata is validated.
-func (c *control) defineMonitoring() {
+func (c *controlPlane) defineMonitoring() {
 	c.t.Helper()
 	for _, kind := range kinds["/apis/monitoring.coreos.com/v1"] {
 		c.create(fmt.Sprintf(`
@@ -56,14 +56,14 @@ spec:
 	c.kubectl("wait", "--for=condition=Established", "crd", "--all")
 }
 
-func (c *control) create(manifests string) {
+func (c *controlPlane) create(manifests string) {
 	c.t.Helper()
 	c.write("created.yaml", manifests)
 	c.kubectl("create", "--filename=created.yaml")
 }
 
-// control is a Kubernetes API server that stores its data in a conclave member.
-type control struct {
+// controlPlane is a Kubernetes API server that stores its data in a conclave member.
+type controlPlane struct {
 	*testbed
 	home string
 	api  *http.Client
@@ -72,14 +72,14 @@ type control struct {
 // token is the bearer token of the API server's administrator.
 const token = "token"
 
-// startControl starts an API server and its store. KUBERNETES names the directory with the Kubernetes binaries.
-func startControl(t *testing.T) *control {
+// startControlPlane starts an API server and its store. KUBERNETES names the directory with the Kubernetes binaries.
+func startControlPlane(t *testing.T) *controlPlane {
 	t.Helper()
 	bed := newTestbed(t)
-	c := &control{testbed: bed, home: filepath.Join(bed.dir, "control")}
+	c := &controlPlane{testbed: bed, home: filepath.Join(bed.dir, "control")}
 	bed.check(os.Mkdir(c.home, 0o755))
 
-	must(t, "sh", "-c", `cd "$0" && openssl genrsa -out sa.key 2048 && openssl rsa -in sa.key -pubout -out sa.pub`, c.home)
+	mustRun(t, "sh", "-c", `cd "$0" && openssl genrsa -out sa.key 2048 && openssl rsa -in sa.key -pubout -out sa.pub`, c.home)
 	c.write("tokens.csv", token+`,admin,1,"system:masters"`+"\n")
 	c.write("config", `apiVersion: v1
 kind: Config
@@ -89,7 +89,7 @@ contexts: [{name: x, context: {cluster: c, user: u}}]
 current-context: x
 `)
 
-	etcd := c.store()
+	etcd := c.startStore()
 	c.serve("kube-apiserver", "--etcd-servers=https://127.0.0.1:2379", "--etcd-cafile="+etcd.CAFile, "--etcd-certfile="+etcd.CertFile, "--etcd-keyfile="+etcd.KeyFile,
 		"--service-account-issuer=https://kubernetes.default.svc", "--service-account-key-file=sa.pub", "--service-account-signing-key-file=sa.key",
 		"--service-cluster-ip-range=10.96.0.0/16", "--token-auth-file=tokens.csv", "--authorization-mode=RBAC", "--cert-dir=certs",
@@ -98,15 +98,15 @@ current-context: x
 	c.api = &http.Client{Transport: &http.Transport{DialContext: bed.net.dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	t.Cleanup(c.api.CloseIdleConnections)
 	c.eventually("the API server", func() error { return c.get("/readyz", nil) })
-	c.eventually("the default namespace", func() error { return c.get(strings.TrimSuffix(core, "/"), nil) })
+	c.eventually("the default namespace", func() error { return c.get(strings.TrimSuffix(coreAPIPath, "/"), nil) })
 	return c
 }
 
-// core is the path of the core resources in the namespace default.
-const core = "/api/v1/namespaces/default/"
+// coreAPIPath is the path of the core resources in the namespace default.
+const coreAPIPath = "/api/v1/namespaces/default/"
 
 // get requests a path from the API server, and decodes the response unless that is nil.
-func (c *control) get(path string, response any) error {
+func (c *controlPlane) get(path string, response any) error {
 	req, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, "https://127.0.0.1:6443"+path, nil)
 	c.check(err)
 	req.Header.Set("Authorization", "Bearer "+token)
@@ -131,42 +131,42 @@ func (c *control) get(path string, response any) error {
 
 // validate submits manifests to the API server's strict validation, and to the "restricted" Pod
 // Security Standard. It stores nothing.
-func (c *control) validate(manifests string) {
+func (c *controlPlane) validate(manifests string) {
 	c.t.Helper()
 	c.write("manifests.yaml", manifests)
 	c.kubectl("label", "namespace", "default", "pod-security.kubernetes.io/warn=restricted")
 	c.kubectl("create", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "--filename=manifests.yaml")
 }
 
-func (c *control) write(name, text string) {
+func (c *controlPlane) write(name, text string) {
 	c.t.Helper()
 	c.check(os.WriteFile(filepath.Join(c.home, name), []byte(text), 0o600))
 }
 
-// external holds kubeadm's settings for an external etcd.
-type external struct {
+// externalEtcd holds kubeadm's settings for an external etcd.
+type externalEtcd struct {
 	CAFile   string `yaml:"caFile"`
 	CertFile string `yaml:"certFile"`
 	KeyFile  string `yaml:"keyFile"`
 }
 
-// store starts a member, and issues the API server's client certificate with the command
+// startStore starts a member, and issues the API server's client certificate with the command
 // in the kubeadm sample.
-func (c *control) store() external {
+func (c *controlPlane) startStore() externalEtcd {
 	c.t.Helper()
 	sample := filepath.Join("..", "..", "..", "deploy", "kubernetes", "kubeadm.yaml")
 	absolute, err := filepath.Abs(sample)
 	c.check(err)
-	must(c.t, c.here("kubeadm", "config", "validate", "--config", absolute)...)
+	mustRun(c.t, c.hubCommand("kubeadm", "config", "validate", "--config", absolute)...)
 
 	text, err := os.ReadFile(sample)
 	c.check(err)
 	var config struct {
-		Etcd struct{ External external }
+		Etcd struct{ External externalEtcd }
 	}
 	c.check(yaml.Unmarshal(text, &config))
 
-	must(c.t, c.binary, "cluster-secret", "new", "--out", filepath.Join(c.home, "store.secret"))
+	mustRun(c.t, c.binary, "cluster-secret", "new", "--out", filepath.Join(c.home, "store.secret"))
 	c.serve(c.binary, "--name=m1", "--data-dir=store", "--cluster-secret-file=store.secret", "--initial-advertise-peer-urls=https://127.0.0.1:2380",
 		"--advertise-client-urls=https://127.0.0.1:2379")
 
@@ -186,11 +186,11 @@ func (c *control) store() external {
 	for _, line := range regexp.MustCompile(`(?m)^#   (apiserver/\S+) +(/\S+)$`).FindAllSubmatch(text, -1) {
 		issued[string(line[2])] = string(line[1])
 	}
-	return external{issued[e.CAFile], issued[e.CertFile], issued[e.KeyFile]}
+	return externalEtcd{issued[e.CAFile], issued[e.CertFile], issued[e.KeyFile]}
 }
 
-// here returns a command line that runs a program in the hub's isolated network namespace.
-func (c *control) here(program string, args ...string) []string {
+// hubCommand returns a command line that runs a program in the hub's isolated network namespace.
+func (c *controlPlane) hubCommand(program string, args ...string) []string {
 	if !filepath.IsAbs(program) {
 		program = filepath.Join(os.Getenv("KUBERNETES"), program)
 	}
@@ -198,12 +198,12 @@ func (c *control) here(program string, args ...string) []string {
 }
 
 // serve runs a program until the test ends.
-func (c *control) serve(program string, args ...string) *testproc.Program {
+func (c *controlPlane) serve(program string, args ...string) *testproc.Program {
 	c.t.Helper()
-	return testproc.Launch(c.t, filepath.Base(program), c.home, c.here(program, args...)...)
+	return testproc.Launch(c.t, filepath.Base(program), c.home, c.hubCommand(program, args...)...)
 }
 
-func (c *control) kubectl(args ...string) {
+func (c *controlPlane) kubectl(args ...string) {
 	c.t.Helper()
-	testproc.Run(c.t, c.home, c.here("kubectl", append(args, "--kubeconfig=config", "--cache-dir=cache")...)...)
+	testproc.Run(c.t, c.home, c.hubCommand("kubectl", append(args, "--kubeconfig=config", "--cache-dir=cache")...)...)
 }

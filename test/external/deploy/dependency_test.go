@@ -40,7 +40,7 @@ func objectsOf(t *testing.T, verb, chart string, v values, live ...*object) ([]*
 	args := []string{"template", "shop", chart}
 	url := ""
 	if verb != "template" {
-		server := httptest.NewServer(existing(live))
+		server := httptest.NewServer(fakeAPIServer(live))
 		defer server.Close()
 		args = append(args, fmt.Sprint("--is-upgrade=", verb == "upgrade"), "--dry-run=server", "--disable-openapi-validation")
 		url = server.URL
@@ -81,15 +81,15 @@ func secretsOf(t *testing.T, all []*object) map[string]map[string][]byte {
 	return secrets
 }
 
-// stored returns an object of the release shop, as the API server has it.
-func stored(kind, name string, fields values) *object {
+// liveObject returns an object of the release shop, as the API server has it.
+func liveObject(kind, name string, fields values) *object {
 	raw := values{"apiVersion": "v1", "kind": kind, "metadata": values{"name": name, "annotations": values{"meta.helm.sh/release-name": "shop"}}}
 	merge(raw, fields)
 	return &object{Kind: kind, Metadata: metadata{Name: name}, raw: raw}
 }
 
-func storedSet(name string) *object {
-	return stored("StatefulSet", name, values{"apiVersion": "apps/v1", "spec": values{
+func liveStatefulSet(name string) *object {
+	return liveObject("StatefulSet", name, values{"apiVersion": "apps/v1", "spec": values{
 		"replicas": 3, "selector": values{"matchLabels": values{"app.kubernetes.io/name": "conclave"}},
 	}})
 }
@@ -109,7 +109,7 @@ func TestChart_dependencies(t *testing.T) {
 	parent := parentChart(t, chartDir, "a", "b", "c", "d")
 	all := mustRender(t, "upgrade", parent, values{
 		"global": values{"team": "shop"}, "a": values{"enabled": true}, "b": values{"nameOverride": "etcd"}, "c": values{"fullnameOverride": "store"}, "d": values{"enabled": false},
-	}, storedSet("shop-etcd")) // the other two are new
+	}, liveStatefulSet("shop-etcd")) // the other two are new
 
 	seen := map[string]bool{}
 	sets := []string{}
@@ -173,9 +173,9 @@ func TestChart_generatesSecrets(t *testing.T) {
 // These cases run with deploy-test, not with chart-test.
 func TestGuards_chart(t *testing.T) {
 	t.Parallel()
-	secret := stored("Secret", "shop", nil)
-	claim := stored("PersistentVolumeClaim", "data-shop-4", nil)
-	etcdClaim := stored("PersistentVolumeClaim", "data-shop-0", values{"metadata": values{"labels": values{"app.kubernetes.io/name": "etcd"}}})
+	secret := liveObject("Secret", "shop", nil)
+	claim := liveObject("PersistentVolumeClaim", "data-shop-4", nil)
+	etcdClaim := liveObject("PersistentVolumeClaim", "data-shop-0", values{"metadata": values{"labels": values{"app.kubernetes.io/name": "etcd"}}})
 
 	auth := func(overrides values) values {
 		v := values{"auth": values{"enabled": true}}
@@ -196,15 +196,15 @@ func TestGuards_chart(t *testing.T) {
 		now    []*object
 		want   string // in the error, or else the generated Secrets
 	}{
-		"a new name":                  {chartDir, values{"nameOverride": "etcd"}, []*object{storedSet("shop")}, "renames the StatefulSet shop to shop-etcd"},
-		"a name that is unset":        {chartDir, nil, []*object{storedSet("store")}, "set fullnameOverride=store"},
-		"a new alias and name":        {twoInstances, values{"a": values{"nameOverride": "a"}, "b": values{"enabled": false}}, []*object{storedSet("shop")}, "renames"},
-		"a second instance, first":    {twoInstances, values{"a": values{"nameOverride": "a"}}, []*object{storedSet("shop"), secret}, "[shop-a]"},
-		"a second instance, last":     {twoInstances, values{"b": values{"nameOverride": "b"}}, []*object{storedSet("shop"), secret}, "[shop-b]"},
+		"a new name":                  {chartDir, values{"nameOverride": "etcd"}, []*object{liveStatefulSet("shop")}, "renames the StatefulSet shop to shop-etcd"},
+		"a name that is unset":        {chartDir, nil, []*object{liveStatefulSet("store")}, "set fullnameOverride=store"},
+		"a new alias and name":        {twoInstances, values{"a": values{"nameOverride": "a"}, "b": values{"enabled": false}}, []*object{liveStatefulSet("shop")}, "renames"},
+		"a second instance, first":    {twoInstances, values{"a": values{"nameOverride": "a"}}, []*object{liveStatefulSet("shop"), secret}, "[shop-a]"},
+		"a second instance, last":     {twoInstances, values{"b": values{"nameOverride": "b"}}, []*object{liveStatefulSet("shop"), secret}, "[shop-b]"},
 		"two instances with one name": {twoInstances, nil, nil, "both have the name shop"},
 		"disabled without effect":     {chartDir, values{"enabled": false}, nil, "condition: conclave.enabled"},
 		"volumes without a secret":    {chartDir, nil, []*object{claim}, "the Secret shop is missing"},
-		"volumes of another name":     {chartDir, nil, []*object{stored("PersistentVolumeClaim", "data-shop-etcd-0", nil)}, "[shop]"},
+		"volumes of another name":     {chartDir, nil, []*object{liveObject("PersistentVolumeClaim", "data-shop-etcd-0", nil)}, "[shop]"},
 		"volumes without passwords":   {chartDir, auth(nil), []*object{claim, secret}, "the Secret shop-passwords is missing"},
 		"Secrets that come later":     {chartDir, values{"clusterSecret": "s", "auth": values{"enabled": true, "passwordSecret": "p", "tlsSecret": "t"}}, nil, "[]"},
 		"the user's own CA":           {chartDir, values{"extraArgs": []any{"--cluster-secret-file="}}, nil, "[]"},
@@ -214,14 +214,14 @@ func TestGuards_chart(t *testing.T) {
 		"a copy":                      {chartDir, restore(values{}, values{"copy": true}), nil, "[shop]"},
 		"a copy with the same CAs":    {chartDir, restore(values{}, values{"copy": true, "cas": "keep"}), nil, "a restore needs the previous"},
 		"a restore without passwords": {chartDir, restore(auth(nil), nil), []*object{secret}, "brings back the previous passwords"},
-		"password mode, later":        {chartDir, auth(values{"plaintext": true}), []*object{storedSet("shop"), secret}, "cannot turn on password mode"},
+		"password mode, later":        {chartDir, auth(values{"plaintext": true}), []*object{liveStatefulSet("shop"), secret}, "cannot turn on password mode"},
 		"password mode, forgotten":    {chartDir, values{}, installed, "cannot turn off password mode"},
-		"etcd's StatefulSet":          {chartDir, auth(nil), []*object{stored("StatefulSet", "shop", values{"apiVersion": "apps/v1"})}, "StatefulSet shop belongs to another"},
+		"etcd's StatefulSet":          {chartDir, auth(nil), []*object{liveObject("StatefulSet", "shop", values{"apiVersion": "apps/v1"})}, "StatefulSet shop belongs to another"},
 		"etcd's volume":               {chartDir, values{}, []*object{etcdClaim}, "claim data-shop-0 belongs to another"},
-		"a long password":             {chartDir, auth(nil), []*object{stored("Secret", "shop-passwords", values{"data": values{"root-password": strings.Repeat("cHBw", 25)}})}, "at most 72"},
+		"a long password":             {chartDir, auth(nil), []*object{liveObject("Secret", "shop-passwords", values{"data": values{"root-password": strings.Repeat("cHBw", 25)}})}, "at most 72"},
 		"a prefix for root":           {chartDir, auth(values{"user": "root", "prefix": "/a/"}), nil, "root can access all keys"},
 		"a password as a value":       {chartDir, auth(values{"password": "p"}), nil, "'password' not allowed"},
-		"a password with a newline":   {chartDir, auth(nil), []*object{stored("Secret", "shop-passwords", values{"data": values{"root-password": "cAo="}})}, "has a line ending"},
+		"a password with a newline":   {chartDir, auth(nil), []*object{liveObject("Secret", "shop-passwords", values{"data": values{"root-password": "cAo="}})}, "has a line ending"},
 		"a certificate without TLS": {chartDir, values{
 			"auth": values{"enabled": true, "plaintext": true}, "backup": values{"clientSecret": "c", "schedules": values{"daily": "@daily"}},
 		}, nil, "requires TLS"},
@@ -244,7 +244,7 @@ func TestGuards_chart(t *testing.T) {
 func TestChart_keepsReleasedNames(t *testing.T) {
 	t.Parallel()
 	released := t.TempDir()
-	must(t, "sh", "-c", `git -C ../../.. archive 95359ceb:deploy/kubernetes/chart | tar -x -C "$0"`, released)
+	mustRun(t, "sh", "-c", `git -C ../../.. archive 95359ceb:deploy/kubernetes/chart | tar -x -C "$0"`, released)
 
 	v := values{"etcd": values{
 		"clientSecret": "c", "image": values{"tag": "0.3.0"}, "serviceAccount": values{"create": true}, "backup": values{"schedules": values{"daily": "@daily"}},
@@ -252,7 +252,7 @@ func TestChart_keepsReleasedNames(t *testing.T) {
 	}}
 
 	names := func(chart string) (lines []string) {
-		for _, o := range mustRender(t, "install", parentChart(t, chart, "etcd"), v, stored("Secret", "shop", nil)) {
+		for _, o := range mustRender(t, "install", parentChart(t, chart, "etcd"), v, liveObject("Secret", "shop", nil)) {
 			spec, _ := o.raw["spec"].(values)
 			line := []any{o.Kind, o.Metadata.Name, o.Spec.Selector, spec["podSelector"], spec["ingress"], o.Spec.Ports, o.Spec.ServiceName, spec["volumeClaimTemplates"], o.Data}
 			if o.template() != nil {

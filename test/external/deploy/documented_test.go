@@ -72,8 +72,8 @@ func kubernetesPage(t *testing.T) string {
 	return string(text)
 }
 
-// issuanceIn returns the command in a text that writes a certificate to a file.
-func issuanceIn(t *testing.T, text, file string) string {
+// findIssueCommand returns the command in a text that writes a certificate to a file.
+func findIssueCommand(t *testing.T, text, file string) string {
 	t.Helper()
 	found := regexp.MustCompile(`exec conclave-0 -- conclave (cert issue .*--out -) >` + file).FindStringSubmatch(strings.ReplaceAll(text, "\\\n", " "))
 	if found == nil {

@@ -41,7 +41,7 @@ func TestFirewallRoot(t *testing.T) {
 		if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		must(t, "ip", "netns", "exec", host, "nft", "-f", file)
+		mustRun(t, "ip", "netns", "exec", host, "nft", "-f", file)
 	}
 
 	reach := func(port string, want error) {

@@ -34,27 +34,27 @@ func (bed *testbed) realEtcd() image {
 		to := filepath.Join(root, "usr/local/bin", name)
 		bed.check(os.Remove(to))
 		bed.check(linkOrCopy(from, to))
-		must(bed.t, "sh", "-c", `ldd "$0" | grep -o '/[^ ]*' | xargs -r cp --parents -t "$1"`, from, root)
+		mustRun(bed.t, "sh", "-c", `ldd "$0" | grep -o '/[^ ]*' | xargs -r cp --parents -t "$1"`, from, root)
 	}
 	return i
 }
 
-// settings are what a static pod sets. The image provides the rest.
-type settings struct {
-	space            string // the network namespace
+// containerOptions are what a static pod sets. The image provides the rest.
+type containerOptions struct {
+	netns            string // the network namespace
 	entrypoint, args []string
 	mounts           map[string]string // the host's directories, by their paths in the container
 }
 
-// running is a container under runc.
-type running struct {
+// runningContainer is a container under runc.
+type runningContainer struct {
 	*testproc.Program
 	bed *testbed
 	id  string
 }
 
 // runc starts a container.
-func (bed *testbed) runc(i image, s settings) *running {
+func (bed *testbed) runc(i image, s containerOptions) *runningContainer {
 	bed.t.Helper()
 	bundle, err := os.MkdirTemp(bed.dir, "container")
 	bed.check(err)
@@ -79,20 +79,20 @@ func (bed *testbed) runc(i image, s settings) *running {
 
 	namespaces := config["linux"].(map[string]any)["namespaces"].([]any)
 	network := slices.IndexFunc(namespaces, func(namespace any) bool { return namespace.(map[string]any)["type"] == "network" })
-	namespaces[network] = values{"type": "network", "path": filepath.Join("/run/netns", s.space)}
+	namespaces[network] = values{"type": "network", "path": filepath.Join("/run/netns", s.netns)}
 
 	text, err = json.Marshal(config)
 	bed.check(err)
 	bed.check(os.WriteFile(filepath.Join(bundle, "config.json"), text, 0o600))
 
-	c := &running{bed: bed, id: bed.net.prefix + filepath.Base(bundle)}
-	c.Program = testproc.Launch(bed.t, strings.TrimPrefix(s.space, bed.net.prefix), bundle, "runc", "run", c.id)
-	bed.t.Cleanup(func() { must(bed.t, "runc", "delete", "--force", c.id) })
+	c := &runningContainer{bed: bed, id: bed.net.prefix + filepath.Base(bundle)}
+	c.Program = testproc.Launch(bed.t, strings.TrimPrefix(s.netns, bed.net.prefix), bundle, "runc", "run", c.id)
+	bed.t.Cleanup(func() { mustRun(bed.t, "runc", "delete", "--force", c.id) })
 	return c
 }
 
 // await runs a command in the container until it succeeds, and returns its output.
-func (c *running) await(argv ...string) (out string) {
+func (c *runningContainer) await(argv ...string) (out string) {
 	c.bed.t.Helper()
 	c.Await(testTimeout, fmt.Sprint("to run ", argv), func() (err error) {
 		out, err = testproc.Try("", "", append([]string{"runc", "exec", c.id}, argv...)...)
@@ -102,9 +102,9 @@ func (c *running) await(argv ...string) (out string) {
 }
 
 // stop stops the container as an engine does.
-func (c *running) stop() {
+func (c *runningContainer) stop() {
 	c.bed.t.Helper()
-	must(c.bed.t, "runc", "kill", c.id, "TERM")
+	mustRun(c.bed.t, "runc", "kill", c.id, "TERM")
 	if code := c.AwaitExit(testTimeout); code != 0 {
 		c.bed.t.Errorf("%s has exited with %d", c.Name, code)
 	}

@@ -46,10 +46,10 @@ func TestKubeadmRoot_new(t *testing.T) {
 	data := filepath.Join(first.root, "var/lib/etcd")
 	peer := "https://" + first.addr + ":2380"
 	bed.check(os.Rename(data, data+".old"))
-	must(t, testproc.Tool(t, "etcdutl"), "snapshot", "restore", data+".old/snapshot.db", "--data-dir="+data,
+	mustRun(t, testproc.Tool(t, "etcdutl"), "snapshot", "restore", data+".old/snapshot.db", "--data-dir="+data,
 		"--name="+first.name, "--initial-cluster="+first.name+"="+peer, "--initial-advertise-peer-urls="+peer)
 
-	first.setImage(upstream)
+	first.setImage(upstreamImage)
 	first.startEtcd()
 	first.expectConclave(false)
 	first.startAPIServer()
@@ -72,7 +72,7 @@ func TestKubeadmRoot_three(t *testing.T) {
 	if code := first.etcd.AwaitExit(testTimeout); code == 0 || !strings.Contains(first.etcd.Output(), "The directory is unchanged") {
 		t.Fatalf("beside two members of etcd, conclave has exited with %d", code)
 	}
-	first.setImage(upstream)
+	first.setImage(upstreamImage)
 	first.startEtcd()
 	first.expectConclave(false)
 
@@ -97,14 +97,14 @@ func TestKubeadmRoot_three(t *testing.T) {
 	first.create("two")
 }
 
-// upstream is an image of etcd itself.
-const upstream = "registry.k8s.io/etcd:3.6.5-0"
+// upstreamImage is an image of etcd itself.
+const upstreamImage = "registry.k8s.io/etcd:3.6.5-0"
 
 // node is a control plane host: a network namespace, and a root directory in which kubeadm works.
 type node struct {
 	*testbed
-	name, space, addr, root string
-	etcd                    *running
+	name, netns, addr, root string
+	etcd                    *runningContainer
 	api                     *testproc.Program
 }
 
@@ -139,7 +139,7 @@ type staticProbe struct {
 func (bed *testbed) newNode(config string) *node {
 	bed.t.Helper()
 	n := &node{testbed: bed, name: fmt.Sprint("node", bed.net.pods)}
-	n.space, n.addr = bed.net.join(bed.t, n.name)
+	n.netns, n.addr = bed.net.join(bed.t, n.name)
 	n.root = filepath.Join(bed.dir, n.name)
 	bed.check(os.MkdirAll(filepath.Join(n.root, "etc/kubernetes/pki/etcd"), 0o755))
 	bed.check(os.WriteFile(filepath.Join(n.root, "kubeadm.yaml"), []byte(strings.NewReplacer("NAME", n.name, "ADDRESS", n.addr).Replace(config)), 0o600))
@@ -189,7 +189,7 @@ nodeRegistration: {name: NAME}
 discovery: {file: {kubeConfigPath: /etc/kubernetes/admin.conf}}
 `)
 
-	must(n.t, "sh", "-c", `cd "$0/etc/kubernetes" && cp --parents admin.conf pki/ca.* pki/sa.* pki/front-proxy-ca.* pki/etcd/ca.* "$1/etc/kubernetes"`, n.root, next.root)
+	mustRun(n.t, "sh", "-c", `cd "$0/etc/kubernetes" && cp --parents admin.conf pki/ca.* pki/sa.* pki/front-proxy-ca.* pki/etcd/ca.* "$1/etc/kubernetes"`, n.root, next.root)
 	testproc.Run(n.t, next.root, next.kubeadm("join phase control-plane-prepare certs")...)
 
 	join := testproc.Launch(n.t, "join", next.root, next.kubeadm("join phase etcd-join")...)
@@ -209,7 +209,7 @@ discovery: {file: {kubeConfigPath: /etc/kubernetes/admin.conf}}
 }
 
 func (n *node) program(name string, args ...string) []string {
-	return append([]string{"ip", "netns", "exec", n.space, filepath.Join(os.Getenv("KUBERNETES"), name)}, args...)
+	return append([]string{"ip", "netns", "exec", n.netns, filepath.Join(os.Getenv("KUBERNETES"), name)}, args...)
 }
 
 func (n *node) kubeadm(line string) []string {
@@ -277,13 +277,13 @@ func (n *node) startEtcd() {
 		}
 	}
 
-	n.etcd = n.runc(i, settings{space: n.space, entrypoint: c.Command, args: c.Args, mounts: mounts})
+	n.etcd = n.runc(i, containerOptions{netns: n.netns, entrypoint: c.Command, args: c.Args, mounts: mounts})
 }
 
 // get requests a URL from the node itself.
 func (n *node) get(url string) (string, error) {
 	client := http.Client{Timeout: testTimeout, Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, kind, addr string) (net.Conn, error) {
-		return (&network{hub: n.space}).dial(ctx, kind, addr)
+		return (&network{hub: n.netns}).dial(ctx, kind, addr)
 	}}}
 	resp, err := client.Get(url)
 	if err != nil {

@@ -12,7 +12,7 @@ func TestChart_labels(t *testing.T) {
 		"commonLabels": values{"team": "a", "part": "any"}, "podLabels": values{"part": "member"},
 		"jobs": values{"podLabels": values{"part": "job"}}, "monitoring": values{"podMonitor": true, "rules": true},
 		"auth": values{"enabled": true}, "serviceAccount": values{"create": true}, "backup": values{"schedules": values{"daily": "@daily"}},
-	}, stored("Secret", "conclave", nil))
+	}, liveObject("Secret", "conclave", nil))
 
 	for _, o := range r.all {
 		parts := map[*object]string{o: "any"}

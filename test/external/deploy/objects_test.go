@@ -10,7 +10,7 @@ import (
 )
 
 // object has the fields that the tests read, for every kind of Kubernetes object. The API server
-// validates the complete objects: see control.validate.
+// validates the complete objects: see controlPlane.validate.
 type object struct {
 	APIVersion, Kind string
 	Metadata         metadata

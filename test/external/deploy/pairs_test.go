@@ -199,7 +199,7 @@ func (c combination) render(t *testing.T) *release {
 func (c combination) rollbackHooks(t *testing.T) []*object {
 	t.Helper()
 	passwords := values{"data": values{"password": "cA==", "root-password": "cA=="}}
-	text, err := renderAs(t, c.name, c.values, stored("Secret", c.fullname(), nil), stored("Secret", c.passwordSecret(), passwords))
+	text, err := renderAs(t, c.name, c.values, liveObject("Secret", c.fullname(), nil), liveObject("Secret", c.passwordSecret(), passwords))
 	if err != nil {
 		t.Fatal(err)
 	}

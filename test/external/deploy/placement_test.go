@@ -58,7 +58,7 @@ func TestChart_ownNodeVariable(t *testing.T) {
 
 // All pods prefer one of three nodes, so only a required spread separates the members. No kubelet runs the pods.
 func TestSchedulerRoot_placesChart(t *testing.T) {
-	c := startControl(t)
+	c := startControlPlane(t)
 	c.startScheduler("a", "b", "c")
 	c.write("values.json", encode(t, values{"affinity": ownAffinity, "auth": values{"enabled": true}}))
 
@@ -77,7 +77,7 @@ func TestSchedulerRoot_placesChart(t *testing.T) {
 }
 
 // startScheduler runs the scheduler and the controllers that create pods, with nodes and volumes for them.
-func (c *control) startScheduler(nodes ...string) {
+func (c *controlPlane) startScheduler(nodes ...string) {
 	c.t.Helper()
 	flags := []string{"--kubeconfig=config", "--leader-elect=false", "--secure-port=0"}
 	c.serve("kube-scheduler", flags...)
@@ -106,19 +106,19 @@ spec: {capacity: {storage: 10Gi}, accessModes: [ReadWriteOnce], hostPath: {path:
 }
 
 // helm installs or upgrades a release of the chart, with the file values.json. It uses none of the caller's settings.
-func (c *control) helm(verb, name string, flags ...string) {
+func (c *controlPlane) helm(verb, name string, flags ...string) {
 	c.t.Helper()
 	chart, err := filepath.Abs(chartDir)
 	c.check(err)
 
-	command := c.here("helm", verb, name, chart, "--kubeconfig=config", "--values=values.json")
+	command := c.hubCommand("helm", verb, name, chart, "--kubeconfig=config", "--values=values.json")
 	testproc.Run(c.t, c.home, slices.Concat([]string{"env", "-i", "PATH=" + os.Getenv("PATH"), "HOME=" + c.home}, command, flags)...)
 }
 
 // awaitNodes waits until the pods of a release's application are on these nodes, in alphabetical order.
-func (c *control) awaitNodes(release, application, want string) {
+func (c *controlPlane) awaitNodes(release, application, want string) {
 	c.t.Helper()
-	path := core + "pods?labelSelector=app.kubernetes.io/instance=" + release + ",app.kubernetes.io/name=" + application
+	path := coreAPIPath + "pods?labelSelector=app.kubernetes.io/instance=" + release + ",app.kubernetes.io/name=" + application
 	c.eventually("the pods to be scheduled", func() error {
 		var pods struct {
 			Items []struct {

@@ -15,31 +15,31 @@ import (
 
 var manifestsDir = filepath.Join("..", "..", "..", "deploy", "kubernetes", "manifests")
 
-// always lists the kinds of the objects that every example produces.
-const always = "ConfigMap PodDisruptionBudget Service Service StatefulSet"
+// commonKinds lists the kinds of the objects that every example produces.
+const commonKinds = "ConfigMap PodDisruptionBudget Service Service StatefulSet"
 
 // examples are values, and the kinds of the objects that they produce.
 var examples = map[string]struct {
 	values values
 	kinds  string
 }{
-	"as it is": {nil, always + " NetworkPolicy"},
+	"as it is": {nil, commonKinds + " NetworkPolicy"},
 	"everything": {values{
 		"replicas": 5, "clientSecret": "c", "clusterSecret": "s", "certHosts": []any{"lb.example"}, "extraArgs": []any{"--log-level=debug"},
 		"storage": values{"className": "fast"}, "nodeSelector": values{"disk": "ssd"}, "priorityClassName": "high", "imagePullSecrets": []any{values{"name": "pull"}},
 		"tolerations":   []any{values{"key": "db", "operator": "Exists"}},
 		"networkPolicy": values{"clients": []any{values{"podSelector": values{}}}},
 		"backup":        values{"schedules": values{"daily": "15 3 * * *", "weekly": "25 3 * * 0"}, "className": "slow"},
-	}, always + " NetworkPolicy Job PersistentVolumeClaim CronJob CronJob"},
+	}, commonKinds + " NetworkPolicy Job PersistentVolumeClaim CronJob CronJob"},
 	"values of an older chart": {values{
 		"extraEnv": nil, "extraVolumes": nil, "extraVolumeMounts": nil, "jobs": nil, "podSecurityContext": nil, "securityContext": nil, "platformAssignsUser": nil,
 		"spread": nil, "affinity": nil, "topologySpreadConstraints": nil, "podLabels": nil, "commonLabels": nil, "service": nil, "monitoring": nil,
 		"serviceAccount": nil, "updateStrategy": nil, "autopilot": nil, "serviceAccountLogin": nil, "clientSecret": "c", "backup": values{"to": "s3://b", "credentialsSecret": "keys", "credentialsSource": nil},
-	}, always + " NetworkPolicy Job"},
+	}, commonKinds + " NetworkPolicy Job"},
 	"little": {values{
 		"replicas": 1, "networkPolicy": values{"enabled": false}, "resources": nil, "podAnnotations": nil, "clientSecret": "c",
 		"backup": values{"schedules": values{"daily": "15 3 * * *"}, "claim": "mine"},
-	}, always + " Job CronJob"},
+	}, commonKinds + " Job CronJob"},
 }
 
 func TestChart_decodes(t *testing.T) {
@@ -225,7 +225,7 @@ func TestChart_notes(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, notes, _ = strings.Cut(notes, "\nNOTES:")
-	if got, want := issuanceIn(t, notes, "root.pem"), issuanceIn(t, kubernetesPage(t), "root.pem"); got != want || strings.Contains(notes, "create secret") {
+	if got, want := findIssueCommand(t, notes, "root.pem"), findIssueCommand(t, kubernetesPage(t), "root.pem"); got != want || strings.Contains(notes, "create secret") {
 		t.Errorf("the notes must store no certificate, and run %s:%s", want, notes)
 	}
 }

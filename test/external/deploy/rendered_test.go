@@ -31,7 +31,7 @@ func TestChart_withoutHelm(t *testing.T) {
 		}
 	}
 
-	installed := upgrade(t, values{"clientSecret": "c"}, stored("Secret", "conclave", nil))
+	installed := upgrade(t, values{"clientSecret": "c"}, liveObject("Secret", "conclave", nil))
 	if expires(installed.jobs[0]) {
 		t.Error("the Job could disappear while Helm waits for it")
 	}
@@ -54,7 +54,7 @@ func TestChart_argoCDSeesHooks(t *testing.T) {
 		before := upgrade(t, c.base)
 		after := upgrade(t, changed)
 
-		if before.without(t, "Job") == after.without(t, "Job") {
+		if before.encodeWithout(t, "Job") == after.encodeWithout(t, "Job") {
 			t.Errorf("%v changes only hooks", c.change)
 		}
 		if encode(t, before.set.raw) != encode(t, after.set.raw) {
@@ -67,8 +67,8 @@ func TestChart_argoCDSeesHooks(t *testing.T) {
 func TestChart_passwordsStayInSecrets(t *testing.T) {
 	t.Parallel()
 	with := func(password string) string {
-		secret := stored("Secret", "conclave-passwords", values{"data": values{"password": password, "root-password": password}})
-		return upgrade(t, values{"auth": values{"enabled": true}}, secret).without(t, "Secret")
+		secret := liveObject("Secret", "conclave-passwords", values{"data": values{"password": password, "root-password": password}})
+		return upgrade(t, values{"auth": values{"enabled": true}}, secret).encodeWithout(t, "Secret")
 	}
 
 	if with("YQ==") != with("Yg==") {
@@ -76,8 +76,8 @@ func TestChart_passwordsStayInSecrets(t *testing.T) {
 	}
 }
 
-// without encodes the objects of all other kinds.
-func (r *release) without(t *testing.T, kind string) string {
+// encodeWithout encodes the objects of all other kinds.
+func (r *release) encodeWithout(t *testing.T, kind string) string {
 	t.Helper()
 	var others []values
 	for _, o := range r.all {
@@ -124,7 +124,7 @@ func TestChart_previousAccess(t *testing.T) {
 	} {
 		c.auth["enabled"] = true
 		data := values{"users.yaml": base64.StdEncoding.EncodeToString([]byte(c.before))}
-		before := stored("Secret", "conclave-users", values{"data": data})
+		before := liveObject("Secret", "conclave-users", values{"data": data})
 
 		got, err := render(t, values{"auth": c.auth, "image": values{"tag": c.tag}}, before)
 		if err != nil {

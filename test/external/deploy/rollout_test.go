@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// installed returns a StatefulSet and its pods, by ordinal: + is ready, - is not, x is being
+// liveObjects returns a StatefulSet and its pods, by ordinal: + is ready, - is not, x is being
 // deleted, and ? is missing.
-func installed(set *object, pods string) []*object {
+func liveObjects(set *object, pods string) []*object {
 	objects := []*object{set}
 	for i, state := range pods {
 		meta := values{"name": fmt.Sprint("conclave-", i)}
@@ -56,7 +56,7 @@ func TestChart_upgradeKeepsQuorum(t *testing.T) {
 		{"-+-++", values{"extraArgs": debug, "replicas": 5}, true},
 		{"-++++", values{"extraArgs": debug, "replicas": 3, "clientSecret": "c"}, true},
 	} {
-		_, err := render(t, c.values, installed(sets[len(c.pods)], c.pods)...)
+		_, err := render(t, c.values, liveObjects(sets[len(c.pods)], c.pods)...)
 		wrongError := err != nil && !strings.Contains(err.Error(), "would lose the quorum")
 		if (err != nil) != c.refused || wrongError {
 			t.Errorf("pods %s, values %v: %v", c.pods, c.values, err)
@@ -81,7 +81,7 @@ func TestChart_rollbackHooks(t *testing.T) {
 	for _, v := range []values{nil, {"clientSecret": "c"}, {"updateStrategy": "OnDelete"}, {"updateStrategy": "OnDelete", "clientSecret": "c"}} {
 		removes := false
 		refuses := false
-		for _, job := range upgrade(t, v, stored("Secret", "conclave", nil)).rollback {
+		for _, job := range upgrade(t, v, liveObject("Secret", "conclave", nil)).rollback {
 			args := job.pod().Containers[0].Args
 			removes = removes || slices.Contains(args, "--remove-only")
 			refuses = refuses || (slices.Contains(args, "rollout") && !slices.Contains(args, "--allow-more-members"))

@@ -39,38 +39,38 @@ func needRoot(t *testing.T) {
 func newNetwork(t *testing.T) *network {
 	t.Helper()
 	n := &network{prefix: fmt.Sprintf("deploy%d-%d-", os.Getpid(), networks.Add(1))}
-	n.hub = n.space(t, "hub")
-	must(t, "ip", "-n", n.hub, "link", "add", "eth0", "type", "bridge")
+	n.hub = n.addNamespace(t, "hub")
+	mustRun(t, "ip", "-n", n.hub, "link", "add", "eth0", "type", "bridge")
 	connect(t, n.hub, hubAddr)
 	return n
 }
 
-// space creates a network namespace, which is deleted when the test ends.
-func (n *network) space(t *testing.T, name string) string {
+// addNamespace creates a network namespace, which is deleted when the test ends.
+func (n *network) addNamespace(t *testing.T, name string) string {
 	t.Helper()
-	must(t, "ip", "netns", "add", n.prefix+name)
-	t.Cleanup(func() { must(t, "ip", "netns", "del", n.prefix+name) })
+	mustRun(t, "ip", "netns", "add", n.prefix+name)
+	t.Cleanup(func() { mustRun(t, "ip", "netns", "del", n.prefix+name) })
 	return n.prefix + name
 }
 
 // join creates a namespace with the next address.
 func (n *network) join(t *testing.T, name string) (namespace, addr string) {
 	t.Helper()
-	namespace = n.space(t, name)
+	namespace = n.addNamespace(t, name)
 	n.pods++
 	addr = fmt.Sprintf("10.244.0.%d", 10+n.pods)
 	port := fmt.Sprintf("port%d", n.pods)
-	must(t, "ip", "link", "add", port, "netns", n.hub, "type", "veth", "peer", "name", "eth0", "netns", namespace)
-	must(t, "ip", "-n", n.hub, "link", "set", port, "master", "eth0", "up")
+	mustRun(t, "ip", "link", "add", port, "netns", n.hub, "type", "veth", "peer", "name", "eth0", "netns", namespace)
+	mustRun(t, "ip", "-n", n.hub, "link", "set", port, "master", "eth0", "up")
 	connect(t, namespace, addr)
 	return namespace, addr
 }
 
 func connect(t *testing.T, namespace, addr string) {
 	t.Helper()
-	must(t, "ip", "-n", namespace, "addr", "add", addr+"/24", "dev", "eth0")
-	must(t, "ip", "-n", namespace, "link", "set", "eth0", "up")
-	must(t, "ip", "-n", namespace, "link", "set", "lo", "up")
+	mustRun(t, "ip", "-n", namespace, "addr", "add", addr+"/24", "dev", "eth0")
+	mustRun(t, "ip", "-n", namespace, "link", "set", "eth0", "up")
+	mustRun(t, "ip", "-n", namespace, "link", "set", "lo", "up")
 }
 
 // inNamespace calls f on a thread in a namespace: sockets that f opens belong there.
@@ -102,7 +102,7 @@ func (n *network) dial(ctx context.Context, kind, addr string) (conn net.Conn, e
 	return conn, err
 }
 
-func must(t *testing.T, argv ...string) string {
+func mustRun(t *testing.T, argv ...string) string {
 	t.Helper()
 	out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput()
 	if err != nil {

@@ -21,17 +21,17 @@ import (
 
 // splitObjects has an object of each kind, and the override that must store it. "" is --etcd-servers.
 var splitObjects = []struct{ override, path, keyPrefix, fields string }{
-	{"", core + "configmaps", "/registry/configmaps/", `"data":{}`},
-	{"/pods", core + "pods", "/registry/pods/", `"spec":{"containers":[{"name":"c","image":"i"}]}`},
+	{"", coreAPIPath + "configmaps", "/registry/configmaps/", `"data":{}`},
+	{"/pods", coreAPIPath + "pods", "/registry/pods/", `"spec":{"containers":[{"name":"c","image":"i"}]}`},
 	{"coordination.k8s.io/leases", "/apis/coordination.k8s.io/v1/namespaces/default/leases", "/registry/leases/", `"spec":{}`},
-	{"/events", core + "events", "/registry/events/", `"involvedObject":{"namespace":"default"}`},
+	{"/events", coreAPIPath + "events", "/registry/events/", `"involvedObject":{"namespace":"default"}`},
 	{"/events", "/apis/events.k8s.io/v1/namespaces/default/events", "/registry/events/", `"regarding":{"namespace":"default"},"type":"Normal",` +
 		`"eventTime":"2026-01-01T00:00:00.000000Z","reportingController":"example.com/c","reportingInstance":"i","action":"a","reason":"r"`},
 }
 
-// split is an API server whose resources are in several clusters of one member each.
-type split struct {
-	*control
+// splitControlPlane is an API server whose resources are in several clusters of one member each.
+type splitControlPlane struct {
+	*controlPlane
 	// servers has the client URLs of each cluster, by override.
 	servers map[string][]string
 	created int
@@ -39,7 +39,7 @@ type split struct {
 
 // kube-apiserver runs with the --etcd-servers-overrides of docs/scaling.md, and behaves as that page says.
 func TestSplit_resourcesOverClusters(t *testing.T) {
-	s, flag := newSplit(t)
+	s, flag := newSplitControlPlane(t)
 	stop := map[string]func(){}
 	for override := range s.servers {
 		stop[override] = s.startMember(override)
@@ -86,12 +86,12 @@ func TestSplit_resourcesOverClusters(t *testing.T) {
 	}
 }
 
-// newSplit returns the flag in the documentation. It assigns the flag's addresses to the hub, and
+// newSplitControlPlane returns the flag in the documentation. It assigns the flag's addresses to the hub, and
 // issues certificates from one CA.
-func newSplit(t *testing.T) (*split, string) {
+func newSplitControlPlane(t *testing.T) (*splitControlPlane, string) {
 	t.Helper()
 	bed := newTestbed(t)
-	s := &split{control: &control{testbed: bed, home: t.TempDir()}, servers: map[string][]string{"": {"https://127.0.0.1:2379"}}}
+	s := &splitControlPlane{controlPlane: &controlPlane{testbed: bed, home: t.TempDir()}, servers: map[string][]string{"": {"https://127.0.0.1:2379"}}}
 
 	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "scaling.md"))
 	s.check(err)
@@ -108,11 +108,11 @@ func newSplit(t *testing.T) (*split, string) {
 			u, err := url.Parse(server)
 			s.check(err)
 			hosts = append(hosts, u.Hostname())
-			must(t, "ip", "-n", s.net.hub, "addr", "add", u.Hostname()+"/32", "dev", "lo")
+			mustRun(t, "ip", "-n", s.net.hub, "addr", "add", u.Hostname()+"/32", "dev", "lo")
 		}
 	}
 
-	must(t, "sh", "-ec", `cd "$0"
+	mustRun(t, "sh", "-ec", `cd "$0"
 		"$1" cert ca init --dir ca
 		"$1" cert issue --ca-dir ca --profile server --cn member --hosts "$2" --out member
 		"$1" cert issue apiserver --ca-dir ca --out apiserver
@@ -121,7 +121,7 @@ func newSplit(t *testing.T) (*split, string) {
 }
 
 // startMember starts the member for an override. It listens on all addresses of its cluster.
-func (s *split) startMember(override string) (stop func()) {
+func (s *splitControlPlane) startMember(override string) (stop func()) {
 	s.t.Helper()
 	urls := strings.Join(s.servers[override], ",")
 	peer := strings.NewReplacer("https:", "http:", ":2379", ":2380").Replace(s.servers[override][0])
@@ -136,12 +136,12 @@ func (s *split) startMember(override string) (stop func()) {
 }
 
 // ctl runs a client command against the cluster for an override.
-func (s *split) ctl(override string, args ...string) (string, error) {
-	argv := s.here(s.binary, "--endpoints="+s.servers[override][0], "--cacert=ca/ca.pem", "--cert=apiserver/apiserver.pem", "--key=apiserver/apiserver-key.pem")
+func (s *splitControlPlane) ctl(override string, args ...string) (string, error) {
+	argv := s.hubCommand(s.binary, "--endpoints="+s.servers[override][0], "--cacert=ca/ca.pem", "--cert=apiserver/apiserver.pem", "--key=apiserver/apiserver-key.pem")
 	return testproc.Try(s.home, "", append(argv, args...)...)
 }
 
-func (s *split) startAPIServer(overrides string) {
+func (s *splitControlPlane) startAPIServer(overrides string) {
 	s.t.Helper()
 	s.write("tokens.csv", token+`,admin,1,"system:masters"`+"\n")
 	s.serve("kube-apiserver", "--etcd-servers="+s.servers[""][0], overrides, "--etcd-compaction-interval=5s",
@@ -153,11 +153,11 @@ func (s *split) startAPIServer(overrides string) {
 	s.api = &http.Client{Transport: &http.Transport{DialContext: s.net.dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	s.t.Cleanup(s.api.CloseIdleConnections)
 	s.eventually("the API server", func() error { return s.get("/readyz", nil) })
-	s.eventually("the default namespace", func() error { return s.get(strings.TrimSuffix(core, "/"), nil) })
+	s.eventually("the default namespace", func() error { return s.get(strings.TrimSuffix(coreAPIPath, "/"), nil) })
 }
 
 // open sends a request to the API server, and returns the body of a successful response.
-func (s *split) open(ctx context.Context, method, path, body string) (io.ReadCloser, error) {
+func (s *splitControlPlane) open(ctx context.Context, method, path, body string) (io.ReadCloser, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "https://127.0.0.1:6443"+path, strings.NewReader(body))
 	s.check(err)
 	req.Header.Set("Authorization", "Bearer "+token)
@@ -176,7 +176,7 @@ func (s *split) open(ctx context.Context, method, path, body string) (io.ReadClo
 }
 
 // create creates a copy of splitObjects[i] under a new name.
-func (s *split) create(i int, query string) (name string, err error) {
+func (s *splitControlPlane) create(i int, query string) (name string, err error) {
 	s.created++
 	o := splitObjects[i]
 	name = fmt.Sprint("split-", s.created)
@@ -188,7 +188,7 @@ func (s *split) create(i int, query string) (name string, err error) {
 }
 
 // createListAndWatch checks that a new object is listed, watched, and stored only in its own cluster.
-func (s *split) createListAndWatch(i int) {
+func (s *splitControlPlane) createListAndWatch(i int) {
 	s.t.Helper()
 	o := splitObjects[i]
 	var before object

@@ -19,7 +19,7 @@ func TestChart_claimTemplate(t *testing.T) {
 		t.Errorf("an upgrade changes the claim template to %s", got)
 	}
 
-	if got := claims(upgrade(t, larger, installed(before.config, "+++")...)); got != claims(upgrade(t, larger)) {
+	if got := claims(upgrade(t, larger, liveObjects(before.config, "+++")...)); got != claims(upgrade(t, larger)) {
 		t.Errorf("a new StatefulSet has the claim template %s", got)
 	}
 }
@@ -29,9 +29,9 @@ func TestChart_storageNotes(t *testing.T) {
 	t.Parallel()
 	var claims []*object
 	for name, size := range map[string]string{"data-conclave-0": "1536Mi", "data-conclave-1": "10G", "data-conclave-2": "1Ti"} {
-		claims = append(claims, stored("PersistentVolumeClaim", name, values{"spec": values{"resources": values{"requests": values{"storage": size}}}}))
+		claims = append(claims, liveObject("PersistentVolumeClaim", name, values{"spec": values{"resources": values{"requests": values{"storage": size}}}}))
 	}
-	server := httptest.NewServer(existing(claims))
+	server := httptest.NewServer(fakeAPIServer(claims))
 	defer server.Close()
 
 	for size, want := range map[string]string{"1.5Gi": "", "1e10": "data-conclave-0", "10Gi": "data-conclave-0 data-conclave-1"} {
@@ -62,7 +62,7 @@ func TestChart_orphanedPods(t *testing.T) {
 		{"?++", values{"storage": values{"size": "30Gi"}}, ""}, // only the StatefulSet can replace that pod
 		{"x??", values{"replicas": 1}, ""},                     // the pods were deleted too
 	} {
-		_, err := render(t, c.values, installed(config, c.pods)...)
+		_, err := render(t, c.values, liveObjects(config, c.pods)...)
 		if err == nil && c.refusal != "" {
 			t.Errorf("pods %s, values %v: not refused", c.pods, c.values)
 		} else if err != nil && (c.refusal == "" || !strings.Contains(err.Error(), c.refusal)) {
@@ -74,7 +74,7 @@ func TestChart_orphanedPods(t *testing.T) {
 // Without the StatefulSet, the ConfigMap shows that an upgrade renames the cluster.
 func TestChart_orphanedRename(t *testing.T) {
 	t.Parallel()
-	config := stored("ConfigMap", "conclave", upgrade(t, nil).config.raw)
+	config := liveObject("ConfigMap", "conclave", upgrade(t, nil).config.raw)
 	renamed := values{"fullnameOverride": "other"}
 
 	_, err := renderAs(t, "shop", renamed, config)
@@ -82,7 +82,7 @@ func TestChart_orphanedRename(t *testing.T) {
 		t.Errorf("a new name: got %v, want a refusal", err)
 	}
 
-	unrelated := stored("ConfigMap", "settings", nil)
+	unrelated := liveObject("ConfigMap", "settings", nil)
 	if _, err := renderAs(t, "shop", values{"fullnameOverride": "conclave"}, config, unrelated); err != nil {
 		t.Errorf("the same name: %v", err)
 	}

@@ -64,7 +64,7 @@ func renderAs(t *testing.T, name string, v values, live ...*object) (string, err
 	if len(live) == 0 {
 		return helm(t, "", v, "template", name, chartDir)
 	}
-	server := httptest.NewServer(existing(live))
+	server := httptest.NewServer(fakeAPIServer(live))
 	defer server.Close()
 	return helm(t, server.URL, v, "template", name, chartDir, "--is-upgrade", "--dry-run=server", "--disable-openapi-validation")
 }
@@ -79,8 +79,8 @@ var kinds = map[string][]string{
 	"/apis/policy/v1":                {"PodDisruptionBudget"},
 }
 
-// existing is a read-only API server with these objects in the namespace default, for the chart's lookup calls.
-func existing(live []*object) http.Handler {
+// fakeAPIServer is a read-only API server with these objects in the namespace default, for the chart's lookup calls.
+func fakeAPIServer(live []*object) http.Handler {
 	responses := map[string]any{
 		"/version": values{"major": "1", "minor": "34", "gitVersion": "v1.34.0"},
 		"/api":     values{"versions": []string{"v1"}},

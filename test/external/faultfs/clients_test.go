@@ -21,7 +21,7 @@ const crashes = 30
 // bbolt reads its file through mmap, but writes it with system calls. After each crash, with any seed,
 // the database opens, is consistent, and has everything that was committed.
 func TestRootBolt_survivesEveryCrash(t *testing.T) {
-	d := mounted(t, "-forget")
+	d := mountDisk(t, "-forget")
 	path := filepath.Join(d.Path, "db")
 	committed := 0
 
@@ -53,7 +53,7 @@ func TestRootBolt_survivesEveryCrash(t *testing.T) {
 
 // Without syncs the same data is lost, so the test above can fail.
 func TestRootBolt_withoutSyncIsLost(t *testing.T) {
-	d := mounted(t, "-forget")
+	d := mountDisk(t, "-forget")
 	path := filepath.Join(d.Path, "db")
 	db, err := bolt.Open(path, 0o600, nil)
 	must(t, err)
@@ -105,7 +105,7 @@ func checkBolt(t *testing.T, db *bolt.DB, committed int) {
 // The raft log has its stored entries after a crash, in order and without a gap, whatever was
 // in the disk's caches.
 func TestRootWAL_survivesEveryCrash(t *testing.T) {
-	d := mounted(t, "-forget")
+	d := mountDisk(t, "-forget")
 	dir := filepath.Join(d.Path, "wal")
 	must(t, os.Mkdir(dir, 0o700))
 	syncDir(t, d, ".")

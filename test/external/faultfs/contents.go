@@ -16,17 +16,17 @@ const blockSize = 4096
 
 // content has a file's contents at its last sync, as differences from its present contents.
 type content struct {
-	f    *os.File // in BACKING, for reading and writing; keeps the inode from being reused
-	size int64    // at the last sync
-	was  map[int64][]byte
+	f         *os.File // in BACKING, for reading and writing; keeps the inode from being reused
+	size      int64    // at the last sync
+	oldBlocks map[int64][]byte
 	// was has the blocks that changed since then, with their old contents, cut at size. A block
 	// beyond size has none.
 }
 
-// chance decides at random what survives a crash.
-type chance struct{ *rand.Rand }
+// crashRand decides at random what survives a crash.
+type crashRand struct{ *rand.Rand }
 
-func newChance(seed uint64) *chance { return &chance{rand.New(rand.NewPCG(seed, seed))} }
+func newCrashRand(seed uint64) *crashRand { return &crashRand{rand.New(rand.NewPCG(seed, seed))} }
 
 // content returns the record of an open file, and creates it if it is missing. The caller holds
 // mu.
@@ -43,52 +43,52 @@ func (d *disk) content(fd int, ino uint64) (*content, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	c := &content{f: f, size: info.Size(), was: map[int64][]byte{}}
+	c := &content{f: f, size: info.Size(), oldBlocks: map[int64][]byte{}}
 	d.files[ino] = c
 	return c, nil
 }
 
-// keep stores the old contents of n bytes at off before they change.
-func (c *content) keep(off, n int64) error {
+// saveBlocks stores the old contents of n bytes at off before they change.
+func (c *content) saveBlocks(off, n int64) error {
 	for b := off / blockSize; b*blockSize < off+n; b++ {
-		if _, ok := c.was[b]; ok {
+		if _, ok := c.oldBlocks[b]; ok {
 			continue
 		}
 		held := make([]byte, min(max(c.size-b*blockSize, 0), blockSize))
 		if _, err := c.f.ReadAt(held, b*blockSize); err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		c.was[b] = held
+		c.oldBlocks[b] = held
 	}
 	return nil
 }
 
-// keepTail stores the contents that a truncation to size removes.
-func (c *content) keepTail(size int64) error { return c.keep(size, max(c.size-size, 0)) }
+// saveTail stores the contents that a truncation to size removes.
+func (c *content) saveTail(size int64) error { return c.saveBlocks(size, max(c.size-size, 0)) }
 
-// synced records that the current contents are durable. The kernel blocks writes to a file during its sync.
-func (c *content) synced() error {
+// markSynced records that the current contents are durable. The kernel blocks writes to a file during its sync.
+func (c *content) markSynced() error {
 	info, err := c.f.Stat()
 	if err == nil {
 		c.size = info.Size()
-		clear(c.was)
+		clear(c.oldBlocks)
 	}
 	return err
 }
 
-// forgetContents returns every file to its last sync, or to a random state between that and the
+// revertContents returns every file to its last sync, or to a random state between that and the
 // present.
-func (d *disk) forgetContents(ch *chance) error {
+func (d *disk) revertContents(ch *crashRand) error {
 	var errs []error
 	for _, ino := range slices.Sorted(maps.Keys(d.files)) {
 		c := d.files[ino]
-		errs = append(errs, c.forget(ch), c.f.Close())
+		errs = append(errs, c.revert(ch), c.f.Close())
 	}
 	clear(d.files)
 	return errors.Join(errs...)
 }
 
-func (c *content) forget(ch *chance) error {
+func (c *content) revert(ch *crashRand) error {
 	info, err := c.f.Stat()
 	if err != nil {
 		return err
@@ -100,12 +100,12 @@ func (c *content) forget(ch *chance) error {
 		size = ch.size(c.size, now)
 	}
 
-	for _, b := range slices.Sorted(maps.Keys(c.was)) {
+	for _, b := range slices.Sorted(maps.Keys(c.oldBlocks)) {
 		if ch != nil && b*blockSize < now && ch.IntN(2) == 0 {
 			continue // the block reached the disk
 		}
 		held := make([]byte, blockSize)
-		copy(held, c.was[b])
+		copy(held, c.oldBlocks[b])
 		if _, err := c.f.WriteAt(held, b*blockSize); err != nil {
 			return err
 		}
@@ -116,7 +116,7 @@ func (c *content) forget(ch *chance) error {
 }
 
 // size returns the size of a file after a crash.
-func (ch *chance) size(synced, now int64) int64 {
+func (ch *crashRand) size(synced, now int64) int64 {
 	switch ch.IntN(3) {
 	case 0:
 		return synced

@@ -50,7 +50,7 @@ func (d *disk) do(command string, args []string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		return "", d.crash(newChance(seed))
+		return "", d.crash(newCrashRand(seed))
 	}
 
 	d.mu.Lock()
@@ -59,7 +59,7 @@ func (d *disk) do(command string, args []string) (string, error) {
 	case "count":
 		return strconv.FormatInt(d.count, 10), nil
 	case "stopped":
-		return strconv.FormatBool(d.faults.still), nil
+		return strconv.FormatBool(d.faults.stopped), nil
 	}
 
 	if err := d.faults.set(command, args, d.count); err != nil {
@@ -82,7 +82,7 @@ func (f *faults) set(command string, args []string, count int64) error {
 		return f.setDelay(args[0], args[1])
 	case "hang", "hang-hard":
 		on, err := parseKinds(args[0])
-		f.hangs = append(f.hangs, fault{kinds: on, below: args[1], hard: command == "hang-hard"})
+		f.hangs = append(f.hangs, fault{kinds: on, pathPrefix: args[1], hard: command == "hang-hard"})
 		return err
 	case "fail":
 		return f.setFail(args)
@@ -94,7 +94,7 @@ func (f *faults) set(command string, args []string, count int64) error {
 			return fmt.Errorf("stop %q: give a number from 1", args[0])
 		}
 		f.stopAt = count + n
-		f.still = false
+		f.stopped = false
 		return nil
 	}
 
@@ -124,7 +124,7 @@ func (f *faults) setFail(args []string) error {
 		return err
 	}
 
-	fail := fault{kinds: on, below: args[3], errno: errnoNamed(args[1]), left: -1}
+	fail := fault{kinds: on, pathPrefix: args[3], errno: errnoNamed(args[1]), remaining: -1}
 	if fail.errno == 0 {
 		return fmt.Errorf("fail: no error is called %q", args[1])
 	}
@@ -135,7 +135,7 @@ func (f *faults) setFail(args []string) error {
 			return err
 		}
 		if n > 0 {
-			fail.left = n
+			fail.remaining = n
 		}
 	}
 
@@ -156,7 +156,7 @@ func (f *faults) setSpace(bytes string) error {
 	return nil
 }
 
-func parseKinds(word string) (on [kinds]bool, err error) {
+func parseKinds(word string) (on [numKinds]bool, err error) {
 	switch word {
 	case "write":
 		on[kindWrite] = true
@@ -165,7 +165,7 @@ func parseKinds(word string) (on [kinds]bool, err error) {
 	case "name":
 		on[kindName] = true
 	case "all":
-		on = [kinds]bool{true, true, true}
+		on = [numKinds]bool{true, true, true}
 	default:
 		err = fmt.Errorf("%q is none of write, sync, name, all", word)
 	}

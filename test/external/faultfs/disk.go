@@ -12,25 +12,25 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// errGone is returned for an operation on a mount from before a crash.
-const errGone = syscall.EIO
+// errStaleMount is returned for an operation on a mount from before a crash.
+const errStaleMount = syscall.EIO
 
 // disk is the state behind the mount. Every change to BACKING holds mu.
 type disk struct {
 	options
-	tree, grave string // below BACKING: the visible files, and unlinked files that a crash may restore
+	tree, unlinkedDir string // below BACKING: the visible files, and unlinked files that a crash may restore
 
-	mu      sync.Mutex
-	gen     int           // generation of the present mount; operations on older ones fail with errGone
-	gone    chan struct{} // closed when the present mount ends
-	changed chan struct{} // closed and replaced when the faults change
-	faults  faults
-	count   int64 // number of changes and syncs since the start
-	server  *fuse.Server
+	mu        sync.Mutex
+	gen       int           // generation of the present mount; operations on older ones fail with errStaleMount
+	unmounted chan struct{} // closed when the present mount ends
+	changed   chan struct{} // closed and replaced when the faults change
+	faults    faults
+	count     int64 // number of changes and syncs since the start
+	server    *fuse.Server
 
-	files map[uint64]*content // by inode: files with contents that a crash may lose
-	names []change            // changes of names that a crash may undo, in order
-	dug   int                 // number of paths allocated for unlinked files so far
+	files         map[uint64]*content // by inode: files with contents that a crash may lose
+	nameChanges   []nameChange        // changes of names that a crash may undo, in order
+	unlinkedCount int                 // number of paths allocated for unlinked files so far
 }
 
 // options are the arguments of the command line.
@@ -43,14 +43,14 @@ type options struct {
 // newDisk prepares BACKING.
 func newDisk(o options) (*disk, error) {
 	d := &disk{
-		options: o, tree: filepath.Join(o.backing, "tree"), grave: filepath.Join(o.backing, "grave"),
+		options: o, tree: filepath.Join(o.backing, "tree"), unlinkedDir: filepath.Join(o.backing, "grave"),
 		changed: make(chan struct{}), files: map[uint64]*content{},
 	}
 	// Files that an earlier process unlinked stay unlinked.
-	if err := os.RemoveAll(d.grave); err != nil {
+	if err := os.RemoveAll(d.unlinkedDir); err != nil {
 		return nil, err
 	}
-	for _, dir := range []string{d.tree, d.grave, o.mountpoint} {
+	for _, dir := range []string{d.tree, d.unlinkedDir, o.mountpoint} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return nil, err
 		}
@@ -72,7 +72,7 @@ func (d *disk) enter(op operation) syscall.Errno {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.count++
-	d.faults.reach(d.count)
+	d.faults.recordStart(d.count)
 	if errno := d.waitWhileHung(op); errno != 0 {
 		return errno
 	}
@@ -87,20 +87,20 @@ func (d *disk) change(gen int, do func() syscall.Errno) syscall.Errno {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if gen != d.gen {
-		return errGone
+		return errStaleMount
 	}
 	return do()
 }
 
 // crash ends the mount, loses data that was not synced, and mounts again. With a nil choice it
 // loses everything that can be lost.
-func (d *disk) crash(c *chance) error {
+func (d *disk) crash(c *crashRand) error {
 	if !d.forget {
 		return errors.New("crash: start with -forget")
 	}
-	d.end()
+	d.unmount()
 	d.mu.Lock()
-	err := errors.Join(d.forgetContents(c), d.forgetNames(c))
+	err := errors.Join(d.revertContents(c), d.revertNames(c))
 	d.faults = faults{}
 	d.mu.Unlock()
 	if err != nil {

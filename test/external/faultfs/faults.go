@@ -18,46 +18,46 @@ const (
 	kindWrite kind = iota // of contents: writes, truncations, allocations
 	kindSync
 	kindName // creating, removing, renaming, linking
-	kinds
+	numKinds
 )
 
 // faults are the active faults. The release command clears them.
 type faults struct {
-	delays [kinds]time.Duration
-	hangs  []fault
-	fails  []fault
-	stopAt int64 // the operation with this count and all later changes hang; 0: never
-	still  bool  // that operation was reached
-	space  *int64
+	delays  [numKinds]time.Duration
+	hangs   []fault
+	fails   []fault
+	stopAt  int64 // the operation with this count and all later changes hang; 0: never
+	stopped bool  // that operation was reached
+	space   *int64
 }
 
 // fault applies to operations of some kinds, below a path.
 type fault struct {
-	kinds [kinds]bool
-	below string        // "" means everything
-	hard  bool          // hang: keep blocking even if the process is killed
-	errno syscall.Errno // fail: the error
-	left  int           // fail: how many times; negative: always
+	kinds      [numKinds]bool
+	pathPrefix string        // "" means everything
+	hard       bool          // hang: keep blocking even if the process is killed
+	errno      syscall.Errno // fail: the error
+	remaining  int           // fail: how many times; negative: always
 }
 
-func (f fault) concerns(op operation) bool {
-	pathMatches := f.below == "" || op.path == f.below || strings.HasPrefix(op.path, f.below+"/")
+func (f fault) matches(op operation) bool {
+	pathMatches := f.pathPrefix == "" || op.path == f.pathPrefix || strings.HasPrefix(op.path, f.pathPrefix+"/")
 	return f.kinds[op.kind] && pathMatches
 }
 
-// reach records that the n-th operation has started.
-func (f *faults) reach(n int64) {
+// recordStart records that the n-th operation has started.
+func (f *faults) recordStart(n int64) {
 	if f.stopAt > 0 && n >= f.stopAt {
-		f.still = true
+		f.stopped = true
 	}
 }
 
 // hung reports whether an operation must hang, and whether it must do so even if its process is
 // killed.
 func (f *faults) hung(op operation) (hung, hard bool) {
-	hung = f.still
+	hung = f.stopped
 	for _, h := range f.hangs {
-		if h.concerns(op) {
+		if h.matches(op) {
 			hung = true
 			hard = hard || h.hard
 		}
@@ -68,8 +68,8 @@ func (f *faults) hung(op operation) (hung, hard bool) {
 // failure returns the error with which the operation must fail, and counts it; 0 for none.
 func (f *faults) failure(op operation) syscall.Errno {
 	for i := range f.fails {
-		if fail := &f.fails[i]; fail.left != 0 && fail.concerns(op) {
-			fail.left--
+		if fail := &f.fails[i]; fail.remaining != 0 && fail.matches(op) {
+			fail.remaining--
 			return fail.errno
 		}
 	}
@@ -84,7 +84,7 @@ const killPoll = 20 * time.Millisecond
 func (d *disk) waitWhileHung(op operation) syscall.Errno {
 	for {
 		if op.gen != d.gen {
-			return errGone
+			return errStaleMount
 		}
 
 		hung, hard := d.faults.hung(op)
@@ -96,7 +96,7 @@ func (d *disk) waitWhileHung(op operation) syscall.Errno {
 		}
 
 		changed := d.changed
-		gone := d.gone
+		gone := d.unmounted
 		d.mu.Unlock()
 		select {
 		case <-changed:
@@ -113,7 +113,7 @@ func (d *disk) delay(op operation) syscall.Errno {
 		return 0
 	}
 	timer := time.NewTimer(d.faults.delays[op.kind])
-	gone := d.gone
+	gone := d.unmounted
 	defer timer.Stop()
 	d.mu.Unlock()
 	defer d.mu.Lock()
@@ -121,7 +121,7 @@ func (d *disk) delay(op operation) syscall.Errno {
 	case <-timer.C:
 		return 0
 	case <-gone:
-		return errGone
+		return errStaleMount
 	}
 }
 
@@ -145,9 +145,9 @@ func killed(op operation) bool {
 	return false
 }
 
-// fit returns how many of n bytes at off may be written into a file of this size, and uses up
+// reserveSpace returns how many of n bytes at off may be written into a file of this size, and uses up
 // the space by which it grows.
-func (f *faults) fit(size, off, n int64) (int64, syscall.Errno) {
+func (f *faults) reserveSpace(size, off, n int64) (int64, syscall.Errno) {
 	grow := max(off+n-size, 0)
 	if f.space == nil || grow == 0 {
 		return n, 0

@@ -16,7 +16,7 @@ import (
 )
 
 func TestRootDelay_everySyncTakesLonger(t *testing.T) {
-	d := mounted(t)
+	d := mountDisk(t)
 	f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
 	const delay = 50 * time.Millisecond
 	timeOf := func(do func() error) time.Duration {
@@ -59,7 +59,7 @@ func TestRootDelay_everySyncTakesLonger(t *testing.T) {
 }
 
 func TestRootHang_untilRelease(t *testing.T) {
-	d := mounted(t)
+	d := mountDisk(t)
 	f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
 	other := open(t, d, "other", os.O_CREATE|os.O_RDWR)
 
@@ -82,12 +82,12 @@ func TestRootHang_untilRelease(t *testing.T) {
 func TestRootHang_killedProcess(t *testing.T) {
 	for command, exitsAtOnce := range map[string]bool{"hang": true, "hang-hard": false} {
 		t.Run(command, func(t *testing.T) {
-			d := mounted(t, "-forget")
+			d := mountDisk(t, "-forget")
 			victim, exited := startVictim(t, filepath.Join(d.Path, "f"))
 			testkit.Until(t, "the victim to write", func() bool { return strings.Contains(read(d, "f"), "3\n") })
 
 			do(t, d, command, "sync")
-			settle(t, d)
+			awaitIdle(t, d)
 			must(t, victim.Process.Kill())
 
 			if !exitsAtOnce {
@@ -103,8 +103,8 @@ func TestRootHang_killedProcess(t *testing.T) {
 	}
 }
 
-// settle waits until the disk is idle.
-func settle(t *testing.T, d *faultdisk.Disk) {
+// awaitIdle waits until the disk is idle.
+func awaitIdle(t *testing.T, d *faultdisk.Disk) {
 	t.Helper()
 	last := int64(-1)
 	testkit.Until(t, "the disk to become idle", func() bool {
@@ -118,7 +118,7 @@ func settle(t *testing.T, d *faultdisk.Disk) {
 }
 
 func TestRootFail_nextAndAll(t *testing.T) {
-	d := mounted(t)
+	d := mountDisk(t)
 	f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
 	put := func() error { _, err := f.WriteAt([]byte("x"), 0); return err }
 
@@ -153,7 +153,7 @@ func TestRootFail_nextAndAll(t *testing.T) {
 }
 
 func TestRootSpace_isUsedUpAndFreed(t *testing.T) {
-	d := mounted(t)
+	d := mountDisk(t)
 	do(t, d, "space", 10000)
 	free := func() int64 {
 		var st syscall.Statfs_t
@@ -194,7 +194,7 @@ func TestRootSpace_isUsedUpAndFreed(t *testing.T) {
 // At the n-th change all operations hang, and none of them has an effect.
 func TestRootStop_atTheNthChange(t *testing.T) {
 	for n := 1; n <= 6; n++ {
-		d := mounted(t, "-forget")
+		d := mountDisk(t, "-forget")
 		before, err := d.Count()
 		must(t, err)
 
@@ -205,7 +205,7 @@ func TestRootStop_atTheNthChange(t *testing.T) {
 			must(t, err)
 			return stopped
 		})
-		settle(t, d)
+		awaitIdle(t, d)
 
 		must(t, victim.Process.Kill())
 		awaitEvent(t, "the victim to exit", ended) // it was killed
@@ -224,7 +224,7 @@ func TestRootStop_atTheNthChange(t *testing.T) {
 
 // The kernel handles locks itself; a second process does not get one.
 func TestRootLock_excludes(t *testing.T) {
-	d := mounted(t)
+	d := mountDisk(t)
 	first := open(t, d, "lock", os.O_CREATE|os.O_RDWR)
 	second := open(t, d, "lock", os.O_RDWR)
 	must(t, syscall.Flock(int(first.Fd()), syscall.LOCK_EX|syscall.LOCK_NB))
@@ -253,7 +253,7 @@ func TestRootUnmount_always(t *testing.T) {
 		do(t, d, "hang-hard", "sync")
 		synced := make(chan error, 1)
 		go func() { synced <- f.Sync() }()
-		settle(t, d)
+		awaitIdle(t, d)
 
 		must(t, d.Close())
 		if err := awaitEvent(t, "the sync after the unmount", synced); err == nil {

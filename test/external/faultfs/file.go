@@ -44,7 +44,7 @@ func (f *file) Read(ctx context.Context, buf []byte, off int64) (fuse.ReadResult
 	gone := f.n.gen != f.n.d.gen
 	f.n.d.mu.Unlock()
 	if gone {
-		return nil, errGone
+		return nil, errStaleMount
 	}
 	return f.LoopbackFile.Read(ctx, buf, off)
 }
@@ -94,12 +94,12 @@ func (d *disk) prepare(fd int, off, n int64) (int64, syscall.Errno) {
 	if errno != 0 {
 		return 0, errno
 	}
-	if n, errno = d.faults.fit(size, off, n); errno != 0 || !d.forget {
+	if n, errno = d.faults.reserveSpace(size, off, n); errno != 0 || !d.forget {
 		return n, errno
 	}
 	c, err := d.content(fd, ino)
 	if err == nil {
-		err = c.keep(off, n)
+		err = c.saveBlocks(off, n)
 	}
 	return n, errnoOf(err)
 }
@@ -124,7 +124,7 @@ func (d *disk) allocate(fd int, off, n int64, mode uint32) syscall.Errno {
 	}
 	c, err := d.content(fd, ino)
 	if err == nil && mode&^allocKeepSize != 0 {
-		err = c.keep(off, n)
+		err = c.saveBlocks(off, n)
 	}
 	return errnoOf(err)
 }
@@ -140,7 +140,7 @@ func (d *disk) resize(fd int, to int64) syscall.Errno {
 	}
 	c, err := d.content(fd, ino)
 	if err == nil {
-		err = c.keepTail(to)
+		err = c.saveTail(to)
 	}
 	return errnoOf(err)
 }
@@ -154,15 +154,15 @@ func (d *disk) grow(size, to int64) syscall.Errno {
 		d.faults.freeSpace(size - to)
 		return 0
 	}
-	_, errno := d.faults.fit(size, size, to-size)
+	_, errno := d.faults.reserveSpace(size, size, to-size)
 	if to == size {
 		return 0
 	}
 	return errno
 }
 
-// synced marks everything durable that the sync of a file makes durable.
-func (d *disk) synced(fd int) syscall.Errno {
+// markSynced marks everything durable that the sync of a file makes durable.
+func (d *disk) markSynced(fd int) syscall.Errno {
 	if !d.forget {
 		return 0
 	}
@@ -170,9 +170,9 @@ func (d *disk) synced(fd int) syscall.Errno {
 	if errno != 0 {
 		return errno
 	}
-	d.syncedNames(ino)
+	d.markNamesSynced(ino)
 	if c := d.files[ino]; c != nil {
-		return errnoOf(c.synced())
+		return errnoOf(c.markSynced())
 	}
 	return 0
 }

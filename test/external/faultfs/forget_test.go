@@ -11,7 +11,7 @@ import (
 )
 
 func TestRootCrash_losesWhatWasNotSynced(t *testing.T) {
-	d := mounted(t, "-forget")
+	d := mountDisk(t, "-forget")
 	f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
 	write(t, f, "synced", 0)
 	must(t, f.Sync())
@@ -36,7 +36,7 @@ func TestRootCrash_keepsWhatWasSynced(t *testing.T) {
 		"fdatasync": func(f *os.File) error { return syscall.Fdatasync(int(f.Fd())) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := mounted(t, "-forget")
+			d := mountDisk(t, "-forget")
 			f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
 			write(t, f, "one", 0)
 			must(t, sync(f))
@@ -60,7 +60,7 @@ func TestRootCrash_keepsWhatWasSynced(t *testing.T) {
 
 // A file opened with O_DSYNC needs no sync of its own.
 func TestRootCrash_keepsWhatWasWrittenThrough(t *testing.T) {
-	d := mounted(t, "-forget")
+	d := mountDisk(t, "-forget")
 	f := open(t, d, "f", os.O_CREATE|os.O_RDWR|syscall.O_DSYNC)
 	write(t, f, "through", 0)
 	do(t, d, "crash", "all")
@@ -70,7 +70,7 @@ func TestRootCrash_keepsWhatWasWrittenThrough(t *testing.T) {
 }
 
 func TestRootCrash_undoesTruncation(t *testing.T) {
-	d := mounted(t, "-forget")
+	d := mountDisk(t, "-forget")
 	f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
 	text := strings.Repeat("0123456789", 2000)
 	write(t, f, text, 0)
@@ -106,7 +106,7 @@ func TestRootCrash_seedDecides(t *testing.T) {
 	synced := bytes.Repeat([]byte("o"), blocks*blockSize)
 	unsynced := bytes.Repeat([]byte("y"), blocks*blockSize)
 	crash := func(seed int) string {
-		d := mounted(t, "-forget")
+		d := mountDisk(t, "-forget")
 		f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
 		write(t, f, string(synced), 0)
 		must(t, f.Sync())
@@ -138,7 +138,7 @@ func TestRootCrash_seedDecides(t *testing.T) {
 }
 
 func TestRootCrash_namesGoBack(t *testing.T) {
-	d := mounted(t, "-forget")
+	d := mountDisk(t, "-forget")
 	pathOf := func(name string) string { return filepath.Join(d.Path, name) }
 	must(t, os.Mkdir(pathOf("dir"), 0o700))
 	for _, name := range []string{"renamed", "replaced", "removed"} {
@@ -178,7 +178,7 @@ func TestRootCrash_namesGoBack(t *testing.T) {
 func TestRootCrash_renameIsAtomic(t *testing.T) {
 	outcomes := map[string]int{}
 	for seed := range 20 {
-		d := mounted(t, "-forget")
+		d := mountDisk(t, "-forget")
 		pathOf := func(name string) string { return filepath.Join(d.Path, name) }
 		for _, name := range []string{"old", "new"} {
 			f := open(t, d, name, os.O_CREATE|os.O_RDWR)
@@ -221,7 +221,7 @@ func TestRootCrash_syncOfFileAndItsName(t *testing.T) {
 		{[]string{"-forget"}, []string{"before", "f"}},
 		{[]string{"-forget", "-strict-names"}, nil},
 	} {
-		d := mounted(t, c.options...)
+		d := mountDisk(t, c.options...)
 		must(t, os.WriteFile(filepath.Join(d.Path, "before"), nil, 0o600))
 		f := open(t, d, "f", os.O_CREATE|os.O_RDWR)
 		write(t, f, "x", 0)

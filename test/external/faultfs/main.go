@@ -54,7 +54,7 @@ func mountAndServe(o options) error {
 	if err := d.mount(); err != nil {
 		return err
 	}
-	defer d.end()
+	defer d.unmount()
 	fmt.Println("ok")
 
 	served := make(chan error, 1)

@@ -19,7 +19,7 @@ func TestMain(m *testing.M) { os.Exit(buildAndRun(m)) }
 
 func buildAndRun(m *testing.M) int {
 	// The test binary may be started again as a victim: see victim_test.go.
-	if len(os.Args) > 1 && os.Args[1] == victimWord {
+	if len(os.Args) > 1 && os.Args[1] == victimArg {
 		return victim(os.Args[2:])
 	}
 	if faultdisk.Available() != nil {
@@ -39,8 +39,8 @@ func buildAndRun(m *testing.M) int {
 	return m.Run()
 }
 
-// mounted returns an empty disk, which stays mounted until the test ends.
-func mounted(t *testing.T, options ...string) *faultdisk.Disk {
+// mountDisk returns an empty disk, which stays mounted until the test ends.
+func mountDisk(t *testing.T, options ...string) *faultdisk.Disk {
 	t.Helper()
 	if err := faultdisk.Available(); err != nil {
 		testkit.SkipHost(t, "cannot mount a faulty disk: %v", err)

@@ -12,9 +12,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// cached is how long the kernel may cache answers. Every change goes through the kernel, or
+// cacheTimeout is how long the kernel may cache answers. Every change goes through the kernel, or
 // ends the mount.
-const cached = time.Minute
+const cacheTimeout = time.Minute
 
 // mount shows BACKING/tree at the mount point.
 func (d *disk) mount() error {
@@ -25,11 +25,11 @@ func (d *disk) mount() error {
 
 	d.mu.Lock()
 	d.gen++
-	d.gone = make(chan struct{})
+	d.unmounted = make(chan struct{})
 	root := &node{LoopbackNode: loop.(*fs.LoopbackNode), d: d, gen: d.gen}
 	d.mu.Unlock()
 
-	timeout := cached
+	timeout := cacheTimeout
 	quiet := log.New(io.Discard, "", 0)
 	server, err := fs.Mount(d.mountpoint, root, &fs.Options{
 		EntryTimeout: &timeout, AttrTimeout: &timeout, Logger: quiet,
@@ -45,16 +45,16 @@ func (d *disk) mount() error {
 	return nil
 }
 
-// end fails all waiting operations, and unmounts. Operations on files that are still open
+// unmount fails all waiting operations, and unmounts. Operations on files that are still open
 // return EIO.
-func (d *disk) end() {
+func (d *disk) unmount() {
 	d.mu.Lock()
 	if d.server == nil {
 		d.mu.Unlock()
 		return
 	}
 	d.gen++
-	close(d.gone)
+	close(d.unmounted)
 	d.server = nil
 	d.mu.Unlock()
 	err := syscall.Unmount(d.mountpoint, 0)

@@ -9,63 +9,63 @@ import (
 	"syscall"
 )
 
-// change is an operation on names that a crash may undo.
-type change struct {
-	dirs    []uint64     // the directories it happened in
-	subject uint64       // the file or directory that got or lost a name
-	undo    func() error // valid once all later changes are undone
-	settle  func()       // called when the change is durable
+// nameChange is an operation on names that a crash may undo.
+type nameChange struct {
+	dirs      []uint64     // the directories it happened in
+	subject   uint64       // the file or directory that got or lost a name
+	undo      func() error // valid once all later changes are undone
+	onDurable func()       // called when the change is durable
 }
 
 // record stores a change that has just happened, if a crash may have to undo it. The caller
 // holds mu.
-func (d *disk) record(c change) {
+func (d *disk) record(c nameChange) {
 	if d.forget {
-		d.names = append(d.names, c)
+		d.nameChanges = append(d.nameChanges, c)
 	}
 }
 
-// syncedNames marks the changes durable that the sync of a file or directory makes durable.
-func (d *disk) syncedNames(ino uint64) {
+// markNamesSynced marks the changes durable that the sync of a file or directory makes durable.
+func (d *disk) markNamesSynced(ino uint64) {
 	durable := 0
-	for i, c := range d.names {
+	for i, c := range d.nameChanges {
 		syncedWithFile := !d.strictNames && c.subject == ino
 		if slices.Contains(c.dirs, ino) || syncedWithFile {
 			durable = i + 1
 		}
 	}
-	for _, c := range d.names[:durable] {
-		if c.settle != nil {
-			c.settle()
+	for _, c := range d.nameChanges[:durable] {
+		if c.onDurable != nil {
+			c.onDurable()
 		}
 	}
-	d.names = slices.Delete(d.names, 0, durable)
+	d.nameChanges = slices.Delete(d.nameChanges, 0, durable)
 }
 
-// forgetNames undoes changes, the last one first: all of them, or at random fewer.
-func (d *disk) forgetNames(ch *chance) error {
+// revertNames undoes changes, the last one first: all of them, or at random fewer.
+func (d *disk) revertNames(ch *crashRand) error {
 	kept := 0
 	if ch != nil {
-		kept = ch.IntN(len(d.names) + 1)
+		kept = ch.IntN(len(d.nameChanges) + 1)
 	}
 	var errs []error
-	for _, c := range slices.Backward(d.names[kept:]) {
+	for _, c := range slices.Backward(d.nameChanges[kept:]) {
 		errs = append(errs, c.undo())
 	}
-	for _, c := range d.names[:kept] {
-		if c.settle != nil {
-			c.settle()
+	for _, c := range d.nameChanges[:kept] {
+		if c.onDurable != nil {
+			c.onDurable()
 		}
 	}
-	d.names = nil
+	d.nameChanges = nil
 	return errors.Join(errs...)
 }
 
-// created records that a file or directory has a new name.
-func (d *disk) created(path string) syscall.Errno {
+// recordCreate records that a file or directory has a new name.
+func (d *disk) recordCreate(path string) syscall.Errno {
 	subject, dir, errno := d.identify(path)
 	if errno == 0 {
-		d.record(change{dirs: []uint64{dir}, subject: subject, undo: func() error { return os.Remove(path) }})
+		d.record(nameChange{dirs: []uint64{dir}, subject: subject, undo: func() error { return os.Remove(path) }})
 	}
 	return errno
 }
@@ -103,9 +103,9 @@ func (d *disk) unlink(path string) syscall.Errno {
 
 	grave := d.newUnlinkedPath()
 	if errno = errnoOf(os.Rename(path, grave)); errno == 0 {
-		d.record(change{
+		d.record(nameChange{
 			dirs: []uint64{dir}, subject: subject,
-			undo: func() error { return os.Rename(grave, path) }, settle: func() { d.purge(grave, subject) },
+			undo: func() error { return os.Rename(grave, path) }, onDurable: func() { d.purge(grave, subject) },
 		})
 	}
 	return errno
@@ -122,8 +122,8 @@ func freedBy(path string) int64 {
 
 // newUnlinkedPath returns an unused path at which to keep an unlinked file.
 func (d *disk) newUnlinkedPath() string {
-	d.dug++
-	return filepath.Join(d.grave, fmt.Sprint(d.dug))
+	d.unlinkedCount++
+	return filepath.Join(d.unlinkedDir, fmt.Sprint(d.unlinkedCount))
 }
 
 // purge deletes an unlinked file once a crash can no longer restore it.
@@ -153,7 +153,7 @@ func (d *disk) rmdir(path string) syscall.Errno {
 	if err := syscall.Rmdir(path); err != nil {
 		return errnoOf(err)
 	}
-	d.record(change{dirs: []uint64{dir}, subject: subject, undo: func() error { return os.Mkdir(path, info.Mode().Perm()) }})
+	d.record(nameChange{dirs: []uint64{dir}, subject: subject, undo: func() error { return os.Mkdir(path, info.Mode().Perm()) }})
 	return 0
 }
 
@@ -170,13 +170,13 @@ func (d *disk) rename(from, to string) syscall.Errno {
 		if err := syscall.Lstat(filepath.Dir(to), &above); err != nil {
 			return errnoOf(err)
 		}
-		return d.move(from, to, change{dirs: []uint64{fromDir, above.Ino}, subject: subject, undo: func() error { return os.Rename(to, from) }})
+		return d.move(from, to, nameChange{dirs: []uint64{fromDir, above.Ino}, subject: subject, undo: func() error { return os.Rename(to, from) }})
 	}
 	if errno != 0 {
 		return errno
 	}
 
-	c := change{dirs: []uint64{fromDir, toDir}, subject: subject}
+	c := nameChange{dirs: []uint64{fromDir, toDir}, subject: subject}
 	size := freedBy(to)
 	info, err := os.Lstat(to)
 	switch {
@@ -193,7 +193,7 @@ func (d *disk) rename(from, to string) syscall.Errno {
 			return errnoOf(err)
 		}
 		c.undo = func() error { return errors.Join(os.Rename(to, from), os.Rename(grave, to)) }
-		c.settle = func() { d.purge(grave, replaced) }
+		c.onDurable = func() { d.purge(grave, replaced) }
 	}
 
 	if errno = d.move(from, to, c); errno == 0 {
@@ -202,7 +202,7 @@ func (d *disk) rename(from, to string) syscall.Errno {
 	return errno
 }
 
-func (d *disk) move(from, to string, c change) syscall.Errno {
+func (d *disk) move(from, to string, c nameChange) syscall.Errno {
 	if err := os.Rename(from, to); err != nil {
 		return errnoOf(err)
 	}

@@ -27,16 +27,16 @@ func (n *node) WrapChild(_ context.Context, ops fs.InodeEmbedder) fs.InodeEmbedd
 
 func (n *node) relative() string { return n.Path(n.Root()) }
 
-// at returns the path in BACKING of a name in this directory.
-func (n *node) at(name string) string { return filepath.Join(n.d.tree, n.relative(), name) }
+// backingPath returns the path in BACKING of a name in this directory.
+func (n *node) backingPath(name string) string { return filepath.Join(n.d.tree, n.relative(), name) }
 
 // enter applies the faults to an operation on this node, or on a name in it.
 func (n *node) enter(ctx context.Context, k kind, name string) syscall.Errno {
 	return n.d.enter(operation{ctx: ctx, kind: k, path: filepath.Join(n.relative(), name), gen: n.gen})
 }
 
-// named performs an operation that creates a name.
-func (n *node) named(ctx context.Context, name string, do func() (*fs.Inode, syscall.Errno)) (child *fs.Inode, errno syscall.Errno) {
+// createName performs an operation that creates a name.
+func (n *node) createName(ctx context.Context, name string, do func() (*fs.Inode, syscall.Errno)) (child *fs.Inode, errno syscall.Errno) {
 	if errno := n.enter(ctx, kindName, name); errno != 0 {
 		return nil, errno
 	}
@@ -44,25 +44,25 @@ func (n *node) named(ctx context.Context, name string, do func() (*fs.Inode, sys
 		if child, errno = do(); errno != 0 {
 			return errno
 		}
-		return n.d.created(n.at(name))
+		return n.d.recordCreate(n.backingPath(name))
 	})
 	return child, errno
 }
 
 func (n *node) Mkdir(ctx context.Context, name string, mode uint32, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
-	return n.named(ctx, name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Mkdir(ctx, name, mode, out) })
+	return n.createName(ctx, name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Mkdir(ctx, name, mode, out) })
 }
 
 func (n *node) Mknod(ctx context.Context, name string, mode, rdev uint32, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
-	return n.named(ctx, name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Mknod(ctx, name, mode, rdev, out) })
+	return n.createName(ctx, name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Mknod(ctx, name, mode, rdev, out) })
 }
 
 func (n *node) Symlink(ctx context.Context, target, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
-	return n.named(ctx, name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Symlink(ctx, target, name, out) })
+	return n.createName(ctx, name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Symlink(ctx, target, name, out) })
 }
 
 func (n *node) Link(ctx context.Context, target fs.InodeEmbedder, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
-	return n.named(ctx, name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Link(ctx, target, name, out) })
+	return n.createName(ctx, name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Link(ctx, target, name, out) })
 }
 
 //nolint:unparam // the interface is go-fuse's
@@ -71,14 +71,14 @@ func (n *node) Create(ctx context.Context, name string, flags, mode uint32, out 
 		return nil, nil, 0, errno
 	}
 	errno = n.d.change(n.gen, func() syscall.Errno {
-		_, err := os.Lstat(n.at(name))
+		_, err := os.Lstat(n.backingPath(name))
 		var errno syscall.Errno
 		if child, h, _, errno = n.LoopbackNode.Create(ctx, name, flags, mode, out); errno != 0 {
 			return errno
 		}
 		h = &file{LoopbackFile: h.(*fs.LoopbackFile), n: child.Operations().(*node)}
 		if errors.Is(err, os.ErrNotExist) {
-			return n.d.created(n.at(name))
+			return n.d.recordCreate(n.backingPath(name))
 		}
 		return 0
 	})
@@ -97,14 +97,14 @@ func (n *node) Unlink(ctx context.Context, name string) syscall.Errno {
 	if errno := n.enter(ctx, kindName, name); errno != 0 {
 		return errno
 	}
-	return n.d.change(n.gen, func() syscall.Errno { return n.d.unlink(n.at(name)) })
+	return n.d.change(n.gen, func() syscall.Errno { return n.d.unlink(n.backingPath(name)) })
 }
 
 func (n *node) Rmdir(ctx context.Context, name string) syscall.Errno {
 	if errno := n.enter(ctx, kindName, name); errno != 0 {
 		return errno
 	}
-	return n.d.change(n.gen, func() syscall.Errno { return n.d.rmdir(n.at(name)) })
+	return n.d.change(n.gen, func() syscall.Errno { return n.d.rmdir(n.backingPath(name)) })
 }
 
 // renameNoReplace is the flag of renameat2. Exchanging two names is not supported.
@@ -122,10 +122,10 @@ func (n *node) Rename(ctx context.Context, name string, newParent fs.InodeEmbedd
 		return syscall.EINVAL
 	}
 	return n.d.change(n.gen, func() syscall.Errno {
-		if _, err := os.Lstat(other.at(newName)); err == nil && flags == renameNoReplace {
+		if _, err := os.Lstat(other.backingPath(newName)); err == nil && flags == renameNoReplace {
 			return syscall.EEXIST
 		}
-		return n.d.rename(n.at(name), other.at(newName))
+		return n.d.rename(n.backingPath(name), other.backingPath(newName))
 	})
 }
 
@@ -169,7 +169,7 @@ func (n *node) Fsync(ctx context.Context, h fs.FileHandle, flags uint32) syscall
 	if err := sync(int(f.Fd())); err != nil {
 		return errnoOf(err)
 	}
-	return n.d.change(n.gen, func() syscall.Errno { return n.d.synced(int(f.Fd())) })
+	return n.d.change(n.gen, func() syscall.Errno { return n.d.markSynced(int(f.Fd())) })
 }
 
 // dataOnly is FUSE_FSYNC_FDATASYNC.
@@ -180,7 +180,7 @@ func (n *node) reopen(h fs.FileHandle, flag int) (*os.File, error) {
 	if own, ok := h.(*file); ok {
 		return os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", own.fd()), flag, 0)
 	}
-	return os.OpenFile(n.at(""), flag, 0)
+	return os.OpenFile(n.backingPath(""), flag, 0)
 }
 
 // Statfs returns the configured free space.

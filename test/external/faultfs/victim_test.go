@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// victimWord makes the test binary a program that writes and syncs a file.
-const victimWord = "victim"
+// victimArg makes the test binary a program that writes and syncs a file.
+const victimArg = "victim"
 
 // victim writes and syncs in an endless loop. It prints a line before each sync.
 func victim(args []string) int {
@@ -35,7 +35,7 @@ func startVictim(t *testing.T, path string) (*exec.Cmd, <-chan error) {
 	t.Helper()
 	self, err := os.Executable()
 	must(t, err)
-	cmd := exec.Command(self, victimWord, path)
+	cmd := exec.Command(self, victimArg, path)
 	must(t, cmd.Start())
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()

@@ -70,10 +70,10 @@ func TestServer_keepsTheStandards(t *testing.T) {
 		}
 	}
 
-	rules := broken(t, serve)
+	rules := violatedRules(t, serve)
 	for n := 1; n < attempts && len(rules) > 0; n++ {
 		before := rules
-		rules = slices.DeleteFunc(broken(t, serve), func(rule string) bool { return !slices.Contains(before, rule) })
+		rules = slices.DeleteFunc(violatedRules(t, serve), func(rule string) bool { return !slices.Contains(before, rule) })
 	}
 	for _, rule := range rules {
 		t.Errorf("broken: %s", rule)
@@ -87,12 +87,12 @@ func TestServer_grpcGo(t *testing.T) {
 	s := grpc.NewServer()
 	defer s.Stop()
 	grpc_health_v1.RegisterHealthServer(s, health.NewServer())
-	all := broken(t, func(l net.Listener) { _ = s.Serve(l) })
+	all := violatedRules(t, func(l net.Listener) { _ = s.Serve(l) })
 	t.Logf("grpc-go's server breaks %d rules more: %q", len(all), all)
 }
 
-// broken runs the suite on a server, and returns the rules that it breaks beyond the tolerated ones.
-func broken(t *testing.T, serve func(net.Listener)) (rules []string) {
+// violatedRules runs the suite on a server, and returns the rules that it breaks beyond the tolerated ones.
+func violatedRules(t *testing.T, serve func(net.Listener)) (rules []string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -105,7 +105,7 @@ func broken(t *testing.T, serve func(net.Listener)) (rules []string) {
 	for _, group := range []*spec.TestGroup{generic.Spec(), http2.Spec(), hpack.Spec()} {
 		group.Test(c)
 		passed += group.PassedCount
-		rules = append(rules, failed(group)...)
+		rules = append(rules, failedRules(group)...)
 	}
 
 	if passed < 100 {
@@ -114,14 +114,14 @@ func broken(t *testing.T, serve func(net.Listener)) (rules []string) {
 	return slices.DeleteFunc(rules, func(rule string) bool { return tolerated[rule] != "" })
 }
 
-func failed(group *spec.TestGroup) (rules []string) {
+func failedRules(group *spec.TestGroup) (rules []string) {
 	for _, test := range group.Tests {
 		if test.Result != nil && test.Result.Failed {
 			rules = append(rules, group.ID()+": "+test.Desc)
 		}
 	}
 	for _, sub := range group.Groups {
-		rules = append(rules, failed(sub)...)
+		rules = append(rules, failedRules(sub)...)
 	}
 	return rules
 }

@@ -105,5 +105,5 @@ func (s *conclaveStore) prune() error {
 	return err
 }
 
-// settle finishes a compaction, and writes everything.
-func (s *conclaveStore) settle() error { return errors.Join(s.prune(), s.flush()) }
+// pruneAndFlush finishes a compaction, and writes everything.
+func (s *conclaveStore) pruneAndFlush() error { return errors.Join(s.prune(), s.flush()) }

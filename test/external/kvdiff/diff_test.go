@@ -17,12 +17,12 @@ import (
 // The size of the test: the number of requests for each seed. Hashes are compared at every readable
 // revision, so the cost grows quadratically.
 const (
-	seeds    = 20
-	requestN = 150
+	seeds           = 20
+	requestsPerSeed = 150
 )
 
-// A pair holds both stores, which receive the same requests.
-type pair struct {
+// A storePair holds both stores, which receive the same requests.
+type storePair struct {
 	t        *testing.T
 	etcd     *etcdStore
 	conclave *conclaveStore
@@ -50,24 +50,24 @@ func compareStores(t *testing.T, seed uint64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &pair{t: t, etcd: openEtcd(etcdPath), conclave: conclave}
-	generator := &requests{rnd: rand.New(rand.NewPCG(seed, 7)), keys: 5 + int(seed)*3, rev: conclave.rev}
+	p := &storePair{t: t, etcd: openEtcd(etcdPath), conclave: conclave}
+	generator := &requestGenerator{rnd: rand.New(rand.NewPCG(seed, 7)), keys: 5 + int(seed)*3, rev: conclave.rev}
 
-	for i := range requestN {
+	for i := range requestsPerSeed {
 		req := generator.write()
 		p.write(req)
 		if _, ok := req.(*pb.CompactionRequest); ok {
-			p.hashes() // before the compaction has pruned much
+			p.compareHashes() // before the compaction has pruned much
 		}
 
 		if generator.rnd.IntN(4) == 0 { // the compaction's hash is computed only sometimes
 			p.must(conclave.hash())
 		}
 		if generator.rnd.IntN(3) == 0 {
-			p.same(generator.rangeRequest())
+			p.compareResponses(generator.rangeRequest())
 		}
 		if i%25 == 10 {
-			p.hashes()
+			p.compareHashes()
 		}
 
 		if i%40 == 20 { // a restart, which may come in the middle of a compaction
@@ -76,27 +76,27 @@ func compareStores(t *testing.T, seed uint64) {
 			p.must(p.etcd.close())
 			p.etcd = openEtcd(etcdPath)
 			p.lines = append(p.lines, goldenLine{Op: "restart", Revision: conclave.rev()})
-			p.hashes()
+			p.compareHashes()
 		}
 	}
 
-	p.must(conclave.settle())
-	p.hashes()
+	p.must(conclave.pruneAndFlush())
+	p.compareHashes()
 	rev := conclave.rev()
-	hash, _ := p.hash(0)
+	hash, _ := p.compareHash(0)
 	p.must(conclave.db.Close())
 	p.must(p.etcd.close())
 
-	sameFiles(t, etcdPath, conclavePath)
+	compareFiles(t, etcdPath, conclavePath)
 	if !checksummed { // etcd cannot read those
-		opensBoth(t, etcdPath, conclavePath, rev, hash)
+		checkCrossOpen(t, etcdPath, conclavePath, rev, hash)
 	}
 	if *goldenFile != "" && seed == goldenSeed {
 		p.must(writeGolden(*goldenFile, p.lines))
 	}
 }
 
-func (p *pair) must(err error) {
+func (p *storePair) must(err error) {
 	p.t.Helper()
 	if err != nil {
 		p.t.Fatal(err)
@@ -104,9 +104,9 @@ func (p *pair) must(err error) {
 }
 
 // write performs a request on both stores and remembers it for -golden.
-func (p *pair) write(req proto.Message) {
+func (p *storePair) write(req proto.Message) {
 	p.t.Helper()
-	p.same(req)
+	p.compareResponses(req)
 	rev := p.etcd.kv.Rev()
 	if got := p.conclave.rev(); got != rev {
 		p.t.Fatalf("revision %d after %v, etcd's %d", got, req, rev)
@@ -116,8 +116,8 @@ func (p *pair) write(req proto.Message) {
 	p.lines = append(p.lines, line)
 }
 
-// same fails the test unless both stores return the same response.
-func (p *pair) same(req proto.Message) {
+// compareResponses fails the test unless both stores return the same response.
+func (p *storePair) compareResponses(req proto.Message) {
 	p.t.Helper()
 	want, wantErr := p.etcd.do(req)
 	got, gotErr := p.conclave.do(req)
@@ -129,8 +129,8 @@ func (p *pair) same(req proto.Message) {
 	}
 }
 
-// hash compares the hashes at rev; 0 is the newest revision. There may be none.
-func (p *pair) hash(rev int64) (got kv.Hash, ok bool) {
+// compareHash compares the hashes at rev; 0 is the newest revision. There may be none.
+func (p *storePair) compareHash(rev int64) (got kv.Hash, ok bool) {
 	p.t.Helper()
 	want, wantErr := p.etcd.hash(rev)
 	got, err := p.conclave.kv.HashKV(rev)
@@ -140,20 +140,20 @@ func (p *pair) hash(rev int64) (got kv.Hash, ok bool) {
 	return got, err == nil
 }
 
-// hashes compares the hash of every revision. etcd has hashes for the readable revisions and for the
+// compareHashes compares the hash of every revision. etcd has hashes for the readable revisions and for the
 // latest compactions.
-func (p *pair) hashes() {
+func (p *storePair) compareHashes() {
 	p.t.Helper()
 	line := &p.lines[len(p.lines)-1]
 	for rev := int64(1); rev <= p.conclave.rev(); rev++ {
-		if h, ok := p.hash(rev); ok {
+		if h, ok := p.compareHash(rev); ok {
 			line.add(h)
 		}
 	}
 }
 
-// opensBoth opens each store's file with the other one.
-func opensBoth(t *testing.T, etcdPath, conclavePath string, rev int64, hash kv.Hash) {
+// checkCrossOpen opens each store's file with the other one.
+func checkCrossOpen(t *testing.T, etcdPath, conclavePath string, rev int64, hash kv.Hash) {
 	t.Helper()
 	etcd := openEtcd(conclavePath)
 	if got, err := etcd.hash(0); err != nil || got != hash || etcd.kv.Rev() != rev {

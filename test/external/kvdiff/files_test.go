@@ -11,8 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// sameFiles compares the buckets of both state files, record by record.
-func sameFiles(t *testing.T, etcd, conclave string) {
+// compareFiles compares the buckets of both state files, record by record.
+func compareFiles(t *testing.T, etcd, conclave string) {
 	t.Helper()
 	want, got := records(t, etcd), records(t, conclave)
 	if len(want) == 0 {

@@ -29,7 +29,7 @@ type goldenLine struct {
 }
 
 func newGoldenLine(req proto.Message, rev int64) (goldenLine, error) {
-	text, err := sorted(req)
+	text, err := canonicalJSON(req)
 	l := goldenLine{Request: text, Revision: rev}
 	switch req.(type) {
 	case *pb.PutRequest:
@@ -46,8 +46,8 @@ func newGoldenLine(req proto.Message, rev int64) (goldenLine, error) {
 	return l, err
 }
 
-// sorted returns a message as canonical JSON, because protojson randomizes whitespace.
-func sorted(m proto.Message) ([]byte, error) {
+// canonicalJSON returns a message as canonical JSON, because protojson randomizes whitespace.
+func canonicalJSON(m proto.Message) ([]byte, error) {
 	text, err := protojson.Marshal(m)
 	if err != nil {
 		return nil, err

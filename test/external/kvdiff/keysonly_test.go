@@ -18,16 +18,16 @@ func TestStores_keysOnlyDiffersInTheLease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &pair{t: t, etcd: openEtcd(filepath.Join(dir, "etcd")), conclave: conclave}
+	p := &storePair{t: t, etcd: openEtcd(filepath.Join(dir, "etcd")), conclave: conclave}
 	defer func() { p.must(p.etcd.close()); p.must(conclave.db.Close()) }()
 
 	p.etcd.lessor.(*lease.FakeLessor).LeaseSet[id] = struct{}{}
 	b := conclave.kv.NewBatch()
 	p.must(b.Grant(id, 600))
 	conclave.freeze(b)
-	p.same(&pb.PutRequest{Key: []byte("k"), Value: []byte("v"), Lease: id})
+	p.compareResponses(&pb.PutRequest{Key: []byte("k"), Value: []byte("v"), Lease: id})
 
-	p.same(&pb.RangeRequest{Key: []byte("k"), KeysOnly: true, SortTarget: pb.RangeRequest_VALUE})
+	p.compareResponses(&pb.RangeRequest{Key: []byte("k"), KeysOnly: true, SortTarget: pb.RangeRequest_VALUE})
 	for _, end := range []string{"", "z"} {
 		req := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte(end), KeysOnly: true}
 		if end == "" {

@@ -9,23 +9,23 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// unstable is the length at which sort.Sort stops being stable, so that etcd's order of equal elements
+// unstableSortLen is the length at which sort.Sort stops being stable, so that etcd's order of equal elements
 // becomes unpredictable.
-const unstable = 12
+const unstableSortLen = 12
 
-// requests generates random requests. It uses few keys, so that the requests overlap.
-type requests struct {
+// requestGenerator generates random requests. It uses few keys, so that the requests overlap.
+type requestGenerator struct {
 	rnd  *rand.Rand
 	keys int
 	rev  func() int64 // newest revision
 }
 
-func (r *requests) key() []byte { return fmt.Appendf(nil, "k%03d", r.rnd.IntN(r.keys)) }
+func (r *requestGenerator) key() []byte { return fmt.Appendf(nil, "k%03d", r.rnd.IntN(r.keys)) }
 
-func (r *requests) value() []byte { return []byte(strings.Repeat("v", r.rnd.IntN(60))) }
+func (r *requestGenerator) value() []byte { return []byte(strings.Repeat("v", r.rnd.IntN(60))) }
 
 // span returns a single key, a possibly empty range, or an open-ended range.
-func (r *requests) span() (key, end []byte) {
+func (r *requestGenerator) span() (key, end []byte) {
 	switch r.rnd.IntN(6) {
 	case 0:
 		return r.key(), []byte{0}
@@ -38,7 +38,7 @@ func (r *requests) span() (key, end []byte) {
 }
 
 // write returns a request that changes the store, unless it is rejected.
-func (r *requests) write() proto.Message {
+func (r *requestGenerator) write() proto.Message {
 	switch n := r.rnd.IntN(100); {
 	case n < 45:
 		return r.put()
@@ -61,7 +61,7 @@ func (r *requests) write() proto.Message {
 	return q
 }
 
-func (r *requests) rangeRequest() *pb.RangeRequest {
+func (r *requestGenerator) rangeRequest() *pb.RangeRequest {
 	q := &pb.RangeRequest{CountOnly: r.rnd.IntN(8) == 0, KeysOnly: r.rnd.IntN(4) == 0}
 	if r.rnd.IntN(2) == 0 {
 		q.Revision = r.rnd.Int64N(r.rev()+3) - 1 // includes -1, 0 and a future revision
@@ -74,7 +74,7 @@ func (r *requests) rangeRequest() *pb.RangeRequest {
 
 	if r.rnd.IntN(3) == 0 {
 		q.SortOrder = pb.RangeRequest_SortOrder(r.rnd.IntN(3))
-		if r.keys < unstable {
+		if r.keys < unstableSortLen {
 			q.SortTarget = pb.RangeRequest_SortTarget(r.rnd.IntN(5))
 		}
 	}
@@ -88,7 +88,7 @@ func (r *requests) rangeRequest() *pb.RangeRequest {
 }
 
 // put returns a put, which sometimes refers to the nonexistent lease 1.
-func (r *requests) put() *pb.PutRequest {
+func (r *requestGenerator) put() *pb.PutRequest {
 	q := &pb.PutRequest{Key: r.key(), PrevKv: r.rnd.IntN(3) == 0}
 	switch r.rnd.IntN(10) {
 	case 0:
@@ -104,7 +104,7 @@ func (r *requests) put() *pb.PutRequest {
 	return q
 }
 
-func (r *requests) deleteRange() *pb.DeleteRangeRequest {
+func (r *requestGenerator) deleteRange() *pb.DeleteRangeRequest {
 	q := &pb.DeleteRangeRequest{Key: r.key(), PrevKv: r.rnd.IntN(2) == 0}
 	if r.rnd.IntN(6) == 0 {
 		q.Key, q.RangeEnd = r.span()
@@ -112,7 +112,7 @@ func (r *requests) deleteRange() *pb.DeleteRangeRequest {
 	return q
 }
 
-func (r *requests) compare() *pb.Compare {
+func (r *requestGenerator) compare() *pb.Compare {
 	c := &pb.Compare{Result: pb.Compare_CompareResult(r.rnd.IntN(4)), Target: pb.Compare_CompareTarget(r.rnd.IntN(5))}
 	c.Key, c.RangeEnd = r.span()
 	n := r.rnd.Int64N(4)
@@ -132,7 +132,7 @@ func (r *requests) compare() *pb.Compare {
 }
 
 // putOnce returns a generator of puts. The generator returns nil if its random key is already in usedKeys.
-func (r *requests) putOnce(usedKeys map[string]bool) func() *pb.RequestOp {
+func (r *requestGenerator) putOnce(usedKeys map[string]bool) func() *pb.RequestOp {
 	return func() *pb.RequestOp {
 		q := r.put()
 		if usedKeys[string(q.Key)] {
@@ -144,7 +144,7 @@ func (r *requests) putOnce(usedKeys map[string]bool) func() *pb.RequestOp {
 }
 
 // txn returns a transaction nested to the given depth. write generates the writes at every level.
-func (r *requests) txn(depth int, write func() *pb.RequestOp) *pb.TxnRequest {
+func (r *requestGenerator) txn(depth int, write func() *pb.RequestOp) *pb.TxnRequest {
 	q := &pb.TxnRequest{}
 	for range r.rnd.IntN(3) {
 		q.Compare = append(q.Compare, r.compare())

@@ -51,7 +51,7 @@ func runCoordination(t *testing.T, r *round) {
 		o.Hold = keptTTL + time.Second
 	}
 	c := rig.Start(t, o)
-	s := startScene(t, c)
+	s := startClientGroup(t, c)
 	defer s.stop()
 
 	// When the fault begins, some leases have renewals that only the leader knows of, and others have none.
@@ -105,13 +105,13 @@ func (h *coordinationHistory) check() map[string]error {
 	}
 }
 
-// A scene holds the running clients of one round. They use gRPC directly, because etcd's client
+// A clientGroup holds the running clients of one round. They use gRPC directly, because etcd's client
 // repeats some requests.
-type scene struct {
+type clientGroup struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
 	clients sync.WaitGroup
-	began   time.Time
+	start   time.Time
 	healed  chan struct{}      // closed when the cluster has recovered
 	root    []*grpc.ClientConn // one for each member
 
@@ -119,9 +119,9 @@ type scene struct {
 	history coordinationHistory
 }
 
-func startScene(t *testing.T, c *rig.Cluster) *scene {
+func startClientGroup(t *testing.T, c *rig.Cluster) *clientGroup {
 	t.Helper()
-	s := &scene{began: time.Now(), healed: make(chan struct{})}
+	s := &clientGroup{start: time.Now(), healed: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(t.Context())
 	t.Cleanup(s.stop)
 	for i := range c.Endpoints() {
@@ -133,21 +133,21 @@ func startScene(t *testing.T, c *rig.Cluster) *scene {
 	return s
 }
 
-func (s *scene) stop() {
+func (s *clientGroup) stop() {
 	s.cancel()
 	s.clients.Wait()
 }
 
-func (s *scene) now() time.Duration { return time.Since(s.began) }
+func (s *clientGroup) now() time.Duration { return time.Since(s.start) }
 
-func (s *scene) record(f func(*coordinationHistory)) {
+func (s *clientGroup) record(f func(*coordinationHistory)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(&s.history)
 }
 
 // decided reports whether a checker has found a violation, or all of them have passed.
-func (s *scene) decided() bool {
+func (s *clientGroup) decided() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	complete := true
@@ -162,7 +162,7 @@ func (s *scene) decided() bool {
 }
 
 // every starts a client that repeats step with a pause.
-func (s *scene) every(pause time.Duration, step func()) {
+func (s *clientGroup) every(pause time.Duration, step func()) {
 	s.clients.Go(func() {
 		for sleep(s.ctx.Done(), pause) {
 			step()
@@ -171,10 +171,10 @@ func (s *scene) every(pause time.Duration, step func()) {
 }
 
 // anyMember returns root's connection to a random member.
-func (s *scene) anyMember() *grpc.ClientConn { return s.root[rand.IntN(len(s.root))] }
+func (s *clientGroup) anyMember() *grpc.ClientConn { return s.root[rand.IntN(len(s.root))] }
 
 // timed sends one request.
-func timed[Req, Resp any](s *scene, rpc func(context.Context, Req, ...grpc.CallOption) (Resp, error), req Req) (Resp, span, error) {
+func timed[Req, Resp any](s *clientGroup, rpc func(context.Context, Req, ...grpc.CallOption) (Resp, error), req Req) (Resp, span, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, callTimeout)
 	defer cancel()
 	call := s.now()
@@ -184,7 +184,7 @@ func timed[Req, Resp any](s *scene, rpc func(context.Context, Req, ...grpc.CallO
 
 // retryOnMembers sends a request to one member after another, until it succeeds or fails with acceptedErr.
 // It reports false if the round ends first.
-func (s *scene) retryOnMembers(acceptedErr error, request func(*grpc.ClientConn) error) bool {
+func (s *clientGroup) retryOnMembers(acceptedErr error, request func(*grpc.ClientConn) error) bool {
 	for i := rand.IntN(len(s.root)); ; i++ {
 		if err := request(s.root[i%len(s.root)]); err == nil || errors.Is(err, acceptedErr) {
 			return true
@@ -198,13 +198,13 @@ func (s *scene) retryOnMembers(acceptedErr error, request func(*grpc.ClientConn)
 // millis returns a time of a handwritten history.
 func millis(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// A forgery changes a valid history. The checker must then return an error with the text want.
-type forgery[H any] struct {
+// A mutation changes a valid history. The checker must then return an error with the text want.
+type mutation[H any] struct {
 	name, want string
 	change     func(*H)
 }
 
-func rejectForgeries[H any](t *testing.T, valid func() *H, check func(*H) error, forgeries []forgery[H]) {
+func expectMutationsRejected[H any](t *testing.T, valid func() *H, check func(*H) error, forgeries []mutation[H]) {
 	t.Helper()
 	if err := check(valid()); err != nil {
 		t.Fatalf("the valid history is rejected: %v", err)

@@ -90,7 +90,7 @@ func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 
 	options := r.options()
 	options.Compact = func(ctx context.Context, revision int64) error {
-		_, err := rec.own.Compact(ctx, revision)
+		_, err := rec.controlClient.Compact(ctx, revision)
 		return err
 	}
 	c := rig.Start(t, options)
@@ -115,15 +115,15 @@ func recordHistory(t *testing.T, r *round, p profile, operations int) *history {
 	}
 
 	if r.fault.Name != "" {
-		pace.stretch(0.8, func() { r.inject(t, c) })
+		pace.throttleDuring(0.8, func() { r.inject(t, c) })
 	}
 
-	rec.leases.enough.Store(true)
+	rec.leases.stopGranting.Store(true)
 	if err := errors.Join(pace.runUntil(ctx, max(1, pace.spent()+0.2)), rec.stopWriters(cancel)); err != nil {
 		t.Error(err)
 	}
 
-	expiryErr := awaitExpiry(ctx, rec.own)
+	expiryErr := awaitExpiry(ctx, rec.controlClient)
 	revision, err := rec.writeLast(ctx)
 	if err != nil {
 		t.Errorf("the last write: %v", err)
@@ -165,33 +165,33 @@ func keepLogs(t *testing.T, c *rig.Cluster, dir string) {
 
 // A recorder runs the clients of one round.
 type recorder struct {
-	profile   profile
-	large     bool // one more client puts large values
-	endpoints []string
-	pace      *pacer
-	clients   *client.ClientSet
-	own       *client.RecordingClient // for the first and last requests
-	leases    shortLeases
-	seen      []atomic.Int64 // by member: the revision that watchEverything has reached
+	profile          profile
+	large            bool // one more client puts large values
+	endpoints        []string
+	pace             *pacer
+	clients          *client.ClientSet
+	controlClient    *client.RecordingClient // for the first and last requests
+	leases           shortLeases
+	watchedRevisions []atomic.Int64 // by member: the revision that watchEverything has reached
 
 	finish            chan struct{}
 	writers, watchers sync.WaitGroup
 }
 
 func (rec *recorder) start(ctx context.Context) (err error) {
-	if rec.own, err = rec.clients.NewClient(rec.endpoints); err != nil {
+	if rec.controlClient, err = rec.clients.NewClient(rec.endpoints); err != nil {
 		return err
 	}
 
 	// The validators require a read of the empty store, and check its revision.
 	if err := poll(ctx, 10*time.Millisecond, func(ctx context.Context) error {
-		_, err := rec.own.Get(ctx, leasePrefix, clientv3.WithPrefix())
+		_, err := rec.controlClient.Get(ctx, leasePrefix, clientv3.WithPrefix())
 		return err
 	}); err != nil {
 		return err
 	}
 
-	mix := steadyTraffic{rec.profile.traffic}
+	mix := restartingTraffic{rec.profile.traffic}
 	kv := traffic.KeyValueHigh
 	watch := traffic.WatchDefault
 	p := traffic.RunTrafficLoopParam{
@@ -214,9 +214,9 @@ func (rec *recorder) start(ctx context.Context) (err error) {
 		}
 	}
 
-	rec.seen = make([]atomic.Int64, len(rec.endpoints))
+	rec.watchedRevisions = make([]atomic.Int64, len(rec.endpoints))
 	for i := range rec.endpoints {
-		run(&rec.watchers, rec.endpoints[i:i+1], func(c *client.RecordingClient) { watchEverything(ctx, c, &rec.seen[i]) })
+		run(&rec.watchers, rec.endpoints[i:i+1], func(c *client.RecordingClient) { watchEverything(ctx, c, &rec.watchedRevisions[i]) })
 	}
 	run(&rec.writers, rec.endpoints, func(c *client.RecordingClient) { longValues(ctx, c, p, rec.profile.key) })
 	run(&rec.writers, rec.endpoints, func(c *client.RecordingClient) { rec.leases.run(ctx, c, p) })
@@ -249,7 +249,7 @@ func (rec *recorder) stopWriters(cancel context.CancelFunc) error {
 // time of those whose outcome is unknown.
 func (rec *recorder) writeLast(ctx context.Context) (revision int64, err error) {
 	err = poll(ctx, 100*time.Millisecond, func(ctx context.Context) error {
-		resp, err := rec.own.Put(ctx, "last", strconv.Itoa(rec.pace.NewRequestID()))
+		resp, err := rec.controlClient.Put(ctx, "last", strconv.Itoa(rec.pace.NewRequestID()))
 		if err == nil {
 			revision = resp.Header.Revision
 		}
@@ -262,8 +262,8 @@ func (rec *recorder) writeLast(ctx context.Context) (revision int64, err error) 
 // notice a watch that stalls.
 func (rec *recorder) awaitEvents(ctx context.Context, revision int64) error {
 	return poll(ctx, 10*time.Millisecond, func(context.Context) error {
-		for i := range rec.seen {
-			if seen := rec.seen[i].Load(); seen < revision {
+		for i := range rec.watchedRevisions {
+			if seen := rec.watchedRevisions[i].Load(); seen < revision {
 				return fmt.Errorf("the watch on member %d stalled at revision %d of %d", i, seen, revision)
 			}
 		}

@@ -11,32 +11,32 @@ import (
 )
 
 const (
-	// termEnd and two commits are the end of a term, which docs/guarantees.md counts as time without a leader.
-	termEnd = 35 * time.Millisecond
+	// termEndSlack and two commits are the end of a term, which docs/guarantees.md counts as time without a leader.
+	termEndSlack = 35 * time.Millisecond
 	// probeGap is the longest time without a committed probe in which the leader counts as working.
 	probeGap = 400 * time.Millisecond
-	// lateInOneTerm is the documented 250 ms, and an allowance for a busy machine.
-	lateInOneTerm = time.Second
+	// maxExpiryDelay is the documented 250 ms, and an allowance for a busy machine.
+	maxExpiryDelay = time.Second
 )
 
 // leaseBound is the time with a leader after which docs/guarantees.md says that a lease has expired.
 func leaseBound(ttl time.Duration) time.Duration { return ttl*5/4 + 4*time.Second }
 
-// A leasePromise is a response to a grant or a renewal.
-type leasePromise struct {
+// A leaseAck is a response to a grant or a renewal.
+type leaseAck struct {
 	span
 	TTL time.Duration
 }
 
-// A leaseLife is one lease as its holder saw it.
-type leaseLife struct {
+// A leaseRecord is one lease as its holder saw it.
+type leaseRecord struct {
 	ID       int64
 	TTL      time.Duration
-	Kept     bool           // the holder never stops renewing it
-	Promises []leasePromise // the grant, then the renewals
-	Unknown  bool           // a renewal is in progress or had no response, so it may take effect at any time
-	Attached time.Duration  // when its key was written; 0 if that is not known
-	NotFound time.Duration  // when a response said that it does not exist; 0 if none did
+	Kept     bool          // the holder never stops renewing it
+	Promises []leaseAck    // the grant, then the renewals
+	Unknown  bool          // a renewal is in progress or had no response, so it may take effect at any time
+	Attached time.Duration // when its key was written; 0 if that is not known
+	NotFound time.Duration // when a response said that it does not exist; 0 if none did
 }
 
 // A leaseProbe is a transaction that writes, which shows that there is a leader, and reads which leases have keys.
@@ -47,7 +47,7 @@ type leaseProbe struct {
 }
 
 type leaseHistory struct {
-	Leases []*leaseLife
+	Leases []*leaseRecord
 	Probes []leaseProbe
 }
 
@@ -79,7 +79,7 @@ func leaderPeriodsOf(probes []leaseProbe) (periods []leaderPeriod) {
 		for _, p := range run[first:] {
 			period.commit = max(period.commit, p.Return-p.Call)
 		}
-		period.until = last.Call - termEnd - 2*(last.Return-last.Call)
+		period.until = last.Call - termEndSlack - 2*(last.Return-last.Call)
 		periods = append(periods, period)
 	}
 	return periods
@@ -115,7 +115,7 @@ func (h *leaseHistory) check() error {
 
 // observed returns the last time at which the lease certainly existed, and the first at which it
 // certainly did not. Each is 0 if there is none.
-func (l *leaseLife) observed(probes []leaseProbe) (lastSeen, goneAt time.Duration) {
+func (l *leaseRecord) observed(probes []leaseProbe) (lastSeen, goneAt time.Duration) {
 	goneAt = l.NotFound
 	for _, p := range probes {
 		switch {
@@ -129,7 +129,7 @@ func (l *leaseLife) observed(probes []leaseProbe) (lastSeen, goneAt time.Duratio
 	return lastSeen, goneAt
 }
 
-func (l *leaseLife) checkEarly(goneAt time.Duration) error {
+func (l *leaseRecord) checkEarly(goneAt time.Duration) error {
 	if goneAt == 0 {
 		return nil
 	}
@@ -144,7 +144,7 @@ func (l *leaseLife) checkEarly(goneAt time.Duration) error {
 	return nil
 }
 
-func (l *leaseLife) checkLate(lastSeen time.Duration, periods []leaderPeriod) error {
+func (l *leaseRecord) checkLate(lastSeen time.Duration, periods []leaderPeriod) error {
 	if l.Unknown {
 		return nil
 	}
@@ -159,7 +159,7 @@ func (l *leaseLife) checkLate(lastSeen time.Duration, periods []leaderPeriod) er
 		}
 
 		// An expiry needs two confirmations and a commit, and may wait for the one before it.
-		if period.from <= granted && overlap > l.TTL+lateInOneTerm+4*period.commit {
+		if period.from <= granted && overlap > l.TTL+maxExpiryDelay+4*period.commit {
 			return fmt.Errorf("expired late under one leader: it existed %v after its last renewal at %v", overlap, renewed)
 		}
 		timeWithLeader += overlap
@@ -175,10 +175,10 @@ func (l *leaseLife) checkLate(lastSeen time.Duration, periods []leaderPeriod) er
 // probedLeases returns 30 seconds in which lease 1 is renewed at 1 s and exists until expiry, and lease 2
 // is kept. termAt returns 0 for times without a leader.
 func probedLeases(expiry time.Duration, termAt func(time.Duration) uint64) *leaseHistory {
-	promise := func(at int) leasePromise { return leasePromise{span{millis(at), millis(at + 5)}, 2 * time.Second} }
-	h := &leaseHistory{Leases: []*leaseLife{
-		{ID: 1, TTL: 2 * time.Second, Promises: []leasePromise{promise(200), promise(1000)}, Attached: millis(210)},
-		{ID: 2, TTL: 2 * time.Second, Promises: []leasePromise{promise(200)}, Attached: millis(210), Kept: true, Unknown: true},
+	promise := func(at int) leaseAck { return leaseAck{span{millis(at), millis(at + 5)}, 2 * time.Second} }
+	h := &leaseHistory{Leases: []*leaseRecord{
+		{ID: 1, TTL: 2 * time.Second, Promises: []leaseAck{promise(200), promise(1000)}, Attached: millis(210)},
+		{ID: 2, TTL: 2 * time.Second, Promises: []leaseAck{promise(200)}, Attached: millis(210), Kept: true, Unknown: true},
 	}}
 	for at := millis(25); at < 30*time.Second; at += millis(25) {
 		p := leaseProbe{span: span{at, at + millis(2)}, Term: termAt(at), Alive: []int64{2}}
@@ -209,7 +209,7 @@ func TestLeaseChecker_falsifiedHistory(t *testing.T) {
 	}
 
 	valid := func() *leaseHistory { return probedLeases(millis(3200), stable) }
-	rejectForgeries(t, valid, (*leaseHistory).check, []forgery[leaseHistory]{
+	expectMutationsRejected(t, valid, (*leaseHistory).check, []mutation[leaseHistory]{
 		{"lost renewal", "expired early", func(h *leaseHistory) { *h = *probedLeases(millis(2950), moving) }},
 		{"early refusal", "expired early", func(h *leaseHistory) { h.Leases[0].NotFound = millis(2950) }},
 		{"late", "late under one leader", func(h *leaseHistory) { *h = *probedLeases(millis(4100), stable) }},

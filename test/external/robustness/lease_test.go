@@ -20,9 +20,9 @@ const keptTTL = 5 * time.Second
 
 // startLeases starts the probes, one holder that keeps its lease, and holders that abandon theirs
 // after a few renewals. No more of those start once the cluster has recovered.
-func (s *scene) startLeases(t *testing.T) {
+func (s *clientGroup) startLeases(t *testing.T) {
 	t.Helper()
-	var kept *leaseLife
+	var kept *leaseRecord
 	if err := poll(s.ctx, 20*time.Millisecond, func(context.Context) (err error) {
 		kept, err = s.grantLease(keptTTL)
 		return err
@@ -44,7 +44,7 @@ func (s *scene) startLeases(t *testing.T) {
 }
 
 // abandonLease grants a short lease, renews it up to three times, and lets it expire.
-func (s *scene) abandonLease() {
+func (s *clientGroup) abandonLease() {
 	l, err := s.grantLease(time.Duration(1+rand.IntN(3)) * time.Second)
 	for n := rand.IntN(4); n > 0 && err == nil && sleep(s.healed, rand.N(l.TTL)); n-- {
 		err = s.renewLease(s.anyMember(), l)
@@ -52,13 +52,13 @@ func (s *scene) abandonLease() {
 }
 
 // grantLease grants a lease and attaches a key to it.
-func (s *scene) grantLease(ttl time.Duration) (*leaseLife, error) {
+func (s *clientGroup) grantLease(ttl time.Duration) (*leaseRecord, error) {
 	lease, timing, err := timed(s, pb.NewLeaseClient(s.anyMember()).LeaseGrant, &pb.LeaseGrantRequest{TTL: int64(ttl / time.Second)})
 	if err != nil {
 		return nil, err
 	}
 
-	l := &leaseLife{ID: lease.ID, TTL: ttl, Promises: []leasePromise{{timing, time.Duration(lease.TTL) * time.Second}}}
+	l := &leaseRecord{ID: lease.ID, TTL: ttl, Promises: []leaseAck{{timing, time.Duration(lease.TTL) * time.Second}}}
 	_, timing, err = timed(s, pb.NewKVClient(s.anyMember()).Put, &pb.PutRequest{Key: fmt.Appendf(nil, "held/%x", l.ID), Lease: l.ID})
 	if err == nil {
 		l.Attached = timing.Return
@@ -70,7 +70,7 @@ func (s *scene) grantLease(ttl time.Duration) (*leaseLife, error) {
 	return l, err
 }
 
-func (s *scene) renewLease(conn *grpc.ClientConn, l *leaseLife) error {
+func (s *clientGroup) renewLease(conn *grpc.ClientConn, l *leaseRecord) error {
 	// A renewal without a response may still take effect, so the lease is marked as unknown until the response arrives.
 	var wasUnknown bool
 	s.record(func(*coordinationHistory) { wasUnknown, l.Unknown = l.Unknown, true })
@@ -92,7 +92,7 @@ func (s *scene) renewLease(conn *grpc.ClientConn, l *leaseLife) error {
 	s.record(func(*coordinationHistory) {
 		l.Unknown = wasUnknown
 		if resp.TTL > 0 {
-			l.Promises = append(l.Promises, leasePromise{timing, time.Duration(resp.TTL) * time.Second})
+			l.Promises = append(l.Promises, leaseAck{timing, time.Duration(resp.TTL) * time.Second})
 		} else if l.NotFound == 0 {
 			l.NotFound = timing.Return
 		}
@@ -100,7 +100,7 @@ func (s *scene) renewLease(conn *grpc.ClientConn, l *leaseLife) error {
 	return nil
 }
 
-func (s *scene) probeLeases(conn *grpc.ClientConn) {
+func (s *clientGroup) probeLeases(conn *grpc.ClientConn) {
 	resp, timing, err := timed(s, pb.NewKVClient(conn).Txn, &pb.TxnRequest{Success: []*pb.RequestOp{
 		{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("held/"), RangeEnd: []byte("held0")}}},
 		{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("probe")}}},

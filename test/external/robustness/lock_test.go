@@ -17,8 +17,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// A lockHold is one acquisition of a lock.
-type lockHold struct {
+// A lockAcquisition is one acquisition of a lock.
+type lockAcquisition struct {
 	Lock  string
 	Token int64 // the create revision of the holder's key
 	// The client may rely on the lock from the response to Lock until it calls Unlock, or until the
@@ -29,14 +29,14 @@ type lockHold struct {
 	RejectedAt  time.Duration
 }
 
-type lockHistory []lockHold
+type lockHistory []lockAcquisition
 
 // check verifies that no two clients can rely on a lock at once, that tokens increase, and that no
 // fenced write follows one of a later holder, even if the writer has lost the lock without noticing.
 func (h lockHistory) check(healed time.Duration) error {
-	previous := map[string]lockHold{}
+	previous := map[string]lockAcquisition{}
 	var fenced, recovered bool
-	for _, hold := range slices.SortedFunc(slices.Values(h), func(a, b lockHold) int { return cmp.Compare(a.From, b.From) }) {
+	for _, hold := range slices.SortedFunc(slices.Values(h), func(a, b lockAcquisition) int { return cmp.Compare(a.From, b.From) }) {
 		for _, token := range hold.Overwritten {
 			if token > hold.Token {
 				return fmt.Errorf("%s: holder %d wrote after holder %d", hold.Lock, hold.Token, token)
@@ -71,7 +71,7 @@ func (h lockHistory) check(healed time.Duration) error {
 
 // startLocks starts clients that compete for two locks. One holder of the second lock never
 // releases it, and keeps writing after its lease has expired.
-func (s *scene) startLocks() {
+func (s *clientGroup) startLocks() {
 	for range 3 {
 		s.every(60*time.Millisecond, func() { s.useLock("busy", 5, false) })
 	}
@@ -79,7 +79,7 @@ func (s *scene) startLocks() {
 	s.every(60*time.Millisecond, func() { s.useLock("stale", 1, true) })
 }
 
-func (s *scene) useLock(name string, ttl int64, overstay bool) {
+func (s *clientGroup) useLock(name string, ttl int64, overstay bool) {
 	conn := s.anyMember()
 	lease, granted, err := timed(s, pb.NewLeaseClient(conn).LeaseGrant, &pb.LeaseGrantRequest{TTL: ttl})
 	if err != nil {
@@ -97,7 +97,7 @@ func (s *scene) useLock(name string, ttl int64, overstay bool) {
 		return
 	}
 
-	hold := lockHold{Lock: name, From: s.now(), Until: granted.Call + time.Duration(lease.TTL)*time.Second}
+	hold := lockAcquisition{Lock: name, From: s.now(), Until: granted.Call + time.Duration(lease.TTL)*time.Second}
 	key, _, err := timed(s, pb.NewKVClient(s.anyMember()).Range, &pb.RangeRequest{Key: locked.Key})
 	if err != nil || len(key.Kvs) == 0 {
 		return
@@ -116,7 +116,7 @@ func (s *scene) useLock(name string, ttl int64, overstay bool) {
 }
 
 // writeFenced writes the holder's token, in the transaction that docs/locks.md recommends.
-func (s *scene) writeFenced(hold *lockHold, key []byte) {
+func (s *clientGroup) writeFenced(hold *lockAcquisition, key []byte) {
 	put := &pb.PutRequest{Key: []byte("fenced/" + hold.Lock), Value: strconv.AppendInt(nil, hold.Token, 10), PrevKv: true}
 	resp, timing, err := timed(s, pb.NewKVClient(s.anyMember()).Txn, &pb.TxnRequest{
 		Compare: []*pb.Compare{{Key: key, Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: hold.Token}}},
@@ -142,7 +142,7 @@ func TestLockChecker_falsifiedHistory(t *testing.T) {
 			{Lock: "b", Token: 3, From: millis(20), Until: millis(30), Overwritten: []int64{0}},
 		}
 	}
-	rejectForgeries(t, valid, func(h *lockHistory) error { return h.check(time.Second) }, []forgery[lockHistory]{
+	expectMutationsRejected(t, valid, func(h *lockHistory) error { return h.check(time.Second) }, []mutation[lockHistory]{
 		{"two holders", "both held", func(h *lockHistory) { (*h)[1].From = millis(999) }},
 		{"repeated token", "followed token", func(h *lockHistory) { (*h)[1].Token = 2 }},
 		{"write of a stale holder", "wrote after", func(h *lockHistory) { (*h)[0].Overwritten[1] = 7 }},

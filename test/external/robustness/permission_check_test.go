@@ -60,7 +60,7 @@ func (h *permissionHistory) check(healed time.Duration) error {
 			denied[r.Kind] = true
 			continue
 		}
-		if reason := h.forbids(r); reason != "" {
+		if reason := h.denialReason(r); reason != "" {
 			return fmt.Errorf("a %s of key %d was allowed between %v and %v, %s", r.Kind, r.Key, r.Call, r.Return, reason)
 		}
 		if r.Call > healed && r.Revision > 0 && h.Grants[r.Key].Revoked > 0 {
@@ -76,8 +76,8 @@ func (h *permissionHistory) check(healed time.Duration) error {
 	return nil
 }
 
-// forbids returns why a request should have been denied, or "".
-func (h *permissionHistory) forbids(r accessRequest) string {
+// denialReason returns why a request should have been denied, or "".
+func (h *permissionHistory) denialReason(r accessRequest) string {
 	if r.Key >= len(h.Grants) || r.Return < h.Grants[r.Key].From {
 		return "before the grant"
 	}
@@ -119,7 +119,7 @@ func TestPermissionChecker_falsifiedHistory(t *testing.T) {
 		}
 	}
 
-	rejectForgeries(t, valid, func(h *permissionHistory) error { return h.check(0) }, []forgery[permissionHistory]{
+	expectMutationsRejected(t, valid, func(h *permissionHistory) error { return h.check(0) }, []mutation[permissionHistory]{
 		{"early read", "before the grant", allow(before, "get", 0, 40)},
 		{"no grant", "before the grant", allow(during, "watch", 3, 40)},
 		{"write with read permission", "with only", allow(during, "txn", 1, 40)},

@@ -27,7 +27,7 @@ func guardedKey(n int) []byte { return fmt.Appendf(nil, "guarded/%d", n) }
 
 // startPermissions lets root grant and revoke a permission for one key after another, and write these
 // keys. Meanwhile the guest uses them through every member.
-func (s *scene) startPermissions(t *testing.T, c *rig.Cluster) {
+func (s *clientGroup) startPermissions(t *testing.T, c *rig.Cluster) {
 	t.Helper()
 	auth := pb.NewAuthClient(s.root[0])
 	if err := poll(s.ctx, 20*time.Millisecond, func(ctx context.Context) error {
@@ -59,14 +59,14 @@ func (s *scene) startPermissions(t *testing.T, c *rig.Cluster) {
 	}
 }
 
-func (s *scene) newestGrant() (n int) {
+func (s *clientGroup) newestGrant() (n int) {
 	s.record(func(h *coordinationHistory) { n = max(len(h.Permissions.Grants)-1, 0) })
 	return n
 }
 
 // grantAndRevoke gives the guest a permission for the next key, for a moment. It writes the key before
 // and after the revocation.
-func (s *scene) grantAndRevoke() {
+func (s *clientGroup) grantAndRevoke() {
 	kind := []authpb.Permission_Type{authpb.READ, authpb.WRITE, authpb.READWRITE, authpb.READWRITE}[rand.IntN(4)]
 	var n int
 	s.record(func(h *coordinationHistory) {
@@ -113,7 +113,7 @@ func (s *scene) grantAndRevoke() {
 
 // tryAccess sends one request of the guest, records it if it was allowed or denied, and reports
 // whether it was allowed.
-func (s *scene) tryAccess(conn *grpc.ClientConn, kind string, n int) bool {
+func (s *clientGroup) tryAccess(conn *grpc.ClientConn, kind string, n int) bool {
 	revision, timing, err := timed(s, func(ctx context.Context, key []byte, _ ...grpc.CallOption) (int64, error) {
 		return sendAccess(ctx, conn, kind, key)
 	}, guardedKey(n))

@@ -22,10 +22,10 @@ var reportFlag = flag.String("report", "", "the report directory that TestReport
 
 // The files of a report. The members' output is next to them.
 const (
-	clientsDir   = "clients"        // operations and watch responses, in the format of etcd's reports
-	historyFile  = "history.json"   // the rest of the history
-	verdictFile  = "validators.log" // what the validators rejected
-	timelineFile = "timeline.html"  // how far the linearization got
+	clientsDir       = "clients"        // operations and watch responses, in the format of etcd's reports
+	historyFile      = "history.json"   // the rest of the history
+	validatorLogFile = "validators.log" // what the validators rejected
+	timelineFile     = "timeline.html"  // how far the linearization got
 )
 
 func (h *history) save(dir string) error {
@@ -48,11 +48,11 @@ func loadHistory(dir string) (*history, error) {
 	return h, errors.Join(err, json.Unmarshal(data, h))
 }
 
-func (v *verdict) save(dir string) error {
-	err := os.WriteFile(filepath.Join(dir, verdictFile), v.log.Bytes(), 0o600)
+func (v *validationResult) save(dir string) error {
+	err := os.WriteFile(filepath.Join(dir, validatorLogFile), v.log.Bytes(), 0o600)
 	if v.search.Status == validate.Failure {
-		searching.Lock() // drawing steps through the model
-		defer searching.Unlock()
+		searchMu.Lock() // drawing steps through the model
+		defer searchMu.Unlock()
 		err = errors.Join(err, porcupine.VisualizePath(v.search.Model, v.search.Info, filepath.Join(dir, timelineFile)))
 	}
 	return err

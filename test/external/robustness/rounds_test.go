@@ -21,14 +21,14 @@ import (
 )
 
 var (
-	roundsFlag  = flag.Int("rounds", 0, "the number of rounds of each workload; 0 runs the short form")
-	firstFlag   = flag.Uint64("first", 0, "the seed of the first round")
-	seedsFlag   = flag.String("seeds", "", "run only the rounds with these comma-separated seeds")
-	faultsFlag  = flag.String("faults", "", "use only these comma-separated faults")
-	atOnceFlag  = flag.Int("at-once", 2, "the number of rounds that run in parallel")
-	etcdFlag    = flag.String("etcd", "", "run the rounds on this etcd binary instead of conclave")
-	keepFlag    = flag.Bool("keep", false, "also keep the reports of rounds that pass")
-	reportsFlag = flag.String("reports", "", "the directory for the reports of rounds that do not pass (default: the temporary directory)")
+	roundsFlag      = flag.Int("rounds", 0, "the number of rounds of each workload; 0 runs the short form")
+	firstFlag       = flag.Uint64("first", 0, "the seed of the first round")
+	seedsFlag       = flag.String("seeds", "", "run only the rounds with these comma-separated seeds")
+	faultsFlag      = flag.String("faults", "", "use only these comma-separated faults")
+	concurrencyFlag = flag.Int("at-once", 2, "the number of rounds that run in parallel")
+	etcdFlag        = flag.String("etcd", "", "run the rounds on this etcd binary instead of conclave")
+	keepFlag        = flag.Bool("keep", false, "also keep the reports of rounds that pass")
+	reportsFlag     = flag.String("reports", "", "the directory for the reports of rounds that do not pass (default: the temporary directory)")
 )
 
 const (
@@ -82,7 +82,7 @@ func runRounds(t *testing.T, w workload) {
 
 	w.checks = append([]string{checkFault}, w.checks...)
 	results := newTable(t.Name(), w.checks)
-	slots := make(chan struct{}, max(*atOnceFlag, 1))
+	slots := make(chan struct{}, max(*concurrencyFlag, 1))
 	var wg sync.WaitGroup
 	for _, r := range rounds {
 		slots <- struct{}{}

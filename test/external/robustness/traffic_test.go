@@ -52,12 +52,12 @@ var profiles = []profile{
 	{"EtcdDelete", traffic.EtcdDelete, 0.5, "key0"},
 }
 
-// steadyTraffic restarts etcd's compaction loop when it panics. That loop picks a random revision
+// restartingTraffic restarts etcd's compaction loop when it panics. That loop picks a random revision
 // between its last one and the status of one member, and assumes that this range is never empty.
 // It is while that member catches up after it was replaced or lost power.
-type steadyTraffic struct{ traffic.Traffic }
+type restartingTraffic struct{ traffic.Traffic }
 
-func (s steadyTraffic) RunCompactLoop(ctx context.Context, c *client.RecordingClient, p traffic.RunCompactLoopParam) {
+func (s restartingTraffic) RunCompactLoop(ctx context.Context, c *client.RecordingClient, p traffic.RunCompactLoopParam) {
 	defer func() {
 		if r := recover(); r == "invalid argument to Int63n" {
 			s.RunCompactLoop(ctx, c, p)
@@ -101,8 +101,8 @@ func (p *pacer) runUntil(ctx context.Context, share float64) error {
 	return nil
 }
 
-// stretch runs f, and meanwhile slows the traffic as it approaches a share of the budget.
-func (p *pacer) stretch(share float64, f func()) {
+// throttleDuring runs f, and meanwhile slows the traffic as it approaches a share of the budget.
+func (p *pacer) throttleDuring(share float64, f func()) {
 	done := make(chan struct{})
 	start := p.spent()
 	var wg sync.WaitGroup
@@ -214,9 +214,9 @@ func largeValues(ctx context.Context, c *client.RecordingClient, p traffic.RunTr
 
 // shortLeases grants leases with the lowest TTL, attaches keys, and reads them while they expire.
 type shortLeases struct {
-	base    time.Time
-	maxKeys int         // per lease
-	enough  atomic.Bool // grant no more
+	base         time.Time
+	maxKeys      int         // per lease
+	stopGranting atomic.Bool // grant no more
 
 	notBefore map[int64]time.Duration // by lease: the earliest time at which it may expire
 }
@@ -232,7 +232,7 @@ func (s *shortLeases) run(ctx context.Context, c *client.RecordingClient, p traf
 			keys--
 			id := strconv.Itoa(p.IDs.NewRequestID())
 			_, err = c.PutWithLease(ctx, leasePrefix+id, id, lease)
-		case lease == 0 || (now-granted > 400*time.Millisecond && !s.enough.Load()):
+		case lease == 0 || (now-granted > 400*time.Millisecond && !s.stopGranting.Load()):
 			var resp *clientv3.LeaseGrantResponse
 			if resp, err = c.LeaseGrant(ctx, 1); err == nil {
 				lease = int64(resp.ID)

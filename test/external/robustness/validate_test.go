@@ -60,31 +60,31 @@ func hostMemory() uint64 {
 	return total
 }
 
-// A verdict is the result of validating a history.
-type verdict struct {
+// A validationResult is the result of validating a history.
+type validationResult struct {
 	results map[string]error // by check
 	search  validate.LinearizationResult
 	log     bytes.Buffer // the validators' explanations
 }
 
-func (v *verdict) passed() bool {
+func (v *validationResult) passed() bool {
 	return errors.Join(slices.Collect(maps.Values(v.results))...) == nil
 }
 
-// searching is held during a search, because etcd's model has one global flag that aborts it.
-var searching sync.Mutex
+// searchMu is held during a search, because etcd's model has one global flag that aborts it.
+var searchMu sync.Mutex
 
 // validate runs etcd's validators. Their combined result is nil if some were skipped, so it is not used.
-func (h *history) validate(l limits) (v *verdict) {
-	v = &verdict{results: map[string]error{checkLinearization: errNotRun, checkWatch: errNotRun, checkSerializable: errNotRun}}
+func (h *history) validate(l limits) (v *validationResult) {
+	v = &validationResult{results: map[string]error{checkLinearization: errNotRun, checkWatch: errNotRun, checkSerializable: errNotRun}}
 	expiries, err := h.expiries()
 	v.results[checkExpiry] = err
 	reports := append(h.withKnownOutcomes(), expiries)
 	pinToRevisions(reports, h.Log)
 	inversion := orderByRevision(reports)
 
-	searching.Lock()
-	defer searching.Unlock()
+	searchMu.Lock()
+	defer searchMu.Unlock()
 	defer abortSearchAbove(l.heap)()
 	defer func() {
 		if r := recover(); r != nil { // an event at a revision that the log does not reach

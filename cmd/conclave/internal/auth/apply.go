@@ -76,13 +76,13 @@ func runApply(c *cli.Context) error {
 	warnWildcards(c, state)
 	request := &conclavepb.AccessApplyRequest{File: text, Passwords: passwords, Prune: c.Bool("prune")}
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
-		a := &application{s: s, cl: cl, request: request, dryRun: c.Bool("dry-run") || c.Bool("check")}
+		a := &applyJob{s: s, cl: cl, request: request, dryRun: c.Bool("dry-run") || c.Bool("check")}
 		return a.run(state)
 	})
 }
 
-// application is one run of apply.
-type application struct {
+// applyJob is one run of apply.
+type applyJob struct {
 	s       *session.Session
 	cl      *clientv3.Client
 	request *conclavepb.AccessApplyRequest
@@ -91,7 +91,7 @@ type application struct {
 	tracked []wanted.Step // those of --prune-tracked, which follow the member's
 }
 
-func (a *application) run(want *wanted.State) error {
+func (a *applyJob) run(want *wanted.State) error {
 	c := a.s.CLI
 	if prefix := c.String("prune-tracked"); prefix != "" {
 		current, err := preview.State(a.s, a.cl)
@@ -126,7 +126,7 @@ func (a *application) run(want *wanted.State) error {
 	if !prompted || !term.IsTerminal(c.App.ErrWriter) {
 		preview.Warn(a.s, a.review.effect)
 	}
-	preview.Warn(a.s, a.review.beyond)
+	preview.Warn(a.s, a.review.undeclared)
 	return nil
 }
 
@@ -149,7 +149,7 @@ func sendFile(s *session.Session, cl *clientv3.Client, r *conclavepb.AccessApply
 // keepUnsupported is how members up to 0.5.0 refuse password: keep.
 const keepUnsupported = "plaintext passwords are not accepted"
 
-func (a *application) send(dryRun bool) (*conclavepb.AccessApplyResponse, error) {
+func (a *applyJob) send(dryRun bool) (*conclavepb.AccessApplyResponse, error) {
 	a.request.DryRun = dryRun
 	resp, err := sendFile(a.s, a.cl, a.request)
 	if err != nil {
@@ -166,7 +166,7 @@ func (a *application) send(dryRun bool) (*conclavepb.AccessApplyResponse, error)
 	return resp, nil
 }
 
-func (a *application) sendAndPrint() error {
+func (a *applyJob) sendAndPrint() error {
 	resp, err := a.send(a.dryRun)
 	if err != nil {
 		return err
@@ -175,16 +175,16 @@ func (a *application) sendAndPrint() error {
 }
 
 // printDryRun keeps standard output for the steps, which scripts read. It returns the result of --check.
-func (a *application) printDryRun(planned *conclavepb.AccessApplyResponse) error {
+func (a *applyJob) printDryRun(planned *conclavepb.AccessApplyResponse) error {
 	if err := a.print(planned); err != nil {
 		return err
 	}
 	fmt.Fprint(a.s.CLI.App.ErrWriter, preview.Text(a.s, a.review.effect))
-	preview.Warn(a.s, a.review.beyond)
+	preview.Warn(a.s, a.review.undeclared)
 	switch {
 	case !a.s.CLI.Bool("check"):
 		return nil
-	case len(planned.GetSteps())+len(a.review.beyond) > 0:
+	case len(planned.GetSteps())+len(a.review.undeclared) > 0:
 		return errors.New("the cluster differs from the file")
 	case a.review.err != nil:
 		return errors.New("cannot tell whether the cluster has more than the file declares")
@@ -192,17 +192,17 @@ func (a *application) printDryRun(planned *conclavepb.AccessApplyResponse) error
 	return nil
 }
 
-func (a *application) print(resp *conclavepb.AccessApplyResponse) error {
+func (a *applyJob) print(resp *conclavepb.AccessApplyResponse) error {
 	return a.s.Print.Report(printing.Report{
 		Text:  func(w io.Writer) error { return a.printSteps(w, resp.GetSteps()) },
 		Value: printing.Regular(resp),
 	})
 }
 
-func (a *application) printSteps(w io.Writer, steps []string) error {
+func (a *applyJob) printSteps(w io.Writer, steps []string) error {
 	if len(steps) == 0 {
 		reason := "the cluster already matches the file"
-		if len(a.review.beyond) > 0 || a.review.err != nil {
+		if len(a.review.undeclared) > 0 || a.review.err != nil {
 			reason = "everything that the file declares exists"
 		}
 		_, err := fmt.Fprintln(w, "Nothing to do:", reason)

@@ -11,10 +11,10 @@ import (
 )
 
 // confirm asks before a step that cannot be undone, if a person can see the question and answer it.
-func (a *application) confirm() (asked bool, err error) {
+func (a *applyJob) confirm() (asked bool, err error) {
 	c := a.s.CLI
 	irreversible := slices.ContainsFunc(a.review.effect, (*conclavepb.AccessFinding).GetIrreversible)
-	if !irreversible || c.Bool("yes") || !term.Attended(c.App.Reader) {
+	if !irreversible || c.Bool("yes") || !term.IsInteractive(c.App.Reader) {
 		return false, nil
 	}
 	screen := c.App.ErrWriter

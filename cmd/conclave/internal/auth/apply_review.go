@@ -20,8 +20,8 @@ import (
 // A review has the findings that apply reports besides its steps.
 type review struct {
 	effect []*conclavepb.AccessFinding
-	// beyond lists the access that the cluster grants after the steps, and the file does not.
-	beyond []*conclavepb.AccessFinding
+	// undeclared lists the access that the cluster grants after the steps, and the file does not.
+	undeclared []*conclavepb.AccessFinding
 	// err is the reason why either is incomplete.
 	err error
 }
@@ -48,7 +48,7 @@ func reviewFile(s *session.Session, cl *clientv3.Client, want *wanted.State, pla
 		return review{err: err}
 	}
 
-	r.beyond, r.err = beyondFile(s, cl, after, want)
+	r.undeclared, r.err = undeclaredAccess(s, cl, after, want)
 	if len(steps) > 0 {
 		r.effect, err = change.Findings(s, cl)
 		r.err = errors.Join(r.err, err)
@@ -79,8 +79,8 @@ func plan(current *effect.State, want *wanted.State, prune bool, planned []strin
 	return wanted.WithLoginRules(steps, current.Rules, want, prune, current.Now), err
 }
 
-// beyondFile describes what a state has beyond a file that has been applied to it, and how to remove that.
-func beyondFile(s *session.Session, cl *clientv3.Client, after *effect.State, want *wanted.State) ([]*conclavepb.AccessFinding, error) {
+// undeclaredAccess describes what a state has beyond a file that has been applied to it, and how to remove that.
+func undeclaredAccess(s *session.Session, cl *clientv3.Client, after *effect.State, want *wanted.State) ([]*conclavepb.AccessFinding, error) {
 	steps, err := plan(after, want, true, nil)
 	if err != nil {
 		return nil, err
@@ -115,14 +115,14 @@ func beyondFile(s *session.Session, cl *clientv3.Client, after *effect.State, wa
 		}
 	}
 
-	limits, err := limitsBeyond(s, cl, want)
+	limits, err := undeclaredLimits(s, cl, want)
 	prunable.Details = append(prunable.Details, limits...)
 	empty := func(f *conclavepb.AccessFinding) bool { return len(f.GetDetails()) == 0 }
 	return slices.DeleteFunc([]*conclavepb.AccessFinding{prunable, rules}, empty), err
 }
 
-// limitsBeyond returns the steps by which --prune would remove rate limits, unless it is set already.
-func limitsBeyond(s *session.Session, cl *clientv3.Client, want *wanted.State) (steps []string, err error) {
+// undeclaredLimits returns the steps by which --prune would remove rate limits, unless it is set already.
+func undeclaredLimits(s *session.Session, cl *clientv3.Client, want *wanted.State) (steps []string, err error) {
 	if !want.HasLimits || s.CLI.Bool("prune") {
 		return nil, nil
 	}

@@ -49,7 +49,7 @@ func tracks(role *auth.Role, r *pb.AuthRoleRevokePermissionRequest) bool {
 }
 
 // sendTracked takes a step of planTracked. It uses etcd's API, so the members can be of any version.
-func (a *application) sendTracked(step wanted.Step) error {
+func (a *applyJob) sendTracked(step wanted.Step) error {
 	ctx, cancel := a.s.Timeout()
 	defer cancel()
 	r, _ := step.Request.(*pb.AuthRoleRevokePermissionRequest)

@@ -46,7 +46,7 @@ func runAuthEnable(ctx context.Context, s *session.Session, cl *clientv3.Client)
 	if s.CLI.Bool("dry-run") {
 		return dryRunEnable(ctx, s, cl)
 	}
-	return enabling().Run(s, cl, func(ctx context.Context) error {
+	return enableChange().Run(s, cl, func(ctx context.Context) error {
 		_, err := cl.AuthEnable(ctx)
 		if errors.Is(err, rpctypes.ErrRootRoleNotExist) {
 			if err = grantRoot(ctx, cl); err == nil {
@@ -60,8 +60,8 @@ func runAuthEnable(ctx context.Context, s *session.Session, cl *clientv3.Client)
 	})
 }
 
-// enabling returns the change that auth enable makes, preceded by other requests.
-func enabling(first ...proto.Message) preview.Change {
+// enableChange returns the change that auth enable makes, preceded by other requests.
+func enableChange(first ...proto.Message) preview.Change {
 	grant := &pb.AuthUserGrantRoleRequest{User: auth.Root, Role: auth.Root}
 	return preview.Of(append(first, grant, &pb.AuthEnableRequest{})...)
 }
@@ -77,10 +77,10 @@ func dryRunEnable(ctx context.Context, s *session.Session, cl *clientv3.Client) 
 	}
 
 	obstacle := ""
-	findings, err := enabling().Findings(s, cl)
+	findings, err := enableChange().Findings(s, cl)
 	if errors.Is(err, rpctypes.ErrUserNotFound) {
 		obstacle = "would fail: the user root does not exist (" + session.CommandLine(s.CLI.App, "user", "add", "root") + ")\n"
-		findings, err = enabling(&pb.AuthUserAddRequest{Name: auth.Root}).Findings(s, cl)
+		findings, err = enableChange(&pb.AuthUserAddRequest{Name: auth.Root}).Findings(s, cl)
 		findings = slices.DeleteFunc(findings, func(f *conclavepb.AccessFinding) bool { return f.GetUser() == auth.Root })
 	}
 	if err != nil {

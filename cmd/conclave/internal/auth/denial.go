@@ -30,12 +30,12 @@ func DenialRemedies(line cmdline.Line) []problem.Remedy {
 
 	switch {
 	case line.Words[0].Name == "tree" && len(line.Rest) == 0:
-		hint += missingAccess(s, a.needs())
+		hint += missingAccess(s, a.requiredAccess())
 		return []problem.Remedy{problem.Do("%s; pass a prefix that you may read", hint).Run("tree", "PREFIX")}
 	case a.onKeys() && len(a.args) > 0:
-		return a.advice(hint + missingAccess(s, a.needs()))
+		return a.advice(hint + missingAccess(s, a.requiredAccess()))
 	case a.onKeys(), a.command == "txn":
-		hint += missingAccess(s, needsOf(request))
+		hint += missingAccess(s, requiredAccess(request))
 	case issue.GetLifetimeSeconds() > int64(certificate.ClientLifetime.Seconds()):
 		return nil // no right would help, and the error says why
 	case issue != nil && (issue.GetProfile() != "client" || issue.GetCn() != s.Identity.User):
@@ -96,21 +96,21 @@ func (a action) advice(hint string) []problem.Remedy {
 	return []problem.Remedy{problem.Do("%s; for details", hint).Run(append(words, a.args...)...)}
 }
 
-// needsOf returns the access to keys that a request requires, apart from the keys of leases.
-func needsOf(request proto.Message) (needs []keyAccess) {
+// requiredAccess returns the access to keys that a request requires, apart from the keys of leases.
+func requiredAccess(request proto.Message) (needs []keyAccess) {
 	switch r := request.(type) {
 	case *pb.TxnRequest:
 		for _, c := range r.GetCompare() {
-			needs = append(needs, needsOf(c)...)
+			needs = append(needs, requiredAccess(c)...)
 		}
 		for _, op := range slices.Concat(r.GetSuccess(), r.GetFailure()) {
 			fields := op.ProtoReflect()
 			if set := fields.WhichOneof(fields.Descriptor().Oneofs().ByName("request")); set != nil {
-				needs = append(needs, needsOf(fields.Get(set).Message().Interface())...)
+				needs = append(needs, requiredAccess(fields.Get(set).Message().Interface())...)
 			}
 		}
 	case *pb.PutRequest:
-		return needsOf(&pb.DeleteRangeRequest{Key: r.GetKey(), PrevKv: r.GetPrevKv()}) // requires the same
+		return requiredAccess(&pb.DeleteRangeRequest{Key: r.GetKey(), PrevKv: r.GetPrevKv()}) // requires the same
 	case *pb.DeleteRangeRequest:
 		key, end := string(r.GetKey()), string(r.GetRangeEnd())
 		needs = append(needs, keyAccess{key: key, end: end, write: true})
@@ -171,7 +171,7 @@ func ownRoles(s *session.Session) (roles userRoles, err error) {
 		// etcd lacks this call, so the name in the credentials is the fallback.
 		access := conclavepb.NewAccessClient(cl.ActiveConnection())
 		caller, _ := access.Check(ctx, &conclavepb.AccessCheckRequest{}, client.WaitForReady)
-		roles, err = newRoleCache(s, cl).of(cmp.Or(caller.GetUser(), s.Identity.User))
+		roles, err = newRoleCache(s, cl).rolesOf(cmp.Or(caller.GetUser(), s.Identity.User))
 		return err
 	})
 	return roles, err

@@ -42,8 +42,8 @@ func newRoleCache(s *session.Session, cl *clientv3.Client) *roleCache {
 	return &roleCache{s: s, client: cl, roles: userRoles{auth.Root: nil}}
 }
 
-// of returns the roles of a user.
-func (b *roleCache) of(user string) (userRoles, error) {
+// rolesOf returns the roles of a user.
+func (b *roleCache) rolesOf(user string) (userRoles, error) {
 	ctx, cancel := b.s.Timeout()
 	defer cancel()
 	resp, err := b.client.UserGet(ctx, user)
@@ -101,21 +101,21 @@ func runAuthExplain(c *cli.Context) error {
 
 // find explains the operation on the command line. It returns errNotAllowed if access is denied.
 func (e *explanation) find(c *cli.Context) error {
-	evaluate, err := parseQuestion(c)
+	evaluate, err := parseOperation(c)
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
 
 	explain := func(s *session.Session, cl *clientv3.Client, user string) error {
 		cache := newRoleCache(s, cl)
-		roles, err := cache.of(user)
+		roles, err := cache.rolesOf(user)
 		if err != nil {
 			return err
 		}
 
 		var text string
 		var ok bool
-		if certificate := certificateAsked(c); certificate != nil {
+		if certificate := parseIssueRequest(c); certificate != nil {
 			text, ok, err = cache.explainIssue(user, roles, certificate)
 		} else {
 			text, ok = evaluate(roles, user)

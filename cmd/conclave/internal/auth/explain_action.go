@@ -32,8 +32,8 @@ func (a action) onKeys() bool {
 	return slices.Contains(slices.Concat(readCommands, writeCommands, readWriteCommands), a.command)
 }
 
-// needs returns the access that a command on keys requires. It must have an argument.
-func (a action) needs() []keyAccess {
+// requiredAccess returns the access that a command on keys requires. It must have an argument.
+func (a action) requiredAccess() []keyAccess {
 	key, end := a.keys()
 	read := keyAccess{key: key, end: end}
 	write := keyAccess{key: key, end: end, write: true}
@@ -100,8 +100,8 @@ var conditions = map[string]string{
 	"auth explain":     "the root role, except for the caller's own user",
 }
 
-// openCommands are the commands and groups that any user may run. Some do not connect to a cluster.
-var openCommands = []string{
+// unrestrictedCommands are the commands and groups that any user may run. Some do not connect to a cluster.
+var unrestrictedCommands = []string{
 	"lease grant", "member list", "endpoint health", "endpoint status", "alarm list", "upgrade status", "auth status",
 	"status", "doctor", "debug raft", "cert verify", "cert crl", "cert show", "cert request", "cert ca init",
 	"cert ca import", "snapshot", "recover", "reset", "gateway", "grpc-proxy", "discovery", "dns", "check probe", "check rollout", "audit verify",
@@ -111,7 +111,7 @@ var openCommands = []string{
 // needsRoot reports whether a command is for administrators only, as is any that the tables above do not list.
 func (a action) needsRoot() bool {
 	group, _, _ := strings.Cut(a.command, " ")
-	open := slices.Contains(openCommands, a.command) || slices.Contains(openCommands, group)
+	open := slices.Contains(unrestrictedCommands, a.command) || slices.Contains(unrestrictedCommands, group)
 	grantable := a.onKeys() || commandRights[a.command] != "" || conditions[a.command] != ""
 	return !open && !grantable
 }

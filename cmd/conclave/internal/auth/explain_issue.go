@@ -17,9 +17,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// certificateAsked parses the arguments "issue client NAME" and "issue server HOST". It returns nil for
+// parseIssueRequest parses the arguments "issue client NAME" and "issue server HOST". It returns nil for
 // others.
-func certificateAsked(c *cli.Context) *conclavepb.IssueRequest {
+func parseIssueRequest(c *cli.Context) *conclavepb.IssueRequest {
 	args := c.Args().Slice()
 	if len(args) == 3 && args[0] == "cert" && args[1] == "issue" {
 		args = []string{"issue", "client", args[2]}
@@ -72,12 +72,12 @@ func (b *roleCache) explainIssue(user string, r userRoles, req *conclavepb.Issue
 
 // escalation says why a user with these roles may not act as the user of a certificate, or returns "".
 func (b *roleCache) escalation(r userRoles, req *conclavepb.IssueRequest) (string, error) {
-	targetRoles, err := b.of(req.GetCn())
+	targetRoles, err := b.rolesOf(req.GetCn())
 	switch {
 	case errors.Is(err, rpctypes.ErrUserNotFound):
 		return "there is no such user", nil
 	case errors.Is(err, rpctypes.ErrPermissionDenied):
-		return b.askIssuer(req)
+		return b.probeIssuer(req)
 	case err != nil:
 		return "", err
 	}
@@ -87,9 +87,9 @@ func (b *roleCache) escalation(r userRoles, req *conclavepb.IssueRequest) (strin
 	return "", nil
 }
 
-// askIssuer is escalation for a caller that cannot read other users. A member authorizes a request before it
+// probeIssuer is escalation for a caller that cannot read other users. A member authorizes a request before it
 // notices the missing CSR, so nothing is issued, and the caller learns no more than from cert issue.
-func (b *roleCache) askIssuer(req *conclavepb.IssueRequest) (string, error) {
+func (b *roleCache) probeIssuer(req *conclavepb.IssueRequest) (string, error) {
 	ctx, cancel := b.s.Timeout()
 	defer cancel()
 	_, err := conclavepb.NewPKIClient(b.client.ActiveConnection()).Issue(ctx, req)
@@ -119,16 +119,16 @@ func (r userRoles) lacks(target userRoles) string {
 				return "may also issue certificates (role " + name + ")"
 			}
 			if !slices.Contains(ownRights, right) {
-				return term.Escapef("has the right %s (role %s), and %s", right, name, lacksIt)
+				return term.Escapef("has the right %s (role %s), and %s", right, name, requesterLacksAccess)
 			}
 		}
 		for _, p := range (*pb.AuthRoleGetResponse)(target[name]).GetPerm() {
 			if verbs := r.missing(p.GetKey(), p.GetRangeEnd(), p.GetPermType()); len(verbs) > 0 {
-				return term.Escapef("may %s %s (role %s), and %s", verbs[0], permissionText(string(p.GetKey()), string(p.GetRangeEnd())), name, lacksIt)
+				return term.Escapef("may %s %s (role %s), and %s", verbs[0], permissionText(string(p.GetKey()), string(p.GetRangeEnd())), name, requesterLacksAccess)
 			}
 		}
 	}
 	return ""
 }
 
-const lacksIt = "the requester does not have that access"
+const requesterLacksAccess = "the requester does not have that access"

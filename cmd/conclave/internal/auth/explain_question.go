@@ -12,15 +12,15 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
-// A question explains whether a user with these roles may do something.
-type question func(r userRoles, user string) (text string, allowed bool)
+// An explainFunc explains whether a user with these roles may do something.
+type explainFunc func(r userRoles, user string) (text string, allowed bool)
 
-var errQuestion = errors.New("auth explain command requires a command, such as get KEY [ENDKEY] or member add, " +
+var errExplainUsage = errors.New("auth explain command requires a command, such as get KEY [ENDKEY] or member add, " +
 	"or one of: backup, renew, issue client NAME, issue server HOST")
 
-// parseQuestion parses the operation to explain.
-func parseQuestion(c *cli.Context) (question, error) {
-	if certificateAsked(c) != nil {
+// parseOperation parses the operation to explain.
+func parseOperation(c *cli.Context) (explainFunc, error) {
+	if parseIssueRequest(c) != nil {
 		return nil, nil // needs the roles of more than one user
 	}
 
@@ -30,10 +30,10 @@ func parseQuestion(c *cli.Context) (question, error) {
 		return nil, err
 	case a.onKeys():
 		if len(a.args) == 0 || len(a.args) > 2 {
-			return nil, errQuestion
+			return nil, errExplainUsage
 		}
 		_, _, err := permissionRange(c, a.args) // rejects conflicting flags
-		return func(r userRoles, user string) (string, bool) { return r.explainKeys(user, a.needs()) }, err
+		return func(r userRoles, user string) (string, bool) { return r.explainKeys(user, a.requiredAccess()) }, err
 	case commandRights[a.command] != "":
 		return func(r userRoles, user string) (string, bool) { return r.explainRight(user, commandRights[a.command]) }, nil
 	case (a.command == "user get" || a.command == "role get") && len(a.args) == 1:
@@ -57,10 +57,10 @@ func parseAction(c *cli.Context) (action, error) {
 	// Descend the command tree to a leaf, and consume one argument at each level.
 	for command := (&cli.Command{Subcommands: c.App.Commands}); len(command.Subcommands) > 0; args = args[1:] {
 		if len(args) == 0 {
-			return action{}, errQuestion
+			return action{}, errExplainUsage
 		}
 		if command = command.Command(args[0]); command == nil {
-			return action{}, fmt.Errorf("unknown operation %q: %w", args[0], errQuestion)
+			return action{}, fmt.Errorf("unknown operation %q: %w", args[0], errExplainUsage)
 		}
 		words = append(words, command.Name)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 )
 
-var errNotTyped = errors.New("no password provided: enter it at a terminal, or pass it on standard input with --interactive=false")
+var errNoPassword = errors.New("no password provided: enter it at a terminal, or pass it on standard input with --interactive=false")
 
 // newPassword reads a password for a user: twice, or without --interactive once
 // and without a question.
@@ -25,18 +25,18 @@ func newPassword(c *cli.Context, user string) (string, error) {
 		return line, nil
 	}
 
-	first, err := session.AskSecret(c, fmt.Sprintf("Password of %s: ", user))
+	first, err := session.PromptSecret(c, fmt.Sprintf("Password of %s: ", user))
 	switch {
 	case err != nil && first == "":
-		return "", errNotTyped
+		return "", errNoPassword
 	case first == "":
 		return "", errors.New("empty password")
 	}
 
-	again, err := session.AskSecret(c, fmt.Sprintf("Type password of %s again for confirmation: ", user))
+	again, err := session.PromptSecret(c, fmt.Sprintf("Type password of %s again for confirmation: ", user))
 	switch {
 	case err != nil && again == "":
-		return "", errNotTyped
+		return "", errNoPassword
 	case first != again:
 		return "", errors.New("given passwords are different")
 	}

@@ -67,7 +67,7 @@ func runRoleAdd(_ context.Context, s *session.Session, cl *clientv3.Client) erro
 func runRoleDelete(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 	role := s.CLI.Args().First()
 	change := preview.Of(&pb.AuthRoleDeleteRequest{Role: role})
-	change.Surprising = []string{effect.KindLoss} // afterwards, nothing shows who had the role
+	change.AlwaysWarn = []string{effect.KindLoss} // afterwards, nothing shows who had the role
 	return change.Run(s, cl, func(ctx context.Context) error {
 		resp, err := cl.RoleDelete(ctx, role)
 		if err != nil {
@@ -97,7 +97,7 @@ func runRoleList(ctx context.Context, s *session.Session, cl *clientv3.Client) e
 	if s.Tabular() {
 		return s.Print.Report(roleTable(s.CLI.App, resp.Roles, accessDetails(ctx, cl)))
 	}
-	return s.Print.Auth((*pb.AuthRoleListResponse)(resp), lines(resp.Roles))
+	return s.Print.Auth((*pb.AuthRoleListResponse)(resp), joinLines(resp.Roles))
 }
 
 func runRoleGrant(c *cli.Context) error {

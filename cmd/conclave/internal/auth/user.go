@@ -128,7 +128,7 @@ func runUserList(ctx context.Context, s *session.Session, cl *clientv3.Client) e
 	if s.Tabular() {
 		return s.Print.Report(userTable(s.CLI.App, resp.Users, accessDetails(ctx, cl)))
 	}
-	return s.Print.Auth((*pb.AuthUserListResponse)(resp), lines(resp.Users))
+	return s.Print.Auth((*pb.AuthUserListResponse)(resp), joinLines(resp.Users))
 }
 
 func runUserPasswd(c *cli.Context) error {
@@ -172,8 +172,8 @@ func runUserRevokeRole(_ context.Context, s *session.Session, cl *clientv3.Clien
 	})
 }
 
-// lines joins texts, with a newline after each.
-func lines(texts []string) string {
+// joinLines joins texts, with a newline after each.
+func joinLines(texts []string) string {
 	var b strings.Builder
 	for _, text := range texts {
 		fmt.Fprintln(&b, text)

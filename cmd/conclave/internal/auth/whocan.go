@@ -64,17 +64,17 @@ func runWhoCan(c *cli.Context) error {
 // verbWrites says for each operation on keys whether it requires write permission.
 var verbWrites = map[string]bool{"read": false, "get": false, "watch": false, "write": true, "put": true, "del": true}
 
-func parseWhoCan(c *cli.Context) (q effect.Question, err error) {
+func parseWhoCan(c *cli.Context) (q effect.Query, err error) {
 	verb := c.Args().First()
 	if write, onKeys := verbWrites[verb]; onKeys && c.NArg() == 2 {
 		if c.Args().Get(1) == "" && !c.Bool("prefix") {
 			return q, errors.New("the key is empty; for all keys, add --prefix")
 		}
 		key, end, err := permissionRange(c, c.Args().Tail())
-		return effect.Question{Key: []byte(key), End: []byte(end), Write: write}, err
+		return effect.Query{Key: []byte(key), End: []byte(end), Write: write}, err
 	}
 
-	q.Certificate = certificateAsked(c)
+	q.Certificate = parseIssueRequest(c)
 	if c.NArg() == 1 && slices.Contains(auth.Rights, verb) {
 		q.Right = verb
 	}
@@ -89,7 +89,7 @@ func parseWhoCan(c *cli.Context) (q effect.Question, err error) {
 	return q, nil
 }
 
-func questionText(q effect.Question) string {
+func questionText(q effect.Query) string {
 	switch {
 	case q.Certificate != nil:
 		return term.Escapef("issue a %s certificate for %s", q.Certificate.GetProfile(), q.Certificate.GetCn())
@@ -101,7 +101,7 @@ func questionText(q effect.Question) string {
 	return keyAccess{key: string(q.Key), end: string(q.End), write: q.Write}.String()
 }
 
-func whoCanText(q effect.Question, holders []effect.Holder, enforced bool) string {
+func whoCanText(q effect.Query, holders []effect.Holder, enforced bool) string {
 	var b strings.Builder
 	if !enforced {
 		b.WriteString("Authentication is disabled, so every client that can connect has full access. Once it is enabled:\n")
@@ -129,7 +129,7 @@ func whoCanText(q effect.Question, holders []effect.Holder, enforced bool) strin
 	return b.String()
 }
 
-func extentText(q effect.Question, h effect.Holder) string {
+func extentText(q effect.Query, h effect.Holder) string {
 	switch {
 	case h.Extent == effect.ExtentNone:
 		return ": only in a snapshot"

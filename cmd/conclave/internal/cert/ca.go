@@ -37,7 +37,7 @@ func caRetireCommand() *cli.Command {
 
 func runCARetire(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 	if s.CLI.Bool("yes") {
-		return retireUnasked(ctx, s, cl)
+		return retireWithoutPrompt(ctx, s, cl)
 	}
 
 	pki := pb.NewPKIClient(cl.ActiveConnection())
@@ -60,8 +60,8 @@ func runCARetire(ctx context.Context, s *session.Session, cl *clientv3.Client) e
 	return printTrust(s, cl, r.GetTrust(), restartAfter)
 }
 
-// retireUnasked retires the old CAs without a prompt, and then lists the certificates that are no longer trusted.
-func retireUnasked(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+// retireWithoutPrompt retires the old CAs without a prompt, and then lists the certificates that are no longer trusted.
+func retireWithoutPrompt(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 	pki := pb.NewPKIClient(cl.ActiveConnection())
 	before, _ := pki.Trust(ctx, &pb.TrustRequest{}, client.WaitForReady) // without it, all uses are unknown
 
@@ -76,7 +76,7 @@ func retireUnasked(ctx context.Context, s *session.Session, cl *clientv3.Client)
 	if len(old) == 0 {
 		old = r.GetCertificates()
 	}
-	warnCutOff(s, old)
+	warnUntrusted(s, old)
 	return printTrust(s, cl, r.GetTrust(), restartAfter)
 }
 

@@ -73,8 +73,8 @@ func oldCertificatesText(list []*pb.CertificateRecord) string {
 	return b.String() + "\n" + restartBefore
 }
 
-// warnCutOff lists those certificates of retired CAs on which a client may depend.
-func warnCutOff(s *session.Session, list []*pb.CertificateRecord) {
+// warnUntrusted lists those certificates of retired CAs on which a client may depend.
+func warnUntrusted(s *session.Session, list []*pb.CertificateRecord) {
 	var lines strings.Builder
 	for _, r := range list {
 		if r.GetUse() != pb.UseReplaced && r.GetUse() != pb.UseUnused {

@@ -70,15 +70,15 @@ func signerFlags() []cli.Flag {
 
 // certJob is one certificate to issue, as specified on the command line.
 type certJob struct {
-	c       *cli.Context
-	request certificate.Request // without Now and CSR
-	renews  *x509.Certificate   // the certificate that it replaces, for cert renew
-	out     certificate.Output
-	connect func(func(context.Context, *session.Session, *clientv3.Client) error) error // to a cluster that signs
-	trusted string                                                                      // what members trust, if it is not the CA beside the certificate
-	context *contexts.Context                                                           // for --save-context
-	saved   string                                                                      // the message that reports the saved context
-	signers []string                                                                    // the endpoints of the cluster that signed
+	c            *cli.Context
+	request      certificate.Request // without Now and CSR
+	renews       *x509.Certificate   // the certificate that it replaces, for cert renew
+	out          certificate.Output
+	connect      func(func(context.Context, *session.Session, *clientv3.Client) error) error // to a cluster that signs
+	trusted      string                                                                      // what members trust, if it is not the CA beside the certificate
+	context      *contexts.Context                                                           // for --save-context
+	savedMessage string                                                                      // the message that reports the saved context
+	signers      []string                                                                    // the endpoints of the cluster that signed
 
 	advertised bool   // the context has the members' own URLs, and not endpoints that the user chose
 	localDir   string // the data directory of the member that signed, if the command found it without flags
@@ -86,8 +86,8 @@ type certJob struct {
 	offlineCA *certificate.Authority // the CA that signs with --data-dir
 }
 
-// issued is a signer's response.
-type issued struct {
+// signResult is a signer's response.
+type signResult struct {
 	certPEM, caPEM []byte
 	notAfter       time.Time
 	unrecorded     bool // it was signed with a data directory, and will not enter the inventory
@@ -161,7 +161,7 @@ func readRequest(c *cli.Context, path string) ([]byte, error) {
 
 // issue generates a key and obtains a certificate for it. With --csr it uses that request instead, and returns no
 // key.
-func (j *certJob) issue(sign func(certificate.Request) (issued, error)) (signed issued, keyPEM []byte, err error) {
+func (j *certJob) issue(sign func(certificate.Request) (signResult, error)) (signed signResult, keyPEM []byte, err error) {
 	if path := j.c.String("csr"); path != "" {
 		if j.request.CSR, err = readRequest(j.c, path); err != nil {
 			return signed, nil, exit.With(exit.BadArgs, fmt.Errorf("--csr: %w", err))
@@ -273,7 +273,7 @@ func newCertJob(c *cli.Context) (*certJob, error) {
 }
 
 // signer selects the signer.
-func (j *certJob) signer() (func(certificate.Request) (issued, error), error) {
+func (j *certJob) signer() (func(certificate.Request) (signResult, error), error) {
 	keyFile := j.keyFile()
 	dataDir := j.c.String("data-dir")
 	caDir := j.c.String("ca-dir")
@@ -300,20 +300,20 @@ func (j *certJob) signer() (func(certificate.Request) (issued, error), error) {
 	return j.online, nil
 }
 
-func signWith(ca *certificate.Authority) func(certificate.Request) (issued, error) {
-	return func(r certificate.Request) (issued, error) {
+func signWith(ca *certificate.Authority) func(certificate.Request) (signResult, error) {
+	return func(r certificate.Request) (signResult, error) {
 		r.Now = time.Now()
 		cert, err := ca.Issue(r)
 		if err != nil {
-			return issued{}, err
+			return signResult{}, err
 		}
 		chain, err := ca.Chain(cert, r.Profile)
-		return issued{certPEM: certificate.EncodeCertificates(chain...), caPEM: certificate.EncodeCertificates(ca.Root()), notAfter: cert.NotAfter}, err
+		return signResult{certPEM: certificate.EncodeCertificates(chain...), caPEM: certificate.EncodeCertificates(ca.Root()), notAfter: cert.NotAfter}, err
 	}
 }
 
 // online requests the certificate from a running cluster.
-func (j *certJob) online(r certificate.Request) (signed issued, err error) {
+func (j *certJob) online(r certificate.Request) (signed signResult, err error) {
 	if r.Profile == certificate.ProfilePeer {
 		return signed, exit.Failf(exit.BadArgs, "--profile peer: peer certificates are not issued over the client port; run this on a member's host with --cluster-secret-file and --data-dir")
 	}
@@ -352,7 +352,7 @@ func (j *certJob) online(r certificate.Request) (signed issued, err error) {
 		if j.mayLackAccess() {
 			warnNoAccess(ctx, j.c, cl, r.CN, j.contextLifetime())
 		}
-		signed = issued{certPEM: resp.GetCertificatePem(), caPEM: resp.GetCaPem(), notAfter: time.Unix(resp.GetNotAfter(), 0)}
+		signed = signResult{certPEM: resp.GetCertificatePem(), caPEM: resp.GetCaPem(), notAfter: time.Unix(resp.GetNotAfter(), 0)}
 		return nil
 	})
 	return signed, err
@@ -371,7 +371,7 @@ func issueError(r certificate.Request, err error) error {
 }
 
 // result describes a new certificate in JSON.
-func (j *certJob) result(signed issued) session.Fields {
+func (j *certJob) result(signed signResult) session.Fields {
 	result := session.Fields{"profile": j.request.Profile, "name": j.request.CN, "expires_at": printing.Time(signed.notAfter)}
 	if cert, err := certificate.FirstCertificate(signed.certPEM); err == nil {
 		result["name"] = cert.Subject.CommonName
@@ -393,7 +393,7 @@ func (j *certJob) endpoints() string {
 }
 
 // Report prints the names of the files and how to use them.
-func (j *certJob) Report(signed issued) {
+func (j *certJob) Report(signed signResult) {
 	w := j.c.App.Writer
 	files := j.out
 	holder := cmp.Or(j.request.CN, "member "+j.c.String("member-id"))
@@ -424,7 +424,7 @@ func (j *certJob) Report(signed issued) {
 	fmt.Fprintf(w, "wrote %s, %s and %s: %s certificate of %q, valid until %s\n",
 		files.Cert, filepath.Base(files.Key), filepath.Base(files.CA), j.request.Profile, holder, signed.notAfter.UTC().Format(time.RFC3339))
 	if j.context != nil {
-		fmt.Fprintln(w, j.saved)
+		fmt.Fprintln(w, j.savedMessage)
 		return
 	}
 

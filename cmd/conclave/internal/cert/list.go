@@ -36,7 +36,7 @@ func certListCommand() *cli.Command {
 			}
 
 			if s.CLI.IsSet("cn") {
-				keepName(r, s.CLI.String("cn"))
+				filterByName(r, s.CLI.String("cn"))
 			}
 			warnOverdue(s, r.GetCertificates())
 
@@ -71,8 +71,8 @@ func warnOverdue(s *session.Session, list []*pb.CertificateRecord) {
 	}
 }
 
-// keepName removes the certificates and login rules of all other names.
-func keepName(r *pb.ListResponse, name string) {
+// filterByName removes the certificates and login rules of all other names.
+func filterByName(r *pb.ListResponse, name string) {
 	r.Certificates = slices.DeleteFunc(r.Certificates, func(c *pb.CertificateRecord) bool { return c.GetSubject() != name })
 	r.LoginRules = slices.DeleteFunc(r.LoginRules, func(l *pb.LoginRuleStatus) bool { return l.GetRule().GetUser() != name })
 }

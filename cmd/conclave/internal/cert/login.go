@@ -54,22 +54,22 @@ func runCertLogin(c *cli.Context) (err error) {
 	ctx, stop := session.Interruptible(c)
 	defer stop()
 	if !c.Bool("daemon") {
-		return l.once(ctx)
+		return l.runOnce(ctx)
 	}
 
 	if c.IsSet(saveContext) {
 		return exit.Failf(exit.BadArgs, "--daemon cannot be used with --save-context: a context with --id-token-command logs in again automatically")
 	}
 	return keepRenewed(ctx, c.App.ErrWriter, wait.Backoff{Min: time.Second, Max: loginCheckInterval}, func() (time.Time, error) {
-		if err := l.once(ctx); err != nil {
+		if err := l.runOnce(ctx); err != nil {
 			return time.Time{}, err
 		}
 		return time.Now().Add(min(time.Until(certificate.RenewAt(l.last.Leaf)), wait.Jitter(loginCheckInterval))), nil
 	})
 }
 
-// once logs in and writes the files, unless those of its last call are still current.
-func (l *certLogin) once(ctx context.Context) error {
+// runOnce logs in and writes the files, unless those of its last call are still current.
+func (l *certLogin) runOnce(ctx context.Context) error {
 	c := l.c
 	s, err := session.New(c)
 	if err != nil {
@@ -109,7 +109,7 @@ func (l *certLogin) once(ctx context.Context) error {
 		return err
 	}
 
-	job.Report(issued{certPEM: cert.CertPEM, notAfter: cert.Leaf.NotAfter})
+	job.Report(signResult{certPEM: cert.CertPEM, notAfter: cert.Leaf.NotAfter})
 	l.noteSeveralCAs(job.out.CA, cert.CAPEM)
 	l.last = cert
 	l.hookPending = true

@@ -61,7 +61,7 @@ func (j *certJob) mayLackAccess() bool {
 
 // warnNoAccessOffline is warnNoAccess for a certificate from the directory of a running member.
 func (j *certJob) warnNoAccessOffline(dataDir string) {
-	_ = j.askMemberAsRoot(dataDir, func(ctx context.Context, cl *clientv3.Client) error { // issuing needs no connection
+	_ = j.callMemberAsRoot(dataDir, func(ctx context.Context, cl *clientv3.Client) error { // issuing needs no connection
 		warnNoAccess(ctx, j.c, cl, j.request.CN, j.contextLifetime())
 		return nil
 	})

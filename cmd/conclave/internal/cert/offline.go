@@ -43,7 +43,7 @@ func (j *certJob) keychain() (k vault.Keychain, err error) {
 }
 
 // offline signs with the CA in a member's directory.
-func (j *certJob) offline(dataDir string) (func(certificate.Request) (issued, error), error) {
+func (j *certJob) offline(dataDir string) (func(certificate.Request) (signResult, error), error) {
 	keys, err := j.keychain()
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func (j *certJob) offline(dataDir string) (func(certificate.Request) (issued, er
 	if j.request.Profile == certificate.ProfilePeer {
 		ca, err := pki.PeerAuthority(dataDir, keys)
 		j.offlineCA = ca
-		return j.recording(dataDir, catchUpErr, signWith(ca)), err
+		return j.withInventory(dataDir, catchUpErr, signWith(ca)), err
 	}
 
 	ca, err := pki.ClientAuthority(dataDir, keys)
@@ -65,26 +65,26 @@ func (j *certJob) offline(dataDir string) (func(certificate.Request) (issued, er
 	}
 	j.offlineCA = ca
 	trusted, err := pki.ClientCAs(dataDir)
-	return j.recording(dataDir, catchUpErr, func(r certificate.Request) (issued, error) {
+	return j.withInventory(dataDir, catchUpErr, func(r certificate.Request) (signResult, error) {
 		signed, err := signWith(ca)(r)
 		signed.caPEM = trusted // members may still present certificates from an older CA
 		return signed, err
 	}), err
 }
 
-// memberWait bounds each wait for the member of a data directory, which may have no quorum.
-const memberWait = 5 * time.Second
+// memberTimeout bounds each wait for the member of a data directory, which may have no quorum.
+const memberTimeout = 5 * time.Second
 
 func (j *certJob) awaitMember(wait func(context.Context, string) error, dataDir string) error {
-	ctx, cancel := context.WithTimeout(j.c.Context, memberWait)
+	ctx, cancel := context.WithTimeout(j.c.Context, memberTimeout)
 	defer cancel()
 	return wait(ctx, dataDir)
 }
 
-// recording wraps sign so that the directory's member reports each certificate to the cluster. catchUpErr is why the
+// withInventory wraps sign so that the directory's member reports each certificate to the cluster. catchUpErr is why the
 // directory may lack the latest revocations, or nil.
-func (j *certJob) recording(dataDir string, catchUpErr error, sign func(certificate.Request) (issued, error)) func(certificate.Request) (issued, error) {
-	return func(r certificate.Request) (issued, error) {
+func (j *certJob) withInventory(dataDir string, catchUpErr error, sign func(certificate.Request) (signResult, error)) func(certificate.Request) (signResult, error) {
+	return func(r certificate.Request) (signResult, error) {
 		signed, err := sign(r)
 		if err != nil {
 			return signed, err

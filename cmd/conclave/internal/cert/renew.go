@@ -76,10 +76,10 @@ func runCertRenew(c *cli.Context) error {
 	ctx, stop := session.Interruptible(c)
 	defer stop()
 	if !c.Bool("daemon") {
-		_, err := r.once()
+		_, err := r.runOnce()
 		return err
 	}
-	return keepRenewed(ctx, c.App.ErrWriter, renewBackoff(), r.once)
+	return keepRenewed(ctx, c.App.ErrWriter, renewBackoff(), r.runOnce)
 }
 
 // loginAgain replaces the certificate of a context with a token command. It does not wait until that is due,
@@ -112,8 +112,8 @@ func (r *certRenewal) loginAgain(caFile string) error {
 	return r.runHook()
 }
 
-// once renews the certificate if that is due or its CA is old, and returns when it is next due.
-func (r *certRenewal) once() (renewAt time.Time, err error) {
+// runOnce renews the certificate if that is due or its CA is old, and returns when it is next due.
+func (r *certRenewal) runOnce() (renewAt time.Time, err error) {
 	text, err := readCertFile(r.c, r.file)
 	if err != nil {
 		return renewAt, exit.With(exit.BadArgs, err)
@@ -141,7 +141,7 @@ func (r *certRenewal) once() (renewAt time.Time, err error) {
 		return renewAt, err
 	}
 	if dataDir := r.c.String("data-dir"); dataDir != "" {
-		sign = r.confirmed(job, dataDir, sign)
+		sign = r.withConfirmation(job, dataDir, sign)
 	}
 
 	renewed, keyPEM, err := job.issue(sign)
@@ -277,7 +277,7 @@ func (r *certRenewal) connect(do func(context.Context, *session.Session, *client
 }
 
 // replace writes all of the files or none, and preserves their owners and modes.
-func (r *certRenewal) replace(cert *x509.Certificate, renewed issued, keyPEM []byte) error {
+func (r *certRenewal) replace(cert *x509.Certificate, renewed signResult, keyPEM []byte) error {
 	if contexts.IsStored(r.file) { // another command may be renewing the certificate of the old key
 		lock, err := login.LockFiles(r.c.Context, r.file)
 		if err != nil {

@@ -25,8 +25,8 @@ import (
 // leaves outdated ones there after a rollback.
 func (r *certRenewal) confirm(j *certJob, dataDir string, cert *x509.Certificate) error {
 	check := func(ctx context.Context, cl *clientv3.Client) error { return client.CheckRenewable(ctx, cl, cert) }
-	err := j.askMemberAsRoot(dataDir, check)
-	if isVerdict(err) {
+	err := j.callMemberAsRoot(dataDir, check)
+	if isDefinitive(err) {
 		return err
 	}
 
@@ -43,7 +43,7 @@ func (r *certRenewal) confirm(j *certJob, dataDir string, cert *x509.Certificate
 			TLS:         clientv3.SecureConfig{Cert: r.file, Key: r.key, Cacert: r.ca()},
 			Passphrases: session.Passphrases(r.c),
 		}
-		if err := j.askMember(dataDir, holder, check); isVerdict(err) {
+		if err := j.callMember(dataDir, holder, check); isDefinitive(err) {
 			return err
 		}
 	}
@@ -54,16 +54,16 @@ func (r *certRenewal) confirm(j *certJob, dataDir string, cert *x509.Certificate
 		certificate.Holder(cert), err, j.keyFile())
 }
 
-// isVerdict reports whether a result of client.CheckRenewable is the cluster's decision.
-func isVerdict(err error) bool {
+// isDefinitive reports whether a result of client.CheckRenewable is the cluster's decision.
+func isDefinitive(err error) bool {
 	return err == nil || errors.Is(err, certificate.ErrRevoked) || errors.Is(err, certificate.ErrForeign)
 }
 
-// confirmed wraps the signer of a data directory, so that it signs only what confirm allows.
-func (r *certRenewal) confirmed(j *certJob, dataDir string, sign func(certificate.Request) (issued, error)) func(certificate.Request) (issued, error) {
-	return func(request certificate.Request) (issued, error) {
+// withConfirmation wraps the signer of a data directory, so that it signs only what confirm allows.
+func (r *certRenewal) withConfirmation(j *certJob, dataDir string, sign func(certificate.Request) (signResult, error)) func(certificate.Request) (signResult, error) {
+	return func(request certificate.Request) (signResult, error) {
 		if err := j.renewalError(r.confirm(j, dataDir, j.renews)); err != nil {
-			return issued{}, err
+			return signResult{}, err
 		}
 
 		renewed, err := sign(request)
@@ -72,7 +72,7 @@ func (r *certRenewal) confirmed(j *certJob, dataDir string, sign func(certificat
 		}
 		if renewed.unrecorded {
 			if err := r.confirmUnrecorded(j, dataDir, renewed); err != nil {
-				return issued{}, err
+				return signResult{}, err
 			}
 		}
 
@@ -85,7 +85,7 @@ func (r *certRenewal) confirmed(j *certJob, dataDir string, sign func(certificat
 }
 
 // confirmUnrecorded fails unless the cluster accepts a new certificate that is not in its inventory.
-func (r *certRenewal) confirmUnrecorded(j *certJob, dataDir string, renewed issued) error {
+func (r *certRenewal) confirmUnrecorded(j *certJob, dataDir string, renewed signResult) error {
 	cert, err := certificate.FirstCertificate(renewed.certPEM)
 	if err != nil {
 		return err
@@ -100,19 +100,19 @@ func (r *certRenewal) confirmUnrecorded(j *certJob, dataDir string, renewed issu
 	return err
 }
 
-// askMemberAsRoot is askMember with a temporary certificate.
-func (j *certJob) askMemberAsRoot(dataDir string, call func(context.Context, *clientv3.Client) error) error {
+// callMemberAsRoot is callMember with a temporary certificate.
+func (j *certJob) callMemberAsRoot(dataDir string, call func(context.Context, *clientv3.Client) error) error {
 	secure, err := host.RootTLS(config.Config{
 		DataDir: dataDir, ClusterSecretFile: j.c.String("cluster-secret-file"), HostKeyFile: j.c.String("host-key-file"),
 	})
 	if err != nil {
 		return err
 	}
-	return j.askMember(dataDir, client.Options{LocalTLS: secure}, call)
+	return j.callMember(dataDir, client.Options{LocalTLS: secure}, call)
 }
 
-// askMember runs call with a client for the member of a data directory. It does not wait for a stopped member.
-func (j *certJob) askMember(dataDir string, o client.Options, call func(context.Context, *clientv3.Client) error) (err error) {
+// callMember runs call with a client for the member of a data directory. It does not wait for a stopped member.
+func (j *certJob) callMember(dataDir string, o client.Options, call func(context.Context, *clientv3.Client) error) (err error) {
 	if o.Endpoints, err = host.ClientURLs(dataDir); err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (j *certJob) askMember(dataDir string, o client.Options, call func(context.
 		return pki.ErrMemberStopped
 	}
 	return o.Do(func(cl *clientv3.Client) error {
-		ctx, cancel := context.WithTimeout(j.c.Context, memberWait)
+		ctx, cancel := context.WithTimeout(j.c.Context, memberTimeout)
 		defer cancel()
 		_, err := etcdserverpb.NewMaintenanceClient(cl.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
 		if status.Code(err) == codes.Unavailable {

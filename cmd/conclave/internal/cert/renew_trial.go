@@ -20,7 +20,7 @@ import (
 // if the renewal would fail: a timer would otherwise succeed for months, and fail when it matters. text is the
 // content of the certificate's file. passed says that there was no warning.
 func (r *certRenewal) checkEarly(cert *x509.Certificate, text []byte) (oldCA, passed bool) {
-	oldCA, err := r.trial(cert, text)
+	oldCA, err := r.dryRun(cert, text)
 	switch {
 	case errors.Is(err, client.ErrRenewalDenied): // not Warn: the remedy needs other credentials
 		session.PrintMessage(r.c.App.ErrWriter, "Warning: ", "the renewal will be denied: "+err.Error())
@@ -33,8 +33,8 @@ func (r *certRenewal) checkEarly(cert *x509.Certificate, text []byte) (oldCA, pa
 	return false, err == nil
 }
 
-// trial makes the checks of a renewal, and issues nothing.
-func (r *certRenewal) trial(cert *x509.Certificate, text []byte) (oldCA bool, err error) {
+// dryRun makes the checks of a renewal, and issues nothing.
+func (r *certRenewal) dryRun(cert *x509.Certificate, text []byte) (oldCA bool, err error) {
 	job, err := r.newJob(cert, text)
 	if err != nil {
 		return false, err
@@ -69,5 +69,5 @@ func (r *certRenewal) trial(cert *x509.Certificate, text []byte) (oldCA bool, er
 func (r *certRenewal) wouldPrompt() bool {
 	saved, _ := session.SelectedContext(r.c) // connect reports an error
 	user := cmp.Or(cmdline.Global(r.c, "user"), saved.User)
-	return user != "" && !strings.Contains(user, ":") && !session.Given(r.c, "password", "auth-jwt-token")
+	return user != "" && !strings.Contains(user, ":") && !session.AnySet(r.c, "password", "auth-jwt-token")
 }

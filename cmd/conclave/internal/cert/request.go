@@ -80,6 +80,6 @@ func runCertRequest(c *cli.Context) error {
 	if err := job.storeContext(); err != nil {
 		return err
 	}
-	job.Report(issued{certPEM: resp.GetCertificatePem(), notAfter: time.Unix(resp.GetNotAfter(), 0)})
+	job.Report(signResult{certPEM: resp.GetCertificatePem(), notAfter: time.Unix(resp.GetNotAfter(), 0)})
 	return nil
 }

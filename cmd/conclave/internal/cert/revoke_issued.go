@@ -20,17 +20,17 @@ import (
 // maxRevokeRounds bounds how often cert revoke --issued-by looks for certificates that were issued meanwhile.
 const maxRevokeRounds = 5
 
-// issuedBy revokes the certificates that a user obtained for others.
-type issuedBy struct {
-	s       *session.Session
-	cl      *clientv3.Client
-	user    string
-	own     string // the serial number of the caller's certificate
-	revoked pb.RevokeResponse
+// issuedByRevoker revokes the certificates that a user obtained for others.
+type issuedByRevoker struct {
+	s         *session.Session
+	cl        *clientv3.Client
+	user      string
+	ownSerial string // the serial number of the caller's certificate
+	revoked   pb.RevokeResponse
 }
 
 func runRevokeIssuedBy(s *session.Session, cl *clientv3.Client) error {
-	r := &issuedBy{s: s, cl: cl, user: s.CLI.String("issued-by"), own: preview.OwnSerial(s)}
+	r := &issuedByRevoker{s: s, cl: cl, user: s.CLI.String("issued-by"), ownSerial: preview.OwnSerial(s)}
 	serials, stillValid, err := r.list()
 	if err != nil {
 		return err
@@ -59,7 +59,7 @@ func runRevokeIssuedBy(s *session.Session, cl *clientv3.Client) error {
 }
 
 // refuseLockout protects a caller whose certificate only the member can identify, such as one read from a pipe.
-func (r *issuedBy) refuseLockout(change preview.Change) error {
+func (r *issuedByRevoker) refuseLockout(change preview.Change) error {
 	findings, err := change.Findings(r.s, r.cl)
 	if slices.ContainsFunc(findings, func(f *pb.AccessFinding) bool { return f.GetKind() == effect.KindLockout }) {
 		return errors.New("--issued-by would revoke your own certificate: to spare it, pass --cert as a regular file")
@@ -68,12 +68,12 @@ func (r *issuedBy) refuseLockout(change preview.Change) error {
 }
 
 // list returns what to revoke, and findings about what stays valid.
-func (r *issuedBy) list() (serials []string, stillValid []*pb.AccessFinding, err error) {
+func (r *issuedByRevoker) list() (serials []string, stillValid []*pb.AccessFinding, err error) {
 	state, err := preview.State(r.s, r.cl)
 	if err != nil {
 		return nil, nil, err
 	}
-	certificates, stillValid := state.ObtainedBy(r.user, r.own)
+	certificates, stillValid := state.ObtainedBy(r.user, r.ownSerial)
 	for _, c := range certificates {
 		serials = append(serials, c.GetSerial())
 	}
@@ -81,7 +81,7 @@ func (r *issuedBy) list() (serials []string, stillValid []*pb.AccessFinding, err
 }
 
 // revokeAll repeats until none is left, because a holder may renew a certificate just before it is revoked.
-func (r *issuedBy) revokeAll() error {
+func (r *issuedByRevoker) revokeAll() error {
 	for range maxRevokeRounds {
 		serials, _, err := r.list()
 		if err != nil || len(serials) == 0 {
@@ -94,7 +94,7 @@ func (r *issuedBy) revokeAll() error {
 	return fmt.Errorf("new certificates keep appearing: revoke user %q and their holders with conclave cert revoke --user NAME", r.user)
 }
 
-func (r *issuedBy) revoke(serials []string) error {
+func (r *issuedByRevoker) revoke(serials []string) error {
 	for _, serial := range serials {
 		ctx, cancel := r.s.Timeout()
 		resp, err := pb.NewPKIClient(r.cl.ActiveConnection()).Revoke(ctx, &pb.RevokeRequest{Serial: serial}, client.WaitForReady)

@@ -96,7 +96,7 @@ func (j *certJob) addOtherMembers() {
 	}
 
 	holder := client.Options{TLS: clientv3.SecureConfig{Cacert: saved.CACert, Cert: saved.Cert, Key: saved.Key}}
-	_ = j.askMember(dataDir, holder, func(ctx context.Context, cl *clientv3.Client) error { // issuing needs no connection
+	_ = j.callMember(dataDir, holder, func(ctx context.Context, cl *clientv3.Client) error { // issuing needs no connection
 		list, err := cl.MemberList(ctx, clientv3.WithSerializable())
 		if err != nil {
 			return err
@@ -133,7 +133,7 @@ func (j *certJob) storeContext() (err error) {
 		j.addOtherMembers()
 	}
 
-	if j.saved, err = session.SaveContext(*j.context); err != nil {
+	if j.savedMessage, err = session.SaveContext(*j.context); err != nil {
 		return fmt.Errorf("the certificate is in %s, but the context was not saved: %w; save it with conclave context add", filepath.Dir(j.out.Cert), err)
 	}
 	session.WarnContextDisabled(j.c)

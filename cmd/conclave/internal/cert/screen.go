@@ -15,17 +15,17 @@ import (
 	"github.com/conclave-kv/conclave/pki/verdict"
 )
 
-// relative formats a Unix time for a terminal. Zero is empty.
-func relative(seconds int64, now time.Time) string {
+// relativeTime formats a Unix time for a terminal. Zero is empty.
+func relativeTime(seconds int64, now time.Time) string {
 	if seconds == 0 {
 		return ""
 	}
 	return printing.Relative(time.Unix(seconds, 0), now)
 }
 
-// isMembers reports whether a certificate has the default name of a member's, which pads the ID
+// isMemberCert reports whether a certificate has the default name of a member's, which pads the ID
 // with zeros.
-func isMembers(r *pb.CertificateRecord) bool {
+func isMemberCert(r *pb.CertificateRecord) bool {
 	return r.GetMember() != 0 && r.GetSubject() == fmt.Sprintf("member %016x", r.GetMember())
 }
 
@@ -38,7 +38,7 @@ func certificateTable(list []*pb.CertificateRecord, names printing.Names, now ti
 	)
 
 	nameOf := func(r *pb.CertificateRecord) string {
-		if isMembers(r) {
+		if isMemberCert(r) {
 			return names.Of(r.GetMember())
 		}
 		return r.GetSubject()
@@ -53,7 +53,7 @@ func certificateTable(list []*pb.CertificateRecord, names printing.Names, now ti
 	for _, r := range list {
 		name := nameOf(r)
 		host := r.GetIssuedOn().GetName()
-		seen := relative(r.GetSeen(), now)
+		seen := relativeTime(r.GetSeen(), now)
 		if id := r.GetIssuedOn().GetMember(); host == "" && id != 0 {
 			host = names.Of(id)
 		}
@@ -64,7 +64,7 @@ func certificateTable(list []*pb.CertificateRecord, names printing.Names, now ti
 			seen = "recently"
 		}
 		_, status := certificateStatus(r, now)
-		t.Row(name, r.GetProfile(), status, relative(r.GetNotAfter(), now), seen, r.GetBy(), host, r.GetSerial())
+		t.Row(name, r.GetProfile(), status, relativeTime(r.GetNotAfter(), now), seen, r.GetBy(), host, r.GetSerial())
 	}
 	return t
 }
@@ -86,11 +86,11 @@ func tokenTable(list []*pb.JoinToken, now time.Time) *term.Table {
 		case token.GetRevoked() != 0:
 			status = term.Bad.Text("revoked")
 		case token.GetUsed() != 0:
-			status = term.Plain.Text("used " + relative(token.GetUsed(), now))
+			status = term.Plain.Text("used " + relativeTime(token.GetUsed(), now))
 		case token.GetNotAfter() <= now.Unix():
 			status = term.Warn.Text("expired")
 		}
-		t.Row(hex.EncodeToString(token.GetId()), holder, status, relative(token.GetNotAfter(), now), token.GetBy())
+		t.Row(hex.EncodeToString(token.GetId()), holder, status, relativeTime(token.GetNotAfter(), now), token.GetBy())
 	}
 	return t
 }
@@ -104,7 +104,7 @@ func showTrust(w io.Writer, t *pb.TrustResponse, names printing.Names, next stri
 	for i, ca := range t.GetCas() {
 		state := caState(ca, i == len(t.GetCas())-1)
 		color := cmp.Or(map[string]term.Color{"active": term.Good, "retired": term.Faint}[state], term.Warn)
-		cas.Row(ca.GetGeneration(), color.Text(state), relative(ca.GetCreated(), now), relative(ca.GetNotAfter(), now), ca.GetCertificates(), ca.GetRoot())
+		cas.Row(ca.GetGeneration(), color.Text(state), relativeTime(ca.GetCreated(), now), relativeTime(ca.GetNotAfter(), now), ca.GetCertificates(), ca.GetRoot())
 	}
 
 	members := term.NewTable(term.Column{Name: "member"}, term.Column{Name: "ca"}, term.Column{Name: "host key", Wrap: true})
@@ -120,10 +120,10 @@ func showTrust(w io.Writer, t *pb.TrustResponse, names printing.Names, next stri
 	secret := "none; hosts join with a token"
 	recovery := "none"
 	if t.GetSecret() != 0 {
-		secret = "accepted for joining, created " + relative(t.GetSecret(), now)
+		secret = "accepted for joining, created " + relativeTime(t.GetSecret(), now)
 	}
 	if t.GetRecoveryKey() != 0 {
-		recovery = "created " + relative(t.GetRecoveryKey(), now)
+		recovery = "created " + relativeTime(t.GetRecoveryKey(), now)
 	}
 	if next != "" {
 		next = "\n" + next + "\n"
@@ -133,8 +133,8 @@ func showTrust(w io.Writer, t *pb.TrustResponse, names printing.Names, next stri
 		term.Fprint(w, "\nCluster secret: ", secret, "\nRecovery key:   ", recovery, "\n", next))
 }
 
-// showVerdict is the result of cert verify for a terminal.
-func showVerdict(w io.Writer, v *verdict.Verdict, summary string) error {
+// showVerifyResult is the result of cert verify for a terminal.
+func showVerifyResult(w io.Writer, v *verdict.Verdict, summary string) error {
 	t := term.NewTable(term.Column{Name: "status"}, term.Column{Name: "check"}, term.Column{Name: "details", Wrap: true})
 	for _, f := range v.Findings {
 		color := cmp.Or(map[string]term.Color{verdict.OK: term.Good, verdict.Failed: term.Bad}[f.State], term.Warn)

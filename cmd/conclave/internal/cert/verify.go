@@ -58,7 +58,7 @@ func runCertVerify(c *cli.Context) error {
 		return exit.With(exit.BadArgs, err)
 	}
 
-	s, err := gatherEvidence(c, text, &e)
+	s, err := gatherVerifyInput(c, text, &e)
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func runCertVerify(c *cli.Context) error {
 		return exit.With(exit.BadArgs, err)
 	}
 
-	if err := s.Print.Report(verdictReport(c.Args().First(), v)); err != nil || v.Good {
+	if err := s.Print.Report(verifyReport(c.Args().First(), v)); err != nil || v.Good {
 		return err
 	}
 	return exit.ErrSilent
@@ -92,9 +92,9 @@ func readKeyFor(c *cli.Context, text []byte, e *verdict.Evidence) (err error) {
 	return nil
 }
 
-// gatherEvidence queries the cluster, unless --cacert is set without any flag that selects one.
-func gatherEvidence(c *cli.Context, text []byte, e *verdict.Evidence) (*session.Session, error) {
-	if !session.Given(c, "cacert") || session.Given(c, "endpoints", "discovery-srv", "discovery-dns", "cert", globals.Context) {
+// gatherVerifyInput queries the cluster, unless --cacert is set without any flag that selects one.
+func gatherVerifyInput(c *cli.Context, text []byte, e *verdict.Evidence) (*session.Session, error) {
+	if !session.AnySet(c, "cacert") || session.AnySet(c, "endpoints", "discovery-srv", "discovery-dns", "cert", globals.Context) {
 		if c.String("crl-file") != "" {
 			return nil, exit.Failf(exit.BadArgs, "--crl-file applies only to offline verification: omit it to use the cluster's lists, or pass --cacert without --endpoints and --cert")
 		}
@@ -143,8 +143,8 @@ func queryCluster(s *session.Session, text []byte, e *verdict.Evidence) error {
 	})
 }
 
-// verdictReport shows a line for each finding, and the verdict.
-func verdictReport(file string, v *verdict.Verdict) printing.Report {
+// verifyReport shows a line for each finding, and the verdict.
+func verifyReport(file string, v *verdict.Verdict) printing.Report {
 	var text strings.Builder
 	rows := [][]string{{"State", "Check", "Details"}}
 	for _, f := range v.Findings {
@@ -158,7 +158,7 @@ func verdictReport(file string, v *verdict.Verdict) printing.Report {
 	}
 	return printing.Report{
 		Text:   printing.Plain(text.String() + summary + "\n"),
-		Screen: func(w io.Writer) error { return showVerdict(w, v, summary) },
+		Screen: func(w io.Writer) error { return showVerifyResult(w, v, summary) },
 		Table:  rows,
 		Value:  v,
 	}

@@ -52,7 +52,7 @@ func (o *auditOutput) add(m *conclavepb.AuditMatch) error {
 	}
 
 	timestamp := m.GetTime()
-	if parsed, err := time.Parse(time.RFC3339, timestamp); err == nil && o.OnScreen() {
+	if parsed, err := time.Parse(time.RFC3339, timestamp); err == nil && o.OnTerminal() {
 		timestamp = parsed.Local().Format(time.DateTime + " MST")
 	}
 	user, _ := record["user"].(string)

@@ -15,8 +15,8 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 )
 
-// checkCleanup bounds each step after a check, as etcdctl does.
-const checkCleanup = 30 * time.Second
+// cleanupTimeout bounds each step after a check, as etcdctl does.
+const cleanupTimeout = 30 * time.Second
 
 func checkCommand() *cli.Command {
 	return &cli.Command{
@@ -95,17 +95,17 @@ func (k *check) requireEmptyPrefix() error {
 	return err
 }
 
-// result is how long one write took.
-type result struct {
+// writeResult is how long one write took.
+type writeResult struct {
 	took time.Duration
 	err  error
 }
 
 // write puts keys with all clients while more returns true. It calls onResult for each result, from one
 // goroutine.
-func (k *check) write(ctx context.Context, keySize, valueSize int, more func() bool, onResult func(result)) {
+func (k *check) write(ctx context.Context, keySize, valueSize int, more func() bool, onResult func(writeResult)) {
 	keys := make(chan string, len(k.clients))
-	results := make(chan result, len(k.clients))
+	results := make(chan writeResult, len(k.clients))
 	go func() {
 		defer close(keys)
 		for key := make([]byte, keySize); more(); {
@@ -127,7 +127,7 @@ func (k *check) write(ctx context.Context, keySize, valueSize int, more func() b
 				ctx, cancel := k.Timeout()
 				_, err := cl.Put(ctx, key, value)
 				cancel()
-				results <- result{time.Since(start), err}
+				results <- writeResult{time.Since(start), err}
 			}
 		})
 	}
@@ -141,13 +141,13 @@ func (k *check) write(ctx context.Context, keySize, valueSize int, more func() b
 // clean deletes the keys of the check, and does what the flags ask for.
 func (k *check) clean() error {
 	step := func(do func(context.Context) error) error {
-		ctx, cancel := context.WithTimeout(context.Background(), checkCleanup)
+		ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 		defer cancel()
 		return do(ctx)
 	}
 
 	cl := k.clients[0]
-	out := session.Notes(k.CLI)
+	out := session.NotesWriter(k.CLI)
 	var rev int64
 	err := step(func(ctx context.Context) error {
 		deleted, err := cl.Delete(ctx, k.prefix, clientv3.WithPrefix())
@@ -186,9 +186,9 @@ func (k *check) printErrors(count map[string]int) bool {
 	if len(count) == 0 {
 		return false
 	}
-	fmt.Fprintln(session.Notes(k.CLI), "FAIL: too many errors")
+	fmt.Fprintln(session.NotesWriter(k.CLI), "FAIL: too many errors")
 	for text, n := range count {
-		fmt.Fprintf(session.Notes(k.CLI), "FAIL: ERROR(%s) -> %d\n", text, n)
+		fmt.Fprintf(session.NotesWriter(k.CLI), "FAIL: ERROR(%s) -> %d\n", text, n)
 	}
 	return true
 }

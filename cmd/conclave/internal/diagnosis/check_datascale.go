@@ -15,7 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
-const scaleHalf = 512 // bytes of a key, and of a value
+const scaleKVSize = 512 // bytes of a key, and of a value
 
 // scaleLoad is a number of keys, and how many clients write them.
 type scaleLoad struct{ keys, clients int }
@@ -44,18 +44,18 @@ func runCheckDatascale(c *cli.Context) error {
 			return err
 		}
 
-		fmt.Fprintf(session.Notes(c), "Start data scale check for work load [%d key-value pairs, %d bytes per key-value, %d concurrent clients].\n",
-			load.keys, 2*scaleHalf, load.clients)
+		fmt.Fprintf(session.NotesWriter(c), "Start data scale check for work load [%d key-value pairs, %d bytes per key-value, %d concurrent clients].\n",
+			load.keys, 2*scaleKVSize, load.clients)
 		failed := map[string]int{}
 		done := int64(0)
 		left := load.keys
 		p := term.NewProgress(c.App.ErrWriter, "writing")
-		k.write(ctx, scaleHalf, scaleHalf, func() bool { left--; return left >= 0 }, func(r result) {
+		k.write(ctx, scaleKVSize, scaleKVSize, func() bool { left--; return left >= 0 }, func(r writeResult) {
 			if r.err != nil {
 				failed[r.err.Error()]++
 			}
 			done++
-			p.Update(done*2*scaleHalf, int64(load.keys)*2*scaleHalf)
+			p.Update(done*2*scaleKVSize, int64(load.keys)*2*scaleKVSize)
 		})
 		p.Done()
 

@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	perfTime    = time.Minute
-	perfCatchUp = 10 * time.Millisecond // maximum backlog of late writes
-	perfKey     = 256                   // key size in bytes
-	perfValue   = 1024                  // value size in bytes
+	perfDuration   = time.Minute
+	perfMaxBacklog = 10 * time.Millisecond // maximum backlog of late writes
+	perfKeySize    = 256                   // key size in bytes
+	perfValueSize  = 1024                  // value size in bytes
 )
 
 // perfLoad is a rate of writes per second, and how many clients share them.
@@ -49,10 +49,10 @@ func runCheckPerf(c *cli.Context) error {
 		start := time.Now()
 		var s perfStats
 		p := term.NewProgress(c.App.ErrWriter, "writing")
-		total := int64(load.rate) * int64(perfTime/time.Second) * (perfKey + perfValue)
-		k.write(ctx, perfKey, perfValue, paced(ctx, load.rate, start.Add(perfTime)), func(r result) {
+		total := int64(load.rate) * int64(perfDuration/time.Second) * (perfKeySize + perfValueSize)
+		k.write(ctx, perfKeySize, perfValueSize, newPacer(ctx, load.rate, start.Add(perfDuration)), func(r writeResult) {
 			s.add(r)
-			p.Update(int64(s.n)*(perfKey+perfValue), total)
+			p.Update(int64(s.n)*(perfKeySize+perfValueSize), total)
 		})
 		p.Done()
 
@@ -64,12 +64,12 @@ func runCheckPerf(c *cli.Context) error {
 	})
 }
 
-// paced returns a function that returns true rate times per second, until end.
-func paced(ctx context.Context, rate int, end time.Time) func() bool {
+// newPacer returns a function that returns true rate times per second, until end.
+func newPacer(ctx context.Context, rate int, end time.Time) func() bool {
 	interval := time.Second / time.Duration(rate)
 	next := time.Now()
 	return func() bool {
-		if earliest := time.Now().Add(-perfCatchUp); next.Before(earliest) {
+		if earliest := time.Now().Add(-perfMaxBacklog); next.Before(earliest) {
 			next = earliest
 		}
 		next = next.Add(interval)
@@ -84,7 +84,7 @@ type perfStats struct {
 	errors                map[string]int
 }
 
-func (s *perfStats) add(r result) {
+func (s *perfStats) add(r writeResult) {
 	if r.err != nil {
 		if s.errors == nil {
 			s.errors = map[string]int{}
@@ -106,7 +106,7 @@ func (s *perfStats) deviation() float64 {
 
 // printResults prints each result in etcdctl's format.
 func (k *check) printResults(s perfStats, rate float64, target int) error {
-	out := session.Notes(k.CLI)
+	out := session.NotesWriter(k.CLI)
 	passed := !k.printErrors(s.errors)
 	report := func(ok bool, pass, fail string, value any) {
 		text := pass

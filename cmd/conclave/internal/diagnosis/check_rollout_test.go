@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCheckRollout_judges(t *testing.T) {
+func TestCheckRollout_decisions(t *testing.T) {
 	for _, c := range []struct {
 		pods                 string // by ordinal: + ready, - not ready, ? no response
 		members              int

@@ -41,8 +41,8 @@ func conditionLine(app *cli.App, c health.Condition) string {
 	return c.Line(session.Connection(app))
 }
 
-// received returns a condition of a status. Older members send only its line.
-func received(c *conclavepb.Condition, line string) health.Condition {
+// conditionFromProto returns a condition of a status. Older members send only its line.
+func conditionFromProto(c *conclavepb.Condition, line string) health.Condition {
 	if c == nil {
 		return health.Condition{Message: line}
 	}

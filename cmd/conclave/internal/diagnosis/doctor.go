@@ -46,8 +46,8 @@ func doctorCommand() *cli.Command {
 	}
 }
 
-// patient is the host and the cluster that one run of the doctor examines.
-type patient struct {
+// doctorTarget is the host and the cluster that one run of the doctor examines.
+type doctorTarget struct {
 	doctor.Patient
 	settings *settings.Settings  // nil: no server settings
 	host     *daemon.Examination // nil: likewise
@@ -66,7 +66,7 @@ func runDoctor(c *cli.Context) error {
 
 	ctx, cancel := context.WithCancel(c.Context) // doctor.Run sets the deadline
 	defer cancel()
-	p, err := newPatient(ctx, c)
+	p, err := newDoctorTarget(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func runDoctor(c *cli.Context) error {
 	results := p.examine(ctx)
 	cancel()
 	if p.settings != nil {
-		results = p.withInput(results, refusedInput(c, p.settings))
+		results = p.withInput(results, inputErrors(c, p.settings))
 	}
 
 	report := doctorReport(c.App, p.explainDenial(results))
@@ -97,7 +97,7 @@ func runDoctor(c *cli.Context) error {
 		fmt.Fprintf(c.App.ErrWriter, "Wrote %s\n", path)
 	}
 
-	if refusals := refusedInput(c, p.settings); len(refusals) > 0 {
+	if refusals := inputErrors(c, p.settings); len(refusals) > 0 {
 		return exit.With(exit.Code(refusals[0]), exit.ErrSilent)
 	}
 	if !doctor.Passed(results) {
@@ -106,14 +106,14 @@ func runDoctor(c *cli.Context) error {
 	return nil
 }
 
-func newPatient(ctx context.Context, c *cli.Context) (*patient, error) {
-	hasEndpoints := session.Given(c, "endpoints") || c.IsSet(globals.Context)
+func newDoctorTarget(ctx context.Context, c *cli.Context) (*doctorTarget, error) {
+	hasEndpoints := session.AnySet(c, "endpoints") || c.IsSet(globals.Context)
 	server, err := serverSettings(c, hasEndpoints)
 	if err != nil {
 		return nil, err
 	}
 
-	p := &patient{givenSRV: srvFlags(c)}
+	p := &doctorTarget{givenSRV: srvFlags(c)}
 	if server != nil {
 		server.UseDefaultSecret(daemon.DefaultClusterSecretFile)
 		p.settings = server
@@ -146,7 +146,7 @@ func serverSettings(c *cli.Context, hasEndpoints bool) (*settings.Settings, erro
 
 	server := settings.Read(flags, os.Environ(), settings.OwnDefaults)
 	takesOver := !c.Bool("elsewhere") && (probe.TakesOver(server.Config) || len(bypassedEtcds(server)) > 0)
-	if refusals := refusedInput(c, server); len(refusals) > 0 {
+	if refusals := inputErrors(c, server); len(refusals) > 0 {
 		if takesOver {
 			return server, nil // they are listed with the other obstacles
 		}

@@ -28,7 +28,7 @@ type bundleFile struct {
 }
 
 // writeBundle collects what a bug report needs. The file must not exist yet.
-func (p *patient) writeBundle(ctx context.Context, path string, results []doctor.Result) (err error) {
+func (p *doctorTarget) writeBundle(ctx context.Context, path string, results []doctor.Result) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, doctor.Limit)
 	defer cancel()
 	files, err := p.collect(ctx, results)
@@ -59,7 +59,7 @@ func (p *patient) writeBundle(ctx context.Context, path string, results []doctor
 	return errors.Join(archive.Close(), packed.Close())
 }
 
-func (p *patient) collect(ctx context.Context, results []doctor.Result) ([]bundleFile, error) {
+func (p *doctorTarget) collect(ctx context.Context, results []doctor.Result) ([]bundleFile, error) {
 	members := p.Patient.Members(ctx)
 	files := []bundleFile{{"version.txt", fmt.Appendf(nil, "conclave %s, etcd's API %s, %s, %s/%s\n",
 		version.Conclave, version.EtcdServer, runtime.Version(), runtime.GOOS, runtime.GOARCH)}}

@@ -35,11 +35,11 @@ func mayBeEtcd(members []doctor.Member) bool {
 
 // noteLocalWait says what the server on this host is waiting for, unless flags select what to examine.
 // No check of the endpoints can see that, because a waiting host has no client port.
-func (p *patient) noteLocalWait(c *cli.Context) {
+func (p *doctorTarget) noteLocalWait(c *cli.Context) {
 	if c.IsSet("endpoints") || len(session.GivenServerFlags(c)) > 0 {
 		return
 	}
-	waiting := session.LocalWait(c)
+	waiting := session.LocalWaitReason(c)
 	if waiting == "" {
 		return
 	}
@@ -50,7 +50,7 @@ func (p *patient) noteLocalWait(c *cli.Context) {
 }
 
 // noteUnknownUser says that root cannot check the permissions of a stopped member if it owns all of its files.
-func (p *patient) noteUnknownUser(c *cli.Context) {
+func (p *doctorTarget) noteUnknownUser(c *cli.Context) {
 	if p.settings == nil || p.Elsewhere || p.host.TakesOver() {
 		return
 	}
@@ -65,9 +65,9 @@ func (p *patient) noteUnknownUser(c *cli.Context) {
 	}
 }
 
-// refusedInput returns the errors for the flags, variables and keys that a start would refuse. The first one
+// inputErrors returns the errors for the flags, variables and keys that a start would refuse. The first one
 // determines the exit code.
-func refusedInput(c *cli.Context, server *settings.Settings) []error {
+func inputErrors(c *cli.Context, server *settings.Settings) []error {
 	if server == nil {
 		return nil
 	}
@@ -86,7 +86,7 @@ func bypassedEtcds(server *settings.Settings) (errs []error) {
 }
 
 // withInput adds the refusals to the check "settings", which is the first, and the ignored settings after it.
-func (p *patient) withInput(results []doctor.Result, refusals []error) []doctor.Result {
+func (p *doctorTarget) withInput(results []doctor.Result, refusals []error) []doctor.Result {
 	if !p.Elsewhere {
 		refusals = append(refusals, bypassedEtcds(p.settings)...)
 
@@ -107,7 +107,7 @@ func (p *patient) withInput(results []doctor.Result, refusals []error) []doctor.
 }
 
 // explainDenial returns the results to show: those of asWrongUser if this user cannot enter the data directory.
-func (p *patient) explainDenial(results []doctor.Result) []doctor.Result {
+func (p *doctorTarget) explainDenial(results []doctor.Result) []doctor.Result {
 	if p.settings == nil {
 		return results
 	}

@@ -17,7 +17,7 @@ func srvFlags(c *cli.Context) probe.SRV {
 }
 
 // srv returns the SRV domain of the server's settings, or else of the client's.
-func (p *patient) srv() (found probe.SRV) {
+func (p *doctorTarget) srv() (found probe.SRV) {
 	if p.settings != nil && p.settings.Config.DiscoverySRV != "" {
 		c := p.settings.Config
 		return probe.SRV{Domain: c.DiscoverySRV, Name: c.DiscoverySRVName, Server: c.DiscoverySRVServer}
@@ -30,7 +30,7 @@ func (p *patient) srv() (found probe.SRV) {
 }
 
 // examine runs the checks of package doctor, and then compares the SRV records with the reports that arrived in time.
-func (p *patient) examine(ctx context.Context) []doctor.Result {
+func (p *doctorTarget) examine(ctx context.Context) []doctor.Result {
 	var arrived atomic.Value
 	recording := p.Patient
 	recording.Members = func(ctx context.Context) []doctor.Member {

@@ -86,7 +86,7 @@ func hostStatus(ctx context.Context, s *connections) (*conclavepb.ClusterStatus,
 	if err != nil || status.GetLeaderId() != "" {
 		return status, err
 	}
-	if waiting := session.LocalWait(s.CLI); waiting != "" {
+	if waiting := session.LocalWaitReason(s.CLI); waiting != "" {
 		addWaiting(status, waiting)
 	}
 	return status, nil
@@ -102,7 +102,7 @@ func addWaiting(status *conclavepb.ClusterStatus, waiting string) {
 // watchStatus prints the status repeatedly. On a terminal, it replaces the screen and quits on q.
 func watchStatus(c *cli.Context, s *connections) error {
 	ctx := c.Context
-	if s.OnScreen() {
+	if s.OnTerminal() {
 		var restore func()
 		ctx, restore = term.UntilQuit(ctx, c.App.Reader)
 		defer restore()
@@ -114,7 +114,7 @@ func watchStatus(c *cli.Context, s *connections) error {
 			return err
 		}
 
-		if s.OnScreen() {
+		if s.OnTerminal() {
 			term.Clear(c.App.Writer)
 		}
 		if err := s.Print.Report(statusReport(status, s)); err != nil {

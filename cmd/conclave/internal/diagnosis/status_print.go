@@ -53,10 +53,10 @@ func statusReport(s *conclavepb.ClusterStatus, conns *connections) printing.Repo
 	app := conns.CLI.App
 	value := proto.CloneOf(s) // its one-line fields get the connection flags
 	for _, r := range value.GetReasons() {
-		r.Message = conditionLine(app, received(r.GetCondition(), r.GetMessage()))
+		r.Message = conditionLine(app, conditionFromProto(r.GetCondition(), r.GetMessage()))
 	}
 	for _, d := range value.GetDetails() {
-		d.Text = conditionLine(app, received(d.GetCondition(), d.GetText()))
+		d.Text = conditionLine(app, conditionFromProto(d.GetCondition(), d.GetText()))
 	}
 
 	rows := memberRows(s.GetMembers())
@@ -104,7 +104,7 @@ func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows []
 		errs = append(errs, printCondition(w, app, term.Warn.Text("Warning: "), term.Plain, troubleCondition(trouble)))
 	}
 	for _, r := range s.GetReasons() {
-		c := received(r.GetCondition(), r.GetMessage())
+		c := conditionFromProto(r.GetCondition(), r.GetMessage())
 		errs = append(errs, printCondition(w, app, statusColor(r.GetHealth()).Text("  - "), term.Plain, c))
 	}
 
@@ -152,7 +152,7 @@ func printDetails(w io.Writer, app *cli.App, details []*conclavepb.StatusDetail)
 			color = term.Warn
 		}
 		label := term.Bold.Text(fmt.Sprintf("%-*s", width+3, d.GetLabel()+":"))
-		errs = append(errs, printCondition(w, app, label, color, received(d.GetCondition(), d.GetText())))
+		errs = append(errs, printCondition(w, app, label, color, conditionFromProto(d.GetCondition(), d.GetText())))
 	}
 	return errors.Join(errs...)
 }

@@ -37,19 +37,19 @@ func queryStatus(ctx context.Context, s *connections) (*conclavepb.ClusterStatus
 			otherEndpoints = append(otherEndpoints, m.GetClientUrls()[0])
 		}
 	}
-	if majorityStatus := bestStatus(ctx, s, otherEndpoints, status.GetClusterId()); accepts(majorityStatus) {
+	if majorityStatus := bestStatus(ctx, s, otherEndpoints, status.GetClusterId()); acceptsWrites(majorityStatus) {
 		return majorityStatus, nil
 	}
 	return status, nil
 }
 
-// accepts reports whether a status is that of a cluster that accepts writes.
-func accepts(status *conclavepb.ClusterStatus) bool {
+// acceptsWrites reports whether a status is that of a cluster that accepts writes.
+func acceptsWrites(status *conclavepb.ClusterStatus) bool {
 	return status.GetLeaderId() != "" && status.GetHealth() != doctor.Unavailable
 }
 
-// othersWait is how long bestStatus waits for endpoints that a good status already covers.
-const othersWait = 300 * time.Millisecond
+// slowEndpointGrace is how long bestStatus waits for endpoints that a good status already covers.
+const slowEndpointGrace = 300 * time.Millisecond
 
 // bestStatus queries the endpoints concurrently. It returns the first status of a cluster that
 // accepts writes, or else any status. With a clusterID, it ignores other clusters. Without one, it reports them.
@@ -88,19 +88,19 @@ func bestStatus(ctx context.Context, s *connections, endpoints []string, cluster
 		case r.status == nil:
 			failures = append(failures, r.failure)
 		case clusterID != "" && r.status.GetClusterId() != clusterID: // ignore other clusters
-		case conclavepb.OtherCluster(r.status, best.status), cloned(r.status, best.status):
+		case conclavepb.OtherCluster(r.status, best.status), areClones(r.status, best.status):
 			status := doctor.Unobserved(best.endpoint + " and " + r.endpoint + " belong to different clusters, so clients get different data from them: list the members of only one cluster")
 			status.Headline = "Unknown: the endpoints belong to different clusters"
 			return status
-		case accepts(best.status): // keep the first status that accepts writes
-		case accepts(r.status), best.status.GetHealth() != doctor.Unavailable, len(best.status.GetMembers()) == 0:
+		case acceptsWrites(best.status): // keep the first status that accepts writes
+		case acceptsWrites(r.status), best.status.GetHealth() != doctor.Unavailable, len(best.status.GetMembers()) == 0:
 			best = r
 		}
 
 		// Once a good status lists all pending endpoints as members, wait only briefly for them.
 		i := slices.Index(pending, r.endpoint)
-		if pending = slices.Delete(pending, i, i+1); graceExpired == nil && accepts(best.status) && covers(best.status, pending) {
-			graceExpired = time.After(othersWait)
+		if pending = slices.Delete(pending, i, i+1); graceExpired == nil && acceptsWrites(best.status) && covers(best.status, pending) {
+			graceExpired = time.After(slowEndpointGrace)
 		}
 	}
 
@@ -124,9 +124,9 @@ func covers(status *conclavepb.ClusterStatus, endpoints []string) bool {
 	return !slices.ContainsFunc(endpoints, func(e string) bool { return !listed[e] })
 }
 
-// cloned reports whether two clusters accept writes, and have no peer address in common. A clone has the IDs of its original.
-func cloned(a, b *conclavepb.ClusterStatus) bool {
-	if !accepts(a) || !accepts(b) || len(a.GetMembers()) == 0 || len(b.GetMembers()) == 0 {
+// areClones reports whether two clusters accept writes, and have no peer address in common. A clone has the IDs of its original.
+func areClones(a, b *conclavepb.ClusterStatus) bool {
+	if !acceptsWrites(a) || !acceptsWrites(b) || len(a.GetMembers()) == 0 || len(b.GetMembers()) == 0 {
 		return false
 	}
 	return !slices.ContainsFunc(a.GetMembers(), func(m *conclavepb.MemberStatus) bool {
@@ -139,7 +139,7 @@ func statusAt(ctx context.Context, s *connections, endpoint string) (*conclavepb
 	var overview *conclavepb.OverviewResponse
 	err := s.call(ctx, endpoint, func(ctx context.Context, cl *clientv3.Client) (err error) {
 		overview, err = conclavepb.NewOverviewClient(cl.ActiveConnection()).Show(ctx, &conclavepb.OverviewRequest{})
-		if accepts(overview.GetStatus()) {
+		if acceptsWrites(overview.GetStatus()) {
 			if caller, _ := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}); caller.GetUser() != "" {
 				s.user.Store(caller.GetUser())
 			}

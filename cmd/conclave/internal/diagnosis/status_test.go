@@ -46,7 +46,7 @@ func TestCloned(t *testing.T) {
 		"the members are unknown":  {statusOf(), false},
 		"no status yet":            {nil, false},
 	} {
-		if got := cloned(statusOf("a", "b"), tt.other); got != tt.want {
+		if got := areClones(statusOf("a", "b"), tt.other); got != tt.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}

@@ -81,8 +81,8 @@ func suggestBackups(err error) error {
 	return err
 }
 
-// use calls read with a directory for decrypted data, which is removed however the command ends.
-func (b *backups) use(read func() error) (err error) {
+// withTempDir calls read with a directory for decrypted data, which is removed however the command ends.
+func (b *backups) withTempDir(read func() error) (err error) {
 	dir, remove, err := term.TempDir()
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (b *backups) use(read func() error) (err error) {
 
 // withState calls read with a state that can be read at a target.
 func (b *backups) withState(c *cli.Context, target segment.Target, read func(*revert.State) error) error {
-	return b.use(func() error {
+	return b.withTempDir(func() error {
 		state, err := b.At(c.Context, target)
 		if err != nil {
 			return fmt.Errorf("cannot read the backups: %w", err)

@@ -13,8 +13,8 @@ import (
 
 // Bounds on one part of a deletion, which even a full member admits.
 const (
-	partKeys     = 5000
-	partKeyBytes = 1 << 20
+	batchKeys     = 5000
+	batchKeyBytes = 1 << 20
 )
 
 // standaloneDelCommand is del outside of a transaction, where it may send several requests.
@@ -35,7 +35,7 @@ func runDel(c *cli.Context, op clientv3.Op) error {
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
 		total := &clientv3.DeleteResponse{}
 		for from := string(op.KeyBytes()); ; {
-			resp, next, err := deletePart(s, cl, from, string(op.RangeBytes()))
+			resp, next, err := deleteBatch(s, cl, from, string(op.RangeBytes()))
 			if err != nil && total.Deleted > 0 {
 				return fmt.Errorf("stopped after deleting at least %d keys; repeat the command to continue: %w", total.Deleted, err)
 			}
@@ -53,19 +53,19 @@ func runDel(c *cli.Context, op clientv3.Op) error {
 	})
 }
 
-// deletePart deletes the first keys of a range. It returns the key at which to continue, or "" at the end.
-func deletePart(s *session.Session, cl *clientv3.Client, from, end string) (resp *clientv3.DeleteResponse, next string, err error) {
+// deleteBatch deletes the first keys of a range. It returns the key at which to continue, or "" at the end.
+func deleteBatch(s *session.Session, cl *clientv3.Client, from, end string) (resp *clientv3.DeleteResponse, next string, err error) {
 	ctx, cancel := s.Timeout()
 	defer cancel()
 
-	page, err := cl.Get(ctx, from, clientv3.WithRange(end), clientv3.WithKeysOnly(), clientv3.WithLimit(partKeys+1))
+	page, err := cl.Get(ctx, from, clientv3.WithRange(end), clientv3.WithKeysOnly(), clientv3.WithLimit(batchKeys+1))
 	if err != nil {
 		return nil, "", err
 	}
 
 	size := 0
 	for i, kv := range page.Kvs {
-		if i == partKeys || size >= partKeyBytes {
+		if i == batchKeys || size >= batchKeyBytes {
 			next = string(kv.Key)
 			end = next
 			break

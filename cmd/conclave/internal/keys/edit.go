@@ -48,7 +48,7 @@ func runEdit(c *cli.Context) error {
 	defer stop()
 	onInvalid := func(problem error) (editAgain bool, err error) {
 		session.Warn(c, problem.Error())
-		if !term.Attended(c.App.Reader) {
+		if !term.IsInteractive(c.App.Reader) {
 			return false, nil
 		}
 		return askEditAgain(ctx, c)

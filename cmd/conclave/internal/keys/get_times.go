@@ -18,9 +18,9 @@ import (
 
 // A timedFilter is a filter by revision that was specified as a time.
 type timedFilter struct {
-	at     time.Time
-	option func(int64) clientv3.OpOption
-	after  int64 // 1 for a minimum, which selects the revisions after the time
+	at        time.Time
+	option    func(int64) clientv3.OpOption
+	revOffset int64 // 1 for a minimum, which selects the revisions after the time
 }
 
 var revisionFilters = []struct {
@@ -57,7 +57,7 @@ func (r *GetRequest) readRevisions(c *cli.Context) (err error) {
 			return exit.Failf(exit.Failed, "--%s takes a revision or a time: %w", f.flag, err)
 		}
 		if strings.HasPrefix(f.flag, "min-") {
-			filter.after = 1
+			filter.revOffset = 1
 		}
 		r.filters = append(r.filters, filter)
 	}
@@ -84,7 +84,7 @@ func (r GetRequest) Resolve(ctx context.Context, s *session.Session, lookup clie
 		if err != nil {
 			return r, err
 		}
-		resolved.Opts = append(resolved.Opts, f.option(rev+f.after))
+		resolved.Opts = append(resolved.Opts, f.option(rev+f.revOffset))
 	}
 	return resolved, nil
 }

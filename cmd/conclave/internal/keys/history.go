@@ -166,7 +166,7 @@ func (j *historyJob) runWithBackups(b *backups) error {
 	}
 
 	var fork revert.Fork
-	err = b.use(func() (err error) {
+	err = b.withTempDir(func() (err error) {
 		fork, err = b.History(j.CLI.Context, j.keys, after, upTo, j.addEvent)
 		return err
 	})
@@ -212,7 +212,7 @@ func (j *historyJob) run() error {
 	// No start was requested, and nothing was found yet: start again at the compaction.
 	fmt.Fprintf(j.Stderr, "The history before revision %d has been compacted.\n", compacted.Revision)
 	if j.keys.End == "" { // a compaction keeps the change that gave the key its value
-		if err := j.printKept(compacted.Revision); err != nil {
+		if err := j.printRetained(compacted.Revision); err != nil {
 			return err
 		}
 	}
@@ -253,8 +253,8 @@ func (j *historyJob) lastRevision(ctx context.Context) (int64, error) {
 	return j.RevisionAt(ctx, client.Timeline(j.cluster.Client), j.until)
 }
 
-// printKept prints the last change before a compaction.
-func (j *historyJob) printKept(compacted int64) error {
+// printRetained prints the last change before a compaction.
+func (j *historyJob) printRetained(compacted int64) error {
 	ctx, cancel := j.Timeout()
 	defer cancel()
 	resp, err := j.cluster.Client.Get(ctx, j.keys.Key, clientv3.WithRev(compacted))

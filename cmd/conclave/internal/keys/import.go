@@ -47,10 +47,10 @@ func importCommand() *cli.Command {
 // importJob is a planJob whose target is a file or a directory. Its key is the prefix.
 type importJob struct {
 	*planJob
-	from    transfer.Location
-	set     *transfer.Set
-	full    transfer.FullKeys
-	doubled string // the first new key that has the prefix or its slash twice
+	from            transfer.Location
+	set             *transfer.Set
+	full            transfer.FullKeys
+	doublePrefixKey string // the first new key that has the prefix or its slash twice
 }
 
 func runImport(c *cli.Context) error {
@@ -105,8 +105,8 @@ func (j *importJob) preview(ctx context.Context) (*revert.Plan, error) {
 	if j.set.Partial {
 		session.Warn(j.CLI, partialDump)
 	}
-	if j.doubled != "" {
-		session.PrintMessage(j.Stderr, "Warning: ", j.fullKeysAdvice(j.doubled))
+	if j.doublePrefixKey != "" {
+		session.PrintMessage(j.Stderr, "Warning: ", j.fullKeysAdvice(j.doublePrefixKey))
 	}
 	j.warnIgnored(ctx)
 	return plan, nil
@@ -125,7 +125,7 @@ func (j *importJob) check(change revert.Change) error {
 			return fmt.Errorf("--prune would delete %q: %s", key, j.fullKeysAdvice(doubled))
 		}
 	case change.Before == nil && j.full.Doubles(key):
-		j.doubled = cmp.Or(j.doubled, key)
+		j.doublePrefixKey = cmp.Or(j.doublePrefixKey, key)
 	}
 	return j.list(change)
 }

@@ -33,9 +33,9 @@ func leaseCommand() *cli.Command {
 	}
 }
 
-// errLeaseGone is returned after printing that a lease has expired. It has the exit code of lease
+// errLeaseExpired is returned after printing that a lease has expired. It has the exit code of lease
 // keep-alive --once. etcdctl exits with 0 here, which scripts mistake for a live lease.
-var errLeaseGone = exit.With(exit.BadConnection, exit.ErrSilent)
+var errLeaseExpired = exit.With(exit.BadConnection, exit.ErrSilent)
 
 // withLease returns the action of a command whose only argument is a lease ID. usage is the error
 // for another number of arguments.
@@ -91,7 +91,7 @@ func runLeaseTimeToLive(ctx context.Context, s *session.Session, cl *clientv3.Cl
 	if err := s.Print.LeaseTimeToLive(resp, s.CLI.Bool("keys")); err != nil || resp.TTL >= 0 {
 		return err
 	}
-	return errLeaseGone
+	return errLeaseExpired
 }
 
 func runLeaseList(c *cli.Context) error {
@@ -143,7 +143,7 @@ func keepAlive(ctx context.Context, s *session.Session, cl *clientv3.Client, id 
 		return exit.Failf(exit.BadConnection, "lease %016x expired or revoked", id)
 	}
 	fmt.Fprintf(s.CLI.App.Writer, "lease %016x expired or revoked.\n", id)
-	return errLeaseGone
+	return errLeaseExpired
 }
 
 func leaseAlive(s *session.Session, cl *clientv3.Client, id clientv3.LeaseID) (bool, error) {

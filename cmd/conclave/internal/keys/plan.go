@@ -36,18 +36,18 @@ func planFlags() []cli.Flag {
 type planJob struct {
 	*session.Session
 	revert.Options
-	cluster *revert.Cluster
-	verb    string            // the name of the command
-	key     string            // the key or prefix, as an argument of revert
-	id      string            // of the plan
-	resume  func() string     // returns the command that continues from the preview
-	result  session.Fields    // for JSON
-	values  bool              // whether the list has diffs
-	notes   io.Writer         // for sentences, which must not mix with JSON
-	limit   int               // maximum number of keys to list; 0: unlimited
-	listed  int               // keys in the current list, including those beyond the limit
-	printed int               // keys of the current list
-	held    []printing.Report // at most limit keys, which endList prints after the deletions
+	cluster  *revert.Cluster
+	verb     string            // the name of the command
+	key      string            // the key or prefix, as an argument of revert
+	id       string            // of the plan
+	resume   func() string     // returns the command that continues from the preview
+	result   session.Fields    // for JSON
+	values   bool              // whether the list has diffs
+	notes    io.Writer         // for sentences, which must not mix with JSON
+	limit    int               // maximum number of keys to list; 0: unlimited
+	listed   int               // keys in the current list, including those beyond the limit
+	printed  int               // keys of the current list
+	deferred []printing.Report // at most limit keys, which endList prints after the deletions
 }
 
 func newPlanJob(c *cli.Context, key string, keys revert.Keys) (*planJob, error) {
@@ -147,8 +147,8 @@ func (j *planJob) list(c revert.Change) error {
 	case deletion, j.limit == 0, session.WantsJSON(j.CLI):
 		j.printed++
 		return j.Print.Report(j.describe(c))
-	case len(j.held) < j.limit:
-		j.held = append(j.held, j.describe(c))
+	case len(j.deferred) < j.limit:
+		j.deferred = append(j.deferred, j.describe(c))
 	}
 	return nil
 }
@@ -181,7 +181,7 @@ func (j *planJob) describe(c revert.Change) printing.Report {
 }
 
 func (j *planJob) endList() error {
-	for _, report := range j.held {
+	for _, report := range j.deferred {
 		if j.printed == j.limit {
 			break
 		}
@@ -196,7 +196,7 @@ func (j *planJob) endList() error {
 
 	j.listed = 0
 	j.printed = 0
-	j.held = nil
+	j.deferred = nil
 	return nil
 }
 

@@ -67,7 +67,7 @@ func runTree(c *cli.Context) error {
 		if err := s.Print.Report(treeReport(t, db)); err != nil || session.WantsJSON(c) {
 			return err
 		}
-		if s.OnScreen() {
+		if s.OnTerminal() {
 			return term.Fprint(c.App.Writer, "\n", treeSummary(t, db))
 		}
 		return term.Fprint(s.Stderr, treeSummary(t, db))

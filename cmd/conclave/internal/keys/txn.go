@@ -103,7 +103,7 @@ func readTxn(c *cli.Context) (transaction, error) {
 		{"failure requests", "failure requests (get, put, del):", addOp(&t.failures)},
 	} {
 		if c.Bool("interactive") {
-			fmt.Fprintln(session.Notes(c), block.prompt)
+			fmt.Fprintln(session.NotesWriter(c), block.prompt)
 		}
 
 		err := readBlock(in, block.take)

@@ -21,14 +21,14 @@ func visibleDiff(before, after []string) []revert.Line {
 	appearances := map[revert.Line]bool{}
 	for _, line := range lines {
 		texts[line] = true
-		appearances[revert.Line{Mark: line.Mark, Text: appearance(line.Text)}] = true
+		appearances[revert.Line{Mark: line.Mark, Text: visualForm(line.Text)}] = true
 	}
 
 	opposite := map[byte]byte{'-': '+', '+': '-'}
 	for i, line := range lines {
 		oppositeMark, changed := opposite[line.Mark]
 		moved := texts[revert.Line{Mark: oppositeMark, Text: line.Text}]
-		if changed && !moved && appearances[revert.Line{Mark: oppositeMark, Text: appearance(line.Text)}] {
+		if changed && !moved && appearances[revert.Line{Mark: oppositeMark, Text: visualForm(line.Text)}] {
 			lines[i].Text = strconv.QuoteToASCII(line.Text)
 		} else {
 			lines[i].Text = visibleLine(line.Text)
@@ -66,8 +66,8 @@ var lookalikes = strings.NewReplacer(
 	"\u0420", "P", "\u0422", "T", "\u0425", "X", "\u03bf", "o", "\u039f", "O",
 )
 
-// appearance returns the same text for lines that look alike.
-func appearance(line string) string {
+// visualForm returns the same text for lines that look alike.
+func visualForm(line string) string {
 	line = lookalikes.Replace(textfile.Plain(norm.NFKC.String(visibleLine(line))))
 	blank := func(r rune) bool { return unicode.IsSpace(r) || unicode.Is(unicode.Variation_Selector, r) }
 	return strings.Join(strings.FieldsFunc(line, blank), " ")

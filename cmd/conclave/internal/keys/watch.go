@@ -149,7 +149,7 @@ func (w *watcher) show(resp *clientv3.WatchResponse) error {
 		fmt.Fprintf(w.errOut, "watch was canceled (%v)\n", resp.Err())
 	}
 	if resp.IsProgressNotify() {
-		fmt.Fprintf(session.Notes(w.session.CLI), "progress notify: %d\n", resp.Header.GetRevision())
+		fmt.Fprintf(session.NotesWriter(w.session.CLI), "progress notify: %d\n", resp.Header.GetRevision())
 	}
 	return w.print.Watch(resp)
 }

@@ -32,7 +32,7 @@ func alarmAction(name string, call func(context.Context, *clientv3.Client) (*cli
 		if err != nil {
 			return err
 		}
-		if (name == "list" && s.Tabular()) || s.OnScreen() {
+		if (name == "list" && s.Tabular()) || s.OnTerminal() {
 			return s.Print.Report(printing.Listing(printing.Alarms(resp, s.Names(cl)), "No alarms."))
 		}
 		return s.Print.Alarm(resp)

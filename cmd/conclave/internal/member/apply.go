@@ -68,11 +68,11 @@ func runMemberApply(c *cli.Context) error {
 // memberChange reconciles a cluster's members with the desired ones.
 type memberChange struct {
 	*session.Session
-	client     *clientv3.Client
-	desired    []bootstrap.Peer
-	removeOnly bool
-	automatic  bool   // the cluster has autopilot
-	lastReason string // for waiting, as last printed
+	client       *clientv3.Client
+	desired      []bootstrap.Peer
+	removeOnly   bool
+	hasAutopilot bool   // the cluster has autopilot
+	lastReason   string // for waiting, as last printed
 }
 
 // run returns the members once they match. It lists them before each change, so that it can resume
@@ -130,7 +130,7 @@ func (m *memberChange) changeOne() (list *clientv3.MemberListResponse, changed b
 
 	surplus, missing, err := compareMembers(list.Members, m.desired)
 	if err == nil {
-		m.automatic, err = m.setTarget(ctx, countVoters(list), len(surplus))
+		m.hasAutopilot, err = m.setTarget(ctx, countVoters(list), len(surplus))
 	}
 	switch {
 	case err != nil:
@@ -139,7 +139,7 @@ func (m *memberChange) changeOne() (list *clientv3.MemberListResponse, changed b
 		return list, true, m.removeOne(ctx, surplus)
 	case m.removeOnly:
 		return list, false, nil
-	case m.automatic && countVoters(list) < len(m.desired):
+	case m.hasAutopilot && countVoters(list) < len(m.desired):
 		return nil, false, fmt.Errorf("the cluster has %d of %d voters, and %w", countVoters(list), len(m.desired), errNotAdded)
 	}
 
@@ -213,7 +213,7 @@ const exitTimeout = 15 * time.Second
 // awaitExit waits until a removed member no longer responds. It may have to learn of its removal
 // from a majority of the others, and the next change may remove one of those.
 func (m *memberChange) awaitExit(member *pb.Member) {
-	if len(member.GetClientURLs()) == 0 || m.automatic {
+	if len(member.GetClientURLs()) == 0 || m.hasAutopilot {
 		return // it never started, or it learns of its removal through discovery
 	}
 	cl, err := m.ConnectTo(member.GetClientURLs())

@@ -12,12 +12,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// noTarget is a member with autopilot in a cluster whose feature level has no target size.
-type noTarget struct {
+// noTargetServer is a member with autopilot in a cluster whose feature level has no target size.
+type noTargetServer struct {
 	conclavepb.UnimplementedDebugServer
 }
 
-func (noTarget) Raft(context.Context, *conclavepb.RaftReportRequest) (*conclavepb.RaftReport, error) {
+func (noTargetServer) Raft(context.Context, *conclavepb.RaftReportRequest) (*conclavepb.RaftReport, error) {
 	return &conclavepb.RaftReport{Autopilot: &conclavepb.AutopilotReport{}}, nil
 }
 
@@ -27,7 +27,7 @@ func TestMemberApply_removalNeedsTarget(t *testing.T) {
 		t.Fatal(err)
 	}
 	server := grpc.NewServer()
-	conclavepb.RegisterDebugServer(server, noTarget{})
+	conclavepb.RegisterDebugServer(server, noTargetServer{})
 	done := make(chan error, 1)
 	go func() { done <- server.Serve(ln) }()
 	defer func() { server.Stop(); <-done }()

@@ -24,7 +24,7 @@ func runEndpointStatus(c *cli.Context) error {
 		return printing.EndpointStatus{Endpoint: ep, Status: resp}, err
 	})
 
-	if s.OnScreen() && len(list) > 0 {
+	if s.OnTerminal() && len(list) > 0 {
 		if cl, err := s.ConnectTo([]string{list[0].Endpoint}); err == nil {
 			names := s.Names(cl)
 			_ = cl.Close() // read-only

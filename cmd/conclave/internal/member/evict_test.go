@@ -16,13 +16,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/client"
 )
 
-// statusOf answers status requests as the member with that id.
-type statusOf struct {
+// fakeStatusServer answers status requests as the member with that id.
+type fakeStatusServer struct {
 	etcdpb.UnimplementedMaintenanceServer
 	id uint64
 }
 
-func (s statusOf) Status(context.Context, *etcdpb.StatusRequest) (*etcdpb.StatusResponse, error) {
+func (s fakeStatusServer) Status(context.Context, *etcdpb.StatusRequest) (*etcdpb.StatusResponse, error) {
 	return &etcdpb.StatusResponse{Header: &etcdpb.ResponseHeader{MemberId: s.id}}, nil
 }
 
@@ -33,7 +33,7 @@ func serveStatus(t *testing.T, id uint64) (endpoint string) {
 		t.Fatal(err)
 	}
 	server := grpc.NewServer()
-	etcdpb.RegisterMaintenanceServer(server, statusOf{id: id})
+	etcdpb.RegisterMaintenanceServer(server, fakeStatusServer{id: id})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

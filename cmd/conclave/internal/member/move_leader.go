@@ -73,7 +73,7 @@ func moveLeaderFrom(s *session.Session, endpoint, nameOrID string) (moved bool, 
 		return false, err
 	}
 
-	if s.OnScreen() {
+	if s.OnTerminal() {
 		names := s.Names(cl)
 		return true, session.PrintResult(s.CLI, "Leadership transferred from "+names.Of(status.Leader)+" to "+names.Of(target)+"\n", nil)
 	}

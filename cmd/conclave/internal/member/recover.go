@@ -53,7 +53,7 @@ func runRecover(c *cli.Context) error {
 		return exit.Failf(exit.BadArgs, "--data-dir is required: specify the data directory of the surviving member")
 	}
 
-	out := session.Notes(c)
+	out := session.NotesWriter(c)
 	p := term.NewProgress(c.App.ErrWriter, "copying")
 	stopProgress := sync.OnceFunc(p.Done)
 	options := daemon.RecoverOptions{Survivors: c.StringSlice("survivor"), SkipDiscovery: c.Bool("skip-discovery"), Progress: p.Update, Confirm: func(r daemon.Recovery) error {

@@ -67,13 +67,13 @@ func runReset(c *cli.Context) error {
 	case p.Empty():
 		printResetPlan(c, p)
 	case p.NoRecord:
-		fmt.Fprintln(session.Notes(c), "The member was reset, but no host record was found, so the host may still remember its cluster.\n"+
+		fmt.Fprintln(session.NotesWriter(c), "The member was reset, but no host record was found, so the host may still remember its cluster.\n"+
 			"If it uses the built-in CA, run the command again with all of the member's flags.")
 	default:
-		printAfterReset(session.Notes(c), o)
+		printAfterReset(session.NotesWriter(c), o)
 	}
 	return session.PrintResult(c, "", session.Fields{
-		"previous_data_dir": p.Aside.Data, "previous_wal_dir": p.Aside.Log, "deleted": append([]string{}, p.Forget...),
+		"previous_data_dir": p.Aside.Data, "previous_wal_dir": p.Aside.Log, "deleted": append([]string{}, p.ToDelete...),
 	})
 }
 
@@ -107,9 +107,9 @@ func resetSettings(c *cli.Context) (*settings.Settings, error) {
 }
 
 func printResetPlan(c *cli.Context, p reset.Plan) {
-	w := session.Notes(c)
+	w := session.NotesWriter(c)
 	printLine := func(format string, args ...any) { fmt.Fprintln(w, term.Sprintf(w, format, args...)) }
-	if p.Finished {
+	if p.Resumed {
 		printLine("Completed an interrupted reset.")
 	}
 	switch {
@@ -127,11 +127,11 @@ func printResetPlan(c *cli.Context, p reset.Plan) {
 	if p.Aside.Log != "" {
 		printLine("  move the log to %s", p.Aside.Log)
 	}
-	for _, path := range p.Forget {
+	for _, path := range p.ToDelete {
 		printLine("  delete %s", path)
 	}
 
-	for _, path := range p.Records {
+	for _, path := range p.KeptRecords {
 		printLine("The host still remembers its cluster in %s, unless you pass --forget-cluster.", path)
 	}
 	for _, text := range p.Warnings {

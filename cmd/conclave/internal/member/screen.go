@@ -19,7 +19,7 @@ import (
 // printMembers prints a member list. On a terminal, it adds the roles and connections that the
 // responding member knows, if the caller may see them.
 func printMembers(s *session.Session, cl *clientv3.Client, list *clientv3.MemberListResponse) error {
-	if !s.OnScreen() {
+	if !s.OnTerminal() {
 		return s.Print.MemberList(list)
 	}
 	ctx, cancel := context.WithTimeout(s.CLI.Context, client.ProbeTimeout)

@@ -31,8 +31,8 @@ type Change struct {
 	Requests []proto.Message
 	// Reported are the kinds of findings that the command's own output covers.
 	Reported []string
-	// Surprising are the kinds of findings that a real run always warns about.
-	Surprising []string
+	// AlwaysWarn are the kinds of findings that a real run always warns about.
+	AlwaysWarn []string
 	// Extra are findings that do not follow from the requests.
 	Extra []*pb.AccessFinding
 }
@@ -68,7 +68,7 @@ func (c Change) Run(s *session.Session, cl *clientv3.Client, do func(context.Con
 
 	WarnUnknown(s.CLI, previewErr)
 	for _, f := range findings {
-		f.Surprise = f.GetSurprise() || slices.Contains(c.Surprising, f.GetKind())
+		f.Surprise = f.GetSurprise() || slices.Contains(c.AlwaysWarn, f.GetKind())
 	}
 	Warn(s, slices.DeleteFunc(findings, func(f *pb.AccessFinding) bool { return slices.Contains(c.Reported, f.GetKind()) }))
 	Warn(s, c.Extra)
@@ -152,6 +152,6 @@ func PrintDryRun(c *cli.Context, text string) error {
 	for line := range strings.Lines(text) {
 		effects = append(effects, strings.TrimSpace(line))
 	}
-	defer session.Remind(c, "Dry run: nothing was changed.")
+	defer session.PrintHint(c, "Dry run: nothing was changed.")
 	return session.PrintResult(c, text, session.Fields{"dry_run": true, "effects": effects})
 }

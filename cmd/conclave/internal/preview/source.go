@@ -55,7 +55,7 @@ func (from source) findings(ctx context.Context, requests []proto.Message) ([]*p
 		r.LoginUser = from.s.Auth.Username
 	}
 	// A new user or role has no access. Skipping it keeps the cost of adding many linear.
-	if from.quick && !slices.ContainsFunc(requests, canSurprise) {
+	if from.quick && !slices.ContainsFunc(requests, mayNeedWarning) {
 		return nil, nil
 	}
 
@@ -79,7 +79,7 @@ func (from source) findings(ctx context.Context, requests []proto.Message) ([]*p
 	return findings, err
 }
 
-func canSurprise(request proto.Message) bool {
+func mayNeedWarning(request proto.Message) bool {
 	switch request.(type) {
 	case *etcdserverpb.AuthUserAddRequest, *etcdserverpb.AuthRoleAddRequest:
 		return false

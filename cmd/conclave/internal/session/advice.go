@@ -103,10 +103,10 @@ func Warn(c *cli.Context, text string) {
 
 // PrintMessage prints an error, a hint or a warning. On a terminal it wraps the text, but never inside a command.
 func PrintMessage(w io.Writer, label, text string) {
-	fmt.Fprintln(w, fit(w, label, text))
+	fmt.Fprintln(w, wrapMessage(w, label, text))
 }
 
-func fit(w io.Writer, label, text string) string {
+func wrapMessage(w io.Writer, label, text string) string {
 	text = label + text
 	if term.IsScreen(w) {
 		const glue = "\x00" // takes the place of the spaces at which no line may end

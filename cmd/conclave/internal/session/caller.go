@@ -15,8 +15,8 @@ import (
 // sessionKey is the key of a command's last session in the metadata of its App.
 const sessionKey = "session"
 
-// remember keeps a value until the command ends.
-func remember(c *cli.Context, key string, value any) {
+// setMetadata keeps a value until the command ends.
+func setMetadata(c *cli.Context, key string, value any) {
 	if c.App.Metadata == nil {
 		c.App.Metadata = map[string]any{}
 	}

@@ -28,21 +28,21 @@ func SetVariables(flags ...string) (names []string) {
 	return names
 }
 
-// Given reports whether any of the global flags is set, or its variable.
-func Given(c *cli.Context, flags ...string) bool {
+// AnySet reports whether any of the global flags is set, or its variable.
+func AnySet(c *cli.Context, flags ...string) bool {
 	return slices.ContainsFunc(flags, c.IsSet) || SetVariables(flags...) != nil
 }
 
 // locationGiven reports whether a flag or a variable says where the cluster is.
 func locationGiven(c *cli.Context) bool {
-	return Given(c, locationFlags...)
+	return AnySet(c, locationFlags...)
 }
 
-// explicitOnly is the key in the application's metadata that IgnoreCurrentContext sets.
-const explicitOnly = "explicit context only"
+// explicitContextKey is the key in the application's metadata that IgnoreCurrentContext sets.
+const explicitContextKey = "explicit context only"
 
 // IgnoreCurrentContext makes a command use a context only if --context names one.
-func IgnoreCurrentContext(c *cli.Context) { remember(c, explicitOnly, true) }
+func IgnoreCurrentContext(c *cli.Context) { setMetadata(c, explicitContextKey, true) }
 
 // SelectedContext returns the context that applies to a command. Its name is empty if none does.
 //
@@ -59,7 +59,7 @@ func SelectedContext(c *cli.Context) (contexts.Context, error) {
 	switch root := cmdline.Globals(c); {
 	case root.IsSet(globals.Context):
 		name = root.String(globals.Context) // an empty one, from an unset shell variable, is invalid
-	case locationGiven(c) || c.App.Metadata[explicitOnly] != nil:
+	case locationGiven(c) || c.App.Metadata[explicitContextKey] != nil:
 		return contexts.Context{}, nil
 	case name == "":
 		if name, err = store.Current(); name == "" {
@@ -101,7 +101,7 @@ func EffectiveSettings(c *cli.Context) (contexts.Context, error) {
 		return s, err
 	}
 	if variable := locationVariable(c); variable != "" && selected.Name != "" && !selected.Overlaps(s) {
-		return s, redirected(variable, selected, s)
+		return s, contextMismatchError(variable, selected, s)
 	}
 
 	if s.Endpoints == nil && !s.UsesDNS() {
@@ -143,9 +143,9 @@ func locationFlag(s contexts.Context) string {
 	return "endpoints"
 }
 
-// redirected returns the error for a variable that points to another cluster than --context. It also
+// contextMismatchError returns the error for a variable that points to another cluster than --context. It also
 // names the variables with credentials, which are meant for that other cluster.
-func redirected(variable string, named, effective contexts.Context) error {
+func contextMismatchError(variable string, named, effective contexts.Context) error {
 	set := SetVariables("endpoints", "discovery-srv", "discovery-dns", "cacert", "cert", "key")
 	return exit.Failf(exit.BadArgs, "%s points to %s, but context %q is at %s: run \"unset %s\", or pass --%s",
 		variable, effective.Location(), named.Name, named.Location(), strings.Join(set, " "), locationFlag(effective))
@@ -155,7 +155,7 @@ func redirected(variable string, named, effective contexts.Context) error {
 // returns "" if none has.
 func UnusedContext(app *cli.App) string {
 	s, ok := app.Metadata[sessionKey].(*Session)
-	if !ok || s.Settings.Name != "" || app.Name != cmdline.Conclave || app.Metadata[explicitOnly] != nil {
+	if !ok || s.Settings.Name != "" || app.Name != cmdline.Conclave || app.Metadata[explicitContextKey] != nil {
 		return ""
 	}
 	name := defaultContext(s.CLI)
@@ -166,9 +166,9 @@ func UnusedContext(app *cli.App) string {
 	return fmt.Sprintf("context %q is not used, because %s is set", name, variable)
 }
 
-// NameCluster prints the cluster that a command is about to change, if a context selects it. Without
+// PrintTargetCluster prints the cluster that a command is about to change, if a context selects it. Without
 // one, the user has specified the endpoints.
-func NameCluster(c *cli.Context) error {
+func PrintTargetCluster(c *cli.Context) error {
 	selected, err := SelectedContext(c)
 	if selected.Name != "" && !locationGiven(c) {
 		fmt.Fprintf(c.App.ErrWriter, "Cluster: %s (%s)\n", selected.Name, selected.Location())

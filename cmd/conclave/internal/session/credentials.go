@@ -46,7 +46,7 @@ func authFlags(c *cli.Context, user string) (*clientv3.AuthConfig, error) {
 		return &clientv3.AuthConfig{Token: token}, nil
 	}
 	return Login(user, g.String("password"), func() (string, error) {
-		line, err := AskSecret(c, "Password: ")
+		line, err := PromptSecret(c, "Password: ")
 		if err != nil && line == "" {
 			return "", errors.New("no password provided: enter it at the prompt, or set CONCLAVE_PASSWORD")
 		}

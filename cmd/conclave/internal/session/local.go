@@ -17,7 +17,7 @@ import (
 // Where the distribution packages and the documentation put a member's files.
 const (
 	PackagedSettings = "/etc/conclave/conclave.yaml"
-	usualDataDir     = "/var/lib/conclave"
+	defaultDataDir   = "/var/lib/conclave"
 )
 
 // The global flags that say where a cluster is, and how to authenticate to it.
@@ -71,7 +71,7 @@ func (s *Session) HasLocalMember() bool {
 func (s *Session) unconfigured() bool {
 	global := cmdline.Globals(s.CLI) // some commands have a --user of their own
 	hasCluster := s.Settings.Name != "" || locationGiven(s.CLI)
-	hasCredentials := Given(global, credentialFlags...)
+	hasCredentials := AnySet(global, credentialFlags...)
 	return s.CLI.App.Name == cmdline.Conclave && !hasCluster && !hasCredentials
 }
 
@@ -82,8 +82,8 @@ func (s *Session) actAsRoot(urls []string, secure *tls.Config) {
 	s.Identity = Identity{"root", "the member on this host"}
 }
 
-// LocalWait returns what the conclave process on this host is waiting for, or "".
-func LocalWait(c *cli.Context) string {
+// LocalWaitReason returns what the conclave process on this host is waiting for, or "".
+func LocalWaitReason(c *cli.Context) string {
 	if cfg, ok := localSettings(c); ok {
 		return host.WaitingFor(cfg.DataDir)
 	}
@@ -114,6 +114,6 @@ func findSettings(c *cli.Context) (*settings.Settings, error) {
 	if _, err := os.Stat(PackagedSettings); err == nil {
 		return ServiceSettings()
 	}
-	server.Config.DataDir = usualDataDir
+	server.Config.DataDir = defaultDataDir
 	return server, nil
 }

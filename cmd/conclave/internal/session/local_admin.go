@@ -24,8 +24,8 @@ const localAdminKey = "local administration"
 type localAdmin struct {
 	decided    bool
 	credential *host.Admin // nil if the command does not act as root
-	// obstacle is why it does not. It matters only if the command cannot connect: it may be meant for another server.
-	obstacle error
+	// err is why it does not. It matters only if the command cannot connect: it may be meant for another server.
+	err error
 }
 
 // WithLocalAdmin lets a command act as root on a member's host, where it would otherwise fail for lack of TLS.
@@ -33,13 +33,13 @@ type localAdmin struct {
 func WithLocalAdmin(action cli.ActionFunc) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		admin := new(localAdmin)
-		remember(c, localAdminKey, admin)
+		setMetadata(c, localAdminKey, admin)
 		err := action(c)
 		if admin.credential != nil {
 			admin.credential.Close()
 		}
-		if _, unreachable := errors.AsType[*client.UnreachableError](err); unreachable && admin.obstacle != nil {
-			Warn(c, "cannot act as root on this host: "+admin.obstacle.Error())
+		if _, unreachable := errors.AsType[*client.UnreachableError](err); unreachable && admin.err != nil {
+			Warn(c, "cannot act as root on this host: "+admin.err.Error())
 		}
 		return err
 	}
@@ -48,13 +48,13 @@ func WithLocalAdmin(action cli.ActionFunc) cli.ActionFunc {
 // useLocalAdmin gives the session the root credential of WithLocalAdmin, if that applies.
 func (s *Session) useLocalAdmin() {
 	admin, allowed := s.CLI.App.Metadata[localAdminKey].(*localAdmin)
-	if !allowed || !s.unconfigured() || Given(s.CLI, "password") {
+	if !allowed || !s.unconfigured() || AnySet(s.CLI, "password") {
 		return
 	}
 	address := s.Endpoints[0] // the default
 	if !admin.decided {
 		admin.decided = true
-		admin.credential, admin.obstacle = s.openLocalAdmin(address)
+		admin.credential, admin.err = s.openLocalAdmin(address)
 	}
 	if admin.credential != nil {
 		s.actAsRoot([]string{"https://" + address}, admin.credential.TLS)

@@ -13,8 +13,8 @@ import (
 // namesTimeout bounds a request whose result only makes output easier to read.
 const namesTimeout = time.Second
 
-// OnScreen reports whether the command prints the default format for a person at a terminal.
-func (s *Session) OnScreen() bool {
+// OnTerminal reports whether the command prints the default format for a person at a terminal.
+func (s *Session) OnTerminal() bool {
 	return printing.IsSimple(s.Print) && term.IsScreen(s.CLI.App.Writer)
 }
 
@@ -22,7 +22,7 @@ func (s *Session) OnScreen() bool {
 // elsewhere or the request fails; IDs are then printed instead.
 func (s *Session) Names(cl *clientv3.Client) printing.Names {
 	names := printing.Names{}
-	if !s.OnScreen() {
+	if !s.OnTerminal() {
 		return names
 	}
 	ctx, cancel := context.WithTimeout(s.CLI.Context, namesTimeout)

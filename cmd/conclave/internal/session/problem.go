@@ -22,7 +22,7 @@ func PrintProblem(w io.Writer, app *cli.App, label string, p problem.Problem) {
 func FormatProblem(w io.Writer, app *cli.App, label, remedyLabel string, p problem.Problem) string {
 	var out strings.Builder
 	if p.Message != "" {
-		fmt.Fprintln(&out, fit(w, label, Advice(app, p.Message))) // it may quote an older member
+		fmt.Fprintln(&out, wrapMessage(w, label, Advice(app, p.Message))) // it may quote an older member
 	}
 
 	indent := strings.Repeat(" ", len(remedyLabel)+2)
@@ -36,11 +36,11 @@ func FormatProblem(w io.Writer, app *cli.App, label, remedyLabel string, p probl
 		command := r.CommandLine(Connection(app))
 		switch {
 		case command == "":
-			fmt.Fprintln(&out, fit(w, start, text))
+			fmt.Fprintln(&out, wrapMessage(w, start, text))
 		case text == "":
 			fmt.Fprintln(&out, indent+command)
 		default:
-			fmt.Fprintln(&out, fit(w, start, text+":"))
+			fmt.Fprintln(&out, wrapMessage(w, start, text+":"))
 			fmt.Fprintln(&out, indent+command)
 		}
 	}

@@ -16,12 +16,12 @@ import (
 
 // Keys in the application's metadata.
 const (
-	keepCertificate = "no login"  // KeepCertificate sets it
-	refresherKey    = "refresher" // shared by the sessions of a command, so that it warns once
+	keepCertificateKey = "no login"  // KeepCertificate sets it
+	refresherKey       = "refresher" // shared by the sessions of a command, so that it warns once
 )
 
 // KeepCertificate makes the sessions of a command leave the certificate of their context as it is.
-func KeepCertificate(c *cli.Context) { remember(c, keepCertificate, true) }
+func KeepCertificate(c *cli.Context) { setMetadata(c, keepCertificateKey, true) }
 
 // RefreshCertificate calls login.Cluster.Refresh if the session uses the certificate of its context, now and
 // whenever it reconnects. A failed login is an error, and a failed renewal only a warning.
@@ -36,7 +36,7 @@ func (s *Session) RefreshCertificate(force bool) error {
 	refresh, ok := c.App.Metadata[refresherKey].(func())
 	if !ok {
 		refresh = cluster.Refresher(c.Context, saved, func(err error) { WarnNotRefreshed(c, err) })
-		remember(c, refresherKey, refresh)
+		setMetadata(c, refresherKey, refresh)
 	}
 	s.BeforeDial = refresh
 

@@ -36,8 +36,8 @@ func PrintResult(c *cli.Context, text string, value any) error {
 	return err
 }
 
-// Remind adds a sentence to a result that a person reads on a terminal. Scripts get only the result.
-func Remind(c *cli.Context, text string) {
+// PrintHint adds a sentence to a result that a person reads on a terminal. Scripts get only the result.
+func PrintHint(c *cli.Context, text string) {
 	if term.IsScreen(c.App.Writer) && !WantsJSON(c) {
 		PrintMessage(c.App.ErrWriter, "", text)
 	}
@@ -55,8 +55,8 @@ func PrintTextOrJSON(c *cli.Context, text string, value Fields) error {
 	return err
 }
 
-// Notes returns where to print the sentences that accompany a result: standard output, unless that is for JSON.
-func Notes(c *cli.Context) io.Writer {
+// NotesWriter returns where to print the sentences that accompany a result: standard output, unless that is for JSON.
+func NotesWriter(c *cli.Context) io.Writer {
 	if AddsJSON(c) {
 		return c.App.ErrWriter
 	}
@@ -66,5 +66,5 @@ func Notes(c *cli.Context) io.Writer {
 // Tabular reports whether one of etcdctl's lists is to be printed as conclave's own table: on a
 // terminal, or with --write-out table, which etcdctl rejects for it.
 func (s *Session) Tabular() bool {
-	return s.OnScreen() || (s.CLI.App.Name == cmdline.Conclave && s.CLI.String("write-out") == "table")
+	return s.OnTerminal() || (s.CLI.App.Name == cmdline.Conclave && s.CLI.String("write-out") == "table")
 }

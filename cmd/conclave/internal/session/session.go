@@ -68,13 +68,13 @@ func FromFlags(c *cli.Context) (*Session, error) {
 	s.identify()
 	s.recordDenials()
 	s.recordCancelReasons()
-	remember(c, sessionKey, s)
+	setMetadata(c, sessionKey, s)
 	s.PasswordHadBOM = Stdin(c).HadBOM
 
 	if s.Print, err = newPrinter(c); err != nil {
 		return nil, err
 	}
-	if err := s.findEndpoints(); err != nil || c.App.Metadata[keepCertificate] != nil {
+	if err := s.findEndpoints(); err != nil || c.App.Metadata[keepCertificateKey] != nil {
 		return s, err
 	}
 	return s, s.RefreshCertificate(false)

@@ -19,7 +19,7 @@ func Stdin(c *cli.Context) *term.Input {
 	in, ok := c.App.Metadata[key].(*term.Input)
 	if !ok {
 		in = term.NewInput(c.App.Reader, c.App.ErrWriter)
-		remember(c, key, in)
+		setMetadata(c, key, in)
 	}
 	return in
 }
@@ -46,8 +46,8 @@ func Confirm(c *cli.Context, action string) error {
 	return Stdin(c).Confirm("Type yes to "+action+": ", "standard input is not a terminal; pass --yes to "+action)
 }
 
-// AskSecret prompts for one line of standard input, without echo.
-func AskSecret(c *cli.Context, prompt string) (string, error) {
+// PromptSecret prompts for one line of standard input, without echo.
+func PromptSecret(c *cli.Context, prompt string) (string, error) {
 	return Stdin(c).ReadSecret(prompt)
 }
 

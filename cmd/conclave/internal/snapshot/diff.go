@@ -93,8 +93,8 @@ func scanFile(s *session.Session, path string) (next revert.Scan, done func(), e
 	return scan.Next, func() { scan.Close(); closeFile() }, nil
 }
 
-// clusterPage is the number of keys per request.
-const clusterPage = 256
+// clusterPageSize is the number of keys per request.
+const clusterPageSize = 256
 
 // scanCluster reads the keys of a cluster at the revision of the first response.
 func scanCluster(s *session.Session, cl *clientv3.Client) revert.Scan {
@@ -107,7 +107,7 @@ func scanCluster(s *session.Session, cl *clientv3.Client) revert.Scan {
 		if len(page) == 0 && more {
 			ctx, cancel := s.Timeout()
 			defer cancel()
-			resp, err := cl.Get(ctx, unread.Key, clientv3.WithRange(unread.End), clientv3.WithLimit(clusterPage), clientv3.WithRev(rev))
+			resp, err := cl.Get(ctx, unread.Key, clientv3.WithRange(unread.End), clientv3.WithLimit(clusterPageSize), clientv3.WithRev(rev))
 			if err != nil {
 				return nil, err
 			}

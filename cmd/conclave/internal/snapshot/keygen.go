@@ -32,6 +32,6 @@ func runSnapshotKeygen(c *cli.Context) error {
 	if err := durable.CreateFile(out, []byte(file), 0o600); err != nil {
 		return err
 	}
-	session.Remind(c, "Wrote the private key to "+out+". Keep it safe, away from the members: without it, the backups cannot be decrypted.")
+	session.PrintHint(c, "Wrote the private key to "+out+". Keep it safe, away from the members: without it, the backups cannot be decrypted.")
 	return session.PrintResult(c, fmt.Sprintf("Public key: %s\n", public), session.Fields{"file": out, "public_key": public})
 }

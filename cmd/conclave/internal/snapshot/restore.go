@@ -142,9 +142,9 @@ func restoreAndReport(c *cli.Context, cfg daemon.RestoreConfig) error {
 	}
 
 	if r.Backup != nil {
-		printBuilt(c, *r.Backup)
+		printRestoreResult(c, *r.Backup)
 	}
-	fmt.Fprintf(session.Notes(c), "Snapshot restored to %s: member %x of cluster %x, revision %d, %d keys\n", cfg.DataDir, r.MemberID, r.ClusterID, r.Revision, r.Keys)
+	fmt.Fprintf(session.NotesWriter(c), "Snapshot restored to %s: member %x of cluster %x, revision %d, %d keys\n", cfg.DataDir, r.MemberID, r.ClusterID, r.Revision, r.Keys)
 	if r.Warning != "" {
 		session.Warn(c, r.Warning)
 	}
@@ -155,7 +155,7 @@ func restoreAndReport(c *cli.Context, cfg daemon.RestoreConfig) error {
 		}
 	}
 
-	printInvalidated(session.Notes(c), r.Ended())
+	printInvalidated(session.NotesWriter(c), r.Ended())
 	printKeptCAs(c, cfg, r.CAs)
 	return session.PrintTextOrJSON(c, "", session.Fields{
 		"data_dir": cfg.DataDir, "member_id": printing.ID(r.MemberID), "cluster_id": printing.ID(r.ClusterID), "revision": r.Revision, "keys": r.Keys,

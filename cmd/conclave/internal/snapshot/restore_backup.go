@@ -74,15 +74,15 @@ func previewRestore(c *cli.Context, plan *restore.Plan) error {
 	if err != nil {
 		return err
 	}
-	printBuilt(c, built)
+	printRestoreResult(c, built)
 	facts, _ := built.Describe(time.UTC)
 	return session.PrintTextOrJSON(c, "Dry run: nothing was changed.\n", session.Fields{"dry_run": true, "effects": facts})
 }
 
-func printBuilt(c *cli.Context, built restore.Result) {
+func printRestoreResult(c *cli.Context, built restore.Result) {
 	facts, warnings := built.Describe(time.Local)
 	for _, line := range facts {
-		fmt.Fprintln(session.Notes(c), line)
+		fmt.Fprintln(session.NotesWriter(c), line)
 	}
 	for _, line := range warnings {
 		session.Warn(c, line)

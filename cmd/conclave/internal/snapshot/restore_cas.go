@@ -46,7 +46,7 @@ func revocationSources(c *cli.Context, cfg *daemon.RestoreConfig) (done func(), 
 
 // printKeptCAs says which credentials a restore with --keep-cas makes valid again.
 func printKeptCAs(c *cli.Context, cfg daemon.RestoreConfig, kept daemon.KeptCAs) {
-	out := session.Notes(c)
+	out := session.NotesWriter(c)
 	warn := c.App.ErrWriter
 	switch {
 	case cfg.NewCAs:
@@ -64,7 +64,7 @@ func printKeptCAs(c *cli.Context, cfg daemon.RestoreConfig, kept daemon.KeptCAs)
 		fmt.Fprintf(warn, "Warning: revocations newer than the CRL (valid from %s) are undone. So are changes to users, evictions and secret rotations after\n"+
 			"the backup, and `cert revoke --user` for certificates that were not in `cert list`. Start all members, then repeat them.\n", kept.ListSigned.UTC().Format(time.RFC3339))
 		fmt.Fprintln(warn, unrecordedAfterRestore)
-	case cfg.Backup == nil: // otherwise printBuilt has said which revocations are kept
+	case cfg.Backup == nil: // otherwise printRestoreResult has said which revocations are kept
 		fmt.Fprintln(warn, "Warning: --keep-cas undoes all revocations, evictions and rotations after the backup: those certificates, passwords, login rules and cluster secrets are valid again.\n"+
 			unrecordedAfterRestore+"\n"+
 			"Hint:    to keep them, restore again into an empty directory with --revocations-from (a newer data directory or snapshot)\n"+

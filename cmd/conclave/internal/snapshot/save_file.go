@@ -21,9 +21,9 @@ const maxLinks = 40
 type snapshotFile struct {
 	io.Writer
 	file *os.File // nil: standard output
-	// part and path are the names of a file while it is written and afterwards.
+	// tempPath and path are the names of a file while it is written and afterwards.
 	// They are empty for a pipe, a device and standard output.
-	part, path string
+	tempPath, path string
 }
 
 // openSnapshotFile opens the file that the user has named; "-" is stdout. If the file is stdout
@@ -50,7 +50,7 @@ func openSnapshotFile(path string, stdout, errOut io.Writer) (*snapshotFile, err
 	}
 	part := path + ".part"
 	f, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	return &snapshotFile{Writer: f, file: f, part: part, path: path}, err
+	return &snapshotFile{Writer: f, file: f, tempPath: part, path: path}, err
 }
 
 func isFile(w io.Writer, info fs.FileInfo) bool {
@@ -114,10 +114,10 @@ func (s *snapshotFile) finish(err error) error {
 	}
 
 	if err == nil {
-		err = os.Rename(s.part, s.path)
+		err = os.Rename(s.tempPath, s.path)
 	}
 	if err != nil {
-		_ = os.Remove(s.part) // err is returned
+		_ = os.Remove(s.tempPath) // err is returned
 		return err
 	}
 	return durable.SyncDir(filepath.Dir(s.path))

@@ -23,7 +23,7 @@ func checkProtect(c *cli.Context, file *snapshotFile) error {
 	if _, err := filepath.Match(pattern, ""); err != nil || pattern == "" || strings.Contains(pattern, "/") {
 		return fmt.Errorf("invalid --protect %q: specify a file name or a pattern, without a directory", pattern)
 	}
-	if file.part == "" {
+	if file.tempPath == "" {
 		return errors.New("--protect requires saving to a regular file")
 	}
 	return nil
@@ -31,7 +31,7 @@ func checkProtect(c *cli.Context, file *snapshotFile) error {
 
 // protectEarlier applies --protect once the new snapshot is complete, and before it replaces any file.
 func protectEarlier(c *cli.Context, file *snapshotFile) error {
-	kept, err := restore.Protect(c.Context, file.part, c.String(protectFlag))
+	kept, err := restore.Protect(c.Context, file.tempPath, c.String(protectFlag))
 	if err != nil {
 		return fmt.Errorf("protect the earlier snapshots: %w", err)
 	}

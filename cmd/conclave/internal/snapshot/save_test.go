@@ -18,39 +18,39 @@ import (
 	"github.com/conclave-kv/conclave/internal/client"
 )
 
-// blobs is a fake snapshot stream that returns each chunk, and then err.
-type blobs struct {
+// fakeSnapshotStream is a fake snapshot stream that returns each chunk, and then err.
+type fakeSnapshotStream struct {
 	grpc.ClientStream
-	list [][]byte
-	err  error
+	chunks [][]byte
+	err    error
 }
 
-func (b *blobs) Recv() (*pb.SnapshotResponse, error) {
-	if len(b.list) == 0 {
+func (b *fakeSnapshotStream) Recv() (*pb.SnapshotResponse, error) {
+	if len(b.chunks) == 0 {
 		return nil, b.err
 	}
-	m := &pb.SnapshotResponse{Blob: b.list[0], Version: "3.7.0"}
-	b.list = b.list[1:]
+	m := &pb.SnapshotResponse{Blob: b.chunks[0], Version: "3.7.0"}
+	b.chunks = b.chunks[1:]
 	return m, nil
 }
 
 // The file is renamed only when complete. A missing or wrong checksum leaves no partial file, and keeps an
 // existing file.
-func TestSaveSnapshot_wholeOrNothing(t *testing.T) {
+func TestSaveSnapshot_atomic(t *testing.T) {
 	data := bytes.Repeat([]byte{7}, 1024)
 	sum := sha256.Sum256(data)
 	errAborted := errors.New("the server gave it up")
 
 	for name, tt := range map[string]struct {
-		stream blobs
+		stream fakeSnapshotStream
 		want   string // of the error; empty: saved
 	}{
-		"whole":            {blobs{list: [][]byte{data[:600], data[600:], sum[:]}, err: io.EOF}, ""},
-		"checksum in data": {blobs{list: [][]byte{append(bytes.Clone(data), sum[:20]...), sum[20:]}, err: io.EOF}, ""},
-		"no checksum":      {blobs{list: [][]byte{data}, err: io.EOF}, "sha256 checksum not found [bytes: 1024]"},
-		"nothing":          {blobs{err: io.EOF}, "sha256 checksum not found [bytes: 0]"},
-		"another checksum": {blobs{list: [][]byte{data[1:], {8}, sum[:]}, err: io.EOF}, "sha256 of the 1024 bytes received is"},
-		"cut by an error":  {blobs{list: [][]byte{data}, err: errAborted}, "the server gave it up"},
+		"whole":            {fakeSnapshotStream{chunks: [][]byte{data[:600], data[600:], sum[:]}, err: io.EOF}, ""},
+		"checksum in data": {fakeSnapshotStream{chunks: [][]byte{append(bytes.Clone(data), sum[:20]...), sum[20:]}, err: io.EOF}, ""},
+		"no checksum":      {fakeSnapshotStream{chunks: [][]byte{data}, err: io.EOF}, "sha256 checksum not found [bytes: 1024]"},
+		"nothing":          {fakeSnapshotStream{err: io.EOF}, "sha256 checksum not found [bytes: 0]"},
+		"another checksum": {fakeSnapshotStream{chunks: [][]byte{data[1:], {8}, sum[:]}, err: io.EOF}, "sha256 of the 1024 bytes received is"},
+		"cut by an error":  {fakeSnapshotStream{chunks: [][]byte{data}, err: errAborted}, "the server gave it up"},
 	} {
 		path := filepath.Join(t.TempDir(), "backup.db")
 		if err := os.WriteFile(path, []byte("before"), 0o600); err != nil {
@@ -76,7 +76,7 @@ func TestSaveSnapshot_wholeOrNothing(t *testing.T) {
 }
 
 // saveStream saves the stream of a server as snapshot save does.
-func saveStream(path string, stream *blobs) (version string, err error) {
+func saveStream(path string, stream *fakeSnapshotStream) (version string, err error) {
 	file, err := openSnapshotFile(path, io.Discard, io.Discard)
 	if err != nil {
 		return "", err
@@ -112,7 +112,7 @@ func TestSaveSnapshot_pipesAndLinks(t *testing.T) {
 		if target == "pipe" {
 			go read()
 		}
-		if _, err := saveStream(inDir(name), &blobs{list: [][]byte{snapshot}, err: io.EOF}); err != nil {
+		if _, err := saveStream(inDir(name), &fakeSnapshotStream{chunks: [][]byte{snapshot}, err: io.EOF}); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if target != "pipe" {
@@ -130,7 +130,7 @@ func TestSaveSnapshot_pipesAndLinks(t *testing.T) {
 	for path, want := range map[string]string{
 		inDir("sub"): "is a directory: specify a file", inDir("loop"): "too many levels of symbolic links", "": "the file name is empty",
 	} {
-		if _, err := saveStream(path, &blobs{list: [][]byte{snapshot}, err: io.EOF}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := saveStream(path, &fakeSnapshotStream{chunks: [][]byte{snapshot}, err: io.EOF}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", path, err)
 		}
 	}

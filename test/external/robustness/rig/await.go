@@ -62,8 +62,8 @@ func awaitEach(ctx context.Context, what string, members []*member, try func(con
 	return nil
 }
 
-// serve waits until each member responds to a linearizable read.
-func serve(ctx context.Context, members ...*member) error {
+// awaitServing waits until each member responds to a linearizable read.
+func awaitServing(ctx context.Context, members ...*member) error {
 	return awaitEach(ctx, "to serve", members, func(ctx context.Context, m *member) error { return m.read(ctx) })
 }
 

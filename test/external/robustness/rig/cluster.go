@@ -130,14 +130,14 @@ func (c *Cluster) start(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := serve(ctx, c.slots...); err != nil {
+	if err := awaitServing(ctx, c.slots...); err != nil {
 		return err
 	}
 
 	if err := c.enableAuth(ctx); err != nil {
 		return err
 	}
-	return serve(ctx, c.slots...)
+	return awaitServing(ctx, c.slots...)
 }
 
 const addedChecksums = "added checksums to the database"
@@ -227,7 +227,7 @@ func leaderAmong(ctx context.Context, members []*member) (leader *member, err er
 	return leader, err
 }
 
-var crashed = regexp.MustCompile(`(?m)^(panic: |fatal error: |unexpected fault address).*`)
+var crashPattern = regexp.MustCompile(`(?m)^(panic: |fatal error: |unexpected fault address).*`)
 
 // Stop stops the members. It fails the test if one has crashed, or has exited without a reason.
 func (c *Cluster) Stop() {
@@ -257,12 +257,12 @@ func (c *Cluster) Stop() {
 
 		text, err := os.ReadFile(m.Log)
 		if err == nil && c.o.Etcd == "" {
-			err = c.keepLog(m)
+			err = c.saveLog(m)
 		}
 		if err != nil {
 			c.t.Error(err)
 		}
-		if line := crashed.Find(text); line != nil {
+		if line := crashPattern.Find(text); line != nil {
 			c.t.Errorf("%s has crashed: %s", m.Name, line)
 		}
 	}

@@ -37,7 +37,7 @@ type Fault struct {
 var (
 	shortLog = []string{"--snapshot-count", "30", "--snapshot-catchup-entries", "30"}
 	// The check refuses all changes in a cluster's first five seconds.
-	anyChange = []string{"--strict-reconfig-check=false"}
+	noReconfigCheck = []string{"--strict-reconfig-check=false"}
 )
 
 // Faults lists all faults.
@@ -58,8 +58,8 @@ var Faults = []Fault{
 	{Name: "damaged-log", MinMembers: 3, inject: damage(diskdamage.Segment)},
 	{Name: "damaged-vote", MinMembers: 3, inject: damage(diskdamage.VoteFile)},
 	{Name: "clock-jump", MinMembers: 1, clock: true, inject: clockJump},
-	{Name: "replace-member", MinMembers: 3, flags: anyChange, inject: replaceMember},
-	{Name: "promote-learner", MinMembers: 1, flags: anyChange, inject: promoteLearner},
+	{Name: "replace-member", MinMembers: 3, flags: noReconfigCheck, inject: replaceMember},
+	{Name: "promote-learner", MinMembers: 1, flags: noReconfigCheck, inject: promoteLearner},
 	{Name: "move-leader", MinMembers: 3, OnEtcd: true, inject: moveLeaderOften},
 	{Name: "compaction", MinMembers: 1, OnEtcd: true, Compacts: true, inject: compaction},
 	{Name: "defragment", MinMembers: 1, OnEtcd: true, inject: defragment},
@@ -102,8 +102,8 @@ func (f Fault) Available() error {
 	return nil
 }
 
-// errMissed means that the fault had no effect this time, and the cluster is intact.
-var errMissed = errors.New("the fault had no effect")
+// errNoEffect means that the fault had no effect this time, and the cluster is intact.
+var errNoEffect = errors.New("the fault had no effect")
 
 // attempts limits the tries of a fault whose effect depends on timing.
 const attempts = 5
@@ -119,9 +119,9 @@ func (c *Cluster) Inject(ctx context.Context) error {
 
 	for attempt := 1; ; attempt++ {
 		err := f.inject(ctx, c)
-		missed := errors.Is(err, errMissed) && attempt < attempts
+		missed := errors.Is(err, errNoEffect) && attempt < attempts
 		if err == nil || missed {
-			err = serve(ctx, c.members()...)
+			err = awaitServing(ctx, c.members()...)
 		}
 
 		if err != nil {

@@ -33,15 +33,15 @@ func (m *member) mount() (string, error) {
 	return filepath.Join(m.disk.Path, "data"), nil
 }
 
-// tell sends a command to the member's disk.
-func (m *member) tell(command string, args ...any) error {
+// diskCommand sends a command to the member's disk.
+func (m *member) diskCommand(command string, args ...any) error {
 	_, err := m.disk.Do(command, args...)
 	return err
 }
 
-// forget makes the disk of a killed member lose all or some of what was not synced.
-func (c *Cluster) forget(m *member) error {
-	return m.tell("crash", oneOf[any](c, "all", c.random.Uint32()))
+// dropUnsynced makes the disk of a killed member lose all or some of what was not synced.
+func (c *Cluster) dropUnsynced(m *member) error {
+	return m.diskCommand("crash", oneOf[any](c, "all", c.random.Uint32()))
 }
 
 // interrupt kills a member whose disk hangs. In half of the cases it also loses power.
@@ -50,9 +50,9 @@ func (c *Cluster) interrupt(m *member) error {
 		return err
 	}
 	if c.random.IntN(2) == 0 {
-		return c.forget(m)
+		return c.dropUnsynced(m)
 	}
-	return m.tell("release")
+	return m.diskCommand("release")
 }
 
 // hangSyncs makes the members' syncs hang, and waits until each member has used its disk since.
@@ -66,7 +66,7 @@ func hangSyncs(ctx context.Context, members []*member) error {
 		before[m] = n
 	}
 
-	if err := tellEach(members, "hang", "sync"); err != nil {
+	if err := diskCommandAll(members, "hang", "sync"); err != nil {
 		return err
 	}
 
@@ -76,7 +76,7 @@ func hangSyncs(ctx context.Context, members []*member) error {
 		if n, err := m.disk.Count(); err != nil || n > before[m] || time.Now().After(deadline) {
 			return err
 		}
-		m.nudge(ctx)
+		m.proposeNoop(ctx)
 		return errors.New("its disk is idle")
 	})
 }
@@ -102,10 +102,10 @@ func (c *Cluster) powerLoss(ctx context.Context, members ...*member) error {
 		return err
 	}
 
-	result := fmt.Errorf("%w: no data was lost", errMissed)
+	result := fmt.Errorf("%w: no data was lost", errNoEffect)
 	for _, m := range members {
 		before, err := diskdamage.ReadImage(m.files)
-		if err = errors.Join(err, c.forget(m)); err != nil {
+		if err = errors.Join(err, c.dropUnsynced(m)); err != nil {
 			return err
 		}
 		after, err := diskdamage.ReadImage(m.files)
@@ -130,13 +130,13 @@ func slowDisk(ctx context.Context, c *Cluster) error {
 		return err
 	}
 	delay := oneOf(c, ElectionTimeout/10, ElectionTimeout/2, 3*ElectionTimeout/2)
-	if err := m.tell("delay", "sync", delay); err != nil {
+	if err := m.diskCommand("delay", "sync", delay); err != nil {
 		return err
 	}
 	if err := m.awaitSlowWrite(ctx, delay); err != nil {
 		return err
 	}
-	return errors.Join(sleep(ctx, delay), c.hold(ctx), m.tell("release"))
+	return errors.Join(sleep(ctx, delay), c.hold(ctx), m.diskCommand("release"))
 }
 
 // awaitSlowWrite waits until a write through the member succeeds after at least the delay.
@@ -160,11 +160,11 @@ func fullDisk(ctx context.Context, c *Cluster) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(m.tell("space", 100<<20), c.hold(ctx)); err != nil {
+	if err := errors.Join(m.diskCommand("space", 100<<20), c.hold(ctx)); err != nil {
 		return err
 	}
 	for _, other := range c.others(m) {
-		if err := other.tell("space", 100<<20); err != nil {
+		if err := other.diskCommand("space", 100<<20); err != nil {
 			return err
 		}
 	}
@@ -172,7 +172,7 @@ func fullDisk(ctx context.Context, c *Cluster) error {
 	err = await(ctx, "the NOSPACE alarm", func(ctx context.Context) error {
 		alarms, err := m.alarms(ctx)
 		if err == nil && len(alarms) == 0 {
-			m.nudge(ctx)
+			m.proposeNoop(ctx)
 			err = errors.New("it is not raised")
 		}
 		return err
@@ -183,7 +183,7 @@ func fullDisk(ctx context.Context, c *Cluster) error {
 
 	err = c.hold(ctx)
 	for _, full := range c.members() {
-		err = errors.Join(err, full.tell("release"))
+		err = errors.Join(err, full.diskCommand("release"))
 	}
 	// A member checks its free space once a second, and that of the others every two seconds.
 	if err := errors.Join(err, sleep(ctx, 3100*time.Millisecond)); err != nil {
@@ -215,11 +215,11 @@ func failingDisk(ctx context.Context, c *Cluster) error {
 	if c.random.IntN(2) == 0 {
 		kind, name, errno = "sync", "EIO", syscall.EIO
 	}
-	if err := m.tell("fail", kind, name); err != nil {
+	if err := m.diskCommand("fail", kind, name); err != nil {
 		return err
 	}
 
-	if err := m.awaitExit(ctx, c.pick(c.members()).nudge); err != nil {
+	if err := m.awaitExit(ctx, c.pick(c.members()).proposeNoop); err != nil {
 		return err
 	}
 	if !m.logged(errno.Error()) {
@@ -227,7 +227,7 @@ func failingDisk(ctx context.Context, c *Cluster) error {
 	}
 
 	// The kernel may drop the data of a failed sync.
-	if err := c.forget(m); err != nil {
+	if err := c.dropUnsynced(m); err != nil {
 		return err
 	}
 	return c.restartLater(ctx, m)
@@ -244,7 +244,7 @@ func damage(class string) func(context.Context, *Cluster) error {
 		if err := oneOf(c, m.stop, func() error { return mustKill(m) })(); err != nil {
 			return err
 		}
-		if err := c.keepLog(m); err != nil {
+		if err := c.saveLog(m); err != nil {
 			return err
 		}
 
@@ -271,10 +271,10 @@ func (m *member) hasKeys() bool {
 	return slices.ContainsFunc(records, func(r diskdamage.Record) bool { return r.Bucket == "key" })
 }
 
-// awaitRepair returns errMissed if the member has served for several scrubs and is ready without a
+// awaitRepair returns errNoEffect if the member has served for several scrubs and is ready without a
 // repair. The damaged data may have been overwritten or compacted, or have looked like a torn write.
 func (m *member) awaitRepair(ctx context.Context) error {
-	if err := serve(ctx, m); err != nil {
+	if err := awaitServing(ctx, m); err != nil {
 		return err
 	}
 
@@ -292,7 +292,7 @@ func (m *member) awaitRepair(ctx context.Context) error {
 	})
 
 	if err == nil && !m.logged(repaired) {
-		err = fmt.Errorf("%w: %s has not repaired anything", errMissed, m.Name)
+		err = fmt.Errorf("%w: %s has not repaired anything", errNoEffect, m.Name)
 	}
 	return err
 }

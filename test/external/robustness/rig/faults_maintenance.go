@@ -42,7 +42,7 @@ func compaction(ctx context.Context, c *Cluster) error {
 	}
 
 	return awaitEach(ctx, "to have compacted", c.members(), func(ctx context.Context, m *member) error {
-		_, err := pb.NewKVClient(m.conn).Range(ctx, &pb.RangeRequest{Key: probe, Revision: revision - 1})
+		_, err := pb.NewKVClient(m.conn).Range(ctx, &pb.RangeRequest{Key: probeKey, Revision: revision - 1})
 		if errors.Is(err, rpctypes.ErrGRPCCompacted) {
 			return nil
 		}
@@ -54,7 +54,7 @@ func compaction(ctx context.Context, c *Cluster) error {
 func (c *Cluster) compact(ctx context.Context, m *member) (revision int64, err error) {
 	kv := pb.NewKVClient(m.conn)
 	err = await(ctx, "a compaction", func(ctx context.Context) error {
-		resp, err := kv.Range(ctx, &pb.RangeRequest{Key: probe})
+		resp, err := kv.Range(ctx, &pb.RangeRequest{Key: probeKey})
 		if err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func defragmentKill(ctx context.Context, c *Cluster) error {
 	}
 
 	const copied = diskdamage.StateFile + ".defrag"
-	if err := m.tell("hang", oneOf(c, "write", "sync"), "data/"+copied); err != nil {
+	if err := m.diskCommand("hang", oneOf(c, "write", "sync"), "data/"+copied); err != nil {
 		return err
 	}
 
@@ -112,7 +112,7 @@ func defragmentKill(ctx context.Context, c *Cluster) error {
 	if err := errors.Join(m.awaitFile(ctx, copied), c.hold(ctx)); err != nil {
 		return err
 	}
-	if !m.has(copied) {
+	if !m.hasFile(copied) {
 		return errors.New("the defragmentation has ended before the kill")
 	}
 
@@ -122,8 +122,8 @@ func defragmentKill(ctx context.Context, c *Cluster) error {
 	return c.restartLater(ctx, m)
 }
 
-// has reports whether the data directory has a file.
-func (m *member) has(name string) bool {
+// hasFile reports whether the data directory has a file.
+func (m *member) hasFile(name string) bool {
 	_, err := os.Stat(filepath.Join(m.files, name))
 	return err == nil
 }
@@ -154,7 +154,7 @@ func upgrade(ctx context.Context, c *Cluster) error {
 			return err
 		}
 		m.Program = current
-		if err := errors.Join(launch(m), serve(ctx, m)); err != nil {
+		if err := errors.Join(launch(m), awaitServing(ctx, m)); err != nil {
 			return err
 		}
 	}

@@ -90,7 +90,7 @@ func promoteLearner(ctx context.Context, c *Cluster) error {
 		return err
 	}
 
-	if err := errors.Join(serve(ctx, added), c.hold(ctx)); err != nil {
+	if err := errors.Join(awaitServing(ctx, added), c.hold(ctx)); err != nil {
 		return err
 	}
 	c.replace(old, added)

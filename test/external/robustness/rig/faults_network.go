@@ -8,8 +8,8 @@ import (
 	"fmt"
 )
 
-// between returns the directions from each member of one group to each member of the other.
-func between(senders, receivers []*member) (all []direction) {
+// directionsBetween returns the directions from each member of one group to each member of the other.
+func directionsBetween(senders, receivers []*member) (all []direction) {
 	for _, from := range senders {
 		for _, to := range receivers {
 			all = append(all, direction{from, to})
@@ -50,10 +50,10 @@ func (c *Cluster) isolate(ctx context.Context, minority []*member, inbound, outb
 	majority := c.others(minority...)
 	var cuts []direction
 	if inbound {
-		cuts = between(majority, minority)
+		cuts = directionsBetween(majority, minority)
 	}
 	if outbound {
-		cuts = append(cuts, between(minority, majority)...)
+		cuts = append(cuts, directionsBetween(minority, majority)...)
 	}
 
 	return c.partition(ctx, cuts, func() error {
@@ -101,7 +101,7 @@ func partitionPartial(ctx context.Context, c *Cluster) error {
 	}
 	one := []*member{leader}
 	lost := c.others(leader)[:c.o.Members/2]
-	return c.partition(ctx, append(between(one, lost), between(lost, one)...), func() error {
+	return c.partition(ctx, append(directionsBetween(one, lost), directionsBetween(lost, one)...), func() error {
 		return errors.Join(sleep(ctx, 3*ElectionTimeout), c.hold(ctx))
 	})
 }
@@ -111,7 +111,7 @@ func (c *Cluster) partition(ctx context.Context, cuts []direction, during func()
 	c.links.cut(c.members(), cuts)
 	defer c.links.heal()
 	err := await(ctx, "the partition", func(context.Context) error {
-		if !c.links.holding() {
+		if !c.links.hasBlocked() {
 			return errors.New("no data was stopped")
 		}
 		return nil

@@ -56,7 +56,7 @@ func poorConditions(ctx context.Context, c *Cluster) error {
 	slow := c.oneOrAll()
 	delay := time.Duration(oneOf(c, 10, 50, 100, 250, 400)) * time.Millisecond
 	c.t.Logf("syncs take %v on %d members", delay, len(slow))
-	if err := tellEach(slow, "delay", "sync", delay); err != nil {
+	if err := diskCommandAll(slow, "delay", "sync", delay); err != nil {
 		return err
 	}
 
@@ -73,7 +73,7 @@ func poorConditions(ctx context.Context, c *Cluster) error {
 	if err := c.pauseDisks(ctx, oneOf(c, shortPause, mediumPause), c.oneOrAll()...); err != nil {
 		return err
 	}
-	return tellEach(slow, "release")
+	return diskCommandAll(slow, "release")
 }
 
 func (c *Cluster) oneOrAll() []*member {
@@ -116,17 +116,17 @@ func pauseDisk(ctx context.Context, c *Cluster) error {
 	}
 
 	c.t.Logf("the disk of %s pauses until it exits", m.Name)
-	if err := m.tell("hang", "sync"); err != nil {
+	if err := m.diskCommand("hang", "sync"); err != nil {
 		return err
 	}
-	if err := m.awaitExit(ctx, c.pick(c.others(m)).nudge); err != nil {
+	if err := m.awaitExit(ctx, c.pick(c.others(m)).proposeNoop); err != nil {
 		return err
 	}
 	if !m.logged("the disk is not responding") {
 		return fmt.Errorf("%s has exited without reporting its disk", m.Name)
 	}
 
-	if err := m.tell("release"); err != nil {
+	if err := m.diskCommand("release"); err != nil {
 		return err
 	}
 	return c.restartLater(ctx, m)
@@ -142,7 +142,7 @@ func pauseAllDisks(ctx context.Context, c *Cluster) error {
 // not succeed meanwhile. It also ends the other faults of these disks.
 func (c *Cluster) pauseDisks(ctx context.Context, duration time.Duration, members ...*member) error {
 	c.t.Logf("the disks of %d members pause for %v", len(members), duration)
-	if err := tellEach(members, "hang", "sync"); err != nil {
+	if err := diskCommandAll(members, "hang", "sync"); err != nil {
 		return err
 	}
 
@@ -153,13 +153,13 @@ func (c *Cluster) pauseDisks(ctx context.Context, duration time.Duration, member
 	}
 	<-paused.Done()
 
-	return errors.Join(ctx.Err(), tellEach(members, "release"))
+	return errors.Join(ctx.Err(), diskCommandAll(members, "release"))
 }
 
-// tellEach sends a command to the disk of each member.
-func tellEach(members []*member, command string, args ...any) error {
+// diskCommandAll sends a command to the disk of each member.
+func diskCommandAll(members []*member, command string, args ...any) error {
 	for _, m := range members {
-		if err := m.tell(command, args...); err != nil {
+		if err := m.diskCommand(command, args...); err != nil {
 			return err
 		}
 	}

@@ -18,11 +18,11 @@ type direction struct{ from, to *member }
 // links decide which data passes between members. Data in a direction that is cut arrives after the
 // healing, as TCP's retransmissions do, unless an end has given up the connection by then.
 type links struct {
-	mu     sync.Mutex
-	cuts   map[direction]bool // nil while all links work
-	healed chan struct{}
-	pids   map[*member]int
-	held   map[direction]bool // since the cut
+	mu      sync.Mutex
+	cuts    map[direction]bool // nil while all links work
+	healed  chan struct{}
+	pids    map[*member]int
+	blocked map[direction]bool // since the cut
 }
 
 // link returns an address that relays to a member's peer port.
@@ -63,7 +63,7 @@ func (l *links) blocks(findClient func(map[*member]int) *member, server *member,
 	if l.cuts == nil || (client != nil && !l.cuts[d]) { // a connection that its client has closed has no owner
 		return nil
 	}
-	l.held[d] = true
+	l.blocked[d] = true
 	return l.healed
 }
 
@@ -114,7 +114,7 @@ func (l *links) cut(members []*member, cuts []direction) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.cuts = map[direction]bool{}
-	l.held = map[direction]bool{}
+	l.blocked = map[direction]bool{}
 	l.pids = map[*member]int{}
 	l.healed = make(chan struct{})
 	for _, d := range cuts {
@@ -125,12 +125,12 @@ func (l *links) cut(members []*member, cuts []direction) {
 	}
 }
 
-// holding reports whether data has been stopped in a direction that is cut.
-func (l *links) holding() bool {
+// hasBlocked reports whether data has been stopped in a direction that is cut.
+func (l *links) hasBlocked() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for d := range l.cuts {
-		if l.held[d] {
+		if l.blocked[d] {
 			return true
 		}
 	}

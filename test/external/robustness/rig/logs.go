@@ -11,10 +11,10 @@ import (
 	"github.com/conclave-kv/conclave/test/diskdamage"
 )
 
-// keepLog copies a member's log, before a fault can remove entries from it. It copies the segments
+// saveLog copies a member's log, before a fault can remove entries from it. It copies the segments
 // without their list. A truncation changes only the list until a whole segment is obsolete, so
 // wal.Examine finds the truncated entries in the copy too.
-func (c *Cluster) keepLog(m *member) error {
+func (c *Cluster) saveLog(m *member) error {
 	files, err := diskdamage.ReadImage(filepath.Join(m.files, "member", "wal"))
 	if err != nil {
 		return err

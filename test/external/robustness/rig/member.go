@@ -62,7 +62,7 @@ func (c *Cluster) newMember() (*member, error) {
 		m.Args = append(m.Args, "--cluster-secret-file", c.secretFile(), "--host-key-file", filepath.Join(m.Home, "host.key"),
 			"--snapshot-count", "100000000", // keeps the whole log
 			fmt.Sprint("--compress-values=", len(c.all) == 1 || c.random.IntN(2) == 0))
-	} else if err := c.certifyEtcd(m); err != nil {
+	} else if err := c.issueEtcdCert(m); err != nil {
 		return nil, err
 	}
 	m.Args = slices.Concat(m.Args, c.o.Fault.flags, c.o.Flags)
@@ -164,12 +164,12 @@ func (m *member) status(ctx context.Context) (*pb.StatusResponse, error) {
 	return m.maintenance().Status(ctx, &pb.StatusRequest{})
 }
 
-var probe = []byte("rig")
+var probeKey = []byte("rig")
 
 func (m *member) read(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	_, err := pb.NewKVClient(m.conn).Range(ctx, &pb.RangeRequest{Key: probe})
+	_, err := pb.NewKVClient(m.conn).Range(ctx, &pb.RangeRequest{Key: probeKey})
 	return err
 }
 
@@ -182,8 +182,8 @@ func (m *member) disarm(ctx context.Context, id uint64) error {
 // noMember is an ID for which no alarm is raised.
 const noMember = 1
 
-// nudge proposes an entry without an effect, and waits only briefly for the result.
-func (m *member) nudge(ctx context.Context) {
+// proposeNoop proposes an entry without an effect, and waits only briefly for the result.
+func (m *member) proposeNoop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
 	_ = m.disarm(ctx, noMember) // the caller checks the effect that it needs

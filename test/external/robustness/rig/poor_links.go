@@ -37,14 +37,14 @@ func (c *Cluster) poorLink(peer string) (string, error) {
 		}
 
 		near, far := net.Pipe()
-		c.carry(ctx, far, upstream)
-		c.carry(ctx, upstream, far)
+		c.startCopy(ctx, far, upstream)
+		c.startCopy(ctx, upstream, far)
 		return near, nil, nil
 	})
 }
 
-// carry starts to copy one direction of a connection.
-func (c *Cluster) carry(ctx context.Context, from, to net.Conn) {
+// startCopy starts to copy one direction of a connection.
+func (c *Cluster) startCopy(ctx context.Context, from, to net.Conn) {
 	inFlight := make(chan chunk, maxChunks)
 	c.relays.wg.Go(func() {
 		defer close(inFlight)

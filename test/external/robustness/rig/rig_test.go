@@ -154,7 +154,7 @@ func TestFaults_failWithoutEffect(t *testing.T) {
 	for name, try := range map[string]func(context.Context) error{
 		"no fault": c.Inject,
 		"partition": func(ctx context.Context) error {
-			return c.partition(ctx, between(c.slots, c.slots), func() error { return nil })
+			return c.partition(ctx, directionsBetween(c.slots, c.slots), func() error { return nil })
 		},
 		"clock jump": func(ctx context.Context) error {
 			if err := m.addClock(); err != nil {

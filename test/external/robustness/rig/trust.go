@@ -103,11 +103,11 @@ func (t *trust) config(id *identity) (*tls.Config, error) {
 	return &tls.Config{
 		RootCAs: t.roots, NextProtos: []string{"h2"}, CurvePreferences: []tls.CurveID{tls.X25519},
 		// Go would withhold a certificate whose CA the server does not list.
-		GetClientCertificate: presenting(id.cert),
+		GetClientCertificate: clientCertFunc(id.cert),
 	}, nil
 }
 
-func presenting(cert tls.Certificate) func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+func clientCertFunc(cert tls.Certificate) func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 	return func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }
 }
 
@@ -127,8 +127,8 @@ func issue(ca *certificate.Authority, req certificate.Request) (tls.Certificate,
 	return tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key, Leaf: cert}, nil
 }
 
-// certifyEtcd gives an etcd member one certificate for both of its ports.
-func (c *Cluster) certifyEtcd(m *member) error {
+// issueEtcdCert gives an etcd member one certificate for both of its ports.
+func (c *Cluster) issueEtcdCert(m *member) error {
 	cert, err := issue(c.trust.ca, certificate.Request{Profile: certificate.ProfilePeer, CN: m.Name, Hosts: []string{"127.0.0.1"}})
 	if err != nil {
 		return err
@@ -209,6 +209,6 @@ func (c *Cluster) readAs(ctx context.Context, m *member, id *identity) error {
 		return err
 	}
 	defer conn.Close()
-	_, err = pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: probe, Serializable: true})
+	_, err = pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: probeKey, Serializable: true})
 	return err
 }

@@ -16,17 +16,17 @@ const restartCounts = "docker inspect --format '{{.RestartCount}}' $(docker comp
 func startProject(t *testing.T, file string) (h *hosts.Host, read string) {
 	t.Helper()
 	h = startDocker(t)
-	h.Run("cd /dist\n" + documented(t, "docs/install.md", "docker load"))
+	h.Run("cd /dist\n" + docBlock(t, "docs/install.md", "docker load"))
 	h.Run(`tar -xzf /dist/conclave_*_linux_*.tar.gz -C /usr/local/bin --strip-components=1 --wildcards '*/conclave'`)
 	h.Run("cp /src/" + file + " .")
-	header := matches(t, file, `(?m)^#   (.*)$`)
+	header := findMatches(t, file, `(?m)^#   (.*)$`)
 	expect(t, h, strings.Join(header, "\n"), "OK")
 	return h, strings.Replace(header[len(header)-1], "put greeting hello", "get greeting --print-value-only", 1)
 }
 
 func TestCompose_fixedMembers(t *testing.T) {
 	h, read := startProject(t, "deploy/containers/compose.yaml")
-	h.Until(timeout, documented(t, "docs/install.md", "docker compose up")) // doctor has a short time limit
+	h.Until(timeout, docBlock(t, "docs/install.md", "docker compose up")) // doctor has a short time limit
 	expect(t, h, "docker compose exec m2 conclave member list | grep -c ', started, '", "3")
 	expect(t, h, restartCounts, "0")
 
@@ -39,7 +39,7 @@ func TestCompose_fixedMembers(t *testing.T) {
 
 	h.Run("docker compose down; docker compose up --wait")
 	expect(t, h, read, "hello")
-	h.Run(documented(t, "docs/membership.md", "docker compose stop", "m3 reset", "m3 reset --yes"))
+	h.Run(docBlock(t, "docs/membership.md", "docker compose stop", "m3 reset", "m3 reset --yes"))
 	h.Run("ls -d /var/lib/docker/volumes/conclave_m3/_data/before-reset-*")
 
 	for _, command := range []string{"cert issue root", "join-token create --user root"} {
@@ -61,7 +61,7 @@ func expectHealthyWithoutRoot(t *testing.T, h *hosts.Host, service string) {
 func TestCompose_autopilot(t *testing.T) {
 	h, read := startProject(t, "deploy/containers/autopilot/compose.yaml")
 	row := func(title string) (commands []string) {
-		cell := matches(t, "docs/autoscaling.md", `(?m)^\| `+title+` \|(.*)`)[0]
+		cell := findMatches(t, "docs/autoscaling.md", `(?m)^\| `+title+` \|(.*)`)[0]
 		for span := range strings.SplitSeq(cell, "`") {
 			if strings.HasPrefix(span, "docker ") {
 				commands = append(commands, span)

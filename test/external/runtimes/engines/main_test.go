@@ -25,16 +25,16 @@ const (
 	etcdImage = "localhost/conclave/etcd:" + version.EtcdServer + "-conclave." + version.Conclave
 )
 
-// documented returns the fenced block of a page that contains text. It replaces the placeholders of the release, and
+// docBlock returns the fenced block of a page that contains text. It replaces the placeholders of the release, and
 // the further pairs.
-func documented(t *testing.T, page, text string, pairs ...string) string {
+func docBlock(t *testing.T, page, text string, pairs ...string) string {
 	t.Helper()
 	pairs = append(pairs, "VERSION", version.Conclave, "REGISTRY", "localhost/conclave", "amd64", runtime.GOARCH)
 	return strings.NewReplacer(pairs...).Replace(hosts.Commands(t, page, text)) + "\n"
 }
 
-// matches returns the first group of each match in a file of the repository. There must be one at least.
-func matches(t *testing.T, file, pattern string) (groups []string) {
+// findMatches returns the first group of each match in a file of the repository. There must be one at least.
+func findMatches(t *testing.T, file, pattern string) (groups []string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(hosts.Repository(), file))
 	if err != nil {

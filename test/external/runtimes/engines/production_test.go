@@ -62,7 +62,7 @@ func TestSystemd_productionGuide(t *testing.T) {
 
 func (p production) block(text string, pairs ...string) string {
 	p.t.Helper()
-	return documented(p.t, productionGuide, text, pairs...)
+	return docBlock(p.t, productionGuide, text, pairs...)
 }
 
 // addSettings appends to conclave.yaml on every member's host.
@@ -132,7 +132,7 @@ func (p production) backUp(bucket string) {
 	for _, h := range p.members {
 		sendFile(p.workstation, "s3.ini", h, ".")
 		h.Run(p.block("install -o"))
-		h.Run(matches(p.t, productionGuide, "`(systemctl restart .*?)`")[0])
+		h.Run(findMatches(p.t, productionGuide, "`(systemctl restart .*?)`")[0])
 	}
 
 	p.workstation.Until(timeout, "conclave status | grep 'restorable to'")
@@ -147,7 +147,7 @@ func (p production) renewFromTimer() {
 	const units = "/etc/systemd/system/"
 	h := p.workstation
 	block := func(text string, pairs ...string) string {
-		return documented(p.t, "docs/issue-certificates.md", text, append(pairs, "root@server$ ", "")...)
+		return docBlock(p.t, "docs/issue-certificates.md", text, append(pairs, "root@server$ ", "")...)
 	}
 	saveUnit := func(name, text string) {
 		h.Run("cat >" + units + name + " <<'END'\n" + text + "END\nsystemctl daemon-reload")
@@ -178,6 +178,6 @@ func (p production) upgradePackage(h *hosts.Host) {
 		dpkg-deb --raw-extract "$package" next
 		echo '# A new comment.' >>next/etc/conclave/conclave.yaml
 		dpkg-deb -Znone --build next "$(basename "$package")"`)
-	h.Run(documented(p.t, "docs/install.md", "dpkg -i"))
+	h.Run(docBlock(p.t, "docs/install.md", "dpkg -i"))
 	expect(p.t, h, state, before)
 }

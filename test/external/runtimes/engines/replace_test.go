@@ -60,7 +60,7 @@ func TestReplace_compose(t *testing.T) {
 
 		if image == realEtcd {
 			for container, flags := range map[string]string{"etcd-path-1": "-name s1", "etcd-variables-1": ""} {
-				h.Until(timeout, documented(t, "docs/replace-etcd.md", "docker run", "CONTAINER", container, "FLAGS", flags))
+				h.Until(timeout, docBlock(t, "docs/replace-etcd.md", "docker run", "CONTAINER", container, "FLAGS", flags))
 			}
 		}
 
@@ -73,7 +73,7 @@ func TestReplace_compose(t *testing.T) {
 func TestReplace_bitnami(t *testing.T) {
 	h := startDocker(t)
 	h.Run("docker load -i /dist/" + archives[etcdImage])
-	settings := strings.ReplaceAll(documented(t, "docs/replace-etcd.md", "ETCD_DATA_DIR: /bitnami"), "\n", "\n    ")
+	settings := strings.ReplaceAll(docBlock(t, "docs/replace-etcd.md", "ETCD_DATA_DIR: /bitnami"), "\n", "\n    ")
 	const withoutSettings = " --env ALLOW_NONE_AUTHENTICATION=yes " + etcdImage
 
 	for _, path := range []string{"/bitnami", "/bitnami/etcd", "/bitnami/etcd/data"} {

@@ -7,21 +7,21 @@ import (
 	"github.com/conclave-kv/conclave/test/external/runtimes/hosts"
 )
 
-const booted = "systemctl is-active multi-user.target"
+const bootCheck = "systemctl is-active multi-user.target"
 
 // installPackage returns a host that runs systemd, and has the package conclave.
 func installPackage(t *testing.T, name string) *hosts.Host {
 	t.Helper()
 	h := hosts.Start(t, hosts.Options{Name: name, Systemd: true})
-	h.Until(timeout, booted)
-	h.Run("cd /dist\n" + documented(t, "docs/install.md", "dpkg -i"))
+	h.Until(timeout, bootCheck)
+	h.Run("cd /dist\n" + docBlock(t, "docs/install.md", "dpkg -i"))
 	return h
 }
 
 // awaitBootWithoutQuorum checks that the host boots while its member runs and is not ready.
 func awaitBootWithoutQuorum(t *testing.T, h *hosts.Host, unit string) {
 	t.Helper()
-	h.Until(timeout, booted+"; ss -Hltn sport 2380 | grep .")
+	h.Until(timeout, bootCheck+"; ss -Hltn sport 2380 | grep .")
 	expect(t, h, "systemctl show --value --property SubState "+unit, "start")
 }
 
@@ -29,7 +29,7 @@ func awaitBootWithoutQuorum(t *testing.T, h *hosts.Host, unit string) {
 func TestSystemd_bootWithoutQuorum(t *testing.T) {
 	first := installPackage(t, "m1")
 	second := installPackage(t, "m2")
-	first.Run(documented(t, "docs/production.md", "cluster-secret new") + "cp -p /etc/conclave/cluster.secret /share")
+	first.Run(docBlock(t, "docs/production.md", "cluster-secret new") + "cp -p /etc/conclave/cluster.secret /share")
 	second.Run("mv /share/cluster.secret /etc/conclave")
 	for _, h := range []*hosts.Host{first, second} {
 		h.Run(fmt.Sprintf(`cat >>/etc/conclave/conclave.yaml <<-END
@@ -40,7 +40,7 @@ func TestSystemd_bootWithoutQuorum(t *testing.T) {
 			listen-client-urls: https://%[2]s:2379,https://127.0.0.1:2379
 			initial-cluster: m1=https://%[3]s:2380,m2=https://%[4]s:2380
 			END`, h.Name, h.Addr, first.Addr, second.Addr))
-		h.Run(documented(t, "docs/production.md", "systemctl enable"))
+		h.Run(docBlock(t, "docs/production.md", "systemctl enable"))
 	}
 	first.Until(timeout, "systemctl is-active conclave; conclave status")
 	first.Run("systemctl enable --now conclave-backup.timer; systemctl start conclave-backup; ls /var/lib/conclave-backup/*.db")

@@ -37,9 +37,9 @@ func (h *Host) createBundle() {
 		h.check(os.Mkdir(filepath.Join(h.dir, name), 0o755))
 	}
 	root := filepath.Join(h.dir, "root")
-	layers := fmt.Sprintf("lowerdir=%s,upperdir=%s/upper,workdir=%[2]s/work", work("debian"), h.dir)
-	h.outside("mount", "-t", "overlay", "-o", layers, "overlay", root)
-	h.t.Cleanup(func() { h.outside("umount", "--lazy", root) })
+	layers := fmt.Sprintf("lowerdir=%s,upperdir=%s/upper,workdir=%[2]s/work", workPath("debian"), h.dir)
+	h.runOutside("mount", "-t", "overlay", "-o", layers, "overlay", root)
+	h.t.Cleanup(func() { h.runOutside("umount", "--lazy", root) })
 
 	for name, content := range map[string]string{
 		"hostname":    h.Name + "\n",
@@ -116,9 +116,9 @@ func (h *Host) mounts() []object {
 		mount("/sys/fs/cgroup", cgroups, cgroups, "rw"),
 		mount("/share", "bind", Share(), "bind"),
 		mount("/src", "bind", Repository(), "bind", "ro"),
-		mount("/dist", "bind", work("dist"), "bind", "ro"),
-		mount("/opt/containers", "bind", work("containers"), "bind", "ro"),
-		mount("/opt/kubernetes", "bind", work("kubernetes"), "bind", "ro"),
+		mount("/dist", "bind", workPath("dist"), "bind", "ro"),
+		mount("/opt/containers", "bind", workPath("containers"), "bind", "ro"),
+		mount("/opt/kubernetes", "bind", workPath("kubernetes"), "bind", "ro"),
 	}
 	for _, name := range engineFolders {
 		mounts = append(mounts, mount("/var/lib/"+name, "bind", filepath.Join(h.dir, name), "bind"))

@@ -27,11 +27,11 @@ func Repository() string {
 func Release(t testing.TB) string {
 	t.Helper()
 	skipUnlessEnabled(t)
-	return work("dist")
+	return workPath("dist")
 }
 
 // Share returns a writable folder that all hosts have at /share.
-func Share() string { return work("share") }
+func Share() string { return workPath("share") }
 
 func skipUnlessEnabled(t testing.TB) {
 	t.Helper()

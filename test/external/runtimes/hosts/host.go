@@ -40,7 +40,7 @@ func Start(t testing.TB, options Options) *Host {
 	t.Helper()
 	skipUnlessEnabled(t)
 
-	dir, err := os.MkdirTemp(work(), options.Name+"-") //nolint:usetesting // the run removes work() even after a crash
+	dir, err := os.MkdirTemp(workPath(), options.Name+"-") //nolint:usetesting // the run removes workPath() even after a crash
 	h := &Host{Name: options.Name, Addr: nextAddr(), t: t, dir: dir, systemd: options.Systemd}
 	h.check(err)
 	t.Cleanup(func() { h.check(os.RemoveAll(dir)) })
@@ -87,7 +87,7 @@ func (h *Host) Boot() {
 	h.check(err)
 
 	h.check(connect(pid, h.Addr))
-	h.outside(runc("start", h.id())...)
+	h.runOutside(runc("start", h.id())...)
 	testkit.UntilNoError(h.t, time.Minute, "boot", func() error {
 		if _, err := os.Stat(h.Path("/run/booted")); err != nil {
 			return refused(err)
@@ -125,7 +125,7 @@ func (h *Host) stop(signal syscall.Signal) {
 		h.t.Errorf("host %s did not shut down within %s", h.Name, commandTimeout)
 	}
 	h.check(err)
-	h.outside(runc("delete", "--force", h.id())...)
+	h.runOutside(runc("delete", "--force", h.id())...)
 }
 
 // Path returns the path at which the test process sees a file of the running host. It must not contain absolute links.
@@ -156,10 +156,12 @@ func (h *Host) Hold(duration time.Duration) {
 
 func (h *Host) id() string { return filepath.Base(h.dir) }
 
-func runc(args ...string) []string { return append([]string{"runc", "--root", work("runc")}, args...) }
+func runc(args ...string) []string {
+	return append([]string{"runc", "--root", workPath("runc")}, args...)
+}
 
-// outside runs a program next to the test.
-func (h *Host) outside(argv ...string) {
+// runOutside runs a program next to the test.
+func (h *Host) runOutside(argv ...string) {
 	h.t.Helper()
 	_, err := run(argv...)
 	h.check(err)

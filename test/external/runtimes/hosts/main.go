@@ -22,13 +22,13 @@ var enabled = flag.Bool("runtimes", false, "run the tests on real container runt
 // workVariable passes the folder of a run to the process that runs the tests.
 const workVariable = "RUNTIMES_WORK"
 
-// work returns a path in the folder of this run.
-func work(elements ...string) string {
+// workPath returns a path in the folder of this run.
+func workPath(elements ...string) string {
 	return filepath.Join(os.Getenv(workVariable), filepath.Join(elements...))
 }
 
 // parentCgroup is the name of the cgroup that contains those of all hosts.
-func parentCgroup() string { return filepath.Base(work()) }
+func parentCgroup() string { return filepath.Base(workPath()) }
 
 // Main is the TestMain of a package that starts hosts. It runs the tests in a child process with new namespaces,
 // so that the kernel removes their processes, mounts and links however they exit. The downloads run before that,

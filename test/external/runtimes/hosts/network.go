@@ -8,10 +8,10 @@ import (
 // Gateway is the address at which hosts reach the test process. It forwards nothing.
 const Gateway = "10.77.0.1"
 
-// started counts the hosts, to give each an address.
-var started atomic.Int32
+// hostCount counts the hosts, to give each an address.
+var hostCount atomic.Int32
 
-func nextAddr() string { return fmt.Sprint("10.77.0.", 10+started.Add(1)) }
+func nextAddr() string { return fmt.Sprint("10.77.0.", 10+hostCount.Add(1)) }
 
 func createBridge() error {
 	_, err := run("sh", "-ec", `
@@ -38,5 +38,5 @@ func connect(pid int, addr string) error {
 // Route lets the test process reach a network behind the host, such as that of its pods.
 func (h *Host) Route(cidr string) {
 	h.t.Helper()
-	h.outside("ip", "route", "replace", cidr, "via", h.Addr)
+	h.runOutside("ip", "route", "replace", cidr, "via", h.Addr)
 }

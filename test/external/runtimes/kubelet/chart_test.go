@@ -37,13 +37,13 @@ func TestChart(t *testing.T) {
 
 // A release loses a volume, and changes its size: also from one to three, where the new members are a majority.
 func lifeCycle(r *release) {
-	r.install(small)
+	r.install(smallResourceFlags)
 	r.Until(timeout, "kubectl exec conclave-0 -- conclave status")
 	const identify = "kubectl get pod conclave-0 -o jsonpath={.metadata.uid}"
 	firstPodUID := r.Run(identify)
 	r.loseVolume("conclave-1")
 
-	r.Run(r.documented("--set replicas=5"))
+	r.Run(r.docBlock("--set replicas=5"))
 	r.awaitMembers(5)
 	r.awaitJobs()
 	for _, replicas := range []int{1, 3} {
@@ -54,21 +54,21 @@ func lifeCycle(r *release) {
 	rollBack(r)
 
 	members := r.awaitMembers(3)
-	r.Run(r.documented("updateStrategy=OnDelete"))
+	r.Run(r.docBlock("updateStrategy=OnDelete"))
 	r.Run("kubectl rollout status statefulset/conclave")
 	r.expectMembers(members)
 }
 
 // rollBack needs four revisions, with 3, 5, 1 and 3 members. The first has no clientSecret.
 func rollBack(r *release) {
-	r.Run("helm rollback conclave 3" + wait)
+	r.Run("helm rollback conclave 3" + waitFlags)
 	r.awaitMembers(1)
-	r.Run("helm rollback conclave 2" + wait)
-	r.refused("helm rollback conclave 1", "check-rollback") // it could not remove two members
+	r.Run("helm rollback conclave 2" + waitFlags)
+	r.expectFailure("helm rollback conclave 1", "check-rollback") // it could not remove two members
 	r.awaitMembers(5)
-	r.Run("helm rollback conclave 4" + wait)
+	r.Run("helm rollback conclave 4" + waitFlags)
 	r.awaitMembers(3)
-	r.Run("helm rollback conclave 1" + wait)
+	r.Run("helm rollback conclave 1" + waitFlags)
 }
 
 func (r *release) awaitJobs() {
@@ -79,7 +79,7 @@ func (r *release) awaitJobs() {
 // The cluster grows and shrinks twice, the second time with the volumes of removed members. Clients find the members
 // by SRV records, and Prometheus by the sample configuration.
 func withoutAutopilot(r *release) {
-	r.install(small + "--set autopilot=false")
+	r.install(smallResourceFlags + "--set autopilot=false")
 	clientSecret := r.createClientSecret()
 	for range 2 {
 		r.upgrade(clientSecret + "--set replicas=5")
@@ -107,7 +107,7 @@ const backupsToClaim = `{
 // A release without autopilot stays so until the user opts in. It is then reinstalled over its volumes, has no node for
 // one pod for a while, and is restored after the loss of all members' volumes.
 func optIn(r *release) {
-	const values = small + "-f backups.yaml --set nodeSelector.pool=opt-in,image.repository=localhost/conclave "
+	const values = smallResourceFlags + "-f backups.yaml --set nodeSelector.pool=opt-in,image.repository=localhost/conclave "
 	r.WriteFile("backups.yaml", backupsToClaim)
 	r.Run("kubectl label node node pool=opt-in; kubectl create -f " + testdata + "backup-claim.yaml")
 	r.install(values + "--set autopilot=false")
@@ -115,7 +115,7 @@ func optIn(r *release) {
 
 	helm := func(command string, autopilot bool) {
 		r.t.Helper()
-		notes := r.Run("helm " + command + " conclave " + chart + wait + values)
+		notes := r.Run("helm " + command + " conclave " + chart + waitFlags + values)
 		if strings.Contains(notes, "Autopilot is on") != autopilot {
 			r.t.Fatalf("after helm %s, autopilot should be %t:\n%s", command, autopilot, notes)
 		}
@@ -158,7 +158,7 @@ func ownCertificates(r *release) {
 - --peer-cert-file=/etc/conclave/cert
 - --peer-key-file=/etc/conclave/key
 - --peer-trusted-ca-file=/etc/conclave/cert`)
-	r.Run("helm install conclave " + chart + " -f values.yaml" + small + wait)
+	r.Run("helm install conclave " + chart + " -f values.yaml" + smallResourceFlags + waitFlags)
 	r.Until(timeout, r.client("put k v"))
 	r.loseVolume("conclave-1")
 }

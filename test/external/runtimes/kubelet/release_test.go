@@ -14,10 +14,10 @@ import (
 
 const (
 	chart = "deploy/kubernetes/chart"
-	// wait makes Helm wait for the pods and the Jobs.
-	wait = " --wait --wait-for-jobs --timeout=8m "
-	// small lets several releases fit on a node with two cores.
-	small = " --set resources.requests.cpu=50m,resources.requests.memory=64Mi "
+	// waitFlags makes Helm wait for the pods and the Jobs.
+	waitFlags = " --wait --wait-for-jobs --timeout=8m "
+	// smallResourceFlags lets several releases fit on a node with two cores.
+	smallResourceFlags = " --set resources.requests.cpu=50m,resources.requests.memory=64Mi "
 )
 
 // A release is an installation of the chart. Its scripts have their own folder and Kubernetes namespace.
@@ -64,8 +64,8 @@ func (r *release) logPods() {
 	r.t.Log(out)
 }
 
-// documented returns the block of the pages on Kubernetes that contains text, for the release's namespace.
-func (r *release) documented(text string) string {
+// docBlock returns the block of the pages on Kubernetes that contains text, for the release's namespace.
+func (r *release) docBlock(text string) string {
 	r.t.Helper()
 	pages := testkit.ReadPage(r.t, hosts.Repository(), "docs", "kubernetes.md")
 	for _, name := range []string{"kubernetes-backup.md", "kubernetes-passwords.md", "kubernetes-argocd.md"} {
@@ -83,8 +83,8 @@ func (r *release) expect(script, want string) {
 	}
 }
 
-// refused checks that a script fails with a message.
-func (r *release) refused(script, want string) {
+// expectFailure checks that a script fails with a message.
+func (r *release) expectFailure(script, want string) {
 	r.t.Helper()
 	if out, err := r.Try(script); err == nil || !strings.Contains(err.Error(), want) {
 		r.t.Fatalf("%s: got %v, want an error with %q\n%s", script, err, want, out)
@@ -94,7 +94,7 @@ func (r *release) refused(script, want string) {
 // install runs the documented installation with further flags, and writes the key k.
 func (r *release) install(flags string) {
 	r.t.Helper()
-	r.Run(strings.Replace(r.documented("--set image.repository="), "\n", wait+flags+"\n", 1))
+	r.Run(strings.Replace(r.docBlock("--set image.repository="), "\n", waitFlags+flags+"\n", 1))
 	r.seed()
 }
 
@@ -122,7 +122,7 @@ func (r *release) createClientSecret() string {
 // upgrade changes some values, and returns Helm's output once all pods have them.
 func (r *release) upgrade(flags string) string {
 	r.t.Helper()
-	return r.Run("helm upgrade conclave " + chart + " --reuse-values" + wait + flags)
+	return r.Run("helm upgrade conclave " + chart + " --reuse-values" + waitFlags + flags)
 }
 
 // uninstall waits until the members have stopped.
@@ -146,7 +146,7 @@ func (r *release) clientOf(host, command string) string {
 	return r.admin + conclave + "--endpoints " + r.url(host) + " " + command
 }
 
-var voter = regexp.MustCompile(`(?m)^(\w+), started, (conclave-\d), .*, false$`)
+var voterPattern = regexp.MustCompile(`(?m)^(\w+), started, (conclave-\d), .*, false$`)
 
 // awaitMembers waits until there are exactly n pods, which are ready, are the only members, vote, and have the key k.
 // It returns their member IDs by name.
@@ -160,7 +160,7 @@ func (r *release) awaitMembers(n int) map[string]string {
 		test "$(grep -c ', started, conclave-[0-%[2]d], .*, false$' members)" = %[1]d`, n, n-1, r.client("member list")))
 
 	ids := map[string]string{}
-	for _, match := range voter.FindAllStringSubmatch(list, -1) {
+	for _, match := range voterPattern.FindAllStringSubmatch(list, -1) {
 		ids[match[2]] = match[1]
 		r.expect(r.clientOf(match[2]+".conclave-peers", "get k"), "k\nv")
 	}
@@ -180,7 +180,7 @@ func (r *release) expectMembers(want map[string]string) {
 func (r *release) loseVolume(pod string) {
 	r.t.Helper()
 	before := r.awaitMembers(3)
-	r.Run(strings.ReplaceAll(r.documented("pvc data-conclave-1 --wait=false"), "conclave-1", pod))
+	r.Run(strings.ReplaceAll(r.docBlock("pvc data-conclave-1 --wait=false"), "conclave-1", pod))
 	for name, id := range r.awaitMembers(3) {
 		if (id != before[name]) != (name == pod) {
 			r.t.Errorf("%s has lost its volume, and the ID of %s went from %s to %s", pod, name, before[name], id)

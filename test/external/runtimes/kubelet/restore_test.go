@@ -22,14 +22,14 @@ func (r *release) expectRestored(key string) {
 
 // The newest snapshot of a schedule is restored. The administrator's certificate stays valid.
 func restoreFromVolume(r *release) {
-	r.install(small)
+	r.install(smallResourceFlags)
 	r.upgrade(r.createClientSecret() + "--set-string 'backup.schedules.daily=15 3 29 2 *'")
 	r.runBackup()
 	r.Run(r.client("put saved v"))
 	r.runBackup()
 	r.Run(r.client("put unsaved v"))
 
-	r.Run(r.documented("restore.claim="))
+	r.Run(r.docBlock("restore.claim="))
 	r.awaitMembers(3)
 	r.expectRestored("saved")
 	r.expect(r.client("get unsaved"), "")
@@ -54,7 +54,7 @@ func correctRestore(r *release) {
 func restoreFromS3(r *release) {
 	endpoint := r.serveBucket()
 	documented := func(text string) string {
-		return strings.TrimSpace(strings.ReplaceAll(r.documented(text), "https://minio.example.com:9000", endpoint))
+		return strings.TrimSpace(strings.ReplaceAll(r.docBlock(text), "https://minio.example.com:9000", endpoint))
 	}
 
 	recipient := r.Run(`conclave snapshot keygen --out backup.key 2>&1 | grep -o 'age1\w*' | uniq`)
@@ -68,8 +68,8 @@ extraEnv: [{name: AWS_CA_BUNDLE, value: /etc/store/store.crt}]
 extraVolumes: [{name: store, secret: {secretName: store-ca}}]
 extraVolumeMounts: [{name: store, mountPath: /etc/store}]
 `, endpoint, strings.TrimSpace(recipient)))
-	r.install(small)
-	r.Run(documented("--from-file=credentials") + " -f backups.yaml" + r.createClientSecret() + wait)
+	r.install(smallResourceFlags)
+	r.Run(documented("--from-file=credentials") + " -f backups.yaml" + r.createClientSecret() + waitFlags)
 
 	// backUp writes a key, and waits until the dry run would restore it.
 	backUp := func(key string) {

@@ -17,17 +17,17 @@ func growVolumes(r *release) {
 	)
 	r.WriteFile("class.yaml", expandableClass)
 	r.Run("kubectl create -f class.yaml; " + testdata + "volumes.sh 4 expandable")
-	r.install(small + "--set storage.className=expandable")
+	r.install(smallResourceFlags + "--set storage.className=expandable")
 	pods := r.Run(identify)
 
 	r.writeDuring(r.connect(1), func() {
-		steps := r.documented("storage.size=30Gi")
+		steps := r.docBlock("storage.size=30Gi")
 		_, patch, _ := strings.Cut(steps, "kubectl ")
 		if notes := r.Run(steps); !strings.Contains(notes, patch) || !strings.Contains(notes, "still get 10Gi") {
 			r.t.Errorf("the notes lack the remaining steps:\n%s", notes)
 		}
 
-		if notes := r.Run(r.documented("--cascade=orphan")); strings.Contains(notes, "WARNING") {
+		if notes := r.Run(r.docBlock("--cascade=orphan")); strings.Contains(notes, "WARNING") {
 			r.t.Errorf("the notes still warn:\n%s", notes)
 		}
 		r.Run("kubectl rollout status statefulset/conclave")
@@ -39,7 +39,7 @@ func growVolumes(r *release) {
 	r.expect(sizes, "30Gi 30Gi 30Gi")
 
 	members := r.awaitMembers(3)
-	r.Run("kubectl delete statefulset conclave --cascade=orphan; helm rollback conclave 1" + wait)
+	r.Run("kubectl delete statefulset conclave --cascade=orphan; helm rollback conclave 1" + waitFlags)
 	r.expectMembers(members)
 	r.expect(sizes, "30Gi 30Gi 30Gi")
 }

@@ -26,7 +26,7 @@ func fromLastRelease(r *release) {
 	last := released.Latest
 	r.importProgram(r.t, "localhost/released:"+last.Version, last.Binary(r.t))
 	testproc.Run(r.t, last.Source(r.t), "cp", "-r", chart, r.Path("/root/released-chart"))
-	r.Run("helm install conclave ~/released-chart --set image.repository=localhost/released" + small + wait)
+	r.Run("helm install conclave ~/released-chart --set image.repository=localhost/released" + smallResourceFlags + waitFlags)
 	r.seed()
 	members := r.awaitMembers(3)
 
@@ -39,7 +39,7 @@ func fromLastRelease(r *release) {
 	r.writeDuring(r.connect(1), func() {
 		r.upgrade("--set image.repository=localhost/conclave")
 		expectImage("localhost/conclave")
-		r.Run("helm rollback conclave 1" + wait)
+		r.Run("helm rollback conclave 1" + waitFlags)
 		expectImage("localhost/released")
 		r.upgrade("--set image.repository=localhost/conclave")
 		r.Run(r.client("upgrade finish"))
