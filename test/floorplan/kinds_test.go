@@ -19,7 +19,7 @@ var kinds = map[string]uint32{
 	"Values": 40, "RepairStatus": 44, "PullOpen": 45, "PullRead": 46, "Merge": 48,
 	"LogStatus": 52, "LogEntries": 53, "Space": 54, "Segments": 60, "TakeBackup": 61, "Start": 64,
 	"AdoptionReport": 68, "CloseOldPeers": 69, "Adopt": 70, "Locate": 72,
-	"ProbeLog": 80, "ProbeState": 81, "Standing": 82, "AuditScan": 96, "CertificateUses": 86,
+	"ProbeLog": 80, "ProbeState": 81, "Candidacy": 82, "AuditScan": 96, "CertificateUses": 86,
 
 	"Append": 0x1000000, "Commit": 0x1000001, "Vote": 0x1000002, "PreVote": 0x1000003, "TimeoutNow": 0x1000004,
 	"Snapshot": 0x1000005, "SnapshotChunk": 0x1000006, "SnapshotEnd": 0x1000007, "SnapshotCompare": 0x1000008,
