@@ -83,14 +83,18 @@ func (sec *security) closeOldPeers() error {
 	return nil
 }
 
-// checkUnusedCAs refuses an adoption by a plaintext cluster whose database has CAs from a restore. This member would
-// use them at once, and lose its peers.
+// checkUnusedCAs refuses an adoption by a cluster whose database has CAs from a restore. This member would use them
+// at once, and lose its peers.
 func (sec *security) checkUnusedCAs(view *fsm.View) error {
-	if !sec.host.OldPeersOpen() || view.Ledger.Trust() == nil || config.AllSecure(sec.host.ID.PeerURLs) {
+	if !sec.host.OldPeersOpen() || view.Ledger.Trust() == nil {
 		return nil
 	}
-	return fmt.Errorf("--adopt-ca: the database in --data-dir %q already has CAs, which a restore has kept: "+
-		"start with the previous flags; to use those CAs, restore a snapshot into members with https URLs", sec.host.Dir.Path)
+	if !sec.host.ID.Started && config.AllSecure(sec.host.ID.PeerURLs) {
+		return nil // the members of a cluster that was just restored all begin with the CAs
+	}
+	return fmt.Errorf("--adopt-ca: the database in --data-dir %q has unused CAs, which a restore has kept: "+
+		"start with the previous flags. To adopt the built-in CA later, first restore the cluster from a new snapshot, "+
+		`with "conclave snapshot restore" and without --keep-cas`, sec.host.Dir.Path)
 }
 
 // finishAdoption waits for the CAs, and then publishes this member's https peer URLs.

@@ -70,3 +70,50 @@ func TestRestore_earlierTime(t *testing.T) {
 	c.extraFlags = append(c.extraFlags, "--restore-from", c.path("backups"), "--restore-to", target.UTC().Format(time.RFC3339))
 	c.checkRestored()
 }
+
+// restoreWithOldFlags replaces the only host's data with a snapshot, and starts it without the built-in CA.
+func (c *cluster) restoreWithOldFlags(arguments string) {
+	h := c.hosts[0]
+	h.process.Stop()
+	h.stage = original
+	c.clientsMigrated = false
+
+	c.asNewClient("rm -r m1/*")
+	c.asNewClient(fmt.Sprintf("conclave snapshot restore %s --name m1 --data-dir m1/data --initial-cluster m1=%s --initial-advertise-peer-urls %[2]s",
+		arguments, h.peerURL(c.scheme(original))))
+	c.asNewClient("rm -rf m1/data/pki") // as after etcd's tools, any CAs are only in the database
+	c.start(h)
+}
+
+func TestRestore_unusedCAsDoNotStrandMember(t *testing.T) {
+	skipUnlessInSuite(t)
+	t.Parallel()
+	forEachTransport(t, func(t *testing.T, old transport) {
+		c := newCluster(t, old, 1)
+		h := c.hosts[0]
+		c.start(h)
+		c.startTraffic()
+		c.asOldClient("conclave upgrade finish")
+		c.adoptAndMove()
+		c.asNewClient("conclave snapshot save adopted.db")
+		c.traffic.stop()
+		c.restoreWithOldFlags("adopted.db --keep-cas")
+
+		h.process.Stop()
+		c.installSecret(h)
+		h.stage = prepared
+		c.launch(h)
+		h.process.AwaitExit(timeout)
+		if log := h.process.Output(); !strings.Contains(log, "unused CAs") {
+			t.Fatalf("want a refusal that names the unused CAs, got:\n%s", log)
+		}
+
+		// Follow the advice.
+		h.stage = original
+		c.start(h)
+		c.asOldClient("conclave snapshot save new.db")
+		c.restoreWithOldFlags("new.db")
+		c.prepare(h)
+		c.awaitReady()
+	})
+}
