@@ -212,7 +212,10 @@ func loadTrust(tx *bbolt.Tx, into *pb.Trust) error {
 	into.Admission = new(pb.Admission)
 	for key, m := range map[string]proto.Message{trustVault: into.Vault, trustAdmission: into.Admission} {
 		raw := b.Get([]byte(key))
-		if err := proto.Unmarshal(raw, m); err != nil || raw == nil {
+		if raw == nil {
+			return fmt.Errorf("%w: bucket %s has no key %s", errCorrupt, bucketTrust, key)
+		}
+		if err := proto.Unmarshal(raw, m); err != nil {
 			return fmt.Errorf("%w: bucket %s, key %s: %w", errCorrupt, bucketTrust, key, err)
 		}
 	}
