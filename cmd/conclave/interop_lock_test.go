@@ -75,7 +75,7 @@ func TestLock_sameBytesAsEtcdctl(t *testing.T) {
 		if got[0] != got[1] {
 			t.Errorf("%s\nconclave: %+v\netcdctl:  %+v", line, got[1], got[0])
 		}
-		leftover := call(t, etcdctl, endpoint, "", "get", "--prefix", "--keys-only", line[5:6])
+		leftover := call(t, etcdctl, endpoint, "", "get", "--prefix", "--keys-only", words(line)[1])
 		if leftover.stdout != "" {
 			t.Errorf("%s left %q", line, leftover.stdout)
 		}

@@ -94,9 +94,10 @@ func (s *stageKiller) round(l *testproc.Load, round int) {
 		time.Sleep(time.Duration(s.rng.IntN(110)) * time.Millisecond)
 	case "compaction":
 		s.fill(200)
-		s.compact()
+		if s.compact() {
+			s.hits[stage]++
+		}
 		time.Sleep(time.Duration(s.rng.IntN(150)) * time.Millisecond)
-		s.hits[stage]++
 	case "defragmentation":
 		s.fill(100)
 		s.defragment(first)
@@ -159,7 +160,8 @@ func (s *stageKiller) fill(n int) {
 	}
 }
 
-func (s *stageKiller) compact() {
+// compact starts a compaction, and reports whether the cluster accepted it.
+func (s *stageKiller) compact() bool {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
 	defer cancel()
 	client := s.g.Client()
@@ -170,6 +172,7 @@ func (s *stageKiller) compact() {
 	if err != nil {
 		s.t.Logf("compact: %v", err)
 	}
+	return err == nil
 }
 
 func defragFile(m *member) string { return filepath.Join(m.DataDir, "member", "snap", "db.defrag") }
