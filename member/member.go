@@ -20,6 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/autopilot"
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/version"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/repair"
 	"github.com/conclave-kv/conclave/internal/storage/repairlog"
@@ -479,9 +480,9 @@ func (m *Member) publish(view *fsm.View) {
 // contextError returns the member's error for the reason why ctx has ended.
 func contextError(ctx context.Context) error { return proposal.ContextError(ctx) }
 
-// timeoutError returns the error for a request that got no outcome in time.
+// timeoutError returns the error for a request that got no outcome in time. A removed member is about to stop.
 func (m *Member) timeoutError() error {
-	if m.ctx.Err() != nil {
+	if m.ctx.Err() != nil || wait.IsClosed(m.node.Gone()) {
 		return ErrStopped
 	}
 	if m.Leader() == 0 {

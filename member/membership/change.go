@@ -96,8 +96,15 @@ func (m *Manager) change(ctx context.Context, method string, req any, c raftstor
 		if uncertain && isApplied(view.Members, c) {
 			return List(view.Members), nil
 		}
-		if err := m.checkChange(c, view.Members); err != nil && !uncertain {
-			return nil, err
+		if wait.IsClosed(m.node.Gone()) { // no leader will contact this member again
+			if uncertain && m.removesSelf(c) {
+				return m.membersWithout(c.ID), nil
+			}
+			return nil, m.host.TimeoutError()
+		}
+		refusal := m.checkChange(c, view.Members)
+		if refusal != nil && !uncertain {
+			return nil, refusal
 		}
 		if !confirmed {
 			if err := m.host.Confirm(ctx, method, req); err != nil {
@@ -106,14 +113,16 @@ func (m *Manager) change(ctx context.Context, method string, req any, c raftstor
 			confirmed = true
 		}
 
-		index, err := m.sendToLeader(ctx, leadership, prevIndex, c)
-		switch {
-		case err == nil:
-			return m.membersAt(ctx, c, index)
-		case isOutcomeUnknown(err):
-			uncertain = true
-		case !isRetryable(err) && !uncertain:
-			return nil, err
+		if refusal == nil {
+			index, err := m.sendToLeader(ctx, leadership, prevIndex, c)
+			switch {
+			case err == nil:
+				return m.membersAt(ctx, c, index)
+			case isOutcomeUnknown(err):
+				uncertain = true
+			case !isRetryable(err) && !uncertain:
+				return nil, err
+			}
 		}
 
 		select {
@@ -121,9 +130,6 @@ func (m *Manager) change(ctx context.Context, method string, req any, c raftstor
 		case <-membersChanged:
 		case <-time.After(changeRetryDelay):
 		case <-ctx.Done():
-		}
-		if uncertain && m.removedBy(c) {
-			return m.membersAt(ctx, c, prevIndex)
 		}
 		if ctx.Err() != nil {
 			return nil, m.timeoutError(ctx)
@@ -157,24 +163,30 @@ func (m *Manager) awaitIndex(ctx context.Context, index uint64) (*fsm.View, erro
 	}
 }
 
-// removedBy reports whether a change removes this member, and this member knows that it was
-// made.
-func (m *Manager) removedBy(c raftstore.Change) bool {
-	return wait.IsClosed(m.node.Gone()) && c.Op == raftstore.OpRemove && c.ID == m.cfg.ID
+func (m *Manager) removesSelf(c raftstore.Change) bool {
+	return c.Op == raftstore.OpRemove && c.ID == m.cfg.ID
 }
 
-// membersAt returns the members after a change, as this member knows them. A member that removed itself does
-// not wait for the change, because the entry may never reach its log.
+// membersAt returns the members after a committed change, as this member knows them. If this member has been
+// removed, by this change or just before it, the entry may never reach its log.
 func (m *Manager) membersAt(ctx context.Context, c raftstore.Change, index uint64) ([]*pb.Member, error) {
-	if c.Op == raftstore.OpRemove && c.ID == m.cfg.ID {
-		members := List(m.host.View().Members)
-		return slices.DeleteFunc(members, func(e *pb.Member) bool { return e.ID == c.ID }), nil
+	if m.removesSelf(c) {
+		return m.membersWithout(c.ID), nil
 	}
+
 	view, err := m.awaitIndex(ctx, index)
-	if err != nil {
-		return nil, err
+	switch {
+	case err == nil:
+		return List(view.Members), nil
+	case c.Op == raftstore.OpRemove && wait.IsClosed(m.node.Gone()):
+		return m.membersWithout(c.ID, m.cfg.ID), nil
 	}
-	return List(view.Members), nil
+	return nil, err
+}
+
+func (m *Manager) membersWithout(ids ...uint64) []*pb.Member {
+	members := List(m.host.View().Members)
+	return slices.DeleteFunc(members, func(e *pb.Member) bool { return slices.Contains(ids, e.ID) })
 }
 
 // isApplied reports whether the members show that a change has taken effect. IDs are never reused, so this gives

@@ -45,7 +45,7 @@ type Host interface {
 	Confirm(ctx context.Context, method string, request any) error
 	// Stopped is closed when this member stops.
 	Stopped() <-chan struct{}
-	// TimeoutError returns the error for a request that got no outcome in time.
+	// TimeoutError returns the error for a request that got no outcome in time, or before this member left.
 	TimeoutError() error
 	// Header returns the header of a response.
 	Header(revision int64) *pb.ResponseHeader

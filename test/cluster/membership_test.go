@@ -425,3 +425,28 @@ func skipRaftAddressRace(t *testing.T) {
 	t.Helper()
 	testkit.SkipUnderRace(t, "hashicorp/raft has a harmless race when a follower's address changes")
 }
+
+// A removed member accepts requests for a moment. A change that it receives then must not wait for its timeout.
+func TestMembership_changeAtRemovedLeader(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		c.SetLinks(memnet.Link{Latency: 5 * time.Millisecond})
+		ctx := testContext(t)
+
+		leader := c.AwaitLeader()
+		first := c.Members[leader]
+		atFirst := client(t, first.ClientURL)
+		atOther := client(t, c.Members[(leader+1)%3].ClientURL)
+		id := idOf(t, atFirst, first)
+		retryChange(t, "remove", func(ctx context.Context) error { return errorOf(atOther.MemberRemove(ctx, id)) })
+		status, err := atOther.Status(ctx, atOther.Endpoints()[0])
+		testkit.Must(t, err)
+
+		began := time.Now()
+		_, err = atFirst.MemberRemove(ctx, status.Leader)
+		if took := time.Since(began); !errors.Is(err, rpctypes.ErrStopped) || took > 3*time.Second {
+			t.Fatalf("got %v after %v, want %v by the time the member stops", err, took, rpctypes.ErrStopped)
+		}
+		testkit.Must(t, errorOf(atOther.MemberRemove(ctx, status.Leader)))
+	})
+}

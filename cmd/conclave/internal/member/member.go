@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -19,8 +20,12 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
+
+// removeRetryDelay is the pause before a removal is sent to the next endpoint.
+const removeRetryDelay = 50 * time.Millisecond
 
 // Commands returns the top-level commands of this package.
 func Commands() []*cli.Command {
@@ -215,12 +220,24 @@ func runMemberRemove(c *cli.Context) error {
 		return err
 	}
 	return withMember(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client, id uint64) error {
-		resp, err := cl.MemberRemove(ctx, id)
+		resp, err := removeMember(ctx, cl, id)
 		if err != nil {
 			return err
 		}
 		return s.Print.MemberRemove(id, resp)
 	})
+}
+
+// removeMember tries the next endpoint if one is stopping, as a member does just after its own removal. The
+// client does not repeat this request automatically, but doing so is safe: IDs are never reused.
+func removeMember(ctx context.Context, cl *clientv3.Client, id uint64) (*clientv3.MemberRemoveResponse, error) {
+	for {
+		resp, err := cl.MemberRemove(ctx, id)
+		tryNext := errors.Is(err, rpctypes.ErrStopped) && len(cl.Endpoints()) > 1
+		if !tryNext || !wait.For(ctx, removeRetryDelay) {
+			return resp, err
+		}
+	}
 }
 
 func runMemberUpdate(c *cli.Context) error {
