@@ -82,7 +82,7 @@ func explainDiskFull(dir string) string {
 	if err := syscall.Statfs(dir, &disk); err != nil {
 		return fmt.Sprintf("the disk is full: free up space for %s, then try again", dir)
 	}
-	free := uint64(disk.Bavail) * uint64(disk.Bsize) //nolint:gosec,unconvert // neither is negative; other systems have other types
+	free := availableBytes(&disk)
 	if disk.Files > 0 && disk.Ffree == 0 {
 		return fmt.Sprintf("the disk is full: %s has %d bytes free but no free inodes; remove files there, then try again", dir, free)
 	}
