@@ -63,7 +63,38 @@ func (f *File) retire(file *os.File) error {
 // Write writes lines, to a new file if this one has no room for them. If it cannot create the
 // new file, it writes to the old one and returns an error. It returns the number of bytes
 // written.
-func (f *File) Write(lines []byte) (int, error) { return f.f.Write(lines) }
+func (f *File) Write(lines []byte) (int, error) {
+	if err := f.reopenIfMoved(); err != nil && isDeleted(f.f.file) {
+		return 0, err
+	}
+	return f.f.Write(lines)
+}
+
+// reopenIfMoved continues in a new file if another program, such as logrotate, has renamed or deleted the current one.
+func (f *File) reopenIfMoved() error {
+	current, err := f.f.file.Stat()
+	if err != nil {
+		return err
+	}
+	if named, err := os.Stat(f.f.name); err == nil && os.SameFile(current, named) {
+		return nil
+	}
+
+	next, err := f.open(f.f.name)
+	if err != nil {
+		return err
+	}
+	moved := f.f.file
+	f.f.file = next
+	f.f.size = 0
+	return f.retire(moved)
+}
+
+// isDeleted reports whether an open file has no name left, so that what is written to it is lost.
+func isDeleted(file *os.File) bool {
+	var stat syscall.Stat_t
+	return syscall.Fstat(int(file.Fd()), &stat) == nil && stat.Nlink == 0
+}
 
 // Append continues a line that was written in part.
 func (f *File) Append(rest []byte) (int, error) {
