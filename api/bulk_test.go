@@ -48,7 +48,7 @@ func allocatedBytes(fn func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-func TestBulk_refusesBeforeDecoding(t *testing.T) {
+func TestBulkAdmitter_refusesBeforeDecoding(t *testing.T) {
 	b := newBulkAdmitter(Options{MaxTxnOps: DefaultMaxTxnOps, RequestTimeout: time.Minute}, authenticator{})
 	const n = 500_000
 	encoded := []byte(strings.Repeat("\x12\x00", n)) // n empty operations in the field success
@@ -65,7 +65,7 @@ func TestBulk_refusesBeforeDecoding(t *testing.T) {
 
 // A valid bulk request is served. An invalid one gets the
 // same error as a short one.
-func TestBulk_served(t *testing.T) {
+func TestBulkAdmitter_served(t *testing.T) {
 	f := start(t, "http", nil)
 	n := 0
 	txn := &pb.TxnRequest{Success: repeat(40, func(int) *pb.RequestOp {
@@ -100,7 +100,7 @@ func TestBulk_served(t *testing.T) {
 	p.expect(`"code":3`, "too many operations")
 }
 
-func TestBulk_waitsForMemory(t *testing.T) {
+func TestBulkAdmitter_waitsForMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBulkAdmitter(Options{RequestTimeout: time.Second, Memory: budget.New(512 << 20)}, authenticator{})
 		const many = 1_000_000

@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-func TestErrorOf_damage(t *testing.T) {
+func TestClientError_damage(t *testing.T) {
 	damage := func(kind kv.DamageKind) error { return &kv.Damage{Kind: kind, Key: []byte("secret"), Revision: 2} }
 	for _, c := range []struct {
 		method string

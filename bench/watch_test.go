@@ -107,7 +107,7 @@ func TestParseLive_heapAndStacks(t *testing.T) {
 	}
 }
 
-func TestBar_verdict(t *testing.T) {
+func TestThreshold_verdict(t *testing.T) {
 	for _, c := range []struct {
 		bar        threshold
 		ours, etcd []float64

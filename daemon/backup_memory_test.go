@@ -6,7 +6,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/budget"
 )
 
-func TestCheckTrialMemory_secondIndexMustFit(t *testing.T) {
+func TestCheckTestRestoreMemory_secondIndexMustFit(t *testing.T) {
 	for keys, fits := range map[int]bool{0: true, 1_000_000: true, 2_000_000: false} {
 		memory := budget.New(512 << 20)
 		memory.Measured(int64(keys) * 150)

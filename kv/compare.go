@@ -26,7 +26,7 @@ type comparer struct {
 	kvs       []mvccpb.KeyValue // reused
 }
 
-// reset resets the comparer for another transaction.
+// reset returns a comparer for another transaction, which reuses the buffers of c.
 func (c *comparer) reset(s *state) comparer {
 	return comparer{state: s, remaining: MaxCompared, hits: c.hits[:0], kvs: c.kvs[:0]}
 }

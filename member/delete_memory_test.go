@@ -10,7 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/budget"
 )
 
-func TestDeletions_refusedOnlyIfTheyCannotFit(t *testing.T) {
+func TestDeletionGate_refusedOnlyIfTheyCannotFit(t *testing.T) {
 	const limit = 32 << 20
 	f := newFixtures(t, 1)[0]
 	f.cfg.Memory = budget.New(limit)

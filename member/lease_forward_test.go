@@ -10,7 +10,7 @@ import (
 )
 
 // The queue of renewals is bounded, and has only one renewal for each lease.
-func TestRenewals_boundedQueue(t *testing.T) {
+func TestRenewalForwarder_boundedQueue(t *testing.T) {
 	f := &renewalForwarder{calls: maxRenewCalls} // all calls are in progress
 	for id := range int64(maxQueuedRenewals) {
 		if _, err := f.enqueue(renewalKey{leader: 1, id: id}); err != nil {
@@ -54,7 +54,7 @@ func TestRenewals_boundedQueue(t *testing.T) {
 
 // A begun renewal is answered even if its call fails, because the called member does not lead or
 // the connection breaks.
-func TestRenewals_waitersContinue(t *testing.T) {
+func TestRenewalForwarder_waitersContinue(t *testing.T) {
 	parallelUnlessShort(t)
 	all := startSteadyCluster(t, 3)
 	ctx := testContext(t)
@@ -122,7 +122,7 @@ func TestRenewals_waitersContinue(t *testing.T) {
 }
 
 // A renewal ends with its context, even if it would be sent again.
-func TestRenewals_waiterEnds(t *testing.T) {
+func TestRenewalForwarder_waiterEnds(t *testing.T) {
 	f := newFixtures(t, 3)[0] // alone, without a leader
 	f.start(t)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -95,7 +95,7 @@ func (r *Renewer) ClientRevoked(presented []*x509.Certificate) error {
 	return r.checkOpen(presented[0])
 }
 
-// checkOpen checks the certificate of an open connection as revoked does, and records that it is in use.
+// checkOpen checks the certificate of an open connection as checkRevoked does, and records that it is in use.
 func (r *Renewer) checkOpen(cert *x509.Certificate) error {
 	err := r.checkRevoked(cert)
 	if err == nil {

@@ -9,7 +9,7 @@ import (
 
 // A peer that has only dialled may still drop the connection when it learns which member
 // answers. It does so with a member that lost its data directory.
-func TestSettled_dialledAloneIsNoConsent(t *testing.T) {
+func TestAllPeersDecided_dialledAloneIsNoConsent(t *testing.T) {
 	down := errors.New("connection refused")
 
 	for _, c := range []struct {

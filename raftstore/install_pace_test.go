@@ -107,7 +107,7 @@ func withPacedHost(t *testing.T, clients int, think time.Duration, speed float64
 }
 
 // An install uses the disk bandwidth that writes leave, on slow and on fast machines.
-func TestInstallPace_findsSpareBandwidth(t *testing.T) {
+func TestInstallPacer_findsSpareBandwidth(t *testing.T) {
 	t.Parallel()
 	for _, speed := range []float64{100 << 20, 1 << 30, 10 << 30} {
 		withPacedHost(t, 10, 0, speed, func(t *testing.T, h *pacedHost) {
@@ -120,7 +120,7 @@ func TestInstallPace_findsSpareBandwidth(t *testing.T) {
 }
 
 // Writes that stay quick do not hold an install up, although they take twice as long.
-func TestInstallPace_quickWrites(t *testing.T) {
+func TestInstallPacer_quickWrites(t *testing.T) {
 	withPacedHost(t, 2, 0, 1<<30, func(t *testing.T, h *pacedHost) {
 		h.mu.Lock()
 		h.write = time.Millisecond
@@ -133,7 +133,7 @@ func TestInstallPace_quickWrites(t *testing.T) {
 }
 
 // Without writes an install is as fast as the disk from its start.
-func TestInstallPace_nobodyWrites(t *testing.T) {
+func TestInstallPacer_nobodyWrites(t *testing.T) {
 	withPacedHost(t, 0, 0, 1<<30, func(t *testing.T, h *pacedHost) {
 		if rate, _ := h.send(2 * time.Second); rate < 800 {
 			t.Errorf("%.0f MiB/s on a disk of 1024 MiB/s", rate)
@@ -142,7 +142,7 @@ func TestInstallPace_nobodyWrites(t *testing.T) {
 }
 
 // Only the first round saturates a slow disk.
-func TestInstallPace_slowDisk(t *testing.T) {
+func TestInstallPacer_slowDisk(t *testing.T) {
 	for _, speed := range []float64{40 << 20, 150 << 20} {
 		withPacedHost(t, 10, 0, speed, func(t *testing.T, h *pacedHost) {
 			time.Sleep(time.Second)
@@ -158,7 +158,7 @@ func TestInstallPace_slowDisk(t *testing.T) {
 }
 
 // Two writes a second reduce the rate only if they take long, even if none of them begins in a pause.
-func TestInstallPace_rareWrites(t *testing.T) {
+func TestInstallPacer_rareWrites(t *testing.T) {
 	for _, c := range []struct {
 		before, beside time.Duration
 		reduced        bool
@@ -193,7 +193,7 @@ func TestInstallPace_rareWrites(t *testing.T) {
 }
 
 // Writes are slow now and then for reasons of their own. That does not hold an install up.
-func TestInstallPace_busyHost(t *testing.T) {
+func TestInstallPacer_busyHost(t *testing.T) {
 	withPacedHost(t, 20, 0, 1<<30, func(t *testing.T, h *pacedHost) {
 		h.mu.Lock()
 		h.stalls = time.Second
@@ -207,7 +207,7 @@ func TestInstallPace_busyHost(t *testing.T) {
 }
 
 // The rate follows a disk that becomes slow, and never falls below the floor.
-func TestInstallPace_followsTheDisk(t *testing.T) {
+func TestInstallPacer_followsTheDisk(t *testing.T) {
 	withPacedHost(t, 10, 0, 1<<30, func(t *testing.T, h *pacedHost) {
 		set := func(speed float64, write time.Duration) {
 			h.mu.Lock()

@@ -291,7 +291,7 @@ func TestLogRepair_peersHaveTruncated(t *testing.T) {
 	})
 }
 
-func TestBoundsTerm(t *testing.T) {
+func TestCheckTermBound(t *testing.T) {
 	leader := logStatus{Term: 7, Membership: 4}
 	for id := range uint64(5) {
 		leader.Settled.Servers = append(leader.Settled.Servers, raft.Server{ID: serverID(id + 1)})

@@ -13,7 +13,7 @@ var discard = zerolog.Nop()
 
 // A query with a forged source address never makes the server send much more than it received,
 // and soon nothing more at all. Clients in other networks are not affected.
-func TestAllowance_noAmplifier(t *testing.T) {
+func TestResponseLimiter_noAmplifier(t *testing.T) {
 	t.Parallel()
 	var records []Record
 	for i, host := range []string{"a", "b", "c", "d", "e", "f", "g"} {

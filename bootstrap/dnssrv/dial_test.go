@@ -95,7 +95,7 @@ func TestDialContext_triesAllAddresses(t *testing.T) {
 
 // An address that drops packets delays the next attempt only by dialStagger. When one attempt
 // succeeds, the others are cancelled, and surplus connections are closed.
-func TestRace_staggers(t *testing.T) {
+func TestDialParallel_staggers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		fast := &countedConn{}

@@ -73,7 +73,7 @@ func TestResend_endsWithContext(t *testing.T) {
 }
 
 // The leader accepts a batch once in a term, unless it certainly could not propose it.
-func TestForwarded_once(t *testing.T) {
+func TestForwardDedup_once(t *testing.T) {
 	var f forwardDedup
 	expect := func(origin, term, batch uint64, want acceptance) {
 		t.Helper()
@@ -100,7 +100,7 @@ func TestForwarded_once(t *testing.T) {
 }
 
 // No batch is accepted twice, however many follow it.
-func TestForwarded_neverTwice(t *testing.T) {
+func TestForwardDedup_neverTwice(t *testing.T) {
 	for _, first := range []uint64{1, math.MaxUint64 - 10} { // ids may wrap around
 		var f forwardDedup
 		for i := range uint64(3 * dedupWindow) {
@@ -128,7 +128,7 @@ func TestForwarded_neverTwice(t *testing.T) {
 
 // A restarted origin begins with another id. So late batches of its earlier run are still
 // distinguished.
-func TestForwarded_runs(t *testing.T) {
+func TestForwardDedup_runs(t *testing.T) {
 	var f forwardDedup
 	runs := []uint64{1 << 60, 3, 1 << 40, math.MaxUint64 - 1<<50}
 	for _, first := range runs {

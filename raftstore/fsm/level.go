@@ -91,7 +91,7 @@ func (m *Machine) applyLevel(index uint64, body []byte) Result {
 		m.changed.incarnation = r.Incarnation
 	}
 	if m.level >= resumeLevel {
-		m.beginBatch() // sets the floor
+		m.beginBatch() // watches can resume from this revision on
 	}
 	return Result{}
 }

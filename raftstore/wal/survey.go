@@ -59,7 +59,7 @@ func Examine(dir string) (*Survey, error) {
 	}
 
 	_, last := r.span()
-	if s.Last >= s.First { // without a torn write
+	if s.Last >= s.First { // opening the log drops a torn final write
 		s.Last = max(last, s.First-1)
 	}
 	s.Complete = true

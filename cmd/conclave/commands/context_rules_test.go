@@ -16,7 +16,7 @@ func TestContextRules_nameCommands(t *testing.T) {
 	}
 }
 
-func TestAdministers_onlyAccessAndMembers(t *testing.T) {
+func TestIsAdminCommand_onlyAccessAndMembers(t *testing.T) {
 	for path, want := range map[string]bool{
 		"cert issue": true, "cert ca rotate": true, "join-token create": true,
 		"user add": true, "role add": true, "auth enable": true, "member list": true,

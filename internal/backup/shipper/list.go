@@ -35,7 +35,7 @@ func (s *Shipper) filterOwn(list []segment.Stored) []segment.Stored {
 	return slices.DeleteFunc(list, func(b segment.Stored) bool { return s.o.PerMemberStore && b.Member != s.o.ID })
 }
 
-// catalog lists the snapshots that this member's segments may continue, and adds the result of known.
+// catalog lists the snapshots that this member's segments may continue, and adds the result of knownSegments.
 func (s *Shipper) catalog(ctx context.Context, series segment.Series) (c segment.Catalog, complete bool, err error) {
 	if c.Snapshots, err = segment.ListSnapshots(ctx, s.o.Store, series.Cluster, time.Now()); err != nil {
 		return segment.Catalog{}, false, fmt.Errorf("list the backups: %w", err)

@@ -51,7 +51,7 @@ func names(t *testing.T, f *rotatingFile) []string {
 	return out
 }
 
-func TestRotated_renames(t *testing.T) {
+func TestRotatingFile_renames(t *testing.T) {
 	f, _ := newSmallFile(t, Rotation{})
 	write(t, f, "one\n", "two\n", "three\n", "a line that alone is longer\n", "six\n")
 	if err := f.Close(); err != nil {
@@ -77,7 +77,7 @@ func TestRotated_renames(t *testing.T) {
 	}
 }
 
-func TestRotated_keepsWithinBounds(t *testing.T) {
+func TestRotatingFile_keepsWithinBounds(t *testing.T) {
 	for name, c := range map[string]struct {
 		r    Rotation
 		want []string
@@ -105,7 +105,7 @@ func TestRotated_keepsWithinBounds(t *testing.T) {
 	}
 }
 
-func TestRotated_compresses(t *testing.T) {
+func TestRotatingFile_compresses(t *testing.T) {
 	f, _ := newSmallFile(t, Rotation{Compress: true})
 	write(t, f, "old line\n", "new line\n")
 	if err := f.cleanUp(); err != nil {
@@ -122,7 +122,7 @@ func TestRotated_compresses(t *testing.T) {
 
 // A line matters more than the limit: if no new file can be created, it goes to the existing
 // one.
-func TestRotated_cannotRename(t *testing.T) {
+func TestRotatingFile_cannotRename(t *testing.T) {
 	f, _ := newSmallFile(t, Rotation{})
 	write(t, f, "old line\n")
 	if err := os.Rename(f.name, f.name+".away"); err != nil {

@@ -33,7 +33,7 @@ func TestCovers(t *testing.T) {
 	}
 }
 
-func TestCloned(t *testing.T) {
+func TestAreClones(t *testing.T) {
 	leaderless := statusOf("x", "y")
 	leaderless.LeaderId = ""
 	for name, tt := range map[string]struct {
