@@ -340,3 +340,24 @@ func TestWarnings_clientsWithoutSNI(t *testing.T) {
 		}
 	}
 }
+
+func TestWarnings_hostOnlyInCommonName(t *testing.T) {
+	f := newFixture(t, true)
+	f.o.ServerHosts = append(f.o.ServerHosts, "kv.corp.example")
+	for _, c := range []struct {
+		commonName string
+		hosts      []string
+		warns      bool
+	}{
+		{"kv.corp.example", []string{"192.0.2.1"}, true},
+		{"*.corp.example", nil, true},
+		{"kv.corp.example", []string{"kv.corp.example"}, false},
+		{"etcd server", []string{"192.0.2.1"}, false},
+		{"192.0.2.1", []string{"192.0.2.1"}, false},
+	} {
+		f.server = issue(t, f.root, c.commonName, c.hosts...)
+		if got := strings.Join(f.Warnings(), "\n"); strings.Contains(got, "common name") != c.warns {
+			t.Errorf("%+v: got the warnings %q", c, got)
+		}
+	}
+}

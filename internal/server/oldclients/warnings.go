@@ -18,7 +18,7 @@ const (
 		"a client that pins that certificate must skip verification until it has the new ca.pem"
 	warnNoSNI = "the old server certificate has no IP address, so the adoption locks out clients that verify it but send no " +
 		"server name (SNI), such as HAProxy, nginx, and Java with a host name that has no dot. " +
-		"First reissue that certificate with the member's IP addresses added, or make those clients send SNI " +
+		"First reissue that certificate with the member's IP addresses and 127.0.0.1 added, or make those clients send SNI " +
 		"(docs/reference/certificates.md#clients-without-sni)"
 	warnExpired    = "the old server certificate has expired: renew it, or remove --cert-file and --key-file"
 	warnSelfSigned = "the old server certificate is self-signed, so ca.pem pins it: replacing it locks out the clients " +
@@ -59,6 +59,11 @@ func (p *Port) Warnings() (warnings []string) {
 	if p.Pending() && !hasAddress(leaf) {
 		warnings = append(warnings, warnNoSNI)
 	}
+	if p.reliesOnCommonName(leaf) {
+		warnings = append(warnings, fmt.Sprintf("the old server certificate has the host %q only as its common name, so the adoption "+
+			"locks out old clients that connect by that name, even with SNI. Reissue that certificate with the name as a "+
+			"subject alternative name", leaf.Subject.CommonName))
+	}
 	for _, u := range p.o.AdvertisedURLs {
 		byAddress := isSecure(u) && net.ParseIP(u.Hostname()) != nil
 		if byAddress && hasAddress(leaf) && leaf.VerifyHostname(u.Hostname()) != nil {
@@ -67,6 +72,17 @@ func (p *Port) Warnings() (warnings []string) {
 		}
 	}
 	return append(warnings, p.lostHostWarnings(leaf)...)
+}
+
+// reliesOnCommonName reports whether only the common name of the old certificate matches a host of the built-in one.
+// OpenSSL accepts that, but Go clients do not, so the member must present the built-in certificate for that host.
+func (p *Port) reliesOnCommonName(old *x509.Certificate) bool {
+	if len(old.DNSNames) > 0 {
+		return false // OpenSSL then ignores the common name too
+	}
+	asOpenSSL := x509.Certificate{DNSNames: []string{old.Subject.CommonName}}
+	matches := func(host string) bool { return asOpenSSL.VerifyHostname(host) == nil }
+	return matches("localhost") || slices.ContainsFunc(p.o.ServerHosts, matches)
 }
 
 // lostHostWarnings names the hosts, such as a load balancer, that only the old server certificate covers.
