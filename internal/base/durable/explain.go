@@ -44,7 +44,8 @@ func Explain(err error, dir string) error {
 	case syscall.ENOSPC, syscall.EDQUOT:
 		advice = explainDiskFull(nearestExistingDir(path))
 	case syscall.EROFS:
-		advice = fmt.Sprintf("the file system of %s is read-only, which can be caused by disk errors; check the kernel log, then remount it read-write", nearestExistingDir(path))
+		advice = fmt.Sprintf("the file system of %s is read-only for this process; under systemd, add the directory to the unit's "+
+			"ReadWritePaths=; otherwise check the kernel log for disk errors, then remount it read-write", nearestExistingDir(path))
 	case syscall.EACCES, syscall.EPERM:
 		advice = explainPermission(path, isMkdir)
 	case syscall.EIO:
