@@ -7,9 +7,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"time"
-
-	"github.com/conclave-kv/conclave/internal/base/dnswait"
 )
 
 // Endpoints are the client URLs a domain publishes, in the records' order.
@@ -48,15 +45,7 @@ func endpointsIn(ctx context.Context, r *Resolver, domain, name string) (Endpoin
 	var found Endpoints
 	var errTLS, errPlain error
 
-	start := time.Now()
 	found.TLS, errTLS = endpoints(ctx, r, domain, serviceFor("etcd-client", true, name), "https")
-	if errTLS == nil {
-		// Plaintext records are then usually absent. Derive the deadline of their lookup from the duration of the
-		// first one, or every command would wait for a DNS server that does not respond.
-		expectedDelay := time.Since(start) + serverStagger
-		ctx = dnswait.WithDeadline(ctx, time.Now().Add(2*expectedDelay))
-	}
-
 	found.Plain, errPlain = endpoints(ctx, r, domain, serviceFor("etcd-client", false, name), "http")
 	if errTLS == nil || errPlain == nil {
 		return found, nil

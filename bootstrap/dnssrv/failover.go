@@ -23,13 +23,8 @@ const (
 // serverHealth remembers which servers have timed out, and not responded since.
 type serverHealth struct {
 	mu        sync.Mutex
-	probed    map[string]time.Time    // the silent servers, with the time of their last probe
-	responses map[string]lastResponse // by server
-}
-
-type lastResponse struct {
-	at   time.Time
-	took time.Duration
+	probed    map[string]time.Time // the silent servers, with the time of their last probe
+	responded map[string]time.Time // the time of each server's last response
 }
 
 func (s *serverHealth) markTimedOut(server string) {
@@ -44,15 +39,15 @@ func (s *serverHealth) markTimedOut(server string) {
 	}
 }
 
-func (s *serverHealth) markResponded(server string, took time.Duration) {
+func (s *serverHealth) markResponded(server string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
 	delete(s.probed, server)
-	if s.responses == nil {
-		s.responses = map[string]lastResponse{}
+	if s.responded == nil {
+		s.responded = map[string]time.Time{}
 	}
-	s.responses[server] = lastResponse{time.Now(), took}
+	s.responded[server] = time.Now()
 }
 
 // alive reports whether a server has recently responded, and not timed out since.
@@ -61,19 +56,7 @@ func (s *serverHealth) alive(server string) bool {
 	defer s.mu.Unlock()
 
 	_, silent := s.probed[server]
-	return !silent && time.Since(s.responses[server].at) < aliveTTL
-}
-
-// stagger returns how long a server may take before the next one is asked too. A server that is known to be slow
-// gets more time, because the next one may have other records for the same name.
-func (s *serverHealth) stagger(server string) time.Duration {
-	if !s.alive(server) {
-		return serverStagger
-	}
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return serverStagger + 2*s.responses[server].took
+	return !silent && time.Since(s.responded[server]) < aliveTTL
 }
 
 // timeoutNote names the first silent server, for the message about a name that another one does not know.
@@ -128,7 +111,6 @@ func (p policy) queryServer(ctx context.Context, server, name string, qtype uint
 		ctx = context.WithoutCancel(ctx)
 	}
 
-	began := time.Now()
 	reply, err := exchange(ctx, server, name, qtype, p)
 	if err != nil {
 		fault := shortError(err)
@@ -137,7 +119,7 @@ func (p policy) queryServer(ctx context.Context, server, name string, qtype uint
 		}
 		return queryResult{server: server, failure: fault}
 	}
-	p.health.markResponded(server, time.Since(began))
+	p.health.markResponded(server)
 
 	if ok, fault := usable(reply); !ok {
 		referral := reply.Rcode == dns.RcodeSuccess
@@ -146,8 +128,9 @@ func (p policy) queryServer(ctx context.Context, server, name string, qtype uint
 	return queryResult{server: server, reply: reply}
 }
 
-// negativeWait returns how long a negative response waits for earlier servers: at most half of the caller's remaining time.
-func (p policy) negativeWait(ctx context.Context) time.Duration {
+// fallbackWait returns how long a response waits for earlier servers that are not known to be alive: at most half of
+// the caller's remaining time.
+func (p policy) fallbackWait(ctx context.Context) time.Duration {
 	deadline, ok := dnswait.Deadline(ctx)
 	if !ok {
 		return p.timeout
@@ -155,8 +138,8 @@ func (p policy) negativeWait(ctx context.Context) time.Duration {
 	return min(p.timeout, time.Until(deadline)/2)
 }
 
-// round asks each server at most once, serverStagger apart, and adds their failures to failed. The first records
-// win. A denial waits for the servers before it, because a public fallback does not know private names.
+// round asks each server at most once, serverStagger apart, and adds their failures to failed. A response waits for
+// the servers before it, because a public fallback denies private names, or has other records for them.
 // The result has no reply if no server settled the question.
 func (p policy) round(ctx context.Context, name string, qtype uint16, failed map[string]queryResult) queryResult {
 	servers, toProbe := p.health.order(p.servers)
@@ -176,14 +159,13 @@ func (p policy) round(ctx context.Context, name string, qtype uint16, failed map
 		server := remaining[0]
 		remaining = remaining[1:]
 		pending = append(pending, server)
-		stagger = time.After(p.health.stagger(server))
+		stagger = time.After(serverStagger)
 		go func() { results <- p.queryServer(ctx, server, name, qtype) }()
 	}
 
-	var denial queryResult
-	var denialTimeout <-chan time.Time
-	var otherQueryDone <-chan struct{}
-	denialDeadline := time.Now().Add(p.negativeWait(ctx))
+	var best queryResult // from the earliest server that has responded
+	var fallbackTimeout <-chan time.Time
+	fallbackAt := time.Now().Add(p.fallbackWait(ctx))
 
 	askNext()
 	for len(pending) > 0 {
@@ -194,32 +176,26 @@ func (p policy) round(ctx context.Context, name string, qtype uint16, failed map
 		case result := <-results:
 			i := slices.Index(pending, result.server)
 			switch {
-			case i < 0: // an earlier server has denied the name
+			case i < 0: // an earlier server has responded
 			case result.reply == nil:
 				failed[result.server] = result
 				pending = slices.Delete(pending, i, i+1)
 				askNext()
-			case isNegative(result.reply, name, qtype):
-				denial = result
+			default:
+				best = result
 				pending = pending[:i] // only the servers before this one can still override it
 				remaining = nil
-				denialTimeout = time.After(time.Until(denialDeadline))
-				otherQueryDone = p.found
-			default:
-				return result
+				fallbackTimeout = time.After(time.Until(fallbackAt))
 			}
 
-		case <-otherQueryDone:
-			return denial
-
-		case <-denialTimeout:
+		case <-fallbackTimeout:
 			if slices.ContainsFunc(pending, p.health.alive) {
 				continue // it is only slow, so it gets its whole timeout
 			}
 			for _, server := range pending {
 				p.health.markTimedOut(server)
 			}
-			return denial
+			return best
 
 		case <-ctx.Done():
 			for _, server := range pending {
@@ -230,12 +206,5 @@ func (p policy) round(ctx context.Context, name string, qtype uint16, failed map
 			return queryResult{}
 		}
 	}
-	return denial
-}
-
-// isNegative reports whether a reply says that the name, or its records of that type, do not exist.
-func isNegative(reply *dns.Msg, name string, qtype uint16) bool {
-	found, _, aliases := followCNAMEs(reply.Answer, name, qtype)
-	empty := len(found) == 0 && aliases == 0
-	return empty || reply.Rcode == dns.RcodeNameError
+	return best
 }

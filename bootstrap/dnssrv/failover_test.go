@@ -17,13 +17,16 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-func TestResolver_silentServerIsNotAwaited(t *testing.T) {
+// The first lookup leaves half of its time to the caller, and the next does not wait.
+func TestResolver_silentServerIsAwaitedOnce(t *testing.T) {
 	t.Parallel()
 	good := startFake(t, respondWith(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1", "1.2.0.192.in-addr.arpa. 5 IN PTR m.example.com."))
 	r := newSystemResolver(t, "", "options timeout:10\n", startFake(t, silent).addr, good.addr)
 	begun := time.Now()
 
-	if _, err := r.LookupHost(t.Context(), "m.example.com"); err != nil {
+	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+	defer cancel()
+	if _, err := r.LookupHost(ctx, "m.example.com"); err != nil {
 		t.Error(err)
 	}
 	if names, err := r.lookupPTR(t.Context(), "192.0.2.1"); !slices.Equal(names, []string{"m.example.com."}) {
@@ -69,21 +72,41 @@ func TestResolver_denialWaitsOnce(t *testing.T) {
 	t.Error("the first server responds again, but is ignored")
 }
 
-func TestResolver_denialWaitsForASlowServer(t *testing.T) {
+func TestResolver_slowServerOverridesLaterOnes(t *testing.T) {
 	t.Parallel()
-	answer := respondWith(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1")
-	slow := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
-		if wait.For(t.Context(), 3*serverStagger) {
-			answer(w, query)
-		}
-	})
-	r := newSystemResolver(t, "", "options timeout:10\n", slow.addr, startFake(t, respondWith(t, dns.RcodeNameError)).addr)
+	private := respondWith(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1")
+	public := respondWith(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.9", "m.example.com. 5 IN AAAA 2001:db8::9")
+	denial := respondWith(t, dns.RcodeNameError)
+	privateAddrs := []netip.Addr{netip.MustParseAddr("192.0.2.1")}
 
-	for _, needed := range []time.Duration{time.Minute, 4 * serverStagger} {
-		ctx := dnswait.WithDeadline(t.Context(), time.Now().Add(needed))
-		if _, err := r.LookupHost(ctx, "m.example.com."); err != nil {
-			t.Errorf("needed within %v: %v", needed, err)
-		}
+	for name, c := range map[string]struct {
+		first, second dns.HandlerFunc
+		want          []netip.Addr
+		wantErr       error
+	}{
+		"the second denies the name":   {private, denial, privateAddrs, nil},
+		"the second has other records": {private, public, privateAddrs, nil},
+		"the first denies the name":    {denial, public, nil, ErrNotFound},
+		"the first fails":              {respondWith(t, dns.RcodeServerFailure), private, privateAddrs, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			slow := startFake(t, func(w dns.ResponseWriter, query *dns.Msg) {
+				if wait.For(t.Context(), 3*serverStagger) {
+					c.first(w, query)
+				}
+			})
+			r := newSystemResolver(t, "", "options timeout:10\n", slow.addr, startFake(t, c.second).addr)
+
+			// At the second lookup, the server is known to be alive, so it gets more than half of the time.
+			for _, needed := range []time.Duration{time.Minute, 4 * serverStagger} {
+				ctx := dnswait.WithDeadline(t.Context(), time.Now().Add(needed))
+				got, err := r.LookupHost(ctx, "m.example.com.")
+				if !slices.Equal(got, c.want) || !errors.Is(err, c.wantErr) {
+					t.Errorf("needed within %v: got %v, %v", needed, got, err)
+				}
+			}
+		})
 	}
 }
 

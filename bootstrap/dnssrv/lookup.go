@@ -136,10 +136,6 @@ func (p policy) addresses(ctx context.Context, name string) ([]netip.Addr, error
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
-	hasAddresses, markFound := context.WithCancel(context.Background())
-	defer markFound()
-	p.found = hasAddresses.Done()
-
 	type result struct {
 		records  []dns.RR
 		err      error
@@ -151,7 +147,6 @@ func (p policy) addresses(ctx context.Context, name string) ([]netip.Addr, error
 			records, err := p.records(ctx, name, qtype)
 			sufficient := !p.strict || qtype == dns.TypeA
 			if err == nil && sufficient {
-				markFound()
 				time.AfterFunc(addrGrace, cancel) // harmless once the lookup is over
 			}
 			results <- result{records, err, p.strict && qtype == dns.TypeA}

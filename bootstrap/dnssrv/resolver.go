@@ -98,8 +98,6 @@ type policy struct {
 	// member would take its IPv6 address permanently.
 	strict bool
 	health *serverHealth
-	// found is closed when the other query for a host has addresses, so that a denial need not wait. It may be nil.
-	found <-chan struct{}
 }
 
 func (r *Resolver) policy(ctx context.Context) (policy, error) {
