@@ -21,6 +21,13 @@ const recordFile = "testdata/released.json"
 // facts are what a program can read from doctor and status, by path. A missing one is empty.
 type facts map[string]string
 
+// corrected has the facts that the release got wrong: it counted a full voter toward the tolerated failures.
+var corrected = map[string]facts{
+	"disk low":             {"status.failures_tolerated": "0", "status.headline": "Degraded: 3 of 3 members, tolerates no failures"},
+	"disk full":            {"status.failures_tolerated": "0", "status.headline": "Degraded: 3 of 3 members, tolerates no failures"},
+	"NOSPACE of full disk": {"status.failures_tolerated": "0"},
+}
+
 // Programs get the same JSON, check names and exit codes as from version 0.5.0. Fields and checks may be added.
 func TestSituations_matchTheRelease(t *testing.T) {
 	if *record {
@@ -38,6 +45,7 @@ func TestSituations_matchTheRelease(t *testing.T) {
 	for name, differences := range recorded {
 		want := maps.Clone(recorded["healthy"])
 		maps.Copy(want, differences)
+		maps.Copy(want, corrected[name])
 		got := factsOf(t, scenarios[name])
 		for path := range known {
 			if got[path] != want[path] {

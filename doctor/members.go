@@ -180,7 +180,8 @@ func memberClocks(all []Member) (f Finding) {
 	return f
 }
 
-func memberDisks(all []Member) (f Finding) {
+func memberDisks(all []Member) Finding {
+	f := noticesOf("member-disks")(all)
 	for _, m := range all {
 		disk := m.Raft.GetDisk()
 		if disk.GetFreeBytes() > 0 && disk.GetFreeBytes() < minFreeBytes {
@@ -193,7 +194,7 @@ func memberDisks(all []Member) (f Finding) {
 		if hasFreeSpaceStat(disk) && disk.GetFreeBytes() == 0 {
 			f.Add(health.DiskFull.New(health.Args{"member": m.label()}))
 		}
-		if disk.GetStuckSeconds() > 1 {
+		if writeOverdue(m.Raft) {
 			f.Add(health.DiskStalled.New(health.Args{"member": m.label(), "seconds": fmt.Sprintf("%.1f", disk.StuckSeconds)}))
 		}
 	}
@@ -208,6 +209,46 @@ func memberDisks(all []Member) (f Finding) {
 	return f
 }
 
+// writeOverdue reports whether the write in progress has taken longer than the member's notices explain.
+func writeOverdue(r *conclavepb.RaftReport) bool {
+	stuck := r.GetDisk().GetStuckSeconds()
+	switch {
+	case hasNotice(r, health.DiskStalled):
+		return stuck > maxStallSeconds
+	case hasNotice(r, health.DiskSlow):
+		return stuck > health.StalledSync.Seconds()
+	}
+	return stuck > 1
+}
+
+// lacksSpace reports whether a member's disk is too full for it to count toward the quorum for writes.
+func lacksSpace(reports []*conclavepb.RaftReport, id string) bool {
+	return slices.ContainsFunc(reports, func(r *conclavepb.RaftReport) bool {
+		return r.GetMemberId() == id && hasFreeSpaceStat(r.GetDisk()) && r.GetDisk().GetFreeBytes() < minFreeBytes
+	})
+}
+
+// missingForSpace returns the unreachable voters, if the voters with space are a quorum only together with them.
+func missingForSpace(all []Member) (missing []string) {
+	voters := votersOf(newestReport(all))
+	reachable := reachableMembers(all)
+	withSpace := 0
+	for _, s := range voters {
+		switch {
+		case !reachable[s.GetId()]:
+			missing = append(missing, printable(cmp.Or(s.GetName(), s.GetId())))
+		case !lacksSpace(reportsOf(all), s.GetId()):
+			withSpace++
+		}
+	}
+
+	required := len(voters)/2 + 1
+	if withSpace >= required || withSpace+len(missing) < required {
+		return nil
+	}
+	return missing
+}
+
 // spaceAlarm returns the cause of a NOSPACE alarm. On a full disk, a compaction would discard history in vain.
 func spaceAlarm(alarm string, all []Member) health.Condition {
 	_, id, _ := strings.Cut(alarm, " of member ")
@@ -216,7 +257,7 @@ func spaceAlarm(alarm string, all []Member) health.Condition {
 	case i < 0 || !hasFreeSpaceStat(all[i].Raft.GetDisk()):
 		return health.NoSpaceInQuota.New(health.Args{"id": id, "unmeasured": id})
 	case all[i].Raft.GetDisk().GetFreeBytes() < minFreeBytes:
-		return health.NoSpaceOnDisk.New(health.Args{"id": id, "member": all[i].label()})
+		return health.NoSpaceOnDisk.New(health.Args{"id": id, "member": all[i].label(), "members": strings.Join(missingForSpace(all), ", ")})
 	}
 	return health.NoSpaceInQuota.New(health.Args{"id": id, "unmeasured": ""})
 }
@@ -298,7 +339,7 @@ const maxContactSeconds = 10
 // themselves, and count if others are connected to them.
 func leader(all []Member) (f Finding) {
 	servers := map[string]*conclavepb.RaftServer{}
-	reachable := map[string]bool{}
+	reachable := reachableMembers(all)
 	for _, s := range newestReport(all).GetMembership().GetServers() {
 		servers[s.Id] = s
 	}
@@ -306,11 +347,7 @@ func leader(all []Member) (f Finding) {
 	leaderID := ""
 	leaderReports := false
 	for _, r := range reportsOf(all) {
-		reachable[r.MemberId] = true
 		leaderReports = leaderReports || r.Leader == r.MemberId
-		for _, p := range r.Peers {
-			reachable[p.Id] = reachable[p.Id] || p.Inbound || p.Outbound
-		}
 		leaderID = cmp.Or(currentLeader(r), leaderID)
 	}
 
@@ -344,6 +381,18 @@ func leader(all []Member) (f Finding) {
 		f.Add(health.NoLeader.New(nil))
 	}
 	return f
+}
+
+// reachableMembers returns the IDs of the members that have reported, or are connected to one that has.
+func reachableMembers(all []Member) map[string]bool {
+	reachable := map[string]bool{}
+	for _, r := range reportsOf(all) {
+		reachable[r.MemberId] = true
+		for _, p := range r.Peers {
+			reachable[p.Id] = reachable[p.Id] || p.Inbound || p.Outbound
+		}
+	}
+	return reachable
 }
 
 func noQuorum(voters int, missing []string) health.Condition {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // noticeChecks has the notices that belong to another check than "notices".
@@ -18,6 +19,14 @@ var noticeChecks = map[problem.Code]string{
 	health.OldClients.Code:         "old-clients",
 
 	health.ClientCertificatesOverdue.Code: "certificate-ends",
+
+	health.DiskSlow.Code:    "member-disks",
+	health.DiskStalled.Code: "member-disks",
+}
+
+// hasNotice reports whether a member reports a condition about itself.
+func hasNotice(r *conclavepb.RaftReport, kind health.Kind) bool {
+	return slices.ContainsFunc(r.GetNotices(), func(n *conclavepb.Notice) bool { return n.GetCode() == string(kind.Code) })
 }
 
 // noticesOf returns a check that lists what the members have found themselves. Each condition appears once, after

@@ -51,6 +51,16 @@ func (p placement) critical() (domains []string) {
 	return domains
 }
 
+// effectOfLoss describes the loss of one domain if none is critical.
+func effectOfLoss(all []Member) string {
+	for _, s := range votersOf(newestReport(all)) {
+		if lacksSpace(reportsOf(all), s.GetId()) {
+			return "while a voter's disk is full, the loss of one may stop writes"
+		}
+	}
+	return "the quorum survives the loss of any one"
+}
+
 // zones checks that the voters outside of each zone are a quorum.
 func zones(all []Member) (f Finding) {
 	p := placementOf(all, (*conclavepb.RaftReport).GetZone)
@@ -68,7 +78,7 @@ func zones(all []Member) (f Finding) {
 	case len(p.unknown) > 0:
 		f.Unknown = "the zone of " + strings.Join(p.unknown, ", ") + " is unknown (no --zone, or no response)"
 	case len(f.Problems) == 0:
-		f.Note = fmt.Sprintf("%d zones; the quorum survives the loss of any one", len(p.votersIn))
+		f.Note = fmt.Sprintf("%d zones; %s", len(p.votersIn), effectOfLoss(all))
 	}
 	return f
 }
@@ -93,7 +103,7 @@ func nodes(all []Member) (f Finding) {
 	case len(p.unknown) > 0:
 		f.Skipped = "the node of " + strings.Join(p.unknown, ", ") + " is unknown (an older version, or no response)"
 	default:
-		f.Note = fmt.Sprintf("%d nodes; the quorum survives the loss of any one", len(p.votersIn))
+		f.Note = fmt.Sprintf("%d nodes; %s", len(p.votersIn), effectOfLoss(all))
 	}
 	return f
 }

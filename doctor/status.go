@@ -122,6 +122,9 @@ func (s *statusBuilder) addQuorum() {
 			stalled = append(stalled, m.GetName())
 			continue
 		}
+		if lacksSpace(s.reports, m.GetId()) {
+			continue // it votes, but writes are rejected once the quorum depends on it
+		}
 		switch m.GetState() {
 		case Healthy, stateLagging:
 			working++

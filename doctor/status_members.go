@@ -184,10 +184,12 @@ func (s *statusBuilder) unacknowledged(id string) bool {
 	return false
 }
 
-// diskStalled reports whether a write to a member's log has long been blocked.
+// diskStalled reports whether a write to a member's log has long been blocked, or its syncs are so slow
+// that writes time out.
 func (s *statusBuilder) diskStalled(id string) bool {
 	return slices.ContainsFunc(s.reports, func(r *conclavepb.RaftReport) bool {
-		return r.GetMemberId() == id && r.GetDisk().GetStuckSeconds() > maxStallSeconds
+		stalled := r.GetDisk().GetStuckSeconds() > maxStallSeconds || hasNotice(r, health.DiskStalled)
+		return r.GetMemberId() == id && stalled
 	})
 }
 

@@ -54,6 +54,7 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 		r.Notices = m.cfg.Notices()
 	}
 	r.Notices = append(r.Notices, m.earlyCompactor.notices()...)
+	r.Notices = append(r.Notices, diskNotices(m.node.DiskSpeed())...)
 	if backups := m.backups.Load(); backups != nil {
 		r.Backup = (*backups)()
 	}

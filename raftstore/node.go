@@ -291,6 +291,9 @@ func (n *Node) LastIndex() uint64 { return n.raft().LastIndex() }
 // Stuck returns how long the write to the log in progress has taken so far, 0 if there is none.
 func (n *Node) Stuck() time.Duration { return n.logs.Stuck() }
 
+// DiskSpeed describes the latest syncs of the log.
+func (n *Node) DiskSpeed() wal.Speed { return n.logs.Speed() }
+
 // Close transfers leadership if this member leads and another one can take over. Then it stops
 // raft and closes the log. It returns when all goroutines have ended. Further calls return the
 // same result.

@@ -32,6 +32,8 @@ var quorumHasSpace = []byte{1}
 type spaceWatch struct {
 	full atomic.Bool   // the last result
 	due  chan struct{} // requests an early check
+	// needed: this member's log is hung, and the other voters with space are not a quorum.
+	needed atomic.Bool
 }
 
 // Full reports whether a quorum depends on a voter whose disk is nearly full. Writes should then stop,
@@ -112,7 +114,8 @@ func (n *Node) monitorSpace() {
 		}
 		wasLow = low
 
-		count := n.countSpace()
+		n.space.needed.Store(n.overdue() > 0 && !n.othersHaveSpace())
+		count := n.countSpace(voters(n.configuration()))
 		n.setFull(n.lacksSpace(count))
 
 		// A full member may exit when it stores the next term, so the others must be a quorum.
@@ -155,10 +158,12 @@ func (c spaceCount) enough() bool { return c.free > c.voters/2 }
 // tooManyLow reports whether every quorum includes a voter without space.
 func (c spaceCount) tooManyLow() bool { return c.low > 0 && c.voters-c.low <= c.voters/2 }
 
-// countSpace asks all voters concurrently. It returns as soon as further responses cannot change the outcome.
-func (n *Node) countSpace() spaceCount {
+// othersHaveSpace reports whether the reachable voters with space are a quorum without this member.
+func (n *Node) othersHaveSpace() bool { return n.countSpace(n.otherVoters()).enough() }
+
+// countSpace asks these voters concurrently. It returns as soon as further responses cannot change the outcome.
+func (n *Node) countSpace(ids []uint64) spaceCount {
 	type response struct{ received, low bool }
-	ids := voters(n.configuration())
 	responses := make(chan response, len(ids))
 	for _, id := range ids {
 		n.wg.Go(func() {
@@ -169,7 +174,7 @@ func (n *Node) countSpace() spaceCount {
 		})
 	}
 
-	count := spaceCount{voters: len(ids)}
+	count := spaceCount{voters: len(voters(n.configuration()))}
 	for range ids {
 		switch r := <-responses; {
 		case r.low:

@@ -81,8 +81,17 @@ func (w *diskWatch) observe(now time.Time, stuck time.Duration) time.Duration {
 }
 
 // Hung returns how long the write to the log in progress has been blocked although a quorum of the other voters
-// can write. Unlike Stuck, it is 0 during a stall that the members share.
+// can write. Unlike Stuck, it is 0 during a stall that the members share. It is also 0 if the others would
+// reject writes for lack of space once this member has exited.
 func (n *Node) Hung() time.Duration {
+	if n.space.needed.Load() {
+		return 0
+	}
+	return n.overdue()
+}
+
+// overdue is Hung regardless of free space, because a nearly full member can still elect another leader.
+func (n *Node) overdue() time.Duration {
 	hung := time.Duration(n.hungFor.Load())
 	if hung == 0 || n.logs.Stuck() < n.cfg.ElectionTimeout/hungDivisor { // the write may have ended since
 		return 0
@@ -92,7 +101,7 @@ func (n *Node) Hung() time.Duration {
 
 // mayLead is the mesh's watchdog: it reports whether this member may send messages as a leader or candidate.
 // Raft itself would send heartbeats forever while its disk hangs (hashicorp/raft issue 503).
-func (n *Node) mayLead() bool { return n.Hung() == 0 && n.guard.err() == nil }
+func (n *Node) mayLead() bool { return n.overdue() == 0 && n.guard.err() == nil }
 
 // monitorDisk gives up the leadership when the log's disk hangs, and ends the process after hungLimit.
 func (n *Node) monitorDisk() {
@@ -120,7 +129,7 @@ func (n *Node) monitorDisk() {
 		if hung > 0 {
 			n.resign("its disk is not responding")
 		}
-		if hung >= hungLimit {
+		if hung >= hungLimit && !n.space.needed.Load() {
 			n.exitHung(stuck)
 			return
 		}

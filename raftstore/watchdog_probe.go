@@ -28,9 +28,9 @@ type diskProbe struct {
 }
 
 // OthersCanCommit reports whether the voters that can write to the disk of their state file right now are a
-// quorum without this member.
+// quorum without this member, and likewise those with free space.
 func (n *Node) OthersCanCommit(ctx context.Context) bool {
-	return n.probeOthers(ctx, kindProbeState).succeeded
+	return n.probeOthers(ctx, kindProbeState).succeeded && n.othersHaveSpace()
 }
 
 // probeOthers returns as soon as a quorum has written, and after two election timeouts at the latest.

@@ -10,11 +10,11 @@
 //	var DiskSlow = declare(Kind{
 //		Code:     "disk-slow",
 //		Severity: Warning,
-//		Message:  "a sync on {member} takes {time}",
-//		Remedies: remedies{do("if it leads, move the leadership").Run("move-leader", "{id}")},
+//		Message:  "the disk is slow: recent syncs took {seconds} s each",
+//		Remedies: remedies{do("check the disk's I/O limits and what else uses it")},
 //	})
 //
-// Second, report DiskSlow.New(health.Args{"member": ...}) from the place that has the facts:
+// Second, report DiskSlow.New(health.Args{"seconds": ...}) from the place that has the facts:
 //
 //   - A check in package doctor passes it to Finding.Add.
 //   - A method of doctor.Host returns it as an error.

@@ -1,5 +1,11 @@
 package health
 
+import "time"
+
+// StalledSync is the sync time from which a slow disk counts as stalled. A write waits for two or three syncs,
+// and clients commonly time out after five seconds.
+const StalledSync = 2 * time.Second
+
 // The conditions of the members' disks, databases and memory.
 var (
 	DiskLow = declare(Kind{
@@ -13,6 +19,12 @@ var (
 		Severity: Degraded,
 		Message:  "the disk of {member} is full, or its free space cannot be read",
 		Remedies: remedies{do("check it with df on that host")},
+	})
+	DiskSlow = declare(Kind{
+		Code:     "disk-slow",
+		Severity: Warning,
+		Message:  "the disk is slow: recent syncs took {seconds} s each",
+		Remedies: remedies{do("check the disk's I/O limits and what else uses it")},
 	})
 	DiskStalled = declare(Kind{
 		Code:     "disk-stalled",
@@ -83,7 +95,12 @@ var (
 		Code:     "nospace-disk",
 		Severity: Degraded,
 		Message:  "alarm NOSPACE of member {id}",
-		Remedies: remedies{do("free space on the disk of {member}"), disarmLater, needsRoot},
+		Remedies: remedies{
+			do("free space on the disk of {member}"),
+			do("or start or reconnect {members}: writes resume when the reachable voters with space are a quorum"),
+			disarmLater,
+			needsRoot,
+		},
 	})
 	NoSpaceInQuota = declare(Kind{
 		Code:     "nospace-quota",

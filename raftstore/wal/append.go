@@ -146,7 +146,7 @@ func (s *Log) writeGroup(group []*raft.Log) {
 	override.BeforeLogSync(s.dir)
 	err := s.disk.StoreLogs(group)
 	took := s.watch.end(watchGroup)
-	s.syncs.add(took)
+	s.recordSync(took)
 	if err != nil {
 		err = s.fail(fmt.Errorf("write to the log: %w", err))
 	}

@@ -220,7 +220,7 @@ func (s *Log) SetAll(settings ...Setting) error {
 	}
 	err := setAll(s.disk, settings)
 	took := s.watch.end(watchStable)
-	s.syncs.add(took / settingSyncs)
+	s.recordSync(took / settingSyncs)
 	if err != nil {
 		return s.fail(fmt.Errorf("write raft's settings: %w", err))
 	}

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -137,6 +138,65 @@ func TestSlowSyncs_oneElectionReplacesTheLeader(t *testing.T) {
 					t.Errorf("%d elections", got-term)
 				}
 			})
+		})
+	}
+}
+
+// If the hung member exited, the others would reject writes until somebody restarts it.
+func TestStall_besideAFullDiskStopsNone(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		i := c.AwaitLeader()
+		leader := c.Members[i]
+		c.Members[(i+1)%3].SetFreeSpace(littleSpace)
+		time.Sleep(spaceDetectionTimeout)
+
+		start := time.Now()
+		leader.PauseSyncs(time.Minute)
+		termOfPut(t, c, c.Members[(i+2)%3])
+		if took := time.Since(start); took > 3*time.Second {
+			t.Errorf("the next write took %v", took)
+		}
+
+		time.Sleep(45 * time.Second)
+		if !passesLiveness(t, leader) {
+			t.Error("the member would be restarted")
+		}
+
+		time.Sleep(30 * time.Second)
+		wantSpaceAlarms(t, 0, c.Members...)
+	})
+}
+
+func wantOverview(t *testing.T, m *testcluster.Member, text string) {
+	t.Helper()
+	if _, out := post(t, nil, m.ClientURL, "/v3/conclave/overview/show", "", "{}"); !strings.Contains(out, text) {
+		t.Errorf("the overview lacks %q: %s", text, out)
+	}
+}
+
+func TestSlowSyncs_statusNamesTheDisksBetweenSyncs(t *testing.T) {
+	for syncTime, want := range map[time.Duration]string{
+		900 * time.Millisecond: "the disk is slow",
+		3 * time.Second:        "writes wait for the stalled disks",
+	} {
+		testcluster.Run(t, func(t *testing.T) {
+			c := testcluster.Start(t, 3, testcluster.Options{})
+			leader := c.Members[c.AwaitLeader()]
+			for _, m := range c.Members {
+				m.SlowSyncs(syncTime)
+			}
+			for range 3 {
+				termOfPut(t, c, leader)
+			}
+			time.Sleep(time.Second)
+			wantOverview(t, leader, want)
+
+			for _, m := range c.Members {
+				m.SlowSyncs(0)
+			}
+			time.Sleep(15 * time.Second)
+			wantOverview(t, leader, "Healthy")
 		})
 	}
 }
