@@ -91,6 +91,8 @@ type signResult struct {
 	certPEM, caPEM []byte
 	notAfter       time.Time
 	unrecorded     bool // it was signed with a data directory, and will not enter the inventory
+
+	clusterCAs []*pb.RunningCA // only for a renewal by a running cluster
 }
 
 func runCertIssue(c *cli.Context) error {
@@ -353,6 +355,9 @@ func (j *certJob) online(r certificate.Request) (signed signResult, err error) {
 			warnNoAccess(ctx, j.c, cl, r.CN, j.contextLifetime())
 		}
 		signed = signResult{certPEM: resp.GetCertificatePem(), caPEM: resp.GetCaPem(), notAfter: time.Unix(resp.GetNotAfter(), 0)}
+		if j.renews != nil {
+			signed.clusterCAs = listClusterCAs(ctx, issuer, j.renews)
+		}
 		return nil
 	})
 	return signed, err

@@ -53,6 +53,8 @@ type certRenewal struct {
 	file  string
 	key   string // the same as file if that contains both
 	force bool   // --force is set, and the files were not replaced yet
+
+	cacert string // the result of ownCACert for the latest connection
 }
 
 func runCertRenew(c *cli.Context) error {
@@ -162,6 +164,7 @@ func (r *certRenewal) runOnce() (renewAt time.Time, err error) {
 	r.force = false
 	r.report(fmt.Sprintf("renewed %s: valid until %s\n", r.file, printing.Time(renewed.notAfter)), true, cert)
 	r.noteSeveralCAs(r.ca(), renewed.caPEM)
+	r.updateCACert(job.renews, cert, renewed)
 	return certificate.RenewAt(cert), r.runPendingHook(cert)
 }
 
@@ -273,6 +276,8 @@ func (r *certRenewal) connect(do func(context.Context, *session.Session, *client
 			session.WarnNotRefreshed(r.c, e)
 		}
 	}
+
+	r.cacert = r.ownCACert(s)
 	return s.WithClient(do)
 }
 
@@ -295,7 +300,7 @@ func (r *certRenewal) replace(cert *x509.Certificate, renewed signResult, keyPEM
 	} else if ca := r.ca(); ca != "" {
 		files = append(files, durable.File{Path: ca, Data: renewed.caPEM})
 	}
-	return durable.ReplaceFiles(files...)
+	return r.replaceFiles(files)
 }
 
 // encrypt encrypts a new key with the passphrase of the old one, if it has one.
