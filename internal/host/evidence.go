@@ -246,6 +246,9 @@ func (h *Host) findOwnMember(ctx context.Context, e *start.Evidence, p *start.Pe
 		id, _ := RunningOf(*p).Find(ctx, h.Resolver.LookupHost, ownURLs) // a name that does not resolve matches nothing
 		i = slices.IndexFunc(p.Members, func(m bootstrap.Member) bool { return m.ID == id })
 	}
+	if i < 0 && e.Settings.NeedsConsent && e.NeedsBootstrap() {
+		i = slices.IndexFunc(p.Members, h.addedAtPeerFlag)
+	}
 	if i < 0 {
 		return
 	}

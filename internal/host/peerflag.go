@@ -22,6 +22,13 @@ func (h *Host) peerFlag() *string {
 	return &flag
 }
 
+// addedAtPeerFlag reports whether a member has never started, and has the flag's URLs. A readmitted member has
+// them if the flag had moved its predecessor.
+func (h *Host) addedAtPeerFlag(m bootstrap.Member) bool {
+	flagURLs := h.UserConfig.AdvertisePeerURLs.Strings()
+	return m.Name == "" && len(flagURLs) > 0 && bootstrap.SpelledAlike(m.PeerURLs, flagURLs)
+}
+
 // resumedPeerURLs returns the peer URLs that the settings give an existing member.
 func (h *Host) resumedPeerURLs() []string {
 	flagURLs := h.UserConfig.AdvertisePeerURLs.Strings()

@@ -173,7 +173,11 @@ func (c *Candidate) initFounder(ctx context.Context, step start.Step) (err error
 // join sets the identity of the member that the peer's cluster has added, and returns the members that have run.
 func (c *Candidate) join(ctx context.Context, peer start.Peer) (witnesses []uint64, err error) {
 	h := c.h
-	plan, err := h.Locate(ctx, c.evidence.Discovery.Plan, host.RunningOf(peer))
+	own := c.evidence.Discovery.Plan
+	if c.watcher != nil && !bootstrap.SpelledAlike(own.PeerURLs, peer.ListedAs.PeerURLs) {
+		own.PeerURLs = peer.ListedAs.PeerURLs // those of the flag, which the certificate must cover
+	}
+	plan, err := h.Locate(ctx, own, host.RunningOf(peer))
 	if err != nil {
 		return nil, err
 	}

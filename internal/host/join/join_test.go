@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -32,7 +34,7 @@ type fixture struct {
 	onWaiting func(reason string)
 }
 
-func newFixture(t *testing.T, state string) *fixture {
+func newFixture(t *testing.T, state string, changes ...func(*config.Config)) *fixture {
 	t.Helper()
 	r := &fixture{onWaiting: func(reason string) { t.Errorf("the host waits: %s", reason) }}
 	b := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { host.WriteAnswer(w, *r.b.Load()) }))
@@ -49,6 +51,9 @@ func newFixture(t *testing.T, state string) *fixture {
 			return nil, syscall.ECONNREFUSED
 		}
 		return new(net.Dialer).DialContext(ctx, network, b.Listener.Addr().String())
+	}
+	for _, change := range changes {
+		change(&c)
 	}
 
 	h, err := host.New(c, zerolog.Nop())
@@ -88,6 +93,63 @@ func TestRun_joinsAsTheAddedMember(t *testing.T) {
 	}
 	if r.port != nil {
 		t.Error("it has listened, so founders would wait for it")
+	}
+}
+
+func TestRun_joinsAtItsRecordOrItsFlag(t *testing.T) {
+	const namedA = "http://a.example.com:1"
+	loopback := netip.MustParseAddr("127.0.0.1")
+	dns, err := dnssrv.NewServer("example.com", []dnssrv.Record{
+		{Host: "a.example.com", Addr: loopback, Service: "_etcd-server._tcp", Port: 1},
+		{Host: "b.example.com", Addr: loopback, Service: "_etcd-server._tcp", Port: 2},
+	}, zerolog.Nop())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := dns.Start("127.0.0.1:0"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = dns.Close() })
+
+	useSRV := func(c *config.Config) {
+		c.InitialCluster = ""
+		c.DiscoverySRV = "example.com"
+		c.DiscoverySRVServer = dns.Addr()
+		c.ClusterSize = 3
+		c.AdvertiseClientURLs = config.MustParseURLs("http://127.0.0.1:4")
+		dial := c.Dial
+		c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			return dial(ctx, network, strings.Replace(addr, "b.example.com", "127.0.0.1", 1))
+		}
+	}
+
+	for name, c := range map[string]struct{ listedAt, startedAs, want string }{
+		"record":          {namedA, "", namedA},
+		"flag":            {urlA, "", urlA},
+		"already started": {urlA, "a", ""},
+		"another host":    {"http://127.0.0.2:1", "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newFixture(t, config.ClusterStateExisting, useSRV)
+			answer := cluster(c.startedAs)
+			answer.Members[0].PeerURLs = []string{c.listedAt}
+			r.b.Store(answer)
+
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			r.onWaiting = func(reason string) {
+				if strings.Contains(reason, "has not added this host") {
+					cancel()
+				}
+			}
+
+			if _, err := r.Run(ctx); err != nil && !errors.Is(err, context.Canceled) {
+				t.Fatal(err)
+			}
+			if got := strings.Join(r.h.ID.PeerURLs, ","); got != c.want {
+				t.Errorf("joins at %q, want %q", got, c.want)
+			}
+		})
 	}
 }
 
