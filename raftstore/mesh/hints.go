@@ -78,11 +78,15 @@ func failedAddr(err error) netip.Addr {
 	return netip.Addr{}
 }
 
-// needsOutbound reports whether there is no outbound session, or one of its certificates is about to expire.
+// needsOutbound reports whether there is no outbound session, its hint is for a former URL, or one of its
+// certificates is about to expire.
 func (p *Peer) needsOutbound() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.out == nil {
+		return true
+	}
+	if p.out.hint.Addr != "" && !slices.Contains(p.urls, p.out.target) {
 		return true
 	}
 	return !p.out.renewAt.IsZero() && !time.Now().Before(p.out.renewAt)

@@ -107,6 +107,14 @@ func TestHints_untilTheNameWorks(t *testing.T) {
 	})
 }
 
+func TestHints_followARename(t *testing.T) {
+	m := newHintCluster(t).start(t)
+	testkit.Until(t, "the hint is used", func() bool { return statusOf(m, 3).Hint.Named == "m3:2380" })
+
+	m.SetPeers(map[uint64][]string{2: {"https://m2:2380"}, 3: {"https://n3:2380"}})
+	testkit.Until(t, "the hint is for the new name", func() bool { return statusOf(m, 3).Hint.Named == "n3:2380" })
+}
+
 func TestHints_oldAddressDropsPackets(t *testing.T) {
 	w := newHintCluster(t)
 	w.stale = func(ctx context.Context) error {
