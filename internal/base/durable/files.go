@@ -69,7 +69,8 @@ func ReplaceFiles(files ...File) error {
 
 	for i, f := range files {
 		if o := owners[i]; o != nil && (int(o.Uid) != os.Geteuid() || int(o.Gid) != os.Getegid()) {
-			if err := os.Chown(f.Path, int(o.Uid), int(o.Gid)); err != nil {
+			// The owner of the directory may have replaced the file with a link, which root must not follow.
+			if err := os.Lchown(f.Path, int(o.Uid), int(o.Gid)); err != nil {
 				return err
 			}
 		}
