@@ -20,6 +20,12 @@ var (
 		Message:  "the disk of {member} is full, or its free space cannot be read",
 		Remedies: remedies{do("check it with df on that host")},
 	})
+	OldMembersRejectWrites = declare(Kind{
+		Code:     "old-members-reject-writes",
+		Severity: Degraded,
+		Message:  "writes through {members} fail: versions up to 0.5.0 reject them while any voter's disk is nearly full",
+		Remedies: remedies{do("free space on that disk before you continue the upgrade")},
+	})
 	DiskSlow = declare(Kind{
 		Code:     "disk-slow",
 		Severity: Warning,
