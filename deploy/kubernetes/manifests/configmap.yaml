@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/instance: conclave
     app.kubernetes.io/version: "0.6.0"
   annotations:
-    checksum/pod: cf647bf34ad61212cce296936a30ec88171b71d4426c8666b9263289e4c12bac # tells the next upgrade whether it restarts pods
+    checksum/pod: 3c77959e00cd774b8ac171a6d55700fff64b5a36f95d94dbe842598f300f9f46 # tells the next upgrade whether it restarts pods
 data:
   # Members with autopilot read the size, and others read the list.
   cluster-size: "3"
