@@ -184,6 +184,9 @@ func (l *Log) Files() ([]string, error) {
 	return append([]string{l.output}, old...), err
 }
 
+// Failing reports whether the output currently accepts no records.
+func (l *Log) Failing() bool { return l != nil && l.queue.isFailing() }
+
 // Stats are the counters of a Log.
 type Stats struct {
 	Written  uint64 // records in the output

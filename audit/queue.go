@@ -164,6 +164,12 @@ func (q *queue) setFailing(failing bool) {
 	}
 }
 
+func (q *queue) isFailing() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.failing
+}
+
 // close refuses further records.
 func (q *queue) close() {
 	q.mu.Lock()

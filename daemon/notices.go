@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/url"
 
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/notice"
@@ -53,10 +54,23 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 		}
 
 		all = append(all, a.hintNotices(dns)...)
+		all = append(all, a.auditNotices()...)
 		all = append(all, secret.Notices()...)
 		all = append(all, notice.ClusterOf(a.machine.View(), a.host.ID).Notices()...)
 		return append(all, a.size().Notices()...)
 	}
+}
+
+func (a *attempt) auditNotices() []*notice.Notice {
+	if !a.audit.Failing() {
+		return nil
+	}
+
+	kind := health.AuditUnwritable
+	if a.host.Config.AuditFailClosed {
+		kind = health.AuditRejectsRequests
+	}
+	return []*notice.Notice{kind.New(nil).Notice()}
 }
 
 // watchNames returns nil unless clients find this member in SRV records, and can verify its certificate.

@@ -14,6 +14,18 @@ var (
 		Message:  "--strict-reconfig-check is off, so a membership change can cost the quorum",
 		Remedies: remedies{do("remove the setting")},
 	})
+	AuditUnwritable = declare(Kind{
+		Code:     "audit-unwritable",
+		Severity: Warning,
+		Message:  "the audit log cannot be written, so records are dropped once its queue is full",
+		Remedies: remedies{do("check the output's free space and permissions; the member's log has the error")},
+	})
+	AuditRejectsRequests = declare(Kind{
+		Code:     "audit-rejects-requests",
+		Severity: Degraded,
+		Message:  "the audit log cannot be written, so --audit-fail-closed rejects the requests that it would record",
+		Remedies: AuditUnwritable.Remedies,
+	})
 	AuditLogUnused = declare(Kind{
 		Code:     "audit-log",
 		Severity: Note,
