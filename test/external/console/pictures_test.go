@@ -80,6 +80,7 @@ func launchAsShop(t *testing.T, c *testproc.Cluster) ([]*member, *authority) {
 	var members []*member
 	for _, host := range c.Members {
 		host.Launch("--enable-console", "--initial-cluster-token", "shop-production",
+			"--host-key-file", filepath.Join(host.Home, "host.key"),
 			"--backup-to", filepath.Join(host.Home, "backups"), "--audit-log", filepath.Join(host.Home, "audit.log"))
 		members = append(members, &member{t: t, name: host.Name, url: host.ClientURL(), dir: host.Home, proc: host.Proc})
 	}
