@@ -57,8 +57,13 @@ func FuzzLoadHostKey(tf *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, distrusted := reloaded.Marked("d", []byte("id")); !distrusted || reloaded.Distrusted("d") != k.Distrusted("d") {
+		if _, distrusted := reloaded.Marked("d", []byte("id")); !distrusted || reloaded.Distrusted("d") < k.Distrusted("d") {
 			t.Error("the eviction is forgotten")
+		}
+
+		// Appending completes a truncated UTF-16 character, which can restore the end of an earlier record.
+		if textfile.CheckEncoding(text) == nil && reloaded.Distrusted("d") > k.Distrusted("d") {
+			t.Error("the file has gained an eviction that was never recorded")
 		}
 	})
 }
