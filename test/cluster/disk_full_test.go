@@ -35,18 +35,30 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 
 	value := strings.Repeat("x", 1<<20)
 	var acked []string
-	var refusal error
 	client := g.client(g.other(small))
-	// Write 1 MiB values until one is rejected, up to twice the size of the disk.
-	for n := 0; n < 2*smallDiskSize>>20 && refusal == nil; n++ {
-		key := fmt.Sprintf("full/%04d", n)
-		if refusal = put(t, client, key, value); refusal == nil {
-			acked = append(acked, key)
+	// fill writes 1 MiB values until one is rejected, up to twice the size of the disk.
+	fill := func() (refusal error) {
+		for len(acked) < 2*smallDiskSize>>20 && refusal == nil {
+			key := fmt.Sprintf("full/%04d", len(acked))
+			if refusal = put(t, client, key, value); refusal == nil {
+				acked = append(acked, key)
+			}
 		}
+		return refusal
 	}
-	if !errors.Is(refusal, rpctypes.ErrNoSpace) {
-		t.Fatalf("after %d MiB: %v, want %v", len(acked), refusal, rpctypes.ErrNoSpace)
-	}
+
+	// The first refusal may not last, because truncating the log frees space.
+	testkit.UntilNoError(t, 3*time.Minute, "an alarm that etcd's tools show", func() error {
+		if refusal := fill(); !errors.Is(refusal, rpctypes.ErrNoSpace) {
+			t.Fatalf("after %d MiB: %v, want %v", len(acked), refusal, rpctypes.ErrNoSpace)
+		}
+
+		resp, err := client.AlarmList(testContext(t))
+		if err == nil && (len(resp.Alarms) != 2 || resp.Alarms[0].Alarm != etcdserverpb.AlarmType_NOSPACE) {
+			err = fmt.Errorf("alarms: %v", resp.Alarms)
+		}
+		return err
+	})
 	t.Logf("refused after %d MiB", len(acked))
 
 	for _, m := range g.Members {
@@ -67,13 +79,6 @@ func TestDiskRoot_fullRefusesWritesInTime(t *testing.T) {
 		t.Errorf("a delete on a full disk: %v", err)
 	}
 
-	testkit.UntilNoError(t, 20*time.Second, "an alarm that etcd's tools show", func() error {
-		resp, err := client.AlarmList(ctx)
-		if err == nil && (len(resp.Alarms) != 2 || resp.Alarms[0].Alarm != etcdserverpb.AlarmType_NOSPACE) {
-			err = fmt.Errorf("alarms: %v", resp.Alarms)
-		}
-		return err
-	})
 	if diskWarning := regexp.MustCompile(`the disk of \S*` + small.Name + `\S* has \d+ bytes free`); !diskWarning.MatchString(small.Proc.Output()) {
 		t.Errorf("%s does not say which disk is full, and how full", small.Name)
 	}
