@@ -160,7 +160,7 @@ func (w *world) logInAs(user, branch string) {
 		if err != nil {
 			return err
 		}
-		return json.Unmarshal([]byte(out), &issued)
+		return json.NewDecoder(strings.NewReader(out)).Decode(&issued) // notes from stderr may follow it
 	})
 
 	w.eventually(available, func() error {
