@@ -164,25 +164,38 @@ func (m *Mux) CertificateInvalid(ctx context.Context) bool {
 	return !time.Now().Before(chain[0].NotAfter) || (m.opts.Revoked != nil && m.opts.Revoked(chain) != nil)
 }
 
-// revocationInterval is the time between two checks for revoked certificates. A connection may outlive
-// the revocation by that long.
-const revocationInterval = time.Second
+// revocationInterval is the time between two checks for revoked certificates. A connection is closed
+// between one and two intervals after the revocation.
+const revocationInterval = 500 * time.Millisecond
 
 func (l *clientCerts) closeRevokedUntil(ctx context.Context) {
+	var found map[*conn]bool
 	for l.revoked != nil && wait.For(ctx, revocationInterval) {
-		l.closeRevoked()
+		found = l.closeRevoked(found)
 	}
 }
 
-// closeRevoked closes the connections whose certificates were revoked.
-func (l *clientCerts) closeRevoked() {
+// closeRevoked closes the connections with revoked certificates that the previous check found too, and returns
+// those that it finds for the first time. The delay lets a client that revokes its own certificate, or retires
+// its CA, receive the response: it could not reconnect to learn the result.
+func (l *clientCerts) closeRevoked(foundBefore map[*conn]bool) (found map[*conn]bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
+	found = make(map[*conn]bool)
 	for c, chain := range l.conns {
-		if err := l.revoked(chain); err != nil {
-			l.log.Warn().Str("remote-addr", c.RemoteAddr().String()).Err(err).Msg("closed a client connection")
-			_ = c.Conn.Close() // below TLS, whose closing alert could block
-			delete(l.conns, c)
+		err := l.revoked(chain)
+		if err == nil {
+			continue
 		}
+		if !foundBefore[c] {
+			found[c] = true
+			continue
+		}
+
+		l.log.Warn().Str("remote-addr", c.RemoteAddr().String()).Err(err).Msg("closed a client connection")
+		_ = c.Conn.Close() // below TLS, whose closing alert could block
+		delete(l.conns, c)
 	}
+	return found
 }

@@ -4,15 +4,20 @@ import (
 	"bytes"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 // A certificate that expires soon is logged once a day. The metrics report the earliest expiry among
@@ -90,5 +95,34 @@ func TestClientCerts_expiresSoon(t *testing.T) {
 	}
 	if expiry := earliestExpiry(); expiry.Unix() != now.Add(40*time.Hour).Unix() {
 		t.Errorf("after those connections were closed, the earliest expiry is %v", expiry)
+	}
+}
+
+// Whenever a certificate is revoked, there is time for the response to the revocation, and the connection
+// is closed within a second.
+func TestClientCerts_closesRevokedAfterResponse(t *testing.T) {
+	for _, at := range []time.Duration{time.Millisecond, 499 * time.Millisecond, 999 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			revocation := time.Now().Add(at)
+			l := newClientCerts(func([]*x509.Certificate) error {
+				if time.Now().Before(revocation) {
+					return nil
+				}
+				return certificate.ErrRevoked
+			}, nil, zerolog.Nop())
+			go l.closeRevokedUntil(t.Context())
+
+			client, server := net.Pipe()
+			defer client.Close()
+			l.add(newConn(server), []*x509.Certificate{{}})
+			if err := client.SetReadDeadline(revocation.Add(time.Second)); err != nil {
+				t.Fatal(err)
+			}
+
+			_, err := client.Read(make([]byte, 1))
+			if open := time.Since(revocation); !errors.Is(err, io.EOF) || open < 500*time.Millisecond {
+				t.Errorf("revoked at %v: read returned %v after %v, want EOF after 0.5s to 1s", at, err, open)
+			}
+		})
 	}
 }
