@@ -180,7 +180,7 @@ func memberClocks(all []Member) (f Finding) {
 	return f
 }
 
-// hasFreeSpaceStat reports whether a member has reported its free space, which it does not measure during a write.
+// hasFreeSpaceStat reports whether a member has reported its free space. Versions up to 0.5.0 omit it during a write.
 func hasFreeSpaceStat(disk *conclavepb.RaftDisk) bool {
 	return disk != nil && (disk.GetFreeBytes() > 0 || disk.GetStuckSeconds() == 0)
 }

@@ -167,11 +167,14 @@ func (n *Node) diskReport(stuck time.Duration) *conclavepb.RaftDisk {
 	r := &conclavepb.RaftDisk{StuckSeconds: stuck.Seconds()}
 	r.SyncP50Seconds = quantile(n.logs.SyncTimes(), 0.5)
 	r.SyncP99Seconds = quantile(n.logs.SyncTimes(), 0.99)
-	if stuck == 0 && n.cfg.Dir != "" {
+	switch {
+	case stuck > 0:
+		r.FreeBytes = n.logs.Space().Left() // a new measurement could hang like the write
+	case n.cfg.Dir != "":
 		r.FreeBytes, _ = durable.Free(n.cfg.Dir) // 0 where it is unknown
 	}
 
-	// A nearly full disk may raise no alarm, so report it during a write too, and if it has only the database.
+	// A nearly full disk may raise no alarm, so report it even if it has only the database.
 	if free, known := n.minFreeBytes(); known && free < wal.LowSpaceBytes {
 		r.FreeBytes = free
 		if stuck > 0 {

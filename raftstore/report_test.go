@@ -46,6 +46,9 @@ func TestNode_report(t *testing.T) {
 	if r.Disk.SyncP50Seconds == 0 || r.Disk.SyncP99Seconds < r.Disk.SyncP50Seconds || r.Disk.FreeBytes == 0 {
 		t.Errorf("disk %v", r.Disk)
 	}
+	if disk := leader.diskReport(time.Millisecond); disk.FreeBytes == 0 {
+		t.Errorf("no free space is reported during a write: %v", disk)
+	}
 
 	var survivor *Node
 	for _, n := range nodes {
