@@ -256,8 +256,8 @@ func TestPeers_clocks(t *testing.T) {
 	mustHandshake(t, ahead, local)
 }
 
-// mismatchedNameCert makes a certificate of the client CA whose common name and URI name
-// two users. Issue never makes one.
+// mismatchedNameCert returns a certificate from the client CA with different users in its
+// common name and its URI. Issue never creates such a certificate.
 func mismatchedNameCert(t *testing.T, ca *certificate.Authority, cn, user string) tls.Certificate {
 	t.Helper()
 	key := pkitest.NewKey(t)

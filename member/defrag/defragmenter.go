@@ -164,10 +164,10 @@ func (d *Defragmenter) serve(ctx context.Context, betweenSteps func() error) {
 func (d *Defragmenter) drain(ctx context.Context, old *fsm.Replaced) {
 	wait.For(ctx, minDrainTime)
 	expiry := time.AfterFunc(d.cfg.KeepReplaced, func() {
-		old.EndBackups(fmt.Sprintf("the state file was defragmented %v ago, and the old one is kept no longer; ask again", d.cfg.KeepReplaced))
+		old.EndBackups(fmt.Sprintf("the state file was defragmented %v ago, and the old one is no longer kept; try again", d.cfg.KeepReplaced))
 	})
 	defer expiry.Stop()
-	defer context.AfterFunc(ctx, func() { old.EndBackups("this member is stopping; ask again") })()
+	defer context.AfterFunc(ctx, func() { old.EndBackups("this member is stopping; try again") })()
 	if err := old.Close(); err != nil {
 		d.cfg.Log.Warn().Err(err).Msg("failed to close the old database file after defragmentation")
 	}

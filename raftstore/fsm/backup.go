@@ -116,7 +116,7 @@ func (f *stateFile) beginCopy() (*bbolt.Tx, *os.File, error) {
 		return nil, nil, errors.Join(err, tx.Rollback())
 	}
 	if info, err := file.Stat(); err != nil || !os.SameFile(info, f.fileInfo) {
-		return nil, nil, errors.Join(fmt.Errorf("%w: another state takes its place; ask again", ErrBackupEnded), err, tx.Rollback(), file.Close())
+		return nil, nil, errors.Join(fmt.Errorf("%w: the state file is being replaced; try again", ErrBackupEnded), err, tx.Rollback(), file.Close())
 	}
 	return tx, file, nil
 }
@@ -236,7 +236,7 @@ func (s *backups) close() {
 	s.mu.Lock()
 	s.closed = true
 	s.mu.Unlock()
-	s.abortAll(nil, "the state file was replaced, or this member is stopping; ask again")
+	s.abortAll(nil, "the state file was replaced, or this member is stopping; try again")
 }
 
 // abortBlockingBackups ends copies that pin too many pages, and those that would delay the next commit. bytes is
@@ -260,7 +260,7 @@ func (f *stateFile) abortBlockingBackups(bytes int64) {
 	}
 
 	if f.headroom(size) < 2*bytes+commitHeadroom {
-		f.backups.abortAll(db, "the state file has to be mapped anew, which waits for readers; ask again")
+		f.backups.abortAll(db, "the state file must be remapped to grow, and an open snapshot would block that; try again")
 	}
 }
 
