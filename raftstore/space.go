@@ -18,9 +18,9 @@ const (
 	// spaceCheckInterval is how often a member asks the voters about their free disk space, and how long it waits
 	// for a response.
 	spaceCheckInterval = 2 * time.Second
-	// lowSpaceCheckInterval replaces that interval while a member with a nearly full disk receives writes. Disks of
-	// the same size fill together, and writes must stop before they use up the rest.
-	lowSpaceCheckInterval = 250 * time.Millisecond
+	// busySpaceCheckInterval replaces that interval while a member receives writes. Disks of the same size fill
+	// together, and writes must stop before they use up the rest.
+	busySpaceCheckInterval = 250 * time.Millisecond
 	// transferRetryDelay follows a failed transfer of leadership, because each attempt delays writes.
 	transferRetryDelay = 10 * time.Second
 )
@@ -37,10 +37,11 @@ type spaceWatch struct {
 }
 
 // Full reports whether a quorum depends on a voter whose disk is nearly full. Writes should then stop,
-// because a member exits when it cannot write its log. The result is at most a few seconds old.
+// because a member exits when it cannot write its log. The result is at most a few seconds old, and each call
+// requests a new check.
 func (n *Node) Full() bool {
+	wait.Signal(n.space.due)
 	if n.LowSpace() {
-		wait.Signal(n.space.due)
 		if inEveryQuorum := n.isVoter() && len(n.otherVoters()) < 2; inEveryQuorum {
 			return true
 		}
@@ -103,7 +104,7 @@ func (n *Node) monitorSpace() {
 		if free, known := n.minFreeBytes(); known {
 			n.metrics.diskFree.Set(float64(free))
 		}
-		if !n.awaitSpaceCheck(ticker.C, wasLow) {
+		if !n.awaitSpaceCheck(ticker.C) {
 			return
 		}
 
@@ -129,12 +130,16 @@ func (n *Node) monitorSpace() {
 }
 
 // awaitSpaceCheck waits until the next check is due. It returns false when the node stops.
-func (n *Node) awaitSpaceCheck(tick <-chan time.Time, wasLow bool) bool {
+func (n *Node) awaitSpaceCheck(tick <-chan time.Time) bool {
+	if !wait.For(n.ctx, busySpaceCheckInterval) {
+		return false
+	}
+
 	select {
 	case <-tick:
 		return true
 	case <-n.space.due:
-		return !wasLow || wait.For(n.ctx, lowSpaceCheckInterval)
+		return true
 	case <-n.ctx.Done():
 		return false
 	}

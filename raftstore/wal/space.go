@@ -15,6 +15,9 @@ const (
 	LowSpaceBytes = 128 << 20
 	// spaceCheckInterval is how often the free space is checked at most.
 	spaceCheckInterval = time.Second
+	// Below scarceBytes, scarceCheckInterval applies instead: a second of large writes could use up the rest.
+	scarceBytes         = 4 * LowSpaceBytes
+	scarceCheckInterval = 50 * time.Millisecond
 )
 
 // Space knows whether the disk is nearly full.
@@ -50,11 +53,11 @@ func (w *Space) Known() bool { return w.known.Load() }
 func (w *Space) Left() int64 { return w.left.Load() }
 
 // Low reports whether less than LowSpaceBytes are free. It checks the disk at most once in
-// spaceCheckInterval, and returns the last result otherwise. An error of the check counts as not low.
+// each checkInterval, and returns the last result otherwise. An error of the check counts as not low.
 func (w *Space) Low() bool {
 	now := int64(time.Since(w.base)) + 1
 	lastCheck := w.lastCheck.Load()
-	fresh := lastCheck > 0 && now-lastCheck < int64(spaceCheckInterval)
+	fresh := lastCheck > 0 && now-lastCheck < int64(w.checkInterval())
 	if w.free == nil || fresh || !w.checking.CompareAndSwap(false, true) {
 		return w.low.Load()
 	}
@@ -66,6 +69,13 @@ func (w *Space) Low() bool {
 	w.low.Store(err == nil && free < LowSpaceBytes)
 	w.lastCheck.Store(now)
 	return w.low.Load()
+}
+
+func (w *Space) checkInterval() time.Duration {
+	if w.Known() && w.Left() < scarceBytes {
+		return scarceCheckInterval
+	}
+	return spaceCheckInterval
 }
 
 // Space returns the Space of the log's disk.

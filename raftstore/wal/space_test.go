@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The disk is asked for its free space at most once a second, and not while it hangs.
+// The disk is asked for its free space at most once in each interval, and not while it hangs.
 func TestLog_lowSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newMemoryDisk()
@@ -16,7 +16,7 @@ func TestLog_lowSpace(t *testing.T) {
 			t.Error("a log without a disk reports low space")
 		}
 
-		free := int64(LowSpaceBytes)
+		free := int64(scarceBytes)
 		queries := 0
 		queryErr := error(nil)
 		s.space.free = func() (int64, error) {
@@ -37,10 +37,16 @@ func TestLog_lowSpace(t *testing.T) {
 			}
 		}
 
+		check("ample", false, 1)
+		time.Sleep(scarceCheckInterval)
+		check("ample, a moment later", false, 0)
+
+		free = LowSpaceBytes
+		time.Sleep(spaceCheckInterval)
 		check("enough", false, 1)
 		free--
 		check("one byte less, at once", false, 0)
-		time.Sleep(spaceCheckInterval)
+		time.Sleep(scarceCheckInterval)
 		check("one byte less", true, 1)
 		free++
 		time.Sleep(spaceCheckInterval)

@@ -2,10 +2,12 @@ package cluster_test
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
@@ -55,6 +57,58 @@ func TestFullDisks_stopWritesOnlyWithoutAQuorum(t *testing.T) {
 			wantSpaceAlarms(t, 0, c.Members...)
 		})
 	}
+}
+
+// Large writes use up the remaining space in about a second, so they must stop sooner, through any member.
+func TestFullDisks_stopWritesQuickly(t *testing.T) {
+	const leader, follower, otherFollower = 0, 1, 2
+	for name, tc := range map[string]struct {
+		through    int
+		full, down []int
+	}{
+		"through a member with space": {through: leader, full: []int{follower, otherFollower}},
+		"through a full member":       {through: follower, full: []int{follower, otherFollower}},
+		"one full and one down":       {through: follower, full: []int{follower}, down: []int{otherFollower}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testcluster.Run(t, func(t *testing.T) {
+				c := testcluster.Start(t, 3, testcluster.Options{})
+				first := c.AwaitLeader()
+				members := slices.Concat(c.Members[first:], c.Members[:first])
+				cl := client(t, members[tc.through].ClientURL)
+				for _, i := range tc.down {
+					members[i].Stop()
+				}
+				setFreeSpace := func(bytes int64) {
+					for _, i := range tc.full {
+						members[i].SetFreeSpace(bytes)
+					}
+				}
+
+				// Each round meets the periodic checks in another phase.
+				for round := range time.Duration(5) {
+					setFreeSpace(2 * littleSpace)
+					time.Sleep(alarmClearTimeout)
+					testkit.Must(t, putFor(t, cl, time.Second+round*170*time.Millisecond))
+
+					setFreeSpace(littleSpace)
+					if err := putFor(t, cl, 700*time.Millisecond); !errors.Is(err, rpctypes.ErrNoSpace) {
+						t.Fatalf("round %d: the last put: %v, want %v", round, err, rpctypes.ErrNoSpace)
+					}
+				}
+			})
+		})
+	}
+}
+
+// putFor puts a key repeatedly for a duration, or until the first error.
+func putFor(t *testing.T, cl *clientv3.Client, d time.Duration) error {
+	for start := time.Now(); time.Since(start) < d; time.Sleep(50 * time.Millisecond) {
+		if _, err := cl.Put(testContext(t), "k", "v"); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func TestFullDisks_leaderHandsOver(t *testing.T) {
