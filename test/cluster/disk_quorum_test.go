@@ -86,10 +86,10 @@ func TestFullDisks_stopWritesQuickly(t *testing.T) {
 				}
 
 				// Each round meets the periodic checks in another phase.
-				for round := range time.Duration(5) {
+				for round := range 5 {
 					setFreeSpace(2 * littleSpace)
 					time.Sleep(alarmClearTimeout)
-					testkit.Must(t, putFor(t, cl, time.Second+round*170*time.Millisecond))
+					testkit.Must(t, putFor(t, cl, time.Second+time.Duration(round)*170*time.Millisecond))
 
 					setFreeSpace(littleSpace)
 					if err := putFor(t, cl, 700*time.Millisecond); !errors.Is(err, rpctypes.ErrNoSpace) {
