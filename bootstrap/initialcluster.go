@@ -19,7 +19,7 @@ func ParseRunningCluster(text string) ([]Peer, error) { return parseCluster(text
 
 func parseCluster(text string, running bool) ([]Peer, error) {
 	if quoted := strings.TrimSpace(text); len(quoted) > 1 && quoted[0] == quoted[len(quoted)-1] && strings.Contains("\"'`", quoted[:1]) {
-		return nil, Refusef("--initial-cluster %s is enclosed in literal quotes; remove them", HideUsers(quoted))
+		return nil, Refusef("--initial-cluster %q is enclosed in literal quotes; remove them", HideUsers(quoted))
 	}
 
 	byName := make(map[string][]string)

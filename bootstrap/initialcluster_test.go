@@ -80,6 +80,7 @@ func FuzzParseInitialCluster(tf *testing.F) {
 	f.Add("a=http://h:1,=http://h:2")
 	f.Add("a=https://[fd00::1%25é]:2380")
 	f.Add("a=http://h:1\n,b==http://h:2")
+	f.Add("'\n'")
 
 	f.Fuzz(func(t *testing.T, text string) {
 		peers, err := ParseInitialCluster(text)
