@@ -30,7 +30,8 @@ var kinds = []struct {
 	{"ENCRYPTED PRIVATE KEY", isEncryptedKey},
 }
 
-// fromDER converts a DER file to PEM blocks. It returns nil and no error if the content is not DER.
+// fromDER converts a DER file to PEM blocks. It returns nil and no error if the content is not DER of a
+// known kind: a short text can be a valid sequence by chance.
 func fromDER(b []byte) ([]*pem.Block, error) {
 	var outer asn1.RawValue
 	rest, err := asn1.Unmarshal(b, &outer)
@@ -52,7 +53,7 @@ func fromDER(b []byte) ([]*pem.Block, error) {
 	if _, err := asn1.Unmarshal(outer.Bytes, &version); err == nil && version == 3 {
 		return nil, errPKCS12
 	}
-	return nil, ErrNoPEM
+	return nil, nil
 }
 
 // contentInfo is the outer structure of a PKCS#7 archive (RFC 2315, section 7).

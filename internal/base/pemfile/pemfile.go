@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
@@ -52,7 +54,7 @@ func Text(content []byte) ([]byte, error) {
 	kindErr := textfile.WrongKind(content, textfile.PEM)
 	switch {
 	case len(beginOffsets(text)) > 0 && (kindErr == nil || !onlyEncrypted(text)):
-		return unpack(text)
+		return unpack(cleanPreamble(text))
 	case kindErr != nil:
 		return nil, kindErr
 	case bytes.Contains(text, []byte("BEGIN ")):
@@ -77,6 +79,20 @@ func RejectSecret(content []byte) error {
 // onlyEncrypted reports whether text is one block of age or GnuPG, which only looks like PEM.
 func onlyEncrypted(text []byte) bool {
 	return len(beginOffsets(text)) == 1 && (bytes.Contains(text, []byte("-----BEGIN AGE ")) || bytes.Contains(text, []byte("-----BEGIN PGP ")))
+}
+
+// cleanPreamble replaces control characters and invalid UTF-8 before the first block. Parsers ignore that
+// part, but such bytes could make the text look like UTF-16 or DER when it is read again.
+func cleanPreamble(text []byte) []byte {
+	replace := func(r rune) rune {
+		if r == utf8.RuneError || (unicode.IsControl(r) && r != '\n') {
+			return '?'
+		}
+		return r
+	}
+
+	first := beginOffsets(text)[0]
+	return slices.Concat(bytes.Map(replace, text[:first]), text[first:])
 }
 
 // unpack replaces each PKCS#7 archive with its certificates. It ignores the block type, because Windows labels

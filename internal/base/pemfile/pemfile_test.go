@@ -117,6 +117,11 @@ func FuzzText(tf *testing.F) {
 	f.Add([]byte(two))
 	f.Add([]byte("\xff\xfe-"))
 	f.Add([]byte("0\x03\x02\x01\x03"))
+	// Without their first blank, these begin like UTF-16 or DER.
+	f.Add([]byte(" \xad\x00\n-----BEGIN F"))
+	f.Add([]byte(" \xff\xfe\n" + two))
+	f.Add([]byte(" 0\x28\n" + two))
+	f.Add([]byte(" 0\x2b\x02\x01\x03\n" + two))
 	der, _ := archive(f)
 	f.Add(der)
 	f.Add([]byte(two + string(pem.EncodeToMemory(&pem.Block{Type: "PKCS7", Bytes: der})) + two))
