@@ -31,7 +31,7 @@ var readOnlyMethods = map[string]bool{
 	conclavepb.Follow_Status_FullMethodName: true, conclavepb.Follow_Keys_FullMethodName: true, conclavepb.Adoption_Status_FullMethodName: true,
 	conclavepb.PKI_List_FullMethodName: true, conclavepb.PKI_RevocationList_FullMethodName: true, conclavepb.PKI_Verify_FullMethodName: true,
 	conclavepb.PKI_ListJoinTokens_FullMethodName: true, conclavepb.PKI_ListLoginRules_FullMethodName: true, conclavepb.PKI_ExplainLogin_FullMethodName: true,
-	conclavepb.Access_Check_FullMethodName: true, conclavepb.Access_List_FullMethodName: true, conclavepb.Access_Watches_FullMethodName: true, conclavepb.PKI_Trust_FullMethodName: true,
+	conclavepb.Access_Check_FullMethodName: true, conclavepb.Access_List_FullMethodName: true, conclavepb.Access_Watches_FullMethodName: true, conclavepb.PKI_Trust_FullMethodName: true, conclavepb.Access_EmptyPasswords_FullMethodName: true,
 	grpc_health_v1.Health_Check_FullMethodName: true, grpc_health_v1.Health_Watch_FullMethodName: true, grpc_health_v1.Health_List_FullMethodName: true,
 }
 

@@ -160,6 +160,8 @@ var rules = map[string]rule{
 	conclavepb.Access_Preview_FullMethodName: {level: rootOnly},
 	conclavepb.Access_Apply_FullMethodName:   {level: rootOnly},
 
+	conclavepb.Access_EmptyPasswords_FullMethodName: {level: rootOnly},
+
 	conclavepb.Access_GrantRight_FullMethodName:  {level: rootOnly, onState: true},
 	conclavepb.Access_RevokeRight_FullMethodName: {level: rootOnly, onState: true},
 

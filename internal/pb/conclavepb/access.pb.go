@@ -414,6 +414,106 @@ func (x *AccessPermission) GetWrite() bool {
 	return false
 }
 
+type EmptyPasswordsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EmptyPasswordsRequest) Reset() {
+	*x = EmptyPasswordsRequest{}
+	mi := &file_access_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EmptyPasswordsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EmptyPasswordsRequest) ProtoMessage() {}
+
+func (x *EmptyPasswordsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_access_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EmptyPasswordsRequest.ProtoReflect.Descriptor instead.
+func (*EmptyPasswordsRequest) Descriptor() ([]byte, []int) {
+	return file_access_proto_rawDescGZIP(), []int{7}
+}
+
+// EmptyPasswordsResponse lists user names, administrators first.
+type EmptyPasswordsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Their password is empty.
+	Empty []string `protobuf:"bytes,1,rep,name=empty,proto3" json:"empty,omitempty"`
+	// Not checked, because the bcrypt cost of their hash is too high.
+	Costly []string `protobuf:"bytes,2,rep,name=costly,proto3" json:"costly,omitempty"`
+	// Not checked, because the time ran out.
+	Remaining     []string `protobuf:"bytes,3,rep,name=remaining,proto3" json:"remaining,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EmptyPasswordsResponse) Reset() {
+	*x = EmptyPasswordsResponse{}
+	mi := &file_access_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EmptyPasswordsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EmptyPasswordsResponse) ProtoMessage() {}
+
+func (x *EmptyPasswordsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_access_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EmptyPasswordsResponse.ProtoReflect.Descriptor instead.
+func (*EmptyPasswordsResponse) Descriptor() ([]byte, []int) {
+	return file_access_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *EmptyPasswordsResponse) GetEmpty() []string {
+	if x != nil {
+		return x.Empty
+	}
+	return nil
+}
+
+func (x *EmptyPasswordsResponse) GetCostly() []string {
+	if x != nil {
+		return x.Costly
+	}
+	return nil
+}
+
+func (x *EmptyPasswordsResponse) GetRemaining() []string {
+	if x != nil {
+		return x.Remaining
+	}
+	return nil
+}
+
 type AccessWatchesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -422,7 +522,7 @@ type AccessWatchesRequest struct {
 
 func (x *AccessWatchesRequest) Reset() {
 	*x = AccessWatchesRequest{}
-	mi := &file_access_proto_msgTypes[7]
+	mi := &file_access_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -434,7 +534,7 @@ func (x *AccessWatchesRequest) String() string {
 func (*AccessWatchesRequest) ProtoMessage() {}
 
 func (x *AccessWatchesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[7]
+	mi := &file_access_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -447,7 +547,7 @@ func (x *AccessWatchesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessWatchesRequest.ProtoReflect.Descriptor instead.
 func (*AccessWatchesRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{7}
+	return file_access_proto_rawDescGZIP(), []int{9}
 }
 
 type AccessWatchesResponse struct {
@@ -462,7 +562,7 @@ type AccessWatchesResponse struct {
 
 func (x *AccessWatchesResponse) Reset() {
 	*x = AccessWatchesResponse{}
-	mi := &file_access_proto_msgTypes[8]
+	mi := &file_access_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -474,7 +574,7 @@ func (x *AccessWatchesResponse) String() string {
 func (*AccessWatchesResponse) ProtoMessage() {}
 
 func (x *AccessWatchesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[8]
+	mi := &file_access_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -487,7 +587,7 @@ func (x *AccessWatchesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessWatchesResponse.ProtoReflect.Descriptor instead.
 func (*AccessWatchesResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{8}
+	return file_access_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AccessWatchesResponse) GetAnonymous() int64 {
@@ -520,7 +620,7 @@ type AccessApplyRequest struct {
 
 func (x *AccessApplyRequest) Reset() {
 	*x = AccessApplyRequest{}
-	mi := &file_access_proto_msgTypes[9]
+	mi := &file_access_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -532,7 +632,7 @@ func (x *AccessApplyRequest) String() string {
 func (*AccessApplyRequest) ProtoMessage() {}
 
 func (x *AccessApplyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[9]
+	mi := &file_access_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -545,7 +645,7 @@ func (x *AccessApplyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessApplyRequest.ProtoReflect.Descriptor instead.
 func (*AccessApplyRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{9}
+	return file_access_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AccessApplyRequest) GetFile() []byte {
@@ -586,7 +686,7 @@ type AccessApplyResponse struct {
 
 func (x *AccessApplyResponse) Reset() {
 	*x = AccessApplyResponse{}
-	mi := &file_access_proto_msgTypes[10]
+	mi := &file_access_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +698,7 @@ func (x *AccessApplyResponse) String() string {
 func (*AccessApplyResponse) ProtoMessage() {}
 
 func (x *AccessApplyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[10]
+	mi := &file_access_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +711,7 @@ func (x *AccessApplyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessApplyResponse.ProtoReflect.Descriptor instead.
 func (*AccessApplyResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{10}
+	return file_access_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AccessApplyResponse) GetSteps() []string {
@@ -633,7 +733,7 @@ type AccessPreviewRequest struct {
 
 func (x *AccessPreviewRequest) Reset() {
 	*x = AccessPreviewRequest{}
-	mi := &file_access_proto_msgTypes[11]
+	mi := &file_access_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -645,7 +745,7 @@ func (x *AccessPreviewRequest) String() string {
 func (*AccessPreviewRequest) ProtoMessage() {}
 
 func (x *AccessPreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[11]
+	mi := &file_access_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -658,7 +758,7 @@ func (x *AccessPreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessPreviewRequest.ProtoReflect.Descriptor instead.
 func (*AccessPreviewRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{11}
+	return file_access_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AccessPreviewRequest) GetChanges() []*AccessChange {
@@ -702,7 +802,7 @@ type AccessChange struct {
 
 func (x *AccessChange) Reset() {
 	*x = AccessChange{}
-	mi := &file_access_proto_msgTypes[12]
+	mi := &file_access_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +814,7 @@ func (x *AccessChange) String() string {
 func (*AccessChange) ProtoMessage() {}
 
 func (x *AccessChange) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[12]
+	mi := &file_access_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +827,7 @@ func (x *AccessChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessChange.ProtoReflect.Descriptor instead.
 func (*AccessChange) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{12}
+	return file_access_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AccessChange) GetRequest() isAccessChange_Request {
@@ -976,7 +1076,7 @@ type AccessPreviewResponse struct {
 
 func (x *AccessPreviewResponse) Reset() {
 	*x = AccessPreviewResponse{}
-	mi := &file_access_proto_msgTypes[13]
+	mi := &file_access_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1088,7 @@ func (x *AccessPreviewResponse) String() string {
 func (*AccessPreviewResponse) ProtoMessage() {}
 
 func (x *AccessPreviewResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[13]
+	mi := &file_access_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1101,7 @@ func (x *AccessPreviewResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessPreviewResponse.ProtoReflect.Descriptor instead.
 func (*AccessPreviewResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{13}
+	return file_access_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AccessPreviewResponse) GetFindings() []*AccessFinding {
@@ -1034,7 +1134,7 @@ type AccessFinding struct {
 
 func (x *AccessFinding) Reset() {
 	*x = AccessFinding{}
-	mi := &file_access_proto_msgTypes[14]
+	mi := &file_access_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1046,7 +1146,7 @@ func (x *AccessFinding) String() string {
 func (*AccessFinding) ProtoMessage() {}
 
 func (x *AccessFinding) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[14]
+	mi := &file_access_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1059,7 +1159,7 @@ func (x *AccessFinding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessFinding.ProtoReflect.Descriptor instead.
 func (*AccessFinding) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{14}
+	return file_access_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AccessFinding) GetKind() string {
@@ -1128,7 +1228,7 @@ type GrantRightRequest struct {
 
 func (x *GrantRightRequest) Reset() {
 	*x = GrantRightRequest{}
-	mi := &file_access_proto_msgTypes[15]
+	mi := &file_access_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1140,7 +1240,7 @@ func (x *GrantRightRequest) String() string {
 func (*GrantRightRequest) ProtoMessage() {}
 
 func (x *GrantRightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[15]
+	mi := &file_access_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1153,7 +1253,7 @@ func (x *GrantRightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRightRequest.ProtoReflect.Descriptor instead.
 func (*GrantRightRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{15}
+	return file_access_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GrantRightRequest) GetRole() string {
@@ -1178,7 +1278,7 @@ type GrantRightResponse struct {
 
 func (x *GrantRightResponse) Reset() {
 	*x = GrantRightResponse{}
-	mi := &file_access_proto_msgTypes[16]
+	mi := &file_access_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1290,7 @@ func (x *GrantRightResponse) String() string {
 func (*GrantRightResponse) ProtoMessage() {}
 
 func (x *GrantRightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[16]
+	mi := &file_access_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1303,7 @@ func (x *GrantRightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantRightResponse.ProtoReflect.Descriptor instead.
 func (*GrantRightResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{16}
+	return file_access_proto_rawDescGZIP(), []int{18}
 }
 
 type RevokeRightRequest struct {
@@ -1216,7 +1316,7 @@ type RevokeRightRequest struct {
 
 func (x *RevokeRightRequest) Reset() {
 	*x = RevokeRightRequest{}
-	mi := &file_access_proto_msgTypes[17]
+	mi := &file_access_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1328,7 @@ func (x *RevokeRightRequest) String() string {
 func (*RevokeRightRequest) ProtoMessage() {}
 
 func (x *RevokeRightRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[17]
+	mi := &file_access_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1341,7 @@ func (x *RevokeRightRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeRightRequest.ProtoReflect.Descriptor instead.
 func (*RevokeRightRequest) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{17}
+	return file_access_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RevokeRightRequest) GetRole() string {
@@ -1266,7 +1366,7 @@ type RevokeRightResponse struct {
 
 func (x *RevokeRightResponse) Reset() {
 	*x = RevokeRightResponse{}
-	mi := &file_access_proto_msgTypes[18]
+	mi := &file_access_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1278,7 +1378,7 @@ func (x *RevokeRightResponse) String() string {
 func (*RevokeRightResponse) ProtoMessage() {}
 
 func (x *RevokeRightResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[18]
+	mi := &file_access_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1291,7 +1391,7 @@ func (x *RevokeRightResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeRightResponse.ProtoReflect.Descriptor instead.
 func (*RevokeRightResponse) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{18}
+	return file_access_proto_rawDescGZIP(), []int{20}
 }
 
 // RoleRights lists a role's privileges besides permissions. Its field is among those of etcd's
@@ -1305,7 +1405,7 @@ type RoleRights struct {
 
 func (x *RoleRights) Reset() {
 	*x = RoleRights{}
-	mi := &file_access_proto_msgTypes[19]
+	mi := &file_access_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1317,7 +1417,7 @@ func (x *RoleRights) String() string {
 func (*RoleRights) ProtoMessage() {}
 
 func (x *RoleRights) ProtoReflect() protoreflect.Message {
-	mi := &file_access_proto_msgTypes[19]
+	mi := &file_access_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1330,7 +1430,7 @@ func (x *RoleRights) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoleRights.ProtoReflect.Descriptor instead.
 func (*RoleRights) Descriptor() ([]byte, []int) {
-	return file_access_proto_rawDescGZIP(), []int{19}
+	return file_access_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RoleRights) GetRights() []string {
@@ -1369,7 +1469,12 @@ const file_access_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12\x1b\n" +
 	"\trange_end\x18\x02 \x01(\fR\brangeEnd\x12\x12\n" +
 	"\x04read\x18\x03 \x01(\bR\x04read\x12\x14\n" +
-	"\x05write\x18\x04 \x01(\bR\x05write\"\x16\n" +
+	"\x05write\x18\x04 \x01(\bR\x05write\"\x17\n" +
+	"\x15EmptyPasswordsRequest\"d\n" +
+	"\x16EmptyPasswordsResponse\x12\x14\n" +
+	"\x05empty\x18\x01 \x03(\tR\x05empty\x12\x16\n" +
+	"\x06costly\x18\x02 \x03(\tR\x06costly\x12\x1c\n" +
+	"\tremaining\x18\x03 \x03(\tR\tremaining\"\x16\n" +
 	"\x14AccessWatchesRequest\"M\n" +
 	"\x15AccessWatchesResponse\x12\x1c\n" +
 	"\tanonymous\x18\x01 \x01(\x03R\tanonymous\x12\x16\n" +
@@ -1432,10 +1537,11 @@ const file_access_proto_rawDesc = "" +
 	"\x13RevokeRightResponse\"%\n" +
 	"\n" +
 	"RoleRights\x12\x17\n" +
-	"\x06rights\x18\xda6 \x03(\tR\x06rights2\xae\a\n" +
+	"\x06rights\x18\xda6 \x03(\tR\x06rights2\xc8\b\n" +
 	"\x06Access\x12~\n" +
 	"\x05Check\x12&.conclave.access.v1.AccessCheckRequest\x1a'.conclave.access.v1.AccessCheckResponse\"$\x82\xd3\xe4\x93\x02\x1e:\x01*\"\x19/v3/conclave/access/check\x12z\n" +
-	"\x04List\x12%.conclave.access.v1.AccessListRequest\x1a&.conclave.access.v1.AccessListResponse\"#\x82\xd3\xe4\x93\x02\x1d:\x01*\"\x18/v3/conclave/access/list\x12\x86\x01\n" +
+	"\x04List\x12%.conclave.access.v1.AccessListRequest\x1a&.conclave.access.v1.AccessListResponse\"#\x82\xd3\xe4\x93\x02\x1d:\x01*\"\x18/v3/conclave/access/list\x12\x97\x01\n" +
+	"\x0eEmptyPasswords\x12).conclave.access.v1.EmptyPasswordsRequest\x1a*.conclave.access.v1.EmptyPasswordsResponse\".\x82\xd3\xe4\x93\x02(:\x01*\"#/v3/conclave/access/empty-passwords\x12\x86\x01\n" +
 	"\aWatches\x12(.conclave.access.v1.AccessWatchesRequest\x1a).conclave.access.v1.AccessWatchesResponse\"&\x82\xd3\xe4\x93\x02 :\x01*\"\x1b/v3/conclave/access/watches\x12~\n" +
 	"\x05Apply\x12&.conclave.access.v1.AccessApplyRequest\x1a'.conclave.access.v1.AccessApplyResponse\"$\x82\xd3\xe4\x93\x02\x1e:\x01*\"\x19/v3/conclave/access/apply\x12\x86\x01\n" +
 	"\aPreview\x12(.conclave.access.v1.AccessPreviewRequest\x1a).conclave.access.v1.AccessPreviewResponse\"&\x82\xd3\xe4\x93\x02 :\x01*\"\x1b/v3/conclave/access/preview\x12\x87\x01\n" +
@@ -1455,7 +1561,7 @@ func file_access_proto_rawDescGZIP() []byte {
 	return file_access_proto_rawDescData
 }
 
-var file_access_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_access_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_access_proto_goTypes = []any{
 	(*AccessCheckRequest)(nil),                           // 0: conclave.access.v1.AccessCheckRequest
 	(*AccessCheckResponse)(nil),                          // 1: conclave.access.v1.AccessCheckResponse
@@ -1464,72 +1570,76 @@ var file_access_proto_goTypes = []any{
 	(*AccessUser)(nil),                                   // 4: conclave.access.v1.AccessUser
 	(*AccessRole)(nil),                                   // 5: conclave.access.v1.AccessRole
 	(*AccessPermission)(nil),                             // 6: conclave.access.v1.AccessPermission
-	(*AccessWatchesRequest)(nil),                         // 7: conclave.access.v1.AccessWatchesRequest
-	(*AccessWatchesResponse)(nil),                        // 8: conclave.access.v1.AccessWatchesResponse
-	(*AccessApplyRequest)(nil),                           // 9: conclave.access.v1.AccessApplyRequest
-	(*AccessApplyResponse)(nil),                          // 10: conclave.access.v1.AccessApplyResponse
-	(*AccessPreviewRequest)(nil),                         // 11: conclave.access.v1.AccessPreviewRequest
-	(*AccessChange)(nil),                                 // 12: conclave.access.v1.AccessChange
-	(*AccessPreviewResponse)(nil),                        // 13: conclave.access.v1.AccessPreviewResponse
-	(*AccessFinding)(nil),                                // 14: conclave.access.v1.AccessFinding
-	(*GrantRightRequest)(nil),                            // 15: conclave.access.v1.GrantRightRequest
-	(*GrantRightResponse)(nil),                           // 16: conclave.access.v1.GrantRightResponse
-	(*RevokeRightRequest)(nil),                           // 17: conclave.access.v1.RevokeRightRequest
-	(*RevokeRightResponse)(nil),                          // 18: conclave.access.v1.RevokeRightResponse
-	(*RoleRights)(nil),                                   // 19: conclave.access.v1.RoleRights
-	nil,                                                  // 20: conclave.access.v1.AccessApplyRequest.PasswordsEntry
-	(*etcdserverpb.AuthEnableRequest)(nil),               // 21: etcdserverpb.AuthEnableRequest
-	(*etcdserverpb.AuthDisableRequest)(nil),              // 22: etcdserverpb.AuthDisableRequest
-	(*etcdserverpb.AuthUserAddRequest)(nil),              // 23: etcdserverpb.AuthUserAddRequest
-	(*etcdserverpb.AuthUserDeleteRequest)(nil),           // 24: etcdserverpb.AuthUserDeleteRequest
-	(*etcdserverpb.AuthUserChangePasswordRequest)(nil),   // 25: etcdserverpb.AuthUserChangePasswordRequest
-	(*etcdserverpb.AuthUserGrantRoleRequest)(nil),        // 26: etcdserverpb.AuthUserGrantRoleRequest
-	(*etcdserverpb.AuthUserRevokeRoleRequest)(nil),       // 27: etcdserverpb.AuthUserRevokeRoleRequest
-	(*etcdserverpb.AuthRoleAddRequest)(nil),              // 28: etcdserverpb.AuthRoleAddRequest
-	(*etcdserverpb.AuthRoleDeleteRequest)(nil),           // 29: etcdserverpb.AuthRoleDeleteRequest
-	(*etcdserverpb.AuthRoleGrantPermissionRequest)(nil),  // 30: etcdserverpb.AuthRoleGrantPermissionRequest
-	(*etcdserverpb.AuthRoleRevokePermissionRequest)(nil), // 31: etcdserverpb.AuthRoleRevokePermissionRequest
-	(*LoginRuleChange)(nil),                              // 32: conclave.pki.v1.LoginRuleChange
-	(*RevokeRequest)(nil),                                // 33: conclave.pki.v1.RevokeRequest
+	(*EmptyPasswordsRequest)(nil),                        // 7: conclave.access.v1.EmptyPasswordsRequest
+	(*EmptyPasswordsResponse)(nil),                       // 8: conclave.access.v1.EmptyPasswordsResponse
+	(*AccessWatchesRequest)(nil),                         // 9: conclave.access.v1.AccessWatchesRequest
+	(*AccessWatchesResponse)(nil),                        // 10: conclave.access.v1.AccessWatchesResponse
+	(*AccessApplyRequest)(nil),                           // 11: conclave.access.v1.AccessApplyRequest
+	(*AccessApplyResponse)(nil),                          // 12: conclave.access.v1.AccessApplyResponse
+	(*AccessPreviewRequest)(nil),                         // 13: conclave.access.v1.AccessPreviewRequest
+	(*AccessChange)(nil),                                 // 14: conclave.access.v1.AccessChange
+	(*AccessPreviewResponse)(nil),                        // 15: conclave.access.v1.AccessPreviewResponse
+	(*AccessFinding)(nil),                                // 16: conclave.access.v1.AccessFinding
+	(*GrantRightRequest)(nil),                            // 17: conclave.access.v1.GrantRightRequest
+	(*GrantRightResponse)(nil),                           // 18: conclave.access.v1.GrantRightResponse
+	(*RevokeRightRequest)(nil),                           // 19: conclave.access.v1.RevokeRightRequest
+	(*RevokeRightResponse)(nil),                          // 20: conclave.access.v1.RevokeRightResponse
+	(*RoleRights)(nil),                                   // 21: conclave.access.v1.RoleRights
+	nil,                                                  // 22: conclave.access.v1.AccessApplyRequest.PasswordsEntry
+	(*etcdserverpb.AuthEnableRequest)(nil),               // 23: etcdserverpb.AuthEnableRequest
+	(*etcdserverpb.AuthDisableRequest)(nil),              // 24: etcdserverpb.AuthDisableRequest
+	(*etcdserverpb.AuthUserAddRequest)(nil),              // 25: etcdserverpb.AuthUserAddRequest
+	(*etcdserverpb.AuthUserDeleteRequest)(nil),           // 26: etcdserverpb.AuthUserDeleteRequest
+	(*etcdserverpb.AuthUserChangePasswordRequest)(nil),   // 27: etcdserverpb.AuthUserChangePasswordRequest
+	(*etcdserverpb.AuthUserGrantRoleRequest)(nil),        // 28: etcdserverpb.AuthUserGrantRoleRequest
+	(*etcdserverpb.AuthUserRevokeRoleRequest)(nil),       // 29: etcdserverpb.AuthUserRevokeRoleRequest
+	(*etcdserverpb.AuthRoleAddRequest)(nil),              // 30: etcdserverpb.AuthRoleAddRequest
+	(*etcdserverpb.AuthRoleDeleteRequest)(nil),           // 31: etcdserverpb.AuthRoleDeleteRequest
+	(*etcdserverpb.AuthRoleGrantPermissionRequest)(nil),  // 32: etcdserverpb.AuthRoleGrantPermissionRequest
+	(*etcdserverpb.AuthRoleRevokePermissionRequest)(nil), // 33: etcdserverpb.AuthRoleRevokePermissionRequest
+	(*LoginRuleChange)(nil),                              // 34: conclave.pki.v1.LoginRuleChange
+	(*RevokeRequest)(nil),                                // 35: conclave.pki.v1.RevokeRequest
 }
 var file_access_proto_depIdxs = []int32{
 	4,  // 0: conclave.access.v1.AccessListResponse.users:type_name -> conclave.access.v1.AccessUser
 	5,  // 1: conclave.access.v1.AccessListResponse.roles:type_name -> conclave.access.v1.AccessRole
 	6,  // 2: conclave.access.v1.AccessRole.permissions:type_name -> conclave.access.v1.AccessPermission
-	20, // 3: conclave.access.v1.AccessApplyRequest.passwords:type_name -> conclave.access.v1.AccessApplyRequest.PasswordsEntry
-	12, // 4: conclave.access.v1.AccessPreviewRequest.changes:type_name -> conclave.access.v1.AccessChange
-	21, // 5: conclave.access.v1.AccessChange.auth_enable:type_name -> etcdserverpb.AuthEnableRequest
-	22, // 6: conclave.access.v1.AccessChange.auth_disable:type_name -> etcdserverpb.AuthDisableRequest
-	23, // 7: conclave.access.v1.AccessChange.user_add:type_name -> etcdserverpb.AuthUserAddRequest
-	24, // 8: conclave.access.v1.AccessChange.user_delete:type_name -> etcdserverpb.AuthUserDeleteRequest
-	25, // 9: conclave.access.v1.AccessChange.user_change_password:type_name -> etcdserverpb.AuthUserChangePasswordRequest
-	26, // 10: conclave.access.v1.AccessChange.user_grant_role:type_name -> etcdserverpb.AuthUserGrantRoleRequest
-	27, // 11: conclave.access.v1.AccessChange.user_revoke_role:type_name -> etcdserverpb.AuthUserRevokeRoleRequest
-	28, // 12: conclave.access.v1.AccessChange.role_add:type_name -> etcdserverpb.AuthRoleAddRequest
-	29, // 13: conclave.access.v1.AccessChange.role_delete:type_name -> etcdserverpb.AuthRoleDeleteRequest
-	30, // 14: conclave.access.v1.AccessChange.role_grant_permission:type_name -> etcdserverpb.AuthRoleGrantPermissionRequest
-	31, // 15: conclave.access.v1.AccessChange.role_revoke_permission:type_name -> etcdserverpb.AuthRoleRevokePermissionRequest
-	15, // 16: conclave.access.v1.AccessChange.grant_right:type_name -> conclave.access.v1.GrantRightRequest
-	17, // 17: conclave.access.v1.AccessChange.revoke_right:type_name -> conclave.access.v1.RevokeRightRequest
-	32, // 18: conclave.access.v1.AccessChange.login_rule:type_name -> conclave.pki.v1.LoginRuleChange
-	33, // 19: conclave.access.v1.AccessChange.revoke:type_name -> conclave.pki.v1.RevokeRequest
-	14, // 20: conclave.access.v1.AccessPreviewResponse.findings:type_name -> conclave.access.v1.AccessFinding
+	22, // 3: conclave.access.v1.AccessApplyRequest.passwords:type_name -> conclave.access.v1.AccessApplyRequest.PasswordsEntry
+	14, // 4: conclave.access.v1.AccessPreviewRequest.changes:type_name -> conclave.access.v1.AccessChange
+	23, // 5: conclave.access.v1.AccessChange.auth_enable:type_name -> etcdserverpb.AuthEnableRequest
+	24, // 6: conclave.access.v1.AccessChange.auth_disable:type_name -> etcdserverpb.AuthDisableRequest
+	25, // 7: conclave.access.v1.AccessChange.user_add:type_name -> etcdserverpb.AuthUserAddRequest
+	26, // 8: conclave.access.v1.AccessChange.user_delete:type_name -> etcdserverpb.AuthUserDeleteRequest
+	27, // 9: conclave.access.v1.AccessChange.user_change_password:type_name -> etcdserverpb.AuthUserChangePasswordRequest
+	28, // 10: conclave.access.v1.AccessChange.user_grant_role:type_name -> etcdserverpb.AuthUserGrantRoleRequest
+	29, // 11: conclave.access.v1.AccessChange.user_revoke_role:type_name -> etcdserverpb.AuthUserRevokeRoleRequest
+	30, // 12: conclave.access.v1.AccessChange.role_add:type_name -> etcdserverpb.AuthRoleAddRequest
+	31, // 13: conclave.access.v1.AccessChange.role_delete:type_name -> etcdserverpb.AuthRoleDeleteRequest
+	32, // 14: conclave.access.v1.AccessChange.role_grant_permission:type_name -> etcdserverpb.AuthRoleGrantPermissionRequest
+	33, // 15: conclave.access.v1.AccessChange.role_revoke_permission:type_name -> etcdserverpb.AuthRoleRevokePermissionRequest
+	17, // 16: conclave.access.v1.AccessChange.grant_right:type_name -> conclave.access.v1.GrantRightRequest
+	19, // 17: conclave.access.v1.AccessChange.revoke_right:type_name -> conclave.access.v1.RevokeRightRequest
+	34, // 18: conclave.access.v1.AccessChange.login_rule:type_name -> conclave.pki.v1.LoginRuleChange
+	35, // 19: conclave.access.v1.AccessChange.revoke:type_name -> conclave.pki.v1.RevokeRequest
+	16, // 20: conclave.access.v1.AccessPreviewResponse.findings:type_name -> conclave.access.v1.AccessFinding
 	0,  // 21: conclave.access.v1.Access.Check:input_type -> conclave.access.v1.AccessCheckRequest
 	2,  // 22: conclave.access.v1.Access.List:input_type -> conclave.access.v1.AccessListRequest
-	7,  // 23: conclave.access.v1.Access.Watches:input_type -> conclave.access.v1.AccessWatchesRequest
-	9,  // 24: conclave.access.v1.Access.Apply:input_type -> conclave.access.v1.AccessApplyRequest
-	11, // 25: conclave.access.v1.Access.Preview:input_type -> conclave.access.v1.AccessPreviewRequest
-	15, // 26: conclave.access.v1.Access.GrantRight:input_type -> conclave.access.v1.GrantRightRequest
-	17, // 27: conclave.access.v1.Access.RevokeRight:input_type -> conclave.access.v1.RevokeRightRequest
-	1,  // 28: conclave.access.v1.Access.Check:output_type -> conclave.access.v1.AccessCheckResponse
-	3,  // 29: conclave.access.v1.Access.List:output_type -> conclave.access.v1.AccessListResponse
-	8,  // 30: conclave.access.v1.Access.Watches:output_type -> conclave.access.v1.AccessWatchesResponse
-	10, // 31: conclave.access.v1.Access.Apply:output_type -> conclave.access.v1.AccessApplyResponse
-	13, // 32: conclave.access.v1.Access.Preview:output_type -> conclave.access.v1.AccessPreviewResponse
-	16, // 33: conclave.access.v1.Access.GrantRight:output_type -> conclave.access.v1.GrantRightResponse
-	18, // 34: conclave.access.v1.Access.RevokeRight:output_type -> conclave.access.v1.RevokeRightResponse
-	28, // [28:35] is the sub-list for method output_type
-	21, // [21:28] is the sub-list for method input_type
+	7,  // 23: conclave.access.v1.Access.EmptyPasswords:input_type -> conclave.access.v1.EmptyPasswordsRequest
+	9,  // 24: conclave.access.v1.Access.Watches:input_type -> conclave.access.v1.AccessWatchesRequest
+	11, // 25: conclave.access.v1.Access.Apply:input_type -> conclave.access.v1.AccessApplyRequest
+	13, // 26: conclave.access.v1.Access.Preview:input_type -> conclave.access.v1.AccessPreviewRequest
+	17, // 27: conclave.access.v1.Access.GrantRight:input_type -> conclave.access.v1.GrantRightRequest
+	19, // 28: conclave.access.v1.Access.RevokeRight:input_type -> conclave.access.v1.RevokeRightRequest
+	1,  // 29: conclave.access.v1.Access.Check:output_type -> conclave.access.v1.AccessCheckResponse
+	3,  // 30: conclave.access.v1.Access.List:output_type -> conclave.access.v1.AccessListResponse
+	8,  // 31: conclave.access.v1.Access.EmptyPasswords:output_type -> conclave.access.v1.EmptyPasswordsResponse
+	10, // 32: conclave.access.v1.Access.Watches:output_type -> conclave.access.v1.AccessWatchesResponse
+	12, // 33: conclave.access.v1.Access.Apply:output_type -> conclave.access.v1.AccessApplyResponse
+	15, // 34: conclave.access.v1.Access.Preview:output_type -> conclave.access.v1.AccessPreviewResponse
+	18, // 35: conclave.access.v1.Access.GrantRight:output_type -> conclave.access.v1.GrantRightResponse
+	20, // 36: conclave.access.v1.Access.RevokeRight:output_type -> conclave.access.v1.RevokeRightResponse
+	29, // [29:37] is the sub-list for method output_type
+	21, // [21:29] is the sub-list for method input_type
 	21, // [21:21] is the sub-list for extension type_name
 	21, // [21:21] is the sub-list for extension extendee
 	0,  // [0:21] is the sub-list for field type_name
@@ -1541,7 +1651,7 @@ func file_access_proto_init() {
 		return
 	}
 	file_pki_proto_init()
-	file_access_proto_msgTypes[12].OneofWrappers = []any{
+	file_access_proto_msgTypes[14].OneofWrappers = []any{
 		(*AccessChange_AuthEnable)(nil),
 		(*AccessChange_AuthDisable)(nil),
 		(*AccessChange_UserAdd)(nil),
@@ -1564,7 +1674,7 @@ func file_access_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_access_proto_rawDesc), len(file_access_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

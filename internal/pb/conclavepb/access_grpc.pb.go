@@ -22,13 +22,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Access_Check_FullMethodName       = "/conclave.access.v1.Access/Check"
-	Access_List_FullMethodName        = "/conclave.access.v1.Access/List"
-	Access_Watches_FullMethodName     = "/conclave.access.v1.Access/Watches"
-	Access_Apply_FullMethodName       = "/conclave.access.v1.Access/Apply"
-	Access_Preview_FullMethodName     = "/conclave.access.v1.Access/Preview"
-	Access_GrantRight_FullMethodName  = "/conclave.access.v1.Access/GrantRight"
-	Access_RevokeRight_FullMethodName = "/conclave.access.v1.Access/RevokeRight"
+	Access_Check_FullMethodName          = "/conclave.access.v1.Access/Check"
+	Access_List_FullMethodName           = "/conclave.access.v1.Access/List"
+	Access_EmptyPasswords_FullMethodName = "/conclave.access.v1.Access/EmptyPasswords"
+	Access_Watches_FullMethodName        = "/conclave.access.v1.Access/Watches"
+	Access_Apply_FullMethodName          = "/conclave.access.v1.Access/Apply"
+	Access_Preview_FullMethodName        = "/conclave.access.v1.Access/Preview"
+	Access_GrantRight_FullMethodName     = "/conclave.access.v1.Access/GrantRight"
+	Access_RevokeRight_FullMethodName    = "/conclave.access.v1.Access/RevokeRight"
 )
 
 // AccessClient is the client API for Access service.
@@ -41,6 +42,9 @@ type AccessClient interface {
 	Check(ctx context.Context, in *AccessCheckRequest, opts ...grpc.CallOption) (*AccessCheckResponse, error)
 	// List returns all users and roles, for administrators where authentication is on.
 	List(ctx context.Context, in *AccessListRequest, opts ...grpc.CallOption) (*AccessListResponse, error)
+	// EmptyPasswords returns the users whose password is empty, for administrators. It fails while
+	// authentication is off. It works for a few seconds, and the next call continues with the rest.
+	EmptyPasswords(ctx context.Context, in *EmptyPasswordsRequest, opts ...grpc.CallOption) (*EmptyPasswordsResponse, error)
 	// Watches counts what enabling authentication would end on this member, for
 	// administrators where it is on.
 	Watches(ctx context.Context, in *AccessWatchesRequest, opts ...grpc.CallOption) (*AccessWatchesResponse, error)
@@ -79,6 +83,16 @@ func (c *accessClient) List(ctx context.Context, in *AccessListRequest, opts ...
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AccessListResponse)
 	err := c.cc.Invoke(ctx, Access_List_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *accessClient) EmptyPasswords(ctx context.Context, in *EmptyPasswordsRequest, opts ...grpc.CallOption) (*EmptyPasswordsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EmptyPasswordsResponse)
+	err := c.cc.Invoke(ctx, Access_EmptyPasswords_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -145,6 +159,9 @@ type AccessServer interface {
 	Check(context.Context, *AccessCheckRequest) (*AccessCheckResponse, error)
 	// List returns all users and roles, for administrators where authentication is on.
 	List(context.Context, *AccessListRequest) (*AccessListResponse, error)
+	// EmptyPasswords returns the users whose password is empty, for administrators. It fails while
+	// authentication is off. It works for a few seconds, and the next call continues with the rest.
+	EmptyPasswords(context.Context, *EmptyPasswordsRequest) (*EmptyPasswordsResponse, error)
 	// Watches counts what enabling authentication would end on this member, for
 	// administrators where it is on.
 	Watches(context.Context, *AccessWatchesRequest) (*AccessWatchesResponse, error)
@@ -174,6 +191,9 @@ func (UnimplementedAccessServer) Check(context.Context, *AccessCheckRequest) (*A
 }
 func (UnimplementedAccessServer) List(context.Context, *AccessListRequest) (*AccessListResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method List not implemented")
+}
+func (UnimplementedAccessServer) EmptyPasswords(context.Context, *EmptyPasswordsRequest) (*EmptyPasswordsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method EmptyPasswords not implemented")
 }
 func (UnimplementedAccessServer) Watches(context.Context, *AccessWatchesRequest) (*AccessWatchesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Watches not implemented")
@@ -243,6 +263,24 @@ func _Access_List_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AccessServer).List(ctx, req.(*AccessListRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Access_EmptyPasswords_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EmptyPasswordsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AccessServer).EmptyPasswords(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Access_EmptyPasswords_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AccessServer).EmptyPasswords(ctx, req.(*EmptyPasswordsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -351,6 +389,10 @@ var Access_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "List",
 			Handler:    _Access_List_Handler,
+		},
+		{
+			MethodName: "EmptyPasswords",
+			Handler:    _Access_EmptyPasswords_Handler,
 		},
 		{
 			MethodName: "Watches",

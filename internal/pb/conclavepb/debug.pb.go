@@ -132,8 +132,10 @@ type RaftReport struct {
 	ClientTrouble []*ClientTrouble `protobuf:"bytes,107,rep,name=client_trouble,json=clientTrouble,proto3" json:"client_trouble,omitempty"`
 	// The Kubernetes node of its pod, if known. Versions up to 0.5.0 leave it out.
 	KubernetesNode string `protobuf:"bytes,120,opt,name=kubernetes_node,json=kubernetesNode,proto3" json:"kubernetes_node,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Authentication is disabled. Versions up to 0.6.0 leave it out.
+	AuthDisabled  *bool `protobuf:"varint,121,opt,name=auth_disabled,json=authDisabled,proto3,oneof" json:"auth_disabled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RaftReport) Reset() {
@@ -451,6 +453,13 @@ func (x *RaftReport) GetKubernetesNode() string {
 		return x.KubernetesNode
 	}
 	return ""
+}
+
+func (x *RaftReport) GetAuthDisabled() bool {
+	if x != nil && x.AuthDisabled != nil {
+		return *x.AuthDisabled
+	}
+	return false
 }
 
 // Notice is something that does not work as a member's settings suggest, although the member serves.
@@ -2352,7 +2361,7 @@ var File_debug_proto protoreflect.FileDescriptor
 const file_debug_proto_rawDesc = "" +
 	"\n" +
 	"\vdebug.proto\x12\x11conclave.debug.v1\x1a\x1cgoogle/api/annotations.proto\"\x13\n" +
-	"\x11RaftReportRequest\"\xb1\r\n" +
+	"\x11RaftReportRequest\"\xed\r\n" +
 	"\n" +
 	"RaftReport\x12\x1d\n" +
 	"\n" +
@@ -2403,8 +2412,10 @@ const file_debug_proto_rawDesc = "" +
 	"\x15ownerless_login_rules\x18i \x01(\rH\x00R\x13ownerlessLoginRules\x88\x01\x01\x123\n" +
 	"\anotices\x18j \x03(\v2\x19.conclave.debug.v1.NoticeR\anotices\x12G\n" +
 	"\x0eclient_trouble\x18k \x03(\v2 .conclave.debug.v1.ClientTroubleR\rclientTrouble\x12'\n" +
-	"\x0fkubernetes_node\x18x \x01(\tR\x0ekubernetesNodeB\x18\n" +
-	"\x16_ownerless_login_rules\"\x88\x01\n" +
+	"\x0fkubernetes_node\x18x \x01(\tR\x0ekubernetesNode\x12(\n" +
+	"\rauth_disabled\x18y \x01(\bH\x01R\fauthDisabled\x88\x01\x01B\x18\n" +
+	"\x16_ownerless_login_rulesB\x10\n" +
+	"\x0e_auth_disabled\"\x88\x01\n" +
 	"\x06Notice\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x14\n" +
