@@ -6,15 +6,12 @@ import (
 	"strings"
 	"sync/atomic"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/refusal"
-	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/pb/lockpb"
 	"github.com/conclave-kv/conclave/internal/server/admission"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // uncountedHealthChecks is how many health checks an HTTP server runs at a time outside the memory budget.
@@ -56,40 +53,24 @@ func isHealthPath(path string) bool {
 
 // classOfPath returns the class of an HTTP route or a gRPC method.
 func classOfPath(path string) admission.Class {
-	switch strings.Replace(path, "/v3beta/", "/v3/", 1) {
-	case "/v3/lease/keepalive", pb.Lease_LeaseKeepAlive_FullMethodName:
-		return admission.Renewal
-	case grpc_health_v1.Health_Check_FullMethodName, conclavepb.Debug_Raft_FullMethodName,
-		"/v3/maintenance/status", pb.Maintenance_Status_FullMethodName,
-		"/v3/cluster/member/list", pb.Cluster_MemberList_FullMethodName:
-		return admission.Probe
-	case "/metrics":
-		return admission.Scrape
-	case "/v3/watch", pb.Watch_Watch_FullMethodName, grpc_health_v1.Health_Watch_FullMethodName,
-		"/v3/lock/lock", lockpb.Lock_Lock_FullMethodName,
-		"/v3/election/campaign", lockpb.Election_Campaign_FullMethodName,
-		"/v3/election/observe", lockpb.Election_Observe_FullMethodName:
-		return admission.LongLived
-	}
-
 	switch {
 	case isHealthPath(path):
 		return admission.Probe
-	case strings.HasPrefix(path, "/debug/pprof/"):
+	case path == "/metrics", strings.HasPrefix(path, "/debug/pprof/"):
 		return admission.Scrape
 	}
-	return admission.Short
+	return methods.ClassOf(strings.Replace(path, "/v3beta/", "/v3/", 1))
 }
 
 // clientStreams returns the full names of the methods that take many messages.
 func clientStreams(g *grpc.Server) map[string]bool {
-	methods := make(map[string]bool)
+	names := make(map[string]bool)
 	for service, info := range g.GetServiceInfo() {
 		for _, m := range info.Methods {
 			if m.IsClientStream {
-				methods["/"+service+"/"+m.Name] = true
+				names["/"+service+"/"+m.Name] = true
 			}
 		}
 	}
-	return methods
+	return names
 }

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -18,8 +17,8 @@ import (
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/admission"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/member"
 )
 
@@ -44,6 +43,7 @@ func newAuditor(o Options, authn authenticator) *auditor {
 // pendingRecord is the audit record of a running request. It is nil if the request gets none.
 type pendingRecord struct {
 	auditor *auditor
+	method  *methods.Method
 	record  audit.Record
 	level   audit.Level // least level that records the request when it is allowed
 	covered bool        // see coveredByStream
@@ -55,13 +55,14 @@ var pendingRecords = sync.Pool{New: func() any { return new(pendingRecord) }}
 
 // startRecord records the target of a request, before its handler can change it. req is nil if it arrives
 // later. The caller must call finish or finishStream once.
-func (a *auditor) startRecord(method string, req any, start time.Time) *pendingRecord {
+func (a *auditor) startRecord(method *methods.Method, req any, start time.Time) *pendingRecord {
 	if a == nil {
 		return nil
 	}
 	c := pendingRecords.Get().(*pendingRecord)
 	c.auditor = a
-	c.record.Method = method
+	c.method = method
+	c.record.Method = method.Name
 	c.record.Time = start
 	c.authOff = !a.authn.backend.AuthView().Enabled()
 	c.describe(req)
@@ -73,8 +74,8 @@ func (c *pendingRecord) describe(req any) {
 	if c == nil {
 		return
 	}
-	c.level = auditLevel(c.record.Method, req)
-	c.record.Target = targetOf(req)
+	c.level = c.method.AuditLevel(req)
+	c.record.Target = c.method.Target(req)
 	if r, ok := req.(*pb.AuthenticateRequest); ok {
 		c.record.User = r.GetName()
 		c.record.Proof = audit.Password
@@ -137,7 +138,7 @@ func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool,
 		r.Error = status.Convert(clientErr).Message()
 	}
 	if err == nil {
-		recordResponse(r, resp)
+		c.recordResponse(resp)
 	}
 
 	// Authentication may have been enabled meanwhile, even by this request.
@@ -147,40 +148,12 @@ func (c *pendingRecord) finishStream(ctx context.Context, resp any, served bool,
 	c.auditor.log.Add(r)
 }
 
-// recordResponse adds to a record what the response says about the outcome.
-func recordResponse(r *audit.Record, resp any) {
+// recordResponse adds what the response says about the outcome.
+func (c *pendingRecord) recordResponse(resp any) {
 	if h, ok := resp.(interface{ GetHeader() *pb.ResponseHeader }); ok {
-		r.Revision = h.GetHeader().GetRevision()
+		c.record.Revision = h.GetHeader().GetRevision()
 	}
-
-	switch a := resp.(type) {
-	case *pb.DeleteRangeResponse:
-		r.Facts = append(r.Facts, audit.Fact{Name: "deleted", Value: a.GetDeleted()})
-	case *pb.TxnResponse:
-		r.Facts = append(r.Facts, audit.Fact{Name: "succeeded", Value: a.GetSucceeded()})
-	case *pb.LeaseGrantResponse:
-		r.Facts = append(r.Facts, audit.Fact{Name: "granted", Value: a.GetID()})
-	case *pb.MemberAddResponse:
-		r.Facts = append(r.Facts, audit.Fact{Name: "added", Value: hexID(a.GetMember().GetID())})
-	case *conclavepb.RevokeResponse:
-		recordHolder(r, a.GetCertificates())
-	case *conclavepb.RevokeJoinTokenResponse:
-		holder := cmp.Or(a.GetToken().GetUser(), a.GetToken().GetName())
-		r.Facts = append(r.Facts, facts("holder", holder)...)
-	}
-}
-
-// recordHolder adds the holder of a certificate that the request names only by its serial number.
-func recordHolder(r *audit.Record, revoked []*conclavepb.CertificateRecord) {
-	if slices.ContainsFunc(r.Facts, func(f audit.Fact) bool { return f.Name == "holder" }) {
-		return
-	}
-
-	for _, cert := range revoked {
-		if slices.Contains(r.Facts, audit.Fact{Name: "serial", Value: cert.GetSerial()}) {
-			r.Facts = append(r.Facts, facts("holder", cert.GetSubject())...)
-		}
-	}
+	c.method.AddOutcome(&c.record, resp)
 }
 
 // identify adds to the record who made the call, with which credential, and from where.

@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/member"
 )
 
@@ -64,7 +65,7 @@ func (s *stepRecorder) admit(ctx context.Context, steps []wanted.Step) (records 
 		r := s.caller
 		r.Time = start
 		r.Method = method
-		r.Target = targetOf(request)
+		r.Target = methods.Lookup(method).Target(request)
 		r.Facts = append(r.Facts, audit.Fact{Name: "file_sha256", Value: s.digest})
 
 		if err := s.log.Admit(ctx, &r); err != nil {

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"path/filepath"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // auditLog returns a log that fails closed. Once it is closed, it accepts no records.
@@ -84,29 +84,13 @@ func TestAudit_readsFailClosed(t *testing.T) {
 	}
 }
 
-// Every served method is either in readOnlyMethods or audited as a write.
-func TestAudit_everyMethodHasALevel(t *testing.T) {
-	writes := []string{
-		"KV/Put", "KV/DeleteRange", "KV/Txn", "KV/Compact", "Lease/LeaseGrant", "Lease/LeaseRevoke",
-		"Cluster/MemberAdd", "Cluster/MemberRemove", "Cluster/MemberUpdate", "Cluster/MemberPromote",
-		"Maintenance/Alarm", "Maintenance/Defragment", "Maintenance/MoveLeader", "Maintenance/Downgrade",
-		"Auth/Authenticate", "Auth/AuthEnable", "Auth/AuthDisable", "Auth/UserAdd", "Auth/UserDelete", "Auth/UserChangePassword",
-		"Auth/UserGrantRole", "Auth/UserRevokeRole", "Auth/RoleAdd", "Auth/RoleDelete", "Auth/RoleGrantPermission", "Auth/RoleRevokePermission",
-		"Lock/Lock", "Lock/Unlock", "Election/Campaign", "Election/Proclaim", "Election/Resign", "PKI/Issue", "PKI/Revoke", "PKI/RotateCA", "PKI/RetireCA", "PKI/RotateSecret", "PKI/ForgetSecret", "PKI/SetRecoveryKey", "PKI/Evict",
-		"Upgrade/Finish", "Access/Apply", "Backups/Take", "Adoption/Adopt",
-		"Access/GrantRight", "Access/RevokeRight", "Shares/SetLimit", "Shares/RemoveLimit", "Membership/Readmit", "Membership/Resize", "Membership/AcceptCopy", "Follow/Step", "Relay/Serve",
+var readOnlyMethods = func() map[string]bool {
+	reads := map[string]bool{}
+	for name := range registeredMethods() {
+		reads[name] = methods.Lookup(name).Effect == methods.Read
 	}
-
-	f := start(t, "http", func(o *Options) { o.Adoption = conclavepb.UnimplementedAdoptionServer{} })
-	for service, info := range f.grpc.GetServiceInfo() {
-		for _, m := range info.Methods {
-			short := service[strings.LastIndex(service, ".")+1:] + "/" + m.Name
-			if writes := slices.Contains(writes, short); writes == readOnlyMethods["/"+service+"/"+m.Name] {
-				t.Errorf("%s is misclassified: want write %t, read-only %t", short, writes, !writes)
-			}
-		}
-	}
-}
+	return reads
+}()
 
 func TestAuditLevel_byRequest(t *testing.T) {
 	read := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("k")}}}
@@ -131,24 +115,25 @@ func TestAuditLevel_byRequest(t *testing.T) {
 		{conclavepb.Access_Apply_FullMethodName, &conclavepb.AccessApplyRequest{DryRun: true}, audit.All},
 		{"/a.b/New", nil, audit.Writes},
 	} {
-		if got := auditLevel(c.method, c.req); got != c.want {
+		if got := methods.Lookup(c.method).AuditLevel(c.req); got != c.want {
 			t.Errorf("%s %v: %s, want %s", c.method, c.req, got, c.want)
 		}
 	}
 }
 
 // When a cluster gets a CA, only the CA's name is recorded, never its key.
-func TestTargetOf_ownCA(t *testing.T) {
+func TestAuditTarget_ownCA(t *testing.T) {
 	ca := newTestPKI(t).issue(t, "CA at work", time.Now().Add(time.Hour))
-	target := targetOf(&conclavepb.RotateCARequest{ClientCa: &conclavepb.OwnCA{Certificate: ca.Certificate[0], Key: []byte("secret")}})
-	if want := (audit.Target{Facts: facts("cn", "CA at work")}); !reflect.DeepEqual(target, want) {
+	method := methods.Lookup(conclavepb.PKI_RotateCA_FullMethodName)
+	target := method.Target(&conclavepb.RotateCARequest{ClientCa: &conclavepb.OwnCA{Certificate: ca.Certificate[0], Key: []byte("secret")}})
+	if want := (audit.Target{Facts: []audit.Fact{{Name: "cn", Value: "CA at work"}}}); !reflect.DeepEqual(target, want) {
 		t.Errorf("recorded as %v", target)
 	}
 }
 
 // The description of a transaction stays within limits, even if the transaction is far too deep
 // or too long and was not refused yet.
-func TestTargetOf_hostileTxn(t *testing.T) {
+func TestAuditTarget_hostileTxn(t *testing.T) {
 	deep := &pb.TxnRequest{}
 	for range 5000 {
 		deep = &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: deep}}, putOp(&pb.PutRequest{Key: []byte("k"), Value: []byte("value")})}}
@@ -159,7 +144,7 @@ func TestTargetOf_hostileTxn(t *testing.T) {
 	}
 
 	for name, r := range map[string]*pb.TxnRequest{"deep": deep, "long": long} {
-		target := targetOf(r)
+		target := methods.Lookup(pb.KV_Txn_FullMethodName).Target(r)
 		text, err := json.Marshal(target)
 		must(t, err)
 		if len(target.Ops) == 0 || len(target.Ops) > audit.MaxOps || target.Left == 0 || len(text) > 64<<10 {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"strconv"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -45,6 +46,6 @@ func (s *debugService) Raft(ctx context.Context, _ *conclavepb.RaftReportRequest
 
 func (s *debugService) Watches(_ context.Context, r *conclavepb.WatchesReportRequest) (*conclavepb.WatchesReport, error) {
 	report := s.watches.report(r.GetAll(), time.Now())
-	report.MemberId = hexID(s.header(0).GetMemberId())
+	report.MemberId = strconv.FormatUint(s.header(0).GetMemberId(), 16)
 	return report, nil
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/internal/server/relay"
 )
 
@@ -41,7 +42,7 @@ type relayService struct {
 func (s *relayService) Serve(stream conclavepb.Relay_ServeServer) (err error) {
 	ctx := stream.Context()
 	served := false
-	record := s.audit.startRecord(conclavepb.Relay_Serve_FullMethodName, nil, time.Now())
+	record := s.audit.startRecord(methods.Lookup(conclavepb.Relay_Serve_FullMethodName), nil, time.Now())
 	defer func() { record.finishStream(ctx, nil, served, err, toGRPC(err)) }()
 
 	if ctx, err = s.authn.authenticateLongLived(ctx); err != nil {

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // enforcingBackend is a backend that applies the rules of package auth.
@@ -35,7 +36,7 @@ func (e enforcingBackend) call(ctx context.Context, name string, external bool, 
 		certificateUser:     func(*x509.Certificate) string { return name },
 		externalCertificate: func(*x509.Certificate) bool { return external },
 	}
-	ctx, err := authn.authorizeUnary(ctx, method, req)
+	ctx, err := authn.authorizeUnary(ctx, methods.Lookup(method), req)
 	if err == nil && auth.OnState(method) {
 		return e.Authorize(ctx, method, req)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
 	"github.com/conclave-kv/conclave/internal/server/jsongateway"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/internal/server/oldclients"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -49,15 +50,15 @@ func (i authenticator) logDenial(id *auth.Identity) {
 // authorizeUnary authenticates the caller of a unary call, and authorizes the request. Some requests are
 // authorized later, on the state that serves them (auth.OnState). While authentication is disabled, every
 // call is allowed that requireUser allows.
-func (i authenticator) authorizeUnary(ctx context.Context, method string, req any) (context.Context, error) {
+func (i authenticator) authorizeUnary(ctx context.Context, method *methods.Method, req any) (context.Context, error) {
 	if !i.backend.AuthView().Enabled() {
-		if mayBlock(method) {
-			return i.authenticateCall(ctx, method)
+		if method.Blocking {
+			return i.authenticateCall(ctx, method.Name)
 		}
-		return ctx, i.requireUser(ctx, method)
+		return ctx, i.requireUser(ctx, method.Name)
 	}
 
-	ctx, err := i.authenticateCall(ctx, method)
+	ctx, err := i.authenticateCall(ctx, method.Name)
 	switch {
 	case err != nil:
 		return ctx, err
@@ -65,10 +66,10 @@ func (i authenticator) authorizeUnary(ctx context.Context, method string, req an
 		return ctx, nil
 	case readsHealthKey(req) && auth.FromContext(ctx) == nil && i.mayCheckHealth(ctx):
 		return ctx, i.denyHealthKey(ctx, req)
-	case auth.OnState(method):
+	case auth.OnState(method.Name):
 		return ctx, nil
 	}
-	return ctx, i.authorize(ctx, method, req)
+	return ctx, i.authorize(ctx, method.Name, req)
 }
 
 // authenticateCall authenticates the caller of a call. For a method that is open to all, it

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"strings"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -20,9 +19,8 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/pb/lockpb"
 	"github.com/conclave-kv/conclave/internal/server/jsongateway"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // unknownAPIVersion is counted for clients that name no API version.
@@ -52,6 +50,7 @@ type interceptor struct {
 
 func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
 	start := time.Now()
+	method := methods.Lookup(info.FullMethod)
 	mm := i.metrics.methods[info.FullMethod]()
 	mm.started.Inc()
 	mm.msgReceived.Inc()
@@ -59,22 +58,22 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	var resp any
 	elements, decodeErr := i.bulk.finishDecoding(ctx, req)
 	defer elements.Release()
-	record := i.audit.startRecord(info.FullMethod, req, start)
+	record := i.audit.startRecord(method, req, start)
 	ctx, identifyErr := jsongateway.Identify(ctx)
 
 	// Each step runs only if the previous ones succeeded. Failed calls are recorded and counted too.
 	needsLeader, err := i.metadata(ctx, "unary")
 	if err = cmp.Or(identifyErr, err, decodeErr); err == nil {
-		err = i.admit(ctx, info.FullMethod, req, needsLeader)
+		err = i.admit(ctx, method, req, needsLeader)
 	}
 	if err == nil {
-		ctx, err = i.authn.authorizeUnary(ctx, info.FullMethod, req)
+		ctx, err = i.authn.authorizeUnary(ctx, method, req)
 	}
 	if err == nil {
 		err = record.ensureRecordable(ctx)
 	}
 	if err == nil {
-		resp, err = i.meter.serve(ctx, req, start, i.lists.counted(info.FullMethod, handler))
+		resp, err = i.meter.serve(ctx, req, start, i.lists.counted(method, handler))
 	}
 
 	cause := err
@@ -94,7 +93,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	code := status.Code(err)
 	mm.done(code, took)
 	mm.requests.observe(req, code, took)
-	slow := i.slowThreshold > 0 && took > i.slowThreshold && !mayBlock(info.FullMethod)
+	slow := i.slowThreshold > 0 && took > i.slowThreshold && !method.Blocking
 	if i.debug || slow {
 		i.logUnary(ctx, info.FullMethod, start, took, req, resp, err)
 	}
@@ -111,6 +110,7 @@ func (i *interceptor) stream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 }
 
 func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics, info *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
+	method := methods.Lookup(info.FullMethod)
 	caller, err := jsongateway.Identify(ss.Context())
 	if err != nil {
 		return err
@@ -119,14 +119,13 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 	if err != nil {
 		return err
 	}
-	if err := i.admit(caller, info.FullMethod, nil, needsLeader); err != nil {
+	if err := i.admit(caller, method, nil, needsLeader); err != nil {
 		return err
 	}
 
-	selfAuthorized := authorizesItself(info.FullMethod)
 	stream := &serverStream{ServerStream: ss, metrics: mm, bulk: i.bulk}
-	if !selfAuthorized {
-		record := i.audit.startRecord(info.FullMethod, nil, time.Now())
+	if !method.AuthorizesItself {
+		record := i.audit.startRecord(method, nil, time.Now())
 		stream.record = record
 		defer func() { record.finishStream(caller, nil, stream.served.Load(), err, toGRPC(err)) }()
 		if caller, err = i.authn.authenticateCall(caller, info.FullMethod); err != nil {
@@ -140,7 +139,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 	if info.FullMethod == pb.KV_RangeStream_FullMethodName || info.FullMethod == pb.Watch_Watch_FullMethodName {
 		stream.usage = &streamUsage{meter: i.meter, caller: i.authn.caller(ctx)}
 	}
-	if !selfAuthorized && !auth.OnState(info.FullMethod) {
+	if !method.AuthorizesItself && !auth.OnState(info.FullMethod) {
 		stream.authorize = func(req any) error { return i.authn.authorize(ctx, info.FullMethod, req) }
 	}
 
@@ -163,7 +162,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 // A stream that requires a leader waits for a short election. The clients of a stopping leader reconnect during
 // its handover, and etcd's client cancels its watches and keep-alives at "no leader". A login waits too, because
 // that client logs in before each stream, with the stream's metadata.
-func (i *interceptor) admit(ctx context.Context, method string, req any, needsLeader bool) error {
+func (i *interceptor) admit(ctx context.Context, method *methods.Method, req any, needsLeader bool) error {
 	if err := i.checkCanServe(method, req); err != nil {
 		return err
 	}
@@ -172,7 +171,7 @@ func (i *interceptor) admit(ctx context.Context, method string, req any, needsLe
 	}
 
 	isStream := req == nil
-	isLogin := method == pb.Auth_Authenticate_FullMethodName
+	isLogin := method.Name == pb.Auth_Authenticate_FullMethodName
 	if !isStream && !isLogin {
 		return i.streams.leaderlessError()
 	}
@@ -184,41 +183,29 @@ func (i *interceptor) admit(ctx context.Context, method string, req any, needsLe
 }
 
 // checkCanServe returns why this member cannot serve a call now, even with a leader.
-func (i *interceptor) checkCanServe(method string, req any) error {
+func (i *interceptor) checkCanServe(method *methods.Method, req any) error {
 	switch {
-	case !wait.IsClosed(i.ready) && method != conclavepb.Debug_Raft_FullMethodName:
+	case !wait.IsClosed(i.ready) && !method.ServedIn(methods.Starting, req):
 		return errNotReady
 	case i.refusesAsLearner(method, req):
 		return rpctypes.ErrGRPCNotSupportedForLearner
-	case i.backend.Damaged() && refusedWhileCorrupt(method):
+	case i.backend.Damaged() && !method.ServedIn(methods.Damaged, req):
 		return rpctypes.ErrGRPCCorrupt
 	}
 	return nil
 }
 
-// authorizesItself reports whether a call authorizes and records its requests itself. Such
-// calls carry many requests, or their permissions are checked repeatedly.
-func authorizesItself(method string) bool {
-	return method == pb.Watch_Watch_FullMethodName || method == pb.Lease_LeaseKeepAlive_FullMethodName || method == conclavepb.Relay_Serve_FullMethodName
-}
-
-// refusedWhileCorrupt reports whether a member with damaged data refuses a method. It still serves
-// calls about its state and the membership, and those that repair it.
-func refusedWhileCorrupt(method string) bool {
-	for _, service := range []string{
-		"/etcdserverpb.KV/", "/etcdserverpb.Watch/", "/etcdserverpb.Lease/", "/v3lockpb.Lock/", "/v3electionpb.Election/",
-		pb.Maintenance_Snapshot_FullMethodName,
-	} {
-		if strings.HasPrefix(method, service) {
-			return true
-		}
+// refusesAsLearner reports whether this member is a learner that does not serve a call.
+func (i *interceptor) refusesAsLearner(method *methods.Method, req any) bool {
+	if i.learnersServe || !i.backend.IsLearner() {
+		return false
 	}
-	return false
-}
 
-// mayBlock reports whether other clients decide how long a call takes.
-func mayBlock(method string) bool {
-	return method == lockpb.Lock_Lock_FullMethodName || method == lockpb.Election_Campaign_FullMethodName
+	states := methods.Learner
+	if i.readReplica {
+		states |= methods.Replica
+	}
+	return !method.ServedIn(states, req)
 }
 
 // metadata checks the metadata that every call may carry, and counts the client's API version.

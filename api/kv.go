@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -130,10 +129,4 @@ func checkRangeStream(r *pb.RangeRequest) error {
 		return errStreamFiltered
 	}
 	return nil
-}
-
-// anyOp reports whether an operation in either branch of a transaction matches. It does not look
-// into nested transactions.
-func anyOp(r *pb.TxnRequest, matches func(*pb.RequestOp) bool) bool {
-	return slices.ContainsFunc(r.GetSuccess(), matches) || slices.ContainsFunc(r.GetFailure(), matches)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // maxInFlightRenewals bounds the running renewals of one stream. The client's next renewal waits in the
@@ -83,7 +84,7 @@ func (k *keepAlive) receiveAll(ctx context.Context, last *renewal) {
 			return
 		}
 
-		record := k.audit.startRecord(pb.Lease_LeaseKeepAlive_FullMethodName, req, time.Now())
+		record := k.audit.startRecord(methods.Lookup(pb.Lease_LeaseKeepAlive_FullMethodName), req, time.Now())
 		record.coveredByStream(covered)
 		neverBlocks := covered && !k.authn.backend.AuthView().Enabled() && !k.relay.Active()
 		if neverBlocks && k.authn.requireUser(ctx, pb.Lease_LeaseKeepAlive_FullMethodName) == nil {

@@ -5,12 +5,11 @@ import (
 	"errors"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/internal/base/budget"
-	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/jsongateway"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/member"
 	"github.com/conclave-kv/conclave/member/shares"
 )
@@ -21,19 +20,6 @@ const (
 	// listingWeight is the memory of a listing and its encoding, for each byte of the encoding.
 	listingWeight = 4
 )
-
-// isListing reports whether a method changes nothing, and returns a response that grows with the number of
-// users, certificates or the like. The member counts responses about keys and leases itself.
-func isListing(method string) bool {
-	switch method {
-	case pb.Auth_UserList_FullMethodName, pb.Auth_RoleList_FullMethodName, pb.Auth_RoleGet_FullMethodName,
-		conclavepb.Access_List_FullMethodName, conclavepb.Access_Watches_FullMethodName,
-		conclavepb.PKI_List_FullMethodName, conclavepb.PKI_RevocationList_FullMethodName, conclavepb.PKI_Trust_FullMethodName,
-		conclavepb.Audit_Records_FullMethodName, conclavepb.Audit_Search_FullMethodName, conclavepb.Debug_Watches_FullMethodName:
-		return true
-	}
-	return false
-}
 
 // listings keeps the responses of listings within the memory budget.
 type listings struct {
@@ -52,8 +38,8 @@ func newListings(o Options, authn authenticator, codec *accountingCodec) *listin
 }
 
 // counted returns the handler of a method, wrapped if the method is a listing.
-func (l *listings) counted(method string, handler grpc.UnaryHandler) grpc.UnaryHandler {
-	if !isListing(method) {
+func (l *listings) counted(method *methods.Method, handler grpc.UnaryHandler) grpc.UnaryHandler {
+	if !method.Listing {
 		return handler
 	}
 	return func(ctx context.Context, req any) (any, error) {

@@ -11,13 +11,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 func TestListings_waitForUnreadOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{Memory: budget.New(32 << 20), RequestTimeout: time.Minute}
 		enc := newAccountingCodec(codec{})
-		handler := newListings(o, authenticator{}, enc).counted(pb.Auth_UserList_FullMethodName,
+		handler := newListings(o, authenticator{}, enc).counted(methods.Lookup(pb.Auth_UserList_FullMethodName),
 			func(_ context.Context, size any) (any, error) {
 				return &pb.AuthUserListResponse{Users: []string{strings.Repeat("x", size.(int))}}, nil
 			})

@@ -21,6 +21,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -78,7 +79,7 @@ func TestLoginCertificate_refusedWithoutAuthentication(t *testing.T) {
 		ctx := withCertificate(t, login)
 		streamCtx, _ := authn.authenticateLongLived(ctx)
 		for _, method := range restrictedMethods(t) {
-			_, unary := authn.authorizeUnary(ctx, method, nil)
+			_, unary := authn.authorizeUnary(ctx, methods.Lookup(method), nil)
 			_, stream := authn.authenticateCall(ctx, method)
 			if message := authn.authorize(streamCtx, method, nil); !errors.Is(unary, want) || !errors.Is(stream, want) || !errors.Is(message, want) {
 				t.Errorf("%s, from a login: %t; call %v, stream %v, message %v", method, login, unary, stream, message)
@@ -105,7 +106,7 @@ func TestLoginCertificate_losesAccessDuringRequest(t *testing.T) {
 	disabled := &auth.View{}
 	authn := authenticator{backend: backend, certificateUser: func(*x509.Certificate) string { return user }}
 	arrive := func(ctx context.Context) context.Context {
-		ctx, err := authn.authorizeUnary(ctx, pb.Auth_UserAdd_FullMethodName, nil)
+		ctx, err := authn.authorizeUnary(ctx, methods.Lookup(pb.Auth_UserAdd_FullMethodName), nil)
 		must(t, err)
 		return ctx
 	}
@@ -141,7 +142,8 @@ func (b authDisablingBackend) AuthView() *auth.View {
 func (authDisablingBackend) Authorize(context.Context, string, any) error { return errBackendCalled }
 
 func TestAudit_omitsExplainedToken(t *testing.T) {
-	if target := fmt.Sprint(targetOf(&conclavepb.ExplainLoginRequest{IdToken: "the-token"})); strings.Contains(target, "the-token") {
+	method := methods.Lookup(conclavepb.PKI_ExplainLogin_FullMethodName)
+	if target := fmt.Sprint(method.Target(&conclavepb.ExplainLoginRequest{IdToken: "the-token"})); strings.Contains(target, "the-token") {
 		t.Errorf("the record has %s", target)
 	}
 }

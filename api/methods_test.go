@@ -15,10 +15,62 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/conclave-kv/conclave/audit"
+	"github.com/conclave-kv/conclave/internal/server/admission"
 	"github.com/conclave-kv/conclave/internal/server/auditsearch"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 var updateMethods = flag.Bool("update-methods", false, "rewrite testdata/methods.txt")
+
+func TestMethods_everyMethodHasARow(t *testing.T) {
+	withoutTarget := map[string]string{
+		"Auth/Authenticate": "the name is recorded as the user",
+		"Adoption/Adopt":    "the only field is a credential",
+		"Relay/Serve":       "the messages are responses to other clients",
+		"PKI/RotateCA":      "the sample is not a certificate; see TestAuditTarget_ownCA",
+	}
+
+	for name, d := range registeredMethods() {
+		m := methods.Lookup(name)
+		if m.Effect == "" {
+			t.Errorf("%s has no row with an effect in internal/server/methods/table.go", name)
+			continue
+		}
+		if other := methods.LookupShort(name); other != m {
+			t.Errorf("an audit search would mistake %s for %s", name, other.Name)
+		}
+
+		fields := d.Input().Fields()
+		r := audit.Record{Target: m.Target(sampleMessage(t, d.Input(), 3))}
+		needsTarget := m.Effect != methods.Read && fields.Len() > 0 && withoutTarget[methods.ShortName(name)] == ""
+		if needsTarget && describeTarget(r.Target) == "" {
+			t.Errorf("%s is a write without an audit target", name)
+		}
+
+		m.AddOutcome(&r, sampleMessage(t, d.Output(), 3))
+		previews := fields.ByName("confirmed") != nil || fields.ByName("dry_run") != nil
+		recorded := strings.Contains(describeTarget(r.Target), " dry_run=")
+		if m.Previews != previews || recorded != previews {
+			t.Errorf("%s: a request can be a preview: %t; the row says so: %t; dry_run is recorded: %t", name, previews, m.Previews, recorded)
+		}
+	}
+}
+
+func TestClassOfPath_routes(t *testing.T) {
+	for want, paths := range map[admission.Class][]string{
+		admission.Short:     {"", "/version", "/v3/kv/put"},
+		admission.LongLived: {"/v3/watch", "/v3beta/watch", "/v3/lock/lock", "/v3/election/campaign", "/v3/election/observe"},
+		admission.Renewal:   {"/v3/lease/keepalive"},
+		admission.Probe:     {"/health", "/readyz", "/v3/maintenance/status", "/v3/cluster/member/list"},
+		admission.Scrape:    {"/metrics", "/debug/pprof/heap"},
+	} {
+		for _, path := range paths {
+			if got := classOfPath(path); got != want {
+				t.Errorf("%q has class %d, want %d", path, got, want)
+			}
+		}
+	}
+}
 
 // The file shows how the server treats an empty and a full request of each method. So a reviewer sees what a
 // change to a method does, and that its audit record has no value or password.
@@ -63,10 +115,11 @@ func registeredMethods() map[string]protoreflect.MethodDescriptor {
 }
 
 func describeMethod(t *testing.T, name string, d protoreflect.MethodDescriptor) string {
-	text := fmt.Sprintf("%s kind=%q class=%d metric=%q %v", name, auditsearch.KindOf(name), classOfPath(name), requestTypes[name],
+	m := methods.Lookup(name)
+	text := fmt.Sprintf("%s kind=%q class=%d metric=%q %v", name, auditsearch.KindOf(name), classOfPath(name), m.Metric,
 		trueKeys(map[string]bool{
-			"blocking": mayBlock(name), "listing": isListing(name), "authorizes-itself": authorizesItself(name),
-			"for-old-clients": slices.Contains(readOnlyPKI, name),
+			"blocking": m.Blocking, "listing": m.Listing, "authorizes-itself": m.AuthorizesItself,
+			"for-old-clients": d.Parent().Name() == "PKI" && m.Effect == methods.Read,
 		}))
 
 	for depth, label := range []string{"empty", "full"} {
@@ -76,9 +129,9 @@ func describeMethod(t *testing.T, name string, d protoreflect.MethodDescriptor) 
 			atAdmission = req
 		}
 
-		r := audit.Record{Target: targetOf(req)}
-		recordResponse(&r, sampleMessage(t, d.Output(), 3*depth))
-		text += fmt.Sprintf("\n  %s: served=%v level=%s%s", label, servingStates(name, atAdmission), auditLevel(name, req), describeTarget(r.Target))
+		r := audit.Record{Target: m.Target(req)}
+		m.AddOutcome(&r, sampleMessage(t, d.Output(), 3*depth))
+		text += fmt.Sprintf("\n  %s: served=%v level=%s%s", label, servingStates(m, atAdmission), m.AuditLevel(req), describeTarget(r.Target))
 	}
 	return text
 }
@@ -105,10 +158,10 @@ func (b backendInState) IsLearner() bool { return b.learner }
 func (b backendInState) Damaged() bool   { return b.damaged }
 
 // servingStates returns the unusual states in which a member serves a request.
-func servingStates(name string, req any) []string {
+func servingStates(m *methods.Method, req any) []string {
 	ready := make(chan struct{})
 	close(ready)
-	serves := func(i *interceptor) bool { return i.checkCanServe(name, req) == nil }
+	serves := func(i *interceptor) bool { return i.checkCanServe(m, req) == nil }
 
 	return trueKeys(map[string]bool{
 		"starting": serves(&interceptor{ready: make(chan struct{}), backend: backendInState{}}),

@@ -2,14 +2,13 @@ package api
 
 import (
 	"context"
-	"slices"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/listener"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 var (
@@ -20,13 +19,6 @@ var (
 		"while members serve old clients, this request requires https and a client certificate; "+
 			"to issue one, run on a member's host: conclave cert issue root --data-dir DIR --cluster-secret-file FILE")
 )
-
-// readOnlyPKI are the calls of the certificate service that issue and change nothing.
-var readOnlyPKI = []string{
-	conclavepb.PKI_List_FullMethodName, conclavepb.PKI_ListJoinTokens_FullMethodName,
-	conclavepb.PKI_ListLoginRules_FullMethodName, conclavepb.PKI_ExplainLogin_FullMethodName,
-	conclavepb.PKI_Trust_FullMethodName, conclavepb.PKI_Verify_FullMethodName, conclavepb.PKI_RevocationList_FullMethodName,
-}
 
 // adoptedIssuer is an issuer that knows how members still serve the clients from before an adoption, as pki.Issuer does.
 type adoptedIssuer interface {
@@ -48,7 +40,7 @@ func (c *certificates) remainingAccess() (warnings []string, open bool) {
 func (c *certificates) refuseAnonymous(ctx context.Context, method string) error {
 	proxied := len(metadata.ValueFromIncomingContext(ctx, listener.AnonymousKey)) > 0
 	certified := len(callerChain(ctx)) > 0 && !proxied
-	if certified || slices.Contains(readOnlyPKI, method) {
+	if certified || methods.Lookup(method).Effect == methods.Read {
 		return nil
 	}
 	remaining, open := c.remainingAccess()

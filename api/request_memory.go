@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/refusal"
 	"github.com/conclave-kv/conclave/internal/server/grpcserver"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // requestMemory connects conclave's own gRPC server to the budget.
@@ -22,7 +23,7 @@ func requestMemory(o Options, m *meter) grpcserver.MemoryOptions {
 		Timeout:   o.RequestTimeout,
 		Exhausted: status.Convert(errTooManyRequests),
 		Refused:   func(ctx context.Context, r refusal.Resource) { m.reportRefusal(m.authn.presumeUser(ctx), r) },
-		Blocking:  mayBlock,
+		Blocking:  func(method string) bool { return methods.Lookup(method).Blocking },
 		Paced:     []string{pb.Maintenance_Snapshot_FullMethodName},
 	}
 }

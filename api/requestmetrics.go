@@ -7,23 +7,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
-)
 
-// requestTypes are etcd's names for the requests that it measures, by method.
-var requestTypes = map[string]string{
-	pb.KV_Range_FullMethodName: "Range", pb.KV_Put_FullMethodName: "Put", pb.KV_DeleteRange_FullMethodName: "DeleteRange",
-	pb.KV_Txn_FullMethodName: "Txn", pb.KV_Compact_FullMethodName: "Compaction",
-	pb.Lease_LeaseGrant_FullMethodName: "LeaseGrant", pb.Lease_LeaseRevoke_FullMethodName: "LeaseRevoke",
-	pb.Maintenance_Alarm_FullMethodName: "Alarm", pb.Maintenance_Downgrade_FullMethodName: "DowngradeInfoSet",
-	pb.Auth_AuthEnable_FullMethodName: "AuthEnable", pb.Auth_AuthDisable_FullMethodName: "AuthDisable",
-	pb.Auth_AuthStatus_FullMethodName: "AuthStatus", pb.Auth_Authenticate_FullMethodName: "Authenticate",
-	pb.Auth_UserAdd_FullMethodName: "AuthUserAdd", pb.Auth_UserGet_FullMethodName: "AuthUserGet", pb.Auth_UserList_FullMethodName: "AuthUserList",
-	pb.Auth_UserDelete_FullMethodName: "AuthUserDelete", pb.Auth_UserChangePassword_FullMethodName: "AuthUserChangePassword",
-	pb.Auth_UserGrantRole_FullMethodName: "AuthUserGrantRole", pb.Auth_UserRevokeRole_FullMethodName: "AuthUserRevokeRole",
-	pb.Auth_RoleAdd_FullMethodName: "AuthRoleAdd", pb.Auth_RoleGet_FullMethodName: "AuthRoleGet", pb.Auth_RoleList_FullMethodName: "AuthRoleList",
-	pb.Auth_RoleDelete_FullMethodName: "AuthRoleDelete", pb.Auth_RoleGrantPermission_FullMethodName: "AuthRoleGrantPermission",
-	pb.Auth_RoleRevokePermission_FullMethodName: "AuthRoleRevokePermission",
-}
+	"github.com/conclave-kv/conclave/internal/server/methods"
+)
 
 // readonlyTxn is etcd's name for a transaction that needs no log entry.
 const readonlyTxn = "ReadonlyTxn"
@@ -37,8 +23,8 @@ type requestDurations struct {
 }
 
 func newRequestDurations(vec *prometheus.HistogramVec, method string) *requestDurations {
-	name, known := requestTypes[method]
-	if !known {
+	name := methods.Lookup(method).Metric
+	if name == "" {
 		return nil
 	}
 	series := func(name, success string) func() prometheus.Observer {
@@ -69,7 +55,7 @@ func (t *requestDurations) observe(req any, c codes.Code, took time.Duration) {
 // isReadOnlyTxn reports whether a request is a transaction that needs no log entry.
 func isReadOnlyTxn(req any) bool {
 	txn, ok := req.(*pb.TxnRequest)
-	return ok && !anyOp(txn, func(op *pb.RequestOp) bool { return op.GetRequestRange() == nil })
+	return ok && methods.OnlyRanges(txn)
 }
 
 // newRequestVec returns a histogram with etcd's buckets, from 1 ms to 8 s.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/server/jsongateway"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/member"
 )
 
@@ -178,7 +179,7 @@ func (r *releasePool) Put(buf *[]byte) {
 
 // returnsRecords reports whether the response to a transaction may have keys and values.
 func returnsRecords(r *pb.TxnRequest) bool {
-	return anyOp(r, func(op *pb.RequestOp) bool {
+	return methods.AnyOp(r, func(op *pb.RequestOp) bool {
 		previous := op.GetRequestPut().GetPrevKv() || op.GetRequestDeleteRange().GetPrevKv()
 		return previous || op.GetRequestRange() != nil || op.GetRequestTxn() != nil
 	})

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/member/shares"
 )
 
@@ -40,7 +41,7 @@ func describeUsage(req any) (u request, counted bool) {
 	case *pb.TxnRequest:
 		u.key = shares.KeyOf(r)
 		u.method = pb.KV_Txn_FullMethodName
-		u.write = txnWrites(r)
+		u.write = methods.TxnWrites(r)
 	case *pb.LeaseGrantRequest:
 		u.write = true
 	default:
@@ -84,7 +85,7 @@ func txnTouches(r *pb.TxnRequest, prefix []byte) bool {
 		return false
 	}
 	compareTouches := func(c *pb.Compare) bool { return overlapsPrefix(c.Key, c.RangeEnd, prefix) }
-	return anyOp(r, opTouches) || slices.ContainsFunc(r.Compare, compareTouches)
+	return methods.AnyOp(r, opTouches) || slices.ContainsFunc(r.Compare, compareTouches)
 }
 
 // overlapsPrefix reports whether a range of etcd's requests may have keys with a prefix.

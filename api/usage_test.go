@@ -17,6 +17,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/member/shares"
 )
 
@@ -140,7 +141,7 @@ func TestUseMetrics_othersCountOnce(t *testing.T) {
 
 // conclave top queries all members, including learners, which serve reads.
 func TestUsage_ofALearner(t *testing.T) {
-	if !servedByLearners(&conclavepb.UsageRequest{}) {
+	if !methods.Lookup(conclavepb.Shares_Usage_FullMethodName).ServedIn(methods.Learner, &conclavepb.UsageRequest{}) {
 		t.Error("learners do not serve usage requests")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -70,7 +71,7 @@ func (w *watchAuthorizer) create(ctx context.Context, r *pb.WatchCreateRequest, 
 
 // authorize authenticates the caller of a new watch, and authorizes the watch.
 func (w *watchAuthorizer) authorize(ctx context.Context, r *pb.WatchCreateRequest) (authCtx context.Context, err error) {
-	record := w.audit.startRecord(pb.Watch_Watch_FullMethodName, r, time.Now())
+	record := w.audit.startRecord(methods.Lookup(pb.Watch_Watch_FullMethodName), r, time.Now())
 	authCtx, err = w.authn.authenticateLongLived(ctx)
 	if err == nil {
 		err = w.authn.authorize(authCtx, pb.Watch_Watch_FullMethodName, r)

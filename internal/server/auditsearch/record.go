@@ -4,55 +4,45 @@ import (
 	"bytes"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/conclave-kv/conclave/audit"
+	"github.com/conclave-kv/conclave/internal/base/joinwire"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // The kinds of change.
 const (
-	Put     = "put"
-	Delete  = "delete"
-	Lease   = "lease"
-	Access  = "access"
-	Cluster = "cluster"
+	Put     = string(methods.Put)
+	Delete  = string(methods.Delete)
+	Lease   = string(methods.Lease)
+	Access  = string(methods.Access)
+	Cluster = string(methods.Cluster)
 )
 
 // Kinds lists all kinds of change.
 var Kinds = []string{Put, Delete, Lease, Access, Cluster}
 
-// kindOfMethod has each method that changes something, except for transactions.
-var kindOfMethod = byMethod(map[string]string{
-	Put:    "KV/Put Lock/Lock Election/Campaign Election/Proclaim",
-	Delete: "KV/DeleteRange Lock/Unlock Election/Resign",
-	Lease:  "Lease/LeaseGrant Lease/LeaseRevoke",
-	Access: `Auth/AuthEnable Auth/AuthDisable Auth/UserAdd Auth/UserDelete Auth/UserChangePassword Auth/UserGrantRole
-		Auth/UserRevokeRole Auth/RoleAdd Auth/RoleDelete Auth/RoleGrantPermission Auth/RoleRevokePermission
-		Access/Apply Access/GrantRight Access/RevokeRight Shares/SetLimit Shares/RemoveLimit
-		PKI/Issue PKI/Revoke PKI/CreateJoinToken PKI/RevokeJoinToken PKI/SetLoginRule PKI/RemoveLoginRule conclave-join/1
-		PKI/RotateCA PKI/RetireCA PKI/RotateSecret PKI/ForgetSecret PKI/SetRecoveryKey Adoption/Adopt`,
-	Cluster: `Cluster/MemberAdd Cluster/MemberRemove Cluster/MemberUpdate Cluster/MemberPromote PKI/Evict
-		Membership/Readmit Membership/Resize Membership/AcceptCopy Upgrade/Finish Backups/Take Follow/Step KV/Compact
-		Maintenance/Alarm Maintenance/Defragment Maintenance/MoveLeader Maintenance/Downgrade
-		Member/Autopilot Member/CompactEarly Member/Repair`,
-})
-
-func byMethod(methodsOfKind map[string]string) map[string]string {
-	kinds := map[string]string{}
-	for kind, methods := range methodsOfKind {
-		for method := range strings.FieldsSeq(methods) {
-			kinds[method] = kind
-		}
-	}
-	return kinds
-}
+// automaticPrefix begins the names under which a member records its own actions.
+const automaticPrefix = "/conclave.Member/"
 
 // KindOf returns the kind of change that a method makes. It is empty for reads, logins and transactions.
-func KindOf(method string) string { return kindOfMethod[ShortMethod(method)] }
+func KindOf(method string) string {
+	switch effect := string(methods.LookupShort(method).Effect); {
+	case slices.Contains(Kinds, effect):
+		return effect
+	case method == joinwire.Protocol:
+		return Access
+	case strings.HasPrefix(method, automaticPrefix):
+		return Cluster
+	}
+	return ""
+}
 
 // ShortMethod returns the name of a method without its protobuf package, such as KV/Put.
-func ShortMethod(method string) string { return method[strings.LastIndexByte(method, '.')+1:] }
+func ShortMethod(method string) string { return methods.ShortName(method) }
 
 // record has the fields of a line that a search needs. docs/reference/audit.md describes them.
 type record struct {
@@ -81,7 +71,10 @@ type record struct {
 	Limit  string `json:"limit"`
 	Action string `json:"action"`
 
-	StepsRecorded bool `json:"steps_recorded"`
+	StepsRecorded  bool  `json:"steps_recorded"`
+	DryRun         *bool `json:"dry_run"` // nil up to version 0.6.0
+	AlreadyEvicted bool  `json:"already_evicted"`
+	Revoked        int   `json:"revoked"`
 
 	Event   string `json:"event"`
 	Level   string `json:"level"`
@@ -103,7 +96,7 @@ func (r *record) responded() time.Time {
 
 // automatic reports whether the member acted without a request. It records that at every level, and may do so
 // long afterwards.
-func (r *record) automatic() bool { return strings.HasPrefix(r.Method, "/conclave.Member/") }
+func (r *record) automatic() bool { return strings.HasPrefix(r.Method, automaticPrefix) }
 
 // outcomeUnknown reports whether the request failed in a way that does not rule out its effect.
 func (r *record) outcomeUnknown() bool {
@@ -123,12 +116,30 @@ func (r *record) effects() []operation {
 		return []operation{{Kind: Put, span: r.waiterKey()}}
 	}
 
-	deletedNothing := r.Deleted != nil && *r.Deleted == 0
-	onlyRead := r.Action == "GET" || r.Action == "VALIDATE"
-	if deletedNothing || onlyRead || r.StepsRecorded { // each step has its own record
+	kind := KindOf(r.Method)
+	switch {
+	case r.Action == "GET", r.Action == "VALIDATE":
 		return nil
+	case r.Decision == audit.RefusedRight: // an attempt, even if the command got no further than its preview
+	case r.changedNothing(), r.StepsRecorded: // each step has its own record
+		return nil
+	case r.AlreadyEvicted: // it only revoked certificates
+		kind = Access
 	}
-	return []operation{{Kind: KindOf(r.Method), span: r.span}}
+	return []operation{{Kind: kind, span: r.span}}
+}
+
+// changedNothing reports whether the record shows that a write had no effect.
+func (r *record) changedNothing() bool {
+	previewed := r.DryRun != nil && *r.DryRun
+	deletedNothing := r.Deleted != nil && *r.Deleted == 0
+	repeatedEviction := r.AlreadyEvicted && r.Revoked == 0
+	return previewed || deletedNothing || repeatedEviction
+}
+
+// mayBePreview reports whether the record is from a version that recorded a preview like the change itself.
+func (r *record) mayBePreview() bool {
+	return r.Decision == audit.Allowed && r.DryRun == nil && methods.LookupShort(r.Method).Previews
 }
 
 // executedOps returns the operations of a transaction, without the branch that is known not to have run.
