@@ -49,6 +49,7 @@ func TestListings_waitForUnreadOnes(t *testing.T) {
 		}
 
 		send(next)
+		synctest.Wait() // for the timer to free the first listing
 		if n := o.Memory.Usage().Held[budget.Responses]; n != 0 {
 			t.Errorf("%d bytes were not released", n)
 		}
