@@ -27,6 +27,7 @@ var (
 		{Version: "0.3.0", Commit: "95359ce", Level: 6},
 		{Version: "0.4.0", Commit: "e61e0356", Level: 7},
 		{Version: "0.5.0", Commit: "2297e398", Level: 8},
+		{Version: "0.6.0", Commit: "48031f6d", Level: 9},
 	}
 	// First is the oldest release.
 	First = All[0]
