@@ -122,6 +122,8 @@ var errorTable = []struct {
 	{wanted.ErrRootLogin, status.Error(codes.FailedPrecondition, "etcdserver: "+wanted.ErrRootLogin.Error())},
 	{member.ErrPasswordTooLong, status.Error(codes.InvalidArgument, "etcdserver: "+member.ErrPasswordTooLong.Error())},
 	{member.ErrPasswordTooShort, status.Error(codes.InvalidArgument, "etcdserver: "+member.ErrPasswordTooShort.Error())},
+	{member.ErrPasswordEmpty, status.Error(codes.InvalidArgument, "etcdserver: "+member.ErrPasswordEmpty.Error())},
+	{member.ErrPasswordHashOnly, status.Error(codes.InvalidArgument, "etcdserver: "+member.ErrPasswordHashOnly.Error())},
 	{member.ErrLoginsSlowed, status.Error(codes.ResourceExhausted, "etcdserver: "+member.ErrLoginsSlowed.Error())},
 	{member.ErrLoginsBusy, status.Error(codes.ResourceExhausted, "etcdserver: "+member.ErrLoginsBusy.Error())},
 

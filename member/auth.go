@@ -3,6 +3,7 @@ package member
 import (
 	"context"
 	"slices"
+	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
@@ -169,8 +170,11 @@ func (m *Member) hashPassword(ctx context.Context, password string) (string, err
 	return m.passwords.Hash(ctx, password)
 }
 
-// UserAdd creates a user. Only the hash of the password leaves this member. Errors:
-// ErrPasswordTooShort, ErrPasswordTooLong, ErrLoginsBusy, those of auth.Store.UserAdd.
+// isEmptyPassword reports whether bcrypt takes a password for the empty one, as it does any number of NUL bytes.
+func isEmptyPassword(password string) bool { return strings.Trim(password, "\x00") == "" }
+
+// UserAdd creates a user. Only the hash of the password leaves this member. As in etcd, the password may be empty.
+// Errors: ErrPasswordHashOnly, ErrPasswordTooShort, ErrPasswordTooLong, ErrLoginsBusy, those of auth.Store.UserAdd.
 func (m *Member) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthUserAddResponse, error) {
 	if err := m.authorizeWrite(ctx, fsm.KindUserAdd, r); err != nil {
 		return nil, err
@@ -178,6 +182,10 @@ func (m *Member) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 
 	hash := ""
 	if !r.GetOptions().GetNoPassword() {
+		if r.GetPassword() == "" && r.GetHashedPassword() != "" {
+			return nil, ErrPasswordHashOnly
+		}
+
 		var err error
 		if hash, err = m.hashPassword(ctx, r.GetPassword()); err != nil {
 			return nil, err
@@ -193,11 +201,18 @@ func (m *Member) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 	return &pb.AuthUserAddResponse{Header: h}, nil
 }
 
-// UserChangePassword changes a user's password. It returns the same errors as UserAdd.
+// UserChangePassword changes a user's password. Errors: ErrPasswordEmpty, those of UserAdd.
 func (m *Member) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePasswordRequest) (*pb.AuthUserChangePasswordResponse, error) {
 	if err := m.authorizeWrite(ctx, fsm.KindUserChangePassword, r); err != nil {
 		return nil, err
 	}
+	switch {
+	case r.GetPassword() == "" && r.GetHashedPassword() != "":
+		return nil, ErrPasswordHashOnly
+	case isEmptyPassword(r.GetPassword()):
+		return nil, ErrPasswordEmpty
+	}
+
 	hash, err := m.hashPassword(ctx, r.GetPassword())
 	if err != nil {
 		return nil, err

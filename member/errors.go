@@ -110,6 +110,10 @@ var (
 	ErrPasswordTooLong = token.ErrPasswordTooLong
 	// ErrPasswordTooShort: a password has fewer bytes than --auth-min-password-length.
 	ErrPasswordTooShort = errors.New("password is shorter than --auth-min-password-length allows")
+	// ErrPasswordEmpty: a change of password would let anybody log in with the user's name alone.
+	ErrPasswordEmpty = errors.New("the new password is empty")
+	// ErrPasswordHashOnly: a request has a hash in place of the password.
+	ErrPasswordHashOnly = errors.New("hashedPassword is not supported; send the password, or set the hash with conclave apply")
 	// ErrLoginsSlowed: too many logins of the same user from the same address have failed.
 	ErrLoginsSlowed = token.ErrSlowed
 	// ErrLoginsBusy: too many passwords are being checked.

@@ -35,8 +35,7 @@ func (m *Member) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 	user := r.GetName()
 	password := r.GetPassword()
 	r.Password = "" // so that it cannot get into a log
-	source := auth.SourceOf(ctx)
-	attempt, err := m.throttle.Enter(ctx, user, source)
+	attempt, err := m.throttle.Enter(ctx, user, auth.SourceOf(ctx))
 	if err != nil {
 		if ctx.Err() != nil {
 			err = contextError(ctx)
@@ -51,47 +50,56 @@ func (m *Member) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*
 			continue
 		}
 		if err != nil {
-			if errors.Is(err, auth.ErrFailed) {
-				m.cfg.Log.Warn().Str("user", user[:min(len(user), maxLoggedName)]).Str("source", source).Msg("authentication failed")
-			}
 			return nil, err
 		}
 		return &pb.AuthenticateResponse{Header: m.Header(m.View().KV.Rev()), Token: text}, nil
 	}
 }
 
-// login checks a password against the newest state. It takes as long for an unknown user as for
-// a wrong password.
+// checkPassword returns the login of a user whose password is right. The caller must leave it. An unknown user
+// takes the same steps as a wrong password, so that neither timing nor delays reveal whether a user exists.
+func (m *Member) checkPassword(ctx context.Context, attempt *token.Attempt, v *auth.View, user, password string) (*token.Login, error) {
+	var hash []byte
+	u := v.User(user)
+	if u != nil {
+		hash = u.PasswordHash()
+	}
+
+	attempt.Try()
+	repeated := attempt.Repeats(hash, password)
+	switch {
+	case u != nil && !u.HasPassword():
+		return nil, auth.ErrNoPassword
+	case repeated: // not logged, because nothing limits its rate
+		return nil, auth.ErrFailed
+	}
+
+	login, err := m.logins.Enter(ctx, user, hash, password)
+	if err != nil {
+		attempt.Unchecked(password)
+		return nil, err
+	}
+	if login == nil {
+		m.cfg.Log.Warn().Str("user", user[:min(len(user), maxLoggedName)]).Str("source", auth.SourceOf(ctx)).Msg("authentication failed")
+		return nil, auth.ErrFailed
+	}
+
+	attempt.Right()
+	return login, nil
+}
+
+// login checks a password against the newest state, and returns a token.
 func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, password string) (text string, err error) {
 	v := m.View().Auth
-	u := v.User(user)
 	if !v.Enabled() {
 		return "", auth.ErrNotEnabled
 	}
 
-	attempt.Try()
-	switch {
-	case u != nil && !u.HasPassword():
-		return "", auth.ErrNoPassword
-	case u == nil:
-		// Check against no hash, so that the timing does not reveal whether the user exists.
-		if _, err := m.passwords.Check(ctx, nil, password); err != nil {
-			attempt.Unchecked(password)
-			return "", err
-		}
-		return "", auth.ErrFailed
-	}
-
-	login, err := m.logins.Enter(ctx, user, u.PasswordHash(), password)
-	switch {
-	case err != nil:
-		attempt.Unchecked(password)
+	login, err := m.checkPassword(ctx, attempt, v, user, password)
+	if err != nil {
 		return "", err
-	case login == nil:
-		return "", auth.ErrFailed
 	}
 	defer login.Leave()
-	attempt.Right()
 
 	if m.cfg.JWT != nil {
 		return m.cfg.JWT.IssueIn(m.tokenScope(), user, v.Revision())
@@ -104,7 +112,7 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 	hash := token.Hash(text)
 	now := time.Now()
 	_, err = m.proposer.Propose(ctx, fsm.ByMember, fsm.KindTokenIssue, &conclavepb.TokenIssue{
-		Hash: hash[:], User: user, Credential: u.Credential(),
+		Hash: hash[:], User: user, Credential: v.User(user).Credential(),
 		Deadline: now.Add(m.tokenTTL()).UnixMilli(), Now: now.UnixMilli(),
 	})
 	if err != nil {

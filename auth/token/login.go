@@ -48,6 +48,11 @@ func NewLogins(p *Passwords) *Logins {
 func (l *Logins) Enter(ctx context.Context, user string, hash []byte, password string) (*Login, error) {
 	// As in etcd, whose older versions accepted a longer password and hashed only its beginning.
 	password = password[:min(len(password), maxPassword)]
+	if hash == nil { // an unknown user gets no entry, so that invented names push out no other
+		_, err := l.passwords.Check(ctx, nil, password)
+		return nil, err
+	}
+
 	key := l.key(user, hash, password)
 	login := l.find(key)
 

@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,8 @@ const (
 	// failureTTL is how long after the last failure all are forgotten.
 	failureTTL = 10 * time.Minute
 
+	// maxWrong bounds the wrong passwords that a pair remembers.
+	maxWrong = 8
 	// maxPairs bounds each of the two lists of pairs with failures.
 	maxPairs = 10_000
 	// maxQueued bounds the logins of one pair at a time. maxDelayed bounds the logins of all
@@ -44,10 +47,13 @@ var ErrSlowed = errors.New("too many failed logins of this user from this addres
 // other users behind the same address. One login of a pair runs at a time, so that parallel logins try
 // no more passwords than sequential ones.
 //
+// A repeated wrong password is one guess, so a replica with an old password does not lock out those with the
+// new one. A repeat still waits for the delay. Otherwise it would reveal, at no cost, what others have tried.
+//
 // Memory is bounded: the Throttle remembers only pairs that have failed. Those that are delayed have a
 // list of their own, so that failures with random names do not push them out.
 type Throttle struct {
-	secret string // the key of the hashes in pair.unchecked
+	secret string // the key of the fingerprints
 
 	mu      sync.Mutex
 	pairs   map[pairKey]*pair
@@ -59,6 +65,9 @@ type Throttle struct {
 
 type pairKey [sha256.Size]byte
 
+// A fingerprint is a keyed hash that identifies a guess within this process. "" means none.
+type fingerprint string
+
 // pair is a user and a source.
 type pair struct {
 	key pairKey
@@ -69,8 +78,8 @@ type pair struct {
 	lastFailure time.Time     // time of the last failure
 	inFlight    int           // logins in progress, including waiting ones
 	element     *list.Element // its entry in Throttle.idle; nil while logins are in progress
-	// unchecked is a keyed hash of the latest password among the failures that was not checked, "" for none.
-	unchecked string
+	unchecked   fingerprint   // the latest password among the failures that was not checked
+	wrong       []fingerprint // the latest wrong passwords, oldest first; a success does not clear them
 }
 
 // An Attempt is a login of a pair that has its turn.
@@ -78,7 +87,8 @@ type Attempt struct {
 	t                *Throttle
 	p                *pair
 	tried, succeeded bool
-	unchecked        string // see pair.unchecked
+	unchecked        fingerprint // see pair.unchecked
+	guess            fingerprint // the password together with the stored hash
 }
 
 // NewThrottle returns a Throttle without failures.
@@ -119,14 +129,29 @@ func (t *Throttle) Enter(ctx context.Context, user, source string) (*Attempt, er
 // Try must be called before the password is checked. Unless Right or Unchecked follows, the login counts as failed.
 func (a *Attempt) Try() { a.tried = true }
 
+// Repeats reports whether the pair has already failed with this password, which then needs no check. If not, and
+// the login fails, the pair remembers the password. hash is the stored hash, or nil if there is none: a password
+// that was wrong can be right after a change.
+func (a *Attempt) Repeats(hash []byte, password string) bool {
+	a.guess = a.fingerprint(hash, password)
+
+	a.t.mu.Lock()
+	defer a.t.mu.Unlock()
+	return slices.Contains(a.p.wrong, a.guess)
+}
+
 // Unchecked says that the login ended before its password was checked, because it was canceled or the member
 // was busy. That still uses up a guess: a cached password is accepted at once, so a client could cancel every
 // slower attempt. But repeating the password is not another guess, so a client that retries is not delayed.
-func (a *Attempt) Unchecked(password string) {
+func (a *Attempt) Unchecked(password string) { a.unchecked = a.fingerprint(nil, password) }
+
+func (a *Attempt) fingerprint(hash []byte, password string) fingerprint {
+	stored := sha256.Sum256(hash) // of fixed length, so that it cannot run into the password
 	mac := hmac.New(sha256.New, []byte(a.t.secret))
 	mac.Write(a.p.key[:])
+	mac.Write(stored[:])
 	mac.Write([]byte(password[:min(len(password), maxPassword)]))
-	a.unchecked = string(mac.Sum(nil))
+	return fingerprint(mac.Sum(nil))
 }
 
 // Right says that the password was right.
@@ -141,12 +166,24 @@ func (a *Attempt) Leave() {
 	case a.unchecked != "":
 		a.countUnchecked()
 	case a.tried:
-		a.p.countGuess()
-		a.t.failed.Add(1)
+		a.countWrong()
 	}
 	a.t.mu.Unlock()
 	<-a.p.sem
 	a.t.leavePair(a.p)
+}
+
+// countWrong counts a failed login, and a guess unless it is a repeat. The caller holds the lock.
+func (a *Attempt) countWrong() {
+	a.t.failed.Add(1)
+	if slices.Contains(a.p.wrong, a.guess) {
+		return
+	}
+
+	a.p.countGuess()
+	if a.guess != "" {
+		a.p.rememberWrong(a.guess)
+	}
 }
 
 // countUnchecked counts a password that was not checked, unless it is a retry. The caller holds the lock.
@@ -187,6 +224,7 @@ func (t *Throttle) enterPair(k pairKey) (*pair, error) {
 		p.element = nil
 		if p.stale() {
 			p.reset()
+			p.wrong = nil
 		}
 	case p.inFlight >= maxQueued:
 		return nil, ErrBusy
@@ -206,7 +244,7 @@ func (t *Throttle) leavePair(p *pair) {
 	if p.inFlight--; p.inFlight > 0 {
 		return
 	}
-	if p.failures == 0 {
+	if p.failures == 0 && len(p.wrong) == 0 {
 		delete(t.pairs, p.key)
 		return
 	}
@@ -253,6 +291,13 @@ func (t *Throttle) waitDelay(ctx context.Context, p *pair) error {
 func (p *pair) countGuess() {
 	p.failures++
 	p.lastFailure = time.Now()
+}
+
+func (p *pair) rememberWrong(guess fingerprint) {
+	if len(p.wrong) == maxWrong {
+		p.wrong = slices.Delete(p.wrong, 0, 1)
+	}
+	p.wrong = append(p.wrong, guess)
 }
 
 func (p *pair) reset() { p.failures, p.unchecked = 0, "" }

@@ -264,3 +264,60 @@ func TestThrottle_uncheckedGuessesAreDelayed(t *testing.T) {
 		}
 	})
 }
+
+// guess fails a login with a password, and reports whether it was a repeat.
+func guess(t *testing.T, th *Throttle, hash, password string) bool {
+	t.Helper()
+	a, err := th.Enter(t.Context(), "app", "10.0.0.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Leave()
+	a.Try()
+	return a.Repeats([]byte(hash), password)
+}
+
+func TestThrottle_repeatsAreOneGuess(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		th := NewThrottle()
+		for round := range 50 {
+			for _, password := range []string{"old", "older"} {
+				if repeated := guess(t, th, "hash", password); repeated != (round > 0) {
+					t.Fatalf("round %d: %q is a repeat: %t", round, password, repeated)
+				}
+			}
+		}
+		if _, err := tryLogin(t, th, "app", "10.0.0.1", true); err != nil {
+			t.Fatal(err)
+		}
+		if failed, waited, refused := th.Counts(); failed != 100 || waited+refused != 0 {
+			t.Errorf("%d failed, %d waited, %d refused", failed, waited, refused)
+		}
+
+		if !guess(t, th, "hash", "old") {
+			t.Error("after a success, the wrong password is checked again")
+		}
+		if guess(t, th, "new hash", "old") {
+			t.Error("after a change of password, it is not checked again")
+		}
+	})
+}
+
+// Repeats between the guesses change none of the delays of TestThrottle_delays.
+func TestThrottle_repeatsBuyNoGuesses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		th := NewThrottle()
+		guess(t, th, "hash", "first")
+		for i, want := range []int64{0, 0, 100, 200, 400, 800, 1600, 3200} {
+			begun := time.Now()
+			guess(t, th, "hash", "first")
+			guess(t, th, "hash", fmt.Sprint("guess", i))
+			if waited := time.Since(begun); waited.Milliseconds() != want {
+				t.Errorf("guess %d waited %v, want %d ms", i+2, waited, want)
+			}
+		}
+		if n := len(th.pairs[keyOf("app", "10.0.0.1")].wrong); n != maxWrong {
+			t.Errorf("%d passwords are remembered, want %d", n, maxWrong)
+		}
+	})
+}

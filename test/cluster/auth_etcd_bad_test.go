@@ -58,7 +58,7 @@ func badAuthSteps() (steps []authStep) {
 		add("", pb.Auth_UserRevokeRole_FullMethodName, &pb.AuthUserRevokeRoleRequest{Name: name, Role: "none"}, &pb.AuthUserRevokeRoleRequest{Name: "nobody", Role: name})
 		add("", pb.Auth_UserGet_FullMethodName, &pb.AuthUserGetRequest{Name: name})
 		add("", pb.Auth_RoleGet_FullMethodName, &pb.AuthRoleGetRequest{Role: name})
-		add("", pb.Auth_UserChangePassword_FullMethodName, &pb.AuthUserChangePasswordRequest{Name: name, Password: ""})
+		add("", pb.Auth_UserChangePassword_FullMethodName, &pb.AuthUserChangePasswordRequest{Name: name, Password: "p"})
 	}
 
 	for _, r := range [][2]string{{"", ""}, {"", "\x00"}, {"", "a"}, {"b", "a"}, {"b", "b"}, {"a", "b"}, {"b", "c"}, {"a", "b"}, {"a", "c"}, {"b", "\x00"}, {"b", ""}, {"\x00", "\x00"}, {"\xff", "\xff\x00"}} {

@@ -46,7 +46,7 @@ func guessUntilThrottled(t *testing.T, conn *grpc.ClientConn, url, user string) 
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), limit)
 		defer cancel()
-		_, err := pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: user, Password: "wrong"})
+		_, err := pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: user, Password: fmt.Sprint("wrong", i)})
 		if status.Code(err) == codes.InvalidArgument {
 			return nil
 		}
@@ -103,5 +103,42 @@ func TestAuth_failedLoginsAreDelayed(t *testing.T) {
 				t.Errorf("%s is not counted: %v", name, err)
 			}
 		}
+	})
+}
+
+// One replica retries an old password every second, from the same address as those with the new one.
+func TestAuth_oldPasswordLocksNobodyOut(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		url := testcluster.Start(t, 1, testcluster.Options{}).Members[0].ClientURL
+		setUpUsers(t, client(t, url))
+		service := pb.NewAuthClient(dialGRPC(t, url))
+		wantLogin := func(user, password string, want codes.Code) {
+			t.Helper()
+			_, err := service.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: user, Password: password})
+			if status.Code(err) != want {
+				t.Fatalf("%s with %q: %v, want %v", user, password, err, want)
+			}
+		}
+
+		for range 30 {
+			wantLogin("alice", "other", codes.InvalidArgument)
+			wantLogin("newcomer", "other", codes.InvalidArgument)
+			time.Sleep(time.Second)
+		}
+		wantLogin("alice", "alice", codes.OK)
+
+		// The replicas may also have been early.
+		root, err := testcluster.NewClient(t, clientv3.Config{Endpoints: []string{url}, Username: "root", Password: "root"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := root.UserChangePassword(t.Context(), "alice", "other"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := root.UserAdd(t.Context(), "newcomer", "other"); err != nil {
+			t.Fatal(err)
+		}
+		wantLogin("alice", "other", codes.OK)
+		wantLogin("newcomer", "other", codes.OK)
 	})
 }

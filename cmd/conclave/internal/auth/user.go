@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
@@ -56,9 +57,19 @@ func runUserAdd(c *cli.Context) error {
 			if err != nil {
 				return err
 			}
+			if password == "" && !c.Bool("no-password") {
+				warnEmptyPassword(c, name)
+			}
 			return s.Print.Auth((*pb.AuthUserAddResponse)(resp), term.Sprintf(c.App.Writer, "User %s created\n", name))
 		})
 	})
+}
+
+func warnEmptyPassword(c *cli.Context, name string) {
+	if cmdline.Strict(c.App) {
+		return
+	}
+	session.Warn(c, fmt.Sprintf("the password of user %q is empty, so anybody can log in with that name. Set one with conclave user passwd.", name))
 }
 
 // newUser finds the name and the password of a user to add.
@@ -137,6 +148,10 @@ func runUserPasswd(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
+	if password == "" && !c.Bool("dry-run") { // members up to 0.6.0 would accept it
+		return exit.With(exit.BadArgs, errors.New("the new password is empty; the old one stays valid"))
+	}
+
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 		return preview.Of(&pb.AuthUserChangePasswordRequest{Name: name}).Run(s, cl, func(ctx context.Context) error {
 			resp, err := cl.UserChangePassword(ctx, name, password)
