@@ -23,6 +23,7 @@ const times = {'': 'at any time', 3600: 'in the last hour', 86400: 'in the last 
 const decisions = {'': 'any result', allowed: 'allowed', denied: 'denied', failed: 'failed'};
 const aboutLimits = 'For changes to the permissions of a role, search for the role. ' +
   'Certificates issued with the cluster secret are not in the audit log; see conclave cert list.';
+const readLimits = 'Allowed reads appear only if members run with --audit-level all. Version 0.6.0 does not report that they are missing.';
 
 // Fields that every record has, or that are shown separately.
 const known = new Set(['seq', 'time', 'member', 'user', 'proof', 'auth', 'remote', 'via', 'rpc', 'key', 'range_end', 'ops', 'more_writes', 'steps_recorded', 'decision', 'code', 'error', 'latency_ms', 'prev', 'hash', 'event',
@@ -81,12 +82,36 @@ async function search(filters, cursor, signal, session) {
   };
 }
 
+const isAboutReads = gap => gap.reason === 'reads_not_logged' || gap.reason === 'reads_unknown';
+
+// hints says where the filters cover less than they may seem to.
+function hints({about: name, method, decision, key, scope}, {gaps = []}) {
+  const includesReads = !(method in methodOfKinds) && decision !== 'denied';
+  return [
+    name !== '' && aboutLimits,
+    includesReads && !gaps.some(isAboutReads) && readLimits,
+    key.includes('*') && '* is not a wildcard, and matches only a literal *.',
+    key.endsWith('/') && scope === 'key' && `This covers only the key itself. For all keys that begin with it, select "${scopes.below}".`,
+  ].filter(Boolean).map(text => h('p', {class: 'hint'}, text));
+}
+
+// userHint points out a name that may be misspelled.
+async function userHint(name, signal) {
+  try {
+    const {users = []} = await call('auth/user/list', {}, {signal});
+    return users.includes(name) ? '' : `User "${name}" does not exist. Unless it was deleted, check the name.`;
+  } catch (e) {
+    return `Cannot check whether user "${name}" exists: ${e.message}`;
+  }
+}
+
 // summary says what a search has read so far, and what is missing.
 function summary({gaps = [], searched = [], next}, empty) {
   const logs = searched.map((log, i) => [i ? ', ' : '', h('b', null, log.member), ' (back to ', when(Date.parse(log.since) / 1000), ')']);
   const nothing = next ? 'No matches among the newest records.' : 'No matching records' + (gaps.length ? ' in the logs that were searched.' : '.');
+  const heading = gaps.every(isAboutReads) ? 'Reads may be missing.' : 'The result is incomplete.';
   return [
-    gaps.length > 0 && notice('warn', h('span', null, h('b', null, 'The result is incomplete.'), gaps.map(gap => [h('br'), gap.message]))),
+    gaps.length > 0 && notice('warn', h('span', null, h('b', null, heading), gaps.map(gap => [h('br'), gap.message]))),
     logs.length > 0 && h('p', {class: 'hint'}, 'Searched ', logs, '.', next && ' Older records have not been searched yet.'),
     empty && emptyState('search', nothing),
   ];
@@ -133,9 +158,13 @@ export function open(main, params, session) {
 
         older.hidden = !next;
         sheet.hidden = rows.childElementCount === 0;
-        show(told, summary(r, sheet.hidden), filters.about !== '' && h('p', {class: 'hint'}, aboutLimits));
+        show(told, summary(r, sheet.hidden), hints(place, r));
         if (!next) break;
       }
+
+      const hint = sheet.hidden && filters.user && await userHint(filters.user, signal);
+      if (signal.aborted) return;
+      if (hint) told.append(h('p', {class: 'hint'}, hint));
     } catch (e) {
       if (e.name === 'AbortError') return;
       older.hidden = sheet.hidden = true;

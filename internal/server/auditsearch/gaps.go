@@ -21,6 +21,9 @@ const (
 	gapUnwritten   = "unwritten"
 	gapCrash       = "crash"
 	gapTruncated   = "truncated"
+
+	gapReads        = "reads_not_logged"
+	gapReadsUnknown = "reads_unknown"
 )
 
 var gapTexts = map[string]string{
@@ -37,6 +40,9 @@ var gapTexts = map[string]string{
 	gapUnwritten:   "has recent records that it could not write yet",
 	gapCrash:       "did not shut down cleanly, and may have lost its last records",
 	gapTruncated:   "has truncated records, which are listed as uncertain",
+
+	gapReads:        "did not log reads for some or all of this period: that requires --audit-level all",
+	gapReadsUnknown: "runs version 0.6.0, which does not report whether it logged reads: that requires --audit-level all",
 }
 
 // gap sums up what one member lacks for one reason.

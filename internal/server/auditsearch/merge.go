@@ -2,6 +2,7 @@ package auditsearch
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -59,4 +60,20 @@ func (h *hit) match(member string) *conclavepb.AuditMatch {
 		m.Changes = append(m.Changes, &conclavepb.AuditChange{Kind: op.Kind, Key: op.Key, RangeEnd: op.End})
 	}
 	return m
+}
+
+// Attempted returns the operations in the record of a denied request. Those that change nothing have no kind.
+func Attempted(line string) (changes []*conclavepb.AuditChange) {
+	var r record
+	if json.Unmarshal([]byte(line), &r) != nil {
+		return nil
+	}
+
+	for _, op := range r.effects() {
+		if !slices.Contains(Kinds, op.Kind) {
+			op.Kind = ""
+		}
+		changes = append(changes, &conclavepb.AuditChange{Kind: op.Kind, Key: op.Key, RangeEnd: op.End})
+	}
+	return changes
 }

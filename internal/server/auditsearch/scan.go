@@ -68,6 +68,16 @@ type hit struct {
 type page struct {
 	Hits []hit
 	End  position
+	// ChecksReads is set if the member reports unlogged reads as a gap. Version 0.6.0 does not.
+	ChecksReads bool `json:",omitempty"`
+}
+
+// addGap adds a gap to each position from which the search can continue.
+func (p *page) addGap(g gap) {
+	p.End.Gaps = withGap(p.End.Gaps, g)
+	for i := range p.Hits {
+		p.Hits[i].Resume.Gaps = withGap(p.Hits[i].Resume.Gaps, g)
+	}
 }
 
 // scanLog returns the next matches of the local log.
@@ -84,7 +94,7 @@ func scanLog(ctx context.Context, log *audit.Log, q query, from position) page {
 		if err != nil {
 			return page{End: from.abandoned(gapUnreadable, err.Error())}
 		}
-		s := scanner{query: q, pos: from, seeking: from.File != 0, deadline: time.Now().Add(scanTime)}
+		s := scanner{query: q, forReads: q.isForReads(), pos: from, seeking: from.File != 0, deadline: time.Now().Add(scanTime)}
 		s.readFiles(names)
 
 		// Scan again only if something was missing and the files were rotated meanwhile.
@@ -110,12 +120,21 @@ func newestPosition(ctx context.Context, log *audit.Log, q query) position {
 	if !log.Records(audit.Writes) && q.Decision != audit.RefusedRight {
 		p.Gaps = withGap(p.Gaps, gap{Reason: gapLevel})
 	}
+
+	switch {
+	case log.Records(audit.All), !q.isForReads():
+	case q.covers(p.Time, p.Time):
+		p.Gaps = withGap(p.Gaps, gap{Reason: gapReads})
+	default: // the start event will show whether the query includes this run
+		p.RunEnd = p.Time
+	}
 	return p
 }
 
 // scanner reads one page.
 type scanner struct {
 	query     query
+	forReads  bool // see query.isForReads
 	pos       position
 	hits      []hit
 	seeking   bool // the file of the position has not been found yet
@@ -240,8 +259,8 @@ func (s *scanner) advance(r *record) {
 		s.readStart(r)
 	case r.Event == "dropped":
 		s.recordDropped(r)
-	case r.Decision == audit.Allowed && !r.automatic():
-		s.pos.RunEnd = time.Time{} // this run logged writes
+	case s.provesLevel(r):
+		s.pos.RunEnd = time.Time{}
 	}
 
 	s.pos.Seq = r.Seq
@@ -272,7 +291,21 @@ func (s *scanner) readStart(r *record) {
 	if r.Level == audit.Denied.String() && s.query.Decision != audit.RefusedRight {
 		s.addGap(gap{Reason: gapLevel, From: r.Arrived, To: s.pos.RunEnd})
 	}
+	if s.forReads && r.Level != audit.All.String() && s.query.covers(r.Arrived, s.pos.RunEnd) {
+		s.pos.Gaps = withGap(s.pos.Gaps, gap{Reason: gapReads})
+	}
 	s.pos.RunEnd = r.Arrived
+}
+
+// provesLevel reports whether a record shows that the level of its run cannot cause a further gap.
+func (s *scanner) provesLevel(r *record) bool {
+	if r.Decision != audit.Allowed || r.automatic() {
+		return false
+	}
+	if !s.forReads || onlyReads(r.Method) {
+		return true
+	}
+	return slices.ContainsFunc(s.pos.Gaps, func(g gap) bool { return g.Reason == gapReads })
 }
 
 // checkLate notes if the member ran without the log between a time and the position.
@@ -282,8 +315,10 @@ func (s *scanner) checkLate(from time.Time) {
 	}
 }
 
-// needsLevel reports whether the query includes a run that is not yet known to have logged writes.
-func (s *scanner) needsLevel() bool { return s.pos.RunEnd.Unix() >= s.query.Since }
+// needsLevel reports whether the query includes a run whose level may be too low. Every level logs denied requests.
+func (s *scanner) needsLevel() bool {
+	return s.query.Decision != audit.RefusedRight && s.pos.RunEnd.Unix() >= s.query.Since
+}
 
 // checkSequence notes the records that are missing between this one and the position.
 func (s *scanner) checkSequence(seq uint64, at time.Time) {

@@ -116,7 +116,6 @@ func TestScan_gaps(t *testing.T) {
 		put    = `"rpc":"KV/Put","decision":"allowed"`
 		torn   = `"rp`
 	)
-	// Line n of a case is written in hour n.
 	for name, c := range map[string]struct {
 		lines []string
 		older string // a rotated file
@@ -140,14 +139,7 @@ func TestScan_gaps(t *testing.T) {
 		"old apply":          {lines: []string{start, `"rpc":"Access/Apply","decision":"allowed"`}, want: gapTruncated},
 		"apply":              {lines: []string{start, `"rpc":"Access/Apply","decision":"allowed","steps_recorded":true`}},
 	} {
-		var text []byte
-		for i, fields := range c.lines {
-			at := time.Unix(int64(i+1)*3600, 0).Format(time.RFC3339)
-			text = fmt.Appendf(text, "{\"seq\":%d,\"time\":%q,%s}\n", i+1, at, fields)
-		}
-		file := filepath.Join(t.TempDir(), "audit.log")
-		check(t, os.WriteFile(file, text, 0o600))
-
+		file := hourlyLog(t, c.lines)
 		s := scanner{
 			query: query{About: "bob", Kinds: Kinds, Since: c.since * 3600, Limit: 10},
 			pos:   position{Seq: uint64(len(c.lines) + 1), Time: time.Now()},
@@ -157,6 +149,19 @@ func TestScan_gaps(t *testing.T) {
 			t.Errorf("%s: gaps %q, want %q; done: %v", name, got, c.want, s.pos.Done)
 		}
 	}
+}
+
+// hourlyLog returns a file whose line n was written in hour n.
+func hourlyLog(t *testing.T, lines []string) string {
+	t.Helper()
+	var text []byte
+	for i, fields := range lines {
+		at := time.Unix(int64(i+1)*3600, 0).Format(time.RFC3339)
+		text = fmt.Appendf(text, "{\"seq\":%d,\"time\":%q,%s}\n", i+1, at, fields)
+	}
+	file := filepath.Join(t.TempDir(), "audit.log")
+	check(t, os.WriteFile(file, text, 0o600))
+	return file
 }
 
 func reasons(p position) string {

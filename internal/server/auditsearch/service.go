@@ -186,6 +186,9 @@ func (s *Service) fetchPage(ctx context.Context, q query, src *source) {
 	case err != nil:
 		src.At = src.At.abandoned(gapUnreachable, "")
 	default:
+		if !p.ChecksReads && q.isForReads() {
+			p.addGap(gap{Reason: gapReadsUnknown})
+		}
 		src.hits = p.Hits
 		src.At = p.End
 	}
@@ -227,5 +230,8 @@ func (s *Service) scan(ctx context.Context, r scanRequest) (page, error) {
 	case <-ctx.Done():
 		return page{}, ctx.Err()
 	}
-	return scanLog(ctx, s.opts.Log, r.Query, r.From), nil
+
+	p := scanLog(ctx, s.opts.Log, r.Query, r.From)
+	p.ChecksReads = true
+	return p, nil
 }

@@ -37,6 +37,9 @@ func TestAuditLog_allMembers(t *testing.T) {
 		t.Errorf("the page shows:\n%s", text)
 	}
 
+	eval[string](p, `location.hash = '#audit?key=/app/*&user=alcie'`)
+	p.awaitText("reads may be missing", "did not log reads", "is not a wildcard", `"alcie" does not exist`)
+
 	members[2].kill()
 	eval[string](p, `location.hash = '#audit?about=alice'`)
 	p.awaitText("Auth/UserGrantRole", "role readers", "the result is incomplete", "did not respond", "conclave cert list")
