@@ -249,3 +249,34 @@ func TestViewOf_permissionsOnOneRange(t *testing.T) {
 		t.Errorf("got %v, %v", got, err)
 	}
 }
+
+func TestWhoCan_obtainedCredentials(t *testing.T) {
+	s := cluster(t, addUser("app"), addUser("dave"), addRole("r"), grantRole("app", "r"), &pb.GrantRightRequest{Role: "r", Right: auth.Backup})
+	revoked := issued("1", "app", "dave", "")
+	revoked.Revoked = 60
+	expired := issued("2", "app", "dave", "")
+	expired.NotAfter = 60
+	s.Certificates = []*pb.CertificateRecord{
+		revoked, expired,
+		issued("3", "app", "app", "2"), // a renewal
+		issued("4", "app", "root", ""),
+		issued("5", "other", "dave", ""),
+		issued("6", "root", "deleted, join token 1f", ""),
+	}
+	s.JoinTokens = []*pb.JoinToken{{User: "app", By: "erin", NotAfter: 200}, {User: "app", By: "erin", NotAfter: 200, Used: 60}}
+
+	var got []string
+	for _, h := range s.WhoCan(Query{Right: auth.Backup}) {
+		for _, o := range h.Obtained {
+			for _, c := range o.Certificates {
+				got = append(got, o.User+" has "+c.GetSerial()+" of "+h.User)
+			}
+			for range o.JoinTokens {
+				got = append(got, o.User+" has a token of "+h.User)
+			}
+		}
+	}
+	if want := []string{"dave has 3 of app", "erin has a token of app", "deleted has 6 of root"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -2,6 +2,7 @@ package effect
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	etcd "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -40,6 +41,9 @@ type Holder struct {
 	// Issuers and Rules are the ways to obtain the user's certificate without the role root.
 	Issuers []Issuer
 	Rules   []*pb.LoginRule
+	// Obtained has the user's certificates and join tokens that others may already hold, whatever their rights are now.
+	// It omits users with the role root, who are holders themselves.
+	Obtained []Obtained
 }
 
 // An Issuer is a user who can issue the certificate of another.
@@ -57,12 +61,14 @@ func (s *State) WhoCan(q Query) (holders []Holder) {
 		candidates = issuers(v, v, v.Users())
 	}
 
+	obtained := s.obtainedByNonRoot()
 	for _, name := range v.Users() {
 		h := principal{v, name}.evaluate(q)
 		if h.Extent == ExtentNone && !h.BySnapshot {
 			continue
 		}
 		h.Issuers = issuersOf(v, name, candidates)
+		h.Obtained = obtainedFor(name, obtained)
 
 		// A certificate from a login cannot request others, but root can create a credential that can.
 		requestsCertificate := q.Certificate != nil || q.Right == auth.Renew
@@ -82,6 +88,52 @@ func issuersOf(v *auth.View, user string, candidates []string) (list []Issuer) {
 		}
 		if h := (principal{v, name}).issue(certificate); h.Extent == ExtentAll {
 			list = append(list, Issuer{User: name, Grants: h.Grants})
+		}
+	}
+	return list
+}
+
+// obtainedByNonRoot returns what each requester without the role root has obtained, sorted by name. That includes
+// deleted users.
+func (s *State) obtainedByNonRoot() (list []Obtained) {
+	requesters := map[string]bool{}
+	for _, c := range s.Certificates {
+		requesters[requesterOf(c)] = true
+	}
+	for _, t := range s.JoinTokens {
+		requesters[t.GetBy()] = true
+	}
+
+	l := s.lineage()
+	for _, name := range slices.Sorted(maps.Keys(requesters)) {
+		if name == "" || isRoot(s.Auth.User(name)) {
+			continue
+		}
+		if o := l.obtainedBy(s, name, ""); len(o.Certificates)+len(o.JoinTokens) > 0 {
+			list = append(list, o)
+		}
+	}
+	return list
+}
+
+// obtainedFor narrows a list to the certificates and join tokens of one user.
+func obtainedFor(user string, all []Obtained) (list []Obtained) {
+	subject := subjectOf(user)
+	for _, o := range all {
+		part := Obtained{User: o.User}
+		for _, c := range o.Certificates {
+			if holderOf(c) == subject {
+				part.Certificates = append(part.Certificates, c)
+			}
+		}
+		for _, t := range o.JoinTokens {
+			if subjectOf(t.GetUser()) == subject {
+				part.JoinTokens = append(part.JoinTokens, t)
+			}
+		}
+
+		if o.User != user && len(part.Certificates)+len(part.JoinTokens) > 0 {
+			list = append(list, part)
 		}
 	}
 	return list

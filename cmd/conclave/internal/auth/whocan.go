@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -25,7 +26,8 @@ func whoCanCommand() *cli.Command {
 		Usage:     "List the users who can read or write a key, or have a right",
 		ArgsUsage: "<read|write|backup|renew|issue> [key]",
 		Description: "Shows the roles and permissions that allow it, and who can obtain each user's certificate through a right or a login rule.\n" +
-			"Users with the role root can obtain any certificate. For those that already exist, see conclave cert list.\n" +
+			"Also shows who obtained a certificate or join token that is still valid, as far as conclave cert list can trace it.\n" +
+			"Users with the role root can obtain any certificate, and are not repeated under each user.\n" +
 			"Ask about read KEY (or get, watch), write KEY (or put, del), backup, renew, issue client NAME or issue server HOST.\n" +
 			"Requires the role root. Exits with 1 if the answer is incomplete.",
 		Flags: []cli.Flag{
@@ -54,10 +56,11 @@ func runWhoCan(c *cli.Context) error {
 			Text:  func(w io.Writer) error { return term.Fprint(w, whoCanText(q, holders, enforced)) },
 			Value: session.Fields{"permissions_enforced": enforced, "complete": complete, "users": holdersJSON(holders)},
 		})
+		session.HintLiteralKey(c, string(q.Key))
 		if err != nil || complete {
 			return err
 		}
-		return fmt.Errorf("the answer is incomplete: cannot list the login rules: %w", state.NoInventory)
+		return fmt.Errorf("the answer is incomplete: cannot list the login rules, certificates and join tokens: %w", state.NoInventory)
 	})
 }
 
@@ -118,6 +121,14 @@ func whoCanText(q effect.Query, holders []effect.Holder, enforced bool) string {
 				b.WriteString(term.Escapef("\tuser %s can issue its certificate, by role %s: %s\n", issuer.User, g.Role, g.Allows()))
 			}
 		}
+		for _, o := range h.Obtained {
+			for _, c := range o.Certificates {
+				b.WriteString(term.Escapef("\tuser %s may hold the key of its certificate %s, as the issuer of that or an earlier one\n", o.User, c.GetSerial()))
+			}
+			for _, t := range o.JoinTokens {
+				b.WriteString(term.Escapef("\tuser %s created its join token %x, which can still be used\n", o.User, t.GetId()))
+			}
+		}
 		for _, r := range h.Rules {
 			claims := strings.Join(r.ClaimList(), " and ")
 			b.WriteString(term.Escapef("\tlogin rule %s issues its certificate for %s from %s\n", r.GetName(), claims, r.GetIssuer()))
@@ -158,8 +169,23 @@ func holdersJSON(holders []effect.Holder) []session.Fields {
 
 		list = append(list, session.Fields{
 			"user": h.User, "extent": h.Extent, "by_snapshot": h.BySnapshot,
-			"grants": grantsJSON(h.Grants), "issuers": issuers, "login_rules": rules,
+			"grants": grantsJSON(h.Grants), "issuers": issuers, "login_rules": rules, "credential_holders": obtainedJSON(h.Obtained),
 		})
+	}
+	return list
+}
+
+func obtainedJSON(obtained []effect.Obtained) []session.Fields {
+	list := []session.Fields{}
+	for _, o := range obtained {
+		serials, tokens := []string{}, []string{}
+		for _, c := range o.Certificates {
+			serials = append(serials, c.GetSerial())
+		}
+		for _, t := range o.JoinTokens {
+			tokens = append(tokens, hex.EncodeToString(t.GetId()))
+		}
+		list = append(list, session.Fields{"user": o.User, "certificates": serials, "join_tokens": tokens})
 	}
 	return list
 }

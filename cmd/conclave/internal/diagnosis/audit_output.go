@@ -11,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
@@ -59,12 +60,15 @@ func (o *auditOutput) add(m *conclavepb.AuditMatch) error {
 	method, _ := record["rpc"].(string)
 
 	changes := m.GetChanges()
+	if len(changes) == 0 && o.CLI.Bool("denied") {
+		changes = auditsearch.Attempted(m.GetRecord())
+	}
 	if len(changes) == 0 {
 		changes = []*conclavepb.AuditChange{{}}
 	}
 	for _, change := range changes {
 		o.rows = append(o.rows, []string{
-			timestamp, auditWord(m.GetMember()), auditWord(user), cmp.Or(change.GetKind(), "-"), auditsearch.ShortMethod(method),
+			timestamp, auditWord(m.GetMember()), auditWord(user), cmp.Or(change.GetKind(), "-"), auditMethod(method),
 			auditTarget(change, record, m.GetUncertain()),
 		})
 	}
@@ -74,6 +78,9 @@ func (o *auditOutput) add(m *conclavepb.AuditMatch) error {
 	}
 	return o.flush()
 }
+
+// limitReached reports whether older matches may have been left out.
+func (o *auditOutput) limitReached() bool { return o.found > 0 && o.found == o.CLI.Int("limit") }
 
 // decodeAuditRecord returns the fields of a line. It adds lease_id, in the form that the lease commands accept.
 func decodeAuditRecord(line string) (record map[string]any, err error) {
@@ -114,11 +121,15 @@ func (o *auditOutput) addJSON(m *conclavepb.AuditMatch, record map[string]any) e
 }
 
 func (o *auditOutput) finishJSON(last *conclavepb.AuditSearchResponse) error {
-	summary, err := json.Marshal(session.Fields{
+	fields := session.Fields{
 		"complete": len(last.GetGaps()) == 0,
 		"gaps":     append([]*conclavepb.AuditGap{}, last.GetGaps()...),
 		"searched": append([]*conclavepb.AuditCoverage{}, last.GetSearched()...),
-	})
+	}
+	if o.CLI.IsSet("limit") {
+		fields["limit_reached"] = o.limitReached()
+	}
+	summary, err := json.Marshal(fields)
 	if err != nil {
 		return err
 	}
@@ -161,6 +172,9 @@ func (o *auditOutput) finish(last *conclavepb.AuditSearchResponse) error {
 		return err
 	}
 
+	if o.limitReached() {
+		session.PrintMessage(o.Stderr, "Note: ", fmt.Sprintf("--limit %d was reached; older records may match too", o.found))
+	}
 	if o.CLI.IsSet("about") {
 		list := session.CommandLine(o.CLI.App, "cert", "list")
 		session.PrintMessage(o.Stderr, "Note: ", "certificates issued with the cluster secret are not in the audit log; see "+list)
@@ -184,6 +198,14 @@ func printAuditCoverage(w io.Writer, found int, searched []*conclavepb.AuditCove
 	session.PrintMessage(w, "", fmt.Sprintf("Found %s. Searched %s.", printing.Count(found, "record"), coverage))
 }
 
+// auditMethod shortens a gRPC method, and quotes an HTTP method with its path.
+func auditMethod(method string) string {
+	if strings.HasPrefix(method, "/") {
+		method = auditsearch.ShortMethod(method)
+	}
+	return auditWord(method)
+}
+
 // auditTarget describes the keys and names of a change.
 func auditTarget(change *conclavepb.AuditChange, record map[string]any, uncertain string) string {
 	var parts []string
@@ -203,6 +225,9 @@ func auditTarget(change *conclavepb.AuditChange, record map[string]any, uncertai
 	}
 	if digest, ok := record["file_sha256"].(string); ok {
 		parts = append(parts, fmt.Sprintf("file_sha256=%.12s", digest))
+	}
+	if record["decision"] == string(audit.RefusedRight) {
+		parts = append(parts, "(denied)")
 	}
 	if uncertain != "" {
 		parts = append(parts, "(uncertain: "+uncertain+")")

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -40,6 +41,8 @@ func auditSearchCommand() *cli.Command {
 			&cli.StringSliceFlag{Name: "kind", Usage: "show these kinds of change: " + strings.Join(auditsearch.Kinds, ", ")},
 			&cli.StringFlag{Name: "since", Usage: "show the changes from this date or time, such as 2026-01-31, " + timeline.Examples},
 			&cli.StringFlag{Name: "until", Usage: "show the changes up to this time, or to the end of this date"},
+			&cli.BoolFlag{Name: "denied", Usage: "show denied requests instead of changes, including reads and failed logins"},
+			&cli.IntFlag{Name: "limit", Usage: "show only this many of the newest records; 0 shows all"},
 		},
 		Action: runAuditSearch,
 	}
@@ -52,24 +55,36 @@ func runAuditSearch(c *cli.Context) error {
 	}
 
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
+		search := auditSearch(func(r *conclavepb.AuditSearchRequest) (*conclavepb.AuditSearchResponse, error) {
+			return searchAuditPage(s, cl, r)
+		})
 		out := newAuditOutput(s)
-		for {
-			page, err := searchAuditPage(s, cl, request)
-			if err != nil {
-				return errors.Join(err, out.flush())
-			}
-			for _, match := range page.GetMatches() {
-				if err := out.add(match); err != nil {
-					return err
-				}
-			}
-
-			request.Cursor = page.GetNext()
-			if len(request.Cursor) == 0 {
-				return out.finish(page)
-			}
+		last, err := search.run(request, c.Int("limit"), out.add)
+		if err != nil {
+			return errors.Join(err, out.flush())
 		}
+
+		err = out.finish(last)
+		session.HintLiteralKey(c, c.Args().First())
+		if out.found == 0 && c.IsSet("by") {
+			hintUnknownUser(s, cl, c.String("by"))
+		}
+		return err
 	})
+}
+
+// hintUnknownUser points out a name that may be misspelled. It is not an error, because the user may have been deleted.
+func hintUnknownUser(s *session.Session, cl *clientv3.Client, name string) {
+	ctx, cancel := s.Timeout()
+	defer cancel()
+
+	switch list, err := cl.UserList(ctx); {
+	case err != nil:
+		session.PrintMessage(s.Stderr, "Note: ", fmt.Sprintf("cannot check whether user %q exists: %v", name, err))
+	case !slices.Contains(list.Users, name):
+		command := session.CommandLine(s.CLI.App, "user", "list")
+		session.PrintMessage(s.Stderr, "Hint: ", fmt.Sprintf("user %q does not exist. Unless it was deleted, check the name with %s", name, command))
+	}
 }
 
 func auditSearchRequest(c *cli.Context) (r *conclavepb.AuditSearchRequest, err error) {
@@ -78,6 +93,13 @@ func auditSearchRequest(c *cli.Context) (r *conclavepb.AuditSearchRequest, err e
 		if c.IsSet(flag) && c.String(flag) == "" {
 			return nil, exit.Failf(exit.BadArgs, "--%s requires a name", flag)
 		}
+	}
+
+	if c.Int("limit") < 0 {
+		return nil, exit.Failf(exit.BadArgs, "--limit must not be negative")
+	}
+	if c.Bool("denied") {
+		r.Decision = string(audit.RefusedRight)
 	}
 
 	switch key := c.Args().First(); {
@@ -99,6 +121,9 @@ func auditSearchRequest(c *cli.Context) (r *conclavepb.AuditSearchRequest, err e
 
 func auditKinds(c *cli.Context) ([]string, error) {
 	if !c.IsSet("kind") {
+		if c.Bool("denied") {
+			return nil, nil // reads and logins have no kind
+		}
 		if c.NArg() > 0 && !c.IsSet("about") {
 			return []string{auditsearch.Put, auditsearch.Delete}, nil
 		}
