@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -36,6 +37,7 @@ func Command() *cli.Command {
 		Description: "Starts a DNS server for " + devDomain + " on loopback, and members that discover each other through it,\n" +
 			"form a cluster over mutual TLS, and keep their data in --dir across restarts. Saves the context dev without\n" +
 			"making it current, prints a link to the console, and writes the file env with variables for conclave and etcdctl.\n" +
+			"Each member keeps up to 30 MiB of audit log, for conclave audit search.\n" +
 			"Press Ctrl-C to stop the cluster, and again to kill the remaining members.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "dir", Value: devDefaultDir, Usage: "cluster directory; created if missing"},
@@ -166,6 +168,9 @@ func (d *dev) startDNS(context.Context) error {
 func (d *dev) startMembers(context.Context) error {
 	d.cluster = newDevCluster(d.out)
 	for _, m := range d.state.Members {
+		if err := os.MkdirAll(d.dir.auditDir(m.Name), 0o700); err != nil {
+			return fmt.Errorf("start %s: %w", m.Name, err)
+		}
 		if err := d.cluster.start(m.Name, d.dir, d.state.arguments(d.dir, m)); err != nil {
 			return fmt.Errorf("start %s: %w", m.Name, err)
 		}

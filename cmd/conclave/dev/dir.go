@@ -36,6 +36,7 @@ func (d devDir) dataPath(member string) string    { return d.path(member + ".con
 func (d devDir) hostKeyPath(member string) string { return d.path(member + ".host.key") }
 func (d devDir) logPath(member string) string     { return d.path(member + ".log") }
 func (d devDir) oldLogPath(member string) string  { return d.path(member + ".log.1") }
+func (d devDir) auditDir(member string) string    { return d.path(member + ".audit") }
 
 // membershipDir is where members record their cluster, beside their host keys.
 func (d devDir) membershipDir() string { return d.path("membership") }
@@ -49,7 +50,8 @@ func (d devDir) membershipPath(member string) string {
 func (d devDir) createdPaths(members []devMemberState) []string {
 	var list []string
 	for _, m := range members {
-		list = append(list, d.dataPath(m.Name), d.hostKeyPath(m.Name), d.membershipPath(m.Name), d.logPath(m.Name), d.oldLogPath(m.Name))
+		list = append(list, d.dataPath(m.Name), d.hostKeyPath(m.Name), d.membershipPath(m.Name), d.logPath(m.Name), d.oldLogPath(m.Name),
+			d.auditDir(m.Name))
 	}
 	return append(list, d.membershipDir(), d.programPath(), d.binPath(), d.envPath(), d.caPath(), d.certPath(), d.keyPath(),
 		d.secretPath(), d.ignorePath(), d.statePath())
@@ -124,7 +126,7 @@ func (d *dev) removeAll(ctx context.Context) error {
 			continue
 		}
 		remove := os.Remove
-		if strings.HasSuffix(path, ".conclave") {
+		if strings.HasSuffix(path, ".conclave") || strings.HasSuffix(path, ".audit") {
 			remove = os.RemoveAll
 		}
 		err := remove(path)

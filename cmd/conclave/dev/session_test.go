@@ -51,6 +51,10 @@ func TestDev_session(t *testing.T) {
 	}
 	context := regexp.MustCompile(`--context [\w-]+`).FindString(first.output())
 
+	if out := shell(t, "/bin/false", "conclave "+context+" audit search greeting"); !strings.Contains(out, "root, put, KV/Put, greeting") {
+		t.Errorf("the audit log has:\n%s", out)
+	}
+
 	t.Run("second dev is refused", func(t *testing.T) {
 		second := startDev(t, "--dir", string(dir), "--reset")
 		if err := second.finish(); err == nil || !strings.Contains(second.output(), "another conclave dev is running there") {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"strconv"
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
@@ -21,6 +22,7 @@ const (
 	devStateFormat   = 1
 	devPeerService   = "_etcd-server-ssl._tcp"
 	devClientService = "_etcd-client-ssl._tcp"
+	devAuditRotation = `{"maxsize":10,"maxbackups":2}` // 30 MiB for each member
 )
 
 // devState has the values that must be the same at every start of one dev cluster.
@@ -151,5 +153,7 @@ func (s devState) arguments(dir devDir, m devMemberState) []string {
 		"--listen-client-urls=" + m.clientURL(),
 		"--advertise-client-urls=" + m.clientURL(),
 		"--enable-console",
+		"--audit-log=" + filepath.Join(dir.auditDir(m.Name), "audit.log"),
+		"--audit-rotation-config-json=" + devAuditRotation,
 	}
 }
