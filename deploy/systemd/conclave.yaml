@@ -38,3 +38,7 @@ cluster-secret-file: /etc/conclave/cluster.secret
 
 # Destination of automatic backups. A directory on another disk, or S3, survives more failures.
 #backup-to: /var/lib/conclave-backup
+
+# Records who changed what, for `conclave audit search`. This keeps up to 10 old files of 100 MiB, for 90 days.
+#audit-log: /var/log/conclave/audit.log
+#audit-rotation-config-json: '{"maxsize": 100, "maxbackups": 10, "maxage": 90}'

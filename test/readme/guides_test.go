@@ -77,6 +77,9 @@ func TestGuide_oneRecipe(t *testing.T) {
 			if !strings.Contains(packaged, "\n#"+setting+"\n") {
 				t.Errorf("conclave.yaml lacks #%s", setting)
 			}
+			if strings.HasPrefix(setting, "audit-") { // the README only forms the cluster
+				continue
+			}
 			flag := "--" + strings.NewReplacer(": true", "", ": ", " ").Replace(setting)
 			if !strings.Contains(readme, flag) {
 				t.Errorf("README.md lacks %s", flag)

@@ -68,6 +68,10 @@ clusterDomain: cluster.local
 certHosts: []
 
 # Additional server flags, such as --quota-backend-bytes=8589934592.
+# These two enable the audit log (see docs/audit.md), and keep up to 10 old files of 100 MiB, for
+# 90 days. That takes up to 1.1 GiB of each member's volume, and is deleted with the volume:
+#   - --audit-log=/var/lib/conclave/audit.log
+#   - '--audit-rotation-config-json={"maxsize": 100, "maxbackups": 10, "maxage": 90}'
 extraArgs: []
 
 # Additional variables, volumes and mounts for the members, as in a pod's specification. The
