@@ -11,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // ErrInvalid means that a request has an unknown kind, or a cursor that no search has returned.
@@ -52,6 +53,18 @@ func (q *query) covers(from, to time.Time) bool {
 }
 
 func (q *query) wants(kind string) bool { return len(q.Kinds) == 0 || slices.Contains(q.Kinds, kind) }
+
+// isForReads reports whether the query selects requests that only --audit-level all records. A query without a
+// method, key or user merely lists what was logged.
+func (q *query) isForReads() bool {
+	switch {
+	case len(q.Kinds) > 0, q.Decision == audit.RefusedRight:
+		return false
+	case q.Method == "":
+		return len(q.Keys.Key) > 0 || q.User != ""
+	}
+	return methods.AnyReads(q.Method)
+}
 
 // finding says how a record matches.
 type finding struct {

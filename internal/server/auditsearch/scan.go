@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/audit"
+	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 const (
@@ -302,7 +303,7 @@ func (s *scanner) provesLevel(r *record) bool {
 	if r.Decision != audit.Allowed || r.automatic() {
 		return false
 	}
-	if !s.forReads || onlyReads(r.Method) {
+	if !s.forReads || methods.Lookup(r.Method).Effect == methods.Read {
 		return true
 	}
 	return slices.ContainsFunc(s.pos.Gaps, func(g gap) bool { return g.Reason == gapReads })

@@ -118,6 +118,16 @@ func ClassOf(path string) admission.Class {
 	return admission.Short
 }
 
+// AnyReads reports whether a method whose full name contains part has requests that are recorded as reads.
+func AnyReads(part string) bool {
+	for name, m := range table {
+		if strings.Contains(name, part) && (m.Effect == Read || m.onlyReads != nil) {
+			return true
+		}
+	}
+	return false
+}
+
 // ServedIn reports whether a request is served in any of the states. req is nil for a stream.
 func (m *Method) ServedIn(states States, req any) bool {
 	served := m.served
