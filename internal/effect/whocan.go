@@ -9,6 +9,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
 // Extent says how much of the access in a Query a user has.
@@ -94,7 +95,7 @@ func issuersOf(v *auth.View, user string, candidates []string) (list []Issuer) {
 }
 
 // obtainedByNonRoot returns what each requester without the role root has obtained, sorted by name. That includes
-// deleted users.
+// deleted users, but not the cluster secret.
 func (s *State) obtainedByNonRoot() (list []Obtained) {
 	requesters := map[string]bool{}
 	for _, c := range s.Certificates {
@@ -106,7 +107,7 @@ func (s *State) obtainedByNonRoot() (list []Obtained) {
 
 	l := s.lineage()
 	for _, name := range slices.Sorted(maps.Keys(requesters)) {
-		if name == "" || isRoot(s.Auth.User(name)) {
+		if name == "" || name == ledger.ByOffline || isRoot(s.Auth.User(name)) {
 			continue
 		}
 		if o := l.obtainedBy(s, name, ""); len(o.Certificates)+len(o.JoinTokens) > 0 {
