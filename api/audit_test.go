@@ -84,14 +84,6 @@ func TestAudit_readsFailClosed(t *testing.T) {
 	}
 }
 
-var readOnlyMethods = func() map[string]bool {
-	reads := map[string]bool{}
-	for name := range registeredMethods() {
-		reads[name] = methods.Lookup(name).Effect == methods.Read
-	}
-	return reads
-}()
-
 func TestAuditLevel_byRequest(t *testing.T) {
 	read := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("k")}}}
 	nested := func(r *pb.TxnRequest) *pb.TxnRequest {

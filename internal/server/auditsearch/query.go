@@ -19,6 +19,8 @@ var ErrInvalid = errors.New("invalid audit search")
 
 const defaultLimit = 100
 
+const uncertainPreview = "the record does not say whether this was only a preview"
+
 // query has the filters of a conclavepb.AuditSearchRequest. Its JSON is part of the peer protocol.
 type query struct {
 	User, About, Method string
@@ -167,6 +169,8 @@ func (q *query) matchOperations(r *record) (finding, bool) {
 	case len(q.Kinds) == 0: // no effect is claimed
 	case r.outcomeUnknown():
 		f.Uncertain = "the request failed with " + r.Code + ", but may have been applied"
+	case r.mayBePreview():
+		f.Uncertain = uncertainPreview
 	case allNested:
 		f.Uncertain = "the record does not say which branch of the nested transaction ran"
 	}

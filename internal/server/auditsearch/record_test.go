@@ -29,6 +29,10 @@ func TestMatch_byOutcome(t *testing.T) {
 		{changes, ok + `"rpc":"PKI/RetireCA","dry_run":true`, "no"},
 		{changes, timedOut + `"rpc":"PKI/RetireCA"`, "uncertain"},
 
+		// Records of version 0.6.0.
+		{changes, ok + `"rpc":"PKI/Evict"`, "uncertain"},
+		{changes, ok + `"rpc":"PKI/RetireCA"`, "uncertain"},
+
 		{denials, `"decision":"denied","rpc":"PKI/Evict","dry_run":true`, "yes"},
 		{denials, `"decision":"denied","rpc":"Access/Apply","steps_recorded":true`, "yes"},
 
@@ -39,5 +43,13 @@ func TestMatch_byOutcome(t *testing.T) {
 		if got := matchOf(t, c.query, c.fields); got != c.want {
 			t.Errorf("%v, %s: %s, want %s", c.query.Kinds, c.fields, got, c.want)
 		}
+	}
+}
+
+func TestAmendOld_previews(t *testing.T) {
+	p := page{Hits: []hit{{Line: `{"decision":"allowed","rpc":"PKI/Evict"}`}, {Line: `{"decision":"allowed","rpc":"KV/Put"}`}}}
+	p.amendOld(query{Kinds: Kinds})
+	if p.Hits[0].Uncertain == "" || p.Hits[1].Uncertain != "" {
+		t.Errorf("only the eviction must be uncertain: %+v", p.Hits)
 	}
 }

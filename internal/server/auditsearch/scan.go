@@ -73,6 +73,23 @@ type page struct {
 	ChecksReads bool `json:",omitempty"`
 }
 
+// amendOld adds what a member of version 0.6.0 does not report.
+func (p *page) amendOld(q query) {
+	if q.isForReads() {
+		p.addGap(gap{Reason: gapReadsUnknown})
+	}
+	if len(q.Kinds) == 0 {
+		return // no effect is claimed
+	}
+
+	for i, h := range p.Hits {
+		var r record
+		if json.Unmarshal([]byte(h.Line), &r) == nil && r.mayBePreview() {
+			p.Hits[i].Uncertain = uncertainPreview
+		}
+	}
+}
+
 // addGap adds a gap to each position from which the search can continue.
 func (p *page) addGap(g gap) {
 	p.End.Gaps = withGap(p.End.Gaps, g)

@@ -186,8 +186,8 @@ func (s *Service) fetchPage(ctx context.Context, q query, src *source) {
 	case err != nil:
 		src.At = src.At.abandoned(gapUnreachable, "")
 	default:
-		if !p.ChecksReads && q.isForReads() {
-			p.addGap(gap{Reason: gapReadsUnknown})
+		if !p.ChecksReads {
+			p.amendOld(q)
 		}
 		src.hits = p.Hits
 		src.At = p.End
