@@ -26,7 +26,7 @@ const auditTableRows = 1000
 // auditDetails are the fields of a record that a row shows. JSON has all of them.
 var auditDetails = []string{
 	"name", "cn", "holder", "role", "permission", "right", "rule", "limit", "serial", "action", "alarm", "id", "added", "peer_urls", "size",
-	"lease_id", "ttl", "deleted", "compact_revision",
+	"lease_id", "ttl", "deleted", "compact_revision", "keep", "already_evicted", "revoked",
 }
 
 // auditOutput prints the matches of a search as they arrive.
