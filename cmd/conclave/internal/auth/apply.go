@@ -29,7 +29,7 @@ func applyCommand() *cli.Command {
 		Usage: "Apply users, roles, permissions and limits from a file",
 		Description: "Creates and updates what the file declares, and prints each step. The format is that of --first-state.\n" +
 			"Lists what the cluster has beyond the file. With --prune, that is removed, except the user root.\n" +
-			"On a terminal, asks before it deletes a user, invalidates a certificate or locks you out.",
+			"On a terminal, asks before it disables authentication, deletes a user, invalidates a certificate or locks you out.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "file to apply, or - for standard input"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the steps and their effect on access, without applying them"},
@@ -101,7 +101,8 @@ func (a *applyJob) run(want *wanted.State) error {
 		a.tracked = planTracked(current.Auth, want, prefix)
 	}
 
-	if cmdline.Strict(c.App) && !c.Bool("check") {
+	mayAskToDisable := !want.Authentication && term.IsInteractive(c.App.Reader)
+	if cmdline.Strict(c.App) && !c.Bool("check") && !mayAskToDisable {
 		return a.sendAndPrint()
 	}
 
@@ -115,7 +116,7 @@ func (a *applyJob) run(want *wanted.State) error {
 		return a.printDryRun(planned)
 	}
 
-	prompted, err := a.confirm()
+	prompted, err := a.confirm(planned.GetSteps())
 	if err != nil {
 		return err
 	}

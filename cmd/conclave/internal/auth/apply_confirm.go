@@ -10,11 +10,34 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// confirm asks before a step that cannot be undone, if a person can see the question and answer it.
-func (a *applyJob) confirm() (asked bool, err error) {
-	c := a.s.CLI
+// disablesAuthentication recognizes that step in a member's plan. The second text is that of version 0.2.0.
+func disablesAuthentication(step string) bool {
+	return step == "disable authentication" || step == "switch authentication off"
+}
+
+// prompt returns the question to ask before the planned steps, or "" if they need none. It reads the member's
+// plan, so that it asks about authentication even if the review has failed.
+func (a *applyJob) prompt(planned []string) string {
+	const disabling = `The file has "authentication: off", but authentication is enabled. To keep it enabled, write "authentication: on".` + "\n"
+	disables := slices.ContainsFunc(planned, disablesAuthentication)
 	irreversible := slices.ContainsFunc(a.review.effect, (*conclavepb.AccessFinding).GetIrreversible)
-	if !irreversible || c.Bool("yes") || !term.IsInteractive(c.App.Reader) {
+
+	switch {
+	case disables && irreversible:
+		return disabling + "Type yes to disable authentication and apply these changes, which cannot all be undone: "
+	case disables:
+		return disabling + "Type yes to disable authentication: "
+	case irreversible:
+		return "Type yes to apply these changes, which cannot all be undone: "
+	}
+	return ""
+}
+
+// confirm asks before a dangerous step, if a person can see the question and answer it.
+func (a *applyJob) confirm(planned []string) (asked bool, err error) {
+	c := a.s.CLI
+	prompt := a.prompt(planned)
+	if prompt == "" || c.Bool("yes") || !term.IsInteractive(c.App.Reader) {
 		return false, nil
 	}
 	screen := c.App.ErrWriter
@@ -27,6 +50,5 @@ func (a *applyJob) confirm() (asked bool, err error) {
 		screen = tty
 	}
 	fmt.Fprint(screen, preview.Text(a.s, a.review.effect))
-	const prompt = "Type yes to apply these changes, which cannot all be undone: "
 	return true, term.NewInput(c.App.Reader, screen).Confirm(prompt, "pass --yes")
 }
