@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/peer"
 
 	"github.com/conclave-kv/conclave/internal/base/fair"
@@ -138,6 +139,19 @@ func (m *meter) reportIfRefusal(ctx context.Context, req any, err error) {
 	if r := exhaustedResource(err); r != "" {
 		u, _ := describeUsage(req)
 		m.countRefusal(ctx, refusedCaller{m.authn.caller(ctx), r}, u.key)
+	}
+	if login, ok := req.(*pb.AuthenticateRequest); ok && errors.Is(err, member.ErrLoginsSlowed) {
+		m.reportThrottledLogin(ctx, login.GetName())
+	}
+}
+
+// reportThrottledLogin makes a status warn. It records the user of the login, since the caller has none yet.
+func (m *meter) reportThrottledLogin(ctx context.Context, user string) {
+	if m.authn.backend.AuthView().User(user) == nil {
+		user = "" // it may be a password in the wrong field
+	}
+	if client, ok := peer.FromContext(ctx); ok {
+		m.refusals.recent.Add(health.LoginsThrottled.Code, user, fair.Remote(client.Addr).Address())
 	}
 }
 

@@ -17,7 +17,7 @@ func TestClients_oneWarningForEachCause(t *testing.T) {
 		}
 		return Member{Raft: r}
 	}
-	m1 := reporting("m1", "connections-refused", "memory-refused", "streams-refused")
+	m1 := reporting("m1", "connections-refused", "memory-refused", "streams-refused", "logins-throttled")
 	m2 := reporting("m2", "connections-refused", "stalled-clients-reset", "handshakes-closed", "of-a-newer-version")
 	m3 := reporting("m3", "lockout-expired", "lockout-revoked", "lockout-retired-ca", "lockout-untrusted",
 		"lockout-no-certificate", "lockout-server-certificate")
@@ -32,6 +32,7 @@ func TestClients_oneWarningForEachCause(t *testing.T) {
 	testhealth.Provoked(t, "lockout-untrusted", f.Conditions...)
 	testhealth.Provoked(t, "lockout-no-certificate", f.Conditions...)
 	testhealth.Provoked(t, "lockout-server-certificate", f.Conditions...)
+	testhealth.Provoked(t, "logins-throttled", f.Conditions...)
 	testhealth.Provoked(t, "memory-refused", f.Conditions...)
 	testhealth.Provoked(t, "other-client-trouble", f.Conditions...)
 	testhealth.Provoked(t, "stalled-clients-reset", f.Conditions...)

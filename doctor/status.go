@@ -51,7 +51,7 @@ func Summarize(o Observation) *conclavepb.ClusterStatus {
 		s.addTotals, s.addMembers, s.collectConditions,
 		s.addQuorum, s.addMemberProblems,
 		s.addAutopilot, s.addZones, s.addCertificate, s.addBackup, s.addIntegrity, s.addMemory, s.addAlarms, s.addFollowing,
-		s.addClients, s.addConditionDetails, s.addFaults, s.setHealth,
+		s.addAuthentication, s.addClients, s.addConditionDetails, s.addFaults, s.setHealth,
 	} {
 		step()
 	}

@@ -197,6 +197,20 @@ func (s *statusBuilder) addFollowing() {
 	}
 }
 
+// addAuthentication says if authentication is disabled. That is not a warning, because many clusters rely on
+// client certificates alone. An older member does not report it, so the newest report may not tell.
+func (s *statusBuilder) addAuthentication() {
+	var latest *conclavepb.RaftReport
+	for _, r := range s.reports {
+		if r.AuthDisabled != nil && r.GetReady() && r.GetAppliedIndex() >= latest.GetAppliedIndex() {
+			latest = r
+		}
+	}
+	if latest.GetAuthDisabled() {
+		s.addDetail("Authentication", None, "disabled; permissions are not enforced")
+	}
+}
+
 // approxDuration returns a duration in the largest unit of which it has at least two.
 func approxDuration(d time.Duration) string {
 	for _, unit := range []struct {

@@ -196,3 +196,24 @@ func TestSummarize_details(t *testing.T) {
 		}
 	}
 }
+
+func TestStatus_saysThatAuthenticationIsDisabled(t *testing.T) {
+	disabled := func(s *fixture) { s.m1.AuthDisabled = new(true) }
+	ahead := func(s *fixture) { s.m2.AppliedIndex++ }
+	enabled := func(s *fixture) { s.m2.AuthDisabled = new(false) }
+
+	for name, c := range map[string]struct {
+		change scenario
+		state  string
+	}{
+		"disabled":                 {disabled, None},
+		"an older member is ahead": {both(disabled, ahead), None},
+		"enabled since":            {both(disabled, both(ahead, enabled)), ""},
+		"only older members":       {ahead, ""},
+	} {
+		f := factsOf(t, c.change)
+		if state := f["status.details.authentication.state"]; state != c.state || f["status.health"] != Healthy {
+			t.Errorf("%s: the detail is %q, and the cluster is %s", name, state, f["status.health"])
+		}
+	}
+}

@@ -24,6 +24,7 @@ func (m *Member) RaftReport() *conclavepb.RaftReport {
 		r.Alarms = append(r.Alarms, fmt.Sprintf("%s of member %x", a.Type, a.Member))
 	}
 	r.Corrupt = m.Corrupt()
+	r.AuthDisabled = new(!m.View().Auth.Enabled())
 	r.Integrity = m.integrityReport()
 	r.Autopilot = m.AutopilotReport()
 

@@ -46,6 +46,15 @@ var (
 		Message:  "{members} closed connections with unfinished handshakes while other clients were waiting" + recently,
 		Remedies: remedies{do("look for a client that opens many connections at once, or sends nothing on them")},
 	})
+	LoginsThrottled = declare(Kind{
+		Code:     "logins-throttled",
+		Severity: Warning,
+		Label:    ClientsLabel,
+		Message:  "{members} throttled logins after too many wrong passwords" + recently,
+		Remedies: remedies{
+			do("fix or block the client that sends them; until then, that user's correct password can be refused from the same address"),
+		},
+	})
 	OtherClientTrouble = declare(Kind{
 		Code:     "other-client-trouble",
 		Severity: Warning,
