@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -11,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/internal/effect"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/member"
 )
 
 // accessService is conclave's own Access service: users, roles, and how this member sees its callers.
@@ -69,13 +71,17 @@ func (s *accessService) Apply(ctx context.Context, r *conclavepb.AccessApplyRequ
 		if u.PasswordFile == "" {
 			continue
 		}
-		if spec.Users[i].Password = r.GetPasswords()[u.Name]; spec.Users[i].Password == "" {
+		spec.Users[i].Password = r.GetPasswords()[u.Name]
+		if strings.Trim(spec.Users[i].Password, "\x00") == "" { // bcrypt hashes NUL bytes like the empty password
 			return nil, status.Errorf(codes.InvalidArgument, "the request has no password for user %q, who has a password-file", u.Name)
 		}
 	}
 
 	ctx = s.audit.withStepRecords(ctx, r.GetFile())
 	steps, err := s.backend.Apply(ctx, spec, r.GetPrune(), r.GetDryRun())
+	if errors.Is(err, wanted.ErrEmptyPassword) {
+		return nil, status.Error(codes.InvalidArgument, err.Error())
+	}
 	if errors.Is(err, wanted.ErrNoPasswordToKeep) {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}
@@ -100,4 +106,20 @@ func (s *accessService) List(ctx context.Context, r *conclavepb.AccessListReques
 		return nil, err
 	}
 	return effect.List(s.authn.backend.AuthView()), nil
+}
+
+// passwordBackend is an optional part of an AccessBackend.
+type passwordBackend interface {
+	EmptyPasswords(context.Context) (*conclavepb.EmptyPasswordsResponse, error)
+}
+
+var _ passwordBackend = (*member.Member)(nil)
+
+// EmptyPasswords returns the users whose password is empty.
+func (s *accessService) EmptyPasswords(ctx context.Context, r *conclavepb.EmptyPasswordsRequest) (*conclavepb.EmptyPasswordsResponse, error) {
+	b, ok := s.backend.(passwordBackend)
+	if !ok {
+		return s.UnimplementedAccessServer.EmptyPasswords(ctx, r)
+	}
+	return b.EmptyPasswords(ctx)
 }

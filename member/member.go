@@ -161,6 +161,7 @@ type Member struct {
 	lessor         *lease.Lessor
 	renewals       renewalForwarder
 	passwords      *token.Passwords
+	passwordScan   emptyPasswordScan
 	logins         *token.Logins
 	throttle       *token.Throttle
 	tokens         *usedTokens

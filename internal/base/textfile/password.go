@@ -23,7 +23,8 @@ func ReadPassword(path string) (string, error) {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	password := strings.TrimRight(Text(data), "\n")
-	if password == "" || strings.Contains(password, "\n") {
+	// A crash can leave a file of NUL bytes, which bcrypt hashes like the empty password.
+	if strings.Trim(password, "\x00") == "" || strings.Contains(password, "\n") {
 		return "", fmt.Errorf("%s must contain a password, on a single line", path)
 	}
 	return password, nil

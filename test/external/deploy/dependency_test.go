@@ -222,6 +222,9 @@ func TestGuards_chart(t *testing.T) {
 		"a prefix for root":           {chartDir, auth(values{"user": "root", "prefix": "/a/"}), nil, "root can access all keys"},
 		"a password as a value":       {chartDir, auth(values{"password": "p"}), nil, "'password' not allowed"},
 		"a password with a newline":   {chartDir, auth(nil), []*object{liveObject("Secret", "shop-passwords", values{"data": values{"root-password": "cAo="}})}, "has a line ending"},
+		"an empty Secret":             {chartDir, auth(nil), []*object{liveObject("Secret", "shop-passwords", values{})}, "the key root-password of"},
+		"an empty password":           {chartDir, auth(nil), []*object{liveObject("Secret", "shop-passwords", values{"data": values{"root-password": "cHBw", "password": ""}})}, "the key password of"},
+		"only a newline":              {chartDir, auth(nil), []*object{liveObject("Secret", "shop-passwords", values{"data": values{"root-password": "Cg=="}})}, "the key root-password of"},
 		"a certificate without TLS": {chartDir, values{
 			"auth": values{"enabled": true, "plaintext": true}, "backup": values{"clientSecret": "c", "schedules": values{"daily": "@daily"}},
 		}, nil, "requires TLS"},

@@ -37,6 +37,7 @@ func doctorCommand() *cli.Command {
 			"or the member on this host. With both server flags and --endpoints, it does both. Together with --cacert, --cert or --user,\n" +
 			"--discovery-srv or --discovery-dns locates the endpoints.\n" +
 			"With etcd's settings and beside a running etcd, it lists what would stop the switch to conclave.\n" +
+			"With the endpoints and a user who has the role root, it also names the users whose password is empty.\n" +
 			"The command changes nothing. The exit code is 1 if a check failed or could not run (unknown).",
 		Flags: append([]cli.Flag{
 			session.OutputPath(&cli.StringFlag{Name: "bundle", Usage: "write a support bundle to this file (tar.gz); it contains no secrets, keys or values"}),

@@ -63,7 +63,7 @@ func (p *doctorTarget) collect(ctx context.Context, results []doctor.Result) ([]
 	members := p.Patient.Members(ctx)
 	files := []bundleFile{{"version.txt", fmt.Appendf(nil, "conclave %s, etcd's API %s, %s, %s/%s\n",
 		version.Conclave, version.EtcdServer, runtime.Version(), runtime.GOOS, runtime.GOARCH)}}
-	for name, value := range map[string]any{"checks.json": results, "members.json": members} {
+	for name, value := range map[string]any{"checks.json": withoutPasswordCheck(results), "members.json": members} {
 		text, err := json.MarshalIndent(value, "", "  ")
 		if err != nil {
 			return nil, err

@@ -29,7 +29,8 @@ func (p *doctorTarget) srv() (found probe.SRV) {
 	return cmp.Or(found, p.givenSRV)
 }
 
-// examine runs the checks of package doctor, and then compares the SRV records with the reports that arrived in time.
+// examine runs the checks of package doctor, and then those of the SRV records and the passwords, with the
+// reports that arrived in time.
 func (p *doctorTarget) examine(ctx context.Context) []doctor.Result {
 	var arrived atomic.Value
 	recording := p.Patient
@@ -45,5 +46,5 @@ func (p *doctorTarget) examine(ctx context.Context) []doctor.Result {
 		afterGroup := slices.IndexFunc(results, func(other doctor.Result) bool { return other.Group != r.Group })
 		results = slices.Insert(results, afterGroup, r)
 	}
-	return results
+	return append(results, p.checkPasswords(ctx, reports))
 }
