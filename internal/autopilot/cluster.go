@@ -61,9 +61,11 @@ type Member struct {
 
 	// History sets the following fields.
 
-	// Stable, Unready, Down and Unlisted say for how long it has been ready, not ready, disconnected,
+	// Stable, Unready, Up and Unlisted say for how long it has been ready, not ready, connected,
 	// and missing from discovery, without interruption.
-	Stable, Unready, Down, Unlisted time.Duration
+	Stable, Unready, Up, Unlisted time.Duration
+	// Down is the total time that it has been disconnected since it last recovered; see Policy.recovered.
+	Down time.Duration
 	// Terms is how often it became the leader, or failed to, within TermWindow.
 	Terms int
 	// Added: the autopilot of this leader has added it.

@@ -78,10 +78,19 @@ func (h *History) Update(now time.Time, p Policy, membership uint64, c *Cluster)
 
 		m.Stable = lasted(m.Ready, old.Stable)
 		m.Unready = lasted(!m.Ready, old.Unready)
-		m.Down = lasted(!m.Connected, old.Down)
+		m.Up = lasted(m.Connected, old.Up)
 		m.Unlisted = lasted(credible && !m.Listed, old.Unlisted)
 		m.Terms = count(h.terms, m.ID)
 		m.Added = old.Added || m.ID == h.added
+
+		switch {
+		case !m.Connected:
+			m.Down = old.Down + elapsed
+		case p.recovered(*m):
+			m.Down = 0
+		default:
+			m.Down = old.Down
+		}
 		h.members[m.ID] = *m
 	}
 

@@ -64,6 +64,22 @@ func TestHistory_durations(t *testing.T) {
 	assertEqual(t, "settled in another term", c.SinceChange, 0)
 }
 
+func TestHistory_downTimeOutlastsAFailedStart(t *testing.T) {
+	o := newObserver(t)
+	o.observe(0, "v1 v2 v3")
+	downAfter := func(d time.Duration, state string) (down time.Duration) {
+		for range d / time.Second {
+			down = o.observe(time.Second, "v1 v2 "+state).Members[2].Down
+		}
+		return down
+	}
+
+	downAfter(5*time.Second, "v3:down")
+	assertEqual(t, "while it starts", downAfter(DefaultDeadAfter-time.Second, "v3:behind"), 5*time.Second)
+	assertEqual(t, "after another crash", downAfter(5*time.Second, "v3:down"), 10*time.Second)
+	assertEqual(t, "connected for long", downAfter(DefaultDeadAfter, "v3:behind"), 0)
+}
+
 func TestHistory_unlistedNeedsACredibleAnswer(t *testing.T) {
 	const departed = "v1 v2 v3:down:unlisted"
 	for _, tt := range []struct {

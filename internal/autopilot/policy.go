@@ -76,7 +76,11 @@ func NewPolicy(manage bool, deadAfter, electionTimeout time.Duration, maxLearner
 
 func (p Policy) stable(m Member) bool { return m.Ready && m.Stable >= p.StabilizationTime }
 
-// absent reports whether no member has been connected to m for the duration d.
+// recovered reports whether the down time of a connected member starts from zero again. A connection alone
+// is not enough, because a member that crashes in a loop connects at each start.
+func (p Policy) recovered(m Member) bool { return m.Ready || m.Up >= p.DeadAfter }
+
+// absent reports whether no member is connected to m, and it has been down for the duration d.
 func absent(m Member, d time.Duration) bool { return !m.Connected && m.Witness == "" && m.Down >= d }
 
 // departed reports whether m has been absent, and missing from discovery, for the duration d.

@@ -83,7 +83,7 @@ func (w *simulation) checkBootstrap(h *host, plan formation.Plan) {
 	}
 }
 
-// updateTimestamps records when each member was last unhealthy, connected and listed in discovery. A discovery
+// updateTimestamps records when each member was last unhealthy, disconnected and listed in discovery. A discovery
 // result is credible only if it lists at least one connected member.
 func (w *simulation) updateTimestamps(discovered discoveryResult) {
 	credible := slices.ContainsFunc(w.members, func(s *simMember) bool { return discovered.listed.contains(s.host) && w.connected(w.leader, s) })
@@ -91,13 +91,19 @@ func (w *simulation) updateTimestamps(discovered discoveryResult) {
 		if !w.healthy(s) {
 			s.lastUnhealthy = w.now
 		}
-		if w.connected(w.leader, s) {
-			s.lastConnected = w.now
+		if !w.connected(w.leader, s) {
+			s.lastDisconnected = w.now
+			s.down += w.now - s.lastObserved
 		}
+		if w.healthy(s) || w.now-s.lastDisconnected >= w.policy.DeadAfter {
+			s.down = 0
+		}
+		s.lastObserved = w.now
+
 		if !credible || discovered.listed.contains(s.host) {
 			s.lastListed = w.now
 		}
-		if !credible && w.now-s.lastConnected == w.policy.DeadAfter+w.policy.Cooldown {
+		if !credible && s.down == w.policy.DeadAfter+w.policy.Cooldown {
 			w.count("kept despite useless discovery")
 		}
 	}
@@ -181,7 +187,7 @@ func (w *simulation) checkRemoval(s *simMember, discovered discoveryResult) stri
 	if voter {
 		replaceable = slices.ContainsFunc(w.withRole(autopilot.Learner), func(l *simMember) bool { return w.healthyFor(l, p.StabilizationTime) })
 	}
-	down := w.now - s.lastConnected
+	down := s.down
 	unlisted := w.now - s.lastListed
 
 	switch reachable := w.connected(w.leader, s) || w.seenByPeer(s); {
@@ -246,6 +252,37 @@ func (w *simulation) checkQuorum(s *simMember) {
 		}
 		return
 	}
+}
+
+// checkRestarts checks, in a converged cluster with a standby, that a voter may take long to start, and that it
+// is replaced if it then crashes in a loop.
+func (w *simulation) checkRestarts() {
+	followers := slices.DeleteFunc(w.withRole(autopilot.Voter), func(s *simMember) bool { return s.host == w.leader })
+	if len(followers) < 2 || !slices.ContainsFunc(w.withRole(autopilot.Learner), w.healthy) {
+		return
+	}
+	s := pick(w, followers...)
+	h := s.host
+	staysUntil := func(end time.Duration) bool {
+		for w.now < end && h.member == s {
+			w.tick(w.policy.Tick, func() {})
+		}
+		return h.member == s
+	}
+
+	h.process = nil
+	h.downUntil = w.now + w.policy.DepartedAfter/2
+	h.startTime = 2 * w.policy.DeadAfter
+	if !staysUntil(h.downUntil + h.startTime) {
+		w.failf("%s was removed while it was starting", h.name)
+	}
+	w.count("waited for a slow start")
+
+	h.loopUntil = w.now + 2*w.policy.DeadAfter + restartDelay // it is down for over half of the time
+	if staysUntil(h.loopUntil) {
+		w.failf("%s crashes in a loop, and was not replaced; the leader is waiting for %q", h.name, w.waitReason)
+	}
+	w.count("replaced a crash loop")
 }
 
 // unrecoverableReason returns why the cluster cannot recover without an operator, or "" if it can.

@@ -18,6 +18,7 @@ var (
 		(*simulation).splitDiscovery, (*simulation).corruptDiscovery, (*simulation).corruptAllDiscovery, (*simulation).crashAny, (*simulation).crashAny, (*simulation).stall,
 		(*simulation).partition, (*simulation).cutLink, (*simulation).cutFromLeader, (*simulation).wipeAny, (*simulation).wipeLearner,
 		(*simulation).replaceHost, (*simulation).terminateAny, (*simulation).scaleOut, (*simulation).resize, (*simulation).deposeLeader,
+		(*simulation).crashLoop, (*simulation).slowStart,
 	}
 )
 
@@ -46,6 +47,8 @@ func (w *simulation) heal() {
 	for _, h := range w.hosts {
 		h.downUntil = 0
 		h.slowUntil = 0
+		h.loopUntil = 0
+		h.startTime = 0
 		h.badDiscovery = discoveryResult{}
 		h.cutUntil = [maxHosts]time.Duration{}
 	}
@@ -104,6 +107,21 @@ func (w *simulation) crash(h *host) {
 		h.downUntil = w.faultEndTime()
 		w.logf("%s crashes until %s", h.name, h.downUntil)
 	}
+}
+
+func (w *simulation) crashLoop() {
+	w.count("fault: crash loop")
+	h := pick(w, w.hosts...)
+	h.loopUntil = w.faultEndTime()
+	w.logf("%s crashes in a loop until %s", h.name, h.loopUntil)
+}
+
+// slowStart restarts a host, which from now on connects long before it is ready.
+func (w *simulation) slowStart() {
+	w.count("fault: slow start")
+	h := pick(w, w.hosts...)
+	h.startTime = w.faultEndTime() - w.now
+	w.crash(h)
 }
 
 // stall delays a candidate in the middle of a round, or keeps a member behind the log.

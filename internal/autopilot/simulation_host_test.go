@@ -15,6 +15,7 @@ import (
 const (
 	maxHosts     = 24
 	silenceGrace = 10 * time.Second
+	restartDelay = 5 * time.Second // of the packaged systemd unit
 )
 
 // A hostSet has one bit for each host.
@@ -36,8 +37,10 @@ type host struct {
 
 	terminated, staysListed bool
 	downUntil, slowUntil    time.Duration
-	cutUntil                [maxHosts]time.Duration
-	badDiscovery            discoveryResult
+	// Until loopUntil, each process exits at exitAt, before it is ready. Otherwise it is ready after startTime.
+	loopUntil, exitAt, startTime time.Duration
+	cutUntil                     [maxHosts]time.Duration
+	badDiscovery                 discoveryResult
 }
 
 func (h *host) bit() hostSet { return 1 << h.index }
@@ -153,6 +156,22 @@ func (w *simulation) save(h *host, r formation.Record) {
 		w.failf("%v", err)
 	}
 	h.record = r
+}
+
+// supervise restarts a host's process when it is due, and lets one in a crash loop exit.
+func (w *simulation) supervise(h *host) {
+	looping := w.now < h.loopUntil
+	switch {
+	case h.process != nil && looping && w.now >= h.exitAt:
+		h.process = nil
+		h.downUntil = w.now + restartDelay
+	case h.process == nil && !h.terminated && w.now >= h.downUntil:
+		w.start(h)
+		h.slowUntil = max(h.slowUntil, h.loopUntil, w.now+h.startTime)
+		if looping {
+			h.exitAt = w.now + w.policy.Tick<<w.rand.IntN(4)
+		}
+	}
 }
 
 // start starts a host's process, or makes it change between candidate and member.

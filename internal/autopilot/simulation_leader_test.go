@@ -34,8 +34,10 @@ type simMember struct {
 	role autopilot.Role
 	// claimed: a data directory has taken the ID. started: it has published its name. lost: its data is gone.
 	claimed, started, dataLost bool
-	// When the current leader last found it unhealthy, connected, and not credibly missing from discovery.
-	lastUnhealthy, lastConnected, lastListed time.Duration
+	// When the current leader last found it unhealthy, disconnected, and not credibly missing from discovery.
+	lastUnhealthy, lastDisconnected, lastListed time.Duration
+	// down is its time without a connection since it was last healthy or stayed connected, up to lastObserved.
+	down, lastObserved time.Duration
 }
 
 func (s *simMember) running() bool { return s.host.process != nil && s.host.id == s.id }
@@ -49,7 +51,7 @@ type request struct {
 }
 
 func (w *simulation) addMember(h *host, id uint64, role autopilot.Role) *simMember {
-	h.member = &simMember{id: id, host: h, role: role, lastUnhealthy: w.now, lastConnected: w.now, lastListed: w.now}
+	h.member = &simMember{id: id, host: h, role: role, lastUnhealthy: w.now, lastDisconnected: w.now, lastListed: w.now, lastObserved: w.now}
 	w.members = append(w.members, h.member)
 	w.addresses |= h.bit()
 	return h.member
@@ -99,7 +101,9 @@ func (w *simulation) elect(h *host) {
 	w.logf("%s leads term %d", h.name, w.term)
 	for _, s := range w.members {
 		s.lastUnhealthy = w.now
-		s.lastConnected = w.now
+		s.lastDisconnected = w.now
+		s.lastObserved = w.now
+		s.down = 0
 		s.lastListed = w.now
 	}
 }

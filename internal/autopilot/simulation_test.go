@@ -39,6 +39,7 @@ var requiredEvents = []string{
 	"remove without a substitute", "remove a learner to spread", "kept by a witness", "kept despite useless discovery",
 	"rate limit reached", "crash between observation and action", "unknown outcome",
 	"inherent risk: 1 to 2 voters", "inherent risk: 3 to 2 voters", "converged",
+	"fault: crash loop", "fault: slow start", "replaced a crash loop", "waited for a slow start",
 }
 
 func TestSimulation(t *testing.T) {
@@ -164,9 +165,7 @@ func (w *simulation) run() {
 func (w *simulation) tick(d time.Duration, between func()) {
 	w.now += d
 	for _, h := range w.hosts {
-		if h.process == nil && !h.terminated && w.now >= h.downUntil {
-			w.start(h)
-		}
+		w.supervise(h)
 	}
 
 	steps := len(w.hosts)
@@ -219,6 +218,7 @@ func (w *simulation) converge() {
 	}
 
 	w.count("converged")
+	w.checkRestarts()
 }
 
 func (w *simulation) oneIn(n int) bool { return w.rand.IntN(n) == 0 }
