@@ -148,9 +148,9 @@ func (d *Daemon) MemberName(id uint64) string {
 	return ""
 }
 
-// maxLogStall is how long a write to the log may hang before Alive reports false. Normally such a member has
-// stopped by then: it fails after ten seconds, and exits within stopTimeout.
-const maxLogStall = 15*time.Second + stopTimeout
+// maxLogStall is how long a write to the log may hang before Alive reports false. The supervisor's own timeout
+// adds to it, so a shorter pause of the disk causes no restart.
+const maxLogStall = 20 * time.Second
 
 // Alive tells a supervisor's watchdog whether this process is making progress. A member that is starting or
 // stopping counts as alive, because it may be waiting for others, and has its own timeouts.

@@ -86,7 +86,7 @@
 // A leader whose disk hangs would stay the leader (503). When a write takes longer than a quarter of the
 // election timeout, a member asks the other voters for a test write. Its own write is hung only if a quorum of
 // them is much faster (diskWatch). The member then sends nothing as a leader or candidate (mayLead), tells the
-// others to stand for election (resign), and exits after ten seconds. A leader also resigns if its heartbeats
+// others to stand for election (resign), and exits after a minute. A leader also resigns if its heartbeats
 // arrive while its entries do not (monitorDelivery).
 //
 // A transfer of leadership can get stuck, for later terms too (696). It goes only to a

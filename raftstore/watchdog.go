@@ -17,7 +17,9 @@ const (
 	// need several syncs, for example to start a new file.
 	hungFactor = 8
 	// hungLimit is how long a write to the log may hang before the process exits, so that its supervisor notices.
-	hungLimit = 10 * time.Second
+	// It outlasts the pause for a volume's snapshot or migration: a member that exits during one is still
+	// restarting when the next host's disk pauses.
+	hungLimit = time.Minute
 	// diskChecksPerTimeout is how often the running write is checked in one election timeout.
 	diskChecksPerTimeout = 8
 )

@@ -12,6 +12,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
+// hungExitTimeout is how long a member may take to give up on its disk. It waits for a minute.
+const hungExitTimeout = 90 * time.Second
+
 // The leader's disk hangs. Another member takes over and writes continue. The stuck member fails its liveness
 // check, and exits with one line that names the disk. It rejoins once the disk works.
 func TestDiskRoot_leaderHangs(t *testing.T) {
@@ -30,6 +33,7 @@ func TestDiskRoot_leaderHangs(t *testing.T) {
 		if !stuck.Proc.Running() {
 			t.Errorf("%s did not fail its liveness check before it exited", stuck.Name)
 		}
+		stuck.Proc.AwaitExit(hungExitTimeout)
 		awaitRefusal(t, stuck.Proc, stuck.DataDir, "disk")
 		restartAfterFault(t, g, l, stuck)
 	}
@@ -40,6 +44,7 @@ func TestDiskRoot_leaderHangs(t *testing.T) {
 
 // A hung disk on a follower does not affect the other members.
 func TestDiskRoot_followerHangs(t *testing.T) {
+	testkit.SkipSlow(t, "waits a minute for the member to exit")
 	t.Parallel()
 	g := startDisks(t, conclave)
 	l := g.StartLoad(lightLoadPause)
@@ -48,6 +53,7 @@ func TestDiskRoot_followerHangs(t *testing.T) {
 
 	g.diskCommand(stuck, "hang", "sync")
 	l.AwaitWrite(t, outageLimit)
+	stuck.Proc.AwaitExit(hungExitTimeout)
 	awaitRefusal(t, stuck.Proc, stuck.DataDir, "disk")
 	if now := g.AwaitLeader(); now != leader {
 		t.Errorf("the leader is %s, was %s, although only %s had a fault", now.Name, leader.Name, stuck.Name)
@@ -61,6 +67,7 @@ func TestDiskRoot_followerHangs(t *testing.T) {
 // The disk hangs so hard that the process cannot exit, and its connections stay open but silent. The other members
 // must not wait for it.
 func TestDiskRoot_leaderHangsAndCannotEnd(t *testing.T) {
+	testkit.SkipSlow(t, "waits a minute for the member to exit")
 	t.Parallel()
 	g := startDisks(t, conclave)
 	l := g.StartLoad(lightLoadPause)
@@ -69,7 +76,7 @@ func TestDiskRoot_leaderHangsAndCannotEnd(t *testing.T) {
 
 	g.diskCommand(stuck, "hang-hard", "sync")
 	t.Logf("next write %v after the hang", l.AwaitWrite(t, outageLimit).Round(time.Millisecond))
-	stuck.Proc.AwaitOutput(refusalTimeout, "Error: ")
+	stuck.Proc.AwaitOutput(hungExitTimeout, "Error: ")
 	l.AwaitWrite(t, outageLimit)
 
 	g.diskCommand(stuck, "release")

@@ -54,7 +54,7 @@ func TestStall_ofAllMembersStopsNone(t *testing.T) {
 	}{
 		"short":      {3, 700 * time.Millisecond},
 		"long":       {3, 2 * time.Minute},
-		"one member": {1, time.Minute},
+		"one member": {1, 2 * time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
@@ -95,7 +95,7 @@ func TestStall_ofTheLeaderReplacesAndStopsIt(t *testing.T) {
 		leader := c.Members[i]
 
 		start := time.Now()
-		leader.PauseSyncs(12 * time.Second)
+		leader.PauseSyncs(62 * time.Second)
 		termOfPut(t, c, c.Members[(i+1)%3])
 		if took := time.Since(start); took > 700*time.Millisecond {
 			t.Errorf("the next write took %v", took)
@@ -105,8 +105,29 @@ func TestStall_ofTheLeaderReplacesAndStopsIt(t *testing.T) {
 		if passesLiveness(t, leader) {
 			t.Error("the liveness probe succeeds")
 		}
+
+		time.Sleep(50 * time.Second)
 		if leader.AwaitExit() == nil {
 			t.Error("the member exited without an error")
+		}
+	})
+}
+
+// A job that takes snapshots of volumes pauses one disk after the other.
+func TestStall_ofOneMemberAfterAnotherStopsNone(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		const pause = 50 * time.Second
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		for i, m := range c.Members {
+			start := time.Now()
+			m.PauseSyncs(pause)
+			termOfPut(t, c, c.Members[(i+1)%3])
+			if took := time.Since(start); took > time.Second {
+				t.Errorf("a write took %v while the disk of %s paused", took, m.Name)
+			}
+
+			time.Sleep(pause + time.Second)
+			termOfPut(t, c, m)
 		}
 	})
 }
@@ -152,13 +173,13 @@ func TestStall_besideAFullDiskStopsNone(t *testing.T) {
 		time.Sleep(spaceDetectionTimeout)
 
 		start := time.Now()
-		leader.PauseSyncs(time.Minute)
+		leader.PauseSyncs(2 * time.Minute)
 		termOfPut(t, c, c.Members[(i+2)%3])
 		if took := time.Since(start); took > 3*time.Second {
 			t.Errorf("the next write took %v", took)
 		}
 
-		time.Sleep(45 * time.Second)
+		time.Sleep(105 * time.Second)
 		if !passesLiveness(t, leader) {
 			t.Error("the member would be restarted")
 		}

@@ -55,7 +55,7 @@ func TestDiskRoot_leasesOfASlowLeader(t *testing.T) {
 	g.diskCommand(leader, "release")
 }
 
-// A leader whose disk hangs is replaced, and exits.
+// A leader whose disk hangs is replaced.
 func TestDiskRoot_leasesOfAHungLeader(t *testing.T) {
 	t.Parallel()
 	g := startDisks(t, conclave)

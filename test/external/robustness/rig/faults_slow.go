@@ -18,7 +18,7 @@ const (
 	shortPause  = 700 * time.Millisecond
 	mediumPause = 3 * time.Second
 	// longPause is longer than a member waits for its disk while the others continue.
-	longPause = 13 * time.Second
+	longPause = 63 * time.Second
 )
 
 // poorLinks restarts or kills a member while all links are poor.
@@ -119,7 +119,12 @@ func pauseDisk(ctx context.Context, c *Cluster) error {
 	if err := m.diskCommand("hang", "sync"); err != nil {
 		return err
 	}
-	if err := m.awaitExit(ctx, c.pick(c.others(m)).proposeNoop); err != nil {
+	write := c.pick(c.others(m)).proposeNoop
+	write(ctx)
+	if err := sleep(ctx, longPause/2); err != nil { // awaitExit alone would give up too early
+		return err
+	}
+	if err := m.awaitExit(ctx, write); err != nil {
 		return err
 	}
 	if !m.logged("the disk is not responding") {
