@@ -34,8 +34,13 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 	secret := notice.NewSecret(a.host.Config.ClusterSecretFile, a.host.Dir.Path)
 	a.background(secret.Run)
 
+	inodes := notice.NewInodes(a.host.Dir.Path, a.host.Config.WalDir)
+	a.registry.MustRegister(inodes)
+	a.background(inodes.Run)
+
 	return func() []*notice.Notice {
 		all := append(dns.Notices(), a.notices.All()...)
+		all = append(all, inodes.Notices()...)
 		if !a.isReady() { // the membership and the certificate may be out of date
 			return all
 		}

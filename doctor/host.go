@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -83,6 +84,7 @@ func (f File) effective() []certificate.Description {
 type Space struct {
 	Flag, Path string
 	Free       int64 // bytes
+	Inodes     durable.Inodes
 	Err        error
 }
 
@@ -380,6 +382,7 @@ const minFreeBytes = 128 << 20
 
 func space(_ context.Context, h Host) (f Finding) {
 	for _, s := range h.Spaces() {
+		inodes := health.Args{"flag": "--" + s.Flag, "free": s.Inodes.Free, "total": s.Inodes.Total}
 		switch {
 		case s.Err != nil:
 			f.Add(health.DirectoryInaccessible.New(health.Args{"flag": s.Flag, "path": s.Path, "error": s.Err}))
@@ -390,6 +393,10 @@ func space(_ context.Context, h Host) (f Finding) {
 				"free":     sizeText(s.Free),
 				"required": sizeText(minFreeBytes),
 			}))
+		case s.Inodes.Exhausted():
+			f.Add(health.InodesExhausted.New(inodes))
+		case s.Inodes.Low():
+			f.Add(health.InodesLow.New(inodes))
 		default:
 			f.Note = sizeText(s.Free) + " free"
 		}

@@ -62,6 +62,12 @@ func lacksSpace(reports []*conclavepb.RaftReport, id string) bool {
 	})
 }
 
+func lacksInodes(reports []*conclavepb.RaftReport, id string) bool {
+	return slices.ContainsFunc(reports, func(r *conclavepb.RaftReport) bool {
+		return r.GetMemberId() == id && hasNotice(r, health.InodesExhausted)
+	})
+}
+
 // missingForSpace returns the unreachable voters, if the voters with space are a quorum only together with them.
 func missingForSpace(all []Member) (missing []string) {
 	voters := votersOf(newestReport(all))

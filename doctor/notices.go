@@ -20,8 +20,10 @@ var noticeChecks = map[problem.Code]string{
 
 	health.ClientCertificatesOverdue.Code: "certificate-ends",
 
-	health.DiskSlow.Code:    "member-disks",
-	health.DiskStalled.Code: "member-disks",
+	health.DiskSlow.Code:        "member-disks",
+	health.DiskStalled.Code:     "member-disks",
+	health.InodesLow.Code:       "member-disks",
+	health.InodesExhausted.Code: "member-disks",
 }
 
 // hasNotice reports whether a member reports a condition about itself.

@@ -125,6 +125,9 @@ func (s *statusBuilder) addQuorum() {
 		if lacksSpace(s.reports, m.GetId()) {
 			continue // it votes, but writes are rejected once the quorum depends on it
 		}
+		if lacksInodes(s.reports, m.GetId()) {
+			continue // it cannot store the vote that follows a failure of the leader
+		}
 		switch m.GetState() {
 		case Healthy, stateLagging:
 			working++

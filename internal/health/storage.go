@@ -6,6 +6,8 @@ import "time"
 // and clients commonly time out after five seconds.
 const StalledSync = 2 * time.Second
 
+var freeInodes = do("enlarge that disk, or delete other programs' unused files on it (du --inodes -x shows where they are)")
+
 // The conditions of the members' disks, databases and memory.
 var (
 	DiskLow = declare(Kind{
@@ -19,6 +21,18 @@ var (
 		Severity: Degraded,
 		Message:  "the disk of {member} is full, or its free space cannot be read",
 		Remedies: remedies{do("check it with df on that host")},
+	})
+	InodesLow = declare(Kind{
+		Code:     "inodes-low",
+		Severity: Warning,
+		Message:  "the disk of {flag} has only {free} of {total} inodes free",
+		Remedies: remedies{freeInodes},
+	})
+	InodesExhausted = declare(Kind{
+		Code:     "inodes-exhausted",
+		Severity: Degraded,
+		Message:  "the disk of {flag} has {free} of {total} inodes free; without one, the member exits at the next election and cannot start",
+		Remedies: remedies{freeInodes},
 	})
 	OldMembersRejectWrites = declare(Kind{
 		Code:     "old-members-reject-writes",

@@ -263,9 +263,13 @@ func spaceAt(flag, path string) doctor.Space {
 		dir = filepath.Dir(dir)
 	}
 
-	if s.Err = unix.Access(dir, unix.W_OK|unix.X_OK); s.Err == nil {
-		s.Free, s.Err = durable.Free(dir)
+	if s.Err = unix.Access(dir, unix.W_OK|unix.X_OK); s.Err != nil {
+		return s
 	}
+	if s.Free, s.Err = durable.Free(dir); s.Err != nil {
+		return s
+	}
+	s.Inodes, s.Err = durable.InodesOf(dir)
 	return s
 }
 
