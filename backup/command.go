@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/outage"
 )
 
 // command passes backups to a program. All that is known about them afterwards is that it read
@@ -45,13 +47,13 @@ func (c command) shell(ctx context.Context) ([]string, error) {
 func (c command) validate(ctx context.Context) error {
 	shell, err := c.shell(ctx)
 	if err != nil {
-		return err
+		return outage.Mark(err)
 	}
 	err = exec.CommandContext(ctx, shell[0], append(shell[1:], "-n", "-c", c.line)...).Run()
-	if _, ok := errors.AsType[*exec.ExitError](err); ok { // the shell's message would quote the command, with its secrets
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() { // the shell's message would quote the command, with its secrets
 		return errors.New("the command is not valid shell syntax; check its quotes")
 	}
-	return err
+	return outage.Mark(err)
 }
 
 // firstProgram matches a command that starts with a plain program name.
@@ -87,7 +89,7 @@ func (c command) Put(ctx context.Context, name Name, from io.Reader, _ int64) er
 	// The programs that the shell started are stopped with it. If one keeps a pipe open, the wait
 	// for it ends too.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
+	cmd.Cancel = func() error { return stopGroup(cmd.Process.Pid) }
 	cmd.WaitDelay = 10 * time.Second
 
 	// This process keeps the reading end too. A small backup fits into the pipe's buffer, so only
@@ -123,6 +125,22 @@ func (c command) Put(ctx context.Context, name Name, from io.Reader, _ int64) er
 		return fmt.Errorf("the command exited with status 0 but did not read everything from its standard input: %s", output)
 	}
 	return context.Cause(ctx)
+}
+
+// killDelay is how long the programs of a canceled command may take to clean up. It delays a shutdown.
+const killDelay = 3 * time.Second
+
+// stopGroup terminates a process group, and kills what is left of it after killDelay.
+func stopGroup(id int) error {
+	if err := syscall.Kill(-id, syscall.SIGTERM); err != nil {
+		return err
+	}
+	for start := time.Now(); syscall.Kill(-id, 0) == nil; time.Sleep(10 * time.Millisecond) {
+		if time.Since(start) > killDelay {
+			return syscall.Kill(-id, syscall.SIGKILL)
+		}
+	}
+	return nil
 }
 
 func (command) Open(context.Context, Name) (io.ReadCloser, error) { return nil, ErrNoList }

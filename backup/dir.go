@@ -34,7 +34,19 @@ const syncChunkBytes = 4 << 20
 func (d directory) List(ctx context.Context) ([]Stored, error) { return snapshots(ctx, d) }
 
 // ListFrom implements lister.
-func (d directory) ListFrom(_ context.Context, prefix, after string, each func(name string, size int64) bool) error {
+func (d directory) ListFrom(ctx context.Context, prefix, after string, each func(name string, size int64) bool) error {
+	var caller gate
+	defer caller.close()
+	return d.guard(ctx, func(ctx context.Context) error {
+		return d.list(prefix, after, func(name string, size int64) (more bool) {
+			reportProgress(ctx)
+			caller.do(func() { more = each(name, size) })
+			return more
+		})
+	})
+}
+
+func (d directory) list(prefix, after string, each func(name string, size int64) bool) error {
 	entries, err := os.ReadDir(d.path)
 	switch missing := errors.Is(err, os.ErrNotExist); {
 	case missing && d.private:
@@ -64,13 +76,15 @@ func (d directory) create() error {
 }
 
 func (d directory) Put(ctx context.Context, name Name, from io.Reader, size int64) error {
-	if err := d.create(); err != nil {
-		return err
-	}
-	if err := d.removePartials(name); err != nil {
-		return err
-	}
-	return d.put(ctx, name.String(), name.String()+partSuffix, from, size)
+	return d.guardWrite(ctx, from, func(ctx context.Context, from io.Reader) error {
+		if err := d.create(); err != nil {
+			return err
+		}
+		if err := d.removePartials(ctx, name); err != nil {
+			return err
+		}
+		return d.put(ctx, name.String(), name.String()+partSuffix, from, size)
+	})
 }
 
 // put writes a file as part, verifies it, and renames it.
@@ -84,8 +98,15 @@ func (d directory) put(ctx context.Context, name, part string, from io.Reader, s
 		return fmt.Errorf("%w: the disk of %s has %s free, but a backup needs %s: free some space, or keep fewer backups (--backup-keep)", errNoSpace, d.path, humanize.Bytes(uint64(free)), humanize.Bytes(uint64(need)))
 	}
 
+	// Once this attempt is abandoned, a later one may use the same name for its part.
+	if err := context.Cause(ctx); err != nil {
+		return err
+	}
 	path, part := filepath.Join(d.path, name), filepath.Join(d.path, part)
 	if err := writeVerified(ctx, part, from); err != nil {
+		return errors.Join(err, os.Remove(part))
+	}
+	if err := context.Cause(ctx); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
 	if err := os.Rename(part, path); err != nil {
@@ -95,21 +116,26 @@ func (d directory) put(ctx context.Context, name, part string, from io.Reader, s
 }
 
 // probe creates and removes a file.
-func (d directory) probe(context.Context, Name) error {
-	if err := d.create(); err != nil {
-		return err
-	}
-	f, err := os.CreateTemp(d.path, ".conclave-test-")
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Close(), os.Remove(f.Name()))
+func (d directory) probe(ctx context.Context, _ Name) error {
+	return d.guard(ctx, func(context.Context) error {
+		if err := d.create(); err != nil {
+			return err
+		}
+		f, err := os.CreateTemp(d.path, ".conclave-test-")
+		if err != nil {
+			return err
+		}
+		return errors.Join(f.Close(), os.Remove(f.Name()))
+	})
 }
 
 // removePartials removes incomplete files that an earlier process of this member has left.
-func (d directory) removePartials(own Name) error {
+func (d directory) removePartials(ctx context.Context, own Name) error {
 	entries, err := os.ReadDir(d.path)
 	for _, e := range entries {
+		if ctx.Err() != nil { // the file may be that of a later attempt
+			return context.Cause(ctx)
+		}
 		text, isPart := strings.CutSuffix(e.Name(), partSuffix)
 		if name, ok := ParseName(text); isPart && ok && name.sameMember(own) {
 			err = errors.Join(err, os.Remove(filepath.Join(d.path, e.Name())))
@@ -158,14 +184,16 @@ func verifyHash(stored io.Reader, sent hash.Hash) error {
 	return nil
 }
 
-func (d directory) Open(_ context.Context, name Name) (io.ReadCloser, error) {
-	return os.Open(filepath.Join(d.path, name.String()))
+func (d directory) Open(ctx context.Context, name Name) (io.ReadCloser, error) {
+	return d.OpenObject(ctx, name.String())
 }
 
 func (d directory) Delete(ctx context.Context, name Name) error {
 	return d.DeleteObject(ctx, name.String())
 }
 
-func (d directory) DeleteObject(_ context.Context, name string) error {
-	return durable.Remove(filepath.Join(d.path, name)) // a missing file is no error, as in S3
+func (d directory) DeleteObject(ctx context.Context, name string) error {
+	return d.guard(ctx, func(context.Context) error {
+		return durable.Remove(filepath.Join(d.path, name)) // a missing file is no error, as in S3
+	})
 }

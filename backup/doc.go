@@ -13,5 +13,6 @@
 // them. Retention stays within one history, and nothing may choose among histories for the user.
 //
 // The package must not know what a snapshot contains, nor how to reach a member. Run
-// works in its caller's goroutine, and returns when its context is canceled; no goroutine outlives it.
+// works in its caller's goroutine, and returns when its context is canceled. Only calls that hang on a
+// mount outlive it, and internal/base/outage bounds their number.
 package backup

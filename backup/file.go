@@ -2,6 +2,7 @@ package backup
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
@@ -19,14 +21,31 @@ const (
 	// writerWait is how long a pipe may have no writer. pipeWait is how long its writer may take,
 	// which may ask for a passphrase.
 	writerWait, pipeWait = 2 * time.Second, 2 * time.Minute
+	// fileTimeout is how long any other file may take, which may be on a mount that hangs.
+	fileTimeout = 10 * time.Second
 )
 
 // pipeCache has the content of pipes by path. A pipe can be read once, but a restore needs its key for
 // every segment.
 var pipeCache sync.Map
 
-// readFile reads a file that a setting names, with limits on its size and on the wait for a pipe.
+// readFile reads a file that a setting names, with limits on its size and on the wait for it.
 func readFile(path string) ([]byte, error) {
+	info, err := statFile(path)
+	if errors.Is(err, outage.ErrHung) {
+		return nil, err
+	}
+	if err == nil && info.Mode()&os.ModeNamedPipe != 0 {
+		return readContent(path)
+	}
+	return outage.Within(context.Background(), fileTimeout, path, func() ([]byte, error) { return readContent(path) })
+}
+
+func statFile(path string) (os.FileInfo, error) {
+	return outage.Within(context.Background(), fileTimeout, path, func() (os.FileInfo, error) { return os.Stat(path) })
+}
+
+func readContent(path string) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // otherwise a named pipe blocks here
 	if err != nil {
 		return nil, err
@@ -72,7 +91,7 @@ func checkTokenFile(source string) error {
 	if path == "" {
 		return nil
 	}
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+	if info, err := statFile(path); err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("%s: %s is not a regular file", variable, path)
 	}
 	if _, err := readFile(path); err != nil {

@@ -8,8 +8,6 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"io"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -45,20 +43,18 @@ func snapshots(ctx context.Context, l lister) (out []Stored, err error) {
 }
 
 func (d directory) PutObject(ctx context.Context, name string, from io.ReadSeeker, size int64) error {
-	if err := d.create(); err != nil {
-		return err
-	}
-	// Several members may write the same object at once.
-	return d.put(ctx, name, name+"."+rand.Text()[:8]+partSuffix, from, size)
-}
-
-func (d directory) OpenObject(_ context.Context, name string) (io.ReadCloser, error) {
-	return os.Open(filepath.Join(d.path, name))
+	return d.guardWrite(ctx, from, func(ctx context.Context, from io.Reader) error {
+		if err := d.create(); err != nil {
+			return err
+		}
+		// Several members may write the same object at once.
+		return d.put(ctx, name, name+"."+rand.Text()[:8]+partSuffix, from, size)
+	})
 }
 
 // PutObject needs one request, where Put needs four, and leaves nothing behind if it is interrupted.
 func (b *bucket) PutObject(ctx context.Context, name string, from io.ReadSeeker, size int64) error {
-	c, err := b.client()
+	c, err := b.client(ctx)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"github.com/conclave-kv/conclave/internal/base/outage"
 )
 
 // bucket keeps backups as objects of a server that speaks S3.
@@ -49,7 +51,7 @@ const (
 const s3MaxAttempts = 3
 
 // newBucket parses s3://BUCKET/PREFIX?endpoint=URL&region=NAME. AWS's variables supply what the
-// URL lacks.
+// URL lacks. After an outage, the bucket has only its address.
 func newBucket(u *url.URL, a Access) (*bucket, error) {
 	if u.Host == "" || u.Port() != "" {
 		return nil, errors.New("use s3://BUCKET/PREFIX, and specify the server as ?endpoint=https://HOST:PORT")
@@ -80,7 +82,7 @@ func newBucket(u *url.URL, a Access) (*bucket, error) {
 
 	t, err := a.transport(b.endpoint.Scheme == "https")
 	if err != nil {
-		return nil, err
+		return b, err
 	}
 	b.transport = withSlowListings(t)
 	b.proxy = t.Proxy
@@ -107,14 +109,14 @@ func parseServer(text string) (*url.URL, bool) {
 }
 
 // client returns a client with the current credentials, since their file may have been renewed.
-func (b *bucket) client() (_ *minio.Client, err error) {
+func (b *bucket) client(ctx context.Context) (_ *minio.Client, err error) {
 	o := &minio.Options{
 		Creds: b.role, Secure: b.endpoint.Scheme == "https", Region: b.region,
 		Transport: roundTripFunc(b.roundTrip), MaxRetries: s3MaxAttempts,
 	}
 	var k s3Keys
 	if b.role == nil {
-		if k, err = b.keys(); err != nil {
+		if k, err = outage.Call(ctx, "the credentials file of bucket "+b.bucket, b.keys); err != nil {
 			return nil, err
 		}
 		o.Creds = credentials.NewStaticV4(k.id, k.secret, k.token)
@@ -153,7 +155,7 @@ func (b *bucket) List(ctx context.Context) ([]Stored, error) { return snapshots(
 
 // ListFrom implements lister.
 func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(name string, size int64) bool) error {
-	c, err := b.client()
+	c, err := b.client(ctx)
 	if err != nil {
 		return err
 	}
@@ -181,7 +183,7 @@ func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(n
 func (b *bucket) Delete(ctx context.Context, name Name) error { return b.remove(ctx, name.String()) }
 
 func (b *bucket) remove(ctx context.Context, name string) error {
-	c, err := b.client()
+	c, err := b.client(ctx)
 	if err != nil {
 		return err
 	}

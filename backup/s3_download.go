@@ -48,7 +48,7 @@ func (b *bucket) absentFromListing(ctx context.Context, name string) bool {
 
 // open counts only the time within a read as a stall, because a replay pauses between reads.
 func (b *bucket) open(ctx context.Context, name string) (io.ReadCloser, error) {
-	c, err := b.client()
+	c, err := b.client(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -217,7 +217,7 @@ func TestBucket_slowListing(t *testing.T) {
 			}
 
 			b := store.(*bucket)
-			c, _ := b.client()
+			c, _ := b.client(t.Context())
 			if b.abortStaleUploads(ctx, c, sample); pages != 60 {
 				t.Errorf("%s: %d pages of objects and uploads: %v", name, pages, context.Cause(ctx))
 			}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
@@ -24,6 +25,11 @@ func findKeys(file string) (s3Keys, error) {
 		return k, nil
 	}
 
+	k, err := readProfile(file)
+	return k, outage.Mark(err) // whatever is wrong with the file, its next renewal may fix it
+}
+
+func readProfile(file string) (s3Keys, error) {
 	text, err := readFile(file)
 	if err != nil {
 		return s3Keys{}, fmt.Errorf("--backup-credentials-file: %w", err)

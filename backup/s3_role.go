@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,6 +15,8 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"github.com/conclave-kv/conclave/internal/base/outage"
 )
 
 // The values of Access.CredentialsSource.
@@ -42,7 +45,7 @@ func (a Access) role(b *bucket) (*credentials.Credentials, error) {
 		err = errors.New("it cannot be combined with --backup-credentials-file; remove one of them")
 	}
 	if err == nil {
-		err = checkTokenFile(a.CredentialsSource)
+		err = outage.Mark(checkTokenFile(a.CredentialsSource))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--backup-credentials-source %s: %w", a.CredentialsSource, err)
@@ -156,8 +159,24 @@ type roleProvider struct {
 	source, host string
 }
 
+// retrieve bounds minio-go's provider, which reads the token file without a timeout.
+func (p *roleProvider) retrieve(cc *credentials.CredContext) (credentials.Value, error) {
+	ctx := context.Background()
+	if cc != nil && cc.Context != nil {
+		ctx = cc.Context
+	}
+
+	const maxRequests = 3 // to the instance metadata service
+	iam := p.IAM          // an abandoned call changes only this copy
+	v, err := outage.Within(ctx, maxRequests*roleTimeout, "the token file", func() (credentials.Value, error) { return iam.RetrieveWithCredContext(cc) })
+	if err == nil {
+		p.IAM = iam
+	}
+	return v, err
+}
+
 func (p *roleProvider) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	v, err := p.IAM.RetrieveWithCredContext(cc)
+	v, err := p.retrieve(cc)
 	if err == nil && (v.AccessKeyID == "" || v.SecretAccessKey == "") {
 		p.SetExpiration(time.Time{}, 0)
 		err = errors.New("the response has no keys")

@@ -16,6 +16,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/net/http/httpproxy"
 
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/base/pemfile"
 )
 
@@ -61,6 +62,16 @@ func (a Access) transport(secure bool) (*http.Transport, error) {
 	if !secure || file == "" {
 		return t, nil
 	}
+	roots, err := readRoots(file)
+	if err != nil {
+		return nil, outage.Mark(err)
+	}
+	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
+	return t, nil
+}
+
+// readRoots returns the system's CAs and those in a file.
+func readRoots(file string) (*x509.CertPool, error) {
 	pem, err := readFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("AWS_CA_BUNDLE: %w", err)
@@ -76,8 +87,7 @@ func (a Access) transport(secure bool) (*http.Transport, error) {
 	if !roots.AppendCertsFromPEM(pem) {
 		return nil, fmt.Errorf("AWS_CA_BUNDLE: %s has no certificate in PEM", file)
 	}
-	t.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
-	return t, nil
+	return roots, nil
 }
 
 // pageTimeout bounds one page of a listing, for which a server may step over millions of delete markers.

@@ -48,7 +48,7 @@ func (b *bucket) startUpload(ctx context.Context, c *minio.Client, name Name) (*
 }
 
 func (b *bucket) Put(ctx context.Context, name Name, from io.Reader, size int64) error {
-	c, err := b.client()
+	c, err := b.client(ctx)
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (u *upload) abort(ctx context.Context) {
 
 // probe starts an upload and aborts it. That needs the permission to write, and leaves no object.
 func (b *bucket) probe(ctx context.Context, name Name) error {
-	c, err := b.client()
+	c, err := b.client(ctx)
 	if err != nil {
 		return err
 	}

@@ -53,7 +53,7 @@ var isListing = regexp.MustCompile(`<[\w:]*List(Bucket|Objects)\w*(Result|Respon
 // retentionWarning implements versioner. conclave never deletes versions itself: they are what
 // protects the backups from anyone who has a member's credentials.
 func (b *bucket) retentionWarning(ctx context.Context) string {
-	c, err := b.client()
+	c, err := b.client(ctx)
 	if err != nil {
 		return ""
 	}

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/outage"
 )
 
 // ErrNoList is returned for a command as the store: its backups cannot be listed.
@@ -68,13 +70,9 @@ func (o Options) Validate(ctx context.Context) error {
 	case command:
 		return s.validate(ctx)
 	case directory:
-		result := make(chan error, 1)
-		go func() { result <- s.validate(ctx) }() // abandoned if the file system hangs
-		select {
-		case err := <-result:
-			return err
-		case <-time.After(mountTimeout):
-		}
+		ctx, cancel := context.WithTimeout(ctx, mountTimeout)
+		defer cancel()
+		return s.validate(ctx)
 	}
 	return nil
 }
@@ -83,7 +81,7 @@ func (o Options) Validate(ctx context.Context) error {
 const mountTimeout = 5 * time.Second
 
 func (d directory) validate(ctx context.Context) error {
-	_, err := os.Stat(d.path + "/.") // fails for a file
+	_, err := outage.Call(ctx, d.path, func() (os.FileInfo, error) { return os.Stat(d.path + "/.") }) // fails for a file
 	permanent := errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ELOOP) || errors.Is(err, syscall.ENAMETOOLONG)
 	if d.private && !permanent {
 		if _, err = d.List(ctx); err == nil {
@@ -147,8 +145,8 @@ func (a Access) OpenStore(to string) (s Store, own bool, err error) {
 			return nil, false, err
 		}
 		b, err := newBucket(u, a)
-		if err == nil {
-			err = a.checkRequests(b.endpoint)
+		if err == nil || outage.Is(err) { // an outage must not hide a malformed setting
+			err = cmp.Or(a.checkRequests(b.endpoint), err)
 		}
 		return b, false, err
 	}

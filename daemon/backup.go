@@ -78,8 +78,8 @@ func (b *backups) start(ctx context.Context, source backupSource) error {
 	b.shipping, b.stopShipping = context.WithCancel(context.WithoutCancel(ctx))
 	b.registry.MustRegister(restorableMetrics(b.source.member.RaftReport))
 
-	err := b.setUp()
-	if !config.Unavailable(err) {
+	err := b.setUp(config.BackupStartTimeout)
+	if !config.BackupOutage(err) {
 		return err
 	}
 	b.log.Warn().Err(err).Msg("cannot set up backups; serving without them, and retrying")
@@ -90,7 +90,7 @@ func (b *backups) start(ctx context.Context, source backupSource) error {
 
 func (b *backups) retrySetup() {
 	for wait.For(b.scheduling, setupRetryInterval) {
-		err := b.setUp()
+		err := b.setUp(config.BackupLoadTimeout)
 		if err == nil {
 			b.log.Info().Msg("backups are set up")
 			return
@@ -100,8 +100,8 @@ func (b *backups) retrySetup() {
 }
 
 // setUp starts the backups. If it fails, it has started nothing.
-func (b *backups) setUp() error {
-	o, err := config.BackupOptions(b.host.Config)
+func (b *backups) setUp(timeout time.Duration) error {
+	o, err := config.LoadBackupOptions(b.scheduling, b.host.Config, timeout)
 	if err != nil {
 		return err
 	}
@@ -154,10 +154,10 @@ func (b *backups) runBackups(ctx context.Context, run func(context.Context)) {
 	})
 }
 
-// checkBackups refuses to start with a destination that can never work. One that is only unavailable is left
-// to checkFounder.
+// checkBackups refuses a start without data if the destination can never work. One that is only unavailable is left
+// to checkFounder. A member with data does not wait for its destination: its backups report what is wrong.
 func (b *backups) checkBackups(ctx context.Context) error {
-	if b.host.Config.BackupTo == "" {
+	if b.host.Config.BackupTo == "" || !b.host.Fresh {
 		return nil
 	}
 	o, err := config.BackupOptions(b.host.Config)

@@ -22,11 +22,16 @@ const segmentLevel = 6
 // newKeeper returns the Keeper of this member. With --backup-continuous it also starts the Shipper.
 func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 	source := b.source
-	store, listable, err := config.BackupStore(b.host.Config)
 	o.Member = source
-	if err != nil || !listable {
-		return backup.New(o), err
+	if !config.HasBackupStore(b.host.Config) {
+		return backup.New(o), nil
 	}
+
+	store, err := branch.StoreOf(o.Store, b.host.Config.BackupTo)
+	if err != nil {
+		return nil, err
+	}
+	store.Own = o.Own
 
 	tracking := branch.TrackerOptions{Store: store, Member: source, Cluster: o.Cluster, ID: o.ID, Origin: b.host.Recorded().Origin, Now: o.Now, Log: b.log}
 	if !b.host.Config.BackupContinuous {

@@ -96,7 +96,7 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 	}()
 
 	r.status = *r.published.Load()
-	r.request, r.requestErr = restoreRequest(r.host)
+	r.request, r.requestErr = restoreRequest(ctx, r.host)
 	if !r.request.Time.IsZero() {
 		r.status.Time = r.request.Time.Unix()
 	}

@@ -22,7 +22,7 @@ import (
 )
 
 // restoreRequest turns the flags into a request.
-func restoreRequest(h *host.Host) (r restore.Request, err error) {
+func restoreRequest(ctx context.Context, h *host.Host) (r restore.Request, err error) {
 	c := h.Config
 	r = restore.Request{Request: branch.Request{Selector: c.RestoreIncarnation, To: c.RestoreTo, Copy: c.RestoreCopy}, Margin: restore.Margin, KeyFile: c.RestoreKeyFile}
 	r.File = config.RestoreFile(c)
@@ -42,11 +42,12 @@ func restoreRequest(h *host.Host) (r restore.Request, err error) {
 	if err != nil {
 		return r, err
 	}
-	destination, ok, err := config.BackupStore(c)
 	r.Stores = []branch.Store{source}
-	if ok {
-		r.Stores = append(r.Stores, destination)
+	if !config.HasBackupStore(c) {
+		return r, nil
 	}
+	destination, err := config.BackupStore(ctx, c)
+	r.Stores = append(r.Stores, destination)
 	return r, err
 }
 
@@ -105,7 +106,7 @@ func PreviewRestore(ctx context.Context, cfg Config) (facts, warnings []string, 
 	if err != nil {
 		return nil, nil, err
 	}
-	request, err := restoreRequest(h)
+	request, err := restoreRequest(ctx, h)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -158,25 +159,26 @@ func (r *restorer) claimRestore(ctx context.Context) error {
 		return nil
 	}
 
-	store, ok, err := config.BackupStore(r.host.Config)
-	if config.Unavailable(err) && r.host.ID.Started {
-		return nil // the backups report it
-	} else if err != nil {
-		return err
-	}
-
 	firstStart := !r.host.ID.Started
 	onlyMajority := firstStart && from.ByAgreement() && !r.restoredByAll()
-	if !ok {
-		if c := r.host.Config; c.RestoreTo != "" || c.RestoreIncarnation != "" {
+	c := r.host.Config
+	if !config.HasBackupStore(c) {
+		if c.RestoreTo != "" || c.RestoreIncarnation != "" {
 			r.log.Warn().Msg("remove --restore-to and --restore-incarnation now: without a directory or bucket as --backup-to, nothing keeps them from applying to the next restore")
 		}
 		return nil
 	}
 
+	putOnce := func(ctx context.Context) error {
+		store, err := config.BackupStore(ctx, c)
+		if err != nil {
+			return err
+		}
+		return from.Claim.Put(ctx, store)
+	}
 	put := func(ctx context.Context) error {
 		for retry := (wait.Backoff{Min: time.Second, Max: time.Minute}); ; {
-			err := from.Claim.Put(ctx, store)
+			err := putOnce(ctx)
 			if err == nil || ctx.Err() != nil {
 				return err
 			}
@@ -193,7 +195,7 @@ func (r *restorer) claimRestore(ctx context.Context) error {
 
 	probeCtx, cancel := context.WithTimeout(ctx, host.ProbeTimeout)
 	defer cancel()
-	if !firstStart || from.Claim.Put(probeCtx, store) != nil {
+	if !firstStart || putOnce(probeCtx) != nil {
 		r.background(func(ctx context.Context) { _ = put(ctx) }) // it fails only when the member stops
 	}
 	return nil

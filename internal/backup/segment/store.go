@@ -11,7 +11,7 @@ import (
 )
 
 // Store gives access to all objects of a backup destination, snapshots included. Their names begin
-// with "conclave-". A request that makes no progress fails after some seconds.
+// with "conclave-". A request that makes no progress fails within about a minute.
 type Store interface {
 	// ListFrom calls each, in ascending order, for the objects whose names start with prefix and sort
 	// after the given name. It stops when each returns false. The listing may be stale.

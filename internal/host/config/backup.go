@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/base/outage"
 )
 
 // Defaults of --backup-every and --backup-keep.
@@ -40,11 +42,7 @@ func (c Config) validateBackup() error {
 	}
 
 	if c.BackupTo != "" {
-		_, err := BackupOptions(c)
-		if Unavailable(err) && (c.hasMember() || c.mayJoin()) {
-			return nil // the member serves, and takes no backups until it can read the file
-		}
-		return err
+		return c.validateDestination()
 	}
 
 	for _, f := range []flagUse{
@@ -57,6 +55,32 @@ func (c Config) validateBackup() error {
 	}
 	return nil
 }
+
+// validateDestination accepts the failures despite which a member serves. It takes no backups until they clear.
+func (c Config) validateDestination() error {
+	if !c.hasMember() {
+		_, err := BackupOptions(c)
+		if Unavailable(err) && c.mayJoin() {
+			return nil
+		}
+		return err
+	}
+
+	ctx := context.Background()
+	o, err := LoadBackupOptions(ctx, c, BackupStartTimeout)
+	if err == nil && backup.Command(c.BackupTo) != "" {
+		if err = o.Validate(ctx); err != nil {
+			err = fmt.Errorf("--backup-to: %w", err)
+		}
+	}
+	if BackupOutage(err) {
+		return nil
+	}
+	return err
+}
+
+// BackupOutage reports whether a member with data starts despite an error of BackupOptions.
+func BackupOutage(err error) bool { return outage.Is(err) || Unavailable(err) }
 
 // Unavailable reports whether an error is about a file or directory that may come back, such as one on a disk that
 // is not mounted. A relative path does not count, because it may be a mistyped key.
@@ -79,16 +103,30 @@ func (c Config) hasMember() bool {
 	return err == nil
 }
 
+// How long the credentials, and then the public keys, may take to load.
+const (
+	// BackupStartTimeout applies where a member that can serve without them is starting.
+	BackupStartTimeout = 3 * time.Second
+	// BackupLoadTimeout applies otherwise. The writer of a pipe may ask for a passphrase.
+	BackupLoadTimeout = 5 * time.Minute
+)
+
 // BackupOptions checks the settings for backups. It does not contact the destination.
-func BackupOptions(c Config) (o backup.Options, err error) {
+func BackupOptions(c Config) (backup.Options, error) {
+	return LoadBackupOptions(context.Background(), c, BackupLoadTimeout)
+}
+
+// LoadBackupOptions is BackupOptions with a timeout for its files. It reports a malformed setting before an outage.
+func LoadBackupOptions(ctx context.Context, c Config, timeout time.Duration) (o backup.Options, err error) {
 	o.Every = cmp.Or(c.BackupEvery, DefaultBackupEvery)
 	if o.Every < backup.MinEvery {
 		return o, fmt.Errorf("--backup-every %v is too short; use %v or more, such as 1h", c.BackupEvery, backup.MinEvery)
 	}
 
-	access := c.storeAccess()
-	if o.Store, o.Own, err = access.OpenStore(c.BackupTo); err != nil {
-		return o, fmt.Errorf("--backup-to: %w", err)
+	var storeErr error
+	o.Store, o.Own, storeErr = c.openDestination(ctx, timeout)
+	if storeErr != nil && !BackupOutage(storeErr) {
+		return o, storeErr
 	}
 
 	if o.Keep, err = backup.ParseKeep(cmp.Or(c.BackupKeep, DefaultBackupKeep)); err != nil {
@@ -98,10 +136,25 @@ func BackupOptions(c Config) (o backup.Options, err error) {
 		return o, errors.New("--backup-keep cannot be used when --backup-to is a command: remove the flag, and delete old backups in the command")
 	}
 
-	if o.To, err = backup.ParseRecipients(c.BackupEncryptTo); err != nil {
+	o.To, err = outage.Within(ctx, timeout, "a file of public keys", func() ([]backup.Recipient, error) { return backup.ParseRecipients(c.BackupEncryptTo) })
+	if storeErr != nil && BackupOutage(err) {
+		return o, storeErr
+	} else if err != nil {
 		return o, fmt.Errorf("--backup-encrypt-to: %w", err)
 	}
-	return o, c.checkBackupDir(backup.Directory(o.Store))
+	return o, cmp.Or(c.checkBackupDir(backup.Directory(o.Store)), storeErr)
+}
+
+// openDestination reads the files that give access to --backup-to.
+func (c Config) openDestination(ctx context.Context, timeout time.Duration) (s backup.Store, own bool, err error) {
+	o, err := outage.Within(ctx, timeout, "a file with its credentials or CAs", func() (o backup.Options, err error) {
+		o.Store, o.Own, err = c.storeAccess().OpenStore(c.BackupTo)
+		return o, err
+	})
+	if err != nil {
+		return nil, false, fmt.Errorf("--backup-to: %w", err)
+	}
+	return o.Store, o.Own, nil
 }
 
 // checkBackupDir refuses a directory that would be lost together with the data.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/url"
@@ -46,22 +47,18 @@ func (c Config) storeAccess() backup.Access {
 	return backup.Access{CredentialsSource: c.BackupCredentialsSource, CredentialsFile: c.BackupCredentialsFile, Proxy: c.BackupProxy}
 }
 
-// BackupStore returns the objects of --backup-to, without contacting the store. ok is false if the flag
-// is not set, or is a command.
-func BackupStore(c Config) (s branch.Store, ok bool, err error) {
-	if c.BackupTo == "" || backup.Command(c.BackupTo) != "" {
-		return s, false, nil
-	}
+// HasBackupStore reports whether --backup-to is a directory or a bucket.
+func HasBackupStore(c Config) bool { return c.BackupTo != "" && backup.Command(c.BackupTo) == "" }
 
-	opened, own, err := c.storeAccess().OpenStore(c.BackupTo)
-	if err == nil {
-		s, err = branch.StoreOf(opened, c.BackupTo)
-	}
-	s.Own = own
+// BackupStore returns the objects of --backup-to, without contacting the store. It requires HasBackupStore.
+func BackupStore(ctx context.Context, c Config) (branch.Store, error) {
+	opened, own, err := c.openDestination(ctx, BackupLoadTimeout)
 	if err != nil {
-		return s, false, fmt.Errorf("--backup-to: %w", err)
+		return branch.Store{}, err
 	}
-	return s, true, nil
+	s, err := branch.StoreOf(opened, c.BackupTo)
+	s.Own = own
+	return s, err
 }
 
 // LocalPath returns the path of a backup location that is a file URL, and any other location as it is.

@@ -1,14 +1,17 @@
 package notice
 
 import (
+	"context"
 	"errors"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/auth/token"
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -26,7 +29,7 @@ func Settings(c config.Config) (notes []*Notice) {
 		{c.AuditLog != "" && c.AuditLevel == audit.None.String(), health.AuditLogUnused},
 		{int(c.BcryptCost) < token.MinCost || int(c.BcryptCost) > token.MaxCost, health.BcryptCostIgnored},
 		{c.ForceNewCluster, health.ForceNewClusterLeft},
-		{config.RestoreFile(c) != "", health.RestoreFromFile},
+		{restoresFromFile(c), health.RestoreFromFile},
 		{restoreLacksKey, health.RestoreKeyMissing},
 	} {
 		if rule.applies {
@@ -35,6 +38,14 @@ func Settings(c config.Config) (notes []*Notice) {
 	}
 
 	return append(notes, unreadableFiles(c)...)
+}
+
+// fileTimeout bounds how long a file on a hanging mount delays the start for the sake of a note.
+const fileTimeout = time.Second
+
+func restoresFromFile(c config.Config) bool {
+	file, err := outage.Within(context.Background(), fileTimeout, "--restore-from", func() (string, error) { return config.RestoreFile(c), nil })
+	return err == nil && file != ""
 }
 
 // unreadableFiles checks the files that a member first reads when it needs them. It opens none, because a
@@ -48,7 +59,8 @@ func unreadableFiles(c config.Config) (notes []*Notice) {
 		if f.path == "" {
 			continue
 		}
-		if err := unix.Access(f.path, unix.R_OK); err != nil {
+		_, err := outage.Within(context.Background(), fileTimeout, f.path, func() (struct{}, error) { return struct{}{}, unix.Access(f.path, unix.R_OK) })
+		if err != nil {
 			unreadable := health.FileUnreadable.New(health.Args{"flag": f.flag, "error": err, "use": f.use})
 			notes = append(notes, withCode(problem.Code(f.flag), unreadable))
 		}

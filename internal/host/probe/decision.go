@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 	"github.com/conclave-kv/conclave/internal/host"
@@ -112,6 +111,12 @@ func (e *Result) Membership(ctx context.Context) (string, error) {
 	if err := cmp.Or(e.survey().evidenceErr, e.checkMissedEtcd(ctx, known)); err != nil {
 		return "", err
 	}
+	if e.host.Fresh {
+		if err := checkFirstBackups(ctx, e.host.Config); err != nil {
+			return "", err
+		}
+	}
+
 	ev := e.survey().evidence
 	if foreign := e.survey().foreign; foreign != "" && !ev.Discovery.Differs {
 		return "", fmt.Errorf("--data-dir %q belongs to cluster %x, but %s: specify this member's own directory; if that is lost, run \"conclave member readmit NAME\" on the cluster and \"conclave reset\" here, and start with --initial-cluster-state existing", e.host.Dir.Path, known.ClusterID, foreign)
@@ -135,26 +140,7 @@ func (e *Result) Membership(ctx context.Context) (string, error) {
 	case step.Action == start.Resume && len(ev.ClusterPeers()) > 0, step.Action == start.Resume && e.survey().running != nil:
 		return fmt.Sprintf("member %x of cluster %x", known.Self, known.ClusterID), nil
 	case e.host.Fresh && !known.Joins:
-		return "", checkFirstBackups(e.host.Config)
+		return "", checkFounderBackups(ctx, e.host.Config)
 	}
 	return "", nil
-}
-
-// checkFirstBackups returns why the backup settings would stop a founding member. Unlike a start, it writes no file.
-func checkFirstBackups(c config.Config) error {
-	if c.BackupTo == "" {
-		return nil
-	}
-	o, err := config.BackupOptions(c)
-	if err != nil {
-		return err
-	}
-	dir := backup.Directory(o.Store)
-	if dir == "" || !o.Own {
-		return nil
-	}
-	if err := spaceAt("backup-to", dir).Err; err != nil {
-		return fmt.Errorf("--backup-to: cannot write to %s: %w; specify a directory that this user can write to", dir, err)
-	}
-	return nil
 }
