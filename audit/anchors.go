@@ -3,6 +3,7 @@ package audit
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,7 +72,8 @@ func (a *anchorer) anchorHead(ctx context.Context) {
 		return
 	}
 
-	if !a.failed && ctx.Err() == nil {
+	gaveUp := ctx.Err() != nil || errors.Is(err, context.Canceled)
+	if !a.failed && !gaveUp {
 		a.failed = true
 		a.log.log.Warn().Err(err).Uint64("record", head.Seq).Msg("cannot anchor the audit log in the cluster; retrying")
 	}

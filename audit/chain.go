@@ -82,6 +82,10 @@ type link struct {
 	Member string `json:"-"`
 	Event  string `json:"event"`
 	Prev   string `json:"prev"`
+	// Late is a fact of a start event, and Records one of a dropped event. Any type is accepted, because the
+	// record of a request may have a fact with the same name.
+	Late    json.RawMessage `json:"late"`
+	Records json.RawMessage `json:"records"`
 
 	prev, hash Hash
 	hashValid  bool // the hash is that of the line

@@ -10,5 +10,5 @@
 // daemon decides where records go and how anchors are stored.
 //
 // Goroutines: a Log writes records in one and makes anchors in another. Both end with
-// Close. Adding a record does not wait for them.
+// Close. Adding a record does not wait for them. A call that hangs in the output is left behind in a goroutine of its own.
 package audit

@@ -13,6 +13,8 @@ import (
 	"sort"
 	"strings"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/outage"
 )
 
 // ErrNoFile means that this member has no file with records to read.
@@ -53,8 +55,9 @@ type Found struct {
 // Find returns the newest records that match q. It skips compressed files. One search runs at
 // a time, and reads at most 8 MiB. Errors: ErrNoFile, those of ctx and of the file system.
 func (l *Log) Find(ctx context.Context, q Query) (Found, error) {
-	if l == nil || l.files == nil {
-		return Found{}, ErrNoFile
+	file, err := l.file()
+	if err != nil {
+		return Found{}, err
 	}
 
 	select {
@@ -64,6 +67,10 @@ func (l *Log) Find(ctx context.Context, q Query) (Found, error) {
 		return Found{}, ctx.Err()
 	}
 
+	return outage.Call(ctx, l.output, func() (Found, error) { return l.find(ctx, file, q) })
+}
+
+func (l *Log) find(ctx context.Context, file *fileSink, q Query) (Found, error) {
 	if q.Limit <= 0 || q.Limit > MaxFound {
 		q.Limit = MaxFound
 	}
@@ -74,7 +81,7 @@ func (l *Log) Find(ctx context.Context, q Query) (Found, error) {
 
 	// The old files are listed after the present one was read. If that is rotated meanwhile, it
 	// is read twice, but each of its records is returned once.
-	old, err := l.files.Old()
+	old, err := file.Old()
 	for _, name := range old {
 		if err != nil || s.done || strings.HasSuffix(name, ".gz") {
 			break

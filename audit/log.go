@@ -2,7 +2,6 @@ package audit
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,6 +42,12 @@ type Options struct {
 	Restarted bool
 	// Interrupted says that the member has run without this log since its last record. Open records that durably.
 	Interrupted bool
+	// SetInterrupted, if not nil, stores the value of Interrupted for the next Open. It is called with true if
+	// the output may end up without a trace of lost records, and with false once the start is recorded durably.
+	SetInterrupted func(bool)
+	// RetryOpen makes Open succeed although the output fails or hangs. The log then queues records and keeps
+	// trying, as after a failed write.
+	RetryOpen bool
 	// Anchored is the newest record of this member that the cluster has stored, zero for
 	// none. Anchor stores another one in the cluster, and may block until ctx is done.
 	Anchored Head
@@ -62,14 +67,16 @@ type Log struct {
 	log        zerolog.Logger
 
 	output    string        // the value of Options.Output
-	files     *logging.File // nil: the output keeps nothing that could be read
+	opener    *opener       // the innermost sink
+	unstarted atomic.Bool   // the start event is not written yet
 	searchSem chan struct{} // semaphore: one search runs at a time
 
 	// Only the writer's goroutine uses these.
-	chain   chain
-	records []Record
-	line    []byte
-	failed  bool // whether the last write failed
+	chain        chain
+	records      []Record
+	line         []byte
+	failed       bool // whether the last write failed
+	interruption interruption
 
 	written  atomic.Uint64 // records
 	failures atomic.Uint64 // writes
@@ -83,53 +90,8 @@ type Log struct {
 
 // Open continues the log in an output, or starts a new one. Its error names --audit-log.
 func Open(o Options) (*Log, error) {
-	s, logEnd, err := openSink(o)
-	if err != nil {
-		return nil, fmt.Errorf("--audit-log %q: %w", o.Output, err)
-	}
-
-	l := &Log{
-		level: o.Level, failClosed: o.FailClosed, queue: newQueue(), sink: &timeoutSink{sink: s, timeout: stallTimeout}, log: o.Log,
-		chain: chain{Head: logEnd.Head, member: fmt.Sprintf("%x", o.Member)}, stop: make(chan struct{}),
-		output: o.Output, searchSem: make(chan struct{}, 1),
-	}
-	if f, ok := s.(*fileSink); ok {
-		l.files = f.File
-	}
-
-	if o.Anchored.Seq > logEnd.Seq {
-		l.chain.Head = o.Anchored
-		if logEnd.isFile {
-			o.Log.Warn().Uint64("last", logEnd.Seq).Uint64("remembered", o.Anchored.Seq).
-				Msg("the audit log ends before the record anchored in the cluster: it was truncated, or is a new file; continuing after the anchored record")
-		}
-	}
-	if logEnd.torn {
-		l.line = append(l.line, '\n')
-		o.Log.Warn().Msg("the last line of the audit log is incomplete, probably after a crash; continuing on a new line")
-	}
-
-	facts := []Fact{{"version", o.Version}, {"level", o.Level.String()}, {"fail_closed", o.FailClosed}}
-	beginsLate := o.Restarted && l.chain.Seq == 0
-	if beginsLate || o.Interrupted {
-		facts = append(facts, Fact{"late", true})
-	}
-	l.line = l.chain.event(l.line, time.Now(), eventStart, facts...)
-	l.head.Store(&o.Anchored)
-	if err := l.flush(1); err != nil {
-		_ = s.Close() // nothing of ours is in it
-		return nil, fmt.Errorf("--audit-log %q: %w", o.Output, err)
-	}
-
-	if o.Interrupted {
-		if err := l.sink.Sync(); err != nil {
-			o.Log.Warn().Err(err).Msg("cannot sync the audit log")
-		}
-	}
-
-	l.anchors.start(l, o)
-	l.writer.Go(l.writeLoop)
-	return l, nil
+	out := &opener{connect: func() (sink, logTail, error) { return openSink(o) }}
+	return openWith(out, o)
 }
 
 // Records reports whether the log records requests of a level.
@@ -162,7 +124,7 @@ func (l *Log) Flush(ctx context.Context) (Head, error) {
 	}
 
 	target, settled := l.queue.progress()
-	for settled < target {
+	for settled < target || l.unstarted.Load() {
 		wait.Signal(l.queue.ready) // a dropped record does not wake the writer
 		select {
 		case <-time.After(batchDelay):
@@ -177,11 +139,23 @@ func (l *Log) Flush(ctx context.Context) (Head, error) {
 // Files returns the name of the current file, and then those of the rotated files, newest first.
 // Errors: ErrNoFile, those of the file system.
 func (l *Log) Files() ([]string, error) {
-	if l == nil || l.files == nil {
+	file, err := l.file()
+	if err != nil {
+		return nil, err
+	}
+	old, err := file.Old()
+	return append([]string{l.output}, old...), err
+}
+
+// file returns the output, if it is a file and has been opened.
+func (l *Log) file() (*fileSink, error) {
+	if l == nil || !IsFile(l.output) {
 		return nil, ErrNoFile
 	}
-	old, err := l.files.Old()
-	return append([]string{l.output}, old...), err
+	if f, ok := l.opener.current().(*fileSink); ok {
+		return f, nil
+	}
+	return nil, errNotOpen
 }
 
 // Failing reports whether the output currently accepts no records.
@@ -222,35 +196,41 @@ func (l *Log) Close(ctx context.Context) (err error) {
 
 // writeLoop is the goroutine that writes records.
 func (l *Log) writeLoop() {
-	for {
+	for closing := false; !closing; {
 		select {
 		case <-l.queue.ready:
 		case <-l.stop:
-			l.drain()
-			l.line = l.chain.event(l.line, time.Now(), eventStop)
-			l.finalFlush(1)
+		}
+		select {
+		case <-time.After(batchDelay):
+		case <-l.stop:
+			closing = true
+		}
+
+		if !l.drain() {
+			l.abandon()
 			return
 		}
-		if !l.failed {
-			select {
-			case <-time.After(batchDelay):
-			case <-l.stop:
-			}
-		}
-		l.drain()
+	}
+
+	l.line = l.chain.event(l.line, time.Now(), eventStop)
+	if !l.persist(1) {
+		l.abandon()
 	}
 }
 
-// finalFlush tries once to write the remaining lines.
-func (l *Log) finalFlush(records uint64) {
-	if err := l.flush(records); err != nil {
-		l.queue.countLost(records)
-		l.log.Error().Err(err).Msg("cannot write the final records of the audit log")
-	}
+// abandon gives up the queued records of a closed log whose output fails. It writes no stop event, which would
+// claim that the run is complete.
+func (l *Log) abandon() {
+	waiting, _ := l.queue.drain(nil)
+	l.queue.countLost(uint64(len(waiting)))
+	l.interruption.set(true)
+	l.log.Error().Uint64("dropped", l.Stats().Dropped).Msg("cannot write the final records of the audit log")
 }
 
-// drain writes the queued records in chunks, preceded by an event that counts any dropped ones.
-func (l *Log) drain() {
+// drain writes the queued records in chunks, preceded by an event that counts any dropped ones. It returns false
+// if the log was closed before they could be written.
+func (l *Log) drain() bool {
 	var dropped uint64
 	l.records, dropped = l.queue.drain(l.records)
 
@@ -266,31 +246,51 @@ func (l *Log) drain() {
 		if len(l.line) >= writeChunkBytes {
 			if !l.persist(buffered) {
 				l.queue.countLost(uint64(len(l.records) - i - 1))
-				return
+				return false
 			}
 			buffered = 0
 		}
 	}
 
-	if l.persist(buffered) {
-		l.queue.markFlushed()
+	if !l.persist(buffered) {
+		return false
 	}
+	l.queue.markFlushed()
+	return true
 }
 
-// persist writes the pending lines. It tries again until it succeeds or the log is closed.
+// persist writes the pending lines, or counts them as lost if the log is closed first.
 func (l *Log) persist(records uint64) bool {
-	for {
-		err := l.flush(records)
-		if err == nil {
-			return true
-		}
+	written := l.retry(func() error { return l.flush(records) })
+	if !written {
+		l.queue.countLost(records)
+	}
+	return written
+}
+
+// retry calls step until it succeeds, and a last time when the log is closed. It reports whether step succeeded.
+func (l *Log) retry(step func() error) bool {
+	for step() != nil {
 		select {
 		case <-time.After(writeRetryDelay):
 		case <-l.stop:
-			l.finalFlush(records)
-			return false
+			return step() == nil
 		}
 	}
+	return true
+}
+
+// countFailure counts an error of the output, and logs the first of a series.
+func (l *Log) countFailure(err error) {
+	l.failures.Add(1)
+	if !l.failed {
+		l.log.Error().Err(err).Str("output", l.output).Msg("cannot write the audit log")
+	}
+}
+
+func (l *Log) setFailed(failed bool) {
+	l.failed = failed
+	l.queue.setFailing(failed)
 }
 
 // flush writes the pending lines. After an error it keeps the rest, which the next call writes first.
@@ -302,20 +302,15 @@ func (l *Log) flush(records uint64) error {
 	n, err := l.sink.Write(l.line)
 	l.line = append(l.line[:0], l.line[n:]...)
 	if err != nil {
-		l.failures.Add(1)
-		if !l.failed {
-			l.log.Error().Err(err).Msg("cannot write the audit log")
-		}
+		l.countFailure(err)
 		if len(l.line) > 0 {
-			l.failed = true
-			l.queue.setFailing(true)
+			l.setFailed(true)
 			return err
 		}
 	}
 
 	if l.failed {
-		l.failed = false
-		l.queue.setFailing(false)
+		l.setFailed(false)
 		l.log.Info().Msg("the audit log is writable again")
 	}
 

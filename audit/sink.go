@@ -3,6 +3,7 @@ package audit
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"errors"
 	"io"
@@ -70,6 +71,36 @@ func openSink(o Options) (sink, logTail, error) {
 	return &fileSink{File: file, midLine: e.torn}, e, nil
 }
 
+// Check returns why Open would fail for an output, as far as that shows without changing or locking it.
+func Check(output string) error {
+	switch output {
+	case Stdout:
+		return nil
+	case Syslog:
+		s, err := dialSyslog()
+		if err != nil {
+			return err
+		}
+		return s.Close()
+	}
+
+	if err := cmp.Or(checkFile(output), logging.CheckWritable(output), logging.CheckSpace(output, minStartBytes)); err != nil {
+		return err
+	}
+	raw, err := readTail(output)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	_, err = lastRecord(raw)
+	return err
+}
+
+// minStartBytes is about the length of the shortest start event.
+const minStartBytes = 280
+
 // checkFile returns an error if name exists and is not a file. It accepts the null device, which behaves
 // like an empty file.
 func checkFile(name string) error {
@@ -98,6 +129,14 @@ type fileSink struct {
 }
 
 func (s *fileSink) Write(lines []byte) (n int, err error) {
+	if s.midLine && s.Discarded() {
+		// The beginning of the line is gone, as when somebody frees a full disk. Its rest would damage the new file.
+		s.midLine = false
+		skipped := bytes.IndexByte(lines, '\n') + 1
+		n, err = s.Write(lines[skipped:])
+		return skipped + n, err
+	}
+
 	if s.midLine {
 		n, err = s.Append(lines)
 	} else {
@@ -145,6 +184,12 @@ func lastRecord(raw []byte) (logTail, error) {
 	e := logTail{isFile: true}
 	complete := raw[:bytes.LastIndexByte(raw, '\n')+1]
 	e.torn = len(complete) < len(raw)
+
+	// A line that lacks only its newline becomes a record when the log continues.
+	if l, ok := parseLine(raw[len(complete):]); ok {
+		e.Head = Head{Seq: l.Seq, Hash: l.hash}
+		return e, nil
+	}
 
 	// Try the complete lines, last first.
 	for unparsed := complete; len(unparsed) > 0; {

@@ -154,7 +154,7 @@ func (v *Verifier) check(line []byte, complete bool) error {
 	// A crash can leave an incomplete line. The next record is then a start, and continues the chain.
 	cleanRestart := l.Event == eventStart && l.hashValid && v.follows(l)
 	if v.truncated != nil && cleanRestart {
-		v.Notes = append(v.Notes, Problem{v.truncated.File, v.truncated.Line, "the line is truncated, as after a crash; no record is missing there"})
+		v.Notes = append(v.Notes, Problem{v.truncated.File, v.truncated.Line, "the line is truncated, as after a crash or on a full disk; the chain continues after it"})
 		v.truncated = nil
 	}
 	v.reportTruncated()
@@ -165,11 +165,23 @@ func (v *Verifier) check(line []byte, complete bool) error {
 
 	v.records++
 	v.compare(l)
+	v.noteGap(l)
 	v.last = l
 	if v.seen != nil {
 		v.seen[l.Member] = max(v.seen[l.Member], l.Seq)
 	}
 	return nil
+}
+
+// noteGap notes an event by which the member reports requests that it could not record.
+func (v *Verifier) noteGap(l link) {
+	switch {
+	case l.Event == eventStart && l.Late != nil:
+		v.Notes = append(v.Notes, Problem{v.file, v.line, "the member ran without this log before this start, so requests may be unrecorded"})
+	case l.Event == eventDropped:
+		count, _ := strconv.ParseUint(string(l.Records), 10, 64)
+		v.Notes = append(v.Notes, Problem{v.file, v.line, fmt.Sprintf("the member dropped records that it could not write: %d in total", count)})
+	}
 }
 
 // reportTruncated reports a cut line as a problem, if no crash explains it.

@@ -174,6 +174,7 @@ func (a *attempt) start(ctx context.Context) error {
 		waitsFor string
 		run      func(context.Context) error
 	}{
+		{"the audit log to be checked", a.checkFirstAudit},
 		{"the data directory to be opened", a.openDirectory},
 		{"the backup destination to be checked", a.backups.checkBackups},
 		{"peer discovery", a.decide},

@@ -2,10 +2,13 @@ package daemon
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/base/version"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/server/auditsearch"
@@ -15,15 +18,26 @@ import (
 // its audit log.
 const finalAnchorTimeout = 2 * time.Second
 
-// markRetryInterval is the pause between the attempts of markUnaudited.
+// markRetryInterval is the pause between the attempts to store a gap mark.
 const markRetryInterval = time.Second
+
+// checkFirstAudit refuses a first start before it creates data. Otherwise a supervisor's next try would find that
+// data, and serve without an audit log that has never worked.
+func (a *attempt) checkFirstAudit(context.Context) error {
+	if !host.NeedsLogs(a.host.Config) {
+		return nil
+	}
+	return host.CheckAuditLog(a.host.Config)
+}
 
 // openAudit opens the audit log, and continues its hash chain. It must follow openState, because the head of
 // the chain is replicated state, and precede the first client request.
 func (a *attempt) openAudit(context.Context) error {
 	toFile := config.Audited(a.host.Config) && audit.IsFile(a.host.Config.AuditLog)
 	if !toFile {
-		a.markUnaudited()
+		// The next run with a file reports the gap. Start IDs would not suffice: they also count starts that
+		// failed before any request.
+		a.markSetter(fileGapMark)(true)
 	}
 	if !config.Audited(a.host.Config) {
 		a.repairer.repairs().AuditTo(a.repairer.auditRepair)
@@ -39,21 +53,24 @@ func (a *attempt) openAudit(context.Context) error {
 		return err
 	}
 
-	interrupted := toFile && a.host.Recorded().Unaudited
+	mark := streamGapMark
+	if toFile {
+		mark = fileGapMark
+	}
+	recorded := a.host.Recorded()
 	seq, hash := a.member.AuditHead()
 	a.audit, err = audit.Open(audit.Options{
 		Output: a.host.Config.AuditLog, Rotation: *rotation, Level: level, FailClosed: a.host.Config.AuditFailClosed,
-		Member: a.host.ID.MemberID, Version: version.Conclave, Restarted: a.ranBefore, Interrupted: interrupted,
+		Member: a.host.ID.MemberID, Version: version.Conclave, Restarted: a.ranBefore,
+		Interrupted: *mark(&recorded), SetInterrupted: a.markSetter(mark),
+		RetryOpen:   a.ranBefore && !a.host.Config.AuditFailClosed,
 		Anchored:    audit.Head{Seq: seq, Hash: hash},
-		Anchor:      func(ctx context.Context, h audit.Head) error { return a.member.AnchorAudit(ctx, h.Seq, h.Hash) },
+		Anchor:      a.anchorAudit,
 		AnchorEvery: a.host.Config.AuditAnchorInterval,
 		Log:         a.log,
 	})
 	if err != nil {
 		return err
-	}
-	if interrupted {
-		a.host.TryRecord(func(id *datadir.Identity) { id.Unaudited = false }, "cannot record in the data directory that the audit log is enabled")
 	}
 
 	a.registerAudit()
@@ -68,24 +85,61 @@ func (a *attempt) openAudit(context.Context) error {
 	return nil
 }
 
-// markUnaudited records in the data directory that this run has no audit log file, so that the next run with one
-// can report the gap. Start IDs would not suffice: they also count starts that failed before any request.
-// A full disk must not keep a member from starting, so it retries in the background.
-func (a *attempt) markUnaudited() {
-	mark := func(id *datadir.Identity) { id.Unaudited = true }
-	if a.host.Recorded().Unaudited || a.host.Record(mark) == nil {
-		return
+// anchorAudit stores an anchor. A member that is stopping does not wait for a quorum that has left.
+func (a *attempt) anchorAudit(ctx context.Context, h audit.Head) error {
+	if a.stopping.Load() && !a.mayCommit() {
+		return context.Canceled
+	}
+	return a.member.AnchorAudit(ctx, h.Seq, h.Hash)
+}
+
+// mayCommit reports whether this member is connected to a quorum, or to a leader that may have one.
+func (a *attempt) mayCommit() bool {
+	connected := map[uint64]bool{}
+	for _, p := range a.mesh.Peers() {
+		connected[p.ID] = p.Inbound || p.Outbound
 	}
 
-	a.background(func(ctx context.Context) {
-		for a.host.Record(mark) != nil {
-			select {
-			case <-time.After(markRetryInterval):
-			case <-ctx.Done():
-				return
-			}
+	var voters, reachable int
+	for _, m := range a.member.View().Members.All() {
+		if m.Learner {
+			continue
 		}
-	})
+		voters++
+		if m.ID == a.host.ID.MemberID || connected[m.ID] {
+			reachable++
+		}
+	}
+	return reachable > voters/2 || connected[a.leader()]
+}
+
+// fileGapMark and streamGapMark select the field of the identity that tells the next run about a gap in its output.
+func fileGapMark(id *datadir.Identity) *bool   { return &id.Unaudited }
+func streamGapMark(id *datadir.Identity) *bool { return &id.AuditUnsent }
+
+// markSetter returns a function that stores a gap mark in the data directory. A full disk must not keep a member
+// from starting, so it retries in the background, with the newest value.
+func (a *attempt) markSetter(mark func(*datadir.Identity) *bool) func(bool) {
+	var newest atomic.Bool
+	store := func() error {
+		return a.host.Record(func(id *datadir.Identity) { *mark(id) = newest.Load() })
+	}
+
+	return func(value bool) {
+		newest.Store(value)
+		recorded := a.host.Recorded()
+		if *mark(&recorded) == value || store() == nil {
+			return
+		}
+
+		a.background(func(ctx context.Context) {
+			for range wait.Every(ctx, markRetryInterval) {
+				if store() == nil {
+					return
+				}
+			}
+		})
+	}
 }
 
 // auditSearch returns the search over all members. A member without a log takes part too, to say so.

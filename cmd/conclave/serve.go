@@ -22,6 +22,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/base/version"
+	"github.com/conclave-kv/conclave/internal/host"
 )
 
 // serve runs one member until it receives a signal or fails. It does not return after a signal: the process is
@@ -41,7 +42,11 @@ func serve(cfg daemon.Config, warnings []string) error {
 		return err
 	}
 
-	out, err := logging.Open(cfg.LogOutputs, rotation)
+	open := logging.OpenLazily
+	if host.NeedsLogs(cfg) {
+		open = logging.Open
+	}
+	out, err := open(cfg.LogOutputs, rotation)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,12 @@ var (
 		Message:  "the member's user cannot open a file, but its service may have more groups, or may not use that file",
 		Remedies: remedies{do("if the member does not start, grant its user access")},
 	})
+	LogUnwritable = declare(Kind{
+		Code:     "log-unwritable",
+		Severity: Warning,
+		Message:  "the audit log or a log file cannot be written; the member starts anyway",
+		Remedies: remedies{do("repair the output that the message names; the member resumes it without a restart")},
+	})
 	SettingIgnored = declare(Kind{
 		Code:     "setting-ignored",
 		Severity: Failure,

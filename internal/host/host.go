@@ -43,6 +43,9 @@ func New(cfg config.Config, log zerolog.Logger) (*Host, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	if err := checkAuditDirectory(cfg); err != nil {
+		return nil, err
+	}
 	return describe(cfg, log)
 }
 

@@ -38,7 +38,8 @@ func OpenFile(name string, r Rotation) (*File, error) {
 }
 
 func (f *File) open(name string) (*os.File, error) {
-	file, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	// Without O_NONBLOCK, a named pipe in place of the file would block forever.
+	file, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY|syscall.O_NONBLOCK, 0o600)
 	if err != nil {
 		return nil, durable.Explain(err, filepath.Dir(name))
 	}
@@ -53,9 +54,13 @@ func (f *File) open(name string) (*os.File, error) {
 }
 
 func (f *File) retire(file *os.File) error {
+	f.rotations++
+	if isDeleted(file) {
+		return file.Close() // frees its space, which the next write may need
+	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.rotations++
 	f.old = append(f.old, file)
 	return nil
 }
@@ -94,6 +99,12 @@ func (f *File) reopenIfMoved() error {
 func isDeleted(file *os.File) bool {
 	var stat syscall.Stat_t
 	return syscall.Fstat(int(file.Fd()), &stat) == nil && stat.Nlink == 0
+}
+
+// Discarded reports whether the current file is deleted or empty.
+func (f *File) Discarded() bool {
+	info, err := f.f.file.Stat()
+	return err == nil && (info.Size() == 0 || isDeleted(f.f.file))
 }
 
 // Append continues a line that was written in part.

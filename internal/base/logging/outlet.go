@@ -2,6 +2,7 @@ package logging
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"sync"
 	"time"
@@ -15,7 +16,11 @@ const (
 	maxBufferedBytes = 1 << 20
 	// closeTimeout is how long Close waits for buffered lines.
 	closeTimeout = time.Second
+	// stallTimeout is how long a write may block before that is reported.
+	stallTimeout = 5 * time.Second
 )
+
+var errStalled = errors.New("the write is blocked: the reader or the disk is stalled")
 
 // A sink is one log output, whose reader may stall or exit. While it keeps up, callers wait until their line is
 // written, so that a crash loses none. A writer goroutine runs only while lines are buffered.
@@ -138,7 +143,9 @@ func (o *sink) flush(lines []byte, lost uint64) {
 		text = append(text[:len(text):len(text)], o.droppedWarning(lost)...)
 	}
 
+	stalled := time.AfterFunc(stallTimeout, func() { o.onError(o.name, errStalled) })
 	n, err := o.out.Write(text)
+	stalled.Stop()
 	if err != nil && !o.failing {
 		o.onError(o.name, err)
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/base/outage"
 )
 
 // Output writes the log of a process to all of --log-outputs. Write is safe for concurrent use,
@@ -32,6 +34,24 @@ type Output struct {
 // given twice counts once. If rotation is not nil, it says how files are rotated. From then on,
 // the process survives when the reader of its stderr or stdout ends.
 func Open(names []string, rotation *Rotation) (*Output, error) {
+	o, err := OpenLazily(names, rotation)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, out := range o.sinks {
+		if file, ok := out.out.(*outputFile); ok {
+			if err := file.open(); err != nil {
+				return nil, errors.Join(err, o.Close())
+			}
+		}
+	}
+	return o, nil
+}
+
+// OpenLazily is like Open, but checks only the names. A file that cannot be opened is treated like one that
+// cannot be written: the failure is reported, and the next line tries again.
+func OpenLazily(names []string, rotation *Rotation) (*Output, error) {
 	ignoreSIGPIPE()
 	if slices.Contains(names, "default") && len(names) > 1 {
 		return nil, fmt.Errorf("--log-outputs %q: default cannot be combined with other outputs; use stderr instead", strings.Join(names, ","))
@@ -68,26 +88,12 @@ func (o *Output) add(name string, rotation *Rotation) error {
 	case "":
 		return errors.New("--log-outputs contains an empty name; use stderr, stdout or a file name")
 	default:
-		f, err := openFile(name, rotation)
-		if err != nil {
-			return err
-		}
-
+		f := &outputFile{name: name, rotation: rotation}
 		file := o.newSink(name, f)
 		o.files[file] = f
 		o.sinks = append(o.sinks, file)
 	}
 	return nil
-}
-
-// openFile opens a log file. A pipe or a device is never rotated.
-func openFile(name string, rotation *Rotation) (io.WriteCloser, error) {
-	info, statErr := os.Stat(name)
-	isSpecial := statErr == nil && !info.Mode().IsRegular()
-	if rotation == nil || isSpecial {
-		return openLog(name)
-	}
-	return openRotated(name, *rotation)
 }
 
 func (o *Output) newSink(name string, out io.Writer) *sink {
@@ -157,7 +163,7 @@ func (o *Output) line(emit func(zerolog.Logger)) []byte {
 	return b.Bytes()
 }
 
-// Close waits at most a second for waiting lines, and closes the files. stderr and stdout stay
+// Close waits at most a second for waiting lines, and about as long for each file to close. stderr and stdout stay
 // open, and later lines reach only them.
 func (o *Output) Close() error {
 	o.mu.Lock()
@@ -177,7 +183,7 @@ func (o *Output) Close() error {
 		switch {
 		case file == nil:
 		case done:
-			errs = append(errs, file.Close())
+			errs = append(errs, outage.Run(closeTimeout, out.name, file.Close))
 		default:
 			errs = append(errs, fmt.Errorf("log output %s is blocked", out.name))
 		}

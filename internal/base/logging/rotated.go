@@ -10,8 +10,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
@@ -33,7 +35,7 @@ type rotatingFile struct {
 
 	cleanupSignal chan struct{} // wakes the goroutine that removes and compresses old files
 	cleanupDone   sync.WaitGroup
-	cleanupErr    error // that goroutine's last error; read only after it has exited
+	cleanupErr    atomic.Pointer[error] // that goroutine's last error, until Write or Close returns it
 }
 
 func openRotated(name string, r Rotation) (*rotatingFile, error) {
@@ -80,7 +82,8 @@ func openRotatedWith(name string, r Rotation, open func(string) (*os.File, error
 	f.cleanupSignal <- struct{}{} // for the old files of earlier runs
 	f.cleanupDone.Go(func() {
 		for range f.cleanupSignal {
-			f.cleanupErr = f.cleanUp()
+			err := f.cleanUp()
+			f.cleanupErr.Store(&err)
 		}
 	})
 	return f, nil
@@ -95,7 +98,14 @@ func (f *rotatingFile) Write(line []byte) (int, error) {
 	}
 	n, err := f.file.Write(line)
 	f.size += int64(n)
-	return n, errors.Join(err, rotateErr)
+	return n, errors.Join(err, rotateErr, f.takeCleanupErr())
+}
+
+func (f *rotatingFile) takeCleanupErr() error {
+	if err := f.cleanupErr.Swap(nil); err != nil && *err != nil {
+		return fmt.Errorf("remove or compress rotated files: %w", *err)
+	}
+	return nil
 }
 
 func (f *rotatingFile) rotate() error {
@@ -210,12 +220,18 @@ func compressFile(name string) (err error) {
 	if err = errors.Join(err, zip.Close(), out.Sync(), out.Close()); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
-	return errors.Join(os.Rename(part, name+".gz"), os.Remove(name))
+	if err := os.Rename(part, name+".gz"); err != nil {
+		return errors.Join(err, os.Remove(part))
+	}
+	if err := durable.SyncDir(filepath.Dir(name)); err != nil {
+		return err
+	}
+	return os.Remove(name)
 }
 
 // Close waits until old files are compressed or removed.
 func (f *rotatingFile) Close() error {
 	close(f.cleanupSignal)
 	f.cleanupDone.Wait()
-	return errors.Join(f.cleanupErr, f.file.Close())
+	return errors.Join(f.takeCleanupErr(), f.file.Close())
 }

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
@@ -31,10 +30,32 @@ type requirement struct {
 	tree       string // the member's own directory that contains it, or ""
 }
 
-// Check returns a problem.Problem for the first file that the user could not open at a start with these settings.
+// Check returns a problem.Problem for the first file that the user could not open at a start with these settings, except for logs.
 // If that depends on groups that only the service may have, the error is a warning of package health.
 func (u User) Check(c config.Config) error {
-	return u.check(slices.Concat(dataRequirements(c), logRequirements(c), credentialRequirements(c)))
+	return u.check(slices.Concat(dataRequirements(c), credentialRequirements(c)))
+}
+
+// CheckAuditLog is Check for the file of the audit log.
+func (u User) CheckAuditLog(path string) error {
+	return u.check([]requirement{{flag: "audit-log", path: path, perm: read | write}})
+}
+
+// CheckLog is Check for one of LogFiles.
+func (u User) CheckLog(path string) error {
+	return u.check([]requirement{{flag: "log-outputs", path: path, perm: write}})
+}
+
+// LogFiles returns the files of --log-outputs that are the same for every process.
+func LogFiles(c config.Config) (paths []string) {
+	for _, output := range c.LogOutputs {
+		isStream := slices.Contains([]string{"default", "stderr", "stdout"}, output)
+		ofThisProcess := within("/dev", output) || within("/proc", output) // such as /dev/stderr
+		if !isStream && !ofThisProcess {
+			paths = append(paths, output)
+		}
+	}
+	return paths
 }
 
 // CheckConfigFile is Check for the configuration file, if there is one. A file outside /etc gets only a warning,
@@ -92,21 +113,6 @@ func dataRequirements(c config.Config) []requirement {
 		log.forPaths(read|write|search, dir.WAL),
 		log.forPaths(read|write, filesIn(dir.WAL, ".wal")...),
 	)
-}
-
-func logRequirements(c config.Config) (needs []requirement) {
-	if config.Audited(c) && audit.IsFile(c.AuditLog) {
-		needs = append(needs, requirement{flag: "audit-log", path: c.AuditLog, perm: read | write})
-	}
-
-	for _, output := range c.LogOutputs {
-		isStream := slices.Contains([]string{"default", "stderr", "stdout"}, output)
-		ofThisProcess := within("/dev", output) || within("/proc", output) // such as /dev/stderr
-		if !isStream && !ofThisProcess {
-			needs = append(needs, requirement{flag: "log-outputs", path: output, perm: write})
-		}
-	}
-	return needs
 }
 
 func credentialRequirements(c config.Config) (needs []requirement) {

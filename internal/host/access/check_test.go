@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -32,7 +33,6 @@ func createMemberFiles(t *testing.T) config.Config {
 	c.AuditLog = "log/audit"
 	c.HostKeyFile = "host.key"
 	c.PeerTLS.KeyFile = "key"
-	c.LogOutputs = []string{"stderr", "/dev/stdout"}
 	return c
 }
 
@@ -60,7 +60,8 @@ func TestCheck_modes(t *testing.T) {
 			testkit.Must(t, err)
 			uid, gid := ownerOf(info)
 
-			err = User{uid: uid + 1, groups: []int{gid}}.Check(c)
+			u := User{uid: uid + 1, groups: []int{gid}}
+			err = cmp.Or(u.Check(c), u.CheckAuditLog(c.AuditLog))
 			if tt.flag == "" {
 				testkit.Must(t, err)
 				return
@@ -101,7 +102,7 @@ func TestCheck_groupOfAStoppedMember(t *testing.T) {
 	}
 
 	c := createMemberFiles(t)
-	testkit.Must(t, os.Chown("log", 0, 54321))
+	testkit.Must(t, os.Chown("wal", 0, 54321))
 	u := User{uid: 12345, groups: []int{0}, stopped: true}
 	testhealth.Provoked(t, "file-may-be-denied", health.DirectoryUnusable.From(u.Check(c)))
 

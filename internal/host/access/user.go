@@ -10,11 +10,13 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
@@ -44,7 +46,7 @@ func MemberUser(c config.Config) (u User, known bool) {
 
 	// The other files name the user even if root has copied the data directory.
 	owned := []string{c.DataDir, filepath.Join(c.DataDir, "member"), c.WalDir, hostKeyFile(c)}
-	if audit.IsFile(c.AuditLog) {
+	if audit.IsFile(c.AuditLog) && responds(c.AuditLog) {
 		owned = append(owned, c.AuditLog)
 	}
 	for _, path := range owned {
@@ -61,6 +63,14 @@ func MemberUser(c config.Config) (u User, known bool) {
 		return userOfUnit(readUnit("/"))
 	}
 	return User{}, false
+}
+
+// responds reports whether a file exists, on a disk that does not hang.
+func responds(path string) bool {
+	return outage.Run(time.Second/2, path, func() error {
+		_, err := os.Stat(path)
+		return err
+	}) == nil
 }
 
 func userOfUnit(service unit) (u User, known bool) {

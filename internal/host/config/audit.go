@@ -3,8 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -43,10 +41,6 @@ func (c Config) validateAudit() error {
 		return fmt.Errorf("--audit-log %s and --log-outputs stdout would interleave their output: send one of them elsewhere", c.AuditLog)
 	case slices.Contains(c.LogOutputs, c.AuditLog) && audit.IsFile(c.AuditLog):
 		return fmt.Errorf("--audit-log %q is also in --log-outputs: use separate files", c.AuditLog)
-	case audit.IsFile(c.AuditLog):
-		if _, err := os.Stat(filepath.Dir(c.AuditLog)); err != nil {
-			return fmt.Errorf("--audit-log %q: %w; create the directory, and make it writable for this process", c.AuditLog, err)
-		}
 	}
 	return nil
 }

@@ -50,6 +50,8 @@ type Identity struct {
 	StartCount uint64 `json:"start_count,omitempty"`
 	// Unaudited: the member has run without an audit log file, and no such file has recorded that yet.
 	Unaudited bool `json:"unaudited,omitempty"`
+	// AuditUnsent: the member could not send audit records to syslog or standard output, and has not reported that there yet.
+	AuditUnsent bool `json:"audit_unsent,omitempty"`
 	// WALDir is the absolute --wal-dir of the last start, if it had one.
 	WALDir string `json:"wal_dir,omitempty"`
 	// NewLog: a restore has created the log, and the member has not opened it yet.

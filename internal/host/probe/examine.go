@@ -327,7 +327,7 @@ func (e *Result) Directory(context.Context) error {
 	}
 
 	user, _ := access.MemberUser(stored.Config) // or else root
-	return user.Check(stored.Config)
+	return mostSevere(user.Check(stored.Config), checkLogs(stored.Config, user))
 }
 
 // Schemes implements doctor.Host.

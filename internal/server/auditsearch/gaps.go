@@ -38,7 +38,7 @@ var gapTexts = map[string]string{
 	gapMissing:     "lacks records, because files or lines were deleted or damaged",
 	gapDropped:     "dropped records that it could not write in time",
 	gapUnwritten:   "has recent records that it could not write yet",
-	gapCrash:       "did not shut down cleanly, and may have lost its last records",
+	gapCrash:       "did not record a clean shutdown, and may have lost its last records",
 	gapTruncated:   "has truncated records, which are listed as uncertain",
 
 	gapReads:        "did not log reads for some or all of this period: that requires --audit-level all",

@@ -226,12 +226,22 @@ func (s *Service) respond(ctx context.Context, _ uint64, payload []byte) ([]byte
 func (s *Service) scan(ctx context.Context, r scanRequest) (page, error) {
 	select {
 	case s.scanning <- struct{}{}:
-		defer func() { <-s.scanning }()
 	case <-ctx.Done():
 		return page{}, ctx.Err()
 	}
 
-	p := scanLog(ctx, s.opts.Log, r.Query, r.From)
-	p.ChecksReads = true
-	return p, nil
+	// A scan cannot be interrupted while the disk hangs. It keeps its slot, which bounds the goroutines.
+	done := make(chan page, 1)
+	go func() {
+		defer func() { <-s.scanning }()
+		done <- scanLog(ctx, s.opts.Log, r.Query, r.From)
+	}()
+
+	select {
+	case p := <-done:
+		p.ChecksReads = true
+		return p, nil
+	case <-ctx.Done():
+		return page{}, ctx.Err()
+	}
 }

@@ -1,0 +1,60 @@
+package logging
+
+import (
+	"io"
+	"os"
+)
+
+// outputFile is a file of --log-outputs. Write opens it if it is not open yet, or was deleted.
+// It is for one goroutine at a time.
+type outputFile struct {
+	name     string
+	rotation *Rotation
+
+	out     io.WriteCloser  // nil: not open
+	current func() *os.File // the file to which out writes
+}
+
+// open opens the file. A pipe or a device is never rotated.
+func (f *outputFile) open() error {
+	info, statErr := os.Stat(f.name)
+	isSpecial := statErr == nil && !info.Mode().IsRegular()
+	if f.rotation == nil || isSpecial {
+		plain, err := openLog(f.name)
+		if err != nil {
+			return err
+		}
+		f.out = plain
+		f.current = func() *os.File { return plain }
+		return nil
+	}
+
+	rotated, err := openRotated(f.name, *f.rotation)
+	if err != nil {
+		return err
+	}
+	f.out = rotated
+	f.current = func() *os.File { return rotated.file }
+	return nil
+}
+
+func (f *outputFile) Write(lines []byte) (int, error) {
+	if f.out != nil && isDeleted(f.current()) {
+		_ = f.out.Close() // its content is gone anyway
+		f.out = nil
+	}
+
+	if f.out == nil {
+		if err := f.open(); err != nil {
+			return 0, err
+		}
+	}
+	return f.out.Write(lines)
+}
+
+func (f *outputFile) Close() error {
+	if f.out == nil {
+		return nil
+	}
+	return f.out.Close()
+}
