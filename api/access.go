@@ -79,9 +79,6 @@ func (s *accessService) Apply(ctx context.Context, r *conclavepb.AccessApplyRequ
 
 	ctx = s.audit.withStepRecords(ctx, r.GetFile())
 	steps, err := s.backend.Apply(ctx, spec, r.GetPrune(), r.GetDryRun())
-	if errors.Is(err, wanted.ErrEmptyPassword) {
-		return nil, status.Error(codes.InvalidArgument, err.Error())
-	}
 	if errors.Is(err, wanted.ErrNoPasswordToKeep) {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}

@@ -2,25 +2,17 @@ package member
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/token"
-	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// Only bcrypt can tell whether a hash is that of the empty password. These constants bound that work.
-const (
-	// maxScannedCost takes about a second. A comparison cannot be interrupted, and the highest cost takes days.
-	maxScannedCost = 14
-	// storedScanTime is how long EmptyPasswords starts new comparisons, and specScanTime how long Apply does.
-	storedScanTime = 3 * time.Second
-	specScanTime   = 500 * time.Millisecond
-)
+// storedScanTime is how long EmptyPasswords starts new comparisons. Only bcrypt can tell whether a password is empty.
+const storedScanTime = 3 * time.Second
 
 // EmptyPasswords returns the users whose password is empty, and those that it did not check. It makes no login, so
 // nobody is throttled. Errors: auth.ErrNotEnabled, those of Confirm.
@@ -48,27 +40,6 @@ func (m *Member) EmptyPasswords(ctx context.Context) (*conclavepb.EmptyPasswords
 	return m.passwordScan.run(ctx, m.passwords.Check, accounts), nil
 }
 
-// refuseEmptyHashes fails if it finds that a spec would set the hash of the empty password, which htpasswd prints
-// for an unset variable. It accepts the hashes that it cannot check, and those that are already stored.
-func (m *Member) refuseEmptyHashes(ctx context.Context, spec *wanted.State) error {
-	var changed []account
-	for _, u := range spec.Users {
-		current := m.View().Auth.User(u.Name)
-		stored := current != nil && string(current.PasswordHash()) == u.Hash
-		if u.Hash != "" && !stored {
-			changed = append(changed, account{name: u.Name, hash: u.Hash, roles: u.Roles})
-		}
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, specScanTime)
-	defer cancel()
-	var scan emptyPasswordScan
-	if empty := scan.run(ctx, m.passwords.Check, changed).GetEmpty(); len(empty) > 0 {
-		return fmt.Errorf("user %q: %w", empty[0], wanted.ErrEmptyPassword)
-	}
-	return nil
-}
-
 // An account is a user who has a password.
 type account struct {
 	name, hash string
@@ -93,7 +64,7 @@ func (s *emptyPasswordScan) run(ctx context.Context, check passwordCheck, accoun
 	resp := &conclavepb.EmptyPasswordsResponse{}
 	results := map[string]bool{}
 	for _, a := range administratorsFirst(accounts) {
-		if token.HashCost([]byte(a.hash)) > maxScannedCost {
+		if token.IsCostly([]byte(a.hash)) {
 			resp.Costly = append(resp.Costly, a.name)
 			continue
 		}

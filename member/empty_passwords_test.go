@@ -17,6 +17,7 @@ import (
 
 func TestEmptyPasswordScan_isBoundedAndContinues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const maxScannedCost = 14
 		hash := func(cost, salt int) string { return fmt.Sprintf("$2a$%02d$%053d", cost, salt) }
 		empty := map[string]bool{hash(10, 2): true, hash(maxScannedCost, 4): true}
 		accounts := []account{

@@ -96,13 +96,10 @@ func (m *Member) hashUnlessSame(ctx context.Context, u *auth.User, password stri
 
 // Apply changes the users and roles to match a spec, and returns the steps that this took. With dryRun it
 // only returns the steps. The caller is authorized once, at the beginning, so a step may revoke its
-// permissions without stopping the rest. Errors: wanted.ErrEmptyPassword, those of wanted.Plan, of auth.Authorize
-// and of a proposal. After an error, the returned steps stay in effect.
+// permissions without stopping the rest. Errors: those of wanted.Plan, of auth.Authorize and of a proposal.
+// After an error, the returned steps stay in effect.
 func (m *Member) Apply(ctx context.Context, spec *wanted.State, prune, dryRun bool) (done []string, err error) {
 	if err := m.Confirm(ctx, conclavepb.Access_Apply_FullMethodName, nil); err != nil {
-		return nil, err
-	}
-	if err := m.refuseEmptyHashes(ctx, spec); err != nil {
 		return nil, err
 	}
 

@@ -2,11 +2,11 @@ package token
 
 import "golang.org/x/crypto/bcrypt"
 
-// HashCost returns the bcrypt cost of a hash, or 0 if the hash is malformed and so matches no password.
-func HashCost(hash []byte) int {
+// maxQuickCost takes about a second. A comparison cannot be interrupted, and the highest cost takes days.
+const maxQuickCost = 14
+
+// IsCostly reports whether a hash takes too long to compare for any purpose but a login.
+func IsCostly(hash []byte) bool {
 	cost, err := bcrypt.Cost(hash)
-	if err != nil {
-		return 0
-	}
-	return cost
+	return err == nil && cost > maxQuickCost
 }

@@ -53,9 +53,6 @@ type Role struct {
 // ErrRootCertificate means that authentication would be on, but nobody could log in as root.
 var ErrRootCertificate = errors.New("the user root has no password-hash, and clients' certificates name no users here: nobody could log in as root; give root a password-hash, or the members --cluster-secret-file or --client-cert-auth")
 
-// ErrEmptyPassword means that a file would let anybody log in as a user by name alone.
-var ErrEmptyPassword = errors.New("password-hash is the hash of an empty password; generate it again from a password, or specify certificate: true")
-
 // NeedsCertificates reports whether authentication would be on, and root could log in only with a
 // certificate.
 func (s *State) NeedsCertificates() bool {

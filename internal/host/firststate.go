@@ -2,6 +2,7 @@ package host
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -39,6 +40,14 @@ func (h *Host) ReadFirstState() (_ FirstState, err error) {
 	want, err := wanted.Parse(text)
 	if err != nil {
 		return FirstState{}, fmt.Errorf("--first-state %q: %w", c.FirstState, err)
+	}
+
+	unchecked, err := wanted.CheckHashes(context.Background(), want.Users)
+	if err != nil {
+		return FirstState{}, fmt.Errorf("--first-state %q: %w", c.FirstState, err)
+	}
+	if len(unchecked) > 0 {
+		h.Log.Warn().Int("users", len(unchecked)).Msg("did not check all users of --first-state for an empty password; run conclave doctor as root")
 	}
 
 	for i, u := range want.Users {

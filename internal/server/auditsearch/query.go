@@ -118,12 +118,21 @@ func (q *query) matchesRequest(r *record) bool {
 	switch {
 	case !q.covers(at, at), !strings.Contains(r.Method, q.Method):
 		return false
-	case q.User != "" && r.User != q.User:
+	case q.User != "" && r.caller() != q.User:
 		return false
 	case q.Decision != "":
 		return r.Decision == q.Decision
 	}
 	return len(q.Kinds) == 0 || r.mayHaveApplied()
+}
+
+// caller returns the user or, for a request that was denied without one, the name in its certificate. That is how
+// a deleted user appears.
+func (r *record) caller() string {
+	if r.User == "" && r.Decision == audit.RefusedRight {
+		return r.CertificateCN
+	}
+	return r.User
 }
 
 // isAbout reports whether the request concerned a user, role, login rule or member with this name.

@@ -46,13 +46,14 @@ func ShortMethod(method string) string { return methods.ShortName(method) }
 
 // record has the fields of a line that a search needs. docs/reference/audit.md describes them.
 type record struct {
-	Seq      uint64         `json:"seq"`
-	Arrived  time.Time      `json:"time"`
-	Latency  float64        `json:"latency_ms"`
-	User     string         `json:"user"`
-	Method   string         `json:"rpc"`
-	Decision audit.Decision `json:"decision"`
-	Code     string         `json:"code"`
+	Seq           uint64         `json:"seq"`
+	Arrived       time.Time      `json:"time"`
+	Latency       float64        `json:"latency_ms"`
+	User          string         `json:"user"`
+	CertificateCN string         `json:"certificate_cn"`
+	Method        string         `json:"rpc"`
+	Decision      audit.Decision `json:"decision"`
+	Code          string         `json:"code"`
 
 	span
 	Ops        []operation `json:"ops"`

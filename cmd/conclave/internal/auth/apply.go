@@ -110,6 +110,10 @@ func (a *applyJob) run(want *wanted.State) error {
 	if err != nil {
 		return err
 	}
+	if err := a.checkNewHashes(want, planned.GetSteps()); err != nil {
+		return err
+	}
+
 	a.review = reviewFile(a.s, a.cl, want, planned.GetSteps(), a.tracked)
 	preview.WarnUnknown(c, a.review.err)
 	if a.dryRun {

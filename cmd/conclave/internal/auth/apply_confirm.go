@@ -37,10 +37,23 @@ func (a *applyJob) prompt(planned []string) string {
 func (a *applyJob) confirm(planned []string) (asked bool, err error) {
 	c := a.s.CLI
 	prompt := a.prompt(planned)
-	if prompt == "" || c.Bool("yes") || !term.IsInteractive(c.App.Reader) {
+	if prompt == "" || c.Bool("yes") {
 		return false, nil
 	}
+
+	keyboard := c.App.Reader
 	screen := c.App.ErrWriter
+	pipedByPerson := c.String("file") == "-" && term.IsTerminal(screen)
+	if pipedByPerson && slices.ContainsFunc(planned, disablesAuthentication) {
+		if tty, err := os.Open("/dev/tty"); err == nil {
+			defer tty.Close() //nolint:errcheck // it is only read
+			keyboard = tty
+		}
+	}
+	if !term.IsInteractive(keyboard) {
+		return false, nil
+	}
+
 	if !term.IsTerminal(screen) {
 		tty, _ := os.OpenFile("/dev/tty", os.O_WRONLY, 0)
 		if tty == nil { // there is no controlling terminal
@@ -50,5 +63,5 @@ func (a *applyJob) confirm(planned []string) (asked bool, err error) {
 		screen = tty
 	}
 	fmt.Fprint(screen, preview.Text(a.s, a.review.effect))
-	return true, term.NewInput(c.App.Reader, screen).Confirm(prompt, "pass --yes")
+	return true, term.NewInput(keyboard, screen).Confirm(prompt, "pass --yes")
 }

@@ -69,7 +69,9 @@ func warnEmptyPassword(c *cli.Context, name string) {
 	if cmdline.Strict(c.App) {
 		return
 	}
-	session.Warn(c, fmt.Sprintf("the password of user %q is empty, so anybody can log in with that name. Set one with conclave user passwd.", name))
+	command := session.CommandLine(c.App, "user", "passwd", "--", name)
+	session.PrintMessage(c.App.ErrWriter, "Warning: ",
+		fmt.Sprintf("the password of user %q is empty, so anybody can log in with that name. Set one with %s", name, term.Escape(command)))
 }
 
 // newUser finds the name and the password of a user to add.
@@ -152,6 +154,7 @@ func runUserPasswd(c *cli.Context) error {
 		return exit.With(exit.BadArgs, errors.New("the new password is empty; the old one stays valid"))
 	}
 
+	session.AllowEmptyPassword(c)
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 		return preview.Of(&pb.AuthUserChangePasswordRequest{Name: name}).Run(s, cl, func(ctx context.Context) error {
 			resp, err := cl.UserChangePassword(ctx, name, password)

@@ -175,6 +175,9 @@ func (o *auditOutput) finish(last *conclavepb.AuditSearchResponse) error {
 	if o.limitReached() {
 		session.PrintMessage(o.Stderr, "Note: ", fmt.Sprintf("--limit %d was reached; older records may match too", o.found))
 	}
+	if o.CLI.Bool("denied") {
+		session.PrintMessage(o.Stderr, "Note: ", "a revoked or expired certificate is refused before any request, so only the member's own log has it")
+	}
 	if o.CLI.IsSet("about") {
 		list := session.CommandLine(o.CLI.App, "cert", "list")
 		session.PrintMessage(o.Stderr, "Note: ", "certificates issued with the cluster secret are not in the audit log; see "+list)
@@ -213,11 +216,7 @@ func auditTarget(change *conclavepb.AuditChange, record map[string]any, uncertai
 		parts = append(parts, auditKeys(string(change.GetKey()), string(change.GetRangeEnd())))
 	}
 
-	for _, name := range auditDetails {
-		if value, ok := record[name]; ok {
-			parts = append(parts, name+"="+auditWord(fmt.Sprint(value)))
-		}
-	}
+	parts = append(parts, auditFields(record, auditDetails...)...)
 
 	onKeys := change.GetKind() == auditsearch.Put || change.GetKind() == auditsearch.Delete
 	if revision, ok := record["revision"]; ok && onKeys {
@@ -227,12 +226,23 @@ func auditTarget(change *conclavepb.AuditChange, record map[string]any, uncertai
 		parts = append(parts, fmt.Sprintf("file_sha256=%.12s", digest))
 	}
 	if record["decision"] == string(audit.RefusedRight) {
+		parts = append(parts, auditFields(record, "certificate_cn", "remote")...)
 		parts = append(parts, "(denied)")
 	}
 	if uncertain != "" {
 		parts = append(parts, "(uncertain: "+uncertain+")")
 	}
 	return cmp.Or(strings.Join(parts, " "), "-")
+}
+
+// auditFields returns NAME=VALUE for each of the fields that a record has.
+func auditFields(record map[string]any, names ...string) (fields []string) {
+	for _, name := range names {
+		if value, ok := record[name]; ok {
+			fields = append(fields, name+"="+auditWord(fmt.Sprint(value)))
+		}
+	}
+	return fields
 }
 
 func auditKeys(key, end string) string {

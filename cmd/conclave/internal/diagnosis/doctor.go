@@ -57,6 +57,7 @@ type doctorTarget struct {
 }
 
 func runDoctor(c *cli.Context) error {
+	session.AllowEmptyPassword(c)
 	if c.NArg() > 0 && len(cmdline.UnknownFlags(c)) == 0 {
 		return exit.Failf(exit.BadArgs, "doctor command accepts no arguments, got %q; server flags begin with --", c.Args().First())
 	}

@@ -37,7 +37,7 @@ func (p *doctorTarget) checkPasswords(ctx context.Context, reports []doctor.Memb
 	slices.SortStableFunc(serving, func(a, b doctor.Member) int { return strings.Compare(a.At, b.At) })
 	switch {
 	case len(serving) == 0: // other checks fail if that is a fault
-		return passwordsUnchecked(doctor.Skipped, "no voter of conclave reported that it is serving")
+		return passwordsUnchecked(doctor.Skipped, "it requires a serving voter of conclave, and a user with the role root")
 	case serving[0].Raft.GetAuthDisabled():
 		return passwordResult(nil, rpctypes.ErrGRPCAuthNotEnabled)
 	case p.client == nil:

@@ -45,14 +45,26 @@ func authFlags(c *cli.Context, user string) (*clientv3.AuthConfig, error) {
 	if token := g.String("auth-jwt-token"); token != "" {
 		return &clientv3.AuthConfig{Token: token}, nil
 	}
-	return Login(user, g.String("password"), func() (string, error) {
+	login, err := Login(user, g.String("password"), func() (string, error) {
 		line, err := PromptSecret(c, "Password: ")
 		if err != nil && line == "" {
 			return "", errors.New("no password provided: enter it at the prompt, or set CONCLAVE_PASSWORD")
 		}
 		return line, nil
 	})
+
+	// etcd's client does not log in with an empty password. For bcrypt, a NUL byte is the same password.
+	if login != nil && login.Password == "" && c.App.Metadata[emptyPasswordKey] != nil {
+		login.Password = "\x00"
+	}
+	return login, err
 }
+
+const emptyPasswordKey = "empty-password"
+
+// AllowEmptyPassword makes a command log in even if the password is empty, so that it can find or repair such an
+// account. Other commands then send no login, like etcdctl.
+func AllowEmptyPassword(c *cli.Context) { setMetadata(c, emptyPasswordKey, true) }
 
 // Login returns the credentials of user, or nil if user is empty. The password is the given one,
 // else the part of user after a colon, else the result of ask.
