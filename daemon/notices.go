@@ -35,7 +35,7 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 	a.background(secret.Run)
 
 	inodes := notice.NewInodes(a.host.Dir.Path, a.host.Config.WalDir)
-	a.registry.MustRegister(inodes)
+	a.registry.MustRegister(inodeCollector{inodes})
 	a.background(inodes.Run)
 
 	return func() []*notice.Notice {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // leaveInodes creates files in dir until only that many inodes are free.
@@ -44,6 +45,8 @@ func TestDiskRoot_inodesRunOut(t *testing.T) {
 
 	leaveInodes(t, other, 80)
 	m.Retry("of 1000 inodes free", conclave, "status")
+	metrics := testproc.Run(t, g.Dir, "curl", "-sf", m.ClientURL()+"/metrics")
+	wantContains(t, "the metrics", metrics, `conclave_disk_inodes{dir="data-dir"} 1000`, `conclave_disk_free_inodes{dir="data-dir"}`)
 
 	leaveInodes(t, other, 5)
 	var status string

@@ -2,10 +2,9 @@ package notice
 
 import (
 	"context"
+	"iter"
 	"sync/atomic"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/wait"
@@ -14,13 +13,6 @@ import (
 
 // inodesInterval is the time between two counts of the inodes.
 const inodesInterval = 5 * time.Second
-
-var (
-	freeInodesDesc = prometheus.NewDesc("conclave_disk_free_inodes",
-		"Free inodes on the disk of the data directory, and of --wal-dir if set. Absent if the file system reports no inodes.", []string{"dir"}, nil)
-	totalInodesDesc = prometheus.NewDesc("conclave_disk_inodes",
-		"Used and free inodes on the disks of conclave_disk_free_inodes.", []string{"dir"}, nil)
-)
 
 // Inodes watches the inodes on a member's disks. It counts in the background, so that neither a report nor
 // a scrape waits for a disk.
@@ -62,15 +54,22 @@ func (w *Inodes) update() {
 	}
 }
 
+// Counts returns the latest count of each disk that has one, by the name of its setting.
+func (w *Inodes) Counts() iter.Seq2[string, durable.Inodes] {
+	return func(yield func(string, durable.Inodes) bool) {
+		for _, disk := range w.disks {
+			inodes := disk.latest.Load()
+			if inodes != nil && !yield(disk.setting, *inodes) {
+				return
+			}
+		}
+	}
+}
+
 // Notices returns one for each disk that is short of inodes.
 func (w *Inodes) Notices() (all []*Notice) {
-	for _, disk := range w.disks {
-		inodes := disk.latest.Load()
-		if inodes == nil {
-			continue
-		}
-
-		args := health.Args{"flag": "--" + disk.setting, "free": inodes.Free, "total": inodes.Total}
+	for setting, inodes := range w.Counts() {
+		args := health.Args{"flag": "--" + setting, "free": inodes.Free, "total": inodes.Total}
 		switch {
 		case inodes.Exhausted():
 			all = append(all, health.InodesExhausted.New(args).Notice())
@@ -79,20 +78,4 @@ func (w *Inodes) Notices() (all []*Notice) {
 		}
 	}
 	return all
-}
-
-// Describe implements prometheus.Collector.
-func (w *Inodes) Describe(out chan<- *prometheus.Desc) {
-	out <- freeInodesDesc
-	out <- totalInodesDesc
-}
-
-// Collect implements prometheus.Collector.
-func (w *Inodes) Collect(out chan<- prometheus.Metric) {
-	for _, disk := range w.disks {
-		if inodes := disk.latest.Load(); inodes != nil {
-			out <- prometheus.MustNewConstMetric(freeInodesDesc, prometheus.GaugeValue, float64(inodes.Free), disk.setting)
-			out <- prometheus.MustNewConstMetric(totalInodesDesc, prometheus.GaugeValue, float64(inodes.Total), disk.setting)
-		}
-	}
 }

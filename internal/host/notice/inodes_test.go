@@ -1,11 +1,10 @@
 package notice
 
 import (
+	"maps"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
@@ -25,21 +24,19 @@ func TestInodes_followTheDisk(t *testing.T) {
 		go w.Run(t.Context())
 
 		// Each result is read while the next count hangs.
-		after := func(free, total uint64, wantMetrics int) []*Notice {
+		after := func(free, total uint64, wantDisks int) []*Notice {
 			counts <- durable.Inodes{Free: free, Total: total}
 			time.Sleep(2 * inodesInterval)
 
-			metrics := make(chan prometheus.Metric, 4)
-			w.Collect(metrics)
-			if len(metrics) != wantMetrics {
-				t.Errorf("%d of %d inodes are free: %d metrics, want %d", free, total, len(metrics), wantMetrics)
+			if got := maps.Collect(w.Counts()); len(got) != wantDisks {
+				t.Errorf("%d of %d inodes are free: counted %v, want %d disks", free, total, got, wantDisks)
 			}
 			return w.Notices()
 		}
 
-		testhealth.Provoked(t, "inodes-low", testhealth.Of(after(9_999, 100_000, 2)...)...)
-		testhealth.Provoked(t, "inodes-exhausted", testhealth.Of(after(0, 100_000, 2)...)...)
-		if got := after(10_000, 100_000, 2); len(got) > 0 {
+		testhealth.Provoked(t, "inodes-low", testhealth.Of(after(9_999, 100_000, 1)...)...)
+		testhealth.Provoked(t, "inodes-exhausted", testhealth.Of(after(0, 100_000, 1)...)...)
+		if got := after(10_000, 100_000, 1); len(got) > 0 {
 			t.Errorf("with enough inodes: %v", got)
 		}
 		if got := after(0, 0, 0); len(got) > 0 {
