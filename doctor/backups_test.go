@@ -26,6 +26,7 @@ func TestBackups_verifiedOrNot(t *testing.T) {
 		"one was saved": {plant: func(i int, r *report) { r.Backup, r.NeverSaved = nil, i > 0 }},
 		"retention":     {plant: func(_ int, r *report) { r.Backup.RetentionFailure = "locked" }, problem: "cannot delete old backups: locked"},
 		"versioned":     {plant: func(_ int, r *report) { r.Backup.RetentionWarning = "frees no space" }, note: "\nfrees no space"},
+		"not tested":    {plant: func(_ int, r *report) { r.Backup.TestRestoreNotRun = "no memory" }, note: "\ntest restore not run on m1: no memory"},
 		"lost data":     {plant: func(_ int, r *report) { r.Backup.Conflict = "an earlier cluster" }, problem: "an earlier cluster"},
 		"other backups": {plant: func(_ int, r *report) { r.Backup.Others = "another incarnation" }, note: "another incarnation"},
 		"two stores":    {plant: func(_ int, r *report) { r.Backup.Destination = r.Name }, problem: "m1 backs up to m1, but m2 to m2"},

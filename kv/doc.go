@@ -63,7 +63,7 @@
 // # Files
 //
 //   - store.go, open.go: the Store, and how it loads its file; index_file.go: the saved index;
-//     check.go: compares index and file.
+//     check.go: compares index and file; index_memory.go: what a second index takes.
 //   - batch.go, txn.go, compare.go, delete.go: a Batch and its requests; changes.go: what they
 //     changed; overlay.go: changes that are not in the file yet; delete_memory.go: what deletions take.
 //   - view.go, range.go, scan.go: a View and its responses; deferred.go, budget.go: responses that are

@@ -58,6 +58,7 @@ func (s *Store) load(tx *bbolt.Tx) error {
 	}
 
 	s.opts.Index = nil
+	s.opts.Share = nil
 	s.Loaded = l.loaded
 	s.compacted.Store(finished)
 	if compactRev > finished {
@@ -322,5 +323,9 @@ func (e *entry) addOlder(r revision) *entry {
 		return e
 	}
 	old := e.old()
-	return e.withOld(append(old[:len(old):len(old)], packRev(r)))
+	next := e.withOld(append(old[:len(old):len(old)], packRev(r)))
+	if l := next.long(); l != nil {
+		l.enc = bytes.Clone(l.enc) // or it would keep all of e in memory
+	}
+	return next
 }

@@ -137,7 +137,7 @@ func (l *loader) insert(recs []rawRecord) {
 		}
 		path.upsert(key, func(e *entry) *entry {
 			if e == nil {
-				return l.loadEntry(r)
+				return l.share(l.loadEntry(r))
 			}
 			return e.addOlder(r.rev())
 		})

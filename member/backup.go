@@ -12,6 +12,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/rs/zerolog"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/wait"
@@ -30,7 +31,8 @@ var ErrSnapshotDiffers = errors.New("the keys in the snapshot differ from those 
 const backupChunkSize = 4 << 20
 
 // SaveSnapshot writes a snapshot to a new file, at half the speed of the disk, and checks it as
-// InspectSnapshot does. The file may lack lost values, see fsm.Backup.MakeBackup. After an error it removes the file.
+// offline.VerifySnapshot does. The file may lack lost values, see fsm.Backup.MakeBackup. After an error it removes the file.
+// If the snapshot's revision is compacted meanwhile, Keys is the current number of keys.
 func (m *Member) SaveSnapshot(ctx context.Context, path string) (offline.SnapshotStatus, error) {
 	if m.Damaged() {
 		return offline.SnapshotStatus{}, errors.New("this member's data differs from that of the other members; rebuild the member first")
@@ -38,11 +40,22 @@ func (m *Member) SaveSnapshot(ctx context.Context, path string) (offline.Snapsho
 	if err := m.saveSnapshot(ctx, path); err != nil {
 		return offline.SnapshotStatus{}, errors.Join(err, durable.Remove(path))
 	}
-	found, err := offline.InspectSnapshot(path)
+	found, err := offline.VerifySnapshot(path)
 	if err != nil {
 		return found, errors.Join(err, durable.Remove(path))
 	}
+	found.Keys = m.keysAt(found.StoreRevision)
 	return found, nil
+}
+
+// keysAt counts the keys of a revision in the index, or the current keys if that revision is compacted.
+func (m *Member) keysAt(revision int64) int {
+	view := m.View().KV
+	all, err := view.Range(&pb.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Revision: revision, CountOnly: true})
+	if err != nil {
+		return view.Len()
+	}
+	return int(all.Count)
 }
 
 func (m *Member) saveSnapshot(ctx context.Context, path string) error {
@@ -106,9 +119,9 @@ func checkFreeSpace(path string, size int64) error {
 // TrySnapshot restores a file of SaveSnapshot in a new directory, and compares the hash of its
 // keys with those of the voters. A majority of them must have the same hash. The caller removes
 // the directory. Error: ErrSnapshotDiffers if a majority has another one. Any other error means
-// that the comparison failed.
+// that the comparison failed. It loads a second index of the keys; see kv.View.IndexBytes.
 func (m *Member) TrySnapshot(ctx context.Context, path, dir string) error {
-	status, err := offline.InspectSnapshot(path)
+	status, err := offline.VerifySnapshot(path)
 	if err != nil {
 		return err
 	}

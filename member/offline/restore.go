@@ -188,6 +188,14 @@ func InspectSnapshot(path string) (SnapshotStatus, error) {
 	return fsm.InspectSnapshot(path)
 }
 
+// VerifySnapshot is InspectSnapshot without the count of the keys, which needs all of them in memory. Keys is 0.
+func VerifySnapshot(path string) (SnapshotStatus, error) {
+	if err := verifyChecksum(path); err != nil {
+		return SnapshotStatus{}, err
+	}
+	return fsm.VerifySnapshot(path)
+}
+
 // HashSnapshot checks a snapshot file as InspectSnapshot does. It returns the same hash as
 // HashKV of a member with these keys. Revision 0 means the newest one.
 func HashSnapshot(path string, revision int64) (kv.Hash, error) {

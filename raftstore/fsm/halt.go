@@ -118,7 +118,7 @@ func CheckFile(o Options) (index, term uint64, incarnation string, err error) {
 	if _, err := os.Stat(o.Path); err != nil {
 		return 0, 0, "", err
 	}
-	m := &Machine{quota: o.Quota, kvOptions: kv.Options{Counts: &kv.Counts{}}, maxLevel: NewestLevel, log: o.Log}
+	m := &Machine{quota: o.Quota, kvOptions: indexOnly, maxLevel: NewestLevel, log: o.Log}
 	m.file.Store(&stateFile{path: o.Path})
 	file, err := m.Prepare(o.Path)
 	if err != nil {

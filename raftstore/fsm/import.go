@@ -113,7 +113,7 @@ func Import(path string, o ImportOptions) (result Imported, err error) {
 		return result, err
 	}
 
-	f, l, err := openFile(path, 0, 0, kv.Options{}, NewestLevel) // as the member will do
+	f, l, err := openFile(path, 0, 0, indexOnly, NewestLevel) // as the member will do
 	if err != nil {
 		return result, notSnapshotError(path, err)
 	}

@@ -87,6 +87,9 @@ func (m *Machine) Prepare(path string) (interface {
 	reports := &deferredReports{onDamage: m.kvOptions.OnDamage}
 	keys := m.kvOptions
 	keys.OnDamage = new(reports.report)
+	if view := m.View(); view != nil { // CheckFile has none
+		keys.Share = view.KV // both indexes are in memory until the install
+	}
 	f, l, err := openFile(path, 0, m.quota, keys, m.maxLevel)
 	if err == nil {
 		if err = f.verifyReceived(); err == nil && l.at.index == 0 {

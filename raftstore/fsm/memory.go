@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/conclave-kv/conclave/kv"
+
 // Bounds on a Machine's memory, in bytes, before Options.Scale. They decide when changes are written, and never
 // what the result of an entry is.
 const (
@@ -17,6 +19,10 @@ const (
 	// minDefragPending lets a defragmentation outlast the commit of a full backlog.
 	minDefragPending = minBacklog
 )
+
+// indexOnly are the options for a file that is loaded only to check it, perhaps beside a running member. They keep
+// no values in memory, and the budget limits the buffer for sorting to 7 MiB.
+var indexOnly = kv.Options{MaxInline: -1, InlineBudget: 16 << 20}
 
 // scaled applies o.Scale to a size.
 func (o *Options) scaled(ample int64) int64 {

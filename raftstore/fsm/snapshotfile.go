@@ -34,8 +34,29 @@ type SnapshotStatus struct {
 // InspectSnapshot checks a snapshot, and returns what etcdutl's `snapshot status` prints. It
 // does not change the file, and ignores what follows bbolt's pages. Errors: ErrNotSnapshot,
 // fs.ErrNotExist.
-func InspectSnapshot(path string) (s SnapshotStatus, err error) {
-	db, err := openSnapshot(path, s.load)
+func InspectSnapshot(path string) (SnapshotStatus, error) {
+	live := make(map[string]struct{})
+	s, err := scanSnapshot(path, func(key []byte, deleted bool) {
+		if deleted {
+			delete(live, string(key))
+		} else {
+			live[string(key)] = struct{}{}
+		}
+	})
+	s.Keys = len(live)
+	return s, err
+}
+
+// VerifySnapshot is InspectSnapshot without the count of the keys, which needs all of them in memory. Keys is 0.
+func VerifySnapshot(path string) (SnapshotStatus, error) {
+	return scanSnapshot(path, func([]byte, bool) {})
+}
+
+// A keyVisitor gets the key of each record, in the order of revisions.
+type keyVisitor func(key []byte, deleted bool)
+
+func scanSnapshot(path string, visit keyVisitor) (s SnapshotStatus, err error) {
+	db, err := openSnapshot(path, func(tx *bbolt.Tx) error { return s.load(tx, visit) })
 	if err != nil {
 		return s, err
 	}
@@ -52,7 +73,7 @@ func checkSnapshotBuckets(tx *bbolt.Tx) error {
 	return nil
 }
 
-func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
+func (s *SnapshotStatus) load(tx *bbolt.Tx, visit keyVisitor) error {
 	if err := checkSnapshotBuckets(tx); err != nil {
 		return err
 	}
@@ -62,13 +83,12 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 	s.Version = string(tx.Bucket(bucketMeta).Get(keyStorageVersion))
 
 	h := crc32.New(crc32.MakeTable(crc32.Castagnoli))
-	liveKeys := make(map[string]struct{})
 	scan := fileScan{tx: tx, onBucketStart: func(name []byte) { h.Write(name) }}
 	scan.onRecord = func(name, k, v []byte) error {
 		h.Write(k)
 		h.Write(v)
 		if string(name) == "key" {
-			return s.record(liveKeys, k, v)
+			return s.record(k, v, visit)
 		}
 		return nil
 	}
@@ -80,7 +100,6 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 
 	s.Lost = NameValues(scan.unreadable)
 	s.Hash = h.Sum32()
-	s.Keys = len(liveKeys)
 	s.StoreRevision = max(1, s.Revision, compactedTo(tx))
 	return err
 }
@@ -88,8 +107,8 @@ func (s *SnapshotStatus) load(tx *bbolt.Tx) error {
 // recordKeyLen is the length of a key in the key bucket; deletions append 't'.
 const recordKeyLen = 17
 
-// record counts one record of the key bucket.
-func (s *SnapshotStatus) record(liveKeys map[string]struct{}, k, v []byte) error {
+// record checks one record of the key bucket.
+func (s *SnapshotStatus) record(k, v []byte, visit keyVisitor) error {
 	id, err := recordOf(k, nil)
 	if err != nil {
 		return err
@@ -100,11 +119,7 @@ func (s *SnapshotStatus) record(liveKeys map[string]struct{}, k, v []byte) error
 	}
 
 	s.Revision = id.Main
-	if id.Deleted {
-		delete(liveKeys, string(r.Key))
-	} else {
-		liveKeys[string(r.Key)] = struct{}{}
-	}
+	visit(r.Key, id.Deleted)
 	return nil
 }
 

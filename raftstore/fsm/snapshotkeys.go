@@ -53,7 +53,7 @@ func (s *Snapshot) Position() (branch Branch, index uint64, revision int64, err 
 // and keeps those in the range in memory. Errors: kv.ErrCompacted, kv.ErrFutureRevision,
 // ErrNotSnapshot.
 func (s *Snapshot) Range(r *pb.RangeRequest) (resp *pb.RangeResponse, err error) {
-	keys, err := s.keys(r)
+	keys, err := s.keys(kv.Options{Within: r})
 	if err != nil {
 		return nil, err
 	}
@@ -65,10 +65,10 @@ func (s *Snapshot) Range(r *pb.RangeRequest) (resp *pb.RangeResponse, err error)
 	return resp, err
 }
 
-// keys loads the keys in the range of a request, or all keys if within is nil.
-func (s *Snapshot) keys(within *pb.RangeRequest) (keys *kv.Store, err error) {
+// keys loads the index of the file.
+func (s *Snapshot) keys(o kv.Options) (keys *kv.Store, err error) {
 	err = s.view(func(tx *bbolt.Tx) (err error) {
-		keys, err = kv.Open(s.db.DB, tx, kv.Options{Within: within})
+		keys, err = kv.Open(s.db.DB, tx, o)
 		_ = boltfile.Unmap(tx) // a failure only costs memory
 		return err
 	})
@@ -100,7 +100,7 @@ func (s *Snapshot) guarded(fn func() error) error {
 // HashSnapshot checks a whole snapshot, and returns the hash of its history as Machine.HashKV
 // does. Errors: those of InspectSnapshot, kv.ErrCompacted, kv.ErrFutureRevision.
 func HashSnapshot(path string, revision int64) (h kv.Hash, err error) {
-	if _, err := InspectSnapshot(path); err != nil {
+	if _, err := VerifySnapshot(path); err != nil {
 		return h, err
 	}
 
@@ -110,7 +110,7 @@ func HashSnapshot(path string, revision int64) (h kv.Hash, err error) {
 	}
 	defer s.Close()
 
-	keys, err := s.keys(nil)
+	keys, err := s.keys(indexOnly)
 	if err != nil {
 		return h, err
 	}

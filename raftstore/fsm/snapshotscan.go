@@ -101,7 +101,7 @@ func (c *SnapshotScan) fill() (more bool, err error) {
 			return false, nil
 		}
 		r := &pb.RangeRequest{Key: c.from, RangeEnd: c.ends[0]}
-		if c.keys, err = c.s.keys(r); err != nil {
+		if c.keys, err = c.s.keys(kv.Options{Within: r}); err != nil {
 			return false, err
 		}
 		c.scan = kv.NewScan(r, scanBytes)

@@ -101,6 +101,9 @@ func (a *Assessment) addFaults(r *conclavepb.RaftReport) {
 	if c.GetUpkeepFailure() != "" { // expected while the bucket locks its objects
 		a.note(name(r) + " cannot merge, delete or check segments: " + c.UpkeepFailure)
 	}
+	if b.TestRestoreNotRun != "" && TakesBackups(r) {
+		a.note("test restore not run on " + name(r) + ": " + b.TestRestoreNotRun)
+	}
 
 	a.note(b.Others)
 	a.note(b.RetentionWarning)

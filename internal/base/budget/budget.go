@@ -54,7 +54,7 @@ type Budget struct {
 	mu             sync.Mutex
 	serverBytes    int64 // the server's own data, as last measured
 	minServerBytes int64 // the part of own that connections and streams cannot explain, even at twice their holds
-	used           int64 // by all holds
+	used           int64 // by all holds and reservations
 	peak           int64 // of used, since the last measurement
 	kinds          [Kinds]kindState
 	held           map[account]int64 // without oversize holds

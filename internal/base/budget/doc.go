@@ -21,6 +21,8 @@
 // For example, a limit of 512 MiB gives clients 256 MiB. If nothing else is in use, responses may take 128 MiB,
 // and those of one client 96 MiB.
 //
+// A job of the server whose memory grows with the data takes it from the same capacity (see Budget.Reserve).
+//
 // Released memory is garbage until it is collected. So a large hold first waits for a collection if the heap has
 // no room for it (see Budget.Manage).
 //

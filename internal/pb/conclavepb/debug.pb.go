@@ -1156,9 +1156,11 @@ type BackupReport struct {
 	// The directory or the URL in --backup-to. Versions up to 0.3.0 leave out this field and the next.
 	Destination string `protobuf:"bytes,13,opt,name=destination,proto3" json:"destination,omitempty"`
 	// Its --backup-keep.
-	Keep          string `protobuf:"bytes,14,opt,name=keep,proto3" json:"keep,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Keep string `protobuf:"bytes,14,opt,name=keep,proto3" json:"keep,omitempty"`
+	// Why the last test restore of this member was not run, if it was not. Versions up to 0.6.0 leave it out.
+	TestRestoreNotRun string `protobuf:"bytes,15,opt,name=test_restore_not_run,json=testRestoreNotRun,proto3" json:"test_restore_not_run,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *BackupReport) Reset() {
@@ -1285,6 +1287,13 @@ func (x *BackupReport) GetDestination() string {
 func (x *BackupReport) GetKeep() string {
 	if x != nil {
 		return x.Keep
+	}
+	return ""
+}
+
+func (x *BackupReport) GetTestRestoreNotRun() string {
+	if x != nil {
+		return x.TestRestoreNotRun
 	}
 	return ""
 }
@@ -2480,7 +2489,7 @@ const file_debug_proto_rawDesc = "" +
 	"\vlimit_bytes\x18\x02 \x01(\x03R\n" +
 	"limitBytes\x12\x1d\n" +
 	"\n" +
-	"data_bytes\x18\x03 \x01(\x03R\tdataBytes\"\xfd\x03\n" +
+	"data_bytes\x18\x03 \x01(\x03R\tdataBytes\"\xae\x04\n" +
 	"\fBackupReport\x12#\n" +
 	"\revery_seconds\x18\x01 \x01(\x01R\feverySeconds\x12\x10\n" +
 	"\x03own\x18\x02 \x01(\bR\x03own\x12\x16\n" +
@@ -2499,7 +2508,8 @@ const file_debug_proto_rawDesc = "" +
 	"continuous\x127\n" +
 	"\x06stored\x18\f \x01(\v2\x1f.conclave.debug.v1.StoredBackupR\x06stored\x12 \n" +
 	"\vdestination\x18\r \x01(\tR\vdestination\x12\x12\n" +
-	"\x04keep\x18\x0e \x01(\tR\x04keep\"\xe1\x01\n" +
+	"\x04keep\x18\x0e \x01(\tR\x04keep\x12/\n" +
+	"\x14test_restore_not_run\x18\x0f \x01(\tR\x11testRestoreNotRun\"\xe1\x01\n" +
 	"\fStoredBackup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x1f\n" +

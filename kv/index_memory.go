@@ -1,0 +1,57 @@
+package kv
+
+import (
+	"bytes"
+	"unsafe"
+)
+
+// IndexBytes estimates the memory that Open needs for the keys, history and leases of this view, with the values
+// that the view has in memory. It visits every key.
+func (v *View) IndexBytes() int64 {
+	size := v.root.memory() + v.leases.memory()
+	return size + size/8 // the allocator rounds sizes up
+}
+
+// memory returns the bytes of n and of everything below it.
+func (n *node) memory() int64 {
+	if n.leaf() {
+		size := int64(unsafe.Sizeof(leafNode{}))
+		for _, e := range n.entries {
+			size += int64(e.memory())
+		}
+		return size
+	}
+
+	size := int64(unsafe.Sizeof(innerNode{}) + unsafe.Sizeof(separators{}))
+	for _, key := range n.seps.keys {
+		size += int64(unsafe.Sizeof(key)) + int64(len(key))
+	}
+	for _, child := range n.children {
+		size += child.memory()
+	}
+	return size
+}
+
+// memory returns the bytes of e after Open has loaded it.
+func (e *entry) memory() int {
+	l := e.long()
+	if l == nil {
+		return e.words() * wordSize
+	}
+	heads := int(unsafe.Sizeof(longEntry{}) + unsafe.Sizeof(history{}))
+	capacity := 2 * l.nhist // a history grows by doubling
+	return heads + len(l.enc) + capacity*revSize
+}
+
+// share returns the entry of Options.Share that is identical to e, or else e, which has no older revisions.
+// Entries with older revisions cannot be shared, because the loader changes these in place.
+func (l *loader) share(e *entry) *entry {
+	view := l.s.opts.Share
+	if view == nil || e.long() != nil {
+		return e
+	}
+	if other := view.root.get(e.key()); other != nil && *other == *e && bytes.Equal(other.enc(), e.enc()) {
+		return other
+	}
+	return e
+}
