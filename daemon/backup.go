@@ -15,7 +15,6 @@ import (
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/backup/shipper"
-	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -61,7 +60,7 @@ func (a *attempt) startBackups(context.Context) error {
 	a.onCloseIndependent("backups", a.backups.stop)
 	return a.backups.start(a.ctx, backupSource{
 		host: a.host, member: a.member, node: a.node, machine: a.machine, mesh: a.mesh,
-		memory: a.process.memory, startedAt: a.startedAt, founding: !a.ranBefore && !a.host.ID.Joining,
+		restores: &testRestores{memory: a.process.memory}, startedAt: a.startedAt, founding: !a.ranBefore && !a.host.ID.Joining,
 	})
 }
 
@@ -211,7 +210,7 @@ type backupSource struct {
 	node      *raftstore.Node
 	machine   *fsm.Machine
 	mesh      *raftstore.Mesh
-	memory    *budget.Budget
+	restores  *testRestores
 	startedAt time.Time // when the member started
 	founding  bool      // this is the first start of a founding member
 }
@@ -237,11 +236,13 @@ func (s backupSource) IsolatedSince(ctx context.Context) time.Time {
 }
 
 func (s backupSource) Try(ctx context.Context, path, dir string) error {
-	err := s.member.TrySnapshot(ctx, path, dir)
-	if errors.Is(err, member.ErrSnapshotDiffers) {
-		return fmt.Errorf("%w: %w", backup.ErrDiffers, err)
-	}
-	return err
+	return s.restores.run(ofSnapshot, s.member.View().KV.IndexBytes(), func() error {
+		err := s.member.TrySnapshot(ctx, path, dir)
+		if errors.Is(err, member.ErrSnapshotDiffers) {
+			return fmt.Errorf("%w: %w", backup.ErrDiffers, err)
+		}
+		return err
+	})
 }
 
 func (s backupSource) Stored(g backup.Good) { s.member.BackedUp(g.At) }

@@ -131,10 +131,9 @@ func (s *segmentSource) Replay(ctx context.Context, path string, from segment.Re
 	if err != nil {
 		return err
 	}
-	if err := checkTestRestoreMemory(s.memory, s.member.View().KV.Len()); err != nil {
-		return err
-	}
-	return restore.Check(ctx, path, from, segments, want)
+	return s.restores.run(ofSegments, s.member.View().KV.IndexBytes(), func() error {
+		return restore.Check(ctx, path, from, segments, want)
+	})
 }
 
 func (s *segmentSource) Exchange(ctx context.Context, own shipper.Progress) (all []shipper.Progress) {

@@ -1,17 +1,43 @@
 package daemon
 
 import (
+	"errors"
+	"strings"
 	"testing"
 
+	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/base/budget"
 )
 
-func TestCheckTestRestoreMemory_secondIndexMustFit(t *testing.T) {
-	for keys, fits := range map[int]bool{0: true, 1_000_000: true, 2_000_000: false} {
-		memory := budget.New(512 << 20)
-		memory.Measured(int64(keys) * 150)
-		if err := checkTestRestoreMemory(memory, keys); (err == nil) != fits {
-			t.Errorf("%d keys: %v", keys, err)
+func TestTestRestores_runOnlyIfTheyFit(t *testing.T) {
+	const fits, tooLarge = 250 << 20, 400 << 20
+	restores := &testRestores{memory: budget.New(1 << 30)}
+
+	for i, step := range []struct {
+		kind   testRestoreKind
+		index  int64
+		result error
+		notRun string
+	}{
+		{kind: ofSnapshot, index: fits},
+		{kind: ofSnapshot, index: tooLarge, notRun: "raise the memory limit"},
+		{kind: ofSegments, index: fits, notRun: "raise the memory limit"},
+		{kind: ofSnapshot, index: fits},
+		{kind: ofSegments, index: fits, result: errors.New("no space"), notRun: "no space"},
+		{kind: ofSegments, index: fits, result: backup.ErrDiffers},
+	} {
+		ran := false
+		err := restores.run(step.kind, step.index, func() error {
+			ran = true
+			return step.result
+		})
+
+		succeeded := ran && step.result == nil
+		if ran != (step.index == fits) || (err == nil) != succeeded {
+			t.Errorf("step %d: ran is %v, with the error %v", i, ran, err)
+		}
+		if got := restores.notRun(); !strings.Contains(got, step.notRun) || (got == "") != (step.notRun == "") {
+			t.Errorf("step %d: reported %q, want %q", i, got, step.notRun)
 		}
 	}
 }

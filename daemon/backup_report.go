@@ -33,6 +33,7 @@ func (b *backups) reportBackups(keeper *backup.Keeper, o backup.Options) {
 		}
 
 		r.Keep = cmp.Or(b.host.Config.BackupKeep, backup.DefaultKeep)
+		r.TestRestoreNotRun = b.source.restores.notRun()
 		r.Continuous = b.continuousReport(s.Last.Name)
 		return r
 	})

@@ -126,7 +126,7 @@ func (p Plan) copyFile(ctx context.Context, path string) (r Result, err error) {
 		return r, err
 	}
 
-	status, err := offline.InspectSnapshot(path)
+	status, err := offline.VerifySnapshot(path)
 	if err != nil {
 		return r, fmt.Errorf("verify the copy of %q: %w; set --restore-from to another file", f.Path, err)
 	}
