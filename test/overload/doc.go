@@ -27,4 +27,8 @@
 //
 //	make fleets                     each kind of fleet is served in full, before and after a failover
 //	make capacity SYSTEM=etcd       how many clients one member serves with 512 MiB and with 1 GiB
+//
+// The members' own jobs must fit too:
+//
+//	make side-jobs                  members that are as full as doctor allows run each side job, and restart
 package overload

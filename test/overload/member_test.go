@@ -31,6 +31,7 @@ type member struct {
 	output    string // the beginning of the paths of its log and its profiles
 	cgroup    string // empty if the memory limit is not enforced
 	limits    limits
+	grace     time.Duration      // if set, kill sends SIGTERM first and waits this long
 	nearLimit chan struct{}      // signals that the memory use approaches the limit
 	cancel    context.CancelFunc // ends supervise
 	running   sync.WaitGroup
@@ -90,6 +91,9 @@ func (m *member) supervise(ctx context.Context) {
 			return
 		}
 		err := m.monitor(ctx, m.Process)
+		if err == nil && m.grace > 0 {
+			err = m.Process.Stop(m.grace)
+		}
 		m.Process.Kill()
 		if err != nil {
 			m.exits++

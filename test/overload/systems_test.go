@@ -63,10 +63,15 @@ func startConclave(ctx context.Context, t *testing.T, members []*member) overloa
 		return loadTLS(t, files)
 	}
 
-	return overload.Target{Members: urls, TLS: issue, Command: func(args ...string) {
+	asRoot := func(args []string) []string {
 		connect := []string{"--endpoints", urls[0].ClientURL, "--cacert", root.Cacert, "--cert", root.Cert, "--key", root.Key}
-		testproc.Retry(t, dir, "", slices.Concat([]string{conclave}, connect, args)...)
-	}}
+		return slices.Concat([]string{conclave}, connect, args)
+	}
+	return overload.Target{
+		Members: urls, TLS: issue,
+		Command: func(args ...string) { testproc.Retry(t, dir, "", asRoot(args)...) },
+		Try:     func(args ...string) (string, error) { return testproc.Try(dir, "", asRoot(args)...) },
+	}
 }
 
 func loadTLS(t *testing.T, files *clientv3.SecureConfig) *tls.Config {

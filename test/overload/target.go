@@ -38,6 +38,8 @@ type Target struct {
 	TLS func(user string) *tls.Config
 	// Command runs a conclave command as root, and fails the test on an error. It is not used for etcd.
 	Command func(args ...string)
+	// Try runs such a command once, and returns its output.
+	Try func(args ...string) (string, error)
 }
 
 // cluster is a Target that has the suite's users.

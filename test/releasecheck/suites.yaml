@@ -255,6 +255,16 @@
   # Its reconnects keep all processors busy, so it runs alone.
   check: {lane: first, limit: 15m}
 
+- name: side-jobs
+  group: soak
+  about: Full members with 512 MiB survive backups, checks, defragmentation and a rolling restart (memory cgroups)
+  run: |
+    for length in $KEY_LENGTHS; do
+      go test ./test/overload -timeout 20m -run '^TestSideJobs$' -key-length $length
+    done
+  sizes: {KEY_LENGTHS: 40 400}
+  check: {lane: main, limit: 30m}
+
 - name: conditions
   group: soak
   about: On slow disks and poor links, conclave is not clearly worse than etcd; ROWS selects rows (root, 12 minutes)
