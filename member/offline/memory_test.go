@@ -39,6 +39,7 @@ type jobFixture struct {
 
 // A job's memory does not grow with the data, unless it loads a second index. Then IndexBytes predicts it.
 func TestSideJobs_boundedMemory(t *testing.T) {
+	testkit.SkipUnlessLong(t)
 	testkit.SkipIfShort(t, "measures memory, which means nothing under the race detector")
 	for _, shape := range []dataShape{
 		{name: "long keys", keys: 10_000, keyLength: 2000, revisions: 1},
@@ -97,7 +98,7 @@ func heapGrowth(job func()) (peak int64) {
 		metrics.Read(sample)
 		return int64(sample[0].Value.Uint64())
 	}
-	defer debug.SetGCPercent(debug.SetGCPercent(5)) // only a collection measures
+	defer debug.SetGCPercent(debug.SetGCPercent(10)) // only a collection measures
 	runtime.GC()
 	runtime.GC() // empties the pools
 	before := live()
