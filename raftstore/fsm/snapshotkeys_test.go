@@ -56,7 +56,7 @@ func manyKeys(t *testing.T) *Snapshot {
 // the whole file.
 func TestSnapshot_range(t *testing.T) {
 	s := manyKeys(t)
-	all, err := s.keys(nil)
+	all, err := s.keys(kv.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestSnapshot_range(t *testing.T) {
 		}
 	}
 
-	one, err := s.keys(&pb.RangeRequest{Key: []byte("n100")})
+	one, err := s.keys(kv.Options{Within: &pb.RangeRequest{Key: []byte("n100")}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -60,7 +60,7 @@ func TestSideJobs(t *testing.T) {
 		{"snapshot for a client", func() { c.command("snapshot", "save", filepath.Join(t.TempDir(), "db")) }},
 		{"hash", func() { c.command("endpoint", "hashkv", "--cluster") }},
 		{"compaction", func() { c.command("compaction", fmt.Sprint(load.Acknowledged().Revision())) }},
-		{"defragmentation", func() { c.command("defrag", "--cluster") }},
+		{"defragmentation", c.defragment},
 		{"snapshot for a follower", func() { c.catchUp(load) }},
 		{"rolling restart", c.restartAll},
 		{"test restores", c.awaitTestRestores},
@@ -159,6 +159,15 @@ func (c *fullCluster) doctorObjectsAtRest() bool {
 
 func (c *fullCluster) command(args ...string) {
 	c.Command(append(args, "--command-timeout", jobTimeout.String())...)
+}
+
+func (c *fullCluster) defragment() {
+	for _, m := range c.members {
+		ctx, cancel := context.WithTimeout(c.t.Context(), jobTimeout)
+		_, err := c.client.Defragment(ctx, m.ClientURL)
+		cancel()
+		testkit.Must(c.t, err)
+	}
 }
 
 // metric returns the first sample of a metric, or 0 if the member does not report it.
