@@ -29,8 +29,8 @@ func TestSaveSnapshot_restored(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "snapshot")
 	found, err := m.SaveSnapshot(ctx, path)
-	if rev := m.View().KV.Rev(); err != nil || found.Revision != rev || found.Keys != 1 {
-		t.Fatalf("the snapshot has %+v, %v; want one key at revision %d", found, err, rev)
+	if rev := m.View().KV.Rev(); err != nil || found.Revision != rev || found.Keys != 2 { // startCluster writes a key too
+		t.Fatalf("the snapshot has %+v, %v; want two keys at revision %d", found, err, rev)
 	}
 	if err := m.TrySnapshot(ctx, path, filepath.Join(dir, "tried")); err != nil {
 		t.Error(err)
