@@ -121,7 +121,7 @@ func barrier(ctx context.Context, c TrustCluster) error {
 	return propose(ctx, c.Propose, cmd)
 }
 
-// serveCommands writes the revocations to the data directory, answers CatchUp and records
+// serveCommands writes the revocations to the data directory, responds to CatchUp and RotateOnHost, and records
 // the notes.
 func (r *Renewer) serveCommands(ctx context.Context, c TrustCluster) error {
 	if r.o.ReadOnly {
@@ -148,6 +148,9 @@ func (r *Renewer) serveCommands(ctx context.Context, c TrustCluster) error {
 	if err := removeAll(waiting); err != nil {
 		return err
 	}
+	if err := r.serveRotations(ctx); err != nil {
+		return err
+	}
 	return r.recordNotes(ctx, c)
 }
 
@@ -166,7 +169,7 @@ func (r *Renewer) awaitWork(
 	for {
 		awaitLedger(ctx, c, seen, wasCapable, r.notePoll)
 		changed := c.Ledger() != seen || c.Capable() != wasCapable || levelOf(c) != level
-		if ctx.Err() != nil || changed || len(mirrorFiles(r.o.DataDir, mirrorCatchUp))+len(mirrorFiles(r.o.DataDir, mirrorNote)) > 0 {
+		if ctx.Err() != nil || changed || len(mirrorFiles(r.o.DataDir, mirrorCatchUp, mirrorNote, mirrorRotate)) > 0 {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/calendar"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -20,20 +21,26 @@ func rawOf(certs []*x509.Certificate) (list [][]byte) {
 }
 
 // caPair has the CAs of one generation with their decrypted keys.
-type caPair struct{ peer, client *certificate.Authority }
+type caPair struct {
+	generation   uint64
+	peer, client *certificate.Authority
+}
 
-// authorities are the valid CAs. The newest pair signs.
+// authorities are the CAs that are not retired. The embedded pair is the newest.
 type authorities struct {
 	caPair
-	valid []caPair // the newest last
-	// serving signs the certificates of client ports. It is the oldest valid client CA, since clients
-	// may know no newer one.
-	serving *certificate.Authority
+	valid    []caPair // the newest last
+	calendar calendar.Calendar
 }
 
 // openAuthorities returns the valid CAs with their keys.
 func openAuthorities(t *pb.Trust, keys *pb.VaultKeys) (*authorities, error) {
-	a := new(authorities)
+	known, err := parseTrust(t)
+	if err != nil {
+		return nil, err
+	}
+
+	a := &authorities{calendar: calendarOf(known)}
 	for _, g := range t.GetGenerations() {
 		if g.GetRetired() != 0 {
 			continue
@@ -56,20 +63,17 @@ func openAuthorities(t *pb.Trust, keys *pb.VaultKeys) (*authorities, error) {
 		if err != nil {
 			return nil, err
 		}
-		a.valid = append(a.valid, caPair{peer, client})
+		a.valid = append(a.valid, caPair{g.GetNumber(), peer, client})
 	}
 
-	if len(a.valid) == 0 {
-		return nil, errors.New("no running CAs")
-	}
 	a.caPair = a.valid[len(a.valid)-1]
-	a.serving = a.valid[0].client
 	return a, nil
 }
 
 // roots are the certificates of a generation, parsed.
 type roots struct {
 	generation                uint64
+	created                   time.Time
 	trustDomain               string
 	peer, peerCross, clientCA *x509.Certificate
 	issuers                   []*x509.Certificate // of clientCA, the root last; empty if clientCA is a root
@@ -94,7 +98,10 @@ func parseTrust(t *pb.Trust) ([]*roots, error) {
 }
 
 func parseGeneration(g *pb.Generation) (*roots, error) {
-	r := &roots{generation: g.GetNumber(), trustDomain: g.GetTrustDomain(), retired: g.GetRetired() != 0, distrusted: g.GetDistrusted() != 0}
+	r := &roots{
+		generation: g.GetNumber(), created: time.Unix(g.GetCreated(), 0), trustDomain: g.GetTrustDomain(),
+		retired: g.GetRetired() != 0, distrusted: g.GetDistrusted() != 0,
+	}
 	for _, part := range []struct {
 		into **x509.Certificate
 		der  []byte
@@ -148,20 +155,20 @@ func trustedByClients(known []*roots) []*x509.Certificate {
 }
 
 // clientExpiry returns when certificates of the client CA expire at the latest.
-func (g *roots) clientExpiry() time.Time { return earliestExpiry(g.clientCA, g.issuers) }
+func (g *roots) clientExpiry() time.Time { return firstToExpire(g.clientCA, g.issuers).NotAfter }
 
-func earliestExpiry(ca *x509.Certificate, issuers []*x509.Certificate) time.Time {
-	expiry := ca.NotAfter
+func firstToExpire(ca *x509.Certificate, issuers []*x509.Certificate) *x509.Certificate {
+	first := ca
 	for _, c := range issuers {
-		if c.NotAfter.Before(expiry) {
-			expiry = c.NotAfter
+		if c.NotAfter.Before(first.NotAfter) {
+			first = c
 		}
 	}
-	return expiry
+	return first
 }
 
-// clientCAs returns the valid client CAs: the newest first, and last the one that signed the
-// certificates of client ports. Members verify clients with these CAs, and not with a root above
+// clientCAs returns the client CAs that are not retired, the newest first.
+// Members verify clients with these CAs, and not with a root above
 // them, which may have certified other CAs too.
 func clientCAs(known []*roots) []*x509.Certificate {
 	var list []*x509.Certificate
@@ -171,11 +178,6 @@ func clientCAs(known []*roots) []*x509.Certificate {
 		}
 	}
 	return list
-}
-
-// servingGeneration returns the generation whose CA signs the certificates of client ports.
-func servingGeneration(known []*roots) *roots {
-	return known[slices.IndexFunc(known, func(r *roots) bool { return !r.retired })]
 }
 
 // maxSuccessors bounds the chain of successor CAs that a member presents and accepts. Hosts that were

@@ -1,7 +1,6 @@
 package pki
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
@@ -51,9 +50,9 @@ func (r *Renewer) renewalReason(ring *keyring, revoked bool, now time.Time) stri
 		return "missing"
 	case revoked:
 		return "revoked"
-	case ring.hasNewerCAs():
+	case ring.needsOtherCAs(now):
 		return "new CA"
-	case ring.peer.due(now) || ring.server.due(now):
+	case ring.peer.due(now) || ring.server.due(ring.servingTime(now)):
 		return "due"
 	case !r.o.ReadOnly && (!ring.peer.hasExactHosts(r.o.PeerHosts) || !ring.server.hasExactHosts(r.o.ServerHosts)):
 		return "hosts changed"
@@ -94,13 +93,9 @@ func (r *Renewer) renew() error {
 	if err != nil {
 		return fmt.Errorf("issue this member's peer certificate: %w", err)
 	}
-	server, err := r.issueOwn(ring.cas.serving, certificate.ProfileServer, r.o.ServerHosts, r.o.Lifetime, ring.cas.serving.Intermediates()...)
+	server, err := r.issueServer(ring, now)
 	if err != nil {
 		return fmt.Errorf("issue this member's server certificate: %w", err)
-	}
-	if err := ring.cas.serving.Allows(server.leaf(), certificate.ProfileServer); err != nil { // clients may still accept it
-		r.o.Log.Warn().Err(err).Strs("hosts", r.o.ServerHosts).
-			Msg("clients may reject the server certificate of this member, because it violates the constraints of a parent CA")
 	}
 
 	if err := r.saveCertificates(peer, server); err != nil {
@@ -121,6 +116,23 @@ func (r *Renewer) renew() error {
 	return nil
 }
 
+// issueServer issues the certificate of the client port.
+func (r *Renewer) issueServer(ring *keyring, now time.Time) (*credential, error) {
+	ca := ring.cas.serving(now)
+	server, err := issueCredential(ca, certificate.Request{
+		Profile: certificate.ProfileServer, Member: r.o.Member, Hosts: r.o.ServerHosts, Lifetime: r.o.Lifetime, Now: ring.servingTime(now),
+	}, ca.Intermediates()...)
+	if err != nil {
+		return nil, err
+	}
+
+	if err := ca.Allows(server.leaf(), certificate.ProfileServer); err != nil { // clients may still accept it
+		r.o.Log.Warn().Err(err).Strs("hosts", r.o.ServerHosts).
+			Msg("clients may reject the server certificate of this member, because it violates the constraints of a parent CA")
+	}
+	return server, nil
+}
+
 // refreshChain replaces the chain of an unchanged certificate, since the cluster secret may have been
 // rotated after it was issued.
 func (k *keyring) refreshChain() {
@@ -129,10 +141,11 @@ func (k *keyring) refreshChain() {
 	}
 }
 
-// hasNewerCAs reports whether there are newer CAs than those of this member's certificates, which must exist.
-func (k *keyring) hasNewerCAs() bool {
+// needsOtherCAs reports whether other CAs should sign this member's certificates, which must exist.
+func (k *keyring) needsOtherCAs(now time.Time) bool {
 	oldPeerCA := k.signerOf(k.peer.leaf()) != k.roots
-	return oldPeerCA || !bytes.Equal(k.server.leaf().AuthorityKeyId, servingGeneration(k.known).clientCA.SubjectKeyId)
+	signer := k.signerOf(k.server.leaf())
+	return oldPeerCA || signer == nil || signer.generation != calendarOf(k.known).Serving(now).Generation
 }
 
 // saveCertificates writes this member's certificates to its data directory.

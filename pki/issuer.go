@@ -114,16 +114,17 @@ func (i *Issuer) signWith(ctx context.Context, ring *keyring, c TrustCluster, r 
 		}
 	}
 
-	cert, err := ring.cas.client.Issue(r)
+	ca := ring.cas.signing(r.Now)
+	cert, err := ca.Issue(r)
 	if err != nil {
 		return nil, err
 	}
-	chain, err := ring.cas.client.Chain(cert, r.Profile)
+	chain, err := ca.Chain(cert, r.Profile)
 	if err != nil {
 		return nil, err
 	}
 
-	cmd, err := recordCommand(c, i.r.signedRecord(c, cert, r.Profile, ring.roots.generation, by), by, r.Now.Unix())
+	cmd, err := recordCommand(c, i.r.signedRecord(c, cert, r.Profile, ring.signerOf(cert).generation, by), by, r.Now.Unix())
 	if err != nil {
 		return nil, err
 	}

@@ -91,7 +91,7 @@ func (j *Joins) TLS() (*tls.Config, error) {
 		if cred, err = j.newestCert(ring); err != nil {
 			return nil, err
 		}
-		signer = ring.roots
+		signer = ring.signerOf(cred.leaf())
 	}
 
 	presented := cred.tls
@@ -108,7 +108,7 @@ func (j *Joins) newestCert(ring *keyring) (*credential, error) {
 	if own := j.serverCert.Load(); own != nil && own.ring == ring && !own.cred.due(j.r.o.Now()) {
 		return own.cred, nil
 	}
-	cred, err := j.r.issueOwn(ring.cas.client, certificate.ProfileServer, j.r.o.ServerHosts, certificate.AdmissionLifetime)
+	cred, err := j.r.issueOwn(ring.cas.signing(j.r.o.Now()), certificate.ProfileServer, j.r.o.ServerHosts, certificate.AdmissionLifetime)
 	if err == nil {
 		j.serverCert.Store(&joinServerCert{ring, cred})
 	}

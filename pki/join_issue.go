@@ -31,7 +31,7 @@ func (j *Joins) authorize(ring *keyring, t *pb.JoinToken, req *pb.JoinRequest, n
 	}
 
 	r := certificate.Request{Profile: certificate.ProfileClient, CN: t.GetUser(), CSR: req.GetCsr(), Now: now}
-	if err := ring.cas.client.Check(r); err != nil {
+	if err := ring.cas.signing(now).Check(r); err != nil {
 		return nil, err
 	}
 
@@ -64,7 +64,7 @@ func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequ
 	if err := ring.cas.peer.Check(peerRequest); err != nil {
 		return nil, err
 	}
-	if err := ring.cas.serving.Check(serverRequest); err != nil {
+	if err := ring.cas.serving(now).Check(serverRequest); err != nil {
 		return nil, err
 	}
 
@@ -73,7 +73,7 @@ func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequ
 		if err != nil {
 			return nil, err
 		}
-		serverCert, err := ring.cas.serving.Issue(serverRequest)
+		serverCert, err := ring.cas.serving(now).Issue(serverRequest)
 		if err != nil {
 			return nil, err
 		}

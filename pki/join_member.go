@@ -74,7 +74,10 @@ func saveJoined(dataDir string, key crypto.Signer, resp *pb.JoinResponse) error 
 		return err
 	}
 
-	serverCAs := servingGeneration(known)
+	serverCAs := (&keyring{known: known}).signerOf(server)
+	if serverCAs == nil || serverCAs.retired {
+		return errors.New("the server certificate in the response is not from a current CA")
+	}
 	peerCred := newCredential(key, peer)
 	serverCred := newCredential(key, server, certificate.Intermediates(serverCAs.clientCA, serverCAs.issuers)...)
 	matchKey := certificate.Matches(peer, key) && certificate.Matches(server, key)

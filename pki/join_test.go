@@ -457,7 +457,7 @@ func TestJoin_afterEviction(t *testing.T) {
 	}
 
 	joinReq := p.clientToken()
-	if ring := p.members[0].ring.Load(); slices.Contains(joinReq.Token.caKeys, string(caKeyOf(servingGeneration(ring.known).clientCA))) || len(joinReq.Token.caKeys) != 1 {
+	if ring := p.members[0].ring.Load(); slices.Contains(joinReq.Token.caKeys, string(caKeyOf(ring.signerOf(ring.server.leaf()).clientCA))) || len(joinReq.Token.caKeys) != 1 {
 		t.Errorf("the token trusts %d CAs, including one that the evicted host had", len(joinReq.Token.caKeys))
 	}
 

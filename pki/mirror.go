@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -28,6 +29,8 @@ const (
 	mirrorRevoked  = "revocations"   // the revocation generation, in decimal
 	mirrorRenewals = "renewals.json" // which certificates may be renewed offline
 	mirrorCatchUp  = "catch-up-"     // and a random suffix: an empty file, see CatchUp
+	mirrorRotate   = "rotate-"       // and a random suffix: a sealed request, see RotateOnHost
+	mirrorRotated  = "rotated-"      // and the same suffix: the response
 
 	// The formats of mirror.pb. The second one, from feature level 4 on, has the keys of the CAs in a
 	// vault. Programs that know only the first refuse it.
@@ -143,13 +146,13 @@ func OpenPeerAuthority(dataDir string, secret *vault.Secret) (*certificate.Autho
 	return PeerAuthority(dataDir, vault.Keychain{Secret: secret})
 }
 
-// ClientAuthority opens the newest client CA in a member's data directory. It changes nothing.
+// ClientAuthority opens the newest valid client CA in a member's data directory. It changes nothing.
 func ClientAuthority(dataDir string, k vault.Keychain) (*certificate.Authority, error) {
 	a, err := openMirror(dataDir, k)
 	if err != nil {
 		return nil, err
 	}
-	return a.client, nil
+	return a.signing(time.Now()), nil
 }
 
 // PeerAuthority is ClientAuthority for the peer CA.

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -88,11 +89,11 @@ func saveGeneration(dataDir string, generation uint64) error {
 	return durable.WriteChecked(mirrorPath(dataDir, mirrorRevoked), fmt.Appendf(nil, "%d\n", generation), 0o600)
 }
 
-// mirrorFiles returns the paths of the files in <data-dir>/pki whose names have a prefix.
-func mirrorFiles(dataDir, prefix string) (paths []string) {
+// mirrorFiles returns the paths of the files in <data-dir>/pki whose names have one of the prefixes.
+func mirrorFiles(dataDir string, prefixes ...string) (paths []string) {
 	entries, _ := os.ReadDir(filepath.Join(dataDir, mirrorDir)) // there is none before the cluster has CAs
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), prefix) {
+		if slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(e.Name(), prefix) }) {
 			paths = append(paths, mirrorPath(dataDir, e.Name()))
 		}
 	}
@@ -185,11 +186,24 @@ func (r *Renewer) readNotes(c TrustCluster, paths []string) (list []*pb.Issued, 
 }
 
 func (r *Renewer) proposeRecords(ctx context.Context, c TrustCluster, list []*pb.Issued) error {
-	cmd, err := ledger.Record(list, r.o.Now().Unix())
+	cmd, err := ledger.Record(list, r.notesTime(c.Ledger(), list))
 	if err != nil {
 		return err
 	}
 	return propose(ctx, c.Propose, cmd)
+}
+
+// notesTime returns the time for a command that records notes. While the clock may be wrong, that is a time at
+// which nothing had expired. It cannot be 0, because it also dates the revocation of a note that comes too late.
+func (r *Renewer) notesTime(view *ledger.View, list []*pb.Issued) int64 {
+	now := r.o.Now()
+	late := func(i *pb.Issued) bool {
+		return view.OfflineStatus(i, i.GetOrigin().GetKnownGeneration()) == ledger.Revoked
+	}
+	if r.clock.settled(now) || slices.ContainsFunc(list, late) {
+		return now.Unix()
+	}
+	return min(now.Unix(), view.Trust().GetGenerations()[0].GetCreated())
 }
 
 // recordWithoutOrigins records notes below ledger.OriginLevel, where the ledger accepts every record.

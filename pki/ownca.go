@@ -79,7 +79,7 @@ func checkSuitable(a *certificate.Authority, t *pb.Trust, now time.Time) error {
 	if len(a.Certificate().SubjectKeyId) == 0 {
 		return fmt.Errorf("the certificate of CA %q has no subjectKeyIdentifier, by which members know who signed what: have its ca.csr signed with one", name)
 	}
-	if expiry := earliestExpiry(a.Certificate(), a.Issuers()); expiry.Before(now.Add(certificate.ClientLifetime)) {
+	if expiry := firstToExpire(a.Certificate(), a.Issuers()).NotAfter; expiry.Before(now.Add(certificate.ClientLifetime)) {
 		err := fmt.Errorf("CA %q, or one above it, ends at %s, and a client's certificate is good for %s: have its ca.csr signed for longer, and import that", name, wording.Time(expiry), wording.Duration(certificate.ClientLifetime))
 		return problem.CAExpiresSoon.Explain(err, "--ca-dir: CA %q or its issuer expires at %s, but client certificates are valid for %s",
 			name, wording.Time(expiry), wording.Duration(certificate.ClientLifetime))
@@ -168,7 +168,7 @@ func limitsSubjects(ca *x509.Certificate) bool {
 // caWarnings warns of a CA chain that expires early, or that lacks extensions which strict clients require.
 func caWarnings(a *certificate.Authority, now time.Time) (list []string) {
 	// The day allows for the time until the CA was signed and imported.
-	if expiry := earliestExpiry(a.Certificate(), a.Issuers()); expiry.Before(now.Add(certificate.CALifetime - 24*time.Hour)) {
+	if expiry := firstToExpire(a.Certificate(), a.Issuers()).NotAfter; expiry.Before(now.Add(certificate.CALifetime - 24*time.Hour)) {
 		list = append(list, fmt.Sprintf("CA %q or one of its issuers expires at %s, in %s (CAs created by conclave are valid for ten years): rotate it before then (conclave cert ca rotate)",
 			a.Certificate().Subject.CommonName, wording.Time(expiry), wording.Duration(expiry.Sub(now))))
 	}

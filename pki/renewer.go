@@ -64,6 +64,8 @@ type RenewerOptions struct {
 	OldAccess func() *pb.OldAccess
 	// OtherServerCAs returns the CAs of a second server certificate, which clients must trust too. It may be nil.
 	OtherServerCAs func() []*x509.Certificate
+	// AuditRotation surrounds a rotation that RotateOnHost has requested, and may refuse it. It may be nil.
+	AuditRotation func(rotate func() error) error
 	// Now is the clock, time.Now if nil.
 	Now func() time.Time
 	// Lifetime is that of this member's certificates, MemberLifetime if 0.
@@ -88,6 +90,7 @@ type Renewer struct {
 	port    atomic.Pointer[portConfig]    // made from ring at the first handshake
 	refused atomic.Pointer[rejectedCert]  // by peers: see Refused
 	seen    sightings
+	clock   clockWatch
 	swapped chan struct{} // under mu: closed when the own certificate changes
 
 	certified chan struct{} // closed by Run: see Certified
@@ -156,6 +159,9 @@ func (o *RenewerOptions) complete() error {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
+	if o.AuditRotation == nil {
+		o.AuditRotation = func(rotate func() error) error { return rotate() }
+	}
 	o.Lifetime = cmp.Or(o.Lifetime, certificate.MemberLifetime)
 	o.SecretFile = cmp.Or(o.SecretFile, "given")
 	if o.Member == 0 || o.Known == nil {
@@ -207,7 +213,7 @@ func (r *Renewer) resume(m *pb.Mirror) error {
 	r.ring.Store(ring)
 
 	if err := r.renew(); err != nil {
-		if ring.peer.usable(r.o.Now()) && ring.server.usable(r.o.Now()) {
+		if ring.peer.usable(r.o.Now()) && ring.server.usable(ring.servingTime(r.o.Now())) {
 			r.o.Log.Warn().Err(err).Msg("cannot renew the certificates at startup; using the current ones")
 			return nil
 		}

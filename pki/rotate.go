@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/calendar"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/internal/wording"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
@@ -54,9 +57,12 @@ func (r *Renewer) nextCAs(d *trustDraft, client *certificate.Authority) error {
 
 	number := uint64(len(d.trust.GetGenerations())) + 1
 	now := r.o.Now()
-	// The new CAs are valid from the same time as the old ones, since this host's clock may be
+	// The new CAs are valid at least from the same time as the old ones, since this host's clock may be
 	// ahead of the others.
-	notBefore := current.peer.Certificate().NotBefore
+	notBefore := calendar.Begins(now, certificate.CALifetime)
+	if old := current.peer.Certificate().NotBefore; old.Before(notBefore) {
+		notBefore = old
+	}
 	peer, err := vault.NewClusterCA(vault.SealPeerCA, r.trustDomain, number, now, notBefore)
 	if err != nil {
 		return err
@@ -77,17 +83,8 @@ func (r *Renewer) nextCAs(d *trustDraft, client *certificate.Authority) error {
 		ClientCaIssuers: rawOf(client.Issuers()),
 	}
 
-	// If the cluster has a secret, cross-sign with it, so that a host with only the secret can verify the new peer CA.
-	if secret := d.keys.GetSecret(); len(secret) > 0 {
-		s, err := vault.ParseSecret(secret)
-		if err != nil {
-			return err
-		}
-		cross, err := s.Admission().Cross(peer, now)
-		if err != nil {
-			return fmt.Errorf("cross-sign the peer CA: %w", err)
-		}
-		g.PeerCaCross = cross.Raw
+	if g.PeerCaCross, err = crossBySecret(d.keys.GetSecret(), peer, now); err != nil {
+		return err
 	}
 
 	keys := &pb.GenerationKeys{Number: number}
@@ -103,6 +100,27 @@ func (r *Renewer) nextCAs(d *trustDraft, client *certificate.Authority) error {
 	return nil
 }
 
+// crossBySecret cross-signs a peer CA, so that a host with only the cluster secret can verify it. It returns nil
+// if there is no secret, or if it has expired and so admits no host.
+func crossBySecret(secret []byte, peer *certificate.Authority, now time.Time) ([]byte, error) {
+	if len(secret) == 0 {
+		return nil, nil
+	}
+	s, err := vault.ParseSecret(secret)
+	if err != nil {
+		return nil, err
+	}
+	if !now.Before(s.Admission().Certificate().NotAfter) {
+		return nil, nil
+	}
+
+	cross, err := s.Admission().Cross(peer, now)
+	if err != nil {
+		return nil, fmt.Errorf("cross-sign the peer CA: %w", err)
+	}
+	return cross.Raw, nil
+}
+
 // RetireCA makes all CAs but the newest invalid, and with them their certificates. Without
 // Confirmed, the request only lists these certificates if there are any.
 func (i *Issuer) RetireCA(ctx context.Context, req *pb.RetireCARequest) (*pb.RetireCAResponse, error) {
@@ -113,6 +131,10 @@ func (i *Issuer) RetireCA(ctx context.Context, req *pb.RetireCARequest) (*pb.Ret
 		if newest == 1 || d.trust.GetGenerations()[newest-2].GetRetired() != 0 {
 			err := fmt.Errorf("%w: there is one generation of CAs, and nothing to retire; make new ones first (conclave cert ca rotate)", certificate.ErrRequest)
 			return problem.NothingToRetire.Mark(err)
+		}
+
+		if err := checkNewestValid(d.trust, i.r.o.Now()); err != nil {
+			return err
 		}
 
 		resp.Certificates = oldCertificates(d.view, i.r.o.Now())
@@ -130,6 +152,19 @@ func (i *Issuer) RetireCA(ctx context.Context, req *pb.RetireCARequest) (*pb.Ret
 
 	resp.Trust = i.r.trustStatus(c.Ledger())
 	return resp, nil
+}
+
+// checkNewestValid returns an error if retiring the old CAs would leave no valid client CA.
+func checkNewestValid(t *pb.Trust, now time.Time) error {
+	known, err := parseTrust(t)
+	if err != nil {
+		return err
+	}
+	if ca := calendarOf(known).Newest(); !ca.ValidAt(now) {
+		return fmt.Errorf("%w: CA %d is valid only from %s to %s, so retiring the others would lock out every client: rotate first (conclave cert ca rotate)",
+			certificate.ErrRequest, ca.Generation, wording.Time(ca.NotBefore), wording.Time(ca.NotAfter))
+	}
+	return nil
 }
 
 // errUnconfirmed ends a request that was not confirmed, and only lists the consequences.

@@ -137,7 +137,7 @@ func (r *Renewer) maintainOnce(ctx context.Context, c TrustCluster, view *ledger
 	}
 
 	next := ring.peer.renewAt
-	if ring.server.renewAt.Before(next) {
+	if ring.server.usable(r.o.Now()) && ring.server.renewAt.Before(next) {
 		next = ring.server.renewAt
 	}
 	delay := min(max(next.Sub(r.o.Now()), time.Second), maxCheckInterval)
@@ -243,6 +243,11 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 		return errors.New("this member has no certificate from the cluster's CAs")
 	}
 
+	var pruneAt int64 // 0 drops no record
+	if now := r.o.Now(); r.clock.settled(now) {
+		pruneAt = now.Unix()
+	}
+
 	peer := ring.peer.leaf()
 	server := ring.server.leaf()
 	m, ok := view.Certified(r.o.Member)
@@ -271,7 +276,7 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 	cmd, err := ledger.Certify(m, []*pb.Issued{
 		record(c, peer, certificate.ProfilePeer, m.GetGeneration(), bySelf),
 		record(c, server, certificate.ProfileServer, ring.signerOf(server).generation, bySelf),
-	}, r.o.Now().Unix())
+	}, pruneAt)
 	if err != nil {
 		return err
 	}

@@ -206,6 +206,9 @@ func (a *Authority) validity(now time.Time, lifetime time.Duration) (notBefore, 
 		notBefore = a.cert.NotBefore
 	}
 	for _, ca := range append([]*x509.Certificate{a.cert}, a.issuers...) {
+		if !now.Before(ca.NotAfter) {
+			return time.Time{}, time.Time{}, clockError(ca, fmt.Sprintf("CA %q", ca.Subject.CommonName), now)
+		}
 		if notAfter.After(ca.NotAfter) {
 			notAfter = ca.NotAfter
 		}

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/calendar"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
@@ -53,7 +54,7 @@ func (d CADir) Init(cn string, lifetime time.Duration, now time.Time) (*Authorit
 		return nil, err
 	}
 
-	a, err := NewAuthority(AuthorityOptions{CN: cn, Lifetime: lifetime, Now: now})
+	a, err := NewAuthority(AuthorityOptions{CN: cn, Lifetime: lifetime, Now: now, Begins: calendar.Begins(now, lifetime)})
 	if err != nil {
 		return nil, err
 	}

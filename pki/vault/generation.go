@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/calendar"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -22,11 +23,12 @@ func sealContext(purpose, trustDomain string, generation uint64) string {
 // NewGeneration creates the running CAs of a cluster, with sealed private keys. The leader proposes
 // them if the cluster has none.
 func (s *Secret) NewGeneration(number uint64, now time.Time) (*pb.Generation, error) {
-	peer, err := NewClusterCA(SealPeerCA, s.trustDomain, number, now, time.Time{})
+	begins := calendar.Begins(now, certificate.CALifetime)
+	peer, err := NewClusterCA(SealPeerCA, s.trustDomain, number, now, begins)
 	if err != nil {
 		return nil, err
 	}
-	client, err := NewClusterCA(SealClientCA, s.trustDomain, number, now, time.Time{})
+	client, err := NewClusterCA(SealClientCA, s.trustDomain, number, now, begins)
 	if err != nil {
 		return nil, err
 	}

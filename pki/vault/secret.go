@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/calendar"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
@@ -61,6 +62,7 @@ func NewSecretOf(trustDomain string, now time.Time) (*Secret, error) {
 	_, _ = rand.Read(s.sealKey[:]) // never fails
 	ca, err := certificate.NewAuthority(certificate.AuthorityOptions{
 		CN: "conclave admission CA " + s.trustDomain, TrustDomain: s.trustDomain, Now: now, Crosses: true,
+		Begins: calendar.Begins(now, certificate.CALifetime),
 	})
 	if err != nil {
 		return nil, err
