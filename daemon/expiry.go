@@ -12,7 +12,7 @@ import (
 
 const (
 	// expiryCheckInterval is the time between checks for certificates that expire soon.
-	expiryCheckInterval = time.Hour
+	expiryCheckInterval = time.Minute
 	// expiryLogInterval is the minimum time between two log lines about the same certificate.
 	expiryLogInterval = 24 * time.Hour
 )
@@ -26,7 +26,7 @@ func (sec *security) certificatesInUse() []*x509.Certificate {
 }
 
 // watchExpiry warns about this member's certificates and CAs that have a third of their lifetime or less left,
-// until the attempt ends.
+// and logs the notices about the CAs, until the attempt ends.
 func (sec *security) watchExpiry() {
 	if sec.settings == nil {
 		return
@@ -34,7 +34,7 @@ func (sec *security) watchExpiry() {
 
 	now := sec.host.Now
 	sec.wg.Go(func() {
-		logged := make(map[string]time.Time) // by serial number
+		logged := make(map[string]time.Time) // by serial number or code
 		ticker := time.Tick(expiryCheckInterval)
 		for {
 			maps.DeleteFunc(logged, func(_ string, at time.Time) bool { return now().Sub(at) >= expiryLogInterval })
@@ -46,6 +46,13 @@ func (sec *security) watchExpiry() {
 				logged[serial] = now()
 				sec.log.Warn().Str("cn", cert.Subject.CommonName).Str("serial", serial).Bool("ca", cert.IsCA).Time("not-after", cert.NotAfter).
 					Msg("a certificate used by this member expires soon and has not been renewed")
+			}
+
+			for _, n := range sec.caNotices() {
+				if _, recentlyLogged := logged[n.Code]; !recentlyLogged {
+					logged[n.Code] = now()
+					sec.log.Warn().Str("reason", n.Code).Msg(n.Message)
+				}
 			}
 
 			select {
@@ -69,9 +76,14 @@ var caExpiryDesc = prometheus.NewDesc("conclave_ca_expiration_timestamp_seconds"
 func (c expiryCollector) Describe(out chan<- *prometheus.Desc) {
 	out <- certificateExpiryDesc
 	out <- caExpiryDesc
+	out <- servingCADesc
+	out <- rotationDesc
+	out <- secretExpiryDesc
 }
 
 func (c expiryCollector) Collect(out chan<- prometheus.Metric) {
+	c.collectCalendar(out)
+
 	settings, ok := c.activeSettings().(interface {
 		Expiry() (peer, server time.Time)
 		CAExpiry() (peer, client time.Time)

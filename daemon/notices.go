@@ -58,6 +58,7 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 			all = append(all, a.security.uses.Notices()...)
 		}
 
+		all = append(all, a.security.caNotices()...)
 		all = append(all, a.hintNotices(dns)...)
 		all = append(all, a.auditNotices()...)
 		all = append(all, secret.Notices()...)

@@ -104,6 +104,7 @@ func (sec *security) useBuiltInCA() error {
 	}
 	o.Adopting = sec.host.Adopting()
 	o.OldAccess = sec.oldAccess
+	o.AuditRotation = sec.auditRotation
 
 	renewer, err := pki.NewRenewer(o)
 	if err != nil {

@@ -8,13 +8,14 @@ import (
 )
 
 // certificateExpiry finds expired member certificates. Those that expire soon are only noted, because there is
-// time to renew them. It includes the members' warnings about client certificates.
+// time to renew them. It includes the members' warnings about CAs and client certificates.
 func certificateExpiry(all []Member) (f Finding) {
 	f = noticesOf("certificate-ends")(all)
 
 	var lines []string
 	for _, m := range all {
-		if end := m.Figures.GetCertificateEnds(); end != 0 && end < time.Now().Unix() {
+		renewable := !hasNotice(m.Raft, health.ClientCAExpired)
+		if end := m.Figures.GetCertificateEnds(); renewable && end != 0 && end < time.Now().Unix() {
 			f.Add(health.CertificateExpired.New(health.Args{"member": m.label(), "time": timestamp(time.Unix(end, 0))}))
 		}
 		for _, line := range m.Endings {

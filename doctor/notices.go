@@ -19,6 +19,14 @@ var noticeChecks = map[problem.Code]string{
 	health.OldClients.Code:         "old-clients",
 
 	health.ClientCertificatesOverdue.Code: "certificate-ends",
+	health.CAExpiring.Code:                "certificate-ends",
+	health.CompanyCAExpiring.Code:         "certificate-ends",
+	health.OldCAExpiring.Code:             "certificate-ends",
+	health.RotationUnfinished.Code:        "certificate-ends",
+	health.ClientCAExpired.Code:           "certificate-ends",
+	health.ClientCAEarly.Code:             "certificate-ends",
+	health.SecretExpiring.Code:            "certificate-ends",
+	health.CAFileExpiring.Code:            "certificate-ends",
 
 	health.DiskSlow.Code:        "member-disks",
 	health.DiskStalled.Code:     "member-disks",

@@ -287,9 +287,13 @@ func TestRenewer_refusedStarts(t *testing.T) {
 
 func TestRenewer_clockBeforeTheSecret(t *testing.T) {
 	w := newTestEnv(t)
-	w.clock.advance(-48 * time.Hour)
+	const year = 366 * 24 * time.Hour
+	w.clock.advance(-year)
+	w.start(1, t.TempDir())
+
+	w.clock.advance(-year)
 	_, err := NewRenewer(w.options(1, t.TempDir()))
-	pkitest.WantError(t, err, certificate.ErrClock, "--cluster-secret-file", "clock", "off by about 48h0m0s")
+	pkitest.WantError(t, err, certificate.ErrClock, "--cluster-secret-file", "clock", "is valid from")
 }
 
 func TestRenewer_damagedOwnCertificate(t *testing.T) {

@@ -127,7 +127,7 @@ var examples = map[string][]string{
 	"join-token list":       {"conclave join-token list"},
 	"join-token revoke":     {"conclave join-token revoke 5f3c9a1b2c3d4e5f"},
 	"cert ca status":        {"conclave cert ca status"},
-	"cert ca rotate":        {"conclave cert ca rotate", "conclave cert ca rotate --ca-dir ca"},
+	"cert ca rotate":        {"conclave cert ca rotate", "conclave cert ca rotate --ca-dir ca", "conclave cert ca rotate --data-dir /var/lib/conclave --host-key-file host.key"},
 	"cert ca adopt":         {"conclave cert ca adopt --cluster-secret-file cluster.secret"},
 	"cert ca retire":        {"conclave cert ca retire"},
 	"cluster-secret new":    {"conclave cluster-secret new --out /etc/conclave/cluster.secret"},

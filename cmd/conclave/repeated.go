@@ -16,7 +16,7 @@ var singleFlags = map[string][]string{
 	"audit search":      {"by", "about"},
 	"cert ca import":    {"dir"},
 	"cert ca init":      {"cn"},
-	"cert ca rotate":    {"ca-dir"},
+	"cert ca rotate":    {"ca-dir", "data-dir"},
 	"cert issue":        {"profile", "cn", "hosts", "csr", "member-id"},
 	"cert renew":        {"key-file"},
 	"cert request":      {"join-token-file"},

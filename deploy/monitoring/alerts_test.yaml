@@ -20,6 +20,9 @@ tests:
       - {series: 'os_fd_limit{instance="m1"}', values: 10x3000}
       - {series: 'conclave_certificate_expiration_timestamp_seconds{instance="m1", port="client"}', values: 864000x3000}
       - {series: 'conclave_ca_expiration_timestamp_seconds{instance="m1", port="client"}', values: 86400000x3000}
+      - {series: 'conclave_serving_ca_expiration_timestamp_seconds{instance="m1"}', values: 86400000x3000}
+      - {series: 'conclave_cluster_secret_expiration_timestamp_seconds{instance="m1"}', values: 86400000x3000}
+      - {series: 'conclave_ca_rotation_start_timestamp_seconds{instance="m1"}', values: 0+0x3000}
       - {series: 'conclave_peer_clock_drift_seconds{instance="m1", To="2"}', values: -0.5x3000}
       - {series: 'grpc_server_handled_total{job="conclave", instance="m1", grpc_method="Snapshot", grpc_code="OK"}', values: 0x1000 1x1440 2x560}
       - {series: 'conclave_audit_dropped_total{instance="m1"}', values: 3x3000}
@@ -57,6 +60,9 @@ tests:
       - {series: 'conclave_refusals_total{instance="m1", resource="rate_limit"}', values: 0+1x1700}
       - {series: 'conclave_certificate_expiration_timestamp_seconds{instance="m1", port="client"}', values: 600000x1700}
       - {series: 'conclave_ca_expiration_timestamp_seconds{instance="m1", port="client"}', values: 7000000x1700}
+      - {series: 'conclave_serving_ca_expiration_timestamp_seconds{instance="m1"}', values: 600000x1700}
+      - {series: 'conclave_cluster_secret_expiration_timestamp_seconds{instance="m1"}', values: 7000000x1700}
+      - {series: 'conclave_ca_rotation_start_timestamp_seconds{instance="m1"}', values: -3000000x1700}
       - {series: 'conclave_client_certificate_overdue_timestamp_seconds{instance="m1", cn="alice"}', values: 900000x1700}
       - {series: 'conclave_client_certificate_overdue_timestamp_seconds{instance="m2", cn="alice"}', values: 900000x1700}
       - {series: 'conclave_peer_clock_drift_seconds{instance="m1", To="2"}', values: -2x1700}
@@ -84,6 +90,9 @@ tests:
           - {labels: '{alertname="ConclaveCertificateEnds"}', value: 1}
           - {labels: '{alertname="ConclaveClientCertificateEnds"}', value: 1}
           - {labels: '{alertname="ConclaveCAEnds"}', value: 1}
+          - {labels: '{alertname="ConclaveServingCAEnds"}', value: 1}
+          - {labels: '{alertname="ConclaveCARotationUnfinished"}', value: 1}
+          - {labels: '{alertname="ConclaveClusterSecretEnds"}', value: 1}
           - {labels: '{alertname="ConclaveClockDrift"}', value: 1}
           - {labels: '{alertname="ConclaveNoBackup"}', value: 1}
           - {labels: '{alertname="ConclaveAuditIncomplete"}', value: 1}

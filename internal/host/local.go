@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/pki"
@@ -87,6 +89,14 @@ func openClientCA(member config.Config) (*certificate.Authority, *x509.CertPool,
 		return nil, nil, err
 	}
 
+	keyFlag, keyFile := "--host-key-file", config.HostKeyFile(member)
+	if keys.Host == nil {
+		keyFlag, keyFile = "--cluster-secret-file", secretFile
+	}
+	if err := CheckClientCA(ca, dataDir, keyFlag, keyFile); err != nil {
+		return nil, nil, err
+	}
+
 	trusted, err := pki.ClientCAs(dataDir)
 	if err != nil {
 		return nil, nil, err
@@ -96,6 +106,18 @@ func openClientCA(member config.Config) (*certificate.Authority, *x509.CertPool,
 		return nil, nil, fmt.Errorf("%s contains no CA certificate", dataDir)
 	}
 	return ca, roots, nil
+}
+
+// CheckClientCA returns how to replace the client CA of a data directory, if it or a CA above it has expired.
+// keyFlag and keyFile name the key that has opened it.
+func CheckClientCA(ca *certificate.Authority, dataDir, keyFlag, keyFile string) error {
+	for _, cert := range append([]*x509.Certificate{ca.Certificate()}, ca.Issuers()...) {
+		if time.Now().After(cert.NotAfter) {
+			c := health.ClientCAExpired.New(health.Args{"time": cert.NotAfter.UTC().Format(time.RFC3339), "dir": dataDir, "flag": keyFlag, "key": keyFile})
+			return problem.Problem{Code: c.Code, Message: c.Message, Remedies: c.Remedies, Err: certificate.ErrClock}
+		}
+	}
+	return nil
 }
 
 func issueRoot(ca *certificate.Authority, lifetime time.Duration) (*tls.Certificate, error) {

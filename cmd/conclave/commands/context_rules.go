@@ -39,6 +39,9 @@ func withContextRules(commands []*cli.Command, parentPath string) []*cli.Command
 		switch {
 		case slices.Contains(destructiveCommands, path):
 			command.Action = func(c *cli.Context) error {
+				if path == "cert ca rotate" && c.IsSet("data-dir") { // the context may be another cluster's
+					return action(c)
+				}
 				if err := session.PrintTargetCluster(c); err != nil {
 					return err
 				}

@@ -93,6 +93,7 @@ var unusedFlags = []ignoreRule{
 		commands: []string{"cert issue", "cert renew"}, when: func(c *cli.Context) bool { return withFlag("data-dir", "ca-dir")(c) && !c.IsSet("save-context") },
 		flags: locationFlags(), reason: offlineSigner,
 	},
+	{commands: []string{"cert ca rotate"}, when: withFlag("data-dir"), flags: connectionFlags(passphraseFlag), reason: "with --data-dir, " + offlineCommand},
 	{commands: []string{"debug raft"}, when: withFlag("data-dir"), flags: append(connectionFlags(), "cluster"), reason: "with --data-dir, " + offlineCommand},
 	{commands: []string{"dns zone"}, when: withFlag("hosts"), flags: connectionFlags("discovery-srv-server", "discovery-srv-name", "command-timeout"), reason: "with --hosts, " + offlineCommand},
 	{commands: []string{"snapshot diff"}, when: func(c *cli.Context) bool { return c.NArg() == 2 }, flags: connectionFlags(), reason: "with two files, " + offlineCommand},

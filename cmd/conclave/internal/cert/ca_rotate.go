@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki"
@@ -24,8 +27,11 @@ func caRotateCommand() *cli.Command {
 			"(conclave cert renew --force), which writes a ca.pem with both CAs. conclave cert ca status shows how many remain.\n" +
 			"With --ca-dir, the new client and server CA is one that your own root has signed (conclave cert ca init --csr,\n" +
 			"cert ca import). After conclave cert ca retire, clients that trust only that root accept the members. The CA key is sent\n" +
-			"to the cluster over TLS, and stored like its other CA keys.",
-		Flags:  []cli.Flag{&cli.StringFlag{Name: "ca-dir", Usage: "directory of an intermediate CA under your own root, to sign client and server certificates"}},
+			"to the cluster over TLS, and stored like its other CA keys.\n" +
+			"If the client CA has expired, run this on a member's host, with --data-dir and the cluster secret or host key. That needs\n" +
+			"no certificate, but the member must be running and have a quorum.",
+		Flags: append(dataDirFlags(),
+			&cli.StringFlag{Name: "ca-dir", Usage: "directory of an intermediate CA under your own root, to sign client and server certificates"}),
 		Action: session.WithoutArgs(runCARotate),
 	}
 }
@@ -46,6 +52,9 @@ func runCARotate(c *cli.Context) error {
 		}
 	}
 
+	if c.IsSet("data-dir") || slices.ContainsFunc(keyFiles, c.IsSet) {
+		return rotateOnHost(c, req)
+	}
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if req.GetClientCa() != nil {
 			if err := requireVerifiedTLS(s); err != nil {
@@ -68,6 +77,33 @@ func runCARotate(c *cli.Context) error {
 		}
 		return printTrust(s, cl, t, next)
 	})
+}
+
+// rotateOnHost sends the request through a member's data directory.
+func rotateOnHost(c *cli.Context, req *pb.RotateCARequest) error {
+	dataDir := c.String("data-dir")
+	flag := keyFlag(c)
+	if dataDir == "" || flag == "" {
+		return exit.Failf(exit.BadArgs, "on a member's host, specify both --data-dir and either --cluster-secret-file or --host-key-file")
+	}
+	keys, err := keychain(c)
+	if err != nil {
+		return err
+	}
+
+	ctx, stop := session.Interruptible(c)
+	defer stop()
+	t, err := pki.RotateOnHost(ctx, dataDir, keys, req)
+	if err != nil {
+		return err
+	}
+
+	for _, text := range t.GetWarnings() {
+		session.Warn(c, text)
+	}
+	issue := term.ShellJoin([]string{"conclave", "cert", "issue", "root", "--data-dir", dataDir, "--" + flag, c.String(flag)})
+	next := fmt.Sprintf("next: give every client a new certificate and ca.pem, starting with root (%s), then run conclave cert ca retire", issue)
+	return session.PrintResult(c, trustText(t, next), printing.Regular(t))
 }
 
 // requireVerifiedTLS refuses to send a private key over a connection that is not both encrypted and verified.

@@ -59,12 +59,18 @@ func certIssueCommand() *cli.Command {
 
 // signerFlags select the signer. Without them, a running cluster signs.
 func signerFlags() []cli.Flag {
+	return append(dataDirFlags(),
+		&cli.StringFlag{Name: "ca-dir", Usage: "directory of a standalone CA"},
+	)
+}
+
+// dataDirFlags name a member's data directory, and a key that decrypts its CA keys.
+func dataDirFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "cluster-secret-file", Usage: "cluster secret file, used with --data-dir"},
 		&cli.StringFlag{Name: "host-key-file", Usage: "the member's host key file, instead of --cluster-secret-file"},
 		&cli.StringFlag{Name: "recovery-key-file", Usage: "the cluster's recovery key file, instead of --cluster-secret-file"},
 		&cli.StringFlag{Name: "data-dir", Usage: "a member's data directory, used with --cluster-secret-file"},
-		&cli.StringFlag{Name: "ca-dir", Usage: "directory of a standalone CA"},
 	}
 }
 
@@ -276,7 +282,7 @@ func newCertJob(c *cli.Context) (*certJob, error) {
 
 // signer selects the signer.
 func (j *certJob) signer() (func(certificate.Request) (signResult, error), error) {
-	keyFile := j.keyFile()
+	keyFile := keyFlag(j.c)
 	dataDir := j.c.String("data-dir")
 	caDir := j.c.String("ca-dir")
 

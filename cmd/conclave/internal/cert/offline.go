@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/urfave/cli/v2"
+
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/vault"
@@ -14,10 +17,10 @@ import (
 // keyFiles are the flags that name a key which decrypts the CA keys in a member's directory.
 var keyFiles = []string{"cluster-secret-file", "host-key-file", "recovery-key-file"}
 
-// keyFile returns the first of those flags that is set, or "".
-func (j *certJob) keyFile() string {
+// keyFlag returns the first of those flags that is set, or "".
+func keyFlag(c *cli.Context) string {
 	for _, flag := range keyFiles {
-		if j.c.String(flag) != "" {
+		if c.String(flag) != "" {
 			return flag
 		}
 	}
@@ -25,18 +28,18 @@ func (j *certJob) keyFile() string {
 }
 
 // keychain loads the keys of all flags that are set.
-func (j *certJob) keychain() (k vault.Keychain, err error) {
-	if path := j.c.String("cluster-secret-file"); path != "" {
+func keychain(c *cli.Context) (k vault.Keychain, err error) {
+	if path := c.String("cluster-secret-file"); path != "" {
 		if k.Secret, err = vault.LoadSecret(path); err != nil {
 			return k, err
 		}
 	}
-	if path := j.c.String("host-key-file"); path != "" {
+	if path := c.String("host-key-file"); path != "" {
 		if k.Host, err = vault.LoadHostKey(path); err != nil {
 			return k, err
 		}
 	}
-	if path := j.c.String("recovery-key-file"); path != "" {
+	if path := c.String("recovery-key-file"); path != "" {
 		k.Recovery, err = vault.LoadRecoveryKey(path)
 	}
 	return k, err
@@ -44,7 +47,7 @@ func (j *certJob) keychain() (k vault.Keychain, err error) {
 
 // offline signs with the CA in a member's directory.
 func (j *certJob) offline(dataDir string) (func(certificate.Request) (signResult, error), error) {
-	keys, err := j.keychain()
+	keys, err := keychain(j.c)
 	if err != nil {
 		return nil, err
 	}
@@ -63,6 +66,11 @@ func (j *certJob) offline(dataDir string) (func(certificate.Request) (signResult
 	if err != nil {
 		return nil, err
 	}
+	flag := keyFlag(j.c)
+	if err := host.CheckClientCA(ca, dataDir, "--"+flag, j.c.String(flag)); err != nil {
+		return nil, err
+	}
+
 	j.offlineCA = ca
 	trusted, err := pki.ClientCAs(dataDir)
 	return j.withInventory(dataDir, catchUpErr, func(r certificate.Request) (signResult, error) {

@@ -51,7 +51,7 @@ func (r *certRenewal) confirm(j *certJob, dataDir string, cert *x509.Certificate
 	return fmt.Errorf("cannot renew the certificate of %s: no member with a quorum confirmed that it is not revoked: %w\n"+
 		"Retry when the member in --data-dir runs and has a quorum. To create a new one without a quorum, "+
 		"run conclave cert issue with the same --data-dir and --%s",
-		certificate.Holder(cert), err, j.keyFile())
+		certificate.Holder(cert), err, keyFlag(j.c))
 }
 
 // isDefinitive reports whether a result of client.CheckRenewable is the cluster's decision.
@@ -95,7 +95,7 @@ func (r *certRenewal) confirmUnrecorded(j *certJob, dataDir string, renewed sign
 	if errors.Is(err, certificate.ErrRevoked) {
 		return fmt.Errorf("cannot renew the certificate of %s: the cluster would reject the new one, because it cannot be recorded in --data-dir\n"+
 			"The files are unchanged. Renew as a user who can write to that directory, or with --endpoints instead of --data-dir and --%s",
-			certificate.Holder(cert), j.keyFile())
+			certificate.Holder(cert), keyFlag(j.c))
 	}
 	return err
 }

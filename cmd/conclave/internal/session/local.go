@@ -3,6 +3,7 @@ package session
 import (
 	"cmp"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"os"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 // Where the distribution packages and the documentation put a member's files.
@@ -43,6 +45,9 @@ func (s *Session) UseLocalMember() error {
 		return nil
 	}
 	secure, err := host.RootTLS(cfg)
+	if errors.Is(err, certificate.ErrClock) {
+		return err
+	}
 	if err != nil {
 		return fmt.Errorf("cannot authenticate to the member in %s: %w; run the command as the member's user, or use a context", cfg.DataDir, err)
 	}

@@ -183,7 +183,31 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The CA that the {{ $labels.port }} port of {{ $labels.instance }} trusts expires in {{ $value | humanizeDuration }}"
-          description: No certificate outlives its CA. Add the next CA to the trusted CA files, then replace the certificates.
+          description: No certificate outlives its CA. With the built-in CA, run conclave cert ca rotate (with --ca-dir for a company's intermediate; if it has expired, see conclave doctor on a member's host). Otherwise add the next CA to the trusted CA files, then replace the certificates.
+
+      - alert: ConclaveServingCAEnds
+        expr: conclave_serving_ca_expiration_timestamp_seconds - time() < 14 * 86400
+        for: 1h
+        labels: {severity: critical}
+        annotations:
+          summary: "The CA with which {{ $labels.instance }} serves clients expires in {{ $value | humanizeDuration }}"
+          description: Clients that still depend on it will be locked out. Run conclave cert ca rotate unless conclave cert ca status shows a newer CA, renew every client, and run conclave cert ca retire.
+
+      - alert: ConclaveCARotationUnfinished
+        expr: time() - conclave_ca_rotation_start_timestamp_seconds > 30 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} still trusts a CA that was replaced {{ $value | humanizeDuration }} ago"
+          description: Renew the certificates that conclave cert ca status lists, then run conclave cert ca retire.
+
+      - alert: ConclaveClusterSecretEnds
+        expr: conclave_cluster_secret_expiration_timestamp_seconds - time() < 90 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster secret of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: After that, it admits no new host. Run conclave cluster-secret rotate, and copy the new file to the hosts.
 
       - alert: ConclaveClockDrift
         expr: abs(conclave_peer_clock_drift_seconds) > 1
