@@ -35,6 +35,7 @@ func (d *disk) mount() error {
 		EntryTimeout: &timeout, AttrTimeout: &timeout, Logger: quiet,
 		MountOptions: fuse.MountOptions{
 			FsName: d.backing, Name: "faultfs", DirectMountStrict: true, MaxWrite: 1 << 20, Logger: quiet,
+			AllowOther: true, // for members that run as another user
 		},
 	})
 	if err != nil {
