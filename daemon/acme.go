@@ -27,6 +27,9 @@ func (sec *security) orderCertificate() error {
 		Directory: a.Directory, CAFile: a.CAFile, Email: a.Email, EABFile: a.EABFile, Challenge: a.Challenge, Listen: config.ChallengeAddr(a),
 		Dir: filepath.Join(sec.host.Dir.Path, "acme"), Now: sec.host.Now, Log: sec.log,
 	}
+	if !sec.host.Fresh {
+		o.OnFiles = sec.reportACMEFiles
+	}
 
 	if len(a.Hosts) == 0 {
 		a.Hosts = certificate.HostsOf(sec.host.ID.ClientURLs...)
@@ -51,6 +54,15 @@ func (sec *security) orderCertificate() error {
 	sec.host.ACME = cert
 	sec.wg.Go(func() { cert.Run(sec.ctx) })
 	return nil
+}
+
+// reportACMEFiles keeps a notice while the files for orders are unusable.
+func (sec *security) reportACMEFiles(err error) {
+	if err == nil {
+		sec.notices.Remove(health.ACMEFileUnusable)
+		return
+	}
+	sec.addNotice(health.ACMEFileUnusable.New(health.Args{"error": err}).Notice())
 }
 
 // checkChallengePort tests the address for ACME challenges. If the system refuses it, only a founding member fails to

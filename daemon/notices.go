@@ -12,9 +12,12 @@ import (
 
 // addNotice adds a notice to this member's reports, and logs it once. Only a fault is a warning.
 func (a *attempt) addNotice(n *notice.Notice) {
-	if !a.notices.Add(n) {
-		return
+	if a.notices.Add(n) {
+		a.logNotice(n)
 	}
+}
+
+func (a *attempt) logNotice(n *notice.Notice) {
 	line := a.log.Info
 	if n.Fault {
 		line = a.log.Warn
@@ -27,6 +30,12 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 	for _, n := range notice.Settings(a.host.Config) {
 		a.addNotice(n)
 	}
+
+	files := notice.NewFiles(a.ctx, a.host.Config)
+	for _, n := range files.Notices() {
+		a.logNotice(n)
+	}
+	a.background(files.Run)
 
 	names := a.watchNames()
 	dns := a.watchPeerNames()
@@ -61,6 +70,7 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 		all = append(all, a.security.caNotices()...)
 		all = append(all, a.hintNotices(dns)...)
 		all = append(all, a.auditNotices()...)
+		all = append(all, files.Notices()...)
 		all = append(all, secret.Notices()...)
 		all = append(all, notice.ClusterOf(a.machine.View(), a.host.ID).Notices()...)
 		return append(all, a.size().Notices()...)

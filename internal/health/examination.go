@@ -56,6 +56,12 @@ var (
 		Message:  "a start could not listen on one of its addresses",
 		Remedies: remedies{do("check the listen URLs, and which process uses the port")},
 	})
+	SidePortUnavailable = declare(Kind{
+		Code:     "side-port-unavailable",
+		Severity: Warning,
+		Message:  "the member would start without its port for metrics, the console, discovery or DNS",
+		Remedies: remedies{do("check the listen URLs, and which process uses the port")},
+	})
 	NameUnresolved = declare(Kind{
 		Code:     "name-unresolved",
 		Severity: Failure,

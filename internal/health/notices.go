@@ -59,7 +59,7 @@ var (
 	FileUnreadable = declare(Kind{
 		Code:     "file-unreadable",
 		Severity: Note,
-		Message:  "--{flag} was not readable at startup ({error}); {use} fails without it",
+		Message:  "--{flag} is not readable ({error}); {use} fails without it",
 		Remedies: remedies{do("check the path and its permissions")},
 	})
 	HostRecordUnwritable = declare(Kind{
@@ -152,6 +152,12 @@ var (
 		Severity: Degraded,
 		Message:  "{error}. The member serves without this port until it is restarted",
 		Remedies: remedies{do("free the port or change its flag, then restart the member")},
+	})
+	ACMEFileUnusable = declare(Kind{
+		Code:     "acme-file-unusable",
+		Severity: Degraded,
+		Message:  "the certificate of the client port cannot be ordered or renewed: {error}",
+		Remedies: remedies{do("repair the file; the member reads it again without a restart")},
 	})
 	ACMEPortClosed = declare(Kind{
 		Code:     "acme",

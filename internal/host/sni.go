@@ -1,14 +1,17 @@
 package host
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/filetls"
 )
@@ -68,7 +71,8 @@ func (h *Host) SNICAs() (func() []*x509.Certificate, error) {
 	return func() []*x509.Certificate {
 		mu.Lock()
 		defer mu.Unlock()
-		if cas, err := readCAs(file); err == nil {
+		cas, err := outage.Within(context.Background(), time.Second, file, func() ([]*x509.Certificate, error) { return readCAs(file) })
+		if err == nil {
 			lastGood = cas
 		}
 		return lastGood

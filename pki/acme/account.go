@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"io/fs"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"time"
 
 	rfc8555 "golang.org/x/crypto/acme"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -30,8 +30,9 @@ type client struct {
 
 const requestTimeout = 30 * time.Second
 
-func newClient(o Options) (*client, error) {
-	c := &client{}
+// newClient reads the files of the options. key is that of the account.
+func newClient(o Options, key crypto.Signer) (*client, error) {
+	c := &client{key: key}
 	config, err := filetls.ClientFiles{CACert: o.CAFile}.Config()
 	if err != nil {
 		return nil, errors.New(strings.Replace(err.Error(), "--cacert", "--acme-ca-file", 1))
@@ -44,8 +45,28 @@ func newClient(o Options) (*client, error) {
 			return nil, fmt.Errorf("--acme-eab-file %s: %w", o.EABFile, err)
 		}
 	}
-	c.key, err = accountKey(filepath.Join(o.Dir, accountFile))
-	return c, err
+	return c, nil
+}
+
+// fileRetry is both how long the files of the options may take to load, and the pause before the next try.
+const fileRetry = 5 * time.Second
+
+// awaitClient reads the files of the options until they are usable. It returns false if ctx ends first.
+func (c *Certificate) awaitClient(ctx context.Context) bool {
+	const resource = "--acme-ca-file or --acme-eab-file"
+	for c.client == nil {
+		loaded, err := outage.Within(ctx, fileRetry, resource, func() (*client, error) { return newClient(c.o, c.key) })
+		if ctx.Err() != nil {
+			return false
+		}
+
+		c.client = loaded
+		c.o.OnFiles(err)
+		if err != nil && !c.wait(ctx, fileRetry) {
+			return false
+		}
+	}
+	return true
 }
 
 // accountKey returns the key in a file, which it creates if it is missing.

@@ -2,6 +2,7 @@ package acme
 
 import (
 	"context"
+	"crypto"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -30,6 +31,9 @@ type Options struct {
 	// EABFile has the key id and the HMAC key of an external account binding, for servers that
 	// demand one.
 	EABFile string
+	// OnFiles, if set, lets New succeed without CAFile and EABFile. Run then reads them until they are usable, and
+	// calls OnFiles with each result. Until then it orders nothing.
+	OnFiles func(error)
 	// Hosts are the names and addresses of the certificate.
 	Hosts []string
 	// Challenge is how this host proves that it controls these names, HTTP01 or TLSALPN01. It responds to the
@@ -52,11 +56,12 @@ const (
 // use.
 type Certificate struct {
 	o       Options
-	client  *client
+	key     crypto.Signer                   // of the account
 	current atomic.Pointer[tls.Certificate] // nil: none yet
 	wait    func(ctx context.Context, d time.Duration) bool
 
 	// Owned by Run.
+	client      *client // nil until the files of the options are read
 	journal     *journal
 	omitted     []string // hosts that the server did not certify in current
 	unreachable int      // consecutive attempts that did not reach the server
@@ -72,8 +77,13 @@ func New(o Options) (*Certificate, error) {
 	o.Hosts = canonical(o.Hosts)
 	c := &Certificate{o: o, wait: wait.For, journal: openJournal(o)}
 	var err error
-	if c.client, err = newClient(o); err != nil {
+	if c.key, err = accountKey(filepath.Join(o.Dir, accountFile)); err != nil {
 		return nil, err
+	}
+	if o.OnFiles == nil {
+		if c.client, err = newClient(o, c.key); err != nil {
+			return nil, err
+		}
 	}
 
 	text, err := durable.ReadChecked(filepath.Join(o.Dir, certificateFile))
@@ -104,6 +114,10 @@ const maxSleep = time.Hour
 
 // Run orders the certificate if there is none, and renews it when it is due, until ctx ends.
 func (c *Certificate) Run(ctx context.Context) {
+	if !c.awaitClient(ctx) {
+		return
+	}
+
 	var lastLogged string
 	var loggedAt time.Time
 	for first := true; ; first = false {

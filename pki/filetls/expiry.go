@@ -1,10 +1,12 @@
 package filetls
 
 import (
+	"context"
 	"crypto/x509"
 	"os"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/base/pemfile"
 )
 
@@ -44,7 +46,8 @@ func (s *portFiles) lastCA() (last *x509.Certificate) {
 	if s == nil || s.o.TrustedCAFile == "" {
 		return nil
 	}
-	text, err := os.ReadFile(s.o.TrustedCAFile)
+	path := s.o.TrustedCAFile
+	text, err := outage.Within(context.Background(), reloadTimeout, path, func() ([]byte, error) { return os.ReadFile(path) })
 	if err != nil {
 		return nil
 	}

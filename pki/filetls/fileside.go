@@ -1,16 +1,19 @@
 package filetls
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
@@ -155,19 +158,19 @@ func (w *watched[T]) get() (T, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	seen, contents, err := w.read()
-	if err == nil && contents == nil {
+	files, err := w.read()
+	if err == nil && files.contents == nil {
 		return w.value, nil
 	}
 
 	var value T
 	if err == nil {
-		value, err = w.load(contents)
+		value, err = w.load(files.contents)
 	}
 	switch {
 	case err == nil:
 		w.value = value
-		w.seen = seen
+		w.seen = files.stamps
 		w.loaded = true
 		return value, nil
 	case w.keepLast && w.loaded:
@@ -181,27 +184,47 @@ func (w *watched[T]) get() (T, error) {
 	return none, fmt.Errorf("%s %s: %w", w.flags, wording.List(w.paths, len(w.paths)), err)
 }
 
-// read returns the files' contents, nil if no file changed.
-func (w *watched[T]) read() (seen []stamp, contents [][]byte, err error) {
-	for _, path := range w.paths {
-		info, err := os.Stat(path)
-		if err != nil {
-			return nil, nil, wording.WithoutPath(err)
-		}
-		seen = append(seen, stamp{info.ModTime(), info.Size()})
-	}
-	if w.loaded && slices.Equal(seen, w.seen) {
-		return seen, nil, nil
+// reloadTimeout is how long a running member waits for a file, before it treats it as unreadable.
+const reloadTimeout = 3 * time.Second
+
+// A reading is what a set of files held at one time.
+type reading struct {
+	stamps   []stamp
+	contents [][]byte // nil if no file has changed
+}
+
+// read waits for the files without a limit only the first time.
+func (w *watched[T]) read() (reading, error) {
+	if !w.loaded {
+		return readChanged(w.paths, nil)
 	}
 
-	for _, path := range w.paths {
+	seen := w.seen
+	return outage.Within(context.Background(), reloadTimeout, strings.Join(w.paths, " or "), func() (reading, error) {
+		return readChanged(w.paths, seen)
+	})
+}
+
+func readChanged(paths []string, seen []stamp) (r reading, err error) {
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err != nil {
+			return reading{}, wording.WithoutPath(err)
+		}
+		r.stamps = append(r.stamps, stamp{info.ModTime(), info.Size()})
+	}
+	if slices.Equal(r.stamps, seen) {
+		return r, nil
+	}
+
+	for _, path := range paths {
 		b, err := os.ReadFile(path)
 		if err != nil {
-			return nil, nil, wording.WithoutPath(err)
+			return reading{}, wording.WithoutPath(err)
 		}
-		contents = append(contents, b)
+		r.contents = append(r.contents, b)
 	}
-	return seen, contents, nil
+	return r, nil
 }
 
 // watchPool reads a bundle of CAs.

@@ -57,7 +57,16 @@ func (a ACME) validate(port TLSFiles) error {
 	if _, _, err := net.SplitHostPort(a.Listen); a.Listen != "" && err != nil {
 		return fmt.Errorf("--listen-acme %q: expected host:port, such as :8080", a.Listen)
 	}
-	return cmp.Or(checkHosts("acme-hosts", a.Hosts), checkReadable("acme-ca-file", a.CAFile), checkReadable("acme-eab-file", a.EABFile))
+	return checkHosts("acme-hosts", a.Hosts)
+}
+
+// validateACMEFiles lets a member with data start without the files that only an order needs.
+func (c Config) validateACMEFiles() error {
+	a := c.ClientTLS.ACME
+	if !a.isSet() || c.hasMember() {
+		return nil
+	}
+	return cmp.Or(checkReadable("acme-ca-file", a.CAFile), checkReadable("acme-eab-file", a.EABFile))
 }
 
 // validateChallengePort refuses a port for challenges that also serves clients: it could not be

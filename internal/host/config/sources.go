@@ -34,6 +34,8 @@ type PeerSource struct {
 	ListsMembers bool
 	// ListsAddresses: the source has only addresses, which come and go with their hosts.
 	ListsAddresses bool
+	// registry: the initial members register there.
+	registry bool
 	// domain returns a DNS name that all members share, and that their certificates may contain. May be nil.
 	domain   func(Config) string
 	interval time.Duration
@@ -103,10 +105,14 @@ func (c Config) validatePeerSource() error {
 		}
 	}
 
-	if s := PeerSourceOf(c); s.check != nil {
+	switch s := PeerSourceOf(c); {
+	case s.check == nil:
+		return nil
+	case s.registry && !c.hasDatabase(): // a member with data does not use the registry
+		return cmp.Or(s.check(c), c.requireNewCluster(s.Flag))
+	default:
 		return s.check(c)
 	}
-	return nil
 }
 
 // staticPeers is the source for --initial-cluster: a list.
@@ -139,12 +145,16 @@ func staticSource(c Config, r *dnssrv.Resolver, joining bool) (bootstrap.Source,
 
 // urlPeers is the source for --discovery: members register at a discovery service.
 var urlPeers = PeerSource{
-	Flag:    "discovery",
-	value:   func(c Config) string { return c.Discovery },
-	hint:    "set it to the discovery URL of the new cluster",
-	options: []sourceOption{{"discovery-proxy", func(c Config) string { return c.DiscoveryProxy }}},
-	check:   Config.checkDiscoveryURL,
+	Flag:     "discovery",
+	value:    func(c Config) string { return c.Discovery },
+	hint:     "set it to the discovery URL of the new cluster",
+	options:  []sourceOption{{"discovery-proxy", func(c Config) string { return c.DiscoveryProxy }}},
+	check:    Config.checkDiscoveryURL,
+	registry: true,
 	Open: func(c Config, r *dnssrv.Resolver, _ bool) (bootstrap.Source, error) {
+		if err := c.requireNewCluster("discovery"); err != nil {
+			return nil, err
+		}
 		return discovery.NewURL(discovery.URLOptions{Address: c.Discovery, Proxy: c.DiscoveryProxy, Dial: r.DialContext})
 	},
 }
@@ -157,20 +167,24 @@ var registryPeers = PeerSource{
 	options: []sourceOption{
 		{"discovery-endpoints", func(c Config) string { return strings.Join(c.DiscoveryCluster.Endpoints, ",") }},
 	},
-	check: Config.checkDiscoveryToken,
+	check:    Config.checkDiscoveryToken,
+	registry: true,
 	Open: func(c Config, _ *dnssrv.Resolver, _ bool) (bootstrap.Source, error) {
+		if err := c.requireNewCluster("discovery-token"); err != nil {
+			return nil, err
+		}
 		return discovery.NewCluster(c.DiscoveryCluster)
 	},
 }
 
 func (c Config) checkDiscoveryURL() error {
 	_, err := discovery.NewURL(discovery.URLOptions{Address: c.Discovery, Proxy: c.DiscoveryProxy})
-	return cmp.Or(err, c.requireNewCluster("discovery"))
+	return err
 }
 
 func (c Config) checkDiscoveryToken() error {
 	_, err := discovery.NewCluster(c.DiscoveryCluster)
-	return cmp.Or(err, c.requireNewCluster("discovery-token"))
+	return err
 }
 
 // requireNewCluster refuses a registry for a host that joins a running cluster: it has the initial members,

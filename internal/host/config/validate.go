@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -190,8 +192,8 @@ func (c Config) validateTLS() error {
 	if c.ClientCertUser != "" && token.CertificateUser(c.ClientCertUser) == nil {
 		return fmt.Errorf("--client-cert-user %q: use cn, uri or dns", c.ClientCertUser)
 	}
-	return combineErrors(c.ClientTLS.ACME.validate(c.ClientTLS), c.validateChallengePort(), c.validateCertificates(), c.validateTLSVersions(),
-		c.validateSchemes(), c.validateSNI(), c.validateLoginKeys(), c.validateVerification())
+	return combineErrors(c.ClientTLS.ACME.validate(c.ClientTLS), c.validateACMEFiles(), c.validateChallengePort(), c.validateCertificates(),
+		c.validateTLSVersions(), c.validateSchemes(), c.validateSNI(), c.validateLoginKeys(), c.validateVerification())
 }
 
 // validateCertificates checks the operator's certificate files, or that there are none beside a cluster secret
@@ -401,4 +403,10 @@ func (c Config) validateJoin() error {
 			c.JoinTokenFile, CertificateFlags(c))
 	}
 	return nil
+}
+
+// hasDatabase reports whether the data directory has a member, which may still be etcd's.
+func (c Config) hasDatabase() bool {
+	_, err := os.Stat(filepath.Join(c.WithDefaults().DataDir, "member", "snap", "db"))
+	return err == nil || c.hasMember()
 }

@@ -36,7 +36,7 @@ func TestNotices_ofSettings(t *testing.T) {
 	testhealth.Provoked(t, "force-new-cluster", found...)
 	testhealth.Provoked(t, "restore-from", found...)
 	testhealth.Provoked(t, "restore-key-file", found...)
-	testhealth.Provoked(t, "file-unreadable", found...)
+	testhealth.Provoked(t, "file-unreadable", testhealth.Of(NewFiles(t.Context(), c).Notices()...)...)
 }
 
 func TestNotices_keepTheirCodes(t *testing.T) {

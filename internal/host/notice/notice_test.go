@@ -49,11 +49,11 @@ func TestSettings_notes(t *testing.T) {
 		"--bcrypt-cost":           func(c *config.Config) { c.BcryptCost = 99 },
 		"--force-new-cluster":     func(c *config.Config) { c.ForceNewCluster = true },
 		"encrypted backups":       func(c *config.Config) { c.RestoreFrom, c.BackupEncryptTo = missing, []string{"age1"} },
-		"--restore-key-file was":  func(c *config.Config) { c.RestoreKeyFile = missing },
+		"--restore-key-file is":   func(c *config.Config) { c.RestoreKeyFile = missing },
 		"--login-key-token-file":  func(c *config.Config) { c.LoginKeyTokenFile = missing },
 	} {
 		c := config.NewConfig()
 		change(&c)
-		wantNote(t, want, Settings(c), want)
+		wantNote(t, want, append(Settings(c), NewFiles(t.Context(), c).Notices()...), want)
 	}
 }

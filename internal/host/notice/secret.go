@@ -2,15 +2,12 @@ package notice
 
 import (
 	"context"
-	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
-
-// secretInterval is the shortest time between two reads of the secret file.
-const secretInterval = 100 * time.Millisecond
 
 // Secret compares a serving member's --cluster-secret-file with the secret that the cluster accepts. It reads the
 // file again each time, because replacing it needs no restart.
@@ -18,7 +15,12 @@ type Secret struct{ *lookup[[]*Notice] }
 
 // NewSecret returns the Secret of a member. The file is empty if it has none.
 func NewSecret(file, dataDir string) Secret {
-	return Secret{newLookup(func(context.Context) []*Notice { return checkSecret(file, dataDir) }, secretInterval)}
+	check := func(ctx context.Context) []*Notice {
+		// A file that hangs gets no note, like one that cannot be read.
+		notes, _ := outage.Call(ctx, file, func() ([]*Notice, error) { return checkSecret(file, dataDir), nil })
+		return notes
+	}
+	return Secret{newLookup(check, fileInterval)}
 }
 
 // Notices returns a note if the file is stale.

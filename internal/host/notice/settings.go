@@ -5,14 +5,10 @@ import (
 	"errors"
 	"path/filepath"
 	"syscall"
-	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/internal/base/outage"
-	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
@@ -37,35 +33,12 @@ func Settings(c config.Config) (notes []*Notice) {
 		}
 	}
 
-	return append(notes, unreadableFiles(c)...)
+	return notes
 }
-
-// fileTimeout bounds how long a file on a hanging mount delays the start for the sake of a note.
-const fileTimeout = time.Second
 
 func restoresFromFile(c config.Config) bool {
 	file, err := outage.Within(context.Background(), fileTimeout, "--restore-from", func() (string, error) { return config.RestoreFile(c), nil })
 	return err == nil && file != ""
-}
-
-// unreadableFiles checks the files that a member first reads when it needs them. It opens none, because a
-// file may be a pipe.
-func unreadableFiles(c config.Config) (notes []*Notice) {
-	for _, f := range []struct{ flag, path, use string }{
-		{"restore-key-file", c.RestoreKeyFile, "--restore-from"},
-		{"login-key-token-file", c.LoginKeyTokenFile, "a login with --login-key-url"},
-		{"login-key-ca-file", c.LoginKeyCAFile, "a login with --login-key-url"},
-	} {
-		if f.path == "" {
-			continue
-		}
-		_, err := outage.Within(context.Background(), fileTimeout, f.path, func() (struct{}, error) { return struct{}{}, unix.Access(f.path, unix.R_OK) })
-		if err != nil {
-			unreadable := health.FileUnreadable.New(health.Args{"flag": f.flag, "error": err, "use": f.use})
-			notes = append(notes, withCode(problem.Code(f.flag), unreadable))
-		}
-	}
-	return notes
 }
 
 // NoRecord returns the note for a host that cannot write its host record to path. mayFormAgain is set if the host

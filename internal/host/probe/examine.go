@@ -18,6 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/access"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -61,7 +62,9 @@ func Run(ctx context.Context, cfg config.Config, remote bool) *Result {
 		cfg.InitialClusterState = config.ClusterStateExisting
 	}
 	e.cfg = cfg
-	e.host, e.err = host.New(cfg, zerolog.Nop())
+	e.host, e.err = outage.Within(ctx, doctor.Limit, "a file that the settings name", func() (*host.Host, error) {
+		return host.New(cfg, zerolog.Nop())
+	})
 	if !remote && TakesOver(cfg) {
 		e.expectEtcd()
 	}

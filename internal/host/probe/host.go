@@ -19,6 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/pki"
@@ -95,17 +96,28 @@ func (e *Result) Ports(ctx context.Context) (failed []error) {
 				continue
 			}
 			if err := checkPort(ctx, u.Host, running); err != nil {
-				failed = append(failed, fmt.Errorf("--%s %s: %w", l.Flag, u.String(), err))
+				failed = append(failed, e.portError(l.Flag, u.String(), err))
 			}
 		}
 	}
 
 	if addr, err := dnssrv.ParseListen(c.ListenDNS); err == nil && addr.Port() != 0 {
 		if err := checkPort(ctx, c.ListenDNS, running); err != nil {
-			failed = append(failed, fmt.Errorf("--listen-dns %s: %w", c.ListenDNS, err))
+			failed = append(failed, e.portError("listen-dns", c.ListenDNS, err))
 		}
 	}
 	return failed
+}
+
+// sidePorts are the flags of the ports that a member with data starts without.
+var sidePorts = []string{"listen-metrics-urls", "listen-discovery-urls", "listen-console-urls", "listen-dns"}
+
+func (e *Result) portError(flag, address string, err error) error {
+	err = fmt.Errorf("--%s %s: %w", flag, address, err)
+	if e.host.Fresh || e.TakesOver() || !slices.Contains(sidePorts, flag) {
+		return err
+	}
+	return health.SidePortUnavailable.From(fmt.Errorf("the member would start without %w", err))
 }
 
 // runsHere reports whether the member already runs. It returns an error if another member runs
@@ -172,6 +184,13 @@ func (e *Result) Files() []doctor.File {
 		out = append(out, doctor.File{Flag: "cluster-secret-file", Path: c.ClusterSecretFile, Err: err})
 	} else if s := e.survey(); s.err != nil && !errors.Is(s.err, doctor.ErrAddressUnknown) {
 		out = append(out, doctor.File{Flag: "cluster-secret-file", Path: c.ClusterSecretFile, Err: s.err})
+	}
+
+	if _, err := e.host.SNITLS(); err != nil {
+		out = append(out, doctor.File{Flag: "sni-cert-file", Path: c.SNICertFile, Err: err})
+	}
+	if _, err := e.host.SNICAs(); err != nil && c.BuiltInCA() {
+		out = append(out, doctor.File{Flag: "sni-ca-file", Path: c.SNICAFile, Err: err})
 	}
 
 	clientHosts, peerHosts := e.advertisedHosts()

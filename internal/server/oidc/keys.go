@@ -18,6 +18,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -95,6 +96,11 @@ var (
 	errNoKeys    = errors.New("no usable signing key")
 )
 
+// readFile gives up with ctx, because all logins of a rule wait for its fetch.
+func readFile(ctx context.Context, path string) ([]byte, error) {
+	return outage.Call(ctx, path, func() ([]byte, error) { return os.ReadFile(path) })
+}
+
 // fetch returns the signing keys from a rule's key URL, or from the one in its issuer's discovery document.
 func (s *Service) fetch(ctx context.Context, rule *pb.LoginRule) (keys []jose.JSONWebKey, err error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
@@ -105,8 +111,8 @@ func (s *Service) fetch(ctx context.Context, rule *pb.LoginRule) (keys []jose.JS
 	case "":
 		src.url, err = discover(ctx, rule)
 	case creds.URL:
-		if src.ca, err = os.ReadFile(creds.CAFile); err == nil {
-			src.token, err = os.ReadFile(creds.TokenFile)
+		if src.ca, err = readFile(ctx, creds.CAFile); err == nil {
+			src.token, err = readFile(ctx, creds.TokenFile)
 		}
 		if err == nil && len(src.ca) == 0 {
 			err = fmt.Errorf("%s is empty", creds.CAFile)

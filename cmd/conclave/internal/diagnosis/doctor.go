@@ -23,6 +23,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/probe"
 )
@@ -146,7 +147,13 @@ func serverSettings(c *cli.Context, hasEndpoints bool) (*settings.Settings, erro
 		return server, nil
 	}
 
-	server := settings.Read(flags, os.Environ(), settings.OwnDefaults)
+	server, err := outage.Within(c.Context, doctor.Limit, "--config-file or the data directory", func() (*settings.Settings, error) {
+		return settings.Read(flags, os.Environ(), settings.OwnDefaults), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+
 	takesOver := !c.Bool("elsewhere") && (probe.TakesOver(server.Config) || len(bypassedEtcds(server)) > 0)
 	if refusals := inputErrors(c, server); len(refusals) > 0 {
 		if takesOver {
