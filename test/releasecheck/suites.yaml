@@ -376,6 +376,13 @@
   sizes: {FAULTS: 600}
   check: {lane: main, limit: 15m, sizes: {FAULTS: 50}}
 
+- name: side-faults
+  group: soak
+  about: A member serves, stops and restarts despite faults in what its settings name; CELLS selects cells (root)
+  run: go test ./test/sidefaults -timeout 0 -parallel 16 -all -run "^TestRule$/$CELLS"
+  sizes: {CELLS: "."}
+  check: {lane: main, limit: 25m}
+
 - name: backups
   group: soak
   about: Weeks of backups in fake time, a real S3 server, and as root a full disk

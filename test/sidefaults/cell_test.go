@@ -72,6 +72,8 @@ type cell struct {
 	progress func() int64      // grows while the side job works; nil if there is no job to observe
 	endpoint string
 	client   *http.Client
+	// hangOnRead makes a hanging file block reads instead of opens, for a member that opens it without waiting.
+	hangOnRead bool
 
 	process  *testproc.Process
 	revision int64 // of the last acknowledged write
@@ -216,8 +218,8 @@ func (c *cell) doctor() string {
 	}
 
 	var results []struct {
-		State, Check, Note string
-		Conditions         []struct{ Message string }
+		State, Check string
+		Conditions   []struct{ Message string }
 	}
 	if err := json.Unmarshal(out, &results); err != nil {
 		c.t.Fatalf("doctor: %v\n%s%s", err, out, &stderr)
@@ -225,22 +227,9 @@ func (c *cell) doctor() string {
 
 	var text strings.Builder
 	for _, r := range results {
-		if r.Note != "" && r.State != "unknown" {
-			fmt.Fprintf(&text, "note %s: %s\n", r.Check, r.Note)
-		}
 		for _, condition := range r.Conditions {
 			fmt.Fprintf(&text, "%s %s: %s\n", r.State, r.Check, condition.Message)
 		}
 	}
 	return text.String()
-}
-
-// findings adds the output of conclave status if the member has autopilot, whose activity only that command shows.
-func (c *cell) findings() string {
-	if c.flags["autopilot"] == "" {
-		return c.doctor()
-	}
-
-	status, _ := testproc.Try(c.home, "", c.conclave, "status", "--endpoints", c.endpoint) // it fails unless all is healthy
-	return c.doctor() + status
 }

@@ -1,6 +1,7 @@
 package sidefaults
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 
 	"github.com/rs/zerolog"
@@ -74,16 +76,28 @@ func (c *cell) breakFile(path string) (repair func()) {
 	case empty:
 		c.writeFile(path, nil)
 	case hanging:
-		c.must(syscall.Mkfifo(path, 0o600))
-		c.giveToMember(path)
-		return func() {
-			pipe, err := os.OpenFile(path, os.O_RDWR, 0) // releases the calls that wait
-			c.must(err)
-			moveBack()
-			c.must(pipe.Close())
-		}
+		return c.makePipe(path, moveBack)
 	}
 	return moveBack
+}
+
+func (c *cell) makePipe(path string, moveBack func()) (repair func()) {
+	c.must(syscall.Mkfifo(path, 0o600))
+	c.giveToMember(path)
+	open := sync.OnceValue(func() *os.File {
+		pipe, err := os.OpenFile(path, os.O_RDWR, 0)
+		c.must(err)
+		return pipe
+	})
+	if c.hangOnRead {
+		open()
+	}
+
+	return func() {
+		pipe := open() // opening and closing it releases the calls that wait
+		moveBack()
+		c.must(pipe.Close())
+	}
 }
 
 func (c *cell) deny(path string) (repair func()) {
@@ -149,15 +163,17 @@ func (c *cell) emptyDirectory(path string) (repair func()) {
 
 func (c *cell) mountSmallDisk(path string) target {
 	const size = 8 << 20
-	testproc.Run(c.t, c.home, "mount", "-t", "tmpfs", "-o", "mode=0700,size="+strconv.Itoa(size), "tmpfs", path)
+	resize := func(to string) { testproc.Run(c.t, c.home, "mount", "-o", "remount,size="+to, path) }
+	testproc.Run(c.t, c.home, "mount", "-t", "tmpfs", "-o", "mode=0700,size=1g", "tmpfs", path)
 	c.t.Cleanup(func() { testproc.Run(c.t, c.home, "umount", "--lazy", path) })
 
 	return func() func() {
+		resize(strconv.Itoa(size)) // so that filling it takes little memory
 		filler := filepath.Join(path, "filler")
 		if err := os.WriteFile(filler, make([]byte, size+1), 0o600); !errors.Is(err, syscall.ENOSPC) {
 			c.t.Fatalf("the disk is not full: %v", err)
 		}
-		return func() { c.must(os.Remove(filler)) }
+		return func() { resize("1g") }
 	}
 }
 
@@ -207,25 +223,33 @@ func (c *cell) service(name string, config *tls.Config, handler http.Handler) st
 	return "https://" + addr
 }
 
-func (c *cell) respondWithFault(w http.ResponseWriter, _ *http.Request) {
+func (c *cell) respondWithFault(w http.ResponseWriter, r *http.Request) {
 	switch c.fault {
 	case unreadable:
 		w.WriteHeader(http.StatusForbidden)
 	case full:
 		w.WriteHeader(http.StatusInsufficientStorage)
 	case hanging:
-		<-c.t.Context().Done()
+		<-r.Context().Done()
 	}
 }
 
+// bind retries, because a child that another cell is starting holds a closed socket until it executes its program.
+func (c *cell) bind(listen func() error) { c.must(testproc.Poll(startTimeout, listen)) }
+
 func (c *cell) serve(addr string, config *tls.Config, handler http.Handler) (stop func()) {
-	listener, err := net.Listen("tcp", addr)
-	c.must(err)
+	var listener net.Listener
+	c.bind(func() (err error) {
+		listener, err = net.Listen("tcp", addr)
+		return err
+	})
 	if config != nil {
 		listener = tls.NewListener(listener, config)
 	}
 
 	server := &http.Server{Handler: handler, ErrorLog: log.New(io.Discard, "", 0)}
+	ctx, cancel := context.WithCancel(c.t.Context())
+	server.BaseContext = func(net.Listener) context.Context { return ctx }
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -234,6 +258,7 @@ func (c *cell) serve(addr string, config *tls.Config, handler http.Handler) (sto
 
 	stop = func() {
 		_ = server.Close() // it may be closed already
+		cancel()
 		<-done
 	}
 	c.t.Cleanup(stop)
@@ -247,7 +272,7 @@ func (c *cell) nameServer(records ...dnssrv.Record) string {
 	serve := func(records []dnssrv.Record) {
 		server, err := dnssrv.NewServer(domain, records, zerolog.Nop())
 		c.must(err)
-		c.must(server.Listen(addr))
+		c.bind(func() error { return server.Listen(addr) })
 		current = server
 	}
 	stop := func() {
@@ -265,9 +290,10 @@ func (c *cell) nameServer(records ...dnssrv.Record) string {
 		case empty:
 			serve(nil)
 		case hanging:
-			silent, err := net.ListenPacket("udp", addr)
-			c.must(err)
-			current = silent
+			c.bind(func() (err error) {
+				current, err = net.ListenPacket("udp", addr)
+				return err
+			})
 		}
 		return func() {
 			stop()

@@ -127,7 +127,7 @@ func (c *cell) awaitReport() {
 		return
 	}
 
-	pattern, source := c.reports, c.findings
+	pattern, source := c.reports, c.doctor
 	if c.logs != "" {
 		pattern, source = c.logs, c.process.Output
 	}
@@ -153,7 +153,7 @@ func (c *cell) awaitRecovery() {
 		return
 	}
 	c.await("the report to clear", func() error {
-		if text := c.findings(); regexp.MustCompile(c.reports).MatchString(text) {
+		if text := c.doctor(); regexp.MustCompile(c.reports).MatchString(text) {
 			return errors.New(text)
 		}
 		return nil

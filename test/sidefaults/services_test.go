@@ -2,6 +2,7 @@ package sidefaults
 
 import (
 	"bytes"
+	"context"
 	"crypto"
 	"crypto/md5"
 	"crypto/rand"
@@ -185,4 +186,26 @@ func credentialsAgent(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	fmt.Fprintf(w, `{"AccessKeyId": %q, "SecretAccessKey": "secret", "Token": "session", "Expiration": "2100-01-01T00:00:00Z"}`, accessKey)
+}
+
+// tunnelTo returns a proxy that connects every client to addr.
+func tunnelTo(addr string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		client, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			return
+		}
+		context.AfterFunc(r.Context(), func() { client.Close() })
+		server, err := net.Dial("tcp", addr)
+		if err != nil {
+			return
+		}
+
+		fmt.Fprint(client, "HTTP/1.1 200 OK\r\n\r\n")
+		var responses sync.WaitGroup
+		responses.Go(func() { _, _ = io.Copy(client, server) })
+		_, _ = io.Copy(server, client) // an error ends the tunnel
+		server.Close()
+		responses.Wait()
+	}
 }

@@ -6,11 +6,14 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httputil"
 	"net/netip"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
@@ -161,28 +164,60 @@ func discoveryCommand(c *cell) {
 	c.flags["discovery-exec"] = c.script("discovery-exec", "echo "+peer.String())
 }
 
-// discoveryURL has the settings that the manual advises once a cluster has formed.
+// otherMember returns a member that provides a service to this one.
+func (c *cell) otherMember() *cell { return newCell(c.t, c.programs, row{}, "") }
+
 func discoveryURL(c *cell) {
+	registry := c.otherMember()
+	registry.flags["enable-discovery"] = "true"
+	registry.start()
+	address, _, err := testproc.URLs{MetricsURL: registry.endpoint}.Get("/new?size=1", startTimeout)
+	c.must(err)
+
+	forwardTo := func(to string) http.Handler {
+		parsed, err := url.Parse(to)
+		c.must(err)
+		return httputil.NewSingleHostReverseProxy(parsed)
+	}
+	service := c.service("discovery", nil, forwardTo(registry.endpoint))
+	c.flags["discovery"] = service + strings.TrimPrefix(strings.TrimSpace(address), registry.endpoint)
+	c.flags["discovery-proxy"] = c.service("discovery-proxy", nil, forwardTo(service))
+
 	c.form()
-	c.flags["initial-cluster-state"] = "existing"
-	c.flags["discovery"] = c.service("discovery", nil, http.NotFoundHandler()) + "/token"
-	c.flags["discovery-proxy"] = c.service("discovery-proxy", nil, http.NotFoundHandler())
+	c.flags["initial-cluster-state"] = "existing" // as the manual advises
 }
 
 func discoveryToken(c *cell) {
-	c.form()
-	id := c.newIdentity()
-	c.flags["initial-cluster-state"] = "existing"
+	registry := c.otherMember()
+	ownCertificates(registry)
+	registry.start()
+	c.targets["discovery-endpoints"] = func() func() {
+		if c.fault == hanging {
+			c.must(registry.process.Pause())
+			return func() { c.must(registry.process.Signal(syscall.SIGCONT)) }
+		}
+		registry.stop()
+		return registry.start
+	}
+
+	setSize := []string{c.conclave, "put", "/_etcd/registry/token/_config/size", "1", "--endpoints", registry.endpoint}
+	for flag, source := range map[string]string{"cert": "cert-file", "key": "key-file", "cacert": "trusted-ca-file"} {
+		text, err := os.ReadFile(registry.flags[source])
+		c.must(err)
+		c.fileFlag("discovery-"+flag, text)
+		setSize = append(setSize, "--"+flag, registry.flags[source])
+	}
+	testproc.Retry(c.t, c.home, "", setSize...)
 	c.flags["discovery-token"] = "token"
-	c.flags["discovery-endpoints"] = c.service("discovery-endpoints", id.config, http.NotFoundHandler())
-	c.fileFlag("discovery-cert", id.cert)
-	c.fileFlag("discovery-key", id.key)
-	c.fileFlag("discovery-cacert", id.cert)
+	c.flags["discovery-endpoints"] = registry.endpoint
+
+	c.form()
+	c.flags["initial-cluster-state"] = "existing" // as the manual advises
 }
 
 // joinToken makes the member the second one of a cluster.
 func joinToken(c *cell) {
-	founder := newCell(c.t, c.programs, row{}, "")
+	founder := c.otherMember()
 	builtInCA(founder)
 	admin := "https://" + testkit.Addr(c.t)
 	founder.flags["name"] = "m0"
@@ -245,7 +280,9 @@ func auditFailClosed(c *cell) {
 // auditSyslog gives the member its own /dev and /var/run, so that it cannot reach the host's log.
 func auditSyslog(c *cell) {
 	dev := c.directory("dev")
-	c.wrapper = []string{"unshare", "--mount", "sh", "-c", `mount -n --bind "$0" /var/run && mount -n --bind "$0" /dev && exec "$@"`, dev}
+	c.must(os.Mkdir(filepath.Join(dev, "shm"), 0o755)) // it may have the temporary files
+	const script = `mount -n --bind /dev/shm "$0/shm"; mount -n --bind "$0" /var/run; mount -n --rbind "$0" /dev; exec "$@"`
+	c.wrapper = []string{"unshare", "--mount", "sh", "-ec", script, dev}
 	c.flags["audit-log"] = "syslog"
 
 	path := filepath.Join(dev, "log")
@@ -271,6 +308,7 @@ func (c *cell) backUpContinuously(to string) {
 	c.flags["backup-to"] = to
 	c.flags["backup-continuous"] = "true"
 	c.flags["backup-max-loss"] = "2s"
+	c.hangOnRead = true
 	c.progress = func() int64 { return c.metric("conclave_backup_segments_total") }
 }
 
@@ -310,11 +348,10 @@ func bucketWithAgent(c *cell) {
 		"AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE="+c.file("backup-credentials-source:token", []byte(agentToken)))
 }
 
-// bucketBehindProxy has a proxy that responds in place of the endpoint.
 func bucketBehindProxy(c *cell) {
 	bucketWithKeys(c)
-	c.backUpContinuously("s3://backups/prod?endpoint=" + c.service("endpoint", nil, http.NotFoundHandler()))
-	c.flags["backup-proxy"] = c.service("backup-proxy", nil, newBucket())
+	_, addr, _ := strings.Cut(c.flags["backup-to"], "endpoint=https://")
+	c.flags["backup-proxy"] = c.service("backup-proxy", nil, tunnelTo(addr))
 }
 
 func restore(c *cell) {

@@ -10,7 +10,7 @@ type row struct {
 
 	// Exactly one of these is set.
 	refuses  string // why the member must not start
-	reports  string // it starts, and doctor or status reports the failure with a text that matches this pattern
+	reports  string // it starts, and doctor reports the failure with a text that matches this pattern
 	logs     string // likewise, but in its log
 	harmless string // it starts, and this is why there is nothing to report
 
@@ -95,7 +95,7 @@ var table = []row{
 	{flag: "discovery-exec", setUp: discoveryCommand, faults: ofFile, reports: discoveryFails},
 	{flag: "discovery", setUp: discoveryURL, faults: ofService, harmless: firstStart},
 	{flag: "discovery-proxy", setUp: discoveryURL, faults: ofService, harmless: firstStart},
-	{flag: "discovery-endpoints", setUp: discoveryToken, faults: ofService, harmless: firstStart},
+	{flag: "discovery-endpoints", setUp: discoveryToken, faults: []fault{missing, hanging}, harmless: firstStart},
 	{flag: "discovery-cert", setUp: discoveryToken, faults: ofFile, harmless: firstStart},
 	{flag: "discovery-key", setUp: discoveryToken, faults: ofFile, harmless: firstStart},
 	{flag: "discovery-cacert", setUp: discoveryToken, faults: ofFile, harmless: firstStart},
@@ -112,7 +112,8 @@ var table = []row{
 	{flag: "audit-log", setUp: auditFile, faults: []fault{empty}, harmless: recreated},
 	{flag: "audit-log", variant: "file", setUp: auditFile, faults: []fault{unreadable, hanging}, reports: auditFails},
 	{flag: "audit-log", variant: "syslog", setUp: auditSyslog, faults: []fault{missing, unreadable}, reports: auditFails},
-	{flag: "audit-log", variant: "fail-closed", setUp: auditFailClosed, faults: []fault{missing, unreadable, hanging}, refuses: failClosed, whileStopped: true},
+	// doctor writes nothing, so it cannot predict this refusal for a disk on which only writes hang.
+	{flag: "audit-log", variant: "fail-closed", setUp: auditFailClosed, faults: []fault{missing, unreadable}, refuses: failClosed, whileStopped: true},
 
 	// Backups.
 	{flag: "backup-to", setUp: backupDirectory, faults: ofDirectory, reports: backupFails},
@@ -134,7 +135,7 @@ var table = []row{
 // The reports that several rows share.
 const (
 	discoveryFails = `discovery fails`
-	logFails       = `--log-outputs|log file`
+	logFails       = `failed to write to a log output`
 	auditFails     = `audit log`
 	backupFails    = `failed last-snapshot`
 )
