@@ -19,3 +19,15 @@ func TestACMEFiles_noticeClears(t *testing.T) {
 		t.Errorf("notices after the repair: %v", left)
 	}
 }
+
+func TestDiscovery_noticeClears(t *testing.T) {
+	w := newWatcher(&attempt{log: zerolog.Nop(), ready: make(chan struct{})})
+	close(w.ready)
+	w.reportLookup(0, nil)
+	testhealth.Provoked(t, "discovery-unusable", testhealth.Of(w.notices.All()...)...)
+
+	w.reportLookup(1, nil)
+	if left := w.notices.All(); len(left) > 0 {
+		t.Errorf("notices after the repair: %v", left)
+	}
+}

@@ -129,11 +129,27 @@ func (w *watcher) lookUp() bool {
 	if errors.Is(err, autopilot.ErrLookupPending) {
 		return false
 	}
+	w.reportLookup(len(answer.Peers), err)
+
 	if w.discovery = host.DiscoveryFromLookup(w.host.Config, answer, err); w.host.LostAddress() && slices.ContainsFunc(w.discovery.URLs, host.IsLocal) {
 		w.log.Warn().Strs("peer-urls", w.host.ID.PeerURLs).Msg("this host's address has changed; restarting the member at the new one")
 		w.fail(fmt.Errorf("this host no longer has the member's address; %w", errRestart))
 	}
 	return true
+}
+
+// reportLookup keeps a notice while discovery fails, because autopilot asks only when it needs a host. The error may
+// have a command's output, so it is only logged.
+func (w *watcher) reportLookup(hosts int, err error) {
+	if err == nil && hosts > 0 {
+		w.notices.Remove(health.DiscoveryUnusable)
+		return
+	}
+
+	n := health.DiscoveryUnusable.New(nil).Notice()
+	if w.isReady() && !w.stopping.Load() && w.notices.Add(n) {
+		w.log.Info().Err(err).Str("reason", n.Code).Msg(n.Message)
+	}
 }
 
 // mayBeStale reports whether the last decision may be out of date even without a new answer from discovery.

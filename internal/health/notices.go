@@ -153,6 +153,12 @@ var (
 		Message:  "{error}. The member serves without this port until it is restarted",
 		Remedies: remedies{do("free the port or change its flag, then restart the member")},
 	})
+	DiscoveryUnusable = declare(Kind{
+		Code:     "discovery-unusable",
+		Severity: Note,
+		Message:  "discovery fails or lists no hosts, so new or moved hosts cannot be found",
+		Remedies: remedies{do("check the source that the discovery flag names; the member's log has the error")},
+	})
 	ACMEFileUnusable = declare(Kind{
 		Code:     "acme-file-unusable",
 		Severity: Degraded,

@@ -6,5 +6,5 @@
 //
 // Files are read again when they change. The package must not know the built-in CA or the cluster.
 //
-// It owns no goroutine: it checks the files during handshakes.
+// It owns no goroutine: it checks the files during handshakes, and leaves a read that hangs to package outage.
 package filetls

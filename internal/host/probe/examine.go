@@ -321,12 +321,15 @@ func (e *Result) Directory(context.Context) error {
 	}
 
 	id := stored.ID
+	hadLog := id.Started && id.Removed == ""
 	switch step := start.Local(stored.Inspect()); {
 	case step.Action == start.Refuse:
 		return step.Problem
 	case id.Diverged && id.Removed == "": // a start learns it from the log
 		return fmt.Errorf("--data-dir %q: the log of member %s has diverged from the cluster's, so it cannot start. Keep the directory: it may hold the only copy of acknowledged writes. "+
 			"For the next steps, run \"conclave debug raft --data-dir %[1]s\"", h.Dir.Path, id.Name)
+	case hadLog && stored.Config.WalDir != "" && stored.Dir.LogDirEmpty():
+		return fmt.Errorf("--wal-dir %q lacks the log of member %s; check the path, and that its disk is mounted", stored.Dir.WAL, id.Name)
 	}
 
 	user, _ := access.MemberUser(stored.Config) // or else root

@@ -186,11 +186,8 @@ func (e *Result) Files() []doctor.File {
 		out = append(out, doctor.File{Flag: "cluster-secret-file", Path: c.ClusterSecretFile, Err: s.err})
 	}
 
-	if _, err := e.host.SNITLS(); err != nil {
-		out = append(out, doctor.File{Flag: "sni-cert-file", Path: c.SNICertFile, Err: err})
-	}
-	if _, err := e.host.SNICAs(); err != nil && c.BuiltInCA() {
-		out = append(out, doctor.File{Flag: "sni-ca-file", Path: c.SNICAFile, Err: err})
+	if !e.remote {
+		out = append(out, e.unusableSNIFiles()...)
 	}
 
 	clientHosts, peerHosts := e.advertisedHosts()
@@ -206,6 +203,18 @@ func (e *Result) Files() []doctor.File {
 		if f.path != "" {
 			out = append(out, readCertificates(f.flag, f.path, f.advertised, e.host.Now()))
 		}
+	}
+	return out
+}
+
+// unusableSNIFiles loads the second server certificate as a start does.
+func (e *Result) unusableSNIFiles() (out []doctor.File) {
+	c := e.host.Config
+	if _, err := e.host.SNITLS(); err != nil {
+		out = append(out, doctor.File{Flag: "sni-cert-file", Path: c.SNICertFile, Err: err})
+	}
+	if _, err := e.host.SNICAs(); err != nil && c.BuiltInCA() {
+		out = append(out, doctor.File{Flag: "sni-ca-file", Path: c.SNICAFile, Err: err})
 	}
 	return out
 }
