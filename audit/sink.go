@@ -219,8 +219,9 @@ func readTail(name string) ([]byte, error) {
 	defer f.Close() //nolint:errcheck // it was only read
 
 	if s, ok := f.(io.Seeker); ok {
-		if size, err := s.Seek(0, io.SeekEnd); err == nil {
-			_, _ = s.Seek(max(0, size-maxTailBytes), io.SeekStart)
+		// On FUSE, a seek to the end waits for a write that hangs, and the process can then not even be killed.
+		if info, err := os.Stat(name); err == nil {
+			_, _ = s.Seek(max(0, info.Size()-maxTailBytes), io.SeekStart)
 		}
 		return io.ReadAll(f)
 	}

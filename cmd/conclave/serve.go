@@ -181,7 +181,8 @@ func exitBySignal(sig os.Signal) {
 	}
 	signal.Reset(number)
 	if err := syscall.Kill(os.Getpid(), number); err == nil {
-		select {} // block until the signal terminates the process
+		// The signal never takes effect if the kernel gives it to a thread that hangs in a file system.
+		time.Sleep(time.Second)
 	}
 }
 
