@@ -107,7 +107,7 @@ var table = []row{
 	// Logs.
 	{flag: "log-outputs", setUp: logFile, faults: ofDirectory, logs: logFails},
 	{flag: "log-outputs", setUp: logFile, faults: []fault{empty}, harmless: recreated},
-	{flag: "log-outputs", variant: "file", setUp: logFile, faults: []fault{unreadable, hanging}, logs: logFails},
+	{flag: "log-outputs", variant: "file", setUp: logFile, faults: []fault{unreadable}, logs: logFails}, // a named pipe is a valid output
 	{flag: "audit-log", setUp: auditFile, faults: ofDirectory, reports: auditFails},
 	{flag: "audit-log", setUp: auditFile, faults: []fault{empty}, harmless: recreated},
 	{flag: "audit-log", variant: "file", setUp: auditFile, faults: []fault{unreadable, hanging}, reports: auditFails},
