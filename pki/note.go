@@ -186,24 +186,32 @@ func (r *Renewer) readNotes(c TrustCluster, paths []string) (list []*pb.Issued, 
 }
 
 func (r *Renewer) proposeRecords(ctx context.Context, c TrustCluster, list []*pb.Issued) error {
-	cmd, err := ledger.Record(list, r.notesTime(c.Ledger(), list))
+	cmd, err := ledger.Record(list, r.notesTime(c.Ledger()))
 	if err != nil {
 		return err
 	}
 	return propose(ctx, c.Propose, cmd)
 }
 
-// notesTime returns the time for a command that records notes. While the clock may be wrong, that is a time at
-// which nothing had expired. It cannot be 0, because it also dates the revocation of a note that comes too late.
-func (r *Renewer) notesTime(view *ledger.View, list []*pb.Issued) int64 {
+// notesTime returns the time for a command that records notes. While the clock may be wrong, that is a time at which
+// no record had expired. It cannot be 0, because it also dates the revocation of a note that comes too late.
+func (r *Renewer) notesTime(view *ledger.View) int64 {
 	now := r.o.Now()
-	late := func(i *pb.Issued) bool {
-		return view.OfflineStatus(i, i.GetOrigin().GetKnownGeneration()) == ledger.Revoked
+	at := now.Unix()
+	if r.clock.settled(now) {
+		return at
 	}
-	if r.clock.settled(now) || slices.ContainsFunc(list, late) {
-		return now.Unix()
+
+	for _, i := range view.Issued() {
+		at = min(at, i.GetNotAfter())
 	}
-	return min(now.Unix(), view.Trust().GetGenerations()[0].GetCreated())
+	for _, revoked := range view.Revoked() {
+		at = min(at, revoked.GetNotAfter())
+	}
+	for _, token := range view.Tokens() {
+		at = min(at, token.GetNotAfter())
+	}
+	return max(at, 1)
 }
 
 // recordWithoutOrigins records notes below ledger.OriginLevel, where the ledger accepts every record.

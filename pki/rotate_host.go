@@ -95,12 +95,15 @@ func readRotationResult(path string) (*pb.TrustResponse, error) {
 // serveRotations responds to the requests of RotateOnHost.
 func (r *Renewer) serveRotations(ctx context.Context) error {
 	for _, path := range mirrorFiles(r.o.DataDir, mirrorRotate) {
-		trust, err := r.rotateFor(ctx, path)
+		sealed, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) { // the command has given up
 			continue
 		}
 
-		result := hostRotationResult{Trust: trust}
+		var result hostRotationResult
+		if err == nil {
+			result.Trust, err = r.rotateFor(ctx, sealed)
+		}
 		if err != nil {
 			result.Error = err.Error()
 			r.o.Log.Warn().Err(err).Msg("a request on this host to rotate the CAs has failed")
@@ -119,12 +122,8 @@ func (r *Renewer) serveRotations(ctx context.Context) error {
 	return nil
 }
 
-// rotateFor carries out the request in a file.
-func (r *Renewer) rotateFor(ctx context.Context, path string) (trust *pb.TrustResponse, err error) {
-	sealed, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
+// rotateFor carries out a sealed request.
+func (r *Renewer) rotateFor(ctx context.Context, sealed []byte) (trust *pb.TrustResponse, err error) {
 	ring, _, err := r.signingRing()
 	if err != nil {
 		return nil, err
