@@ -209,6 +209,13 @@
   sizes: {SCHEDULES: 100000, FIRST: 10000}
   check: {lane: low, limit: 20m, sizes: {SCHEDULES: 1000}}
 
+- name: years
+  group: soak
+  about: Twelve years of the built-in CA, under schedules of events in fake time (25 a minute on two cores)
+  run: go test ./pki -timeout 0 -run '^TestYears$' -schedules $SCHEDULES -first $FIRST
+  sizes: {SCHEDULES: 1000, FIRST: 5}
+  check: {lane: low, limit: 20m, sizes: {SCHEDULES: 60}}
+
 - name: fuzz
   group: soak
   about: Go's fuzzer runs each fuzz target below FUZZ_DIRS for FUZZ_TIME
