@@ -201,7 +201,7 @@ func (r *restorer) stageBackup(ctx context.Context) (err error) {
 		return withKeyHint(err)
 	}
 
-	facts, warnings := r.staged.Backup.Describe(time.Local)
+	facts, warnings := describeRestore(r.host, *r.staged.Backup)
 	r.log.Info().Strs("summary", facts).Int64("revision", r.staged.Revision).Int("keys", r.staged.Keys).Msg("restored the backup")
 	if r.staged.Warning != "" {
 		warnings = append(warnings, r.staged.Warning)

@@ -17,6 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/validity"
 	"github.com/conclave-kv/conclave/internal/storage/timeline"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
@@ -85,6 +86,9 @@ func keepCAs(h *host.Host, built restore.Result) (bool, error) {
 		return false, nil
 	}
 
+	if err := validity.CheckRestored(built.Trust, h.Now(), replace); err != nil {
+		return false, err
+	}
 	if err := h.CheckSecretDecrypts(built.Trust); err != nil {
 		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s.\n"+
 			"That is the end of the backup, whatever time you restore: it needs the new secret of a rotation before then, and the old secret of a later one.\n"+
@@ -106,6 +110,10 @@ func PreviewRestore(ctx context.Context, cfg Config) (facts, warnings []string, 
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := h.CheckSecretDates(); err != nil { // the hosts could not connect to each other
+		return nil, nil, err
+	}
+
 	request, err := restoreRequest(ctx, h)
 	if err != nil {
 		return nil, nil, err
@@ -129,8 +137,17 @@ func PreviewRestore(ctx context.Context, cfg Config) (facts, warnings []string, 
 		built.Trust = nil
 	}
 
-	facts, warnings = built.Describe(time.Local)
+	facts, warnings = describeRestore(h, built)
 	return facts, warnings, err
+}
+
+// describeRestore returns what a restore logs, and its dry run prints.
+func describeRestore(h *host.Host, built restore.Result) (facts, warnings []string) {
+	facts, warnings = built.Describe(time.Local)
+	if warning := validity.ClientWarning(built.Trust, h.Now()); built.KeptCAs && warning != "" {
+		warnings = append(warnings, warning)
+	}
+	return facts, warnings
 }
 
 // checkRestorePeer refuses sessions while this host is empty, and members of the cluster that this

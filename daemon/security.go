@@ -106,7 +106,7 @@ func (sec *security) useBuiltInCA() error {
 	o.OldAccess = sec.oldAccess
 	o.AuditRotation = sec.auditRotation
 
-	renewer, err := pki.NewRenewer(o)
+	renewer, err := sec.host.NewRenewer(o)
 	if err != nil {
 		return err
 	}

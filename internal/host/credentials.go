@@ -189,7 +189,7 @@ func (h *Host) PeerTLS(plan bootstrap.Plan) (pki.Settings, error) {
 		o.Known = func(uint64) bool { return true }
 		o.ReadOnly = true
 
-		renewer, err := pki.NewRenewer(o)
+		renewer, err := h.NewRenewer(o)
 		if err != nil {
 			return nil, err
 		}

@@ -31,6 +31,8 @@ type RecoverOptions struct {
 	Members *conclavepb.Configuration
 	// Bump raises the revision, and marks all earlier revisions as compacted.
 	Bump uint64
+	// NewCAs: see fsm.ImportOptions.
+	NewCAs bool
 	// Progress is called from time to time with how many bytes of the state file are copied. May
 	// be nil.
 	Progress func(done, total int64)
@@ -54,7 +56,7 @@ func Recover(o RecoverOptions) (r Recovered, err error) {
 	if err := r.copyWithLog(o); err != nil {
 		return r, err
 	}
-	if r.Restored, err = fsm.Import(o.State, fsm.ImportOptions{Members: o.Members, Bump: o.Bump}); err != nil {
+	if r.Restored, err = fsm.Import(o.State, fsm.ImportOptions{Members: o.Members, Bump: o.Bump, NewCAs: o.NewCAs}); err != nil {
 		return r, fmt.Errorf("recover %s: %w", o.OldState, err)
 	}
 	if err := durable.SyncDir(filepath.Dir(o.State)); err != nil {

@@ -121,10 +121,10 @@ func (d *Dir) Successor(id Identity, forced bool) Identity {
 }
 
 // Recover replaces the member with next, its Successor. It calls confirm once the new files are
-// staged; if that fails, nothing is changed. progress may be nil.
-func (d *Dir) Recover(next Identity, progress func(done, total int64), confirm func(offline.Recovered) error, log zerolog.Logger) error {
+// staged; if that fails, nothing is changed. With newCAs, the member creates CAs at its start. progress may be nil.
+func (d *Dir) Recover(next Identity, newCAs bool, progress func(done, total int64), confirm func(offline.Recovered) error, log zerolog.Logger) error {
 	s := d.recoverySwap(next.Recovered.Kept)
-	recovered, err := d.stageRecovery(s, next, progress, log)
+	recovered, err := d.stageRecovery(s, next, newCAs, progress, log)
 	if err == nil {
 		d.step("staged")
 		err = confirm(recovered)
@@ -145,7 +145,7 @@ func (d *Dir) Recover(next Identity, progress func(done, total int64), confirm f
 }
 
 // stageRecovery creates the new member's files beside the old ones.
-func (d *Dir) stageRecovery(s swap, id Identity, progress func(done, total int64), log zerolog.Logger) (recovered offline.Recovered, err error) {
+func (d *Dir) stageRecovery(s swap, id Identity, newCAs bool, progress func(done, total int64), log zerolog.Logger) (recovered offline.Recovered, err error) {
 	if err := s.abort(); err != nil {
 		return recovered, err
 	}
@@ -156,7 +156,7 @@ func (d *Dir) stageRecovery(s swap, id Identity, progress func(done, total int64
 
 	recovered, err = offline.Recover(offline.RecoverOptions{
 		OldState: d.StatePath(), OldLog: d.WAL, State: staged.StatePath(), Log: staged.WAL,
-		Members: id.Configuration(), Bump: recoverBump, Progress: progress, Logger: log,
+		Members: id.Configuration(), Bump: recoverBump, NewCAs: newCAs, Progress: progress, Logger: log,
 	})
 	if errors.Is(err, fsm.ErrCorrupt) || errors.Is(err, fsm.ErrNotSnapshot) { // a restore would refuse it too
 		return recovered, fmt.Errorf("--data-dir %q: %w; run `conclave recover` on another survivor, or restore a backup", d.Path, err)
@@ -166,9 +166,15 @@ func (d *Dir) stageRecovery(s swap, id Identity, progress func(done, total int64
 			"create a cluster from its database alone, without the newest writes: conclave snapshot restore %s --skip-hash-check --data-dir NEW", d.Path, err, d.StatePath())
 	}
 
-	if err := d.inheritCAs(staged.StatePath(), id.MemberID); err != nil {
+	if newCAs {
+		err = durable.MkdirAll(At(s.stagePath(), "").PKIPath(), 0o700) // takes the place of the old CAs
+	} else {
+		err = d.inheritCAs(staged.StatePath(), id.MemberID)
+	}
+	if err != nil {
 		return recovered, err
 	}
+
 	id.Origin = originOf(branch.Recovery, id.Recovered.Clusters[len(id.Recovered.Clusters)-1], recovered.Restored, recoverBump)
 	if err := staged.Save(id); err != nil { // last: the identity makes the other files valid
 		return recovered, err

@@ -97,6 +97,9 @@ func Restore(cfg RestoreConfig) (r Restored, err error) {
 	}
 
 	if r, err = dir.stage(context.Background(), cfg, id); err == nil {
+		err = cfg.checkDates(r.CAs.trust)
+	}
+	if err == nil {
 		err = dir.CommitStaged()
 	}
 	if err != nil {

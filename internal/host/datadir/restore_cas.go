@@ -7,7 +7,10 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/validity"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/member/offline"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -25,6 +28,8 @@ type KeptCAs struct {
 	Revoked int
 	// ListSigned is the date of CRLFile.
 	ListSigned time.Time
+
+	trust *conclavepb.Trust // nil unless Found
 }
 
 // checkRevocationSources refuses newer revocations for CAs that are not kept.
@@ -56,6 +61,7 @@ func (d *Dir) keepCAs(cfg RestoreConfig, id Identity, state string) (kept KeptCA
 		return kept, err
 	}
 
+	kept.trust = view.Trust()
 	if cfg.CRLFile != "" {
 		if view, kept.ListSigned, err = applyCRL(cfg.CRLFile, state, view); err != nil {
 			return kept, fmt.Errorf("--crl-file %s: %w", cfg.CRLFile, err)
@@ -72,6 +78,39 @@ func (d *Dir) keepCAs(cfg RestoreConfig, id Identity, state string) (kept KeptCA
 		return kept, nil
 	}
 	return kept, pki.Seed(filepath.Join(d.Path, restoreDir), id.MemberID, view)
+}
+
+// checkDates refuses to keep CAs with which no member could start. trust is nil if none are kept.
+func (c RestoreConfig) checkDates(trust *conclavepb.Trust) error {
+	if trust == nil {
+		return nil
+	}
+	if warning := validity.ClientWarning(trust, time.Now()); warning != "" && c.Warn != nil {
+		c.Warn(warning)
+	}
+	return validity.CheckRestored(trust, time.Now(), "restore without --keep-cas, and start all members with one secret from "+
+		"conclave cluster-secret new, after which all clients need new certificates")
+}
+
+// PreviewCAs checks the dates of the CAs that Restore would keep. state is a temporary copy of the backup, which it
+// may change, and trust has the CAs in it.
+func PreviewCAs(cfg RestoreConfig, state string, trust *conclavepb.Trust) error {
+	if cfg.NewCAs {
+		return nil
+	}
+	if cfg.RevocationsFrom == "" {
+		return cfg.checkDates(trust)
+	}
+
+	view, err := importLedger(cfg, state)
+	if errors.Is(err, durable.ErrInUse) && cfg.Warn != nil { // a dry run may precede the stop of the members
+		cfg.Warn("the CAs in --revocations-from were not checked, because its member is running")
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("--revocations-from: %w", err)
+	}
+	return cfg.checkDates(view.Trust())
 }
 
 // importLedger replaces the ledger in state with that of cfg.RevocationsFrom, and returns it.

@@ -23,7 +23,7 @@ import (
 // inspect returns the evidence that is on this host.
 func (m stoppedMember) inspect(o Options) start.Evidence {
 	e := m.Inspect()
-	e.Recovery = &start.Recovery{SkipDiscovery: o.SkipDiscovery}
+	e.Recovery = &start.Recovery{SkipDiscovery: o.SkipDiscovery, NewCAs: o.newCAs}
 	// A recovery keeps the member's address, even if the start with --force-new-cluster sets another one.
 	e.Settings.PeerURLs = m.ID.PeerURLs
 	e.Dir.MovedFrom = nil
@@ -124,7 +124,7 @@ func (m stoppedMember) queryPeers(ctx context.Context, e *start.Evidence) error 
 		return errors.New("they use TLS: set --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or --peer-auto-tls, as for the member")
 	}
 
-	client, err := m.Client(m.ID.Plan())
+	client, err := m.peerClient(e.Recovery.NewCAs)
 	if err != nil {
 		return err
 	}

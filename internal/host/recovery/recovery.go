@@ -31,6 +31,7 @@ type Options struct {
 	Progress func(done, total int64) // may be nil
 
 	forced bool              // by --force-new-cluster
+	newCAs bool              // see chooseCAs
 	onStep func(step string) // called after each step, in tests
 }
 
@@ -47,6 +48,10 @@ type Result struct {
 	// Diverged: the member stopped because other members continued a different history. Writes
 	// that they acknowledged are missing, whatever their revision.
 	Diverged bool
+	// NewCAs: the peer CA is not valid, so the member creates new CAs when it starts with the new secret.
+	NewCAs bool
+	// CAWarning says why the new cluster cannot serve clients with the CAs that it keeps, or is "".
+	CAWarning string
 	// Finished: Recover finished an earlier, interrupted Recover. Recovered is empty then.
 	Finished bool
 }
@@ -112,6 +117,11 @@ func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err er
 		return r, fmt.Errorf("--data-dir %q: %w", m.Dir.Path, err)
 	}
 
+	var caWarning string
+	if o.newCAs, caWarning, err = m.chooseCAs(o); err != nil {
+		return r, err
+	}
+
 	var e start.Evidence
 	step, err := m.decide(ctx, &e, o)
 	if err != nil {
@@ -123,8 +133,10 @@ func (m stoppedMember) recover(ctx context.Context, o Options) (r Result, err er
 	r = resultOf(next, m.Dir.Path)
 	r.Whole = step.Complete && !m.ID.Diverged
 	r.Diverged = m.ID.Diverged
+	r.NewCAs = o.newCAs
+	r.CAWarning = caWarning
 
-	err = m.Dir.Recover(next, o.Progress, func(found offline.Recovered) error {
+	err = m.Dir.Recover(next, o.newCAs, o.Progress, func(found offline.Recovered) error {
 		r.Recovered = found
 		return m.confirm(ctx, o, r)
 	}, m.Log)

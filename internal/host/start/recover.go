@@ -13,6 +13,8 @@ import (
 type Recovery struct {
 	// SkipDiscovery is set by --skip-discovery.
 	SkipDiscovery bool
+	// NewCAs: this member's peer CA is not valid, so it can neither start nor identify its peers.
+	NewCAs bool
 	// Log is the end of this member's log.
 	Log Position
 	// Voters has one list of voters for the newest membership, and one for the committed membership if that
@@ -116,12 +118,27 @@ func unresolved(e Evidence) Step {
 
 // quorumLeft refuses if a majority of the voters could elect a leader, counting this member.
 func quorumLeft(e Evidence) Step {
+	if e.Recovery.NewCAs {
+		return e.runsWithOtherCAs()
+	}
 	for _, voters := range e.Recovery.Voters {
 		if s := e.quorumOf(voters); s.Action != undecided {
 			return s
 		}
 	}
 	return Step{}
+}
+
+// runsWithOtherCAs refuses to replace the CAs while any peer runs. It may have a valid CA, or the right time.
+func (e Evidence) runsWithOtherCAs() Step {
+	p, ok := find(e.Peers, func(p Peer) bool { return p.Reach >= Unresponsive })
+	if !ok {
+		return Step{}
+	}
+	return newProblem(UnknownMember, "--data-dir %q: the cluster may be running with valid CAs, because %s accepts connections", e.Dir.Path, p.URL).withPeers(p).
+		or(FixSettings, "if this host's clock is wrong, correct it, and start this member").
+		orReadmit(e, "if the other members are serving").
+		or(StopHosts, "only if their peer CA is not valid either, stop them, copy their data directories again, and repeat this command").refuse()
 }
 
 func (e Evidence) quorumOf(voters []bootstrap.Member) Step {

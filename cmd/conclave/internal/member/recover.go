@@ -26,6 +26,7 @@ func recoverCommand() *cli.Command {
 			"other members and the hosts in discovery, and refuses if the cluster still runs or another survivor has newer data.\n" +
 			"It then reports what may be missing and asks for confirmation.\n" +
 			"The new cluster keeps the keys, leases, users, roles and CAs. Its IDs are new, and earlier revisions are compacted.\n" +
+			"If every CA has expired, pass a new secret as --cluster-secret-file, and the cluster gets new CAs.\n" +
 			"The old data is kept next to the new data. Afterwards, start the member with its usual flags, and add the others with\n" +
 			"conclave member add, or let --autopilot add them.",
 		Flags: []cli.Flag{
@@ -62,12 +63,12 @@ func runRecover(c *cli.Context) error {
 		if c.Bool("yes") {
 			return nil
 		}
-		return session.Stdin(c).Confirm(fmt.Sprintf("Continue only if the other members are permanently lost. Create a new cluster with %s as its only member? Type yes: ", r.Name),
-			"standard input is not a terminal; pass --yes if the other members are permanently lost")
+		return confirmRecovery(c, r)
 	}}
 
 	daemon.KeepFilesPrivate()
-	r, err := daemon.Recover(c.Context, recoverConfig(c), options, zerolog.Nop())
+	cfg := recoverConfig(c)
+	r, err := daemon.Recover(c.Context, cfg, options, zerolog.Nop())
 	stopProgress()
 	if err != nil {
 		return err
@@ -77,16 +78,36 @@ func runRecover(c *cli.Context) error {
 		fmt.Fprintln(out, "Completed an interrupted recovery.")
 	}
 	fmt.Fprintf(out, "%s is now member %x of the new cluster %x. The previous data is in %s.\n"+
-		"Start it with its usual flags. Keep the other hosts stopped, and add them one at a time:\n"+
+		"%sKeep the other hosts stopped, and add them one at a time:\n"+
 		"  1. conclave member add NAME --peer-urls=URL\n"+
 		"  2. Run conclave reset on that host. Start it with --initial-cluster-state existing, and the --initial-cluster that step 1 prints.\n"+
 		"     That flag replaces --discovery-srv or any other discovery flag, which you must omit for this start.\n"+
 		"With --autopilot, skip step 1 and --initial-cluster: the hosts are added automatically, up to --cluster-size.\n"+
 		"Do not start them with --initial-cluster-state new, which is the default: they could bootstrap a second, empty cluster.\n",
-		r.Name, r.MemberID, r.ClusterID, r.Kept)
+		r.Name, r.MemberID, r.ClusterID, r.Kept, startAdvice(cfg, r))
 	return session.PrintResult(c, "", session.Fields{
 		"name": r.Name, "member_id": printing.ID(r.MemberID), "cluster_id": printing.ID(r.ClusterID), "revision": r.Revision, "previous_data_dir": r.Kept,
 	})
+}
+
+func confirmRecovery(c *cli.Context, r daemon.Recovery) error {
+	condition := "the other members are permanently lost"
+	if r.NewCAs {
+		condition = "this host's clock is right, and no member can start"
+	}
+	return session.Stdin(c).Confirm(fmt.Sprintf("Continue only if %s. Create a new cluster with %s as its only member? Type yes: ", condition, r.Name),
+		"standard input is not a terminal; pass --yes if "+condition)
+}
+
+// startAdvice says how to start the recovered member.
+func startAdvice(cfg daemon.Config, r daemon.Recovery) string {
+	if !r.NewCAs {
+		return "Start it with its usual flags. "
+	}
+	issue := []string{"conclave", "cert", "issue", "root", "--data-dir", cfg.DataDir, "--cluster-secret-file", cfg.ClusterSecretFile}
+	return fmt.Sprintf("Keep a copy of the old cluster secret, which the previous data needs.\n"+
+		"Copy %s to the --cluster-secret-file of every host, and start this member with its usual flags.\n"+
+		"Then issue new certificates for all clients, starting with root's:\n  %s\n", cfg.ClusterSecretFile, term.ShellJoin(issue))
 }
 
 // recoverConfig returns the part of the member's configuration that is needed to contact its peers.
@@ -137,6 +158,15 @@ func printRecoveryPlan(w io.Writer, r daemon.Recovery) {
 	}
 
 	fmt.Fprintf(w, "The new cluster starts at revision %d. All earlier revisions are compacted, which forces clients to resynchronize.\n", r.Revision)
+	if r.NewCAs {
+		fmt.Fprintln(w, "The peer CA is not valid, so the cluster gets new CAs. All certificates, login rules and the recovery key must be created again.")
+	}
+	if r.NewCAs && !r.Whole {
+		fmt.Fprintln(w, "Warning: to keep every write, pass a copy of each other member's data directory as --survivor.")
+	}
+	if r.CAWarning != "" {
+		fmt.Fprintln(w, "Warning:", r.CAWarning)
+	}
 	if r.Warning != "" {
 		fmt.Fprintln(w, r.Warning, "Another survivor may have these values; if there is one, consider recovering from it instead.")
 	}

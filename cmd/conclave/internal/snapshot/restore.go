@@ -105,7 +105,7 @@ func runSnapshotRestore(c *cli.Context) error {
 	}
 
 	if c.Bool("dry-run") {
-		return previewRestore(c, cfg.Backup)
+		return previewRestore(c, cfg)
 	}
 	if cfg.Backup == nil {
 		path, done, err := from.openForRestore(c)

@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/backup/restore"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 )
 
 // planFlags choose among the backups at a location.
@@ -63,17 +64,23 @@ func (s source) openForRestore(c *cli.Context) (plain string, done func(), err e
 	return s.open(c, choice.Head)
 }
 
-// previewRestore builds a plan in a temporary directory, and prints the result.
-func previewRestore(c *cli.Context, plan *restore.Plan) error {
+// previewRestore builds cfg.Backup in a temporary directory, and prints the result.
+func previewRestore(c *cli.Context, cfg datadir.RestoreConfig) error {
 	dir, remove, err := term.TempDir()
 	if err != nil {
 		return err
 	}
 	defer remove()
-	built, err := plan.Build(c.Context, filepath.Join(dir, "db"))
+
+	state := filepath.Join(dir, "db")
+	built, err := cfg.Backup.Build(c.Context, state)
 	if err != nil {
 		return err
 	}
+	if err := datadir.PreviewCAs(cfg, state, built.Trust); err != nil {
+		return err
+	}
+
 	printRestoreResult(c, built)
 	facts, _ := built.Describe(time.UTC)
 	return session.PrintTextOrJSON(c, "Dry run: nothing was changed.\n", session.Fields{"dry_run": true, "effects": facts})
