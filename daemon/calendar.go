@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"google.golang.org/grpc/codes"
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/base/calendar"
@@ -68,7 +67,7 @@ func (sec *security) auditRotation(rotate func() error) error {
 	}
 
 	record := &audit.Record{
-		Time: time.Now(), Proof: audit.NoProof, Method: conclavepb.PKI_RotateCA_FullMethodName, Decision: audit.Allowed, Code: codes.OK.String(),
+		Time: time.Now(), Proof: audit.NoProof, Method: conclavepb.PKI_RotateCA_FullMethodName, Decision: audit.Allowed, Code: "OK",
 		Target: audit.Target{Facts: []audit.Fact{{Name: "reason", Value: "requested on this host, with a key that decrypts the CA keys"}}},
 	}
 	if err := sec.audit.Admit(sec.ctx, record); err != nil {
@@ -78,7 +77,7 @@ func (sec *security) auditRotation(rotate func() error) error {
 	err := rotate()
 	if err != nil {
 		record.Decision = audit.Failed
-		record.Code = codes.Unknown.String()
+		record.Code = "Unknown"
 	}
 	sec.audit.Add(record)
 	return err

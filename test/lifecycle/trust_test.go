@@ -148,9 +148,16 @@ func (w *world) deleteUserUnseen(user string) {
 	}
 }
 
+// rotateCA sends about half of the requests through a member's data directory.
 func (w *world) rotateCA(string) {
-	w.ctl("", "cert", "ca", "rotate")
-	w.ca = w.newID()
+	id := w.newID()
+	if h := w.endpointHost(nil); id%2 == 0 && !h.previousRelease {
+		w.run("", "cert", "ca", "rotate", "--data-dir", h.dataDir(), "--host-key-file", h.hostKey())
+	} else {
+		w.ctl("", "cert", "ca", "rotate")
+	}
+
+	w.ca = id
 	w.oldCAs = true
 }
 

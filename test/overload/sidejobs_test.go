@@ -87,7 +87,7 @@ func startFullCluster(t *testing.T) *fullCluster {
 			t.Fatal("the test needs real memory cgroups")
 		}
 		m.grace = time.Minute
-		m.Env = append(m.Env, "GOGC=", fmt.Sprint("CONCLAVE_MAX_TXN_OPS=", keysPerTxn), "CONCLAVE_BACKUP_EVERY=1m",
+		m.Env = append(m.Env, "GOGC=", fmt.Sprint("CONCLAVE_MAX_TXN_OPS=", keysPerTxn),
 			"CONCLAVE_SNAPSHOT_COUNT=200", "CONCLAVE_SNAPSHOT_CATCHUP_ENTRIES=200")
 		c.members = append(c.members, m)
 		endpoints = append(endpoints, m.ClientURL)

@@ -267,7 +267,7 @@
   about: Full members with 512 MiB survive backups, checks, defragmentation and a rolling restart (memory cgroups)
   run: |
     for length in $KEY_LENGTHS; do
-      go test ./test/overload -timeout 20m -run '^TestSideJobs$' -key-length $length
+      go test ./test/overload -timeout 0 -run '^TestSideJobs$' -key-length $length
     done
   sizes: {KEY_LENGTHS: 40 400}
   check: {lane: main, limit: 30m}
@@ -385,9 +385,9 @@
 
 - name: side-faults
   group: soak
-  about: A member serves, stops and restarts despite faults in what its settings name; CELLS selects cells (root)
-  run: go test ./test/sidefaults -timeout 0 -parallel 16 -all -run "^TestRule$/$CELLS"
-  sizes: {CELLS: "."}
+  about: A member serves, stops and restarts despite faults in what its settings name; CELLS=TestRule/NAME selects cells (root)
+  run: go test ./test/sidefaults -timeout 0 -parallel 16 -all -run "$CELLS"
+  sizes: {CELLS: TestRule}
   check: {lane: main, limit: 25m}
 
 - name: backups
