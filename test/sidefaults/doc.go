@@ -12,7 +12,7 @@
 // A plain go test checks only that no setting lacks a row. The cells need root and /dev/fuse. CI runs a sample:
 //
 //	make side-faults                                  # all cells
-//	make side-faults CELLS=audit-log/full             # some of them
+//	make side-faults CELLS=TestRule/audit-log/full    # some of them
 //	CONCLAVE_BINARY=/path/to/old make side-faults     # another version
 //
 // The package must know a running member only as an operator does. Its goroutines are those of the services that it

@@ -79,15 +79,17 @@ func nearestExistingDir(path string) string {
 
 // explainDiskFull describes a full disk. Its free space may be above zero, but less than the write needs.
 func explainDiskFull(dir string) string {
+	const advice = "enlarge that disk, or free up space on it without deleting anything in a data or WAL directory; then try again"
+
 	var disk syscall.Statfs_t
 	if err := syscall.Statfs(dir, &disk); err != nil {
-		return fmt.Sprintf("the disk is full: free up space for %s, then try again", dir)
+		return fmt.Sprintf("the disk is full: %s has no space; %s", dir, advice)
 	}
 	free := availableBytes(&disk)
 	if disk.Files > 0 && disk.Ffree == 0 {
-		return fmt.Sprintf("the disk is full: %s has %d bytes free but no free inodes; remove files there, then try again", dir, free)
+		return fmt.Sprintf("the disk is full: %s has %d bytes free but no free inodes; %s", dir, free, advice)
 	}
-	return fmt.Sprintf("the disk is full: %s has %d bytes free; free up space, then try again", dir, free)
+	return fmt.Sprintf("the disk is full: %s has %d bytes free; %s", dir, free, advice)
 }
 
 // explainPermission explains a permission error with the owner of path, or of its closest existing ancestor. It never

@@ -31,7 +31,7 @@ func TestExplain_namesTheCause(t *testing.T) {
 		err  error
 		want []string
 	}{
-		{"full", pathError("write", missing, syscall.ENOSPC), []string{"no space left", "the disk is full", dir, "bytes free", "free up space"}},
+		{"full", pathError("write", missing, syscall.ENOSPC), []string{"no space left", "the disk is full", dir, "bytes free", "free up space", "without deleting"}},
 		{"full, no file named", fmt.Errorf("sync: %w", syscall.ENOSPC), []string{dir, "bytes free"}},
 		{"read-only", pathError("open", missing, syscall.EROFS), []string{dir, "read-only", "remount it read-write"}},
 		{"mode", pathError("open", readOnlyFile, syscall.EACCES), []string{readOnlyFile + " belongs to user", "mode 0400", "chmod u+w " + readOnlyFile}},

@@ -21,7 +21,7 @@ const logTimeout = time.Second
 func checkLogs(c config.Config, user access.User) error {
 	errs := []error{checkLog("audit-log", c.AuditLog, host.NeedsAuditLog(c), func() error {
 		if config.Audited(c) && audit.IsFile(c.AuditLog) {
-			return mostSevere(user.CheckAuditLog(c.AuditLog), host.CheckAuditLog(c))
+			return mostSevere(user.CheckAuditLog(c.AuditLog), host.CheckAuditLog(c), warnIfFull("audit-log", c.AuditLog))
 		}
 		return host.CheckAuditLog(c)
 	})}
@@ -51,8 +51,13 @@ func checkLogFile(path string) error {
 	if err := logging.CheckWritable(path); err != nil {
 		return fmt.Errorf("--log-outputs %q: %w", path, err)
 	}
-	if err := logging.CheckSpace(path, logging.BlockSize); err != nil { // even a first start only opens the file
-		return health.LogUnwritable.From(fmt.Errorf("--log-outputs %q: %w", path, err))
+	return warnIfFull("log-outputs", path)
+}
+
+// warnIfFull warns about a log that can at most fill its last block, which may be enough for a start.
+func warnIfFull(flag, path string) error {
+	if err := logging.CheckSpace(path, logging.BlockSize); err != nil {
+		return health.LogUnwritable.From(fmt.Errorf("--%s %q: %w", flag, path, err))
 	}
 	return nil
 }
