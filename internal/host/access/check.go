@@ -50,7 +50,8 @@ func (u User) CheckLog(path string) error {
 func LogFiles(c config.Config) (paths []string) {
 	for _, output := range c.LogOutputs {
 		isStream := slices.Contains([]string{"default", "stderr", "stdout"}, output)
-		ofThisProcess := within("/dev", output) || within("/proc", output) // such as /dev/stderr
+		isDevice := within("/dev", output) && !within("/dev/shm", output)
+		ofThisProcess := isDevice || within("/proc", output) // such as /dev/stderr
 		if !isStream && !ofThisProcess {
 			paths = append(paths, output)
 		}
