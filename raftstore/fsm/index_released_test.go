@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
@@ -92,7 +93,7 @@ import (
 
 func TestWriteOn(t *testing.T) {
 	x := &indexed{t: t, path: os.Getenv("STATE")}
-	if n := x.loads(); n > fewRecords {
+	if n := x.reopenAndCount(); n > fewRecords {
 		t.Errorf("the saved index was not used: %d records were read", n)
 	}
 	x.m = openMachine(t, x.path)
@@ -122,7 +123,12 @@ func TestSaveIndex_sharedWithReleases(t *testing.T) {
 
 func sharesIndex(t *testing.T, r released.Release) {
 	r.SkipUnlessSelected(t)
-	program := r.TestBinary(t, "raftstore/fsm", map[string]string{"write_on_test.go": indexDriver})
+	driver := indexDriver
+	if r.Level < 9 { // up to 0.5.0, the helper has another name
+		driver = strings.Replace(driver, "reopenAndCount", "loads", 1)
+	}
+
+	program := r.TestBinary(t, "raftstore/fsm", map[string]string{"write_on_test.go": driver})
 	x := newIndexed(t)
 	if n := x.reopenAfterRelease(program, ""); n > fewRecords {
 		t.Errorf("the release's index was not used: %d records were read", n)
