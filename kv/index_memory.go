@@ -43,15 +43,30 @@ func (e *entry) memory() int {
 	return heads + len(l.enc) + capacity*revSize
 }
 
-// share returns the entry of Options.Share that is identical to e, or else e, which has no older revisions.
-// Entries with older revisions cannot be shared, because the loader changes these in place.
+// minSharedEncoding is the size from which it saves memory to refer to an encoding from a longEntry.
+const minSharedEncoding = 2 * int(unsafe.Sizeof(longEntry{})+unsafe.Sizeof(history{}))
+
+// share returns e, which has no older revisions yet, or an equal entry that uses the memory of Options.Share.
 func (l *loader) share(e *entry) *entry {
 	view := l.s.opts.Share
-	if view == nil || e.long() != nil {
+	if view == nil {
 		return e
 	}
-	if other := view.root.get(e.key()); other != nil && *other == *e && bytes.Equal(other.enc(), e.enc()) {
+
+	other := view.root.get(e.key())
+	sameRevision := other != nil && other.main == e.main && other.bits == e.bits
+	switch {
+	case !sameRevision || !bytes.Equal(other.enc(), e.enc()):
+		return e
+	case other.long() == nil && len(other.old()) == 0:
 		return other
+	case len(e.enc()) < minSharedEncoding:
+		return e
 	}
-	return e
+
+	// The file may have other older revisions, so only the encoding is shared.
+	shared := newLong(&history{}, 0, other.enc())
+	shared.main = e.main
+	shared.bits = e.bits
+	return shared
 }

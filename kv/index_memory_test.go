@@ -1,6 +1,9 @@
 package kv
 
-import "testing"
+import (
+	"bytes"
+	"testing"
+)
 
 // A member that is being repaired has other records at the same revisions.
 func TestShare_onlyIdenticalEntries(t *testing.T) {
@@ -30,5 +33,24 @@ func TestShare_onlyIdenticalEntries(t *testing.T) {
 		if l.share(e) != e {
 			t.Errorf("an entry with another %s is shared", name)
 		}
+	}
+}
+
+func TestShare_encodingOfALongKeyWithHistory(t *testing.T) {
+	long := &record{key: bytes.Repeat([]byte("k"), minSharedEncoding)}
+	inUse := newEntry(revision{main: 5}, long).addOlder(revision{main: 2})
+	index := tree{root: newLeaf(1), edit: 1}
+	index.upsert(inUse.key(), func(*entry) *entry { return inUse })
+	l := loader{s: &Store{opts: Options{Share: &View{state{root: index.root}}}}}
+
+	loaded := l.share(newEntry(revision{main: 5}, long)).addOlder(revision{main: 3})
+	if &loaded.enc()[0] != &inUse.enc()[0] {
+		t.Error("the encoding is in memory twice")
+	}
+	if len(loaded.old()) != 1 || loaded.oldest().main != 3 || loaded.rev() != inUse.rev() {
+		t.Errorf("loaded revision %v with the history %v, want 5 after 3", loaded.rev(), loaded.old())
+	}
+	if len(inUse.old()) != 1 || inUse.oldest().main != 2 {
+		t.Errorf("the history in use has changed to %v", inUse.old())
 	}
 }

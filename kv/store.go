@@ -39,8 +39,8 @@ type Options struct {
 	// Index is a saved index of this file, from View.SaveIndex and Changes.AppendRemoved. Open then
 	// reads only the newer records. nil means none.
 	Index io.Reader
-	// Share, if set, is a view of another store. Open reuses its memory for the keys that are the same in
-	// the file and have no history. It never affects what is loaded.
+	// Share, if set, is a view of another store. Open reuses its memory for the keys whose newest record is
+	// the same in the file. It never affects what is loaded.
 	Share *View
 	// Pages, if set, guards all reads of the file.
 	Pages Pages

@@ -43,6 +43,7 @@ func TestSideJobs_boundedMemory(t *testing.T) {
 	testkit.SkipIfShort(t, "measures memory, which means nothing under the race detector")
 	for _, shape := range []dataShape{
 		{name: "long keys", keys: 10_000, keyLength: 2000, revisions: 1},
+		{name: "long keys with history", keys: 10_000, keyLength: 2000, revisions: 2},
 		{name: "leased keys", keys: 10_000, keyLength: 1000, revisions: 1, lease: 7},
 		{name: "much history", keys: 30_000, keyLength: 200, revisions: 12},
 	} {
@@ -69,7 +70,7 @@ func checkJobs(t *testing.T, shape dataShape) {
 		{name: "save the index", run: func(*testing.T) error { return f.SaveIndex(1, unthrottled) }},
 		{name: "snapshot for a client", run: func(t *testing.T) error { f.save(t, (*fsm.Backup).MakePlain); return nil }},
 		{name: "send a snapshot", run: func(t *testing.T) error { f.send(t); return nil }},
-		{name: "receive a snapshot", run: f.receive, secondIndex: shape.revisions > 1 || shape.lease != 0},
+		{name: "receive a snapshot", run: f.receive, secondIndex: shape.revisions > 2 || shape.lease != 0},
 		{name: "defragment", run: f.defragment},
 	} {
 		t.Run(job.name, func(t *testing.T) {
