@@ -236,7 +236,7 @@ func (s backupSource) IsolatedSince(ctx context.Context) time.Time {
 }
 
 func (s backupSource) Try(ctx context.Context, path, dir string) error {
-	return s.restores.run(ofSnapshot, s.member.View().KV.IndexBytes(), func() error {
+	return s.restores.run(ctx, ofSnapshot, s.member.View().KV.IndexBytes(), func() error {
 		err := s.member.TrySnapshot(ctx, path, dir)
 		if errors.Is(err, member.ErrSnapshotDiffers) {
 			return fmt.Errorf("%w: %w", backup.ErrDiffers, err)

@@ -131,7 +131,7 @@ func (s *segmentSource) Replay(ctx context.Context, path string, from segment.Re
 	if err != nil {
 		return err
 	}
-	return s.restores.run(ofSegments, s.member.View().KV.IndexBytes(), func() error {
+	return s.restores.run(ctx, ofSegments, s.member.View().KV.IndexBytes(), func() error {
 		return restore.Check(ctx, path, from, segments, want)
 	})
 }

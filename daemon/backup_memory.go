@@ -2,12 +2,14 @@ package daemon
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"sync"
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/base/outage"
 )
 
 // Beside its index, a test restore needs buffers, and the queues of a state machine, to which budget.Scaled applies.
@@ -34,8 +36,16 @@ type testRestores struct {
 	reasons [testRestoreKinds]string // why the last one had no result
 }
 
-// run calls restore, unless an index of indexBytes does not fit beside the member's own.
-func (r *testRestores) run(kind testRestoreKind, indexBytes int64, restore func() error) (err error) {
+// run calls restore, unless an index of indexBytes does not fit beside the member's own. A restore takes long and
+// cannot be interrupted, so run abandons it when ctx ends. It must write only to its own directory.
+func (r *testRestores) run(ctx context.Context, kind testRestoreKind, indexBytes int64, restore func() error) error {
+	_, err := outage.Call(ctx, "the test restore", func() (struct{}, error) {
+		return struct{}{}, r.runIfItFits(kind, indexBytes, restore)
+	})
+	return err
+}
+
+func (r *testRestores) runIfItFits(kind testRestoreKind, indexBytes int64, restore func() error) (err error) {
 	r.running.Lock()
 	defer r.running.Unlock()
 	defer func() { r.record(kind, err) }()

@@ -1,9 +1,12 @@
 package daemon
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/base/budget"
@@ -27,7 +30,7 @@ func TestTestRestores_runOnlyIfTheyFit(t *testing.T) {
 		{kind: ofSegments, index: fits, result: backup.ErrDiffers},
 	} {
 		ran := false
-		err := restores.run(step.kind, step.index, func() error {
+		err := restores.run(t.Context(), step.kind, step.index, func() error {
 			ran = true
 			return step.result
 		})
@@ -40,4 +43,22 @@ func TestTestRestores_runOnlyIfTheyFit(t *testing.T) {
 			t.Errorf("step %d: reported %q, want %q", i, got, step.notRun)
 		}
 	}
+}
+
+func TestTestRestores_doNotDelayAStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		restores := &testRestores{memory: budget.New(1 << 30)}
+		ctx, stop := context.WithCancel(t.Context())
+		began := time.Now()
+
+		err := restores.run(ctx, ofSnapshot, 0, func() error {
+			stop()
+			time.Sleep(time.Minute)
+			return nil
+		})
+		if waited := time.Since(began); !errors.Is(err, context.Canceled) || waited > time.Second {
+			t.Errorf("returned %v after %v", err, waited)
+		}
+		time.Sleep(time.Minute) // until the abandoned restore has returned
+	})
 }

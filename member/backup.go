@@ -15,6 +15,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/kv"
@@ -40,7 +41,9 @@ func (m *Member) SaveSnapshot(ctx context.Context, path string) (offline.Snapsho
 	if err := m.saveSnapshot(ctx, path); err != nil {
 		return offline.SnapshotStatus{}, errors.Join(err, durable.Remove(path))
 	}
-	found, err := offline.VerifySnapshot(path)
+
+	// Verifying takes long and only reads the file, so a stop does not wait for it.
+	found, err := outage.Call(ctx, path, func() (offline.SnapshotStatus, error) { return offline.VerifySnapshot(path) })
 	if err != nil {
 		return found, errors.Join(err, durable.Remove(path))
 	}
