@@ -11,6 +11,7 @@ import (
 	"filippo.io/age"
 	"filippo.io/age/armor"
 
+	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
@@ -52,6 +53,9 @@ func ParseRecipients(list []string) ([]Recipient, error) {
 			var err error
 			if content, err = readFile(s); err != nil {
 				return nil, fmt.Errorf("%q is neither a public key (age1...) nor a file of public keys: %w", s, err)
+			}
+			if strings.TrimSpace(textfile.Text(content)) == "" { // as while another program rewrites it
+				return nil, outage.Mark(fmt.Errorf("%s is empty: put a public key (age1...) in it", s))
 			}
 			if strings.Contains(textfile.Text(content), "AGE-SECRET-KEY-") {
 				return nil, fmt.Errorf("%s contains a private key, which members must not have: put the public key (age1...) in a separate file", s)

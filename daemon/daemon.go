@@ -28,6 +28,8 @@ type Daemon struct {
 	ports   *Ports
 	memory  *budget.Budget
 
+	failingLogs func() []string // nil if nobody has called WatchLogOutputs
+
 	current   atomic.Pointer[attempt]
 	serving   atomic.Pointer[attempt] // the newest attempt that has served clients
 	ready     chan struct{}           // closed when the first attempt serves clients
@@ -104,6 +106,9 @@ func (d *Daemon) Memory() *budget.Budget { return d.memory }
 
 // UsePorts gives the member the sockets of Config.BindPorts. Call it before Run, which closes them.
 func (d *Daemon) UsePorts(p *Ports) { d.ports = p }
+
+// WatchLogOutputs makes the member report the outputs of its log that failing returns. Call it before Run.
+func (d *Daemon) WatchLogOutputs(failing func() []string) { d.failingLogs = failing }
 
 // assignPorts binds the URLs with port 0, before anything depends on the URLs.
 func (d *Daemon) assignPorts(ctx context.Context) (err error) {

@@ -70,6 +70,7 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 		all = append(all, a.security.caNotices()...)
 		all = append(all, a.hintNotices(dns)...)
 		all = append(all, a.auditNotices()...)
+		all = append(all, a.logOutputNotices()...)
 		all = append(all, files.Notices()...)
 		all = append(all, secret.Notices()...)
 		all = append(all, notice.ClusterOf(a.machine.View(), a.host.ID).Notices()...)
@@ -87,6 +88,17 @@ func (a *attempt) auditNotices() []*notice.Notice {
 		kind = health.AuditRejectsRequests
 	}
 	return []*notice.Notice{kind.New(nil).Notice()}
+}
+
+func (a *attempt) logOutputNotices() (notices []*notice.Notice) {
+	if a.process.failingLogs == nil {
+		return nil
+	}
+
+	for _, output := range a.process.failingLogs() {
+		notices = append(notices, health.LogOutputFailing.New(health.Args{"output": output}).Notice())
+	}
+	return notices
 }
 
 // watchNames returns nil unless clients find this member in SRV records, and can verify its certificate.

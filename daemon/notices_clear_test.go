@@ -31,3 +31,15 @@ func TestDiscovery_noticeClears(t *testing.T) {
 		t.Errorf("notices after the repair: %v", left)
 	}
 }
+
+func TestLogOutputs_noticeClears(t *testing.T) {
+	failing := []string{"/var/log/conclave.log"}
+	a := &attempt{process: &Daemon{}}
+	a.process.WatchLogOutputs(func() []string { return failing })
+	testhealth.Provoked(t, "log-output-failing", testhealth.Of(a.logOutputNotices()...)...)
+
+	failing = nil
+	if left := a.logOutputNotices(); len(left) > 0 {
+		t.Errorf("notices after the repair: %v", left)
+	}
+}

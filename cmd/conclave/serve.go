@@ -66,6 +66,7 @@ func serve(cfg daemon.Config, warnings []string) error {
 		return err
 	}
 	names.Use(d.MemberName)
+	d.WatchLogOutputs(out.Failing)
 
 	caught, err := runUntilSignal(d, log)
 	if err != nil {

@@ -20,6 +20,12 @@ var (
 		Message:  "the audit log or a log file cannot be written; the member starts anyway",
 		Remedies: remedies{do("repair the output that the message names; the member resumes it without a restart")},
 	})
+	BackupDirectoryUnwritable = declare(Kind{
+		Code:     "backup-directory-unwritable",
+		Severity: Warning,
+		Message:  "the member starts, but cannot write backups to their directory",
+		Remedies: remedies{do("repair the directory that the message names; the member resumes its backups without a restart")},
+	})
 	SettingIgnored = declare(Kind{
 		Code:     "setting-ignored",
 		Severity: Failure,

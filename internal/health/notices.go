@@ -20,6 +20,12 @@ var (
 		Message:  "the audit log cannot be written, so records are dropped once its queue is full",
 		Remedies: remedies{do("check the output's free space and permissions; the member's log has the error")},
 	})
+	LogOutputFailing = declare(Kind{
+		Code:     "log-output-failing",
+		Severity: Warning,
+		Message:  "--log-outputs {output} cannot be written, so it misses lines",
+		Remedies: remedies{do("check the output's free space and permissions; the member's standard error has the cause")},
+	})
 	AuditRejectsRequests = declare(Kind{
 		Code:     "audit-rejects-requests",
 		Severity: Degraded,

@@ -101,6 +101,9 @@ func (c *cell) checkPrediction() {
 	if predicted, want := obstacle.MatchString(findings), c.refuses != ""; predicted != want {
 		c.t.Errorf("doctor predicts a refusal: %t, want %t\n%s", predicted, want, findings)
 	}
+	if !regexp.MustCompile(c.warns).MatchString(findings) {
+		c.t.Errorf("doctor does not warn %q:\n%s", c.warns, findings)
+	}
 }
 
 // checkRefuses also accepts a start that waits for a hanging file, if it serves nobody and can be stopped.

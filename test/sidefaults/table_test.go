@@ -14,6 +14,8 @@ type row struct {
 	logs     string // likewise, but in its log
 	harmless string // it starts, and this is why there is nothing to report
 
+	// warns, if set, matches a warning that doctor gives on the host while the member is stopped.
+	warns string
 	// whileStopped injects the fault only after the stop.
 	whileStopped bool
 }
@@ -105,10 +107,11 @@ var table = []row{
 	{flag: "first-state", variant: "password", setUp: firstState, faults: ofFile, harmless: firstStart},
 
 	// Logs.
-	{flag: "log-outputs", setUp: logFile, faults: ofDirectory, logs: logFails},
+	{flag: "log-outputs", setUp: logFile, faults: ofDirectory, reports: logFails},
 	{flag: "log-outputs", setUp: logFile, faults: []fault{empty}, harmless: recreated},
-	{flag: "log-outputs", variant: "file", setUp: logFile, faults: []fault{unreadable}, logs: logFails}, // a named pipe is a valid output
-	{flag: "audit-log", setUp: auditFile, faults: ofDirectory, reports: auditFails},
+	{flag: "log-outputs", variant: "file", setUp: logFile, faults: []fault{unreadable}, reports: logFails}, // a named pipe is a valid output
+	{flag: "audit-log", setUp: auditFile, faults: []fault{missing, unreadable, full}, reports: auditFails, warns: "cannot write a log"},
+	{flag: "audit-log", setUp: auditFile, faults: []fault{hanging}, reports: auditFails},
 	{flag: "audit-log", setUp: auditFile, faults: []fault{empty}, harmless: recreated},
 	{flag: "audit-log", variant: "file", setUp: auditFile, faults: []fault{unreadable, hanging}, reports: auditFails},
 	{flag: "audit-log", variant: "syslog", setUp: auditSyslog, faults: []fault{missing, unreadable}, reports: auditFails},
@@ -116,7 +119,8 @@ var table = []row{
 	{flag: "audit-log", variant: "fail-closed", setUp: auditFailClosed, faults: []fault{missing, unreadable}, refuses: failClosed, whileStopped: true},
 
 	// Backups.
-	{flag: "backup-to", setUp: backupDirectory, faults: ofDirectory, reports: backupFails},
+	{flag: "backup-to", setUp: backupDirectory, faults: []fault{missing, unreadable}, reports: backupFails, warns: "cannot write backups"},
+	{flag: "backup-to", setUp: backupDirectory, faults: []fault{full, hanging}, reports: backupFails},
 	{flag: "backup-to", setUp: backupDirectory, faults: []fault{empty}, harmless: recreated},
 	{flag: "backup-to", variant: "command", setUp: backupCommand, faults: ofService, reports: backupFails},
 	{flag: "backup-to", variant: "bucket", setUp: bucketWithKeys, faults: ofDirectory, reports: backupFails},
@@ -125,8 +129,7 @@ var table = []row{
 	{flag: "backup-credentials-source", setUp: bucketWithAgent, faults: ofService, reports: backupFails},
 	{flag: "backup-credentials-source", variant: "token", setUp: bucketWithAgent, faults: ofFile, reports: backupFails},
 	{flag: "backup-proxy", setUp: bucketBehindProxy, faults: ofService, reports: backupFails},
-	{flag: "backup-encrypt-to", setUp: encryptedBackups, faults: []fault{missing, unreadable, hanging}, reports: backupFails},
-	{flag: "backup-encrypt-to", setUp: encryptedBackups, faults: []fault{empty}, refuses: "the list that protects the backups is malformed"},
+	{flag: "backup-encrypt-to", setUp: encryptedBackups, faults: ofFile, reports: backupFails},
 	{flag: "restore-from", setUp: restore, faults: []fault{missing, empty, unreadable, hanging}, harmless: firstStart},
 	{flag: "restore-key-file", setUp: restore, faults: ofContent, reports: "--restore-key-file"},
 	{flag: "restore-key-file", setUp: restore, faults: []fault{hanging}, harmless: firstStart},
@@ -135,7 +138,7 @@ var table = []row{
 // The reports that several rows share.
 const (
 	discoveryFails = `discovery fails`
-	logFails       = `failed to write to a log output`
+	logFails       = `cannot be written, so it misses lines`
 	auditFails     = `audit log`
 	backupFails    = `failed last-snapshot`
 )

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -40,18 +41,23 @@ type sink struct {
 	late        bool          // a wait has timed out, so add does not make callers wait
 	dropped     uint64        // lines dropped because the buffer was full
 
+	failing atomic.Bool // the last write has failed, or is blocked
+
 	// Only the writer goroutine uses these fields.
 	spare     []byte
-	failing   bool
 	torn      bool   // the last line was written in part
 	unwritten uint64 // lines before the next one that could not be written
 }
 
-// add queues a line. It returns a channel that is closed after the write, or nil if the line was dropped or the
-// output is late.
+// add queues a line; an empty one only retries the warning about missed lines. It returns a channel that is
+// closed after the write, or nil if the line was dropped or the output is late.
 func (o *sink) add(line []byte) <-chan struct{} {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
+	if len(line) == 0 && o.writing {
+		return nil
+	}
 
 	overflows := len(o.pending) > 0 && len(o.pending)+len(line) > maxBufferedBytes
 	if o.dropped > 0 || overflows {
@@ -99,7 +105,7 @@ func (o *sink) await(written <-chan struct{}, timeout <-chan time.Time) bool {
 func (o *sink) write() {
 	for {
 		o.mu.Lock()
-		if len(o.pending) == 0 {
+		if o.written == nil {
 			o.writing = false
 			o.late = false
 			o.mu.Unlock()
@@ -143,13 +149,10 @@ func (o *sink) flush(lines []byte, lost uint64) {
 		text = append(text[:len(text):len(text)], o.droppedWarning(lost)...)
 	}
 
-	stalled := time.AfterFunc(stallTimeout, func() { o.onError(o.name, errStalled) })
+	stalled := time.AfterFunc(stallTimeout, func() { o.noteResult(errStalled) })
 	n, err := o.out.Write(text)
 	stalled.Stop()
-	if err != nil && !o.failing {
-		o.onError(o.name, err)
-	}
-	o.failing = err != nil
+	o.noteResult(err)
 
 	// After a partial write, count the lines that were not completed, so that the next flush reports them.
 	if n > 0 {
@@ -160,6 +163,14 @@ func (o *sink) flush(lines []byte, lost uint64) {
 	}
 	if n < len(text) {
 		o.unwritten += lost + uint64(bytes.Count(lines[min(max(0, n-headLen), len(lines)):], []byte{'\n'}))
+	}
+}
+
+// noteResult reports the first error of a series.
+func (o *sink) noteResult(err error) {
+	wasFailing := o.failing.Swap(err != nil)
+	if err != nil && !wasFailing {
+		o.onError(o.name, err)
 	}
 }
 

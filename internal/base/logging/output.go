@@ -122,6 +122,22 @@ func (o *Output) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
+// Failing returns the names of the outputs whose last write has failed or is blocked. It also retries them in the
+// background, so that a repair is noticed although nothing is logged.
+func (o *Output) Failing() (names []string) {
+	o.mu.Lock()
+	outlets := o.sinks
+	o.mu.Unlock()
+
+	for _, out := range outlets {
+		if out.failing.Load() {
+			names = append(names, out.name)
+			out.add(nil)
+		}
+	}
+	return names
+}
+
 // droppedWarning formats the warning about dropped lines.
 func (o *Output) droppedWarning(lines uint64) []byte {
 	return o.line(func(log zerolog.Logger) {

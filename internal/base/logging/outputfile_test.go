@@ -59,3 +59,27 @@ func TestRotation_keepsAFileThatItCannotCompress(t *testing.T) {
 		}
 	})
 }
+
+func TestFailing_clearsWithoutANewLine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := filepath.Join(t.TempDir(), "logs")
+		name := filepath.Join(dir, "log")
+		out, err := OpenLazily([]string{name}, nil)
+		testkit.Must(t, err)
+		defer out.Close()
+
+		log := New(zerolog.InfoLevel, JSON, out)
+		log.Info().Msg("lost")
+		if got := out.Failing(); len(got) != 1 || got[0] != name {
+			t.Errorf("failing outputs: %q, want %s", got, name)
+		}
+		synctest.Wait()
+
+		testkit.Must(t, os.Mkdir(dir, 0o700))
+		out.Failing() // retries
+		synctest.Wait()
+		if got := out.Failing(); len(got) > 0 {
+			t.Errorf("failing outputs after the repair: %q", got)
+		}
+	})
+}

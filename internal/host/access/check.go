@@ -46,6 +46,11 @@ func (u User) CheckLog(path string) error {
 	return u.check([]requirement{{flag: "log-outputs", path: path, perm: write}})
 }
 
+// CheckBackupDir is Check for the directory of --backup-to.
+func (u User) CheckBackupDir(path string) error {
+	return u.check([]requirement{{flag: "backup-to", path: path, perm: read | write | search}})
+}
+
 // LogFiles returns the files of --log-outputs that are the same for every process.
 func LogFiles(c config.Config) (paths []string) {
 	for _, output := range c.LogOutputs {

@@ -1,13 +1,18 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/outage"
+	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/access"
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
@@ -56,4 +61,25 @@ func checkFounderBackups(ctx context.Context, c config.Config) error {
 		return fmt.Errorf("--backup-to: cannot write to %s: %w; specify a directory that this user can write to", dir, err)
 	}
 	return nil
+}
+
+// checkBackupDir warns if a member with data could not write to its backup directory.
+func checkBackupDir(ctx context.Context, h *host.Host, user access.User) error {
+	if h.Config.BackupTo == "" || h.Fresh {
+		return nil
+	}
+
+	o, _ := config.LoadBackupOptions(ctx, h.Config, destinationTimeout) // the check of the settings reports an error
+	dir := backup.Directory(o.Store)
+	if dir == "" {
+		return nil
+	}
+
+	err := outage.Run(destinationTimeout, dir, func() error {
+		return cmp.Or(user.CheckBackupDir(dir), durable.Explain(spaceAt("backup-to", dir).Err, dir))
+	})
+	if err == nil {
+		return nil
+	}
+	return health.BackupDirectoryUnwritable.From(fmt.Errorf("the member starts, but cannot write backups to %s: %w", dir, err))
 }

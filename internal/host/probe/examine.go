@@ -307,7 +307,7 @@ func (e *Result) explainDuplicateName(err error) error {
 }
 
 // Directory implements doctor.Host.
-func (e *Result) Directory(context.Context) error {
+func (e *Result) Directory(ctx context.Context) error {
 	h := e.host
 	if err := datadir.CheckOwners(h.Dir.Path, h.Dir.WAL, os.Geteuid()); err != nil || e.TakesOver() {
 		return err
@@ -333,7 +333,7 @@ func (e *Result) Directory(context.Context) error {
 	}
 
 	user, _ := access.MemberUser(stored.Config) // or else root
-	return mostSevere(user.Check(stored.Config), checkLogs(stored.Config, user))
+	return mostSevere(user.Check(stored.Config), checkLogs(stored.Config, user), checkBackupDir(ctx, stored, user))
 }
 
 // Schemes implements doctor.Host.
