@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"time"
 
@@ -41,6 +42,8 @@ type Recipient = age.Recipient
 // maxRecipients is the most that age accepts when it decrypts.
 const maxRecipients = 1024
 
+var onlyComments = regexp.MustCompile(`^(\s|#.*)*$`)
+
 // ParseRecipients parses a list of public keys, and of files with one public key a line.
 func ParseRecipients(list []string) ([]Recipient, error) {
 	var out []Recipient
@@ -54,7 +57,7 @@ func ParseRecipients(list []string) ([]Recipient, error) {
 			if content, err = readFile(s); err != nil {
 				return nil, fmt.Errorf("%q is neither a public key (age1...) nor a file of public keys: %w", s, err)
 			}
-			if strings.TrimSpace(textfile.Text(content)) == "" { // as while another program rewrites it
+			if onlyComments.MatchString(textfile.Text(content)) { // as while another program rewrites it
 				return nil, outage.Mark(fmt.Errorf("%s is empty: put a public key (age1...) in it", s))
 			}
 			if strings.Contains(textfile.Text(content), "AGE-SECRET-KEY-") {

@@ -20,11 +20,11 @@ var (
 		Message:  "the audit log or a log file cannot be written; the member starts anyway",
 		Remedies: remedies{do("repair the output that the message names; the member resumes it without a restart")},
 	})
-	BackupDirectoryUnwritable = declare(Kind{
-		Code:     "backup-directory-unwritable",
+	BackupsUnusable = declare(Kind{
+		Code:     "backups-unusable",
 		Severity: Warning,
-		Message:  "the member starts, but cannot write backups to their directory",
-		Remedies: remedies{do("repair the directory that the message names; the member resumes its backups without a restart")},
+		Message:  "the member starts, but cannot write backups",
+		Remedies: remedies{do("repair the file or directory that the message names; the member resumes its backups without a restart")},
 	})
 	SettingIgnored = declare(Kind{
 		Code:     "setting-ignored",

@@ -88,7 +88,8 @@ func startFullCluster(t *testing.T) *fullCluster {
 		}
 		m.grace = time.Minute
 		m.Env = append(m.Env, "GOGC=", fmt.Sprint("CONCLAVE_MAX_TXN_OPS=", keysPerTxn),
-			"CONCLAVE_SNAPSHOT_COUNT=200", "CONCLAVE_SNAPSHOT_CATCHUP_ENTRIES=200")
+			"CONCLAVE_SNAPSHOT_COUNT=200", "CONCLAVE_SNAPSHOT_CATCHUP_ENTRIES=200",
+			"CONCLAVE_BACKUP_EVERY=2m") // a sixth of it passes twice before the segments' test restore
 		c.members = append(c.members, m)
 		endpoints = append(endpoints, m.ClientURL)
 	}

@@ -119,17 +119,17 @@ var table = []row{
 	{flag: "audit-log", variant: "fail-closed", setUp: auditFailClosed, faults: []fault{missing, unreadable}, refuses: failClosed, whileStopped: true},
 
 	// Backups.
-	{flag: "backup-to", setUp: backupDirectory, faults: []fault{missing, unreadable}, reports: backupFails, warns: "cannot write backups"},
-	{flag: "backup-to", setUp: backupDirectory, faults: []fault{full, hanging}, reports: backupFails},
+	{flag: "backup-to", setUp: backupDirectory, faults: []fault{missing, unreadable, full}, reports: backupFails, warns: noBackups},
+	{flag: "backup-to", setUp: backupDirectory, faults: []fault{hanging}, reports: backupFails},
 	{flag: "backup-to", setUp: backupDirectory, faults: []fault{empty}, harmless: recreated},
 	{flag: "backup-to", variant: "command", setUp: backupCommand, faults: ofService, reports: backupFails},
 	{flag: "backup-to", variant: "bucket", setUp: bucketWithKeys, faults: ofDirectory, reports: backupFails},
 	{flag: "backup-to", variant: "ca-bundle", setUp: bucketWithKeys, faults: ofFile, reports: backupFails},
-	{flag: "backup-credentials-file", setUp: bucketWithKeys, faults: ofFile, reports: backupFails},
+	{flag: "backup-credentials-file", setUp: bucketWithKeys, faults: ofFile, reports: backupFails, warns: noBackups},
 	{flag: "backup-credentials-source", setUp: bucketWithAgent, faults: ofService, reports: backupFails},
 	{flag: "backup-credentials-source", variant: "token", setUp: bucketWithAgent, faults: ofFile, reports: backupFails},
 	{flag: "backup-proxy", setUp: bucketBehindProxy, faults: ofService, reports: backupFails},
-	{flag: "backup-encrypt-to", setUp: encryptedBackups, faults: ofFile, reports: backupFails},
+	{flag: "backup-encrypt-to", setUp: encryptedBackups, faults: ofFile, reports: backupFails, warns: noBackups},
 	{flag: "restore-from", setUp: restore, faults: []fault{missing, empty, unreadable, hanging}, harmless: firstStart},
 	{flag: "restore-key-file", setUp: restore, faults: ofContent, reports: "--restore-key-file"},
 	{flag: "restore-key-file", setUp: restore, faults: []fault{hanging}, harmless: firstStart},
@@ -141,6 +141,7 @@ const (
 	logFails       = `cannot be written, so it misses lines`
 	auditFails     = `audit log`
 	backupFails    = `failed last-snapshot`
+	noBackups      = `cannot write backups`
 )
 
 // sample has the cells that CI runs.

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -19,6 +20,11 @@ type unknownRestriction struct {
 
 // checkRestrictions refuses each unknown restriction, unless the other settings enforce it anyway.
 func (s *Settings) checkRestrictions() {
+	_, wantsEncryption := s.given["backup-encrypt-to"]
+	if wantsEncryption && !enforced("backup-encrypt-to", "", s.Config) { // as from a script with an unset variable
+		s.refuse(errors.New("--backup-encrypt-to is empty: specify a public key, or remove the flag to store unencrypted backups"))
+	}
+
 	for _, r := range s.unknownRestrictions {
 		if enforced(r.flag, r.value, s.Config) {
 			s.ignore(r.warning+" (other settings have the same effect)", false)

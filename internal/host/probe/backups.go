@@ -1,10 +1,11 @@
 package probe
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"syscall"
 	"time"
 
 	"github.com/conclave-kv/conclave/backup"
@@ -63,23 +64,41 @@ func checkFounderBackups(ctx context.Context, c config.Config) error {
 	return nil
 }
 
-// checkBackupDir warns if a member with data could not write to its backup directory.
-func checkBackupDir(ctx context.Context, h *host.Host, user access.User) error {
+// checkBackupsResume warns if a member with data would start, but could not take backups.
+func checkBackupsResume(ctx context.Context, h *host.Host, user access.User) error {
 	if h.Config.BackupTo == "" || h.Fresh {
 		return nil
 	}
 
-	o, _ := config.LoadBackupOptions(ctx, h.Config, destinationTimeout) // the check of the settings reports an error
-	dir := backup.Directory(o.Store)
-	if dir == "" {
-		return nil
+	o, err := config.LoadBackupOptions(ctx, h.Config, destinationTimeout)
+	if err != nil && !config.BackupOutage(err) {
+		return nil // the check of the settings reports it
+	}
+	if dir := backup.Directory(o.Store); err == nil && dir != "" {
+		err = outage.Run(destinationTimeout, dir, func() error { return checkBackupDir(dir, o.Own, user) })
 	}
 
-	err := outage.Run(destinationTimeout, dir, func() error {
-		return cmp.Or(user.CheckBackupDir(dir), durable.Explain(spaceAt("backup-to", dir).Err, dir))
-	})
 	if err == nil {
 		return nil
 	}
-	return health.BackupDirectoryUnwritable.From(fmt.Errorf("the member starts, but cannot write backups to %s: %w", dir, err))
+	return health.BackupsUnusable.From(fmt.Errorf("the member starts, but cannot write backups: %w", err))
+}
+
+// checkBackupDir accepts a missing directory if it is the member's own, because the member creates that.
+func checkBackupDir(dir string, own bool, user access.User) error {
+	if _, err := os.Stat(dir); err != nil && !own {
+		return fmt.Errorf("--backup-to: %w; check that the share is mounted", err)
+	}
+	if err := user.CheckBackupDir(dir); err != nil {
+		return err
+	}
+
+	space := spaceAt("backup-to", dir)
+	if space.Err == nil && space.Free == 0 {
+		space.Err = syscall.ENOSPC
+	}
+	if space.Err != nil {
+		return fmt.Errorf("--backup-to %s: %w", dir, durable.Explain(space.Err, dir))
+	}
+	return nil
 }

@@ -13,19 +13,19 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 )
 
-func TestCheckBackupDir_warnsWhileItIsUnusable(t *testing.T) {
+func TestCheckBackupsResume_warnsWhileItIsUnusable(t *testing.T) {
 	share := filepath.Join(t.TempDir(), "share")
 	h := &host.Host{Config: config.NewConfig()}
 	h.Config.DataDir = t.TempDir()
 	h.Config.BackupTo = "file://" + share + "/backups"
 
 	testkit.Must(t, os.WriteFile(share, nil, 0o600))
-	err := checkBackupDir(t.Context(), h, access.User{})
+	err := checkBackupsResume(t.Context(), h, access.User{})
 	if err == nil {
 		t.Fatal("no finding for a directory below a file")
 	}
-	testhealth.Provoked(t, "backup-directory-unwritable", health.DirectoryUnusable.From(err))
+	testhealth.Provoked(t, "backups-unusable", health.DirectoryUnusable.From(err))
 
 	testkit.Must(t, os.Remove(share))
-	testkit.Must(t, checkBackupDir(t.Context(), h, access.User{})) // the member creates it
+	testkit.Must(t, checkBackupsResume(t.Context(), h, access.User{})) // the member creates it
 }

@@ -333,7 +333,7 @@ func (e *Result) Directory(ctx context.Context) error {
 	}
 
 	user, _ := access.MemberUser(stored.Config) // or else root
-	return mostSevere(user.Check(stored.Config), checkLogs(stored.Config, user), checkBackupDir(ctx, stored, user))
+	return mostSevere(user.Check(stored.Config), checkLogs(stored.Config, user), checkBackupsResume(ctx, stored, user))
 }
 
 // Schemes implements doctor.Host.
