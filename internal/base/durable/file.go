@@ -79,13 +79,19 @@ func writeBytes(data []byte) func(io.Writer) error {
 }
 
 func writeTempFunc(path string, write func(io.Writer) error, perm fs.FileMode) (name string, err error) {
+	return createTemp(path, write, func(f *os.File) error { return f.Chmod(perm) })
+}
+
+func tempPrefix(path string) string { return "." + filepath.Base(path) + ".tmp-" }
+
+func createTemp(path string, write func(io.Writer) error, setAccess func(*os.File) error) (name string, err error) {
 	if info, err := os.Lstat(path); err == nil && info.Mode()&specialFileModes != 0 {
 		return "", &fs.PathError{Op: "replace", Path: path, Err: errSpecial}
 	}
 
 	// CreateTemp opens with 0600 and O_EXCL: a secret is never readable by
 	// others, not even for the time of the write.
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".tmp-*")
+	f, err := os.CreateTemp(filepath.Dir(path), tempPrefix(path)+"*")
 	if err != nil {
 		return "", err
 	}
@@ -99,7 +105,7 @@ func writeTempFunc(path string, write func(io.Writer) error, perm fs.FileMode) (
 	if err = write(f); err != nil {
 		return "", err
 	}
-	if err = f.Chmod(perm); err != nil {
+	if err = setAccess(f); err != nil {
 		return "", err
 	}
 	if err = f.Sync(); err != nil {

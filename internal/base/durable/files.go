@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"syscall"
 )
@@ -15,12 +16,21 @@ type File struct {
 	Path string
 	Data []byte
 	Perm fs.FileMode
+	// Access, if set, applies instead of Perm.
+	Access *Access
+}
+
+func (f File) writeTemp() (name string, err error) {
+	if f.Access == nil {
+		return writeTemp(f.Path, f.Data, f.Perm)
+	}
+	return createTemp(f.Path, writeBytes(f.Data), f.Access.apply)
 }
 
 // WriteFiles is WriteFile for files that are useful only together, such as a certificate and
 // its key. It writes and fsyncs all of them before it renames the first. If a rename fails, it
 // restores the files before it. Only a crash between two renames leaves new files beside old
-// ones; the old content is then still there under its second name.
+// ones; the missing content, old and new, is then among their Leftovers.
 func WriteFiles(files ...File) error {
 	var swaps []*swap
 	defer func() {
@@ -30,7 +40,7 @@ func WriteFiles(files ...File) error {
 	}()
 
 	for _, f := range files {
-		tmp, err := writeTemp(f.Path, f.Data, f.Perm)
+		tmp, err := f.writeTemp()
 		if err != nil {
 			return err
 		}
@@ -51,31 +61,31 @@ func WriteFiles(files ...File) error {
 	return syncDirs(swaps)
 }
 
-// ReplaceFiles is WriteFiles for files that exist. They keep their owners and modes.
+// ReplaceFiles is WriteFiles for files that exist. They keep their Access.
 func ReplaceFiles(files ...File) error {
-	owners := make([]*syscall.Stat_t, len(files))
 	for i := range files {
-		info, err := os.Stat(files[i].Path)
+		old, err := os.OpenFile(files[i].Path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // a named pipe would block
 		if err != nil {
 			return err
 		}
-		files[i].Perm = info.Mode().Perm()
-		owners[i], _ = info.Sys().(*syscall.Stat_t)
-	}
-
-	if err := WriteFiles(files...); err != nil {
-		return err
-	}
-
-	for i, f := range files {
-		if o := owners[i]; o != nil && (int(o.Uid) != os.Geteuid() || int(o.Gid) != os.Getegid()) {
-			// The owner of the directory may have replaced the file with a link, which root must not follow.
-			if err := os.Lchown(f.Path, int(o.Uid), int(o.Gid)); err != nil {
-				return err
-			}
+		files[i].Access, err = AccessOf(old)
+		if err := errors.Join(err, old.Close()); err != nil {
+			return err
 		}
 	}
-	return nil
+	return WriteFiles(files...)
+}
+
+// Leftovers returns the temporary files of a file, which a crash has left unless a write is in progress.
+func Leftovers(path string) (names []string) {
+	temporary := regexp.MustCompile("^" + regexp.QuoteMeta(tempPrefix(path)) + `\d+(\.old)?$`)
+	entries, _ := os.ReadDir(filepath.Dir(path)) // a write reports an unusable directory
+	for _, e := range entries {
+		if !e.IsDir() && temporary.MatchString(e.Name()) {
+			names = append(names, filepath.Join(filepath.Dir(path), e.Name()))
+		}
+	}
+	return names
 }
 
 // undo rolls back completed swaps after err. It returns err, with any failures of the rollback.
