@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	"github.com/conclave-kv/conclave/pki/certificate"
-	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 
 // bundle returns a ca.pem, with which clients verify members. external is the result of externalCAs.
@@ -19,7 +19,7 @@ func bundle(known []*roots, external []byte) []byte {
 	if len(external) == 0 {
 		return text
 	}
-	return slices.Concat(text, []byte(wording.OldCAsHeading), external)
+	return slices.Concat(text, []byte(pemfile.OtherCAsHeading), external)
 }
 
 // externalCAs returns the CAs, in PEM, that clients need besides the built-in ones.

@@ -222,14 +222,20 @@ func (a *Authority) sign(p plan, profile string) (*x509.Certificate, error) {
 		hosts = append(hosts, p.uri)
 	}
 
+	extensions, err := p.lifetimeExtensions()
+	if err != nil {
+		return nil, err
+	}
+
 	certPEM, err := a.engine.Sign(signer.SignRequest{
-		Request:   string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: p.csr})),
-		Hosts:     hosts,
-		Subject:   &signer.Subject{CN: p.cn},
-		Profile:   profile,
-		Serial:    new(big.Int).Set(p.serial),
-		NotBefore: p.notBefore,
-		NotAfter:  p.notAfter,
+		Request:    string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: p.csr})),
+		Hosts:      hosts,
+		Subject:    &signer.Subject{CN: p.cn},
+		Profile:    profile,
+		Serial:     new(big.Int).Set(p.serial),
+		NotBefore:  p.notBefore,
+		NotAfter:   p.notAfter,
+		Extensions: extensions,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("sign a certificate for %q: %w", p.cn, err)

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 
@@ -73,7 +74,7 @@ func (o Output) Check(caPEM []byte, force bool) error {
 
 // withoutOldCAs returns the part of a ca.pem that stays when the members give up their old certificates.
 func withoutOldCAs(caPEM []byte) string {
-	builtIn, _, _ := strings.Cut(string(caPEM), wording.OldCAsHeading)
+	builtIn, _, _ := strings.Cut(string(caPEM), pemfile.OtherCAsHeading)
 	return builtIn
 }
 

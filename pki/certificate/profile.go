@@ -67,6 +67,7 @@ func signingPolicy() *config.Signing {
 			Expiry:                      time.Hour,
 			CSRWhitelist:                keyOnly(),
 			ClientProvidesSerialNumbers: true,
+			ExtensionWhitelist:          map[string]bool{oidRequestedLifetime.String(): true},
 		}
 	}
 

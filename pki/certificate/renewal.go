@@ -12,10 +12,10 @@ import (
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 
-// Renewal returns the request for a certificate like the given one: with the same holder, names and
-// lifetime, but a new key. The caller has to add CSR and Now.
+// Renewal returns the request for a certificate like the given one: with the same holder and names, and
+// the lifetime that was requested for it. The caller has to add CSR and Now.
 func Renewal(cert *x509.Certificate) (Request, error) {
-	r := Request{CN: cert.Subject.CommonName, Lifetime: cert.NotAfter.Sub(cert.NotBefore) - Backdate}
+	r := Request{CN: cert.Subject.CommonName, Lifetime: requestedLifetime(cert)}
 	server := slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	client := slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageClientAuth)
 	switch {

@@ -27,3 +27,16 @@ func TestRenewal_asksForTheSame(t *testing.T) {
 	_, err = certificate.Renewal(&x509.Certificate{})
 	pkitest.WantError(t, err, certificate.ErrRequest, "neither servers nor clients")
 }
+
+func TestRenewal_asksForTheLifetimeThatTheCACutShort(t *testing.T) {
+	ca := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: "td", Lifetime: 48 * time.Hour})
+	for _, lifetime := range []time.Duration{time.Hour, 48*time.Hour + time.Second, certificate.CALifetime} {
+		cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "alice", Lifetime: lifetime}).Leaf
+		if got, err := certificate.Renewal(cert); err != nil || got.Lifetime != lifetime {
+			t.Errorf("renews for %v (%v), want %v", got.Lifetime, err, lifetime)
+		}
+		if len(cert.UnhandledCriticalExtensions) > 0 {
+			t.Errorf("other programs reject the extensions %v", cert.UnhandledCriticalExtensions)
+		}
+	}
+}

@@ -3,12 +3,7 @@ package certificate
 import (
 	"bytes"
 	"cmp"
-	"crypto/ecdsa"
-	"crypto/ed25519"
-	"crypto/rsa"
 	"crypto/x509"
-	"encoding/asn1"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"math/big"
@@ -50,6 +45,7 @@ type plan struct {
 	serial    *big.Int
 	notBefore time.Time
 	notAfter  time.Time
+	lifetime  time.Duration // as requested; 0 for a CA
 }
 
 // plan decides the names and dates of a certificate, and compares them with the CSR.
@@ -66,11 +62,11 @@ func (a *Authority) plan(req Request) (plan, error) {
 		return p, fmt.Errorf("%w: %w", ErrRequest, err)
 	}
 
-	req.Lifetime = cmp.Or(req.Lifetime, req.Profile.lifetime())
-	if err := CheckLifetime(req.Lifetime); err != nil {
+	p.lifetime = cmp.Or(req.Lifetime, req.Profile.lifetime())
+	if err := CheckLifetime(p.lifetime); err != nil {
 		return p, fmt.Errorf("%w: %w", ErrRequest, err)
 	}
-	if p.notBefore, p.notAfter, err = a.validity(req.Now, req.Lifetime); err != nil {
+	if p.notBefore, p.notAfter, err = a.validity(req.Now, p.lifetime); err != nil {
 		return p, fmt.Errorf("%w: %w", ErrRequest, err)
 	}
 
@@ -111,87 +107,6 @@ func (a *Authority) planName(req Request, p *plan) error {
 		p.uri = n.URI().String()
 	}
 	return nil
-}
-
-var (
-	oidCommonName     = asn1.ObjectIdentifier{2, 5, 4, 3}
-	oidSubjectAltName = asn1.ObjectIdentifier{2, 5, 29, 17}
-)
-
-// MaxCSR bounds a certificate request, in bytes.
-const MaxCSR = 32 << 10
-
-// checkCSR verifies a certificate request, and rejects one that requests more than the plan allows.
-// Otherwise the holder could assume that the certificate contains what was requested. It ignores the subject's
-// attributes other than the common name, which tools fill in by default. The certificate never has them.
-func (p *plan) checkCSR(b []byte) (der []byte, err error) {
-	if block, _ := pem.Decode(b); block != nil {
-		b = block.Bytes
-	}
-	if len(b) > MaxCSR {
-		return nil, fmt.Errorf("CSR: %d bytes are more than a PKCS#10 request needs, at most %d", len(b), MaxCSR)
-	}
-	r, err := x509.ParseCertificateRequest(b)
-	if err != nil {
-		return nil, errors.New("CSR: not a PKCS#10 certificate request in DER or PEM form")
-	}
-
-	// The key first: a signature with an RSA key of 100,000 bits takes long to verify.
-	if err := CheckPublicKey(r.PublicKey); err != nil {
-		return nil, fmt.Errorf("CSR: %w", err)
-	}
-	if err := r.CheckSignature(); err != nil {
-		return nil, errors.New("CSR: its signature is not by its own key")
-	}
-
-	for _, attr := range r.Subject.Names {
-		if attr.Type.Equal(oidCommonName) && attr.Value != p.cn {
-			return nil, fmt.Errorf("CSR asks for the subject %q: leave it out or make it CN=%s (--cn)", r.Subject, p.cn)
-		}
-	}
-	for _, ext := range r.Extensions {
-		if !ext.Id.Equal(oidSubjectAltName) {
-			return nil, fmt.Errorf("CSR asks for the extension %v: leave it out, the profile decides uses and constraints", ext.Id)
-		}
-	}
-	if len(r.EmailAddresses) > 0 {
-		return nil, fmt.Errorf("CSR asks for the e-mail address %q: leave it out", r.EmailAddresses[0])
-	}
-
-	var requested []string
-	for _, ip := range r.IPAddresses {
-		requested = append(requested, ip.String())
-	}
-	requested = append(requested, r.DNSNames...)
-	for _, u := range r.URIs {
-		requested = append(requested, u.String())
-	}
-
-	for _, name := range requested {
-		if name != p.uri && !slices.Contains(p.hosts, name) {
-			return nil, fmt.Errorf("CSR asks for the name %q: leave it out or add it to --hosts", name)
-		}
-	}
-	return r.Raw, nil
-}
-
-// CheckPublicKey rejects keys that are too weak or that TLS does not use.
-func CheckPublicKey(pub any) error {
-	switch k := pub.(type) {
-	case *ecdsa.PublicKey:
-		if k.Curve.Params().BitSize >= 256 {
-			return nil
-		}
-		return fmt.Errorf("ECDSA key on %s is too weak, use P-256", k.Curve.Params().Name)
-	case ed25519.PublicKey:
-		return nil
-	case *rsa.PublicKey:
-		if n := k.N.BitLen(); n < 2048 || n > 8192 {
-			return fmt.Errorf("RSA key of %d bits, use 2048 to 8192, or ECDSA P-256", n)
-		}
-		return nil
-	}
-	return fmt.Errorf("key of type %T, use ECDSA P-256", pub)
 }
 
 func (p *plan) verify(cert *x509.Certificate) error {

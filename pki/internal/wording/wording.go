@@ -85,5 +85,3 @@ func WithoutPath(err error) error {
 	return err
 }
 
-// OldCAsHeading separates the built-in CAs in a ca.pem from those of other server certificates, as after an adoption.
-const OldCAsHeading = "# For the other server certificates that members present:\n"
