@@ -31,3 +31,15 @@ func KnowsRevocations(dataDir string) bool {
 	list, _ := renewals.Load(mirrorPath(dataDir, mirrorRenewals)) // an unreadable file counts as none
 	return list != nil
 }
+
+// RetiredCAs returns the peer and client CAs in a data directory that are retired, with the CAs above them.
+func RetiredCAs(dataDir string) (retired []*x509.Certificate, err error) {
+	_, known, err := loadGenerations(dataDir)
+	for _, g := range known {
+		if g.retired {
+			retired = append(retired, g.peer, g.clientCA)
+			retired = append(retired, g.issuers...)
+		}
+	}
+	return retired, err
+}

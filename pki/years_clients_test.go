@@ -7,7 +7,8 @@ import (
 	"slices"
 	"time"
 
-	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	clientpkg "github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/client/renewal"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/pkitest"
@@ -24,6 +25,7 @@ const (
 type client struct {
 	user     string
 	lifetime time.Duration
+	files    *renewal.Holding // in memory
 	*credential
 }
 
@@ -44,18 +46,25 @@ func newClients() []*client {
 	}
 }
 
-// renews is the rule by which a client decides to renew now.
-func (c *client) renews(inUse bool) bool {
-	checks := c.user == byTimer || (c.user == byContext && inUse)
-	return checks && !time.Now().Before(certificate.RenewAt(c.Leaf))
+// renews reports whether a client renews now. A timer asks the cluster, and a context reads its handshake.
+func (w *world) renews(c *client, acceptedCAs [][]byte) bool {
+	switch {
+	case c.user == byTimer:
+		newest, _ := w.log.View().Generation()
+		rotated := w.log.View().Record(c.Leaf.SerialNumber.Bytes()).GetGeneration() < newest.GetNumber()
+		return renewal.Policy{}.Due(c.Leaf, time.Now(), rotated)
+	case c.user == byContext && acceptedCAs != nil:
+		return renewal.Policy{}.Due(c.Leaf, time.Now(), renewal.RotationOf(c.Leaf, acceptedCAs) != renewal.NotRotated)
+	}
+	return false
 }
 
 // runClients lets each client connect and renew. The operator replaces what has expired.
 func (w *world) runClients() {
 	for _, c := range w.clients {
-		inUse := pick(w, true, false, false)
-		if inUse {
-			w.checkCredential(w.anyHost(), c.credential)
+		var acceptedCAs [][]byte
+		if inUse := pick(w, true, false, false); inUse {
+			acceptedCAs = w.checkCredential(w.anyHost(), c.credential)
 		}
 
 		// It is a client's own fault if it lets the whole lifetime pass.
@@ -66,8 +75,10 @@ func (w *world) runClients() {
 		case c.expired() && (cutShort || c.user == byTimer):
 			w.outage("the certificate of " + c.user + " has expired")
 			w.issue(c)
-		case c.expired(), c.renews(inUse):
+		case c.expired():
 			w.issue(c)
+		case w.renews(c, acceptedCAs):
+			w.renew(c)
 		}
 	}
 }
@@ -80,14 +91,37 @@ func (w *world) issueAll() {
 
 func (w *world) issue(c *client) {
 	key := pkitest.NewKey(w.t)
-	resp, err := w.issuer().Issue(w.t.Context(), &pb.IssueRequest{
-		Profile: "client", Cn: c.user, Csr: pkitest.NewRequest(w.t, key), LifetimeSeconds: int64(c.lifetime.Seconds()),
-	})
-	w.must("issue", err)
+	issued := w.sign(certificate.Request{Profile: certificate.ProfileClient, CN: c.user, Lifetime: c.lifetime}, key)
+	w.install(c, issued.CertPEM, key, issued.CAPEM)
+}
 
-	leaf, err := certificate.FirstCertificate(resp.GetCertificatePem())
-	w.must("read a certificate", err)
-	w.install(c, leaf, key, resp.GetCaPem())
+func (w *world) sign(r certificate.Request, key crypto.Signer) renewal.Issued {
+	r.CSR = pkitest.NewRequest(w.t, key)
+	resp, err := w.issuer().Issue(w.t.Context(), clientpkg.IssueRequest(r))
+	w.must("issue", err)
+	return renewal.Issued{CertPEM: resp.GetCertificatePem(), CAPEM: resp.GetCaPem()}
+}
+
+// renew carries out the plan of package renewal. The certificate must last as long as was first asked, unless its CA does not.
+func (w *world) renew(c *client) {
+	plan, err := renewal.Policy{KeepKey: true}.Plan(c.files)
+	w.must("plan a renewal", err)
+	issued := w.sign(plan.Request, c.files.Key)
+	for _, g := range w.log.View().Trust().GetGenerations() {
+		if ca, err := x509.ParseCertificate(g.GetClientCa()); err == nil && g.GetRetired() != 0 {
+			issued.Retired = append(issued.Retired, ca)
+		}
+	}
+
+	for _, write := range plan.Changes(issued, nil).Writes {
+		write.File.Content = write.Content
+	}
+	w.install(c, c.files.CertFile.Content, c.files.Key, c.files.Beside.Content)
+
+	lasts := time.Until(c.Leaf.NotAfter) > c.lifetime-time.Minute
+	if !lasts && !c.Leaf.NotAfter.Equal(w.calendar().Signing(time.Now()).NotAfter) {
+		w.fail("the renewed certificate of %s expires early, on %v", c.user, c.Leaf.NotAfter)
+	}
 }
 
 // issueOnHost issues with the CA in a data directory.
@@ -100,10 +134,14 @@ func (w *world) issueOnHost(h *host, c *client) {
 
 	caPEM, err := pki.ClientCAs(h.dataDir)
 	w.must("read the CAs", err)
-	w.install(c, cert.Leaf, cert.PrivateKey, caPEM)
+	w.install(c, certificate.EncodeCertificates(cert.Leaf), cert.PrivateKey.(crypto.Signer), caPEM)
 }
 
-func (w *world) install(c *client, leaf *x509.Certificate, key crypto.PrivateKey, caPEM []byte) {
+func (w *world) install(c *client, certPEM []byte, key crypto.Signer, caPEM []byte) {
+	leaf, err := certificate.FirstCertificate(certPEM)
+	w.must("read a certificate", err)
+	c.files = &renewal.Holding{Leaf: leaf, Key: key, CertFile: &renewal.File{Content: certPEM}, Beside: &renewal.File{Content: caPEM}}
+
 	c.credential = &credential{
 		Certificate: tls.Certificate{Certificate: [][]byte{leaf.Raw}, PrivateKey: key, Leaf: leaf},
 		roots:       x509.NewCertPool(),
@@ -134,12 +172,16 @@ func (w *world) checkEverything() {
 }
 
 // checkCredential checks that a credential works if and only if it should, and that the inventory then has it.
-func (w *world) checkCredential(h *host, c *credential) {
+// It returns the CAs that the member has named in the handshake.
+func (w *world) checkCredential(h *host, c *credential) (acceptedCAs [][]byte) {
 	valid := c.ended == "" && !c.expired()
 	state, err := handshake(&tls.Config{
 		ServerName: "localhost", RootCAs: c.roots,
-		InsecureSkipVerify:   !valid, // the member must be the one that refuses
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &c.Certificate, nil },
+		InsecureSkipVerify: !valid, // the member must be the one that refuses
+		GetClientCertificate: func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			acceptedCAs = request.AcceptableCAs
+			return &c.Certificate, nil
+		},
 	}, h.member.ClientServer())
 	if err == nil {
 		err = h.member.ClientRevoked(state.PeerCertificates)
@@ -154,4 +196,5 @@ func (w *world) checkCredential(h *host, c *credential) {
 	case !valid && err == nil:
 		w.fail("member %d accepts a certificate of %s (ended: %q, expiry: %v)", h.id, user, c.ended, c.Leaf.NotAfter)
 	}
+	return acceptedCAs
 }

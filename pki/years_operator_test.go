@@ -100,7 +100,7 @@ func (w *world) run(h *host, command string) {
 	case "cert renew --force FILE":
 		for _, c := range w.clients {
 			w.checkCredential(h, c.credential)
-			w.issue(c)
+			w.renew(c)
 		}
 	case "cert ca retire":
 		w.retire(h)

@@ -34,6 +34,7 @@ const (
 //   - One who ignores them was warned (outage), and gets back by following the error, with the same ledger
 //     unless the peer CA has expired too (repair).
 //   - A credential works until it expires, is revoked or is retired, and never again (checkCredential).
+//   - Clients renew by the plan of package renewal, and get the lifetime that was first asked for (renew).
 //
 // A seed fixes the events, but not the keys or the jitter of renewals.
 func TestYears(t *testing.T) {

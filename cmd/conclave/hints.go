@@ -42,6 +42,8 @@ func connectionRemedies(line cmdline.Line, u *client.UnreachableError) []problem
 		}
 	case unused != "":
 		return hint(unused)
+	case (u.OtherCA || u.MayBeRevoked) && usesContextCertificate(s):
+		return lockoutRemedies(s.Settings)
 	case s.LacksLocalCertificate():
 		// A saved context would also apply to the commands that need no certificate here, and stop them once it is revoked.
 		return []problem.Remedy{

@@ -7,6 +7,8 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
+	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 // anonymousRemedies returns the remedies for a request without a user. s may be nil.
@@ -50,4 +52,30 @@ func deniedSilently(line cmdline.Line) bool {
 		return line.Words[0].Name == "elect"
 	}
 	return false
+}
+
+// usesContextCertificate reports whether a session connects with a context's certificate that cannot log in again.
+func usesContextCertificate(s *session.Session) bool {
+	if s == nil || s.Settings.Name == "" {
+		return false
+	}
+	saved, _ := session.SelectedContext(s.CLI) // the session has read it
+	cert := saved.Leaf()
+	return cert != nil && saved.Cert == s.TLS.Cert && !certificate.IsLogin(cert)
+}
+
+// lockoutRemedies say how a context gets a certificate and the CAs again. Neither can be renewed without a connection.
+func lockoutRemedies(saved contexts.Context) []problem.Remedy {
+	name, err := certificate.NameOf(saved.Leaf())
+	if err != nil {
+		return nil
+	}
+
+	token := saved.Name + ".token"
+	return []problem.Remedy{
+		problem.Do("if the context's CA was retired or its certificate revoked, ask an administrator for a join token").
+			RunOnHost("conclave", "join-token", "create", "--user", name.User, "--out", token),
+		problem.Then("exchange the token for a new certificate").
+			RunOnHost("conclave", "cert", "request", "--join-token-file", token, "--save-context", saved.Name, "--force"),
+	}
 }

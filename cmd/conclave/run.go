@@ -57,5 +57,6 @@ func dispatch(line cmdline.Line, std cmdline.Streams) error {
 	if err := app.RunContext(context.Background(), line.Argv()); err != nil {
 		return err
 	}
+	session.FollowRotation(app)
 	return out.Err()
 }

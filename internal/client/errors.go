@@ -34,6 +34,7 @@ type UnreachableError struct {
 	Disconnected bool // the connection to at least one endpoint has failed
 	Closed       bool // a server has accepted a connection, and closed it
 	MayBeRevoked bool // a server has rejected a client certificate that looks valid
+	OtherCA      bool // a member of the client certificate's cluster has a CA that the client does not trust
 	Unanswered   bool // the client was connected, and no server has sent an error
 
 	cause     error

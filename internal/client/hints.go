@@ -119,7 +119,8 @@ func (h hints) handshakeFailed(err error) *cause {
 		c.reason = strings.TrimPrefix(verify.Err.Error(), "x509: ")
 	}
 
-	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+	if unknown, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+		c.otherCA = h.sameCluster(unknown.Cert)
 		c.hint = "use --cacert to specify the CA that signed the server's certificate"
 		if h.secure.Cacert != "" {
 			c.hint = fmt.Sprintf("the server's certificate is not signed by a CA in --cacert %s", h.secure.Cacert)
@@ -138,7 +139,7 @@ func (h hints) handshakeFailed(err error) *cause {
 
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok {
 		if invalid.Reason == x509.Expired {
-			c.hint = "renew the server's certificate, or correct this host's clock"
+			c.hint = cmp.Or(expiredCAHint(invalid.Cert), "renew the server's certificate, or correct this host's clock")
 		}
 		return c
 	}
@@ -155,6 +156,28 @@ func (h hints) handshakeFailed(err error) *cause {
 		c.hint = noTLS
 	}
 	return c
+}
+
+// expiredCAHint returns a hint for the expired certificate of a member with the built-in CA, and otherwise "". Such a
+// member renews its certificate for as long as its CA is valid.
+func expiredCAHint(cert *x509.Certificate) string {
+	if name, err := certificate.NameOf(cert); err != nil || name.Member == 0 || time.Now().Before(cert.NotAfter) {
+		return ""
+	}
+	return "the cluster's CA has probably expired, unless this host's clock is wrong: the member's log has the commands that replace it"
+}
+
+// sameCluster reports whether a server's certificate claims to be from the cluster of the client's own.
+func (h hints) sameCluster(server *x509.Certificate) bool {
+	text, _ := os.ReadFile(h.secure.Cert) // Config has read it already
+	own, err := certificate.FirstCertificate(text)
+	if err != nil || server == nil {
+		return false
+	}
+
+	ownName, ownErr := certificate.NameOf(own)
+	serverName, serverErr := certificate.NameOf(server)
+	return ownErr == nil && serverErr == nil && ownName.TrustDomain == serverName.TrustDomain
 }
 
 // rejected returns the cause if a TLS server refused the client, or nil.
@@ -203,6 +226,8 @@ func certProblem(secure clientv3.SecureConfig) string {
 	case certificate.IsLogin(cert):
 		return "is from a login, and has expired or was revoked, its user now has the role root, or authentication is disabled: log in again with conclave cert request, " +
 			"or with conclave cert renew if the context has a token command"
+	case time.Now().Before(cert.NotBefore):
+		return "is not valid before " + cert.NotBefore.UTC().Format(time.RFC3339) + ": check the clocks, and issue a new one if its issuer's clock was ahead"
 	case time.Now().After(cert.NotAfter):
 		return "expired at " + expiry(cert) + ": issue a new one"
 	}

@@ -57,6 +57,7 @@ type cause struct {
 	provisional  bool // describes only the progress of an attempt
 	closed       bool // see UnreachableError
 	mayBeRevoked bool // see UnreachableError
+	otherCA      bool // see UnreachableError
 }
 
 func newMonitor(endpoints []string, h hints) *Monitor {
@@ -339,6 +340,7 @@ func (m *Monitor) classify(u *UnreachableError) {
 		u.Disconnected = true
 		u.Closed = u.Closed || endpoint.cause.closed
 		u.MayBeRevoked = u.MayBeRevoked || endpoint.cause.mayBeRevoked
+		u.OtherCA = u.OtherCA || endpoint.cause.otherCA
 	}
 }
 

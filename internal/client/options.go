@@ -38,6 +38,8 @@ type Options struct {
 
 	// BeforeDial may replace the files of TLS before a connection is opened. It may be nil.
 	BeforeDial func()
+	// OnClientCAs gets the subjects of the CAs whose certificates a server accepts, in each handshake. It may be nil.
+	OnClientCAs func(subjects [][]byte)
 
 	DialTimeout      time.Duration
 	KeepAliveTime    time.Duration
@@ -182,6 +184,7 @@ func (o *Options) Config(endpoints []string) (*clientv3.Config, error) {
 		if o.Expiring != nil {
 			o.Expiring.observe(endpoints, fromFiles)
 		}
+		o.observeClientCAs(fromFiles)
 	}
 
 	if !o.Debug {
@@ -190,6 +193,17 @@ func (o *Options) Config(endpoints []string) (*clientv3.Config, error) {
 	// Proxy variables are meant for the web, not for connections to a cluster.
 	cfg.DialOptions = append([]grpc.DialOption{grpc.WithNoProxy()}, o.DialOptions...)
 	return cfg, nil
+}
+
+func (o *Options) observeClientCAs(c *tls.Config) {
+	choose := c.GetClientCertificate
+	if o.OnClientCAs == nil || choose == nil {
+		return
+	}
+	c.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		o.OnClientCAs(request.AcceptableCAs)
+		return choose(request)
+	}
 }
 
 // WithTimeout returns a context that expires after CommandTimeout.

@@ -30,11 +30,10 @@ var (
 	// ErrNoCA means that the options do not allow verifying a member.
 	ErrNoCA = errors.New("a token is sent only to a verified member: specify the cluster's ca.pem with --cacert, and do not set --insecure-skip-tls-verify")
 
-	errNotMember = errors.New("the server is not a member with a certificate from the built-in CA")
-	errOtherKey  = errors.New("the response contains no certificate for this key")
+	errOtherKey = errors.New("the response contains no certificate for this key")
 )
 
-// Cluster is the destination of tokens and renewals.
+// Cluster is the destination of tokens.
 type Cluster struct {
 	// Options has the endpoints, and the CA that verifies them. Its credentials are not used.
 	client.Options
@@ -49,7 +48,7 @@ type Certificate struct {
 }
 
 // Write stores the files. Without force, it replaces only those from an earlier login of the same user to the
-// same cluster: this login may have revoked them, and a restarted container finds them. Those keep their owners and modes.
+// same cluster: this login may have revoked them, and a restarted container finds them. Those keep who has access.
 func (c *Certificate) Write(out certificate.Output, force bool) error {
 	text, _ := os.ReadFile(out.Cert) // out.Write reports a file that exists
 	old, err := certificate.FirstCertificate(text)
@@ -150,8 +149,7 @@ func (c Cluster) Renew(ctx context.Context, source Source, last *Certificate) (*
 	return c.Login(ctx, source)
 }
 
-// tlsConfig accepts only members. A certificate of the cluster's CA for the host is not enough, since a user
-// may have the privilege to issue server certificates.
+// tlsConfig accepts only members.
 func (c Cluster) tlsConfig() (*tls.Config, error) {
 	if c.TLS.Cacert == "" || c.TLS.InsecureSkipVerify {
 		return nil, ErrNoCA
@@ -161,15 +159,8 @@ func (c Cluster) tlsConfig() (*tls.Config, error) {
 		return nil, err
 	}
 	config.RootCAs.AppendCertsFromPEM(c.laterCAs)
-	config.VerifyConnection = requireMember
+	config.VerifyConnection = client.RequireMember
 	return config, nil
-}
-
-func requireMember(cs tls.ConnectionState) error {
-	if n, err := certificate.NameOf(cs.PeerCertificates[0]); err != nil || n.Member == 0 {
-		return errNotMember
-	}
-	return nil
 }
 
 // send tries the endpoints in random order, and returns the first response that holds for the whole cluster.
@@ -193,7 +184,7 @@ func (c Cluster) send(ctx context.Context, config *tls.Config, req *pb.JoinReque
 			}
 
 			_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
-			permanent := unverified || errors.Is(err, errNotMember) || errors.Is(err, joinwire.ErrURL)
+			permanent := unverified || errors.Is(err, client.ErrNotMember) || errors.Is(err, joinwire.ErrURL)
 			transient = transient || !permanent
 			if _, unknownCA := errors.AsType[x509.UnknownAuthorityError](err); unknownCA {
 				err = fmt.Errorf("%w; --cacert must be the cluster's current ca.pem", err)

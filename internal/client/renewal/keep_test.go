@@ -1,20 +1,17 @@
-package cert
+package renewal
 
 import (
 	"errors"
-	"io"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 )
 
-func TestKeepRenewed_schedule(t *testing.T) {
+func TestKeep_schedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		transient := errors.New("unreachable")
-		fatal := exit.Failf(exit.BadArgs, "not a certificate")
+		fatal := errors.New("not a certificate")
 		steps := []struct {
 			dueIn time.Duration
 			err   error
@@ -22,12 +19,13 @@ func TestKeepRenewed_schedule(t *testing.T) {
 
 		var delays []time.Duration
 		last := time.Now()
-		err := keepRenewed(t.Context(), io.Discard, renewBackoff(), func() (time.Time, error) {
+		renew := func() (time.Time, error) {
 			step := steps[len(delays)]
 			delays = append(delays, time.Since(last))
 			last = time.Now()
 			return last.Add(step.dueIn), step.err
-		})
+		}
+		err := Keep(t.Context(), Backoff(), renew, func(err error, _ time.Duration) bool { return errors.Is(err, transient) })
 
 		want := []time.Duration{0, 10 * time.Minute, time.Minute, 2 * time.Minute, time.Hour, time.Minute, time.Second}
 		if !errors.Is(err, fatal) || !slices.Equal(delays, want) {

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,7 +14,6 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
@@ -45,7 +43,7 @@ func certIssueCommand() *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "profile", Usage: "client (a user; the default), server (the client port) or peer (a member)"},
 			&cli.StringFlag{Name: "cn", Usage: "common name, instead of the argument; for a client, the user name"},
-			&cli.StringFlag{Name: "hosts", Usage: "comma-separated host names and IP addresses of a server or peer"},
+			&cli.StringFlag{Name: "hosts", Usage: "comma-separated host names and IP addresses of a server or peer (default for a server: its name)"},
 			&cli.StringFlag{Name: "csr", Usage: "PKCS#10 signing request for an existing key, or - for standard input (default: generate a key)"},
 			&cli.StringFlag{Name: "out", Value: ".", Usage: "output directory, or - for standard output"},
 			&cli.BoolFlag{Name: "force", Usage: "overwrite existing files"},
@@ -80,11 +78,10 @@ type certJob struct {
 	request      certificate.Request // without Now and CSR
 	renews       *x509.Certificate   // the certificate that it replaces, for cert renew
 	out          certificate.Output
-	connect      func(func(context.Context, *session.Session, *clientv3.Client) error) error // to a cluster that signs
-	trusted      string                                                                      // what members trust, if it is not the CA beside the certificate
-	context      *contexts.Context                                                           // for --save-context
-	savedMessage string                                                                      // the message that reports the saved context
-	signers      []string                                                                    // the endpoints of the cluster that signed
+	trusted      string            // what members trust, if it is not the CA beside the certificate
+	context      *contexts.Context // for --save-context
+	savedMessage string            // the message that reports the saved context
+	signers      []string          // the endpoints of the cluster that signed
 
 	advertised bool   // the context has the members' own URLs, and not endpoints that the user chose
 	localDir   string // the data directory of the member that signed, if the command found it without flags
@@ -97,8 +94,6 @@ type signResult struct {
 	certPEM, caPEM []byte
 	notAfter       time.Time
 	unrecorded     bool // it was signed with a data directory, and will not enter the inventory
-
-	clusterCAs []*pb.RunningCA // only for a renewal by a running cluster
 }
 
 func runCertIssue(c *cli.Context) error {
@@ -150,7 +145,25 @@ func runCertIssue(c *cli.Context) error {
 		return err
 	}
 	job.Report(signed)
+	job.noteKeystoreName()
 	return nil
+}
+
+// noteKeystoreName corrects a user who has taken --out for the name of a keystore.
+func (j *certJob) noteKeystoreName() {
+	out := j.c.String("out")
+	if !slices.Contains([]string{".p12", ".pfx", ".pkcs12", ".jks"}, strings.ToLower(filepath.Ext(out))) {
+		return
+	}
+
+	key := j.out.Key
+	if j.c.String("csr") != "" {
+		key = "KEY"
+	}
+	keystore := strings.TrimSuffix(j.out.Cert, ".pem") + ".p12"
+	convert := term.ShellJoin([]string{"openssl", "pkcs12", "-export", "-in", j.out.Cert, "-inkey", key, "-out", keystore})
+	text := term.Escapef("--out writes PEM files into a directory, so %s is not a keystore. To convert them to PKCS#12, run:\n  %s", out, convert)
+	session.PrintMessage(j.c.App.ErrWriter, "Note: ", text)
 }
 
 // readRequest reads the file of --csr. It returns only the request, so that a private key in the
@@ -250,10 +263,6 @@ func newCertJob(c *cli.Context) (*certJob, error) {
 	}
 
 	job := &certJob{c: c, request: certificate.Request{Profile: profile, CN: c.String("cn"), Lifetime: c.Duration("lifetime")}}
-	job.connect = func(do func(context.Context, *session.Session, *clientv3.Client) error) error {
-		return session.WithClient(c, do)
-	}
-
 	if job.request.Lifetime != 0 {
 		// Requests to a cluster use whole seconds, where 0 selects the default.
 		if err := certificate.CheckLifetime(job.request.Lifetime); err != nil {
@@ -320,65 +329,44 @@ func signWith(ca *certificate.Authority) func(certificate.Request) (signResult, 
 	}
 }
 
+// The certificates that a cluster does not issue over its client port.
+var (
+	errPeerOnline   = exit.Failf(exit.BadArgs, "--profile peer: peer certificates are not issued over the client port; run this on a member's host with --cluster-secret-file and --data-dir")
+	errMemberOnline = exit.Failf(exit.BadArgs, "--member-id: not supported over the client port; use --cluster-secret-file with --data-dir")
+)
+
 // online requests the certificate from a running cluster.
 func (j *certJob) online(r certificate.Request) (signed signResult, err error) {
 	if r.Profile == certificate.ProfilePeer {
-		return signed, exit.Failf(exit.BadArgs, "--profile peer: peer certificates are not issued over the client port; run this on a member's host with --cluster-secret-file and --data-dir")
+		return signed, errPeerOnline
 	}
 	if r.Member != 0 {
-		return signed, exit.Failf(exit.BadArgs, "--member-id: not supported over the client port; use --cluster-secret-file with --data-dir")
+		return signed, errMemberOnline
 	}
 
-	err = j.connect(func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		if j.context == nil && j.renews == nil && j.c.String("csr") == "" {
+	err = session.WithClient(j.c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
+		if j.context == nil && j.c.String("csr") == "" {
 			if err := checkDefaultOut(s, "private key"); err != nil {
 				return err
 			}
 		}
-
 		j.signers = s.Endpoints
 		j.localDir = s.LocalDataDir
-		issuer := pb.NewPKIClient(cl.ActiveConnection())
-		if j.renews != nil {
-			if err := j.renewalError(client.CheckRenewable(ctx, cl, j.renews)); err != nil {
-				return err
-			}
-		}
 
 		request := client.IssueRequest(r)
 		request.Replaces = j.replacedSerial()
-		resp, err := issuer.Issue(ctx, request, client.WaitForReady)
+		resp, err := pb.NewPKIClient(cl.ActiveConnection()).Issue(ctx, request, client.WaitForReady)
 		if err != nil {
-			return fmt.Errorf("request a certificate from the cluster: %w", issueError(r, err))
-		}
-		if j.renews != nil { // a revocation may have come in between; the new key is then discarded
-			if err := client.CheckRenewable(ctx, cl, j.renews); err != nil && !errors.Is(err, certificate.ErrForeign) {
-				return j.renewalError(err)
-			}
+			return client.IssueError(r, err)
 		}
 
 		if j.mayLackAccess() {
 			warnNoAccess(ctx, j.c, cl, r.CN, j.contextLifetime())
 		}
 		signed = signResult{certPEM: resp.GetCertificatePem(), caPEM: resp.GetCaPem(), notAfter: time.Unix(resp.GetNotAfter(), 0)}
-		if j.renews != nil {
-			signed.clusterCAs = listClusterCAs(ctx, issuer, j.renews)
-		}
 		return nil
 	})
 	return signed, err
-}
-
-// issueError explains why a cluster did not sign r.
-func issueError(r certificate.Request, err error) error {
-	switch {
-	case !errors.Is(rpctypes.Error(err), rpctypes.ErrPermissionDenied): // other refusals name their own cause
-		return client.StripStatus(err)
-	case r.Lifetime > certificate.ClientLifetime:
-		return fmt.Errorf("%w: %s", client.StripStatus(err), client.LongLifetimeRule)
-	}
-	return fmt.Errorf("%w: users other than root need an issue right for other users, and the right renew for their own name "+
-		"(conclave role grant-right --help); they cannot issue certificates for users with more access", client.StripStatus(err))
 }
 
 // result describes a new certificate in JSON.

@@ -13,7 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// expandIssueArgs turns the short form, cert issue NAME, into --cn and --profile.
+// expandIssueArgs turns the short form, cert issue NAME, into --cn, --profile and a server's --hosts.
 func expandIssueArgs(c *cli.Context) error {
 	name := c.Args().First()
 	_, profileErr := certificate.ParseProfile(name)
@@ -31,12 +31,19 @@ func expandIssueArgs(c *cli.Context) error {
 	}
 
 	switch {
+	case c.String("profile") == string(certificate.ProfileServer) && !c.IsSet("hosts") && isHost(c.String("cn")):
+		return c.Set("hosts", c.String("cn"))
 	case c.IsSet("profile"):
 		return nil
 	case c.IsSet("hosts") || c.IsSet("member-id"):
 		return errors.New("--profile is required with --hosts or --member-id: use server or peer")
 	}
 	return c.Set("profile", string(certificate.ProfileClient))
+}
+
+func isHost(name string) bool {
+	_, err := certificate.CleanHost(name)
+	return name != "" && err == nil
 }
 
 // offlineMemberID resolves --member-id without a cluster. A data directory reliably knows only the

@@ -3,11 +3,11 @@ package cert
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/internal/client/renewal"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -80,11 +80,8 @@ func (j *certJob) offline(dataDir string) (func(certificate.Request) (signResult
 	}), err
 }
 
-// memberTimeout bounds each wait for the member of a data directory, which may have no quorum.
-const memberTimeout = 5 * time.Second
-
 func (j *certJob) awaitMember(wait func(context.Context, string) error, dataDir string) error {
-	ctx, cancel := context.WithTimeout(j.c.Context, memberTimeout)
+	ctx, cancel := context.WithTimeout(j.c.Context, renewal.MemberTimeout)
 	defer cancel()
 	return wait(ctx, dataDir)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/client/login"
+	"github.com/conclave-kv/conclave/internal/client/renewal"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -22,6 +23,7 @@ func withRenewedContext(do func(context.Context, *session.Session, *clientv3.Cli
 		if err != nil {
 			return err
 		}
+		s.OnClientCAs = nil // this command reports on the renewal itself
 
 		renewed := renewOldContext(s)
 		err = s.WithClient(do)
@@ -42,18 +44,21 @@ func renewOldContext(s *session.Session) (renewed bool) {
 
 	var oldCA bool
 	err := s.WithClient(func(ctx context.Context, _ *session.Session, cl *clientv3.Client) (err error) {
-		oldCA, err = client.FromOldCA(ctx, cl, cert)
+		oldCA, err = renewal.FromOldCA(ctx, cl, cert)
 		return err
 	})
-	if oldCA {
-		err = login.Cluster{Options: s.Options}.RenewNow(s.CLI.Context, saved, cert)
+	switch {
+	case oldCA && saved.IDTokenCommand != "":
+		err = login.Cluster{Options: s.Options}.Refresh(s.CLI.Context, saved, true)
+	case oldCA:
+		err = (&renewal.Context{Saved: saved, Options: s.Options}).RenewNow(s.CLI.Context)
 	}
 
 	stderr := s.CLI.App.ErrWriter
 	switch {
 	case errors.Is(err, certificate.ErrForeign): // its CA is not among those to retire
 	case errors.Is(err, certificate.ErrRevoked):
-		session.WarnNotRefreshed(s.CLI, &login.ExpiryError{Context: saved, Cert: cert, Cause: err})
+		session.WarnNotRefreshed(s.CLI, &renewal.ExpiryError{Context: saved, Cert: cert, Cause: err})
 	case rejectedInHandshake(err):
 		text := term.Escapef("the cluster rejects the certificate of context %q, so it cannot be renewed.\n"+
 			"Use another administrator's credentials, or get a new certificate from a member's host or a join token.", saved.Name)

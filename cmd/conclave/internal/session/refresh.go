@@ -3,11 +3,16 @@ package session
 import (
 	"errors"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
 	"github.com/conclave-kv/conclave/internal/client/login"
+	"github.com/conclave-kv/conclave/internal/client/renewal"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -23,7 +28,50 @@ const (
 // KeepCertificate makes the sessions of a command leave the certificate of their context as it is.
 func KeepCertificate(c *cli.Context) { setMetadata(c, keepCertificateKey, true) }
 
-// RefreshCertificate calls login.Cluster.Refresh if the session uses the certificate of its context, now and
+// A refresher keeps the certificate of a command's context valid.
+type refresher struct {
+	renewals *renewal.Context // nil for a context with a token command
+	refresh  func() error
+	warn     func(error)
+
+	mu      sync.Mutex
+	backoff wait.Backoff
+	retryAt time.Time
+}
+
+func newRefresher(s *Session, saved contexts.Context) *refresher {
+	c := s.CLI
+	r := &refresher{warn: func(err error) { WarnNotRefreshed(c, err) }}
+	if saved.IDTokenCommand != "" {
+		cluster := login.Cluster{Options: s.Options}
+		r.refresh = func() error { return cluster.Refresh(c.Context, saved, false) }
+		r.backoff = wait.Backoff{Min: 500 * time.Millisecond, Max: time.Minute} // each attempt may open a browser
+		return r
+	}
+
+	r.renewals = &renewal.Context{Saved: saved, Options: s.Options}
+	r.refresh = func() error { return r.renewals.Refresh(c.Context) }
+	r.backoff = renewal.Backoff() // a retry would use up the timeout of a short command
+	return r
+}
+
+// run refreshes the certificate, unless the last attempt has failed recently.
+func (r *refresher) run() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Now().Before(r.retryAt) {
+		return
+	}
+
+	if err := r.refresh(); err != nil {
+		r.retryAt = time.Now().Add(r.backoff.Next())
+		r.warn(err)
+		return
+	}
+	r.backoff.Reset()
+}
+
+// RefreshCertificate renews the certificate or logs in if the session uses the certificate of its context, now and
 // whenever it reconnects. A failed login is an error, and a failed renewal only a warning.
 func (s *Session) RefreshCertificate(force bool) error {
 	c := s.CLI
@@ -33,32 +81,41 @@ func (s *Session) RefreshCertificate(force bool) error {
 	}
 
 	cluster := login.Cluster{Options: s.Options}
-	refresh, ok := c.App.Metadata[refresherKey].(func())
+	r, ok := c.App.Metadata[refresherKey].(*refresher)
 	if !ok {
-		refresh = cluster.Refresher(c.Context, saved, func(err error) { WarnNotRefreshed(c, err) })
-		setMetadata(c, refresherKey, refresh)
+		r = newRefresher(s, saved)
+		setMetadata(c, refresherKey, r)
 	}
-	s.BeforeDial = refresh
-
-	if saved.IDTokenCommand != "" {
+	s.BeforeDial = r.run
+	if r.renewals == nil {
 		return cluster.Refresh(c.Context, saved, force)
 	}
-	refresh() // before the command's timeout starts
+
+	s.OnClientCAs = r.renewals.ObserveClientCAs
+	r.run() // before the command's timeout starts
 	return nil
 }
 
-// WarnNotRefreshed prints an error of login.Cluster.Refresh with its remedy. Unlike Warn, it does not add the
+// FollowRotation renews the certificate of the context after a command, if its connections have shown a newer CA.
+func FollowRotation(app *cli.App) {
+	r, ok := app.Metadata[refresherKey].(*refresher)
+	if ok && r.renewals != nil && r.renewals.Rotation() != renewal.NotRotated {
+		r.run()
+	}
+}
+
+// WarnNotRefreshed prints an error of a context's renewal or login with its remedy. Unlike Warn, it does not add the
 // session's flags to the commands, which need other credentials.
 func WarnNotRefreshed(c *cli.Context, err error) {
 	text := term.Escape(err.Error())
-	if e, ok := errors.AsType[*login.ExpiryError](err); ok {
+	if e, ok := errors.AsType[*renewal.ExpiryError](err); ok {
 		text += expiryAdvice(c, e)
 	}
 	PrintMessage(c.App.ErrWriter, "Warning: ", text)
 }
 
 // expiryAdvice returns the lines that say how to replace the certificate of a context.
-func expiryAdvice(c *cli.Context, e *login.ExpiryError) string {
+func expiryAdvice(c *cli.Context, e *renewal.ExpiryError) string {
 	saved := e.Context
 	save := " --save-context " + saved.Name + " --force"
 	name, err := certificate.NameOf(e.Cert)
@@ -86,7 +143,7 @@ func expiryAdvice(c *cli.Context, e *login.ExpiryError) string {
 
 // signerFlags returns the flags with which cert issue uses the CA of this host's member, if that belongs to the
 // certificate's cluster. Otherwise they have placeholders: the usual paths may hold the CA of another cluster.
-func signerFlags(c *cli.Context, e *login.ExpiryError) []string {
+func signerFlags(c *cli.Context, e *renewal.ExpiryError) []string {
 	placeholders := []string{"--data-dir", "DIR", "--cluster-secret-file", "FILE"}
 	member, ok := localSettings(c)
 	if !ok {

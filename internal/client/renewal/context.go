@@ -1,0 +1,220 @@
+package renewal
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/joinwire"
+	"github.com/conclave-kv/conclave/internal/base/override"
+	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/client/contexts"
+	"github.com/conclave-kv/conclave/pki/certificate"
+)
+
+const (
+	// contextTimeout bounds how long a renewal delays a command.
+	contextTimeout = 3 * time.Second
+	// warningPeriod bounds how long before its expiry a certificate is reported. A third of its lifetime may be years.
+	warningPeriod = 30 * 24 * time.Hour
+	// checkedFile is in a context's directory. Its time is when the cluster last confirmed that the CA is the newest.
+	checkedFile = "ca-checked"
+)
+
+// An ExpiryError means that the certificate of a context has stopped working or soon will, and was not renewed.
+type ExpiryError struct {
+	Context contexts.Context
+	Cert    *x509.Certificate
+	Rotated bool  // its CA was replaced, and may be retired at any time
+	Cause   error // why the renewal failed; nil if none was attempted
+}
+
+// Expired reports whether it is too late for a renewal.
+func (e *ExpiryError) Expired() bool { return time.Now().After(e.Cert.NotAfter) }
+
+func (e *ExpiryError) Error() string {
+	subject := fmt.Sprintf("the certificate of context %q", e.Context.Name)
+	at := e.Cert.NotAfter.UTC().Format(time.RFC3339)
+	threat := "expires at " + at
+	if e.Rotated {
+		threat = "stops working when its replaced CA is retired"
+	}
+
+	switch {
+	case e.Expired():
+		return fmt.Sprintf("%s expired at %s", subject, at)
+	case errors.Is(e.Cause, certificate.ErrRevoked):
+		return subject + " was not renewed: it was revoked, or its user was deleted"
+	case e.Cause != nil:
+		return fmt.Sprintf("%s %s, and was not renewed: %v", subject, threat, e.Cause)
+	}
+	return fmt.Sprintf("%s %s, and is not renewed automatically", subject, threat)
+}
+
+// A Context renews the certificate that is stored with a context, while commands use it. It is safe for concurrent use.
+type Context struct {
+	Saved contexts.Context
+	// Options has the endpoints. Its credentials are not used.
+	Options client.Options
+
+	clientCAs atomic.Pointer[[][]byte]
+}
+
+// ObserveClientCAs is a client.Options.OnClientCAs. Each handshake tells whether the CA was rotated, so that no
+// command needs a request for that.
+func (c *Context) ObserveClientCAs(subjects [][]byte) { c.clientCAs.Store(&subjects) }
+
+// A Rotation is what a handshake tells about the CA of a certificate.
+type Rotation int
+
+const (
+	// NotRotated also stands for a handshake that tells nothing.
+	NotRotated Rotation = iota
+	// MaybeRotated means that the newest CA and an older one have the same name, as a company's intermediates may.
+	MaybeRotated
+	// Rotated means that there is a newer CA.
+	Rotated
+)
+
+// RotationOf interprets the subjects of the CAs that a member accepts. It lists the newest first.
+func RotationOf(cert *x509.Certificate, subjects [][]byte) Rotation {
+	isIssuer := func(subject []byte) bool { return bytes.Equal(subject, cert.RawIssuer) }
+	_, err := certificate.NameOf(cert) // other CAs are in no order
+	switch {
+	case err != nil || len(subjects) < 2 || !slices.ContainsFunc(subjects[1:], isIssuer):
+		return NotRotated
+	case isIssuer(subjects[0]):
+		return MaybeRotated
+	}
+	return Rotated
+}
+
+// Rotation returns what the last handshake has told about the context's current certificate.
+func (c *Context) Rotation() Rotation {
+	subjects := c.clientCAs.Load()
+	if subjects == nil {
+		return NotRotated
+	}
+	cert := c.Saved.Leaf()
+	if cert == nil {
+		return NotRotated
+	}
+
+	rotation := RotationOf(cert, *subjects)
+	info, err := os.Stat(c.checkedPath())
+	if rotation == MaybeRotated && err == nil && time.Since(info.ModTime()).Abs() < checkInterval {
+		return NotRotated
+	}
+	return rotation
+}
+
+func (c *Context) checkedPath() string { return filepath.Join(filepath.Dir(c.Saved.Cert), checkedFile) }
+
+// Refresh renews the certificate if it is due. Concurrent commands renew it once. Its error is an *ExpiryError.
+func (c *Context) Refresh(ctx context.Context) error {
+	cert := c.Saved.Leaf()
+	if cert == nil {
+		return nil
+	}
+
+	now := time.Now()
+	rotation := c.Rotation()
+	problem := &ExpiryError{Context: c.Saved, Cert: cert, Rotated: rotation == Rotated}
+	report := problem.Rotated || certificate.ExpiresSoon(cert, now)
+	if c.isAutomatic(cert) && now.Before(cert.NotAfter) && (Policy{}).Due(cert, now, rotation != NotRotated) {
+		problem.Cause = c.renewUnlessLocked(ctx, rotation)
+		report = problem.Cause != nil
+	}
+
+	if report && (problem.Rotated || cert.NotAfter.Sub(now) <= warningPeriod) {
+		return problem
+	}
+	return nil
+}
+
+// isAutomatic reports whether commands may replace a certificate. Files elsewhere may belong to an application.
+func (c *Context) isAutomatic(cert *x509.Certificate) bool {
+	_, renewalErr := certificate.Renewal(cert)
+	_, nameErr := certificate.NameOf(cert)
+	return c.Saved.Owns(c.Saved.Cert) && c.Saved.Owns(c.Saved.Key) && renewalErr == nil && nameErr == nil
+}
+
+func (c *Context) renewUnlessLocked(ctx context.Context, rotation Rotation) error {
+	result, err := c.job(ctx).Run(ctx)
+	if errors.Is(err, durable.ErrInUse) {
+		return nil // the certificate is still valid, so there is no need to wait for the other command
+	}
+	if err = cmp.Or(err, result.CheckErr); rotation == MaybeRotated && (err == nil || errors.Is(err, ErrDenied)) {
+		_ = durable.WriteFile(c.checkedPath(), nil, 0o600) // without it, the next command asks again
+	}
+	return err
+}
+
+// RenewNow replaces the certificate and updates the CAs, even if that is not due.
+func (c *Context) RenewNow(ctx context.Context) error {
+	if saved := c.Saved; !saved.Owns(saved.Cert) || !saved.Owns(saved.Key) || !saved.Owns(saved.CACert) {
+		return errors.New("its files are not stored with the context, and may belong to an application")
+	}
+
+	job := c.job(ctx)
+	job.Policy.Force = true
+	job.LockTimeout = LockTimeout
+	_, err := job.Run(ctx)
+	return err
+}
+
+func (c *Context) job(ctx context.Context) Job {
+	paths := Paths{Cert: c.Saved.Cert, Key: c.Saved.Key}
+	if c.Saved.Owns(c.Saved.CACert) {
+		paths.CACert = c.Saved.CACert
+	}
+
+	connect := func(p Plan, call Call) error { return c.call(ctx, p, call) }
+	return Job{Paths: paths, Policy: Policy{KeepKey: true}, Passphrases: c.Options.Passphrases, Signer: Cluster{Connect: connect}}
+}
+
+// call connects with the files of the context, and with no credential or TLS flag of the command. It accepts
+// only members, because their response replaces the context's CAs.
+func (c *Context) call(ctx context.Context, p Plan, call Call) error {
+	o := client.Options{
+		TLS:         clientv3.SecureConfig{Cert: c.Saved.Cert, Key: c.Saved.Key, Cacert: c.Saved.CACert, ServerName: c.Options.TLS.ServerName},
+		Passphrases: c.Options.Passphrases,
+		Dialer:      c.Options.Dialer,
+	}
+	cfg, err := o.Config(c.Options.Endpoints)
+	if err != nil {
+		return err
+	}
+	if !client.UsesTLS(cfg) {
+		return client.ErrNotMember
+	}
+	cfg.TLS.VerifyConnection = client.RequireMember
+	cfg.TLS.NextProtos = append(cfg.TLS.NextProtos, joinwire.MemberCertificate)
+
+	cl, _, err := o.Open(cfg, o.Dial)
+	if err != nil {
+		return err
+	}
+	defer cl.Close() //nolint:errcheck // the response tells the outcome
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(override.RenewTimeout, contextTimeout))
+	defer cancel()
+
+	// Each command of a user without the right would otherwise leave a denial in the audit log.
+	if signs := p.Request.CSR != nil; signs {
+		if err := checkRights(ctx, cl, allowedRequest(ctx, cl, p)); errors.Is(err, ErrDenied) {
+			return err // after any other error, the cluster decides
+		}
+	}
+	return call(ctx, cl)
+}
