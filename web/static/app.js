@@ -1,17 +1,18 @@
 // The frame: who is signed in, the menu, and the view that the address names.
 import {call, signOut} from './api.js';
 import {connectionFlags, learn, onSilence, watchMember} from './alive.js';
+import {conditionsOf, warningBadge} from './conditions.js';
 import {icon} from './icons.js';
 import {askAgain, askWho, userMenu, whoAmI} from './signin.js';
-import {h, healthKind, notice, reveal, setConnectionFlags, show, statusIcon, withCode} from './ui.js';
+import {badge, h, healthKind, notice, reveal, setConnectionFlags, show, statusIcon} from './ui.js';
 import {viewIcons, views} from './views.js';
 
 const main = h('main', {id: 'main', tabindex: -1}), menu = h('nav', {'aria-label': 'Console'}), who = h('div');
 const clusterLabel = h('div', {class: 'session-cluster'});
-const health = h('a', {href: '#cluster', hidden: true});
-const told = h('div', {id: 'told', 'aria-live': 'polite'}), state = h('div', {id: 'state'}), lost = h('div', {id: 'lost'});
+const health = h('a', {class: 'cluster-health', href: '#cluster', hidden: true});
+const told = h('div', {id: 'told', 'aria-live': 'polite'}), lost = h('div', {id: 'lost'});
 const session = {
-  user: '', root: false, auth: false, cluster: '', id: '', members: [], member: '', known: null,
+  user: '', root: false, auth: null, cluster: '', id: '', members: [], member: '', known: null,
   mark(params) {
     const at = place(), text = String(new URLSearchParams(params));
     if (text !== String(at.params)) history.replaceState(null, '', '#' + at.id + '?' + text); // browsers take long for it
@@ -22,6 +23,10 @@ const session = {
     show(told, notice('bad', error.message));
     if (told.textContent !== previous) reveal(told); // a failing poll must not keep the user from scrolling
   },
+  canOpen(href) {
+    const [id] = href.slice(1).split('?');
+    return !identifying && offeredViews().some(v => v.id === id);
+  },
   showHealth,
 };
 let leave = () => {};
@@ -31,10 +36,12 @@ const place = () => {
   return {id: id || views[0].id, params: new URLSearchParams(params ?? '')};
 };
 
+const offeredViews = () => views.filter(v => !v.may || v.may(session));
+
 const menuItem = (view, current) => h('a', {href: '#' + view.id, 'aria-current': current ? 'page' : null}, icon(viewIcons[view.id]), view.title);
 
 function open() {
-  const at = place(), offered = views.filter(v => !v.may || v.may(session)), view = offered.find(v => v.id === at.id) ?? offered[0];
+  const at = place(), offered = offeredViews(), view = offered.find(v => v.id === at.id) ?? offered[0];
   leave();
   leave = () => {};
   show(told);
@@ -55,19 +62,20 @@ function navigate() {
   if (!main.contains(document.activeElement)) main.focus();
 }
 
-const warning = 'anyone who can connect to the client port can read, change and delete all data. To enable it, run `conclave user add root`, then `conclave auth enable`';
-
 const healthInterval = 5000; // milliseconds
 let healthTime = 0;
 
-// showHealth shows the verdict of conclave status beside every view.
-function showHealth({health: word = 'unknown', headline = 'Cannot get the status of the cluster'} = {}) {
+// showHealth shows the verdict of conclave status and the number of warnings beside every view.
+function showHealth(status) {
+  const {health: word = 'unknown', headline = 'Cannot get the status of the cluster'} = status ?? {};
   healthTime = performance.now();
   health.hidden = session.auth && !session.user;
-  if (health.title === headline) return;
   health.title = headline;
-  health.className = 'badge cluster-health ' + healthKind(word);
-  show(health, statusIcon(healthKind(word)), 'Cluster ' + word);
+
+  const kind = healthKind(word);
+  const warnings = status && warningBadge(conditionsOf(status, session));
+  const badges = h('span', null, badge(kind, statusIcon(kind), 'Cluster ' + word), warnings);
+  if (!badges.isEqualNode(health.firstChild)) show(health, badges); // a replacement could swallow a click
 }
 
 // pollHealth keeps the verdict current while somebody looks, unless the front page does.
@@ -129,10 +137,9 @@ async function enter() {
   open();
 }
 
-// tell says who is signed in, or that nobody has to be.
+// tell says who is signed in.
 function tell() {
   show(who, userMenu(session, enter));
-  show(state, session.auth ? null : notice('bad', h('b', {class: 'bad'}, 'Authentication is disabled: '), withCode(warning)));
 }
 
 // outside is shown to nobody.
@@ -176,7 +183,7 @@ async function know() {
 
 show(document.body, h('a', {class: 'skip', href: '#main', onclick: e => { e.preventDefault(); main.focus(); }}, 'Skip to content'),
   h('header', {class: 'sidebar'}, h('div', {class: 'brand'}, 'conclave'), health, menu, h('div', {class: 'session'}, clusterLabel, who)),
-  h('div', {class: 'content'}, lost, state, told, main));
+  h('div', {class: 'content'}, lost, told, main));
 addEventListener('popstate', () => { if (!identifying && (!session.auth || session.user)) navigate(); });
 askAgain(back, () => { signOut(); session.user = ''; tell(); outside(); }, reconsider);
 setConnectionFlags(line => connectionFlags(session, line));

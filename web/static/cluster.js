@@ -2,7 +2,7 @@
 import {learn, onSilence} from './alive.js';
 import {call} from './api.js';
 import {chart} from './chart.js';
-import {conditionView, isWarning} from './conditions.js';
+import {conditionRow, conditionsOf, hasProblems, hasRow, warningBadge} from './conditions.js';
 import {icon} from './icons.js';
 import {memberCards} from './members.js';
 import {bytes, h, healthKind, number, pageHeader, sectionHeader, show, statusIcon, withCode} from './ui.js';
@@ -15,7 +15,8 @@ export function open(main, params, session) {
   const header = h('div', null, pageHeader(title, 'Loading.'));
   const health = h('div', {role: 'status'}), summary = h('div'), checks = h('div'), load = h('section', {'aria-label': 'Load'});
   const members = h('div', {class: 'member-cards'});
-  const content = h('div', {hidden: true}, summary, h('section', {'aria-label': 'Members'}, sectionHeader('Members'), members), load, checks);
+  const rows = h('ul', {class: 'conditions', 'aria-label': 'Conditions'});
+  const content = h('div', {hidden: true}, rows, summary, h('section', {'aria-label': 'Members'}, sectionHeader('Members'), members), load, checks);
   show(main, header, health, content);
 
   const closed = new AbortController();
@@ -26,7 +27,10 @@ export function open(main, params, session) {
     const name = session.cluster === session.id ? title : session.cluster;
     update(header, [pageHeader(name, ['Cluster ID ', h('code', null, session.id)])]);
     if (!status) throw new Error('This member runs an older version, which does not report its status. Run `conclave doctor`.');
-    update(health, [healthBanner(status)]);
+    const conditions = conditionsOf(status, session);
+    const remark = hasProblems(conditions) ? warningBadge(conditions) : 'No problems found.';
+    update(health, [healthBanner(status, remark)]);
+    update(rows, conditions.map(c => conditionRow(c, session)));
     update(summary, [summaryCard(status)]);
     update(members, memberCards(overview));
     last = overview;
@@ -47,7 +51,8 @@ export function open(main, params, session) {
 
   // renderUnknown keeps the last values, but no verdict.
   const renderUnknown = (message = 'The request got no response. The values below may be out of date.') => {
-    update(health, [healthBanner({headline: 'Unknown: cannot get the status of the cluster', reasons: [{message}]})]);
+    update(health, [healthBanner({headline: 'Unknown: cannot get the status of the cluster'}, withCode(message))]);
+    update(rows, []);
     if (last) update(members, memberCards({...last, status: {members: last.status.members?.map(m => ({...m, state: 'unknown'}))}}));
     session.showHealth();
     content.classList.add('stale');
@@ -88,36 +93,21 @@ function update(parent, children) {
   while (parent.childNodes.length > children.length) parent.lastChild.remove();
 }
 
-function healthBanner({health, headline, client_trouble: troubles = [], reasons = [], details = []}) {
+function healthBanner({health, headline}, remark) {
   const kind = healthKind(health);
-  const items = [
-    ...troubles.map(troubleItem),
-    ...reasons.map(r => h('li', null, conditionView(r.condition, r.message))),
-    ...details.filter(isWarning).map(d => h('li', null, h('b', {class: 'warn'}, 'Warning: '), conditionView(d.condition, d.text))),
-  ];
   return h('div', {class: 'health ' + kind}, statusIcon(kind),
-    h('div', null, h('h2', null, headline),
-      items.length === 0 ? h('p', null, 'No problems found.') : h('ul', null, items)));
-}
-
-// Only an administrator gets the clients.
-function troubleItem({condition, clients = []}) {
-  const name = ({user, address, count}) => `${user ? `user ${JSON.stringify(user)} at ` : ''}${address} (${count})`;
-  const affected = clients.length > 0 ? 'Most affected: ' + clients.map(name).join(', ') : 'Sign in as an administrator to see which clients';
-  const message = `${condition.message}. ${affected}`;
-  const line = [message, ...condition.remedies.map(r => r.text)].join('; ');
-  return h('li', null, h('b', {class: 'warn'}, 'Warning: '), conditionView({...condition, message}, line));
+    h('div', null, h('h2', null, headline), remark && h('p', null, remark)));
 }
 
 function summaryCard({keys, revision, details = []}) {
   const count = (iconName, label, value) => h('div', null,
     h('dt', null, icon(iconName), label),
     value === undefined ? h('dd', {class: 'muted'}, 'unknown') : h('dd', {class: 'large'}, number(value)));
-  const detail = ({name, label, text, state, condition}) => h('div', null,
+  const detail = ({name, label, text, state}) => h('div', null,
     h('dt', null, icon({certificate: 'certificate', backup: 'archive', alarms: 'warning'}[name] ?? 'info'), label),
-    h('dd', {class: {warning: 'warn', unknown: 'muted'}[state]}, conditionView(condition, text)));
+    h('dd', {class: {warning: 'warn', unknown: 'muted'}[state]}, withCode(text)));
   return h('dl', {class: 'card summary'}, count('key', 'Keys', keys), count('history', 'Revision', revision),
-    details.filter(d => !isWarning(d)).map(detail));
+    details.filter(d => !hasRow(d)).map(detail));
 }
 
 function loadCharts({step_seconds: step, points = []}) {

@@ -28,6 +28,7 @@ func TestCluster_refusedClients(t *testing.T) {
 	}
 
 	p := sharedBrowser(t).open(t, m.url+"/console/")
-	p.awaitText("Healthy: 1 of 1 member", "m1 closed connections for lack of file descriptors", "Most affected: 127.0.0.2", "LimitNOFILE")
+	p.awaitText("Healthy: 1 of 1 member", "m1 closed connections for lack of file descriptors", "LimitNOFILE")
+	p.awaitElementText(".clients li:first-child code", "127.0.0.2")
 	p.assertNoErrors()
 }

@@ -35,6 +35,7 @@ func TestCluster_noQuorum(t *testing.T) {
 	openedBefore.awaitText("writes fail")
 	openedDuring := sharedBrowser(t).open(t, url)
 	openedDuring.awaitText("writes fail", "m2 is not responding", "m3 is not responding", "check this host's network")
+	openedDuring.awaitElementText(`.condition.bad[data-code="no-quorum"] .badge`, "Unavailable")
 	signal(t, syscall.SIGCONT, members[1:]...)
 	openedDuring.awaitText("Healthy: 3 of 3 members", "Users and roles")
 
@@ -61,7 +62,7 @@ func TestCluster_healthOnEveryPage(t *testing.T) {
 	members[2].kill()
 	p.awaitText("cluster degraded")
 	members[1].kill()
-	p.click("link", "^cluster unavailable$")
+	p.click("link", "^cluster unavailable")
 	p.awaitText("writes fail")
 	members[0].kill()
 	p.awaitText("cluster unknown")

@@ -10,7 +10,8 @@
 //	signs in by certificate or password; the token is only in memory     TestSignIn_*, TestLogin_invalidatedWhilePageIsOpen
 //	offers nothing that the user may not do                              TestRights_lostWhilePageIsOpen
 //	greets a user with few permissions without an error                  TestAccess_firstPageOfUser
-//	says in red that authentication is off                               TestCluster_lostMembers
+//	warns that authentication is disabled                                TestConditions_authentication
+//	gives each condition a row with its remedies and a link              TestConditions_*
 //	shows a lost member within two seconds, and the other consoles       TestCluster_lostMembers
 //	opens a directory of a million keys with one read                    TestKeys_firstPageOfMany
 //	does not show a frozen member as healthy or live                     TestCluster_frozenMember

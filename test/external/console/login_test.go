@@ -49,10 +49,7 @@ func TestCluster_lostMembers(t *testing.T) {
 	}
 
 	p := launchBrowser(t).open(t, members[0].url+"/console/#cluster")
-	p.awaitText("no problems found", "m3")
-	if colour := eval[string](p, `getComputedStyle(document.querySelector('#state b')).color`); colour != "rgb(171, 35, 48)" {
-		t.Errorf("the warning that authentication is disabled has the color %s", colour)
-	}
+	p.awaitText("healthy: 3 of 3", "m3")
 
 	killAndExpect := func(m *member, wantText string) {
 		m.kill()
