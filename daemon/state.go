@@ -226,6 +226,7 @@ func (a *attempt) openState(context.Context) error {
 func (a *attempt) runMember() {
 	a.member.Start(a.node)
 	a.running.Store(a.member)
+	a.exportHealth()
 	a.repairer.assistRepairs()
 
 	a.wg.Go(a.logLeaders)

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/base/prom"
 	"github.com/conclave-kv/conclave/internal/base/version"
 )
 
@@ -127,13 +128,13 @@ func (m *Member) keyCollectors() []prometheus.Collector {
 
 func (m *Member) stateCollectors() []prometheus.Collector {
 	size := func(pick func(total, inUse int64) int64) func() float64 {
-		return func() float64 {
+		return prom.OrLast(func() float64 { // a commit on a hanging disk blocks new transactions
 			total, inUse, err := m.machine.Size()
 			if err != nil {
 				return 0
 			}
 			return float64(pick(total, inUse))
-		}
+		})
 	}
 
 	return []prometheus.Collector{

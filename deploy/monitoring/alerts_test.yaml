@@ -8,16 +8,16 @@ tests:
       - {series: 'up{job="conclave", instance="m1"}', values: 1x3000}
       - {series: 'up{job="conclave", instance="m2"}', values: 1x3000}
       - {series: 'up{job="conclave", instance="m3"}', values: 1x3000}
-      - {series: 'etcd_server_has_leader{instance="m1"}', values: 1x3000}
-      - {series: 'etcd_server_leader_changes_seen_total{instance="m1"}', values: 0x20 1x2980}
-      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{instance="m1", le="0.016"}', values: 0+60x3000}
-      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{instance="m1", le="+Inf"}', values: 0+60x3000}
-      - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{instance="m1"}', values: 7x3000}
-      - {series: 'etcd_server_quota_backend_bytes{instance="m1"}', values: 10x3000}
-      - {series: 'etcd_debugging_server_alarms{server_id="1", alarm_type="NOSPACE"}', values: 0x3000}
+      - {series: 'etcd_server_has_leader{job="conclave", instance="m1"}', values: 1x3000}
+      - {series: 'etcd_server_leader_changes_seen_total{job="conclave", instance="m1"}', values: 0x20 1x2980}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="conclave", instance="m1", le="0.016"}', values: 0+60x3000}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="conclave", instance="m1", le="+Inf"}', values: 0+60x3000}
+      - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="conclave", instance="m1"}', values: 7x3000}
+      - {series: 'etcd_server_quota_backend_bytes{job="conclave", instance="m1"}', values: 10x3000}
+      - {series: 'etcd_debugging_server_alarms{job="conclave", instance="m1", server_id="1", alarm_type="NOSPACE"}', values: 0x3000}
       - {series: 'conclave_disk_free_bytes{instance="m1"}', values: 8000000000-100000x3000}
-      - {series: 'os_fd_used{instance="m1"}', values: 7x3000}
-      - {series: 'os_fd_limit{instance="m1"}', values: 10x3000}
+      - {series: 'os_fd_used{job="conclave", instance="m1"}', values: 7x3000}
+      - {series: 'os_fd_limit{job="conclave", instance="m1"}', values: 10x3000}
       - {series: 'conclave_certificate_expiration_timestamp_seconds{instance="m1", port="client"}', values: 864000x3000}
       - {series: 'conclave_ca_expiration_timestamp_seconds{instance="m1", port="client"}', values: 86400000x3000}
       - {series: 'conclave_serving_ca_expiration_timestamp_seconds{instance="m1"}', values: 86400000x3000}
@@ -42,16 +42,16 @@ tests:
       - {series: 'up{job="conclave", instance="m1"}', values: 1x1700}
       - {series: 'up{job="conclave", instance="m2"}', values: 1x1700}
       - {series: 'up{job="conclave", instance="m3"}', values: 0x1700}
-      - {series: 'etcd_server_has_leader{instance="m1"}', values: 0x1700}
-      - {series: 'etcd_server_leader_changes_seen_total{instance="m1"}', values: 0+1x1700}
-      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{instance="m1", le="0.256"}', values: 0+1x1700}
-      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{instance="m1", le="0.512"}', values: 0+60x1700}
-      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{instance="m1", le="+Inf"}', values: 0+60x1700}
-      - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{instance="m1"}', values: 9x1700}
-      - {series: 'etcd_server_quota_backend_bytes{instance="m1"}', values: 10x1700}
-      - {series: 'etcd_debugging_server_alarms{server_id="1", alarm_type="NOSPACE"}', values: 1x1700}
-      - {series: 'os_fd_used{instance="m1"}', values: 9x1700}
-      - {series: 'os_fd_limit{instance="m1"}', values: 10x1700}
+      - {series: 'etcd_server_has_leader{job="conclave", instance="m1"}', values: 0x1700}
+      - {series: 'etcd_server_leader_changes_seen_total{job="conclave", instance="m1"}', values: 0+1x1700}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="conclave", instance="m1", le="0.256"}', values: 0+1x1700}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="conclave", instance="m1", le="0.512"}', values: 0+60x1700}
+      - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="conclave", instance="m1", le="+Inf"}', values: 0+60x1700}
+      - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="conclave", instance="m1"}', values: 9x1700}
+      - {series: 'etcd_server_quota_backend_bytes{job="conclave", instance="m1"}', values: 10x1700}
+      - {series: 'etcd_debugging_server_alarms{job="conclave", instance="m1", server_id="1", alarm_type="NOSPACE"}', values: 1x1700}
+      - {series: 'os_fd_used{job="conclave", instance="m1"}', values: 9x1700}
+      - {series: 'os_fd_limit{job="conclave", instance="m1"}', values: 10x1700}
       - {series: 'conclave_memory_own_bytes{instance="m1"}', values: 7x1700}
       - {series: 'conclave_memory_own_bytes{instance="m2"}', values: 7x1700}
       - {series: 'conclave_memory_limit_bytes{instance="m1"}', values: 10x1700}
@@ -212,3 +212,57 @@ tests:
           - {labels: '{alertname="ConclaveNoBackup", job="conclave-etcd"}', value: 1}
           - {labels: '{alertname="ConclaveMemberDown", job="etcd"}', value: 1}
           - {labels: '{alertname="ConclaveQuorumAtRisk", job="etcd"}', value: 1}
+
+  - name: a real etcd has no alerts, and conclave has them in a job of any name
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="e1"}', values: 1x30}
+      - {series: 'etcd_server_has_leader{job="etcd", instance="e1"}', values: 0x30}
+      - {series: 'etcd_server_leader_changes_seen_total{job="etcd", instance="e1"}', values: 0+1x30}
+      - {series: 'etcd_debugging_server_alarms{job="etcd", instance="e1"}', values: 1x30}
+      - {series: 'os_fd_used{job="etcd", instance="e1"}', values: 9x30}
+      - {series: 'os_fd_limit{job="etcd", instance="e1"}', values: 10x30}
+      - {series: 'etcd_server_has_leader{job="kv", instance="m1"}', values: 0x30}
+      - {series: 'conclave_answers_bytes{job="kv", instance="m1"}', values: 0x30}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS)
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ConclaveNoLeader", job="kv"}', value: 1}
+
+  - name: one pod is Pending, and later all are
+    interval: 1m
+    input_series:
+      - {series: 'up{job="conclave", namespace="kv", instance="m1"}', values: 1x60 stale}
+      - {series: 'up{job="conclave", namespace="kv", instance="m2"}', values: 1x60 stale}
+      - {series: 'up{job="conclave", namespace="kv", instance="m3"}', values: 1x10 stale}
+      - {series: 'up{job="conclave", namespace="other", instance="m1"}', values: 1x500}
+      - {series: 'conclave_cluster_member_unreachable{job="conclave", namespace="kv", instance="m1", member_id="c3"}', values: 0x10 1x49 stale}
+      - {series: 'conclave_cluster_failures_tolerated{job="conclave", namespace="kv", instance="m1"}', values: 1x10 0x49 stale}
+      - {series: 'conclave_cluster_conditions{job="conclave", namespace="kv", instance="m1", code="member-unreachable", severity="degraded"}', values: _x11 1x49 stale}
+    promql_expr_test:
+      - expr: count by (alertname, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="ConclaveMemberDown", namespace="kv"}', value: 1}
+          - {labels: '{alertname="ConclaveQuorumAtRisk", namespace="kv"}', value: 1}
+      - expr: count by (alertname, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 6h
+        exp_samples:
+          - {labels: '{alertname="ConclaveClusterMissing", namespace="kv"}', value: 1}
+      - {expr: 'count(ALERTS)', eval_time: 8h, exp_samples: []}
+
+  - name: conditions without an alert of their own
+    interval: 1m
+    input_series:
+      - {series: 'conclave_cluster_conditions{job="a", code="not-invented-yet", severity="degraded"}', values: 1x30}
+      - {series: 'conclave_cluster_conditions{job="b", code="quorum-stalled", severity="unavailable"}', values: 1x30}
+      - {series: 'conclave_cluster_conditions{job="c", code="inodes-low", severity="warning"}', values: 1x30}
+      - {series: 'conclave_cluster_conditions{job="d", code="upgrade-unfinished", severity="failure"}', values: 1x30}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ConclaveUnhealthy", job="a"}', value: 1}
+          - {labels: '{alertname="ConclaveUnavailable", job="b"}', value: 1}
+          - {labels: '{alertname="ConclaveInodesLow", job="c"}', value: 1}

@@ -13,3 +13,5 @@ scrape_configs:
       - source_labels: [__meta_kubernetes_namespace, __meta_kubernetes_pod_name]
         separator: /
         target_label: instance
+      - source_labels: [__meta_kubernetes_namespace]
+        target_label: namespace

@@ -64,7 +64,7 @@ var libraryRules = []libraryRule{
 	{"go.etcd.io/etcd/client/pkg/v3", []string{"bootstrap/discovery", "bench/..."},
 		"the server never calls itself through a client"},
 	{"google.golang.org/protobuf", []string{anyPackage}, "messages are protobuf"},
-	{"github.com/prometheus/client_golang", []string{"api", "internal/server/listener", "daemon", "member", "raftstore", "raftstore/mesh", "raftstore/wal", "pki", "internal/base/prom", "internal/client/proxy", "internal/storage/repairlog"},
+	{"github.com/prometheus/client_golang", []string{"api", "internal/server/listener", "daemon", "member", "raftstore", "raftstore/mesh", "raftstore/wal", "pki", "internal/base/prom", "internal/client/proxy", "internal/storage/repairlog", "internal/server/healthmetrics"},
 		"deterministic packages have no metrics; their callers count"},
 	{"github.com/prometheus/client_model", []string{"api", "raftstore"}, "reports read what a histogram has counted"},
 	{"go.yaml.in/yaml/v3", []string{"cmd/conclave/settings", "auth/wanted", "internal/client/transfer", "internal/pb/kubernetes", "test/releasecheck"},

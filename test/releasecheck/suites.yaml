@@ -390,6 +390,18 @@
   sizes: {CELLS: TestRule}
   check: {lane: main, limit: 25m}
 
+- name: alerts
+  group: soak
+  about: With a real Prometheus, an alert fires for each fault and none for maintenance; SCENARIOS=TestAlerts/NAME selects some (root)
+  run: |
+    make interop-programs
+    .ci/install nftables
+    go mod download -C test/external
+    go test ./test/alerts -run '^TestPrograms$' -build
+    unshare --net --mount sh -ec 'ip link set lo up; go test ./test/alerts -timeout 20m -parallel 32 -run "$0" -isolated' "$SCENARIOS"
+  sizes: {SCENARIOS: TestAlerts}
+  check: {lane: waits, limit: 25m}
+
 - name: backups
   group: soak
   about: Weeks of backups in fake time, a real S3 server, and as root a full disk

@@ -65,7 +65,10 @@ type Options struct {
 
 // History is safe for concurrent use. Only one may use a file at a time.
 type History struct {
-	o     Options
+	o Options
+	// saving is held while the file is written. mu is not, so that a hanging disk blocks no report and no scrape.
+	saving sync.Mutex
+
 	mu    sync.Mutex
 	data  contents
 	audit func(Repair)
@@ -123,6 +126,11 @@ func (h *History) Record(r Repair) {
 		line.Msg("repaired damaged data")
 	}
 
+	h.add(r)
+	h.save()
+}
+
+func (h *History) add(r Repair) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
@@ -143,30 +151,31 @@ func (h *History) Record(r Repair) {
 	} else if len(d.Unaudited) < maxUnaudited {
 		d.Unaudited = append(d.Unaudited, r)
 	}
-	h.save()
 }
 
 // AuditTo passes the repairs that have no audit record yet, and all later ones, to f, which must
 // not block.
 func (h *History) AuditTo(f func(Repair)) {
 	h.mu.Lock()
-	defer h.mu.Unlock()
 	h.audit = f
-	if len(h.data.Unaudited) == 0 {
-		return
-	}
-	for _, r := range h.data.Unaudited {
+	unaudited := h.data.Unaudited
+	h.data.Unaudited = nil
+	for _, r := range unaudited {
 		f(r)
 	}
-	h.data.Unaudited = nil
-	h.save()
+	h.mu.Unlock()
+
+	if len(unaudited) > 0 {
+		h.save()
+	}
 }
 
 // Scrubbed records that a scrub has read everything.
 func (h *History) Scrubbed() {
 	h.mu.Lock()
-	defer h.mu.Unlock()
 	h.data.Scrubbed = time.Now()
+	h.mu.Unlock()
+
 	h.save()
 }
 
@@ -193,7 +202,9 @@ func (h *History) recent() []time.Time {
 
 // save writes the file. A failure must not undo a repair, so it is only logged.
 func (h *History) save() {
-	if err := store(h.o.Path, h.data); err != nil {
+	h.saving.Lock()
+	defer h.saving.Unlock()
+	if err := store(h.o.Path, h.contents()); err != nil {
 		h.o.Log.Warn().Err(err).Str("path", h.o.Path).Msg("cannot write the repair history")
 	}
 }

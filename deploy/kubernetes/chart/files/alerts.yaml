@@ -11,26 +11,50 @@ groups:
           up{job="conclave"}
           or (up{job=~".*etcd.*"} and on (job) last_over_time(conclave_answers_bytes[1d]))
 
+      # The targets that export etcd's metrics, but are not etcd.
+      - record: conclave:member
+        expr: group by (job, instance) (conclave_answers_bytes or conclave:up{job="conclave"})
+
+      # 1 for a member that no other can reach, and that has no target either, like a pod that is Pending.
+      - record: conclave:member_missing
+        expr: |
+          min by (job, namespace, member_id) (conclave_cluster_member_unreachable)
+          unless on (job, namespace) conclave:up == 0
+
       - alert: ConclaveMemberDown
-        expr: conclave:up == 0
+        expr: conclave:up == 0 or conclave:member_missing == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is not responding"
+          summary: "{{ with $labels.member_id }}Member {{ . }}{{ else }}{{ $labels.instance }}{{ end }} is not responding"
           description: Start the member or its host. Run `conclave doctor` there to find out why it is not serving.
 
+      # The range lets the members of a rolling restart be missing one after the other.
       - alert: ConclaveQuorumAtRisk
         expr: |
-          sum by (job) (conclave:up) < count by (job) (conclave:up)
-          and sum by (job) (conclave:up) <= floor(count by (job) (conclave:up) / 2) + 1
+          sum by (job, namespace) (conclave:up) < count by (job, namespace) (conclave:up)
+          and sum by (job, namespace) (conclave:up) <= floor(count by (job, namespace) (conclave:up) / 2) + 1
+          or (
+            sum by (job, namespace) (conclave:up)
+            and on (job, namespace) min_over_time(conclave:member_missing[2m]) == 1
+            unless on (job, namespace) conclave_cluster_failures_tolerated > 0
+          )
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} members are left: one more failure loses the quorum"
           description: Recover the missing members before you restart or remove any other member.
 
+      - alert: ConclaveClusterMissing
+        expr: group by (job, namespace) (last_over_time(conclave:up[6h])) unless on (job, namespace) conclave:up
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "All targets of {{ $labels.job }} have disappeared"
+          description: Start the members, for example by finding out why their pods are Pending. This alert stops six hours after the last target was seen, even if the cluster is still down. If you have deleted the cluster, silence it.
+
       - alert: ConclaveNoLeader
-        expr: etcd_server_has_leader == 0
+        expr: etcd_server_has_leader == 0 and on (job, instance) conclave:member
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -38,7 +62,7 @@ groups:
           description: Run `conclave debug raft --cluster` and check the lines labeled "problems".
 
       - alert: ConclaveLeaderChanges
-        expr: increase(etcd_server_leader_changes_seen_total[15m]) > 3
+        expr: increase(etcd_server_leader_changes_seen_total[15m]) > 3 and on (job, instance) conclave:member
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -46,7 +70,7 @@ groups:
           description: A disk or the network between the members is too slow, or the hosts are overloaded.
 
       - alert: ConclaveSlowDisk
-        expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.25
+        expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.25 and on (job, instance) conclave:member
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -76,8 +100,16 @@ groups:
           summary: "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free"
           description: The member may exit, and writes need a quorum without it. Free space outside the data directory before you restart any other member.
 
+      - alert: ConclaveInodesLow
+        expr: max by (job, namespace) (conclave_cluster_conditions{code="inodes-low"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of a member of {{ $labels.job }} is running out of inodes"
+          description: Run `conclave status`, which names the member. Delete files of other programs on that disk, or enlarge it.
+
       - alert: ConclaveQuotaNearlyFull
-        expr: etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.8
+        expr: etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.8 and on (job, instance) conclave:member
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -85,7 +117,7 @@ groups:
           description: Writes are rejected at the quota. Delete keys, or restart the members one at a time with a higher --quota-backend-bytes.
 
       - alert: ConclaveAlarm
-        expr: etcd_debugging_server_alarms == 1
+        expr: etcd_debugging_server_alarms == 1 and on (job, instance) conclave:member
         labels: {severity: critical}
         annotations:
           summary: "The alarm {{ $labels.alarm_type }} is raised for member {{ $labels.server_id }}"
@@ -122,7 +154,7 @@ groups:
           description: Damage may go unnoticed. `conclave doctor` and the member's log show why the scrub does not complete.
 
       - alert: ConclaveFileDescriptors
-        expr: os_fd_used / os_fd_limit > 0.8
+        expr: os_fd_used / os_fd_limit > 0.8 and on (job, instance) conclave:member
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -147,14 +179,14 @@ groups:
 
       # No delay, because this takes over from ConclaveClientCertificateEnds. The range bridges a member's restart.
       - alert: ConclaveClientLockedOut
-        expr: max by (job, cn, cause) (max_over_time(conclave_client_certificate_rejected[5m]))
+        expr: max by (job, namespace, cn, cause) (max_over_time(conclave_client_certificate_rejected[5m]))
         labels: {severity: warning}
         annotations:
           summary: "The certificate of the client {{ $labels.cn }} is rejected ({{ $labels.cause }})"
           description: The client cannot connect, and may serve stale data. Run `conclave status` as an administrator for its address and the remedy.
 
       - alert: ConclaveClientHandshakesFail
-        expr: sum by (job, cause) (rate(conclave_client_handshake_failures_total{cause!~"aborted|other"}[5m])) > 0 unless on (job, cause) conclave_client_certificate_rejected
+        expr: sum by (job, namespace, cause) (rate(conclave_client_handshake_failures_total{cause!~"aborted|other"}[5m])) > 0 unless on (job, namespace, cause) conclave_client_certificate_rejected
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -170,7 +202,7 @@ groups:
           description: The built-in CA renews certificates ten days before expiry; check the member's log for why renewal failed. If you use your own certificates, replace the files; no restart is needed.
 
       - alert: ConclaveClientCertificateEnds
-        expr: min by (job, cn) (conclave_client_certificate_overdue_timestamp_seconds) - time()
+        expr: min by (job, namespace, cn) (conclave_client_certificate_overdue_timestamp_seconds) - time()
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -219,9 +251,9 @@ groups:
 
       - alert: ConclaveNoBackup
         expr: >
-          sum by (job) (increase(grpc_server_handled_total{grpc_method="Snapshot", grpc_code="OK"}[15m])) == 0
-          and on (job) conclave:up
-          unless on (job) conclave_backup_interval_seconds
+          sum by (job, namespace) (increase(grpc_server_handled_total{grpc_method="Snapshot", grpc_code="OK"}[15m])) == 0
+          and on (job, namespace) conclave:up
+          unless on (job, namespace) conclave_backup_interval_seconds
         for: 26h
         labels: {severity: warning}
         annotations:
@@ -229,7 +261,7 @@ groups:
           description: Start the members with --backup-to, or check the timer or CronJob that runs `conclave snapshot save`, and the expiry of its client certificate.
 
       - alert: ConclaveBackupLate
-        expr: time() - max by (job) (conclave_backup_last_success_timestamp_seconds) > on (job) max by (job) (conclave_backup_interval_seconds)
+        expr: time() - max by (job, namespace) (conclave_backup_last_success_timestamp_seconds) > on (job, namespace) max by (job, namespace) (conclave_backup_interval_seconds)
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -265,3 +297,42 @@ groups:
         annotations:
           summary: "The audit log of {{ $labels.instance }} is missing records"
           description: Free space on its disk. With --audit-fail-closed, requests are rejected instead.
+
+      # The next two alerts fire for whatever conclave status calls worse than Healthy, unless an alert above already
+      # says it. So a new condition needs no new rule.
+      - alert: ConclaveUnavailable
+        expr: |
+          max by (job, namespace, code) (conclave_cluster_conditions{severity="unavailable"})
+          unless on (job, namespace) conclave_cluster_health{state=~"healthy|degraded"} == 1
+          unless on (job, namespace) ALERTS{alertstate="firing", alertname=~"ConclaveNoLeader|ConclaveAlarm"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Writes to {{ $labels.job }} fail ({{ $labels.code }})"
+          description: Run `conclave status`, which names the cause and its remedy.
+
+      # The range bridges the moments in which a crashing member looks healthy.
+      - record: conclave:serious_conditions
+        expr: max by (job, namespace, code) (max_over_time(conclave_cluster_conditions{severity=~"unknown|degraded|unavailable"}[1m]))
+
+      - alert: ConclaveUnhealthy
+        expr: |
+          conclave:serious_conditions
+          unless (
+            conclave:serious_conditions{code=~"member-unreachable|member-no-leader|no-leader|no-quorum"}
+            and on (job, namespace) ALERTS{alertstate="firing", alertname=~"ConclaveMemberDown|ConclaveNoLeader"}
+          )
+          unless (
+            conclave:serious_conditions{code=~"backup-.*"}
+            and on (job, namespace) ALERTS{alertstate="firing", alertname=~"ConclaveBackup.*"}
+          )
+          unless (
+            conclave:serious_conditions{code=~"disk-low|disk-full|database-near-quota|alarm-.*|nospace-.*"}
+            and on (job, namespace) ALERTS{alertstate="firing", alertname=~"ConclaveDisk.*Full|ConclaveQuotaNearlyFull|ConclaveAlarm"}
+          )
+          unless on (job, namespace, code) ALERTS{alertstate="firing", alertname="ConclaveUnavailable"}
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} is not healthy ({{ $labels.code }})"
+          description: Run `conclave status`, which names the cause and its remedy. docs/reference/conditions.md lists the codes.

@@ -1,0 +1,17 @@
+package daemon
+
+import (
+	"context"
+
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/healthmetrics"
+)
+
+// exportHealth exports the status that conclave status gets from this member, which must be running.
+func (a *attempt) exportHealth() {
+	exporter := healthmetrics.New(func(ctx context.Context) *conclavepb.ClusterStatus {
+		return a.reporter.overview(ctx).GetStatus()
+	})
+	a.registry.MustRegister(exporter)
+	a.background(exporter.Run)
+}
