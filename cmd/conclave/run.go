@@ -54,9 +54,10 @@ func dispatch(line cmdline.Line, std cmdline.Streams) error {
 	commands.ReportIgnored(line)
 	out := cmdline.NewOutput(std.Out)
 	app.Writer = out
-	if err := app.RunContext(context.Background(), line.Argv()); err != nil {
+	err := app.RunContext(context.Background(), line.Argv())
+	session.FinishRefreshing(app, err)
+	if err != nil {
 		return err
 	}
-	session.FollowRotation(app)
 	return out.Err()
 }

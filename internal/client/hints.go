@@ -119,8 +119,8 @@ func (h hints) handshakeFailed(err error) *cause {
 		c.reason = strings.TrimPrefix(verify.Err.Error(), "x509: ")
 	}
 
-	if unknown, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
-		c.otherCA = h.sameCluster(unknown.Cert)
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+		c.otherCA = h.sameCluster(err)
 		c.hint = "use --cacert to specify the CA that signed the server's certificate"
 		if h.secure.Cacert != "" {
 			c.hint = fmt.Sprintf("the server's certificate is not signed by a CA in --cacert %s", h.secure.Cacert)
@@ -167,16 +167,17 @@ func expiredCAHint(cert *x509.Certificate) string {
 	return "the cluster's CA has probably expired, unless this host's clock is wrong: the member's log has the commands that replace it"
 }
 
-// sameCluster reports whether a server's certificate claims to be from the cluster of the client's own.
-func (h hints) sameCluster(server *x509.Certificate) bool {
+// sameCluster reports whether a rejected server claims to be in the cluster of the client's certificate.
+func (h hints) sameCluster(rejection error) bool {
+	verify, ok := errors.AsType[*tls.CertificateVerificationError](rejection)
 	text, _ := os.ReadFile(h.secure.Cert) // Config has read it already
 	own, err := certificate.FirstCertificate(text)
-	if err != nil || server == nil {
+	if err != nil || !ok || len(verify.UnverifiedCertificates) == 0 {
 		return false
 	}
 
 	ownName, ownErr := certificate.NameOf(own)
-	serverName, serverErr := certificate.NameOf(server)
+	serverName, serverErr := certificate.NameOf(verify.UnverifiedCertificates[0])
 	return ownErr == nil && serverErr == nil && ownName.TrustDomain == serverName.TrustDomain
 }
 

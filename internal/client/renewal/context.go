@@ -28,7 +28,7 @@ const (
 	contextTimeout = 3 * time.Second
 	// warningPeriod bounds how long before its expiry a certificate is reported. A third of its lifetime may be years.
 	warningPeriod = 30 * 24 * time.Hour
-	// checkedFile is in a context's directory. Its time is when the cluster last confirmed that the CA is the newest.
+	// checkedFile is in a context's directory. Its time is when the cluster was last asked whether the CA is the newest.
 	checkedFile = "ca-checked"
 )
 
@@ -113,7 +113,7 @@ func (c *Context) Rotation() Rotation {
 
 	rotation := RotationOf(cert, *subjects)
 	info, err := os.Stat(c.checkedPath())
-	if rotation == MaybeRotated && err == nil && time.Since(info.ModTime()).Abs() < checkInterval {
+	if rotation == MaybeRotated && err == nil && time.Since(info.ModTime()).Abs() < CheckInterval {
 		return NotRotated
 	}
 	return rotation
@@ -122,18 +122,25 @@ func (c *Context) Rotation() Rotation {
 func (c *Context) checkedPath() string { return filepath.Join(filepath.Dir(c.Saved.Cert), checkedFile) }
 
 // Refresh renews the certificate if it is due. Concurrent commands renew it once. Its error is an *ExpiryError.
-func (c *Context) Refresh(ctx context.Context) error {
+func (c *Context) Refresh(ctx context.Context) error { return c.refresh(ctx, c.Rotation()) }
+
+// Recheck is Refresh for a command that has run for CheckInterval. It asks the cluster, because an open connection
+// shows no rotation.
+func (c *Context) Recheck(ctx context.Context) error {
+	return c.refresh(ctx, max(c.Rotation(), MaybeRotated))
+}
+
+func (c *Context) refresh(ctx context.Context, rotation Rotation) error {
 	cert := c.Saved.Leaf()
 	if cert == nil {
 		return nil
 	}
 
 	now := time.Now()
-	rotation := c.Rotation()
 	problem := &ExpiryError{Context: c.Saved, Cert: cert, Rotated: rotation == Rotated}
 	report := problem.Rotated || certificate.ExpiresSoon(cert, now)
 	if c.isAutomatic(cert) && now.Before(cert.NotAfter) && (Policy{}).Due(cert, now, rotation != NotRotated) {
-		problem.Cause = c.renewUnlessLocked(ctx, rotation)
+		c.renew(ctx, problem)
 		report = problem.Cause != nil
 	}
 
@@ -150,15 +157,19 @@ func (c *Context) isAutomatic(cert *x509.Certificate) bool {
 	return c.Saved.Owns(c.Saved.Cert) && c.Saved.Owns(c.Saved.Key) && renewalErr == nil && nameErr == nil
 }
 
-func (c *Context) renewUnlessLocked(ctx context.Context, rotation Rotation) error {
+// renew runs the job, and records a failure in problem.
+func (c *Context) renew(ctx context.Context, problem *ExpiryError) {
 	result, err := c.job(ctx).Run(ctx)
-	if errors.Is(err, durable.ErrInUse) {
-		return nil // the certificate is still valid, so there is no need to wait for the other command
-	}
-	if err = cmp.Or(err, result.CheckErr); rotation == MaybeRotated && (err == nil || errors.Is(err, ErrDenied)) {
+	switch {
+	case errors.Is(err, durable.ErrInUse): // the certificate is still valid, so there is no need to wait for the other command
+	case err != nil:
+		problem.Cause = err
+		problem.Rotated = problem.Rotated || result.Rotated
+	case problem.Rotated:
+		problem.Cause = result.CheckErr
+	case len(result.Changed) == 0:
 		_ = durable.WriteFile(c.checkedPath(), nil, 0o600) // without it, the next command asks again
 	}
-	return err
 }
 
 // RenewNow replaces the certificate and updates the CAs, even if that is not due.

@@ -66,7 +66,9 @@ func newDirectory(t *testing.T, r *rand.Rand, ca *certificate.Authority, foreign
 	d.paths.Cert = d.path("app.pem")
 	switch pick(r, "separate", "separate", "named key", "bundle", "bundle with CAs") {
 	case "separate":
-		d.put("app.pem", certPEM, extra)
+		if linked := d.put("app.pem", certPEM, extra); linked {
+			d.replacesKey = false
+		}
 		d.putKey("app-key.pem", extra, keyPEM)
 	case "named key":
 		d.put("app.pem", certPEM)

@@ -93,11 +93,13 @@ func whyKeepKey(h *Holding) string {
 	inUsualPlace := file == h.CertFile || filepath.Base(file.Path) == filepath.Base(siblingKey(h.CertFile.Path))
 	switch {
 	case !hasOwnType(h):
-		return "conclave did not generate it"
+		return "it is not of the type that conclave generates"
 	case !inUsualPlace:
 		return "its file is not named " + filepath.Base(siblingKey(h.CertFile.Path))
 	case file.Target != "": // the directories of the target may be all that protects it
 		return "its file is a symbolic link"
+	case h.CertFile.Target != "": // the target would be left without its key
+		return "the certificate's file is a symbolic link"
 	case file.Unreplaceable != nil:
 		return "its file cannot be replaced: " + file.Unreplaceable.Error()
 	}

@@ -156,10 +156,7 @@ func (j *certJob) noteKeystoreName() {
 		return
 	}
 
-	key := j.out.Key
-	if j.c.String("csr") != "" {
-		key = "KEY"
-	}
+	key := cmp.Or(j.out.Key, "KEY")
 	keystore := strings.TrimSuffix(j.out.Cert, ".pem") + ".p12"
 	convert := term.ShellJoin([]string{"openssl", "pkcs12", "-export", "-in", j.out.Cert, "-inkey", key, "-out", keystore})
 	text := term.Escapef("--out writes PEM files into a directory, so %s is not a keystore. To convert them to PKCS#12, run:\n  %s", out, convert)
@@ -286,6 +283,9 @@ func newCertJob(c *cli.Context) (*certJob, error) {
 		return nil, fmt.Errorf("--out is empty: specify the output directory")
 	}
 	job.out = certificate.OutputPaths(c.String("out"), name)
+	if c.String("csr") != "" {
+		job.out.Key = "" // it may exist, and is not written
+	}
 	return job, nil
 }
 

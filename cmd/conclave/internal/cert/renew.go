@@ -27,9 +27,10 @@ func certRenewCommand() *cli.Command {
 		Name:      "renew",
 		Usage:     "Renew a certificate when a third of its lifetime is left, or after a CA rotation",
 		ArgsUsage: "[file]",
-		Description: "The new certificate has the same names and lifetime. The key is replaced too if conclave has generated it. The signer is\n" +
-			"selected as for cert issue. A client certificate requests its own renewal unless --cert is set; a server certificate needs\n" +
-			"a context or other credentials. While authentication is enabled, users other than root need a right to renew or issue.\n" +
+		Description: "The new certificate has the same names and lifetime. A P-256 key in NAME-key.pem or in the same file is replaced, and any\n" +
+			"other key is kept. The signer is selected as for cert issue. A client certificate requests its own renewal unless\n" +
+			"--cert is set; a server certificate needs a context or other credentials. While authentication is enabled, users other\n" +
+			"than root need a right to renew or issue.\n" +
 			"With --data-dir, the member must run and have a quorum. Until the certificate is due, warns if the renewal will be denied.\n" +
 			"  conclave cert renew                                                  the context's certificate\n" +
 			"  conclave cert renew alice.pem                                        from cron or a timer, at any interval\n" +
@@ -37,7 +38,7 @@ func certRenewCommand() *cli.Command {
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "key-file", Usage: "private key file (default: the certificate file, or NAME-key.pem next to it)"},
 			&cli.BoolFlag{Name: "force", Usage: "renew even if the certificate is not due, or (without --daemon) is from another CA"},
-			&cli.BoolFlag{Name: "new-key", Usage: "renew now, and overwrite the key with a new one, even if conclave has not generated it"},
+			&cli.BoolFlag{Name: "new-key", Usage: "renew now, and overwrite the key with a new one, whatever its type and file"},
 			&cli.StringFlag{Name: "then", Usage: "shell command to run after the files are replaced, and at each later check until it succeeds; with --daemon, for up to 5 minutes"},
 			&cli.BoolFlag{Name: "daemon", Usage: "keep running, and renew whenever the certificate is due; checks hourly for a CA rotation"},
 		}, signerFlags()...),

@@ -10,6 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/client/contexts"
 	"github.com/conclave-kv/conclave/internal/client/login"
 	"github.com/conclave-kv/conclave/internal/client/renewal"
@@ -32,6 +33,7 @@ func KeepCertificate(c *cli.Context) { setMetadata(c, keepCertificateKey, true) 
 type refresher struct {
 	renewals *renewal.Context // nil for a context with a token command
 	refresh  func() error
+	timer    *time.Timer // renews while a command keeps running; nil without renewals
 	warn     func(error)
 
 	mu      sync.Mutex
@@ -52,18 +54,34 @@ func newRefresher(s *Session, saved contexts.Context) *refresher {
 	r.renewals = &renewal.Context{Saved: saved, Options: s.Options}
 	r.refresh = func() error { return r.renewals.Refresh(c.Context) }
 	r.backoff = renewal.Backoff() // a retry would use up the timeout of a short command
+	r.timer = time.AfterFunc(renewal.CheckInterval, func() {
+		r.timer.Reset(renewal.CheckInterval)
+		r.attempt(func() error { return r.renewals.Recheck(c.Context) })
+	})
 	return r
 }
 
-// run refreshes the certificate, unless the last attempt has failed recently.
-func (r *refresher) run() {
+// observeClientCAs starts a renewal beside a command such as watch, which may be killed before it ends.
+func (r *refresher) observeClientCAs(subjects [][]byte) {
+	const longCommand = 500 * time.Millisecond
+
+	r.renewals.ObserveClientCAs(subjects)
+	if r.renewals.Rotation() != renewal.NotRotated {
+		r.timer.Reset(longCommand)
+	}
+}
+
+func (r *refresher) run() { r.attempt(r.refresh) }
+
+// attempt calls refresh, unless the last attempt has failed recently.
+func (r *refresher) attempt(refresh func() error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Now().Before(r.retryAt) {
 		return
 	}
 
-	if err := r.refresh(); err != nil {
+	if err := refresh(); err != nil {
 		r.retryAt = time.Now().Add(r.backoff.Next())
 		r.warn(err)
 		return
@@ -91,15 +109,22 @@ func (s *Session) RefreshCertificate(force bool) error {
 		return cluster.Refresh(c.Context, saved, force)
 	}
 
-	s.OnClientCAs = r.renewals.ObserveClientCAs
+	s.OnClientCAs = r.observeClientCAs
 	r.run() // before the command's timeout starts
 	return nil
 }
 
-// FollowRotation renews the certificate of the context after a command, if its connections have shown a newer CA.
-func FollowRotation(app *cli.App) {
+// FinishRefreshing ends the renewals beside a command, whose result is err. If its connections have shown a newer
+// CA, it renews the certificate of the context first.
+func FinishRefreshing(app *cli.App, err error) {
 	r, ok := app.Metadata[refresherKey].(*refresher)
-	if ok && r.renewals != nil && r.renewals.Rotation() != renewal.NotRotated {
+	if !ok || r.renewals == nil {
+		return
+	}
+	r.timer.Stop()
+
+	_, unreachable := errors.AsType[*client.UnreachableError](err)
+	if !unreachable && r.renewals.Rotation() != renewal.NotRotated {
 		r.run()
 	}
 }
