@@ -35,7 +35,7 @@ groups:
           and sum by (job, namespace) (conclave:up) <= floor(count by (job, namespace) (conclave:up) / 2) + 1
           or (
             sum by (job, namespace) (conclave:up)
-            and on (job, namespace) min_over_time(conclave:member_missing[2m]) == 1
+            and on (job, namespace) (min_over_time(conclave:member_missing[2m]) == 1 and conclave:member_missing offset 2m == 1)
             unless on (job, namespace) conclave_cluster_failures_tolerated > 0
           )
         for: 1m

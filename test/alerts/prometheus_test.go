@@ -27,7 +27,7 @@ const (
 // faster returns the rules with all durations divided by speedUp. Long ranges are cut further, so that the alerts
 // that remember an event for hours clear too. Members still evaluate their health at the real interval.
 func faster(t *testing.T, rules string) string {
-	durations := regexp.MustCompile(`(for: |\[)(\d+[smhd])\b`)
+	durations := regexp.MustCompile(`(for: |offset |\[)(\d+[smhd])\b`)
 	return durations.ReplaceAllStringFunc(rules, func(match string) string {
 		parts := durations.FindStringSubmatch(match)
 		d, err := duration.Parse(parts[2])
