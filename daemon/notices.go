@@ -3,7 +3,9 @@ package daemon
 import (
 	"context"
 	"net/url"
+	"slices"
 
+	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -40,6 +42,7 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 	names := a.watchNames()
 	dns := a.watchPeerNames()
 	records := a.watchRecords(names)
+	sharedURL := a.watchSharedURL()
 	secret := notice.NewSecret(a.host.Config.ClusterSecretFile, a.host.Dir.Path)
 	a.background(secret.Run)
 
@@ -59,6 +62,9 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 		}
 		if records != nil {
 			all = append(all, records.Notices()...)
+		}
+		if sharedURL != nil {
+			all = append(all, sharedURL.Notices()...)
 		}
 		if a.security.hasAdoption() {
 			all = append(all, a.security.adoption.Notices()...)
@@ -139,6 +145,24 @@ func (a *attempt) watchRecords(names *notice.Names) *notice.Records {
 	}, names)
 	a.background(records.Run)
 	return records
+}
+
+// watchSharedURL returns nil unless this member has taken its client URLs from SRV records.
+func (a *attempt) watchSharedURL() *notice.SharedURL {
+	c := a.host.UserConfig
+	if c.DiscoverySRV == "" || len(c.AdvertiseClientURLs) > 0 {
+		return nil
+	}
+
+	shared := notice.NewSharedURL(func(ctx context.Context) []string {
+		if len(a.machine.View().Members.All()) < 2 {
+			return nil
+		}
+		found, _ := dnssrv.ClientEndpoints(ctx, a.host.Resolver, c.DiscoverySRV, c.DiscoverySRVName) // other notices report DNS
+		return slices.Concat(found.TLS, found.Plain)
+	}, host.DNSName(a.host.ID.PeerURLs), a.host.ID.ClientURLs)
+	a.background(shared.Run)
+	return shared
 }
 
 func (a *attempt) size() notice.Size {

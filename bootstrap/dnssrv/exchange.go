@@ -119,8 +119,12 @@ func usable(reply *dns.Msg) (bool, string) {
 	case dns.RcodeNameError:
 		return true, ""
 	case dns.RcodeSuccess:
-		referral := slices.ContainsFunc(reply.Ns, func(rr dns.RR) bool { return rr.Header().Rrtype == dns.TypeNS })
-		if referral && len(reply.Answer) == 0 && !reply.Authoritative && !reply.RecursionAvailable {
+		// An empty reply denies the records only if the server could know. An SOA record without a referral says so too.
+		has := func(rrtype uint16) bool {
+			return slices.ContainsFunc(reply.Ns, func(rr dns.RR) bool { return rr.Header().Rrtype == rrtype })
+		}
+		denies := has(dns.TypeSOA) && !has(dns.TypeNS)
+		if !denies && len(reply.Answer) == 0 && !reply.Authoritative && !reply.RecursionAvailable {
 			return false, "is not authoritative for the name and does not offer recursion"
 		}
 		return true, ""

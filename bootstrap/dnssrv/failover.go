@@ -14,28 +14,30 @@ import (
 const (
 	// serverStagger is how long a server may take before the next one is asked too.
 	serverStagger = 200 * time.Millisecond
-	// probeInterval is the least time between two checks of whether a silent server responds again.
-	probeInterval = time.Second
 	// aliveTTL is how long after a response a server is expected to respond again.
 	aliveTTL = time.Minute
+	// troubledWait is how long a response waits for an earlier server that has both responded and timed out recently.
+	troubledWait = time.Second
 )
 
-// serverHealth remembers which servers have timed out, and not responded since.
+// serverHealth remembers which servers have timed out, and not responded since. Such a server keeps its place in the
+// order, because it may hang only for one name or type. The others just wait less for it.
 type serverHealth struct {
 	mu        sync.Mutex
-	probed    map[string]time.Time // the silent servers, with the time of their last probe
+	silent    map[string]bool
 	responded map[string]time.Time // the time of each server's last response
 }
 
-func (s *serverHealth) markTimedOut(server string) {
+// markTimedOut records the timeout of a query, unless the server has responded to another one since that was sent.
+func (s *serverHealth) markTimedOut(server string, sent time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	if s.probed == nil {
-		s.probed = map[string]time.Time{}
+	if s.silent == nil {
+		s.silent = map[string]bool{}
 	}
-	if _, known := s.probed[server]; !known {
-		s.probed[server] = time.Time{}
+	if s.responded[server].Before(sent) {
+		s.silent[server] = true
 	}
 }
 
@@ -43,20 +45,28 @@ func (s *serverHealth) markResponded(server string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	delete(s.probed, server)
+	delete(s.silent, server)
 	if s.responded == nil {
 		s.responded = map[string]time.Time{}
 	}
 	s.responded[server] = time.Now()
 }
 
-// alive reports whether a server has recently responded, and not timed out since.
-func (s *serverHealth) alive(server string) bool {
+// waitFor returns how long the response of a later server waits for this one. budget is what the caller can spare.
+func (s *serverHealth) waitFor(server string, budget, timeout time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	_, silent := s.probed[server]
-	return !silent && time.Since(s.responded[server]) < aliveTTL
+	alive := time.Since(s.responded[server]) < aliveTTL
+	switch {
+	case s.silent[server] && alive:
+		return min(budget, troubledWait)
+	case s.silent[server]:
+		return min(budget, serverStagger)
+	case alive:
+		return timeout // it is only slow
+	}
+	return budget
 }
 
 // timeoutNote names the first silent server, for the message about a name that another one does not know.
@@ -65,35 +75,11 @@ func (s *serverHealth) timeoutNote(servers []string) string {
 	defer s.mu.Unlock()
 
 	for _, server := range servers {
-		if _, silent := s.probed[server]; silent {
+		if s.silent[server] {
 			return ", while DNS server " + server + " is not responding"
 		}
 	}
 	return ""
-}
-
-// order moves the silent servers to the end, and returns those of them that the caller should probe.
-func (s *serverHealth) order(servers []string) (ordered, toProbe []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	var unresponsive []string
-	for _, server := range servers {
-		if _, silent := s.probed[server]; silent {
-			unresponsive = append(unresponsive, server)
-		} else {
-			ordered = append(ordered, server)
-		}
-	}
-	ordered = append(ordered, unresponsive...)
-
-	for _, server := range unresponsive {
-		if server != ordered[0] && time.Since(s.probed[server]) >= probeInterval {
-			s.probed[server] = time.Now()
-			toProbe = append(toProbe, server)
-		}
-	}
-	return ordered, toProbe
 }
 
 // queryResult is the result of asking one server.
@@ -111,26 +97,27 @@ func (p policy) queryServer(ctx context.Context, server, name string, qtype uint
 		ctx = context.WithoutCancel(ctx)
 	}
 
+	sent := time.Now()
 	reply, err := exchange(ctx, server, name, qtype, p)
 	if err != nil {
 		fault := shortError(err)
 		if fault == timedOut {
-			p.health.markTimedOut(server)
+			p.health.markTimedOut(server, sent)
 		}
 		return queryResult{server: server, failure: fault}
 	}
 	p.health.markResponded(server)
 
 	if ok, fault := usable(reply); !ok {
-		referral := reply.Rcode == dns.RcodeSuccess
-		return queryResult{server: server, failure: fault, declined: referral || reply.Rcode == dns.RcodeRefused}
+		lame := reply.Rcode == dns.RcodeSuccess
+		return queryResult{server: server, failure: fault, declined: lame || reply.Rcode == dns.RcodeRefused}
 	}
 	return queryResult{server: server, reply: reply}
 }
 
-// fallbackWait returns how long a response waits for earlier servers that are not known to be alive: at most half of
-// the caller's remaining time.
-func (p policy) fallbackWait(ctx context.Context) time.Duration {
+// waitBudget returns how long a caller can wait for servers that are not known to be alive: at most half of its
+// remaining time.
+func (p policy) waitBudget(ctx context.Context) time.Duration {
 	deadline, ok := dnswait.Deadline(ctx)
 	if !ok {
 		return p.timeout
@@ -142,13 +129,8 @@ func (p policy) fallbackWait(ctx context.Context) time.Duration {
 // the servers before it, because a public fallback denies private names, or has other records for them.
 // The result has no reply if no server settled the question.
 func (p policy) round(ctx context.Context, name string, qtype uint16, failed map[string]queryResult) queryResult {
-	servers, toProbe := p.health.order(p.servers)
-	for _, server := range toProbe {
-		go p.queryServer(ctx, server, name, qtype)
-	}
-
-	results := make(chan queryResult, len(servers))
-	remaining := servers
+	results := make(chan queryResult, len(p.servers))
+	remaining := p.servers
 	var pending []string // in order
 	var stagger <-chan time.Time
 	askNext := func() {
@@ -165,7 +147,17 @@ func (p policy) round(ctx context.Context, name string, qtype uint16, failed map
 
 	var best queryResult // from the earliest server that has responded
 	var fallbackTimeout <-chan time.Time
-	fallbackAt := time.Now().Add(p.fallbackWait(ctx))
+	began := time.Now()
+	budget := p.waitBudget(ctx)
+	remainingWait := func() (longest time.Duration) {
+		for i, server := range p.servers {
+			if slices.Contains(pending, server) {
+				asked := began.Add(time.Duration(i) * serverStagger) // at the latest
+				longest = max(longest, time.Until(asked.Add(p.health.waitFor(server, budget, p.timeout))))
+			}
+		}
+		return longest
+	}
 
 	askNext()
 	for len(pending) > 0 {
@@ -185,15 +177,16 @@ func (p policy) round(ctx context.Context, name string, qtype uint16, failed map
 				best = result
 				pending = pending[:i] // only the servers before this one can still override it
 				remaining = nil
-				fallbackTimeout = time.After(time.Until(fallbackAt))
+				fallbackTimeout = time.After(remainingWait())
 			}
 
 		case <-fallbackTimeout:
-			if slices.ContainsFunc(pending, p.health.alive) {
-				continue // it is only slow, so it gets its whole timeout
+			if more := remainingWait(); more > 0 { // a server has responded to another query meanwhile
+				fallbackTimeout = time.After(more)
+				continue
 			}
 			for _, server := range pending {
-				p.health.markTimedOut(server)
+				p.health.markTimedOut(server, began)
 			}
 			return best
 

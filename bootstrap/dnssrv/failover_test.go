@@ -151,3 +151,14 @@ func TestWithHeadStart(t *testing.T) {
 		})
 	}
 }
+
+func TestResolver_unreadableHostsFileHasNoNames(t *testing.T) {
+	t.Parallel()
+	good := startFake(t, respondWith(t, dns.RcodeSuccess, "m.example.com. 5 IN A 192.0.2.1"))
+	r := newSystemResolver(t, "", "", good.addr)
+	r.hosts.path = t.TempDir() // even root cannot read a directory
+
+	if got, err := r.LookupHost(t.Context(), "m.example.com."); !slices.Equal(got, addrs("192.0.2.1")) {
+		t.Errorf("got %v, %v", got, err)
+	}
+}

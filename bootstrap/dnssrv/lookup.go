@@ -65,10 +65,7 @@ func (r *Resolver) lookupHost(ctx context.Context, host string, strict bool) ([]
 	if addr, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{addr.Unmap()}, nil
 	}
-	hosts, err := r.hosts.get()
-	if err != nil {
-		return nil, err
-	}
+	hosts, _ := r.hosts.get() // as in libc, a file that cannot be read has no names
 	if addrs := hosts[normalizeName(host)]; len(addrs) > 0 {
 		return sortedUnique(addrs), nil
 	}

@@ -261,6 +261,12 @@ func (s *Source) clientURLs(ctx context.Context, peers []entry, selfIndex int) (
 
 // localRecords returns the client records that lead only to this host, and cannot be those of another peer.
 func (s *Source) localRecords(ctx context.Context, service string, records []SRV, peers []entry, selfIndex int) ([]entry, error) {
+	// One name for several peers is that of the cluster. Its address may float, as with keepalived or kube-vip.
+	hasOtherTarget := func(record SRV) bool { return record.Target != records[0].Target }
+	if len(peers) > 1 && !slices.ContainsFunc(records, hasOtherTarget) {
+		return nil, nil
+	}
+
 	var candidates []entry
 	for _, record := range records[:min(len(records), bootstrap.MaxPeers)] {
 		host, err := hostName(record.Target)

@@ -187,6 +187,25 @@ func TestSource_clientRecord(t *testing.T) {
 	}
 }
 
+// The address of the cluster's only client record may float. With a record for each member, it is on a second network.
+func TestSource_clientRecordAtALocalAddress(t *testing.T) {
+	t.Parallel()
+	client := func(host, address string) Record {
+		return Record{Host: host, Addr: netip.MustParseAddr(address), Service: "_etcd-client-ssl._tcp", Port: 2379}
+	}
+	local := client("front1.example.com", "192.0.2.11")
+
+	for want, records := range map[string][]Record{
+		"https://infra1.example.com:2379": {local},
+		"https://front1.example.com:2379": {local, client("front2.example.com", "192.0.2.112")},
+	} {
+		plan, err := find(t, &Source{Secure: true, ClientSecure: true}, bootstrap.Self{}, append(threeMembers(), records...)...)
+		if err != nil || !slices.Equal(plan.ClientURLs, []string{want}) {
+			t.Errorf("client URLs %v (%v), want %s", plan.ClientURLs, err, want)
+		}
+	}
+}
+
 func TestSource_srvName(t *testing.T) {
 	t.Parallel()
 	records := []Record{

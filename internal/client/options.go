@@ -40,6 +40,8 @@ type Options struct {
 	BeforeDial func()
 	// OnClientCAs gets the subjects of the CAs whose certificates a server accepts, in each handshake. It may be nil.
 	OnClientCAs func(subjects [][]byte)
+	// Responders, if set, learns which member responds to each client that has one endpoint.
+	Responders *Responders
 
 	DialTimeout      time.Duration
 	KeepAliveTime    time.Duration
@@ -124,6 +126,9 @@ func (o *Options) Open(cfg *clientv3.Config, dial DialFunc) (*clientv3.Client, *
 	monitor.warn = func(err error) { o.printf("Warning: %v; still trying\n", err) }
 	cfg.DialOptions = append(cfg.DialOptions, monitor.options(dial, creds)...)
 	cfg.DialOptions = append(cfg.DialOptions, grpc.WithChainUnaryInterceptor(sizeHints(cfg)))
+	if o.Responders != nil && len(cfg.Endpoints) == 1 {
+		cfg.DialOptions = append(cfg.DialOptions, o.Responders.observe(cfg.Endpoints[0]))
+	}
 
 	cl, err := clientv3.New(*cfg)
 	if errors.Is(err, rpctypes.ErrAuthFailed) && o.PasswordHadBOM != nil && o.PasswordHadBOM() {

@@ -143,6 +143,13 @@ var (
 			do("then restart the member"),
 		},
 	})
+	ClientURLShared = declare(Kind{
+		Code:     "client-url-shared",
+		Severity: Warning,
+		Message: "this member advertises {url}, which is the only SRV record for clients; " +
+			"if that address moves, commands with --cluster reach another member instead",
+		Remedies: remedies{do("restart it with --advertise-client-urls {own}")},
+	})
 	ClientRecordUnmatched = declare(Kind{
 		Code:     "client-record-unmatched",
 		Severity: Warning,

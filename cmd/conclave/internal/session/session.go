@@ -154,6 +154,8 @@ func (s *Session) ClientURLs() ([]string, error) {
 		return nil, fmt.Errorf("failed to fetch endpoints from etcd cluster member list: %w", err)
 	}
 
+	s.Responders = client.NewResponders(members.Members, func(text string) { Warn(s.CLI, text) })
+
 	var out []string
 	for _, m := range members.Members {
 		if len(m.ClientURLs) == 0 {
