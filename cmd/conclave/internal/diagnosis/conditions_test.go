@@ -47,7 +47,7 @@ func TestDoctorReport_warningBesideAFailure(t *testing.T) {
 
 	var screen, pipe strings.Builder
 	testkit.Must(t, report.Screen(term.NewScreen(&screen, 80, false)))
-	wantInOrder(t, screen.String(), "warning  notices", "the same host key", "\n      conclave member remove 'a b'\n", "1 failed, 1 warning")
+	wantInOrder(t, screen.String(), "failed   notices", "\n      conclave member remove 'a b'\n", "  - warning: ", "the same host key", ": 1 failed\n")
 
 	testkit.Must(t, report.Text(&pipe))
 	wantInOrder(t, pipe.String(), notStarted.Error()+"\n", "warning: "+sharedKey.Error()+"\n")

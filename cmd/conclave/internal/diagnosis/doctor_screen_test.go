@@ -1,11 +1,14 @@
 package diagnosis
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 func TestShowResults_wraps(t *testing.T) {
@@ -32,8 +35,73 @@ func TestShowResults_wraps(t *testing.T) {
 		if !strings.Contains(out.String(), "unknown  quota, memory\n  - no report\n") {
 			t.Errorf("checks with the same reason are not merged:\n%s", &out)
 		}
-		if !strings.HasSuffix(out.String(), command+"\n\nProblems found: 1 failed, 2 unknown, 1 ok\n") {
-			t.Errorf("the failure is not last, with its command intact:\n%s", &out)
+		if !strings.Contains(out.String(), command+"\n") {
+			t.Errorf("the command is not intact:\n%s", &out)
+		}
+		if !strings.HasSuffix(out.String(), "\n\nProblems found: 1 failed, 2 unknown, 1 ok\n") {
+			t.Errorf("the summary is not last:\n%s", &out)
 		}
 	}
+}
+
+func screenOf(t *testing.T, results ...doctor.Result) string {
+	t.Helper()
+	var out strings.Builder
+	testkit.Must(t, showResults(term.NewScreen(&out, 200, false), nil, results))
+	return out.String()
+}
+
+func TestShowResults_eachCheckOnce(t *testing.T) {
+	warned := func(check, state, note string) doctor.Result {
+		warning := health.Condition{Severity: health.Warning, Message: "about " + state}
+		return doctor.Result{Check: check, State: state, Note: note, Conditions: []health.Condition{warning}}
+	}
+
+	screen := screenOf(t,
+		warned("notices", doctor.OK, "a remark\nabout ok"),
+		warned("zones", doctor.Skipped, "no zone is set"),
+		doctor.Result{Check: "quota", State: doctor.Unknown, Note: "no report"},
+		warned("memory", doctor.Unknown, "no report"),
+	)
+
+	const want = `
+warning  notices
+  - about ok
+  - note: a remark
+
+warning  zones
+  - about skipped
+  - note: no zone is set
+
+unknown  quota
+  - no report
+
+unknown  memory
+  - no report
+  - warning: about unknown
+
+Some checks could not run: 2 unknown, 2 warning
+`
+	if screen != want {
+		t.Errorf("got:\n%s\nwant:\n%s", screen, want)
+	}
+}
+
+func TestShowResults_causesFirst(t *testing.T) {
+	var results []doctor.Result
+	for _, c := range doctor.All() {
+		if !slices.Contains(causalOrder, c.Group) {
+			t.Errorf("causalOrder lacks the group %q", c.Group)
+		}
+
+		r := doctor.Result{Check: c.Name, Group: c.Group, State: doctor.Failed, Problems: []string{"broken"}}
+		if c.Name == "membership" {
+			r = doctor.Result{Check: c.Name, Group: c.Group, State: doctor.Unknown, Note: "not checked"}
+		}
+		results = append(results, r)
+	}
+
+	wantInOrder(t, screenOf(t, results...),
+		" settings\n", " this-clock\n", " certificate-files\n", " free-space\n", " both-ways\n",
+		" leader\n", " last-snapshot\n", " clients\n", " membership\n")
 }
