@@ -55,7 +55,7 @@ func (b *backups) serveTake(keeper *backup.Keeper, perMemberStore bool) {
 
 		payload, err := b.source.mesh.Call(ctx, leader, kindTakeBackup, nil)
 		if callErr, ok := errors.AsType[*mesh.CallError](err); ok && callErr.Code == mesh.CodeNoHandler {
-			return nil, errors.New("the leader has no --backup-to, or runs a version that cannot take a backup on request")
+			return nil, errors.New("the leader is still starting, has no --backup-to, or runs a version that cannot take a backup on request")
 		} else if err != nil {
 			return nil, err
 		}

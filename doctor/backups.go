@@ -3,6 +3,7 @@ package doctor
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -71,6 +72,8 @@ func lastSnapshot(all []Member) (f Finding) {
 		return Finding{Skipped: "no member reports when a snapshot was last saved"}
 	case sinceSnapshot > maxSnapshotAge:
 		f.Add(health.SnapshotOverdue.New(health.Args{"hours": int(sinceSnapshot.Hours())}))
+	case !savedRecently && !slices.ContainsFunc(all, func(m Member) bool { return m.Raft.GetReady() }):
+		f.Skipped = "the members are still starting, and have reported no backups"
 	case !savedRecently:
 		f.Skipped = "no snapshot has been saved since the members started, and none has --backup-to"
 	}

@@ -46,9 +46,16 @@ func TestBackups_verifiedOrNot(t *testing.T) {
 				r.Backup = nil
 			}
 		}, problem: "m3 has no --backup-to"},
+		"one is starting": {plant: func(i int, r *report) {
+			if i == 2 {
+				r.Backup, r.Ready = nil, false
+			}
+		}},
+		"all are starting": {plant: func(_ int, r *report) { r.Backup, r.NeverSaved, r.Ready = nil, true, false }, skipped: "still starting"},
 	} {
 		all := []Member{member("1", "m1"), member("2", "m2"), member("3", "m3")}
 		for i, m := range all {
+			m.Raft.Ready = true
 			m.Raft.UnsavedSeconds = 60
 			m.Raft.Backup = &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: 7, Newest: "b"}
 			tt.plant(i, m.Raft)

@@ -16,7 +16,7 @@ type (
 // cluster returns three members that share a store. The last one has been the leader for hours.
 func cluster() (all []*report) {
 	for _, id := range []string{"1", "2", "3"} {
-		all = append(all, &report{MemberId: id, Name: "m" + id, Leader: "3", LeaderSeconds: 9000, UnsavedSeconds: 600, Backup: &conclavepb.BackupReport{
+		all = append(all, &report{MemberId: id, Name: "m" + id, Ready: true, Leader: "3", LeaderSeconds: 9000, UnsavedSeconds: 600, Backup: &conclavepb.BackupReport{
 			EverySeconds: 3600, Newest: "b", AgeSeconds: 600, Stored: &conclavepb.StoredBackup{Name: "b", Revision: 7, AgeSeconds: 600},
 		}})
 	}

@@ -146,6 +146,7 @@ func (a *Assessment) compareSettings(all, sharing []*conclavepb.RaftReport) {
 
 	for _, r := range all {
 		switch b := r.Backup; {
+		case b == nil && !r.Ready: // a starting member reports before it has set up its backups
 		case b == nil:
 			a.addDifference("%s has no --backup-to, so no backups are taken while it is the leader: start it with the same --backup-to as %s", name(r), name(first))
 		case b.Own:
