@@ -48,3 +48,19 @@ func TestClients_oneWarningForEachCause(t *testing.T) {
 		t.Errorf("the sum of two members is %q", first)
 	}
 }
+
+// A stale DNS record leads the clients of one cluster to another. With its CA file they would write to it.
+func TestClients_rejectedServerCertificateSuspectsDNSFirst(t *testing.T) {
+	trouble := []*conclavepb.ClientTrouble{{Code: "lockout-server-certificate", Count: 1}}
+	f := clients([]Member{{Raft: &conclavepb.RaftReport{Name: "m1", ClientTrouble: trouble}}})
+
+	remedies := f.Conditions[0].Remedies
+	if !strings.Contains(remedies[0].Text, "DNS") {
+		t.Errorf("the first remedy is %q", remedies[0].Text)
+	}
+	for _, r := range remedies {
+		if strings.Contains(r.Text, "CA file") && !strings.HasPrefix(r.Text, "only if ") {
+			t.Errorf("the remedy %q has no condition", r.Text)
+		}
+	}
+}

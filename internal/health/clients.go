@@ -119,8 +119,9 @@ var (
 		Label:    ClientsLabel,
 		Message:  "clients rejected the server certificate of {members}" + recently,
 		Remedies: remedies{
-			do("give those clients the current CA file, and restart them"),
+			do("check those clients' endpoints: a stale DNS record can lead them to the wrong cluster or member"),
 			do("check that the server certificate has not expired, and is valid for the host in their endpoints"),
+			do("only if they are this cluster's clients and its CA has changed, give them the current CA file, and restart them"),
 			do("if the members have two server certificates, make the clients send SNI (docs/reference/certificates.md#clients-without-sni)"),
 		},
 	})
