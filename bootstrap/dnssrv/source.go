@@ -84,16 +84,12 @@ func (s *Source) answer(ctx context.Context, self bootstrap.Self, records []SRV)
 	s.resolve(ctx, s.service(), entries)
 
 	answer := bootstrap.Answer{Self: bootstrap.Unknown, ClientURLs: slices.Clone(self.ClientURLs)}
-	for _, e := range entries {
-		if e.err != nil {
-			answer.Missing = append(answer.Missing, fmt.Sprintf(
-				"%s, listed in %s, does not resolve (%s); publish its address or remove the record", e.host, s.service(), reason(e.err)))
-		}
-	}
-
 	selfIndex, missing, err := s.find(ctx, self, entries)
 	if err != nil {
 		return bootstrap.Answer{}, err
+	}
+	if unresolved := s.explainUnresolved(entries, selfIndex); unresolved != "" {
+		missing = unresolved // it may also be why this member has found no record
 	}
 	if missing != "" {
 		answer.Missing = append(answer.Missing, missing)

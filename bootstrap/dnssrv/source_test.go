@@ -517,3 +517,45 @@ func TestSource_badDomain(t *testing.T) {
 		wantErrorContains(t, err, tt.flag+" ")
 	}
 }
+
+// However many records are wrong, the error has one cause and one remedy.
+func TestSource_unresolvableTargetsHaveOneCause(t *testing.T) {
+	t.Parallel()
+	const listed = ", listed in _etcd-server-ssl._tcp.example.com, does not resolve"
+	for name, tt := range map[string]struct {
+		suffix string
+		want   []string
+	}{
+		"no final dot": {".example.com", []string{"infra0.example.com.example.com" + listed, `final dot`, `"infra0.example.com."`, "2 other records"}},
+		"no addresses": {"", []string{"infra0.example.com" + listed, "infra1.example.com, infra2.example.com", "publish their addresses"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			records := threeMembers()
+			for i := range records {
+				records[i].Host += tt.suffix
+				records[i].Addr = netip.Addr{}
+			}
+
+			_, err := find(t, &Source{Secure: true}, bootstrap.Self{}, records...)
+			wantErrorContains(t, err, tt.want...)
+			if strings.Count(err.Error(), ";") != 1 || len(err.Error()) > 450 {
+				t.Errorf("more than one cause and remedy: %v", err)
+			}
+		})
+	}
+}
+
+func TestIntendedTarget_onlyForARepeatedOrigin(t *testing.T) {
+	for host, want := range map[string]string{
+		"m1.etcd.example.com.etcd.example.com": "m1.etcd.example.com",
+		"m1.etcd.example.com.example.com":      "m1.etcd.example.com",
+		"m1.etcd.example.com":                  "",
+		"etcd.etcd.example.com":                "",
+		"m1.example.net":                       "",
+	} {
+		if got := intendedTarget(host, "etcd.example.com."); got != want {
+			t.Errorf("%s: got %q, want %q", host, got, want)
+		}
+	}
+}
