@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -70,14 +71,34 @@ func serve(cfg daemon.Config, warnings []string) error {
 
 	caught, err := runUntilSignal(d, log)
 	if err != nil {
-		log.WithLevel(zerolog.FatalLevel).Err(err).Msg("server stopped with an error")
-		return err
+		return logFailure(log, cfg.LogOutputs, format, err)
 	}
 	if caught != nil {
 		_ = out.Close() // there is no log left to report an error to
 		exitBySignal(caught)
 	}
 	return nil
+}
+
+// logFailure logs that the server has failed, and returns the error for reportExit. A terminal that shows both the
+// log and stderr gets the error only once.
+func logFailure(log zerolog.Logger, outputs []string, format logging.Format, err error) error {
+	const message = "server stopped with an error"
+	isTerminal := func(output string) bool { return logging.DefaultFormat([]string{output}) == logging.Text }
+	onlyTerminal := logging.DefaultFormat(outputs) == logging.Text
+	logShown := onlyTerminal || slices.ContainsFunc(outputs, isTerminal)
+	sharesTerminal := logShown && term.IsTerminal(os.Stderr) && log.GetLevel() <= zerolog.FatalLevel
+
+	if sharesTerminal && onlyTerminal && format == logging.Text {
+		log.WithLevel(zerolog.FatalLevel).Msg(message)
+		return err
+	}
+
+	log.WithLevel(zerolog.FatalLevel).Err(err).Msg(message) // a file or a program needs it in the log
+	if sharesTerminal {
+		return exit.With(exit.Code(err), exit.ErrSilent)
+	}
+	return err
 }
 
 // logStart writes the first lines of the log. The daemon logs the URLs that it has to derive.
