@@ -11,6 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/storage/copies"
+	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
@@ -164,9 +165,14 @@ func (g *peerGate) firstStateError(h mesh.Hello) error {
 // what to do if the others belong to another cluster.
 func (g *peerGate) explainRefusal(err error) error {
 	var refused *mesh.RefusedError
+	peers := g.mesh.Peers()
+	foreign := slices.IndexFunc(peers, func(p mesh.PeerStatus) bool { return errors.Is(p.LastError, certificate.ErrForeign) })
+
 	switch {
 	case errors.As(err, &refused) && refused.ByPeer && g.firstStateDiffers(refused.Peer):
 		return g.firstStateError(refused.Peer)
+	case errors.Is(err, raftstore.ErrNoAgreement) && foreign >= 0: // that error has the only remedy that can help
+		return fmt.Errorf("authentication with another member failed: %w", peers[foreign].LastError)
 	case errors.Is(err, raftstore.ErrNoAgreement) && !g.host.ID.Joining:
 		return fmt.Errorf("%w. If there is no cluster yet, start all founding members with the same list, token and secret. "+
 			"If that peer belongs to an existing cluster, use the current cluster secret, if there is one; %s", err, g.rejoinAdvice())

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"net/url"
 	"strconv"
 	"sync/atomic"
 	"syscall"
@@ -22,6 +23,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 const (
@@ -121,12 +123,16 @@ func (c *Client) Query(ctx context.Context, peerURL string, req Request) start.P
 		return p
 	}
 
+	if request, ok := errors.AsType[*url.Error](err); ok {
+		err = request.Err // messages name the peer URL themselves
+	}
 	p.Failure = config.SocketCause(err).Error()
 	op, _ := errors.AsType[*net.OpError](err)
 	receivedTLSAlert := op != nil && op.Op == "remote error"
 	switch {
 	case reply.Code == http.StatusForbidden, receivedTLSAlert, handshakeRejected.Load() && ctx.Err() == nil:
 		p.Reach = start.TLSRejected
+		p.Foreign = errors.Is(err, certificate.ErrForeign)
 	case connected.Load():
 		p.Reach = start.Unresponsive
 	case errors.As(err, new(*dnssrv.LookupError)):

@@ -31,7 +31,7 @@ func TestAdmission_needsListingAndProof(t *testing.T) {
 	g.configureHost["m2"], g.configureHost["m3"] = g.discoverAllHosts, g.useNewSecret()
 	g.setDiscovered("m1 m3 m4")
 	g.start("m2 m3")
-	g.awaitLog("m3", "a cluster may exist at "+g.host("m1").PeerURL)
+	g.awaitLog("m3", "authentication failed with "+g.host("m1").PeerURL)
 	g.awaitLog("m1", "m2 ")
 	g.expectNotLogged("automatically added")
 	g.awaitLog("m2", "the leader's discovery does not list "+g.host("m2").PeerURL)
@@ -101,7 +101,7 @@ func TestAdmission_ownCertificates(t *testing.T) {
 	g.setDiscovered("m1 m2 m3 m4 m5")
 	g.run("m1", "member", "resize", "5")
 	g.start("m4")
-	g.awaitLog("m4", "a cluster may exist at")
+	g.awaitLog("m4", "authentication failed with")
 	g.start("m5")
 	g.awaitData("m1 m2 m3 m5")
 
@@ -160,7 +160,7 @@ func TestAdmission_afterEviction(t *testing.T) {
 	// The evicted host keeps running and stays listed. m4 has a copy of its secret.
 	g.setDiscovered("m1 m2 m3 m4 m5")
 	g.start("m4")
-	g.awaitLog("m4", "a cluster may exist at")
+	g.awaitLog("m4", "authentication failed with")
 
 	secret := g.path("new.secret")
 	g.run("m1", "cluster-secret", "rotate", "--out", secret)
@@ -174,10 +174,10 @@ func TestAdmission_afterEviction(t *testing.T) {
 	g.wipe("m3")
 	must(t, os.Remove(g.hostKey("m3")))
 	g.stop("m4")
-	refusals := len(g.logLines("m3", "a cluster may exist at"))
+	refusals := len(g.logLines("m3", "authentication failed with"))
 	g.start("m3")
 	g.await("another refusal", func() error {
-		if len(g.logLines("m3", "a cluster may exist at")) == refusals {
+		if len(g.logLines("m3", "authentication failed with")) == refusals {
 			return errors.New("m3 has logged none")
 		}
 		return nil

@@ -110,9 +110,10 @@ func TestFounding_rejectedByPlannedMember(t *testing.T) {
 	for name, test := range map[string]struct {
 		secure bool
 		change func(*daemon.Config)
+		remedy string
 	}{
-		"another token":  {false, func(cfg *daemon.Config) { cfg.InitialClusterToken = "other" }},
-		"another secret": {true, func(cfg *daemon.Config) {}},
+		"another token":  {false, func(cfg *daemon.Config) { cfg.InitialClusterToken = "other" }, "conclave member readmit"},
+		"another secret": {true, func(cfg *daemon.Config) {}, "must be the same file on every member"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			testcluster.Run(t, func(t *testing.T) {
@@ -131,8 +132,10 @@ func TestFounding_rejectedByPlannedMember(t *testing.T) {
 				a.Launch()
 				b.Launch()
 				// The second one may be left waiting for the first.
-				if _, err := testcluster.AwaitFirstExit(a, b); err == nil || !strings.Contains(err.Error(), "conclave member readmit") {
+				if _, err := testcluster.AwaitFirstExit(a, b); err == nil || !strings.Contains(err.Error(), test.remedy) {
 					t.Errorf("got %v", err)
+				} else if test.secure && strings.Contains(err.Error(), "conclave member readmit") {
+					t.Errorf("advice that cannot help before the secret is corrected: %v", err)
 				}
 				_, _ = a.Shutdown(), b.Shutdown()
 			})

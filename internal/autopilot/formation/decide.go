@@ -79,6 +79,8 @@ type View struct {
 	GraceExpired bool
 	// Unknown addresses accept connections, but send no status. Each is followed by the error.
 	Unknown []string
+	// UnknownReason explains them to the operator, with the remedy. It is optional.
+	UnknownReason string
 }
 
 // Action is the next step of a host.
@@ -176,8 +178,7 @@ func blockingReason(self Status, v View) string {
 }
 
 func unknownReason(v View) string {
-	return "a cluster may exist at " + strings.Join(v.Unknown, "; ") +
-		"; check that this host has its current cluster secret or a trusted certificate: a rotation or an eviction invalidates the old secret"
+	return cmp.Or(v.UnknownReason, "a cluster may exist at "+strings.Join(v.Unknown, "; "))
 }
 
 // propose chooses among blank hosts. A host consents only to a plan that all its hosts propose, so

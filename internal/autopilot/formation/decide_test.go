@@ -64,7 +64,7 @@ func TestDecide(t *testing.T) {
 		"a cluster starts":         {a, hosts(founder, c), Wait, "", "not running yet"},
 		"a host knows a cluster":   {a, hosts(b, c, joining), Wait, "", "waiting to join"},
 		"this host knows one":      {joining, hosts(a, b, c), Wait, "", "no member of the existing cluster"},
-		"its secret is stale":      {joining, View{Unknown: []string{"x"}}, Wait, "", "current cluster secret"},
+		"its secret is stale":      {joining, View{Unknown: []string{"x"}, UnknownReason: "stale secret"}, Wait, "", "stale secret"},
 		"different sizes":          {a, hosts(b, edited(c, func(s *Status) { s.Size = 5 })), Wait, "", "same --cluster-size"},
 		"the same name":            {a, hosts(b, edited(c, func(s *Status) { s.Name = "a" })), Wait, "", "different --name"},
 		"an unreadable status":     {a, View{Hosts: []Status{b, c}, Unknown: []string{"x"}}, Wait, "", "a cluster may exist at x"},

@@ -177,6 +177,8 @@ type Peer struct {
 	Reach Reachability
 	// Failure is why there is no Answer, and SilentFor how long the address has been silent.
 	Failure string
+	// Foreign is set if the peer's certificate is of another trust domain. Failure then ends with the remedy.
+	Foreign bool
 	// DNSFails is set if the failure is that no name server gave a usable answer.
 	DNSFails  bool
 	SilentFor time.Duration

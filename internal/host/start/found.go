@@ -32,7 +32,7 @@ func respectSilence(e Evidence) Step {
 
 	missing := e.unaccounted(required)
 	if unknown := filter(missing, Peer.stateUnknown); len(records) > 0 && len(unknown) > 0 {
-		return e.orForget(clusterMayExist(SilentHosts, unknown), records).wait(0)
+		return e.orForget(unknownState(SilentHosts, unknown), records).wait(0)
 	}
 
 	if e.Settings.Restore { // the backups are evidence of a cluster, but the hosts in old host records may be gone
@@ -103,8 +103,8 @@ func (e Evidence) orForget(p Problem, records []*Record) Problem {
 	for _, r := range records {
 		files = append(files, r.Path+" on "+e.recordOwner(r))
 	}
-	return p.or(ForgetCluster, "only if you have deleted that cluster on purpose, "+
-		"stop each former member and delete its host record (%s)", strings.Join(files, ", ")).
+	return p.or(ForgetCluster, "only if you have deleted cluster %x on purpose, "+
+		"stop each former member and delete its host record (%s)", records[0].ClusterID, strings.Join(files, ", ")).
 		runOnHost("reset", "--forget-cluster")
 }
 
@@ -214,6 +214,7 @@ func (e Evidence) awaitWithdrawals() Step {
 func (e Evidence) formationView() (v formation.View) {
 	seen := map[string]bool{e.Ticket.Instance: true}
 	v.GraceExpired = true
+	var unknown []Peer
 
 	for _, p := range e.Peers {
 		planned := slices.ContainsFunc(e.Ticket.Plan, func(t formation.Ticket) bool { return hasURL(t.PeerURLs, p.URL) })
@@ -225,10 +226,15 @@ func (e Evidence) formationView() (v formation.View) {
 			v.GraceExpired = v.GraceExpired && p.SilentFor > unreachableGrace
 		case p.stateUnknown():
 			v.Unknown = append(v.Unknown, p.describe())
+			unknown = append(unknown, p)
 		case p.Phase == formation.Member || !seen[p.Instance]:
 			seen[p.Instance] = true
 			v.Hosts = append(v.Hosts, p.Status)
 		}
+	}
+
+	if len(unknown) > 0 {
+		v.UnknownReason = unknownState(Forming, unknown).Error()
 	}
 	return v
 }

@@ -22,3 +22,31 @@ func TestForming_advice(t *testing.T) {
 		}
 	}
 }
+
+func TestForming_failedAuthenticationIsTheCause(t *testing.T) {
+	const a, b, c = "https://a:2380", "https://b:2380", "https://c:2380"
+	foreign := func(url string) Peer {
+		return Peer{URL: url, Reach: TLSRejected, Foreign: true, Failure: "another trust domain: use the same secret"}
+	}
+	silent := Peer{URL: b, Reach: Unresponsive, Failure: "timeout"}
+	const checkSecret = "; check that this host has its current cluster secret or a trusted certificate: a rotation or an eviction invalidates the old secret"
+
+	for want, peers := range map[string][]Peer{
+		"authentication failed with " + b + " (and with " + c + "): another trust domain: use the same secret": {foreign(b), foreign(c)},
+		"authentication failed with " + c + ": another trust domain: use the same secret":                      {silent, foreign(c)},
+		"authentication failed with " + b + ": bad certificate" + checkSecret:                                  {{URL: b, Reach: TLSRejected, Failure: "bad certificate"}},
+		"a cluster may exist at " + b + " (timeout)" + checkSecret:                                             {silent},
+	} {
+		for _, joins := range []bool{false, true} {
+			step := Decide(Evidence{
+				Settings:  Settings{Name: "a", PeerURLs: []string{a}, NeedsConsent: true, Existing: joins},
+				Discovery: Discovery{URLs: []string{a, b, c}},
+				Ticket:    formation.Status{Phase: formation.Blank, Size: 3},
+				Peers:     peers,
+			})
+			if got := step.Problem.Error(); step.Action != Wait || got != want {
+				t.Errorf("joins = %t: action %d with %q, want a wait with %q", joins, step.Action, got, want)
+			}
+		}
+	}
+}

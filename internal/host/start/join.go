@@ -301,7 +301,7 @@ func awaitMembers(e Evidence) Step {
 			or(FixSettings, "add the other members of the cluster").refuse()
 	}
 	if unknown := filter(others, Peer.stateUnknown); len(unknown) > 0 {
-		return clusterMayExist(NoMember, unknown).wait(e.waitLimit())
+		return unknownState(NoMember, unknown).wait(e.waitLimit())
 	}
 
 	p := newProblem(NoMember, "no member of the existing cluster responds%s", suffix(e.Discovery.Failure)).withPeers(filter(others, Peer.unreachable)...)
@@ -347,9 +347,27 @@ func (e Evidence) isRelevant(p Peer) bool {
 // stateUnknown reports whether a process runs at the address but has sent no answer. It may have data.
 func (p Peer) stateUnknown() bool { return p.Reach == Unresponsive || p.Reach == TLSRejected }
 
-func clusterMayExist(cause Cause, unknown []Peer) Problem {
-	return newProblem(cause, "a cluster may exist at %s", describe(unknown)).withPeers(unknown...).
-		or(FixSettings, "check that this host has its current cluster secret or a trusted certificate: a rotation or an eviction invalidates the old secret")
+// unknownState returns the problem of a host that cannot tell whether some peers have data. A failed authentication
+// is reported alone, because waiting does not resolve it.
+func unknownState(cause Cause, unknown []Peer) Problem {
+	const checkSecret = "check that this host has its current cluster secret or a trusted certificate: a rotation or an eviction invalidates the old secret"
+	rejected := filter(unknown, func(p Peer) bool { return p.Reach == TLSRejected })
+	if len(rejected) == 0 {
+		return newProblem(cause, "a cluster may exist at %s", describe(unknown)).withPeers(unknown...).or(FixSettings, checkSecret)
+	}
+
+	first := rejected[0]
+	hosts := first.URL
+	if others := (Problem{}).withPeers(rejected[1:]...).URLs; len(others) > 0 {
+		hosts += " (and with " + strings.Join(others, ", ") + ")"
+	}
+
+	p := newProblem(cause, "authentication failed with %s: %s", hosts, first.Failure).withPeers(unknown...)
+	if first.Foreign {
+		p.Remedies = []Remedy{{Fix: FixSettings}} // the failure names the setting
+		return p
+	}
+	return p.or(FixSettings, checkSecret)
 }
 
 func suffix(text string) string {
