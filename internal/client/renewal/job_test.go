@@ -3,6 +3,7 @@ package renewal
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -32,6 +33,10 @@ func (r rotation) Check(_ context.Context, p Plan) (bool, error) {
 }
 
 func (r rotation) Sign(_ context.Context, p Plan) (Issued, error) {
+	if !certificate.Matches(p.Holding.Leaf, p.Holding.Key) {
+		return Issued{}, errors.New("the holder cannot connect with a key that does not match")
+	}
+
 	p.Request.Now = time.Now()
 	cert, err := r.current.Issue(p.Request)
 	if err != nil {
