@@ -12,7 +12,7 @@ import (
 // ErrAccess means that a new file cannot get the Access of the one that it replaces.
 var ErrAccess = errors.New("cannot keep who has access")
 
-// Access is what decides who may use a file: its owner, group and mode, and its extended attributes, which hold
+// Access decides who may use a file: its owner, group and mode, and its extended attributes, which hold
 // ACLs and the labels of SELinux and Smack.
 type Access struct {
 	UID, GID   int

@@ -75,7 +75,7 @@ type Context struct {
 // command needs a request for that.
 func (c *Context) ObserveClientCAs(subjects [][]byte) { c.clientCAs.Store(&subjects) }
 
-// A Rotation is what a handshake tells about the CA of a certificate.
+// A Rotation says whether a handshake has shown a newer CA than that of a certificate.
 type Rotation int
 
 const (

@@ -1,7 +1,7 @@
 // Package renewal renews certificates in files and contexts. A renewal changes the dates, and nothing else: it
 // often runs unattended, as root, in another program's directory.
 //
-// The decisions are pure functions of a [Holding], which is what the files contain:
+// The decisions are pure functions of a [Holding], the content of a certificate's files:
 //
 //   - Is it due? [Policy.Due].
 //   - Who asks, and with which key? [Policy.Plan].

@@ -41,7 +41,7 @@ type File struct {
 	Unreplaceable error
 }
 
-// A Holding is what the files of a certificate contain.
+// A Holding is a certificate with its key and CA files, as they were read.
 type Holding struct {
 	Leaf     *x509.Certificate
 	CertFile *File

@@ -74,7 +74,9 @@ func (j Job) Run(ctx context.Context) (Result, error) {
 			return result, nil
 		}
 	}
-	return result, j.renew(ctx, h, &result)
+
+	err = j.renew(ctx, h, &result)
+	return result, err
 }
 
 func (j Job) check(ctx context.Context, h *Holding) (rotated bool, err error) {

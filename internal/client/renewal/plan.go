@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// A Policy is what the user has asked for.
+// A Policy has the user's choices.
 type Policy struct {
 	// Force renews a certificate that is not due.
 	Force bool

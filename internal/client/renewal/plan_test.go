@@ -121,7 +121,7 @@ func TestChanges_saysHowToReissueIfTheLifetimeIsLost(t *testing.T) {
 	now := time.Now().Truncate(time.Second)
 	signer := rotation{pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: "td", Now: now, Lifetime: time.Hour}), newCA(t, "current")}
 
-	// A certificate that ends exactly with its CA has no extension, like one that 0.6.0 has shortened.
+	// A certificate that expires exactly with its CA has no extension, like one that 0.6.0 has shortened.
 	for lifetime, want := range map[time.Duration]bool{time.Minute: false, time.Hour: true, 2 * time.Hour: false} {
 		h := newHolding(t, signer.old, ofClient)
 		request := certificate.Request{Profile: certificate.ProfileClient, CN: "app", CSR: pkitest.NewRequest(t, h.Key), Now: now, Lifetime: lifetime}

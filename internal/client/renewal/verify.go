@@ -20,7 +20,7 @@ import (
 // ErrDenied means that the caller's roles do not allow a renewal.
 var ErrDenied = errors.New("may not renew it")
 
-// A verification is what a cluster knows about a certificate's CA.
+// A verification has the cluster's CAs, and says whether that of a certificate was replaced.
 type verification struct {
 	rotated         bool
 	active, retired []*x509.Certificate
