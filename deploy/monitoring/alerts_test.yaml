@@ -236,7 +236,7 @@ tests:
       - {series: 'up{job="conclave", namespace="kv", instance="m1"}', values: 1x60 stale}
       - {series: 'up{job="conclave", namespace="kv", instance="m2"}', values: 1x60 stale}
       - {series: 'up{job="conclave", namespace="kv", instance="m3"}', values: 1x10 stale}
-      - {series: 'up{job="conclave", namespace="other", instance="m1"}', values: 1x500}
+      - {series: 'up{job="conclave", namespace="other", instance="other/m1"}', values: 1x500}
       - {series: 'conclave_cluster_member_unreachable{job="conclave", namespace="kv", instance="m1", member_id="c3"}', values: 0x10 1x49 stale}
       - {series: 'conclave_cluster_failures_tolerated{job="conclave", namespace="kv", instance="m1"}', values: 1x10 0x49 stale}
       - {series: 'conclave_cluster_conditions{job="conclave", namespace="kv", instance="m1", code="member-unreachable", severity="degraded"}', values: _x11 1x49 stale}
@@ -266,3 +266,29 @@ tests:
           - {labels: '{alertname="ConclaveUnhealthy", job="a"}', value: 1}
           - {labels: '{alertname="ConclaveUnavailable", job="b"}', value: 1}
           - {labels: '{alertname="ConclaveInodesLow", job="c"}', value: 1}
+
+  - name: a target that is down counts unless it is known not to be a member
+    interval: 1m
+    input_series:
+      # One member, with a candidate and a removed member among the targets.
+      - {series: 'up{job="conclave", namespace="a", instance="a1"}', values: 1x60}
+      - {series: 'up{job="conclave", namespace="a", instance="candidate"}', values: 0x60}
+      - {series: 'up{job="conclave", namespace="a", instance="removed"}', values: 1x10 0x50}
+      - {series: 'conclave_answers_bytes{job="conclave", namespace="a", instance="removed"}', values: 0x10 stale}
+      - {series: 'conclave_cluster_member_unreachable{job="conclave", namespace="a", instance="removed", member_id="a1"}', values: 0x10 stale}
+      - {series: 'conclave_cluster_member_unreachable{job="conclave", namespace="a", instance="a1", member_id="a1"}', values: 0x60}
+      # Two clusters of one member share a namespace, and one stops.
+      - {series: 'up{job="conclave", namespace="b", instance="b1"}', values: 1x60}
+      - {series: 'conclave_cluster_member_unreachable{job="conclave", namespace="b", instance="b1", member_id="b1"}', values: 0x60}
+      - {series: 'up{job="conclave", namespace="b", instance="c1"}', values: 1x10 0x50}
+      - {series: 'conclave_answers_bytes{job="conclave", namespace="b", instance="c1"}', values: 0x10 stale}
+      # A job that was renamed.
+      - {series: 'up{job="conclave", instance="d1"}', values: 1x10 stale}
+      - {series: 'up{job="conclave-etcd", instance="d1"}', values: _x10 1x50}
+      - {series: 'conclave_answers_bytes{job="conclave-etcd", instance="d1"}', values: _x10 0x50}
+    promql_expr_test:
+      - expr: count by (alertname, namespace) (ALERTS)
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="ConclaveMemberDown", namespace="b"}', value: 1}
+          - {labels: '{alertname="ConclaveQuorumAtRisk", namespace="b"}', value: 1}

@@ -38,7 +38,7 @@ var scenarios = []scenario{
 	{"backups-fail", 1, breakBackups, "ConclaveBackupLagging"},
 	{"ca-expired", 1, expireCA, "ConclaveUnhealthy:client-ca-expired"},
 
-	{"healthy", 1, func(c *cluster) func() { c.form(); return nil }, ""},
+	{"healthy", 1, scrapeCandidate, ""},
 	{"rolling-restart", 3, func(c *cluster) func() { c.form(); c.replacePods(); return nil }, ""},
 	{"upgrade", 3, upgrade, ""},
 	{"shrink", 4, shrink, ""},
@@ -204,6 +204,13 @@ func expireCA(c *cluster) (repair func()) {
 	}
 }
 
+// scrapeCandidate adds a target that never responds, like a host that autopilot has not admitted.
+func scrapeCandidate(c *cluster) (repair func()) {
+	c.form()
+	c.prometheus.setTargets(c.t, c.namespace, c.metrics[c.Members[0]], testkit.Addr(c.t))
+	return nil
+}
+
 // replacePods restarts one member after the other. Each has no target while it is away.
 func (c *cluster) replacePods() {
 	for _, m := range c.Members {
@@ -228,8 +235,7 @@ func shrink(c *cluster) (repair func()) {
 	c.form()
 	last := c.Members[len(c.Members)-1]
 	c.Members[0].Retry("", c.Program, "member", "remove", last.Name)
-	last.Proc.Kill()
-	c.scrape(c.Others(last)...)
+	last.Proc.Kill() // its target stays
 	return nil
 }
 

@@ -15,27 +15,56 @@ groups:
       - record: conclave:member
         expr: group by (job, instance) (conclave_answers_bytes or conclave:up{job="conclave"})
 
+      # Targets that are down although their cluster is healthy and has a target for each member. They are not
+      # members, like autopilot's candidates. One that has recently served another cluster does not count.
+      - record: conclave:spare_target
+        expr: |
+          conclave:up == 0
+          and on (job, namespace) (
+            sum by (job, namespace) (conclave:up)
+            >= count by (job, namespace) (group by (job, namespace, member_id) (conclave_cluster_member_unreachable))
+          )
+          unless on (job, namespace) conclave_cluster_health{state="healthy"} == 0
+          unless on (job, instance) (
+            last_over_time(conclave_answers_bytes[1d])
+            unless on (job, instance) (
+              last_over_time(conclave_cluster_member_unreachable[1d]) and on (job, member_id) conclave_cluster_member_unreachable
+            )
+          )
+
+      # conclave:up without those. The range keeps them out while a member restarts.
+      - record: conclave:member_up
+        expr: conclave:up == 1 or (conclave:up unless last_over_time(conclave:spare_target[15m]))
+
       # 1 for a member that no other can reach, and that has no target either, like a pod that is Pending.
       - record: conclave:member_missing
         expr: |
           min by (job, namespace, member_id) (conclave_cluster_member_unreachable)
-          unless on (job, namespace) conclave:up == 0
+          unless on (job, namespace) conclave:member_up == 0
+
+      # A rolling restart: one member has just come back, and none has been down for long.
+      - record: conclave:restarting
+        expr: |
+          group by (job, namespace) (conclave:member_up == 1 and min_over_time(conclave:member_up[1m]) == 0)
+          unless on (job, namespace) (max_over_time(conclave:member_up[2m]) == 0 and conclave:member_up offset 2m)
 
       - alert: ConclaveMemberDown
-        expr: conclave:up == 0 or conclave:member_missing == 1
+        expr: conclave:member_up == 0 or conclave:member_missing == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.member_id }}Member {{ . }}{{ else }}{{ $labels.instance }}{{ end }} is not responding"
           description: Start the member or its host. Run `conclave doctor` there to find out why it is not serving.
 
-      # The range lets the members of a rolling restart be missing one after the other.
+      # The first part counts the targets, and the second covers a member that has none.
       - alert: ConclaveQuorumAtRisk
         expr: |
-          sum by (job, namespace) (conclave:up) < count by (job, namespace) (conclave:up)
-          and sum by (job, namespace) (conclave:up) <= floor(count by (job, namespace) (conclave:up) / 2) + 1
-          or (
-            sum by (job, namespace) (conclave:up)
+          (
+            sum by (job, namespace) (conclave:member_up) < count by (job, namespace) (conclave:member_up)
+            and sum by (job, namespace) (conclave:member_up) <= floor(count by (job, namespace) (conclave:member_up) / 2) + 1
+            unless conclave:restarting
+          ) or (
+            sum by (job, namespace) (conclave:member_up)
             and on (job, namespace) (min_over_time(conclave:member_missing[2m]) == 1 and conclave:member_missing offset 2m == 1)
             unless on (job, namespace) conclave_cluster_failures_tolerated > 0
           )
@@ -46,7 +75,10 @@ groups:
           description: Recover the missing members before you restart or remove any other member.
 
       - alert: ConclaveClusterMissing
-        expr: group by (job, namespace) (last_over_time(conclave:up[6h])) unless on (job, namespace) conclave:up
+        expr: |
+          group by (job, namespace) (
+            last_over_time(conclave:up[6h]) unless on (instance) conclave:up unless on (job, namespace) conclave:up
+          )
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -313,7 +345,11 @@ groups:
 
       # The range bridges the moments in which a crashing member looks healthy.
       - record: conclave:serious_conditions
-        expr: max by (job, namespace, code) (max_over_time(conclave_cluster_conditions{severity=~"unknown|degraded|unavailable"}[1m]))
+        expr: |
+          max by (job, namespace, code) (
+            conclave_cluster_conditions{severity=~"unknown|degraded|unavailable"}
+            or max_over_time(conclave_cluster_conditions{severity=~"unknown|degraded|unavailable"}[1m])
+          )
 
       - alert: ConclaveUnhealthy
         expr: |
