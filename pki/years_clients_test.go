@@ -108,8 +108,12 @@ func (w *world) renew(c *client) {
 	w.must("plan a renewal", err)
 	issued := w.sign(plan.Request, c.files.Key)
 	for _, g := range w.log.View().Trust().GetGenerations() {
-		if ca, err := x509.ParseCertificate(g.GetClientCa()); err == nil && g.GetRetired() != 0 {
+		ca, err := x509.ParseCertificate(g.GetClientCa())
+		w.must("read a CA", err)
+		if g.GetRetired() != 0 {
 			issued.Retired = append(issued.Retired, ca)
+		} else {
+			issued.Active = append(issued.Active, ca)
 		}
 	}
 
