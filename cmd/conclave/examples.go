@@ -19,6 +19,8 @@ var examples = map[string][]string{
 	"revert": {
 		"conclave revert --prefix /config/ --to '10 minutes ago'", "conclave revert /config/app --to-rev 1234 --values --dry-run",
 		"conclave revert --prefix /config/ --to 'yesterday 10:41' --backup-from s3://backups/prod --decrypt-key-file backup.key",
+		"conclave revert --prefix /config/ --to-snapshot yesterday.db",
+		"conclave revert --prefix /registry/ --kube-namespace shop --only-deleted --to-snapshot yesterday.db",
 	},
 
 	"context list":   {"conclave context list"},

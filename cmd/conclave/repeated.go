@@ -26,7 +26,7 @@ var singleFlags = map[string][]string{
 	"limits remove":     {"user", "role", "prefix"},
 	"limits set":        {"user", "role", "prefix"},
 	"login-rule set":    {"user", "issuer", "audience", "key-url", "ca-file"},
-	"revert":            {"to", "to-rev", "backup-from"},
+	"revert":            {"to", "to-rev", "to-snapshot", "backup-from", "kube-namespace"},
 	"snapshot restore":  {"revocations-from", "crl-file"},
 }
 

@@ -18,7 +18,7 @@ import (
 // command and takes a value in another: before the command word, it belongs to the first.
 func All() []*cli.Command {
 	return withContextRules(slices.Concat(
-		keys.Commands(),
+		keys.Commands(snapshot.OpenTarget),
 		[]*cli.Command{lockCommand(), electCommand(), registerCommand()},
 		member.Commands(),
 		snapshot.Commands(),

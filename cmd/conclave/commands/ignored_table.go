@@ -130,8 +130,12 @@ var unusedFlags = []ignoreRule{
 	{when: func(c *cli.Context) bool { return !withGlobal("user")(c) && !c.IsSet("user") && !usesContext(c) }, flags: []string{"password"}, reason: "it needs --user"},
 
 	{
-		commands: []string{"get", "history", "revert"}, when: not(withFlag("backup-from")),
+		commands: []string{"get", "history"}, when: not(withFlag("backup-from")),
 		flags: []string{"decrypt-key-file", "backup-credentials-file", "backup-credentials-source", "backup-proxy"}, reason: "it needs --backup-from",
+	},
+	{
+		commands: []string{"revert"}, when: not(withFlag("backup-from", "to-snapshot")),
+		flags: []string{"decrypt-key-file", "backup-credentials-file", "backup-credentials-source", "backup-proxy"}, reason: "it needs --backup-from or --to-snapshot",
 	},
 	{commands: []string{"user add"}, when: func(c *cli.Context) bool { return c.Bool("no-password") }, flags: []string{"new-user-password"}, reason: "--no-password takes precedence"},
 	{

@@ -65,7 +65,11 @@ func (p *Plan) Apply(ctx context.Context, progress func(done int64)) (Result, er
 		}
 
 		c := ChangeOf(e)
-		if len(step) >= w.stepKeys || size+c.Size() > stepBytes {
+		next, startsFamily := p.families[i]
+		if !startsFamily {
+			next = extent{keys: 1, bytes: c.Size()}
+		}
+		if len(step)+next.keys > w.stepKeys || size+next.bytes > stepBytes {
 			if err := w.write(ctx, step); err != nil {
 				return w.Result, err
 			}

@@ -1,6 +1,7 @@
 package revert
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -73,12 +74,13 @@ func (c *Cluster) Readable(ctx context.Context, keys Keys, revision int64) error
 var anySize = grpc.MaxCallRecvMsgSize(math.MaxInt32)
 
 // Scan reads the keys at a revision, until ctx is canceled. It uses a stream, because a member counts
-// the rest of the range for each page of an earlier revision.
+// the rest of the range for each page of an earlier revision. etcd before 3.7 has only pages.
 func (c *Cluster) Scan(ctx context.Context, keys Keys, revision int64) Scan {
 	request := &pb.RangeRequest{Key: []byte(keys.Key), RangeEnd: []byte(keys.End), Revision: revision}
 	stream, err := pb.NewKVClient(c.Client.ActiveConnection()).RangeStream(ctx, request, anySize)
 
 	var part []*mvccpb.KeyValue
+	pages := c.Pages(ctx, keys, revision)
 	return func() (*mvccpb.KeyValue, error) {
 		for len(part) == 0 && err == nil {
 			var resp *pb.RangeStreamResponse
@@ -89,13 +91,51 @@ func (c *Cluster) Scan(ctx context.Context, keys Keys, revision int64) Scan {
 		case errors.Is(err, io.EOF):
 			return nil, nil
 		case status.Code(err) == codes.Unimplemented:
-			return nil, errors.New("the server does not support RangeStream; this command requires conclave, or etcd 3.7 or later")
+			return pages()
 		case err != nil:
 			return nil, rpctypes.Error(err)
 		}
 
 		kv := part[0]
 		part = part[1:]
+		return kv, nil
+	}
+}
+
+// pageKeys is the number of keys in a page.
+const pageKeys = 256
+
+// Pages is Scan with one request for each page. Revision 0 means the revision of the first response.
+func (c *Cluster) Pages(ctx context.Context, unread Keys, revision int64) Scan {
+	var page []*mvccpb.KeyValue
+	more := true
+	read := func(ctx context.Context) error {
+		resp, err := c.Client.Get(ctx, unread.Key, clientv3.WithRange(unread.End), clientv3.WithLimit(pageKeys), clientv3.WithRev(revision))
+		if err != nil {
+			return err
+		}
+
+		revision = cmp.Or(revision, resp.Header.Revision)
+		page = resp.Kvs
+		more = resp.More
+		if more {
+			unread.Key = string(page[len(page)-1].Key) + "\x00"
+		}
+		return nil
+	}
+
+	return func() (*mvccpb.KeyValue, error) {
+		if len(page) == 0 && more {
+			if err := c.retry(ctx, read); err != nil {
+				return nil, err
+			}
+		}
+		if len(page) == 0 {
+			return nil, nil
+		}
+
+		kv := page[0]
+		page = page[1:]
 		return kv, nil
 	}
 }

@@ -8,6 +8,9 @@
 // they were at the preview revision. So a transaction can be repeated safely, and the two revisions
 // are all that is needed to resume.
 //
+// The target is any [Scan], such as that of a snapshot file. With [Options.Namespace], the plan has the objects of
+// one Kubernetes namespace. It orders them so that an owner and its dependents return in one transaction.
+//
 // [Backups] supplies what the cluster has compacted or has lost in a restore, by replaying a backup in a
 // temporary directory.
 //

@@ -39,6 +39,12 @@ const (
 	LeaseExpired Reason = "lease_expired"
 	Conflict     Reason = "changed_after_preview"
 	TooLarge     Reason = "too_large"
+
+	// These apply to Kubernetes objects.
+	Recreated      Reason = "recreated"        // it has another UID, and may own pods
+	OwnerRecreated Reason = "owner_recreated"  // it belongs to an object that is not reverted for that reason
+	ControlledPod  Reason = "controlled_pod"   // its controller creates and deletes pods as needed
+	NamespaceInUse Reason = "namespace_in_use" // deleting the namespace would leave objects behind
 )
 
 // A Change takes one key from Before to After. nil means that the key does not exist.
@@ -46,6 +52,8 @@ type Change struct {
 	Key           []byte
 	Before, After *mvccpb.KeyValue
 	Skipped       Reason // empty if the change is to be written
+
+	concerns []Concern
 }
 
 // Size returns about how many bytes a transaction needs for the change. The key appears three times: in the
@@ -61,6 +69,11 @@ type Counts struct {
 
 // Writes returns the number of keys that are created, changed or deleted.
 func (n *Counts) Writes() int64 { return n.Created + n.Changed + n.Deleted }
+
+// Failed returns the number of keys that are skipped although they should have been written.
+func (n *Counts) Failed() int64 {
+	return n.Skipped[Conflict] + n.Skipped[TooLarge] + n.Skipped[Recreated]
+}
 
 func (n *Counts) add(c Change) {
 	switch {
@@ -84,6 +97,13 @@ type Options struct {
 	Preview, Current int64
 	Leases           LeasePolicy
 	KeepOthers       bool // do not delete the keys that Target lacks
+	OnlyDeleted      bool // neither change nor delete a key
+	// ForeignLeases means that Target may be another cluster's, so its leases count as expired.
+	ForeignLeases bool
+	// CheckUIDs protects Kubernetes objects that were deleted and created again.
+	CheckUIDs bool
+	// Namespace selects the objects of a Kubernetes namespace. Keys must then be the API server's prefix.
+	Namespace string
 	// Report is called for each key that differs, and again if Apply skips it.
 	Report func(Change) error
 }
@@ -91,14 +111,25 @@ type Options struct {
 // A Plan has the writes of a revert. The caller closes it.
 type Plan struct {
 	Counts
-	Kept int64 // because of KeepOthers
+	Kept     int64 // because of KeepOthers or OnlyDeleted
+	Warnings map[Concern]Warning
+
+	// With Options.Namespace, the UID of kube-system tells whether the target is the same Kubernetes
+	// cluster. If that is unknown, both fields are false.
+	SameKubernetes, OtherKubernetes bool
+	MayBeTerminating                bool // the namespace exists, and is unreadable
 
 	cluster *Cluster
 	opts    Options
 	file    *os.File       // of events, whose PrevKv has no value
 	alive   map[int64]bool // leases that were looked up
 	sum     hash.Hash      // of the differences at the preview revision
+	// families has the writes that should share a transaction, by the index of the first one.
+	families map[int64]extent
 }
+
+// An extent is the size of consecutive writes.
+type extent struct{ keys, bytes int }
 
 // ID identifies the differences between the preview revision and the target. It stays the same when a plan is
 // resumed. It changes with the target, and if a restore has reused the number of the preview revision.
@@ -110,7 +141,10 @@ func (c *Cluster) Plan(ctx context.Context, opts Options) (*Plan, error) {
 	if err != nil {
 		return nil, spoolError(err)
 	}
-	p := &Plan{Counts: Counts{Skipped: map[Reason]int64{}}, cluster: c, opts: opts, file: file, alive: map[int64]bool{}, sum: sha256.New()}
+	p := &Plan{
+		Counts: Counts{Skipped: map[Reason]int64{}}, Warnings: map[Concern]Warning{},
+		cluster: c, opts: opts, file: file, alive: map[int64]bool{}, sum: sha256.New(), families: map[int64]extent{},
+	}
 	if err = os.Remove(file.Name()); err == nil { // so that no values are left behind
 		err = p.fill(ctx)
 	}
@@ -152,7 +186,26 @@ func (c *cursor) take(key []byte) (found *mvccpb.KeyValue) {
 	return found
 }
 
-func (p *Plan) fill(ctx context.Context) error {
+// fill writes the changes to the temporary file.
+func (p *Plan) fill(ctx context.Context) (err error) {
+	out := bufio.NewWriter(p.file)
+	if p.opts.Namespace != "" {
+		err = p.fillNamespace(ctx, out)
+	} else {
+		err = p.merge(ctx, func(c Change, current *mvccpb.KeyValue) error { return p.planChange(ctx, out, c, current) })
+	}
+	if err != nil {
+		return err
+	}
+
+	if err := out.Flush(); err != nil {
+		return spoolError(err)
+	}
+	return nil
+}
+
+// merge visits each key that the target or the preview revision has, with its record at the current revision.
+func (p *Plan) merge(ctx context.Context, visit func(c Change, current *mvccpb.KeyValue) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -164,8 +217,6 @@ func (p *Plan) fill(ctx context.Context) error {
 		current = newCursor(p.cluster.Scan(ctx, p.opts.Keys, p.opts.Current))
 	}
 
-	out := bufio.NewWriter(p.file)
-	// Merge the sorted scans, visiting each key that the target or the preview revision has.
 	for {
 		if err := cmp.Or(target.err, preview.err, current.err); err != nil {
 			return err // a scan that failed must not be mistaken for one without further keys
@@ -175,7 +226,7 @@ func (p *Plan) fill(ctx context.Context) error {
 			lowest = preview.next
 		}
 		if lowest == nil {
-			break
+			return nil
 		}
 
 		c := Change{Key: lowest.Key, Before: preview.take(lowest.Key), After: target.take(lowest.Key)}
@@ -186,15 +237,15 @@ func (p *Plan) fill(ctx context.Context) error {
 		if current.err != nil {
 			return current.err
 		}
-		if err := p.planChange(ctx, out, c, currentKV); err != nil {
+		if err := visit(c, currentKV); err != nil {
 			return err
 		}
 	}
+}
 
-	if err := out.Flush(); err != nil {
-		return spoolError(err)
-	}
-	return nil
+// keeps reports whether the options exclude a change.
+func (p *Plan) keeps(c Change) bool {
+	return (p.opts.KeepOthers && c.After == nil) || (p.opts.OnlyDeleted && c.Before != nil)
 }
 
 // planChange plans, skips or ignores the change of one key. current is its record at the current revision.
@@ -202,7 +253,7 @@ func (p *Plan) planChange(ctx context.Context, out *bufio.Writer, c Change, curr
 	if same(c.Before, c.After) {
 		return nil
 	}
-	if c.After == nil && p.opts.KeepOthers {
+	if p.keeps(c) {
 		p.Kept++
 		return nil
 	}
@@ -213,16 +264,20 @@ func (p *Plan) planChange(ctx context.Context, out *bufio.Writer, c Change, curr
 	if err := p.applyLeasePolicy(ctx, &c); err != nil || same(c.Before, c.After) {
 		return err
 	}
-	if same(current, c.After) {
+	if same(current, c.After) || (p.opts.CheckUIDs && isBack(c, current)) {
 		p.Already++
 		return nil
 	}
 	if c.Skipped == "" && current.GetModRevision() != c.Before.GetModRevision() {
 		c.Skipped = Conflict
 	}
+	if c.Skipped == "" && p.opts.CheckUIDs {
+		checkUID(&c)
+	}
 
 	p.add(c)
 	if c.Skipped == "" {
+		p.addWarnings(c)
 		if _, err := protodelim.MarshalTo(out, c.event()); err != nil {
 			return spoolError(err)
 		}
@@ -245,7 +300,7 @@ func (p *Plan) applyLeasePolicy(ctx context.Context, c *Change) error {
 		return nil
 	}
 
-	if _, known := p.alive[lease]; !known {
+	if _, known := p.alive[lease]; !known && !p.opts.ForeignLeases {
 		err := p.cluster.retry(ctx, func(ctx context.Context) error {
 			resp, err := p.cluster.Client.TimeToLive(ctx, clientv3.LeaseID(lease))
 			p.alive[lease] = err == nil && resp.TTL >= 0

@@ -40,9 +40,24 @@ const maxDepth = 30
 // YAML returns an object much as kubectl prints it, without a final newline. Fields that the table lacks are
 // named by their numbers. ok is false if the value is not a Kubernetes object in valid protobuf.
 func YAML(value []byte) (text, kind string, ok bool) {
-	value, ok = bytes.CutPrefix(value, []byte("k8s\x00"))
+	object, ok := decodeEnvelope(value)
 	if !ok {
 		return "", "", false
+	}
+
+	var out strings.Builder
+	encoder := yaml.NewEncoder(&out)
+	encoder.SetIndent(2)
+	encoder.CompactSeqIndent()
+	err := encoder.Encode(object)
+	return strings.TrimSuffix(out.String(), "\n"), at[string](object, "kind"), err == nil
+}
+
+// decodeEnvelope returns the fields of an object that is stored as protobuf.
+func decodeEnvelope(value []byte) (object map[string]any, ok bool) {
+	value, ok = bytes.CutPrefix(value, []byte(protobufPrefix))
+	if !ok {
+		return nil, false
 	}
 
 	// The envelope is a runtime.Unknown: field 1 is the TypeMeta (apiVersion, kind), and field 2 is the encoded object.
@@ -51,22 +66,16 @@ func YAML(value []byte) (text, kind string, ok bool) {
 	apiVersion, kind := string(meta.get(1).bytes), string(meta.get(2).bytes)
 	fields, ok := split(envelope.get(2).bytes)
 	if !ok || kind == "" {
-		return "", "", false
+		return nil, false
 	}
 
 	names, known := table().Messages[table().Kinds[apiVersion+" "+kind]]
 	if !known {
 		names = schema{1: {"metadata", "meta.v1.ObjectMeta"}}
 	}
-	object := fields.decode(names, 0)
+	object = fields.decode(names, 0)
 	object["apiVersion"], object["kind"] = apiVersion, kind
-
-	var out strings.Builder
-	encoder := yaml.NewEncoder(&out)
-	encoder.SetIndent(2)
-	encoder.CompactSeqIndent()
-	err := encoder.Encode(object)
-	return strings.TrimSuffix(out.String(), "\n"), kind, err == nil
+	return object, true
 }
 
 type field struct {

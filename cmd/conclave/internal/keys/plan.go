@@ -82,7 +82,7 @@ func (j *planJob) run(c *cli.Context, preview func(context.Context) (*revert.Pla
 
 		if j.id = plan.ID(); c.IsSet("preview-id") && c.String("preview-id") != j.id {
 			return errors.New("nothing was written, because the differences are not those of the preview: the cluster was restored, " +
-				"or the files of an import have changed. For a new preview, run the original command again")
+				"or the files of an import or the snapshot have changed. For a new preview, run the original command again")
 		}
 
 		if plan.Already > 0 {
@@ -128,6 +128,12 @@ var skipReasons = map[revert.Reason]struct{ text, advice string }{
 	revert.LeaseExpired: {"its lease has expired", "With --leased-keys detach, such keys are written without a lease and never expire."},
 	revert.Conflict:     {"changed after the preview", "For a new preview, run the original command again."},
 	revert.TooLarge:     {"exceeds --max-request-bytes", "Write such keys with conclave put, or raise that flag on the members."},
+
+	revert.Recreated: {"created again, with another UID", "Overwriting such a Kubernetes object would leave its pods running. " +
+		"Either correct the new object with kubectl, or delete it with kubectl, which also deletes what it owns, and run the original command again."},
+	revert.OwnerRecreated: {"its owner was created again", "Such objects can be reverted only together with their owner."},
+	revert.ControlledPod:  {"a pod with a controller", "Controllers create and delete their pods as needed."},
+	revert.NamespaceInUse: {"the namespace is still in use", "It has objects that changed after the preview."},
 }
 
 func (j *planJob) describeSkipped(skipped map[revert.Reason]int64) {
@@ -249,7 +255,7 @@ func (j *planJob) finish(r revert.Result, failure error) error {
 	if dryRun && r.Writes() > 0 {
 		fmt.Fprintf(j.notes, "Nothing has changed. To apply this preview, run:\n  %s\n", j.resume())
 	}
-	if n := r.Skipped[revert.Conflict] + r.Skipped[revert.TooLarge]; failure == nil && !dryRun && n > 0 {
+	if n := r.Failed(); failure == nil && !dryRun && n > 0 {
 		failure = fmt.Errorf("%s could not be %sed", printing.Count(n, "key"), j.verb)
 	}
 
@@ -267,7 +273,7 @@ func (j *planJob) undoLine(ctx context.Context, r revert.Result) string {
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	undo := revert.Options{Keys: j.Keys, Target: j.cluster.Scan(ctx, j.Keys, r.Base), Preview: last, Leases: revert.SkipLeased}
+	undo := revert.Options{Keys: j.Keys, Target: j.cluster.Scan(ctx, j.Keys, r.Base), Preview: last, Leases: revert.SkipLeased, Namespace: j.Namespace}
 	undo.Report = func(revert.Change) error { return nil }
 	if plan, err := j.cluster.Plan(ctx, undo); err == nil {
 		plan.Close()
@@ -278,6 +284,9 @@ func (j *planJob) undoLine(ctx context.Context, r revert.Result) string {
 
 // revertLine returns the command line that reverts the same keys.
 func (j *planJob) revertLine(flags ...string) string {
+	if j.Namespace != "" {
+		flags = append(flags, "--kube-namespace", j.Namespace)
+	}
 	if j.Keys.End != "" {
 		flags = append(flags, "--prefix")
 	}

@@ -19,23 +19,26 @@ import (
 	"github.com/conclave-kv/conclave/internal/storage/timeline"
 )
 
-func revertCommand() *cli.Command {
+func revertCommand(openSnapshot SnapshotOpener) *cli.Command {
 	return &cli.Command{
 		Name:      "revert",
-		Usage:     "Revert keys to an earlier time",
+		Usage:     "Revert keys to an earlier time or to a snapshot",
 		ArgsUsage: "<key>",
 		Description: "Shows which keys it would create, change and delete, asks for confirmation, and then writes new revisions, in\n" +
 			"transactions of up to 128 keys. A key that changes after the preview is skipped, and the exit code is then 1.\n" +
-			"The command prints how to undo the revert, and how to resume it if it is interrupted.",
+			"The command prints how to undo the revert, and how to resume it if it is interrupted. See docs/undo.md.",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "prefix", Usage: "revert all keys with this prefix"},
 			&cli.StringFlag{Name: "to", Usage: "time to revert to, such as " + timeline.Examples},
 			&cli.Int64Flag{Name: "to-rev", Usage: "revision to revert to"},
+			&cli.StringFlag{Name: "to-snapshot", Usage: "snapshot to revert to: a file of conclave or etcd, or a backup location"},
+			&cli.BoolFlag{Name: "only-deleted", Usage: "only create missing keys; never change or delete a key"},
+			&cli.StringFlag{Name: "kube-namespace", Usage: "with --prefix /registry/: revert only this Kubernetes namespace and its objects, owners first"},
 			&cli.StringFlag{Name: "leased-keys", Value: string(revert.SkipLeased), Usage: "for keys that have or had a lease: skip; include, unless the lease has expired; " +
 				"or detach, which is include but writes the keys of expired leases without a lease"},
 			&cli.BoolFlag{Name: "values", Usage: "show the values in the preview"},
 		}, planFlags(), backupFlags()),
-		Action: runRevert,
+		Action: func(c *cli.Context) error { return runRevert(c, openSnapshot) },
 	}
 }
 
@@ -46,18 +49,19 @@ type revertJob struct {
 	toRev   int64
 	byTime  bool   // toRev may mean another state in the cluster, or in another branch of the backups
 	sibling []byte // the first key to write that has the prefix, but is not below it
+
+	snapshot     string // empty without --to-snapshot
+	openSnapshot SnapshotOpener
 }
 
-func runRevert(c *cli.Context) error {
-	j := &revertJob{toRev: c.Int64("to-rev")}
+func runRevert(c *cli.Context, openSnapshot SnapshotOpener) error {
+	j := &revertJob{toRev: c.Int64("to-rev"), snapshot: c.String("to-snapshot"), openSnapshot: openSnapshot}
 	keys, err := keyOrPrefix(c)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case c.IsSet("to") == c.IsSet("to-rev"):
-		return exit.Failf(exit.BadArgs, "specify either --to TIME or --to-rev REVISION; conclave history shows both for each change")
-	case c.IsSet("to-rev") && j.toRev <= 0:
-		return exit.Failf(exit.BadArgs, "--to-rev must be positive")
+	}
+	if err := checkTarget(c); err != nil {
+		return err
 	}
 
 	if j.to, err = optionalTime(c, "to"); err != nil {
@@ -66,10 +70,31 @@ func runRevert(c *cli.Context) error {
 	if j.planJob, err = newPlanJob(c, c.Args().First(), keys); err != nil {
 		return err
 	}
+	if j.Namespace, err = kubeNamespace(c); err != nil {
+		return err
+	}
 
+	j.OnlyDeleted = c.Bool("only-deleted")
+	j.CheckUIDs = true
 	j.resume = j.resumeCommand
 	j.noteSiblings()
 	return j.run(c, j.preview)
+}
+
+// checkTarget requires exactly one target.
+func checkTarget(c *cli.Context) error {
+	targets := slices.DeleteFunc([]string{"to", "to-rev", "to-snapshot"}, func(name string) bool { return !c.IsSet(name) })
+	switch {
+	case len(targets) != 1:
+		return exit.Failf(exit.BadArgs, "specify either --to TIME, --to-rev REVISION or --to-snapshot FILE; conclave history shows the time and revision of each change")
+	case c.IsSet("to-rev") && c.Int64("to-rev") <= 0:
+		return exit.Failf(exit.BadArgs, "--to-rev must be positive")
+	case c.IsSet("to-snapshot") && c.String("to-snapshot") == "":
+		return exit.Failf(exit.BadArgs, "--to-snapshot must not be empty")
+	case c.IsSet("to-snapshot") && c.IsSet("backup-from"):
+		return exit.Failf(exit.BadArgs, "--backup-from requires --to or --to-rev; --to-snapshot also accepts a backup location")
+	}
+	return nil
 }
 
 // noteSiblings makes the preview look for a key such as /shop-eu/a, which the prefix /shop includes.
@@ -88,10 +113,14 @@ func (j *revertJob) noteSiblings() {
 	}
 }
 
-// plan compares the keys with those of the target, which is in the cluster or else in the backups.
+// plan compares the keys with those of the target, which is a snapshot, or in the cluster, or else in the backups.
 func (j *revertJob) plan(ctx context.Context) (plan *revert.Plan, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if j.snapshot != "" {
+		return j.planSnapshot(ctx)
+	}
+
 	b, err := findBackups(j.Session, j.cluster.Client)
 	if err != nil {
 		return nil, err
@@ -108,7 +137,7 @@ func (j *revertJob) plan(ctx context.Context) (plan *revert.Plan, err error) {
 			err = fmt.Errorf("cannot read revision %d: %w", j.toRev, err)
 		}
 		if b == nil || !isCompacted(err) {
-			return nil, suggestBackups(err)
+			return nil, suggestSnapshot(suggestBackups(err))
 		}
 	}
 
@@ -138,7 +167,7 @@ func (j *revertJob) preview(ctx context.Context) (*revert.Plan, error) {
 	}
 	plan, err := j.plan(ctx)
 	if err != nil {
-		return nil, err
+		return nil, explainNamespace(err, j.Namespace)
 	}
 
 	j.result["target_revision"] = j.toRev
@@ -146,14 +175,27 @@ func (j *revertJob) preview(ctx context.Context) (*revert.Plan, error) {
 		session.Warn(j.CLI, fmt.Sprintf("the prefix %q also includes keys such as %q; to exclude them, use %q", j.key, j.sibling, j.key+"/"))
 	}
 
+	j.warnKubernetes(plan)
+
+	target := strconv.FormatInt(j.toRev, 10)
+	if j.snapshot != "" {
+		target += " of the snapshot"
+	}
 	if plan.Writes() == 0 {
-		fmt.Fprintf(j.notes, "Nothing to write in order to revert to revision %d.\n", j.toRev)
+		fmt.Fprintf(j.notes, "Nothing to write in order to revert to revision %s.\n", target)
 		if !j.CLI.Bool("prefix") && strings.HasSuffix(j.Keys.Key, "/") {
 			fmt.Fprintln(j.notes, "To revert the keys below it, add --prefix.")
 		}
 	} else {
-		fmt.Fprintf(j.notes, "Reverting from revision %d to %d would create %d, change %d and delete %s.\n",
-			j.Preview, j.toRev, plan.Created, plan.Changed, printing.Count(plan.Deleted, "key"))
+		fmt.Fprintf(j.notes, "Reverting from revision %d to %s would create %d, change %d and delete %s.\n",
+			j.Preview, target, plan.Created, plan.Changed, printing.Count(plan.Deleted, "key"))
+	}
+
+	if j.OnlyDeleted {
+		j.result["kept"] = plan.Kept
+	}
+	if plan.Kept > 0 {
+		fmt.Fprintf(j.notes, "Keeping %s that changed or appeared since then, because of --only-deleted.\n", printing.Count(plan.Kept, "key"))
 	}
 	return plan, nil
 }
@@ -163,6 +205,13 @@ func (j *revertJob) resumeCommand() string {
 	if j.byTime {
 		flags[0], flags[1] = "--to", j.to.UTC().Format(time.RFC3339)
 	}
+	if j.snapshot != "" {
+		flags[0], flags[1] = "--to-snapshot", j.snapshot
+	}
+	if j.OnlyDeleted {
+		flags = append(flags, "--only-deleted")
+	}
+
 	for _, f := range backupFlags() {
 		if name := f.Names()[0]; j.CLI.IsSet(name) {
 			flags = append(flags, "--"+name, j.CLI.String(name))

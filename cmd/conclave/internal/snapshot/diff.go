@@ -9,7 +9,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/api/v3/mvccpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/keys"
@@ -76,7 +75,8 @@ func runSnapshotDiff(c *cli.Context) error {
 		return err
 	}
 	defer cl.Close() //nolint:errcheck // the process exits next
-	return printDiff(s, before, scanCluster(s, cl))
+	cluster := &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}
+	return printDiff(s, before, cluster.Pages(c.Context, revert.Prefix(c.String("prefix")), 0))
 }
 
 func scanFile(s *session.Session, path string) (next revert.Scan, done func(), err error) {
@@ -91,41 +91,6 @@ func scanFile(s *session.Session, path string) (next revert.Scan, done func(), e
 		return nil, nil, err
 	}
 	return scan.Next, func() { scan.Close(); closeFile() }, nil
-}
-
-// clusterPageSize is the number of keys per request.
-const clusterPageSize = 256
-
-// scanCluster reads the keys of a cluster at the revision of the first response.
-func scanCluster(s *session.Session, cl *clientv3.Client) revert.Scan {
-	unread := revert.Prefix(s.CLI.String("prefix"))
-	var page []*mvccpb.KeyValue
-	rev := int64(0)
-	more := true
-
-	return func() (*mvccpb.KeyValue, error) {
-		if len(page) == 0 && more {
-			ctx, cancel := s.Timeout()
-			defer cancel()
-			resp, err := cl.Get(ctx, unread.Key, clientv3.WithRange(unread.End), clientv3.WithLimit(clusterPageSize), clientv3.WithRev(rev))
-			if err != nil {
-				return nil, err
-			}
-			if rev == 0 {
-				rev = resp.Header.Revision
-			}
-			if more, page = resp.More, resp.Kvs; more {
-				unread.Key = string(page[len(page)-1].Key) + "\x00"
-			}
-		}
-
-		if len(page) == 0 {
-			return nil, nil
-		}
-		kv := page[0]
-		page = page[1:]
-		return kv, nil
-	}
 }
 
 // difference is one key with its state on each side; nil means absent.

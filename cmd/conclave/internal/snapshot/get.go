@@ -68,6 +68,11 @@ func openKeys(c *cli.Context, path string, at time.Time, needsLog bool) (file *o
 	if err != nil {
 		return nil, nil, err
 	}
+	return openNewest(c, path, plain, remove, needsLog)
+}
+
+// openNewest is openKeys for the unencrypted file of the argument path. It calls remove as openPlain does.
+func openNewest(c *cli.Context, path, plain string, remove func(), needsLog bool) (file *offline.SnapshotFile, done func(), err error) {
 	file, closeFile, err := openPlain(plain, remove)
 	if err != nil {
 		return nil, nil, err

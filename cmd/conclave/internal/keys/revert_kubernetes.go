@@ -1,0 +1,86 @@
+package keys
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/client/revert"
+)
+
+// namespaceName matches the RFC 1123 labels that Kubernetes accepts.
+var namespaceName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
+
+const registryHint = "the API server's --etcd-prefix and a slash, usually --prefix /registry/"
+
+// kubeNamespace returns the value of --kube-namespace. An empty one is an error, because it would select all keys.
+func kubeNamespace(c *cli.Context) (string, error) {
+	name := c.String("kube-namespace")
+	switch {
+	case !c.IsSet("kube-namespace"):
+	case !namespaceName.MatchString(name):
+		return "", exit.Failf(exit.BadArgs, "invalid --kube-namespace %q: it is not the name of a namespace", name)
+	case !c.Bool("prefix") || !strings.HasSuffix(c.Args().First(), "/"):
+		return "", exit.Failf(exit.BadArgs, "--kube-namespace requires %s", registryHint)
+	}
+	return name, nil
+}
+
+// explainNamespace adds a remedy to the refusal of a namespace.
+func explainNamespace(err error, name string) error {
+	switch {
+	case errors.Is(err, revert.ErrNoNamespace):
+		return fmt.Errorf("%w\nCheck the name, and pass %s", err, registryHint)
+	case errors.Is(err, revert.ErrTerminating):
+		return fmt.Errorf("%w, so Kubernetes would delete the objects again\nWait until kubectl get namespace %s no longer finds it, and run the command again", err, name)
+	case errors.Is(err, revert.ErrTargetTerminating):
+		return fmt.Errorf("%w, so Kubernetes would delete it again\nChoose an earlier time or snapshot", err)
+	}
+	return err
+}
+
+// concernTexts has the warning for each concern. %s is the number of objects.
+var concernTexts = map[revert.Concern]string{
+	revert.OtherUID: "overwriting %s with another UID: they were deleted and created again. " +
+		"Kubernetes sees no deletion, so what belongs to the new objects stays",
+	revert.UnknownUID: "cannot compare the UIDs of %s, which are encrypted or unreadable. " +
+		"If one was deleted and created again, what belongs to the new object, such as pods, stays",
+	revert.UnknownOwners: "cannot read %s, probably because of encryption at rest. They are ordered by kind and name instead of by owner, " +
+		"and their volumes and addresses are not checked. The API server must still have their encryption key",
+	revert.VolumeGone: "the data of %s cannot come back: the PersistentVolume was deleted, or is bound to another claim. " +
+		"Restore the data from a backup of the volume",
+	revert.DefinitionMissing: "the CustomResourceDefinition of %s is missing, so Kubernetes does not serve them until you install it again",
+	revert.AddressTaken: "another Service now has the cluster IP or node port of %s, so traffic may reach the wrong pods. " +
+		"After the revert, create these Services again without their old addresses",
+	revert.LoadBalancerGone: "the load balancer of %s cannot come back; a new one may have another external address",
+	revert.NamespaceDeleted: "the target lacks the namespace, so the revert deletes %s for the namespace itself, and runs no finalizers",
+}
+
+// warnKubernetes prints what the preview has found out about Kubernetes objects.
+func (j *revertJob) warnKubernetes(plan *revert.Plan) {
+	if plan.MayBeTerminating && plan.Writes() > 0 {
+		session.Warn(j.CLI, "the namespace is encrypted or unreadable. Check that it is not terminating: kubectl get namespace "+j.Namespace)
+	}
+	if len(plan.Warnings) > 0 {
+		j.result["warnings"] = plan.Warnings
+	}
+
+	for _, concern := range slices.Sorted(maps.Keys(plan.Warnings)) {
+		w := plan.Warnings[concern]
+		session.Warn(j.CLI, fmt.Sprintf(concernTexts[concern], printing.Count(w.Count, "object"))+":")
+		for _, key := range w.Keys {
+			fmt.Fprintln(j.Stderr, " ", visibleLine(Readable(key)))
+		}
+		if more := w.Count - int64(len(w.Keys)); more > 0 {
+			fmt.Fprintf(j.Stderr, "  ... and %d more\n", more)
+		}
+	}
+}

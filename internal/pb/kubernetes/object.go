@@ -1,0 +1,132 @@
+package kubernetes
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"path"
+	"strings"
+)
+
+// An Object is the identity of a stored object, and what it depends on.
+type Object struct {
+	// Unreadable means that the API server stored the value, but it is encrypted or cannot be decoded.
+	Unreadable bool
+
+	Kind, UID   string
+	Custom      bool     // it is a custom resource
+	Terminating bool     // it has a deletionTimestamp
+	Owners      []string // their UIDs
+	Controlled  bool     // one of the owners is its controller
+
+	Volume       string   // the PersistentVolume of a claim
+	ClaimUID     string   // the claim of a PersistentVolume
+	Addresses    []string // the cluster IPs and node ports of a Service
+	LoadBalancer bool     // the type of a Service
+}
+
+// The first bytes of stored values.
+const (
+	protobufPrefix  = "k8s\x00"
+	encryptedPrefix = "k8s:enc:"
+	cborPrefix      = "\xd9\xd9\xf7"
+)
+
+// defaultPrefix is the default of the API server's --etcd-prefix.
+const defaultPrefix = "/registry/"
+
+// Read describes a stored value. It returns the zero Object for the values of other programs.
+func Read(key string, value []byte) Object {
+	switch {
+	case bytes.HasPrefix(value, []byte(protobufPrefix)):
+		if fields, ok := decodeEnvelope(value); ok {
+			return describe(fields)
+		}
+		return Object{Unreadable: true}
+	case bytes.HasPrefix(value, []byte(encryptedPrefix)):
+		return Object{Unreadable: true}
+	case bytes.HasPrefix(value, []byte(cborPrefix)):
+		return Object{Unreadable: strings.HasPrefix(key, defaultPrefix)}
+	case bytes.HasPrefix(value, []byte("{")) && bytes.Contains(value, []byte(`"apiVersion"`)):
+		return readJSON(key, value)
+	}
+	return Object{}
+}
+
+// readJSON accepts an object only under the key that the API server would use, because other programs store manifests too.
+func readJSON(key string, value []byte) Object {
+	var fields map[string]any
+	if json.Unmarshal(value, &fields) != nil {
+		return Object{Unreadable: strings.HasPrefix(key, defaultPrefix)}
+	}
+
+	name := path.Join(at[string](fields, "metadata", "namespace"), at[string](fields, "metadata", "name"))
+	directory, named := strings.CutSuffix(key, "/"+name)
+	group, _, _ := strings.Cut(at[string](fields, "apiVersion"), "/")
+	inGroup := path.Base(path.Dir(directory)) == group
+	if !named || (!inGroup && !strings.HasPrefix(key, defaultPrefix)) {
+		return Object{}
+	}
+
+	o := describe(fields)
+	o.Custom = inGroup && isCustomGroup(group)
+	return o
+}
+
+func describe(fields map[string]any) Object {
+	o := Object{
+		Kind:        at[string](fields, "kind"),
+		UID:         at[string](fields, "metadata", "uid"),
+		Terminating: at[any](fields, "metadata", "deletionTimestamp") != nil,
+	}
+	for _, owner := range at[[]any](fields, "metadata", "ownerReferences") {
+		o.Owners = append(o.Owners, at[string](owner, "uid"))
+		o.Controlled = o.Controlled || at[bool](owner, "controller")
+	}
+
+	spec := fields["spec"]
+	switch at[string](fields, "apiVersion") + " " + o.Kind {
+	case "v1 PersistentVolumeClaim":
+		o.Volume = at[string](spec, "volumeName")
+	case "v1 PersistentVolume":
+		o.ClaimUID = at[string](spec, "claimRef", "uid")
+	case "v1 Service":
+		o.Addresses = serviceAddresses(spec)
+		o.LoadBalancer = at[string](spec, "type") == "LoadBalancer"
+	}
+	return o
+}
+
+func serviceAddresses(spec any) (addresses []string) {
+	all := at[[]any](spec, "clusterIPs")
+	all = append(all, at[any](spec, "healthCheckNodePort"))
+	for _, port := range at[[]any](spec, "ports") {
+		all = append(all, at[any](port, "nodePort"))
+	}
+
+	for _, address := range all {
+		if address != nil && address != "None" {
+			addresses = append(addresses, fmt.Sprint(address))
+		}
+	}
+	return addresses
+}
+
+// at returns a nested field, or the zero value if it is missing or has another type.
+func at[T any](value any, names ...string) T {
+	for _, name := range names {
+		object, _ := value.(map[string]any)
+		value = object[name]
+	}
+	found, _ := value.(T)
+	return found
+}
+
+// MayOwnPods reports whether a controller may run pods for the object.
+func (o Object) MayOwnPods() bool {
+	switch o.Kind {
+	case "Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "Job", "CronJob", "ReplicationController":
+		return true
+	}
+	return o.Custom
+}
