@@ -40,6 +40,9 @@ type Result struct {
 	Missed int64
 }
 
+// Large reports whether the plan has too many writes for one transaction.
+func (p *Plan) Large() bool { return p.Writes() > StepKeys || len(p.starts) > 0 }
+
 // writer is one call of Apply.
 type writer struct {
 	Result
@@ -65,11 +68,7 @@ func (p *Plan) Apply(ctx context.Context, progress func(done int64)) (Result, er
 		}
 
 		c := ChangeOf(e)
-		next, startsFamily := p.families[i]
-		if !startsFamily {
-			next = extent{keys: 1, bytes: c.Size()}
-		}
-		if len(step)+next.keys > w.stepKeys || size+next.bytes > stepBytes {
+		if p.starts[i] || len(step) >= w.stepKeys || size+c.Size() > stepBytes {
 			if err := w.write(ctx, step); err != nil {
 				return w.Result, err
 			}

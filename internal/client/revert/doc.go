@@ -9,7 +9,7 @@
 // are all that is needed to resume.
 //
 // The target is any [Scan], such as that of a snapshot file. With [Options.Namespace], the plan has the objects of
-// one Kubernetes namespace. It orders them so that an owner and its dependents return in one transaction.
+// one Kubernetes namespace. It orders them so that each owner is followed by its dependents.
 //
 // [Backups] supplies what the cluster has compacted or has lost in a restore, by replaying a backup in a
 // temporary directory.

@@ -57,23 +57,14 @@ func (p *Plan) fillNamespace(ctx context.Context, out *bufio.Writer) error {
 	}
 
 	sortOwnersFirst(n.entries)
+	assignGroups(n.entries)
 	n.skipManaged()
 	n.protectNamespace()
 
-	var first int64 // the first write of the current family
-	for i, e := range n.entries {
-		if i == 0 || e.place.family != n.entries[i-1].place.family {
-			first = p.Writes()
-		}
-		written := p.Writes()
+	for _, e := range n.entries {
 		e.concerns = n.outside.concerns(e)
 		if err := p.planChange(ctx, out, e.Change, e.current); err != nil {
 			return err
-		}
-
-		if p.Writes() > written {
-			f := p.families[first]
-			p.families[first] = extent{keys: f.keys + 1, bytes: f.bytes + e.Size()}
 		}
 	}
 	return nil

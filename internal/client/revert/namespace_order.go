@@ -2,20 +2,15 @@ package revert
 
 import (
 	"cmp"
+	"fmt"
+	"math"
 	"slices"
 	"strings"
 
 	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
 )
 
-// A family is an object without an owner, with all its dependents. Apply writes it in one transaction if it fits.
-// The garbage collector deletes a dependent that precedes its owner, and a controller creates its own if one comes late.
-type family struct {
-	rank rank
-	root string // the key of that object
-}
-
-// A rank orders families.
+// A rank orders the objects without an owner.
 type rank int
 
 const (
@@ -27,14 +22,41 @@ const (
 	rankUnknownOwner
 )
 
-// A place is the position of a change in a plan.
+// A place is the position of a change in a plan: directly after its owner, or after the dependents that precede it.
+// The garbage collector deletes a dependent that precedes its owner, and a controller creates its own if one comes late.
 type place struct {
-	family family
-	depth  int
+	rank rank
+	path []string // the sort keys of its owners, from the top down, and its own
 }
 
 func (a place) compare(b place) int {
-	return cmp.Or(cmp.Compare(a.family.rank, b.family.rank), cmp.Compare(a.family.root, b.family.root), cmp.Compare(a.depth, b.depth))
+	return cmp.Or(cmp.Compare(a.rank, b.rank), slices.Compare(a.path, b.path))
+}
+
+// below returns the place of a dependent. Only the first one of a kind shares its owner's transaction, so that
+// should be the one in use: not an idle ReplicaSet, and otherwise the newest.
+func (a place) below(e *entry) place {
+	age := math.MaxInt64 - cmp.Or(e.After, e.Before).CreateRevision
+	key := fmt.Sprintf("%s %t %019d %s", e.name.Resource, e.object().Idle, age, e.name.Name)
+	return place{rank: a.rank, path: append(slices.Clone(a.path), key)}
+}
+
+// assignGroups puts sorted entries into groups of an owner and its next dependents, with one object of each kind at most.
+func assignGroups(entries []*entry) {
+	var resources []string // of the current group
+	group := 0
+	depth := math.MaxInt
+	for _, e := range entries {
+		leavesOwner := len(e.place.path) < depth || len(e.place.path) == 1
+		if leavesOwner || slices.Contains(resources, e.name.Resource) {
+			group++
+			resources = nil
+		}
+
+		e.group = group
+		resources = append(resources, e.name.Resource)
+		depth = len(e.place.path)
+	}
 }
 
 // workloads are the directories of the built-in kinds that own pods.
@@ -56,7 +78,7 @@ type ownerIndex struct {
 	placed map[*entry]bool
 }
 
-// sortOwnersFirst sorts entries by family, and each after all its owners.
+// sortOwnersFirst sorts each entry after all its owners.
 func sortOwnersFirst(entries []*entry) {
 	index := ownerIndex{byUID: map[string]*entry{}, byName: map[kubernetes.Key]*entry{}, placed: map[*entry]bool{}}
 	for _, e := range entries {
@@ -85,8 +107,7 @@ func (x ownerIndex) locate(e *entry) place {
 		owners = append(owners, x.locate(owner))
 	}
 	if len(owners) > 0 {
-		e.place = slices.MaxFunc(owners, place.compare)
-		e.place.depth++
+		e.place = slices.MaxFunc(owners, place.compare).below(e)
 	}
 	return e.place
 }
@@ -119,16 +140,17 @@ func (x ownerIndex) owners(e *entry) (owners []*entry) {
 }
 
 func placeWithoutOwner(e *entry) place {
+	namespace := place{rank: rankNamespace, path: []string{""}}
 	switch e.name.Resource + "/" + e.name.Name {
 	case "serviceaccounts/default", "configmaps/kube-root-ca.crt":
-		return place{family: family{rank: rankNamespace}, depth: 1}
+		return namespace.below(e)
 	}
 
 	o := e.object()
 	r := rankPlain
 	switch {
 	case e.name.Namespace == "":
-		return place{family: family{rank: rankNamespace}}
+		return namespace
 	case len(o.Owners) > 0:
 		r = rankUnknownOwner
 	case e.name.Definition() != "":
@@ -140,5 +162,5 @@ func placeWithoutOwner(e *entry) place {
 	case o.Unreadable:
 		r = rankUnknownOwner
 	}
-	return place{family: family{rank: r, root: string(e.Key)}}
+	return place{rank: r, path: []string{string(e.Key)}}
 }

@@ -54,6 +54,7 @@ type Change struct {
 	Skipped       Reason // empty if the change is to be written
 
 	concerns []Concern
+	group    int // with Options.Namespace, changes of one group share a transaction; otherwise 0
 }
 
 // Size returns about how many bytes a transaction needs for the change. The key appears three times: in the
@@ -100,8 +101,8 @@ type Options struct {
 	OnlyDeleted      bool // neither change nor delete a key
 	// ForeignLeases means that Target may be another cluster's, so its leases count as expired.
 	ForeignLeases bool
-	// CheckUIDs protects Kubernetes objects that were deleted and created again.
-	CheckUIDs bool
+	// Kubernetes applies the rules for its objects: their UIDs are compared, and those of one kind share no revision.
+	Kubernetes bool
 	// Namespace selects the objects of a Kubernetes namespace. Keys must then be the API server's prefix.
 	Namespace string
 	// Report is called for each key that differs, and again if Apply skips it.
@@ -124,12 +125,9 @@ type Plan struct {
 	file    *os.File       // of events, whose PrevKv has no value
 	alive   map[int64]bool // leases that were looked up
 	sum     hash.Hash      // of the differences at the preview revision
-	// families has the writes that should share a transaction, by the index of the first one.
-	families map[int64]extent
+	starts  map[int64]bool // the indexes of the writes that must start a transaction
+	group   int            // of the last write
 }
-
-// An extent is the size of consecutive writes.
-type extent struct{ keys, bytes int }
 
 // ID identifies the differences between the preview revision and the target. It stays the same when a plan is
 // resumed. It changes with the target, and if a restore has reused the number of the preview revision.
@@ -143,7 +141,7 @@ func (c *Cluster) Plan(ctx context.Context, opts Options) (*Plan, error) {
 	}
 	p := &Plan{
 		Counts: Counts{Skipped: map[Reason]int64{}}, Warnings: map[Concern]Warning{},
-		cluster: c, opts: opts, file: file, alive: map[int64]bool{}, sum: sha256.New(), families: map[int64]extent{},
+		cluster: c, opts: opts, file: file, alive: map[int64]bool{}, sum: sha256.New(), starts: map[int64]bool{},
 	}
 	if err = os.Remove(file.Name()); err == nil { // so that no values are left behind
 		err = p.fill(ctx)
@@ -264,17 +262,20 @@ func (p *Plan) planChange(ctx context.Context, out *bufio.Writer, c Change, curr
 	if err := p.applyLeasePolicy(ctx, &c); err != nil || same(c.Before, c.After) {
 		return err
 	}
-	if same(current, c.After) || (p.opts.CheckUIDs && isBack(c, current)) {
+	if same(current, c.After) || (p.opts.Kubernetes && isBack(c, current)) {
 		p.Already++
 		return nil
 	}
 	if c.Skipped == "" && current.GetModRevision() != c.Before.GetModRevision() {
 		c.Skipped = Conflict
 	}
-	if c.Skipped == "" && p.opts.CheckUIDs {
+	if c.Skipped == "" && p.opts.Kubernetes {
 		checkUID(&c)
 	}
 
+	if c.Skipped == "" && p.opts.Kubernetes {
+		p.separate(c)
+	}
 	p.add(c)
 	if c.Skipped == "" {
 		p.addWarnings(c)

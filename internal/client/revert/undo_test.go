@@ -386,3 +386,20 @@ func TestDiff(t *testing.T) {
 		t.Errorf("%d lines for long values", n)
 	}
 }
+
+func TestRevert_foreignLeases(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		target := f.set("a=1", clientv3.WithLease(f.lease()))
+		keys := Prefix("a")
+		opts := Options{Keys: keys, Target: f.Scan(t.Context(), keys, target), Preview: f.set("a"), Leases: DetachLeased, ForeignLeases: true}
+		opts.Report = func(Change) error { return nil }
+
+		p, err := f.Plan(t.Context(), opts)
+		f.check(err)
+		defer p.Close()
+		_, err = p.Apply(t.Context(), func(int64) {})
+		f.check(err)
+		f.expect("a", "a=1") // without the lease, although one with its ID is alive
+	})
+}

@@ -19,6 +19,7 @@ type Object struct {
 	Owners      []string // their UIDs
 	Controlled  bool     // one of the owners is its controller
 
+	Idle         bool     // a ReplicaSet has no replicas
 	Volume       string   // the PersistentVolume of a claim
 	ClaimUID     string   // the claim of a PersistentVolume
 	Addresses    []string // the cluster IPs and node ports of a Service
@@ -86,6 +87,8 @@ func describe(fields map[string]any) Object {
 
 	spec := fields["spec"]
 	switch at[string](fields, "apiVersion") + " " + o.Kind {
+	case "apps/v1 ReplicaSet":
+		o.Idle = fmt.Sprint(at[any](spec, "replicas")) == "0"
 	case "v1 PersistentVolumeClaim":
 		o.Volume = at[string](spec, "volumeName")
 	case "v1 PersistentVolume":

@@ -211,7 +211,7 @@ func (j *planJob) apply(plan *revert.Plan) error {
 	defer stop()
 
 	bar := term.NewProgress(io.Discard, "")
-	if plan.Writes() > revert.StepKeys {
+	if plan.Large() {
 		fmt.Fprintf(j.notes, "If the %s is interrupted, resume it with:\n  %s\n", j.verb, j.resume())
 		bar = term.NewProgress(j.Stderr, "Writing")
 		bar.Unit = func(n int64) string { return printing.Count(n, "key") }

@@ -75,7 +75,7 @@ func runRevert(c *cli.Context, openSnapshot SnapshotOpener) error {
 	}
 
 	j.OnlyDeleted = c.Bool("only-deleted")
-	j.CheckUIDs = true
+	j.Kubernetes = true
 	j.resume = j.resumeCommand
 	j.noteSiblings()
 	return j.run(c, j.preview)

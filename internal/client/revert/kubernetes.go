@@ -1,6 +1,8 @@
 package revert
 
 import (
+	"cmp"
+
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
@@ -30,6 +32,24 @@ func checkUID(c *Change) {
 		c.Skipped = Recreated
 	default:
 		c.concerns = append(c.concerns, OtherUID)
+	}
+}
+
+// separate makes the next write start a transaction if it is a Kubernetes object, and not in the group of the last one.
+//
+// Two objects of one kind must not share a revision, which is their resourceVersion. The API server closes a watch
+// that falls behind, and its client continues after the last resourceVersion that it has received. So a controller
+// would never see the other objects of that revision.
+func (p *Plan) separate(c Change) {
+	starts := c.group != p.group
+	if c.group == 0 {
+		o := objectOf(cmp.Or(c.After, c.Before))
+		starts = o.UID != "" || o.Unreadable
+	}
+
+	p.group = c.group
+	if starts && p.Writes() > 0 {
+		p.starts[p.Writes()] = true
 	}
 }
 

@@ -1,0 +1,63 @@
+package kubernetes
+
+import (
+	"reflect"
+	"testing"
+)
+
+func TestParseKey(t *testing.T) {
+	for _, tc := range []struct {
+		key        string
+		inShop     bool
+		definition string
+	}{
+		{"namespaces/shop", true, ""},
+		{"pods/shop/web", true, ""},
+		{"services/specs/shop/web", true, ""},
+		{"services/endpoints/shop/web", true, ""},
+		{"example.com/widgets/shop/a", true, "widgets.example.com"},
+		{"namespaces/shop-eu", false, ""},
+		{"pods/shop-eu/shop", false, ""},
+		{"clusterroles/shop", false, ""},
+		{"services/specs/default/shop", false, ""},
+		{"example.com/shop/a", false, "shop.example.com"}, // a cluster-scoped resource with that name
+		{"example.com/widgets/shop", false, "widgets.example.com"},
+		{"apiregistration.k8s.io/apiservices/shop", false, ""},
+		{"pods/shop/web/more", false, ""},
+		{"services", false, ""},
+	} {
+		if k := ParseKey(tc.key); k.In("shop") != tc.inShop || k.Definition() != tc.definition {
+			t.Errorf("%s: in shop: %v, definition: %q", tc.key, k.In("shop"), k.Definition())
+		}
+	}
+}
+
+func TestRead(t *testing.T) {
+	const widget = `{"apiVersion":"example.com/v1","kind":"Widget","metadata":{"namespace":"shop","name":"a","uid":"u","deletionTimestamp":null}}`
+	const definition = `{"apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition","metadata":{"name":"a","uid":"u"}}`
+	metadata := bytesField(1, bytesField(5, "u"), bytesField(9, varintField(1, 1700000000)), bytesField(13, bytesField(4, "owner"), varintField(6, 1)))
+	service := bytesField(2, bytesField(1, varintField(5, 30080)), bytesField(1, varintField(5, 0)), bytesField(18, "10.0.0.1"), bytesField(4, "LoadBalancer"))
+
+	for _, tc := range []struct {
+		key, value string
+		want       Object
+	}{
+		{"/k", string(envelope("v1", "Pod", metadata)), Object{Kind: "Pod", UID: "u", Terminating: true, Owners: []string{"owner"}, Controlled: true}},
+		{"/k", string(envelope("v1", "Service", service)), Object{Kind: "Service", Addresses: []string{"10.0.0.1", "30080"}, LoadBalancer: true}},
+		{"/k", string(envelope("v1", "Service", bytesField(2, bytesField(18, "None")))), Object{Kind: "Service"}},
+		{"/k", string(envelope("v1", "PersistentVolumeClaim", bytesField(2, bytesField(3, "v")))), Object{Kind: "PersistentVolumeClaim", Volume: "v"}},
+		{"/k", string(envelope("v1", "PersistentVolume", bytesField(2, bytesField(4, bytesField(4, "c"))))), Object{Kind: "PersistentVolume", ClaimUID: "c"}},
+		{"/k", string(envelope("apps/v1", "ReplicaSet", bytesField(2, varintField(1, 0)))), Object{Kind: "ReplicaSet", Idle: true}},
+		{"/k", "k8s:enc:aescbc:v1:key:...", Object{Unreadable: true}},
+		{"/k", "k8s\x00\xff", Object{Unreadable: true}},
+		{"/other/example.com/widgets/shop/a", widget, Object{Kind: "Widget", UID: "u", Custom: true}},
+		{"/registry/" + Definitions + "/a", definition, Object{Kind: "CustomResourceDefinition", UID: "u"}},
+		{"/manifests/shop/a", widget, Object{}},
+		{"/config/app", `{"apiVersion"`, Object{}},
+		{"/config/app", cborPrefix, Object{}},
+	} {
+		if got := Read(tc.key, []byte(tc.value)); !reflect.DeepEqual(got, tc.want) {
+			t.Errorf("%s = %q:\n got %+v\nwant %+v", tc.key, tc.value, got, tc.want)
+		}
+	}
+}
