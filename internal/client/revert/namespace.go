@@ -25,7 +25,8 @@ var (
 type namespacePlan struct {
 	*Plan
 	entries []*entry
-	own     *entry // the Namespace object, even if it does not differ
+	own     *entry                  // the Namespace object, even if it does not differ
+	names   map[kubernetes.Key]bool // of all objects in the namespace
 	outside surroundings
 }
 
@@ -48,7 +49,7 @@ func (e *entry) object() kubernetes.Object {
 
 // fillNamespace is fill for Options.Namespace.
 func (p *Plan) fillNamespace(ctx context.Context, out *bufio.Writer) error {
-	n := &namespacePlan{Plan: p, outside: newSurroundings()}
+	n := &namespacePlan{Plan: p, names: map[kubernetes.Key]bool{}, outside: newSurroundings()}
 	if err := p.merge(ctx, n.collect); err != nil {
 		return err
 	}
@@ -88,6 +89,7 @@ func (n *namespacePlan) collect(c Change, current *mvccpb.KeyValue) error {
 		return nil
 	}
 
+	n.names[name] = true
 	e := &entry{Change: c, current: current, name: name, before: objectOf(c.Before), after: objectOf(c.After)}
 	if name == kubernetes.Namespace(n.opts.Namespace) {
 		n.own = e
@@ -126,7 +128,7 @@ func (n *namespacePlan) skipManaged() {
 		o := e.object()
 		recreated := areDifferentObjects(e.before, e.after)
 		switch {
-		case e.name.Resource == "pods" && o.Controlled:
+		case n.isControlledPod(e):
 			e.Skipped = ControlledPod
 		case recreated && (n.keeps(e.Change) || e.before.MayOwnPods()): // planChange keeps or skips it
 		case len(o.Owners) > 0 && !slices.ContainsFunc(o.Owners, isReverted):

@@ -68,7 +68,6 @@ var namedAfter = map[string][]string{
 	"jobs":                {"cronjobs"},
 	"controllerrevisions": {"statefulsets", "daemonsets"},
 	"endpointslices":      {"services/specs"},
-	"pods":                {"replicasets", "statefulsets", "daemonsets", "jobs", "controllers"},
 }
 
 // An ownerIndex finds the changes of an object's owners.

@@ -166,9 +166,10 @@ func TestNamespace_ownersFirst(t *testing.T) {
 func TestNamespace_encryptedOrder(t *testing.T) {
 	withShop(t, func(f *fixture) {
 		const want = `example.com/widgets/shop/a persistentvolumeclaims/shop/data
-			deployments/shop/a replicasets/shop/a-1 pods/shop/a-1-x deployments/shop/b configmaps/shop/a`
-		f.encrypted(want)
+			deployments/shop/a replicasets/shop/a-1 deployments/shop/b statefulsets/shop/db configmaps/shop/a pods/shop/a-1-debug pods/shop/c-x7k2p`
+		f.encrypted(want + " pods/shop/a-1-x7k2p pods/shop/db-0")
 		f.expectWrites(f.clear(), shop, "namespaces/shop "+want)
+		f.expectSkipped(map[string]Reason{"pods/shop/a-1-x7k2p": ControlledPod, "pods/shop/db-0": ControlledPod})
 	})
 }
 
