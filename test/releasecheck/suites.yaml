@@ -354,6 +354,15 @@
     go test ./test/adoption -timeout 0 -parallel 4 -all -kubernetes "$kubernetes"
   check: {lane: main, limit: 20m}
 
+- name: undelete
+  group: soak
+  about: A deleted namespace comes back from a snapshot, with a real Kubernetes control plane on conclave and on etcd
+  run: |
+    make interop-programs
+    kubernetes=$(.ci/tool kubernetes)
+    go test ./test/undelete -timeout 0 -kubernetes "$kubernetes"
+  check: {lane: main, limit: 20m}
+
 - name: logins
   group: soak
   about: 10,000 pods log in with OIDC tokens, and a flood of bad tokens delays no member's renewal
