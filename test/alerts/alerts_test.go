@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -20,9 +21,9 @@ var (
 )
 
 const (
-	patience = 5 * time.Minute
-	// quietTime is longer than the general alert needs to fire, with its range and an evaluation.
-	quietTime = 11*time.Minute/speedUp + 30*time.Second
+	patience = 7 * time.Minute
+	// quietTime is longer than the general alert needs to fire, with an evaluation.
+	quietTime = 10*time.Minute/speedUp + 30*time.Second
 )
 
 func TestMain(m *testing.M) { os.Exit(testkit.RunParallel(m)) }
@@ -138,8 +139,9 @@ func (c *cluster) await(what string, condition func() bool) {
 func (c *cluster) checkFires(s scenario) {
 	repair := s.run(c)
 	began := time.Now()
+	wanted := regexp.MustCompile("^(" + s.fires + ")$")
 	c.await("the status to show the fault", func() bool { return !c.healthy() })
-	c.await(s.fires+" to fire", func() bool { return slices.Contains(c.firing(), s.fires) })
+	c.await(s.fires+" to fire", func() bool { return slices.ContainsFunc(c.firing(), wanted.MatchString) })
 	headline, _, _ := strings.Cut(c.status(), "\n")
 	c.t.Logf("%q fired after %.0f s: %s", c.firing(), time.Since(began).Seconds(), headline)
 

@@ -20,20 +20,24 @@ import (
 )
 
 const (
-	speedUp      = 5
-	longestRange = 90 * time.Second
+	speedUp = 3
+	// Durations below shortest stay, because the intervals of members and of Prometheus are real too.
+	shortest     = 5 * time.Minute
+	longestRange = 3 * time.Minute
 )
 
-// faster returns the rules with all durations divided by speedUp. Long ranges are cut further, so that the alerts
-// that remember an event for hours clear too. Members still evaluate their health at the real interval.
+// faster returns the rules with their long durations divided by speedUp. Long ranges are cut further, so that the
+// alerts that remember an event for hours clear too.
 func faster(t *testing.T, rules string) string {
-	durations := regexp.MustCompile(`(for: |offset |\[)(\d+[smhd])\b`)
+	durations := regexp.MustCompile(`(for: |\[)(\d+[smhd])\b`)
 	return durations.ReplaceAllStringFunc(rules, func(match string) string {
 		parts := durations.FindStringSubmatch(match)
 		d, err := duration.Parse(parts[2])
 		testkit.Must(t, err)
 
-		d /= speedUp
+		if d >= shortest {
+			d /= speedUp
+		}
 		if parts[1] == "[" {
 			d = min(d, longestRange)
 		}

@@ -22,7 +22,7 @@ type scenario struct {
 	name    string
 	members int
 	run     func(*cluster) (repair func())
-	fires   string // the alert, with its code if it has one; empty if none may fire
+	fires   string // matches the alert, with its code if it has one; empty if none may fire
 }
 
 var scenarios = []scenario{
@@ -31,7 +31,7 @@ var scenarios = []scenario{
 	{"all-pending", 1, func(c *cluster) func() { return loseTargets(c, 1) }, "ConclaveClusterMissing"},
 	{"isolated", 3, isolate, "ConclaveNoLeader"},
 	{"crashing", 3, crashInALoop, "ConclaveUnhealthy:member-unreachable"},
-	{"disks-hang", 3, hangDisks, "ConclaveUnavailable:quorum-stalled"},
+	{"disks-hang", 3, hangDisks, "ConclaveUnavailable:quorum-stalled|ConclaveQuorumAtRisk"}, // members exit after a minute
 	{"disk-full", 1, fillDisk, "ConclaveDiskFull"},
 	{"no-inodes", 1, useUpInodes, "ConclaveUnhealthy:inodes-exhausted"},
 	{"quota-full", 1, fillQuota, "ConclaveAlarm"},
@@ -216,7 +216,7 @@ func (c *cluster) replacePods() {
 	for _, m := range c.Members {
 		c.scrape(c.Others(m)...)
 		m.Proc.Stop()
-		time.Sleep(30 * time.Second / speedUp) // until its successor is scheduled
+		time.Sleep(22 * time.Second) // until its successor is scheduled; three of these take over a minute
 		c.launch(m)
 		c.scrape(c.Members...)
 		m.AwaitReady()

@@ -407,7 +407,8 @@
     .ci/install nftables
     go mod download -C test/external
     go test ./test/alerts -run '^TestPrograms$' -build
-    unshare --net --mount sh -ec 'ip link set lo up; go test ./test/alerts -timeout 20m -parallel 32 -run "$0" -isolated' "$SCENARIOS"
+    unshare --net --mount sh -ec 'ip link set lo up; exec "$@"' sh \
+      go test ./test/alerts -timeout 20m -isolated -parallel 32 -run "$SCENARIOS"
   sizes: {SCENARIOS: TestAlerts}
   check: {lane: waits, limit: 25m}
 
