@@ -60,7 +60,7 @@ scrape_configs: [{job_name: all, file_sd_configs: [{files: ["*.json"], refresh_i
 `
 	testkit.Must(t, os.WriteFile(filepath.Join(p.dir, "prometheus.yaml"), []byte(config), 0o600))
 	testkit.Must(t, os.WriteFile(filepath.Join(p.dir, "alerts.yaml"), []byte(faster(t, string(rules))), 0o600))
-	testproc.Launch(t, "prometheus", p.dir, "prometheus", "--config.file=prometheus.yaml", "--web.listen-address="+p.address)
+	testproc.Launch(t, "prometheus", p.dir, "prometheus", "--config.file=prometheus.yaml", "--storage.tsdb.path=data", "--web.listen-address="+p.address)
 	return p
 }
 

@@ -233,6 +233,11 @@ func upgrade(c *cluster) (repair func()) {
 
 func shrink(c *cluster) (repair func()) {
 	c.form()
+	c.await("each member to report the others", func() bool {
+		reports := c.prometheus.query(c.t, fmt.Sprintf(`conclave_cluster_member_unreachable{namespace=%q}`, c.namespace))
+		return len(reports) == len(c.Members)*len(c.Members)
+	})
+
 	last := c.Members[len(c.Members)-1]
 	c.Members[0].Retry("", c.Program, "member", "remove", last.Name)
 	last.Proc.Kill() // its target stays

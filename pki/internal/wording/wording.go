@@ -84,4 +84,3 @@ func WithoutPath(err error) error {
 	}
 	return err
 }
-
