@@ -30,6 +30,8 @@ func checkUID(c *Change) {
 	case !areDifferentObjects(before, after):
 	case before.MayOwnPods():
 		c.Skipped = Recreated
+	case before.Volume != "":
+		c.Skipped = BoundClaim
 	default:
 		c.concerns = append(c.concerns, OtherUID)
 	}

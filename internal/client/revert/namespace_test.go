@@ -291,3 +291,24 @@ func TestNamespace_updatedAfterTheRevert(t *testing.T) {
 		f.expectSkipped(map[string]Reason{"namespaces/shop": NamespaceInUse, "deployments/shop/web": Conflict})
 	})
 }
+
+func TestNamespace_keepsClaimsThatHaveData(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		claim := func(name, uid, volume string) {
+			f.object("persistentvolumeclaims/shop/"+name, "PersistentVolumeClaim", uid, nil, fields{"volumeName": volume})
+		}
+		claim("recreated", "old", "gone")
+		target := f.revision()
+
+		for _, name := range []string{"recreated", "newer"} {
+			claim(name, name, name)
+			f.object("persistentvolumes/"+name, "PersistentVolume", "of-"+name, nil, fields{"claimRef": fields{"uid": name}})
+		}
+		claim("unbound", "unbound", "")
+
+		p := f.expectWrites(target, Options{Namespace: "shop"}, "persistentvolumeclaims/shop/unbound")
+		if p.Skipped[BoundClaim] != 2 || p.Failed() != 2 {
+			t.Errorf("skipped %v, want two claims", p.Skipped)
+		}
+	})
+}

@@ -44,6 +44,7 @@ const (
 	Recreated      Reason = "recreated"        // it has another UID, and may own pods
 	OwnerRecreated Reason = "owner_recreated"  // it belongs to an object that is not reverted for that reason
 	ControlledPod  Reason = "controlled_pod"   // its controller creates and deletes pods as needed
+	BoundClaim     Reason = "bound_claim"      // Kubernetes may delete the volume of a claim that disappears
 	NamespaceInUse Reason = "namespace_in_use" // deleting the namespace would leave objects behind
 )
 
@@ -73,7 +74,7 @@ func (n *Counts) Writes() int64 { return n.Created + n.Changed + n.Deleted }
 
 // Failed returns the number of keys that are skipped although they should have been written.
 func (n *Counts) Failed() int64 {
-	return n.Skipped[Conflict] + n.Skipped[TooLarge] + n.Skipped[Recreated]
+	return n.Skipped[Conflict] + n.Skipped[TooLarge] + n.Skipped[Recreated] + n.Skipped[BoundClaim]
 }
 
 func (n *Counts) add(c Change) {

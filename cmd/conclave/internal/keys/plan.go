@@ -133,7 +133,9 @@ var skipReasons = map[revert.Reason]struct{ text, advice string }{
 		"Either correct the new object with kubectl, or delete it with kubectl, which also deletes what it owns, and run the original command again."},
 	revert.OwnerRecreated: {"its owner was created again", "Such objects can be reverted only together with their owner."},
 	revert.ControlledPod:  {"a pod with a controller", "Controllers create and delete their pods as needed."},
-	revert.NamespaceInUse: {"the namespace is still in use", "It has objects that changed after the preview."},
+	revert.BoundClaim: {"a claim with a volume", "Deleting or replacing such a claim can delete the data on its volume. " +
+		"If you no longer need that data, delete the claim with kubectl, and run the original command again."},
+	revert.NamespaceInUse: {"the namespace is still in use", "It has claims, or objects that changed after the preview."},
 }
 
 func (j *planJob) describeSkipped(skipped map[revert.Reason]int64) {
