@@ -5,14 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 	"time"
 
 	"filippo.io/age"
 	"filippo.io/age/armor"
 
-	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
@@ -42,8 +40,6 @@ type Recipient = age.Recipient
 // maxRecipients is the most that age accepts when it decrypts.
 const maxRecipients = 1024
 
-var onlyComments = regexp.MustCompile(`^(\s|#.*)*$`)
-
 // ParseRecipients parses a list of public keys, and of files with one public key a line.
 func ParseRecipients(list []string) ([]Recipient, error) {
 	var out []Recipient
@@ -56,9 +52,6 @@ func ParseRecipients(list []string) ([]Recipient, error) {
 			var err error
 			if content, err = readFile(s); err != nil {
 				return nil, fmt.Errorf("%q is neither a public key (age1...) nor a file of public keys: %w", s, err)
-			}
-			if onlyComments.MatchString(textfile.Text(content)) { // as while another program rewrites it
-				return nil, outage.Mark(fmt.Errorf("%s is empty: put a public key (age1...) in it", s))
 			}
 			if strings.Contains(textfile.Text(content), "AGE-SECRET-KEY-") {
 				return nil, fmt.Errorf("%s contains a private key, which members must not have: put the public key (age1...) in a separate file", s)

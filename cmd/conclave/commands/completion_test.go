@@ -233,8 +233,8 @@ func TestAskKeys_manyKeys(t *testing.T) {
 // Every flag and argument whose name says that it takes an existing name is completed.
 func TestCandidates_coverAllNames(t *testing.T) {
 	takesName := regexp.MustCompile(`(?i)name|user|role|member|lease|context|key|prefix|id$`)
-	// These are files, URLs, new names, checksums, or names in another cluster.
-	exempt := regexp.MustCompile(`^--(source-|dest-|new-user)|-(file|url)$|^--(key|name|preview-id|discovery-srv-name|resolver-prefix|experimental-leasing-prefix)$|^filename|=peerURL|\|`)
+	// These are files, URLs, new names, checksums, or names in another cluster or in a snapshot.
+	exempt := regexp.MustCompile(`^--(source-|dest-|new-user)|-(file|url)$|^--(key|name|preview-id|kube-namespace|discovery-srv-name|resolver-prefix|experimental-leasing-prefix)$|^filename|=peerURL|\|`)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 
