@@ -34,7 +34,7 @@ var scenarios = []scenario{
 	{"disks-hang", 3, hangDisks, "ConclaveUnavailable:quorum-stalled|ConclaveQuorumAtRisk"}, // members exit after a minute
 	{"disk-full", 1, fillDisk, "ConclaveDiskFull"},
 	{"no-inodes", 1, useUpInodes, "ConclaveUnhealthy:inodes-exhausted"},
-	{"quota-full", 1, fillQuota, "ConclaveAlarm"},
+	{"quota-full", 1, fillQuota, "ConclaveAlarm|ConclaveQuotaNearlyFull"}, // the alarm may clear at once
 	{"backups-fail", 1, breakBackups, "ConclaveBackupLagging"},
 	{"ca-expired", 1, expireCA, "ConclaveUnhealthy:client-ca-expired"},
 
