@@ -12,6 +12,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
@@ -297,6 +298,28 @@ func (k *cluster) pids() []int {
 		all = append(all, m.proc.Pid())
 	}
 	return all
+}
+
+// connectLeader returns n clients of the leader. The caller must close them.
+func (k *cluster) connectLeader(ctx context.Context, n int) ([]*clientv3.Client, error) {
+	leader, err := k.leader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return (&load{certs: k.certs}).connect(ctx, []string{leader.client}, n)
+}
+
+// usedDuring returns the CPU time and the disk writes of all members during a function.
+func (k *cluster) usedDuring(while func() error) (cost, error) {
+	before, err := usedBy(k.pids())
+	if err != nil {
+		return cost{}, err
+	}
+	if err := while(); err != nil {
+		return cost{}, err
+	}
+	after, err := usedBy(k.pids())
+	return cost{cpu: after.cpu - before.cpu, written: after.written - before.written}, err
 }
 
 // stop stops all members, waits for them, and unmounts their disks.

@@ -27,6 +27,9 @@
 // and authentication, and conclave also with the built-in CA, autopilot, continuous backup and the
 // audit log. The report then has its own rows, which are listed in recommended_rows.go.
 //
+// With -leases-and-lists, report measures the rows of renewals.go and lists.go instead, and sends
+// their requests from its own process. With -earlier, its table has a column for another binary.
+//
 // The rows of api are short, so it sends their requests from its own process, and a fixed number of
 // them. A row that writes is also charged with what the members do in the time of -deferred after
 // it, such as database commits.

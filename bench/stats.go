@@ -18,6 +18,9 @@ func median(values []float64) float64 {
 	return (s[n/2-1] + s[n/2]) / 2
 }
 
+// medianMillis returns the median of at least one duration, in milliseconds.
+func medianMillis(all []time.Duration) float64 { return medianOf(all, millis) }
+
 // percentile returns percentile p (0 to 1) of sorted durations: the smallest duration that at
 // least that share does not exceed (nearest rank).
 func percentile(sorted []time.Duration, p float64) time.Duration {

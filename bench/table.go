@@ -8,19 +8,22 @@ import (
 	"strings"
 )
 
-const tableHeader = "| Load | etcd | conclave | Bare minimum | conclave ÷ etcd | Target | Result |\n|---|--:|--:|--:|--:|---|---|\n"
+// notFinished is shown for a load that did not finish in time.
+const notFinished = "not finished"
 
 // table holds the results of bench report.
 type table struct {
 	heading string
 	rows    []rowResult
+	earlier bool // the table has columns for -earlier
 }
 
 // rowResult is a row with its measurements.
 type rowResult struct {
 	reportRow
-	rounds map[string][][]float64 // by system: the values of each round
-	failed bool
+	rounds  map[string][][]float64 // by system: the values of each round
+	failed  bool
+	earlier bool // see table.earlier
 }
 
 // target bounds conclave's ratio to etcd from above. The zero value means no target.
@@ -30,9 +33,16 @@ type target struct {
 	absolute bool // for conclave's own value instead of the ratio
 }
 
+func (t table) header() string {
+	if t.earlier {
+		return "| Load | etcd | conclave | Earlier | Bare minimum | conclave ÷ etcd | conclave ÷ earlier | Target | Result |\n|---|--:|--:|--:|--:|--:|--:|---|---|\n"
+	}
+	return "| Load | etcd | conclave | Bare minimum | conclave ÷ etcd | Target | Result |\n|---|--:|--:|--:|--:|---|---|\n"
+}
+
 // files returns the content of the report's files by name.
 func (t table) files() map[string]string {
-	text := t.heading + "\n" + tableHeader
+	text := t.heading + "\n" + t.header()
 	for _, row := range t.rows {
 		text += row.markdown()
 	}
@@ -51,6 +61,8 @@ func (r rowResult) values(line reportLine, system string) []float64 {
 	switch {
 	case line.grpcGo && system == conclaveSystem:
 		return of(grpcGo)
+	case line.grpcGo && system == earlierSystem:
+		return nil
 	case line.dividedBy == "":
 		return of(system)
 	case system == conclaveSystem:
@@ -59,19 +71,36 @@ func (r rowResult) values(line reportLine, system string) []float64 {
 	return nil
 }
 
+// ratiosTo returns conclave's ratio to a system in each round. There is none if a value of that
+// system is zero or infinite.
+func (r rowResult) ratiosTo(line reportLine, system string) []float64 {
+	theirs := r.values(line, system)
+	if slices.Contains(theirs, 0) || slices.Contains(theirs, math.Inf(1)) {
+		return nil
+	}
+	return ratiosOf(r.values(line, conclaveSystem), theirs)
+}
+
 // markdown returns the row's lines of the table.
 func (r rowResult) markdown() string {
+	systems := withBare
+	if r.earlier {
+		systems = []string{etcdSystem, conclaveSystem, earlierSystem, bareSystem}
+	}
+
 	var text strings.Builder
 	for _, line := range r.lines {
 		ours := r.values(line, conclaveSystem)
-		ratios := ratiosOf(ours, r.values(line, etcdSystem))
+		ratios := r.ratiosTo(line, etcdSystem)
 
 		cells := []string{"`" + r.name + "`: " + line.label}
-		for _, system := range withBare {
+		for _, system := range systems {
 			values := r.values(line, system)
 			switch {
 			case len(values) == 0:
 				cells = append(cells, "")
+			case line.mayNotFinish && math.IsInf(median(values), 1):
+				cells = append(cells, notFinished)
 			case system == conclaveSystem && (line.target.absolute || len(ratios) == 0):
 				cells = append(cells, withSpread(values, line.digits))
 			default:
@@ -83,14 +112,18 @@ func (r rowResult) markdown() string {
 		if r.failed {
 			result = "failed to run"
 		}
-		cells = append(cells, withSpread(ratios, 2), line.target.String(), result)
+		cells = append(cells, withSpread(ratios, 2))
+		if r.earlier {
+			cells = append(cells, withSpread(r.ratiosTo(line, earlierSystem), 2))
+		}
+		cells = append(cells, line.target.String(), result)
 		text.WriteString("| " + strings.Join(cells, " | ") + " |\n")
 	}
 	return text.String()
 }
 
 func (t target) String() string {
-	if t.limit == 0 {
+	if t == (target{}) {
 		return ""
 	}
 	subject := "ratio"
@@ -110,7 +143,7 @@ func (t target) result(ours, ratios []float64) string {
 	if t.absolute {
 		values = ours
 	}
-	if t.limit == 0 || len(values) == 0 {
+	if t == (target{}) || len(values) == 0 {
 		return ""
 	}
 	if m := median(values); (t.atLeast && m >= t.limit) || (!t.atLeast && m <= t.limit) {

@@ -20,8 +20,9 @@ const (
 // reportRow is one load of the report. Each of its lines shows one of the values that it measures.
 type reportRow struct {
 	name    string
-	systems []string       // in the order of their turns
-	adjust  func(*options) // may be nil
+	systems []string                                      // in the order of their turns
+	adjust  func(*options)                                // may be nil
+	fill    func(*bench, context.Context, *cluster) error // for onCluster; nil: every key is put once
 	// Either onCluster measures a cluster that serves all rounds, or alone starts its own.
 	onCluster  func(context.Context, *bench, *cluster, uint64) ([]float64, error)
 	standalone func(context.Context, *bench, string) ([]float64, error)
@@ -30,13 +31,14 @@ type reportRow struct {
 
 // reportLine is one line of the table.
 type reportLine struct {
-	label     string
-	value     int    // index in the values of a round
-	digits    int    // after the decimal point
-	grpcGo    bool   // the column of conclave shows grpcGo
-	dividedBy string // the line shows only conclave, as a ratio to this system; may be empty
-	target    target
-	chart     string // empty: none
+	label        string
+	value        int    // index in the values of a round
+	digits       int    // after the decimal point
+	grpcGo       bool   // the column of conclave shows grpcGo
+	dividedBy    string // the line shows only conclave, as a ratio to this system; may be empty
+	mayNotFinish bool   // infinity stands for a load that did not finish in time
+	target       target
+	chart        string // empty: none
 }
 
 var (

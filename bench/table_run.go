@@ -17,8 +17,10 @@ import (
 // runReport measures every row of the comparison in one run, and writes a table and two charts.
 func runReport(ctx context.Context, args []string) error {
 	var out string
+	var leasesAndLists bool
 	o, err := parseOptions("report", defaults{systems: strings.Join(withBare, ","), rounds: 5, duration: 2 * time.Second, more: func(set *flag.FlagSet, o *options) {
 		recommendedFlag(set, o)
+		set.BoolVar(&leasesAndLists, "leases-and-lists", false, "measure lease renewals and lists instead of the main loads")
 		set.StringVar(&out, "out", "", "directory for table.md, cost.svg and throughput.svg (required)")
 		set.StringVar(&o.loads, "rows", "", "rows to measure, comma separated (default: all); the same as -loads")
 		set.IntVar(&o.state, "state", 1024, "MiB of values that the cluster holds in row install")
@@ -30,13 +32,16 @@ func runReport(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if o.mtls || o.mtlsOnly != "" || o.earlier != "" {
-		return errors.New("report does not take -mtls, -mtls-only or -earlier; use go run ./bench run")
+	if o.mtls || o.mtlsOnly != "" {
+		return errors.New("report does not take -mtls or -mtls-only; use go run ./bench run")
 	}
 
 	rows := reportRows
 	if o.recommended {
 		rows = recommendedRows
+	}
+	if leasesAndLists {
+		rows = slices.Concat(renewalRows, listRows)
 	}
 	rows, err = choose(o.loads, rows, func(r reportRow) string { return r.name })
 	if err != nil {
@@ -55,7 +60,7 @@ func runReport(ctx context.Context, args []string) error {
 
 // report measures the rows, and rewrites the files after each. It continues after a row fails.
 func (b *bench) report(ctx context.Context, rows []reportRow, out string) (err error) {
-	var t table
+	t := table{earlier: b.earlier != ""}
 	if t.heading, err = b.describe(ctx); err != nil {
 		return err
 	}
@@ -67,7 +72,7 @@ func (b *bench) report(ctx context.Context, rows []reportRow, out string) (err e
 	var failures []error
 	for _, row := range rows {
 		began := time.Now()
-		result := rowResult{reportRow: row}
+		result := rowResult{reportRow: row, earlier: t.earlier}
 		err := b.isolated(ctx, b.dir, func(ctx context.Context, b *bench) (err error) {
 			result.rounds, err = b.measureRow(ctx, row)
 			return err
@@ -82,7 +87,7 @@ func (b *bench) report(ctx context.Context, rows []reportRow, out string) (err e
 		}
 
 		t.rows = append(t.rows, result)
-		fmt.Printf("\n%s%s\n%s took %.0f s\n\n", tableHeader, result.markdown(), row.name, time.Since(began).Seconds())
+		fmt.Printf("\n%s%s\n%s took %.0f s\n\n", t.header(), result.markdown(), row.name, time.Since(began).Seconds())
 		for name, text := range t.files() {
 			if err := os.WriteFile(filepath.Join(out, name), []byte(text), 0o644); err != nil {
 				return err
@@ -101,6 +106,13 @@ func (b *bench) measureRow(ctx context.Context, row reportRow) (map[string][][]f
 		system, _ := startedAs(s)
 		return !slices.Contains(b.systems, system)
 	})
+	if b.earlier != "" {
+		systems = append(systems, earlierSystem)
+	}
+	fill := row.fill
+	if fill == nil {
+		fill = (*bench).fill
+	}
 
 	clusters := map[string]*cluster{}
 	for _, s := range systems {
@@ -114,7 +126,7 @@ func (b *bench) measureRow(ctx context.Context, row reportRow) (map[string][][]f
 		if err != nil {
 			return nil, err
 		}
-		if err := b.fill(ctx, k); err != nil {
+		if err := fill(b, ctx, k); err != nil {
 			return nil, err
 		}
 		clusters[s] = k
