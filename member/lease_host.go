@@ -13,6 +13,8 @@ import (
 // leaseHost is the Member as its lease.Lessor sees it.
 type leaseHost struct{ m *Member }
 
+var _ lease.FullHost = leaseHost{}
+
 // Term returns 0 until this member has applied the first entry of its own term, and so all entries of earlier
 // terms. It also returns 0 while this cluster follows another one, because leases then expire at the source.
 func (h leaseHost) Term() (term uint64, changed <-chan struct{}) {
@@ -31,6 +33,10 @@ func (h leaseHost) ConfirmTerm(ctx context.Context, term uint64) bool {
 	}
 	lead, _ := h.m.node.Leadership()
 	return lead.Leader == h.m.cfg.ID && lead.Term == term
+}
+
+func (h leaseHost) ConfirmMajority(ctx context.Context, term uint64) bool {
+	return h.m.node.ConfirmTerm(ctx, term) == nil
 }
 
 func (h leaseHost) Keys() *kv.View { return h.m.View().KV }

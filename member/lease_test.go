@@ -2,6 +2,7 @@ package member
 
 import (
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
@@ -109,6 +110,33 @@ func TestLease_leaderChange(t *testing.T) {
 	testkit.Until(t, "the lease expires under the new leader", func() bool { return newLeader.View().KV.LeaseCount() == 0 })
 	if d := time.Since(renewed); d < 3*time.Second {
 		t.Errorf("the lease expired %v after its renewal", d)
+	}
+}
+
+// A pin needs the confirmation of a majority while committed entries wait for a paused disk.
+func TestLeaseHost_confirmsWhileApplyingIsBlocked(t *testing.T) {
+	leader, follower := leaderAndFollower(t, startCluster(t, 3))
+	ctx := testContext(t)
+	term := leader.node.Term()
+
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	leader.revisions.waiting.Add(1) // applying now takes the lock below after each batch
+	leader.revisions.mu.Lock()
+	defer leader.revisions.mu.Unlock()
+	testkit.Until(t, "a committed entry waits to be applied", func() bool {
+		writers.Go(func() { _, _ = follower.Put(ctx, &pb.PutRequest{Key: []byte("k")}) })
+		return leader.node.CommitIndex() > leader.machine.Applied()+1
+	})
+
+	if !(leaseHost{leader.Member}).ConfirmMajority(ctx, term) {
+		t.Error("the leader's term was not confirmed")
+	}
+	if (leaseHost{leader.Member}).ConfirmMajority(ctx, term-1) {
+		t.Error("an earlier term was confirmed")
+	}
+	if (leaseHost{follower.Member}).ConfirmMajority(ctx, term) {
+		t.Error("a follower was confirmed as the leader")
 	}
 }
 

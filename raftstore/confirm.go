@@ -12,6 +12,16 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
+// ConfirmTerm returns nil if this member has led in term, and a majority was still in that term after the call
+// began. Unlike ReadIndex, it does not wait for the Machine, and so for no disk.
+func (n *Node) ConfirmTerm(ctx context.Context, term uint64) error {
+	if n.guard.err() != nil {
+		return ErrStopped
+	}
+	_, err := n.confirmLeadership(ctx, term, 0)
+	return err
+}
+
 // confirmLeadership is the leader's part of a read. It returns the commit index once a majority has confirmed,
 // after the read began, that it is still in this term. No later term can then have committed anything before
 // the read, because its leader would have needed a vote from that majority. asker is the ID of the follower

@@ -61,6 +61,9 @@ func TestNode_oldAnswersConfirmNothing(t *testing.T) {
 			if reads++; old.node.ReadIndex(ctx) == nil && !old.machine.has("acknowledged") {
 				t.Error("stale read")
 			}
+			if old.node.ConfirmTerm(ctx, term) == nil {
+				t.Error("the term of a replaced leader was confirmed")
+			}
 		})
 	}
 

@@ -1,53 +1,44 @@
 package lease
 
-import "time"
+import (
+	"context"
+	"time"
 
-const (
-	// batchWindow is how long renewals are batched after two of them have overlapped.
-	batchWindow = time.Second
-	// maxUnbatched bounds the consecutive entries that skip renewalPause.
-	maxUnbatched = 8
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// batching describes the last entry that ReplicateClock proposed.
-type batching struct {
+// lastEntry describes the last entry that ReplicateClock proposed.
+type lastEntry struct {
 	proposed, committed time.Time
-	renewals            int
-	unbatched           int // consecutive entries that have skipped the pause
+	callers             int // its renewals, and those that arrived before it was committed
 }
 
-// linger returns how long to collect renewals for the next entry. A lone renewal gains nothing by waiting.
-func (l *Lessor) linger(last *batching) time.Duration {
-	pause := l.pause(renewalPause)
-	remaining := pause - time.Since(last.committed)
-	newLeader := pause < renewalPause // see minPause
-	othersExpected := newLeader || last.renewals > 1 || l.overlappedNear(last.proposed)
-
-	switch {
-	case remaining <= 0 || othersExpected:
-		last.unbatched = 0
-		return remaining
-	case last.unbatched == maxUnbatched:
-		// On a fast disk, even frequent renewals do not overlap unless one of them waits.
-		last.unbatched = 0
-		return pause
+// gather waits for further renewals to share the next entry. It returns false if ctx ends.
+//
+// Only one entry is in progress at a time. Two callers that each wait for their response would therefore take
+// turns, and each renewal would need two commits. So gather waits until the callers of the last entry are back, but
+// not longer than that entry took. A lone renewal does not wait.
+func (l *Lessor) gather(ctx context.Context, last lastEntry) bool {
+	if pause := l.pause(renewalPause); pause < renewalPause { // a new leader; see minPause
+		return wait.For(ctx, pause-time.Since(last.committed))
 	}
 
-	last.unbatched++
-	return 0
-}
-
-// recordOverlap records whether the previous renewal still waits when that of t is queued. The caller holds l.mu.
-func (l *Lessor) recordOverlap(t *trackedLease) {
-	if previous := l.lastQueued; previous != nil && previous.renewing && !previous.removed {
-		l.batchUntil = l.elapsed() + batchWindow
+	took := last.committed.Sub(last.proposed)
+	deadline := last.committed.Add(min(took, renewalPause))
+	for l.queuedRenewals() < min(last.callers, maxRenewals) && time.Now().Before(deadline) {
+		select {
+		case <-l.renewalDue:
+		case <-time.After(time.Until(deadline)):
+		case <-ctx.Done():
+			return false
+		}
 	}
-	l.lastQueued = t
+	return true
 }
 
-// overlappedNear reports whether renewals have overlapped after a time, or within batchWindow before it.
-func (l *Lessor) overlappedNear(at time.Time) bool {
+// queuedRenewals returns how many renewals wait for the next entry.
+func (l *Lessor) queuedRenewals() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.elapsed()-time.Since(at) < l.batchUntil
+	return len(l.renewals)
 }

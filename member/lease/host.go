@@ -27,5 +27,29 @@ type Host interface {
 	ReplicateExpiry(ctx context.Context, term uint64, ids []int64) error
 }
 
+// A FullHost is a Host with the methods that were added after Host was released. A member implements it.
+type FullHost interface {
+	Host
+	// ConfirmMajority is like ConfirmTerm, but needs only the responses of a majority. It waits for no disk.
+	ConfirmMajority(ctx context.Context, term uint64) bool
+	// FeatureLevel returns the feature level of the cluster.
+	FeatureLevel() uint32
+}
+
+// basicHost completes a Host that lacks a method of FullHost. Leases are as safe with it. But they need more
+// entries, and renewals can fail while a disk pauses.
+type basicHost struct{ Host }
+
+func (h basicHost) ConfirmMajority(ctx context.Context, term uint64) bool {
+	return h.ConfirmTerm(ctx, term)
+}
+
+func (h basicHost) FeatureLevel() uint32 {
+	if leveled, ok := h.Host.(interface{ FeatureLevel() uint32 }); ok {
+		return leveled.FeatureLevel()
+	}
+	return 0
+}
+
 // ErrFrozen: leases do not expire while keys are read-only.
 var ErrFrozen = errors.New("member/lease: lease expiry is suspended while keys are read-only")

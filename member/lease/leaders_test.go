@@ -28,8 +28,10 @@ const (
 type group struct {
 	lessors     []*Lessor
 	level       uint32        // set it before the first term
-	diskLatency time.Duration // disk latency added to each commit; set it before the first term
+	diskLatency time.Duration // disk latency added to each commit; set it before the first term, or under mu
 	partitioned atomic.Bool   // no term is confirmed
+
+	confirmations atomic.Int64 // calls of ConfirmMajority
 
 	mu                     sync.Mutex
 	store                  *kv.Store
@@ -44,30 +46,42 @@ type group struct {
 	timeWithLeaderAtExpiry time.Duration // time with a leader until then
 }
 
-// newGroup starts a group without a leader, and with one lease unless ttl is 0.
-func newGroup(t *testing.T, ttl time.Duration) *group {
+// openStore returns an empty store.
+func openStore(t *testing.T) (store *kv.Store) {
 	t.Helper()
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, &bbolt.Options{NoSync: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-
-	g := &group{level: 7, leader: -1, changed: make(chan struct{}), expired: make(chan struct{})}
-	var running sync.WaitGroup
 	t.Cleanup(func() {
-		running.Wait()
 		if err := db.Close(); err != nil {
 			t.Error(err)
 		}
 	})
 
 	if err := db.View(func(tx *bbolt.Tx) (err error) {
-		g.store, err = kv.Open(db, tx, kv.Options{})
+		store, err = kv.Open(db, tx, kv.Options{})
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
+	return store
+}
 
+// runLessor runs the goroutines of a lessor until the test ends.
+func runLessor(t *testing.T, l *Lessor) {
+	t.Helper()
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	for _, run := range []func(context.Context){l.KeepClock, l.ReplicateClock, l.Expire} {
+		running.Go(func() { run(t.Context()) })
+	}
+}
+
+// newGroup starts a group without a leader, and with one lease unless ttl is 0.
+func newGroup(t *testing.T, ttl time.Duration) *group {
+	t.Helper()
+	g := &group{level: 7, leader: -1, store: openStore(t), changed: make(chan struct{}), expired: make(chan struct{})}
 	if ttl > 0 {
 		b := g.store.NewBatch()
 		if err := b.Grant(testLeaseID, int64(ttl/time.Second)); err != nil {
@@ -79,9 +93,7 @@ func newGroup(t *testing.T, ttl time.Duration) *group {
 	for i := range 3 {
 		l := New(groupHost{g, i})
 		g.lessors = append(g.lessors, l)
-		for _, run := range []func(context.Context){l.KeepClock, l.ReplicateClock, l.Expire} {
-			running.Go(func() { run(t.Context()) })
-		}
+		runLessor(t, l)
 	}
 	return g
 }
@@ -138,7 +150,11 @@ func (g *group) renew(ctx context.Context) (ttl time.Duration, err error) {
 
 // commit applies an entry, unless its term ends first.
 func (g *group) commit(term uint64, apply func(*kv.Batch)) error {
-	time.Sleep(commitTime + g.diskLatency)
+	g.mu.Lock()
+	latency := commitTime + g.diskLatency
+	g.mu.Unlock()
+	time.Sleep(latency)
+
 	g.mu.Lock()
 	if g.term != term {
 		g.mu.Unlock()
@@ -182,6 +198,11 @@ func (h groupHost) ConfirmTerm(_ context.Context, term uint64) bool {
 	time.Sleep(commitTime)
 	current, _ := h.Term()
 	return current == term && !h.partitioned.Load()
+}
+
+func (h groupHost) ConfirmMajority(ctx context.Context, term uint64) bool {
+	h.confirmations.Add(1)
+	return h.ConfirmTerm(ctx, term)
 }
 
 func (h groupHost) ReplicateClock(_ context.Context, term uint64, clock int64, renewed []int64) error {

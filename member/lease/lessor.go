@@ -44,12 +44,13 @@ var ErrNotLessor = errors.New("member: leases are looked after by another member
 //   - Only a gap in this member's own time could break the argument. After a gap it promises
 //     nothing until its leadership is confirmed again.
 type Lessor struct {
-	host       Host
+	host       FullHost
 	elapsed    func() time.Duration // monotonic time; fake in tests
 	wake       chan struct{}        // makes KeepClock check the leadership again
 	clockDue   chan struct{}        // the clock may have to be replicated
 	renewalDue chan struct{}        // renewals wait for an entry
 	expiryDue  chan struct{}        // leases may have expired
+	majority   *majority            // confirms the term for pins
 
 	expired atomic.Uint64 // leases that expired
 	renewed atomic.Uint64 // renewals granted
@@ -65,8 +66,6 @@ type Lessor struct {
 	leases     map[int64]*trackedLease
 	byDeadline leaseHeap
 	renewals   []int64                 // renewals that wait for an entry
-	lastQueued *trackedLease           // of the latest renewal that needed an entry
-	batchUntil time.Duration           // batchWindow after two renewals last overlapped
 	proposed   int64                   // the clock of the newest entry, which may not be committed
 	pinned     map[*trackedLease]int64 // with the clock of the last entry that may lack the lease; see pin.go
 	waiting    map[int64]chan struct{} // closed when one lease has changed
@@ -90,11 +89,17 @@ type trackedLease struct {
 
 // New makes a Lessor for a member. It begins its work with KeepClock.
 func New(host Host) *Lessor {
+	full, ok := host.(FullHost)
+	if !ok {
+		full = basicHost{host}
+	}
+
 	start := time.Now()
 	return &Lessor{
-		host:    host,
+		host:    full,
 		elapsed: func() time.Duration { return time.Since(start) },
 		wake:    make(chan struct{}, 1), clockDue: make(chan struct{}, 1), renewalDue: make(chan struct{}, 1), expiryDue: make(chan struct{}, 1),
+		majority:   newMajority(full),
 		anyChanged: make(chan struct{}),
 	}
 }
@@ -232,7 +237,6 @@ func (l *Lessor) replicateDeadline(t *trackedLease) {
 // queueRenewal puts the renewal of a lease into the next entry. The caller holds l.mu.
 func (l *Lessor) queueRenewal(t *trackedLease) {
 	if !t.renewing {
-		l.recordOverlap(t)
 		t.renewing = true
 		l.renewals = append(l.renewals, t.id)
 		wait.Signal(l.renewalDue)
@@ -338,6 +342,10 @@ func (l *Lessor) nextRenewals(n int) (term uint64, clock int64, ids []int64, bus
 	ids = append([]int64(nil), l.renewals[:n]...)
 	if l.renewals = l.renewals[n:]; len(l.renewals) == 0 {
 		l.renewals = nil
+		select {
+		case <-l.renewalDue: // it was for one of these, and would cause an empty entry
+		default:
+		}
 	} else {
 		wait.Signal(l.renewalDue)
 	}

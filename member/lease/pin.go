@@ -12,6 +12,7 @@ import (
 // give a lease does not shrink. This leader can promise that time without waiting for an entry, on two conditions:
 //
 //   - A majority confirms its leadership after the request. The next leader therefore starts later.
+//     This leader need not have applied what is committed: an older replicated deadline only shortens the promise.
 //   - It pins the lease: each further entry that advances the clock also renews the lease, until a committed
 //     entry covers the promise.
 
@@ -25,12 +26,15 @@ const (
 )
 
 // renewPinned tries to renew the leases in ids whose TTL in ttls is Unanswered, and stores the results there.
-func (l *Lessor) renewPinned(ctx context.Context, ids, ttls []int64, waited time.Duration) {
+// The renewals have waited since began.
+func (l *Lessor) renewPinned(ctx context.Context, ids, ttls []int64, began time.Time) {
+	mayShorten := time.Since(began) >= shortenAfter
+
 	// The entry may commit meanwhile, and the caller must then notice that soon.
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	term := l.currentTerm()
-	if term == 0 || !l.host.ConfirmTerm(ctx, term) {
+	if term == 0 || !l.majority.confirmedAfter(ctx, term, began) {
 		return
 	}
 
@@ -41,7 +45,7 @@ func (l *Lessor) renewPinned(ctx context.Context, ids, ttls []int64, waited time
 	}
 	for i, id := range ids {
 		if t := l.leases[id]; t != nil && ttls[i] == Unanswered {
-			ttls[i] = l.pin(t, waited >= shortenAfter)
+			ttls[i] = l.pin(t, mayShorten)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -57,6 +58,32 @@ func TestLessor_pinsOnlyWhileConfirmed(t *testing.T) {
 		l := g.lessors[0]
 		if ttl, err := l.AwaitRenewal(t.Context(), testLeaseID, l.Clock()); err == nil {
 			t.Errorf("renewed for %d s", ttl)
+		}
+	})
+}
+
+func TestLessor_pinsShareConfirmations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const leases = 500
+		g := newAgedGroup(t, leases)
+		g.mu.Lock()
+		g.diskLatency = time.Minute
+		g.mu.Unlock()
+
+		var clients sync.WaitGroup
+		for id := range int64(leases) {
+			clients.Go(func() {
+				l := g.lessors[0]
+				if _, err := l.AwaitRenewal(t.Context(), id, l.Clock()); err != nil {
+					t.Errorf("lease %d: %v", id, err)
+				}
+			})
+			time.Sleep(time.Millisecond)
+		}
+		clients.Wait()
+
+		if n := g.confirmations.Load(); n == 0 || n > 3 {
+			t.Errorf("%d confirmations for %d renewals in half a second", n, leases)
 		}
 	})
 }

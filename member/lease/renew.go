@@ -134,7 +134,7 @@ func (l *Lessor) awaitRenewals(ctx context.Context, ids []int64, requestedAt int
 		case <-leaseChanged:
 		case <-anyChanged:
 		case <-pinTicker.C:
-			l.renewPinned(ctx, ids, ttls, time.Since(began))
+			l.renewPinned(ctx, ids, ttls, began)
 		case <-ctx.Done():
 			return ttls
 		}

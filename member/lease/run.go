@@ -16,9 +16,7 @@ const (
 	// minPause is the shortest pause between entries. It lets the renewals that waited for a
 	// leader arrive, so that a term does not count against a lease that it could not renew.
 	minPause = 10 * time.Millisecond
-	// renewalPause is how long after a commit renewals are collected for the next entry. A follower sends its
-	// next renewals only after the response to the previous ones. Without the pause, they would miss that entry.
-	// A lone renewal skips it: see linger.
+	// renewalPause is how long after a commit renewals are collected for the next entry at most. See gather.
 	renewalPause = 25 * time.Millisecond
 	// maxRenewals bounds the renewals of one entry.
 	maxRenewals = 4096
@@ -89,10 +87,7 @@ func (l *Lessor) anyExpired() bool {
 }
 
 // upgraded reports whether the cluster has feature level 7, so that no later leader runs 0.3.0.
-func (l *Lessor) upgraded() bool {
-	h, ok := l.host.(interface{ FeatureLevel() uint32 })
-	return ok && h.FeatureLevel() >= 7
-}
+func (l *Lessor) upgraded() bool { return l.host.FeatureLevel() >= 7 }
 
 // pause returns how long to wait between two entries, at most limit. The package comment derives the numbers.
 // The time until the first expiry stands in for the shortest TTL, which is not less.
@@ -132,14 +127,14 @@ func (l *Lessor) extendAhead(clock int64) (ids []int64) {
 
 // ReplicateClock replicates the clock, and the renewals that wait for it, until ctx ends.
 func (l *Lessor) ReplicateClock(ctx context.Context) {
-	var last batching
+	var last lastEntry
 	var next <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-l.renewalDue:
-			if !wait.For(ctx, l.linger(&last)) {
+			if !l.gather(ctx, last) {
 				return
 			}
 		case <-l.clockDue:
@@ -155,10 +150,10 @@ func (l *Lessor) ReplicateClock(ctx context.Context) {
 		}
 
 		last.proposed = time.Now()
-		last.renewals = len(ids)
 		next = time.After(l.pause(maxClockInterval))
 		err := l.host.ReplicateClock(ctx, term, clock, append(ids, l.extendAhead(clock)...))
 		last.committed = time.Now()
+		last.callers = len(ids) + l.queuedRenewals()
 		if err != nil {
 			l.requeueRenewals(term, ids)
 			if !wait.For(ctx, l.pause(retryAfter)) {

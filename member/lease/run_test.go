@@ -16,8 +16,12 @@ type testHost struct {
 	expire  func(ids []int64) error
 }
 
-func (h testHost) Term() (uint64, <-chan struct{})                              { return 1, nil }
-func (h testHost) ConfirmTerm(context.Context, uint64) bool                     { return h.confirm == nil || h.confirm() }
+func (h testHost) Term() (uint64, <-chan struct{})          { return 1, nil }
+func (h testHost) ConfirmTerm(context.Context, uint64) bool { return h.confirm == nil || h.confirm() }
+func (h testHost) ConfirmMajority(ctx context.Context, term uint64) bool {
+	return h.ConfirmTerm(ctx, term)
+}
+func (h testHost) FeatureLevel() uint32                                         { return 0 }
 func (h testHost) Keys() *kv.View                                               { return nil }
 func (h testHost) Frozen() bool                                                 { return false }
 func (h testHost) ReplicateClock(context.Context, uint64, int64, []int64) error { return nil }
