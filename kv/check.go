@@ -67,6 +67,7 @@ type checker struct {
 // revisions.
 func (c *checker) node(n *node, lo, hi []byte) error {
 	live := 0
+	changedAt := int64(0)
 	due := int64(never)
 	prev := lo
 
@@ -82,6 +83,7 @@ func (c *checker) node(n *node, lo, hi []byte) error {
 		}
 
 		live += liveCount(e)
+		changedAt = max(changedAt, liveChangedAt(e, c.v.compactRev))
 		due = min(due, e.compactableAt())
 		if err := c.entry(e); err != nil {
 			return err
@@ -100,16 +102,34 @@ func (c *checker) node(n *node, lo, hi []byte) error {
 			return err
 		}
 		live += child.live
+		changedAt = max(changedAt, child.liveChangedAt)
 		due = min(due, child.compactableAt)
 	}
 
 	if live != n.live {
 		return fmt.Errorf("%w: an index node counts %d live keys but contains %d", ErrCorrupt, n.live, live)
 	}
+	if changedAt > n.liveChangedAt {
+		return fmt.Errorf("%w: the keys of an index node last changed at %d, but those of its subtree at %d", ErrCorrupt, n.liveChangedAt, changedAt)
+	}
 	if due != n.compactableAt {
 		return fmt.Errorf("%w: an index node is due for compaction at %d, but its subtree at %d", ErrCorrupt, n.compactableAt, due)
 	}
 	return nil
+}
+
+// liveChangedAt returns the last revision after compactRev that created or deleted e's key, or 0.
+func liveChangedAt(e *entry, compactRev int64) int64 {
+	changedAt := int64(0)
+	existed := false
+	for r := range e.since(0) {
+		exists := !r.tomb
+		if exists != existed && r.main > compactRev {
+			changedAt = r.main
+		}
+		existed = exists
+	}
+	return changedAt
 }
 
 func (c *checker) entry(e *entry) error {

@@ -69,7 +69,8 @@
 //   - view.go, range.go, scan.go: a View and its responses; deferred.go, budget.go: responses that are
 //     completed later, and bounds on their memory.
 //   - tree.go, tree_edit.go, separators.go: the index, a copy-on-write B+tree. Subtrees carry the
-//     number of live keys, so that a range is counted in O(log n).
+//     number of live keys, so that a range is counted in O(log n). They also carry the last revision
+//     that created or deleted a key, so that a count at an older revision skips the other subtrees.
 //   - entry.go: a key in the index. It holds the encoded mvccpb.KeyValue as on disk, in one
 //     allocation without pointers, which is cheap for the garbage collector. Large values stay on
 //     disk; slab.go: the entries of a leaf that lack their values share an allocation.

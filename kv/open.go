@@ -153,13 +153,16 @@ func (l *loader) loadKeys(tx *bbolt.Tx, compacted, finished int64) error {
 	return nil
 }
 
-// finish attaches the keys below n to their leases, and counts what is below each node.
+// finish attaches the keys below n to their leases, and counts what is below each node. It does not
+// search the histories for creations and deletions, but assumes that each key's newest record is one.
 func (l *loader) finish(n *node) {
 	for _, e := range n.entries {
 		l.attach(e)
+		n.liveChangedAt = max(n.liveChangedAt, e.main)
 	}
 	for _, child := range n.children {
 		l.finish(child)
+		n.liveChangedAt = max(n.liveChangedAt, child.liveChangedAt)
 	}
 	n.recount()
 }

@@ -184,34 +184,21 @@ func filtered(r *pb.RangeRequest) bool {
 // collect returns the first limit keys (0: all) of sp that exist at revision at, and their total
 // number without the limit. Error: ErrOverBudget.
 func (s *state) collect(sp span, at int64, limit int) (hits []hit, total int, err error) {
-	newest := at == s.rev
-	if newest {
-		total = s.count(sp, at)
-		n := total
-		if limit > 0 {
-			n = min(n, limit)
-		}
-		if err := s.budget.reserve(int64(n) * hitBytes); err != nil {
-			return nil, 0, err
-		}
-		hits = make([]hit, 0, n)
+	total = s.count(sp, at)
+	n := total
+	if limit > 0 {
+		n = min(n, limit)
+	}
+	if err := s.budget.reserve(int64(n) * hitBytes); err != nil {
+		return nil, 0, err
 	}
 
-	counted := 0
+	hits = make([]hit, 0, n)
 	s.seek(sp, at, func(h hit) bool {
-		counted++
-		if limit == 0 || len(hits) < limit {
-			hits = append(hits, h)
-			return true
-		}
-		return !newest // the total at an older revision needs the whole range
+		hits = append(hits, h)
+		return len(hits) < n
 	})
-
-	if !newest {
-		total = counted
-		err = s.budget.reserve(int64(len(hits)) * hitBytes) // the hits are a small part of that
-	}
-	return hits, total, err
+	return hits, total, nil
 }
 
 // loadAll returns the records of hits in one allocation.

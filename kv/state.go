@@ -67,21 +67,18 @@ func (s *state) seek(sp span, rev int64, fn func(hit) bool) {
 		return !ok || fn(hit{e, r})
 	}
 	if !sp.single {
-		var skip func(*node) bool
-		if rev >= s.rev {
-			skip = (*node).deleted
-		}
-		s.root.walk(sp.lo, sp.hi, skip, visit)
+		allDeleted := func(n *node) bool { return n.live == 0 && n.sameKeysSince(rev) }
+		s.root.walk(sp.lo, sp.hi, allDeleted, visit)
 	} else if e := s.root.get(sp.lo); e != nil {
 		visit(e)
 	}
 }
 
-// count returns how many keys of sp exist at revision rev. At the newest revision it takes
-// O(log n); at an older one it examines each key of the range.
+// count returns how many keys of sp exist at revision rev. It takes O(log n), and examines
+// the leaves of the range in which keys have been created or deleted since rev.
 func (s *state) count(sp span, rev int64) int {
-	if rev >= s.rev && !sp.single {
-		return s.root.count(sp.lo, sp.hi)
+	if !sp.single {
+		return s.root.countAt(sp.lo, sp.hi, rev)
 	}
 	n := 0
 	s.seek(sp, rev, func(hit) bool { n++; return true })

@@ -8,8 +8,8 @@ import (
 // Node capacities. The nodes fill allocations of 512 and 480 bytes. A put into a million keys, whose
 // tree has 4 levels, copies 1 KiB.
 const (
-	leafMax  = 44
-	innerMax = 46
+	leafMax  = 43
+	innerMax = 45
 	// maxDepth is enough for innerMax/4 to the power 15 leaves.
 	maxDepth = 16
 )
@@ -20,6 +20,7 @@ const (
 type node struct {
 	edit          uint64
 	live          int     // number of entries below that are not deletions
+	liveChangedAt int64   // the last revision that created or deleted a key below, or more; unused for leases
 	compactableAt int64   // the first revision at which a compaction removes something below, or less
 	children      []*node // inner node; nil in a leaf
 	seps          *separators
@@ -63,8 +64,9 @@ const never = math.MaxInt64
 
 func (n *node) leaf() bool { return n.children == nil }
 
-// deleted reports whether all entries below are deletions.
-func (n *node) deleted() bool { return n.live == 0 }
+// sameKeysSince reports whether the keys below that exist now are known to be those that existed at
+// revision rev, which must not be compacted. Their values may differ.
+func (n *node) sameKeysSince(rev int64) bool { return n.liveChangedAt <= rev }
 
 func (n *node) full() bool {
 	if n.leaf() {
@@ -148,11 +150,7 @@ func (n *node) walk(lo, hi []byte, skip func(*node) bool, fn func(*entry) bool) 
 	}
 
 	if n.leaf() {
-		i := n.slot(lo)
-		for _, e := range n.entries[i:] {
-			if hi != nil && bytes.Compare(e.key(), hi) >= 0 {
-				return true
-			}
+		for _, e := range n.entriesIn(lo, hi) {
 			if !fn(e) {
 				return false
 			}
@@ -160,15 +158,34 @@ func (n *node) walk(lo, hi []byte, skip func(*node) bool, fn func(*entry) bool) 
 		return true
 	}
 
-	for i := n.childFor(lo); i < len(n.children); i++ {
-		if i > 0 && hi != nil && n.seps.keys[i-1] >= string(hi) {
-			return true
-		}
-		if !n.children[i].walk(lo, hi, skip, fn) {
+	first, last := 0, len(n.children)-1
+	if len(lo) > 0 {
+		first = n.childFor(lo)
+	}
+	if hi != nil {
+		last = n.childFor(hi)
+	}
+
+	// Only the first and the last child can have keys outside of the range.
+	for i := first; i < last; i++ {
+		if !n.children[i].walk(lo, nil, skip, fn) {
 			return false
 		}
+		lo = nil
 	}
-	return true
+	return first > last || n.children[last].walk(lo, hi, skip, fn)
+}
+
+// entriesIn returns the entries of a leaf with lo <= key < hi (nil: no end).
+func (n *node) entriesIn(lo, hi []byte) []*entry {
+	from, to := 0, len(n.entries)
+	if len(lo) > 0 {
+		from = n.slot(lo)
+	}
+	if hi != nil {
+		to = max(from, n.slot(hi))
+	}
+	return n.entries[from:to]
 }
 
 // rank returns how many living entries have a key < key.
@@ -199,7 +216,22 @@ func (n *node) count(lo, hi []byte) int {
 	return max(0, end-n.rank(lo))
 }
 
-// recount sets live and due from the node's content.
+// countAt returns how many keys with lo <= key < hi (nil: no end) existed at revision rev. It starts from
+// the current count, and corrects it in the leaves where keys have been created or deleted since.
+func (n *node) countAt(lo, hi []byte, rev int64) int {
+	count := n.count(lo, hi)
+	unchanged := func(below *node) bool { return below.sameKeysSince(rev) }
+	n.walk(lo, hi, unchanged, func(e *entry) bool {
+		count -= liveCount(e)
+		if _, existed := e.at(rev); existed {
+			count++
+		}
+		return true
+	})
+	return count
+}
+
+// recount sets live and compactableAt from the node's content.
 func (n *node) recount() {
 	n.live = 0
 	n.compactableAt = never

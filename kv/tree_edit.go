@@ -23,6 +23,7 @@ func (t *tree) mutable(n *node) *node {
 	if n.leaf() {
 		c := newLeaf(t.edit)
 		c.live = n.live
+		c.liveChangedAt = n.liveChangedAt
 		c.compactableAt = n.compactableAt
 		c.stale = n.stale
 		c.entries = append(c.entries, n.entries...)
@@ -32,6 +33,7 @@ func (t *tree) mutable(n *node) *node {
 
 	c := newInner(t.edit)
 	c.live = n.live
+	c.liveChangedAt = n.liveChangedAt
 	c.compactableAt = n.compactableAt
 	c.children = append(c.children, n.children...)
 	c.seps = n.seps
@@ -88,6 +90,7 @@ func (t *tree) descend(key []byte, s *treePath) {
 	if t.root.full() {
 		grown := newInner(t.edit)
 		grown.live = t.root.live
+		grown.liveChangedAt = t.root.liveChangedAt
 		grown.compactableAt = t.root.compactableAt
 		grown.children = append(grown.children, t.root)
 		t.root = grown
@@ -138,16 +141,22 @@ func (s *treePath) upsert(key []byte, next func(old *entry) *entry) {
 	if delta == 0 && due >= n.compactableAt {
 		return
 	}
-	n.updateCounts(delta, due)
+
+	changedAt := int64(0)
+	if delta != 0 {
+		changedAt = e.main
+	}
+	n.updateCounts(delta, changedAt, due)
 	for _, p := range s.path[:s.depth] {
-		p.updateCounts(delta, due)
+		p.updateCounts(delta, changedAt, due)
 	}
 }
 
-// updateCounts takes account of a change below n: of the number of living entries, and of an entry's due
-// revision.
-func (n *node) updateCounts(liveDelta int, due int64) {
+// updateCounts takes account of a change below n: of the number of living entries, of the revision that
+// changed that number (0: none), and of an entry's due revision.
+func (n *node) updateCounts(liveDelta int, changedAt, due int64) {
 	n.live += liveDelta
+	n.liveChangedAt = max(n.liveChangedAt, changedAt)
 	n.compactableAt = min(n.compactableAt, due)
 }
 
@@ -215,6 +224,7 @@ func (t *tree) splitChild(n *node, i int, key []byte) {
 
 	left.recount()
 	right.recount()
+	right.liveChangedAt = left.liveChangedAt
 	n.children = insertAt(n.children, i+1, right)
 	n.seps = n.seps.with(i, sep)
 }
@@ -283,7 +293,7 @@ func (t *tree) markDeletedIn(n *node, lo, hi []byte, tomb func(old *entry) *entr
 			}
 			if !e.isTombstone() {
 				n.entries[i] = tomb(e)
-				n.updateCounts(-1, n.entries[i].compactableAt())
+				n.updateCounts(-1, n.entries[i].main, n.entries[i].compactableAt())
 				buried++
 			}
 		}
@@ -297,7 +307,7 @@ func (t *tree) markDeletedIn(n *node, lo, hi []byte, tomb func(old *entry) *entr
 		if n.children[i].live > 0 {
 			n.children[i] = t.mutable(n.children[i])
 			below := t.markDeletedIn(n.children[i], lo, hi, tomb)
-			n.updateCounts(-below, n.children[i].compactableAt)
+			n.updateCounts(-below, n.children[i].liveChangedAt, n.children[i].compactableAt)
 			buried += below
 		}
 	}
@@ -340,7 +350,7 @@ func (t *tree) shrinkChild(n *node, i int) {
 		left.children = append(left.children, right.children...)
 	}
 
-	left.updateCounts(right.live, right.compactableAt)
+	left.updateCounts(right.live, right.liveChangedAt, right.compactableAt)
 	n.children[i] = left
 	n.children = removeAt(n.children, i+1)
 	n.seps = n.seps.without(i)
