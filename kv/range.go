@@ -244,34 +244,55 @@ func outside(rev, lo, hi int64) bool {
 // sortKVs sorts by the target, and records with equal targets by key. For a target other than KEY,
 // order NONE means ascending.
 func sortKVs(kvs []*mvccpb.KeyValue, r *pb.RangeRequest) {
-	descend := r.SortOrder == pb.RangeRequest_DESCEND
-	if r.SortTarget == pb.RangeRequest_KEY {
-		if descend {
+	direction := 1
+	if r.SortOrder == pb.RangeRequest_DESCEND {
+		direction = -1
+	}
+
+	switch r.SortTarget {
+	case pb.RangeRequest_VERSION, pb.RangeRequest_CREATE, pb.RangeRequest_MOD:
+		sortByNumber(kvs, r.SortTarget, int64(direction))
+	case pb.RangeRequest_VALUE:
+		slices.SortStableFunc(kvs, func(a, b *mvccpb.KeyValue) int { return direction * bytes.Compare(a.Value, b.Value) })
+	default:
+		if direction < 0 {
 			slices.Reverse(kvs)
 		}
-		return
 	}
-	slices.SortStableFunc(kvs, func(a, b *mvccpb.KeyValue) int {
-		c := compareBy(r.SortTarget, a, b)
-		if descend {
-			return -c
-		}
-		return c
-	})
 }
 
-func compareBy(target pb.RangeRequest_SortTarget, a, b *mvccpb.KeyValue) int {
+// sortByNumber is a stable sort by a numeric target; direction is 1 or -1. It sorts copies of the numbers with
+// their positions, which is faster than slices.SortStableFunc on the records.
+func sortByNumber(kvs []*mvccpb.KeyValue, target pb.RangeRequest_SortTarget, direction int64) {
+	type item struct {
+		number   int64
+		position int
+		kv       *mvccpb.KeyValue
+	}
+	items := make([]item, len(kvs))
+	for i, kv := range kvs {
+		items[i] = item{direction * numberOf(kv, target), i, kv}
+	}
+
+	slices.SortFunc(items, func(a, b item) int {
+		if a.number != b.number {
+			return cmp.Compare(a.number, b.number)
+		}
+		return a.position - b.position
+	})
+	for i := range items {
+		kvs[i] = items[i].kv
+	}
+}
+
+func numberOf(kv *mvccpb.KeyValue, target pb.RangeRequest_SortTarget) int64 {
 	switch target {
 	case pb.RangeRequest_VERSION:
-		return cmp.Compare(a.Version, b.Version)
+		return kv.Version
 	case pb.RangeRequest_CREATE:
-		return cmp.Compare(a.CreateRevision, b.CreateRevision)
-	case pb.RangeRequest_MOD:
-		return cmp.Compare(a.ModRevision, b.ModRevision)
-	case pb.RangeRequest_VALUE:
-		return bytes.Compare(a.Value, b.Value)
+		return kv.CreateRevision
 	}
-	return bytes.Compare(a.Key, b.Key)
+	return kv.ModRevision
 }
 
 // applyLimit shortens kvs to limit; 0 or less means no limit.
