@@ -6,7 +6,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/proto"
 )
 
 const (
@@ -34,8 +33,8 @@ func encodeList(list *pb.RangeResponse, memory heldMemory) (mem.BufferSlice, err
 			part.Count = list.Count
 		}
 
-		size := max(proto.Size(part), minCountedResponse) // gRPC does not return a small buffer
-		buf, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(slices.Grow([]byte(nil), size), part)
+		size := max(listSize(part), minCountedResponse) // gRPC does not return a small buffer
+		buf, err := appendList(slices.Grow([]byte(nil), size), part)
 		if err != nil {
 			memory.Sent()
 			return nil, err

@@ -135,13 +135,18 @@ func (s *accountingCodec) Marshal(v any) (mem.BufferSlice, error) {
 		return s.CodecV2.Marshal(v)
 	}
 
-	m := v.(proto.Message)
-	size := proto.Size(m)
-	if list, ok := m.(*pb.RangeResponse); ok && size > maxUnchunkedList {
-		return encodeList(list, memory)
+	var buf []byte
+	var err error
+	if list, ok := v.(*pb.RangeResponse); ok {
+		size := listSize(list)
+		if size > maxUnchunkedList {
+			return encodeList(list, memory)
+		}
+		buf, err = appendList(responseBuffer(size), list)
+	} else {
+		m := v.(proto.Message)
+		buf, err = proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(responseBuffer(proto.Size(m)), m)
 	}
-
-	buf, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(responseBuffer(size), m)
 	if err != nil {
 		memory.Sent()
 		return nil, err
