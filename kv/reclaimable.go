@@ -2,6 +2,8 @@ package kv
 
 import (
 	"cmp"
+	"math"
+	"math/rand/v2"
 	"slices"
 	"sort"
 
@@ -13,43 +15,76 @@ const (
 	reclaimRound = 1 << 17
 	// recordOverhead is what a record takes in a page besides its content: its ID, and bbolt's leaf element.
 	recordOverhead = revKeyLen + 16
+	// maxSampleError is the largest standard error of an estimate, as a fraction of all reclaimable bytes.
+	maxSampleError = 0.02
 )
 
 // Reclaimable returns how many bytes of the file a compaction would free, for each of the ascending revisions.
 // Unused space in pages does not count, so a compaction usually frees more. It reads no values, takes time in
 // proportion to the history, and calls pause between its short transactions. Errors: ErrCorrupt, ErrClosed, those of pause.
 func (v *View) Reclaimable(revisions []int64, pause func() error) ([]int64, error) {
+	bytes, _, err := v.sampleReclaimable(revisions, 1, pause)
+	return bytes, err
+}
+
+// EstimateReclaimable is like Reclaimable, but looks up only a random sample of the records. If that is too
+// imprecise, because the records are few or their sizes differ widely, it takes a larger sample, and finally all.
+func (v *View) EstimateReclaimable(revisions []int64, pause func() error) ([]int64, error) {
+	// A sample sparser than the first could miss all of the few large records that fill much of a quota.
+	for _, oneIn := range []int{32, 8} {
+		bytes, precise, err := v.sampleReclaimable(revisions, oneIn, pause)
+		if err != nil || precise {
+			return bytes, err
+		}
+	}
+	return v.Reclaimable(revisions, pause)
+}
+
+// sampleReclaimable looks up each record with a probability of 1/oneIn. precise reports whether the result is
+// within maxSampleError.
+func (v *View) sampleReclaimable(revisions []int64, oneIn int, pause func() error) (bytes []int64, precise bool, err error) {
 	if len(revisions) == 0 {
-		return nil, nil
+		return nil, true, nil
 	}
 
-	m := reclaimMeter{store: v.st, pause: pause, revisions: revisions, bytes: make([]int64, len(revisions))}
+	m := reclaimMeter{
+		store:     v.st,
+		pause:     pause,
+		revisions: revisions,
+		oneIn:     oneIn,
+		random:    rand.New(rand.NewPCG(uint64(v.Rev()), uint64(oneIn))),
+		bytes:     make([]int64, len(revisions)),
+	}
 	unaffected := func(n *node) bool { return n.compactableAt > revisions[len(revisions)-1] }
-	var err error
 	v.root.walk(nil, nil, unaffected, func(e *entry) bool {
 		err = m.addKey(e)
 		return err == nil
 	})
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	if err := m.flush(); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 
 	// A compaction also frees everything that an earlier one would.
 	for i := 1; i < len(m.bytes); i++ {
 		m.bytes[i] += m.bytes[i-1]
 	}
-	return m.bytes, nil
+
+	total := float64(m.bytes[len(m.bytes)-1])
+	return m.bytes, math.Sqrt(m.variance) < maxSampleError*total, nil
 }
 
-// A reclaimMeter adds the size of each record to the first of its revisions that removes the record.
+// A reclaimMeter adds the size of each sampled record to the first of its revisions that removes the record.
 type reclaimMeter struct {
 	store     *Store
 	pause     func() error
 	revisions []int64
+	oneIn     int // how many records each sampled one represents
+	random    *rand.Rand
 	bytes     []int64
+	variance  float64 // of the sum of bytes
 	listed    []reclaimed
 }
 
@@ -74,6 +109,10 @@ func (m *reclaimMeter) addKey(e *entry) error {
 }
 
 func (m *reclaimMeter) add(r revision, replacedAt int64) error {
+	if m.random.IntN(m.oneIn) != 0 {
+		return nil
+	}
+
 	removableAt := replacedAt
 	if r.tomb {
 		removableAt = min(removableAt, r.main+1)
@@ -107,16 +146,28 @@ func (m *reclaimMeter) flush() error {
 
 // measure skips records that are not in the file yet, or not any more.
 func (m *reclaimMeter) measure(tx *bbolt.Tx, chunk []reclaimed) error {
+	if pages, ok := m.store.opts.Pages.(PagesAhead); ok {
+		var buf [revKeyLen + 1]byte
+		pages.ReadAhead(tx, len(chunk), func(i int) []byte { return appendRevKey(buf[:0], chunk[i].record) })
+	}
+
 	records := m.store.reader(tx)
 	for _, r := range chunk {
 		if err := m.store.check(r.record.main); err != nil {
 			return err
 		}
 		if stored, ok := records.find(r.record); ok {
-			m.bytes[r.by] += int64(recordOverhead + len(stored))
+			m.count(r.by, recordOverhead+len(stored))
 		}
 	}
 	return nil
+}
+
+// count adds a sampled record to the Horvitz-Thompson estimates of the sum and its variance.
+func (m *reclaimMeter) count(by, size int) {
+	represented := int64(size) * int64(m.oneIn)
+	m.bytes[by] += represented
+	m.variance += float64(represented) * float64(represented-int64(size))
 }
 
 // AutoCompacted reports whether the latest compaction is known to be one of AutoCompact.

@@ -74,7 +74,7 @@ func (e *earlyCompactor) step() {
 		return
 	}
 
-	reclaimable, err := e.m.View().KV.Reclaimable(candidates, wait.HalfSpeed(e.m.ctx))
+	reclaimable, err := e.m.View().KV.EstimateReclaimable(candidates, wait.HalfSpeed(e.m.ctx))
 	if err != nil {
 		e.handleError(err)
 		return
