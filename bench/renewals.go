@@ -20,6 +20,11 @@ const (
 	singleRenewalGap = 23 * time.Millisecond
 	// comparedPuts is how many puts each caller sends before it renews.
 	comparedPuts = 100
+	// secondsPerRenewal is how often each stream renews its lease.
+	secondsPerRenewal = 5
+	// leaseAge is how old a lease is before its renewals are measured. conclave replicates no renewal of a
+	// lease that was granted or renewed in the last two seconds.
+	leaseAge = 2500 * time.Millisecond
 	// leaseWorkers is how many grants or revocations run at the same time.
 	leaseWorkers = 50
 	// renewalConns is how many connections the streams of renewals share.
@@ -84,14 +89,7 @@ func (s serialRenewals) once(ctx context.Context, b *bench, k *cluster, _ uint64
 		return nil, err
 	}
 
-	ids := make([]clientv3.LeaseID, s.leases)
-	err = forEachLease(s.leases, func(i int) error {
-		granted, err := clients[0].Grant(ctx, s.ttl)
-		if err == nil {
-			ids[i] = granted.ID
-		}
-		return err
-	})
+	ids, err := grantAll(ctx, clients[0], s.leases, s.ttl)
 	if err != nil {
 		return nil, err
 	}
@@ -149,14 +147,21 @@ func singleRenewalLatency(ctx context.Context, b *bench, k *cluster, _ uint64) (
 		return nil, err
 	}
 	defer closeAll(clients)
-	granted, err := clients[0].Grant(ctx, leaseTTL)
+	ids, err := grantAll(ctx, clients[0], singleRenewals, leaseTTL)
 	if err != nil {
 		return nil, err
 	}
 
+	next := 0
+	renewNext := func(ctx context.Context) error {
+		id := ids[next]
+		next++
+		return renewWith(clients[0], id)(ctx)
+	}
+
 	var renewals, puts []time.Duration
-	_, err = b.whileRenewing(ctx, k, 100, func() (err error) {
-		if renewals, err = latencies(ctx, singleRenewals, singleRenewalGap, renewWith(clients[0], granted.ID)); err != nil {
+	_, err = whileRenewing(ctx, k, 100, func() (err error) {
+		if renewals, err = latencies(ctx, singleRenewals, singleRenewalGap, renewNext); err != nil {
 			return err
 		}
 		puts, err = latencies(ctx, singleRenewals, singleRenewalGap, b.putWith(clients[0]))
@@ -168,7 +173,7 @@ func singleRenewalLatency(ctx context.Context, b *bench, k *cluster, _ uint64) (
 
 	renewal := medianMillis(renewals)
 	put := medianMillis(puts)
-	return []float64{renewal, put, renewal / put}, errorOf(clients[0].Revoke(ctx, granted.ID))
+	return []float64{renewal, put, renewal / put}, revokeAll(ctx, clients[0], ids)
 }
 
 // renewalCost measures all that the members use at a number of renewals per second.
@@ -176,7 +181,7 @@ func renewalCost(rate int) func(context.Context, *bench, *cluster, uint64) ([]fl
 	return func(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float64, error) {
 		var used cost
 		var seconds float64
-		took, err := b.whileRenewing(ctx, k, rate, func() (err error) {
+		took, err := whileRenewing(ctx, k, rate, func() (err error) {
 			began := time.Now()
 			used, err = k.usedDuring(func() error { return pause(ctx, b.duration) })
 			seconds = time.Since(began).Seconds()
@@ -192,10 +197,11 @@ func renewalCost(rate int) func(context.Context, *bench, *cluster, uint64) ([]fl
 	}
 }
 
-// whileRenewing calls measure after the warm-up, while each of n streams renews its own lease once a
-// second. The streams are spread over the members and over that second. It returns their latencies.
-func (b *bench) whileRenewing(ctx context.Context, k *cluster, n int, measure func() error) (_ []time.Duration, err error) {
-	l := &load{certs: k.certs, spec: loadSpec{Op: opKeepAlive, Clients: n, Pace: n, Keys: 1, Warmup: b.warmup}}
+// whileRenewing calls measure while streams renew leases at a rate per second, and returns their latencies.
+// Each stream has its own lease. The streams are spread over the members and over time.
+func whileRenewing(ctx context.Context, k *cluster, rate int, measure func() error) (_ []time.Duration, err error) {
+	n := rate * secondsPerRenewal
+	l := &load{certs: k.certs, spec: loadSpec{Op: opKeepAlive, Clients: n, Pace: rate, Keys: 1, Warmup: leaseAge}}
 	if l.clients, err = l.connect(ctx, k.endpoints(), min(n, renewalConns)); err != nil {
 		return nil, err
 	}
@@ -211,7 +217,7 @@ func (b *bench) whileRenewing(ctx context.Context, k *cluster, n int, measure fu
 		return nil, err
 	}
 
-	l.began = time.Now().Add(b.warmup)
+	l.began = time.Now().Add(leaseAge)
 	l.end = l.began.Add(time.Hour) // the workers stop when measure returns
 	renewing, stop := context.WithCancel(ctx)
 	took := make([][]time.Duration, n)
@@ -221,7 +227,7 @@ func (b *bench) whileRenewing(ctx context.Context, k *cluster, n int, measure fu
 		running.Go(func() { took[i], errs[i] = w.work(renewing) })
 	}
 
-	if err = pause(ctx, b.warmup); err == nil {
+	if err = pause(ctx, leaseAge); err == nil {
 		err = measure()
 	}
 	stop()
@@ -244,6 +250,18 @@ func forEachLease(n int, do func(int) error) error {
 		}
 		return nil
 	})
+}
+
+func grantAll(ctx context.Context, client clientv3.Lease, n int, ttl int64) ([]clientv3.LeaseID, error) {
+	ids := make([]clientv3.LeaseID, n)
+	err := forEachLease(n, func(i int) error {
+		granted, err := client.Grant(ctx, ttl)
+		if err == nil {
+			ids[i] = granted.ID
+		}
+		return err
+	})
+	return ids, err
 }
 
 // revokeAll revokes the leases that have not expired, so that they do not burden a later round.
