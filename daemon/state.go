@@ -191,6 +191,7 @@ func (a *attempt) openState(context.Context) error {
 		SnapshotCatchUpEntries: a.host.Config.SnapshotCatchUpEntries,
 		Retain:                 a.backups.retainForBackup,
 		CommitAwaited:          a.member.AwaitsCommits,
+		BeginCommit:            a.member.BeginCommit,
 		Self:                   a.host.ID.MemberID,
 		Mesh:                   a.mesh,
 		Machine:                machine,

@@ -12,7 +12,7 @@ import (
 
 const (
 	// commitInterval is how long after the first change a commit begins, so that one
-	// transaction writes all changes in between.
+	// transaction writes all changes in between. Steady writes extend it: see awaitTurn.
 	commitInterval = 100 * time.Millisecond
 	// commitHangTimeout is how long one commit may hang before the process exits, so that its supervisor notices
 	// the hanging disk. A healthy disk can take half as long while the kernel writes gigabytes of other
@@ -67,8 +67,7 @@ func (c *committer) flush() {
 func (c *committer) run() {
 	wait.Signal(c.work) // for what was replayed
 	pause := commitInterval
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
+	clusterChanged := c.m.Changed()
 
 	for {
 		select {
@@ -77,13 +76,10 @@ func (c *committer) run() {
 			return
 		}
 
-		timer.Reset(pause)
-		select {
-		case <-timer.C:
-		case <-c.full:
-		case <-c.m.ctx.Done():
+		if !c.awaitTurn(pause, clusterChanged) {
 			return
 		}
+		clusterChanged = c.m.Changed()
 
 		start := time.Now()
 		removed := uint64(0)

@@ -87,6 +87,10 @@ func (m *Member) openSnapshot(ctx context.Context) (*snapshot, error) {
 	return &snapshot{Backup: b, m: m, openedAt: time.Now(), unconfirmed: unconfirmed}, nil
 }
 
+// BeginCommit starts to write the applied changes to the state file, without waiting for that. It is
+// for raftstore.Config.BeginCommit.
+func (m *Member) BeginCommit() { m.committer.flush() }
+
 // flush waits until the state file has everything that was applied before the call.
 func (m *Member) flush(ctx context.Context) error {
 	applied := m.machine.Applied()

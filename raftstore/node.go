@@ -106,6 +106,9 @@ type Config struct {
 	// committed. If none does, the leader may send the commit index with its next append, up to
 	// 10 ms later. Linearizable reads never wait for that. It must not block. Nil means always.
 	CommitAwaited func() bool
+	// BeginCommit asks the owner of the Machine to write the state file now, because another member waits for
+	// a copy. It must not block. May be nil.
+	BeginCommit func()
 	// SlowApply is how long applying a group of entries may take. A longer time is counted and
 	// logged. Zero means DefaultSlowApply.
 	SlowApply time.Duration

@@ -390,3 +390,14 @@ func TestNode_proposalsOfAFullQueue(t *testing.T) {
 		t.Errorf("%d proposals of a millisecond took %v", times, took)
 	}
 }
+
+// A member that waits for a copy of the state file does not wait for the next regular commit.
+func TestNode_awaitSyncedBeginsACommit(t *testing.T) {
+	m := &toyMachine{}
+	n := openSingleNode(t, t.TempDir(), m, func(c *Config) { c.BeginCommit = m.sync })
+	propose(t, n, awaitLeadership(t, n), "applied")
+
+	if err := n.awaitSynced(t.Context(), m.Applied()); err != nil {
+		t.Error(err)
+	}
+}

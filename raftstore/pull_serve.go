@@ -115,6 +115,10 @@ func (n *Node) awaitSynced(ctx context.Context, index uint64) error {
 		if synced >= index {
 			return nil
 		}
+
+		if n.cfg.BeginCommit != nil {
+			n.cfg.BeginCommit()
+		}
 		if !wait.For(ctx, 10*time.Millisecond) {
 			return fmt.Errorf("its database is at index %d, not yet at %d", synced, index)
 		}
