@@ -3,7 +3,6 @@ package kv
 import (
 	"cmp"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"sort"
 
@@ -27,7 +26,7 @@ func (v *View) Reclaimable(revisions []int64, pause func() error) ([]int64, erro
 	return bytes, err
 }
 
-// EstimateReclaimable is like Reclaimable, but looks up only a random sample of the records. If that is too
+// EstimateReclaimable is like Reclaimable, but looks up only a sample of the records. If that is too
 // imprecise, because the records are few or their sizes differ widely, it takes a larger sample, and finally all.
 func (v *View) EstimateReclaimable(revisions []int64, pause func() error) ([]int64, error) {
 	// A sample sparser than the first could miss all of the few large records that fill much of a quota.
@@ -40,21 +39,14 @@ func (v *View) EstimateReclaimable(revisions []int64, pause func() error) ([]int
 	return v.Reclaimable(revisions, pause)
 }
 
-// sampleReclaimable looks up each record with a probability of 1/oneIn. precise reports whether the result is
+// sampleReclaimable looks up about one in oneIn records. precise reports whether the result is
 // within maxSampleError.
 func (v *View) sampleReclaimable(revisions []int64, oneIn int, pause func() error) (bytes []int64, precise bool, err error) {
 	if len(revisions) == 0 {
 		return nil, true, nil
 	}
 
-	m := reclaimMeter{
-		store:     v.st,
-		pause:     pause,
-		revisions: revisions,
-		oneIn:     oneIn,
-		random:    rand.New(rand.NewPCG(uint64(v.Rev()), uint64(oneIn))),
-		bytes:     make([]int64, len(revisions)),
-	}
+	m := reclaimMeter{store: v.st, pause: pause, revisions: revisions, oneIn: oneIn, bytes: make([]int64, len(revisions))}
 	unaffected := func(n *node) bool { return n.compactableAt > revisions[len(revisions)-1] }
 	v.root.walk(nil, nil, unaffected, func(e *entry) bool {
 		err = m.addKey(e)
@@ -82,7 +74,6 @@ type reclaimMeter struct {
 	pause     func() error
 	revisions []int64
 	oneIn     int // how many records each sampled one represents
-	random    *rand.Rand
 	bytes     []int64
 	variance  float64 // of the sum of bytes
 	listed    []reclaimed
@@ -109,7 +100,7 @@ func (m *reclaimMeter) addKey(e *entry) error {
 }
 
 func (m *reclaimMeter) add(r revision, replacedAt int64) error {
-	if m.random.IntN(m.oneIn) != 0 {
+	if scatter(r)%uint64(m.oneIn) != 0 {
 		return nil
 	}
 
@@ -161,6 +152,14 @@ func (m *reclaimMeter) measure(tx *bbolt.Tx, chunk []reclaimed) error {
 		}
 	}
 	return nil
+}
+
+// scatter hashes a record's ID with the finalizer of SplitMix64, so that a sample follows no pattern of the writes.
+func scatter(r revision) uint64 {
+	h := uint64(r.main)<<20 + uint64(r.sub)
+	h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
+	h = (h ^ h>>27) * 0x94d049bb133111eb
+	return h ^ h>>31
 }
 
 // count adds a sampled record to the Horvitz-Thompson estimates of the sum and its variance.
