@@ -93,6 +93,9 @@ func (s serialRenewals) once(ctx context.Context, b *bench, k *cluster, _ uint64
 	if err != nil {
 		return nil, err
 	}
+	if err := pause(ctx, leaseAge); err != nil {
+		return nil, err
+	}
 
 	results := make([]serialResult, s.callers)
 	err = inParallel(s.callers, func(i int) (err error) {
