@@ -6,8 +6,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// Each commit syncs the state file twice. At a few hundred writes per second, ten commits per second take 7% of a
-// member's CPU time. So the committer postpones a commit while small writes keep arriving and nothing needs the file.
+// Each commit syncs the state file twice, which is a noticeable part of a member's CPU time at a few hundred writes per
+// second. So the committer postpones a commit while small writes keep arriving and nothing needs the file.
 const (
 	// maxPostponed is how many further commitIntervals a commit may wait.
 	maxPostponed = 9

@@ -516,6 +516,14 @@
     go run ./bench report -rounds $BENCH_ROUNDS -out bin/report
   sizes: {BENCH_ROUNDS: 5}
 
+- name: leases-and-lists
+  group: bench
+  about: Lease renewals and long lists, as a table in bin/leases-and-lists (10 minutes)
+  run: |
+    make interop-programs
+    go run ./bench report -leases-and-lists -rounds $BENCH_ROUNDS -out bin/leases-and-lists
+  sizes: {BENCH_ROUNDS: 5}
+
 - name: whole-api
   group: bench
   about: Latency, CPU and disk writes of the whole API, compared with etcd (8 minutes)
