@@ -18,11 +18,12 @@ import (
 const fullLimit = 12 * time.Hour
 
 type options struct {
-	root  string
-	table table
-	only  []string // empty: those without a result for the current commit
-	full  bool
-	out   io.Writer
+	root   string
+	table  table
+	only   []string // empty: those without a result for the current commit
+	single bool     // the report omits all other suites
+	full   bool
+	out    io.Writer
 }
 
 // target is the make target that runs the check, and the name of its directory in bin.
@@ -62,7 +63,7 @@ func runCheck(ctx context.Context, o options) (err error) {
 	}
 	c := &check{options: o}
 	for _, s := range o.table {
-		runsByDefault := s.Check.Lane != "" && s.Check.Lane != laneCI
+		runsByDefault := !o.single && s.Check.Lane != "" && s.Check.Lane != laneCI
 		if runsByDefault || slices.Contains(o.only, s.Name) {
 			c.suites = append(c.suites, o.planned(s))
 		}

@@ -2,9 +2,11 @@
 // Run it from the top of the repository.
 //
 //	releasecheck list                print the suites
+//	releasecheck nightly             print the suites of the nightly workflow, as a JSON array
 //	releasecheck run SUITE...        run suites, or groups of them, on the terminal
 //	releasecheck check [SUITE...]    make release-check
-//	releasecheck full [SUITE...]     make full: the same, one at a time and in their default sizes
+//	releasecheck single SUITE        the same for one suite, whose result alone decides the exit status
+//	releasecheck full [SUITE...]     make full: all suites, one at a time and in their default sizes
 //	releasecheck stage NAME SCRIPT   run a stage of CI, and omit the output of tests that pass
 //
 // check and full keep their results, logs and report in bin/release-check and bin/full. A result belongs

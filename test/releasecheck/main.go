@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -9,7 +10,7 @@ import (
 	"syscall"
 )
 
-var errUsage = errors.New("usage: releasecheck list | run SUITE... | check [SUITE...] | full [SUITE...] | stage NAME SCRIPT")
+var errUsage = errors.New("usage: releasecheck list | nightly | run SUITE... | check [SUITE...] | single SUITE | full [SUITE...] | stage NAME SCRIPT")
 
 func main() {
 	if err := dispatch(signalContext(), os.Args[1:]); err != nil {
@@ -33,11 +34,17 @@ func dispatch(ctx context.Context, args []string) error {
 	case command == "list":
 		suites.list(o.out)
 		return nil
+	case command == "nightly":
+		return json.NewEncoder(o.out).Encode(suites.nightly())
 	case command == "run":
 		return runDirectly(ctx, o, args)
 	case command == "check" || command == "full":
 		o.only = args
 		o.full = command == "full"
+		return runCheck(ctx, o)
+	case command == "single" && len(args) == 1:
+		o.only = args
+		o.single = true
 		return runCheck(ctx, o)
 	case command == "stage" && len(args) == 2:
 		return runStage(ctx, o, suite{Name: args[0], Run: args[1]})

@@ -336,3 +336,18 @@ FAIL	example.com/a	0.1s
 		t.Errorf("the brief output has the skips %q, want %q", reparsed.skips, got.skips)
 	}
 }
+
+func TestCheck_singleSuiteDecidesTheResult(t *testing.T) {
+	r := newRepository(t)
+	single := options{table: fakeSuites, only: []string{"a"}, single: true}
+	r.check(single, "a1", success)
+
+	r.write("bin/fail-a", "")
+	r.check(single, "a1", "error: not all suites have passed")
+}
+
+func TestNightly_omitsTimedSuitesAndThoseOfCI(t *testing.T) {
+	if got := fakeSuites[:5].nightly(); !slices.Equal(got, []string{"b", "new"}) {
+		t.Errorf("got %v, want b and new", got)
+	}
+}

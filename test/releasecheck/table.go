@@ -69,6 +69,17 @@ func (t table) find(name string) (suite, bool) {
 	return suite{}, false
 }
 
+// nightly returns the names of the suites for the nightly workflow. Those of laneFirst measure time or need a
+// whole machine, so a shared runner would fail them by chance. Those of laneCI run for each change.
+func (t table) nightly() (names []string) {
+	for _, s := range t {
+		if slices.Contains(parallelLanes, s.Check.Lane) {
+			names = append(names, s.Name)
+		}
+	}
+	return names
+}
+
 // selectedBy returns the suites for the name of a suite, of a group, or suitesOfCI.
 func (t table) selectedBy(name string) (selected []suite) {
 	for _, s := range t {
