@@ -6,6 +6,29 @@ exclude_docs: "*.1"
 watch: [README.md, CHANGELOG.md, CONTRIBUTING.md, SECURITY.md]
 hooks: [deploy/site/hooks.py]
 
+# The navigation has each subject once. docs/README.md links to these pages beside their subjects.
+not_in_nav: |
+  /docs/reference/access.md
+  /docs/reference/audit.md
+  /docs/reference/autopilot.md
+  /docs/reference/backup.md
+  /docs/reference/certificates.md
+  /docs/reference/chart.md
+  /docs/reference/clients.md
+  /docs/reference/damage.md
+  /docs/reference/diagnostics.md
+  /docs/reference/discovery.md
+  /docs/reference/history.md
+  /docs/reference/import.md
+  /docs/reference/membership.md
+  /docs/reference/migration.md
+  /docs/reference/recovery.md
+  /docs/reference/resources.md
+  /docs/reference/restore.md
+  /docs/reference/security.md
+  /docs/reference/settings.md
+  /docs/reference/storage.md
+
 # The site loads nothing from other hosts. Web fonts and repo_url would.
 theme:
   name: material
