@@ -41,7 +41,7 @@ func commandLines(t *testing.T, name string) []string {
 var argsEndPattern = regexp.MustCompile(`\s#|\||&&|>|\s--(\s|$)|\s\.\.\.|\s{3,}|;|'`)
 
 // quotedValue matches a flag whose value has several words, such as a time or a command.
-var quotedValue = regexp.MustCompile(`(--(?:at|since|until|to|restore-to|id-token-command)) '[^']*'`)
+var quotedValue = regexp.MustCompile(`(--(?:at|since|until|to|restore-to|id-token-command|then)) '[^']*'`)
 
 // The program accepts every command line in the documentation. The program itself parses each
 // line, and --help keeps it from doing anything.

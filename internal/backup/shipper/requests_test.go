@@ -130,7 +130,7 @@ func (l workload) count(t *testing.T, warmUp, span time.Duration) (r requestCoun
 	return r
 }
 
-// The limits are the figures in docs/backup.md.
+// The limits are the figures in docs/reference/backup.md.
 func TestRequests_perDay(t *testing.T) {
 	restored := branch.Record{ID: incarnation, Cause: branch.Restore, Parent: forked, Cluster: 2}.String()
 	for name, tt := range map[string]struct {
