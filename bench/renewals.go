@@ -67,7 +67,7 @@ type serialRenewals struct {
 	period  time.Duration // from the start of a caller's pass over its leases to the next
 }
 
-// serialResult is what one caller of serialRenewals saw.
+// serialResult holds the measurements of one caller of serialRenewals.
 type serialResult struct {
 	renewals []time.Duration // only of leases that had not expired
 	expired  int
