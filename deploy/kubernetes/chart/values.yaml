@@ -39,7 +39,7 @@ clientSecret: ""
 # get a token of their own account, to fetch https://kubernetes.default.svc/openid/v1/jwks.
 serviceAccountLogin: false
 
-# Password mode, for applications that have only a URL, a user and a password: see docs/kubernetes.md.
+# Password mode, for applications that have only a URL, a user and a password: see docs/kubernetes-passwords.md.
 auth:
   # Starts a new cluster with authentication enabled, and admits clients without a certificate.
   enabled: false
@@ -55,7 +55,7 @@ auth:
   # endings. If this is empty, "helm install" generates NAME-passwords.
   passwordSecret: ""
   # Your own Secret with the keys tls.crt, tls.key and ca.crt, as cert-manager writes it. The
-  # certificate needs the names under "Password mode" in docs/kubernetes.md. If this is empty,
+  # certificate needs the names that docs/reference/chart.md lists. If this is empty,
   # "helm install" generates NAME-server-cert.
   tlsSecret: ""
   # Serves clients over HTTP: passwords and data cross the network unencrypted. Peers keep mutual TLS.
@@ -166,7 +166,7 @@ backup:
   # A Secret with the key credentials: an S3 credentials file in AWS format.
   credentialsSecret: ""
   # static uses credentialsSecret, or variables of extraEnv. web-identity, container and
-  # instance get temporary credentials from the cloud instead: see docs/kubernetes.md.
+  # instance get temporary credentials from the cloud instead: see docs/kubernetes-backup.md.
   credentialsSource: static
   # Alternatively, CronJobs save snapshots to a volume.
   # Each schedule keeps its newest file on the volume, NAME.db, and a lost cluster's last one:
@@ -175,7 +175,7 @@ backup:
   #   weekly: "25 3 * * 0"
   schedules: {}
   # A Secret with the client.pem of a user who can only save snapshots: see
-  # docs/kubernetes.md. Defaults to the clientSecret above, or with auth.enabled to root's password.
+  # docs/kubernetes-backup.md. Defaults to the clientSecret above, or with auth.enabled to root's password.
   clientSecret: ""
   # An existing PersistentVolumeClaim. If empty, the chart creates one, and keeps it when
   # it is uninstalled.
@@ -185,7 +185,7 @@ backup:
 
 restore:
   # Backups to restore if the volumes of all members are empty (--restore-from), with the
-  # credentials of backup. It can stay set: see docs/kubernetes.md.
+  # credentials of backup. It can stay set: see docs/kubernetes-backup.md.
   from: ""
   # A PersistentVolumeClaim with backups, such as that of backup.schedules. While "from" is set,
   # all members mount it read-only at /backup.

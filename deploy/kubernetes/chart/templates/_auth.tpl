@@ -82,7 +82,7 @@ application and the chart's Jobs.
 {{- with include "conclave.running" . | fromJson -}}
   {{- $had := dig "metadata" "annotations" "conclave/auth" "" . -}}
   {{- if and (include "conclave.auth" $) (not $had) -}}
-    {{- fail "auth.enabled: an upgrade cannot turn on password mode, because the cluster already exists: see \"Password mode\" in docs/kubernetes.md" -}}
+    {{- fail "auth.enabled: an upgrade cannot turn on password mode, because the cluster already exists: see \"Convert a cluster\" in docs/kubernetes-passwords.md" -}}
   {{- else if and $had (not (include "conclave.auth" $)) -}}
     {{- fail "auth.enabled: an upgrade cannot turn off password mode, because clients without a certificate would be rejected: keep auth.enabled=true and the other values of auth, for example with --reuse-values" -}}
   {{- end -}}
