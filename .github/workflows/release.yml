@@ -1,4 +1,4 @@
-# "Publish a release" in CONTRIBUTING.md has the setup and the procedure.
+# "Publish a release" in docs/contributing/release.md has the setup and the procedure.
 name: Release
 
 on:

@@ -24,7 +24,14 @@ from pygments.lexers import get_lexer_by_name
 REPOSITORY = "https://github.com/conclave-kv/conclave"
 
 # These pages mention every feature, but do not explain how to use it.
-RANKED_LAST = {"CHANGELOG.md", "CONTRIBUTING.md", "docs/ARCHITECTURE.md", "docs/README.md"}
+RANKED_LAST = {
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "docs/ARCHITECTURE.md",
+    "docs/README.md",
+    "docs/contributing/tests.md",
+    "docs/contributing/tour.md",
+}
 
 # Search ranks titles far above text, so these pages name what readers look for there.
 KEYWORDS = {"docs/install.md": ["download"], "docs/production.md": ["SRV"]}

@@ -14,8 +14,8 @@ import (
 // maxSteps is the maximum number of files in a route, which is a guided tour of the code.
 const maxSteps = 10
 
-// guides lists the documents that contain routes, and the heading of that section.
-var guides = map[string]string{"CONTRIBUTING.md": "## Reader's guide"}
+// guides lists the documents that contain routes, and the heading above them.
+var guides = map[string]string{"CONTRIBUTING.md": "## Recipes", "docs/contributing/tour.md": "# A tour of the code"}
 
 // A step of a route: the file to open, and what to read in it, up to the colon.
 var (
@@ -87,7 +87,8 @@ func badRoutes(doc, text, heading string, declared map[string][]string) []string
 	if !found {
 		return []string{fmt.Sprintf("%s: the heading %q is missing", doc, heading)}
 	}
-	text, _, _ = strings.Cut(text, "\n## ")
+	depth, _, _ := strings.Cut(heading, " ")
+	text, _, _ = strings.Cut(text, "\n"+depth+" ") // the next heading of the same depth
 
 	var bad, seen []string
 	route := ""
