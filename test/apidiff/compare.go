@@ -82,9 +82,20 @@ func (c *comparison) compareObjects(old, new types.Object) {
 
 	c.compareTypes(name, old.Type(), new.Type())
 	if was, ok := old.(*types.Const); ok {
-		if is := new.(*types.Const); !constant.Compare(was.Val(), token.EQL, is.Val()) {
-			c.add(name, "was %s, is %s", was.Val(), is.Val())
-		}
+		c.compareValues(name, was.Val(), new.(*types.Const).Val())
+	}
+}
+
+// newestLevel is the one constant that is meant to rise from release to release.
+const newestLevel = "raftstore/fsm.NewestLevel"
+
+// compareValues records a difference if the value of a constant has changed.
+func (c *comparison) compareValues(name string, was, is constant.Value) {
+	if name == newestLevel && constant.Compare(was, token.LSS, is) {
+		return
+	}
+	if !constant.Compare(was, token.EQL, is) {
+		c.add(name, "was %s, is %s", was, is)
 	}
 }
 

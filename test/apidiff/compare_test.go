@@ -106,6 +106,16 @@ func TestDifferences_ofMoves(t *testing.T) {
 	}
 }
 
+func TestDifferences_newestLevelMayOnlyRise(t *testing.T) {
+	old := typeCheck(t, "raftstore/fsm: const NewestLevel = 8")
+	if got := differences(old, typeCheck(t, "raftstore/fsm: const NewestLevel = 9")); len(got) > 0 {
+		t.Errorf("a higher level is reported: %q", got)
+	}
+	if got := differences(old, typeCheck(t, "raftstore/fsm: const NewestLevel = 7")); len(got) != 1 {
+		t.Errorf("a lower level is reported as %q", got)
+	}
+}
+
 func TestAllowlist_filter(t *testing.T) {
 	broken, stale := allowlist{"a.F: removed", "a.G: removed"}.filter([]string{"a.F: removed", "a.H: removed"})
 	if !slices.Equal(broken, []string{"a.H: removed"}) || !slices.Equal(stale, []string{"a.G: removed"}) {
