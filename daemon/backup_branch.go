@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/conclave-kv/conclave/internal/backup/branch"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -22,7 +23,7 @@ func (s backupSource) Sync(ctx context.Context) error {
 func (s backupSource) State() branch.State {
 	view := s.member.View()
 	return branch.State{
-		ID: view.BranchID(), Record: view.Branch.Record, CanRecord: view.Level >= fsm.LevelOf(fsm.KindBranch),
+		ID: view.BranchID(), Record: view.Branch.Record, CanRecord: view.Level >= feature.BackupBranches,
 		Index: view.Applied, Revision: view.KV.Rev(),
 	}
 }

@@ -11,13 +11,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/backup/restore"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
 	"github.com/conclave-kv/conclave/internal/backup/shipper"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
-
-// segmentLevel is the feature level from which continuous backup writes segments.
-const segmentLevel = 6
 
 // newKeeper returns the Keeper of this member. With --backup-continuous it also starts the Shipper.
 func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
@@ -103,7 +101,7 @@ type segmentSource struct {
 
 func (s *segmentSource) Applied() (at segment.Position, incarnation string) {
 	view := s.member.View()
-	if view.Level >= segmentLevel {
+	if view.Level >= feature.BackupSegments {
 		incarnation = view.BranchID()
 	}
 	return segment.Position{ID: segment.ID{Index: view.Applied, Term: view.Term}, Revision: view.KV.Rev()}, incarnation

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -82,33 +83,11 @@ func (m *Member) origin(ctx context.Context) fsm.Origin {
 		return fsm.ByMember
 	case id == nil:
 		return fsm.Origin{}
-	case v.Level < stampLevel:
+	case v.Level < feature.AuthStamps:
 		return fsm.Origin{User: id.User, AuthRevision: id.Revision}
 	default:
 		return fsm.Origin{User: id.User, AuthRevision: v.Auth.Stamp(id)}
 	}
-}
-
-// stampLevel is the feature level from which all members understand auth.View.Stamp.
-const stampLevel = 7
-
-// methods maps the kinds of log entries to their gRPC methods, which select the authorization rules.
-var methods = map[fsm.Kind]string{
-	fsm.KindPut: pb.KV_Put_FullMethodName, fsm.KindDeleteRange: pb.KV_DeleteRange_FullMethodName,
-	fsm.KindTxn: pb.KV_Txn_FullMethodName, fsm.KindCompact: pb.KV_Compact_FullMethodName,
-	fsm.KindLeaseGrant: pb.Lease_LeaseGrant_FullMethodName, fsm.KindLeaseRevoke: pb.Lease_LeaseRevoke_FullMethodName,
-	fsm.KindAuthEnable: pb.Auth_AuthEnable_FullMethodName, fsm.KindAuthDisable: pb.Auth_AuthDisable_FullMethodName,
-	fsm.KindUserAdd: pb.Auth_UserAdd_FullMethodName, fsm.KindUserDelete: pb.Auth_UserDelete_FullMethodName,
-	fsm.KindUserChangePassword: pb.Auth_UserChangePassword_FullMethodName,
-	fsm.KindUserGrantRole:      pb.Auth_UserGrantRole_FullMethodName, fsm.KindUserRevokeRole: pb.Auth_UserRevokeRole_FullMethodName,
-	fsm.KindRoleAdd: pb.Auth_RoleAdd_FullMethodName, fsm.KindRoleDelete: pb.Auth_RoleDelete_FullMethodName,
-	fsm.KindRoleGrantPermission:  pb.Auth_RoleGrantPermission_FullMethodName,
-	fsm.KindRoleRevokePermission: pb.Auth_RoleRevokePermission_FullMethodName,
-	fsm.KindRoleGrantRight:       conclavepb.Access_GrantRight_FullMethodName,
-	fsm.KindRoleRevokeRight:      conclavepb.Access_RevokeRight_FullMethodName,
-	fsm.KindLimitSet:             conclavepb.Shares_SetLimit_FullMethodName,
-	fsm.KindLimitRemove:          conclavepb.Shares_RemoveLimit_FullMethodName,
-	fsm.KindLoginRule:            conclavepb.PKI_SetLoginRule_FullMethodName,
 }
 
 // authorizeWrite refuses a write that would be refused when it is applied, so that callers
@@ -117,7 +96,7 @@ func (m *Member) authorizeWrite(ctx context.Context, kind fsm.Kind, msg proto.Me
 	if v := m.View().Auth; !v.Enabled() && !auth.LacksUser(ctx, v) {
 		return nil
 	}
-	return m.Authorize(ctx, methods[kind], msg)
+	return m.Authorize(ctx, kind.Method(), msg)
 }
 
 // changeAuth replicates a change of users, roles or permissions, and returns the header of the

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/proposal"
@@ -35,14 +36,11 @@ func (h proposalHost) Forward(ctx context.Context, leader uint64, message []byte
 	return h.m.mesh.Call(ctx, leader, kindForward, message)
 }
 
-// noAckForwardLevel is the feature level from which a successful forward gets no response.
-const noAckForwardLevel = 7
-
 // handleForward responds to a forwarded batch only if it fails. The follower learns of a success by applying
 // the entry, and ends the call then. A response would only wake both members once more.
 func (m *Member) handleForward(ctx context.Context, from uint64, payload []byte) ([]byte, error) {
 	resp, err := m.proposer.AnswerForward(ctx, from, payload)
-	if err == nil && m.View().Level >= noAckForwardLevel {
+	if err == nil && m.View().Level >= feature.SilentForwards {
 		return nil, wait.ErrNoResponse
 	}
 	return resp, err

@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/member/proposal"
@@ -82,7 +83,7 @@ func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 // It always responds to a refused one.
 func TestMember_forwardResponse(t *testing.T) {
 	parallelUnlessShort(t)
-	for _, level := range []uint32{noAckForwardLevel - 1, noAckForwardLevel} {
+	for _, level := range []uint32{feature.SilentForwards - 1, feature.SilentForwards} {
 		all := startAll(t, newFixturesWith(t, 2, steadyElection), func(c *Config) { c.Level = level })
 		leader, follower := leaderAndFollower(t, all)
 		testkit.Until(t, "the level is raised", func() bool { return leader.View().Level == level })
@@ -109,12 +110,12 @@ func TestMember_forwardResponse(t *testing.T) {
 			t.Errorf("level %d: a forward for another term: %v", level, a.Err)
 		}
 
-		if level < noAckForwardLevel {
+		if level < feature.SilentForwards {
 			testkit.Until(t, "the leader responds", func() bool { return len(accepted) == 1 })
 		}
 		select {
 		case a := <-accepted:
-			if level == noAckForwardLevel || a.Err != nil {
+			if level == feature.SilentForwards || a.Err != nil {
 				t.Errorf("level %d: got a response, with error %v", level, a.Err)
 			}
 		default:

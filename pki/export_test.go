@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
@@ -16,7 +17,7 @@ type FakeLog = fakeLog
 // RestoreLog returns the ledger that a restore of a backup creates. Without a backup, it is empty.
 func RestoreLog(t testing.TB, backup []*ledger.Changes) *FakeLog {
 	log := newFakeLog(t, backup...)
-	log.level = replacesLevel
+	log.level = feature.Replacements
 	log.applied = slices.Clone(backup)
 	return log
 }

@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -264,7 +265,7 @@ func wantSerials(t *testing.T, description string, list []*pb.CertificateRecord,
 // A member of version 0.5.0 stops at a record with an unknown field.
 func TestReplaces_byLevel(t *testing.T) {
 	t.Parallel()
-	for _, level := range []uint32{replacesLevel - 1, replacesLevel} {
+	for _, level := range []uint32{feature.Replacements - 1, feature.Replacements} {
 		w := newTestEnvAt(t, level)
 		m, _ := w.formCluster(1)
 		old := issueOffline(t, m[0], "web", 0).SerialNumber.Bytes()
@@ -277,7 +278,7 @@ func TestReplaces_byLevel(t *testing.T) {
 		w.join(m[0])
 
 		record := w.log.view.Record(cert.SerialNumber.Bytes())
-		if stored := len(record.GetReplaces()) > 0; record == nil || stored != (level == replacesLevel) {
+		if stored := len(record.GetReplaces()) > 0; record == nil || stored != (level == feature.Replacements) {
 			t.Errorf("level %d: %v", level, record)
 		}
 	}

@@ -13,9 +13,6 @@ import (
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )
 
-// oldAccessLevel is the feature level from which the ledger has CertifiedMember.OldAccess.
-const oldAccessLevel = 8
-
 // Adopted reports whether the CAs in a data directory are those of a cluster that had run without them.
 func Adopted(dataDir string) bool {
 	m, _ := loadMirror(dataDir) // whoever needs the CAs reports an error

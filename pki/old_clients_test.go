@@ -6,6 +6,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/pkitest"
@@ -14,7 +15,7 @@ import (
 // Member 1 has no old flags, and learns from the ledger of those of member 2.
 func TestOldAccess_followsTheFlagsOfOtherMembers(t *testing.T) {
 	w := newTestEnv(t)
-	w.log.level = oldAccessLevel
+	w.log.level = feature.Adoption
 	oldCA := pkitest.NewCompany(t, "old").Cert
 	old := &pb.OldAccess{Member: 2, HttpUrls: []string{"http://m2"}, ClientCas: []string{"old"}, ServerCas: [][]byte{oldCA.Raw}}
 	first := w.start(1, t.TempDir())
@@ -70,10 +71,10 @@ func TestOldAccess_waitsForItsLevel(t *testing.T) {
 	w := newTestEnv(t)
 	r := w.start(1, t.TempDir())
 	r.o.OldAccess = func() *pb.OldAccess { return &pb.OldAccess{Member: 1, Anonymous: true} }
-	for _, level := range []uint32{oldAccessLevel - 1, oldAccessLevel} {
+	for _, level := range []uint32{feature.Adoption - 1, feature.Adoption} {
 		w.log.level = level
 		w.join(r)
-		if m, _ := r.view().Certified(1); m.GetOldAccess().GetAnonymous() != (level == oldAccessLevel) {
+		if m, _ := r.view().Certified(1); m.GetOldAccess().GetAnonymous() != (level == feature.Adoption) {
 			t.Errorf("level %d: %v", level, m)
 		}
 	}
@@ -81,11 +82,11 @@ func TestOldAccess_waitsForItsLevel(t *testing.T) {
 
 func TestAwaitWork_returnsAtANewLevel(t *testing.T) {
 	w := newTestEnv(t)
-	w.log.level = oldAccessLevel
+	w.log.level = feature.Adoption
 	r := w.start(1, t.TempDir())
 	c := withTrust(w.member(1))
 	ctx, cancel := context.WithTimeout(t.Context(), maxCheckInterval)
 	defer cancel()
-	r.awaitWork(ctx, c, c.Ledger(), c.Capable(), oldAccessLevel-1, 2*maxCheckInterval)
+	r.awaitWork(ctx, c, c.Ledger(), c.Capable(), feature.Adoption-1, 2*maxCheckInterval)
 	must(t, ctx.Err())
 }

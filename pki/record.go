@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/localcert"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -83,12 +84,9 @@ func (r *Renewer) signedRecord(c TrustCluster, cert *x509.Certificate, p certifi
 	return i
 }
 
-// replacesLevel is the feature level from which a record names the certificate that it replaces.
-const replacesLevel = 9
-
 // replacedSerial returns the value for Issued.Replaces: serial if the inventory has it and can store it, or nil.
 func replacedSerial(c TrustCluster, serial []byte) []byte {
-	if !hasLevel(c, replacesLevel) {
+	if !hasLevel(c, feature.Replacements) {
 		return nil
 	}
 	return c.Ledger().Record(serial).GetSerial()

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -257,7 +258,7 @@ func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View
 	}
 
 	var oldAccess *pb.OldAccess
-	if hasLevel(c, oldAccessLevel) {
+	if hasLevel(c, feature.Adoption) {
 		oldAccess = r.ownOldAccess()
 	}
 	if recorded && proto.Equal(m.GetOldAccess(), oldAccess) {

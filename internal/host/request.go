@@ -21,6 +21,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/internal/autopilot"
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -61,7 +62,7 @@ type Join struct {
 }
 
 // unreportedLevel is the highest feature level that a host without Join.Level can support.
-const unreportedLevel = 7
+const unreportedLevel = feature.LevelInJoins - 1
 
 // CheckLevel returns an error if the host could not apply the log of a cluster at the given feature level.
 func (j Join) CheckLevel(level uint32) error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -86,8 +87,8 @@ func (l *Lessor) anyExpired() bool {
 	return len(l.byDeadline) > 0 && l.byDeadline[0].checkAt <= l.now()
 }
 
-// upgraded reports whether the cluster has feature level 7, so that no later leader runs 0.3.0.
-func (l *Lessor) upgraded() bool { return l.host.FeatureLevel() >= 7 }
+// upgraded reports whether the cluster has feature.RareLeaseEntries, so that no later leader runs 0.3.0.
+func (l *Lessor) upgraded() bool { return l.host.FeatureLevel() >= feature.RareLeaseEntries }
 
 // pause returns how long to wait between two entries, at most limit. The package comment derives the numbers.
 // The time until the first expiry stands in for the shortest TTL, which is not less.

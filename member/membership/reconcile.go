@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/autopilot"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore"
@@ -105,7 +106,7 @@ func (r *Reconciler) size(ctx context.Context, view *fsm.View, index uint64, sea
 		return view.Members.Size(), nil
 	}
 
-	if view.Level < fsm.LevelOf(fsm.KindClusterSize) {
+	if view.Level < feature.ClusterSize {
 		if o.Seed < seats { // the number of voters cannot be the target, because it falls with each removal
 			return 0, errors.New(`autopilot is paused until the feature level supports a target size: once all members have started with this version, run "conclave upgrade finish"`)
 		}

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -24,11 +25,11 @@ type Ledger struct {
 
 // OriginLevel is the feature level from which the ledger stores where certificates were issued, and
 // starts a new revocation generation at every revocation or deletion of a user.
-const OriginLevel = 5
+const OriginLevel = feature.CertificateOrigins
 
 // HostKeyLevel is the feature level from which origins and evictions name host keys, and an evicted
 // key is rejected.
-const HostKeyLevel = 7
+const HostKeyLevel = feature.HostKeyEviction
 
 // SetLevel sets the cluster's feature level for the commands that follow. Below OriginLevel they have
 // exactly the effect that they have on members of earlier versions.

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -15,7 +16,7 @@ import (
 // dropping its record, and no number of logins can fill the list of revocations.
 
 // LoginLevel is the feature level from which the ledger has login rules.
-const LoginLevel = 7
+const LoginLevel = feature.Logins
 
 const maxLoginRules = 1024
 

@@ -1,5 +1,7 @@
 package ledger
 
+import "github.com/conclave-kv/conclave/internal/base/feature"
+
 const (
 	// The inventory is nearly full with nearlyFull records. If there are login rules, it is also nearly full
 	// with nearlyFullForLogins records that are not from logins.
@@ -10,7 +12,7 @@ const (
 	maxUnexpired = 30_000
 	// smallShare replaces maxUnexpired while unexpired certificates nearly fill the inventory.
 	smallShare = 256
-	// untrimmedShare bounds all records of one caller in a nearly full inventory, below trimLevel.
+	// untrimmedShare bounds all records of one caller in a nearly full inventory, below feature.InventoryTrimming.
 	untrimmedShare = 10_000
 )
 
@@ -46,7 +48,7 @@ func (v *View) CheckShare(caller string, level uint32, now int64) error {
 	case v.nearlyFullWith(unexpired) && unexpired.own >= smallShare:
 		return reject("the inventory is nearly full, and %q has requested %d certificates that have not expired: "+
 			"wait until some expire, or ask an administrator to issue the certificate", caller, unexpired.own)
-	case level < trimLevel && v.nearlyFullWith(stored) && stored.own >= untrimmedShare:
+	case level < feature.InventoryTrimming && v.nearlyFullWith(stored) && stored.own >= untrimmedShare:
 		return reject("the inventory is nearly full, and %q has requested %d of its certificates: "+
 			"to drop expired ones sooner, run conclave upgrade finish", caller, stored.own)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -14,8 +15,6 @@ import (
 // Instead, a large inventory drops them early.
 
 const (
-	// trimLevel is the feature level from which the inventory is trimmed.
-	trimLevel = 8
 	// The inventory is trimmed when it has at least trimThreshold records, of which keptExpired are trimmable.
 	trimThreshold = 1 << 14
 	keptExpired   = 1 << 12
@@ -50,7 +49,7 @@ func (v *View) excess(now int64) int {
 
 // trim drops records if there are too many, and reports whether it did.
 func (l *Ledger) trim(now int64) bool {
-	if l.level < trimLevel {
+	if l.level < feature.InventoryTrimming {
 		return false
 	}
 	excess := l.current().excess(now)

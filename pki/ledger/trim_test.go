@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -42,7 +43,7 @@ func (f *fixture) mustRenew(user string, now int64) {
 // An application gets more short-lived certificates in an hour than the inventory holds.
 func TestTrim_shortCertificatesStopNobody(t *testing.T) {
 	t.Parallel()
-	f := openAtLevel(t, trimLevel)
+	f := openAtLevel(t, feature.InventoryTrimming)
 	f.fill("quiet", 1, 900)
 	f.fill("app", 1, 90_000)
 
@@ -68,9 +69,9 @@ func TestTrim_keepsEverything(t *testing.T) {
 		level          uint32
 		valid, expired int
 	}{
-		"at the previous level": {trimLevel - 1, 0, trimThreshold},
-		"in a small inventory":  {trimLevel, 0, trimThreshold - 1},
-		"if few have expired":   {trimLevel, trimThreshold, keptExpired - 1},
+		"at the previous level": {feature.InventoryTrimming - 1, 0, trimThreshold},
+		"in a small inventory":  {feature.InventoryTrimming, 0, trimThreshold - 1},
+		"if few have expired":   {feature.InventoryTrimming, trimThreshold, keptExpired - 1},
 	} {
 		f := openAtLevel(t, c.level)
 		f.fill("other", c.valid, 9000)
@@ -85,7 +86,7 @@ func TestTrim_keepsEverything(t *testing.T) {
 // The clock of the member that trims may be ahead, so no dropped certificate may become valid again.
 func TestTrim_revokedStaysRevoked(t *testing.T) {
 	t.Parallel()
-	f := openAtLevel(t, trimLevel)
+	f := openAtLevel(t, feature.InventoryTrimming)
 	f.fill("app", 2, 1100)
 	f.fill("app", trimThreshold, 1200)
 
@@ -116,7 +117,7 @@ func TestTrim_keepsLineage(t *testing.T) {
 	other := &pb.Host{Member: 8}
 
 	flood := func() *fixture {
-		f := openAtLevel(t, trimLevel)
+		f := openAtLevel(t, feature.InventoryTrimming)
 		var parent []byte
 		for _, i := range []*pb.Issued{
 			requestedBy(ByOffline, "ci", "offline", 100), requestedBy("ci", "app", "obtained", 200),

@@ -121,7 +121,7 @@ func (m *Machine) applyAlarm(index uint64, req *request) Result {
 	m.decode(index, req.body, &r)
 	own := req.kind == KindOwnAlarm
 	if !own {
-		if err := m.authorize(pb.Maintenance_Alarm_FullMethodName, req, &r); err != nil {
+		if err := m.authorize(req, &r); err != nil {
 			return Result{Err: err}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/bootstrap/discovery/registry"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -77,6 +78,8 @@ func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
 	}
 }
 
+const unsupportedRequest = "log entry contains a request that this version does not support"
+
 // apply applies one request. It dispatches on the kind of the request.
 func (m *Machine) apply(index uint64, t *task, wantResults bool) Result {
 	req := &t.request
@@ -142,7 +145,7 @@ func (m *Machine) apply(index uint64, t *task, wantResults bool) Result {
 		if op, ok := authOps[req.kind]; ok {
 			return op(m, index, req)
 		}
-		m.log.Panic().Uint64("index", index).Uint8("kind", uint8(req.kind)).Msg("log entry contains a request that this version does not support")
+		m.log.Panic().Uint64("index", index).Uint8("kind", uint8(req.kind)).Msg(unsupportedRequest)
 	}
 	return Result{}
 }
@@ -152,7 +155,7 @@ func (m *Machine) beginBatch() {
 	if m.batch == nil {
 		m.batch = m.file.Load().keys.NewBatch()
 	}
-	if m.level >= resumeLevel { // at any time, because a repair may have dropped the summary
+	if m.level >= feature.WatchResume { // at any time, because a repair may have dropped the summary
 		m.batch.EnableResume()
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
@@ -14,7 +15,7 @@ import (
 // authorize returns an error if the caller is not authorized for a request. It uses the state
 // that the request is applied to. So all members reach the same decision, and a permission that an earlier entry
 // revoked does not count. A refused request changes nothing.
-func (m *Machine) authorize(method string, req *request, msg any) error {
+func (m *Machine) authorize(req *request, msg any) error {
 	v := m.auth.Current()
 	if !v.Enabled() || req.byMember() {
 		return nil
@@ -30,7 +31,7 @@ func (m *Machine) authorize(method string, req *request, msg any) error {
 	} else {
 		id.User = string(req.user)
 	}
-	return auth.Authorize(v, &id, method, msg, m.leases())
+	return auth.Authorize(v, &id, req.kind.Method(), msg, m.leases())
 }
 
 // byMember reports whether the request's origin is ByMember.
@@ -49,23 +50,23 @@ func (m *Machine) leases() auth.Leases {
 // authOps apply the changes of users, roles and permissions. Their log entries hold the client's
 // request, with a hash instead of the password.
 var authOps = map[Kind]func(*Machine, uint64, *request) Result{
-	KindAuthEnable:           authOp[pb.AuthEnableRequest, pb.AuthEnableResponse](pb.Auth_AuthEnable_FullMethodName, (*auth.Store).Enable),
-	KindAuthDisable:          authOp[pb.AuthDisableRequest, pb.AuthDisableResponse](pb.Auth_AuthDisable_FullMethodName, (*auth.Store).Disable),
-	KindUserAdd:              authOp[pb.AuthUserAddRequest, pb.AuthUserAddResponse](pb.Auth_UserAdd_FullMethodName, (*auth.Store).UserAdd),
+	KindAuthEnable:           authOp[pb.AuthEnableRequest, pb.AuthEnableResponse]((*auth.Store).Enable),
+	KindAuthDisable:          authOp[pb.AuthDisableRequest, pb.AuthDisableResponse]((*auth.Store).Disable),
+	KindUserAdd:              authOp[pb.AuthUserAddRequest, pb.AuthUserAddResponse]((*auth.Store).UserAdd),
 	KindUserDelete:           deleteUser,
-	KindUserChangePassword:   authOp[pb.AuthUserChangePasswordRequest, pb.AuthUserChangePasswordResponse](pb.Auth_UserChangePassword_FullMethodName, (*auth.Store).UserChangePassword),
-	KindUserGrantRole:        authOp[pb.AuthUserGrantRoleRequest, pb.AuthUserGrantRoleResponse](pb.Auth_UserGrantRole_FullMethodName, (*auth.Store).UserGrantRole),
-	KindUserRevokeRole:       authOp[pb.AuthUserRevokeRoleRequest, pb.AuthUserRevokeRoleResponse](pb.Auth_UserRevokeRole_FullMethodName, (*auth.Store).UserRevokeRole),
-	KindRoleAdd:              authOp[pb.AuthRoleAddRequest, pb.AuthRoleAddResponse](pb.Auth_RoleAdd_FullMethodName, (*auth.Store).RoleAdd),
-	KindRoleDelete:           authOp[pb.AuthRoleDeleteRequest, pb.AuthRoleDeleteResponse](pb.Auth_RoleDelete_FullMethodName, (*auth.Store).RoleDelete),
-	KindRoleGrantPermission:  authOp[pb.AuthRoleGrantPermissionRequest, pb.AuthRoleGrantPermissionResponse](pb.Auth_RoleGrantPermission_FullMethodName, (*auth.Store).RoleGrantPermission),
-	KindRoleRevokePermission: authOp[pb.AuthRoleRevokePermissionRequest, pb.AuthRoleRevokePermissionResponse](pb.Auth_RoleRevokePermission_FullMethodName, (*auth.Store).RoleRevokePermission),
+	KindUserChangePassword:   authOp[pb.AuthUserChangePasswordRequest, pb.AuthUserChangePasswordResponse]((*auth.Store).UserChangePassword),
+	KindUserGrantRole:        authOp[pb.AuthUserGrantRoleRequest, pb.AuthUserGrantRoleResponse]((*auth.Store).UserGrantRole),
+	KindUserRevokeRole:       authOp[pb.AuthUserRevokeRoleRequest, pb.AuthUserRevokeRoleResponse]((*auth.Store).UserRevokeRole),
+	KindRoleAdd:              authOp[pb.AuthRoleAddRequest, pb.AuthRoleAddResponse]((*auth.Store).RoleAdd),
+	KindRoleDelete:           authOp[pb.AuthRoleDeleteRequest, pb.AuthRoleDeleteResponse]((*auth.Store).RoleDelete),
+	KindRoleGrantPermission:  authOp[pb.AuthRoleGrantPermissionRequest, pb.AuthRoleGrantPermissionResponse]((*auth.Store).RoleGrantPermission),
+	KindRoleRevokePermission: authOp[pb.AuthRoleRevokePermissionRequest, pb.AuthRoleRevokePermissionResponse]((*auth.Store).RoleRevokePermission),
 
-	KindRoleGrantRight:  authOp[conclavepb.GrantRightRequest, conclavepb.GrantRightResponse](conclavepb.Access_GrantRight_FullMethodName, (*auth.Store).RoleGrantRight),
-	KindRoleRevokeRight: authOp[conclavepb.RevokeRightRequest, conclavepb.RevokeRightResponse](conclavepb.Access_RevokeRight_FullMethodName, (*auth.Store).RoleRevokeRight),
+	KindRoleGrantRight:  authOp[conclavepb.GrantRightRequest, conclavepb.GrantRightResponse]((*auth.Store).RoleGrantRight),
+	KindRoleRevokeRight: authOp[conclavepb.RevokeRightRequest, conclavepb.RevokeRightResponse]((*auth.Store).RoleRevokeRight),
 
-	KindLimitSet:    authOp[conclavepb.Limit, conclavepb.SetLimitResponse](conclavepb.Shares_SetLimit_FullMethodName, (*auth.Store).SetLimit),
-	KindLimitRemove: authOp[conclavepb.RemoveLimitRequest, conclavepb.RemoveLimitResponse](conclavepb.Shares_RemoveLimit_FullMethodName, (*auth.Store).RemoveLimit),
+	KindLimitSet:    authOp[conclavepb.Limit, conclavepb.SetLimitResponse]((*auth.Store).SetLimit),
+	KindLimitRemove: authOp[conclavepb.RemoveLimitRequest, conclavepb.RemoveLimitResponse]((*auth.Store).RemoveLimit),
 
 	KindLoginRule: changeLoginRule,
 }
@@ -74,11 +75,11 @@ var authOps = map[Kind]func(*Machine, uint64, *request) Result{
 func authOp[Req, Resp any, PReq interface {
 	*Req
 	proto.Message
-}](method string, change func(*auth.Store, PReq) error) func(*Machine, uint64, *request) Result {
+}](change func(*auth.Store, PReq) error) func(*Machine, uint64, *request) Result {
 	return func(m *Machine, index uint64, req *request) Result {
 		r := PReq(new(Req))
 		m.decode(index, req.body, r)
-		err := m.authorize(method, req, r)
+		err := m.authorize(req, r)
 		if err == nil {
 			err = change(m.auth, r)
 		}
@@ -91,17 +92,17 @@ func authOp[Req, Resp any, PReq interface {
 
 // deleteUser deletes a user, and also detaches the user's certificates from the name. Otherwise
 // they would identify a user who is added later under the same name. Members of earlier versions
-// do not do that, so it begins with the feature level of KindTrust.
+// do not do that, so it begins with feature.Trust.
 func deleteUser(m *Machine, index uint64, req *request) Result {
 	remove := func(s *auth.Store, r *pb.AuthUserDeleteRequest) error {
 		err := s.UserDelete(r)
-		if err == nil && m.level >= LevelOf(KindTrust) {
+		if err == nil && m.level >= feature.Trust {
 			m.ledger.SetLevel(m.level)
 			m.ledger.DeleteUser(r.GetName())
 		}
 		return err
 	}
-	return authOp[pb.AuthUserDeleteRequest, pb.AuthUserDeleteResponse](pb.Auth_UserDelete_FullMethodName, remove)(m, index, req)
+	return authOp[pb.AuthUserDeleteRequest, pb.AuthUserDeleteResponse](remove)(m, index, req)
 }
 
 // changeLoginRule sets or removes a login rule. The rules are in the certificate ledger, so that one change
@@ -117,7 +118,7 @@ func changeLoginRule(m *Machine, index uint64, req *request) Result {
 		m.ledger.SetLevel(m.level)
 		return m.ledger.ChangeLoginRule(r)
 	}
-	return authOp[conclavepb.LoginRuleChange, conclavepb.LoginRuleResponse](conclavepb.PKI_SetLoginRule_FullMethodName, change)(m, index, req)
+	return authOp[conclavepb.LoginRuleChange, conclavepb.LoginRuleResponse](change)(m, index, req)
 }
 
 // applyToken stores a new token, or renews existing ones.

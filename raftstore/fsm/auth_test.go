@@ -364,10 +364,10 @@ func TestAuthorize_allocatesNothing(t *testing.T) {
 	origin := b.origin("alice")
 	req := &request{kind: KindPut, user: []byte(origin.User), authRevision: origin.AuthRevision}
 	put := &pb.PutRequest{Key: []byte("a/1")}
-	if err := b.m.authorize(pb.KV_Put_FullMethodName, req, put); err != nil {
+	if err := b.m.authorize(req, put); err != nil {
 		t.Fatal(err)
 	}
-	if n := testing.AllocsPerRun(100, func() { _ = b.m.authorize(pb.KV_Put_FullMethodName, req, put) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { _ = b.m.authorize(req, put) }); n != 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -9,8 +9,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-const branchLevel = 7
-
 var keyBranch = []byte("branch")
 
 // Branch says which branch of its backups a cluster writes. It is zero until the cluster records

@@ -8,13 +8,14 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
 // ChecksumLevel is the lowest feature level at which a state file may be checksummed. Programs that
 // do not know the level cannot read such a file.
-const ChecksumLevel = 6
+const ChecksumLevel = feature.Checksums
 
 // Checksummed reports whether the state file in use is checksummed. Safe for concurrent use.
 func (m *Machine) Checksummed() bool { return m.file.Load().checksummed.Load() }

@@ -11,11 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
-const (
-	copiesLevel = 7
-	// maxCopies bounds the rejections of one member. A new one replaces the oldest.
-	maxCopies = 8
-)
+// maxCopies bounds the rejections of one member. A new one replaces the oldest.
+const maxCopies = 8
 
 // keyCopies has the rejections, if there are any. Import removes it with the membership.
 var keyCopies = []byte("copies")

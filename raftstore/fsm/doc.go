@@ -1,6 +1,6 @@
 // Package fsm is the replicated state machine. It decodes each committed log entry, applies its
 // requests to the stores (keys, users, certificate ledger, membership), and publishes one
-// immutable View of all of them together.
+// immutable View of all of them together. kinds.go lists the kinds of requests, and apply.go dispatches them.
 //
 // Applying does not wait for the disk. Each publication puts a change set into a queue. The
 // committer in package member calls Commit, which writes the queue to the state file, together with

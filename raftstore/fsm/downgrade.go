@@ -31,7 +31,7 @@ type Downgrade struct {
 func (m *Machine) applyDowngrade(index uint64, req *request) Result {
 	var r pb.DowngradeRequest
 	m.decode(index, req.body, &r)
-	if err := m.authorize(pb.Maintenance_Downgrade_FullMethodName, req, &r); err != nil {
+	if err := m.authorize(req, &r); err != nil {
 		return Result{Err: err}
 	}
 

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
@@ -32,9 +33,6 @@ var (
 	// ErrFollowEnded: the cluster has replaced the one that it followed.
 	ErrFollowEnded = errors.New("this cluster has taken the place of the one that it followed")
 )
-
-// followedDeletionLevel is the feature level from which the deletion of a user at the source reaches the ledger.
-const followedDeletionLevel = 7
 
 // Following describes the cluster that this one copies, and how far the copy is.
 type Following struct {
@@ -86,14 +84,7 @@ func (f *Following) State() *conclavepb.FollowState {
 // checkFollowing refuses changes of keys, leases, users and roles while this cluster follows
 // another one. Such changes come from the other cluster.
 func (m *Machine) checkFollowing(kind Kind) error {
-	if m.following.Ended() {
-		return nil
-	}
-	switch kind {
-	case KindPut, KindDeleteRange, KindTxn, KindCompact, KindLeaseGrant, KindLeaseRevoke, KindLeaseClock, KindLeaseExpire:
-		return ErrFollowing
-	}
-	if _, isAuthChange := authOps[kind]; isAuthChange {
+	if kinds[kind].followed && !m.following.Ended() {
 		return ErrFollowing
 	}
 	return nil
@@ -258,7 +249,7 @@ func (m *Machine) followFeed(f *Following, r *conclavepb.FollowFeed) error {
 func (m *Machine) followUsers(r *conclavepb.FollowUsers) error {
 	before := m.auth.Current().Users()
 	err := m.auth.Import(r)
-	if err != nil || m.level < followedDeletionLevel {
+	if err != nil || m.level < feature.FollowedDeletions {
 		return err
 	}
 	m.ledger.SetLevel(m.level)

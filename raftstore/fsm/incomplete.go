@@ -3,12 +3,13 @@ package fsm
 import (
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/kv"
 )
 
 // IncompleteLevel is the lowest feature level at which a backup may lack values. Older programs would
 // not recognize such a backup, and could expire the last complete one.
-const IncompleteLevel = 7
+const IncompleteLevel = feature.IncompleteBackups
 
 // incomplete reports whether a file has lost values, at a feature level that allows a backup without them.
 func incomplete(tx *bbolt.Tx) (bool, error) {

@@ -10,7 +10,7 @@ import (
 // key-value store, if the caller is authorized and no alarm forbids it.
 func (m *Machine) applyKeyRequest(index uint64, t *task, wanted bool) Result {
 	m.beginBatch()
-	if err := m.authorize(t.method, &t.request, t.msg); err != nil {
+	if err := m.authorize(&t.request, t.msg); err != nil {
 		return Result{Err: err}
 	}
 	txn, _ := t.msg.(*pb.TxnRequest)

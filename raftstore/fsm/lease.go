@@ -23,7 +23,7 @@ func (m *Machine) applyLeases(index uint64, req *request) Result {
 	case KindLeaseGrant:
 		var r pb.LeaseGrantRequest
 		m.decode(index, req.body, &r)
-		if err := cmp.Or(m.authorize(pb.Lease_LeaseGrant_FullMethodName, req, &r), alarmErr); err != nil {
+		if err := cmp.Or(m.authorize(req, &r), alarmErr); err != nil {
 			return Result{Err: err}
 		}
 		if err := m.batch.Grant(r.ID, r.TTL); err != nil {
@@ -33,7 +33,7 @@ func (m *Machine) applyLeases(index uint64, req *request) Result {
 	case KindLeaseRevoke:
 		var r pb.LeaseRevokeRequest
 		m.decode(index, req.body, &r)
-		if err := cmp.Or(m.authorize(pb.Lease_LeaseRevoke_FullMethodName, req, &r), alarmErr); err != nil {
+		if err := cmp.Or(m.authorize(req, &r), alarmErr); err != nil {
 			return Result{Err: err}
 		}
 		if err := m.batch.Revoke(r.ID); err != nil {

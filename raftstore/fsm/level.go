@@ -4,56 +4,26 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math"
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
-	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
-// NewestLevel is the highest feature level that this program understands. Each version that adds a
-// kind of request, or changes the meaning of one, raises it by one.
-const NewestLevel = 9
+// NewestLevel is the highest feature level that this program understands.
+const NewestLevel = feature.NewestLevel
 
 // FirstLevel is the level until a log entry raises it.
-const FirstLevel = 1
+const FirstLevel = feature.FirstLevel
 
 // ErrLevelNotReady: a member of the cluster does not understand the level, or has not published its
 // own yet. The level stays as it is.
 var ErrLevelNotReady = errors.New("fsm: not all members understand that feature level")
 
-// resumeLevel is the feature level from which watches can outlast automatic compactions. An older version
-// would prune deletions without adding them to the file's summary; see kv/resume.go.
-const resumeLevel = 9
-
 var keyLevel = []byte("level")
-
-// LevelOf returns the lowest feature level at which a kind may be proposed. A new kind needs a case
-// here with a new level, and NewestLevel the same number.
-func LevelOf(kind Kind) uint32 {
-	switch kind {
-	case KindReserved:
-		return math.MaxUint32
-	case KindAuditAnchor:
-		return 2
-	case KindDiscovery:
-		return 3
-	case KindFollow, KindTrust, KindRoleGrantRight, KindRoleRevokeRight, KindLimitSet, KindLimitRemove:
-		return 4
-	case KindCompare, KindLost, KindClusterSize:
-		return ChecksumLevel
-	case KindCopy:
-		return copiesLevel
-	case KindLoginRule:
-		return ledger.LoginLevel
-	case KindBranch:
-		return branchLevel
-	}
-	return FirstLevel
-}
 
 // Capable returns the highest level that all members understand, learners included. It returns 0
 // while a member has not published its level.
@@ -90,7 +60,7 @@ func (m *Machine) applyLevel(index uint64, body []byte) Result {
 		m.incarnation = r.Incarnation
 		m.changed.incarnation = r.Incarnation
 	}
-	if m.level >= resumeLevel {
+	if m.level >= feature.WatchResume {
 		m.beginBatch() // watches can resume from this revision on
 	}
 	return Result{}
@@ -119,7 +89,7 @@ func loadLevel(tx *bbolt.Tx, newest uint32) (uint32, error) {
 // IncarnationLevel is the lowest feature level at which a cluster has an incarnation ID. The entry
 // that raises the level carries the ID. Import removes it with the level, so a restored or
 // recovered cluster gets a new one.
-const IncarnationLevel = 5
+const IncarnationLevel = feature.Incarnations
 
 var keyIncarnation = []byte("incarnation")
 

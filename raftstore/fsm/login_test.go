@@ -20,10 +20,6 @@ func setLoginRule(user string, allowRoot bool) *conclavepb.LoginRuleChange {
 }
 
 func TestLoginRule_checkedWhenApplied(t *testing.T) {
-	if LevelOf(KindLoginRule) != 7 {
-		t.Errorf("login rules need level %d", LevelOf(KindLoginRule))
-	}
-
 	b := newAuthFixture(t)
 	b.mustApply(KindAttributes, attributes(1, ledger.LoginLevel))
 	b.mustApply(KindFeatureLevel, &conclavepb.FeatureLevel{Level: ledger.LoginLevel})

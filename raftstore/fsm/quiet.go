@@ -10,10 +10,7 @@ func Quiet(data []byte) bool {
 		if req, ok, err = e.next(); !ok {
 			break
 		}
-		switch req.kind {
-		case KindTermOpen, KindAttributes, KindClusterVersion, KindLeaseClock, KindTokenIssue, KindTokenRenew,
-			KindAuditAnchor, KindCompare, KindCompact, KindClusterSize, KindCopy, KindBranch:
-		default:
+		if !kinds[req.kind].quiet {
 			return false
 		}
 	}

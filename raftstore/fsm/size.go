@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
@@ -13,10 +14,8 @@ import (
 // cluster may have other hosts.
 var keySize = []byte("cluster_size")
 
-// keySizeOrigin has the sizeOrigin of a size that was set at sizeOriginLevel or later.
+// keySizeOrigin has the sizeOrigin of a size that was set at feature.SizeOrigins or later.
 var keySizeOrigin = []byte("cluster_size_origin")
-
-const sizeOriginLevel = 8
 
 // sizeOrigin says what has set the target size. The numbers are stored.
 type sizeOrigin uint64
@@ -48,7 +47,7 @@ func (m *Machine) applySize(index uint64, body []byte) {
 	}
 	size := targetSize{voters: int(r.Size)}
 	switch {
-	case m.level < sizeOriginLevel:
+	case m.level < feature.SizeOrigins:
 	case r.Seed:
 		size.origin = sizeSeeded
 	default:

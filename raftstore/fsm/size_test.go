@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -62,9 +63,9 @@ func TestMembers_resized(t *testing.T) {
 		level                uint32
 		seed, resized, known bool
 	}{
-		{level: sizeOriginLevel - 1},
-		{level: sizeOriginLevel, seed: true, known: true},
-		{level: sizeOriginLevel, resized: true, known: true},
+		{level: feature.SizeOrigins - 1},
+		{level: feature.SizeOrigins, seed: true, known: true},
+		{level: feature.SizeOrigins, resized: true, known: true},
 	} {
 		path := filepath.Join(t.TempDir(), "db")
 		m := openMachine(t, path)

@@ -8,9 +8,8 @@ import (
 // A task is a request that is about to be applied. A request about keys is decoded already.
 type task struct {
 	request
-	method string
-	msg    proto.Message // nil: not about keys
-	put    pb.PutRequest // msg of a put
+	msg proto.Message // nil: not about keys
+	put pb.PutRequest // msg of a put
 }
 
 // nextTasks decodes the next requests of an entry, none at its end. The store prefetches
@@ -52,20 +51,15 @@ func (m *Machine) decodeKeys(index uint64, t *task) {
 		if err := decodePut(t.body, &t.put); err != nil {
 			m.fatal(index, err)
 		}
-		t.method = pb.KV_Put_FullMethodName
 		t.msg = &t.put
 		return
 	case KindDeleteRange:
-		t.method = pb.KV_DeleteRange_FullMethodName
 		t.msg = &pb.DeleteRangeRequest{}
 	case KindTxn:
-		t.method = pb.KV_Txn_FullMethodName
 		t.msg = &pb.TxnRequest{}
 	case KindCompact:
-		t.method = pb.KV_Compact_FullMethodName
 		t.msg = &pb.CompactionRequest{}
 	default:
-		t.method = ""
 		t.msg = nil
 		return
 	}

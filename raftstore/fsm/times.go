@@ -3,6 +3,7 @@ package fsm
 import (
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
@@ -11,7 +12,7 @@ import (
 )
 
 // TimesLevel is the lowest feature level at which the times of revisions are recorded.
-const TimesLevel = 6
+const TimesLevel = feature.RevisionTimes
 
 // bucketTimes exists once a time is recorded. Package timeline defines its records.
 var bucketTimes = []byte("conclave_times")

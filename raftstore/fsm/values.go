@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/internal/storage/pruned"
 	"github.com/conclave-kv/conclave/kv"
@@ -13,7 +14,7 @@ import (
 
 // PackedLevel is the lowest feature level at which a state file may have compressed values. The file is
 // sent to other members, and programs that do not know the level cannot read such values.
-const PackedLevel = 4
+const PackedLevel = feature.CompressedValues
 
 // setImportLevel sets the feature level of a new cluster, if its file has compressed values or checksums.
 // Versions that cannot read those must refuse it from the beginning. It stays below ChecksumLevel, so

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/health"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -58,8 +59,8 @@ func (s *Service) progress() health.Condition {
 	switch {
 	case len(missing) > 0:
 		args["progress"] = text + "; waiting for " + strings.Join(missing, ", ") + " to run with --adopt-ca and the same cluster secret"
-	case c.Level < requiredLevel:
-		args["level"] = requiredLevel
+	case c.Level < feature.Adoption:
+		args["level"] = feature.Adoption
 	default:
 		args["step"] = "create the CAs"
 	}

@@ -8,13 +8,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 const (
-	// requiredLevel is the feature level from which the ledger records old access.
-	requiredLevel = 8
 	// reportTimeout bounds the wait for the members' reports.
 	reportTimeout = 1500 * time.Millisecond
 	// readyTimeout replaces reportTimeout before the adoption, when a late report is an obstacle. It is shorter than
@@ -89,7 +88,7 @@ func (s *Service) report() *pb.MemberAdoption {
 
 // obstacles returns why the members cannot close their old peer transport yet, each reason with its remedy.
 func obstacles(clusterLevel uint32, reports []*pb.MemberAdoption) (found []string) {
-	if clusterLevel < requiredLevel {
+	if clusterLevel < feature.Adoption {
 		found = append(found, levelTooLow)
 	}
 

@@ -9,14 +9,13 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
 const (
-	// handshakeLevel is the feature level from which the ledger records handshakes.
-	handshakeLevel = 9
 	// recordInterval is the pause between two entries in the log, and the timeout of each.
 	recordInterval = 5 * time.Second
 	// unknownRetention is how long a member waits for the record of a certificate that has disconnected, in seconds.
@@ -187,7 +186,7 @@ func (t *Tracker) unrecorded() (list []*pb.Sighting) {
 
 // recordable returns the part of u that all members at a feature level can apply.
 func (u use) recordable(level uint32) use {
-	if level < handshakeLevel {
+	if level < feature.Handshakes {
 		return use{lastSeen: u.lastSeen}
 	}
 	return u
