@@ -59,7 +59,7 @@ type (
 	// Recovery is the result of Recover.
 	Recovery = recovery.Result
 	// Examination is the result of Examine.
-	Examination = probe.Result
+	Examination = probe.Prober
 )
 
 // NewConfig returns the default configuration.
@@ -98,5 +98,5 @@ func Recover(ctx context.Context, cfg Config, o RecoverOptions, log zerolog.Logg
 
 // Examine inspects this host for the doctor. Set elsewhere if the host is not a member.
 func Examine(ctx context.Context, cfg Config, elsewhere bool) *Examination {
-	return probe.Run(ctx, cfg, elsewhere)
+	return probe.New(ctx, cfg, elsewhere)
 }

@@ -75,7 +75,7 @@ func (g *group) awaitDoctor(name, text string) {
 	g.t.Helper()
 	ctx := g.t.Context()
 	g.await("the doctor on "+name, func() error {
-		if findings := fmt.Sprint(probe.Run(ctx, g.host(name).Config(), false).Membership(ctx)); !strings.Contains(findings, text) {
+		if findings := fmt.Sprint(probe.New(ctx, g.host(name).Config(), false).Membership(ctx)); !strings.Contains(findings, text) {
 			return fmt.Errorf("want %q, got %q", text, findings)
 		}
 		return nil

@@ -25,22 +25,32 @@ func checkFirstBackups(ctx context.Context, c config.Config) error {
 	if c.BackupTo == "" {
 		return nil
 	}
+	if err := validateDestination(ctx, c); !config.Unavailable(err) {
+		return err
+	}
+	return nil
+}
+
+// validateDestination validates --backup-to as a reader, for which Validate creates no directory.
+func validateDestination(ctx context.Context, c config.Config) error {
 	o, err := config.BackupOptions(c)
-	if err == nil && backup.Directory(o.Store) != "" {
+	if err != nil {
+		return err
+	}
+
+	if backup.Directory(o.Store) != "" {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, destinationTimeout)
 		defer cancel()
-		o.Store, _, err = backup.Find(c.BackupTo, "") // as a reader, for which Validate does not create it
-	}
-	if err == nil {
-		if err = o.Validate(ctx); err != nil {
-			err = fmt.Errorf("--backup-to: %w", err)
+		if o.Store, _, err = backup.Find(c.BackupTo, ""); err != nil {
+			return err
 		}
 	}
-	if config.Unavailable(err) {
-		return nil
+
+	if err := o.Validate(ctx); err != nil {
+		return fmt.Errorf("--backup-to: %w", err)
 	}
-	return err
+	return nil
 }
 
 // checkFounderBackups returns what else in the backup settings would stop a founding member.

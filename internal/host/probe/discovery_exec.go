@@ -15,8 +15,8 @@ var backupVariables = []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AW
 
 // InheritedVariables serves the doctor's check of --discovery-exec. A command that names a variable
 // is assumed to unset or replace it.
-func (e *Result) InheritedVariables(ctx context.Context) (names []string, err error) {
-	c := &e.host.UserConfig
+func (p *Prober) InheritedVariables(ctx context.Context) (names []string, err error) {
+	c := &p.cfg
 	usesS3 := strings.HasPrefix(c.BackupTo, "s3://") || strings.HasPrefix(c.RestoreFrom, "s3://")
 	if strings.TrimSpace(c.DiscoveryExec) == "" || !usesS3 {
 		return nil, nil
@@ -31,19 +31,19 @@ func (e *Result) InheritedVariables(ctx context.Context) (names []string, err er
 		return nil, nil
 	}
 
-	_, err = e.peers()
-	if e.host.Fresh { // it has run the command
-		return names, err
+	d := p.dryRun()
+	if d.host.Fresh { // it has run the command
+		return names, d.peersErr
 	}
 
-	source, err := e.host.Source(true)
+	source, err := d.host.Source(true)
 	if err != nil {
 		return names, err
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	answer, err := source.Lookup(ctx, bootstrap.Self{PeerURLs: e.host.ID.PeerURLs})
+	answer, err := source.Lookup(ctx, bootstrap.Self{PeerURLs: d.host.ID.PeerURLs})
 	if err == nil && len(answer.Peers) == 0 {
 		err = errors.New("--discovery-exec lists no hosts")
 	}

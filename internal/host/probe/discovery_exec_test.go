@@ -38,7 +38,7 @@ func TestDoctor_commandInheritsBackupVariables(t *testing.T) {
 		results := []doctor.Result{diagnose(t, cfg, own, bootstrap.Member{ID: 1, Name: "m1", PeerURLs: own})["discovery-exec"]}
 		cfg.DataDir = t.TempDir() // before the first start
 		all := doctor.Run(t.Context(), doctor.Command, doctor.Patient{
-			Host: Run(t.Context(), cfg, false), Members: func(context.Context) []doctor.Member { return nil },
+			Host: New(t.Context(), cfg, false), Members: func(context.Context) []doctor.Member { return nil },
 		})
 		results = append(results, all[slices.IndexFunc(all, func(r doctor.Result) bool { return r.Check == "discovery-exec" })])
 

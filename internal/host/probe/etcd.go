@@ -10,9 +10,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
-
-	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/doctor"
@@ -23,18 +20,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/takeover"
 )
 
-// etcdMember is the etcd that a start would take over.
+// etcdMember is what etcdPeers finds out about the etcd that a start would take over.
 type etcdMember struct {
-	files func() (datadir.EtcdPreview, error)
-	// resumeErr is why the converted member would refuse the settings. etcdPeers sets it.
+	// resumeErr is why the converted member would refuse the settings.
 	resumeErr error
-	// learners are the other members that do not vote. A takeover does not wait for them. etcdPeers sets it.
+	// learners are the other members that do not vote. A takeover does not wait for them.
 	learners []bootstrap.Member
-}
-
-func (m *etcdMember) running() bool {
-	files, _ := m.files() // EtcdData reports the error
-	return files.Running
 }
 
 func (m *etcdMember) isLearner(peerURL string) bool {
@@ -60,26 +51,18 @@ func TakesOver(cfg config.Config) bool {
 	return datadir.At(cfg.WithDefaults().DataDir, cfg.WalDir).AwaitsTakeOver()
 }
 
-// expectEtcd prepares the checks before a takeover, which also run with invalid settings.
-func (e *Result) expectEtcd() {
-	if h, err := host.Describe(e.cfg, zerolog.Nop()); err == nil { // otherwise Settings has an error too
-		e.host = h
-		e.etcd = &etcdMember{files: sync.OnceValues(h.Dir.PreviewEtcd)}
-	}
-}
-
 // etcdPeers returns etcd's members, and completes the settings as the start after the conversion would. Like that
 // start, it does not use discovery, which may be out of date.
-func (e *Result) etcdPeers() (doctor.Peers, error) {
-	h := e.host
-	etcd, err := e.etcd.files()
+func (d *dryRun) etcdPeers(ctx context.Context) (doctor.Peers, error) {
+	h := d.host
+	etcd, err := d.etcdFiles()
 	if err != nil {
 		return doctor.Peers{}, errors.New("etcd's members are unknown (see the check etcd-data)")
 	}
 
 	var respondsAt string
 	if etcd.Running {
-		if respondsAt, err = e.fetchEtcdMembers(&etcd); err != nil {
+		if respondsAt, err = d.fetchEtcdMembers(ctx, &etcd); err != nil {
 			return doctor.Peers{}, err
 		}
 	}
@@ -89,16 +72,16 @@ func (e *Result) etcdPeers() (doctor.Peers, error) {
 		return doctor.Peers{}, fmt.Errorf("--data-dir %q has member %x, which etcd does not list: specify the directory "+
 			"of a current member", h.Dir.Path, etcd.Member)
 	}
-	e.etcd.learners = slices.DeleteFunc(slices.Clone(etcd.Members), func(m bootstrap.Member) bool {
+	d.etcd.learners = slices.DeleteFunc(slices.Clone(etcd.Members), func(m bootstrap.Member) bool {
 		return m.ID == etcd.Member || !slices.Contains(etcd.Learners, m.ID)
 	})
 
 	h.SetIdentity(etcd.Identity(h.Config.InitialClusterToken, h.UserConfig.AdvertisePeerURLs.Strings()))
 	h.Fresh = false
-	e.etcd.resumeErr = h.Resume()
+	d.etcd.resumeErr = h.Resume()
 
 	plan := h.ID.Plan()
-	plan.Members = e.withNames(etcd.Members)
+	plan.Members = d.withNames(etcd.Members)
 	if h.IsSingleMember() { // nobody dials the listed URL, which is often that of an earlier container
 		plan.Members[selfIndex].PeerURLs = h.ID.PeerURLs
 		if etcd.Running {
@@ -111,10 +94,10 @@ func (e *Result) etcdPeers() (doctor.Peers, error) {
 }
 
 // fetchEtcdMembers fills in the members from the peer port of the running etcd, which requires no user.
-func (e *Result) fetchEtcdMembers(etcd *datadir.EtcdPreview) (at string, err error) {
-	c := e.host.Config
+func (d *dryRun) fetchEtcdMembers(ctx context.Context, etcd *datadir.EtcdPreview) (at string, err error) {
+	c := d.host.Config
 	urls := ownURLs(c.AdvertisePeerURLs, c.ListenPeerURLs, "http://localhost:2380")
-	probe, err := e.newPeerProbe(bootstrap.Plan{Self: etcd.Member, PeerURLs: urls})
+	probe, err := d.newPeerProbe(bootstrap.Plan{Self: etcd.Member, PeerURLs: urls})
 	if err != nil {
 		return "", err
 	}
@@ -123,10 +106,10 @@ func (e *Result) fetchEtcdMembers(etcd *datadir.EtcdPreview) (at string, err err
 	var failures []string
 	for _, u := range urls {
 		answer := doctor.Answer{URL: u}
-		switch running := probe.probe(e.ctx, &answer); {
+		switch running := probe.probe(ctx, &answer); {
 		case running != nil && running.ClusterID == etcd.Cluster:
 			etcd.Members = running.Members
-			etcd.Learners = probe.learners(e.ctx, u)
+			etcd.Learners = probe.learners(ctx, u)
 			return u, nil
 		case running != nil:
 			failures = append(failures, fmt.Sprintf("%s belongs to cluster %x", u, running.ClusterID))
@@ -138,7 +121,7 @@ func (e *Result) fetchEtcdMembers(etcd *datadir.EtcdPreview) (at string, err err
 	}
 
 	return "", fmt.Errorf("cannot query the etcd that is running on --data-dir %q (%s): run the doctor with all "+
-		"of etcd's settings, and in its network", e.host.Dir.Path, strings.Join(failures, "; "))
+		"of etcd's settings, and in its network", d.host.Dir.Path, strings.Join(failures, "; "))
 }
 
 // learners returns the learners that an etcd lists. If it does not respond, all members count as voters.
@@ -187,16 +170,16 @@ func (a *peerProbe) version(ctx context.Context, peerURL string) (v serverVersio
 
 // probeEtcdAuthentication reports whether the running etcd refuses an anonymous read. Unlike AuthStatus, that works
 // with etcd 3.4, and adds no entry to the log. known is false if no JSON gateway responds.
-func (e *Result) probeEtcdAuthentication(ctx context.Context) (enabled, known bool) {
+func (d *dryRun) probeEtcdAuthentication(ctx context.Context) (enabled, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, host.ReportTimeout)
 	defer cancel()
 
-	c := e.host.Config
+	c := d.host.Config
 	tlsConfig := &tls.Config{InsecureSkipVerify: true} //nolint:gosec // it sends no secret, and the start checks again
 	if pair, err := tls.LoadX509KeyPair(c.ClientTLS.CertFile, c.ClientTLS.KeyFile); err == nil {
 		tlsConfig.Certificates = []tls.Certificate{pair}
 	}
-	client := e.host.ClientWith(tlsConfig)
+	client := d.host.ClientWith(tlsConfig)
 	defer client.Close()
 
 	for _, u := range ownURLs(nil, slices.Concat(c.ListenClientHTTPURLs, c.ListenClientURLs), "http://localhost:2379") {

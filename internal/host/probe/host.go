@@ -28,23 +28,24 @@ import (
 )
 
 // Hosts implements doctor.Host.
-func (e *Result) Hosts(ctx context.Context) (failed []error) {
-	known, err := e.Peers(ctx)
+func (p *Prober) Hosts(ctx context.Context) (failed []error) {
+	known, err := p.Peers(ctx)
 	if err != nil {
 		return nil
 	}
 
+	d := p.dryRun()
 	var results []chan error
 	for _, m := range known.Members {
 		for _, u := range m.PeerURLs {
 			host := doctor.HostOf(u)
-			if host == "" || (e.TakesOver() && e.etcd.isLearner(u)) {
+			if host == "" || d.etcd.isLearner(u) {
 				continue
 			}
 
 			result := make(chan error, 1)
 			results = append(results, result)
-			go func() { result <- e.resolve(ctx, host, m.Name) }()
+			go func() { result <- d.resolve(ctx, host, m.Name) }()
 		}
 	}
 
@@ -57,13 +58,13 @@ func (e *Result) Hosts(ctx context.Context) (failed []error) {
 }
 
 // resolve looks up the host of a member. It gives up before the check does, so that its error names the DNS servers.
-func (e *Result) resolve(ctx context.Context, host, member string) error {
+func (d *dryRun) resolve(ctx context.Context, host, member string) error {
 	const timeout = 8 * time.Second
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	_, err := e.host.Resolver.LookupHost(ctx, host)
+	_, err := d.host.Resolver.LookupHost(ctx, host)
 	if err == nil {
 		return nil
 	}
@@ -77,33 +78,34 @@ func (e *Result) resolve(ctx context.Context, host, member string) error {
 
 // Ports implements doctor.Host. It opens none of the ports: otherwise a start at the same time
 // would find them in use.
-func (e *Result) Ports(ctx context.Context) (failed []error) {
-	if _, err := e.peers(); err != nil {
+func (p *Prober) Ports(ctx context.Context) (failed []error) {
+	d := p.dryRun()
+	if d.peersErr != nil {
 		return nil // the URLs to listen on may depend on the peers
 	}
-	if e.survey().err != nil {
+	if p.survey().err != nil {
 		return nil // the member itself may use the ports, and cannot be asked
 	}
-	running, err := e.runsHere()
+	running, err := p.runsHere()
 	if err != nil {
 		return []error{err}
 	}
 
-	c := e.host.Config
+	c := d.host.Config
 	for _, l := range config.Listeners(c) {
 		for _, u := range l.URLs {
 			if config.IsSocket(u) || u.Port() == "0" {
 				continue
 			}
 			if err := checkPort(ctx, u.Host, running); err != nil {
-				failed = append(failed, e.portError(l.Flag, u.String(), err))
+				failed = append(failed, d.portError(l.Flag, u.String(), err))
 			}
 		}
 	}
 
 	if addr, err := dnssrv.ParseListen(c.ListenDNS); err == nil && addr.Port() != 0 {
 		if err := checkPort(ctx, c.ListenDNS, running); err != nil {
-			failed = append(failed, e.portError("listen-dns", c.ListenDNS, err))
+			failed = append(failed, d.portError("listen-dns", c.ListenDNS, err))
 		}
 	}
 	return failed
@@ -112,9 +114,9 @@ func (e *Result) Ports(ctx context.Context) (failed []error) {
 // sidePorts are the flags of the ports that a member with data starts without.
 var sidePorts = []string{"listen-metrics-urls", "listen-discovery-urls", "listen-console-urls", "listen-dns"}
 
-func (e *Result) portError(flag, address string, err error) error {
+func (d *dryRun) portError(flag, address string, err error) error {
 	err = fmt.Errorf("--%s %s: %w", flag, address, err)
-	if e.host.Fresh || e.TakesOver() || !slices.Contains(sidePorts, flag) {
+	if d.host.Fresh || d.takesOver() || !slices.Contains(sidePorts, flag) {
 		return err
 	}
 	return health.SidePortUnavailable.From(fmt.Errorf("the member would start without %w", err))
@@ -122,19 +124,21 @@ func (e *Result) portError(flag, address string, err error) error {
 
 // runsHere reports whether the member already runs. It returns an error if another member runs
 // at its address.
-func (e *Result) runsHere() (bool, error) {
-	if e.TakesOver() && e.etcd.running() {
+func (p *Prober) runsHere() (bool, error) {
+	if p.TakesOver() && p.etcdRuns() {
 		return true, nil
 	}
-	for _, a := range e.survey().answers {
+
+	h := p.dryRun().host
+	for _, a := range p.survey().answers {
 		if !a.Own || a.State == doctor.Closed {
 			continue
 		}
-		if !responds(a) && !pki.MemberRuns(e.host.Dir.Path) { // it may run with a certificate that is rejected
+		if !responds(a) && !pki.MemberRuns(h.Dir.Path) { // it may run with a certificate that is rejected
 			continue
 		}
 
-		if id := strconv.FormatUint(e.host.ID.MemberID, 16); a.Member != nil && a.Member.Raft.MemberId != id {
+		if id := strconv.FormatUint(h.ID.MemberID, 16); a.Member != nil && a.Member.Raft.MemberId != id {
 			return false, fmt.Errorf("this member's address %s is already in use by member %s (%s); stop that process, or choose another port",
 				a.URL, a.Member.Raft.MemberId, a.Member.Raft.Name)
 		}
@@ -176,21 +180,21 @@ func checkPort(ctx context.Context, address string, running bool) error {
 }
 
 // Files implements doctor.Host.
-func (e *Result) Files() []doctor.File {
-	_, _ = e.peers() // completes the settings; Peers reports an error
-	c := e.host.Config
+func (p *Prober) Files() []doctor.File {
+	d := p.dryRun() // Peers reports its error
+	c := d.host.Config
 	var out []doctor.File
-	if _, err := e.host.Secret(); err != nil {
+	if _, err := d.host.Secret(); err != nil {
 		out = append(out, doctor.File{Flag: "cluster-secret-file", Path: c.ClusterSecretFile, Err: err})
-	} else if s := e.survey(); s.err != nil && !errors.Is(s.err, doctor.ErrAddressUnknown) {
+	} else if s := p.survey(); s.err != nil && !errors.Is(s.err, doctor.ErrAddressUnknown) {
 		out = append(out, doctor.File{Flag: "cluster-secret-file", Path: c.ClusterSecretFile, Err: s.err})
 	}
 
-	if !e.remote {
-		out = append(out, e.unusableSNIFiles()...)
+	if !p.remote {
+		out = append(out, d.unusableSNIFiles()...)
 	}
 
-	clientHosts, peerHosts := e.advertisedHosts()
+	clientHosts, peerHosts := d.advertisedHosts()
 	for _, f := range []struct {
 		flag, path string
 		advertised []string // the hosts it is for
@@ -201,19 +205,19 @@ func (e *Result) Files() []doctor.File {
 		{"peer-trusted-ca-file", c.PeerTLS.TrustedCAFile, nil},
 	} {
 		if f.path != "" {
-			out = append(out, readCertificates(f.flag, f.path, f.advertised, e.host.Now()))
+			out = append(out, readCertificates(f.flag, f.path, f.advertised, d.host.Now()))
 		}
 	}
 	return out
 }
 
 // unusableSNIFiles loads the second server certificate as a start does.
-func (e *Result) unusableSNIFiles() (out []doctor.File) {
-	c := e.host.Config
-	if _, err := e.host.SNITLS(); err != nil {
+func (d *dryRun) unusableSNIFiles() (out []doctor.File) {
+	c := d.host.Config
+	if _, err := d.host.SNITLS(); err != nil {
 		out = append(out, doctor.File{Flag: "sni-cert-file", Path: c.SNICertFile, Err: err})
 	}
-	if _, err := e.host.SNICAs(); err != nil && c.BuiltInCA() {
+	if _, err := d.host.SNICAs(); err != nil && c.BuiltInCA() {
 		out = append(out, doctor.File{Flag: "sni-ca-file", Path: c.SNICAFile, Err: err})
 	}
 	return out
@@ -221,9 +225,9 @@ func (e *Result) unusableSNIFiles() (out []doctor.File) {
 
 // advertisedHosts returns the hosts for which the member's certificates must be valid. Its URLs may come from
 // discovery or from the data directory.
-func (e *Result) advertisedHosts() (client, peer []string) {
-	c := e.host.Config
-	id := e.host.ID
+func (d *dryRun) advertisedHosts() (client, peer []string) {
+	c := d.host.Config
+	id := d.host.ID
 	plaintext := func(u string) bool { return !config.IsSecure(u) }
 
 	clientURLs := c.AdvertiseClientURLs.Strings()
@@ -266,10 +270,10 @@ func readCertificates(flag, path string, hosts []string, now time.Time) doctor.F
 }
 
 // Spaces implements doctor.Host.
-func (e *Result) Spaces() []doctor.Space {
-	out := []doctor.Space{spaceAt("data-dir", e.host.Dir.Path)}
-	if e.host.Config.WalDir != "" {
-		out = append(out, spaceAt("wal-dir", e.host.Config.WalDir))
+func (p *Prober) Spaces() []doctor.Space {
+	out := []doctor.Space{spaceAt("data-dir", p.dir.Path)}
+	if p.cfg.WalDir != "" {
+		out = append(out, spaceAt("wal-dir", p.cfg.WalDir))
 	}
 	return out
 }
@@ -301,12 +305,9 @@ func spaceAt(flag, path string) doctor.Space {
 	return s
 }
 
-var _ doctor.KeyHost = (*Result)(nil)
-
 // Keys implements doctor.KeyHost.
-func (e *Result) Keys() (doctor.Keys, error) {
-	_, _ = e.peers() // completes the settings; Peers reports an error
-	h := e.host
+func (p *Prober) Keys() (doctor.Keys, error) {
+	h := p.dryRun().host // Peers reports its error
 	out := doctor.Keys{SecretFile: h.Config.ClusterSecretFile, RecoveryKeyFile: h.Config.RecoveryKeyFile, HostKeyFile: config.HostKeyFile(h.Config)}
 	builtIn, err := h.UsesBuiltInCA()
 	out.BuiltIn = builtIn || h.Config.JoinTokenFile != ""
@@ -323,7 +324,7 @@ func (e *Result) Keys() (doctor.Keys, error) {
 		return out, err
 	}
 
-	if ev := e.survey().evidence; ev.MayHeal() && start.Decide(ev).Action == start.Heal {
+	if ev := p.survey().evidence; ev.MayHeal() && start.Decide(ev).Action == start.Heal {
 		return out, nil // a start sets this copy of the CAs aside
 	}
 	status, err := pki.InspectKeys(h.Dir.Path, keychain)
@@ -342,4 +343,4 @@ func (e *Result) Keys() (doctor.Keys, error) {
 }
 
 // Unasked implements doctor.ProbingHost.
-func (e *Result) Unasked() error { return e.survey().err }
+func (p *Prober) Unasked() error { return p.survey().err }

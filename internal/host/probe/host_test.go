@@ -11,8 +11,8 @@ import (
 
 func TestPortError_warnsOnlyIfTheMemberStarts(t *testing.T) {
 	finding := func(flag string, fresh bool) health.Condition {
-		e := &Result{host: &host.Host{Fresh: fresh}}
-		return health.PortUnavailable.From(e.portError(flag, "127.0.0.1:1", syscall.EADDRINUSE))
+		d := &dryRun{host: &host.Host{Fresh: fresh}}
+		return health.PortUnavailable.From(d.portError(flag, "127.0.0.1:1", syscall.EADDRINUSE))
 	}
 
 	testhealth.Provoked(t, "side-port-unavailable", finding("listen-dns", false))

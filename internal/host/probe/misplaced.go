@@ -14,8 +14,8 @@ import (
 
 // decide returns what a start would do. A member decides twice: before it loads its data, and again when it has
 // dialed its peers. Only then does it learn that their addresses lead to another cluster, as after a restore elsewhere.
-func (e *Result) decide() start.Step {
-	s := e.survey()
+func (p *Prober) decide() start.Step {
+	s := p.survey()
 	first := start.Decide(s.evidence)
 
 	dialsPeers := first.Action == start.Resume || first.Problem.Cause == start.Rejected
@@ -24,7 +24,7 @@ func (e *Result) decide() start.Step {
 	}
 
 	dialed := s.evidence
-	dialed.Dir.Peers = e.currentPeers(dialed)
+	dialed.Dir.Peers = p.dryRun().currentPeers(dialed)
 	dialed.Running = new(start.Running)
 	for _, m := range dialed.Dir.Peers {
 		if reason := s.foreignReason(m); reason != "" {
@@ -39,12 +39,12 @@ func (e *Result) decide() start.Step {
 }
 
 // currentPeers returns the other members, as far as they are known without the database.
-func (e *Result) currentPeers(ev start.Evidence) []bootstrap.Member {
+func (d *dryRun) currentPeers(ev start.Evidence) []bootstrap.Member {
 	if ev.Record != nil && ev.Record.Is(ev.Dir.Cluster) {
 		return ev.Record.Peers
 	}
 
-	removed := e.host.Recorded().FormerMembers
+	removed := d.host.Recorded().FormerMembers
 	return slices.DeleteFunc(slices.Clone(ev.Dir.Peers), func(m bootstrap.Member) bool {
 		return slices.Contains(removed, m.ID)
 	})

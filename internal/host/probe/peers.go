@@ -39,45 +39,45 @@ type survey struct {
 
 // surveyPeers is the one survey that all checks share. It asks the members in the settings and the hosts that a
 // start would ask, and then the members that the running cluster has in their place.
-func (e *Result) surveyPeers() survey {
-	known, err := e.peers()
-	if err != nil || len(known.PeerURLs) == 0 {
+func (d *dryRun) surveyPeers(ctx context.Context) survey {
+	known := d.peers
+	if d.peersErr != nil || len(known.PeerURLs) == 0 {
 		return survey{}
 	}
 
-	probe, err := e.newPeerProbe(known.Plan)
+	probe, err := d.newPeerProbe(known.Plan)
 	if err != nil {
 		return survey{err: err, evidenceErr: err}
 	}
 	defer probe.client.Close()
 	probe.client.Timeout = host.ReportTimeout
 
-	if e.TakesOver() { // the list of members is current, and start.Decide needs no evidence
-		s := probe.probeAll(e.ctx, known.Members)
-		s.answers = slices.DeleteFunc(s.answers, e.etcd.isStoppedLearner)
+	if d.takesOver() { // the list of members is current, and start.Decide needs no evidence
+		s := probe.probeAll(ctx, known.Members)
+		s.answers = slices.DeleteFunc(s.answers, d.etcd.isStoppedLearner)
 		return s
 	}
 
 	var s, listed survey
 	var requests sync.WaitGroup
-	if !e.remote {
-		requests.Go(func() { s.evidence, s.evidenceErr = e.evidence(e.ctx, probe, known) })
+	if !d.remote {
+		requests.Go(func() { s.evidence, s.evidenceErr = d.evidence(ctx, probe, known) })
 	}
-	if !e.host.Fresh {
-		requests.Go(func() { listed = e.surveyListed(probe, known) })
+	if !d.host.Fresh {
+		requests.Go(func() { listed = d.surveyListed(ctx, probe, known) })
 	}
 
-	members := probe.probeAll(e.ctx, known.Members)
+	members := probe.probeAll(ctx, known.Members)
 	if members.running == nil && known.Formed {
 		requests.Wait()
-		members.running, members.runningURL = e.findMovedCluster(probe, s.evidence, listed)
+		members.running, members.runningURL = findMovedCluster(ctx, probe, s.evidence, listed)
 	}
 
 	ownPortClosed := slices.ContainsFunc(members.answers, func(a doctor.Answer) bool { return a.Own && a.State == doctor.Closed })
 	switch {
 	case members.running != nil:
-		members = e.surveyNewMembers(probe, members)
-	case known.Formed && e.dynamicPort() && ownPortClosed:
+		members = d.surveyNewMembers(ctx, probe, members)
+	case known.Formed && d.dynamicPort() && ownPortClosed:
 		members = survey{err: doctor.ErrAddressUnknown} // it may be running on a port that it has not recorded yet
 	}
 
@@ -94,7 +94,7 @@ func (e *Result) surveyPeers() survey {
 
 // findMovedCluster looks for the member's cluster after all members that its directory knows have moved or were
 // replaced. It tries discovery, --initial-cluster and the host record, and also returns the URL that answered.
-func (e *Result) findMovedCluster(probe *peerProbe, evidence start.Evidence, listed survey) (*bootstrap.Running, string) {
+func findMovedCluster(ctx context.Context, probe *peerProbe, evidence start.Evidence, listed survey) (*bootstrap.Running, string) {
 	for _, p := range evidence.ClusterPeers() {
 		if len(p.Members) > 0 {
 			return new(host.RunningOf(p)), p.URL
@@ -102,7 +102,7 @@ func (e *Result) findMovedCluster(probe *peerProbe, evidence start.Evidence, lis
 	}
 	found := listed
 	if found.running == nil && evidence.Record != nil {
-		found = probe.probeAll(e.ctx, slices.DeleteFunc(slices.Clone(evidence.Record.Peers), func(m bootstrap.Member) bool {
+		found = probe.probeAll(ctx, slices.DeleteFunc(slices.Clone(evidence.Record.Peers), func(m bootstrap.Member) bool {
 			return hasSameURLs(evidence.Dir.Peers, m.PeerURLs)
 		}))
 	}
@@ -117,8 +117,8 @@ func hasSameURLs(members []bootstrap.Member, peerURLs []string) bool {
 }
 
 // surveyListed asks the members in --initial-cluster that the data directory does not know.
-func (e *Result) surveyListed(probe *peerProbe, known doctor.Peers) survey {
-	list, err := bootstrap.ParseRunningCluster(e.host.UserConfig.InitialCluster)
+func (d *dryRun) surveyListed(ctx context.Context, probe *peerProbe, known doctor.Peers) survey {
+	list, err := bootstrap.ParseRunningCluster(d.host.UserConfig.InitialCluster)
 	if err != nil {
 		return survey{} // a restart does not use it
 	}
@@ -128,12 +128,12 @@ func (e *Result) surveyListed(probe *peerProbe, known doctor.Peers) survey {
 			others = append(others, bootstrap.Member{Name: p.Name, PeerURLs: p.PeerURLs})
 		}
 	}
-	return probe.probeAll(e.ctx, others)
+	return probe.probeAll(ctx, others)
 }
 
 // surveyNewMembers drops the members that have left the running cluster, and queries those that
 // have joined or moved. One that has never started is expected to run only if it replaces another.
-func (e *Result) surveyNewMembers(probe *peerProbe, s survey) survey {
+func (d *dryRun) surveyNewMembers(ctx context.Context, probe *peerProbe, s survey) survey {
 	before := len(s.answers)
 	s.answers = slices.DeleteFunc(s.answers, func(a doctor.Answer) bool {
 		standby := a.Own && a.State == doctor.Waits // it explains why this host's peer port is in use
@@ -144,7 +144,7 @@ func (e *Result) surveyNewMembers(probe *peerProbe, s survey) survey {
 		notExpectedToRun := m.Name == "" && len(s.answers) == before
 		return notExpectedToRun || slices.ContainsFunc(s.answers, func(a doctor.Answer) bool { return hasURL(m, a.URL) })
 	})
-	s.answers = append(s.answers, probe.probeAll(e.ctx, e.withNames(added)).answers...)
+	s.answers = append(s.answers, probe.probeAll(ctx, d.withNames(added)).answers...)
 	return s
 }
 
@@ -161,26 +161,26 @@ type peerProbe struct {
 	listen   config.URLs // where this host's member listens for peers
 }
 
-func (e *Result) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
-	a := &peerProbe{host: e.host, ownURLs: plan.PeerURLs}
-	if !e.remote && !e.TakesOver() {
-		a.listen = e.host.Config.ListenPeerURLs
+func (d *dryRun) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
+	a := &peerProbe{host: d.host, ownURLs: plan.PeerURLs}
+	if !d.remote && !d.takesOver() {
+		a.listen = d.host.Config.ListenPeerURLs
 	}
 
-	if config.SelfSigned(e.host.Config.PeerTLS) && (e.host.Config.ClusterSecretFile == "" || e.host.OldPeersOpen()) {
+	if config.SelfSigned(d.host.Config.PeerTLS) && (d.host.Config.ClusterSecretFile == "" || d.host.OldPeersOpen()) {
 		a.tls = &tls.Config{InsecureSkipVerify: true} //nolint:gosec // as such members do
-		a.client = e.host.ClientWith(a.tls)
+		a.client = d.host.ClientWith(a.tls)
 		return a, nil
 	}
 
-	if e.isCandidate() { // like package join: peers would refuse the ID of a member that had this address
+	if d.isCandidate() { // like package join: peers would refuse the ID of a member that had this address
 		plan.Self = ^plan.Self
 	}
-	plan.Self = cmp.Or(e.removed.MemberID, plan.Self) // the directory still has that member's certificates
+	plan.Self = cmp.Or(d.removed.MemberID, plan.Self) // the directory still has that member's certificates
 
-	reader := &host.Host{Config: e.host.Config, Dir: e.host.Dir, Fresh: e.host.Fresh, Log: e.host.Log}
+	reader := &host.Host{Config: d.host.Config, Dir: d.host.Dir, Fresh: d.host.Fresh, Log: d.host.Log}
 	// Loading a self-signed certificate may write a new one, and invalid settings are reported already.
-	if config.SelfSigned(reader.Config.ClientTLS) || e.err != nil {
+	if config.SelfSigned(reader.Config.ClientTLS) || d.invalidSettings {
 		reader.Config.ClientTLS = config.TLSFiles{}
 	}
 	settings, err := reader.PeerTLS(plan)
@@ -190,7 +190,7 @@ func (e *Result) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
 
 	a.settings = settings
 	a.tls = host.QueryTLS(settings)
-	a.client = e.host.ClientWith(a.tls)
+	a.client = d.host.ClientWith(a.tls)
 	return a, nil
 }
 
@@ -359,15 +359,15 @@ func (a *peerProbe) usesOtherScheme(ctx context.Context, peerURL string) bool {
 }
 
 // Answers implements doctor.Host.
-func (e *Result) Answers(context.Context) []doctor.Answer { return e.survey().answers }
+func (p *Prober) Answers(context.Context) []doctor.Answer { return p.survey().answers }
 
 // Members returns the members that reported about themselves at their peer ports.
-func (e *Result) Members(context.Context) []doctor.Member {
-	if e.err != nil {
+func (p *Prober) Members(context.Context) []doctor.Member {
+	if p.settingsErr != nil {
 		return nil
 	}
 	var out []doctor.Member
-	for _, a := range e.survey().answers {
+	for _, a := range p.survey().answers {
 		if a.Member != nil {
 			out = append(out, *a.Member)
 		}
@@ -376,12 +376,12 @@ func (e *Result) Members(context.Context) []doctor.Member {
 }
 
 // Metrics returns the metrics of the member at a peer URL, nil if it returns none.
-func (e *Result) Metrics(ctx context.Context, peerURL string) []byte {
-	known, err := e.peers()
-	if err != nil {
+func (p *Prober) Metrics(ctx context.Context, peerURL string) []byte {
+	d := p.dryRun()
+	if d.peersErr != nil {
 		return nil
 	}
-	probe, err := e.newPeerProbe(known.Plan)
+	probe, err := d.newPeerProbe(d.peers.Plan)
 	if err != nil {
 		return nil
 	}

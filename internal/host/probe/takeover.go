@@ -24,24 +24,30 @@ const oldestEtcd, newestEtcd = 4, 7
 const minFreeBytes = 128 << 20
 
 // TakesOver reports whether a start would take over an etcd. The methods whose names begin with Etcd require that.
-func (e *Result) TakesOver() bool { return e.etcd != nil }
+func (p *Prober) TakesOver() bool { return p.etcdFiles != nil }
+
+// etcdRuns reports whether the etcd that a start would take over is running.
+func (p *Prober) etcdRuns() bool {
+	files, _ := p.etcdFiles() // EtcdData reports the error
+	return files.Running
+}
 
 // InvalidSettings returns all the errors of which Settings returns the first.
-func (e *Result) InvalidSettings() []error {
-	return config.Problems(config.AtStage(e.cfg, host.ReadStage(e.cfg)))
+func (p *Prober) InvalidSettings() []error {
+	return config.Problems(config.AtStage(p.cfg, host.ReadStage(p.cfg)))
 }
 
 // EtcdVersions checks the version of each running member.
-func (e *Result) EtcdVersions(ctx context.Context) (f doctor.Finding) {
-	known, _ := e.peers() // Peers reports an error
-	probe, err := e.newPeerProbe(known.Plan)
+func (p *Prober) EtcdVersions(ctx context.Context) (f doctor.Finding) {
+	d := p.dryRun() // Peers reports its error
+	probe, err := d.newPeerProbe(d.peers.Plan)
 	if err != nil {
 		return doctor.Finding{Unknown: err.Error()}
 	}
 	defer probe.client.Close()
 
 	var versions []string
-	for _, a := range e.survey().answers {
+	for _, a := range p.survey().answers {
 		if a.State != doctor.Serves {
 			continue // the check members reports it
 		}
@@ -72,25 +78,25 @@ func convertible(version string) bool {
 }
 
 // EtcdSettings finds settings that are valid, but do not fit the state of this etcd.
-func (e *Result) EtcdSettings(ctx context.Context) (f doctor.Finding) {
-	known, _ := e.peers() // Peers reports an error
-	h := e.host
-	if err := e.etcd.resumeErr; err != nil {
+func (p *Prober) EtcdSettings(ctx context.Context) (f doctor.Finding) {
+	d := p.dryRun() // Peers reports its error
+	h := d.host
+	if err := d.etcd.resumeErr; err != nil {
 		f.Add(health.TakeoverBlocked.From(err))
 	}
 	if !h.IsSingleMember() && !bootstrap.SpelledAlike(h.ID.PeerURLs, h.Recorded().PeerURLs) {
 		f.Add(health.TakeoverBlocked.Text(fmt.Sprintf("etcd ignores --initial-advertise-peer-urls %s, but conclave would "+
-			"move the member there: set it to %s", h.UserConfig.AdvertisePeerURLs, strings.Join(known.PeerURLs, ","))))
+			"move the member there: set it to %s", h.UserConfig.AdvertisePeerURLs, strings.Join(d.peers.PeerURLs, ","))))
 	}
 
 	if !h.RequiresAuthentication() {
 		return f
 	}
-	files, _ := e.etcd.files() // EtcdData reports an error
+	files, _ := p.etcdFiles() // EtcdData reports an error
 	enabled := files.Authentication
 	checked := true
 	if files.Running {
-		enabled, checked = e.probeEtcdAuthentication(ctx)
+		enabled, checked = d.probeEtcdAuthentication(ctx)
 	}
 
 	const requirement = "--first-state and ETCD_ROOT_PASSWORD require that etcd has authentication enabled"
@@ -104,8 +110,8 @@ func (e *Result) EtcdSettings(ctx context.Context) (f doctor.Finding) {
 }
 
 // EtcdDirectory checks that the takeover can copy the database, and set etcd's files aside.
-func (e *Result) EtcdDirectory(context.Context) (f doctor.Finding) {
-	dir := e.host.Dir
+func (p *Prober) EtcdDirectory(context.Context) (f doctor.Finding) {
+	dir := p.dir
 	for _, err := range dir.TakeOverObstacles() {
 		f.Add(health.TakeoverBlocked.From(err))
 	}
@@ -133,8 +139,8 @@ func (e *Result) EtcdDirectory(context.Context) (f doctor.Finding) {
 }
 
 // EtcdData checks the database and the log of a stopped etcd.
-func (e *Result) EtcdData(context.Context) (f doctor.Finding) {
-	switch files, err := e.etcd.files(); {
+func (p *Prober) EtcdData(context.Context) (f doctor.Finding) {
+	switch files, err := p.etcdFiles(); {
 	case err != nil:
 		f.Add(health.TakeoverBlocked.From(err))
 		return f
@@ -149,14 +155,15 @@ func (e *Result) EtcdData(context.Context) (f doctor.Finding) {
 }
 
 // checkMissedEtcd returns an error if an etcd runs at this member's address, but the settings do not lead to its data.
-func (e *Result) checkMissedEtcd(ctx context.Context, known doctor.Peers) error {
-	answers := e.survey().answers
+func (p *Prober) checkMissedEtcd(ctx context.Context) error {
+	d := p.dryRun()
+	answers := p.survey().answers
 	selfIndex := slices.IndexFunc(answers, func(a doctor.Answer) bool { return a.Own && a.State == doctor.Serves && a.Member == nil })
-	if e.host.Recorded().Started || selfIndex < 0 {
+	if d.host.Recorded().Started || selfIndex < 0 {
 		return nil
 	}
 
-	probe, err := e.newPeerProbe(known.Plan)
+	probe, err := d.newPeerProbe(d.peers.Plan)
 	if err != nil {
 		return err
 	}
@@ -167,5 +174,5 @@ func (e *Result) checkMissedEtcd(ctx context.Context, known doctor.Peers) error 
 		return nil
 	}
 	return fmt.Errorf("etcd is running at %s, but its data was not found in --data-dir %q: run the doctor with "+
-		"etcd's --data-dir, --wal-dir, user, volumes and working directory", answers[selfIndex].URL, e.host.Dir.Path)
+		"etcd's --data-dir, --wal-dir, user, volumes and working directory", answers[selfIndex].URL, d.host.Dir.Path)
 }

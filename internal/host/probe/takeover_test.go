@@ -1,7 +1,6 @@
 package probe
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 )
 
@@ -29,19 +29,14 @@ func TestEtcdDirectory_listsAllObstacles(t *testing.T) {
 	cfg.DataDir = t.TempDir()
 	cfg.WalDir = t.TempDir()
 	database := datadir.At(cfg.DataDir, "").StatePath()
-	err := errors.Join(
-		os.MkdirAll(filepath.Dir(database), 0o700),
-		os.WriteFile(database, nil, 0o600),
-		os.Truncate(database, 2*spaceAt("data-dir", cfg.DataDir).Free), // a sparse file
-		os.WriteFile(filepath.Join(cfg.WalDir, "0000000000000000-0000000000000000.wal"), nil, 0o600),
-		os.Mkdir(filepath.Join(cfg.DataDir, "member.etcd"), 0o700),
-		os.Mkdir(cfg.WalDir+".etcd", 0o700),
-	)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.MkdirAll(filepath.Dir(database), 0o700))
+	testkit.Must(t, os.WriteFile(database, nil, 0o600))
+	testkit.Must(t, os.Truncate(database, 2*spaceAt("data-dir", cfg.DataDir).Free)) // a sparse file
+	testkit.Must(t, os.WriteFile(filepath.Join(cfg.WalDir, "0000000000000000-0000000000000000.wal"), nil, 0o600))
+	testkit.Must(t, os.Mkdir(filepath.Join(cfg.DataDir, "member.etcd"), 0o700))
+	testkit.Must(t, os.Mkdir(cfg.WalDir+".etcd", 0o700))
 
-	f := Run(t.Context(), cfg, false).EtcdDirectory(t.Context())
+	f := New(t.Context(), cfg, false).EtcdDirectory(t.Context())
 	testhealth.Provoked(t, "takeover-blocked", f.Conditions...)
 	problems := strings.Join(f.Problems, "\n")
 	for _, want := range []string{"member.etcd has", cfg.WalDir + ".etcd has", "free space on that disk"} {

@@ -159,7 +159,7 @@ func (p *Plan) addData(ctx context.Context, h *host.Host) (err error) {
 // checkPeers warns if the member may have writes that no other member has.
 func (p *Plan) checkPeers(ctx context.Context, h *host.Host) {
 	id := p.Member
-	others := probe.Run(ctx, h.UserConfig, false)
+	others := probe.New(ctx, h.UserConfig, false)
 	_, refusal := others.Membership(ctx)
 	switch {
 	case h.Dir.Superseded() != "" || start.CauseOf(refusal) == start.Superseded:

@@ -2,7 +2,6 @@ package probe
 
 import (
 	"encoding/json"
-	"errors"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -54,13 +53,12 @@ func diagnose(t *testing.T, cfg config.Config, peerURLs []string, initial ...boo
 
 	id := datadir.Identity{Format: datadir.Format, ClusterID: clusterID, MemberID: 1, Name: "m1", PeerURLs: peerURLs, Members: initial, Started: true}
 	dir := datadir.At(cfg.DataDir, "")
-	if err := errors.Join(dir.Save(id), os.WriteFile(dir.StatePath(), []byte("x"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, dir.Save(id))
+	testkit.Must(t, os.WriteFile(dir.StatePath(), []byte("x"), 0o600))
 
-	e := Run(t.Context(), cfg, false)
+	p := New(t.Context(), cfg, false)
 	results := map[string]doctor.Result{}
-	for _, r := range doctor.Run(t.Context(), doctor.Command, doctor.Patient{Host: e, Members: e.Members}) {
+	for _, r := range doctor.Run(t.Context(), doctor.Command, doctor.Patient{Host: p, Members: p.Members}) {
 		results[r.Check] = r
 	}
 	return results
@@ -68,7 +66,7 @@ func diagnose(t *testing.T, cfg config.Config, peerURLs []string, initial ...boo
 
 // The running cluster's members count, not those of the first start. One that was added and has
 // never started is not a failure.
-func TestExamine_membersThatJoinedLater(t *testing.T) {
+func TestProber_membersThatJoinedLater(t *testing.T) {
 	var c cluster
 	m1 := c.add(t, "m1")
 	m2 := c.add(t, "m2")
@@ -85,7 +83,7 @@ func TestExamine_membersThatJoinedLater(t *testing.T) {
 
 // A member with port 0 is found at the port of its last start. If it is not there, the doctor
 // cannot tell whether it is running.
-func TestExamine_portZero(t *testing.T) {
+func TestProber_portZero(t *testing.T) {
 	var c cluster
 	current := c.add(t, "m1").PeerURLs
 	first := bootstrap.Member{ID: 1, Name: "m1", PeerURLs: closedPort(t)}
