@@ -27,6 +27,8 @@ const (
 	// formingPoll and joiningPoll are the pauses between two rounds of requests.
 	formingPoll = 200 * time.Millisecond
 	joiningPoll = 500 * time.Millisecond
+	// listingPoll is the pause between two reads of the watcher, until it lists this host.
+	listingPoll = 50 * time.Millisecond
 )
 
 // Options configure a Candidate.
@@ -52,7 +54,7 @@ type Candidate struct {
 	h                *host.Host
 	evidence         start.Evidence
 	self             bootstrap.Self
-	watcher          *peerlist.Watcher // nil with a fixed list of members
+	watcher          *peerlist.Watcher // set by withDiscoveryWatch if needsConsent
 	record           formation.Record
 	size             int // the number of founders
 	last             start.Step
@@ -83,7 +85,15 @@ func New(o Options) *Candidate {
 	return c
 }
 
+// needsConsent reports which of two modes the candidate is in. If true, as with --cluster-size or --autopilot, the
+// list of hosts may change: the candidate watches discovery, holds a ticket, and forms a cluster only with the consent
+// of all founders. Otherwise the list of members is fixed, and the candidate resolves it once.
+func (c *Candidate) needsConsent() bool { return c.evidence.Settings.NeedsConsent }
+
 // Run returns when the host can form, restore or join a cluster. It has then set the host's identity.
+//
+// If the data directory has a removed member, Run deletes its certificates at once, and its database and log
+// when the cluster has added this host again.
 func (c *Candidate) Run(ctx context.Context) (out Outcome, err error) {
 	if c.evidence.Dir.Content == start.Removed {
 		if err := c.dropCertificates(); err != nil {
@@ -101,7 +111,7 @@ func (c *Candidate) Run(ctx context.Context) (out Outcome, err error) {
 	}
 
 	err = c.withDiscoveryWatch(ctx, func() error {
-		if err := c.identify(ctx); err != nil {
+		if err := c.findSelf(ctx); err != nil {
 			return err
 		}
 		out.Step, err = c.await(ctx, true)
@@ -121,7 +131,7 @@ func (c *Candidate) Run(ctx context.Context) (out Outcome, err error) {
 
 // withDiscoveryWatch runs f, and repeats the lookups of discovery meanwhile.
 func (c *Candidate) withDiscoveryWatch(ctx context.Context, f func() error) (err error) {
-	if c.evidence.Settings.NeedsConsent && c.watcher == nil {
+	if c.needsConsent() && c.watcher == nil {
 		if c.watcher, err = c.h.Watcher(c.self); err != nil {
 			return err
 		}
@@ -131,7 +141,7 @@ func (c *Candidate) withDiscoveryWatch(ctx context.Context, f func() error) (err
 	defer lookups.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if c.watcher != nil {
+	if c.needsConsent() {
 		lookups.Go(func() { c.watcher.Run(ctx) })
 	}
 	defer c.closeClient()
@@ -174,7 +184,7 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 		// With a fixed list, a host that only joins must not listen, or the founders would wait for it. A host
 		// that waits because of a host record must listen, so that they see it.
 		waitsForRecord := step.Problem.Cause == start.SilentHosts || step.Problem.Cause == start.WrongData
-		if listen && (c.watcher != nil || waitsForRecord) {
+		if listen && (c.needsConsent() || waitsForRecord) {
 			stop, err := c.listen(ctx)
 			if err != nil {
 				return step, err
@@ -212,7 +222,7 @@ func (c *Candidate) pause(ctx context.Context, step start.Step) error {
 // round asks all hosts once, and stores and publishes the decision.
 func (c *Candidate) round(ctx context.Context) (start.Step, error) {
 	step, err := c.decide(ctx)
-	if err != nil || c.watcher == nil {
+	if err != nil || !c.needsConsent() {
 		return step, err
 	}
 	if next, changed := c.record.Apply(step.Formation); changed {
@@ -291,7 +301,7 @@ func (c *Candidate) request(peerURL string) (r host.Request) {
 func (c *Candidate) sufficesToJoin(p start.Peer) bool {
 	e := c.evidence
 	e.Peers = []start.Peer{p}
-	chosen := c.watcher == nil || (len(c.last.Cluster) > 0 && p.Is(c.last.Cluster[0].Cluster))
+	chosen := !c.needsConsent() || (len(c.last.Cluster) > 0 && p.Is(c.last.Cluster[0].Cluster))
 	return chosen && start.Decide(e).Action == start.Join
 }
 

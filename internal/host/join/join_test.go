@@ -57,10 +57,10 @@ func newFixture(t *testing.T, state string, changes ...func(*config.Config)) *fi
 	}
 
 	h, err := host.New(c, zerolog.Nop())
-	if err == nil {
-		err = h.Lock()
-	}
 	if err != nil {
+		t.Fatal(err)
+	}
+	if err := h.Lock(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = h.Dir.Close() })
