@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"strings"
 	"time"
 
@@ -70,6 +71,19 @@ func (i authenticator) authorizeUnary(ctx context.Context, method *methods.Metho
 		return ctx, nil
 	}
 	return ctx, i.authorize(ctx, method.Name, req)
+}
+
+// repeatIfEnabledMeanwhile calls serve, which authenticates and serves a unary call. A call that arrives while this
+// member has authentication disabled gets no identity. If the member then learns that it is enabled, as a
+// follower does when it catches up for the call, the call is refused without effect. It is then served once more,
+// with its caller's identity.
+func (i authenticator) repeatIfEnabledMeanwhile(ctx context.Context, serve func(context.Context) (context.Context, any, error)) (context.Context, any, error) {
+	wasEnabled := i.backend.AuthView().Enabled()
+	authCtx, resp, err := serve(ctx)
+	if !wasEnabled && errors.Is(err, auth.ErrUserEmpty) && i.backend.AuthView().Enabled() {
+		return serve(ctx)
+	}
+	return authCtx, resp, err
 }
 
 // authenticateCall authenticates the caller of a call. For a method that is open to all, it

@@ -61,19 +61,24 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 	record := i.audit.startRecord(method, req, start)
 	ctx, identifyErr := jsongateway.Identify(ctx)
 
-	// Each step runs only if the previous ones succeeded. Failed calls are recorded and counted too.
+	// Failed calls are recorded and counted too.
 	needsLeader, err := i.metadata(ctx, "unary")
 	if err = cmp.Or(identifyErr, err, decodeErr); err == nil {
 		err = i.admit(ctx, method, req, needsLeader)
 	}
-	if err == nil {
-		ctx, err = i.authn.authorizeUnary(ctx, method, req)
+	serve := func(ctx context.Context) (context.Context, any, error) {
+		ctx, err := i.authn.authorizeUnary(ctx, method, req)
+		if err != nil {
+			return ctx, nil, err
+		}
+		if err := record.ensureRecordable(ctx); err != nil {
+			return ctx, nil, err
+		}
+		resp, err := i.meter.serve(ctx, req, start, i.lists.counted(method, handler))
+		return ctx, resp, err
 	}
 	if err == nil {
-		err = record.ensureRecordable(ctx)
-	}
-	if err == nil {
-		resp, err = i.meter.serve(ctx, req, start, i.lists.counted(method, handler))
+		ctx, resp, err = i.authn.repeatIfEnabledMeanwhile(ctx, serve)
 	}
 
 	cause := err

@@ -153,7 +153,7 @@ func (k *keepAlive) renewAsync(ctx context.Context, id int64, record *pendingRec
 // renew authenticates the caller again, and renews a lease.
 func (k *keepAlive) renew(ctx context.Context, id int64, record *pendingRecord) (resp *pb.LeaseKeepAliveResponse, err error) {
 	defer func() { record.finish(ctx, resp, err, toGRPC(err)) }()
-	if ctx, err = k.authn.authenticate(ctx); err != nil {
+	if ctx, err = k.authn.authenticateLongLived(ctx); err != nil {
 		return nil, err
 	}
 	if err := k.authn.requireUser(ctx, pb.Lease_LeaseKeepAlive_FullMethodName); err != nil {

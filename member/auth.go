@@ -171,9 +171,8 @@ func (m *Member) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.Aut
 		}
 	}
 
-	r.Password = ""
-	r.HashedPassword = hash
-	h, err := m.changeAuth(ctx, fsm.KindUserAdd, r)
+	hashed := &pb.AuthUserAddRequest{Name: r.GetName(), Options: r.GetOptions(), HashedPassword: hash}
+	h, err := m.changeAuth(ctx, fsm.KindUserAdd, hashed)
 	if err != nil {
 		return nil, err
 	}
@@ -197,9 +196,8 @@ func (m *Member) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePas
 		return nil, err
 	}
 
-	r.Password = ""
-	r.HashedPassword = hash
-	h, err := m.changeAuth(ctx, fsm.KindUserChangePassword, r)
+	hashed := &pb.AuthUserChangePasswordRequest{Name: r.GetName(), HashedPassword: hash}
+	h, err := m.changeAuth(ctx, fsm.KindUserChangePassword, hashed)
 	if err != nil {
 		return nil, err
 	}
