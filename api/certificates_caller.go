@@ -11,18 +11,13 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/fullpki"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
-// callerIssuer is an issuer that enforces the caller's quotas and records the caller, as
-// pki.Issuer does.
-type callerIssuer interface {
-	IssueFor(context.Context, ledger.Caller, *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error)
-}
-
 // issueFor passes a request and its caller to the issuer.
 func (c *certificates) issueFor(ctx context.Context, caller ledger.Caller, r *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
-	if issuer, ok := c.issuer.(callerIssuer); ok {
+	if issuer, ok := c.issuer.(fullpki.CallerIssuer); ok {
 		return issuer.IssueFor(ctx, caller, r)
 	}
 	return c.issuer.Issue(context.WithValue(ctx, callerKey{}, caller), r)

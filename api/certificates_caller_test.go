@@ -88,9 +88,6 @@ func (i *recordingIssuer) IssueFor(_ context.Context, caller ledger.Caller, _ *c
 	return &conclavepb.IssueResponse{}, nil
 }
 
-// Without the caller, the issuer would enforce no quota.
-var _ callerIssuer = (*pki.Issuer)(nil)
-
 func TestIssueFor_passesTheCaller(t *testing.T) {
 	issuer := &recordingIssuer{}
 	_, err := (&certificates{issuer: issuer}).issueFor(t.Context(), ledger.Caller{Name: "ci"}, &conclavepb.IssueRequest{})

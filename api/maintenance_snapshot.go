@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/member"
 )
@@ -60,7 +61,7 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 		return err
 	}
 	defer snap.Close() //nolint:errcheck // it was only read
-	if u, ok := snap.(interface{ Unconfirmed() bool }); ok && u.Unconfirmed() {
+	if u, ok := snap.(extension.UnconfirmedSnapshot); ok && u.Unconfirmed() {
 		srv.SetTrailer(metadata.Pairs(conclavepb.SnapshotUnconfirmedKey, "true"))
 	}
 

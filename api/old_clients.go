@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/server/fullpki"
 	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/internal/server/methods"
 )
@@ -20,16 +21,11 @@ var (
 			"to issue one, run on a member's host: conclave cert issue root --data-dir DIR --cluster-secret-file FILE")
 )
 
-// adoptedIssuer is an issuer that knows how members still serve the clients from before an adoption, as pki.Issuer does.
-type adoptedIssuer interface {
-	RemainingAccess() (warnings []string, open bool)
-}
-
 // available reports whether the cluster uses the built-in CA. c may be nil.
 func (c *certificates) available() bool { return c != nil && !c.authn.oldClients.Pending() }
 
 func (c *certificates) remainingAccess() (warnings []string, open bool) {
-	if issuer, ok := c.issuer.(adoptedIssuer); ok {
+	if issuer, ok := c.issuer.(fullpki.AdoptedIssuer); ok {
 		return issuer.RemainingAccess()
 	}
 	return nil, false

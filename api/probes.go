@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/extension"
+	"github.com/conclave-kv/conclave/member"
 )
 
 // serveLivez serves the liveness probe, which fails only if a restart would help this member.
@@ -28,11 +30,21 @@ type probeTarget struct {
 	liveness bool
 }
 
+var _ extension.RepairingService = probeTarget{}
+
+// hangBackend is an optional part of a StatusBackend.
+type hangBackend interface {
+	// Hung is like Stuck, but is 0 if a restart would not help, as during a stall that the other members share.
+	Hung() time.Duration
+}
+
+var _ hangBackend = (*member.Member)(nil)
+
 // Stuck returns how long a write to the log has been blocked. The liveness probe ignores a stall that the other
 // members share, because a supervisor would then restart all of them.
 func (s probeTarget) Stuck() time.Duration {
-	if member, ok := s.StatusBackend.(interface{ Hung() time.Duration }); ok && s.liveness {
-		return member.Hung()
+	if b, ok := s.StatusBackend.(hangBackend); ok && s.liveness {
+		return b.Hung()
 	}
 	return s.StatusBackend.Stuck()
 }

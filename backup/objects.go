@@ -12,10 +12,16 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/conclave-kv/conclave/internal/base/extension"
 )
 
 // The methods in this file give access to objects other than snapshots. Store cannot gain methods,
-// so internal/backup/segment declares and documents them as its own interface.
+// so extension.ObjectStore declares and documents them.
+var (
+	_ extension.ObjectStore = directory{}
+	_ extension.ObjectStore = (*bucket)(nil)
+)
 
 // objectStallTimeout is how long a bucket may make no progress with such an object.
 const objectStallTimeout = 15 * time.Second
@@ -26,6 +32,11 @@ type lister interface {
 	// after the given name, which may be empty. It stops as soon as each returns false.
 	ListFrom(ctx context.Context, prefix, after string, each func(name string, size int64) bool) error
 }
+
+var (
+	_ lister = directory{}
+	_ lister = (*bucket)(nil)
+)
 
 func selected(name, prefix, after string) bool {
 	return strings.HasPrefix(name, prefix) && name > after

@@ -6,21 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // continuousMember is a Member whose snapshots can serve as bases for continuous backup.
-type continuousMember interface {
-	// Continues is called before Save, and reports whether the next snapshot is such a base.
-	Continues(context.Context) bool
-	// IndexOf returns the index of the last log entry in a file of Save.
-	IndexOf(path string) (uint64, error)
-	// MinIndex returns the lowest index that the newest backup must have. The channel receives a
-	// value when that may have risen.
-	MinIndex() (uint64, <-chan struct{})
-	// FirstBases returns the backups without which stored changes could not be restored.
-	FirstBases(context.Context) ([]Name, error)
-}
+type continuousMember = extension.ContinuousMember[Name]
 
 // withoutBases removes the backups from a list that continuous backup needs, or may need after an error.
 func (k *Keeper) withoutBases(ctx context.Context, list []Stored) ([]Stored, error) {
@@ -42,16 +33,10 @@ func (k *Keeper) minIndex() (uint64, <-chan struct{}) {
 	return 0, nil
 }
 
-// adopter is a Member whose cluster may have adopted the built-in CA while it was running.
-type adopter interface {
-	// AdoptedAt returns when it did, or the zero time.
-	AdoptedAt() time.Time
-}
-
 // lacksCAs reports whether a snapshot is from before an adoption. It is false while this member's clock is
 // behind the time of the adoption, because no new snapshot would suffice either.
 func (k *Keeper) lacksCAs(name Name) bool {
-	a, ok := k.opts.Member.(adopter)
+	a, ok := k.opts.Member.(extension.Adopter)
 	return ok && name.Time.Before(a.AdoptedAt()) && !k.opts.Now().Before(a.AdoptedAt())
 }
 

@@ -9,23 +9,12 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/extension"
 )
 
 // ErrDiffers means that the keys in a snapshot are not those of the members. It wraps the
 // difference.
 var ErrDiffers = errors.New("snapshot verification failed")
-
-// lossReporter is a Member whose snapshots may lack values.
-type lossReporter interface {
-	// Incomplete reports whether a file written by Save lacks values.
-	Incomplete(path string) (bool, error)
-}
-
-// isolationReporter is a Member that takes snapshots even if it is cut off from its cluster.
-type isolationReporter interface {
-	// IsolatedSince returns a time at which its state was current, if no leader confirms that it still is, and otherwise zero.
-	IsolatedSince(context.Context) time.Time
-}
 
 // testRestoreInterval is how often a snapshot is restored as a check. The first one of a process always is.
 const testRestoreInterval = day
@@ -133,7 +122,7 @@ func (k *Keeper) stage(ctx context.Context, newest Name) error {
 		return fmt.Errorf("save a snapshot: %w", err)
 	}
 
-	if m, ok := k.opts.Member.(lossReporter); ok {
+	if m, ok := k.opts.Member.(extension.LossReporter); ok {
 		next.name.Incomplete, err = m.Incomplete(partPath)
 	}
 	if err == nil && indexed && name.Incarnation != "" {
@@ -167,7 +156,7 @@ var errIsolated = errors.New("this member is cut off from its cluster, and has r
 // a restore prefers the others' newer backups. It takes no backup that nameFor would move past a later one.
 func (k *Keeper) snapshotTime(ctx context.Context, newest Name) (time.Time, error) {
 	date := k.opts.Now().UTC().Truncate(time.Second)
-	if m, ok := k.opts.Member.(isolationReporter); ok {
+	if m, ok := k.opts.Member.(extension.IsolationReporter); ok {
 		if since := m.IsolatedSince(ctx); !since.IsZero() && since.Before(date) {
 			if date = since.UTC().Truncate(time.Second); newest.Time.After(date) || k.Stats().Last.Name.Time.After(date) {
 				return date, errIsolated

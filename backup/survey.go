@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -26,13 +27,7 @@ type listing struct {
 }
 
 // historyExaminer is a Member that knows how the backups in the store are related.
-type historyExaminer interface {
-	// Snapshots replaces Store.List. It may omit the backups with other cluster IDs.
-	Snapshots(context.Context) ([]Stored, error)
-	// Examine is called with that list before a backup is stored, and may change Options.Incarnation.
-	// It returns Stats.Conflict and Stats.Others, and whether a backup is due now.
-	Examine(ctx context.Context, list []Stored, last Name) (conflict, others string, due bool, err error)
-}
+type historyExaminer = extension.HistoryExaminer[Stored, Name]
 
 func (k *Keeper) list(ctx context.Context) (l listing, err error) {
 	ctx, stop := withStallTimeout(ctx, k.opts.stallTimeout()/2)
@@ -130,6 +125,12 @@ type prober interface {
 	probe(ctx context.Context, name Name) error
 }
 
+var (
+	_ prober = directory{}
+	_ prober = (*bucket)(nil)
+	_ prober = command{}
+)
+
 // probe tests the store while no backup is due, so that a fault shows before it is needed.
 func (k *Keeper) probe(ctx context.Context) error {
 	p, ok := k.opts.Store.(prober)
@@ -220,6 +221,8 @@ type versioner interface {
 	// retentionWarning returns a warning if there is evidence that deletions free no space.
 	retentionWarning(ctx context.Context) string
 }
+
+var _ versioner = (*bucket)(nil)
 
 // reportRetained warns if expired backups still take space. locked is how many could not be deleted
 // because of a lock.

@@ -6,6 +6,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/probe"
@@ -95,6 +97,13 @@ func Restore(cfg RestoreConfig) (Restored, error) { return datadir.Restore(cfg) 
 func Recover(ctx context.Context, cfg Config, o RecoverOptions, log zerolog.Logger) (Recovery, error) {
 	return recovery.Recover(ctx, cfg, o, log)
 }
+
+// Package doctor finds these methods of its Host by type assertions.
+var (
+	_ doctor.ProbingHost                 = (*Examination)(nil)
+	_ extension.CommandHost              = (*Examination)(nil)
+	_ extension.EtcdHost[doctor.Finding] = (*Examination)(nil)
+)
 
 // Examine inspects this host for the doctor. Set elsewhere if the host is not a member.
 func Examine(ctx context.Context, cfg Config, elsewhere bool) *Examination {

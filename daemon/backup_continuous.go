@@ -11,10 +11,38 @@ import (
 	"github.com/conclave-kv/conclave/internal/backup/restore"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
 	"github.com/conclave-kv/conclave/internal/backup/shipper"
+	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
+)
+
+// snapshotMember is a backup.Member with the extensions that every Keeper needs.
+type snapshotMember interface {
+	backup.Member
+	extension.Adopter
+	extension.LossReporter
+	extension.IsolationReporter
+}
+
+// trackedMember adds what a Keeper needs for a store that can be listed.
+type trackedMember interface {
+	snapshotMember
+	extension.HistoryExaminer[backup.Stored, backup.Name]
+}
+
+// continuousMember adds what a Keeper needs for continuous backup.
+type continuousMember interface {
+	trackedMember
+	extension.ContinuousMember[backup.Name]
+}
+
+// newKeeper passes one of these types, and package backup finds the extensions by type assertions.
+var (
+	_ snapshotMember   = backupSource{}
+	_ trackedMember    = trackedSource{}
+	_ continuousMember = continuousSource{}
 )
 
 // newKeeper returns the Keeper of this member. With --backup-continuous it also starts the Shipper.

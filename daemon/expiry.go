@@ -19,8 +19,8 @@ const (
 
 // certificatesInUse returns the certificates and CAs whose expiry matters.
 func (sec *security) certificatesInUse() []*x509.Certificate {
-	if used, ok := sec.activeSettings().(interface{ InUse() []*x509.Certificate }); ok {
-		return used.InUse()
+	if settings := sec.activeSettings(); settings != nil {
+		return settings.InUse()
 	}
 	return nil
 }
@@ -84,11 +84,8 @@ func (c expiryCollector) Describe(out chan<- *prometheus.Desc) {
 func (c expiryCollector) Collect(out chan<- prometheus.Metric) {
 	c.collectCalendar(out)
 
-	settings, ok := c.activeSettings().(interface {
-		Expiry() (peer, server time.Time)
-		CAExpiry() (peer, client time.Time)
-	})
-	if !ok {
+	settings := c.activeSettings()
+	if settings == nil {
 		return
 	}
 

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/extension"
 )
 
 // Service asks a member about its service to clients. It may also have the method
@@ -32,7 +34,7 @@ func noCorruption(_ context.Context, s Service) error {
 	if s.Corrupt() {
 		return errors.New("alarm activated: CORRUPT")
 	}
-	if r, ok := s.(interface{ Repairing() error }); ok {
+	if r, ok := s.(extension.RepairingService); ok {
 		return r.Repairing()
 	}
 	return nil

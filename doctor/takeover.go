@@ -1,23 +1,13 @@
 package doctor
 
-import "context"
+import (
+	"context"
 
-// etcdHost is a Host whose data directory may belong to an etcd, which a start would take over. Its checks run
-// even if the settings are invalid, so that one run lists everything that would stop the switch.
-type etcdHost interface {
-	// TakesOver reports whether the data directory belongs to an etcd. The other methods apply only then.
-	TakesOver() bool
-	// InvalidSettings returns all the errors of which Settings returns the first.
-	InvalidSettings() []error
-	// EtcdVersions checks that the data of each member can be converted.
-	EtcdVersions(context.Context) Finding
-	// EtcdSettings compares the settings with the state of the etcd.
-	EtcdSettings(context.Context) Finding
-	// EtcdDirectory checks that etcd's files can be copied and set aside.
-	EtcdDirectory(context.Context) Finding
-	// EtcdData checks the database and the log.
-	EtcdData(context.Context) Finding
-}
+	"github.com/conclave-kv/conclave/internal/base/extension"
+)
+
+// etcdHost is a Host whose data directory may belong to an etcd, which a start would take over.
+type etcdHost = extension.EtcdHost[Finding]
 
 // asEtcd returns the host if a start would take over an etcd, and otherwise nil.
 func asEtcd(h Host) etcdHost {

@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -172,6 +173,8 @@ type snapshot struct {
 
 	unconfirmed bool
 }
+
+var _ extension.UnconfirmedSnapshot = (*snapshot)(nil)
 
 // Unconfirmed reports whether the snapshot may lack acknowledged writes, because no leader
 // confirmed it.

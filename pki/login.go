@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/fair"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -23,11 +24,8 @@ const (
 	maxRefusalDelay = 4 * time.Second
 )
 
-// loginCluster is a Cluster that knows its users. Any other Cluster rejects the certificates from logins.
-type loginCluster interface {
-	// CheckLoginRule returns an error if a rule does not apply at present, such as while authentication is disabled.
-	CheckLoginRule(*pb.LoginRule) error
-}
+// loginCluster is a Cluster that knows its users.
+type loginCluster = extension.LoginCluster[pb.LoginRule]
 
 // serveLogin answers a request with an OIDC token, or a check of a certificate that was issued for one. The
 // reason for a refusal goes to the logs, and not to the caller.

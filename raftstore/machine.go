@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -39,16 +40,9 @@ type Machine interface {
 	Prepare(path string) (Prepared, error)
 }
 
-// timedMachine is a Machine that is told when the leader appended each command, in nanoseconds since 1970,
-// or 0 if the entry has no time. The time is part of the entry, so it is the same on all members. CommandAt
-// is called in place of Command.
-type timedMachine interface {
-	CommandAt(index, term uint64, appended int64, data []byte)
-}
-
 // haltError returns why a Machine has halted, or nil.
 func haltError(machine Machine) error {
-	if h, ok := machine.(interface{ Halted() error }); ok {
+	if h, ok := machine.(extension.HaltingMachine); ok {
 		return h.Halted()
 	}
 	return nil
@@ -148,7 +142,7 @@ func (a *applier) apply(l *raft.Log) {
 
 	switch l.Type {
 	case raft.LogCommand:
-		if timed, ok := a.machine.(timedMachine); ok {
+		if timed, ok := a.machine.(extension.TimedMachine); ok {
 			timed.CommandAt(l.Index, l.Term, unixNanos(l.AppendedAt), l.Data)
 		} else {
 			a.machine.Command(l.Index, l.Term, l.Data)

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
@@ -22,10 +23,6 @@ var (
 
 // replayBatchBytes bounds the entries that are replayed between two publications, in bytes.
 const replayBatchBytes = 1 << 20
-
-// committer is a Machine that can write its queued changes to the state file. So replaying a
-// long log does not keep all changes in memory.
-type committer interface{ CommitDue() error }
 
 // replay applies entries to the Machine, from the position of the state file up to the highest
 // commit index that any entry records. Later entries may not be committed, so they are left to
@@ -113,7 +110,7 @@ func (r *replayer) publish() error {
 	if err := haltError(r.machine); err != nil {
 		return err
 	}
-	if c, ok := r.machine.(committer); ok {
+	if c, ok := r.machine.(extension.CommittingMachine); ok {
 		return c.CommitDue()
 	}
 	return nil

@@ -3,6 +3,7 @@ package proposal
 import (
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -54,7 +55,7 @@ func (h *linger) deadline(batchesInFlight int) time.Time {
 
 // checkDistance reads the round trip time once a second, if the host reports one.
 func (h *linger) checkDistance(host Host, now time.Time) {
-	if pings, ok := host.(interface{ RoundTrip() time.Duration }); ok && now.Sub(h.rttCheckedAt) >= time.Second {
+	if pings, ok := host.(extension.RoundTripHost); ok && now.Sub(h.rttCheckedAt) >= time.Second {
 		trip := pings.RoundTrip()
 		if 0 < trip && trip < distantRTT {
 			h.lowRTTAt = now

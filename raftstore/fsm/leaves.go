@@ -43,6 +43,8 @@ func (m *Machine) CheckPages(throttle func() error) error {
 // pages implements kv.PagesAhead for a stateFile.
 type pages stateFile
 
+var _ kv.PagesAhead = (*pages)(nil)
+
 func (p *pages) Check(first, last int64) error {
 	u := p.index.unread.Load()
 	if u == nil {

@@ -201,6 +201,8 @@ type atomicDisk interface {
 	SetAll(settings []Setting) error
 }
 
+var _ atomicDisk = (*files)(nil)
+
 // SetAll is Set for several settings. They are stored atomically in a log from Open, and on any Disk with a
 // method SetAll([]Setting) error. Other Disks store them one by one, in order.
 func (s *Log) SetAll(settings ...Setting) error {

@@ -5,6 +5,8 @@ import (
 	"io"
 	"sync"
 	"syscall"
+
+	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
 // Output is the standard output of a command. It remembers the first error, because most
@@ -14,6 +16,8 @@ type Output struct {
 	mu  sync.Mutex
 	err error
 }
+
+var _ term.Wrapper = (*Output)(nil)
 
 // NewOutput writes to a stream.
 func NewOutput(to io.Writer) *Output { return &Output{w: to} }
@@ -43,7 +47,7 @@ func (o *Output) Err() error {
 // Stream returns the stream to which w writes, for callers that need the file itself or pass it
 // to a program.
 func Stream(w io.Writer) io.Writer {
-	if o, ok := w.(interface{ Unwrap() io.Writer }); ok {
+	if o, ok := w.(term.Wrapper); ok {
 		return Stream(o.Unwrap())
 	}
 	return w

@@ -2,27 +2,15 @@ package segment
 
 import (
 	"cmp"
-	"context"
 	"errors"
-	"io"
 	"slices"
 
 	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/internal/base/extension"
 )
 
-// Store gives access to all objects of a backup destination, snapshots included. Their names begin
-// with "conclave-". A request that makes no progress fails within about a minute.
-type Store interface {
-	// ListFrom calls each, in ascending order, for the objects whose names start with prefix and sort
-	// after the given name. It stops when each returns false. The listing may be stale.
-	ListFrom(ctx context.Context, prefix, after string, each func(name string, size int64) bool) error
-	// PutObject stores an object atomically, and returns nil only after verifying it.
-	PutObject(ctx context.Context, name string, from io.ReadSeeker, size int64) error
-	// OpenObject reads an object. Error: fs.ErrNotExist.
-	OpenObject(ctx context.Context, name string) (io.ReadCloser, error)
-	// DeleteObject succeeds if the object does not exist.
-	DeleteObject(ctx context.Context, name string) error
-}
+// Store gives access to all objects of a backup destination, snapshots included.
+type Store = extension.ObjectStore
 
 // StoreOf returns the objects of a backup destination.
 func StoreOf(s backup.Store) (Store, error) {

@@ -55,7 +55,7 @@ func screenOf(w io.Writer) *Screen {
 		switch v := w.(type) {
 		case *Screen:
 			return v
-		case wrapper:
+		case Wrapper:
 			w = v.Unwrap()
 		default:
 			return nil

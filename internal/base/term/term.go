@@ -11,12 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// wrapper is a writer that observes or filters another one.
-type wrapper interface{ Unwrap() io.Writer }
+// Wrapper is a writer that observes or filters another one.
+type Wrapper interface{ Unwrap() io.Writer }
+
+var _ Wrapper = (*Screen)(nil)
 
 // unwrap returns the stream behind all wrappers.
 func unwrap(w io.Writer) io.Writer {
-	if outer, ok := w.(wrapper); ok {
+	if outer, ok := w.(Wrapper); ok {
 		return unwrap(outer.Unwrap())
 	}
 	return w

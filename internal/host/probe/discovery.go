@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/bootstrap/discovery"
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -32,6 +33,11 @@ func (d *dryRun) lookupTimeout() time.Duration {
 
 // readOnlySource is a source with which members normally register.
 type readOnlySource interface{ OnlyLook(remote bool) }
+
+var (
+	_ readOnlySource = (*discovery.URL)(nil)
+	_ readOnlySource = (*discovery.Cluster)(nil)
+)
 
 // recordingSource remembers the last response of a source.
 type recordingSource struct {
