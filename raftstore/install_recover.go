@@ -96,7 +96,11 @@ func finishInstall(state string, open func() (*wal.Log, error), pending intent, 
 		// The log is emptied only after the renaming, so the old state and the
 		// old log are intact.
 		log.Error().Err(err).Str("file", state+stagedSuffix).Msg("the received snapshot is damaged on disk; continuing with the previous database")
-		return errors.Join(s.removeIntent(), discardStaged(state, log))
+		// The intent must be removed first: without its staged file, it means that the file was renamed.
+		if err := s.removeIntent(); err != nil {
+			return err
+		}
+		return discardStaged(state, log)
 	case err != nil:
 		return fmt.Errorf("verify the received snapshot: %w", err)
 	}

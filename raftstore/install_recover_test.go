@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // interruptedInstallDir is a member whose process exited after a step of an install.
@@ -37,6 +39,30 @@ func TestRecover_damagedFile(t *testing.T) {
 	if err := os.WriteFile(statePath(dir)+stagedSuffix, []byte("something else"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	checkCrash(t, crashPoint{dir: dir})
+}
+
+// With the intent but without the staged file, the next start would empty the log and keep the old state.
+func TestRecover_damagedFileStaysWithItsIntent(t *testing.T) {
+	dir := interruptedInstallDir(t, "write the intent")
+	state := statePath(dir)
+	testkit.Must(t, os.WriteFile(state+stagedSuffix, []byte("something else"), 0o600))
+
+	intentPath := state + intentSuffix
+	raw, err := os.ReadFile(intentPath)
+	testkit.Must(t, err)
+	var pending intent
+	testkit.Must(t, json.Unmarshal(raw, &pending))
+
+	// A directory with content cannot be removed, even by root.
+	testkit.Must(t, os.Remove(intentPath))
+	testkit.Must(t, os.MkdirAll(filepath.Join(intentPath, "content"), 0o700))
+	if err := finishInstall(state, nil, pending, zerolog.Nop()); err == nil {
+		t.Fatal("no error although the intent cannot be removed")
+	}
+
+	testkit.Must(t, os.RemoveAll(intentPath))
+	testkit.Must(t, durable.WriteChecked(intentPath, raw, 0o600))
 	checkCrash(t, crashPoint{dir: dir})
 }
 

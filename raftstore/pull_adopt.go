@@ -147,12 +147,18 @@ func (s *swap) checksumStaged() error {
 // name, or "" if there is nothing to keep.
 func keepDamaged(state string) (damagedPath string, err error) {
 	info, err := os.Stat(state)
-	isEmpty := err == nil && info.Size() == 0
-	if errors.Is(err, fs.ErrNotExist) || isEmpty {
+	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
+	if err != nil {
+		return "", err
+	}
+	if info.Size() == 0 {
+		return "", nil
+	}
+
 	damagedPath = state + damagedSuffix
-	if err := errors.Join(err, durable.Remove(damagedPath)); err != nil {
+	if err := durable.Remove(damagedPath); err != nil {
 		return "", err
 	}
 	if os.Link(state, damagedPath) == nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
@@ -138,6 +139,19 @@ func (haltedMachine) Applied() uint64               { return 0 }
 func (haltedMachine) Halted() error                 { return os.ErrInvalid }
 
 // A linearizable read waits for this report, and would otherwise miss a committed write.
+func TestSetAside_keepsTheEarlierFileIfStatFails(t *testing.T) {
+	state := statePath(t.TempDir())
+	testkit.Must(t, os.Symlink(state, state)) // a loop
+	testkit.Must(t, os.WriteFile(state+damagedSuffix, []byte("earlier"), 0o600))
+
+	if _, err := SetAside(state); err == nil {
+		t.Error("a file that cannot be examined was set aside")
+	}
+	if got, err := os.ReadFile(state + damagedSuffix); string(got) != "earlier" {
+		t.Errorf("the earlier damaged file has %q, %v", got, err)
+	}
+}
+
 func TestApplier_haltedMachineReportsNothing(t *testing.T) {
 	a := &applier{
 		machine:      haltedMachine{},
