@@ -50,7 +50,10 @@ func Fetch(ctx context.Context, m *Mesh, peer, atLeast uint64, state string) (*R
 	}
 
 	r := &Replacement{Path: state + stagedSuffix, Index: offer.Index, Term: offer.Term, history: offer.History}
-	if err := errors.Join(durable.MkdirAll(filepath.Dir(state), 0o700), durable.Remove(r.Path)); err != nil {
+	if err := durable.MkdirAll(filepath.Dir(state), 0o700); err != nil {
+		return nil, err
+	}
+	if err := durable.Remove(r.Path); err != nil {
 		return nil, err
 	}
 	if err := checkSpace(filepath.Dir(state), offer.Size); err != nil {

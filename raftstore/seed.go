@@ -19,8 +19,12 @@ func Seed(dir string, index, term uint64, log zerolog.Logger) error {
 	if last, err := logs.LastIndex(); err != nil || last > 0 || logs.Start() > 0 {
 		return errors.Join(errNotEmpty, err, logs.Close())
 	}
+
 	// The term first: see bootstrap.
-	return errors.Join(logs.SetUint64(keyCurrentTerm, term), logs.Reset(index), logs.Close())
+	if err := logs.SetUint64(keyCurrentTerm, term); err != nil {
+		return errors.Join(err, logs.Close())
+	}
+	return errors.Join(logs.Reset(index), logs.Close())
 }
 
 var errNotEmpty = errors.New("raftstore: the directory already contains a log")

@@ -130,7 +130,10 @@ func (r *Replay) Apply(e Entry) (err error) {
 
 	r.machine.Publish()
 	r.unpublished = 0
-	return cmp.Or(r.report(e.Time), r.machine.CommitDue())
+	if err := r.report(e.Time); err != nil {
+		return err
+	}
+	return r.machine.CommitDue()
 }
 
 // apply turns the panic with which a member refuses an unreadable entry into an error.
@@ -189,7 +192,11 @@ func (r *Replay) RestoreLost(copies map[string][]byte) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(fsm.RestoreLost(r.options.Path, copies), r.open())
+
+	if err := fsm.RestoreLost(r.options.Path, copies); err != nil {
+		return err
+	}
+	return r.open()
 }
 
 // Close writes the state file. It can then be used as a snapshot without a checksum.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -271,13 +270,19 @@ func (c *Changes) Write(tx *bbolt.Tx) error {
 		}
 	}
 
-	return errors.Join(
-		writeAll(tx, bucketIssued, c.issued),
-		writeAll(tx, bucketRevoked, c.revoked),
-		writeAll(tx, bucketNoted, c.inventoryOnly),
-		writeAll(tx, bucketTokens, c.tokens),
-		writeAll(tx, bucketRules, c.rules),
-	)
+	if err := writeAll(tx, bucketIssued, c.issued); err != nil {
+		return err
+	}
+	if err := writeAll(tx, bucketRevoked, c.revoked); err != nil {
+		return err
+	}
+	if err := writeAll(tx, bucketNoted, c.inventoryOnly); err != nil {
+		return err
+	}
+	if err := writeAll(tx, bucketTokens, c.tokens); err != nil {
+		return err
+	}
+	return writeAll(tx, bucketRules, c.rules)
 }
 
 // writeAll writes records by their keys, and deletes those that are nil.

@@ -78,7 +78,13 @@ func fillSegment(file *os.File, info segmentInfo, last uint64, read func(uint64,
 	}
 
 	s.SizeLimit = max(info.SizeLimit, uint32(s.end)+frameHeaderLen)
-	return s, errors.Join(out.Flush(), allocate(file, int64(s.SizeLimit)), file.Sync())
+	if err := out.Flush(); err != nil {
+		return s, err
+	}
+	if err := allocate(file, int64(s.SizeLimit)); err != nil {
+		return s, err
+	}
+	return s, file.Sync()
 }
 
 // setAside keeps damaged files in place of those of the previous repair, and returns their

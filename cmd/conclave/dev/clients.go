@@ -143,12 +143,13 @@ func (d *dev) issue(ca *certificate.Authority) (tls.Certificate, error) {
 	}
 
 	certPEM := certificate.EncodeCertificates(cert)
-	err = errors.Join(
-		durable.WriteFile(d.dir.caPath(), certificate.EncodeCertificates(ca.Certificate()), 0o600),
-		durable.WriteFile(d.dir.keyPath(), keyPEM, 0o600),
-		durable.WriteFile(d.dir.certPath(), certPEM, 0o600),
-	)
-	if err != nil {
+	if err := durable.WriteFile(d.dir.caPath(), certificate.EncodeCertificates(ca.Certificate()), 0o600); err != nil {
+		return none, err
+	}
+	if err := durable.WriteFile(d.dir.keyPath(), keyPEM, 0o600); err != nil {
+		return none, err
+	}
+	if err := durable.WriteFile(d.dir.certPath(), certPEM, 0o600); err != nil {
 		return none, err
 	}
 	return tls.X509KeyPair(certPEM, keyPEM)

@@ -28,8 +28,13 @@ func install(tmp, path string, link, rename func(from, to string) error) error {
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(taken.Close(), os.Rename(tmp, path)); err != nil {
+	if err := taken.Close(); err != nil {
 		_ = os.Remove(path) // it is ours, and empty
+		return err
 	}
-	return err
+	if err := os.Rename(tmp, path); err != nil {
+		_ = os.Remove(path) // it is still empty
+		return err
+	}
+	return nil
 }

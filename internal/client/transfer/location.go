@@ -112,7 +112,10 @@ func (l Location) Write(s *Set, stdout io.Writer) error {
 
 	encode := func(w io.Writer) error {
 		out := bufio.NewWriter(w)
-		return cmp.Or(formats[l.Format].encode(s, out), out.Flush())
+		if err := formats[l.Format].encode(s, out); err != nil {
+			return err
+		}
+		return out.Flush()
 	}
 	if err := encode(&sizeCheck{}); err != nil { // a trial, because a stream cannot be taken back
 		return err

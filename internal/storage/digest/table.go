@@ -168,7 +168,10 @@ func Adjust(tx *bbolt.Tx, name []byte, delta Sum) error {
 		total.Add(Hash(name, v))
 		err = tx.Bucket(bucketRows).Put(name, v)
 	}
-	return errors.Join(err, tx.Bucket(bucketTotal).Put(keyTotal, total.Encode()))
+	if err != nil {
+		return err
+	}
+	return tx.Bucket(bucketTotal).Put(keyTotal, total.Encode())
 }
 
 // VerifyRows checks the rows of a checksummed file against their total.
