@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -24,6 +25,10 @@ import (
 const (
 	txBytes     = 4 << 20 // written in one transaction
 	valuesBatch = 32      // records that are read at once
+	blockRowLen = 1 + 8   // of the key of a block's row in the digest table: a prefix and the block's number
+
+	// lockTimeout makes bbolt fail at once if another process has locked the new file. With 0, it would wait forever.
+	lockTimeout = time.Nanosecond
 )
 
 // ErrNoDigests means that the member's own file has no checksums to verify a state against. Other members
@@ -89,7 +94,7 @@ func Run(ctx context.Context, o Options) error {
 	others := []source{aside.source(nil)}
 	failed := map[uint64]error{}
 	for _, peer := range o.Peers {
-		others = append(others, remote(o.Mesh, peer, 0, failed), remote(o.Mesh, peer, 1, failed))
+		others = append(others, remote(o.Mesh, peer, stateFile, failed), remote(o.Mesh, peer, asideFile, failed))
 	}
 
 	var firstErr error
@@ -121,13 +126,14 @@ func Run(ctx context.Context, o Options) error {
 }
 
 // run writes m.version to the output file, one row of the digest table at a time.
-func (m *merge) run(ctx context.Context) (err error) {
+func (m *merge) run(ctx context.Context) error {
 	table, err := m.table(ctx)
 	if err != nil {
 		return err
 	}
 
-	want, _ := digest.Decode(valueOf(table, string(digest.RowOf([]byte(bucketMeta)))))
+	metaRow := valueOf(table, string(digest.RowOf([]byte(bucketMeta))))
+	want, _ := digest.Decode(metaRow) // without a valid digest, the merge fails below
 	if m.meta, err = m.verifiedRows(ctx, bucketMeta, want); err != nil {
 		return err
 	}
@@ -146,11 +152,23 @@ func (m *merge) run(ctx context.Context) (err error) {
 	// No other member has this summary, and the new file is correct without one.
 	table = slices.DeleteFunc(table, func(row item) bool { return bytes.Equal(row.Key, digest.RowOf(pruned.Bucket)) })
 
+	return m.writeFile(ctx, table)
+}
+
+// writeFile replaces the output file with one that has the rows of the digest table, and syncs it.
+func (m *merge) writeFile(ctx context.Context, table []item) (err error) {
 	if err := durable.Remove(m.Out); err != nil {
 		return err
 	}
-	options := &bbolt.Options{Timeout: 1, NoSync: true, NoGrowSync: true, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType, PageSize: m.own.pageSize}
-	if m.db, err = bbolt.Open(m.Out, 0o600, options); err != nil {
+	m.db, err = bbolt.Open(m.Out, 0o600, &bbolt.Options{
+		Timeout:        lockTimeout,
+		NoSync:         true, // an incomplete file is never used, so one sync at the end is enough
+		NoGrowSync:     true,
+		NoFreelistSync: true,
+		FreelistType:   bbolt.FreelistMapType,
+		PageSize:       m.own.pageSize,
+	})
+	if err != nil {
 		return err
 	}
 	defer func() {
@@ -160,11 +178,18 @@ func (m *merge) run(ctx context.Context) (err error) {
 		err = errors.Join(err, m.db.Close())
 	}()
 
-	if err := errors.Join(m.db.Update(digest.Enable), m.begin()); err != nil {
+	if err := m.db.Update(digest.Enable); err != nil {
 		return err
 	}
+	if err := m.begin(); err != nil {
+		return err
+	}
+
 	for _, row := range table {
-		if err := cmp.Or(ctx.Err(), m.writeRow(ctx, row)); err != nil {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := m.writeRow(ctx, row); err != nil {
 			return err
 		}
 	}
@@ -187,42 +212,63 @@ func (m *merge) verifiedRows(ctx context.Context, name string, want digest.Sum) 
 // writeRow writes the bucket or block of revisions that a row of the digest table covers, and verifies
 // its digest in the new file.
 func (m *merge) writeRow(ctx context.Context, row item) (err error) {
-	want, ok := digest.Decode(row.Value)
-	if bucket, isBucket := digest.BucketOf(row.Key); ok && isBucket {
+	want, valid := digest.Decode(row.Value)
+	bucket, isBucket := digest.BucketOf(row.Key)
+	switch {
+	case valid && isBucket:
 		err = m.writeBucket(ctx, bucket, want)
-	} else if ok && len(row.Key) == 9 { // a prefix byte and a 64-bit block number
+	case valid && len(row.Key) == blockRowLen:
 		err = m.writeBlock(ctx, binary.BigEndian.Uint64(row.Key[1:]), want)
 	}
 	if err != nil {
 		return err
 	}
+
 	got, err := digest.Row(m.tx, row.Key)
-	if err == nil && (got != want || !ok) {
-		err = fmt.Errorf("the new file does not match digest %x", row.Key)
+	if err != nil {
+		return err
 	}
-	return err
+	if !valid || got != want {
+		return fmt.Errorf("the new file does not match digest %x", row.Key)
+	}
+	return nil
 }
 
 func (m *merge) writeBucket(ctx context.Context, bucket []byte, want digest.Sum) error {
 	rows, err := m.verifiedRows(ctx, string(bucket), want)
-	if err == nil {
-		_, err = digest.Create(m.tx, bucket)
-	}
-	for i := 0; i < len(rows) && err == nil; i++ {
-		if err = digest.Put(m.tx, bucket, rows[i].Key, rows[i].Value); err == nil {
-			err = m.countWritten(rows[i])
-		}
-	}
-	if err != nil || string(bucket) != bucketMeta {
+	if err != nil {
 		return err
 	}
 
-	// The meta bucket lists the values that were declared lost. writeRecord needs them.
-	lost, err := kv.LostIn(m.tx) // the table lists all buckets before the first block
+	if _, err := digest.Create(m.tx, bucket); err != nil {
+		return err
+	}
+	for _, row := range rows {
+		if err := digest.Put(m.tx, bucket, row.Key, row.Value); err != nil {
+			return err
+		}
+		if err := m.countWritten(row); err != nil {
+			return err
+		}
+	}
+
+	if string(bucket) == bucketMeta {
+		return m.loadLost()
+	}
+	return nil
+}
+
+// loadLost reads the values that were declared lost from the new file's meta bucket. writeRecord needs them, and
+// is called later, because the digest table lists all buckets before the first block.
+func (m *merge) loadLost() error {
+	lost, err := kv.LostIn(m.tx)
+	if err != nil {
+		return err
+	}
 	for _, d := range lost {
 		m.lost[string(d.ID)] = d
 	}
-	return err
+	return nil
 }
 
 func (m *merge) writeBlock(ctx context.Context, block uint64, want digest.Sum) error {
@@ -235,11 +281,10 @@ func (m *merge) writeBlock(ctx context.Context, block uint64, want digest.Sum) e
 		values := m.values(ctx, batch)
 		for _, head := range batch {
 			it := values[string(head.Key)]
-			err := m.writeRecord(head.Key, it)
-			if err == nil {
-				err = m.countWritten(it)
+			if err := m.writeRecord(head.Key, it); err != nil {
+				return err
 			}
-			if err != nil {
+			if err := m.countWritten(it); err != nil {
 				return err
 			}
 		}
@@ -302,7 +347,8 @@ func (m *merge) commit() error {
 
 // countWritten counts an item, and begins a new transaction when this one is large.
 func (m *merge) countWritten(it item) error {
-	if m.written += len(it.Key) + len(it.Value) + itemOverhead; m.written < cmp.Or(m.txBytes, txBytes) {
+	m.written += len(it.Key) + len(it.Value) + itemOverhead
+	if m.written < cmp.Or(m.txBytes, txBytes) {
 		return nil
 	}
 	if err := m.commit(); err != nil {

@@ -28,6 +28,12 @@ const (
 	rescanFactor = 10
 )
 
+// The files of a member, as query.File numbers them. Other members receive these numbers.
+const (
+	stateFile = 0
+	asideFile = 1 // set aside by an earlier repair
+)
+
 type response struct {
 	Items []item `json:"items"`
 	More  bool   `json:"more,omitempty"`
@@ -50,7 +56,8 @@ type Reader struct {
 
 // NewReader returns a Reader for a state file, and a copy that an earlier repair may have set aside.
 func NewReader(state, aside string) *Reader {
-	return &Reader{paths: []string{state, aside}, limit: responseBytes, files: map[int]*file{}, rescan: map[int]time.Time{}}
+	paths := []string{stateFile: state, asideFile: aside}
+	return &Reader{paths: paths, limit: responseBytes, files: map[int]*file{}, rescan: map[int]time.Time{}}
 }
 
 // Close closes the files. It waits for a query in progress.
