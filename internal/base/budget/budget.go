@@ -53,7 +53,7 @@ type Budget struct {
 
 	mu             sync.Mutex
 	serverBytes    int64 // the server's own data, as last measured
-	minServerBytes int64 // the part of own that connections and streams cannot explain, even at twice their holds
+	minServerBytes int64 // the part of serverBytes that connections and streams cannot explain, even at twice their holds
 	used           int64 // by all holds and reservations
 	peak           int64 // of used, since the last measurement
 	kinds          [Kinds]kindState
@@ -119,15 +119,21 @@ func (b *Budget) Limit() int64 {
 
 // HeapLimit returns how much memory Go may use. The rest of the limit is for memory that Go does not
 // count, such as the program's code, socket buffers and pages of files.
-func (b *Budget) HeapLimit() int64 { return b.limit.Load() - b.limit.Load()/8 }
+func (b *Budget) HeapLimit() int64 {
+	limit := b.limit.Load()
+	return limit - nonHeap(limit)
+}
 
 // Largest returns the size above which a hold is refused without waiting.
 func (b *Budget) Largest() int64 {
-	return min(max(b.limit.Load()/2, maxOutgoing), b.singleRequestLimit())
+	return min(max(baseCapacity(b.limit.Load()), maxOutgoing), b.singleRequestLimit())
 }
 
 // singleRequestLimit returns how much memory the process may use while it serves only one large request.
-func (b *Budget) singleRequestLimit() int64 { return b.system.Load() - b.system.Load()/16 }
+func (b *Budget) singleRequestLimit() int64 {
+	system := b.system.Load()
+	return system - minNonHeap(system)
+}
 
 // Measured tells the Budget how many bytes of the process were alive in a garbage collection that has just
 // ended. Without such calls, the Budget assumes that the server's own data is small.
@@ -136,12 +142,14 @@ func (b *Budget) Measured(alive int64) {
 	defer b.mu.Unlock()
 
 	// Holds are upper bounds, so clients had between nothing and b.peak of these bytes.
-	minOwn := alive - b.peak
-	lasting := b.longLivedBytes()
-	b.minServerBytes = min(max(b.minServerBytes, minOwn-lasting), alive)
-	// A fleet keeps alive high for as long as it stays. That must not make a past peak of own permanent.
-	maxOwn := max(alive-lasting, b.minServerBytes)
-	b.serverBytes = min(max(b.serverBytes, minOwn), maxOwn)
+	lowerBound := alive - b.peak
+	longLived := b.longLivedBytes()
+	b.minServerBytes = min(max(b.minServerBytes, lowerBound-longLived), alive)
+
+	// Many connections and streams keep alive high while they are open. That must not make a past peak of
+	// serverBytes permanent.
+	upperBound := max(alive-longLived, b.minServerBytes)
+	b.serverBytes = min(max(b.serverBytes, lowerBound), upperBound)
 
 	b.peak = b.used
 	b.serveWaiters()
@@ -197,15 +205,17 @@ func (b *Budget) longLivedBytes() int64 { return b.kinds[Connections].shared + b
 // capacity returns the memory for all clients. b.mu is held.
 func (b *Budget) capacity() int64 { return min(b.headroom(), b.maxCapacity()) }
 
-// headroom returns what the server's own data leaves. Clients always get some, so that they can delete data. b.mu is held.
+// headroom returns what the server's own data leaves for clients. b.mu is held.
 func (b *Budget) headroom() int64 {
-	garbage := b.limit.Load() / 8 // with less room, the collector would run all the time
-	return max(b.HeapLimit()-garbage-b.serverBytes, b.limit.Load()/16)
+	limit := b.limit.Load()
+	return max(b.HeapLimit()-garbageReserve(limit)-b.serverBytes, minCapacity(limit))
 }
 
-// maxCapacity returns the capacity of a server without data. Only connections raise it above half of the limit, so
+// maxCapacity returns the capacity of a server without data. Only connections raise it above baseCapacity, so
 // a few clients that leak streams cannot take the memory that the data may need later. b.mu is held.
-func (b *Budget) maxCapacity() int64 { return b.limit.Load()/2 + b.kinds[Connections].shared }
+func (b *Budget) maxCapacity() int64 {
+	return baseCapacity(b.limit.Load()) + b.kinds[Connections].shared
+}
 
 // Overdrawn reports whether connections and streams have grown beyond their share, through Hold.Force, and
 // connections are a large part of that. A nil Budget is never overdrawn.
@@ -216,11 +226,13 @@ func (b *Budget) Overdrawn() bool {
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.longLivedBytes() > b.headroom()/16*15
+	return b.longLivedBytes() > longLivedKindShare(b.headroom())
 }
 
 // hasManyConnections reports whether closing connections could free a useful part of the memory.
-func (b *Budget) hasManyConnections() bool { return b.connections.Load() > b.limit.Load()/8 }
+func (b *Budget) hasManyConnections() bool {
+	return b.connections.Load() > manyConnections(b.limit.Load())
+}
 
 // share returns how much an account may hold, by the first two rules of the package comment. b.mu is held.
 func (b *Budget) share(a account) int64 {
@@ -228,21 +240,24 @@ func (b *Budget) share(a account) int64 {
 	k := &b.kinds[a.kind]
 	otherKinds := b.used - k.shared
 	otherAccounts := k.shared - b.held[a]
-	minShare := min(capacity, b.limit.Load()/2) / 16
+	minShare := minKindShare(min(capacity, baseCapacity(b.limit.Load())))
 
 	if a.kind.isLongLived() {
-		kindShare := max((capacity-otherKinds)/16*15, minShare)
-		return (kindShare - otherAccounts) / 8 * 7
+		share := max(longLivedKindShare(capacity-otherKinds), minShare)
+		return longLivedClientShare(share - otherAccounts)
 	}
 
-	if canWait := a.kind != Queued; canWait { // a fleet leaves no room for the full minimum of every kind
-		minShare = min(minShare, max((capacity-b.longLivedBytes())/16, minShare/4))
+	// Many connections and streams leave no room for the full minimum of every kind.
+	if canWait := a.kind != Queued; canWait {
+		affordable := minKindShare(capacity - b.longLivedBytes())
+		minShare = min(minShare, max(affordable, reducedMinShare(minShare)))
 	}
-	kindShare := max((capacity-otherKinds)/2, minShare)
+
+	share := max(kindShare(capacity-otherKinds), minShare)
 	if a.kind == Responses || a.kind == Events || a.kind == Elements {
-		kindShare = min(kindShare, maxOutgoing)
+		share = min(share, maxOutgoing)
 	}
-	return (kindShare - otherAccounts) / 4 * 3
+	return clientShare(share - otherAccounts)
 }
 
 // neverFits reports whether the server's own data leaves too little for a large hold. b.mu is held.
@@ -253,7 +268,7 @@ func (b *Budget) neverFits(size int64) bool {
 // hasHeadroom reports whether the process has n bytes for an oversize hold. b.mu is held.
 func (b *Budget) hasHeadroom(n int64) bool {
 	limit := b.HeapLimit()
-	if idle := b.used <= b.limit.Load()/16; idle {
+	if idle := b.used <= idleUsage(b.limit.Load()); idle {
 		limit = b.singleRequestLimit()
 	}
 	return b.serverBytes+b.used+n <= limit
