@@ -103,34 +103,51 @@ func (d DataDir) Sign(ctx context.Context, p Plan) (Issued, error) {
 // It prefers the client port, because a member before 0.4.0 does not write the revocations to its directory, and
 // leaves outdated ones there after a rollback.
 func (d DataDir) confirm(ctx context.Context, h *Holding, cert *x509.Certificate) error {
-	ask := func(ctx context.Context, cl *clientv3.Client) error {
-		_, err := verify(ctx, cl, cert)
-		return err
-	}
-	err := d.AsRoot(ask)
-	if isDefinitive(err) {
-		return err
+	rootErr := d.AsRoot(verifyCall(cert))
+	if isDefinitive(rootErr) {
+		return rootErr
 	}
 
-	if pki.KnowsRevocations(d.Path) && pki.MemberRuns(d.Path) {
-		if err = d.catchUp(ctx); err == nil {
-			return pki.CheckRenewable(d.Path, cert)
-		}
+	canUseDirectory := pki.KnowsRevocations(d.Path) && pki.MemberRuns(d.Path)
+	if !canUseDirectory {
+		return d.confirmAsHolder(h, cert, rootErr)
+	}
+	if catchUpErr := d.catchUp(ctx); catchUpErr != nil {
+		return d.confirmAsHolder(h, cert, catchUpErr)
+	}
+	return pki.CheckRenewable(d.Path, cert)
+}
+
+// confirmAsHolder is the last resort of confirm: it connects with the holder's own certificate. The member rejects a
+// temporary one if root's were ever revoked, and CatchUp needs a writable directory. cause is the error of the
+// previous attempt, which it reports if the cluster does not decide.
+func (d DataDir) confirmAsHolder(h *Holding, cert *x509.Certificate, cause error) error {
+	canConnect := h.CACert() != "" && isForClients(h.Leaf)
+	if !canConnect || errors.Is(cause, context.DeadlineExceeded) {
+		return d.unconfirmedError(cert, cause)
 	}
 
-	// As a last resort, connect with the holder's own certificate. The member rejects a temporary one if root's were
-	// ever revoked, and CatchUp needs a writable directory.
-	if h.CACert() != "" && isForClients(h.Leaf) && !errors.Is(err, context.DeadlineExceeded) {
-		files := clientv3.SecureConfig{Cert: h.CertFile.Path, Key: h.KeyFile.Path, Cacert: h.CACert()}
-		if err := d.As(client.Options{TLS: files, Passphrases: d.Passphrases}, ask); isDefinitive(err) {
-			return err
-		}
+	files := clientv3.SecureConfig{Cert: h.CertFile.Path, Key: h.KeyFile.Path, Cacert: h.CACert()}
+	holderErr := d.As(client.Options{TLS: files, Passphrases: d.Passphrases}, verifyCall(cert))
+	if !isDefinitive(holderErr) {
+		return d.unconfirmedError(cert, cause)
 	}
+	return holderErr
+}
 
+func (d DataDir) unconfirmedError(cert *x509.Certificate, cause error) error {
 	return fmt.Errorf("cannot renew the certificate of %s: no member with a quorum confirmed that it is not revoked: %w\n"+
 		"Retry when the member in --data-dir runs and has a quorum. To create a new one without a quorum, "+
 		"run conclave cert issue with the same --data-dir and --%s",
-		certificate.Holder(cert), err, d.KeyFlag)
+		certificate.Holder(cert), cause, d.KeyFlag)
+}
+
+// verifyCall returns a Call that fails with the error of verify.
+func verifyCall(cert *x509.Certificate) Call {
+	return func(ctx context.Context, cl *clientv3.Client) error {
+		_, err := verify(ctx, cl, cert)
+		return err
+	}
 }
 
 // isDefinitive reports whether an error of verify is the cluster's decision.
