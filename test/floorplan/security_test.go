@@ -1,8 +1,14 @@
 package floorplan
 
 import (
+	"fmt"
+	"go/ast"
+	"go/types"
+	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -47,43 +53,168 @@ var protections = []string{
 	"TestAdvisories_withSignedTokens",
 }
 
-func TestSecurity_promisesAreTested(t *testing.T) {
-	root := filepath.Join("..", "..")
-	doc, err := os.ReadFile(filepath.Join(root, "docs", "reference", "security.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+const (
+	securityPage      = "docs/reference/security.md"
+	advisoriesHeading = "## etcd's advisories"
+)
 
-	var tests strings.Builder
-	err = filepath.WalkDir(root, func(path string, d os.DirEntry, err error) error {
-		if err != nil || d.IsDir() || !strings.HasSuffix(path, "_test.go") {
-			return err
+// documentedAdvisories returns the advisory of each row in the table below advisoriesHeading: the first cell, up to
+// the colon that begins its description.
+func documentedAdvisories(page string) (names []string) {
+	_, section, _ := strings.Cut(page, advisoriesHeading+"\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	_, rows, _ := strings.Cut(section, "---|\n") // after the table's header
+
+	for row := range strings.Lines(rows) {
+		cells, isRow := strings.CutPrefix(row, "|")
+		if !isRow {
+			continue
 		}
-		text, err := os.ReadFile(path)
-		tests.Write(text)
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
+		cell, _, _ := strings.Cut(cells, "|")
+		name, _, _ := strings.Cut(cell, ":")
+		names = append(names, strings.TrimSpace(name))
+	}
+	return names
+}
+
+// badAdvisories requires one row for each advisory in tests, and a test for each row.
+func badAdvisories(page string, tests map[string][]string) (bad []string) {
+	rows := map[string]int{}
+	for _, name := range documentedAdvisories(page) {
+		rows[name]++
+		if len(tests[name]) == 0 {
+			bad = append(bad, fmt.Sprintf("%s lists %s, but advisories names no test for it", securityPage, name))
+		}
 	}
 
-	assertTestsExist := func(subject string, names []string) {
-		for _, name := range names {
-			if !strings.Contains(tests.String(), "func "+name+"(") {
-				t.Errorf("%s: there is no test %s", subject, name)
+	for _, name := range slices.Sorted(maps.Keys(tests)) {
+		if rows[name] != 1 {
+			bad = append(bad, fmt.Sprintf("%s has %d rows for %s, want 1", securityPage, rows[name], name))
+		}
+	}
+	return bad
+}
+
+// badTests requires that each name is that of a test or fuzz target that can run. If several packages have
+// a test of that name, it checks all of them.
+func badTests(sources []source, names []string) (bad []string) {
+	found := map[string]bool{}
+	for _, s := range sources {
+		for _, decl := range s.ast.Decls {
+			f, isFunc := decl.(*ast.FuncDecl)
+			if !isFunc || !s.test || !slices.Contains(names, f.Name.Name) || !isTestFunc(f) {
+				continue
+			}
+
+			found[f.Name.Name] = true
+			switch {
+			case len(f.Body.List) == 0:
+				bad = append(bad, fmt.Sprintf("%s: %s is empty", s.line(f.Pos()), f.Name.Name))
+			case alwaysSkips(f.Body):
+				bad = append(bad, fmt.Sprintf("%s: %s is skipped unconditionally", s.line(f.Pos()), f.Name.Name))
 			}
 		}
 	}
 
-	assertTestsExist("docs/security.md", protections)
-	for subject, names := range advisories {
-		assertTestsExist(subject, names)
-		if !strings.Contains(string(doc), "\n| "+subject) {
-			t.Errorf("docs/reference/security.md has no line on %s", subject)
+	for _, name := range names {
+		if !found[name] {
+			bad = append(bad, "there is no test or fuzz target "+name)
 		}
 	}
+	return bad
+}
 
-	if lines := strings.Count(string(doc), "\n| CVE-") + strings.Count(string(doc), "\n| GHSA-") + strings.Count(string(doc), "\n| PR "); lines > len(advisories)+1 {
-		t.Errorf("docs/reference/security.md has %d advisories, of which %d have tests", lines, len(advisories))
+// testName matches the names of the functions that go test runs.
+var testName = regexp.MustCompile(`^(Test|Fuzz)($|\P{Ll})`)
+
+// isTestFunc reports whether f has the name and the parameter of a test or fuzz target.
+func isTestFunc(f *ast.FuncDecl) bool {
+	params := f.Type.Params
+	if f.Recv != nil || !testName.MatchString(f.Name.Name) || params.NumFields() != 1 {
+		return false
+	}
+
+	want := "*testing.T"
+	if strings.HasPrefix(f.Name.Name, "Fuzz") {
+		want = "*testing.F"
+	}
+	return types.ExprString(params.List[0].Type) == want
+}
+
+// alwaysSkips reports whether a body calls Skip, Skipf or SkipNow outside any branch. It looks into function
+// literals, such as subtests, but not into the functions that it calls.
+func alwaysSkips(body *ast.BlockStmt) (skips bool) {
+	ast.Inspect(body, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.IfStmt, *ast.CaseClause, *ast.CommClause:
+			return false
+		case *ast.CallExpr:
+			if slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, method(n)) {
+				skips = true
+			}
+		}
+		return true
+	})
+	return skips
+}
+
+func TestSecurity_promisesAreTested(t *testing.T) {
+	page, err := os.ReadFile(filepath.Join("..", "..", securityPage))
+	if err != nil {
+		t.Fatal(err)
+	}
+	report(t, badAdvisories(string(page), advisories))
+
+	names := slices.Clone(protections)
+	for _, tests := range advisories {
+		names = append(names, tests...)
+	}
+	slices.Sort(names)
+	report(t, badTests(moduleSources(t), slices.Compact(names)))
+}
+
+func TestBadAdvisories_matchesRowsExactly(t *testing.T) {
+	page := advisoriesHeading + `
+
+| Advisory | In conclave |
+|---|---|
+| CVE-1: tested | fixed |
+| CVE-1 on the gateway | fixed |
+| CVE-2: listed twice | fixed |
+| CVE-2: listed twice | fixed |
+| CVE-30: begins like another | fixed |
+
+## Another section
+
+| CVE-4 | not an advisory |
+`
+	tests := map[string][]string{"CVE-1": {"TestA"}, "CVE-2": {"TestB"}, "CVE-3": {"TestC"}}
+	expect(t, badAdvisories(page, tests),
+		"lists CVE-1 on the gateway, but", "lists CVE-30, but", "2 rows for CVE-2", "0 rows for CVE-3")
+}
+
+func TestBadTests_requiresTestsThatRun(t *testing.T) {
+	sources := fakeSources(t, map[string]string{
+		"a/a.go": `package a
+func TestInProduct(t *testing.T) { check(t) }`,
+		"a/a_test.go": `package a
+func TestRuns(t *testing.T) { if testing.Short() { t.Skip() }; check(t) }
+func FuzzRuns(f *testing.F) { check(f) }
+func TestEmpty(t *testing.T) {}
+func TestSkipped(t *testing.T) { t.Parallel(); t.Skip("later"); check(t) }
+func TestSkippedInside(t *testing.T) { synctest.Test(t, func(t *testing.T) { t.SkipNow() }) }
+// func TestComment(t *testing.T) { check(t) }
+func (s suite) TestMethod(t *testing.T) { check(t) }
+func Testlower(t *testing.T) { check(t) }
+func TestParameter(b *testing.B) { check(b) }`,
+	})
+
+	expect(t, badTests(sources, []string{"TestRuns", "FuzzRuns"}))
+	expect(t, badTests(sources, []string{"TestEmpty"}), "TestEmpty is empty")
+	for _, name := range []string{"TestSkipped", "TestSkippedInside"} {
+		expect(t, badTests(sources, []string{name}), name+" is skipped")
+	}
+	for _, name := range []string{"TestInProduct", "TestComment", "TestMethod", "Testlower", "TestParameter"} {
+		expect(t, badTests(sources, []string{name}), "no test or fuzz target "+name)
 	}
 }
