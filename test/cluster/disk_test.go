@@ -21,7 +21,7 @@ import (
 var (
 	diskCrashes = flag.Int("diskcrashes", 1, "how often TestDiskRoot_crash... lets the leader's disk forget, and everybody's")
 	diskHangs   = flag.Int("diskhangs", 1, "how often TestDiskRoot_leaderHangs hangs the leader's disk")
-	diskSeed    = flag.Uint64("diskseed", 0, "seed of what disks forget; 0: a new one, which is printed")
+	diskSeed    = flag.Uint64("diskseed", 0, "seed of what disks forget, and of when TestFollow kills processes; 0: a new one, which is printed")
 )
 
 // faultfsBinary builds test/external/faultfs once for all tests.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/proto"
 
@@ -22,20 +23,34 @@ import (
 )
 
 var (
-	followKeys   = flag.Int("followkeys", 3000, "how many keys TestFollow copies from a living etcd")
-	followRounds = flag.Int("followrounds", 1, "how often TestFollow kills the source, a member and the process that follows")
+	followKeys   = flag.Int("followkeys", 3000, "how many keys TestFollow copies from a running etcd")
+	followRounds = flag.Int("followrounds", 1, "how often TestFollow kills the source, a member and the replicator")
 )
 
-// A migration is a migration: a source etcd under load, a new cluster, and the replicator between them.
+// TTLs, in seconds.
+const (
+	shortLeaseTTL = 2 // expires during the test
+	sessionTTL    = 600
+	longLeaseTTL  = 700
+)
+
+// The times after its start within which a process is killed.
+const (
+	copyKillWindow    = 700 * time.Millisecond // the replicator, while it copies a snapshot
+	cutOverKillWindow = 400 * time.Millisecond
+)
+
+// A migration consists of a source etcd under load, a new cluster, and the replicator between them.
 type migration struct {
 	t              *testing.T
 	source, target *group
-	process        *process
+	replicator     *process
 	load           *followLoad
+	random         *rand.Rand // chooses when processes are killed
 }
 
 func newMigration(t *testing.T, sources int) *migration {
-	m := &migration{t: t, source: newGroup(t, sources, false), target: newGroup(t, 3, false)}
+	m := &migration{t: t, source: newGroup(t, sources, false), target: newGroup(t, 3, false), random: seededRand(t)}
 	m.source.Program = toolPath(t, "etcd")
 	for _, s := range m.source.Members {
 		s.Launch()
@@ -66,7 +81,9 @@ func (m *migration) argv(more ...string) []string {
 	return append(argv, endpointsOf(m.source))
 }
 
-func (m *migration) startReplicator() { m.process = launch(m.t, "follow", m.target.Dir, m.argv()...) }
+func (m *migration) startReplicator() {
+	m.replicator = launch(m.t, "follow", m.target.Dir, m.argv()...)
+}
 
 // awaitCaughtUp waits until the new cluster has caught up with the source.
 func (m *migration) awaitCaughtUp() {
@@ -126,7 +143,7 @@ func (l *followLoad) drainShortLeases(t *testing.T) {
 			return err
 		}
 		for _, lease := range all.Leases {
-			if ttl, err := l.client.TimeToLive(serveContext(t), lease.ID); err != nil || ttl.GrantedTTL < 600 {
+			if ttl, err := l.client.TimeToLive(serveContext(t), lease.ID); err != nil || ttl.GrantedTTL < sessionTTL {
 				return errors.Join(fmt.Errorf("lease %x is left", lease.ID), err)
 			}
 		}
@@ -154,13 +171,13 @@ func (l *followLoad) run(ctx context.Context) (acked int64) {
 		case n < 3: // a short lease, which expires during replication
 			l.grantMu.Lock()
 			if !l.noShortLeases {
-				if r, err := l.client.Grant(reqCtx, 2); err == nil {
+				if r, err := l.client.Grant(reqCtx, shortLeaseTTL); err == nil {
 					lease = r.ID
 				}
 			}
 			l.grantMu.Unlock()
 		case n < 4:
-			if r, err := l.client.Grant(reqCtx, 700); err == nil {
+			if r, err := l.client.Grant(reqCtx, longLeaseTTL); err == nil {
 				l.longLeases = append(l.longLeases, r.ID)
 			}
 		case n < 10:
@@ -274,27 +291,67 @@ func (m *migration) wantSameData(phase string) {
 	}
 }
 
-// killProcesses kills each kind of process once, under write load.
-func (m *migration) killProcesses(round int) {
-	m.process.Kill()
-	// Only a new snapshot has the keys that were written and compacted meanwhile.
+// addUserAndRoles gives the source an access configuration to copy.
+func (m *migration) addUserAndRoles() {
+	m.t.Helper()
+	for _, args := range [][]string{{"user", "add", "root:right"}, {"user", "grant-role", "root", "root"}, {"role", "add", "some"}} {
+		out, err := m.source.Members[0].Ctl(toolPath(m.t, "etcdctl"), args...)
+		if err != nil && !strings.Contains(out, "not found") {
+			m.t.Fatal(out, err)
+		}
+	}
+}
+
+// A sourceSession is a lease with a key, which the source has granted before the migration.
+type sourceSession struct {
+	lease   clientv3.LeaseID
+	granted time.Time
+}
+
+func (m *migration) openSession() sourceSession {
+	m.t.Helper()
+	client := m.source.Client()
+	lease, err := client.Grant(serveContext(m.t), sessionTTL)
+	testkit.Must(m.t, err)
+	granted := time.Now()
+
+	_, err = client.Put(serveContext(m.t), "session", "1", clientv3.WithLease(lease.ID))
+	testkit.Must(m.t, err)
+	return sourceSession{lease: lease.ID, granted: granted}
+}
+
+// killWithin kills a process at a random time, so that different runs interrupt different steps.
+func (m *migration) killWithin(p *process, limit time.Duration) {
+	time.Sleep(time.Duration(m.random.Int64N(int64(limit))))
+	p.Kill()
+}
+
+// compactUnseenWrites changes keys of the source and compacts its history, so that only a new snapshot has
+// the changes. The replicator must not be running.
+func (m *migration) compactUnseenWrites(round int) {
+	m.t.Helper()
 	client := m.source.Client()
 	deleted, err := client.Delete(serveContext(m.t), fmt.Sprintf("many/%04d", round+1), clientv3.WithPrefix())
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	if _, err := client.Put(serveContext(m.t), fmt.Sprintf("many/%07d", (round+1)*1000), "again"); err != nil {
-		m.t.Fatal(err)
-	}
-	if _, err := client.Compact(serveContext(m.t), deleted.Header.Revision+1); err != nil && !strings.Contains(err.Error(), "compacted") {
-		m.t.Fatal(err)
-	}
+	testkit.Must(m.t, err)
+	_, err = client.Put(serveContext(m.t), fmt.Sprintf("many/%07d", (round+1)*1000), "again")
+	testkit.Must(m.t, err)
 
-	downMember := m.target.Members[round%3]
+	_, err = client.Compact(serveContext(m.t), deleted.Header.Revision+1)
+	if err != nil && !errors.Is(err, rpctypes.ErrCompacted) { // the load compacts too
+		m.t.Fatal(err)
+	}
+}
+
+// killProcesses kills the replicator, a new member and a member of the source, and waits until the new
+// cluster has caught up again.
+func (m *migration) killProcesses(round int) {
+	m.replicator.Kill()
+	m.compactUnseenWrites(round)
+
+	downMember := m.target.Members[round%len(m.target.Members)]
 	downMember.Proc.Kill()
 	m.startReplicator()
-	time.Sleep(time.Duration(rand.IntN(700)) * time.Millisecond) // anywhere in the copy
-	m.process.Kill()
+	m.killWithin(m.replicator, copyKillWindow)
 	m.startReplicator()
 
 	sourceMember := m.source.Members[round%len(m.source.Members)]
@@ -303,6 +360,81 @@ func (m *migration) killProcesses(round int) {
 	m.launch(downMember)
 	downMember.Proc.AwaitOutput(serveTimeout, "ready to serve client requests")
 	m.awaitCaughtUp()
+}
+
+func (m *migration) wantCutOverRefusedUnderLoad() {
+	m.t.Helper()
+	out, err := tryRun(m.target.Dir, "", m.argv("--cut-over")...)
+	if err == nil || !strings.Contains(out, "other clients") {
+		m.t.Fatalf("the cut-over was not refused although a client writes to the source: %s", out)
+	}
+}
+
+// forceCutOver kills a forced cut-over, and completes it with another one. The replicator must then exit.
+func (m *migration) forceCutOver() {
+	m.t.Helper()
+	argv := m.argv("--cut-over", "--force")
+	interrupted := launch(m.t, "cut-over", m.target.Dir, argv...)
+	m.killWithin(interrupted, cutOverKillWindow)
+
+	out := testproc.Retry(m.t, m.target.Dir, "", argv...) // a gap may have to be closed first
+	wantContains(m.t, "the cut-over", out, "Cutover complete", "alarm disarm")
+	if code := m.replicator.AwaitExit(serveTimeout); code != 0 {
+		m.t.Errorf("the replicator exited with %d", code)
+	}
+}
+
+// stopLoad returns the highest revision that the source has acknowledged to the load.
+func (m *migration) stopLoad() int64 {
+	m.load.stop()
+	return <-m.load.acked
+}
+
+// wantLongLeases checks that the new cluster has the long leases of the stopped load.
+func (m *migration) wantLongLeases() {
+	m.t.Helper()
+	const minTTL = longLeaseTTL - 100 // allows for the time since the cut-over
+
+	client := m.target.Members[2].Client()
+	for _, id := range m.load.longLeases {
+		ttl, err := client.TimeToLive(serveContext(m.t), id)
+		if err != nil || ttl.GrantedTTL != longLeaseTTL || ttl.TTL < minTTL {
+			m.t.Errorf("one of %d leases that were granted for %d s: %v, %v", len(m.load.longLeases), longLeaseTTL, ttl, err)
+			return
+		}
+	}
+}
+
+// wantFullTTL checks that the TTL of a session started again at the cut-over.
+func (m *migration) wantFullTTL(s sourceSession, cutOver time.Time) {
+	m.t.Helper()
+	if age := time.Since(s.granted); age < time.Second {
+		m.t.Errorf("the lease is only %v old, so its TTL shows nothing", age)
+	}
+
+	ttl, err := m.target.Members[0].Client().TimeToLive(serveContext(m.t), s.lease)
+	testkit.Must(m.t, err)
+	maxElapsed := int64(time.Since(cutOver).Seconds()) + 2 // both times are rounded down to seconds
+	if ttl.GrantedTTL != sessionTTL || ttl.TTL < sessionTTL-maxElapsed {
+		m.t.Errorf("the lease has %d of %d s, want at least %d of %d", ttl.TTL, ttl.GrantedTTL, sessionTTL-maxElapsed, sessionTTL)
+	}
+}
+
+func (m *migration) restartTarget() {
+	for _, n := range m.target.Members {
+		n.Proc.Kill()
+		m.launch(n)
+	}
+	m.target.AwaitReady()
+}
+
+// wantWriteAfter checks that the new cluster accepts a write, at a revision above acked.
+func (m *migration) wantWriteAfter(acked int64) {
+	m.t.Helper()
+	got, err := m.target.Members[1].Client().Put(serveContext(m.t), "here", "1")
+	if err != nil || got.Header.Revision <= acked {
+		m.t.Errorf("a write to the new cluster: %v, %v, after %d was acknowledged", got, err, acked)
+	}
 }
 
 // A new cluster follows an etcd under writes, while processes of both are killed, and then
@@ -316,25 +448,12 @@ func TestFollow_liveEtcd(t *testing.T) {
 
 	m := newMigration(t, sources)
 	m.fill(*followKeys)
-	client := m.source.Client()
-	for _, args := range [][]string{{"user", "add", "root:right"}, {"user", "grant-role", "root", "root"}, {"role", "add", "some"}} {
-		if out, err := m.source.Members[0].Ctl(toolPath(t, "etcdctl"), args...); err != nil && !strings.Contains(out, "not found") {
-			t.Fatal(out, err)
-		}
-	}
-
-	lease, err := client.Grant(serveContext(t), 600)
-	if err != nil {
-		t.Fatal(err)
-	}
-	granted := time.Now()
-	if _, err := client.Put(serveContext(t), "session", "1", clientv3.WithLease(lease.ID)); err != nil {
-		t.Fatal(err)
-	}
+	m.addUserAndRoles()
+	session := m.openSession()
 
 	m.startLoad()
 	m.startReplicator()
-	m.process.AwaitOutput(time.Minute, "Caught up with the source")
+	m.replicator.AwaitOutput(time.Minute, "Caught up with the source")
 	m.writeLargeRevision()
 	m.awaitCaughtUp()
 	for round := range *followRounds {
@@ -342,44 +461,16 @@ func TestFollow_liveEtcd(t *testing.T) {
 	}
 
 	m.load.drainShortLeases(t)
-	if out, err := tryRun(m.target.Dir, "", m.argv("--cut-over")...); err == nil || !strings.Contains(out, "other clients") {
-		t.Fatalf("the cut-over was not refused although a client writes to the source: %s", out)
-	}
-
+	m.wantCutOverRefusedUnderLoad()
 	cutOver := time.Now()
-	interrupted := launch(t, "cut-over", m.target.Dir, m.argv("--cut-over", "--force")...)
-	time.Sleep(time.Duration(rand.IntN(400)) * time.Millisecond) // anywhere in the cut-over
-	interrupted.Kill()
-	out := testproc.Retry(t, m.target.Dir, "", m.argv("--cut-over", "--force")...) // a gap may have to be closed first
-	wantContains(t, "the cut-over", out, "Cutover complete", "alarm disarm")
-	if code := m.process.AwaitExit(serveTimeout); code != 0 {
-		t.Errorf("the replicator exited with %d", code)
-	}
+	m.forceCutOver()
+	acked := m.stopLoad()
 
-	m.load.stop()
-	acked := <-m.load.acked
 	m.wantSameData("after the cut-over")
-	for _, id := range m.load.longLeases {
-		if ttl, err := m.target.Members[2].Client().TimeToLive(serveContext(t), id); err != nil || ttl.GrantedTTL != 700 || ttl.TTL < 600 {
-			t.Errorf("a lease of %d that was granted for 700 s: %v, %v", len(m.load.longLeases), ttl, err)
-			break
-		}
-	}
+	m.wantLongLeases()
+	m.wantFullTTL(session, cutOver)
 
-	ttl, err := m.target.Members[0].Client().TimeToLive(serveContext(t), lease.ID)
-	maxElapsed := int64(time.Since(cutOver).Seconds()) + 2 // the TTL starts again at the cut-over
-	if err != nil || ttl.TTL < 600-maxElapsed || ttl.GrantedTTL != 600 || time.Since(granted) < time.Second {
-		t.Errorf("the lease has %d of %d s (%v)", ttl.TTL, ttl.GrantedTTL, err)
-	}
-
-	for _, n := range m.target.Members {
-		n.Proc.Kill()
-		m.launch(n)
-	}
-	m.target.AwaitReady()
+	m.restartTarget()
 	m.wantSameData("after a restart of all")
-	got, err := m.target.Members[1].Client().Put(serveContext(t), "here", "1")
-	if err != nil || got.Header.Revision <= acked {
-		t.Errorf("a write to the new cluster: %v, %v, after %d was acknowledged", got, err, acked)
-	}
+	m.wantWriteAfter(acked)
 }
