@@ -141,7 +141,10 @@ func isTestFunc(f *ast.FuncDecl) bool {
 	return types.ExprString(params.List[0].Type) == want
 }
 
-// alwaysSkips reports whether a body calls Skip, Skipf or SkipNow outside any branch. It looks into function
+// skipCalls are the functions of testing and testkit that skip without a condition of their own.
+var skipCalls = []string{"Skip", "Skipf", "SkipNow", "SkipHost", "SkipForSuite", "SkipManual"}
+
+// alwaysSkips reports whether a body calls one of skipCalls outside any branch. It looks into function
 // literals, such as subtests, but not into the functions that it calls.
 func alwaysSkips(body *ast.BlockStmt) (skips bool) {
 	ast.Inspect(body, func(n ast.Node) bool {
@@ -149,7 +152,7 @@ func alwaysSkips(body *ast.BlockStmt) (skips bool) {
 		case *ast.IfStmt, *ast.CaseClause, *ast.CommClause:
 			return false
 		case *ast.CallExpr:
-			if slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, method(n)) {
+			if slices.Contains(skipCalls, method(n)) {
 				skips = true
 			}
 		}
@@ -203,6 +206,7 @@ func FuzzRuns(f *testing.F) { check(f) }
 func TestEmpty(t *testing.T) {}
 func TestSkipped(t *testing.T) { t.Parallel(); t.Skip("later"); check(t) }
 func TestSkippedInside(t *testing.T) { synctest.Test(t, func(t *testing.T) { t.SkipNow() }) }
+func TestManual(t *testing.T) { testkit.SkipManual(t, "a tool") }
 // func TestComment(t *testing.T) { check(t) }
 func (s suite) TestMethod(t *testing.T) { check(t) }
 func Testlower(t *testing.T) { check(t) }
@@ -211,7 +215,7 @@ func TestParameter(b *testing.B) { check(b) }`,
 
 	expect(t, badTests(sources, []string{"TestRuns", "FuzzRuns"}))
 	expect(t, badTests(sources, []string{"TestEmpty"}), "TestEmpty is empty")
-	for _, name := range []string{"TestSkipped", "TestSkippedInside"} {
+	for _, name := range []string{"TestSkipped", "TestSkippedInside", "TestManual"} {
 		expect(t, badTests(sources, []string{name}), name+" is skipped")
 	}
 	for _, name := range []string{"TestInProduct", "TestComment", "TestMethod", "Testlower", "TestParameter"} {
