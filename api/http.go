@@ -13,6 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/server/admission"
 	"github.com/conclave-kv/conclave/internal/server/listener"
+	"github.com/conclave-kv/conclave/internal/server/profiling"
 	"github.com/conclave-kv/conclave/internal/server/relay"
 )
 
@@ -73,7 +74,7 @@ func (h *handlers) client() http.Handler {
 	mux.Handle("/version", withDeadlines(responseTimeout, http.HandlerFunc(h.version)))
 	mux.Handle("/debug/vars", withDeadlines(responseTimeout, http.HandlerFunc(h.vars)))
 	if h.opts.Profiling {
-		mux.Handle("/debug/pprof/", withDeadlines(profileTimeout, h.profiling()))
+		mux.Handle("/debug/pprof/", withDeadlines(profileTimeout, profiling.Handler(h.commandLine)))
 	}
 
 	if h.gateway != nil {

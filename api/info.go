@@ -3,12 +3,9 @@ package api
 import (
 	"encoding/json"
 	"expvar"
-	"io"
 	"net/http"
-	"net/http/pprof"
 	"os"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/conclave-kv/conclave/internal/base/version"
@@ -66,18 +63,4 @@ func (h *handlers) commandLine() []string {
 		}
 	}
 	return args
-}
-
-// profiling returns the handlers of net/http/pprof on a separate mux.
-func (h *handlers) profiling() http.Handler {
-	mux := http.NewServeMux()
-	mux.HandleFunc("/debug/pprof/", pprof.Index)
-	mux.HandleFunc("/debug/pprof/cmdline", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-		_, _ = io.WriteString(w, strings.Join(h.commandLine(), "\x00"))
-	})
-	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
-	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	return mux
 }

@@ -45,6 +45,7 @@ var libraryRules = []libraryRule{
 	{"go.etcd.io/bbolt", []string{"raftstore/fsm", "internal/storage/boltfile", "internal/storage/bolttx", "internal/storage/digest", "internal/repair/merge", "kv", "kv/compressed", "auth", "pki/ledger", "bootstrap/discovery", "bootstrap/discovery/registry"},
 		"fsm owns the state file, the others their buckets in its transactions"},
 	{"github.com/klauspost/compress", []string{"kv/compressed", "internal/backup/segment", "api"}, "one place each compresses values, backups and metrics"},
+	{"github.com/google/pprof", []string{"internal/server/profiling"}, "profiles are parsed only to subtract one from another"},
 	{"github.com/miekg/dns", []string{"bootstrap/dnssrv"}, "DNS is spoken in one place"},
 	{"github.com/cloudflare/cfssl", []string{"pki/certificate"}, "certificates are signed in one place, where the names are decided"},
 	{"github.com/youmark/pkcs8", []string{"pki/certificate"}, "encrypted keys are decrypted where keys are read"},
