@@ -81,6 +81,16 @@ func (d *Daemon) Ready() <-chan struct{} { return d.ready }
 // or when the leader has confirmed this host as a standby, which may never serve clients.
 func (d *Daemon) Started() <-chan struct{} { return d.started }
 
+// WaitingFor describes what the start is waiting for, in words for people, such as "a leader". It returns ""
+// before Run begins, and once clients are served. It is safe for concurrent use.
+func (d *Daemon) WaitingFor() string {
+	a := d.current.Load()
+	if a.isReady() {
+		return ""
+	}
+	return a.status.describe()
+}
+
 // Run starts everything, and serves until ctx is done or the process cannot continue. Then it stops
 // everything in reverse order. It returns nil after a graceful shutdown. A member that finds damaged
 // data stops serving, repairs it, and serves again, all within Run.

@@ -68,8 +68,19 @@ func (w *startStatus) publishTo(publish func([]byte)) {
 
 func (w *startStatus) publishLocked() {
 	if w.publish != nil {
-		w.publish([]byte(strings.TrimSuffix("waiting for "+w.step+": "+w.missing, ": ")))
+		w.publish([]byte("waiting for " + w.describeLocked()))
 	}
+}
+
+// describe returns the step and what it is missing, or "" before the first step.
+func (w *startStatus) describe() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.describeLocked()
+}
+
+func (w *startStatus) describeLocked() string {
+	return strings.TrimSuffix(w.step+": "+w.missing, ": ")
 }
 
 // setAdvice names a likely cause of the following waits, which their steps cannot detect.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -28,12 +27,16 @@ type Config struct {
 	Members int
 	// Dir contains a data directory for each member. A later Start with the same Dir and Members
 	// continues with the data. If Dir is empty, the data is temporary and Close deletes it.
+	// See "Temporary clusters" in the package documentation.
 	Dir string
-	// Log receives the members' logs as JSON lines; nil discards them.
+	// Log receives the members' logs as JSON lines; nil discards them. A member whose start takes
+	// longer than a few seconds logs what it is waiting for.
 	Log io.Writer
 	// Configure, if set, changes the settings of each member before it starts. index counts from 0.
 	// InitialCluster is filled in afterwards, unless Configure sets it. Of the log settings, only
-	// LogLevel applies.
+	// LogLevel applies. For the fields, see "Settings" in the package documentation, or run:
+	//
+	//	go doc github.com/conclave-kv/conclave/internal/host/config.Config
 	Configure func(index int, member *daemon.Config)
 }
 
@@ -43,7 +46,7 @@ type Cluster struct {
 	names     []string
 	endpoints []string
 	client    *clientv3.Client
-	tempDir   string // the directory to delete
+	temporary tempDirs // empty if Config.Dir is set
 
 	wg       sync.WaitGroup
 	done     chan struct{}
@@ -59,6 +62,7 @@ type process struct {
 }
 
 // Start starts a cluster, and waits until every member serves clients. ctx bounds only the start.
+// If ctx is done first, the error wraps its cause, and says what each member was waiting for.
 // If Start fails, nothing is left running.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	if cfg.Members < 0 {
@@ -77,10 +81,9 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 
 func (c *Cluster) start(ctx context.Context, cfg Config) (err error) {
 	if cfg.Dir == "" {
-		if c.tempDir, err = os.MkdirTemp("", "conclave-"); err != nil {
+		if cfg.Dir, err = c.temporary.create(""); err != nil {
 			return err
 		}
-		cfg.Dir = c.tempDir
 	}
 
 	daemons, err := c.prepare(ctx, cfg)
@@ -106,12 +109,24 @@ func (c *Cluster) start(ctx context.Context, cfg Config) (err error) {
 		select {
 		case <-m.Ready():
 		case <-ctx.Done():
-			return fmt.Errorf("member %s is not ready: %w", c.names[i], context.Cause(ctx))
+			return fmt.Errorf("member %s is not ready: %w%s", c.names[i], context.Cause(ctx), c.describeWaits())
 		}
 	}
 
 	c.client, err = clientv3.New(clientv3.Config{Endpoints: c.Endpoints(), Logger: zap.NewNop(), DialOptions: []grpc.DialOption{grpc.WithNoProxy()}})
 	return err
+}
+
+// describeWaits returns a line for each member that is waiting. One member often waits for another,
+// and only that one knows the cause.
+func (c *Cluster) describeWaits() string {
+	var lines strings.Builder
+	for i, m := range c.members {
+		if reason := m.WaitingFor(); reason != "" {
+			fmt.Fprintf(&lines, "\nmember %s is waiting for %s", c.names[i], reason)
+		}
+	}
+	return lines.String()
 }
 
 // prepare binds the ports of all members, and returns their daemons.
@@ -130,7 +145,11 @@ func (c *Cluster) prepare(ctx context.Context, cfg Config) (daemons []*daemon.Da
 	}()
 
 	for i := range max(cfg.Members, 1) {
-		member, bound, err := cfg.member(i).BindPorts(ctx)
+		member := cfg.member(i)
+		if err := c.temporary.confine(&member); err != nil {
+			return nil, fmt.Errorf("member %s: %w", member.Name, err)
+		}
+		member, bound, err := member.BindPorts(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("member %s: %w", member.Name, err)
 		}
@@ -217,8 +236,6 @@ func (c *Cluster) stop() error {
 	}
 	c.wg.Wait()
 
-	if c.tempDir != "" {
-		errs = append(errs, os.RemoveAll(c.tempDir))
-	}
+	errs = append(errs, c.temporary.remove())
 	return errors.Join(errs...)
 }

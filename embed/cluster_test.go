@@ -118,6 +118,43 @@ func TestStart_failureLeavesNothing(t *testing.T) {
 	awaitGoroutines(t, before)
 }
 
+// The host records of one cluster keep members with other data directories from forming a second one.
+func TestStart_saysWhatItWaitsFor(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	cfg := embed.Config{Members: 2, Dir: t.TempDir(), Configure: newSecret(t, dir)}
+	c := start(t, cfg)
+	awaitFile(t, dir, "membership", "m1.json")
+	awaitFile(t, dir, "membership", "m2.json")
+	testkit.Must(t, c.Close())
+	formerData := []string{filepath.Join(cfg.Dir, "m1"), filepath.Join(cfg.Dir, "m2")}
+
+	var log testkit.Buffer
+	cfg.Dir = t.TempDir()
+	cfg.Log = &log
+	ctx, cancel := context.WithCancel(testContext(t))
+	defer cancel()
+	result := make(chan error, 1)
+	go func() {
+		_, err := embed.Start(ctx, cfg)
+		result <- err
+	}()
+
+	for _, path := range formerData {
+		testkit.Until(t, "a log line about "+path, func() bool { return log.Has("waiting", path) })
+	}
+	cancel()
+	err := <-result
+	if !errors.Is(err, context.Canceled) {
+		t.Fatalf("Start returned %v", err)
+	}
+	for _, want := range append(formerData, "member m1 is waiting for ", "member m2 is waiting for ") {
+		if !strings.Contains(err.Error(), want) {
+			t.Errorf("the error lacks %q: %v", want, err)
+		}
+	}
+}
+
 func awaitGoroutines(t *testing.T, limit int) {
 	t.Helper()
 	testkit.UntilNoError(t, time.Minute, "the expected state", func() error {
