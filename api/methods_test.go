@@ -44,7 +44,7 @@ func TestMethods_everyMethodHasARow(t *testing.T) {
 		r := audit.Record{Target: m.Target(sampleMessage(t, d.Input(), 3))}
 		needsTarget := m.Effect != methods.Read && fields.Len() > 0 && withoutTarget[methods.ShortName(name)] == ""
 		if needsTarget && describeTarget(r.Target) == "" {
-			t.Errorf("%s is a write without an audit target", name)
+			t.Errorf("%s is a write without an audit target in internal/server/methods/table.go", name)
 		}
 
 		m.AddOutcome(&r, sampleMessage(t, d.Output(), 3))

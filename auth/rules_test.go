@@ -21,7 +21,7 @@ func TestRules_everyMethodHasOne(t *testing.T) {
 			for j := range s.Methods().Len() {
 				seen++
 				if method := fmt.Sprintf("/%s/%s", s.FullName(), s.Methods().Get(j).Name()); !HasRule(method) {
-					t.Errorf("%s has no rule", method)
+					t.Errorf("%s has no rule in auth/rules.go", method)
 				}
 			}
 		}

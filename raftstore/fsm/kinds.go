@@ -86,7 +86,7 @@ type kindRow struct {
 	// not know, so a new kind needs a level that no release supports.
 	level uint32
 	// method is the gRPC method whose rule authorizes the request, both before it is proposed and when it is
-	// applied. It is empty if only members propose the kind.
+	// applied. It is empty if members always propose the kind as their own request.
 	method string
 	// etcdName is the label of the kind in etcd's metrics. It is empty if etcd has no such request.
 	etcdName string
@@ -160,7 +160,7 @@ func LevelOf(kind Kind) uint32 {
 	return math.MaxUint32
 }
 
-// Method returns the gRPC method whose rule authorizes the kind, or "" if only members propose it.
+// Method returns the gRPC method whose rule authorizes the kind, or "" if it is always a member's own request.
 func (k Kind) Method() string { return kinds[k].method }
 
 // EtcdName returns the label of the kind in etcd's metrics, or "" if etcd has no such request.

@@ -8,6 +8,7 @@ import (
 	"go/token"
 	"io"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -118,13 +119,25 @@ func TestLevelOf_unknownKindsAreAboveEveryLevel(t *testing.T) {
 	}
 }
 
+// membersOwnKinds need no method. Members propose them for themselves, or for a caller whom they have
+// authorized.
+var membersOwnKinds = []Kind{
+	KindTermOpen, KindAttributes, KindClusterVersion, KindFeatureLevel, KindOwnAlarm, KindClusterSize, KindCopy, KindCompare, KindLost,
+	KindLeaseClock, KindLeaseExpire, KindTokenIssue, KindTokenRenew,
+	KindLedger, KindTrust, KindAuditAnchor, KindDiscovery, KindFollow, KindBranch,
+}
+
 // The member that receives a request authorizes it too, but its state may be stale.
 func TestKinds_authorizedWhenApplied(t *testing.T) {
 	b := newAuthFixture(t)
 	b.setUp()
 
 	for name, kind := range declaredKinds(t) {
+		if slices.Contains(membersOwnKinds, kind) {
+			continue
+		}
 		if kind.Method() == "" {
+			t.Errorf("Kind%s requires no permission: name its RPC method in kinds.go, or add it to membersOwnKinds", name)
 			continue
 		}
 		if err := b.applyAs(Origin{}, kind, &emptypb.Empty{}).Err; !errors.Is(err, auth.ErrUserEmpty) {
