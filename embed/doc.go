@@ -15,7 +15,8 @@
 //   - ListenClientURLs, ListenPeerURLs: http, https, unix or unixs URLs from [daemon.MustParseURLs].
 //     Port 0 selects a free port.
 //   - ClientTLS, PeerTLS: your own certificates, as [daemon.TLSFiles].
-//   - ClusterSecretFile: enables the built-in CA, which issues all certificates.
+//   - ClusterSecretFile: enables the built-in CA. It requires https URLs, and clients then need a
+//     certificate from "conclave cert issue". For a test, your own certificates are simpler.
 //   - RootPassword: enables authentication in a new cluster.
 //   - QuotaBackendBytes, MaxRequestBytes, MaxTxnOps: limits of the database and of requests.
 //   - LogLevel: the lowest level that [Config.Log] receives.
