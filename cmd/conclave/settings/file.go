@@ -216,6 +216,9 @@ func (f *settingsFile) unknownKey(key string, value yaml.Node, section string, k
 // default alone, as in etcd.
 func (f *settingsFile) setText(key string, flag Flag, value yaml.Node) error {
 	text, err := f.flagText(flag, &value)
+	if err == nil && text == "" {
+		f.settings.leftEmpty = append(f.settings.leftEmpty, flag.Name)
+	}
 	if err == nil && text != "" {
 		if odd, found := typed.FindOdd(flag.Name, text); found {
 			return fmt.Errorf("%s%s: %s", positionPrefix(f.text, value.Line, odd), key, textfile.Advice(odd))

@@ -130,3 +130,29 @@ func TestSettings_ignoredBackupEncryption(t *testing.T) {
 		}
 	}
 }
+
+func TestSettings_emptyBackupKey(t *testing.T) {
+	t.Parallel()
+	for text, refused := range map[string]bool{
+		"backup-to: /b\nbackup-encrypt-to:":    true,
+		"backup-to: /b\nbackup-encrypt-to: ''": true,
+		"backup-to: /b\nbackup-encrypt-to: []": true,
+		"backup-to: /b":                        false,
+		"backup-to: ''\nbackup-encrypt-to: ''": false,
+	} {
+		if _, err := fromFile(t, text); (err != nil) != refused {
+			t.Errorf("%q: got %v, want refused = %t", text, err, refused)
+		}
+	}
+
+	for variables, refused := range map[string]bool{
+		"ETCD_BACKUP_TO=/b ETCD_BACKUP_ENCRYPT_TO=":                                  true,
+		"ETCD_BACKUP_TO=/b CONCLAVE_BACKUP_ENCRYPT_TO=":                              true,
+		"ETCD_BACKUP_TO=/b CONCLAVE_BACKUP_ENCRYPT_TO= ETCD_BACKUP_ENCRYPT_TO=age1x": false,
+		"ETCD_BACKUP_TO= ETCD_BACKUP_ENCRYPT_TO=":                                    false,
+	} {
+		if _, err := New(nil, strings.Fields(variables)); (err != nil) != refused {
+			t.Errorf("%s: got %v, want refused = %t", variables, err, refused)
+		}
+	}
+}

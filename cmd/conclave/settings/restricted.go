@@ -20,9 +20,10 @@ type unknownRestriction struct {
 
 // checkRestrictions refuses each unknown restriction, unless the other settings enforce it anyway.
 func (s *Settings) checkRestrictions() {
-	_, wantsEncryption := s.given["backup-encrypt-to"]
-	if wantsEncryption && !enforced("backup-encrypt-to", "", s.Config) { // as from a script with an unset variable
-		s.refuse(errors.New("--backup-encrypt-to is empty: specify a public key, or remove the flag to store unencrypted backups"))
+	_, given := s.given["backup-encrypt-to"]
+	wantsEncryption := given || slices.Contains(s.leftEmpty, "backup-encrypt-to")
+	if wantsEncryption && !enforced("backup-encrypt-to", "", s.Config) { // as from a script or template with an unset variable
+		s.refuse(errors.New("--backup-encrypt-to is empty: specify a public key, or remove the flag, variable or key to store unencrypted backups"))
 	}
 
 	for _, r := range s.unknownRestrictions {

@@ -45,6 +45,8 @@ type Settings struct {
 	noopFlags []string
 	// refusals are the reasons why a member must not start with this input.
 	refusals []error
+	// leftEmpty are the flags whose variable or key exists, but has no value. They keep their defaults, as in etcd.
+	leftEmpty []string
 	// unknownRestrictions wait for checkRestrictions, which needs all other settings.
 	unknownRestrictions []unknownRestriction
 	// ignoredBootstrap describes one of origins that is ignored.
@@ -221,6 +223,17 @@ func lookupEnv(environ []string, flag string) (value, key string, err error) {
 	return value, key, nil
 }
 
+// hasVariable reports whether a flag's variable exists in either spelling, even if it is empty.
+func hasVariable(environ []string, flag string) bool {
+	for _, prefix := range serverPrefixes {
+		assignment := globals.Variable(prefix, flag) + "="
+		if slices.ContainsFunc(environ, func(kv string) bool { return strings.HasPrefix(kv, assignment) }) {
+			return true
+		}
+	}
+	return false
+}
+
 // getenv finds a variable in a list of KEY=VALUE; the last one counts.
 func getenv(environ []string, key string) string {
 	for _, kv := range slices.Backward(environ) {
@@ -236,6 +249,9 @@ func (s *Settings) readVariable(environ []string, name string) error {
 	value, key, err := lookupEnv(environ, name)
 	if err != nil {
 		return err
+	}
+	if value == "" && hasVariable(environ, name) {
+		s.leftEmpty = append(s.leftEmpty, name)
 	}
 	if value == "" || name == "version" {
 		return nil
