@@ -156,3 +156,25 @@ func TestSettings_emptyBackupKey(t *testing.T) {
 		}
 	}
 }
+
+func TestSettings_emptyAllowedNames(t *testing.T) {
+	t.Parallel()
+	clientCA := Given{Name: "trusted-ca-file", Value: "ca.pem"}
+	peerCA := Given{Name: "peer-trusted-ca-file", Value: "ca.pem"}
+	for name, c := range map[string]struct {
+		flags   []Given
+		environ []string
+		refused bool
+	}{
+		"client hosts":       {flags: []Given{clientCA, {Name: "client-cert-allowed-hostname"}}, refused: true},
+		"peer hosts":         {flags: []Given{peerCA, {Name: "peer-cert-allowed-hostname"}}, refused: true},
+		"only a separator":   {flags: []Given{peerCA, {Name: "peer-cert-allowed-cn", Value: ","}}, refused: true},
+		"the other list":     {flags: []Given{peerCA, {Name: "peer-cert-allowed-cn"}, {Name: "peer-cert-allowed-hostname", Value: "m1"}}},
+		"a port without CAs": {flags: []Given{clientCA, {Name: "peer-cert-allowed-cn"}}},
+		"an empty variable":  {flags: []Given{peerCA}, environ: []string{"ETCD_PEER_CERT_ALLOWED_CN="}},
+	} {
+		if _, err := New(c.flags, c.environ); (err != nil) != c.refused {
+			t.Errorf("%s: got %v, want refused = %t", name, err, c.refused)
+		}
+	}
+}

@@ -20,11 +20,7 @@ type unknownRestriction struct {
 
 // checkRestrictions refuses each unknown restriction, unless the other settings enforce it anyway.
 func (s *Settings) checkRestrictions() {
-	_, given := s.given["backup-encrypt-to"]
-	wantsEncryption := given || slices.Contains(s.leftEmpty, "backup-encrypt-to")
-	if wantsEncryption && !enforced("backup-encrypt-to", "", s.Config) { // as from a script or template with an unset variable
-		s.refuse(errors.New("--backup-encrypt-to is empty: specify a public key, or remove the flag, variable or key to store unencrypted backups"))
-	}
+	s.checkEmptyRestrictions()
 
 	for _, r := range s.unknownRestrictions {
 		if enforced(r.flag, r.value, s.Config) {
@@ -33,6 +29,29 @@ func (s *Settings) checkRestrictions() {
 		}
 		unknown := strings.Replace(r.warning, "ignoring ", "", 1)
 		s.refuse(fmt.Errorf("%s (it seems to restrict access, so correct or remove it)", unknown))
+	}
+}
+
+// checkEmptyRestrictions refuses a protection that is named without a value, as by a script with an unset variable.
+func (s *Settings) checkEmptyRestrictions() {
+	_, given := s.given["backup-encrypt-to"]
+	wantsEncryption := given || slices.Contains(s.leftEmpty, "backup-encrypt-to")
+	if wantsEncryption && !enforced("backup-encrypt-to", "", s.Config) {
+		s.refuse(errors.New("--backup-encrypt-to is empty: specify a public key, or remove the flag, variable or key to store unencrypted backups"))
+	}
+
+	// With these flags empty, etcd admits nobody. Empty variables and keys are different: etcd's samples have them.
+	s.checkAllowedNames("client-cert-allowed-hostname", s.Config.ClientTLS)
+	s.checkAllowedNames("peer-cert-allowed-cn", s.Config.PeerTLS)
+	s.checkAllowedNames("peer-cert-allowed-hostname", s.Config.PeerTLS)
+}
+
+// checkAllowedNames refuses a flag for allowed names if its port admits every certificate of the CA anyway.
+func (s *Settings) checkAllowedNames(flag string, port daemon.TLSFiles) {
+	_, given := s.given[flag]
+	admitsAll := port.TrustedCAFile != "" && len(port.AllowedCNs)+len(port.AllowedHostnames) == 0
+	if given && admitsAll {
+		s.refuse(fmt.Errorf("--%s is empty: list the allowed names, or remove the flag to admit every certificate of the trusted CA", flag))
 	}
 }
 
