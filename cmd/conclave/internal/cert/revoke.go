@@ -27,7 +27,8 @@ func certRevokeCommand() *cli.Command {
 		Name:      "revoke",
 		Usage:     "Revoke a certificate, or all certificates of a user or member",
 		ArgsUsage: "<serial or file>",
-		Description: "Every member rejects a revoked certificate, and closes its connections within two seconds. This cannot be undone.\n" +
+		Description: "Each member rejects the certificate as soon as it has applied the revocation, and closes its connections within two seconds.\n" +
+			"This cannot be undone.\n" +
 			"  conclave cert revoke 5f3c...       by serial number, from cert list\n" +
 			"  conclave cert revoke alice.pem     by file; also lists its holder's other valid certificates\n" +
 			"  conclave cert revoke --user alice  all of a user's, including those issued offline and not yet reported\n" +
