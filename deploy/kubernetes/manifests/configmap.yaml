@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
   annotations:
     checksum/pod: 3c77959e00cd774b8ac171a6d55700fff64b5a36f95d94dbe842598f300f9f46 # tells the next upgrade whether it restarts pods
 data:

@@ -6,7 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: conclave
     app.kubernetes.io/instance: conclave
-    app.kubernetes.io/version: "0.6.0"
+    app.kubernetes.io/version: "0.7.0"
   annotations:
     checksum/pod: 3c77959e00cd774b8ac171a6d55700fff64b5a36f95d94dbe842598f300f9f46 # tells the next upgrade whether it restarts pods
 spec:
@@ -25,7 +25,7 @@ spec:
       labels:
         app.kubernetes.io/name: conclave
         app.kubernetes.io/instance: conclave
-        app.kubernetes.io/version: "0.6.0"
+        app.kubernetes.io/version: "0.7.0"
       annotations:
         cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: conclave-tmp
     spec:
@@ -57,7 +57,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
       containers:
         - name: conclave
-          image: "localhost/conclave:0.6.0"
+          image: "localhost/conclave:0.7.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
