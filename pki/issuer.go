@@ -124,15 +124,9 @@ func (i *Issuer) signWith(ctx context.Context, ring *keyring, c TrustCluster, r 
 		return nil, err
 	}
 
-	cmd, err := recordCommand(c, i.r.signedRecord(c, cert, r.Profile, ring.signerOf(cert).generation, by), by, r.Now.Unix())
-	if err != nil {
-		return nil, err
-	}
-	switch err := c.Propose(ctx, cmd); { // never return a certificate that is not in the inventory
-	case errors.Is(err, ledger.ErrRejected):
-		return nil, err // needs no further context
-	case err != nil:
-		return nil, fmt.Errorf("enter the certificate into the inventory: %w", err)
+	issued := i.r.signedRecord(c, cert, r.Profile, ring.signerOf(cert).generation, by)
+	if err := addToInventory(ctx, c, issued, by, r.Now.Unix()); err != nil {
+		return nil, err // never return a certificate that is not in the inventory
 	}
 
 	i.r.o.Log.Info().Str("profile", string(r.Profile)).Str("subject", cert.Subject.CommonName).Str("serial", cert.SerialNumber.Text(16)).
@@ -143,20 +137,34 @@ func (i *Issuer) signWith(ctx context.Context, ring *keyring, c TrustCluster, r 
 	}, nil
 }
 
-// recordCommand returns the command that adds a certificate to the inventory, subject to the caller's
-// quotas.
-func recordCommand(c TrustCluster, i *pb.Issued, by ledger.Caller, now int64) ([]byte, error) {
+// addToInventory records a certificate, subject to the caller's quotas.
+func addToInventory(ctx context.Context, c TrustCluster, i *pb.Issued, by ledger.Caller, now int64) error {
+	submit := func(cmd []byte) error {
+		err := c.Propose(ctx, cmd)
+		if err == nil || errors.Is(err, ledger.ErrRejected) { // a rejection needs no further context
+			return err
+		}
+		return fmt.Errorf("enter the certificate into the inventory: %w", err)
+	}
+
+	var cmd []byte
+	var err error
 	switch {
 	case by.Rule != nil:
 		i.Login = by.Login
-		return ledger.RecordLogin(i, by.Rule, now)
+		cmd, err = ledger.RecordLogin(i, by.Rule, now)
 	case c.Capable():
-		return ledger.RecordWithin([]*pb.Issued{i}, by.Within, maxPerCaller, now)
+		return ledger.ProposeWithin(c.Ledger, submit, i, by.Within, maxPerCaller, now)
 	case len(by.Within) > 0: // the privilege is never valid without its quota
 		err := fmt.Errorf("%w: the cluster cannot bound their number yet: run conclave upgrade finish", ErrNoIssuer)
-		return nil, problem.QuotasUnsupported.Mark(err)
+		return problem.QuotasUnsupported.Mark(err)
+	default:
+		cmd, err = ledger.Record([]*pb.Issued{i}, now)
 	}
-	return ledger.Record([]*pb.Issued{i}, now)
+	if err != nil {
+		return err
+	}
+	return submit(cmd)
 }
 
 // maxCallerName limits the length of a caller's name in the inventory, in bytes.

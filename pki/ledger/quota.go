@@ -19,11 +19,14 @@ func hasLimits(r *pb.RecordIssued) bool {
 	return len(r.GetIssued()) > 0 && (len(r.GetWithin()) > 0 || r.GetMost() > 0)
 }
 
-// usageFor reads the caller's unexpired records.
-func (v *View) usageFor(by string, quotas []*pb.Quota, now int64) usage {
+// usageFor counts the caller's unexpired records that include selects.
+func (v *View) usageFor(by string, quotas []*pb.Quota, now int64, include func(*pb.Issued) bool) usage {
 	u := usage{covered: make([]int, len(quotas))}
 	for _, g := range []group{requestsBy(by), loginsBy(by)} {
 		for i := range v.issued.unexpired(g, now).Values() {
+			if !include(i) {
+				continue
+			}
 			if i.GetNotAfter() == now || i.GetMember() != 0 || v.revoked[string(i.GetSerial())] != nil {
 				continue
 			}
@@ -59,9 +62,14 @@ func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
 		return nil
 	}
 
+	all := func(*pb.Issued) bool { return true } // also those of retired CAs; see ProposeWithin
+	return v.usageFor(r.GetIssued()[0].GetBy(), r.GetWithin(), now, all).check(r)
+}
+
+// check returns an error if a command would exceed its limits.
+func (u usage) check(r *pb.RecordIssued) error {
 	caller := r.GetIssued()[0].GetBy()
 	requested := len(r.GetIssued())
-	u := v.usageFor(caller, r.GetWithin(), now)
 	if limit := int(r.GetMost()); limit > 0 && u.valid+requested > limit {
 		err := reject("%q had %d certificates issued that have not ended, and %d are possible: ask for shorter lifetimes, or have those revoked that nobody needs", caller, u.valid, limit)
 		return problem.CertificateQuota.Explain(err, "%q has issued %d certificates that are still valid, and the limit is %d", caller, u.valid, limit)

@@ -1,0 +1,52 @@
+package ledger
+
+import (
+	"cmp"
+	"errors"
+	"math"
+
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+// ProposeWithin proposes the command of RecordWithin for one certificate, such that the certificates of retired CAs do
+// not count toward the limits. view returns the member's current ledger.
+//
+// Members count those certificates when they apply the command, and that cannot change without a new feature level.
+// So the command has limits that are higher by their number. One that is revoked while the command is under way is
+// therefore subtracted twice, for this command only.
+func ProposeWithin(view func() *View, propose func(cmd []byte) error, i *pb.Issued, quotas []*pb.Quota, limit uint32, now int64) error {
+	before := view().orEmpty()
+	retired := before.usageFor(i.GetBy(), quotas, now, before.fromRetiredCA)
+
+	raisedQuotas := make([]*pb.Quota, len(quotas))
+	for n, q := range quotas {
+		raisedQuotas[n] = &pb.Quota{Profile: q.GetProfile(), Names: q.GetNames(), Max: raise(q.GetMax(), retired.covered[n])}
+	}
+	cmd, err := RecordWithin([]*pb.Issued{i}, raisedQuotas, raise(limit, retired.valid), now)
+	if err != nil {
+		return err
+	}
+
+	err = propose(cmd)
+	if fixed, ok := errors.AsType[*problem.Fixed](err); !ok || fixed.Code != problem.CertificateQuota {
+		return err
+	}
+
+	// The error has the raised numbers, which the user would not recognize.
+	after := view().orEmpty()
+	trusted := after.usageFor(i.GetBy(), quotas, now, func(i *pb.Issued) bool { return !after.fromRetiredCA(i) })
+	return cmp.Or(trusted.check(&pb.RecordIssued{Issued: []*pb.Issued{i}, Within: quotas, Most: limit}), err)
+}
+
+func (v *View) fromRetiredCA(i *pb.Issued) bool {
+	return v.trust.GetGenerations()[i.GetGeneration()-1].GetRetired() != 0
+}
+
+// raise adds to a limit without overflow. A limit of 0 has a meaning of its own, and stays.
+func raise(limit uint32, by int) uint32 {
+	if limit == 0 {
+		return 0
+	}
+	return uint32(min(int64(limit)+int64(by), math.MaxInt32))
+}
