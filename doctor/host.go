@@ -327,6 +327,8 @@ func files(_ context.Context, h Host) (f Finding) {
 			switch {
 			case time.Until(d.NotBefore) > 0:
 				f.Add(health.CertificateFileEarly.New(argsWithTime(d.NotBefore)))
+			case time.Until(d.NotAfter) < 0 && file.Authorities:
+				f.Add(expiredCA(file, d))
 			case time.Until(d.NotAfter) < 0:
 				f.Add(health.CertificateFileExpired.New(argsWithTime(d.NotAfter)))
 			case expiresSoon(d.NotBefore, d.NotAfter):
@@ -344,6 +346,14 @@ func files(_ context.Context, h Host) (f Finding) {
 		}
 	}
 	return f
+}
+
+// expiredCA describes a file of trusted CAs that have all expired. ca was the last.
+func expiredCA(file File, ca certificate.Description) health.Condition {
+	text := fmt.Sprintf("--%s %s: CA %q expired at %s", file.Flag, file.Path, ca.Subject, ca.NotAfter.Format(time.RFC3339))
+	c := health.CertificateFileExpired.Text(text)
+	c.Remedies = append(c.Remedies, health.ReplaceOwnCA)
+	return c
 }
 
 // maxClockSkew is how far clocks may differ. Answers have the time in whole seconds.

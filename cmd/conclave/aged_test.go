@@ -46,6 +46,27 @@ func cmdAged(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
+// cmdExpiredCA creates a CA that expired an hour ago.
+func cmdExpiredCA(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: expiredca DIR")
+	}
+
+	_, err := certificate.InitCADir(ts.MkAbs(args[0]), "expired CA", time.Hour, time.Now().Add(-2*time.Hour))
+	ts.Check(err)
+}
+
+// cmdAgedSecret creates a cluster secret that expires in 30 days.
+func cmdAgedSecret(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: agedsecret FILE")
+	}
+
+	secret, err := vault.NewSecret(time.Now().Add(30*24*time.Hour - certificate.CALifetime))
+	ts.Check(err)
+	ts.Check(secret.Write(ts.MkAbs(args[0])))
+}
+
 // cmdExpiresIn moves the validity period of a certificate, so that it expires after a duration. It signs with the
 // newest CA of the member in m1, whose secret is in cluster.secret.
 func cmdExpiresIn(ts *testscript.TestScript, neg bool, args []string) {

@@ -9,6 +9,9 @@ var (
 	finishRotation = remedies{do("list the certificates that depend on it").Run("cert", "ca", "status"), renewClients, retireOldCAs}
 )
 
+// ReplaceOwnCA is the remedy for an expired CA that the cluster does not manage.
+var ReplaceOwnCA = do(`if this host's clock is right, replace the CA: see "Replace your own CA" in docs/ca.md`)
+
 // The conditions of the CAs' dates.
 var (
 	CAExpiring = declare(Kind{

@@ -1,11 +1,13 @@
 package validity
 
 import (
+	"crypto/x509"
 	"fmt"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/calendar"
 	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -16,6 +18,7 @@ import (
 const (
 	PeerCAInvalid problem.Code = "peer-ca-invalid"
 	SecretInvalid problem.Code = "secret-invalid"
+	ownCAExpired  problem.Code = "own-ca-expired"
 )
 
 // Procedure is where the documentation describes a recovery with new CAs.
@@ -54,6 +57,18 @@ func CheckSecret(secret *vault.Secret, path string, now time.Time) error {
 		problem.Do("for a new cluster, or a restore with new CAs (--restore-cas new), generate one secret for all hosts").
 			RunOnHost("conclave", "cluster-secret", "new", "--out", "cluster.secret.new"),
 	})
+}
+
+// CheckOwnCA returns a problem if the CA in --ca-dir, or one above it, has expired.
+func CheckOwnCA(ca *certificate.Authority, dir string, now time.Time) error {
+	for _, cert := range append([]*x509.Certificate{ca.Certificate()}, ca.Issuers()...) {
+		if !now.Before(cert.NotAfter) {
+			expired := problem.New(ownCAExpired, "--ca-dir %s: CA %q expired at %s, so no certificate can be issued or renewed",
+				dir, cert.Subject.CommonName, cert.NotAfter.UTC().Format(time.RFC3339))
+			return expired.With(health.ReplaceOwnCA)
+		}
+	}
+	return nil
 }
 
 // ClientWarning returns a warning if members would start with these CAs, but could serve no clients. Otherwise, and

@@ -7,6 +7,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,6 +25,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/client/contexts"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/validity"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -303,6 +305,9 @@ func (j *certJob) signer() (func(certificate.Request) (signResult, error), error
 			return nil, exit.Failf(exit.BadArgs, "--member-id cannot be used with --ca-dir: certificates from a standalone CA contain no member ID")
 		}
 		ca, err := caDirOf(j.c, caDir).Open()
+		if err == nil {
+			err = validity.CheckOwnCA(ca, caDir, time.Now())
+		}
 		if err == nil && ca.Intermediate() {
 			j.trusted, err = filepath.Abs(filepath.Join(caDir, "ca.pem")) // trusting the root would also admit certificates from its other CAs
 		}
@@ -427,13 +432,25 @@ func (j *certJob) Report(signed signResult) {
 		return
 	}
 
+	j.printUsage(w, files)
+}
+
+// printUsage says how to use the files of a new certificate.
+func (j *certJob) printUsage(w io.Writer, files certificate.Output) {
 	trusted := cmp.Or(j.trusted, files.CA)
-	usageArgs := []string{"--endpoints", j.endpoints(), "--cacert", files.CA, "--cert", files.Cert, "--key", files.Key, "endpoint", "health"}
 	switch j.request.Profile {
 	case certificate.ProfileServer:
-		usageArgs = []string{"--cert-file", files.Cert, "--key-file", files.Key, "--trusted-ca-file", trusted, "--client-cert-auth"}
+		fmt.Fprintf(w, "use it: configure the server with the certificate %s and the key %s; its clients verify it with %s\n", files.Cert, files.Key, files.CA)
+		// With the built-in CA, members issue their own certificates, and files.CA may be a company's root.
+		if j.c.String("ca-dir") != "" {
+			args := []string{"--cert-file", files.Cert, "--key-file", files.Key, "--trusted-ca-file", trusted, "--client-cert-auth"}
+			fmt.Fprintln(w, "if the server is a member: conclave", term.ShellJoin(args))
+		}
 	case certificate.ProfilePeer:
-		usageArgs = []string{"--peer-cert-file", files.Cert, "--peer-key-file", files.Key, "--peer-trusted-ca-file", trusted, "--peer-client-cert-auth"}
+		args := []string{"--peer-cert-file", files.Cert, "--peer-key-file", files.Key, "--peer-trusted-ca-file", trusted, "--peer-client-cert-auth"}
+		fmt.Fprintln(w, "use it: conclave", term.ShellJoin(args))
+	default:
+		args := []string{"--endpoints", j.endpoints(), "--cacert", files.CA, "--cert", files.Cert, "--key", files.Key, "endpoint", "health"}
+		fmt.Fprintln(w, "use it: conclave", term.ShellJoin(args))
 	}
-	fmt.Fprintln(w, "use it: conclave", term.ShellJoin(usageArgs))
 }
