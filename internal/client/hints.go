@@ -212,6 +212,7 @@ func (h hints) rejected(err error) *cause {
 		defect := certProblem(h.secure)
 		c.hint = fmt.Sprintf("--cert %s %s", h.secure.Cert, cmp.Or(defect, unknown))
 		c.mayBeRevoked = defect == ""
+		c.caRejected = alertCode == 48 // unknown_ca
 	}
 
 	c.permanent = true

@@ -58,6 +58,7 @@ type cause struct {
 	closed       bool // see UnreachableError
 	mayBeRevoked bool // see UnreachableError
 	otherCA      bool // see UnreachableError
+	caRejected   bool // see UnreachableError
 }
 
 func newMonitor(endpoints []string, h hints) *Monitor {
@@ -341,6 +342,7 @@ func (m *Monitor) classify(u *UnreachableError) {
 		u.Closed = u.Closed || endpoint.cause.closed
 		u.MayBeRevoked = u.MayBeRevoked || endpoint.cause.mayBeRevoked
 		u.OtherCA = u.OtherCA || endpoint.cause.otherCA
+		u.caRejected = u.caRejected || endpoint.cause.caRejected
 	}
 }
 

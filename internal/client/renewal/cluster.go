@@ -14,6 +14,9 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
+// ErrLockedOut means that the caller and the cluster no longer trust each other's CAs, so waiting does not help.
+var ErrLockedOut = errors.New("no renewal can succeed with these credentials, because their CA is retired or not the cluster's")
+
 // A Call is some requests to a cluster.
 type Call = func(context.Context, *clientv3.Client) error
 
@@ -35,6 +38,10 @@ func (c Cluster) Check(_ context.Context, p Plan) (rotated bool, err error) {
 		}
 		return cmp.Or(checkRights(ctx, cl, allowedRequest(ctx, cl, p)), refusal(leaf, verifyErr, false))
 	})
+
+	if unreachable, ok := errors.AsType[*client.UnreachableError](err); ok && unreachable.LockedOutByCA() {
+		return false, fmt.Errorf("%w: %w", ErrLockedOut, err)
+	}
 	return rotated, err
 }
 

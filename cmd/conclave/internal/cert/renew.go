@@ -139,6 +139,10 @@ func (r *certRenewal) runOnce(ctx context.Context) (renewAt time.Time, err error
 		return renewAt, err
 	}
 
+	if errors.Is(result.CheckErr, renewal.ErrLockedOut) && len(result.Changed) == 0 {
+		return renewAt, errors.Join(result.CheckErr, r.runPendingHook(result.Cert))
+	}
+
 	r.job.Policy.Force = false // with --daemon, both apply once
 	r.job.Policy.NewKey = false
 	r.report(result)
