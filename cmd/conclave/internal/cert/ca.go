@@ -123,10 +123,11 @@ func printTrust(s *session.Session, cl *clientv3.Client, t *pb.TrustResponse, ne
 		})
 	}
 
+	notice := secretNotice(s, cl)
 	return s.Print.Report(printing.Report{
-		Text:   printing.Plain(trustText(t, next)),
+		Text:   printing.Plain(trustText(t, notice, next)),
 		Table:  rows,
-		Screen: func(w io.Writer) error { return showTrust(w, t, s.Names(cl), next, time.Now()) },
+		Screen: func(w io.Writer) error { return showTrust(w, t, s.Names(cl), notice, next, time.Now()) },
 		Value:  printing.Regular(t),
 	})
 }
@@ -144,7 +145,8 @@ func caState(ca *pb.CAStatus, newest bool) string {
 	return "trusted until retired"
 }
 
-func trustText(t *pb.TrustResponse, next string) string {
+// trustText describes the CAs and their keys. notice is from secretNotice.
+func trustText(t *pb.TrustResponse, notice, next string) string {
 	var b strings.Builder
 	for i, ca := range t.GetCas() {
 		fmt.Fprintf(&b, "CA %d: %s; created %s, expires %s; client and server certificates: %d",
@@ -165,7 +167,7 @@ func trustText(t *pb.TrustResponse, next string) string {
 
 	secret := "none; hosts join with a token (conclave join-token create)"
 	if t.GetSecret() != 0 {
-		secret = "accepted for joining, created " + formatTime(t.GetSecret())
+		secret = secretState(t, formatTime(t.GetSecret()), notice, time.Now())
 	}
 	fmt.Fprintf(&b, "cluster secret file: %s\n", secret)
 

@@ -103,7 +103,7 @@ func rotateOnHost(c *cli.Context, req *pb.RotateCARequest) error {
 	}
 	issue := term.ShellJoin([]string{"conclave", "cert", "issue", "root", "--data-dir", dataDir, "--" + flag, c.String(flag)})
 	next := fmt.Sprintf("next: give every client a new certificate and ca.pem, starting with root (%s), then run conclave cert ca retire", issue)
-	return session.PrintResult(c, trustText(t, next), printing.Regular(t))
+	return session.PrintResult(c, trustText(t, "", next), printing.Regular(t))
 }
 
 // requireVerifiedTLS refuses to send a private key over a connection that is not both encrypted and verified.

@@ -96,7 +96,7 @@ func tokenTable(list []*pb.JoinToken, now time.Time) *term.Table {
 }
 
 // showTrust is trustText for a terminal.
-func showTrust(w io.Writer, t *pb.TrustResponse, names printing.Names, next string, now time.Time) error {
+func showTrust(w io.Writer, t *pb.TrustResponse, names printing.Names, notice, next string, now time.Time) error {
 	cas := term.NewTable(
 		term.Column{Name: "ca"}, term.Column{Name: "status", Wrap: true}, term.Column{Name: "created"}, term.Column{Name: "expires"},
 		term.Column{Name: "certificates", Right: true}, term.Column{Name: "root", Wrap: true, OmitEmpty: true},
@@ -120,7 +120,7 @@ func showTrust(w io.Writer, t *pb.TrustResponse, names printing.Names, next stri
 	secret := "none; hosts join with a token"
 	recovery := "none"
 	if t.GetSecret() != 0 {
-		secret = "accepted for joining, created " + relativeTime(t.GetSecret(), now)
+		secret = secretState(t, relativeTime(t.GetSecret(), now), notice, now)
 	}
 	if t.GetRecoveryKey() != 0 {
 		recovery = "created " + relativeTime(t.GetRecoveryKey(), now)
