@@ -88,10 +88,13 @@ func runScripts(t *testing.T, files []string) {
 			return nil
 		},
 		Condition: func(name string) (bool, error) {
-			if name != "long" {
-				return false, fmt.Errorf("unknown condition %q", name)
+			switch name {
+			case "long":
+				return testkit.Long(), nil
+			case "root":
+				return os.Geteuid() == 0, nil
 			}
-			return testkit.Long(), nil
+			return false, fmt.Errorf("unknown condition %q", name)
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"freeports": cmdFreePorts,

@@ -47,12 +47,23 @@ func CheckReplace(path string, access *Access) error {
 // public reports whether everybody may read the file, whoever owns it.
 func (a *Access) public() bool {
 	const readByAll = 0o444
+	return !a.hasACL() && a.Mode&readByAll == readByAll
+}
+
+// groupMatters reports whether another group would change who may read the file.
+func (a *Access) groupMatters() bool {
+	const groupAndOthers = 0o077
+	private := !a.hasACL() && a.Mode&groupAndOthers == 0
+	return !private && !a.public()
+}
+
+func (a *Access) hasACL() bool {
 	for name := range a.Attributes {
 		if isACL(name) {
-			return false
+			return true
 		}
 	}
-	return a.Mode&readByAll == readByAll
+	return false
 }
 
 // apply gives the Access to a new file of mode 0600. In this order, nobody else has access in between.
@@ -63,7 +74,7 @@ func (a *Access) apply(f *os.File) error {
 	}
 
 	if current.GID != a.GID {
-		if err := f.Chown(-1, a.GID); err != nil && !a.public() {
+		if err := f.Chown(-1, a.GID); err != nil && a.groupMatters() {
 			return fmt.Errorf("%w: this user cannot set the group %d", ErrAccess, a.GID)
 		}
 	}
