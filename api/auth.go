@@ -5,12 +5,14 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/internal/base/fair"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/relay"
+	"github.com/conclave-kv/conclave/member"
 )
 
 // AuthBackend is the part of a Backend that manages users and authorizes requests. Its errors are
@@ -97,7 +99,19 @@ func (s authService) AuthDisable(ctx context.Context, r *pb.AuthDisableRequest) 
 	return relay.ChangeAuth(ctx, s.relay, pb.Auth_AuthDisable_FullMethodName, r, s.UserBackend.AuthDisable)
 }
 
+// checkRelayedPassword checks a request that will go to the followed cluster instead of the Backend. etcd would accept
+// it, and this cluster would then copy an account that is open to everybody.
+func (s authService) checkRelayedPassword(r proto.Message) error {
+	if !s.relay.Active() {
+		return nil
+	}
+	return member.CheckPassword(r)
+}
+
 func (s authService) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthUserAddResponse, error) {
+	if err := s.checkRelayedPassword(r); err != nil {
+		return nil, err
+	}
 	return relay.ChangeAuth(ctx, s.relay, pb.Auth_UserAdd_FullMethodName, r, s.UserBackend.UserAdd)
 }
 
@@ -106,6 +120,9 @@ func (s authService) UserDelete(ctx context.Context, r *pb.AuthUserDeleteRequest
 }
 
 func (s authService) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePasswordRequest) (*pb.AuthUserChangePasswordResponse, error) {
+	if err := s.checkRelayedPassword(r); err != nil {
+		return nil, err
+	}
 	return relay.ChangeAuth(ctx, s.relay, pb.Auth_UserChangePassword_FullMethodName, r, s.UserBackend.UserChangePassword)
 }
 

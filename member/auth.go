@@ -152,19 +152,38 @@ func (m *Member) hashPassword(ctx context.Context, password string) (string, err
 // isEmptyPassword reports whether bcrypt takes a password for the empty one, as it does any number of NUL bytes.
 func isEmptyPassword(password string) bool { return strings.Trim(password, "\x00") == "" }
 
+// CheckPassword refuses a request that would set the empty password by mistake. It accepts other kinds of requests.
+// Errors: ErrPasswordHashOnly, ErrPasswordEmpty.
+func CheckPassword(request proto.Message) error {
+	switch r := request.(type) {
+	case *pb.AuthUserAddRequest:
+		onlyHash := r.GetPassword() == "" && r.GetHashedPassword() != ""
+		if onlyHash && !r.GetOptions().GetNoPassword() {
+			return ErrPasswordHashOnly
+		}
+	case *pb.AuthUserChangePasswordRequest:
+		if r.GetPassword() == "" && r.GetHashedPassword() != "" {
+			return ErrPasswordHashOnly
+		}
+		if isEmptyPassword(r.GetPassword()) {
+			return ErrPasswordEmpty
+		}
+	}
+	return nil
+}
+
 // UserAdd creates a user. Only the hash of the password leaves this member. As in etcd, the password may be empty.
 // Errors: ErrPasswordHashOnly, ErrPasswordTooShort, ErrPasswordTooLong, ErrLoginsBusy, those of auth.Store.UserAdd.
 func (m *Member) UserAdd(ctx context.Context, r *pb.AuthUserAddRequest) (*pb.AuthUserAddResponse, error) {
 	if err := m.authorizeWrite(ctx, fsm.KindUserAdd, r); err != nil {
 		return nil, err
 	}
+	if err := CheckPassword(r); err != nil {
+		return nil, err
+	}
 
 	hash := ""
 	if !r.GetOptions().GetNoPassword() {
-		if r.GetPassword() == "" && r.GetHashedPassword() != "" {
-			return nil, ErrPasswordHashOnly
-		}
-
 		var err error
 		if hash, err = m.hashPassword(ctx, r.GetPassword()); err != nil {
 			return nil, err
@@ -184,11 +203,8 @@ func (m *Member) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePas
 	if err := m.authorizeWrite(ctx, fsm.KindUserChangePassword, r); err != nil {
 		return nil, err
 	}
-	switch {
-	case r.GetPassword() == "" && r.GetHashedPassword() != "":
-		return nil, ErrPasswordHashOnly
-	case isEmptyPassword(r.GetPassword()):
-		return nil, ErrPasswordEmpty
+	if err := CheckPassword(r); err != nil {
+		return nil, err
 	}
 
 	hash, err := m.hashPassword(ctx, r.GetPassword())

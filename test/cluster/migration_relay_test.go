@@ -372,6 +372,10 @@ func TestRelay_users(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	if _, err := root.UserChangePassword(t.Context(), "alice", ""); err == nil || !strings.Contains(err.Error(), "the new password is empty") {
+		t.Errorf("a change to the empty password: %v", err)
+	}
+
 	alice := r.clientAs("alice", "wonder")
 	lease, err := alice.Grant(t.Context(), 60)
 	if err != nil {
