@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/urfave/cli/v2"
-	"go.etcd.io/etcd/client/v3/concurrency"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
@@ -48,22 +48,22 @@ func runElect(c *cli.Context) error {
 		}
 
 		signals := catchSignals()
-		e := concurrency.NewElection(lease.Session, c.Args().First())
+		name := c.Args().First()
 		if listen {
-			err = observe(c.Context, s, e, signals)
+			err = observe(c.Context, s, o.Client, name, signals)
 		} else {
-			err = campaign(s, lease, e, c.Args().Get(1), signals)
+			err = campaign(s, lease, name, c.Args().Get(1), signals)
 		}
 		return releaseLease(c, lease, err, listen, nil) // revoking the lease resigns; a listener has nothing to resign
 	})
 }
 
-// observe prints leaders until a signal. etcd's election API requires a lease, but an observer does
-// not use it, so observe continues if it is lost.
-func observe(ctx context.Context, s *session.Session, e *concurrency.Election, signals <-chan os.Signal) error {
+// observe prints leaders until a signal. As in etcdctl, an observer has a lease but does not use
+// it, so observe continues if it is lost.
+func observe(ctx context.Context, s *session.Session, client *clientv3.Client, name string, signals <-chan os.Signal) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	leaders := e.Observe(ctx)
+	leaders := keepalive.Observe(ctx, client, name)
 	for {
 		select {
 		case leader, ok := <-leaders:
@@ -80,16 +80,20 @@ func observe(ctx context.Context, s *session.Session, e *concurrency.Election, s
 }
 
 // campaign waits to be elected, and leads until a signal.
-func campaign(s *session.Session, lease *keepalive.Lease, e *concurrency.Election, proposal string, signals <-chan os.Signal) error {
+func campaign(s *session.Session, lease *keepalive.Lease, name, proposal string, signals <-chan os.Signal) error {
 	expired := errors.New("elect: session expired")
-	err := lease.Await(signals, expired, func(ctx context.Context) error { return e.Campaign(ctx, proposal) })
+	var turn keepalive.Turn
+	err := lease.Await(signals, expired, func(ctx context.Context) (err error) {
+		turn, err = lease.Acquire(ctx, name, proposal)
+		return err
+	})
 	if err != nil {
 		return err
 	}
 
 	ctx, cancel := s.Timeout()
 	defer cancel()
-	resp, err := lease.Session.Client().Get(ctx, e.Key())
+	resp, err := lease.Session.Client().Get(ctx, turn.Key)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -64,14 +65,18 @@ func runLock(c *cli.Context) error {
 // underLock acquires the lock, and holds it while the command runs or until a signal.
 func underLock(s *session.Session, lease *keepalive.Lease, signals <-chan os.Signal) error {
 	c := s.CLI
-	mutex := concurrency.NewMutex(lease.Session, c.Args().First())
-	if err := lease.Await(signals, concurrency.ErrSessionExpired, mutex.Lock); err != nil {
+	var turn keepalive.Turn
+	err := lease.Await(signals, concurrency.ErrSessionExpired, func(ctx context.Context) (err error) {
+		turn, err = lease.Acquire(ctx, c.Args().First(), "")
+		return err
+	})
+	if err != nil {
 		return err
 	}
 
 	ctx, cancel := s.Timeout()
 	defer cancel()
-	resp, err := lease.Session.Client().Get(ctx, mutex.Key())
+	resp, err := lease.Session.Client().Get(ctx, turn.Key)
 	if err != nil {
 		return err
 	}
@@ -93,8 +98,8 @@ func underLock(s *session.Session, lease *keepalive.Lease, signals <-chan os.Sig
 	}
 
 	err = session.RunChild(c, c.Args().Tail(), signals, lease.Lost(),
-		"ETCD_LOCK_KEY="+mutex.Key(),
-		fmt.Sprintf("ETCD_LOCK_REV=%d", mutex.Header().GetRevision()),
+		"ETCD_LOCK_KEY="+turn.Key,
+		fmt.Sprintf("ETCD_LOCK_REV=%d", turn.Revision),
 		fmt.Sprintf("CONCLAVE_FENCING_TOKEN=%d", resp.Kvs[0].CreateRevision))
 	if errors.Is(err, term.ErrKilled) {
 		return exit.Failf(exit.Lost, "the lock was lost: its lease %016x was revoked, or not renewed for %ds; the command was terminated", lease.ID, lease.TTL)

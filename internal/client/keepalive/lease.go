@@ -14,8 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// cleanupTimeout is how long a canceled acquisition may take to delete its waiter key. Otherwise the
-// key is deleted with the lease.
+// cleanupTimeout is how long a canceled acquisition may take to return.
 const cleanupTimeout = 5 * time.Second
 
 // Options configure a lease.
@@ -27,7 +26,7 @@ type Options struct {
 
 // A Lease is kept alive until it is released or lost.
 type Lease struct {
-	Session *concurrency.Session // for etcd's locks and elections
+	Session *concurrency.Session // renews the lease
 	ID      clientv3.LeaseID
 	TTL     int64 // granted, in seconds
 	timeout time.Duration
@@ -72,7 +71,7 @@ func (l *Lease) Release() error {
 
 // Await calls acquire, and cancels it at the first signal or when the lease is lost. It then returns
 // context.Canceled or expired, respectively. If acquire does not return, Await abandons it at the
-// second signal or after cleanupTimeout.
+// second signal or after cleanupTimeout. It also returns expired if [Lease.Acquire] lost its key.
 func (l *Lease) Await(signals <-chan os.Signal, expired error, acquire func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(l.Session.Ctx())
 	defer cancel()
@@ -83,7 +82,7 @@ func (l *Lease) Await(signals <-chan os.Signal, expired error, acquire func(cont
 	var cause error
 	select {
 	case err := <-done:
-		if err != nil && l.IsLost() {
+		if errors.Is(err, errKeyDeleted) || (err != nil && l.IsLost()) {
 			return expired
 		}
 		return err
