@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -92,28 +93,33 @@ func subjectsIn(file string) (subjects []string) {
 }
 
 // trustAnchor returns what a client has to trust to verify the server certificate of c: a CA of --trusted-ca-file or of
-// the system, or else the last certificate that the server sends.
+// the system, or else the last certificate that the server sends. An expired chain keeps its anchor, which clients
+// need once the chain is renewed.
 func (p *Port) trustAnchor(c *tls.Config) *x509.Certificate {
 	pair := c.Certificates[0]
 	last := pair.Leaf
 	intermediates := x509.NewCertPool()
+	times := []time.Time{p.o.Now(), last.NotBefore, last.NotAfter} // at which the whole chain may be valid
 	for _, der := range pair.Certificate[1:] {
 		cert, err := x509.ParseCertificate(der)
 		if err != nil {
 			continue
 		}
 		intermediates.AddCert(cert)
+		times = append(times, cert.NotAfter)
 		if last.CheckSignatureFrom(cert) == nil {
 			last = cert
 		}
 	}
 
 	// A nil pool selects the system's roots.
-	for _, roots := range []*x509.CertPool{c.ClientCAs, nil} {
-		chains, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, CurrentTime: p.o.Now()})
-		if err == nil {
-			longest := slices.MaxFunc(chains, func(a, b []*x509.Certificate) int { return len(a) - len(b) })
-			return longest[len(longest)-1]
+	for _, at := range times {
+		for _, roots := range []*x509.CertPool{c.ClientCAs, nil} {
+			chains, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, CurrentTime: at})
+			if err == nil {
+				longest := slices.MaxFunc(chains, func(a, b []*x509.Certificate) int { return len(a) - len(b) })
+				return longest[len(longest)-1]
+			}
 		}
 	}
 	return last

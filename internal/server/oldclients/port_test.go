@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"os"
@@ -231,6 +232,37 @@ func TestAccess_anchorsAndWarnings(t *testing.T) {
 	}
 	if a := New(Options{ClientURLs: f.o.ClientURLs}).Access(); a != nil {
 		t.Errorf("without old flags: %v", a)
+	}
+}
+
+// A client that gets its ca.pem while the old certificate is invalid must still verify the renewed one.
+func TestAccess_anchorIgnoresDates(t *testing.T) {
+	const day = 24 * time.Hour
+	start := pkitest.Start
+	validFor := func(from, to time.Duration) func(*x509.Certificate) {
+		return func(c *x509.Certificate) {
+			c.Subject.CommonName = fmt.Sprint("valid for ", to-from)
+			c.NotBefore = start.Add(from)
+			c.NotAfter = start.Add(to)
+		}
+	}
+
+	for name, c := range map[string]struct {
+		issuer, leaf func(*x509.Certificate)
+	}{
+		"expired":              {validFor(0, 90*day), validFor(-day, 10*day)},
+		"not valid yet":        {validFor(0, 90*day), validFor(30*day, 100*day)},
+		"expired intermediate": {validFor(0, 10*day), validFor(-day, 90*day)},
+	} {
+		f := newFixture(t, true)
+		issuer := intermediate(t, f.root, c.issuer)
+		leaf := intermediate(t, issuer, c.leaf)
+		f.server = tls.Certificate{Certificate: [][]byte{leaf.Cert.Raw, issuer.Cert.Raw}, PrivateKey: leaf.Key, Leaf: leaf.Cert}
+		f.now = start.Add(20 * day)
+
+		if got := f.Access().GetServerCas(); len(got) != 1 || string(got[0]) != string(f.root.Cert.Raw) {
+			t.Errorf("%s: the anchor is not the old root", name)
+		}
 	}
 }
 
