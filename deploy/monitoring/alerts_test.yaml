@@ -184,7 +184,7 @@ tests:
           - exp_labels: {job: conclave, instance: m5, severity: warning}
             exp_annotations:
               summary: m5 is not responding
-              description: Start the member or its host. Run `conclave doctor` there to find out why it is not serving.
+              description: Start the member or its host. Run `conclave doctor` there to find out why it is not serving. If it is serving, check the target's error in Prometheus, whose client certificate may have expired.
 
   - name: a job named for etcd has alerts only if it is conclave
     interval: 5m
@@ -259,6 +259,9 @@ tests:
       - {series: 'conclave_cluster_conditions{job="b", code="quorum-stalled", severity="unavailable"}', values: 1x30}
       - {series: 'conclave_cluster_conditions{job="c", code="inodes-low", severity="warning"}', values: 1x30}
       - {series: 'conclave_cluster_conditions{job="d", code="upgrade-unfinished", severity="failure"}', values: 1x30}
+      - {series: 'conclave_cluster_conditions{job="e", code="cluster-secret", severity="note"}', values: 1x90}
+      - {series: 'conclave_cluster_conditions{job="f", code="cluster-secret-unused", severity="note"}', values: 1x90}
+      - {series: 'conclave_cluster_conditions{job="g", code="log-output-failing", severity="warning"}', values: 1x30}
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 30m
@@ -266,6 +269,44 @@ tests:
           - {labels: '{alertname="ConclaveUnhealthy", job="a"}', value: 1}
           - {labels: '{alertname="ConclaveUnavailable", job="b"}', value: 1}
           - {labels: '{alertname="ConclaveInodesLow", job="c"}', value: 1}
+          - {labels: '{alertname="ConclaveLogIncomplete", job="g"}', value: 1}
+      # The operator has an hour to copy a new secret to the hosts.
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 90m
+        exp_samples:
+          - {labels: '{alertname="ConclaveClusterSecretStale", job="e"}', value: 1}
+          - {labels: '{alertname="ConclaveClusterSecretStale", job="f"}', value: 1}
+
+  - name: summaries of what has expired, has never happened, or is gone
+    interval: 1m
+    input_series:
+      - {series: 'up{job="conclave", instance="m1"}', values: 0x90}
+      - {series: 'conclave_cluster_secret_expiration_timestamp_seconds{instance="m1"}', values: 0x90}
+      # The test's clock starts in 1970, so "never" is earlier than that.
+      - {series: 'conclave_backup_last_success_timestamp_seconds{job="conclave"}', values: -1800000000x90}
+      - {series: 'conclave_backup_interval_seconds{job="conclave"}', values: 3600x90}
+    alert_rule_test:
+      - alertname: ConclaveClusterSecretEnds
+        eval_time: 90m
+        exp_alerts:
+          - exp_labels: {instance: m1, severity: warning}
+            exp_annotations:
+              summary: The cluster secret of m1 has expired
+              description: An expired secret admits no new host. Run conclave cluster-secret rotate, and copy the new file to the hosts.
+      - alertname: ConclaveBackupLate
+        eval_time: 90m
+        exp_alerts:
+          - exp_labels: {job: conclave, severity: critical}
+            exp_annotations:
+              summary: No backup of the cluster is known to have succeeded
+              description: A restore would lose more than --backup-every. `conclave doctor` and the leader's log show the cause and the newest backup.
+      - alertname: ConclaveQuorumAtRisk
+        eval_time: 90m
+        exp_alerts:
+          - exp_labels: {job: conclave, severity: critical}
+            exp_annotations:
+              summary: Prometheus cannot scrape any member
+              description: Recover the missing members before you restart or remove any other member.
 
   - name: a target that is down counts unless it is known not to be a member
     interval: 1m

@@ -54,7 +54,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.member_id }}Member {{ . }}{{ else }}{{ $labels.instance }}{{ end }} is not responding"
-          description: Start the member or its host. Run `conclave doctor` there to find out why it is not serving.
+          description: Start the member or its host. Run `conclave doctor` there to find out why it is not serving. If it is serving, check the target's error in Prometheus, whose client certificate may have expired.
 
       # The first part counts the targets, and the second covers a member that has none.
       - alert: ConclaveQuorumAtRisk
@@ -71,7 +71,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} members are left: one more failure loses the quorum"
+          summary: "{{ if gt $value 0.0 }}{{ $value }} members are left: one more failure loses the quorum{{ else }}Prometheus cannot scrape any member{{ end }}"
           description: Recover the missing members before you restart or remove any other member.
 
       - alert: ConclaveClusterMissing
@@ -230,7 +230,7 @@ groups:
         for: 1h
         labels: {severity: critical}
         annotations:
-          summary: "The certificate of the {{ $labels.port }} port of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          summary: "The certificate of the {{ $labels.port }} port of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
           description: The built-in CA renews certificates ten days before expiry; check the member's log for why renewal failed. If you use your own certificates, replace the files; no restart is needed.
 
       - alert: ConclaveClientCertificateEnds
@@ -246,7 +246,7 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The CA that the {{ $labels.port }} port of {{ $labels.instance }} trusts expires in {{ $value | humanizeDuration }}"
+          summary: "The CA that the {{ $labels.port }} port of {{ $labels.instance }} trusts {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
           description: No certificate outlives its CA. With the built-in CA, run conclave cert ca rotate (with --ca-dir for a company's intermediate; if it has expired, see conclave doctor on a member's host). Otherwise add the next CA to the trusted CA files, then replace the certificates.
 
       - alert: ConclaveServingCAEnds
@@ -254,8 +254,8 @@ groups:
         for: 1h
         labels: {severity: critical}
         annotations:
-          summary: "The CA with which {{ $labels.instance }} serves clients expires in {{ $value | humanizeDuration }}"
-          description: Clients that still depend on it will be locked out. Run conclave cert ca rotate unless conclave cert ca status shows a newer CA, renew every client, and run conclave cert ca retire.
+          summary: "The CA with which {{ $labels.instance }} serves clients {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
+          description: Clients that still depend on it will be locked out. Run conclave cert ca rotate unless conclave cert ca status shows a newer CA, renew every client, and run conclave cert ca retire. If it has expired, run conclave doctor on a member's host instead.
 
       - alert: ConclaveCARotationUnfinished
         expr: time() - conclave_ca_rotation_start_timestamp_seconds > 30 * 86400
@@ -270,8 +270,16 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The cluster secret of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
-          description: After that, it admits no new host. Run conclave cluster-secret rotate, and copy the new file to the hosts.
+          summary: "The cluster secret of {{ $labels.instance }} {{ if gt $value 0.0 }}expires in {{ $value | humanizeDuration }}{{ else }}has expired{{ end }}"
+          description: An expired secret admits no new host. Run conclave cluster-secret rotate, and copy the new file to the hosts.
+
+      - alert: ConclaveClusterSecretStale
+        expr: max by (job, namespace) (conclave_cluster_conditions{code=~"cluster-secret|cluster-secret-unused"})
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster secret file of a member of {{ $labels.job }} is out of date"
+          description: It cannot admit hosts or decrypt new backups. Run `conclave status`, which names the members and the remedy. After a rotation, copy the new file to the hosts.
 
       - alert: ConclaveClockDrift
         expr: abs(conclave_peer_clock_drift_seconds) > 1
@@ -297,7 +305,8 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The newest backup of the cluster is {{ $value | humanizeDuration }} old"
+          # Without a backup, the value is the time since 1970.
+          summary: "{{ if lt $value 1e9 }}The newest backup of the cluster is {{ $value | humanizeDuration }} old{{ else }}No backup of the cluster is known to have succeeded{{ end }}"
           description: A restore would lose more than --backup-every. `conclave doctor` and the leader's log show the cause and the newest backup.
 
       - alert: ConclaveBackupLagging
@@ -329,6 +338,14 @@ groups:
         annotations:
           summary: "The audit log of {{ $labels.instance }} is missing records"
           description: Free space on its disk. With --audit-fail-closed, requests are rejected instead.
+
+      - alert: ConclaveLogIncomplete
+        expr: max by (job, namespace) (conclave_cluster_conditions{code="log-output-failing"})
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A member of {{ $labels.job }} cannot write its log"
+          description: Run `conclave status`, which names the member and the output. Check the output's free space and permissions.
 
       # The next two alerts fire for whatever conclave status calls worse than Healthy, unless an alert above already
       # says it. So a new condition needs no new rule.
