@@ -14,7 +14,7 @@ func certificateExpiry(all []Member) (f Finding) {
 
 	var lines []string
 	for _, m := range all {
-		renewable := !hasNotice(m.Raft, health.ClientCAExpired)
+		renewable := !hasNotice(m.Raft, health.ClientCAExpired) && !hasNotice(m.Raft, health.PeerCAExpired)
 		if end := m.Figures.GetCertificateEnds(); renewable && end != 0 && end < time.Now().Unix() {
 			f.Add(health.CertificateExpired.New(health.Args{"member": m.label(), "time": timestamp(time.Unix(end, 0))}))
 		}

@@ -24,6 +24,7 @@ var noticeChecks = map[problem.Code]string{
 	health.OldCAExpiring.Code:             "certificate-ends",
 	health.RotationUnfinished.Code:        "certificate-ends",
 	health.ClientCAExpired.Code:           "certificate-ends",
+	health.PeerCAExpired.Code:             "certificate-ends",
 	health.ClientCAEarly.Code:             "certificate-ends",
 	health.SecretExpiring.Code:            "certificate-ends",
 	health.CAFileExpiring.Code:            "certificate-ends",

@@ -40,16 +40,10 @@ func (w *world) readStatus() {
 	w.warned = slices.ContainsFunc(h.notices(), func(n *notice.Notice) bool { return strings.HasSuffix(n.GetCode(), "ca-expiring") })
 }
 
-// repair ends an outage of the whole cluster. The operator first tries a restart.
+// repair ends an outage of the whole cluster. The operator tries a restart, and reads what the member has reported.
 func (w *world) repair() {
 	if time.Now().After(w.calendar().PeerExpiry) {
-		if w.start(w.anyHost()) == nil {
-			w.fail("a member has started with an expired peer CA")
-		}
-
-		// Package host turns that error into the advice to restore with new CAs and a new secret.
-		w.end("left behind by a restore", func(*credential) bool { return true })
-		w.form(0)
+		w.repairPeerCA()
 		return
 	}
 
@@ -68,12 +62,36 @@ func (w *world) repair() {
 	w.checkEverything()
 }
 
+// repairPeerCA follows the advice of a member that was running when its peer CA expired.
+func (w *world) repairPeerCA() {
+	h := w.anyHost()
+	stopped := *h
+	if w.start(&stopped) == nil { // package host turns the error into the advice to recover
+		w.fail("a member has started with an expired peer CA")
+	}
+
+	w.followNotices(h)
+	if w.casExpired() {
+		w.fail("the advice has not replaced the expired peer CA")
+	}
+}
+
+// recoverWithNewCAs is the procedure "Every CA has expired".
+func (w *world) recoverWithNewCAs() {
+	w.end("left behind by a recovery", func(*credential) bool { return true })
+	w.form(0)
+}
+
 // followNotices runs the commands that a member prints, in their order.
 func (w *world) followNotices(h *host) {
 	for _, n := range h.notices() {
 		condition := health.FromNotice(n)
 		w.note("notice: %s", condition.Message)
 		for _, remedy := range condition.Remedies {
+			if strings.Contains(remedy.Text, "Every CA has expired") {
+				w.recoverWithNewCAs()
+				continue
+			}
 			if !remedy.OnHost && w.casExpired() {
 				w.fail("nobody can connect to follow the advice %q", remedy)
 			}

@@ -52,6 +52,14 @@ var (
 				RunOnHost("conclave", "cert", "issue", "root", "--data-dir", "{dir}", "{flag}", "{key}"),
 		},
 	})
+	PeerCAExpired = declare(Kind{
+		Code:     "peer-ca-expired",
+		Severity: Degraded,
+		Message:  "the peer CA expired at {time}, so members cannot connect to each other or restart, and the CAs cannot be rotated; the data is intact",
+		Remedies: remedies{
+			do(`if this host's clock is right, create new CAs with "conclave recover": follow "Every CA has expired" in docs/recovery.md`),
+		},
+	})
 	ClientCAEarly = declare(Kind{
 		Code:     "client-ca-early",
 		Severity: Degraded,

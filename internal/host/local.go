@@ -114,10 +114,29 @@ func CheckClientCA(ca *certificate.Authority, dataDir, keyFlag, keyFile string) 
 	for _, cert := range append([]*x509.Certificate{ca.Certificate()}, ca.Issuers()...) {
 		if time.Now().After(cert.NotAfter) {
 			c := health.ClientCAExpired.New(health.Args{"time": cert.NotAfter.UTC().Format(time.RFC3339), "dir": dataDir, "flag": keyFlag, "key": keyFile})
-			return problem.Problem{Code: c.Code, Message: c.Message, Remedies: c.Remedies, Err: certificate.ErrClock}
+			return cmp.Or(CheckRotatable(dataDir), expiryProblem(c))
 		}
 	}
 	return nil
+}
+
+// CheckRotatable returns how to recover if the peer CA of a data directory has expired, which rules out a rotation.
+// It ignores a directory whose CAs are unreadable, which the rotation reports.
+func CheckRotatable(dataDir string) error {
+	trust, _ := pki.StoredTrust(dataDir)
+	if len(trust.GetGenerations()) == 0 {
+		return nil
+	}
+
+	peer, _, err := pki.DatesOf(trust, time.Now())
+	if err == nil && time.Now().After(peer.NotAfter) {
+		return expiryProblem(health.PeerCAExpired.New(health.Args{"time": peer.NotAfter.UTC().Format(time.RFC3339)}))
+	}
+	return nil
+}
+
+func expiryProblem(c health.Condition) error {
+	return problem.Problem{Code: c.Code, Message: c.Message, Remedies: c.Remedies, Err: certificate.ErrClock}
 }
 
 func issueRoot(ca *certificate.Authority, lifetime time.Duration) (*tls.Certificate, error) {

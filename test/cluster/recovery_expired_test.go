@@ -130,6 +130,9 @@ func TestExpiredCAs_adviceKeepsEveryWrite(t *testing.T) {
 	advice := g.refused("the peer CA expired at", lagging.Flags()...)
 	report := g.refused("the peer CA expired at", append([]string{"doctor"}, lagging.Flags()...)...)
 	wantContains(t, "the doctor", report, "member readmit "+lagging.Name, "every-ca-has-expired")
+	for _, command := range [][]string{{"cert", "issue", "root"}, {"cert", "ca", "rotate"}} {
+		g.refused("Every CA has expired", append(command, "--data-dir", first.DataDir, "--cluster-secret-file", g.Secret)...)
+	}
 	g.run(g.advised(advice, "cluster-secret new")...)
 	refusal := g.refused("has a newer log", g.advisedRecovery(advice, g.Others(lagging)...)...)
 

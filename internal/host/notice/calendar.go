@@ -28,6 +28,10 @@ type CAs struct {
 
 // Notices returns what the operator must do next about the CAs, and about the cluster secret.
 func (c CAs) Notices(now time.Time) (all []*Notice) {
+	if now.After(c.PeerExpiry) { // all other remedies are rotations, which need the peer CA
+		return []*Notice{health.PeerCAExpired.New(health.Args{"time": utc(c.PeerExpiry)}).Notice()}
+	}
+
 	// Each step hides those after it: retiring the old CAs is bad advice while the newest is about to expire.
 	for _, check := range []func(time.Time) *Notice{c.Outage, c.newestExpiring, c.oldExpiring, c.unfinished} {
 		if n := check(now); n != nil {
@@ -37,9 +41,17 @@ func (c CAs) Notices(now time.Time) (all []*Notice) {
 	}
 
 	if !c.SecretExpiry.IsZero() && c.SecretExpiry.Sub(now) < expiryNotice {
-		all = append(all, health.SecretExpiring.New(health.Args{"time": utc(c.SecretExpiry)}).Notice())
+		all = append(all, c.secretExpiring(now))
 	}
 	return all
+}
+
+func (c CAs) secretExpiring(now time.Time) *Notice {
+	expiring := health.SecretExpiring.New(health.Args{"time": utc(c.SecretExpiry)})
+	if now.After(c.SecretExpiry) {
+		expiring.Message = "the CA in the cluster secret expired at " + utc(c.SecretExpiry) + ", so the secret admits no new host"
+	}
+	return expiring.Notice()
 }
 
 // Outage returns why no client CA can sign, or nil if one can.

@@ -3,6 +3,7 @@ package notice
 import (
 	"crypto/x509"
 	"math/big"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,6 +46,13 @@ func TestCAs_announceOneStepAtATime(t *testing.T) {
 
 	c.SecretExpiry = day(100)
 	testhealth.Provoked(t, "secret-expiring", on(11, own)...)
+	if got := on(101, own); len(got) != 1 || !strings.Contains(got[0].Message, "expired at") {
+		t.Errorf("an expired secret: %v", got)
+	}
+
+	// Neither the CAs nor the secret can be rotated any more, even if clients can still connect.
+	testhealth.Provoked(t, "peer-ca-expired", on(3651, own)...)
+	testhealth.Provoked(t, "peer-ca-expired", on(3651, company(0, 7000))...)
 }
 
 func TestCAFiles_announceEachCAOnce(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/host"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki"
 )
@@ -88,6 +89,9 @@ func rotateOnHost(c *cli.Context, req *pb.RotateCARequest) error {
 	}
 	keys, err := keychain(c)
 	if err != nil {
+		return err
+	}
+	if err := host.CheckRotatable(dataDir); err != nil {
 		return err
 	}
 
