@@ -13,7 +13,8 @@
 // certificate.
 //
 // Goroutines: those of a lookup (at most maxResolving) and of a dial (at most maxDials) end before
-// the call returns, except that a query to a silent server runs until its timeout.
+// the call returns, except that a query to a silent server runs until its timeout, and that a slow pass through
+// the search list is repeated in the background (at most maxBackgroundSearches), until its queries time out.
 // A Server has a UDP loop and a TCP server (at most maxConns connections); Close
 // waits for both.
 package dnssrv

@@ -23,6 +23,8 @@ const (
 
 var errMalformed = errors.New("sent a malformed response")
 
+type exchangeFunc func(ctx context.Context, server, name string, qtype uint16, p policy) (*dns.Msg, error)
+
 // exchange sends one query to one server. It uses UDP, or TCP if the response is truncated or the policy requires
 // it. It retries without EDNS0 if the server does not support that.
 func exchange(ctx context.Context, server, name string, qtype uint16, p policy) (*dns.Msg, error) {

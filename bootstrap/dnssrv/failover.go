@@ -29,6 +29,7 @@ type serverHealth struct {
 }
 
 // markTimedOut records the timeout of a query, unless the server has responded to another one since that was sent.
+// If no server has responded since, the timeout is no reason to prefer another: the name may hang on all of them.
 func (s *serverHealth) markTimedOut(server string, sent time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -36,8 +37,14 @@ func (s *serverHealth) markTimedOut(server string, sent time.Time) {
 	if s.silent == nil {
 		s.silent = map[string]bool{}
 	}
-	if s.responded[server].Before(sent) {
-		s.silent[server] = true
+	if !s.responded[server].Before(sent) {
+		return
+	}
+
+	for _, responded := range s.responded {
+		if !responded.Before(sent) {
+			s.silent[server] = true
+		}
 	}
 }
 
@@ -98,7 +105,7 @@ func (p policy) queryServer(ctx context.Context, server, name string, qtype uint
 	}
 
 	sent := time.Now()
-	reply, err := exchange(ctx, server, name, qtype, p)
+	reply, err := p.exchange(ctx, server, name, qtype, p)
 	if err != nil {
 		fault := shortError(err)
 		if fault == timedOut {

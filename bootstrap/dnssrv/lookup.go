@@ -84,6 +84,14 @@ func (r *Resolver) lookupDNS(ctx context.Context, host string, strict bool) ([]n
 	}
 	p.strict = strict
 
+	if strict {
+		return p.searchHost(ctx, host)
+	}
+	return r.searches.lookup(ctx, p, host)
+}
+
+// searchHost makes one pass through the search list, and stops at the first name that has addresses.
+func (p policy) searchHost(ctx context.Context, host string) ([]netip.Addr, error) {
 	var reportErr error
 	inconclusive := false
 	for _, name := range p.names(host) {
@@ -92,7 +100,7 @@ func (r *Resolver) lookupDNS(ctx context.Context, host string, strict bool) ([]n
 		// name, and many private resolvers fail when asked for it.
 		topLevel := exactName && !strings.Contains(host, ".")
 		// In strict mode, a server failure must not let a later search domain supply a different host.
-		if strict && inconclusive && (!exactName || topLevel) {
+		if p.strict && inconclusive && (!exactName || topLevel) {
 			continue
 		}
 

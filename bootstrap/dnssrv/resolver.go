@@ -41,6 +41,8 @@ type Resolver struct {
 	hosts    *watchedFile[hostsFile]
 	rotation atomic.Uint32 // selects the first server, with the option rotate
 	health   *serverHealth
+	searches *slowSearches
+	exchange exchangeFunc // replaced by tests in fake time
 }
 
 // NewResolver makes a Resolver. It fails on a malformed Server only; files are
@@ -49,9 +51,11 @@ func NewResolver(opts ResolverOptions) (*Resolver, error) {
 	opts.ConfFile = cmp.Or(opts.ConfFile, "/etc/resolv.conf")
 	opts.HostsFile = cmp.Or(opts.HostsFile, "/etc/hosts")
 	r := &Resolver{
-		conf:   &watchedFile[*resolvConf]{path: opts.ConfFile, parse: parseConf},
-		hosts:  &watchedFile[hostsFile]{path: opts.HostsFile, parse: parseHosts},
-		health: new(serverHealth),
+		conf:     &watchedFile[*resolvConf]{path: opts.ConfFile, parse: parseConf},
+		hosts:    &watchedFile[hostsFile]{path: opts.HostsFile, parse: parseHosts},
+		health:   new(serverHealth),
+		searches: newSlowSearches(),
+		exchange: exchange,
 	}
 	if opts.Server != "" {
 		server, err := parseServer(opts.Server)
@@ -96,8 +100,9 @@ type policy struct {
 	// strict is for discovery, where a failure must not change the answer. It ends the search list,
 	// as in Resolver.search. AAAA records do not replace A records that are unknown, because a
 	// member would take its IPv6 address permanently.
-	strict bool
-	health *serverHealth
+	strict   bool
+	health   *serverHealth
+	exchange exchangeFunc
 }
 
 func (r *Resolver) policy(ctx context.Context) (policy, error) {
@@ -112,6 +117,7 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 		attempts: conf.attempts,
 		conf:     conf,
 		health:   r.health,
+		exchange: r.exchange,
 	}
 	if r.server == "" {
 		if conf.rotate {
@@ -129,7 +135,8 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 	}
 
 	// The explicit server is a host name, which the system's DNS servers must resolve.
-	addrs, err := (&Resolver{conf: r.conf, hosts: r.hosts, health: r.health}).LookupHost(ctx, host)
+	system := &Resolver{conf: r.conf, hosts: r.hosts, health: r.health, searches: r.searches, exchange: r.exchange}
+	addrs, err := system.LookupHost(ctx, host)
 	if err != nil {
 		return policy{}, &LookupError{Name: host, Err: ErrUnavailable,
 			Reason: fmt.Sprintf("the host of --discovery-srv-server %s does not resolve: %s", r.server, reason(err))}
