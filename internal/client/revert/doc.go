@@ -10,6 +10,7 @@
 //
 // The target is any [Scan], such as that of a snapshot file. With [Options.Namespace], the plan has the objects of
 // one Kubernetes namespace. It orders them so that each owner is followed by its dependents.
+// With [Options.Kubernetes], it also reads keys that it does not revert, to find what bound claims depend on.
 //
 // [Backups] supplies what the cluster has compacted or has lost in a restore, by replaying a backup in a
 // temporary directory.

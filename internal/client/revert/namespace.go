@@ -60,7 +60,6 @@ func (p *Plan) fillNamespace(ctx context.Context, out *bufio.Writer) error {
 	sortOwnersFirst(n.entries)
 	assignGroups(n.entries)
 	n.skipManaged()
-	n.protectVolumes()
 	n.protectNamespace()
 
 	for _, e := range n.entries {
@@ -142,22 +141,11 @@ func (n *namespacePlan) skipManaged() {
 	}
 }
 
-// protectVolumes skips the deletion of claims that may have a volume, because no undo could bring its data back.
-func (n *namespacePlan) protectVolumes() {
-	for _, e := range n.entries {
-		deletesClaim := e.name.Resource == "persistentvolumeclaims" && e.After == nil && e.current != nil
-		_, hasVolume := n.outside.volumes[objectOf(e.current).Volume]
-		if deletesClaim && (hasVolume || e.before.Unreadable) {
-			e.Skipped = BoundClaim
-		}
-	}
-}
-
-// protectNamespace keeps the Namespace object if claims, or objects that changed after the preview, would remain without it.
+// protectNamespace keeps the Namespace object if objects that changed after the preview would remain without it.
 func (n *namespacePlan) protectNamespace() {
 	remains := func(e *entry) bool {
 		changed := e.current != nil && e.current.ModRevision != e.Before.GetModRevision()
-		return e.Skipped == BoundClaim || (changed && e.Skipped == "" && e.current.Lease == 0)
+		return changed && e.Skipped == "" && e.current.Lease == 0
 	}
 	if n.own.After == nil && slices.ContainsFunc(n.entries, remains) {
 		n.own.Skipped = NamespaceInUse

@@ -156,7 +156,7 @@ func placeWithoutOwner(e *entry) place {
 		r = rankCustom
 	case slices.Contains(workloads, e.name.Resource):
 		r = rankWorkload
-	case o.Unreadable && e.name.Resource == "persistentvolumeclaims":
+	case o.Unreadable && e.name.Resource == claimResource:
 		r = rankUnreadableClaim
 	case o.Unreadable:
 		r = rankUnknownOwner

@@ -26,7 +26,7 @@ func (s surroundings) add(name kubernetes.Key, kv *mvccpb.KeyValue) {
 	}
 
 	switch name.Resource {
-	case "persistentvolumes":
+	case volumeResource:
 		s.volumes[name.Name] = objectOf(kv)
 	case kubernetes.Definitions:
 		s.definitions[name.Name] = true

@@ -1,6 +1,7 @@
 package revert
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -59,9 +60,9 @@ func (f *fixture) clear() int64 {
 	return before
 }
 
-// planObjects returns a plan for the registry, and the keys that it writes.
+// planObjects returns a plan, by default for the whole registry, and the keys that it writes.
 func (f *fixture) planObjects(target int64, opts Options) (p *Plan, written []string, err error) {
-	opts.Keys = Prefix(registry)
+	opts.Keys = cmp.Or(opts.Keys, Prefix(registry))
 	opts.Target = f.Scan(f.t.Context(), opts.Keys, target)
 	opts.Current = f.revision()
 	if opts.Preview == 0 {

@@ -46,6 +46,8 @@ const (
 	ControlledPod  Reason = "controlled_pod"   // its controller creates and deletes pods as needed
 	BoundClaim     Reason = "bound_claim"      // Kubernetes may delete the volume of a claim that disappears
 	NamespaceInUse Reason = "namespace_in_use" // deleting the namespace would leave objects behind
+	NeededByClaim  Reason = "needed_by_claim"  // it is an owner, the namespace or the volume of a bound claim
+	MayOwnClaim    Reason = "may_own_claim"    // the claims or their owners cannot be read
 )
 
 // A Change takes one key from Before to After. nil means that the key does not exist.
@@ -74,7 +76,8 @@ func (n *Counts) Writes() int64 { return n.Created + n.Changed + n.Deleted }
 
 // Failed returns the number of keys that are skipped although they should have been written.
 func (n *Counts) Failed() int64 {
-	return n.Skipped[Conflict] + n.Skipped[TooLarge] + n.Skipped[Recreated] + n.Skipped[BoundClaim]
+	forClaims := n.Skipped[BoundClaim] + n.Skipped[NeededByClaim] + n.Skipped[MayOwnClaim]
+	return n.Skipped[Conflict] + n.Skipped[TooLarge] + n.Skipped[Recreated] + forClaims
 }
 
 func (n *Counts) add(c Change) {
@@ -102,7 +105,8 @@ type Options struct {
 	OnlyDeleted      bool // neither change nor delete a key
 	// ForeignLeases means that Target may be another cluster's, so its leases count as expired.
 	ForeignLeases bool
-	// Kubernetes applies the rules for its objects: their UIDs are compared, and those of one kind share no revision.
+	// Kubernetes applies the rules for its objects: their UIDs are compared, bound claims are protected,
+	// and those of one kind share no revision.
 	Kubernetes bool
 	// Namespace selects the objects of a Kubernetes namespace. Keys must then be the API server's prefix.
 	Namespace string
@@ -123,6 +127,7 @@ type Plan struct {
 
 	cluster *Cluster
 	opts    Options
+	claims  *claimGuard
 	file    *os.File       // of events, whose PrevKv has no value
 	alive   map[int64]bool // leases that were looked up
 	sum     hash.Hash      // of the differences at the preview revision
@@ -143,6 +148,7 @@ func (c *Cluster) Plan(ctx context.Context, opts Options) (*Plan, error) {
 	p := &Plan{
 		Counts: Counts{Skipped: map[Reason]int64{}}, Warnings: map[Concern]Warning{},
 		cluster: c, opts: opts, file: file, alive: map[int64]bool{}, sum: sha256.New(), starts: map[int64]bool{},
+		claims: newClaimGuard(c, max(opts.Preview, opts.Current)),
 	}
 	if err = os.Remove(file.Name()); err == nil { // so that no values are left behind
 		err = p.fill(ctx)
@@ -272,6 +278,11 @@ func (p *Plan) planChange(ctx context.Context, out *bufio.Writer, c Change, curr
 	}
 	if c.Skipped == "" && p.opts.Kubernetes {
 		checkUID(&c)
+	}
+	if c.Skipped == "" && p.opts.Kubernetes {
+		if err := p.claims.check(ctx, &c); err != nil {
+			return err
+		}
 	}
 
 	if c.Skipped == "" && p.opts.Kubernetes {

@@ -135,7 +135,11 @@ var skipReasons = map[revert.Reason]struct{ text, advice string }{
 	revert.ControlledPod:  {"a pod with a controller", "Controllers create and delete their pods as needed."},
 	revert.BoundClaim: {"a claim with a volume", "Deleting or replacing such a claim can delete the data on its volume. " +
 		"If you no longer need that data, delete the claim with kubectl, and run the original command again."},
-	revert.NamespaceInUse: {"the namespace is still in use", "It has claims, or objects that changed after the preview."},
+	revert.NeededByClaim: {"a claim with a volume depends on it", "Reverting the owner, namespace or volume of a claim can delete the data on that volume. " +
+		"If you no longer need that data, delete the claim with kubectl, and run the original command again."},
+	revert.MayOwnClaim: {"may own a claim with a volume", "The claims or their owners are encrypted, or you may not read all of the API server's keys. " +
+		"Check the ownerReferences of the claims, and then delete or correct the object with kubectl."},
+	revert.NamespaceInUse: {"the namespace is still in use", "It has objects that changed after the preview."},
 }
 
 func (j *planJob) describeSkipped(skipped map[revert.Reason]int64) {

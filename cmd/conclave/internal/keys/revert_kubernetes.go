@@ -52,7 +52,7 @@ var concernTexts = map[revert.Concern]string{
 	revert.OtherUID: "overwriting %s with another UID: they were deleted and created again. " +
 		"Kubernetes sees no deletion, so what belongs to the new objects stays",
 	revert.UnknownUID: "cannot compare the UIDs of %s, which are encrypted or unreadable. " +
-		"If one was deleted and created again, the new object's pods stay, and a new claim's volume may be deleted",
+		"If one was deleted and created again, the new object's pods stay",
 	revert.UnknownOwners: "cannot read %s, probably because of encryption at rest. They are ordered by kind and name instead of by owner, " +
 		"and their volumes and addresses are not checked. The API server must still have their encryption key",
 	revert.VolumeGone: "the data of %s cannot come back: the PersistentVolume was deleted, or is bound to another claim. " +

@@ -1,0 +1,205 @@
+package revert
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
+)
+
+// A claimGuard skips the changes that would cost a bound PersistentVolumeClaim its volume, because no undo could
+// bring the data back. It sees the changes in the order of their writes, so a revert is safe wherever it stops.
+type claimGuard struct {
+	keyspaces *keyspaces
+	removed   map[string]bool     // the UIDs that the plan deletes or overwrites
+	written   map[string][]string // the owners of each UID that the plan creates, or gives other owners
+}
+
+func newClaimGuard(cluster *Cluster, revision int64) *claimGuard {
+	return &claimGuard{keyspaces: newKeyspaces(cluster, revision), removed: map[string]bool{}, written: map[string][]string{}}
+}
+
+// An effect is what a change does to a Kubernetes object.
+type effect struct {
+	before, after kubernetes.Object
+	deletes       bool // the key is deleted, or the object starts to terminate
+	removes       bool // the object is deleted, or may be overwritten with another one
+	reowns        bool // the object stays, with other owners
+	rebinds       bool // a volume loses its claim
+	hidden        bool // an object is overwritten, and a value is unreadable
+}
+
+func effectOf(c Change) effect {
+	e := effect{before: objectOf(c.Before), after: objectOf(c.After)}
+	exists := e.before.UID != "" || e.before.Unreadable
+	e.deletes = (exists && c.After == nil) || (e.after.Terminating && !e.before.Terminating)
+	e.hidden = exists && c.After != nil && (e.before.Unreadable || e.after.Unreadable)
+
+	// Without UIDs, only create_revision shows that a key may have been deleted and created again.
+	mayBeAnother := e.hidden && c.Before.CreateRevision != c.After.CreateRevision
+	e.removes = e.deletes || mayBeAnother || areDifferentObjects(e.before, e.after)
+	e.reowns = exists && !e.removes && len(e.after.Owners) > 0 && !slices.Equal(e.before.Owners, e.after.Owners)
+	e.rebinds = e.before.ClaimUID != "" && e.before.ClaimUID != e.after.ClaimUID
+	return e
+}
+
+// check skips a change if it endangers a claim, and otherwise counts it as written.
+func (g *claimGuard) check(ctx context.Context, c *Change) (err error) {
+	e := effectOf(*c)
+	undo := g.record(e)
+	if !e.removes && !e.reowns && !e.rebinds && !e.hidden {
+		return nil
+	}
+
+	c.Skipped, err = g.danger(ctx, string(c.Key), e)
+	if err != nil {
+		return fmt.Errorf("look for PersistentVolumeClaims that depend on %q: %w", c.Key, err)
+	}
+	if c.Skipped != "" {
+		undo()
+	}
+	return nil
+}
+
+// record adds an effect to the planned state, and returns a function that takes it back.
+func (g *claimGuard) record(e effect) (undo func()) {
+	if e.removes && e.before.UID != "" {
+		g.removed[e.before.UID] = true
+	}
+	if e.after.UID != "" && !e.deletes && (e.reowns || e.after.UID != e.before.UID) {
+		g.written[e.after.UID] = e.after.Owners
+	}
+	return func() {
+		delete(g.removed, e.before.UID)
+		delete(g.written, e.after.UID)
+	}
+}
+
+// danger returns why a recorded effect must be skipped, or "".
+func (g *claimGuard) danger(ctx context.Context, key string, e effect) (Reason, error) {
+	k, name, err := g.keyspaces.find(ctx, key)
+	if k == nil || err != nil {
+		return "", err
+	}
+	if k.forbidden {
+		return dangerWithoutClaims(name, e), nil
+	}
+
+	claims := k.claimsWithin(name)
+	if reason := directDanger(claims, name, e); reason != "" {
+		return reason, nil
+	}
+	if !e.removes && !e.reowns {
+		return "", nil
+	}
+	return g.collectorDanger(ctx, k, claims, name, e)
+}
+
+// dangerWithoutClaims is danger for a user who may not read the claims.
+func dangerWithoutClaims(name kubernetes.Key, e effect) Reason {
+	isClaim := name.Resource == claimResource
+	switch {
+	case isClaim && (e.before.Volume != "" || e.before.Unreadable):
+		return BoundClaim
+	case e.removes, e.reowns, e.rebinds, isClaim, name.Resource == volumeResource:
+		return MayOwnClaim
+	}
+	return ""
+}
+
+// directDanger checks a change of a claim itself, of its volume, or of its namespace.
+func directDanger(claims []claim, name kubernetes.Key, e effect) Reason {
+	for _, c := range claims {
+		isVolume := name.Resource == volumeResource && (c.Unreadable || c.Volume == name.Name)
+		isNamespace := name == kubernetes.Namespace(c.name.Namespace)
+		switch {
+		case name == c.name && (e.removes || e.hidden):
+			return BoundClaim
+		case isVolume && (e.removes || e.rebinds || e.hidden):
+			return NeededByClaim
+		case isNamespace && (e.deletes || (e.removes && e.hidden)):
+			return NeededByClaim
+		}
+	}
+	return ""
+}
+
+// collectorDanger checks whether the garbage collector would delete a claim.
+func (g *claimGuard) collectorDanger(ctx context.Context, k *keyspace, claims []claim, name kubernetes.Key, e effect) (Reason, error) {
+	var reason Reason
+	for _, c := range claims {
+		if !c.Unreadable && len(c.Owners) == 0 && len(g.written[c.UID]) == 0 {
+			continue
+		}
+		if err := g.keyspaces.readOwners(ctx, k); err != nil {
+			return "", err
+		}
+		if k.owners == nil {
+			return MayOwnClaim, nil
+		}
+
+		walk := newOwnerWalk(g, k)
+		collected := !c.Unreadable && !walk.survives(c.UID)
+		switch {
+		case collected && name == c.name:
+			return BoundClaim, nil
+		case collected:
+			return NeededByClaim, nil
+		}
+
+		ownersHidden := c.Unreadable || (walk.metUnknown && k.hasUnreadable(c.name.Namespace))
+		if ownersHidden && (e.removes || !walk.survives(e.after.UID)) {
+			reason = MayOwnClaim
+		}
+	}
+	return reason, nil
+}
+
+// An ownerWalk predicts the garbage collector, which deletes an object once all its owners are gone.
+type ownerWalk struct {
+	guard      *claimGuard
+	keyspace   *keyspace
+	results    map[string]bool
+	metUnknown bool // an object has an owner that is missing or unreadable
+}
+
+func newOwnerWalk(g *claimGuard, k *keyspace) *ownerWalk {
+	return &ownerWalk{guard: g, keyspace: k, results: map[string]bool{}}
+}
+
+// survives reports whether an object outlasts the planned changes. It must do so with both its current and its
+// planned owners, because its write may be skipped, and a controller may adopt it again.
+func (w *ownerWalk) survives(uid string) bool {
+	if result, visited := w.results[uid]; visited {
+		return result
+	}
+	current, exists := w.keyspace.owners[uid]
+	planned, written := w.guard.written[uid]
+	if w.guard.removed[uid] || (!exists && !written) {
+		return false
+	}
+
+	w.results[uid] = true // the garbage collector leaves a cycle alone
+	keptNow := w.keep(w.known(current))
+	keptLater := w.keep(planned)
+	w.results[uid] = keptNow && keptLater
+	return w.results[uid]
+}
+
+// known returns the owners that are readable objects. The others may be missing, so they keep nothing.
+func (w *ownerWalk) known(owners []string) (known []string) {
+	for _, uid := range owners {
+		if _, exists := w.keyspace.owners[uid]; exists {
+			known = append(known, uid)
+		} else {
+			w.metUnknown = true
+		}
+	}
+	return known
+}
+
+// keep reports whether an object with these owners stays.
+func (w *ownerWalk) keep(owners []string) bool {
+	return len(owners) == 0 || slices.ContainsFunc(owners, w.survives)
+}

@@ -1,0 +1,205 @@
+package revert
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+)
+
+// claimObjects has the key and kind of each object in claimCases.
+var claimObjects = map[string]struct{ key, kind string }{
+	"claim":     {"persistentvolumeclaims/shop/data", "PersistentVolumeClaim"},
+	"volume":    {"persistentvolumes/disk", "PersistentVolume"},
+	"set":       {"statefulsets/shop/db", "StatefulSet"},
+	"widget":    {"example.com/widgets/shop/a", "Widget"},
+	"global":    {"example.com/globals/a", "Global"},
+	"config":    {"configmaps/shop/a", "ConfigMap"},
+	"secret":    {"secrets/shop/a", "Secret"},
+	"elsewhere": {"secrets/other/a", "Secret"},
+	"namespace": {"namespaces/shop", "Namespace"},
+}
+
+// arrange writes objects of claimObjects. The UID of an object is its name.
+//
+//	set<a,b  has the owners a and b
+//	set2     has the UID set2; volume2 is bound to claim2
+//	set*     is encrypted
+//	set!     is terminating
+//	-set     is deleted
+func (f *fixture) arrange(objects string) {
+	for word := range strings.FieldsSeq(objects) {
+		word, owners, owned := strings.Cut(word, "<")
+		uid := strings.Trim(word, "-*!")
+		o := claimObjects[strings.TrimSuffix(uid, "2")]
+
+		metadata := fields{}
+		if owned {
+			metadata = ownedBy(strings.Split(owners, ",")...)
+		}
+		if strings.HasSuffix(word, "!") {
+			metadata["deletionTimestamp"] = "2026-01-31T10:42:00Z"
+		}
+		spec := fields{"volumeName": "disk", "claimRef": fields{"uid": strings.Replace(uid, "volume", "claim", 1)}, "at": f.revision()}
+
+		switch {
+		case strings.HasPrefix(word, "-"):
+			f.set(registry + o.key)
+		case strings.HasSuffix(word, "*"):
+			f.encrypted(o.key)
+		default:
+			f.object(o.key, o.kind, uid, metadata, spec)
+		}
+	}
+}
+
+type reasons = map[string]Reason
+
+// Each case is reverted in each of its scopes: "shop" is the namespace, "all" is the registry, and the name
+// of an object is its directory.
+var claimCases = []struct {
+	name, target, later, scopes, written string
+	skipped                              reasons
+}{
+	{"newer claim", "volume", "claim", "shop all claim", "", reasons{"claim": BoundClaim}},
+	{"claim without a volume", "", "set claim<set", "shop all", "claim set", nil},
+	{"unrelated objects", "volume set claim<set", "widget config secret*", "shop all", "config secret widget", nil},
+	{"owner", "volume", "set claim<set", "shop all", "", reasons{"claim": BoundClaim, "set": NeededByClaim}},
+	{"owner alone", "volume", "set claim<set", "set", "", reasons{"set": NeededByClaim}},
+	{"owner of the owner", "volume", "widget set<widget claim<set", "widget", "", reasons{"widget": NeededByClaim}},
+	{"owner without a namespace", "volume", "global set<global claim<set", "global", "", reasons{"global": NeededByClaim}},
+	{"cycle of owners", "volume", "widget<set set<widget claim<set", "widget", "", reasons{"widget": NeededByClaim}},
+	{"another owner stays", "volume widget", "set claim<set,widget", "set", "set", nil},
+	{"another owner is missing", "volume", "set claim<set,widget", "set", "", reasons{"set": NeededByClaim}},
+	{"both owners", "volume", "config set claim<config,set", "shop all", "config", reasons{"claim": BoundClaim, "set": NeededByClaim}},
+	{"adopted claim", "volume claim", "set claim<set", "shop all", "claim", reasons{"set": NeededByClaim}},
+	{"changed owner", "volume set claim<set", "set claim<set", "shop all", "claim set", nil},
+	{"owner with another UID", "volume config", "config2 claim<config2", "config", "", reasons{"config": NeededByClaim}},
+	{"former owner", "volume set claim<set", "claim -set", "claim", "", reasons{"claim": BoundClaim}},
+	{"former owner returns first", "volume set claim<set", "claim -set", "shop", "claim set", nil},
+	{"former owner of the owner", "volume widget set<widget claim<set", "set -widget", "set", "", reasons{"set": NeededByClaim}},
+	{"deleted claim", "volume set claim<set", "-claim -set", "shop all", "claim set", nil},
+
+	{"namespace", "volume -namespace", "namespace claim", "namespace", "", reasons{"namespace": NeededByClaim}},
+	{"namespace and claim", "volume -namespace", "namespace claim", "shop all", "", reasons{"claim": BoundClaim, "namespace": NeededByClaim}},
+	{"namespace without claims", "volume -namespace", "namespace", "shop all", "namespace", nil},
+	{"namespace with another UID", "volume claim", "namespace2", "shop all", "namespace", nil},
+	{"terminating namespace", "volume namespace!", "namespace2 claim", "namespace", "", reasons{"namespace": NeededByClaim}},
+	{"newer volume", "", "volume claim", "volume", "", reasons{"volume": NeededByClaim}},
+	{"volume of a former claim", "volume2", "volume claim", "volume", "", reasons{"volume": NeededByClaim}},
+	{"changed volume", "volume claim", "volume", "volume", "volume", nil},
+
+	{"encrypted claim", "volume", "claim* set*", "shop all", "", reasons{"claim": BoundClaim, "set": MayOwnClaim}},
+	{"encrypted claim, readable owner", "volume claim*", "set", "shop set", "", reasons{"set": MayOwnClaim}},
+	{"encrypted claim with other owners", "volume claim*", "claim*", "shop claim", "", reasons{"claim": BoundClaim}},
+	{"encrypted claim elsewhere", "volume claim*", "elsewhere*", "all", "elsewhere", nil},
+	{"encrypted owner", "volume", "widget* set<widget claim<set", "widget", "", reasons{"widget": MayOwnClaim}},
+	{"encrypted owner is changed", "volume claim* set*", "set*", "shop set", "set", nil},
+	{"encrypted owner is created again", "volume claim* set*", "-set set*", "shop set", "", reasons{"set": MayOwnClaim}},
+	{"encrypted without claims", "", "set* secret*", "shop all", "secret set", nil},
+}
+
+func claimScope(name string) Options {
+	switch name {
+	case "shop":
+		return shop
+	case "all":
+		return Options{}
+	}
+	return Options{Keys: Prefix(registry + path.Dir(claimObjects[name].key) + "/")}
+}
+
+func TestRevert_deletesNoBoundClaim(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		for _, tc := range claimCases {
+			f.clear()
+			f.arrange("namespace " + tc.target)
+			target := f.revision()
+			f.arrange(tc.later)
+
+			var wantWritten []string
+			for name := range strings.FieldsSeq(tc.written) {
+				wantWritten = append(wantWritten, claimObjects[name].key)
+			}
+			slices.Sort(wantWritten)
+			wantSkipped := reasons{}
+			for name, reason := range tc.skipped {
+				wantSkipped[claimObjects[name].key] = reason
+			}
+
+			for scope := range strings.FieldsSeq(tc.scopes) {
+				clear(f.skipped)
+				p, written, err := f.planObjects(target, claimScope(scope))
+				f.check(err)
+				slices.Sort(written)
+				if !slices.Equal(written, wantWritten) || !maps.Equal(f.skipped, wantSkipped) || p.Failed() != int64(len(wantSkipped)) {
+					f.t.Errorf("%s, in %s: writes %v, skips %v and fails %d; want %v and %v",
+						tc.name, scope, written, f.skipped, p.Failed(), wantWritten, wantSkipped)
+				}
+			}
+		}
+	})
+}
+
+func TestRevert_claimAfterThePreview(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		target := f.revision()
+		f.arrange("set")
+		preview := f.revision()
+		f.arrange("volume claim<set")
+
+		f.expectWrites(target, Options{Namespace: "shop", Preview: preview}, "")
+		f.expectSkipped(reasons{"statefulsets/shop/db": NeededByClaim})
+	})
+}
+
+func TestRevert_claimsWithoutPermission(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		target := f.revision()
+		f.arrange("volume set claim<set")
+
+		ctx := f.t.Context()
+		must := func(_ any, err error) { f.check(err) }
+		grant := func(prefix string) {
+			keys := Prefix(registry + prefix)
+			must(f.Client.RoleGrantPermission(ctx, "dev", keys.Key, keys.End, clientv3.PermissionType(clientv3.PermRead)))
+		}
+		for _, name := range []string{"root", "dev"} {
+			must(f.Client.RoleAdd(ctx, name))
+			must(f.Client.UserAdd(ctx, name, "password"))
+			must(f.Client.UserGrantRole(ctx, name, name))
+		}
+		must(f.Client.RoleGrantPermission(ctx, "dev", "any", "", clientv3.PermissionType(clientv3.PermRead)))
+		grant("statefulsets/")
+		grant("persistentvolumeclaims/")
+		must(f.Client.AuthEnable(ctx))
+
+		login := &clientv3.AuthConfig{Username: "dev", Password: "password"}
+		opts := client.Options{Endpoints: f.Client.Endpoints(), Dialer: testcluster.Dialer(f.t), Auth: login}
+		dev, err := opts.Connect()
+		f.check(err)
+		defer dev.Close()
+		f.Cluster = &Cluster{Client: dev, Timeout: f.Timeout}
+
+		f.expectWrites(target, claimScope("set"), "")
+		f.expectWrites(target, claimScope("claim"), "")
+		f.expectSkipped(reasons{"statefulsets/shop/db": MayOwnClaim, "persistentvolumeclaims/shop/data": BoundClaim})
+	})
+}
+
+func TestRevert_claimsUnderAnotherPrefix(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		f := start(t, nil)
+		target := f.set("/a/b/persistentvolumeclaims/shop/data=k8s:enc:1 /a/c/namespaces/shop=k8s:enc:1")
+		f.set("/a/b/statefulsets/shop/db=k8s:enc:1 /a/c/statefulsets/shop/db=k8s:enc:1")
+
+		f.expectWrites(target, Options{Keys: Prefix("/a/")}, "/a/c/statefulsets/shop/db")
+		f.expectSkipped(reasons{"/a/b/statefulsets/shop/db": MayOwnClaim})
+	})
+}
