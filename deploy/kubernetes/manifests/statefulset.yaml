@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: conclave
     app.kubernetes.io/version: "0.7.0"
   annotations:
-    checksum/pod: 3c77959e00cd774b8ac171a6d55700fff64b5a36f95d94dbe842598f300f9f46 # tells the next upgrade whether it restarts pods
+    checksum/pod: 8bdd5bfee2951e5cdfe2dce5f19c88111a0291c89cc56852c09b5b6383151865 # tells the next upgrade whether it restarts pods
 spec:
   replicas: 3
   serviceName: conclave-peers
