@@ -76,12 +76,9 @@ func (f *File) Write(lines []byte) (int, error) {
 }
 
 // reopenIfMoved continues in a new file if another program, such as logrotate, has renamed or deleted the current one.
+// It also opens the file again if its descriptor no longer works, as after a share was mounted again.
 func (f *File) reopenIfMoved() error {
-	current, err := f.f.file.Stat()
-	if err != nil {
-		return err
-	}
-	if named, err := os.Stat(f.f.name); err == nil && os.SameFile(current, named) {
+	if f.isNamedFile() {
 		return nil
 	}
 
@@ -92,7 +89,20 @@ func (f *File) reopenIfMoved() error {
 	moved := f.f.file
 	f.f.file = next
 	f.f.size = 0
+	if info, err := next.Stat(); err == nil {
+		f.f.size = info.Size()
+	}
 	return f.retire(moved)
+}
+
+// isNamedFile reports whether the open file is still the one that its name leads to.
+func (f *File) isNamedFile() bool {
+	current, err := f.f.file.Stat()
+	if err != nil {
+		return false
+	}
+	named, err := os.Stat(f.f.name)
+	return err == nil && os.SameFile(current, named)
 }
 
 // isDeleted reports whether an open file has no name left, so that what is written to it is lost.

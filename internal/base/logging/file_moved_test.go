@@ -40,3 +40,21 @@ func TestFile_continuesAtItsName(t *testing.T) {
 		t.Errorf("a write to a deleted file returned %d, %v", n, err)
 	}
 }
+
+// A share that is mounted again leaves a descriptor on which every call fails.
+func TestFile_replacesADeadDescriptor(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "audit.log")
+	f, err := OpenFile(name, Rotation{MaxSize: 1})
+	testkit.Must(t, err)
+	defer f.Close()
+	_, err = f.Write([]byte("before\n"))
+	testkit.Must(t, err)
+
+	testkit.Must(t, f.f.file.Close())
+	_, err = f.Write([]byte("after\n"))
+	testkit.Must(t, err)
+
+	if got, _ := os.ReadFile(name); string(got) != "before\nafter\n" {
+		t.Errorf("the file has %q", got)
+	}
+}
