@@ -115,6 +115,10 @@ func hasOpen(pid int, path string) bool {
 	descriptors, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid)) // the pattern is valid
 
 	return slices.ContainsFunc(descriptors, func(descriptor string) bool {
+		// Stat would block on another file whose share hangs. The directory can differ, as in a container.
+		if target, _ := os.Readlink(descriptor); filepath.Base(target) != filepath.Base(path) {
+			return false
+		}
 		open, _ := os.Stat(descriptor) // it may have been closed
 		return os.SameFile(open, file)
 	})
