@@ -42,7 +42,7 @@ type Resolver struct {
 	rotation atomic.Uint32 // selects the first server, with the option rotate
 	health   *serverHealth
 	searches *slowSearches
-	exchange exchangeFunc // replaced by tests in fake time
+	exchange *exchangeFunc // replaced by tests in fake time; a pointer keeps Resolver comparable
 }
 
 // NewResolver makes a Resolver. It fails on a malformed Server only; files are
@@ -55,7 +55,7 @@ func NewResolver(opts ResolverOptions) (*Resolver, error) {
 		hosts:    &watchedFile[hostsFile]{path: opts.HostsFile, parse: parseHosts},
 		health:   new(serverHealth),
 		searches: newSlowSearches(),
-		exchange: exchange,
+		exchange: new(exchangeFunc(exchange)),
 	}
 	if opts.Server != "" {
 		server, err := parseServer(opts.Server)
@@ -117,7 +117,7 @@ func (r *Resolver) policy(ctx context.Context) (policy, error) {
 		attempts: conf.attempts,
 		conf:     conf,
 		health:   r.health,
-		exchange: r.exchange,
+		exchange: *r.exchange,
 	}
 	if r.server == "" {
 		if conf.rotate {

@@ -32,7 +32,7 @@ type simulatedDNS func(server, name string, qtype uint16) (addr string, delay ti
 func simulatedResolver(t *testing.T, respond simulatedDNS, servers ...string) *Resolver {
 	t.Helper()
 	r := newSystemResolver(t, "", "search a.test b.test c.test\n", servers...)
-	r.exchange = func(ctx context.Context, server, name string, qtype uint16, p policy) (*dns.Msg, error) {
+	*r.exchange = func(ctx context.Context, server, name string, qtype uint16, p policy) (*dns.Msg, error) {
 		ctx, cancel := context.WithTimeout(ctx, p.timeout)
 		defer cancel()
 
