@@ -57,7 +57,7 @@ var (
 		Severity: Degraded,
 		Message:  "the peer CA expired at {time}, so members cannot connect to each other or restart, and the CAs cannot be rotated; the data is intact",
 		Remedies: remedies{
-			do(`if this host's clock is right, create new CAs with "conclave recover": follow "Every CA has expired" in docs/recovery.md`),
+			do(`if this host's clock is right, recover the cluster with new CAs: follow "Every CA has expired" in docs/recovery.md`),
 		},
 	})
 	ClientCAEarly = declare(Kind{
