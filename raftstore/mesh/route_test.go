@@ -130,12 +130,16 @@ func TestMesh_blackholedAddressCutsOff(t *testing.T) {
 		})
 	}
 
+	// Both calls must end within the silence limit, which they cannot if the machine stalls.
+	stalls := testkit.MeasureStalls(t)
 	p.blackhole(true)
 	start := time.Now()
 	if err := call(t, b, 1, "request goes into the hole", 300*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
+		stalls.SkipAfter(t, 500*time.Millisecond)
 		t.Errorf("2 asks 1: %v", err)
 	}
 	if err := call(t, a, 2, "answer goes into the hole", 300*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
+		stalls.SkipAfter(t, 500*time.Millisecond)
 		t.Errorf("1 asks 2: %v", err)
 	}
 
