@@ -51,7 +51,7 @@ func recoveryRows(t *testing.T) map[string][]string {
 
 	rows := map[string][]string{}
 	command := regexp.MustCompile("`conclave ([^`]+)`")
-	for i, line := range strings.Split(table, "\n") {
+	for i, line := range strings.Split(strings.TrimSpace(table), "\n") {
 		if i < 2 {
 			continue // the header row
 		}
