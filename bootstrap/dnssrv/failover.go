@@ -29,7 +29,7 @@ type serverHealth struct {
 }
 
 // markTimedOut records the timeout of a query, unless the server has responded to another one since that was sent.
-// If no server has responded since, the timeout is no reason to prefer another: the name may hang on all of them.
+// If no server has responded since, the timeout is not a reason to prefer another: the name may hang on all of them.
 func (s *serverHealth) markTimedOut(server string, sent time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

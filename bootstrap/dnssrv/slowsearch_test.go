@@ -189,7 +189,7 @@ func TestResolver_slowSearchDomainRecovers(t *testing.T) {
 	}
 }
 
-// An outage of all domains is no reason to pass over the first one afterwards.
+// An outage of all domains is not a reason to pass over the first one afterwards.
 func TestResolver_outageKeepsTheOrderOfDomains(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var recovered atomic.Bool

@@ -20,7 +20,7 @@ func newClaimGuard(cluster *Cluster, revision int64) *claimGuard {
 	return &claimGuard{keyspaces: newKeyspaces(cluster, revision), removed: map[string]bool{}, written: map[string][]string{}}
 }
 
-// An effect is what a change does to a Kubernetes object.
+// An effect describes how a change affects a Kubernetes object.
 type effect struct {
 	before, after kubernetes.Object
 	deletes       bool // the key is deleted, or the object starts to terminate

@@ -20,7 +20,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/takeover"
 )
 
-// etcdMember is what etcdPeers finds out about the etcd that a start would take over.
+// etcdMember holds the findings of etcdPeers about the etcd that a start would take over.
 type etcdMember struct {
 	// resumeErr is why the converted member would refuse the settings.
 	resumeErr error
