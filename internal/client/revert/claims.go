@@ -27,6 +27,7 @@ type effect struct {
 	removes       bool // the object is deleted, or may be overwritten with another one
 	reowns        bool // the object stays, with other owners
 	rebinds       bool // a volume loses its claim
+	scalesDown    bool // a StatefulSet may lose pods, and delete their claims
 	hidden        bool // an object is overwritten, and a value is unreadable
 }
 
@@ -41,14 +42,22 @@ func effectOf(c Change) effect {
 	e.removes = e.deletes || mayBeAnother || areDifferentObjects(e.before, e.after)
 	e.reowns = exists && !e.removes && len(e.after.Owners) > 0 && !slices.Equal(e.before.Owners, e.after.Owners)
 	e.rebinds = e.before.ClaimUID != "" && e.before.ClaimUID != e.after.ClaimUID
+	e.scalesDown = scalesDown(e.before.StatefulSet, e.after.StatefulSet)
 	return e
+}
+
+func scalesDown(before, after *kubernetes.StatefulSet) bool {
+	if before == nil || after == nil || !after.DeletesWhenScaled {
+		return false
+	}
+	return after.FirstOrdinal > before.FirstOrdinal || after.FirstOrdinal+after.Replicas < before.FirstOrdinal+before.Replicas
 }
 
 // check skips a change if it endangers a claim, and otherwise counts it as written.
 func (g *claimGuard) check(ctx context.Context, c *Change) (err error) {
 	e := effectOf(*c)
 	undo := g.record(e)
-	if !e.removes && !e.reowns && !e.rebinds && !e.hidden {
+	if !e.removes && !e.reowns && !e.rebinds && !e.scalesDown && !e.hidden {
 		return nil
 	}
 
@@ -102,13 +111,13 @@ func dangerWithoutClaims(name kubernetes.Key, e effect) Reason {
 	switch {
 	case isClaim && (e.before.Volume != "" || e.before.Unreadable):
 		return BoundClaim
-	case e.removes, e.reowns, e.rebinds, isClaim, name.Resource == volumeResource:
+	case e.removes, e.reowns, e.rebinds, e.scalesDown, isClaim, name.Resource == volumeResource:
 		return MayOwnClaim
 	}
 	return ""
 }
 
-// directDanger checks a change of a claim itself, of its volume, or of its namespace.
+// directDanger checks a change of a claim itself, of its volume, of its namespace, or of the StatefulSet that uses it.
 func directDanger(claims []claim, name kubernetes.Key, e effect) Reason {
 	for _, c := range claims {
 		isVolume := name.Resource == volumeResource && (c.Unreadable || c.Volume == name.Name)
@@ -120,6 +129,8 @@ func directDanger(claims []claim, name kubernetes.Key, e effect) Reason {
 			return NeededByClaim
 		case isNamespace && (e.deletes || (e.removes && e.hidden)):
 			return NeededByClaim
+		case e.scalesDown && e.before.StatefulSet.Uses(c.name.Name) && !e.after.StatefulSet.Uses(c.name.Name):
+			return ScalesDown
 		}
 	}
 	return ""

@@ -147,6 +147,49 @@ func TestRevert_deletesNoBoundClaim(t *testing.T) {
 	})
 }
 
+// The pod with the ordinal 2 has the only bound claim.
+func TestRevert_scalesNoBoundClaimAway(t *testing.T) {
+	const set = "statefulsets/shop/db"
+	spec := func(firstOrdinal, replicas int, whenScaled string) fields {
+		return fields{
+			"replicas": replicas, "ordinals": fields{"start": firstOrdinal},
+			"volumeClaimTemplates":                 []fields{{"metadata": fields{"name": "data"}}},
+			"persistentVolumeClaimRetentionPolicy": fields{"whenScaled": whenScaled},
+		}
+	}
+
+	withShop(t, func(f *fixture) {
+		for _, tc := range []struct {
+			name          string
+			target, later fields
+			skipped       bool
+		}{
+			{"fewer replicas", spec(0, 2, "Delete"), spec(0, 3, "Delete"), true},
+			{"the policy returns too", spec(0, 2, "Delete"), spec(0, 3, "Retain"), true},
+			{"higher ordinals", spec(3, 3, "Delete"), spec(0, 3, "Delete"), true},
+			{"claims are retained", spec(0, 2, "Retain"), spec(0, 3, "Delete"), false},
+			{"more replicas", spec(0, 4, "Delete"), spec(0, 3, "Delete"), false},
+			{"the pod stays", spec(0, 3, "Delete"), spec(0, 4, "Delete"), false},
+			{"the pod is gone already", spec(0, 1, "Delete"), spec(0, 2, "Retain"), false},
+		} {
+			f.clear()
+			f.arrange("namespace volume")
+			f.object("persistentvolumeclaims/shop/data-db-2", "PersistentVolumeClaim", "claim", nil, fields{"volumeName": "disk"})
+			f.object(set, "StatefulSet", "set", nil, tc.target)
+			target := f.revision()
+			f.object(set, "StatefulSet", "set", nil, tc.later)
+
+			clear(f.skipped)
+			p, written, err := f.planObjects(target, shop)
+			f.check(err)
+			skipped := f.skipped[set] == ScalesDown && p.Failed() == 1
+			if skipped != tc.skipped || slices.Contains(written, set) == tc.skipped {
+				f.t.Errorf("%s: writes %v, skips %v and fails %d", tc.name, written, f.skipped, p.Failed())
+			}
+		}
+	})
+}
+
 func TestRevert_claimAfterThePreview(t *testing.T) {
 	withShop(t, func(f *fixture) {
 		target := f.revision()

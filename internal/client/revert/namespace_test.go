@@ -25,7 +25,7 @@ func (f *fixture) object(key, kind, uid string, metadata, spec fields) {
 	apiVersion := "v1"
 	if name.Definition() != "" {
 		apiVersion = "example.com/v1"
-	} else if kind == "ReplicaSet" {
+	} else if kind == "ReplicaSet" || kind == "StatefulSet" {
 		apiVersion = "apps/v1"
 	}
 

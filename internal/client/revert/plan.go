@@ -47,6 +47,7 @@ const (
 	BoundClaim     Reason = "bound_claim"      // Kubernetes may delete the volume of a claim that disappears
 	NamespaceInUse Reason = "namespace_in_use" // deleting the namespace would leave objects behind
 	NeededByClaim  Reason = "needed_by_claim"  // it is an owner, the namespace or the volume of a bound claim
+	ScalesDown     Reason = "scales_down"      // a StatefulSet would lose a pod, and delete its bound claim
 	MayOwnClaim    Reason = "may_own_claim"    // the claims or their owners cannot be read
 )
 
@@ -76,7 +77,7 @@ func (n *Counts) Writes() int64 { return n.Created + n.Changed + n.Deleted }
 
 // Failed returns the number of keys that are skipped although they should have been written.
 func (n *Counts) Failed() int64 {
-	forClaims := n.Skipped[BoundClaim] + n.Skipped[NeededByClaim] + n.Skipped[MayOwnClaim]
+	forClaims := n.Skipped[BoundClaim] + n.Skipped[NeededByClaim] + n.Skipped[ScalesDown] + n.Skipped[MayOwnClaim]
 	return n.Skipped[Conflict] + n.Skipped[TooLarge] + n.Skipped[Recreated] + forClaims
 }
 

@@ -24,6 +24,8 @@ type Object struct {
 	ClaimUID     string   // the claim of a PersistentVolume
 	Addresses    []string // the cluster IPs and node ports of a Service
 	LoadBalancer bool     // the type of a Service
+
+	StatefulSet *StatefulSet // nil for other kinds
 }
 
 // The first bytes of stored values.
@@ -89,6 +91,8 @@ func describe(fields map[string]any) Object {
 	switch at[string](fields, "apiVersion") + " " + o.Kind {
 	case "apps/v1 ReplicaSet":
 		o.Idle = fmt.Sprint(at[any](spec, "replicas")) == "0"
+	case "apps/v1 StatefulSet":
+		o.StatefulSet = describeStatefulSet(at[string](fields, "metadata", "name"), spec)
 	case "v1 PersistentVolumeClaim":
 		o.Volume = at[string](spec, "volumeName")
 	case "v1 PersistentVolume":

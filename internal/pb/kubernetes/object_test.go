@@ -37,6 +37,9 @@ func TestRead(t *testing.T) {
 	const definition = `{"apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition","metadata":{"name":"a","uid":"u"}}`
 	metadata := bytesField(1, bytesField(5, "u"), bytesField(9, varintField(1, 1700000000)), bytesField(13, bytesField(4, "owner"), varintField(6, 1)))
 	service := bytesField(2, bytesField(1, varintField(5, 30080)), bytesField(1, varintField(5, 0)), bytesField(18, "10.0.0.1"), bytesField(4, "LoadBalancer"))
+	set := envelope("apps/v1", "StatefulSet", bytesField(1, bytesField(1, "db")), bytesField(2, varintField(1, 3),
+		bytesField(4, bytesField(1, bytesField(1, "data"))), bytesField(10, bytesField(2, "Delete")), bytesField(11, varintField(1, 5))))
+	wantSet := &StatefulSet{ClaimPrefixes: []string{"data-db-"}, FirstOrdinal: 5, Replicas: 3, DeletesWhenScaled: true}
 
 	for _, tc := range []struct {
 		key, value string
@@ -48,6 +51,7 @@ func TestRead(t *testing.T) {
 		{"/k", string(envelope("v1", "PersistentVolumeClaim", bytesField(2, bytesField(3, "v")))), Object{Kind: "PersistentVolumeClaim", Volume: "v"}},
 		{"/k", string(envelope("v1", "PersistentVolume", bytesField(2, bytesField(4, bytesField(4, "c"))))), Object{Kind: "PersistentVolume", ClaimUID: "c"}},
 		{"/k", string(envelope("apps/v1", "ReplicaSet", bytesField(2, varintField(1, 0)))), Object{Kind: "ReplicaSet", Idle: true}},
+		{"/k", string(set), Object{Kind: "StatefulSet", StatefulSet: wantSet}},
 		{"/k", "k8s:enc:aescbc:v1:key:...", Object{Unreadable: true}},
 		{"/k", "k8s\x00\xff", Object{Unreadable: true}},
 		{"/other/example.com/widgets/shop/a", widget, Object{Kind: "Widget", UID: "u", Custom: true}},
