@@ -12,6 +12,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/notice"
 	"github.com/conclave-kv/conclave/pki/acme"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -63,6 +64,17 @@ func (sec *security) reportACMEFiles(err error) {
 		return
 	}
 	sec.addNotice(health.ACMEFileUnusable.New(health.Args{"error": err}).Notice())
+}
+
+// acmeNotices reports a client port that still waits for its first certificate.
+func (a *attempt) acmeNotices() []*notice.Notice {
+	if a.host.ACME == nil {
+		return nil
+	}
+	if _, err := a.host.ACME.Certificate(); err == nil {
+		return nil
+	}
+	return []*notice.Notice{health.ACMENoCertificate.New(nil).Notice()}
 }
 
 // checkChallengePort tests the address for ACME challenges. If the system refuses it, only a founding member fails to

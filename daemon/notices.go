@@ -74,6 +74,7 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 		}
 
 		all = append(all, a.security.caNotices()...)
+		all = append(all, a.acmeNotices()...)
 		all = append(all, a.hintNotices(dns)...)
 		all = append(all, a.auditNotices()...)
 		all = append(all, a.logOutputNotices()...)

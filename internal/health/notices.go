@@ -178,6 +178,12 @@ var (
 		Message:  "the certificate of the client port cannot be ordered or renewed: {error}",
 		Remedies: remedies{do("repair the file; the member reads it again without a restart")},
 	})
+	ACMENoCertificate = declare(Kind{
+		Code:     "acme-no-certificate",
+		Severity: Degraded,
+		Message:  "clients cannot connect with TLS until the ACME server issues a certificate",
+		Remedies: remedies{do("correct the cause that the member's log gives after \"waiting for a certificate\"; the member tries again")},
+	})
 	ACMEPortClosed = declare(Kind{
 		Code:     "acme",
 		Severity: Note,

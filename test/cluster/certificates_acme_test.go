@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -79,17 +80,20 @@ func TestACME_stepCA(t *testing.T) {
 			g.Admin = filepath.Join(g.Dir, "admin")
 			mustRun(t, g.Dir, conclave, "cert", "issue", "--ca-dir", ca, "--profile", "client", "--cn", "admin", "--out", g.Admin)
 
-			start := func() {
-				trusted := filepath.Join(ca, "ca.pem")
-				launchWith(m, conclave, "--acme-directory", "https://"+s.addr+"/acme/acme/directory", "--acme-ca-file", filepath.Join(g.Dir, "root.pem"),
-					"--acme-challenge", challenge, "--listen-acme", net.JoinHostPort(m.IP, port(s)), "--trusted-ca-file", trusted, "--client-cert-auth",
-					"--peer-cert-file", filepath.Join(m.Home, "peer", m.Name+".pem"), "--peer-key-file", filepath.Join(m.Home, "peer", m.Name+"-key.pem"),
-					"--peer-trusted-ca-file", trusted, "--peer-client-cert-auth")
+			trusted := filepath.Join(ca, "ca.pem")
+			flags := []string{
+				"--acme-directory", "https://" + s.addr + "/acme/acme/directory", "--acme-ca-file", filepath.Join(g.Dir, "root.pem"),
+				"--acme-challenge", challenge, "--listen-acme", net.JoinHostPort(m.IP, port(s)), "--trusted-ca-file", trusted, "--client-cert-auth",
+				"--peer-cert-file", filepath.Join(m.Home, "peer", m.Name+".pem"), "--peer-key-file", filepath.Join(m.Home, "peer", m.Name+"-key.pem"),
+				"--peer-trusted-ca-file", trusted, "--peer-client-cert-auth",
 			}
 
-			start()
+			launchWith(m, conclave, flags...)
 			const waiting = "waiting for a certificate"
 			m.Proc.AwaitOutput(serveTimeout, waiting, "connection refused", "ready to serve client requests")
+			doctor := slices.Concat([]string{conclave, "doctor"}, m.Flags(), flags)
+			awaitDoctorOutput(t, m.Home, doctor, "failed notices", "until the ACME server issues a certificate")
+
 			s.launch(t)
 			m.Proc.AwaitOutput(serveTimeout, "obtained a certificate for the client port")
 			if n := strings.Count(m.Proc.Output(), waiting); n != 1 {
@@ -111,7 +115,7 @@ func TestACME_stepCA(t *testing.T) {
 			s.proc.Kill()
 			first = servedCertificate(t, m)
 			m.Proc.Stop()
-			start()
+			launchWith(m, conclave, flags...)
 			m.Proc.AwaitOutput(serveTimeout, "ready to serve client requests")
 			if !bytes.Equal(servedCertificate(t, m), first) {
 				t.Error("the member does not present its stored certificate")
