@@ -71,19 +71,16 @@ func selectRows(t *testing.T) []row {
 	return rows
 }
 
-// compare runs both systems at the same time, so that a stall of the machine affects both. It returns
-// the row's line of the table.
+// compare judges a row by the medians of its rounds, and returns its line of the table.
 func compare(t *testing.T, r row, conclave, etcd system) string {
-	var ours, theirs *result
-	var both sync.WaitGroup
-	both.Go(func() {
-		t.Run("conclave", func(t *testing.T) { ours = measure(t, r, conclave) })
-	})
-	both.Go(func() {
-		t.Run("etcd", func(t *testing.T) { theirs = measure(t, r, etcd) })
-	})
-	both.Wait()
+	var ourRounds, theirRounds []*result
+	for range r.rounds() {
+		ours, theirs := measureBoth(t, r, conclave, etcd)
+		ourRounds = append(ourRounds, ours)
+		theirRounds = append(theirRounds, theirs)
+	}
 
+	ours, theirs := summarize(ourRounds), summarize(theirRounds)
 	line := tableLine(r, ours, theirs)
 	t.Log(line)
 	if ours == nil || theirs == nil {
@@ -94,7 +91,20 @@ func compare(t *testing.T, r row, conclave, etcd system) string {
 	return line
 }
 
-// A run is one row on one system.
+// measureBoth runs both systems at the same time, so that a stall of the machine affects both.
+func measureBoth(t *testing.T, r row, conclave, etcd system) (ours, theirs *result) {
+	var both sync.WaitGroup
+	both.Go(func() {
+		t.Run("conclave", func(t *testing.T) { ours = measure(t, r, conclave) })
+	})
+	both.Go(func() {
+		t.Run("etcd", func(t *testing.T) { theirs = measure(t, r, etcd) })
+	})
+	both.Wait()
+	return ours, theirs
+}
+
+// A run is one round of a row on one system.
 type run struct {
 	*cluster
 	row    row

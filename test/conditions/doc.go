@@ -3,7 +3,8 @@
 //
 // A row is one set of conditions. Three members of each system, with default settings, run it at the same
 // time for 20 seconds. conclave uses mutual TLS for peers and clients, and etcd uses plaintext. A seed
-// determines the random rows, but not the timing.
+// determines the random rows, but not the timing. A row with packet loss runs five times, and is judged by
+// the median of each measure, except that every exit counts.
 //
 // Each member has a client that starts five puts and five linearizable gets a second, with a timeout of
 // five seconds, and keeps three leases alive. If the row stops that member, its client uses all members.

@@ -3,6 +3,7 @@
 package conditions
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -73,6 +74,34 @@ type result struct {
 	exits       int
 }
 
+// summarize returns the median of each measure, but counts every exit. It returns nil if a round has failed.
+func summarize(rounds []*result) *result {
+	if slices.Contains(rounds, nil) {
+		return nil
+	}
+
+	summary := &result{
+		elections:   median(rounds, func(r *result) int { return r.elections }),
+		failed:      median(rounds, func(r *result) int { return r.failed }),
+		lostLeases:  median(rounds, func(r *result) int { return r.lostLeases }),
+		longestWait: median(rounds, func(r *result) time.Duration { return r.longestWait }),
+		largeStored: median(rounds, func(r *result) int { return r.largeStored }),
+	}
+	for _, r := range rounds {
+		summary.exits += r.exits
+	}
+	return summary
+}
+
+func median[T cmp.Ordered](rounds []*result, measure func(*result) T) T {
+	var values []T
+	for _, r := range rounds {
+		values = append(values, measure(r))
+	}
+	slices.Sort(values)
+	return values[len(values)/2]
+}
+
 // clearlyWorse applies the rule in the package comment, and lists the measures that break it.
 func clearlyWorse(conclave, etcd result) (measures []string) {
 	if conclave.elections > 2*etcd.elections+1 {
@@ -131,6 +160,22 @@ func TestClearlyWorse_limits(t *testing.T) {
 	beyond := result{elections: 4, failed: 41, lostLeases: 4, longestWait: 4001 * ms, largeStored: 3, exits: 1}
 	if got := clearlyWorse(beyond, etcd); len(got) != 6 {
 		t.Errorf("beyond the limits: got %q, want all six measures", got)
+	}
+}
+
+func TestSummarize_mediansButEveryExit(t *testing.T) {
+	rounds := []*result{
+		{elections: 9, failed: 2, lostLeases: 0, longestWait: 3 * ms, largeStored: 4, exits: 1},
+		{elections: 1, failed: 90, lostLeases: 2, longestWait: 1 * ms, largeStored: 5},
+		{elections: 0, failed: 1, lostLeases: 9, longestWait: 9 * ms, largeStored: 0},
+	}
+	want := result{elections: 1, failed: 2, lostLeases: 2, longestWait: 3 * ms, largeStored: 4, exits: 1}
+	if got := summarize(rounds); *got != want {
+		t.Errorf("got %+v, want %+v", *got, want)
+	}
+
+	if got := summarize(append(rounds, nil)); got != nil {
+		t.Errorf("with a failed round: got %+v, want no result", *got)
 	}
 }
 

@@ -53,6 +53,14 @@ type row struct {
 	idle    bool // no puts or gets precede the action
 }
 
+// rounds returns how often the row runs. Where packets are lost at random, either system can lose one round by chance.
+func (r row) rounds() int {
+	if r.link.LossPercent > 0 {
+		return 5
+	}
+	return 1
+}
+
 var namedRows = []row{
 	{name: "lossy-large", link: slowhost.Link{RoundTrip: 20 * ms, LossPercent: 1}, large: true},
 	{name: "far-lossy", link: slowhost.Link{RoundTrip: 150 * ms, LossPercent: 2}},

@@ -274,7 +274,7 @@
 
 - name: conditions
   group: soak
-  about: On slow disks and poor links, conclave is not clearly worse than etcd; ROWS selects rows (root, 12 minutes)
+  about: On slow disks and poor links, conclave is not clearly worse than etcd; ROWS selects rows (root, half an hour)
   run: |
     make interop-programs
     logs=${LOGS:+$(realpath -m "$LOGS")}
@@ -283,7 +283,7 @@
       -rows "$ROWS" -seed $SEED -size $SIZE -logs "$logs"
   sizes: {ROWS: ".*", SEED: 1, SIZE: 12, ROWS_AT_ONCE: 1, LOGS: ""}
   # It measures how long clients wait, so it runs alone.
-  check: {lane: first, limit: 20m, sizes: {SIZE: 4, ROWS_AT_ONCE: 2}}
+  check: {lane: first, limit: 30m, sizes: {SIZE: 4, ROWS_AT_ONCE: 2}}
 
 - name: recoveries
   group: soak
