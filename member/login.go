@@ -11,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/token"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -20,6 +21,9 @@ const (
 	maxLoginAttempts = 3
 	// maxLoggedName bounds how many bytes of a user name are logged. A client may send any name.
 	maxLoggedName = 100
+	// minRejectionTime is the least time that a rejected login takes. Many need no password check, so a client
+	// that retries at once would otherwise fill the audit log.
+	minRejectionTime = 250 * time.Millisecond
 )
 
 // Authenticate checks a user's password and returns a token. After some failures, further logins
@@ -28,6 +32,24 @@ const (
 func (m *Member) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	ctx, cancel := m.withTimeout(ctx)
 	defer cancel()
+
+	// The client must receive a rejection before its deadline.
+	deadline, _ := ctx.Deadline()
+	rejectAt := time.Now().Add(min(minRejectionTime, time.Until(deadline)/2))
+
+	resp, err := m.authenticate(ctx, r)
+	if isRejection(err) {
+		wait.For(ctx, time.Until(rejectAt))
+	}
+	return resp, err
+}
+
+func isRejection(err error) bool {
+	return errors.Is(err, auth.ErrFailed) || errors.Is(err, auth.ErrNoPassword) || errors.Is(err, ErrLoginsSlowed)
+}
+
+// authenticate serves a login in its turn, which it gives up before it returns.
+func (m *Member) authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	if err := m.linearize(ctx); err != nil {
 		return nil, err
 	}
@@ -70,7 +92,7 @@ func (m *Member) checkPassword(ctx context.Context, attempt *token.Attempt, v *a
 	switch {
 	case u != nil && !u.HasPassword():
 		return nil, auth.ErrNoPassword
-	case repeated: // not logged, because nothing limits its rate
+	case repeated: // the first failure was logged
 		return nil, auth.ErrFailed
 	}
 

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -140,5 +141,35 @@ func TestAuth_oldPasswordLocksNobodyOut(t *testing.T) {
 		}
 		wantLogin("alice", "other", codes.OK)
 		wantLogin("newcomer", "other", codes.OK)
+	})
+}
+
+// Each rejection is audited, so a client that retries without a pause must be slowed, whatever the reason.
+func TestAuth_rejectedLoginsTakeTime(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		url := testcluster.Start(t, 1, testcluster.Options{}).Members[0].ClientURL
+		root := client(t, url)
+		_, err := root.UserAddWithOptions(t.Context(), "robot", "", &clientv3.UserAddOptions{NoPassword: true})
+		testkit.Must(t, err)
+		setUpUsers(t, root)
+		service := pb.NewAuthClient(dialGRPC(t, url))
+
+		// root's password differs each time, so its logins are soon refused without a check.
+		for i := range 15 {
+			for user, password := range map[string]string{"alice": "old", "robot": "any", "root": fmt.Sprint("guess", i)} {
+				began := time.Now()
+				_, err := service.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: user, Password: password})
+				if took := time.Since(began); err == nil || took < 250*time.Millisecond {
+					t.Fatalf("login %d of %s took %v: %v", i, user, took, err)
+				}
+			}
+		}
+
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		_, err = service.Authenticate(ctx, &pb.AuthenticateRequest{Name: "alice", Password: "old"})
+		if status.Code(err) != codes.InvalidArgument {
+			t.Errorf("with a short deadline: %v, want the rejection", err)
+		}
 	})
 }
