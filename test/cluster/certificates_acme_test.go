@@ -91,7 +91,7 @@ func TestACME_stepCA(t *testing.T) {
 			launchWith(m, conclave, flags...)
 			const waiting = "waiting for a certificate"
 			m.Proc.AwaitOutput(serveTimeout, waiting, "connection refused", "ready to serve client requests")
-			doctor := slices.Concat([]string{conclave, "doctor"}, m.Flags(), flags)
+			doctor := slices.Insert(slices.Clone(m.Proc.Cmd.Args), 1, "doctor")
 			awaitDoctorOutput(t, m.Home, doctor, "failed notices", "until the ACME server issues a certificate")
 
 			s.launch(t)
