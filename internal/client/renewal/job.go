@@ -207,8 +207,13 @@ func checkUnchanged(f *File) error {
 
 // ownerChanges warns about the files that everybody can read, and whose owner could not be kept.
 func ownerChanges(writes []Write) (warnings []Message) {
+	const readByOthers = 0o004
 	for _, w := range writes {
 		old := w.File.Access
+		if old.Mode&readByOthers == 0 {
+			continue // only a group without access can have changed
+		}
+
 		now, err := readFile(w.File.Path)
 		if err == nil && (now.Access.UID != old.UID || now.Access.GID != old.GID) {
 			text := term.Escapef("%s belonged to %d:%d, which this user cannot set; everybody can still read it", w.File.Path, old.UID, old.GID)
