@@ -37,18 +37,18 @@ type UnreachableError struct {
 	OtherCA      bool // a member of the client certificate's cluster has a CA that the client does not trust
 	Unanswered   bool // the client was connected, and no server has sent an error
 
-	cause      error
-	connected  bool // to at least one endpoint
-	caRejected bool // a server does not trust the CA of the client certificate
-	state      string
-	last       *problem.Fixed
+	cause     error
+	connected bool // to at least one endpoint
+	lockedOut bool // see LockedOutByCA
+	state     string
+	last      *problem.Fixed
 }
 
 func (u *UnreachableError) Unwrap() error { return u.cause }
 
-// LockedOutByCA reports whether the client has no connection, and a server has responded with a mismatch of CAs, as
-// after the client's CA was retired.
-func (u *UnreachableError) LockedOutByCA() bool { return !u.connected && (u.OtherCA || u.caRejected) }
+// LockedOutByCA reports whether every endpoint has responded with a mismatch of CAs, as after the client's CA was
+// retired. One response is not enough, because that member may have missed a rotation.
+func (u *UnreachableError) LockedOutByCA() bool { return u.lockedOut }
 
 // As provides the code of the last error that a server sent.
 func (u *UnreachableError) As(target any) bool {

@@ -58,7 +58,7 @@ type cause struct {
 	closed       bool // see UnreachableError
 	mayBeRevoked bool // see UnreachableError
 	otherCA      bool // see UnreachableError
-	caRejected   bool // see UnreachableError
+	caRejected   bool // the server does not trust the CA of the client certificate
 }
 
 func newMonitor(endpoints []string, h hints) *Monitor {
@@ -334,6 +334,7 @@ func (m *Monitor) Rejection() *UnreachableError {
 
 // classify records in u how connections have failed.
 func (m *Monitor) classify(u *UnreachableError) {
+	mismatches := 0
 	for _, endpoint := range m.byAddress {
 		if endpoint.up || endpoint.cause == nil {
 			continue
@@ -342,8 +343,11 @@ func (m *Monitor) classify(u *UnreachableError) {
 		u.Closed = u.Closed || endpoint.cause.closed
 		u.MayBeRevoked = u.MayBeRevoked || endpoint.cause.mayBeRevoked
 		u.OtherCA = u.OtherCA || endpoint.cause.otherCA
-		u.caRejected = u.caRejected || endpoint.cause.caRejected
+		if endpoint.cause.otherCA || endpoint.cause.caRejected {
+			mismatches++
+		}
 	}
+	u.lockedOut = mismatches > 0 && mismatches == len(m.byAddress)
 }
 
 // summary lists the connected addresses, the failed ones with their causes, and the hints for

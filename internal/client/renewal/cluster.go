@@ -15,7 +15,7 @@ import (
 )
 
 // ErrLockedOut means that the caller and the cluster no longer trust each other's CAs, so waiting does not help.
-var ErrLockedOut = errors.New("no renewal can succeed with these credentials, because their CA is retired or not the cluster's")
+var ErrLockedOut = errors.New("no renewal can succeed with these credentials, because their CA is retired, or unknown to these members")
 
 // A Call is some requests to a cluster.
 type Call = func(context.Context, *clientv3.Client) error
