@@ -112,7 +112,7 @@ export async function grantRight(role) {
   const hint = h('p', {class: 'hint'});
   const pattern = h('input', {type: 'text', autocomplete: 'off', autocapitalize: 'none', spellcheck: 'false'});
   const limit = h('input', {type: 'number', min: 1, value: '20'});
-  const issueFields = h('div', null, field('Name pattern', pattern), field('Maximum unexpired certificates per user', limit));
+  const issueFields = h('div', null, field('Name pattern', pattern), field('Maximum valid certificates per user', limit));
   const request = {role: role.name};
 
   const state = () => {

@@ -46,7 +46,7 @@ func roleCommand() *cli.Command {
 					"  renew                              renew the user's own certificate\n" +
 					"  issue client 'app-*' max 20        issue certificates for matching users who have no more access than the requester\n" +
 					"  issue server '*.example.com' max 5 issue certificates for matching hosts, except those of members\n" +
-					"max limits the number of unexpired certificates that each user can have issued."},
+					"max limits the number of valid certificates that each user can have issued."},
 			{Name: "revoke-right", Usage: "Revoke a right from a role", ArgsUsage: "<role name> <right>",
 				Flags: []cli.Flag{preview.Flag()}, Action: runRoleRevokeRight},
 		},
