@@ -76,9 +76,9 @@ func (f *File) Write(lines []byte) (int, error) {
 }
 
 // reopenIfMoved continues in a new file if another program, such as logrotate, has renamed or deleted the current one.
-// It also opens the file again if its descriptor no longer works, as after a share was mounted again.
+// It also opens the file again after its share was mounted again.
 func (f *File) reopenIfMoved() error {
-	if f.isNamedFile() {
+	if !isMoved(f.f.file, f.f.name) && !isRemounted(f.f.file, f.f.name) {
 		return nil
 	}
 
@@ -95,14 +95,24 @@ func (f *File) reopenIfMoved() error {
 	return f.retire(moved)
 }
 
-// isNamedFile reports whether the open file is still the one that its name leads to.
-func (f *File) isNamedFile() bool {
-	current, err := f.f.file.Stat()
+// isMoved reports whether an open file works, but its name no longer leads to it.
+func isMoved(file *os.File, name string) bool {
+	current, err := file.Stat()
 	if err != nil {
 		return false
 	}
-	named, err := os.Stat(f.f.name)
-	return err == nil && os.SameFile(current, named)
+	named, err := os.Stat(name)
+	return err != nil || !os.SameFile(current, named)
+}
+
+// isRemounted reports whether an open file no longer works, although its name exists. While the name is missing,
+// its share may be unmounted. A new file must not be created then, because the next mount would hide it.
+func isRemounted(file *os.File, name string) bool {
+	if _, err := file.Stat(); err == nil {
+		return false
+	}
+	_, err := os.Stat(name)
+	return err == nil
 }
 
 // isDeleted reports whether an open file has no name left, so that what is written to it is lost.

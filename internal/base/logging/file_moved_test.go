@@ -1,6 +1,7 @@
 package logging
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -41,20 +42,42 @@ func TestFile_continuesAtItsName(t *testing.T) {
 	}
 }
 
-// A share that is mounted again leaves a descriptor on which every call fails.
-func TestFile_replacesADeadDescriptor(t *testing.T) {
-	name := filepath.Join(t.TempDir(), "audit.log")
-	f, err := OpenFile(name, Rotation{MaxSize: 1})
-	testkit.Must(t, err)
-	defer f.Close()
-	_, err = f.Write([]byte("before\n"))
-	testkit.Must(t, err)
+// A share that has failed leaves a descriptor on which every call fails.
+func TestFiles_resumeAfterARemount(t *testing.T) {
+	for kind, open := range map[string]func(name string) (io.WriteCloser, *os.File){
+		"audit log": func(name string) (io.WriteCloser, *os.File) {
+			f, err := OpenFile(name, Rotation{MaxSize: 1})
+			testkit.Must(t, err)
+			return f, f.f.file
+		},
+		"output": func(name string) (io.WriteCloser, *os.File) {
+			f := &outputFile{name: name}
+			testkit.Must(t, f.open())
+			return f, f.current()
+		},
+		"rotated output": func(name string) (io.WriteCloser, *os.File) {
+			f := &outputFile{name: name, rotation: &Rotation{MaxSize: 1}}
+			testkit.Must(t, f.open())
+			return f, f.current()
+		},
+	} {
+		name := filepath.Join(t.TempDir(), "log")
+		unmounted := filepath.Join(t.TempDir(), "log")
+		f, descriptor := open(name)
+		defer f.Close()
+		_, err := f.Write([]byte("before\n"))
+		testkit.Must(t, err)
 
-	testkit.Must(t, f.f.file.Close())
-	_, err = f.Write([]byte("after\n"))
-	testkit.Must(t, err)
+		testkit.Must(t, descriptor.Close())
+		testkit.Must(t, os.Rename(name, unmounted))
+		if _, err := f.Write([]byte("hidden\n")); err == nil {
+			t.Errorf("%s: a write succeeded while the share was unmounted", kind)
+		}
 
-	if got, _ := os.ReadFile(name); string(got) != "before\nafter\n" {
-		t.Errorf("the file has %q", got)
+		testkit.Must(t, os.Rename(unmounted, name))
+		_, err = f.Write([]byte("after\n"))
+		if got, _ := os.ReadFile(name); err != nil || string(got) != "before\nafter\n" {
+			t.Errorf("%s: after the mount, the file has %q: %v", kind, got, err)
+		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// outputFile is a file of --log-outputs. Write opens it if it is not open yet, or was deleted.
+// outputFile is a file of --log-outputs. Write opens it if it is not open yet, was deleted, or was mounted again.
 // It is for one goroutine at a time.
 type outputFile struct {
 	name     string
@@ -39,8 +39,8 @@ func (f *outputFile) open() error {
 }
 
 func (f *outputFile) Write(lines []byte) (int, error) {
-	if f.out != nil && isDeleted(f.current()) {
-		_ = f.out.Close() // its content is gone anyway
+	if f.out != nil && (isDeleted(f.current()) || isRemounted(f.current(), f.name)) {
+		_ = f.out.Close() // nothing can be saved through it
 		f.out = nil
 	}
 
