@@ -47,10 +47,25 @@ func effectOf(c Change) effect {
 }
 
 func scalesDown(before, after *kubernetes.StatefulSet) bool {
-	if before == nil || after == nil || !after.DeletesWhenScaled {
+	switch {
+	case after == nil || !after.DeletesWhenScaled:
 		return false
+	case before == nil:
+		return true // it may adopt more pods than it has replicas
 	}
 	return after.FirstOrdinal > before.FirstOrdinal || after.FirstOrdinal+after.Replicas < before.FirstOrdinal+before.Replicas
+}
+
+// scalesAway reports whether the StatefulSet would remove the pod of a claim, and delete the claim with it.
+func (e effect) scalesAway(claim string) bool {
+	if !e.scalesDown {
+		return false
+	}
+
+	before, after := e.before.StatefulSet, e.after.StatefulSet
+	ordinal, belongs := after.Ordinal(claim)
+	podMayExist := before == nil || before.HasPod(ordinal)
+	return belongs && podMayExist && !after.HasPod(ordinal)
 }
 
 // check skips a change if it endangers a claim, and otherwise counts it as written.
@@ -129,7 +144,7 @@ func directDanger(claims []claim, name kubernetes.Key, e effect) Reason {
 			return NeededByClaim
 		case isNamespace && (e.deletes || (e.removes && e.hidden)):
 			return NeededByClaim
-		case e.scalesDown && e.before.StatefulSet.Uses(c.name.Name) && !e.after.StatefulSet.Uses(c.name.Name):
+		case e.scalesAway(c.name.Name):
 			return ScalesDown
 		}
 	}

@@ -171,6 +171,8 @@ func TestRevert_scalesNoBoundClaimAway(t *testing.T) {
 			{"more replicas", spec(0, 4, "Delete"), spec(0, 3, "Delete"), false},
 			{"the pod stays", spec(0, 3, "Delete"), spec(0, 4, "Delete"), false},
 			{"the pod is gone already", spec(0, 1, "Delete"), spec(0, 2, "Retain"), false},
+			{"created with fewer replicas", spec(0, 2, "Delete"), nil, true},
+			{"created with enough replicas", spec(0, 3, "Delete"), nil, false},
 		} {
 			f.clear()
 			f.arrange("namespace volume")
@@ -178,6 +180,9 @@ func TestRevert_scalesNoBoundClaimAway(t *testing.T) {
 			f.object(set, "StatefulSet", "set", nil, tc.target)
 			target := f.revision()
 			f.object(set, "StatefulSet", "set", nil, tc.later)
+			if tc.later == nil {
+				f.arrange("-set")
+			}
 
 			clear(f.skipped)
 			p, written, err := f.planObjects(target, shop)

@@ -33,14 +33,18 @@ func integerAt(value any, names ...string) int64 {
 	return at[int64](value, names...)
 }
 
-// Uses reports whether one of the pods uses a claim of the same namespace.
-func (s *StatefulSet) Uses(claim string) bool {
+// Ordinal returns the number of the pod to which a claim of the same namespace would belong, if any.
+func (s *StatefulSet) Ordinal(claim string) (ordinal int64, ok bool) {
 	for _, prefix := range s.ClaimPrefixes {
 		suffix, matches := strings.CutPrefix(claim, prefix)
-		ordinal, err := strconv.ParseInt(suffix, 10, 64)
-		if matches && err == nil && ordinal >= s.FirstOrdinal && ordinal < s.FirstOrdinal+s.Replicas {
-			return true
+		if ordinal, err := strconv.ParseInt(suffix, 10, 64); matches && err == nil {
+			return ordinal, true
 		}
 	}
-	return false
+	return 0, false
+}
+
+// HasPod reports whether an ordinal is among the replicas.
+func (s *StatefulSet) HasPod(ordinal int64) bool {
+	return s.FirstOrdinal <= ordinal && ordinal < s.FirstOrdinal+s.Replicas
 }

@@ -137,8 +137,8 @@ var skipReasons = map[revert.Reason]struct{ text, advice string }{
 		"If you no longer need that data, delete the claim with kubectl, and run the original command again."},
 	revert.NeededByClaim: {"a claim with a volume depends on it", "Reverting the owner, namespace or volume of a claim can delete the data on that volume. " +
 		"If you no longer need that data, delete the claim and its workload with kubectl, and run the original command again."},
-	revert.ScalesDown: {"scaling it down would delete claims", "With whenScaled: Delete, a StatefulSet deletes the claims of the pods that it removes. " +
-		"If you no longer need their data, scale it down with kubectl, and run the original command again. Otherwise, correct it with kubectl."},
+	revert.ScalesDown: {"too few replicas for its claims", "With whenScaled: Delete, a StatefulSet deletes the claims of the pods beyond its replicas. " +
+		"Correct or create it with kubectl, with enough replicas. If you no longer need the data, then scale it down."},
 	revert.MayOwnClaim: {"may own a claim with a volume", "The claims or their owners are encrypted, or you may not read all of the API server's keys. " +
 		"Check the ownerReferences of the claims, and then delete or correct the object with kubectl."},
 	revert.NamespaceInUse: {"the namespace is still in use", "It has objects that changed after the preview."},
