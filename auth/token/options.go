@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/conclave-kv/conclave/internal/base/duration"
 )
@@ -57,6 +58,9 @@ func parseJWT(options map[string]string) (*JWT, error) {
 			method = v
 		case "audience":
 			audience = v
+			if !utf8.ValidString(v) { // JSON would change it, so no token would match
+				err = errors.New("is not valid UTF-8")
+			}
 		case "priv-key":
 			priv, err = os.ReadFile(v)
 		case "pub-key":

@@ -36,7 +36,12 @@ func FuzzParse_options(tf *testing.F) {
 		f.Fatal(err)
 	}
 
-	for _, seed := range []string{"simple", "jwt,sign-method=HS256,priv-key=key,ttl=1d,audience=a", "jwt,sign-method=EdDSA,priv-key=key,pub-key=pub"} {
+	for _, seed := range []string{
+		"simple",
+		"jwt,sign-method=HS256,priv-key=key,ttl=1d,audience=a",
+		"jwt,sign-method=HS256,priv-key=key,ttl=1d,audience=\xa3",
+		"jwt,sign-method=EdDSA,priv-key=key,pub-key=pub",
+	} {
 		f.Add(seed)
 	}
 
