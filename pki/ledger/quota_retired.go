@@ -13,23 +13,35 @@ import (
 // not count toward the limits. view returns the member's current ledger.
 //
 // Members count those certificates when they apply the command, and that cannot change without a new feature level.
-// So the command has limits that are higher by their number. One that is revoked while the command is under way is
-// therefore subtracted twice, for this command only.
+// So a command that exceeds a limit is proposed again, with limits that are higher by their number. One that is
+// revoked meanwhile is therefore subtracted twice, for this command only.
 func ProposeWithin(view func() *View, propose func(cmd []byte) error, i *pb.Issued, quotas []*pb.Quota, limit uint32, now int64) error {
+	proposeWith := func(quotas []*pb.Quota, limit uint32) error {
+		cmd, err := RecordWithin([]*pb.Issued{i}, quotas, limit, now)
+		if err != nil {
+			return err
+		}
+		return propose(cmd)
+	}
+
+	err := proposeWith(quotas, limit)
+	if !exceedsQuota(err) {
+		return err
+	}
+
+	// This reads all certificates of the caller, so only a request at a limit pays for it.
 	before := view().orEmpty()
 	retired := before.usageFor(i.GetBy(), quotas, now, before.fromRetiredCA)
+	if retired.valid == 0 {
+		return err
+	}
 
 	raisedQuotas := make([]*pb.Quota, len(quotas))
 	for n, q := range quotas {
 		raisedQuotas[n] = &pb.Quota{Profile: q.GetProfile(), Names: q.GetNames(), Max: raise(q.GetMax(), retired.covered[n])}
 	}
-	cmd, err := RecordWithin([]*pb.Issued{i}, raisedQuotas, raise(limit, retired.valid), now)
-	if err != nil {
-		return err
-	}
-
-	err = propose(cmd)
-	if fixed, ok := errors.AsType[*problem.Fixed](err); !ok || fixed.Code != problem.CertificateQuota {
+	err = proposeWith(raisedQuotas, raise(limit, retired.valid))
+	if !exceedsQuota(err) {
 		return err
 	}
 
@@ -37,6 +49,11 @@ func ProposeWithin(view func() *View, propose func(cmd []byte) error, i *pb.Issu
 	after := view().orEmpty()
 	trusted := after.usageFor(i.GetBy(), quotas, now, func(i *pb.Issued) bool { return !after.fromRetiredCA(i) })
 	return cmp.Or(trusted.check(&pb.RecordIssued{Issued: []*pb.Issued{i}, Within: quotas, Most: limit}), err)
+}
+
+func exceedsQuota(err error) bool {
+	fixed, ok := errors.AsType[*problem.Fixed](err)
+	return ok && fixed.Code == problem.CertificateQuota
 }
 
 func (v *View) fromRetiredCA(i *pb.Issued) bool {

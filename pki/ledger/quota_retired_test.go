@@ -58,3 +58,15 @@ func TestProposeWithin_ignoresRetiredCAs(t *testing.T) {
 		})
 	}
 }
+
+// The cost of a certificate must not grow with the number that its caller has.
+func TestProposeWithin_readsNoRecordsBelowTheLimits(t *testing.T) {
+	view := func() *View {
+		t.Error("the inventory was read")
+		return nil
+	}
+	accept := func([]byte) error { return nil }
+	if err := ProposeWithin(view, accept, requestedBy("ci", "app-1", "a", 9000), nil, 2, 2000); err != nil {
+		t.Error(err)
+	}
+}
