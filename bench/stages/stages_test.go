@@ -28,7 +28,7 @@ func TestRun_smallCluster(t *testing.T) {
 	}
 }
 
-// The mix is the one that bench cluster prints and docs/benchmarks.md quotes.
+// The mix is the one that bench cluster prints.
 func TestLoad_matchesModel(t *testing.T) {
 	l, err := newLoad(recordingPath, 1000)
 	if err != nil {
