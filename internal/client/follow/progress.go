@@ -11,8 +11,13 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
-// logInterval is how often progress is printed if the output is not a terminal.
-const logInterval = 30 * time.Second
+const (
+	// logInterval is how often progress is printed if the output is not a terminal.
+	logInterval = 30 * time.Second
+	// caughtUpDelay is how far a copy may be behind its source and still count as caught up. While
+	// clients write, some revisions are always in transit, so the lag may never be 0.
+	caughtUpDelay = 2 * pollInterval
+)
 
 // reporter prints the replication lag: on one status line of a terminal, or else as periodic lines.
 // It is safe for concurrent use.
@@ -27,6 +32,13 @@ type reporter struct {
 	drawn    bool // the status line is on the screen
 	caughtUp bool // "Caught up" was printed
 	last     time.Time
+	previous poll // at the last call of show
+}
+
+// A poll is the revision of the source at some time.
+type poll struct {
+	revision int64
+	at       time.Time
 }
 
 func (p *reporter) observeSource(revision int64) { storeMax(&p.sourceRevision, revision) }
@@ -67,14 +79,17 @@ func (p *reporter) fprintf(to io.Writer, format string, args ...any) {
 	fmt.Fprintf(to, format+"\n", args...)
 }
 
+// show prints the lag after a poll of the source, and says once that the copy has caught up.
 func (p *reporter) show() {
 	replicated := p.replicated.Load()
 	newest := p.sourceRevision.Load()
 	lag := max(newest-replicated, 0)
 
 	p.mu.Lock()
-	justCaughtUp := lag == 0 && !p.caughtUp
+	keepsUp := replicated >= p.previous.revision && time.Since(p.previous.at) <= caughtUpDelay
+	justCaughtUp := (lag == 0 || keepsUp) && !p.caughtUp
 	p.caughtUp = p.caughtUp || justCaughtUp
+	p.previous = poll{revision: newest, at: time.Now()}
 	p.mu.Unlock()
 
 	if justCaughtUp {
