@@ -42,8 +42,9 @@ race: ## Run the tests with the race detector; RACE=./kv selects packages
 race-all: export TEST_SLOW=1
 race-all: race ## The same, with the tests that are too slow for CI
 
+# One cluster with the race detector keeps two CPUs busy. Beside others, its requests time out.
 race-interop: interop-programs ## Run follow, make-mirror and both proxies as processes with the race detector
-	.ci/race -tags interop -timeout 20m -parallel 4 -run '^Test(Follow|MakeMirror|Proxy|Relay)_' ./test/cluster ./cmd/conclave
+	.ci/race -tags interop -timeout 20m -parallel 1 -run '^Test(Follow|MakeMirror|Proxy|Relay)_' ./test/cluster ./cmd/conclave
 
 race-build: ## Compile the tests of race without running them
 	.ci/race -exec true $(RACE)
