@@ -5,8 +5,17 @@ cd "$(dirname "$0")/.."
 
 time=$1
 shift
-targets=$(git grep --untracked -oE '^func Fuzz\w*' -- "${@/%//*_test.go}" | sed 's/func //') ||
-	{ echo "no fuzz targets in $*"; exit 1; }
+
+# The search also matches Go code in strings, so it only selects the packages. go test lists their targets.
+targets=
+for dir in $(git grep --untracked -l '^func Fuzz' -- "${@/%//*_test.go}" | sed 's|/[^/]*$||' | sort -u); do
+	names=$(go test -C "$dir" -list '^Fuzz' .)
+	for name in $(grep '^Fuzz' <<<"$names"); do
+		targets+=" $dir:$name"
+	done
+done
+[ -n "$targets" ] || { echo "no fuzz targets in $*"; exit 1; }
+
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT
 
@@ -18,7 +27,7 @@ only_timed_out() { grep -qx ' *context deadline exceeded' "$log" && ! grep -q 'F
 
 failed=
 for target in $targets; do
-	dir=$(dirname "${target%:*}") name=${target#*:}
+	dir=${target%:*} name=${target#*:}
 	echo "fuzz $dir $name"
 	if ! fuzz "$dir" "$name" && ! only_timed_out; then
 		failed+=" $dir:$name"
