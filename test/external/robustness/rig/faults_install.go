@@ -20,6 +20,10 @@ const (
 	installMarker    = diskdamage.StateFile + ".install" // exists while it is put in place
 )
 
+// heldEntries is raftstore's maxAppendEntries. The leader holds one append in memory while a follower is
+// down, and can still deliver its entries after it has removed them from the log.
+const heldEntries = 16
+
 var truncationPattern = regexp.MustCompile(`"first-index":(\d+).*truncated the log`)
 
 // makeLaggingFollower kills a follower, and returns it when no other member has the entries that it needs.
@@ -45,7 +49,7 @@ func (c *Cluster) makeLaggingFollower(ctx context.Context) (*member, error) {
 		for _, match := range truncationPattern.FindAllStringSubmatch(other.Process.Output(), -1) {
 			first, _ = strconv.ParseUint(match[1], 10, 64) // only digits match
 		}
-		if first > log.Last+1 {
+		if first > log.Last+heldEntries+1 {
 			return c.saveLog(other)
 		}
 
