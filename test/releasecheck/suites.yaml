@@ -270,7 +270,8 @@
       go test ./test/overload -timeout 0 -run '^TestSideJobs$' -key-length $length
     done
   sizes: {KEY_LENGTHS: 40 400}
-  check: {lane: main, limit: 30m}
+  # A scrub pauses nine times as long as it works, and takes too long beside other suites. So it runs alone.
+  check: {lane: first, limit: 30m}
 
 - name: conditions
   group: soak
