@@ -9,7 +9,6 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/autopilot"
 	"github.com/conclave-kv/conclave/internal/base/feature"
-	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -43,8 +42,29 @@ func (m *Manager) electionTimeout() time.Duration { return cmp.Or(m.cfg.Election
 // Reconcile implements --autopilot, --replace-dead-after and --leader-priority. It runs until ctx ends.
 func (m *Manager) Reconcile(ctx context.Context) {
 	r := m.NewReconciler()
-	for range wait.Every(ctx, r.policy.Tick) {
-		r.Step(ctx, time.Now())
+	m.repeat(ctx, r.policy.Tick, func() { r.Step(ctx, time.Now()) })
+}
+
+// repeat calls step once per period, until ctx ends. It also calls step at once, and whenever the feature
+// level changes, so that a new cluster does not serve for a period without its target size.
+func (m *Manager) repeat(ctx context.Context, period time.Duration, step func()) {
+	tick := time.NewTicker(period)
+	defer tick.Stop()
+
+	var level uint32
+	for ctx.Err() == nil {
+		changed := m.host.Changed()
+		if current := m.host.View().Level; current != level {
+			level = current
+			step()
+		}
+
+		select {
+		case <-tick.C:
+			step()
+		case <-changed:
+		case <-ctx.Done():
+		}
 	}
 }
 
