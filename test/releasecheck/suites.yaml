@@ -314,7 +314,9 @@
 - name: starts
   group: soak
   about: Three, five and seven members start at once without actionable warnings
-  run: go test -tags interop ./test/cluster -timeout 0 -run '^TestForming_(atOnce|anyOrder)$' -starts $STARTS -late 15s
+  run: |
+    make interop-programs
+    go test -tags interop ./test/cluster -timeout 0 -run '^TestForming_(atOnce|anyOrder)$' -starts $STARTS -late 15s
   sizes: {STARTS: 100}
   check: {lane: main, limit: 10m, sizes: {STARTS: 5}}
 
