@@ -22,7 +22,7 @@ func recordingScript(name string) string {
 	return strings.ReplaceAll(`
 		echo NAME${SIZE:-} >>bin/ran
 		test ! -e bin/fail-NAME
-		test ! -e bin/hang-NAME || { (trap '' TERM; touch bin/hanging; exec sleep 600) 3>bin/fifo & wait; }`, "NAME", name)
+		test ! -e bin/hang-NAME || { (trap '' TERM; touch bin/hanging; exec sleep 600 3>bin/fifo) & wait; }`, "NAME", name)
 }
 
 // skippingScript is a script that prints a skipped test.
@@ -170,10 +170,10 @@ func TestRun_resumesAfterAnInterruption(t *testing.T) {
 		done := make(chan error, 1)
 		go func() { done <- runCheck(ctx, o) }()
 
+		testkit.Until(t, "the suite to hang", func() bool { return os.Remove(r.path("bin/hanging")) == nil })
 		fifo, err := os.Open(r.path("bin/fifo"))
 		must(t, err)
 		defer fifo.Close()
-		testkit.Until(t, "the suite to hang", func() bool { return os.Remove(r.path("bin/hanging")) == nil })
 		r.check(suites("a b"), "", "error: .*another check is running")
 
 		cancel()
