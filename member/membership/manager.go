@@ -37,7 +37,7 @@ type Config struct {
 // A Host is the member that a Manager works for. Several goroutines call it at once.
 type Host interface {
 	// View returns this member's newest state. Changed returns a channel that is closed
-	// when its members change.
+	// when its members or its feature level change.
 	View() *fsm.View
 	Changed() <-chan struct{}
 	// Confirm returns an error if the caller in ctx is not authorized for a request. It decides by an
