@@ -34,17 +34,24 @@ func databaseOf(m *testcluster.Member) string { return filepath.Join(m.Dir, "mem
 // shortLog makes a member drop the entries that its state file has.
 func shortLog(_ int, cfg *daemon.Config) { cfg.SnapshotCount, cfg.SnapshotCatchUpEntries = 5, 1 }
 
-// writeUntilTruncated writes until no member's log begins with the first entry.
+// writeUntilTruncated writes until every member has applied the earlier entries, and dropped them from its log.
 func writeUntilTruncated(t *testing.T, c *testcluster.Cluster, log *testkit.Buffer, put func(key string) error) {
 	t.Helper()
 	testkit.Until(t, "checksums", func() bool { return log.Count("added checksums to the database") >= len(c.Members) })
+
+	var written uint64
+	for _, m := range c.Members {
+		written = max(written, raftReportOf(t, client(t, m.ClientURL)).GetLog().GetLastIndex())
+	}
+
 	i := 0
 	for _, m := range c.Members {
+		cli := client(t, m.ClientURL)
 		testkit.Until(t, m.Name+" to truncate its log", func() bool {
 			if i++; put(fmt.Sprint("filler", i%20)) != nil {
 				return false
 			}
-			return log.Count(`"log-of":"`+m.Name, "truncated the log") > 0
+			return raftReportOf(t, cli).GetLog().GetFirstIndex() > written
 		})
 	}
 }

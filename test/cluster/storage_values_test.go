@@ -58,13 +58,18 @@ func flipValue(t *testing.T, m *testcluster.Member, key string) {
 	flipInPlace(t, m, valueOnDisk(key))
 }
 
-func integrityOf(t *testing.T, cli *clientv3.Client) *conclavepb.IntegrityReport {
+func raftReportOf(t *testing.T, cli *clientv3.Client) *conclavepb.RaftReport {
 	t.Helper()
 	r, err := conclavepb.NewDebugClient(cli.ActiveConnection()).Raft(testContext(t), &conclavepb.RaftReportRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return r.GetIntegrity()
+	return r
+}
+
+func integrityOf(t *testing.T, cli *clientv3.Client) *conclavepb.IntegrityReport {
+	t.Helper()
+	return raftReportOf(t, cli).GetIntegrity()
 }
 
 func TestValues_scrubRepairsThreeMembers(t *testing.T) {
