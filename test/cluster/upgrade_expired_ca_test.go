@@ -48,11 +48,11 @@ func asRootOf(m *member, program string, args ...string) []string {
 	return slices.Concat([]string{program}, flags, args)
 }
 
-// formWithExpiredCA runs the latest release in the past, with a company's CA that has expired by now.
-func formWithExpiredCA(t *testing.T, g *group) {
+// formWithExpiredCA runs a release in the past, with a company's CA that has expired by now.
+func formWithExpiredCA(t *testing.T, g *group, r released.Release) {
 	t.Helper()
 	const age = 200 * 24 * time.Hour
-	old := testproc.ShiftClock(t, released.Latest.Binary(t), -age)
+	old := testproc.ShiftClock(t, r.Binary(t), -age)
 	g.Program = old
 	g.Launch()
 
@@ -77,8 +77,18 @@ func formWithExpiredCA(t *testing.T, g *group) {
 // Members whose client CA has expired start, and the command that they log replaces it.
 func TestReleased_expiredClientCAIsReplacedOnAHost(t *testing.T) {
 	t.Parallel()
+	unaware := released.Named("0.6.0") // the last release that does not prepare for a CA's expiry
+	for _, r := range []released.Release{unaware, released.Latest} {
+		t.Run(r.Version, func(t *testing.T) {
+			r.SkipUnlessSelected(t)
+			replaceExpiredCA(t, r)
+		})
+	}
+}
+
+func replaceExpiredCA(t *testing.T, r released.Release) {
 	g := newGroup(t, 3, true)
-	formWithExpiredCA(t, g)
+	formWithExpiredCA(t, g, r)
 
 	g.Program = conclave
 	for _, m := range g.Members {
@@ -117,7 +127,7 @@ func TestReleased_expiredClientCAIsReplacedOnAHost(t *testing.T) {
 	testproc.Run(t, g.Dir, asRootOf(m, conclave, "cert", "ca", "retire", "--yes")...)
 	testproc.Run(t, g.Dir, issue...) // waits until the data directory has the retirement
 	m.Proc.Stop()
-	g.Program = released.Latest.Binary(t)
+	g.Program = r.Binary(t)
 	m.Launch()
 	testproc.Retry(t, g.Dir, "kept", asRootOf(m, conclave, "get", "k")...)
 }

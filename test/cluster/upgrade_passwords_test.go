@@ -3,7 +3,6 @@
 package cluster_test
 
 import (
-	"slices"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -16,7 +15,7 @@ import (
 // Version 0.6.0 stored the empty password for a change that had none, or only a hash.
 func TestReleased_doctorNamesEmptyPasswords(t *testing.T) {
 	t.Parallel()
-	r := released.All[slices.IndexFunc(released.All, func(r released.Release) bool { return r.Version == "0.6.0" })]
+	r := released.Named("0.6.0")
 	r.SkipUnlessSelected(t)
 	g := newGroup(t, 1, false)
 	g.Program = r.Binary(t)

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -28,12 +29,18 @@ var (
 		{Version: "0.4.0", Commit: "e61e0356", Level: 7},
 		{Version: "0.5.0", Commit: "2297e398", Level: 8},
 		{Version: "0.6.0", Commit: "48031f6d", Level: 9},
+		{Version: "0.7.0", Commit: "d8c70951", Level: 9},
 	}
 	// First is the oldest release.
 	First = All[0]
 	// Latest is the newest release.
 	Latest = All[len(All)-1]
 )
+
+// Named returns the release with a version, which must be in All.
+func Named(version string) Release {
+	return All[slices.IndexFunc(All, func(r Release) bool { return r.Version == version })]
+}
 
 // Below returns the newest release that does not support a feature level, which must be above First.Level.
 func Below(level int) Release {
