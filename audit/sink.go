@@ -129,14 +129,6 @@ type fileSink struct {
 }
 
 func (s *fileSink) Write(lines []byte) (n int, err error) {
-	if s.midLine && s.Discarded() {
-		// The beginning of the line is gone, as when somebody frees a full disk. Its rest would damage the new file.
-		s.midLine = false
-		skipped := bytes.IndexByte(lines, '\n') + 1
-		n, err = s.Write(lines[skipped:])
-		return skipped + n, err
-	}
-
 	if s.midLine {
 		n, err = s.Append(lines)
 	} else {

@@ -27,14 +27,18 @@ func TestMain(m *testing.M) { os.Exit(testkit.RunParallel(m)) }
 func (r row) name() string            { return strings.TrimSuffix(r.flag+":"+r.variant, ":") }
 func (r row) cellName(f fault) string { return r.name() + "/" + string(f) }
 
-func TestRule(t *testing.T) {
+func skipUnlessCellsRun(t *testing.T) {
+	t.Helper()
 	testkit.SkipUnlessLong(t)
 	testkit.SkipIfShort(t, "the members are separate processes")
 	testkit.SkipUnlessLinux(t, "it mounts file systems")
 	if os.Geteuid() != 0 {
 		testkit.SkipHost(t, "needs root, to mount file systems and to run members as another user")
 	}
+}
 
+func TestRule(t *testing.T) {
+	skipUnlessCellsRun(t)
 	programs := newPrograms(t)
 	for _, r := range table {
 		for _, f := range r.faults {

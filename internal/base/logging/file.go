@@ -1,6 +1,7 @@
 package logging
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -19,6 +20,8 @@ var ErrInUse = errors.New("the file is in use; use a separate file for each proc
 type File struct {
 	f         *rotatingFile
 	rotations int
+	mount     mountPoint
+	stale     bool // the current file has stopped working, and is not trusted again
 
 	mu      sync.Mutex
 	current *os.File   // the current file
@@ -38,6 +41,10 @@ func OpenFile(name string, r Rotation) (*File, error) {
 }
 
 func (f *File) open(name string) (*os.File, error) {
+	if err := f.mount.checkMounted(name); err != nil {
+		return nil, err
+	}
+
 	// Without O_NONBLOCK, a named pipe in place of the file would block forever.
 	file, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY|syscall.O_NONBLOCK, 0o600)
 	if err != nil {
@@ -46,6 +53,7 @@ func (f *File) open(name string) (*os.File, error) {
 	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		return nil, errors.Join(fmt.Errorf("%w (%w)", ErrInUse, err), file.Close())
 	}
+	f.mount = mountPointOf(name)
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -69,24 +77,38 @@ func (f *File) retire(file *os.File) error {
 // new file, it writes to the old one and returns an error. It returns the number of bytes
 // written.
 func (f *File) Write(lines []byte) (int, error) {
-	if err := f.reopenIfMoved(); err != nil && isDeleted(f.f.file) {
+	if err := f.reopenIfStale(); err != nil {
 		return 0, err
+	}
+
+	// Another program, such as logrotate, may have renamed or deleted the file. A renamed one still keeps the lines.
+	if isMoved(f.f.file, f.f.name) {
+		if err := f.reopen(); err != nil && isDeleted(f.f.file) {
+			return 0, err
+		}
 	}
 	return f.f.Write(lines)
 }
 
-// reopenIfMoved continues in a new file if another program, such as logrotate, has renamed or deleted the current one.
-// It also opens the file again after its share was mounted again.
-func (f *File) reopenIfMoved() error {
-	if !isMoved(f.f.file, f.f.name) && !isRemounted(f.f.file, f.f.name) {
+// reopenIfStale opens the file again if the current one has stopped working. After an error, nothing must be written.
+func (f *File) reopenIfStale() error {
+	if !f.stale && !isStale(f.f.file) {
 		return nil
 	}
 
+	f.stale = true
+	_ = syscall.Flock(int(f.f.file.Fd()), syscall.LOCK_UN) // the name may lead to the same file
+	return f.reopen()
+}
+
+// reopen continues in the file that now has the name, and creates it if necessary.
+func (f *File) reopen() error {
 	next, err := f.open(f.f.name)
 	if err != nil {
 		return err
 	}
 	moved := f.f.file
+	f.stale = false
 	f.f.file = next
 	f.f.size = 0
 	if info, err := next.Stat(); err == nil {
@@ -105,14 +127,11 @@ func isMoved(file *os.File, name string) bool {
 	return err != nil || !os.SameFile(current, named)
 }
 
-// isRemounted reports whether an open file no longer works, although its name exists. While the name is missing,
-// its share may be unmounted. A new file must not be created then, because the next mount would hide it.
-func isRemounted(file *os.File, name string) bool {
-	if _, err := file.Stat(); err == nil {
-		return false
-	}
-	_, err := os.Stat(name)
-	return err == nil
+// isStale reports whether an open file no longer works, as when its share has failed or another host has deleted it.
+// A write may still succeed, but nobody could read it.
+func isStale(file *os.File) bool {
+	_, err := file.Stat()
+	return err != nil
 }
 
 // isDeleted reports whether an open file has no name left, so that what is written to it is lost.
@@ -121,14 +140,25 @@ func isDeleted(file *os.File) bool {
 	return syscall.Fstat(int(file.Fd()), &stat) == nil && stat.Nlink == 0
 }
 
-// Discarded reports whether the current file is deleted or empty.
-func (f *File) Discarded() bool {
+// isDiscarded reports whether the current file is deleted or empty.
+func (f *File) isDiscarded() bool {
 	info, err := f.f.file.Stat()
 	return err == nil && (info.Size() == 0 || isDeleted(f.f.file))
 }
 
-// Append continues a line that was written in part.
+// Append continues a line that was written in part. It returns the number of bytes that need not be passed again.
 func (f *File) Append(rest []byte) (int, error) {
+	if err := f.reopenIfStale(); err != nil {
+		return 0, err
+	}
+
+	if f.isDiscarded() {
+		// The beginning of the line is gone, as when somebody frees a full disk. Its rest would damage the new file.
+		skipped := bytes.IndexByte(rest, '\n') + 1
+		n, err := f.Write(rest[skipped:])
+		return skipped + n, err
+	}
+
 	n, err := f.f.file.Write(rest)
 	f.f.size += int64(n)
 	return n, err

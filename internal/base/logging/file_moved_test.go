@@ -42,42 +42,67 @@ func TestFile_continuesAtItsName(t *testing.T) {
 	}
 }
 
-// A share that has failed leaves a descriptor on which every call fails.
+// kindsOfLog open a log, and also return its descriptor. A test closes that to imitate a share that has failed.
+var kindsOfLog = map[string]func(t *testing.T, name string) (io.WriteCloser, *os.File){
+	"audit log": func(t *testing.T, name string) (io.WriteCloser, *os.File) {
+		f, err := OpenFile(name, Rotation{MaxSize: 1})
+		testkit.Must(t, err)
+		return f, f.f.file
+	},
+	"output": func(t *testing.T, name string) (io.WriteCloser, *os.File) {
+		f := &outputFile{name: name}
+		testkit.Must(t, f.open())
+		return f, f.current()
+	},
+	"rotated output": func(t *testing.T, name string) (io.WriteCloser, *os.File) {
+		f := &outputFile{name: name, rotation: &Rotation{MaxSize: 1}}
+		testkit.Must(t, f.open())
+		return f, f.current()
+	},
+}
+
 func TestFiles_resumeAfterARemount(t *testing.T) {
-	for kind, open := range map[string]func(name string) (io.WriteCloser, *os.File){
-		"audit log": func(name string) (io.WriteCloser, *os.File) {
-			f, err := OpenFile(name, Rotation{MaxSize: 1})
-			testkit.Must(t, err)
-			return f, f.f.file
-		},
-		"output": func(name string) (io.WriteCloser, *os.File) {
-			f := &outputFile{name: name}
-			testkit.Must(t, f.open())
-			return f, f.current()
-		},
-		"rotated output": func(name string) (io.WriteCloser, *os.File) {
-			f := &outputFile{name: name, rotation: &Rotation{MaxSize: 1}}
-			testkit.Must(t, f.open())
-			return f, f.current()
-		},
-	} {
-		name := filepath.Join(t.TempDir(), "log")
-		unmounted := filepath.Join(t.TempDir(), "log")
-		f, descriptor := open(name)
+	for kind, open := range kindsOfLog {
+		dir := t.TempDir()
+		name := filepath.Join(dir, "log")
+		unmounted := filepath.Join(t.TempDir(), "share")
+		f, descriptor := open(t, name)
 		defer f.Close()
 		_, err := f.Write([]byte("before\n"))
 		testkit.Must(t, err)
 
 		testkit.Must(t, descriptor.Close())
-		testkit.Must(t, os.Rename(name, unmounted))
+		testkit.Must(t, os.Rename(dir, unmounted))
 		if _, err := f.Write([]byte("hidden\n")); err == nil {
 			t.Errorf("%s: a write succeeded while the share was unmounted", kind)
 		}
 
-		testkit.Must(t, os.Rename(unmounted, name))
+		testkit.Must(t, os.Rename(unmounted, dir))
 		_, err = f.Write([]byte("after\n"))
 		if got, _ := os.ReadFile(name); err != nil || string(got) != "before\nafter\n" {
 			t.Errorf("%s: after the mount, the file has %q: %v", kind, got, err)
+		}
+	}
+}
+
+func TestFile_continuesALineAfterARemount(t *testing.T) {
+	for deleted, want := range map[bool]string{false: "first\nsecond\n", true: "second\n"} {
+		name := filepath.Join(t.TempDir(), "audit.log")
+		f, err := OpenFile(name, Rotation{MaxSize: 1})
+		testkit.Must(t, err)
+		defer f.Close()
+		_, err = f.Write([]byte("fir"))
+		testkit.Must(t, err)
+
+		testkit.Must(t, f.f.file.Close())
+		if deleted {
+			testkit.Must(t, os.Remove(name))
+		}
+
+		const rest = "st\nsecond\n"
+		n, err := f.Append([]byte(rest))
+		if got, _ := os.ReadFile(name); n != len(rest) || err != nil || string(got) != want {
+			t.Errorf("Append returned %d, %v, and the file has %q, want %q", n, err, got, want)
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"os"
 )
 
-// outputFile is a file of --log-outputs. Write opens it if it is not open yet, was deleted, or was mounted again.
+// outputFile is a file of --log-outputs. Write opens it if it is not open yet, was deleted, or has stopped working.
 // It is for one goroutine at a time.
 type outputFile struct {
 	name     string
@@ -13,10 +13,23 @@ type outputFile struct {
 
 	out     io.WriteCloser  // nil: not open
 	current func() *os.File // the file to which out writes
+	mount   mountPoint
 }
 
-// open opens the file. A pipe or a device is never rotated.
+// open opens the file, unless its file system has been unmounted.
 func (f *outputFile) open() error {
+	if err := f.mount.checkMounted(f.name); err != nil {
+		return err
+	}
+	if err := f.openWriter(); err != nil {
+		return err
+	}
+	f.mount = mountPointOf(f.name)
+	return nil
+}
+
+// openWriter sets out and current. A pipe or a device is never rotated.
+func (f *outputFile) openWriter() error {
 	info, statErr := os.Stat(f.name)
 	isSpecial := statErr == nil && !info.Mode().IsRegular()
 	if f.rotation == nil || isSpecial {
@@ -39,7 +52,7 @@ func (f *outputFile) open() error {
 }
 
 func (f *outputFile) Write(lines []byte) (int, error) {
-	if f.out != nil && (isDeleted(f.current()) || isRemounted(f.current(), f.name)) {
+	if f.out != nil && (isDeleted(f.current()) || isStale(f.current())) {
 		_ = f.out.Close() // nothing can be saved through it
 		f.out = nil
 	}
