@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -200,6 +201,7 @@ func TestSpace(t *testing.T) {
 		{Space{Flag: "data-dir", Path: "/d", Free: 1 << 30}, ""},
 		{Space{Flag: "data-dir", Path: "/d", Free: 5 << 20}, "--data-dir /d: 5.2 MB free"},
 		{Space{Flag: "wal-dir", Path: "/w", Err: errors.New("permission denied")}, "--wal-dir /w: permission denied; specify"},
+		{Space{Flag: "data-dir", Path: "/d", Err: syscall.EROFS}, "--data-dir /d: read-only file system; if the kernel log"},
 	} {
 		got := strings.Join(space(t.Context(), host{spaces: []Space{c.space}}).Problems, "\n")
 		if !strings.HasPrefix(got, c.want) || c.want == "" != (got == "") {

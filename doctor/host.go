@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
@@ -394,6 +395,9 @@ func space(_ context.Context, h Host) (f Finding) {
 	for _, s := range h.Spaces() {
 		inodes := health.Args{"flag": "--" + s.Flag, "free": s.Inodes.Free, "total": s.Inodes.Total}
 		switch {
+		case errors.Is(s.Err, syscall.EROFS), errors.Is(s.Err, syscall.EIO): // another directory would lack the member's data
+			f.Add(health.DirectoryInaccessible.Text(fmt.Sprintf("--%s %s: %v; if the kernel log shows disk errors, stop the member, "+
+				"unmount the file system and repair it with fsck; then mount it read-write", s.Flag, s.Path, s.Err)))
 		case s.Err != nil:
 			f.Add(health.DirectoryInaccessible.New(health.Args{"flag": s.Flag, "path": s.Path, "error": s.Err}))
 		case s.Free < minFreeBytes:

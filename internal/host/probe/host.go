@@ -271,11 +271,43 @@ func readCertificates(flag, path string, hosts []string, now time.Time) doctor.F
 
 // Spaces implements doctor.Host.
 func (p *Prober) Spaces() []doctor.Space {
-	out := []doctor.Space{spaceAt("data-dir", p.dir.Path)}
-	if p.cfg.WalDir != "" {
-		out = append(out, spaceAt("wal-dir", p.cfg.WalDir))
+	data := spaceAt("data-dir", p.dir.Path)
+	if data.Err == nil {
+		data.Err = checkDiskWritable(durable.LockPath(p.dir.Path), p.dir.StatePath())
 	}
-	return out
+	if p.cfg.WalDir == "" {
+		return []doctor.Space{data}
+	}
+
+	log := spaceAt("wal-dir", p.cfg.WalDir)
+	if log.Err == nil {
+		log.Err = checkDiskWritable(segmentsIn(p.dir.WAL)...)
+	}
+	return []doctor.Space{data, log}
+}
+
+// checkDiskWritable opens the first existing file for writing, without creating, changing or locking it. After a disk
+// error, ext4 refuses that, although access(2) and the mount flags still allow writes.
+func checkDiskWritable(files ...string) error {
+	for _, name := range files {
+		f, err := os.OpenFile(name, os.O_WRONLY|syscall.O_NONBLOCK, 0)
+		switch {
+		case err == nil:
+			return f.Close()
+		case errors.Is(err, syscall.EROFS), errors.Is(err, syscall.EIO):
+			return err
+		}
+	}
+	return nil // other checks report missing files and permissions
+}
+
+// segmentsIn returns the paths of the log's files.
+func segmentsIn(dir string) []string {
+	names, _ := fs.Glob(os.DirFS(dir), "*.wal") // the pattern is valid
+	for i, name := range names {
+		names[i] = filepath.Join(dir, name)
+	}
+	return names
 }
 
 // spaceAt returns the space at a directory, or at its nearest existing parent if it does not
