@@ -241,7 +241,7 @@ func (a *attempt) markReady() {
 	close(a.ready)
 	a.process.serving.Store(a)
 	a.process.readyOnce.Do(func() { close(a.process.ready) })
-	a.process.markStarted()
+	a.reportStarted()
 }
 
 func (a *attempt) isReady() bool { return wait.IsClosed(a.ready) }

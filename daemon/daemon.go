@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
@@ -78,8 +79,19 @@ func (d *Daemon) prepare(from handover) error {
 func (d *Daemon) Ready() <-chan struct{} { return d.ready }
 
 // Started returns a channel that is closed once a supervisor can stop waiting for the start: when Ready is closed,
-// or when the leader has confirmed this host as a standby, which may never serve clients.
+// or when the leader has confirmed this host as a standby, which may never serve clients. For a learner under
+// autopilot, it stays open after Ready while the cluster has fewer voters than its target size.
 func (d *Daemon) Started() <-chan struct{} { return d.started }
+
+// WaitingForVote describes why Started is still open although clients are served, in words for people. At any other
+// time it returns "". It is safe for concurrent use.
+func (d *Daemon) WaitingForVote() string {
+	a := d.current.Load()
+	if !a.isReady() || wait.IsClosed(d.started) {
+		return ""
+	}
+	return a.missingVote()
+}
 
 // WaitingFor describes what the start is waiting for, in words for people, such as "a leader". It returns ""
 // before Run begins, and once clients are served. It is safe for concurrent use.

@@ -13,6 +13,7 @@
 //
 //	daemon.go attempt.go close.go      New and Run; one attempt; its shutdown
 //	decide.go waiting.go               the decision; reporting what a start waits for
+//	standby.go vote.go                 when a standby or a learner counts as started
 //	listen.go state.go serve.go        the ports; peer connections, state file, member and raft; clients
 //	firststate.go remember.go          the initial users; updating the identity and the host record
 //	notices.go                         what does not work as configured, although the member serves

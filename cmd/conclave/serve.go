@@ -160,7 +160,9 @@ func runUntilSignal(d *daemon.Daemon, log zerolog.Logger) (os.Signal, error) {
 	var caught os.Signal
 	var wg sync.WaitGroup
 	wg.Go(func() {
+		notifier := startNotifier{notify: commands.NotifySystemd}
 		started := d.Started()
+		statusDue := time.Tick(startStatusInterval)
 		for {
 			select {
 			case caught = <-signals:
@@ -169,9 +171,12 @@ func runUntilSignal(d *daemon.Daemon, log zerolog.Logger) (os.Signal, error) {
 				_ = commands.NotifySystemd("STOPPING=1") // best effort: systemd notices the exit anyway
 				cancel()
 				return
+			case <-statusDue:
+				notifier.waiting(d.WaitingForVote())
 			case <-started:
 				started = nil
-				if err := commands.NotifySystemd("READY=1"); err != nil {
+				statusDue = nil
+				if err := notifier.ready(); err != nil {
 					log.Warn().Err(err).Msg("failed to notify systemd that this member is ready")
 				}
 			case <-ctx.Done():

@@ -3,6 +3,8 @@
 package autopilot_test
 
 import (
+	"errors"
+	"strings"
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
@@ -33,4 +35,37 @@ func TestStandby_countsAsStarted(t *testing.T) {
 			t.Errorf("%s is ready: %v", m.Name, ready)
 		}
 	}
+}
+
+// A learner that fills a voter's place has started only once it votes, however long that takes.
+func TestLearner_startsWithItsVote(t *testing.T) {
+	skipUnlessLong(t)
+	g := newGroup(t, 3, 3)
+	g.form("m1 m2 m3")
+
+	g.wipe("m3")
+	g.start("m3")
+	m3 := g.host("m3")
+	m3.AwaitReady()
+	g.stop("m2") // without a quorum, nobody promotes m3
+	g.awaitLog("m3", "still waiting for a vote")
+	if reason := m3.Daemon.WaitingForVote(); wait.IsClosed(m3.Daemon.Started()) || !strings.Contains(reason, "2 of 3 voters") {
+		t.Fatalf("m3 does not wait for its vote: %q", reason)
+	}
+
+	stopped := m3.Daemon
+	g.stop("m3")
+	if wait.IsClosed(stopped.Started()) {
+		t.Error("m3 reported that it has started when it was stopped")
+	}
+
+	g.start("m2 m3")
+	testkit.UntilNoError(t, *timeout, "the start of m3", func() error {
+		if !wait.IsClosed(m3.Daemon.Started()) {
+			return errors.New(m3.Daemon.WaitingFor() + m3.Daemon.WaitingForVote())
+		}
+		return nil
+	})
+	g.stop("m1")
+	g.run("m3", "put", key, value)
 }
