@@ -18,13 +18,13 @@ var (
 		Code:     "audit-unwritable",
 		Severity: Warning,
 		Message:  "the audit log cannot be written, so records are dropped once its queue is full",
-		Remedies: remedies{do("check the output's free space and permissions; the member's log has the error")},
+		Remedies: remedies{do("check that the output's directory exists, is mounted and writable, and has free space; the member's log has the error")},
 	})
 	LogOutputFailing = declare(Kind{
 		Code:     "log-output-failing",
 		Severity: Warning,
 		Message:  "--log-outputs {output} cannot be written, so it misses lines",
-		Remedies: remedies{do("check the output's free space and permissions; the member's standard error has the cause")},
+		Remedies: remedies{do("check that the output's directory exists, is mounted and writable, and has free space; the member's standard error has the cause")},
 	})
 	AuditRejectsRequests = declare(Kind{
 		Code:     "audit-rejects-requests",
