@@ -61,8 +61,6 @@ func (c *certificates) Issue(ctx context.Context, r *conclavepb.IssueRequest) (*
 	})
 }
 
-var errCallerRevoked = status.Error(codes.Unauthenticated, "the client certificate of this request was revoked")
-
 var errLoginCannotIssue = fmt.Errorf("%w: a certificate that was issued for an OIDC token cannot request certificates or create join tokens", ErrCertificateRequest)
 
 // callerRevoked reports whether the caller's certificate was revoked. Its connection stays open for up

@@ -76,6 +76,7 @@ func (s *Server) newGRPC() {
 	}
 
 	enc := newAccountingCodec(codec{encoding.GetCodecV2(proto.Name)})
+	i.codec = enc
 	i.lists = newListings(o, s.authn, enc)
 	s.grpc = s.newGRPCServer(i, enc)
 	servers := registrars{admission.Registrar{Server: s.grpc}}

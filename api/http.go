@@ -30,6 +30,7 @@ const (
 // handlers are the handlers for HTTP clients. All sockets share them.
 type handlers struct {
 	opts    Options
+	authn   authenticator
 	grpc    *grpc.Server
 	streams map[string]bool // see clientStreams
 	relay   *relay.Relay
@@ -38,7 +39,7 @@ type handlers struct {
 	gateway http.Handler // nil without a gateway
 }
 
-func newHandlers(o Options, g *grpc.Server, r *relay.Relay) (*handlers, error) {
+func newHandlers(o Options, authn authenticator, g *grpc.Server, r *relay.Relay) (*handlers, error) {
 	hm, err := newHealthMetrics(o.Registry)
 	if err != nil {
 		return nil, err
@@ -46,7 +47,7 @@ func newHandlers(o Options, g *grpc.Server, r *relay.Relay) (*handlers, error) {
 	// gzhttp compresses with less CPU time than promhttp does.
 	scrapes := gzhttp.GzipHandler(promhttp.InstrumentMetricHandler(o.Registry,
 		promhttp.HandlerFor(o.Registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, DisableCompression: true})))
-	return &handlers{opts: o, grpc: g, streams: clientStreams(g), relay: r, health: hm, scrapes: scrapes}, nil
+	return &handlers{opts: o, authn: authn, grpc: g, streams: clientStreams(g), relay: r, health: hm, scrapes: scrapes}, nil
 }
 
 // newHTTP returns an HTTP server for HTTP/1.1 and HTTP/2. It sets no timeout for a whole
@@ -112,7 +113,7 @@ func (h *handlers) discovery() http.Handler {
 			http.NotFound(w, r)
 			return
 		}
-		h.opts.Discovery.ServeHTTP(w, r)
+		h.opts.Discovery.ServeHTTP(w, h.authn.withHTTPCertificateCheck(r))
 	}))
 }
 

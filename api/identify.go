@@ -22,10 +22,11 @@ import (
 // its connection.
 type authenticator struct {
 	backend             Authorizer
-	certificateUser     func(*x509.Certificate) string // see Options.CertificateUser
-	externalCertificate func(*x509.Certificate) bool   // see Options.ExternalCertificate
-	certificateOptional bool                           // see Options.CertificateOptional
-	oldClients          *oldclients.Port               // may be nil
+	certificateUser     func(*x509.Certificate) string  // see Options.CertificateUser
+	revoked             func([]*x509.Certificate) error // see Options.Revoked
+	externalCertificate func(*x509.Certificate) bool    // see Options.ExternalCertificate
+	certificateOptional bool                            // see Options.CertificateOptional
+	oldClients          *oldclients.Port                // may be nil
 	unknownUsers        *unknownUsers
 }
 
@@ -38,7 +39,7 @@ type unknownUsers struct {
 // logDenial is called for each rejected request. It logs callers whose certificate names no
 // existing user. Otherwise an operator would not learn why all their requests are denied.
 func (i authenticator) logDenial(id *auth.Identity) {
-	if id == nil || id.Revision != auth.Certified {
+	if !isCertified(id) {
 		return
 	}
 	if v := i.backend.AuthView(); v.Enabled() && v.User(id.User) == nil && i.unknownUsers.warned.Due(truncateName(id.User), 10*time.Minute, time.Now()) {

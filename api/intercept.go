@@ -38,6 +38,7 @@ type interceptor struct {
 	meter         *meter
 	bulk          *bulkAdmitter
 	lists         *listings
+	codec         *accountingCodec
 	ready         <-chan struct{} // nil: immediately
 	log           zerolog.Logger
 	slowLog       zerolog.Logger // rate-limited, because an overload makes every call slow
@@ -71,6 +72,9 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 		if err != nil {
 			return ctx, nil, err
 		}
+		if ctx, err = i.authn.checkOnArrival(ctx, method); err != nil {
+			return ctx, nil, err
+		}
 		if err := record.ensureRecordable(ctx); err != nil {
 			return ctx, nil, err
 		}
@@ -89,11 +93,16 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 		if info.FullMethod == pb.Auth_Authenticate_FullMethodName {
 			err = retryableLogin(ctx, err)
 		}
-	} else {
+	}
+	record.finish(ctx, resp, cause, err)
+
+	if err == nil && returnsData(method) { // after the record, which says what took effect
+		resp, err = i.withholdIfRevoked(ctx, resp)
+	}
+	if err == nil {
 		mm.msgSent.Inc()
 	}
 
-	record.finish(ctx, resp, cause, err)
 	took := time.Since(start)
 	code := status.Code(err)
 	mm.done(code, took)
@@ -103,6 +112,15 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 		i.logUnary(ctx, info.FullMethod, start, took, req, resp, err)
 	}
 	return resp, err
+}
+
+// withholdIfRevoked drops the response to a call whose certificate was revoked meanwhile.
+func (i *interceptor) withholdIfRevoked(ctx context.Context, resp any) (any, error) {
+	if err := i.authn.checkStillValid(ctx); err != nil {
+		i.codec.discard(resp)
+		return nil, err
+	}
+	return resp, nil
 }
 
 func (i *interceptor) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
@@ -128,7 +146,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 		return err
 	}
 
-	stream := &serverStream{ServerStream: ss, metrics: mm, bulk: i.bulk}
+	stream := &serverStream{ServerStream: ss, authn: &i.authn, metrics: mm, bulk: i.bulk}
 	if !method.AuthorizesItself {
 		record := i.audit.startRecord(method, nil, time.Now())
 		stream.record = record
@@ -273,10 +291,11 @@ func sizeOf(m any) int {
 	return 0
 }
 
-// serverStream counts messages, and has the context from streams.add.
+// serverStream counts messages, checks the caller's certificate for each, and has the context from streams.add.
 type serverStream struct {
 	grpc.ServerStream
 	ctx       context.Context
+	authn     *authenticator
 	metrics   *methodMetrics
 	bulk      *bulkAdmitter
 	authorize func(req any) error // nil: requests on the stream are authorized elsewhere
@@ -288,6 +307,10 @@ type serverStream struct {
 func (s *serverStream) Context() context.Context { return s.ctx }
 
 func (s *serverStream) SendMsg(m any) error {
+	if err := s.authn.checkStillValid(s.ctx); err != nil {
+		return err
+	}
+
 	err := s.ServerStream.SendMsg(m)
 	if err == nil {
 		s.metrics.msgSent.Inc()
@@ -310,6 +333,9 @@ func (s *serverStream) RecvMsg(m any) error {
 		s.record.describe(m)
 		if s.authorize != nil {
 			err = s.authorize(m)
+		}
+		if err == nil {
+			err = s.authn.checkStillValid(s.ctx)
 		}
 		if err == nil {
 			err = s.record.ensureRecordable(s.ctx)

@@ -61,7 +61,8 @@ type Options struct {
 	// that wait for a leader notice one only within an ElectionTimeout.
 	LeaderChanged func() <-chan struct{}
 	// CertificateUser returns the user that a verified client certificate names
-	// (--client-cert-auth). It applies to calls without a token. nil: certificates identify no user.
+	// (--client-cert-auth). It applies to calls without a token. A revoked certificate names none.
+	// nil: certificates identify no user.
 	CertificateUser func(*x509.Certificate) string
 	// ExternalCertificate reports whether a verified client certificate is from the operator's own CA, under
 	// --client-cert-auth. Its holder can check the cluster's health without being a user. nil: none is.
@@ -70,8 +71,9 @@ type Options struct {
 	// is enabled.
 	CertificateOptional bool
 	// Revoked returns why an accepted connection must be closed: one of its client's
-	// certificates was revoked since. The Server calls it once a second for each connection. nil:
-	// certificates are never revoked.
+	// certificates was revoked since. The Server calls it twice a second for each connection, and
+	// for each request whose certificate is not external and names no user.
+	// nil: certificates are never revoked.
 	Revoked func(chain []*x509.Certificate) error
 	// RetiredCAs returns the client CAs that are no longer trusted, so that their rejected clients can be named.
 	// nil: there are none.

@@ -90,10 +90,15 @@ func (s *accountingCodec) countUntilSent(ctx context.Context, resp any, memory h
 func (s *accountingCodec) sendCounted(stream grpc.ServerStream, message any, memory heldMemory) error {
 	s.add(stream.Context(), message, unshrinkableMemory{memory})
 	err := stream.SendMsg(message)
-	if unsent := s.remove(message); unsent != nil {
+	s.discard(message)
+	return err
+}
+
+// discard releases the memory of a response that Marshal will not get.
+func (s *accountingCodec) discard(resp any) {
+	if unsent := s.remove(resp); unsent != nil {
 		unsent.Sent()
 	}
-	return err
 }
 
 // unshrinkableMemory is the memory of a message that stays alive beside its encoding, because its sender is blocked.

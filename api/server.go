@@ -72,7 +72,7 @@ func New(o Options) (*Server, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	unknown := &unknownUsers{log: loglimit.NewBurst(o.Log, zerolog.WarnLevel, "denied more clients whose certificates name unknown users")}
 	s.authn = authenticator{
-		backend: o.Backend, certificateUser: o.CertificateUser, certificateOptional: o.CertificateOptional,
+		backend: o.Backend, certificateUser: o.CertificateUser, revoked: o.Revoked, certificateOptional: o.CertificateOptional,
 		externalCertificate: o.ExternalCertificate, oldClients: o.OldClients, unknownUsers: unknown,
 	}
 	s.meter = newMeter(s.authn, o)
@@ -110,7 +110,7 @@ func New(o Options) (*Server, error) {
 // newHTTPServers creates the JSON gateway, and an HTTP server for each kind of socket.
 func (s *Server) newHTTPServers() error {
 	o := s.opts
-	h, err := newHandlers(o, s.grpc, s.relay)
+	h, err := newHandlers(o, s.authn, s.grpc, s.relay)
 	if err != nil {
 		return fmt.Errorf("api: register metrics: %w", err)
 	}

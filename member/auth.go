@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/callercert"
 	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -42,13 +43,21 @@ func (m *Member) Authorize(ctx context.Context, method string, req any) error {
 }
 
 // Confirm is like Authorize, but always catches up with the leader first, even to allow a request. It is for
-// requests that other members execute without knowing the caller. Errors: those of auth.Authorize and of a
-// read.
+// requests that other members execute without knowing the caller. Errors: those of auth.Authorize, of the
+// caller's certificate and of a read.
 func (m *Member) Confirm(ctx context.Context, method string, req any) error {
-	if err := m.linearizeWithTimeout(ctx); err != nil {
+	if err := m.confirmCertificate(ctx); err != nil {
 		return err
 	}
 	return authorize(ctx, m.View(), method, req)
+}
+
+// confirmCertificate catches up with the leader, and then checks the certificate of the caller in ctx.
+func (m *Member) confirmCertificate(ctx context.Context) error {
+	if err := m.linearizeWithTimeout(ctx); err != nil {
+		return err
+	}
+	return callercert.Verify(ctx)
 }
 
 // callerIsRoot reports whether the caller in ctx has the role root.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/conclave-kv/conclave/bootstrap/discovery/registry"
+	"github.com/conclave-kv/conclave/internal/base/callercert"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -15,7 +16,7 @@ func (m *Member) Tokens() Tokens { return Tokens{m} }
 
 // View returns the registry. The read is linearizable. Errors: those of a read.
 func (t Tokens) View(ctx context.Context) (*registry.View, error) {
-	if err := t.m.linearizeWithTimeout(ctx); err != nil {
+	if err := t.m.confirmCertificate(ctx); err != nil {
 		return nil, err
 	}
 	return t.m.View().Discovery, nil
@@ -25,6 +26,12 @@ func (t Tokens) View(ctx context.Context) (*registry.View, error) {
 // Errors: those of the registry, ErrNotCapable if a member may not understand the command, those
 // of a proposal.
 func (t Tokens) Apply(ctx context.Context, cmd []byte) error {
+	if callercert.FromContext(ctx) != nil {
+		if err := t.m.confirmCertificate(ctx); err != nil {
+			return err
+		}
+	}
+
 	ctx, cancel := t.m.withTimeout(ctx)
 	defer cancel()
 	return t.m.proposer.ProposeEncoded(ctx, fsm.KindDiscovery, cmd)

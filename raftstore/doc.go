@@ -20,6 +20,7 @@
 //	truncate.go      removing old entries         mesh.go           raft's messages on a mesh
 //	vote.go          storing a vote atomically    history.go        the terms of entries that left the log
 //	diverged.go      stopping instead of discarding committed entries
+//	revocations.go   which entries may revoke a client's credentials
 //	logdamage.go     damage in a running log      logrepair*.go     repairing the log and the vote
 //	pull*.go         replacing a damaged state file with any other member's
 //	transport.go     raft.Transport               transport_*.go    one file for each kind of traffic

@@ -65,7 +65,8 @@ func (n *Node) newRaft(in *instance, fsm raft.FSM) (r *raft.Raft, err error) {
 	}()
 
 	votes := &voteStore{Log: n.logs, beginTerm: func(term uint64) []byte { return n.beginTerm(in, term) }}
-	return raft.NewRaft(n.raftConfig(), fsm, guardedLog{n.logs, n.guard}, termStore{votes}, n.snapshotStore(in.quit), in.transport)
+	log := n.trackRevocations(guardedLog{n.logs, n.guard})
+	return raft.NewRaft(n.raftConfig(), fsm, log, termStore{votes}, n.snapshotStore(in.quit), in.transport)
 }
 
 // checkStoredTerm returns wal.ErrCorrupt if the log has an entry from a later term than the stored one.

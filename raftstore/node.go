@@ -141,6 +141,8 @@ type Node struct {
 	confirmFirst atomic.Uint64
 	confirmTimer wait.SharedTimer
 
+	newestRevocation atomic.Uint64 // no later entry of the log revokes anything; see RevokedAfter
+
 	hungFor      atomic.Int64               // see Hung
 	resignedTerm atomic.Uint64              // the last term in which this member has resigned
 	resigned     atomic.Pointer[Leadership] // the last other leader that has resigned; see leaderLoss

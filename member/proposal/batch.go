@@ -28,6 +28,7 @@ type batch struct {
 	payload   []byte    // encoded requests without the entry's header
 	waiters   []*waiter
 	weight    weight // total of all requests
+	checkedAt uint64 // the lowest certificateCheck.index of its requests; 0: none can be stale
 
 	mu       sync.Mutex
 	term     uint64        // term of the newest attempt, 0 before the first
@@ -120,8 +121,10 @@ type waiter struct {
 	abandoned atomic.Bool
 	heavy     *shares.Semaphore // ends with the response; nil: none
 
-	groupSize int             // see weight.groupSize
-	delayed   *delayedRequest // the request while it is in no batch; guarded by Proposer.mu
+	certificate certificateCheck
+	payloadEnd  int             // where the request ends in the payload of its batch
+	groupSize   int             // see weight.groupSize
+	delayed     *delayedRequest // the request while it is in no batch; guarded by Proposer.mu
 }
 
 func newWaiter() *waiter { return &waiter{result: make(chan fsm.Result, 1)} }

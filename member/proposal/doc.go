@@ -7,6 +7,11 @@
 // again, and the client sees a slow response instead of an unknown outcome. Within a term, the leader
 // deduplicates batches (forwarded.go).
 //
+// The log cannot check a client's certificate, and a paused member may have missed its revocation. So a batch
+// carries the index that the member had applied when it checked, and the leader refuses the batch if its log may
+// revoke a certificate after that index. The member then catches up, checks again, and resends the valid requests
+// (stale.go). No clock takes part, because the clock of a paused machine can stop.
+//
 // The package must not know what a request means (except how much it costs to apply, see weight.go), which
 // permissions it needs, or what a member stores.
 //

@@ -12,7 +12,7 @@ import (
 )
 
 // headerReserve is enough for the header of an entry and a Forward around it, in bytes.
-const headerReserve = 64
+const headerReserve = 80
 
 // encode builds the message for sendToLeader: the entry of a batch, wrapped in a Forward if another member
 // leads. It copies the batch only once, because that copy dominates the work of a busy follower.
@@ -23,12 +23,12 @@ func (p *Proposer) encode(lead raftstore.Leadership, b *batch) []byte {
 	}
 	var scratch [headerReserve]byte
 	head := fsm.AppendHeader(scratch[:0], lead.Term, b.id)
-	msg = appendForward(msg, lead.Term, b.id, len(head)+len(b.payload))
+	msg = appendForward(msg, forward{term: lead.Term, batch: b.id, checkedAt: b.checkedAt}, len(head)+len(b.payload))
 	return append(append(msg, head...), b.payload...)
 }
 
 // sendToLeader proposes the batch in a message here, or sends it to the member that leads.
-// raftstore.ErrNotLeader means that the batch was definitely not proposed.
+// raftstore.ErrNotLeader and errStale mean that the batch was definitely not proposed.
 func (p *Proposer) sendToLeader(ctx context.Context, lead raftstore.Leadership, msg []byte) error {
 	if lead.Leader == p.cfg.ID {
 		return p.node.Propose(ctx, lead.Term, msg)
@@ -45,8 +45,8 @@ func (p *Proposer) sendToLeader(ctx context.Context, lead raftstore.Leadership, 
 }
 
 // forwardWithRetry sends a batch to the leader of one term until it responds, or sameTerm returns false.
-// Once a connection has been lost, the leader may have the batch, and no later refusal is definite. Retrying
-// with the same leader is safe, because it accepts a batch only once. Retrying with another one is not.
+// Once a connection has been lost, the leader may have the batch, and no later refusal is definite, except as
+// stale. Retrying with the same leader is safe, because it accepts a batch only once. Retrying with another one is not.
 func forwardWithRetry(ctx context.Context, send func() error, sameTerm func() bool) error {
 	for uncertain := false; ; {
 		err := send()
@@ -55,6 +55,8 @@ func forwardWithRetry(ctx context.Context, send func() error, sameTerm func() bo
 		switch {
 		case err == nil:
 			return nil
+		case isStaleRefusal(err):
+			return errStale
 		case NotDelivered(err) && !uncertain:
 			return fmt.Errorf("%w: %w", raftstore.ErrNotLeader, err)
 		case !lost && !NotDelivered(err), !sameTerm():
@@ -95,7 +97,9 @@ func (p *Proposer) AnswerForward(ctx context.Context, from uint64, payload []byt
 		return nil, &mesh.CallError{Code: mesh.CodeBusy, Text: "the disk of the leader is too slow"}
 	}
 
-	switch p.forwarded.acceptBatch(from, msg.term, msg.batch) {
+	switch p.forwarded.acceptBatch(from, msg.term, msg.batch, func() bool { return p.isStale(msg.checkedAt) }) {
+	case refusedAsStale:
+		return nil, &mesh.CallError{Code: codeStale, Text: errStale.Error()}
 	case acceptedBefore:
 		return nil, nil
 	case acceptedMaybe:

@@ -9,16 +9,19 @@ import (
 
 // The fields of conclavepb.Forward.
 const (
-	forwardTerm    protowire.Number = 1
-	forwardBatch   protowire.Number = 2
-	forwardPayload protowire.Number = 3
+	forwardTerm      protowire.Number = 1
+	forwardBatch     protowire.Number = 2
+	forwardPayload   protowire.Number = 3
+	forwardCheckedAt protowire.Number = 4
 )
 
-// appendForward appends the encoding of a conclavepb.Forward up to its payload. The caller
-// appends the payload, which has size bytes.
-func appendForward(dst []byte, term, batch uint64, size int) []byte {
-	dst = appendNumber(dst, forwardTerm, term)
-	dst = appendNumber(dst, forwardBatch, batch)
+// appendForward appends the encoding of f, except its entry. The caller appends that, and it has size bytes.
+func appendForward(dst []byte, f forward, size int) []byte {
+	dst = appendNumber(dst, forwardTerm, f.term)
+	dst = appendNumber(dst, forwardBatch, f.batch)
+	if f.checkedAt != 0 {
+		dst = appendNumber(dst, forwardCheckedAt, f.checkedAt)
+	}
 	dst = protowire.AppendTag(dst, forwardPayload, protowire.BytesType)
 	return protowire.AppendVarint(dst, uint64(size))
 }
@@ -30,6 +33,7 @@ func appendNumber(dst []byte, field protowire.Number, v uint64) []byte {
 // forward is a decoded conclavepb.Forward.
 type forward struct {
 	term, batch uint64
+	checkedAt   uint64
 	entry       []byte // shares the message's memory
 }
 
@@ -48,6 +52,8 @@ func decodeForward(msg []byte) (f forward, err error) {
 			f.term, n = protowire.ConsumeVarint(b)
 		case kind == protowire.VarintType && field == forwardBatch:
 			f.batch, n = protowire.ConsumeVarint(b)
+		case kind == protowire.VarintType && field == forwardCheckedAt:
+			f.checkedAt, n = protowire.ConsumeVarint(b)
 		case kind == protowire.BytesType && field == forwardPayload:
 			f.entry, n = protowire.ConsumeBytes(b)
 		default: // a rare form, for the general decoder
@@ -55,7 +61,7 @@ func decodeForward(msg []byte) (f forward, err error) {
 			if err := proto.Unmarshal(msg, &m); err != nil {
 				return forward{}, err
 			}
-			return forward{term: m.Term, batch: m.Batch, entry: m.Payload}, nil
+			return forward{term: m.Term, batch: m.Batch, checkedAt: m.CheckedAt, entry: m.Payload}, nil
 		}
 		if n < 0 {
 			return forward{}, protowire.ParseError(n)

@@ -14,14 +14,14 @@ import (
 func TestForward_isTheMessage(t *testing.T) {
 	for _, want := range []forward{
 		{term: 1, batch: 2, entry: []byte("entry")},
-		{term: 1 << 40, batch: 1<<64 - 1, entry: bytes.Repeat([]byte("e"), 100_000)},
+		{term: 1 << 40, batch: 1<<64 - 1, checkedAt: 1 << 50, entry: bytes.Repeat([]byte("e"), 100_000)},
 	} {
-		msg := append(appendForward(nil, want.term, want.batch, len(want.entry)), want.entry...)
+		msg := append(appendForward(nil, want, len(want.entry)), want.entry...)
 		var m conclavepb.Forward
 		if err := proto.Unmarshal(msg, &m); err != nil {
 			t.Fatal(err)
 		}
-		if m.Term != want.term || m.Batch != want.batch || !bytes.Equal(m.Payload, want.entry) {
+		if m.Term != want.term || m.Batch != want.batch || m.CheckedAt != want.checkedAt || !bytes.Equal(m.Payload, want.entry) {
 			t.Errorf("protobuf decodes term %d, batch %d, %d bytes; want %d, %d, %d", m.Term, m.Batch, len(m.Payload), want.term, want.batch, len(want.entry))
 		}
 
@@ -33,7 +33,7 @@ func TestForward_isTheMessage(t *testing.T) {
 		unknown := protowire.AppendString(protowire.AppendTag(nil, 99, protowire.BytesType), "later")
 		for _, b := range [][]byte{msg, encoded, append(unknown, encoded...)} {
 			got, err := decodeForward(b)
-			if err != nil || got.term != want.term || got.batch != want.batch || !bytes.Equal(got.entry, want.entry) {
+			if err != nil || got.term != want.term || got.batch != want.batch || got.checkedAt != want.checkedAt || !bytes.Equal(got.entry, want.entry) {
 				t.Errorf("decoded term %d, batch %d, %d bytes, error %v", got.term, got.batch, len(got.entry), err)
 			}
 		}
@@ -41,7 +41,7 @@ func TestForward_isTheMessage(t *testing.T) {
 }
 
 func TestDecodeForward_rejectsTruncated(t *testing.T) {
-	msg := append(appendForward(nil, 7, 8, 5), "entry"...)
+	msg := append(appendForward(nil, forward{term: 7, batch: 8}, 5), "entry"...)
 	for n := 1; n < len(msg); n++ {
 		f, err := decodeForward(msg[:n])
 		if err == nil && len(f.entry) > 0 {

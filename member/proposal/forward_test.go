@@ -77,7 +77,7 @@ func TestForwardDedup_once(t *testing.T) {
 	var f forwardDedup
 	expect := func(origin, term, batch uint64, want acceptance) {
 		t.Helper()
-		if got := f.acceptBatch(origin, term, batch); got != want {
+		if got := f.acceptBatch(origin, term, batch, never); got != want {
 			t.Fatalf("batch %d of %d in term %d: %d, want %d", batch, origin, term, got, want)
 		}
 	}
@@ -104,23 +104,23 @@ func TestForwardDedup_neverTwice(t *testing.T) {
 	for _, first := range []uint64{1, math.MaxUint64 - 10} { // ids may wrap around
 		var f forwardDedup
 		for i := range uint64(3 * dedupWindow) {
-			if got := f.acceptBatch(1, 5, first+i); got != acceptedNow {
+			if got := f.acceptBatch(1, 5, first+i, never); got != acceptedNow {
 				t.Fatalf("batch %d: %d", i, got)
 			}
 		}
 		for i := range uint64(3 * dedupWindow) {
-			if f.acceptBatch(1, 5, first+i) == acceptedNow {
+			if f.acceptBatch(1, 5, first+i, never) == acceptedNow {
 				t.Fatalf("batch %d was accepted twice", i)
 			}
 		}
 
-		if got := f.acceptBatch(1, 5, first+20*dedupWindow); got != acceptedNow {
+		if got := f.acceptBatch(1, 5, first+20*dedupWindow, never); got != acceptedNow {
 			t.Fatalf("a batch far ahead: %d", got)
 		}
-		if got := f.acceptBatch(1, 5, first+20*dedupWindow-5); got != acceptedNow {
+		if got := f.acceptBatch(1, 5, first+20*dedupWindow-5, never); got != acceptedNow {
 			t.Fatalf("a batch that was overtaken by it: %d", got)
 		}
-		if f.acceptBatch(1, 5, first+3*dedupWindow-1) == acceptedNow {
+		if f.acceptBatch(1, 5, first+3*dedupWindow-1, never) == acceptedNow {
 			t.Fatal("a batch from before the jump was accepted twice")
 		}
 	}
@@ -132,22 +132,40 @@ func TestForwardDedup_runs(t *testing.T) {
 	var f forwardDedup
 	runs := []uint64{1 << 60, 3, 1 << 40, math.MaxUint64 - 1<<50}
 	for _, first := range runs {
-		if f.acceptBatch(1, 5, first) != acceptedNow || f.acceptBatch(1, 5, first+1) != acceptedNow {
+		if f.acceptBatch(1, 5, first, never) != acceptedNow || f.acceptBatch(1, 5, first+1, never) != acceptedNow {
 			t.Fatalf("run at %x was not accepted", first)
 		}
 	}
 
 	for _, first := range runs {
-		if f.acceptBatch(1, 5, first) != acceptedBefore {
+		if f.acceptBatch(1, 5, first, never) != acceptedBefore {
 			t.Fatalf("run at %x was accepted twice", first)
 		}
 	}
 
 	// IDs that are far apart count as separate runs, and only a bounded number of runs is remembered.
 	for i := range uint64(20) {
-		f.acceptBatch(1, 5, i*(7<<55))
+		f.acceptBatch(1, 5, i*(7<<55), never)
 	}
 	if n := len(f.origins[1]); n > maxRunsPerOrigin {
 		t.Fatalf("%d runs are remembered", n)
+	}
+}
+
+func never() bool { return false }
+
+// A refusal is definite, so the leader must not refuse a batch that it has accepted over an earlier connection.
+func TestForwardDedup_stale(t *testing.T) {
+	var f forwardDedup
+	stale := func() bool { return true }
+
+	if got := f.acceptBatch(1, 5, 100, stale); got != refusedAsStale {
+		t.Fatalf("a stale batch: %d", got)
+	}
+	if got := f.acceptBatch(1, 5, 100, never); got != acceptedNow {
+		t.Fatalf("the batch after its clients were checked again: %d", got)
+	}
+	if got := f.acceptBatch(1, 5, 100, stale); got != acceptedBefore {
+		t.Fatalf("a late copy of the stale batch: %d", got)
 	}
 }

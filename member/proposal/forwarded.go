@@ -22,6 +22,7 @@ const (
 	acceptedNow    acceptance = iota // it is the first time
 	acceptedBefore                   // it was proposed, or is about to be
 	acceptedMaybe                    // it is too old to know
+	refusedAsStale                   // it was not accepted before, and is not now
 )
 
 // forwardDedup remembers which batches the leader has accepted in its term, so that it accepts
@@ -38,8 +39,10 @@ type run struct {
 	accepted [dedupWindow]bool // by id modulo dedupWindow
 }
 
-// acceptBatch records a batch, and returns whether it came before in that term.
-func (f *forwardDedup) acceptBatch(origin, term, batch uint64) acceptance {
+// acceptBatch records a batch, and returns whether it came before in that term. It refuses a new one if isStale
+// returns true. Calling that under the lock makes the refusal definite: no copy of the message that arrives on
+// another connection can be accepted, before or afterwards.
+func (f *forwardDedup) acceptBatch(origin, term, batch uint64, isStale func() bool) acceptance {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -64,6 +67,9 @@ func (f *forwardDedup) acceptBatch(origin, term, batch uint64) acceptance {
 	r.advance(batch)
 	if r.accepted[batch%dedupWindow] {
 		return acceptedBefore
+	}
+	if isStale() {
+		return refusedAsStale
 	}
 	r.accepted[batch%dedupWindow] = true
 	return acceptedNow

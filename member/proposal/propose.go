@@ -108,26 +108,32 @@ func (p *Proposer) Propose(ctx context.Context, origin fsm.Origin, kind fsm.Kind
 	if err := p.host.CheckLevel(kind); err != nil {
 		return nil, err
 	}
-	return p.submit(ctx, weight{}, func(dst []byte) ([]byte, error) {
+	certificate, err := p.checkCertificate(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	return p.submit(ctx, weight{}, certificate, func(dst []byte) ([]byte, error) {
 		return fsm.AppendRequest(dst, kind, origin, msg)
 	})
 }
 
 // ProposeEncoded is Propose for a request of this member that is encoded already, and has no
-// response but an error.
+// response but an error. It does not check the certificate of a caller in ctx.
 func (p *Proposer) ProposeEncoded(ctx context.Context, kind fsm.Kind, body []byte) error {
 	if err := p.host.CheckLevel(kind); err != nil {
 		return err
 	}
-	_, err := p.submit(ctx, weight{}, func(dst []byte) ([]byte, error) {
+	_, err := p.submit(ctx, weight{}, certificateCheck{}, func(dst []byte) ([]byte, error) {
 		return fsm.AppendRaw(dst, kind, fsm.ByMember, body), nil
 	})
 	return err
 }
 
 // submit puts a request into a batch and waits for its outcome.
-func (p *Proposer) submit(ctx context.Context, w weight, encode func([]byte) ([]byte, error)) (any, error) {
+func (p *Proposer) submit(ctx context.Context, w weight, certificate certificateCheck, encode func([]byte) ([]byte, error)) (any, error) {
 	client := p.waiters.Get().(*waiter)
+	client.certificate = certificate
 	client.groupSize = w.groupSize
 	if w.keys > heavyKeys {
 		if err := p.acquireHeavy(ctx, p.flow(ctx, w), client); err != nil {
@@ -204,6 +210,9 @@ func (p *Proposer) recordAdded(w weight, client *waiter) {
 	b := p.next
 	b.waiters = append(b.waiters, client)
 	b.weight.add(w)
+	b.addCheck(client.certificate)
+	client.payloadEnd = len(b.payload)
+
 	if len(b.waiters) == 1 {
 		wait.Signal(p.wake)
 	} else if p.linger.active && p.batchReady() {

@@ -115,6 +115,11 @@ func (p *Proposer) send(b *batch) {
 				return
 			case errors.Is(err, errDropped):
 				continue
+			case errors.Is(err, errStale) && p.node.ReadIndex(ctx) == nil:
+				if remaining := p.checkAgain(b); remaining == 0 {
+					return
+				}
+				continue
 			}
 		}
 
@@ -138,8 +143,12 @@ var errDropped = errors.New("member: proposal was dropped")
 
 // attempt proposes b in one term and waits until this member has applied it. It returns nil
 // when b was answered, errDropped when a later term has begun without it, and
-// raftstore.ErrNotLeader when it was definitely not proposed.
+// raftstore.ErrNotLeader or errStale when it was definitely not proposed.
 func (p *Proposer) attempt(ctx context.Context, b *batch, lead raftstore.Leadership) error {
+	if p.isStale(b.checkedAt) { // the comparison that counts if this member leads
+		return errStale
+	}
+
 	lost := p.beginAttempt(b, lead.Term)
 	if lost == nil {
 		return raftstore.ErrNotLeader
@@ -160,7 +169,7 @@ func (p *Proposer) attempt(ctx context.Context, b *batch, lead raftstore.Leaders
 		case <-lost:
 			return errDropped
 		case err := <-answered:
-			if errors.Is(err, raftstore.ErrNotLeader) {
+			if errors.Is(err, raftstore.ErrNotLeader) || errors.Is(err, errStale) {
 				b.markRejected()
 				return err
 			}

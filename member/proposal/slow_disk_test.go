@@ -122,7 +122,7 @@ func TestProposer_freesAbandonedRequests(t *testing.T) {
 	p, _ := withBacklog(t.Context(), 2*queueBytes)
 	ctx, cancel := context.WithCancel(userContext(t, "app"))
 	cancel()
-	if _, err := p.submit(ctx, weight{}, repeatEncoder("x", 100)); err == nil {
+	if _, err := p.submit(ctx, weight{}, certificateCheck{}, repeatEncoder("x", 100)); err == nil {
 		t.Fatal("a canceled request succeeded")
 	}
 	if d, _ := p.throttled.Pop(); d.payload != nil {

@@ -16,7 +16,7 @@ type Request struct {
 
 // ProposeTogether proposes requests of this member in one log entry, so that no client sees a state between
 // them. It returns the error of each; one that fails does not stop the others. The caller bounds their
-// number and size. err is as for Propose, and concerns all of them.
+// number and size. err is as for ProposeEncoded, and concerns all of them.
 func (p *Proposer) ProposeTogether(ctx context.Context, requests []Request) (errs []error, err error) {
 	if len(requests) == 0 {
 		return nil, nil
@@ -32,7 +32,7 @@ func (p *Proposer) ProposeTogether(ctx context.Context, requests []Request) (err
 		}
 	}
 
-	response, err := p.submit(ctx, weight{groupSize: len(requests)}, func(dst []byte) ([]byte, error) {
+	response, err := p.submit(ctx, weight{groupSize: len(requests)}, certificateCheck{}, func(dst []byte) ([]byte, error) {
 		return append(dst, encoded...), nil
 	})
 	errs, _ = response.([]error)

@@ -95,19 +95,22 @@ type kindRow struct {
 	followed bool
 	// quiet is set for housekeeping, which a cluster also commits while nobody changes anything.
 	quiet bool
+	// data is set if the kind changes only keys and leases. Any kind that is neither data nor quiet counts as
+	// one that may revoke a certificate.
+	data bool
 }
 
 // kinds has a row for each kind. A kind without a row cannot be proposed.
 var kinds = [math.MaxUint8 + 1]kindRow{
 	// Keys and leases.
-	KindPut:         {level: feature.FirstLevel, method: pb.KV_Put_FullMethodName, etcdName: "Put", followed: true},
-	KindDeleteRange: {level: feature.FirstLevel, method: pb.KV_DeleteRange_FullMethodName, etcdName: "DeleteRange", followed: true},
-	KindTxn:         {level: feature.FirstLevel, method: pb.KV_Txn_FullMethodName, etcdName: "Txn", followed: true},
+	KindPut:         {level: feature.FirstLevel, method: pb.KV_Put_FullMethodName, etcdName: "Put", followed: true, data: true},
+	KindDeleteRange: {level: feature.FirstLevel, method: pb.KV_DeleteRange_FullMethodName, etcdName: "DeleteRange", followed: true, data: true},
+	KindTxn:         {level: feature.FirstLevel, method: pb.KV_Txn_FullMethodName, etcdName: "Txn", followed: true, data: true},
 	KindCompact:     {level: feature.FirstLevel, method: pb.KV_Compact_FullMethodName, etcdName: "Compaction", followed: true, quiet: true},
-	KindLeaseGrant:  {level: feature.FirstLevel, method: pb.Lease_LeaseGrant_FullMethodName, etcdName: "LeaseGrant", followed: true},
-	KindLeaseRevoke: {level: feature.FirstLevel, method: pb.Lease_LeaseRevoke_FullMethodName, etcdName: "LeaseRevoke", followed: true},
+	KindLeaseGrant:  {level: feature.FirstLevel, method: pb.Lease_LeaseGrant_FullMethodName, etcdName: "LeaseGrant", followed: true, data: true},
+	KindLeaseRevoke: {level: feature.FirstLevel, method: pb.Lease_LeaseRevoke_FullMethodName, etcdName: "LeaseRevoke", followed: true, data: true},
 	KindLeaseClock:  {level: feature.FirstLevel, followed: true, quiet: true},
-	KindLeaseExpire: {level: feature.FirstLevel, followed: true},
+	KindLeaseExpire: {level: feature.FirstLevel, followed: true, data: true},
 
 	// Users, roles and tokens.
 	KindAuthEnable:           {level: feature.FirstLevel, method: pb.Auth_AuthEnable_FullMethodName, etcdName: "AuthEnable", followed: true},

@@ -15,6 +15,12 @@ type HaltingMachine interface {
 	Halted() error
 }
 
+// RevokingMachine is a raftstore.Machine with commands that revoke the credentials of clients.
+type RevokingMachine interface {
+	// MayRevoke reports whether a command may do so. Raft calls it for each entry that it appends.
+	MayRevoke(command []byte) bool
+}
+
 // CommittingMachine is a raftstore.Machine that can write its queued changes to the state file. So replaying a
 // long log does not keep all changes in memory.
 type CommittingMachine interface {

@@ -673,10 +673,14 @@ func (x *ClusterVersion) GetVersion() string {
 
 // Forward is a batch of requests on its way to the leader of a term.
 type Forward struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
-	Batch         uint64                 `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
-	Payload       []byte                 `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Term    uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	Batch   uint64                 `protobuf:"varint,2,opt,name=batch,proto3" json:"batch,omitempty"`
+	Payload []byte                 `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
+	// The index that the sender had applied when it checked the certificates of
+	// the batch's clients. The leader refuses the batch if its log may revoke one
+	// after that. Zero asks for no comparison. Versions up to 0.7.0 ignore it.
+	CheckedAt     uint64 `protobuf:"varint,4,opt,name=checked_at,json=checkedAt,proto3" json:"checked_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -730,6 +734,13 @@ func (x *Forward) GetPayload() []byte {
 		return x.Payload
 	}
 	return nil
+}
+
+func (x *Forward) GetCheckedAt() uint64 {
+	if x != nil {
+		return x.CheckedAt
+	}
+	return 0
 }
 
 // ReadIndex answers with a confirmed index who asked for one with Confirm.
@@ -1270,11 +1281,13 @@ const file_state_proto_rawDesc = "" +
 	"\x04hash\x18\x03 \x01(\fR\x04hash\x12\x12\n" +
 	"\x04time\x18\x04 \x01(\x03R\x04time\"*\n" +
 	"\x0eClusterVersion\x12\x18\n" +
-	"\aversion\x18\x01 \x01(\tR\aversion\"M\n" +
+	"\aversion\x18\x01 \x01(\tR\aversion\"l\n" +
 	"\aForward\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\x04R\x05batch\x12\x18\n" +
-	"\apayload\x18\x03 \x01(\fR\apayload\"!\n" +
+	"\apayload\x18\x03 \x01(\fR\apayload\x12\x1d\n" +
+	"\n" +
+	"checked_at\x18\x04 \x01(\x04R\tcheckedAt\"!\n" +
 	"\tReadIndex\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"\x1d\n" +
 	"\aConfirm\x12\x12\n" +

@@ -14,6 +14,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/budget"
+	"github.com/conclave-kv/conclave/internal/base/callercert"
 	"github.com/conclave-kv/conclave/internal/pb/lockpb"
 	"github.com/conclave-kv/conclave/kv"
 )
@@ -234,9 +235,10 @@ func (q *queue) waitForDeletion(ctx context.Context, p *waiter, ahead []byte, fr
 func (q *queue) dequeue(ctx context.Context, p *waiter) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), q.CleanupTimeout)
 	defer cancel()
-	// The caller may have lost the permission since it created the key, which would then block the
-	// queue. If this fails, the key expires with its lease.
+	// The caller may have lost the permission or its certificate since it created the key, which would then
+	// block the queue. If this fails, the key expires with its lease.
 	ctx = auth.AsMember(ctx)
+	ctx = callercert.NewContext(ctx, nil)
 	if p.implicit {
 		_, _ = q.Leases.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: p.lease})
 		return
