@@ -46,8 +46,8 @@ type UnreachableError struct {
 
 func (u *UnreachableError) Unwrap() error { return u.cause }
 
-// LockedOutByCA reports whether every endpoint has responded with a mismatch of CAs, as after the client's CA was
-// retired. One response is not enough, because that member may have missed a rotation.
+// LockedOutByCA reports whether a majority of the endpoints has responded with a mismatch of CAs, as after the
+// client's CA was retired. Fewer are not enough, because those members may have missed a rotation.
 func (u *UnreachableError) LockedOutByCA() bool { return u.lockedOut }
 
 // As provides the code of the last error that a server sent.

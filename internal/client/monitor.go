@@ -347,7 +347,7 @@ func (m *Monitor) classify(u *UnreachableError) {
 			mismatches++
 		}
 	}
-	u.lockedOut = mismatches > 0 && mismatches == len(m.byAddress)
+	u.lockedOut = mismatches > max(m.expected, len(m.byAddress))/2
 }
 
 // summary lists the connected addresses, the failed ones with their causes, and the hints for

@@ -122,3 +122,31 @@ func TestMonitor_warningHasOnlyPermanentCauses(t *testing.T) {
 		t.Errorf("got %q, want %q", warning, want)
 	}
 }
+
+func TestMonitor_lockedOutByAMajority(t *testing.T) {
+	causes := map[rune]*cause{
+		'r': {caRejected: true, permanent: true},
+		'o': {otherCA: true, permanent: true},
+		'd': {reason: "connection refused"},
+		'u': nil, // up
+	}
+	// A question mark is an endpoint that has not been dialed yet.
+	for states, want := range map[string]bool{
+		"r": true, "rrr": true, "rrd": true, "rod": true, "rru": true, "rrrdd": true,
+		"d": false, "rd": false, "rdd": false, "ruu": false, "r??": false, "rrdd": false, "rrddd": false,
+	} {
+		endpoints := []string{"m1", "m2", "m3", "m4", "m5"}[:len(states)]
+		m := newMonitor(endpoints, hints{})
+		for i, state := range states {
+			if failure, dialed := causes[state]; dialed {
+				m.byAddress[endpoints[i]] = &endpointState{up: failure == nil, cause: failure}
+			}
+		}
+
+		var u UnreachableError
+		m.classify(&u)
+		if got := u.LockedOutByCA(); got != want {
+			t.Errorf("%s: got %t, want %t", states, got, want)
+		}
+	}
+}
