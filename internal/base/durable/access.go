@@ -41,7 +41,28 @@ func CheckReplace(path string, access *Access) error {
 	if err != nil {
 		return err
 	}
-	return os.Remove(tmp)
+	if err := os.Remove(tmp); err != nil {
+		return err
+	}
+	return checkRemovable(path, tmp)
+}
+
+// checkRemovable returns why a rename could not replace a file, although its directory is writable. It leaves the
+// file in place. spare is an unused name in that directory.
+func checkRemovable(path, spare string) error {
+	// Linux checks whether a name may be removed before it notices that it is not a directory.
+	if err := syscall.Rmdir(path); errors.Is(err, syscall.EPERM) {
+		return errors.New("it is immutable, or belongs to another user in a directory with the sticky bit")
+	}
+
+	// A bind mount may have the device number of its directory, but link(2) never crosses mounts.
+	switch err := os.Link(path, spare); {
+	case err == nil:
+		return os.Remove(spare)
+	case errors.Is(err, syscall.EXDEV):
+		return errors.New("it is a mount point; mount its directory instead")
+	}
+	return nil // WriteFiles needs no hard links
 }
 
 // public reports whether everybody may read the file, whoever owns it.
