@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"errors"
 	"path/filepath"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/notice"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki"
 )
 
 // caCalendar returns the dates of the built-in CAs, if the cluster has any.
@@ -75,10 +77,16 @@ func (sec *security) auditRotation(rotate func() error) error {
 	}
 
 	err := rotate()
+	record.Latency = time.Since(record.Time)
 	if err != nil {
 		record.Decision = audit.Failed
-		record.Code = "Unknown"
+		record.Code = "FailedPrecondition"
+		record.Error = err.Error()
 	}
+	if errors.Is(err, pki.ErrOutcomeUnknown) {
+		record.Code = "Unavailable" // as for a client's request that times out; a search reports it as uncertain
+	}
+
 	sec.audit.Add(record)
 	return err
 }

@@ -280,7 +280,7 @@ func (j *Joins) handle(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 		if errors.Is(err, ledger.ErrRejected) {
 			return deny("%s", tokenRefusal((*cluster).Ledger().Token(use.GetId()), err, now))
 		} else if err != nil {
-			return denyLocally("the request was not committed: %v", err)
+			return denyLocally("the cluster did not confirm the request, and may still record the token as used: %v", err)
 		}
 	}
 

@@ -28,6 +28,14 @@ import (
 // hostRotationTimeout is how long a request is valid, in case its command was killed.
 const hostRotationTimeout = 30 * time.Second
 
+// ErrOutcomeUnknown means that a rotation on a host was not confirmed, and may take effect all the same.
+var ErrOutcomeUnknown = errors.New("the outcome of the rotation is unknown")
+
+// adviseOnUnknown completes an error that wraps ErrOutcomeUnknown, for the user of the command.
+func adviseOnUnknown(err error) error {
+	return fmt.Errorf("%w; it may still take effect: when a majority of the members is running, it is safe to rotate again", err)
+}
+
 type hostRotation struct {
 	NotAfter time.Time `json:"not_after"`
 	ClientCA *pb.OwnCA `json:"client_ca,omitempty"`
@@ -65,7 +73,7 @@ func RotateOnHost(ctx context.Context, dataDir string, k vault.Keychain, req *pb
 		return nil, err
 	}
 	if awaitRemoval(ctx, dataDir, []string{path}) != nil {
-		return nil, errors.New("the member did not respond: check its log, and upgrade it if it runs version 0.6.0 or older; it is safe to try again")
+		return nil, adviseOnUnknown(fmt.Errorf("%w: the member did not respond (check its log, and upgrade it if it runs version 0.6.0 or older)", ErrOutcomeUnknown))
 	}
 	return readRotationResult(resultPath(path))
 }
@@ -104,10 +112,15 @@ func (r *Renewer) serveRotations(ctx context.Context) error {
 		if err == nil {
 			result.Trust, err = r.rotateFor(ctx, sealed)
 		}
-		if err != nil {
+		switch {
+		case errors.Is(err, ErrOutcomeUnknown):
+			result.Error = adviseOnUnknown(err).Error()
+			r.o.Log.Warn().Err(err).Msg("a request on this host to rotate the CAs was not confirmed, and may still take effect")
+		case err != nil:
 			result.Error = err.Error()
 			r.o.Log.Warn().Err(err).Msg("a request on this host to rotate the CAs has failed")
 		}
+
 		text, err := json.Marshal(result)
 		if err != nil {
 			return err
@@ -138,6 +151,9 @@ func (r *Renewer) rotateFor(ctx context.Context, sealed []byte) (trust *pb.Trust
 
 	err = r.o.AuditRotation(func() (err error) {
 		trust, err = r.Issuer().RotateCA(ctx, &pb.RotateCARequest{ClientCa: request.ClientCA})
+		if _, unconfirmed := errors.AsType[unconfirmedError](err); unconfirmed {
+			return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+		}
 		return err
 	})
 	return trust, err

@@ -8,11 +8,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/pkitest"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
@@ -100,6 +102,26 @@ func TestRotateOnHost_needsAQuorum(t *testing.T) {
 		w.settle(r)
 		w.wantGenerations(1)
 	})
+}
+
+// Only the ledger's response proves that a proposal has no effect.
+func TestRotateOnHost_unknownOutcome(t *testing.T) {
+	for cause, want := range map[error]bool{context.DeadlineExceeded: true, context.Canceled: true, errors.New("leader changed"): true, ledger.ErrRejected: false} {
+		withHost(t, func(t *testing.T, w *testEnv, r *Renewer) {
+			var audited error
+			r.o.AuditRotation = func(rotate func() error) error {
+				audited = rotate()
+				return audited
+			}
+
+			w.log.fail(cause)
+			err := submitRotation(t, r, sealedRotation(t, r, nil))
+			pkitest.WantError(t, err, nil, cause.Error())
+			if errors.Is(audited, ErrOutcomeUnknown) != want || strings.Contains(err.Error(), "may still take effect") != want {
+				t.Errorf("want an unknown outcome: %t; the audit log got %q, and the command %q", want, audited, err)
+			}
+		})
+	}
 }
 
 func TestRotateOnHost_damagedRequest(t *testing.T) {

@@ -157,8 +157,23 @@ func (r *Renewer) changeOnce(ctx context.Context, c TrustCluster, view *ledger.V
 	if err != nil {
 		return err
 	}
-	if err := propose(ctx, c.ProposeTrust, cmd); err != nil {
-		return fmt.Errorf("change the cluster's CAs or their keys: %w", err)
+	return proposeChange(ctx, c, cmd)
+}
+
+// An unconfirmedError is the error of a proposal that may be committed all the same, such as a timeout.
+type unconfirmedError struct{ error }
+
+func (e unconfirmedError) Unwrap() error { return e.error }
+
+func proposeChange(ctx context.Context, c TrustCluster, cmd []byte) error {
+	err := propose(ctx, c.ProposeTrust, cmd)
+	if err == nil {
+		return nil
 	}
-	return nil
+
+	err = fmt.Errorf("change the cluster's CAs or their keys: %w", err)
+	if errors.Is(err, ledger.ErrRejected) || errors.Is(err, ledger.ErrConflict) {
+		return err
+	}
+	return unconfirmedError{err}
 }
