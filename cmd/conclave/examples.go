@@ -100,7 +100,7 @@ var examples = map[string][]string{
 	"auth enable":            {"conclave auth enable --dry-run", "conclave auth enable"},
 	"auth disable":           {"conclave auth disable"},
 	"auth status":            {"conclave auth status"},
-	"auth explain":           {"conclave auth explain put greeting", "conclave auth explain get --prefix /config/ --user alice"},
+	"auth explain":           {"conclave auth explain put greeting hello", "conclave auth explain get --prefix /config/ --user alice"},
 	"auth who-can":           {"conclave auth who-can write /config/color", "conclave auth who-can read --prefix /config/", "conclave auth who-can backup"},
 	"auth export":            {"conclave auth export"},
 	"apply":                  {"conclave apply -f users.yaml --dry-run", "conclave apply -f users.yaml"},

@@ -71,7 +71,7 @@ func Begin(app *cli.App, args []string) (Line, error) {
 
 		switch {
 		case arg == "--":
-			if line.Leaf() && line.last() == WatchWord {
+			if line.isWatch() {
 				line.Rest = append(line.Rest, arg) // it ends the keys, too
 			}
 			line.Rest = append(line.Rest, args[i+1:]...)
@@ -99,6 +99,12 @@ func Begin(app *cli.App, args []string) (Line, error) {
 	}
 
 	return line, nil
+}
+
+// isWatch reports whether the following arguments are those of watch, also if auth explain is asked about it.
+func (l *Line) isWatch() bool {
+	explained := l.path() == l.App.Name+" auth explain" && len(l.Rest) > 0 && l.Rest[0] == WatchWord
+	return explained || (l.Leaf() && l.last() == WatchWord)
 }
 
 // checkOwners refuses flags that were known when they were read, but do not belong to the final command.

@@ -13,7 +13,7 @@ import (
 // etcd's Election.Observe, it continues if its watch resumes at a compacted revision.
 func Observe(ctx context.Context, client *clientv3.Client, name string) <-chan *clientv3.GetResponse {
 	leaders := make(chan *clientv3.GetResponse)
-	o := &observer{client: client, prefix: name + "/", leaders: leaders}
+	o := &observer{client: client, prefix: QueuePrefix(name), leaders: leaders}
 
 	go func() {
 		defer close(leaders)

@@ -27,7 +27,7 @@ type Turn struct {
 // a compacted revision, and its Mutex then gives up its place in the queue.
 func (l *Lease) Acquire(ctx context.Context, name, value string) (Turn, error) {
 	client := l.Session.Client()
-	prefix := name + "/"
+	prefix := QueuePrefix(name)
 	key := fmt.Sprintf("%s%x", prefix, l.ID)
 
 	getOldest := clientv3.OpGet(prefix, clientv3.WithFirstCreate()...)
@@ -113,3 +113,6 @@ func watchUntil(ctx context.Context, client *clientv3.Client, key string,
 	}
 	return errWatchClosed
 }
+
+// QueuePrefix returns the prefix of the keys of a lock or an election.
+func QueuePrefix(name string) string { return name + "/" }

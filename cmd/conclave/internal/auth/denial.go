@@ -28,14 +28,19 @@ func DenialRemedies(line cmdline.Line) []problem.Remedy {
 	request := s.Denied()
 	issue, _ := request.(*conclavepb.IssueRequest)
 
+	needs := requiredAccess(request)
+	if a.onKeys() && len(a.args) > 0 {
+		needs, _ = a.requiredAccess() // the command has accepted these arguments
+	}
+
 	switch {
 	case line.Words[0].Name == "tree" && len(line.Rest) == 0:
-		hint += missingAccess(s, a.requiredAccess())
+		hint += missingAccess(s, needs)
 		return []problem.Remedy{problem.Do("%s; pass a prefix that you may read", hint).Run("tree", "PREFIX")}
 	case a.onKeys() && len(a.args) > 0:
-		return a.advice(hint + missingAccess(s, a.requiredAccess()))
+		return a.advice(hint + missingAccess(s, needs))
 	case a.onKeys(), a.command == "txn":
-		hint += missingAccess(s, requiredAccess(request))
+		hint += missingAccess(s, needs)
 	case issue.GetLifetimeSeconds() > int64(certificate.ClientLifetime.Seconds()):
 		return nil // no right would help, and the error says why
 	case issue != nil && (issue.GetProfile() != "client" || issue.GetCn() != s.Identity.User):

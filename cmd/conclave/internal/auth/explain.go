@@ -77,9 +77,10 @@ func (r userRoles) names() []string { return slices.Sorted(maps.Keys(r)) }
 
 func explainCommand() *cli.Command {
 	return &cli.Command{
-		Name: "explain", Usage: "Explain whether a user is allowed an operation, and by which role", ArgsUsage: "<get|put|del|watch|backup|renew|issue> [key] [endkey]",
-		Description: "Explains operations on keys, the rights backup and renew, and issuing certificates (issue client NAME or issue server HOST).\n" +
-			"Other commands work too, such as lock NAME, export PREFIX or member add. A denial shows the user's nearest permission.\n" +
+		Name: "explain", Usage: "Explain whether a user is allowed an operation, and by which role", ArgsUsage: "<command> [argument...]",
+		Description: "Explains a command with its arguments, such as put KEY VALUE, get KEY [ENDKEY], lock NAME or member add. It also explains\n" +
+			"the rights backup and renew, and issuing certificates (issue client NAME or issue server HOST).\n" +
+			"To ask about a put of any key with a prefix, use put --prefix PREFIX. A denial shows the user's nearest permission.\n" +
 			"Without --user, shows who the caller is and how it is identified, and explains the caller's access.\n" +
 			"Exits with 1 if access is denied. Uses the current permissions of the roles, whether or not authentication is enabled.\n" +
 			"While it is enabled, users can query only themselves, and root (by certificate or CONCLAVE_USER=root:password) anyone.",
@@ -89,7 +90,8 @@ func explainCommand() *cli.Command {
 			&cli.BoolFlag{Name: "prefix", Usage: "all keys with the given prefix"},
 			&cli.BoolFlag{Name: "from-key", Usage: "all keys greater than or equal to the given key, in byte order"},
 			&cli.BoolFlag{Name: "prev-kv", Usage: "the operation also returns the previous values"},
-			&cli.BoolFlag{Name: "listen", Usage: "with elect: only observe the election"},
+			&cli.BoolFlag{Name: "in-parts", Usage: "with del: delete in many requests, which also reads the keys"},
+			&cli.BoolFlag{Name: "listen", Aliases: []string{"l"}, Usage: "with elect: only observe the election"},
 		},
 	}
 }
@@ -101,7 +103,7 @@ func runAuthExplain(c *cli.Context) error {
 
 // find explains the operation on the command line. It returns errNotAllowed if access is denied.
 func (e *explanation) find(c *cli.Context) error {
-	evaluate, err := parseOperation(c)
+	q, err := parseQuestion(c)
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
@@ -115,10 +117,10 @@ func (e *explanation) find(c *cli.Context) error {
 
 		var text string
 		var ok bool
-		if certificate := parseIssueRequest(c); certificate != nil {
-			text, ok, err = cache.explainIssue(user, roles, certificate)
+		if q.certificate != nil {
+			text, ok, err = cache.explainIssue(user, roles, q.certificate(user))
 		} else {
-			text, ok = evaluate(roles, user)
+			text, ok = q.byRoles(roles, user)
 		}
 		if err != nil {
 			return err

@@ -1,12 +1,17 @@
 package auth
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/api/v3/authpb"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/keys"
+	"github.com/conclave-kv/conclave/internal/client/keepalive"
+	"github.com/conclave-kv/conclave/internal/client/revert"
 )
 
 // An action is a command line, as far as it matters for access.
@@ -17,65 +22,96 @@ type action struct {
 }
 
 // actionFlags change what a command on keys requires.
-var actionFlags = []string{"prefix", "from-key", "prev-kv", "listen"}
+var actionFlags = []string{"prefix", "from-key", "prev-kv", "in-parts", "listen"}
 
 func (a action) has(flag string) bool { return slices.Contains(a.flags, flag) }
 
-// The commands on keys, by the access that they require.
-var (
-	readCommands      = []string{"get", "watch", "tree", "history", "export"}
-	writeCommands     = []string{"put", "del"}
-	readWriteCommands = []string{"edit", "revert", "import", "lock", "elect", "register"}
-)
+// A selector returns the keys that a command line selects.
+type selector = func(keys.Selection) (revert.Keys, error)
 
-func (a action) onKeys() bool {
-	return slices.Contains(slices.Concat(readCommands, writeCommands, readWriteCommands), a.command)
+// keyCommands has the access that each command on keys requires, and how it reads its arguments.
+var keyCommands = map[string]struct {
+	access authpb.Permission_Type
+	keys   selector
+}{
+	"get":      {authpb.READ, keys.Selection.Range},
+	"watch":    {authpb.READ, orFromKey(keys.Selection.Watch)},
+	"history":  {authpb.READ, orFromKey(keys.Selection.KeyOrPrefix)},
+	"tree":     {authpb.READ, withPrefix(keys.Selection.Tree)},
+	"export":   {authpb.READ, withPrefix(keys.Selection.Transfer)},
+	"put":      {authpb.WRITE, orRange(keys.Selection.Put)},
+	"del":      {authpb.WRITE, keys.Selection.Range},
+	"edit":     {authpb.READWRITE, orRange(keys.Selection.Edit)},
+	"revert":   {authpb.READWRITE, orFromKey(keys.Selection.KeyOrPrefix)},
+	"import":   {authpb.READWRITE, withPrefix(keys.Selection.Transfer)},
+	"lock":     {authpb.READWRITE, withPrefix(queuePrefix)},
+	"elect":    {authpb.READWRITE, withPrefix(queuePrefix)},
+	"register": {authpb.READWRITE, orRange(firstKey)},
 }
 
-// requiredAccess returns the access that a command on keys requires. It must have an argument.
-func (a action) requiredAccess() []keyAccess {
-	key, end := a.keys()
-	read := keyAccess{key: key, end: end}
-	write := keyAccess{key: key, end: end, write: true}
+// orFromKey lets --from-key, which the command lacks, ask about every key from the given one.
+func orFromKey(read selector) selector {
+	return func(s keys.Selection) (revert.Keys, error) {
+		if s.FromKey {
+			return s.Range()
+		}
+		return read(s)
+	}
+}
+
+// orRange does the same for --prefix too. For example, put --prefix /a/ asks about a put of any key in /a/.
+func orRange(read selector) selector {
+	return func(s keys.Selection) (revert.Keys, error) {
+		if s.Prefix || s.FromKey {
+			return s.Range()
+		}
+		return read(s)
+	}
+}
+
+func withPrefix(read func(keys.Selection) (string, error)) selector {
+	return func(s keys.Selection) (revert.Keys, error) {
+		prefix, err := read(s)
+		return revert.Prefix(prefix), err
+	}
+}
+
+// firstKey is for the commands whose further arguments are a value, or a command to run.
+func firstKey(s keys.Selection) (revert.Keys, error) {
+	if len(s.Args) == 0 {
+		return revert.Keys{}, fmt.Errorf("%s requires an argument", s.Command)
+	}
+	return revert.Keys{Key: s.Args[0]}, nil
+}
+
+func queuePrefix(s keys.Selection) (string, error) {
+	name, err := firstKey(s)
+	return keepalive.QueuePrefix(name.Key), err
+}
+
+func (a action) onKeys() bool { return keyCommands[a.command].keys != nil }
+
+// requiredAccess returns the access that a command on keys requires, or why its arguments are invalid.
+func (a action) requiredAccess() ([]keyAccess, error) {
+	command := keyCommands[a.command]
+	selected, err := command.keys(keys.Selection{Command: a.command, Args: a.args, Prefix: a.has("prefix"), FromKey: a.has("from-key")})
+	if err != nil {
+		return nil, err
+	}
+	if selected.Key == "" {
+		return nil, errors.New("the key must not be empty")
+	}
+
+	read := keyAccess{key: selected.Key, end: selected.End}
+	write := keyAccess{key: selected.Key, end: selected.End, write: true}
+	alsoReads := a.has("prev-kv") || (a.command == "del" && a.has("in-parts"))
 	switch {
-	case slices.Contains(readCommands, a.command), a.command == "elect" && a.has("listen"):
-		return []keyAccess{read}
-	case slices.Contains(writeCommands, a.command) && !a.has("prev-kv"):
-		return []keyAccess{write}
+	case command.access == authpb.READ, a.command == "elect" && a.has("listen"):
+		return []keyAccess{read}, nil
+	case command.access == authpb.WRITE && !alsoReads:
+		return []keyAccess{write}, nil
 	}
-	return []keyAccess{read, write}
-}
-
-// keys returns the range that a command on keys uses.
-func (a action) keys() (key, end string) {
-	key = a.args[0]
-	prefix := a.has("prefix")
-	switch a.command {
-	case "tree":
-		prefix = true
-	case "lock", "elect":
-		key += "/"
-		prefix = true
-	case "import", "export":
-		prefix = true
-		if key != "" {
-			key = strings.TrimSuffix(key, "/") + "/"
-		}
-	case "get", "watch", "put", "del":
-		if len(a.args) > 1 {
-			end = a.args[1]
-		}
-	}
-
-	if prefix {
-		end = clientv3.GetPrefixRangeEnd(key)
-	} else if a.has("from-key") {
-		end = openEnd
-	}
-	if key == "" {
-		key = "\x00"
-	}
-	return key, end
+	return []keyAccess{read, write}, nil
 }
 
 // commandRights has the right that each of these commands requires.

@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
 // parseIssueRequest parses the arguments "issue client NAME" and "issue server HOST". It returns nil for
@@ -22,6 +23,9 @@ import (
 func parseIssueRequest(c *cli.Context) *conclavepb.IssueRequest {
 	args := c.Args().Slice()
 	if len(args) == 3 && args[0] == "cert" && args[1] == "issue" {
+		if _, err := certificate.ParseProfile(args[2]); err == nil {
+			return nil // cert issue refuses a profile as its argument
+		}
 		args = []string{"issue", "client", args[2]}
 	}
 	if len(args) != 3 || args[0] != "issue" || !slices.Contains([]string{"client", "server"}, args[1]) {

@@ -10,30 +10,49 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // An explainFunc explains whether a user with these roles may do something.
 type explainFunc func(r userRoles, user string) (text string, allowed bool)
 
+// A question is the parsed command line of auth explain. Only one of its fields is set.
+type question struct {
+	byRoles explainFunc
+	// certificate returns the one that the user would request. The result may depend on the roles of other users.
+	certificate func(user string) *conclavepb.IssueRequest
+}
+
 var errExplainUsage = errors.New("auth explain command requires a command, such as get KEY [ENDKEY] or member add, " +
 	"or one of: backup, renew, issue client NAME, issue server HOST")
 
-// parseOperation parses the operation to explain.
-func parseOperation(c *cli.Context) (explainFunc, error) {
-	if parseIssueRequest(c) != nil {
-		return nil, nil // needs the roles of more than one user
+// parseQuestion parses the operation to explain.
+func parseQuestion(c *cli.Context) (question, error) {
+	if request := parseIssueRequest(c); request != nil {
+		return question{certificate: func(string) *conclavepb.IssueRequest { return request }}, nil
 	}
 
 	a, err := parseAction(c)
+	if err != nil {
+		return question{}, err
+	}
+	if a.command == "cert renew" { // a right to issue the certificate is enough, too
+		return question{certificate: ownCertificate}, nil
+	}
+	explain, err := a.explainer()
+	return question{byRoles: explain}, err
+}
+
+func ownCertificate(user string) *conclavepb.IssueRequest {
+	return &conclavepb.IssueRequest{Profile: "client", Cn: user}
+}
+
+// explainer returns the function that explains an action.
+func (a action) explainer() (explainFunc, error) {
 	switch {
-	case err != nil:
-		return nil, err
 	case a.onKeys():
-		if len(a.args) == 0 || len(a.args) > 2 {
-			return nil, errExplainUsage
-		}
-		_, _, err := permissionRange(c, a.args) // rejects conflicting flags
-		return func(r userRoles, user string) (string, bool) { return r.explainKeys(user, a.requiredAccess()) }, err
+		needs, err := a.requiredAccess()
+		return func(r userRoles, user string) (string, bool) { return r.explainKeys(user, needs) }, err
 	case commandRights[a.command] != "":
 		return func(r userRoles, user string) (string, bool) { return r.explainRight(user, commandRights[a.command]) }, nil
 	case (a.command == "user get" || a.command == "role get") && len(a.args) == 1:
@@ -66,11 +85,7 @@ func parseAction(c *cli.Context) (action, error) {
 	}
 
 	unset := func(flag string) bool { return !c.Bool(flag) }
-	a := action{strings.Join(words, " "), args, slices.DeleteFunc(slices.Clone(actionFlags), unset)}
-	if a.command == "tree" && len(args) == 0 {
-		a.args = []string{""}
-	}
-	return a, nil
+	return action{strings.Join(words, " "), args, slices.DeleteFunc(slices.Clone(actionFlags), unset)}, nil
 }
 
 // explainGet is the question about user get NAME or role get NAME.

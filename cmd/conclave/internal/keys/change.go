@@ -10,7 +10,6 @@ import (
 	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/term"
@@ -18,17 +17,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/client/revert"
 	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
 )
-
-// keyOrPrefix reads the argument of history and revert.
-func keyOrPrefix(c *cli.Context) (revert.Keys, error) {
-	switch key := c.Args().First(); {
-	case c.NArg() == 1 && c.Bool("prefix"):
-		return revert.Prefix(key), nil
-	case c.NArg() == 1 && key != "":
-		return revert.Keys{Key: key}, nil
-	}
-	return revert.Keys{}, exit.Failf(exit.BadArgs, "%s takes one key, or --prefix and one prefix", c.Command.Name)
-}
 
 // Readable returns text unchanged. It quotes bytes that are not text, and text that looks quoted.
 func Readable(b []byte) string {

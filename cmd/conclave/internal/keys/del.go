@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -36,28 +35,16 @@ func delCommand(sink opSink) *cli.Command {
 }
 
 func delOp(c *cli.Context) (clientv3.Op, error) {
-	if c.NArg() == 0 || c.NArg() > 2 {
-		return clientv3.Op{}, errors.New("del command needs one argument as key and an optional argument as range_end")
+	keys, err := selectionOf(c).Range()
+	if err != nil {
+		return clientv3.Op{}, err
 	}
-	prefix := c.Bool("prefix")
-	fromKey := c.Bool("from-key")
-	if prefix && fromKey {
-		return clientv3.Op{}, errPrefixAndFromKey
-	}
-
-	key, opts := prefixOrFromKey(c.Args().First(), prefix, fromKey)
-	if c.NArg() > 1 {
-		if prefix || fromKey {
-			return clientv3.Op{}, errRangeEndTwice
-		}
-		opts = append(opts, clientv3.WithRange(c.Args().Get(1)))
-		if !c.Bool("range") {
-			waitBeforeRange(c)
-		}
+	if c.NArg() > 1 && !c.Bool("range") {
+		waitBeforeRange(c)
 	}
 
-	opts = appendOptions(opts, c, "prev-kv")
-	return clientv3.OpDelete(key, opts...), nil
+	opts := appendOptions(rangeOptions(keys), c, "prev-kv")
+	return clientv3.OpDelete(keys.Key, opts...), nil
 }
 
 func waitBeforeRange(c *cli.Context) {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client/edit"
@@ -30,10 +29,12 @@ func editCommand() *cli.Command {
 }
 
 func runEdit(c *cli.Context) error {
-	key := c.Args().First()
-	if c.NArg() != 1 || key == "" {
-		return exit.Failf(exit.BadArgs, "edit takes one key")
+	keys, err := selectionOf(c).Edit()
+	if err != nil {
+		return err
 	}
+	key := keys.Key
+
 	s, err := session.New(c)
 	if err != nil {
 		return err

@@ -72,18 +72,11 @@ var notWithRaw = []string{"prefix", "from-key", "keys-only", "count-only", "deco
 
 // NewGetRequest reads the flags, and key [range_end].
 func NewGetRequest(c *cli.Context, args []string) (GetRequest, error) {
-	prefix := c.Bool("prefix")
-	fromKey := c.Bool("from-key")
-	var usage error
+	keys, usage := Selection{Command: "get", Args: args, Prefix: c.Bool("prefix"), FromKey: c.Bool("from-key")}.Range()
 	switch {
-	case len(args) == 0, len(args) > 2:
-		usage = errors.New("get command needs one argument as key and an optional argument as range_end")
-	case prefix && fromKey:
-		usage = errPrefixAndFromKey
+	case usage != nil:
 	case c.Bool("keys-only") && c.Bool("count-only"):
 		usage = errors.New("`--keys-only` and `--count-only` cannot be set at the same time, choose one")
-	case len(args) == 2 && (prefix || fromKey):
-		usage = errRangeEndTwice
 	case c.Bool("raw") && (len(args) == 2 || slices.ContainsFunc(notWithRaw, c.Bool) || c.String("write-out") != "simple"):
 		usage = errors.New("--raw prints the value of one key, and cannot be combined with a range_end, --write-out, --" + strings.Join(notWithRaw, ", --"))
 	}
@@ -96,10 +89,7 @@ func NewGetRequest(c *cli.Context, args []string) (GetRequest, error) {
 		return GetRequest{}, err
 	}
 
-	key, opts := prefixOrFromKey(args[0], prefix, fromKey)
-	if len(args) == 2 {
-		opts = append(opts, clientv3.WithRange(args[1]))
-	}
+	opts := rangeOptions(keys)
 	if serializable {
 		opts = append(opts, clientv3.WithSerializable())
 	}
@@ -109,7 +99,7 @@ func NewGetRequest(c *cli.Context, args []string) (GetRequest, error) {
 		return GetRequest{}, err
 	}
 	opts = append(opts, clientv3.WithLimit(c.Int64("limit")), sort)
-	req := GetRequest{Key: key, Opts: appendOptions(opts, c, "keys-only", "count-only")}
+	req := GetRequest{Key: keys.Key, Opts: appendOptions(opts, c, "keys-only", "count-only")}
 	err = req.readRevisions(c)
 	return req, err
 }

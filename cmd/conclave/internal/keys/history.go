@@ -71,7 +71,7 @@ type timedEvent struct {
 
 func runHistory(c *cli.Context) (err error) {
 	j := &historyJob{}
-	if j.keys, err = keyOrPrefix(c); err != nil {
+	if j.keys, err = selectionOf(c).KeyOrPrefix(); err != nil {
 		return err
 	}
 	if j.since, err = optionalTime(c, "since"); err != nil {

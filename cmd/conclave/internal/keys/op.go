@@ -2,12 +2,12 @@ package keys
 
 import (
 	"context"
-	"errors"
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/client/revert"
 )
 
 // opSink receives the operation a put, get or del describes: to be run at once
@@ -30,7 +30,7 @@ func runOp(c *cli.Context, op clientv3.Op) error {
 
 // flagOptions are the options of etcd's client that a boolean flag turns on.
 var flagOptions = map[string]clientv3.OpOption{
-	"prefix": clientv3.WithPrefix(), "prev-kv": clientv3.WithPrevKV(), "progress-notify": clientv3.WithProgressNotify(),
+	"prev-kv": clientv3.WithPrevKV(), "progress-notify": clientv3.WithProgressNotify(),
 	"keys-only": clientv3.WithKeysOnly(), "count-only": clientv3.WithCountOnly(),
 	"ignore-value": clientv3.WithIgnoreValue(), "ignore-lease": clientv3.WithIgnoreLease(),
 }
@@ -45,20 +45,10 @@ func appendOptions(opts []clientv3.OpOption, c *cli.Context, flags ...string) []
 	return opts
 }
 
-// prefixOrFromKey turns --prefix and --from-key into a range.
-func prefixOrFromKey(key string, prefix, fromKey bool) (string, []clientv3.OpOption) {
-	switch {
-	case key == "" && (prefix || fromKey):
-		return "\x00", []clientv3.OpOption{clientv3.WithFromKey()}
-	case prefix:
-		return key, []clientv3.OpOption{clientv3.WithPrefix()}
-	case fromKey:
-		return key, []clientv3.OpOption{clientv3.WithFromKey()}
+// rangeOptions returns the options that select keys from their first one.
+func rangeOptions(keys revert.Keys) []clientv3.OpOption {
+	if keys.End == "" {
+		return nil
 	}
-	return key, nil
+	return []clientv3.OpOption{clientv3.WithRange(keys.End)}
 }
-
-var (
-	errPrefixAndFromKey = errors.New("`--prefix` and `--from-key` cannot be set at the same time, choose one")
-	errRangeEndTwice    = errors.New("too many arguments, only accept one argument when `--prefix` or `--from-key` is set")
-)

@@ -35,12 +35,12 @@ func putCommand(sink opSink) *cli.Command {
 }
 
 func putOp(c *cli.Context) (clientv3.Op, error) {
-	usage := errors.New("put command needs 1 argument and input from stdin or 2 arguments")
+	keys, err := selectionOf(c).Put()
+	if err != nil {
+		return clientv3.Op{}, err
+	}
 	ignoreValue := c.Bool("ignore-value")
-	switch {
-	case c.NArg() == 0, c.NArg() > 2:
-		return clientv3.Op{}, usage
-	case ignoreValue && c.NArg() > 1:
+	if ignoreValue && c.NArg() > 1 {
 		return clientv3.Op{}, errors.New("put command needs only 1 argument when 'ignore-value' is set")
 	}
 
@@ -48,7 +48,7 @@ func putOp(c *cli.Context) (clientv3.Op, error) {
 	if c.NArg() == 1 && !ignoreValue {
 		data, err := io.ReadAll(c.App.Reader)
 		if err != nil || len(data) == 0 {
-			return clientv3.Op{}, usage
+			return clientv3.Op{}, errPutArgs
 		}
 		value = string(data)
 	}
@@ -58,7 +58,7 @@ func putOp(c *cli.Context) (clientv3.Op, error) {
 		return clientv3.Op{}, err
 	}
 	opts := appendOptions([]clientv3.OpOption{clientv3.WithLease(id)}, c, "prev-kv", "ignore-value", "ignore-lease")
-	return clientv3.OpPut(c.Args().First(), value, opts...), nil
+	return clientv3.OpPut(keys.Key, value, opts...), nil
 }
 
 // leaseID reads a lease id as commands print it.

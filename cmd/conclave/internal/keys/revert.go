@@ -56,7 +56,7 @@ type revertJob struct {
 
 func runRevert(c *cli.Context, openSnapshot SnapshotOpener) error {
 	j := &revertJob{toRev: c.Int64("to-rev"), snapshot: c.String("to-snapshot"), openSnapshot: openSnapshot}
-	keys, err := keyOrPrefix(c)
+	keys, err := selectionOf(c).KeyOrPrefix()
 	if err != nil {
 		return err
 	}

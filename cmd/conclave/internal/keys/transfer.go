@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -22,14 +21,19 @@ func locksFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "include-locks", Usage: "include the keys of locks and elections; once imported, they are held until you delete them"}
 }
 
-// prefixAndLocation reads the arguments. It ends the prefix with a slash, so that /app does not include /apple.
+func transferUsage(command string) error {
+	return exit.Failf(exit.BadArgs, "%s takes a prefix and a directory or file, as in conclave %[1]s /config/ ./config", command)
+}
+
+// prefixAndLocation reads the arguments.
 func prefixAndLocation(c *cli.Context) (prefix string, l transfer.Location, err error) {
-	if c.NArg() != 2 || c.Args().Get(1) == "" {
-		return "", l, exit.Failf(exit.BadArgs, "%s takes a prefix and a directory or file, as in conclave %[1]s /config/ ./config", c.Command.Name)
+	if prefix, err = selectionOf(c).Transfer(); err != nil {
+		return "", l, err
 	}
-	if prefix = c.Args().First(); prefix != "" {
-		prefix = strings.TrimSuffix(prefix, "/") + "/"
+	if c.Args().Get(1) == "" {
+		return "", l, transferUsage(c.Command.Name)
 	}
+
 	l, err = transfer.Locate(c.Args().Get(1), c.String("format"))
 	return prefix, l, exit.With(exit.BadArgs, err)
 }

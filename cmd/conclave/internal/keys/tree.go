@@ -35,11 +35,14 @@ func treeCommand() *cli.Command {
 }
 
 func runTree(c *cli.Context) error {
+	prefix, err := selectionOf(c).Tree()
+	if err != nil {
+		return err
+	}
+
 	order := strings.ToLower(c.String("sort-by"))
-	opts := tree.Options{Prefix: c.Args().First(), Depth: c.Int("depth"), Limit: cmp.Or(c.Int("limit"), math.MaxInt), BySize: order == "size"}
+	opts := tree.Options{Prefix: prefix, Depth: c.Int("depth"), Limit: cmp.Or(c.Int("limit"), math.MaxInt), BySize: order == "size"}
 	switch {
-	case c.NArg() > 1:
-		return exit.Failf(exit.BadArgs, "tree takes at most one prefix")
 	case opts.Depth < 1 || opts.Limit < 0:
 		return exit.Failf(exit.BadArgs, "--depth must be positive, and --limit must not be negative")
 	case order != "name" && order != "size":

@@ -14,6 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/globals"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/client/revert"
 )
 
 // watchEnv holds the key and range end from the environment.
@@ -60,40 +61,45 @@ var (
 	errWatchTwoEnds   = errors.New("`range_end` and `--prefix` are mutually exclusive")
 )
 
-// newWatchRequest reads a watch command's flags and arguments.
-func newWatchRequest(c *cli.Context, env watchEnv) (watchRequest, error) {
-	var req watchRequest
-	args := c.Args().Slice()
-	if i := slices.Index(args, "--"); i >= 0 {
-		if args, req.command = args[:i], args[i+1:]; len(req.command) == 0 {
-			return req, errWatchNoCommand
+// watch returns the keys of a watch, and the command after "--".
+func (s Selection) watch(env watchEnv) (keys revert.Keys, command []string, err error) {
+	if i := slices.Index(s.Args, "--"); i >= 0 {
+		if s.Args, command = s.Args[:i], s.Args[i+1:]; len(command) == 0 {
+			return keys, nil, errWatchNoCommand
 		}
 	}
 
 	if env.key != "" {
-		if len(args) > 0 {
-			return req, errWatchConflict
+		if len(s.Args) > 0 {
+			return keys, nil, errWatchConflict
 		}
-		args = []string{env.key}
+		s.Args = []string{env.key}
 		if env.end != "" {
-			args = append(args, env.end)
+			s.Args = append(s.Args, env.end)
 		}
 	}
-	if len(args) == 0 || len(args) > 2 {
-		return req, errWatchArgs
+
+	switch {
+	case len(s.Args) == 0, len(s.Args) > 2:
+		return keys, nil, errWatchArgs
+	case len(s.Args) == 2 && s.Prefix:
+		return keys, nil, errWatchTwoEnds
+	}
+	keys, err = s.Range()
+	keys.Key = max(keys.Key, "\x00") // as members read an empty key
+	return keys, command, err
+}
+
+// newWatchRequest reads a watch command's flags and arguments.
+func newWatchRequest(c *cli.Context, env watchEnv) (watchRequest, error) {
+	keys, command, err := selectionOf(c).watch(env)
+	if err != nil {
+		return watchRequest{}, err
 	}
 
-	req.key = args[0]
-	req.opts = []clientv3.OpOption{clientv3.WithRev(c.Int64("rev"))}
-	if len(args) == 2 {
-		if c.Bool("prefix") {
-			return req, errWatchTwoEnds
-		}
-		req.opts = append(req.opts, clientv3.WithRange(args[1]))
-	}
-	req.opts = appendOptions(req.opts, c, "prefix", "prev-kv", "progress-notify")
-
-	var err error
+	req := watchRequest{key: keys.Key, command: command}
+	req.opts = append(rangeOptions(keys), clientv3.WithRev(c.Int64("rev")))
+	req.opts = appendOptions(req.opts, c, "prev-kv", "progress-notify")
 	req.at, err = session.At(c)
 	return req, err
 }
