@@ -39,6 +39,9 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 	}
 	a.background(files.Run)
 
+	restart := notice.NewRestart(a.host.UserConfig)
+	a.background(restart.Run)
+
 	names := a.watchNames()
 	dns := a.watchPeerNames()
 	records := a.watchRecords(names)
@@ -79,6 +82,7 @@ func (a *attempt) watchNotices() func() []*notice.Notice {
 		all = append(all, a.auditNotices()...)
 		all = append(all, a.logOutputNotices()...)
 		all = append(all, files.Notices()...)
+		all = append(all, restart.Notices()...)
 		all = append(all, secret.Notices()...)
 		all = append(all, notice.ClusterOf(a.machine.View(), a.host.ID).Notices()...)
 		return append(all, a.size().Notices()...)

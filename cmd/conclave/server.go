@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"fmt"
 	"os"
 	"strconv"
 
@@ -8,6 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
 // runServer runs a member. It is called for a command line that has flags but no command.
@@ -27,7 +30,7 @@ func runServer(line cmdline.Line, std cmdline.Streams) error {
 		}
 	}
 
-	settings := settings.Read(line.Flags, os.Environ(), cmdline.DefaultsOf(line.App.Name))
+	settings := readSettings(line)
 	if refusals := settings.Refusals(); len(refusals) > 0 {
 		return refusals[0]
 	}
@@ -47,5 +50,27 @@ func runServer(line cmdline.Line, std cmdline.Streams) error {
 	}
 
 	mistakes, notes := settings.Report()
-	return serve(settings.Config, append(notes, mistakes...))
+	return serve(withReread(settings, line), append(notes, mistakes...))
+}
+
+func readSettings(line cmdline.Line) *settings.Settings {
+	return settings.Read(line.Flags, os.Environ(), cmdline.DefaultsOf(line.App.Name))
+}
+
+// withReread lets the running member see the settings of its next start. They differ if the configuration file or the
+// default cluster secret has changed.
+func withReread(first *settings.Settings, line cmdline.Line) daemon.Config {
+	file := first.File
+	if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
+		return first.Config // a pipe can be read only once
+	}
+
+	return config.WithReread(first.Config, func() (daemon.Config, error) {
+		next := readSettings(line)
+		if len(next.Refusals()) > 0 { // they may quote a secret
+			return daemon.Config{}, fmt.Errorf("%s is unreadable or invalid", cmp.Or(file, "a setting"))
+		}
+		next.UseDefaultSecret(daemon.DefaultClusterSecretFile)
+		return next.Config, nil
+	})
 }

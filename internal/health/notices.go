@@ -68,6 +68,15 @@ var (
 		Message:  "--{flag} is not readable ({error}); {use} fails without it",
 		Remedies: remedies{do("check the path and its permissions")},
 	})
+	RestartBlocked = declare(Kind{
+		Code:     "restart-blocked",
+		Severity: Warning,
+		Message:  "the next start would fail: {error}",
+		Remedies: remedies{
+			do("fix that before you restart the member or its host"),
+			do("to check, on that host and with the member's flags").RunOnHost("conclave", "doctor"),
+		},
+	})
 	HostRecordUnwritable = declare(Kind{
 		Code:     "host-record",
 		Severity: Note,

@@ -5,7 +5,7 @@
 // a row with one fault. It runs a one-member cluster as an unprivileged process, injects the fault, and checks that:
 //
 //  1. The member keeps serving writes on an open connection, and exits promptly after SIGTERM.
-//  2. conclave doctor predicts whether it starts.
+//  2. conclave doctor and the running member predict whether it starts.
 //  3. It starts and reports the failure, or, if the row gives a reason, it refuses and names the setting.
 //  4. After the repair, the job resumes without a restart, or the member that refused starts. It still has its data.
 //

@@ -1,9 +1,11 @@
 package sidefaults
 
 import (
+	"bytes"
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"slices"
@@ -95,6 +97,33 @@ func (c *cell) checkSurvives() {
 	if c.refuses != "" { // an operator must be able to find out before the stop
 		c.checkPrediction()
 	}
+	if c.fault != hanging { // a named pipe is a valid file for a start
+		c.awaitRestartWarning()
+	}
+}
+
+// awaitRestartWarning waits until the running member predicts its next start. It asks on the open connection, because
+// the fault may prevent new ones.
+func (c *cell) awaitRestartWarning() {
+	c.await("the member to predict its restart", func() error {
+		resp, err := c.client.Get(c.endpoint + "/metrics")
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		metrics, err := io.ReadAll(resp.Body)
+		if err != nil {
+			return err
+		}
+
+		if !bytes.Contains(metrics, []byte(`conclave_cluster_member_unreachable{`)) {
+			return errors.New("it has not evaluated its health")
+		}
+		if warns, want := bytes.Contains(metrics, []byte(`code="restart-blocked"`)), c.refuses != ""; warns != want {
+			return fmt.Errorf("it warns: %t, want %t", warns, want)
+		}
+		return nil
+	})
 }
 
 // obstacle matches the failed checks of doctor that mean that a start fails.

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
@@ -178,6 +180,21 @@ func filesIn(dir string, extensions ...string) (paths []string) {
 		}
 	}
 	return paths
+}
+
+// AwaitsUnit reports whether this process may not read a file now, but could after a restart, because conclave.service
+// changes its owner.
+func AwaitsUnit(path string) bool {
+	return User{uid: os.Geteuid()}.awaits(readUnit("/"), path) && unix.Access(path, unix.R_OK) != nil
+}
+
+func (u User) awaits(service unit, path string) bool {
+	const readByOwner = read << 6
+	info, err := os.Stat(path)
+	if err != nil || info.Mode()&readByOwner == 0 {
+		return false
+	}
+	return !u.owns(path) && u.grantedByUnit(service, path)
 }
 
 // grantedByUnit reports whether conclave.service gives a file to the user before each start.

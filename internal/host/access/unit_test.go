@@ -37,3 +37,31 @@ func TestReadUnit_whatItRepairs(t *testing.T) {
 	install("etc/systemd/system/conclave.service.d/override.conf", "[Service]\nUser=\n")
 	want("", false)
 }
+
+func TestUser_awaitsOnlyWhatTheUnitCorrects(t *testing.T) {
+	other := User{uid: os.Geteuid() + 1}
+	owner := User{uid: os.Geteuid()}
+
+	for name, c := range map[string]struct {
+		user   User
+		mode   os.FileMode
+		chowns bool
+		want   bool
+	}{
+		"copied by another user":   {other, 0o600, true, true},
+		"not named in the unit":    {other, 0o600, false, false},
+		"unreadable for any owner": {other, 0o200, true, false},
+		"owned already":            {owner, 0o600, true, false},
+	} {
+		path := filepath.Join(t.TempDir(), "cluster.secret")
+		testkit.Must(t, os.WriteFile(path, nil, c.mode))
+		service := unit{"User": {nameOf(c.user.uid)}}
+		if c.chowns {
+			service["ExecStartPre"] = []string{"-+/bin/chown -f conclave: " + path}
+		}
+
+		if got := c.user.awaits(service, path); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}

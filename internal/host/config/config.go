@@ -124,7 +124,8 @@ type Config struct {
 	// AdoptCA lets a member that has run without the built-in CA take part in its adoption. It permits the
 	// member's old certificates and plaintext URLs beside the secret.
 	AdoptCA bool
-	stage   Stage // see AtStage
+	stage   Stage                  // see AtStage
+	reread  func() (Config, error) // see WithReread
 	// JoinTokenFile lets a host without the secret join a running cluster, once. Join has peer
 	// URLs of members to ask before those in the file.
 	JoinTokenFile string

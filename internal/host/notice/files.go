@@ -4,13 +4,18 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
 	"github.com/conclave-kv/conclave/internal/base/outage"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/access"
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
@@ -19,6 +24,8 @@ const (
 	fileTimeout = time.Second
 	// fileInterval is the shortest time between two checks of a file.
 	fileInterval = 100 * time.Millisecond
+	// restartInterval is longer, because those checks parse and decrypt keys.
+	restartInterval = time.Second
 )
 
 // Files checks the files that a member can start without, and that a later task needs.
@@ -59,4 +66,59 @@ func checkFile(path string) error {
 		return errors.New("the file is empty")
 	}
 	return unix.Access(path, unix.R_OK)
+}
+
+// Restart checks the files that a running member can do without, and that its next start needs.
+type Restart struct{ *lookup[[]*Notice] }
+
+// NewRestart returns the Restart of a member that has started with c, as the user specified it.
+func NewRestart(c config.Config) Restart {
+	return Restart{newLookup(func(ctx context.Context) []*Notice { return restartObstacles(ctx, c) }, restartInterval)}
+}
+
+// Notices returns a warning for each reason why a start would fail now.
+func (r Restart) Notices() []*Notice { return r.latest() }
+
+func restartObstacles(ctx context.Context, c config.Config) (notices []*Notice) {
+	report := func(err error) {
+		notices = append(notices, health.RestartBlocked.New(health.Args{"error": err}).Notice())
+	}
+
+	checks, err := outage.Call(ctx, "the configuration file or "+c.DataDir, func() ([]host.FileCheck, error) { return nextChecks(c) })
+	if err != nil {
+		report(err)
+	}
+
+	for _, check := range checks {
+		paths := slices.DeleteFunc(slices.Clone(check.Paths), func(path string) bool { return path == "" })
+		_, err := outage.Call(ctx, strings.Join(paths, " or "), func() (struct{}, error) {
+			if slices.ContainsFunc(paths, onlyStartReads) {
+				return struct{}{}, nil
+			}
+			return struct{}{}, check.Load()
+		})
+		if err != nil {
+			report(err)
+		}
+	}
+	return notices
+}
+
+func nextChecks(c config.Config) ([]host.FileCheck, error) {
+	next, err := config.AtNextStart(c)
+	if err != nil {
+		return nil, err
+	}
+	h, err := host.Describe(next, zerolog.Nop())
+	if err != nil {
+		return nil, err
+	}
+	return h.FileChecks(), nil
+}
+
+// onlyStartReads reports whether a start may be able to read a file that the running member cannot or must not read.
+func onlyStartReads(path string) bool {
+	info, err := os.Stat(path)
+	isStream := err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeCharDevice) != 0
+	return isStream || access.AwaitsUnit(path)
 }
