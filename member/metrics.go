@@ -87,6 +87,8 @@ func (m *Member) raftCollectors() []prometheus.Collector {
 			func() float64 { return boolToFloat(m.IsLearner()) }),
 		counter("etcd_server_leader_changes_seen_total", "The number of leader changes seen.",
 			m.zeroUntilStarted(func() float64 { return float64(m.node.LeaderChanges()) })),
+		counter("conclave_unplanned_elections_total", "Number of elections that this member has won after a leader was lost. Transfers of leadership, as in a planned restart, do not count.",
+			m.zeroUntilStarted(func() float64 { return float64(m.node.UnplannedElections()) })),
 		gauge("etcd_server_proposals_committed_total", "The total number of consensus proposals committed.",
 			m.zeroUntilStarted(func() float64 { return float64(m.node.CommitIndex()) })),
 		gauge("etcd_server_proposals_applied_total", "The total number of consensus proposals applied.",

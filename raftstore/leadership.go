@@ -29,6 +29,7 @@ type leadership struct {
 	node        *Node
 	events      chan struct{} // with room for one: run has to check again
 	changes     atomic.Uint64 // leaders seen, including the first
+	unplanned   atomic.Uint64 // see UnplannedElections
 	opening     sync.WaitGroup
 	openingTerm atomic.Bool // a term is being opened
 
@@ -82,6 +83,10 @@ func (l *leadership) refresh() Leadership {
 	defer l.mu.Unlock()
 	if lead == l.current {
 		return lead
+	}
+	succeedsLeader := lead.Leader == l.node.cfg.Self && l.changes.Load() > 0
+	if succeedsLeader && l.node.raft().transport.transferredTerm.Load() != lead.Term {
+		l.unplanned.Add(1)
 	}
 	if lead.Leader != 0 && l.current.Leader != lead.Leader {
 		l.changes.Add(1)
@@ -167,6 +172,10 @@ func (n *Node) Leadership() (Leadership, <-chan struct{}) {
 
 // LeaderChanges returns how many changes of the leader this member has seen.
 func (n *Node) LeaderChanges() uint64 { return n.leaders.changes.Load() }
+
+// UnplannedElections returns how many elections this member has won without a transfer of leadership. An election does
+// not count if the member has known no leader since its start, as when a cluster forms.
+func (n *Node) UnplannedElections() uint64 { return n.leaders.unplanned.Load() }
 
 // Silence returns how long ago this member last led or heard from a leader, to within an election timeout. If
 // it never has, it counts from the start. A vote for a candidate does not count as contact, because the

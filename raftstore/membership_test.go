@@ -323,6 +323,35 @@ func closeHandsOver(t *testing.T) {
 	}
 }
 
+func TestNode_countsUnplannedElections(t *testing.T) { synctest.Test(t, countsUnplannedElections) }
+
+func countsUnplannedElections(t *testing.T) {
+	g := newDynamicCluster(t, 5)
+	want := func(after string, elections uint64) {
+		t.Helper()
+		g.propose(after)
+		synctest.Wait()
+
+		var sum uint64
+		for _, n := range g.nodes {
+			sum += n.UnplannedElections()
+		}
+		if sum != elections {
+			t.Fatalf("%d unplanned elections after %s, want %d", sum, after, elections)
+		}
+	}
+	want("the formation", 0)
+
+	first := g.leader()
+	first.Close()
+	second := g.leader(first.cfg.Self)
+	delete(g.nodes, first.cfg.Self)
+	want("a shutdown", 0)
+
+	testkit.Must(t, second.restart("test", nil))
+	want("the loss of the leader", 1)
+}
+
 // If raft is restarted, it continues with the same state and log.
 func TestNode_restart(t *testing.T) { synctest.Test(t, restartKeepsState) }
 

@@ -52,6 +52,9 @@ type Transport struct {
 	abandoned     chan struct{} // closed by abandon
 	wg            sync.WaitGroup
 
+	// transferredTerm is the last term in which a leader has asked this member to succeed it.
+	transferredTerm atomic.Uint64
+
 	mu     sync.Mutex
 	closed bool
 	inbox  map[uint64]*inbox

@@ -175,6 +175,8 @@ func (in *inbox) decode(msg inboundMessage) (raft.RPC, error) {
 		if err := in.prepareAppend(c, msg.Payload); err != nil {
 			return raft.RPC{}, err
 		}
+	case *raft.TimeoutNowRequest:
+		in.transport.transferredTerm.Store(in.transport.local.Term() + 1)
 	// The next two cases change a request so that it passes two checks of the library. All other
 	// rules of voting stay as they are.
 	//

@@ -2,6 +2,7 @@ package healthmetrics
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -32,6 +33,8 @@ var (
 		"Number of voters that can still fail without an outage. Absent if that is unknown, and during an outage.", nil, nil)
 	unreachableDesc = prometheus.NewDesc("conclave_cluster_member_unreachable",
 		"1 if a member does not respond to this one, 0 otherwise.", []string{"member_id"}, nil)
+	voterDownDesc = prometheus.NewDesc("conclave_cluster_voter_down",
+		"1 if a member is a voter that is unreachable or has not finished starting, 0 otherwise.", []string{"member_id"}, nil)
 )
 
 // An Exporter is the prometheus.Collector of the cluster's health.
@@ -74,7 +77,7 @@ func (e *Exporter) Run(ctx context.Context) {
 
 // Describe implements prometheus.Collector.
 func (*Exporter) Describe(out chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{healthDesc, conditionsDesc, toleratedDesc, unreachableDesc} {
+	for _, desc := range []*prometheus.Desc{healthDesc, conditionsDesc, toleratedDesc, unreachableDesc, voterDownDesc} {
 		out <- desc
 	}
 }
@@ -101,8 +104,13 @@ func (e *Exporter) Collect(out chan<- prometheus.Metric) {
 	for _, m := range status.GetMembers() {
 		if _, err := strconv.ParseUint(m.GetId(), 16, 64); err == nil {
 			emit(unreachableDesc, oneIf(m.GetState() == "unreachable"), m.GetId())
+			emit(voterDownDesc, oneIf(isVoterDown(m)), m.GetId())
 		}
 	}
+}
+
+func isVoterDown(m *conclavepb.MemberStatus) bool {
+	return m.GetRole() != "learner" && slices.Contains([]string{"unreachable", "not started", "starting"}, m.GetState())
 }
 
 // current returns the last status, unless that is old.

@@ -54,7 +54,10 @@ func TestExporter_labelsAreDeclared(t *testing.T) {
 		e := New(func(context.Context) *conclavepb.ClusterStatus {
 			return &conclavepb.ClusterStatus{
 				Health: "degraded", FailuresTolerated: new(int32(1)),
-				Members: []*conclavepb.MemberStatus{{Id: "a1", State: "healthy"}, {Id: "b2", State: "unreachable"}},
+				Members: []*conclavepb.MemberStatus{
+					{Id: "a1", State: "healthy"}, {Id: "b2", State: "unreachable"}, {Id: "c3", State: "starting"},
+					{Id: "d4", State: "unreachable", Role: "learner"},
+				},
 				Reasons: []*conclavepb.StatusReason{down.Reason(""), down.Reason(""), fromLaterVersion.Reason("")},
 				Details: []*conclavepb.StatusDetail{{}, {Condition: down.Proto()}, {Condition: health.InodesLow.Text("few").Proto()}},
 			}
@@ -64,7 +67,8 @@ func TestExporter_labelsAreDeclared(t *testing.T) {
 		go e.Run(t.Context())
 		synctest.Wait()
 		wantSamples(t, e, map[string]float64{
-			"health degraded": 1, "failures_tolerated": 1, "member_unreachable b2": 1,
+			"health degraded": 1, "failures_tolerated": 1, "member_unreachable b2": 1, "member_unreachable d4": 1,
+			"voter_down b2": 1, "voter_down c3": 1,
 			"conditions member-unreachable degraded": 2, "conditions inodes-low warning": 1, "conditions other unknown": 1,
 		})
 	})
