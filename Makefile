@@ -79,9 +79,9 @@ vet: ## Run only go vet in each of MODULES
 fmt-check: ## Check that all files are formatted with gofmt
 	@files=$$(gofmt -l $$(git ls-files '*.go')) && [ -z "$$files" ] || { echo "run gofmt -w" $$files; exit 1; }
 
-# test/stepca is large, and does not depend on the main module.
+# test/stepca and test/promtool are large, and do not depend on the main module.
 tidy-check: ## Check that go.mod is tidy, in the nested modules too
-	for file in $$(git ls-files go.mod '*/go.mod' ':!test/stepca'); do go mod tidy -C $$(dirname $$file) -diff || exit; done
+	for file in $$(git ls-files go.mod '*/go.mod' ':!test/stepca' ':!test/promtool'); do go mod tidy -C $$(dirname $$file) -diff || exit; done
 
 source-check: ## Check the rules of the architecture, the suite table and the mutation patches
 	go test ./test/floorplan

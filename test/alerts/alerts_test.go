@@ -66,6 +66,8 @@ type cluster struct {
 	flags []string // of all members
 	// wrapper is the command that runs a member, if any.
 	wrapper map[*testproc.Member][]string
+	// staysHealthy is set if the fault raises an alert, but does not lower the health.
+	staysHealthy bool
 }
 
 func newCluster(t *testing.T, p prometheus, s scenario) *cluster {
@@ -91,6 +93,13 @@ func (c *cluster) form() {
 	c.scrape(c.Members...)
 	c.await("all members to be scraped", func() bool {
 		return len(c.prometheus.query(c.t, fmt.Sprintf(`etcd_server_has_leader{namespace=%q} == 1`, c.namespace))) == len(c.Members)
+	})
+}
+
+func (c *cluster) awaitReports() {
+	c.await("each member to report the others", func() bool {
+		reports := c.prometheus.query(c.t, fmt.Sprintf(`conclave_cluster_member_unreachable{namespace=%q}`, c.namespace))
+		return len(reports) == len(c.Members)*len(c.Members)
 	})
 }
 
@@ -140,7 +149,7 @@ func (c *cluster) checkFires(s scenario) {
 	repair := s.run(c)
 	began := time.Now()
 	wanted := regexp.MustCompile("^(" + s.fires + ")$")
-	c.await("the status to show the fault", func() bool { return !c.healthy() })
+	c.await("the status to show the fault", func() bool { return c.healthy() == c.staysHealthy })
 	c.await(s.fires+" to fire", func() bool { return slices.ContainsFunc(c.firing(), wanted.MatchString) })
 	headline, _, _ := strings.Cut(c.status(), "\n")
 	c.t.Logf("%q fired after %.0f s: %s", c.firing(), time.Since(began).Seconds(), headline)
@@ -157,7 +166,20 @@ func (c *cluster) checkQuiet(s scenario) {
 	s.run(c)
 	time.Sleep(quietTime) // nothing must happen in it
 
-	if fired := c.prometheus.alerts(c.t, c.namespace, "max_over_time(%s[1h])"); len(fired) > 0 {
+	if fired := c.everFired(); len(fired) > 0 {
 		c.t.Errorf("%q fired", fired)
 	}
+}
+
+// checkNever waits for longer than ConclaveQuorumAtRisk needs to fire after ConclaveMemberDown.
+func (c *cluster) checkNever(alert string) {
+	time.Sleep(time.Minute) // nothing must happen in it
+
+	if slices.Contains(c.everFired(), alert) {
+		c.t.Errorf("%s fired", alert)
+	}
+}
+
+func (c *cluster) everFired() []string {
+	return c.prometheus.alerts(c.t, c.namespace, "max_over_time(%s[1h])")
 }

@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	speedUp = 3
+	speedUp        = 3
+	scrapeInterval = 3 * time.Second // as in startPrometheus
 	// Durations below shortest stay, because the intervals of members and of Prometheus are real too.
 	shortest     = 5 * time.Minute
 	longestRange = 3 * time.Minute

@@ -36,10 +36,15 @@ var scenarios = []scenario{
 	{"no-inodes", 1, useUpInodes, "ConclaveUnhealthy:inodes-exhausted"},
 	{"quota-full", 1, fillQuota, "ConclaveAlarm|ConclaveQuotaNearlyFull"}, // the alarm may clear at once
 	{"backups-fail", 1, breakBackups, "ConclaveBackupLagging"},
+	{"voter-killed", 5, killBesideStandbys, "ConclaveQuorumAtRisk"},
+	{"leaders-killed", 3, killLeaders, "ConclaveLeaderChanges"},
+	{"secret-exposed", 1, exposeSecret, "ConclaveRestartBlocked"},
+	{"standby-stopped", 4, stopStandby, "ConclaveMemberDown"},
 	{"ca-expired", 1, expireCA, "ConclaveUnhealthy:client-ca-expired"},
 
 	{"healthy", 1, scrapeCandidate, ""},
 	{"rolling-restart", 3, func(c *cluster) func() { c.form(); c.replacePods(); return nil }, ""},
+	{"leaders-restarted", 3, restartLeaders, ""},
 	{"upgrade", 3, upgrade, ""},
 	{"shrink", 4, shrink, ""},
 	{"real-etcd", 3, etcdWithoutQuorum, ""},
@@ -204,6 +209,75 @@ func expireCA(c *cluster) (repair func()) {
 	}
 }
 
+// formWithStandbys forms a cluster of three voters, and adds the other members as learners.
+func (c *cluster) formWithStandbys() {
+	all := c.Members
+	c.Members = all[:3]
+	c.flags = []string{"--max-learners", fmt.Sprint(len(all) - 3)}
+	c.form()
+
+	c.flags = append(c.flags, "--initial-cluster-state", "existing")
+	for _, m := range all[3:] {
+		c.Members[0].Retry("", c.Program, "member", "add", m.Name, "--learner", "--peer-urls", m.PeerURL())
+		c.Members = append(c.Members, m)
+		c.launch(m)
+		c.await(m.Name+" to join", c.healthy)
+	}
+	c.scrape(all...)
+	c.awaitReports()
+}
+
+func killBesideStandbys(c *cluster) (repair func()) {
+	c.formWithStandbys()
+	c.Members[2].Proc.Kill()
+	return c.launchStopped
+}
+
+func stopStandby(c *cluster) (repair func()) {
+	c.formWithStandbys()
+	c.Members[3].Proc.Stop()
+	return func() {
+		c.checkNever("ConclaveQuorumAtRisk")
+		c.launchStopped()
+	}
+}
+
+// replaceLeaders stops the leader five times, and starts it again.
+func (c *cluster) replaceLeaders(stop func(*testproc.Member)) {
+	c.form()
+	for range 5 {
+		leader := c.AwaitLeader()
+		stop(leader)
+		c.AwaitLeader(c.Others(leader)...)
+		c.launch(leader)
+		leader.AwaitReady()
+		time.Sleep(2 * scrapeInterval) // a restart resets the counters
+	}
+}
+
+func killLeaders(c *cluster) (repair func()) {
+	c.staysHealthy = true
+	c.replaceLeaders(func(m *testproc.Member) { m.Proc.Kill() })
+	return func() {}
+}
+
+func restartLeaders(c *cluster) (repair func()) {
+	c.replaceLeaders(func(m *testproc.Member) { m.Proc.Stop() })
+	return nil
+}
+
+func exposeSecret(c *cluster) (repair func()) {
+	c.staysHealthy = true
+	c.Secret = filepath.Join(c.Dir, "cluster.secret")
+	c.run(c.Program, "cluster-secret", "new", "--out", c.Secret)
+	c.form()
+
+	c.run("chmod", "644", c.Secret)
+	c.await("the status to name the file", func() bool { return strings.Contains(c.status(), "chmod 600 "+c.Secret) })
+	c.Members[0].Run(c.Program, "status") // it still exits with 0
+	return func() { c.run("chmod", "600", c.Secret) }
+}
+
 // scrapeCandidate adds a target that never responds, like a host that autopilot has not admitted.
 func scrapeCandidate(c *cluster) (repair func()) {
 	c.form()
@@ -233,10 +307,7 @@ func upgrade(c *cluster) (repair func()) {
 
 func shrink(c *cluster) (repair func()) {
 	c.form()
-	c.await("each member to report the others", func() bool {
-		reports := c.prometheus.query(c.t, fmt.Sprintf(`conclave_cluster_member_unreachable{namespace=%q}`, c.namespace))
-		return len(reports) == len(c.Members)*len(c.Members)
-	})
+	c.awaitReports()
 
 	last := c.Members[len(c.Members)-1]
 	c.Members[0].Retry("", c.Program, "member", "remove", last.Name)

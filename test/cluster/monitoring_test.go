@@ -23,7 +23,7 @@ var monitoringDir = filepath.Join("..", "..", "deploy", "monitoring")
 
 func TestMonitoring_alerts(t *testing.T) {
 	t.Parallel()
-	mustRun(t, monitoringDir, requireProgram(t, "promtool"), "test", "rules", "alerts_test.yaml")
+	mustRun(t, monitoringDir, requireProgram(t, "promtool"), "test", "rules", "alerts_test.yaml", "alerts_timing_test.yaml")
 }
 
 // Every query of the dashboard finds data on a Prometheus that scrapes a cluster as the

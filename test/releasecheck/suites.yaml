@@ -59,6 +59,14 @@
     go test -tags interop ./test/cluster -run '^TestACME_stepCA$'
   check: {lane: low, limit: 40m}
 
+- name: alert-rules
+  group: interop
+  about: The alerts pass their unit tests with the promtool of Prometheus 3
+  run: |
+    go build -C test/promtool -tags remove_all_sd -o "$PWD/bin/promtool3" github.com/prometheus/prometheus/cmd/promtool
+    bin/promtool3 test rules deploy/monitoring/*_test.yaml
+  check: {lane: low, limit: 30m}
+
 - name: certlint
   group: interop
   about: Certificates pass zlint's RFC checks

@@ -1,6 +1,9 @@
 # Copied from deploy/monitoring by `make manifests`.
 # Alerts for a conclave cluster whose members Prometheus scrapes as the job "conclave", or as a job
 # with "etcd" in its name; docs/monitoring.md has the scrape configuration.
+#
+# The rules work with intervals of up to 1m, the default. At that interval, [1m] has only one sample in Prometheus 3,
+# so a short range comes with an offset that adds the sample before.
 groups:
   - name: conclave
     rules:
@@ -15,6 +18,15 @@ groups:
       - record: conclave:member
         expr: group by (job, instance) (conclave_answers_bytes or conclave:up{job="conclave"})
 
+      # Targets that have served within a day, but not for a cluster that still responds.
+      - record: conclave:other_cluster_target
+        expr: |
+          conclave:up == 0
+          and on (job, instance) last_over_time(conclave_answers_bytes[1d])
+          unless on (job, instance) (
+            last_over_time(conclave_cluster_member_unreachable[1d]) and on (job, member_id) conclave_cluster_member_unreachable
+          )
+
       # Targets that are down although their cluster is healthy and has a target for each member. They are not
       # members, like autopilot's candidates. One that has recently served another cluster does not count.
       - record: conclave:spare_target
@@ -25,12 +37,7 @@ groups:
             >= count by (job, namespace) (group by (job, namespace, member_id) (conclave_cluster_member_unreachable))
           )
           unless on (job, namespace) conclave_cluster_health{state="healthy"} == 0
-          unless on (job, instance) (
-            last_over_time(conclave_answers_bytes[1d])
-            unless on (job, instance) (
-              last_over_time(conclave_cluster_member_unreachable[1d]) and on (job, member_id) conclave_cluster_member_unreachable
-            )
-          )
+          unless conclave:other_cluster_target
 
       # conclave:up without those. The range keeps them out while a member restarts.
       - record: conclave:member_up
@@ -45,8 +52,20 @@ groups:
       # A rolling restart: one member has just come back, and none has been down for long.
       - record: conclave:restarting
         expr: |
-          group by (job, namespace) (conclave:member_up == 1 and min_over_time(conclave:member_up[1m]) == 0)
-          unless on (job, namespace) (max_over_time(conclave:member_up[2m]) == 0 and conclave:member_up offset 2m)
+          group by (job, namespace) (
+            conclave:member_up == 1 and (min_over_time(conclave:member_up[1m]) == 0 or conclave:member_up offset 1m == 0)
+          )
+          unless on (job, namespace) (max_over_time(conclave:member_up[2m]) == 0 and conclave:member_up offset 2m == 0)
+
+      # 1 for a voter that is down in the view of all members. Those of version 0.7.0 do not tell voters from learners.
+      - record: conclave:voter_down
+        expr: min by (job, namespace, member_id) (conclave_cluster_voter_down or conclave_cluster_member_unreachable)
+
+      # The members confirm that they have a quorum, and no target suggests a second cluster.
+      - record: conclave:has_quorum
+        expr: |
+          group by (job, namespace) (conclave_cluster_health{state=~"healthy|degraded"} == 1 or conclave_cluster_failures_tolerated > 0)
+          unless on (job, namespace) conclave:other_cluster_target
 
       - alert: ConclaveMemberDown
         expr: conclave:member_up == 0 or conclave:member_missing == 1
@@ -56,22 +75,23 @@ groups:
           summary: "{{ with $labels.member_id }}Member {{ . }}{{ else }}{{ $labels.instance }}{{ end }} is not responding"
           description: Start the member or its host. Run `conclave doctor` there to find out why it is not serving. If it is serving, check the target's error in Prometheus, whose client certificate may have expired.
 
-      # The first part counts the targets, and the second covers a member that has none.
+      # The first part asks the members, and waits for a voter that reboots. The second counts the targets, which may include
+      # standbys, so it applies only if the members cannot confirm a quorum.
       - alert: ConclaveQuorumAtRisk
         expr: |
           (
+            group by (job, namespace) (min_over_time(conclave:voter_down[1m]) == 1 and conclave:voter_down == 1 and conclave:voter_down offset 1m == 1)
+            unless on (job, namespace) conclave_cluster_failures_tolerated > 0
+          ) or (
             sum by (job, namespace) (conclave:member_up) < count by (job, namespace) (conclave:member_up)
             and sum by (job, namespace) (conclave:member_up) <= floor(count by (job, namespace) (conclave:member_up) / 2) + 1
+            unless conclave:has_quorum
             unless conclave:restarting
-          ) or (
-            sum by (job, namespace) (conclave:member_up)
-            and on (job, namespace) (min_over_time(conclave:member_missing[2m]) == 1 and conclave:member_missing offset 2m == 1)
-            unless on (job, namespace) conclave_cluster_failures_tolerated > 0
           )
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ if gt $value 0.0 }}{{ $value }} members are left: one more failure loses the quorum{{ else }}Prometheus cannot scrape any member{{ end }}"
+          summary: "{{ if gt $value 0.0 }}Members of {{ $labels.job }} are down, and the cluster tolerates no further failure{{ else }}Prometheus cannot scrape any member{{ end }}"
           description: Recover the missing members before you restart or remove any other member.
 
       - alert: ConclaveClusterMissing
@@ -93,13 +113,28 @@ groups:
           summary: "{{ $labels.instance }} has no leader and cannot serve writes or linearizable reads"
           description: Run `conclave debug raft --cluster` and check the lines labeled "problems".
 
+      # The second part is for members of version 0.7.0, which also count planned changes.
       - alert: ConclaveLeaderChanges
-        expr: increase(etcd_server_leader_changes_seen_total[15m]) > 3 and on (job, instance) conclave:member
+        expr: |
+          sum by (job, namespace) (increase(conclave_unplanned_elections_total[15m])) >= 3
+          or max by (job, namespace) (
+            increase(etcd_server_leader_changes_seen_total[15m]) > 3
+            and on (job, instance) conclave:member
+            unless on (job, instance) last_over_time(conclave_unplanned_elections_total[15m])
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has seen {{ $value | humanize }} leader changes in 15 minutes"
-          description: A disk or the network between the members is too slow, or the hosts are overloaded.
+          summary: '{{ $labels.job }} has had about {{ $value | printf "%.0f" }} elections in 15 minutes'
+          description: Leaders crash, a disk or the network between the members is too slow, or the hosts are overloaded.
+
+      - alert: ConclaveRestartBlocked
+        expr: max by (job, namespace) (conclave_cluster_conditions{code="restart-blocked"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A member of {{ $labels.job }} would not start again"
+          description: A file that it needs at startup is missing, invalid, or accessible by all users. Run `conclave status`, which names the member and the file. Fix the file before you restart the member or its host.
 
       - alert: ConclaveSlowDisk
         expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.25 and on (job, instance) conclave:member
@@ -366,6 +401,7 @@ groups:
           max by (job, namespace, code) (
             conclave_cluster_conditions{severity=~"unknown|degraded|unavailable"}
             or max_over_time(conclave_cluster_conditions{severity=~"unknown|degraded|unavailable"}[1m])
+            or conclave_cluster_conditions{severity=~"unknown|degraded|unavailable"} offset 1m
           )
 
       - alert: ConclaveUnhealthy
