@@ -37,12 +37,12 @@ func TestReleased_shortenedLifetimeIsRestored(t *testing.T) {
 	t.Parallel()
 	eachSince070(t, func(t *testing.T, old string) {
 		dir := t.TempDir()
-		wantDaysLeft := func(days time.Duration) {
+		wantDaysLeft := func(days int) {
 			t.Helper()
 			pair, err := loadAlice(dir)
 			testkit.Must(t, err)
 			const day = 24 * time.Hour
-			if left := time.Until(pair.Leaf.NotAfter).Round(day); left != days*day {
+			if left := time.Until(pair.Leaf.NotAfter).Round(day); left != time.Duration(days)*day {
 				t.Fatalf("the certificate is valid for %v, want %d days", left, days)
 			}
 		}
