@@ -116,7 +116,7 @@ func (i *interceptor) unary(ctx context.Context, req any, info *grpc.UnaryServer
 
 // withholdIfRevoked drops the response to a call whose certificate was revoked meanwhile.
 func (i *interceptor) withholdIfRevoked(ctx context.Context, resp any) (any, error) {
-	if err := i.authn.checkStillValid(ctx); err != nil {
+	if err := newRunningCall(ctx, &i.authn).checkStillValid(); err != nil {
 		i.codec.discard(resp)
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 		return err
 	}
 
-	stream := &serverStream{ServerStream: ss, authn: &i.authn, metrics: mm, bulk: i.bulk}
+	stream := &serverStream{ServerStream: ss, metrics: mm, bulk: i.bulk}
 	if !method.AuthorizesItself {
 		record := i.audit.startRecord(method, nil, time.Now())
 		stream.record = record
@@ -159,6 +159,7 @@ func (i *interceptor) runStream(srv any, ss grpc.ServerStream, mm *methodMetrics
 	ctx, done := i.streams.add(caller, needsLeader)
 	defer done()
 	stream.ctx = ctx
+	stream.call = newRunningCall(ctx, &i.authn)
 	if info.FullMethod == pb.KV_RangeStream_FullMethodName || info.FullMethod == pb.Watch_Watch_FullMethodName {
 		stream.usage = &streamUsage{meter: i.meter, caller: i.authn.caller(ctx)}
 	}
@@ -295,7 +296,7 @@ func sizeOf(m any) int {
 type serverStream struct {
 	grpc.ServerStream
 	ctx       context.Context
-	authn     *authenticator
+	call      runningCall
 	metrics   *methodMetrics
 	bulk      *bulkAdmitter
 	authorize func(req any) error // nil: requests on the stream are authorized elsewhere
@@ -307,7 +308,7 @@ type serverStream struct {
 func (s *serverStream) Context() context.Context { return s.ctx }
 
 func (s *serverStream) SendMsg(m any) error {
-	if err := s.authn.checkStillValid(s.ctx); err != nil {
+	if err := s.call.checkStillValid(); err != nil {
 		return err
 	}
 
@@ -335,7 +336,7 @@ func (s *serverStream) RecvMsg(m any) error {
 			err = s.authorize(m)
 		}
 		if err == nil {
-			err = s.authn.checkStillValid(s.ctx)
+			err = s.call.checkStillValid()
 		}
 		if err == nil {
 			err = s.record.ensureRecordable(s.ctx)

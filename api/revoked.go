@@ -61,9 +61,20 @@ func (i authenticator) withHTTPCertificateCheck(r *http.Request) *http.Request {
 	return r.WithContext(i.withCertificateCheck(ctx))
 }
 
-// checkStillValid returns errRevokedDuringCall if the certificate of a running call is no longer valid.
-func (i authenticator) checkStillValid(ctx context.Context) error {
-	if i.checkCertificate(callerChain(ctx), auth.FromContext(ctx)) != nil {
+// A runningCall has the credentials of a call, so that a stream need not look them up for each message.
+type runningCall struct {
+	authn *authenticator
+	chain []*x509.Certificate
+	id    *auth.Identity
+}
+
+func newRunningCall(ctx context.Context, authn *authenticator) runningCall {
+	return runningCall{authn: authn, chain: callerChain(ctx), id: auth.FromContext(ctx)}
+}
+
+// checkStillValid returns errRevokedDuringCall if the certificate of the call is no longer valid.
+func (c runningCall) checkStillValid() error {
+	if c.authn.checkCertificate(c.chain, c.id) != nil {
 		return errRevokedDuringCall
 	}
 	return nil
