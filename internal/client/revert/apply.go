@@ -76,6 +76,17 @@ func (p *Plan) Apply(ctx context.Context, progress func(done int64)) (Result, er
 			size = 0
 			progress(i)
 		}
+
+		lost, err := p.lostClaim(ctx, c)
+		if err == nil && lost {
+			err = w.skip(c, VolumeWithoutClaim)
+		}
+		if err != nil {
+			return w.Result, err
+		}
+		if lost {
+			continue
+		}
 		step = append(step, c)
 		size += c.Size()
 	}
@@ -177,7 +188,7 @@ func (w *writer) writeUnchanged(ctx context.Context, step []Change, failed *clie
 			w.add(c)
 			w.Revision = failed.Header.Revision
 		default:
-			if err := w.skip(c, Conflict); err != nil {
+			if err := w.skip(c, w.plan.conflict(c)); err != nil {
 				return err
 			}
 		}

@@ -2,7 +2,6 @@ package revert
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
@@ -12,12 +11,13 @@ import (
 // bring the data back. It sees the changes in the order of their writes, so a revert is safe wherever it stops.
 type claimGuard struct {
 	keyspaces *keyspaces
-	removed   map[string]bool     // the UIDs that the plan deletes or overwrites
-	written   map[string][]string // the owners of each UID that the plan creates, or gives other owners
+	removed   map[string]bool              // the UIDs that the plan deletes or overwrites
+	written   map[string][]string          // the owners of each UID that the plan creates, or gives other owners
+	planned   map[string]kubernetes.Object // the claims that the plan writes, by key; the zero Object for a deletion
 }
 
-func newClaimGuard(cluster *Cluster, revision int64) *claimGuard {
-	return &claimGuard{keyspaces: newKeyspaces(cluster, revision), removed: map[string]bool{}, written: map[string][]string{}}
+func newClaimGuard(s *keyspaces) *claimGuard {
+	return &claimGuard{keyspaces: s, removed: map[string]bool{}, written: map[string][]string{}, planned: map[string]kubernetes.Object{}}
 }
 
 // An effect describes how a change affects a Kubernetes object.
@@ -31,9 +31,9 @@ type effect struct {
 	hidden        bool // an object is overwritten, and a value is unreadable
 }
 
-func effectOf(c Change) effect {
-	e := effect{before: objectOf(c.Before), after: objectOf(c.After)}
-	exists := e.before.UID != "" || e.before.Unreadable
+func effectOf(c *objectChange) effect {
+	e := effect{before: c.before, after: c.after}
+	exists := isObject(e.before)
 	e.deletes = (exists && c.After == nil) || (e.after.Terminating && !e.before.Terminating)
 	e.hidden = exists && c.After != nil && (e.before.Unreadable || e.after.Unreadable)
 
@@ -68,22 +68,20 @@ func (e effect) scalesAway(claim string) bool {
 	return belongs && podMayExist && !after.HasPod(ordinal)
 }
 
-// check skips a change if it endangers a claim, and otherwise counts it as written.
-func (g *claimGuard) check(ctx context.Context, c *Change) (err error) {
-	e := effectOf(*c)
+// check is the rule that skips a change if it endangers a claim. Otherwise, it counts the change as written.
+func (g *claimGuard) check(ctx context.Context, c *objectChange) (Reason, error) {
+	e := effectOf(c)
 	undo := g.record(e)
-	if !e.removes && !e.reowns && !e.rebinds && !e.scalesDown && !e.hidden {
-		return nil
+	reason, err := g.danger(ctx, c.keyspace, c.name, e)
+	if reason != "" || err != nil {
+		undo()
+		return reason, err
 	}
 
-	c.Skipped, err = g.danger(ctx, string(c.Key), e)
-	if err != nil {
-		return fmt.Errorf("look for PersistentVolumeClaims that depend on %q: %w", c.Key, err)
+	if c.name.Resource == kubernetes.Claims {
+		g.planned[string(c.Key)] = c.after
 	}
-	if c.Skipped != "" {
-		undo()
-	}
-	return nil
+	return "", nil
 }
 
 // record adds an effect to the planned state, and returns a function that takes it back.
@@ -101,10 +99,10 @@ func (g *claimGuard) record(e effect) (undo func()) {
 }
 
 // danger returns why a recorded effect must be skipped, or "".
-func (g *claimGuard) danger(ctx context.Context, key string, e effect) (Reason, error) {
-	k, name, err := g.keyspaces.find(ctx, key)
-	if k == nil || err != nil {
-		return "", err
+func (g *claimGuard) danger(ctx context.Context, k *keyspace, name kubernetes.Key, e effect) (Reason, error) {
+	harmless := !e.removes && !e.reowns && !e.rebinds && !e.scalesDown && !e.hidden
+	if harmless || k == nil {
+		return "", nil
 	}
 	if k.forbidden {
 		return dangerWithoutClaims(name, e), nil
@@ -122,11 +120,11 @@ func (g *claimGuard) danger(ctx context.Context, key string, e effect) (Reason, 
 
 // dangerWithoutClaims is danger for a user who may not read the claims.
 func dangerWithoutClaims(name kubernetes.Key, e effect) Reason {
-	isClaim := name.Resource == claimResource
+	isClaim := name.Resource == kubernetes.Claims
 	switch {
 	case isClaim && (e.before.Volume != "" || e.before.Unreadable):
 		return BoundClaim
-	case e.removes, e.reowns, e.rebinds, e.scalesDown, isClaim, name.Resource == volumeResource:
+	case e.removes, e.reowns, e.rebinds, e.scalesDown, isClaim, name.Resource == kubernetes.Volumes:
 		return MayOwnClaim
 	}
 	return ""
@@ -135,7 +133,7 @@ func dangerWithoutClaims(name kubernetes.Key, e effect) Reason {
 // directDanger checks a change of a claim itself, of its volume, of its namespace, or of the StatefulSet that uses it.
 func directDanger(claims []claim, name kubernetes.Key, e effect) Reason {
 	for _, c := range claims {
-		isVolume := name.Resource == volumeResource && (c.Unreadable || c.Volume == name.Name)
+		isVolume := name.Resource == kubernetes.Volumes && (c.Unreadable || c.Volume == name.Name)
 		isNamespace := name == kubernetes.Namespace(c.name.Namespace)
 		switch {
 		case name == c.name && (e.removes || e.hidden):

@@ -46,7 +46,8 @@ func (f *fixture) arrange(objects string) {
 		if strings.HasSuffix(word, "!") {
 			metadata["deletionTimestamp"] = "2026-01-31T10:42:00Z"
 		}
-		spec := fields{"volumeName": "disk", "claimRef": fields{"uid": strings.Replace(uid, "volume", "claim", 1)}, "at": f.revision()}
+		claim := fields{"namespace": "shop", "name": "data", "uid": strings.Replace(uid, "volume", "claim", 1)}
+		spec := fields{"volumeName": "disk", "claimRef": claim, "at": f.revision()}
 
 		switch {
 		case strings.HasPrefix(word, "-"):
@@ -68,7 +69,8 @@ var claimCases = []struct {
 	skipped                              reasons
 }{
 	{"newer claim", "volume", "claim", "shop all claim", "", reasons{"claim": BoundClaim}},
-	{"claim without a volume", "", "set claim<set", "shop all", "claim set", nil},
+	{"claim without a volume", "", "set claim<set", "all", "claim set", nil},
+	{"controlled claim without a volume", "", "set claim<set", "shop", "set", reasons{"claim": Controlled}},
 	{"unrelated objects", "volume set claim<set", "widget config secret*", "shop all", "config secret widget", nil},
 	{"owner", "volume", "set claim<set", "shop all", "", reasons{"claim": BoundClaim, "set": NeededByClaim}},
 	{"owner alone", "volume", "set claim<set", "set", "", reasons{"set": NeededByClaim}},
@@ -78,8 +80,10 @@ var claimCases = []struct {
 	{"another owner stays", "volume widget", "set claim<set,widget", "set", "set", nil},
 	{"another owner is missing", "volume", "set claim<set,widget", "set", "", reasons{"set": NeededByClaim}},
 	{"both owners", "volume", "config set claim<config,set", "shop all", "config", reasons{"claim": BoundClaim, "set": NeededByClaim}},
-	{"adopted claim", "volume claim", "set claim<set", "shop all", "claim", reasons{"set": NeededByClaim}},
-	{"changed owner", "volume set claim<set", "set claim<set", "shop all", "claim set", nil},
+	{"adopted claim", "volume claim", "set claim<set", "all", "claim", reasons{"set": NeededByClaim}},
+	{"adopted claim stays", "volume claim", "set claim<set", "shop", "", reasons{"claim": Controlled, "set": NeededByClaim}},
+	{"changed owner", "volume set claim<set", "set claim<set", "all", "claim set", nil},
+	{"changed owner alone", "volume set claim<set", "set claim<set", "shop", "set", reasons{"claim": Controlled}},
 	{"owner with another UID", "volume config", "config2 claim<config2", "config", "", reasons{"config": NeededByClaim}},
 	{"former owner", "volume set claim<set", "claim -set", "claim", "", reasons{"claim": BoundClaim}},
 	{"former owner returns first", "volume set claim<set", "claim -set", "shop", "claim set", nil},
@@ -94,6 +98,12 @@ var claimCases = []struct {
 	{"newer volume", "", "volume claim", "volume", "", reasons{"volume": NeededByClaim}},
 	{"volume of a former claim", "volume2", "volume claim", "volume", "", reasons{"volume": NeededByClaim}},
 	{"changed volume", "volume claim", "volume", "volume", "volume", nil},
+	{"volume before its claim", "volume claim", "volume -claim", "volume", "", reasons{"volume": VolumeWithoutClaim}},
+	{"deleted volume without its claim", "volume claim", "-volume -claim", "volume", "", reasons{"volume": VolumeWithoutClaim}},
+	{"volume after its claim", "volume claim", "volume -claim", "all", "claim volume", nil},
+	{"volume with a terminating claim", "volume claim", "volume claim!", "volume", "", reasons{"volume": VolumeWithoutClaim}},
+	{"volume with another claim", "volume claim", "-volume claim2", "volume", "", reasons{"volume": VolumeWithoutClaim}},
+	{"encrypted volume", "volume* claim", "-volume", "volume", "", reasons{"volume": VolumeWithoutClaim}},
 
 	{"encrypted claim", "volume", "claim* set*", "shop all", "", reasons{"claim": BoundClaim, "set": MayOwnClaim}},
 	{"encrypted claim, readable owner", "volume claim*", "set", "shop set", "", reasons{"set": MayOwnClaim}},
@@ -129,8 +139,12 @@ func TestRevert_deletesNoBoundClaim(t *testing.T) {
 			}
 			slices.Sort(wantWritten)
 			wantSkipped := reasons{}
+			wantFailed := int64(0)
 			for name, reason := range tc.skipped {
 				wantSkipped[claimObjects[name].key] = reason
+				if reason != Controlled {
+					wantFailed++
+				}
 			}
 
 			for scope := range strings.FieldsSeq(tc.scopes) {
@@ -138,7 +152,7 @@ func TestRevert_deletesNoBoundClaim(t *testing.T) {
 				p, written, err := f.planObjects(target, claimScope(scope))
 				f.check(err)
 				slices.Sort(written)
-				if !slices.Equal(written, wantWritten) || !maps.Equal(f.skipped, wantSkipped) || p.Failed() != int64(len(wantSkipped)) {
+				if !slices.Equal(written, wantWritten) || !maps.Equal(f.skipped, wantSkipped) || p.Failed() != wantFailed {
 					f.t.Errorf("%s, in %s: writes %v, skips %v and fails %d; want %v and %v",
 						tc.name, scope, written, f.skipped, p.Failed(), wantWritten, wantSkipped)
 				}
@@ -210,7 +224,9 @@ func TestRevert_claimAfterThePreview(t *testing.T) {
 func TestRevert_claimsWithoutPermission(t *testing.T) {
 	withShop(t, func(f *fixture) {
 		target := f.revision()
-		f.arrange("volume set claim<set")
+		f.arrange("volume set claim<set widget")
+		withWidget := f.revision()
+		f.arrange("-widget")
 
 		ctx := f.t.Context()
 		must := func(_ any, err error) { f.check(err) }
@@ -225,6 +241,7 @@ func TestRevert_claimsWithoutPermission(t *testing.T) {
 		}
 		must(f.Client.RoleGrantPermission(ctx, "dev", "any", "", clientv3.PermissionType(clientv3.PermRead)))
 		grant("statefulsets/")
+		grant("example.com/")
 		grant("persistentvolumeclaims/")
 		must(f.Client.AuthEnable(ctx))
 
@@ -237,7 +254,8 @@ func TestRevert_claimsWithoutPermission(t *testing.T) {
 
 		f.expectWrites(target, claimScope("set"), "")
 		f.expectWrites(target, claimScope("claim"), "")
-		f.expectSkipped(reasons{"statefulsets/shop/db": MayOwnClaim, "persistentvolumeclaims/shop/data": BoundClaim})
+		f.expectWrites(withWidget, claimScope("widget"), "")
+		f.expectSkipped(reasons{"statefulsets/shop/db": MayOwnClaim, "persistentvolumeclaims/shop/data": BoundClaim, "example.com/widgets/shop/a": Unchecked})
 	})
 }
 
@@ -249,5 +267,70 @@ func TestRevert_claimsUnderAnotherPrefix(t *testing.T) {
 
 		f.expectWrites(target, Options{Keys: Prefix("/a/")}, "/a/c/statefulsets/shop/db")
 		f.expectSkipped(reasons{"/a/b/statefulsets/shop/db": MayOwnClaim})
+	})
+}
+
+func TestRevert_retainedVolumeNeedsNoClaim(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		claim := fields{"namespace": "shop", "name": "data", "uid": "gone"}
+		f.object("persistentvolumes/retained", "PersistentVolume", "1", nil, fields{"claimRef": claim, "persistentVolumeReclaimPolicy": "Retain"})
+		f.object("persistentvolumes/available", "PersistentVolume", "2", nil, fields{"persistentVolumeReclaimPolicy": "Delete"})
+		target := f.revision()
+		f.set(registry + "persistentvolumes/retained " + registry + "persistentvolumes/available")
+
+		f.expectWrites(target, Options{}, "persistentvolumes/available persistentvolumes/retained")
+	})
+}
+
+// While the user reads the preview, a StatefulSet creates a new claim. So the old one is not written after all.
+func TestRevert_volumeLosesItsClaimAfterThePreview(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		f.arrange("volume claim")
+		target := f.revision()
+		f.arrange("volume -claim")
+		p := f.expectWrites(target, Options{}, "persistentvolumeclaims/shop/data persistentvolumes/disk")
+
+		f.arrange("claim2")
+		result, err := p.Apply(f.t.Context(), func(int64) {})
+		f.check(err)
+		f.expectSkipped(reasons{"persistentvolumeclaims/shop/data": Conflict, "persistentvolumes/disk": VolumeWithoutClaim})
+		if result.Writes() != 0 {
+			f.t.Errorf("%d keys were written", result.Writes())
+		}
+	})
+}
+
+func TestRevert_onlyDeletedNamesReplacedClaims(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		claim := func(name, uid, volume string) {
+			f.object("persistentvolumeclaims/shop/"+name, "PersistentVolumeClaim", uid, nil, fields{"volumeName": volume, "at": f.revision()})
+		}
+		for _, name := range []string{"empty", "pending", "rebound", "resized"} {
+			claim(name, name, name)
+		}
+		target := f.revision()
+		claim("empty", "new-1", "other")
+		claim("pending", "new-2", "")
+		claim("rebound", "new-3", "rebound")
+		claim("resized", "resized", "resized")
+
+		p := f.expectWrites(target, Options{Namespace: "shop", OnlyDeleted: true}, "")
+		f.expectSkipped(reasons{"persistentvolumeclaims/shop/empty": ClaimReplaced, "persistentvolumeclaims/shop/pending": ClaimReplaced})
+		if p.Failed() != 2 || p.Kept != 2 {
+			f.t.Errorf("%d keys have failed, and %d are kept", p.Failed(), p.Kept)
+		}
+	})
+}
+
+// An import keeps bound claims, and writes what the other rules would skip.
+func TestPlan_guardClaimsAlone(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		f.arrange("volume widget")
+		target := f.revision()
+		f.arrange("set claim<set widget2")
+
+		p := f.expectWrites(target, Options{GuardClaims: true}, "example.com/widgets/shop/a")
+		f.expectSkipped(reasons{"persistentvolumeclaims/shop/data": BoundClaim, "statefulsets/shop/db": NeededByClaim})
+		f.expectWarnings(p, nil)
 	})
 }

@@ -9,8 +9,13 @@
 // are all that is needed to resume.
 //
 // The target is any [Scan], such as that of a snapshot file. With [Options.Namespace], the plan has the objects of
-// one Kubernetes namespace. It orders them so that each owner is followed by its dependents.
-// With [Options.Kubernetes], it also reads keys that it does not revert, to find what bound claims depend on.
+// one Kubernetes namespace. Four rules apply to Kubernetes objects, for which a plan also reads keys that it does not revert:
+//
+//  1. What a controller owns, it recomputes. The plan of a namespace leaves such objects alone, and reverts their owners
+//     (namespace_owners.go). Any other plan only warns (controllers.go).
+//  2. An owner precedes what it owns, and one table orders the rest of a namespace (kinds.go, namespace_order.go).
+//  3. Kubernetes must not delete a volume (claims.go, volumes.go).
+//  4. Nothing is written that the API server cannot read (readable.go).
 //
 // [Backups] supplies what the cluster has compacted or has lost in a restore, by replaying a backup in a
 // temporary directory.

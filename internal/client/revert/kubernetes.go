@@ -2,6 +2,8 @@ package revert
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
@@ -13,28 +15,92 @@ func objectOf(kv *mvccpb.KeyValue) kubernetes.Object {
 	return kubernetes.Read(string(kv.GetKey()), kv.GetValue())
 }
 
+func isObject(o kubernetes.Object) bool { return o.UID != "" || o.Unreadable }
+
+func areDifferentObjects(a, b kubernetes.Object) bool {
+	return a.UID != "" && b.UID != "" && a.UID != b.UID
+}
+
+// An objectChange is a Change with its values decoded.
+type objectChange struct {
+	*Change
+	before, after kubernetes.Object
+	name          kubernetes.Key
+	keyspace      *keyspace // nil if no API server uses the key
+}
+
+func newObjectChange(c *Change) objectChange {
+	return objectChange{Change: c, before: objectOf(c.Before), after: objectOf(c.After)}
+}
+
+// object returns the object that the change writes or deletes.
+func (c *objectChange) object() kubernetes.Object {
+	if c.After == nil {
+		return c.before
+	}
+	return c.after
+}
+
+// returns reports whether the change brings back an object that was deleted.
+func (c *objectChange) returns() bool {
+	return c.After != nil && (c.Before == nil || areDifferentObjects(c.before, c.after))
+}
+
+// An objectRule returns why a change must be skipped, or "". It may add concerns instead.
+type objectRule func(context.Context, *objectChange) (Reason, error)
+
+// objectRules returns the rules that the options select. The guard of claims counts each change that it allows as
+// written, so no later rule may skip a claim or its owner.
+func (p *Plan) objectRules() []objectRule {
+	switch {
+	case p.opts.Kubernetes:
+		return []objectRule{checkUID, p.checkVersion, p.checkEncryption, p.claims.check, p.checkVolume, p.warnOfControllers}
+	case p.opts.GuardClaims:
+		return []objectRule{p.claims.check}
+	}
+	return nil
+}
+
+// checkObject applies rules to a change, if that is of a Kubernetes object, until one of them skips it.
+func (p *Plan) checkObject(ctx context.Context, c *Change, rules ...objectRule) (err error) {
+	if len(rules) == 0 {
+		return nil
+	}
+	change := newObjectChange(c)
+	if !isObject(change.before) && !isObject(change.after) {
+		return nil
+	}
+
+	change.keyspace, change.name, err = p.keyspaces.find(ctx, string(c.Key))
+	for _, rule := range rules {
+		if err == nil && c.Skipped == "" {
+			c.Skipped, err = rule(ctx, &change)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("check the Kubernetes object %q: %w", c.Key, err)
+	}
+	return nil
+}
+
 // checkUID skips or warns of a change that overwrites a Kubernetes object with another one of the same name.
 // The garbage collector would see no deletion, so the dependents of the overwritten object would stay.
 //
 // create_revision cannot tell: it also differs after an earlier revert, or a restore.
-func checkUID(c *Change) {
-	if c.Before == nil || c.After == nil {
-		return
-	}
-
-	before := objectOf(c.Before)
-	after := objectOf(c.After)
+func checkUID(_ context.Context, c *objectChange) (Reason, error) {
 	switch {
-	case before.Unreadable || after.Unreadable:
-		c.concerns = append(c.concerns, UnknownUID)
-	case !areDifferentObjects(before, after):
-	case before.MayOwnPods():
-		c.Skipped = Recreated
-	case before.Volume != "":
-		c.Skipped = BoundClaim
+	case c.Before == nil || c.After == nil:
+	case c.before.Unreadable || c.after.Unreadable:
+		c.warn(UnknownUID)
+	case !areDifferentObjects(c.before, c.after):
+	case c.before.MayOwnPods():
+		return Recreated, nil
+	case c.before.Volume != "":
+		return BoundClaim, nil
 	default:
-		c.concerns = append(c.concerns, OtherUID)
+		c.warn(OtherUID)
 	}
+	return "", nil
 }
 
 // separate makes the next write start a transaction if it is a Kubernetes object, and not in the group of the last one.
@@ -45,18 +111,13 @@ func checkUID(c *Change) {
 func (p *Plan) separate(c Change) {
 	starts := c.group != p.group
 	if c.group == 0 {
-		o := objectOf(cmp.Or(c.After, c.Before))
-		starts = o.UID != "" || o.Unreadable
+		starts = isObject(objectOf(cmp.Or(c.After, c.Before)))
 	}
 
 	p.group = c.group
 	if starts && p.Writes() > 0 {
 		p.starts[p.Writes()] = true
 	}
-}
-
-func areDifferentObjects(a, b kubernetes.Object) bool {
-	return a.UID != "" && b.UID != "" && a.UID != b.UID
 }
 
 // isBack reports whether a deleted Kubernetes object exists again. Controllers update an object as soon as

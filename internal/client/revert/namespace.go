@@ -21,35 +21,29 @@ var (
 )
 
 // A namespacePlan collects the differences in one Kubernetes namespace, because their order is not that of
-// their keys. It keeps them in memory.
+// their keys. It keeps the namespace in memory.
 type namespacePlan struct {
 	*Plan
-	entries []*entry
-	own     *entry                  // the Namespace object, even if it does not differ
-	names   map[kubernetes.Key]bool // of all objects in the namespace
+	entries []*entry // those that differ
+	own     *entry   // the Namespace object, even if it does not differ
 	outside surroundings
+
+	// These have all objects of the namespace, at the preview revision and in the target.
+	byName map[kubernetes.Key]*entry
+	byUID  map[string]*entry
 }
 
-// An entry is the change of one object.
+// An entry is the change of one object in the namespace.
 type entry struct {
-	Change
-	current       *mvccpb.KeyValue
-	name          kubernetes.Key
-	before, after kubernetes.Object
-	place         place
-}
-
-// object returns the object that the change writes or deletes.
-func (e *entry) object() kubernetes.Object {
-	if e.After == nil {
-		return e.before
-	}
-	return e.after
+	objectChange
+	current  *mvccpb.KeyValue
+	place    place
+	ownClaim bool // it is a claim, and follows its StatefulSet
 }
 
 // fillNamespace is fill for Options.Namespace.
 func (p *Plan) fillNamespace(ctx context.Context, out *bufio.Writer) error {
-	n := &namespacePlan{Plan: p, names: map[kubernetes.Key]bool{}, outside: newSurroundings()}
+	n := &namespacePlan{Plan: p, byName: map[kubernetes.Key]*entry{}, byUID: map[string]*entry{}, outside: newSurroundings()}
 	if err := p.merge(ctx, n.collect); err != nil {
 		return err
 	}
@@ -57,15 +51,28 @@ func (p *Plan) fillNamespace(ctx context.Context, out *bufio.Writer) error {
 		return err
 	}
 
-	sortOwnersFirst(n.entries)
+	n.sort()
 	assignGroups(n.entries)
-	n.skipManaged()
+	n.markOwners()
+	for _, e := range n.entries {
+		e.Skipped = n.leaveToController(e)
+		if kindOf(e.name).derived && n.isControlled(e) {
+			p.derived[string(e.Key)] = true
+		}
+	}
 	n.protectNamespace()
 
+	absent := absentOwners{}
 	for _, e := range n.entries {
+		if reason := absent.reasonFor(e); reason != "" && e.Skipped != ControlledPod {
+			e.Skipped = reason
+		}
 		e.concerns = n.outside.concerns(e)
 		if err := p.planChange(ctx, out, e.Change, e.current); err != nil {
 			return err
+		}
+		if e.Skipped != "" || p.keeps(*e.Change) {
+			absent.add(e)
 		}
 	}
 	return nil
@@ -82,22 +89,39 @@ func (n *namespacePlan) collect(c Change, current *mvccpb.KeyValue) error {
 
 	// An object that the revert changes or deletes is no obstacle.
 	inside := name.In(n.opts.Namespace)
-	if !inside || n.opts.OnlyDeleted || same(c.Before, c.After) {
+	differs := !same(c.Before, c.After)
+	if !inside || n.opts.OnlyDeleted || !differs {
 		n.outside.add(name, c.Before)
 	}
 	if !inside {
 		return nil
 	}
 
-	n.names[name] = true
-	e := &entry{Change: c, current: current, name: name, before: objectOf(c.Before), after: objectOf(c.After)}
+	e := &entry{objectChange: newObjectChange(&c), current: current}
+	e.name = name
+	n.byName[name] = e
+	n.byUID[e.before.UID] = e
+	n.byUID[e.after.UID] = e
+	delete(n.byUID, "")
+
 	if name == kubernetes.Namespace(n.opts.Namespace) {
 		n.own = e
 	}
-	if !same(c.Before, c.After) {
+	if differs {
 		n.entries = append(n.entries, e)
 	}
 	return nil
+}
+
+// markOwners notes which objects own others in the target.
+func (n *namespacePlan) markOwners() {
+	for _, e := range n.byName {
+		for _, uid := range e.after.Owners {
+			if owner := n.byUID[uid]; owner != nil {
+				owner.referenced = true
+			}
+		}
+	}
 }
 
 // checkNamespace refuses a namespace whose controller would delete what the revert writes.
@@ -111,34 +135,10 @@ func (n *namespacePlan) checkNamespace() error {
 	switch {
 	case current.Terminating:
 		return ErrTerminating
-	case n.own.after.Terminating && !n.keeps(n.own.Change):
+	case n.own.after.Terminating && !n.keeps(*n.own.Change):
 		return ErrTargetTerminating
 	}
 	return nil
-}
-
-// skipManaged skips the objects that a controller replaces, or that the garbage collector would delete.
-// Owners must precede their dependents.
-func (n *namespacePlan) skipManaged() {
-	// The UIDs of owners that stay although they are not in the target, or that do not come back.
-	unreverted := map[string]bool{}
-	isReverted := func(uid string) bool { return !unreverted[uid] }
-
-	for _, e := range n.entries {
-		o := e.object()
-		recreated := areDifferentObjects(e.before, e.after)
-		switch {
-		case n.isControlledPod(e):
-			e.Skipped = ControlledPod
-		case recreated && (n.keeps(e.Change) || e.before.MayOwnPods()): // planChange keeps or skips it
-		case len(o.Owners) > 0 && !slices.ContainsFunc(o.Owners, isReverted):
-			e.Skipped = OwnerRecreated
-		default:
-			continue
-		}
-		unreverted[e.before.UID] = true
-		unreverted[e.after.UID] = true
-	}
 }
 
 // protectNamespace keeps the Namespace object if objects that changed after the preview would remain without it.

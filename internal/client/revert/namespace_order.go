@@ -2,164 +2,125 @@ package revert
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
 )
 
-// A rank orders the objects without an owner.
-type rank int
+// A position orders an object among those with the same owner, or among those without one.
+type position struct {
+	rank    rank
+	ordinal int // of a StatefulSet's claim
 
-const (
-	rankNamespace rank = iota // with the objects that Kubernetes creates in each namespace
-	rankPlain                 // what workloads and operators expect to find, such as Secrets and claims
-	rankCustom
-	rankUnreadableClaim // a custom resource may own it, and a StatefulSet would replace it
-	rankWorkload
-	rankUnknownOwner
-)
+	// Only the first dependent of a kind shares its owner's transaction. That should be the one in use: not an idle
+	// ReplicaSet, and otherwise the newest.
+	resource string
+	idle     bool
+	created  int64
 
-// A place is the position of a change in a plan: directly after its owner, or after the dependents that precede it.
-// The garbage collector deletes a dependent that precedes its owner, and a controller creates its own if one comes late.
-type place struct {
-	rank rank
-	path []string // the sort keys of its owners, from the top down, and its own
+	name string
 }
 
-func (a place) compare(b place) int {
-	return cmp.Or(cmp.Compare(a.rank, b.rank), slices.Compare(a.path, b.path))
+func (a position) compare(b position) int {
+	return cmp.Or(
+		cmp.Compare(a.rank, b.rank),
+		cmp.Compare(a.ordinal, b.ordinal),
+		cmp.Compare(a.resource, b.resource),
+		falseFirst(a.idle, b.idle),
+		cmp.Compare(b.created, a.created),
+		cmp.Compare(a.name, b.name),
+	)
 }
 
-// below returns the place of a dependent. Only the first one of a kind shares its owner's transaction, so that
-// should be the one in use: not an idle ReplicaSet, and otherwise the newest.
-func (a place) below(e *entry) place {
-	age := math.MaxInt64 - cmp.Or(e.After, e.Before).CreateRevision
-	key := fmt.Sprintf("%s %t %019d %s", e.name.Resource, e.object().Idle, age, e.name.Name)
-	return place{rank: a.rank, path: append(slices.Clone(a.path), key)}
+func falseFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case b:
+		return -1
+	}
+	return 1
 }
 
-// assignGroups puts sorted entries into groups of an owner and its next dependents, with one object of each kind at most.
+// A place has the positions of an object's owners, from the top down, and then its own. So an owner is directly followed
+// by its dependents: the garbage collector deletes one that comes too early, and a controller replaces one that comes late.
+type place []position
+
+func comparePlaces(a, b place) int { return slices.CompareFunc(a, b, position.compare) }
+
+// sort puts each entry after all its owners.
+func (n *namespacePlan) sort() {
+	for _, e := range n.entries {
+		n.locate(e)
+	}
+	slices.SortFunc(n.entries, func(a, b *entry) int { return comparePlaces(a.place, b.place) })
+}
+
+// locate sets the place of an entry and of its owners.
+func (n *namespacePlan) locate(e *entry) {
+	if e.place != nil { // which also ends a cycle of owners
+		return
+	}
+	e.place = n.placeWithoutOwner(e)
+
+	var last *entry
+	for _, owner := range n.changedOwners(e) {
+		n.locate(owner)
+		if last == nil || comparePlaces(owner.place, last.place) > 0 {
+			last = owner
+		}
+	}
+	if last == nil {
+		return
+	}
+
+	own := position{
+		rank: kindOf(e.name).rank, resource: e.name.Resource, name: e.name.Name,
+		idle: e.object().Idle, created: cmp.Or(e.After, e.Before).CreateRevision,
+	}
+	if last.name.Resource == "statefulsets" && e.name.Resource == kubernetes.Claims {
+		e.ownClaim = true
+		own.ordinal, _ = strconv.Atoi(e.name.Name[strings.LastIndexByte(e.name.Name, '-')+1:]) // 0 for any other name
+	}
+	e.place = append(slices.Clone(last.place), own)
+}
+
+func (n *namespacePlan) placeWithoutOwner(e *entry) place {
+	own := position{rank: kindOf(e.name).rank, resource: e.name.Resource, name: e.name.Name}
+	if n.hasHiddenOwners(e) {
+		own.rank = kindOf(e.name).hiddenRank
+	}
+
+	// Kubernetes creates these two as soon as the namespace exists.
+	switch e.name.Resource + "/" + e.name.Name {
+	case "serviceaccounts/default", "configmaps/kube-root-ca.crt":
+		own.rank = kindOf(e.name).rank
+		return place{{rank: rankNamespace, resource: "namespaces", name: e.name.Namespace}, own}
+	}
+	return place{own}
+}
+
+// assignGroups puts sorted entries into groups of an owner and its next dependents, with one object of each kind at
+// most. The exception is a StatefulSet's own claims, because it may start all its pods at once.
 func assignGroups(entries []*entry) {
 	var resources []string // of the current group
 	group := 0
 	depth := math.MaxInt
 	for _, e := range entries {
-		leavesOwner := len(e.place.path) < depth || len(e.place.path) == 1
-		if leavesOwner || slices.Contains(resources, e.name.Resource) {
+		leavesOwner := len(e.place) < depth || len(e.place) == 1
+		repeatsKind := slices.Contains(resources, e.name.Resource) && !e.ownClaim
+		if leavesOwner || repeatsKind {
 			group++
 			resources = nil
 		}
 
 		e.group = group
-		resources = append(resources, e.name.Resource)
-		depth = len(e.place.path)
-	}
-}
-
-// workloads are the directories of the built-in kinds that own pods.
-var workloads = []string{"controllers", "cronjobs", "daemonsets", "deployments", "jobs", "replicasets", "statefulsets"}
-
-// namedAfter lists the possible owners of objects that controllers name OWNER-SUFFIX.
-var namedAfter = map[string][]string{
-	"replicasets":         {"deployments"},
-	"jobs":                {"cronjobs"},
-	"controllerrevisions": {"statefulsets", "daemonsets"},
-	"endpointslices":      {"services/specs"},
-}
-
-// An ownerIndex finds the changes of an object's owners.
-type ownerIndex struct {
-	byUID  map[string]*entry
-	byName map[kubernetes.Key]*entry
-	placed map[*entry]bool
-}
-
-// sortOwnersFirst sorts each entry after all its owners.
-func sortOwnersFirst(entries []*entry) {
-	index := ownerIndex{byUID: map[string]*entry{}, byName: map[kubernetes.Key]*entry{}, placed: map[*entry]bool{}}
-	for _, e := range entries {
-		index.byUID[e.before.UID] = e
-		index.byUID[e.after.UID] = e
-		index.byName[e.name] = e
-	}
-	delete(index.byUID, "")
-
-	for _, e := range entries {
-		index.locate(e)
-	}
-	slices.SortStableFunc(entries, func(a, b *entry) int { return a.place.compare(b.place) })
-}
-
-// locate sets the place of an entry and of its owners.
-func (x ownerIndex) locate(e *entry) place {
-	if x.placed[e] { // which also ends a cycle of owners
-		return e.place
-	}
-	x.placed[e] = true
-	e.place = placeWithoutOwner(e)
-
-	var owners []place
-	for _, owner := range x.owners(e) {
-		owners = append(owners, x.locate(owner))
-	}
-	if len(owners) > 0 {
-		e.place = slices.MaxFunc(owners, place.compare).below(e)
-	}
-	return e.place
-}
-
-func (x ownerIndex) owners(e *entry) (owners []*entry) {
-	o := e.object()
-	for _, uid := range o.Owners {
-		if owner := x.byUID[uid]; owner != nil {
-			owners = append(owners, owner)
+		if !slices.Contains(resources, e.name.Resource) {
+			resources = append(resources, e.name.Resource)
 		}
+		depth = len(e.place)
 	}
-
-	// Endpoints belong to a Service without a reference. Names also help if encryption hides a reference or a UID.
-	name := e.name.Name
-	var resources []string
-	switch hidden := o.Unreadable || len(owners) < len(o.Owners); {
-	case e.name.Resource == "services/endpoints":
-		resources = []string{"services/specs"}
-	case hidden:
-		resources = namedAfter[e.name.Resource]
-		name = name[:max(0, strings.LastIndexByte(name, '-'))]
-	}
-
-	for _, resource := range resources {
-		if owner := x.byName[kubernetes.Key{Resource: resource, Namespace: e.name.Namespace, Name: name}]; owner != nil {
-			owners = append(owners, owner)
-		}
-	}
-	return owners
-}
-
-func placeWithoutOwner(e *entry) place {
-	namespace := place{rank: rankNamespace, path: []string{""}}
-	switch e.name.Resource + "/" + e.name.Name {
-	case "serviceaccounts/default", "configmaps/kube-root-ca.crt":
-		return namespace.below(e)
-	}
-
-	o := e.object()
-	r := rankPlain
-	switch {
-	case e.name.Namespace == "":
-		return namespace
-	case len(o.Owners) > 0:
-		r = rankUnknownOwner
-	case e.name.Definition() != "":
-		r = rankCustom
-	case slices.Contains(workloads, e.name.Resource):
-		r = rankWorkload
-	case o.Unreadable && e.name.Resource == claimResource:
-		r = rankUnreadableClaim
-	case o.Unreadable:
-		r = rankUnknownOwner
-	}
-	return place{rank: r, path: []string{string(e.Key)}}
 }

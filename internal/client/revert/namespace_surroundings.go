@@ -26,11 +26,11 @@ func (s surroundings) add(name kubernetes.Key, kv *mvccpb.KeyValue) {
 	}
 
 	switch name.Resource {
-	case volumeResource:
+	case kubernetes.Volumes:
 		s.volumes[name.Name] = objectOf(kv)
 	case kubernetes.Definitions:
 		s.definitions[name.Name] = true
-	case "services/specs":
+	case kubernetes.Services:
 		for _, address := range objectOf(kv).Addresses {
 			s.addresses[address] = true
 		}
@@ -67,4 +67,9 @@ func (s surroundings) lacksVolume(claim kubernetes.Object) bool {
 	volume, exists := s.volumes[claim.Volume]
 	reused := volume.ClaimUID != "" && volume.ClaimUID != claim.UID
 	return !exists || volume.Terminating || reused
+}
+
+func (s surroundings) hasVolume(claim kubernetes.Object) bool {
+	_, exists := s.volumes[claim.Volume]
+	return exists
 }

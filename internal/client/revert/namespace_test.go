@@ -23,10 +23,15 @@ func (f *fixture) object(key, kind, uid string, metadata, spec fields) {
 	f.t.Helper()
 	name := kubernetes.ParseKey(key)
 	apiVersion := "v1"
-	if name.Definition() != "" {
+	switch {
+	case name.Definition() != "":
 		apiVersion = "example.com/v1"
-	} else if kind == "ReplicaSet" || kind == "StatefulSet" {
+	case name.Resource == kubernetes.Definitions:
+		apiVersion = "apiextensions.k8s.io/v1"
+	case kind == "ReplicaSet", kind == "StatefulSet":
 		apiVersion = "apps/v1"
+	case kind == "CronJob", kind == "Job":
+		apiVersion = "batch/v1"
 	}
 
 	all := fields{"name": name.Name, "namespace": name.Namespace, "uid": uid}
@@ -69,7 +74,7 @@ func (f *fixture) planObjects(target int64, opts Options) (p *Plan, written []st
 		opts.Preview = opts.Current
 	}
 	opts.Leases = SkipLeased
-	opts.Kubernetes = true
+	opts.Kubernetes = !opts.GuardClaims
 	opts.Report = func(c Change) error {
 		key := strings.TrimPrefix(string(c.Key), registry)
 		if c.Skipped != "" {
@@ -157,17 +162,18 @@ func TestNamespace_ownersFirst(t *testing.T) {
 		f.object("pods/shop-eu/bare", "Pod", "other", nil, nil)
 
 		f.expectWrites(f.clear(), shop, `namespaces/shop serviceaccounts/shop/default
-			pods/shop/bare services/specs/shop/web services/endpoints/shop/web
+			configmaps/shop/y configmaps/shop/x services/specs/shop/web services/endpoints/shop/web
 			example.com/widgets/shop/a deployments/shop/web replicasets/shop/web-1 configmaps/shop/shared
-			configmaps/shop/y configmaps/shop/x`)
+			pods/shop/bare`)
 		f.expectSkipped(map[string]Reason{"pods/shop/web-1-a": ControlledPod})
 	})
 }
 
 func TestNamespace_encryptedOrder(t *testing.T) {
 	withShop(t, func(f *fixture) {
-		const want = `example.com/widgets/shop/a persistentvolumeclaims/shop/data
-			deployments/shop/a replicasets/shop/a-1 deployments/shop/b statefulsets/shop/db configmaps/shop/a pods/shop/a-1-debug pods/shop/c-x7k2p`
+		const want = `example.com/widgets/shop/a persistentvolumeclaims/shop/data serviceaccounts/shop/robot
+			deployments/shop/a replicasets/shop/a-1 deployments/shop/b statefulsets/shop/db
+			persistentvolumeclaims/shop/my-data-db-0 configmaps/shop/a pods/shop/a-1-debug pods/shop/c-x7k2p`
 		f.encrypted(want + " pods/shop/a-1-x7k2p pods/shop/db-0")
 		f.expectWrites(f.clear(), shop, "namespaces/shop "+want)
 		f.expectSkipped(map[string]Reason{"pods/shop/a-1-x7k2p": ControlledPod, "pods/shop/db-0": ControlledPod})
@@ -186,21 +192,53 @@ func TestRevert_objectsOfOneKindShareNoRevision(t *testing.T) {
 			for i, replicas := range []int{0, 2, 0} {
 				f.object(fmt.Sprint("replicasets/shop/web-", i+1), "ReplicaSet", fmt.Sprint(i), ownedBy("web"), fields{"replicas": replicas})
 			}
-			p, written, err := f.planObjects(f.clear(), Options{Namespace: namespace})
-			f.check(err)
-
-			var steps []string
-			var from int64
-			_, err = p.Apply(f.t.Context(), func(done int64) {
-				steps = append(steps, strings.Join(written[from:done], " "))
-				from = done
-			})
-			f.check(err)
-			if got := strings.Join(steps, " | "); got != want || !p.Large() {
-				f.t.Errorf("the transactions are\n%s, want\n%s", got, want)
-			}
+			f.expectTransactions(f.clear(), Options{Namespace: namespace}, want)
 		})
 	}
+}
+
+// expectTransactions applies a plan. In want, a bar ends a transaction.
+func (f *fixture) expectTransactions(target int64, opts Options, want string) {
+	f.t.Helper()
+	p, written, err := f.planObjects(target, opts)
+	f.check(err)
+
+	var steps []string
+	var from int64
+	_, err = p.Apply(f.t.Context(), func(done int64) {
+		steps = append(steps, strings.Join(written[from:done], " "))
+		from = done
+	})
+	f.check(err)
+
+	want = strings.Join(strings.Fields(want), " ")
+	if got := strings.Join(steps, " | "); got != want || !p.Large() {
+		f.t.Errorf("the transactions are\n%s, want\n%s", got, want)
+	}
+}
+
+func TestNamespace_needsFirst(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		f.object("configmaps/shop/a", "ConfigMap", "config", nil, nil)
+		f.object("controllerrevisions/shop/db-1", "ControllerRevision", "revision", ownedBy("db"), nil)
+		f.object("example.com/widgets/shop/a", "Widget", "widget", nil, nil)
+		f.object("persistentvolumeclaims/shop/logs", "PersistentVolumeClaim", "logs", nil, nil)
+		for _, ordinal := range []string{"0", "2", "10"} {
+			f.object("persistentvolumeclaims/shop/data-db-"+ordinal, "PersistentVolumeClaim", ordinal, ownedBy("db"), nil)
+		}
+		f.object("secrets/shop/a", "Secret", "secret", nil, nil)
+		f.object("serviceaccounts/shop/robot", "ServiceAccount", "robot", nil, nil)
+		f.object("serviceaccounts/shop/operator", "ServiceAccount", "operator", ownedBy("widget"), nil)
+		f.object("statefulsets/shop/db", "StatefulSet", "db", nil, nil)
+		f.set(registry + `secrets/shop/token={"apiVersion":"v1","kind":"Secret","type":"kubernetes.io/service-account-token",` +
+			`"metadata":{"namespace":"shop","name":"token","uid":"token","annotations":{"kubernetes.io/service-account.uid":"operator"}}}`)
+
+		f.expectTransactions(f.clear(), shop, `namespaces/shop | serviceaccounts/shop/robot |
+			persistentvolumeclaims/shop/logs | configmaps/shop/a | secrets/shop/a |
+			example.com/widgets/shop/a serviceaccounts/shop/operator secrets/shop/token |
+			statefulsets/shop/db persistentvolumeclaims/shop/data-db-0 persistentvolumeclaims/shop/data-db-2
+			persistentvolumeclaims/shop/data-db-10 controllerrevisions/shop/db-1`)
+	})
 }
 
 func TestNamespace_recreatedOwner(t *testing.T) {
@@ -235,7 +273,7 @@ func TestNamespace_whatCannotComeBack(t *testing.T) {
 		f.object("persistentvolumes/retained", "PersistentVolume", "1", nil, fields{"claimRef": fields{"uid": "retained"}})
 		f.object("persistentvolumes/reused", "PersistentVolume", "2", nil, fields{"claimRef": fields{"uid": "other"}})
 		f.object("services/specs/other/a", "Service", "3", nil, fields{"clusterIPs": []string{"10.0.0.2"}})
-		f.object(kubernetes.Definitions+"/widgets.example.com", "CustomResourceDefinition", "4", nil, nil)
+		f.object(kubernetes.Definitions+"/widgets.example.com", "CustomResourceDefinition", "4", nil, fields{"versions": []fields{{"name": "v1"}}})
 		f.object("namespaces/kube-system", "Namespace", "ours", nil, nil)
 
 		p, _, err := f.planObjects(target, shop)

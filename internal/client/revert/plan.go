@@ -43,13 +43,24 @@ const (
 	// These apply to Kubernetes objects.
 	Recreated      Reason = "recreated"        // it has another UID, and may own pods
 	OwnerRecreated Reason = "owner_recreated"  // it belongs to an object that is not reverted for that reason
+	OwnerSkipped   Reason = "owner_skipped"    // its owner does not come back for another reason
+	Controlled     Reason = "controlled"       // its controller recomputes it
 	ControlledPod  Reason = "controlled_pod"   // its controller creates and deletes pods as needed
 	BoundClaim     Reason = "bound_claim"      // Kubernetes may delete the volume of a claim that disappears
 	NamespaceInUse Reason = "namespace_in_use" // deleting the namespace would leave objects behind
 	NeededByClaim  Reason = "needed_by_claim"  // it is an owner, the namespace or the volume of a bound claim
 	ScalesDown     Reason = "scales_down"      // a StatefulSet would lose a pod, and delete its bound claim
 	MayOwnClaim    Reason = "may_own_claim"    // the claims or their owners cannot be read
+
+	ClaimReplaced      Reason = "claim_replaced"         // Options.OnlyDeleted keeps a claim that has another UID and volume
+	VolumeWithoutClaim Reason = "volume_without_claim"   // Kubernetes may reclaim the volume
+	VersionRemoved     Reason = "version_removed"        // a definition lacks the version of a custom resource
+	UnknownKey         Reason = "unknown_encryption_key" // the API server may no longer have its encryption key
+	Unchecked          Reason = "unchecked"              // the user may not read its definition or claim
 )
+
+// expected are the reasons that do not make a revert incomplete, or only follow from another skipped key.
+var expected = []Reason{Leased, LeaseExpired, Controlled, ControlledPod, OwnerRecreated, OwnerSkipped, NamespaceInUse}
 
 // A Change takes one key from Before to After. nil means that the key does not exist.
 type Change struct {
@@ -57,8 +68,9 @@ type Change struct {
 	Before, After *mvccpb.KeyValue
 	Skipped       Reason // empty if the change is to be written
 
-	concerns []Concern
-	group    int // with Options.Namespace, changes of one group share a transaction; otherwise 0
+	concerns   []Concern
+	referenced bool // with Options.Namespace, an object of the target names it as an owner
+	group      int  // with Options.Namespace, changes of one group share a transaction; otherwise 0
 }
 
 // Size returns about how many bytes a transaction needs for the change. The key appears three times: in the
@@ -76,9 +88,13 @@ type Counts struct {
 func (n *Counts) Writes() int64 { return n.Created + n.Changed + n.Deleted }
 
 // Failed returns the number of keys that are skipped although they should have been written.
-func (n *Counts) Failed() int64 {
-	forClaims := n.Skipped[BoundClaim] + n.Skipped[NeededByClaim] + n.Skipped[ScalesDown] + n.Skipped[MayOwnClaim]
-	return n.Skipped[Conflict] + n.Skipped[TooLarge] + n.Skipped[Recreated] + forClaims
+func (n *Counts) Failed() (failed int64) {
+	for reason, count := range n.Skipped {
+		if !slices.Contains(expected, reason) {
+			failed += count
+		}
+	}
+	return failed
 }
 
 func (n *Counts) add(c Change) {
@@ -106,9 +122,10 @@ type Options struct {
 	OnlyDeleted      bool // neither change nor delete a key
 	// ForeignLeases means that Target may be another cluster's, so its leases count as expired.
 	ForeignLeases bool
-	// Kubernetes applies the rules for its objects: their UIDs are compared, bound claims are protected,
-	// and those of one kind share no revision.
-	Kubernetes bool
+	// Kubernetes applies all rules for its objects, and GuardClaims only the one that protects bound claims.
+	Kubernetes, GuardClaims bool
+	// EncryptionKeys are those that the API server has according to the user; see kubernetes.EncryptionKey.
+	EncryptionKeys []string
 	// Namespace selects the objects of a Kubernetes namespace. Keys must then be the API server's prefix.
 	Namespace string
 	// Report is called for each key that differs, and again if Apply skips it.
@@ -126,9 +143,16 @@ type Plan struct {
 	SameKubernetes, OtherKubernetes bool
 	MayBeTerminating                bool // the namespace exists, and is unreadable
 
+	UnusedKeys      map[string]bool // the encryption keys behind UnknownKey
+	RemovedVersions map[string]bool // the versions behind VersionRemoved, as DEFINITION/VERSION
+
+	keyspaces *keyspaces
+	claims    *claimGuard
+	bindings  map[string]binding // the volumes whose claims Apply checks again, by key
+	derived   map[string]bool    // the keys that a controller may write first, which is no conflict
+
 	cluster *Cluster
 	opts    Options
-	claims  *claimGuard
 	file    *os.File       // of events, whose PrevKv has no value
 	alive   map[int64]bool // leases that were looked up
 	sum     hash.Hash      // of the differences at the preview revision
@@ -146,10 +170,12 @@ func (c *Cluster) Plan(ctx context.Context, opts Options) (*Plan, error) {
 	if err != nil {
 		return nil, spoolError(err)
 	}
+	keyspaces := newKeyspaces(c, max(opts.Preview, opts.Current))
 	p := &Plan{
 		Counts: Counts{Skipped: map[Reason]int64{}}, Warnings: map[Concern]Warning{},
 		cluster: c, opts: opts, file: file, alive: map[int64]bool{}, sum: sha256.New(), starts: map[int64]bool{},
-		claims: newClaimGuard(c, max(opts.Preview, opts.Current)),
+		UnusedKeys: map[string]bool{}, RemovedVersions: map[string]bool{},
+		keyspaces: keyspaces, claims: newClaimGuard(keyspaces), bindings: map[string]binding{}, derived: map[string]bool{},
 	}
 	if err = os.Remove(file.Name()); err == nil { // so that no values are left behind
 		err = p.fill(ctx)
@@ -198,7 +224,7 @@ func (p *Plan) fill(ctx context.Context) (err error) {
 	if p.opts.Namespace != "" {
 		err = p.fillNamespace(ctx, out)
 	} else {
-		err = p.merge(ctx, func(c Change, current *mvccpb.KeyValue) error { return p.planChange(ctx, out, c, current) })
+		err = p.merge(ctx, func(c Change, current *mvccpb.KeyValue) error { return p.planChange(ctx, out, &c, current) })
 	}
 	if err != nil {
 		return err
@@ -255,48 +281,71 @@ func (p *Plan) keeps(c Change) bool {
 }
 
 // planChange plans, skips or ignores the change of one key. current is its record at the current revision.
-func (p *Plan) planChange(ctx context.Context, out *bufio.Writer, c Change, current *mvccpb.KeyValue) error {
+func (p *Plan) planChange(ctx context.Context, out *bufio.Writer, c *Change, current *mvccpb.KeyValue) error {
 	if same(c.Before, c.After) {
 		return nil
 	}
-	if p.keeps(c) {
-		p.Kept++
-		return nil
+	if p.keeps(*c) {
+		return p.keep(ctx, *c)
 	}
 
 	fmt.Fprintln(p.sum, len(c.Key), c.Before.GetModRevision(), len(c.Before.GetValue()), c.After == nil, len(c.After.GetValue()))
 	p.sum.Write(slices.Concat(c.Key, c.Before.GetValue(), c.After.GetValue()))
 
-	if err := p.applyLeasePolicy(ctx, &c); err != nil || same(c.Before, c.After) {
+	if err := p.applyLeasePolicy(ctx, c); err != nil || same(c.Before, c.After) {
 		return err
 	}
-	if same(current, c.After) || (p.opts.Kubernetes && isBack(c, current)) {
+	if same(current, c.After) || (p.opts.Kubernetes && isBack(*c, current)) {
+		c.Skipped = ""
 		p.Already++
 		return nil
 	}
 	if c.Skipped == "" && current.GetModRevision() != c.Before.GetModRevision() {
-		c.Skipped = Conflict
+		c.Skipped = p.conflict(*c)
 	}
-	if c.Skipped == "" && p.opts.Kubernetes {
-		checkUID(&c)
-	}
-	if c.Skipped == "" && p.opts.Kubernetes {
-		if err := p.claims.check(ctx, &c); err != nil {
+	if c.Skipped == "" {
+		if err := p.checkObject(ctx, c, p.objectRules()...); err != nil {
 			return err
 		}
 	}
 
 	if c.Skipped == "" && p.opts.Kubernetes {
-		p.separate(c)
+		p.separate(*c)
 	}
-	p.add(c)
+	p.add(*c)
 	if c.Skipped == "" {
-		p.addWarnings(c)
+		p.addWarnings(*c)
 		if _, err := protodelim.MarshalTo(out, c.event()); err != nil {
 			return spoolError(err)
 		}
 	}
+	return p.opts.Report(*c)
+}
+
+// keep counts a change that the options exclude. If that hides a lost volume, it reports the change as skipped.
+func (p *Plan) keep(ctx context.Context, excluded Change) error {
+	c := Change{Key: excluded.Key, Before: excluded.Before, After: excluded.After}
+	if p.opts.Kubernetes {
+		if err := p.checkObject(ctx, &c, checkKeptClaim); err != nil {
+			return err
+		}
+		p.addWarnings(c)
+	}
+
+	if c.Skipped == "" {
+		p.Kept++
+		return nil
+	}
+	p.add(c)
 	return p.opts.Report(c)
+}
+
+// conflict returns the reason for skipping a key that has changed after the preview.
+func (p *Plan) conflict(c Change) Reason {
+	if p.derived[string(c.Key)] {
+		return Controlled
+	}
+	return Conflict
 }
 
 // same reports whether a revert has nothing to write between two records.

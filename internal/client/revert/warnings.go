@@ -1,6 +1,6 @@
 package revert
 
-// A Concern is a reason to warn of a change that is written nevertheless.
+// A Concern is a reason to warn of a change without skipping it.
 type Concern string
 
 // The concerns. All are about Kubernetes objects.
@@ -13,7 +13,14 @@ const (
 	AddressTaken      Concern = "address_taken"      // another Service has the cluster IP or node port
 	LoadBalancerGone  Concern = "load_balancer_gone" // the one of a Service that was deleted
 	NamespaceDeleted  Concern = "namespace_deleted"  // the target lacks the namespace
+	HasController     Concern = "has_controller"     // without Options.Namespace, it overwrites or deletes a controlled object
+	OwnerReturns      Concern = "owner_returns"      // the garbage collector may remember that its UID was deleted
+	MayRepeat         Concern = "may_repeat"         // a CronJob or Job does not remember its later runs
+	UnknownVersion    Concern = "unknown_version"    // a custom resource or its definition is unreadable
+	UnknownClaim      Concern = "unknown_claim"      // Options.OnlyDeleted keeps a claim that is unreadable
 )
+
+func (c *Change) warn(concern Concern) { c.concerns = append(c.concerns, concern) }
 
 // maxWarningKeys is the number of keys that a Warning names.
 const maxWarningKeys = 20

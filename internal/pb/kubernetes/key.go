@@ -1,6 +1,9 @@
 package kubernetes
 
-import "strings"
+import (
+	"path"
+	"strings"
+)
 
 // A Key says which object the API server stores under a key.
 type Key struct {
@@ -33,11 +36,20 @@ func ParseKey(key string) Key {
 // Namespace returns the key of a Namespace object.
 func Namespace(name string) Key { return Key{Resource: "namespaces", Name: name} }
 
+// Path is the inverse of ParseKey.
+func (k Key) Path() string { return path.Join(k.Resource, k.Namespace, k.Name) }
+
 // In reports whether the object is in a namespace, or is that namespace.
 func (k Key) In(namespace string) bool { return k.Namespace == namespace || k == Namespace(namespace) }
 
-// Definitions is the Resource of CustomResourceDefinitions.
-const Definitions = "apiextensions.k8s.io/customresourcedefinitions"
+// The values of Key.Resource that are not simply a kind's plural, or that several rules need.
+const (
+	Definitions = "apiextensions.k8s.io/customresourcedefinitions"
+	Services    = "services/specs"
+	Endpoints   = "services/endpoints"
+	Claims      = "persistentvolumeclaims"
+	Volumes     = "persistentvolumes"
+)
 
 // Definition returns the name of the CustomResourceDefinition, or "" for a built-in resource.
 func (k Key) Definition() string {

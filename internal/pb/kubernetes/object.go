@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -15,15 +16,29 @@ type Object struct {
 
 	Kind, UID   string
 	Custom      bool     // it is a custom resource
+	Version     string   // of a custom resource, such as v1beta1
 	Terminating bool     // it has a deletionTimestamp
 	Owners      []string // their UIDs
 	Controlled  bool     // one of the owners is its controller
 
-	Idle         bool     // a ReplicaSet has no replicas
-	Volume       string   // the PersistentVolume of a claim
-	ClaimUID     string   // the claim of a PersistentVolume
-	Addresses    []string // the cluster IPs and node ports of a Service
-	LoadBalancer bool     // the type of a Service
+	Idle       bool   // a ReplicaSet has no replicas
+	Runs       bool   // a CronJob, or a Job that has not finished, is not suspended
+	AccountUID string // the ServiceAccount of a token Secret
+	Volume     string // the PersistentVolume of a claim
+
+	// These describe a PersistentVolume.
+	Claim    Key
+	ClaimUID string
+	Retained bool // it keeps its data without the claim
+
+	// These describe a Service.
+	Addresses    []string // its cluster IPs and node ports
+	LoadBalancer bool
+	HasSelector  bool
+
+	// These describe a CustomResourceDefinition.
+	Versions       []string
+	StoredVersions []string // those that its objects may have
 
 	StatefulSet *StatefulSet // nil for other kinds
 }
@@ -56,6 +71,21 @@ func Read(key string, value []byte) Object {
 	return Object{}
 }
 
+// Unencrypted is the EncryptionKey of a value in plaintext. The API server reads those with the provider "identity".
+const Unencrypted = "identity"
+
+// EncryptionKey names what the API server needs to read a value: PROVIDER:VERSION:NAME, such as aescbc:v1:key1.
+// With the provider kms, the name is that of the plugin.
+func EncryptionKey(value []byte) string {
+	rest, encrypted := bytes.CutPrefix(value, []byte(encryptedPrefix))
+	if !encrypted {
+		return Unencrypted
+	}
+
+	parts := bytes.SplitN(rest, []byte(":"), 4)
+	return string(bytes.Join(parts[:len(parts)-1], []byte(":"))) // the last part is the ciphertext
+}
+
 // readJSON accepts an object only under the key that the API server would use, because other programs store manifests too.
 func readJSON(key string, value []byte) Object {
 	var fields map[string]any
@@ -65,14 +95,17 @@ func readJSON(key string, value []byte) Object {
 
 	name := path.Join(at[string](fields, "metadata", "namespace"), at[string](fields, "metadata", "name"))
 	directory, named := strings.CutSuffix(key, "/"+name)
-	group, _, _ := strings.Cut(at[string](fields, "apiVersion"), "/")
+	group, version, _ := strings.Cut(at[string](fields, "apiVersion"), "/")
 	inGroup := path.Base(path.Dir(directory)) == group
 	if !named || (!inGroup && !strings.HasPrefix(key, defaultPrefix)) {
 		return Object{}
 	}
 
 	o := describe(fields)
-	o.Custom = inGroup && isCustomGroup(group)
+	if inGroup && isCustomGroup(group) {
+		o.Custom = true
+		o.Version = version
+	}
 	return o
 }
 
@@ -93,15 +126,40 @@ func describe(fields map[string]any) Object {
 		o.Idle = fmt.Sprint(at[any](spec, "replicas")) == "0"
 	case "apps/v1 StatefulSet":
 		o.StatefulSet = describeStatefulSet(at[string](fields, "metadata", "name"), spec)
+	case "batch/v1 CronJob", "batch/v1 Job":
+		o.Runs = !at[bool](spec, "suspend") && !hasFinished(fields["status"])
+	case "v1 Secret":
+		if fields["type"] == "kubernetes.io/service-account-token" {
+			o.AccountUID = at[string](fields, "metadata", "annotations", "kubernetes.io/service-account.uid")
+		}
 	case "v1 PersistentVolumeClaim":
 		o.Volume = at[string](spec, "volumeName")
 	case "v1 PersistentVolume":
-		o.ClaimUID = at[string](spec, "claimRef", "uid")
+		claim := at[any](spec, "claimRef")
+		o.Claim = Key{Resource: Claims, Namespace: at[string](claim, "namespace"), Name: at[string](claim, "name")}
+		o.ClaimUID = at[string](claim, "uid")
+		o.Retained = at[string](spec, "persistentVolumeReclaimPolicy") == "Retain"
 	case "v1 Service":
 		o.Addresses = serviceAddresses(spec)
 		o.LoadBalancer = at[string](spec, "type") == "LoadBalancer"
+		o.HasSelector = len(at[map[string]any](spec, "selector")) > 0
+	case "apiextensions.k8s.io/v1 CustomResourceDefinition", "apiextensions.k8s.io/v1beta1 CustomResourceDefinition":
+		for _, version := range at[[]any](spec, "versions") {
+			o.Versions = append(o.Versions, at[string](version, "name"))
+		}
+		for _, version := range at[[]any](fields, "status", "storedVersions") {
+			o.StoredVersions = append(o.StoredVersions, at[string](version))
+		}
 	}
 	return o
+}
+
+// hasFinished reports whether the status of a Job says that it is complete or has failed.
+func hasFinished(status any) bool {
+	return slices.ContainsFunc(at[[]any](status, "conditions"), func(condition any) bool {
+		name := at[string](condition, "type")
+		return (name == "Complete" || name == "Failed") && at[string](condition, "status") == "True"
+	})
 }
 
 func serviceAddresses(spec any) (addresses []string) {

@@ -34,11 +34,17 @@ func TestParseKey(t *testing.T) {
 
 func TestRead(t *testing.T) {
 	const widget = `{"apiVersion":"example.com/v1","kind":"Widget","metadata":{"namespace":"shop","name":"a","uid":"u","deletionTimestamp":null}}`
-	const definition = `{"apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition","metadata":{"name":"a","uid":"u"}}`
+	const definition = `{"apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition","metadata":{"name":"a","uid":"u"},
+		"spec":{"versions":[{"name":"v1"},{"name":"v2"}]},"status":{"storedVersions":["v1"]}}`
 	metadata := bytesField(1, bytesField(5, "u"), bytesField(9, varintField(1, 1700000000)), bytesField(13, bytesField(4, "owner"), varintField(6, 1)))
 	service := bytesField(2, bytesField(1, varintField(5, 30080)), bytesField(1, varintField(5, 0)), bytesField(18, "10.0.0.1"), bytesField(4, "LoadBalancer"))
 	set := envelope("apps/v1", "StatefulSet", bytesField(1, bytesField(1, "db")), bytesField(2, varintField(1, 3),
 		bytesField(4, bytesField(1, bytesField(1, "data"))), bytesField(10, bytesField(2, "Delete")), bytesField(11, varintField(1, 5))))
+	volume := bytesField(2, bytesField(4, bytesField(2, "shop"), bytesField(3, "data"), bytesField(4, "c")), bytesField(5, "Retain"))
+	token := bytesField(1, bytesField(12, bytesField(1, "kubernetes.io/service-account.uid"), bytesField(2, "a")))
+	jobCondition := func(name, status string) string {
+		return bytesField(3, bytesField(1, bytesField(1, name), bytesField(2, status)))
+	}
 	wantSet := &StatefulSet{ClaimPrefixes: []string{"data-db-"}, FirstOrdinal: 5, Replicas: 3, DeletesWhenScaled: true}
 
 	for _, tc := range []struct {
@@ -49,19 +55,39 @@ func TestRead(t *testing.T) {
 		{"/k", string(envelope("v1", "Service", service)), Object{Kind: "Service", Addresses: []string{"10.0.0.1", "30080"}, LoadBalancer: true}},
 		{"/k", string(envelope("v1", "Service", bytesField(2, bytesField(18, "None")))), Object{Kind: "Service"}},
 		{"/k", string(envelope("v1", "PersistentVolumeClaim", bytesField(2, bytesField(3, "v")))), Object{Kind: "PersistentVolumeClaim", Volume: "v"}},
-		{"/k", string(envelope("v1", "PersistentVolume", bytesField(2, bytesField(4, bytesField(4, "c"))))), Object{Kind: "PersistentVolume", ClaimUID: "c"}},
+		{"/k", string(envelope("v1", "PersistentVolume", volume)), Object{Kind: "PersistentVolume", Claim: Key{Claims, "shop", "data"}, ClaimUID: "c", Retained: true}},
+		{"/k", string(envelope("v1", "Service", bytesField(2, bytesField(2, bytesField(1, "app"), bytesField(2, "web"))))), Object{Kind: "Service", HasSelector: true}},
+		{"/k", string(envelope("v1", "Secret", token, bytesField(3, "kubernetes.io/service-account-token"))), Object{Kind: "Secret", AccountUID: "a"}},
+		{"/k", string(envelope("v1", "Secret", token, bytesField(3, "Opaque"))), Object{Kind: "Secret"}},
+		{"/k", string(envelope("batch/v1", "CronJob", bytesField(2, varintField(4, 0)))), Object{Kind: "CronJob", Runs: true}},
+		{"/k", string(envelope("batch/v1", "CronJob", bytesField(2, varintField(4, 1)))), Object{Kind: "CronJob"}},
+		{"/k", string(envelope("batch/v1", "Job", jobCondition("Suspended", "False"))), Object{Kind: "Job", Runs: true}},
+		{"/k", string(envelope("batch/v1", "Job", jobCondition("Complete", "True"))), Object{Kind: "Job"}},
 		{"/k", string(envelope("apps/v1", "ReplicaSet", bytesField(2, varintField(1, 0)))), Object{Kind: "ReplicaSet", Idle: true}},
 		{"/k", string(set), Object{Kind: "StatefulSet", StatefulSet: wantSet}},
 		{"/k", "k8s:enc:aescbc:v1:key:...", Object{Unreadable: true}},
 		{"/k", "k8s\x00\xff", Object{Unreadable: true}},
-		{"/other/example.com/widgets/shop/a", widget, Object{Kind: "Widget", UID: "u", Custom: true}},
-		{"/registry/" + Definitions + "/a", definition, Object{Kind: "CustomResourceDefinition", UID: "u"}},
+		{"/other/example.com/widgets/shop/a", widget, Object{Kind: "Widget", UID: "u", Custom: true, Version: "v1"}},
+		{"/registry/" + Definitions + "/a", definition, Object{Kind: "CustomResourceDefinition", UID: "u", Versions: []string{"v1", "v2"}, StoredVersions: []string{"v1"}}},
 		{"/manifests/shop/a", widget, Object{}},
 		{"/config/app", `{"apiVersion"`, Object{}},
 		{"/config/app", cborPrefix, Object{}},
 	} {
 		if got := Read(tc.key, []byte(tc.value)); !reflect.DeepEqual(got, tc.want) {
 			t.Errorf("%s = %q:\n got %+v\nwant %+v", tc.key, tc.value, got, tc.want)
+		}
+	}
+}
+
+func TestEncryptionKey(t *testing.T) {
+	for value, want := range map[string]string{
+		"k8s:enc:aescbc:v1:key1:a:b":    "aescbc:v1:key1",
+		"k8s:enc:kms:v2:vault:\x0a\xff": "kms:v2:vault",
+		"k8s\x00\x0a":                   Unencrypted,
+		`{"apiVersion":"v1"}`:           Unencrypted,
+	} {
+		if got := EncryptionKey([]byte(value)); got != want {
+			t.Errorf("%q: got %q, want %q", value, got, want)
 		}
 	}
 }

@@ -82,6 +82,7 @@ func runImport(c *cli.Context) error {
 
 	j := &importJob{planJob: job, from: from, set: set, full: set.FullKeys(prefix)}
 	j.KeepOthers = !c.Bool("prune")
+	j.GuardClaims = c.Bool("prune")
 	diffByDefault := !c.IsSet("values") && !c.Bool("yes")
 	j.values = j.values || diffByDefault
 	j.resume = j.resumeLine

@@ -89,6 +89,7 @@ func (j *planJob) run(c *cli.Context, preview func(context.Context) (*revert.Pla
 			fmt.Fprintf(j.notes, "Already %sed: %s.\n", j.verb, printing.Count(plan.Already, "key"))
 		}
 		j.describeSkipped(plan.Skipped)
+		j.nameUnreadable(plan)
 		if plan.Writes() == 0 || c.Bool("dry-run") {
 			return j.finish(revert.Result{Counts: plan.Counts}, nil)
 		}
@@ -132,6 +133,8 @@ var skipReasons = map[revert.Reason]struct{ text, advice string }{
 	revert.Recreated: {"created again, with another UID", "Overwriting such a Kubernetes object would leave its pods running. " +
 		"Either correct the new object with kubectl, or delete it with kubectl, which also deletes what it owns, and run the original command again."},
 	revert.OwnerRecreated: {"its owner was created again", "Such objects can be reverted only together with their owner."},
+	revert.OwnerSkipped:   {"its owner is skipped", "Kubernetes would delete such objects again."},
+	revert.Controlled:     {"left to its controller", "Controllers recompute such objects from their owners, which are reverted."},
 	revert.ControlledPod:  {"a pod with a controller", "Controllers create and delete their pods as needed."},
 	revert.BoundClaim: {"a claim with a volume", "Deleting or replacing such a claim can delete the data on its volume. " +
 		"If you no longer need that data, delete the claim with kubectl, and run the original command again."},
@@ -142,6 +145,16 @@ var skipReasons = map[revert.Reason]struct{ text, advice string }{
 	revert.MayOwnClaim: {"may own a claim with a volume", "The claims or their owners are encrypted, or you may not read all of the API server's keys. " +
 		"Check the ownerReferences of the claims, and then delete or correct the object with kubectl."},
 	revert.NamespaceInUse: {"the namespace is still in use", "It has objects that changed after the preview."},
+
+	revert.ClaimReplaced: {"a new claim with another volume", "The data of the old claim is not back. Check with kubectl get pv that its volume still exists. " +
+		"If you need none of the data that the workload has now, delete the workload and the new claim with kubectl, and run the original command again."},
+	revert.VolumeWithoutClaim: {"a volume whose claim is missing", "Its reclaim policy is not Retain, so Kubernetes would delete its data. " +
+		"Bring back the claim first, and run the original command again. If volumes or claims are encrypted, correct the volume with kubectl instead."},
+	revert.VersionRemoved: {"a version that the definition lacks", "The API server could then list that kind in no namespace. " +
+		"Read the object with conclave snapshot get or conclave get --rev, and apply it with kubectl in a current version."},
+	revert.UnknownKey: {"its encryption key is not in use", "Without that key, the API server could list that kind in no namespace."},
+	revert.Unchecked: {"cannot be checked", "You may not read its CustomResourceDefinition or its claim. " +
+		"Run the original command as a user who may read all of the API server's keys."},
 }
 
 func (j *planJob) describeSkipped(skipped map[revert.Reason]int64) {
@@ -235,6 +248,10 @@ func (j *planJob) apply(plan *revert.Plan) error {
 	}
 	if ctx.Err() != nil && err != nil {
 		err = errors.New("interrupted")
+	}
+
+	if result.Writes() > 0 {
+		j.remindOfRemedies(plan)
 	}
 
 	base := strconv.FormatInt(result.Base, 10)

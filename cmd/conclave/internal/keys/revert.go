@@ -34,6 +34,8 @@ func revertCommand(openSnapshot SnapshotOpener) *cli.Command {
 			&cli.StringFlag{Name: "to-snapshot", Usage: "snapshot to revert to: a file of conclave or etcd, or a backup location"},
 			&cli.BoolFlag{Name: "only-deleted", Usage: "only create missing keys; never change or delete a key"},
 			&cli.StringFlag{Name: "kube-namespace", Usage: "with --prefix /registry/: revert only this Kubernetes namespace and its objects, owners first"},
+			&cli.StringSliceFlag{Name: "kube-encryption-key", Usage: "encryption key that the API server still has although no object uses it, " +
+				"as the preview names it, such as aescbc:v1:key1 (repeatable)"},
 			&cli.StringFlag{Name: "leased-keys", Value: string(revert.SkipLeased), Usage: "for keys that have or had a lease: skip; include, unless the lease has expired; " +
 				"or detach, which is include but writes the keys of expired leases without a lease"},
 			&cli.BoolFlag{Name: "values", Usage: "show the values in the preview"},
@@ -76,6 +78,7 @@ func runRevert(c *cli.Context, openSnapshot SnapshotOpener) error {
 
 	j.OnlyDeleted = c.Bool("only-deleted")
 	j.Kubernetes = true
+	j.EncryptionKeys = c.StringSlice("kube-encryption-key")
 	j.resume = j.resumeCommand
 	j.noteSiblings()
 	return j.run(c, j.preview)
@@ -210,6 +213,9 @@ func (j *revertJob) resumeCommand() string {
 	}
 	if j.OnlyDeleted {
 		flags = append(flags, "--only-deleted")
+	}
+	for _, key := range j.EncryptionKeys {
+		flags = append(flags, "--kube-encryption-key", key)
 	}
 
 	for _, f := range backupFlags() {

@@ -13,6 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client/revert"
 )
 
@@ -62,6 +63,46 @@ var concernTexts = map[revert.Concern]string{
 		"After the revert, create these Services again without their old addresses",
 	revert.LoadBalancerGone: "the load balancer of %s cannot come back; a new one may have another external address",
 	revert.NamespaceDeleted: "the target lacks the namespace, so the revert deletes %s for the namespace itself, and runs no finalizers",
+	revert.HasController: "overwriting or deleting %s that a controller maintains. That can stop all pods of a Deployment at once, " +
+		"or leave a Service on old pods. Revert only their owners, or use --kube-namespace, which skips them",
+	revert.OwnerReturns: "bringing back %s that can own others. The garbage collector remembers deleted owners, and would delete their dependents " +
+		"again, even days later. Restart kube-controller-manager before you continue, unless it has started since the deletion",
+	revert.MayRepeat: "%s may run again: a CronJob repeats its last run, and a Job that had not finished starts again. If one must not, " +
+		"stop kube-controller-manager now, and start it after you have reverted and then suspended that object",
+	revert.UnknownVersion: "cannot check that the CustomResourceDefinition still has the version of %s, because of encryption at rest. " +
+		"If that version was removed, do not continue: the API server could list that kind in no namespace",
+	revert.UnknownClaim: "cannot check that %s still have their old volumes, because the claims are encrypted. Compare them with kubectl get pv",
+}
+
+// remedies has what remains to be done after a revert with a concern.
+var remedies = map[revert.Concern]string{
+	revert.OwnerReturns: "Restart kube-controller-manager, unless it has started since these objects were deleted. " +
+		"Otherwise its garbage collector may delete what they own.",
+	revert.MayRepeat:         "Suspend the CronJobs and Jobs that must not repeat their last run, and check with kubectl get jobs whether one has started.",
+	revert.VolumeGone:        "Restore the data of the claims whose volumes are gone from backups of those volumes.",
+	revert.DefinitionMissing: "Install the missing CustomResourceDefinitions, with the versions that the reverted objects have.",
+	revert.AddressTaken:      "Create the Services whose addresses are taken again, without those addresses.",
+	revert.LoadBalancerGone:  "Check the external addresses of the Services with load balancers, and update DNS.",
+}
+
+// remindOfRemedies repeats the advice of the preview after the writes.
+func (j *planJob) remindOfRemedies(plan *revert.Plan) {
+	for _, concern := range slices.Sorted(maps.Keys(plan.Warnings)) {
+		if remedy := remedies[concern]; remedy != "" {
+			fmt.Fprintln(j.notes, remedy)
+		}
+	}
+}
+
+// nameUnreadable names the versions and encryption keys for which objects are skipped.
+func (j *planJob) nameUnreadable(plan *revert.Plan) {
+	for _, version := range slices.Sorted(maps.Keys(plan.RemovedVersions)) {
+		fmt.Fprintf(j.notes, "The version %q no longer exists.\n", version)
+	}
+	for _, key := range slices.Sorted(maps.Keys(plan.UnusedKeys)) {
+		fmt.Fprintf(j.notes, "Make sure that the EncryptionConfiguration of every API server has %[1]s, and then add --kube-encryption-key %[1]s.\n",
+			term.ShellQuote(visibleLine(key)))
+	}
 }
 
 // warnKubernetes prints what the preview has found out about Kubernetes objects.

@@ -12,11 +12,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
 )
 
-const (
-	claimResource  = "persistentvolumeclaims"
-	volumeResource = "persistentvolumes"
-)
-
 // A claim is a PersistentVolumeClaim that has a volume, or is unreadable.
 type claim struct {
 	kubernetes.Object
@@ -54,10 +49,18 @@ type keyspaces struct {
 	cluster  *Cluster
 	revision int64
 	byPrefix map[string]*keyspace // nil for a prefix that is not an API server's
+
+	objects   map[string]kubernetes.Object // the results of get, by key
+	otherKeys map[[2]string]bool           // the results of usesOtherKeys, by directory and encryption key
 }
 
+func isForbidden(err error) bool { return errors.Is(err, rpctypes.ErrPermissionDenied) }
+
 func newKeyspaces(cluster *Cluster, revision int64) *keyspaces {
-	return &keyspaces{cluster: cluster, revision: revision, byPrefix: map[string]*keyspace{}}
+	return &keyspaces{
+		cluster: cluster, revision: revision,
+		byPrefix: map[string]*keyspace{}, objects: map[string]kubernetes.Object{}, otherKeys: map[[2]string]bool{},
+	}
 }
 
 // find returns the keyspace of a key and the name of its object. It returns nil if no API server uses the key.
@@ -78,7 +81,7 @@ func (s *keyspaces) find(ctx context.Context, key string) (found *keyspace, name
 		case k == nil:
 		case !k.forbidden:
 			return k, candidate, nil
-		case found == nil || candidate.Resource == claimResource || candidate.Resource == volumeResource:
+		case found == nil || candidate.Resource == kubernetes.Claims || candidate.Resource == kubernetes.Volumes:
 			found = k // unless a longer prefix is readable
 			name = candidate
 		}
@@ -92,8 +95,8 @@ func (s *keyspaces) at(ctx context.Context, prefix string) (*keyspace, error) {
 	}
 
 	k, err := s.readClaims(ctx, prefix)
-	if errors.Is(err, rpctypes.ErrPermissionDenied) {
-		k = &keyspace{forbidden: true}
+	if isForbidden(err) {
+		k = &keyspace{prefix: prefix, forbidden: true}
 	} else if err != nil {
 		return nil, err
 	}
@@ -104,7 +107,7 @@ func (s *keyspaces) at(ctx context.Context, prefix string) (*keyspace, error) {
 // readClaims returns nil if a prefix has neither claims nor namespaces.
 func (s *keyspaces) readClaims(ctx context.Context, prefix string) (*keyspace, error) {
 	var all []claim
-	err := s.each(ctx, prefix, claimResource+"/", func(name kubernetes.Key, kv *mvccpb.KeyValue) {
+	err := s.each(ctx, prefix, kubernetes.Claims+"/", func(name kubernetes.Key, kv *mvccpb.KeyValue) {
 		all = append(all, claim{Object: objectOf(kv), name: name})
 	})
 	if err != nil {
@@ -122,7 +125,7 @@ func (s *keyspaces) readClaims(ctx context.Context, prefix string) (*keyspace, e
 	// A volume names its claim before the claim names the volume.
 	volumes := map[string]bool{}
 	volumeOf := map[string]string{}
-	err = s.each(ctx, prefix, volumeResource+"/", func(name kubernetes.Key, kv *mvccpb.KeyValue) {
+	err = s.each(ctx, prefix, kubernetes.Volumes+"/", func(name kubernetes.Key, kv *mvccpb.KeyValue) {
 		volumes[name.Name] = true
 		if uid := objectOf(kv).ClaimUID; uid != "" {
 			volumeOf[uid] = name.Name
@@ -163,11 +166,51 @@ func (s *keyspaces) readOwners(ctx context.Context, k *keyspace) error {
 			k.owners[o.UID] = o.Owners
 		}
 	})
-	if errors.Is(err, rpctypes.ErrPermissionDenied) {
+	if isForbidden(err) {
 		k.owners = nil
 		return nil
 	}
 	return err
+}
+
+// get returns one object, or the zero Object if it does not exist.
+func (s *keyspaces) get(ctx context.Context, k *keyspace, name kubernetes.Key) (kubernetes.Object, error) {
+	key := k.prefix + name.Path()
+	if o, known := s.objects[key]; known {
+		return o, nil
+	}
+
+	kv, err := s.cluster.Pages(ctx, Keys{Key: key}, s.revision)()
+	if err != nil {
+		return kubernetes.Object{}, err
+	}
+	s.objects[key] = objectOf(kv)
+	return s.objects[key], nil
+}
+
+// usesOtherKeys reports whether a resource has objects, and none of them has an encryption key.
+func (s *keyspaces) usesOtherKeys(ctx context.Context, k *keyspace, resource, encryptionKey string) (others bool, err error) {
+	directory := k.prefix + resource + "/"
+	if others, known := s.otherKeys[[2]string{directory, encryptionKey}]; known {
+		return others, nil
+	}
+
+	next := s.cluster.Pages(ctx, Prefix(directory), s.revision)
+	for {
+		kv, err := next()
+		if err != nil {
+			return false, err
+		}
+		if kv == nil {
+			break
+		}
+		if others = kubernetes.EncryptionKey(kv.Value) != encryptionKey; !others {
+			break
+		}
+	}
+
+	s.otherKeys[[2]string{directory, encryptionKey}] = others
+	return others, nil
 }
 
 // each visits the objects in a directory below an API server's prefix.

@@ -1,0 +1,100 @@
+package revert
+
+import (
+	"strings"
+	"testing"
+)
+
+// deployWeb writes a Deployment with one ReplicaSet, and the objects of its Service. They differ at each call.
+func (f *fixture) deployWeb(replicaSet string) {
+	changed := fields{"at": f.revision()}
+	f.object("deployments/shop/web", "Deployment", "web", nil, changed)
+	f.object("replicasets/shop/"+replicaSet, "ReplicaSet", replicaSet, ownedBy("web"), changed)
+	f.object("services/specs/shop/web", "Service", "service", nil, fields{"selector": fields{"app": "web"}})
+	f.object("services/endpoints/shop/web", "Endpoints", "endpoints", nil, changed)
+	f.object("endpointslices/shop/web-x7k2p", "EndpointSlice", "slice", ownedBy("service"), changed)
+}
+
+func allSkipped(reason Reason, keys string) reasons {
+	all := reasons{}
+	for key := range strings.FieldsSeq(keys) {
+		all[key] = reason
+	}
+	return all
+}
+
+func TestNamespace_leavesControlledObjects(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		others := func() {
+			changed := fields{"at": f.revision()}
+			f.object("services/specs/shop/manual", "Service", "manual", nil, nil)
+			f.object("services/endpoints/shop/manual", "Endpoints", "manual-endpoints", nil, changed)
+			f.object("leases/shop/leader", "Lease", "leader", nil, changed)
+			f.encrypted("controllerrevisions/shop/db-1")
+		}
+		f.deployWeb("web-1")
+		f.object("example.com/widgets/shop/a", "Widget", "widget", nil, nil)
+		f.object("secrets/shop/generated", "Secret", "generated", ownedBy("widget"), nil)
+		others()
+		target := f.revision()
+
+		f.deployWeb("web-2")
+		f.set(registry + "replicasets/shop/web-1 " + registry + "secrets/shop/generated")
+		others()
+
+		p := f.expectWrites(target, shop, "secrets/shop/generated services/endpoints/shop/manual deployments/shop/web")
+		f.expectSkipped(allSkipped(Controlled, `replicasets/shop/web-1 replicasets/shop/web-2 services/endpoints/shop/web
+			endpointslices/shop/web-x7k2p leases/shop/leader controllerrevisions/shop/db-1`))
+		f.expectWarnings(p, nil)
+		if p.Failed() != 0 {
+			f.t.Errorf("%d keys count as failed", p.Failed())
+		}
+
+		p, _, err := f.planObjects(target, Options{})
+		f.check(err)
+		f.expectSkipped(reasons{})
+		if got := p.Warnings[HasController]; got.Count != 5 { // all but the missing ReplicaSet
+			f.t.Errorf("without a namespace, the plan warns of %s", got.Keys)
+		}
+	})
+}
+
+// A controller may recreate an object between the writes of its owner and of itself.
+func TestNamespace_controllerIsFaster(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		f.deployWeb("web-1")
+		f.object("secrets/shop/generated", "Secret", "generated", ownedBy("web"), nil)
+		p, _, err := f.planObjects(f.clear(), shop)
+		f.check(err)
+
+		f.object("replicasets/shop/web-1", "ReplicaSet", "new", ownedBy("web"), nil)
+		f.object("secrets/shop/generated", "Secret", "other", ownedBy("web"), nil)
+		_, err = p.Apply(f.t.Context(), func(int64) {})
+		f.check(err)
+		f.expectSkipped(reasons{"replicasets/shop/web-1": Controlled, "secrets/shop/generated": Conflict})
+	})
+}
+
+func TestRevert_warnsOfReturningOwnersAndRuns(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		f.deployWeb("web-1")
+		f.object("configmaps/shop/parent", "ConfigMap", "parent", nil, nil)
+		f.object("configmaps/shop/child", "ConfigMap", "child", ownedBy("parent"), nil)
+		f.object("cronjobs/shop/paused", "CronJob", "paused", nil, fields{"suspend": true})
+		f.object("example.com/widgets/shop/alone", "Widget", "widget", nil, nil)
+		f.object("cronjobs/shop/nightly", "CronJob", "nightly", nil, nil)
+		target := f.revision()
+
+		for key := range strings.FieldsSeq("configmaps/shop/parent configmaps/shop/child cronjobs/shop/paused deployments/shop/web example.com/widgets/shop/alone") {
+			f.set(registry + key)
+		}
+		f.object("cronjobs/shop/nightly", "CronJob", "nightly", nil, fields{"ran": true})
+
+		p, _, err := f.planObjects(target, shop)
+		f.check(err)
+		f.expectWarnings(p, map[Concern]string{
+			OwnerReturns: "configmaps/shop/parent cronjobs/shop/paused deployments/shop/web", MayRepeat: "cronjobs/shop/nightly",
+			DefinitionMissing: "example.com/widgets/shop/alone",
+		})
+	})
+}
