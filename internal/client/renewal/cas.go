@@ -52,9 +52,11 @@ func newCAUpdate(h *Holding, issued Issued) caUpdate {
 	}
 }
 
-// holdsOwnCA reports whether a file has the certificate's CA, or a company's root above it.
+// holdsOwnCA reports whether a file has the certificate's CA, or a company's root above it. An earlier CA of the
+// cluster counts too, because a renewal may have been unable to update the file.
 func (u caUpdate) holdsOwnCA(parts []part) bool {
 	own := above(u.leaves, slices.Concat(certificatesOf(parts), u.links))
+	own = slices.Concat(own, u.Active, u.Retired)
 	return slices.ContainsFunc(parts, func(p part) bool { return p.isAny(own) })
 }
 

@@ -158,3 +158,20 @@ func TestRotationOf(t *testing.T) {
 		}
 	}
 }
+
+// An earlier renewal could not update the file, so it has neither the old nor the new certificate's CA.
+func TestChanges_caFileThatMissedARotation(t *testing.T) {
+	signer := rotation{newCA(t, "earlier"), newCA(t, "current")}
+	renew := func(obstacle error) (*File, Changes) {
+		h := newHolding(t, signer.current, ofClient)
+		h.Beside = &File{Path: "ca.pem", Content: pemOf(signer.old), Unreplaceable: obstacle}
+		return h.Beside, changesOf(t, h, signer, func(*Issued) {})
+	}
+
+	if _, changes := renew(durable.ErrAccess); !slices.ContainsFunc(changes.Messages, func(m Message) bool { return len(m.CAs) == 1 }) {
+		t.Errorf("no warning has the missing CA: %+v", changes.Messages)
+	}
+	if file, changes := renew(nil); changes.Writes[0].File != file {
+		t.Error("the file is not updated once that is possible")
+	}
+}
