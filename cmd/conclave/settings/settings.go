@@ -111,6 +111,19 @@ func (s *Settings) UseDefaultLogFormat() {
 	}
 }
 
+// Override replaces values that were read, even those of a configuration file. The caller must check Refusals.
+func (s *Settings) Override(flags []Given) {
+	for _, f := range flags {
+		flag, _ := Named(f.Name)
+		if err := s.set(flag, f.Value); err != nil {
+			s.refuse(flagError(flag, f.Value, err))
+		}
+	}
+}
+
+// IsGiven reports whether a flag was set to a value, on the command line, by a variable or by the file.
+func (s *Settings) IsGiven(name string) bool { return s.given[name] != "" }
+
 // GivenBesides reports whether any flag except these was set, on the command line, by a
 // variable or by the file.
 func (s *Settings) GivenBesides(names ...string) bool {

@@ -142,18 +142,20 @@ func newDoctorTarget(ctx context.Context, c *cli.Context) (*doctorTarget, error)
 // serverSettings returns the settings of the server on this host: the given ones, or else the
 // container's or the package's, unless the command asks endpoints. It returns nil if there is no server.
 func serverSettings(c *cli.Context, hasEndpoints bool) (*settings.Settings, error) {
-	flags := session.GivenServerFlags(c)
-	if server := session.ContainerSettings(c); server != nil && !hasEndpoints && len(flags) == 0 {
-		return server, nil
-	}
-
-	server, err := outage.Within(c.Context, doctor.Limit, "--config-file or the data directory", func() (*settings.Settings, error) {
-		return settings.Read(flags, os.Environ(), settings.OwnDefaults), nil
+	search := session.Search{Flags: session.GivenServerFlags(c), Container: !hasEndpoints, Service: !hasEndpoints}
+	found, err := outage.Within(c.Context, doctor.Limit, "--config-file or the data directory", func() (*session.Member, error) {
+		return session.FindMember(c, search), nil
 	})
-	if err != nil {
+	switch {
+	case err != nil:
 		return nil, err
+	case found.Origin == session.FromContainer:
+		return found.Settings, nil
+	case found.Origin == session.FromService:
+		return serviceSettings(c, found)
 	}
 
+	server := found.Settings
 	takesOver := !c.Bool("elsewhere") && (probe.TakesOver(server.Config) || len(bypassedEtcds(server)) > 0)
 	if refusals := inputErrors(c, server); len(refusals) > 0 {
 		if takesOver {
@@ -161,34 +163,18 @@ func serverSettings(c *cli.Context, hasEndpoints bool) (*settings.Settings, erro
 		}
 		return nil, exit.With(exit.Code(refusals[0]), errors.Join(refusals...))
 	}
-	if slices.Contains(flags, packagedFile) {
-		return server, useServiceCredentials(c, server, session.PackagedEnvironment)
+	if server.File == session.PackagedSettings {
+		return server, found.UseServiceCredentials(c)
+	}
+
+	nothingGiven := !hasEndpoints && found.Origin == session.FromNowhere
+	if takesOver && nothingGiven { // etcd runs in this directory with its defaults
+		return server, nil
 	}
 
 	// These are client flags too, so a client's shell may have them as variables.
 	const size = "max-request-bytes"
 	sharedFlags := append([]string{size}, discoveryFlags...)
-	nothingGiven := !hasEndpoints && len(flags) == 0 && !server.GivenBesides(sharedFlags...)
-	if _, err := os.Stat(session.PackagedSettings); err == nil && nothingGiven {
-		packaged, err := session.ServiceSettings()
-		if err != nil {
-			return nil, err
-		}
-		if onlyInstalled(packaged) {
-			if selected, err := session.SelectedContext(c); err != nil || selected.Name != "" {
-				return nil, err
-			}
-		}
-		if !replacesEtcd(packaged.Config.DataDir, "/var/lib/etcd", "127.0.0.1:2379") {
-			return packaged, useServiceCredentials(c, packaged, session.PackagedEnvironment)
-		}
-		fmt.Fprintf(c.App.ErrWriter, "Note: the member on this host does not use %s, so only the endpoints are checked. To check that file, pass --config-file.\n", session.PackagedSettings)
-		return nil, nil
-	}
-
-	if takesOver && nothingGiven { // etcd runs in this directory with its defaults
-		return server, nil
-	}
 	if !server.GivenBesides(append(sharedFlags, "key-passphrase-file")...) && asClient(c, hasEndpoints) {
 		return nil, nil
 	}
@@ -196,6 +182,24 @@ func serverSettings(c *cli.Context, hasEndpoints bool) (*settings.Settings, erro
 		return server, nil
 	}
 	return nil, nil
+}
+
+// serviceSettings returns the settings of the package's service, or nil if this host does not use them.
+func serviceSettings(c *cli.Context, service *session.Member) (*settings.Settings, error) {
+	if refusals := inputErrors(c, service.Settings); len(refusals) > 0 {
+		return nil, exit.With(exit.Code(refusals[0]), errors.Join(refusals...))
+	}
+
+	if onlyInstalled(service.Settings) {
+		if selected, err := session.SelectedContext(c); err != nil || selected.Name != "" {
+			return nil, err
+		}
+	}
+	if replacesEtcd(service.Config.DataDir, "/var/lib/etcd", "127.0.0.1:2379") {
+		fmt.Fprintf(c.App.ErrWriter, "Note: the member on this host does not use %s, so only the endpoints are checked. To check that file, pass --config-file.\n", session.PackagedSettings)
+		return nil, nil
+	}
+	return service.Settings, service.UseServiceCredentials(c)
 }
 
 // replacesEtcd reports whether the package's data directory is unused, and a member runs under etcd's settings

@@ -38,19 +38,3 @@ func TestOnlyInstalled(t *testing.T) {
 		}
 	}
 }
-
-func TestUseServiceCredentials(t *testing.T) {
-	want := map[string]string{"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "a=b", "AWS_REGION": "shell", "CONCLAVE_CERT": "shell"}
-	for name := range want {
-		t.Setenv(name, "shell")
-	}
-	path := fileWith(t, "AWS_ACCESS_KEY_ID=id\n AWS_SECRET_ACCESS_KEY = 'a=b'\r\n#AWS_REGION=x\nCONCLAVE_CERT=backup.pem")
-	if err := useServiceCredentials(nil, settingsWith(t, "backup-to: s3://bucket"), path); err != nil {
-		t.Fatal(err)
-	}
-	for name, value := range want {
-		if got := os.Getenv(name); got != value {
-			t.Errorf("%s = %q, want %q", name, got, value)
-		}
-	}
-}

@@ -3,14 +3,11 @@ package member
 import (
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/host/reset"
@@ -46,11 +43,15 @@ func runReset(c *cli.Context) error {
 		return exit.Failf(exit.BadArgs, "--forget-successor requires --keep-data; to set the data aside, pass neither")
 	}
 
-	server, err := resetSettings(c)
+	// The package lets only root read the service's environment file, but the service's user can reset its member.
+	server, err := session.MemberSettings(c, session.MemberOptions{WarnIfUnreadable: true})
 	if err != nil {
 		return err
 	}
-	server.UseDefaultSecret(daemon.DefaultClusterSecretFile)
+	if server.Origin == session.FromNowhere {
+		return exit.Failf(exit.BadArgs, "specify the member: pass the server's flags, such as --data-dir, or its --config-file")
+	}
+	fmt.Fprintln(session.NotesWriter(c), server.Source())
 
 	o.Confirm = func(p reset.Plan) error {
 		printResetPlan(c, p)
@@ -75,35 +76,6 @@ func runReset(c *cli.Context) error {
 	return session.PrintResult(c, "", session.Fields{
 		"previous_data_dir": p.Aside.Data, "previous_wal_dir": p.Aside.Log, "deleted": append([]string{}, p.ToDelete...),
 	})
-}
-
-// resetSettings returns the given settings of the server, or else the package's.
-func resetSettings(c *cli.Context) (*settings.Settings, error) {
-	flags := session.GivenServerFlags(c)
-	server, err := settings.New(flags, os.Environ())
-	if err != nil {
-		return nil, err
-	}
-
-	if c.IsSet("data-dir") && c.String("data-dir") == "" {
-		return nil, exit.Failf(exit.BadArgs, "--data-dir is empty: specify the member's data directory")
-	}
-	// A configuration file overrides all flags, but a reset must not move another directory than the one typed.
-	for _, dir := range []struct{ flag, used string }{{"data-dir", server.Config.DataDir}, {"wal-dir", server.Config.WalDir}} {
-		if c.IsSet(dir.flag) && filepath.Clean(c.String(dir.flag)) != filepath.Clean(dir.used) {
-			return nil, exit.Failf(exit.BadArgs, "--%s %q has no effect, because a configuration file overrides it: "+
-				"specify the directory in one place", dir.flag, c.String(dir.flag))
-		}
-	}
-
-	// A client's shell may have these as variables.
-	if len(flags) > 0 || server.GivenBesides("max-request-bytes", "discovery-srv", "discovery-srv-name", "discovery-srv-server", "discovery-dns") {
-		return server, nil
-	}
-	if _, err := os.Stat(session.PackagedSettings); err != nil {
-		return nil, exit.Failf(exit.BadArgs, "specify the member: pass the server's flags, such as --data-dir, or its --config-file")
-	}
-	return settings.New([]settings.Given{{Name: "config-file", Value: session.PackagedSettings}}, nil)
 }
 
 func printResetPlan(c *cli.Context, p reset.Plan) {

@@ -12,21 +12,21 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 )
 
-// ContainerSettings returns the settings of the member that is this container's main process, or nil if there is none.
+// containerSettings returns the settings of the member that is this container's main process, or nil if there is none.
 // `docker exec` and `kubectl exec` pass on that process's variables and working directory, but not its flags.
 //
 // Only process 1 is considered: any user can start another process with a command line of their choice.
-func ContainerSettings(c *cli.Context) *settings.Settings {
+func containerSettings(c *cli.Context) *settings.Settings {
 	text, err := os.ReadFile("/proc/1/cmdline")
 	if err != nil {
 		return nil
 	}
 	argv := strings.Split(strings.TrimSuffix(string(text), "\x00"), "\x00")
-	return memberSettings(c.App, argv, os.Environ())
+	return commandLineSettings(c.App, argv, os.Environ())
 }
 
-// memberSettings returns the settings of the member that a command line starts, or nil if it starts none.
-func memberSettings(app *cli.App, argv, environ []string) *settings.Settings {
+// commandLineSettings returns the settings of the member that a command line starts, or nil if it starts none.
+func commandLineSettings(app *cli.App, argv, environ []string) *settings.Settings {
 	if slices.Index(argv, "--") == 1 && len(argv) > 2 { // an init process, as with `docker run --init`
 		argv = argv[2:]
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 )
 
-func TestMemberSettings_dataDirectory(t *testing.T) {
+func TestCommandLineSettings_dataDirectory(t *testing.T) {
 	app := cmdline.NewApp(cmdline.Streams{}, []*cli.Command{{Name: "gateway"}})
 	for _, c := range []struct{ command, environ, want string }{
 		{"/usr/bin/conclave --name=m1 --data-dir /data", "", "/data"},
@@ -25,7 +25,7 @@ func TestMemberSettings_dataDirectory(t *testing.T) {
 		{"", "", ""},
 	} {
 		got := ""
-		if server := memberSettings(app, strings.Split(c.command, " "), strings.Fields(c.environ)); server != nil {
+		if server := commandLineSettings(app, strings.Split(c.command, " "), strings.Fields(c.environ)); server != nil {
 			got = server.Config.DataDir
 		}
 

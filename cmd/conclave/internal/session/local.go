@@ -5,22 +5,17 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
-	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// Where the distribution packages and the documentation put a member's files.
-const (
-	PackagedSettings = "/etc/conclave/conclave.yaml"
-	defaultDataDir   = "/var/lib/conclave"
-)
+// defaultDataDir is where the distribution packages and the documentation put a member's data.
+const defaultDataDir = "/var/lib/conclave"
 
 // The global flags that say where a cluster is, and how to authenticate to it.
 var (
@@ -95,30 +90,18 @@ func LocalWaitReason(c *cli.Context) string {
 	return ""
 }
 
-// localSettings returns the settings of this host's member. The command's --data-dir takes precedence.
+// localSettings returns the settings of this host's member, for a command that connects to it. The command's
+// --data-dir takes precedence.
 func localSettings(c *cli.Context) (cfg daemon.Config, ok bool) {
-	server, err := findSettings(c)
-	if err != nil {
+	m := FindMember(c, Search{Container: true, Service: true, NeedsDirectory: true})
+	if len(m.Refusals()) > 0 {
 		return cfg, false
 	}
-	server.Config.DataDir = cmp.Or(c.String("data-dir"), server.Config.DataDir)
-	server.UseDefaultSecret(daemon.DefaultClusterSecretFile)
-	return server.Config, server.Config.DataDir != ""
-}
 
-// findSettings returns the settings of the container's member, or else those in the server's variables, or else those in
-// the packaged file, or else the usual ones.
-func findSettings(c *cli.Context) (*settings.Settings, error) {
-	if server := ContainerSettings(c); server != nil {
-		return server, nil
+	if m.Origin == FromNowhere {
+		m.Config.DataDir = defaultDataDir
 	}
-	server, err := settings.New(nil, os.Environ())
-	if err != nil || server.Config.DataDir != "" {
-		return server, err
-	}
-	if _, err := os.Stat(PackagedSettings); err == nil {
-		return ServiceSettings()
-	}
-	server.Config.DataDir = defaultDataDir
-	return server, nil
+	m.Config.DataDir = cmp.Or(c.String("data-dir"), m.Config.DataDir)
+	m.UseDefaultSecret(daemon.DefaultClusterSecretFile)
+	return m.Config, m.Config.DataDir != ""
 }

@@ -1,37 +1,75 @@
 package session
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/urfave/cli/v2"
+
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 )
 
-// PackagedEnvironment is the EnvironmentFile of conclave.service.
-const PackagedEnvironment = "/etc/conclave/conclave.env"
+// The files of conclave.service. Only tests change these paths.
+var (
+	PackagedSettings    = "/etc/conclave/conclave.yaml"
+	PackagedEnvironment = "/etc/conclave/conclave.env" // its EnvironmentFile
+)
 
-// ServiceSettings returns the settings with which conclave.service starts the member.
-func ServiceSettings() (*settings.Settings, error) {
-	return serviceSettings(PackagedEnvironment, PackagedSettings)
-}
+// serviceMember returns the settings with which conclave.service starts the member: those in PackagedSettings,
+// unless PackagedEnvironment configures the member without it. If neither does, Settings is nil.
+func serviceMember() *Member {
+	environ, err := readEnvironmentFile(PackagedEnvironment)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
 
-// serviceSettings returns the settings in usualFile, unless the environment file configures the member without it.
-func serviceSettings(environmentFile, usualFile string) (*settings.Settings, error) {
-	environ, _ := ReadEnvironmentFile(environmentFile) // only root may be able to read it
-
-	if !slices.Contains(environ, "CONCLAVE_CONFIG_FILE="+usualFile) {
-		server, err := settings.New(nil, environ)
-		if err != nil || server.Config.DataDir != "" {
-			return server, err
+	if !slices.Contains(environ, "CONCLAVE_CONFIG_FILE="+PackagedSettings) {
+		server := settings.Read(nil, environ, settings.OwnDefaults)
+		if server.IsGiven("data-dir") || len(server.Refusals()) > 0 {
+			return &Member{Settings: server, Origin: FromService, source: PackagedEnvironment}
 		}
 	}
-	return settings.New([]settings.Given{{Name: "config-file", Value: usualFile}}, nil)
+
+	m := &Member{unreadable: err}
+	if _, err := os.Stat(PackagedSettings); err == nil {
+		m.Settings = settings.Read([]settings.Given{{Name: "config-file", Value: PackagedSettings}}, nil, settings.OwnDefaults)
+		m.Origin = FromService
+	}
+	return m
 }
 
-// ReadEnvironmentFile returns the variables in an EnvironmentFile of systemd, as NAME=value.
-func ReadEnvironmentFile(path string) (environ []string, err error) {
+// UseServiceCredentials sets the AWS variables of PackagedEnvironment in this process, if these are the service's
+// settings, and Config.BackupTo or Config.RestoreFrom is in S3.
+func (m *Member) UseServiceCredentials(c *cli.Context) error {
+	isService := m.Origin == FromService || m.File == PackagedSettings
+	usesS3 := strings.HasPrefix(m.Config.BackupTo, "s3:") || strings.HasPrefix(m.Config.RestoreFrom, "s3:")
+	if !isService || !usesS3 {
+		return nil
+	}
+
+	environ, err := readEnvironmentFile(PackagedEnvironment)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		Warn(c, err.Error()+"; if the S3 credentials are in that file, run the command as root")
+	}
+	for _, variable := range environ {
+		name, value, _ := strings.Cut(variable, "=")
+		if !strings.HasPrefix(name, "AWS_") {
+			continue
+		}
+		if err := os.Setenv(name, value); err != nil {
+			return fmt.Errorf("%s: %w", PackagedEnvironment, err)
+		}
+	}
+	return nil
+}
+
+// readEnvironmentFile returns the variables in an EnvironmentFile of systemd, as NAME=value.
+func readEnvironmentFile(path string) (environ []string, err error) {
 	text, err := os.ReadFile(filepath.Clean(path))
 
 	for line := range strings.Lines(strings.ReplaceAll(string(text), "\\\n", "")) {
