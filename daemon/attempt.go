@@ -208,28 +208,52 @@ func (a *attempt) start(ctx context.Context) error {
 // exit.
 func (a *attempt) next(err error) *handover {
 	h := a.host
-	refused := errors.Is(err, raftstore.ErrClaimed) || errors.Is(err, raftstore.ErrRemoved) || start.CauseOf(err) == start.WasRemoved
-	switch {
-	case errors.Is(err, errHealed):
-		return &handover{refusedID: h.ID.MemberID}
-	case isRestart(err), a.repairer.needsRepair(err):
-		return &handover{}
-	case err == nil || a.mesh == nil:
-		return nil
-	case refused && h.Evidence().Settings.CanRejoin && h.Recorded().Removed != "":
-		return &handover{}
-	case a.ranBefore || a.machine != nil || h.Restored(): // the directory has a state, which must be kept
-		return nil
-	case refused && h.Evidence().Settings.CanRejoin && h.Dir.Discard():
-		a.log.Warn().Err(err).Msg("the cluster has refused this member before it first voted; asking to join under a new ID")
-		return &handover{refusedID: h.ID.MemberID}
-	case h.ID.Joining, errors.As(err, new(start.Problem)), a.step.Action == start.Restore && !errors.Is(err, join.ErrClusterExists):
-		return nil
+	ending := a.ending(err)
+
+	sequel := start.After(ending)
+	if sequel == start.DiscardAndRejoin && !h.Dir.Discard() {
+		ending.DiscardFailed = true
+		sequel = start.After(ending)
 	}
 
-	// The other founders refused this host. Decide again: they may already be a cluster that expects it under
-	// another ID.
-	return &handover{refusal: err, plan: h.ID.Plan()}
+	switch sequel {
+	case start.Retry:
+		return &handover{}
+	case start.Rejoin:
+		return &handover{refusedID: h.ID.MemberID}
+	case start.DiscardAndRejoin:
+		a.log.Warn().Err(err).Msg("the cluster has refused this member before it first voted; asking to join under a new ID")
+		return &handover{refusedID: h.ID.MemberID}
+	case start.DecideAgain:
+		return &handover{refusal: err, plan: h.ID.Plan()}
+	default:
+		return nil
+	}
+}
+
+// ending returns the facts about this attempt after it has ended with err.
+func (a *attempt) ending(err error) start.Ending {
+	h := a.host
+	e := start.Ending{
+		Failed:        err != nil,
+		Healed:        errors.Is(err, errHealed),
+		Restart:       isRestart(err) || a.repairer.needsRepair(err),
+		Connected:     a.mesh != nil,
+		Refused:       errors.Is(err, raftstore.ErrClaimed) || errors.Is(err, raftstore.ErrRemoved) || start.CauseOf(err) == start.WasRemoved,
+		RanBefore:     a.ranBefore,
+		DatabaseOpen:  a.machine != nil,
+		Restored:      h.Restored(),
+		Joining:       h.ID.Joining,
+		Restoring:     a.step.Action == start.Restore,
+		ClusterExists: errors.Is(err, join.ErrClusterExists),
+		Problem:       errors.As(err, new(start.Problem)),
+	}
+
+	if e.Refused { // any other error may be that of a disk that hangs
+		e.CanRejoin = h.Evidence().Settings.CanRejoin
+		e.Removed = h.Recorded().Removed != ""
+	}
+	return e
 }
 
 // background runs a task until the attempt ends.
