@@ -74,7 +74,7 @@ var examples = map[string][]string{
 	"snapshot list":    {"conclave snapshot list /srv/backups"},
 	"snapshot keygen":  {"conclave snapshot keygen --out backup.key"},
 	"reset":            {"conclave reset --data-dir /var/lib/conclave", "conclave reset --config-file /etc/conclave/conclave.yaml --forget-cluster"},
-	"recover":          {"conclave recover --data-dir /var/lib/conclave"},
+	"recover":          {"conclave recover", "conclave recover --data-dir /var/lib/conclave"},
 	"make-mirror":      {"conclave make-mirror other.example.com:2379 --prefix /config/"},
 	"follow":           {"conclave follow https://etcd.example.com:2379", "conclave follow https://etcd.example.com:2379 --cut-over"},
 	"check perf":       {"conclave check perf --load m"},

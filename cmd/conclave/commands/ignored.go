@@ -90,7 +90,8 @@ func isGlobal(name string) bool { return slices.Contains(globalNames, name) }
 // that works on a member's files. Variables of client flags are not reported: a shell has them
 // for other commands.
 func unreadVariables(c *cli.Context, path string) (out []string) {
-	if path != "recover" && !strings.HasPrefix(path, "snapshot ") {
+	recoversDirectory := path == "recover" && c.IsSet("data-dir")
+	if !recoversDirectory && !strings.HasPrefix(path, "snapshot ") {
 		return nil
 	}
 	var names []string

@@ -39,6 +39,7 @@ func TestReportIgnored_commands(t *testing.T) {
 		{"CONCLAVE_CONFIG_FILE=x", "snapshot restore b.db", "CONCLAVE_CONFIG_FILE:"},
 		{"CONCLAVE_ENDPOINTS=a:1", "snapshot restore b.db", ""},
 		{"CONCLAVE_WAL_DIR=w", "recover --data-dir d", "CONCLAVE_WAL_DIR:"},
+		{"CONCLAVE_WAL_DIR=w", "recover", ""},
 		{"", "--discovery-srv x recover", "--discovery-srv:"},
 		{"", "recover --discovery-srv x", ""},
 		{"", "snapshot diff a b --endpoints a:1", "--endpoints:"},

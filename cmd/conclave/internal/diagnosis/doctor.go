@@ -34,7 +34,7 @@ func doctorCommand() *cli.Command {
 		Usage: "Diagnose a host or cluster",
 		Description: "On a server's host, run conclave doctor with the server's flags. It checks the host, the connections to its peers and,\n" +
 			"if it exists, the cluster. The configuration file and the environment are read as the server reads them.\n" +
-			"Without server flags, it uses " + session.PackagedSettings + " if that exists, and otherwise queries --endpoints, the context,\n" +
+			"Without server flags, it uses the service's settings in /etc/conclave if they exist, and otherwise queries --endpoints, the context,\n" +
 			"or the member on this host. With both server flags and --endpoints, it does both. Together with --cacert, --cert or --user,\n" +
 			"--discovery-srv or --discovery-dns locates the endpoints.\n" +
 			"With etcd's settings and beside a running etcd, it lists what would stop the switch to conclave.\n" +

@@ -3,19 +3,17 @@ package member
 import (
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
 func recoverCommand() *cli.Command {
@@ -27,10 +25,12 @@ func recoverCommand() *cli.Command {
 			"It then reports what may be missing and asks for confirmation.\n" +
 			"The new cluster keeps the keys, leases, users, roles and CAs. Its IDs are new, and earlier revisions are compacted.\n" +
 			"If every CA has expired, pass a new secret as --cluster-secret-file, and the cluster gets new CAs.\n" +
-			"The old data is kept next to the new data. Afterwards, start the member with its usual flags, and add the others with\n" +
-			"conclave member add, or let --autopilot add them.",
+			"The old data is kept next to the new data. Afterwards, start the member with its usual settings, and add the others with\n" +
+			"conclave member add, or let --autopilot add them.\n" +
+			"Without --data-dir, the command takes the member's directories, keys and discovery from the server's variables, or else\n" +
+			"from the service's settings in /etc/conclave. Its flags override them.",
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "data-dir", Usage: "data directory of the surviving member"},
+			&cli.StringFlag{Name: "data-dir", Usage: "data directory of the surviving member; with this flag, no other settings are read (default: that of this host's member)"},
 			&cli.StringFlag{Name: "wal-dir", Usage: "WAL directory of the member, if it is outside --data-dir"},
 			&cli.StringSliceFlag{Name: "survivor", Usage: "data directory of another stopped member, or a copy of it, to compare with (repeatable)"},
 			&cli.StringFlag{Name: "cluster-secret-file", Usage: "cluster secret, for contacting the other members (default: " + daemon.DefaultClusterSecretFile + " if present)"},
@@ -50,8 +50,9 @@ func recoverCommand() *cli.Command {
 }
 
 func runRecover(c *cli.Context) error {
-	if c.String("data-dir") == "" {
-		return exit.Failf(exit.BadArgs, "--data-dir is required: specify the data directory of the surviving member")
+	member, err := survivorSettings(c)
+	if err != nil {
+		return err
 	}
 
 	out := session.NotesWriter(c)
@@ -67,7 +68,7 @@ func runRecover(c *cli.Context) error {
 	}}
 
 	daemon.KeepFilesPrivate()
-	cfg := recoverConfig(c)
+	cfg := recoverConfig(c, member)
 	r, err := daemon.Recover(c.Context, cfg, options, zerolog.Nop())
 	stopProgress()
 	if err != nil {
@@ -77,14 +78,8 @@ func runRecover(c *cli.Context) error {
 	if r.Finished {
 		fmt.Fprintln(out, "Completed an interrupted recovery.")
 	}
-	fmt.Fprintf(out, "%s is now member %x of the new cluster %x. The previous data is in %s.\n"+
-		"%sKeep the other hosts stopped, and add them one at a time:\n"+
-		"  1. conclave member add NAME --peer-urls=URL\n"+
-		"  2. Run conclave reset on that host. Start it with --initial-cluster-state existing, and the --initial-cluster that step 1 prints.\n"+
-		"     That flag replaces --discovery-srv or any other discovery flag, which you must omit for this start.\n"+
-		"With --autopilot, skip step 1 and --initial-cluster: the hosts are added automatically, up to --cluster-size.\n"+
-		"Do not start them with --initial-cluster-state new, which is the default: they could bootstrap a second, empty cluster.\n",
-		r.Name, r.MemberID, r.ClusterID, r.Kept, startAdvice(cfg, r))
+	fmt.Fprintf(out, "%s is now member %x of the new cluster %x. The previous data is in %s.\n", r.Name, r.MemberID, r.ClusterID, r.Kept)
+	fmt.Fprint(out, startAdvice(cfg, r), rejoinAdvice(member))
 	return session.PrintResult(c, "", session.Fields{
 		"name": r.Name, "member_id": printing.ID(r.MemberID), "cluster_id": printing.ID(r.ClusterID), "revision": r.Revision, "previous_data_dir": r.Kept,
 	})
@@ -102,40 +97,39 @@ func confirmRecovery(c *cli.Context, r daemon.Recovery) error {
 // startAdvice says how to start the recovered member.
 func startAdvice(cfg daemon.Config, r daemon.Recovery) string {
 	if !r.NewCAs {
-		return "Start it with its usual flags. "
+		return "Start it with its usual settings.\n"
 	}
 	issue := []string{"conclave", "cert", "issue", "root", "--data-dir", cfg.DataDir, "--cluster-secret-file", cfg.ClusterSecretFile}
 	return fmt.Sprintf("Keep a copy of the old cluster secret, which the previous data needs.\n"+
-		"Copy %s to the --cluster-secret-file of every host, and start this member with its usual flags.\n"+
+		"Copy %s to the --cluster-secret-file of every host, and start this member with its usual settings.\n"+
 		"Then issue new certificates for all clients, starting with root's:\n  %s\n", cfg.ClusterSecretFile, term.ShellJoin(issue))
 }
 
-// recoverConfig returns the part of the member's configuration that is needed to contact its peers.
-func recoverConfig(c *cli.Context) daemon.Config {
-	cfg := daemon.NewConfig()
-	cfg.DataDir = c.String("data-dir")
-	cfg.WalDir = c.String("wal-dir")
-	cfg.ClusterSecretFile = c.String("cluster-secret-file")
+// rejoinAdvice says how to add the other hosts. If the member's settings are unknown, it covers all cases.
+func rejoinAdvice(member *daemon.Config) string {
+	const (
+		addByHand = "Keep the other hosts stopped, and add them one at a time:\n" +
+			"  1. conclave member add NAME --peer-urls=URL\n" +
+			"  2. Run conclave reset on that host. Start it with --initial-cluster-state existing, and the --initial-cluster that step 1 prints.\n"
+		replaceDiscovery = "     That flag replaces --%s, which you must omit for this start.\n"
+		notNew           = "Do not start them with --initial-cluster-state new, which is the default: they could bootstrap a second, empty cluster.\n"
+		resetOthers      = "Keep each of the other hosts stopped until you have run conclave reset on it.\n"
+	)
 
-	cfg.PeerTLS.CertFile = c.String("peer-cert-file")
-	cfg.PeerTLS.KeyFile = c.String("peer-key-file")
-	cfg.KeyPassphraseFile = string(session.Passphrases(c))
-	cfg.PeerTLS.AutoTLS = c.Bool("peer-auto-tls")
-	cfg.PeerTLS.TrustedCAFile = c.String("peer-trusted-ca-file")
-
-	cfg.DiscoverySRV = c.String("discovery-srv")
-	cfg.DiscoverySRVServer = c.String("discovery-srv-server")
-	cfg.DiscoveryDNS = c.String("discovery-dns")
-	cfg.DiscoveryExec = c.String("discovery-exec")
-	if cfg.DiscoveryDNS != "" || cfg.DiscoveryExec != "" { // only a founder needs --cluster-size
-		cfg.InitialClusterState = "existing"
+	switch {
+	case member == nil:
+		return addByHand + fmt.Sprintf(replaceDiscovery, "discovery-srv or any other discovery flag") +
+			"With --autopilot, skip step 1 and --initial-cluster: the hosts are added automatically, up to --cluster-size.\n" + notNew
+	case member.Autopilot && member.InitialClusterState == daemon.ClusterStateExisting:
+		return resetOthers + "Then start it, and autopilot adds it. It must have initial-cluster-state existing, as this host has.\n"
+	case member.Autopilot:
+		return resetOthers + "Then start it with --initial-cluster-state existing, and autopilot adds it.\n" + notNew
 	}
 
-	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
-	if cfg.ClusterSecretFile == "" && exists(filepath.Join(cfg.DataDir, "pki")) && exists(daemon.DefaultClusterSecretFile) {
-		cfg.ClusterSecretFile = daemon.DefaultClusterSecretFile
+	if source := config.PeerSourceOf(*member).Flag; source != "" && source != "initial-cluster" {
+		return addByHand + fmt.Sprintf(replaceDiscovery, source) + notNew
 	}
-	return cfg
+	return addByHand + notNew
 }
 
 // printRecoveryPlan prints what the new cluster will contain, and what may be missing.

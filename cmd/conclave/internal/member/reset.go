@@ -18,7 +18,7 @@ func resetCommand() *cli.Command {
 		Name:  "reset",
 		Usage: "Set a stopped member's data aside, so that its host can start empty",
 		Description: "Run it on the member's host with the server's flags, such as --data-dir and --wal-dir. The configuration file and the\n" +
-			"environment are read as the server reads them. Without any settings, it uses " + session.PackagedSettings + ".\n" +
+			"environment are read as the server reads them. Without any settings, it uses the service's, in /etc/conclave.\n" +
 			"The command shows what it will do, warns unless the other members have a quorum, and asks for confirmation.\n" +
 			"It moves the data and the log to before-reset-N in their directories. The host key, the cluster secret, backups and\n" +
 			"the audit log stay in place, and the host still remembers its cluster. The cluster's membership does not change.",
@@ -117,5 +117,6 @@ func printAfterReset(w io.Writer, o reset.Options) {
 		return
 	}
 	fmt.Fprintln(w, "The reset is complete. To join a running cluster, start this host with --initial-cluster-state existing.\n"+
-		`Without autopilot, the cluster must first admit it, with "conclave member readmit" or "conclave member add".`)
+		`Without autopilot, the cluster must first admit it, with "conclave member readmit" or "conclave member add".`+"\n"+
+		`To restore a backup instead, run "conclave restore" before you start this host.`)
 }

@@ -89,6 +89,8 @@ func FindMember(c *cli.Context, s Search) *Member {
 type MemberOptions struct {
 	// Overrides are the server flags that never select the settings, but replace values in those that were found.
 	Overrides []string
+	// IgnoreFlags is for a command that applies its flags itself.
+	IgnoreFlags bool
 	// WarnIfUnreadable makes it a warning instead of an error if PackagedEnvironment is needed and cannot be read.
 	WarnIfUnreadable bool
 }
@@ -98,9 +100,11 @@ type MemberOptions struct {
 func MemberSettings(c *cli.Context, o MemberOptions) (*Member, error) {
 	var flags, overrides []settings.Given
 	for _, flag := range GivenServerFlags(c) {
-		if slices.Contains(o.Overrides, flag.Name) {
+		switch {
+		case o.IgnoreFlags:
+		case slices.Contains(o.Overrides, flag.Name):
 			overrides = append(overrides, flag)
-		} else {
+		default:
 			flags = append(flags, flag)
 		}
 	}
@@ -118,7 +122,7 @@ func MemberSettings(c *cli.Context, o MemberOptions) (*Member, error) {
 	if err := cmp.Or(m.Refusals()...); err != nil {
 		return nil, err
 	}
-	if err := checkTypedDirectories(c, m.Config); err != nil {
+	if err := checkTypedDirectories(flags, m.Config); err != nil {
 		return nil, err
 	}
 
@@ -128,15 +132,15 @@ func MemberSettings(c *cli.Context, o MemberOptions) (*Member, error) {
 
 // checkTypedDirectories keeps a command from changing another directory than the one typed. A configuration file
 // overrides all flags.
-func checkTypedDirectories(c *cli.Context, cfg daemon.Config) error {
-	if c.IsSet("data-dir") && c.String("data-dir") == "" {
-		return exit.Failf(exit.BadArgs, "--data-dir is empty: specify the member's data directory")
-	}
-
-	for _, dir := range []struct{ flag, used string }{{"data-dir", cfg.DataDir}, {"wal-dir", cfg.WalDir}} {
-		if c.IsSet(dir.flag) && filepath.Clean(c.String(dir.flag)) != filepath.Clean(dir.used) {
+func checkTypedDirectories(flags []settings.Given, cfg daemon.Config) error {
+	directories := map[string]string{"data-dir": cfg.DataDir, "wal-dir": cfg.WalDir}
+	for _, flag := range flags {
+		switch used, isDirectory := directories[flag.Name]; {
+		case flag.Name == "data-dir" && flag.Value == "":
+			return exit.Failf(exit.BadArgs, "--data-dir is empty: specify the member's data directory")
+		case isDirectory && filepath.Clean(flag.Value) != filepath.Clean(used):
 			return exit.Failf(exit.BadArgs, "--%s %q has no effect, because a configuration file overrides it: "+
-				"specify the directory in one place", dir.flag, c.String(dir.flag))
+				"specify the directory in one place", flag.Name, flag.Value)
 		}
 	}
 	return nil
