@@ -210,13 +210,13 @@ func (a *attempt) next(err error) *handover {
 	h := a.host
 	ending := a.ending(err)
 
-	sequel := start.After(ending)
-	if sequel == start.DiscardAndRejoin && !h.Dir.Discard() {
+	next := start.After(ending)
+	if next == start.DiscardAndRejoin && !h.Dir.Discard() {
 		ending.DiscardFailed = true
-		sequel = start.After(ending)
+		next = start.After(ending)
 	}
 
-	switch sequel {
+	switch next {
 	case start.Retry:
 		return &handover{}
 	case start.Rejoin:

@@ -36,20 +36,20 @@ type Ending struct {
 	Problem bool
 }
 
-// Sequel is what a process does after a start has stopped.
-type Sequel int
+// Next identifies the action of a process after a start has stopped.
+type Next int
 
-// The sequels.
+// The values of Next.
 const (
-	Exit             Sequel = iota // and change nothing
-	Retry                          // start again with new evidence
-	Rejoin                         // start again, only to join under another ID
-	DiscardAndRejoin               // delete the identity, then as Rejoin; if that fails, call After with DiscardFailed
-	DecideAgain                    // start again, and remember that the other founders refused the plan
+	Exit             Next = iota // and change nothing
+	Retry                        // start again with new evidence
+	Rejoin                       // start again, only to join under another ID
+	DiscardAndRejoin             // delete the identity, then as Rejoin; if that fails, call After with DiscardFailed
+	DecideAgain                  // start again, and remember that the other founders refused the plan
 )
 
 // After returns what follows a start. It never discards a member that has run, was restored or has opened its database.
-func After(e Ending) Sequel {
+func After(e Ending) Next {
 	mayRejoin := e.Refused && e.CanRejoin
 	hasState := e.RanBefore || e.DatabaseOpen || e.Restored
 	restoreFailed := e.Restoring && !e.ClusterExists

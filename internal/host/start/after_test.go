@@ -43,10 +43,10 @@ func TestAfter_invariants(t *testing.T) {
 	}
 }
 
-func TestAfter_sequels(t *testing.T) {
+func TestAfter_cases(t *testing.T) {
 	for name, c := range map[string]struct {
 		ending start.Ending
-		want   start.Sequel
+		want   start.Next
 	}{
 		"stopped":               {start.Ending{Connected: true}, start.Exit},
 		"a port is in use":      {start.Ending{Failed: true}, start.Exit},
