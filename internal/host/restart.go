@@ -8,6 +8,7 @@ import (
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/filetls"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
@@ -38,6 +39,7 @@ func (h *Host) FileChecks() []FileCheck {
 	}
 	return append(checks,
 		FileCheck{[]string{c.ClusterSecretFile, c.RecoveryKeyFile}, func() error { return errorOf(h.RenewerOptions(0)) }},
+		FileCheck{[]string{c.ClusterSecretFile}, h.checkTrustDomain},
 		FileCheck{[]string{config.HostKeyFile(c)}, h.checkHostKey},
 		FileCheck{[]string{c.SNICAFile}, func() error { return errorOf(h.SNICAs()) }},
 	)
@@ -68,6 +70,20 @@ func (h *Host) checkOwnCertificates() error {
 		}
 	}
 	return errorOf(filetls.New(options))
+}
+
+// checkTrustDomain refuses the secret of another cluster. It leaves an unreadable secret to the check before it.
+func (h *Host) checkTrustDomain() error {
+	secret, _ := h.Secret()
+	if secret == nil {
+		return nil
+	}
+
+	_, err := pki.InspectKeys(h.Dir.Path, vault.Keychain{Secret: secret})
+	if errors.Is(err, vault.ErrSecretFile) {
+		return err
+	}
+	return nil
 }
 
 // checkHostKey accepts a missing file, which a start creates.

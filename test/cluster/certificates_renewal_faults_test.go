@@ -68,6 +68,9 @@ func TestRenew_mountedFiles(t *testing.T) {
 
 	out = testproc.Run(t, g.Dir, withMounted("alice-key.pem", "--force")...)
 	wantContains(t, "with a mounted key", out, "renewed alice/alice.pem", "kept the key")
+	if strings.Contains(out, "--new-key") {
+		t.Errorf("the renewal suggests --new-key, which cannot replace a mounted key:\n%s", out)
+	}
 
 	out, _ = testproc.Try(g.Dir, "", withMounted("alice.pem", "--force")...)
 	wantContains(t, "with a mounted certificate", out, "Error: cannot replace alice/alice.pem: it is a mount point")

@@ -67,6 +67,8 @@ func (p Plan) Changes(issued Issued, keyPEM []byte) (c Changes) {
 		parts = withKey(parts, keyPEM)
 	case p.NewKey:
 		c.write(h.KeyFile, withKey(split(h.KeyFile.Content), keyPEM))
+	case p.KeyKept != "" && h.KeyFile.Unreplaceable != nil:
+		c.notef("kept the key in %s, because %s", h.KeyFile.Path, p.KeyKept)
 	case p.KeyKept != "":
 		c.notef("kept the key in %s, because %s. If it has leaked, --new-key overwrites it", h.KeyFile.Path, p.KeyKept)
 	}

@@ -81,7 +81,8 @@ func (r Restart) Notices() []*Notice { return r.latest() }
 
 func restartObstacles(ctx context.Context, c config.Config) (notices []*Notice) {
 	report := func(err error) {
-		notices = append(notices, health.RestartBlocked.New(health.Args{"error": err}).Notice())
+		text := strings.ReplaceAll(err.Error(), "`", "") // status would escape a member's backticks
+		notices = append(notices, health.RestartBlocked.New(health.Args{"error": text}).Notice())
 	}
 
 	checks, err := outage.Call(ctx, "the configuration file or "+c.DataDir, func() ([]host.FileCheck, error) { return nextChecks(c) })

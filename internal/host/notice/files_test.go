@@ -43,7 +43,7 @@ func TestRestart_keys(t *testing.T) {
 		want   string
 	}{
 		"secret for a group":   {"cluster.secret", chmod(0o640), ""},
-		"secret for all":       {"cluster.secret", chmod(0o644), "cluster.secret: accessible by all users"},
+		"secret for all":       {"cluster.secret", chmod(0o644), "cluster.secret: accessible by all users (mode 0644): run chmod 600 /"},
 		"no secret":            {"cluster.secret", os.Remove, "cluster.secret: no such file"},
 		"host key for all":     {"host.key", chmod(0o644), "host.key: accessible by all users"},
 		"no host key":          {"host.key", os.Remove, ""},
