@@ -1,6 +1,7 @@
 package revert
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -13,7 +14,7 @@ type claimGuard struct {
 	keyspaces *keyspaces
 	removed   map[string]bool              // the UIDs that the plan deletes or overwrites
 	written   map[string][]string          // the owners of each UID that the plan creates, or gives other owners
-	planned   map[string]kubernetes.Object // the claims that the plan writes, by key; the zero Object for a deletion
+	planned   map[string]kubernetes.Object // the claims and namespaces that the plan writes, by key; the zero Object for a deletion
 }
 
 func newClaimGuard(s *keyspaces) *claimGuard {
@@ -78,7 +79,7 @@ func (g *claimGuard) check(ctx context.Context, c *objectChange) (Reason, error)
 		return reason, err
 	}
 
-	if c.name.Resource == kubernetes.Claims {
+	if c.name.Resource == kubernetes.Claims || c.name == kubernetes.Namespace(c.name.Name) {
 		g.planned[string(c.Key)] = c.after
 	}
 	return "", nil
@@ -115,7 +116,47 @@ func (g *claimGuard) danger(ctx context.Context, k *keyspace, name kubernetes.Ke
 	if !e.removes && !e.reowns {
 		return "", nil
 	}
+	if reason, err := g.namespaceDanger(ctx, k, name, e); reason != "" || err != nil {
+		return reason, err
+	}
 	return g.collectorDanger(ctx, k, claims, name, e)
+}
+
+// namespaceDanger checks whether the garbage collector would delete a namespace that has claims. Its owners are
+// cluster-scoped.
+func (g *claimGuard) namespaceDanger(ctx context.Context, k *keyspace, name kubernetes.Key, e effect) (Reason, error) {
+	if name.Namespace != "" {
+		return "", nil
+	}
+
+	for namespace := range k.byNamespace {
+		key := kubernetes.Namespace(namespace)
+		current, err := g.keyspaces.get(ctx, k, key)
+		if isForbidden(err) {
+			return MayOwnClaim, nil
+		} else if err != nil {
+			return "", err
+		}
+
+		planned := g.planned[k.prefix+key.Path()]
+		if key == name {
+			planned = e.after
+		}
+		if len(current.Owners)+len(planned.Owners) == 0 {
+			continue
+		}
+
+		if err := g.keyspaces.readOwners(ctx, k); err != nil {
+			return "", err
+		}
+		if k.owners == nil {
+			return MayOwnClaim, nil
+		}
+		if !newOwnerWalk(g, k).survives(cmp.Or(planned.UID, current.UID)) {
+			return NeededByClaim, nil
+		}
+	}
+	return "", nil
 }
 
 // dangerWithoutClaims is danger for a user who may not read the claims.

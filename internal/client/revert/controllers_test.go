@@ -98,3 +98,56 @@ func TestRevert_warnsOfReturningOwnersAndRuns(t *testing.T) {
 		})
 	})
 }
+
+func TestNamespace_leavesOrphansToTheirReturningOwner(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		f.object("deployments/shop/web", "Deployment", "web", nil, nil)
+		f.object("deployments/shop/api", "Deployment", "api", nil, nil)
+		target := f.revision()
+
+		f.set(registry + "deployments/shop/web")
+		f.object("replicasets/shop/web-6c7585", "ReplicaSet", "orphan", nil, nil)
+		f.object("replicasets/shop/api-canary", "ReplicaSet", "manual", nil, nil)
+
+		f.expectWrites(target, shop, "deployments/shop/web replicasets/shop/api-canary")
+		f.expectSkipped(reasons{"replicasets/shop/web-6c7585": Controlled})
+	})
+}
+
+func TestNamespace_withoutItsClusterScopedOwner(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		const owner = registry + "example.com/globals/a"
+		f.arrange("global namespace<global config<global secret")
+		target := f.revision()
+
+		f.arrange("namespace -config -secret -global")
+		p := f.expectWrites(target, shop, "secrets/shop/a")
+		f.expectSkipped(allSkipped(OwnerMissing, "namespaces/shop configmaps/shop/a"))
+		if p.Failed() != 2 || !p.MissingOwners[owner] {
+			f.t.Errorf("%d keys have failed, for the owners %v", p.Failed(), p.MissingOwners)
+		}
+
+		f.arrange("-namespace")
+		if _, _, err := f.planObjects(target, shop); err == nil || !strings.Contains(err.Error(), owner) {
+			f.t.Errorf("a namespace without its owner: got %v, want an error that names the owner", err)
+		}
+
+		f.arrange("global")
+		f.expectWrites(target, shop, "namespaces/shop secrets/shop/a configmaps/shop/a")
+	})
+}
+
+func TestNamespace_ephemeralClaimsAreNotMissed(t *testing.T) {
+	withShop(t, func(f *fixture) {
+		create := func(uid string) {
+			pod := fields{"ownerReferences": []fields{{"kind": "Pod", "uid": "pod-" + uid, "controller": true}}}
+			f.object("persistentvolumeclaims/shop/web-0-tmp", "PersistentVolumeClaim", uid, pod, fields{"volumeName": uid})
+		}
+		create("old")
+		target := f.revision()
+		create("new")
+
+		f.expectWrites(target, Options{Namespace: "shop", OnlyDeleted: true}, "")
+		f.expectSkipped(reasons{})
+	})
+}

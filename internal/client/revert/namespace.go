@@ -67,9 +67,16 @@ func (p *Plan) fillNamespace(ctx context.Context, out *bufio.Writer) error {
 		if reason := absent.reasonFor(e); reason != "" && e.Skipped != ControlledPod {
 			e.Skipped = reason
 		}
+		if e.Skipped == "" && len(n.missingOwners(e)) > 0 {
+			e.Skipped = OwnerMissing
+		}
 		e.concerns = n.outside.concerns(e)
 		if err := p.planChange(ctx, out, e.Change, e.current); err != nil {
 			return err
+		}
+
+		if e.Skipped == OwnerMissing && !p.keeps(*e.Change) {
+			p.MissingOwners[n.missingOwners(e)[0]] = true
 		}
 		if e.Skipped != "" || p.keeps(*e.Change) {
 			absent.add(e)
@@ -92,6 +99,9 @@ func (n *namespacePlan) collect(c Change, current *mvccpb.KeyValue) error {
 	differs := !same(c.Before, c.After)
 	if !inside || n.opts.OnlyDeleted || !differs {
 		n.outside.add(name, c.Before)
+	}
+	if !inside && differs && name.Namespace == "" {
+		n.outside.addDifference(newObjectChange(&c))
 	}
 	if !inside {
 		return nil
@@ -137,6 +147,10 @@ func (n *namespacePlan) checkNamespace() error {
 		return ErrTerminating
 	case n.own.after.Terminating && !n.keeps(*n.own.Change):
 		return ErrTargetTerminating
+	}
+
+	if owners := n.missingOwners(n.own); n.own.current == nil && len(owners) > 0 {
+		return fmt.Errorf("the owner of the namespace no longer exists, so Kubernetes would delete the namespace again: first revert the key %q", owners[0])
 	}
 	return nil
 }

@@ -50,7 +50,27 @@ func (n *namespacePlan) isControlled(e *entry) bool {
 	if e.object().Unreadable && derived && len(n.owners(e)) > 0 {
 		return true
 	}
-	return showsController(e.name, e.before) || (derived && e.after.Controlled)
+	return showsController(e.name, e.before) || (derived && (e.after.Controlled || n.awaitsAdoption(e)))
+}
+
+// awaitsAdoption reports whether an entry is an orphan of an owner that returns, as after kubectl delete --cascade=orphan.
+func (n *namespacePlan) awaitsAdoption(e *entry) bool {
+	return e.After == nil && slices.ContainsFunc(namesakes(e.name), func(name kubernetes.Key) bool {
+		owner := n.byName[name]
+		return owner != nil && owner.returns()
+	})
+}
+
+// missingOwners returns the keys of an entry's owners, if all of them are cluster-scoped and no longer exist.
+func (n *namespacePlan) missingOwners(e *entry) (keys []string) {
+	for _, uid := range e.after.Owners {
+		key, gone := n.outside.gone[uid]
+		if !gone {
+			return nil
+		}
+		keys = append(keys, key)
+	}
+	return keys
 }
 
 // leaveToController returns why an entry is left to its controller, or "".

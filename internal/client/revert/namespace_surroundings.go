@@ -12,11 +12,21 @@ import (
 type surroundings struct {
 	volumes     map[string]kubernetes.Object
 	definitions map[string]bool
-	addresses   map[string]bool // of Services
+	addresses   map[string]bool   // of Services
+	gone        map[string]string // the keys of the cluster-scoped objects that only the target has, by UID
 }
 
 func newSurroundings() surroundings {
-	return surroundings{volumes: map[string]kubernetes.Object{}, definitions: map[string]bool{}, addresses: map[string]bool{}}
+	return surroundings{
+		volumes: map[string]kubernetes.Object{}, definitions: map[string]bool{}, addresses: map[string]bool{}, gone: map[string]string{},
+	}
+}
+
+// addDifference records a cluster-scoped object that differs from the target.
+func (s surroundings) addDifference(c objectChange) {
+	if c.after.UID != "" && (c.returns() || c.before.Terminating) {
+		s.gone[c.after.UID] = string(c.Key)
+	}
 }
 
 // add records an object that the revert leaves as it is. kv may be nil.

@@ -44,6 +44,7 @@ const (
 	Recreated      Reason = "recreated"        // it has another UID, and may own pods
 	OwnerRecreated Reason = "owner_recreated"  // it belongs to an object that is not reverted for that reason
 	OwnerSkipped   Reason = "owner_skipped"    // its owner does not come back for another reason
+	OwnerMissing   Reason = "owner_missing"    // its owners are cluster-scoped, and no longer exist
 	Controlled     Reason = "controlled"       // its controller recomputes it
 	ControlledPod  Reason = "controlled_pod"   // its controller creates and deletes pods as needed
 	BoundClaim     Reason = "bound_claim"      // Kubernetes may delete the volume of a claim that disappears
@@ -145,6 +146,7 @@ type Plan struct {
 
 	UnusedKeys      map[string]bool // the encryption keys behind UnknownKey
 	RemovedVersions map[string]bool // the versions behind VersionRemoved, as DEFINITION/VERSION
+	MissingOwners   map[string]bool // the keys of the owners behind OwnerMissing
 
 	keyspaces *keyspaces
 	claims    *claimGuard
@@ -174,7 +176,7 @@ func (c *Cluster) Plan(ctx context.Context, opts Options) (*Plan, error) {
 	p := &Plan{
 		Counts: Counts{Skipped: map[Reason]int64{}}, Warnings: map[Concern]Warning{},
 		cluster: c, opts: opts, file: file, alive: map[int64]bool{}, sum: sha256.New(), starts: map[int64]bool{},
-		UnusedKeys: map[string]bool{}, RemovedVersions: map[string]bool{},
+		UnusedKeys: map[string]bool{}, RemovedVersions: map[string]bool{}, MissingOwners: map[string]bool{},
 		keyspaces: keyspaces, claims: newClaimGuard(keyspaces), bindings: map[string]binding{}, derived: map[string]bool{},
 	}
 	if err = os.Remove(file.Name()); err == nil { // so that no values are left behind

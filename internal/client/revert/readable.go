@@ -16,7 +16,7 @@ func (p *Plan) checkVersion(ctx context.Context, c *objectChange) (Reason, error
 		return "", nil
 	}
 	if c.name.Resource == kubernetes.Definitions && !c.after.Unreadable {
-		return requireVersions(c.after, c.before.StoredVersions...), nil
+		return requireVersions(c.after, c.before.StoredVersions), nil
 	}
 	if c.name.Definition() == "" {
 		return "", nil
@@ -33,14 +33,16 @@ func (p *Plan) checkVersion(ctx context.Context, c *objectChange) (Reason, error
 		return "", nil
 	}
 
-	reason := requireVersions(definition, c.after.Version)
-	if reason != "" {
-		p.RemovedVersions[c.name.Definition()+"/"+c.after.Version] = true
+	// The API server lets anybody remove a version that is no longer listed as stored.
+	migrated := len(definition.StoredVersions) > 0 && !slices.Contains(definition.StoredVersions, c.after.Version)
+	if !migrated && slices.Contains(definition.Versions, c.after.Version) {
+		return "", nil
 	}
-	return reason, nil
+	p.RemovedVersions[c.name.Definition()+"/"+c.after.Version] = true
+	return VersionRemoved, nil
 }
 
-func requireVersions(definition kubernetes.Object, versions ...string) Reason {
+func requireVersions(definition kubernetes.Object, versions []string) Reason {
 	for _, version := range versions {
 		if !slices.Contains(definition.Versions, version) {
 			return VersionRemoved

@@ -41,7 +41,8 @@ func (p *Plan) checkVolume(ctx context.Context, c *objectChange) (Reason, error)
 			return "", err
 		}
 	}
-	if !b.heldBy(claim) {
+	mayBeCollected := planned && len(claim.Owners) > 0 // its owners may be gone, or may return too late
+	if !b.heldBy(claim) || mayBeCollected {
 		return VolumeWithoutClaim, nil
 	}
 
@@ -63,7 +64,7 @@ func (p *Plan) lostClaim(ctx context.Context, c Change) (bool, error) {
 // checkKeptClaim reports a claim that Options.OnlyDeleted keeps although it was created again. Its workload runs on
 // another volume than in the target, so the revert has not brought its data back.
 func checkKeptClaim(_ context.Context, c *objectChange) (Reason, error) {
-	if c.name.Resource != kubernetes.Claims || c.After == nil {
+	if c.name.Resource != kubernetes.Claims || c.After == nil || c.after.Ephemeral {
 		return "", nil
 	}
 	if c.before.Unreadable || c.after.Unreadable {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -25,6 +26,7 @@ type Object struct {
 	Runs       bool   // a CronJob, or a Job that has not finished, is not suspended
 	AccountUID string // the ServiceAccount of a token Secret
 	Volume     string // the PersistentVolume of a claim
+	Ephemeral  bool   // a claim is created and deleted with its pod
 
 	// These describe a PersistentVolume.
 	Claim    Key
@@ -74,6 +76,9 @@ func Read(key string, value []byte) Object {
 // Unencrypted is the EncryptionKey of a value in plaintext. The API server reads those with the provider "identity".
 const Unencrypted = "identity"
 
+// timestampedKey matches a key whose name has the colons of a time, as in k3s. Nothing else shows where a name ends.
+var timestampedKey = regexp.MustCompile(`^([^:]+:[^:]+:[^:]*T\d\d:\d\d:\d\d(?:Z|[+-]\d\d:\d\d)):`)
+
 // EncryptionKey names what the API server needs to read a value: PROVIDER:VERSION:NAME, such as aescbc:v1:key1.
 // With the provider kms, the name is that of the plugin.
 func EncryptionKey(value []byte) string {
@@ -82,6 +87,9 @@ func EncryptionKey(value []byte) string {
 		return Unencrypted
 	}
 
+	if name := timestampedKey.FindSubmatch(rest); name != nil {
+		return string(name[1])
+	}
 	parts := bytes.SplitN(rest, []byte(":"), 4)
 	return string(bytes.Join(parts[:len(parts)-1], []byte(":"))) // the last part is the ciphertext
 }
@@ -134,6 +142,9 @@ func describe(fields map[string]any) Object {
 		}
 	case "v1 PersistentVolumeClaim":
 		o.Volume = at[string](spec, "volumeName")
+		o.Ephemeral = slices.ContainsFunc(at[[]any](fields, "metadata", "ownerReferences"), func(owner any) bool {
+			return at[string](owner, "kind") == "Pod" && at[bool](owner, "controller")
+		})
 	case "v1 PersistentVolume":
 		claim := at[any](spec, "claimRef")
 		o.Claim = Key{Resource: Claims, Namespace: at[string](claim, "namespace"), Name: at[string](claim, "name")}

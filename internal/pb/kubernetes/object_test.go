@@ -81,6 +81,9 @@ func TestRead(t *testing.T) {
 
 func TestEncryptionKey(t *testing.T) {
 	for value, want := range map[string]string{
+		"k8s:enc:aescbc:v1:key-2026-01-31T10:42:00Z:a:b":      "aescbc:v1:key-2026-01-31T10:42:00Z",
+		"k8s:enc:aescbc:v1:key-2026-01-31T10:42:00+01:00:a:b": "aescbc:v1:key-2026-01-31T10:42:00+01:00",
+
 		"k8s:enc:aescbc:v1:key1:a:b":    "aescbc:v1:key1",
 		"k8s:enc:kms:v2:vault:\x0a\xff": "kms:v2:vault",
 		"k8s\x00\x0a":                   Unencrypted,

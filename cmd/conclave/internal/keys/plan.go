@@ -89,7 +89,7 @@ func (j *planJob) run(c *cli.Context, preview func(context.Context) (*revert.Pla
 			fmt.Fprintf(j.notes, "Already %sed: %s.\n", j.verb, printing.Count(plan.Already, "key"))
 		}
 		j.describeSkipped(plan.Skipped)
-		j.nameUnreadable(plan)
+		j.nameMissing(plan)
 		if plan.Writes() == 0 || c.Bool("dry-run") {
 			return j.finish(revert.Result{Counts: plan.Counts}, nil)
 		}
@@ -134,8 +134,10 @@ var skipReasons = map[revert.Reason]struct{ text, advice string }{
 		"Either correct the new object with kubectl, or delete it with kubectl, which also deletes what it owns, and run the original command again."},
 	revert.OwnerRecreated: {"its owner was created again", "Such objects can be reverted only together with their owner."},
 	revert.OwnerSkipped:   {"its owner is skipped", "Kubernetes would delete such objects again."},
-	revert.Controlled:     {"left to its controller", "Controllers recompute such objects from their owners, which are reverted."},
-	revert.ControlledPod:  {"a pod with a controller", "Controllers create and delete their pods as needed."},
+	revert.Controlled:     {"left to its controller", "Controllers recompute such objects from their owners. An owner outside the namespace is not reverted."},
+	revert.OwnerMissing: {"its owner no longer exists", "Kubernetes would delete such objects. " +
+		"Revert the owner's key first, and run the original command again, or correct the object with kubectl."},
+	revert.ControlledPod: {"a pod with a controller", "Controllers create and delete their pods as needed."},
 	revert.BoundClaim: {"a claim with a volume", "Deleting or replacing such a claim can delete the data on its volume. " +
 		"If you no longer need that data, delete the claim with kubectl, and run the original command again."},
 	revert.NeededByClaim: {"a claim with a volume depends on it", "Reverting the owner, namespace or volume of a claim can delete the data on that volume. " +
@@ -150,7 +152,7 @@ var skipReasons = map[revert.Reason]struct{ text, advice string }{
 		"If you need none of the data that the workload has now, delete the workload and the new claim with kubectl, and run the original command again."},
 	revert.VolumeWithoutClaim: {"a volume whose claim is missing", "Its reclaim policy is not Retain, so Kubernetes would delete its data. " +
 		"Bring back the claim first, and run the original command again. If volumes or claims are encrypted, correct the volume with kubectl instead."},
-	revert.VersionRemoved: {"a version that the definition lacks", "The API server could then list that kind in no namespace. " +
+	revert.VersionRemoved: {"a version that the definition lacks", "Once that version is removed, the API server can list that kind in no namespace. " +
 		"Read the object with conclave snapshot get or conclave get --rev, and apply it with kubectl in a current version."},
 	revert.UnknownKey: {"its encryption key is not in use", "Without that key, the API server could list that kind in no namespace."},
 	revert.Unchecked: {"cannot be checked", "You may not read its CustomResourceDefinition or its claim. " +

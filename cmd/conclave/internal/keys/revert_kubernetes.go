@@ -94,10 +94,13 @@ func (j *planJob) remindOfRemedies(plan *revert.Plan) {
 	}
 }
 
-// nameUnreadable names the versions and encryption keys for which objects are skipped.
-func (j *planJob) nameUnreadable(plan *revert.Plan) {
+// nameMissing names the owners, versions and encryption keys for which objects are skipped.
+func (j *planJob) nameMissing(plan *revert.Plan) {
+	for _, owner := range slices.Sorted(maps.Keys(plan.MissingOwners)) {
+		fmt.Fprintf(j.notes, "The owner %q no longer exists.\n", owner)
+	}
 	for _, version := range slices.Sorted(maps.Keys(plan.RemovedVersions)) {
-		fmt.Fprintf(j.notes, "The version %q no longer exists.\n", version)
+		fmt.Fprintf(j.notes, "The version %q is no longer stored.\n", version)
 	}
 	for _, key := range slices.Sorted(maps.Keys(plan.UnusedKeys)) {
 		fmt.Fprintf(j.notes, "Make sure that the EncryptionConfiguration of every API server has %[1]s, and then add --kube-encryption-key %[1]s.\n",
