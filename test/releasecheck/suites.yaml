@@ -367,12 +367,13 @@
 
 - name: undelete
   group: soak
-  about: A deleted namespace comes back from a snapshot, with a real Kubernetes control plane on conclave and on etcd
+  about: A namespace is reverted after random changes, under the real Kubernetes controllers, on conclave and on etcd
   run: |
     make interop-programs
     kubernetes=$(.ci/tool kubernetes)
-    go test ./test/undelete -timeout 0 -kubernetes "$kubernetes"
-  check: {lane: main, limit: 20m}
+    go test ./test/undelete -timeout 0 -kubernetes "$kubernetes" -first-seed $SEED -seeds $SEEDS -etcd-seeds $ETCD_SEEDS
+  sizes: {SEED: 1, SEEDS: 30, ETCD_SEEDS: 5}
+  check: {lane: main, limit: 30m}
 
 - name: logins
   group: soak

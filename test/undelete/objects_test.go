@@ -2,9 +2,10 @@ package undelete
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
-	"path"
+	"net/http"
 	"strings"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
@@ -15,21 +16,9 @@ const (
 	replicas    = 2
 )
 
-// groups has the URL of each resource's API group.
-var groups = map[string]string{
-	"configmaps": "/api/v1", "endpoints": "/api/v1", "persistentvolumeclaims": "/api/v1", "pods": "/api/v1",
-	"secrets": "/api/v1", "serviceaccounts": "/api/v1", "services": "/api/v1",
-	"deployments": "/apis/apps/v1", "replicasets": "/apis/apps/v1", "widgets": "/apis/example.com/v1",
-}
-
-func collection(namespace, resource string) string {
-	return path.Join(groups[resource], "namespaces", namespace, resource)
-}
-
-type metadata struct {
-	Name, UID, ResourceVersion string
-	Labels                     map[string]string
-	OwnerReferences            []struct{ UID string }
+// populated lists the resources that populate creates, directly or through controllers.
+var populated = []string{
+	"configmaps", "deployments", "endpoints", "persistentvolumeclaims", "pods", "replicasets", "secrets", "serviceaccounts", "services", "widgets",
 }
 
 // create posts an object, and returns its UID.
@@ -43,7 +32,7 @@ func (c *cluster) create(namespace, resource, format string, args ...any) string
 func (c *cluster) defineWidgets() {
 	c.do("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", `{"metadata":{"name":"widgets.example.com"},
 		"spec":{"group":"example.com","scope":"Namespaced","names":{"plural":"widgets","kind":"Widget"},
-		"versions":[{"name":"v1","served":true,"storage":true,"schema":{"openAPIV3Schema":{"type":"object"}}}]}}`)
+		"versions":[{"name":"v1","served":true,"storage":true,"schema":{"openAPIV3Schema":{"type":"object","x-kubernetes-preserve-unknown-fields":true}}}]}}`)
 	c.await("widgets are served", func() error {
 		_, err := c.try("GET", collection("default", "widgets"), "")
 		return err
@@ -52,6 +41,7 @@ func (c *cluster) defineWidgets() {
 
 func (c *cluster) deploy(namespace, name string) {
 	c.create(namespace, "deployments", `{"metadata":{"name":%[1]q},"spec":{"replicas":%[2]d,"selector":{"matchLabels":{"app":%[1]q}},
+		"strategy":{"rollingUpdate":{"maxUnavailable":0}},
 		"template":{"metadata":{"labels":{"app":%[1]q}},"spec":{"containers":[{"name":"web","image":"web"}]}}}}`, name, replicas)
 }
 
@@ -79,24 +69,15 @@ func (c *cluster) populate(namespace string, n int) {
 	c.awaitPods(namespace, n)
 }
 
-func (c *cluster) list(namespace, resource string) (all []metadata) {
-	var list struct{ Items []struct{ Metadata metadata } }
-	testkit.Must(c.t, json.Unmarshal(c.do("GET", collection(namespace, resource), ""), &list))
-	for _, item := range list.Items {
-		all = append(all, item.Metadata)
-	}
-	return all
-}
-
 // objects returns a namespace and its objects by resource and name.
 func (c *cluster) objects(namespace string) map[string]metadata {
 	var own struct{ Metadata metadata }
 	testkit.Must(c.t, json.Unmarshal(c.do("GET", "/api/v1/namespaces/"+namespace, ""), &own))
 
 	all := map[string]metadata{"namespace": own.Metadata}
-	for resource := range groups {
-		for _, m := range c.list(namespace, resource) {
-			all[resource+"/"+m.Name] = m
+	for _, resource := range populated {
+		for _, o := range c.list(namespace, resource) {
+			all[resource+"/"+o.Metadata.Name] = o.Metadata
 		}
 	}
 	return all
@@ -124,7 +105,7 @@ func (c *cluster) awaitPods(namespace string, n int) {
 	c.await("the pods of "+namespace, func() error {
 		got := map[string]int{}
 		for _, pod := range c.list(namespace, "pods") {
-			got[pod.Labels["app"]]++
+			got[pod.app()]++
 		}
 		if endpoints := len(c.list(namespace, "endpoints")); !maps.Equal(got, want) || endpoints != n {
 			return fmt.Errorf("%d Endpoints and the pods %v", endpoints, got)
@@ -143,8 +124,8 @@ func (c *cluster) awaitCollector() {
 func (c *cluster) awaitGone(path string) {
 	c.t.Helper()
 	c.await("the deletion of "+path, func() error {
-		if text, err := c.try("GET", path, ""); err == nil || !strings.Contains(string(text), `"NotFound"`) {
-			return fmt.Errorf("it is %s", text)
+		if text, err := c.try("GET", path, ""); !hasStatus(err, http.StatusNotFound) {
+			return errors.Join(err, fmt.Errorf("it is %s", text))
 		}
 		return nil
 	})

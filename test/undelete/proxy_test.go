@@ -7,23 +7,25 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// A proxy forwards connections. The first time that a client sends a marker, it discards the rest of that
-// client's data, and closes stalled.
+// A proxy forwards connections, and delays what clients send. If it has a marker, then the first time that a client
+// sends it, the proxy discards the rest of that client's data, and closes stalled.
 type proxy struct {
 	addr    string
+	delay   time.Duration
 	marker  []byte
 	used    atomic.Bool
 	stalled chan struct{}
 }
 
-func startProxy(t *testing.T, target, marker string) *proxy {
+func startProxy(t *testing.T, target string, delay time.Duration, marker string) *proxy {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
-	p := &proxy{addr: listener.Addr().String(), marker: []byte(marker), stalled: make(chan struct{})}
+	p := &proxy{addr: listener.Addr().String(), delay: delay, marker: []byte(marker), stalled: make(chan struct{})}
 
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -60,11 +62,13 @@ func (p *proxy) serve(client net.Conn, target string) {
 		if err != nil {
 			return
 		}
-		if bytes.Contains(buffer[:n], p.marker) && !p.used.Swap(true) {
+		if len(p.marker) > 0 && bytes.Contains(buffer[:n], p.marker) && !p.used.Swap(true) {
 			close(p.stalled)
 			_, _ = io.Copy(io.Discard, client)
 			return
 		}
+
+		time.Sleep(p.delay)
 		if _, err := server.Write(buffer[:n]); err != nil {
 			return
 		}

@@ -1,7 +1,6 @@
 package undelete
 
 import (
-	"flag"
 	"fmt"
 	"maps"
 	"reflect"
@@ -14,30 +13,26 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-var (
-	kubernetesDir = flag.String("kubernetes", "", "the directory with kube-apiserver and kube-controller-manager")
-	etcdPath      = flag.String("etcd", "", "the absolute path of etcd (default: the one in bin/interop)")
-)
-
 const undelete = "revert --prefix /registry/ --kube-namespace shop --only-deleted --to-snapshot yesterday.db --yes"
 
+// TestNamespace brings back a namespace of more than 1,000 objects. Its pods stay pending.
 func TestNamespace(t *testing.T) {
-	if *kubernetesDir == "" {
-		testkit.SkipForSuite(t, "undelete", "needs -kubernetes")
-	}
-	etcd := *etcdPath
-	if etcd == "" {
-		etcd = testproc.Tool(t, "etcd")
-	}
-
-	for _, store := range []struct{ name, program string }{{"conclave", testproc.Binary(t)}, {"etcd", etcd}} {
-		t.Run(store.name+"/plain", func(t *testing.T) { testNamespace(startCluster(t, store.program, false)) })
-		t.Run(store.name+"/encrypted", func(t *testing.T) { testNamespace(startCluster(t, store.program, true)) })
+	for _, store := range stores {
+		t.Run(store+"/plain", func(t *testing.T) { testNamespace(startStore(t, store), false) })
+		t.Run(store+"/encrypted", func(t *testing.T) { testNamespace(startStore(t, store), true) })
 	}
 }
 
-func testNamespace(c *cluster) {
+func testNamespace(c *cluster, encrypted bool) {
+	flags := []string{"--disable-admission-plugins=ServiceAccount"}
+	if encrypted {
+		c.encrypted = true
+		flags = append(flags, c.encryption("*.*", "test"))
+	}
+	c.startAPIServer(flags...)
 	c.defineWidgets()
+	c.startControllers("garbagecollector,namespace,deployment,replicaset,serviceaccount,root-ca-cert-publisher,endpoint,endpointslice,pvc-protection")
+
 	c.populate("shop-eu", 2)
 	c.populate("shop", deployments)
 	objects := c.objects("shop")
@@ -115,7 +110,7 @@ var resumeCommand = regexp.MustCompile(`To resume it, run:\s+conclave --endpoint
 
 // revertWithInterruption stops the revert among the Deployments, and resumes it once the controllers have acted.
 func (c *cluster) revertWithInterruption() {
-	p := startProxy(c.t, c.store.ClientAddr(), fmt.Sprint("/registry/deployments/shop/web-", deployments/2))
+	p := startProxy(c.t, c.store.ClientAddr(), 0, fmt.Sprint("/registry/deployments/shop/web-", deployments/2))
 	revert := testproc.Launch(c.t, "revert", c.dir, c.command(p.addr, undelete+" --command-timeout 1m")...)
 	select {
 	case <-p.stalled:
