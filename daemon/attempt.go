@@ -95,7 +95,7 @@ type handover struct {
 var errRestart = errors.New("starting again")
 
 func isRestart(err error) bool {
-	return errors.Is(err, errRestart) || errors.Is(err, join.ErrPlanChanged)
+	return errors.Is(err, errRestart) || errors.Is(err, join.ErrPlanChanged) || errors.Is(err, join.ErrRequestWithdrawn)
 }
 
 func newAttempt(process *Daemon, h *host.Host, from handover) *attempt {

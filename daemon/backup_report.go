@@ -26,7 +26,7 @@ func (b *backups) reportBackups(keeper *backup.Keeper, o backup.Options) {
 			r.Destination = strings.TrimRight(location, "/")
 		} else {
 			r.Destination = "a command"
-			if b.host.Config.RestoreFrom != "" {
+			if b.host.Config.RestoreFrom != "" && !b.host.Request.Waits() {
 				r.Conflict = "--restore-from is still set, and a restore cannot read the newer backups of an exec: destination, " +
 					"so it would bring back the old state: remove --restore-from"
 			}

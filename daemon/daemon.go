@@ -65,7 +65,7 @@ const startIDLength = 13
 
 // prepare creates the next attempt.
 func (d *Daemon) prepare(from handover) error {
-	h, err := host.New(d.cfg, d.log)
+	h, err := host.ForStart(d.cfg, d.log)
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (d *Daemon) assignPorts(ctx context.Context) (err error) {
 		return err
 	}
 	h := d.current.Load().host
-	h.UserConfig = config.AtStage(d.cfg, config.StageOf(h.UserConfig))
+	h.UserConfig = config.AtStage(host.ApplyRequest(d.cfg, h.Request), config.StageOf(h.UserConfig))
 	h.Config = h.UserConfig.WithDefaults()
 	return nil
 }

@@ -24,7 +24,11 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 	if _, err := h.Dir.ResumeRecovery(a.log); err != nil {
 		return err
 	}
-	if h.Dir.AdoptionStage(h.Config) != config.StageOf(h.Config) {
+	requestChanged, err := h.RequestChanged()
+	if err != nil {
+		return err
+	}
+	if requestChanged || h.Dir.AdoptionStage(h.Config) != config.StageOf(h.Config) {
 		return errRestart // the directory has changed since the settings were derived from it
 	}
 	if err := h.CheckAdoption(); err != nil {
@@ -46,6 +50,7 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 	if err := h.Load(); err != nil {
 		return err
 	}
+	a.dropVoidRequest()
 
 	if err := a.repairer.repairFiles(); err != nil {
 		// Readers use the intact copy, and fail themselves if there is none.
@@ -56,6 +61,13 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 		return recovery.Force(ctx, h)
 	}
 	return a.prepareFirstState()
+}
+
+// dropVoidRequest deletes a restore request that has acted, or whose command was interrupted before the data moved.
+func (a *attempt) dropVoidRequest() {
+	if err := a.host.Dir.DropVoidRequest(); err != nil {
+		a.log.Warn().Err(err).Msg("cannot delete a restore request that no longer applies; it may contain the key of the backups")
+	}
 }
 
 // decide gathers the evidence until start.Decide says how the member starts. Then its identity is complete.

@@ -26,7 +26,7 @@
 //	watcher    watch.go leave.go                                  decides again while the member runs
 //	mover      move.go move_tls.go                                changed peer URLs
 //	reporter   peerhttp.go answer.go overview.go history.go       HTTP on the peer port, and the console
-//	restorer   restore.go restore_plan.go                         an empty host with --restore-from
+//	restorer   restore.go restore_claim.go                        an empty host that restores a backup
 //	repairer   rebuild.go merge.go repairlog.go                   the repair stage for damaged data
 //	backups    backup*.go                                         scheduled and continuous backups
 package daemon

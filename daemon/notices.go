@@ -10,6 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/notice"
+	"github.com/conclave-kv/conclave/internal/host/start"
 )
 
 // addNotice adds a notice to this member's reports, and logs it once. Only a fault is a warning.
@@ -29,11 +30,12 @@ func (a *attempt) logNotice(n *notice.Notice) {
 
 // watchNotices starts the checks for notices, and returns member.Config.Notices.
 func (a *attempt) watchNotices() func() []*notice.Notice {
-	for _, n := range notice.Settings(a.host.Config) {
+	own := a.process.cfg // without a restore request, which is gone by now
+	for _, n := range notice.Settings(own, a.step.Action == start.Join) {
 		a.addNotice(n)
 	}
 
-	files := notice.NewFiles(a.ctx, a.host.Config)
+	files := notice.NewFiles(a.ctx, own)
 	for _, n := range files.Notices() {
 		a.logNotice(n)
 	}

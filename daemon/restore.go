@@ -47,10 +47,10 @@ func (r *restorer) restoreStatus() restore.Status {
 		agreed.State = datadir.Origin(id.Instance)
 		return agreed
 	}
-	return restore.Status{Phase: restore.Other, Reason: "it is starting, and does not restore with --restore-from"}
+	return restore.Status{Phase: restore.Other, Reason: `it is starting, and was not told to restore; to include it, stop it, and run "conclave restore" there`}
 }
 
-// A restorer restores an empty host from --restore-from. The hosts poll each other's status, agree on one
+// A restorer restores an empty host, for a request or --restore-from. The hosts poll each other's status, agree on one
 // backup, stage it, and commit it once their state hashes match. restore.Decide chooses each step.
 type restorer struct {
 	host          *host.Host
@@ -96,7 +96,7 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 	}()
 
 	r.status = *r.published.Load()
-	r.request, r.requestErr = restoreRequest(ctx, r.host)
+	r.request, r.requestErr = r.host.BackupRequest(ctx)
 	if !r.request.Time.IsZero() {
 		r.status.Time = r.request.Time.Unix()
 	}
@@ -131,14 +131,14 @@ func (r *restorer) execute(ctx context.Context, next restore.Decision, candidate
 	switch next.Action {
 	case restore.Wait:
 		if r.status.Phase == restore.Failed && time.Since(r.failedAt) > failureGracePeriod {
-			return fmt.Errorf("--restore-from: %s", r.status.Reason)
+			return fmt.Errorf("%s: %s", r.origin(), r.status.Reason)
 		}
 		wait.For(ctx, restorePollInterval)
 	case restore.Join:
-		r.log.Warn().Str("reason", next.Reason).Msg("not restoring; joining the existing cluster instead")
-		return fmt.Errorf("--restore-from does not apply, because %s: %w", next.Reason, join.ErrClusterExists)
+		r.log.Warn().Str("reason", next.Reason).Msg("not restoring, because a cluster exists")
+		return fmt.Errorf("%s does not apply, because %s: %w", r.origin(), next.Reason, join.ErrClusterExists)
 	case restore.Fail:
-		return fmt.Errorf("--restore-from: %s", next.Reason)
+		return fmt.Errorf("%s: %s", r.origin(), next.Reason)
 	case restore.Refuse:
 		err = errors.New(next.Reason)
 	case restore.Retime:
@@ -169,6 +169,14 @@ func (r *restorer) execute(ctx context.Context, next restore.Decision, candidate
 	return nil
 }
 
+// origin names what has asked for the restore.
+func (r *restorer) origin() string {
+	if r.host.Request.Waits() {
+		return "the requested restore"
+	}
+	return "--restore-from"
+}
+
 // selectBackup selects a backup from the store, and proposes it unless it is older than the current proposal.
 func (r *restorer) selectBackup(ctx context.Context) error {
 	if r.requestErr != nil {
@@ -179,9 +187,9 @@ func (r *restorer) selectBackup(ctx context.Context) error {
 		return ctx.Err()
 	}
 
-	plan, err := restore.Choose(ctx, r.request)
+	plan, err := r.host.ChooseBackups(ctx, r.request)
 	if err != nil {
-		return withKeyHint(err)
+		return err
 	}
 	if offer := plan.Offer(); offer != r.status.Offer && !offer.Older(r.status.Offer) {
 		r.plan = plan
@@ -198,10 +206,10 @@ func (r *restorer) stageBackup(ctx context.Context) (err error) {
 	id := r.host.ID
 	id.Restore = &datadir.Restoration{Agreed: new(r.status)}
 	if r.staged, err = r.host.Dir.Stage(ctx, r.plan, id, r.log); err != nil {
-		return withKeyHint(err)
+		return r.host.WithKeyHint(err)
 	}
 
-	facts, warnings := describeRestore(r.host, *r.staged.Backup)
+	facts, warnings := r.host.DescribeRestore(*r.staged.Backup)
 	r.log.Info().Strs("summary", facts).Int64("revision", r.staged.Revision).Int("keys", r.staged.Keys).Msg("restored the backup")
 	if r.staged.Warning != "" {
 		warnings = append(warnings, r.staged.Warning)

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/bootstrap"
@@ -76,6 +78,9 @@ func (a *attempt) startMesh(context.Context) error {
 		ElectionTimeout: a.host.Config.ElectionTimeout,
 		Log:             a.log,
 		Registry:        a.registry,
+	}
+	if restores { // a host that has restored first rejects this one's certificate, and the restorer reports real obstacles
+		o.Log = a.log.Level(max(a.log.GetLevel(), zerolog.ErrorLevel))
 	}
 	a.security.secureMesh(&o)
 	a.mesh = raftstore.NewMesh(o)
@@ -185,6 +190,7 @@ func (a *attempt) openState(context.Context) error {
 	if err := a.host.RecordStarted(a.security.renewer != nil && !a.host.Adopting()); err != nil {
 		return errors.Join(err, machine.Close())
 	}
+	a.dropVoidRequest()
 	a.repairer.opening.Store(true)
 	a.onClose("state file", a.logOnError("state file", machine.Close))
 	a.mesh.KnowRemoved(func(id uint64) bool { return machine.View().Members.Removed(id) })

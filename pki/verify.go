@@ -101,10 +101,16 @@ func (r *Renewer) checkAdmission(id uint64) error {
 		return wording.Refuse(certificate.ErrCertified, "member %x is already certified but rejoined without its certificate: start it with its own --data-dir or, if its data was lost, run \"conclave member readmit NAME\" with its name on the cluster, run \"conclave reset\" on its host, and start it with --initial-cluster-state existing. If you have restored all voters, do neither: stop the members that were not restored", id)
 	}
 	if view == nil && r.ring.Load().roots != nil {
-		return wording.Refuse(certificate.ErrNotMember, "member %x presented an admission certificate while this member is still starting; the connection will be retried", id)
+		return startingError{wording.Refuse(certificate.ErrNotMember, "member %x presented an admission certificate while this member is still starting; the connection will be retried", id)}
 	}
 	return nil
 }
+
+// A startingError is normal while members start together. Package mesh recognizes it by its method Starting.
+type startingError struct{ error }
+
+func (e startingError) Unwrap() error { return e.error }
+func (startingError) Starting()       {}
 
 // verifyMember verifies that the other side shows a valid certificate of a member of this trust domain,
 // for the given use. It returns the name, and by which CA the certificate is trusted. It does not

@@ -31,7 +31,7 @@ var groups = []struct{ title, commands string }{
 	{"Keys", "get put del edit tree txn watch lease context console"},
 	{"Services", "lock elect register gateway grpc-proxy"},
 	{"Members", "member move-leader endpoint alarm compaction defrag"},
-	{"Diagnostics", "status doctor debug check recover reset"},
+	{"Diagnostics", "status doctor debug check recover reset restore"},
 	{"Backups", "import export history revert snapshot make-mirror follow"},
 	{"Users", "user role auth login-rule apply limits top audit"},
 	{"Certificates", "cert join-token cluster-secret host-key recovery-key"},
@@ -39,7 +39,7 @@ var groups = []struct{ title, commands string }{
 }
 
 // localCommands do not connect to a cluster, so the global flags do not apply to them.
-var localCommands = []string{"dev", "version", "recover", "reset", "dns serve", "discovery serve", "cert ca init", "cert ca import", "cert show", "cluster-secret new", "host-key new", "completion", "context list", "context use", "context remove"}
+var localCommands = []string{"dev", "version", "recover", "reset", "restore", "dns serve", "discovery serve", "cert ca init", "cert ca import", "cert show", "cluster-secret new", "host-key new", "completion", "context list", "context use", "context remove"}
 
 // printHelp prints a topic, the help of a command, or else an introduction. Under the names of
 // etcd's programs it prints everything at once, as they do.
@@ -256,11 +256,12 @@ func serverFlag(f settings.Flag) string {
 	return "--" + f.Name + " " + valueName(nil, f.Name)
 }
 
-// valueNames are the placeholders for the values of flags, by the last word of the flag's name.
+// valueNames are the placeholders for the values of flags, by the flag's name or its last word.
 var valueNames = map[string]string{
 	"file": "FILE", "cacert": "FILE", "cert": "FILE", "key": "FILE", "dir": "DIR", "url": "URL", "urls": "URLS", "endpoints": "URLS",
 	"name": "NAME", "context": "NAME", "user": "NAME", "role": "NAME", "member": "NAME", "prefix": "PREFIX", "lease": "ID",
 	"at": "TIME", "since": "TIME", "until": "TIME", "rev": "REVISION", "ttl": "DURATION", "timeout": "DURATION", "interval": "DURATION",
+	"kube-encryption-key": "NAME", "restore-to": "TIME", "restore-incarnation": "ID",
 }
 
 // valueName returns the placeholder for the value of a flag. f is nil for the server's flags.
@@ -272,7 +273,7 @@ func valueName(f cli.Flag, name string) string {
 	case *cli.IntFlag, *cli.Int64Flag, *cli.UintFlag, *cli.Uint64Flag:
 		fallback = "NUMBER"
 	}
-	return cmp.Or(valueNames[name[strings.LastIndex(name, "-")+1:]], fallback)
+	return cmp.Or(valueNames[name], valueNames[name[strings.LastIndex(name, "-")+1:]], fallback)
 }
 
 // table writes two aligned columns.

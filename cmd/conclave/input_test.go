@@ -41,7 +41,7 @@ func badValues() []string {
 // longRunningCommands are the commands that keep running or contact more than their endpoints. They get only
 // the values that are rejected before they start.
 var longRunningCommands = []string{
-	"dev", "console", "status", "doctor", "gateway", "grpc-proxy", "dns", "discovery", "follow", "make-mirror", "watch", "lock", "elect", "register", "check", "recover", "reset",
+	"dev", "console", "status", "doctor", "gateway", "grpc-proxy", "dns", "discovery", "follow", "make-mirror", "watch", "lock", "elect", "register", "check", "recover", "reset", "restore",
 }
 
 func enterJunkDir(t *testing.T) {

@@ -56,6 +56,12 @@ var (
 		Message:  "--restore-from names a single snapshot file, so hosts that all start empty could return to that old state",
 		Remedies: remedies{do("remove it, or set it to the location of the current backups")},
 	})
+	RestoreFromUnused = declare(Kind{
+		Code:     "restore-from-unused",
+		Severity: Note,
+		Message:  "--restore-from has restored nothing: this member has joined the running cluster instead",
+		Remedies: remedies{do("if you meant to replace the cluster's data, stop all hosts, and on each").RunOnHost("restore")},
+	})
 	RestoreKeyMissing = declare(Kind{
 		Code:     "restore-key-file",
 		Severity: Note,

@@ -69,6 +69,9 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 		},
 	}
 
+	if h.Request != nil {
+		e.Settings.Request = &start.Request{Replaces: h.Request.Replaces, Withdrawn: h.Request.Withdrawn}
+	}
 	if c.DiscoveryTimeout == config.DefaultDiscoveryTimeout {
 		e.Settings.NoPeerTimeout = noPeerTimeout
 	}

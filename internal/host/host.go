@@ -29,6 +29,8 @@ type Host struct {
 	Fresh      bool              // Load has found no member in the data directory
 	StartID    string            // identifies this process; see package copies
 	ACME       *acme.Certificate // the certificate for clients from an ACME server, or nil
+	// Request is the restore request that Config and UserConfig include, or nil.
+	Request *datadir.RestoreRequest
 
 	oldPeersClosed    atomic.Bool // set by CloseOldPeers
 	peerFlagUndecided bool        // set by inferPeerFlag

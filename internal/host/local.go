@@ -55,8 +55,19 @@ func LocalMember(dataDir string) []string {
 	return urls
 }
 
-// WaitingFor returns what the process that uses a data directory is waiting for, or "" if it serves or there is none.
-func WaitingFor(dataDir string) string { return string(datadir.Published(dataDir)) }
+// WaitingFor returns what the process that uses a data directory is waiting for, and any restore request. It returns ""
+// if the process serves, or if there is neither.
+func WaitingFor(dataDir string) string {
+	waiting := string(datadir.Published(dataDir))
+	request := DescribeRequest(dataDir)
+	switch {
+	case request == "":
+		return waiting
+	case waiting == "":
+		return "waiting to be started: " + request
+	}
+	return "about to restore, as " + request + "; it is " + waiting
+}
 
 // RootTLS returns the settings to connect to a local member as root. The member's cluster secret or host
 // key must be readable. The certificate exists only in memory, and is not added to the inventory.

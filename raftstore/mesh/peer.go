@@ -147,8 +147,12 @@ func (p *Peer) recordFailure(err error) {
 const startGrace = 5 * time.Second
 
 // mayBeStarting reports whether a peer's port is closed, or declines handshakes like that of a host that is
-// not a member yet.
+// not a member yet, or whether the check of its certificate says so.
 func mayBeStarting(err error) bool {
+	if errors.As(err, new(interface{ Starting() })) {
+		return true
+	}
+
 	op, ok := errors.AsType[*net.OpError](err)
 	declined := ok && op.Op == "remote error"
 	return declined || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)

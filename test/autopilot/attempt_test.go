@@ -71,7 +71,7 @@ func TestFormation_waitingFounderFollowsACorrection(t *testing.T) {
 	g.configureHost["m3"] = g.configureHost["m2"]
 	g.setDiscovered("m1 m2 m3")
 	g.start("m1 m2 m3")
-	g.awaitLog("m2", "does not restore with --restore-from")
+	g.awaitLog("m2", "was not told to restore")
 	g.stop("m2 m3")
 	g.moveDisk("m2", "m4")
 	g.moveDisk("m3", "m5")

@@ -16,11 +16,8 @@ import (
 )
 
 // site is a cluster with the built-in CA, in which every host has its own directory for the
-// secret and the host key. It records the commands that a test runs.
-type site struct {
-	*group
-	commands [][]string
-}
+// secret and the host key.
+type site struct{ *group }
 
 // newSite starts n members. They have the key "k", a client certificate for root in the directory
 // root, host keys, and the recovery key recovery.key.
@@ -45,8 +42,6 @@ func newSite(t *testing.T, n int) *site {
 			return err
 		})
 	}
-
-	s.commands = nil
 	return s
 }
 
@@ -88,7 +83,6 @@ func (s *site) serverFlags(m *member, more ...string) []string {
 func (s *site) boot(m *member, more ...string) *process {
 	s.T.Helper()
 	flags := s.serverFlags(m, more...)
-	s.commands = append(s.commands, flags)
 	m.Proc = launch(s.T, m.Name, m.Home, append([]string{conclave}, flags...)...)
 	return m.Proc
 }
@@ -101,7 +95,6 @@ func (s *site) bootAll(more ...string) {
 }
 
 func (s *site) try(args ...string) (string, error) {
-	s.commands = append(s.commands, args)
 	return tryRun(s.Dir, "", append([]string{conclave}, args...)...)
 }
 

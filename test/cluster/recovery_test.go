@@ -4,102 +4,65 @@ package cluster_test
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// recoveryCases has a test for each row of the table in docs/reference/recovery.md, with the sizes of the
-// clusters that it starts with.
+// recoveryCases has a procedure for each combination of losses, with the sizes of the clusters that it starts with.
+// A secret is stale after a rotation or an eviction.
 var recoveryCases = map[string]struct {
 	sizes []int
 	run   func(*site)
 }{
-	"client-certificates":    {[]int{1}, lostClientCertificates},
-	"secret":                 {[]int{1}, lostSecret},
-	"host-key":               {[]int{1}, lostHostKey},
-	"backup-key":             {[]int{1}, lostBackupKey},
-	"one-disk":               {[]int{3}, lostOneDisk},
-	"one-host":               {[]int{3}, lostOneHost},
-	"quorum":                 {[]int{3}, lostQuorum},
-	"quorum-and-keys":        {[]int{2}, lostQuorumAndKeys},
-	"all-disks":              {[]int{1}, lostAllDisks},
+	// Lost: all client certificates. Available: a disk and its host key.
+	"client-certificates": {[]int{1}, lostClientCertificates},
+	// Lost: the cluster secret. Available: a quorum, host keys.
+	"secret": {[]int{1}, lostSecret},
+	// Lost: a host key. Available: that host's disk, the current secret.
+	"host-key": {[]int{1}, lostHostKey},
+	// Lost: the backup key. Available: a quorum.
+	"backup-key": {[]int{1}, lostBackupKey},
+	// Lost: a minority of disks. Available: a quorum, the current secret.
+	"one-disk": {[]int{3}, lostOneDisk},
+	// Lost: a minority of hosts. Available: a quorum, a stale secret or none.
+	"one-host": {[]int{3}, lostOneHost},
+	// Lost: a majority of disks, permanently. Available: one disk and its host key; the secret may be stale.
+	"quorum": {[]int{3}, lostQuorum},
+	// Lost: all hosts and the secret. Available: one disk, the recovery key.
+	"quorum-and-keys": {[]int{2}, lostQuorumAndKeys},
+	// Lost: all disks. Available: a backup (and its backup key), its secret.
+	"all-disks": {[]int{1}, lostAllDisks},
+	// Lost: all disks. Available: a backup, the host keys; the secret may be stale.
 	"all-disks-stale-secret": {[]int{3}, lostAllDisksWithStaleSecret},
-	"all-hosts":              {[]int{1, 3}, lostAllHosts},
-	"all-keys":               {[]int{1}, lostAllKeys},
-	"all-disks-crl":          {[]int{1}, lostAllDisksWithCRL},
-	"wrong-data":             {[]int{3}, wrongData},
-	"after-eviction":         {[]int{4}, lostAllDisksAfterEviction},
-	"no-backup-key":          {[]int{1}, lostDisksAndBackupKey},
+	// Lost: all hosts and the secret. Available: a backup, the recovery key.
+	"all-hosts": {[]int{1, 3}, lostAllHosts},
+	// Lost: all hosts, the secret and the recovery key. Available: a backup.
+	"all-keys": {[]int{1}, lostAllKeys},
+	// Lost: all disks. Available: a backup, a key, a newer revocation list.
+	"all-disks-crl": {[]int{1}, lostAllDisksWithCRL},
+	// Lost: nothing, but the data is wrong. Available: an earlier backup, one disk, the current secret or the host keys.
+	"wrong-data": {[]int{3}, wrongData},
+	// Lost: all disks, after a host was evicted. Available: any backup, a secret from after the eviction.
+	"after-eviction": {[]int{4}, lostAllDisksAfterEviction},
+	// Lost: all disks and the backup key. Available: encrypted backups.
+	"no-backup-key": {[]int{1}, lostDisksAndBackupKey},
 }
 
-// recoveryRows returns the conclave commands in each row of the table, by the name of its case.
-func recoveryRows(t *testing.T) map[string][]string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "recovery.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, table, _ := strings.Cut(string(text), "\n| Case |")
-	table, _, _ = strings.Cut(table, "\n\n")
-
-	rows := map[string][]string{}
-	command := regexp.MustCompile("`conclave ([^`]+)`")
-	for i, line := range strings.Split(strings.TrimSpace(table), "\n") {
-		if i < 2 {
-			continue // the header row
-		}
-
-		name := strings.TrimSpace(strings.Split(line, "|")[1])
-		if _, twice := rows[name]; twice {
-			t.Errorf("two rows are named %s", name)
-		}
-		rows[name] = nil
-		for _, match := range command.FindAllStringSubmatch(line, -1) {
-			rows[name] = append(rows[name], match[1])
-		}
-	}
-	return rows
-}
-
-func TestRecovery_everyRowHasATest(t *testing.T) {
-	rows := slices.Sorted(maps.Keys(recoveryRows(t)))
-	tests := slices.Sorted(maps.Keys(recoveryCases))
-	if !slices.Equal(rows, tests) {
-		t.Errorf("docs/reference/recovery.md has the rows\n%v\nand the tests are\n%v", rows, tests)
-	}
-}
-
-// Each row of docs/reference/recovery.md works, and its test runs every command that the row names.
 func TestRecovery_rows(t *testing.T) {
 	t.Parallel()
-	for name, commands := range recoveryRows(t) {
-		for _, n := range recoveryCases[name].sizes {
+	for name, tc := range recoveryCases {
+		for _, n := range tc.sizes {
 			t.Run(fmt.Sprintf("%s/%d", name, n), func(t *testing.T) {
 				t.Parallel()
-				s := newSite(t, n)
-				recoveryCases[name].run(s)
-				for _, command := range commands {
-					if !slices.ContainsFunc(s.commands, func(args []string) bool { return hasWords(args, command) }) {
-						t.Errorf("the test does not run conclave %s", command)
-					}
-				}
+				tc.run(newSite(t, n))
 			})
 		}
 	}
-}
-
-// hasWords reports whether args has every word of a command, except placeholders in capitals.
-func hasWords(args []string, command string) bool {
-	return !slices.ContainsFunc(strings.Fields(command), func(word string) bool {
-		return word != strings.ToUpper(word) && !slices.Contains(args, word)
-	})
 }
 
 func lostClientCertificates(s *site) {

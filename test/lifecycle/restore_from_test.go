@@ -46,7 +46,11 @@ func (w *world) restoreFrom(standby *host) {
 	w.awaitShipped()
 
 	w.loseEverything(hosts, w.shipped)
-	w.checkChoice(w.startRestore(hosts, "--restore-from", w.location(w.source)), w.source, w.destination)
+	restore := w.startRestore
+	if w.step%4 < 2 {
+		restore = w.requestRestore
+	}
+	w.checkChoice(restore(hosts, "--restore-from", w.location(w.source)), w.source, w.destination)
 	w.abandonedBranches = nil
 
 	if standby != nil { // any of the hosts can be the standby now, and the model has only voters
@@ -147,6 +151,26 @@ func (w *world) startRestore(hosts []*host, flags ...string) []string {
 			fail(available, "the restore is refused without a remedy that works: %s", refusal)
 		}
 	}
+}
+
+// requestRestore is startRestore with conclave restore on each host, which then starts with its usual flags.
+func (w *world) requestRestore(hosts []*host, flags ...string) []string {
+	for _, h := range hosts {
+		command := slices.Concat([]string{"restore", "--yes"}, w.serverFlags(h))
+		out, err := w.try(slices.Concat(command, flags)...)
+		if choice := candidate.FindStringSubmatch(out); err != nil && choice != nil && h == hosts[0] {
+			flags = append(flags, choiceFlag, choice[1])
+			out, err = w.try(slices.Concat(command, flags)...)
+		}
+		if err != nil {
+			fail(available, "the restore is refused without a remedy that works: %s", out)
+		}
+	}
+
+	if refusal := w.tryRestore(hosts); refusal != "" {
+		fail(available, "a restore that was previewed fails at the start: %s", refusal)
+	}
+	return flags
 }
 
 // checkChoice verifies that a restore from some stores has needed a choice only if there was one to make.

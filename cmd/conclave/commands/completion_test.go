@@ -255,7 +255,7 @@ func TestCandidates_coverAllNames(t *testing.T) {
 			}
 		}
 		for _, f := range c.Flags {
-			if _, ok := f.(*cli.StringFlag); ok && path != "doctor" && path != "reset" { // which have the server's flags
+			if _, ok := f.(*cli.StringFlag); ok && path != "doctor" && path != "reset" && path != "restore" { // which have the server's flags
 				check(path, "--"+f.Names()[0])
 			}
 		}

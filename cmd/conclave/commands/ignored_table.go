@@ -21,7 +21,7 @@ type ignoreRule struct {
 
 func (u ignoreRule) appliesTo(path string) bool {
 	if u.commands == nil {
-		return path != "doctor" && path != "reset"
+		return path != "doctor" && path != "reset" && path != "restore"
 	}
 	return slices.Contains(u.commands, path)
 }
@@ -84,7 +84,7 @@ var unusedFlags = []ignoreRule{
 	{commands: []string{"dns serve"}, flags: connectionFlags("discovery-srv-name"), reason: offlineCommand},
 	{commands: []string{"cert ca init", "cert ca import", "discovery serve"}, flags: connectionFlags(passphraseFlag), reason: offlineCommand},
 	{commands: []string{"recover"}, flags: connectionFlags(passphraseFlag), reason: `recover uses only its own flags, which follow the word "recover"`},
-	{commands: []string{"reset"}, flags: connectionFlags(settings.Taken()...), reason: "reset works on this host's files, with the server's settings"},
+	{commands: []string{"reset", "restore"}, flags: connectionFlags(settings.Taken()...), reason: "the command works on this host's files, with the server's settings"},
 	{commands: []string{"dev"}, flags: connectionFlags("debug"), reason: "dev starts its own cluster"},
 	{commands: []string{"cert request"}, when: not(withFlag("id-token-file", "id-token-command")), flags: connectionFlags("endpoints", "discovery-srv-server"), reason: "the join token identifies both sides"},
 	{commands: []string{"cert request"}, flags: session.CredentialFlags, reason: "the OIDC token identifies the caller"},
@@ -108,7 +108,7 @@ var unusedFlags = []ignoreRule{
 	},
 
 	{commands: []string{
-		"follow", "register", "recover", "reset", "auth explain", "snapshot keygen", "check probe", "check rollout", "dns zone",
+		"follow", "register", "recover", "reset", "restore", "auth explain", "snapshot keygen", "check probe", "check rollout", "dns zone",
 		"cert issue", "cert renew", "cert request", "cert crl", "cert ca init", "cert ca import", "cluster-secret new", "cluster-secret rotate", "host-key new",
 		"login-rule set", "login-rule remove",
 	}, when: func(c *cli.Context) bool { return otherFormat(c) && !isJSON(c) }, flags: []string{"write-out"}, reason: "this command supports only simple and json"},

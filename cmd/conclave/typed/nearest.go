@@ -13,7 +13,7 @@ var SameWords = map[string][]string{
 
 // OldWords are v2 words whose meaning has changed, with what to write today.
 var OldWords = map[string]string{
-	"mk": "put", "update": "put", "delete": "del", "backup": "snapshot save", "restore": "snapshot restore", "hashkv": "endpoint hashkv",
+	"mk": "put", "update": "put", "delete": "del", "backup": "snapshot save", "hashkv": "endpoint hashkv",
 	"start": "", "server": "", "status": "endpoint status", "health": "endpoint health", "members": "member list",
 }
 

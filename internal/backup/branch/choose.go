@@ -256,6 +256,9 @@ func (c Choice) Window(target segment.Target) (*Branch, segment.Window, error) {
 	return b, w, err
 }
 
+// Incarnation returns the incarnation ID of the cluster that wrote the chosen branch.
+func (c Choice) Incarnation() string { return c.tree.incarnation(c.Head) }
+
 // ForkFrom returns the point at which the chosen branch's lineage left an ancestor, or zero if that is
 // unknown.
 func (c Choice) ForkFrom(ancestor *Branch) Mark {

@@ -50,8 +50,11 @@ func (u unit) read(path string) {
 }
 
 // user returns the value of User=, or "".
-func (u unit) user() string {
-	values := u["User"]
+func (u unit) user() string { return u.last("User") }
+
+// last returns the value of a setting that has only one, or "".
+func (u unit) last(setting string) string {
+	values := u[setting]
 	if len(values) == 0 {
 		return ""
 	}
@@ -76,4 +79,20 @@ func (u unit) chowns(path string) bool {
 		words := strings.Fields(command)
 		return strings.HasSuffix(words[0], "chown") && slices.Contains(words, path)
 	})
+}
+
+// hiddenBy returns the setting that hides a path from the service, or "". A bind mount may make any path visible.
+func (u unit) hiddenBy(path string) string {
+	if len(u["BindPaths"])+len(u["BindReadOnlyPaths"]) > 0 {
+		return ""
+	}
+
+	for setting, dirs := range map[string][]string{"ProtectHome": {"/home", "/root", "/run/user"}, "PrivateTmp": {"/tmp", "/var/tmp"}} {
+		value := u.last(setting)
+		hides := !slices.Contains([]string{"", "no", "false", "off", "0", "read-only"}, value)
+		if hides && slices.ContainsFunc(dirs, func(dir string) bool { return within(dir, path) }) {
+			return setting + "=" + value
+		}
+	}
+	return ""
 }

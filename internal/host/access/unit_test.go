@@ -65,3 +65,24 @@ func TestUser_awaitsOnlyWhatTheUnitCorrects(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckVisible(t *testing.T) {
+	sandboxed := unit{"ProtectHome": {"yes"}, "PrivateTmp": {"yes"}}
+	for _, tc := range []struct {
+		service unit
+		path    string
+		hidden  bool
+	}{
+		{sandboxed, "/root/backup.db", true},
+		{sandboxed, "/var/tmp/backups", true},
+		{sandboxed, "/srv/backups", false},
+		{sandboxed, "s3://backups/prod", false},
+		{unit{"ProtectHome": {"yes", "read-only"}}, "/home/backups", false},
+		{unit{"PrivateTmp": {"yes"}, "BindReadOnlyPaths": {"/tmp/backups"}}, "/tmp/backups", false},
+		{nil, "/tmp/backups", false},
+	} {
+		if err := checkVisible(tc.service, tc.path); (err != nil) != tc.hidden {
+			t.Errorf("%s with %v: %v", tc.path, tc.service, err)
+		}
+	}
+}

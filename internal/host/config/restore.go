@@ -69,6 +69,15 @@ func LocalPath(location string) string {
 	return location
 }
 
+// AbsoluteLocation returns a backup location that does not depend on the working directory.
+func AbsoluteLocation(location string) string {
+	if location == "" || strings.Contains(location, "://") || backup.Command(location) != "" {
+		return location
+	}
+	absolute, _ := filepath.Abs(location) // it fails only without a working directory
+	return absolute
+}
+
 // RestoreFile returns the path of --restore-from if that is a single file, and otherwise "".
 func RestoreFile(c Config) string {
 	path := LocalPath(c.RestoreFrom)

@@ -60,6 +60,7 @@ type Candidate struct {
 	last             start.Step
 	unreachableSince map[string]time.Time // since when each address has been silent
 	reason           string               // as last logged
+	warnedOfFlag     bool                 // by warnIfFlagUnused
 	// founding: Run has set the identity of a founder. stopWatching ends WatchPlan.
 	founding     bool
 	stopWatching func()
@@ -167,6 +168,8 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 		switch {
 		case err != nil:
 			return step, err
+		case c.h.Request.Waits() && c.evidence.ForgoesRestore(step):
+			return step, c.withdrawRequest()
 		case c.founding && abandonsPlan(step): // the identity is only valid for that plan
 			return step, ErrPlanChanged
 		case step.Action == start.Refuse && step.Problem.Cause == start.Disagreement:
@@ -222,9 +225,14 @@ func (c *Candidate) pause(ctx context.Context, step start.Step) error {
 // round asks all hosts once, and stores and publishes the decision.
 func (c *Candidate) round(ctx context.Context) (start.Step, error) {
 	step, err := c.decide(ctx)
-	if err != nil || !c.needsConsent() {
+	if err != nil {
 		return step, err
 	}
+	c.warnIfFlagUnused(step)
+	if !c.needsConsent() {
+		return step, nil
+	}
+
 	if next, changed := c.record.Apply(step.Formation); changed {
 		if err := c.store(next); err != nil {
 			return step, err

@@ -28,13 +28,14 @@ func TestNotices_ofSettings(t *testing.T) {
 	c.RestoreFrom = filepath.Join(t.TempDir(), "snapshot.db")
 	testkit.Must(t, os.WriteFile(c.RestoreFrom, nil, 0o600))
 
-	found := testhealth.Of(Settings(c)...)
+	found := testhealth.Of(Settings(c, true)...)
 	testhealth.Provoked(t, "auto-repair", found...)
 	testhealth.Provoked(t, "strict-reconfig-check", found...)
 	testhealth.Provoked(t, "audit-log", found...)
 	testhealth.Provoked(t, "bcrypt-cost", found...)
 	testhealth.Provoked(t, "force-new-cluster", found...)
 	testhealth.Provoked(t, "restore-from", found...)
+	testhealth.Provoked(t, "restore-from-unused", found...)
 	testhealth.Provoked(t, "restore-key-file", found...)
 	testhealth.Provoked(t, "file-unreadable", testhealth.Of(NewFiles(t.Context(), c).Notices()...)...)
 }

@@ -54,6 +54,6 @@ func TestSettings_notes(t *testing.T) {
 	} {
 		c := config.NewConfig()
 		change(&c)
-		wantNote(t, want, append(Settings(c), NewFiles(t.Context(), c).Notices()...), want)
+		wantNote(t, want, append(Settings(c, false), NewFiles(t.Context(), c).Notices()...), want)
 	}
 }

@@ -14,7 +14,8 @@ import (
 )
 
 // Settings returns the notes about a member's configuration. It checks files, so call it once, at the start.
-func Settings(c config.Config) (notes []*Notice) {
+// joined says that this start has joined a running cluster.
+func Settings(c config.Config, joined bool) (notes []*Notice) {
 	restoreLacksKey := c.RestoreFrom != "" && len(c.BackupEncryptTo) > 0 && c.RestoreKeyFile == ""
 	for _, rule := range []struct {
 		applies bool
@@ -26,6 +27,7 @@ func Settings(c config.Config) (notes []*Notice) {
 		{int(c.BcryptCost) < token.MinCost || int(c.BcryptCost) > token.MaxCost, health.BcryptCostIgnored},
 		{c.ForceNewCluster, health.ForceNewClusterLeft},
 		{restoresFromFile(c), health.RestoreFromFile},
+		{c.RestoreFrom != "" && joined, health.RestoreFromUnused},
 		{restoreLacksKey, health.RestoreKeyMissing},
 	} {
 		if rule.applies {

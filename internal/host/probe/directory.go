@@ -23,7 +23,7 @@ func (p *Prober) Directory(ctx context.Context) error {
 		return nil // EtcdDirectory checks the rest
 	}
 
-	h, err := host.New(p.cfg, zerolog.Nop())
+	h, err := host.ForStart(p.cfg, zerolog.Nop())
 	if err != nil {
 		return err
 	}

@@ -173,7 +173,8 @@ func (d *dryRun) newPeerProbe(plan bootstrap.Plan) (*peerProbe, error) {
 		return a, nil
 	}
 
-	if d.isCandidate() { // like package join: peers would refuse the ID of a member that had this address
+	restores := d.host.Fresh && d.host.Config.RestoreFrom != ""
+	if d.isCandidate() || restores { // like package join: peers would refuse the ID of a member that had this address
 		plan.Self = ^plan.Self
 	}
 	plan.Self = cmp.Or(d.removed.MemberID, plan.Self) // the directory still has that member's certificates

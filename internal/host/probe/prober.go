@@ -44,7 +44,10 @@ func New(ctx context.Context, cfg config.Config, remote bool) *Prober {
 	}
 
 	h, settingsErr := outage.Within(ctx, doctor.Limit, "a file that the settings name", func() (*host.Host, error) {
-		return host.New(cfg, zerolog.Nop())
+		if remote {
+			return host.New(cfg, zerolog.Nop())
+		}
+		return host.ForStart(cfg, zerolog.Nop())
 	})
 	p := &Prober{cfg: cfg, settingsErr: settingsErr, remote: remote}
 

@@ -38,6 +38,8 @@ type Plan struct {
 	// ToDelete has the files to delete, and KeptRecords the host records that stay.
 	ToDelete, KeptRecords []string
 	Warnings              []string
+	// DropsRequest reports that a restore request is deleted.
+	DropsRequest bool
 	// NoRecord reports that Options.ForgetCluster has found nothing to delete.
 	NoRecord bool
 	// Resumed reports that Run has first finished an interrupted reset.
@@ -45,7 +47,9 @@ type Plan struct {
 }
 
 // Empty reports whether there is nothing to do.
-func (p Plan) Empty() bool { return p.Aside == datadir.Aside{} && len(p.ToDelete) == 0 }
+func (p Plan) Empty() bool {
+	return p.Aside == datadir.Aside{} && len(p.ToDelete) == 0 && !p.DropsRequest
+}
 
 func (p *Plan) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
@@ -53,25 +57,11 @@ func (p *Plan) warn(format string, args ...any) {
 
 // Run resets the stopped member with the given settings, and returns what it has done.
 func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) {
-	if len(cfg.AdvertiseClientURLs) == 0 { // a one-off container has the member's variables, but not its flags
-		cfg.ListenClientURLs = nil
-	}
-
-	h, err := host.New(cfg, zerolog.Nop())
+	h, p, err := lock(cfg, nil)
 	if err != nil {
 		return p, err
 	}
-
-	p = Plan{DataDir: h.Dir.Path, Resumed: h.Dir.ResetPending()}
-	if err := h.Lock(); errors.Is(err, durable.ErrInUse) {
-		return p, inUse(h.Dir.Path)
-	} else if err != nil {
-		return p, err
-	}
 	defer func() { err = errors.Join(err, h.Dir.Close()) }()
-
-	p.Member, _, _ = h.Dir.Load() // an unusable directory is a reason for a reset
-	h.SetIdentity(p.Member)
 
 	if err := p.addRecords(h, o); err != nil {
 		return p, err
@@ -80,6 +70,7 @@ func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) 
 		if err := p.addData(ctx, h); err != nil {
 			return p, err
 		}
+		p.DropsRequest = h.Dir.HasRequestFiles()
 	}
 
 	if p.Empty() {
@@ -89,6 +80,34 @@ func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) 
 		return p, err
 	}
 	return p, p.execute(h)
+}
+
+// lock locks the data directory of a stopped member, and begins a plan for it. The request may be nil. The caller
+// closes the host's Dir.
+func lock(cfg config.Config, request *datadir.RestoreRequest) (*host.Host, Plan, error) {
+	h, err := host.WithRequest(withoutListeners(cfg), request, zerolog.Nop())
+	if err != nil {
+		return nil, Plan{}, err
+	}
+
+	p := Plan{DataDir: h.Dir.Path, Resumed: h.Dir.ResetPending()}
+	if err := h.Lock(); errors.Is(err, durable.ErrInUse) {
+		return nil, p, inUse(h.Dir.Path)
+	} else if err != nil {
+		return nil, p, err
+	}
+
+	p.Member, _, _ = h.Dir.Load() // an unusable directory is a reason for a reset
+	h.SetIdentity(p.Member)
+	return h, p, nil
+}
+
+// withoutListeners makes the settings of a one-off container valid, which has the member's variables, but not its flags.
+func withoutListeners(cfg config.Config) config.Config {
+	if len(cfg.AdvertiseClientURLs) == 0 {
+		cfg.ListenClientURLs = nil
+	}
+	return cfg
 }
 
 // addRecords plans the deletion of host records, and of the file that marks the member as superseded.
@@ -131,7 +150,18 @@ func (p *Plan) addRecords(h *host.Host, o Options) error {
 }
 
 // addData plans the move of the data and the log.
-func (p *Plan) addData(ctx context.Context, h *host.Host) (err error) {
+func (p *Plan) addData(ctx context.Context, h *host.Host) error {
+	if err := p.planAside(h); err != nil {
+		return err
+	}
+	if h.Dir.CheckState() == nil || h.Dir.HasLog() {
+		p.checkPeers(ctx, h)
+	}
+	return nil
+}
+
+// planAside sets Aside, unless the files are in use or the settings omit the log.
+func (p *Plan) planAside(h *host.Host) (err error) {
 	d := h.Dir
 	id := p.Member
 	// The recorded path is not used in place of the flag, because a copy of a directory names the original's log.
@@ -149,9 +179,6 @@ func (p *Plan) addData(ctx context.Context, h *host.Host) (err error) {
 
 	if p.Aside.Log != "" && (id.Instance == "" || raftstore.CheckLogOwner(d.WAL, id.Instance, id.NewLog) != nil) {
 		p.warn("the log in %s may belong to another data directory; check --data-dir, --wal-dir and their mounts", d.WAL)
-	}
-	if d.CheckState() == nil || d.HasLog() {
-		p.checkPeers(ctx, h)
 	}
 	return nil
 }
@@ -177,6 +204,12 @@ func (p *Plan) checkPeers(ctx context.Context, h *host.Host) {
 
 // execute deletes the host records last, so that an interruption never leaves old data without its guard.
 func (p *Plan) execute(h *host.Host) (err error) {
+	if p.DropsRequest { // first, because an empty directory would revive a void request
+		if err := h.Dir.DropRequest(); err != nil {
+			return fmt.Errorf("cannot delete the restore request: %w", err)
+		}
+	}
+
 	if p.Aside != (datadir.Aside{}) {
 		if err := checkStopped(h.Dir); err != nil { // the confirmation may have taken long
 			return err

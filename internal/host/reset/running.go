@@ -17,7 +17,7 @@ import (
 )
 
 func inUse(path string) error {
-	return fmt.Errorf("cannot reset %q: it is %w; stop the member first", path, durable.ErrInUse)
+	return fmt.Errorf("cannot change %q: it is %w; stop the member first", path, durable.ErrInUse)
 }
 
 // checkStopped finds the processes that the lock of the data directory does not exclude: etcd, and a member of

@@ -143,7 +143,22 @@ var bootstrapDecisions = []decisionCase{
 		e.Peers[0] = servingPeer(urlB, 2, ourCluster)
 		e.Peers[0].Members = nil
 	}, Wait, NoMember, 0},
-	{"existing, and silence", emptyHost, func(e *Evidence) { e.Settings.Existing = true }, Wait, NoMember, AllowRestore},
+	{"existing, and silence", emptyHost, func(e *Evidence) { e.Settings.Existing = true }, Wait, NoMember, RestoreBackup},
+	{"a request, and the old cluster runs", emptyHost, func(e *Evidence) {
+		e.Settings.Restore = true
+		e.Settings.Request = &Request{Replaces: []Cluster{ourCluster}}
+		e.Peers[0] = withListedMember(servingPeer(urlB, 2, ourCluster), bootstrap.Member{ID: 9})
+	}, Wait, OtherCluster, RequestRestore},
+	{"a request, and added to another cluster", emptyHost, func(e *Evidence) {
+		e.Settings.Restore = true
+		e.Settings.Request = &Request{Replaces: []Cluster{otherCluster}}
+		e.Peers[0] = withListedMember(servingPeer(urlB, 2, ourCluster), bootstrap.Member{ID: 9})
+	}, Join, "", 0},
+	{"a canceled request, and alone", emptyHost, func(e *Evidence) {
+		e.Settings.Existing = true
+		e.Settings.Request = &Request{Withdrawn: true}
+		e.Peers = nil
+	}, Refuse, WrongData, RestoreBackup},
 	{"existing, and all ports closed", emptyHost, func(e *Evidence) {
 		e.Settings.Existing = true
 		e.Peers[0].Reach = ConnRefused

@@ -30,7 +30,7 @@ func (e Evidence) addDNSHint(s Step) Step {
 
 	checkDNS := Problem{}.or(FixSettings, "check that the DNS servers are running and accept queries from this host")
 	s.Problem.Remedies = slices.DeleteFunc(slices.Concat(checkDNS.Remedies, s.Problem.Remedies), func(r Remedy) bool {
-		return slices.Contains([]Fix{RestoreBackup, AllowRestore, ForgetCluster, SetAside}, r.Fix)
+		return slices.Contains([]Fix{RestoreBackup, ForgetCluster, SetAside}, r.Fix)
 	})
 	return s
 }

@@ -74,9 +74,19 @@ var worldEvents = []event{
 	}},
 	{"pass --restore-from to all hosts", func(w *world, _ *host) {
 		if w.backup != 0 {
-			w.restoreAll(nil, 0, start.RestoreBackup)
+			w.passRestoreFrom()
 		}
 	}},
+}
+
+// passRestoreFrom restarts the operator's hosts with --restore-from.
+func (w *world) passRestoreFrom() {
+	for h := range w.all() {
+		if !h.restore && !w.isForeign(h) {
+			h.restore = true
+			h.restart()
+		}
+	}
 }
 
 // changeAddress gives a host a new address. Discovery or the static list follows it.

@@ -48,8 +48,10 @@ type Settings struct {
 	JoinToken bool
 	// OwnCertificates: the peers use the operator's certificates, and not the built-in CA.
 	OwnCertificates bool
-	// Restore is set by --restore-from, and RestoreIncarnation by --restore-incarnation.
+	// Restore is set by --restore-from or a Request, and RestoreIncarnation by --restore-incarnation.
 	Restore, RestoreIncarnation bool
+	// Request is what conclave restore has left, or nil. It has replaced Existing, Auto and Restore.
+	Request *Request
 	// Timeout is --discovery-timeout. NoPeerTimeout bounds a join while every address refuses connections.
 	Timeout, NoPeerTimeout time.Duration
 	ElectionTimeout        time.Duration

@@ -46,7 +46,7 @@ func respectSilence(e Evidence) Step {
 		}
 		return newProblem(SilentHosts, "not restoring, because hosts that may still have newer data do not respond; missing %s", describe(missing)).withPeers(missing...).
 			or(StartHosts, "start them").
-			or(UnlistHosts, "if they are permanently lost, remove them from discovery, or pass --restore-incarnation with the ID that --restore-dry-run shows%s", extraAdvice).wait(0)
+			or(UnlistHosts, "if they are permanently lost, remove them from discovery, or %s%s", e.Settings.adviceMajority(), extraAdvice).wait(0)
 	}
 
 	if len(records) == 0 || len(missing) == 0 {
@@ -54,7 +54,7 @@ func respectSilence(e Evidence) Step {
 	}
 	p := newProblem(SilentHosts, "not forming an empty cluster: %s has been a member of cluster %x, whose data may be at %s", e.recordOwner(records[0]), records[0].ClusterID, describe(missing)).withPeers(missing...).
 		or(StartHosts, "start those hosts, and list them in discovery").
-		or(RestoreBackup, "if all disks of that cluster are permanently lost, start all hosts with --restore-from")
+		orRestore("if all disks of that cluster are permanently lost")
 	return e.orForget(p, records).wait(0)
 }
 
@@ -165,10 +165,10 @@ func (e Evidence) formationProblem(d formation.Decision, view formation.View) Pr
 			or(StartOver, "if one of them is permanently lost and no cluster has ever served, stop all hosts, and on each").runOnHost("reset").
 			then("start them again")
 		if len(e.records()) > 0 || e.Settings.Restore { // a cluster has served
-			p = p.or(AllowRestore, "if all disks of the former cluster are lost, do the same, and add --restore-from")
+			p = p.orRestore("if all disks of the former cluster are lost")
 		}
 	case len(joining) > 0:
-		p = p.withPeers(joining...).or(AllowRestore, "hosts that only join cannot form or restore a cluster: see the log at %s", describe(joining))
+		p = p.withPeers(joining...).or(RestoreBackup, "hosts that only join cannot form or restore a cluster: see the log at %s", describe(joining))
 	case e.lacksFounders(view) && len(view.Unreachable) <= e.Ticket.Size/2: // not a remedy, because this wait is normal
 		p.Reason += "; start the other hosts, and list them in discovery"
 		if e.Settings.Restore {

@@ -40,7 +40,7 @@ func (w *world) local(h *host) start.Evidence {
 	d := h.disk
 	e := start.Evidence{
 		Settings: start.Settings{
-			Name: h.addr.name(), PeerURLs: h.addr.urls(), Existing: h.existing, Restore: h.restore,
+			Name: h.addr.name(), PeerURLs: h.addr.urls(), Existing: h.onlyJoins(), Restore: h.restores(), Request: w.requestOf(h),
 			NeedsConsent: w.autopilot, Autopilot: w.autopilot, CanRejoin: w.autopilot,
 			Timeout: time.Minute, NoPeerTimeout: time.Minute, ElectionTimeout: time.Second,
 		},
@@ -255,7 +255,7 @@ func (h *host) memberStatus() formation.Status {
 }
 
 func (w *world) status(h *host) formation.Status {
-	r := formation.Record{Ticket: h.ticket.toTicket(), Consent: h.ticket.consent.toPlan(), Joining: h.ticket.joining || h.existing}
+	r := formation.Record{Ticket: h.ticket.toTicket(), Consent: h.ticket.consent.toPlan(), Joining: h.ticket.joining || h.onlyJoins()}
 	return r.Status(clusterSize, h.proposal.toPlan())
 }
 
@@ -268,6 +268,17 @@ func (w *world) identity(c clusterRef, complete bool) start.Cluster {
 		id.Ancestors = append(id.Ancestors, text(ancestor))
 	}
 	return id
+}
+
+func (w *world) requestOf(h *host) *start.Request {
+	if h.request.state == noRequest {
+		return nil
+	}
+	r := &start.Request{Withdrawn: h.request.state == requestWithdrawn}
+	for _, c := range h.request.replaces.addresses() {
+		r.Replaces = append(r.Replaces, w.identity(clusterRef(c), true))
+	}
+	return r
 }
 
 func (w *world) recordOf(h *host) *start.Record {

@@ -145,16 +145,21 @@ func (w *world) seekCluster(h *host) {
 		w.loadTicket(h)
 	}
 
-	step := start.Decide(w.asCandidate(h))
+	evidence := w.asCandidate(h)
+	step := start.Decide(evidence)
 	if w.autopilot {
 		h.applyFormation(step.Formation)
+	}
+	if h.request.state == requestWaits && evidence.ForgoesRestore(step) {
+		w.checkWithdrawal(h, step)
+		h.request.state = requestWithdrawn
+		h.setPhase(booting)
+		return
 	}
 
 	switch step.Action {
 	case start.Form, start.Restore:
-		if h.existing {
-			w.violate(createdByJoiner)
-		}
+		w.checkFounder(h, step.Action)
 
 		h.phase = founding
 		h.needsAll = step.NeedsAll || step.Action == start.Restore
@@ -222,7 +227,7 @@ func (w *world) firstStart(h *host) {
 			agreed = append(agreed, p)
 			begun = p // if it has moved, it dials this host
 		case !h.founders.has(p.addr):
-		case p.phase == founding && p.founders == h.founders && p.restore == h.restore:
+		case p.phase == founding && p.founders == h.founders && p.restores() == h.restores():
 			agreed = append(agreed, p)
 		case p.phase == running:
 			strangers |= setOf(p.addr)
@@ -260,11 +265,11 @@ func (w *world) create(h *host, agreed []*host) {
 			c.ancestors |= w.lineage(r.cluster, r.complete)
 		}
 	}
-	if h.restore {
+	if h.restores() {
 		c.ancestors |= setOf(w.backup)
 	}
 
-	w.checkCreation(agreed, h.restore)
+	w.checkCreation(agreed, h.restores())
 	ref := w.addCluster(c)
 	for _, p := range agreed {
 		w.becomeMember(p, ref, uint8(p.addr), log)
@@ -281,6 +286,7 @@ func (w *world) lineage(c clusterRef, complete bool) set {
 
 func (w *world) becomeMember(h *host, c clusterRef, member uint8, log replica) {
 	h.disk = disk{content: start.Member, cluster: c, member: member, addr: h.addr, log: log, path: h.disk.path}
+	h.request = request{}
 	w.saveRecord(h)
 	h.setPhase(running)
 }

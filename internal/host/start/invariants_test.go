@@ -15,6 +15,8 @@ const (
 	restoredDespiteSilence
 	createdBesideData
 	createdByJoiner
+	emptiedByRequest
+	joinedReplaced
 	changedCluster
 	originalStopped
 	continuedStopped
@@ -40,6 +42,8 @@ func (v violation) String() string {
 		restoredDespiteSilence: "hosts restored a backup while a listed host was silent",
 		createdBesideData:      "hosts formed or restored a cluster beside a member that they could reach",
 		createdByJoiner:        "a host with --initial-cluster-state existing began to form or restore a cluster",
+		emptiedByRequest:       "a host that was told to restore, and perhaps to cancel, began to form an empty cluster",
+		joinedReplaced:         "a host gave up its restore for the cluster that it was to replace",
 		changedCluster:         "a host joined another cluster than its own, without an operator",
 		originalStopped:        "a member that a quorum works with has exited",
 		continuedStopped:       "a recovery has stopped a member whose cluster has continued since",
@@ -87,6 +91,29 @@ func (w *world) exempt(e exemption) {
 	}
 }
 
+// checkFounder is called before a host begins to form or restore a cluster.
+func (w *world) checkFounder(h *host, action start.Action) {
+	switch {
+	case h.request.state != noRequest && action == start.Form:
+		w.violate(emptiedByRequest)
+	case h.onlyJoins():
+		w.violate(createdByJoiner)
+	}
+}
+
+// checkWithdrawal is called before a host gives up its request, in order to join a cluster. A request that waits never joins.
+func (w *world) checkWithdrawal(h *host, step start.Step) {
+	urls := slices.Clone(step.Problem.URLs)
+	for _, p := range step.Cluster {
+		urls = append(urls, p.URL)
+	}
+	for _, a := range addressesOf(urls).addresses() {
+		if p := w.at(a); p != nil && p.phase == running && h.request.replaces&setOf(p.disk.cluster) != 0 {
+			w.violate(joinedReplaced)
+		}
+	}
+}
+
 // checkCreation is called before hosts form or restore a cluster.
 func (w *world) checkCreation(founders []*host, restore bool) {
 	required := w.listed
@@ -120,6 +147,10 @@ func (w *world) checkCreation(founders []*host, restore bool) {
 
 // checkJoin is called before a host asks a cluster to add it, and before it joins.
 func (w *world) checkJoin(h *host, c clusterRef) {
+	if h.request.state == requestWaits {
+		w.violate(joinedReplaced)
+	}
+
 	own := h.record.cluster
 	if h.disk.content == start.Removed {
 		own = h.disk.cluster

@@ -188,7 +188,7 @@ func awaitAddition(e Evidence) Step {
 	if p.Remedies == nil && own[0].ListedAs.ID != 0 && !slices.ContainsFunc(own, Peer.isMember) { // this host has lost its ticket
 		p = p.or(StartOver, "if its founders keep waiting for this host and no cluster has ever served, stop all hosts, and on each").runOnHost("reset").
 			then("start them again").
-			or(AllowRestore, "if all disks of a former cluster are lost, do the same, and add --restore-from")
+			orRestore("if all disks of a former cluster are lost")
 	}
 
 	step := p.orLeaveRecorded(e, own).wait(e.waitLimit())
@@ -248,7 +248,7 @@ func (e Evidence) notAdded(running []Peer) Step {
 		p = newProblem(NoMember, "no member of the cluster at %s has published its name yet", describe(running))
 		if !slices.ContainsFunc(running, Peer.isMember) { // they may be waiting for this host as a founder
 			p = p.or(StartHosts, "if those hosts have lost their data, start the members that have theirs").
-				or(AllowRestore, "if all disks are lost, start all hosts with --restore-from, and without --initial-cluster-state existing")
+				orRestore("if all disks are lost")
 		}
 		return p.wait(s.Timeout)
 	default:
@@ -266,6 +266,7 @@ func (e Evidence) notAdded(running []Peer) Step {
 	}
 
 	switch {
+	case s.requested(): // ForgoesRestore
 	case s.Restore:
 		p.Reason = "--restore-from does not apply, because " + running[0].URL + " is a member of an existing cluster: " + p.Reason
 		p = p.or(SetOthersAside, "to replace that cluster, first stop all its members, and on their hosts").runOnHost("reset")
@@ -296,6 +297,9 @@ func awaitMembers(e Evidence) Step {
 	}
 
 	others := filter(e.Peers, func(p Peer) bool { return e.inDiscovery(p) || !p.unreachable() })
+	if len(others) == 0 && !s.NeedsConsent && s.withdrawn() {
+		return e.orStopJoining(newProblem(WrongData, "--data-dir %q has no member, and its restore was canceled", e.Dir.Path)).refuse()
+	}
 	if len(others) == 0 && !s.NeedsConsent {
 		return newProblem(WrongData, "--initial-cluster-state \"existing\": the peer list contains only this member (%s)", e.Discovery.Plan).
 			or(FixSettings, "add the other members of the cluster").refuse()
@@ -322,21 +326,24 @@ func (e Evidence) orStopJoining(p Problem) Problem {
 		return p.or(SetAside, "if all of them have lost their data, stop this host and reset it").runOnHost("reset").then("see docs/recovery.md")
 	}
 
-	const restart = "start all hosts with --initial-cluster-state new and --restore-from"
-	condition := "if all disks are lost"
-	if e.Settings.Restore {
-		condition = "--restore-from has no effect on a host that only joins, as with --initial-cluster-state existing: " + condition
-	}
-	if e.Settings.NeedsConsent {
-		p = p.or(AllowRestore, "%s, stop this host and reset it", condition).runOnHost("reset").then(restart)
-	} else {
-		p = p.or(AllowRestore, "%s, %s", condition, restart)
+	switch s := e.Settings; {
+	case s.withdrawn():
+		return p.or(FixSettings, "to return to the data from before the restore, stop this host, and follow the output of").runOnHost("restore", "--cancel").
+			orRestore("to restore after all").
+			or(ForgetCluster, "only to let this host form an empty cluster, stop it and reset it").runOnHost("reset")
+	case s.requested():
+		return p.orRestore("if all disks are lost")
+	case s.Restore:
+		return p.orRestore("--restore-from has no effect on a host that only joins, as with --initial-cluster-state existing: if all disks are lost")
 	}
 
-	if e.Settings.Restore {
-		return p
+	const neverFormed = "only if there never was a cluster, or you have deleted it on purpose"
+	const formNew = "start all hosts with --initial-cluster-state new"
+	p = p.orRestore("if all disks are lost")
+	if e.Settings.NeedsConsent {
+		return p.or(ForgetCluster, neverFormed+", stop this host and reset it").runOnHost("reset").then(formNew)
 	}
-	return p.or(ForgetCluster, "only if there never was a cluster, or you have deleted it on purpose, do that without --restore-from")
+	return p.or(ForgetCluster, neverFormed+", "+formNew)
 }
 
 // isRelevant reports whether a member is at a listed address, or belongs to the recorded cluster.

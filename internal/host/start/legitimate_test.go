@@ -31,6 +31,13 @@ var tasks = []task{
 		h.wipeData()
 		h.snapshot = disk{} // the volumes of the former cluster are no longer legitimate
 	}), 0, 0},
+	{event{"restore on all hosts, although they only join", func(w *world, _ *host) {
+		for h := range w.all() {
+			h.existing = true
+			h.snapshot = disk{}
+		}
+		w.requestEverywhere()
+	}}, 0, 0},
 
 	// Without autopilot, the operator readmits the host.
 	{eventNamed("wipe the data of"), 0, 1},

@@ -24,7 +24,9 @@ type scenario struct {
 	recovered bool
 	// volumes: volumeEvents happen too.
 	volumes bool
-	events  int
+	// requests: requestEvents happen too.
+	requests bool
+	events   int
 	// script, if set, is the only sequence of events.
 	script []string
 }
@@ -39,6 +41,9 @@ var scenarios = []scenario{
 	{name: "static list after a recovery", hosts: 3, formed: true, recovered: true, events: 2},
 	{name: "autopilot with volumes", autopilot: true, hosts: 3, formed: true, volumes: true, events: 2},
 	{name: "static list with volumes", hosts: 3, formed: true, volumes: true, events: 2},
+	{name: "autopilot with restore requests", autopilot: true, hosts: 3, formed: true, requests: true, events: 2},
+	{name: "a standby with restore requests", autopilot: true, hosts: 4, formed: true, requests: true, events: 2},
+	{name: "static list with restore requests", hosts: 3, formed: true, requests: true, events: 2},
 }
 
 // TestModel runs Decide in every state that up to five hosts reach within a number of events. Between two
@@ -130,7 +135,10 @@ func newExplorer() *explorer {
 func explore(s scenario) *explorer {
 	x := newExplorer()
 	if s.volumes {
-		x.events = slices.Concat(hostEvents, volumeEvents)
+		x.events = slices.Concat(x.events, volumeEvents)
+	}
+	if s.requests {
+		x.events = slices.Concat(x.events, requestEvents)
 	}
 
 	level := x.visit(nil, s.firstState(), origin{})
@@ -252,7 +260,8 @@ func (x *explorer) remedy(w world) (next world, action string) {
 	// If there was intact data, a remedy must neither remove all of it nor lead to a second cluster beside it.
 	next.settle(forward, x.idle)
 	secondCluster := next.exemption != 0 && next.exemption != joinedWithoutRecord
-	if w.any(w.hasData) && (secondCluster || !next.any(next.hasData)) {
+	restoring := w.any(func(h *host) bool { return h.request.state == requestWaits }) // the operator has given the data up
+	if w.any(w.hasData) && !restoring && (secondCluster || !next.any(next.hasData)) {
 		next.violation = dataAbandoned
 	}
 	return next, action

@@ -95,6 +95,13 @@ func (w *world) withoutAdvice() string {
 		}
 		return "list or retire " + h.addr.name() // it waits until discovery lists it
 	}
+	if w.any(func(h *host) bool { return h.phase == founding && h.restores() }) {
+		if h := w.first(func(h *host) bool { return h.phase == founding && !h.restores() }); h != nil {
+			w.requestOn(setOf(h.addr))
+			return "request the restore on " + h.addr.name() // the restorer of the others asks for that
+		}
+	}
+
 	before := *w
 	if w.recoverSurvivor(true); *w != before {
 		return "recover a member without a leader" // status says that the quorum is lost
@@ -139,10 +146,12 @@ func (w *world) apply(h *host, p start.Problem, fix start.Fix) {
 		}
 	case start.RecoverSurvivor:
 		w.recoverSurvivor(false)
-	case start.RestoreBackup, start.AllowRestore:
-		if allLost && w.backup != 0 {
-			w.restoreAll(h, named, fix)
+	case start.RestoreBackup:
+		if allLost {
+			w.requestEverywhere()
 		}
+	case start.RequestRestore, start.CancelRestore:
+		w.settleRequest(h, named, fix)
 	case start.ForgetCluster, start.StartOver:
 		if allLost && w.backup == 0 { // nothing was ever stored
 			w.startOver()
@@ -294,22 +303,6 @@ func (w *world) recoverSurvivor(force bool) {
 func withoutFix(p start.Problem, fix start.Fix) start.Problem {
 	p.Remedies = slices.DeleteFunc(p.Remedies, func(r start.Remedy) bool { return r.Fix == fix })
 	return p
-}
-
-// restoreAll starts all hosts with --restore-from. AllowRestore also lets this host and the named ones form a cluster,
-// and withdraws all consents.
-func (w *world) restoreAll(at *host, named set, fix start.Fix) {
-	for h := range w.all() {
-		before := *h
-		onlyJoins := (h == at || named.has(h.addr)) && (h.existing || h.ticket.joining)
-		if fix == start.AllowRestore && h.disk.content == start.Empty && (onlyJoins || h.ticket.consent != plan{}) {
-			h.existing = false
-			h.ticket = ticket{}
-		}
-		if h.restore = !w.isForeign(h); *h != before {
-			h.restart()
-		}
-	}
 }
 
 func (w *world) startOver() {

@@ -26,6 +26,7 @@ type ruleExample struct {
 func (w ruleExample) explore() map[violation]*failure {
 	s := w.from
 	s.volumes = true
+	s.requests = true
 	s.events = len(w.script)
 	s.script = w.script
 	return explore(s).failures
@@ -50,9 +51,10 @@ var ruleExamples = map[string]ruleExample{
 		"remove the member of c", "stop a", "replace the machine of b", "start a second cluster with the same secret",
 	}, 0},
 
+	"awaitReplaced":    {autopilot, []string{"request a restore everywhere except on c"}, joinedReplaced},
 	"joinIfAdded":      {autopilot, []string{"wipe the data of a"}, deadEnd},
 	"awaitAddition":    {autopilot, []string{"wipe the data of a"}, deadEnd},
-	"awaitMembers":     {static, []string{"lose the database and the log of a", "lose the database and the log of b", "lose the database and the log of c"}, createdByJoiner},
+	"awaitMembers":     {static, []string{"request a restore everywhere, for a", "cancel the restore on a", "start a"}, emptiedByRequest},
 	"respectSilence":   {static, []string{"replace the machine of a", wipeAll}, foundedDespiteSilence},
 	"found":            {autopilot, nil, deadEnd},
 	"stopCopy":         {autopilot, []string{"clone a"}, copyRuns},

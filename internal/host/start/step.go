@@ -71,8 +71,9 @@ const (
 	SetOthersAside                 // reset the hosts
 	OnlyJoin                       // start the hosts without data with --initial-cluster-state existing
 	RecoverSurvivor                // run conclave recover on a survivor, if a majority of the disks is lost
-	RestoreBackup                  // start the hosts with --restore-from, if all disks are lost
-	AllowRestore                   // reset, and remove --initial-cluster-state existing, if all disks are lost
+	RestoreBackup                  // run conclave restore on all hosts, if all disks are lost
+	RequestRestore                 // run conclave restore on the hosts, to complete a restore that others have begun
+	CancelRestore                  // run conclave restore --cancel on this host
 	ForgetCluster                  // reset with --forget-cluster, if the cluster was deleted or the host is to leave it
 	ForgetSuccessor                // reset with --forget-successor, if the recovered cluster is lost or abandoned
 	StartOver                      // reset all hosts, if no cluster has ever served

@@ -78,6 +78,7 @@ type host struct {
 	addr              address // 0: there is no such host
 	phase             phase
 	existing, restore bool // --initial-cluster-state existing, and --restore-from
+	request           request
 	disk              disk
 	snapshot          disk // an earlier copy of disk
 	mistake           mistake
@@ -86,6 +87,27 @@ type host struct {
 	tickets           uint8 // how many it has had
 	process
 }
+
+// A request is what conclave restore leaves in the data directory.
+type request struct {
+	state    requestState
+	replaces set
+	aside    disk // the member that the command has set aside
+}
+
+type requestState uint8
+
+const (
+	noRequest requestState = iota
+	requestWaits
+	requestWithdrawn
+)
+
+// onlyJoins and restores are the settings as host.ApplyRequest returns them.
+func (h *host) onlyJoins() bool {
+	return h.request.state == requestWithdrawn || (h.existing && h.request.state == noRequest)
+}
+func (h *host) restores() bool { return h.restore || h.request.state == requestWaits }
 
 // process is the state that a host loses when its process exits.
 type process struct {
@@ -230,6 +252,7 @@ func (h *host) restart() {
 func (h *host) wipeData() {
 	h.disk = disk{path: h.disk.path}
 	h.ticket = ticket{}
+	h.request = request{}
 	h.mistake = 0
 	h.restart()
 }
@@ -286,8 +309,8 @@ func (w *world) String() string {
 	fmt.Fprintf(&b, "listed: %v, clusters: %+v\n", w.listed.addresses(), w.clusters[1:w.newest+1])
 	for h := range w.all() {
 		phase := [...]string{"off", "booting", "exited", "waiting", "founding", "running"}[h.phase]
-		fmt.Fprintf(&b, "%s: %s, leader %t, existing %t, restore %t, joining %t, record of %d with %v%s\n",
-			h.addr, phase, h.hasLeader, h.existing, h.restore, h.ticket.joining, h.record.cluster, h.record.peers.addresses(), h.disk)
+		fmt.Fprintf(&b, "%s: %s, leader %t, existing %t, restore %t, request %d, joining %t, record of %d with %v%s\n",
+			h.addr, phase, h.hasLeader, h.existing, h.restore, h.request.state, h.ticket.joining, h.record.cluster, h.record.peers.addresses(), h.disk)
 		for _, p := range w.problems(h) {
 			fmt.Fprintf(&b, "    %s\n", p.Error())
 		}

@@ -140,7 +140,7 @@ var conditions = map[string]string{
 var unrestrictedCommands = []string{
 	"lease grant", "member list", "endpoint health", "endpoint status", "alarm list", "upgrade status", "auth status",
 	"status", "doctor", "debug raft", "cert verify", "cert crl", "cert show", "cert request", "cert ca init",
-	"cert ca import", "snapshot", "recover", "reset", "gateway", "grpc-proxy", "discovery", "dns", "check probe", "check rollout", "audit verify",
+	"cert ca import", "snapshot", "recover", "reset", "restore", "gateway", "grpc-proxy", "discovery", "dns", "check probe", "check rollout", "audit verify",
 	"cluster-secret new", "host-key", "context", "console", "completion", "dev", "version",
 }
 

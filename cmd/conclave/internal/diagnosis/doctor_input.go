@@ -17,6 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/access"
 	"github.com/conclave-kv/conclave/internal/host/probe"
 )
@@ -37,6 +38,7 @@ func mayBeEtcd(members []doctor.Member) bool {
 // No check of the endpoints can see that, because a waiting host has no client port.
 func (p *doctorTarget) noteLocalWait(c *cli.Context) {
 	if c.IsSet("endpoints") || len(session.GivenServerFlags(c)) > 0 {
+		p.noteRestoreRequest(c)
 		return
 	}
 	waiting := session.LocalWaitReason(c)
@@ -47,6 +49,16 @@ func (p *doctorTarget) noteLocalWait(c *cli.Context) {
 		waiting += ". To check this host and its peers, run the doctor with the server's flags"
 	}
 	session.PrintMessage(c.App.ErrWriter, "Note: ", "this host is "+waiting+".")
+}
+
+// noteRestoreRequest says that the examined settings have a restore request, which replaces some of them.
+func (p *doctorTarget) noteRestoreRequest(c *cli.Context) {
+	if p.settings == nil {
+		return
+	}
+	if request := host.DescribeRequest(p.settings.Config.DataDir); request != "" {
+		session.PrintMessage(c.App.ErrWriter, "Note: ", request+".")
+	}
 }
 
 // noteUnknownUser says that root cannot check the permissions of a stopped member if it owns all of its files.

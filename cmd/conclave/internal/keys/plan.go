@@ -151,7 +151,7 @@ var skipReasons = map[revert.Reason]struct{ text, advice string }{
 	revert.ClaimReplaced: {"a new claim with another volume", "The data of the old claim is not back. Check with kubectl get pv that its volume still exists. " +
 		"If you need none of the data that the workload has now, delete the workload and the new claim with kubectl, and run the original command again."},
 	revert.VolumeWithoutClaim: {"a volume whose claim is missing", "Its reclaim policy is not Retain, so Kubernetes would delete its data. " +
-		"Bring back the claim first, and run the original command again. If volumes or claims are encrypted, correct the volume with kubectl instead."},
+		"Bring back the claim and any owner of it first, and run the original command again. If volumes or claims are encrypted, correct the volume with kubectl instead."},
 	revert.VersionRemoved: {"a version that the definition lacks", "Once that version is removed, the API server can list that kind in no namespace. " +
 		"Read the object with conclave snapshot get or conclave get --rev, and apply it with kubectl in a current version."},
 	revert.UnknownKey: {"its encryption key is not in use", "Without that key, the API server could list that kind in no namespace."},

@@ -29,7 +29,7 @@ const removeRetryDelay = 50 * time.Millisecond
 
 // Commands returns the top-level commands of this package.
 func Commands() []*cli.Command {
-	return []*cli.Command{memberCommand(), moveLeaderCommand(), endpointCommand(), defragCommand(), alarmCommand(), downgradeCommand(), upgradeCommand(), recoverCommand(), resetCommand()}
+	return []*cli.Command{memberCommand(), moveLeaderCommand(), endpointCommand(), defragCommand(), alarmCommand(), downgradeCommand(), upgradeCommand(), recoverCommand(), resetCommand(), restoreCommand()}
 }
 
 func memberCommand() *cli.Command {

@@ -102,6 +102,9 @@ func printResetPlan(c *cli.Context, p reset.Plan) {
 	for _, path := range p.ToDelete {
 		printLine("  delete %s", path)
 	}
+	if p.DropsRequest {
+		printLine("  delete the restore request, and any copy of the key")
+	}
 
 	for _, path := range p.KeptRecords {
 		printLine("The host still remembers its cluster in %s, unless you pass --forget-cluster.", path)

@@ -43,12 +43,14 @@ func serviceMember() *Member {
 	return m
 }
 
+// IsService reports whether these are the settings of conclave.service.
+func (m *Member) IsService() bool { return m.Origin == FromService || m.File == PackagedSettings }
+
 // UseServiceCredentials sets the AWS variables of PackagedEnvironment in this process, if these are the service's
 // settings, and Config.BackupTo or Config.RestoreFrom is in S3.
 func (m *Member) UseServiceCredentials(c *cli.Context) error {
-	isService := m.Origin == FromService || m.File == PackagedSettings
 	usesS3 := strings.HasPrefix(m.Config.BackupTo, "s3:") || strings.HasPrefix(m.Config.RestoreFrom, "s3:")
-	if !isService || !usesS3 {
+	if !m.IsService() || !usesS3 {
 		return nil
 	}
 

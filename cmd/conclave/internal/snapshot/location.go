@@ -60,7 +60,7 @@ func (s source) describeFiles() string {
 		return ""
 	}
 	return fmt.Sprintf("%s has snapshot files that are not automatic backups: %q; pass one of them to the snapshot commands "+
-		"that read a file, or start the hosts with --restore-from and the directory", s.path, paths)
+		"that read a file, or pass the directory to \"conclave restore\"", s.path, paths)
 }
 
 // snapshots returns the snapshots of all branches.

@@ -30,9 +30,10 @@ func snapshotRestoreCommand() *cli.Command {
 		ArgsUsage: "<filename or --backup-to location>",
 		Description: "Run this command for each initial member of the new cluster, with the same snapshot and --initial-cluster, then start\n" +
 			"the members with their data directories. It accepts snapshots saved by conclave, or by etcdctl or etcd 3.4 to 3.7, and,\n" +
-			"with --skip-hash-check, a database file (DIR/member/snap/db). Keys with their history, leases, users and roles are\n" +
-			"kept; the membership is replaced. From a location with continuous backup, it also replays the changes after the\n" +
-			"snapshot, and raises the revision by 1000000000. The server's --restore-from does all this with one command.",
+			"with --skip-hash-check, a database file (DIR/member/snap/db). Keys, leases, users and roles are kept, and the membership\n" +
+			"is replaced. The history of a snapshot file is kept too, unless you pass --mark-compacted. From a location with continuous\n" +
+			"backup, it also replays the changes after the snapshot, raises the revision by 1000000000, and compacts the history.\n" +
+			"To restore a cluster on its own hosts, conclave restore is simpler.",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "data-dir", Usage: "data directory to create; it must be empty if it exists (default: NAME.conclave; as etcdutl or etcdctl, NAME.etcd)"},
 			&cli.StringFlag{Name: "wal-dir", Usage: "WAL directory to create, if it is outside --data-dir; start the member with the same value"},

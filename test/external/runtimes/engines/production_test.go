@@ -58,6 +58,8 @@ func TestSystemd_productionGuide(t *testing.T) {
 	p.workstation.Until(timeout, "conclave put greeting hello")
 	last.Boot()
 	p.workstation.Until(timeout, allHealthy)
+
+	p.surviveDisasters()
 }
 
 func (p production) block(text string, pairs ...string) string {
@@ -137,7 +139,7 @@ func (p production) backUp(bucket string) {
 
 	p.workstation.Until(timeout, "conclave status | grep 'restorable to'")
 	sendFile(p.members[0], secretFile, p.workstation, ".")
-	if report := p.workstation.Run(p.block("--restore-dry-run", guideBucket, bucket)); !strings.Contains(report, "The CAs are kept") {
+	if report := p.workstation.Run(p.block("--dry-run", guideBucket, bucket)); !strings.Contains(report, "The CAs are kept") {
 		p.t.Errorf("a restore would not keep the certificates valid:\n%s", report)
 	}
 }

@@ -1,0 +1,107 @@
+package reset
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/conclave-kv/conclave/internal/backup/restore"
+	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/access"
+	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/probe"
+	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/raftstore/fsm"
+)
+
+// checkStart returns why the next start could not restore, or else what that start would learn about the other hosts.
+// emptyDir stands for the data directory after the data has moved.
+func (p *RestorePlan) checkStart(ctx context.Context, h *host.Host, emptyDir string, forService bool) (start.Evidence, error) {
+	if c := h.Config; c.JoinTokenFile != "" || (c.BuiltInCA() && c.ClusterSecretFile == "") {
+		return start.Evidence{}, errors.New("this host cannot restore, because it has no cluster secret, or has a join token: " +
+			"give it the settings and the cluster secret of a founding member, or restore without it, and add it afterwards")
+	}
+	if forService {
+		if err := access.CheckVisible(h.Config.RestoreFrom); err != nil {
+			return start.Evidence{}, err
+		}
+	}
+
+	emptied := h.UserConfig
+	emptied.DataDir = emptyDir
+	emptied.WalDir = ""
+	prober := probe.New(ctx, emptied, false)
+	user, _ := access.MemberUser(h.Config) // or else root
+
+	for _, err := range []error{user.CheckRestore(h.Config), probe.CheckFounder(ctx, prober, user)} {
+		if c, ok := errors.AsType[health.Condition](err); ok && c.Severity == health.Warning {
+			p.warn("%v", err)
+		} else if err != nil {
+			return start.Evidence{}, err
+		}
+	}
+
+	if peers, _ := prober.Peers(ctx); peers.Missing != "" { // CheckFounder has returned its error
+		p.warn("the restore will wait for discovery: %s", peers.Missing)
+	}
+	return probe.Evidence(prober), nil
+}
+
+// checkOthers refuses to restore while the cluster serves. Its members would keep the restore waiting, and lack this one.
+func (p *RestorePlan) checkOthers(e start.Evidence, replaced []start.Cluster) error {
+	e.Settings.Request = &start.Request{Replaces: replaced}
+	running := e.ReplacedPeers()
+
+	var urls []string
+	for _, peer := range running {
+		urls = append(urls, peer.URL)
+	}
+	where := strings.Join(urls, ", ")
+
+	if slices.ContainsFunc(running, func(peer start.Peer) bool { return peer.Serving }) {
+		return fmt.Errorf("the cluster still serves at %s: stop all members first. "+
+			`If only this host has lost its data, run "conclave member readmit" instead, or let autopilot add it again`, where)
+	}
+	if len(running) > 0 {
+		p.warn(`the old cluster still runs at %s, without a quorum; the restore waits until you have stopped it, and run "conclave restore" there`, where)
+	}
+
+	for _, peer := range e.Peers {
+		if peer.Reach == start.Unresponsive || peer.Reach == start.TLSRejected {
+			p.warn("cannot tell whether the old cluster still runs at %s (%s); the restore waits until that host takes part", peer.URL, peer.Failure)
+		}
+	}
+	return nil
+}
+
+// warnOfSurprises warns about a restore that works, but may not be what the operator needs. state is the restored file.
+func (p *RestorePlan) warnOfSurprises(h *host.Host, built *restore.Result, state string, others start.Evidence) {
+	c := h.Config
+	dataSurvives := (p.Member.Started && h.Dir.CheckState() == nil) || len(others.ListedMembers()) > 0
+	if dataSurvives && c.RestoreTo == "" && !c.RestoreCopy && c.RestoreFrom == config.AbsoluteLocation(c.BackupTo) {
+		p.warn(`a member still has its data; if the cluster has only lost its quorum, "conclave recover" usually loses less`)
+	}
+
+	hosts := len(others.Discovery.Plan.Members)
+	if ownDirectory := len(built.Stores) > 1 && built.Stores[1].Own; ownDirectory && hosts > 1 && c.RestoreFrom == config.AbsoluteLocation(c.BackupTo) {
+		p.warn("unless the members share %s, it has only some of the backups: first copy the files of all members to it, on every host", c.RestoreFrom)
+	}
+
+	if voters := votersIn(state); hosts > 0 && hosts < voters && !c.RestoreCopy {
+		p.warn("the backup has %d voters, but the settings list only %s; check that all hosts list the same members", voters, others.Discovery.Plan)
+	}
+}
+
+// votersIn returns 0 for a snapshot of etcd.
+func votersIn(state string) (voters int) {
+	found, _ := fsm.Peek(state) // the preview has verified the file
+	for _, s := range found.Membership.GetServers() {
+		if !s.GetLearner() {
+			voters++
+		}
+	}
+	return voters
+}
