@@ -46,7 +46,7 @@ func (p production) refuseHiddenBackups() {
 	p.workstation.Run("conclave snapshot save snapshot.db")
 	sendFile(p.workstation, "snapshot.db", h, "/tmp")
 	h.Run("systemctl stop conclave")
-	if out, err := h.Try("conclave restore /tmp/snapshot.db --restore-cas keep --yes"); err == nil || !strings.Contains(out, "PrivateTmp") {
+	if out, err := h.Try("conclave restore /tmp/snapshot.db --restore-cas keep --yes"); err == nil || !strings.Contains(err.Error(), "PrivateTmp") {
 		p.t.Errorf("a snapshot in /tmp: %v\n%s", err, out)
 	}
 	h.Run("test -d /var/lib/conclave/member")
