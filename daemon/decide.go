@@ -50,6 +50,9 @@ func (a *attempt) openDirectory(ctx context.Context) error {
 	if err := h.Load(); err != nil {
 		return err
 	}
+	if h.Request == nil && h.Dir.HasRequestFiles() {
+		a.log.Warn().Msg("deleting the files of a restore request that does not apply; this start restores nothing")
+	}
 	a.dropVoidRequest()
 
 	if err := a.repairer.repairFiles(); err != nil {

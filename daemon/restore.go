@@ -111,6 +111,7 @@ func (r *restorer) run(ctx context.Context, candidate *join.Candidate) (err erro
 			return ctx.Err()
 		}
 
+		next.Reason = r.withRequestAdvice(next.Reason)
 		relisting := next.Action == restore.List && next.Reason != ""
 		waiting := next.Action == restore.Wait || relisting
 		r.setWaitReason(next.Reason)
@@ -131,7 +132,7 @@ func (r *restorer) execute(ctx context.Context, next restore.Decision, candidate
 	switch next.Action {
 	case restore.Wait:
 		if r.status.Phase == restore.Failed && time.Since(r.failedAt) > failureGracePeriod {
-			return fmt.Errorf("%s: %s", r.origin(), r.status.Reason)
+			return fmt.Errorf("%s: %s", r.origin(), next.Reason)
 		}
 		wait.For(ctx, restorePollInterval)
 	case restore.Join:
@@ -167,6 +168,15 @@ func (r *restorer) execute(ctx context.Context, next restore.Decision, candidate
 		r.status.Reason = err.Error()
 	}
 	return nil
+}
+
+// withRequestAdvice explains a reason that names restore flags to an operator who has set none.
+func (r *restorer) withRequestAdvice(reason string) string {
+	namesOnlyFlags := strings.Contains(reason, "--restore-") && !strings.Contains(reason, "conclave restore")
+	if !r.host.Request.Waits() || !namesOnlyFlags {
+		return reason
+	}
+	return reason + `. These flags come from "conclave restore": to change them, stop the host, and run that command again, or run it with --cancel`
 }
 
 // origin names what has asked for the restore.

@@ -2,6 +2,7 @@ package restores_test
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"io/fs"
 	"net/http"
@@ -274,4 +275,26 @@ func TestRestoreFrom_joinsInstead(t *testing.T) {
 	m.Launch(append(f.settingsOf(m), "--restore-from", filepath.Join(f.Dir, "backups"))...)
 	m.Proc.AwaitOutput(time.Minute, "--restore-from restores nothing")
 	f.Members[0].Retry("--restore-from has restored nothing", testproc.Binary(t), "status")
+}
+
+// Root can read what the member's user cannot. The start would fail after the data has moved.
+func TestRequest_unreadableSource(t *testing.T) {
+	if os.Geteuid() != 0 {
+		testkit.SkipHost(t, "needs root, to give files to another user")
+	}
+	const nobody = 65534
+	dir := t.TempDir()
+	must(t, errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o755)))
+	data := filepath.Join(dir, "data")
+	must(t, errors.Join(os.Mkdir(data, 0o700), os.Chown(data, nobody, nobody)))
+	snapshot := filepath.Join(dir, "etcd.db")
+	must(t, os.WriteFile(snapshot, testkit.Gunzip(t, "../snapshots/testdata/etcd-3.5/snapshot.db.gz"), 0o600))
+
+	command := []string{testproc.Binary(t), "restore", snapshot, "--data-dir", data, "--yes"}
+	if out, err := testproc.Try(dir, "", command...); err == nil || !strings.Contains(out, "cannot read "+snapshot) {
+		t.Errorf("with a snapshot that only root can read: %v\n%s", err, out)
+	}
+
+	must(t, os.Chown(snapshot, nobody, nobody))
+	testproc.Run(t, dir, command...)
 }

@@ -32,6 +32,9 @@ type User struct {
 	inAnyGroup bool
 }
 
+// ID returns the user's UID.
+func (u User) ID() int { return u.uid }
+
 // MemberUser returns the user that runs the member with these settings, which have their defaults. For root, that is
 // the user of the running member, the owner of its files, or the user of conclave.service. known is false if there
 // is none of these. Any other caller is taken for the member's user.

@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/backup/restore"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/access"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
@@ -61,13 +62,18 @@ func PreviewRestore(ctx context.Context, cfg config.Config, o RestoreOptions) (p
 
 // Restore verifies the backups, sets the stopped member's data aside, and leaves a request for the next start.
 func Restore(ctx context.Context, cfg config.Config, o RestoreOptions) (p RestorePlan, err error) {
+	user, err := prepareForUser(cfg.WithDefaults())
+	if err != nil {
+		return p, err
+	}
+
 	var h *host.Host
 	if h, p.Plan, err = lock(cfg, &o.Request); err != nil {
 		return p, err
 	}
 	defer func() { err = errors.Join(err, h.Dir.DropVoidRequest(), h.Dir.Close()) }()
 
-	request, err := p.prepare(ctx, h, o)
+	request, err := p.prepare(ctx, h, user, o)
 	if err != nil {
 		return p, err
 	}
@@ -85,8 +91,21 @@ func Restore(ctx context.Context, cfg config.Config, o RestoreOptions) (p Restor
 	return p, nil
 }
 
+// prepareForUser returns the user that runs the member, or else root, and creates a missing data directory for that
+// user. It must run before the lock is taken, whose holder counts as the member.
+func prepareForUser(c config.Config) (access.User, error) {
+	user, known := access.MemberUser(c)
+	if !known || os.Geteuid() != 0 {
+		return user, nil
+	}
+	if os.Mkdir(c.DataDir, 0o700) != nil { // it exists, or taking the lock reports the error
+		return user, nil //nolint:nilerr // see above
+	}
+	return user, os.Lchown(c.DataDir, user.ID(), -1)
+}
+
 // prepare runs the checks and the preview, and returns the complete request.
-func (p *RestorePlan) prepare(ctx context.Context, h *host.Host, o RestoreOptions) (r datadir.RestoreRequest, err error) {
+func (p *RestorePlan) prepare(ctx context.Context, h *host.Host, user access.User, o RestoreOptions) (r datadir.RestoreRequest, err error) {
 	if err := p.planAside(h); err != nil {
 		return r, err
 	}
@@ -96,7 +115,7 @@ func (p *RestorePlan) prepare(ctx context.Context, h *host.Host, o RestoreOption
 	if err != nil {
 		return r, durable.Explain(err, p.DataDir)
 	}
-	others, err := p.checkStart(ctx, h, dir, o.ForService)
+	others, err := p.checkStart(ctx, h, user, dir, o.ForService)
 	if err != nil {
 		return r, err
 	}
@@ -111,7 +130,7 @@ func (p *RestorePlan) prepare(ctx context.Context, h *host.Host, o RestoreOption
 	if err != nil {
 		return r, durable.Explain(err, p.DataDir)
 	}
-	p.warnOfSurprises(h, built, state, others)
+	p.warnOfSurprises(h, state, others)
 
 	r = o.Request
 	r.Previewed = p.Selector
@@ -136,6 +155,11 @@ func (p *RestorePlan) preview(ctx context.Context, h *host.Host, path string) (*
 	p.Warnings = append(p.Warnings, warnings...)
 	p.Selector = built.Choice.Selector
 	p.Revision = built.At.Revision
+
+	ownDirectory := restoresOwnBackups(h.Config) && len(built.Stores) > 1 && built.Stores[1].Own
+	if ownDirectory && votersIn(path) > 1 {
+		p.warn("unless the members share %s, it has only some of the backups: first copy the files of all members to it, on every host", h.Config.RestoreFrom)
+	}
 	return built, err
 }
 

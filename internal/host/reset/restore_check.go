@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/conclave-kv/conclave/internal/backup/restore"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/access"
@@ -19,7 +18,7 @@ import (
 
 // checkStart returns why the next start could not restore, or else what that start would learn about the other hosts.
 // emptyDir stands for the data directory after the data has moved.
-func (p *RestorePlan) checkStart(ctx context.Context, h *host.Host, emptyDir string, forService bool) (start.Evidence, error) {
+func (p *RestorePlan) checkStart(ctx context.Context, h *host.Host, user access.User, emptyDir string, forService bool) (start.Evidence, error) {
 	if c := h.Config; c.JoinTokenFile != "" || (c.BuiltInCA() && c.ClusterSecretFile == "") {
 		return start.Evidence{}, errors.New("this host cannot restore, because it has no cluster secret, or has a join token: " +
 			"give it the settings and the cluster secret of a founding member, or restore without it, and add it afterwards")
@@ -34,7 +33,6 @@ func (p *RestorePlan) checkStart(ctx context.Context, h *host.Host, emptyDir str
 	emptied.DataDir = emptyDir
 	emptied.WalDir = ""
 	prober := probe.New(ctx, emptied, false)
-	user, _ := access.MemberUser(h.Config) // or else root
 
 	for _, err := range []error{user.CheckRestore(h.Config), probe.CheckFounder(ctx, prober, user)} {
 		if c, ok := errors.AsType[health.Condition](err); ok && c.Severity == health.Warning {
@@ -78,21 +76,21 @@ func (p *RestorePlan) checkOthers(e start.Evidence, replaced []start.Cluster) er
 }
 
 // warnOfSurprises warns about a restore that works, but may not be what the operator needs. state is the restored file.
-func (p *RestorePlan) warnOfSurprises(h *host.Host, built *restore.Result, state string, others start.Evidence) {
+func (p *RestorePlan) warnOfSurprises(h *host.Host, state string, others start.Evidence) {
 	c := h.Config
 	dataSurvives := (p.Member.Started && h.Dir.CheckState() == nil) || len(others.ListedMembers()) > 0
-	if dataSurvives && c.RestoreTo == "" && !c.RestoreCopy && c.RestoreFrom == config.AbsoluteLocation(c.BackupTo) {
+	if dataSurvives && c.RestoreTo == "" && !c.RestoreCopy && restoresOwnBackups(c) {
 		p.warn(`a member still has its data; if the cluster has only lost its quorum, "conclave recover" usually loses less`)
 	}
 
 	hosts := len(others.Discovery.Plan.Members)
-	if ownDirectory := len(built.Stores) > 1 && built.Stores[1].Own; ownDirectory && hosts > 1 && c.RestoreFrom == config.AbsoluteLocation(c.BackupTo) {
-		p.warn("unless the members share %s, it has only some of the backups: first copy the files of all members to it, on every host", c.RestoreFrom)
-	}
-
 	if voters := votersIn(state); hosts > 0 && hosts < voters && !c.RestoreCopy {
 		p.warn("the backup has %d voters, but the settings list only %s; check that all hosts list the same members", voters, others.Discovery.Plan)
 	}
+}
+
+func restoresOwnBackups(c config.Config) bool {
+	return c.RestoreFrom == config.AbsoluteLocation(c.BackupTo)
 }
 
 // votersIn returns 0 for a snapshot of etcd.
