@@ -2,6 +2,7 @@ package member
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -34,6 +35,7 @@ func restoreCommand() *cli.Command {
 		&cli.BoolFlag{Name: "dry-run", Usage: "only verify the backups and show what would be lost; works on any machine"},
 		&cli.BoolFlag{Name: "cancel", Usage: "cancel a restore that this host has not carried out yet"},
 		&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation"},
+		&cli.StringFlag{Name: "backup-dir", Usage: "not supported; old tutorials for etcd have it", Hidden: true},
 	}
 	isListed := func(server cli.Flag) bool {
 		return slices.ContainsFunc(flags, func(own cli.Flag) bool { return own.Names()[0] == server.Names()[0] })
@@ -94,6 +96,8 @@ func runRestore(c *cli.Context) error {
 func checkRestoreArguments(c *cli.Context) error {
 	describesRestore := c.NArg() > 0 || c.IsSet("decrypt-key-file") || c.IsSet("dry-run") || session.AnySet(c, restoreSettings...)
 	switch {
+	case c.IsSet("backup-dir"):
+		return errors.New(`restore has no --backup-dir; to restore a snapshot into a data directory, use "conclave snapshot restore" instead`)
 	case c.NArg() > 1, c.NArg() == 1 && c.IsSet("restore-from"):
 		return exit.Failf(exit.BadArgs, "restore takes one source: a directory, a bucket or a snapshot file")
 	case c.NArg() == 1 && c.Args().First() == "":
