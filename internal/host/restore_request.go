@@ -23,6 +23,9 @@ func ForStart(cfg config.Config, log zerolog.Logger) (*Host, error) {
 // WithRequest is New with a restore request, which may be nil.
 func WithRequest(cfg config.Config, r *datadir.RestoreRequest, log zerolog.Logger) (*Host, error) {
 	h, err := New(ApplyRequest(cfg, r), log)
+	if err != nil && r != nil && r.Withdrawn { // such as with a discovery URL
+		return nil, fmt.Errorf(`this host only joins, because its restore was canceled; "conclave restore --cancel" shows how to move its data back: %w`, err)
+	}
 	if err != nil {
 		return nil, err
 	}
