@@ -47,7 +47,7 @@ func (r *restorer) restoreStatus() restore.Status {
 		agreed.State = datadir.Origin(id.Instance)
 		return agreed
 	}
-	return restore.Status{Phase: restore.Other, Reason: `it is starting, and was not told to restore; to include it, stop it, and run "conclave restore" there`}
+	return restore.Status{Phase: restore.Other, Reason: `it is starting, and was not told to restore; to include it, stop all hosts, and run "conclave restore" on each`}
 }
 
 // A restorer restores an empty host, for a request or --restore-from. The hosts poll each other's status, agree on one

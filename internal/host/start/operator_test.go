@@ -95,11 +95,11 @@ func (w *world) withoutAdvice() string {
 		}
 		return "list or retire " + h.addr.name() // it waits until discovery lists it
 	}
-	if w.any(func(h *host) bool { return h.phase == founding && h.restores() }) {
-		if h := w.first(func(h *host) bool { return h.phase == founding && !h.restores() }); h != nil {
-			w.requestOn(setOf(h.addr))
-			return "request the restore on " + h.addr.name() // the restorer of the others asks for that
-		}
+
+	someRestore := w.any(func(h *host) bool { return h.phase == founding && h.restores() })
+	if someRestore && w.any(func(h *host) bool { return h.phase == founding && !h.restores() }) {
+		w.requestEverywhere()
+		return "request the restore on all hosts" // the restorer asks for that
 	}
 
 	before := *w
