@@ -61,6 +61,7 @@ type Candidate struct {
 	unreachableSince map[string]time.Time // since when each address has been silent
 	reason           string               // as last logged
 	warnedOfFlag     bool                 // by warnIfFlagUnused
+	droppedSince     time.Time            // see peerMayBeReopening
 	// founding: Run has set the identity of a founder. stopWatching ends WatchPlan.
 	founding     bool
 	stopWatching func()
@@ -196,7 +197,9 @@ func (c *Candidate) await(ctx context.Context, listen bool) (start.Step, error) 
 			listen = false
 		}
 
-		c.report(step.Problem)
+		if !c.peerMayBeReopening() {
+			c.report(step.Problem)
+		}
 		if slices.ContainsFunc(step.Cluster, func(p start.Peer) bool { return p.Standby }) {
 			c.o.OnStandby()
 		}

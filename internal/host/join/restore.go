@@ -1,8 +1,11 @@
 package join
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/conclave-kv/conclave/internal/host/start"
 )
@@ -28,4 +31,20 @@ func (c *Candidate) warnIfFlagUnused(step start.Step) {
 	c.warnedOfFlag = true
 	c.h.Log.Warn().Msg(`--restore-from restores nothing, because a cluster is running, which this host joins instead; ` +
 		`to replace that cluster, stop all hosts, and run "conclave restore" on each`)
+}
+
+// reopenGrace is how long a restoring host keeps quiet about a peer that drops its requests.
+const reopenGrace = 5 * time.Second
+
+// peerMayBeReopening reports whether the host restores, and a peer has only just begun to drop its requests. Hosts reopen
+// their peer port between the steps of a restore, so that wait is not worth a message. Call it after each round.
+func (c *Candidate) peerMayBeReopening() bool {
+	drops := func(p start.Peer) bool { return p.Reach == start.Unresponsive || p.Reach == start.TLSRejected }
+	if !c.evidence.Settings.Restore || !slices.ContainsFunc(c.evidence.Peers, drops) {
+		c.droppedSince = time.Time{}
+		return false
+	}
+
+	c.droppedSince = cmp.Or(c.droppedSince, time.Now())
+	return time.Since(c.droppedSince) < reopenGrace
 }
