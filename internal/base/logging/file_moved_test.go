@@ -47,6 +47,7 @@ var kindsOfLog = map[string]func(t *testing.T, name string) (io.WriteCloser, *os
 	"audit log": func(t *testing.T, name string) (io.WriteCloser, *os.File) {
 		f, err := OpenFile(name, Rotation{MaxSize: 1})
 		testkit.Must(t, err)
+		awaitFirstCleanup(t, f.f)
 		return f, f.f.file
 	},
 	"output": func(t *testing.T, name string) (io.WriteCloser, *os.File) {
@@ -57,8 +58,16 @@ var kindsOfLog = map[string]func(t *testing.T, name string) (io.WriteCloser, *os
 	"rotated output": func(t *testing.T, name string) (io.WriteCloser, *os.File) {
 		f := &outputFile{name: name, rotation: &Rotation{MaxSize: 1}}
 		testkit.Must(t, f.open())
+		rotating, _ := f.out.(*rotatingFile)
+		awaitFirstCleanup(t, rotating)
 		return f, f.current()
 	},
+}
+
+// awaitFirstCleanup waits until a new file has listed its directory. A later write would report a failure of that.
+func awaitFirstCleanup(t *testing.T, f *rotatingFile) {
+	t.Helper()
+	testkit.Until(t, "the first cleanup", func() bool { return f.cleanupErr.Load() != nil })
 }
 
 func TestFiles_resumeAfterARemount(t *testing.T) {
