@@ -115,6 +115,6 @@ again moved m1
 lose infra1
 lose infra2
 kill -KILL "$(<"$HOSTS/infra0/pid")"
-again typed infra0 recovery.md 'conclave recover --data-dir /var/lib/conclave' 'conclave recover=conclave recover --yes --discovery-srv example.com'
+again typed infra0 recovery.md 'conclave recover' 'conclave recover=conclave recover --data-dir /var/lib/conclave --yes --discovery-srv example.com'
 boot infra0
 [ "$(again typed infra0 $readme 'conclave get greeting' 'greeting=greeting --print-value-only')" = hello ]
