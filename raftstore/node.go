@@ -180,10 +180,15 @@ func Open(cfg Config) (*Node, error) {
 	logs.WriteBehind(cfg.Fatal)
 
 	n, err := open(cfg, logs)
-	if err != nil {
-		return nil, errors.Join(err, logs.Close())
+	if err == nil {
+		return n, nil
 	}
-	return n, nil
+
+	closeErr := logs.Close()
+	if closeErr != nil && closeErr.Error() == err.Error() { // a log that has failed keeps returning that failure
+		return nil, err
+	}
+	return nil, errors.Join(err, closeErr)
 }
 
 func open(cfg Config, logs *wal.Log) (*Node, error) {
