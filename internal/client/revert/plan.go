@@ -151,7 +151,7 @@ type Plan struct {
 	keyspaces *keyspaces
 	claims    *claimGuard
 	bindings  map[string]binding // the volumes whose claims Apply checks again, by key
-	derived   map[string]bool    // the keys that a controller may write first, which is no conflict
+	derived   map[string]bool    // the keys that a controller may write first without causing a conflict
 
 	cluster *Cluster
 	opts    Options

@@ -50,7 +50,7 @@ type Settings struct {
 	OwnCertificates bool
 	// Restore is set by --restore-from or a Request, and RestoreIncarnation by --restore-incarnation.
 	Restore, RestoreIncarnation bool
-	// Request is what conclave restore has left, or nil. It has replaced Existing, Auto and Restore.
+	// Request is the restore request, or nil. Existing, Auto and Restore already reflect it.
 	Request *Request
 	// Timeout is --discovery-timeout. NoPeerTimeout bounds a join while every address refuses connections.
 	Timeout, NoPeerTimeout time.Duration

@@ -88,7 +88,7 @@ type host struct {
 	process
 }
 
-// A request is what conclave restore leaves in the data directory.
+// A request models the restore request in the data directory.
 type request struct {
 	state    requestState
 	replaces set
