@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
 	"slices"
 	"time"
 
@@ -22,11 +23,17 @@ const (
 	never     = "never"
 )
 
+// longestPause is how long a person can run no command, and still find a 90-day context working.
+const longestPause = 80 * day
+
 type client struct {
 	user     string
 	lifetime time.Duration
 	files    *renewal.Holding // in memory
 	*credential
+
+	// worksUntil is longestPause after a context's last command, not counting those in the last 90 days of its CA.
+	worksUntil time.Time
 }
 
 // A credential is a certificate with its key and the ca.pem that came with it.
@@ -67,7 +74,7 @@ func (w *world) runClients() {
 			acceptedCAs = w.checkCredential(w.anyHost(), c.credential)
 		}
 
-		// It is a client's own fault if it lets the whole lifetime pass.
+		// It is a client's own fault if it never renews, or pauses for too long.
 		cutShort := c.Leaf.NotAfter.Sub(c.Leaf.NotBefore) < c.lifetime
 		switch {
 		case c.ended != "":
@@ -75,11 +82,31 @@ func (w *world) runClients() {
 		case c.expired() && (cutShort || c.user == byTimer):
 			w.outage("the certificate of " + c.user + " has expired")
 			w.issue(c)
+		case c.expired() && c.Leaf.NotAfter.Before(c.worksUntil):
+			pause := longestPause - c.worksUntil.Sub(c.Leaf.NotAfter)
+			w.outage(fmt.Sprintf("a context was locked out after a pause of %d days", pause/day))
+			w.issue(c)
 		case c.expired():
 			w.issue(c)
 		case w.renews(c, acceptedCAs):
 			w.renew(c)
+		case c.user == byContext && acceptedCAs != nil:
+			w.finishCommand(c)
 		}
+	}
+}
+
+// finishCommand does what follows a successful command of a context whose certificate is not due.
+func (w *world) finishCommand(c *client) {
+	caLasts := time.Until(w.calendar().Signing(time.Now()).NotAfter) >= c.lifetime
+	if renewal.DueEarly(c.files, time.Now()) {
+		if !caLasts {
+			w.fail("a context renews early, although the CA's expiry shortens the certificate")
+		}
+		w.renew(c)
+	}
+	if caLasts {
+		c.worksUntil = time.Now().Add(longestPause)
 	}
 }
 
@@ -138,7 +165,8 @@ func (w *world) issueOnHost(h *host, c *client) {
 
 	caPEM, err := pki.ClientCAs(h.dataDir)
 	w.must("read the CAs", err)
-	w.install(c, certificate.EncodeCertificates(cert.Leaf), cert.PrivateKey.(crypto.Signer), caPEM)
+	chain := append([]*x509.Certificate{cert.Leaf}, ca.Intermediates()...)
+	w.install(c, certificate.EncodeCertificates(chain...), cert.PrivateKey.(crypto.Signer), caPEM)
 }
 
 func (w *world) install(c *client, certPEM []byte, key crypto.Signer, caPEM []byte) {

@@ -35,6 +35,7 @@ const (
 //     unless the peer CA has expired too (repair).
 //   - A credential works until it expires, is revoked or is retired, and never again (checkCredential).
 //   - Clients renew by the plan of package renewal, and get the lifetime that was first asked for (renew).
+//   - A context survives any pause of under 80 days, unless its CA is about to expire (runClients).
 //
 // A seed fixes the events, but not the keys or the jitter of renewals.
 func TestYears(t *testing.T) {

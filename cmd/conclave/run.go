@@ -55,9 +55,9 @@ func dispatch(line cmdline.Line, std cmdline.Streams) error {
 	out := cmdline.NewOutput(std.Out)
 	app.Writer = out
 	err := app.RunContext(context.Background(), line.Argv())
-	session.FinishRefreshing(app, err)
-	if err != nil {
-		return err
+	if err == nil {
+		err = out.Err()
 	}
-	return out.Err()
+	session.FinishRefreshing(app, err)
+	return err
 }

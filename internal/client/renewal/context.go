@@ -159,7 +159,7 @@ func (c *Context) isAutomatic(cert *x509.Certificate) bool {
 
 // renew runs the job, and records a failure in problem.
 func (c *Context) renew(ctx context.Context, problem *ExpiryError) {
-	result, err := c.job(ctx).Run(ctx)
+	result, err := c.job(ctx, checkDenied).Run(ctx)
 	switch {
 	case errors.Is(err, durable.ErrInUse): // the certificate is still valid, so there is no need to wait for the other command
 	case err != nil:
@@ -178,26 +178,34 @@ func (c *Context) RenewNow(ctx context.Context) error {
 		return errors.New("its files are not stored with the context, and may belong to an application")
 	}
 
-	job := c.job(ctx)
+	job := c.job(ctx, checkDenied)
 	job.Policy.Force = true
 	job.LockTimeout = LockTimeout
 	_, err := job.Run(ctx)
 	return err
 }
 
-func (c *Context) job(ctx context.Context) Job {
+// job returns the renewal of the context's files. Each of its connections first runs check.
+func (c *Context) job(ctx context.Context, check func(context.Context, *clientv3.Client, Plan) error) Job {
 	paths := Paths{Cert: c.Saved.Cert, Key: c.Saved.Key}
 	if c.Saved.Owns(c.Saved.CACert) {
 		paths.CACert = c.Saved.CACert
 	}
 
-	connect := func(p Plan, call Call) error { return c.call(ctx, p, call) }
+	connect := func(p Plan, call Call) error {
+		return c.call(ctx, func(ctx context.Context, cl *clientv3.Client) error {
+			if err := check(ctx, cl, p); err != nil {
+				return err
+			}
+			return call(ctx, cl)
+		})
+	}
 	return Job{Paths: paths, Policy: Policy{KeepKey: true}, Passphrases: c.Options.Passphrases, Signer: Cluster{Connect: connect}}
 }
 
 // call connects with the files of the context, and with no credential or TLS flag of the command. It accepts
 // only members, because their response replaces the context's CAs.
-func (c *Context) call(ctx context.Context, p Plan, call Call) error {
+func (c *Context) call(ctx context.Context, call Call) error {
 	o := client.Options{
 		TLS:         clientv3.SecureConfig{Cert: c.Saved.Cert, Key: c.Saved.Key, Cacert: c.Saved.CACert, ServerName: c.Options.TLS.ServerName},
 		Passphrases: c.Options.Passphrases,
@@ -220,12 +228,17 @@ func (c *Context) call(ctx context.Context, p Plan, call Call) error {
 	defer cl.Close() //nolint:errcheck // the response tells the outcome
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(override.RenewTimeout, contextTimeout))
 	defer cancel()
-
-	// Each command of a user without the right would otherwise leave a denial in the audit log.
-	if signs := p.Request.CSR != nil; signs {
-		if err := checkRights(ctx, cl, allowedRequest(ctx, cl, p)); errors.Is(err, ErrDenied) {
-			return err // after any other error, the cluster decides
-		}
-	}
 	return call(ctx, cl)
+}
+
+// checkDenied fails if the cluster would refuse to sign. Each command of a user without the right would otherwise
+// leave a denial in the audit log.
+func checkDenied(ctx context.Context, cl *clientv3.Client, p Plan) error {
+	if signs := p.Request.CSR != nil; !signs {
+		return nil
+	}
+	if err := checkRights(ctx, cl, allowedRequest(ctx, cl, p)); errors.Is(err, ErrDenied) {
+		return err
+	}
+	return nil // after any other error, the cluster decides
 }

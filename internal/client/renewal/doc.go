@@ -3,7 +3,7 @@
 //
 // The decisions are pure functions of a [Holding], the content of a certificate's files:
 //
-//   - Is it due? [Policy.Due].
+//   - Is it due? [Policy.Due], and for a context also [DueEarly].
 //   - Who asks, and with which key? [Policy.Plan].
 //   - Which files change, and how? [Plan.Changes].
 //

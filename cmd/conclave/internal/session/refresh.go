@@ -1,12 +1,15 @@
 package session
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/urfave/cli/v2"
+	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/base/wait"
@@ -15,6 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/client/login"
 	"github.com/conclave-kv/conclave/internal/client/renewal"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/vault"
@@ -35,6 +39,8 @@ type refresher struct {
 	refresh  func() error
 	timer    *time.Timer // renews while a command keeps running; nil without renewals
 	warn     func(error)
+	// onlyIfDue rules out an early renewal: after a timer's command, a dry run or a revocation.
+	onlyIfDue atomic.Bool
 
 	mu      sync.Mutex
 	backoff wait.Backoff
@@ -53,6 +59,7 @@ func newRefresher(s *Session, saved contexts.Context) *refresher {
 
 	r.renewals = &renewal.Context{Saved: saved, Options: s.Options}
 	r.refresh = func() error { return r.renewals.Refresh(c.Context) }
+	r.onlyIfDue.Store(c.App.Metadata[keepCertificateKey] != nil || c.Bool("dry-run"))
 	r.backoff = renewal.Backoff() // a retry would use up the timeout of a short command
 	r.timer = time.AfterFunc(renewal.CheckInterval, func() {
 		r.timer.Reset(renewal.CheckInterval)
@@ -69,6 +76,18 @@ func (r *refresher) observeClientCAs(subjects [][]byte) {
 	if r.renewals.Rotation() != renewal.NotRotated {
 		r.timer.Reset(longCommand)
 	}
+}
+
+// observeRevocations is an interceptor. A command may have revoked its own certificate, and members would report
+// another connection with it as a client that is locked out.
+func (r *refresher) observeRevocations(ctx context.Context, method string, req, reply any,
+	conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption,
+) error {
+	switch method {
+	case pb.PKI_Revoke_FullMethodName, pb.PKI_Evict_FullMethodName, pb.PKI_RetireCA_FullMethodName:
+		r.onlyIfDue.Store(true)
+	}
+	return invoke(ctx, method, req, reply, conn, opts...)
 }
 
 func (r *refresher) run() { r.attempt(r.refresh) }
@@ -110,12 +129,13 @@ func (s *Session) RefreshCertificate(force bool) error {
 	}
 
 	s.OnClientCAs = r.observeClientCAs
+	s.DialOptions = append(s.DialOptions, grpc.WithChainUnaryInterceptor(r.observeRevocations))
 	r.run() // before the command's timeout starts
 	return nil
 }
 
-// FinishRefreshing ends the renewals beside a command, whose result is err. If its connections have shown a newer
-// CA, it renews the certificate of the context first.
+// FinishRefreshing ends the renewals beside a command, whose result is err. It first renews the certificate of the
+// context if the command's connections have shown a newer CA, or early if the command has succeeded.
 func FinishRefreshing(app *cli.App, err error) {
 	r, ok := app.Metadata[refresherKey].(*refresher)
 	if !ok || r.renewals == nil {
@@ -126,6 +146,9 @@ func FinishRefreshing(app *cli.App, err error) {
 	_, unreachable := errors.AsType[*client.UnreachableError](err)
 	if !unreachable && r.renewals.Rotation() != renewal.NotRotated {
 		r.run()
+	}
+	if err == nil && !r.onlyIfDue.Load() {
+		r.renewals.RenewEarly(context.Background())
 	}
 }
 
