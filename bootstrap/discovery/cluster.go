@@ -127,7 +127,10 @@ func (c *Cluster) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.An
 	if err := c.connect(ctx); err != nil {
 		return bootstrap.Answer{}, err
 	}
-	return finder{client: c, flag: "--discovery-token", value: c.options.Token, tokens: []string{c.options.Token}, mode: c.mode}.lookup(ctx, self)
+
+	remote := slices.ContainsFunc(c.options.Endpoints, func(e string) bool { return !isLocal(e) })
+	f := finder{client: c, flag: "--discovery-token", value: c.options.Token, tokens: []string{c.options.Token}, mode: c.mode, local: !remote}
+	return f.lookup(ctx, self)
 }
 
 // OnlyLook keeps lookups from registering this member. elsewhere means that this host will not

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/base/registrant"
 )
 
 // registryClient is the registry in which the members of one cluster register, over the v2 or the v3 protocol. Permanent
@@ -44,6 +45,7 @@ type finder struct {
 	// uses the one of its first registration; this member would begin with tokens[0].
 	tokens []string
 	mode   lookupMode
+	local  bool // the registry is on loopback
 }
 
 func memberID(peerURLs []string, token string) string {
@@ -97,29 +99,66 @@ func (f finder) lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answ
 		return bootstrap.Answer{}, err
 	}
 
+	list, err := f.members(ctx, size)
+	if err != nil {
+		return bootstrap.Answer{}, err
+	}
+	if self, err = f.choose(ctx, list, size, self); err != nil {
+		return bootstrap.Answer{}, err
+	}
+
 	var parts []string
 	for _, u := range self.PeerURLs {
 		parts = append(parts, self.Name+"="+u)
 	}
 	value := strings.Join(parts, ",")
 
-	list, err := f.members(ctx, size, self)
-	if err != nil {
-		return bootstrap.Answer{}, err
-	}
-
-	if f.indexOfSelf(list, self) < 0 && !f.mode.readOnly {
+	if f.indexOfSelf(list, self) < 0 && len(list) < size && !f.mode.readOnly {
 		own := registration{id: memberID(self.PeerURLs, f.token(list)), value: value}
 		// An earlier attempt may have succeeded already, so errRegistered is not a failure.
 		if err := f.client.register(ctx, own); err != nil && !errors.Is(err, errRegistered) {
 			return bootstrap.Answer{}, f.wrap("register", err)
 		}
-		if list, err = f.members(ctx, size, self); err != nil {
+		if list, err = f.members(ctx, size); err != nil {
 			return bootstrap.Answer{}, err
 		}
 	}
 
+	if err := f.checkRoom(list, size, self); err != nil {
+		return bootstrap.Answer{}, err
+	}
 	return f.answer(list, size, value, self)
+}
+
+// choose returns the member that the lookup is for: that of the caller's registrant.Chooser, or else self.
+func (f finder) choose(ctx context.Context, list []registration, size int, self bootstrap.Self) (bootstrap.Self, error) {
+	choose := registrant.ChooserOf(ctx)
+	if choose == nil {
+		return self, nil
+	}
+
+	state := registrant.Registry{Local: f.local, Size: size, Members: make([]registrant.Member, 0, len(list))}
+	for _, r := range list {
+		p, err := f.parse(r)
+		if err != nil {
+			return self, err
+		}
+		state.Members = append(state.Members, registrant.Member{Name: p.Name, PeerURLs: p.PeerURLs})
+	}
+
+	chosen, err := choose(state)
+	if err != nil {
+		return self, fmt.Errorf("%s %s: %w", f.flag, f.value, err)
+	}
+	return bootstrap.Self(chosen), nil
+}
+
+func (f finder) parse(r registration) (bootstrap.Peer, error) {
+	peers, err := bootstrap.ParseInitialCluster(r.value)
+	if err != nil || len(peers) != 1 {
+		return bootstrap.Peer{}, f.refuse("discovery: the registration %.200q is not of the form name=URL; create a new token", r.value)
+	}
+	return peers[0], nil
 }
 
 func (f finder) wrap(operation string, err error) error {
@@ -144,18 +183,22 @@ func (f finder) size(ctx context.Context) (int, error) {
 	return size, nil
 }
 
-// members returns the earliest registrations, at most size. It fails if the cluster is full without this member.
-func (f finder) members(ctx context.Context, size int, self bootstrap.Self) ([]registration, error) {
+// members returns the earliest registrations, at most size.
+func (f finder) members(ctx context.Context, size int) ([]registration, error) {
 	list, err := f.client.members(ctx)
 	if err != nil {
 		return nil, f.wrap("read the members", err)
 	}
-	list = list[:min(len(list), size)]
+	return list[:min(len(list), size)], nil
+}
+
+// checkRoom fails if the cluster is full without this member.
+func (f finder) checkRoom(list []registration, size int, self bootstrap.Self) error {
 	if len(list) == size && f.indexOfSelf(list, self) < 0 && !f.mode.nonMember {
-		return nil, f.refuse("discovery: cluster is full: its %d members are %s; to join them, run \"conclave member add\" on the cluster and start with --initial-cluster and --initial-cluster-state existing; for another cluster, create a new token",
+		return f.refuse("discovery: cluster is full: its %d members are %s; to join them, run \"conclave member add\" on the cluster and start with --initial-cluster and --initial-cluster-state existing; for another cluster, create a new token",
 			size, values(list))
 	}
-	return list, nil
+	return nil
 }
 
 func values(list []registration) string {
@@ -197,18 +240,18 @@ func (f finder) answer(list []registration, size int, value string, self bootstr
 	}
 
 	for _, r := range list {
-		peers, err := bootstrap.ParseInitialCluster(r.value)
-		if err != nil || len(peers) != 1 {
-			return a, f.refuse("discovery: the registration %.200q is not of the form name=URL; create a new token", r.value)
-		}
-		if _, ok := f.tokenOf(r, peers[0].PeerURLs); !ok {
-			return a, f.refuse("discovery: %.200q is registered as member %.40q, but its id is %s: it was started with another value of %s, or registered by hand; "+
-				"create a new token, and start all members with exactly the same value", r.value, r.id, memberID(peers[0].PeerURLs, a.Token), f.flag)
-		}
-		if err := f.conflict(a.Peers, peers[0]); err != nil {
+		p, err := f.parse(r)
+		if err != nil {
 			return a, err
 		}
-		a.Peers = append(a.Peers, peers[0])
+		if _, ok := f.tokenOf(r, p.PeerURLs); !ok {
+			return a, f.refuse("discovery: %.200q is registered as member %.40q, but its id is %s: it was started with another value of %s, or registered by hand; "+
+				"create a new token, and start all members with exactly the same value", r.value, r.id, memberID(p.PeerURLs, a.Token), f.flag)
+		}
+		if err := f.conflict(a.Peers, p); err != nil {
+			return a, err
+		}
+		a.Peers = append(a.Peers, p)
 	}
 
 	if missing := size - len(list); missing > 0 {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/base/registrant"
 )
 
 // lookup makes one lookup at s, whatever host the address names.
@@ -127,4 +128,42 @@ func TestURL_notFoundNamesTheFlag(t *testing.T) {
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	wantRefused(t, server.URL+"/v2/keys/discovery/t", "--enable-discovery")
+}
+
+func TestURL_chooserComesBeforeTheRegistration(t *testing.T) {
+	s := serve(t)
+	token := s.newToken(t, 2)
+	var seen registrant.Registry
+	lookup := func(m bootstrap.Self, refusal error) (bootstrap.Answer, error) {
+		ctx := registrant.WithChooser(t.Context(), func(r registrant.Registry) (registrant.Member, error) {
+			seen = r
+			return registrant.Member(m), refusal
+		})
+		return source(t, token).Lookup(ctx, self(9))
+	}
+
+	notYet := errors.New("not yet")
+	if _, err := lookup(self(1), notYet); !errors.Is(err, notYet) || errors.Is(err, bootstrap.ErrRefused) {
+		t.Errorf("got %v, want an error that is retried", err)
+	}
+	if a, err := lookup(self(2), nil); err != nil || len(a.Peers) != 1 || a.Peers[0].Name != "m2" {
+		t.Errorf("got %+v, %v; want only the chosen member", a, err)
+	}
+
+	_, err := lookup(self(1), nil)
+	if err != nil || !seen.Local || seen.Size != 2 || len(seen.Members) != 1 {
+		t.Errorf("the chooser saw %+v, %v", seen, err)
+	}
+}
+
+func TestIsLocal_spellings(t *testing.T) {
+	for address, want := range map[string]bool{
+		"http://localhost:8087/t": true, "http://LocalHost./t": true, "https://[::1]:1": true, "http://0.0.0.0:8087/t": true,
+		"127.0.0.2:2379": true, "localhost:2379": true, "unix:///run/s": true,
+		"http://d.test/t": false, "10.0.0.1:2379": false, "unix.test:2379": false,
+	} {
+		if got := isLocal(address); got != want {
+			t.Errorf("%s: got %t", address, got)
+		}
+	}
 }

@@ -103,7 +103,8 @@ func (u *URL) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answer
 	if isSelf(u.address, self) {
 		return bootstrap.Answer{}, bootstrap.Refusef("--discovery %s is this member itself, which serves no requests until its cluster has formed; run \"conclave discovery serve\", or specify a running cluster", u.address)
 	}
-	return finder{client: u, flag: "--discovery", value: u.address, tokens: equivalentURLs(u.address, u.base), mode: u.mode}.lookup(ctx, self)
+	f := finder{client: u, flag: "--discovery", value: u.address, tokens: equivalentURLs(u.address, u.base), mode: u.mode, local: isLocal(u.address)}
+	return f.lookup(ctx, self)
 }
 
 // OnlyLook keeps lookups from registering this member. elsewhere means that this host will not
@@ -127,6 +128,24 @@ func sameHost(a, b string) bool {
 func isLoopback(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return host == "localhost" || (err == nil && ip.IsLoopback())
+}
+
+// isLocal reports whether only this host can use a registry's address, which is a URL or host:port. It resolves no
+// name, because a host's own name often has a loopback address.
+func isLocal(address string) bool {
+	if strings.HasPrefix(address, "unix:") || strings.HasPrefix(address, "unixs:") {
+		return true
+	}
+	if !strings.Contains(address, "://") {
+		address = "//" + address
+	}
+
+	u, err := url.Parse(address)
+	if err != nil {
+		return false
+	}
+	host := strings.TrimSuffix(strings.ToLower(u.Hostname()), ".")
+	return isLoopback(host) || net.ParseIP(host).IsUnspecified()
 }
 
 // Wait implements bootstrap.Waiter: it returns when another member registered.

@@ -214,7 +214,7 @@ func (h *Host) Resume() error {
 		h.ID.ClientURLs = config.SecureURLs(h.ID.ClientURLs)
 	}
 	if len(h.ID.ClientURLs) == 0 { // restored, and starts for the first time
-		h.ID.ClientURLs = h.Config.AdvertiseClientURLs.Strings()
+		h.ID.ClientURLs = h.restoredClientURLs()
 	}
 	if urls := h.UserConfig.AdvertiseClientURLs; len(urls) > 0 {
 		h.ID.ClientURLs = urls.Strings()

@@ -10,9 +10,9 @@ import (
 // provide to other clusters.
 func discoveryFlags() []Flag {
 	return []Flag{
-		textFlag("discovery", "discovery URL of the new cluster, the same for all of its members", func(c *daemon.Config) *string { return &c.Discovery }),
+		textFlag("discovery", "discovery URL of the new cluster, the same for all of its members; with the built-in CA, the name and URLs default to those of the host", func(c *daemon.Config) *string { return &c.Discovery }),
 		textFlag("discovery-proxy", "HTTP proxy for the discovery service", func(c *daemon.Config) *string { return &c.DiscoveryProxy }),
-		textFlag("discovery-token", "discovery token of the new cluster, registered in an existing cluster", func(c *daemon.Config) *string { return &c.DiscoveryCluster.Token }),
+		textFlag("discovery-token", "discovery token of the new cluster, registered in an existing cluster; the defaults are those of --discovery", func(c *daemon.Config) *string { return &c.DiscoveryCluster.Token }),
 		listFlag("discovery-endpoints", "client URLs of the cluster that holds --discovery-token", func(c *daemon.Config) *[]string { return &c.DiscoveryCluster.Endpoints }),
 		textFlag("discovery-user", "user name for --discovery-endpoints", func(c *daemon.Config) *string { return &c.DiscoveryCluster.User }),
 		textFlag("discovery-password", "password for --discovery-user; safer to set in the environment", func(c *daemon.Config) *string { return &c.DiscoveryCluster.Password }),

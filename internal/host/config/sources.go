@@ -64,6 +64,12 @@ func PeerSourceOf(c Config) PeerSource {
 	return PeerSource{}
 }
 
+// RegistersFromHost reports whether a new member may take its name and URLs from its host when it registers. That
+// opens its ports to the network, so only the built-in CA may decide who connects.
+func RegistersFromHost(c Config) bool {
+	return PeerSourceOf(c).registry && c.BuiltInCA() && !c.AdoptCA
+}
+
 // SharedDomain returns the domain that all members share, or "" if the source has none. It is
 // the name in certificates, so the search list does not complete it: DNS responses would then
 // choose the name that is verified.

@@ -54,7 +54,7 @@ func (c *Candidate) resolveFixedList(ctx context.Context) error {
 	c.self = bootstrap.Self{Name: plan.Name, PeerURLs: plan.PeerURLs, ClientURLs: plan.ClientURLs}
 	c.record.Ticket = formation.Ticket{Name: plan.Name, PeerURLs: plan.PeerURLs}
 	c.evidence.Discovery = host.DiscoveryFromPlan(c.h.Config, plan)
-	return nil
+	return c.h.ListenAsRegistered(c.self)
 }
 
 // fixedPlan returns the complete list of members. It waits for discovery, unless an earlier attempt has left the list.
@@ -75,7 +75,7 @@ func (c *Candidate) fixedPlan(ctx context.Context) (bootstrap.Plan, error) {
 		defer closer.Close() //nolint:errcheck // the plan has everything it knew
 	}
 
-	plan, err := c.h.Resolve(ctx, source, c.self, joining, c.o.OnWaiting)
+	plan, err := c.h.Resolve(c.h.Registering(ctx, &c.self), source, c.self, joining, c.o.OnWaiting)
 	if err != nil {
 		return bootstrap.Plan{}, err
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/discovery"
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/pki"
@@ -87,7 +88,11 @@ func (d *dryRun) discoverPeers(ctx context.Context) (doctor.Peers, error) {
 	recorder := &recordingSource{Source: source}
 	self := h.Self()
 
-	plan, err := bootstrap.Resolve(ctx, recorder, self, options)
+	plan, err := bootstrap.Resolve(h.Registering(ctx, &self), recorder, self, options)
+	if err := h.ListenAsRegistered(self); err != nil {
+		return doctor.Peers{}, err
+	}
+
 	switch {
 	case err == nil:
 		return doctor.Peers{Plan: plan}, h.Identify(plan, joining, "", nil)
@@ -205,7 +210,7 @@ func explainRegistryError(err error) error {
 	switch {
 	case errors.Is(err, dnssrv.ErrUnavailable):
 		return explainSourceError(err)
-	case errors.Is(err, bootstrap.ErrRefused):
+	case errors.Is(err, bootstrap.ErrRefused), errors.Is(err, host.ErrOnlyLocalhost):
 		return err
 	}
 	return fmt.Errorf("%w; check that the discovery service is running and reachable from this host", err)
