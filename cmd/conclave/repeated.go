@@ -28,6 +28,7 @@ var singleFlags = map[string][]string{
 	"login-rule set":    {"user", "issuer", "audience", "key-url", "ca-file"},
 	"revert":            {"to", "to-rev", "to-snapshot", "backup-from", "kube-namespace"},
 	"snapshot restore":  {"revocations-from", "crl-file"},
+	"user add":          {"cert-out", "join-token"},
 }
 
 // checkRepeated refuses different values for one of singleFlags. It omits them, since one may contain a password.

@@ -104,7 +104,10 @@ func logFailure(log zerolog.Logger, outputs []string, format logging.Format, err
 // logStart writes the first lines of the log. The daemon logs the URLs that it has to derive.
 func logStart(log zerolog.Logger, cfg daemon.Config, format logging.Format) {
 	full := cfg.WithDefaults()
-	fields := log.With().Str("version", version.Conclave).Str("name", full.Name)
+	fields := log.With().Str("version", version.Conclave)
+	if usesRegistry := cfg.Discovery != "" || cfg.DiscoveryCluster.Token != ""; cfg.Name != "" || !usesRegistry {
+		fields = fields.Str("name", full.Name)
+	}
 	if len(cfg.AdvertiseClientURLs) > 0 && len(cfg.AdvertisePeerURLs) > 0 {
 		fields = fields.Strs("client-urls", cfg.AdvertiseClientURLs.Strings()).Strs("peer-urls", cfg.AdvertisePeerURLs.Strings())
 	}

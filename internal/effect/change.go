@@ -90,7 +90,7 @@ func (s *State) apply(store *auth.Store, change *pb.AccessChange) error {
 // deleteUser simulates Ledger.DeleteUser.
 func (s *State) deleteUser(store *auth.Store, r *etcdserverpb.AuthUserDeleteRequest) error {
 	s.invalidated.users[r.GetName()] = true
-	s.invalidated.holders[subjectOf(r.GetName())] = true
+	s.invalidated.holders[SubjectOf(r.GetName())] = true
 	s.Rules = slices.DeleteFunc(s.Rules, func(rule *pb.LoginRule) bool { return rule.GetUser() == r.GetName() })
 	return store.UserDelete(r)
 }
@@ -145,7 +145,7 @@ func (s *State) revoke(r *pb.RevokeRequest) error {
 		s.invalidated.members[r.GetMember()] = true
 	case r.GetUser() != "":
 		s.invalidated.revoked[r.GetUser()] = true
-		s.invalidated.holders[subjectOf(r.GetUser())] = true
+		s.invalidated.holders[SubjectOf(r.GetUser())] = true
 	default:
 		return errors.New("the revocation names no certificate, user or member")
 	}

@@ -94,7 +94,7 @@ func (e *Effect) otherCredentials() (list []OtherCredentials) {
 
 	for _, name := range slices.Sorted(maps.Keys(users)) {
 		u := e.after.Auth.User(name)
-		subject := subjectOf(name)
+		subject := SubjectOf(name)
 		others := OtherCredentials{
 			User:         name,
 			Password:     e.after.invalidated.revoked[name] && u != nil && u.HasPassword(),
@@ -148,7 +148,7 @@ func lockoutOf(before, after *State, caller Caller) Lockout {
 		return CallerAnonymous
 	case user == nil:
 		return CallerNotAUser
-	case byCertificate && after.invalidated.holders[subjectOf(caller.User)]:
+	case byCertificate && after.invalidated.holders[SubjectOf(caller.User)]:
 		return CertificateInvalid
 	case caller.Password && !user.HasPassword() && loginUnverified:
 		return PasswordInvalid

@@ -14,7 +14,7 @@ import (
 func (r *report) promoted() {
 	holders := map[string]bool{}
 	for _, u := range r.Users {
-		holders[subjectOf(u.Name)] = u.Added || u.Gained.Administer
+		holders[SubjectOf(u.Name)] = u.Added || u.Gained.Administer
 	}
 	list := r.after.validWhere(func(c *pb.CertificateRecord) bool { return holders[holderOf(c)] && c.GetLoginRule() == "" })
 	if len(list) == 0 || r.disablesAuth() {
@@ -41,7 +41,7 @@ func (r *report) unrevoked() {
 	f.Details = r.certificateLines(r.Unrevoked)
 	f.Surprise = true
 
-	inUse := map[string]bool{subjectOf(r.caller.User): true}
+	inUse := map[string]bool{SubjectOf(r.caller.User): true}
 	for _, c := range r.after.Certificates {
 		if r.after.valid(c) || c.GetSerial() == r.caller.Serial {
 			inUse[holderOf(c)] = true

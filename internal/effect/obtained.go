@@ -55,7 +55,7 @@ func (s *State) lineage() *lineage {
 			continue
 		}
 
-		requester := subjectOf(requesterOf(c))
+		requester := SubjectOf(requesterOf(c))
 		parent := c.GetRequestedWith()
 		l.children[parent] = append(l.children[parent], c)
 		if requester != holderOf(c) {
@@ -77,7 +77,7 @@ func (l *lineage) obtainedBy(before *State, user, own string) Obtained {
 	o := Obtained{User: user}
 	callerSerials := l.family(l.withPredecessors(own), user)
 	traced := map[string]bool{}
-	for _, c := range l.descendants(l.requested[subjectOf(user)], user) {
+	for _, c := range l.descendants(l.requested[SubjectOf(user)], user) {
 		traced[c.GetSerial()] = true
 		if callerSerials[c.GetSerial()] {
 			o.Exempt = append(o.Exempt, c)
@@ -91,8 +91,7 @@ func (l *lineage) obtainedBy(before *State, user, own string) Obtained {
 	})
 
 	for _, t := range l.state.JoinTokens {
-		usable := t.GetUsed() == 0 && t.GetRevoked() == 0 && t.GetNotAfter() > l.state.Now
-		if usable && t.GetBy() == user && !l.state.invalidated.holders[subjectOf(t.GetUser())] {
+		if l.state.usable(t) && t.GetBy() == user && !l.state.invalidated.holders[SubjectOf(t.GetUser())] {
 			o.JoinTokens = append(o.JoinTokens, t)
 		}
 	}
@@ -118,7 +117,7 @@ func (l *lineage) family(own []string, user string) map[string]bool {
 		}
 		found[queue[0]] = true
 		for _, c := range l.children[queue[0]] {
-			if slices.Contains(own, queue[0]) || subjectOf(requesterOf(c)) != subjectOf(user) {
+			if slices.Contains(own, queue[0]) || SubjectOf(requesterOf(c)) != SubjectOf(user) {
 				queue = append(queue, c.GetSerial())
 			}
 		}
@@ -136,7 +135,7 @@ func (l *lineage) descendants(roots []*pb.CertificateRecord, user string) (valid
 		}
 		seen[c] = true
 
-		if l.state.valid(c) && holderOf(c) != subjectOf(user) {
+		if l.state.valid(c) && holderOf(c) != SubjectOf(user) {
 			valid = append(valid, c)
 		}
 

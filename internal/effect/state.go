@@ -22,6 +22,8 @@ type State struct {
 	JoinTokens   []*pb.JoinToken
 	// NoInventory is the reason why the three lists above are missing, nil if they are complete.
 	NoInventory error
+	// PasswordsUnknown says that Auth assumes a password for every user, because etcd does not tell.
+	PasswordsUnknown bool
 	// OldAccess describes how members still serve the clients from before an adoption of the built-in CA.
 	OldAccess []string
 	// Now is in seconds since 1970.
@@ -101,7 +103,7 @@ func (s *State) acceptedWithoutAuth(c *pb.CertificateRecord) bool {
 
 func (s *State) revokesHolder(c *pb.CertificateRecord) bool {
 	for user := range s.invalidated.revoked {
-		if subjectOf(user) == holderOf(c) {
+		if SubjectOf(user) == holderOf(c) {
 			return true
 		}
 	}
@@ -110,7 +112,7 @@ func (s *State) revokesHolder(c *pb.CertificateRecord) bool {
 
 // knowsName reports whether a name is that of a user, or appears in a certificate or join token.
 func (s *State) knowsName(user string) bool {
-	subject := subjectOf(user)
+	subject := SubjectOf(user)
 	inCertificate := func(c *pb.CertificateRecord) bool { return holderOf(c) == subject || requesterOf(c) == user }
 	inToken := func(t *pb.JoinToken) bool { return t.GetUser() == subject || t.GetBy() == user }
 	return s.Auth.User(user) != nil || slices.ContainsFunc(s.Certificates, inCertificate) ||
@@ -137,7 +139,7 @@ func holderOf(c *pb.CertificateRecord) string {
 	if c.GetProfile() != "client" {
 		return ""
 	}
-	return subjectOf(c.GetSubject())
+	return SubjectOf(c.GetSubject())
 }
 
 // requesterOf returns who requested a certificate, or created the join token for it.
@@ -146,9 +148,9 @@ func requesterOf(c *pb.CertificateRecord) string {
 	return by
 }
 
-// subjectOf returns the subject of a user's certificates. With --client-cert-user uri, those of alice log in as
+// SubjectOf returns the subject of a user's certificates. With --client-cert-user uri, those of alice log in as
 // conclave://DOMAIN/user/alice.
-func subjectOf(user string) string {
+func SubjectOf(user string) string {
 	if !strings.HasPrefix(user, "conclave://") {
 		return user
 	}

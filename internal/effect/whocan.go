@@ -82,7 +82,7 @@ func (s *State) WhoCan(q Query) (holders []Holder) {
 }
 
 func issuersOf(v *auth.View, user string, candidates []string) (list []Issuer) {
-	certificate := &pb.IssueRequest{Profile: "client", Cn: subjectOf(user)}
+	certificate := &pb.IssueRequest{Profile: "client", Cn: SubjectOf(user)}
 	for _, name := range candidates {
 		if name == user {
 			continue
@@ -119,7 +119,7 @@ func (s *State) obtainedByNonRoot() (list []Obtained) {
 
 // obtainedFor narrows a list to the certificates and join tokens of one user.
 func obtainedFor(user string, all []Obtained) (list []Obtained) {
-	subject := subjectOf(user)
+	subject := SubjectOf(user)
 	for _, o := range all {
 		part := Obtained{User: o.User}
 		for _, c := range o.Certificates {
@@ -128,7 +128,7 @@ func obtainedFor(user string, all []Obtained) (list []Obtained) {
 			}
 		}
 		for _, t := range o.JoinTokens {
-			if subjectOf(t.GetUser()) == subject {
+			if SubjectOf(t.GetUser()) == subject {
 				part.JoinTokens = append(part.JoinTokens, t)
 			}
 		}
@@ -143,7 +143,7 @@ func obtainedFor(user string, all []Obtained) (list []Obtained) {
 // rulesOf returns the login rules whose certificates members accept for a user.
 func (s *State) rulesOf(user string) (rules []*pb.LoginRule) {
 	for _, r := range s.Rules {
-		if subjectOf(r.GetUser()) == subjectOf(user) && s.Auth.CheckLoginRule(r) == nil {
+		if SubjectOf(r.GetUser()) == SubjectOf(user) && s.Auth.CheckLoginRule(r) == nil {
 			rules = append(rules, r)
 		}
 	}

@@ -27,7 +27,8 @@ func discoveryCommand() *cli.Command {
 			Usage: "Serve a discovery service compatible with discovery.etcd.io",
 			Description: "Request a discovery URL for the cluster size, and start each member with that URL:\n" +
 				"  curl 'http://HOST:8087/new?size=3'\n" +
-				"  conclave --name m1 --discovery URL --initial-advertise-peer-urls http://M1:2380\n" +
+				"  conclave --discovery URL\n" +
+				"Without a cluster secret, each member also needs --name and its URLs.\n" +
 				"etcd 3.6 and earlier can also use it. A running member provides the same service with --enable-discovery.",
 			Flags: []cli.Flag{
 				&cli.StringFlag{Name: "listen-discovery-urls", Value: discoveryURL, Usage: "URLs to listen on; use http://0.0.0.0:8087 to serve other hosts"},

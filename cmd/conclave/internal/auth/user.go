@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/urfave/cli/v2"
@@ -24,15 +25,22 @@ func userCommand() *cli.Command {
 		Usage: "Manage users",
 		Subcommands: []*cli.Command{
 			{Name: "add", Usage: "Add a user", ArgsUsage: "<user name or user:password>", Action: session.Args(1, "user add command requires user name as its argument", runUserAdd),
-				Description: "Prompts for the password unless one is specified. Arguments are visible to other users of this machine.",
-				Flags: []cli.Flag{
+				Description: "Can also grant access, and write a certificate or a join token. The prefixes go into the role user:NAME, which\n" +
+					"also lets the user renew that certificate. In this form, the command is safe to repeat, and never adds to the\n" +
+					"access of a user who already has some.\n" +
+					"For a user with a password, prompts for it unless it is specified. Arguments are visible to other users of this machine.",
+				Flags: append(accessFlags(),
 					interactive,
 					&cli.StringFlag{Name: "new-user-password", Usage: "password of the new user"},
 					&cli.BoolFlag{Name: "no-password", Usage: "create a user without a password, who authenticates with a certificate"},
 					preview.Flag(),
-				}},
+				)},
 			{Name: "delete", Usage: "Delete a user", ArgsUsage: "<user name>",
-				Flags: []cli.Flag{preview.Flag()}, Action: session.WithArgs(1, "user delete command requires user name as its argument", runUserDelete)},
+				Flags: []cli.Flag{
+					&cli.BoolFlag{Name: "purge", Usage: "also revoke the user's certificates, and delete the role user:NAME unless others have it"},
+					preview.Flag(),
+				},
+				Action: session.WithArgs(1, "user delete command requires user name as its argument", runUserDelete)},
 			{Name: "get", Usage: "Show the roles of a user", ArgsUsage: "<user name>", Action: session.WithArgs(1, "user get command requires user name as its argument", runUserGet),
 				Flags: []cli.Flag{&cli.BoolFlag{Name: "detail", Usage: "show the permissions of the user's roles"}}},
 			{Name: "list", Usage: "List all users", Action: session.WithArgs(0, "user list command requires no arguments", runUserList)},
@@ -47,6 +55,10 @@ func userCommand() *cli.Command {
 }
 
 func runUserAdd(c *cli.Context) error {
+	if slices.ContainsFunc(accessFlags(), func(f cli.Flag) bool { return c.IsSet(f.Names()[0]) }) {
+		return runUserAddWithAccess(c)
+	}
+
 	name, password, err := newUser(c)
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
@@ -76,25 +88,37 @@ func warnEmptyPassword(c *cli.Context, name string) {
 
 // newUser finds the name and the password of a user to add.
 func newUser(c *cli.Context) (name, password string, err error) {
-	arg := c.Args().First()
-	if c.Bool("no-password") {
-		return arg, "", nil
-	}
-	if password = c.String("new-user-password"); password != "" {
-		return arg, password, nil
-	}
-	if name, password, ok := strings.Cut(arg, ":"); ok {
-		if name == "" {
-			return "", "", errors.New("empty user name is not allowed")
-		}
+	name, password, given := userInArguments(c)
+	switch {
+	case name == "" && name != c.Args().First():
+		return "", "", errEmptyName
+	case given || c.Bool("no-password"):
 		return name, password, nil
 	}
-	password, err = newPassword(c, arg)
-	return arg, password, err
+	password, err = newPassword(c, name)
+	return name, password, err
+}
+
+var errEmptyName = errors.New("empty user name is not allowed")
+
+// userInArguments returns the name of a user to add, and its password if the command line has one.
+func userInArguments(c *cli.Context) (name, password string, given bool) {
+	arg := c.Args().First()
+	if c.Bool("no-password") {
+		return arg, "", false
+	}
+	if password = c.String("new-user-password"); password != "" {
+		return arg, password, true
+	}
+	return strings.Cut(arg, ":")
 }
 
 func runUserDelete(_ context.Context, s *session.Session, cl *clientv3.Client) error {
 	name := s.CLI.Args().First()
+	if s.CLI.Bool("purge") {
+		return purgeUser(s, cl, name)
+	}
+
 	return preview.Of(&pb.AuthUserDeleteRequest{Name: name}).Run(s, cl, func(ctx context.Context) error {
 		resp, err := cl.UserDelete(ctx, name)
 		if err != nil {

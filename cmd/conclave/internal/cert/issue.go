@@ -7,7 +7,6 @@ import (
 	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,12 +18,10 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/pemfile"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/client/contexts"
-	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/validity"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -355,102 +352,26 @@ func (j *certJob) online(r certificate.Request) (signed signResult, err error) {
 				return err
 			}
 		}
-		j.signers = s.Endpoints
-		j.localDir = s.LocalDataDir
 
-		request := client.IssueRequest(r)
-		request.Replaces = j.replacedSerial()
-		resp, err := pb.NewPKIClient(cl.ActiveConnection()).Issue(ctx, request, client.WaitForReady)
-		if err != nil {
-			return client.IssueError(r, err)
-		}
-
-		if j.mayLackAccess() {
+		signed, err = j.requestFrom(ctx, s, cl, r)
+		if err == nil && j.mayLackAccess() {
 			warnNoAccess(ctx, j.c, cl, r.CN, j.contextLifetime())
 		}
-		signed = signResult{certPEM: resp.GetCertificatePem(), caPEM: resp.GetCaPem(), notAfter: time.Unix(resp.GetNotAfter(), 0)}
-		return nil
+		return err
 	})
 	return signed, err
 }
 
-// result describes a new certificate in JSON.
-func (j *certJob) result(signed signResult) session.Fields {
-	result := session.Fields{"profile": j.request.Profile, "name": j.request.CN, "expires_at": printing.Time(signed.notAfter)}
-	if cert, err := certificate.FirstCertificate(signed.certPEM); err == nil {
-		result["name"] = cert.Subject.CommonName
-		result["serial"] = cert.SerialNumber.Text(16)
+// requestFrom requests the certificate from the cluster of a session.
+func (j *certJob) requestFrom(ctx context.Context, s *session.Session, cl *clientv3.Client, r certificate.Request) (signResult, error) {
+	j.signers = s.Endpoints
+	j.localDir = s.LocalDataDir
+
+	request := client.IssueRequest(r)
+	request.Replaces = j.replacedSerial()
+	resp, err := pb.NewPKIClient(cl.ActiveConnection()).Issue(ctx, request, client.WaitForReady)
+	if err != nil {
+		return signResult{}, client.IssueError(r, err)
 	}
-	return result
-}
-
-// memberDir returns the data directory of the member on this host whose CA signed, or "".
-func (j *certJob) memberDir() string { return cmp.Or(j.c.String("data-dir"), j.localDir) }
-
-// endpoints returns where a client certificate is accepted, or a placeholder.
-func (j *certJob) endpoints() string {
-	list := j.signers
-	if dataDir := j.memberDir(); dataDir != "" {
-		list, _ = host.ClientURLs(dataDir) // only for a hint
-	}
-	return cmp.Or(strings.Join(list, ","), "https://HOST:2379")
-}
-
-// Report prints the names of the files and how to use them.
-func (j *certJob) Report(signed signResult) {
-	w := j.c.App.Writer
-	files := j.out
-	holder := cmp.Or(j.request.CN, "member "+j.c.String("member-id"))
-	if abs, err := filepath.Abs(filepath.Dir(files.Cert)); err == nil {
-		files = certificate.OutputPaths(abs, strings.TrimSuffix(filepath.Base(files.Cert), ".pem"))
-	}
-
-	if session.WantsJSON(j.c) {
-		result := j.result(signed)
-		result["certificate_file"] = files.Cert
-		result["ca_file"] = files.CA
-		if j.c.String("csr") == "" {
-			result["key_file"] = files.Key
-		}
-		if j.context != nil {
-			result["context"] = j.context.Name
-		}
-		_ = session.PrintResult(j.c, "", result) // the output stream records a failure
-		return
-	}
-
-	if csr := j.c.String("csr"); csr != "" {
-		fmt.Fprintf(w, "wrote %s and %s: %s certificate of %q for the key in %s, valid until %s\n",
-			files.Cert, filepath.Base(files.CA), j.request.Profile, holder, csr, signed.notAfter.UTC().Format(time.RFC3339))
-		return
-	}
-
-	fmt.Fprintf(w, "wrote %s, %s and %s: %s certificate of %q, valid until %s\n",
-		files.Cert, filepath.Base(files.Key), filepath.Base(files.CA), j.request.Profile, holder, signed.notAfter.UTC().Format(time.RFC3339))
-	if j.context != nil {
-		fmt.Fprintln(w, j.savedMessage)
-		return
-	}
-
-	j.printUsage(w, files)
-}
-
-// printUsage says how to use the files of a new certificate.
-func (j *certJob) printUsage(w io.Writer, files certificate.Output) {
-	trusted := cmp.Or(j.trusted, files.CA)
-	switch j.request.Profile {
-	case certificate.ProfileServer:
-		fmt.Fprintf(w, "use it: configure the server with the certificate %s and the key %s; its clients verify it with %s\n", files.Cert, files.Key, files.CA)
-		// With the built-in CA, members issue their own certificates, and files.CA may be a company's root.
-		if j.c.String("ca-dir") != "" {
-			args := []string{"--cert-file", files.Cert, "--key-file", files.Key, "--trusted-ca-file", trusted, "--client-cert-auth"}
-			fmt.Fprintln(w, "if the server is a member: conclave", term.ShellJoin(args))
-		}
-	case certificate.ProfilePeer:
-		args := []string{"--peer-cert-file", files.Cert, "--peer-key-file", files.Key, "--peer-trusted-ca-file", trusted, "--peer-client-cert-auth"}
-		fmt.Fprintln(w, "use it: conclave", term.ShellJoin(args))
-	default:
-		args := []string{"--endpoints", j.endpoints(), "--cacert", files.CA, "--cert", files.Cert, "--key", files.Key, "endpoint", "health"}
-		fmt.Fprintln(w, "use it: conclave", term.ShellJoin(args))
-	}
+	return signResult{certPEM: resp.GetCertificatePem(), caPEM: resp.GetCaPem(), notAfter: time.Unix(resp.GetNotAfter(), 0)}, nil
 }

@@ -91,18 +91,11 @@ func (f TokenFile) CheckSupported(ctx context.Context, cl *clientv3.Client) erro
 
 // Create registers a new token with the cluster, and writes the file. The response contains no secret.
 func (f TokenFile) Create(ctx context.Context, cl *clientv3.Client) (*pb.CreateJoinTokenResponse, error) {
-	key, err := pki.NewJoinKey()
+	token, r, err := f.register(ctx, cl)
 	if err != nil {
 		return nil, err
 	}
 
-	f.Request.Key, _ = key.Public().(ed25519.PublicKey)
-	r, err := pb.NewPKIClient(cl.ActiveConnection()).CreateJoinToken(ctx, f.Request, client.WaitForReady)
-	if err != nil {
-		return nil, ExplainError(err)
-	}
-
-	token := pki.NewJoinToken(key, r)
 	expiry := time.Unix(r.GetToken().GetNotAfter(), 0)
 	if f.Path != "-" {
 		return r, token.Write(f.Path, expiry)
@@ -116,6 +109,21 @@ func (f TokenFile) Create(ctx context.Context, cl *clientv3.Client) (*pb.CreateJ
 		_, err = f.CLI.App.Writer.Write(text)
 	}
 	return r, err
+}
+
+// register generates a token, and sends its public key to the cluster.
+func (f TokenFile) register(ctx context.Context, cl *clientv3.Client) (*pki.JoinToken, *pb.CreateJoinTokenResponse, error) {
+	key, err := pki.NewJoinKey()
+	if err != nil {
+		return nil, nil, err
+	}
+
+	f.Request.Key, _ = key.Public().(ed25519.PublicKey)
+	r, err := pb.NewPKIClient(cl.ActiveConnection()).CreateJoinToken(ctx, f.Request, client.WaitForReady)
+	if err != nil {
+		return nil, nil, ExplainError(err)
+	}
+	return pki.NewJoinToken(key, r), r, nil
 }
 
 // PrintUsage says how to use the file.

@@ -1,6 +1,7 @@
 package cert
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,7 +25,7 @@ func certRequestCommand() *cli.Command {
 			"client URLs in the token. If the response is lost, run the same command again.\n" +
 			"An OIDC token must match a login rule (conclave login-rule set), which decides the user. It requires --endpoints and\n" +
 			"--cacert, or a context. A context that is saved with --id-token-command logs in again when its certificate has expired.",
-		Flags: slices.Concat([]cli.Flag{&cli.StringFlag{Name: "join-token-file", Usage: "join token file"}}, idTokenFlags(), []cli.Flag{
+		Flags: slices.Concat([]cli.Flag{&cli.StringFlag{Name: "join-token-file", Usage: "join token file, or - for standard input"}}, idTokenFlags(), []cli.Flag{
 			session.OutputPath(&cli.StringFlag{Name: "out", Value: ".", Usage: "output directory"}),
 			&cli.BoolFlag{Name: "force", Usage: "overwrite existing files; not needed for those of an earlier OIDC login as the same user"},
 			saveContextFlag(),
@@ -45,7 +46,7 @@ func runCertRequest(c *cli.Context) error {
 		return exit.Failf(exit.BadArgs, "cert request requires --join-token-file FILE (from conclave join-token create), --id-token-file FILE or --id-token-command COMMAND, and --out DIRECTORY")
 	}
 
-	token, err := pki.LoadJoinToken(c.String("join-token-file"))
+	token, err := readJoinToken(c)
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
@@ -82,4 +83,28 @@ func runCertRequest(c *cli.Context) error {
 	}
 	job.Report(signResult{certPEM: resp.GetCertificatePem(), notAfter: time.Unix(resp.GetNotAfter(), 0)})
 	return nil
+}
+
+// readJoinToken reads --join-token-file.
+func readJoinToken(c *cli.Context) (*pki.JoinToken, error) {
+	const maxToken = 1 << 20
+
+	path := c.String("join-token-file")
+	if path != "-" {
+		return pki.LoadJoinToken(path)
+	}
+
+	text, err := session.ReadInput(c, path, maxToken)
+	if err != nil {
+		return nil, err
+	}
+	if len(text) == 0 {
+		return nil, errors.New("standard input has no join token: the command before the pipe may have failed")
+	}
+
+	token, err := pki.ParseJoinToken(text)
+	if err != nil {
+		return nil, fmt.Errorf("--join-token-file -: standard input: %w", err)
+	}
+	return token, nil
 }

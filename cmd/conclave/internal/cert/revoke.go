@@ -29,9 +29,9 @@ func certRevokeCommand() *cli.Command {
 		ArgsUsage: "<serial or file>",
 		Description: "Each member rejects the certificate as soon as it has applied the revocation, and closes its connections within two seconds.\n" +
 			"This cannot be undone.\n" +
+			"  conclave cert revoke --user alice  all of a user's, including renewals and those issued offline\n" +
 			"  conclave cert revoke 5f3c...       by serial number, from cert list\n" +
 			"  conclave cert revoke alice.pem     by file; also lists its holder's other valid certificates\n" +
-			"  conclave cert revoke --user alice  all of a user's, including those issued offline and not yet reported\n" +
 			"  conclave cert revoke --member m1   all of a member's; the member then issues itself new ones\n" +
 			"--issued-by revokes the certificates that a user obtained for others, and their possible renewals.\n" +
 			"It spares your own certificate, and those issued with it. First replace those that are in use.\n" +
@@ -179,7 +179,7 @@ func revokedText(app *cli.App, request *pb.RevokeRequest, resp *pb.RevokeRespons
 	if others := resp.GetStillValid(); len(others) > 0 {
 		fmt.Fprintf(&b, "Other certificates of the same holder, such as renewals, are still valid:\n%s", FormatList(others))
 		if others[0].GetProfile() == string(certificate.ProfileClient) {
-			b.WriteString("If the key was stolen, revoke them too: by serial number, or all at once with --user.\n")
+			b.WriteString("If the key was stolen, revoke them too: all at once with --user, or by serial number.\n")
 		}
 	}
 

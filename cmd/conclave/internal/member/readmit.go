@@ -102,7 +102,8 @@ func readmittedText(name string, r *conclavepb.ReadmitResponse, members string) 
 	}
 	return fmt.Sprintf("%s%s may join once as member %x, at %s. If its host still has data, run conclave reset there. Start it with these flags:\n"+
 		"  --initial-cluster-state existing --initial-cluster %s\n"+
-		"They replace --discovery and --discovery-token. With --discovery-srv, --discovery-dns or --discovery-exec, omit --initial-cluster.\n",
+		"They replace --discovery and --discovery-token, so the host then needs --name and its URLs too.\n"+
+		"With --discovery-srv, --discovery-dns or --discovery-exec, omit --initial-cluster.\n",
 		removed, name, r.GetAdded(), strings.Join(r.GetPeerUrls(), ","), members)
 }
 

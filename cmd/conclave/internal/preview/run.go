@@ -29,6 +29,8 @@ func Flag() cli.Flag {
 type Change struct {
 	// Requests must contain no password.
 	Requests []proto.Message
+	// Steps describe what a command with several requests does. A dry run prints them first.
+	Steps []string
 	// Reported are the kinds of findings that the command's own output covers.
 	Reported []string
 	// AlwaysWarn are the kinds of findings that a real run always warns about.
@@ -48,7 +50,7 @@ func (c Change) Run(s *session.Session, cl *clientv3.Client, do func(context.Con
 		if err != nil {
 			return err
 		}
-		return PrintDryRun(s.CLI, Text(s, findings)+Text(s, c.Extra))
+		return printDryRun(s.CLI, c.Steps, Text(s, findings)+Text(s, c.Extra))
 	}
 
 	var findings []*pb.AccessFinding
@@ -147,11 +149,22 @@ func text(s *session.Session, f *pb.AccessFinding) string {
 }
 
 // PrintDryRun prints the result of a dry run.
-func PrintDryRun(c *cli.Context, text string) error {
+func PrintDryRun(c *cli.Context, text string) error { return printDryRun(c, nil, text) }
+
+func printDryRun(c *cli.Context, steps []string, text string) error {
 	effects := []string{}
 	for line := range strings.Lines(text) {
 		effects = append(effects, strings.TrimSpace(line))
 	}
+	result := session.Fields{"dry_run": true, "effects": effects}
+
+	if steps != nil {
+		result["steps"] = steps
+	}
+	if len(steps) > 0 {
+		text = strings.Join(steps, "\n") + "\n\n" + text
+	}
+
 	defer session.PrintHint(c, "Dry run: nothing was changed.")
-	return session.PrintResult(c, text, session.Fields{"dry_run": true, "effects": effects})
+	return session.PrintResult(c, text, result)
 }

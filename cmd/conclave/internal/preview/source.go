@@ -50,10 +50,7 @@ func call[Req, Resp any](
 func (from source) access() pb.AccessClient { return pb.NewAccessClient(from.cl.ActiveConnection()) }
 
 func (from source) findings(ctx context.Context, requests []proto.Message) ([]*pb.AccessFinding, error) {
-	r := &pb.AccessPreviewRequest{Changes: effect.Changes(requests...)}
-	if from.s.Auth != nil {
-		r.LoginUser = from.s.Auth.Username
-	}
+	r := &pb.AccessPreviewRequest{Changes: effect.Changes(requests...), LoginUser: from.loginUser()}
 	// A new user or role has no access. Skipping it keeps the cost of adding many linear.
 	if from.quick && !slices.ContainsFunc(requests, mayNeedWarning) {
 		return nil, nil
@@ -94,14 +91,15 @@ func State(s *session.Session, cl *clientv3.Client) (*effect.State, error) {
 
 func (from source) state(ctx context.Context) (*effect.State, error) {
 	list, err := call(ctx, from, from.access().List, &pb.AccessListRequest{})
-	if errors.Is(err, errors.ErrUnsupported) {
+	onlyEtcdAPI := errors.Is(err, errors.ErrUnsupported)
+	if onlyEtcdAPI {
 		list, err = from.listOneByOne(ctx, etcdserverpb.NewAuthClient(from.cl.ActiveConnection()))
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	current := &effect.State{Now: time.Now().Unix()}
+	current := &effect.State{Now: time.Now().Unix(), PasswordsUnknown: onlyEtcdAPI}
 	current.NoInventory = from.readInventory(ctx, current)
 	current.Auth, err = effect.ViewOf(list)
 	return current, err
@@ -121,6 +119,19 @@ func (from source) readInventory(ctx context.Context, into *effect.State) error 
 	}
 	into.SetInventory(list, tokens)
 	return nil
+}
+
+// Caller returns the client as which the cluster sees the session.
+func Caller(s *session.Session, cl *clientv3.Client) effect.Caller {
+	from := source{s: s, cl: cl}
+	return from.caller(s.CLI.Context, from.loginUser())
+}
+
+func (from source) loginUser() string {
+	if from.s.Auth == nil {
+		return ""
+	}
+	return from.s.Auth.Username
 }
 
 func (from source) caller(ctx context.Context, loginUser string) effect.Caller {

@@ -1,0 +1,100 @@
+package auth
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/auth/wanted"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+)
+
+// A stepRunner sends the steps of a command as ordinary requests, so the server can be of any version, or etcd.
+// It prints each step once it has succeeded.
+type stepRunner struct {
+	s      *session.Session
+	cl     *clientv3.Client
+	text   io.Writer // discards the text if the result is JSON
+	asJSON bool
+	taken  []string
+	result session.Fields
+}
+
+func newStepRunner(s *session.Session, cl *clientv3.Client, user string) stepRunner {
+	r := stepRunner{s: s, cl: cl, text: s.CLI.App.Writer, asJSON: session.WantsJSON(s.CLI), result: session.Fields{"user": user}}
+	if r.asJSON {
+		r.text = io.Discard
+	}
+	return r
+}
+
+// changeOf returns the change that consists of steps.
+func changeOf(steps []wanted.Step) preview.Change {
+	change := preview.Change{Steps: []string{}}
+	for _, step := range steps {
+		change.Requests = append(change.Requests, step.Request)
+		change.Steps = append(change.Steps, step.Text)
+	}
+	return change
+}
+
+// take sends a step, with a --command-timeout of its own.
+func (r *stepRunner) take(step wanted.Step) error {
+	ctx, cancel := r.s.Timeout()
+	defer cancel()
+	if err := r.send(ctx, step.Request); err != nil {
+		return interrupted(fmt.Errorf("%s: %w", step.Text, client.StripStatus(clientv3.ContextError(ctx, err))))
+	}
+
+	r.taken = append(r.taken, step.Text)
+	_, err := fmt.Fprintln(r.text, step.Text)
+	return err
+}
+
+func (r *stepRunner) send(ctx context.Context, request proto.Message) (err error) {
+	conn := r.cl.ActiveConnection()
+	users := pb.NewAuthClient(conn)
+	switch request := request.(type) {
+	case *pb.AuthRoleAddRequest:
+		_, err = users.RoleAdd(ctx, request, client.WaitForReady)
+	case *pb.AuthRoleGrantPermissionRequest:
+		_, err = users.RoleGrantPermission(ctx, request, client.WaitForReady)
+	case *conclavepb.GrantRightRequest:
+		_, err = conclavepb.NewAccessClient(conn).GrantRight(ctx, request, client.WaitForReady)
+	case *pb.AuthUserAddRequest:
+		_, err = users.UserAdd(ctx, request, client.WaitForReady)
+	case *pb.AuthUserGrantRoleRequest:
+		_, err = users.UserGrantRole(ctx, request, client.WaitForReady)
+	case *pb.AuthUserDeleteRequest:
+		_, err = users.UserDelete(ctx, request, client.WaitForReady)
+	case *conclavepb.RevokeRequest:
+		_, err = conclavepb.NewPKIClient(conn).Revoke(ctx, request, client.WaitForReady)
+	case *pb.AuthRoleDeleteRequest:
+		_, err = users.RoleDelete(ctx, request, client.WaitForReady)
+	default:
+		err = fmt.Errorf("unexpected request %s", proto.MessageName(request))
+	}
+	return err
+}
+
+// finish prints the result if that is JSON.
+func (r *stepRunner) finish() error {
+	if !r.asJSON {
+		return nil
+	}
+	r.result["steps"] = append([]string{}, r.taken...)
+	return session.PrintResult(r.s.CLI, "", r.result)
+}
+
+// interrupted is the error of a command that may have taken some of its steps.
+func interrupted(err error) error {
+	return problem.WithRemedies("interrupted", err, problem.Do("repeat the command to take the remaining steps"))
+}

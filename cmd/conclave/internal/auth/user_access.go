@@ -1,0 +1,217 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/auth/wanted"
+	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/cert"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/effect"
+)
+
+// An admission is one run of user add with access flags.
+type admission struct {
+	accessRequest
+	stepRunner
+	credential    cert.Credential // nil if none is requested
+	before, after *effect.State
+}
+
+func runUserAddWithAccess(c *cli.Context) error {
+	request, err := parseAccessRequest(c)
+	if err != nil {
+		return exit.With(exit.BadArgs, err)
+	}
+	jsonFlag := session.JSONFlag(c)
+
+	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
+		a := &admission{accessRequest: request, stepRunner: newStepRunner(s, cl, request.user)}
+		if dir := c.String("cert-out"); dir != "" {
+			a.credential = cert.UserCertificate(s, a.user, dir)
+		}
+		if path := c.String("join-token"); path != "" {
+			a.credential = cert.UserToken(s, a.user, path, jsonFlag)
+		}
+		if c.String("join-token") == "-" && !jsonFlag { // standard output is for the token alone
+			a.text = c.App.ErrWriter
+			a.asJSON = false
+		}
+		return a.run()
+	})
+}
+
+func (a *admission) run() (err error) {
+	if a.before, err = readAccess(a.s, a.cl); err != nil {
+		return err
+	}
+
+	var credentialCommand []string
+	if a.credential != nil {
+		credentialCommand = a.credential.Command()
+		if err := a.checkBuiltInCA(); err != nil {
+			return err
+		}
+	}
+	steps, err := a.plan(a.before, credentialCommand)
+	if err != nil {
+		return err
+	}
+
+	change := changeOf(steps)
+	change.Reported = []string{effect.KindGain}
+	if a.after, err = a.before.After(effect.Changes(change.Requests...)); err != nil {
+		return err
+	}
+	if err := a.planCredential(&change); err != nil {
+		return err
+	}
+	if err := a.askPassword(); err != nil {
+		return exit.With(exit.BadArgs, err)
+	}
+
+	if err := change.Run(a.s, a.cl, func(context.Context) error { return a.apply(steps) }); err != nil {
+		return err
+	}
+	a.warnAboutAccess()
+	return nil
+}
+
+// checkBuiltInCA refuses a credential that the cluster cannot issue, or that would log in as another user.
+func (a *admission) checkBuiltInCA() error {
+	if a.before.NoInventory != nil {
+		return fmt.Errorf("nothing was changed: cannot issue a certificate: %w", a.before.NoInventory)
+	}
+
+	caller := preview.Caller(a.s, a.cl)
+	namesAreURIs := !caller.Password && effect.SubjectOf(caller.User) != caller.User
+	if !namesAreURIs || effect.SubjectOf(a.user) != a.user {
+		return nil
+	}
+	uri := strings.TrimSuffix(caller.User, effect.SubjectOf(caller.User)) + a.user
+	refusal := problem.New("user-is-uri", "nothing was changed: with --client-cert-user uri, the certificate would not log in as %q", a.user)
+	return refusal.With(problem.Do("name the user %s, and add --no-password", uri))
+}
+
+func (a *admission) planCredential(change *preview.Change) error {
+	if a.credential == nil {
+		return nil
+	}
+
+	step, err := a.credential.Plan(a.before)
+	if err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
+	if step != "" {
+		change.Steps = append(change.Steps, step)
+	}
+	return nil
+}
+
+// askPassword reads the password of a new user, unless the command line decides it.
+func (a *admission) askPassword() (err error) {
+	if a.login == anyLogin && a.before.Auth.User(a.user) == nil {
+		a.password, err = newPassword(a.s.CLI, a.user)
+	}
+	return err
+}
+
+func (a *admission) apply(steps []wanted.Step) error {
+	if len(steps) == 0 {
+		fmt.Fprintf(a.text, "User %q already has this access\n", a.user)
+	}
+	for _, step := range steps {
+		if add, ok := step.Request.(*pb.AuthUserAddRequest); ok {
+			step.Request = &pb.AuthUserAddRequest{Name: add.GetName(), Options: add.GetOptions(), Password: a.password}
+		}
+		if err := a.take(step); err != nil {
+			return err
+		}
+	}
+
+	if a.credential != nil {
+		ctx, cancel := a.s.Timeout()
+		defer cancel()
+		if err := a.credential.Create(ctx, a.s, a.cl, a.text, a.result); err != nil {
+			return interrupted(fmt.Errorf("user %q has its access, but no new credential: %w", a.user, err))
+		}
+	}
+
+	a.warnAboutCredentials(len(steps) > 0)
+	return a.finish()
+}
+
+// warnAboutCredentials says who else can log in as the user, and whether a password has not been set.
+func (a *admission) warnAboutCredentials(changed bool) {
+	c := a.s.CLI
+	existing := a.before.Auth.User(a.user)
+	hasPassword := a.after.Auth.User(a.user).HasPassword()
+	switch {
+	case existing == nil && hasPassword && a.password == "":
+		warnEmptyPassword(c, a.user)
+	case existing != nil && hasPassword && a.login != noPassword:
+		session.PrintMessage(c.App.ErrWriter, "Note: ", fmt.Sprintf("user %q already existed, and keeps its password", a.user))
+	}
+
+	earlier := a.before.CredentialsOf(a.user)
+	a.result["earlier_credentials"] = append([]string{}, earlier...)
+	if changed && len(earlier) > 0 {
+		session.Warn(c, fmt.Sprintf("these credentials already bear the name %q, and now have its access:", a.user))
+		printDetails(c.App.ErrWriter, earlier)
+	}
+}
+
+func printDetails(w io.Writer, lines []string) {
+	for _, line := range lines {
+		fmt.Fprintf(w, "\t%s\n", line)
+	}
+}
+
+// warnAboutAccess says why the user will have more or less access than the command line suggests.
+func (a *admission) warnAboutAccess() {
+	c := a.s.CLI
+	warn := func(p problem.Problem) { session.PrintProblem(c.App.ErrWriter, c.App, "Warning: ", p) }
+
+	if a.own != nil {
+		for _, p := range a.own.Permissions {
+			warnWildcard(c, a.own.Name, string(p.GetKey()), "")
+		}
+	}
+
+	switch {
+	case a.credential == nil:
+	case len(a.roles) == 0:
+		warn(problem.New("no-access", "user %q has no role, so it can neither access keys nor renew its certificate", a.user))
+	case !a.after.MayRenew(a.user):
+		role := a.roles[0]
+		remedy := problem.Do("to let all users of role %q renew theirs", role).Run(withOperands([]string{"role", "grant-right"}, role, "renew")...)
+		warn(problem.New("cannot-renew", "user %q cannot renew its certificate, because none of its roles has the right renew", a.user).With(remedy))
+	}
+
+	if !a.before.Auth.Enabled() && !c.Bool("dry-run") { // its findings say so
+		session.Warn(c, "authentication is disabled: every client has full access until it is enabled")
+	}
+}
+
+// readAccess returns the cluster's users, roles and credentials. It fails if a cluster has credentials that it
+// does not list.
+func readAccess(s *session.Session, cl *clientv3.Client) (*effect.State, error) {
+	current, err := preview.State(s, cl)
+	if err != nil {
+		return nil, err
+	}
+	if err := current.NoInventory; err != nil && !errors.Is(err, effect.ErrNoCA) {
+		return nil, fmt.Errorf("nothing was changed: cannot list certificates: %w", err)
+	}
+	return current, nil
+}
