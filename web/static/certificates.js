@@ -1,9 +1,10 @@
 // Certificates that the cluster has issued, its CAs, login rules and join tokens.
+import {addClient} from './addclient.js';
 import {call, proxy} from './api.js';
 import {now as clock} from './clock.js';
 import {preview} from './effect.js';
 import {icon} from './icons.js';
-import {addClient, tokenID} from './jointoken.js';
+import {tokenID} from './jointoken.js';
 import {loginRules, loginWarning} from './loginrules.js';
 import {badge, command, danger, h, notice, number, pagedTable, pageHeader, sectionHeader, show, showResult, table, visible, when} from './ui.js';
 

@@ -1,6 +1,7 @@
 // Ranges of keys as people think of them, and what users may do in them. A span is {from, to}: the keys
 // from one on and before another, as raw texts (keyname.js); to is null for the end of all keys.
 import {after, fromBase64, spell, toBase64, word as shellWord} from './keyname.js';
+import {notice} from './ui.js';
 
 // spanOf reads a permission or a request: key and range_end are base64, as etcd has them.
 export function spanOf({key, range_end: end}) {
@@ -25,6 +26,14 @@ export function words({from, to}, alone = 'the key ') {
   if (to === from + '\0') return alone + (spell(from) || 'the empty key');
   if (after(from) === to) return (from.endsWith('/') ? 'keys under ' : 'keys with prefix ') + spell(from);
   return 'keys from ' + spell(from) + ' up to but excluding ' + spell(to);
+}
+
+// wildcardWarning warns about a * in the key of a permission, as the command line does.
+export function wildcardWarning(key) {
+  const star = key.indexOf('*');
+  if (star < 0) return null;
+  const advice = star === key.length - 1 ? ` For all keys that begin with ${spell(key.slice(0, star))}, omit the * and grant a prefix.` : '';
+  return notice('warn', `* is not a wildcard: a permission on ${spell(key)} matches only a literal *.${advice}`);
 }
 
 // A key with NUL has no shell form. It is left as it is, so that command() offers nothing to copy.

@@ -153,9 +153,7 @@ func TestCertificates_clientWithoutAccess(t *testing.T) {
 	}
 
 	p.fill("textbox", "^user$", "billing")
-	p.awaitText("user billing does not exist")
-	p.click("button", "create token")
-	p.awaitText("download the token now", "user billing does not exist")
+	p.awaitText("user billing has no permissions")
 	p.assertNoErrors()
 }
 

@@ -68,7 +68,7 @@ func TestCertificates_joinToken(t *testing.T) {
 
 	p.click("button", "add a client")
 	p.fill("textbox", "^user$", "carol")
-	p.click("button", "create token")
+	p.click("button", "^add client$")
 	p.click("button", "download carol.token")
 	p.await("the download", func() bool {
 		info, err := os.Stat(filepath.Join(dir, "carol.token"))
