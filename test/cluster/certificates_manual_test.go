@@ -29,7 +29,7 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// Compares the manual work over the certificate lifecycle of a cluster: with etcd and cfssl, and with conclave.
+// Compares the manual work over the life of a cluster and its certificates: with etcd and cfssl, and with conclave.
 // docs/reference/measurements.md has the table that this test prints.
 func TestCertificates_byHand(t *testing.T) {
 	t.Parallel()
@@ -60,6 +60,9 @@ func TestCertificates_byHand(t *testing.T) {
 	for i, o := range conclaveSteps {
 		row := fmt.Sprintf("| %s | %s | %s |", o.title, etcdSteps[i].tableCells(), o.tableCells())
 		t.Logf("%s\netcd: %s; conclave: %s", row, etcdSteps[i].effort(), o.effort())
+		if o.commands > etcdSteps[i].commands {
+			t.Errorf("conclave needs more commands than etcd for %s", o.title)
+		}
 		if !strings.Contains(string(docs), row) {
 			t.Errorf("docs/reference/measurements.md has no row\n%s", row)
 		}
@@ -77,6 +80,7 @@ type operation struct {
 	hosts                     map[string]bool // hosts on which commands were run
 	took                      time.Duration
 	requests, failed          int64 // of the background load
+	outage                    bool  // the operator stops all members, so requests must fail
 }
 
 // tableCells formats one system's cells of the table row.
@@ -92,7 +96,9 @@ func total(steps []*operation) *operation {
 		sum.restarts = sum.restarts + o.restarts
 		sum.took = sum.took + o.took
 		sum.requests = sum.requests + o.requests
-		sum.failed = sum.failed + o.failed
+		if !o.outage {
+			sum.failed = sum.failed + o.failed
+		}
 		maps.Copy(sum.hosts, o.hosts)
 	}
 	return sum
@@ -119,7 +125,7 @@ type operator struct {
 	stepStart time.Time // start of the current step
 }
 
-var scriptHosts = []string{"ops", "m1", "m2", "m3", "m4", "app", "bob"}
+var scriptHosts = []string{"ops", "m1", "m2", "m3", "m4", "app", "bob", "web"}
 
 func newOperator(t *testing.T, program, admin string) *operator {
 	o := &operator{t: t, program: program, admin: admin, dir: t.TempDir(), address: map[string]string{}, running: map[string]*process{}, loads: map[string]*tlsLoad{}}
@@ -139,7 +145,7 @@ func (o *operator) run(script string) []*operation {
 	t := o.t
 	t.Helper()
 	tools := t.TempDir()
-	for _, name := range map[string][]string{"etcd": {"etcdctl", "cfssl", "cfssljson"}, "conclave": {"etcdctl"}}[script] {
+	for _, name := range map[string][]string{"etcd": {"etcdctl", "etcdutl", "cfssl", "cfssljson"}, "conclave": {"etcdctl"}}[script] {
 		link(t, toolPath(t, name), filepath.Join(tools, name))
 	}
 	link(t, conclave, filepath.Join(tools, "conclave"))
@@ -216,6 +222,9 @@ func (o *operator) do(verb, arg string) {
 		o.steps[len(o.steps)-1].restarts++
 		o.running[arg].Stop()
 		o.start(arg)
+	case "stop":
+		o.steps[len(o.steps)-1].outage = true
+		o.running[arg].Stop()
 	case "stolen": // the host is off
 		o.running[arg].Kill()
 		delete(o.running, arg)
@@ -322,7 +331,7 @@ type tlsLoad struct {
 func newTLSLoad(o *operator, name string) *tlsLoad {
 	o.t.Helper()
 	l := &tlsLoad{o: o, name: name, timeout: 5 * time.Second, client: o.dial(name, name, "m1", "m2")} // the timeout is etcdctl's default
-	if name == "bob" {
+	if name != "app" {
 		l.timeout = 500 * time.Millisecond // this client will be rejected
 	}
 
@@ -350,7 +359,7 @@ func (l *tlsLoad) write() {
 	defer l.mu.RUnlock()
 	ctx, cancel := context.WithTimeout(context.Background(), l.timeout)
 	defer cancel()
-	_, err := l.client.Put(ctx, l.name, "")
+	_, err := l.client.Put(ctx, "/"+l.name+"/key", "")
 	l.requests.Add(1)
 	if err != nil {
 		l.failed.Add(1)

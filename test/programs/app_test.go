@@ -61,14 +61,13 @@ func (s *site) newApp(program, account string) *app {
 	}
 
 	guide := manual(t, "issue-certificates.md")
-	role := guide.BlockWith("role add")
+	add := replace(t, guide.BlockWith("user add web"), "--cert-out web", "--join-token web.token")
+	s.admin(a.adapt(add))
 	if permission != "" {
-		role = replace(t, role, "readwrite /app/", permission+" "+find(t, prefix, "`(.+?)`"))
+		s.admin(a.adapt("conclave role grant-permission user:web " + permission + " --prefix " + find(t, prefix, "`(.+?)`")))
 	}
-	s.admin(a.adapt(role))
 
-	issue := replace(t, guide.BlockWith("user add web"), "cert issue", "cert issue --lifetime "+lifetime.String())
-	s.admin(a.adapt(issue))
+	s.admin(a.adapt("conclave cert issue web --out web --lifetime " + lifetime.String())) // user add has only the default
 	s.admin(a.adapt(find(t, guide.Text, `\$ (install .* web/\*)`)))
 
 	a.serveSystemctl()
@@ -77,7 +76,7 @@ func (s *site) newApp(program, account string) *app {
 
 // adapt replaces the manual's example names with the program's.
 func (a *app) adapt(text string) string {
-	names := strings.NewReplacer("/etc/myapp", a.dir, "-o myapp", "-o "+a.account, "myapp", a.name, "app-editor", a.name, "web", a.name)
+	names := strings.NewReplacer("/etc/myapp", a.dir, "-o myapp", "-o "+a.account, "myapp", a.name, "web", a.name)
 	return names.Replace(text)
 }
 

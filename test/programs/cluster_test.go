@@ -68,7 +68,7 @@ func newSite(t *testing.T) *site {
 	s.retry("conclave cert issue root --save-context prod --cluster-secret-file cluster.secret --endpoints " + endpoints +
 		" --data-dir " + c.Members[0].DataDir)
 	s.retry("conclave endpoint health --cluster")
-	s.admin(manual(t, "production.md").BlockWith("conclave auth enable"))
+	s.admin("conclave user add root --role root --no-password; conclave auth enable")
 
 	testproc.Launch(t, "prometheus", t.TempDir(), "prometheus",
 		"--config.file", testdata(t, "prometheus.yaml"), "--web.listen-address", "127.0.0.1:9090", "--storage.tsdb.path", "data")

@@ -28,8 +28,7 @@ func followGuide(t *testing.T, name string) terminals {
 	ts := terminals{t, t.TempDir()}
 	ts.run(
 		step{who: "root@m1", command: onHost, output: anyOutput},
-		step{who: "root@m1", command: blockWith(t, production, "auth enable"), output: anyOutput},
-		step{command: blockWith(t, production, "cert request"), output: anyOutput},
+		step{command: strings.Replace(blockWith(t, production, "auth enable"), "ssh m1 sudo", "XDG_CONFIG_HOME=$PWD/terminal-root@m1", 1), output: anyOutput},
 	)
 
 	// TestSystemd_productionGuide covers what needs root, systemd or GNU install.

@@ -121,13 +121,17 @@ func blockWith(t *testing.T, name, text string) string {
 func TestTutorial(t *testing.T) {
 	t.Parallel()
 	c := testproc.NewCluster(t, 3)
-	c.Launch("--cluster-secret-file=")
+	c.Secret = filepath.Join(c.Dir, "cluster.secret")
+	testproc.Run(t, c.Dir, testproc.Binary(t), "cluster-secret", "new", "--out", c.Secret)
+	c.Launch()
 	c.AwaitReady()
 	// Revisions get times only from the feature level that a new cluster reaches after its start.
 	c.Members[0].Retry("checksums active", testproc.Binary(t), "status")
 
 	const connect = "source conclave-dev/env"
-	first := strings.Replace(blockWith(t, "README.md", connect), connect, "CONCLAVE_ENDPOINTS="+c.Members[0].ClientURL(), 1)
+	signer := "--data-dir " + c.Members[0].DataDir + " --cluster-secret-file " + c.Secret
+	variables := "CONCLAVE_CACERT=ca.pem CONCLAVE_CERT=root.pem CONCLAVE_KEY=root-key.pem CONCLAVE_ENDPOINTS=" + c.Members[0].ClientURL()
+	first := strings.Replace(blockWith(t, "README.md", connect), connect, "conclave cert issue root "+signer+"\n"+variables, 1)
 	tutorial := steps(readFile(t, "docs/tutorial.md"))
 	for i, s := range tutorial {
 		switch {

@@ -35,7 +35,7 @@ copy() {
 	(cd "$HOSTS/$from" && cp "$@" "$HOSTS/$to")
 }
 
-# Within on: systemctl start|restart|reload UNIT.
+# Within on: systemctl start|stop|restart|reload UNIT.
 systemctl() { ask "$1" "$host"; }
 
 # address HOST: its IP address.

@@ -41,6 +41,33 @@ step 'another CA'
 on m1 'conclave cert ca rotate'
 renewed
 
+step -
+on m1 'conclave user add root --role root --no-password'
+for user in admin app; do on m1 "conclave user add $user --role root --no-password"; done
+on m1 'conclave auth enable'
+
+step 'an application admitted to its prefix'
+on m1 'conclave user add web --readwrite /web/ --cert-out web'
+copy m1 web web/ca.pem web/web.pem web/web-key.pem
+ask load web
+ask served web
+
+step 'that application removed'
+on m1 'conclave user delete web --purge'
+ask refused web
+
+step -
+on m1 'conclave snapshot save backup.db'
+step 'all hosts restored from a snapshot'
+for m in m2 m3; do copy m1 $m backup.db; done
+for m in m1 m2 m3; do on $m 'systemctl stop conclave'; done
+for m in m1 m2 m3; do
+	on $m 'set -a; . ./settings; conclave restore backup.db --restore-cas keep --yes' # the package's settings need no loading
+	on $m 'systemctl start conclave'
+done
+ask healthy
+ask served app
+
 step 'a host replaced whose disk was stolen'
 ask stolen m3
 on m1 'conclave member evict m3 --yes'

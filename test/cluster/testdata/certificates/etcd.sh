@@ -96,6 +96,38 @@ restart m1 m2 m3
 copy ops app ca.pem
 on app 'systemctl reload app'
 
+step -
+for user in root admin app; do on ops "etcdctl user add $user --no-password; etcdctl user grant-role $user root"; done
+on ops 'etcdctl auth enable'
+
+step 'an application admitted to its prefix'
+on ops 'etcdctl role add web'
+on ops 'etcdctl role grant-permission web readwrite /web/ --prefix'
+on ops 'etcdctl user add web --no-password'
+on ops 'etcdctl user grant-role web web'
+certify web client
+copy ops web ca.pem web.pem web-key.pem
+ask load web
+ask served web
+
+step 'that application removed'
+on ops 'etcdctl user delete web' # which ends the access of its open connections, so no restart is needed
+on ops 'etcdctl role delete web'
+revoke web m1 m2 m3
+ask refused web
+
+step -
+on m1 "env -u ETCDCTL_ENDPOINTS etcdctl --cacert ca.pem --cert ../ops/admin.pem --key ../ops/admin-key.pem --endpoints $(client m1) snapshot save backup.db"
+step 'all hosts restored from a snapshot'
+for m in m2 m3; do copy m1 $m backup.db; done
+for m in m1 m2 m3; do on $m 'systemctl stop etcd'; done
+for m in m1 m2 m3; do
+	on $m "mv data old && etcdutl snapshot restore backup.db --data-dir data --name $m --initial-cluster $all --initial-advertise-peer-urls $(peer $m)"
+	on $m 'systemctl start etcd'
+done
+ask healthy
+ask served app
+
 step 'a host replaced whose disk was stolen'
 ask stolen m3
 revoke m3 m1 m2

@@ -69,13 +69,9 @@ again typed infra0 upgrade.md 'conclave upgrade finish' | expect 'is active'
 typed infra0 upgrade.md 'conclave upgrade status' | expect 'nothing to finish'
 
 # auth.md
-printf 'rootpw\nrootpw\n' | typed infra0 auth.md 'conclave user add root'
-typed infra0 auth.md 'conclave user grant-role root root'
-typed infra0 issue-certificates.md 'conclave role add app-editor' app-editor=app
-typed infra0 issue-certificates.md 'conclave role grant-permission app-editor readwrite /app/ --prefix' app-editor=app
-printf 'alicepw\nalicepw\n' | typed infra0 auth.md 'conclave user add root' root=alice
-typed infra0 issue-certificates.md 'conclave user grant-role carol app-editor' carol=alice app-editor=app
-typed infra0 team-access.md 'conclave user add alice --no-password' alice=bob
+printf 'rootpw\nrootpw\n' | typed infra0 auth.md 'conclave user add root --role root'
+printf 'alicepw\nalicepw\n' | typed infra0 auth.md 'conclave user add web --readwrite /web/' /web/=/app/ web=alice
+typed infra0 backup.md 'conclave user add backup --no-password' backup=bob
 typed infra0 auth.md 'conclave auth enable --dry-run' | expect 'user alice: loses all access except' 'user bob: loses all access (no permissions)'
 typed infra0 auth.md 'conclave auth enable'
 echo alicepw | typed infra0 auth.md 'conclave --user alice put /app/x 1' | expect OK

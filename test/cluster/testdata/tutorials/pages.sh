@@ -44,7 +44,7 @@ EOF
 # certificates.md and ca.md
 typed infra0 certificates.md "conclave cert issue alice --out alice"
 typed infra0 certificates.md 'conclave cert show alice.pem' alice.pem=alice/alice.pem | expect CN=alice
-typed infra0 issue-certificates.md 'conclave cert issue web --out web' web=bob
+typed infra0 issue-certificates.md 'conclave user add web --readwrite /app/ --read /shared/ --cert-out web' web=bob
 typed infra0 certificates.md 'conclave cert renew alice.pem' alice.pem=alice/alice.pem | expect 'due for renewal'
 typed infra0 certificates.md 'conclave cert list' | expect 'client, bob'
 typed infra0 certificates.md 'conclave cert verify alice.pem' alice.pem=alice/alice.pem | expect 'is valid until'

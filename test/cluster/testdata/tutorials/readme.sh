@@ -22,9 +22,8 @@ done
 healthy() { typed "$1" $readme 'conclave status' | expect 'Healthy: 3 of 3 members'; }
 again healthy infra0
 again typed infra1 operations.md 'conclave doctor' | expect 'ok       endpoints'
-typed infra0 $readme 'conclave join-token create --user root'
-install -m 600 "$HOSTS"/{infra0,hub}/root.token
-typed hub $readme 'conclave cert request --join-token-file root.token --save-context prod'
+typed infra0 $readme 'conclave user add root --role root --join-token -' | # as over ssh
+	typed hub $readme 'conclave cert request --join-token-file - --save-context prod'
 again healthy hub
 typed hub $readme 'conclave put greeting hello' | expect OK
 typed infra0 certificates.md 'conclave cert issue alice --out alice' 'alice --out alice=root --save-context prod'
@@ -41,7 +40,7 @@ client() { on infra0 conclave --command-timeout $patience "$@"; }
 joined() { client member list | expect ', started, m4, '; }
 again joined
 
-client user add root --no-password
-client auth enable
+typed hub $readme 'conclave auth enable'
+typed hub $readme 'conclave user add web --readwrite /web/ --cert-out web' | expect 'certificate of "web"'
 client put greeting again | expect OK
 again typed infra1 $readme 'conclave status' | expect '4 of 4 members'

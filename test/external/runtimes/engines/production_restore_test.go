@@ -1,22 +1,129 @@
 package engines
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
+	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/test/external/runtimes/hosts"
 )
 
 const restoreGuide = "docs/restore.md"
+
+// The backups are restored, and then a snapshot of etcd replaces them.
+func TestSystemd_restoreWithStaticList(t *testing.T) {
+	p := newProduction(t, 3)
+	var list []string
+	for _, h := range p.members {
+		list = append(list, h.Name+"=https://"+h.Addr+":2380")
+	}
+	p.addAddresses()
+	p.addSettings("initial-cluster: " + strings.Join(list, ",") + "\n")
+	p.startWithBackups()
+	p.restoreNewest()
+
+	snapshot := testkit.Gunzip(t, filepath.Join(hosts.Repository(), "test/snapshots/testdata/etcd-3.5/snapshot.db.gz"))
+	for _, h := range p.members {
+		if err := os.WriteFile(h.Path("/srv/etcd.db"), snapshot, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.stop(p.members)
+	p.restore(p.members, "/srv/etcd.db")
+	p.members[0].Until(timeout, allHealthy)
+	p.wantNoKey()
+	p.members[0].Run("conclave cert issue root --save-context restored")
+	expect(t, p.members[0], "conclave get state", "")
+	p.members[0].Run("conclave get '' --prefix --keys-only | grep .")
+}
+
+func TestSystemd_restoreWithDiscoveryURL(t *testing.T) {
+	p := newProduction(t, 3)
+	p.workstation.Daemon("discovery", "conclave discovery serve --listen-discovery-urls http://0.0.0.0:8087")
+	url := p.workstation.Until(timeout, "curl --fail 'http://"+p.workstation.Addr+":8087/new?size=3'")
+	p.addSettings("discovery: " + strings.TrimSpace(url) + "\n")
+	p.startWithBackups()
+	p.restoreNewest()
+}
+
+// One of the four hosts is a standby. The second time, the operator forgets a member.
+func TestSystemd_restoreWithStandbyAndForgottenHost(t *testing.T) {
+	p := newProduction(t, 4)
+	p.publishRecords()
+	p.addSettings(p.block("discovery-srv:"))
+	p.startWithBackups()
+	p.workstation.Until(timeout, "conclave status | grep -i standby")
+	p.restoreNewest()
+
+	p.putAndShip("forgotten")
+	var others, forgotten []*hosts.Host
+	voters := p.workstation.Run("conclave member list")
+	for _, h := range p.members {
+		if forgotten == nil && strings.Contains(voters, " "+h.Name+",") {
+			forgotten = append(forgotten, h)
+		} else {
+			others = append(others, h)
+		}
+	}
+
+	p.stop(others)
+	forgotten[0].Until(timeout, "! conclave status")
+	p.restore(others, "")
+	for _, h := range others {
+		h.Until(timeout, "{ conclave status || true; } 2>&1 | grep 'the old cluster still runs'")
+	}
+
+	p.stop(forgotten)
+	p.restore(forgotten, "")
+	p.workstation.Until(timeout, allHealthy)
+	p.wantNoKey()
+	expect(t, p.workstation, "conclave get --print-value-only state", "forgotten")
+}
+
+// addAddresses sets each host's name and URLs.
+func (p production) addAddresses() {
+	for _, h := range p.members {
+		h.Run(fmt.Sprintf(`cat >>%s <<-END
+			name: %s
+			initial-advertise-peer-urls: https://%[3]s:2380
+			listen-peer-urls: https://%[3]s:2380
+			advertise-client-urls: https://%[3]s:2379
+			listen-client-urls: https://%[3]s:2379,https://127.0.0.1:2379
+			END`, settingsFile, h.Name, h.Addr))
+	}
+}
+
+// startWithBackups follows the production guide from the secret to the backups, and starts a client.
+func (p production) startWithBackups() {
+	bucket := p.createBucket()
+	p.formCluster()
+	p.enableAuthentication()
+	p.backUp(bucket)
+	p.startWriter()
+}
+
+func (p production) startWriter() {
+	p.workstation.Daemon("writer", "while sleep 0.2; do conclave put tick \"$(date)\" || true; done")
+}
+
+func (p production) restoreNewest() {
+	p.putAndShip("newest")
+	p.restoreAll("")
+	expect(p.t, p.workstation, "conclave get --print-value-only state", "newest")
+}
 
 // surviveDisasters restores and recovers the cluster of the production guide while a client writes. No step edits a file.
 func (p production) surviveDisasters() {
 	const settings = "cat /etc/conclave/conclave.yaml /etc/conclave/conclave.env"
 	before := strings.TrimSpace(p.members[0].Run(settings))
-	p.workstation.Daemon("writer", "while sleep 0.2; do conclave put tick \"$(date)\" || true; done")
+	p.startWriter()
 
-	p.putAndShip("newest")
 	p.refuseHiddenBackups()
-	p.restoreAll("")
-	expect(p.t, p.workstation, "conclave get --print-value-only state", "newest")
+	p.restoreNewest()
 
 	p.putAndShip("good")
 	target := strings.TrimSpace(p.workstation.Run("sleep 1; date -u +%FT%TZ; sleep 2"))
@@ -49,24 +156,36 @@ func (p production) refuseHiddenBackups() {
 	if out, err := h.Try("conclave restore /tmp/snapshot.db --restore-cas keep --yes"); err == nil || !strings.Contains(err.Error(), "PrivateTmp") {
 		p.t.Errorf("a snapshot in /tmp: %v\n%s", err, out)
 	}
-	h.Run("test -d /var/lib/conclave/member")
+	h.Run("test -d /var/lib/conclave/member; systemctl start conclave")
 }
 
-// restoreAll takes three steps on each host. The key arrives on standard input, as it does over ssh.
+// restoreAll takes three steps on each host.
 func (p production) restoreAll(flags string) {
-	key := p.workstation.Run("cat backup.key")
-	for _, h := range p.members {
+	p.stop(p.members)
+	p.restore(p.members, flags)
+	p.workstation.Until(timeout, allHealthy)
+	p.wantNoKey()
+}
+
+func (p production) stop(members []*hosts.Host) {
+	for _, h := range members {
 		h.Run(docBlock(p.t, restoreGuide, "systemctl stop"))
 	}
-	for _, h := range p.members {
-		p.t.Log(h.Run("printf %s '" + key + "' | conclave restore --decrypt-key-file - --yes " + flags))
+}
+
+// restore requests the restore on each host, and starts it. The key arrives on standard input, as it does over ssh.
+func (p production) restore(members []*hosts.Host, args string) {
+	key := p.workstation.Run("cat backup.key")
+	for _, h := range members {
+		p.t.Log(h.Run("printf %s '" + key + "' | conclave restore --decrypt-key-file - --yes " + args))
 		h.Run("systemctl start --no-block conclave")
 	}
+}
 
-	p.workstation.Until(timeout, allHealthy)
+func (p production) wantNoKey() {
 	for _, h := range p.members {
-		h.Until(timeout, "! grep -r AGE-SECRET-KEY-1 /var/lib/conclave/restore-request /root")
-		h.Run("test ! -e /var/lib/conclave/restore-request")
+		h.Until(timeout, "test ! -e /var/lib/conclave/restore-request")
+		h.Run("if grep -rs AGE-SECRET-KEY-1 /var/lib/conclave /etc/conclave /root /tmp; then exit 1; fi")
 	}
 }
 

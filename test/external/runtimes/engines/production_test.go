@@ -26,23 +26,27 @@ type production struct {
 	workstation *hosts.Host
 }
 
+// newProduction returns a workstation and the hosts m1, m2 and so on, on which conclave has not started.
+func newProduction(t *testing.T, members int) production {
+	p := production{t: t, workstation: installPackage(t, "workstation")}
+	for i := range members {
+		p.members = append(p.members, installPackage(t, fmt.Sprint("m", i+1)))
+	}
+	return p
+}
+
 // Three hosts and a workstation follow the production guide. The test has no network, so run `.ci/tool seaweedfs` first.
 func TestSystemd_productionGuide(t *testing.T) {
-	p := production{t: t, workstation: installPackage(t, "workstation")}
-	for _, name := range []string{"m1", "m2", "m3"} {
-		p.members = append(p.members, installPackage(t, name))
-	}
+	p := newProduction(t, 3)
 	first := p.members[0]
 	last := p.members[2]
 
 	bucket := p.createBucket()
 	p.publishRecords()
+	p.addSettings(p.block("discovery-srv:"))
 	p.formCluster()
 
-	first.Run(p.block("auth enable"))
-	sendFile(first, "root.token", p.workstation, ".")
-	p.workstation.Run(p.block("cert request"))
-	expect(t, p.workstation, "conclave put greeting hello", "OK")
+	p.enableAuthentication()
 	p.renewFromTimer()
 	p.backUp(bucket)
 	if metrics := p.workstation.Run(p.block("issue prometheus")); !strings.Contains(metrics, "etcd_server_has_leader 1") {
@@ -89,7 +93,11 @@ func (p production) publishRecords() {
 	}
 
 	p.workstation.Run(resolver)
-	p.workstation.WriteFile("zone", "@ 300 IN SOA ns hostmaster 1 3600 600 604800 60\n"+p.block("IN SRV", addresses...))
+	zone := "@ 300 IN SOA ns hostmaster 1 3600 600 604800 60\n" + p.block("IN SRV", addresses...)
+	for _, h := range p.members[3:] {
+		zone += fmt.Sprintf("_etcd-server-ssl._tcp 300 IN SRV 0 0 2380 %s\n%[1]s 300 IN A %s\n", h.Name, h.Addr)
+	}
+	p.workstation.WriteFile("zone", zone)
 	p.workstation.WriteFile("Corefile", "example.com {\n file zone\n}\n")
 	p.workstation.Daemon("dns", "coredns")
 	p.workstation.Until(timeout, "getent hosts m1.example.com")
@@ -102,13 +110,19 @@ func (p production) formCluster() {
 		sendFile(first, secretFile, h, filepath.Dir(secretFile))
 	}
 
-	p.addSettings(p.block("discovery-srv:"))
 	for _, h := range p.members {
 		h.Run(p.block("systemctl enable"))
 	}
 	first.Until(timeout, allHealthy)
 	expect(p.t, first, "ps -o user= -C conclave", "conclave")
 	p.addSettings(p.block("initial-cluster-state:"))
+}
+
+func (p production) enableAuthentication() {
+	overSSH, local, _ := strings.Cut(p.block("auth enable", "ssh m1 sudo ", ""), "|")
+	p.members[0].Run(overSSH + ">/share/pipe")
+	p.workstation.Run("exec </share/pipe; rm /share/pipe" + local)
+	expect(p.t, p.workstation, "conclave put greeting hello", "OK")
 }
 
 // createBucket starts SeaweedFS, and returns the URL of its bucket.
@@ -156,7 +170,7 @@ func (p production) renewFromTimer() {
 	}
 
 	h.Run("useradd --system myapp; systemd-run --unit myapp --property 'ExecReload=/bin/touch /run/reloaded' sleep infinity")
-	h.Run(block("role add") + block("user add web") + block("certs web/*"))
+	h.Run(block("user add web") + block("certs web/*"))
 	saveUnit("myapp-cert.service", block("[Service]"))
 	saveUnit("myapp-cert.timer", block("[Timer]"))
 	h.Run(block("systemctl enable"))
