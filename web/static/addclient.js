@@ -94,7 +94,8 @@ function requestForm(session, cluster, close) {
     submit.disabled = true;
     show(about, refusal ? notice('warn', refusal) : [
       steps?.length === 0 && h('p', null, `User ${asked.name} already exists, and keeps its access. This only creates a token.`),
-      effect.element, steps && accessWarning(cluster, asked), command(commandOf(cluster, asked, lifetimes[lifetime.selectedIndex][0]))]);
+      effect.element, steps && accessWarning(cluster, asked), command(commandOf(cluster, asked, lifetimes[lifetime.selectedIndex][0])),
+      lifetime.selectedIndex > 0 && !needsOnlyToken(cluster, asked) && h('p', {class: 'hint'}, `The command’s token always expires after ${lifetimes[0][1]}.`)]);
 
     const input = ++inputs;
     await effect.loaded;

@@ -44,7 +44,7 @@ function hasCredential({certificates, tokens, rules}, name) {
   const unexpired = item => Number(item.not_after) > now() / 1000, subject = subjectOf(name);
   const accepted = c => !Number(c.revoked) && !c.nameless && !c.rejected;
   return certificates.some(c => c.profile === 'client' && subjectOf(c.subject) === subject && unexpired(c) && accepted(c)) ||
-    tokens.some(t => t.user === subject && unexpired(t) && !Number(t.used) && !Number(t.revoked)) ||
+    tokens.some(t => subjectOf(t.user ?? '') === subject && unexpired(t) && !Number(t.used) && !Number(t.revoked)) ||
     rules.some(({rule}) => rule.user === name);
 }
 

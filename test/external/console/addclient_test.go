@@ -50,6 +50,9 @@ func TestAddClient_byKeyboard(t *testing.T) {
 	}
 	p.awaitText(strings.Split(effects, "\n")...)
 
+	p.do(chromedp.KeyEvent("\t7")) // a lifetime of 7 days
+	p.awaitText("token always expires after 30 minutes")
+
 	p.await("the preview", func() bool { return eval[bool](p, `!document.querySelector('dialog [type=submit]').disabled`) })
 	p.tabTo("Add client")
 	p.do(chromedp.KeyEvent("\r"))
