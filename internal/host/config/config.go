@@ -126,6 +126,7 @@ type Config struct {
 	AdoptCA bool
 	stage   Stage                  // see AtStage
 	reread  func() (Config, error) // see WithReread
+	emptied bool                   // see AsEmptied
 	// JoinTokenFile lets a host without the secret join a running cluster, once. Join has peer
 	// URLs of members to ask before those in the file.
 	JoinTokenFile string

@@ -225,7 +225,14 @@ func (c Config) validateVerification() error {
 // BuiltInCA reports whether the member gets its certificates from the built-in CA: it has the cluster
 // secret, a join token, or the certificates from an earlier start.
 func (c Config) BuiltInCA() bool {
-	return c.ClusterSecretFile != "" || c.JoinTokenFile != "" || c.hasPKI()
+	return c.ClusterSecretFile != "" || c.JoinTokenFile != "" || c.emptied || c.hasPKI()
+}
+
+// AsEmptied returns the settings of a host that has used the built-in CA without a cluster secret, and has lost the
+// certificates in its data directory. No member may run with them.
+func AsEmptied(c Config) Config {
+	c.emptied = true
+	return c
 }
 
 func (c Config) hasPKI() bool {

@@ -85,7 +85,7 @@ func Run(ctx context.Context, cfg config.Config, o Options) (p Plan, err error) 
 // lock locks the data directory of a stopped member, and begins a plan for it. The request may be nil. The caller
 // closes the host's Dir.
 func lock(cfg config.Config, request *datadir.RestoreRequest) (*host.Host, Plan, error) {
-	h, err := host.WithRequest(withoutListeners(cfg), request, zerolog.Nop())
+	h, err := stoppedHost(cfg, request)
 	if err != nil {
 		return nil, Plan{}, err
 	}
@@ -100,6 +100,16 @@ func lock(cfg config.Config, request *datadir.RestoreRequest) (*host.Host, Plan,
 	p.Member, _, _ = h.Dir.Load() // an unusable directory is a reason for a reset
 	h.SetIdentity(p.Member)
 	return h, p, nil
+}
+
+// stoppedHost describes the host of a stopped member. The request may be nil. Without a cluster secret, only the
+// data directory shows that a member uses the built-in CA, so its settings must stay valid after that was emptied.
+func stoppedHost(cfg config.Config, request *datadir.RestoreRequest) (*host.Host, error) {
+	cfg = withoutListeners(cfg)
+	if h, err := host.WithRequest(cfg, request, zerolog.Nop()); err == nil {
+		return h, nil
+	}
+	return host.WithRequest(config.AsEmptied(cfg), request, zerolog.Nop())
 }
 
 // withoutListeners makes the settings of a one-off container valid, which has the member's variables, but not its flags.

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"github.com/conclave-kv/conclave/internal/backup/restore"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/host"
@@ -45,7 +43,7 @@ type RestorePlan struct {
 
 // PreviewRestore verifies the backups in a temporary directory. It takes no lock, and contacts no other host.
 func PreviewRestore(ctx context.Context, cfg config.Config, o RestoreOptions) (p RestorePlan, err error) {
-	h, err := host.WithRequest(withoutListeners(cfg), &o.Request, zerolog.Nop())
+	h, err := stoppedHost(cfg, &o.Request)
 	if err != nil {
 		return p, err
 	}

@@ -21,7 +21,9 @@ import (
 func (p *RestorePlan) checkStart(ctx context.Context, h *host.Host, user access.User, emptyDir string, forService bool) (start.Evidence, error) {
 	if c := h.Config; c.JoinTokenFile != "" || (c.BuiltInCA() && c.ClusterSecretFile == "") {
 		return start.Evidence{}, errors.New("this host cannot restore, because it has no cluster secret, or has a join token: " +
-			"give it the settings and the cluster secret of a founding member, or restore without it, and add it afterwards")
+			"give it the settings and the cluster secret of a founding member, or restore without it, and add it afterwards. " +
+			`If the cluster has no secret, use "conclave snapshot restore --keep-cas" and the host keys, ` +
+			`or give all hosts a new secret and pass --restore-cas new`)
 	}
 	if forService {
 		if err := access.CheckVisible(h.Config.RestoreFrom); err != nil {
