@@ -45,8 +45,8 @@ func (d *divergence) explain(state string) error {
 		"Do not delete this data directory: it may hold the only copy of acknowledged writes. "+
 		"To save them, copy the directory and run `conclave snapshot diff %s --values --endpoints URL`, which prints the keys that differ from the cluster. "+
 		"The cluster has also lost the revocations, evictions and changes of users from that period: repeat them. "+
-		"To rejoin, run `conclave member readmit NAME`, run `conclave reset` on this host, "+
-		"and start with the flags that readmit prints (--initial-cluster-state existing). "+
+		"To rejoin, run `conclave member readmit NAME` on the cluster (or `conclave member add NAME --peer-urls=URL` if it does not list this host, as after a recovery), "+
+		"run `conclave reset` on this host, and start with the flags that the first command prints (--initial-cluster-state existing). "+
 		"If a majority has stopped with this error, stop all members and run `conclave recover` on the one whose data you keep",
 		ErrDiverged, d.Cause, cmp.Or(state, "DATA_DIR/member/snap/db"))
 }

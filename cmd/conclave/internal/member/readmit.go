@@ -135,7 +135,8 @@ func explainReadmit(ctx context.Context, cl *clientv3.Client, name string, err e
 
 	switch {
 	case code == codes.NotFound:
-		return fmt.Errorf("%w: %q; the members are %s. To add a host that is not listed, as after a recovery or a restore, use conclave member add", client.StripStatus(err), name, strings.Join(names, ", "))
+		return fmt.Errorf("%w: %q; the members are %s. To add a host that is not listed, as after a recovery or a restore, "+
+			"use conclave member add NAME --peer-urls=URL instead, and then continue as after a readmission", client.StripStatus(err), name, strings.Join(names, ", "))
 	case len(matching) > 1:
 		return fmt.Errorf("%w: %s; use conclave member remove ID for the one that is lost, then conclave member add %s with its peer URL, and start it with --initial-cluster-state existing",
 			client.StripStatus(err), strings.Join(matching, " and "), name)
