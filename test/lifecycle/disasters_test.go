@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -25,6 +26,7 @@ var (
 func (w *world) backUp(string) {
 	b := &backup{cluster: w.cluster.clone(), writes: w.writers.Acknowledged(), evictions: w.evictions}
 	b.file = fmt.Sprint(snapshotDir, "/backup", w.newID(), ".db")
+	b.domain = w.trustDomain(w.admin)
 	b.hasOlderBranches = w.backup != nil && (w.backup.diverged || w.backup.hasOlderBranches)
 	for _, h := range w.hostsWhere((*host).isMember) {
 		b.keys = append(b.keys, h.key)
@@ -140,8 +142,28 @@ func (w *world) restoreCAs(hosts []*host, startFlags ...string) {
 	out := w.restoreOn(hosts, "--keep-cas")
 	w.rewind(w.backup.cluster, announcesRevocations.MatchString(out))
 	for _, h := range hosts {
+		w.dropForeignSecret(h)
+	}
+	for _, h := range hosts {
 		w.start(h, startFlags...)
 	}
+}
+
+// dropForeignSecret handles a restored host that has received the secret of another trust domain since the backup.
+// Its start must be refused, with the advice to use the host key instead.
+func (w *world) dropForeignSecret(h *host) {
+	if !w.exists(h.secretFile()) {
+		return
+	}
+	secret, err := os.ReadFile(w.path(h.secretFile()))
+	must(err)
+	if strings.Contains(string(secret), w.backup.domain) {
+		return
+	}
+
+	w.start(h)
+	w.awaitAdvice(h, "start with --cluster-secret-file=")
+	w.sh("rm %s", h.secretFile())
 }
 
 // restoreOn destroys the cluster, and restores the backup on the hosts.

@@ -120,6 +120,7 @@ type backup struct {
 	file      string
 	writes    testproc.Writes // acknowledged before it was taken
 	keys      []int           // the members' host keys
+	domain    string          // the trust domain of its CAs
 	evictions int
 	diverged  bool // the cluster was restored or recovered since, so it may lack what the backup has
 	// hasOlderBranches says that its directory also has files from before a restore, a recovery or a rollback.

@@ -110,7 +110,7 @@ func (w *world) startForeignMember(t *host, flags ...string) {
 func (w *world) awaitAdvice(h *host, text string) {
 	w.eventually(available, func() error {
 		if ready(h, probeTimeout) {
-			fail(ownCluster, "%s serves despite its host's record", h.name)
+			fail(ownCluster, "%s serves, but must refuse and name %s", h.name, text)
 		}
 		if out := h.process.Output(); !strings.Contains(out, text) {
 			return fmt.Errorf("%s does not name %s: %s", h.name, text, testproc.Tail(out, 2))

@@ -4,6 +4,7 @@ package lifecycle_test
 
 import (
 	"bytes"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"os"
@@ -13,6 +14,13 @@ import (
 
 func (w *world) newCert(user string) *cert {
 	return &cert{user: user, dir: fmt.Sprint(user, w.newID())}
+}
+
+// trustDomain returns the trust domain of the CA that has signed c.
+func (w *world) trustDomain(c *cert) string {
+	pair, err := tls.LoadX509KeyPair(w.path(c.file()), w.path(c.keyFile()))
+	must(err)
+	return pair.Leaf.URIs[0].Host
 }
 
 func issueArgs(c *cert) []string {
@@ -152,7 +160,7 @@ func (w *world) deleteUserUnseen(user string) {
 func (w *world) rotateCA(string) {
 	id := w.newID()
 	if h := w.endpointHost(nil); id%2 == 0 && !h.previousRelease {
-		w.run("", "cert", "ca", "rotate", "--data-dir", h.dataDir(), "--host-key-file", h.hostKey())
+		w.runOnHost(h, "cert", "ca", "rotate", "--data-dir", h.dataDir(), "--host-key-file", h.hostKey())
 	} else {
 		w.ctl("", "cert", "ca", "rotate")
 	}

@@ -152,8 +152,10 @@ func (w *world) sh(format string, args ...any) {
 }
 
 // try runs conclave once. Until every member is upgraded, the operator uses the previous release.
-func (w *world) try(args ...string) (string, error) {
-	binary, name := w.program(w.mixedVersions())
+func (w *world) try(args ...string) (string, error) { return w.tryVersion(w.mixedVersions(), args...) }
+
+func (w *world) tryVersion(previous bool, args ...string) (string, error) {
+	binary, name := w.program(previous)
 	line := name + " " + strings.Join(args, " ")
 	if n := len(w.transcript); n == 0 || w.transcript[n-1] != line {
 		w.record("%s", line)
@@ -194,6 +196,14 @@ func (w *world) run(alreadyDone string, args ...string) (out string) {
 		return err
 	})
 	return out
+}
+
+// runOnHost is run with the binary that is installed on h, for a command that is safe to repeat.
+func (w *world) runOnHost(h *host, args ...string) {
+	w.eventually(available, func() error {
+		_, err := w.tryVersion(h.previousRelease, args...)
+		return err
+	})
 }
 
 // clientArgs returns the arguments of a client command that c sends to h.
