@@ -71,6 +71,12 @@ var (
 	disconnected = &cause{reason: "connection lost", hint: "see the server's log", provisional: true, closed: true}
 )
 
+// isLoopback reports whether an address is on localhost, or is a socket file.
+func isLoopback(address string) bool {
+	host, _, err := net.SplitHostPort(address)
+	return err != nil || host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
 func (h hints) dialFailed(address string, err error) *cause {
 	if lookup, ok := errors.AsType[*dnssrv.LookupError](err); ok {
 		if errors.Is(lookup, dnssrv.ErrUnavailable) {
@@ -87,6 +93,10 @@ func (h hints) dialFailed(address string, err error) *cause {
 
 	if addr, ok := errors.AsType[*net.AddrError](err); ok {
 		return &cause{reason: addr.Err, hint: addressHint(address), permanent: true}
+	}
+	if errors.Is(err, syscall.ECONNREFUSED) && !isLoopback(address) {
+		return &cause{reason: "connection refused", hint: "nothing is listening at that address: start the member, " +
+			"add the address to its --listen-client-urls (the default is localhost), or correct --endpoints"}
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return &cause{reason: "connection refused", hint: "nothing is listening at that address: start the member, or correct --endpoints"}

@@ -290,7 +290,8 @@ func (h *Host) CheckSchemes(plan bootstrap.Plan) error {
 	secure := plan.Secure || h.secretProtectsPeers()
 	needsNoSecret := h.Config.JoinTokenFile != "" || (!h.Fresh && h.hasPKI())
 	if secure && !needsNoSecret && !config.HasCertificate(h.Config.PeerTLS, h.Config.ClusterSecretFile != "") {
-		return fmt.Errorf("peer URL %s is https, but neither --cluster-secret-file nor --peer-cert-file is set; set one of them, or change the URL to http", strings.Join(plan.PeerURLs, ","))
+		err := fmt.Errorf("peer URL %s is https, but neither --cluster-secret-file nor --peer-cert-file is set; set one of them, or change the URL to http", strings.Join(plan.PeerURLs, ","))
+		return h.Config.ExplainMissingSecret(err)
 	}
 
 	for _, m := range plan.Members {

@@ -64,7 +64,7 @@ func WaitingFor(dataDir string) string {
 	case request == "":
 		return waiting
 	case waiting == "":
-		return "waiting to be started: " + request
+		return "waiting to be started, or its start has failed: see its log; " + request
 	}
 	return "about to restore, as " + request + "; it is " + waiting
 }

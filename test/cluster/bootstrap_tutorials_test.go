@@ -47,6 +47,14 @@ func TestLocalAdminRoot_scripts(t *testing.T) {
 	}
 }
 
+// After the commonest mistakes, the first lines on a terminal name the cause.
+func TestFirstScreen_namesTheCause(t *testing.T) {
+	t.Parallel()
+	needRoot(t)
+	requireProgram(t, "script")
+	newLAN(t, 2).run(t, "first_screen", filepath.Dir(conclave))
+}
+
 // run runs a script on the hosts. tools is the directory to use as /usr/local/bin, and may start with $0 for the
 // host's working directory.
 func (l *lan) run(t *testing.T, script, tools string, env ...string) {

@@ -122,7 +122,7 @@ func Decide(self Status, peers []Status, majority bool) Decision {
 			p.Host, p.Offer.Text, self.Offer.Text)}
 	}
 	if p, ok := find(present, func(p Status) bool { return p.Offer.Text != "" && p.Offer != self.Offer }); ok {
-		return Decision{Action: List, Reason: fmt.Sprintf("%s found %s, but this host found %s; all hosts must read the same backups, in --restore-from and in --backup-to: if each has its own directory, copy the files of all these directories to every host", p.Host, p.Offer.Text, self.Offer.Text)}
+		return Decision{Action: List, Reason: fmt.Sprintf("%s found %s, but this host found %s; all hosts must read the same backups, in --restore-from and in --backup-to: if each has its own directory, copy the files of all these directories to every host, where the member's user must be able to read them", p.Host, p.Offer.Text, self.Offer.Text)}
 	}
 	if p, ok := find(present, func(p Status) bool { return p.Offer.Text == "" }); ok {
 		return Decision{Reason: p.Host + " is listing the backups"}

@@ -46,7 +46,7 @@ func (c Config) validateAutopilot() error {
 	case !source.ListsMembers:
 		return errors.New("--autopilot requires " + sources)
 	case !c.BuiltInCA() && c.PeerTLS.effectiveForPeers().TrustedCAFile == "":
-		return errors.New("--autopilot requires mutual TLS between members, so that new hosts can prove their identity: set --cluster-secret-file, or --peer-cert-file, --peer-key-file and --peer-trusted-ca-file")
+		return c.ExplainMissingSecret(errors.New("--autopilot requires mutual TLS between members, so that new hosts can prove their identity: set --cluster-secret-file, or --peer-cert-file, --peer-key-file and --peer-trusted-ca-file"))
 	case c.MaxLearners < 1:
 		return fmt.Errorf("--autopilot adds hosts as learners, but --max-learners is %d: set it to 1 or more", c.MaxLearners)
 	}

@@ -233,8 +233,8 @@ func (c Config) validateSchemes() error {
 		{"listen-console-urls", "--cert-file, --key-file", c.ListenConsoleURLs, c.ClientTLS},
 	} {
 		if u, ok := FirstSecure(l.urls); ok && !HasCertificate(l.files, c.BuiltInCA()) {
-			return fmt.Errorf("--%s: TLS key/cert (%s) must be provided for url %s with HTTPS scheme, or set --cluster-secret-file to use the built-in CA "+
-				"(or --join-token-file, to join a cluster that has no secret)", l.flag, l.cert, u.String())
+			return c.ExplainMissingSecret(fmt.Errorf("--%s: TLS key/cert (%s) must be provided for url %s with HTTPS scheme, or set --cluster-secret-file to use the built-in CA "+
+				"(or --join-token-file, to join a cluster that has no secret)", l.flag, l.cert, u.String()))
 		}
 
 		if !strings.Contains(l.flag, "peer") {

@@ -70,3 +70,10 @@ func clusterOf(m *doctor.Member) start.Cluster {
 	id, _ := strconv.ParseUint(m.Raft.GetClusterId(), 16, 64) // raftstore has formatted it
 	return start.Cluster{ClusterID: id, Incarnation: m.Raft.GetIncarnation()}
 }
+
+// ListenURLs returns where a member with these settings listens for peers and for clients. Call it only after the
+// check of the ports has run. It is not a method, because package daemon exports Prober.
+func ListenURLs(p *Prober) (peer, client []string) {
+	c := p.dryRun().host.Config
+	return c.ListenPeerURLs.Strings(), c.ListenClientURLs.Strings()
+}

@@ -20,7 +20,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/client"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/adoption"
-	"github.com/conclave-kv/conclave/pki/vault"
 )
 
 const adoptionEffect = `All members are ready. The cluster will create its CAs, and its peer ports will accept only the built-in CA.
@@ -104,7 +103,7 @@ func confirmAdoption(c *cli.Context, readiness *pb.AdoptionStatus) ([]byte, erro
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) { // LoadSecret would advise generating a new one
 		return nil, exit.Failf(exit.BadArgs, "--cluster-secret-file %s: no such file; pass the file that the members use", path)
 	}
-	secret, err := vault.LoadSecret(path)
+	secret, err := loadSecret(path)
 	if err != nil {
 		return nil, exit.With(exit.BadArgs, err)
 	}

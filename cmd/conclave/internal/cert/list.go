@@ -119,7 +119,6 @@ func certificateStatus(r *pb.CertificateRecord, now time.Time) (reason string, s
 	// Only the dates are known for a server's certificate, or from an older member.
 	onlyDates := r.GetUse() == "" && r.GetIssued() != 0
 	renewedByHolder := r.GetLoginRule() == "" && r.GetMember() == 0
-	nearExpiry := r.GetNotAfter()-now.Unix() < (r.GetNotAfter()-r.GetIssued())*3/10 // less than 30% of the lifetime is left
 
 	switch {
 	case r.GetRevoked() != 0:
@@ -134,7 +133,7 @@ func certificateStatus(r *pb.CertificateRecord, now time.Time) (reason string, s
 		return "expired", term.Bad.Text("expired")
 	case r.GetNameless():
 		return "its user was deleted", term.Warn.Text("user deleted")
-	case r.GetNeedsAttention(), onlyDates && renewedByHolder && nearExpiry:
+	case r.GetNeedsAttention(), onlyDates && renewedByHolder && RenewalOverdue(r, now):
 		return "", term.Warn.Text("expiring")
 	case r.GetUse() == pb.UseReplaced:
 		return "", term.Faint.Text("replaced")

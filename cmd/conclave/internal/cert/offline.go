@@ -7,6 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/client/renewal"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/pki"
@@ -29,6 +30,10 @@ func keyFlag(c *cli.Context) string {
 
 // keychain loads the keys of all flags that are set.
 func keychain(c *cli.Context) (k vault.Keychain, err error) {
+	if denial := session.Unreadable(c.String("cluster-secret-file"), c.String("host-key-file"), c.String("recovery-key-file")); denial != nil {
+		return k, *denial
+	}
+
 	if path := c.String("cluster-secret-file"); path != "" {
 		if k.Secret, err = vault.LoadSecret(path); err != nil {
 			return k, err

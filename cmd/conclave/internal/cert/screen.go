@@ -63,10 +63,37 @@ func certificateTable(list []*pb.CertificateRecord, names printing.Names, now ti
 		case seen != "" && now.Unix()-r.GetSeen() < hour: // recorded only to the hour
 			seen = "recently"
 		}
+
 		_, status := certificateStatus(r, now)
-		t.Row(name, r.GetProfile(), status, relativeTime(r.GetNotAfter(), now), seen, r.GetBy(), host, r.GetSerial())
+		expires := relativeTime(r.GetNotAfter(), now)
+		_, isMember := names[r.GetMember()]
+		switch renews := isMember && status.Value == "valid" && isNewestOfMember(r, list); {
+		case renews && RenewalOverdue(r, now):
+			status = term.Warn.Text("overdue")
+		case renews:
+			expires = "auto-renews"
+		}
+		t.Row(name, r.GetProfile(), status, expires, seen, r.GetBy(), host, r.GetSerial())
 	}
 	return t
+}
+
+// IsSelfIssued reports whether a member has issued a certificate for itself, and so renews it.
+func IsSelfIssued(r *pb.CertificateRecord) bool {
+	return isMemberCert(r) && r.GetBy() == "itself" && r.GetIssued() != 0
+}
+
+// RenewalOverdue reports whether less than 30% of a certificate's lifetime is left. Renewal is due at a third.
+func RenewalOverdue(r *pb.CertificateRecord, now time.Time) bool {
+	return r.GetNotAfter()-now.Unix() < (r.GetNotAfter()-r.GetIssued())*3/10
+}
+
+// isNewestOfMember reports whether a member has issued a certificate for itself, and has not replaced it.
+func isNewestOfMember(r *pb.CertificateRecord, list []*pb.CertificateRecord) bool {
+	return IsSelfIssued(r) && !slices.ContainsFunc(list, func(other *pb.CertificateRecord) bool {
+		sameUse := other.GetMember() == r.GetMember() && other.GetProfile() == r.GetProfile()
+		return sameUse && IsSelfIssued(other) && other.GetIssued() > r.GetIssued()
+	})
 }
 
 // tokenTable is join-token list for a terminal.

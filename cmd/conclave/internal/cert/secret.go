@@ -68,7 +68,7 @@ func secretCommand() *cli.Command {
 func runSecretNew(c *cli.Context) error {
 	out := c.String("out")
 	if _, err := os.Lstat(out); err == nil && c.Bool("if-missing") {
-		existing, err := vault.LoadSecret(out)
+		existing, err := loadSecret(out)
 		if err != nil {
 			return err
 		}
@@ -81,7 +81,7 @@ func runSecretNew(c *cli.Context) error {
 		return err
 	}
 	if err := secret.Write(out); err != nil {
-		return err
+		return explainSecretWrite(err, out, config.DefaultClusterSecretFile, trialDataDir)
 	}
 
 	text := fmt.Sprintf("wrote %s: secret of the new trust domain %s (mode 0600)\n", out, secret.TrustDomain())

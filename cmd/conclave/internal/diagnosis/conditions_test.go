@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/doctor"
-	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
@@ -45,9 +44,8 @@ func TestDoctorReport_warningBesideAFailure(t *testing.T) {
 	r.Add(notStarted)
 	report := doctorReport(nil, []doctor.Result{r})
 
-	var screen, pipe strings.Builder
-	testkit.Must(t, report.Screen(term.NewScreen(&screen, 80, false)))
-	wantInOrder(t, screen.String(), "failed   notices", "\n      conclave member remove 'a b'\n", "  - warning: ", "the same host key", ": 1 failed\n")
+	var pipe strings.Builder
+	wantInOrder(t, screenOf(t, r), "failed   notices", "\n      conclave member remove 'a b'\n", "  - warning: ", "the same host key", ": 1 failed\n")
 
 	testkit.Must(t, report.Text(&pipe))
 	wantInOrder(t, pipe.String(), notStarted.Error()+"\n", "warning: "+sharedKey.Error()+"\n")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -39,10 +38,12 @@ func doctorCommand() *cli.Command {
 			"--discovery-srv or --discovery-dns locates the endpoints.\n" +
 			"With etcd's settings and beside a running etcd, it lists what would stop the switch to conclave.\n" +
 			"With the endpoints and a user who has the role root, it also names the users whose password is empty.\n" +
+			"On a terminal, it prints only what needs attention, the likely cause first.\n" +
 			"The command changes nothing. The exit code is 1 if a check failed or could not run (unknown).",
 		Flags: append([]cli.Flag{
 			session.OutputPath(&cli.StringFlag{Name: "bundle", Usage: "write a support bundle to this file (tar.gz); it contains no secrets, keys or values"}),
 			&cli.BoolFlag{Name: "elsewhere", Usage: "this host will not run a member: use the server's flags only to locate the members"},
+			&cli.BoolFlag{Name: "verbose", Usage: "on a terminal, also list the checks that passed or do not apply"},
 		}, session.ServerFlags()...),
 		Action: runDoctor,
 	}
@@ -71,6 +72,7 @@ func runDoctor(c *cli.Context) error {
 	defer cancel()
 	p, err := newDoctorTarget(ctx, c)
 	if err != nil {
+		noteUnreadableSettings(c, err)
 		return err
 	}
 
@@ -81,6 +83,7 @@ func runDoctor(c *cli.Context) error {
 	}
 
 	report := doctorReport(c.App, p.explainDenial(results))
+	report.Screen = p.screen(c, results).show
 	results = withConnection(c.App, results)
 	report.Value = results // programs get every check
 	if err := local.Print.Report(report); err != nil {
@@ -90,7 +93,9 @@ func runDoctor(c *cli.Context) error {
 	if p.host == nil && !c.IsSet("endpoints") && mayBeEtcd(p.Patient.Members(ctx)) {
 		fmt.Fprintln(c.App.ErrWriter, noTakeoverChecks)
 	}
-	p.noteLocalWait(c)
+	if !local.OnTerminal() { // the screen begins with it
+		p.noteLocalWait(c)
+	}
 	p.noteUnknownUser(c)
 
 	if path := c.String("bundle"); path != "" {
@@ -256,10 +261,5 @@ func doctorReport(app *cli.App, results []doctor.Result) printing.Report {
 	for _, row := range rows[1:] {
 		fmt.Fprintln(&text, strings.TrimRight(fmt.Sprintf("%-8s %-19s %s", row[0], row[2], row[3]), " "))
 	}
-	return printing.Report{
-		Text:   printing.Plain(text.String()),
-		Screen: func(w io.Writer) error { return showResults(w, app, results) },
-		Table:  rows,
-		Value:  results,
-	}
+	return printing.Report{Text: printing.Plain(text.String()), Table: rows, Value: results}
 }

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -49,6 +50,14 @@ func (p *doctorTarget) noteLocalWait(c *cli.Context) {
 		waiting += ". To check this host and its peers, run the doctor with the server's flags"
 	}
 	session.PrintMessage(c.App.ErrWriter, "Note: ", "this host is "+waiting+".")
+}
+
+// noteUnreadableSettings adds sudo to the error of a configuration file that the caller may not read.
+func noteUnreadableSettings(c *cli.Context, err error) {
+	file := cmp.Or(c.String("config-file"), session.PackagedSettings)
+	if denial := session.Unreadable(file); denial != nil && strings.Contains(err.Error(), file) {
+		session.PrintProblem(c.App.ErrWriter, c.App, "Warning: ", *denial)
+	}
 }
 
 // noteRestoreRequest says that the examined settings have a restore request, which replaces some of them.

@@ -24,6 +24,8 @@ import (
 
 const (
 	passwordCheck = "empty-passwords"
+	// withoutAuthentication is the only reason for which the check does not apply.
+	withoutAuthentication = "authentication is disabled"
 	// passwordScanTime is added to --command-timeout, for the time that the member spends on bcrypt.
 	passwordScanTime = 5 * time.Second
 	// maxUncheckedNames bounds the names in one warning.
@@ -76,7 +78,7 @@ func (p *doctorTarget) queryPasswords(ctx context.Context, endpoint string) (*co
 func passwordResult(resp *conclavepb.EmptyPasswordsResponse, err error) doctor.Result {
 	switch cause := rpctypes.Error(err); {
 	case errors.Is(cause, rpctypes.ErrAuthNotEnabled):
-		return passwordsUnchecked(doctor.Skipped, "authentication is disabled")
+		return passwordsUnchecked(doctor.Skipped, withoutAuthentication)
 	case errors.Is(cause, rpctypes.ErrPermissionDenied), errors.Is(cause, rpctypes.ErrUserEmpty), errors.Is(cause, rpctypes.ErrUserNotFound):
 		return passwordsUnchecked(doctor.Skipped, "it requires a user with the role root")
 	case grpcstatus.Code(err) == codes.Unimplemented:

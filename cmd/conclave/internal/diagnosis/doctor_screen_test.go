@@ -23,7 +23,7 @@ func TestShowResults_wraps(t *testing.T) {
 
 	for _, width := range []int{80, 100} {
 		var out strings.Builder
-		if err := showResults(term.NewScreen(&out, width, false), nil, results); err != nil {
+		if err := (doctorScreen{results: results, verbose: true}).show(term.NewScreen(&out, width, false)); err != nil {
 			t.Fatal(err)
 		}
 
@@ -46,9 +46,54 @@ func TestShowResults_wraps(t *testing.T) {
 
 func screenOf(t *testing.T, results ...doctor.Result) string {
 	t.Helper()
+	return render(t, doctorScreen{results: results})
+}
+
+func render(t *testing.T, s doctorScreen) string {
+	t.Helper()
 	var out strings.Builder
-	testkit.Must(t, showResults(term.NewScreen(&out, 200, false), nil, results))
+	testkit.Must(t, s.show(term.NewScreen(&out, 80, false)))
 	return out.String()
+}
+
+// wantFirst fails unless the first three lines contain the parts in their order.
+func wantFirst(t *testing.T, screen string, parts ...string) {
+	t.Helper()
+	lines := strings.Split(screen, "\n")
+	wantInOrder(t, strings.Join(strings.Fields(strings.Join(lines[:min(3, len(lines))], " ")), " "), parts...)
+}
+
+func TestShowResults_onlyWhatNeedsAttention(t *testing.T) {
+	noted := doctor.Result{Check: "set-aside", State: doctor.OK}
+	noted.Add(health.FileSetAside.Text("db.damaged was left"))
+	s := doctorScreen{waiting: "waiting for m2", results: []doctor.Result{
+		{Check: "peers", State: doctor.OK, Note: "3 members"},
+		passwordsUnchecked(doctor.Skipped, withoutAuthentication),
+		{Check: "quota", State: doctor.OK, Note: "1% used\nskipped m3 (not started, or an older version)"},
+		passwordsUnchecked(doctor.Skipped, "it requires root"),
+		noted,
+	}}
+
+	const want = `This host is waiting for m2.
+
+note     quota
+  - skipped m3 (not started, or an older version)
+
+note     set-aside
+  - db.damaged was left
+
+skipped  empty-passwords
+  - not checked: it requires root
+
+No check failed, but this host is waiting: 2 note, 1 skipped
+Not shown: 1 skipped, 1 ok (use --verbose)
+`
+	if got := render(t, s); got != want {
+		t.Errorf("got:\n%s\nwant:\n%s", got, want)
+	}
+
+	s.verbose = true
+	wantInOrder(t, render(t, s), "set-aside", "3 members\n", withoutAuthentication, ": 2 note, 2 skipped, 1 ok\n")
 }
 
 func TestShowResults_eachCheckOnce(t *testing.T) {
@@ -64,7 +109,13 @@ func TestShowResults_eachCheckOnce(t *testing.T) {
 		warned("memory", doctor.Unknown, "no report"),
 	)
 
-	const want = `
+	const want = `unknown  quota
+  - no report
+
+unknown  memory
+  - no report
+  - warning: about unknown
+
 warning  notices
   - about ok
   - note: a remark
@@ -72,13 +123,6 @@ warning  notices
 warning  zones
   - about skipped
   - note: no zone is set
-
-unknown  quota
-  - no report
-
-unknown  memory
-  - no report
-  - warning: about unknown
 
 Some checks could not run: 2 unknown, 2 warning
 `

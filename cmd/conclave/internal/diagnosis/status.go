@@ -76,6 +76,9 @@ func runStatus(c *cli.Context) error {
 		return unknownHealth(err)
 	}
 
+	if denial := statusDenial(members, status); denial != nil && !s.OnTerminal() { // the screen begins with it
+		session.PrintProblem(c.App.ErrWriter, c.App, "Warning: ", *denial)
+	}
 	s.WarnExpiring(s.Endpoints)
 	return healthError(status.GetHealth())
 }

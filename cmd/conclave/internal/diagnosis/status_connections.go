@@ -20,6 +20,8 @@ type connections struct {
 	*session.Session
 	user atomic.Value // the caller's name according to a member, which may take it from a token or a URI in the certificate
 
+	expiringNext atomic.Pointer[memberCertificate] // only for a terminal
+
 	mu   sync.Mutex
 	idle map[string]*clientv3.Client // nil after close
 }

@@ -61,8 +61,9 @@ func statusReport(s *conclavepb.ClusterStatus, conns *connections) printing.Repo
 
 	rows := memberRows(s.GetMembers())
 	return printing.Report{
-		Text:  func(w io.Writer) error { return printStatus(w, app, s, rows, details) },
-		Table: rows,
+		Text:   func(w io.Writer) error { return printStatus(w, app, s, rows, details) },
+		Screen: func(w io.Writer) error { return showStatus(w, conns, s, details) },
+		Table:  rows,
 		Value: statusJSON{
 			ClusterStatus: s,
 			Context:       conns.Settings.Name,
@@ -100,12 +101,10 @@ func memberRows(members []*conclavepb.MemberStatus) [][]string {
 // client's own.
 func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows [][]string, clientDetails []*conclavepb.StatusDetail) error {
 	errs := []error{term.Paragraph(w, term.Text{}, statusColor(s.GetHealth()).Text(s.GetHeadline()))}
-	for _, trouble := range s.GetClientTrouble() {
-		errs = append(errs, printCondition(w, app, term.Warn.Text("Warning: "), term.Plain, troubleCondition(trouble)))
-	}
-	for _, r := range s.GetReasons() {
-		c := conditionFromProto(r.GetCondition(), r.GetMessage())
-		errs = append(errs, printCondition(w, app, statusColor(r.GetHealth()).Text("  - "), term.Plain, c))
+	if term.IsScreen(w) { // the reasons explain the headline
+		errs = append(errs, printReasons(w, app, s), printClientTrouble(w, app, s))
+	} else {
+		errs = append(errs, printClientTrouble(w, app, s), printReasons(w, app, s))
 	}
 
 	var details []*conclavepb.StatusDetail
@@ -138,6 +137,24 @@ func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows []
 
 	errs = append(errs, term.Fprint(w, "\n"), table.Print(w), term.Fprint(w, "\n"))
 	return errors.Join(append(errs, printDetails(w, app, slices.Concat(clientDetails, clusterDetails(s), details)))...)
+}
+
+func printReasons(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus) (err error) {
+	for _, r := range s.GetReasons() {
+		c := conditionFromProto(r.GetCondition(), r.GetMessage())
+		if term.IsScreen(w) {
+			c = withListenAdvice(c)
+		}
+		err = cmp.Or(err, printCondition(w, app, statusColor(r.GetHealth()).Text("  - "), term.Plain, c))
+	}
+	return err
+}
+
+func printClientTrouble(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus) (err error) {
+	for _, trouble := range s.GetClientTrouble() {
+		err = cmp.Or(err, printCondition(w, app, term.Warn.Text("Warning: "), term.Plain, troubleCondition(trouble)))
+	}
+	return err
 }
 
 func printDetails(w io.Writer, app *cli.App, details []*conclavepb.StatusDetail) error {

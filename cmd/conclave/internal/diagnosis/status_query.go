@@ -143,6 +143,7 @@ func statusAt(ctx context.Context, s *connections, endpoint string) (*conclavepb
 			if caller, _ := conclavepb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &conclavepb.AccessCheckRequest{}); caller.GetUser() != "" {
 				s.user.Store(caller.GetUser())
 			}
+			s.lookUpCertificate(ctx, cl, overview.GetStatus())
 			addOldClients(ctx, cl, overview.GetStatus())
 			addOverdueCertificates(ctx, cl, overview.GetStatus())
 		}

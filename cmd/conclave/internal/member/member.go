@@ -130,6 +130,7 @@ func runMemberAdd(c *cli.Context) error {
 		if err != nil {
 			return explainURLs(err, peerURLs)
 		}
+		warnLocalhost(c, resp.Members, resp.Member)
 		if err := s.Print.MemberAdd(resp); err != nil {
 			return err
 		}

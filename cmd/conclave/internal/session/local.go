@@ -44,7 +44,7 @@ func (s *Session) UseLocalMember() error {
 		return err
 	}
 	if err != nil {
-		return fmt.Errorf("cannot authenticate to the member in %s: %w; run the command as the member's user, or use a context", cfg.DataDir, err)
+		return fmt.Errorf("cannot authenticate to the member in %s: %w; %s, or use a context", cfg.DataDir, err, UseSudo)
 	}
 
 	s.actAsRoot(urls, secure)
@@ -58,7 +58,7 @@ func (s *Session) LacksLocalCertificate() bool {
 	if s == nil || !s.unconfigured() || s.LocalTLS != nil || s.CLI.App.Metadata[localAdminKey] != nil {
 		return false
 	}
-	return s.HasLocalMember()
+	return s.HasLocalMember() || (s.LocalDenial() != nil && RequiresTLS(s.Endpoints[0]))
 }
 
 // HasLocalMember reports whether a member that requires certificates of the built-in CA runs on this host.

@@ -7,10 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/globals"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/host"
@@ -26,7 +29,12 @@ type localAdmin struct {
 	credential *host.Admin // nil if the command does not act as root
 	// err is why it does not. It matters only if the command cannot connect: it may be meant for another server.
 	err error
+	// denial is set if the command cannot connect, because the caller may not read the member's files.
+	denial *problem.Problem
 }
+
+// deniedTimeout replaces the timeouts of a command that cannot connect. It still tries, and so keeps its exit code.
+const deniedTimeout = 200 * time.Millisecond
 
 // WithLocalAdmin lets a command act as root on a member's host, where it would otherwise fail for lack of TLS.
 // It never changes the address to which the command connects.
@@ -38,11 +46,22 @@ func WithLocalAdmin(action cli.ActionFunc) cli.ActionFunc {
 		if admin.credential != nil {
 			admin.credential.Close()
 		}
-		if _, unreachable := errors.AsType[*client.UnreachableError](err); unreachable && admin.err != nil {
-			Warn(c, "cannot act as root on this host: "+admin.err.Error())
-		}
-		return err
+		return admin.explain(c, err)
 	}
+}
+
+// explain returns the error of a command, and says why it could not act as root if that is the cause.
+func (admin *localAdmin) explain(c *cli.Context, err error) error {
+	_, unreachable := errors.AsType[*client.UnreachableError](err)
+	switch {
+	case unreachable && admin.denial != nil:
+		return exit.With(exit.Code(err), *admin.denial)
+	case err != nil && admin.denial != nil:
+		PrintProblem(c.App.ErrWriter, c.App, "Warning: ", *admin.denial)
+	case unreachable && admin.err != nil:
+		Warn(c, "cannot act as root on this host: "+admin.err.Error())
+	}
+	return err
 }
 
 // useLocalAdmin gives the session the root credential of WithLocalAdmin, if that applies.
@@ -55,6 +74,15 @@ func (s *Session) useLocalAdmin() {
 	if !admin.decided {
 		admin.decided = true
 		admin.credential, admin.err = s.openLocalAdmin(address)
+		if denial := s.LocalDenial(); admin.credential == nil && denial != nil && emptyVariable() == "" && RequiresTLS(address) {
+			denial.Message += ", and " + address + " requires a certificate"
+			admin.denial = denial
+		}
+	}
+
+	if admin.denial != nil {
+		s.CommandTimeout = deniedTimeout
+		s.DialTimeout = deniedTimeout
 	}
 	if admin.credential != nil {
 		s.actAsRoot([]string{"https://" + address}, admin.credential.TLS)
@@ -75,7 +103,7 @@ func (s *Session) openLocalAdmin(address string) (*host.Admin, error) {
 	case emptyVariable() != "":
 		return nil, fmt.Errorf("%s is set but empty; give it a value, or unset it", emptyVariable())
 	case err != nil:
-		return nil, fmt.Errorf("%w; run the command as the member's user, or use a context", err)
+		return nil, fmt.Errorf("%w; %s, or use a context", err, UseSudo)
 	case !pki.MemberRuns(cfg.DataDir):
 		return nil, fmt.Errorf("no member with the built-in CA is serving from %s; see conclave status. "+
 			"While it is stopped, cert issue works with --data-dir and --cluster-secret-file", cfg.DataDir)

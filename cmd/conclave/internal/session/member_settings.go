@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
@@ -110,15 +111,19 @@ func MemberSettings(c *cli.Context, o MemberOptions) (*Member, error) {
 	}
 
 	m := FindMember(c, Search{Flags: flags, Service: true})
+	m.Override(overrides)
+	if denial := m.denial(c, o); denial != nil {
+		return nil, *denial
+	}
+
 	switch {
 	case m.unreadable == nil:
 	case o.WarnIfUnreadable:
-		Warn(c, fmt.Sprintf("%v; if that file selects other settings for the service, run the command as root", m.unreadable))
+		Warn(c, fmt.Sprintf("%v; if that file selects other settings for the service, run the command as root, with sudo", m.unreadable))
 	default:
-		return nil, fmt.Errorf("cannot read the service's settings: %w; run the command as root, or pass the member's flags, such as --data-dir", m.unreadable)
+		return nil, fmt.Errorf("cannot read the service's settings: %w; run the command as root (with sudo), or pass the member's flags, such as --data-dir", m.unreadable)
 	}
 
-	m.Override(overrides)
 	if err := cmp.Or(m.Refusals()...); err != nil {
 		return nil, err
 	}
@@ -128,6 +133,20 @@ func MemberSettings(c *cli.Context, o MemberOptions) (*Member, error) {
 
 	m.UseDefaultSecret(daemon.DefaultClusterSecretFile)
 	return m, nil
+}
+
+// denial returns the problem of a caller who may not even read the directory that the command would change, or nil.
+func (m *Member) denial(c *cli.Context, o MemberOptions) *problem.Problem {
+	dataDir := m.Config.DataDir
+	if o.IgnoreFlags {
+		dataDir = cmp.Or(c.String("data-dir"), dataDir)
+	}
+
+	dryRun := c.Bool("dry-run") || c.Bool("restore-dry-run")
+	if dryRun || len(m.Refusals()) > 0 || ownedByCaller(dataDir) {
+		return nil
+	}
+	return Unreadable(dataDir)
 }
 
 // checkTypedDirectories keeps a command from changing another directory than the one typed. A configuration file

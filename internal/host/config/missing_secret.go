@@ -1,0 +1,24 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+)
+
+// ExplainMissingSecret returns the error of settings that need certificates and have none. It first names the default
+// secret if that is missing, because the usual cause is that it was not copied to this host.
+func (c Config) ExplainMissingSecret(err error) error {
+	return c.explainMissingSecret(err, DefaultClusterSecretFile)
+}
+
+func (c Config) explainMissingSecret(err error, path string) error {
+	if c.BuiltInCA() || c.PeerTLS.Given() || c.ClientTLS.Given() {
+		return err
+	}
+	if _, statErr := os.Stat(path); !errors.Is(statErr, fs.ErrNotExist) {
+		return err
+	}
+	return fmt.Errorf("%s does not exist (if the cluster has a secret, copy it to this host): %w", path, err)
+}
