@@ -53,7 +53,7 @@ func TestDecide(t *testing.T) {
 		"peer has no reading":         {at(8), []Status{empty}, false, Wait, "has not read"},
 		"own time is invalid":         {empty, []Status{at(8)}, false, List, ""},
 		"peer has not listed":         {with(Empty, newer, ""), []Status{empty}, false, Wait, "listing"},
-		"own listing is stale":        {with(Empty, older, ""), []Status{built}, false, List, "same backups"},
+		"own listing is stale":        {with(Empty, older, ""), []Status{built}, false, List, "user must be able to read them"},
 		"stale, peer restored":        {with(Empty, older, ""), []Status{with(Restored, newer, "s")}, false, List, ""},
 		"peer restored older backups": {built, []Status{with(Restored, older, "r")}, false, Fail, "already restored"},
 		"same offer":                  {with(Empty, newer, ""), []Status{built}, false, Build, ""},

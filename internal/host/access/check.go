@@ -1,6 +1,7 @@
 package access
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -180,6 +181,11 @@ func filesIn(dir string, extensions ...string) (paths []string) {
 		}
 	}
 	return paths
+}
+
+// ReadDenied reports whether permissions keep this process from reading a file. It does not open the file.
+func ReadDenied(path string) bool {
+	return errors.Is(unix.Access(path, unix.R_OK), fs.ErrPermission)
 }
 
 // AwaitsUnit reports whether this process may not read a file now, but could after a restart, because conclave.service

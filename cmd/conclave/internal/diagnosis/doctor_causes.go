@@ -30,7 +30,9 @@ func (p *doctorTarget) screen(c *cli.Context, results []doctor.Result) doctorScr
 
 	switch {
 	case p.settings != nil && !p.Elsewhere:
-		s.waiting = host.WaitingFor(p.settings.Config.WithDefaults().DataDir)
+		dataDir := p.settings.Config.WithDefaults().DataDir
+		s.waiting = host.WaitingFor(dataDir)
+		s.restoring = host.DescribeRequest(dataDir) != ""
 	case p.settings == nil && !c.IsSet("endpoints"):
 		if s.waiting = session.LocalWaitReason(c); s.waiting != "" {
 			s.remarks = append(s.remarks, health.Condition{Message: "to check this host and its peers, run the doctor with the server's flags"})
@@ -44,7 +46,7 @@ func (p *doctorTarget) screen(c *cli.Context, results []doctor.Result) doctorScr
 		known, _ := p.host.Peers(c.Context) // the check has passed
 		s.explainNetwork(hostNetwork{
 			listenPeer: peer, listenClient: client, answers: p.host.Answers(c.Context),
-			waitsForMore: known.Missing != "" || p.isStandby(c, known) || host.DescribeRequest(p.settings.Config.WithDefaults().DataDir) != "",
+			waitsForMore: known.Missing != "" || p.isStandby(c, known) || s.restoring,
 		})
 	}
 	return s
@@ -144,6 +146,15 @@ func (s *doctorScreen) hasCondition(kind health.Kind) bool {
 	return slices.ContainsFunc(s.results, func(r doctor.Result) bool {
 		return slices.ContainsFunc(r.Conditions, func(c health.Condition) bool { return c.Code == kind.Code })
 	})
+}
+
+// duringRestore replaces the remedies for lost disks and stopped members, because "conclave restore" has emptied this host.
+func duringRestore(c health.Condition) health.Condition {
+	if c.Code == health.HostEmptied.Code || c.Code == health.NoMemberServing.Code {
+		c.Message = "no member is serving, because the restore has not finished"
+		c.Remedies = []problem.Remedy{problem.Do("start the member on every host, and read its log (with systemd: journalctl -u conclave)")}
+	}
+	return c
 }
 
 // The messages for a refused connection. A group is the address.

@@ -47,9 +47,10 @@ type doctorScreen struct {
 	results []doctor.Result
 	verbose bool
 
-	waiting string             // what this host is waiting for
-	causes  []health.Condition // likely causes that no single check can see
-	remarks []health.Condition // follow the checks
+	restoring bool               // the host has a restore request
+	waiting   string             // what this host is waiting for
+	causes    []health.Condition // likely causes that no single check can see
+	remarks   []health.Condition // follow the checks
 }
 
 // screenEntry is a check with its worst state. Only the screen has the states doctor.Warning and stateNote.
@@ -62,7 +63,14 @@ type screenEntry struct {
 func (s doctorScreen) show(w io.Writer) error {
 	var shown, rest []screenEntry
 	for _, r := range s.results {
-		if e := newScreenEntry(r); e.needsAttention() {
+		e := newScreenEntry(r)
+		for i, c := range e.findings {
+			if s.restoring {
+				e.findings[i] = duringRestore(c)
+			}
+		}
+
+		if e.needsAttention() {
 			shown = append(shown, e)
 		} else {
 			rest = append(rest, e)

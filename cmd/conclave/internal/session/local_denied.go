@@ -12,10 +12,9 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/host/access"
 )
 
 // This file recognizes a command that was run without sudo.
@@ -34,7 +33,7 @@ func Unreadable(paths ...string) *problem.Problem {
 	}
 
 	for _, path := range paths {
-		if errors.Is(unix.Faccessat(unix.AT_FDCWD, path, unix.R_OK, unix.AT_EACCESS), fs.ErrPermission) {
+		if access.ReadDenied(path) {
 			p := problem.New("needs-sudo", "user %s cannot read %s: permission denied", currentUser(), path)
 			return new(p.With(problem.Do(UseSudo)).Wrap(fs.ErrPermission))
 		}
