@@ -95,7 +95,7 @@ func (s *doctorScreen) explainDenial(denial problem.Problem) {
 	}
 }
 
-// hostNetwork is what doctor knows about the connections of this host.
+// hostNetwork describes the listeners and connections of this host.
 type hostNetwork struct {
 	listenPeer, listenClient []string
 	answers                  []doctor.Answer

@@ -30,6 +30,7 @@ screen infra0 'conclave member add b --peer-urls https://192.0.2.2:2380' | expec
 screen infra1 'conclave get key --endpoints 10.0.1.10:2379 --command-timeout 1s' | expect --listen-client-urls
 
 # A restore was requested, and no process is running.
+on infra1 conclave cluster-secret new --out $secret
 restored="--data-dir /var/lib/conclave --backup-to /var/lib/backups"
 start infra1 sh -c 'echo $$ >pid; exec "$@"' sh conclave $restored
 server=$!
@@ -37,7 +38,7 @@ backed_up() { on infra1 conclave status | expect restorable; }
 again backed_up
 kill "$(cat "$HOSTS/infra1/pid")"
 wait $server || true
-on infra1 conclave restore --yes $restored
+on infra1 conclave restore --yes --restore-cas keep $restored
 for command in status "doctor $restored"; do
 	screen infra1 "conclave $command" | expect 'or its start has failed: see its log'
 done
