@@ -2,20 +2,20 @@
 import {call} from './api.js';
 import {preview} from './effect.js';
 import {unspell} from './keyname.js';
-import {rangeOf, scopes, shell, spanOf, words} from './ranges.js';
+import {rangeOf, scopes, shell, spanOf, wildcardWarning, words} from './ranges.js';
 import {command, danger, dialog, h, quote, show} from './ui.js';
 
-// ask shows a form in a dialog. state returns the changes and the command, and is called again after each input.
+// ask shows a form in a dialog. state returns the changes, the command and a warning, and is called again after each input.
 function ask(title, fields, state) {
   return dialog(title, close => {
     const about = h('div', {'aria-live': 'polite'}), go = h('button', {type: 'submit', class: 'primary'}, title);
     let previewed, effect;
     const again = async () => {
-      const {line, changes, ready} = state(), request = ready && JSON.stringify(changes);
+      const {line, changes, ready, warning} = state(), request = ready && JSON.stringify(changes);
       if (request !== previewed) effect = ready && preview(...changes);
       previewed = request;
       go.disabled = true;
-      show(about, effect.element, command(line));
+      show(about, warning, effect.element, line && command(line));
       const awaited = effect;
       await awaited.loaded;
       if (awaited === effect) go.disabled = !ready;
@@ -82,7 +82,8 @@ export async function allow(role) {
   const request = () => ({name: role.name, perm: {permType: what.value.toUpperCase(), ...rangeOf(scope.value, unspell(key.value))}});
   const sure = await ask('Add a permission', [h('p', null, 'Role ', h('b', null, role.name)), field('Access', what), field('Scope', scope), field('Key', key)], () => {
     key.disabled = scope.value === 'all';
-    return {ready: key.disabled || key.value !== '', changes: [{role_grant_permission: request()}],
+    if (!key.disabled && key.value === '') return {ready: false}; // an empty prefix would cover all keys
+    return {ready: true, changes: [{role_grant_permission: request()}], warning: !key.disabled && wildcardWarning(unspell(key.value)),
       line: 'conclave role grant-permission ' + quote(role.name) + ' ' + what.value + ' ' + shell(spanOf(request().perm))};
   });
   if (!sure) return '';

@@ -1,14 +1,16 @@
 // The audit logs of all members: who requested what, and how that was decided. `conclave audit search` uses the same search.
 import {call} from './api.js';
+import {describe} from './auditwords.js';
 import {now} from './clock.js';
+import {icon} from './icons.js';
 import {rangeOf, scopes, spanOf, words} from './ranges.js';
 import {unspell} from './keyname.js';
-import {badge, emptyState, h, multiline, notice, pageHeader, show, visible, when} from './ui.js';
+import {badge, emptyState, h, multiline, notice, pageHeader, show, unbroken, visible, when} from './ui.js';
 
 export const id = 'audit', title = 'Audit log';
 export const may = session => !session.auth || session.root;
 
-const page = 100, head = ['Time', 'Member', 'User', 'Operation', 'Target', 'Result'];
+const page = 100, head = ['Time', 'Event', 'Client', 'Member'];
 // maxRequests bounds the pages that one search reads before the user has to continue it.
 const maxRequests = 25;
 // What people look for: kinds of change, or else a part of the method's name.
@@ -23,22 +25,16 @@ const times = {'': 'at any time', 3600: 'in the last hour', 86400: 'in the last 
 const decisions = {'': 'any result', allowed: 'allowed', denied: 'denied', failed: 'failed'};
 const aboutLimits = 'For changes to the permissions of a role, search for the role. ' +
   'Certificates issued with the cluster secret are not in the audit log; see conclave cert list.';
-const readLimits = 'Allowed reads appear only if members run with --audit-level all. Version 0.6.0 does not report that they are missing.';
+const oldReads = 'A member runs version 0.6.0, which does not report whether it logged reads.';
 
-// Fields that every record has, or that are shown separately.
-const known = new Set(['seq', 'time', 'member', 'user', 'proof', 'auth', 'remote', 'via', 'rpc', 'key', 'range_end', 'ops', 'more_writes', 'steps_recorded', 'decision', 'code', 'error', 'latency_ms', 'prev', 'hash', 'event',
-  'certificate_cn', 'certificate_uri', 'certificate_serial', 'revision', 'claims', 'verified']);
-
-// about describes the target of a record. Of a transaction it shows the matching changes, if the search has any.
-function about(r, changes) {
-  const ops = r.ops && changes?.length ? changes.map(c => ({...c, op: c.kind})) : (r.ops ?? []).filter(o => o.op !== 'compare');
-  const facts = Object.entries(r).filter(([name]) => !known.has(name)).map(([name, value]) => name + ' ' + (isLease(name) ? BigInt(value).toString(16) : value));
-  return [r.key !== undefined && h('span', {class: 'key'}, words(spanOf(r), '')),
-    ops.slice(0, 3).map(o => h('div', {class: 'key'}, o.op + ' ' + words(spanOf(o), ''))), ops.length > 3 && h('div', null, 'and ' + (ops.length - 3) + ' more'),
-    facts.length > 0 && h('div', {class: 'hint'}, facts.join(', ')), claims(r)];
+// changesOf lists the changes of a transaction that match the search, or else its operations, without the branch that did not run.
+function changesOf(r, changes) {
+  const skipped = {true: 'else', false: 'then'}[r.succeeded];
+  const ops = r.ops && changes?.length ? changes.map(c => ({...c, op: c.kind})) :
+    (r.ops ?? []).filter(o => o.op !== 'compare' && o.in?.split('/')[0] !== skipped);
+  return [ops.slice(0, 3).map(o => h('div', {class: 'hint key'}, o.op + ' ' + words(spanOf(o), ''))),
+    ops.length > 3 && h('div', {class: 'hint'}, 'and ' + (ops.length - 3) + ' more')];
 }
-
-const isLease = name => name === 'lease' || name === 'granted';
 
 // parse reads lease IDs as text, because a number would round them.
 const parse = line => JSON.parse(line.replace(/(,"(?:lease|granted)":)(-?\d+)/g, '$1"$2"'));
@@ -48,20 +44,26 @@ function claims({claims: list, verified}) {
   return list?.length > 0 && [verified === false && badge('warn', 'Unverified claims'), h('ul', {class: 'plain hint claims'}, list.map(claim => h('li', null, h('code', null, claim))))];
 }
 
-function row({record: line, member, time, changes, uncertain}) {
+function eventOf(r, {member, changes, uncertain}, members) {
+  const {sentence, facts} = describe(r, member, members);
+  const refused = !r.event && r.decision !== 'allowed';
+  const remarks = [refused && (r.error ?? r.code), uncertain, facts.join(', ')].filter(Boolean);
+  return [
+    h('div', {class: 'sentence'}, sentence, refused && [' ', r.decision === 'denied' ? badge('bad', 'Denied') : badge('warn', 'Failed')], uncertain && [' ', badge('warn', 'Uncertain')]),
+    changesOf(r, changes), remarks.map(text => h('div', {class: 'hint'}, unbroken(text))), claims(r)];
+}
+
+function row(match, members) {
+  const {record: line, member, time} = match;
   let r;
   try { r = parse(line); } catch { return h('tr', null, h('td', {colspan: head.length}, h('code', null, line))); }
-  const cells = r.event ? [h('i', null, 'audit log'), r.event, about(r), ''] : [
-    [h('b', null, r.user || 'anonymous'), h('div', {class: 'hint'}, [r.proof !== 'none' && r.proof, r.remote].filter(Boolean).join(', '))],
-    'verified' in r ? 'OIDC login' : (r.rpc ?? '').replace(/^\/.*\.(?=\w+\/)/, ''),
-    [about(r, changes), uncertain && [badge('warn', 'Uncertain'), h('div', {class: 'hint'}, uncertain)]],
-    r.decision === 'allowed' ? badge('good', 'Allowed') : [r.decision === 'denied' ? badge('bad', 'Denied') : badge('warn', 'Failed'), h('div', {class: 'hint'}, r.error ?? r.code)]];
+  const cells = [eventOf(r, match, members), r.remote && unbroken(r.remote.replace(/:\d+$/, '')), member];
   const full = h('tr', {hidden: true}, h('td', {colspan: head.length}, h('pre', null, multiline(JSON.stringify(r, null, 2).split('\n').map(visible).join('\n')))));
-  const more = h('button', {type: 'button', class: 'quiet small', 'aria-expanded': 'false', 'aria-label': 'Show full record ' + r.seq + ' of ' + member, onclick: () => {
+  const more = h('button', {type: 'button', class: 'quiet small', 'aria-expanded': 'false', 'aria-label': 'Show full record ' + r.seq + ' of ' + member, title: 'Show the full record', onclick: () => {
     full.hidden = !full.hidden;
     more.setAttribute('aria-expanded', String(!full.hidden));
-  }}, when(Date.parse(time ?? r.time) / 1000));
-  return [h('tr', null, h('td', null, more), [member, ...cells].map((c, i) => h('td', {'data-head': head[i + 1]}, c))), full];
+  }}, icon('chevron'), when(Date.parse(time ?? r.time) / 1000));
+  return [h('tr', null, h('td', null, more), cells.map((c, i) => h('td', {'data-head': head[i + 1]}, c))), full];
 }
 
 // search returns one page. A member of version 0.5.0 or older can search only its own log.
@@ -85,11 +87,12 @@ async function search(filters, cursor, signal, session) {
 const isAboutReads = gap => gap.reason === 'reads_not_logged' || gap.reason === 'reads_unknown';
 
 // hints says where the filters cover less than they may seem to.
-function hints({about: name, method, decision, key, scope}, {gaps = []}) {
+function hints({about: name, method, decision, key, scope}, {gaps = []}, members) {
   const includesReads = !(method in methodOfKinds) && decision !== 'denied';
   return [
     name !== '' && aboutLimits,
-    includesReads && !gaps.some(isAboutReads) && readLimits,
+    includesReads && !gaps.some(isAboutReads) && members.some(m => m.figures?.version?.startsWith('0.6.')) && oldReads,
+    key !== '' && 'Deletions by a lease cannot be found by key.',
     key.includes('*') && '* is not a wildcard, and matches only a literal *.',
     key.endsWith('/') && scope === 'key' && `This covers only the key itself. For all keys that begin with it, select "${scopes.below}".`,
   ].filter(Boolean).map(text => h('p', {class: 'hint'}, text));
@@ -111,7 +114,7 @@ function summary({gaps = [], searched = [], next}, empty) {
   const nothing = next ? 'No matches among the newest records.' : 'No matching records' + (gaps.length ? ' in the logs that were searched.' : '.');
   const heading = gaps.every(isAboutReads) ? 'Reads may be missing.' : 'The result is incomplete.';
   return [
-    gaps.length > 0 && notice('warn', h('span', null, h('b', null, heading), gaps.map(gap => [h('br'), gap.message]))),
+    gaps.length > 0 && notice('warn', h('span', null, h('b', null, heading), gaps.map(gap => [h('br'), unbroken(gap.message)]))),
     logs.length > 0 && h('p', {class: 'hint'}, 'Searched ', logs, '.', next && ' Older records have not been searched yet.'),
     empty && emptyState('search', nothing),
   ];
@@ -126,7 +129,7 @@ export function open(main, params, session) {
   const method = choice('method', 'Operation', methods), decision = choice('decision', 'Result', decisions), time = choice('time', 'Time', times);
   const scope = choice('scope', 'Range', {'': scopes.below, key: scopes.key}), key = h('input', {type: 'search', class: 'key', value: at.key ?? '', placeholder: 'Any key', 'aria-label': 'Key', autocomplete: 'off', spellcheck: 'false'});
   const rows = h('tbody'), told = h('div', {'aria-live': 'polite'}), older = h('button', {type: 'button', hidden: true, onclick: () => look(next)}, 'Search older records');
-  const sheet = h('div', {class: 'scroll stacked', tabindex: 0, role: 'region', 'aria-label': 'Records', hidden: true},
+  const sheet = h('div', {class: 'scroll stacked records', tabindex: 0, role: 'region', 'aria-label': 'Records', hidden: true},
     h('table', null, h('thead', null, h('tr', null, head.map(t => h('th', {scope: 'col'}, t)))), rows));
   let next, filters, asking = new AbortController(), typing;
 
@@ -149,16 +152,17 @@ export function open(main, params, session) {
       if (!cursor) filters = readFilters();
       for (let found = 0, requests = 0; found < page && requests < maxRequests; requests++) {
         const r = await search(filters, cursor, signal, session), matches = r.matches ?? [];
+        await session.known; // the names and versions of members
         if (signal.aborted) return;
 
         if (!cursor) show(rows);
-        rows.append(...matches.flatMap(row));
+        rows.append(...matches.flatMap(match => row(match, session.members)));
         found += matches.length;
         next = cursor = r.next;
 
         older.hidden = !next;
         sheet.hidden = rows.childElementCount === 0;
-        show(told, summary(r, sheet.hidden), hints(place, r));
+        show(told, summary(r, sheet.hidden), hints(place, r, session.members));
         if (!next) break;
       }
 
@@ -174,8 +178,8 @@ export function open(main, params, session) {
   };
 
   const form = h('form', {class: 'row filters', role: 'search', onsubmit: e => { e.preventDefault(); look(); }, oninput: () => { clearTimeout(typing); typing = setTimeout(() => look(), 250); }},
-    user, subject, method, decision, time, scope, key);
-  show(main, pageHeader(title, 'Client requests to all members, newest first. Deletions by a lease cannot be found by key.'), form, told, sheet, older);
+    user, subject, method, decision, time, h('div', {class: 'row key-filter'}, scope, key));
+  show(main, pageHeader(title, ['Who did what, newest first. Allowed reads are logged only with ', h('code', null, '--audit-level all'), '.']), form, told, sheet, older);
   show(told, h('p', {class: 'empty', role: 'status'}, 'Loading.'));
   look();
   return () => { asking.abort(); clearTimeout(typing); };

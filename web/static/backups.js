@@ -1,13 +1,13 @@
-// What can be restored from the backups.
+// What can be restored from the backups, and how to test that.
 import {call} from './api.js';
 import {now} from './clock.js';
-import {badge, command, h, localCommand, notice, pageHeader, quote, sectionHeader, show, table, when, withCode} from './ui.js';
+import {bytes, command, h, localCommand, notice, number, pageHeader, quote, show, tile, unbroken, when, withCode} from './ui.js';
 
 export const id = 'backups', title = 'Backups';
 
 const ago = seconds => when(now() / 1000 - seconds);
 
-const card = (heading, ...content) => h('section', {class: 'card'}, h('h2', null, heading), content);
+const card = (heading, ...content) => h('section', {class: 'card', 'aria-label': heading}, h('h2', null, heading), content);
 
 function drawNone(members) {
   const saved = Math.min(...members.map(m => m.raft.unsaved_seconds ?? 0));
@@ -18,44 +18,75 @@ function drawNone(members) {
         members.length > 0 && h('p', {class: 'hint'}, 'Last snapshot or member start: ', ago(saved), '.')))];
 }
 
-const takesBackups = ({id, raft}) => raft.backup && (raft.backup.own || raft.leader === id);
-const age = b => b.age_seconds ?? 0; // negative if there is no backup
+const takesBackups = ({id, raft}) => raft.backup.own || raft.leader === id;
 
-// row shows what one member knows.
-function row({id, name, raft}) {
-  const b = raft?.backup, member = h('b', null, name || id);
-  if (!b) return [member, '', '', raft ? badge('warn', 'Not configured') : badge('bad', 'Not responding')];
-  const role = takesBackups({id, raft}) ? 'Takes backups' : 'Stands by';
-  return age(b) < 0 ? [member, 'none', '', role] : [member, h('code', null, b.newest), ago(age(b)), role];
+// ageOf returns the age of a member's newest stored snapshot in seconds, or Infinity. Versions up to 0.3.0 lack stored.
+function ageOf({raft: {backup}}) {
+  const {name, age_seconds: age = 0} = backup.stored ?? {...backup, name: backup.newest};
+  return name ? age : Infinity;
 }
 
-// assessment shows the conclusions of conclave status and conclave doctor. The page draws none of its own.
-function assessment({status: {details = []} = {}, findings = []}) {
-  const {state, problems = [], note = ''} = findings.find(f => f.check === 'last-snapshot') ?? {};
-  const lines = details.filter(d => d.name === 'backup' || d.name === 'backup-lag');
-  const kind = line => state === 'failed' ? 'bad' : state === 'ok' && line.state === 'ok' ? 'good' : 'warn';
-  return [lines.map(line => notice(kind(line), line.label + ': ', withCode(line.text))),
-    problems.map(problem => notice('bad', withCode(problem))),
-    note.split('\n').filter(text => text && text !== lines[0]?.text).map(text => notice(state === 'unknown' ? 'warn' : 'info', withCode(text)))];
+// newestOf returns the member that knows the newest snapshot. Those that take backups count first, because the
+// others may still report one that is gone.
+function newestOf(members) {
+  const taking = members.filter(takesBackups);
+  return (taking.length > 0 ? taking : members).reduce((a, b) => ageOf(b) < ageOf(a) ? b : a);
 }
 
-function draw(overview) {
-  const members = (overview.members ?? []).sort((a, b) => (a.name ?? '').localeCompare(b.name ?? '', 'en', {numeric: true}));
-  const answered = members.filter(m => m.raft), first = answered.find(m => m.raft.backup);
-  if (!first) return drawNone(answered);
-  const sample = answered.filter(takesBackups).map(m => m.raft.backup).find(b => age(b) >= 0);
-  return [assessment(overview),
-    sectionHeader('Members', h('span', {class: 'hint'}, first.raft.backup.own ? 'Each member keeps its own backups.' : 'The leader takes backups for the whole cluster.')),
-    table(['Member', 'Newest snapshot', 'Started', 'Role'], members.map(row)),
-    h('div', {class: 'card-list'},
-      card('Restore a backup',
-        h('p', null, 'A restore creates new members from a backup. To list the backups, run ', h('code', null, 'conclave snapshot list'), ' with the members’ ', h('code', null, '--backup-to'), ' destination.'),
-        sample && [h('p', null, 'To inspect one, run this where the file is:'), localCommand('conclave snapshot status ' + quote(sample.newest))]),
-      card('Save a snapshot now', command('conclave snapshot save backup.db')))];
+function destination(members) {
+  const places = [...new Set(members.map(m => m.raft.backup.destination).filter(Boolean))];
+  const {own, stored} = members[0].raft.backup;
+  if (places.length === 0) return 'unknown';
+  if (stored?.command) return 'A command';
+  return [places.map(place => h('div', null, h('code', null, unbroken(place)))),
+    h('div', {class: 'hint'}, own ? 'Each member writes to its own host' : 'The leader writes for the whole cluster')];
+}
+
+// tiles shows the conclusions of conclave status. The page draws none of its own.
+function tiles(details, members, newest) {
+  const point = details.find(d => d.name === 'backup'), lag = details.find(d => d.name === 'backup-lag');
+  const [time, ...remarks] = (point?.text ?? 'unknown').replace(/^restorable to /, '').split('; ');
+  const revision = newest.raft.backup.stored?.revision, size = newest.figures?.in_use;
+  return h('dl', {class: 'card tiles backup-tiles'},
+    tile('history', 'Restorable to', h('dd', {class: point?.state === 'ok' ? 'good' : 'warn'}, time,
+      h('div', {class: 'hint'}, [...remarks, ...lag && lag.state !== 'ok' ? ['lag: ' + lag.text] : []].join('; ')))),
+    tile('archive', 'Newest snapshot', h('dd', null, ageOf(newest) === Infinity ? 'none' : ago(ageOf(newest)),
+      revision && h('div', {class: 'hint'}, 'Revision ' + number(revision)))),
+    tile('database', 'Database size', h('dd', null, size ? [bytes(size), h('div', {class: 'hint'}, 'About the size of a new snapshot')] : 'unknown')),
+    tile('folder', 'Destination', h('dd', null, destination(members))));
+}
+
+// restoreTest shows a dry run. Members report a bucket without its endpoint, so the command takes that from their settings.
+// --restore-cas new needs neither the cluster secret nor a continuous backup.
+function restoreTest({name, figures, raft: {backup}}) {
+  const {destination: place = '', encrypted_to: keys = 'none', own, stored} = backup;
+  const source = stored?.command ? 'snapshot.db' : /^(\/|file:\/)/.test(place) && place;
+  const encrypted = keys !== 'none', secured = Boolean(figures?.certificate_ends);
+  const flags = [source && quote(source), '--dry-run', encrypted && '--decrypt-key-file backup.key', secured && '--restore-cas new'];
+
+  return card('Test a restore',
+    h('p', null, 'This verifies the backups, and changes nothing. ',
+      stored?.command ? ['Fetch a backup as ', h('code', null, source), ', and run it there'] : ['Run it as root on the host of ', own ? h('b', null, name) : 'a member'],
+      encrypted && [', with your private key in ', h('code', null, 'backup.key')], '.'),
+    localCommand(['conclave restore', ...flags.filter(Boolean)].join(' ')),
+    !source && h('p', {class: 'hint'}, 'It reads the settings of conclave.service. If you start the member with flags, add them.'),
+    secured && h('p', {class: 'hint'}, 'With the built-in CA, ', h('code', null, '--restore-cas keep'), ' also tests the cluster secret.'));
+}
+
+function draw({members = [], status: {details = []} = {}, findings = []}) {
+  const answered = members.filter(m => m.raft).sort((a, b) => (a.name ?? '').localeCompare(b.name ?? '', 'en', {numeric: true}));
+  const configured = answered.filter(m => m.raft.backup);
+  if (configured.length === 0) return drawNone(answered);
+
+  const {problems = [], note = ''} = findings.find(f => f.check === 'last-snapshot') ?? {};
+  const notes = note.split('\n').slice(1).filter(text => !text.startsWith('newest snapshot: ')); // the tiles have these two
+  const newest = newestOf(configured);
+  return [problems.map(problem => notice('warn', withCode(problem))), tiles(details, configured, newest), notes.map(text => notice('info', withCode(text))),
+    h('div', {class: 'card-list'}, restoreTest(newest))];
 }
 
 export function open(main, params, session) {
-  const ended = new AbortController(), content = h('div', {class: 'stacked'}, h('p', {class: 'empty', role: 'status'}, 'Loading.'));
+  const ended = new AbortController(), content = h('div', null, h('p', {class: 'empty', role: 'status'}, 'Loading.'));
   let timer;
   const load = async () => {
     try {

@@ -1,33 +1,19 @@
 // Certificates that the cluster has issued, its CAs, login rules and join tokens.
 import {addClient} from './addclient.js';
 import {call, proxy} from './api.js';
-import {now as clock} from './clock.js';
 import {preview} from './effect.js';
 import {icon} from './icons.js';
 import {tokenID} from './jointoken.js';
 import {loginRules, loginWarning} from './loginrules.js';
-import {badge, command, danger, h, notice, number, pagedTable, pageHeader, sectionHeader, show, showResult, table, visible, when} from './ui.js';
+import {due, expired, memberID, overdue, revoked, valid} from './renewal.js';
+import {badge, command, countOf, danger, h, notice, number, pagedTable, pageHeader, sectionHeader, show, showResult, table, visible, when} from './ui.js';
 
 export const id = 'certificates', title = 'Certificates';
 export const may = session => !session.auth || session.root;
 
 const most = 25; // certificates that a dialog names
 const noRule = '-'; // in the filter; no rule can have this name
-const kinds = {client: 'user', server: 'server', peer: 'peer'};
-const now = () => clock() / 1000;
 const byName = new Intl.Collator(undefined, {numeric: true}).compare;
-
-// Deleting a user revokes the certificates from its logins. Its other certificates can still connect.
-const revoked = c => Boolean(c.revoked || c.nameless && c.login_rule);
-const valid = c => !revoked(c) && !c.rejected && Number(c.not_after) > now();
-
-// due tells whether a certificate needs attention. The members decide that if they can see its use. For
-// a server's certificate, or from an older member, only the dates are known.
-function due(c) {
-  if (c.use) return Boolean(c.needs_attention);
-  const end = Number(c.not_after), begun = Number(c.issued ?? 0) || end - 90 * 86400;
-  return !c.login_rule && !Number(c.member) && valid(c) && end - now() < (end - begun) * 0.3;
-}
 
 const states = {
   current: ['Valid', valid],
@@ -39,7 +25,7 @@ const states = {
 
 function stateOf(c) {
   if (c.revoked) return badge('bad', 'Revoked ', when(c.revoked));
-  if (Number(c.not_after) <= now()) return due(c) ? badge('bad', 'Expired in use') : badge('neutral', 'Expired');
+  if (expired(c)) return due(c) ? badge('bad', 'Expired in use') : badge('neutral', 'Expired');
   if (c.rejected) return badge('bad', c.rejected === 'ca-retired' ? 'CA retired' : 'Rejected after an eviction');
   if (c.nameless) return badge(revoked(c) ? 'bad' : 'warn', 'User deleted');
   if (c.use === 'replaced') return badge('neutral', 'Replaced');
@@ -52,15 +38,23 @@ const inUse = c => Boolean(proxy?.certificate_serial) && BigInt('0x' + proxy.cer
 const seenOf = c => Number(c.seen) ? when(c.seen) : c.watched ? 'never' : 'unknown';
 const loading = () => h('p', {class: 'empty', role: 'status'}, 'Loading.');
 
-// hex is an ID as commands show it.
-const hex = id => BigInt(id).toString(16);
+// renewalOf is the state of a member's certificates: of each type, the one that expires last counts.
+function renewalOf(certificates) {
+  const newest = [...new Map(certificates.filter(valid).map(c => [c.profile, c])).values()];
+  if (newest.length === 0) return badge('warn', 'No valid certificate');
+  const late = newest.find(overdue);
+  return late ? [badge('warn', 'Renewal overdue'), h('span', null, 'expires ', when(late.not_after))] : badge('good', 'Renews automatically');
+}
+
+const byExpiry = (a, b) => a.not_after - b.not_after;
 
 export function open(main, params, session) {
   let at = Object.fromEntries(params);
   const ended = new AbortController();
-  const told = h('div', {'aria-live': 'polite'}), inventory = h('div', {class: 'stacked'}, loading()), authorities = h('div', {class: 'stacked'}, loading()), tokens = h('div', {class: 'stacked'}, loading());
-  const nameOf = member => session.members.find(m => m.id === hex(member))?.name || hex(member);
-  const holder = c => Number(c.member) ? nameOf(c.member) : c.subject || c.serial;
+  const told = h('div', {'aria-live': 'polite'}), logins = h('div', {class: 'stacked'});
+  const [clients, tokens, members, authorities] = Array.from({length: 4}, () => h('div', {class: 'stacked'}, loading()));
+  const nameOf = id => session.members.find(m => m.ID === id)?.name;
+  const holder = c => Number(c.member) ? nameOf(c.member) || 'member ' + memberID(c.member) : c.subject || c.serial;
   const ask = (path, body) => call('conclave/' + path, body, {signal: ended.signal});
   // A change returns a message, or a list of a message and advice, or nothing if it was not made.
   const act = change => async () => {
@@ -74,10 +68,11 @@ export function open(main, params, session) {
     }
   };
 
-  // part shows what a call answers, or why it cannot.
-  const part = async (into, path, draw) => {
+  // part shows a response, or why there is none.
+  const part = async (into, response, draw) => {
     try {
-      const r = await ask(path);
+      const r = await response;
+      await session.known; // the names of members, and the flags of commands
       show(into, await draw(r));
     } catch (e) {
       if (e.name === 'AbortError') return;
@@ -98,19 +93,22 @@ export function open(main, params, session) {
     return ['Revoked the certificate of ' + holder(c) + '.', loginWarning(rules)];
   };
 
-  const cells = c => [
-    [h('b', null, holder(c)), inUse(c) && [' ', badge('accent', 'This console')]], kinds[c.profile] ?? 'unknown', when(c.not_after), stateOf(c), seenOf(c),
-    h('div', {class: 'issued-by'}, c.by || 'unknown'), c.issued_on?.name || 'unknown',
-    !revoked(c) && (Number(c.not_after) > now() || due(c)) && h('button', {type: 'button', class: 'quiet bad small', 'aria-label': 'Revoke the certificate of ' + holder(c), onclick: act(revoke(c))}, 'Revoke')];
+  const revokeButton = (c, name) => !revoked(c) && (!expired(c) || due(c)) &&
+    h('button', {type: 'button', class: 'quiet bad small', 'aria-label': `Revoke the ${name} of ${holder(c)}`, onclick: act(revoke(c))}, 'Revoke');
 
-  const drawInventory = async ({certificates = [], login_rules: rules = []}) => {
-    await session.known; // the names of members
-    certificates.sort((a, b) => a.not_after - b.not_after || byName(holder(a), holder(b)));
+  const cells = c => [
+    [h('b', null, holder(c)), c.profile === 'server' && [' ', badge('neutral', 'Server')], inUse(c) && [' ', badge('accent', 'This console')]],
+    stateOf(c), when(c.not_after), seenOf(c),
+    [h('span', {class: 'issued-by'}, c.by || 'unknown'), c.issued_on?.name && h('span', {class: 'muted'}, ' on host ' + c.issued_on.name)],
+    revokeButton(c, 'certificate')];
+
+  const drawClients = ({certificates: all = [], login_rules: rules = []}) => {
+    const certificates = all.filter(c => !Number(c.member)).sort((a, b) => byExpiry(a, b) || byName(holder(a), holder(b)));
     const rows = h('div'), late = certificates.filter(due).length;
     // The certificates of a removed rule are listed until they expire.
     const ruleNames = [...new Set([...rules.map(r => r.rule.name), ...certificates.map(c => c.login_rule), at.rule])].filter(name => name && name !== noRule).sort(byName);
     const option = (value, text, chosen) => h('option', {value, selected: value === chosen}, text);
-    const search = h('input', {type: 'search', size: 28, value: at.name ?? '', placeholder: 'Name, issuer or serial number', 'aria-label': 'Filter certificates', oninput: () => fill()});
+    const search = h('input', {type: 'search', value: at.name ?? '', placeholder: 'Filter', title: 'Name, issuer or serial number', 'aria-label': 'Filter certificates', oninput: () => fill()});
     const state = h('select', {'aria-label': 'State', onchange: () => fill()}, Object.entries(states).map(([v, [text]]) => option(v, text, at.state)));
     const rule = h('select', {'aria-label': 'Login rule', onchange: () => fill()},
       option('', 'Any origin'), option(noRule, 'Not from a login', at.rule), ruleNames.map(name => option(name, 'Rule ' + name, at.rule)));
@@ -121,8 +119,8 @@ export function open(main, params, session) {
       const ofRule = certificates.filter(c => !at.rule || (c.login_rule ?? noRule) === at.rule);
       for (const o of state.options) o.text = states[o.value][0] + ' (' + number(ofRule.filter(states[o.value][1]).length) + ')';
       const matches = c => !text || (c.searched ??= visible([holder(c), c.subject, c.by, c.serial].join(' ')).toLowerCase()).includes(text);
-      show(rows, pagedTable(['Name', 'Type', 'Expires', 'State', 'Last seen', 'Issued by', 'Issued on', ''], ofRule.filter(states[state.value][1]).filter(matches), cells,
-        certificates.length === 0 ? 'No certificates have been issued yet.' : 'No matching certificates.'));
+      show(rows, pagedTable(['Name', 'State', 'Expires', 'Last seen', 'Issued by', ''], ofRule.filter(states[state.value][1]).filter(matches), cells,
+        certificates.length === 0 ? 'No client has a certificate yet.' : 'No matching certificates.'));
     };
     const selectRule = name => {
       [search.value, state.value, rule.value] = ['', 'current', name];
@@ -131,10 +129,29 @@ export function open(main, params, session) {
       rows.scrollIntoView({block: 'nearest'});
     };
     fill();
+    show(logins, loginRules(rules, session, selectRule));
     return [
-      late === 0 ? notice('good', 'No certificates are due for renewal.') :
-        notice('warn', number(late) + (late === 1 ? ' certificate has' : ' certificates have') + ' expired or will expire soon. To list them, select the state “Due for renewal”.'),
-      loginRules(rules, session, selectRule), sectionHeader('Issued certificates', search, (ruleNames.length > 0 || at.rule) && rule, state), rows];
+      late > 0 && notice('warn', number(late) + (late === 1 ? ' certificate has' : ' certificates have') + ' expired or will expire soon. To list them, select the state “Due for renewal”.'),
+      sectionHeader('Clients', search, (ruleNames.length > 0 || at.rule) && rule, state), rows];
+  };
+
+  // drawMembers has a row for each member, and then for each removed one that still has a valid certificate.
+  const drawMembers = ([{certificates: all = []}, {cas = [], members: current = []}]) => {
+    const issued = all.filter(c => Number(c.member)).sort(byExpiry);
+    const row = (id, name, state) => {
+      const own = issued.filter(c => c.member === id && !expired(c));
+      return [name, state(own), own.length > 0 && h('details', null, h('summary', null, countOf(own.length, 'certificate')),
+        h('ul', {class: 'plain'}, own.map(c => h('li', null, `${c.profile ?? 'unknown'}, `, valid(c) ? ['expires ', when(c.not_after)] : stateOf(c), ' ', revokeButton(c, c.profile + ' certificate')))))];
+    };
+    const label = id => nameOf(id) ? h('b', null, nameOf(id)) : h('code', {class: 'unbroken'}, memberID(id));
+    const present = m => row(m.id, label(m.id), own => h('div', {class: 'row'}, renewalOf(own),
+      m.generation !== cas.at(-1)?.generation && badge('warn', m.generation ? 'From CA generation ' + m.generation : 'CA generation unknown'),
+      !m.host_key && badge('warn', 'No host key')));
+    const removed = new Set(issued.filter(valid).map(c => c.member).filter(id => !current.some(m => m.id === id)));
+
+    return table(['Member', 'State', 'Certificates'], [
+      ...current.toSorted((a, b) => byName(nameOf(a.id) ?? '', nameOf(b.id) ?? '')).map(present),
+      ...[...removed].map(id => row(id, label(id), () => badge('neutral', 'Removed')))]);
   };
 
   const retire = async () => {
@@ -150,46 +167,45 @@ export function open(main, params, session) {
     return 'Retired the old CAs.';
   };
 
-  const drawAuthorities = async ({cas = [], members = [], secret, recovery_key: recovery}) => {
-    await session.known; // the names of members
+  const drawAuthorities = ({cas = [], members: current = [], secret, recovery_key: recovery}) => {
     const newest = cas.at(-1)?.generation, counting = cas.filter(c => !Number(c.retired));
-    const behind = members.filter(m => m.generation !== newest);
-    members.sort((a, b) => byName(nameOf(a.id), nameOf(b.id)));
+    const behind = current.filter(m => m.generation !== newest);
     return [
-      table(['CAs', 'State', 'Created', 'Expires', 'Valid certificates'], cas.map(c => [[h('b', null, 'Generation ' + c.generation), c.root && ', under ' + c.root],
+      table(['CAs', 'State', 'Created', 'Expires'], cas.map(c => [[h('b', null, 'Generation ' + c.generation), c.root && ', under ' + c.root],
         Number(c.retired) ? badge('neutral', 'Retired ', when(c.retired)) : c.generation === newest ? badge('good', 'Active') : badge('warn', 'Trusted until retired'),
-        when(c.created), when(c.not_after), c.certificates ?? 0])),
-      table(['Member', 'Certificate from', 'Host key'], members.map(m => [h('b', null, nameOf(m.id)), m.generation === newest ? 'current CAs' : badge('warn', 'Generation ' + (m.generation ?? 'unknown')),
-        m.host_key ? 'yes' : badge('warn', 'Not registered')])),
+        when(c.created), when(c.not_after)])),
       h('p', null, Number(secret) ? ['Hosts can join with the cluster secret, created ', when(secret), '.'] : 'There is no cluster secret: hosts join with a token.', ' ',
-        Number(recovery) ? ['A recovery key was created ', when(recovery), '.'] : 'There is no recovery key.'),
-      h('p', null, 'To rotate the CAs, run:'), command('conclave cert ca rotate'),
+        Number(recovery) ? ['A recovery key was created ', when(recovery), '.'] : 'There is no recovery key.', ' To rotate the CAs, run:'),
+      command('conclave cert ca rotate'),
       counting.length > 1 && (behind.length > 0 ? notice('info', 'The old CAs can be retired once all members have certificates from the new ones.') :
         h('button', {type: 'button', class: 'bad', onclick: act(retire)}, 'Retire old CAs'))];
   };
 
-  const drawTokens = ({tokens: list = []}) =>
-    table(['For', 'Created by', 'Expires', 'State', ''], list.map(t => {
-      const open = !Number(t.used) && !Number(t.revoked) && Number(t.not_after) > now(), name = t.user || t.name, serial = tokenID(t);
-      return [[h('b', null, name), t.user ? '' : ' (member)'], t.by || 'unknown', when(t.not_after),
-        Number(t.revoked) ? badge('neutral', 'Revoked ', when(t.revoked)) : Number(t.used) ? badge('good', 'Used ', when(t.used)) :
-          open ? badge('warn', 'Unused') : badge('neutral', 'Expired'),
+  const drawTokens = ({tokens: list = []}) => list.length > 0 && [sectionHeader('Join tokens'),
+    table(['For', 'State', 'Expires', 'Created by', ''], list.map(t => {
+      const open = !Number(t.used) && !Number(t.revoked) && !expired(t), name = t.user || t.name, serial = tokenID(t);
+      return [[h('b', null, name), t.user ? '' : ' (member)'],
+        Number(t.revoked) ? badge('bad', 'Revoked ', when(t.revoked)) : Number(t.used) ? badge('good', 'Used ', when(t.used)) :
+          open ? badge('accent', 'Unused') : badge('neutral', 'Expired'),
+        when(t.not_after), t.by || 'unknown',
         open && h('button', {type: 'button', class: 'quiet bad small', 'aria-label': 'Revoke the join token for ' + name, onclick: act(async () => {
           if (!await danger('Revoke token', session.cluster, 'conclave join-token revoke ' + serial, h('p', null, 'The token for ', h('b', null, name), ' can no longer be used to obtain a certificate.'))) return '';
           await ask('join-tokens/revoke', {id: t.id});
           return 'Revoked the join token for ' + name + '.';
         })}, 'Revoke')];
-    }), 'No join tokens. Add a client to create one.');
+    }))];
 
   const load = () => {
-    part(inventory, 'certificates/list', drawInventory);
-    part(authorities, 'ca/status', drawAuthorities);
-    part(tokens, 'join-tokens/list', drawTokens);
+    const inventory = ask('certificates/list'), trust = ask('ca/status');
+    part(clients, inventory, drawClients);
+    part(tokens, ask('join-tokens/list'), drawTokens);
+    part(members, Promise.all([inventory, trust]), drawMembers);
+    part(authorities, trust, drawAuthorities);
   };
   show(main,
     pageHeader(title, 'Issued by the built-in CA, sorted by expiry.', h('button', {type: 'button', class: 'primary', onclick: act(() => addClient(session))}, icon('plus'), 'Add a client')),
-    told, h('section', {'aria-label': 'Inventory'}, inventory),
-    h('section', {'aria-label': 'Join tokens'}, sectionHeader('Join tokens'), tokens),
+    told, h('section', {'aria-label': 'Clients'}, clients), h('section', {'aria-label': 'Join tokens'}, tokens), logins,
+    h('section', {'aria-label': 'Members'}, sectionHeader('Members'), members),
     h('section', {'aria-label': 'CAs'}, sectionHeader('Certificate authorities'), authorities));
   load();
   return () => ended.abort();

@@ -6,10 +6,10 @@ const shortestSpan = 60; // seconds
 const clockTime = new Intl.DateTimeFormat('en', {hour: '2-digit', minute: '2-digit', hourCycle: 'h23'});
 const exactTime = new Intl.DateTimeFormat('en', {timeStyle: 'medium', hourCycle: 'h23'});
 
-// valueTicks returns round values from 0 to at least max: powers of two apart if binary is set.
-function valueTicks(max, binary) {
+// valueTicks returns round values from 0 to at least max.
+function valueTicks(max) {
   const least = (max || 3) / 4, magnitude = 10 ** Math.floor(Math.log10(least));
-  const step = binary ? 2 ** Math.ceil(Math.log2(least)) : [1, 2, 5, 10].map(n => n * magnitude).find(n => n >= least);
+  const step = [1, 2, 5, 10].map(n => n * magnitude).find(n => n >= least);
   return Array.from({length: Math.ceil(least * 4 / step) + 1}, (_, i) => i * step);
 }
 
@@ -33,12 +33,12 @@ function segments(times, values, step) {
 
 // chart draws up to two series, each {name, values}, with a value or null for each of times. times are
 // seconds since 1970, step apart. The legend shows the newest values, or those under the pointer.
-export function chart({title, times, step, series, format, binary = false}) {
+export function chart({title, times, step, series, format}) {
   if (times.length === 0) {
     return h('figure', {class: 'card chart'}, h('figcaption', null, h('b', null, title)), h('p', {class: 'no-data'}, 'No data yet'));
   }
   const end = times.at(-1), start = Math.min(times[0], end - shortestSpan);
-  const peak = Math.max(0, ...series.flatMap(s => s.values)), ticks = valueTicks(peak, binary);
+  const peak = Math.max(0, ...series.flatMap(s => s.values)), ticks = valueTicks(peak);
   const x = time => ((time - start) / (end - start) * 100).toFixed(2);
   const y = value => (100 - value / ticks.at(-1) * 100).toFixed(2);
 

@@ -3,9 +3,9 @@ import {learn, onSilence} from './alive.js';
 import {call} from './api.js';
 import {chart} from './chart.js';
 import {conditionRow, conditionsOf, hasProblems, hasRow, warningBadge} from './conditions.js';
-import {icon} from './icons.js';
 import {memberCards} from './members.js';
-import {bytes, h, healthKind, number, pageHeader, sectionHeader, show, statusIcon, withCode} from './ui.js';
+import {renewals} from './renewal.js';
+import {bytes, h, healthKind, number, pageHeader, sectionHeader, show, statusIcon, tile, withCode} from './ui.js';
 
 export const id = 'cluster', title = 'Cluster';
 
@@ -22,6 +22,13 @@ export function open(main, params, session) {
   const closed = new AbortController();
   let timer, historyTime = -Infinity, lastPoint, last;
 
+  const renewingOf = renewals(session, closed.signal, () => { if (!content.matches('.stale')) renderMembers(last); });
+  const renderMembers = overview => {
+    const renewing = renewingOf(overview.status.members);
+    update(summary, [summaryTiles(overview.status, renewing)]);
+    update(members, memberCards(overview, renewing));
+  };
+
   const render = overview => {
     const {status, history, findings = []} = overview;
     const name = session.cluster === session.id ? title : session.cluster;
@@ -31,8 +38,7 @@ export function open(main, params, session) {
     const remark = hasProblems(conditions) ? warningBadge(conditions) : 'No problems found.';
     update(health, [healthBanner(status, remark)]);
     update(rows, conditions.map(c => conditionRow(c, session)));
-    update(summary, [summaryCard(status)]);
-    update(members, memberCards(overview));
+    renderMembers(overview);
     last = overview;
     if (history) {
       historyTime = performance.now();
@@ -53,7 +59,7 @@ export function open(main, params, session) {
   const renderUnknown = (message = 'The request got no response. The values below may be out of date.') => {
     update(health, [healthBanner({headline: 'Unknown: cannot get the status of the cluster'}, withCode(message))]);
     update(rows, []);
-    if (last) update(members, memberCards({...last, status: {members: last.status.members?.map(m => ({...m, state: 'unknown'}))}}));
+    if (last) update(members, memberCards({...last, status: {members: last.status.members?.map(m => ({...m, state: 'unknown'}))}}, []));
     session.showHealth();
     content.classList.add('stale');
   };
@@ -99,15 +105,19 @@ function healthBanner({health, headline}, remark) {
     h('div', null, h('h2', null, headline), remark && h('p', null, remark)));
 }
 
-function summaryCard({keys, revision, details = []}) {
-  const count = (iconName, label, value) => h('div', null,
-    h('dt', null, icon(iconName), label),
+function summaryTiles({keys, revision, details = [], members = []}, renewing) {
+  const allRenew = renewing.length > 0 && renewing.length === members.filter(m => m.certificate_expires).length;
+  const count = (iconName, label, value) => tile(iconName, label,
     value === undefined ? h('dd', {class: 'muted'}, 'unknown') : h('dd', {class: 'large'}, number(value)));
-  const detail = ({name, label, text, state}) => h('div', null,
-    h('dt', null, icon({certificate: 'certificate', backup: 'archive', alarms: 'warning'}[name] ?? 'info'), label),
-    h('dd', {class: {warning: 'warn', unknown: 'muted'}[state]}, withCode(text)));
-  return h('dl', {class: 'card summary'}, count('key', 'Keys', keys), count('history', 'Revision', revision),
-    details.filter(d => !hasRow(d)).map(detail));
+  const detail = ({name, label, text, state}) => {
+    const [first, ...remarks] = name === 'certificate' && allRenew && state === 'ok' ? ['renews automatically'] : text.split('; ');
+    return tile({certificate: 'certificate', backup: 'archive', alarms: 'warning'}[name] ?? 'info', label,
+      h('dd', {class: {warning: 'warn', unknown: 'warn'}[state]}, withCode(first), remarks.length > 0 && h('div', {class: 'hint'}, withCode(remarks.join('; ')))));
+  };
+
+  const repeatsBackup = d => d.name === 'backup-lag' && d.state === 'ok';
+  return h('dl', {class: 'card tiles'}, count('key', 'Keys', keys), count('history', 'Revision', revision),
+    details.filter(d => !hasRow(d) && !repeatsBackup(d)).map(detail));
 }
 
 function loadCharts({step_seconds: step, points = []}) {
@@ -127,7 +137,7 @@ function loadCharts({step_seconds: step, points = []}) {
         series('Reads', p => milliseconds(p.read_seconds)),
         series('Writes', p => milliseconds(p.write_seconds)),
       ]}),
-      chart({title: 'Database size', times, step, format: bytes, binary: true, series: [
+      chart({title: 'Database size', times, step, format: bytes, series: [
         series('File', p => Number(p.db_size ?? 0)),
         series('In use', p => Number(p.db_size_in_use ?? 0)),
       ]})),

@@ -1,12 +1,12 @@
 // The conditions in a cluster's status. Each is a row with its severity, remedies and a link.
 import {linkFor} from './conditionpages.js';
-import {badge, command, countOf, h, localCommand, quote, statusIcon, withCode} from './ui.js';
+import {badge, command, countOf, h, healthKind, localCommand, quote, statusIcon, unbroken, withCode} from './ui.js';
 
 // The severities, in the order of the rows. A failure fails only conclave doctor, so it is a warning here.
 const severities = [
-  {names: ['unavailable'], label: 'Unavailable', kind: 'bad'},
-  {names: ['degraded'], label: 'Degraded', kind: 'bad'},
-  {names: ['unknown'], label: 'Unknown', kind: 'warn'},
+  {names: ['unavailable'], label: 'Unavailable', kind: healthKind('unavailable')},
+  {names: ['degraded'], label: 'Degraded', kind: healthKind('degraded')},
+  {names: ['unknown'], label: 'Unknown', kind: healthKind('unknown')},
   {names: ['warning', 'failure'], label: 'Warning', kind: 'warn'},
   {names: ['note'], label: 'Note', kind: 'accent'},
 ];
@@ -67,7 +67,7 @@ export function conditionRow(condition, session) {
   return h('li', {class: 'condition ' + kind, 'data-code': code},
     badge(kind, statusIcon(kind), label),
     h('div', null,
-      clients ? troubleView(message, clients) : h('p', {class: 'message'}, remedies.length > 0 ? message : withCode(message)),
+      clients ? troubleView(message, clients) : h('p', {class: 'message'}, remedies.length > 0 ? unbroken(message) : withCode(message)),
       remedies.length > 0 && h('ul', {class: 'remedies', 'aria-label': 'Remedies'}, remedies.map(remedyItem))),
     offered ? h('a', {href: link.href}, link.text) : null);
 }
@@ -76,7 +76,7 @@ export function conditionRow(condition, session) {
 function troubleView(message, clients) {
   const [, cause = message, frequency] = message.match(/^(.*) \((\d[^()]*)\)$/) ?? [];
   return [
-    h('p', {class: 'message'}, cause),
+    h('p', {class: 'message'}, unbroken(cause)),
     frequency && h('p', {class: 'hint'}, frequency),
     clients.length > 0 ?
       h('ul', {class: 'clients', 'aria-label': 'Most affected clients'}, clients.map(clientItem)) :
@@ -87,12 +87,12 @@ function troubleView(message, clients) {
 function clientItem({user, address, count}) {
   return h('li', null,
     user ? h('span', null, 'User ', h('b', null, user)) : h('span', {class: 'muted'}, 'Unidentified client'),
-    h('code', null, address),
+    h('code', null, unbroken(address)),
     h('span', {class: 'muted'}, countOf(count, 'time')));
 }
 
 function remedyItem({text, command: words, on_host: onHost}) {
-  if (!words) return h('li', null, text);
+  if (!words) return h('li', null, unbroken(text));
   const line = words.map(quote).join(' ');
-  return h('li', null, text && text + ':', onHost ? localCommand(line) : command(line));
+  return h('li', null, text && unbroken(text + ':'), onHost ? localCommand(line) : command(line));
 }

@@ -4,7 +4,7 @@ import {follow} from './follow.js';
 import {after, spell, word} from './keyname.js';
 import {childOf, keysAt} from './keytree.js';
 import {firstOf} from './time.js';
-import {command, countOf, h, notice, number, show, table} from './ui.js';
+import {bytes, command, countOf, h, notice, number, show, table} from './ui.js';
 
 const listed = 100; // children
 const redraw = 250; // milliseconds
@@ -16,15 +16,7 @@ const orders = {
   Size: (a, b) => b.size - a.size || byName(a, b),
 };
 
-const whole = new Intl.NumberFormat('en', {maximumFractionDigits: 0, roundingMode: 'halfEven', useGrouping: false});
-
-// size formats bytes in the decimal units of conclave tree.
-function size(n) {
-  const power = Math.max(0, Math.floor(Math.log10(n) / 3));
-  const value = Math.round((n / 1000 ** power) * 10) / 10;
-  const text = power && value < 10 ? value.toFixed(1) : whole.format(value);
-  return h('span', {title: countOf(n, 'byte')}, text + ' ' + ['B', 'kB', 'MB', 'GB', 'TB'][power]);
-}
+const size = n => h('span', {title: countOf(n, 'byte')}, bytes(n));
 
 // keySizes shows the sizes in an element. place has {base, prefix, separator, revision, link(params)}. It returns
 // a function that ends it.
@@ -60,10 +52,10 @@ function readSizes(into, place, refresh) {
       rows.push({key, dir, keys: 0, size: 0});
       total.children++;
     }
-    const bytes = name.length + Math.floor(value.replace(/=+$/, '').length * 0.75); // of base64
+    const length = name.length + Math.floor(value.replace(/=+$/, '').length * 0.75); // of base64
     for (const sum of [total, rows.at(-1)]) {
       sum.keys++;
-      sum.size += bytes;
+      sum.size += length;
     }
   }
 

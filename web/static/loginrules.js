@@ -1,5 +1,5 @@
 // Login rules, which grant certificates for OIDC tokens. The console shows them, and commands change them.
-import {badge, command, countOf, h, notice, number, pagedTable, quote, sectionHeader} from './ui.js';
+import {badge, command, countOf, h, notice, number, pagedTable, quote, sectionHeader, unbroken} from './ui.js';
 
 // lifetime is a number of seconds in the largest unit that divides it.
 function lifetime(seconds) {
@@ -13,7 +13,7 @@ export function loginRules(list, session, select) {
   const cells = ({rule, certificates = 0}) => [
     h('b', null, rule.name),
     [h('div', null, rule.user), rule.allow_root && badge('warn', 'Root allowed')],
-    [h('div', null, rule.issuer), h('div', {class: 'hint'}, 'Audience: ' + rule.audience)],
+    [h('div', null, unbroken(rule.issuer)), h('div', {class: 'hint'}, 'Audience: ' + rule.audience)],
     h('ul', {class: 'plain'}, Object.entries(rule.claims ?? {}).map(([name, value]) => h('li', null, h('code', null, h('span', {class: 'muted'}, name + '='), value)))),
     lifetime(Number(rule.lifetime_seconds)),
     [h('button', {type: 'button', class: 'quiet small', title: 'Show the valid certificates of ' + rule.name, onclick: () => select(rule.name)}, number(certificates) + ' of ' + number(rule.max_certificates)),

@@ -112,10 +112,16 @@ export function badge(kind, ...children) {
   return h('span', {class: 'badge ' + kind}, children);
 }
 
+// tile is an entry of a list with the class tiles. value is its dd element.
+export const tile = (iconName, label, value) => h('div', null, h('dt', null, icon(iconName), label), value);
+
+// unbroken is a text in which no line ends inside an IPv4 address, a port, a group of an IPv6 address, or a flag.
+export const unbroken = text => text.split(/(\d+(?:\.\d+){3}(?::\d+)?|:[\da-f]{2,5}\b|\[[\da-f]{1,4}\b|--[a-z][a-z-]{0,21})/).map((part, i) => i % 2 ? h('span', {class: 'unbroken'}, part) : part);
+
 // statusIcon returns the icon for a kind of notice.
 export const statusIcon = kind => icon({good: 'success', warn: 'warning', bad: 'error'}[kind] ?? 'info');
 
-// healthKind returns the kind of notice for the health of a cluster.
+// healthKind returns the kind of notice for the health of a cluster, or for the severity of the same name.
 export const healthKind = health => ({healthy: 'good', unavailable: 'bad'})[health] ?? 'warn';
 
 // notice is a message: kind is info, good, warn or bad.
@@ -134,21 +140,21 @@ const withFlags = line => line.replace(/^conclave/, name => [name, connectionFla
 export function command(...lines) {
   const needsFiles = location.protocol === 'https:'; // only a member serves https, and it does not know the user's files
   return [localCommand(lines.flat().map(withFlags).join(' && ')),
-    needsFiles && h('p', {class: 'hint'}, 'To connect with your certificate, add ', h('code', null, '--context NAME'), ' or the certificate flags.')];
+    needsFiles && h('p', {class: 'hint'}, 'To connect with your certificate, add ', h('code', {class: 'unbroken'}, '--context NAME'), ' or the certificate flags.')];
 }
 
 // withCode formats the `code` and the "conclave commands" in a message, and points the commands at this cluster.
 // Two commands work on files instead.
 export const withCode = message => message.split(/(`[^`]*`|"conclave [^"]*")/).map((part, i) => {
   const code = part.slice(1, -1);
-  return i % 2 ? h('code', null, /^conclave (?!recover|snapshot list)/.test(code) ? withFlags(code) : code) : part;
+  return i % 2 ? h('code', null, unbroken(/^conclave (?!recover|snapshot list)/.test(code) ? withFlags(code) : code)) : unbroken(part);
 });
 
 // localCommand shows a command line as it is. One with control characters is never offered: pasted
 // into a terminal, they could run something else.
 export function localCommand(line) {
   if (visible(line) !== line) return h('p', {class: 'hint'}, 'There is no equivalent command: an argument cannot be written in a shell.');
-  const code = h('code', null, line), label = h('span', {'aria-live': 'polite'}, 'Copy');
+  const code = h('code', null, unbroken(line)), label = h('span', {'aria-live': 'polite'}, 'Copy');
   const copy = async () => {
     try {
       await navigator.clipboard.writeText(line);
@@ -219,12 +225,12 @@ export const painted = () => new Promise(resolve => {
   setTimeout(resolve, 250);
 });
 
-// bytes is a size as people read it.
-export function bytes(n) {
-  let v = Number(n) || 0;
-  for (const unit of ['B', 'KiB', 'MiB', 'GiB']) {
-    if (v < 1024) return (v < 10 && unit !== 'B' ? v.toFixed(1) : Math.round(v)) + ' ' + unit;
-    v /= 1024;
-  }
-  return v.toFixed(1) + ' TiB';
+const whole = new Intl.NumberFormat('en', {maximumFractionDigits: 0, roundingMode: 'halfEven', useGrouping: false});
+
+// bytes is a size in decimal units, rounded as printing.BytesText does for the command line.
+export function bytes(size) {
+  const n = Number(size) || 0, units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB', 'EB'];
+  const power = Math.max(0, units.findLastIndex((_, i) => n >= 1000 ** i));
+  const value = Math.round(n / 1000 ** power * 10) / 10;
+  return (power && value < 10 ? value.toFixed(1) : whole.format(value)) + ' ' + units[power];
 }

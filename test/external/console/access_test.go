@@ -99,7 +99,7 @@ func TestAuditLog_byKey(t *testing.T) {
 	m.run("put", "/config/x", "1")
 	m.run("put", "/other", "2")
 	p := sharedBrowser(t).open(t, m.url+"/console/#audit?key=/config/")
-	p.awaitText("KV/Put", "/config/x")
+	p.awaitText("a client wrote /config/x.")
 	if strings.Contains(p.text(), "/other") {
 		t.Error("records about other keys are shown")
 	}

@@ -27,7 +27,7 @@ func TestAddClient_byKeyboard(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	p.awaitText("issued certificates")
+	p.awaitText("last seen")
 	p.tabTo("Add a client")
 	p.do(chromedp.KeyEvent("\r"))
 	p.awaitText("token lifetime")

@@ -3,8 +3,11 @@ package console_test
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // The page and the command find writes of each kind through all members. The page names a member that is down.
@@ -33,7 +36,7 @@ func TestAuditLog_allMembers(t *testing.T) {
 	}
 	p := sharedBrowser(t).open(t, first.url+"/console/#audit?key=/app/&method=put,delete")
 	p.awaitText(keys...)
-	if text := p.text(); strings.Count(text, "KV/DeleteRange") != 3 || strings.Contains(text, "incomplete") {
+	if text := p.text(); strings.Count(text, "deleted keys with prefix") != 3 || strings.Contains(text, "incomplete") {
 		t.Errorf("the page shows:\n%s", text)
 	}
 
@@ -42,6 +45,51 @@ func TestAuditLog_allMembers(t *testing.T) {
 
 	members[2].kill()
 	eval[string](p, `location.hash = '#audit?about=alice'`)
-	p.awaitText("Auth/UserGrantRole", "role readers", "the result is incomplete", "did not respond", "conclave cert list")
+	p.awaitText("granted role readers to user alice", "the result is incomplete", "did not respond", "conclave cert list")
 	p.assertNoErrors()
+}
+
+// Every method has a sentence, which says who did what, and whether it happened.
+func TestAuditLog_sentences(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	p := sharedBrowser(t).open(t, m.url+"/console/")
+
+	table, err := os.ReadFile("../../../api/testdata/methods.txt")
+	testkit.Must(t, err)
+	methods := regexp.MustCompile(`(\w+/\w+) kind=`).FindAllStringSubmatch(string(table), -1)
+	missing := eval[[]string](p, `import('./auditwords.js').then(({actions}) => `+toJSON(t, methods)+`.map(m => m[1]).filter(name => !actions[name]))`)
+	if len(methods) == 0 || len(missing) > 0 {
+		t.Errorf("of %d methods, these have no sentence: %v", len(methods), missing)
+	}
+
+	const bob = `user: 'bob', remote: '192.0.2.1:5', `
+	for record, want := range map[string]string{
+		`rpc: '/conclave.Member/Autopilot', action: 'remove', id: 'b', name: 'm4'`:     "Autopilot removed member m4.",
+		`rpc: '/conclave.Member/CompactEarly', compact_revision: 7`:                    "Member m1 compacted the history up to revision 7.",
+		`rpc: '/etcdserverpb.KV/Put', remote: '192.0.2.1:5', decision: 'denied'`:       "An unidentified client tried to write the empty key.",
+		`event: 'dropped', records: 3`:                                                 "The audit log dropped 3 records.",
+		bob + `rpc: '/etcdserverpb.KV/DeleteRange', key: btoa('/a'), deleted: 0`:       "bob found nothing to delete at /a.",
+		bob + `rpc: '/conclave.pki.v1.PKI/Evict', id: 'b', dry_run: true`:              "bob previewed the eviction of member b.",
+		bob + `rpc: '/etcdserverpb.Auth/UserAdd', name: '<i>{role}[x]'`:                "bob added user <i>{role}[x].",
+		bob + `rpc: '/conclave.pki.v1.PKI/CreateJoinToken', name: 'm4', peer_urls: []`: "bob created a join token for member m4.",
+		bob + `rpc: 'constructor'`:                                                     "bob sent the request constructor.",
+	} {
+		got := eval[string](p, `Promise.all([import('./auditwords.js'), import('./ui.js')]).then(([{describe}, {h}]) =>
+			h('p', null, describe({decision: 'allowed', `+record+`}, 'm1', []).sentence).textContent)`)
+		if got != want {
+			t.Errorf("{%s} reads %q, want %q", record, got, want)
+		}
+	}
+}
+
+func TestAuditLog_noteOnOldVersion(t *testing.T) {
+	m := launchMembers(t, 1, "http", func(int) []string { return []string{"--audit-log", filepath.Join(t.TempDir(), "audit.log")} })[0].awaitReady()
+	for version, want := range map[string]bool{"0.6.0": true, "0.7.0": false} {
+		p := openWithOverview(t, m, "overview.members[0].figures.version = '"+version+"'")
+		p.click("link", "^audit log$")
+		p.awaitText("searched m1")
+		if text := p.text(); strings.Contains(text, "0.6.0") != want {
+			t.Errorf("with a member of version %s, the page shows:\n%s", version, text)
+		}
+	}
 }

@@ -3,7 +3,11 @@ package console_test
 import (
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // Like the status command, the page shows how far continuous backup has got, and when uploads fail.
@@ -36,8 +40,9 @@ func TestBackups_restorablePoint(t *testing.T) {
 	m.run("put", "k", "1")
 	await("the change to be shipped", func(revision string, _ bool) bool { return revision == "2" })
 	p := sharedBrowser(t).open(t, m.url+"/console/#backups")
-	p.awaitText("restorable to now (revision 2); confirmed", "Takes backups")
-	if eval[bool](p, `document.querySelector("main .notice:is(.bad, .warn)") !== null`) {
+	p.awaitText("now (revision 2)", "confirmed", "conclave restore "+store+" --dry-run")
+	p.runOfferedCommand(t.TempDir(), "main")
+	if eval[bool](p, `document.querySelector("main :is(.bad, .warn)") !== null`) {
 		t.Errorf("a warning while the backups work:\n%s", p.text())
 	}
 
@@ -52,8 +57,42 @@ func TestBackups_restorablePoint(t *testing.T) {
 	await("shipping to fail", func(_ string, failing bool) bool { return failing })
 	p = sharedBrowser(t).open(t, m.url+"/console/#backups")
 	p.awaitText("shipping is failing", "not a directory")
-	if !eval[bool](p, `document.querySelector("main .notice.bad") !== null && document.querySelector("main .notice.good") === null`) {
+	if !eval[bool](p, `document.querySelector("main .notice.warn") !== null && document.querySelector("main .good") === null`) {
 		t.Errorf("the page does not look failed:\n%s", p.text())
 	}
 	p.assertNoErrors()
+}
+
+// The test of a restore works as pasted with the built-in CA, encryption, and a directory that needs quotes.
+func TestBackups_restoreTest(t *testing.T) {
+	dir := t.TempDir()
+	offline := &member{t: t}
+	publicKey := regexp.MustCompile(`age1\w+`).FindString(offline.run("snapshot", "keygen", "--out", filepath.Join(dir, "backup.key")))
+	store := filepath.Join(dir, "it's <b>here")
+	members, a := launchAsShop(t, testproc.NewCluster(t, 1), "--backup-to", store, "--backup-encrypt-to", publicKey)
+	m := members[0]
+	m.run("snapshot", "take")
+
+	p := launchBrowser(t, a.browserSetup([]string{m.url}, "root")).open(t, m.url+"/console/#backups")
+	p.awaitText(store, "newest snapshot", "--decrypt-key-file backup.key")
+	p.runOfferedCommand(dir, "main")
+	p.reviewScreenshots("backups-encrypted")
+	if text := p.text(); strings.Contains(text, ".db") {
+		t.Errorf("the page names a snapshot's file:\n%s", text)
+	}
+	p.assertNoErrors()
+}
+
+// The reported destination of a bucket lacks its endpoint, and that of a command is not a source.
+func TestBackups_otherDestinations(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	for backup, want := range map[string]string{
+		`{destination: 's3://backups/prod', stored: {}}`:      "conclave restore --dry-run",
+		`{destination: 'a command', stored: {command: true}}`: "conclave restore snapshot.db --dry-run",
+	} {
+		p := openWithOverview(t, m, "overview.members[0].raft.backup = "+backup)
+		p.click("link", "^backups$")
+		p.awaitElementText("main .command code", want)
+		p.assertNoErrors()
+	}
 }

@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
@@ -151,5 +152,49 @@ func TestColors_contrast(t *testing.T) {
 		if len(weak) > 0 {
 			t.Errorf("%s: contrast below 4.5: %s", scheme, strings.Join(weak, ", "))
 		}
+	}
+}
+
+// The expected texts are those of printing.BytesText, which rounds twice as etcdctl does.
+func TestSizes_sameAsCommandLine(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	p := sharedBrowser(t).open(t, m.url+"/console/")
+	for n, want := range map[int64]string{
+		0: "0 B", 999: "999 B", 1024: "1.0 kB", 9960: "10 kB", 44_500: "44 kB", 45_460: "46 kB", 999_999: "1000 kB", 2 << 30: "2.1 GB", 3 << 40: "3.3 TB",
+	} {
+		if got := eval[string](p, fmt.Sprintf(`import('./ui.js').then(ui => ui.bytes('%d'))`, n)); got != want {
+			t.Errorf("%d bytes are %q, want %q", n, got, want)
+		}
+	}
+}
+
+// On a phone, the tiles have one width, and no line ends inside an address, wherever that is in a long word.
+func TestCluster_narrow(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	p := openWithOverview(t, m, `overview.status.reasons = Array.from({length: 40}, (_, i) =>
+		({code: 'member-unreachable', health: 'degraded', message: 'x'.repeat(i) + '=https://192.168.100.200:23790'}))`)
+	p.do(chromedp.EmulateViewport(phoneWidth, 800))
+	p.awaitText("192.168.100.200")
+
+	broken := eval[[]string](p, `(() => {
+		const broken = [], texts = document.createTreeWalker(document.querySelector('main'), NodeFilter.SHOW_TEXT);
+		while (texts.nextNode()) {
+			for (const match of texts.currentNode.data.matchAll(/\d+\.[\d.:]+/g)) {
+				const range = new Range();
+				range.setStart(texts.currentNode, match.index);
+				range.setEnd(texts.currentNode, match.index + match[0].length);
+				if (range.getClientRects().length > 1) broken.push(texts.currentNode.data);
+			}
+		}
+		return broken;
+	})()`)
+	if len(broken) > 0 {
+		t.Errorf("a line ends inside an address: %q", broken)
+	}
+	if width := eval[int](p, `document.documentElement.scrollWidth`); width > phoneWidth {
+		t.Errorf("the page is %d pixels wide", width)
+	}
+	if n := eval[int](p, `new Set([...document.querySelectorAll('.tiles > div')].map(tile => tile.offsetWidth)).size`); n != 1 {
+		t.Errorf("the tiles have %d widths", n)
 	}
 }

@@ -54,8 +54,7 @@ func toJSON(t *testing.T, value any) string {
 func (p *page) reviewScreenshots(name string) {
 	p.t.Helper()
 	if *screenshotDir != "" && *allVariants {
-		p.screenshot(name+"-phone", 360, "light")
-		p.screenshot(name+"-dark", 1280, "dark")
+		p.screenshotVariants(name)
 		p.screenshot(name, 1280, "light")
 	}
 }
@@ -100,7 +99,7 @@ func TestConditions_lockouts(t *testing.T) {
 	p.reviewScreenshots("warnings")
 
 	p.click("link", "^view revoked certificates$")
-	p.awaitText("issued certificates", "billing", "checkout", "3 warnings")
+	p.awaitText("last seen", "billing", "checkout", "3 warnings")
 	p.assertNoErrors()
 
 	// Another user gets neither the clients nor a link to a page for administrators.
@@ -135,15 +134,16 @@ func TestConditions_severities(t *testing.T) {
 
 	p.awaitElementText(".condition > .badge", "Degraded Warning Warning Warning Warning Note")
 	p.awaitElementText(".cluster-health", "Cluster degraded 4 warnings")
-	p.awaitElementText(".condition.bad .message", status.Reasons[0].Message)
+	p.awaitElementText(`.condition.warn[data-code="member-lagging"] .message`, status.Reasons[0].Message)
+	p.awaitElementText(".health.warn h2", status.Headline)
 	p.awaitElementText(".clients b", markup)
 	p.awaitElementText(`[data-code="from-a-newer-member"]`, "Warning "+markup)
 	p.awaitElementText(rowOf(health.CAExpiring)+" a", "View CAs and certificates")
 	p.awaitText(expiring.Message, m.url+" cert ca rotate", m.url+" cert ca retire")
 
 	colors := eval[int](p, `new Set([...document.querySelectorAll('.condition')].map(row => getComputedStyle(row).borderLeftColor)).size`)
-	if colors != 3 {
-		t.Errorf("the rows have %d colors, want 3", colors)
+	if colors != 2 {
+		t.Errorf("the rows have %d colors, want 2", colors)
 	}
 	p.reviewScreenshots("conditions")
 	p.assertNoErrors()

@@ -43,9 +43,12 @@
 //	tells who holds a lock or leads, and who waits                       TestLeases_revokedHolder
 //	explains permissions, and who loses them                             TestAccess_deletedRoleTellsWhoLosesWhat
 //	lists certificates, backups and the audit log                        TestCertificates_revoked, TestAuditLog_*, TestViews_named
+//	offers a test of a restore that works as pasted                      TestBackups_*
+//	says in a sentence who did what                                      TestAuditLog_sentences
+//	adds a client as conclave user add does                              TestAddClient_*
 //	requires typing the cluster's name before dangerous actions          TestAccess_*, TestKeys_deletionUndone, TestLeases_*
 //	works with the keyboard alone, and has names for screen readers      TestKeyboard_alone, TestViews_named
-//	supports phone screens and dark mode                                 TestPictures
+//	supports phone screens and dark mode                                 TestPictures, TestCluster_narrow
 //	withstands what docs/reference/security.md lists                               attacks_test.go
 //	stays correct despite clock skew                                     TestClocks_off
 //	sends no requests after the page is closed                           TestMember_idle

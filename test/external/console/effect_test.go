@@ -128,3 +128,21 @@ func TestAccess_checkAgreesWithExplain(t *testing.T) {
 		}
 	}
 }
+
+// Only the scope "all keys" offers a command that grants all keys.
+func TestAccess_emptyKeyAndWildcard(t *testing.T) {
+	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
+	m.withReaders()
+	p := sharedBrowser(t).open(t, m.url+"/console/#access")
+
+	p.click("button", "add a permission to readers")
+	p.fill("textbox", "^key$", "/pay/*")
+	p.awaitText("* is not a wildcard", "begin with /pay/, omit the *", "grant-permission")
+
+	p.fill("textbox", "^key$", "")
+	p.awaitElementText("dialog :is(.command, .notice, [type=submit]:enabled)", "")
+
+	p.callOn("combobox", "^scope", `function() { this.value = 'all'; this.dispatchEvent(new Event('input', {bubbles: true})); return true; }`)
+	p.awaitText("grant-permission readers read --prefix ''")
+	p.assertNoErrors()
+}

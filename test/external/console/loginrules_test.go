@@ -65,7 +65,7 @@ func TestLoginRules_shown(t *testing.T) {
 	p.awaitElementText(".issued-by", "login rule pods for "+pod) // the filter is kept
 
 	eval[string](p, `location.hash = '#audit?method=conclave-join/'`)
-	p.awaitText("OIDC login", "id-token", "rule admins, serial ", `team="ops"`, "unverified claims", `sub="mallory\xe2\x80\xae"`, "rule pods: sub is")
+	p.awaitText("root logged in with an OIDC token under rule admins", "tried to log in", `team="ops"`, "unverified claims", `sub="mallory\xe2\x80\xae"`, "rule pods: sub is")
 
 	p.click("link", "^users and roles$")
 	p.click("button", "delete user shop")
@@ -103,7 +103,7 @@ func TestLoginRules_manyCertificates(t *testing.T) {
 				rule: {name: 'rule' + i, user: 'shop', issuer: 'https://issuer.example', audience: 'conclave', claims: {sub: 's'}, lifetime_seconds: '86400', max_certificates: 10000}}))});
 		}`, m.url+"/console/#certificates")
 
-	p.awaitText("no certificates are due for renewal", "25 of 49,001", "all logins are refused")
+	p.awaitText("due for renewal (0)", "25 of 49,001", "all logins are refused")
 	p.click("button", "^show more$")
 	p.awaitText("125 of 49,001")
 	if n := eval[int](p, `document.querySelectorAll('.issued-by').length`); n != 125 {

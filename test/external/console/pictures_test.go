@@ -32,6 +32,9 @@ var (
 // maxScreenshotBytes is the maximum size of a screenshot, in bytes.
 const maxScreenshotBytes = 200_000
 
+// phoneWidth is the width of a phone's screen, in CSS pixels.
+const phoneWidth = 390
+
 // launchDev starts a `conclave dev` cluster, which has all features of a real one.
 func launchDev(t *testing.T) (*member, *authority) {
 	t.Helper()
@@ -66,11 +69,11 @@ func launchShop(t *testing.T) ([]*member, *authority) {
 		host.PeerPort = "2380"
 		host.ClientPort = "2379"
 	}
-	return launchAsShop(t, c)
+	return launchAsShop(t, c, "--backup-to", "file://"+t.TempDir()+"?shared=true", "--backup-continuous", "--backup-max-loss", "1s")
 }
 
-// launchAsShop starts the members of a cluster with the settings of launchShop.
-func launchAsShop(t *testing.T, c *testproc.Cluster) ([]*member, *authority) {
+// launchAsShop starts the members of a cluster with the settings of launchShop. Flags override them.
+func launchAsShop(t *testing.T, c *testproc.Cluster, flags ...string) ([]*member, *authority) {
 	t.Helper()
 	a := &authority{t: t, dir: t.TempDir()}
 	offline := &member{t: t}
@@ -79,9 +82,9 @@ func launchAsShop(t *testing.T, c *testproc.Cluster) ([]*member, *authority) {
 
 	var members []*member
 	for _, host := range c.Members {
-		host.Launch("--enable-console", "--initial-cluster-token", "shop-production",
+		host.Launch(append([]string{"--enable-console", "--initial-cluster-token", "shop-production",
 			"--host-key-file", filepath.Join(host.Home, "host.key"),
-			"--backup-to", filepath.Join(host.Home, "backups"), "--audit-log", filepath.Join(host.Home, "audit.log"))
+			"--backup-to", filepath.Join(host.Home, "backups"), "--audit-log", filepath.Join(host.Home, "audit.log")}, flags...)...)
 		members = append(members, &member{t: t, name: host.Name, url: host.ClientURL(), dir: host.Home, proc: host.Proc})
 	}
 
@@ -168,7 +171,7 @@ func TestPictures(t *testing.T) {
 
 	type view struct{ name, place, text string }
 	views := []view{
-		{"cluster", "cluster", "healthy: 3 of 3"},
+		{"cluster", "cluster", "no problems found"},
 		{"history", "keys?prefix=/config/shop/&key=/config/shop/limits&past=1", "all changes since"},
 		{"leases", "leases", "shop/leader"},
 	}
@@ -176,7 +179,7 @@ func TestPictures(t *testing.T) {
 		views = append(views, view{"keys", "keys?prefix=/config/shop/&key=/config/shop/limits", "basket"}, view{"keys-all", "keys", "jobs"},
 			view{"sizes", "keys?prefix=/&report=sizes", "sort by"}, view{"changes", "keys?prefix=/config/&report=changes", "all changes"},
 			view{"access", "access?who=alice&key=/config/shop/limits", "operator"}, view{"certificates", "certificates", "alice"},
-			view{"backups", "backups", "restorable to"}, view{"audit", "audit?method=Auth/", "allowed"})
+			view{"backups", "backups", "restorable to"}, view{"audit", "audit?method=access", "granted role"})
 	}
 	for _, v := range views {
 		visit(v.place, v.text).screenshots(v.name)
@@ -192,6 +195,11 @@ func TestPictures(t *testing.T) {
 		p := visit(v[0], "")
 		p.click("button", v[1])
 		p.awaitText("cancel")
+		if name == "add-client" {
+			p.fill("textbox", "^user$", "checkout")
+			p.fill("textbox", "^prefix 1$", "/orders/")
+			p.awaitText("gains read and write")
+		}
 		p.screenshots(name)
 	}
 
@@ -258,11 +266,17 @@ func (p *page) screenshots(name string) {
 	p.t.Helper()
 	p.screenshot(name, 1280, "light")
 	if *allVariants {
-		p.screenshot(name+"-dark", 1280, "dark")
-		p.screenshot(name+"-phone", 360, "light")
+		p.screenshotVariants(name)
 	}
 	p.assertNoErrors()
 	p.do(chromedp.Navigate("about:blank")) // the page stops polling
+}
+
+func (p *page) screenshotVariants(name string) {
+	p.t.Helper()
+	p.screenshot(name+"-dark", 1280, "dark")
+	p.screenshot(name+"-phone", phoneWidth, "light")
+	p.screenshot(name+"-phone-dark", phoneWidth, "dark")
 }
 
 // setColorScheme sets the color scheme that the user prefers: light or dark.

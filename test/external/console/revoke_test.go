@@ -12,6 +12,8 @@ import (
 
 	cdpbrowser "github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/chromedp"
+
+	"github.com/conclave-kv/conclave/test/testproc"
 )
 
 // A certificate of the cluster's own CA is found and revoked.
@@ -21,7 +23,7 @@ func TestCertificates_revoked(t *testing.T) {
 	m.run("cert", "issue", "--profile", "client", "--cn", "zoe", "--lifetime", "24h", "--out", t.TempDir()) // last by name, first by expiry
 
 	p := launchBrowser(t, a.browserSetup([]string{m.url}, "root")).open(t, m.url+"/console/#certificates?name=alice")
-	p.awaitText("alice", "no certificates are due for renewal", "active", "conclave --endpoints "+m.url+" cert ca rotate")
+	p.awaitText("alice", "due for renewal (0)", "active", "conclave --endpoints "+m.url+" cert ca rotate")
 
 	p.click("button", "revoke the certificate of alice")
 	p.awaitText("conclave --endpoints "+m.url+" cert revoke", "its holder will need a new certificate", "stop working permanently")
@@ -37,9 +39,9 @@ func TestCertificates_revoked(t *testing.T) {
 	}
 
 	p.fill("searchbox", "filter certificates", "")
-	p.awaitText("peer")
-	expiries := eval[[]string](p, `[...document.querySelectorAll('[aria-label=Inventory] [data-head=Expires] time')].map(e => e.dateTime)`)
-	if len(expiries) < 7 || !slices.IsSorted(expiries) {
+	p.awaitText("zoe")
+	expiries := eval[[]string](p, `[...document.querySelectorAll('[aria-label=Clients] [data-head=Expires] time')].map(e => e.dateTime)`)
+	if len(expiries) != 2 || !slices.IsSorted(expiries) {
 		t.Errorf("the certificates are not sorted by expiry: %v", expiries)
 	}
 
@@ -90,4 +92,43 @@ func TestCertificates_joinToken(t *testing.T) {
 		}
 	}
 	p.assertNoErrors()
+}
+
+// Members come after the clients, with one row each. A removed one is last.
+func TestCertificates_members(t *testing.T) {
+	members, a := launchAsShop(t, testproc.NewCluster(t, 1))
+	url := members[0].url
+	b := launchBrowser(t, a.browserSetup([]string{url}, "root"))
+	openWith := func(script string) *page {
+		return b.openWithScript(t, `const original = fetch; fetch = async (...request) => {
+			const response = await original(...request);
+			if (!String(request[0]).endsWith('certificates/list')) return response;
+			const {certificates} = await response.json(), own = certificates.filter(c => c.member);
+			`+script+`;
+			window.listed = true;
+			return Response.json({certificates});
+		}`, url+"/console/")
+	}
+
+	p := openWith(`certificates.unshift({...own[0], member: '255', serial: 'ab'})`)
+	p.await("the tile and the card", func() bool { return strings.Count(strings.ToLower(p.text()), "renews automatically") == 2 })
+	p.click("link", "^certificates$")
+	p.awaitElementText("[aria-label=Clients] td:first-child", "root")
+	p.awaitElementText("[aria-label=Members] td", "m1 Renews automatically 2 certificates ff Removed 1 certificate")
+	eval[bool](p, `document.querySelector('[aria-label=Members] details').open = true`)
+	p.reviewScreenshots("certificates-removed")
+	p.click("button", "revoke the peer certificate of m1")
+	p.awaitText("issues itself a new one")
+	p.assertNoErrors()
+
+	for script, state := range map[string]string{
+		`for (const c of own) c.issued -= 300 * 86400`: "renewal overdue",
+		`for (const c of own) c.not_after -= 1`:        "renews automatically", // the member presents another one, from a file
+	} {
+		p = openWith(script)
+		p.await("the inventory", func() bool { return eval[bool](p, `window.listed === true`) })
+		p.awaitText("expires in 29 days", "next expiry in 29 days")
+		p.click("link", "^certificates$")
+		p.awaitText(state)
+	}
 }

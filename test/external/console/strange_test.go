@@ -39,7 +39,7 @@ func TestValues_bytes(t *testing.T) {
 	}
 
 	p.click("link", "^large$")
-	p.awaitText("showing the first part of 1.0 mib", "show more")
+	p.awaitText("showing the first part of 1.0 mb", "show more")
 	if size := eval[int](p, `document.querySelector('.value pre').textContent.length`); size > 1<<17 {
 		t.Errorf("%d characters of a large value are shown at once", size)
 	}
@@ -67,7 +67,7 @@ func TestNames_escaped(t *testing.T) {
 		}
 	}
 
-	check(shown, "Auth/RoleAdd")
+	check(shown, "added role "+shown)
 	eval[string](p, `location.hash = '#keys?key=json'`)
 	check(`"a": "\xe2\x80\xaeb"`)
 	eval[string](p, `location.hash = '#keys?key=tabs'`)
