@@ -189,7 +189,7 @@ func ParseJoinToken(content []byte) (*JoinToken, error) {
 		return nil, textfile.AnnotateKind(errNotToken, content)
 	case block.Headers["Version"] != joinVersion:
 		return nil, fmt.Errorf("unsupported join token format %.20q (this version supports format %s)", block.Headers["Version"], joinVersion)
-	case len(bytes.TrimSpace(trailing)) > 0:
+	case bytes.Contains(trailing, []byte("-----BEGIN")): // other text may be the messages of the command that printed it
 		return nil, errors.New("the file contains more than one join token")
 	case len(block.Bytes) != ed25519.SeedSize:
 		return nil, errors.New("damaged: invalid key size")

@@ -64,9 +64,9 @@ func commandRemedies(line cmdline.Line, err error) []problem.Remedy {
 		return hint(canceledHint(line))
 	case code == errcode.NoUser && !slices.Contains(line.Rest, ""):
 		return anonymousRemedies(session.Last(line.App))
-	case code == errcode.NotGranted:
+	case code == errcode.NotGranted && len(line.Rest) > 0:
 		return []problem.Remedy{
-			problem.Do("specify the keys exactly as they were granted, with any --prefix or --from-key; to see them").Run("role", "get", "NAME"),
+			problem.Do("specify the keys exactly as they were granted, with any --prefix or --from-key; to see them").Run("role", "get", line.Rest[0]),
 		}
 	case code == errcode.NoSpace:
 		return []problem.Remedy{

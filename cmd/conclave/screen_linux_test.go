@@ -55,3 +55,19 @@ func onTerminal(t *testing.T, dir string, env []string, program string, args ...
 	_ = cmd.Wait()                // only the output matters
 	return string(text)
 }
+
+func TestTerminal_grantInWords(t *testing.T) {
+	c := startAccessCluster(t)
+	c.run("role add a")
+	for args, want := range map[string]string{
+		"readwrite /app/ /config/": `can read and write all keys from "/app/" up to, but excluding, "/config/". That is one range`,
+		"read /app/":               `can read only the single key "/app/". For the keys under it, add --prefix.`,
+		"write /app/ --prefix":     `can write all keys that begin with "/app/".`,
+		"read --from-key /app/":    `can read all keys from "/app/" on.`,
+	} {
+		screen := onTerminal(t, c.dir, nil, "conclave", strings.Fields("--endpoints "+c.endpoint+" role grant-permission a "+args)...)
+		if got := strings.Join(strings.Fields(screen), " "); !strings.HasPrefix(got, "Role a updated") || !strings.Contains(got, want) {
+			t.Errorf("%s: %s", args, screen)
+		}
+	}
+}

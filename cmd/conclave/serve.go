@@ -24,6 +24,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
 // serve runs one member until it receives a signal or fails. It does not return after a signal: the process is
@@ -62,16 +63,17 @@ func serve(cfg daemon.Config, warnings []string) error {
 	// grpc's log is about clients' connections and headers.
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, logging.DebugLines(log)))
 
+	memberFlags := config.MemberFlags(cfg)
 	d, err := daemon.New(cfg, log)
 	if err != nil {
-		return err
+		return memberFlags.AddToError(err)
 	}
 	names.Use(d.MemberName)
 	d.WatchLogOutputs(out.Failing)
 
 	caught, err := runUntilSignal(d, log)
 	if err != nil {
-		return logFailure(log, cfg.LogOutputs, format, err)
+		return logFailure(log, cfg.LogOutputs, format, memberFlags.AddToError(err))
 	}
 	if caught != nil {
 		_ = out.Close() // there is no log left to report an error to

@@ -8,8 +8,10 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
@@ -39,7 +41,7 @@ func runServer(line cmdline.Line, std cmdline.Streams) error {
 		settings.UseDefaultLogFormat()
 	}
 	settings.UseDefaultSecret(daemon.DefaultClusterSecretFile)
-	if err := settings.Config.Validate(); err != nil {
+	if err := host.ValidateForStart(settings.Config); err != nil {
 		return err
 	}
 
@@ -49,6 +51,7 @@ func runServer(line cmdline.Line, std cmdline.Streams) error {
 		return previewRestore(settings.Config)
 	}
 
+	settings.Config = session.WithSource(settings)
 	mistakes, notes := settings.Report()
 	return serve(withReread(settings, line), append(notes, mistakes...))
 }

@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -41,9 +42,19 @@ func NewExpiringCerts(own clientv3.SecureConfig) *ExpiringCerts {
 	case e.now.After(cert.NotAfter): // it can no longer request its own renewal
 		e.add("", "the client certificate %s expired at %s: issue a new one", own.Cert, expiry(cert))
 	case certificate.ExpiresSoon(cert, e.now):
-		e.add("", "the client certificate %s expires at %s: run conclave cert renew %s", own.Cert, expiry(cert), term.ShellQuote(own.Cert))
+		e.add("", "the client certificate %s expires at %s: %s", own.Cert, expiry(cert), renewalAdvice(own.Cert, cert))
 	}
 	return e
+}
+
+// renewalAdvice does not suggest a renewal that no right allows.
+func renewalAdvice(path string, cert *x509.Certificate) string {
+	name, nameErr := certificate.NameOf(cert)
+	request, _ := certificate.Renewal(cert) // the lifetime is always set
+	if nameErr == nil && name.User != auth.Root && request.Lifetime > certificate.ClientLifetime {
+		return "an administrator can replace it with conclave " + term.ShellJoin(ReplacementArgs(name.User, request.Lifetime))
+	}
+	return "run conclave cert renew " + term.ShellQuote(path)
 }
 
 func expiry(cert *x509.Certificate) string { return cert.NotAfter.UTC().Format(time.RFC3339) }

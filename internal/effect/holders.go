@@ -50,7 +50,7 @@ func (s *State) AccessOf(user string) Access {
 }
 
 // MayRenew reports whether a user may renew its certificate while authentication is enabled.
-func (s *State) MayRenew(user string) bool { return mayIssue(s.Auth.Enforced(), user, user) }
+func (s *State) MayRenew(user string) bool { return mayIssue(s.Auth.Enforced(), user, SubjectOf(user)) }
 
 // UsersOf returns the users who have a role.
 func (s *State) UsersOf(role string) []string {

@@ -60,7 +60,7 @@ var (
 		Code:     "restore-from-unused",
 		Severity: Note,
 		Message:  "--restore-from has restored nothing: this member has joined the running cluster instead",
-		Remedies: remedies{do("if you meant to replace the cluster's data, stop all hosts, and on each").RunOnHost("restore")},
+		Remedies: remedies{do("if you meant to replace the cluster's data, stop all hosts, and on each").RunOnHost("conclave", "restore")},
 	})
 	RestoreKeyMissing = declare(Kind{
 		Code:     "restore-key-file",

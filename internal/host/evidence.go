@@ -60,15 +60,19 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 			JoinToken: c.JoinTokenFile != "", Restore: c.RestoreFrom != "", RestoreIncarnation: c.RestoreIncarnation != "",
 			OwnCertificates: !h.secretProtectsPeers() && c.PeerTLS.Given(),
 			Timeout:         c.DiscoveryTimeout, NoPeerTimeout: c.DiscoveryTimeout, ElectionTimeout: c.ElectionTimeout,
+			MemberFlags: config.MemberFlags(h.UserConfig),
 		},
 		Dir: start.Directory{
 			Path: h.Dir.Path, Content: h.content(recorded), FormationPath: h.Dir.FormationPath(), SupersededFile: h.Dir.Superseded(),
-			History: h.Dir.History(recorded), Name: recorded.Name, EtcdFiles: h.Dir.EtcdFiles(),
+			AbsolutePath: absolute(h.Dir.Path), History: h.Dir.History(recorded), Name: recorded.Name, EtcdFiles: h.Dir.EtcdFiles(),
 			Cluster: recorded.Cluster(), Member: id.MemberID, InitialCluster: id.Plan().String(),
 			Starts: id.Starts, Copies: recorded.Copies, RejectedAs: recorded.RejectedAs, Discovery: id.Discovery.Flag, RemovedAt: recorded.Removed,
 		},
 	}
 
+	if c.WalDir != "" {
+		e.Dir.AbsoluteWAL = absolute(c.WalDir)
+	}
 	if h.Request != nil {
 		e.Settings.Request = &start.Request{Replaces: h.Request.Replaces, Withdrawn: h.Request.Withdrawn}
 	}

@@ -20,6 +20,15 @@ func ForStart(cfg config.Config, log zerolog.Logger) (*Host, error) {
 	return WithRequest(cfg, r, log)
 }
 
+// ValidateForStart validates the settings as a waiting restore request changes them. It leaves the errors of the
+// request itself to ForStart.
+func ValidateForStart(cfg config.Config) error {
+	if r, _ := configuredDir(cfg).RestoreRequest(); r.Waits() {
+		cfg = ApplyRequest(cfg, r)
+	}
+	return cfg.Validate()
+}
+
 // WithRequest is New with a restore request, which may be nil.
 func WithRequest(cfg config.Config, r *datadir.RestoreRequest, log zerolog.Logger) (*Host, error) {
 	h, err := New(ApplyRequest(cfg, r), log)

@@ -145,7 +145,7 @@ func LoadSecret(path string) (*Secret, error) {
 		return nil, fmt.Errorf("%w %s: no such file; if the cluster exists, copy its secret from a member or your secret store; "+
 			"only for a new cluster, generate one with `conclave cluster-secret new`", ErrSecretFile, path)
 	case errors.Is(err, fs.ErrPermission):
-		return nil, fmt.Errorf("%w %s: not readable by this user; grant read access to the user or group that runs conclave (chgrp, chmod 640)", ErrSecretFile, path)
+		return nil, fmt.Errorf("%w %s: not readable by this user; use sudo. If this is the user that runs the member, make it the owner of the file", ErrSecretFile, path)
 	case err != nil:
 		return nil, fmt.Errorf("%w %s: %w", ErrSecretFile, path, err)
 	}

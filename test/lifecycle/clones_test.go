@@ -116,9 +116,8 @@ func (w *world) acceptCopy(h *host) {
 func (w *world) separateClone(h *host) {
 	c := h.clone
 	h.clone = nil
-	w.sh("mv %s %[1]s.old", c.dataDir())
-	command := strings.NewReplacer("DATA_DIR", c.dataDir()+".old", "NEW_DIR", c.dataDir()).Replace(w.printedCommand(c, separateCommand))
-	w.run("", strings.Fields(command)...)
+	w.run("", strings.Fields(w.printedCommand(c, separateCommand))...)
+	w.sh("mv %s %[1]s.old; mv %[1]s.separate %[1]s", c.dataDir())
 
 	w.installSecret(c, w.newSecret())
 	w.listOnly(c, c)

@@ -184,6 +184,7 @@ func TestRequest_discoveryURL(t *testing.T) {
 	f.Find = []string{"--discovery", newDiscoveryURL(t, addr)}
 	f.start(f.Members...)
 	f.AwaitReady()
+	f.settings = append(f.settings, "--initial-cluster-state", "existing") // without a request, an empty host refuses that
 	written := f.writeAndShip()
 
 	f.Kill()

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -100,7 +101,7 @@ func checkRights(ctx context.Context, cl *clientv3.Client, r certificate.Request
 	}
 	user := caller.GetUser()
 	if !caller.GetExists() {
-		return fmt.Errorf("the caller %w, because it is not a user of the cluster", ErrDenied)
+		return fmt.Errorf("the caller %w, because it is not a user of the cluster%s", ErrDenied, replacementAdvice(r))
 	}
 
 	grants, err := client.GrantsOf(ctx, cl, user)
@@ -114,7 +115,7 @@ func checkRights(ctx context.Context, cl *clientv3.Client, r certificate.Request
 	}
 	switch {
 	case r.Lifetime > certificate.ClientLifetime:
-		return fmt.Errorf("user %q %w: %s", user, ErrDenied, client.LongLifetimeRule)
+		return fmt.Errorf("user %q %w: %s%s", user, ErrDenied, client.LongLifetimeRule, replacementAdvice(r))
 	case slices.ContainsFunc(grants.Rights, allows):
 		return nil
 	case ownCert:
@@ -122,4 +123,11 @@ func checkRights(ctx context.Context, cl *clientv3.Client, r certificate.Request
 			user, ErrDenied, "conclave role grant-right ROLE renew")
 	}
 	return fmt.Errorf("user %q %w without a right to issue %s certificates for %q", user, ErrDenied, r.Profile, r.CN)
+}
+
+func replacementAdvice(r certificate.Request) string {
+	if r.Profile != certificate.ProfileClient {
+		return ""
+	}
+	return "; an administrator can replace the certificate with: conclave " + term.ShellJoin(client.ReplacementArgs(r.CN, r.Lifetime))
 }

@@ -127,6 +127,7 @@ type Config struct {
 	stage   Stage                  // see AtStage
 	reread  func() (Config, error) // see WithReread
 	emptied bool                   // see AsEmptied
+	source  *source                // see WithSource
 	// JoinTokenFile lets a host without the secret join a running cluster, once. Join has peer
 	// URLs of members to ask before those in the file.
 	JoinTokenFile string

@@ -168,7 +168,7 @@ func (d *Dir) checkUnused() error {
 	if exists(durable.CopyPath(d.identityPath())) && d.CheckState() == nil {
 		return fmt.Errorf("--data-dir %q has lost %s, but still has the database; keep the directory. If the other members have a quorum, run \"conclave member readmit NAME\" there, "+
 			"run \"conclave reset\" here, and start this host with the flags that readmit prints (--initial-cluster-state existing). "+
-			"If this was the only member, restore from the database: conclave snapshot restore %s --skip-hash-check --keep-cas --data-dir NEW, with the member's name and URLs", d.Path, d.identityPath(), d.StatePath())
+			"If this was the only member, run \"%s --keep-cas\", and start it with that --data-dir", d.Path, d.identityPath(), d.restoreDatabaseCommand())
 	}
 
 	for _, e := range entries {

@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/member/offline"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -163,7 +164,7 @@ func (d *Dir) stageRecovery(s swap, id Identity, newCAs bool, progress func(done
 	}
 	if err != nil {
 		return recovered, fmt.Errorf("--data-dir %q: %w; check --wal-dir, and that its disk is mounted. If the log is lost, run `conclave recover` on another survivor, or, if this is the last one, "+
-			"create a cluster from its database alone, without the newest writes: conclave snapshot restore %s --skip-hash-check --data-dir NEW", d.Path, err, d.StatePath())
+			"create a cluster from its database alone, without the newest writes: run \"%s\", and start it with that --data-dir", d.Path, err, d.restoreDatabaseCommand())
 	}
 
 	if newCAs {
@@ -226,4 +227,11 @@ func (d *Dir) finishRecovery(staged *Dir) error {
 		return errors.New("the log was not in the data directory; set --wal-dir as before")
 	}
 	return d.recoverySwap(id.Recovered.Kept).finish()
+}
+
+// restoreDatabaseCommand returns the command that makes a new data directory from this one's database. Whoever reports
+// the error adds the member's name and URLs, with config.MemberFlags.
+func (d *Dir) restoreDatabaseCommand() string {
+	dir, _ := filepath.Abs(d.Path) // it fails only without a working directory, in which a relative path does not work either
+	return term.ShellJoin([]string{"conclave", "snapshot", "restore", At(dir, "").StatePath(), "--skip-hash-check", "--data-dir", dir + ".restored"})
 }

@@ -25,7 +25,7 @@ func (c *Candidate) initFounder(ctx context.Context, step start.Step) error {
 				Msg("this host has been a cluster member, but its data directory is empty; " +
 					"it forms a new, empty cluster only together with all planned members. " +
 					"To get the old data back instead, stop it, and mount its volume, " +
-					"or restore a backup into an empty data directory (conclave snapshot restore)")
+					`or restore a backup with "conclave restore" on each host`)
 		}
 	}
 	return c.h.Identify(plan, false, c.o.FirstState, ancestors)

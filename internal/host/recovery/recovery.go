@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
@@ -87,7 +88,7 @@ func Recover(ctx context.Context, cfg config.Config, o Options, log zerolog.Logg
 	case err != nil:
 		return r, err
 	case m.Fresh:
-		return r, fmt.Errorf("--data-dir %q contains no member; specify the data directory of a surviving member", path)
+		return r, errNoMember(m.Dir)
 	case finished:
 		r = resultOf(m.ID, path)
 		r.Finished = true
@@ -197,4 +198,12 @@ func Force(ctx context.Context, h *host.Host) error {
 		m.Log.Warn().Str("values", r.Warning).Msg("the recovered database lacks some values")
 	}
 	return m.Load()
+}
+
+func errNoMember(dir *datadir.Dir) error {
+	if request, _ := dir.RestoreRequest(); request != nil { // an unreadable one cannot name the data either
+		refusal := problem.New("set-aside", "--data-dir %q contains no member, because conclave restore has set its data aside", dir.Path)
+		return refusal.With(problem.Do("to recover instead, first move the data back, as this command prints").RunOnHost("conclave", "restore", "--cancel"))
+	}
+	return fmt.Errorf("--data-dir %q contains no member; specify the data directory of a surviving member", dir.Path)
 }

@@ -138,6 +138,9 @@ func (p *RestorePlan) prepare(ctx context.Context, h *host.Host, user access.Use
 		r.Replaces = appendCluster(r.Replaces, earlier.Replaces...)
 		r.Aside = cmp.Or(earlier.Aside, r.Aside)
 	}
+	if p.Member.MemberID == 0 { // a repetition moves only what a waiting start has left
+		p.Aside = r.Aside
+	}
 	return r, nil
 }
 
@@ -156,7 +159,8 @@ func (p *RestorePlan) preview(ctx context.Context, h *host.Host, path string) (*
 
 	ownDirectory := restoresOwnBackups(h.Config) && len(built.Stores) > 1 && built.Stores[1].Own
 	if ownDirectory && votersIn(path) > 1 {
-		p.warn("unless the members share %s, it has only some of the backups: first copy the files of all members to it, on every host", h.Config.RestoreFrom)
+		p.warn("unless the members share %s, it has only some of the backups: "+
+			"first copy the files of all members to it, on every host, so that the member's user can read them", h.Config.RestoreFrom)
 	}
 	return built, err
 }

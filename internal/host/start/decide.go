@@ -42,7 +42,7 @@ func Decide(e Evidence) Step {
 		rules = bootstrapRules
 	}
 	if s := firstMatch(rules, e); s.Action != undecided {
-		return e.addDNSHint(e.addFirewallHint(s))
+		return e.addMemberFlags(e.addDNSHint(e.addFirewallHint(s)))
 	}
 	panic("start: the last rule must always apply")
 }
@@ -60,7 +60,7 @@ func (e Evidence) addFirewallHint(s Step) Step {
 
 // Local is the part of Decide that needs only the settings and this host's files. A host calls it before it
 // contacts other hosts. It returns TakeOver, Refuse or the zero Step.
-func Local(e Evidence) Step { return firstMatch(localRules, e) }
+func Local(e Evidence) Step { return e.addMemberFlags(firstMatch(localRules, e)) }
 
 func firstMatch(rules []rule, e Evidence) Step {
 	for _, r := range rules {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/storage/copies"
 )
 
@@ -55,6 +56,8 @@ type Settings struct {
 	// Timeout is --discovery-timeout. NoPeerTimeout bounds a join while every address refuses connections.
 	Timeout, NoPeerTimeout time.Duration
 	ElectionTimeout        time.Duration
+	// MemberFlags completes the commands in remedies. It may be nil.
+	MemberFlags problem.MemberFlags
 }
 
 // Content says what a data directory contains.
@@ -77,6 +80,8 @@ const (
 type Directory struct {
 	Path    string
 	Content Content
+	// AbsolutePath and AbsoluteWAL are --data-dir and --wal-dir for commands, which may run in another directory.
+	AbsolutePath, AbsoluteWAL string
 	// FormationPath is the file that stores Evidence.Ticket.
 	FormationPath string
 	// EtcdFiles is the directory in which a takeover has kept etcd's member, or "" if there is none.

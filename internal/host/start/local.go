@@ -130,8 +130,8 @@ func foreignDatabase(e Evidence) Step {
 	return newProblem(WrongData, "%s is the database of %s", db.Path, owner).
 		or(FixSettings, "put the member's own file back").
 		orReadmit(e, "if that is lost and the other members have a quorum").
-		or(RestoreBackup, "to restore a snapshot instead, stop all members, and restore each, with its flags, into a new directory").
-		runOnHost("snapshot", "restore", "FILE", "--data-dir", "NEW_DIR").refuse()
+		or(RestoreBackup, "to restore a snapshot instead, stop all members, and reset this one").
+		restoreInPlace(e, e.Dir.InitialCluster).refuse()
 }
 
 // CheckDatabase applies the rule for e.Dir.Database alone, for a caller that has opened the database.

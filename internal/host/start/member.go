@@ -48,8 +48,8 @@ func restoredForOthers(e Evidence) Step {
 	if !runs {
 		p.Reason += ". None of the other members is serving"
 		return p.or(StartHosts, "if any of them still has its data, start it first and then restart this member").
-			or(FixSettings, "if all members have lost their data, restore each of them from the same file, with its own flags").
-			runOnHost("snapshot", "restore", "FILE", "--initial-cluster", plan.String()).refuse()
+			or(FixSettings, "if all members have lost their data, reset this one").
+			restoreInPlace(e, plan.String()).refuse()
 	}
 
 	p.Reason += fmt.Sprintf(". That cluster is running (%s responds) and has its data", peer.URL)
@@ -125,12 +125,13 @@ func awaitAcceptance(e Evidence) Step {
 func (e Evidence) refuseAsCopy(p Problem) Step {
 	name := e.Settings.Name
 	urls := strings.Join(e.Settings.PeerURLs, ",")
+	dir := e.Dir.AbsolutePath
 	return p.or(KeepStopped, "to make it a separate cluster").
-		runOnHost("snapshot", "restore", "DATA_DIR/member/snap/db", "--skip-hash-check", "--data-dir", "NEW_DIR",
+		runOnHost("snapshot", "restore", dir+"/member/snap/db", "--skip-hash-check", "--data-dir", dir+".separate",
 			"--name", name, "--initial-cluster", name+"="+urls, "--initial-advertise-peer-urls", urls).
 		then("reset this host, unless the original runs on this machine too").runOnHost("reset", "--forget-cluster").
-		then("destroy DATA_DIR, the cluster secret and host.key, which give access to the original cluster, unless it runs on this machine too").
-		then("start this host with NEW_DIR, a new cluster secret, and discovery that lists only this host").
+		then("destroy %s, the cluster secret and host.key, which give access to the original cluster, unless it runs on this machine too", dir).
+		then("start this host with --data-dir %s.separate, a new cluster secret, and discovery that lists only this host", dir).
 		or(AcceptCopy, "to replace the other process with this one instead, on the cluster").run("member", "accept-copy", fmt.Sprintf("%x", e.Dir.Member)).
 		then("stop that process permanently, and start this host again").
 		orRecover().refuse()

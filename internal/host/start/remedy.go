@@ -48,6 +48,32 @@ func (p Problem) lastRemedy() (Problem, *Remedy) {
 	return p, last
 }
 
+// addMemberFlags makes the commands of a step's remedies find this member.
+func (e Evidence) addMemberFlags(s Step) Step {
+	s.Problem.Remedies = slices.Clone(s.Problem.Remedies)
+	for i, remedy := range s.Problem.Remedies {
+		steps := make([]problem.Remedy, len(remedy.Steps))
+		for j, step := range remedy.Steps {
+			steps[j] = e.Settings.MemberFlags.AddTo(step)
+		}
+		s.Problem.Remedies[i].Steps = steps
+	}
+	return s
+}
+
+// restoreInPlace adds the steps that replace this member's data with a snapshot, for a cluster of these members.
+func (p Problem) restoreInPlace(e Evidence, initialCluster string) Problem {
+	command := []string{
+		"snapshot", "restore", "FILE", "--data-dir", e.Dir.AbsolutePath, "--name", e.Settings.Name,
+		"--initial-cluster", initialCluster, "--initial-advertise-peer-urls", strings.Join(e.Settings.PeerURLs, ","),
+	}
+	if e.Dir.AbsoluteWAL != "" {
+		command = append(command, "--wal-dir", e.Dir.AbsoluteWAL)
+	}
+	return p.runOnHost("reset").then("restore it").runOnHost(command...).
+		then("repeat both steps for the other members, with the same file and their own names, URLs and directories")
+}
+
 func (e Evidence) addCommand() []string {
 	return []string{"member", "add", cmp.Or(e.Settings.Name, "NAME"), "--peer-urls=" + cmp.Or(strings.Join(e.Settings.PeerURLs, ","), "URL")}
 }

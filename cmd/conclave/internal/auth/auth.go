@@ -21,7 +21,7 @@ import (
 
 // Commands returns the top-level commands of this package.
 func Commands() []*cli.Command {
-	return []*cli.Command{userCommand(), roleCommand(), authCommand(), applyCommand()}
+	return []*cli.Command{namingSubjects(userCommand()), namingSubjects(roleCommand()), namingSubjects(authCommand()), applyCommand()}
 }
 
 func authCommand() *cli.Command {

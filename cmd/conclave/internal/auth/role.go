@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
@@ -106,7 +107,7 @@ func runRoleGrant(c *cli.Context) error {
 	}
 	perm, err := clientv3.StrToPermissionType(c.Args().Get(1))
 	if err != nil {
-		return exit.Failf(exit.BadArgs, "%w; use read, write or readwrite", err)
+		return exit.Failf(exit.BadArgs, "%w; %s", err, permissionTypeAdvice(c))
 	}
 	key, end, err := permissionRange(c, c.Args().Slice()[2:])
 	if err != nil {
@@ -126,9 +127,48 @@ func runRoleGrant(c *cli.Context) error {
 			if err != nil {
 				return err
 			}
+
+			defer describeGrant(c, role, granted)
 			return s.Print.Auth((*pb.AuthRoleGrantPermissionResponse)(resp), term.Sprintf(c.App.Writer, "Role %s updated\n", role))
 		})
 	})
+}
+
+func permissionTypeAdvice(c *cli.Context) string {
+	if _, err := clientv3.StrToPermissionType(c.Args().First()); err == nil {
+		return fmt.Sprintf("the role comes before the type, as in: role grant-permission ROLE %s KEY", c.Args().First())
+	}
+	return "use read, write or readwrite"
+}
+
+// describeGrant says in words, on a terminal, what a role was granted. Two prefixes are easily taken for a range,
+// and a prefix for a key.
+func describeGrant(c *cli.Context, role string, p *authpb.Permission) {
+	if cmdline.Strict(c.App) {
+		return
+	}
+
+	key, end := string(p.GetKey()), string(p.GetRangeEnd())
+	var keys string
+	switch {
+	case end == "" && strings.HasSuffix(key, "/"):
+		keys = fmt.Sprintf("only the single key %q. For the keys under it, add --prefix", key)
+	case end == "":
+		keys = fmt.Sprintf("the single key %q", key)
+	case key == openEnd && end == openEnd:
+		keys = "all keys"
+	case end == openEnd:
+		keys = fmt.Sprintf("all keys from %q on", key)
+	case end == clientv3.GetPrefixRangeEnd(key):
+		keys = fmt.Sprintf("all keys that begin with %q", key)
+	case strings.HasSuffix(key, "/") && strings.HasSuffix(end, "/"):
+		keys = fmt.Sprintf("all keys from %q up to, but excluding, %q. That is one range: for two prefixes, revoke it, and grant each with --prefix", key, end)
+	default:
+		keys = fmt.Sprintf("all keys from %q up to, but excluding, %q", key, end)
+	}
+
+	verbs := map[authpb.Permission_Type]string{authpb.READ: "read", authpb.WRITE: "write", authpb.READWRITE: "read and write"}
+	session.PrintHint(c, fmt.Sprintf("Role %q can %s %s.", role, verbs[p.GetPermType()], keys))
 }
 
 func runRoleRevoke(c *cli.Context) error {

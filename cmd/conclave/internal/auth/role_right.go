@@ -53,6 +53,9 @@ func changeRight(c *cli.Context, request proto.Message, successFormat string, se
 		return exit.Failf(exit.BadArgs, "role %s command requires role name and right as its arguments; the rights are %s, issue client and issue server", c.Command.Name, strings.Join(auth.Rights, ", "))
 	}
 	role, right := roleAndRight(c)
+	if auth.CheckRight(right) != nil && auth.CheckRight(role) == nil {
+		return exit.Failf(exit.BadArgs, "%q is not a right: the role comes first, as in: role %s ROLE %s", right, c.Command.Name, role)
+	}
 	if err := auth.CheckRight(right); err != nil {
 		return exit.With(exit.BadArgs, fmt.Errorf("%q: %w", right, err))
 	}

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/cert"
@@ -56,12 +57,9 @@ func (a *admission) run() (err error) {
 		return err
 	}
 
-	var credentialCommand []string
-	if a.credential != nil {
-		credentialCommand = a.credential.Command()
-		if err := a.checkBuiltInCA(); err != nil {
-			return err
-		}
+	credentialStep, credentialCommand, err := a.planCredential()
+	if err != nil {
+		return err
 	}
 	steps, err := a.plan(a.before, credentialCommand)
 	if err != nil {
@@ -70,10 +68,10 @@ func (a *admission) run() (err error) {
 
 	change := changeOf(steps)
 	change.Reported = []string{effect.KindGain}
-	if a.after, err = a.before.After(effect.Changes(change.Requests...)); err != nil {
-		return err
+	if credentialStep != "" {
+		change.Steps = append(change.Steps, credentialStep)
 	}
-	if err := a.planCredential(&change); err != nil {
+	if a.after, err = a.before.After(effect.Changes(change.Requests...)); err != nil {
 		return err
 	}
 	if err := a.askPassword(); err != nil {
@@ -94,28 +92,31 @@ func (a *admission) checkBuiltInCA() error {
 	}
 
 	caller := preview.Caller(a.s, a.cl)
-	namesAreURIs := !caller.Password && effect.SubjectOf(caller.User) != caller.User
-	if !namesAreURIs || effect.SubjectOf(a.user) != a.user {
+	if caller.Password || !isURI(caller.User) || isURI(a.user) {
 		return nil
 	}
 	uri := strings.TrimSuffix(caller.User, effect.SubjectOf(caller.User)) + a.user
 	refusal := problem.New("user-is-uri", "nothing was changed: with --client-cert-user uri, the certificate would not log in as %q", a.user)
-	return refusal.With(problem.Do("name the user %s, and add --no-password", uri))
+	refusal = refusal.With(problem.Do("name the user %s, and add --no-password", uri))
+	if a.before.Auth.User(auth.Root) == nil {
+		refusal = refusal.With(problem.Then("add the user that auth enable requires").Run("user", "add", auth.Root, "--role", auth.Root, "--no-password"))
+	}
+	return refusal
 }
 
-func (a *admission) planCredential(change *preview.Change) error {
+// planCredential returns the credential's step in words, and the command that takes it. Either may be empty.
+func (a *admission) planCredential() (step string, command []string, err error) {
 	if a.credential == nil {
-		return nil
+		return "", nil, nil
+	}
+	if err := a.checkBuiltInCA(); err != nil {
+		return "", nil, err
 	}
 
-	step, err := a.credential.Plan(a.before)
-	if err != nil {
-		return fmt.Errorf("nothing was changed: %w", err)
+	if step, err = a.credential.Plan(a.before); err != nil {
+		return "", nil, fmt.Errorf("nothing was changed: %w", err)
 	}
-	if step != "" {
-		change.Steps = append(change.Steps, step)
-	}
-	return nil
+	return step, a.credential.Command(), nil
 }
 
 // askPassword reads the password of a new user, unless the command line decides it.
@@ -142,7 +143,10 @@ func (a *admission) apply(steps []wanted.Step) error {
 	if a.credential != nil {
 		ctx, cancel := a.s.Timeout()
 		defer cancel()
-		if err := a.credential.Create(ctx, a.s, a.cl, a.text, a.result); err != nil {
+		switch err := a.credential.Create(ctx, a.s, a.cl, a.text, a.result); {
+		case problem.Is(err, cert.FileExists): // the same command would fail again
+			return fmt.Errorf("user %q has its access, but no certificate: %w", a.user, err)
+		case err != nil:
 			return interrupted(fmt.Errorf("user %q has its access, but no new credential: %w", a.user, err))
 		}
 	}
@@ -192,7 +196,10 @@ func (a *admission) warnAboutAccess() {
 	case a.credential == nil:
 	case len(a.roles) == 0:
 		warn(problem.New("no-access", "user %q has no role, so it can neither access keys nor renew its certificate", a.user))
-	case !a.after.MayRenew(a.user):
+	case a.after.MayRenew(a.user):
+	case isURI(a.user):
+		warn(problem.New("cannot-renew", "with --client-cert-user uri, only the role root can renew this certificate, so replace it before it expires"))
+	default:
 		role := a.roles[0]
 		remedy := problem.Do("to let all users of role %q renew theirs", role).Run(withOperands([]string{"role", "grant-right"}, role, "renew")...)
 		warn(problem.New("cannot-renew", "user %q cannot renew its certificate, because none of its roles has the right renew", a.user).With(remedy))

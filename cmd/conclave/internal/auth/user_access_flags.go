@@ -48,6 +48,9 @@ func valuesOf(c *cli.Context, flag string) []string {
 // ownRole returns the name of the role that user add creates for a user's prefixes.
 func ownRole(user string) string { return "user:" + user }
 
+// isURI reports whether a user is named for --client-cert-user uri. The right renew does not work for such a name.
+func isURI(user string) bool { return effect.SubjectOf(user) != user }
+
 // A login says how the user of an accessRequest is to authenticate.
 type login int
 
@@ -80,7 +83,7 @@ func parseAccessRequest(c *cli.Context) (r accessRequest, err error) {
 		r.own = &wanted.Role{Name: ownRole(r.user), Permissions: permissions}
 		r.roles = []string{r.own.Name}
 	}
-	if r.own != nil && r.login == builtInLogin {
+	if r.own != nil && r.login == builtInLogin && !isURI(r.user) {
 		r.own.Rights = []string{auth.Renew}
 	}
 
@@ -119,8 +122,8 @@ func checkBuiltInLogin(c *cli.Context, name string) error {
 	switch {
 	case c.IsSet("cert-out") && c.IsSet("join-token"):
 		return errors.New("--cert-out and --join-token cannot be used together")
-	case c.String(flag) == "":
-		return fmt.Errorf("--%s is empty: specify a path", flag)
+	case c.String(flag) == "", strings.HasPrefix(c.String(flag), "--"): // an empty variable leaves the next flag here
+		return fmt.Errorf("--%s has no value: specify a path", flag)
 	case c.IsSet("new-user-password") || (!c.Bool("interactive") && !c.Bool("no-password")):
 		return fmt.Errorf("--%s adds a user who logs in with a certificate, so it cannot be used with a password", flag)
 	case name != c.Args().First():

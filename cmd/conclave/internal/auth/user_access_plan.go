@@ -12,6 +12,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/wanted"
+	"github.com/conclave-kv/conclave/cmd/conclave/typed"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/effect"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -64,7 +65,7 @@ func (r accessRequest) checkRolesExist(current *effect.State) error {
 	for _, role := range r.roles {
 		created := role == auth.Root || (r.own != nil && role == r.own.Name)
 		if !created && current.Auth.Role(role) == nil {
-			return problem.New("no-such-role", "role %q does not exist", role).With(problem.Do("to list the roles").Run("role", "list"))
+			return fmt.Errorf("role %q does not exist%s", role, typed.DidYouMean(role, "", current.Auth.Roles()))
 		}
 	}
 	return nil
@@ -76,7 +77,7 @@ func (r accessRequest) checkLogin(current *effect.State, credential []string) er
 	case existing == nil:
 		return nil
 	case r.login == builtInLogin && existing.HasPassword():
-		return r.exists("has a password").With(problem.Do("to give that user a certificate too").Run(credential...))
+		return r.exists("has a password").With(r.remainingCommands(current, nil, credential)...)
 	case r.login == noPassword && existing.HasPassword() && !current.PasswordsUnknown:
 		return r.exists("has a password")
 	case r.login == passwordLogin && !existing.HasPassword():

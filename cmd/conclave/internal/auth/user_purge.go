@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/cmd/conclave/typed"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/effect"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -85,10 +86,15 @@ func checkPurgeable(s *session.Session, cl *clientv3.Client, name string) error 
 func planPurge(current *effect.State, name string) (steps []wanted.Step, err error) {
 	role := ownRole(name)
 	hasUser := current.Auth.User(name) != nil
+	for _, user := range current.Auth.Users() {
+		if !hasUser && effect.SubjectOf(user) == name {
+			return nil, fmt.Errorf("nothing was changed: the certificates of %q log in as user %s, so specify that name", name, user)
+		}
+	}
+
 	deletesRole := current.Auth.Role(role) != nil && len(otherUsersOfOwnRole(current, name)) == 0
 	if !hasUser && !deletesRole && !current.ListsCredentialOf(name) {
-		refusal := problem.New("no-such-user", "no user, certificate or join token is named %q", name)
-		return nil, refusal.With(problem.Do("to list the users").Run("user", "list"))
+		return nil, fmt.Errorf("no user, certificate or join token is named %s%s", quoteUser(name), typed.DidYouMean(name, "", current.Auth.Users()))
 	}
 
 	if hasUser {

@@ -3,6 +3,7 @@ package cert
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -31,9 +32,12 @@ type Credential interface {
 	Plan(current *effect.State) (step string, err error)
 	// Create obtains the credential and writes it. It describes the result in w, and in a field of result.
 	Create(ctx context.Context, s *session.Session, cl *clientv3.Client, w io.Writer, result session.Fields) error
-	// Command returns the arguments of a command that does only this.
+	// Command returns the arguments of a command that does only this, or nil if Plan has found the files of an earlier run.
 	Command() []string
 }
+
+// FileExists is the code of a problem with files that are in the way of a Credential.
+const FileExists problem.Code = "file-exists"
 
 // UserCertificate returns the Credential that is a certificate of a user, with its key, in a directory.
 func UserCertificate(s *session.Session, user, dir string) Credential {
@@ -49,6 +53,9 @@ type userCertificate struct {
 }
 
 func (u *userCertificate) Command() []string {
+	if u.kept != nil {
+		return nil
+	}
 	return []string{"cert", "issue", "--cn", u.job.request.CN, "--out", u.dir}
 }
 
@@ -60,17 +67,31 @@ func (u *userCertificate) Plan(current *effect.State) (string, error) {
 	}
 
 	pair, err := tls.LoadX509KeyPair(files.Cert, files.Key)
-	_, caErr := os.Stat(files.CA)
 	switch {
 	case errors.Is(err, fs.ErrPermission):
 		return "", err
-	case err != nil || caErr != nil || !current.LogsInAs(pair.Leaf.SerialNumber.Text(16), user):
-		refusal := problem.New("file-exists", "%s has files of user %q, but not a valid certificate with its key and CA", u.dir, user)
+	case err != nil || !isSignedByCA(pair, files.CA) || !current.LogsInAs(pair.Leaf.SerialNumber.Text(16), user):
+		refusal := problem.New(FileExists, "%s has files of user %q, but not a valid certificate with its key and CA", u.dir, user)
 		return "", refusal.With(problem.Do("choose another directory for --cert-out, or remove the old files"))
 	}
 
 	u.kept = &signResult{certPEM: certificate.EncodeCertificates(pair.Leaf), notAfter: pair.Leaf.NotAfter}
 	return "", nil
+}
+
+// isSignedByCA reports whether a file has the CA of a client certificate.
+func isSignedByCA(pair tls.Certificate, caFile string) bool {
+	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	cas, _ := os.ReadFile(caFile) // without it, the verification fails
+	options.Roots.AppendCertsFromPEM(cas)
+	for _, der := range pair.Certificate[1:] {
+		if intermediate, err := x509.ParseCertificate(der); err == nil {
+			options.Intermediates.AddCert(intermediate)
+		}
+	}
+
+	_, err := pair.Leaf.Verify(options)
+	return err == nil
 }
 
 func (u *userCertificate) Create(ctx context.Context, s *session.Session, cl *clientv3.Client, w io.Writer, result session.Fields) error {
@@ -88,7 +109,8 @@ func (u *userCertificate) Create(ctx context.Context, s *session.Session, cl *cl
 	}
 	switch err := j.out.Write(signed.certPEM, keyPEM, signed.caPEM, false); {
 	case errors.Is(err, fs.ErrExist): // its advice names the flags of cert issue
-		return fmt.Errorf("%s has the files of another certificate or CA: choose another directory for --cert-out", u.dir)
+		refusal := problem.New(FileExists, "%s has the files of another certificate or CA", u.dir)
+		return refusal.With(problem.Do("repeat the command with another directory for --cert-out"))
 	case err != nil:
 		return err
 	}
@@ -108,6 +130,9 @@ func UserToken(s *session.Session, user, path string, inResult bool) Credential 
 type userToken struct{ file TokenFile }
 
 func (u *userToken) Command() []string {
+	if u.file.Check() != nil {
+		return nil
+	}
 	return []string{"join-token", "create", "--user", u.file.Request.GetUser(), "--out", u.file.Path}
 }
 

@@ -82,6 +82,7 @@ type certJob struct {
 	savedMessage string            // the message that reports the saved context
 	signers      []string          // the endpoints of the cluster that signed
 
+	noUser     bool   // authentication is enabled, and no user has the certificate's name
 	advertised bool   // the context has the members' own URLs, and not endpoints that the user chose
 	localDir   string // the data directory of the member that signed, if the command found it without flags
 
@@ -355,7 +356,7 @@ func (j *certJob) online(r certificate.Request) (signed signResult, err error) {
 
 		signed, err = j.requestFrom(ctx, s, cl, r)
 		if err == nil && j.mayLackAccess() {
-			warnNoAccess(ctx, j.c, cl, r.CN, j.contextLifetime())
+			j.noUser = warnNoAccess(ctx, j.c, cl, r.CN, j.contextLifetime())
 		}
 		return err
 	})

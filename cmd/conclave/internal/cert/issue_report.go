@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -104,7 +105,20 @@ func (j *certJob) printUsage(w io.Writer, files certificate.Output) {
 		args := []string{"--peer-cert-file", files.Cert, "--peer-key-file", files.Key, "--peer-trusted-ca-file", trusted, "--peer-client-cert-auth"}
 		fmt.Fprintln(w, "use it: conclave", term.ShellJoin(args))
 	default:
-		args := []string{"--endpoints", j.endpoints(), "--cacert", files.CA, "--cert", files.Cert, "--key", files.Key, "endpoint", "health"}
-		fmt.Fprintln(w, "use it: conclave", term.ShellJoin(args))
+		fmt.Fprintln(w, "use it:", term.ShellJoin(j.trialCommand(files)))
 	}
+}
+
+// trialCommand returns a command that succeeds with a client certificate. Without a user, it can read only the metrics.
+func (j *certJob) trialCommand(files certificate.Output) []string {
+	credentials := []string{"--cacert", files.CA, "--cert", files.Cert, "--key", files.Key}
+	if !j.noUser {
+		return slices.Concat([]string{"conclave", "--endpoints", j.endpoints()}, credentials, []string{"endpoint", "health"})
+	}
+
+	url, _, _ := strings.Cut(j.endpoints(), ",")
+	if !strings.Contains(url, "://") {
+		url = "https://" + url
+	}
+	return slices.Concat([]string{"curl"}, credentials, []string{url + "/metrics"})
 }

@@ -20,17 +20,17 @@ import (
 )
 
 // warnNoAccess warns if a certificate of a user will allow nothing, or if its context cannot renew it because of
-// contextLifetime. It is silent if the caller cannot find out.
-func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user string, contextLifetime time.Duration) {
+// contextLifetime. It is silent if the caller cannot find out. noUser reports that the user does not exist.
+func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user string, contextLifetime time.Duration) (noUser bool) {
 	if state, err := cl.AuthStatus(ctx); err != nil || !state.Enabled {
-		return
+		return false
 	}
 	caller, err := pb.NewAccessClient(cl.ActiveConnection()).Check(ctx, &pb.AccessCheckRequest{})
 	if err != nil || strings.HasPrefix(caller.GetUser(), "conclave://") { // --client-cert-user uri: users have other names
-		return
+		return false
 	}
 	if own, err := client.GrantsOf(ctx, cl, caller.GetUser()); err != nil || !own.Root {
-		return // asking about another user would leave a denial in the audit log
+		return false // asking about another user would leave a denial in the audit log
 	}
 
 	const prefix = "the certificate will give no access to keys, because user %q "
@@ -38,12 +38,14 @@ func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user
 	case errors.Is(err, rpctypes.ErrUserNotFound):
 		session.Warn(c, fmt.Sprintf(prefix+"does not exist; to create it, run: conclave user add %s --no-password",
 			user, term.ShellQuote(user)))
+		return true
 	case err == nil && grants.None():
 		session.Warn(c, fmt.Sprintf(prefix+"has no permissions; to grant a role, run: conclave user grant-role %s ROLE",
 			user, term.ShellQuote(user)))
 	case err == nil && !grants.Root && contextLifetime > certificate.ClientLifetime:
 		session.Warn(c, "the context cannot renew this certificate: "+client.LongLifetimeRule)
 	}
+	return false
 }
 
 // contextLifetime returns --lifetime if the certificate is for a context, and otherwise 0.
@@ -62,7 +64,7 @@ func (j *certJob) mayLackAccess() bool {
 // warnNoAccessOffline is warnNoAccess for a certificate from the directory of a running member.
 func (j *certJob) warnNoAccessOffline(dataDir string) {
 	_ = j.callMemberAsRoot(dataDir, func(ctx context.Context, cl *clientv3.Client) error { // issuing needs no connection
-		warnNoAccess(ctx, j.c, cl, j.request.CN, j.contextLifetime())
+		j.noUser = warnNoAccess(ctx, j.c, cl, j.request.CN, j.contextLifetime())
 		return nil
 	})
 }

@@ -125,7 +125,7 @@ func newDoctorTarget(ctx context.Context, c *cli.Context) (*doctorTarget, error)
 	if server != nil {
 		server.UseDefaultSecret(daemon.DefaultClusterSecretFile)
 		p.settings = server
-		p.host = daemon.Examine(ctx, server.Config, c.Bool("elsewhere"))
+		p.host = daemon.Examine(ctx, session.WithSource(server), c.Bool("elsewhere"))
 		p.Host = p.host
 		p.Elsewhere = c.Bool("elsewhere")
 		p.Patient.Members = p.host.Members

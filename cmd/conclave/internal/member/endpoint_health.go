@@ -1,7 +1,9 @@
 package member
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/client"
 )
 
@@ -33,9 +36,10 @@ func runEndpointHealth(c *cli.Context) error {
 	}
 
 	results := make([]printing.EndpointHealth, len(targets))
+	alarmErrs := make([]error, len(targets))
 	var wg sync.WaitGroup
 	for i, cfg := range configs {
-		wg.Go(func() { results[i] = checkHealth(s, cfg, targets[i]) })
+		wg.Go(func() { results[i], alarmErrs[i] = checkHealth(s, cfg, targets[i]) })
 	}
 	wg.Wait()
 
@@ -45,18 +49,31 @@ func runEndpointHealth(c *cli.Context) error {
 	s.WarnExpiring(targets)
 	for _, r := range results {
 		if r.Error != "" {
-			return errors.New("unhealthy cluster")
+			return errUnhealthy(c, cmp.Or(alarmErrs...))
 		}
 	}
 	return nil
 }
 
+// errUnhealthy adds the cause that the rows omit, because they are etcdctl's. alarmErr may be nil.
+func errUnhealthy(c *cli.Context, alarmErr error) error {
+	unhealthy := errors.New("unhealthy cluster")
+	switch {
+	case alarmErr == nil || cmdline.Strict(c.App):
+		return unhealthy
+	case errors.Is(alarmErr, rpctypes.ErrPermissionDenied):
+		cause := fmt.Errorf("%w: permission to list the alarms was denied, because %s does not exist", unhealthy, session.Caller(c.App))
+		return problem.WithRemedies("not-a-user", cause, problem.Do("to check a member without a user, request its /health or /metrics"))
+	}
+	return fmt.Errorf("%w: cannot list the alarms: %w", unhealthy, alarmErr)
+}
+
 // checkHealth reads a key, which requires a quorum, and then the alarms. Opening the client logs
-// in, which may fail for only some endpoints.
-func checkHealth(s *session.Session, cfg *clientv3.Config, endpoint string) printing.EndpointHealth {
+// in, which may fail for only some endpoints. alarmErr is why the alarms could not be read.
+func checkHealth(s *session.Session, cfg *clientv3.Config, endpoint string) (h printing.EndpointHealth, alarmErr error) {
 	cl, _, err := s.Open(cfg, s.Dial)
 	if err != nil {
-		return printing.EndpointHealth{Endpoint: endpoint, Error: cmdline.ErrorText(s.CLI.App, err)}
+		return printing.EndpointHealth{Endpoint: endpoint, Error: cmdline.ErrorText(s.CLI.App, err)}, nil
 	}
 	defer cl.Close() //nolint:errcheck // no further requests
 
@@ -64,10 +81,10 @@ func checkHealth(s *session.Session, cfg *clientv3.Config, endpoint string) prin
 	defer cancel()
 	start := time.Now()
 	_, err = cl.Get(ctx, "health")
-	h := printing.EndpointHealth{Endpoint: endpoint, Took: time.Since(start).String()}
+	h = printing.EndpointHealth{Endpoint: endpoint, Took: time.Since(start).String()}
 	if err != nil && !errors.Is(err, rpctypes.ErrPermissionDenied) { // as in etcdctl, a denied read counts as healthy
 		h.Error = cmdline.ErrorText(s.CLI.App, err)
-		return h
+		return h, nil
 	}
 
 	resp, err := cl.AlarmList(ctx)
@@ -79,7 +96,7 @@ func checkHealth(s *session.Session, cfg *clientv3.Config, endpoint string) prin
 	default:
 		h.Health = true
 	}
-	return h
+	return h, err
 }
 
 func alarmNames(alarms []*pb.AlarmMember) string {

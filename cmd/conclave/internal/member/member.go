@@ -128,7 +128,7 @@ func runMemberAdd(c *cli.Context) error {
 		}
 		resp, err := add(ctx, strings.Split(peerURLs, ","))
 		if err != nil {
-			return explainURLs(err, peerURLs)
+			return explainRepeatedAdd(s, cl, name, peerURLs, explainURLs(err, peerURLs))
 		}
 		warnLocalhost(c, resp.Members, resp.Member)
 		if err := s.Print.MemberAdd(resp); err != nil {

@@ -40,7 +40,7 @@ client() { on infra0 conclave --command-timeout $patience "$@"; }
 joined() { client member list | expect ', started, m4, '; }
 again joined
 
-typed hub $readme 'conclave auth enable'
-typed hub $readme 'conclave user add web --readwrite /web/ --cert-out web' | expect 'certificate of "web"'
+typed hub $readme 'conclave --context prod auth enable'
+typed hub $readme 'conclave --context prod user add web --readwrite /web/ --cert-out web' | expect 'certificate of "web"'
 client put greeting again | expect OK
 again typed infra1 $readme 'conclave status' | expect '4 of 4 members'

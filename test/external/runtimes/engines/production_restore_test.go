@@ -33,7 +33,12 @@ func TestSystemd_restoreWithStaticList(t *testing.T) {
 		}
 	}
 	p.stop(p.members)
-	p.restore(p.members, "/srv/etcd.db")
+	_, refusal := p.members[0].Try("conclave restore /srv/etcd.db --yes") // the bucket has newer backups
+	confirmation := regexp.MustCompile(`--restore-incarnation \w+`).FindString(fmt.Sprint(refusal))
+	if confirmation == "" {
+		t.Fatalf("the snapshot has replaced newer backups without a question: %v", refusal)
+	}
+	p.restore(p.members, "/srv/etcd.db "+confirmation)
 	p.members[0].Until(timeout, allHealthy)
 	p.wantNoKey()
 	p.members[0].Run("conclave cert issue root --save-context restored")
@@ -183,9 +188,10 @@ func (p production) restore(members []*hosts.Host, args string) {
 }
 
 func (p production) wantNoKey() {
+	key := strings.TrimSpace(p.workstation.Run("grep AGE-SECRET-KEY backup.key"))
 	for _, h := range p.members {
 		h.Until(timeout, "test ! -e /var/lib/conclave/restore-request")
-		h.Run("if grep -rs AGE-SECRET-KEY-1 /var/lib/conclave /etc/conclave /root /tmp; then exit 1; fi")
+		expect(p.t, h, "grep -rsl "+key+" /var/lib/conclave /var/log /etc /root /tmp || true", "")
 	}
 }
 

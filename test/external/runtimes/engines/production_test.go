@@ -38,7 +38,6 @@ func newProduction(t *testing.T, members int) production {
 // Three hosts and a workstation follow the production guide. The test has no network, so run `.ci/tool seaweedfs` first.
 func TestSystemd_productionGuide(t *testing.T) {
 	p := newProduction(t, 3)
-	first := p.members[0]
 	last := p.members[2]
 
 	bucket := p.createBucket()

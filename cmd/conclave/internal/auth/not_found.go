@@ -1,0 +1,109 @@
+package auth
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/cmd/conclave/typed"
+	"github.com/conclave-kv/conclave/internal/base/problem"
+)
+
+// namingSubjects makes the subcommands of user, role or auth say which user or role they have not found.
+func namingSubjects(group *cli.Command) *cli.Command {
+	for _, command := range group.Subcommands {
+		action := command.Action
+		command.Action = func(c *cli.Context) error {
+			err := action(c)
+			if err == nil || cmdline.Strict(c.App) {
+				return err
+			}
+			return subjectsOf(c, group.Name).explain(c, err)
+		}
+	}
+	return group
+}
+
+// subjects are the user and the role that a command line names. Either may be empty.
+type subjects struct{ user, role string }
+
+func subjectsOf(c *cli.Context, group string) subjects {
+	switch group {
+	case "user":
+		return subjects{user: c.Args().Get(0), role: c.Args().Get(1)}
+	case "role":
+		return subjects{role: c.Args().Get(0)}
+	case "auth":
+		if c.Command.Name == "explain" {
+			return subjects{user: c.String("user")}
+		}
+	}
+	return subjects{}
+}
+
+// explain keeps etcd's text at the beginning of an error, because scripts search for it.
+func (n subjects) explain(c *cli.Context, err error) error {
+	is := func(etcdErr error) bool { return strings.HasSuffix(err.Error(), etcdErr.Error()) }
+	noUser := is(rpctypes.ErrUserNotFound) && n.user != ""
+	noRole := is(rpctypes.ErrRoleNotFound) && n.role != ""
+	notGranted := is(rpctypes.ErrRoleNotGranted)
+	if !noUser && !noRole && !notGranted {
+		return err
+	}
+
+	names := listNames(session.Last(c.App))
+	switch {
+	case slices.Contains(names.roles, n.user) && slices.Contains(names.users, n.role):
+		swapped := fmt.Errorf("%w: %q is a role, and %q a user", err, n.user, n.role)
+		command := withOperands([]string{"user", c.Command.Name}, n.role, n.user)
+		if c.Bool("dry-run") {
+			command = slices.Insert(command, 2, "--dry-run")
+		}
+		return problem.WithRemedies("swapped", swapped, problem.Do("the user comes first").Run(command...))
+	case noUser:
+		return fmt.Errorf("%w: %s%s", err, quoteUser(n.user), typed.DidYouMean(n.user, "", names.users))
+	case noRole:
+		return fmt.Errorf("%w: %q%s", err, n.role, typed.DidYouMean(n.role, "", names.roles))
+	}
+
+	missing := fmt.Errorf("%w: user %s does not have the role %q", err, quoteUser(n.user), n.role)
+	return problem.WithRemedies("role-not-granted", missing, problem.Do("to see its roles").Run(withOperands([]string{"user", "get"}, n.user)...))
+}
+
+// quoteUser omits what follows a colon, which may be a password.
+func quoteUser(name string) string {
+	if before, _, found := strings.Cut(name, ":"); found {
+		name = before + ":..."
+	}
+	return strconv.Quote(name)
+}
+
+type nameLists struct{ users, roles []string }
+
+// listNames returns the users and roles, or none if the caller may not list them. s may be nil.
+func listNames(s *session.Session) (names nameLists) {
+	if s == nil {
+		return names
+	}
+
+	_ = s.WithClient(func(ctx context.Context, _ *session.Session, cl *clientv3.Client) error { // they only improve a message
+		users, err := cl.UserList(ctx)
+		if err != nil {
+			return err
+		}
+		roles, err := cl.RoleList(ctx)
+		if err == nil {
+			names = nameLists{users.Users, roles.Roles}
+		}
+		return err
+	})
+	return names
+}
