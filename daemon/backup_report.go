@@ -69,7 +69,9 @@ func backupReport(s backup.Stats, o backup.Options) *conclavepb.BackupReport {
 		r.AgeSeconds = time.Since(at).Seconds()
 	}
 	if name, at := s.Last.Name, s.Last.At; !at.IsZero() {
-		r.Stored = &conclavepb.StoredBackup{Name: name.String(), Revision: name.Revision, AgeSeconds: time.Since(at).Seconds(), Incomplete: name.Incomplete}
+		r.Stored = &conclavepb.StoredBackup{
+			Name: name.String(), Revision: name.Revision, AgeSeconds: time.Since(at).Seconds(), Incomplete: name.Incomplete, SizeBytes: s.Last.Size,
+		}
 	}
 	if !s.Confirmed.IsZero() {
 		r.Stored.ConfirmedSeconds = new(time.Since(s.Confirmed).Seconds())

@@ -37,6 +37,8 @@ function commandOf(cluster, request, lifetime) {
 
 // accessWarning says why a certificate will allow less than the form suggests.
 function accessWarning(cluster, request) {
+  const isURI = subjectOf(request.name) !== request.name;
+  if (isURI && !request.roles.includes('root')) return notice('warn', 'For a user that is named by a URI, only the role root can renew the certificate.');
   if (request.prefixes.length > 0) return request.prefixes.map(p => wildcardWarning(p.prefix));
 
   const names = needsOnlyToken(cluster, request) ? cluster.users.find(u => u.name === request.name).roles ?? [] : request.roles;

@@ -46,13 +46,13 @@ function destination(members) {
 function tiles(details, members, newest) {
   const point = details.find(d => d.name === 'backup'), lag = details.find(d => d.name === 'backup-lag');
   const [time, ...remarks] = (point?.text ?? 'unknown').replace(/^restorable to /, '').split('; ');
-  const revision = newest.raft.backup.stored?.revision, size = newest.figures?.in_use;
+  const {revision, size_bytes: size} = newest.raft.backup.stored ?? {};
   return h('dl', {class: 'card tiles backup-tiles'},
     tile('history', 'Restorable to', h('dd', {class: point?.state === 'ok' ? 'good' : 'warn'}, time,
       h('div', {class: 'hint'}, [...remarks, ...lag && lag.state !== 'ok' ? ['lag: ' + lag.text] : []].join('; ')))),
     tile('archive', 'Newest snapshot', h('dd', null, ageOf(newest) === Infinity ? 'none' : ago(ageOf(newest)),
       revision && h('div', {class: 'hint'}, 'Revision ' + number(revision)))),
-    tile('database', 'Database size', h('dd', null, size ? [bytes(size), h('div', {class: 'hint'}, 'About the size of a new snapshot')] : 'unknown')),
+    tile('database', 'Snapshot size', h('dd', null, size ? bytes(size) : 'unknown')),
     tile('folder', 'Destination', h('dd', null, destination(members))));
 }
 

@@ -26,18 +26,18 @@ const sameKeys = (p, range) => p.key === range.key && p.range_end === range.rang
 // A step has the change for a preview, and the path at which its request is sent.
 const step = (change, path, request) => ({change: {[change]: request}, path, request});
 
-function roleSteps(role, name, permissions) {
+function roleSteps(role, name, permissions, rights) {
   const has = ({kind, range}) => role?.permissions?.some(p => sameKeys(p, range) && kindOf(p) === kind);
   const grant = ({kind, range}) => step('role_grant_permission', 'auth/role/grant', {name, perm: {permType: kind.toUpperCase(), ...range}});
   return [
     !role && step('role_add', 'auth/role/add', {name}),
     ...permissions.filter(p => !has(p)).map(grant),
-    !role?.rights?.includes('renew') && step('grant_right', 'conclave/access/grant-right', {role: name, right: 'renew'}),
+    ...rights.filter(right => !role?.rights?.includes(right)).map(right => step('grant_right', 'conclave/access/grant-right', {role: name, right})),
   ].filter(Boolean);
 }
 
-const hasMore = (role, permissions) => Boolean(
-  role?.permissions?.some(p => !permissions.some(({range}) => sameKeys(p, range))) || role?.rights?.some(right => right !== 'renew'));
+const hasMore = (role, permissions, rights) => Boolean(
+  role?.permissions?.some(p => !permissions.some(({range}) => sameKeys(p, range))) || role?.rights?.some(right => !rights.includes(right)));
 
 // hasCredential tells whether a valid certificate, an unused join token or a login rule bears a name.
 function hasCredential({certificates, tokens, rules}, name) {
@@ -60,10 +60,10 @@ function nameRefusal(name, caller) {
 export function planClient(cluster, {name, prefixes, roles: chosen}) {
   const user = cluster.users.find(u => u.name === name), held = user?.roles ?? [];
   const ownName = 'user:' + name, own = cluster.roles.find(r => r.name === ownName);
-  const permissions = merged(prefixes);
+  const permissions = merged(prefixes), rights = subjectOf(name) === name ? ['renew'] : []; // it does not work for a URI
   const roles = [...new Set([...permissions.length > 0 ? [ownName] : [], ...chosen])];
 
-  const ownSteps = permissions.length > 0 ? roleSteps(own, ownName, permissions) : [];
+  const ownSteps = permissions.length > 0 ? roleSteps(own, ownName, permissions, rights) : [];
   const addsRoot = roles.includes('root') && !held.includes('root') && !cluster.roles.some(r => r.name === 'root');
   const steps = [
     addsRoot && step('role_add', 'auth/role/add', {name: 'root'}),
@@ -74,7 +74,7 @@ export function planClient(cluster, {name, prefixes, roles: chosen}) {
 
   const notPrefix = prefixes.find(p => !p.prefix.endsWith('/'));
   const shared = cluster.users.some(u => u.name !== name && u.roles?.includes(ownName));
-  const ownHasMore = permissions.length > 0 && hasMore(own, permissions);
+  const ownHasMore = permissions.length > 0 && hasMore(own, permissions, rights);
   const equal = steps.length === 0 && held.every(role => roles.includes(role)) && !ownHasMore;
   const exists = state => `User ${name} already exists, and ${state}. Choose another name, or change that user under Users and roles.`;
 

@@ -1310,7 +1310,9 @@ type StoredBackup struct {
 	// How long ago this member last found a backup in the store, or stored one. Absent if it never did.
 	ConfirmedSeconds *float64 `protobuf:"fixed64,5,opt,name=confirmed_seconds,json=confirmedSeconds,proto3,oneof" json:"confirmed_seconds,omitempty"`
 	// The store is a command, so its backups cannot be listed.
-	Command       bool `protobuf:"varint,6,opt,name=command,proto3" json:"command,omitempty"`
+	Command bool `protobuf:"varint,6,opt,name=command,proto3" json:"command,omitempty"`
+	// The size of the file. 0 if that is unknown, and from versions up to 0.7.0.
+	SizeBytes     int64 `protobuf:"varint,7,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1385,6 +1387,13 @@ func (x *StoredBackup) GetCommand() bool {
 		return x.Command
 	}
 	return false
+}
+
+func (x *StoredBackup) GetSizeBytes() int64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
 }
 
 // ContinuousReport describes a member's part in continuous backup.
@@ -2509,7 +2518,7 @@ const file_debug_proto_rawDesc = "" +
 	"\x06stored\x18\f \x01(\v2\x1f.conclave.debug.v1.StoredBackupR\x06stored\x12 \n" +
 	"\vdestination\x18\r \x01(\tR\vdestination\x12\x12\n" +
 	"\x04keep\x18\x0e \x01(\tR\x04keep\x12/\n" +
-	"\x14test_restore_not_run\x18\x0f \x01(\tR\x11testRestoreNotRun\"\xe1\x01\n" +
+	"\x14test_restore_not_run\x18\x0f \x01(\tR\x11testRestoreNotRun\"\x80\x02\n" +
 	"\fStoredBackup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x1f\n" +
@@ -2519,7 +2528,9 @@ const file_debug_proto_rawDesc = "" +
 	"incomplete\x18\x04 \x01(\bR\n" +
 	"incomplete\x120\n" +
 	"\x11confirmed_seconds\x18\x05 \x01(\x01H\x00R\x10confirmedSeconds\x88\x01\x01\x12\x18\n" +
-	"\acommand\x18\x06 \x01(\bR\acommandB\x14\n" +
+	"\acommand\x18\x06 \x01(\bR\acommand\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\a \x01(\x03R\tsizeBytesB\x14\n" +
 	"\x12_confirmed_seconds\"\xc2\x02\n" +
 	"\x10ContinuousReport\x12(\n" +
 	"\x10max_loss_seconds\x18\x01 \x01(\x01R\x0emaxLossSeconds\x12\x1a\n" +

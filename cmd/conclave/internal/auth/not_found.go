@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -49,7 +48,7 @@ func subjectsOf(c *cli.Context, group string) subjects {
 	return subjects{}
 }
 
-// explain keeps etcd's text at the beginning of an error, because scripts search for it.
+// explain adds a hint. The error's own line stays etcdctl's, because scripts compare it.
 func (n subjects) explain(c *cli.Context, err error) error {
 	is := func(etcdErr error) bool { return strings.HasSuffix(err.Error(), etcdErr.Error()) }
 	noUser := is(rpctypes.ErrUserNotFound) && n.user != ""
@@ -59,23 +58,22 @@ func (n subjects) explain(c *cli.Context, err error) error {
 		return err
 	}
 
-	names := listNames(session.Last(c.App))
-	switch {
+	var hint problem.Remedy
+	switch names := listNames(session.Last(c.App)); {
 	case slices.Contains(names.roles, n.user) && slices.Contains(names.users, n.role):
-		swapped := fmt.Errorf("%w: %q is a role, and %q a user", err, n.user, n.role)
-		command := withOperands([]string{"user", c.Command.Name}, n.role, n.user)
+		command := []string{"user", c.Command.Name}
 		if c.Bool("dry-run") {
-			command = slices.Insert(command, 2, "--dry-run")
+			command = append(command, "--dry-run")
 		}
-		return problem.WithRemedies("swapped", swapped, problem.Do("the user comes first").Run(command...))
+		hint = problem.Do("%q is a role and %q a user, but the user comes first", n.user, n.role).Run(withOperands(command, n.role, n.user)...)
 	case noUser:
-		return fmt.Errorf("%w: %s%s", err, quoteUser(n.user), typed.DidYouMean(n.user, "", names.users))
+		hint = problem.Do("there is no user %s%s", quoteUser(n.user), typed.DidYouMean(n.user, "", names.users))
 	case noRole:
-		return fmt.Errorf("%w: %q%s", err, n.role, typed.DidYouMean(n.role, "", names.roles))
+		hint = problem.Do("there is no role %q%s", n.role, typed.DidYouMean(n.role, "", names.roles))
+	default:
+		hint = problem.Do("user %q does not have the role %q; to see its roles", n.user, n.role).Run(withOperands([]string{"user", "get"}, n.user)...)
 	}
-
-	missing := fmt.Errorf("%w: user %s does not have the role %q", err, quoteUser(n.user), n.role)
-	return problem.WithRemedies("role-not-granted", missing, problem.Do("to see its roles").Run(withOperands([]string{"user", "get"}, n.user)...))
+	return problem.WithRemedies("name-not-found", err, hint)
 }
 
 // quoteUser omits what follows a colon, which may be a password.
