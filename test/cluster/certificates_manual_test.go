@@ -382,6 +382,7 @@ func (l *tlsLoad) reload() {
 // await waits until several consecutive requests all succeed or, if served is false, all fail.
 func (l *tlsLoad) await(served bool) {
 	l.o.t.Helper()
+	defer l.reload() // which waits for the earlier requests, so that none fails in the next step
 	testkit.UntilNoError(l.o.t, serveTimeout, fmt.Sprintf("%s to be served: %t", l.name, served), func() error {
 		requests := l.requests.Load()
 		failed := l.failed.Load()
