@@ -7,12 +7,12 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/outage"
 )
 
@@ -57,11 +57,11 @@ func (c command) validate(ctx context.Context) error {
 }
 
 // firstProgram matches a command that starts with a plain program name.
-var firstProgram = regexp.MustCompile(`^\s*([\w./+-]+)(?:\s+[^(\s]|\s*$)`)
+var firstProgram = lazy.Regexp(`^\s*([\w./+-]+)(?:\s+[^(\s]|\s*$)`)
 
 // probe checks that the first program of the command is installed on this host.
 func (c command) probe(ctx context.Context, _ Name) error {
-	m := firstProgram.FindStringSubmatch(c.line)
+	m := firstProgram().FindStringSubmatch(c.line)
 	if m == nil {
 		return nil
 	}

@@ -3,10 +3,11 @@ package backup
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // Name is a backup's name in a store. Sorted as text, the names of one cluster are in the
@@ -71,16 +72,16 @@ func (n Name) String() string {
 
 const keysPattern = `[0-9a-z]{8}(?:_[0-9a-z]{8})*`
 
-var keyIDs = regexp.MustCompile(`^` + keysPattern + `$`)
+var keyIDs = lazy.Regexp(`^` + keysPattern + `$`)
 
 // namePattern matches what Name.String returns. Its groups are: 1 cluster, 2 time, 3 revision, 4 member, 5 "u" if upgraded,
 // 6 incarnation, 7 index, 8 keys, 9 incomplete, 10 encrypted.
-var namePattern = regexp.MustCompile(`^` + namePrefix + `([0-9a-f]{16})-(\d{8}T\d{6}Z)-r(\d{1,19})-([0-9a-f]{16})` +
+var namePattern = lazy.Regexp(`^` + namePrefix + `([0-9a-f]{16})-(\d{8}T\d{6}Z)-r(\d{1,19})-([0-9a-f]{16})` +
 	`(?:-([iu])([0-9a-f]{32})(?:-x(\d{1,20}))?(?:-k(` + keysPattern + `))?)?(-incomplete)?\.db(\.age)?$`)
 
 // ParseName parses a name. ok is false if it is not the name of a backup.
 func ParseName(s string) (n Name, ok bool) {
-	m := namePattern.FindStringSubmatch(s)
+	m := namePattern().FindStringSubmatch(s)
 	if m == nil {
 		return n, false
 	}

@@ -81,7 +81,7 @@ func (o Options) KeyIDs() string {
 	for i, key := range keys {
 		keys[i] = key[max(len(key)-8, 0):]
 	}
-	if ids := strings.Join(keys, "_"); keyIDs.MatchString(ids) {
+	if ids := strings.Join(keys, "_"); keyIDs().MatchString(ids) {
 		return ids
 	}
 	return "" // not age's own kind of key

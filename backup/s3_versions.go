@@ -7,11 +7,12 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"regexp"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/lifecycle"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // roundTrip sends a request, and notes whether a deletion left a delete marker. That reveals a
@@ -35,7 +36,7 @@ func (b *bucket) roundTrip(r *http.Request) (*http.Response, error) {
 			io.Reader
 			io.Closer
 		}{body, resp.Body}
-		if !isListing(start) { // minio-go would take any other XML for an empty last page
+		if !listingPattern().Match(start) { // minio-go would take any other XML for an empty last page
 			resp.StatusCode = http.StatusInternalServerError
 			resp.Status = "500 error page in place of a listing"
 		}
@@ -48,7 +49,7 @@ func (b *bucket) roundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-var isListing = regexp.MustCompile(`<[\w:]*List(Bucket|Objects)\w*(Result|Response|Output)`).Match
+var listingPattern = lazy.Regexp(`<[\w:]*List(Bucket|Objects)\w*(Result|Response|Output)`)
 
 // retentionWarning implements versioner. conclave never deletes versions itself: they are what
 // protects the backups from anyone who has a member's credentials.

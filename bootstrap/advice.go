@@ -5,8 +5,9 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"strings"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // HideUsers makes a text with URLs safe for messages and logs: it hides what is between the
@@ -59,14 +60,14 @@ func toHalfWidth(r rune) rune {
 }
 
 // schemeLike matches a scheme with too few or too many characters after it.
-var schemeLike = regexp.MustCompile(`^(?i)(https?)(:/{0,2}|/{1,2})`)
+var schemeLike = lazy.Regexp(`^(?i)(https?)(:/{0,2}|/{1,2})`)
 
 // fixURL corrects common mistakes in a URL: quotes around it, wrong characters after the scheme, an IPv6
 // address without brackets, a missing port.
 func fixURL(text string) string {
 	text = strings.Trim(text, "\"'` ")
 	scheme := "http"
-	if m := schemeLike.FindStringSubmatch(text); m != nil {
+	if m := schemeLike().FindStringSubmatch(text); m != nil {
 		scheme = strings.ToLower(m[1])
 		text = text[len(m[0]):]
 	}

@@ -3,10 +3,10 @@ package doctor
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -103,13 +103,13 @@ func spaceAlarm(alarm string, all []Member) health.Condition {
 }
 
 // oldDiskRule matches the versions that reject writes while the disk of any voter is full.
-var oldDiskRule = regexp.MustCompile(`^0\.[1-5]\.`)
+var oldDiskRule = lazy.Regexp(`^0\.[1-5]\.`)
 
 // oldMembersRejectingWrites names the members of those versions if a newer voter is full, which raises no alarm.
 func oldMembersRejectingWrites(all []Member) (names []string) {
 	var newer []Member
 	for _, m := range all {
-		if oldDiskRule.MatchString(m.Figures.GetVersion()) {
+		if oldDiskRule().MatchString(m.Figures.GetVersion()) {
 			names = append(names, m.label())
 		} else {
 			newer = append(newer, m)

@@ -2,24 +2,24 @@ package wanted
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 // errorAt returns an error that names the line. It hides a hash that a typing error has made part of a name.
 func errorAt(n *yaml.Node, format string, args ...any) error {
-	return fmt.Errorf("line %d: %s", n.Line, bcryptHash.ReplaceAllString(fmt.Sprintf(format, args...), "<hash>"))
+	return fmt.Errorf("line %d: %s", n.Line, bcryptHash().ReplaceAllString(fmt.Sprintf(format, args...), "<hash>"))
 }
 
-var bcryptHash = regexp.MustCompile(`\$2[a-z]?\$\d\d\$[./A-Za-z0-9]+`)
+var bcryptHash = lazy.Regexp(`\$2[a-z]?\$\d\d\$[./A-Za-z0-9]+`)
 
 // pastedSpace matches a key that a special space joins to its value.
-var pastedSpace = regexp.MustCompile(`^[a-z-]+:[^\P{Zs} ]`)
+var pastedSpace = lazy.Regexp(`^[a-z-]+:[^\P{Zs} ]`)
 
 // checkPasted refuses characters from a web page in keys, and around values without quotes: they
 // would become part of a name or a prefix. A value in straight quotes may have any character. It also
@@ -28,7 +28,7 @@ func checkPasted(n *yaml.Node) error {
 	for i, child := range n.Content {
 		odd, found := textfile.TypographicEdge(child.Value)
 		isKey := n.Kind == yaml.MappingNode && i%2 == 0
-		joinedToValue := n.Kind != yaml.MappingNode && pastedSpace.MatchString(child.Value)
+		joinedToValue := n.Kind != yaml.MappingNode && pastedSpace().MatchString(child.Value)
 		if !found && (isKey || joinedToValue) {
 			odd, found = textfile.RuneAt(child.Value, strings.IndexFunc(child.Value, textfile.IsTypographic))
 		}

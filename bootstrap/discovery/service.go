@@ -9,7 +9,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap/discovery/registry"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // DefaultTokenTTL is how long a token can be used by default: long enough for hosts that are
@@ -58,11 +58,11 @@ func NewService(keeper Keeper, ttl time.Duration, log zerolog.Logger) *Service {
 }
 
 // tokenPath matches the path of a token that newToken generated.
-var tokenPath = regexp.MustCompile(`^/[0-9a-f]{32}(/|$)`)
+var tokenPath = lazy.Regexp(`^/[0-9a-f]{32}(/|$)`)
 
 // Serves reports whether the path of a request is one that a Service answers.
 func (*Service) Serves(path string) bool {
-	return path == "/new" || strings.HasPrefix(path, KeysPath) || tokenPath.MatchString(path)
+	return path == "/new" || strings.HasPrefix(path, KeysPath) || tokenPath().MatchString(path)
 }
 
 // ServeHTTP implements http.Handler.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
@@ -65,15 +65,15 @@ func printHelp(w io.Writer, line cmdline.Line) error {
 }
 
 var (
-	paragraph = regexp.MustCompile(`(?m)^\S.*(\n\S.*)+`)
-	example   = regexp.MustCompile(`^  conclave( \S+)+$`)
+	paragraph = lazy.Regexp(`(?m)^\S.*(\n\S.*)+`)
+	example   = lazy.Regexp(`^  conclave( \S+)+$`)
 )
 
 // wrapHelp wraps help to the width of a terminal. Examples stay on one line, so that they can be copied.
 func wrapHelp(text string, width int) string {
-	lines := strings.Split(paragraph.ReplaceAllStringFunc(text, strings.NewReplacer("\n", " ").Replace), "\n")
+	lines := strings.Split(paragraph().ReplaceAllStringFunc(text, strings.NewReplacer("\n", " ").Replace), "\n")
 	for i, line := range lines {
-		if !example.MatchString(line) {
+		if !example().MatchString(line) {
 			lines[i] = term.Fit(line, width, 0)
 		}
 	}

@@ -91,7 +91,7 @@ func TestHelp_fitsTheTerminal(t *testing.T) {
 			t.Errorf("help %s has other words on a terminal:\n%s", page, screen.String())
 		}
 		for line := range strings.SplitSeq(screen.String(), "\n") {
-			if utf8.RuneCountInString(line) > 80 && !example.MatchString(line) {
+			if utf8.RuneCountInString(line) > 80 && !example().MatchString(line) {
 				t.Errorf("help %s is too wide: %s", page, line)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
@@ -39,5 +40,16 @@ func TestStartup_commandTreeIsSmall(t *testing.T) {
 	runtime.ReadMemStats(&after)
 	if got := after.TotalAlloc - before.TotalAlloc; got > 1<<20 {
 		t.Errorf("building the commands allocates %d KiB, want at most 1 MiB", got>>10)
+	}
+}
+
+// An invalid expression would otherwise panic only at its first use.
+func TestStartup_lazyExpressionsCompile(t *testing.T) {
+	patterns := lazy.Declared()
+	for _, compile := range patterns {
+		compile()
+	}
+	if len(patterns) < 90 {
+		t.Errorf("only %d expressions are declared", len(patterns))
 	}
 }

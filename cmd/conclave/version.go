@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"regexp"
 	"runtime"
 	"runtime/debug"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/version"
 )
 
@@ -51,7 +51,7 @@ func ownFirst(program, conclaveLines, etcdLines string) string {
 }
 
 // pseudoVersion is the version that the go command gives to a commit without a tag.
-var pseudoVersion = regexp.MustCompile(`^v.*[-.]\d{14}-([0-9a-f]{9})[0-9a-f]{3}$`)
+var pseudoVersion = lazy.Regexp(`^v.*[-.]\d{14}-([0-9a-f]{9})[0-9a-f]{3}$`)
 
 // revision returns the first nine digits of the commit that the binary was built from. After "go install" of a
 // tag, only the module version is known.
@@ -65,7 +65,7 @@ func revision() string {
 			return s.Value[:9]
 		}
 	}
-	if m := pseudoVersion.FindStringSubmatch(info.Main.Version); m != nil {
+	if m := pseudoVersion().FindStringSubmatch(info.Main.Version); m != nil {
 		return m[1]
 	}
 	if v := info.Main.Version; v != "" && v != "(devel)" {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -195,8 +195,8 @@ func flowList(values ...string) string {
 }
 
 var (
-	plainScalar = regexp.MustCompile(`^[A-Za-z/][A-Za-z0-9/._@-]*$`)
-	yamlKeyword = regexp.MustCompile(`^(?i:null|true|false|yes|no|on|off|y|n)$`)
+	plainScalar = lazy.Regexp(`^[A-Za-z/][A-Za-z0-9/._@-]*$`)
+	yamlKeyword = lazy.Regexp(`^(?i:null|true|false|yes|no|on|off|y|n)$`)
 )
 
 // scalar returns any bytes as one printable line of YAML. A YAML encoder would leave characters unquoted that
@@ -205,7 +205,7 @@ func scalar(value string) string {
 	switch {
 	case !utf8.ValidString(value):
 		return "!!binary " + strconv.Quote(base64.StdEncoding.EncodeToString([]byte(value)))
-	case plainScalar.MatchString(value) && !yamlKeyword.MatchString(value):
+	case plainScalar().MatchString(value) && !yamlKeyword().MatchString(value):
 		return value
 	}
 	return strconv.Quote(value) // YAML has all of Go's escape sequences

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
@@ -82,7 +82,7 @@ func Kinds() (all []Kind) {
 type Args map[string]any
 
 // Placeholder matches a placeholder in a declaration.
-var Placeholder = regexp.MustCompile(`\{[a-z]+\}`)
+var Placeholder = lazy.Regexp(`\{[a-z]+\}`)
 
 // New returns an occurrence of the condition.
 func (k Kind) New(args Args) Condition {
@@ -128,7 +128,7 @@ func (k Kind) From(err error) Condition {
 }
 
 func (a Args) expand(text string) string {
-	return Placeholder.ReplaceAllStringFunc(text, func(placeholder string) string {
+	return Placeholder().ReplaceAllStringFunc(text, func(placeholder string) string {
 		value, ok := a[strings.Trim(placeholder, "{}")]
 		if !ok {
 			return placeholder // package testhealth reports it
@@ -139,5 +139,5 @@ func (a Args) expand(text string) string {
 
 // emptyIn reports whether text contains a placeholder whose value is empty.
 func (a Args) emptyIn(text string) bool {
-	return slices.ContainsFunc(Placeholder.FindAllString(text, -1), func(p string) bool { return a.expand(p) == "" })
+	return slices.ContainsFunc(Placeholder().FindAllString(text, -1), func(p string) bool { return a.expand(p) == "" })
 }

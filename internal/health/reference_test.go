@@ -34,7 +34,7 @@ var sections = []struct {
 }
 
 func capitals(text string) string {
-	return Placeholder.ReplaceAllStringFunc(text, func(p string) string { return strings.ToUpper(strings.Trim(p, "{}")) })
+	return Placeholder().ReplaceAllStringFunc(text, func(p string) string { return strings.ToUpper(strings.Trim(p, "{}")) })
 }
 
 func markdown(text string) string {

@@ -75,7 +75,7 @@ func (j Join) CheckLevel(level uint32) error {
 // Host validates the request, and returns it for autopilot.
 func (j Join) Host() (autopilot.Host, error) {
 	urls, err := bootstrap.ParseURLs("peer URLs", j.PeerURLs)
-	if err == nil && (!config.AllSecure(urls) || !config.ValidZone.MatchString(j.Zone)) {
+	if err == nil && (!config.AllSecure(urls) || !config.ValidZone().MatchString(j.Zone)) {
 		err = errors.New("the peer URLs must use TLS, and the zone must be valid for --zone")
 	}
 	return autopilot.Host{Name: j.Name, PeerURLs: urls, Zone: j.Zone, Refused: j.Refused}, errors.Join(err, bootstrap.CheckName(j.Name))

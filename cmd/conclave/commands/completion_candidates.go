@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/override"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client/contexts"
@@ -188,24 +188,24 @@ func choicesOf(words []string) []candidate {
 
 var (
 	// argumentPattern is one argument in a command's help.
-	argumentPattern = regexp.MustCompile(`<([^>]*)>|\[([^\]]*)\]`)
+	argumentPattern = lazy.Regexp(`<([^>]*)>|\[([^\]]*)\]`)
 	// filesPattern matches arguments in the help that are files or programs.
-	filesPattern = regexp.MustCompile(`(?i)file|dir|exec-command`)
+	filesPattern = lazy.Regexp(`(?i)file|dir|exec-command`)
 )
 
 // lookups are the requests that complete a flag, or an argument by its name in the help.
 var lookups = []struct {
-	takes *regexp.Regexp
+	takes lazy.Pattern
 	query lookup
 }{
-	{regexp.MustCompile(`^(key|prefix|key or prefix|range_end|endkey|lockname|election-name|--prefix|--namespace)$`), lookupKeys},
-	{regexp.MustCompile(`^(user name|user or host name|--user|--cn)$`), lookupUsers},
-	{regexp.MustCompile(`^(role name|--role)$`), lookupRoles},
-	{regexp.MustCompile(`^(member\w+ or \w+|--member)$`), lookupMemberNames},
-	{regexp.MustCompile(`^--member-id$`), lookupMembers},
-	{regexp.MustCompile(`^(leaseID|--lease)$`), lookupLeases},
-	{regexp.MustCompile(`^token ID$`), lookupTokens},
-	{regexp.MustCompile(`^rule name$`), lookupLoginRules},
+	{lazy.Regexp(`^(key|prefix|key or prefix|range_end|endkey|lockname|election-name|--prefix|--namespace)$`), lookupKeys},
+	{lazy.Regexp(`^(user name|user or host name|--user|--cn)$`), lookupUsers},
+	{lazy.Regexp(`^(role name|--role)$`), lookupRoles},
+	{lazy.Regexp(`^(member\w+ or \w+|--member)$`), lookupMemberNames},
+	{lazy.Regexp(`^--member-id$`), lookupMembers},
+	{lazy.Regexp(`^(leaseID|--lease)$`), lookupLeases},
+	{lazy.Regexp(`^token ID$`), lookupTokens},
+	{lazy.Regexp(`^rule name$`), lookupLoginRules},
 }
 
 // nameCandidates lists the existing names for a flag or an argument. It returns false if that takes none.
@@ -220,7 +220,7 @@ func nameCandidates(ctx context.Context, parameter string, typed partialLine) ([
 	}
 
 	for _, l := range lookups {
-		if !l.takes.MatchString(parameter) {
+		if !l.takes().MatchString(parameter) {
 			continue
 		}
 		if strings.HasPrefix(parameter, "memberID") && typed.program == cmdline.Etcdctl { // it takes no names
@@ -234,7 +234,7 @@ func nameCandidates(ctx context.Context, parameter string, typed partialLine) ([
 func argumentCandidates(ctx context.Context, line cmdline.Line, typed partialLine) ([]candidate, bool) {
 	command := line.Words[len(line.Words)-1]
 	var name string
-	if arguments := argumentPattern.FindAllStringSubmatch(command.ArgsUsage, -1); len(line.Rest) < len(arguments) {
+	if arguments := argumentPattern().FindAllStringSubmatch(command.ArgsUsage, -1); len(line.Rest) < len(arguments) {
 		name = arguments[len(line.Rest)][1] + arguments[len(line.Rest)][2]
 	}
 
@@ -250,5 +250,5 @@ func argumentCandidates(ctx context.Context, line cmdline.Line, typed partialLin
 	}
 
 	found, known := nameCandidates(ctx, name, typed)
-	return found, known || !filesPattern.MatchString(command.ArgsUsage)
+	return found, known || !filesPattern().MatchString(command.ArgsUsage)
 }

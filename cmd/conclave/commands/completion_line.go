@@ -2,10 +2,11 @@ package commands
 
 import (
 	"os"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // partialLine is a shell line up to the cursor, parsed as the shell would, without running anything.
@@ -18,8 +19,8 @@ type partialLine struct {
 }
 
 var (
-	assignmentPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*=`)
-	variablePattern   = regexp.MustCompile(`^\$(?:([A-Za-z_][A-Za-z0-9_]*)|\{([A-Za-z_][A-Za-z0-9_]*)\})`)
+	assignmentPattern = lazy.Regexp(`^[A-Za-z_][A-Za-z0-9_]*=`)
+	variablePattern   = lazy.Regexp(`^\$(?:([A-Za-z_][A-Za-z0-9_]*)|\{([A-Za-z_][A-Za-z0-9_]*)\})`)
 )
 
 // parsePartialLine parses a line. breaks is bash's COMP_WORDBREAKS. It returns false if only the shell can
@@ -87,7 +88,7 @@ func parsePartialLine(shell, line, breaks string) (partialLine, bool) {
 	}
 
 	// Skip the variable assignments before the program's name.
-	for len(t.before) > 0 && assignmentPattern.MatchString(t.before[0]) {
+	for len(t.before) > 0 && assignmentPattern().MatchString(t.before[0]) {
 		t.before = t.before[1:]
 	}
 	if len(t.before) == 0 {
@@ -101,7 +102,7 @@ func parsePartialLine(shell, line, breaks string) (partialLine, bool) {
 
 // expandVariable returns the value of the $NAME or ${NAME} that begins text, and the length of that reference.
 func expandVariable(text string) (value string, length int, ok bool) {
-	m := variablePattern.FindStringSubmatch(text)
+	m := variablePattern().FindStringSubmatch(text)
 	if m == nil {
 		return "", 0, false
 	}

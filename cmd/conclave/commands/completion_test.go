@@ -249,7 +249,7 @@ func TestCandidates_coverAllNames(t *testing.T) {
 	}
 
 	eachCommand("", All(), func(path string, c *cli.Command) {
-		for _, m := range argumentPattern.FindAllStringSubmatch(c.ArgsUsage, -1) {
+		for _, m := range argumentPattern().FindAllStringSubmatch(c.ArgsUsage, -1) {
 			if c.Name != "add" {
 				check(path, m[1]+m[2])
 			}

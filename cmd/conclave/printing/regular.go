@@ -4,12 +4,13 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/protobuf/proto"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // Regular returns a JSON value for a result whose released fields do not follow the convention:
@@ -35,7 +36,7 @@ var timeFields = map[string]string{
 // idFields maps the released names of numeric member IDs to the regular ones.
 var idFields = map[string]string{"id": "member_id", "member": "member_id", "removed": "removed_id", "added": "added_id"}
 
-var wordStart = regexp.MustCompile(`([a-z])([A-Z])`)
+var wordStart = lazy.Regexp(`([a-z])([A-Z])`)
 
 // MarshalJSON also adds the empty lists that a protobuf message omits at its top level.
 func (r regular) MarshalJSON() ([]byte, error) {
@@ -113,7 +114,7 @@ func addRegular(text json.RawMessage, parent string, extra []field) (json.RawMes
 
 // regularField returns the regular form of a field, if it has one.
 func regularField(f field, parent string) (field, bool) {
-	name := strings.ToLower(wordStart.ReplaceAllString(f.name, "${1}_$2"))
+	name := strings.ToLower(wordStart().ReplaceAllString(f.name, "${1}_$2"))
 	var number uint64
 	isNumber := json.Unmarshal(f.value, &number) == nil
 	var at time.Time

@@ -3,10 +3,10 @@ package settings
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
@@ -32,7 +32,7 @@ func positionPrefix(text string, fromLine int, odd rune) string {
 }
 
 // keyWithoutSpace matches the mistakes "key:value" and "key=value".
-var keyWithoutSpace = regexp.MustCompile(`^[\s-]*["']?([A-Za-z0-9_-]+)["']?(:[^\s:/]|\s*=)`)
+var keyWithoutSpace = lazy.Regexp(`^[\s-]*["']?([A-Za-z0-9_-]+)["']?(:[^\s:/]|\s*=)`)
 
 // checkIndentation finds a setting that begins before the column of the first one. YAML takes
 // that for the end of the text, and what follows would be ignored.
@@ -64,7 +64,7 @@ func explainYAML(text string, parseErr error) error {
 	for i, full := range strings.Split(text, "\n") {
 		line := textfile.WithoutComment(full)
 		indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]
-		setting := keyWithoutSpace.FindStringSubmatch(line)
+		setting := keyWithoutSpace().FindStringSubmatch(line)
 		odd := strings.IndexFunc(line, textfile.IsTypographic)
 
 		switch {

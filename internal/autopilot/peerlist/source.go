@@ -7,11 +7,11 @@ import (
 	"net"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // PeerPort is the port of an address that has none.
@@ -63,11 +63,11 @@ func Split(address string) (host, port string) {
 }
 
 // validHost matches host names and IP addresses. URLs allow more characters.
-var validHost = regexp.MustCompile(`^[a-z0-9._:-]+$`)
+var validHost = lazy.Regexp(`^[a-z0-9._:-]+$`)
 
 // placeholderPattern matches the punctuation of JSON and YAML lists, and what the AWS CLI, jq and kubectl print
 // for an instance without an address.
-var placeholderPattern = regexp.MustCompile(`^(?i)[][]*(-*|(none|null|<none>)(:\d+)?)[][]*$`)
+var placeholderPattern = lazy.Regexp(`^(?i)[][]*(-*|(none|null|<none>)(:\d+)?)[][]*$`)
 
 // entry is one listed address.
 type entry struct{ host, port, url string }
@@ -115,7 +115,7 @@ func (s *Source) entries(ctx context.Context) ([]entry, error) {
 			}
 			item = strings.TrimSuffix(rest, "/")
 		}
-		if placeholderPattern.MatchString(item) {
+		if placeholderPattern().MatchString(item) {
 			continue
 		}
 
@@ -126,7 +126,7 @@ func (s *Source) entries(ctx context.Context) ([]entry, error) {
 		}
 
 		urls, err := bootstrap.ParseURLs("", []string{s.Scheme + "://" + net.JoinHostPort(e.host, e.port)})
-		if err != nil || !validHost.MatchString(e.host) || bootstrap.CheckName(e.name()) != nil {
+		if err != nil || !validHost().MatchString(e.host) || bootstrap.CheckName(e.name()) != nil {
 			// The text is not quoted, because a command that fails may print anything.
 			return nil, fmt.Errorf("item %d is not a host with an optional port, such as 10.0.0.1 or 10.0.0.1:2380", len(entries)+1)
 		}

@@ -5,12 +5,12 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // Below feature level 7, and until a new cluster has stored its record, the names of the backups and
@@ -23,7 +23,7 @@ const RevisionBump = 1_000_000_000
 // idOf returns the branch ID in a snapshot's name. Below feature level 5, the cluster ID takes its place.
 func idOf(n backup.Name) string { return cmp.Or(n.Incarnation, fmt.Sprintf("%016x", n.Cluster)) }
 
-var isID = regexp.MustCompile(`^([0-9a-f]{16}){1,2}$`).MatchString
+var idPattern = lazy.Regexp(`^([0-9a-f]{16}){1,2}$`)
 
 // group sorts the snapshots and segments of all listings into branches.
 func (t *Tree) group() {

@@ -91,7 +91,7 @@ func (l *Listing) parents() (ids []string) {
 		ids = append(ids, idOf(h.Newest().Name))
 	}
 	for _, name := range l.Others {
-		if name, ok := strings.CutSuffix(name, claimSuffix); ok && isID(strings.TrimPrefix(name, claimPrefix)) {
+		if name, ok := strings.CutSuffix(name, claimSuffix); ok && idPattern().MatchString(strings.TrimPrefix(name, claimPrefix)) {
 			ids = append(ids, strings.TrimPrefix(name, claimPrefix))
 		}
 	}

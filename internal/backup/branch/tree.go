@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // A Branch is a series of backups in which each continues the previous one. A branch without
@@ -182,11 +182,11 @@ func (t *Tree) Selector(b *Branch) string {
 	return fmt.Sprintf("%s.%x", b.ID, sum[:3])
 }
 
-var isSelector = regexp.MustCompile(`^([0-9a-f]{16}){1,2}(\.[0-9a-f]{6})?$`).MatchString
+var selectorPattern = lazy.Regexp(`^([0-9a-f]{16}){1,2}(\.[0-9a-f]{6})?$`)
 
 // CheckSelector checks the form of a value of --restore-incarnation, which may be empty.
 func CheckSelector(value string) error {
-	if value != "" && !isSelector(value) {
+	if value != "" && !selectorPattern().MatchString(value) {
 		return fmt.Errorf("--restore-incarnation %q is not an incarnation ID: use the value that conclave snapshot list shows", value)
 	}
 	return nil

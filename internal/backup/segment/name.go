@@ -2,9 +2,10 @@ package segment
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // Name is a segment's name in a store.
@@ -33,11 +34,11 @@ func (n Name) String() string {
 		n.After, n.Revision, n.From.UTC().Format(timeLayout), n.To.UTC().Format(timeLayout), n.Member, n.Level, n.Sum)
 }
 
-var namePattern = regexp.MustCompile(`^conclave-([0-9a-f]{16})-([0-9a-f]{32})-x(\d+)-(\d+)-r(\d+)-(\d+)-(\d{8}T\d{6}Z)-(\d{8}T\d{6}Z)-([0-9a-f]{16})-l(\d)-([0-9a-f]{16})\.seg$`)
+var namePattern = lazy.Regexp(`^conclave-([0-9a-f]{16})-([0-9a-f]{32})-x(\d+)-(\d+)-r(\d+)-(\d+)-(\d{8}T\d{6}Z)-(\d{8}T\d{6}Z)-([0-9a-f]{16})-l(\d)-([0-9a-f]{16})\.seg$`)
 
 // ParseName parses a name. ok is false if it is not the name of a segment.
 func ParseName(s string) (n Name, ok bool) {
-	m := namePattern.FindStringSubmatch(s)
+	m := namePattern().FindStringSubmatch(s)
 	if m == nil {
 		return n, false
 	}

@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // The units that package time lacks. They have fixed lengths, regardless of the calendar.
@@ -20,9 +21,9 @@ var (
 	errSyntax = errors.New("must be a duration, such as 500ms, 5m or 30d")
 	errRange  = errors.New("must be shorter than 292 years")
 
-	partPattern     = regexp.MustCompile(`(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d|w|y)`)
-	durationPattern = regexp.MustCompile(`^[-+]?(` + partPattern.String() + `)+$`)
-	numberPattern   = regexp.MustCompile(`^\d+(\.\d+)?$`)
+	partPattern     = lazy.Regexp(`(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d|w|y)`)
+	durationPattern = lazy.Regexp(`^[-+]?(` + partPattern().String() + `)+$`)
+	numberPattern   = lazy.Regexp(`^\d+(\.\d+)?$`)
 	longUnits       = map[string]time.Duration{"d": Day, "w": Week, "y": Year}
 )
 
@@ -32,16 +33,16 @@ func Parse(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
-	if numberPattern.MatchString(text) {
+	if numberPattern().MatchString(text) {
 		return 0, fmt.Errorf("missing unit: use %ss, %[1]sm, %[1]sh or %[1]sd", text)
 	}
-	if !durationPattern.MatchString(text) {
+	if !durationPattern().MatchString(text) {
 		return 0, errSyntax
 	}
 
 	// time.ParseDuration has no days, weeks or years, so parse those as hours, and multiply.
 	var sum time.Duration
-	for _, match := range partPattern.FindAllStringSubmatch(text, -1) {
+	for _, match := range partPattern().FindAllStringSubmatch(text, -1) {
 		stdText := match[0]
 		factor := int64(1)
 		if unit, long := longUnits[match[2]]; long {

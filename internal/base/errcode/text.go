@@ -2,9 +2,9 @@ package errcode
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
@@ -93,11 +93,11 @@ func firstIn(text string, phrases []phrase) problem.Code {
 	return ""
 }
 
-var timeoutPattern = regexp.MustCompile(`context deadline exceeded|etcdserver: (request timed out|no leader)`)
+var timeoutPattern = lazy.Regexp(`context deadline exceeded|etcdserver: (request timed out|no leader)`)
 
 // UnexplainedTimeout reports whether err is a timeout that does not already refer to the doctor.
 func UnexplainedTimeout(err error) bool {
-	return timeoutPattern.MatchString(err.Error()) && !strings.Contains(err.Error(), "conclave doctor")
+	return timeoutPattern().MatchString(err.Error()) && !strings.Contains(err.Error(), "conclave doctor")
 }
 
 // CertificateRefusal returns the reason in a refusal of the certificate service, without the prefix that all have.
@@ -122,21 +122,21 @@ func IsPeerTimeout(text string) bool {
 
 // These patterns find commands in the prose of older members, and of errors that are not a problem.Problem.
 var (
-	commandMention = regexp.MustCompile(`\bconclave(?: [a-z][a-z-]*){1,3}"?`)
+	commandMention = lazy.Regexp(`\bconclave(?: [a-z][a-z-]*){1,3}"?`)
 	// noFlagsCommand matches the commands that do not connect, that messages send to another host, or that are only named.
-	noFlagsCommand = regexp.MustCompile(`^conclave (context|dev|recover|reset|version|completion|dns|discovery|host-key|cluster-secret new|` +
+	noFlagsCommand = lazy.Regexp(`^conclave (context|dev|recover|reset|version|completion|dns|discovery|host-key|cluster-secret new|` +
 		`snapshot (restore|list|get|status|keygen)|cert (show|request|issue|ca init|ca import)|doctor (on|with)|follow")`)
 	// commandLine matches an indented line, or a command up to the end of its clause.
-	commandLine = regexp.MustCompile(`(?m)^\s+conclave .*|\bconclave .*?(?:[;,.:)"] | (?:and|or|to|on|with|for|if|is|shows) |$)`)
+	commandLine = lazy.Regexp(`(?m)^\s+conclave .*|\bconclave .*?(?:[;,.:)"] | (?:and|or|to|on|with|for|if|is|shows) |$)`)
 )
 
 // InsertFlags adds flags to the commands in prose that connect to the user's cluster. isCommand reports whether
 // the words after "conclave" begin with a command.
 func InsertFlags(prose, flags string, isCommand func(words []string) bool) string {
-	return commandMention.ReplaceAllStringFunc(prose, func(text string) string {
+	return commandMention().ReplaceAllStringFunc(prose, func(text string) string {
 		program, rest, _ := strings.Cut(text, " ")
 		words := strings.Fields(strings.TrimSuffix(rest, `"`))
-		if noFlagsCommand.MatchString(text) || !isCommand(words) {
+		if noFlagsCommand().MatchString(text) || !isCommand(words) {
 			return text
 		}
 		return program + " " + flags + " " + rest
@@ -145,7 +145,7 @@ func InsertFlags(prose, flags string, isCommand func(words []string) bool) strin
 
 // GlueCommands replaces the spaces within the commands in prose.
 func GlueCommands(prose, glue string) string {
-	return commandLine.ReplaceAllStringFunc(prose, func(command string) string {
+	return commandLine().ReplaceAllStringFunc(prose, func(command string) string {
 		// A match may end with the space after the command, which must stay a space.
 		last := len(command) - 1
 		return strings.ReplaceAll(command[:last], " ", glue) + command[last:]

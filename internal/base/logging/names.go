@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // Names adds the names of members to log lines: a field such as "remote-peer-id" or "leader" is
@@ -23,8 +24,8 @@ type Names struct {
 func (n *Names) Use(lookup func(id uint64) string) { n.lookup.Store(&lookup) }
 
 var (
-	memberField = regexp.MustCompile(`[{,]"((?:[a-z-]+-)?(?:peer|member|leader|learner|server)(?:-id)?|servers|follower|candidate|node|from|target|id)":"([^"\\]*)"`)
-	memberID    = regexp.MustCompile(`\b[0-9a-f]{12,16}\b`)
+	memberField = lazy.Regexp(`[{,]"((?:[a-z-]+-)?(?:peer|member|leader|learner|server)(?:-id)?|servers|follower|candidate|node|from|target|id)":"([^"\\]*)"`)
+	memberID    = lazy.Regexp(`\b[0-9a-f]{12,16}\b`)
 )
 
 // nameKey is the key of the field with the name for the field with an ID.
@@ -34,7 +35,7 @@ func nameKey(key string) string { return strings.TrimSuffix(key, "-id") + "-name
 func (n *Names) add(line []byte) []byte {
 	var out []byte
 	copied := 0
-	for _, match := range memberField.FindAllSubmatchIndex(line, -1) {
+	for _, match := range memberField().FindAllSubmatchIndex(line, -1) {
 		// match has pairs of offsets: those of the whole field, of its key, and of its value.
 		key := `,"` + nameKey(string(line[match[2]:match[3]])) + `":`
 		if bytes.Contains(line, []byte(key)) || bytes.Contains(out, []byte(key)) {
@@ -56,7 +57,7 @@ func (n *Names) of(value string) string {
 		return ""
 	}
 
-	names := memberID.FindAllString(value, -1)
+	names := memberID().FindAllString(value, -1)
 	for i, text := range names {
 		id, _ := strconv.ParseUint(text, 16, 64) // the pattern matches only valid ones
 		if name := (*lookup)(id); name != "" {

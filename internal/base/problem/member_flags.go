@@ -1,10 +1,10 @@
 package problem
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
@@ -16,14 +16,14 @@ type MemberFlags func(args []string) []string
 const otherHosts = `there|on each|for each|on (?:its|that|their|another) \w+`
 
 var (
-	namesOtherHost = regexp.MustCompile(`\b(?:` + otherHosts + `)\b`)
+	namesOtherHost = lazy.Regexp(`\b(?:` + otherHosts + `)\b`)
 	// quotedCommand matches a command that prose tells the reader to run, and any words that name another host for it.
-	quotedCommand = regexp.MustCompile("\\b((?:run|with) [\"`]conclave )([^\"`]+)([\"`])( (?:" + otherHosts + "))?")
+	quotedCommand = lazy.Regexp("\\b((?:run|with) [\"`]conclave )([^\"`]+)([\"`])( (?:" + otherHosts + "))?")
 )
 
 // AddTo returns a remedy whose command has the flags, unless it is for another host. f may be nil.
 func (f MemberFlags) AddTo(r Remedy) Remedy {
-	isOwn := len(r.Command) > 1 && r.Command[0] == "conclave" && !namesOtherHost.MatchString(r.Text)
+	isOwn := len(r.Command) > 1 && r.Command[0] == "conclave" && !namesOtherHost().MatchString(r.Text)
 	if f != nil && r.OnHost && isOwn {
 		r.Command = slices.Concat(r.Command, f(r.Command[1:]))
 	}
@@ -38,7 +38,7 @@ func (f MemberFlags) AddToError(err error) error {
 	}
 
 	p.Err = err
-	p.Message = quotedCommand.ReplaceAllStringFunc(p.Message, f.addToProse)
+	p.Message = quotedCommand().ReplaceAllStringFunc(p.Message, f.addToProse)
 	p.Remedies = slices.Clone(p.Remedies)
 	for i, r := range p.Remedies {
 		p.Remedies[i] = f.AddTo(r)
@@ -47,7 +47,7 @@ func (f MemberFlags) AddToError(err error) error {
 }
 
 func (f MemberFlags) addToProse(mention string) string {
-	parts := quotedCommand.FindStringSubmatch(mention)
+	parts := quotedCommand().FindStringSubmatch(mention)
 	opening, args, closing, otherHost := parts[1], parts[2], parts[3], parts[4]
 	flags := f(strings.Fields(args))
 	if otherHost != "" || len(flags) == 0 {

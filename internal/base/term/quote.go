@@ -2,8 +2,9 @@ package term
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // ShellQuote returns a word in the form in which a POSIX shell reads it unchanged.
@@ -18,7 +19,7 @@ func ShellQuote(word string) string {
 }
 
 // notPlain matches what needs an escape within $'...', and the hexadecimal digits that could extend that escape.
-var notPlain = regexp.MustCompile(`[^ -&(-[\]-~][0-9a-fA-F]*`)
+var notPlain = lazy.Regexp(`[^ -&(-[\]-~][0-9a-fA-F]*`)
 
 // ShellJoin returns words as a command line to paste. Control characters do not survive a terminal, so a word
 // with one is written as $'...', which bash, zsh and POSIX.1-2024 define.
@@ -27,7 +28,7 @@ func ShellJoin(words []string) string {
 	for i, word := range words {
 		quoted[i] = ShellQuote(word)
 		if !IsPrintable(word) {
-			quoted[i] = "$'" + notPlain.ReplaceAllStringFunc(word, func(s string) string {
+			quoted[i] = "$'" + notPlain().ReplaceAllStringFunc(word, func(s string) string {
 				return strings.ReplaceAll(fmt.Sprintf(" % x", s), " ", `\x`)
 			}) + "'"
 		}

@@ -3,9 +3,10 @@ package term
 import (
 	"cmp"
 	"io"
-	"regexp"
 	"strings"
 	"unicode"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // wide contains the characters that take two columns: East Asian scripts and emoji.
@@ -87,7 +88,7 @@ func Paragraph(w io.Writer, label, text Text) error {
 }
 
 // columnStart matches a line of a list up to its second column.
-var columnStart = regexp.MustCompile(`^ +\S.*?  +`)
+var columnStart = lazy.Regexp(`^ +\S.*?  +`)
 
 // Fit wraps the lines of text that are wider than width. Their continuations are indented by hang, or like the line if
 // that is indented. In a list of two columns, they are aligned with the second one; if that would leave less than half
@@ -96,7 +97,7 @@ func Fit(text string, width, hang int) string {
 	var out []string
 	for line := range strings.SplitSeq(text, "\n") {
 		body := strings.TrimLeft(line, " ")
-		head := cmp.Or(columnStart.FindString(line), line[:len(line)-len(body)])
+		head := cmp.Or(columnStart().FindString(line), line[:len(line)-len(body)])
 		body = line[len(head):]
 		if textWidth(line) <= width {
 			out = append(out, line)

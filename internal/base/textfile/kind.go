@@ -3,9 +3,10 @@ package textfile
 import (
 	"bytes"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // Kind is a kind of file that some reader expects, and that is a mistake for the others.
@@ -59,29 +60,29 @@ var signatures = []struct {
 // patterns match the start of a tidy text, after its empty lines and comments.
 var patterns = []struct {
 	kind  Kind
-	start *regexp.Regexp
+	start lazy.Pattern
 	is    string
 }{
-	{other, regexp.MustCompile(`^-----BEGIN AGE ENCRYPTED FILE`), "encrypted with age" + decryptFirst},
-	{other, regexp.MustCompile(`^-----BEGIN PGP MESSAGE`), "encrypted with GnuPG" + decryptFirst},
-	{other, regexp.MustCompile(`^\$ANSIBLE_VAULT;`), "encrypted with Ansible Vault" + decryptFirst},
-	{other, regexp.MustCompile(`^\{\\rtf`), "rich text (RTF)" + exportAsText},
-	{other, regexp.MustCompile(`(?i)^<(!doctype html|html)`), "a web page (HTML): download the raw file"},
-	{other, regexp.MustCompile(`^LS0tLS1CRUdJTi`), "base64-encoded PEM: decode it with base64 -d"},
-	{PEM, regexp.MustCompile(`^-----BEGIN CONCLAVE CLUSTER SECRET`), "a cluster secret"},
-	{PEM, regexp.MustCompile(`^-----BEGIN CONCLAVE JOIN TOKEN`), "a join token"},
-	{PEM, regexp.MustCompile(`^-----BEGIN [A-Z ]*CERTIFICATE REQUEST`), "a PEM certificate request"},
-	{PEM, regexp.MustCompile(`^-----BEGIN CERTIFICATE`), "a PEM certificate"},
-	{PEM, regexp.MustCompile(`^-----BEGIN [A-Z ]*PRIVATE KEY`), "a PEM private key"},
-	{PEM, regexp.MustCompile(`^-----BEGIN X509 CRL`), "a PEM certificate revocation list"},
-	{PEM, regexp.MustCompile(`^-----BEGIN `), "a PEM file"},
-	{AgeKey, regexp.MustCompile(`^AGE-SECRET-KEY-`), "an age secret key (a backup key, host key or recovery key)"},
-	{AgePublicKey, regexp.MustCompile(`^age1[a-z0-9]{58}`), "an age public key"},
-	{Settings, regexp.MustCompile(`^(export +)?[A-Z][A-Z0-9]*_[A-Z0-9_]+=`), "an environment file (NAME=VALUE)"},
+	{other, lazy.Regexp(`^-----BEGIN AGE ENCRYPTED FILE`), "encrypted with age" + decryptFirst},
+	{other, lazy.Regexp(`^-----BEGIN PGP MESSAGE`), "encrypted with GnuPG" + decryptFirst},
+	{other, lazy.Regexp(`^\$ANSIBLE_VAULT;`), "encrypted with Ansible Vault" + decryptFirst},
+	{other, lazy.Regexp(`^\{\\rtf`), "rich text (RTF)" + exportAsText},
+	{other, lazy.Regexp(`(?i)^<(!doctype html|html)`), "a web page (HTML): download the raw file"},
+	{other, lazy.Regexp(`^LS0tLS1CRUdJTi`), "base64-encoded PEM: decode it with base64 -d"},
+	{PEM, lazy.Regexp(`^-----BEGIN CONCLAVE CLUSTER SECRET`), "a cluster secret"},
+	{PEM, lazy.Regexp(`^-----BEGIN CONCLAVE JOIN TOKEN`), "a join token"},
+	{PEM, lazy.Regexp(`^-----BEGIN [A-Z ]*CERTIFICATE REQUEST`), "a PEM certificate request"},
+	{PEM, lazy.Regexp(`^-----BEGIN CERTIFICATE`), "a PEM certificate"},
+	{PEM, lazy.Regexp(`^-----BEGIN [A-Z ]*PRIVATE KEY`), "a PEM private key"},
+	{PEM, lazy.Regexp(`^-----BEGIN X509 CRL`), "a PEM certificate revocation list"},
+	{PEM, lazy.Regexp(`^-----BEGIN `), "a PEM file"},
+	{AgeKey, lazy.Regexp(`^AGE-SECRET-KEY-`), "an age secret key (a backup key, host key or recovery key)"},
+	{AgePublicKey, lazy.Regexp(`^age1[a-z0-9]{58}`), "an age public key"},
+	{Settings, lazy.Regexp(`^(export +)?[A-Z][A-Z0-9]*_[A-Z0-9_]+=`), "an environment file (NAME=VALUE)"},
 }
 
 // preamble matches empty lines and comments at the start of a tidy text.
-var preamble = regexp.MustCompile(`^((#.*)?\n)*`)
+var preamble = lazy.Regexp(`^((#.*)?\n)*`)
 
 // A KindError says what a file is, and how to convert it if that is possible.
 type KindError struct {
@@ -107,9 +108,9 @@ func identify(data []byte) *KindError {
 		}
 	}
 	text := Tidy(data)
-	text = strings.TrimPrefix(text, preamble.FindString(text))
+	text = strings.TrimPrefix(text, preamble().FindString(text))
 	for _, p := range patterns {
-		if p.start.MatchString(text) {
+		if p.start().MatchString(text) {
 			return &KindError{p.kind, p.is}
 		}
 	}

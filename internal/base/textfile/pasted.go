@@ -2,10 +2,11 @@ package textfile
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // Web pages, word processors and chat programs replace characters of the
@@ -102,10 +103,10 @@ func TypographicEdge(value string) (rune, bool) {
 }
 
 // comment may match a # inside of quotes, too. At worst that hides a finding.
-var comment = regexp.MustCompile(`(^|[\s\p{Zs}])#.*`)
+var comment = lazy.Regexp(`(^|[\s\p{Zs}])#.*`)
 
 // WithoutComment returns a line without the comment that a # begins.
-func WithoutComment(line string) string { return comment.ReplaceAllString(line, "") }
+func WithoutComment(line string) string { return comment().ReplaceAllString(line, "") }
 
 // CheckPasted returns an error with the place of the first pasted character outside of comments, or nil.
 func CheckPasted(text string) error {

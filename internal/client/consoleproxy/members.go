@@ -9,13 +9,13 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
-	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/errcode"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/client"
 )
 
@@ -109,7 +109,7 @@ func (m *failoverTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 }
 
-var tokenErrors = regexp.MustCompile(`invalid auth token|auth store is old`)
+var tokenErrors = lazy.Regexp(`invalid auth token|auth store is old`)
 
 // rejectsToken reports whether a request was not executed because of its token.
 func rejectsToken(resp *http.Response) bool {
@@ -119,7 +119,7 @@ func rejectsToken(resp *http.Response) bool {
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorBytes)) // the page reports a truncated response
 	_ = resp.Body.Close()
 	resp.Body = io.NopCloser(bytes.NewReader(text))
-	return tokenErrors.Match(text)
+	return tokenErrors().Match(text)
 }
 
 // login returns the token, or a new one if it is the rejected one. It returns "" while authentication

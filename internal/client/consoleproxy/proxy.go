@@ -14,12 +14,12 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -41,7 +41,7 @@ const (
 	codeUnavailable        = 14
 )
 
-var selectsCluster = regexp.MustCompile(`--(endpoints|discovery-srv|discovery-dns)[ =]`)
+var selectsCluster = lazy.Regexp(`--(endpoints|discovery-srv|discovery-dns)[ =]`)
 
 // Options configure a Proxy.
 type Options struct {
@@ -74,7 +74,7 @@ func Start(ctx context.Context, o Options) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.Context == "" && !selectsCluster.MatchString(o.Flags) { // another shell may have another default
+	if o.Context == "" && !selectsCluster().MatchString(o.Flags) { // another shell may have another default
 		o.Flags = strings.TrimSpace("--endpoints " + term.ShellQuote(strings.Join(o.Cluster.Endpoints, ",")) + " " + o.Flags)
 	}
 

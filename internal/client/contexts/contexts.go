@@ -8,12 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
@@ -136,10 +136,10 @@ func (c *Context) files() []*string {
 	return []*string{&c.CACert, &c.Cert, &c.Key, &c.KeyPassphraseFile}
 }
 
-var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$`)
+var validName = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$`)
 
 func checkName(name string) error {
-	if !validName.MatchString(name) {
+	if !validName().MatchString(name) {
 		return fmt.Errorf("invalid context name %q: use up to 63 letters, digits and ._@-, starting with a letter or digit", name)
 	}
 	return nil

@@ -9,13 +9,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 )
@@ -26,7 +26,7 @@ var errChanged = errors.New("the key was not written, because it changed while y
 func IsBinary(value string) bool { return !utf8.ValidString(value) || strings.Contains(value, "\x00") }
 
 // extension matches the end of a key from which an editor can tell the syntax.
-var extension = regexp.MustCompile(`\.\w{1,10}$`)
+var extension = lazy.Regexp(`\.\w{1,10}$`)
 
 // An Editor is the user's side of an edit.
 type Editor struct {
@@ -53,7 +53,7 @@ func Key(ctx context.Context, opts *client.Options, key string, editor Editor) (
 	if err != nil {
 		return 0, err
 	}
-	file := filepath.Join(dir, "value"+extension.FindString(key))
+	file := filepath.Join(dir, "value"+extension().FindString(key))
 	if err := os.WriteFile(file, []byte(before), 0o600); err != nil {
 		return 0, errors.Join(err, os.RemoveAll(dir))
 	}

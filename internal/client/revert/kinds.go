@@ -1,9 +1,9 @@
 package revert
 
 import (
-	"regexp"
 	"strings"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
 )
 
@@ -117,9 +117,9 @@ var (
 )
 
 func withoutSuffix(pattern string) func(string) []string {
-	suffix := regexp.MustCompile(pattern)
+	suffix := lazy.Regexp(pattern)
 	return func(name string) []string {
-		if match := suffix.FindStringIndex(name); match != nil {
+		if match := suffix().FindStringIndex(name); match != nil {
 			return []string{name[:match[0]]}
 		}
 		return nil

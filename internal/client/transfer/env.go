@@ -4,9 +4,9 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"regexp"
 	"strings"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
@@ -15,10 +15,10 @@ var (
 	// envValue matches a single-quoted, double-quoted or unquoted value. envLine matches a blank line, a comment,
 	// or "[export] NAME=VALUE [# comment]", and captures the name and the value.
 	envValue   = `'[^']*'|"(?s:[^"\\]|\\.)*"|[^'"\s].*?`
-	envLine    = regexp.MustCompile(`^[ \t]*(?:#.*|(?:export[ \t]+)?([\w.-]+)[ \t]*=(?:[ \t]*(` + envValue + `))??(?:[ \t]+(?:#.*)?)?)?(?:\n|$)`)
+	envLine    = lazy.Regexp(`^[ \t]*(?:#.*|(?:export[ \t]+)?([\w.-]+)[ \t]*=(?:[ \t]*(` + envValue + `))??(?:[ \t]+(?:#.*)?)?)?(?:\n|$)`)
 	envEscapes = strings.NewReplacer(`\n`, "\n", `\r`, "\r", `\t`, "\t", `\"`, `"`, `\\`, `\`, `\$`, `$`)
 
-	envName, envWord = regexp.MustCompile(`^[A-Za-z_]\w*$`), regexp.MustCompile(`^[\w./:,@%+-]*$`)
+	envName, envWord = lazy.Regexp(`^[A-Za-z_]\w*$`), lazy.Regexp(`^[\w./:,@%+-]*$`)
 )
 
 func (s *Set) decodeEnv(in io.Reader) error {
@@ -28,7 +28,7 @@ func (s *Set) decodeEnv(in io.Reader) error {
 	}
 
 	for line := 1; text != ""; {
-		match := envLine.FindStringSubmatch(text)
+		match := envLine().FindStringSubmatch(text)
 		if match == nil {
 			return fmt.Errorf("line %d: expected NAME=VALUE, with any quotes around the whole value", line)
 		}
@@ -59,14 +59,14 @@ func (s *Set) encodeEnv(out *bufio.Writer) error {
 	for _, name := range s.names() {
 		value := s.Values[name]
 		quote := "'"
-		if envWord.MatchString(value) {
+		if envWord().MatchString(value) {
 			quote = ""
 		} else if strings.Contains(value, "'") {
 			quote = `"`
 		}
 
 		switch {
-		case !envName.MatchString(name):
+		case !envName().MatchString(name):
 			return fmt.Errorf("key %q is not a valid variable name; a JSON file can store any key", name)
 		case !isText(value), strings.Contains(value, "\r"), quote == `"` && strings.ContainsAny(value, "\"\\$`"):
 			return fmt.Errorf("the value of key %q is binary, or cannot be quoted portably; a JSON file can store any value", name)

@@ -10,10 +10,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
@@ -65,10 +65,12 @@ func formatOf(path string) string {
 	return directory
 }
 
-var otherFormat = regexp.MustCompile(`(?i)\.(tar|tgz|gz|bz2|xz|zst|zip|7z|db|txt|csv|xml|toml|ini|properties|jsonl)$`)
+var otherFormat = lazy.Regexp(`(?i)\.(tar|tgz|gz|bz2|xz|zst|zip|7z|db|txt|csv|xml|toml|ini|properties|jsonl)$`)
 
 // IsMisnamed reports whether the location is a directory whose name suggests a file, such as backup.tar.gz.
-func (l Location) IsMisnamed() bool { return l.Format == directory && otherFormat.MatchString(l.Path) }
+func (l Location) IsMisnamed() bool {
+	return l.Format == directory && otherFormat().MatchString(l.Path)
+}
 
 // Read reads all keys, or fails. It refuses a source without keys.
 func (l Location) Read(stdin io.Reader, opts Options) (s *Set, err error) {

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
@@ -60,11 +60,11 @@ func (s *Set) decodeYAML(in io.Reader) error {
 	return nil
 }
 
-var blankLine = regexp.MustCompile(`(?m)^[ \t]+$`)
+var blankLine = lazy.Regexp(`(?m)^[ \t]+$`)
 
 // version12 matches the directive %YAML 1.2 where it cannot be part of a value: at the start of the file or after
 // the end of a document ("..."), with only comments and other directives in between.
-var version12 = regexp.MustCompile(`((?:^|\n\.\.\.(?:[ \t].*)?\n)(?:[ \t]*(?:[#%].*)?\n)*%YAML[ \t]+)1\.2\b`)
+var version12 = lazy.Regexp(`((?:^|\n\.\.\.(?:[ \t].*)?\n)(?:[ \t]*(?:[#%].*)?\n)*%YAML[ \t]+)1\.2\b`)
 
 // parseYAML returns the documents that are not empty.
 func parseYAML(text string) (documents []*yaml.Node, err error) {
@@ -73,10 +73,10 @@ func parseYAML(text string) (documents []*yaml.Node, err error) {
 		switch err := d.Decode(&document); {
 		case errors.Is(err, io.EOF):
 			return documents, nil
-		case err != nil && version12.MatchString(text): // the library accepts only 1.1, and values stay as written in both
-			return parseYAML(version12.ReplaceAllString(text, "${1}1.1"))
-		case err != nil && blankLine.MatchString(text): // YAML refuses a tab on an empty line
-			return parseYAML(blankLine.ReplaceAllString(text, ""))
+		case err != nil && version12().MatchString(text): // the library accepts only 1.1, and values stay as written in both
+			return parseYAML(version12().ReplaceAllString(text, "${1}1.1"))
+		case err != nil && blankLine().MatchString(text): // YAML refuses a tab on an empty line
+			return parseYAML(blankLine().ReplaceAllString(text, ""))
 		case err != nil && strings.Contains(err.Error(), "anchor"): // it quotes the text, which may be a password
 			return nil, errors.New("a value is not a valid YAML alias; quote text that begins with * or &")
 		case err != nil:
@@ -105,14 +105,14 @@ func (s *Set) encodeYAML(out *bufio.Writer) error {
 }
 
 // A yamlWord needs no quotes, unless it is a yamlKeyword, which YAML 1.1 reads as a boolean or null.
-var yamlWord, yamlKeyword = regexp.MustCompile(`^[A-Za-z/][\w./-]*$`), regexp.MustCompile(`(?i)^(y|n|yes|no|on|off|true|false|null)$`)
+var yamlWord, yamlKeyword = lazy.Regexp(`^[A-Za-z/][\w./-]*$`), lazy.Regexp(`(?i)^(y|n|yes|no|on|off|true|false|null)$`)
 
 // yamlScalar returns text on one line. The library's encoder would lose leading line breaks and tabs.
 func yamlScalar(s string) string {
 	switch {
 	case !isText(s):
 		return binaryTag + " " + base64.StdEncoding.EncodeToString([]byte(s))
-	case yamlWord.MatchString(s) && !yamlKeyword.MatchString(s):
+	case yamlWord().MatchString(s) && !yamlKeyword().MatchString(s):
 		return s
 	}
 	return strconv.Quote(s) // YAML has all of Go's escapes

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
@@ -173,7 +173,7 @@ func (w *yamlWalker) sourceEntries(source *yaml.Node, depth int) ([]entry, error
 }
 
 // jsonLiteral matches what JSON writes without quotes.
-var jsonLiteral = regexp.MustCompile(`^(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?)$`)
+var jsonLiteral = lazy.Regexp(`^(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?)$`)
 
 // writeJSON writes a list, or a part of one. Scalars keep their spelling: 1.10 is that number, and 007 is a string.
 func (w *yamlWalker) writeJSON(out *strings.Builder, n *yaml.Node, depth int) error {
@@ -196,7 +196,7 @@ func (w *yamlWalker) writeJSON(out *strings.Builder, n *yaml.Node, depth int) er
 		out.WriteString("null")
 	case n.Tag == binaryTag:
 		out.Write(quoteJSON(markBinary(text)))
-	case n.Tag != "!!str" && jsonLiteral.MatchString(text):
+	case n.Tag != "!!str" && jsonLiteral().MatchString(text):
 		out.WriteString(text)
 	default:
 		out.Write(quoteJSON(text))

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/internal/autopilot"
 	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // UsesConsent reports whether a host without data runs as a candidate: it asks the discovered hosts
@@ -23,7 +23,7 @@ func UsesConsent(c Config) bool {
 }
 
 // ValidZone matches the values of --zone.
-var ValidZone = regexp.MustCompile(`^[A-Za-z0-9._/-]{0,63}$`)
+var ValidZone = lazy.Regexp(`^[A-Za-z0-9._/-]{0,63}$`)
 
 func (c Config) validateAutopilot() error {
 	const sources = "--discovery-dns, --discovery-exec, --discovery-srv or --initial-cluster"
@@ -32,7 +32,7 @@ func (c Config) validateAutopilot() error {
 	mayFormCluster := c.InitialClusterState != ClusterStateExisting && c.JoinTokenFile == ""
 
 	switch {
-	case !ValidZone.MatchString(c.Zone):
+	case !ValidZone().MatchString(c.Zone):
 		return fmt.Errorf("--zone %.80q: use up to 63 letters, digits, dots, slashes, hyphens and underscores, such as eu-west-1a", c.Zone)
 	case c.ClusterSize > autopilot.MaxSize:
 		return fmt.Errorf("--cluster-size %d is above the maximum of %d; most clusters need 3 or 5 voters", c.ClusterSize, autopilot.MaxSize)

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"path"
 	"reflect"
-	"regexp"
 	"strings"
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // Public returns the configuration for a bug report, with a line for each value that is set. It
@@ -45,9 +45,9 @@ func (c Config) WithoutSecrets(text []byte) []byte {
 
 // loggedKeys matches the fields of log lines that have users' keys: the log names the ranges of
 // watches.
-var loggedKeys = regexp.MustCompile(`"(key|range-end)":"(?:[^"\\]|\\.)*"`)
+var loggedKeys = lazy.Regexp(`"(key|range-end)":"(?:[^"\\]|\\.)*"`)
 
 // WithoutKeys returns the text of a log, in either format, with users' keys hidden.
 func WithoutKeys(log []byte) []byte {
-	return loggedKeys.ReplaceAll(log, []byte(`"$1":"***"`))
+	return loggedKeys().ReplaceAll(log, []byte(`"$1":"***"`))
 }

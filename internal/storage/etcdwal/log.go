@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // ErrDamaged: the log cannot be read to its end. This happens if the process was killed during
@@ -15,7 +16,7 @@ import (
 var ErrDamaged = errors.New("etcd's WAL is damaged or truncated")
 
 // fileName matches the name of a log file: a sequence number and the index of its first entry, in hex.
-var fileName = regexp.MustCompile(`^[0-9a-f]{16}-[0-9a-f]{16}\.wal$`)
+var fileName = lazy.Regexp(`^[0-9a-f]{16}-[0-9a-f]{16}\.wal$`)
 
 // Files returns the paths of etcd's log files in a directory, oldest first. It returns none if
 // the directory does not exist.
@@ -26,7 +27,7 @@ func Files(dir string) []string {
 	}
 	var paths []string
 	for _, e := range entries { // sorted by name
-		if fileName.MatchString(e.Name()) {
+		if fileName().MatchString(e.Name()) {
 			paths = append(paths, filepath.Join(dir, e.Name()))
 		}
 	}
@@ -223,11 +224,11 @@ func (l *Log) addRequest(at Entry, data []byte, after uint64) {
 }
 
 // attributesPath matches the v2 key that holds a member's name and client URLs, and captures the member's ID.
-var attributesPath = regexp.MustCompile(`^/0/members/([0-9a-f]{1,16})/attributes$`)
+var attributesPath = lazy.Regexp(`^/0/members/([0-9a-f]{1,16})/attributes$`)
 
 // addPublished updates l.Published if the request sets a member's attributes through the v2 API.
 func (l *Log) addPublished(request message) {
-	match := attributesPath.FindSubmatch(request.bytes(v2Path))
+	match := attributesPath().FindSubmatch(request.bytes(v2Path))
 	if match == nil || string(request.bytes(v2Method)) != "PUT" {
 		return
 	}

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/duration"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // Examples lists the forms of a time, for help texts.
@@ -19,20 +19,20 @@ var (
 	errSyntax = errors.New("use a time such as " + Examples)
 
 	// surroundingText matches what surrounds a time in a log or a message.
-	surroundingText = regexp.MustCompile(`^"|( \(revision \d+\))?"?[.,;]?$`)
-	unitWord        = regexp.MustCompile(`(second|sec|minute|min|hour|hr|day|week)s?`)
-	article         = regexp.MustCompile(`^an? `)
+	surroundingText = lazy.Regexp(`^"|( \(revision \d+\))?"?[.,;]?$`)
+	unitWord        = lazy.Regexp(`(second|sec|minute|min|hour|hr|day|week)s?`)
+	article         = lazy.Regexp(`^an? `)
 	// ambiguousDuration matches a sign, or a number without a unit.
-	ambiguousDuration = regexp.MustCompile(`[-+]|[\d.]( [\d.]|$)`)
+	ambiguousDuration = lazy.Regexp(`[-+]|[\d.]( [\d.]|$)`)
 	// monthsPattern matches a unit that is months in systemd, and would be minutes in lower case.
-	monthsPattern = regexp.MustCompile(`^\W*\d+ ?M\b`)
+	monthsPattern = lazy.Regexp(`^\W*\d+ ?M\b`)
 
 	// timePattern matches a time of day and its optional parts, in lower case.
-	timePattern = regexp.MustCompile(`^(?:([^:]+)[ t])?` + // date
+	timePattern = lazy.Regexp(`^(?:([^:]+)[ t])?` + // date
 		`(\d\d?:\d\d)(?:(:\d\d)(?:[.,]\d+)?)?(?: ?([ap]m)\b)?` + // hour and minute, second, AM or PM
 		` ?([a-z]+|[-+]\d\d(?::?\d\d)?|\S+ \([-+]\d\d:\d\d\))?` + // abbreviation, offset, or both as Format prints them
 		`( \d{4})?$`) // the year, where date(1) prints it
-	offsetPattern = regexp.MustCompile(`([-+]\d\d):?(\d\d)?\)?$`)
+	offsetPattern = lazy.Regexp(`([-+]\d\d):?(\d\d)?\)?$`)
 )
 
 // Parse parses a time in the past, and returns it in whole seconds, in the location of now. A time without a
@@ -103,13 +103,13 @@ func Ago(text string) (d time.Duration, relative bool) {
 		length = strings.TrimPrefix(length, "-")
 	}
 	// Shorten the units to their first letter: "an hour" becomes "1 h".
-	length = unitWord.ReplaceAllStringFunc(article.ReplaceAllString(length, "1 "), func(word string) string { return word[:1] })
+	length = unitWord().ReplaceAllStringFunc(article().ReplaceAllString(length, "1 "), func(word string) string { return word[:1] })
 	d, err := duration.Parse(strings.ReplaceAll(length, " ", ""))
-	return d, err == nil && !ambiguousDuration.MatchString(length) && !monthsPattern.MatchString(text)
+	return d, err == nil && !ambiguousDuration().MatchString(length) && !monthsPattern().MatchString(text)
 }
 
 func normalize(text string) string {
-	return surroundingText.ReplaceAllString(strings.ToLower(strings.Join(strings.Fields(text), " ")), "")
+	return surroundingText().ReplaceAllString(strings.ToLower(strings.Join(strings.Fields(text), " ")), "")
 }
 
 func parse(text string, now time.Time) (time.Time, error) {
@@ -121,7 +121,7 @@ func parse(text string, now time.Time) (time.Time, error) {
 		return t, nil
 	}
 
-	m := timePattern.FindStringSubmatch(text)
+	m := timePattern().FindStringSubmatch(text)
 	if m == nil {
 		return now, errSyntax
 	}
@@ -174,7 +174,7 @@ func fixedZone(name string) (*time.Location, error) {
 	if name == "z" || name == "utc" || name == "gmt" {
 		return time.UTC, nil
 	}
-	o := offsetPattern.FindStringSubmatch(name)
+	o := offsetPattern().FindStringSubmatch(name)
 	if o == nil {
 		return nil, nil
 	}

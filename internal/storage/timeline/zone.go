@@ -3,15 +3,16 @@ package timeline
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"strings"
 	"time"
 	_ "time/tzdata" // container images have no zone files
+
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // posixZone matches how a TZ in POSIX form begins, which package time checks less strictly than the C library.
 // Daylight saving time must have rules, because the default ones differ between systems.
-var posixZone = regexp.MustCompile(`^([A-Za-z]{3,}|<[-+\w]{3,}>)[-+]?([01]?\d|2[0-4])(:\d+){0,2}($|[A-Za-z<].*,)`)
+var posixZone = lazy.Regexp(`^([A-Za-z]{3,}|<[-+\w]{3,}>)[-+]?([01]?\d|2[0-4])(:\d+){0,2}($|[A-Za-z<].*,)`)
 
 // SetLocalZone sets time.Local to the zone of TZ if package time has not understood it, so that the process
 // reads and prints times as date(1) does. Call it at the start of main.
@@ -33,7 +34,7 @@ func loadZone(tz string) (*time.Location, bool) {
 	// nameless zone, which applies only if the footer is invalid.
 	file := "TZif" + strings.Repeat("\x00", 32) + "\x00\x00\x00\x01\x00\x00\x00\x01" + strings.Repeat("\x00", 7)
 	zone, err := time.LoadLocationFromTZData(tz, []byte(file+"\n"+tz+"\n"))
-	return zone, err == nil && posixZone.MatchString(tz) && zoneName(time.Unix(0, 0).In(zone)) != ""
+	return zone, err == nil && posixZone().MatchString(tz) && zoneName(time.Unix(0, 0).In(zone)) != ""
 }
 
 // checkZone fails if zone is the UTC that package time silently uses in place of a TZ that it cannot load.

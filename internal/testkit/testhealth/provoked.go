@@ -18,7 +18,7 @@ func Provoked(t testing.TB, code problem.Code, found ...health.Condition) {
 		if c.Code != code {
 			continue
 		}
-		if placeholder := health.Placeholder.FindString(c.Error()); placeholder != "" {
+		if placeholder := health.Placeholder().FindString(c.Error()); placeholder != "" {
 			t.Errorf("%s has no value for %s", code, placeholder)
 		}
 		return

@@ -3,7 +3,6 @@ package diagnosis
 import (
 	"fmt"
 	"io/fs"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host"
@@ -159,31 +159,31 @@ func duringRestore(c health.Condition) health.Condition {
 
 // The messages for a refused connection. A group is the address.
 var (
-	refusedClient = regexp.MustCompile(`dial tcp (\S+): connect: connection refused$`)
-	refusedPeer   = regexp.MustCompile(`\(https?://(\S+)\): connection refused$`)
-	refusedLink   = regexp.MustCompile(`\(dial .*: connection refused\)$`)
+	refusedClient = lazy.Regexp(`dial tcp (\S+): connect: connection refused$`)
+	refusedPeer   = lazy.Regexp(`\(https?://(\S+)\): connection refused$`)
+	refusedLink   = lazy.Regexp(`\(dial .*: connection refused\)$`)
 )
 
 // withListenAdvice adds the other cause of a connection that another host refuses: its member may be running, and
 // listen only on localhost.
 func withListenAdvice(c health.Condition) health.Condition {
-	if c.Code == health.LinkBroken.Code && refusedLink.MatchString(c.Message) { // that member is running
-		c.Message = refusedLink.ReplaceAllString(c.Message, "(connection refused)")
+	if c.Code == health.LinkBroken.Code && refusedLink().MatchString(c.Message) { // that member is running
+		c.Message = refusedLink().ReplaceAllString(c.Message, "(connection refused)")
 		c.Remedies = slices.Insert(slices.Clone(c.Remedies), 0, problem.Do("check that its --listen-peer-urls has that address, and not only localhost"))
 		return c
 	}
 
 	flag := "--listen-client-urls"
-	match := refusedClient.FindStringSubmatch(c.Message)
+	match := refusedClient().FindStringSubmatch(c.Message)
 	if c.Code == health.PeerStopped.Code {
 		flag = "--listen-peer-urls"
-		match = refusedPeer.FindStringSubmatch(c.Message)
+		match = refusedPeer().FindStringSubmatch(c.Message)
 	}
 	if match == nil || daemon.OnlyLocal([]string{"http://" + match[1]}) {
 		return c
 	}
 
-	c.Message = refusedClient.ReplaceAllString(c.Message, "connection refused")
+	c.Message = refusedClient().ReplaceAllString(c.Message, "connection refused")
 	c.Remedies = slices.Insert(slices.Clone(c.Remedies), 0, problem.Do("it is stopped, or its %s has only localhost", flag))
 	return c
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"sync"
 	"time"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -106,7 +106,7 @@ func etcdReport(ctx context.Context, s *connections, m *pb.Member, urls []string
 }
 
 // alarmPattern matches an alarm among the errors of a StatusResponse. Member ID 0 is left out.
-var alarmPattern = regexp.MustCompile(`(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)`)
+var alarmPattern = lazy.Regexp(`(?:memberID:\s*(\d+)\s+)?alarm:\s*(\w+)`)
 
 // translateStatus converts etcd's status of a member to a report.
 func translateStatus(name string, status *pb.StatusResponse) doctor.Member {
@@ -120,7 +120,7 @@ func translateStatus(name string, status *pb.StatusResponse) doctor.Member {
 	}
 
 	for _, text := range status.GetErrors() {
-		if match := alarmPattern.FindStringSubmatch(text); match != nil {
+		if match := alarmPattern().FindStringSubmatch(text); match != nil {
 			id, _ := strconv.ParseUint(match[1], 10, 64) // 0 if it is left out
 			r.Alarms = append(r.Alarms, match[2]+" of member "+printing.ID(id))
 			r.Corrupt = r.GetCorrupt() || match[2] == pb.AlarmType_CORRUPT.String() // in etcd, it stops all members

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,12 +12,13 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client/revert"
 )
 
 // namespaceName matches the RFC 1123 labels that Kubernetes accepts.
-var namespaceName = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
+var namespaceName = lazy.Regexp(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 
 const registryHint = "the API server's --etcd-prefix and a slash, usually --prefix /registry/"
 
@@ -27,7 +27,7 @@ func kubeNamespace(c *cli.Context) (string, error) {
 	name := c.String("kube-namespace")
 	switch {
 	case !c.IsSet("kube-namespace"):
-	case !namespaceName.MatchString(name):
+	case !namespaceName().MatchString(name):
 		return "", exit.Failf(exit.BadArgs, "invalid --kube-namespace %q: it is not the name of a namespace", name)
 	case !c.Bool("prefix") || !strings.HasSuffix(c.Args().First(), "/"):
 		return "", exit.Failf(exit.BadArgs, "--kube-namespace requires %s", registryHint)
