@@ -54,7 +54,7 @@ func renewalAdvice(path string, cert *x509.Certificate) string {
 	if nameErr == nil && name.User != auth.Root && request.Lifetime > certificate.ClientLifetime {
 		return "an administrator can replace it with conclave " + term.ShellJoin(ReplacementArgs(name.User, request.Lifetime))
 	}
-	return "run conclave cert renew " + term.ShellQuote(path)
+	return "run conclave cert renew " + term.ShellQuote(path) + "; if that is denied, ask an administrator for a new one"
 }
 
 func expiry(cert *x509.Certificate) string { return cert.NotAfter.UTC().Format(time.RFC3339) }

@@ -126,5 +126,15 @@ func LockNote(dir string) []byte {
 	return text[pidWidth:]
 }
 
+// IsUnlocked reports whether a directory has a lock file that no process holds. It is false if that is unknown.
+func IsUnlocked(dir string) bool {
+	f, err := os.Open(filepath.Join(dir, lockName))
+	if err != nil {
+		return false
+	}
+	defer CloseLocked(f) //nolint:errcheck // it was only read
+	return syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) == nil
+}
+
 // LockPath returns the lock file of a directory. It begins with the PID of the process that last held the lock.
 func LockPath(dir string) string { return filepath.Join(dir, lockName) }

@@ -35,8 +35,8 @@ func MemberFlags(c Config) problem.MemberFlags {
 			return nil
 		case args[0] == "recover":
 			return c.recoverFlags()
-		case args[0] == "restore" && c.source.file == "" && !has("--cancel"): // it needs all settings
-			return nil
+		case args[0] == "restore" && !has("--cancel"): // it needs all settings
+			return pathFlag("config-file", c.source.file)
 		case args[0] == "reset" || args[0] == "restore":
 			return c.resetFlags(has("--forget-cluster"))
 		}
@@ -45,7 +45,7 @@ func MemberFlags(c Config) problem.MemberFlags {
 }
 
 func (c Config) resetFlags(forgetsCluster bool) []string {
-	if c.source.file != "" {
+	if c.source.file != "" && c.hasAbsolutePaths() {
 		return pathFlag("config-file", c.source.file)
 	}
 
@@ -57,6 +57,12 @@ func (c Config) resetFlags(forgetsCluster bool) []string {
 		flags = append(flags, "--name", c.Name)
 	}
 	return flags
+}
+
+// hasAbsolutePaths reports whether the settings name the same files in every working directory.
+func (c Config) hasAbsolutePaths() bool {
+	isRelative := func(path string) bool { return path != "" && !filepath.IsAbs(path) }
+	return !slices.ContainsFunc([]string{c.WithDefaults().DataDir, c.WalDir, HostKeyFile(c)}, isRelative)
 }
 
 func (c Config) recoverFlags() []string {

@@ -13,8 +13,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/effect"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -52,6 +54,9 @@ func runAuthEnable(ctx context.Context, s *session.Session, cl *clientv3.Client)
 			if err = grantRoot(ctx, cl); err == nil {
 				_, err = cl.AuthEnable(ctx)
 			}
+		}
+		if errors.Is(err, rpctypes.ErrRootUserNotExist) && !cmdline.Strict(s.CLI.App) {
+			return problem.WithRemedies("no-root-user", err, problem.Do("add it; without --no-password, it gets a password").Run("user", "add", "root", "--role", "root", "--no-password"))
 		}
 		if err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
@@ -33,6 +34,7 @@ func (p *doctorTarget) screen(c *cli.Context, results []doctor.Result) doctorScr
 		dataDir := p.settings.Config.WithDefaults().DataDir
 		s.waiting = host.WaitingFor(dataDir)
 		s.restoring = host.DescribeRequest(dataDir) != ""
+		s.explainStopped(dataDir)
 	case p.settings == nil && !c.IsSet("endpoints"):
 		if s.waiting = session.LocalWaitReason(c); s.waiting != "" {
 			s.remarks = append(s.remarks, health.Condition{Message: "to check this host and its peers, run the doctor with the server's flags"})
@@ -92,6 +94,19 @@ func (s *doctorScreen) explainDenial(denial problem.Problem) {
 		if onlyDenied || r.State == doctor.Unknown {
 			s.results[i] = doctor.Result{Check: r.Check, Group: r.Group, State: doctor.Unknown, Note: reason}
 		}
+	}
+}
+
+// explainStopped says that this host's member has run, and is down now. No check fails for that, because the doctor
+// also runs before a start.
+func (s *doctorScreen) explainStopped(dataDir string) {
+	urls, _ := host.ClientURLs(dataDir) // a check reports an unreadable directory
+	s.stopped = len(urls) > 0 && s.waiting == "" && durable.IsUnlocked(dataDir)
+	if s.stopped {
+		s.causes = append(s.causes, health.Condition{
+			Message:  "The member on this host is not running.",
+			Remedies: []problem.Remedy{problem.Do("unless you have stopped it, read its log (with systemd: journalctl -u conclave), and start it")},
+		})
 	}
 }
 

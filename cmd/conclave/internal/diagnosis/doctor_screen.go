@@ -48,6 +48,7 @@ type doctorScreen struct {
 	verbose bool
 
 	restoring bool               // the host has a restore request
+	stopped   bool               // its member is not running
 	waiting   string             // what this host is waiting for
 	causes    []health.Condition // likely causes that no single check can see
 	remarks   []health.Condition // follow the checks
@@ -231,6 +232,8 @@ func (s doctorScreen) showVerdict(w io.Writer, shown, rest []screenEntry) error 
 		verdict = term.Warn.Text("Some checks could not run")
 	case s.waiting != "":
 		verdict = term.Warn.Text("No check failed, but this host is waiting")
+	case s.stopped:
+		verdict = term.Warn.Text("No check failed, but the member is not running")
 	case has(doctor.Warning):
 		verdict = term.Warn.Text("Passed with warnings")
 	}

@@ -43,11 +43,11 @@ func explainRepeatedAdd(s *session.Session, cl *clientv3.Client, name, peerURLs 
 	}
 
 	urls := strings.Join(m.GetPeerURLs(), ",")
-	flags := []string{
-		"--name", name, "--initial-cluster", initialCluster(list.Members, m.GetID(), name),
-		"--initial-advertise-peer-urls", urls, "--initial-cluster-state", "existing",
+	variables := []string{
+		"ETCD_NAME=" + name, "ETCD_INITIAL_CLUSTER=" + initialCluster(list.Members, m.GetID(), name),
+		"ETCD_INITIAL_ADVERTISE_PEER_URLS=" + urls, "ETCD_INITIAL_CLUSTER_STATE=existing",
 	}
-	start := problem.Do("start its host, with these flags besides its usual ones").RunOnHost(append([]string{"conclave"}, flags...)...)
+	start := problem.Do("start its host. With autopilot, it needs only the last of these settings; otherwise they replace its discovery").RunOnHost(variables...)
 	if path := s.CLI.String("join-token"); path != "" {
 		start = problem.Do("create its join token").Run("join-token", "create", "--member", name, "--peer-urls", urls, "--out", path)
 	}

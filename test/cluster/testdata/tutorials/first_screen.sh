@@ -38,6 +38,7 @@ backed_up() { on infra1 conclave status | expect restorable; }
 again backed_up
 kill "$(cat "$HOSTS/infra1/pid")"
 wait $server || true
+screen infra1 "conclave doctor $restored" | expect 'The member on this host is not running'
 on infra1 conclave restore --yes --restore-cas keep $restored
 for command in status "doctor $restored"; do
 	screen infra1 "conclave $command" | expect 'or its start has failed: see its log'
