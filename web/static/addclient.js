@@ -46,7 +46,7 @@ function accessWarning(cluster, request) {
   if (names.includes('root')) return null;
   if (!roles.some(role => role.permissions || role.rights)) return notice('warn', `The certificate will give no access to keys, because user ${request.name} has no permissions.`);
   const renews = role => role.rights?.some(right => right === 'renew' || right.startsWith('issue client'));
-  return !roles.some(renews) && notice('warn', `User ${request.name} cannot renew its certificate, because none of its roles has the right renew.`);
+  return !roles.some(renews) && notice('warn', `User ${request.name} cannot renew its certificate, because its roles lack the right “renew”.`);
 }
 
 function prefixRows() {

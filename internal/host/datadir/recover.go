@@ -229,8 +229,8 @@ func (d *Dir) finishRecovery(staged *Dir) error {
 	return d.recoverySwap(id.Recovered.Kept).finish()
 }
 
-// restoreDatabaseCommand returns the command that makes a new data directory from this one's database. Whoever reports
-// the error adds the member's name and URLs, with config.MemberFlags.
+// restoreDatabaseCommand returns the command that makes a new data directory from this one's database. The server adds
+// the member's name and URLs, with config.MemberFlags.
 func (d *Dir) restoreDatabaseCommand() string {
 	dir, _ := filepath.Abs(d.Path) // it fails only without a working directory, in which a relative path does not work either
 	return term.ShellJoin([]string{"conclave", "snapshot", "restore", At(dir, "").StatePath(), "--skip-hash-check", "--data-dir", dir + ".restored"})

@@ -202,7 +202,7 @@ func (a *admission) warnAboutAccess() {
 	default:
 		role := a.roles[0]
 		remedy := problem.Do("to let all users of role %q renew theirs", role).Run(withOperands([]string{"role", "grant-right"}, role, "renew")...)
-		warn(problem.New("cannot-renew", "user %q cannot renew its certificate, because none of its roles has the right renew", a.user).With(remedy))
+		warn(problem.New("cannot-renew", "user %q cannot renew its certificate, because its roles lack the right \"renew\"", a.user).With(remedy))
 	}
 
 	if !a.before.Auth.Enabled() && !c.Bool("dry-run") { // its findings say so
