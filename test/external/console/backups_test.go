@@ -41,7 +41,7 @@ func TestBackups_restorablePoint(t *testing.T) {
 	await("the change to be shipped", func(revision string, _ bool) bool { return revision == "2" })
 	p := sharedBrowser(t).open(t, m.url+"/console/#backups")
 	p.awaitText("now (revision 2)", "confirmed", "conclave restore "+store+" --dry-run")
-	if size := regexp.MustCompile(`(?i)snapshot size\s+[\d.]+ [KM]iB`); !size.MatchString(p.text()) {
+	if size := regexp.MustCompile(`(?i)snapshot size\s+[\d.]+ [kM]B`); !size.MatchString(p.text()) {
 		t.Errorf("the page lacks the size of the snapshot:\n%s", p.text())
 	}
 	p.runOfferedCommand(t.TempDir(), "main")
