@@ -45,7 +45,8 @@
 // model_test.go, and the invariants are in invariants_test.go. outsiders_test.go says which hosts
 // may start without their data. Add the action to a sequence in longRegressions too: a run with
 // -sequences fails unless every action ran, except when -first or -run selects a part of it. Choose a
-// weight with which the action runs at least once in 15 sequences, which a run of 300 or more requires.
+// weight with which the action runs at least once in 15 sequences, which a run of 300 or more requires. If its
+// precondition is too rare for that, add more sequences to longRegressions.
 //
 // The package has only tests, and they run only on Linux. It knows the product by its commands and
 // its HTTP API. Each sequence owns its processes, and one writing goroutine per host.

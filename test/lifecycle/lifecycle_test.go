@@ -101,6 +101,24 @@ var longRegressions = map[string]string{
 	"volumes":                "form 3; move-directory m1; foreign-database m2; foreign-log m3; roll-back-volume m1; renumber-all; reset m2",
 	"volumesWithAutopilot":   "form-with-autopilot; move-directory m1; foreign-database m2; foreign-log m3; roll-back-volume m1",
 	"wipedFounder":           "form 1; add m2; stop m2; wipe m1; start-outsider m1; watch-outsiders; start m2; recover",
+
+	// These actions need two or three others first, so random sequences seldom combine them with anything else.
+	"rareKeyAfterRotation":      "form 3; new-recovery-key; issue alice; rotate-ca; back-up; restore-with-recovery-key; renew alice; rotate-secret; back-up; restore-with-recovery-key",
+	"rareKeyAfterEviction":      "form 3; new-recovery-key; evict m3; back-up; restore-with-recovery-key; issue bob; back-up; restore-on-same-hosts; restore-with-recovery-key",
+	"rareKeyAfterAdoption":      "form-by-adoption plaintext; new-recovery-key; enable-auth; issue alice; back-up; revoke alice; restore-with-revocations; back-up; restore-with-recovery-key",
+	"rareKeyAfterRecovery":      "form 3; new-recovery-key; back-up; wipe-all-but m1; recover; restore-with-recovery-key; back-up; restore-then-former-database; restore-with-recovery-key",
+	"rareKeyWithLogins":         "form 1; enable-logins alice; new-recovery-key; back-up; narrow-rule alice; restore-with-revocations; back-up; restore-on-same-hosts; restore-with-recovery-key",
+	"rareKeyWithAutopilot":      "form-with-autopilot; new-recovery-key; back-up; replace-host m1; restore-with-recovery-key; back-up; restore-with-revocations; restore-with-recovery-key",
+	"rareKeyWithoutSecret":      "form 3; new-recovery-key; forget-secret; back-up; restore-on-same-hosts; restore-with-recovery-key; issue alice; back-up; restore-with-recovery-key",
+	"rareConflictTwice":         "form 1; enable-backups; copy-disks; issue alice; roll-back-disks; follow-conflict; copy-disks; revoke alice; roll-back-disks; follow-conflict",
+	"rareConflictAndRotation":   "form 3; enable-backups; issue alice; copy-disks; rotate-ca; roll-back-disks; follow-conflict; copy-disks; renew alice; roll-back-disks; follow-conflict",
+	"rareConflictAndUsers":      "form 1; enable-auth; enable-backups; issue bob; copy-disks; delete-user bob; roll-back-disks; follow-conflict; copy-disks; revoke-user root; roll-back-disks; follow-conflict",
+	"rareConflictWithAutopilot": "form-with-autopilot; enable-backups; copy-disks; roll-back-disks; follow-conflict; drill declared; copy-disks; roll-back-disks; follow-conflict",
+	"rareConflictAfterAdoption": "form-by-adoption auto-tls; enable-backups; stop m2; wipe-all-but m2; recover; follow-conflict",
+	"rareClonesWithUsers":       "form 3; enable-auth; clone m1; start-clones; accept-copy m1; clone m2; separate-clone m2; clone m3; accept-copy m3",
+	"rareClonesWithBackups":     "form 3; enable-backups; clone m2; start-clones; accept-copy m2; clone m1; start-clones; separate-clone m1",
+	"rareClonesAfterRestore":    "form 3; back-up; restore-keep-cas 3; clone m3; accept-copy m3; clone m1; start-clones; separate-clone m1; copy-directory m2; roll-back m2",
+	"rareClonesAfterAdoption":   "form-by-adoption plaintext; clone m1; accept-copy m1; renumber m2; clone m2; start-clones; accept-copy m2",
 }
 
 func includesLongRegressions() bool { return *sequences > 0 && *first == 1 }
