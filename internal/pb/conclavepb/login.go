@@ -7,13 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
-
-	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // The defaults of a login rule.
@@ -34,12 +33,12 @@ const (
 	maxLoginCA       = 32 << 10
 )
 
-var loginRuleName = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$`)
+var loginRuleName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,62}$`)
 
 // Complete fills in the defaults of a rule, and returns an error if the rule is invalid. It must be called
 // before the rule enters the log.
 func (r *LoginRule) Complete() error {
-	if !loginRuleName().MatchString(r.GetName()) {
+	if !loginRuleName.MatchString(r.GetName()) {
 		return fmt.Errorf("invalid rule name %.70q: use up to 63 letters, digits and ._@-, starting with a letter or digit", r.GetName())
 	}
 

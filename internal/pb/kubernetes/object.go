@@ -5,10 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/conclave-kv/conclave/internal/base/lazy"
 )
 
 // An Object is the identity of a stored object, and what it depends on.
@@ -78,7 +77,7 @@ func Read(key string, value []byte) Object {
 const Unencrypted = "identity"
 
 // timestampedKey matches a key whose name has the colons of a time, as in k3s. Nothing else shows where a name ends.
-var timestampedKey = lazy.Regexp(`^([^:]+:[^:]+:[^:]*T\d\d:\d\d:\d\d(?:Z|[+-]\d\d:\d\d)):`)
+var timestampedKey = regexp.MustCompile(`^([^:]+:[^:]+:[^:]*T\d\d:\d\d:\d\d(?:Z|[+-]\d\d:\d\d)):`)
 
 // EncryptionKey names what the API server needs to read a value: PROVIDER:VERSION:NAME, such as aescbc:v1:key1.
 // With the provider kms, the name is that of the plugin.
@@ -88,7 +87,7 @@ func EncryptionKey(value []byte) string {
 		return Unencrypted
 	}
 
-	if name := timestampedKey().FindSubmatch(rest); name != nil {
+	if name := timestampedKey.FindSubmatch(rest); name != nil {
 		return string(name[1])
 	}
 	parts := bytes.SplitN(rest, []byte(":"), 4)
