@@ -126,11 +126,11 @@ func LockNote(dir string) []byte {
 	return text[pidWidth:]
 }
 
-// IsUnlocked reports whether a directory has a lock file that no process holds. It is false if that is unknown.
+// IsUnlocked reports whether no process holds the lock of a directory. It is false if that is unknown.
 func IsUnlocked(dir string) bool {
 	f, err := os.Open(filepath.Join(dir, lockName))
 	if err != nil {
-		return false
+		return errors.Is(err, os.ErrNotExist) // a clean stop removes the file
 	}
 	defer CloseLocked(f) //nolint:errcheck // it was only read
 	return syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) == nil
