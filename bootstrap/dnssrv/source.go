@@ -130,7 +130,7 @@ func (s *Source) records(ctx context.Context, flagValue string) ([]SRV, error) {
 				"publish %s, or start without --cluster-secret-file and --peer-cert-file", flagValue, otherName, s.service())
 		}
 		return nil, bootstrap.Refusef("--discovery-srv %s has only TLS records (%s), but TLS is off: "+
-			"copy the cluster secret to this host (--cluster-secret-file), or set --peer-cert-file and --peer-key-file", flagValue, otherName)
+			"copy the cluster secret to this host and set --cluster-secret-file, or set --peer-cert-file and --peer-key-file", flagValue, otherName)
 	}
 
 	return nil, fmt.Errorf("no SRV record %s (%s); publish one for each member, or correct --discovery-srv", s.service(), reason(err))

@@ -250,7 +250,7 @@ func TestSource_tlsRecordsWithoutTLS(t *testing.T) {
 		t.Errorf("not refused: %v", err)
 	}
 	wantErrorContains(t, err, "--discovery-srv example.com has only TLS records (_etcd-server-ssl._tcp.example.com), but TLS is off",
-		"copy the cluster secret to this host (--cluster-secret-file), or set --peer-cert-file and --peer-key-file")
+		"copy the cluster secret to this host and set --cluster-secret-file, or set --peer-cert-file and --peer-key-file")
 }
 
 // A server failure for one kind of record does not mean that only the other kind exists.

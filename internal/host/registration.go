@@ -123,7 +123,8 @@ func (g registration) choose() (registrant.Member, error) {
 		return g.defaults, nil
 	}
 	if !config.RegistersFromHost(g.flags) {
-		return g.defaults, g.checkReachable("set " + urlFlags + ", or copy the cluster secret to " + config.DefaultClusterSecretFile + "; then restart")
+		return g.defaults, g.checkReachable("set " + urlFlags + ", or copy the cluster secret to " + config.DefaultClusterSecretFile +
+			" (--cluster-secret-file); then restart")
 	}
 
 	m := g.defaults

@@ -57,7 +57,7 @@ again admin infra1 user list | expect alice
 
 # An eviction revokes what was obtained on the evicted host, and nothing else. The caller has no certificate to lose.
 for n in 1 2; do
-	again admin infra$n cert issue issued$n --out "$HOSTS/hub/issued$n" | expect "--endpoints https://10.0.1.1$n:2379"
+	again admin infra$n cert issue issued$n --out "$HOSTS/hub/issued$n" | expect "https://10.0.1.1$n:2379/metrics"
 	admin infra$n join-token create --user joined$n --out "$HOSTS/hub/$n.token"
 	again on hub conclave cert request --join-token-file $n.token --out joined$n --endpoints https://10.0.1.10:2379
 done
