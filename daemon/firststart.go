@@ -39,6 +39,7 @@ func (g *peerGate) registerFirstStart(ctx context.Context) error {
 		return fmt.Errorf("start of member %s (%s): %w", g.host.ID.Name, hex(g.host.ID.MemberID), g.explainRefusal(err))
 	}
 
+	g.recorded.Store(true)
 	g.wg.Go(func() { announcement.TellAll(g.ctx) })
 	return g.awaitMatchingPeers(ctx)
 }

@@ -23,7 +23,9 @@ type peerGate struct {
 	claims *raftstore.Claims
 	// founding is set while a member with a restored or converted database waits for the other initial
 	// members, which may have none.
-	founding   atomic.Bool
+	founding atomic.Bool
+	// recorded is set once a majority has recorded this member's first start.
+	recorded   atomic.Bool
 	newerPeers newerPeers
 }
 
@@ -117,8 +119,13 @@ func (g *peerGate) rejoinAdvice() string {
 // After the first start, it refuses members of the cluster that this one was restored from. The mesh cannot
 // recognize them until the restored cluster has its own ID, and with their longer logs they would win
 // elections.
+//
+// Hosts that have agreed on a restore do not wait for each other to load their databases. By the time that a slow one
+// has, the others may serve, and may have added a standby.
 func (g *peerGate) checkIncarnation(h mesh.Hello) error {
-	founding := !g.host.ID.Joining && !g.ranBefore && g.openedMachine.Load() == nil
+	restoredTogether := g.host.ID.Restore.ByAgreement() && g.recorded.Load()
+	firstStart := !g.host.ID.Joining && !g.ranBefore && g.openedMachine.Load() == nil
+	founding := firstStart && !restoredTogether
 	switch {
 	case h.Incarnation == "":
 		return nil
