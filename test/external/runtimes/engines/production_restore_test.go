@@ -39,6 +39,11 @@ func TestSystemd_restoreWithStaticList(t *testing.T) {
 		t.Fatalf("the snapshot has replaced newer backups without a question: %v", refusal)
 	}
 	p.restore(p.members, "/srv/etcd.db "+confirmation)
+	p.members[0].Until(timeout, "{ conclave status || true; } | tr -s ' \\n' ' ' | grep 'changes that this cluster lacks'")
+
+	for _, h := range p.members { // as the warning advises
+		h.Run("sed -i 's|" + guideBucket + "|&-from-etcd|' " + settingsFile + "; systemctl restart conclave")
+	}
 	p.members[0].Until(timeout, allHealthy)
 	p.wantNoKey()
 	p.members[0].Run("conclave cert issue root --save-context restored")
@@ -76,7 +81,8 @@ func TestSystemd_restoreWithStandbyAndForgottenHost(t *testing.T) {
 	}
 
 	p.stop(others)
-	forgotten[0].Until(timeout, "! conclave status")
+	// Until the member has noticed that its leader is gone, restore refuses to run beside it.
+	forgotten[0].Until(timeout, "{ conclave status || true; } | grep -E '^"+forgotten[0].Name+" +voter +no leader'")
 	p.restore(others, "")
 	for _, h := range others {
 		h.Until(timeout, "{ conclave status || true; } 2>&1 | grep 'the old cluster still runs'")
@@ -84,7 +90,7 @@ func TestSystemd_restoreWithStandbyAndForgottenHost(t *testing.T) {
 
 	p.stop(forgotten)
 	p.restore(forgotten, "")
-	p.workstation.Until(timeout, allHealthy)
+	p.awaitHealthy()
 	p.wantNoKey()
 	expect(t, p.workstation, "conclave get --print-value-only state", "forgotten")
 }
@@ -168,8 +174,13 @@ func (p production) refuseHiddenBackups() {
 func (p production) restoreAll(flags string) {
 	p.stop(p.members)
 	p.restore(p.members, flags)
-	p.workstation.Until(timeout, allHealthy)
+	p.awaitHealthy()
 	p.wantNoKey()
+}
+
+// awaitHealthy waits until every host is a healthy member. A standby counts, because it becomes a learner.
+func (p production) awaitHealthy() {
+	p.workstation.Until(timeout, fmt.Sprintf("conclave status | grep 'Healthy: %d of %[1]d members, tolerates 1 failure'", len(p.members)))
 }
 
 func (p production) stop(members []*hosts.Host) {
@@ -207,5 +218,5 @@ func (p production) recoverQuorum() {
 	for _, h := range p.members {
 		h.Run("systemctl start --no-block conclave")
 	}
-	p.workstation.Until(timeout, allHealthy)
+	p.awaitHealthy()
 }
