@@ -384,3 +384,17 @@ func TestCounts_operations(t *testing.T) {
 		t.Errorf("counted %v, want %v", got, want)
 	}
 }
+
+// The queue of a compaction must not keep replaced entries, and their lists of revisions, in memory.
+func TestStaleKeys_postponedKeyDropsItsOldEntry(t *testing.T) {
+	f := newFixture(t, Options{})
+	listed := f.put("k", "1").root.get([]byte("k"))
+	current := f.put("k", "2").root.get([]byte("k"))
+
+	var stale staleKeys
+	stale.add(listed)
+	stale.postponeFirst(current)
+	if stale.at(0).e != current || listed == current {
+		t.Error("the queue keeps the entry that was listed")
+	}
+}

@@ -201,3 +201,24 @@ func TestView_pageAtOldRevisionReadsFewLeaves(t *testing.T) {
 		})
 	}
 }
+
+func TestRange_keysOnlyAtOldRevisionCopiesNoRecord(t *testing.T) {
+	const keys = 500
+	f := newFixtureOf(t, Options{}, true)
+	for i := range 2 * keys {
+		f.put(fmt.Sprintf("k%04d", i%keys), "value")
+	}
+	f.settle()
+
+	v := f.s.View()
+	request := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), Revision: 1 + keys, KeysOnly: true}
+	allocations := testing.AllocsPerRun(3, func() {
+		resp, err := v.Range(request)
+		if err != nil || len(resp.Kvs) != keys || resp.Kvs[keys-1].ModRevision != 1+keys {
+			t.Fatalf("%v, %v", resp, err)
+		}
+	})
+	if allocations > keys/2 {
+		t.Errorf("%.0f allocations for %d keys", allocations, keys)
+	}
+}
