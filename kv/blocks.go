@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/storage/digest"
+	"github.com/conclave-kv/conclave/internal/storage/readahead"
 )
 
 // A checksummed file has a digest for each block of main revisions that has records. The digest covers
@@ -80,6 +81,7 @@ type visitor func(r revision, id, stored []byte) (more bool, err error)
 type walker struct {
 	last        revision
 	found, want digest.Sum
+	ahead       readahead.Window
 }
 
 // walk calls visit for the records from a revision on, in order. In a checksummed file it also verifies
@@ -116,6 +118,7 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 
 	// After visit has stopped, a verifying walk still reads to the end of the block, to complete its digest.
 	for ; id != nil; id, stored = c.Next() {
+		w.ahead.Reach(stored)
 		r, err := parseRevKey(id)
 		if err == nil && verify && !last.before(r) {
 			err = damagedRecord(r, "is out of order")
@@ -133,7 +136,7 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 			more, err = visit(r, id, stored)
 		}
 		if errors.Is(err, errStopIteration) {
-			*w = walker{last: last, found: found, want: digestOf(tx, block)}
+			*w = walker{last: last, found: found, want: digestOf(tx, block), ahead: w.ahead}
 			return nil
 		}
 		if err != nil || (!more && !verify) {
@@ -186,11 +189,42 @@ func WalkRecords(tx *bbolt.Tx, after []byte, visit func(id, stored []byte) (more
 	if err != nil {
 		return err
 	}
-	err = new(walker).walk(tx, from, func(int64) error { return nil }, func(_ revision, k, v []byte) (bool, error) { return visit(k, v) })
+	return new(walker).walkFile(tx, from, func(_ revision, k, v []byte) (bool, error) { return visit(k, v) })
+}
+
+// walkFile is walk for a file whose pages are checked.
+func (w *walker) walkFile(tx *bbolt.Tx, from revision, visit visitor) error {
+	err := w.walk(tx, from, func(int64) error { return nil }, visit)
 	if err != nil && digest.Enabled(tx) {
 		return asDamage(err)
 	}
 	return err
+}
+
+// A RecordWalk reads the key bucket as WalkRecords does, but in steps with a transaction each. A block can have
+// hundreds of megabytes, and each call of WalkRecords would read all of its IDs again. The zero value begins with
+// the first record.
+type RecordWalk struct {
+	walker walker
+	from   revision
+}
+
+// Step calls visit for the next records, until visit declines one by returning false. The next Step begins with that
+// record. The walk is verified only when a Step has reported that there are no more. Errors as for WalkRecords.
+func (w *RecordWalk) Step(tx *bbolt.Tx, visit func(id, stored []byte) (taken bool, err error)) (more bool, err error) {
+	err = w.walker.walkFile(tx, w.from, func(r revision, id, stored []byte) (bool, error) {
+		taken, err := visit(id, stored)
+		switch {
+		case err != nil:
+			return false, err
+		case !taken:
+			more = true
+			return false, errStopIteration
+		}
+		w.from = r.successor()
+		return true, nil
+	})
+	return more, err
 }
 
 // WalkStep returns how many records one of several calls of WalkRecords should visit.

@@ -6,8 +6,6 @@ import (
 	"hash/crc32"
 
 	"go.etcd.io/bbolt"
-
-	"github.com/conclave-kv/conclave/internal/storage/readahead"
 )
 
 // A Hash is the checksum of a history. It equals etcd's HashKV of the same history.
@@ -120,7 +118,6 @@ type hasher struct {
 	sum    hash.Hash32
 	last   revision // newest record examined
 	buf    []byte   // reused
-	ahead  readahead.Window
 	walker walker
 }
 
@@ -159,7 +156,6 @@ func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 			return false, errStopIteration
 		}
 
-		h.ahead.Reach(stored)
 		enc, err := records.plain(r, stored, h.buf)
 		// Reuse the buffer, unless enc points into the database file.
 		if err == nil && !isSuffix(enc, stored) {

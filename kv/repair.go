@@ -5,8 +5,6 @@ import (
 	"fmt"
 
 	"go.etcd.io/bbolt"
-
-	"github.com/conclave-kv/conclave/internal/storage/readahead"
 )
 
 // ReadRecord returns the verified record with an ID in its plain form, from memory if it is there. So it may
@@ -59,6 +57,11 @@ func (s *Store) Scrub(after []byte) (next []byte, bytesRead int, damaged []*Dama
 		return nil, 0, nil, err
 	}
 
+	w := s.scrubbing.Swap(nil)
+	if continues := w != nil && w.last.successor() == from; !continues {
+		w = new(walker)
+	}
+
 	err = s.read(func(tx *bbolt.Tx) error {
 		records := s.reader(tx)
 		remaining := stepRecords(tx, from)
@@ -66,10 +69,13 @@ func (s *Store) Scrub(after []byte) (next []byte, bytesRead int, damaged []*Dama
 			return err
 		}
 
-		var ahead readahead.Window
-		var buf []byte
-		return new(walker).walk(tx, from, s.check, func(r revision, id, stored []byte) (bool, error) {
-			ahead.Reach(stored)
+		var buf, last []byte
+		return w.walk(tx, from, s.check, func(r revision, id, stored []byte) (bool, error) {
+			if bytesRead >= chunkBytes || remaining == 0 {
+				next = bytes.Clone(last)
+				return false, errStopIteration
+			}
+
 			plain, err := records.plain(r, stored, buf)
 			if d := valueDamageIn(err); d != nil {
 				damaged = append(damaged, d)
@@ -84,14 +90,15 @@ func (s *Store) Scrub(after []byte) (next []byte, bytesRead int, damaged []*Dama
 
 			bytesRead += len(id) + len(stored)
 			remaining--
-			if bytesRead >= chunkBytes || remaining == 0 {
-				next = bytes.Clone(id)
-			}
-			return next == nil, nil
+			last = id
+			return true, nil
 		})
 	})
 	if err != nil {
 		return nil, bytesRead, nil, err
+	}
+	if next != nil {
+		s.scrubbing.Store(w)
 	}
 
 	for _, d := range damaged {

@@ -5,8 +5,6 @@ import (
 	"sort"
 
 	"go.etcd.io/bbolt"
-
-	"github.com/conclave-kv/conclave/internal/storage/readahead"
 )
 
 // replayLimits bound one step of reading history.
@@ -194,12 +192,10 @@ func (r *replayer) records() error {
 // file reads the records in the file before revision before.
 func (r *replayer) file(tx *bbolt.Tx, before int64) error {
 	records := r.view.st.reader(tx)
-	var ahead readahead.Window
 	return new(walker).walk(tx, revision{main: r.last + 1}, r.view.st.check, func(rev revision, _, stored []byte) (bool, error) {
 		if rev.main >= before || !r.fits(rev) {
 			return false, nil
 		}
-		ahead.Reach(stored)
 		enc, err := records.copyOf(rev, stored, true)
 		return r.add(rev, enc, err)
 	})

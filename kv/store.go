@@ -114,7 +114,8 @@ type Store struct {
 	writing   atomic.Bool  // a batch is open
 	pinned    pinnedRevisions
 	hashes    compactionHashes
-	records   Decompressor // for what is read from the file
+	scrubbing atomic.Pointer[walker] // where the last step of Scrub has paused
+	records   Decompressor           // for what is read from the file
 	// checksummed only decides how errors are reported. What is verified depends on the file alone.
 	checksummed atomic.Bool
 

@@ -13,7 +13,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
-	"github.com/conclave-kv/conclave/internal/storage/readahead"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -58,19 +57,19 @@ type Defrag struct {
 	m       *Machine
 	f       *stateFile
 	dst     *bbolt.DB
-	info    os.FileInfo // of the new file
-	buckets [][]byte    // of the buckets that are left to copy
-	lastKey []byte      // last key copied from the first of them; nil: none
-	done    bool        // the new file was put in place, or Abort was called
-	size    int64       // bytes in use when it began
-	txn     uint64      // ID of the new file's last transaction, once it is complete
+	info    os.FileInfo   // of the new file
+	buckets [][]byte      // of the buckets that are left to copy
+	lastKey []byte        // last key copied from the first of them; nil: none
+	keys    kv.RecordWalk // takes the place of lastKey in the key bucket
+	done    bool          // the new file was put in place, or Abort was called
+	size    int64         // bytes in use when it began
+	txn     uint64        // ID of the new file's last transaction, once it is complete
 
 	checksummed bool         // the new file has checksums
 	pendingSets []*changeSet // taken from the old file, and not written yet
 
 	compressor   *kv.Compressor // for the new file; nil: it gets plain values
 	decompressor kv.Decompressor
-	ahead        readahead.Window
 }
 
 // defragChanges are the change sets that were committed since the last step of a defragmentation.

@@ -36,7 +36,7 @@ func (p *progress) reached(l defragLimits) bool {
 // copy writes the next records of the old file to the new one.
 func (d *Defrag) copy(from, to *bbolt.Tx) (copied int, err error) {
 	var p progress
-	// d.names[0] and d.after are the bucket and key at which the next step resumes.
+	// d.buckets[0] and d.lastKey are the bucket and key at which the next step resumes.
 	for ; len(d.buckets) > 0; d.buckets, d.lastKey = d.buckets[1:], nil {
 		name := d.buckets[0]
 		copyRecords := d.copyBucket
@@ -62,18 +62,16 @@ func (d *Defrag) copyKeys(from, to *bbolt.Tx, p *progress) (more bool, err error
 	}
 
 	records := kv.NewRecordReader(from, &d.decompressor)
-	err = kv.WalkRecords(from, d.lastKey, func(id, stored []byte) (bool, error) {
-		if more = p.reached(d.m.defrag); more {
+	more, err = d.keys.Step(from, func(id, stored []byte) (bool, error) {
+		if p.reached(d.m.defrag) {
 			return false, nil
 		}
 		if err := checkRecord(from, kv.BucketKey, id, stored); err != nil {
 			return false, err
 		}
 
-		d.ahead.Reach(stored)
 		size, err := w.Copy(records, id, stored)
 		p.add(len(id)+len(stored), len(id)+size)
-		d.lastKey = append(d.lastKey[:0], id...)
 		return true, err
 	})
 	if err != nil {

@@ -44,7 +44,7 @@ type fingerprinter struct {
 	Fingerprint
 	keys   *kv.View
 	values kv.Decompressor
-	after  []byte // ID of the last record that was read
+	walk   kv.RecordWalk
 	done   bool
 }
 
@@ -54,11 +54,9 @@ func (p *fingerprinter) add(bucket, k, v []byte) { p.Buckets[string(bucket)] += 
 func (p *fingerprinter) nextKeys(tx *bbolt.Tx) error {
 	records := kv.NewRecordReader(tx, &p.values)
 	var read progress
-	p.done = true
 
-	return kv.WalkRecords(tx, p.after, func(id, stored []byte) (bool, error) {
+	more, err := p.walk.Step(tx, func(id, stored []byte) (bool, error) {
 		if read.reached(defaultDefrag) {
-			p.done = false
 			return false, nil
 		}
 
@@ -72,9 +70,10 @@ func (p *fingerprinter) nextKeys(tx *bbolt.Tx) error {
 		}
 
 		read.add(len(stored), len(plain))
-		p.after = append(p.after[:0], id...)
 		return true, err
 	})
+	p.done = !more
+	return err
 }
 
 // otherBuckets reads all buckets but the key bucket.

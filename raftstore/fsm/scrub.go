@@ -18,20 +18,13 @@ const scrubStep = 2 << 20
 // values are added to Unreadable. Other damage halts the Machine. Safe for concurrent use.
 func (m *Machine) Scrub(pace func(bytes int) error) error {
 	var offset int64
-	var pageCursor, recordCursor []byte
+	var keys keyScrub
 
 	// Each part continues at a key, so it survives commits and a replacement of the file.
 	for _, part := range []func(f *stateFile) (read int, more bool, err error){
 		func(f *stateFile) (int, bool, error) { return f.reread(&offset) },
 		(*stateFile).scrubBuckets,
-		func(f *stateFile) (int, bool, error) { return f.scrubPages(&pageCursor) },
-		func(f *stateFile) (int, bool, error) {
-			next, read, _, err := f.keys.Scrub(recordCursor)
-			if err == nil {
-				recordCursor = next
-			}
-			return read, next != nil, err
-		},
+		keys.step,
 	} {
 		if err := m.scrubPart(part, pace); err != nil {
 			return err
@@ -73,8 +66,7 @@ func (f *stateFile) reread(offset *int64) (read int, more bool, err error) {
 	err = f.view(func(tx *bbolt.Tx) error {
 		end := min(*offset+scrubStep, tx.Size())
 		if *offset < end {
-			boltfile.Reload(tx, f.path, *offset, end)
-			read = int(end - *offset)
+			read = int(boltfile.Reload(tx, f.path, *offset, end))
 			more = true
 			*offset = end
 		}
@@ -120,20 +112,46 @@ func (f *stateFile) scrubMeta() error {
 	return boltfile.CheckMeta(f.db.Load(), f.txn)
 }
 
-// scrubPages checks the next pages of the key bucket, from the one with the key *from on. A scan of the
-// records does not read the keys in branches, but a lookup does.
-func (f *stateFile) scrubPages(from *[]byte) (read int, more bool, err error) {
-	err = f.view(func(tx *bbolt.Tx) error {
-		c, err := boltfile.NewChecker(tx)
-		if err != nil {
-			return err
-		}
-		var next []byte
-		if next, read, err = c.Scan(kv.BucketKey, *from, scrubStep); next != nil {
-			*from = next
-			more = true
-		}
+// A keyScrub verifies the key bucket. It takes turns between the pages and the records in them, so that a file that is larger
+// than the page cache is read from the disk only once.
+type keyScrub struct {
+	nextPage    []byte // the first key whose page is not checked
+	pagesDone   bool
+	lastRecord  []byte
+	recordsDone bool
+}
+
+// step reports the bytes that it has read only for records, because they are the same as those of the pages.
+func (s *keyScrub) step(f *stateFile) (read int, more bool, err error) {
+	pagesAreBehind := s.recordsDone || bytes.Compare(s.nextPage, s.lastRecord) <= 0
+	if pagesAreBehind && !s.pagesDone {
+		err = f.view(s.checkPages)
+	} else if !s.recordsDone {
+		read, err = s.checkRecords(f)
+	}
+	return read, !s.pagesDone || !s.recordsDone, err
+}
+
+func (s *keyScrub) checkRecords(f *stateFile) (read int, err error) {
+	last, read, _, err := f.keys.Scrub(s.lastRecord)
+	if err == nil {
+		s.lastRecord = last
+		s.recordsDone = last == nil
+	}
+	return read, err
+}
+
+// checkPages checks the next pages. A scan of the records does not read the keys in branches, but a lookup does.
+func (s *keyScrub) checkPages(tx *bbolt.Tx) error {
+	c, err := boltfile.NewChecker(tx)
+	if err != nil {
 		return err
-	})
-	return read, more, err
+	}
+
+	next, _, err := c.Scan(kv.BucketKey, s.nextPage, scrubStep)
+	if err == nil {
+		s.nextPage = next
+		s.pagesDone = next == nil
+	}
+	return err
 }

@@ -5,6 +5,8 @@ import (
 	"sort"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/conclave-kv/conclave/internal/storage/readahead"
 )
 
 // A Checker checks pages of an open transaction before bbolt reads them, each of them once. A page may be
@@ -70,7 +72,8 @@ func (c *Checker) Scan(bucket, from []byte, limit int) (next []byte, read int, e
 		return nil, 0, nil
 	}
 
-	for stack := []ref{{id: uint64(b.Root())}}; len(stack) > 0; read += int(c.PageSize) {
+	var ahead readahead.Window
+	for stack := []ref{{id: uint64(b.Root())}}; len(stack) > 0; {
 		r := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
 		// Stop only at a key after from, so that each call makes progress.
@@ -81,10 +84,15 @@ func (c *Checker) Scan(bucket, from []byte, limit int) (next []byte, read int, e
 			return nil, read, c.reachedTwice(r.from, r.id)
 		}
 
+		if c.has(r.id) {
+			ahead.Reach(c.at(r.id)[:c.PageSize])
+		}
 		children, err := c.page(r)
 		if err != nil {
 			return nil, read, err
 		}
+		read += int(c.at(r.id).overflow()+1) * int(c.PageSize)
+
 		// Push the children in reverse, to visit them in key order. Skip those that end at or before from.
 		for i := len(children) - 1; i >= 0 && (children[i].hi == nil || bytes.Compare(children[i].hi, from) > 0); i-- {
 			stack = append(stack, children[i])
