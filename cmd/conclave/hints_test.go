@@ -52,10 +52,10 @@ func TestErrors_explained(t *testing.T) {
 	flags := "--endpoints http://" + listener.Addr().String()
 
 	for command, wants := range map[string][]string{
-		"defrag":  {"continues on the member", "--command-timeout"},
-		"get k":   {"the initial copy is incomplete\nHint:  wait"},
-		"put k v": {"has not been replicated to this cluster yet\nHint:  do not repeat"},
-		"del k":   {"Error: lost\n", "\n         conclave snapshot get FILE KEY\n       then put", "\n         conclave " + flags + " doctor\n"},
+		"defrag --command-timeout 1s": {"continues on the member", "--command-timeout"},
+		"get k":                       {"the initial copy is incomplete\nHint:  wait"},
+		"put k v":                     {"has not been replicated to this cluster yet\nHint:  do not repeat"},
+		"del k":                       {"Error: lost\n", "\n         conclave snapshot get FILE KEY\n       then put", "\n         conclave " + flags + " doctor\n"},
 	} {
 		t.Run(command, func(t *testing.T) {
 			t.Parallel()

@@ -44,20 +44,27 @@ func runCompaction(c *cli.Context) error {
 		}
 	}
 
-	var opts []clientv3.CompactOption
-	if c.Bool("physical") {
-		opts = append(opts, clientv3.WithCompactPhysical())
-	}
-
 	return session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		if !at.IsZero() {
 			if rev, err = s.RevisionAt(ctx, client.Timeline(cl), at); err != nil {
 				return err
 			}
 		}
-		if _, err := cl.Compact(ctx, rev, opts...); err != nil {
+		if err := compact(ctx, s, cl, rev); err != nil {
 			return err
 		}
 		return session.PrintTextOrJSON(c, fmt.Sprintln("compacted revision", rev), session.Fields{"compacted_revision": rev})
+	})
+}
+
+func compact(ctx context.Context, s *session.Session, cl *clientv3.Client, rev int64) error {
+	if !s.CLI.Bool("physical") {
+		_, err := cl.Compact(ctx, rev)
+		return err
+	}
+
+	return s.UntilDone(cl, func(ctx context.Context) error {
+		_, err := cl.Compact(ctx, rev, clientv3.WithCompactPhysical())
+		return err
 	})
 }

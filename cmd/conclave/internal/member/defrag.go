@@ -22,7 +22,8 @@ func defragCommand() *cli.Command {
 		Name:  "defrag",
 		Usage: "Defragment the databases of members",
 		Description: "Members are defragmented one at a time, and keep serving reads and writes. Each needs free disk space for a\n" +
-			"second copy of the data in use. Members also defragment automatically; see --background-defrag.",
+			"second copy of the data in use. Members also defragment automatically; see --background-defrag.\n" +
+			"There is no timeout unless --command-timeout is set.",
 		Flags:  []cli.Flag{&cli.BoolFlag{Name: "cluster", Usage: "use all endpoints from the cluster member list"}},
 		Action: session.Args(0, "defrag takes no arguments; specify members with --endpoints", runDefrag),
 	}
@@ -39,9 +40,11 @@ func runDefrag(c *cli.Context) error {
 	for i, ep := range targets {
 		start := time.Now()
 		done := term.Elapsed(c.App.ErrWriter, fmt.Sprintf("defragmenting %d of %d: %s", i+1, len(targets), ep))
-		err := s.At(c.Context, ep, func(ctx context.Context, cl *clientv3.Client) error {
-			_, err := cl.Defragment(ctx, ep)
-			return explainDefrag(err)
+		err := s.At(c.Context, ep, func(_ context.Context, cl *clientv3.Client) error {
+			return s.UntilDone(cl, func(ctx context.Context) error {
+				_, err := cl.Defragment(ctx, ep)
+				return explainDefrag(err)
+			})
 		})
 		done()
 		took := time.Since(start)
@@ -79,5 +82,5 @@ func explainDefrag(err error) error {
 	}
 
 	return problem.New("defrag-continues", "%s; a defragmentation that has started continues on the member", failure).Wrap(err).With(
-		problem.Do("the member logs the result; to wait for it next time, set a longer --command-timeout"))
+		problem.Do("the member logs the result; to wait for it next time, omit --command-timeout"))
 }

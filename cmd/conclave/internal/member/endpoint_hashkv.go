@@ -21,9 +21,13 @@ func runEndpointHashKV(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	list, failed := queryEach(s, targets, "hash", func(ctx context.Context, cl *clientv3.Client, ep string) (printing.EndpointHashKV, error) {
-		resp, err := cl.HashKV(ctx, ep, rev)
-		return printing.EndpointHashKV{Endpoint: ep, HashKV: resp}, err
+	list, failed := queryEach(s, targets, "hash", func(_ context.Context, cl *clientv3.Client, ep string) (printing.EndpointHashKV, error) {
+		hashed := printing.EndpointHashKV{Endpoint: ep}
+		err := s.UntilDone(cl, func(ctx context.Context) (err error) {
+			hashed.HashKV, err = cl.HashKV(ctx, ep, rev)
+			return err
+		})
+		return hashed, err
 	})
 	return cmp.Or(s.Print.EndpointHashKV(list), failed)
 }

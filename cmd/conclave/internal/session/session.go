@@ -99,6 +99,21 @@ func (s *Session) Timeout() (context.Context, context.CancelFunc) {
 	return s.WithTimeout(s.CLI.Context)
 }
 
+// UntilDone sends a request that takes longer the larger the database is. It waits up to --command-timeout for a
+// connection. The request itself has no deadline, unless that flag is set.
+func (s *Session) UntilDone(cl *clientv3.Client, request func(context.Context) error) error {
+	if s.CLI.IsSet("command-timeout") {
+		ctx, cancel := s.Timeout()
+		defer cancel()
+		return request(ctx)
+	}
+
+	if err := s.AwaitConnection(s.CLI.Context, cl); err != nil {
+		return err
+	}
+	return request(s.CLI.Context)
+}
+
 // WithClient is Session.WithClient for a new session.
 func WithClient(c *cli.Context, do func(context.Context, *Session, *clientv3.Client) error) error {
 	s, err := New(c)
