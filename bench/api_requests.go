@@ -101,7 +101,7 @@ func (c *caller) replay(ctx context.Context) error {
 }
 
 func (c *caller) grant(ctx context.Context) (err error) {
-	c.lease, err = grant(ctx, c.client)
+	c.lease, err = grant(ctx, c.client, leaseTTL)
 	return err
 }
 

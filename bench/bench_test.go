@@ -41,20 +41,6 @@ func TestPairedRatio_pairsRounds(t *testing.T) {
 	}
 }
 
-func TestGap_longestSilence(t *testing.T) {
-	from := time.Now()
-	at := func(ms int) ack { return ack{ended: from.Add(time.Duration(ms) * time.Millisecond)} }
-	for want, acks := range map[int][]ack{
-		70: {at(70), at(80), at(140)},
-		80: {at(110), at(20), at(30)}, // not sorted by time
-		0:  nil,
-	} {
-		if got := gap(from, acks); got != time.Duration(want)*time.Millisecond {
-			t.Errorf("%v: %v, want %d ms", acks, got, want)
-		}
-	}
-}
-
 func TestParseMemory_peakAndPrivate(t *testing.T) {
 	got, err := parseMemory("Name:\tx\nVmPeak:\t 999 kB\nVmHWM:\t  2048 kB\nVmRSS:\t 1024 kB\nRssAnon:\t     512 kB\n")
 	if err != nil || got != (memory{now: 1, peak: 2, private: 0.5}) {

@@ -29,32 +29,34 @@ const readyTimeout = 60 * time.Second
 // member is one member of a cluster.
 type member struct {
 	name   string
-	client string          // host:port of the client port
-	peer   string          // host:port of the peer port
-	listen string          // host:port on which it listens for peers, if peer is a proxy; else empty
-	probes string          // host:port of its metrics URL, or empty
-	http   string          // host:port of a separate client port for HTTP, or empty
-	data   string          // data directory
-	state  string          // its --initial-cluster-state
-	disk   *faultdisk.Disk // the member's own disk, or nil
+	client string           // host:port of the client port
+	peer   string           // host:port of the peer port
+	listen string           // host:port on which it listens for peers, if peer is a proxy; else empty
+	http   string           // host:port of a separate client port for HTTP, or empty
+	data   string           // data directory
+	state  string           // its --initial-cluster-state
+	disk   *faultdisk.Disk  // the member's own disk, or nil
+	cgroup *testproc.Cgroup // limits its memory, or nil
 	proc   *process
 	conn   *grpc.ClientConn
 }
 
 // cluster is one cluster that is measured.
 type cluster struct {
-	system         string
-	binary         string
-	dir            string   // holds data directories and logs
-	certs          *certs   // nil: plaintext
-	root           *certs   // of the user root; only in the recommended configuration
-	secret         string   // cluster secret file, used instead of certs; may be empty
-	discoveryFlags []string // flags by which members find each other; nil: the static list
-	flags          []string // further flags of each member; {data} stands for its data directory
-	members        []*member
-	helpers        []*process // processes through which the members find each other
-	fail           context.CancelCauseFunc
-	stopped        bool
+	system      string
+	binary      string
+	dir         string   // holds data directories and logs
+	certs       *certs   // nil: plaintext
+	root        *certs   // of the user root; only in the recommended configuration
+	secret      string   // cluster secret file, used instead of certs; may be empty
+	memory      int      // bytes for each member and command; 0: no limit
+	flags       []string // further flags of each member; {data} stands for its data directory
+	members     []*member
+	helpers     []*process // other processes that end with the cluster
+	cgroups     []*testproc.Cgroup
+	workstation member // stands for the host of client commands
+	fail        context.CancelCauseFunc
+	stopped     bool
 	// killAtStop saves the seconds in which the last member of etcd tries to transfer leadership.
 	killAtStop bool
 }
@@ -103,7 +105,7 @@ func (b *bench) newCluster(system string, flags ...string) (*cluster, error) {
 	if system == conclaveSystem {
 		flags = append(strings.Fields(b.flags), flags...)
 	}
-	k := &cluster{system: system, binary: b.binaries[system], flags: flags, fail: b.fail, killAtStop: b.killAtStop}
+	k := &cluster{system: system, binary: b.binaries[system], flags: flags, memory: b.memory << 20, fail: b.fail, killAtStop: b.killAtStop}
 	if b.secured(system) {
 		k.certs = b.certs
 	}
@@ -157,9 +159,7 @@ func (b *bench) mountDisk(k *cluster, m *member) (err error) {
 		return fmt.Errorf("disk of %s %s: %w", k.system, m.name, err)
 	}
 	m.data = filepath.Join(m.disk.Path, "data")
-	if b.fsyncDelay > 0 {
-		_, err = m.disk.Do("delay", "sync", b.fsyncDelay)
-	}
+	_, err = m.disk.Do("delay", "sync", b.fsyncDelay)
 	return err
 }
 
@@ -181,12 +181,34 @@ func (k *cluster) start(m *member) error {
 	case bareSystem:
 		args = k.bareArguments(m)
 	}
-	proc, err := startProcess(k.system+" "+m.name, filepath.Join(k.dir, m.name+".log"), k.binary, args, k.fail)
+
+	argv, err := k.withinMemory(m, args)
+	if err != nil {
+		return err
+	}
+	proc, err := startProcess(k.system+" "+m.name, filepath.Join(k.dir, m.name+".log"), argv[0], argv[1:], k.fail)
 	if err != nil {
 		return err
 	}
 	m.proc = proc
 	return nil
+}
+
+// withinMemory returns the command line that runs the cluster's binary on a member's host. With -memory, that
+// is in the member's cgroup.
+func (k *cluster) withinMemory(m *member, args []string) (argv []string, err error) {
+	argv = append([]string{k.binary}, args...)
+	if k.memory == 0 {
+		return argv, nil
+	}
+
+	if m.cgroup == nil {
+		if m.cgroup, err = testproc.NewCgroup(k.dir, k.memory); err != nil {
+			return nil, fmt.Errorf("-memory: %w", err)
+		}
+		k.cgroups = append(k.cgroups, m.cgroup)
+	}
+	return m.cgroup.Wrap(argv), nil
 }
 
 // arguments returns the command line of a member of etcd or conclave. Both get the same flags,
@@ -198,12 +220,8 @@ func (k *cluster) arguments(m *member) []string {
 	}
 	urls := testproc.URLs{ClientURL: scheme + m.client, PeerURL: scheme + m.peer, ListenPeerURL: scheme + cmp.Or(m.listen, m.peer)}
 	args := append(urls.Flags(m.name, m.data), "--initial-cluster-state", m.state)
-	if k.discoveryFlags != nil {
-		args = append(args, k.discoveryFlags...)
-	} else {
-		initial := testproc.InitialCluster(k.members, func(m *member) (string, string) { return m.name, scheme + m.peer })
-		args = append(args, "--initial-cluster", initial, "--initial-cluster-token", "bench-"+k.system)
-	}
+	initial := testproc.InitialCluster(k.members, func(m *member) (string, string) { return m.name, scheme + m.peer })
+	args = append(args, "--initial-cluster", initial, "--initial-cluster-token", "bench-"+k.system)
 	if k.secret != "" {
 		args = append(args, "--cluster-secret-file", k.secret)
 	} else {
@@ -212,9 +230,6 @@ func (k *cluster) arguments(m *member) []string {
 
 	if m.http != "" {
 		args = append(args, "--listen-client-http-urls", scheme+m.http)
-	}
-	if m.probes != "" {
-		args = append(args, "--listen-metrics-urls", "http://"+m.probes)
 	}
 
 	for _, flag := range k.flags {
@@ -326,9 +341,6 @@ func (k *cluster) usedDuring(while func() error) (cost, error) {
 func (k *cluster) stop() {
 	for _, m := range k.members {
 		m.conn.Close()
-		if m.disk != nil {
-			_, _ = m.disk.Do("release") // a process that hangs in its disk could not stop; Close reports errors
-		}
 		if m.proc != nil {
 			if k.killAtStop {
 				m.proc.kill()
@@ -346,6 +358,12 @@ func (k *cluster) stop() {
 	for _, p := range k.helpers {
 		p.stop()
 	}
+	for _, c := range k.cgroups {
+		if err := c.Remove(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+		}
+	}
+	k.cgroups = nil
 	k.stopped = true
 }
 

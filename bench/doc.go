@@ -15,10 +15,7 @@
 //	go run ./bench run        puts and gets: rates, latencies, CPU, ratios
 //	go run ./bench watch      many watches: events, delays, memory
 //	go run ./bench failover   kill -9 of the leader: time to the next write
-//	go run ./bench forming    from the last process start to three healthy members
-//	go run ./bench gaps       the leader's death, pause and disk hang: longest time without a write
-//	go run ./bench large      a large state: memory, restart, snapshot, install, compaction
-//	go run ./bench shares     what polite callers lose while another one floods the leader
+//	go run ./bench large      a large state: memory, restart, and an operator's tasks
 //	go run ./bench cluster    a part of the load of 100,000 nodes of Kubernetes, while members fail
 //	go run ./bench distance   writes, reads and failover with network delay between the members
 //	go run ./bench/stages     each serial stage of the write path alone
@@ -38,8 +35,11 @@
 // kube-apiserver: `go run ./bench record` starts one with the other programs of a control plane,
 // stands for the nodes, and counts what the API server asks of its store.
 //
-// With run's -fsync-delay, and for gaps, every member's data directory is on its own disk: the
+// With run's -fsync-delay, every member's data directory is on its own disk: the
 // file system of test/external/faultfs.
+//
+// With large's -memory, each member and each command runs in a cgroup with that limit, which
+// includes the page cache. That needs root.
 //
 // The bench starts its subcommands empty-server, bare-server, load and flood itself.
 //

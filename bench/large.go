@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -25,7 +26,6 @@ type largeStep struct {
 
 var (
 	measureSeconds = measure{name: "s", digits: 1}
-	measureP99     = measure{name: "put p99 ms", digits: 1}
 	measureFile    = measure{name: "state file GB", digits: 2}
 	measureMemory  = measure{name: "private MiB of a member"}
 )
@@ -36,13 +36,24 @@ var fillStep = largeStep{"fill", (*bench).fillLarge, []measure{measureSeconds, {
 // largeSteps are in their order: the state has all its history until the compaction.
 var largeSteps = []largeStep{
 	{"put-1000", (*bench).compareRates, []measure{{name: "puts/s"}, {name: "÷ those with few keys", digits: 2}}},
-	{"quiet", (*bench).quietLarge, []measure{measureP99}},
+	{"quiet", (*bench).quietLarge, clientMeasures[1:]},
 	{"list", (*bench).listLarge, []measure{{name: "ms for 500 keys", digits: 1}}},
 	{"restart", (*bench).restartLarge, []measure{measureSeconds, measureMemory}},
-	{"snapshot", (*bench).snapshotLarge, []measure{measureSeconds, measureP99}},
-	{"install", (*bench).installLarge, []measure{measureSeconds, measureP99}},
-	{"compaction", (*bench).compactLarge, []measure{measureSeconds, measureP99, {name: "private MiB before"}, {name: "private MiB at the peak"}}},
-	{"defrag", (*bench).defragmentLarge, []measure{measureSeconds, measureP99, measureFile}},
+	{"snapshot", (*bench).snapshotLarge, clientMeasures},
+	{"install", (*bench).installLarge, clientMeasures},
+	{"compaction", (*bench).compactLarge, withClientMeasures(measure{name: "private MiB before"}, measure{name: "private MiB at the peak"})},
+	{"defrag", (*bench).defragmentLarge, withClientMeasures(measureFile)},
+}
+
+// taskSteps run only if -loads names them, and -systems does not name etcd. restore needs backup.
+var taskSteps = []largeStep{
+	{"status", commandStep("status"), clientMeasures},
+	{"doctor", commandStep("doctor"), clientMeasures},
+	{"console", (*bench).browseLarge, clientMeasures},
+	{"scrub", (*bench).scrubLarge, clientMeasures},
+	{"revert", (*bench).revertLarge, clientMeasures},
+	{"backup", (*bench).backUpLarge, clientMeasures},
+	{"restore", (*bench).restoreLarge, []measure{{name: "s for the command", digits: 1}, {name: "s for the start", digits: 1}}},
 }
 
 func largeOptions(args []string) (options, error) {
@@ -51,6 +62,7 @@ func largeOptions(args []string) (options, error) {
 		set.IntVar(&o.members, "members", members, "members of each cluster")
 		set.IntVar(&o.versions, "versions", 1, "how often each key is written to fill a cluster: all but the last are history")
 		set.IntVar(&o.quota, "quota", 0, "quota of each member in GiB (default: twice the size of the keys)")
+		set.IntVar(&o.memory, "memory", 0, "memory of each member and command in MiB, with the page cache; needs root (default: no limit)")
 		set.IntVar(&o.namespaces, "namespaces", 0, "spread the keys of each transaction over this many namespaces, and list one namespace at a time")
 		set.BoolVar(&o.pods, "pods", false, "values are pods of Kubernetes, and are written in no order of their keys")
 		set.BoolVar(&o.compress, "compress", false, "conclave gets --compress-values")
@@ -61,6 +73,8 @@ func largeOptions(args []string) (options, error) {
 	case err != nil:
 	case o.quota < 0:
 		err = fmt.Errorf("-quota %d: use 1 or more", o.quota)
+	case o.memory < 0:
+		err = fmt.Errorf("-memory %d: use 1 or more", o.memory)
 	case o.namespaces < 0 || o.namespaces > o.keys || (o.namespaces > 0 && o.pods):
 		err = fmt.Errorf("-namespaces %d: use 1 to %d, without -pods", o.namespaces, o.keys)
 	case o.pods:
@@ -76,7 +90,11 @@ func runLarge(ctx context.Context, args []string) error {
 		return err
 	}
 
-	chosen, err := choose(o.loads, largeSteps, func(s largeStep) string { return s.name })
+	known := largeSteps
+	if o.loads != "" && !slices.Contains(o.systems, etcdSystem) {
+		known = slices.Concat(largeSteps, taskSteps)
+	}
+	chosen, err := choose(o.loads, known, func(s largeStep) string { return s.name })
 	if err != nil {
 		return err
 	}

@@ -48,6 +48,7 @@ func (b *bench) fillVersion(ctx context.Context, k *cluster, version int) error 
 	fill.Endpoints = k.endpoints()
 	fill.Duration = fillTimeout
 	fill.Pods = b.pods
+	fill.Random = true
 	fill.Seed = uint64(version)
 	_, err := b.drive(ctx, k, fill)
 	return err
@@ -129,9 +130,20 @@ func (b *bench) restartLarge(ctx context.Context, k *cluster) ([]float64, error)
 	}
 
 	began := time.Now()
+	if err := k.startAgain(ctx); err != nil {
+		return nil, err
+	}
+
+	took := time.Since(began).Seconds()
+	private, err := b.privateMemory(ctx, k)
+	return []float64{took, private}, err
+}
+
+// startAgain starts all members, and waits until each has answered a linearizable read.
+func (k *cluster) startAgain(ctx context.Context) error {
 	for _, m := range k.members {
 		if err := k.start(m); err != nil {
-			return nil, err
+			return err
 		}
 	}
 
@@ -142,11 +154,8 @@ func (b *bench) restartLarge(ctx context.Context, k *cluster) ([]float64, error)
 			return err
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-
-	took := time.Since(began).Seconds()
-	private, err := b.privateMemory(ctx, k)
-	return []float64{took, private}, err
+	return nil
 }

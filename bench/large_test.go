@@ -68,7 +68,7 @@ func TestLarge_namespaces(t *testing.T) {
 }
 
 func TestLarge_refusalNamesFlag(t *testing.T) {
-	for _, args := range [][]string{{"-quota=-1"}, {"-namespaces=-1"}, {"-namespaces=11", "-keys=10"}, {"-namespaces=10", "-pods"}} {
+	for _, args := range [][]string{{"-quota=-1"}, {"-memory=-1"}, {"-namespaces=-1"}, {"-namespaces=11", "-keys=10"}, {"-namespaces=10", "-pods"}} {
 		name, _, _ := strings.Cut(args[0], "=")
 		if _, err := largeOptions(append(args, "-systems=conclave")); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%q: error %v does not name %s", args, err, name)

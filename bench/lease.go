@@ -20,10 +20,10 @@ type lease struct {
 }
 
 // grant grants a lease. The caller must close it.
-func grant(ctx context.Context, client *clientv3.Client) (*lease, error) {
+func grant(ctx context.Context, client *clientv3.Client, ttl int64) (*lease, error) {
 	once, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	resp, err := client.Grant(once, leaseTTL)
+	resp, err := client.Grant(once, ttl)
 	if err != nil {
 		return nil, fmt.Errorf("grant a lease: %w", err)
 	}

@@ -51,6 +51,7 @@ type loadSpec struct {
 	Keys          int
 	Value         int  // bytes
 	Pods          bool // for opBulk: values are pods, and keys come in no order
+	Random        bool // for opBulk: each value is different, and cannot be compressed
 	Pace          int  // requests per second of all clients together; 0: no limit
 	FromDue       bool // with Pace: a latency counts from when the request was due
 	Seed          uint64

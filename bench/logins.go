@@ -2,23 +2,14 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
-	"encoding/base64"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
-	"github.com/conclave-kv/conclave/internal/base/joinwire"
-	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
-
-// tokenFlood goes to each member. A client sends its next token as soon as the last one is refused.
-var tokenFlood = flood{kind: floodTokens, clients: 67}
 
 // putPause is the time between two measured puts.
 const putPause = 10 * time.Millisecond
@@ -45,11 +36,12 @@ func putsDuringTokenFlood(ctx context.Context, b *bench, k *cluster, _ uint64) (
 		return nil, err
 	}
 
-	answers := make([][]int64, len(k.members))
+	duration := b.warmup + b.duration + time.Second // the flood outlasts the puts
+	answers := make([]int64, len(k.members))
 	errs := make([]error, len(k.members))
 	var flooding sync.WaitGroup
 	for i, m := range k.members {
-		flooding.Go(func() { answers[i], errs[i] = b.flood(ctx, k, m, tokenFlood) })
+		flooding.Go(func() { answers[i], errs[i] = b.flood(ctx, k, m, duration) })
 	}
 
 	values, err := b.timePuts(ctx, k, leader)
@@ -60,12 +52,12 @@ func putsDuringTokenFlood(ctx context.Context, b *bench, k *cluster, _ uint64) (
 
 	var refused int64
 	for i, m := range k.members {
-		if answers[i][0] == 0 {
+		if answers[i] == 0 {
 			return nil, fmt.Errorf("%s examined no token of the flood", m.name)
 		}
-		refused += answers[i][0]
+		refused += answers[i]
 	}
-	return append(values, float64(refused)/(b.warmup+b.duration+lightTimeout).Seconds()), nil
+	return append(values, float64(refused)/duration.Seconds()), nil
 }
 
 // timePuts sends one put at a time after the warm-up. It returns their p50 and p99 in milliseconds, and
@@ -95,20 +87,4 @@ func (b *bench) timePuts(ctx context.Context, k *cluster, at *member) ([]float64
 	after, err := cpuOfAll(k.pids())
 	slices.Sort(took)
 	return []float64{millis(percentile(took, 0.5)), millis(percentile(took, 0.99)), (after - before) / time.Since(began).Seconds()}, err
-}
-
-// sendTokens logs in with the token of an unknown issuer until ctx ends. It returns how often the member
-// examined and refused the token.
-func (s floodSpec) sendTokens(ctx context.Context, config *tls.Config) (refused int64) {
-	encode := base64.RawURLEncoding.EncodeToString
-	claims := fmt.Appendf(nil, `{"iss":"https://issuer.invalid","aud":"bench","sub":"flood","exp":%d}`, time.Now().Add(time.Hour).Unix())
-	request := &conclavepb.JoinRequest{IdToken: encode([]byte(`{"alg":"ES256"}`)) + "." + encode(claims) + "." + encode(make([]byte, 64))}
-	for ctx.Err() == nil {
-		resp := new(conclavepb.JoinResponse)
-		err := joinwire.Exchange(ctx, new(net.Dialer).DialContext, "https://"+s.Endpoint, config, request, resp)
-		if err == nil && resp.GetRefusal() != "" && !resp.GetElsewhere() {
-			refused++
-		}
-	}
-	return refused
 }

@@ -18,13 +18,10 @@ var commands = map[string]func(context.Context, []string) error{
 	"run":          runLoads,
 	"watch":        runWatch,
 	"failover":     runFailover,
-	"forming":      runForming,
-	"gaps":         runGaps,
 	"large":        runLarge,
 	"cluster":      runCluster,
 	"record":       runRecord,
 	"distance":     runDistance,
-	"shares":       runShares,
 	"flood":        runFlood,
 	"load":         runLoad,
 	"empty-server": runEmptyServer,
@@ -32,7 +29,7 @@ var commands = map[string]func(context.Context, []string) error{
 }
 
 // usage lists the commands for users. The package comment describes them.
-const usage = "report, api, run, watch, failover, forming, gaps, large, cluster, shares or distance " +
+const usage = "report, api, run, watch, failover, large, cluster or distance " +
 	"(-h lists the flags); go run ./bench/stages measures each serial stage of the write path alone"
 
 func main() {

@@ -42,14 +42,14 @@ type options struct {
 	recommended     bool // report, run: see startRecommended
 	noBackupOrAudit bool // with recommended: conclave has no backups and no audit log
 
-	ownDisks   bool          // every member has its data on a separate disk, from test/external/faultfs
-	fsyncDelay time.Duration // added to every fsync; positive only with separate disks
+	fsyncDelay time.Duration // added to every fsync, on a separate disk for each member, from test/external/faultfs
 	state      int           // report: MiB that the cluster holds
 	clients    int           // report: number of clients that write meanwhile
 	deferred   time.Duration // api: how long after a write the members may still work on it
 	members    int           // large: members of each cluster
 	versions   int           // large: how often each key is written to fill a cluster
 	quota      int           // large: GiB; 0: enough for the keys
+	memory     int           // large: MiB for each member and command, with the page cache; 0: no limit
 	namespaces int           // large: the keys are spread over that many; 0: none
 	pods       bool          // large: values are pods
 	compress   bool          // large: conclave compresses values
@@ -163,7 +163,7 @@ func (o options) validate(known []string) error {
 }
 
 // needsDisks reports whether members have their data on separate disks.
-func (o options) needsDisks() bool { return o.ownDisks || o.fsyncDelay > 0 }
+func (o options) needsDisks() bool { return o.fsyncDelay > 0 }
 
 // secured reports whether a system has mutual TLS on its ports.
 func (o options) secured(system string) bool { return o.mtls || o.mtlsOnly == system }

@@ -27,7 +27,9 @@ type process struct {
 // startProcess starts a server, and appends its output to the file log. It calls fail if the
 // process exits unexpectedly.
 func startProcess(name, log, binary string, args []string, fail context.CancelCauseFunc) (*process, error) {
-	started, err := testproc.Start(exec.Command(binary, args...), log)
+	cmd := exec.Command(binary, args...)
+	cmd.Env = testproc.Environ() // without GOGC
+	started, err := testproc.Start(cmd, log)
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}

@@ -156,11 +156,21 @@ func (k *cluster) rootFlags() []string {
 
 // command runs the cluster's binary without the user's contexts, and returns its standard output.
 func (k *cluster) command(ctx context.Context, args ...string) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, k.binary, args...)
-	cmd.Env = testproc.Environ()
+	return k.commandOn(ctx, &k.workstation, args...)
+}
+
+// commandOn is command on the host of a member.
+func (k *cluster) commandOn(ctx context.Context, host *member, args ...string) ([]byte, error) {
+	argv, err := k.withinMemory(host, args)
+	if err != nil {
+		return nil, err
+	}
+
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Env = append(testproc.Environ(), "TMPDIR="+k.dir)
 	out, err := cmd.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		return nil, fmt.Errorf("%s: %w: %s", cmd, err, exit.Stderr)
+		return nil, fmt.Errorf("%s: %w: %s%s", cmd, err, out, exit.Stderr)
 	}
 	return out, err
 }

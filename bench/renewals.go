@@ -20,8 +20,6 @@ const (
 	singleRenewalGap = 23 * time.Millisecond
 	// comparedPuts is how many puts each caller sends before it renews.
 	comparedPuts = 100
-	// secondsPerRenewal is how often each stream renews its lease.
-	secondsPerRenewal = 5
 	// leaseAge is how old a lease is before its renewals are measured. conclave replicates no renewal of a
 	// lease that was granted or renewed in the last two seconds.
 	leaseAge = 2500 * time.Millisecond
@@ -30,6 +28,23 @@ const (
 	// renewalConns is how many connections the streams of renewals share.
 	renewalConns = 30
 )
+
+// steadyRenewals is a load of streams, each of which renews its own lease at a fixed interval.
+type steadyRenewals struct {
+	rate   int   // renewals per second of all streams together
+	ttl    int64 // seconds
+	period time.Duration
+}
+
+// asClientsRenew returns the load of etcd's Go clients, which renew after a third of the TTL.
+func asClientsRenew(rate int, ttl int64) steadyRenewals {
+	return steadyRenewals{rate: rate, ttl: ttl, period: time.Duration(ttl) * time.Second / 3}
+}
+
+// everyFiveSeconds returns a load with leases that are renewed long before they expire.
+func everyFiveSeconds(rate int) steadyRenewals {
+	return steadyRenewals{rate: rate, ttl: leaseTTL, period: 5 * time.Second}
+}
 
 // renewalRows measure how applications renew leases.
 var renewalRows = []reportRow{
@@ -44,14 +59,24 @@ var renewalRows = []reportRow{
 		{label: "a put of the same caller, median ms", value: 1, digits: 2},
 		{label: "renewal ÷ put", value: 2, digits: 2, target: target{limit: 1, absolute: true}},
 	}},
-	{name: "renew-10", systems: bothSystems, adjust: forSteadyRenewals, onCluster: renewalCost(10), lines: []reportLine{
+	{name: "renew-10", systems: bothSystems, adjust: forSteadyRenewals, onCluster: everyFiveSeconds(10).cost, lines: []reportLine{
 		{label: "server CPU at 10 renewals/s, ms per second", digits: 1},
 	}},
-	{name: "renew-1000", systems: bothSystems, adjust: forSteadyRenewals, onCluster: renewalCost(1000), lines: []reportLine{
-		{label: "server CPU at 1,000 renewals/s, ms per second"},
+	renewalCostRow("renew-1000", "1,000 renewals/s of leases of 60 s", everyFiveSeconds(1000)),
+	renewalCostRow("renew-1000-short", "1,000 renewals/s of leases of 10 s", asClientsRenew(1000, 10)),
+	{name: "renew-burst", systems: bothSystems, adjust: withOneKey, onCluster: renewalBursts, lines: []reportLine{
+		{label: "one client renews 16,384 leases of 10 s at once, longest burst, ms"},
+		{label: "longest put meanwhile, ms", value: 1},
+		{label: "leases that expired", value: 2, target: target{absolute: true}},
+	}},
+}
+
+func renewalCostRow(name, load string, s steadyRenewals) reportRow {
+	return reportRow{name: name, systems: bothSystems, adjust: forSteadyRenewals, onCluster: s.cost, lines: []reportLine{
+		{label: "server CPU at " + load + ", ms per second"},
 		{label: "disk writes, kB per second", value: 1},
 		{label: "a renewal, median ms", value: 2, digits: 2},
-	}},
+	}}
 }
 
 func forSteadyRenewals(o *options) {
@@ -163,7 +188,7 @@ func singleRenewalLatency(ctx context.Context, b *bench, k *cluster, _ uint64) (
 	}
 
 	var renewals, puts []time.Duration
-	_, err = whileRenewing(ctx, k, 100, func() (err error) {
+	_, err = everyFiveSeconds(100).while(ctx, k, func() (err error) {
 		if renewals, err = latencies(ctx, singleRenewals, singleRenewalGap, renewNext); err != nil {
 			return err
 		}
@@ -179,32 +204,30 @@ func singleRenewalLatency(ctx context.Context, b *bench, k *cluster, _ uint64) (
 	return []float64{renewal, put, renewal / put}, revokeAll(ctx, clients[0], ids)
 }
 
-// renewalCost measures all that the members use at a number of renewals per second.
-func renewalCost(rate int) func(context.Context, *bench, *cluster, uint64) ([]float64, error) {
-	return func(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float64, error) {
-		var used cost
-		var seconds float64
-		took, err := whileRenewing(ctx, k, rate, func() (err error) {
-			began := time.Now()
-			used, err = k.usedDuring(func() error { return pause(ctx, b.duration) })
-			seconds = time.Since(began).Seconds()
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		if len(took) == 0 {
-			return nil, errors.New("no renewal finished within the measured time; use a longer -duration")
-		}
-		return []float64{used.cpu / seconds, used.written / 1000 / seconds, medianMillis(took)}, nil
+// cost measures all that the members use under the load.
+func (s steadyRenewals) cost(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float64, error) {
+	var used cost
+	var seconds float64
+	took, err := s.while(ctx, k, func() (err error) {
+		began := time.Now()
+		used, err = k.usedDuring(func() error { return pause(ctx, b.duration) })
+		seconds = time.Since(began).Seconds()
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
+	if len(took) == 0 {
+		return nil, errors.New("no renewal finished within the measured time; use a longer -duration")
+	}
+	return []float64{used.cpu / seconds, used.written / 1000 / seconds, medianMillis(took)}, nil
 }
 
-// whileRenewing calls measure while streams renew leases at a rate per second, and returns their latencies.
-// Each stream has its own lease. The streams are spread over the members and over time.
-func whileRenewing(ctx context.Context, k *cluster, rate int, measure func() error) (_ []time.Duration, err error) {
-	n := rate * secondsPerRenewal
-	l := &load{certs: k.certs, spec: loadSpec{Op: opKeepAlive, Clients: n, Pace: rate, Keys: 1, Warmup: leaseAge}}
+// while calls measure under the load, once each lease has been renewed, and returns the latencies of the renewals.
+// The streams are spread over the members and over time.
+func (s steadyRenewals) while(ctx context.Context, k *cluster, measure func() error) (_ []time.Duration, err error) {
+	n := int(float64(s.rate) * s.period.Seconds())
+	l := &load{certs: k.certs, spec: loadSpec{Op: opKeepAlive, Clients: n, Pace: s.rate, Keys: 1, Warmup: s.period}}
 	if l.clients, err = l.connect(ctx, k.endpoints(), min(n, renewalConns)); err != nil {
 		return nil, err
 	}
@@ -213,14 +236,14 @@ func whileRenewing(ctx context.Context, k *cluster, rate int, measure func() err
 	workers := make([]*worker, n)
 	err = forEachLease(n, func(i int) (err error) {
 		workers[i] = l.worker(i)
-		workers[i].lease, err = grant(ctx, workers[i].client)
+		workers[i].lease, err = grant(ctx, workers[i].client, s.ttl)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	l.began = time.Now().Add(leaseAge)
+	l.began = time.Now().Add(s.period)
 	l.end = l.began.Add(time.Hour) // the workers stop when measure returns
 	renewing, stop := context.WithCancel(ctx)
 	took := make([][]time.Duration, n)
@@ -230,7 +253,7 @@ func whileRenewing(ctx context.Context, k *cluster, rate int, measure func() err
 		running.Go(func() { took[i], errs[i] = w.work(renewing) })
 	}
 
-	if err = pause(ctx, leaseAge); err == nil {
+	if err = pause(ctx, s.period); err == nil {
 		err = measure()
 	}
 	stop()

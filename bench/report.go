@@ -26,11 +26,11 @@ func (b *bench) printMachine() error {
 	fmt.Printf("%d CPUs, %s/%s, %s; fsync of 4 KiB %.2f ms (median)\n", runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, runtime.Version(), fsync)
 
 	disks := "on the real disk"
-	switch {
-	case b.fsyncDelay > 0:
+	if b.needsDisks() {
 		disks = fmt.Sprintf("each on a disk of its own (FUSE) with %s added to every fsync", b.fsyncDelay)
-	case b.needsDisks():
-		disks = "each on a disk of its own (FUSE)"
+	}
+	if b.memory > 0 {
+		disks += fmt.Sprintf(", each with %d MiB of memory", b.memory)
 	}
 	fmt.Printf("%d members each, all on this machine, %s, %s, defaults; %d keys, values of %d bytes; %d rounds of %s each\n\n",
 		b.members, disks, transport, b.keys, b.value, b.rounds, b.duration)

@@ -21,6 +21,7 @@ func runReport(ctx context.Context, args []string) error {
 	o, err := parseOptions("report", defaults{systems: strings.Join(withBare, ","), rounds: 5, duration: 2 * time.Second, more: func(set *flag.FlagSet, o *options) {
 		recommendedFlag(set, o)
 		set.BoolVar(&leasesAndLists, "leases-and-lists", false, "measure lease renewals and lists instead of the main loads")
+		set.DurationVar(&o.fsyncDelay, "fsync-delay", 0, "time added to every fsync of every server; needs root and FUSE")
 		set.StringVar(&out, "out", "", "directory for table.md, cost.svg and throughput.svg (required)")
 		set.StringVar(&o.loads, "rows", "", "rows to measure, comma separated (default: all); the same as -loads")
 		set.IntVar(&o.state, "state", 1024, "MiB of values that the cluster holds in row install")

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -164,6 +165,8 @@ func (w *worker) bulk(ctx context.Context, from int) error {
 		if w.spec.Pods {
 			key = scattered(n, w.spec.Keys, w.spec.Seed)
 			value = string(randomPod(w.random))
+		} else if w.spec.Random {
+			value = w.randomValue()
 		}
 		puts = append(puts, clientv3.OpPut(keyName(key), value))
 	}
@@ -173,4 +176,12 @@ func (w *worker) bulk(ctx context.Context, from int) error {
 			return err
 		}
 	}
+}
+
+func (w *worker) randomValue() string {
+	value := make([]byte, 0, w.spec.Value+8)
+	for len(value) < w.spec.Value {
+		value = binary.LittleEndian.AppendUint64(value, w.random.Uint64())
+	}
+	return string(value[:w.spec.Value])
 }

@@ -107,7 +107,7 @@ func startFleet(ctx context.Context, t *testing.T, kind overload.FleetKind, coun
 	var members []*member
 	for i := range count {
 		m := newMember(t, fmt.Sprint("m", i+1), output, limits{memory: memory, descriptors: int(files.Cur)})
-		if m.cgroup == "" {
+		if m.cgroup == nil {
 			t.Fatal("fleets need real memory cgroups")
 		}
 		m.Env = append(m.Env, "GOGC=") // the test's own setting must not change a capacity

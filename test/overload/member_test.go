@@ -28,8 +28,8 @@ var overloadLimits = limits{memory: 512 << 20, descriptors: 1024}
 type member struct {
 	*testproc.Host
 	t         *testing.T
-	output    string // the beginning of the paths of its log and its profiles
-	cgroup    string // empty if the memory limit is not enforced
+	output    string           // the beginning of the paths of its log and its profiles
+	cgroup    *testproc.Cgroup // nil if the memory limit is not enforced
 	limits    limits
 	grace     time.Duration      // if set, kill sends SIGTERM first and waits this long
 	nearLimit chan struct{}      // signals that the memory use approaches the limit
@@ -46,8 +46,10 @@ func newMember(t *testing.T, name, outputDir string, l limits) *member {
 	m := &member{Host: host, t: t, limits: l, output: filepath.Join(outputDir, name), nearLimit: make(chan struct{}, 1)}
 	m.Log = m.output + ".log"
 	if *enforce {
-		if m.cgroup, err = newCgroup(t, m.Home, l.memory); err != nil {
+		if m.cgroup, err = testproc.NewCgroup(m.Home, l.memory); err != nil {
 			m.logf("gets GOMEMLIMIT instead of a cgroup: %v", err)
+		} else {
+			t.Cleanup(func() { testkit.Must(t, m.cgroup.Remove()) })
 		}
 	}
 	t.Cleanup(m.running.Wait)
@@ -60,15 +62,16 @@ func (m *member) logf(format string, args ...any) {
 
 // setCommand wraps argv in a shell that sets the limits, because the program reads them only at its start.
 func (m *member) setCommand(argv []string) {
-	limitMemory := `echo $$ >"$CGROUP/cgroup.procs" && unset GOMEMLIMIT`
-	if m.cgroup == "" {
+	if m.cgroup != nil {
+		argv = m.cgroup.Wrap(argv)
+	} else {
 		// Go's limit is soft, so it must be below the one that the test enforces. A member chooses the same for a cgroup.
-		limitMemory = fmt.Sprint("export GOMEMLIMIT=", m.limits.memory/8*7)
+		argv = append([]string{"env", fmt.Sprint("GOMEMLIMIT=", m.limits.memory/8*7)}, argv...)
 	}
-	script := fmt.Sprintf(`%s && ulimit -n %d && exec "$@"`, limitMemory, m.limits.descriptors)
+
+	script := fmt.Sprintf(`ulimit -n %d && exec "$@"`, m.limits.descriptors)
 	m.Program = "sh"
 	m.Args = append([]string{"-c", script, m.Name}, argv...)
-	m.Env = append(m.Env, "CGROUP="+m.cgroup)
 }
 
 // start runs the program until ctx is done or kill is called.

@@ -113,7 +113,7 @@ func formatTable(members []*member, result *overload.Result) string {
 		exits += m.exits
 		memory = max(memory, m.peakMemory)
 		descriptors = max(descriptors, m.peakDescriptors)
-		if m.cgroup == "" {
+		if m.cgroup == nil {
 			limit = "GOMEMLIMIT"
 		}
 	}

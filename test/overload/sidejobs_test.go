@@ -83,7 +83,7 @@ func startFullCluster(t *testing.T) *fullCluster {
 	var endpoints []string
 	for _, name := range []string{"m1", "m2", "m3"} {
 		m := newMember(t, name, output, overloadLimits)
-		if m.cgroup == "" {
+		if m.cgroup == nil {
 			t.Fatal("the test needs real memory cgroups")
 		}
 		m.grace = time.Minute

@@ -544,6 +544,17 @@
     go run ./bench api -rounds $BENCH_ROUNDS
   sizes: {BENCH_ROUNDS: 5}
 
+- name: larger-than-memory
+  group: bench
+  about: An operator's tasks with 1 GB and 10 GB of data and little memory (root, 45 GB of free disk, 40 minutes)
+  run: |
+    make build
+    large="go run ./bench large -systems conclave -conclave bin/conclave -members 1 -rounds 1 -duration 1s -value 4000 -quota 32"
+    tasks=quiet,restart,status,doctor,console,install,compaction,defrag,scrub,revert,backup,restore
+    $large -loads $tasks -keys $((KEYS / 10)) -memory $((MEMORY_MIB / 10 > 512 ? MEMORY_MIB / 10 : 512))
+    $large -loads $tasks -keys $KEYS -memory $MEMORY_MIB
+  sizes: {KEYS: 2700000, MEMORY_MIB: 2048}
+
 - name: failover
   group: bench
   about: Time without a leader, compared with etcd
@@ -567,6 +578,7 @@
   run: |
     go test ./bench -run '^TestCluster_smallLoad$' -everyphase
     go run ./bench large -systems conclave -rounds 1 -duration 1s -keys 20000 -versions 2 -pods -compress
+    go run ./bench large -systems conclave -rounds 1 -duration 1s -keys 20000 -members 1 -memory 512 -loads status,doctor,console,revert,backup,restore
     go run ./bench api -systems conclave -rounds 1 -duration 1s -deferred 0
     go run ./bench report -recommended -systems conclave -rounds 1 -out bin/bench-test
   check: {lane: main, limit: 15m}

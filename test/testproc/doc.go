@@ -23,6 +23,7 @@
 //	Host        a member's addresses, files and command, which can be started repeatedly
 //	URLs        a member's addresses, and the flags for them
 //	Process     a running program, which can be killed, stopped and paused
+//	Cgroup      a memory limit for processes
 //	Load        writers that record which writes were acknowledged
 //
 // The package must know conclave only as an operator does, so it can run etcd and released versions
