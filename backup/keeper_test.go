@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 // permanentLeader is a member that is always the leader.
@@ -177,6 +179,35 @@ func TestKeeper_formerLeader(t *testing.T) {
 		}
 		if _, err := os.Stat(file); err == nil {
 			t.Errorf("%s is still there", file)
+		}
+	})
+}
+
+// slowLeader needs longer for a snapshot than the period of the backups.
+type slowLeader struct {
+	permanentLeader
+	saved int
+}
+
+func (l *slowLeader) Save(ctx context.Context, path string) (int64, error) {
+	if !wait.For(ctx, time.Hour) {
+		return 0, ctx.Err()
+	}
+	l.saved++
+	return l.permanentLeader.Save(ctx, path)
+}
+
+func TestKeeper_storesASnapshotThatTookLong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := &simStore{files: map[Name]string{}}
+		m := &slowLeader{permanentLeader: permanentLeader{simMember: simMember{sim: &simulation{start: time.Now()}}}}
+		k := New(Options{Store: store, Member: m, Every: time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop()})
+
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Hour+30*time.Minute)
+		defer cancel()
+		k.Run(ctx)
+		if m.saved != 5 || store.puts != m.saved {
+			t.Errorf("of %d snapshots, %d were stored", m.saved, store.puts)
 		}
 	})
 }

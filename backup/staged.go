@@ -86,17 +86,21 @@ func (k *Keeper) untilStale() time.Duration {
 
 // usable reports whether the staged snapshot can be stored as the successor of newest. A snapshot
 // that another member's backup has overtaken would look like a revision that moved backwards.
-func (k *Keeper) usable(newest Name) bool {
+//
+// A snapshot of the attempt that began at began is never stale. Taking a very large one can last longer than the
+// period, and the next one would be no better.
+func (k *Keeper) usable(newest Name, began time.Time) bool {
 	s := k.staged
 	overtaken := newest.Revision > s.name.Revision && newest != s.predecessor
-	current := k.untilStale() > 0 && s.at.After(k.Stats().Last.At) && s.name.Incarnation == k.incarnation()
+	fresh := k.untilStale() > 0 || (s.exists() && !s.at.Before(began))
+	current := fresh && s.at.After(k.Stats().Last.At) && s.name.Incarnation == k.incarnation()
 	return current && !overtaken && k.isRecentEnough(s.name, s.at)
 }
 
 // stage saves a new snapshot if one is due. It replaces the old one. newest is the newest backup in
-// the store, zero if unknown.
-func (k *Keeper) stage(ctx context.Context, newest Name) error {
-	if k.untilDue() > 0 || k.usable(newest) {
+// the store, zero if unknown. began is the start of this attempt.
+func (k *Keeper) stage(ctx context.Context, newest Name, began time.Time) error {
+	if k.untilDue() > 0 || k.usable(newest, began) {
 		return nil
 	}
 

@@ -15,12 +15,13 @@ import (
 // backUp stores a new snapshot if one is due, and otherwise tests the store. It reports whether it
 // stored one.
 func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
+	began := time.Now()
 	if !k.opts.Own {
 		k.Heard(k.opts.Member.Tell(ctx, k.Stats().Last))
 	}
 	if !k.Stats().Last.At.IsZero() {
 		// The snapshot comes first, since it serves as a backup until the store responds.
-		if err := k.stage(ctx, Name{}); err != nil {
+		if err := k.stage(ctx, Name{}, began); err != nil {
 			return false, err
 		}
 	}
@@ -32,7 +33,7 @@ func (k *Keeper) backUp(ctx context.Context) (stored bool, err error) {
 
 	// Stage a snapshot even if the listing failed, so that a local one exists while the store is unavailable.
 	newest := k.newestOwn(l)
-	if err := k.stage(ctx, newest); err != nil {
+	if err := k.stage(ctx, newest, began); err != nil {
 		return false, err
 	}
 	if listErr != nil {

@@ -117,7 +117,7 @@ func (s continuousSource) FirstBases(ctx context.Context) ([]backup.Name, error)
 }
 
 func (continuousSource) IndexOf(path string) (uint64, error) {
-	found, err := fsm.Inspect(path)
+	found, err := fsm.Peek(path)
 	return found.Index, err
 }
 

@@ -31,6 +31,9 @@ var ErrSnapshotDiffers = errors.New("the keys in the snapshot differ from those 
 // those of the log.
 const backupChunkSize = 4 << 20
 
+// hashTimeout is how long a test restore waits for the members' hashes, apart from the time to read the database.
+const hashTimeout = 30 * time.Second
+
 // SaveSnapshot writes a snapshot to a new file, at half the speed of the disk, and checks it as
 // offline.VerifySnapshot does. The file may lack lost values, see fsm.Backup.MakeBackup. After an error it removes the file.
 // If the snapshot's revision is compacted meanwhile, Keys is the current number of keys.
@@ -124,14 +127,19 @@ func checkFreeSpace(path string, size int64) error {
 // the directory. Error: ErrSnapshotDiffers if a majority has another one. Any other error means
 // that the comparison failed. It loads a second index of the keys; see kv.View.IndexBytes.
 func (m *Member) TrySnapshot(ctx context.Context, path, dir string) error {
-	status, err := offline.VerifySnapshot(path)
+	revision, size, err := describeSnapshot(path) // the restore verifies the file
 	if err != nil {
 		return err
 	}
 
 	// The hashes come first, because a member may compact the revision meanwhile.
-	hashes := m.checker.HashAll(ctx, status.StoreRevision, false)
-	if err := checkFreeSpace(path, status.Size); err != nil {
+	hashing, cancel := context.WithTimeout(ctx, hashTimeout+wait.Reading(size))
+	hashes := m.checker.HashAll(hashing, revision, false)
+	cancel()
+	if err := checkMajorityResponded(hashes); err != nil {
+		return err
+	}
+	if err := checkFreeSpace(path, size); err != nil {
 		return err
 	}
 
@@ -145,11 +153,43 @@ func (m *Member) TrySnapshot(ctx context.Context, path, dir string) error {
 		return err
 	}
 
-	restored, err := offline.HashSnapshot(state, status.StoreRevision)
+	restored, err := offline.HashSnapshot(state, revision)
 	if err != nil {
 		return err
 	}
 	return checkMajorityHash(restored, hashes)
+}
+
+func describeSnapshot(path string) (revision, size int64, err error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0, 0, err
+	}
+	file, err := offline.OpenSnapshotFile(path)
+	if err != nil {
+		return 0, 0, err
+	}
+
+	_, _, revision, err = file.Position()
+	return revision, info.Size(), errors.Join(err, file.Close())
+}
+
+// checkMajorityResponded saves a restore whose result could not be compared.
+func checkMajorityResponded(hashes []corruption.Hashed) error {
+	voters, responded := 0, 0
+	for _, h := range hashes {
+		if h.Voter {
+			voters++
+		}
+		if h.Voter && h.Err == nil {
+			responded++
+		}
+	}
+
+	if responded <= voters/2 {
+		return fmt.Errorf("of %d voters, only %d have returned a hash; the others did not respond or have already compacted the revision", voters, responded)
+	}
+	return nil
 }
 
 // checkMajorityHash returns nil if a majority of the voters has the same hash.

@@ -1,10 +1,12 @@
 package member
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
@@ -58,6 +60,34 @@ func TestTrySnapshot_empty(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := m.TrySnapshot(ctx, path, filepath.Join(t.TempDir(), "tried")); err != nil {
+		t.Error(err)
+	}
+}
+
+// A call between members has 30 seconds by default. A hash of a few gigabytes takes longer.
+func TestTrySnapshot_waitsLongerForALargerDatabase(t *testing.T) {
+	all := startCluster(t, 3)
+	m := all[0]
+	ctx := testContext(t)
+	for i := range 160 {
+		if _, err := m.Put(ctx, &pb.PutRequest{Key: []byte{byte(i)}, Value: make([]byte, 128<<10)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	path := filepath.Join(t.TempDir(), "snapshot")
+	if _, err := m.SaveSnapshot(ctx, path); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, peer := range all {
+		peer.mesh.Handle(kindHashKV, func(ctx context.Context, from uint64, request []byte) ([]byte, error) {
+			if deadline, _ := ctx.Deadline(); time.Until(deadline) <= hashTimeout {
+				return nil, context.DeadlineExceeded
+			}
+			return peer.handleHash(ctx, from, request)
+		})
+	}
+	if err := m.TrySnapshot(t.Context(), path, filepath.Join(t.TempDir(), "tried")); err != nil {
 		t.Error(err)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/corruption"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
@@ -45,6 +46,10 @@ func newChecker(m *Member) *corruption.Checker {
 
 // corruptionHost is the Member as its corruption.Checker sees it.
 type corruptionHost struct{ *Member }
+
+var _ extension.Sized = corruptionHost{}
+
+func (h corruptionHost) DatabaseBytes() int64 { return h.machine.Used() }
 
 func (h corruptionHost) Linearize(ctx context.Context) error { return h.linearizeWithTimeout(ctx) }
 

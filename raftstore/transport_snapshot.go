@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
@@ -36,8 +37,8 @@ const (
 	installResponseTimeout = time.Second
 	// endFrameInterval is the pause between two end frames.
 	endFrameInterval = 2 * time.Second
-	// snapshotFinishTimeout bounds how long the peer may work after the last chunk. A state of 8 GiB
-	// loads in a few minutes.
+	// snapshotFinishTimeout bounds how long the peer may work after the last chunk, apart from the time to read
+	// the state.
 	snapshotFinishTimeout = 30 * time.Minute
 )
 
@@ -243,7 +244,8 @@ func (s *outgoingSnapshot) requeueResponse(a mesh.Answer) error {
 
 // finish sends end frames until the install is answered. It fails if the peer stops answering them.
 func (s *outgoingSnapshot) finish() error {
-	for start := time.Now(); time.Since(start) < snapshotFinishTimeout; {
+	timeout := snapshotFinishTimeout + wait.Reading(s.progress.total)
+	for start := time.Now(); time.Since(start) < timeout; {
 		id, answers, err := s.request(kindSnapshotEnd, endFrameLen, func(b []byte) []byte {
 			return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, s.id), s.sum.Sum32())
 		})
@@ -264,5 +266,5 @@ func (s *outgoingSnapshot) finish() error {
 			return errTransportClosed
 		}
 	}
-	return fmt.Errorf("no response from %v within %v of the last byte", s.peer, snapshotFinishTimeout)
+	return fmt.Errorf("no response from %v within %v of the last byte", s.peer, timeout)
 }

@@ -19,8 +19,9 @@ const (
 	truncateInterval = time.Second
 )
 
-// While a snapshot is being sent, and for holdGracePeriod after that, the log keeps the entries that follow the
-// snapshot. Without them the peer would need one install after another while writes continue. The log keeps
+// While a snapshot is being sent, the log keeps the entries that follow it. Without them the peer would need one
+// install after another while writes continue. The longer the install took, the more of them the peer has to
+// fetch, so the log keeps them as long again afterwards, and at least for holdGracePeriod. The log keeps
 // at most holdBytes of them, or twice the size of the snapshot if that is more, because sending more would
 // take longer than another install.
 const (
@@ -120,7 +121,7 @@ func keepFrom(log truncatableLog, synced, catchUp uint64, held logHold) uint64 {
 
 // logHolds records from which indexes the log must keep its entries for installs.
 type logHolds struct {
-	gracePeriod time.Duration // how long a hold lasts after its install has ended
+	gracePeriod time.Duration // how long a hold lasts at least after its install has ended
 
 	mu    sync.Mutex
 	holds map[*logHold]bool
@@ -128,9 +129,9 @@ type logHolds struct {
 
 // logHold keeps the entries from index on for a snapshot that is being sent, or was sent.
 type logHold struct {
-	index  uint64 // 0 for none
-	size   int64  // of the snapshot, in bytes
-	expiry time.Time
+	index         uint64 // 0 for none
+	size          int64  // of the snapshot, in bytes
+	began, expiry time.Time
 }
 
 // expired reports whether a hold has ended. logHolds.mu is held.
@@ -142,8 +143,8 @@ func newLogHolds(after time.Duration) *logHolds {
 
 // retain keeps the entries from index on in the log, until some time after release.
 func (h *logHolds) retain(index uint64) *logHold {
-	held := &logHold{index: index}
 	now := time.Now()
+	held := &logHold{index: index, began: now}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for old := range h.holds {
@@ -168,7 +169,7 @@ func (h *logHolds) release(held *logHold, sent bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if sent {
-		held.expiry = time.Now().Add(h.gracePeriod)
+		held.expiry = time.Now().Add(max(h.gracePeriod, time.Since(held.began)))
 		return
 	}
 	delete(h.holds, held)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
@@ -77,6 +78,22 @@ func TestLogHolds_expire(t *testing.T) {
 	if low := h.lowest(now.Add(holdGracePeriod + time.Minute)); low.index != 0 || len(h.holds) != 1 {
 		t.Errorf("an install that never began retains the log: %+v", low)
 	}
+}
+
+func TestLogHolds_longInstall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const took = 20 * time.Minute
+		h := newLogHolds(holdGracePeriod)
+		held := h.retain(100)
+		time.Sleep(took)
+		h.release(held, true)
+
+		before := h.lowest(time.Now().Add(took - time.Second))
+		after := h.lowest(time.Now().Add(took + time.Second))
+		if before.index != 100 || after.index != 0 {
+			t.Errorf("the log is kept from %d, and then from %d; want 100 and 0", before.index, after.index)
+		}
+	})
 }
 
 // A node removes entries from its log that are in the state file, by count. A restart does not need

@@ -9,12 +9,15 @@ import (
 
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/conclave-kv/conclave/internal/base/extension"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
 const (
 	// DefaultCompactedEvery is the default of --compact-hash-check-time.
 	DefaultCompactedEvery = time.Minute
-	// compareTimeout bounds one comparison. It is enough to read 50 GiB at half speed.
+	// compareTimeout bounds one comparison, apart from the time to read the database.
 	compareTimeout = 30 * time.Minute
 	// pauseFactor is the minimum ratio of the pause after a comparison to its duration. So the load from
 	// comparisons does not grow with the data.
@@ -188,11 +191,19 @@ func (c *Checker) checkNewest(ctx context.Context) {
 	c.compare(ctx, c.host.View().KV.Rev(), ownCompaction)
 }
 
+// timeout bounds one comparison.
+func (c *Checker) timeout() time.Duration {
+	if host, ok := c.host.(extension.Sized); ok {
+		return compareTimeout + wait.Reading(host.DatabaseBytes())
+	}
+	return compareTimeout
+}
+
 // compare asks all members for the hash of their history up to a revision, and raises the alarm
 // for the damaged ones. If hashes differ, it asks again before it raises an alarm. It returns
 // whether all members could be compared.
 func (c *Checker) compare(ctx context.Context, revision, compacted int64) (done bool) {
-	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.timeout())
 	defer cancel()
 
 	v := c.judge(c.HashAll(ctx, revision, false), compacted)

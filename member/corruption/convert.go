@@ -194,7 +194,7 @@ func (c *Converter) witnesses(ctx context.Context, request byte) ([]witness, err
 // compare returns nil if the other members confirm a complete copy. Otherwise it raises the alarm for
 // those that differ.
 func (c *Converter) compare(ctx context.Context, run *fsm.Defrag) error {
-	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
+	ctx, cancel := context.WithTimeout(ctx, compareTimeout+wait.Reading(run.Size()))
 	defer cancel()
 
 	all, err := c.witnesses(ctx, opExpect)

@@ -104,7 +104,7 @@ func TestSnapshotScan_inParts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r[0] == "\x00" && len(c.ends) < 5 {
+		if r[0] == "\x00" && (len(c.ends) < 5 || len(c.ends) > maxScanParts) {
 			t.Errorf("all keys are read in %d parts", len(c.ends))
 		}
 

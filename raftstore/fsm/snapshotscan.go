@@ -20,11 +20,13 @@ const (
 	// all get into the samples.
 	scanSamples = 100
 	sampleEvery = 4999
+	// maxScanParts makes the parts of a very large snapshot larger, because each part reads the whole file.
+	maxScanParts = 8
 	// scanBytes is about how many bytes of a part are read at once.
 	scanBytes = 1 << 20
 )
 
-// A SnapshotScan returns the keys of a snapshot in order, with bounded memory. The file has the
+// A SnapshotScan returns the keys of a snapshot in order, with a part of them in memory. The file has the
 // records in the order of revisions, so the scan reads it once for each part of the keys.
 type SnapshotScan struct {
 	s    *Snapshot
@@ -54,7 +56,8 @@ func (s *Snapshot) Scan(key, end []byte) (*SnapshotScan, error) {
 	})
 	slices.SortFunc(samples, bytes.Compare)
 
-	for i := scanSamples; i < len(samples); i += scanSamples {
+	perPart := max(scanSamples, (len(samples)+maxScanParts-1)/maxScanParts)
+	for i := perPart; i < len(samples); i += perPart {
 		c.ends = append(c.ends, samples[i])
 	}
 	c.ends = append(slices.CompactFunc(c.ends, bytes.Equal), end)

@@ -95,7 +95,7 @@ spec:
             httpGet: {path: /livez, port: metrics}
             periodSeconds: 5
             timeoutSeconds: 5
-            failureThreshold: 720
+            failureThreshold: 2147483647 # a standby waits indefinitely, and a large restore takes hours
           livenessProbe:
             httpGet: {path: /livez, port: metrics}
             periodSeconds: 10

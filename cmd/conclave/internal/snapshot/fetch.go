@@ -100,7 +100,7 @@ func readOnce(ctx context.Context, c *cli.Context, store backup.Store, name back
 		return "", nil, fmt.Errorf("%w: %w", errCorrupt, err)
 	}
 
-	if _, err := offline.InspectSnapshot(plain); err != nil {
+	if _, err := offline.VerifySnapshot(plain); err != nil {
 		done()
 		return "", nil, fmt.Errorf("%w: %s: %w", errCorrupt, name, err)
 	}
