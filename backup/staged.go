@@ -64,8 +64,8 @@ func (k *Keeper) setStaged(s stagedSnapshot) {
 
 func (k *Keeper) dropStaged() {
 	if path := k.staged.path; path != "" {
-		k.setStaged(stagedSnapshot{}) // first, so that no report names a missing file
-		_ = os.Remove(path)           // if this fails, adopt finds the file at the next start
+		k.setStaged(stagedSnapshot{})     // first, so that no report names a missing file
+		_ = durable.RemoveGradually(path) // if this fails, adopt finds the file at the next start
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"hash/crc32"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 )
 
 // A Hash is the checksum of a history. It equals etcd's HashKV of the same history.
@@ -123,9 +125,11 @@ type hasher struct {
 
 // file hashes the records in the file, in transactions of bounded length.
 func (h *hasher) file(throttle func() error) error {
+	var mapped boltfile.RSSLimiter
 	for more := true; more; {
 		err := h.v.st.read(func(tx *bbolt.Tx) (err error) {
-			more, err = h.chunk(tx)
+			mapped.Unmap = boltfile.NewRSSLimiter(tx).Unmap
+			more, err = h.chunk(tx, &mapped)
 			return err
 		})
 		if err == nil && more {
@@ -139,7 +143,7 @@ func (h *hasher) file(throttle func() error) error {
 }
 
 // chunk hashes the next batch of records after h.last, and reports whether more remain.
-func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
+func (h *hasher) chunk(tx *bbolt.Tx, mapped *boltfile.RSSLimiter) (more bool, err error) {
 	from := h.last
 	if from.main > 0 {
 		from = from.successor()
@@ -170,6 +174,7 @@ func (h *hasher) chunk(tx *bbolt.Tx) (more bool, err error) {
 			return false, err
 		}
 
+		mapped.Read(len(stored))
 		remaining--
 		size += len(enc)
 		return true, h.feed(r, id, enc)

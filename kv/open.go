@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/internal/storage/readahead"
 )
@@ -189,6 +190,7 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 	var ahead readahead.Window
 	blocks := newBackwardCheck(keys.Tx())
 	firstBlock := blockOf(from)
+	mapped := boltfile.NewRSSLimiter(keys.Tx())
 
 	for k, v := c.Last(); k != nil; k, v = c.Prev() {
 		ahead.Reach(v)
@@ -215,14 +217,16 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 
 		l.last = max(l.last, rev.main)
 		if rev.main < from || l.excluded(v) {
+			mapped.Read(len(v))
 			continue
 		}
 
 		l.loaded++
 		chunk = append(chunk, u)
 		size += len(v)
-		if len(chunk) == l.s.opts.loadChunk || size >= sortBytes {
+		if len(chunk) == l.s.opts.loadChunk || size >= l.s.opts.loadChunk*sortRecordBytes {
 			l.insert(chunk)
+			mapped.Read(size)
 			chunk = chunk[:0]
 			size = 0
 		}

@@ -16,8 +16,9 @@ func sortChunkFor(inlineBudget int64) int {
 	return int(min(max(inlineBudget/(defaultInlineBudget/sortChunk), sortChunk/16), sortChunk))
 }
 
-// sortBytes bounds a chunk's records in bytes. They are read again after sorting, so they must stay cached.
-const sortBytes = 256 << 20
+// sortRecordBytes, times the records of a full chunk, bounds a chunk in bytes. Its records are read again after
+// sorting, so they must stay in the page cache, of which a member with little memory has little.
+const sortRecordBytes = 256
 
 // minRecord is less than the size of any record in the file, in bytes.
 const minRecord = 40
@@ -31,7 +32,7 @@ type rawRecord struct {
 	sum  uint32 // checksum of the value, which is not verified yet; only in a checksummed file
 }
 
-// bitPacked marks an unsorted whose enc lacks the value, because that is compressed, missing or lost.
+// bitPacked marks a rawRecord whose enc lacks the value, because that is compressed, missing or lost.
 const bitPacked = bitHasValue
 
 func (u *rawRecord) key() []byte { return encodedKey(u.enc) }

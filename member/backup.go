@@ -149,6 +149,7 @@ func (m *Member) TrySnapshot(ctx context.Context, path, dir string) error {
 		return err
 	}
 	self := &conclavepb.Configuration{Servers: []*conclavepb.Server{{Id: m.cfg.ID, PeerUrls: []string{"http://localhost:2380"}}}}
+	defer durable.RemoveGradually(state) //nolint:errcheck // the caller removes what is left
 	if _, err := offline.Restore(offline.RestoreOptions{Snapshot: path, State: state, Log: log, Members: self, Logger: zerolog.Nop()}); err != nil {
 		return err
 	}

@@ -92,7 +92,7 @@ func (o RestoreOptions) copy() error {
 	}
 
 	sum := sha256.New()
-	err = copyBody(io.MultiWriter(to, sum), from, body, o.Progress)
+	err = copyBody(io.MultiWriter(durable.SyncAsWritten(to), sum), from, body, o.Progress)
 	if err == nil {
 		err = to.Sync()
 	}

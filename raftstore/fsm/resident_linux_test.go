@@ -74,26 +74,33 @@ func peakRSS(t *testing.T) int {
 	return 0
 }
 
-// Inspecting a snapshot reads all of it. Besides the keys, it has no more of it in memory than
-// one step reads.
-func TestInspectSnapshot_takesLittleMemory(t *testing.T) {
+// These jobs read all of a snapshot. Besides the keys, they have no more of it in memory than a few steps read.
+func TestSnapshotJobs_takeLittleMemory(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	testkit.SkipIfShort(t, "measures memory, which means nothing under the race detector")
 	const records = 3000 // 200 MiB
 	path := bigSnapshot(t, records)
-
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
-	debug.FreeOSMemory() // garbage from creating the file
-	peakRSS(t)           // resets the peak
-	before := peakRSS(t)
-	s, err := InspectSnapshot(path)
-	if err != nil || s.Keys != records {
-		t.Fatalf("%+v, %v", s, err)
-	}
 
-	grown := peakRSS(t) - before
-	t.Logf("%d MiB for a file of %d MiB", grown>>20, s.Size>>20)
-	if grown > boltfile.UnmapInterval+64<<20 {
-		t.Errorf("it took %d MiB for a file of %d MiB", grown>>20, s.Size>>20)
+	for name, job := range map[string]func() error{
+		"inspect": func() error {
+			s, err := InspectSnapshot(path)
+			if err == nil && s.Keys != records {
+				return fmt.Errorf("%d keys", s.Keys)
+			}
+			return err
+		},
+		"load and hash": func() error { _, err := HashSnapshot(path, 0); return err },
+	} {
+		debug.FreeOSMemory() // garbage from creating the file
+		peakRSS(t)           // resets the peak
+		before := peakRSS(t)
+		if err := job(); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+
+		if grown := peakRSS(t) - before; grown > boltfile.UnmapInterval+64<<20 {
+			t.Errorf("%s took %d MiB for a file of 200 MiB", name, grown>>20)
+		}
 	}
 }

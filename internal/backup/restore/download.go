@@ -11,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
+	"github.com/conclave-kv/conclave/internal/base/durable"
 )
 
 // download writes the decrypted content of a snapshot to path. It starts again if the store fails.
@@ -49,7 +50,7 @@ func writePlain(ctx context.Context, body io.Reader, keyFile, path string) error
 		return err
 	}
 
-	t := &transfer{ctx: ctx, from: body, to: file}
+	t := &transfer{ctx: ctx, from: body, to: durable.SyncAsWritten(file)}
 	err = t.run(keyFile)
 	switch {
 	case t.ioErr != nil:

@@ -46,7 +46,8 @@ func MappedSize(size int64) int64 {
 // advise passes a hint to the kernel. A failure only costs time or memory.
 func advise(mapped []byte, advice int) { _ = unix.Madvise(mapped, advice) }
 
-// A RSSLimiter bounds the resident memory of a process that reads a whole mapped file once.
+// A RSSLimiter bounds the resident memory of a process that reads a whole mapped file once. Unmapping
+// gigabytes at the end instead would stall all threads of the process.
 type RSSLimiter struct {
 	Unmap func()
 	bytes int
