@@ -37,9 +37,12 @@ func restoreCommand() *cli.Command {
 		&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation"},
 		&cli.StringFlag{Name: "backup-dir", Usage: "not supported; old tutorials for etcd have it", Hidden: true},
 	}
-	isListed := func(server cli.Flag) bool {
-		return slices.ContainsFunc(flags, func(own cli.Flag) bool { return own.Names()[0] == server.Names()[0] })
+
+	listed := map[string]bool{} // every command builds this list, and Names runs a regular expression
+	for _, own := range flags {
+		listed[own.Names()[0]] = true
 	}
+	isListed := func(server cli.Flag) bool { return listed[server.Names()[0]] }
 
 	return &cli.Command{
 		Name:      "restore",
