@@ -64,7 +64,8 @@ var renewalRows = []reportRow{
 	}},
 	renewalCostRow("renew-1000", "1,000 renewals/s of leases of 60 s", everyFiveSeconds(1000)),
 	renewalCostRow("renew-1000-short", "1,000 renewals/s of leases of 10 s", asClientsRenew(1000, 10)),
-	{name: "renew-burst", systems: bothSystems, adjust: withOneKey, onCluster: renewalBursts, lines: []reportLine{
+	// This tests conclave's largest entry. On a slow disk, etcd would need many minutes to remove the leases afterwards.
+	{name: "renew-burst", systems: []string{conclaveSystem}, adjust: withOneKey, onCluster: renewalBursts, lines: []reportLine{
 		{label: "one client renews 16,384 leases of 10 s at once, longest burst, ms"},
 		{label: "longest put meanwhile, ms", value: 1},
 		{label: "leases that expired", value: 2, target: target{absolute: true}},

@@ -14,6 +14,8 @@ const (
 	// burstLeases is the most leases that conclave extends in one entry of its log. burstTTL is short enough for that.
 	burstLeases = 16 << 10
 	burstTTL    = 10
+	// burstStreams is so many that a member, which takes a limited number of renewals from one stream, gets all at once.
+	burstStreams = 64
 	// bursts take longer than the TTL, so that a lost renewal shows.
 	bursts = 5
 	// burstGranters grant the leases at the same time, so that the first do not expire on a slow disk.
@@ -45,7 +47,7 @@ func renewalBursts(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float
 	}
 
 	var longestBurst, longestPut time.Duration
-	var expired int
+	var expired [burstStreams]int
 	for range bursts {
 		next := time.Now().Add(burstTTL * time.Second / 3)
 		var putErr error
@@ -58,9 +60,12 @@ func renewalBursts(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float
 			}
 		})
 
-		took, err := timeOne(ctx, func(ctx context.Context) (err error) {
-			expired, err = renewAll(ctx, clients[0], ids)
-			return err
+		took, err := timeOne(ctx, func(ctx context.Context) error {
+			return inParallel(burstStreams, func(s int) (err error) {
+				const each = burstLeases / burstStreams
+				expired[s], err = renewAll(ctx, clients[0], ids[s*each:(s+1)*each])
+				return err
+			})
 		})
 		longestBurst = max(longestBurst, took)
 
@@ -70,7 +75,11 @@ func renewalBursts(ctx context.Context, b *bench, k *cluster, _ uint64) ([]float
 		}
 	}
 
-	return []float64{millis(longestBurst), millis(longestPut), float64(expired)}, awaitNoLeases(ctx, clients[0])
+	allExpired := 0
+	for _, n := range expired {
+		allExpired += n
+	}
+	return []float64{millis(longestBurst), millis(longestPut), float64(allExpired)}, awaitNoLeases(ctx, clients[0])
 }
 
 // renewAll renews leases over one stream, without waiting between them. It returns how many had expired.
