@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"io"
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -61,5 +63,45 @@ func TestCommandTimeout_requestsThatReadTheWholeDatabase(t *testing.T) {
 		if hadDeadline := strings.Contains(out.String(), "has a deadline"); hadDeadline != wantDeadline || (code != 0) != wantDeadline {
 			t.Errorf("%s: exit code %d after:\n%s", command, code, &out)
 		}
+	}
+}
+
+// dyingMember exits while it works on a request.
+type dyingMember struct {
+	pb.UnimplementedMaintenanceServer
+	server *grpc.Server
+}
+
+func (m dyingMember) HashKV(ctx context.Context, _ *pb.HashKVRequest) (*pb.HashKVResponse, error) {
+	go m.server.Stop()
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+// Without a deadline, a command must not wait for the member to come back.
+func TestCommandTimeout_memberExitsDuringTheRequest(t *testing.T) {
+	t.Parallel()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer()
+	pb.RegisterMaintenanceServer(server, dyingMember{server: server})
+	go server.Serve(listener) //nolint:errcheck // it ends with Stop
+	t.Cleanup(server.Stop)
+
+	exited := make(chan int, 1)
+	go func() {
+		args := []string{"--endpoints", "http://" + listener.Addr().String(), "endpoint", "hashkv"}
+		exited <- runAs(cmdline.Conclave, args, cmdline.Streams{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard})
+	}()
+
+	select {
+	case code := <-exited:
+		if code == 0 {
+			t.Error("the command has succeeded")
+		}
+	case <-time.After(time.Minute):
+		t.Error("the command still waits")
 	}
 }

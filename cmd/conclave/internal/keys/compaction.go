@@ -6,7 +6,9 @@ import (
 	"strconv"
 
 	"github.com/urfave/cli/v2"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
@@ -63,8 +65,8 @@ func compact(ctx context.Context, s *session.Session, cl *clientv3.Client, rev i
 		return err
 	}
 
-	return s.UntilDone(cl, func(ctx context.Context) error {
-		_, err := cl.Compact(ctx, rev, clientv3.WithCompactPhysical())
+	return s.UntilDone(cl, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		_, err := pb.NewKVClient(conn).Compact(ctx, &pb.CompactionRequest{Revision: rev, Physical: true})
 		return err
 	})
 }

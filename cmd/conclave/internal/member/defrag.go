@@ -7,8 +7,10 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
@@ -41,10 +43,7 @@ func runDefrag(c *cli.Context) error {
 		start := time.Now()
 		done := term.Elapsed(c.App.ErrWriter, fmt.Sprintf("defragmenting %d of %d: %s", i+1, len(targets), ep))
 		err := s.At(c.Context, ep, func(_ context.Context, cl *clientv3.Client) error {
-			return s.UntilDone(cl, func(ctx context.Context) error {
-				_, err := cl.Defragment(ctx, ep)
-				return explainDefrag(err)
-			})
+			return explainDefrag(s.UntilDone(cl, defragment))
 		})
 		done()
 		took := time.Since(start)
@@ -65,6 +64,11 @@ func runDefrag(c *cli.Context) error {
 		return exit.ErrSilent
 	}
 	return nil
+}
+
+func defragment(ctx context.Context, conn grpc.ClientConnInterface) error {
+	_, err := pb.NewMaintenanceClient(conn).Defragment(ctx, &pb.DefragmentRequest{})
+	return err
 }
 
 // explainDefrag explains a timeout. A defragmentation needs no leader, and does not stop when its caller leaves.

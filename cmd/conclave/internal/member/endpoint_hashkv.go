@@ -5,7 +5,9 @@ import (
 	"context"
 
 	"github.com/urfave/cli/v2"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
@@ -23,8 +25,9 @@ func runEndpointHashKV(c *cli.Context) error {
 	}
 	list, failed := queryEach(s, targets, "hash", func(_ context.Context, cl *clientv3.Client, ep string) (printing.EndpointHashKV, error) {
 		hashed := printing.EndpointHashKV{Endpoint: ep}
-		err := s.UntilDone(cl, func(ctx context.Context) (err error) {
-			hashed.HashKV, err = cl.HashKV(ctx, ep, rev)
+		err := s.UntilDone(cl, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+			resp, err := pb.NewMaintenanceClient(conn).HashKV(ctx, &pb.HashKVRequest{Revision: rev})
+			hashed.HashKV = (*clientv3.HashKVResponse)(resp)
 			return err
 		})
 		return hashed, err

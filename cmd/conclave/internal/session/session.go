@@ -7,6 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
@@ -101,17 +102,20 @@ func (s *Session) Timeout() (context.Context, context.CancelFunc) {
 
 // UntilDone sends a request that takes longer the larger the database is. It waits up to --command-timeout for a
 // connection. The request itself has no deadline, unless that flag is set.
-func (s *Session) UntilDone(cl *clientv3.Client, request func(context.Context) error) error {
+//
+// The request must use conn, and not the methods of cl. Those wait for a lost connection to return, and would do so forever.
+func (s *Session) UntilDone(cl *clientv3.Client, request func(ctx context.Context, conn grpc.ClientConnInterface) error) error {
+	ctx := s.CLI.Context
 	if s.CLI.IsSet("command-timeout") {
-		ctx, cancel := s.Timeout()
+		var cancel context.CancelFunc
+		ctx, cancel = s.Timeout()
 		defer cancel()
-		return request(ctx)
 	}
 
-	if err := s.AwaitConnection(s.CLI.Context, cl); err != nil {
+	if err := s.AwaitConnection(ctx, cl); err != nil {
 		return err
 	}
-	return request(s.CLI.Context)
+	return clientv3.ContextError(ctx, request(ctx, cl.ActiveConnection()))
 }
 
 // WithClient is Session.WithClient for a new session.
