@@ -1,5 +1,6 @@
 // Command apidiff reports changes of exported names that break a program written
-// against a released version.
+// against a released version. It also reports names that were added since the newest
+// release outside embed and daemon.Config, because each release freezes them.
 //
 //	apidiff [-accepted DIR]
 //

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/conclave-kv/conclave/internal/testkit/released"
@@ -56,8 +57,16 @@ func run(r released.Release, file string) error {
 		return err
 	}
 
-	broken, stale := accepted.filter(differences(old, new))
-	for _, line := range broken {
+	breaks := differences(old, new)
+	var added []string
+	if r == released.Latest {
+		added = additions(old, new)
+	}
+
+	broken, _ := accepted.filter(breaks)
+	unlisted, _ := accepted.filter(added)
+	_, stale := accepted.filter(slices.Concat(breaks, added))
+	for _, line := range slices.Concat(broken, unlisted) {
 		fmt.Println(line)
 	}
 	for _, line := range stale {
@@ -67,6 +76,10 @@ func run(r released.Release, file string) error {
 	if len(broken) > 0 {
 		return fmt.Errorf("%d differences break programs written against version %s: leave an alias with a Deprecated: line where a name moved, "+
 			"or add the line with its reason to %s if nobody could use what is gone", len(broken), r.Version, file)
+	}
+	if len(unlisted) > 0 {
+		return fmt.Errorf("%d exported names were added since version %s, and the next release would freeze them: "+
+			"move the code below internal/, or add the line with its reason to %s", len(unlisted), r.Version, file)
 	}
 	if len(stale) > 0 {
 		return fmt.Errorf("%s: remove the differences that no longer occur", file)
