@@ -50,7 +50,7 @@ func (m *Mesh) serveAccepted(raw net.Conn, element *list.Element) {
 	raw = newDirectConn(raw)
 	s, err := m.acceptSession(raw)
 	if !m.halfOpen.remove(element) && err != nil {
-		err = errNotSession // evicted by a newer connection, which was already logged
+		err = errEvicted
 	}
 
 	if errors.Is(err, errHandedOver) {
@@ -59,7 +59,7 @@ func (m *Mesh) serveAccepted(raw net.Conn, element *list.Element) {
 	if err != nil {
 		raw.Close()
 		m.old.remove(raw)
-		if !errors.Is(err, errNotSession) && m.ctx.Err() == nil {
+		if needsWarning(err) && m.ctx.Err() == nil {
 			m.warnUnidentified("rejected connection on peer endpoint", hostOf(raw)+": "+stableText(err), raw.RemoteAddr().String(), err)
 		}
 		return
@@ -68,12 +68,22 @@ func (m *Mesh) serveAccepted(raw net.Conn, element *list.Element) {
 	s.run()
 }
 
+// The ways in which an accepted connection ends without a session, and without a fault to report.
 var (
-	// errNotSession: the connection sent nothing, or its closure is already recorded.
-	errNotSession = errors.New("not a session")
-	// errHandedOver: the connection now belongs to the HTTP server.
-	errHandedOver = errors.New("not a session but HTTP")
+	errHandedOver  = errors.New("the connection now belongs to the HTTP server")
+	errGuestServed = errors.New("the connection was a guest's, and has been served")
+	errPortCheck   = errors.New("the connection closed before it sent anything")
+	// errEvicted is logged when the newer connection is accepted.
+	errEvicted = errors.New("the connection was closed to make room for a newer one")
+	// errDetached is recorded as the failure of the peer.
+	errDetached = errors.New("the session closed before the peer got the reply to its hello")
 )
+
+// needsWarning reports whether the reason why a connection has no session is a fault that is not reported elsewhere.
+func needsWarning(err error) bool {
+	expected := []error{errGuestServed, errPortCheck, errEvicted, errDetached, errNoControl}
+	return !slices.ContainsFunc(expected, func(e error) bool { return errors.Is(err, e) })
+}
 
 // acceptSession makes an accepted connection a session of its peer.
 func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
@@ -91,7 +101,7 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 
 	if g := m.cfg.Guests; g != nil && state != nil && state.NegotiatedProtocol == g.Protocol {
 		g.Serve(m.ctx, conn)
-		return nil, errNotSession
+		return nil, errGuestServed
 	}
 
 	s := newSession(m, raw, conn, nil)
@@ -99,7 +109,7 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 	s.br = newFrameReader(s.conn)
 	first, err := s.br.Peek(1)
 	if errors.Is(err, io.EOF) {
-		return nil, errNotSession // a port check
+		return nil, errPortCheck
 	}
 	if err != nil {
 		return nil, err
@@ -132,9 +142,6 @@ func (m *Mesh) handleHello(s *session, state *tls.ConnectionState) error {
 	}
 	if err != nil {
 		_ = m.replyToHello(s.conn, h, refused)
-		if errors.Is(err, errNoControl) {
-			return errNotSession
-		}
 		// Record the failure only for a control connection of a peer that has no other inbound session.
 		if p := m.Peer(h.from); p != nil && !h.bulk && !p.hasInbound() {
 			p.recordFailure(err)
@@ -147,7 +154,7 @@ func (m *Mesh) handleHello(s *session, state *tls.ConnectionState) error {
 	if err := m.replyToHello(s.conn, h, nil); err != nil {
 		s.close(err)
 		s.peer.detach(s, err)
-		return errNotSession
+		return errDetached
 	}
 	s.raw.SetDeadline(time.Time{})
 	return nil
@@ -190,7 +197,7 @@ func (m *Mesh) acceptTLS(raw net.Conn, cfg *tls.Config) (net.Conn, *tls.Connecti
 	defer cancel()
 	if err := conn.HandshakeContext(ctx); err != nil {
 		if errors.Is(err, io.EOF) {
-			return nil, nil, errNotSession // a port check
+			return nil, nil, errPortCheck
 		}
 		return nil, nil, err
 	}

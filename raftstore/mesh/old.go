@@ -69,7 +69,7 @@ func (m *Mesh) acceptWithFallback(raw net.Conn) (conn net.Conn, state *tls.Conne
 	if m.cfg.Old.ServerTLS == nil {
 		first := make([]byte, 1)
 		if _, err := io.ReadFull(raw, first); err != nil {
-			return nil, nil, false, errNotSession // a port check
+			return nil, nil, false, errPortCheck
 		}
 		raw = &peekedConn{Conn: raw, r: io.MultiReader(bytes.NewReader(first), raw)}
 		if first[0] != tlsHandshakeRecord {
