@@ -12,9 +12,14 @@ import (
 // ProposeWithin proposes the command of RecordWithin for one certificate, such that the certificates of retired CAs do
 // not count toward the limits. view returns the member's current ledger.
 //
-// Members count those certificates when they apply the command, and that cannot change without a new feature level.
-// So a command that exceeds a limit is proposed again, with limits that are higher by their number. One that is
-// revoked meanwhile is therefore subtracted twice, for this command only.
+// When members apply the command, they also count the certificates of retired CAs, although nobody trusts those any
+// more. That miscount must stay: members of all versions must apply an entry alike, so correcting it needs a new feature level.
+//
+// The proposer compensates instead. Suppose that a user may have 10 certificates, and has 10, of which 4 are from a
+// retired CA. The first command is rejected, so a second one is proposed with a limit of 14.
+//
+// If one of the 4 is revoked between the two commands, members no longer count it, but the limit still allows for it.
+// The user can then get one certificate too many. The next request computes its limit again.
 func ProposeWithin(view func() *View, propose func(cmd []byte) error, i *pb.Issued, quotas []*pb.Quota, limit uint32, now int64) error {
 	proposeWith := func(quotas []*pb.Quota, limit uint32) error {
 		cmd, err := RecordWithin([]*pb.Issued{i}, quotas, limit, now)

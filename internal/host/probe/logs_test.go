@@ -12,17 +12,19 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 )
 
-func TestCheckLogs_predictsTheStart(t *testing.T) {
+// A log that cannot be written is a failure if a start needs it, and otherwise a warning. test/sidefaults compares
+// these findings with real starts.
+func TestCheckLogs_severity(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "missing", "log")
 	for _, tt := range []struct {
-		audit, log                  string
-		hasData, failClosed, starts bool
+		audit, log                   string
+		hasData, failClosed, warning bool
 	}{
 		{audit: missing, log: "stderr"},
-		{audit: missing, log: "/dev/stdout", hasData: true, starts: true},
+		{audit: missing, log: "/dev/stdout", hasData: true, warning: true},
 		{audit: missing, log: missing, hasData: true, failClosed: true},
 		{log: missing},
-		{audit: "-", log: missing, hasData: true, failClosed: true, starts: true},
+		{audit: "-", log: missing, hasData: true, failClosed: true, warning: true},
 	} {
 		c := config.NewConfig()
 		c.DataDir = t.TempDir()
@@ -36,7 +38,7 @@ func TestCheckLogs_predictsTheStart(t *testing.T) {
 			t.Fatalf("%+v: no finding", tt)
 		}
 		found := health.DirectoryUnusable.From(err)
-		if tt.starts {
+		if tt.warning {
 			testhealth.Provoked(t, "log-unwritable", found)
 		} else if found.Severity == health.Warning {
 			t.Errorf("%+v: only a warning: %v", tt, err)
