@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"filippo.io/age"
+
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // Every setting that names a file refuses one that is too large, endless, or never ready.
@@ -99,6 +101,31 @@ func TestDecrypt_keyFromPipe(t *testing.T) {
 		if text, err := io.ReadAll(plain); err != nil || !bytes.Equal(text, []byte("text")) {
 			t.Errorf("file %d: %q, %v", i, text, err)
 		}
+	}
+}
+
+// age-keygen -pq writes such a key.
+func TestEncrypt_postQuantumKey(t *testing.T) {
+	key, err := age.GenerateHybridIdentity()
+	testkit.Must(t, err)
+	keyFile := filepath.Join(t.TempDir(), "backup.key")
+	testkit.Must(t, os.WriteFile(keyFile, fmt.Appendf(nil, "# public key: %s\n%s\n", key.Recipient(), key), 0o600))
+	to, err := ParseRecipients([]string{key.Recipient().String()})
+	testkit.Must(t, err)
+
+	var encrypted bytes.Buffer
+	w, err := Encrypt(&encrypted, to)
+	testkit.Must(t, err)
+	_, err = io.WriteString(w, "text")
+	testkit.Must(t, errors.Join(err, w.Close()))
+	if !strings.Contains(encrypted.String(), "-> mlkem768x25519 ") {
+		t.Errorf("the header names no post-quantum recipient: %.60q", &encrypted)
+	}
+
+	plain, err := Decrypt(bufio.NewReader(&encrypted), keyFile)
+	testkit.Must(t, err)
+	if text, err := io.ReadAll(plain); err != nil || string(text) != "text" {
+		t.Errorf("decrypted %q, %v", text, err)
 	}
 }
 

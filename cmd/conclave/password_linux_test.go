@@ -14,11 +14,15 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
+// ignoredAtStart has the signals that child processes would inherit as ignored. signal.Ignored cannot tell that later: it
+// reports false once any test has run a command that handles the signal.
+var ignoredAtStart = map[unix.Signal]bool{unix.SIGHUP: signal.Ignored(unix.SIGHUP), unix.SIGINT: signal.Ignored(unix.SIGINT)}
+
 // A signal at the password prompt restores the terminal's echo, and then terminates the process as usual.
 func TestAskSecret_signal(t *testing.T) {
 	for _, sig := range []unix.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT} {
 		t.Run(sig.String(), func(t *testing.T) {
-			if signal.Ignored(sig) {
+			if ignoredAtStart[sig] {
 				testkit.SkipHost(t, "the tests were started with %v ignored, as by nohup, and conclave keeps to that", sig)
 			}
 
@@ -47,6 +51,10 @@ func TestAskSecret_signal(t *testing.T) {
 
 // The same applies to signals from the keyboard.
 func TestAskSecret_controlC(t *testing.T) {
+	if ignoredAtStart[unix.SIGINT] {
+		testkit.SkipHost(t, "the tests were started with SIGINT ignored, as in the background of a script, and conclave keeps to that")
+	}
+
 	keys, terminal := openTerminal(t)
 	cmd := startPasswordPrompt(t, terminal)
 	if _, err := keys.WriteString("\x03"); err != nil {
