@@ -207,7 +207,8 @@ func (p *Plan) checkPeers(ctx context.Context, h *host.Host) {
 	case id.MemberID == 0 && recordedClusterServes(probe.Evidence(others)):
 	case !peersHaveQuorum(others.Members(ctx), id):
 		p.warn("cannot confirm that the other members have a quorum. This member may have the only copy of some writes, " +
-			"and cannot rejoin without a quorum. If the others are permanently lost, and no cluster has replaced theirs, " +
+			"so keep the data that is set aside. If you have stopped all members to replace or end the cluster, continue. " +
+			"Otherwise, this member cannot rejoin without a quorum: if the others are permanently lost, and no cluster has replaced theirs, " +
 			"run \"conclave recover\" instead. If it is the only member, this sets aside all of the cluster's data")
 	}
 }

@@ -19,7 +19,7 @@ const (
 	warnNoSNI = "the old server certificate has no IP address, so the adoption locks out clients that verify it but send no " +
 		"server name (SNI), such as HAProxy, nginx, and Java with a host name that has no dot. " +
 		"First reissue that certificate with the member's IP addresses and 127.0.0.1 added, or make those clients send SNI " +
-		"(docs/reference/certificates.md#clients-without-sni)"
+		"(docs/reference/certificates.md#clients-without-sni). If all your clients send SNI, the adoption is safe; members cannot tell whether they do"
 	warnExpired    = "the old server certificate has expired: renew it, or remove --cert-file and --key-file"
 	warnSelfSigned = "the old server certificate is self-signed, so ca.pem pins it: replacing it locks out the clients " +
 		"that use ca.pem, and OpenSSL verifies only one such certificate per subject. " +

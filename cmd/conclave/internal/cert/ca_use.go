@@ -24,7 +24,7 @@ const (
 	headingUnused     = "Never used (renew those that you need):"
 	headingUnknown    = "Use unknown (check that each was renewed and its program restarted):"
 	headingNotRenewed = "In use, and not renewed (renew each, then restart its program):"
-	headingRenewed    = "In use, although renewed (restart its program with the new files):"
+	headingRenewed    = "In use, although renewed (restart its program, unless that reloads the files):"
 )
 
 func runCAStatus(ctx context.Context, s *session.Session, cl *clientv3.Client) error {

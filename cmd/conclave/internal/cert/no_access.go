@@ -36,7 +36,7 @@ func warnNoAccess(ctx context.Context, c *cli.Context, cl *clientv3.Client, user
 	const prefix = "the certificate will give no access to keys, because user %q "
 	switch grants, err := client.GrantsOf(ctx, cl, user); {
 	case errors.Is(err, rpctypes.ErrUserNotFound):
-		session.Warn(c, fmt.Sprintf(prefix+"does not exist; to create it, run: conclave user add %s --no-password",
+		session.Warn(c, fmt.Sprintf(prefix+"does not exist. It can read metrics; if it needs keys too, run: conclave user add %s --no-password",
 			user, term.ShellQuote(user)))
 		return true
 	case err == nil && grants.None():

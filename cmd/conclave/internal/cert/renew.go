@@ -27,8 +27,9 @@ func certRenewCommand() *cli.Command {
 		Name:      "renew",
 		Usage:     "Renew a certificate when a third of its lifetime is left, or after a CA rotation",
 		ArgsUsage: "[file]",
-		Description: "The new certificate has the same names and lifetime. A P-256 key in NAME-key.pem or in the same file is replaced, and any\n" +
-			"other key is kept. The signer is selected as for cert issue. A client certificate requests its own renewal unless\n" +
+		Description: "The new certificate has the same names and lifetime. A P-256 key in PKCS#8 format is replaced, if it is in NAME-key.pem\n" +
+			"or in the same file. Any other key is kept.\n" +
+			"The signer is selected as for cert issue. A client certificate requests its own renewal unless\n" +
 			"--cert is set; a server certificate needs a context or other credentials. While authentication is enabled, users other\n" +
 			"than root need a right to renew or issue.\n" +
 			"With --data-dir, the member must run and have a quorum. Until the certificate is due, warns if the renewal will be denied.\n" +
