@@ -10,7 +10,6 @@ hooks: [deploy/site/hooks.py]
 not_in_nav: |
   /docs/reference/access.md
   /docs/reference/audit.md
-  /docs/reference/autopilot.md
   /docs/reference/backup.md
   /docs/reference/certificates.md
   /docs/reference/chart.md
