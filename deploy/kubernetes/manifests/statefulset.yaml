@@ -8,7 +8,7 @@ metadata:
     app.kubernetes.io/instance: conclave
     app.kubernetes.io/version: "0.7.0"
   annotations:
-    checksum/pod: 8bdd5bfee2951e5cdfe2dce5f19c88111a0291c89cc56852c09b5b6383151865 # tells the next upgrade whether it restarts pods
+    checksum/pod: 5352ab418b416f0e75ae05b1667b972560ebbf7c7db9f55cb4249633cc01f0a9 # tells the next upgrade whether it restarts pods
 spec:
   replicas: 3
   serviceName: conclave-peers
