@@ -224,7 +224,7 @@ func (l *loader) load(keys *bbolt.Bucket, from int64) error {
 		l.loaded++
 		chunk = append(chunk, u)
 		size += len(v)
-		if len(chunk) == l.s.opts.loadChunk || size >= l.s.opts.loadChunk*sortRecordBytes {
+		if len(chunk) == l.s.opts.loadChunk || size >= sortBytes {
 			l.insert(chunk)
 			mapped.Read(size)
 			chunk = chunk[:0]

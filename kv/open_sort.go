@@ -16,9 +16,9 @@ func sortChunkFor(inlineBudget int64) int {
 	return int(min(max(inlineBudget/(defaultInlineBudget/sortChunk), sortChunk/16), sortChunk))
 }
 
-// sortRecordBytes, times the records of a full chunk, bounds a chunk in bytes. Its records are read again after
-// sorting, so they must stay in the page cache, of which a member with little memory has little.
-const sortRecordBytes = 256
+// sortBytes bounds a chunk's records in bytes. They are read again after sorting, so they must stay in the page cache,
+// even that of a member with 512 MiB. Much smaller chunks would make the index take more memory.
+const sortBytes = 64 << 20
 
 // minRecord is less than the size of any record in the file, in bytes.
 const minRecord = 40
