@@ -36,14 +36,15 @@ var (
 	mixinRange    = regexp.MustCompile(`\[(\d+[mhd]|\$__rate_interval|%\(\w+\)ss)\]`)
 )
 
-// readMixin reads the mixin of the etcd in bin/interop from the Go module that contains it (4 MB). It
-// fills in the default configuration, and shortens the time ranges to what a test can wait for.
+// mixinModule is the Go module that contains the mixin (4 MB). Its version is independent of the etcd in
+// bin/interop, because nothing is built from it.
+const mixinModule = "go.etcd.io/etcd/v3@v3.7.3"
+
+// readMixin downloads the mixin. It fills in the default configuration, and shortens the time ranges to what
+// a test can wait for.
 func readMixin(t *testing.T) mixin {
 	t.Helper()
-	dir := t.TempDir()
-	version := strings.Fields(mustRun(t, dir, toolPath(t, "etcd"), "--version"))[2]
-	download := []string{"go", "mod", "download", "-json", "go.etcd.io/etcd/v3@v" + version}
-	out := testproc.Retry(t, dir, `"Dir"`, download...)
+	out := testproc.Retry(t, t.TempDir(), `"Dir"`, "go", "mod", "download", "-json", mixinModule)
 	var module struct{ Dir string }
 	if err := json.Unmarshal([]byte(out[max(0, strings.Index(out, "{")):]), &module); err != nil {
 		t.Fatalf("%v in %s", err, out)
