@@ -546,7 +546,7 @@
 
 - name: larger-than-memory
   group: bench
-  about: An operator's tasks with 1 GB and 10 GB of data and little memory (root, 45 GB of free disk, 40 minutes)
+  about: An operator's tasks with 1 GB and 10 GB of data and little memory (root, 45 GB of free disk, 30 minutes)
   run: |
     make build
     large="go run ./bench large -systems conclave -conclave bin/conclave -members 1 -rounds 1 -duration 1s -value 4000 -quota 32"
