@@ -29,6 +29,8 @@ var trustTime = flag.Duration("trusttime", 0, "how long TestTrust_replacedUnderL
 // minLifetime is the shortest lifetime of members' certificates in this test.
 const minLifetime = 20 * time.Second
 
+const writerCount = 4
+
 func duration() time.Duration {
 	if testkit.Long() {
 		return cmp.Or(*trustTime, 3*minLifetime)
@@ -43,9 +45,10 @@ type renewingClient struct {
 	urls   []string
 	serial string // of the latest renewal
 	client atomic.Pointer[clientv3.Client]
+	used   [writerCount]atomic.Pointer[clientv3.Client] // for the latest write of each writer
 }
 
-// renew requests a new certificate with the current one, and switches to it.
+// renew requests a new certificate with the current one, and returns once no write uses the old one.
 func (h *renewingClient) renew() {
 	h.t.Helper()
 	key, err := certificate.NewKey()
@@ -72,6 +75,10 @@ func (h *renewingClient) renew() {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(resp.GetCaPem())
 	h.connect(&tls.Config{RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}}})
+
+	for i := range h.used {
+		testkit.Until(h.t, "a writer to use the new certificate", func() bool { return h.used[i].Load() == h.client.Load() })
+	}
 }
 
 func (h *renewingClient) connect(config *tls.Config) {
@@ -84,10 +91,14 @@ func (h *renewingClient) connect(config *tls.Config) {
 }
 
 // write puts keys until ctx ends. No request may fail.
-func (h *renewingClient) write(ctx context.Context, name string, writes *atomic.Int64) {
+func (h *renewingClient) write(ctx context.Context, writer int, writes *atomic.Int64) {
+	name := fmt.Sprint("writer/", writer)
 	for ctx.Err() == nil {
+		client := h.client.Load()
+		h.used[writer].Store(client)
+
 		reqCtx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		_, err := h.client.Load().Put(reqCtx, name, "")
+		_, err := client.Put(reqCtx, name, "")
 		cancel()
 		if err != nil {
 			h.t.Errorf("write of %s failed after %d writes in total: %v", name, writes.Load(), err)
@@ -143,8 +154,8 @@ func TestTrust_replacedUnderLoad(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		var writers sync.WaitGroup
 		var writes atomic.Int64
-		for i := range 4 {
-			writers.Go(func() { h.write(ctx, fmt.Sprint("writer/", i), &writes) })
+		for i := range writerCount {
+			writers.Go(func() { h.write(ctx, i, &writes) })
 		}
 
 		advanceTo := func(fraction float64) { // waits until this fraction of the test has passed, and the previous step has settled
