@@ -188,6 +188,24 @@ func TestUserAdd_existingUsersAndRoles(t *testing.T) {
 	}
 }
 
+// Whoever knows the password of a user without roles must not gain the access that is meant for a new user of that name.
+func TestUserAdd_earlierPassword(t *testing.T) {
+	c := startAccessCluster(t)
+	c.run("user add bob:old")
+
+	var refusal string
+	for _, login := range []string{"bob:new", "bob"} {
+		out, ok := c.try("user add " + login + " --readwrite /web/ --read /shared/")
+		if ok || !strings.Contains(out, "would gain this access: its password") || c.may("bob", "get /web/k") {
+			t.Fatalf("%s: want a refusal that changes nothing:\n%s", login, out)
+		}
+		refusal = out
+	}
+
+	c.follow(refusal)
+	c.wantAccess("bob")
+}
+
 // failEachRequest runs a command for a new name, with a failure before and after each of its changes in turn. It
 // calls check with the name after each failure.
 func (c *accessCluster) failEachRequest(prefix, before, command string, requests int, check func(name string)) {

@@ -108,6 +108,9 @@ func (r accessRequest) checkUser(current *effect.State, steps []wanted.Step, cre
 	hasOtherRole := slices.ContainsFunc(roles, func(role string) bool { return !slices.Contains(r.roles, role) })
 	equal := len(steps) == 0 && !hasOtherRole && !r.ownRoleHasMore(current)
 	credentials := current.CredentialsOf(r.user)
+	if existing.HasPassword() { // whoever knows it is not necessarily the one who is to get the access
+		credentials = append(credentials, passwordOf(current))
+	}
 	if equal || len(roles)+len(credentials) == 0 {
 		return nil
 	}
@@ -120,6 +123,14 @@ func (r accessRequest) checkUser(current *effect.State, steps []wanted.Step, cre
 		refusal = r.exists("has credentials that would gain this access: " + strings.Join(credentials, "; "))
 	}
 	return refusal.With(r.remainingCommands(current, steps, credential)...)
+}
+
+// passwordOf names the password of an existing user as a credential.
+func passwordOf(current *effect.State) string {
+	if current.PasswordsUnknown {
+		return "its password, if it has one"
+	}
+	return "its password"
 }
 
 // remainingCommands returns the commands that add the request to an existing user.
