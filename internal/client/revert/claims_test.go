@@ -106,7 +106,7 @@ var claimCases = []struct {
 	{"volume after its claim", "volume claim", "volume -claim", "all", "claim volume", nil},
 	{"volume with a terminating claim", "volume claim", "volume claim!", "volume", "", reasons{"volume": VolumeWithoutClaim}},
 	{"volume with another claim", "volume claim", "-volume claim2", "volume", "", reasons{"volume": VolumeWithoutClaim}},
-	{"encrypted volume", "volume* claim", "-volume", "volume", "", reasons{"volume": VolumeWithoutClaim}},
+	{"encrypted volume", "volume* claim secret*", "-volume", "volume", "", reasons{"volume": VolumeWithoutClaim}},
 
 	{"encrypted claim", "volume", "claim* set*", "shop all", "", reasons{"claim": BoundClaim, "set": MayOwnClaim}},
 	{"encrypted claim, readable owner", "volume claim*", "set", "shop set", "", reasons{"set": MayOwnClaim}},

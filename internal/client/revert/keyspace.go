@@ -50,8 +50,8 @@ type keyspaces struct {
 	revision int64
 	byPrefix map[string]*keyspace // nil for a prefix that is not an API server's
 
-	objects   map[string]kubernetes.Object // the results of get, by key
-	otherKeys map[[2]string]bool           // the results of usesOtherKeys, by directory and encryption key
+	objects map[string]kubernetes.Object // the results of get, by key
+	keyUses map[[2]string]keyUse         // the results of useOfKey, by directory and encryption key
 }
 
 func isForbidden(err error) bool { return errors.Is(err, rpctypes.ErrPermissionDenied) }
@@ -59,7 +59,7 @@ func isForbidden(err error) bool { return errors.Is(err, rpctypes.ErrPermissionD
 func newKeyspaces(cluster *Cluster, revision int64) *keyspaces {
 	return &keyspaces{
 		cluster: cluster, revision: revision,
-		byPrefix: map[string]*keyspace{}, objects: map[string]kubernetes.Object{}, otherKeys: map[[2]string]bool{},
+		byPrefix: map[string]*keyspace{}, objects: map[string]kubernetes.Object{}, keyUses: map[[2]string]keyUse{},
 	}
 }
 
@@ -188,29 +188,38 @@ func (s *keyspaces) get(ctx context.Context, k *keyspace, name kubernetes.Key) (
 	return s.objects[key], nil
 }
 
-// usesOtherKeys reports whether a resource has objects, and none of them has an encryption key.
-func (s *keyspaces) usesOtherKeys(ctx context.Context, k *keyspace, resource, encryptionKey string) (others bool, err error) {
-	directory := k.prefix + resource + "/"
-	if others, known := s.otherKeys[[2]string{directory, encryptionKey}]; known {
-		return others, nil
+// keyUse says whether the objects in a directory have an encryption key.
+type keyUse int
+
+const (
+	noObjects keyUse = iota
+	keyUsed
+	keyUnused
+)
+
+func (s *keyspaces) useOfKey(ctx context.Context, directory, encryptionKey string) (keyUse, error) {
+	if use, known := s.keyUses[[2]string{directory, encryptionKey}]; known {
+		return use, nil
 	}
 
-	next := s.cluster.Pages(ctx, Prefix(directory), s.revision)
-	for {
+	use := noObjects
+	for next := s.cluster.Pages(ctx, Prefix(directory), s.revision); use != keyUsed; {
 		kv, err := next()
 		if err != nil {
-			return false, err
+			return use, err
 		}
 		if kv == nil {
 			break
 		}
-		if others = kubernetes.EncryptionKey(kv.Value) != encryptionKey; !others {
-			break
+
+		use = keyUnused
+		if kubernetes.EncryptionKey(kv.Value) == encryptionKey {
+			use = keyUsed
 		}
 	}
 
-	s.otherKeys[[2]string{directory, encryptionKey}] = others
-	return others, nil
+	s.keyUses[[2]string{directory, encryptionKey}] = use
+	return use, nil
 }
 
 // each visits the objects in a directory below an API server's prefix.

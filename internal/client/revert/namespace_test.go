@@ -275,6 +275,7 @@ func TestNamespace_whatCannotComeBack(t *testing.T) {
 		f.object("services/specs/other/a", "Service", "3", nil, fields{"clusterIPs": []string{"10.0.0.2"}})
 		f.object(kubernetes.Definitions+"/widgets.example.com", "CustomResourceDefinition", "4", nil, fields{"versions": []fields{{"name": "v1"}}})
 		f.object("namespaces/kube-system", "Namespace", "ours", nil, nil)
+		f.encrypted("secrets/other/a")
 
 		p, _, err := f.planObjects(target, shop)
 		f.check(err)

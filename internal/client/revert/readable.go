@@ -51,8 +51,8 @@ func requireVersions(definition kubernetes.Object, versions []string) Reason {
 	return ""
 }
 
-// checkEncryption skips a value whose encryption key may have been removed from the API server: objects of that
-// resource exist, and all of them use other keys. Plaintext counts as a key, because its provider can be removed too.
+// checkEncryption skips a value whose encryption key may have been removed from the API server, because no object of
+// that resource uses it. Plaintext counts as a key, because its provider can be removed too.
 func (p *Plan) checkEncryption(ctx context.Context, c *objectChange) (Reason, error) {
 	if c.After == nil || c.keyspace == nil {
 		return "", nil
@@ -63,16 +63,31 @@ func (p *Plan) checkEncryption(ctx context.Context, c *objectChange) (Reason, er
 		return "", nil
 	}
 
-	abandoned, err := p.keyspaces.usesOtherKeys(ctx, c.keyspace, c.name.Resource, key)
+	readable, err := p.keyspaces.hasKey(ctx, c.keyspace, c.name.Resource, key)
 	switch {
 	case isForbidden(err) && key == kubernetes.Unencrypted: // nothing suggests that this cluster encrypts
 		return "", nil
 	case err != nil && !isForbidden(err):
 		return "", err
-	case err == nil && !abandoned:
+	case err == nil && readable:
 		return "", nil
 	}
 
 	p.UnusedKeys[key] = true
 	return UnknownKey, nil
+}
+
+// hasKey reports whether the API server seems to have an encryption key for a resource. If that has no objects, the
+// objects of any other resource count.
+func (s *keyspaces) hasKey(ctx context.Context, k *keyspace, resource, key string) (bool, error) {
+	use, err := s.useOfKey(ctx, k.prefix+resource+"/", key)
+	switch {
+	case err != nil, use != noObjects:
+		return use == keyUsed, err
+	case key == kubernetes.Unencrypted:
+		return true, nil
+	}
+
+	use, err = s.useOfKey(ctx, k.prefix, key)
+	return use == keyUsed, err
 }

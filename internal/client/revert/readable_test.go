@@ -64,7 +64,8 @@ func TestRevert_writesNoAbandonedEncryptionKey(t *testing.T) {
 			unused      []string
 		}{
 			{"the key is in use", oldKey, []string{newKey, oldKey}, nil, nil},
-			{"no other object exists", oldKey, nil, nil, nil},
+			{"no other object exists", oldKey, nil, nil, []string{"aescbc:v1:old"}},
+			{"no other object exists, without encryption", plain, nil, nil, nil},
 			{"the key was rotated", oldKey, []string{newKey}, nil, []string{"aescbc:v1:old"}},
 			{"the user confirms the key", oldKey, []string{newKey}, []string{"aescbc:v1:old"}, nil},
 			{"the user confirms another key", oldKey, []string{newKey}, []string{"aescbc:v1:new"}, []string{"aescbc:v1:old"}},
@@ -84,6 +85,26 @@ func TestRevert_writesNoAbandonedEncryptionKey(t *testing.T) {
 			unused := slices.Sorted(maps.Keys(p.UnusedKeys))
 			if !slices.Equal(unused, tc.unused) || len(written)+len(unused) != 1 || p.Failed() != int64(len(unused)) {
 				f.t.Errorf("%s: writes %v, and names the keys %v", tc.name, written, unused)
+			}
+		}
+	})
+}
+
+// Other resources show whether the API server has the key of a resource's only object.
+func TestRevert_encryptionKeyOfTheOnlyObject(t *testing.T) {
+	const only = registry + "configmaps/shop/only"
+
+	withShop(t, func(f *fixture) {
+		for keyOfSecret, want := range map[string]int{"old": 1, "new": 0} {
+			f.clear()
+			f.arrange("namespace")
+			target := f.set(only + "=k8s:enc:aescbc:v1:old:ciphertext " + registry + "secrets/other/a=k8s:enc:aescbc:v1:" + keyOfSecret + ":ciphertext")
+			f.set(only)
+
+			_, written, err := f.planObjects(target, Options{Namespace: "shop"})
+			f.check(err)
+			if len(written) != want {
+				f.t.Errorf("the Secret has the key %s, and the plan writes %v", keyOfSecret, written)
 			}
 		}
 	})
