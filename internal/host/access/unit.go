@@ -52,6 +52,14 @@ func (u unit) read(path string) {
 // user returns the value of User=, or "".
 func (u unit) user() string { return u.last("User") }
 
+// ServiceArguments returns what follows the program in the command of conclave.service. The packaged unit has nothing there.
+func ServiceArguments() string { return readUnit("/").arguments() }
+
+func (u unit) arguments() string {
+	_, arguments, _ := strings.Cut(u.last("ExecStart"), " ")
+	return strings.TrimSpace(arguments)
+}
+
 // last returns the value of a setting that has only one, or "".
 func (u unit) last(setting string) string {
 	values := u[setting]
@@ -89,7 +97,7 @@ func (u unit) hiddenBy(path string) string {
 
 	for setting, dirs := range map[string][]string{"ProtectHome": {"/home", "/root", "/run/user"}, "PrivateTmp": {"/tmp", "/var/tmp"}} {
 		value := u.last(setting)
-		hides := !slices.Contains([]string{"", "no", "false", "off", "0", "read-only"}, value)
+		hides := !slices.Contains([]string{"", "no", "false", "off", "0", "read-only"}, strings.ToLower(value))
 		if hides && slices.ContainsFunc(dirs, func(dir string) bool { return within(dir, path) }) {
 			return setting + "=" + value
 		}

@@ -79,10 +79,26 @@ func TestCheckVisible(t *testing.T) {
 		{sandboxed, "s3://backups/prod", false},
 		{unit{"ProtectHome": {"yes", "read-only"}}, "/home/backups", false},
 		{unit{"PrivateTmp": {"yes"}, "BindReadOnlyPaths": {"/tmp/backups"}}, "/tmp/backups", false},
+		{unit{"ProtectHome": {"False"}}, "/home/backups", false},
 		{nil, "/tmp/backups", false},
 	} {
 		if err := checkVisible(tc.service, tc.path); (err != nil) != tc.hidden {
 			t.Errorf("%s with %v: %v", tc.path, tc.service, err)
 		}
+	}
+}
+
+func TestUnit_arguments(t *testing.T) {
+	service := unit{}
+	service.read("../../../deploy/systemd/conclave.service")
+	if got := service.arguments(); got != "" || service.last("ExecStart") == "" {
+		t.Errorf("the packaged unit has the arguments %q", got)
+	}
+
+	dropIn := filepath.Join(t.TempDir(), "override.conf")
+	testkit.Must(t, os.WriteFile(dropIn, []byte("[Service]\nExecStart=\nExecStart=conclave --config-file prod.yaml\n"), 0o600))
+	service.read(dropIn)
+	if got := service.arguments(); got != "--config-file prod.yaml" {
+		t.Errorf("the drop-in has the arguments %q", got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -123,8 +124,13 @@ func checkReadable(flag, path string) error {
 	if path == "" {
 		return nil
 	}
+
 	f, err := os.Open(path)
-	if err != nil {
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && strings.HasPrefix(path, "/run/credentials/"):
+		return fmt.Errorf("--%[1]s: %[2]w; systemd provides it only while the service runs, and only if the unit loads it. "+
+			"For restore, reset or recover, pass --%[1]s with a copy that the service's user can read, and delete that afterwards", flag, err)
+	case err != nil:
 		return fmt.Errorf("--%s: %w; specify a file that this user can read", flag, err)
 	}
 	return f.Close()

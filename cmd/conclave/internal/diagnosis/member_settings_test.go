@@ -37,6 +37,7 @@ var sources = map[string]source{
 	"env file":          {yaml: "data-dir: in-yaml", env: "CONCLAVE_DATA_DIR=in-env", dataDir: "in-env", says: "Using conclave.env."},
 	"only the env file": {env: "ETCD_DATA_DIR=in-env", dataDir: "in-env", says: "Using conclave.env."},
 	"another file":      {yaml: "data-dir: in-yaml", env: "CONCLAVE_CONFIG_FILE=other.yaml", dataDir: "in-other", says: "Using other.yaml."},
+	"appended file":     {yaml: "data-dir: in-yaml", env: "CONCLAVE_CONFIG_FILE=conclave.yaml\nCONCLAVE_CONFIG_FILE=other.yaml", dataDir: "in-other", says: "Using other.yaml."},
 	"client's variable": {yaml: "data-dir: in-yaml", variable: "CONCLAVE_DISCOVERY_SRV=example.com", dataDir: "in-yaml", says: "Using conclave.yaml."},
 	"server's variable": {yaml: "data-dir: in-yaml", variable: "CONCLAVE_DATA_DIR=in-shell", dataDir: "in-shell", says: "Using the server variables"},
 	"variable for file": {yaml: "data-dir: in-yaml", variable: "CONCLAVE_CONFIG_FILE=other.yaml", dataDir: "in-other", says: "Using other.yaml."},
@@ -136,5 +137,22 @@ func TestRecover_flagsAndTheService(t *testing.T) {
 	}
 	if got := output("recover --wal-dir wal"); !strings.HasPrefix(got, "Using conclave.yaml.") || !strings.Contains(got, "in-yaml") {
 		t.Errorf("with --wal-dir: %s", got)
+	}
+}
+
+// A credential of systemd exists only while the service runs, and these commands need it to be stopped.
+func TestCommands_credentialOfTheService(t *testing.T) {
+	source{yaml: "data-dir: in-yaml\nkey-passphrase-file: /run/credentials/conclave.service/missing"}.install(t)
+	testkit.Must(t, os.WriteFile("copy", []byte("passphrase"), 0o600))
+
+	for _, command := range []string{"reset", "restore backups"} {
+		if got := output(command); !strings.Contains(got, "only while the service runs") {
+			t.Errorf("%s must name the cause: %s", command, got)
+		}
+
+		got := output("--key-passphrase-file copy " + command)
+		if !strings.HasPrefix(got, "Using conclave.yaml.") || strings.Contains(got, "/run/credentials") {
+			t.Errorf("%s must use the copy: %s", command, got)
+		}
 	}
 }

@@ -19,6 +19,10 @@ import (
 // sharedFlags are flags of both servers and clients. A client's shell may have them as variables.
 var sharedFlags = []string{"max-request-bytes", "discovery-srv", "discovery-srv-name", "discovery-srv-server", "discovery-dns"}
 
+// keyFileFlags name the files that may be credentials of systemd, which exist only while the service runs. So the
+// commands for a stopped member accept copies.
+var keyFileFlags = []string{"key-passphrase-file", "key-file", "peer-key-file"}
+
 // Origin says where the settings of this host's member were found.
 type Origin int
 
@@ -103,7 +107,7 @@ func MemberSettings(c *cli.Context, o MemberOptions) (*Member, error) {
 	for _, flag := range GivenServerFlags(c) {
 		switch {
 		case o.IgnoreFlags:
-		case slices.Contains(o.Overrides, flag.Name):
+		case slices.Contains(o.Overrides, flag.Name), slices.Contains(keyFileFlags, flag.Name):
 			overrides = append(overrides, flag)
 		default:
 			flags = append(flags, flag)

@@ -70,16 +70,21 @@ func (m *Member) UseServiceCredentials(c *cli.Context) error {
 	return nil
 }
 
-// readEnvironmentFile returns the variables in an EnvironmentFile of systemd, as NAME=value.
+// readEnvironmentFile returns the variables in an EnvironmentFile of systemd, as NAME=value. As in systemd, the
+// last assignment of a name applies.
 func readEnvironmentFile(path string) (environ []string, err error) {
 	text, err := os.ReadFile(filepath.Clean(path))
 
 	for line := range strings.Lines(strings.ReplaceAll(string(text), "\\\n", "")) {
 		name, value, found := strings.Cut(strings.TrimSpace(line), "=")
 		isComment := strings.HasPrefix(name, "#") || strings.HasPrefix(name, ";")
-		if found && !isComment {
-			environ = append(environ, strings.TrimSpace(name)+"="+unquote(strings.TrimSpace(value)))
+		if !found || isComment {
+			continue
 		}
+
+		prefix := strings.TrimSpace(name) + "="
+		environ = slices.DeleteFunc(environ, func(earlier string) bool { return strings.HasPrefix(earlier, prefix) })
+		environ = append(environ, prefix+unquote(strings.TrimSpace(value)))
 	}
 	return environ, err
 }
