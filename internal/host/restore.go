@@ -66,7 +66,7 @@ func (h *Host) WithKeyHint(err error) error {
 	case !errors.Is(err, backup.ErrNoKey):
 		return err
 	case h.Request.Waits():
-		return fmt.Errorf("%w\nRun \"conclave restore --decrypt-key-file FILE\" with the private keys; the file may have several", err)
+		return fmt.Errorf("%w\nAdd --decrypt-key-file FILE to \"conclave restore\"; the file may have several private keys", err)
 	}
 	return fmt.Errorf("%w\nSpecify the private keys with --restore-key-file FILE; the file may have several", err)
 }

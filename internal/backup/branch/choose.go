@@ -1,6 +1,7 @@
 package branch
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -40,6 +41,9 @@ type Choice struct {
 	// next is the record of the new cluster, as far as the tree determines it.
 	next Record
 }
+
+// ErrNoBackups means that the stores have nothing to restore.
+var ErrNoBackups = errors.New("no backups found")
 
 // An AmbiguousError means that the operator must choose a branch.
 type AmbiguousError struct {
@@ -179,8 +183,8 @@ func (t *Tree) noBackupsError() error {
 	if len(t.listings) > 0 && t.listings[0].Store.Directory != "" {
 		namingHint = "snapshot files must be uncompressed, and named *.db or *.db.age; "
 	}
-	return fmt.Errorf("no backups found in %s; if other hosts have them, copy them there; "+
-		"%sonly to create a new, empty cluster, start without --restore-from", t.names(), namingHint)
+	return fmt.Errorf("%w in %s; if other hosts have them, copy them there; "+
+		"%sonly to create a new, empty cluster, start without --restore-from", ErrNoBackups, t.names(), namingHint)
 }
 
 // ambiguousError returns an error that lists the candidates: the heads that have backups, the nearest branch with

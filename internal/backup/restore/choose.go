@@ -74,6 +74,27 @@ func Choose(ctx context.Context, r Request) (p Plan, err error) {
 	return p, err
 }
 
+// SourceSuffices reports whether the source alone has what the plan restores. Otherwise the plan needs the
+// destination's backups. Errors: branch.ErrNoBackups.
+func (p Plan) SourceSuffices(ctx context.Context) (bool, error) {
+	if p.file != nil || len(p.Stores) == 1 {
+		return true, nil
+	}
+
+	r := p.Request
+	r.Stores = r.Stores[:1]
+	alone, err := Choose(ctx, r)
+	if errors.Is(err, branch.ErrNoBackups) {
+		return false, err
+	}
+	if err != nil || alone.Choice.Selector != p.Choice.Selector {
+		return false, nil //nolint:nilerr // the plan shows that both stores together can be restored
+	}
+
+	has, needed := alone.Offer(), p.Offer()
+	return has.Index >= needed.Index && has.Revision >= needed.Revision, nil
+}
+
 func (r Request) readStores(ctx context.Context) (*branch.Tree, error) {
 	tree, err := branch.Read(ctx, r.Stores...)
 	if errors.Is(err, fs.ErrNotExist) && r.Selector != "" && len(r.Stores) > 1 { // the destination is not mounted yet

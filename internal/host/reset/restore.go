@@ -151,6 +151,10 @@ func (p *RestorePlan) preview(ctx context.Context, h *host.Host, path string) (*
 		return nil, err
 	}
 
+	if err := p.checkSource(ctx, h.Config, built.Plan); err != nil {
+		return nil, err
+	}
+
 	facts, warnings := h.DescribeRestore(*built)
 	p.Facts = facts
 	p.Warnings = append(p.Warnings, warnings...)

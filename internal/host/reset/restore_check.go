@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/conclave-kv/conclave/internal/backup/branch"
+	"github.com/conclave-kv/conclave/internal/backup/restore"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/access"
@@ -77,6 +79,24 @@ func (p *RestorePlan) checkOthers(e start.Evidence, replaced []start.Cluster) er
 	return nil
 }
 
+// checkSource keeps the member's --backup-to, which a restore reads too, from passing for the source that the operator named.
+func (p *RestorePlan) checkSource(ctx context.Context, c config.Config, plan restore.Plan) error {
+	if restoresOwnBackups(c) {
+		return nil
+	}
+
+	suffices, err := plan.SourceSuffices(ctx)
+	source := plan.Stores[0].Name
+	switch {
+	case err != nil:
+		return fmt.Errorf("%w in %s: correct the source, or omit it to use the member's --backup-to", branch.ErrNoBackups, source)
+	case !suffices:
+		p.warn("%s alone does not have this state: some or all of it comes from the member's --backup-to, %s. "+
+			"To test only the source, use --dry-run on a machine without the member's settings", source, plan.Stores[1].Name)
+	}
+	return nil
+}
+
 // warnOfSurprises warns about a restore that works, but may not be what the operator needs. state is the restored file.
 func (p *RestorePlan) warnOfSurprises(h *host.Host, state string, others start.Evidence) {
 	c := h.Config
@@ -87,7 +107,8 @@ func (p *RestorePlan) warnOfSurprises(h *host.Host, state string, others start.E
 
 	hosts := len(others.Discovery.Plan.Members)
 	if voters := votersIn(state); hosts > 0 && hosts < voters && !c.RestoreCopy {
-		p.warn("the backup has %d voters, but the settings list only %s; check that all hosts list the same members", voters, others.Discovery.Plan)
+		p.warn("the backup has %d voters, but the settings list only %s, so the other hosts will not be part of this cluster. "+
+			"Unless you intend that, first give this host the configuration that it had", voters, others.Discovery.Plan)
 	}
 }
 

@@ -167,7 +167,10 @@ func (s *doctorScreen) hasCondition(kind health.Kind) bool {
 func duringRestore(c health.Condition) health.Condition {
 	if c.Code == health.HostEmptied.Code || c.Code == health.NoMemberServing.Code {
 		c.Message = "no member is serving, because the restore has not finished"
-		c.Remedies = []problem.Remedy{problem.Do("start the member on every host, and read its log (with systemd: journalctl -u conclave)")}
+		c.Remedies = []problem.Remedy{
+			problem.Do("start the member on every host, and read its log (with systemd: journalctl -u conclave)"),
+			problem.Do("if the hosts keep waiting for each other, stop all of them, and run conclave restore again on each"),
+		}
 	}
 	return c
 }
