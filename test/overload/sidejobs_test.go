@@ -149,13 +149,19 @@ func (c *fullCluster) doctorObjects() bool {
 
 // doctorObjectsAtRest makes the members measure their data first, because the last measurement included full queues.
 func (c *fullCluster) doctorObjectsAtRest() bool {
-	client := &http.Client{Transport: &http.Transport{TLSClientConfig: c.TLS("root")}, Timeout: time.Minute}
-	defer client.CloseIdleConnections()
 	for _, m := range c.members {
-		_, err := download(client, m.ClientURL+"/debug/pprof/heap?gc=1")
-		testkit.Must(c.t, err)
+		c.profile(m, "heap?gc=1")
 	}
 	return c.doctorObjects()
+}
+
+func (c *fullCluster) profile(m *member, name string) string {
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: c.TLS("root")}, Timeout: time.Minute}
+	defer client.CloseIdleConnections()
+
+	body, err := download(client, m.ClientURL+"/debug/pprof/"+name)
+	testkit.Must(c.t, err)
+	return string(body)
 }
 
 func (c *fullCluster) command(args ...string) {
@@ -182,10 +188,19 @@ func (m *member) metric(name string) float64 {
 	return value
 }
 
-// await polls slowly, because the conditions are expensive for the members.
 func (c *fullCluster) await(what string, condition func() bool) {
 	c.t.Helper()
+	c.awaitProgress(what, condition, func() bool { return false })
+}
+
+// awaitProgress waits for the condition, and fails after jobTimeout without progress. It polls slowly, because
+// the conditions are expensive for the members.
+func (c *fullCluster) awaitProgress(what string, condition, progress func() bool) {
+	c.t.Helper()
 	for deadline := time.Now().Add(jobTimeout); !condition(); time.Sleep(time.Second) {
+		if progress() {
+			deadline = time.Now().Add(jobTimeout)
+		}
 		if time.Now().After(deadline) {
 			c.t.Fatalf("timed out waiting for %s", what)
 		}
@@ -241,10 +256,14 @@ func (c *fullCluster) awaitTestRestores() {
 	})
 }
 
+// awaitScrubs waits as long as the scrubs advance, because they slow down with the machine.
 func (c *fullCluster) awaitScrubs() {
 	for _, m := range c.members {
-		c.await("a scrub on "+m.Name, func() bool {
+		completed := func() bool {
 			return m.metric("conclave_scrub_last_completed_timestamp_seconds") > m.metric("process_start_time_seconds")
-		})
+		}
+		// A scrub pauses only after it has finished a step, and for a few seconds at most.
+		pausing := func() bool { return strings.Contains(c.profile(m, "goroutine?debug=1"), ".pacer.") }
+		c.awaitProgress("a scrub on "+m.Name, completed, pausing)
 	}
 }
