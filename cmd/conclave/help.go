@@ -262,6 +262,7 @@ var valueNames = map[string]string{
 	"name": "NAME", "context": "NAME", "user": "NAME", "role": "NAME", "member": "NAME", "prefix": "PREFIX", "lease": "ID",
 	"at": "TIME", "since": "TIME", "until": "TIME", "rev": "REVISION", "ttl": "DURATION", "timeout": "DURATION", "interval": "DURATION",
 	"kube-encryption-key": "NAME", "restore-to": "TIME", "restore-incarnation": "ID",
+	"read": "PREFIX", "write": "PREFIX", "readwrite": "PREFIX", "cert-out": "DIR", "join-token": "FILE",
 }
 
 // valueName returns the placeholder for the value of a flag. f is nil for the server's flags.

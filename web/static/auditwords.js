@@ -167,7 +167,7 @@ export function describe(r, member, members) {
   const template = r.event ? events[r.event] ?? 'The audit log recorded {event}.' :
     ' ' + (r.decision === 'allowed' ? pastTense(phrase) : 'tried to ' + phrase) + '.';
 
-  const parts = template.replace(/\[(.*?\{(\w+)\}.*?)\]/g, (_, part, field) => r[field] === undefined ? '' : part).split(/\{(\w+)\}/);
+  const parts = template.replace(/\[(.*?\{(\w+)\}.*?)\]/g, (_, part, field) => (r[field] ?? '') === '' ? '' : part).split(/\{(\w+)\}/);
   const told = new Set([...background, ...parts.filter((_, i) => i % 2), ...parts.includes('memberID') ? ['name'] : []]);
   return {
     sentence: [!r.event && actorOf(r, method, member), parts.map((part, i) => i % 2 ? valueOf(r, part, members) : part)],

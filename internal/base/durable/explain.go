@@ -120,7 +120,7 @@ func explainPermission(path string, isMkdir bool) string {
 	case isMkdir || aboveParent:
 		return fmt.Sprintf("%s, and this process runs as %s: use a directory that this user owns", ownership, userName(euid))
 	case info.IsDir(): // it may be shared, like /var/log or a home directory
-		return fmt.Sprintf("%s, and this process runs as %s: change its owner to that user if only conclave uses it; otherwise use another directory", ownership, userName(euid))
+		return fmt.Sprintf("%s, and this process runs as %s: run conclave as its owner, or use another directory. Change its owner only if no service or other program uses it", ownership, userName(euid))
 	default:
 		return fmt.Sprintf("%s, and this process runs as %s: change its owner to that user, or run conclave as its owner", ownership, userName(euid))
 	}

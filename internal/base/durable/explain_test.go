@@ -83,8 +83,8 @@ func TestExplain_otherUsers(t *testing.T) {
 	}
 
 	for i, want := range []string{
-		"runs as user 4243: change its owner to that user if only conclave uses it", "runs as user 4243: use a directory",
-		"runs as user 4243: change its owner to that user if only conclave uses it",
+		"runs as user 4243: run conclave as its owner, or use another directory", "runs as user 4243: use a directory",
+		"runs as user 4243: run conclave as its owner, or use another directory",
 	} {
 		if text := got[i].Error(); !strings.Contains(text, "belongs to user 4242") || !strings.Contains(text, want) {
 			t.Errorf("%s, want %s", text, want)

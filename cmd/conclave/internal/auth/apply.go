@@ -37,7 +37,7 @@ func applyCommand() *cli.Command {
 			&cli.BoolFlag{Name: "prune", Usage: "remove everything that the file does not declare"},
 			&cli.StringFlag{
 				Name:  "prune-tracked",
-				Usage: "revoke only the undeclared permissions that a tracking role has too; its name is this `PREFIX` and the role's name",
+				Usage: "revoke only the undeclared permissions that a tracking role has too; its name is this prefix and the role's name",
 			},
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt"},
 		},

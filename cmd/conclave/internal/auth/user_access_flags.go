@@ -21,12 +21,12 @@ import (
 // accessFlags are the flags with which user add does more than add a user.
 func accessFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.GenericFlag{Name: "read", Value: new(values), Usage: "allow reading the keys under this `PREFIX`, which ends with / (repeatable)"},
-		&cli.GenericFlag{Name: "write", Value: new(values), Usage: "allow writing the keys under this `PREFIX` (repeatable)"},
-		&cli.GenericFlag{Name: "readwrite", Value: new(values), Usage: "allow both on the keys under this `PREFIX` (repeatable)"},
-		&cli.GenericFlag{Name: "role", Value: new(values), Usage: "grant this existing `ROLE` (repeatable)"},
-		session.OutputPath(&cli.StringFlag{Name: "cert-out", Usage: "issue a certificate, and write it with its key and CA into this `DIRECTORY`"}),
-		&cli.StringFlag{Name: "join-token", Usage: "write a join token for the user's certificate to this `FILE`, or - for standard output"},
+		&cli.GenericFlag{Name: "read", Value: new(values), Usage: "allow reading the keys under this prefix, which ends with / (repeatable)"},
+		&cli.GenericFlag{Name: "write", Value: new(values), Usage: "allow writing the keys under this prefix (repeatable)"},
+		&cli.GenericFlag{Name: "readwrite", Value: new(values), Usage: "allow both on the keys under this prefix (repeatable)"},
+		&cli.GenericFlag{Name: "role", Value: new(values), Usage: "grant this existing role (repeatable)"},
+		session.OutputPath(&cli.StringFlag{Name: "cert-out", Usage: "issue a certificate, and write it with its key and CA into this directory"}),
+		&cli.StringFlag{Name: "join-token", Usage: "write a join token for the user's certificate to this file, or - for standard output"},
 	}
 }
 

@@ -32,7 +32,7 @@ func snapshotCommand() *cli.Command {
 					Usage: "keep values compressed (see the server's --compress-values): the file is smaller, but only conclave can read it",
 				}, &cli.StringFlag{
 					Name:  protectFlag,
-					Usage: "among the files in the same directory that match `PATTERN`, keep the last snapshot of each other incarnation as conclave-kept-*.db",
+					Usage: "among the files in the same directory that match this pattern, keep the last snapshot of each other incarnation as conclave-kept-*.db",
 				}},
 				Action: session.Args(1, "snapshot save expects one argument <filename>", runSnapshotSave),
 			},
