@@ -114,6 +114,7 @@ func (h *Host) CompleteURLs(ctx context.Context, waiting func(string)) error {
 
 	h.Log.Info().Str("data-dir", h.Dir.Path).Str("member-id", fmt.Sprintf("%x", h.ID.MemberID)).Msg("continuing from the data directory; discovery is skipped")
 	h.followName(ctx)
+	h.followMove()
 	return h.followAddress(ctx, waiting)
 }
 

@@ -277,7 +277,7 @@ func (u User) denial(n requirement, obstacle string, info fs.FileInfo) problem.P
 			RunOnHost("chown", "-R", "--", name, n.tree)
 	}
 
-	otherUser := problem.Do("if the member runs as another user or with more groups, run the doctor in the same way, " +
+	otherUser := problem.Do("if the member runs as another user or with more groups, run this command in the same way, " +
 		"and make that user the owner of the member's files")
 	return p.With(fix, otherUser).Wrap(fs.ErrPermission)
 }

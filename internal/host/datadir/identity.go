@@ -90,7 +90,8 @@ type Identity struct {
 	// PeerFlag is the value of --initial-advertise-peer-urls that belongs to PeerURLs. It is nil after a restore,
 	// a takeover, or a start with version 0.5.0 or older.
 	PeerFlag *string `json:"peer_flag,omitempty"`
-	// RenamedTo is the host name in the member's peer URL, if an operator has changed it.
+	// RenamedTo is the host name in the member's peer URL, if an operator has changed it. With a discovery URL or token,
+	// it can also be an address, which version 0.7.0 ignores for those sources.
 	RenamedTo string `json:"renamed_to,omitempty"`
 	// LeavesPlaintext: the member changed from http to https, and others may not have done so
 	// yet.

@@ -49,7 +49,7 @@ func awaitReplaced(e Evidence) Step {
 		return Step{}
 	}
 	return newProblem(OtherCluster, "not restoring, because the old cluster still runs at %s", describe(old)).withPeers(old...).
-		or(RequestRestore, "stop each such member, and on its host").runOnHost("restore").
+		or(RequestRestore, "stop each such member, and on its host, with the source and the flags that you used here").runOnHost("restore").
 		or(CancelRestore, "to keep the old cluster instead, stop this host, and on it").runOnHost("restore", "--cancel").wait(0)
 }
 
