@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/conclave-kv/conclave/internal/health"
+	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/notice"
@@ -76,7 +77,7 @@ func (a *attempt) persistIncarnation() {
 	}
 }
 
-// persistHostName records a new host name in this member's peer URL. The next start needs it for its certificates,
+// persistHostName records a new host name or address in this member's peer URL. The next start needs it for its certificates,
 // before the database is open.
 func (a *attempt) persistHostName(members *fsm.Members) {
 	id := a.host.Recorded()
@@ -84,12 +85,14 @@ func (a *attempt) persistHostName(members *fsm.Members) {
 		return // the membership may still have an earlier name
 	}
 	self, _ := members.Get(id.MemberID)
-	name := a.host.PeerHost(self.PeerURLs)
-	if name == "" || name == cmp.Or(id.RenamedTo, a.host.PeerHost(id.PeerURLs)) {
+	a.host.RecordMove(self.PeerURLs)
+
+	name := host.DNSName(self.PeerURLs)
+	if name == "" || name == cmp.Or(id.RenamedTo, host.DNSName(id.PeerURLs)) {
 		return
 	}
 	a.host.TryRecord(func(id *datadir.Identity) { id.RenamedTo = name }, "cannot record the new host name in the data directory; retrying")
-	a.log.Info().Str("host", name).Msg("this member has a new host name or address; client URLs from discovery follow it at the next start")
+	a.log.Info().Str("host", name).Msg("this member has a new host name; client URLs from discovery follow it at the next start")
 }
 
 // reportRecord reports the result of writing the host record.

@@ -92,7 +92,8 @@ func (h *Host) RecordStart() {
 func (h *Host) RecordStarted(builtInCA bool) error {
 	recorded := h.Recorded()
 	sameCA := recorded.BuiltInCA != nil && *recorded.BuiltInCA == builtInCA
-	if h.ID.Started && sameCA && slices.Equal(recorded.ClientURLs, h.ID.ClientURLs) {
+	sameURLs := slices.Equal(recorded.ClientURLs, h.ID.ClientURLs) && recorded.MovedFrom == ""
+	if h.ID.Started && sameCA && sameURLs {
 		return nil
 	}
 
@@ -100,6 +101,7 @@ func (h *Host) RecordStarted(builtInCA bool) error {
 		id.Started = true
 		id.BuiltInCA = &builtInCA
 		id.ClientURLs = h.ID.ClientURLs
+		id.MovedFrom = ""
 	}
 	if !h.ID.Started {
 		return h.Record(change)

@@ -182,32 +182,3 @@ func TestResume_restoredHostOfRegistryServesAtItsAddress(t *testing.T) {
 		t.Errorf("advertises %s, %v", got, err)
 	}
 }
-
-// This host has neither address, as if it had lost the first and were behind a NAT at the second.
-func TestCompleteURLs_clientURLsFollowAMove(t *testing.T) {
-	const old, moved = "https://203.0.113.1:2379", "https://203.0.113.2:2379"
-
-	for name, c := range map[string]struct {
-		flags, updatedTo, stored, want string
-	}{
-		"not moved":        {stored: old, want: old},
-		"by flag":          {flags: "peer=https://203.0.113.2:2380", stored: old, want: moved},
-		"by member update": {updatedTo: "203.0.113.2", stored: old, want: moved},
-		"a second time":    {updatedTo: "203.0.113.2", stored: "https://203.0.113.9:2379", want: moved},
-		"to a name":        {updatedTo: "m1.test", stored: old, want: "https://m1.test:2379"},
-		"client flag":      {flags: "client=" + old, updatedTo: "203.0.113.2", stored: old, want: old},
-		"loopback":         {updatedTo: "203.0.113.2", stored: "https://127.0.0.1:2379", want: "https://127.0.0.1:2379"},
-	} {
-		h := registryHost(t, c.flags)
-		h.SetIdentity(datadir.Identity{
-			Started: true, Name: "m1", PeerURLs: []string{"https://203.0.113.1:2380"}, PeerFlag: new(""),
-			ClientURLs: []string{c.stored}, RenamedTo: c.updatedTo,
-		})
-		h.Fresh = false
-
-		err := h.CompleteURLs(t.Context(), func(string) {})
-		if got := strings.Join(h.ID.ClientURLs, ","); err != nil || got != c.want {
-			t.Errorf("%s: advertises %s, %v; want %s", name, got, err, c.want)
-		}
-	}
-}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
-	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
@@ -31,53 +30,10 @@ func DNSName(urls []string) string {
 	return name
 }
 
-// PeerHost returns the host of this member's peer URLs that its client URLs may follow, or "". That is a DNS name or,
-// for a member that has registered its own address, also an IP address.
-func (h *Host) PeerHost(peerURLs []string) string {
-	if config.RegistersFromHost(h.UserConfig) && len(peerURLs) == 1 && hasRemoteAddress(peerURLs[0]) {
-		return doctor.HostOf(peerURLs[0])
-	}
-	return DNSName(peerURLs)
-}
-
-// hasRemoteAddress reports whether the host of a URL is an IP address other than loopback.
-func hasRemoteAddress(text string) bool {
-	addr, err := netip.ParseAddr(doctor.HostOf(text))
-	return err == nil && !addr.IsLoopback()
-}
-
-// followMove gives the client URLs the new host of the member's peer URL, if this host has lost their address.
-func (h *Host) followMove() {
-	if len(h.UserConfig.AdvertiseClientURLs) > 0 || len(h.ID.PeerURLs) != 1 {
-		return
-	}
-
-	oldHost := doctor.HostOf(h.ID.PeerURLs[0])
-	newHost := h.ID.RenamedTo
-	if fromFlag := doctor.HostOf(h.resumedPeerURLs()[0]); fromFlag != oldHost {
-		newHost = fromFlag
-	}
-
-	urls := slices.Clone(h.ID.ClientURLs)
-	for i, text := range urls {
-		wasPeerHost := doctor.HostOf(text) == oldHost || config.RegistersFromHost(h.UserConfig)
-		isLost := hasRemoteAddress(text) && !IsLocal(text)
-		if u, err := url.Parse(text); err == nil && newHost != "" && wasPeerHost && isLost {
-			u.Host = net.JoinHostPort(newHost, u.Port())
-			urls[i] = u.String()
-		}
-	}
-
-	if !slices.Equal(urls, h.ID.ClientURLs) {
-		h.Log.Info().Strs("from", h.ID.ClientURLs).Strs("to", urls).Msg("the client URLs follow this member's new peer URL")
-		h.ID.ClientURLs = slices.Compact(urls)
-	}
-}
-
 // followName gives the client URLs that came from discovery the new name in this member's peer URL. The name
 // reaches the certificates, so only an operator chooses it. Discovery can only hold it back.
 func (h *Host) followName(ctx context.Context) {
-	if newName := h.PeerHost(h.resumedPeerURLs()); newName != "" && newName != h.PeerHost(h.ID.PeerURLs) {
+	if newName := DNSName(h.resumedPeerURLs()); newName != "" && newName != DNSName(h.ID.PeerURLs) {
 		h.ID.RenamedTo = newName
 	}
 

@@ -90,9 +90,12 @@ type Identity struct {
 	// PeerFlag is the value of --initial-advertise-peer-urls that belongs to PeerURLs. It is nil after a restore,
 	// a takeover, or a start with version 0.5.0 or older.
 	PeerFlag *string `json:"peer_flag,omitempty"`
-	// RenamedTo is the host name in the member's peer URL, if an operator has changed it. With a discovery URL or token,
-	// it can also be an address, which version 0.7.0 ignores for those sources.
+	// RenamedTo is the host name in the member's peer URL, if an operator has changed it.
 	RenamedTo string `json:"renamed_to,omitempty"`
+	// MovedTo is the host in the member's peer URL, if the membership has changed it. MovedFrom is the one before,
+	// until the next start.
+	MovedTo   string `json:"moved_to,omitempty"`
+	MovedFrom string `json:"moved_from,omitempty"`
 	// LeavesPlaintext: the member changed from http to https, and others may not have done so
 	// yet.
 	LeavesPlaintext bool `json:"leaves_plaintext,omitempty"`
