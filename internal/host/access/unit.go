@@ -52,12 +52,21 @@ func (u unit) read(path string) {
 // user returns the value of User=, or "".
 func (u unit) user() string { return u.last("User") }
 
-// ServiceArguments returns what follows the program in the command of conclave.service. The packaged unit has nothing there.
-func ServiceArguments() string { return readUnit("/").arguments() }
+// A Command says how conclave.service starts the member.
+type Command struct {
+	Arguments        string // what follows the program; the packaged unit has none
+	EnvironmentFiles []string
+}
 
-func (u unit) arguments() string {
-	_, arguments, _ := strings.Cut(u.last("ExecStart"), " ")
-	return strings.TrimSpace(arguments)
+// ServiceCommand returns the zero Command if the unit is not installed.
+func ServiceCommand() Command { return readUnit("/").command() }
+
+func (u unit) command() (c Command) {
+	_, c.Arguments, _ = strings.Cut(u.last("ExecStart"), " ")
+	for _, file := range u["EnvironmentFile"] {
+		c.EnvironmentFiles = append(c.EnvironmentFiles, strings.TrimPrefix(file, "-")) // the dash makes it optional
+	}
+	return c
 }
 
 // last returns the value of a setting that has only one, or "".

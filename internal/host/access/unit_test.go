@@ -1,6 +1,7 @@
 package access
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -88,17 +89,17 @@ func TestCheckVisible(t *testing.T) {
 	}
 }
 
-func TestUnit_arguments(t *testing.T) {
+func TestUnit_command(t *testing.T) {
 	service := unit{}
 	service.read("../../../deploy/systemd/conclave.service")
-	if got := service.arguments(); got != "" || service.last("ExecStart") == "" {
-		t.Errorf("the packaged unit has the arguments %q", got)
+	if got := fmt.Sprintf("%q", service.command()); got != `{"" ["/etc/conclave/conclave.env"]}` {
+		t.Errorf("the packaged unit: %s", got)
 	}
 
 	dropIn := filepath.Join(t.TempDir(), "override.conf")
-	testkit.Must(t, os.WriteFile(dropIn, []byte("[Service]\nExecStart=\nExecStart=conclave --config-file prod.yaml\n"), 0o600))
+	testkit.Must(t, os.WriteFile(dropIn, []byte("[Service]\nExecStart=\nExecStart=conclave --name a\nEnvironmentFile=-/b.env\n"), 0o600))
 	service.read(dropIn)
-	if got := service.arguments(); got != "--config-file prod.yaml" {
-		t.Errorf("the drop-in has the arguments %q", got)
+	if got := fmt.Sprintf("%q", service.command()); got != `{"--name a" ["/etc/conclave/conclave.env" "/b.env"]}` {
+		t.Errorf("with a drop-in: %s", got)
 	}
 }

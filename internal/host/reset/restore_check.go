@@ -91,7 +91,7 @@ func (p *RestorePlan) checkSource(ctx context.Context, c config.Config, plan res
 	case err != nil:
 		return fmt.Errorf("%w in %s: correct the source, or omit it to use the member's --backup-to", branch.ErrNoBackups, source)
 	case !suffices:
-		p.warn("%s alone does not have this state: some or all of it comes from the member's --backup-to, %s. "+
+		p.warn("%s lacks some of the backups, so this restore also uses the member's --backup-to, %s. "+
 			"To test only the source, use --dry-run on a machine without the member's settings", source, plan.Stores[1].Name)
 	}
 	return nil

@@ -16,7 +16,6 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/term"
-	"github.com/conclave-kv/conclave/internal/host/access"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/reset"
@@ -125,10 +124,11 @@ func settingsToRestore(c *cli.Context, dryRun bool) (*session.Member, error) {
 		return server, nil
 	case !dryRun && !server.NamesDirectory():
 		return nil, exit.Failf(exit.BadArgs, "specify the member: pass its --config-file, or all of its flags, including --data-dir")
-	case !dryRun && server.Origin == session.FromService && access.ServiceArguments() != "":
-		return nil, exit.Failf(exit.BadArgs, "conclave.service has its own flags in ExecStart=, which may select other settings than those in /etc/conclave: "+
-			`pass the member's --config-file, or all of its flags; "systemctl cat conclave" shows them`)
 	}
+	if err := server.CheckUnit(); err != nil && !dryRun {
+		return nil, exit.With(exit.BadArgs, err)
+	}
+
 	fmt.Fprintln(session.NotesWriter(c), server.Source())
 	return server, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
+	"github.com/conclave-kv/conclave/internal/host/access"
 )
 
 // The files of conclave.service. Only tests change these paths.
@@ -41,6 +42,34 @@ func serviceMember() *Member {
 		m.Origin = FromService
 	}
 	return m
+}
+
+// CheckUnit returns an error if the settings are those in the packaged files, but the unit may select others.
+func (m *Member) CheckUnit() error {
+	if m.Origin != FromService {
+		return nil
+	}
+	return checkCommand(access.ServiceCommand())
+}
+
+func checkCommand(service access.Command) error {
+	const remedy = `pass the member's --config-file, or all of its flags; "systemctl cat conclave" shows them`
+	if service.Arguments != "" {
+		return errors.New("conclave.service has its own flags in ExecStart=, which may select other settings: " + remedy)
+	}
+
+	for _, path := range service.EnvironmentFiles {
+		environ, _ := readEnvironmentFile(path) // a missing file selects nothing
+		if path != PackagedEnvironment && slices.ContainsFunc(environ, selectsSettings) {
+			return fmt.Errorf("conclave.service also reads %s, which selects other settings: %s", path, remedy)
+		}
+	}
+	return nil
+}
+
+func selectsSettings(variable string) bool {
+	name, _, _ := strings.Cut(variable, "=")
+	return slices.Contains([]string{"CONCLAVE_CONFIG_FILE", "CONCLAVE_DATA_DIR", "ETCD_CONFIG_FILE", "ETCD_DATA_DIR"}, name)
 }
 
 // IsService reports whether these are the settings of conclave.service.

@@ -6,6 +6,9 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/conclave-kv/conclave/internal/host/access"
+	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
 // installService writes the service's files, and "other.yaml", to a new working directory.
@@ -87,6 +90,25 @@ func TestUseServiceCredentials(t *testing.T) {
 	for name, value := range want {
 		if got := os.Getenv(name); got != value {
 			t.Errorf("%s = %q, want %q", name, got, value)
+		}
+	}
+}
+
+func TestCheckCommand(t *testing.T) {
+	t.Chdir(t.TempDir())
+	testkit.Must(t, os.WriteFile("aws.env", []byte("AWS_CONFIG_FILE=/etc/aws\n"), 0o600))
+	testkit.Must(t, os.WriteFile("other.env", []byte("CONCLAVE_CONFIG_FILE=/etc/other.yaml\n"), 0o600))
+
+	for _, c := range []struct {
+		service access.Command
+		refused bool
+	}{
+		{access.Command{EnvironmentFiles: []string{PackagedEnvironment, "aws.env", "missing.env"}}, false},
+		{access.Command{EnvironmentFiles: []string{PackagedEnvironment, "other.env"}}, true},
+		{access.Command{Arguments: "--config-file /etc/other.yaml"}, true},
+	} {
+		if err := checkCommand(c.service); (err != nil) != c.refused {
+			t.Errorf("%v: %v", c.service, err)
 		}
 	}
 }
