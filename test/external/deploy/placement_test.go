@@ -80,7 +80,8 @@ func TestSchedulerRoot_placesChart(t *testing.T) {
 func (c *controlPlane) startScheduler(nodes ...string) {
 	c.t.Helper()
 	flags := []string{"--kubeconfig=config", "--leader-elect=false", "--secure-port=0"}
-	c.serve("kube-scheduler", flags...)
+	// The scheduler can retry a pod before its own cache shows the bound claim. By default, it then waits five minutes.
+	c.serve("kube-scheduler", append(flags, "--pod-max-in-unschedulable-pods-duration=1s")...)
 	c.serve("kube-controller-manager", append(flags, "--controllers=statefulset,job,serviceaccount,persistentvolume-binder")...)
 
 	var objects strings.Builder
@@ -130,18 +131,19 @@ func (c *controlPlane) awaitNodes(release, application, want string) {
 			return err
 		}
 
-		var nodes []string
+		var nodes, messages []string
 		for _, pod := range pods.Items {
-			node := pod.Spec.NodeName
-			if strings.Contains(pod.Status.Conditions[0].Message, "anti-affinity") {
+			node, message := pod.Spec.NodeName, pod.Status.Conditions[0].Message
+			if strings.Contains(message, "anti-affinity") {
 				node = "unschedulable"
 			}
 			nodes = append(nodes, node)
+			messages = append(messages, message)
 		}
 
 		slices.Sort(nodes)
 		if got := strings.Join(nodes, " "); got != want {
-			return fmt.Errorf("%s of %s is on %q, want %q", application, release, got, want)
+			return fmt.Errorf("%s of %s is on %q, want %q; the scheduler says %q", application, release, got, want, messages)
 		}
 		return nil
 	})
