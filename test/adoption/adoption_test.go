@@ -71,6 +71,8 @@ func TestMembers_addedBeforeAndAfterTheCommand(t *testing.T) {
 		after := c.newHost(3)
 		add(before, c.scheme(original))
 		c.prepare(before)
+		// While one of two members restarts, there is no leader. If that takes long, the other one cancels the watch.
+		c.reconnectTraffic()
 		c.adopt()
 
 		c.installSecret(after)
