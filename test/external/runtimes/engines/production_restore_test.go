@@ -26,6 +26,11 @@ func TestSystemd_restoreWithStaticList(t *testing.T) {
 	p.startWithBackups()
 	p.restoreNewest()
 
+	// The warning below needs backups that are ahead of the snapshot. Both restores raise the
+	// revision by the same amount, and the snapshot has revision 41.
+	p.workstation.Run("for i in $(seq 50); do conclave put filler $i; done")
+	p.putAndShip("ahead")
+
 	snapshot := testkit.Gunzip(t, filepath.Join(hosts.Repository(), "test/snapshots/testdata/etcd-3.5/snapshot.db.gz"))
 	for _, h := range p.members {
 		if err := os.WriteFile(h.Path("/srv/etcd.db"), snapshot, 0o644); err != nil {
