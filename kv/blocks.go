@@ -118,7 +118,6 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 
 	// After visit has stopped, a verifying walk still reads to the end of the block, to complete its digest.
 	for ; id != nil; id, stored = c.Next() {
-		w.ahead.Reach(stored)
 		r, err := parseRevKey(id)
 		if err == nil && verify && !last.before(r) {
 			err = damagedRecord(r, "is out of order")
@@ -133,6 +132,7 @@ func (w *walker) walk(tx *bbolt.Tx, from revision, check func(main int64) error,
 		}
 
 		if err == nil && more && !r.before(from) {
+			w.ahead.Reach(stored) // only here: a replay reads the rest of the block again in each step
 			more, err = visit(r, id, stored)
 		}
 		if errors.Is(err, errStopIteration) {
