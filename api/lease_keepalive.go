@@ -14,8 +14,12 @@ import (
 )
 
 // maxInFlightRenewals bounds the running renewals of one stream. The client's next renewal waits in the
-// connection.
-const maxInFlightRenewals = 1024
+// connection. It is large enough for a client with 20,000 leases of 10 s, even if each renewal takes half a second.
+const maxInFlightRenewals = 4096
+
+// maxRelayedRenewals is that bound for a stream that opens during a migration. It is lower, because the
+// relay refuses the requests of all clients while too many are waiting.
+const maxRelayedRenewals = 1024
 
 const (
 	// includedRenewals is how many renewals of a stream may run without memory from the budget. So a lack of
@@ -55,7 +59,12 @@ type keepAlive struct {
 func (s *leaseService) LeaseKeepAlive(stream pb.Lease_LeaseKeepAliveServer) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	k := &keepAlive{leaseService: s, Lease_LeaseKeepAliveServer: stream, inFlight: make(chan struct{}, maxInFlightRenewals)}
+
+	limit := maxInFlightRenewals
+	if s.relay.Active() {
+		limit = maxRelayedRenewals
+	}
+	k := &keepAlive{leaseService: s, Lease_LeaseKeepAliveServer: stream, inFlight: make(chan struct{}, limit)}
 	k.included = make(chan struct{}, includedRenewals)
 	k.hold = s.memory.Hold(budget.Streams, s.authn.presumedClient(ctx))
 

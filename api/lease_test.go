@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -144,6 +145,78 @@ func TestLease_keepAlivesBounded(t *testing.T) {
 	if n := b.started.Load(); n > maxInFlightRenewals+1 {
 		t.Errorf("%d renewals were in flight, want at most %d", n, maxInFlightRenewals+1)
 	}
+}
+
+// stalledRelay is a member that blocks each request before it is passed to the source.
+type stalledRelay struct {
+	Backend
+	waiting atomic.Int64
+}
+
+func (b *stalledRelay) Authorize(ctx context.Context, _ string, _ any) error {
+	b.waiting.Add(1)
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+// A few streams must not fill the relay, which then refuses the requests of all clients.
+func TestLease_keepAlivesLeaveRoomInRelay(t *testing.T) {
+	follower := newFakeBackend()
+	follower.following.Store(&member.Following{})
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		b := &stalledRelay{Backend: follower}
+		s := newLeaseService(b)
+
+		err := s.LeaseKeepAlive(&fakeKeepAlive{ctx: ctx, ids: make([]int64, maxInFlightRenewals)})
+		s.receivers.Wait()
+
+		if !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the stream ended with %v", err)
+		}
+		if n := b.waiting.Load(); n != maxRelayedRenewals {
+			t.Errorf("%d renewals were passed to the relay, want %d", n, maxRelayedRenewals)
+		}
+	})
+}
+
+// delayedRenewals is a member whose renewals each take a fixed time.
+type delayedRenewals struct {
+	Backend
+	delay time.Duration
+}
+
+func (b *delayedRenewals) LeaseRenew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
+	return b.BeginLeaseRenew(ctx, id)()
+}
+
+func (b *delayedRenewals) BeginLeaseRenew(_ context.Context, id int64) func() (*pb.LeaseKeepAliveResponse, error) {
+	committed := time.After(b.delay)
+	return func() (*pb.LeaseKeepAliveResponse, error) {
+		<-committed
+		return &pb.LeaseKeepAliveResponse{ID: id, TTL: 10}, nil
+	}
+}
+
+// etcd's Go client renews all of its leases over one stream, each after a third of its TTL. The stream
+// keeps up even if every renewal waits for several syncs of a slow disk.
+func TestLease_keepAliveKeepsUpOnSlowDisk(t *testing.T) {
+	const leases, ttl = 20_000, 10 * time.Second
+	backend := &delayedRenewals{Backend: newFakeBackend(), delay: 500 * time.Millisecond}
+	synctest.Test(t, func(t *testing.T) {
+		stream := &fakeKeepAlive{ctx: t.Context(), ids: make([]int64, leases)}
+		s := newLeaseService(backend)
+
+		start := time.Now()
+		must(t, s.LeaseKeepAlive(stream))
+		took := time.Since(start)
+		s.receivers.Wait()
+
+		if len(stream.sent) != leases || took > ttl/3 {
+			t.Errorf("renewed %d leases in %v, want %d within %v", len(stream.sent), took, leases, ttl/3)
+		}
+	})
 }
 
 // A keep-alive stream is closed if its client requires a leader and there is none.
