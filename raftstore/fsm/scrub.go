@@ -19,10 +19,11 @@ const scrubStep = 2 << 20
 func (m *Machine) Scrub(pace func(bytes int) error) error {
 	var offset int64
 	var keys keyScrub
+	buf := make([]byte, scrubStep)
 
 	// Each part continues at a key, so it survives commits and a replacement of the file.
 	for _, part := range []func(f *stateFile) (read int, more bool, err error){
-		func(f *stateFile) (int, bool, error) { return f.reread(&offset) },
+		func(f *stateFile) (int, bool, error) { return f.reread(&offset, buf) },
 		(*stateFile).scrubBuckets,
 		keys.step,
 	} {
@@ -60,13 +61,13 @@ func (m *Machine) scrubPart(step func(*stateFile) (read int, more bool, err erro
 	return nil
 }
 
-// reread replaces the next part of the file in the kernel's cache by what the disk has. Otherwise the
+// reread replaces the next len(buf) bytes of the file in the kernel's cache by what the disk has. Otherwise the
 // scrub would verify the cache.
-func (f *stateFile) reread(offset *int64) (read int, more bool, err error) {
+func (f *stateFile) reread(offset *int64, buf []byte) (read int, more bool, err error) {
 	err = f.view(func(tx *bbolt.Tx) error {
-		end := min(*offset+scrubStep, tx.Size())
+		end := min(*offset+int64(len(buf)), tx.Size())
 		if *offset < end {
-			read = int(boltfile.Reload(tx, f.path, *offset, end))
+			read = int(boltfile.Reload(tx, f.path, *offset, end, buf))
 			more = true
 			*offset = end
 		}

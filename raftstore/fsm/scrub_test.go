@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/kv"
 )
 
@@ -38,6 +39,27 @@ func newScrubbedMachine(t *testing.T) *Machine {
 }
 
 func noPause(int) error { return nil }
+
+// Garbage of the size of the file would keep the collector busy, and raise the member's memory while it lags.
+func TestScrub_reusesItsBuffer(t *testing.T) {
+	m := newChecksummedMachine(t)
+	for i := range 4000 {
+		put := &pb.PutRequest{Key: fmt.Appendf(nil, "scrub/%d", i), Value: make([]byte, 5000)}
+		applyNext(m, entryOf(t, m.View().Term, 0, KindPut, put))
+	}
+	m.Publish()
+	must(t, m.Commit())
+	size, _, err := m.Size()
+	must(t, err)
+	if size < 10*scrubStep {
+		t.Fatalf("the file has only %d bytes", size)
+	}
+
+	allocated := testkit.AllocatedBy(func() { must(t, m.Scrub(noPause)) })
+	if allocated > 2*scrubStep {
+		t.Errorf("the scrub has allocated %d bytes for a file of %d", allocated, size)
+	}
+}
 
 func TestScrub_findsValuesThatAreThenRestored(t *testing.T) {
 	m := newScrubbedMachine(t)

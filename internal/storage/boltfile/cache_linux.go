@@ -17,8 +17,8 @@ func Unmap(tx *bbolt.Tx) error {
 
 // Reload replaces the cached pages among the bytes [from, to) of a transaction's file by what the disk has, and returns how
 // many bytes it has read. Other pages stay out of the cache, so that they displace nothing. It ignores errors: a page that is
-// in use and cannot be read fails when it is verified.
-func Reload(tx *bbolt.Tx, path string, from, to int64) (read int64) {
+// in use and cannot be read fails when it is verified. buf is scratch space, with room for all pages of the range.
+func Reload(tx *bbolt.Tx, path string, from, to int64, buf []byte) (read int64) {
 	f, err := os.Open(path)
 	if err != nil {
 		return 0
@@ -32,7 +32,6 @@ func Reload(tx *bbolt.Tx, path string, from, to int64) (read int64) {
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_RANDOM) // or the kernel would read beyond each run
 
 	pageSize := int64(os.Getpagesize())
-	buf := make([]byte, int64(len(cached))*pageSize)
 	for first := 0; first < len(cached); first++ {
 		end := first
 		for end < len(cached) && cached[end]&1 != 0 {

@@ -8,4 +8,4 @@ import "go.etcd.io/bbolt"
 func Unmap(*bbolt.Tx) error { return nil }
 
 // Reload does nothing here, so a scrub may verify the page cache instead of the disk.
-func Reload(*bbolt.Tx, string, int64, int64) int64 { return 0 }
+func Reload(*bbolt.Tx, string, int64, int64, []byte) int64 { return 0 }
