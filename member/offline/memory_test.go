@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -23,7 +25,11 @@ import (
 )
 
 // jobBuffers is the memory that any job may take. It is far less than the index of each dataShape.
-const jobBuffers = 10 << 20
+const jobBuffers = 8 << 20
+
+// exactHeap makes each garbage collection stop the program. Otherwise the garbage that arises during a collection
+// counts as live, and there is more of it on a busy machine.
+const exactHeap = "gcstoptheworld=1"
 
 type dataShape struct {
 	name                       string
@@ -41,6 +47,11 @@ type jobFixture struct {
 func TestSideJobs_boundedMemory(t *testing.T) {
 	testkit.SkipUnlessLong(t)
 	testkit.SkipIfShort(t, "measures memory, which means nothing under the race detector")
+	if os.Getenv("GODEBUG") != exactHeap {
+		rerunWithExactHeap(t)
+		return
+	}
+
 	for _, shape := range []dataShape{
 		{name: "long keys", keys: 10_000, keyLength: 2000, revisions: 1},
 		{name: "long keys with history", keys: 10_000, keyLength: 2000, revisions: 2},
@@ -48,6 +59,16 @@ func TestSideJobs_boundedMemory(t *testing.T) {
 		{name: "much history", keys: 30_000, keyLength: 200, revisions: 12},
 	} {
 		t.Run(shape.name, func(t *testing.T) { checkJobs(t, shape) })
+	}
+}
+
+// rerunWithExactHeap runs the test in a new process, because the runtime reads that setting only when it starts.
+func rerunWithExactHeap(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
+	cmd.Env = append(os.Environ(), "GODEBUG="+exactHeap)
+	out, err := cmd.CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()+" ") {
+		t.Fatalf("the test has not passed (%v):\n%s", err, out)
 	}
 }
 
