@@ -30,6 +30,7 @@ var (
 		{Version: "0.5.0", Commit: "2297e398", Level: 8},
 		{Version: "0.6.0", Commit: "48031f6d", Level: 9},
 		{Version: "0.7.0", Commit: "d8c70951", Level: 9},
+		{Version: "0.8.0", Commit: "35f86c06", Level: 9},
 	}
 	// First is the oldest release.
 	First = All[0]
