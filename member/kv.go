@@ -60,7 +60,7 @@ func (m *Member) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (*pb
 }
 
 // Txn runs a transaction. A transaction that only reads needs no entry in the log. It is
-// linearizable unless all its reads are serializable.
+// linearizable unless it has reads, and all of them are serializable.
 func (m *Member) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	readOnly, serializable := isReadOnly(r)
 	if !readOnly {
@@ -103,9 +103,9 @@ func (m *Member) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.Comp
 }
 
 // isReadOnly reports whether a transaction can be answered without the log, and
-// whether all its reads are serializable.
+// whether it asks for a serializable read. Only a read can ask for that, a compare cannot.
 func isReadOnly(r *pb.TxnRequest) (readOnly, serializable bool) {
-	serializable = true
+	serializable = len(r.Success)+len(r.Failure) > 0
 	for _, ops := range [2][]*pb.RequestOp{r.Success, r.Failure} {
 		for _, op := range ops {
 			read := op.GetRequestRange()

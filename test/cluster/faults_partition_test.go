@@ -77,7 +77,23 @@ func (r *register) read(ctx context.Context, c *clientv3.Client) (ok bool, err e
 	return true, nil
 }
 
-// Rounds of partition and heal under concurrent writes and reads: no read is
+// compare checks one transaction that has only a compare; it returns false if the transaction failed.
+func (r *register) compare(ctx context.Context, c *clientv3.Client) (ok bool, err error) {
+	lowerBound := r.acked.Load()
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	isOlder := clientv3.Compare(clientv3.Value(r.key), "<", fmt.Sprintf("%020d", lowerBound))
+	resp, err := c.Txn(ctx).If(isOlder).Commit()
+	if err != nil {
+		return false, nil
+	}
+	if resp.Succeeded {
+		return true, fmt.Errorf("stale compare of %s: less than %d, which was acknowledged", r.key, lowerBound)
+	}
+	return true, nil
+}
+
+// Rounds of partition and heal under concurrent writes and reads: no read or compare is
 // stale, nothing acknowledged is lost, and after each healing all members have
 // the same history. A failing round is repeated with -seed.
 func TestCluster_partitionRounds(t *testing.T) {
@@ -136,20 +152,22 @@ func partitionRound(c *testcluster.Cluster, clients []*clientv3.Client, register
 		})
 
 		reader := clients[i%len(clients)]
-		work.Go(func() {
-			for wait.For(ctx, time.Millisecond) {
-				ok, err := r.read(ctx, reader)
-				if ok {
-					checked.Add(1)
-				}
-				if err != nil {
-					select {
-					case failed <- err:
-					default:
+		for _, check := range []func(context.Context, *clientv3.Client) (bool, error){r.read, r.compare} {
+			work.Go(func() {
+				for wait.For(ctx, time.Millisecond) {
+					ok, err := check(ctx, reader)
+					if ok {
+						checked.Add(1)
+					}
+					if err != nil {
+						select {
+						case failed <- err:
+						default:
+						}
 					}
 				}
-			}
-		})
+			})
+		}
 	}
 
 	for range 1 + rng.IntN(3) {
@@ -246,6 +264,36 @@ func TestCluster_cutOffLeaderConfirmsNothing(t *testing.T) {
 		c.Heal()
 		if got := <-read; got != "new" {
 			t.Fatalf("the healed leader read %q", got)
+		}
+	})
+}
+
+// A partitioned follower answers a read-only transaction only if that has reads, and all of them are serializable.
+func TestCluster_cutOffFollowerAnswersOnlySerializableTransactions(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := testcluster.Start(t, 3, testcluster.Options{})
+		follower := (c.AwaitLeader() + 1) % 3
+		cl := client(t, c.Members[follower].ClientURL)
+		putThrough(t, cl, "owner", "alice")
+		c.Isolate(follower)
+
+		isOwner := clientv3.Compare(clientv3.Value("owner"), "=", "alice")
+		serializable := clientv3.OpGet("owner", clientv3.WithSerializable())
+		for name, txn := range map[string]struct {
+			then, otherwise []clientv3.Op
+			answered        bool
+		}{
+			"no read":            {},
+			"serializable reads": {then: []clientv3.Op{serializable}, answered: true},
+			"only on failure":    {otherwise: []clientv3.Op{serializable}, answered: true},
+			"mixed reads":        {then: []clientv3.Op{serializable}, otherwise: []clientv3.Op{clientv3.OpGet("owner")}},
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, err := cl.Txn(ctx).If(isOwner).Then(txn.then...).Else(txn.otherwise...).Commit()
+			cancel()
+			if answered := err == nil; answered != txn.answered {
+				t.Errorf("%s: answered is %v, error %v", name, answered, err)
+			}
 		}
 	})
 }

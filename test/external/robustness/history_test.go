@@ -224,7 +224,7 @@ func (rec *recorder) start(ctx context.Context) (err error) {
 		run(&rec.writers, rec.endpoints, func(c *client.RecordingClient) { largeValues(ctx, c, p) })
 	}
 
-	return errors.Join(err,
+	return errors.Join(err, rec.startOwnershipChecks(ctx, p),
 		traffic.SimulateKeyValueTraffic(ctx, &rec.writers, &kv, rec.endpoints, rec.clients, mix, p),
 		traffic.SimulateWatchTraffic(ctx, &rec.writers, &watch, rec.endpoints, rec.clients, mix, traffic.RunWatchLoopParam{
 			Config: watch, QPSLimiter: p.QPSLimiter, KeyStore: p.KeyStore, Storage: p.Storage, Finish: rec.finish, Logger: zap.NewNop(),
@@ -232,6 +232,21 @@ func (rec *recorder) start(ctx context.Context) (err error) {
 		traffic.SimulateCompactionTraffic(ctx, &rec.writers, &traffic.CompactionDefault, rec.endpoints, rec.clients, mix,
 			traffic.RunCompactLoopParam{Period: traffic.CompactionDefault.Period, Finish: rec.finish}),
 	)
+}
+
+// startOwnershipChecks runs checkOwnership with one client for each member.
+func (rec *recorder) startOwnershipChecks(ctx context.Context, p traffic.RunTrafficLoopParam) error {
+	var members []*client.RecordingClient
+	for _, endpoint := range rec.endpoints {
+		c, err := rec.clients.NewClient([]string{endpoint})
+		if err != nil {
+			return err
+		}
+		members = append(members, c)
+	}
+
+	rec.writers.Go(func() { checkOwnership(ctx, members, p) })
+	return nil
 }
 
 // stopWriters waits for the requests in progress. Some of etcd's have no deadline.

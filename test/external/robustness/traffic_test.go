@@ -29,6 +29,7 @@ const (
 
 	longPrefix  = "long/"
 	leasePrefix = "lease/"
+	ownerKey    = "owner"
 )
 
 func init() {
@@ -195,6 +196,28 @@ func longValue(id int) string {
 		fmt.Fprintf(&b, `{"request":%d,"offset":%d,"phase":"Running","ready":true},`, id, b.Len())
 	}
 	return b.String()
+}
+
+// checkOwnership puts a key through one member, and then compares it through all, in transactions without reads.
+// The validators take those for linearizable.
+func checkOwnership(ctx context.Context, members []*client.RecordingClient, p traffic.RunTrafficLoopParam) {
+	var requests int
+	var revision int64
+	repeat(ctx, members[0], p, func(ctx context.Context) error {
+		member := members[requests%len(members)]
+		isPut := requests%(len(members)+1) == 0
+		requests++
+
+		if isPut {
+			resp, err := member.Put(ctx, ownerKey, strconv.Itoa(p.IDs.NewRequestID()))
+			if err == nil {
+				revision = resp.Header.Revision
+			}
+			return err
+		}
+		_, err := member.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(ownerKey), "=", revision)).Commit()
+		return err
+	})
 }
 
 // largeValues puts a few values of 100 KB to 1 MB, which occupy a poor link while small messages follow.
