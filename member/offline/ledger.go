@@ -13,7 +13,7 @@ import (
 
 // LedgerFromSnapshot gives the state at path the certificate ledger of a newer snapshot or state file.
 func LedgerFromSnapshot(path, snapshot string) error {
-	if err := verifyChecksum(snapshot); err != nil {
+	if err := VerifyChecksum(snapshot); err != nil {
 		return err
 	}
 	return fsm.ReplaceLedger(path, snapshot, time.Now().Unix())

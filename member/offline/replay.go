@@ -54,7 +54,7 @@ func OpenReplay(path string) (*Replay, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(f.Close(), verifyChecksum(path)); err != nil {
+	if err := cmp.Or(f.Close(), VerifyChecksum(path)); err != nil {
 		return nil, err
 	}
 	if err := os.Truncate(path, size); err != nil {

@@ -182,7 +182,7 @@ func copyBody(to io.Writer, from io.Reader, body int64, progress func(done, tota
 // InspectSnapshot checks a snapshot file, with its checksum if it has one, and describes it. It
 // does not change the file.
 func InspectSnapshot(path string) (SnapshotStatus, error) {
-	if err := verifyChecksum(path); err != nil {
+	if err := VerifyChecksum(path); err != nil {
 		return SnapshotStatus{}, err
 	}
 	return fsm.InspectSnapshot(path)
@@ -190,7 +190,7 @@ func InspectSnapshot(path string) (SnapshotStatus, error) {
 
 // VerifySnapshot is InspectSnapshot without the count of the keys, which needs all of them in memory. Keys is 0.
 func VerifySnapshot(path string) (SnapshotStatus, error) {
-	if err := verifyChecksum(path); err != nil {
+	if err := VerifyChecksum(path); err != nil {
 		return SnapshotStatus{}, err
 	}
 	return fsm.VerifySnapshot(path)
@@ -199,14 +199,14 @@ func VerifySnapshot(path string) (SnapshotStatus, error) {
 // HashSnapshot checks a snapshot file as InspectSnapshot does. It returns the same hash as
 // HashKV of a member with these keys. Revision 0 means the newest one.
 func HashSnapshot(path string, revision int64) (kv.Hash, error) {
-	if err := verifyChecksum(path); err != nil {
+	if err := VerifyChecksum(path); err != nil {
 		return kv.Hash{}, err
 	}
 	return fsm.HashSnapshot(path, revision)
 }
 
-// verifyChecksum compares a snapshot file with the checksum at its end, if it has one.
-func verifyChecksum(path string) error {
+// VerifyChecksum compares a snapshot file with the checksum at its end, if it has one.
+func VerifyChecksum(path string) error {
 	f, body, err := openSnapshotFile(path, true)
 	if err != nil {
 		return err

@@ -16,40 +16,48 @@ const keptPrefix = "conclave-kept-"
 
 func isKept(path string) bool { return strings.HasPrefix(filepath.Base(path), keptPrefix) }
 
-// Protect prepares for the new snapshot at path to displace the files beside it whose names match pattern.
-// It renames those that may be the last copy of a state: the newest of each other incarnation, the newest from before
-// a rollback, and unreadable ones. It deletes nothing, and returns all kept files, including those of earlier calls.
-func Protect(ctx context.Context, path, pattern string) (kept []string, err error) {
-	saved, err := inspectFile(ctx, path, "")
-	if err != nil {
-		return nil, err
-	}
-
+// Protect prepares for the new snapshot at path to replace the file beside it that is named target, and to displace
+// those whose names match pattern, which may be empty. It renames those that may be the last copy of a state: the
+// newest of each other incarnation, the newest from before a rollback, and unreadable ones. It deletes nothing, and
+// returns all kept files, including those of earlier calls.
+func Protect(ctx context.Context, path, target, pattern string) (kept []string, err error) {
 	dir := filepath.Dir(path)
-	rotated, err := listFiles(dir, func(name string) bool {
+	displaced, err := listFiles(dir, func(name string) bool {
 		matches, _ := filepath.Match(pattern, name) // the caller has validated it
-		return matches && !isKept(name) && name != filepath.Base(path)
+		isRotated := matches && !isKept(name) && name != filepath.Base(path)
+		return name == target || isRotated
 	})
 	if err != nil {
 		return nil, err
 	}
 
+	if len(displaced) > 0 {
+		if err := keepUncovered(ctx, path, displaced); err != nil {
+			return nil, err
+		}
+	}
+	return listFiles(dir, isKept)
+}
+
+// keepUncovered keeps the displaced files whose state the snapshot at path may lack.
+func keepUncovered(ctx context.Context, path string, displaced []string) error {
+	saved, err := inspectFile(ctx, path, "")
+	if err != nil {
+		return err
+	}
+
 	var atRisk []*file
-	for _, old := range rotated {
+	for _, old := range displaced {
 		f, err := inspectFile(ctx, old, "")
 		if err != nil {
 			if err := keepUnreadable(old); err != nil {
-				return nil, err
+				return err
 			}
 		} else if !saved.covers(f) {
 			atRisk = append(atRisk, f)
 		}
 	}
-
-	if err := keepNewest(ctx, dir, atRisk); err != nil {
-		return nil, err
-	}
-	return listFiles(dir, isKept)
+	return keepNewest(ctx, filepath.Dir(path), atRisk)
 }
 
 // covers reports whether f has the state of other, or a later one of the same incarnation.

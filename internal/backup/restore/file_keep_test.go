@@ -11,7 +11,7 @@ import (
 func (s *source) rotate(dir, name string, second, want int) (kept []string) {
 	s.t.Helper()
 	part := s.save(dir, name+".part", second)
-	kept, err := Protect(s.t.Context(), part, "daily*")
+	kept, err := Protect(s.t.Context(), part, name, "daily*")
 	must(s.t, err)
 	must(s.t, os.Rename(part, filepath.Join(dir, name)))
 	if len(kept) != want {
@@ -57,4 +57,25 @@ func TestProtect_unreadable(t *testing.T) {
 	if kept := newSource(t).rotate(dir, "daily.db", 1, 1); !strings.HasSuffix(kept[0], "-daily.db") {
 		t.Errorf("kept %q", kept)
 	}
+}
+
+// The target needs no pattern, even if its name looks like one. Files beside it stay as they are.
+func TestProtect_target(t *testing.T) {
+	const target = "backup[1].db"
+	dir := t.TempDir()
+	lost := newSource(t)
+	lost.save(dir, "backup1.db", 1)
+	lost.save(dir, target, 1)
+
+	kept, err := Protect(t.Context(), lost.save(dir, target+".part", 2), target, "")
+	if err != nil || len(kept) != 0 {
+		t.Fatalf("a later snapshot of the same cluster: kept %q, error %v", kept, err)
+	}
+
+	kept, err = Protect(t.Context(), newSourceOf(t, "b").save(dir, target+".part", 3), target, "")
+	if err != nil || len(kept) != 1 {
+		t.Fatalf("a snapshot of another cluster: kept %q, error %v", kept, err)
+	}
+	_, err = os.Stat(filepath.Join(dir, "backup1.db"))
+	must(t, err)
 }

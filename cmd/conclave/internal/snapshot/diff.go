@@ -26,6 +26,7 @@ func snapshotDiffCommand() *cli.Command {
 			"file, it compares with the cluster's current keys. Revisions and leases are not compared. With -w json, each difference\n" +
 			"is one line. The exit code is 0 if there are no differences, 1 if there are, and greater than 1 on error.",
 		Flags: append(snapshotFlags(),
+			skipHashFlag(),
 			&cli.StringFlag{Name: "prefix", Usage: "compare only keys with this prefix"},
 			&cli.BoolFlag{Name: "values", Usage: "also print the values"},
 		),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -22,14 +23,17 @@ import (
 
 func snapshotGetCommand() *cli.Command {
 	return &cli.Command{
-		Name:      "get",
-		Usage:     "Read keys from a snapshot without restoring it",
-		ArgsUsage: "<filename> <key> [range_end]",
-		Description: "Prints what conclave get would have printed when the snapshot was saved. The file is not modified. Only the parts\n" +
-			"that are read are checked; use snapshot status to verify the entire file.",
-		Flags:  append(keys.SelectionFlags(), snapshotFlags()...),
-		Action: runSnapshotGet,
+		Name:        "get",
+		Usage:       "Read keys from a snapshot without restoring it",
+		ArgsUsage:   "<filename> <key> [range_end]",
+		Description: "Prints what conclave get would have printed when the snapshot was saved. The file is not modified.",
+		Flags:       slices.Concat(keys.SelectionFlags(), snapshotFlags(), []cli.Flag{skipHashFlag()}),
+		Action:      runSnapshotGet,
 	}
+}
+
+func skipHashFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "skip-hash-check", Usage: "read a file with a wrong checksum, whose keys and values may be wrong"}
 }
 
 func runSnapshotGet(c *cli.Context) error {
@@ -67,6 +71,13 @@ func openKeys(c *cli.Context, path string, at time.Time, needsLog bool) (file *o
 	plain, remove, err := snapshotAt(c, path, at)
 	if err != nil {
 		return nil, nil, err
+	}
+
+	if !c.Bool("skip-hash-check") { // only the checksum reveals a damaged value in etcd's format
+		if err := offline.VerifyChecksum(plain); err != nil {
+			remove()
+			return nil, nil, err
+		}
 	}
 	return openNewest(c, path, plain, remove, needsLog)
 }

@@ -39,7 +39,7 @@ func saveSnapshot(s *session.Session, path string) error {
 	}
 
 	version, err := fetchSnapshot(s, file)
-	if err == nil && s.CLI.IsSet(protectFlag) {
+	if err == nil && file.tempPath != "" {
 		err = protectEarlier(s.CLI, file)
 	}
 	if err = file.finish(err); err != nil {

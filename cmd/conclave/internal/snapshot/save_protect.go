@@ -29,9 +29,10 @@ func checkProtect(c *cli.Context, file *snapshotFile) error {
 	return nil
 }
 
-// protectEarlier applies --protect once the new snapshot is complete, and before it replaces any file.
+// protectEarlier protects the target and the files of --protect. It runs once the new snapshot is complete, and
+// before that replaces any file.
 func protectEarlier(c *cli.Context, file *snapshotFile) error {
-	kept, err := restore.Protect(c.Context, file.tempPath, c.String(protectFlag))
+	kept, err := restore.Protect(c.Context, file.tempPath, filepath.Base(file.path), c.String(protectFlag))
 	if err != nil {
 		return fmt.Errorf("protect the earlier snapshots: %w", err)
 	}

@@ -26,13 +26,14 @@ func snapshotCommand() *cli.Command {
 				Description: "Saves from one member: with several endpoints, the first that responds as healthy. The file is named FILE.part until\n" +
 					"it is complete and verified. It contains every acknowledged write; the command warns if the member has no quorum to\n" +
 					"confirm that. etcdutl can also restore it. A pipe, a device or - (standard output) receives the data as it arrives;\n" +
-					"the snapshot is complete only if the exit code is 0.",
+					"the snapshot is complete only if the exit code is 0.\n" +
+					"If the file exists and may have data that the new snapshot lacks, it is kept as conclave-kept-*.db.",
 				Flags: []cli.Flag{&cli.BoolFlag{
 					Name:  "native",
 					Usage: "keep values compressed (see the server's --compress-values): the file is smaller, but only conclave can read it",
 				}, &cli.StringFlag{
 					Name:  protectFlag,
-					Usage: "among the files in the same directory that match this pattern, keep the last snapshot of each other incarnation as conclave-kept-*.db",
+					Usage: "protect the files in the same directory that match this pattern as well, for a job that deletes the oldest ones",
 				}},
 				Action: session.Args(1, "snapshot save expects one argument <filename>", runSnapshotSave),
 			},

@@ -10,8 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/member/offline"
 )
 
-// OpenTarget is the keys.SnapshotOpener. Unlike snapshot get, it verifies the entire file first: only the
-// checksum reveals a damaged value in etcd's snapshots.
+// OpenTarget is the keys.SnapshotOpener. It verifies the entire file first.
 func OpenTarget(c *cli.Context, path string, span revert.Keys) (*keys.Snapshot, error) {
 	plain, remove, err := snapshotAt(c, path, time.Time{})
 	if err != nil {
