@@ -144,7 +144,11 @@ func (a *attempt) markSetter(mark func(*datadir.Identity) *bool) func(bool) {
 
 // auditSearch returns the search over all members. A member without a log takes part too, to say so.
 func (a *attempt) auditSearch() *auditsearch.Service {
-	return auditsearch.New(auditsearch.Options{Self: a.host.ID.MemberID, Log: a.audit, Peers: a.mesh, View: a.member.View})
+	o := auditsearch.Options{Self: a.host.ID.MemberID, Log: a.audit, Peers: a.mesh, View: a.member.View}
+	if origin := a.host.ID.Origin; origin != nil {
+		o.Restored = origin.At
+	}
+	return auditsearch.New(o)
 }
 
 func (a *attempt) registerAudit() {

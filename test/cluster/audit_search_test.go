@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -24,11 +26,7 @@ func TestAuditSearch_incompleteMembers(t *testing.T) {
 		expect := func(since int64, want string) {
 			t.Helper()
 			resp, err := conclavepb.NewAuditClient(cl.ActiveConnection()).Search(testContext(t), &conclavepb.AuditSearchRequest{Since: since})
-			var reasons []string
-			for _, gap := range resp.GetGaps() {
-				reasons = append(reasons, gap.GetReason())
-			}
-			if got := strings.Join(reasons, " "); err != nil || got != want {
+			if got := gapReasons(resp); err != nil || got != want {
 				t.Fatalf("gaps %v, error %v; want %q", resp.GetGaps(), err, want)
 			}
 		}
@@ -96,4 +94,62 @@ func TestAuditSearch_logDisabledForAWhile(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A search through any member reports a restore, if it reaches back that far.
+func TestAuditSearch_restoredCluster(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		file := smallSnapshot(t)
+		dir := t.TempDir()
+		c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) {
+			cfg.AuditLog = filepath.Join(dir, cfg.Name+".log")
+		}})
+		restoredAt := time.Now().Unix()
+		for _, m := range c.Members {
+			restore(t, m, file, 0)
+			m.Launch()
+		}
+		for _, m := range c.Members {
+			m.AwaitReady()
+		}
+		time.Sleep(10 * time.Second)
+
+		search := conclavepb.NewAuditClient(client(t, c.Members[0].ClientURL).ActiveConnection())
+		for since, want := range map[int64]string{0: "restored restored restored", restoredAt: "restored restored restored", time.Now().Unix(): ""} {
+			resp, err := search.Search(testContext(t), &conclavepb.AuditSearchRequest{Since: since})
+			if got := gapReasons(resp); err != nil || got != want {
+				t.Errorf("since %d: gaps %q, error %v; want %q", since, got, err, want)
+			}
+		}
+	})
+}
+
+// The changes that etcd has made to the data are in no audit log.
+func TestAuditSearch_dataOfEtcd(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		snapshot := filepath.Join(t.TempDir(), "etcd.db")
+		if err := os.WriteFile(snapshot, testkit.Gunzip(t, "../snapshots/testdata/etcd-3.6/snapshot.db.gz"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		auditLog := filepath.Join(t.TempDir(), "audit.log")
+		c := testcluster.New(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.AuditLog = auditLog }})
+		m := c.Members[0]
+		restore(t, m, snapshot, 0)
+		m.Launch()
+		m.AwaitReady()
+
+		search := conclavepb.NewAuditClient(client(t, m.ClientURL).ActiveConnection())
+		resp, err := search.Search(testContext(t), &conclavepb.AuditSearchRequest{})
+		if got := gapReasons(resp); err != nil || got != "enabled_later" {
+			t.Errorf("gaps %q, error %v", got, err)
+		}
+	})
+}
+
+func gapReasons(resp *conclavepb.AuditSearchResponse) string {
+	var reasons []string
+	for _, gap := range resp.GetGaps() {
+		reasons = append(reasons, gap.GetReason())
+	}
+	return strings.Join(reasons, " ")
 }

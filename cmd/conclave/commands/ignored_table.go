@@ -97,10 +97,7 @@ var unusedFlags = []ignoreRule{
 	{commands: []string{"debug raft"}, when: withFlag("data-dir"), flags: append(connectionFlags(), "cluster"), reason: "with --data-dir, " + offlineCommand},
 	{commands: []string{"dns zone"}, when: withFlag("hosts"), flags: connectionFlags("discovery-srv-server", "discovery-srv-name", "command-timeout"), reason: "with --hosts, " + offlineCommand},
 	{commands: []string{"snapshot diff"}, when: func(c *cli.Context) bool { return c.NArg() == 2 }, flags: connectionFlags(), reason: "with two files, " + offlineCommand},
-	{
-		commands: []string{"audit verify"}, when: not(withFlag("endpoints", "discovery-srv", "discovery-dns", globals.Context)),
-		flags: connectionFlags(), reason: "without --endpoints, " + offlineCommand,
-	},
+	{commands: []string{"audit verify"}, when: withFlag("offline"), flags: connectionFlags(), reason: "with --offline, " + offlineCommand},
 	{
 		commands: []string{"cert verify"}, when: func(c *cli.Context) bool {
 			return withGlobal("cacert")(c) && !withGlobal("endpoints", "discovery-srv", "discovery-dns", "cert", globals.Context)(c)

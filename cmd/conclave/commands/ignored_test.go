@@ -46,7 +46,7 @@ func TestReportIgnored_commands(t *testing.T) {
 		{"", "snapshot diff a --endpoints a:1", ""},
 		{"", "cert issue --ca-dir ca --cacert x --key-passphrase-file p", "--cacert:"},
 		{"", "cert issue --cacert x", ""},
-		{"", "audit verify f --cacert x", "--cacert:"},
+		{"", "audit verify f --offline --cacert x", "--cacert:"},
 		{"", "audit verify f --cacert x --endpoints a:1", ""},
 		{"", "cert verify f --cacert x --user u:secret", "--user:"},
 		{"", "cert verify f --cacert x --user u:secret --endpoints a:1", ""},

@@ -223,6 +223,7 @@ func stageSnapshot(s swap, id Identity, o offline.RestoreOptions, completeIdenti
 	suffix := completeIdentity(restored, &id)
 	id.Instance = NewInstance() + OriginMark + restored.Origin[:originDigits] + suffix
 	id.Predecessor = restored.Predecessor
+	id.Unaudited = restored.Predecessor == "" // etcd's data, whose changes are in no audit log
 	id.NewLog = true
 	id.WALDir = s.dir.ExternalLog()
 	return restored, staged.Save(id)

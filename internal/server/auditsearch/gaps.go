@@ -11,6 +11,7 @@ const (
 	gapUnreachable = "unreachable"
 	gapOldVersion  = "old_version"
 	gapRemoved     = "removed"
+	gapRestored    = "restored"
 	gapNoLog       = "no_log"
 	gapLevel       = "level"
 	gapLate        = "enabled_later"
@@ -30,6 +31,7 @@ var gapTexts = map[string]string{
 	gapUnreachable: "did not respond, so its records are missing",
 	gapOldVersion:  "was not searched: it runs version 0.5.0 or older, or is still starting",
 	gapRemoved:     "was removed from the cluster; any log that it wrote is on its host",
+	gapRestored:    "was restored or recovered, so records of the previous cluster may be missing, or show changes that were undone",
 	gapNoLog:       "has no readable audit log: that requires --audit-log FILE, and an --audit-level other than none",
 	gapLevel:       "did not log writes, because of --audit-level denied",
 	gapLate:        "ran without this audit log",

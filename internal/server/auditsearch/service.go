@@ -43,6 +43,8 @@ type Options struct {
 	Log   *audit.Log // nil if this member has none
 	Peers Peers
 	View  func() *fsm.View
+	// Restored is when a restore or a recovery created this member's data, or zero.
+	Restored time.Time
 }
 
 // Service searches the logs of all members, and scans the local one for them.
@@ -240,8 +242,19 @@ func (s *Service) scan(ctx context.Context, r scanRequest) (page, error) {
 	select {
 	case p := <-done:
 		p.ChecksReads = true
+		s.reportRestore(&p, r)
 		return p, nil
 	case <-ctx.Done():
 		return page{}, ctx.Err()
+	}
+}
+
+// reportRestore adds a gap to the first page of a search that reaches back to the previous cluster. Its members are
+// not among the sources, and the member table does not list them as removed.
+func (s *Service) reportRestore(p *page, r scanRequest) {
+	isFirstPage := r.From.File == 0
+	wasRestored := !s.opts.Restored.IsZero()
+	if isFirstPage && wasRestored && r.Query.covers(time.Time{}, s.opts.Restored) {
+		p.addGap(gap{Reason: gapRestored, To: s.opts.Restored})
 	}
 }

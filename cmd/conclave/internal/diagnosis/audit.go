@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 
 	"github.com/urfave/cli/v2"
@@ -13,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/audit"
-	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/client"
@@ -30,8 +28,9 @@ func auditCommand() *cli.Command {
 			ArgsUsage: "FILE...",
 			Description: "Specify the files of one member, oldest first; .gz files are decompressed. The exit code is 1 if a record was\n" +
 				"modified, removed, inserted or reordered.\n" +
-				"An attacker who can modify a file can also recompute its hash chain. Specify --endpoints to compare the log with the\n" +
+				"An attacker who can modify a file can also recompute its hash chain. So the command compares the log with the\n" +
 				"anchors stored in the cluster, which also detects truncation.",
+			Flags:  []cli.Flag{&cli.BoolFlag{Name: "offline", Usage: "check only the hash chain, without a cluster; this misses a truncated or rewritten log"}},
 			Action: runAuditVerify,
 		}},
 	}
@@ -52,9 +51,7 @@ func runAuditVerify(c *cli.Context) error {
 		return exit.Failf(exit.BadArgs, "audit verify: no file specified; list the files of one member's audit log, oldest first")
 	}
 
-	// Ask the cluster only if a flag says so: the environment may be that of a shell for other
-	// commands.
-	compared := slices.ContainsFunc([]string{"endpoints", "discovery-srv", "discovery-dns", "context"}, cmdline.Globals(c).IsSet)
+	compared := !c.Bool("offline")
 	newSession := session.NewLocal
 	if compared {
 		newSession = session.New
@@ -161,7 +158,7 @@ func (r *auditReport) print(c *cli.Context) error {
 	if r.Compared {
 		text += fmt.Sprintf("anchored up to seq %d", r.Anchored)
 	} else {
-		text += "not compared with the cluster: truncation or a complete rewrite cannot be detected without --endpoints"
+		text += "not compared with the cluster: truncation or a complete rewrite cannot be detected with --offline"
 	}
 	_, err := fmt.Fprintln(out, text)
 	return err
