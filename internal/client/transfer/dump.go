@@ -18,7 +18,10 @@ const (
 	etcdEntries = "kvs"
 )
 
-var etcdFields = []string{"header/cluster_id", "header/member_id", "header/revision", "header/raft_term", etcdEntries, "more", "count"}
+// etcdFields are the fields of that response, and of the one that etcdctl del prints.
+var etcdFields = []string{
+	"header/cluster_id", "header/member_id", "header/revision", "header/raft_term", etcdEntries, "more", "count", "deleted", "prev_kvs",
+}
 
 // isEtcdResponse reports whether the values are nothing but the fields of such a response.
 func (s *Set) isEtcdResponse() bool {

@@ -32,15 +32,16 @@ var (
 // Options select the keys of a source.
 type Options struct {
 	Locks    bool // include the keys of locks and elections
+	Leased   bool // include the other keys that have a lease
 	Document int  // the YAML document to read, from 1; with 0, there must be only one
 }
 
 // A Set has values by name. A name is a key without its prefix.
 type Set struct {
 	Values  map[string]string
-	Leased  int  // keys in Values that had a lease
 	Flagged int  // keys in Values that had flags in Consul
 	Locks   int  // keys of locks and elections that were left out
+	Leased  int  // other keys with a lease that were left out
 	Partial bool // the source is a dump that may lack keys of its range
 
 	DroppedTags map[int]bool // the lines of a YAML file that have a tag whose meaning is lost
@@ -66,14 +67,17 @@ func (s *Set) add(name, value string) error {
 	return nil
 }
 
-// addLeased leaves out a lock, because nothing would release it without its lease.
+// addLeased leaves out a key with a lease unless the options include it, because it would never expire after an import.
 func (s *Set) addLeased(name, value string, isLock bool) error {
-	if isLock && !s.opts.Locks {
+	switch {
+	case isLock && !s.opts.Locks:
 		s.Locks++
-		return nil
+	case !isLock && !s.opts.Leased:
+		s.Leased++
+	default:
+		return s.add(name, value)
 	}
-	s.Leased++
-	return s.add(name, value)
+	return nil
 }
 
 // leaseInKey returns the last segment of a key as a hexadecimal ID, or 0. The key of a lock or an election
@@ -100,6 +104,8 @@ func (s *Set) checkNotEmpty() error {
 	switch {
 	case len(s.Values) > 0:
 		return nil
+	case s.Leased > 0:
+		return fmt.Errorf("%w without a lease; see --leased-keys", errEmpty)
 	case s.Locks > 0:
 		return fmt.Errorf("%w except those of locks and elections; see --include-locks", errEmpty)
 	}

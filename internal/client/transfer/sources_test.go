@@ -50,7 +50,7 @@ func TestDump_partial(t *testing.T) {
 	}
 }
 
-func TestDump_omitsOnlyLocks(t *testing.T) {
+func TestDump_omitsLeasedKeys(t *testing.T) {
 	const key = "job/694d77aa9e38260f"
 	for lease, want := range map[string]struct{ locks, leased int }{
 		`7587852521871779343`:   {locks: 1},
@@ -62,12 +62,15 @@ func TestDump_omitsOnlyLocks(t *testing.T) {
 		`0`:                     {},
 	} {
 		dump := fmt.Sprintf(`{"kvs":[{"key":"YQ==","mod_revision":2,"value":"YQ=="},{"key":%q,"lease":%s}]}`, base64.StdEncoding.EncodeToString([]byte(key)), lease)
-		if s := readJSON(t, dump, Options{}); s.Locks != want.locks || s.Leased != want.leased || len(s.Values) != 2-want.locks {
+		if s := readJSON(t, dump, Options{}); s.Locks != want.locks || s.Leased != want.leased || len(s.Values) != 2-want.locks-want.leased {
 			t.Errorf("lease %s: got %+v", lease, s)
 		}
 
-		if s := readJSON(t, dump, Options{Locks: true}); len(s.Values) != 2 {
+		if s := readJSON(t, dump, Options{Locks: true}); len(s.Values) != 2-want.leased {
 			t.Errorf("lease %s, with locks: got %+v", lease, s)
+		}
+		if s := readJSON(t, dump, Options{Leased: true}); len(s.Values) != 2-want.locks {
+			t.Errorf("lease %s, with other leased keys: got %+v", lease, s)
 		}
 	}
 }

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/conclave-kv/conclave/internal/base/textfile"
@@ -29,9 +31,11 @@ func readText(in io.Reader) (string, error) {
 	return textfile.Text(data), textfile.CheckEncoding(data)
 }
 
-// A textStream counts lines, and fails at invalid UTF-8, which encoding/json would silently replace.
+// A textStream passes on JSON, and counts its lines. It fails at what encoding/json would silently replace with
+// U+FFFD: invalid UTF-8, and half of a surrogate pair.
 type textStream struct {
 	in       *bufio.Reader
+	checked  int // bytes at the start of in
 	newlines int // in what Read has returned
 }
 
@@ -52,28 +56,76 @@ func streamText(in io.Reader) (*textStream, error) {
 	return &textStream{in: buffered}, err
 }
 
-// Read returns whole characters, so p must have room for one.
-func (t *textStream) Read(p []byte) (n int, err error) {
-	data, err := peek(t.in, min(len(p), t.in.Size()))
-	if err != nil {
-		return 0, err
-	}
-
-	for n < len(data) {
-		r, size := utf8.DecodeRune(data[n:])
-		if r == utf8.RuneError && size == 1 { // invalid, or complete only in the next call
-			break
+func (t *textStream) Read(p []byte) (int, error) {
+	if t.checked == 0 {
+		if err := t.checkBuffer(); err != nil {
+			return 0, err
 		}
-		n += size
-	}
-	if n == 0 && len(data) > 0 {
-		return 0, fmt.Errorf("line %d: byte 0x%02x is not valid UTF-8: save the file as UTF-8", t.newlines+1, data[0])
-	} else if n == 0 {
-		return 0, io.EOF
 	}
 
-	t.newlines += countNewlines(data[:n])
-	return t.in.Read(p[:n])
+	n, err := t.in.Read(p[:min(len(p), t.checked)])
+	t.checked -= n
+	t.newlines += countNewlines(p[:n])
+	return n, err
+}
+
+// checkBuffer fills the buffer, and checks it up to the first character that is invalid, or complete only in the next call.
+func (t *textStream) checkBuffer() error {
+	data, err := peek(t.in, t.in.Size())
+	if err != nil {
+		return err
+	}
+	if len(data) == 0 {
+		return io.EOF
+	}
+
+	end := len(data)
+	if end == t.in.Size() { // more may follow
+		end -= pairSize
+	}
+	for t.checked < end && err == nil {
+		var size int
+		size, err = characterSize(data[t.checked:])
+		t.checked += size
+	}
+
+	if t.checked == 0 {
+		return fmt.Errorf("line %d: %w", t.newlines+1, err)
+	}
+	return nil
+}
+
+// The sizes of JSON's escapes for one and for two units of UTF-16.
+const (
+	unitSize = len(`\u0000`)
+	pairSize = 2 * unitSize
+)
+
+// characterSize returns the size of the first character in JSON. The decoder reports invalid escapes.
+func characterSize(data []byte) (int, error) {
+	r, size := utf8.DecodeRune(data)
+	switch {
+	case r == utf8.RuneError && size == 1:
+		return 0, fmt.Errorf("byte 0x%02x is not valid UTF-8: save the file as UTF-8", data[0])
+	case r != '\\':
+		return size, nil
+	case bytes.HasPrefix(data, []byte(`\\`)):
+		return 2, nil
+	case !utf16.IsSurrogate(escapedUnit(data)):
+		return 1, nil
+	case utf16.DecodeRune(escapedUnit(data), escapedUnit(data[unitSize:])) == utf8.RuneError:
+		return 0, fmt.Errorf("%s is half of a surrogate pair, and stands for no character: add the other half, or remove it", data[:unitSize])
+	}
+	return pairSize, nil
+}
+
+// escapedUnit returns the value of the escape \uXXXX at the start of data, or 0 if there is none.
+func escapedUnit(data []byte) rune {
+	if len(data) < unitSize || !bytes.HasPrefix(data, []byte(`\u`)) {
+		return 0
+	}
+	unit, _ := strconv.ParseUint(string(data[len(`\u`):unitSize]), 16, 16) // 0 if it is invalid
+	return rune(unit)
 }
 
 func countNewlines(data []byte) int { return bytes.Count(data, []byte("\n")) }

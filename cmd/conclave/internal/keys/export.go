@@ -18,7 +18,7 @@ func exportCommand() *cli.Command {
 		Usage:       "Save a prefix as a directory, or a JSON, YAML or .env file",
 		ArgsUsage:   "<prefix> <directory or file>",
 		Description: "Reads one revision, and overwrites nothing. The file - is standard output. See docs/import-export.md.",
-		Flags:       []cli.Flag{formatFlag(), locksFlag(), &cli.Int64Flag{Name: "rev", Usage: "revision to export"}, session.AtFlag("time to export")},
+		Flags:       []cli.Flag{formatFlag(), locksFlag(), leasedKeysFlag(), &cli.Int64Flag{Name: "rev", Usage: "revision to export"}, session.AtFlag("time to export")},
 		Action:      runExport,
 	}
 }
@@ -28,6 +28,11 @@ func runExport(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
+	leases, err := leasePolicy(c)
+	if err != nil {
+		return err
+	}
+
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
 		cluster := &revert.Cluster{Client: cl, Timeout: s.CommandTimeout}
 		keys := revert.Prefix(prefix)
@@ -41,7 +46,7 @@ func runExport(c *cli.Context) error {
 			rev = chosen
 		}
 
-		set, err := transfer.Collect(prefix, cluster.Scan(c.Context, keys, rev), transfer.Options{Locks: c.Bool("include-locks")})
+		set, err := transfer.Collect(prefix, cluster.Scan(c.Context, keys, rev), transferOptions(c, leases))
 		if err != nil {
 			return fmt.Errorf("cannot export %q at revision %d: %w", prefix, rev, err)
 		}

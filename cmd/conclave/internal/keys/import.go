@@ -37,7 +37,7 @@ func importCommand() *cli.Command {
 			&cli.IntFlag{Name: "document", Usage: "which document of a YAML file to read, counted from 1"},
 			locksFlag(),
 			&cli.BoolFlag{Name: "prune", Usage: "delete the keys with the prefix that the source lacks"},
-			&cli.StringFlag{Name: "leased-keys", Value: string(revert.SkipLeased), Usage: "for keys that have a lease: skip, or include, which writes them without it"},
+			leasedKeysFlag(),
 			&cli.BoolFlag{Name: "values", Usage: "show the values even with --yes; --values=false always hides them"},
 		}, planFlags()...),
 		Action: runImport,
@@ -69,7 +69,7 @@ func runImport(c *cli.Context) error {
 		return err
 	}
 
-	set, err := from.Read(c.App.Reader, transfer.Options{Locks: c.Bool("include-locks"), Document: c.Int("document")})
+	set, err := from.Read(c.App.Reader, transferOptions(c, job.Leases))
 	if errors.Is(err, transfer.ErrInvalidJSON) && from.Path == transfer.Stream && !c.IsSet("format") {
 		err = fmt.Errorf("%w; if the input is not JSON, set --format to yaml or env", err)
 	}

@@ -51,13 +51,15 @@ type planJob struct {
 }
 
 func newPlanJob(c *cli.Context, key string, keys revert.Keys) (*planJob, error) {
+	leases, err := leasePolicy(c)
+	if err != nil {
+		return nil, err
+	}
+
 	j := &planJob{verb: c.Command.Name, key: key, result: session.Fields{}, values: c.Bool("values"), notes: c.App.Writer, limit: c.Int("limit")}
-	j.Options = revert.Options{Keys: keys, Leases: revert.LeasePolicy(c.String("leased-keys")), Preview: c.Int64("preview-rev"), Report: j.list}
-	switch {
-	case c.IsSet("preview-rev") && j.Preview <= 0, j.limit < 0:
+	j.Options = revert.Options{Keys: keys, Leases: leases, Preview: c.Int64("preview-rev"), Report: j.list}
+	if (c.IsSet("preview-rev") && j.Preview <= 0) || j.limit < 0 {
 		return nil, exit.Failf(exit.BadArgs, "--preview-rev must be positive, and --limit must not be negative")
-	case !slices.Contains([]revert.LeasePolicy{revert.SkipLeased, revert.IncludeLeased, revert.DetachLeased}, j.Leases):
-		return nil, exit.Failf(exit.BadArgs, "invalid --leased-keys %q: use skip, include or detach", j.Leases)
 	}
 
 	if session.WantsJSON(c) {

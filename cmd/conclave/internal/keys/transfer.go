@@ -10,6 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/client/revert"
 	"github.com/conclave-kv/conclave/internal/client/transfer"
 )
 
@@ -19,6 +20,26 @@ func formatFlag() cli.Flag {
 
 func locksFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "include-locks", Usage: "include the keys of locks and elections; once imported, they are held until you delete them"}
+}
+
+func leasedKeysFlag() cli.Flag {
+	return &cli.StringFlag{
+		Name: "leased-keys", Value: string(revert.SkipLeased),
+		Usage: "for keys that have a lease: skip, or include; an imported key has no lease, and never expires",
+	}
+}
+
+// leasePolicy reads --leased-keys.
+func leasePolicy(c *cli.Context) (revert.LeasePolicy, error) {
+	policy := revert.LeasePolicy(c.String("leased-keys"))
+	if !slices.Contains([]revert.LeasePolicy{revert.SkipLeased, revert.IncludeLeased, revert.DetachLeased}, policy) {
+		return "", exit.Failf(exit.BadArgs, "invalid --leased-keys %q: use skip, include or detach", policy)
+	}
+	return policy, nil
+}
+
+func transferOptions(c *cli.Context, leases revert.LeasePolicy) transfer.Options {
+	return transfer.Options{Locks: c.Bool("include-locks"), Leased: leases != revert.SkipLeased, Document: c.Int("document")}
 }
 
 func transferUsage(command string) error {
@@ -44,7 +65,7 @@ func warnOmitted(c *cli.Context, set *transfer.Set) {
 		session.Warn(c, "omitting "+printing.Count(set.Locks, "key")+" of locks or elections, which nothing would release after an import; see --include-locks")
 	}
 	if set.Leased > 0 {
-		session.Warn(c, "omitting the lease of "+printing.Count(set.Leased, "key")+"; if you import such a key, it never expires")
+		session.Warn(c, "omitting "+printing.Count(set.Leased, "key")+" with a lease, which would never expire after an import; see --leased-keys")
 	}
 	if lines := slices.Sorted(maps.Keys(set.DroppedTags)); len(lines) > 0 { // the tag may be an unquoted password
 		session.Warn(c, fmt.Sprintf("omitting the YAML tags on %s, starting at line %d; only what follows a tag is imported, which may be empty; "+
