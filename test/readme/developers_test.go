@@ -17,7 +17,7 @@ import (
 )
 
 // Each program of docs/developers.md connects over mutual TLS, prints what the page shows, and sees later changes,
-// also after restarts and compactions.
+// also after restarts and compactions, and after its member has stopped responding.
 func TestDevelopers_examples(t *testing.T) {
 	t.Parallel()
 
@@ -26,12 +26,12 @@ func TestDevelopers_examples(t *testing.T) {
 		source := saveExample(t, "go", "main.go")
 		program := filepath.Join(filepath.Dir(source), "main")
 		testproc.Run(t, root, "go", "build", "-o", program, source)
-		runExample(t, program)
+		checkExample(t, program)
 	})
 
 	t.Run("python", func(t *testing.T) {
 		t.Parallel()
-		runExample(t, "/usr/bin/python3", "-u", saveExample(t, "python", "main.py"))
+		checkExample(t, "/usr/bin/python3", "-u", saveExample(t, "python", "main.py"))
 	})
 
 	t.Run("node", func(t *testing.T) {
@@ -48,8 +48,13 @@ func TestDevelopers_examples(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		runExample(t, "node", "--no-deprecation", source) // gRPC sends an IP address as the TLS server name
+		checkExample(t, "node", "--no-deprecation", source) // gRPC sends an IP address as the TLS server name
 	})
+}
+
+func checkExample(t *testing.T, argv ...string) {
+	t.Run("restarts", func(t *testing.T) { runExample(t, argv...) })
+	t.Run("power loss", func(t *testing.T) { runExampleThroughPowerLoss(t, argv...) })
 }
 
 // saveExample writes the page's program in a language to a new directory, and returns its path.
@@ -64,32 +69,60 @@ func saveExample(t *testing.T, language, name string) string {
 
 const frequentProgress = "--watch-progress-notify-interval=100ms"
 
-// startSecureMember starts a single member with mutual TLS.
-func startSecureMember(t *testing.T) *testproc.Member {
+// startSecureCluster starts members with mutual TLS.
+func startSecureCluster(t *testing.T, size int) *testproc.Cluster {
 	t.Helper()
-	c := testproc.NewCluster(t, 1)
+	c := testproc.NewCluster(t, size)
 	c.Secret = filepath.Join(c.Dir, "cluster.secret")
 	testproc.Run(t, c.Dir, testproc.Binary(t), "cluster-secret", "new", "--out", c.Secret)
 	c.Launch(frequentProgress)
 	c.AwaitReady()
-	return c.Members[0]
+	return c
 }
 
-// launchClient starts a program with the variables that connect it to a member.
-func launchClient(t *testing.T, m *testproc.Member, argv ...string) *testproc.Program {
+// launchClient starts a program with the variables that connect it to members of a cluster.
+func launchClient(t *testing.T, members []*testproc.Member, argv ...string) *testproc.Program {
 	t.Helper()
-	files := m.Cluster.Certificate()
-	return testproc.Launch(t, "example", m.Cluster.Dir, append([]string{
-		"env", "CONCLAVE_ENDPOINTS=" + m.ClientURL(), "CONCLAVE_CACERT=" + filepath.Join(files, "ca.pem"),
+	var endpoints []string
+	for _, m := range members {
+		endpoints = append(endpoints, m.ClientURL())
+	}
+
+	c := members[0].Cluster
+	files := c.Certificate()
+	return testproc.Launch(t, "example", c.Dir, append([]string{
+		"env", "CONCLAVE_ENDPOINTS=" + strings.Join(endpoints, ","), "CONCLAVE_CACERT=" + filepath.Join(files, "ca.pem"),
 		"CONCLAVE_CERT=" + filepath.Join(files, "admin.pem"), "CONCLAVE_KEY=" + filepath.Join(files, "admin-key.pem"),
 	}, argv...)...)
+}
+
+// runExampleThroughPowerLoss checks that a program leaves a member that keeps its connections open, but is silent.
+func runExampleThroughPowerLoss(t *testing.T, argv ...string) {
+	t.Helper()
+	c := startSecureCluster(t, 3)
+	spare, first := c.Members[0], c.Members[1]
+	c.Certificate()
+	spare.Proc.Stop() // so that the program has to use the other one
+	c.AwaitLeader(c.Others(spare)...)
+
+	program := launchClient(t, []*testproc.Member{spare, first}, argv...)
+	program.AwaitOutput(testproc.RunTimeout, "changed green\n")
+	spare.Launch()
+	spare.AwaitReady()
+
+	if err := first.Proc.Pause(); err != nil {
+		t.Fatal(err)
+	}
+	defer first.Proc.Kill()
+	spare.Retry("OK", testproc.Binary(t), "put", "/app/color", "red")
+	program.AwaitOutput(testproc.RunTimeout, "changed red\n")
 }
 
 // runExample checks a program's output, that it resumes its watch, and that it reads again only if it must.
 func runExample(t *testing.T, argv ...string) {
 	t.Helper()
-	m := startSecureMember(t)
-	program := launchClient(t, m, argv...)
+	m := startSecureCluster(t, 1).Members[0]
+	program := launchClient(t, m.Cluster.Members, argv...)
 	shown := testkit.ReadPage(t, root, "docs/developers.md").Blocks("text")[0]
 	program.AwaitOutput(testproc.RunTimeout, shown)
 	m.Run(testproc.Binary(t), "put", "/app/color", "red")
@@ -125,9 +158,9 @@ func runExample(t *testing.T, argv ...string) {
 // The command keeps its position like the programs, and prints only events.
 func TestWatchCommand_keepsPosition(t *testing.T) {
 	t.Parallel()
-	m := startSecureMember(t)
+	m := startSecureCluster(t, 1).Members[0]
 	m.Run(testproc.Binary(t), "put", "/app/color", "red")
-	program := launchClient(t, m, testproc.Binary(t), "watch", "/app/color", "--rev", "2")
+	program := launchClient(t, m.Cluster.Members, testproc.Binary(t), "watch", "/app/color", "--rev", "2")
 	program.AwaitOutput(testproc.RunTimeout, "red\n")
 
 	restartAfterProgress(t, m)
