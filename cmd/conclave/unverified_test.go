@@ -66,7 +66,7 @@ func TestKeyReplacement_unknownOutcome(t *testing.T) {
 		t.Cleanup(server.Stop)
 
 		file := filepath.Join(t.TempDir(), "recovery.key")
-		out, err := runAt(t, ln.Addr().String(), "recovery-key", "new", "--out", file)
+		out, err := runAt(t, ln.Addr().String(), "recovery-key", "new", "--replace", "--out", file)
 		_, statErr := os.Stat(file)
 		if err == nil || (statErr == nil) != unknown || strings.Contains(out, "may already use the key") != unknown {
 			t.Errorf("recovery-key new after %v: %v, file: %v, output: %s", code, err, statErr, out)

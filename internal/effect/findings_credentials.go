@@ -53,7 +53,7 @@ func (r *report) unrevoked() {
 		switch {
 		case c.GetSerial() == r.caller.Serial:
 		case holder == "", inUse[holder], r.after.Auth.User(holder) != nil:
-			f.Commands = append(f.Commands, command("cert", "revoke", c.GetSerial()))
+			f.Commands = append(f.Commands, command("cert", "revoke", "--only", c.GetSerial()))
 		default:
 			f.Commands = append(f.Commands, command("cert", "revoke", "--user", holder))
 		}
@@ -119,7 +119,7 @@ func (r *report) leftByRevocation(o Obtained) {
 		f.Details = r.certificateLines(o.Untraced)
 		f.Surprise = true
 		f.Advice = "To revoke one, first replace it if it is in use, and then run:"
-		f.Commands = []string{command("cert", "revoke", "SERIAL")}
+		f.Commands = []string{command("cert", "revoke", "--only", "SERIAL")}
 	}
 
 	if len(o.JoinTokens) > 0 {
@@ -145,7 +145,7 @@ func (r *report) oldAccess() {
 
 // unknownName warns about a name that matches nothing, so that a typo does not suggest that nothing is left to revoke.
 func (r *report) unknownName(user string) {
-	if !r.before.knowsName(user) {
+	if !slices.Contains(r.before.Names(), SubjectOf(user)) {
 		const text = "no certificate, join token or user is named %q: check the name with conclave cert list"
 		r.add(KindUnknownName, text, user).Surprise = true
 	}

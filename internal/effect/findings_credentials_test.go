@@ -35,7 +35,7 @@ func TestPreview_deletedUsersWithoutAuthentication(t *testing.T) {
 	assertWarnings(t, s, asRoot, &etcd.AuthDisableRequest{}, `^every client .* by root \| conclave cert revoke --user dave$`)
 
 	s.Auth = cluster(t, addUser("dave")).Auth
-	assertWarnings(t, s, asRoot, &etcd.AuthDisableRequest{}, `by root \| conclave cert revoke 1$`)
+	assertWarnings(t, s, asRoot, &etcd.AuthDisableRequest{}, `by root \| conclave cert revoke --only 1$`)
 }
 
 func TestPreview_demotionListsObtained(t *testing.T) {

@@ -28,7 +28,6 @@ type Obtained struct {
 func (s *State) ObtainedBy(user, own string) (revoke []*pb.CertificateRecord, left []*pb.AccessFinding) {
 	o := s.lineage().obtainedBy(s, user, own)
 	r := &report{Effect: &Effect{before: s, after: s, caller: Caller{Serial: own}}}
-	r.unknownName(user)
 	r.leftByRevocation(o)
 	return o.Certificates, r.findings
 }

@@ -110,15 +110,6 @@ func (s *State) revokesHolder(c *pb.CertificateRecord) bool {
 	return false
 }
 
-// knowsName reports whether a name is that of a user, or appears in a certificate or join token.
-func (s *State) knowsName(user string) bool {
-	subject := SubjectOf(user)
-	inCertificate := func(c *pb.CertificateRecord) bool { return holderOf(c) == subject || requesterOf(c) == user }
-	inToken := func(t *pb.JoinToken) bool { return t.GetUser() == subject || t.GetBy() == user }
-	return s.Auth.User(user) != nil || slices.ContainsFunc(s.Certificates, inCertificate) ||
-		slices.ContainsFunc(s.JoinTokens, inToken)
-}
-
 // revokes reports whether the changes have revoked a certificate by its serial number, member or login rule.
 func (s *State) revokes(c *pb.CertificateRecord) bool {
 	return s.invalidated.serials[c.GetSerial()] || s.invalidated.members[c.GetMember()] || s.invalidated.rules[c.GetLoginRule()]

@@ -15,7 +15,7 @@ var (
 		Message:  "the certificate of user {user} (serial {serial}) is in use, and expires at {time}",
 		Remedies: remedies{
 			do("on the client's host, check the timer, and renew it").RunOnHost("conclave", "cert", "renew", "FILE"),
-			do("if no client needs it any more, revoke it"),
+			do("if no client needs it any more, revoke it").Run("cert", "revoke", "--only", "{serial}"),
 		},
 	})
 	ClientCertificateNotReloaded = declare(Kind{
@@ -24,7 +24,7 @@ var (
 		Message:  "the certificate of user {user} (serial {serial}) was renewed, but the old one is still in use, and expires at {time}",
 		Remedies: remedies{
 			do("restart the client with the new files, and renew any copies on other hosts"),
-			do("if this warning remains when no client needs the old one any more, revoke it"),
+			do("if this warning remains when no client needs the old one any more, revoke it").Run("cert", "revoke", "--only", "{serial}"),
 		},
 	})
 	ClientLoginExpiring = declare(Kind{
@@ -39,7 +39,7 @@ var (
 		Message:  "the certificate of user {user} (serial {serial}) expired at {time} while in use",
 		Remedies: remedies{
 			do("restart the client with a new certificate"),
-			do("then clear this warning").Run("cert", "revoke", "{serial}"),
+			do("then clear this warning").Run("cert", "revoke", "--only", "{serial}"),
 		},
 	})
 )

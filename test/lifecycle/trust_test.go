@@ -72,7 +72,7 @@ func (w *world) renew(user string) {
 
 func (w *world) revoke(user string) {
 	c := w.validCert(user)
-	w.ctl("already", "cert", "revoke", c.file())
+	w.ctl("already", "cert", "revoke", "--only", c.file())
 	w.cluster.certs[c] = revoked
 	w.expectRenewalRefused(c)
 }
@@ -203,5 +203,5 @@ func (w *world) forgetSecret(string) {
 
 func (w *world) newRecoveryKey(string) {
 	w.recoveryKey = fmt.Sprint("recovery", w.newID(), ".key")
-	w.ctl("", "recovery-key", "new", "--out", w.recoveryKey)
+	w.ctl("", "recovery-key", "new", "--replace", "--out", w.recoveryKey)
 }

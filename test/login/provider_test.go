@@ -62,7 +62,7 @@ func TestProvider_personRecipe(t *testing.T) {
 	c.expectRefused(p.run(p.tokenCommand("wiki", "alice")), "but must include")
 	c.expectRefused(p.run(p.tokenCommand("conclave", "bob")), `but must be "alice@example.com"`)
 	c.expectRefused(p.run(p.tokenCommand("conclave", "unverified")), "but must be true")
-	c.root.run("conclave cert revoke --user alice")
+	c.root.run("conclave cert revoke --only --user alice")
 	alice.run("conclave cert renew; conclave put /app/color green")
 
 	// obtain saves a token, and exchanges it. A member fetches keys at most every ten seconds.

@@ -75,7 +75,7 @@ func TestConditions_lockouts(t *testing.T) {
 	for _, user := range []string{"billing", "checkout"} {
 		m.run("cert", "issue", user, "--out", a.dir)
 		client := a.client(user)
-		m.run("cert", "revoke", fmt.Sprintf("%x", tlsOf(client).Certificates[0].Leaf.SerialNumber))
+		m.run("cert", "revoke", "--only", fmt.Sprintf("%x", tlsOf(client).Certificates[0].Leaf.SerialNumber))
 		m.lockOut(client)
 	}
 

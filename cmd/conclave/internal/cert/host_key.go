@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/client"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/vault"
@@ -65,9 +66,12 @@ func recoveryKeyCommand() *cli.Command {
 		Subcommands: []*cli.Command{{
 			Name:  "new",
 			Usage: "Generate a recovery key that decrypts the CA keys in a member's data or a backup",
-			Description: "Keep the key offline. The cluster stores only the public key, and a new recovery key replaces the previous one.\n" +
+			Description: "Keep the key offline. The cluster stores only the public key, and has one recovery key at a time.\n" +
 				"To use it, start a member once with --recovery-key-file, or pass that flag to conclave cert issue.",
-			Flags:  []cli.Flag{session.OutputPath(&cli.StringFlag{Name: "out", Value: "recovery.key", Usage: "output file, created with mode 0600"})},
+			Flags: []cli.Flag{
+				session.OutputPath(&cli.StringFlag{Name: "out", Value: "recovery.key", Usage: "output file, created with mode 0600"}),
+				&cli.BoolFlag{Name: "replace", Usage: "replace the cluster's recovery key, which then opens only earlier backups"},
+			},
 			Action: runRecoveryKeyNew,
 		}},
 	}
@@ -85,6 +89,12 @@ func runRecoveryKeyNew(c *cli.Context) error {
 
 	mayBeActive := false
 	register := requestTrust(func(ctx context.Context, pki pb.PKIClient) (*pb.TrustResponse, error) {
+		if !c.Bool("replace") {
+			if err := refuseSecondRecoveryKey(ctx, pki, out); err != nil {
+				return nil, err
+			}
+		}
+
 		var sentTo peer.Peer
 		t, err := pki.SetRecoveryKey(ctx, &pb.SetRecoveryKeyRequest{Recipient: k.Recipient()}, client.WaitForReady, grpc.Peer(&sentTo))
 		mayBeActive = err == nil || mayHaveApplied(sentTo, err)
@@ -95,10 +105,24 @@ func runRecoveryKeyNew(c *cli.Context) error {
 	case err == nil:
 		return nil
 	case mayBeActive:
-		return fmt.Errorf("%w; the cluster may already use the key in %s: keep it and the previous recovery key until this command succeeds with another --out", err, out)
+		return fmt.Errorf("%w; the cluster may already use the key in %s: keep it and the previous recovery key until this command succeeds with --replace and another --out", err, out)
 	}
 	_ = os.Remove(out) // the cluster does not use it; err is the one to report
 	return err
+}
+
+// refuseSecondRecoveryKey returns an error if the cluster has a recovery key. Whoever stores that key would not
+// notice that it no longer opens new backups.
+func refuseSecondRecoveryKey(ctx context.Context, pki pb.PKIClient, out string) error {
+	trust, err := pki.Trust(ctx, &pb.TrustRequest{}, client.WaitForReady)
+	if err != nil || trust.GetRecoveryKey() == 0 {
+		return err
+	}
+
+	refusal := problem.New("recovery-key-exists", "nothing was changed: the cluster has had a recovery key since %s, "+
+		"which would not open later backups if another replaced it", formatTime(trust.GetRecoveryKey()))
+	return refusal.With(problem.Do("if that key is lost or stolen, replace it, and store the new one offline").
+		Run("recovery-key", "new", "--replace", "--out", out))
 }
 
 // mayHaveApplied reports whether a request that failed may have taken effect: it reached a member,

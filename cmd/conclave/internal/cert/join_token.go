@@ -18,6 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/client"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -57,7 +58,7 @@ func joinTokenCommand() *cli.Command {
 				Name:        "revoke",
 				Usage:       "Revoke a join token",
 				ArgsUsage:   "<token ID>",
-				Description: "The ID is in the token file and in join-token list. A certificate already issued for the token remains valid:\nrevoke it with conclave cert revoke.",
+				Description: "The ID is in the token file and in join-token list. If the token was already used, the command exits with 1,\nbecause its certificate remains valid.",
 				Action:      runJoinTokenRevoke,
 			},
 		},
@@ -265,17 +266,29 @@ func runJoinTokenRevoke(c *cli.Context) error {
 			return ExplainError(err)
 		}
 
+		if r.GetToken().GetUsed() != 0 {
+			return usedTokenError(r.GetToken())
+		}
+
 		rows := tokenRows([]*pb.JoinToken{r.GetToken()}, time.Now())
 		return s.Print.Report(printing.Report{
 			Text: func(w io.Writer) error {
 				_, err := term.Fprintf(w, "revoked join token %s for %s\n", rows[1][0], rows[1][1])
-				if err == nil && r.GetToken().GetUsed() != 0 {
-					_, err = fmt.Fprintln(w, "the token was already used: revoke the certificate issued for it with", session.CommandLine(c.App, "cert", "revoke"))
-				}
 				return err
 			},
 			Table: rows,
 			Value: printing.Regular(r),
 		})
 	})
+}
+
+// usedTokenError says how to remove the access that a token has given.
+func usedTokenError(t *pb.JoinToken) error {
+	remedy := problem.Do("if the wrong person used it, revoke the user's certificates; see the effect first").
+		Run("cert", "revoke", "--user", t.GetUser(), "--dry-run")
+	if t.GetUser() == "" {
+		remedy = problem.Do("if the wrong host used it, evict that member").Run("member", "evict", t.GetName())
+	}
+	return problem.New("token-used", "join token %x was used at %s, and its certificate is still valid unless you have revoked that",
+		t.GetId(), formatTime(t.GetUsed())).With(remedy)
 }

@@ -31,15 +31,17 @@ func certRevokeCommand() *cli.Command {
 			"This cannot be undone.\n" +
 			"  conclave cert revoke --user alice  all of a user's, including renewals and those issued offline\n" +
 			"  conclave cert revoke 5f3c...       by serial number, from cert list\n" +
-			"  conclave cert revoke alice.pem     by file; also lists its holder's other valid certificates\n" +
+			"  conclave cert revoke alice.pem     by file\n" +
 			"  conclave cert revoke --member m1   all of a member's; the member then issues itself new ones\n" +
+			"The command exits with 1 if the user keeps other valid certificates, or can obtain one through a login rule.\n" +
 			"--issued-by revokes the certificates that a user obtained for others, and their possible renewals.\n" +
 			"It spares your own certificate, and those issued with it. First replace those that are in use.\n" +
-			"With --user or --issued-by, warns if the name is unknown to the cluster.",
+			"With --user or --issued-by, it exits with 1 if the cluster does not know the name.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "user", Usage: "revoke all certificates of this user"},
 			&cli.StringFlag{Name: "member", Usage: "revoke the certificates of the member with this name or ID"},
 			&cli.StringFlag{Name: "issued-by", Usage: "revoke the certificates that this user obtained for others"},
+			&cli.BoolFlag{Name: "only", Usage: "exit with 0 even if the user keeps access through other certificates or a login rule"},
 			preview.Flag(),
 		},
 		Action: runCertRevoke,
@@ -73,34 +75,26 @@ func runCertRevoke(c *cli.Context) error {
 				return ExplainError(err)
 			}
 
-			if r.GetUnmatched() {
-				fmt.Fprintln(c.App.ErrWriter, "Warning:", explainUnmatched(ctx, cl, request.GetUser()))
-			}
 			for _, text := range r.GetWarnings() {
 				session.Warn(c, term.Escape(text))
 			}
-
-			return s.Print.Report(printing.Report{
-				Text:  printing.Plain(revokedText(c.App, request, r)),
+			err = s.Print.Report(printing.Report{
+				Text:  printing.Plain(revokedText(request, r)),
 				Table: certificateRows(r.GetCertificates()),
 				Value: printing.Regular(r),
 			})
+
+			switch {
+			case err != nil:
+				return err
+			case r.GetUnmatched():
+				return unmatchedError(ctx, s, cl, request.GetUser())
+			case c.Bool("only"):
+				return nil
+			}
+			return remainingAccessError(s, r)
 		})
 	})
-}
-
-// explainUnmatched returns the warning for a user of whom the cluster knows nothing. That is usually a
-// typing error, but a member that does not respond may have a certificate to report.
-func explainUnmatched(ctx context.Context, cl *clientv3.Client, user string) string {
-	list, err := cl.MemberList(ctx)
-	if err != nil {
-		return fmt.Sprintf("no known certificate belongs to user %q, and the members could not be listed: %v", user, client.StripStatus(err))
-	}
-	unresponsive := client.Unresponsive(cl, list.Members, 0)
-	if len(unresponsive) == 0 {
-		return fmt.Sprintf("no certificate, join token or user is named %q: check the name with conclave cert list. The revocation was still recorded, in case a certificate for that name was issued offline", user)
-	}
-	return fmt.Sprintf("no known certificate belongs to user %q. These members do not respond and may have issued one: %s", user, strings.Join(unresponsive, ", "))
 }
 
 // revokeRequest returns the request for the command line, which must name exactly one thing.
@@ -163,10 +157,11 @@ func revokedLines(list []*pb.CertificateRecord) string {
 	return b.String()
 }
 
-func revokedText(app *cli.App, request *pb.RevokeRequest, resp *pb.RevokeResponse) string {
+func revokedText(request *pb.RevokeRequest, resp *pb.RevokeResponse) string {
 	var b strings.Builder
 	b.WriteString(revokedLines(resp.GetCertificates()))
 	switch {
+	case resp.GetUnmatched(): // the error explains it
 	case request.GetUser() != "" && len(resp.GetWarnings()) > 0:
 		fmt.Fprintf(&b, "The certificates that the built-in CA has issued to user %q are revoked. Access for old clients remains.\n",
 			request.GetUser())
@@ -178,14 +173,6 @@ func revokedText(app *cli.App, request *pb.RevokeRequest, resp *pb.RevokeRespons
 
 	if others := resp.GetStillValid(); len(others) > 0 {
 		fmt.Fprintf(&b, "Other certificates of the same holder, such as renewals, are still valid:\n%s", FormatList(others))
-		if others[0].GetProfile() == string(certificate.ProfileClient) {
-			b.WriteString("If the key was stolen, revoke them too: all at once with --user, or by serial number.\n")
-		}
-	}
-
-	for _, rule := range resp.GetLoginRules() {
-		fmt.Fprintf(&b, "Login rule %q lets the caller obtain a new certificate. To prevent that, run: %s\n",
-			rule, session.CommandLine(app, "login-rule", "remove", rule))
 	}
 	return b.String()
 }

@@ -31,14 +31,18 @@ type issuedByRevoker struct {
 
 func runRevokeIssuedBy(s *session.Session, cl *clientv3.Client) error {
 	r := &issuedByRevoker{s: s, cl: cl, user: s.CLI.String("issued-by"), ownSerial: preview.OwnSerial(s)}
-	serials, stillValid, err := r.list()
+	state, err := r.readState()
 	if err != nil {
 		return err
 	}
+	if known := state.Names(); !slices.Contains(known, effect.SubjectOf(r.user)) {
+		return unknownNameError(r.user, known)
+	}
 
+	certificates, stillValid := state.ObtainedBy(r.user, r.ownSerial)
 	change := preview.Change{Reported: reportedByRevoke, Extra: stillValid}
-	for _, serial := range serials {
-		change.Requests = append(change.Requests, &pb.RevokeRequest{Serial: serial})
+	for _, c := range certificates {
+		change.Requests = append(change.Requests, &pb.RevokeRequest{Serial: c.GetSerial()})
 	}
 	if err := r.refuseLockout(change); err != nil {
 		return err
@@ -67,35 +71,37 @@ func (r *issuedByRevoker) refuseLockout(change preview.Change) error {
 	return err
 }
 
-// list returns what to revoke, and findings about what stays valid.
-func (r *issuedByRevoker) list() (serials []string, stillValid []*pb.AccessFinding, err error) {
+// readState returns the users with the certificates, or an error if the cluster has no inventory.
+func (r *issuedByRevoker) readState() (*effect.State, error) {
 	state, err := preview.State(r.s, r.cl)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	certificates, stillValid := state.ObtainedBy(r.user, r.ownSerial)
-	for _, c := range certificates {
-		serials = append(serials, c.GetSerial())
-	}
-	return serials, stillValid, state.NoInventory
+	return state, state.NoInventory
 }
 
 // revokeAll repeats until none is left, because a holder may renew a certificate just before it is revoked.
 func (r *issuedByRevoker) revokeAll() error {
 	for range maxRevokeRounds {
-		serials, _, err := r.list()
-		if err != nil || len(serials) == 0 {
+		state, err := r.readState()
+		if err != nil {
 			return err
 		}
-		if err := r.revoke(serials); err != nil {
+
+		certificates, _ := state.ObtainedBy(r.user, r.ownSerial)
+		if len(certificates) == 0 {
+			return nil
+		}
+		if err := r.revoke(certificates); err != nil {
 			return err
 		}
 	}
 	return fmt.Errorf("new certificates keep appearing: revoke user %q and their holders with conclave cert revoke --user NAME", r.user)
 }
 
-func (r *issuedByRevoker) revoke(serials []string) error {
-	for _, serial := range serials {
+func (r *issuedByRevoker) revoke(certificates []*pb.CertificateRecord) error {
+	for _, c := range certificates {
+		serial := c.GetSerial()
 		ctx, cancel := r.s.Timeout()
 		resp, err := pb.NewPKIClient(r.cl.ActiveConnection()).Revoke(ctx, &pb.RevokeRequest{Serial: serial}, client.WaitForReady)
 		cancel()

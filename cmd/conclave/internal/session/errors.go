@@ -42,7 +42,7 @@ var serverProblems = []problem.Problem{
 		problem.Do("to see what the level waits for").Run("upgrade", "status")),
 	problem.New(problem.CertificateQuota, "the quota of valid certificates is used up").With(
 		problem.Do("wait until one expires, or ask an administrator to find one that was replaced or is unused").Run("cert", "list"),
-		problem.Then("revoke it by its serial number").Run("cert", "revoke", "SERIAL")),
+		problem.Then("revoke it by its serial number").Run("cert", "revoke", "--only", "SERIAL")),
 	problem.New(problem.FollowCopying, "this cluster follows another one, and the initial copy is incomplete").With(
 		problem.Do(`wait for the copy; the output of "conclave follow" shows its progress`)),
 	problem.New(problem.FollowsOther, "this cluster already follows a different source"),

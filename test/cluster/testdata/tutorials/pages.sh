@@ -48,7 +48,7 @@ typed infra0 issue-certificates.md 'conclave user add web --readwrite /app/ --re
 typed infra0 certificates.md 'conclave cert renew alice.pem' alice.pem=alice/alice.pem | expect 'due for renewal'
 typed infra0 certificates.md 'conclave cert list' | expect 'client, bob'
 typed infra0 certificates.md 'conclave cert verify alice.pem' alice.pem=alice/alice.pem | expect 'is valid until'
-typed infra0 certificates.md 'conclave cert revoke alice.pem' alice.pem=alice/alice.pem | expect 'certificate of "alice"'
+typed infra0 certificates.md 'conclave cert revoke --only alice.pem' alice.pem=alice/alice.pem | expect 'certificate of "alice"'
 typed infra0 certificates.md 'conclave cert revoke --user alice' | expect 'so far are revoked'
 typed infra0 certificates.md 'conclave cert revoke --member 8e9e05c52164694d' \
 	"8e9e05c52164694d=\$(conclave member list | sed -n '2s/,.*//p')" | expect 'peer certificate'
