@@ -30,6 +30,7 @@ var differences = []difference{
 	{"role get", "it also shows the role's rights", "etcd has none"},
 	{"snapshot save", "with several endpoints, it uses the first healthy one", "etcdctl accepts only one"},
 	{"user, role, auth", "changes have `--dry-run`, and warn on standard error unless the binary runs as etcdctl", "see [previews](../auth.md#preview-a-change)"},
+	{"user add", "an empty password is refused, unless the binary runs as etcdctl", "anybody could log in as that user"},
 	{"user passwd", "an empty password is refused", "it is usually an unset variable"},
 	{"version", "it appends lines with conclave's own version", "scripts read the first lines"},
 }

@@ -18,7 +18,23 @@ function merged(prefixes) {
   for (const kind of ['readwrite', 'read', 'write']) {
     for (const {prefix} of prefixes.filter(p => p.kind === kind)) kinds.set(prefix, (kinds.get(prefix) ?? kind) === kind ? kind : 'readwrite');
   }
-  return [...kinds].map(([prefix, kind]) => ({kind, range: rangeOf('below', prefix)}));
+  return [...kinds].map(([prefix, kind]) => ({kind, prefix, range: rangeOf('below', prefix)}));
+}
+
+function prefixRefusal({prefix}) {
+  if (/\/,|,\//.test(prefix)) return `${spell(prefix)} would be a single prefix, because commas do not separate prefixes. Add a prefix for each.`;
+  return !prefix.endsWith('/') && `${spell(prefix)} does not end with /. For the keys under ${spell(prefix.replace(/[/*]*$/, '/'))}, enter exactly that.`;
+}
+
+// nestingRefusal refuses a prefix that reads as a restriction: the prefixes around it already allow the same, and more.
+function nestingRefusal(inner, permissions) {
+  if (inner.kind === 'readwrite') return null;
+
+  const around = permissions.filter(outer => outer !== inner && inner.prefix.startsWith(outer.prefix));
+  const allowsSame = around.some(outer => outer.kind === inner.kind || outer.kind === 'readwrite');
+  const allowsMore = around.find(outer => outer.kind !== inner.kind);
+  return allowsSame && allowsMore && `${spell(inner.prefix)} cannot restrict ${spell(allowsMore.prefix)}, because permissions only add access. ` +
+    `Instead of ${spell(allowsMore.prefix)}, enter the prefixes under it that need that access.`;
 }
 
 const sameKeys = (p, range) => p.key === range.key && p.range_end === range.range_end;
@@ -72,7 +88,6 @@ export function planClient(cluster, {name, prefixes, roles: chosen}) {
     ...roles.filter(role => !held.includes(role)).map(role => step('user_grant_role', 'auth/user/grant', {user: name, role})),
   ].filter(Boolean);
 
-  const notPrefix = prefixes.find(p => !p.prefix.endsWith('/'));
   const shared = cluster.users.some(u => u.name !== name && u.roles?.includes(ownName));
   const ownHasMore = permissions.length > 0 && hasMore(own, permissions, rights);
   const equal = steps.length === 0 && held.every(role => roles.includes(role)) && !ownHasMore;
@@ -80,7 +95,8 @@ export function planClient(cluster, {name, prefixes, roles: chosen}) {
 
   const refusal = [
     nameRefusal(name, cluster.caller),
-    notPrefix && `${spell(notPrefix.prefix)} does not end with /. For the keys under ${spell(notPrefix.prefix.replace(/[/*]*$/, '/'))}, enter exactly that.`,
+    ...permissions.map(prefixRefusal),
+    ...permissions.map(inner => nestingRefusal(inner, permissions)),
     user?.password && exists('has a password'),
     shared && ownSteps.length > 0 && `Role ${ownName} has other permissions, and changing it would affect other users. Choose another name.`,
     !equal && held.length > 0 && exists('has other access'),

@@ -110,8 +110,17 @@ func TestAddClient_refusals(t *testing.T) {
 	p.fill("textbox", "^prefix 1$", "/pay/*")
 	p.awaitText("does not end with /", "under /pay/,")
 
-	// Somebody else takes the name while the dialog is open.
+	p.fill("textbox", "^prefix 1$", "/pay/,/shop/")
+	p.awaitText("commas do not separate prefixes")
+
 	p.fill("textbox", "^prefix 1$", "/pay/")
+	p.click("button", "add a prefix")
+	eval[bool](p, `document.querySelector('[aria-label="Access to prefix 2"]').value = 'read', true`)
+	p.fill("textbox", "^prefix 2$", "/pay/secrets/")
+	p.awaitText("/pay/secrets/ cannot restrict /pay/")
+	p.fill("textbox", "^prefix 2$", "/shop/")
+
+	// Somebody else takes the name while the dialog is open.
 	m.run("user", "add", "late", "--no-password", "--role", "team")
 	p.click("button", "^add client$")
 	p.awaitText("user late already exists, and has other access")

@@ -3,10 +3,13 @@ package auth
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 )
 
 var errNoPassword = errors.New("no password provided: enter it at a terminal, or pass it on standard input with --interactive=false")
@@ -42,3 +45,26 @@ func newPassword(c *cli.Context, user string) (string, error) {
 	}
 	return first, nil
 }
+
+// firstPassword is newPassword for a user that is to be added.
+func firstPassword(c *cli.Context, user string) (string, error) {
+	password, err := newPassword(c, user)
+	if err != nil || c.Bool("dry-run") { // a dry run has read none
+		return "", err
+	}
+	return password, checkFirstPassword(c, user, password)
+}
+
+// checkFirstPassword refuses to add a user with an empty password, unless the binary runs as etcdctl, which allows it.
+func checkFirstPassword(c *cli.Context, user, password string) error {
+	if !isEmptyPassword(password) || cmdline.Strict(c.App) {
+		return nil
+	}
+	return problem.New("empty-password", "cannot add user %q: the password is empty, so anybody could log in with that name", user).With(
+		problem.Do("specify a password, and check for an unset variable"),
+		problem.Do("for a user who logs in only with a certificate, specify the name alone, and add --no-password"),
+	)
+}
+
+// isEmptyPassword reports whether bcrypt takes a password for the empty one, as it does any number of NUL bytes.
+func isEmptyPassword(password string) bool { return strings.Trim(password, "\x00") == "" }

@@ -69,21 +69,9 @@ func runUserAdd(c *cli.Context) error {
 			if err != nil {
 				return err
 			}
-			if password == "" && !c.Bool("no-password") {
-				warnEmptyPassword(c, name)
-			}
 			return s.Print.Auth((*pb.AuthUserAddResponse)(resp), term.Sprintf(c.App.Writer, "User %s created\n", name))
 		})
 	})
-}
-
-func warnEmptyPassword(c *cli.Context, name string) {
-	if cmdline.Strict(c.App) {
-		return
-	}
-	command := session.CommandLine(c.App, "user", "passwd", "--", name)
-	session.PrintMessage(c.App.ErrWriter, "Warning: ",
-		fmt.Sprintf("the password of user %q is empty, so anybody can log in with that name. Set one with %s", name, term.Escape(command)))
 }
 
 // newUser finds the name and the password of a user to add.
@@ -92,10 +80,12 @@ func newUser(c *cli.Context) (name, password string, err error) {
 	switch {
 	case name == "" && name != c.Args().First():
 		return "", "", errEmptyName
-	case given || c.Bool("no-password"):
-		return name, password, nil
+	case c.Bool("no-password"):
+		return name, "", nil
+	case given:
+		return name, password, checkFirstPassword(c, name, password)
 	}
-	password, err = newPassword(c, name)
+	password, err = firstPassword(c, name)
 	return name, password, err
 }
 
@@ -110,7 +100,10 @@ func userInArguments(c *cli.Context) (name, password string, given bool) {
 	if password = c.String("new-user-password"); password != "" {
 		return arg, password, true
 	}
-	return strings.Cut(arg, ":")
+
+	name, password, given = strings.Cut(arg, ":")
+	emptyFlag := c.IsSet("new-user-password") && !cmdline.Strict(c.App) // etcdctl ignores it
+	return name, password, given || emptyFlag
 }
 
 func runUserDelete(_ context.Context, s *session.Session, cl *clientv3.Client) error {
@@ -174,7 +167,7 @@ func runUserPasswd(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	if password == "" && !c.Bool("dry-run") { // members up to 0.6.0 would accept it
+	if isEmptyPassword(password) && !c.Bool("dry-run") { // members up to 0.6.0 would accept it
 		return exit.With(exit.BadArgs, errors.New("the new password is empty; the old one stays valid"))
 	}
 

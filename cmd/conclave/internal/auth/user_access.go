@@ -122,7 +122,7 @@ func (a *admission) planCredential() (step string, command []string, err error) 
 // askPassword reads the password of a new user, unless the command line decides it.
 func (a *admission) askPassword() (err error) {
 	if a.login == anyLogin && a.before.Auth.User(a.user) == nil {
-		a.password, err = newPassword(a.s.CLI, a.user)
+		a.password, err = firstPassword(a.s.CLI, a.user)
 	}
 	return err
 }
@@ -159,11 +159,7 @@ func (a *admission) apply(steps []wanted.Step) error {
 func (a *admission) warnAboutCredentials(changed bool) {
 	c := a.s.CLI
 	existing := a.before.Auth.User(a.user)
-	hasPassword := a.after.Auth.User(a.user).HasPassword()
-	switch {
-	case existing == nil && hasPassword && a.password == "":
-		warnEmptyPassword(c, a.user)
-	case existing != nil && hasPassword && a.login != noPassword:
+	if existing != nil && existing.HasPassword() && a.login != noPassword {
 		session.PrintMessage(c.App.ErrWriter, "Note: ", fmt.Sprintf("user %q already existed, and keeps its password", a.user))
 	}
 

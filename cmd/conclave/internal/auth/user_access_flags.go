@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -107,6 +108,7 @@ func parseLogin(c *cli.Context) (r accessRequest, err error) {
 		return r, checkBuiltInLogin(c, name)
 	case given:
 		r.login = passwordLogin
+		return r, checkFirstPassword(c, name, password)
 	case c.Bool("no-password"):
 		r.login = noPassword
 	}
@@ -142,8 +144,8 @@ func parsePrefixes(c *cli.Context) (permissions []*authpb.Permission, err error)
 	for _, flag := range []string{"readwrite", "read", "write"} {
 		kind := authpb.Permission_Type(authpb.Permission_Type_value[strings.ToUpper(flag)])
 		for _, prefix := range valuesOf(c, flag) {
-			if !strings.HasSuffix(prefix, "/") {
-				return nil, notAPrefix(flag, prefix)
+			if err := checkPrefix(flag, prefix); err != nil {
+				return nil, err
 			}
 
 			i := slices.IndexFunc(permissions, func(p *authpb.Permission) bool { return string(p.GetKey()) == prefix })
@@ -155,17 +157,60 @@ func parsePrefixes(c *cli.Context) (permissions []*authpb.Permission, err error)
 			}
 		}
 	}
-	return permissions, nil
+	return permissions, checkNesting(permissions)
 }
 
-func notAPrefix(flag, prefix string) error {
-	if prefix == "" {
-		return fmt.Errorf("--%s is empty: specify a prefix that ends with /", flag)
-	}
+func checkPrefix(flag, prefix string) error {
+	const useRole = "create a role with role grant-permission, and pass it with --role"
 
-	meant := strings.TrimRight(prefix, "/*") + "/"
-	return problem.New("not-a-prefix", "--%s %q does not end with /", flag, prefix).With(
-		problem.Do("for the keys under %q, specify exactly that", meant),
-		problem.Do("for a single key or another range, create a role with role grant-permission, and pass it with --role"),
-	)
+	switch {
+	case prefix == "":
+		return fmt.Errorf("--%s is empty: specify a prefix that ends with /", flag)
+	case strings.Contains(prefix, "/,"), strings.Contains(prefix, ",/"): // elsewhere, a comma is a part of a name
+		return problem.New("prefix-list", "--%s %q would be a single prefix, because commas do not separate prefixes", flag, prefix).With(
+			problem.Do("repeat --%s for each prefix", flag),
+			problem.Do("if the keys do contain that comma, %s", useRole),
+		)
+	case !strings.HasSuffix(prefix, "/"):
+		meant := strings.TrimRight(prefix, "/*") + "/"
+		return problem.New("not-a-prefix", "--%s %q does not end with /", flag, prefix).With(
+			problem.Do("for the keys under %q, specify exactly that", meant),
+			problem.Do("for a single key or another range, %s", useRole),
+		)
+	}
+	return nil
+}
+
+// checkNesting refuses a prefix that reads as a restriction: the prefixes around it already allow the same, and more.
+func checkNesting(permissions []*authpb.Permission) error {
+	for _, inner := range permissions {
+		kind := inner.GetPermType()
+		if kind == authpb.READWRITE {
+			continue
+		}
+
+		var allowsSame, allowsMore *authpb.Permission
+		for _, outer := range permissions {
+			if outer == inner || !bytes.HasPrefix(inner.GetKey(), outer.GetKey()) {
+				continue
+			}
+			if outer.GetPermType() == kind || outer.GetPermType() == authpb.READWRITE {
+				allowsSame = outer
+			}
+			if outer.GetPermType() != kind {
+				allowsMore = outer
+			}
+		}
+
+		if allowsSame != nil && allowsMore != nil {
+			refusal := problem.New("prefix-nested", "%s cannot restrict %s, because permissions only add access", flagOf(inner), flagOf(allowsMore))
+			return refusal.With(problem.Do("instead of %q, specify the prefixes under it that need that access", allowsMore.GetKey()))
+		}
+	}
+	return nil
+}
+
+// flagOf returns the flag that stands for a permission, with its value.
+func flagOf(p *authpb.Permission) string {
+	return fmt.Sprintf("--%s %q", strings.ToLower(p.GetPermType().String()), p.GetKey())
 }
