@@ -51,6 +51,7 @@ func (s *accessService) Apply(ctx context.Context, r *conclavepb.AccessApplyRequ
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
+	spec.Exact = r.GetExact()
 
 	if !s.authn.certificatesNameUsers() && spec.NeedsCertificates() {
 		return nil, wanted.ErrRootCertificate
@@ -79,6 +80,9 @@ func (s *accessService) Apply(ctx context.Context, r *conclavepb.AccessApplyRequ
 
 	ctx = s.audit.withStepRecords(ctx, r.GetFile())
 	steps, err := s.backend.Apply(ctx, spec, r.GetPrune(), r.GetDryRun())
+	if errors.Is(err, wanted.ErrInvalid) {
+		return nil, status.Error(codes.InvalidArgument, err.Error())
+	}
 	if errors.Is(err, wanted.ErrNoPasswordToKeep) {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
-// An accepted file can be applied completely to a new cluster. An error never contains a hash.
+// An accepted file that declares its roles can be applied completely to a new cluster. An error never contains a hash.
 func FuzzParse(tf *testing.F) {
 	f := testfuzz.New(tf, 400)
 	db, err := bbolt.Open(filepath.Join(f.TempDir(), "db"), 0o600, &bbolt.Options{NoSync: true})
@@ -36,6 +36,10 @@ func FuzzParse(tf *testing.F) {
 			if !errors.Is(err, ErrInvalid) || strings.Contains(err.Error(), hash) {
 				t.Error(err)
 			}
+			return
+		}
+
+		if len(want.undeclaredRoles) > 0 {
 			return
 		}
 

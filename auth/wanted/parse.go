@@ -27,7 +27,7 @@ const maxName = 32768
 const root = auth.Root
 
 var (
-	// ErrInvalid is wrapped by every error of Parse.
+	// ErrInvalid is wrapped by every error of Parse, and by those of Plan about a file that does not fit the cluster.
 	ErrInvalid = errors.New("invalid users file")
 
 	errTooLong = fmt.Errorf("the file is larger than %d bytes", MaxFile)
@@ -78,7 +78,7 @@ type parser struct {
 	roleRefs []roleRef
 }
 
-// roleRef is a reference to a role, which the file must define, and its position for the error message.
+// roleRef is a reference to a role, and its position for the error message.
 type roleRef struct {
 	role string
 	node *yaml.Node
@@ -119,9 +119,9 @@ func (p *parser) file(n *yaml.Node) error {
 	if !hasAuthentication {
 		return errors.New("authentication is missing; specify authentication: on, or off")
 	}
-	for _, need := range p.roleRefs {
-		if _, ok := p.names["role "+need.role]; !ok && need.role != root {
-			return errorAt(need.node, "role %q is not defined under roles", need.role)
+	for _, ref := range p.roleRefs {
+		if _, declared := p.names["role "+ref.role]; !declared && ref.role != root {
+			p.state.undeclaredRoles = append(p.state.undeclaredRoles, ref)
 		}
 	}
 
@@ -248,6 +248,7 @@ func (p *parser) role(n *yaml.Node) error {
 		return errorAt(n, "the role root already has full access; remove its permissions and rights")
 	}
 
+	r.nameOnly = len(n.Content) == 2 // one key and its value
 	p.state.Roles = append(p.state.Roles, r)
 	return nil
 }

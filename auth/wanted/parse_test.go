@@ -44,7 +44,6 @@ func TestParse_refuses(t *testing.T) {
 		{"no hash", fileHeader + "users:\n- name: a\n  password-hash: hunter2\n", "line 5: password-hash is not a bcrypt hash"},
 		{"truncated hash", fileHeader + "users:\n- name: a\n  password-hash: " + hash[:59] + "\n", "line 5: password-hash is not a bcrypt hash"},
 		{"invalid hash", fileHeader + "users:\n- name: a\n  password-hash: " + hash[:59] + "!\n", "line 5: password-hash is not a bcrypt hash"},
-		{"no such role", fileHeader + "users:\n- {name: a, certificate: true, roles: [b]}\n", `line 4: role "b" is not defined under roles`},
 		{"user's role twice", fileHeader + "users:\n- {name: a, certificate: true, roles: [root, root]}\n", `line 4: the user has the role "root" twice`},
 		{"unknown right", fileHeader + "roles:\n- name: a\n  rights: [restore]\n", `line 5: unknown right "restore"; a role can have the rights backup`},
 		{"right twice", fileHeader + "roles:\n- name: a\n  rights: [backup, backup]\n", `line 5: the role has the right "backup" twice`},
@@ -65,7 +64,6 @@ func TestParse_refuses(t *testing.T) {
 		{"limit of 0", fileHeader + "limits:\n- {user: a, reads: 0}\n", `line 4: reads is "0"; it must be a positive number`},
 		{"invalid bytes", fileHeader + "limits:\n- {user: a, bytes: 5 apples}\n", `bytes is "5 apples"`},
 		{"limit twice", fileHeader + "limits:\n- {user: a, reads: 1}\n- {user: a, writes: 1}\n", `line 5: user "a" already has a limit, on line 4`},
-		{"limit of an unknown role", fileHeader + "limits:\n- {role: a, reads: 1}\n", `line 4: role "a" is not defined under roles`},
 		{"limit without a name", fileHeader + "limits:\n- {user: '', reads: 1}\n", "line 4: the user of a limit must be 1 to"},
 		{"too long", strings.Repeat("#", MaxFile+1), "larger than 1048576 bytes"},
 	} {

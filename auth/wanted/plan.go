@@ -2,6 +2,7 @@ package wanted
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -32,11 +33,16 @@ var ErrRootLogin = errors.New("the user root cannot change between a password an
 var ErrNoPasswordToKeep = errors.New("password: keep requires an existing user with a password; specify password-hash, password-file or certificate: true instead")
 
 // Plan returns the steps from the present state to the wanted one, none if there is nothing to do.
-// Users, roles and permissions that the file does not name stay, unless prune is set; the user root
-// and the role root always stay. The steps grant rights before they turn authentication on, and
-// before they revoke any. Errors: ErrRootLogin, ErrNoPasswordToKeep.
+// Users and roles that the file does not declare stay, unless prune is set. Those that it declares keep what it
+// omits, unless prune or want.Exact is set. The user root and the role root always stay. The steps grant rights
+// before they turn authentication on, and before they revoke any. Errors: ErrInvalid, ErrRootLogin,
+// ErrNoPasswordToKeep.
 func Plan(current *auth.View, want *State, prune bool) ([]Step, error) {
-	p := &planner{current: current, want: want}
+	p := &planner{current: current, want: want, prune: prune}
+	if err := cmp.Or(p.checkUndeclaredRoles(), p.checkNameOnlyRoles()); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+
 	p.addRoles()
 	if err := p.addUsers(); err != nil {
 		return nil, err
@@ -47,9 +53,11 @@ func Plan(current *auth.View, want *State, prune bool) ([]Step, error) {
 		p.addStep(&pb.AuthEnableRequest{}, "enable authentication")
 	}
 
-	if prune {
+	if prune || want.Exact {
 		p.pruneUsers()
 		p.pruneRoles()
+	}
+	if prune {
 		p.pruneLimits()
 	}
 	if !want.Authentication && current.Enabled() {
@@ -61,7 +69,41 @@ func Plan(current *auth.View, want *State, prune bool) ([]Step, error) {
 type planner struct {
 	current *auth.View
 	want    *State
+	prune   bool
 	steps   []Step
+}
+
+// checkUndeclaredRoles refuses a reference to a role that would not exist after the steps.
+func (p *planner) checkUndeclaredRoles() error {
+	for _, ref := range p.want.undeclaredRoles {
+		if p.current.Role(ref.role) == nil {
+			return errorAt(ref.node, "role %q is not defined under roles, and does not exist", ref.role)
+		}
+		if p.prune {
+			return errorAt(ref.node, "role %q is not defined under roles, so --prune would delete it; define it, or stop using it", ref.role)
+		}
+	}
+	return nil
+}
+
+// checkNameOnlyRoles refuses to guess whether a name alone empties a role, or only refers to it. With prune, the
+// file is the whole truth.
+func (p *planner) checkNameOnlyRoles() error {
+	if p.prune || !p.want.Exact {
+		return nil
+	}
+
+	for _, r := range p.want.Roles {
+		existing := p.current.Role(r.Name)
+		if !r.nameOnly || r.Name == root || existing == nil {
+			continue
+		}
+		if len(existing.Permissions())+len(existing.Rights()) > 0 {
+			return fmt.Errorf("role %q has only a name in the file, but has permissions or rights in the cluster; "+
+				"to keep them, remove the role from the section roles, or to revoke them, add \"permissions: []\"", r.Name)
+		}
+	}
+	return nil
 }
 
 func (p *planner) addStep(request proto.Message, format string, args ...any) {
@@ -150,7 +192,7 @@ func (p *planner) addUsers() error {
 			// Whether a user has a password cannot be changed.
 			p.addStep(&pb.AuthUserDeleteRequest{Name: u.Name}, "delete user %q, to recreate it with another authentication method; its certificates stop working", u.Name)
 			p.addUser(u)
-			u.Roles = append(slices.Clone(existing.Roles()), u.Roles...) // only prune revokes roles
+			u.Roles = append(slices.Clone(existing.Roles()), u.Roles...) // only pruneUsers revokes roles
 			slices.Sort(u.Roles)
 			u.Roles = slices.Compact(u.Roles)
 		default:
@@ -181,13 +223,18 @@ func (p *planner) addUser(u User) {
 // encode returns a hash in the form that enters the log.
 func encode(hash string) string { return base64.StdEncoding.EncodeToString([]byte(hash)) }
 
+// pruneUsers revokes the roles that the file does not grant. Without prune, it skips undeclared users.
 func (p *planner) pruneUsers() {
 	for _, name := range p.current.Users() {
 		i := slices.IndexFunc(p.want.Users, func(u User) bool { return u.Name == name })
+		if i < 0 && !p.prune {
+			continue
+		}
 		if i < 0 && name != root {
 			p.addStep(&pb.AuthUserDeleteRequest{Name: name}, "delete user %q", name)
 			continue
 		}
+
 		var keep []string
 		if i >= 0 {
 			keep = p.want.Users[i].Roles
@@ -201,6 +248,7 @@ func (p *planner) pruneUsers() {
 	}
 }
 
+// pruneRoles revokes the permissions and rights that the file does not grant. Without prune, it skips undeclared roles.
 func (p *planner) pruneRoles() {
 	for _, name := range p.current.Roles() {
 		if name == root {
@@ -208,7 +256,9 @@ func (p *planner) pruneRoles() {
 		}
 		i := slices.IndexFunc(p.want.Roles, func(r Role) bool { return r.Name == name })
 		if i < 0 {
-			p.addStep(&pb.AuthRoleDeleteRequest{Role: name}, "delete role %q", name)
+			if p.prune {
+				p.addStep(&pb.AuthRoleDeleteRequest{Role: name}, "delete role %q", name)
+			}
 			continue
 		}
 

@@ -183,6 +183,57 @@ func TestPlan_steps(t *testing.T) {
 	}
 }
 
+func TestPlan_exact(t *testing.T) {
+	const alice = "users: [{name: alice, certificate: true, roles: [app]}]\n"
+	const header = "version: 1\nauthentication: off\n"
+	emptied := []string{
+		`revoke readwrite on prefix "/app/" from role "app"`, `revoke read on key "motd" from role "app"`, `revoke the right "backup" from role "app"`,
+	}
+
+	for name, tt := range map[string]struct {
+		text             string
+		keepExtra, prune bool
+		want             []string
+		refusal          string
+	}{
+		"an existing role":            {text: alice, want: []string{`revoke the role "log" from user "alice"`}},
+		"an existing role, kept":      {text: alice, keepExtra: true},
+		"an existing role, pruned":    {text: alice, prune: true, refusal: `line 3: role "app" is not defined under roles, so --prune would delete it`},
+		"an unknown role":             {text: "users: [{name: a, certificate: true, roles: [b]}]", refusal: `line 3: role "b" is not defined under roles, and does not exist`},
+		"a limit of an unknown role":  {text: "limits: [{role: b, reads: 1}]", refusal: `line 3: role "b" is not defined under roles, and does not exist`},
+		"no permissions":              {text: "roles: [{name: app, permissions: []}]", want: emptied},
+		"only a name":                 {text: "roles: [{name: app}]", refusal: `role "app" has only a name`},
+		"only a name, kept":           {text: "roles: [{name: app}]", keepExtra: true},
+		"only a name, of empty roles": {text: "roles: [{name: log}, {name: root}, {name: new}]", want: []string{`add role "new"`}},
+		"only a name, pruned": {
+			text: "roles: [{name: app}, {name: log}]", prune: true,
+			want: slices.Concat([]string{`delete user "alice"`, `delete user "bob"`}, emptied),
+		},
+		"root keeps its role": {text: "users: [{name: root, password: keep}]"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStore(t)
+			applyFile(t, s, strings.Replace(firstFile, "authentication: on", "authentication: off", 1), false)
+			want, err := Parse([]byte(header + tt.text))
+			if err != nil {
+				t.Fatal(err)
+			}
+			want.Exact = !tt.keepExtra
+
+			steps, err := Plan(s.Current(), want, tt.prune)
+			if tt.refusal != "" {
+				if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), tt.refusal) {
+					t.Fatalf("error %v, want one with %q", err, tt.refusal)
+				}
+				return
+			}
+			if got := applySteps(t, s, steps); err != nil || !slices.Equal(got, tt.want) {
+				t.Errorf("steps %q, want %q; error %v", got, tt.want, err)
+			}
+		})
+	}
+}
+
 // If applying a plan is interrupted at any step, a new plan has only the remaining steps.
 func TestPlan_resumes(t *testing.T) {
 	want, err := Parse([]byte(firstFile))

@@ -24,6 +24,10 @@ type State struct {
 	// LoginRules stay too if the file has no such section.
 	LoginRules    []*conclavepb.LoginRule
 	HasLoginRules bool
+	// Exact says that the users and roles above lose whatever else they have. Parse leaves it to the caller.
+	Exact bool
+
+	undeclaredRoles []roleRef // those that the file refers to, and so must exist
 }
 
 // User is one user that should exist.
@@ -48,6 +52,8 @@ type Role struct {
 	Name        string
 	Permissions []*authpb.Permission
 	Rights      []string // privileges, besides permissions
+
+	nameOnly bool // the file has neither permissions nor rights for it, not even an empty list
 }
 
 // ErrRootCertificate means that authentication would be on, but nobody could log in as root.

@@ -15,6 +15,9 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
+// ErrUnknownChange is an error of State.After. Clients recognize an older member by its text.
+var ErrUnknownChange = errors.New("a change is empty, or this version does not support it")
+
 // Changes returns those of the requests that change access, in the form that State.After and members accept.
 func Changes(requests ...proto.Message) (list []*pb.AccessChange) {
 	for _, request := range requests {
@@ -39,7 +42,7 @@ func (s *State) After(changes []*pb.AccessChange) (*State, error) {
 	next.Rules = slices.Clone(s.Rules)
 	next.invalidated = invalidations{
 		users: map[string]bool{}, holders: map[string]bool{}, revoked: map[string]bool{},
-		rules: map[string]bool{}, serials: map[string]bool{}, members: map[uint64]bool{},
+		rules: map[string]bool{}, serials: map[string]bool{}, members: map[uint64]bool{}, tokens: map[string]bool{},
 	}
 
 	for _, change := range changes {
@@ -83,8 +86,11 @@ func (s *State) apply(store *auth.Store, change *pb.AccessChange) error {
 		return cmp.Or(s.NoInventory, s.changeRule(store.Current(), c.LoginRule))
 	case *pb.AccessChange_Revoke:
 		return cmp.Or(s.NoInventory, s.revoke(c.Revoke))
+	case *pb.AccessChange_RevokeJoinToken:
+		s.invalidated.tokens[string(c.RevokeJoinToken.GetId())] = true
+		return s.NoInventory
 	}
-	return errors.New("a change is empty, or this version does not support it")
+	return ErrUnknownChange
 }
 
 // deleteUser simulates Ledger.DeleteUser.

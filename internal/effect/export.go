@@ -68,10 +68,9 @@ func (e *exporter) role(name string) []string {
 		return lines
 	}
 
-	if len(role.Permissions()) > 0 {
-		entry := func(p *authpb.Permission) []string { return e.permission(name, p) }
-		lines = append(lines, blockList("permissions", role.Permissions(), entry)...)
-	}
+	// Even an empty list is written, because a name alone is ambiguous once the role has permissions.
+	entry := func(p *authpb.Permission) []string { return e.permission(name, p) }
+	lines = append(lines, blockList("permissions", role.Permissions(), entry)...)
 
 	var rights []string
 	for _, right := range role.Rights() {

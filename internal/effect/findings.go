@@ -52,6 +52,7 @@ func (e *Effect) Findings() []*pb.AccessFinding {
 	r.promoted()
 
 	r.invalidated()
+	r.revokedTokens()
 	r.unrevoked()
 	for _, o := range e.Others {
 		r.others(o)

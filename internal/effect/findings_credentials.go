@@ -1,6 +1,7 @@
 package effect
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -72,6 +73,21 @@ func (r *report) invalidated() {
 		f.Details = r.certificateLines(r.Invalidated)
 		f.Surprise = true
 		f.Irreversible = true
+	}
+}
+
+func (r *report) revokedTokens() {
+	var lines []string
+	for _, t := range r.before.JoinTokens {
+		if r.before.usable(t) && !r.after.usable(t) {
+			lines = append(lines, term.Escapef("%s, for %q", tokenLine(t), cmp.Or(t.GetUser(), t.GetName())))
+		}
+	}
+
+	if len(lines) > 0 {
+		f := r.add(KindCertificates, "these unused join tokens stop working")
+		f.Details = lines
+		f.Surprise = true
 	}
 }
 

@@ -17,8 +17,7 @@ func (s *State) CredentialsOf(user string) []string {
 
 	for _, t := range s.JoinTokens {
 		if s.usable(t) && SubjectOf(t.GetUser()) == subject {
-			expiry := time.Unix(t.GetNotAfter(), 0).UTC().Format(time.RFC3339)
-			lines = append(lines, fmt.Sprintf("join token %x, expires %s", t.GetId(), expiry))
+			lines = append(lines, tokenLine(t))
 		}
 	}
 
@@ -57,6 +56,22 @@ func (s *State) UsersOf(role string) []string {
 	return slices.DeleteFunc(s.Auth.Users(), func(name string) bool { return !slices.Contains(s.Auth.User(name).Roles(), role) })
 }
 
+// TokensCreatedBy returns the join tokens that a user created for others, and that can still be used.
+func (s *State) TokensCreatedBy(user string) (tokens []*pb.JoinToken) {
+	for _, t := range s.JoinTokens {
+		if s.usable(t) && t.GetBy() == user && SubjectOf(t.GetUser()) != SubjectOf(user) {
+			tokens = append(tokens, t)
+		}
+	}
+	return tokens
+}
+
 func (s *State) usable(t *pb.JoinToken) bool {
-	return t.GetUsed() == 0 && t.GetRevoked() == 0 && t.GetNotAfter() > s.Now
+	revoked := t.GetRevoked() != 0 || s.invalidated.tokens[string(t.GetId())]
+	return t.GetUsed() == 0 && !revoked && t.GetNotAfter() > s.Now
+}
+
+func tokenLine(t *pb.JoinToken) string {
+	expiry := time.Unix(t.GetNotAfter(), 0).UTC().Format(time.RFC3339)
+	return fmt.Sprintf("join token %x, expires %s", t.GetId(), expiry)
 }

@@ -41,6 +41,7 @@ type invalidations struct {
 	rules   map[string]bool
 	serials map[string]bool
 	members map[uint64]bool
+	tokens  map[string]bool // join tokens, by ID
 }
 
 // Caller is the client that makes a change.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -42,6 +43,11 @@ func (h *Host) ReadFirstState() (_ FirstState, err error) {
 		return FirstState{}, fmt.Errorf("--first-state %q: %w", c.FirstState, err)
 	}
 
+	// A new cluster has no role to refer to, and no password to keep.
+	if _, err := wanted.Plan(new(auth.View), want, false); err != nil {
+		return FirstState{}, fmt.Errorf("--first-state %q: %w", c.FirstState, err)
+	}
+
 	unchecked, err := wanted.CheckHashes(context.Background(), want.Users)
 	if err != nil {
 		return FirstState{}, fmt.Errorf("--first-state %q: %w", c.FirstState, err)
@@ -51,9 +57,6 @@ func (h *Host) ReadFirstState() (_ FirstState, err error) {
 	}
 
 	for i, u := range want.Users {
-		if u.KeepPassword {
-			return FirstState{}, fmt.Errorf("--first-state %q: user %q: %w", c.FirstState, u.Name, wanted.ErrNoPasswordToKeep)
-		}
 		if u.PasswordFile == "" {
 			continue
 		}

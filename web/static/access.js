@@ -46,7 +46,7 @@ export function open(main, params, session) {
     (u.roles ?? []).length > 0 ? h('div', {class: 'row'}, u.roles.map(role => badge('neutral name', role))) : h('span', {class: 'empty'}, 'none (no access)'),
     h('div', {class: 'row'}, button('Roles', 'Edit roles of ' + u.name, () => giveRoles(access, u)),
       u.password && button('Password', 'Change password of ' + u.name, () => changePassword(u.name)),
-      !(access.enabled && u.name === 'root') && button('Delete', 'Delete user ' + u.name, () => removeUser(u, session.cluster), 'bad'))]);
+      !(access.enabled && u.name === 'root') && button('Delete', 'Delete user ' + u.name, () => removeUser(u, session), 'bad'))]);
 
   const roles = () => section('Roles', 'role', access.roles, act(addRole), r => r.name, ['Role', 'Permissions', 'Users', ''], r => [
     h('b', null, r.name),

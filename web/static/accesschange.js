@@ -1,5 +1,6 @@
 // Changes of users and roles: each shows first its effect, and the command that does the same.
 import {call} from './api.js';
+import {fitsCertificate, step, subjectOf, usable} from './clientplan.js';
 import {preview} from './effect.js';
 import {unspell} from './keyname.js';
 import {rangeOf, scopes, shell, spanOf, wildcardWarning, words} from './ranges.js';
@@ -150,11 +151,38 @@ export async function revokeRight(role, right, cluster) {
   return ['Removed the right ' + right + ' from role ' + role.name + '.', effect.followUp()];
 }
 
-export async function removeUser(user, cluster) {
-  const request = {name: user.name}, effect = preview({user_delete: request});
-  if (!await danger('Delete user ' + user.name, cluster, 'conclave user delete ' + quote(user.name), effect.element)) return '';
+// planRevocations returns the steps that accompany the deletion of a user, by the rules of user_delete.go.
+async function planRevocations(user, caller) {
+  const subject = subjectOf(user);
+  if (subject === 'root' || subject === subjectOf(caller)) return [];
+
+  const list = await call('conclave/join-tokens/list', {}, {signal: AbortSignal.timeout(10000)}).catch(e => {
+    const noCA = e.status === 404 || e.status === 501;
+    if (!noCA && !e.message.includes('only over TLS')) throw e;
+  });
+  if (!list) return [];
+
+  const holder = [user, subject].find(fitsCertificate);
+  const created = (list.tokens ?? []).filter(t => usable(t) && t.by === user && subjectOf(t.user ?? '') !== subject);
+  return [
+    holder && step('revoke', 'conclave/certificates/revoke', {user: holder}),
+    ...created.map(t => step('revoke_join_token', 'conclave/join-tokens/revoke', {id: t.id})),
+  ].filter(Boolean);
+}
+
+export async function removeUser(user, session) {
+  const request = {name: user.name};
+  const revocations = await planRevocations(user.name, session.user);
+  const effect = preview({user_delete: request}, ...revocations.map(s => s.change));
+  if (!await danger('Delete user ' + user.name, session.cluster, 'conclave user delete ' + quote(user.name), effect.element)) return '';
+
   await effect.loaded;
   await call('auth/user/delete', request);
+  try {
+    for (const {path, request: body} of revocations) await call(path, body);
+  } catch (e) {
+    throw new Error(`Deleted user ${user.name}, but did not revoke all of its certificates and join tokens: ${e.message}. Revoke them under Certificates.`);
+  }
   return ['Deleted user ' + user.name + '.', effect.followUp()];
 }
 

@@ -40,7 +40,7 @@ function nestingRefusal(inner, permissions) {
 const sameKeys = (p, range) => p.key === range.key && p.range_end === range.range_end;
 
 // A step has the change for a preview, and the path at which its request is sent.
-const step = (change, path, request) => ({change: {[change]: request}, path, request});
+export const step = (change, path, request) => ({change: {[change]: request}, path, request});
 
 function roleSteps(role, name, permissions, rights) {
   const has = ({kind, range}) => role?.permissions?.some(p => sameKeys(p, range) && kindOf(p) === kind);
@@ -55,18 +55,23 @@ function roleSteps(role, name, permissions, rights) {
 const hasMore = (role, permissions, rights) => Boolean(
   role?.permissions?.some(p => !permissions.some(({range}) => sameKeys(p, range))) || role?.rights?.some(right => !rights.includes(right)));
 
+const unexpired = item => Number(item.not_after) > now() / 1000;
+export const usable = token => unexpired(token) && !Number(token.used) && !Number(token.revoked);
+
 // hasCredential tells whether a valid certificate, an unused join token or a login rule bears a name.
 function hasCredential({certificates, tokens, rules}, name) {
-  const unexpired = item => Number(item.not_after) > now() / 1000, subject = subjectOf(name);
+  const subject = subjectOf(name);
   const accepted = c => !Number(c.revoked) && !c.nameless && !c.rejected;
   return certificates.some(c => c.profile === 'client' && subjectOf(c.subject) === subject && unexpired(c) && accepted(c)) ||
-    tokens.some(t => subjectOf(t.user ?? '') === subject && unexpired(t) && !Number(t.used) && !Number(t.revoked)) ||
+    tokens.some(t => subjectOf(t.user ?? '') === subject && usable(t)) ||
     rules.some(({rule}) => rule.user === name);
 }
 
+export const fitsCertificate = name => [...name].length <= 64 && !/[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u.test(name) && name.trim() === name;
+
 function nameRefusal(name, caller) {
   const subject = subjectOf(name);
-  if ([...subject].length > 64 || /[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/u.test(subject)) return 'A certificate holds a name of at most 64 visible characters.';
+  if (!fitsCertificate(subject)) return 'A certificate holds a name of at most 64 visible characters.';
   if (subjectOf(caller) === caller || subject !== name) return null;
   return 'Users of this cluster are named by URI. Enter ' + caller.slice(0, caller.indexOf('/user/')) + '/user/' + name + '.';
 }

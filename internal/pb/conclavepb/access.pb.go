@@ -613,7 +613,9 @@ type AccessApplyRequest struct {
 	// Changes nothing, and answers with what would be done.
 	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// The content of each password-file, by user name. A member never reads a file that a request names.
-	Passwords     map[string]string `protobuf:"bytes,4,rep,name=passwords,proto3" json:"passwords,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Passwords map[string]string `protobuf:"bytes,4,rep,name=passwords,proto3" json:"passwords,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Revokes what the users and roles of the file have beyond it. prune implies that. Versions up to 0.8.0 ignore it.
+	Exact         bool `protobuf:"varint,5,opt,name=exact,proto3" json:"exact,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -674,6 +676,13 @@ func (x *AccessApplyRequest) GetPasswords() map[string]string {
 		return x.Passwords
 	}
 	return nil
+}
+
+func (x *AccessApplyRequest) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
 }
 
 type AccessApplyResponse struct {
@@ -795,6 +804,7 @@ type AccessChange struct {
 	//	*AccessChange_RevokeRight
 	//	*AccessChange_LoginRule
 	//	*AccessChange_Revoke
+	//	*AccessChange_RevokeJoinToken
 	Request       isAccessChange_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -972,6 +982,15 @@ func (x *AccessChange) GetRevoke() *RevokeRequest {
 	return nil
 }
 
+func (x *AccessChange) GetRevokeJoinToken() *RevokeJoinTokenRequest {
+	if x != nil {
+		if x, ok := x.Request.(*AccessChange_RevokeJoinToken); ok {
+			return x.RevokeJoinToken
+		}
+	}
+	return nil
+}
+
 type isAccessChange_Request interface {
 	isAccessChange_Request()
 }
@@ -1036,6 +1055,10 @@ type AccessChange_Revoke struct {
 	Revoke *RevokeRequest `protobuf:"bytes,15,opt,name=revoke,proto3,oneof"`
 }
 
+type AccessChange_RevokeJoinToken struct {
+	RevokeJoinToken *RevokeJoinTokenRequest `protobuf:"bytes,16,opt,name=revoke_join_token,json=revokeJoinToken,proto3,oneof"`
+}
+
 func (*AccessChange_AuthEnable) isAccessChange_Request() {}
 
 func (*AccessChange_AuthDisable) isAccessChange_Request() {}
@@ -1065,6 +1088,8 @@ func (*AccessChange_RevokeRight) isAccessChange_Request() {}
 func (*AccessChange_LoginRule) isAccessChange_Request() {}
 
 func (*AccessChange_Revoke) isAccessChange_Request() {}
+
+func (*AccessChange_RevokeJoinToken) isAccessChange_Request() {}
 
 type AccessPreviewResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1478,12 +1503,13 @@ const file_access_proto_rawDesc = "" +
 	"\x14AccessWatchesRequest\"M\n" +
 	"\x15AccessWatchesResponse\x12\x1c\n" +
 	"\tanonymous\x18\x01 \x01(\x03R\tanonymous\x12\x16\n" +
-	"\x06denied\x18\x02 \x01(\x03R\x06denied\"\xea\x01\n" +
+	"\x06denied\x18\x02 \x01(\x03R\x06denied\"\x80\x02\n" +
 	"\x12AccessApplyRequest\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\fR\x04file\x12\x14\n" +
 	"\x05prune\x18\x02 \x01(\bR\x05prune\x12\x17\n" +
 	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12S\n" +
-	"\tpasswords\x18\x04 \x03(\v25.conclave.access.v1.AccessApplyRequest.PasswordsEntryR\tpasswords\x1a<\n" +
+	"\tpasswords\x18\x04 \x03(\v25.conclave.access.v1.AccessApplyRequest.PasswordsEntryR\tpasswords\x12\x14\n" +
+	"\x05exact\x18\x05 \x01(\bR\x05exact\x1a<\n" +
 	"\x0ePasswordsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"+\n" +
@@ -1492,7 +1518,7 @@ const file_access_proto_rawDesc = "" +
 	"\x14AccessPreviewRequest\x12:\n" +
 	"\achanges\x18\x01 \x03(\v2 .conclave.access.v1.AccessChangeR\achanges\x12\x1d\n" +
 	"\n" +
-	"login_user\x18\x02 \x01(\tR\tloginUser\"\x99\t\n" +
+	"login_user\x18\x02 \x01(\tR\tloginUser\"\xf0\t\n" +
 	"\fAccessChange\x12B\n" +
 	"\vauth_enable\x18\x01 \x01(\v2\x1f.etcdserverpb.AuthEnableRequestH\x00R\n" +
 	"authEnable\x12E\n" +
@@ -1514,7 +1540,8 @@ const file_access_proto_rawDesc = "" +
 	"\frevoke_right\x18\r \x01(\v2&.conclave.access.v1.RevokeRightRequestH\x00R\vrevokeRight\x12A\n" +
 	"\n" +
 	"login_rule\x18\x0e \x01(\v2 .conclave.pki.v1.LoginRuleChangeH\x00R\tloginRule\x128\n" +
-	"\x06revoke\x18\x0f \x01(\v2\x1e.conclave.pki.v1.RevokeRequestH\x00R\x06revokeB\t\n" +
+	"\x06revoke\x18\x0f \x01(\v2\x1e.conclave.pki.v1.RevokeRequestH\x00R\x06revoke\x12U\n" +
+	"\x11revoke_join_token\x18\x10 \x01(\v2'.conclave.pki.v1.RevokeJoinTokenRequestH\x00R\x0frevokeJoinTokenB\t\n" +
 	"\arequest\"V\n" +
 	"\x15AccessPreviewResponse\x12=\n" +
 	"\bfindings\x18\x01 \x03(\v2!.conclave.access.v1.AccessFindingR\bfindings\"\xd9\x01\n" +
@@ -1599,6 +1626,7 @@ var file_access_proto_goTypes = []any{
 	(*etcdserverpb.AuthRoleRevokePermissionRequest)(nil), // 33: etcdserverpb.AuthRoleRevokePermissionRequest
 	(*LoginRuleChange)(nil),                              // 34: conclave.pki.v1.LoginRuleChange
 	(*RevokeRequest)(nil),                                // 35: conclave.pki.v1.RevokeRequest
+	(*RevokeJoinTokenRequest)(nil),                       // 36: conclave.pki.v1.RevokeJoinTokenRequest
 }
 var file_access_proto_depIdxs = []int32{
 	4,  // 0: conclave.access.v1.AccessListResponse.users:type_name -> conclave.access.v1.AccessUser
@@ -1621,28 +1649,29 @@ var file_access_proto_depIdxs = []int32{
 	19, // 17: conclave.access.v1.AccessChange.revoke_right:type_name -> conclave.access.v1.RevokeRightRequest
 	34, // 18: conclave.access.v1.AccessChange.login_rule:type_name -> conclave.pki.v1.LoginRuleChange
 	35, // 19: conclave.access.v1.AccessChange.revoke:type_name -> conclave.pki.v1.RevokeRequest
-	16, // 20: conclave.access.v1.AccessPreviewResponse.findings:type_name -> conclave.access.v1.AccessFinding
-	0,  // 21: conclave.access.v1.Access.Check:input_type -> conclave.access.v1.AccessCheckRequest
-	2,  // 22: conclave.access.v1.Access.List:input_type -> conclave.access.v1.AccessListRequest
-	7,  // 23: conclave.access.v1.Access.EmptyPasswords:input_type -> conclave.access.v1.EmptyPasswordsRequest
-	9,  // 24: conclave.access.v1.Access.Watches:input_type -> conclave.access.v1.AccessWatchesRequest
-	11, // 25: conclave.access.v1.Access.Apply:input_type -> conclave.access.v1.AccessApplyRequest
-	13, // 26: conclave.access.v1.Access.Preview:input_type -> conclave.access.v1.AccessPreviewRequest
-	17, // 27: conclave.access.v1.Access.GrantRight:input_type -> conclave.access.v1.GrantRightRequest
-	19, // 28: conclave.access.v1.Access.RevokeRight:input_type -> conclave.access.v1.RevokeRightRequest
-	1,  // 29: conclave.access.v1.Access.Check:output_type -> conclave.access.v1.AccessCheckResponse
-	3,  // 30: conclave.access.v1.Access.List:output_type -> conclave.access.v1.AccessListResponse
-	8,  // 31: conclave.access.v1.Access.EmptyPasswords:output_type -> conclave.access.v1.EmptyPasswordsResponse
-	10, // 32: conclave.access.v1.Access.Watches:output_type -> conclave.access.v1.AccessWatchesResponse
-	12, // 33: conclave.access.v1.Access.Apply:output_type -> conclave.access.v1.AccessApplyResponse
-	15, // 34: conclave.access.v1.Access.Preview:output_type -> conclave.access.v1.AccessPreviewResponse
-	18, // 35: conclave.access.v1.Access.GrantRight:output_type -> conclave.access.v1.GrantRightResponse
-	20, // 36: conclave.access.v1.Access.RevokeRight:output_type -> conclave.access.v1.RevokeRightResponse
-	29, // [29:37] is the sub-list for method output_type
-	21, // [21:29] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	36, // 20: conclave.access.v1.AccessChange.revoke_join_token:type_name -> conclave.pki.v1.RevokeJoinTokenRequest
+	16, // 21: conclave.access.v1.AccessPreviewResponse.findings:type_name -> conclave.access.v1.AccessFinding
+	0,  // 22: conclave.access.v1.Access.Check:input_type -> conclave.access.v1.AccessCheckRequest
+	2,  // 23: conclave.access.v1.Access.List:input_type -> conclave.access.v1.AccessListRequest
+	7,  // 24: conclave.access.v1.Access.EmptyPasswords:input_type -> conclave.access.v1.EmptyPasswordsRequest
+	9,  // 25: conclave.access.v1.Access.Watches:input_type -> conclave.access.v1.AccessWatchesRequest
+	11, // 26: conclave.access.v1.Access.Apply:input_type -> conclave.access.v1.AccessApplyRequest
+	13, // 27: conclave.access.v1.Access.Preview:input_type -> conclave.access.v1.AccessPreviewRequest
+	17, // 28: conclave.access.v1.Access.GrantRight:input_type -> conclave.access.v1.GrantRightRequest
+	19, // 29: conclave.access.v1.Access.RevokeRight:input_type -> conclave.access.v1.RevokeRightRequest
+	1,  // 30: conclave.access.v1.Access.Check:output_type -> conclave.access.v1.AccessCheckResponse
+	3,  // 31: conclave.access.v1.Access.List:output_type -> conclave.access.v1.AccessListResponse
+	8,  // 32: conclave.access.v1.Access.EmptyPasswords:output_type -> conclave.access.v1.EmptyPasswordsResponse
+	10, // 33: conclave.access.v1.Access.Watches:output_type -> conclave.access.v1.AccessWatchesResponse
+	12, // 34: conclave.access.v1.Access.Apply:output_type -> conclave.access.v1.AccessApplyResponse
+	15, // 35: conclave.access.v1.Access.Preview:output_type -> conclave.access.v1.AccessPreviewResponse
+	18, // 36: conclave.access.v1.Access.GrantRight:output_type -> conclave.access.v1.GrantRightResponse
+	20, // 37: conclave.access.v1.Access.RevokeRight:output_type -> conclave.access.v1.RevokeRightResponse
+	30, // [30:38] is the sub-list for method output_type
+	22, // [22:30] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_access_proto_init() }
@@ -1667,6 +1696,7 @@ func file_access_proto_init() {
 		(*AccessChange_RevokeRight)(nil),
 		(*AccessChange_LoginRule)(nil),
 		(*AccessChange_Revoke)(nil),
+		(*AccessChange_RevokeJoinToken)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

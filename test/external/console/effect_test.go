@@ -85,7 +85,7 @@ func TestEffect_sameAsDryRun(t *testing.T) {
 	p.assertNoErrors()
 }
 
-func TestEffect_deletedUserKeepsIssuedCertificates(t *testing.T) {
+func TestEffect_credentialsOfDeletedUser(t *testing.T) {
 	members, a := launchAsShop(t, testproc.NewCluster(t, 1))
 	m := members[0]
 	dir := t.TempDir()
@@ -95,8 +95,12 @@ func TestEffect_deletedUserKeepsIssuedCertificates(t *testing.T) {
 	} {
 		m.run(strings.Fields(line)...)
 	}
-	testproc.Run(t, dir, conclave(t, "--endpoints", m.url, "--cacert", "ca.pem", "--cert", "dan.pem", "--key", "dan-key.pem",
-		"cert", "issue", "shop", "--out", "shop")...)
+	asDan := func(line string) []string {
+		flags := []string{"--endpoints", m.url, "--cacert", "ca.pem", "--cert", "dan.pem", "--key", "dan-key.pem"}
+		return conclave(t, append(flags, strings.Fields(line)...)...)
+	}
+	testproc.Run(t, dir, asDan("cert issue shop --out shop")...)
+	testproc.Run(t, dir, asDan("join-token create --user shop --out shop.token")...)
 
 	p := launchBrowser(t, a.browserSetup([]string{m.url}, "root")).open(t, m.url+"/console/#access")
 	p.click("button", "delete user dan")
@@ -109,6 +113,15 @@ func TestEffect_deletedUserKeepsIssuedCertificates(t *testing.T) {
 	p.submit()
 	p.awaitText("deleted user dan", "cert revoke")
 	p.assertNoErrors()
+
+	m.run("auth", "disable")
+	if out, err := testproc.Try(dir, "", asDan("get a --dial-timeout 1s --command-timeout 1s")...); err == nil {
+		t.Errorf("the certificate of the deleted user still works: %s", out)
+	}
+	out, _ := testproc.Try(dir, "", conclave(t, "cert", "request", "--join-token-file", "shop.token", "--out", "late")...)
+	if !strings.Contains(out, "revoked") {
+		t.Errorf("the join token that the deleted user created is not revoked: %s", out)
+	}
 }
 
 // "Check access" is evaluated in the browser, so its result is compared with the command's.

@@ -27,17 +27,18 @@ func applyCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "apply",
 		Usage: "Apply users, roles, permissions and limits from a file",
-		Description: "Creates and updates what the file declares, and prints each step. The format is that of --first-state.\n" +
-			"Lists what the cluster has beyond the file. With --prune, that is removed, except the user root.\n" +
+		Description: "Gives each user and role that the file declares exactly what the file says, and prints each step.\n" +
+			"The format is that of --first-state. Other users and roles are listed. With --prune, they are deleted, except root.\n" +
 			"On a terminal, asks before it disables authentication, deletes a user, invalidates a certificate or locks you out.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "file", Aliases: []string{"f"}, Usage: "file to apply, or - for standard input"},
 			&cli.BoolFlag{Name: "dry-run", Usage: "print the steps and their effect on access, without applying them"},
 			&cli.BoolFlag{Name: "check", Usage: "like --dry-run, but exit with 1 if the cluster differs from the file"},
 			&cli.BoolFlag{Name: "prune", Usage: "remove everything that the file does not declare"},
+			&cli.BoolFlag{Name: "keep-extra", Usage: "let declared users and roles keep the roles, permissions and rights that the file omits"},
 			&cli.StringFlag{
 				Name:  "prune-tracked",
-				Usage: "revoke only the undeclared permissions that a tracking role has too; its name is this prefix and the role's name",
+				Usage: "like --keep-extra, but revoke the permissions that a tracking role has too; its name is this prefix and the role's name",
 			},
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt"},
 		},
@@ -53,6 +54,9 @@ func runApply(c *cli.Context) error {
 	if c.IsSet("prune-tracked") && (c.String("prune-tracked") == "" || c.Bool("prune")) {
 		return exit.Failf(exit.BadArgs, "--prune-tracked requires a prefix, and cannot be used with --prune")
 	}
+	if c.Bool("keep-extra") && c.Bool("prune") {
+		return exit.Failf(exit.BadArgs, "--keep-extra cannot be used with --prune")
+	}
 
 	text, err := session.ReadInput(c, name, wanted.MaxFile+1) // one more byte detects a file that is too long
 	if err != nil {
@@ -62,6 +66,7 @@ func runApply(c *cli.Context) error {
 	if err != nil {
 		return exit.Failf(exit.InvalidInput, "-f %s: %w", name, err)
 	}
+	state.Exact = !c.Bool("keep-extra") && !c.IsSet("prune-tracked")
 
 	passwords := map[string]string{}
 	for _, u := range state.Users {
@@ -74,7 +79,7 @@ func runApply(c *cli.Context) error {
 	}
 
 	warnWildcards(c, state)
-	request := &conclavepb.AccessApplyRequest{File: text, Passwords: passwords, Prune: c.Bool("prune")}
+	request := &conclavepb.AccessApplyRequest{File: text, Passwords: passwords, Prune: c.Bool("prune"), Exact: state.Exact}
 	return session.WithConnection(c, func(s *session.Session, cl *clientv3.Client) error {
 		a := &applyJob{s: s, cl: cl, request: request, dryRun: c.Bool("dry-run") || c.Bool("check")}
 		return a.run(state)
@@ -88,39 +93,43 @@ type applyJob struct {
 	request *conclavepb.AccessApplyRequest
 	dryRun  bool
 	review  review
-	tracked []wanted.Step // those of --prune-tracked, which follow the member's
+	own     ownSteps
 }
 
 func (a *applyJob) run(want *wanted.State) error {
 	c := a.s.CLI
-	if prefix := c.String("prune-tracked"); prefix != "" {
-		current, err := preview.State(a.s, a.cl)
-		if err != nil {
-			return err
-		}
-		a.tracked = planTracked(current.Auth, want, prefix)
+	planned, err := a.sendFile(true)
+	if err != nil {
+		return err
+	}
+
+	current, err := preview.State(a.s, a.cl)
+	if err != nil {
+		return err
+	}
+	if a.own, err = planOwnSteps(a.s, a.cl, current, want); err != nil {
+		return err
 	}
 
 	mayAskToDisable := !want.Authentication && term.IsInteractive(c.App.Reader)
 	if cmdline.Strict(c.App) && !c.Bool("check") && !mayAskToDisable {
+		if a.dryRun {
+			return a.print(a.own.around(planned))
+		}
 		return a.sendAndPrint()
 	}
 
-	planned, err := a.send(true)
-	if err != nil {
-		return err
-	}
-	if err := a.checkNewHashes(want, planned.GetSteps()); err != nil {
+	if err := a.checkNewHashes(want, planned); err != nil {
 		return err
 	}
 
-	a.review = reviewFile(a.s, a.cl, want, planned.GetSteps(), a.tracked)
+	a.review = reviewFile(a.s, a.cl, current, want, planned, a.own)
 	preview.WarnUnknown(c, a.review.err)
 	if a.dryRun {
-		return a.printDryRun(planned)
+		return a.printDryRun(a.own.around(planned))
 	}
 
-	prompted, err := a.confirm(planned.GetSteps())
+	prompted, err := a.confirm(planned)
 	if err != nil {
 		return err
 	}
@@ -147,40 +156,55 @@ func sendFile(s *session.Session, cl *clientv3.Client, r *conclavepb.AccessApply
 		return nil, errors.New("this member does not support apply: " + remedy)
 	case st.Code() == codes.InvalidArgument && strings.Contains(st.Message(), keepUnsupported):
 		return nil, errors.New(`this member does not support "password: keep": ` + remedy)
+	case st.Code() == codes.InvalidArgument && strings.HasSuffix(st.Message(), undeclaredUnsupported):
+		return nil, fmt.Errorf("%s, which this member requires: %s", st.Message(), remedy)
+	case st.Code() == codes.InvalidArgument && strings.HasPrefix(st.Message(), wanted.ErrInvalid.Error()):
+		return nil, exit.With(exit.InvalidInput, client.StripStatus(err))
 	}
 	return resp, client.StripStatus(err)
 }
 
-// keepUnsupported is how members up to 0.5.0 refuse password: keep.
-const keepUnsupported = "plaintext passwords are not accepted"
+const (
+	// keepUnsupported is how members up to 0.5.0 refuse password: keep.
+	keepUnsupported = "plaintext passwords are not accepted"
+	// undeclaredUnsupported is how members up to 0.8.0 refuse a role that the file uses, but does not declare.
+	undeclaredUnsupported = "is not defined under roles"
+)
 
-func (a *applyJob) send(dryRun bool) (*conclavepb.AccessApplyResponse, error) {
+// sendFile returns the member's steps.
+func (a *applyJob) sendFile(dryRun bool) ([]string, error) {
 	a.request.DryRun = dryRun
 	resp, err := sendFile(a.s, a.cl, a.request)
-	if err != nil {
-		return nil, err
-	}
-	for _, step := range a.tracked {
-		if !dryRun {
-			if err := a.sendTracked(step); err != nil {
-				return nil, fmt.Errorf("%s: %w; apply the file again for the remaining steps", step.Text, err)
-			}
+	return resp.GetSteps(), err
+}
+
+func (a *applyJob) sendSteps(steps []wanted.Step) error {
+	for _, step := range steps {
+		if err := sendStep(a.s, a.cl, step); err != nil {
+			return interrupted(err)
 		}
-		resp.Steps = append(resp.Steps, step.Text)
 	}
-	return resp, nil
+	return nil
 }
 
 func (a *applyJob) sendAndPrint() error {
-	resp, err := a.send(a.dryRun)
+	if err := a.sendSteps(a.own.before); err != nil {
+		return err
+	}
+
+	taken, err := a.sendFile(false)
 	if err != nil {
 		return err
 	}
-	return a.print(resp)
+
+	if err := a.sendSteps(a.own.remaining(taken)); err != nil {
+		return err
+	}
+	return a.print(a.own.around(taken))
 }
 
 // printDryRun keeps standard output for the steps, which scripts read. It returns the result of --check.
-func (a *applyJob) printDryRun(planned *conclavepb.AccessApplyResponse) error {
+func (a *applyJob) printDryRun(planned []string) error {
 	if err := a.print(planned); err != nil {
 		return err
 	}
@@ -189,7 +213,7 @@ func (a *applyJob) printDryRun(planned *conclavepb.AccessApplyResponse) error {
 	switch {
 	case !a.s.CLI.Bool("check"):
 		return nil
-	case len(planned.GetSteps())+len(a.review.undeclared) > 0:
+	case len(planned)+len(a.review.undeclared) > 0:
 		return errors.New("the cluster differs from the file")
 	case a.review.err != nil:
 		return errors.New("cannot tell whether the cluster has more than the file declares")
@@ -197,10 +221,10 @@ func (a *applyJob) printDryRun(planned *conclavepb.AccessApplyResponse) error {
 	return nil
 }
 
-func (a *applyJob) print(resp *conclavepb.AccessApplyResponse) error {
+func (a *applyJob) print(steps []string) error {
 	return a.s.Print.Report(printing.Report{
-		Text:  func(w io.Writer) error { return a.printSteps(w, resp.GetSteps()) },
-		Value: printing.Regular(resp),
+		Text:  func(w io.Writer) error { return a.printSteps(w, steps) },
+		Value: printing.Regular(&conclavepb.AccessApplyResponse{Steps: steps}),
 	})
 }
 

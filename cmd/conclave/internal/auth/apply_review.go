@@ -9,8 +9,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/wanted"
-	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/effect"
@@ -27,22 +27,14 @@ type review struct {
 }
 
 // reviewFile repeats the member's plan, of which a response has only the texts, to compute its effect.
-func reviewFile(s *session.Session, cl *clientv3.Client, want *wanted.State, planned []string, tracked []wanted.Step) (r review) {
-	current, err := preview.State(s, cl)
-	if err != nil {
-		return review{err: err}
-	}
-
+func reviewFile(s *session.Session, cl *clientv3.Client, current *effect.State, want *wanted.State, planned []string, own ownSteps) (r review) {
 	steps, err := plan(current, want, s.CLI.Bool("prune"), planned)
 	if err != nil {
 		return review{err: err}
 	}
-	steps = append(steps, tracked...)
+	steps = slices.Concat(own.before, steps, own.remaining(changeOf(steps).Steps))
 
-	var change preview.Change
-	for _, step := range steps {
-		change.Requests = append(change.Requests, step.Request)
-	}
+	change := changeOf(steps)
 	after, err := current.After(effect.Changes(change.Requests...))
 	if err != nil {
 		return review{err: err}
@@ -81,7 +73,7 @@ func plan(current *effect.State, want *wanted.State, prune bool, planned []strin
 
 // undeclaredAccess describes what a state has beyond a file that has been applied to it, and how to remove that.
 func undeclaredAccess(s *session.Session, cl *clientv3.Client, after *effect.State, want *wanted.State) ([]*conclavepb.AccessFinding, error) {
-	steps, err := plan(after, want, true, nil)
+	steps, err := plan(after, withUsedRoles(want, after.Auth), true, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -119,6 +111,30 @@ func undeclaredAccess(s *session.Session, cl *clientv3.Client, after *effect.Sta
 	prunable.Details = append(prunable.Details, limits...)
 	empty := func(f *conclavepb.AccessFinding) bool { return len(f.GetDetails()) == 0 }
 	return slices.DeleteFunc([]*conclavepb.AccessFinding{prunable, rules}, empty), err
+}
+
+// withUsedRoles returns a file that also declares, as they are, the existing roles that it uses.
+func withUsedRoles(want *wanted.State, current *auth.View) *wanted.State {
+	var used []string
+	for _, u := range want.Users {
+		used = append(used, u.Roles...)
+	}
+	for _, limit := range want.Limits {
+		used = append(used, limit.GetSubject().GetRole())
+	}
+
+	complete := &wanted.State{
+		Authentication: want.Authentication, Users: want.Users, Roles: slices.Clone(want.Roles),
+		LoginRules: want.LoginRules, HasLoginRules: want.HasLoginRules,
+	}
+	for _, name := range current.Roles() {
+		declared := slices.ContainsFunc(want.Roles, func(r wanted.Role) bool { return r.Name == name })
+		if !declared && slices.Contains(used, name) {
+			role := current.Role(name)
+			complete.Roles = append(complete.Roles, wanted.Role{Name: name, Permissions: role.Permissions(), Rights: role.Rights()})
+		}
+	}
+	return complete
 }
 
 // undeclaredLimits returns the steps by which --prune would remove rate limits, unless it is set already.

@@ -47,12 +47,3 @@ func tracks(role *auth.Role, r *pb.AuthRoleRevokePermissionRequest) bool {
 		return bytes.Equal(p.GetKey(), r.GetKey()) && bytes.Equal(p.GetRangeEnd(), r.GetRangeEnd())
 	})
 }
-
-// sendTracked takes a step of planTracked. It uses etcd's API, so the members can be of any version.
-func (a *applyJob) sendTracked(step wanted.Step) error {
-	ctx, cancel := a.s.Timeout()
-	defer cancel()
-	r, _ := step.Request.(*pb.AuthRoleRevokePermissionRequest)
-	_, err := a.cl.RoleRevokePermission(ctx, r.GetRole(), string(r.GetKey()), string(r.GetRangeEnd()))
-	return err
-}

@@ -46,12 +46,10 @@ func changeOf(steps []wanted.Step) preview.Change {
 	return change
 }
 
-// take sends a step, with a --command-timeout of its own.
+// take sends a step, and prints it.
 func (r *stepRunner) take(step wanted.Step) error {
-	ctx, cancel := r.s.Timeout()
-	defer cancel()
-	if err := r.send(ctx, step.Request); err != nil {
-		return interrupted(fmt.Errorf("%s: %w", step.Text, client.StripStatus(clientv3.ContextError(ctx, err))))
+	if err := sendStep(r.s, r.cl, step); err != nil {
+		return interrupted(err)
 	}
 
 	r.taken = append(r.taken, step.Text)
@@ -59,8 +57,18 @@ func (r *stepRunner) take(step wanted.Step) error {
 	return err
 }
 
-func (r *stepRunner) send(ctx context.Context, request proto.Message) (err error) {
-	conn := r.cl.ActiveConnection()
+// sendStep sends a step, with a --command-timeout of its own.
+func sendStep(s *session.Session, cl *clientv3.Client, step wanted.Step) error {
+	ctx, cancel := s.Timeout()
+	defer cancel()
+	if err := sendRequest(ctx, cl, step.Request); err != nil {
+		return fmt.Errorf("%s: %w", step.Text, client.StripStatus(clientv3.ContextError(ctx, err)))
+	}
+	return nil
+}
+
+func sendRequest(ctx context.Context, cl *clientv3.Client, request proto.Message) (err error) {
+	conn := cl.ActiveConnection()
 	users := pb.NewAuthClient(conn)
 	switch request := request.(type) {
 	case *pb.AuthRoleAddRequest:
@@ -73,10 +81,18 @@ func (r *stepRunner) send(ctx context.Context, request proto.Message) (err error
 		_, err = users.UserAdd(ctx, request, client.WaitForReady)
 	case *pb.AuthUserGrantRoleRequest:
 		_, err = users.UserGrantRole(ctx, request, client.WaitForReady)
+	case *pb.AuthUserRevokeRoleRequest:
+		_, err = users.UserRevokeRole(ctx, request, client.WaitForReady)
+	case *pb.AuthRoleRevokePermissionRequest:
+		_, err = users.RoleRevokePermission(ctx, request, client.WaitForReady)
+	case *conclavepb.RevokeRightRequest:
+		_, err = conclavepb.NewAccessClient(conn).RevokeRight(ctx, request, client.WaitForReady)
 	case *pb.AuthUserDeleteRequest:
 		_, err = users.UserDelete(ctx, request, client.WaitForReady)
 	case *conclavepb.RevokeRequest:
 		_, err = conclavepb.NewPKIClient(conn).Revoke(ctx, request, client.WaitForReady)
+	case *conclavepb.RevokeJoinTokenRequest:
+		_, err = conclavepb.NewPKIClient(conn).RevokeJoinToken(ctx, request, client.WaitForReady)
 	case *pb.AuthRoleDeleteRequest:
 		_, err = users.RoleDelete(ctx, request, client.WaitForReady)
 	default:

@@ -36,8 +36,10 @@ func userCommand() *cli.Command {
 					preview.Flag(),
 				)},
 			{Name: "delete", Usage: "Delete a user", ArgsUsage: "<user name>",
+				Description: "With the built-in CA, also revokes the user's certificates, and the unused join tokens that it created,\n" +
+					"unless the user is root or your own.",
 				Flags: []cli.Flag{
-					&cli.BoolFlag{Name: "purge", Usage: "also revoke the user's certificates, and delete the role user:NAME unless others have it"},
+					&cli.BoolFlag{Name: "purge", Usage: "also delete the role user:NAME, unless others have it"},
 					preview.Flag(),
 				},
 				Action: session.WithArgs(1, "user delete command requires user name as its argument", runUserDelete)},
@@ -104,21 +106,6 @@ func userInArguments(c *cli.Context) (name, password string, given bool) {
 	name, password, given = strings.Cut(arg, ":")
 	emptyFlag := c.IsSet("new-user-password") && !cmdline.Strict(c.App) // etcdctl ignores it
 	return name, password, given || emptyFlag
-}
-
-func runUserDelete(_ context.Context, s *session.Session, cl *clientv3.Client) error {
-	name := s.CLI.Args().First()
-	if s.CLI.Bool("purge") {
-		return purgeUser(s, cl, name)
-	}
-
-	return preview.Of(&pb.AuthUserDeleteRequest{Name: name}).Run(s, cl, func(ctx context.Context) error {
-		resp, err := cl.UserDelete(ctx, name)
-		if err != nil {
-			return err
-		}
-		return s.Print.Auth((*pb.AuthUserDeleteResponse)(resp), term.Sprintf(s.CLI.App.Writer, "User %s deleted\n", name))
-	})
 }
 
 func runUserGet(ctx context.Context, s *session.Session, cl *clientv3.Client) error {

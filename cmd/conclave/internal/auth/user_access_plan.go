@@ -2,6 +2,7 @@ package auth
 
 import (
 	"cmp"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
@@ -232,7 +233,7 @@ func sameKeys(a, b *authpb.Permission) bool {
 	return slices.Equal(a.GetKey(), b.GetKey()) && slices.Equal(a.GetRangeEnd(), b.GetRangeEnd())
 }
 
-// commandOf returns the arguments of the command that sends a request for an existing user.
+// commandOf returns the arguments of the command that sends the request of a remaining step.
 func commandOf(request proto.Message) []string {
 	switch r := request.(type) {
 	case *pb.AuthRoleAddRequest:
@@ -244,6 +245,10 @@ func commandOf(request proto.Message) []string {
 		return withOperands([]string{"role", "grant-right"}, r.GetRole(), r.GetRight())
 	case *pb.AuthUserGrantRoleRequest:
 		return withOperands([]string{"user", "grant-role"}, r.GetUser(), r.GetRole())
+	case *conclavepb.RevokeRequest:
+		return []string{"cert", "revoke", "--user", r.GetUser()}
+	case *conclavepb.RevokeJoinTokenRequest:
+		return []string{"join-token", "revoke", hex.EncodeToString(r.GetId())}
 	}
 	return nil
 }

@@ -10,12 +10,10 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/wanted"
-	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/typed"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/effect"
-	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // purgeUser is user delete --purge. It deletes the user first, so that nobody can renew a certificate during the
@@ -71,12 +69,7 @@ func checkPurgeable(s *session.Session, cl *clientv3.Client, name string) error 
 		return refusal.With(problem.Do("to see what revoking its certificates would do").Run("cert", "revoke", "--user", auth.Root, "--dry-run"))
 	}
 
-	// A caller who logs in with a password may still need a certificate to connect.
-	own := []string{s.Identity.User, effect.SubjectOf(preview.Caller(s, cl).User)}
-	if leaf := s.Settings.Leaf(); leaf != nil {
-		own = append(own, effect.SubjectOf(leaf.Subject.CommonName))
-	}
-	if slices.Contains(own, subject) {
+	if slices.Contains(sparedSubjects(s, cl), subject) {
 		refusal := problem.New("purge-self", "nothing was changed: this command runs with the credentials of user %q", name)
 		return refusal.With(problem.Do("run it as another administrator"))
 	}
@@ -93,17 +86,15 @@ func planPurge(current *effect.State, name string) (steps []wanted.Step, err err
 	}
 
 	deletesRole := current.Auth.Role(role) != nil && len(otherUsersOfOwnRole(current, name)) == 0
-	if !hasUser && !deletesRole && !current.ListsCredentialOf(name) {
+	hasCredentials := current.ListsCredentialOf(name) || len(current.TokensCreatedBy(name)) > 0
+	if !hasUser && !deletesRole && !hasCredentials {
 		return nil, fmt.Errorf("no user, certificate or join token is named %s%s", quoteUser(name), typed.DidYouMean(name, "", current.Auth.Users()))
 	}
 
 	if hasUser {
 		steps = append(steps, wanted.Step{Text: fmt.Sprintf("delete user %q", name), Request: &pb.AuthUserDeleteRequest{Name: name}})
 	}
-	if current.NoInventory == nil {
-		text := fmt.Sprintf("revoke all certificates and join tokens of %q", name)
-		steps = append(steps, wanted.Step{Text: text, Request: &conclavepb.RevokeRequest{User: name}})
-	}
+	steps = append(steps, planRevocations(current, name)...)
 	if deletesRole {
 		steps = append(steps, wanted.Step{Text: fmt.Sprintf("delete role %q", role), Request: &pb.AuthRoleDeleteRequest{Role: role}})
 	}

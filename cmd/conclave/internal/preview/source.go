@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -57,7 +58,7 @@ func (from source) findings(ctx context.Context, requests []proto.Message) ([]*p
 	}
 
 	resp, err := call(ctx, from, from.access().Preview, r)
-	if !errors.Is(err, errors.ErrUnsupported) {
+	if !isTooOld(err) {
 		return resp.GetFindings(), err
 	}
 
@@ -74,6 +75,14 @@ func (from source) findings(ctx context.Context, requests []proto.Message) ([]*p
 		return nil, rpctypes.ErrRoleNotFound
 	}
 	return findings, err
+}
+
+// isTooOld reports whether a server has no previews, or none for one of the changes.
+func isTooOld(err error) bool {
+	if err == nil {
+		return false
+	}
+	return errors.Is(err, errors.ErrUnsupported) || strings.Contains(err.Error(), effect.ErrUnknownChange.Error())
 }
 
 func mayNeedWarning(request proto.Message) bool {
@@ -103,6 +112,13 @@ func (from source) state(ctx context.Context) (*effect.State, error) {
 	current.NoInventory = from.readInventory(ctx, current)
 	current.Auth, err = effect.ViewOf(list)
 	return current, err
+}
+
+// Inventory is State without the users and roles.
+func Inventory(s *session.Session, cl *clientv3.Client) *effect.State {
+	current := &effect.State{Now: time.Now().Unix()}
+	current.NoInventory = source{s: s, cl: cl}.readInventory(s.CLI.Context, current)
+	return current
 }
 
 func (from source) readInventory(ctx context.Context, into *effect.State) error {

@@ -102,13 +102,18 @@ template:
       {{- include "conclave.usersVolumes" $top | nindent 6 }}
 {{- end }}
 
-{{/* The spec of the Job that applies the users file. */}}
+{{/*
+The spec of the Job that applies the users file. Unless auth.prune is true, what was granted by command stays.
+--prune-tracked implies --keep-extra, and versions up to 0.8 behave that way without knowing the flag.
+*/}}
 {{- define "conclave.applyUsersJob" -}}
 {{- $args := list "apply" "--file=/etc/conclave-users/users.yaml" }}
 {{- if eq (toString .Values.auth.prune) "true" }}
 {{- $args = append $args "--prune" }}
 {{- else if not (or (kindIs "bool" .Values.auth.prune) (include "conclave.olderImage" .)) }}
 {{- $args = append $args "--prune-tracked=chart:" }}
+{{- else if not (regexMatch `^v?0\.[0-8](\.\d+)?($|@|-[a-z])` (.Values.image.tag | default "")) }}
+{{- $args = append $args "--keep-extra" }}
 {{- end }}
 {{- include "conclave.usersJob" (list . 10 $args) }}
 {{- end }}
