@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -62,7 +63,7 @@ func (a *attempt) serverOptions() api.Options {
 		RetiredCAs:          a.security.retiredClientCAs,
 		CertificateOptional: c.ClientCertOptional,
 		Profiling:           c.EnablePprof || c.LogLevel == "debug",
-		HideSecrets:         func(arg []byte) []byte { return []byte(HideUsers(string(c.WithoutSecrets(arg)))) },
+		HideSecrets:         config.ArgumentFilter(a.host.Config, os.Args),
 		NoGateway:           !c.EnableGRPCGateway,
 		Console:             a.console(),
 		Overview:            withCache(a.reporter.overview),

@@ -129,7 +129,7 @@ func (c *Cluster) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.An
 	}
 
 	remote := slices.ContainsFunc(c.options.Endpoints, func(e string) bool { return !isLocal(e) })
-	f := finder{client: c, flag: "--discovery-token", value: c.options.Token, tokens: []string{c.options.Token}, mode: c.mode, local: !remote}
+	f := finder{client: c, flag: "--discovery-token", value: hiddenToken, tokens: []string{c.options.Token}, mode: c.mode, local: !remote}
 	return f.lookup(ctx, self)
 }
 

@@ -36,10 +36,13 @@ var (
 	errRegistered = errors.New("the ID is already registered")
 )
 
+// hiddenToken replaces a token in texts. With the token, anybody could register in the new cluster.
+const hiddenToken = "***"
+
 // finder looks a cluster up on a board.
 type finder struct {
 	client registryClient
-	// flag and value name the setting in texts: --discovery http://...
+	// flag and value name the setting in texts: --discovery http://host/***. They reach the log, so value has no token.
 	flag, value string
 	// tokens are the spellings of the cluster's token, from which IDs are computed. The cluster
 	// uses the one of its first registration; this member would begin with tokens[0].
@@ -255,8 +258,8 @@ func (f finder) answer(list []registration, size int, value string, self bootstr
 	}
 
 	if missing := size - len(list); missing > 0 {
-		a.Missing = append(a.Missing, fmt.Sprintf("%d of %d members have registered at %s; start the other %d with the same %s",
-			len(list), size, f.value, missing, f.flag))
+		a.Missing = append(a.Missing, fmt.Sprintf("%d of %d members have registered; start the other %d with the same %s",
+			len(list), size, missing, f.flag))
 	}
 	return a, nil
 }

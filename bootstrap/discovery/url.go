@@ -98,12 +98,18 @@ func checkRedirect(next *http.Request, via []*http.Request) (err error) {
 	return err
 }
 
+// withoutToken returns the URL for messages.
+func (u *URL) withoutToken() string {
+	dir, _ := path.Split(u.base.Path)
+	return u.base.Scheme + "://" + u.base.Host + dir + hiddenToken
+}
+
 // Lookup implements bootstrap.Source.
 func (u *URL) Lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answer, error) {
 	if isSelf(u.address, self) {
-		return bootstrap.Answer{}, bootstrap.Refusef("--discovery %s is this member itself, which serves no requests until its cluster has formed; run \"conclave discovery serve\", or specify a running cluster", u.address)
+		return bootstrap.Answer{}, bootstrap.Refusef("--discovery %s is this member itself, which serves no requests until its cluster has formed; run \"conclave discovery serve\", or specify a running cluster", u.withoutToken())
 	}
-	f := finder{client: u, flag: "--discovery", value: u.address, tokens: equivalentURLs(u.address, u.base), mode: u.mode, local: isLocal(u.address)}
+	f := finder{client: u, flag: "--discovery", value: u.withoutToken(), tokens: equivalentURLs(u.address, u.base), mode: u.mode, local: isLocal(u.address)}
 	return f.lookup(ctx, self)
 }
 

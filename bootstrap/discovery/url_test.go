@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -177,7 +178,7 @@ func TestURL_lostHalfWay(t *testing.T) {
 
 	s.down.Store(true)
 	plan, err := resolve(t, token, self(1), 100*time.Millisecond)
-	wantLine(t, plan, err, bootstrap.ErrTimeout, "--discovery "+token)
+	wantLine(t, plan, err, bootstrap.ErrTimeout, "--discovery "+strings.TrimSuffix(token, path.Base(token))+"***: ")
 
 	s.down.Store(false)
 	if _, err := resolve(t, token, self(2), time.Minute); err != nil {

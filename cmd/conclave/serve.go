@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -120,7 +119,7 @@ func logStart(log zerolog.Logger, cfg daemon.Config, format logging.Format) {
 	if format == logging.Text { // the reader of a text log has usually just typed the arguments
 		level = zerolog.DebugLevel
 	}
-	log.WithLevel(level).Strs("args", redacted(os.Args)).Msg("Running: ")
+	log.WithLevel(level).Strs("args", redacted(cfg, os.Args)).Msg("Running: ")
 }
 
 // reportTimeout is how long to wait for stderr to accept the server's final error.
@@ -218,23 +217,11 @@ func exitBySignal(sig os.Signal) {
 	}
 }
 
-// redacted returns the arguments for the log, without the values of flags
-// that hold secrets.
-func redacted(args []string) []string {
-	out := make([]string, len(args))
-	hideNext := false
-	for i, arg := range args {
-		name, _, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
-		secret := strings.HasPrefix(arg, "-") && (strings.HasSuffix(name, "password") || strings.HasSuffix(name, "discovery-user"))
-		switch {
-		case hideNext:
-			out[i] = "***"
-		case secret && hasValue:
-			out[i] = "--" + name + "=***"
-		default:
-			out[i] = daemon.HideUsers(arg)
-		}
-		hideNext = secret && !hasValue
+// redacted returns the arguments for the log, without the secrets that /debug/vars hides.
+func redacted(cfg daemon.Config, args []string) (public []string) {
+	hide := config.ArgumentFilter(cfg, args)
+	for _, arg := range args {
+		public = append(public, string(hide([]byte(arg))))
 	}
-	return out
+	return public
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
@@ -78,9 +79,25 @@ func TestServe_exitsBySignal(t *testing.T) {
 }
 
 func TestGHSA528j9r78wffx_secretsInFlags(t *testing.T) {
-	got := redacted([]string{"conclave", "--name", "m", "--discovery-password", "p1", "-discovery-user=u:p2", "--discovery-user", "u:p3", "--wal-dir=x", "--initial-cluster=m=http://u:p4@h:1"})
-	want := []string{"conclave", "--name", "m", "--discovery-password", "***", "--discovery-user=***", "--discovery-user", "***", "--wal-dir=x", "--initial-cluster=m=http://***@h:1"}
+	got := redacted(daemon.Config{}, []string{"conclave", "--name", "m", "--discovery-password", "p1", "-discovery-user=u:p2", "--discovery-user", "u:p3", "--wal-dir=x", "--initial-cluster=m=http://u:p4@h:1"})
+	want := []string{"conclave", "--name", "m", "--discovery-password", "***", "-discovery-user=***", "--discovery-user", "***", "--wal-dir=x", "--initial-cluster=m=http://***@h:1"}
 	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestLogStart_hidesTokensAndCommands(t *testing.T) {
+	args := []string{
+		"conclave", "--discovery", "https://discovery.test/s3cret-1", "--discovery-token=s3cret-2",
+		"--discovery-exec", "list --cluster s3cret-2 --key s3cret-3", "--backup-to=exec:upload --key s3cret-4", "--name=m", "s3cret-5",
+	}
+	want := []string{
+		"conclave", "--discovery", "https://discovery.test/***", "--discovery-token=***",
+		"--discovery-exec", "***", "--backup-to=exec:***", "--name=m", "***",
+	}
+
+	// As with a configuration file, the flags have not reached the configuration.
+	if got := redacted(daemon.Config{RootPassword: "s3cret-5"}, args); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
