@@ -1,6 +1,7 @@
 package host
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -42,7 +43,7 @@ func resumeWith(c config.Config) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	return h, errors.Join(h.Load(), h.Resume())
+	return h, errors.Join(h.Load(), h.Resume(context.Background()))
 }
 
 func TestResume_withASecret(t *testing.T) {

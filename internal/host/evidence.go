@@ -70,6 +70,7 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 		},
 	}
 
+	h.addDiscoverySettings(&e.Settings)
 	if c.WalDir != "" {
 		e.Dir.AbsoluteWAL = absolute(c.WalDir)
 	}
@@ -102,6 +103,19 @@ func (h *Host) evidenceAs(id datadir.Identity) start.Evidence {
 	}
 	e.Dir.Peers = slices.DeleteFunc(slices.Concat(id.Members, recorded.RejectedBy), func(m bootstrap.Member) bool { return m.ID == id.MemberID })
 	return e
+}
+
+// addDiscoverySettings adds the facts that reveal an incomplete setup of discovery.
+func (h *Host) addDiscoverySettings(s *start.Settings) {
+	empty := config.EmptyDiscoveryOf(h.UserConfig)
+	s.EmptyDiscovery = empty.Flags
+	s.EmptyPlaceholders = empty.Placeholders
+	s.ExpectsPeers = h.Config.ClusterSecretFile != "" || !config.OnlyLocal(h.Config.AdvertisePeerURLs.Strings())
+
+	s.DefaultSecret = config.DefaultClusterSecretFile
+	if source := config.PeerSourceOf(h.UserConfig); source.ListsAddresses && !config.ChoosesTransport(h.UserConfig) {
+		s.UnprotectedDiscovery = source.Flag
+	}
 }
 
 func (h *Host) content(id datadir.Identity) start.Content {

@@ -93,7 +93,8 @@ func (h *Host) RecordStarted(builtInCA bool) error {
 	recorded := h.Recorded()
 	sameCA := recorded.BuiltInCA != nil && *recorded.BuiltInCA == builtInCA
 	sameURLs := slices.Equal(recorded.ClientURLs, h.ID.ClientURLs) && recorded.MovedFrom == ""
-	if h.ID.Started && sameCA && sameURLs {
+	samePorts := slices.Equal(recorded.PublishedPorts, h.ID.PublishedPorts)
+	if h.ID.Started && sameCA && sameURLs && samePorts {
 		return nil
 	}
 
@@ -101,6 +102,7 @@ func (h *Host) RecordStarted(builtInCA bool) error {
 		id.Started = true
 		id.BuiltInCA = &builtInCA
 		id.ClientURLs = h.ID.ClientURLs
+		id.PublishedPorts = h.ID.PublishedPorts
 		id.MovedFrom = ""
 	}
 	if !h.ID.Started {
@@ -139,8 +141,8 @@ func (h *Host) IsSingleMember() bool { return len(h.ID.Members) == 1 }
 // Identify creates the identity for a first start. If an earlier attempt to join was interrupted, the
 // directory keeps its instance ID, which other members may have recorded. firstState is the digest of
 // --first-state, or empty. ancestors are those of the member's cluster.
-func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string, ancestors []string) error {
-	if err := h.CheckPeerPort(plan); err != nil {
+func (h *Host) Identify(ctx context.Context, plan bootstrap.Plan, joining bool, firstState string, ancestors []string) error {
+	if err := h.checkPeerPort(plan); err != nil {
 		return err
 	}
 
@@ -181,9 +183,11 @@ func (h *Host) Identify(plan bootstrap.Plan, joining bool, firstState string, an
 		Discovery:    config.DiscoveryOf(h.UserConfig),
 		WALDir:       h.Dir.ExternalLog(),
 		Unconfigured: config.PeerSourceOf(h.UserConfig).Flag == "",
+
+		PublishedPorts: h.ID.PublishedPorts, // CheckPorts may have looked them up
 	}
 	h.recorded = h.ID
-	return h.fillURLs()
+	return h.fillURLs(ctx)
 }
 
 // inheritedSuccession returns what a member records when it joins a recovered cluster. It must send the
@@ -207,7 +211,7 @@ func (h *Host) Locate(ctx context.Context, plan bootstrap.Plan, running bootstra
 // Resume lets an existing member keep its name and its URLs, unless new ones are set. It does
 // not apply the defaults of a first start: with them, a member with certificates would serve
 // clients in plaintext.
-func (h *Host) Resume() error {
+func (h *Host) Resume(ctx context.Context) error {
 	if err := cmp.Or(h.CheckAdoption(), h.checkOldPeers()); err != nil {
 		return err
 	}
@@ -241,7 +245,7 @@ func (h *Host) Resume() error {
 		h.Config.ListenPeerURLs = h.UserConfig.ListenPeerURLs
 	}
 	h.Config.ListenClientURLs = h.UserConfig.ListenClientURLs
-	return h.fillURLs()
+	return h.fillURLs(ctx)
 }
 
 // resumesAs returns the name and the peer URLs that the settings give an existing member.
@@ -308,44 +312,4 @@ func (h *Host) CheckSchemes(plan bootstrap.Plan) error {
 		}
 	}
 	return nil
-}
-
-// fillURLs sets the URLs to listen on if they are not set. They have the advertised ports.
-// For clients they are on all interfaces of this host, or only on loopback if only that is
-// advertised.
-func (h *Host) fillURLs() error {
-	fill := func(listen *config.URLs, advertised []string, flag string, network config.Network) error {
-		if len(*listen) > 0 {
-			return nil
-		}
-		parsed, err := config.ParseURLs(strings.Join(advertised, ","))
-		if err != nil {
-			return fmt.Errorf("%s: %w", flag, err)
-		}
-		*listen = config.ListenURLs(parsed, network)
-		return nil
-	}
-
-	if err := fill(&h.Config.ListenPeerURLs, h.ID.PeerURLs, "--initial-advertise-peer-urls", config.LocalNetwork()); err != nil {
-		return err
-	}
-	h.logReachability()
-	return fill(&h.Config.ListenClientURLs, h.ID.ClientURLs, "--advertise-client-urls", config.Network{})
-}
-
-// logReachability logs the peer listen URLs if they were derived from the advertised ones. It warns if the
-// member listens on the network, but advertises only a local address.
-func (h *Host) logReachability() {
-	if len(h.UserConfig.ListenPeerURLs) == 0 && len(h.UserConfig.AdvertisePeerURLs) > 0 {
-		clientHint := "set --listen-client-urls and --advertise-client-urls to serve clients on other hosts"
-		if len(h.UserConfig.ListenClientURLs) > 0 {
-			clientHint = "clients are served on --listen-client-urls"
-		}
-		h.Log.Info().Strs("listen-peer-urls", h.Config.ListenPeerURLs.Strings()).
-			Msg("derived the peer listen URLs from --initial-advertise-peer-urls; " + clientHint)
-	}
-	if config.OnlyLocal(h.ID.PeerURLs) && !slices.ContainsFunc(h.Config.ListenPeerURLs, config.IsLocal) {
-		h.Log.Warn().Strs("peer-urls", h.ID.PeerURLs).
-			Msg("members on other hosts cannot reach this member, because it advertises a local address; set --initial-advertise-peer-urls before you add any")
-	}
 }

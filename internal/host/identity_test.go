@@ -26,7 +26,7 @@ func TestResume_keepsLocalhost(t *testing.T) {
 
 	h.Config.AdvertisePeerURLs = config.MustParseURLs("http://10.0.0.1:2380") // the default with a route
 	h.ID = datadir.Identity{Name: "a", PeerURLs: []string{"http://localhost:2380"}, ClientURLs: []string{"http://localhost:2379"}, Started: true}
-	if err := h.Resume(); err != nil {
+	if err := h.Resume(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
@@ -39,7 +39,7 @@ func TestResume_keepsLocalhost(t *testing.T) {
 
 	// Another spelling of its URL does not count as a move.
 	h.UserConfig.AdvertisePeerURLs = config.MustParseURLs("http://LOCALHOST:2380")
-	if err := h.Resume(); err != nil || !slices.Equal(h.ID.PeerURLs, []string{"http://localhost:2380"}) {
+	if err := h.Resume(t.Context()); err != nil || !slices.Equal(h.ID.PeerURLs, []string{"http://localhost:2380"}) {
 		t.Errorf("advertises %q: %v", h.ID.PeerURLs, err)
 	}
 }

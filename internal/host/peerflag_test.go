@@ -62,6 +62,7 @@ func TestResume_movesOnlyIfFlagChanges(t *testing.T) {
 	} {
 		h, server := publishedHost(t, c.flag)
 		h.ID.PeerFlag = c.before
+		h.ID.PublishedPorts = []string{"2379"}
 		if c.down {
 			_ = server.Close()
 		}
@@ -69,7 +70,7 @@ func TestResume_movesOnlyIfFlagChanges(t *testing.T) {
 		if err := h.CompleteURLs(t.Context(), nil); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.Resume(); err != nil || h.ID.PeerURLs[0] != c.want || h.ID.ClientURLs[0] != namedClient {
+		if err := h.Resume(t.Context()); err != nil || h.ID.PeerURLs[0] != c.want || h.ID.ClientURLs[0] != namedClient {
 			t.Errorf("%s: advertises %q and %q: %v", name, h.ID.PeerURLs, h.ID.ClientURLs, err)
 		}
 		if undecided := c.before == nil && c.down; undecided != (h.ID.PeerFlag == nil) {

@@ -9,8 +9,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
-// CheckPeerPort refuses a first start if discovery has given this host its client port as its peer port.
-func (h *Host) CheckPeerPort(plan bootstrap.Plan) error {
+// checkPeerPort refuses a first start if discovery has given this host its client port as its peer port.
+func (h *Host) checkPeerPort(plan bootstrap.Plan) error {
 	source := config.PeerSourceOf(h.Config)
 	discovered := source.DescribesHost && source.ListsMembers && len(h.UserConfig.AdvertisePeerURLs) == 0
 	if !discovered {
@@ -39,7 +39,7 @@ func (h *Host) CheckPeerPort(plan bootstrap.Plan) error {
 func (h *Host) isClientPort(peer url.URL, advertised config.URLs) bool {
 	listeners := h.Config.ListenClientURLs
 	if len(listeners) == 0 {
-		listeners = config.ListenURLs(advertised, config.Network{})
+		listeners = config.ClientListenURLs(h.Config, advertised)
 	}
 
 	mayBeForwarded := len(h.UserConfig.ListenPeerURLs) > 0
@@ -47,7 +47,7 @@ func (h *Host) isClientPort(peer url.URL, advertised config.URLs) bool {
 		return false
 	}
 
-	peerListener := config.ListenURLs(config.URLs{peer}, config.LocalNetwork())[0]
+	peerListener := config.PeerListenURLs(h.Config, config.URLs{peer}, config.LocalNetwork())[0]
 	return slices.ContainsFunc(listeners, func(u url.URL) bool {
 		overlaps := u.Hostname() == peerListener.Hostname() || config.IsWildcard(u.Hostname()) || config.IsWildcard(peerListener.Hostname())
 		return overlaps && u.Port() == peerListener.Port() && !config.IsSocket(u)

@@ -40,8 +40,9 @@ func TestIdentify_clientPortInDiscovery(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 
+		h.ID.PublishedPorts = []string{"2379", "2380"}
 		plan := bootstrap.Plan{PeerURLs: []string{"http://" + tt.peer}, ClientURLs: []string{"http://" + tt.client}}
-		err = h.Identify(plan, false, "", nil)
+		err = h.Identify(t.Context(), plan, false, "", nil)
 		refusedWithAddress := errors.Is(err, bootstrap.ErrRefused) && strings.Contains(err.Error(), "SRV record lists this host as "+tt.peer)
 		if refusedWithAddress != tt.refused || (err != nil && !refusedWithAddress) {
 			t.Errorf("%s: got %v", name, err)

@@ -84,9 +84,9 @@ func (h *Host) ListenAsRegistered(self bootstrap.Self) error {
 		return err
 	}
 
-	h.Config.ListenPeerURLs = config.ListenURLs(peers, config.LocalNetwork())
+	h.Config.ListenPeerURLs = config.PeerListenURLs(h.Config, peers, config.LocalNetwork())
 	if len(h.UserConfig.ListenClientURLs) == 0 && config.AllSecure(self.ClientURLs) {
-		h.Config.ListenClientURLs = config.ListenURLs(clients, config.Network{})
+		h.Config.ListenClientURLs = config.ClientListenURLs(h.Config, clients)
 	}
 	return nil
 }

@@ -163,7 +163,7 @@ func TestResume_memberOfRegistryStaysOnLocalhost(t *testing.T) {
 		h.SetIdentity(datadir.Identity{Started: true, Name: self.Name, PeerURLs: self.PeerURLs, ClientURLs: self.ClientURLs})
 		h.Fresh = false
 
-		err := h.Resume()
+		err := h.Resume(t.Context())
 		got := fmt.Sprintln(h.ID.Name, h.ID.PeerURLs, h.ID.ClientURLs, h.Config.ListenPeerURLs, h.Config.ListenClientURLs)
 		want := fmt.Sprintln(self.Name, self.PeerURLs, self.ClientURLs, first.ListenPeerURLs, first.ListenClientURLs)
 		if err != nil || got != want || strings.Count(got, "localhost")+strings.Count(got, "127.0.0.1") != 4 {
@@ -177,7 +177,7 @@ func TestResume_restoredHostOfRegistryServesAtItsAddress(t *testing.T) {
 	h.SetIdentity(datadir.Identity{Instance: "a" + datadir.OriginMark + "b", Name: "m1", PeerURLs: []string{"https://203.0.113.77:2380"}})
 	h.Fresh = false
 
-	err := h.Resume()
+	err := h.Resume(t.Context())
 	if got := strings.Join(h.ID.ClientURLs, ","); err != nil || got != "https://203.0.113.77:2379" {
 		t.Errorf("advertises %s, %v", got, err)
 	}

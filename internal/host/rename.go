@@ -83,28 +83,35 @@ func (h *Host) PublishedNames(ctx context.Context, peerURLs []string) (names []s
 		return nil
 	}
 
-	ownAddrs := h.addressesOf(ctx, peerURLs...)
-	ownAddrs = append(ownAddrs, h.clientInterfaces()...)
-	for _, text := range found.TLS[:min(len(found.TLS), bootstrap.MaxPeers)] {
-		u, err := url.Parse(text)
-		if err != nil {
-			continue
-		}
-		listens := slices.ContainsFunc(h.Config.ListenClientURLs, func(l url.URL) bool { return l.Port() == u.Port() })
-		if listens && overlap(h.addressesOf(ctx, text), ownAddrs) {
-			names = append(names, u.Hostname())
-		}
+	for _, record := range h.ownRecords(ctx, found.TLS, peerURLs, h.Config.ListenClientURLs) {
+		names = append(names, record.Hostname())
 	}
-
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// clientInterfaces returns the addresses at which this member listens for clients, without loopback.
-func (h *Host) clientInterfaces() []netip.Addr {
+// ownRecords returns the URLs of those SRV records that lead to the client listeners of the member with peerURLs.
+func (h *Host) ownRecords(ctx context.Context, records, peerURLs []string, listeners config.URLs) (own config.URLs) {
+	ownAddrs := h.addressesOf(ctx, peerURLs...)
+	ownAddrs = append(ownAddrs, interfacesOf(listeners)...)
+	for _, text := range records[:min(len(records), bootstrap.MaxPeers)] {
+		u, err := url.Parse(text)
+		if err != nil {
+			continue
+		}
+		listens := slices.ContainsFunc(listeners, func(l url.URL) bool { return l.Port() == u.Port() })
+		if listens && overlap(h.addressesOf(ctx, text), ownAddrs) {
+			own = append(own, *u)
+		}
+	}
+	return own
+}
+
+// interfacesOf returns the addresses of this host that listeners cover, without loopback.
+func interfacesOf(listeners config.URLs) []netip.Addr {
 	return slices.DeleteFunc(config.LocalNetwork().Addrs, func(addr netip.Addr) bool {
 		covers := func(u url.URL) bool { return config.IsWildcard(u.Hostname()) || u.Hostname() == addr.String() }
-		return addr.IsLoopback() || !slices.ContainsFunc(h.Config.ListenClientURLs, covers)
+		return addr.IsLoopback() || !slices.ContainsFunc(listeners, covers)
 	})
 }
 

@@ -28,7 +28,7 @@ func (h *Host) PrepareResume(ctx context.Context, waiting func(string)) (start.E
 		return e, h.surveyOnce(ctx, &e, SurveyOptions{})
 	}
 	if err == nil {
-		err = h.Resume()
+		err = h.Resume(ctx)
 	}
 	if err != nil {
 		return start.Evidence{}, err

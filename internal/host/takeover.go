@@ -9,6 +9,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/takeover"
 )
 
@@ -40,17 +41,31 @@ type TakeOverOptions struct {
 func (h *Host) TakeOver(ctx context.Context, o TakeOverOptions) error {
 	x := &exchange{h: h, o: o}
 	defer x.close() // the member keeps reporting while it converts
-	decide := func(self takeover.Report, authentication bool) (takeover.Step, error) {
+	decide := func(id datadir.Identity, authentication bool) (takeover.Step, error) {
 		if !authentication && h.RequiresAuthentication() {
 			return takeover.Step{}, fmt.Errorf("--first-state and ETCD_ROOT_PASSWORD apply only to a new cluster, and the etcd in --data-dir %q has authentication disabled. "+
 				"The directory is unchanged: enable authentication with etcd first, or remove the setting", h.Dir.Path)
 		}
+		if err := h.checkEtcdPorts(ctx, id); err != nil {
+			return takeover.Step{}, err
+		}
+
+		self := id.TakeoverReport()
 		if err := x.open(ctx, self); err != nil {
 			return takeover.Step{}, err
 		}
 		return x.decide(ctx, self)
 	}
 	return h.Dir.TakeOver(h.Config.InitialClusterToken, h.UserConfig.AdvertisePeerURLs.Strings(), h.Log, decide)
+}
+
+// checkEtcdPorts refuses the ports that the converted member would refuse, while etcd can still start from its directory.
+func (h *Host) checkEtcdPorts(ctx context.Context, id datadir.Identity) error {
+	if urls := h.UserConfig.AdvertiseClientURLs; len(urls) > 0 {
+		id.ClientURLs = urls.Strings()
+	}
+	_, _, err := h.deriveListenURLs(ctx, id.Plan())
+	return err
 }
 
 // RequiresAuthentication reports whether the settings ask for it, and nothing else keeps anonymous clients out.

@@ -76,7 +76,7 @@ func (x *exchange) listen(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("--initial-advertise-peer-urls: %w", err)
 		}
-		urls = config.ListenURLs(advertised, config.LocalNetwork())
+		urls = config.PeerListenURLs(x.h.Config, advertised, config.LocalNetwork())
 	}
 
 	listeners, err := x.o.Listen(ctx, urls)

@@ -13,7 +13,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 )
 
-// Defaults says whose default data directory a program creates.
+// Defaults says whose defaults a program has: for the data directory, and for those of config.AsEtcd.
 type Defaults int
 
 // The defaults follow the name under which the binary runs.

@@ -66,6 +66,10 @@ func New(flags []Given, environ []string) (*Settings, error) {
 // Read is like New, but continues after input that it refuses. The caller must check Refusals.
 func Read(flags []Given, environ []string, defaults Defaults) *Settings {
 	s := &Settings{Config: daemon.NewConfig(), given: map[string]string{}}
+	if defaults == EtcdDefaults {
+		s.Config = config.AsEtcd(s.Config)
+	}
+
 	environ = slices.DeleteFunc(slices.Clone(environ), globals.ServiceVariable.MatchString)
 	if err := s.read(flags, environ); err != nil {
 		s.refuse(err) // the file is unusable, so no setting is known
@@ -79,6 +83,7 @@ func Read(flags []Given, environ []string, defaults Defaults) *Settings {
 	s.refuse(s.chooseDirectory(defaults))
 	s.refuse(s.checkIgnoredBootstrap())
 	s.refuse(s.checkV2(environ))
+	s.noteEmptyDiscovery()
 	s.adjust()
 
 	if len(s.noopFlags) > 0 {
@@ -227,7 +232,7 @@ func lookupEnv(environ []string, flag string) (value, key string, err error) {
 		switch v := getenv(environ, k); {
 		case v == "" || v == value:
 		case value != "":
-			return "", "", fmt.Errorf("%s=%q and %s=%q conflict: unset one of them", key, value, k, v)
+			return "", "", fmt.Errorf("%s=%q and %s=%q conflict: unset one of them", key, config.PublicValue(flag, value), k, config.PublicValue(flag, v))
 		default:
 			value = v
 			key = k

@@ -74,13 +74,8 @@ func (c Config) checkDiscoveryDNS() error {
 
 // execPeers is the source for --discovery-exec: the output of a command.
 var execPeers = PeerSource{
-	Flag: "discovery-exec",
-	value: func(c Config) string {
-		if strings.TrimSpace(c.DiscoveryExec) == "" {
-			return ""
-		}
-		return "COMMAND" // it may contain credentials
-	},
+	Flag:  "discovery-exec",
+	value: func(c Config) string { return strings.TrimSpace(c.DiscoveryExec) },
 	Open: func(c Config, r *dnssrv.Resolver, _ bool) (bootstrap.Source, error) {
 		return addressSource(c, r, "discovery-exec", peerlist.Command(c.DiscoveryExec)), nil
 	},
@@ -111,5 +106,5 @@ func ClientURLsAt(c Config, host string) []string {
 	if len(c.ListenClientURLs) > 0 {
 		return c.ListenClientURLs.Strings()
 	}
-	return []string{DefaultScheme(c.ClientTLS, c.builtInForClients()) + "://" + net.JoinHostPort(host, "2379")}
+	return []string{DefaultScheme(c.ClientTLS, c.builtInForClients()) + "://" + net.JoinHostPort(host, defaultClientPort)}
 }

@@ -38,7 +38,7 @@ func TestConfig_autopilot(t *testing.T) {
 		{func(c *Config) { c.DiscoveryDNS = name + "," + name }, "is not a DNS name"},
 		{func(c *Config) { c.DiscoveryDNS = name + ":65536" }, "is not a DNS name"},
 		{func(c *Config) { c.DiscoverySRVServer = "10.0.0.2" }, "is not host:port"},
-		{func(c *Config) { c.DiscoveryExec = "list --token hunter2" }, `--discovery-exec "COMMAND"`},
+		{func(c *Config) { c.DiscoveryExec = "list --token hunter2" }, `--discovery-exec "***"`},
 	} {
 		c := NewConfig()
 		c.DataDir = filepath.Join(t.TempDir(), "data")

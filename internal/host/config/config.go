@@ -128,6 +128,8 @@ type Config struct {
 	reread  func() (Config, error) // see WithReread
 	emptied bool                   // see AsEmptied
 	source  *source                // see WithSource
+	asEtcd  bool                   // see AsEtcd
+	empty   EmptyDiscovery         // see WithEmptyDiscovery
 	// JoinTokenFile lets a host without the secret join a running cluster, once. Join has peer
 	// URLs of members to ask before those in the file.
 	JoinTokenFile string
@@ -403,6 +405,16 @@ func StateFileBound(c Config) int64 {
 	return max(c.QuotaBackendBytes, minFileBound)
 }
 
+// AsEtcd returns c for a binary that runs under the name etcd. Its plaintext ports and its history then have etcd's
+// defaults.
+func AsEtcd(c Config) Config {
+	c.asEtcd = true
+	return c
+}
+
+// RunsAsEtcd reports whether c comes from AsEtcd.
+func RunsAsEtcd(c Config) bool { return c.asEtcd }
+
 // RequestTimeout bounds a client request from its proposal to its response.
 func (c Config) RequestTimeout() time.Duration { return member.RequestTimeout(c.ElectionTimeout) }
 
@@ -426,13 +438,13 @@ func (c Config) withDefaults(host Network) Config {
 
 	c.Name = cmp.Or(c.Name, DefaultName)
 	if len(c.ListenPeerURLs) == 0 {
-		c.ListenPeerURLs = ListenURLs(c.AdvertisePeerURLs, host)
+		c.ListenPeerURLs = PeerListenURLs(c, c.AdvertisePeerURLs, host)
 	}
 	if len(c.ListenPeerURLs) == 0 {
-		c.ListenPeerURLs = localhostURLs(DefaultScheme(c.PeerTLS, c.builtInForPeers()), "2380")
+		c.ListenPeerURLs = localhostURLs(DefaultScheme(c.PeerTLS, c.builtInForPeers()), defaultPeerPort)
 	}
 	if len(c.ListenClientURLs) == 0 {
-		c.ListenClientURLs = localhostURLs(DefaultScheme(c.ClientTLS, c.builtInForClients()), "2379")
+		c.ListenClientURLs = localhostURLs(DefaultScheme(c.ClientTLS, c.builtInForClients()), defaultClientPort)
 	}
 
 	// "Every address" does not say how others reach this member. If --initial-cluster does, use

@@ -15,6 +15,12 @@ import (
 
 // If only one is set of the URLs to listen on and to advertise, the other follows from it.
 
+// The ports at which etcd listens by default.
+const (
+	defaultClientPort = "2379"
+	defaultPeerPort   = "2380"
+)
+
 // Network has the facts about this host's network that the defaults need.
 type Network struct {
 	// DefaultAddr is the address at which other hosts reach this one: that of the default route.
@@ -122,9 +128,30 @@ func AdvertiseURLs(u URLs, h Network) URLs {
 	return slices.Compact(out)
 }
 
-// ListenURLs returns the URLs to listen on if only those to advertise are set. An advertised
+// PeerListenURLs returns where a member without --listen-peer-urls listens for its peers.
+func PeerListenURLs(c Config, advertised URLs, h Network) URLs {
+	return listenURLs(c.keepPlaintextLocal(advertised, defaultPeerPort), h)
+}
+
+// ClientListenURLs returns where a member without --listen-client-urls listens for clients. Unlike the peer port, that
+// is never a single address of the network, so that commands on the host reach it at localhost.
+func ClientListenURLs(c Config, advertised URLs) URLs {
+	return listenURLs(c.keepPlaintextLocal(advertised, defaultClientPort), Network{})
+}
+
+// keepPlaintextLocal replaces the http URLs with etcd's default, if the member runs as etcd and one of them is
+// beyond loopback. etcd opens only what a listen flag names, so that URL may be a proxy that checks the clients.
+func (c Config) keepPlaintextLocal(advertised URLs, port string) URLs {
+	if !c.asEtcd || !slices.ContainsFunc(advertised, IsExposed) {
+		return advertised
+	}
+	others := slices.DeleteFunc(slices.Clone(advertised), func(v url.URL) bool { return v.Scheme == "http" })
+	return append(others, localhostURLs("http", port)...)
+}
+
+// listenURLs returns the URLs to listen on if only those to advertise are set. An advertised
 // address of this host stays. Any other becomes a wildcard address, with the same port.
-func ListenURLs(u URLs, h Network) URLs {
+func listenURLs(u URLs, h Network) URLs {
 	wildcardPorts := map[string]bool{} // by port
 	out := slices.Clone(u)
 	for i, v := range out {

@@ -19,7 +19,7 @@ import (
 // row in peerSources.
 type PeerSource struct {
 	Flag  string
-	value func(Config) string // value of the flag; empty: the source is not chosen
+	value func(Config) string // value of the flag, which may be secret; empty: the source is not chosen
 	// hint completes the error for an option without the flag.
 	hint    string
 	options []sourceOption
@@ -64,6 +64,31 @@ func PeerSourceOf(c Config) PeerSource {
 	return PeerSource{}
 }
 
+// DiscoveryFlags returns the flags of the sources that discover the peers.
+func DiscoveryFlags() (flags []string) {
+	for _, s := range peerSources {
+		if strings.HasPrefix(s.Flag, "discovery") {
+			flags = append(flags, s.Flag)
+		}
+	}
+	return flags
+}
+
+// EmptyDiscovery has those of DiscoveryFlags that are present without a value, in settings that choose no source.
+type EmptyDiscovery struct {
+	// Flags are on the command line. Placeholders are variables or keys, which etcd's sample files leave empty.
+	Flags, Placeholders []string
+}
+
+// WithEmptyDiscovery returns c with its empty discovery settings, which its fields cannot tell from absent ones.
+func WithEmptyDiscovery(c Config, empty EmptyDiscovery) Config {
+	c.empty = empty
+	return c
+}
+
+// EmptyDiscoveryOf returns what WithEmptyDiscovery has set.
+func EmptyDiscoveryOf(c Config) EmptyDiscovery { return c.empty }
+
 // RegistersFromHost reports whether a new member may take its name and URLs from its host when it registers. That
 // opens its ports to the network, so only the built-in CA may decide who connects.
 func RegistersFromHost(c Config) bool {
@@ -94,7 +119,7 @@ func (c Config) validatePeerSource() error {
 		// With autopilot, the holder of a token needs discovery too, because it may become the leader.
 		combinable := s.Flag == tokenPeers.Flag && c.Autopilot
 		if v := s.value(c); v != "" && !combinable {
-			chosen = append(chosen, fmt.Sprintf("--%s %q", s.Flag, v))
+			chosen = append(chosen, fmt.Sprintf("--%s %q", s.Flag, PublicValue(s.Flag, v)))
 		}
 	}
 	if len(chosen) > 1 {

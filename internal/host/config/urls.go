@@ -218,3 +218,6 @@ func IsLocal(v url.URL) bool {
 	loopbackIP := err == nil && ip.IsLoopback()
 	return v.Hostname() == "localhost" || loopbackIP || IsSocket(v)
 }
+
+// IsExposed reports whether other hosts can reach a URL in plaintext.
+func IsExposed(v url.URL) bool { return v.Scheme == "http" && !IsLocal(v) }

@@ -96,6 +96,9 @@ type Identity struct {
 	// until the next start.
 	MovedTo   string `json:"moved_to,omitempty"`
 	MovedFrom string `json:"moved_from,omitempty"`
+	// PublishedPorts are the plaintext client ports for which this host has had an SRV record. With them, a restart
+	// does not depend on DNS.
+	PublishedPorts []string `json:"published_ports,omitempty"`
 	// LeavesPlaintext: the member changed from http to https, and others may not have done so
 	// yet.
 	LeavesPlaintext bool `json:"leaves_plaintext,omitempty"`

@@ -47,9 +47,9 @@ func (d *Dir) NeedsTakeOver() bool {
 //
 // token and advertised are --initial-cluster-token and --initial-advertise-peer-urls.
 //
-// Before it converts anything, it passes this member's report and whether etcd has authentication enabled to
+// Before it converts anything, it passes this member's identity and whether etcd has authentication enabled to
 // decide, which returns Convert, Adopt or an error. etcd's files stay locked meanwhile.
-func (d *Dir) TakeOver(token string, advertised []string, log zerolog.Logger, decide func(self takeover.Report, authentication bool) (takeover.Step, error)) error {
+func (d *Dir) TakeOver(token string, advertised []string, log zerolog.Logger, decide func(id Identity, authentication bool) (takeover.Step, error)) error {
 	if !d.NeedsTakeOver() {
 		return nil
 	}
@@ -73,7 +73,7 @@ func (d *Dir) TakeOver(token string, advertised []string, log zerolog.Logger, de
 	d.step("opened")
 
 	id := identityOfEtcd(etcd, token, advertised)
-	step, err := decide(id.TakeoverReport(), etcd.Authentication)
+	step, err := decide(id, etcd.Authentication)
 	if err != nil {
 		return err
 	}

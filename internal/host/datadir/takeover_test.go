@@ -59,7 +59,8 @@ func takeOverDirWith(t *testing.T, step takeover.Step, dir, wal string, onStep f
 	defer d.Close() //nolint:errcheck // of a test
 
 	d.OnStep = onStep
-	decide := func(self takeover.Report, _ bool) (takeover.Step, error) {
+	decide := func(id Identity, _ bool) (takeover.Step, error) {
+		self := id.TakeoverReport()
 		step.Members = self.Members
 		return step, nil
 	}

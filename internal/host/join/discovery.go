@@ -1,7 +1,6 @@
 package join
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,12 +78,15 @@ func (c *Candidate) fixedPlan(ctx context.Context) (bootstrap.Plan, error) {
 	if err != nil {
 		return bootstrap.Plan{}, err
 	}
-	return plan, c.checkURLs(plan)
+	return plan, c.checkURLs(ctx, plan)
 }
 
-// checkURLs refuses a plan whose peer URLs do not fit the TLS settings or the client ports.
-func (c *Candidate) checkURLs(plan bootstrap.Plan) error {
-	return cmp.Or(c.h.CheckSchemes(plan), c.h.CheckPeerPort(plan))
+// checkURLs refuses a plan whose URLs do not fit the TLS settings or the ports.
+func (c *Candidate) checkURLs(ctx context.Context, plan bootstrap.Plan) error {
+	if err := c.h.CheckSchemes(plan); err != nil {
+		return err
+	}
+	return c.h.CheckPorts(ctx, plan)
 }
 
 // prepareConsent waits until discovery lists this host, and gives it a ticket for that name and those URLs.
@@ -92,7 +94,7 @@ func (c *Candidate) prepareConsent(ctx context.Context) error {
 	if err := c.awaitListing(ctx); err != nil {
 		return err
 	}
-	return c.resumeTicket()
+	return c.resumeTicket(ctx)
 }
 
 // awaitListing waits until the watcher lists this host, and takes its entry.
@@ -126,10 +128,10 @@ func (c *Candidate) awaitListing(ctx context.Context) error {
 }
 
 // resumeTicket continues the record of formation in the data directory, or begins one, and saves it.
-func (c *Candidate) resumeTicket() error {
+func (c *Candidate) resumeTicket(ctx context.Context) error {
 	own := c.ownPlan()
 	own.Members = []bootstrap.Member{{Name: own.Name, PeerURLs: own.PeerURLs}}
-	if err := c.checkURLs(own); err != nil {
+	if err := c.checkURLs(ctx, own); err != nil {
 		return err
 	}
 

@@ -28,7 +28,7 @@ func (c *Candidate) initFounder(ctx context.Context, step start.Step) error {
 					`or restore a backup with "conclave restore" on each host`)
 		}
 	}
-	return c.h.Identify(plan, false, c.o.FirstState, ancestors)
+	return c.h.Identify(ctx, plan, false, c.o.FirstState, ancestors)
 }
 
 // foundingPlan returns the new cluster: the fixed list of members, or the founders that have consented.
@@ -72,7 +72,7 @@ func (c *Candidate) join(ctx context.Context, peer start.Peer) (witnesses []uint
 
 	c.h.Log.Info().Str("cluster-id", hex(plan.ClusterID)).Str("member-id", hex(plan.Self)).Str("members", plan.Canonical()).
 		Msg("joining a running cluster")
-	return witnesses, c.h.Identify(plan, true, "", peer.Ancestors)
+	return witnesses, c.h.Identify(ctx, plan, true, "", peer.Ancestors)
 }
 
 // wipeRemovedMember deletes the files of a removed member, and keeps no copy. The new member gets everything

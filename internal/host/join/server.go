@@ -69,7 +69,7 @@ func (c *Candidate) listenURLs() (config.URLs, error) {
 		network = config.LocalNetwork()
 	}
 	urls, err := config.ParseURLs(c.record.URLs())
-	return config.ListenURLs(urls, network), err
+	return config.PeerListenURLs(cfg, urls, network), err
 }
 
 // listen answers requests on the peer port until stop is called.

@@ -53,7 +53,7 @@ func (c *Candidate) joinByToken(ctx context.Context, joined *conclavepb.JoinResp
 
 	c.h.Log.Info().Str("cluster-id", hex(plan.ClusterID)).Str("member-id", hex(plan.Self)).Str("members", plan.Canonical()).
 		Msg("joining a running cluster with a join token")
-	return out, c.h.Identify(plan, true, "", nil)
+	return out, c.h.Identify(ctx, plan, true, "", nil)
 }
 
 // useToken gets this member's identity and certificates for a token.

@@ -95,7 +95,7 @@ func (d *dryRun) discoverPeers(ctx context.Context) (doctor.Peers, error) {
 
 	switch {
 	case err == nil:
-		return doctor.Peers{Plan: plan}, h.Identify(plan, joining, "", nil)
+		return doctor.Peers{Plan: plan}, h.Identify(ctx, plan, joining, "", nil)
 	case isRegistry && recorder.err == nil: // this member registers when it starts
 		return partialPeers(recorder.answer, self, missing), nil
 	case errors.Is(err, bootstrap.ErrRefused):

@@ -66,7 +66,7 @@ func (d *dryRun) resume(ctx context.Context, id datadir.Identity) (doctor.Peers,
 
 	d.urlsErr = d.completeURLs(ctx)
 	ownURLs := h.ID.PeerURLs // a running member has these, even if the settings have new ones
-	resumeErr := h.Resume()
+	resumeErr := h.Resume(ctx)
 
 	plan := h.ID.Plan()
 	plan.Secure = config.AllSecure(plan.PeerURLs)

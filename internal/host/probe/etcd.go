@@ -78,7 +78,7 @@ func (d *dryRun) etcdPeers(ctx context.Context) (doctor.Peers, error) {
 
 	h.SetIdentity(etcd.Identity(h.Config.InitialClusterToken, h.UserConfig.AdvertisePeerURLs.Strings()))
 	h.Fresh = false
-	d.etcd.resumeErr = h.Resume()
+	d.etcd.resumeErr = h.Resume(ctx)
 
 	plan := h.ID.Plan()
 	plan.Members = d.withNames(etcd.Members)

@@ -9,7 +9,7 @@ type rule func(Evidence) Step
 
 // localRules come first in every situation, and need nothing from other hosts; see local.go and record.go.
 var localRules = []rule{
-	takeOver, removedEarlier, supersededEarlier, misplacedLog, lostData, foundedEmpty,
+	takeOver, removedEarlier, supersededEarlier, misplacedLog, lostData, foundedEmpty, emptyDiscovery, forgottenSecret,
 	anotherMember, foreignLog, foreignDatabase, leftBehind, replacedCluster, rolledBack,
 }
 

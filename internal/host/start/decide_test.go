@@ -110,6 +110,15 @@ var localDecisions = []decisionCase{
 	{"recovery of a removed member", recovering, func(e *Evidence) { e.Dir.Content, e.Settings.Auto = Removed, true }, Refuse, WasRemoved, SetAside},
 	{"database and log lost", member, func(e *Evidence) { e.Dir.Content = Lost }, Refuse, WrongData, SetAside},
 	{"restore into a founder's directory", member, func(e *Evidence) { e.Dir.Content, e.Settings.Restore = Founding, true }, Refuse, WrongData, FixSettings},
+	{"empty discovery flag", emptyHost, func(e *Evidence) { e.Settings.EmptyDiscovery = []string{"discovery"} }, Refuse, NoDiscovery, FixSettings},
+	{"empty discovery flag of a member", member, func(e *Evidence) { e.Settings.EmptyDiscovery = []string{"discovery"} }, Resume, "", 0},
+	{"empty key of a sample file", emptyHost, func(e *Evidence) { e.Settings.EmptyPlaceholders = []string{"discovery"} }, Form, "", 0},
+	{"empty key on one of several hosts", emptyHost, func(e *Evidence) {
+		e.Settings.EmptyPlaceholders = []string{"discovery"}
+		e.Settings.ExpectsPeers = true
+	}, Refuse, NoDiscovery, FixSettings},
+	{"forgotten secret", emptyHost, func(e *Evidence) { e.Settings.UnprotectedDiscovery = "discovery-dns" }, Refuse, NoSecret, FixSettings},
+	{"member without a secret", member, func(e *Evidence) { e.Settings.UnprotectedDiscovery = "discovery-dns" }, Resume, "", 0},
 }
 
 var bootstrapDecisions = []decisionCase{

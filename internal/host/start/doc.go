@@ -18,6 +18,7 @@
 //   - A copy of a member stops, and the original does not. The copy cannot start until the cluster accepts it.
 //   - A forgotten flag hides neither a running cluster from a recovery, nor a data directory from
 //     the founders. It does not return a member to an older directory either.
+//   - An empty discovery setting does not form a cluster on each host, and a forgotten secret does not form an open one.
 //   - A member runs only with its own database and log. A file that cannot be read is left to the repair.
 //   - A member that was rolled back never runs. Autopilot replaces it only if the cluster has all its commits.
 //   - Every wait and refusal has remedies that discard no data.

@@ -49,6 +49,14 @@ type Settings struct {
 	JoinToken bool
 	// OwnCertificates: the peers use the operator's certificates, and not the built-in CA.
 	OwnCertificates bool
+	// EmptyDiscovery are the discovery flags that have no value, if the host has no other source of peers.
+	// EmptyPlaceholders are the same for variables and keys.
+	EmptyDiscovery, EmptyPlaceholders []string
+	// ExpectsPeers: the host has a cluster secret, or advertises a peer URL beyond loopback.
+	ExpectsPeers bool
+	// UnprotectedDiscovery is the flag of a source that lists only addresses, if no setting provides certificates
+	// or asks for plaintext. DefaultSecret is where a start looks for the cluster secret.
+	UnprotectedDiscovery, DefaultSecret string
 	// Restore is set by --restore-from or a Request, and RestoreIncarnation by --restore-incarnation.
 	Restore, RestoreIncarnation bool
 	// Request is the restore request, or nil. Existing, Auto and Restore already reflect it.

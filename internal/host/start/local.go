@@ -62,6 +62,42 @@ func foundedEmpty(e Evidence) Step {
 		or(FixSettings, "otherwise start without --restore-from").refuse()
 }
 
+// emptyDiscovery refuses a discovery setting whose value got lost, as after a failed command in a script. Each host
+// would form its own cluster. etcd's sample files have empty variables and keys, so those count only if other
+// settings suggest that there are several hosts.
+func emptyDiscovery(e Evidence) Step {
+	s := e.Settings
+	empty := s.EmptyDiscovery
+	if s.ExpectsPeers {
+		empty = slices.Concat(empty, s.EmptyPlaceholders)
+	}
+	if len(empty) == 0 || !e.startsEmpty() {
+		return Step{}
+	}
+
+	return newProblem(NoDiscovery, "--%s is empty, so this host would form a separate cluster", strings.Join(empty, " or --")).
+		or(FixSettings, "set the value, and check the command or variable that provides it").
+		or(FixSettings, "for a single-member cluster, remove each empty discovery flag, variable and key").refuse()
+}
+
+// forgottenSecret keeps hosts from forming a cluster that is open to everybody. The other sources of peers have URLs,
+// whose scheme says whether that is intended.
+func forgottenSecret(e Evidence) Step {
+	s := e.Settings
+	if s.UnprotectedDiscovery == "" || !e.startsEmpty() {
+		return Step{}
+	}
+
+	return newProblem(NoSecret, "--%s would start a member without TLS, because this host has no cluster secret", s.UnprotectedDiscovery).
+		or(FixSettings, "copy the cluster's secret to %s, or set --cluster-secret-file", s.DefaultSecret).
+		or(FixSettings, "to give everybody on the network full access instead, set --listen-peer-urls and --listen-client-urls to http URLs").refuse()
+}
+
+// startsEmpty reports whether the host is starting, and its data directory has no trace of a member.
+func (e Evidence) startsEmpty() bool {
+	return e.Dir.Content == Empty && e.Running == nil && e.Recovery == nil
+}
+
 // anotherMember refuses settings that have both the name and an address of another member, as after two volumes
 // were swapped. One of the two is not enough, because members can be renamed, and can exchange their addresses.
 func anotherMember(e Evidence) Step {

@@ -73,6 +73,8 @@ var unmodeledRules = map[string]string{
 	"awaitTakeOver":    "etcd's files",
 	"keepEtcdFiles":    "etcd's files",
 	"foundedEmpty":     "a crash between the writes of a first start",
+	"emptyDiscovery":   "settings without a value",
+	"forgottenSecret":  "certificates",
 	"useToken":         "join tokens",
 	"explainRejection": "certificates",
 	"unresolved":       "DNS",

@@ -43,12 +43,13 @@ const (
 	OtherCluster  Cause = "other-cluster"   // another cluster is where this one should be
 	Disagreement  Cause = "disagreement"    // the other founders have refused this host
 	WrongData     Cause = "wrong-data"      // the data directory does not match the settings
+	NoSecret      Cause = "no-secret"       // the host has no certificates, and was not told to use plaintext
 	WasRemoved    Cause = "removed"         // the cluster has removed the member
 	Rejected      Cause = "rejected"        // the other hosts do not accept the member's certificate
 	Superseded    Cause = "superseded"      // the cluster was recovered without the member
 	Copy          Cause = "copy"            // another process runs as the same member
 	Unlisted      Cause = "unlisted-voter"  // discovery omits a voter
-	NoDiscovery   Cause = "no-discovery"    // discovery fails, or its flag is missing
+	NoDiscovery   Cause = "no-discovery"    // discovery fails, or its flag is missing or empty
 	HasQuorum     Cause = "has-quorum"      // the cluster needs no recovery
 	OnlyVoter     Cause = "only-voter"      // the same, because the member is its only voter
 	NewerSurvivor Cause = "newer-survivor"  // another member has more of the log
