@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,8 @@ const (
 	earlyCheckInterval = time.Second
 	// measurePauseFactor is the pause after a measurement that led to nothing, as a multiple of its duration.
 	measurePauseFactor = 10
+	// defaultNoticePeriod is how long an early compaction is reported if no retention period bounds that.
+	defaultNoticePeriod = time.Hour
 )
 
 // earlyCompactor compacts before the retention period has passed if history nearly fills the quota. Package
@@ -182,15 +185,16 @@ func (e *earlyCompactor) notices() []*conclavepb.Notice {
 	times := view.LookupTimes(&conclavepb.LookupRequest{Revisions: []int64{compacted}}, time.Now().Unix())
 	written := times.GetTimes()[0]
 
+	period := cmp.Or(e.m.cfg.Compaction.Period, defaultNoticePeriod)
 	evidence := retention.Evidence{
 		Automatic: view.KV.AutoCompacted(),
 		Kept:      time.Since(time.Unix(written, 0)),
-		Period:    e.m.cfg.Compaction.Period,
+		Period:    period,
 		Used:      e.m.usedBytes(),
 		Quota:     e.m.quota(),
 	}
 	last := e.last.Load()
-	recent := last != nil && time.Since(*last) < e.m.cfg.Compaction.Period
+	recent := last != nil && time.Since(*last) < period
 	if !recent && !evidence.Early() {
 		return nil
 	}

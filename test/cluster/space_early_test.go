@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
@@ -157,6 +158,20 @@ func TestEarlyCompaction_keepsFiveMinutesAndReports(t *testing.T) {
 		if found := fmt.Sprint(noticesOf(runDoctor(t, c.Members[0].Config()))); strings.Contains(found, "compacted early") {
 			t.Errorf("after an hour: %s", found)
 		}
+	})
+}
+
+func TestEarlyCompaction_isTheOnlyOneAsEtcd(t *testing.T) {
+	testcluster.Run(t, func(t *testing.T) {
+		c := startQuotaCluster(t, 1, func(_ int, cfg *daemon.Config) {
+			*cfg = config.AsEtcd(*cfg)
+		})
+		c.overwrite(3, time.Second)
+		time.Sleep(75 * time.Minute)
+		c.wantAllHistory()
+
+		c.overwrite(120, 5*time.Second)
+		c.wantWarning()
 	})
 }
 

@@ -148,7 +148,7 @@ func limitFlags() []Flag {
 		numberFlag("bootstrap-defrag-threshold-megabytes", "defragment at startup if at least this many MiB of the database are unused; 0 disables it", func(c *daemon.Config) *uint { return &c.DefragAtStart }),
 		textFlag("auto-compaction-mode", "compaction mode: periodic, or revision to retain a number of revisions", func(c *daemon.Config) *string { return &c.AutoCompactionMode }),
 		textFlag("auto-compaction-retention", "history to retain: hours, a duration, or a number of revisions; 0 retains all", func(c *daemon.Config) *string { return &c.AutoCompactionRetention }).
-			withDefaultText("1h, or less if history nearly fills the quota"),
+			withDefaultText("1h, or all under the name etcd; less if history nearly fills the quota"),
 		numberFlag("compaction-batch-limit", "maximum number of revisions removed in one compaction batch; 0 sizes batches automatically", func(c *daemon.Config) *uint { return &c.CompactionBatchLimit }).orNegative(),
 		durationFlag("compaction-sleep-interval", "pause between compaction batches; 0 interleaves them with writes", func(c *daemon.Config) *time.Duration { return &c.CompactionSleepInterval }),
 		numberFlag("snapshot-count", "number of log entries after which the log is truncated", func(c *daemon.Config) *uint64 { return &c.SnapshotCount }),

@@ -38,6 +38,8 @@ func Compaction(c Config) (keep member.Compaction, err error) {
 	switch {
 	case mode != compactPeriodic && mode != compactRevision:
 		return keep, fmt.Errorf("--auto-compaction-mode %q: use periodic or revision", mode)
+	case c.asEtcd && c.AutoCompactionRetention == "" && mode == compactPeriodic:
+		return keep, nil // etcd's clients may rely on all history, so only an early compaction removes any
 	case isNumber && number < 0:
 		return keep, fmt.Errorf("--auto-compaction-retention %q must not be negative; 0 turns compaction off", text)
 	case mode == compactRevision && !isNumber:
