@@ -116,6 +116,15 @@ func (r *report) obtained(o Obtained) {
 		f.Commands = []string{command("cert", "revoke", "--issued-by", o.User)}
 	}
 	r.leftByRevocation(o)
+
+	if len(o.JoinTokens) > 0 {
+		f := r.addForUser(o.User, KindObtained, "created join tokens that can still be used")
+		f.Advice = "To revoke them, run:"
+		f.Surprise = true
+		for _, t := range o.JoinTokens {
+			f.Commands = append(f.Commands, command("join-token", "revoke", fmt.Sprintf("%x", t.GetId())))
+		}
+	}
 }
 
 // leftByRevocation reports what cert revoke --issued-by does not revoke.
@@ -136,15 +145,6 @@ func (r *report) leftByRevocation(o Obtained) {
 		f.Surprise = true
 		f.Advice = "To revoke one, first replace it if it is in use, and then run:"
 		f.Commands = []string{command("cert", "revoke", "--only", "SERIAL")}
-	}
-
-	if len(o.JoinTokens) > 0 {
-		f := r.addForUser(o.User, KindObtained, "created join tokens that can still be used")
-		f.Advice = "To revoke them, run:"
-		f.Surprise = true
-		for _, t := range o.JoinTokens {
-			f.Commands = append(f.Commands, command("join-token", "revoke", fmt.Sprintf("%x", t.GetId())))
-		}
 	}
 }
 

@@ -72,8 +72,8 @@ func TestObtainedBy_sparesWhatTheCallerIssuedBeforeARenewal(t *testing.T) {
 		issued("4", "app", "carol", "2"),   // replaces 3
 		issued("5", "carol", "carol", "2"), // the caller's
 	}
-	if revoke, _ := s.ObtainedBy("dave", "5"); len(revoke) != 1 || revoke[0].GetSerial() != "3" {
-		t.Errorf("revokes %v, want only certificate 3", revoke)
+	if o, _ := s.ObtainedBy("dave", "5"); len(o.Certificates) != 1 || o.Certificates[0].GetSerial() != "3" {
+		t.Errorf("revokes %v, want only certificate 3", o.Certificates)
 	}
 }
 

@@ -123,7 +123,7 @@ func TestObtainedBy_followsRenewals(t *testing.T) {
 
 	var got []string
 	obtained, _ := s.ObtainedBy("dave", "")
-	for _, c := range obtained {
+	for _, c := range obtained.Certificates {
 		got = append(got, c.GetSerial())
 	}
 	slices.Sort(got)

@@ -23,13 +23,13 @@ type Obtained struct {
 	JoinTokens []*pb.JoinToken
 }
 
-// ObtainedBy returns the certificates that cert revoke --issued-by revokes, and findings about what it leaves.
+// ObtainedBy returns what cert revoke --issued-by revokes or spares, and findings about what it leaves.
 // own is the serial number of the caller's certificate.
-func (s *State) ObtainedBy(user, own string) (revoke []*pb.CertificateRecord, left []*pb.AccessFinding) {
-	o := s.lineage().obtainedBy(s, user, own)
+func (s *State) ObtainedBy(user, own string) (o Obtained, left []*pb.AccessFinding) {
+	o = s.lineage().obtainedBy(s, user, own)
 	r := &report{Effect: &Effect{before: s, after: s, caller: Caller{Serial: own}}}
 	r.leftByRevocation(o)
-	return o.Certificates, r.findings
+	return o, r.findings
 }
 
 // lineage is an index of who requested which certificate. It leaves out those of members.

@@ -82,7 +82,7 @@ export function open(main, params, session) {
   };
 
   const revoke = c => async () => {
-    const sure = await danger('Revoke certificate', session.cluster, 'conclave cert revoke ' + c.serial,
+    const sure = await danger('Revoke certificate', session.cluster, 'conclave cert revoke --only ' + c.serial,
       h('p', null, 'The certificate of ', h('b', null, holder(c)), ', which expires ', when(c.not_after), ', will be rejected. Connections that use it are closed within two seconds.',
         inUse(c) && h('b', null, ' This console uses this certificate.')),
       h('p', null, c.member ? 'The member issues itself a new one automatically.' : 'This cannot be undone: its holder will need a new certificate.'),

@@ -34,7 +34,7 @@ func certRevokeCommand() *cli.Command {
 			"  conclave cert revoke alice.pem     by file\n" +
 			"  conclave cert revoke --member m1   all of a member's; the member then issues itself new ones\n" +
 			"The command exits with 1 if the user keeps other valid certificates, or can obtain one through a login rule.\n" +
-			"--issued-by revokes the certificates that a user obtained for others, and their possible renewals.\n" +
+			"--issued-by revokes the certificates that a user obtained for others, their possible renewals, and its unused join tokens.\n" +
 			"It spares your own certificate, and those issued with it. First replace those that are in use.\n" +
 			"With --user or --issued-by, it exits with 1 if the cluster does not know the name.",
 		Flags: []cli.Flag{

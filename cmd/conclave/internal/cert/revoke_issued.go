@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -20,13 +21,14 @@ import (
 // maxRevokeRounds bounds how often cert revoke --issued-by looks for certificates that were issued meanwhile.
 const maxRevokeRounds = 5
 
-// issuedByRevoker revokes the certificates that a user obtained for others.
+// issuedByRevoker revokes the certificates that a user obtained for others, and the join tokens that it created.
 type issuedByRevoker struct {
 	s         *session.Session
 	cl        *clientv3.Client
 	user      string
 	ownSerial string // the serial number of the caller's certificate
 	revoked   pb.RevokeResponse
+	tokens    strings.Builder // a line for each revoked join token
 }
 
 func runRevokeIssuedBy(s *session.Session, cl *clientv3.Client) error {
@@ -39,27 +41,39 @@ func runRevokeIssuedBy(s *session.Session, cl *clientv3.Client) error {
 		return unknownNameError(r.user, known)
 	}
 
-	certificates, stillValid := state.ObtainedBy(r.user, r.ownSerial)
+	obtained, stillValid := state.ObtainedBy(r.user, r.ownSerial)
 	change := preview.Change{Reported: reportedByRevoke, Extra: stillValid}
-	for _, c := range certificates {
+	for _, c := range obtained.Certificates {
 		change.Requests = append(change.Requests, &pb.RevokeRequest{Serial: c.GetSerial()})
+	}
+	for _, t := range obtained.JoinTokens {
+		change.Requests = append(change.Requests, &pb.RevokeJoinTokenRequest{Id: t.GetId()})
 	}
 	if err := r.refuseLockout(change); err != nil {
 		return err
 	}
 
-	return change.Run(s, cl, func(context.Context) error {
-		err := r.revokeAll()
-		text := revokedLines(r.revoked.GetCertificates())
-		if text == "" && err == nil {
-			text = fmt.Sprintf("Found nothing to revoke among the recorded certificates that user %q obtained for others.\n", r.user)
-		}
-		return cmp.Or(err, s.Print.Report(printing.Report{ // even after an error, since some may be revoked
-			Text:  printing.Plain(text),
-			Table: certificateRows(r.revoked.GetCertificates()),
-			Value: printing.Regular(&r.revoked),
-		}))
-	})
+	err = change.Run(s, cl, func(context.Context) error { return r.revokeAndReport() })
+	if err != nil || s.CLI.Bool("dry-run") || s.CLI.Bool("only") {
+		return err
+	}
+	if len(obtained.Exempt) > 0 {
+		return fmt.Errorf("user %q may still have access with %s that the command has spared", r.user, printing.Count(len(obtained.Exempt), "certificate"))
+	}
+	return nil
+}
+
+func (r *issuedByRevoker) revokeAndReport() error {
+	err := r.revokeAll()
+	text := revokedLines(r.revoked.GetCertificates()) + r.tokens.String()
+	if text == "" && err == nil {
+		text = fmt.Sprintf("Found nothing to revoke among the recorded certificates that user %q obtained for others.\n", r.user)
+	}
+	return cmp.Or(err, r.s.Print.Report(printing.Report{ // even after an error, since some may be revoked
+		Text:  printing.Plain(text),
+		Table: certificateRows(r.revoked.GetCertificates()),
+		Value: printing.Regular(&r.revoked),
+	}))
 }
 
 // refuseLockout protects a caller whose certificate only the member can identify, such as one read from a pipe.
@@ -80,7 +94,7 @@ func (r *issuedByRevoker) readState() (*effect.State, error) {
 	return state, state.NoInventory
 }
 
-// revokeAll repeats until none is left, because a holder may renew a certificate just before it is revoked.
+// revokeAll repeats until none is left, because a holder may renew a certificate or use a token just before it is revoked.
 func (r *issuedByRevoker) revokeAll() error {
 	for range maxRevokeRounds {
 		state, err := r.readState()
@@ -88,11 +102,14 @@ func (r *issuedByRevoker) revokeAll() error {
 			return err
 		}
 
-		certificates, _ := state.ObtainedBy(r.user, r.ownSerial)
-		if len(certificates) == 0 {
+		obtained, _ := state.ObtainedBy(r.user, r.ownSerial)
+		if len(obtained.Certificates)+len(obtained.JoinTokens) == 0 {
 			return nil
 		}
-		if err := r.revoke(certificates); err != nil {
+		if err := r.revokeTokens(obtained.JoinTokens); err != nil {
+			return err
+		}
+		if err := r.revoke(obtained.Certificates); err != nil {
 			return err
 		}
 	}
@@ -109,6 +126,19 @@ func (r *issuedByRevoker) revoke(certificates []*pb.CertificateRecord) error {
 			return fmt.Errorf("cannot revoke %s: %w; run the command again for the rest", serial, ExplainError(err))
 		}
 		r.revoked.Certificates = append(r.revoked.Certificates, resp.GetCertificates()...)
+	}
+	return nil
+}
+
+func (r *issuedByRevoker) revokeTokens(tokens []*pb.JoinToken) error {
+	for _, t := range tokens {
+		ctx, cancel := r.s.Timeout()
+		_, err := pb.NewPKIClient(r.cl.ActiveConnection()).RevokeJoinToken(ctx, &pb.RevokeJoinTokenRequest{Id: t.GetId()}, client.WaitForReady)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("cannot revoke join token %x: %w; run the command again for the rest", t.GetId(), ExplainError(err))
+		}
+		fmt.Fprintf(&r.tokens, "revoked join token %x\n", t.GetId())
 	}
 	return nil
 }
