@@ -22,6 +22,11 @@ func (s *Settings) noteEmptyDiscovery() {
 			empty.Placeholders = append(empty.Placeholders, flag)
 		}
 	}
+
+	// Images of etcd leave the variable empty for a single member, so only the flag counts.
+	if _, given := s.given["initial-cluster"]; given {
+		empty.Flags = append(empty.Flags, "initial-cluster")
+	}
 	s.Config = config.WithEmptyDiscovery(s.Config, empty)
 }
 

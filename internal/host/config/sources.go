@@ -74,7 +74,7 @@ func DiscoveryFlags() (flags []string) {
 	return flags
 }
 
-// EmptyDiscovery has those of DiscoveryFlags that are present without a value, in settings that choose no source.
+// EmptyDiscovery has the sources of peers that are present without a value, in settings that choose no source.
 type EmptyDiscovery struct {
 	// Flags are on the command line. Placeholders are variables or keys, which etcd's sample files leave empty.
 	Flags, Placeholders []string

@@ -77,7 +77,7 @@ func emptyDiscovery(e Evidence) Step {
 
 	return newProblem(NoDiscovery, "--%s is empty, so this host would form a separate cluster", strings.Join(empty, " or --")).
 		or(FixSettings, "set the value, and check the command or variable that provides it").
-		or(FixSettings, "for a single-member cluster, remove each empty discovery flag, variable and key").refuse()
+		or(FixSettings, "for a single-member cluster, remove each empty flag, variable and key for finding peers").refuse()
 }
 
 // forgottenSecret keeps hosts from forming a cluster that is open to everybody. The other sources of peers have URLs,
