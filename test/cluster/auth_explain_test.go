@@ -205,7 +205,7 @@ func TestAuthExplain_agreesOnOtherCommands(t *testing.T) {
 		"role grant-right @ backup", "role revoke-right archiver backup",
 		"auth enable", "auth disable", "auth status", "auth who-can read /a", "auth export", "apply | apply -f users.yaml",
 		"limits list", "top", "status", "debug raft", "debug watches", "audit search",
-		"cert ca status", "cert ca rotate", "cert ca retire", "cert verify @/@.pem", "cert list", "cert revoke --only @/@.pem", "cert crl",
+		"cert ca status", "cert ca rotate", "cert ca retire", "cert verify @/@.pem", "cert list", "cert revoke @/@.pem", "cert crl",
 		"join-token create | join-token create --user @", "join-token list", "login-rule list", "login-rule remove ci",
 		"join-token revoke 5f3c9a1b2c3d4e5f", "login-rule explain | login-rule explain --id-token-file token",
 		"login-rule set | login-rule set ci sub=1 --user @ --audience ci --issuer " + peer,
