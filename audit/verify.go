@@ -257,7 +257,8 @@ func (v *Verifier) End() Summary {
 	if v.records == 0 {
 		v.problem("no records found")
 	} else if v.Anchors != nil && v.covered == 0 {
-		v.problem("no record matches an anchor: this is another cluster, or the records were rewritten, were all written less than a minute before the member stopped, or are too old")
+		v.problem("no record matches an anchor: the records were rewritten, are too old, are not anchored yet, " +
+			"or belong to another cluster, such as the one before a restore or recovery")
 	}
 	return Summary{Records: v.records, First: v.first, Last: v.last.Seq, Anchored: v.covered}
 }

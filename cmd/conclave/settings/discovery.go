@@ -15,17 +15,12 @@ func (s *Settings) noteEmptyDiscovery() {
 	}
 
 	var empty config.EmptyDiscovery
-	for _, flag := range config.DiscoveryFlags() {
+	for _, flag := range config.PeerSourceFlags() {
 		if _, given := s.given[flag]; given {
 			empty.Flags = append(empty.Flags, flag)
 		} else if slices.Contains(s.leftEmpty, flag) {
 			empty.Placeholders = append(empty.Placeholders, flag)
 		}
-	}
-
-	// Images of etcd leave the variable empty for a single member, so only the flag counts.
-	if _, given := s.given["initial-cluster"]; given {
-		empty.Flags = append(empty.Flags, "initial-cluster")
 	}
 	s.Config = config.WithEmptyDiscovery(s.Config, empty)
 }

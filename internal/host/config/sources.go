@@ -64,10 +64,10 @@ func PeerSourceOf(c Config) PeerSource {
 	return PeerSource{}
 }
 
-// DiscoveryFlags returns the flags of the sources that discover the peers.
-func DiscoveryFlags() (flags []string) {
+// PeerSourceFlags returns the flags of the sources with which a host can form a cluster.
+func PeerSourceFlags() (flags []string) {
 	for _, s := range peerSources {
-		if strings.HasPrefix(s.Flag, "discovery") {
+		if s.Flag != tokenPeers.Flag {
 			flags = append(flags, s.Flag)
 		}
 	}

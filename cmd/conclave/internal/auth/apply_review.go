@@ -73,7 +73,8 @@ func plan(current *effect.State, want *wanted.State, prune bool, planned []strin
 
 // undeclaredAccess describes what a state has beyond a file that has been applied to it, and how to remove that.
 func undeclaredAccess(s *session.Session, cl *clientv3.Client, after *effect.State, want *wanted.State) ([]*conclavepb.AccessFinding, error) {
-	steps, err := plan(after, withUsedRoles(want, after.Auth), true, nil)
+	complete := withUsedRoles(want, after.Auth)
+	steps, err := plan(after, complete, true, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -82,6 +83,9 @@ func undeclaredAccess(s *session.Session, cl *clientv3.Client, after *effect.Sta
 		Text: "the cluster has more than the file declares; --prune would also", Surprise: true,
 		Advice:   "To remove all of that, run:",
 		Commands: []string{"conclave apply --prune -f " + term.ShellQuote(s.CLI.String("file"))},
+	}
+	if len(complete.Roles) > len(want.Roles) { // --prune would refuse the file
+		prunable.Advice = "To remove all of that, declare each role that the file uses, and then run:"
 	}
 	if s.CLI.String("prune-tracked") == "chart:" { // the reader has only the log of the chart's Job
 		prunable.Advice = "To remove all of that, set the Helm chart's value auth.prune=true."

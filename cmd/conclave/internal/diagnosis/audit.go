@@ -14,6 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -88,10 +89,18 @@ func runAuditVerify(c *cli.Context) error {
 	} else {
 		err = r.print(c)
 	}
-	if err == nil && len(r.Problems) > 0 {
-		return exit.Failf(exit.Failed, "the audit log failed verification: %s", r.Problems[0])
+	if err != nil || len(r.Problems) == 0 {
+		return err
 	}
-	return err
+
+	failure := problem.New("audit-unverified", "the audit log failed verification: %s", r.Problems[0])
+	if compared {
+		return failure.With(
+			problem.Do("pass all files of the member, up to its newest one; a new or restored member stores its first anchor after a minute"),
+			problem.Do("to check only the hash chain of an archive, which cannot reveal a truncation, pass --offline"),
+		)
+	}
+	return failure
 }
 
 func texts(list []audit.Problem) []string {
