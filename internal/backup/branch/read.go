@@ -100,35 +100,44 @@ func (l *Listing) parents() (ids []string) {
 
 // load reads the listed records, and the claims on the given parents. cache holds the records by name.
 func (l *Listing) load(ctx context.Context, parents []string, cache map[string]Record) error {
-	var readErr error
-	// checkRead reports whether an object was read. A missing or damaged one does not fail the load.
-	checkRead := func(name string, err error) bool {
-		if errors.Is(err, errDamaged) {
-			l.Damaged = append(l.Damaged, name)
-		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			readErr = fmt.Errorf("read %s in %s: %w", name, l.Store.Name, err)
-		}
-		return err == nil
-	}
-
 	for _, name := range l.Others {
-		if !strings.HasPrefix(name, recordPrefix) || !strings.HasSuffix(name, ".json") || readErr != nil {
+		if !strings.HasPrefix(name, recordPrefix) || !strings.HasSuffix(name, ".json") {
 			continue
 		}
 		if r, ok := cache[name]; ok {
 			l.Records = append(l.Records, r)
-		} else if r, err := readRecord(ctx, l.Store, name); checkRead(name, err) {
+			continue
+		}
+
+		r, err := readRecord(ctx, l.Store, name)
+		if err == nil {
 			l.Records = append(l.Records, r)
 			cache[name] = r
+		} else if err := l.skip(name, err); err != nil {
+			return err
 		}
 	}
 
-	for i := 0; i < len(parents) && readErr == nil; i++ {
-		if c, err := readClaim(ctx, l.Store, parents[i]); checkRead(claimName(parents[i]), err) {
+	for _, parent := range parents {
+		c, err := readClaim(ctx, l.Store, parent)
+		if err == nil {
 			l.Claims = append(l.Claims, c)
+		} else if err := l.skip(claimName(parent), err); err != nil {
+			return err
 		}
 	}
-	return readErr
+	return nil
+}
+
+// skip passes over an object that is missing or damaged. It returns any other error of reading it.
+func (l *Listing) skip(name string, err error) error {
+	switch {
+	case errors.Is(err, errDamaged):
+		l.Damaged = append(l.Damaged, name)
+	case !errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("read %s in %s: %w", name, l.Store.Name, err)
+	}
+	return nil
 }
 
 // Objects returns a store for reading the objects of all stores of the tree. It is for one goroutine.
