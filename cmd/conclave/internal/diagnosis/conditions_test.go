@@ -35,7 +35,7 @@ func TestPrintStatus_conditions(t *testing.T) {
 	}
 
 	var out strings.Builder
-	testkit.Must(t, printStatus(&out, nil, s, memberRows(s.GetMembers()), nil))
+	testkit.Must(t, printStatus(&out, nil, s, nil))
 	wantInOrder(t, out.String(), "\n      conclave member remove 'a b'\n", "  - from an older member\n", "the same host key", "MEMBER")
 }
 

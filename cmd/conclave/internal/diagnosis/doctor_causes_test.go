@@ -94,8 +94,8 @@ func TestPrintStatus_deadMemberFirst(t *testing.T) {
 	}
 
 	var screen, pipe strings.Builder
-	testkit.Must(t, printStatus(term.NewScreen(&screen, 80, false), nil, s, nil, nil))
-	testkit.Must(t, printStatus(&pipe, nil, s, nil, nil))
+	testkit.Must(t, printStatus(term.NewScreen(&screen, 80, false), nil, s, nil))
+	testkit.Must(t, printStatus(&pipe, nil, s, nil))
 	wantFirst(t, screen.String(), "m3 is unreachable", "rejected clients")
 	wantInOrder(t, pipe.String(), "rejected clients", "m3 is unreachable")
 }

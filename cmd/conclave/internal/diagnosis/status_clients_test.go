@@ -23,7 +23,7 @@ func TestStatus_clientTroubleFollowsTheHeadline(t *testing.T) {
 	}
 
 	var out strings.Builder
-	testkit.Must(t, printStatus(&out, nil, status, nil, nil))
+	testkit.Must(t, printStatus(&out, nil, status, nil))
 
 	const want = `Degraded
 Warning: m1 refused streams. Affected: user "eve\nHealthy" at 192.0.2.1 (6), 192.0.2.2 (3), others (1)

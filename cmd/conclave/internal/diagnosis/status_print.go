@@ -59,11 +59,10 @@ func statusReport(s *conclavepb.ClusterStatus, conns *connections) printing.Repo
 		d.Text = conditionLine(app, conditionFromProto(d.GetCondition(), d.GetText()))
 	}
 
-	rows := memberRows(s.GetMembers())
 	return printing.Report{
-		Text:   func(w io.Writer) error { return printStatus(w, app, s, rows, details) },
+		Text:   func(w io.Writer) error { return printStatus(w, app, s, details) },
 		Screen: func(w io.Writer) error { return showStatus(w, conns, s, details) },
-		Table:  rows,
+		Table:  memberRows(s.GetMembers()),
 		Value: statusJSON{
 			ClusterStatus: s,
 			Context:       conns.Settings.Name,
@@ -75,31 +74,73 @@ func statusReport(s *conclavepb.ClusterStatus, conns *connections) printing.Repo
 	}
 }
 
-// memberRows returns the table of members. The columns for placement come last, and only if a member
+// A memberColumn is a column of the table of members.
+type memberColumn struct {
+	term.Column
+	text  func(*conclavepb.MemberStatus) string
+	color func(text string) term.Color // nil: none
+}
+
+// memberColumns returns the columns for these members. Those for placement come last, and only if a member
 // has a value.
+func memberColumns(members []*conclavepb.MemberStatus) []memberColumn {
+	type status = conclavepb.MemberStatus
+	columns := []memberColumn{
+		{Column: term.Column{Name: "Member"}, text: (*status).GetName},
+		{Column: term.Column{Name: "Role"}, text: (*status).GetRole},
+		{Column: term.Column{Name: "State"}, text: (*status).GetState, color: statusColor},
+		{Column: term.Column{Name: "Lag", Right: true}, text: func(m *status) string { return optional(m.Lag) }},
+		{Column: term.Column{Name: "Version", Drop: 1}, text: (*status).GetVersion},
+		{Column: term.Column{Name: "Database", Wrap: true}, text: databaseText},
+		{Column: term.Column{Name: "Zone", OmitEmpty: true}, text: (*status).GetZone},
+		{Column: term.Column{Name: "Priority", OmitEmpty: true}, text: func(m *status) string { return optional(m.LeaderPriority) }},
+	}
+	return slices.DeleteFunc(columns, func(c memberColumn) bool {
+		return c.OmitEmpty && !slices.ContainsFunc(members, func(m *status) bool { return c.text(m) != "" })
+	})
+}
+
+// memberRows returns the header and the rows for --write-out table.
 func memberRows(members []*conclavepb.MemberStatus) [][]string {
-	rows := [][]string{{"Member", "Role", "State", "Lag", "Version", "Database"}}
-	for _, m := range members {
-		rows = append(rows, []string{m.GetName(), m.GetRole(), m.GetState(), optional(m.Lag), m.GetVersion(), databaseText(m)})
+	rows := make([][]string, 1+len(members))
+	for _, c := range memberColumns(members) {
+		rows[0] = append(rows[0], c.Name)
+		for i, m := range members {
+			rows[i+1] = append(rows[i+1], c.text(m))
+		}
+	}
+	return rows
+}
+
+// memberTable returns the table for the default format.
+func memberTable(members []*conclavepb.MemberStatus) *term.Table {
+	var header []term.Column
+	rows := make([][]any, len(members))
+	for _, c := range memberColumns(members) {
+		header = append(header, c.Column)
+		for i, m := range members {
+			rows[i] = append(rows[i], c.cell(m))
+		}
 	}
 
-	add := func(name string, value func(*conclavepb.MemberStatus) string) {
-		if !slices.ContainsFunc(members, func(m *conclavepb.MemberStatus) bool { return value(m) != "" }) {
-			return
-		}
-		rows[0] = append(rows[0], name)
-		for i, m := range members {
-			rows[i+1] = append(rows[i+1], value(m))
-		}
+	table := term.NewTable(header...)
+	for _, row := range rows {
+		table.Row(row...)
 	}
-	add("Zone", (*conclavepb.MemberStatus).GetZone)
-	add("Priority", func(m *conclavepb.MemberStatus) string { return optional(m.LeaderPriority) })
-	return rows
+	return table
+}
+
+func (c memberColumn) cell(m *conclavepb.MemberStatus) term.Text {
+	text := c.text(m)
+	if c.color == nil {
+		return term.Plain.Text(text)
+	}
+	return c.color(text).Text(text)
 }
 
 // printStatus writes the headline, its reasons and warnings, the members, and the details, starting with the
 // client's own.
-func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows [][]string, clientDetails []*conclavepb.StatusDetail) error {
+func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, clientDetails []*conclavepb.StatusDetail) error {
 	errs := []error{term.Paragraph(w, term.Text{}, statusColor(s.GetHealth()).Text(s.GetHeadline()))}
 	if term.IsScreen(w) { // the reasons explain the headline
 		errs = append(errs, printReasons(w, app, s), printClientTrouble(w, app, s))
@@ -120,21 +161,7 @@ func printStatus(w io.Writer, app *cli.App, s *conclavepb.ClusterStatus, rows []
 		return errors.Join(append(errs, printDetails(w, app, clientDetails))...)
 	}
 
-	header := rows[0]
-	columns := []term.Column{{Name: header[0]}, {Name: header[1]}, {Name: header[2]}, {Name: header[3], Right: true}, {Name: header[4], Drop: 1}, {Name: header[5], Wrap: true}}
-	for _, name := range header[len(columns):] {
-		columns = append(columns, term.Column{Name: name})
-	}
-
-	table := term.NewTable(columns...)
-	for _, row := range rows[1:] {
-		cells := []any{row[0], row[1], statusColor(row[2]).Text(row[2])}
-		for _, cell := range row[len(cells):] {
-			cells = append(cells, cell)
-		}
-		table.Row(cells...)
-	}
-
+	table := memberTable(s.GetMembers())
 	errs = append(errs, term.Fprint(w, "\n"), table.Print(w), term.Fprint(w, "\n"))
 	return errors.Join(append(errs, printDetails(w, app, slices.Concat(clientDetails, clusterDetails(s), details)))...)
 }

@@ -34,7 +34,7 @@ func showStatus(w io.Writer, conns *connections, s *conclavepb.ClusterStatus, cl
 	if d := certificateDetail(s); d != nil {
 		describeRenewal(d, conns.expiringNext.Load(), time.Now())
 	}
-	return printStatus(w, app, s, memberRows(s.GetMembers()), clientDetails)
+	return printStatus(w, app, s, clientDetails)
 }
 
 // statusDenial returns the problem of a caller who got no status, and may not read the files of this host's member.
