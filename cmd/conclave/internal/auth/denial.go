@@ -39,19 +39,19 @@ func DenialRemedies(line cmdline.Line) []problem.Remedy {
 		return []problem.Remedy{problem.Do("%s; pass a prefix that you may read", hint).Run("tree", "PREFIX")}
 	case a.onKeys() && len(a.args) > 0:
 		return a.advice(hint + missingAccess(s, needs))
-	case a.onKeys(), a.command == "txn":
+	case a.onKeys(), a.needs.keysInRequest:
 		hint += missingAccess(s, needs)
 	case issue.GetLifetimeSeconds() > int64(certificate.ClientLifetime.Seconds()):
 		return nil // no right would help, and the error says why
 	case issue != nil && (issue.GetProfile() != "client" || issue.GetCn() != s.Identity.User):
 		issueAction := action{command: "issue", args: []string{issue.GetProfile(), issue.GetCn()}}
 		return issueAction.advice(hint + " to issue this certificate")
-	case issue != nil, commandRights[a.command] != "":
-		right := cmp.Or(commandRights[a.command], auth.Renew)
+	case issue != nil, a.needs.right != "":
+		right := cmp.Or(a.needs.right, auth.Renew)
 		return action{command: right}.advice(hint + "; this requires the right " + right)
-	case conditions[a.command] != "":
-		hint += "; " + a.command + " requires " + conditions[a.command]
-	case a.needsRoot():
+	case a.needs.condition != "":
+		hint += "; " + a.command + " requires " + a.needs.condition
+	case !a.needs.anyone:
 		hint += "; " + a.command + " requires the root role"
 	default:
 		hint += "; check that the user exists"
@@ -66,13 +66,14 @@ func actionOf(line cmdline.Line) action {
 		words = append(words, word.Name)
 	}
 
-	a := action{command: strings.Join(words, " "), args: line.Rest}
+	a := newAction(words, line.Rest)
 	switch a.command {
 	case "get", "del":
 	case "watch": // its keys may come from variables, so they are taken from the denied request
 		a.args = nil
 	case "tree":
-		a = action{command: "get", args: []string{strings.Join(a.args, "")}, flags: []string{"prefix"}}
+		a = newAction([]string{"get"}, []string{strings.Join(a.args, "")})
+		a.flags = []string{"prefix"}
 	default:
 		a.args = a.args[:min(len(a.args), 1)]
 	}

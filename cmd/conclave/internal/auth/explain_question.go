@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -36,15 +35,11 @@ func parseQuestion(c *cli.Context) (question, error) {
 	if err != nil {
 		return question{}, err
 	}
-	if a.command == "cert renew" { // a right to issue the certificate is enough, too
-		return question{certificate: ownCertificate}, nil
+	if a.needs.certificate != nil {
+		return question{certificate: a.needs.certificate}, nil
 	}
 	explain, err := a.explainer()
 	return question{byRoles: explain}, err
-}
-
-func ownCertificate(user string) *conclavepb.IssueRequest {
-	return &conclavepb.IssueRequest{Profile: "client", Cn: user}
 }
 
 // explainer returns the function that explains an action.
@@ -53,14 +48,14 @@ func (a action) explainer() (explainFunc, error) {
 	case a.onKeys():
 		needs, err := a.requiredAccess()
 		return func(r userRoles, user string) (string, bool) { return r.explainKeys(user, needs) }, err
-	case commandRights[a.command] != "":
-		return func(r userRoles, user string) (string, bool) { return r.explainRight(user, commandRights[a.command]) }, nil
-	case (a.command == "user get" || a.command == "role get") && len(a.args) == 1:
+	case a.needs.right != "":
+		return func(r userRoles, user string) (string, bool) { return r.explainRight(user, a.needs.right) }, nil
+	case a.needs.owns != nil && len(a.args) == 1:
 		return a.explainGet, nil
-	case a.command == "cert issue":
-		return nil, errors.New("the result depends on the certificate: ask about issue client NAME or issue server HOST")
-	case conditions[a.command] != "":
-		return nil, fmt.Errorf("the result depends on the request: %s requires %s", a.command, conditions[a.command])
+	case a.needs.askInstead != "":
+		return nil, errors.New(a.needs.askInstead)
+	case a.needs.condition != "":
+		return nil, fmt.Errorf("the result depends on the request: %s requires %s", a.command, a.needs.condition)
 	}
 	return a.explainCommand, nil
 }
@@ -69,7 +64,7 @@ func (a action) explainer() (explainFunc, error) {
 func parseAction(c *cli.Context) (action, error) {
 	args := c.Args().Slice()
 	if len(args) == 1 && slices.Contains(auth.Rights, args[0]) {
-		return action{command: args[0]}, nil
+		return action{command: args[0], needs: requirement{right: args[0]}}, nil
 	}
 
 	var words []string
@@ -84,21 +79,18 @@ func parseAction(c *cli.Context) (action, error) {
 		words = append(words, command.Name)
 	}
 
-	unset := func(flag string) bool { return !c.Bool(flag) }
-	return action{strings.Join(words, " "), args, slices.DeleteFunc(slices.Clone(actionFlags), unset)}, nil
+	a := newAction(words, args)
+	a.flags = slices.DeleteFunc(slices.Clone(actionFlags), func(flag string) bool { return !c.Bool(flag) })
+	return a, nil
 }
 
 // explainGet is the question about user get NAME or role get NAME.
 func (a action) explainGet(r userRoles, user string) (text string, allowed bool) {
 	name := a.args[0]
-	_, own := r[name]
-	if a.command == "user get" {
-		own = name == user
-	}
 	switch _, root := r[auth.Root]; {
 	case root:
 		return term.Escapef("allowed: user %s may run %s %s\n\tby role root\n", user, a.command, name), true
-	case own:
+	case a.needs.owns(r, user, name):
 		return term.Escapef("allowed: user %s may run %s %s, which shows its own access\n", user, a.command, name), true
 	}
 	return term.Escapef("denied: user %s may not run %s %s, which requires the root role\n", user, a.command, name), false
@@ -107,7 +99,7 @@ func (a action) explainGet(r userRoles, user string) (text string, allowed bool)
 // explainCommand is the question about a command that requires either the role root or nothing.
 func (a action) explainCommand(r userRoles, user string) (text string, allowed bool) {
 	switch _, root := r[auth.Root]; {
-	case !a.needsRoot():
+	case a.needs.anyone:
 		return term.Escapef("allowed: user %s may run %s, as may any user\n", user, a.command), true
 	case root:
 		return term.Escapef("allowed: user %s may run %s\n\tby role root\n", user, a.command), true
