@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -10,16 +11,20 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
-// .env files have no specification. These are the rules of Docker Compose, without variables.
+// .env files have no specification. These are the rules of Docker Compose, without variables. Libraries
+// expand variables, and return a map, which hides a duplicate name.
 var (
-	// envValue matches a single-quoted, double-quoted or unquoted value. envLine matches a blank line, a comment,
-	// or "[export] NAME=VALUE [# comment]", and captures the name and the value.
-	envValue   = `'[^']*'|"(?s:[^"\\]|\\.)*"|[^'"\s].*?`
-	envLine    = lazy.Regexp(`^[ \t]*(?:#.*|(?:export[ \t]+)?([\w.-]+)[ \t]*=(?:[ \t]*(` + envValue + `))??(?:[ \t]+(?:#.*)?)?)?(?:\n|$)`)
-	envEscapes = strings.NewReplacer(`\n`, "\n", `\r`, "\r", `\t`, "\t", `\"`, `"`, `\\`, `\`, `\$`, `$`)
+	envAssignment = lazy.Regexp(`^(?:export[ \t]+)?([\w.-]+)[ \t]*=`)
+	envComment    = lazy.Regexp(`[ \t]#.*`)
+	envQuoted     = lazy.Regexp(`(?s)^(?:'[^']*'|"(?:[^"\\]|\\.)*")`)
+	envEscapes    = strings.NewReplacer(`\n`, "\n", `\r`, "\r", `\t`, "\t", `\"`, `"`, `\\`, `\`, `\$`, `$`)
 
 	envName, envWord = lazy.Regexp(`^[A-Za-z_]\w*$`), lazy.Regexp(`^[\w./:,@%+-]*$`)
 )
+
+const envBlanks = " \t"
+
+var errEnvSyntax = errors.New("expected NAME=VALUE, with any quotes around the whole value")
 
 func (s *Set) decodeEnv(in io.Reader) error {
 	text, err := readText(in)
@@ -28,30 +33,67 @@ func (s *Set) decodeEnv(in io.Reader) error {
 	}
 
 	for line := 1; text != ""; {
-		match := envLine().FindStringSubmatch(text)
-		if match == nil {
-			return fmt.Errorf("line %d: expected NAME=VALUE, with any quotes around the whole value", line)
+		rest, err := s.addEnvEntry(text)
+		if err != nil {
+			return fmt.Errorf("line %d: %w", line, err)
 		}
-
-		name, value := match[1], match[2]
-		switch odd, pasted := textfile.TypographicEdge(value); {
-		case pasted:
-			return fmt.Errorf("line %d: %s", line, textfile.Advice(odd))
-		case strings.HasPrefix(value, "'"):
-			value = value[1 : len(value)-1]
-		case strings.HasPrefix(value, `"`):
-			value = envEscapes.Replace(value[1 : len(value)-1])
-		}
-		if name != "" {
-			if err := s.add(name, value); err != nil {
-				return fmt.Errorf("line %d: %w", line, err)
-			}
-		}
-
-		text = text[len(match[0]):]
-		line += strings.Count(match[0], "\n")
+		line += strings.Count(text[:len(text)-len(rest)], "\n")
+		text = rest
 	}
 	return nil
+}
+
+// addEnvEntry reads an empty line, a comment or an assignment, and returns the text after it.
+func (s *Set) addEnvEntry(text string) (rest string, err error) {
+	text = strings.TrimLeft(text, envBlanks)
+	line, rest, _ := strings.Cut(text, "\n")
+	if line == "" || line[0] == '#' {
+		return rest, nil
+	}
+
+	assignment := envAssignment().FindStringSubmatch(line)
+	if assignment == nil {
+		return "", errEnvSyntax
+	}
+	value, rest, err := cutEnvValue(text[len(assignment[0]):])
+	if err != nil {
+		return "", err
+	}
+	return rest, s.add(assignment[1], value)
+}
+
+// cutEnvValue returns the value that follows an equal sign, and the text after its last line.
+func cutEnvValue(text string) (value, rest string, err error) {
+	value, rest = cutEnvLine(text)
+	if strings.HasPrefix(value, "'") || strings.HasPrefix(value, `"`) {
+		return cutQuotedEnvValue(strings.TrimLeft(text, envBlanks))
+	}
+	if odd, pasted := textfile.TypographicEdge(value); pasted {
+		return "", "", errors.New(textfile.Advice(odd))
+	}
+	return value, rest, nil
+}
+
+// cutQuotedEnvValue is cutEnvValue for a value in quotes, which may have several lines.
+func cutQuotedEnvValue(text string) (value, rest string, err error) {
+	quoted := envQuoted().FindString(text)
+	trailing, rest := cutEnvLine(text[len(quoted):])
+	if quoted == "" || trailing != "" {
+		return "", "", errEnvSyntax
+	}
+
+	value = quoted[1 : len(quoted)-1]
+	if quoted[0] == '"' {
+		value = envEscapes.Replace(value)
+	}
+	return value, rest, nil
+}
+
+// cutEnvLine returns the first line without its comment and surrounding blanks, and the other lines.
+func cutEnvLine(text string) (line, rest string) {
+	line, rest, _ = strings.Cut(text, "\n")
+	line = envComment().ReplaceAllString(line, "")
+	return strings.Trim(line, envBlanks), rest
 }
 
 // encodeEnv uses no escapes, because programs disagree about them. A shell can source the result safely.
