@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/outage"
-	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 const (
@@ -70,7 +69,7 @@ func readContent(path string) ([]byte, error) {
 		case err != nil:
 			return nil, err
 		case content.Len() > maxFile:
-			return nil, textfile.AnnotateKind(fmt.Errorf("%s is larger than %d MiB", path, maxFile>>20), content.Bytes()[:textfile.HeadSize])
+			return nil, fmt.Errorf("%s is larger than %d MiB", path, maxFile>>20)
 		case !isPipe:
 			return content.Bytes(), nil
 		case content.Len() > 0:

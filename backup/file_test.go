@@ -59,7 +59,7 @@ func TestSettings_unusableFiles(t *testing.T) {
 		},
 	} {
 		for path, want := range map[string]string{
-			large: "larger than 4 MiB; the file is encrypted with age", "/dev/zero": "larger than 4 MiB", fifo: "nothing was written", dir: "is a directory", dir + "/none": "no such file",
+			large: "larger than 4 MiB", "/dev/zero": "larger than 4 MiB", fifo: "nothing was written", dir: "is a directory", dir + "/none": "no such file",
 		} {
 			if strings.HasSuffix(setting, "token") && path != large && path != dir+"/none" {
 				want = "not a regular file"

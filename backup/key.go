@@ -53,14 +53,14 @@ func ParseRecipients(list []string) ([]Recipient, error) {
 			if content, err = readFile(s); err != nil {
 				return nil, fmt.Errorf("%q is neither a public key (age1...) nor a file of public keys: %w", s, err)
 			}
-			if strings.Contains(textfile.Text(content), "AGE-SECRET-KEY-") {
+			if strings.Contains(textfile.Unchecked(content), "AGE-SECRET-KEY-") {
 				return nil, fmt.Errorf("%s contains a private key, which members must not have: put the public key (age1...) in a separate file", s)
 			}
 		}
 
-		found, err := age.ParseRecipients(strings.NewReader(textfile.Tidy(content)))
+		found, err := age.ParseRecipients(strings.NewReader(textfile.Tidy(textfile.Unchecked(content))))
 		if err != nil {
-			return nil, fmt.Errorf("%q: %w", s, textfile.Explain(content, err, textfile.AgePublicKey))
+			return nil, fmt.Errorf("%q: %w", s, textfile.Explain(content, err))
 		}
 		out = append(out, found...)
 	}
@@ -93,9 +93,9 @@ func readKeys(keyFile string) ([]age.Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, err := age.ParseIdentities(strings.NewReader(textfile.Tidy(content)))
+	keys, err := age.ParseIdentities(strings.NewReader(textfile.Tidy(textfile.Unchecked(content))))
 	if err != nil {
-		return nil, fmt.Errorf("%s is not a key file of \"conclave snapshot keygen\": %w", keyFile, textfile.Explain(content, err, textfile.AgeKey))
+		return nil, fmt.Errorf("%s is not a key file of \"conclave snapshot keygen\": %w", keyFile, textfile.Explain(content, err))
 	}
 	return keys, nil
 }

@@ -30,9 +30,13 @@ func findKeys(file string) (s3Keys, error) {
 }
 
 func readProfile(file string) (s3Keys, error) {
-	text, err := readFile(file)
+	content, err := readFile(file)
 	if err != nil {
 		return s3Keys{}, fmt.Errorf("--backup-credentials-file: %w", err)
+	}
+	text, err := textfile.Text(content)
+	if err != nil {
+		return s3Keys{}, fmt.Errorf("--backup-credentials-file %s: %w", file, err)
 	}
 
 	profile := cmp.Or(os.Getenv("AWS_PROFILE"), "default")
@@ -48,7 +52,7 @@ func readProfile(file string) (s3Keys, error) {
 
 	k := s3Keys{found["aws_access_key_id"], found["aws_secret_access_key"], found["aws_session_token"]}
 	if k.id == "" || k.secret == "" {
-		return k, textfile.AnnotateKind(fmt.Errorf("--backup-credentials-file %s has no aws_access_key_id and aws_secret_access_key in [%s]; set AWS_PROFILE to select another profile", file, profile), text)
+		return k, fmt.Errorf("--backup-credentials-file %s has no aws_access_key_id and aws_secret_access_key in [%s]; set AWS_PROFILE to select another profile", file, profile)
 	}
 	for _, value := range []string{k.id, k.secret, k.token} {
 		if odd, found := textfile.TypographicEdge(value); found {

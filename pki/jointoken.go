@@ -180,16 +180,18 @@ func LoadJoinToken(path string) (*JoinToken, error) {
 // quote the content.
 func ParseJoinToken(content []byte) (*JoinToken, error) {
 	errNotToken := errors.New("not a join token, or truncated")
-	text, err := pemfile.Text(content)
-	block, trailing := pem.Decode(text)
+	blocks, err := pemfile.Blocks(content)
+	if err != nil {
+		return nil, textfile.Explain(content, errNotToken)
+	}
+
+	block := blocks[0]
 	switch {
-	case err != nil || block == nil:
-		return nil, textfile.Explain(content, errNotToken, textfile.PEM)
 	case block.Type != pemJoinToken:
-		return nil, textfile.AnnotateKind(errNotToken, content)
+		return nil, errNotToken
 	case block.Headers["Version"] != joinVersion:
 		return nil, fmt.Errorf("unsupported join token format %.20q (this version supports format %s)", block.Headers["Version"], joinVersion)
-	case bytes.Contains(trailing, []byte("-----BEGIN")): // other text may be the messages of the command that printed it
+	case len(blocks) > 1:
 		return nil, errors.New("the file contains more than one join token")
 	case len(block.Bytes) != ed25519.SeedSize:
 		return nil, errors.New("damaged: invalid key size")

@@ -48,7 +48,10 @@ func parse(text []byte) (*State, error) {
 		return nil, errTooLong
 	}
 
-	plain := textfile.Text(text)
+	plain, err := textfile.Text(text)
+	if err != nil {
+		return nil, err
+	}
 	if yaml.Unmarshal([]byte(plain), new(yaml.Node)) != nil { // YAML refuses a tab on an empty line
 		plain = textfile.TrimEnds(plain)
 	}
@@ -58,7 +61,7 @@ func parse(text []byte) (*State, error) {
 	if err := documents.Decode(&document); errors.Is(err, io.EOF) {
 		return nil, errors.New("the file is empty; it must begin with version: 1")
 	} else if err != nil {
-		return nil, textfile.Explain(text, cmp.Or(textfile.CheckEncoding(text), err))
+		return nil, textfile.Explain(text, err)
 	}
 	if err := documents.Decode(&secondDocument); !errors.Is(err, io.EOF) {
 		return nil, errors.New("the file contains a second YAML document after ---; merge them into one")
@@ -66,7 +69,7 @@ func parse(text []byte) (*State, error) {
 
 	p := parser{names: map[string]int{}}
 	if err := cmp.Or(checkPasted(&document), p.file(document.Content[0])); err != nil {
-		return nil, cmp.Or(textfile.WrongKind(text), err)
+		return nil, err
 	}
 	return &p.state, nil
 }

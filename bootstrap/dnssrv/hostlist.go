@@ -32,9 +32,14 @@ func ParseHostList(r io.Reader, domain, scheme string) ([]Member, error) {
 		return nil, err
 	}
 	if len(content) > maxHostList {
-		return nil, textfile.AnnotateKind(fmt.Errorf("more than %d bytes: %s", maxHostList, hostLine), content[:textfile.HeadSize])
+		return nil, fmt.Errorf("more than %d bytes: %s", maxHostList, hostLine)
 	}
-	members, err := parseHostLines(textfile.Tidy(content), domain, scheme)
+	text, err := textfile.Text(content)
+	if err != nil {
+		return nil, err
+	}
+
+	members, err := parseHostLines(textfile.Tidy(text), domain, scheme)
 	if err != nil {
 		return nil, textfile.Explain(content, err)
 	}

@@ -31,19 +31,18 @@ func lineEnd(end string) func(string) string {
 
 // savedForms are what editors and mail programs do to a text.
 var savedForms = map[string]func(string) string{
-	"byte-order mark":       func(s string) string { return "\ufeff" + s },
-	"UTF-16LE with CRLF":    func(s string) string { return inUTF16(binary.LittleEndian, "\ufeff"+lineEnd("\r\n")(s)) },
-	"UTF-16BE":              func(s string) string { return inUTF16(binary.BigEndian, "\ufeff"+s) },
-	"UTF-16 without a mark": func(s string) string { return inUTF16(binary.LittleEndian, s) },
-	"CRLF":                  lineEnd("\r\n"),
-	"CR":                    lineEnd("\r"),
-	"trailing blanks":       lineEnd(" \t\n"),
-	"blank lines":           func(s string) string { return "\n  \n" + s + "\t\n\n  " },
-	"no final line end":     func(s string) string { return strings.TrimSuffix(s, "\n") },
+	"byte-order mark":    func(s string) string { return "\ufeff" + s },
+	"UTF-16LE with CRLF": func(s string) string { return inUTF16(binary.LittleEndian, "\ufeff"+lineEnd("\r\n")(s)) },
+	"UTF-16BE":           func(s string) string { return inUTF16(binary.BigEndian, "\ufeff"+s) },
+	"CRLF":               lineEnd("\r\n"),
+	"CR":                 lineEnd("\r"),
+	"trailing blanks":    lineEnd(" \t\n"),
+	"blank lines":        func(s string) string { return "\n  \n" + s + "\t\n\n  " },
+	"no final line end":  func(s string) string { return strings.TrimSuffix(s, "\n") },
 }
 
-// Every kind of input file gives the same result in every form, and an error names a file of
-// another kind or a pasted character.
+// Every kind of input file gives the same result in every form, and refuses a file of another kind.
+// An error names a pasted character, or content that is not text.
 func TestSavedFiles(t *testing.T) {
 	testkit.SkipSlowUnderRace(t, "repeats the same commands for many files")
 	var zipped bytes.Buffer
@@ -55,7 +54,7 @@ func TestSavedFiles(t *testing.T) {
 	wrongKinds := map[string]string{
 		"gzip-compressed":     zipped.String(),
 		"encrypted with age":  string(pem.EncodeToMemory(&pem.Block{Type: "AGE ENCRYPTED FILE", Bytes: []byte("age-encryption.org/v1\n")})),
-		"encrypted with open": "Salted__\x01\x02\x83\x84",
+		"encrypted with salt": "Salted__\x01\x02\x83\x84",
 		"rich text":           `{\rtf1\ansi text}`,
 		"a snapshot":          strings.Repeat("\x00", 16) + "\xed\xda\x0c\xed\x02\x00\x00\x00",
 		"an environment file": "# etcd\nETCD_NAME=m1\nETCD_PASSWORD=hunter2\n",
@@ -75,13 +74,18 @@ func TestSavedFiles(t *testing.T) {
 						t.Errorf("%s: got %q, %v; want %q", form, have, err, want)
 					}
 				}
+
+				unmarked := inUTF16(binary.LittleEndian, in.text)
+				if _, err := read(unmarked); err == nil || !strings.Contains(err.Error(), "UTF-16 without a byte-order mark") {
+					t.Errorf("UTF-16 without a mark: %v", err)
+				}
 			}
 
 			for kind, content := range wrongKinds {
 				if kind == in.own {
 					continue
 				}
-				if _, err := read(content); err == nil || !strings.Contains(err.Error(), "the file is "+kind) || strings.Contains(err.Error(), "hunter2") {
+				if _, err := read(content); err == nil || strings.Contains(err.Error(), "hunter2") {
 					t.Errorf("%s: %v", kind, err)
 				}
 			}
@@ -99,7 +103,7 @@ func TestSavedFiles(t *testing.T) {
 // open the keys that are locked now.
 func TestSavedFiles_exactPassphrase(t *testing.T) {
 	key := must(certificate.NewKey())(t)
-	for _, phrase := range []string{"blank ", " \tindented", "\ufeffmarked", "“pässword”\u00a0", "\xef\xe0\xf0", "a\rb", " ", "\xff\xfea\x00b\x00"} {
+	for _, phrase := range []string{"blank ", " \tindented", "\ufeffmarked", "“pässword”\u00a0", "\xef\xe0\xf0", "a\rb", " ", "\xff\xfea\x00b\x00", "a\x00b\x00"} {
 		file := certificate.Passphrases(writeTempFile(t, phrase+"\r\n"))
 		if _, err := file.ParseKey(encryptKey(t, key, phrase)); err != nil {
 			t.Errorf("%q: %v", phrase, err)
@@ -107,6 +111,30 @@ func TestSavedFiles_exactPassphrase(t *testing.T) {
 		block, _ := pem.Decode(must(file.EncodeKey(key))(t))
 		if !decryptsWith(block, phrase) {
 			t.Errorf("%q: a new key is locked with another passphrase", phrase)
+		}
+	}
+}
+
+// Other tools, such as openssl, lock a key with the text of its passphrase, however the file is saved.
+func TestSavedFiles_passphraseAsText(t *testing.T) {
+	const phrase = "sésame ouvre"
+	locked := encryptKey(t, must(certificate.NewKey())(t), phrase)
+	for form, change := range savedForms {
+		file := certificate.Passphrases(writeTempFile(t, change(phrase+"\n")))
+		if _, err := file.ParseKey(locked); err != nil {
+			t.Errorf("%s: %v", form, err)
+		}
+	}
+}
+
+// A host key opens although a comment is not valid text.
+func TestSavedFiles_hostKeyWithDamagedComment(t *testing.T) {
+	original := filepath.Join(t.TempDir(), "host.key")
+	testkit.Must(t, must(vault.NewHostKey(original, time.Now()))(t).Distrust("domain", 7))
+	for name, comment := range map[string]string{"Latin-1": "# M\xfcller\n", "zeroed by a crash": "#distr\x00\x00\x00"} {
+		path := writeTempFile(t, string(must(os.ReadFile(original))(t))+comment)
+		if n := must(vault.LoadHostKey(path))(t).Distrusted("domain"); n != 7 {
+			t.Errorf("%s: generation %d", name, n)
 		}
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
-	"github.com/conclave-kv/conclave/internal/base/textfile"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/raftstore"
@@ -117,9 +116,6 @@ func openSnapshotFile(path string, bare bool) (f *os.File, body int64, err error
 	if err == nil && !info.Mode().IsRegular() {
 		err = fmt.Errorf("%s is not a file", path)
 	}
-	if err == nil {
-		err = checkKind(f)
-	}
 	if err != nil {
 		return nil, 0, errors.Join(err, f.Close())
 	}
@@ -129,24 +125,11 @@ func openSnapshotFile(path string, bare bool) (f *os.File, body int64, err error
 	case body%trailerAlign == sha256.Size:
 		body -= sha256.Size
 	case !bare:
-		err = fmt.Errorf("%w: %s (%d bytes) has no trailing checksum: it is truncated or is not a snapshot; "+
+		err = fmt.Errorf("%w: %s (%d bytes) has no trailing checksum: it is truncated, compressed or not a snapshot; "+
 			"if it was copied from a data directory, pass --skip-hash-check", fsm.ErrNotSnapshot, path, body)
 		return nil, 0, errors.Join(err, f.Close())
 	}
 	return f, body, nil
-}
-
-// checkKind returns an error that names the type of a file that is not a snapshot, such as a compressed one.
-func checkKind(f *os.File) error {
-	head := make([]byte, textfile.HeadSize)
-	n, err := f.ReadAt(head, 0)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return err
-	}
-	if err := textfile.WrongKind(head[:n], textfile.Snapshot); err != nil {
-		return fmt.Errorf("%w: %s: %w", fsm.ErrNotSnapshot, f.Name(), err)
-	}
-	return nil
 }
 
 // checkTrailer compares sum with the checksum at the end of a snapshot. The caller has just read

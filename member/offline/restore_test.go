@@ -175,9 +175,12 @@ func TestRestore_stopsIfPrepareFails(t *testing.T) {
 	}
 }
 
-func TestRestore_namesCompressedFile(t *testing.T) {
-	err := restoreInto(t.TempDir(), []byte("\x1f\x8b\x08\x00 compressed"), true)
-	if !errors.Is(err, fsm.ErrNotSnapshot) || !strings.Contains(err.Error(), "gunzip") {
+func TestRestore_refusesCompressedFile(t *testing.T) {
+	compressed := []byte("\x1f\x8b\x08\x00 data")
+	if err := restoreInto(t.TempDir(), compressed, false); !errors.Is(err, fsm.ErrNotSnapshot) || !strings.Contains(err.Error(), "compressed or not a snapshot") {
 		t.Errorf("restore: %v", err)
+	}
+	if err := restoreInto(t.TempDir(), compressed, true); !errors.Is(err, fsm.ErrNotSnapshot) {
+		t.Errorf("restore without a checksum: %v", err)
 	}
 }

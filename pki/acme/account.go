@@ -95,14 +95,18 @@ func accountKey(path string) (crypto.Signer, error) {
 
 // readBinding reads the key id and the HMAC key of an external account binding.
 func readBinding(path string) (*rfc8555.ExternalAccountBinding, error) {
-	text, err := certificate.ReadPrivate(path)
+	content, err := certificate.ReadPrivate(path)
+	if err != nil {
+		return nil, err
+	}
+	text, err := textfile.Text(content)
 	if err != nil {
 		return nil, err
 	}
 
 	fields := strings.Fields(textfile.Tidy(text))
 	if len(fields) != 2 {
-		return nil, textfile.AnnotateKind(errors.New("expected two words: the key ID and the HMAC key from the operator of the ACME server"), text)
+		return nil, errors.New("expected two words: the key ID and the HMAC key from the operator of the ACME server")
 	}
 	if odd, found := textfile.TypographicEdge(fields[0]); found {
 		return nil, errors.New("the key ID has " + textfile.Advice(odd))
@@ -110,7 +114,7 @@ func readBinding(path string) (*rfc8555.ExternalAccountBinding, error) {
 
 	key, err := base64.RawURLEncoding.DecodeString(strings.TrimRight(fields[1], "="))
 	if err != nil || len(key) == 0 {
-		return nil, textfile.Explain(text, errors.New("the HMAC key, the second word, is not base64url: copy it again"))
+		return nil, textfile.Explain(content, errors.New("the HMAC key, the second word, is not base64url: copy it again"))
 	}
 	return &rfc8555.ExternalAccountBinding{KID: fields[0], Key: key}, nil
 }

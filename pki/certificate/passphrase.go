@@ -1,6 +1,7 @@
 package certificate
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/x509"
 	"encoding/pem"
@@ -49,7 +50,9 @@ func (p Passphrases) decrypt(text []byte) ([]byte, error) {
 			return pem.EncodeToMemory(decrypted), nil
 		}
 	}
-	return nil, textfile.AnnotateKind(fmt.Errorf("no passphrase in --key-passphrase-file %s decrypts the key (%w)", p, err), content)
+
+	// A passphrase may have any bytes, so the encoding matters only if none of them works.
+	return nil, fmt.Errorf("no passphrase in --key-passphrase-file %s decrypts the key (%w)", p, cmp.Or(textfile.Check(content), err))
 }
 
 // read returns the passphrases to try, at least one, and the file's content. The unmodified lines come first,
@@ -67,7 +70,7 @@ func (p Passphrases) read() (phrases []string, content []byte, err error) {
 	case lineCount == 0:
 		return nil, nil, fmt.Errorf("--key-passphrase-file %s: the file is empty; write the passphrase into it", p)
 	case lineCount > maxPassphrases:
-		return nil, nil, textfile.AnnotateKind(fmt.Errorf("--key-passphrase-file %s: %d lines; expected one passphrase per line, and at most %d", p, lineCount, maxPassphrases), content)
+		return nil, nil, fmt.Errorf("--key-passphrase-file %s: %d lines; expected one passphrase per line, and at most %d", p, lineCount, maxPassphrases)
 	}
 	return phrases[:min(len(phrases), maxAttempts)], content, nil
 }

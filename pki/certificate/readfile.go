@@ -35,13 +35,7 @@ func ParsePair(certFile, keyFile []byte, passphrases Passphrases) (*tls.Certific
 
 // explainPair returns an error that says why a certificate and a key do not match.
 func explainPair(certs, key []byte, err error) error {
-	if _, parseErr := pemfile.Blocks(key); parseErr != nil {
-		return fmt.Errorf("key: %w", parseErr)
-	}
-	chain, parseErr := pemfile.Blocks(certs)
-	if parseErr != nil {
-		return fmt.Errorf("certificate: %w", parseErr)
-	}
+	chain, _ := pemfile.Blocks(certs) // the caller has read them
 
 	// The key may match a later certificate of the chain.
 	for i, b := range chain {
@@ -52,15 +46,19 @@ func explainPair(certs, key []byte, err error) error {
 	return err
 }
 
-// ParsePool reads all certificates of a file. It skips one that it cannot read, and returns why
+// ParsePool reads all certificates of a file. It skips one that crypto/x509 rejects, and returns why
 // in damaged, since bundles of a system contain such certificates. err means that the file has no
-// usable one.
+// usable one, or a block that is not valid PEM.
 func ParsePool(content []byte) (pool *x509.CertPool, damaged, err error) {
 	if err := pemfile.RejectSecret(content); err != nil {
 		return nil, nil, err
 	}
 
-	blocks, damaged := pemfile.Blocks(content)
+	blocks, err := pemfile.Blocks(content)
+	if err != nil {
+		return nil, nil, err
+	}
+
 	pool = x509.NewCertPool()
 	usable := 0
 	for i, b := range blocks {

@@ -31,12 +31,10 @@ func variants(text []byte) map[string][]byte {
 		"byte-order mark":     append([]byte("\xef\xbb\xbf"), text...),
 		"UTF-16LE":            utf16le,
 		"UTF-16BE":            utf16be,
-		"UTF-16LE, no mark":   utf16le[2:],
 		"lines of Windows":    bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n")),
 		"lines of an old Mac": bytes.ReplaceAll(text, []byte("\n"), []byte("\r")),
 		"indented":            []byte("  " + strings.ReplaceAll(string(text), "\n", "\n  ")),
 		"text before":         append([]byte("Certificate:\n    Data:\n        Version: 3 (0x2)\n"), text...),
-		"lines as \\n":        bytes.ReplaceAll(text, []byte("\n"), []byte(`\n`)),
 		"no last line end":    bytes.TrimSpace(text),
 	}
 
@@ -116,6 +114,9 @@ func TestFileTLS_remedies(t *testing.T) {
 		"locked key":       {"n1-key.pem", string(locked), "--key-passphrase-file"},
 		"CA first":         {"n1.pem", ca + cert, "number 2 in its file: put it first"},
 		"curly dashes":     {"n1.pem", strings.ReplaceAll(cert, "-----", "–––––"), "dashes"},
+		"lines as \\n":     {"n1.pem", strings.ReplaceAll(cert, "\n", `\n`), "line 1 is damaged"},
+		"half a chain":     {"n1.pem", cert + ca[:len(ca)/2], "is damaged or cut off"},
+		"half a bundle":    {"ca.pem", ca + ca[:len(ca)/2], "is damaged or cut off"},
 		"half a key":       {"n1-key.pem", key[:len(key)/2], "line 1 is damaged or cut off"},
 		"empty":            {"ca.pem", "\n", "the file is empty"},
 		"no certificate":   {"ca.pem", key, "no certificate"},

@@ -62,7 +62,7 @@ func FuzzLoadHostKey(tf *testing.F) {
 		}
 
 		// Appending completes a truncated UTF-16 character, which can restore the end of an earlier record.
-		if textfile.CheckEncoding(text) == nil && reloaded.Distrusted("d") > k.Distrusted("d") {
+		if textfile.Check(text) == nil && reloaded.Distrusted("d") > k.Distrusted("d") {
 			t.Error("the file has gained an eviction that was never recorded")
 		}
 	})

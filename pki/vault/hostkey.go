@@ -55,11 +55,11 @@ func LoadHostKey(path string) (*HostKey, error) {
 		return nil, fmt.Errorf("--host-key-file %s: %w", path, err)
 	}
 
-	tidy := textfile.Tidy(text)
+	tidy := textfile.Tidy(textfile.Unchecked(text))
 	ids, err := age.ParseIdentities(strings.NewReader(tidy))
 	if err != nil || len(ids) != 1 {
 		return nil, fmt.Errorf("--host-key-file %s does not contain a host key: %w", path,
-			textfile.Explain(text, errors.New("move the file away and restart the member to generate a new one"), textfile.AgeKey))
+			textfile.Explain(text, errors.New("move the file away and restart the member to generate a new one")))
 	}
 	id, ok := ids[0].(*age.X25519Identity)
 	if !ok {

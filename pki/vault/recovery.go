@@ -42,14 +42,14 @@ func LoadRecoveryKey(path string) (*RecoveryKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--recovery-key-file %s: %w", path, err)
 	}
-	ids, err := age.ParseIdentities(strings.NewReader(textfile.Tidy(text)))
+	ids, err := age.ParseIdentities(strings.NewReader(textfile.Tidy(textfile.Unchecked(text))))
 	if err == nil && len(ids) == 1 {
 		if id, ok := ids[0].(*age.X25519Identity); ok {
 			return &RecoveryKey{id}, nil
 		}
 	}
 	return nil, fmt.Errorf("--recovery-key-file %s does not contain a recovery key: %w", path,
-		textfile.Explain(text, errors.New("specify the file created by conclave recovery-key new"), textfile.AgeKey))
+		textfile.Explain(text, errors.New("specify the file created by conclave recovery-key new")))
 }
 
 // IsRecipient reports whether s is the public half of a host key or a recovery key.

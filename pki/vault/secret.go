@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/calendar"
@@ -161,36 +162,20 @@ func LoadSecret(path string) (*Secret, error) {
 // ParseSecret parses the content of a cluster secret file. Its errors are short phrases that
 // never quote the content.
 func ParseSecret(content []byte) (*Secret, error) {
-	text, err := pemfile.Text(content)
-	if errors.Is(err, pemfile.ErrNoPEM) || errors.Is(err, pemfile.ErrEmpty) {
-		err = errors.New("not a cluster secret")
-	}
-	if err != nil {
-		return nil, err
-	}
-
-	var blocks []*pem.Block
-	for rest := text; ; {
-		var b *pem.Block
-		if b, rest = pem.Decode(rest); b == nil {
-			if len(bytes.TrimSpace(rest)) > 0 && len(blocks) > 0 {
-				return nil, errors.New("damaged or truncated after block " + fmt.Sprint(len(blocks)))
-			}
-			break
-		}
-		blocks = append(blocks, b)
-	}
-
+	text := strings.TrimSpace(textfile.Tidy(textfile.Unchecked(content)))
+	blocks, err := pemfile.Blocks(content)
 	switch {
-	case len(blocks) == 0:
-		return nil, textfile.Explain(content, errors.New("not a cluster secret"), textfile.PEM)
-	case blocks[0].Type != pemSecret && bytes.Contains(text, []byte(pemSecret)):
-		return nil, textfile.Explain(content, errors.New("not a cluster secret, or its first block is damaged"), textfile.PEM)
+	case errors.Is(err, pemfile.ErrNoPEM), errors.Is(err, pemfile.ErrEmpty):
+		return nil, errors.New("not a cluster secret")
+	case err != nil:
+		return nil, err
 	case blocks[0].Type != pemSecret:
-		return nil, textfile.AnnotateKind(errors.New("not a cluster secret"), content)
+		return nil, errors.New("not a cluster secret")
+	case !strings.HasSuffix(text, "-----"):
+		return nil, fmt.Errorf("damaged or truncated after block %d", len(blocks))
 	case blocks[0].Headers[headerVersion] != secretVersion:
 		return nil, textfile.Explain(content,
-			fmt.Errorf("unsupported cluster secret format %.20q (this version supports format %s)", blocks[0].Headers[headerVersion], secretVersion), textfile.PEM)
+			fmt.Errorf("unsupported cluster secret format %.20q (this version supports format %s)", blocks[0].Headers[headerVersion], secretVersion))
 	case len(blocks) != 3 || blocks[1].Type != pemfile.Certificate || blocks[2].Type != pemfile.Key:
 		return nil, errors.New("incomplete, or contains more than one cluster secret")
 	case len(blocks[0].Bytes) != sealKeySize:
@@ -199,7 +184,7 @@ func ParseSecret(content []byte) (*Secret, error) {
 
 	s := &Secret{trustDomain: blocks[0].Headers[headerDomain]}
 	if !certificate.IsTrustDomain(s.trustDomain) {
-		return nil, textfile.Explain(content, errors.New("its trust domain is malformed"), textfile.PEM)
+		return nil, textfile.Explain(content, errors.New("its trust domain is malformed"))
 	}
 	copy(s.sealKey[:], blocks[0].Bytes)
 

@@ -121,19 +121,20 @@ func (j *verifier) loadTrustedCAs() error {
 		return fmt.Errorf("--cacert: %w", err)
 	}
 	blocks, err := pemfile.Blocks(j.CAs)
+	if err != nil {
+		return fmt.Errorf("--cacert: %w", err)
+	}
+
 	for _, b := range blocks {
 		if cert, parseErr := x509.ParseCertificate(b.Bytes); b.Type == pemfile.Certificate && parseErr == nil {
 			j.cas = append(j.cas, authority{cert: cert})
 		}
 	}
 
-	switch {
-	case len(j.cas) > 0: // what cannot be read is not trusted
-		return nil
-	case err == nil:
-		err = pemfile.ErrNoCertificate
+	if len(j.cas) == 0 {
+		return fmt.Errorf("--cacert: %w", pemfile.ErrNoCertificate)
 	}
-	return fmt.Errorf("--cacert: %w", err)
+	return nil
 }
 
 // parseCertificate finds the certificate in the file.

@@ -81,6 +81,8 @@ var libraryRules = []libraryRule{
 	{"golang.org/x/net", []string{"internal/server/listener", "internal/server/grpcserver"}, "HTTP/2 ends at the client port"},
 	{"golang.org/x/net/netutil", []string{"bootstrap/dnssrv", "pki/acme"}, "the DNS and ACME ports limit their connections"},
 	{"golang.org/x/net/http/httpproxy", []string{"backup"}, "advice about proxy variables follows the rules of net/http"},
+	{"golang.org/x/text/encoding", []string{"internal/base/textfile"}, "bytes become text in one place"},
+	{"golang.org/x/text/transform", []string{"internal/base/textfile"}, "bytes become text in one place"},
 	{"golang.org/x/text/unicode/norm", []string{"cmd/conclave/internal/keys"}, "a diff quotes lines that differ only in their Unicode normalization"},
 	{"golang.org/x/text/unicode/rangetable", []string{"pki"}, "the checksum of a join token must not depend on Go's version of Unicode"},
 	{"go.uber.org/zap", []string{"embed", "cmd/conclave/dev", "bootstrap/discovery", "bench/...", "internal/client", "internal/testkit/testcluster", "test/testproc", "test/overload"}, "only etcd's client wants zap"},

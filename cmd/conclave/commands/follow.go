@@ -1,7 +1,6 @@
 package commands
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -100,7 +99,7 @@ func sourceLogin(c *cli.Context, source client.Options) (*clientv3.AuthConfig, e
 	}
 
 	passwords := textfile.Secrets(content)
-	kindErr := textfile.WrongKind(content)
+	textErr := textfile.Check(content)
 	if len(passwords) == 0 {
 		return nil, exit.Failf(exit.BadArgs, "--source-password-file %s is empty", path)
 	}
@@ -108,8 +107,8 @@ func sourceLogin(c *cli.Context, source client.Options) (*clientv3.AuthConfig, e
 	passwords = slices.DeleteFunc(passwords, func(p string) bool { return !utf8.ValidString(p) }) // gRPC cannot send those
 	for i, password := range passwords {
 		source.Auth = &clientv3.AuthConfig{Username: user, Password: password}
-		// The last candidate needs no trial login, unless the file looks like something other than a password.
-		if i == len(passwords)-1 && kindErr == nil {
+		// The last candidate needs no trial login, unless the file is not text.
+		if i == len(passwords)-1 && textErr == nil {
 			return source.Auth, nil
 		}
 
@@ -122,5 +121,5 @@ func sourceLogin(c *cli.Context, source client.Options) (*clientv3.AuthConfig, e
 		}
 	}
 
-	return nil, exit.Failf(exit.BadArgs, "--source-password-file %s has no valid password: %w", path, cmp.Or(kindErr, textfile.CheckEncoding(content)))
+	return nil, exit.Failf(exit.BadArgs, "--source-password-file %s has no valid password: %w", path, textErr)
 }

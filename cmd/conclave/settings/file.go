@@ -1,7 +1,6 @@
 package settings
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -57,10 +56,12 @@ func (s *Settings) readFile(path string) error {
 		return fmt.Errorf("--config-file: %w", err)
 	}
 
-	f := &settingsFile{path: path, text: textfile.Text(data), settings: s}
-	if err := textfile.CheckEncoding(data); err != nil {
-		return fmt.Errorf("--config-file %s: %w", path, cmp.Or(checkFileType(data), err))
+	text, err := textfile.Text(data)
+	if err != nil {
+		return fmt.Errorf("--config-file %s: %w", path, err)
 	}
+
+	f := &settingsFile{path: path, text: text, settings: s}
 	if yaml.Unmarshal([]byte(f.text), new(yaml.Node)) != nil { // YAML refuses a tab on an empty line
 		f.text = textfile.TrimEnds(f.text)
 	}
@@ -69,10 +70,10 @@ func (s *Settings) readFile(path string) error {
 	var keys, secondDocument map[string]yaml.Node
 	documents := yaml.NewDecoder(strings.NewReader(f.text))
 	if err := f.decode(documents, &keys); err != nil && !errors.Is(err, io.EOF) {
-		return fmt.Errorf("--config-file %s: %w", path, cmp.Or(checkFileType(data), explainYAML(f.text, err)))
+		return fmt.Errorf("--config-file %s: %w", path, explainYAML(f.text, err))
 	}
-	if err := checkFileType(data); err != nil && !slices.ContainsFunc(slices.Collect(maps.Keys(keys)), isFileKey) {
-		return fmt.Errorf("--config-file %s: %w", path, err) // it is valid YAML only by accident
+	if err := checkIsSettings(slices.Collect(maps.Keys(keys))); err != nil {
+		return fmt.Errorf("--config-file %s: %w", path, err)
 	}
 
 	// Only the first YAML document is applied, so report any settings in a second one.

@@ -100,7 +100,6 @@ func TestServerFile_formsOfText(t *testing.T) {
 		"byte-order mark":               []byte("\ufeff" + text),
 		"UTF-16":                        encode16(binary.LittleEndian, append([]uint16{0xfeff}, units...)),
 		"UTF-16, big end first":         encode16(binary.BigEndian, append([]uint16{0xfeff}, units...)),
-		"UTF-16 without a mark":         encode16(binary.LittleEndian, units),
 		"lines that end with CR and LF": []byte(strings.ReplaceAll(strings.ReplaceAll(text, "\r", ""), "\n", "\r\n")),
 	} {
 		if s, err := fromFile(t, string(data)); err != nil {
@@ -136,6 +135,9 @@ func TestServerFile_pastedCharacters(t *testing.T) {
 		{"en dash in a key of a section", "peer-transport-security:\n  cert–file: x\n", "line 2, character 7: cert–file: a typographic dash"},
 		{"minus sign", "quota-backend-bytes: \u22121\n", "line 1, character 22: quota-backend-bytes: a typographic dash"},
 		{"other encoding", "# a\nname: m\xf6we\n", "line 2, character 8: byte 0xf6 is not valid UTF-8"},
+		{"UTF-16 without a mark", "n\x00a\x00", "UTF-16 without a byte-order mark"},
+		{"environment file", "# etcd\nETCD_NAME=m1\n", "line 2 sets a variable, and is not YAML"},
+		{"rich text", `{\rtf1\ansi name: m1}`, "the file has no settings"},
 		{"no space behind a colon", "name:m1\ndata-dir: d\n", "line 1: expected name: followed by a space and the value"},
 		{"variables", "name=m1\n", "line 1: expected name: followed by a space"},
 		{"first line copied with its indentation", "# a\n  name: m1\ndata-dir: d\n", "line 3 is indented less than line 2"},

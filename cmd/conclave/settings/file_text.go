@@ -3,6 +3,7 @@ package settings
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -10,13 +11,14 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
-// checkFileType names a file that is not a configuration file at all. It returns nil if it may be one.
-func checkFileType(data []byte) error {
-	err := textfile.WrongKind(data)
-	if found, ok := errors.AsType[*textfile.KindError](err); ok && found.Kind == textfile.Settings {
-		return fmt.Errorf("%w, not YAML: remove --config-file and load the variables instead, with EnvironmentFile= in systemd or --env-file in Docker", err)
+// checkIsSettings refuses a file that is valid YAML only by accident, such as rich text or NAME=VALUE lines.
+// Its keys are all unknown, so the member would start with the defaults.
+func checkIsSettings(keys []string) error {
+	notName := func(key string) bool { return strings.ContainsAny(key, `\=`) }
+	if slices.ContainsFunc(keys, notName) && !slices.ContainsFunc(keys, isFileKey) {
+		return errors.New("the file has no settings: save it as plain text, with KEY: VALUE on each line")
 	}
-	return err
+	return nil
 }
 
 // positionPrefix returns the position of the first occurrence of odd at or after fromLine, as a prefix for a message.
@@ -33,6 +35,9 @@ func positionPrefix(text string, fromLine int, odd rune) string {
 
 // keyWithoutSpace matches the mistakes "key:value" and "key=value".
 var keyWithoutSpace = lazy.Regexp(`^[\s-]*["']?([A-Za-z0-9_-]+)["']?(:[^\s:/]|\s*=)`)
+
+// serverVariable matches a line of an environment file.
+var serverVariable = lazy.Regexp(`^(export +)?(CONCLAVE|ETCD)_\w+=`)
 
 // checkIndentation finds a setting that begins before the column of the first one. YAML takes
 // that for the end of the text, and what follows would be ignored.
@@ -77,6 +82,9 @@ func explainYAML(text string, parseErr error) error {
 			return fmt.Errorf("line %d, character %d: YAML does not allow a tab for indentation: use spaces", i+1, strings.Index(indent, "\t")+1)
 		case setting != nil && isFileKey(setting[1]):
 			return fmt.Errorf("line %d: expected %s: followed by a space and the value", i+1, setting[1])
+		case serverVariable().MatchString(line):
+			return fmt.Errorf("line %d sets a variable, and is not YAML: remove --config-file and load the variables instead, "+
+				"with EnvironmentFile= in systemd or --env-file in Docker", i+1)
 		}
 	}
 

@@ -43,14 +43,19 @@ func Command(line string) List {
 		case stdout.truncated:
 			return nil, fmt.Errorf("the command printed more than %d KiB", maxOutput>>10)
 		}
-		return splitWords(stdout.data), nil
+
+		output, err := textfile.Text(stdout.data)
+		if err != nil {
+			return nil, fmt.Errorf("the command's output is not text: %w", err)
+		}
+		return splitWords(output), nil
 	}
 }
 
 // splitWords splits a text file without its comments. Quotes separate words too, so that a JSON array
 // becomes its elements and brackets.
-func splitWords(output []byte) (list []string) {
-	for line := range strings.Lines(textfile.Plain(textfile.Text(output))) {
+func splitWords(output string) (list []string) {
+	for line := range strings.Lines(textfile.Plain(output)) {
 		list = append(list, strings.FieldsFunc(textfile.WithoutComment(line), func(r rune) bool {
 			return unicode.IsSpace(r) || strings.ContainsRune(`,;"'`, r)
 		})...)

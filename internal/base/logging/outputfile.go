@@ -33,6 +33,9 @@ func (f *outputFile) openWriter() error {
 	info, statErr := os.Stat(f.name)
 	isSpecial := statErr == nil && !info.Mode().IsRegular()
 	if f.rotation == nil || isSpecial {
+		if err := checkAppendable(f.name); err != nil {
+			return err
+		}
 		plain, err := openLog(f.name)
 		if err != nil {
 			return err

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
-	"github.com/conclave-kv/conclave/internal/base/textfile"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -40,25 +39,6 @@ type rotatingFile struct {
 
 func openRotated(name string, r Rotation) (*rotatingFile, error) {
 	return openRotatedWith(name, r, openLog, (*os.File).Close)
-}
-
-// checkAppendable rejects an existing file that log lines would damage, such as a snapshot or a key.
-func checkAppendable(name string) error {
-	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() {
-		return nil //nolint:nilerr // opening the file reports it
-	}
-	f, err := os.Open(name)
-	if err != nil {
-		return nil //nolint:nilerr // a log may be write-only
-	}
-	defer f.Close() //nolint:errcheck // it was only read
-
-	head, _ := io.ReadAll(io.LimitReader(f, textfile.HeadSize))
-	// A start script may have logged its environment first.
-	if err := textfile.WrongKind(head, textfile.Settings); err != nil {
-		return fmt.Errorf("cannot append a log to %q (%w): specify another file", name, err)
-	}
-	return nil
 }
 
 func openRotatedWith(name string, r Rotation, open func(string) (*os.File, error), retire func(*os.File) error) (*rotatingFile, error) {

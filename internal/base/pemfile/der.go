@@ -93,12 +93,6 @@ func fromArchive(der []byte) (blocks []*pem.Block, err error) {
 	return blocks, nil
 }
 
-// isTruncatedDER reports whether the content is a truncated DER file.
-func isTruncatedDER(b []byte) bool {
-	const sequence, twoBytes = 0x30, 0x82 // a SEQUENCE with a two-byte length, as in nearly all certificates and keys
-	return len(b) > 4 && b[0] == sequence && b[1] == twoBytes && len(b) < 4+int(b[2])<<8+int(b[3])
-}
-
 // isRevocationList also accepts version 1, which x509.ParseRevocationList refuses.
 func isRevocationList(der []byte) bool {
 	_, err := x509.ParseDERCRL(der) //nolint:staticcheck // the only parser of both versions

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/base/pemfile"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
 
@@ -26,6 +27,39 @@ func TestBlocks_damaged(t *testing.T) {
 	}
 	if blocks, err = pemfile.Blocks([]byte(two + two)); len(blocks) != 2 || err != nil {
 		t.Fatalf("%d blocks, %v", len(blocks), err)
+	}
+}
+
+// A bundle must not lose a block silently.
+func TestText_refusesMangledBlock(t *testing.T) {
+	for name, mangled := range map[string]string{
+		"escaped line ends":  strings.ReplaceAll(two, "\n", `\n`),
+		"on one line":        strings.ReplaceAll(two, "\n", " "),
+		"typographic dashes": strings.ReplaceAll(two, "-----", "\u2014\u2013"),
+		"quoted in a mail":   "> " + strings.ReplaceAll(two, "\n", "\n> "),
+		"joined to the next": strings.TrimSpace(two) + two,
+	} {
+		if _, err := pemfile.Text([]byte(two + mangled)); !errors.Is(err, pemfile.ErrDamaged) || !strings.Contains(err.Error(), "line 4") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+
+	inUTF16 := strings.Join(strings.Split(two, ""), "\x00")
+	if _, err := pemfile.Text([]byte(two + inUTF16)); !errors.Is(err, textfile.ErrNUL) {
+		t.Errorf("appended in UTF-16: %v", err)
+	}
+}
+
+func TestText_ignoresTextBetweenBlocks(t *testing.T) {
+	for name, between := range map[string]string{
+		"a name in Latin-1":             "friendlyName: M\xfcller\n",
+		"a heading":                     "=== BEGIN OF OUR CAs ===\n",
+		"a block in a comment":          "# " + strings.ReplaceAll(two, "\n", "\n# ") + "\n",
+		"the mark of the appended file": "\ufeff",
+	} {
+		if got, err := pemfile.Text([]byte(two + between + two)); string(got) != two+two || err != nil {
+			t.Errorf("%s: got %q, %v", name, got, err)
+		}
 	}
 }
 
@@ -45,8 +79,8 @@ func TestText_archives(t *testing.T) {
 		"3005020103" + "3000":                 "openssl pkcs12 -in FILE",
 		"300d06092a864886f70d010702" + "a000": "PKCS#7 archive (.p7b) without a readable certificate",
 		"3003020101":                          "neither PEM nor DER",
-		"308201000201":                        "cut off",
-		hex.EncodeToString([]byte("MIIB")):    "BEGIN and END lines are missing",
+		"308201000201":                        "binary",
+		hex.EncodeToString([]byte("MIIB")):    "neither PEM nor DER",
 	} {
 		der, err := hex.DecodeString(in)
 		if err != nil {

@@ -1,11 +1,10 @@
-// Package textfile reads the files that people save: configuration, keys, passphrases and lists.
-// Every reader of such a file goes through it, so that all accept the same forms and explain a
-// failure in the same words.
+// Package textfile turns the files that people save into text: configuration, keys, passphrases and
+// lists. Every reader of such a file goes through it, so that all accept the same forms.
 //
-// [Text] and [Tidy] undo what editors do to text: byte-order marks, UTF-16, line ends and blanks.
-// [Secrets] returns what a passphrase or password may have been before that. When parsing fails,
-// [Explain] names a file of the wrong kind, or a character pasted from a web page. No error of this
-// package quotes a file's content, except for the code of one such character.
+// A file is UTF-8, unless a byte-order mark says that it is UTF-16. [Text] refuses anything else.
+// [Secrets] returns what a passphrase or password may have been before an editor saved it. When parsing
+// fails, [Explain] finds a character that was pasted from a web page. No error of this package quotes
+// more of a file's content than the code of one character.
 //
-// It must not know the formats of the files, opens none, and owns no goroutine.
+// It must not know the formats of the files, and owns no goroutine.
 package textfile

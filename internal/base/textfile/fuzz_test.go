@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
 )
@@ -17,11 +18,14 @@ func FuzzText(tf *testing.F) {
 	}
 
 	f.Fuzz(func(t *testing.T, data []byte) {
-		text := Text(data)
-		if strings.Contains(text, "\r") || strings.Count(Tidy(data), "\n") != strings.Count(text, "\n") {
-			t.Errorf("read as %q, and tidied to %q", text, Tidy(data))
+		text := Unchecked(data)
+		if strings.Contains(text, "\r") || strings.Count(Tidy(text), "\n") != strings.Count(text, "\n") {
+			t.Errorf("read as %q, and tidied to %q", text, Tidy(text))
 		}
-		if more := Text(slices.Concat(data, EncodeAppend(data, "\nadded\n"))); len(data) >= 2 && !strings.HasSuffix(more, "\nadded\n") {
+		if checked, err := Text(data); err == nil && (!utf8.ValidString(checked) || strings.Contains(checked, "\x00")) {
+			t.Errorf("accepted as %q", checked)
+		}
+		if more := Unchecked(slices.Concat(data, EncodeAppend(data, "\nadded\n"))); len(data) >= 2 && !strings.HasSuffix(more, "\nadded\n") {
 			t.Errorf("with another line: %q", more)
 		}
 

@@ -1,7 +1,6 @@
 package textfile
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -18,13 +17,18 @@ func ReadPassword(path string) (string, error) {
 		return "", err
 	}
 	defer file.Close() //nolint:errcheck // it was only read
+
 	data, err := io.ReadAll(io.LimitReader(file, maxPasswordFile))
-	if err := cmp.Or(err, CheckEncoding(data)); err != nil {
+	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
-	password := strings.TrimRight(Text(data), "\n")
-	// A crash can leave a file of NUL bytes, which bcrypt hashes like the empty password.
-	if strings.Trim(password, "\x00") == "" || strings.Contains(password, "\n") {
+	text, err := Text(data)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+
+	password := strings.TrimRight(text, "\n")
+	if password == "" || strings.Contains(password, "\n") {
 		return "", fmt.Errorf("%s must contain a password, on a single line", path)
 	}
 	return password, nil

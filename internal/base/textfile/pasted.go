@@ -108,14 +108,20 @@ var comment = lazy.Regexp(`(^|[\s\p{Zs}])#.*`)
 // WithoutComment returns a line without the comment that a # begins.
 func WithoutComment(line string) string { return comment().ReplaceAllString(line, "") }
 
-// CheckPasted returns an error with the place of the first pasted character outside of comments, or nil.
-func CheckPasted(text string) error {
+// Explain returns why content could not be parsed: it is not text, or has a pasted character outside of
+// comments. Otherwise it returns the parser's error.
+func Explain(data []byte, parseErr error) error {
+	text, err := Text(data)
+	if err != nil {
+		return err
+	}
+
 	for i, line := range strings.Split(text, "\n") {
 		line = WithoutComment(line)
 		at := strings.IndexFunc(line, IsTypographic)
 		if r, found := RuneAt(line, at); found {
-			return fmt.Errorf("line %d, character %d: %s", i+1, utf8.RuneCountInString(line[:at])+1, Advice(r))
+			return fmt.Errorf("%s: %s", position(i, line[:at]), Advice(r))
 		}
 	}
-	return nil
+	return parseErr
 }

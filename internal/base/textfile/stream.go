@@ -6,14 +6,19 @@ import (
 	"io"
 	"strings"
 	"sync/atomic"
+
+	"golang.org/x/text/encoding"
 )
 
+const byteOrderMark = "\ufeff"
+
 // LineReader reads lines from a stream, such as standard input, in the encodings that Text
-// accepts. It does not read ahead, so another reader can take over after any line.
+// accepts. It does not read ahead, so another reader can take over after any line. That rules out
+// NewReader, which also waits for three bytes when a user has typed only two.
 type LineReader struct {
 	r       io.Reader
 	started bool
-	order   byteOrder // nil: UTF-8
+	utf16   encoding.Encoding // nil: UTF-8
 	hadBOM  atomic.Bool
 }
 
@@ -36,11 +41,11 @@ func (l *LineReader) ReadLine() (line string, err error) {
 		n, err = l.r.Read(b)
 		// The first two bytes of the stream determine its encoding.
 		if raw = append(raw, b[:n]...); !l.started && len(raw) == 2 {
-			l.order = utf16Order(raw)
+			l.utf16 = utf16Of(raw)
 		}
 	}
 
-	line = decode(raw, l.order)
+	line = l.decode(raw)
 	if !l.started {
 		l.started = true
 		l.hadBOM.Store(bytes.HasPrefix(raw, []byte(byteOrderMark)))
@@ -54,9 +59,16 @@ func (l *LineReader) ReadLine() (line string, err error) {
 }
 
 func (l *LineReader) complete(raw []byte) bool {
-	n := len(raw)
-	if l.order == nil {
-		return n > 0 && raw[n-1] == '\n'
+	if l.utf16 == nil {
+		return bytes.HasSuffix(raw, []byte("\n"))
 	}
-	return n > 0 && n%2 == 0 && l.order.Uint16(raw[n-2:]) == '\n'
+	n := len(raw)
+	return n > 0 && n%2 == 0 && l.decode(raw[n-2:]) == "\n"
+}
+
+func (l *LineReader) decode(raw []byte) string {
+	if l.utf16 != nil {
+		raw, _ = l.utf16.NewDecoder().Bytes(raw) // it has no errors, only U+FFFD
+	}
+	return string(raw)
 }

@@ -2,60 +2,78 @@ package textfile
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
+	"io"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
+
+	"golang.org/x/text/encoding"
+	xunicode "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-const byteOrderMark = "\ufeff"
+// ErrNUL means that a file has a NUL byte, which no text has.
+var ErrNUL = errors.New("the file has a NUL byte, so it is binary, or UTF-16 without a byte-order mark: specify a text file in UTF-8")
 
-// byteOrder is the order of the two bytes of a UTF-16 code unit.
-type byteOrder interface {
-	binary.ByteOrder
-	binary.AppendByteOrder
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
+// newDecoder passes invalid UTF-8 on, where x/text's UTF-8 decoder would replace it silently.
+func newDecoder() transform.Transformer { return xunicode.BOMOverride(transform.Nop) }
+
+// NewReader decodes a file that need not fit in memory. The caller must refuse NUL and invalid UTF-8.
+func NewReader(r io.Reader) io.Reader { return transform.NewReader(r, newDecoder()) }
+
+func decode(data []byte) string {
+	text, _, _ := transform.Bytes(newDecoder(), data) // it has no errors, only U+FFFD
+	return lineEnds.Replace(string(text))
 }
 
-// utf16Order recognizes UTF-16 by its byte-order mark, or by the zero byte of a first character
-// in ASCII. It returns nil for any other encoding.
-func utf16Order(data []byte) byteOrder {
-	switch {
-	case len(data) < 2:
-		return nil
-	case data[0] == 0xff && data[1] == 0xfe, data[0] != 0 && data[1] == 0:
-		return binary.LittleEndian
-	case data[0] == 0xfe && data[1] == 0xff, data[0] == 0 && data[1] != 0:
-		return binary.BigEndian
+// Text returns a file's content as UTF-8 without a byte-order mark, with \n at the ends of lines.
+// It refuses content that is not text.
+func Text(data []byte) (string, error) {
+	if err := Check(data); err != nil {
+		return "", err
+	}
+	return decode(data), nil
+}
+
+// Unchecked is Text for content that is verified in another way, such as a key with a checksum. A
+// stored key must open despite a comment in another encoding, or a write that a crash cut off.
+func Unchecked(data []byte) string {
+	return strings.TrimSuffix(decode(data), "\ufffd") // half of a UTF-16 code unit
+}
+
+// Check returns an error if the content has a NUL, or is not valid in its encoding.
+func Check(data []byte) error {
+	text := decode(data)
+	if strings.Contains(text, "\x00") {
+		return ErrNUL
+	}
+
+	isUTF16 := utf16Of(data) != nil
+	for i, line := range strings.Split(text, "\n") {
+		for at, r := range line {
+			switch {
+			case r != utf8.RuneError:
+			case isUTF16:
+				return fmt.Errorf("%s: the file is not valid UTF-16: save it as UTF-8", position(i, line[:at]))
+			case !strings.HasPrefix(line[at:], "\ufffd"):
+				return fmt.Errorf("%s: byte 0x%02x is not valid UTF-8: save the file as UTF-8", position(i, line[:at]), line[at])
+			}
+		}
 	}
 	return nil
 }
 
-var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
-
-// Text returns a file's content as UTF-8 without a byte-order mark, with \n at the ends of
-// lines. Bytes of other encodings stay as they are, because they are harmless in a comment.
-func Text(data []byte) string {
-	return lineEnds.Replace(strings.TrimPrefix(decode(data, utf16Order(data)), byteOrderMark))
+// position names the character that follows before, in the line with this index.
+func position(index int, before string) string {
+	return fmt.Sprintf("line %d, character %d", index+1, utf8.RuneCountInString(before)+1)
 }
 
-// decode converts UTF-16 to UTF-8. With a nil order, it returns data unchanged.
-func decode(data []byte, order byteOrder) string {
-	if order == nil {
-		return string(data)
-	}
-	units := make([]uint16, len(data)/2)
-	for i := range units {
-		units[i] = order.Uint16(data[2*i:])
-	}
-	return string(utf16.Decode(units))
-}
-
-// Tidy is Text without blanks and invisible characters around each line. Line numbers stay the same.
-func Tidy(data []byte) string { return eachLine(Text(data), strings.TrimFunc) }
+// Tidy removes blanks and invisible characters around each line. Line numbers stay the same.
+func Tidy(text string) string { return eachLine(text, strings.TrimFunc) }
 
 // TrimEnds removes blanks and invisible characters at the end of each line, and keeps the indentation.
 func TrimEnds(text string) string { return eachLine(text, strings.TrimRightFunc) }
@@ -71,83 +89,28 @@ func eachLine(text string, trim func(string, func(rune) bool) string) string {
 // isBlank reports whether a reader sees nothing of r.
 func isBlank(r rune) bool { return unicode.IsSpace(r) || IsInvisible(r) }
 
-// CheckEncoding returns an error if the content is neither valid UTF-8 nor complete UTF-16.
-func CheckEncoding(data []byte) error {
-	if utf16Order(data) != nil && len(data)%2 != 0 {
-		return errors.New("the file is truncated UTF-16: save it as UTF-8")
-	}
-	for i, line := range strings.Split(Text(data), "\n") {
-		for at, r := range line {
-			if r == utf8.RuneError && !strings.HasPrefix(line[at:], "\ufffd") {
-				return fmt.Errorf("line %d, character %d: byte 0x%02x is not valid UTF-8: save the file as UTF-8", i+1, utf8.RuneCountInString(line[:at])+1, line[at])
-			}
-		}
+// utf16Of returns the UTF-16 encoding that a byte-order mark declares, or nil. BOMOverride does not reveal its choice.
+func utf16Of(data []byte) encoding.Encoding {
+	switch {
+	case bytes.HasPrefix(data, []byte("\xff\xfe")):
+		return xunicode.UTF16(xunicode.LittleEndian, xunicode.IgnoreBOM)
+	case bytes.HasPrefix(data, []byte("\xfe\xff")):
+		return xunicode.UTF16(xunicode.BigEndian, xunicode.IgnoreBOM)
 	}
 	return nil
 }
 
 // EncodeAppend returns the bytes that append text to a file with this content, in the file's encoding.
 func EncodeAppend(content []byte, text string) []byte {
-	order := utf16Order(content)
-	if order == nil {
+	utf16 := utf16Of(content)
+	if utf16 == nil {
 		return []byte(text)
 	}
-	var out []byte
-	if len(content)%2 != 0 { // an interrupted write: complete its last character
-		out = order.AppendUint16(nil, '\n')[1:]
+
+	// If a write was interrupted within a code unit, the second half of a line end completes it.
+	encoded, _ := utf16.NewEncoder().Bytes([]byte("\n" + text)) // UTF-16 has every character
+	if len(content)%2 != 0 {
+		return encoded[1:]
 	}
-	for _, unit := range utf16.Encode([]rune(text)) {
-		out = order.AppendUint16(out, unit)
-	}
-	return out
-}
-
-// Secrets returns the values that a file with one secret may stand for, without duplicates. The
-// caller tries them in order. The first is the exact content without its final line ends, because
-// any byte may be part of a secret. The others undo, step by step, what an editor may have done.
-func Secrets(data []byte) []string {
-	text := Text(data)
-	return distinct(append([]string{string(bytes.TrimRight(data, "\r\n"))}, variants(strings.Trim(text, "\n"))...))
-}
-
-// SecretLines is Secrets for a file with one secret on each line. The exact lines come first, with
-// those that only look empty last among them. count is the number of secrets, 0 for an empty file.
-func SecretLines(data []byte) (values []string, count int) {
-	var blank []string
-	for line := range bytes.Lines(data) {
-		exact := string(bytes.TrimRight(line, "\r\n"))
-		switch {
-		case exact == "":
-		case strings.TrimFunc(withoutUTF16.Replace(exact), isBlank) == "":
-			blank = append(blank, exact)
-		default:
-			values = append(values, exact)
-		}
-	}
-
-	count = max(len(values), min(len(blank), 1))
-	values = append(values, blank...)
-	for line := range strings.SplitSeq(Text(data), "\n") {
-		values = append(values, variants(line)...)
-	}
-	return distinct(values), count
-}
-
-// withoutUTF16 removes what UTF-16 adds to an empty line.
-var withoutUTF16 = strings.NewReplacer("\xff\xfe", "", "\xfe\xff", "", "\x00", "")
-
-// variants returns text unchanged, then trimmed, and then also with pasted characters replaced.
-func variants(text string) []string {
-	trimmed := strings.TrimFunc(text, isBlank)
-	return []string{text, trimmed, Plain(trimmed)}
-}
-
-// distinct removes duplicates and empty strings, and keeps the order.
-func distinct(values []string) []string {
-	seen := map[string]bool{"": true}
-	return slices.DeleteFunc(values, func(v string) bool {
-		repeated := seen[v]
-		seen[v] = true
-		return repeated
-	})
+	return encoded[2:]
 }

@@ -41,15 +41,19 @@ func (s Source) Token(ctx context.Context) (string, error) {
 		read = s.read
 	}
 
-	err := read(ctx, &out)
-	text := strings.TrimSpace(textfile.Text(out.data))
-	if err == nil {
-		_, err = oidc.Parse(text)
+	if err := read(ctx, &out); err != nil {
+		return "", fmt.Errorf("%s: %w", flagName, err)
 	}
+	text, err := textfile.Text(out.data)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", flagName, err)
 	}
-	return text, nil
+
+	token := strings.TrimSpace(text)
+	if _, err := oidc.Parse(token); err != nil {
+		return "", fmt.Errorf("%s: %w", flagName, err)
+	}
+	return token, nil
 }
 
 func (s Source) read(_ context.Context, out io.Writer) error {

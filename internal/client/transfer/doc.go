@@ -3,7 +3,7 @@
 // It also reads the JSON dumps of etcdctl and Consul. Package revert applies the keys to a cluster.
 //
 // A [Set] is in memory, because a source must be complete and sorted before the first key is
-// compared. Files are streamed, except that YAML, .env and UTF-16 files are read whole.
+// compared. Files are streamed, except that YAML and .env files are read whole.
 //
 // It must not know the command line, and owns no goroutine.
 package transfer

@@ -29,11 +29,7 @@ type jsonReader struct {
 }
 
 func (s *Set) decodeJSON(in io.Reader) error {
-	text, err := streamText(in)
-	if err != nil {
-		return err
-	}
-
+	text := streamText(in)
 	r := &jsonReader{Decoder: json.NewDecoder(text), text: text, set: s}
 	r.UseNumber()
 	if err := r.document(); err != nil {

@@ -2,7 +2,6 @@ package transfer
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/lazy"
-	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 const (
@@ -27,11 +25,10 @@ const (
 var formats = map[string]struct {
 	decode func(s *Set, in io.Reader) error
 	encode func(s *Set, out *bufio.Writer) error // Flush reports the errors of out
-	kinds  []textfile.Kind
 }{
-	"json": {(*Set).decodeJSON, (*Set).encodeJSON, nil},
-	"yaml": {(*Set).decodeYAML, (*Set).encodeYAML, nil},
-	"env":  {(*Set).decodeEnv, (*Set).encodeEnv, []textfile.Kind{textfile.Settings}},
+	"json": {(*Set).decodeJSON, (*Set).encodeJSON},
+	"yaml": {(*Set).decodeYAML, (*Set).encodeYAML},
+	"env":  {(*Set).decodeEnv, (*Set).encodeEnv},
 }
 
 // A Location is a directory, a file or a stream, with its format.
@@ -93,17 +90,7 @@ func (s *Set) readFile(l Location, in io.Reader) error {
 		in = file
 	}
 
-	buffered := bufio.NewReaderSize(&limitedReader{in: in}, textfile.HeadSize)
-	head, err := peek(buffered, textfile.HeadSize)
-	if err != nil {
-		return err
-	}
-
-	head = bytes.Clone(head)
-	if err := formats[l.Format].decode(s, buffered); err != nil {
-		return textfile.AnnotateKind(err, head, formats[l.Format].kinds...)
-	}
-	return nil
+	return formats[l.Format].decode(s, &limitedReader{in: in})
 }
 
 // Write writes all keys, or none. Its files are private, and it replaces none.

@@ -28,7 +28,7 @@ func readText(in io.Reader) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return textfile.Text(data), textfile.CheckEncoding(data)
+	return textfile.Text(data)
 }
 
 // A textStream passes on JSON, and counts its lines. It fails at what encoding/json would silently replace with
@@ -39,21 +39,9 @@ type textStream struct {
 	newlines int // in what Read has returned
 }
 
-// streamText is readText for a file that need not fit in memory, unless it is UTF-16.
-func streamText(in io.Reader) (*textStream, error) {
-	const byteOrderMark = "\ufeff"
-	buffered := bufio.NewReader(in)
-	head, err := peek(buffered, utf8.UTFMax)
-	switch {
-	case err != nil:
-	case bytes.HasPrefix(head, []byte(byteOrderMark)):
-		_, err = buffered.Discard(len(byteOrderMark))
-	case bytes.Contains(head, []byte{0}): // half of an ASCII character in UTF-16
-		var text string
-		text, err = readText(buffered)
-		buffered = bufio.NewReader(strings.NewReader(text))
-	}
-	return &textStream{in: buffered}, err
+// streamText is readText for a file that need not fit in memory.
+func streamText(in io.Reader) *textStream {
+	return &textStream{in: bufio.NewReader(textfile.NewReader(in))}
 }
 
 func (t *textStream) Read(p []byte) (int, error) {
@@ -105,6 +93,8 @@ const (
 func characterSize(data []byte) (int, error) {
 	r, size := utf8.DecodeRune(data)
 	switch {
+	case r == 0:
+		return 0, textfile.ErrNUL
 	case r == utf8.RuneError && size == 1:
 		return 0, fmt.Errorf("byte 0x%02x is not valid UTF-8: save the file as UTF-8", data[0])
 	case r != '\\':

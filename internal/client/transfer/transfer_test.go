@@ -243,7 +243,7 @@ func FuzzRead(tf *testing.F) {
 			if err != nil {
 				continue
 			}
-			if from == "json" && !json.Valid([]byte(textfile.Text([]byte(text)))) {
+			if from == "json" && !json.Valid([]byte(textfile.Unchecked([]byte(text)))) {
 				t.Errorf("accepted invalid JSON as %q", want)
 			}
 

@@ -10,6 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/base/textfile"
 )
 
 var errNoPassword = errors.New("no password provided: enter it at a terminal, or pass it on standard input with --interactive=false")
@@ -25,7 +26,7 @@ func newPassword(c *cli.Context, user string) (string, error) {
 		if err != nil && line == "" {
 			return "", errors.New("no password on standard input")
 		}
-		return line, nil
+		return line, checkPasswordText(line)
 	}
 
 	first, err := session.PromptSecret(c, fmt.Sprintf("Password of %s: ", user))
@@ -43,7 +44,15 @@ func newPassword(c *cli.Context, user string) (string, error) {
 	case first != again:
 		return "", errors.New("given passwords are different")
 	}
-	return first, nil
+	return first, checkPasswordText(first)
+}
+
+// checkPasswordText refuses a password that nobody could type, such as one in UTF-16 without a byte-order mark.
+func checkPasswordText(password string) error {
+	if err := textfile.Check([]byte(password)); err != nil {
+		return fmt.Errorf("the password on standard input: %w", err)
+	}
+	return nil
 }
 
 // firstPassword is newPassword for a user that is to be added.

@@ -1,7 +1,6 @@
 package cert
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -85,10 +84,16 @@ func ruleOf(c *cli.Context) (*pb.LoginRule, error) {
 	}
 
 	if c.IsSet("ca-file") {
-		text, err := readCertFile(c, c.String("ca-file"))
-		if r.Ca = textfile.Tidy(text); err != nil || r.Ca == "" {
-			return nil, fmt.Errorf("--ca-file: %w", cmp.Or(err, pemfile.ErrNoCertificate))
+		path := c.String("ca-file")
+		content, err := readCertFile(c, path)
+		if err != nil {
+			return nil, fmt.Errorf("--ca-file: %w", err)
 		}
+		if _, err := pemfile.Blocks(content); err != nil {
+			return nil, fmt.Errorf("--ca-file %s: %w", path, err)
+		}
+		// The rule stores the file's own text, because a change of that text revokes certificates.
+		r.Ca = textfile.Tidy(textfile.Unchecked(content))
 	}
 	return r, r.Complete()
 }
