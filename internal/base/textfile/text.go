@@ -1,6 +1,7 @@
 package textfile
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -22,8 +23,21 @@ var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 // newDecoder passes invalid UTF-8 on, where x/text's UTF-8 decoder would replace it silently.
 func newDecoder() transform.Transformer { return xunicode.BOMOverride(transform.Nop) }
 
-// NewReader decodes a file that need not fit in memory. The caller must refuse NUL and invalid UTF-8.
-func NewReader(r io.Reader) io.Reader { return transform.NewReader(r, newDecoder()) }
+// NewReader decodes a file that need not fit in memory, unless it is UTF-16: only Check notices what the decoder
+// replaces in that. The caller must refuse NUL and invalid UTF-8.
+func NewReader(r io.Reader) (io.Reader, error) {
+	buffered := bufio.NewReader(r)
+	if mark, _ := buffered.Peek(2); utf16Of(mark) == nil { // an error recurs at the next read
+		return transform.NewReader(buffered, newDecoder()), nil
+	}
+
+	data, err := io.ReadAll(buffered)
+	if err != nil {
+		return nil, err
+	}
+	text, err := Text(data)
+	return strings.NewReader(text), err
+}
 
 func decode(data []byte) string {
 	text, _, _ := transform.Bytes(newDecoder(), data) // it has no errors, only U+FFFD

@@ -16,7 +16,12 @@ func TestText_encodings(t *testing.T) {
 		if got, err := Text([]byte(content)); got != "ö\n" || err != nil {
 			t.Errorf("%s: got %q, %v", name, got, err)
 		}
-		if got, err := io.ReadAll(NewReader(strings.NewReader(content))); string(got) != "ö\r\n" || err != nil {
+
+		stream, err := NewReader(strings.NewReader(content))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := io.ReadAll(stream); strings.TrimSpace(string(got)) != "ö" || err != nil {
 			t.Errorf("%s as a stream: got %q, %v", name, got, err)
 		}
 	}

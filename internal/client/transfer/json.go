@@ -29,7 +29,11 @@ type jsonReader struct {
 }
 
 func (s *Set) decodeJSON(in io.Reader) error {
-	text := streamText(in)
+	text, err := streamText(in)
+	if err != nil {
+		return err
+	}
+
 	r := &jsonReader{Decoder: json.NewDecoder(text), text: text, set: s}
 	r.UseNumber()
 	if err := r.document(); err != nil {

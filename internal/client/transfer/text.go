@@ -40,8 +40,12 @@ type textStream struct {
 }
 
 // streamText is readText for a file that need not fit in memory.
-func streamText(in io.Reader) *textStream {
-	return &textStream{in: bufio.NewReader(textfile.NewReader(in))}
+func streamText(in io.Reader) (*textStream, error) {
+	decoded, err := textfile.NewReader(in)
+	if err != nil {
+		return nil, err
+	}
+	return &textStream{in: bufio.NewReader(decoded)}, nil
 }
 
 func (t *textStream) Read(p []byte) (int, error) {

@@ -177,6 +177,7 @@ var documents = []struct {
 	{format: "json", text: `{"a": "\\\ud83d\u0041"}`, err: "half of a surrogate pair"},
 	{format: "json", text: `[{"key": "\ud83d", "flags": 0, "value": ""}]`, err: "half of a surrogate pair"},
 	{format: "json", text: `{` + header + `,"deleted":1,"prev_kvs":[{"key":"YQ==","mod_revision":2}]}`, err: "no keys"},
+	{format: "json", text: "\xff\xfe{\x00\"\x00\x3d\xd8\"\x00:\x001\x00}\x00", err: "not valid UTF-16"},
 	{format: "json", text: `{}`, err: "no keys"},
 	{format: "json", err: "invalid JSON"},
 	{format: "yaml", text: "---\nno: no\n1.10: 1.10\nz: 007\nt: 2001-01-01\ne:\nn: ~\n---\n", want: values{"no": "no", "1.10": "1.10", "z": "007", "t": "2001-01-01", "e": "", "n": "~"}},
