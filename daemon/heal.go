@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/conclave-kv/conclave/audit"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/start"
@@ -63,7 +64,7 @@ func (a *attempt) setRollbackAside(record start.Record, leader start.Peer) error
 	}
 
 	old := a.host.ID.MemberID
-	line := a.log.Warn().Str("member-id", hex(old)).Str("leader", hex(leader.Member)).Str("set-aside", aside.Data)
+	line := a.log.Warn().Func(logging.Member("member-id", old)).Func(logging.Member("leader", leader.Member)).Str("set-aside", aside.Data)
 	if aside.Log != "" {
 		line = line.Str("log-set-aside", aside.Log)
 	}

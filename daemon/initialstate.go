@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/takeover"
@@ -67,7 +68,7 @@ func (g *peerGate) awaitMatchingPeers(ctx context.Context) error {
 		case <-changed:
 		case <-logTick:
 			if i >= 0 {
-				g.log.Info().Str("peer", g.memberLabel(peers[i].ID)).AnErr("refusal", peers[i].LastError).Msg("waiting for an initial member that does not accept this member yet")
+				g.log.Info().Func(logging.Member("peer", peers[i].ID)).AnErr("refusal", peers[i].LastError).Msg("waiting for an initial member that does not accept this member yet")
 			}
 		case <-ctx.Done():
 			return ctx.Err()

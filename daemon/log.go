@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/raftstore"
 )
@@ -31,9 +32,9 @@ func (a *attempt) logLeaders() {
 			if current.Leader == a.host.ID.MemberID {
 				msg = "this member became the leader"
 			}
-			a.log.Info().Str("leader", hex(current.Leader)).Uint64("term", current.Term).Msg(msg)
+			a.log.Info().Func(logging.Member("leader", current.Leader)).Uint64("term", current.Term).Msg(msg)
 		case current.Leader == 0 && last.Leader != 0:
-			a.log.Info().Str("previous-leader", hex(last.Leader)).Uint64("term", current.Term).Msg("no leader; writes wait for an election")
+			a.log.Info().Func(logging.Member("previous-leader", last.Leader)).Uint64("term", current.Term).Msg("no leader; writes wait for an election")
 		}
 		last = current
 

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/copies"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -90,7 +90,7 @@ func (m *Member) CopyConflicts() (ids []uint64) {
 func (m *Member) logRejections(old, current *fsm.Members) {
 	for _, r := range current.Copies() {
 		if !slices.Contains(old.Copies(), r) {
-			m.cfg.Log.Warn().Str("member-id", strconv.FormatUint(r.Member, 16)).Str("copy", r.Copy).Str("original", r.Original).
+			m.cfg.Log.Warn().Func(logging.Member("member-id", r.Member)).Str("copy", r.Copy).Str("original", r.Original).
 				Msg("rejected a process that runs on a copy of a member's data directory; stop it, or see conclave member accept-copy --help")
 		}
 	}
@@ -107,7 +107,7 @@ func (m *Member) rejectCopies() {
 			return
 		case s := <-m.sightings.queue:
 			if err := m.rejectCopy(s); err != nil && m.ctx.Err() == nil {
-				m.cfg.Log.Warn().Err(err).Str("member-id", strconv.FormatUint(s.id, 16)).Msg("failed to record the rejection of a copy")
+				m.cfg.Log.Warn().Err(err).Func(logging.Member("member-id", s.id)).Msg("failed to record the rejection of a copy")
 			}
 		}
 	}
@@ -215,6 +215,6 @@ func (m *Member) AcceptCopy(ctx context.Context, r *conclavepb.AcceptCopyRequest
 	if err := m.proposeInternal(ctx, fsm.KindCopy, &conclavepb.CopyRejection{Member: resp.Member, Lift: true}); err != nil {
 		return nil, err
 	}
-	m.cfg.Log.Info().Str("member-id", strconv.FormatUint(resp.Member, 16)).Msg("lifted the rejection of a member's copies")
+	m.cfg.Log.Info().Func(logging.Member("member-id", resp.Member)).Msg("lifted the rejection of a member's copies")
 	return resp, nil
 }

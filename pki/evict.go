@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -73,7 +74,7 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 	}
 
 	if err == nil {
-		i.r.o.Log.Warn().Str("member", fmt.Sprintf("%x", id)).Msg("evicted a member: rotated the CAs and removed the cluster secret")
+		i.r.o.Log.Warn().Func(logging.Member("member", id)).Msg("evicted a member: rotated the CAs and removed the cluster secret")
 	}
 	if req.GetConfirmed() {
 		// The caller's connection closes if its certificate is among them.

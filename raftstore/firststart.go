@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
@@ -122,7 +123,7 @@ func (s FirstStart) TellAll(ctx context.Context) {
 				notified[id] = true
 			}
 			if refused != nil {
-				s.Log.Debug().Str("remote-peer-id", string(serverID(id))).Err(err).Msg("a peer has not recorded this member's data directory")
+				s.Log.Debug().Func(logging.Member("remote-peer-id", id)).Err(err).Msg("a peer has not recorded this member's data directory")
 			}
 		}
 

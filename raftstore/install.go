@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/prom"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
@@ -104,7 +105,7 @@ func (in *installer) serve(snapshot *incomingSnapshot) {
 	snapshot.cancel(errNewerSnapshot)
 
 	if err != nil {
-		in.log.Warn().Err(err).Str("peer", snapshot.peer.String()).Uint64("index", snapshot.req.LastLogIndex).Msg("failed to install snapshot")
+		in.log.Warn().Err(err).Func(logging.Member("peer", snapshot.peer.ID())).Uint64("index", snapshot.req.LastLogIndex).Msg("failed to install snapshot")
 		if errors.Is(err, ErrDiverged) {
 			err = ErrDiverged // the remedy is for this member's operator, not for the leader's log
 		}

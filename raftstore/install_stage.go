@@ -77,7 +77,7 @@ func (in *installer) stage(snapshot *incomingSnapshot) (staged *stagedFile, err 
 	s := &snapshotReceiver{
 		in: in, snapshot: snapshot, file: file, sum: crc32.New(castagnoli), outOfOrder: map[uint64]mesh.Frame{},
 		partialSize: partialSize, matching: map[int64]bool{},
-		progress: newProgress(in.log, "receiving a snapshot", snapshot.peer.String(), snapshot.req.Size),
+		progress: newProgress(in.log, "receiving a snapshot", snapshot.peer.ID(), snapshot.req.Size),
 	}
 
 	start := time.Now()

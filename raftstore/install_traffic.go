@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/prom"
 )
 
@@ -16,13 +17,14 @@ const progressInterval = 5 * time.Second
 type progress struct {
 	log         zerolog.Logger
 	operation   string
+	peer        uint64
 	total, done int64
 	start, next time.Time
 }
 
-func newProgress(log zerolog.Logger, operation, peer string, total int64) *progress {
+func newProgress(log zerolog.Logger, operation string, peer uint64, total int64) *progress {
 	now := time.Now()
-	p := &progress{log: log.With().Str("peer", peer).Logger(), operation: operation, total: total, start: now, next: now.Add(progressInterval)}
+	p := &progress{log: log, operation: operation, peer: peer, total: total, start: now, next: now.Add(progressInterval)}
 	p.logStage("begin")
 	return p
 }
@@ -44,7 +46,7 @@ func (p *progress) logStage(stage string) {
 	if p.total > 0 {
 		percent = float64(p.done) / float64(p.total) * 100
 	}
-	event := p.log.Info().Int64("bytes", p.done).Int64("total-bytes", p.total).Float64("percent", percent)
+	event := p.log.Info().Func(logging.Member("peer", p.peer)).Int64("bytes", p.done).Int64("total-bytes", p.total).Float64("percent", percent)
 	if took := time.Since(p.start); p.done > 0 && took > 0 {
 		event = event.Int64("bytes-per-second", int64(float64(p.done)/took.Seconds()))
 	}

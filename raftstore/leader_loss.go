@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -45,7 +46,7 @@ func (n *Node) monitorLeaderLoss() {
 
 		if loss := n.leaderLoss(lead, lastLeader); lead != tried && loss != nil && n.awaitElectionSlot(lead, loss, changed) {
 			tried = lead
-			n.cfg.Log.Info().Str("leader", string(serverID(lastLeader))).Uint64("term", lead.Term).Str("reason", loss.reason).
+			n.cfg.Log.Info().Func(logging.Member("leader", lastLeader)).Uint64("term", lead.Term).Str("reason", loss.reason).
 				Msg("starting an election immediately")
 			n.raft().transport.standForElection()
 		}

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -114,7 +115,7 @@ func (n *Node) promote(prev, id uint64) {
 	defer cancel()
 	_, err := n.Change(ctx, prev, Change{Op: OpPromote, ID: id})
 	if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrMembershipChanged) {
-		n.cfg.Log.Warn().Err(err).Str("member-id", string(serverID(id))).Msg("cannot promote the added member to voter yet")
+		n.cfg.Log.Warn().Err(err).Func(logging.Member("member-id", id)).Msg("cannot promote the added member to voter yet")
 	}
 }
 

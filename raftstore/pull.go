@@ -72,7 +72,7 @@ func Fetch(ctx context.Context, m *Mesh, peer, atLeast uint64, state string) (*R
 
 // download writes the copy that peer has opened to file, and syncs it.
 func download(ctx context.Context, m *Mesh, peer uint64, size int64, file *os.File) error {
-	progress := newProgress(m.cfg.Log, "receiving the database", string(serverID(peer)), size)
+	progress := newProgress(m.cfg.Log, "receiving the database", peer, size)
 	var written int64
 	var sum uint32
 

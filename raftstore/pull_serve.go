@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
@@ -101,7 +102,7 @@ func (p *pullServer) handleOpen(ctx context.Context, from uint64, payload []byte
 	context.AfterFunc(sourceCtx, source.close)
 	p.replace(from, source)
 
-	n.cfg.Log.Info().Str("peer", string(serverID(from))).Uint64("index", meta.Index).Int64("bytes", meta.Size).
+	n.cfg.Log.Info().Func(logging.Member("peer", from)).Uint64("index", meta.Index).Int64("bytes", meta.Size).
 		Msg("sending the database to a member that is repairing its own")
 	return json.Marshal(pullOffer{Index: meta.Index, Term: meta.Term, Size: meta.Size, History: history})
 }

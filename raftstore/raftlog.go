@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
@@ -52,6 +53,11 @@ var routineLines = map[string]hclog.Level{
 var completeLines = map[string]string{
 	"failed to contact":          "no response from a peer",
 	"failed to appendEntries to": "failed to replicate to a peer",
+}
+
+// serverKeys are the keys of raft's fields that describe servers.
+var serverKeys = []string{
+	"peer", "server", "server-id", "servers", "leader", "leader-id", "last-leader-id", "follower", "candidate", "node", "from", "target", "id",
 }
 
 // Log writes one line. args are alternating keys and values.
@@ -113,7 +119,15 @@ func (l *raftLogger) write(level hclog.Level, msg string, fields []any, suppress
 			name = l.name + "-" + name
 		}
 		taken[name] = true
-		event = event.Str(name, formatValue(fields[i+1]))
+		value := formatValue(fields[i+1])
+		event = event.Str(name, value)
+
+		if nameKey := logging.NameKey(name); slices.Contains(serverKeys, name) && !taken[nameKey] {
+			if names := logging.NamesIn(event, value); names != "" {
+				taken[nameKey] = true
+				event = event.Str(nameKey, names)
+			}
+		}
 	}
 	if suppressed > 0 {
 		event = event.Int("repeated", suppressed)

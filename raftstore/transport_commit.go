@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
+
+	"github.com/conclave-kv/conclave/internal/base/logging"
 )
 
 // commitDelay is how long a commit that nobody waits for may wait for the next append.
@@ -141,7 +143,7 @@ func (c *commitPusher) recordResponse(id uint64, args *raft.AppendEntriesRequest
 			f.sentCommit = 0 // the commit index in it may never have arrived
 			f.deliveredCommit = 0
 			if err == nil && resp.LastLog < f.stored {
-				c.log.Error().Str("peer", hexID(id)).Uint64("acknowledged-index", f.stored).Uint64("last-index", resp.LastLog).
+				c.log.Error().Func(logging.Member("peer", id)).Uint64("acknowledged-index", f.stored).Uint64("last-index", resp.LastLog).
 					Msg("a follower has lost entries that it had acknowledged; sending them again. " +
 						"Its disk was rolled back or ignores fsync, which can lose acknowledged writes")
 				delete(c.followers, id)

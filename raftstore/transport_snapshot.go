@@ -73,7 +73,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, args
 
 	end := t.mesh.snapshots.out.begin(p.String())
 	s := &outgoingSnapshot{transport: t, peer: p, data: io.LimitReader(data, args.Size), sum: crc32.New(castagnoli), maxInFlight: legacyMaxInFlight}
-	s.progress = newProgress(t.mesh.cfg.Log, "sending a snapshot", p.String(), args.Size)
+	s.progress = newProgress(t.mesh.cfg.Log, "sending a snapshot", p.ID(), args.Size)
 	err = s.install(body, resp)
 	end(err == nil && resp.Success)
 	return err

@@ -14,6 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
@@ -112,7 +113,7 @@ func (h *Host) CompleteURLs(ctx context.Context, waiting func(string)) error {
 		return h.describeRestored(ctx, waiting)
 	}
 
-	h.Log.Info().Str("data-dir", h.Dir.Path).Str("member-id", fmt.Sprintf("%x", h.ID.MemberID)).Msg("continuing from the data directory; discovery is skipped")
+	h.Log.Info().Str("data-dir", h.Dir.Path).Func(logging.Member("member-id", h.ID.MemberID)).Msg("continuing from the data directory; discovery is skipped")
 	h.followName(ctx)
 	h.followMove()
 	return h.followAddress(ctx, waiting)

@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/internal/base/extension"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -217,7 +218,7 @@ func (c *Checker) compare(ctx context.Context, revision, compacted int64) (done 
 	c.log(v, revision)
 	for _, id := range v.damaged {
 		if err := c.host.RaiseAlarm(ctx, pb.AlarmType_CORRUPT, id); err != nil {
-			c.cfg.Log.Error().Err(err).Str("member", fmt.Sprintf("%016x", id)).Msg("failed to raise the alarm for a member with inconsistent data")
+			c.cfg.Log.Error().Err(err).Func(logging.Member("member", id)).Msg("failed to raise the alarm for a member with inconsistent data")
 			return false
 		}
 	}

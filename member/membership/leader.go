@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -145,7 +146,7 @@ func (m *Manager) makeChange(ctx context.Context, prev uint64, c raftstore.Chang
 		if c.Op == raftstore.OpPromote {
 			m.host.Promoted(nil)
 		}
-		m.cfg.Log.Info().Stringer("change", conclavepb.MemberChange_Op(c.Op)).Str("changed-member-id", fmt.Sprintf("%x", c.ID)).
+		m.cfg.Log.Info().Stringer("change", conclavepb.MemberChange_Op(c.Op)).Func(logging.Member("changed-member-id", c.ID)).
 			Strs("peer-urls", c.PeerURLs).Uint64("index", index).Msg("changed the membership")
 	}
 	return index, err

@@ -2,10 +2,10 @@ package membership
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -45,7 +45,7 @@ func (m *Manager) Readmit(ctx context.Context, r *conclavepb.ReadmitRequest) (*c
 		return nil, err
 	}
 
-	m.cfg.Log.Info().Str("name", r.GetName()).Str("removed-member-id", fmt.Sprintf("%x", lost.ID)).Str("added-member-id", fmt.Sprintf("%x", add.ID)).
+	m.cfg.Log.Info().Str("name", r.GetName()).Func(logging.Member("removed-member-id", lost.ID)).Func(logging.Member("added-member-id", add.ID)).
 		Msg("readmitted a member: its host can join once, with an empty data directory")
 	return &conclavepb.ReadmitResponse{Removed: lost.ID, Added: add.ID, PeerUrls: add.PeerURLs, Learner: lost.Learner}, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/autopilot"
 	"github.com/conclave-kv/conclave/internal/base/feature"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -180,7 +181,7 @@ var pastTense = map[autopilot.Kind]string{
 func (r *Reconciler) report(now time.Time, a autopilot.Action) {
 	description := pastTense[a.Kind] + " " + a.Name()
 	r.m.activity.Store(&activity{last: description, lastAt: now})
-	r.m.cfg.Log.Warn().Str("action", string(a.Kind)).Str("changed-member-id", fmt.Sprintf("%x", a.Member.ID)).Str("reason", a.Reason).
+	r.m.cfg.Log.Warn().Str("action", string(a.Kind)).Func(logging.Member("changed-member-id", a.Member.ID)).Str("reason", a.Reason).
 		Msg("automatically " + description)
 	if r.m.cfg.Acted != nil {
 		r.m.cfg.Acted(a)

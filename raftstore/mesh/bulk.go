@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -77,7 +78,7 @@ func (s *session) logBulkFailure(err error) {
 	if awaited || !s.mesh.unidentifiedLog.Due("bulk "+p.idString, time.Minute, time.Now()) {
 		return
 	}
-	s.mesh.cfg.Log.Warn().Str("remote-peer-id", p.idString).Err(err).
+	s.mesh.cfg.Log.Warn().Func(logging.Member("remote-peer-id", p.id)).Err(err).
 		Msg("cannot open a second connection to peer; large writes may delay heartbeats")
 }
 

@@ -1,6 +1,10 @@
 package mesh
 
-import "time"
+import (
+	"time"
+
+	"github.com/conclave-kv/conclave/internal/base/logging"
+)
 
 // maxDrift is how far the clocks of two members may differ before they log a warning, as in etcd.
 const maxDrift = time.Second
@@ -17,7 +21,7 @@ func (p *Peer) checkClock(trip, skew time.Duration) {
 	if !ok {
 		return
 	}
-	event := p.mesh.cfg.Log.Warn().Str("remote-peer-id", p.idString).Str("clock-drift", skew.Round(time.Millisecond).String()).Str("rtt", trip.String())
+	event := p.mesh.cfg.Log.Warn().Func(logging.Member("remote-peer-id", p.id)).Str("clock-drift", skew.Round(time.Millisecond).String()).Str("rtt", trip.String())
 	if missed > 0 {
 		event = event.Int("repeated", missed)
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -107,7 +108,7 @@ func (p *Peer) dialHints(ctx context.Context, target string, tried netip.Addr) {
 
 		hint := Hint{Named: named, Addr: net.JoinHostPort(ip.String(), port), Since: time.Now()}
 		if p.dialHint(ctx, target, hint) == nil {
-			p.mesh.cfg.Log.Info().Str("remote-peer-id", p.idString).Str("peer-url", target).Str("address", hint.Addr).
+			p.mesh.cfg.Log.Info().Func(logging.Member("remote-peer-id", p.id)).Str("peer-url", target).Str("address", hint.Addr).
 				Msg("connected to peer by its IP address, because its host name does not lead to it")
 			return
 		}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
 )
 
@@ -163,7 +164,7 @@ func (p *Peer) logFailure(err error, suppressed int) {
 	if time.Since(p.mesh.created) < startGrace && mayBeStarting(err) {
 		newEvent = p.mesh.cfg.Log.Info
 	}
-	event := newEvent().Str("remote-peer-id", p.idString).Err(err)
+	event := newEvent().Func(logging.Member("remote-peer-id", p.id)).Err(err)
 	if suppressed > 0 {
 		event = event.Int("repeated", suppressed)
 	}
@@ -197,7 +198,7 @@ func (p *Peer) logConnected(direction string) {
 		return
 	}
 	p.failureLog.Reset()
-	event := p.mesh.cfg.Log.Info().Str("remote-peer-id", p.idString).Str("direction", direction)
+	event := p.mesh.cfg.Log.Info().Func(logging.Member("remote-peer-id", p.id)).Str("direction", direction)
 	if suppressed > 0 {
 		event = event.Int("repeated", suppressed)
 	}

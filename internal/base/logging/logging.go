@@ -67,7 +67,7 @@ func New(level zerolog.Level, format Format, out io.Writer) zerolog.Logger {
 	return NewWithNames(level, format, out, nil)
 }
 
-// NewWithNames is New for a logger that adds names to member IDs, unless names is nil.
+// NewWithNames is New for a logger that adds names to the IDs of Member, unless names is nil.
 func NewWithNames(level zerolog.Level, format Format, out io.Writer, names *Names) zerolog.Logger {
 	setKeyNames()
 	color := false
@@ -84,11 +84,8 @@ func NewWithNames(level zerolog.Level, format Format, out io.Writer, names *Name
 	if format == Text {
 		out = textWriter{out, color}
 	}
-	if names != nil {
-		out = namingWriter{out, names}
-	}
 
-	return zerolog.New(out).Level(level).With().Timestamp().Caller().Logger()
+	return zerolog.New(out).Level(level).With().Ctx(withNames(names)).Timestamp().Caller().Logger()
 }
 
 // setKeyNames sets the key names, which zerolog keeps in package variables, once

@@ -76,13 +76,13 @@ func textParts(fields []field) []any {
 	skip := []string{"ts", "level", "msg", "caller", "logger"}
 	gap := "  "
 	for _, f := range fields {
-		if f.value == "" || slices.Contains(skip, f.key) || slices.Contains(skip, nameKey(f.key)) {
+		if f.value == "" || slices.Contains(skip, f.key) || slices.Contains(skip, NameKey(f.key)) {
 			continue
 		}
 
 		// Replace a member ID with its name, and skip the separate field with that name.
-		if name := values[nameKey(f.key)]; name != "" {
-			skip = append(skip, nameKey(f.key))
+		if name := values[NameKey(f.key)]; name != "" {
+			skip = append(skip, NameKey(f.key))
 			if strings.HasSuffix(f.key, "member-id") { // a member and its replacement have the same name
 				name += "/" + f.value
 			}

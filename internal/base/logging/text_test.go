@@ -23,7 +23,8 @@ func namedLogger(format Format, known map[uint64]string) (zerolog.Logger, *bytes
 
 func TestText_line(t *testing.T) {
 	log, out := namedLogger(Text, map[uint64]string{0x5a7d56b73497aa63: "m1"})
-	log.Warn().Str("remote-peer-id", "5a7d56b73497aa63").Str("added-member-id", "5a7d56b73497aa63").Str("leader", "7d4b9723770fd2a5").
+	log.Warn().Func(Member("remote-peer-id", 0x5a7d56b73497aa63)).Func(Member("added-member-id", 0x5a7d56b73497aa63)).
+		Func(Member("leader", 0x7d4b9723770fd2a5)).
 		Str("empty", "").Strs("urls", []string{"a", "b"}).Int("term", 3).Str("error", "no route").Msg("failed")
 	want := ` WARN  failed  peer=m1 added-member=m1/5a7d56b73497aa63 leader=7d4b9723770fd2a5 urls=a,b term=3 error="no route"` + "\n"
 	if got := out.String()[len(time.StampMilli):]; got != want {
@@ -35,7 +36,7 @@ func TestText_escapesControlCharacters(t *testing.T) {
 	const attack = "\x1b]0;title\a\u009b"
 	for _, format := range []Format{Text, Console} {
 		log, out := namedLogger(format, map[uint64]string{0x5a7d56b73497aa63: attack})
-		log.Info().Str("user", attack+"\n").Str("peer", "5a7d56b73497aa63").Msg(attack)
+		log.Info().Str("user", attack+"\n").Func(Member("peer", 0x5a7d56b73497aa63)).Msg(attack)
 		if got := out.String(); strings.ContainsAny(got, "\x1b\a\u009b") || strings.Count(got, "\n") != 1 || strings.Count(got, "title") != 3 {
 			t.Errorf("%s: %q", format, got)
 		}
@@ -47,10 +48,10 @@ func TestNames_addedToJSON(t *testing.T) {
 	log, out := namedLogger(JSON, known)
 	for range 2 { // the second time, the member has been removed
 		out.Reset()
-		log.Info().Str("leader", "5a7d56b73497aa63").Str("leader-id", "5a7d56b73497aa63").Str("peer", "{Voter 5a7d56b73497aa63 https://a}").
-			Str("cluster-id", "5a7d56b73497aa63").Msg("x")
-		want := `{"level":"info","leader":"5a7d56b73497aa63","leader-name":"m\"1","leader-id":"5a7d56b73497aa63",` +
-			`"peer":"{Voter 5a7d56b73497aa63 https://a}","peer-name":"m\"1","cluster-id":"5a7d56b73497aa63","ts":`
+		child := log.With().Logger()
+		line := child.Info().Func(Member("leader", 0x5a7d56b73497aa63))
+		line.Str("one", NamesIn(line, "{Voter 5a7d56b73497aa63 https://a}")).Str("unknown", NamesIn(line, "5a7d56b73497aa63 7d4b9723770fd2a5")).Msg("x")
+		want := `{"level":"info","leader":"5a7d56b73497aa63","leader-name":"m\"1","one":"m\"1","unknown":"","ts":`
 		if !strings.HasPrefix(out.String(), want) {
 			t.Errorf("got  %s\nwant %s", out, want)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/takeover"
 	"github.com/conclave-kv/conclave/internal/storage/etcdwal"
@@ -99,7 +100,7 @@ func (d *Dir) TakeOver(token string, advertised []string, log zerolog.Logger, de
 			Msg("the takeover did not keep the built-in CAs of an earlier cluster in etcd's database; their certificates are rejected")
 	}
 
-	event := log.Info().Str("data-dir", d.Path).Str("member-id", hex(etcd.ID)).Str("cluster-id", hex(etcd.Cluster)).Str("kept", s.oldMember)
+	event := log.Info().Str("data-dir", d.Path).Func(logging.Member("member-id", etcd.ID)).Str("cluster-id", hex(etcd.Cluster)).Str("kept", s.oldMember)
 	if fetches {
 		event.Int64("revision", step.Start.Revision).Int64("own-revision", etcd.Position.Revision).
 			Msg("took over the data directory of an etcd; its files are kept, and this member fetches the database from the leader")

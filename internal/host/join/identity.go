@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
@@ -70,7 +71,7 @@ func (c *Candidate) join(ctx context.Context, peer start.Peer) (witnesses []uint
 		}
 	}
 
-	c.h.Log.Info().Str("cluster-id", hex(plan.ClusterID)).Str("member-id", hex(plan.Self)).Str("members", plan.Canonical()).
+	c.h.Log.Info().Str("cluster-id", hex(plan.ClusterID)).Func(logging.Member("member-id", plan.Self)).Str("members", plan.Canonical()).
 		Msg("joining a running cluster")
 	return witnesses, c.h.Identify(ctx, plan, true, "", peer.Ancestors)
 }

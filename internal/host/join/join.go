@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -152,7 +153,7 @@ func (c *Candidate) withDiscoveryWatch(ctx context.Context, f func() error) (err
 
 // dropCertificates deletes the certificates of a removed member, which all members refuse permanently.
 func (c *Candidate) dropCertificates() error {
-	c.h.Log.Info().Str("member-id", hex(c.h.ID.MemberID)).Str("removed", c.h.ID.Removed).
+	c.h.Log.Info().Func(logging.Member("member-id", c.h.ID.MemberID)).Str("removed", c.h.ID.Removed).
 		Msg("this member was removed from the cluster; waiting until the cluster adds this host again")
 	if err := os.RemoveAll(c.h.Dir.PKIPath()); err != nil {
 		return fmt.Errorf("--data-dir %q: %w", c.h.Dir.Path, err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/start"
@@ -51,7 +52,7 @@ func (c *Candidate) joinByToken(ctx context.Context, joined *conclavepb.JoinResp
 		}
 	}
 
-	c.h.Log.Info().Str("cluster-id", hex(plan.ClusterID)).Str("member-id", hex(plan.Self)).Str("members", plan.Canonical()).
+	c.h.Log.Info().Str("cluster-id", hex(plan.ClusterID)).Func(logging.Member("member-id", plan.Self)).Str("members", plan.Canonical()).
 		Msg("joining a running cluster with a join token")
 	return out, c.h.Identify(ctx, plan, true, "", nil)
 }

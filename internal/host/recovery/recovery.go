@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
@@ -191,7 +192,7 @@ func Force(ctx context.Context, h *host.Host) error {
 		return fmt.Errorf("--force-new-cluster: %w", err)
 	}
 
-	m.Log.Warn().Str("cluster-id", fmt.Sprintf("%x", r.ClusterID)).Str("member-id", fmt.Sprintf("%x", r.MemberID)).Str("kept", r.Kept).
+	m.Log.Warn().Str("cluster-id", fmt.Sprintf("%x", r.ClusterID)).Func(logging.Member("member-id", r.MemberID)).Str("kept", r.Kept).
 		Int64("complete-revision", r.Agreed).Time("complete-until", r.AgreedAt).
 		Msg("--force-new-cluster created a new single-member cluster; writes after the logged revision may be missing")
 	if r.Warning != "" {
