@@ -95,11 +95,6 @@ linters:
       # than its present callers; flags are misspelt on purpose.
       - path: _test\.go
         linters: [bodyclose, errcheck, misspell, unparam]
-      # The Deprecated line of an alias names its replacement, which has the
-      # documentation.
-      - path: deprecated\.go
-        linters: [revive]
-        text: '^exported:'
       # The wire form of raft's messages still carries these fields, and raft
       # still reads them from older members.
       - path: raftstore/transport

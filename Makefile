@@ -17,7 +17,7 @@ LINT_PACKAGES ?= ./...
 .DEFAULT_GOAL := build
 .PHONY: build help check test grpc-go grpc-go-all race race-all race-interop race-build interop-build dev-smoke clean \
 	lint vet fmt-check tidy-check source-check manifests-check generate-check \
-	apidiff vulncheck generate reference manifests site site-serve \
+	vulncheck generate reference manifests site site-serve \
 	interop-programs soak interop bench record release-check full runner \
 	publish-check publish-images publish-files
 
@@ -92,9 +92,6 @@ manifests-check: ## Check that deploy/kubernetes/manifests are up to date
 
 generate-check: ## Check that *.pb.go are up to date
 	.ci/generate --check
-
-apidiff: ## Check that exported Go names are compatible with each release
-	go run ./test/apidiff
 
 # The URL of the vulnerability database; a local copy is file:///DIRECTORY.
 VULNDB ?= https://vuln.go.dev

@@ -12,7 +12,6 @@ import (
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/internal/effect"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/member"
 )
 
 // accessService is conclave's own Access service: users, roles, and how this member sees its callers.
@@ -109,18 +108,7 @@ func (s *accessService) List(ctx context.Context, r *conclavepb.AccessListReques
 	return effect.List(s.authn.backend.AuthView()), nil
 }
 
-// passwordBackend is an optional part of an AccessBackend.
-type passwordBackend interface {
-	EmptyPasswords(context.Context) (*conclavepb.EmptyPasswordsResponse, error)
-}
-
-var _ passwordBackend = (*member.Member)(nil)
-
 // EmptyPasswords returns the users whose password is empty.
-func (s *accessService) EmptyPasswords(ctx context.Context, r *conclavepb.EmptyPasswordsRequest) (*conclavepb.EmptyPasswordsResponse, error) {
-	b, ok := s.backend.(passwordBackend)
-	if !ok {
-		return s.UnimplementedAccessServer.EmptyPasswords(ctx, r)
-	}
-	return b.EmptyPasswords(ctx)
+func (s *accessService) EmptyPasswords(ctx context.Context, _ *conclavepb.EmptyPasswordsRequest) (*conclavepb.EmptyPasswordsResponse, error) {
+	return s.backend.EmptyPasswords(ctx)
 }

@@ -36,7 +36,7 @@ func (s *accessService) Preview(ctx context.Context, r *conclavepb.AccessPreview
 	current := &effect.State{Auth: s.authn.backend.AuthView(), Now: time.Now().Unix()}
 	current.NoInventory = s.readInventory(ctx, current)
 	if s.certificates.available() {
-		current.OldAccess, _ = s.certificates.remainingAccess()
+		current.OldAccess, _ = s.certificates.issuer.RemainingAccess()
 	}
 
 	findings, err := effect.Preview(current, caller, r.GetChanges())

@@ -30,6 +30,7 @@ type Backend interface {
 	UpgradeBackend
 	FollowBackend
 	AuditBackend
+	TimelineBackend
 }
 
 // KVBackend serves the KV service. It rejects writes larger than --max-request-bytes.
@@ -87,6 +88,10 @@ type ClusterBackend interface {
 	MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error)
 	// Readmit replaces a member that lost its data by one that may join with a new ID.
 	Readmit(ctx context.Context, r *conclavepb.ReadmitRequest) (*conclavepb.ReadmitResponse, error)
+	// Resize sets the number of voters that autopilot keeps.
+	Resize(ctx context.Context, r *conclavepb.ResizeRequest) (*conclavepb.ResizeResponse, error)
+	// AcceptCopy lifts the rejections of a member's copies.
+	AcceptCopy(ctx context.Context, r *conclavepb.AcceptCopyRequest) (*conclavepb.AcceptCopyResponse, error)
 }
 
 // MaintenanceBackend serves the Maintenance service.
@@ -143,6 +148,12 @@ type AuditBackend interface {
 	Anchors(ctx context.Context, r *conclavepb.AnchorsRequest) (*conclavepb.AnchorsResponse, error)
 }
 
+// TimelineBackend serves the Timeline service.
+type TimelineBackend interface {
+	// LookupTimes maps a time to a revision, and revisions to times; linearizable.
+	LookupTimes(ctx context.Context, r *conclavepb.LookupRequest) (*conclavepb.LookupResponse, error)
+}
+
 // StatusBackend describes this member, for the interceptor, health checks and debug reports.
 type StatusBackend interface {
 	// Alarms returns all alarms in this member's own state, without quorum.
@@ -153,10 +164,14 @@ type StatusBackend interface {
 	// Stuck returns how long the current write to the log has taken so far; 0 if there is none.
 	// It does not block.
 	Stuck() time.Duration
+	// Hung is like Stuck, but is 0 if a restart would not help, as during a stall that the other members share.
+	Hung() time.Duration
 
 	// Leader returns the ID of the leader that this member knows, 0 for none. It does not
 	// block; it is called once per request with the metadata `hasleader`.
 	Leader() uint64
+	// LeaderChanged returns a channel that is closed at the next change of leadership.
+	LeaderChanged() <-chan struct{}
 	// Damaged reports whether this member's data differ from a majority's; then it must serve
 	// no request for keys. Corrupt reports whether it cannot serve clients, because of that
 	// or because a user raised the alarm CORRUPT. Neither blocks; Damaged is called once per

@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/version"
@@ -20,7 +21,8 @@ import (
 // fakeBackend is a member with one map and no history. If a hook is set, it runs first and can block
 // or fail the call.
 type fakeBackend struct {
-	AuthBackend // nil: tests of users run on a real member
+	AuthBackend     // nil: tests of users run on a real member
+	TimelineBackend // nil: so do tests of times
 
 	following atomic.Pointer[member.Following]
 	defrags   atomic.Int64
@@ -35,11 +37,13 @@ type fakeBackend struct {
 	snapshot        member.Snapshot // if nil, snapshot requests are refused
 	nativeSnapshots atomic.Int64    // number of requests for native snapshots
 
-	leader  atomic.Uint64
-	stuck   atomic.Int64 // nanoseconds
-	version atomic.Pointer[string]
-	onRange atomic.Pointer[func(context.Context, *pb.RangeRequest) error]
-	onPut   atomic.Pointer[func(context.Context, *pb.PutRequest) error]
+	leader        atomic.Uint64
+	leaderChanged chan struct{} // nil: changes are not announced
+	maxPutBytes   atomic.Int64  // 0: no limit
+	stuck         atomic.Int64  // nanoseconds
+	version       atomic.Pointer[string]
+	onRange       atomic.Pointer[func(context.Context, *pb.RangeRequest) error]
+	onPut         atomic.Pointer[func(context.Context, *pb.PutRequest) error]
 }
 
 func newFakeBackend() *fakeBackend {
@@ -106,6 +110,10 @@ func (b *fakeBackend) RangeStream(ctx context.Context, r *pb.RangeRequest, send 
 }
 
 func (b *fakeBackend) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse, error) {
+	if limit := b.maxPutBytes.Load(); limit > 0 && int64(proto.Size(r)) > limit {
+		return nil, member.ErrRequestTooLarge
+	}
+
 	if f := b.onPut.Load(); f != nil {
 		if err := (*f)(ctx, r); err != nil {
 			return nil, err
@@ -266,7 +274,10 @@ func (b *fakeBackend) Repairing() error { return nil }
 
 func (b *fakeBackend) LostKeys(context.Context) []string { return nil }
 
-func (b *fakeBackend) Stuck() time.Duration { return time.Duration(b.stuck.Load()) }
+func (b *fakeBackend) Stuck() time.Duration           { return time.Duration(b.stuck.Load()) }
+func (b *fakeBackend) LeaderChanged() <-chan struct{} { return b.leaderChanged }
+
+func (b *fakeBackend) Hung() time.Duration { return b.Stuck() }
 
 func (b *fakeBackend) Leader() uint64         { return b.leader.Load() }
 func (b *fakeBackend) ClusterVersion() string { return *b.version.Load() }
@@ -281,6 +292,14 @@ func (b *fakeBackend) stall() {
 		return ctx.Err()
 	}
 	b.onRange.Store(&f)
+}
+
+func (*fakeBackend) Resize(context.Context, *conclavepb.ResizeRequest) (*conclavepb.ResizeResponse, error) {
+	return nil, member.ErrNoAutopilot
+}
+
+func (*fakeBackend) AcceptCopy(context.Context, *conclavepb.AcceptCopyRequest) (*conclavepb.AcceptCopyResponse, error) {
+	return nil, member.ErrNoRejection
 }
 
 func (b *fakeBackend) Readmit(context.Context, *conclavepb.ReadmitRequest) (*conclavepb.ReadmitResponse, error) {

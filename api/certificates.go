@@ -33,7 +33,7 @@ var (
 // port also serves plaintext.
 type certificates struct {
 	conclavepb.UnimplementedPKIServer
-	issuer  conclavepb.PKIServer
+	issuer  Issuer
 	backend interface {
 		Authorizer
 		ClusterBackend
@@ -50,7 +50,7 @@ func (c *certificates) Issue(ctx context.Context, r *conclavepb.IssueRequest) (*
 			return nil, err
 		}
 
-		resp, err := c.issueFor(ctx, caller, r)
+		resp, err := c.issuer.Issue(ctx, caller, r)
 		if err == nil && (c.callerRevoked(ctx) || c.authn.certificateName(ctx) != name) {
 			// The caller was revoked or deleted during the request, perhaps before the new certificate
 			// was in the inventory. The certificate is withheld even if this revocation fails.

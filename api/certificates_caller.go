@@ -11,27 +11,8 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/fullpki"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
-
-// issueFor passes a request and its caller to the issuer.
-func (c *certificates) issueFor(ctx context.Context, caller ledger.Caller, r *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
-	if issuer, ok := c.issuer.(fullpki.CallerIssuer); ok {
-		return issuer.IssueFor(ctx, caller, r)
-	}
-	return c.issuer.Issue(context.WithValue(ctx, callerKey{}, caller), r)
-}
-
-type callerKey struct{}
-
-// AskerOf returns the caller of Issue, for an Options.Certificates that has no IssueFor method.
-//
-// Deprecated: implement IssueFor, which takes the caller as an argument.
-func AskerOf(ctx context.Context) ledger.Caller {
-	caller, _ := ctx.Value(callerKey{}).(ledger.Caller)
-	return caller
-}
 
 // callerChain returns the certificates that the caller presented, its own first.
 func callerChain(ctx context.Context) []*x509.Certificate {

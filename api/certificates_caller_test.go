@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"errors"
 	"path/filepath"
 	"slices"
@@ -74,25 +73,6 @@ func TestCallerOf_quotas(t *testing.T) {
 
 	if _, _, err := callerLimits("ci", "web.example.org"); !errors.Is(err, auth.ErrPermissionDenied) {
 		t.Errorf("a host outside the privilege: %v", err)
-	}
-}
-
-// recordingIssuer remembers the caller that it was passed.
-type recordingIssuer struct {
-	conclavepb.UnimplementedPKIServer
-	caller ledger.Caller
-}
-
-func (i *recordingIssuer) IssueFor(_ context.Context, caller ledger.Caller, _ *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
-	i.caller = caller
-	return &conclavepb.IssueResponse{}, nil
-}
-
-func TestIssueFor_passesTheCaller(t *testing.T) {
-	issuer := &recordingIssuer{}
-	_, err := (&certificates{issuer: issuer}).issueFor(t.Context(), ledger.Caller{Name: "ci"}, &conclavepb.IssueRequest{})
-	if err != nil || issuer.caller.Name != "ci" {
-		t.Errorf("caller %q, %v", issuer.caller.Name, err)
 	}
 }
 

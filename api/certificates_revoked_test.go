@@ -12,16 +12,17 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
 // revokingIssuer records its calls, so that a test can revoke the caller's certificate during Issue.
 type revokingIssuer struct {
-	conclavepb.UnimplementedPKIServer
+	fakeIssuer
 	issued  int
 	revoked string
 }
 
-func (i *revokingIssuer) Issue(context.Context, *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
+func (i *revokingIssuer) Issue(context.Context, ledger.Caller, *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
 	i.issued++
 	return &conclavepb.IssueResponse{Serial: "2"}, nil
 }

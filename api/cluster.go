@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/member"
 )
 
 // clusterService is etcdserverpb.Cluster, and conclave's own Membership service.
@@ -18,23 +17,7 @@ type clusterService struct {
 	pb.UnsafeClusterServer
 	conclavepb.UnsafeMembershipServer
 	ClusterBackend
-	resize     func(context.Context, *conclavepb.ResizeRequest) (*conclavepb.ResizeResponse, error)
-	acceptCopy func(context.Context, *conclavepb.AcceptCopyRequest) (*conclavepb.AcceptCopyResponse, error)
-	adopted    func() bool // may be nil
-}
-
-func (s *clusterService) AcceptCopy(ctx context.Context, r *conclavepb.AcceptCopyRequest) (*conclavepb.AcceptCopyResponse, error) {
-	if s.acceptCopy == nil {
-		return nil, member.ErrNoRejection
-	}
-	return s.acceptCopy(ctx, r)
-}
-
-func (s *clusterService) Resize(ctx context.Context, r *conclavepb.ResizeRequest) (*conclavepb.ResizeResponse, error) {
-	if s.resize == nil {
-		return nil, member.ErrNoAutopilot
-	}
-	return s.resize(ctx, r)
+	adopted func() bool // may be nil
 }
 
 func (s *clusterService) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {

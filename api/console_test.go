@@ -17,6 +17,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/server/listener"
 )
 
 // switchableBackend is a backend whose authentication can be enabled and disabled.
@@ -71,7 +72,7 @@ func newSwitchableBackend(t *testing.T) *switchableBackend {
 // consoleFixture has a client port that requires certificates, and a console port.
 func consoleFixture(t *testing.T) (f *fixture, b *switchableBackend, client, console string) {
 	t.Helper()
-	ls, err := Listen(ListenConfig{ClientURLs: parseURLs(t, "https://127.0.0.1:0"), ConsoleURLs: parseURLs(t, "https://127.0.0.1:0")})
+	ls, err := listener.Listen(listener.Config{ClientURLs: parseURLs(t, "https://127.0.0.1:0"), ConsoleURLs: parseURLs(t, "https://127.0.0.1:0")})
 	must(t, err)
 	b = newSwitchableBackend(t)
 	f = start(t, "https", func(o *Options) {

@@ -8,6 +8,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/conclave-kv/conclave/internal/server/listener"
 )
 
 // fakeDiscovery serves the paths of a discovery service, and echoes each request.
@@ -33,7 +35,7 @@ func TestHTTP_disabledDiscoveryNamesTheFlag(t *testing.T) {
 // The client socket requires certificates. New hosts have none yet, and use the discovery
 // socket, which serves nothing else.
 func TestListener_discoverySocket(t *testing.T) {
-	ls, err := Listen(ListenConfig{ClientURLs: parseURLs(t, "https://127.0.0.1:0"), DiscoveryURLs: parseURLs(t, "https://127.0.0.1:0", "http://127.0.0.1:0")})
+	ls, err := listener.Listen(listener.Config{ClientURLs: parseURLs(t, "https://127.0.0.1:0"), DiscoveryURLs: parseURLs(t, "https://127.0.0.1:0", "http://127.0.0.1:0")})
 	must(t, err)
 	f := start(t, "https", func(o *Options) {
 		must(t, o.Listeners.Close())

@@ -3,8 +3,6 @@
 // request, authenticates its caller, passes it to the Backend (the member) and translates
 // the response.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // The package must not know how a request is replicated or stored, how certificates are
 // issued, or what the command line looks like. Its caller passes addresses, TLS settings, a
 // logger and a metrics registry.

@@ -92,7 +92,6 @@ var errorTable = []struct {
 	{member.ErrFollowStep, status.Error(codes.Aborted, "etcdserver: "+member.ErrFollowStep.Error())},
 	{member.ErrFollowEnded, errcode.New(problem.FollowEnded, codes.FailedPrecondition, "etcdserver: "+member.ErrFollowEnded.Error())},
 	{member.ErrSnapshotDiffers, rpctypes.ErrGRPCCorrupt}, // only for a member's own backups, which no client requests
-	{member.ErrEtcdBehind, rpctypes.ErrGRPCCorrupt},      // only at a start, before there are clients
 
 	{auth.ErrUserEmpty, rpctypes.ErrGRPCUserEmpty},
 	{auth.ErrRoleEmpty, rpctypes.ErrGRPCRoleEmpty},

@@ -31,7 +31,7 @@ func exportedErrors(t *testing.T, dir string) []string {
 
 	var names []string
 	for _, file := range files {
-		if strings.HasSuffix(file, "_test.go") || filepath.Base(file) == "deprecated.go" {
+		if strings.HasSuffix(file, "_test.go") {
 			continue
 		}
 		tree, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.SkipObjectResolution)

@@ -27,6 +27,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/net/http2"
 
+	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
@@ -127,12 +128,12 @@ func start(t testing.TB, schemes string, change func(*Options)) *fixture {
 	awaitGoroutines := trackGoroutines(t)
 	f := &fixture{backend: newFakeBackend(), log: &testkit.Buffer{}}
 
-	cfg := ListenConfig{MetricsURLs: parseURLs(t, "http://127.0.0.1:0")}
+	cfg := listener.Config{MetricsURLs: parseURLs(t, "http://127.0.0.1:0")}
 	addr := testkit.Addr(t) // tests bind it again after Close
 	for _, s := range strings.Fields(schemes) {
 		cfg.ClientURLs = append(cfg.ClientURLs, parseURLs(t, s+"://"+addr)...)
 	}
-	ls, err := Listen(cfg)
+	ls, err := listener.Listen(cfg)
 	must(t, err)
 
 	o := Options{

@@ -276,6 +276,7 @@ func TestGateway_sharesMaxStreams(t *testing.T) {
 func TestGateway_sizes(t *testing.T) {
 	const max = 4096
 	f := start(t, "http", func(o *Options) { o.MaxRequestBytes = max })
+	f.backend.maxPutBytes.Store(max)
 	c := f.httpClient(t, false)
 	value := func(n int) string {
 		out, err := json.Marshal(map[string][]byte{"key": []byte("k"), "value": bytes.Repeat([]byte{'x'}, n)})

@@ -93,18 +93,14 @@ func (s *Server) register(servers registrars, enc *accountingCodec, m *meter) {
 	o := s.opts
 	b := s.opts.Backend
 	authn := s.authn
-	maxWrite := o.MaxRequestBytes
-	if o.BackendChecksSize {
-		maxWrite = 0
-	}
 
-	pb.RegisterKVServer(servers, &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite, codec: enc})
+	pb.RegisterKVServer(servers, &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, codec: enc})
 	leases := &leaseService{
 		backend: b, relay: s.relay, codec: enc, memory: o.Memory, authn: authn, audit: s.audit, receivers: &s.wg,
 	}
 	pb.RegisterLeaseServer(servers, leases)
 	locks.Register(servers, locks.Options{
-		KV: &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps, maxWrite: maxWrite}, Leases: leases,
+		KV: &kvService{backend: b, relay: s.relay, maxTxnOps: o.MaxTxnOps}, Leases: leases,
 		Member: b, Status: toGRPC, CleanupTimeout: o.RequestTimeout, Memory: o.Memory, Grow: growWithTimeout,
 		Client: authn.caller,
 		Track:  func(ctx context.Context) (context.Context, func()) { return s.streams.add(ctx, requiresLeader(ctx)) },
@@ -118,7 +114,7 @@ func (s *Server) register(servers registrars, enc *accountingCodec, m *meter) {
 	})
 
 	pb.RegisterAuthServer(servers, authService{UserBackend: b, relay: s.relay})
-	cluster := &clusterService{ClusterBackend: b, resize: o.Resize, acceptCopy: o.AcceptCopy, adopted: o.Adopted}
+	cluster := &clusterService{ClusterBackend: b, adopted: o.Adopted}
 	pb.RegisterClusterServer(servers, cluster)
 	pb.RegisterMaintenanceServer(servers, &maintenanceService{backend: b, authorizer: b, relay: s.relay, pace: o.snapshotPace, sending: &s.wg})
 	s.health = health.NewServer() // SERVING for "" from the start

@@ -5,11 +5,9 @@ import (
 	"context"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/server/relay"
 )
@@ -20,13 +18,7 @@ type kvService struct {
 	backend   KVBackend
 	relay     *relay.Relay
 	maxTxnOps int
-	maxWrite  int              // in bytes; 0: the backend checks it
 	codec     *accountingCodec // nil: the memory of responses is not counted
-}
-
-// tooLarge reports whether a write exceeds a limit that the backend does not check.
-func (s *kvService) tooLarge(r proto.Message) bool {
-	return s.maxWrite > 0 && !isReadOnlyTxn(r) && proto.Size(r) > s.maxWrite
 }
 
 // store returns the member, or the relay while this cluster follows another one.
@@ -51,9 +43,6 @@ func (s *kvService) Put(ctx context.Context, r *pb.PutRequest) (*pb.PutResponse,
 	if err := checkPut(r); err != nil {
 		return nil, err
 	}
-	if s.tooLarge(r) {
-		return nil, rpctypes.ErrGRPCRequestTooLarge
-	}
 	if !r.GetPrevKv() {
 		return s.store().Put(ctx, r)
 	}
@@ -64,9 +53,6 @@ func (s *kvService) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (
 	if err := checkDelete(r); err != nil {
 		return nil, err
 	}
-	if s.tooLarge(r) {
-		return nil, rpctypes.ErrGRPCRequestTooLarge
-	}
 	if !r.GetPrevKv() {
 		return s.store().DeleteRange(ctx, r)
 	}
@@ -76,9 +62,6 @@ func (s *kvService) DeleteRange(ctx context.Context, r *pb.DeleteRangeRequest) (
 func (s *kvService) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
 	if err := validateTxn(r, s.maxTxnOps); err != nil {
 		return nil, err
-	}
-	if s.tooLarge(r) {
-		return nil, rpctypes.ErrGRPCRequestTooLarge
 	}
 	if !returnsRecords(r) {
 		return s.store().Txn(ctx, r)

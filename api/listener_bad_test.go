@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
@@ -53,7 +54,7 @@ func TestListener_wrongProtocols(t *testing.T) {
 				if port.only != "" {
 					must(t, o.Listeners.Close())
 					var err error
-					o.Listeners, err = Listen(ListenConfig{ClientURLs: parseURLs(t, "http://127.0.0.1:0"), HTTPURLs: parseURLs(t, "http://127.0.0.1:0")})
+					o.Listeners, err = listener.Listen(listener.Config{ClientURLs: parseURLs(t, "http://127.0.0.1:0"), HTTPURLs: parseURLs(t, "http://127.0.0.1:0")})
 					must(t, err)
 				}
 			})

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
@@ -333,7 +334,7 @@ func TestListener_closesOnCertificateExpiry(t *testing.T) {
 }
 
 func TestListener_grpcOnlyAndHTTPOnlySockets(t *testing.T) {
-	ls, err := Listen(ListenConfig{ClientURLs: parseURLs(t, "http://127.0.0.1:0"), HTTPURLs: parseURLs(t, "http://127.0.0.1:0")})
+	ls, err := listener.Listen(listener.Config{ClientURLs: parseURLs(t, "http://127.0.0.1:0"), HTTPURLs: parseURLs(t, "http://127.0.0.1:0")})
 	must(t, err)
 	defer func() { must(t, ls.Close()) }()
 	f := start(t, "http", func(o *Options) {
@@ -370,7 +371,7 @@ func TestListener_unixSocket(t *testing.T) {
 	stale.SetUnlinkOnClose(false)
 	must(t, stale.Close())
 
-	ls, err := Listen(ListenConfig{ClientURLs: u})
+	ls, err := listener.Listen(listener.Config{ClientURLs: u})
 	must(t, err)
 	f := start(t, "http", func(o *Options) {
 		must(t, o.Listeners.Close())

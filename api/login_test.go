@@ -24,6 +24,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
 // withCertificate returns the context of a call with root's certificate, from a login or not.
@@ -35,9 +36,16 @@ func withCertificate(t *testing.T, login bool) context.Context {
 
 func alwaysRoot(*x509.Certificate) string { return auth.Root }
 
+// unimplementedIssuer fails every request that reaches it with the code Unimplemented.
+type unimplementedIssuer struct{ fakeIssuer }
+
+func (i unimplementedIssuer) Issue(ctx context.Context, _ ledger.Caller, r *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
+	return i.UnimplementedPKIServer.Issue(ctx, r)
+}
+
 // A certificate from an OIDC login cannot obtain another credential, even if the caller is root.
 func TestLoginCertificate_issuesNothing(t *testing.T) {
-	service := &certificates{issuer: conclavepb.UnimplementedPKIServer{}, backend: newFakeBackend()}
+	service := &certificates{issuer: unimplementedIssuer{}, backend: newFakeBackend()}
 	for login, want := range map[bool]codes.Code{true: codes.InvalidArgument, false: codes.Unimplemented} {
 		ctx := auth.NewContext(withCertificate(t, login), &auth.Identity{User: auth.Root})
 		_, renewal := service.Issue(ctx, &conclavepb.IssueRequest{Profile: "client", Cn: auth.Root})

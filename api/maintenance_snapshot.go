@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/member"
 )
@@ -61,7 +60,7 @@ func (s *maintenanceService) Snapshot(_ *pb.SnapshotRequest, srv pb.Maintenance_
 		return err
 	}
 	defer snap.Close() //nolint:errcheck // it was only read
-	if u, ok := snap.(extension.UnconfirmedSnapshot); ok && u.Unconfirmed() {
+	if snap.Unconfirmed() {
 		srv.SetTrailer(metadata.Pairs(conclavepb.SnapshotUnconfirmedKey, "true"))
 	}
 

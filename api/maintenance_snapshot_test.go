@@ -32,9 +32,10 @@ func newFakeSnapshot(size int64) *fakeSnapshot {
 	return &fakeSnapshot{size: size, closed: make(chan struct{})}
 }
 
-func (s *fakeSnapshot) Size() int64     { return s.size }
-func (s *fakeSnapshot) Version() string { return version.Storage }
-func (s *fakeSnapshot) Close() error    { s.once.Do(func() { close(s.closed) }); return nil }
+func (s *fakeSnapshot) Size() int64       { return s.size }
+func (s *fakeSnapshot) Version() string   { return version.Storage }
+func (s *fakeSnapshot) Unconfirmed() bool { return false }
+func (s *fakeSnapshot) Close() error      { s.once.Do(func() { close(s.closed) }); return nil }
 
 func (s *fakeSnapshot) Read(p []byte) (int, error) {
 	s.mu.Lock()

@@ -7,7 +7,6 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/server/fullpki"
 	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/internal/server/methods"
 )
@@ -24,13 +23,6 @@ var (
 // available reports whether the cluster uses the built-in CA. c may be nil.
 func (c *certificates) available() bool { return c != nil && !c.authn.oldClients.Pending() }
 
-func (c *certificates) remainingAccess() (warnings []string, open bool) {
-	if issuer, ok := c.issuer.(fullpki.AdoptedIssuer); ok {
-		return issuer.RemainingAccess()
-	}
-	return nil, false
-}
-
 // refuseAnonymous keeps old clients without a certificate from obtaining credentials. A password is not enough while
 // any member admits them: with authentication off, they can create the user root and enable it.
 func (c *certificates) refuseAnonymous(ctx context.Context, method string) error {
@@ -39,7 +31,7 @@ func (c *certificates) refuseAnonymous(ctx context.Context, method string) error
 	if certified || methods.Lookup(method).Effect == methods.Read {
 		return nil
 	}
-	remaining, open := c.remainingAccess()
+	remaining, open := c.issuer.RemainingAccess()
 	mayBeOldClient := proxied && len(remaining) > 0
 	if open || mayBeOldClient {
 		return errCertificateRequired

@@ -19,7 +19,7 @@ import (
 
 // adoptingIssuer is a CA that has signed none of its callers' certificates.
 type adoptingIssuer struct {
-	conclavepb.UnimplementedPKIServer
+	fakeIssuer
 	oldclients.BuiltIn
 	pending   bool
 	remaining []string

@@ -18,6 +18,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/certuse"
+	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/internal/server/oldclients"
 	"github.com/conclave-kv/conclave/member"
 )
@@ -42,7 +43,7 @@ const (
 // https or unixs. For all other fields the zero value means the default.
 type Options struct {
 	Backend   Backend
-	Listeners *Listeners // the Server owns them once New has succeeded
+	Listeners *listener.Listeners // the Server owns them once New has succeeded
 	// TLS is for all https and unixs URLs. To change certificates without a restart, set its
 	// GetConfigForClient. The Server sets the protocols (ALPN).
 	TLS      *tls.Config
@@ -57,9 +58,6 @@ type Options struct {
 	Ready <-chan struct{}
 	// Leaving reports whether the member was removed or is stopping. It must not block, and may be nil.
 	Leaving func() bool
-	// LeaderChanged returns a channel that is closed at the next change of leadership. If it is nil, streams
-	// that wait for a leader notice one only within an ElectionTimeout.
-	LeaderChanged func() <-chan struct{}
 	// CertificateUser returns the user that a verified client certificate names
 	// (--client-cert-auth). It applies to calls without a token. A revoked certificate names none.
 	// nil: certificates identify no user.
@@ -86,10 +84,6 @@ type Options struct {
 	History func(context.Context) *conclavepb.History
 	// TakeBackup takes a backup now; nil: the member has no backup destination.
 	TakeBackup func(context.Context) (*conclavepb.TakeBackupResponse, error)
-	// Resize sets the target size of the cluster; nil: the member has no autopilot.
-	Resize func(context.Context, *conclavepb.ResizeRequest) (*conclavepb.ResizeResponse, error)
-	// AcceptCopy lifts the rejections of a member's copies; nil: there are none.
-	AcceptCopy func(context.Context, *conclavepb.AcceptCopyRequest) (*conclavepb.AcceptCopyResponse, error)
 	// LearnersServe makes a learner serve all requests, like a follower.
 	LearnersServe bool
 	// ReadReplica makes a learner serve watches and linearizable reads (--serve-as-learner).
@@ -99,9 +93,9 @@ type Options struct {
 	// CertificateUses is told of connections with client certificates; nil: there is no built-in CA.
 	CertificateUses *certuse.Tracker
 	// Guests use another protocol on the client port; nil: there are none.
-	Guests *Guests
+	Guests *listener.ExtraProtocol
 	// Certificates issues certificates to clients that present one; nil disables the service.
-	Certificates conclavepb.PKIServer
+	Certificates Issuer
 	// Adoption moves a running cluster to the built-in CA; nil disables the service.
 	Adoption conclavepb.AdoptionServer
 	// Adopted reports whether that has happened, so that peer URLs must use TLS. It may be nil.
@@ -130,9 +124,6 @@ type Options struct {
 	// (--host-whitelist); none or "*" allows all. Names are the hosts in the URLs at which
 	// clients reach this member.
 	Origins, Hosts, Names []string
-
-	// BackendChecksSize is set if the Backend refuses writes above MaxRequestBytes itself.
-	BackendChecksSize bool
 
 	MaxRequestBytes int    // --max-request-bytes
 	MaxTxnOps       int    // per list of a transaction; --max-txn-ops

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/doctor"
-	"github.com/conclave-kv/conclave/internal/base/extension"
-	"github.com/conclave-kv/conclave/member"
 )
 
 // serveLivez serves the liveness probe, which fails only if a restart would help this member.
@@ -30,21 +28,11 @@ type probeTarget struct {
 	liveness bool
 }
 
-var _ extension.RepairingService = probeTarget{}
-
-// hangBackend is an optional part of a StatusBackend.
-type hangBackend interface {
-	// Hung is like Stuck, but is 0 if a restart would not help, as during a stall that the other members share.
-	Hung() time.Duration
-}
-
-var _ hangBackend = (*member.Member)(nil)
-
 // Stuck returns how long a write to the log has been blocked. The liveness probe ignores a stall that the other
 // members share, because a supervisor would then restart all of them.
 func (s probeTarget) Stuck() time.Duration {
-	if b, ok := s.StatusBackend.(hangBackend); ok && s.liveness {
-		return b.Hung()
+	if s.liveness {
+		return s.Hung()
 	}
 	return s.StatusBackend.Stuck()
 }

@@ -46,6 +46,7 @@ func testContext(t *testing.T) context.Context {
 
 func TestKV_validatesBeforeBackend(t *testing.T) {
 	f := start(t, "http", func(o *Options) { o.MaxRequestBytes = 1 << 10 })
+	f.backend.maxPutBytes.Store(1 << 10)
 	c := pb.NewKVClient(f.dialPlain(t))
 	ctx := testContext(t)
 

@@ -15,11 +15,13 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
 func TestNew_httpsNeedsCertificate(t *testing.T) {
-	ls, err := Listen(ListenConfig{ClientURLs: parseURLs(t, "https://127.0.0.1:0")})
+	ls, err := listener.Listen(listener.Config{ClientURLs: parseURLs(t, "https://127.0.0.1:0")})
 	must(t, err)
 	defer func() { must(t, ls.Close()) }()
 	if _, err := New(Options{Backend: newFakeBackend(), Listeners: ls, Registry: prometheus.NewRegistry()}); err == nil {
@@ -55,7 +57,7 @@ func TestServer_clientsWaitUntilReady(t *testing.T) {
 }
 
 func TestServer_closeWithoutServe(t *testing.T) {
-	ls, err := Listen(ListenConfig{ClientURLs: parseURLs(t, "http://"+testkit.Addr(t))})
+	ls, err := listener.Listen(listener.Config{ClientURLs: parseURLs(t, "http://"+testkit.Addr(t))})
 	must(t, err)
 	s, err := New(Options{Backend: newFakeBackend(), Listeners: ls, Registry: prometheus.NewRegistry()})
 	must(t, err)
@@ -63,7 +65,7 @@ func TestServer_closeWithoutServe(t *testing.T) {
 	must(t, s.Close())
 	must(t, s.Serve()) // returns at once
 
-	reopened, err := Listen(ListenConfig{ClientURLs: ls.ClientURLs()})
+	reopened, err := listener.Listen(listener.Config{ClientURLs: ls.ClientURLs()})
 	if err != nil {
 		t.Fatalf("Close did not release the address: %v", err)
 	}
@@ -165,7 +167,9 @@ type fakeIssuer struct {
 	conclavepb.UnimplementedPKIServer
 }
 
-func (fakeIssuer) Issue(context.Context, *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
+func (fakeIssuer) RemainingAccess() ([]string, bool) { return nil, false }
+
+func (fakeIssuer) Issue(context.Context, ledger.Caller, *conclavepb.IssueRequest) (*conclavepb.IssueResponse, error) {
 	return &conclavepb.IssueResponse{}, nil
 }
 

@@ -18,7 +18,7 @@ const leaderlessTimeouts = 3
 // handler notices by its Context.
 type streams struct {
 	leader        func() uint64
-	leaderChanged func() <-chan struct{} // see Options.LeaderChanged
+	leaderChanged func() <-chan struct{} // see StatusBackend.LeaderChanged
 	leaving       func() bool            // see Options.Leaving
 	checkInterval time.Duration          // time between checks for a leader: one election timeout
 
@@ -37,7 +37,7 @@ type openStream struct {
 func newStreams(o Options) *streams {
 	return &streams{
 		leader:        o.Backend.Leader,
-		leaderChanged: o.LeaderChanged,
+		leaderChanged: o.Backend.LeaderChanged,
 		leaving:       o.Leaving,
 		checkInterval: o.ElectionTimeout,
 		open:          make(map[*openStream]struct{}),
@@ -98,10 +98,7 @@ func (s *streams) watch(ctx context.Context) {
 	defer tick.Stop()
 
 	for {
-		var changed <-chan struct{}
-		if s.leaderChanged != nil {
-			changed = s.leaderChanged()
-		}
+		changed := s.leaderChanged()
 		if s.leader() != 0 {
 			s.leaderFound()
 		}

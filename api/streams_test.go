@@ -12,18 +12,13 @@ import (
 
 // leaderlessStreams returns the streams of a member that has just started, and a function that sets its leader.
 func leaderlessStreams(t *testing.T) (_ *streams, setLeader func(uint64)) {
-	backend := &fakeBackend{}
-	changed := make(chan struct{})
-	s := newStreams(Options{
-		Backend:         backend,
-		ElectionTimeout: time.Second,
-		LeaderChanged:   func() <-chan struct{} { return changed },
-	})
+	backend := &fakeBackend{leaderChanged: make(chan struct{})}
+	s := newStreams(Options{Backend: backend, ElectionTimeout: time.Second})
 	go s.watch(t.Context())
 
 	return s, func(id uint64) {
 		backend.leader.Store(id)
-		changed <- struct{}{}
+		backend.leaderChanged <- struct{}{}
 		synctest.Wait()
 	}
 }

@@ -118,7 +118,7 @@ func (l *watchLog) observe(ctx context.Context, s *kv.Stream) {
 	})
 }
 
-// withRange adds the range of a watch, and the revision that it has reached. daemon.WithoutKeys
+// withRange adds the range of a watch, and the revision that it has reached. config.WithoutKeys
 // hides both fields in logs that leave the host.
 func withRange(e *zerolog.Event, r kv.WatchReport) *zerolog.Event {
 	if e == nil {

@@ -1,8 +1,6 @@
 // Package audit records who requested what from a member, and whether it was allowed. The records are
 // tamper-evident.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // Each record is a line of JSON with the hash of the line before it (a chain). Every
 // minute the cluster stores the newest hash (an anchor). A Verifier reads the lines and
 // finds what was changed, removed or cut off. Records contain keys, but never values or

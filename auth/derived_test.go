@@ -50,7 +50,7 @@ func checkDerived(t *testing.T, v *View) {
 func (b *fixture) writeBatch(list []*Changes) {
 	must(b.t, b.db.Update(func(tx *bbolt.Tx) error {
 		for _, c := range list {
-			must(b.t, c.WriteUpTo(tx, list[len(list)-1]))
+			must(b.t, c.Write(tx, list[len(list)-1]))
 		}
 		return nil
 	}))
@@ -161,10 +161,10 @@ func TestRoleGrantPermission_largeRole(t *testing.T) {
 		t.Errorf("allocations per grant: %v for a small role and %v for a large one, want at most twice as many", first, later)
 	}
 
-	// WriteUpTo skips the second version of the role, because the third supersedes it.
+	// Write skips the second version of the role, because the third supersedes it.
 	b.writeBatch(pending[:1])
-	must(t, b.db.Update(func(tx *bbolt.Tx) error { return pending[1].WriteUpTo(tx, pending[2]) }))
+	must(t, b.db.Update(func(tx *bbolt.Tx) error { return pending[1].Write(tx, pending[2]) }))
 	if len(b.load().View().Role("r").Permissions()) != 1 {
-		t.Error("WriteUpTo wrote a superseded version of the role")
+		t.Error("Write wrote a superseded version of the role")
 	}
 }

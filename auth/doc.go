@@ -1,8 +1,6 @@
 // Package auth stores users, roles and their permissions on ranges of keys, as etcd
 // does, and decides with one function, Authorize, what a request may do.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // A Store is part of the replicated state. Package fsm applies committed changes to it, and publishes an
 // immutable View after each batch. Authorize takes a View, so that a request is authorized on the same state
 // that serves it. A method without a rule is denied. Each user's merged key ranges are computed in advance,

@@ -68,11 +68,9 @@ func newChanges() *Changes {
 }
 
 // Write writes the changes to the state file, and creates missing buckets.
-func (c *Changes) Write(tx *bbolt.Tx) error { return c.WriteUpTo(tx, c) }
-
-// WriteUpTo is Write for a transaction that also writes all following Changes, up to last. It skips the roles
-// that those replace, because a role is one record with all its permissions.
-func (c *Changes) WriteUpTo(tx *bbolt.Tx, last *Changes) error {
+// last is the last Changes that the transaction writes, which may be c. Write skips the roles that
+// the following Changes replace, because a role is one record with all its permissions.
+func (c *Changes) Write(tx *bbolt.Tx, last *Changes) error {
 	for _, name := range [][]byte{bucketAuth, bucketUsers, bucketRoles, bucketTokens} {
 		if _, err := digest.Create(tx, name); err != nil {
 			return err

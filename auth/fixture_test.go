@@ -42,7 +42,7 @@ func (b *fixture) load() (s *Store) {
 func (b *fixture) commit() {
 	b.t.Helper()
 	if _, changes := b.Freeze(); changes != nil {
-		must(b.t, b.db.Update(changes.Write))
+		must(b.t, b.db.Update(func(tx *bbolt.Tx) error { return changes.Write(tx, changes) }))
 	}
 }
 

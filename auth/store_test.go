@@ -145,7 +145,8 @@ func TestOpen_etcdsRecords(t *testing.T) {
 	}
 
 	must(t, b.db.Update(func(tx *bbolt.Tx) error {
-		must(t, newChanges().Write(tx))
+		empty := newChanges()
+		must(t, empty.Write(tx, empty))
 		must(t, tx.Bucket(bucketAuth).Put(keyRevision, encodeUint64(9)))
 		must(t, tx.Bucket(bucketAuth).Put(keyEnabled, []byte{1}))
 		put(tx, "authUsers", "u", &authpb.User{Name: []byte("u"), Password: []byte("h"), Roles: []string{"gone", "r"}})

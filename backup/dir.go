@@ -33,7 +33,7 @@ const syncChunkBytes = 4 << 20
 
 func (d directory) List(ctx context.Context) ([]Stored, error) { return snapshots(ctx, d) }
 
-// ListFrom implements lister.
+// ListFrom implements ObjectStore.
 func (d directory) ListFrom(ctx context.Context, prefix, after string, each func(name string, size int64) bool) error {
 	var caller gate
 	defer caller.close()

@@ -1,8 +1,6 @@
 // Package backup stores snapshots of a member where they outlive the cluster, and
 // reads them back.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // Each member runs a Keeper. When a backup is due, the Keeper asks the Member to save and
 // check a snapshot, puts it into a Store (a directory, S3 or a command), and deletes old
 // backups. Commands use OpenStore, Find and List too. Files can be encrypted with age.

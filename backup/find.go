@@ -1,12 +1,9 @@
 package backup
 
 import (
-	"cmp"
-	"context"
 	"net/url"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 )
 
@@ -39,12 +36,4 @@ func (a Access) Find(place string) (s Store, name Name, err error) {
 		s = directory{path: d.path} // it has to be there
 	}
 	return s, name, err
-}
-
-// List returns the backups in a store, ordered by cluster, the newest of each cluster last.
-func List(ctx context.Context, s Store) ([]Stored, error) {
-	list, err := s.List(ctx)
-	sortBackups(list)
-	slices.SortStableFunc(list, func(a, b Stored) int { return cmp.Compare(a.Cluster, b.Cluster) })
-	return list, err
 }

@@ -116,7 +116,7 @@ func TestKeeper_otherHistoryIsKept(t *testing.T) {
 						t.Errorf("%s was deleted", name)
 					}
 				}
-				list, _ := List(t.Context(), store)
+				list, _ := sortedList(t.Context(), store)
 				if n := len(Histories(list)); n != 2 || len(list) == store.puts || s.Conflict == "" {
 					t.Errorf("%d histories, %d of %d backups are left; %+v", n, len(list), store.puts, s)
 				}

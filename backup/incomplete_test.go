@@ -44,7 +44,7 @@ func TestKeeper_incomplete(t *testing.T) {
 		// The value is still lost after four days, and no longer after eight.
 		for _, lost := range []bool{true, false} {
 			time.Sleep(4*day + time.Minute)
-			list, err := List(ctx, store)
+			list, err := sortedList(ctx, store)
 			keepsFirstComplete := slices.ContainsFunc(list, func(b Stored) bool { return b.Time.Before(m.from) && !b.Incomplete })
 			if s := k.Stats(); err != nil || keepsFirstComplete != lost || len(list) > 3 || s.Last.Name.Incomplete != lost || s.Failures > 0 {
 				t.Errorf("lost: %v; stored: %v, %v; %+v", lost, list, err, s)

@@ -27,6 +27,13 @@ type Member interface {
 	// Tell sends the newest backup that this member knows to the other members, and returns
 	// the newest that they know. Either may be zero.
 	Tell(context.Context, Good) Good
+	// Incomplete reports whether a file of Save lacks values.
+	Incomplete(path string) (bool, error)
+	// IsolatedSince returns a time at which this member's state was current, if no leader confirms that it
+	// still is, and otherwise the zero time.
+	IsolatedSince(context.Context) time.Time
+	// AdoptedAt returns when the running cluster adopted the built-in CA, or the zero time.
+	AdoptedAt() time.Time
 }
 
 // Good is a backup that was stored, and compared with what was sent.
@@ -43,6 +50,10 @@ type Good struct {
 type Options struct {
 	Store  Store
 	Member Member
+	// Examiner is nil if the store cannot be listed.
+	Examiner Examiner
+	// Continuous is nil without continuous backup.
+	Continuous Continuous
 	// Own says that every member has such a store for itself. Otherwise the members share
 	// one, and the leader takes the backups.
 	Own bool
@@ -274,8 +285,7 @@ func (k *Keeper) runOnce(ctx context.Context) time.Duration {
 // monitorsStore reports whether the store is examined between backups: to confirm them and to notice other
 // clusters, or until an operator has resolved a conflict.
 func (k *Keeper) monitorsStore() bool {
-	_, ok := k.opts.Member.(historyExaminer)
-	return ok || k.Stats().Conflict != ""
+	return k.opts.Examiner != nil || k.Stats().Conflict != ""
 }
 
 // untilDue returns how long until the next backup is due. A backup that was stored with other

@@ -1,10 +1,12 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -68,7 +70,7 @@ func TestKeeper_newLeader(t *testing.T) {
 				if after := k.Stats().Last.At.Sub(begun); after != tt.after {
 					t.Errorf("the next backup began after %v, want %v", after, tt.after)
 				}
-				if list, err := List(ctx, store); tt.stored && (err != nil || list[len(list)-1].Member != 2) {
+				if list, err := sortedList(ctx, store); tt.stored && (err != nil || list[len(list)-1].Member != 2) {
 					t.Errorf("the last one by name is not the newest: %v, %v", list, err)
 				}
 
@@ -210,4 +212,12 @@ func TestKeeper_storesASnapshotThatTookLong(t *testing.T) {
 			t.Errorf("of %d snapshots, %d were stored", m.saved, store.puts)
 		}
 	})
+}
+
+// sortedList returns the backups in a store, ordered by cluster, the newest of each cluster last.
+func sortedList(ctx context.Context, s Store) ([]Stored, error) {
+	list, err := s.List(ctx)
+	sortBackups(list)
+	slices.SortStableFunc(list, func(a, b Stored) int { return cmp.Compare(a.Cluster, b.Cluster) })
+	return list, err
 }

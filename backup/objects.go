@@ -12,38 +12,36 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
-
-	"github.com/conclave-kv/conclave/internal/base/extension"
 )
 
-// The methods in this file give access to objects other than snapshots. Store cannot gain methods,
-// so extension.ObjectStore declares and documents them.
+// ObjectStore is a Store that gives access to all its objects, snapshots included: a directory or a bucket, but not
+// a command. Their names begin with "conclave-". A request that makes no progress fails within about a minute.
+type ObjectStore interface {
+	// ListFrom calls each, in ascending order, for the objects whose names start with prefix and sort
+	// after the given name. It stops when each returns false. The listing may be stale.
+	ListFrom(ctx context.Context, prefix, after string, each func(name string, size int64) bool) error
+	// PutObject stores an object atomically, and returns nil only after verifying it.
+	PutObject(ctx context.Context, name string, from io.ReadSeeker, size int64) error
+	// OpenObject reads an object. Error: fs.ErrNotExist.
+	OpenObject(ctx context.Context, name string) (io.ReadCloser, error)
+	// DeleteObject succeeds if the object does not exist.
+	DeleteObject(ctx context.Context, name string) error
+}
+
 var (
-	_ extension.ObjectStore = directory{}
-	_ extension.ObjectStore = (*bucket)(nil)
+	_ ObjectStore = directory{}
+	_ ObjectStore = (*bucket)(nil)
 )
 
 // objectStallTimeout is how long a bucket may make no progress with such an object.
 const objectStallTimeout = 15 * time.Second
-
-// lister is a store whose objects can be listed.
-type lister interface {
-	// ListFrom reports, in ascending order, the objects whose names start with prefix and sort
-	// after the given name, which may be empty. It stops as soon as each returns false.
-	ListFrom(ctx context.Context, prefix, after string, each func(name string, size int64) bool) error
-}
-
-var (
-	_ lister = directory{}
-	_ lister = (*bucket)(nil)
-)
 
 func selected(name, prefix, after string) bool {
 	return strings.HasPrefix(name, prefix) && name > after
 }
 
 // snapshots returns the backups among the objects of a store.
-func snapshots(ctx context.Context, l lister) (out []Stored, err error) {
+func snapshots(ctx context.Context, l ObjectStore) (out []Stored, err error) {
 	err = l.ListFrom(ctx, namePrefix, "", func(text string, size int64) bool {
 		if name, ok := ParseName(text); ok && size > 0 {
 			out = append(out, Stored{Name: name, Size: size})

@@ -6,20 +6,28 @@ import (
 	"slices"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// continuousMember is a Member whose snapshots can serve as bases for continuous backup.
-type continuousMember = extension.ContinuousMember[Name]
+// Continuous is a continuous backup, for which the snapshots serve as bases.
+type Continuous interface {
+	// Continues is called before Member.Save, and reports whether the next snapshot is such a base.
+	Continues(context.Context) bool
+	// IndexOf returns the index of the last log entry in a file of Member.Save.
+	IndexOf(path string) (uint64, error)
+	// MinIndex returns the lowest index that the newest backup must have. The channel receives a
+	// value when that may have risen.
+	MinIndex() (uint64, <-chan struct{})
+	// FirstBases returns the backups without which stored changes could not be restored.
+	FirstBases(context.Context) ([]Name, error)
+}
 
 // withoutBases removes the backups from a list that continuous backup needs, or may need after an error.
 func (k *Keeper) withoutBases(ctx context.Context, list []Stored) ([]Stored, error) {
-	c, ok := k.opts.Member.(continuousMember)
-	if !ok || len(list) == 0 {
+	if k.opts.Continuous == nil || len(list) == 0 {
 		return list, nil
 	}
-	needed, err := c.FirstBases(ctx)
+	needed, err := k.opts.Continuous.FirstBases(ctx)
 	return slices.DeleteFunc(list, func(b Stored) bool {
 		mayBeNeeded := err != nil && b.Index > 0
 		return mayBeNeeded || slices.Contains(needed, b.Name)
@@ -27,8 +35,8 @@ func (k *Keeper) withoutBases(ctx context.Context, list []Stored) ([]Stored, err
 }
 
 func (k *Keeper) minIndex() (uint64, <-chan struct{}) {
-	if c, ok := k.opts.Member.(continuousMember); ok {
-		return c.MinIndex()
+	if k.opts.Continuous != nil {
+		return k.opts.Continuous.MinIndex()
 	}
 	return 0, nil
 }
@@ -36,8 +44,8 @@ func (k *Keeper) minIndex() (uint64, <-chan struct{}) {
 // lacksCAs reports whether a snapshot is from before an adoption. It is false while this member's clock is
 // behind the time of the adoption, because no new snapshot would suffice either.
 func (k *Keeper) lacksCAs(name Name) bool {
-	a, ok := k.opts.Member.(extension.Adopter)
-	return ok && name.Time.Before(a.AdoptedAt()) && !k.opts.Now().Before(a.AdoptedAt())
+	adopted := k.opts.Member.AdoptedAt()
+	return name.Time.Before(adopted) && !k.opts.Now().Before(adopted)
 }
 
 // isRecentEnough reports whether a snapshot is new enough to have the CAs, for Take, and for continuous backup.

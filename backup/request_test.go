@@ -41,8 +41,9 @@ func TestKeeper_keepsFirstBases(t *testing.T) {
 			store.files[names[i]] = "db"
 		}
 
+		m := &continuousLeader{bases: func() ([]Name, error) { return names[1:2], tc.err }}
 		k := New(Options{
-			Store: store, Member: &continuousLeader{bases: func() ([]Name, error) { return names[1:2], tc.err }}, Every: day, Keep: Keep{Days: 7}, Cluster: 1, ID: 2,
+			Store: store, Member: m, Continuous: m, Every: day, Keep: Keep{Days: 7}, Cluster: 1, ID: 2,
 			Now: func() time.Time { return now }, Log: zerolog.Nop(), Incarnation: func() string { return incarnation },
 		})
 		k.prune(t.Context(), names[5])
@@ -67,7 +68,7 @@ func TestKeeper_onRequest(t *testing.T) {
 		m := &continuousLeader{permanentLeader: permanentLeader{simMember: simMember{sim: &simulation{start: time.Now()}}}, raised: make(chan struct{})}
 		m.index.Store(5)
 		k := New(Options{
-			Store: store, Member: m, Every: time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2,
+			Store: store, Member: m, Continuous: m, Every: time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2,
 			Now: time.Now, Log: zerolog.Nop(), Incarnation: func() string { return "0123456789abcdef0123456789abcdef" },
 		})
 

@@ -153,7 +153,7 @@ func (b *bucket) key(name Name) string { return b.prefix + name.String() }
 
 func (b *bucket) List(ctx context.Context) ([]Stored, error) { return snapshots(ctx, b) }
 
-// ListFrom implements lister.
+// ListFrom implements ObjectStore.
 func (b *bucket) ListFrom(ctx context.Context, prefix, after string, each func(name string, size int64) bool) error {
 	c, err := b.client(ctx)
 	if err != nil {

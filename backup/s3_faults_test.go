@@ -245,7 +245,7 @@ func TestListFrom(t *testing.T) {
 		}
 	}
 
-	for _, l := range []lister{b, d} {
+	for _, l := range []ObjectStore{b, d} {
 		var names []string
 		err := l.ListFrom(t.Context(), "conclave-b", "conclave-b1", func(name string, _ int64) bool {
 			names = append(names, name)

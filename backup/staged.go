@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
-	"github.com/conclave-kv/conclave/internal/base/extension"
 )
 
 // ErrDiffers means that the keys in a snapshot are not those of the members. It wraps the
@@ -113,8 +112,7 @@ func (k *Keeper) stage(ctx context.Context, newest Name, began time.Time) error 
 		return err
 	}
 
-	continuous, indexed := k.opts.Member.(continuousMember)
-	indexed = indexed && continuous.Continues(ctx)
+	indexed := k.opts.Continuous != nil && k.opts.Continuous.Continues(ctx)
 	date, err := k.snapshotTime(ctx, newest)
 	if err != nil {
 		return err
@@ -126,11 +124,9 @@ func (k *Keeper) stage(ctx context.Context, newest Name, began time.Time) error 
 		return fmt.Errorf("save a snapshot: %w", err)
 	}
 
-	if m, ok := k.opts.Member.(extension.LossReporter); ok {
-		next.name.Incomplete, err = m.Incomplete(partPath)
-	}
+	next.name.Incomplete, err = k.opts.Member.Incomplete(partPath)
 	if err == nil && indexed && name.Incarnation != "" {
-		next.name.Index, err = continuous.IndexOf(partPath)
+		next.name.Index, err = k.opts.Continuous.IndexOf(partPath)
 	}
 	if err == nil && !next.name.Incomplete { // no hash covers a lost value, so there is nothing to compare
 		err = k.testRestore(ctx, partPath, restoreDir)
@@ -160,12 +156,14 @@ var errIsolated = errors.New("this member is cut off from its cluster, and has r
 // a restore prefers the others' newer backups. It takes no backup that nameFor would move past a later one.
 func (k *Keeper) snapshotTime(ctx context.Context, newest Name) (time.Time, error) {
 	date := k.opts.Now().UTC().Truncate(time.Second)
-	if m, ok := k.opts.Member.(extension.IsolationReporter); ok {
-		if since := m.IsolatedSince(ctx); !since.IsZero() && since.Before(date) {
-			if date = since.UTC().Truncate(time.Second); newest.Time.After(date) || k.Stats().Last.Name.Time.After(date) {
-				return date, errIsolated
-			}
-		}
+	since := k.opts.Member.IsolatedSince(ctx)
+	if since.IsZero() || !since.Before(date) {
+		return date, nil
+	}
+
+	date = since.UTC().Truncate(time.Second)
+	if newest.Time.After(date) || k.Stats().Last.Name.Time.After(date) {
+		return date, errIsolated
 	}
 	return date, nil
 }

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -26,16 +25,22 @@ type listing struct {
 	listable bool
 }
 
-// historyExaminer is a Member that knows how the backups in the store are related.
-type historyExaminer = extension.HistoryExaminer[Stored, Name]
+// Examiner knows how the backups in the store are related.
+type Examiner interface {
+	// Snapshots replaces Store.List. It may omit the backups with other cluster IDs.
+	Snapshots(context.Context) ([]Stored, error)
+	// Examine is called with that list before a backup is stored, and may change Options.Incarnation.
+	// It returns Stats.Conflict and Stats.Others, and whether a backup is due now.
+	Examine(ctx context.Context, list []Stored, last Name) (conflict, others string, due bool, err error)
+}
 
 func (k *Keeper) list(ctx context.Context) (l listing, err error) {
 	ctx, stop := withStallTimeout(ctx, k.opts.stallTimeout()/2)
 	defer stop()
 
 	list := k.opts.Store.List
-	if b, ok := k.opts.Member.(historyExaminer); ok {
-		list = b.Snapshots
+	if k.opts.Examiner != nil {
+		list = k.opts.Examiner.Snapshots
 	}
 	all, err := list(ctx)
 	switch {
@@ -95,7 +100,7 @@ func (k *Keeper) scanStore(ctx context.Context) (listing, error) {
 // keepConfirming looks for the newest backup every minute until stop is called, because taking the
 // next one may last much longer.
 func (k *Keeper) keepConfirming(ctx context.Context) (stop func()) {
-	store, canList := k.opts.Store.(lister)
+	store, canList := k.opts.Store.(ObjectStore)
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -150,9 +155,9 @@ func (k *Keeper) examine(ctx context.Context, l listing) (err error) {
 	previous := k.Stats()
 	backupDue := false
 	var conflict, note string
-	if b, ok := k.opts.Member.(historyExaminer); !ok {
+	if k.opts.Examiner == nil {
 		conflict, note = l.describeOthers(previous.Last.Name)
-	} else if conflict, note, backupDue, err = b.Examine(ctx, l.all, previous.Last.Name); err != nil {
+	} else if conflict, note, backupDue, err = k.opts.Examiner.Examine(ctx, l.all, previous.Last.Name); err != nil {
 		return err
 	}
 

@@ -57,7 +57,7 @@ func TestKeeper_monitorsStore(t *testing.T) {
 
 		k := New(Options{
 			To:    []age.Recipient{key.Recipient()},
-			Store: store, Member: m, Every: 24 * time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(),
+			Store: store, Member: m, Examiner: m, Every: 24 * time.Hour, Keep: Keep{All: true}, Dir: filepath.Join(t.TempDir(), "b"), Cluster: 1, ID: 2, Now: time.Now, Log: zerolog.Nop(),
 			Incarnation: func() (id string) { m.withLock(func() { id = m.id }); return id },
 		})
 

@@ -80,7 +80,10 @@ func (m *simMember) Save(ctx context.Context, path string) (int64, error) {
 
 func (*simMember) Try(context.Context, string, string) error { return nil }
 
-func (*simMember) Stored(Good) {}
+func (*simMember) Stored(Good)                             {}
+func (*simMember) Incomplete(string) (bool, error)         { return false, nil }
+func (*simMember) IsolatedSince(context.Context) time.Time { return time.Time{} }
+func (*simMember) AdoptedAt() time.Time                    { return time.Time{} }
 
 func (m *simMember) Tell(_ context.Context, g Good) (newest Good) {
 	for _, peer := range m.sim.members {

@@ -1,7 +1,5 @@
 // Package bootstrap finds the initial members of a new cluster: once, before anything is written.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // A [Source] says who the initial members are, and which of them is this member. It reads one place: a
 // static list ([Static]), DNS SRV records (package bootstrap/dnssrv), or a discovery service
 // (package bootstrap/discovery). [Resolve] asks a source until its answer is complete and contains

@@ -35,7 +35,23 @@ type Self struct {
 	Name       string   // --name
 	PeerURLs   []string // --initial-advertise-peer-urls, as ParseURLs returns them
 	ClientURLs []string // --advertise-client-urls, as ParseURLs returns them
+
+	// Choose, if not nil, is called by a source with a registry before it registers, because a registration
+	// cannot be changed. The result replaces this Self. After an error, the lookup registers nothing.
+	Choose func(Registry) (Self, error)
 }
+
+// Registry is the state of one discovery URL or token.
+type Registry struct {
+	// Local reports whether the service is on loopback.
+	Local bool
+	// Size is the number of initial members, and Members are those that have registered.
+	Size    int
+	Members []Peer
+}
+
+// Full reports whether no further member can register.
+func (r Registry) Full() bool { return len(r.Members) >= r.Size }
 
 // Peer is one of the initial members, as a source knows it.
 type Peer struct {

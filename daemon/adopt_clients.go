@@ -9,7 +9,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/fullpki"
 	"github.com/conclave-kv/conclave/internal/server/oldclients"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -51,7 +50,7 @@ func (sec *security) newOldClients(files *filetls.TLS, serverHosts []string) *ol
 }
 
 // withOldClients returns the settings of the built-in CA, with a client port that also serves any old clients.
-func (sec *security) withOldClients(r *pki.Renewer) fullpki.Settings {
+func (sec *security) withOldClients(r *pki.Renewer) pki.Settings {
 	if sec.oldClients == nil {
 		return r
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/fullpki"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
@@ -52,7 +51,7 @@ func (sec *security) addOldTransport(o *mesh.Config) {
 
 // activeSettings returns the TLS settings that the cluster depends on, or nil for plaintext. While an adoption is
 // pending, those are the old ones.
-func (sec *security) activeSettings() fullpki.Settings {
+func (sec *security) activeSettings() pki.Settings {
 	if sec.host.OldPeersOpen() {
 		return sec.oldPeers
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/host/join"
 	"github.com/conclave-kv/conclave/internal/host/notice"
 	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/internal/server/listener"
 	"github.com/conclave-kv/conclave/member"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -58,7 +59,7 @@ type attempt struct {
 	// Opened by the steps of start, in this order.
 	discovered    *peerlist.Watcher // nil unless config.UsesConsent
 	peers         []net.Listener
-	clients       *api.Listeners
+	clients       *listener.Listeners
 	dns           *dnssrv.Server // nil: DNS is not served
 	mesh          *raftstore.Mesh
 	machine       *fsm.Machine

@@ -11,38 +11,10 @@ import (
 	"github.com/conclave-kv/conclave/internal/backup/restore"
 	"github.com/conclave-kv/conclave/internal/backup/segment"
 	"github.com/conclave-kv/conclave/internal/backup/shipper"
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
-)
-
-// snapshotMember is a backup.Member with the extensions that every Keeper needs.
-type snapshotMember interface {
-	backup.Member
-	extension.Adopter
-	extension.LossReporter
-	extension.IsolationReporter
-}
-
-// trackedMember adds what a Keeper needs for a store that can be listed.
-type trackedMember interface {
-	snapshotMember
-	extension.HistoryExaminer[backup.Stored, backup.Name]
-}
-
-// continuousMember adds what a Keeper needs for continuous backup.
-type continuousMember interface {
-	trackedMember
-	extension.ContinuousMember[backup.Name]
-}
-
-// newKeeper passes one of these types, and package backup finds the extensions by type assertions.
-var (
-	_ snapshotMember   = backupSource{}
-	_ trackedMember    = trackedSource{}
-	_ continuousMember = continuousSource{}
 )
 
 // newKeeper returns the Keeper of this member. With --backup-continuous it also starts the Shipper.
@@ -61,7 +33,7 @@ func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 
 	tracking := branch.TrackerOptions{Store: store, Member: source, Cluster: o.Cluster, ID: o.ID, Origin: b.host.Recorded().Origin, Now: o.Now, Log: b.log}
 	if !b.host.Config.BackupContinuous {
-		o.Member = trackedSource{source, branch.NewTracker(tracking)}
+		o.Examiner = branch.NewTracker(tracking)
 		return backup.New(o), nil
 	}
 
@@ -73,7 +45,8 @@ func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 	})
 	tracking.Resumed = s.WaitResumed
 	entries.trackedSource = trackedSource{source, branch.NewTracker(tracking)}
-	o.Member = continuousSource{entries.trackedSource, s}
+	o.Examiner = entries.Tracker
+	o.Continuous = continuousSource{s}
 	entries.keeper = backup.New(o)
 
 	if !o.Own {
@@ -103,18 +76,8 @@ func (b *backups) retainForBackup() uint64 {
 	return 0
 }
 
-// continuousSource is the trackedSource of a member with continuous backup.
-type continuousSource struct {
-	trackedSource
-	shipper *shipper.Shipper
-}
-
-func (s continuousSource) Continues(ctx context.Context) bool  { return s.shipper.Continues(ctx) }
-func (s continuousSource) MinIndex() (uint64, <-chan struct{}) { return s.shipper.MinIndex() }
-
-func (s continuousSource) FirstBases(ctx context.Context) ([]backup.Name, error) {
-	return s.shipper.FirstBases(ctx)
-}
+// continuousSource gives a Keeper access to the continuous backup.
+type continuousSource struct{ *shipper.Shipper }
 
 func (continuousSource) IndexOf(path string) (uint64, error) {
 	found, err := fsm.Peek(path)

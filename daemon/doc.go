@@ -1,10 +1,8 @@
 // Package daemon assembles one conclave process, runs it, and stops it in reverse order.
 //
-// This package is part of the conclave server; other programs need only Config, which package embed exposes.
-//
 // It must not know how flags are parsed or output is printed (cmd/conclave), nor what a request
-// means (member and below). It also exports the configuration and the offline operations, which are
-// implemented in internal/host/config, internal/host/datadir, internal/host/recovery and internal/host/probe.
+// means (member and below). It also exports the configuration for package embed, which is
+// implemented in internal/host/config.
 //
 // The engines start most goroutines of a process. Run waits for all of them before it returns.
 //

@@ -8,7 +8,6 @@ import (
 	"net"
 	"time"
 
-	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/listener"
@@ -70,14 +69,14 @@ func (sec *security) guests() *mesh.Guests {
 
 // clientGuests serves the hosts that connect to the client port with a client's join token.
 // It returns nil without the built-in CA.
-func (sec *security) clientGuests() *api.Guests {
+func (sec *security) clientGuests() *listener.ExtraProtocol {
 	joins := sec.joins
 	if joins == nil {
 		return nil
 	}
 
 	const onPeerPort = false
-	return &api.Guests{
+	return &listener.ExtraProtocol{
 		Protocol: pki.JoinProtocol,
 		TLS:      joins.TLS,
 		Serve:    func(conn net.Conn) { joins.Serve(sec.ctx, conn, onPeerPort) },

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/server/listener"
 )
 
 // bind opens all ports. It precedes the first write of a new member, so a port in use leaves no files behind.
@@ -20,7 +20,7 @@ func (a *attempt) bind(ctx context.Context) (err error) {
 		return err
 	}
 
-	ports := api.ListenConfig{
+	ports := listener.Config{
 		ClientURLs:  a.host.Config.ListenClientURLs,
 		HTTPURLs:    a.host.Config.ListenClientHTTPURLs,
 		MetricsURLs: a.host.Config.ListenMetricsURLs,
@@ -29,9 +29,9 @@ func (a *attempt) bind(ctx context.Context) (err error) {
 		ConsoleURLs:   a.host.Config.ListenConsoleURLs,
 		Listen:        a.listener(ctx),
 	}
-	clients, err := api.Listen(ports)
+	clients, err := listener.Listen(ports)
 	if err != nil && !a.host.FormsCluster() {
-		clients, err = api.Listen(a.withoutUnavailable(ports))
+		clients, err = listener.Listen(a.withoutUnavailable(ports))
 	}
 	if err != nil {
 		return err
@@ -47,19 +47,19 @@ func (a *attempt) bind(ctx context.Context) (err error) {
 }
 
 // withoutUnavailable removes the ports of side features that cannot be opened.
-func (a *attempt) withoutUnavailable(ports api.ListenConfig) api.ListenConfig {
+func (a *attempt) withoutUnavailable(ports listener.Config) listener.Config {
 	// Each URL is tried alone, in the same field of an otherwise empty configuration.
-	var trial api.ListenConfig
+	var trial listener.Config
 	for _, side := range []struct{ urls, tried *[]url.URL }{
 		{&ports.MetricsURLs, &trial.MetricsURLs},
 		{&ports.DiscoveryURLs, &trial.DiscoveryURLs},
 		{&ports.ConsoleURLs, &trial.ConsoleURLs},
 	} {
 		*side.urls = slices.DeleteFunc(slices.Clone(*side.urls), func(u url.URL) bool {
-			trial = api.ListenConfig{Listen: ports.Listen}
+			trial = listener.Config{Listen: ports.Listen}
 			*side.tried = []url.URL{u}
 
-			opened, err := api.Listen(trial)
+			opened, err := listener.Listen(trial)
 			if err != nil {
 				return refusedBySystem(err) && a.tolerateBindError(err) == nil
 			}
@@ -102,7 +102,7 @@ func (a *attempt) listenForPeers(ctx context.Context, urls URLs) (all []net.List
 			network, addr = "unix", config.SocketPath(u)
 		}
 
-		ln, err := api.Bind(a.listener(ctx), network, addr)
+		ln, err := listener.Bind(a.listener(ctx), network, addr)
 		switch {
 		case config.IsSocket(u) && err != nil:
 			return nil, fmt.Errorf("--listen-peer-urls %s: cannot create the socket file %q: %w; use a path that this user can write to and that no other process uses", u.String(), addr, config.SocketCause(err))

@@ -7,13 +7,12 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/server/adoption"
 	"github.com/conclave-kv/conclave/internal/server/certuse"
-	"github.com/conclave-kv/conclave/internal/server/fullpki"
 	"github.com/conclave-kv/conclave/internal/server/oidc"
 	"github.com/conclave-kv/conclave/internal/server/oldclients"
 	"github.com/conclave-kv/conclave/pki"
@@ -25,13 +24,13 @@ import (
 // security holds the TLS settings of the peer and client ports, and the services of the built-in CA.
 type security struct {
 	*attempt
-	settings fullpki.Settings // nil: plaintext
-	sni      *tls.Config      // has the certificate of --sni-cert-file; nil: there is none
-	renewer  *pki.Renewer     // nil without the built-in CA
-	oldPeers fullpki.Settings // of a pending adoption; nil: plaintext
-	renewing bool             // the renewer is running
-	joins    *pki.Joins       // nil without the built-in CA
-	logins   *oidc.Service    // nil without the built-in CA
+	settings pki.Settings  // nil: plaintext
+	sni      *tls.Config   // has the certificate of --sni-cert-file; nil: there is none
+	renewer  *pki.Renewer  // nil without the built-in CA
+	oldPeers pki.Settings  // of a pending adoption; nil: plaintext
+	renewing bool          // the renewer is running
+	joins    *pki.Joins    // nil without the built-in CA
+	logins   *oidc.Service // nil without the built-in CA
 
 	uses       *certuse.Tracker // nil without the built-in CA
 	adoption   *adoption.Service
@@ -116,7 +115,7 @@ func (sec *security) useBuiltInCA() error {
 
 	c := sec.host.Config
 	sec.logins = oidc.New(oidc.Options{
-		Cluster: pkiCluster{sec.attempt}, Issue: renewer.Issuer().IssueFor,
+		Cluster: pkiCluster{sec.attempt}, Issue: renewer.Issuer().Issue,
 		Credentials: oidc.Credentials{URL: c.LoginKeyURL, TokenFile: c.LoginKeyTokenFile, CAFile: c.LoginKeyCAFile},
 	})
 	sec.joins = sec.newJoins()
@@ -193,12 +192,6 @@ func (sec *security) awaitCertificate(ctx context.Context) error {
 // pkiCluster gives packages pki and oidc access to the running member.
 type pkiCluster struct{ *attempt }
 
-var (
-	_ pki.TrustCluster                             = pkiCluster{}
-	_ pki.LevelCluster                             = pkiCluster{}
-	_ extension.LoginCluster[conclavepb.LoginRule] = pkiCluster{}
-)
-
 func (c pkiCluster) Ledger() *ledger.View     { return c.member.View().Ledger }
 func (c pkiCluster) Changed() <-chan struct{} { return c.member.Changed() }
 func (c pkiCluster) Level() uint32            { return c.member.View().Level }
@@ -272,7 +265,7 @@ type meshError struct {
 func (e meshError) Unwrap() []error { return []error{e.error, e.kind} }
 
 // certificates returns the certificate service, nil without the built-in CA.
-func (sec *security) certificates() fullpki.Issuer {
+func (sec *security) certificates() api.Issuer {
 	if sec.renewer == nil {
 		return nil
 	}

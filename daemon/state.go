@@ -16,7 +16,6 @@ import (
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/internal/base/budget"
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/host/start"
@@ -159,13 +158,6 @@ func (a *attempt) recordLogOpened() error {
 	}
 	return a.host.Record(func(id *datadir.Identity) { id.NewLog = false })
 }
-
-// Package raftstore finds these methods of its Machine by type assertions.
-var (
-	_ extension.TimedMachine      = (*fsm.Machine)(nil)
-	_ extension.HaltingMachine    = (*fsm.Machine)(nil)
-	_ extension.CommittingMachine = (*fsm.Machine)(nil)
-)
 
 // openState opens the state file and the log, and starts the member.
 func (a *attempt) openState(context.Context) error {

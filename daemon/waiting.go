@@ -11,6 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/base/wait"
+	"github.com/conclave-kv/conclave/internal/host/probe"
 )
 
 // A start that takes long logs what it waits for: first after firstWaitLog, then with growing
@@ -140,7 +141,7 @@ func (w *startStatus) logOnce(log zerolog.Logger) {
 
 // runDoctor lets the doctor check this host while a start waits, and logs each problem once.
 func (a *attempt) runDoctor(ctx context.Context, logged map[string]bool) {
-	e := Examine(ctx, a.host.UserConfig, false)
+	e := probe.New(ctx, a.host.UserConfig, false)
 	for _, r := range doctor.Run(ctx, doctor.Start, doctor.Patient{Host: e, Members: e.Members}) {
 		for _, problem := range r.Problems {
 			if !logged[problem] && ctx.Err() == nil && !a.isReady() {

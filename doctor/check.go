@@ -245,7 +245,7 @@ func (c Check) run(ctx context.Context, p Patient) Finding {
 		}
 		return c.Members(members)
 	}
-	if p.Host.Settings() != nil && !c.First && asEtcd(p.Host) == nil {
+	if p.Host.Settings() != nil && !c.First && !p.Host.TakesOver() {
 		return Finding{Unknown: invalidSettings}
 	}
 	return c.Host(ctx, p.Host)

@@ -83,10 +83,7 @@ func TestConditions_allAreProvoked(t *testing.T) {
 }
 
 // etcdFixture is a scene before a takeover.
-type etcdFixture struct {
-	*fixture
-	etcdHost
-}
+type etcdFixture struct{ *fixture }
 
 func (etcdFixture) TakesOver() bool { return true }
 

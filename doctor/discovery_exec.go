@@ -5,18 +5,13 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/health"
 )
 
 // discoveryCommand finds a cloud CLI that uses the identity or the endpoint of the backups. They may
 // be shared on purpose, so a command that works only gets a note.
 func discoveryCommand(ctx context.Context, h Host) (f Finding) {
-	host, ok := h.(extension.CommandHost)
-	if !ok {
-		return Finding{Skipped: "this host does not report its discovery command"}
-	}
-	names, err := host.InheritedVariables(ctx)
+	names, err := h.InheritedVariables(ctx)
 	args := health.Args{"variables": strings.Join(names, " "), "error": err}
 	switch {
 	case len(names) == 0:

@@ -1,7 +1,5 @@
 // Package doctor diagnoses a host or a cluster, and suggests remedies.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // All lists the checks. A check has a name, a group, the set of its readers, and a function over one small
 // interface: Host describes this host from the server's settings, and Members are the members' own reports. The
 // daemon and the command line implement both.

@@ -186,11 +186,10 @@ func TestRun_membersFaults(t *testing.T) {
 
 // host is a fake host that reports its disk space.
 type host struct {
-	Host
+	fakeHost
 	spaces []Space
 }
 
-func (host) Settings() error   { return nil }
 func (h host) Spaces() []Space { return h.spaces }
 
 func TestSpace(t *testing.T) {

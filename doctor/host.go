@@ -43,6 +43,15 @@ type Host interface {
 	Spaces() []Space
 	// Answers returns what answers at the peer URLs of all members.
 	Answers(context.Context) []Answer
+	// Unasked returns why the peers could not be asked for their Answers, nil if they were.
+	Unasked() error
+	// Keys compares the keys of this host with the built-in CAs.
+	Keys() (Keys, error)
+	// InheritedVariables names the variables for S3 backups that the command of --discovery-exec inherits. If
+	// there are any, it runs the command, and returns an error unless that lists hosts.
+	InheritedVariables(context.Context) ([]string, error)
+
+	Takeover
 }
 
 // Peers are the members as far as this host knows them.
@@ -131,8 +140,8 @@ func (a Answer) args() health.Args {
 }
 
 func settings(_ context.Context, h Host) Finding {
-	if etcd := asEtcd(h); etcd != nil {
-		return findingFromErrors(health.SettingsInvalid, etcd.InvalidSettings())
+	if h.TakesOver() {
+		return findingFromErrors(health.SettingsInvalid, h.InvalidSettings())
 	}
 	return findingFromError(health.SettingsInvalid, h.Settings(), "")
 }
@@ -205,7 +214,7 @@ func unreachableMembers(ctx context.Context, h Host) (f Finding) {
 		case Closed:
 			switch {
 			case !formed || a.Own:
-			case asEtcd(h) != nil:
+			case h.TakesOver():
 				f.Add(health.EtcdPeerStopped.New(a.args()))
 			default:
 				f.Add(health.PeerStopped.New(a.args()))
@@ -249,7 +258,7 @@ func service(ctx context.Context, h Host) (f Finding) {
 
 	switch {
 	case slices.ContainsFunc(answers, serves):
-	case asEtcd(h) != nil:
+	case h.TakesOver():
 		f.Skipped = "no etcd member is serving"
 	case !known.exists():
 		f.Skipped = "no member is serving, and this host has no record that the cluster has formed"

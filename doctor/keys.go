@@ -8,11 +8,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/health"
 )
 
-// KeyHost is a Host that can compare its keys with the built-in CAs.
-type KeyHost interface {
-	Keys() (Keys, error)
-}
-
 // Keys compares the keys of a host with the CAs in its data directory.
 type Keys struct {
 	// SecretFile and RecoveryKeyFile are the configured paths, empty for none.
@@ -33,12 +28,7 @@ type Keys struct {
 // secret finds a secret file that would be useless on the day of a recovery, and a member that
 // cannot renew its certificates.
 func secret(ctx context.Context, h Host) (f Finding) {
-	keyHost, ok := h.(KeyHost)
-	if !ok {
-		return Finding{Skipped: "this host does not report its keys"}
-	}
-
-	k, err := keyHost.Keys()
+	k, err := h.Keys()
 	switch {
 	case err != nil:
 		return Finding{Unknown: err.Error()}

@@ -6,17 +6,16 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/conclave-kv/conclave/internal/base/extension"
 )
 
-// Service asks a member about its service to clients. It may also have the method
-// Repairing() error, which fails while the member has damaged values.
+// Service asks a member about its service to clients.
 type Service interface {
 	// Read makes the smallest possible read. With serializable it asks only this member.
 	Read(ctx context.Context, serializable bool) error
 	// Corrupt reports whether its data differs from that of the other members.
 	Corrupt() bool
+	// Repairing fails while it has damaged values.
+	Repairing() error
 	Learner(context.Context) (bool, error)
 	// Stuck is how long the current write to the log has taken, and Patience is how long a
 	// write may take.
@@ -34,10 +33,7 @@ func noCorruption(_ context.Context, s Service) error {
 	if s.Corrupt() {
 		return errors.New("alarm activated: CORRUPT")
 	}
-	if r, ok := s.(extension.RepairingService); ok {
-		return r.Repairing()
-	}
-	return nil
+	return s.Repairing()
 }
 
 // serializableRead checks whether this member works at all. Reads come from memory and succeed

@@ -1,24 +1,26 @@
 package doctor
 
-import (
-	"context"
+import "context"
 
-	"github.com/conclave-kv/conclave/internal/base/extension"
-)
-
-// etcdHost is a Host whose data directory may belong to an etcd, which a start would take over.
-type etcdHost = extension.EtcdHost[Finding]
-
-// asEtcd returns the host if a start would take over an etcd, and otherwise nil.
-func asEtcd(h Host) etcdHost {
-	if etcd, ok := h.(etcdHost); ok && etcd.TakesOver() {
-		return etcd
-	}
-	return nil
+// Takeover is the part of a Host for a data directory that belongs to an etcd, which a start would take over. Its
+// checks run even if the settings are invalid, so that one run lists everything that would stop the switch.
+type Takeover interface {
+	// TakesOver reports whether the data directory belongs to an etcd. The other methods apply only then.
+	TakesOver() bool
+	// InvalidSettings returns all the errors of which Settings returns the first.
+	InvalidSettings() []error
+	// EtcdVersions checks that the data of each member can be converted.
+	EtcdVersions(context.Context) Finding
+	// EtcdSettings compares the settings with the state of the etcd.
+	EtcdSettings(context.Context) Finding
+	// EtcdDirectory checks that etcd's files can be copied and set aside.
+	EtcdDirectory(context.Context) Finding
+	// EtcdData checks the database and the log.
+	EtcdData(context.Context) Finding
 }
 
-// takeoverChecks returns the checks of an etcdHost.
-func takeoverChecks(etcd etcdHost) []Check {
+// takeoverChecks returns the checks of a Takeover.
+func takeoverChecks(etcd Takeover) []Check {
 	hostCheck := func(check func(context.Context) Finding) func(context.Context, Host) Finding {
 		return func(ctx context.Context, _ Host) Finding { return check(ctx) }
 	}
@@ -33,8 +35,7 @@ func takeoverChecks(etcd etcdHost) []Check {
 
 // checksFor returns All. For an etcd, which sends no reports, takeoverChecks replace the checks that need them.
 func checksFor(h Host) (checks []Check) {
-	etcd := asEtcd(h)
-	if etcd == nil {
+	if h == nil || !h.TakesOver() {
 		return All()
 	}
 	for _, c := range All() {
@@ -42,5 +43,5 @@ func checksFor(h Host) (checks []Check) {
 			checks = append(checks, c)
 		}
 	}
-	return append(checks, takeoverChecks(etcd)...)
+	return append(checks, takeoverChecks(h)...)
 }

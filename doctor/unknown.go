@@ -10,22 +10,16 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// ErrAddressUnknown is returned by ProbingHost.Unasked if the member's current port is not known.
+// ErrAddressUnknown is returned by Host.Unasked if the member's current port is not known.
 var ErrAddressUnknown = errors.New("this member listens on port 0 and does not respond at its last recorded port; if it is running, pass its client URL with --endpoints")
-
-// ProbingHost is a Host that says why it could not ask its peers.
-type ProbingHost interface {
-	// Unasked returns the reason, nil if the peers were asked.
-	Unasked() error
-}
 
 // notProbedReason returns why a check has no peers or no answers to look at, "" if it has.
 func notProbedReason(ctx context.Context, h Host) string {
 	if _, err := h.Peers(ctx); err != nil {
 		return "not checked: the peers are unknown (see the check peers)"
 	}
-	if p, ok := h.(ProbingHost); ok && p.Unasked() != nil {
-		if errors.Is(p.Unasked(), ErrAddressUnknown) {
+	if err := h.Unasked(); err != nil {
+		if errors.Is(err, ErrAddressUnknown) {
 			return "not checked: " + ErrAddressUnknown.Error()
 		}
 		return "not checked: this host has no certificate to query the members with (see the check certificate-files)"
@@ -97,7 +91,7 @@ func serves(a Answer) bool { return a.State == Serves }
 // withoutReports returns the finding of a check for which no member has reported.
 func (p Patient) withoutReports(ctx context.Context, members []Member) Finding {
 	switch {
-	case asEtcd(p.Host) != nil:
+	case p.Host != nil && p.Host.TakesOver():
 		return Finding{Skipped: "etcd sends no report"}
 	case len(p.unreportedMembers(ctx, members)) > 0:
 		return Finding{Unknown: "not checked: no member sent a report"}

@@ -11,6 +11,8 @@ import (
 
 // fakeHost is a host without faults, except for those in its fields.
 type fakeHost struct {
+	Takeover // nil: the data directory does not belong to an etcd
+
 	peersErr, probeErr error
 	formed, emptied    bool
 	answers            []Answer
@@ -31,6 +33,9 @@ func (fakeHost) Spaces() []Space                            { return nil }
 func (h fakeHost) Answers(context.Context) []Answer         { return h.answers }
 func (h fakeHost) Unasked() error                           { return h.probeErr }
 func (h fakeHost) Keys() (Keys, error)                      { return h.keys, nil }
+func (fakeHost) TakesOver() bool                            { return false }
+
+func (fakeHost) InheritedVariables(context.Context) ([]string, error) { return nil, nil }
 
 // reports are those of three healthy members, after change.
 func reports(change func(all []Member)) []Member {

@@ -227,12 +227,6 @@ func (w *RecordWalk) Step(tx *bbolt.Tx, visit func(id, stored []byte) (taken boo
 	return more, err
 }
 
-// WalkStep returns how many records one of several calls of WalkRecords should visit.
-func WalkStep(tx *bbolt.Tx, after []byte) int {
-	from, _ := revisionAfter(after) // WalkRecords reports an invalid ID
-	return stepRecords(tx, from)
-}
-
 func revisionAfter(id []byte) (revision, error) {
 	if id == nil {
 		return revision{}, nil

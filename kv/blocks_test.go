@@ -12,8 +12,9 @@ import (
 // countedPages counts how often a reader enters a revision.
 type countedPages struct{ checks int }
 
-func (p *countedPages) Check(_, _ int64) error      { p.checks++; return nil }
-func (*countedPages) Guard(read func() error) error { return read() }
+func (p *countedPages) Check(_, _ int64) error                   { p.checks++; return nil }
+func (*countedPages) Guard(read func() error) error              { return read() }
+func (*countedPages) ReadAhead(*bbolt.Tx, int, func(int) []byte) {}
 
 // putHundreds writes revisions of 100 records each.
 func (f *fixture) putHundreds(revisions int) {

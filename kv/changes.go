@@ -92,11 +92,8 @@ func (c *Changes) Empty() bool {
 // Write stores the changes in the state file. The caller writes changes in the order in which
 // their batches were frozen, and may write several in one transaction. Write may run beside
 // the writer and all readers.
-func (c *Changes) Write(tx *bbolt.Tx) error { return c.WritePacked(tx, nil) }
-
-// WritePacked is Write with compressed values. The caller has called Begin of the Compressor, which
-// may be nil.
-func (c *Changes) WritePacked(tx *bbolt.Tx, values *Compressor) error {
+// values compresses the values, and may be nil. The caller has called its Begin.
+func (c *Changes) Write(tx *bbolt.Tx, values *Compressor) error {
 	w, err := NewRecordWriter(tx, values)
 	if err != nil {
 		return err

@@ -72,7 +72,7 @@ func readDuringWrites(t *testing.T, packs bool) {
 	committer.Go(func() {
 		for c := range queue {
 			err := f.db.Update(func(tx *bbolt.Tx) error {
-				return errors.Join(f.values.Begin(tx, true), c.WritePacked(tx, f.values))
+				return errors.Join(f.values.Begin(tx, true), c.Write(tx, f.values))
 			})
 			if err != nil {
 				t.Error(err)

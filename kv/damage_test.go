@@ -358,7 +358,8 @@ func TestStore_commitsDoNotHideDamage(t *testing.T) {
 
 	// Restore the record and drop it properly, so that the fixture's final check passes.
 	f.set(idOf(2), before[string(idOf(2))])
-	f.update((&Changes{drops: []revision{{main: 2}}, schedule: none, finished: none, clock: none}).Write)
+	drop := &Changes{drops: []revision{{main: 2}}, schedule: none, finished: none, clock: none}
+	f.update(func(tx *bbolt.Tx) error { return drop.Write(tx, nil) })
 }
 
 // A scrub and a hash take several steps, which end within blocks.
@@ -425,7 +426,7 @@ func TestRecordWriter_copies(t *testing.T) {
 			return to.db.Update(func(tx *bbolt.Tx) error {
 				err := errors.Join(to.values.Begin(tx, false), copyAll(source, tx))
 				for _, c := range changes {
-					err = errors.Join(err, c.WritePacked(tx, to.values))
+					err = errors.Join(err, c.Write(tx, to.values))
 				}
 				return errors.Join(err, copyAll(source, tx))
 			})

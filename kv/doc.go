@@ -2,8 +2,6 @@
 // index in memory. A bbolt file with etcd's bucket layout stores it with its history. The
 // package also delivers events to watches.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // The package must not know raft, the fsm, users or clients. It imports no clock, no
 // randomness and no network: the same requests give the same state on every member.
 // It owns no goroutine.
@@ -20,7 +18,7 @@
 //	resp, err := b.Put(req, kv.Full)
 //	view, changes := b.Freeze()
 //	...
-//	db.Update(changes.Write)
+//	changes.Write(tx, nil)
 //	changes.Done()
 //
 // # Watches

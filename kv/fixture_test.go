@@ -99,7 +99,7 @@ func (f *fixture) flush(n int) {
 			return err
 		}
 		for _, c := range f.queue[:n] {
-			if err := c.WritePacked(tx, f.values); err != nil {
+			if err := c.Write(tx, f.values); err != nil {
 				return err
 			}
 		}

@@ -137,7 +137,7 @@ func (m *reclaimMeter) flush() error {
 
 // measure skips records that are not in the file yet, or not any more.
 func (m *reclaimMeter) measure(tx *bbolt.Tx, chunk []reclaimed) error {
-	if pages, ok := m.store.opts.Pages.(PagesAhead); ok {
+	if pages := m.store.opts.Pages; pages != nil {
 		var buf [revKeyLen + 1]byte
 		pages.ReadAhead(tx, len(chunk), func(i int) []byte { return appendRevKey(buf[:0], chunk[i].record) })
 	}

@@ -69,13 +69,8 @@ type Pages interface {
 	Check(first, last int64) error
 	// Guard calls read, and returns an error instead of crashing.
 	Guard(read func() error) error
-}
-
-// PagesAhead are Pages that can read many records from the disk at once.
-type PagesAhead interface {
-	Pages
-	// ReadAhead announces reads of n records in tx. id returns the key of each in the key bucket, which is
-	// valid until the next call.
+	// ReadAhead announces reads of n records in tx, so that the disk can read them at once. id returns the key
+	// of each in the key bucket, which is valid until the next call.
 	ReadAhead(tx *bbolt.Tx, n int, id func(i int) []byte)
 }
 

@@ -22,7 +22,7 @@ func TestCommitter_postponesOnlySteadyWrites(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.machine.Command(index, 2, data)
+		m.machine.Command(index, 2, 0, data)
 		m.machine.Publish()
 	}
 	reconfigure := func(_ *testing.T, m *Member) {

@@ -37,7 +37,7 @@ func applyPut(t *testing.T, m *Member, index uint64, size int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.machine.Command(index, 2, data)
+	m.machine.Command(index, 2, 0, data)
 	m.machine.Publish()
 }
 

@@ -7,7 +7,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/corruption"
 	"github.com/conclave-kv/conclave/raftstore/mesh"
@@ -46,8 +45,6 @@ func newChecker(m *Member) *corruption.Checker {
 
 // corruptionHost is the Member as its corruption.Checker sees it.
 type corruptionHost struct{ *Member }
-
-var _ extension.Sized = corruptionHost{}
 
 func (h corruptionHost) DatabaseBytes() int64 { return h.machine.Used() }
 

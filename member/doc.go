@@ -2,8 +2,6 @@
 // state contains the result, and responds. It also maintains the state file, its disk space, the history of
 // keys, and the attributes that the member publishes.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // It must not know gRPC, HTTP, TLS, or how peers were found.
 //
 // A write goes through write.go to package proposal, which returns its outcome. A read goes through read.go.

@@ -5,7 +5,6 @@ import (
 
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/member/membership"
-	"github.com/conclave-kv/conclave/member/offline"
 	"github.com/conclave-kv/conclave/member/proposal"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -102,8 +101,6 @@ var (
 	ErrFollowStep = fsm.ErrFollowStep
 	// ErrFollowEnded: the cluster has replaced the one that it followed.
 	ErrFollowEnded = fsm.ErrFollowEnded
-	// ErrEtcdBehind: etcd's log holds writes that are not in its state file.
-	ErrEtcdBehind = offline.ErrEtcdBehind
 	// ErrLeaseTooLong: a TTL is longer than a lease may have.
 	ErrLeaseTooLong = errors.New("too large lease TTL")
 	// ErrPasswordTooLong: a password has more than 72 bytes.

@@ -35,7 +35,7 @@ func sendState(t *testing.T, path string, conf *conclavepb.Configuration, entrie
 
 	sender.Configure(1, 1, conf)
 	for i, e := range entries {
-		sender.Command(uint64(i+2), 5, e)
+		sender.Command(uint64(i+2), 5, 0, e)
 	}
 	sender.Publish()
 	if err := sender.Commit(); err != nil {

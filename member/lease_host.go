@@ -13,8 +13,6 @@ import (
 // leaseHost is the Member as its lease.Lessor sees it.
 type leaseHost struct{ m *Member }
 
-var _ lease.FullHost = leaseHost{}
-
 // Term returns 0 until this member has applied the first entry of its own term, and so all entries of earlier
 // terms. It also returns 0 while this cluster follows another one, because leases then expire at the source.
 func (h leaseHost) Term() (term uint64, changed <-chan struct{}) {

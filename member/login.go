@@ -124,7 +124,7 @@ func (m *Member) login(ctx context.Context, attempt *token.Attempt, user, passwo
 	defer login.Leave()
 
 	if m.cfg.JWT != nil {
-		return m.cfg.JWT.IssueIn(m.tokenScope(), user, v.Revision())
+		return m.cfg.JWT.Issue(m.tokenScope(), user, v.Revision())
 	}
 	if m.isTokenFresh(login.Token) {
 		return login.Token, nil
@@ -169,7 +169,7 @@ func (m *Member) isTokenFresh(text string) bool {
 // auth.ErrInvalidToken, those of a read.
 func (m *Member) Identify(ctx context.Context, text string) (*auth.Identity, error) {
 	if m.cfg.JWT != nil {
-		id, err := m.cfg.JWT.IdentifyIn(m.tokenScope(), text)
+		id, err := m.cfg.JWT.Identify(m.tokenScope(), text)
 		if err != nil {
 			return nil, auth.ErrInvalidToken
 		}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/kv"
@@ -19,8 +18,6 @@ import (
 
 // proposalHost is the Member as its proposal.Proposer sees it.
 type proposalHost struct{ m *Member }
-
-var _ extension.RoundTripHost = proposalHost{}
 
 func (h proposalHost) CheckLevel(kind fsm.Kind) error { return h.m.checkLevel(kind) }
 

@@ -9,7 +9,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -25,6 +24,8 @@ type Snapshot interface {
 	Size() int64
 	// Version returns the storage version in the file.
 	Version() string
+	// Unconfirmed reports whether the copy was taken without a leader, and so may lack acknowledged writes.
+	Unconfirmed() bool
 	io.ReadCloser
 }
 
@@ -173,8 +174,6 @@ type snapshot struct {
 
 	unconfirmed bool
 }
-
-var _ extension.UnconfirmedSnapshot = (*snapshot)(nil)
 
 // Unconfirmed reports whether the snapshot may lack acknowledged writes, because no leader
 // confirmed it.

@@ -42,7 +42,7 @@ func (r *Renewer) CreateCAs(ctx context.Context, old []*pb.OldAccess) error {
 }
 
 // proposeFirst replicates the first generation of CAs.
-func (r *Renewer) proposeFirst(ctx context.Context, c TrustCluster, g *pb.Generation) error {
+func (r *Renewer) proposeFirst(ctx context.Context, c Cluster, g *pb.Generation) error {
 	cmd, err := ledger.Create(g)
 	if err != nil {
 		return err

@@ -113,7 +113,7 @@ func (l *mirrorLock) release() {
 }
 
 // barrier returns when this member has applied everything that was committed before the call.
-func barrier(ctx context.Context, c TrustCluster) error {
+func barrier(ctx context.Context, c Cluster) error {
 	cmd, err := ledger.Record(nil, 0)
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ func barrier(ctx context.Context, c TrustCluster) error {
 
 // serveCommands writes the revocations to the data directory, responds to CatchUp and RotateOnHost, and records
 // the notes.
-func (r *Renewer) serveCommands(ctx context.Context, c TrustCluster) error {
+func (r *Renewer) serveCommands(ctx context.Context, c Cluster) error {
 	if r.o.ReadOnly {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (r *Renewer) serveCommands(ctx context.Context, c TrustCluster) error {
 // awaitWork is awaitLedger that also returns when a command has left a file for this member, or when the feature
 // level differs from level.
 func (r *Renewer) awaitWork(
-	ctx context.Context, c TrustCluster, seen *ledger.View, wasCapable bool, level uint32, timeout time.Duration,
+	ctx context.Context, c Cluster, seen *ledger.View, wasCapable bool, level uint32, timeout time.Duration,
 ) {
 	if r.o.ReadOnly {
 		awaitLedger(ctx, c, seen, wasCapable, timeout)
@@ -168,7 +168,7 @@ func (r *Renewer) awaitWork(
 	defer cancel()
 	for {
 		awaitLedger(ctx, c, seen, wasCapable, r.notePoll)
-		changed := c.Ledger() != seen || c.Capable() != wasCapable || levelOf(c) != level
+		changed := c.Ledger() != seen || c.Capable() != wasCapable || c.Level() != level
 		if ctx.Err() != nil || changed || len(mirrorFiles(r.o.DataDir, mirrorCatchUp, mirrorNote, mirrorRotate)) > 0 {
 			return
 		}

@@ -144,6 +144,8 @@ func (s fakeMember) Level() uint32 {
 
 func (s fakeMember) ProposeTrust(ctx context.Context, cmd []byte) error { return s.Propose(ctx, cmd) }
 
+func (fakeMember) CheckLoginRule(*pb.LoginRule) error { return errors.New("the cluster has no users") }
+
 // fail makes all further proposals return err.
 func (a *fakeLog) fail(err error) {
 	a.mu.Lock()
@@ -193,7 +195,7 @@ func (w *testEnv) start(id uint64, dir string) *Renewer {
 // join attaches a member to the cluster, and runs its maintenance until it is certified.
 func (w *testEnv) join(r *Renewer) {
 	w.t.Helper()
-	var c TrustCluster = w.member(r.o.Member)
+	var c Cluster = w.member(r.o.Member)
 	r.cluster.Store(&c)
 	for range 3 {
 		if _, err := r.maintainOnce(context.Background(), c, c.Ledger()); err != nil {

@@ -2,8 +2,6 @@
 // certificates, renews those of the member, and supplies the TLS settings of listeners and
 // dialers.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 //   - Renewer is the PKI of a running member. It first issues itself an admission certificate.
 //     When the cluster has formed, the leader creates the running CAs, and the cluster replicates
 //     them with sealed private keys. From then on the Renewer uses certificates of these CAs, and

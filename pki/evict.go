@@ -149,7 +149,7 @@ func recordedHost(view *ledger.View, id uint64) (name string, recorded bool) {
 
 // revokeExposed revokes the certificates of an evicted host one by one. From ledger.HostKeyLevel on,
 // the eviction itself has done that. It repeats until no renewal was committed in between.
-func (r *Renewer) revokeExposed(ctx context.Context, c TrustCluster, e *pb.Eviction) error {
+func (r *Renewer) revokeExposed(ctx context.Context, c Cluster, e *pb.Eviction) error {
 	for revokedAny := true; revokedAny; {
 		revokedAny = false
 		view := c.Ledger()

@@ -129,7 +129,7 @@ func TestEvict_interruptedBelowTheLevel(t *testing.T) {
 			w.log.fail(context.DeadlineExceeded)
 		}
 	}}
-	var c TrustCluster = hook
+	var c Cluster = hook
 	m[0].cluster.Store(&c)
 
 	_, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 4, Confirmed: true})
@@ -269,7 +269,7 @@ func TestEvict_hostThatJoinsMeanwhile(t *testing.T) {
 	w := newTestEnvAt(t, ledger.HostKeyLevel)
 	m := w.startHosts(3)
 	rejoined := w.run(w.rejoin(m[2], 4))
-	var c TrustCluster = &proposalHook{fakeMember: w.member(1), before: func() { w.join(rejoined) }}
+	var c Cluster = &proposalHook{fakeMember: w.member(1), before: func() { w.join(rejoined) }}
 	m[0].cluster.Store(&c)
 	evict(t, m[0], &pb.EvictRequest{Member: 3})
 	wantStatus(t, m[0], ledger.Revoked, "of the new member", rejoined.ring.Load().peer.leaf())
@@ -284,7 +284,7 @@ func TestEvict_noHostKeysInEntriesBelowTheLevel(t *testing.T) {
 
 	w.log.level = ledger.HostKeyLevel - 1 // as after a restore
 	hook := &proposalHook{fakeMember: w.member(1)}
-	var c TrustCluster = hook
+	var c Cluster = hook
 	m[0].cluster.Store(&c)
 
 	renewed := w.log.view.Record(requestWith(t, m[0], keyed, "root").SerialNumber.Bytes()).GetOrigin()

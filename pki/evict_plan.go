@@ -92,7 +92,7 @@ func (r *Renewer) planEviction(view *ledger.View, req *pb.EvictRequest) (*pb.Evi
 
 // recordKeptCaller adds the caller's certificate to the inventory if a confirmed request keeps it and
 // no member has reported it. Only certificates in the inventory survive an eviction.
-func (r *Renewer) recordKeptCaller(ctx context.Context, c TrustCluster, req *pb.EvictRequest) error {
+func (r *Renewer) recordKeptCaller(ctx context.Context, c Cluster, req *pb.EvictRequest) error {
 	cert, _ := x509.ParseCertificate(req.GetCaller()) // nil if the caller presented none
 	if cert == nil || !req.GetConfirmed() || !slices.Contains(req.GetKeep(), cert.SerialNumber.Text(16)) {
 		return nil

@@ -16,7 +16,7 @@ import (
 // requestWith requests a client certificate from a member, authenticated by another certificate.
 func requestWith(t *testing.T, r *Renewer, parent *x509.Certificate, user string) *x509.Certificate {
 	t.Helper()
-	resp, err := r.Issuer().IssueFor(t.Context(), ledger.Caller{Name: parent.Subject.CommonName, Serial: parent.SerialNumber.Bytes()},
+	resp, err := r.Issuer().Issue(t.Context(), ledger.Caller{Name: parent.Subject.CommonName, Serial: parent.SerialNumber.Bytes()},
 		&pb.IssueRequest{Profile: "client", Cn: user, Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
 	must(t, err)
 	cert, err := certificate.FirstCertificate(resp.GetCertificatePem())

@@ -27,10 +27,10 @@ func (a *fakeLog) Backup() []*ledger.Changes { return slices.Clone(a.applied) }
 func (a *fakeLog) View() *ledger.View { return a.view }
 
 // Leader returns the cluster as its leader sees it.
-func (a *fakeLog) Leader() TrustCluster { return fakeMember{a, a.leader} }
+func (a *fakeLog) Leader() Cluster { return fakeMember{a, a.leader} }
 
 // MaintainOnce is one round of Run.
-func (r *Renewer) MaintainOnce(ctx context.Context, c TrustCluster) error {
+func (r *Renewer) MaintainOnce(ctx context.Context, c Cluster) error {
 	r.Attach(c)
 	_, err := r.maintainOnce(ctx, c, c.Ledger())
 	return err

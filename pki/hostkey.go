@@ -25,7 +25,7 @@ func (r *Renewer) loadHostKey() error {
 
 // ensureHostKey creates the host key once all members support host keys. If the file cannot be
 // written, the member continues with the cluster secret.
-func (r *Renewer) ensureHostKey(c TrustCluster) {
+func (r *Renewer) ensureHostKey(c Cluster) {
 	mayCreate := r.o.HostKeyFile != "" && !r.o.ReadOnly && !r.hostKeyFailed
 	if r.host.Load() != nil || !mayCreate || !c.Capable() {
 		return

@@ -28,10 +28,7 @@ const maxClientLifetime = 10 * 365 * 24 * time.Hour
 
 // Issuer is the certificate service of a member. It does not authorize its callers: package api does.
 // It must never be reachable over plaintext.
-type Issuer struct {
-	pb.UnimplementedPKIServer
-	r *Renewer
-}
+type Issuer struct{ r *Renewer }
 
 // Issuer returns the certificate service on this member's CAs.
 func (r *Renewer) Issuer() *Issuer { return &Issuer{r: r} }
@@ -40,14 +37,9 @@ func (r *Renewer) Issuer() *Issuer { return &Issuer{r: r} }
 // inventory, so that one user cannot fill it.
 const maxPerCaller = 10000
 
-// Issue is IssueFor an unknown caller.
-func (i *Issuer) Issue(ctx context.Context, req *pb.IssueRequest) (*pb.IssueResponse, error) {
-	return i.IssueFor(ctx, ledger.Caller{}, req)
-}
-
-// IssueFor signs a certificate, and records it in the replicated inventory before it returns it.
+// Issue signs a certificate, and records it in the replicated inventory before it returns it.
 // Errors wrap ErrRequest, ErrPeerProfile or ErrNoIssuer, or are those of Cluster.Propose.
-func (i *Issuer) IssueFor(ctx context.Context, by ledger.Caller, req *pb.IssueRequest) (*pb.IssueResponse, error) {
+func (i *Issuer) Issue(ctx context.Context, by ledger.Caller, req *pb.IssueRequest) (*pb.IssueResponse, error) {
 	profile, err := certificate.ParseProfile(req.GetProfile())
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", certificate.ErrRequest, err)
@@ -85,7 +77,7 @@ func (i *Issuer) signAndRecord(ctx context.Context, r certificate.Request, by le
 }
 
 // signingRing returns the newest CAs that this member knows, with their keys.
-func (r *Renewer) signingRing() (*keyring, *TrustCluster, error) {
+func (r *Renewer) signingRing() (*keyring, *Cluster, error) {
 	cluster := r.cluster.Load()
 	if cluster != nil {
 		if t := (*cluster).Ledger().Trust(); t != nil {
@@ -102,14 +94,14 @@ func (r *Renewer) signingRing() (*keyring, *TrustCluster, error) {
 	return ring, cluster, nil
 }
 
-func (i *Issuer) signWith(ctx context.Context, ring *keyring, c TrustCluster, r certificate.Request, by ledger.Caller) (*pb.IssueResponse, error) {
+func (i *Issuer) signWith(ctx context.Context, ring *keyring, c Cluster, r certificate.Request, by ledger.Caller) (*pb.IssueResponse, error) {
 	if len(by.Within) > 0 && r.Profile == certificate.ProfileServer {
 		if err := i.r.checkReserved(by, r); err != nil {
 			return nil, err
 		}
 	}
 	if by.Limited {
-		if err := c.Ledger().CheckShare(truncateName(by.Name), levelOf(c), r.Now.Unix()); err != nil {
+		if err := c.Ledger().CheckShare(truncateName(by.Name), c.Level(), r.Now.Unix()); err != nil {
 			return nil, err
 		}
 	}
@@ -138,7 +130,7 @@ func (i *Issuer) signWith(ctx context.Context, ring *keyring, c TrustCluster, r 
 }
 
 // addToInventory records a certificate, subject to the caller's quotas.
-func addToInventory(ctx context.Context, c TrustCluster, i *pb.Issued, by ledger.Caller, now int64) error {
+func addToInventory(ctx context.Context, c Cluster, i *pb.Issued, by ledger.Caller, now int64) error {
 	submit := func(cmd []byte) error {
 		err := c.Propose(ctx, cmd)
 		if err == nil || errors.Is(err, ledger.ErrRejected) { // a rejection needs no further context

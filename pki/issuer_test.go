@@ -16,12 +16,10 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-var _ pb.PKIServer = (*Issuer)(nil)
-
 func TestIssuer_client(t *testing.T) {
 	w := newTestEnv(t)
 	members, _ := w.formCluster(1)
-	resp, err := members[0].Issuer().Issue(context.Background(), &pb.IssueRequest{
+	resp, err := members[0].Issuer().Issue(context.Background(), ledger.Caller{}, &pb.IssueRequest{
 		Profile: "client", Cn: "admin", Csr: pkitest.NewRequest(t, pkitest.NewKey(t)), LifetimeSeconds: 3600,
 	})
 	must(t, err)
@@ -56,7 +54,7 @@ func TestIssuer_refusals(t *testing.T) {
 		if req.Csr == nil {
 			req.Csr = csr
 		}
-		_, err := r.Issuer().Issue(context.Background(), req)
+		_, err := r.Issuer().Issue(context.Background(), ledger.Caller{}, req)
 		return err
 	}
 
@@ -91,7 +89,7 @@ func TestIssuer_refusals(t *testing.T) {
 func TestOffline_clientCertificateOpensTheClientPort(t *testing.T) {
 	w := newTestEnv(t)
 	members, dirs := w.formCluster(1)
-	clientCA, err := OpenClientAuthority(dirs[0], w.secret)
+	clientCA, err := ClientAuthority(dirs[0], vault.Keychain{Secret: w.secret})
 	must(t, err)
 	admin := pkitest.Issue(t, clientCA, certificate.Request{Profile: certificate.ProfileClient, CN: "admin"})
 	h := pkitest.Shake(t, pkitest.Outsider(admin), members[0].ClientServer())
@@ -99,7 +97,7 @@ func TestOffline_clientCertificateOpensTheClientPort(t *testing.T) {
 		t.Fatalf("%v, %v", h.ClientErr, h.ServerErr)
 	}
 
-	peerCA, err := OpenPeerAuthority(dirs[0], w.secret)
+	peerCA, err := PeerAuthority(dirs[0], vault.Keychain{Secret: w.secret})
 	must(t, err)
 	peerCert := pkitest.Issue(t, peerCA, certificate.Request{Profile: certificate.ProfilePeer, Member: 2, Hosts: []string{"h"}})
 	if h := pkitest.Shake(t, pkitest.Outsider(peerCert), members[0].PeerServer()); h.ServerErr != nil {
@@ -111,19 +109,19 @@ func TestOffline_refusals(t *testing.T) {
 	w := newTestEnv(t)
 	_, dirs := w.formCluster(1)
 	empty := t.TempDir()
-	_, err := OpenClientAuthority(empty, w.secret)
+	_, err := ClientAuthority(empty, vault.Keychain{Secret: w.secret})
 	pkitest.WantError(t, err, ErrNoMirror, "--data-dir "+empty)
 
 	otherSecret := pkitest.NewSecret(t)
-	_, err = OpenClientAuthority(dirs[0], otherSecret)
+	_, err = ClientAuthority(dirs[0], vault.Keychain{Secret: otherSecret})
 	pkitest.WantError(t, err, vault.ErrSecretFile, otherSecret.TrustDomain(), w.secret.TrustDomain())
 	// Same trust domain, another seal key: not possible by accident, and refused.
 	forged, err := vault.NewSecretOf(w.secret.TrustDomain(), pkitest.Start)
 	must(t, err)
-	_, err = OpenClientAuthority(dirs[0], forged)
+	_, err = ClientAuthority(dirs[0], vault.Keychain{Secret: forged})
 	pkitest.WantError(t, err, vault.ErrUnseal, "--cluster-secret-file")
 
 	must(t, durable.WriteChecked(mirrorPath(dirs[0], mirrorFile), []byte{0xff}, 0o600))
-	_, err = OpenClientAuthority(dirs[0], w.secret)
+	_, err = ClientAuthority(dirs[0], vault.Keychain{Secret: w.secret})
 	pkitest.WantError(t, err, nil, "--data-dir "+dirs[0], "damaged")
 }

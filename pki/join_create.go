@@ -26,7 +26,7 @@ const (
 )
 
 // CreateJoinToken registers a new token with the cluster. Errors wrap ErrRequest or ErrNoIssuer,
-// or are those of TrustCluster.ProposeTrust.
+// or are those of Cluster.ProposeTrust.
 func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenResponse, error) {
 	cluster := i.r.cluster.Load()
 	ring := i.r.ring.Load()

@@ -13,7 +13,7 @@ import (
 )
 
 // issueFunc signs the certificates for a token, and records them in the ledger.
-type issueFunc func(context.Context, TrustCluster) (*pb.JoinResponse, error)
+type issueFunc func(context.Context, Cluster) (*pb.JoinResponse, error)
 
 // byToken returns the caller that the inventory records for a certificate issued with a token.
 func byToken(t *pb.JoinToken) string {
@@ -35,7 +35,7 @@ func (j *Joins) authorize(ring *keyring, t *pb.JoinToken, req *pb.JoinRequest, n
 		return nil, err
 	}
 
-	return func(ctx context.Context, c TrustCluster) (*pb.JoinResponse, error) {
+	return func(ctx context.Context, c Cluster) (*pb.JoinResponse, error) {
 		issued, err := j.r.Issuer().signAndRecord(ctx, r, ledger.Caller{Name: byToken(t), Serial: t.GetBySerial()})
 		if err == nil && c.Ledger().Token(t.GetId()).GetRevoked() != 0 {
 			// A revocation was committed after the token's use, and may have missed the certificate.
@@ -68,7 +68,7 @@ func (j *Joins) authorizeMember(ring *keyring, t *pb.JoinToken, req *pb.JoinRequ
 		return nil, err
 	}
 
-	return func(ctx context.Context, c TrustCluster) (*pb.JoinResponse, error) {
+	return func(ctx context.Context, c Cluster) (*pb.JoinResponse, error) {
 		peerCert, err := ring.cas.peer.Issue(peerRequest)
 		if err != nil {
 			return nil, err

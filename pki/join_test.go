@@ -22,6 +22,7 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/pkitest"
+	"github.com/conclave-kv/conclave/pki/vault"
 )
 
 // joinCluster is a cluster whose members serve join requests.
@@ -296,7 +297,7 @@ func TestJoin_impostors(t *testing.T) {
 	p := newJoinCluster(t, 1)
 	joinReq := p.clientToken()
 	domain := p.secret.TrustDomain()
-	clientCA, err := OpenClientAuthority(p.members[0].o.DataDir, p.secret)
+	clientCA, err := ClientAuthority(p.members[0].o.DataDir, vault.Keychain{Secret: p.secret})
 	must(t, err)
 	foreignCA := pkitest.NewCA(t, certificate.AuthorityOptions{TrustDomain: domain})
 

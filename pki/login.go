@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/fair"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -23,9 +22,6 @@ const (
 	// maxRefusalDelay is below the default timeout of a command, so that its user still sees the refusal.
 	maxRefusalDelay = 4 * time.Second
 )
-
-// loginCluster is a Cluster that knows its users.
-type loginCluster = extension.LoginCluster[pb.LoginRule]
 
 // serveLogin answers a request with an OIDC token, or a check of a certificate that was issued for one. The
 // reason for a refusal goes to the logs, and not to the caller.
@@ -114,18 +110,14 @@ func (r *Renewer) checkLogin(cert *x509.Certificate) error {
 		return nil
 	}
 
-	var users loginCluster
-	if cluster := r.cluster.Load(); cluster != nil {
-		users, _ = (*cluster).(loginCluster)
-	}
-
+	cluster := r.cluster.Load()
 	view := r.view()
 	serial := cert.SerialNumber.Bytes()
 	rule := view.LoginRule(view.Record(serial).GetLogin().GetRule())
 	// Reject by default: only an unrevoked, recorded certificate reaches the check of its rule.
 	err := errors.New("it was revoked or replaced, or its login rule was removed")
-	if users != nil && rule != nil && view.Revoked()[string(serial)] == nil && view.InInventory(serial, cert.Raw) {
-		err = users.CheckLoginRule(rule)
+	if cluster != nil && rule != nil && view.Revoked()[string(serial)] == nil && view.InInventory(serial, cert.Raw) {
+		err = (*cluster).CheckLoginRule(rule)
 	}
 	if err != nil {
 		return wording.Refuse(certificate.ErrRevoked, "certificate of %s from a login is rejected: %v", certificate.Holder(cert), err)

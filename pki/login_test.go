@@ -41,11 +41,11 @@ func newLoginFixture(t *testing.T, n uint64) *loginFixture {
 	b := &loginFixture{joinCluster: newJoinCluster(t, n)}
 	b.log.level = ledger.LoginLevel
 	for i, r := range b.members {
-		var c TrustCluster = memberWithUsers{b.member(r.o.Member), b}
+		var c Cluster = memberWithUsers{b.member(r.o.Member), b}
 		r.cluster.Store(&c)
 		b.joins[i].o.Login = func(ctx context.Context, req *pb.JoinRequest) *pb.JoinResponse {
 			by := ledger.Caller{Rule: c.Ledger().LoginRule("app"), Login: &pb.Login{Rule: "app", Caller: []byte(req.GetIdToken())}}
-			issued, err := r.Issuer().IssueFor(ctx, by, &pb.IssueRequest{Profile: "client", Cn: "alice", Csr: req.GetCsr()})
+			issued, err := r.Issuer().Issue(ctx, by, &pb.IssueRequest{Profile: "client", Cn: "alice", Csr: req.GetCsr()})
 			must(t, err)
 			return &pb.JoinResponse{Issued: issued, Login: &pb.LoginResult{Rule: "app", User: "alice"}}
 		}
@@ -168,11 +168,8 @@ func TestCheckLogin_rejections(t *testing.T) {
 		Profile: certificate.ProfileClient, CN: "root", Login: true, Serial: cert.Leaf.SerialNumber,
 	}), false)
 
-	var withoutUsers TrustCluster = b.member(1)
-	for _, c := range []*TrustCluster{&withoutUsers, nil} { // nil while the member starts, or repairs its data
-		r.cluster.Store(c)
-		b.wantAccepted(cert, false)
-	}
+	r.cluster.Store(nil) // as while the member starts, or repairs its data
+	b.wantAccepted(cert, false)
 }
 
 // A member that lags accepts a certificate that the leader has just issued.

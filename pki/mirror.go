@@ -133,20 +133,8 @@ func Inherit(from, to string, member uint64) error {
 	return copyNotes(from, to)
 }
 
-// OpenClientAuthority opens the client CA in a member's data directory with the cluster secret.
-// The member may be running. It changes nothing.
-func OpenClientAuthority(dataDir string, secret *vault.Secret) (*certificate.Authority, error) {
-	return ClientAuthority(dataDir, vault.Keychain{Secret: secret})
-}
-
-// OpenPeerAuthority is OpenClientAuthority for the peer CA. A member that does not know the
-// ledger yet accepts certificates of this CA only if the cross-certificate follows them. To
-// verify them, the CA alone is enough.
-func OpenPeerAuthority(dataDir string, secret *vault.Secret) (*certificate.Authority, error) {
-	return PeerAuthority(dataDir, vault.Keychain{Secret: secret})
-}
-
-// ClientAuthority opens the newest valid client CA in a member's data directory. It changes nothing.
+// ClientAuthority opens the newest valid client CA in a member's data directory. The member may be running.
+// It changes nothing.
 func ClientAuthority(dataDir string, k vault.Keychain) (*certificate.Authority, error) {
 	a, err := openMirror(dataDir, k)
 	if err != nil {
@@ -155,7 +143,8 @@ func ClientAuthority(dataDir string, k vault.Keychain) (*certificate.Authority, 
 	return a.signing(time.Now()), nil
 }
 
-// PeerAuthority is ClientAuthority for the peer CA.
+// PeerAuthority is ClientAuthority for the peer CA. A member that does not know the ledger yet accepts
+// certificates of this CA only if the cross-certificate follows them. To verify them, the CA alone is enough.
 func PeerAuthority(dataDir string, k vault.Keychain) (*certificate.Authority, error) {
 	a, err := openMirror(dataDir, k)
 	if err != nil {

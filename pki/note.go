@@ -26,13 +26,8 @@ import (
 // certificate to the inventory: at once if it runs, otherwise at its next start. If there was a
 // revocation or deletion of its user, or an eviction, that the directory did not know at the time
 // of this call, the certificate enters the inventory as revoked. So call Note before anybody gets
-// the certificate.
-func Note(dataDir string, p certificate.Profile, cert *x509.Certificate) error {
-	return NoteReplacement(dataDir, p, cert, nil)
-}
-
-// NoteReplacement is Note for a certificate that overwrites the one with the serial number replaces, which may be nil.
-func NoteReplacement(dataDir string, p certificate.Profile, cert *x509.Certificate, replaces []byte) error {
+// the certificate. replaces is the serial number of the certificate that it overwrites, or nil.
+func Note(dataDir string, p certificate.Profile, cert *x509.Certificate, replaces []byte) error {
 	m, known, err := loadGenerations(dataDir)
 	if err != nil {
 		return err
@@ -128,7 +123,7 @@ func copyNotes(from, to string) error {
 const maxNotes = 64
 
 // recordNotes adds the certificates to the inventory that Note has left in this member's directory.
-func (r *Renewer) recordNotes(ctx context.Context, c TrustCluster) error {
+func (r *Renewer) recordNotes(ctx context.Context, c Cluster) error {
 	paths := mirrorFiles(r.o.DataDir, mirrorNote)
 	if len(paths) == 0 || r.o.ReadOnly {
 		return nil
@@ -157,7 +152,7 @@ func (r *Renewer) recordNotes(ctx context.Context, c TrustCluster) error {
 }
 
 // readNotes returns the records of notes, with their origins.
-func (r *Renewer) readNotes(c TrustCluster, paths []string) (list []*pb.Issued, err error) {
+func (r *Renewer) readNotes(c Cluster, paths []string) (list []*pb.Issued, err error) {
 	host := r.ownHost(c)
 	for _, path := range paths {
 		b, err := durable.ReadChecked(path)
@@ -185,7 +180,7 @@ func (r *Renewer) readNotes(c TrustCluster, paths []string) (list []*pb.Issued, 
 	return list, nil
 }
 
-func (r *Renewer) proposeRecords(ctx context.Context, c TrustCluster, list []*pb.Issued) error {
+func (r *Renewer) proposeRecords(ctx context.Context, c Cluster, list []*pb.Issued) error {
 	cmd, err := ledger.Record(list, r.notesTime(c.Ledger()))
 	if err != nil {
 		return err
@@ -217,7 +212,7 @@ func (r *Renewer) notesTime(view *ledger.View) int64 {
 // recordWithoutOrigins records notes below ledger.OriginLevel, where the ledger accepts every record.
 // So this member checks them against the revocations: before it proposes them, and again afterwards,
 // since a revocation may have been committed in between.
-func (r *Renewer) recordWithoutOrigins(ctx context.Context, c TrustCluster, notes []*pb.Issued) error {
+func (r *Renewer) recordWithoutOrigins(ctx context.Context, c Cluster, notes []*pb.Issued) error {
 	if err := barrier(ctx, c); err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func issueOffline(t *testing.T, r *Renewer, user string, skew time.Duration) *x5
 	ca, err := ClientAuthority(r.o.DataDir, r.keychain())
 	must(t, err)
 	cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: user, Now: r.o.Now().Add(skew)}).Leaf
-	must(t, Note(r.o.DataDir, certificate.ProfileClient, cert))
+	must(t, Note(r.o.DataDir, certificate.ProfileClient, cert, nil))
 	return cert
 }
 
@@ -274,7 +274,7 @@ func TestReplaces_byLevel(t *testing.T) {
 		ca, err := ClientAuthority(m[0].o.DataDir, m[0].keychain())
 		must(t, err)
 		cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "web", Now: w.clock.now()}).Leaf
-		must(t, NoteReplacement(m[0].o.DataDir, certificate.ProfileClient, cert, old))
+		must(t, Note(m[0].o.DataDir, certificate.ProfileClient, cert, old))
 		w.join(m[0])
 
 		record := w.log.view.Record(cert.SerialNumber.Bytes())

@@ -84,7 +84,7 @@ func TestAwaitWork_returnsAtANewLevel(t *testing.T) {
 	w := newTestEnv(t)
 	w.log.level = feature.Adoption
 	r := w.start(1, t.TempDir())
-	c := withTrust(w.member(1))
+	c := w.member(1)
 	ctx, cancel := context.WithTimeout(t.Context(), maxCheckInterval)
 	defer cancel()
 	r.awaitWork(ctx, c, c.Ledger(), c.Capable(), feature.Adoption-1, 2*maxCheckInterval)

@@ -23,6 +23,7 @@ import (
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/pkitest"
 )
 
@@ -72,7 +73,7 @@ func rotateTo(r *Renewer, ca *certificate.Authority) (*pb.TrustResponse, error) 
 func issueWithChain(t *testing.T, r *Renewer, name string) (cert tls.Certificate, caPEM []byte) {
 	t.Helper()
 	key := pkitest.NewKey(t)
-	resp, err := r.Issuer().Issue(context.Background(), &pb.IssueRequest{Profile: "client", Cn: name, Csr: pkitest.NewRequest(t, key)})
+	resp, err := r.Issuer().Issue(context.Background(), ledger.Caller{}, &pb.IssueRequest{Profile: "client", Cn: name, Csr: pkitest.NewRequest(t, key)})
 	must(t, err)
 	certs, err := certificate.ParseCertificates(resp.GetCertificatePem())
 	must(t, err)

@@ -32,7 +32,7 @@ func fullRecord(cert *x509.Certificate, p certificate.Profile, generation uint64
 }
 
 // record is fullRecord without the fields that some member of the cluster does not support.
-func record(c TrustCluster, cert *x509.Certificate, p certificate.Profile, generation uint64, by string) *pb.Issued {
+func record(c Cluster, cert *x509.Certificate, p certificate.Profile, generation uint64, by string) *pb.Issued {
 	i := fullRecord(cert, p, generation, by)
 	if !c.Capable() {
 		i.Sha256 = nil
@@ -72,7 +72,7 @@ func (r *Renewer) parentOf(view *ledger.View, caller []byte) []byte {
 }
 
 // signedRecord is record for a certificate that this member signed for a caller.
-func (r *Renewer) signedRecord(c TrustCluster, cert *x509.Certificate, p certificate.Profile, generation uint64, by ledger.Caller) *pb.Issued {
+func (r *Renewer) signedRecord(c Cluster, cert *x509.Certificate, p certificate.Profile, generation uint64, by ledger.Caller) *pb.Issued {
 	i := record(c, cert, p, generation, truncateName(by.Name))
 	i.Replaces = replacedSerial(c, by.Replaces)
 	if storesOrigins(c) {
@@ -85,7 +85,7 @@ func (r *Renewer) signedRecord(c TrustCluster, cert *x509.Certificate, p certifi
 }
 
 // replacedSerial returns the value for Issued.Replaces: serial if the inventory has it and can store it, or nil.
-func replacedSerial(c TrustCluster, serial []byte) []byte {
+func replacedSerial(c Cluster, serial []byte) []byte {
 	if !hasLevel(c, feature.Replacements) {
 		return nil
 	}

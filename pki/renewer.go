@@ -85,7 +85,7 @@ type Renewer struct {
 	mu      sync.Mutex // serializes the writers of ring
 	ring    atomic.Pointer[keyring]
 	pending atomic.Pointer[pendingRing] // caches the result of current
-	cluster atomic.Pointer[TrustCluster]
+	cluster atomic.Pointer[Cluster]
 	host    atomic.Pointer[vault.HostKey] // nil: none yet
 	port    atomic.Pointer[portConfig]    // made from ring at the first handshake
 	refused atomic.Pointer[rejectedCert]  // by peers: see Refused

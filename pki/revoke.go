@@ -15,7 +15,7 @@ import (
 )
 
 // Revoke revokes certificates. Errors wrap ErrRequest or ErrNoIssuer, or are those of
-// TrustCluster.ProposeTrust.
+// Cluster.ProposeTrust.
 func (i *Issuer) Revoke(ctx context.Context, req *pb.RevokeRequest) (*pb.RevokeResponse, error) {
 	cluster := i.r.cluster.Load()
 	if cluster == nil {
@@ -59,7 +59,7 @@ func (i *Issuer) Revoke(ctx context.Context, req *pb.RevokeRequest) (*pb.RevokeR
 	return resp, nil
 }
 
-func (r *Renewer) proposeRevoke(ctx context.Context, c TrustCluster, revocation *pb.Revoke) error {
+func (r *Renewer) proposeRevoke(ctx context.Context, c Cluster, revocation *pb.Revoke) error {
 	cmd, err := ledger.Revoke(revocation, r.o.Now().Unix())
 	if err != nil {
 		return err

@@ -14,12 +14,13 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/pkitest"
+	"github.com/conclave-kv/conclave/pki/vault"
 )
 
 // issueTo issues a client certificate on a member.
 func issueTo(t *testing.T, r *Renewer, user string) *x509.Certificate {
 	t.Helper()
-	resp, err := r.Issuer().Issue(context.Background(), &pb.IssueRequest{Profile: "client", Cn: user, Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
+	resp, err := r.Issuer().Issue(context.Background(), ledger.Caller{}, &pb.IssueRequest{Profile: "client", Cn: user, Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
 	must(t, err)
 	cert, err := certificate.FirstCertificate(resp.GetCertificatePem())
 	must(t, err)
@@ -237,14 +238,14 @@ func TestNote_enteredByTheMember(t *testing.T) {
 	revoke(t, r, &pb.RevokeRequest{User: "alice"})
 	w.join(r) // the data directory learns of the revocation
 
-	ca, err := OpenClientAuthority(dirs[0], w.secret)
+	ca, err := ClientAuthority(dirs[0], vault.Keychain{Secret: w.secret})
 	must(t, err)
 	cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "alice"}).Leaf
 	if r.checkRevoked(cert) == nil {
 		t.Fatal("an unrecorded certificate is accepted")
 	}
 
-	must(t, Note(dirs[0], certificate.ProfileClient, cert))
+	must(t, Note(dirs[0], certificate.ProfileClient, cert, nil))
 	w.join(r)
 	must(t, r.checkRevoked(cert))
 

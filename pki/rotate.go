@@ -15,7 +15,7 @@ import (
 )
 
 // change proposes a change of trust for a caller of the service.
-func (i *Issuer) change(ctx context.Context, edit func(*trustDraft) error) (TrustCluster, error) {
+func (i *Issuer) change(ctx context.Context, edit func(*trustDraft) error) (Cluster, error) {
 	cluster := i.r.cluster.Load()
 	if cluster == nil {
 		return nil, errJustFormed

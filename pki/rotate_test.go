@@ -13,6 +13,7 @@ import (
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/pkitest"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
@@ -74,7 +75,7 @@ func wantPeersConnect(t *testing.T, a, b *Renewer) {
 func issueUserCert(t *testing.T, r *Renewer, name string) (tls.Certificate, *x509.CertPool) {
 	t.Helper()
 	key := pkitest.NewKey(t)
-	resp, err := r.Issuer().Issue(context.Background(), &pb.IssueRequest{Profile: "client", Cn: name, Csr: pkitest.NewRequest(t, key)})
+	resp, err := r.Issuer().Issue(context.Background(), ledger.Caller{}, &pb.IssueRequest{Profile: "client", Cn: name, Csr: pkitest.NewRequest(t, key)})
 	must(t, err)
 	cert, err := certificate.FirstCertificate(resp.GetCertificatePem())
 	must(t, err)
@@ -175,7 +176,7 @@ func TestRotateCA_clockAhead(t *testing.T) {
 	m := w.startHosts(2)
 	o := w.hostOptions(3, filepath.Join(t.TempDir(), "d"))
 	o.Now = func() time.Time { return w.clock.now().Add(365 * 24 * time.Hour) }
-	var c TrustCluster = w.member(3)
+	var c Cluster = w.member(3)
 	ahead := &Renewer{o: o, trustDomain: w.secret.TrustDomain(), swapped: make(chan struct{}), certified: make(chan struct{})}
 	ahead.ring.Store(&keyring{})
 	ahead.cluster.Store(&c)
@@ -254,9 +255,9 @@ func TestRotateSecret_oldFileIsRejected(t *testing.T) {
 
 	// A member keeps running with the old secret in its flags, but that secret no longer decrypts its CAs.
 	w.join(w.run(m[0].o))
-	_, err = OpenClientAuthority(m[0].o.DataDir, w.secret)
+	_, err = ClientAuthority(m[0].o.DataDir, vault.Keychain{Secret: w.secret})
 	pkitest.WantError(t, err, vault.ErrLocked)
-	if _, err = OpenClientAuthority(m[0].o.DataDir, newSecret); err != nil {
+	if _, err = ClientAuthority(m[0].o.DataDir, vault.Keychain{Secret: newSecret}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -277,7 +278,7 @@ func TestForgetSecret_needsHostKeys(t *testing.T) {
 	}
 	w.settle(m...)
 
-	_, err = OpenClientAuthority(m[0].o.DataDir, w.secret)
+	_, err = ClientAuthority(m[0].o.DataDir, vault.Keychain{Secret: w.secret})
 	pkitest.WantError(t, err, vault.ErrLocked)
 	if resp, err := m[1].Issuer().RotateSecret(context.Background(), nil); err != nil || len(resp.GetSecret()) == 0 {
 		t.Fatalf("no new secret after the old one was forgotten: %v", err)

@@ -38,15 +38,14 @@ const (
 
 // Attach makes the Renewer enforce the cluster's ledger. Until then it accepts revoked certificates, so call
 // Attach before admitting clients. Run attaches its cluster too, but a caller cannot tell when.
-func (r *Renewer) Attach(cluster Cluster) { r.cluster.Store(new(withTrust(cluster))) }
+func (r *Renewer) Attach(cluster Cluster) { r.cluster.Store(&cluster) }
 
 // Run maintains the PKI until ctx ends. If this member leads and the cluster has no CAs, it
 // creates them. Then it keeps this member's certificates, its copy of the CAs and its entry in
 // the ledger up to date. It logs failures and tries again. It returns ctx's error, or one that
 // wraps ErrStolenCAs. It must be called once.
-func (r *Renewer) Run(ctx context.Context, cluster Cluster) error {
-	r.Attach(cluster)
-	c := withTrust(cluster)
+func (r *Renewer) Run(ctx context.Context, c Cluster) error {
+	r.Attach(c)
 	var lock mirrorLock
 	defer lock.release()
 	retry := wait.Backoff{Min: minBackoff, Max: maxBackoff}
@@ -54,7 +53,7 @@ func (r *Renewer) Run(ctx context.Context, cluster Cluster) error {
 	for {
 		seen := c.Ledger()
 		wasCapable := c.Capable()
-		level := levelOf(c)
+		level := c.Level()
 		if seen.Trust() != nil && !r.o.ReadOnly {
 			lock.hold(r.o.DataDir)
 		}
@@ -78,7 +77,7 @@ func (r *Renewer) Run(ctx context.Context, cluster Cluster) error {
 
 // awaitLedger returns when the ledger differs from seen, when Capable differs from wasCapable, or
 // after timeout.
-func awaitLedger(ctx context.Context, c TrustCluster, seen *ledger.View, wasCapable bool, timeout time.Duration) {
+func awaitLedger(ctx context.Context, c Cluster, seen *ledger.View, wasCapable bool, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for ctx.Err() == nil {
@@ -99,7 +98,7 @@ func awaitLedger(ctx context.Context, c TrustCluster, seen *ledger.View, wasCapa
 }
 
 // maintainOnce brings everything up to date once, and returns the delay until the next run.
-func (r *Renewer) maintainOnce(ctx context.Context, c TrustCluster, view *ledger.View) (time.Duration, error) {
+func (r *Renewer) maintainOnce(ctx context.Context, c Cluster, view *ledger.View) (time.Duration, error) {
 	trust := view.Trust()
 	if trust == nil {
 		return formPollInterval, r.form(ctx, c)
@@ -150,7 +149,7 @@ func (r *Renewer) maintainOnce(ctx context.Context, c TrustCluster, view *ledger
 
 // form proposes the first generation if this member leads. After a restore that kept the CAs it
 // proposes those again, so that clients' certificates stay valid.
-func (r *Renewer) form(ctx context.Context, c TrustCluster) error {
+func (r *Renewer) form(ctx context.Context, c Cluster) error {
 	if r.o.Adopting || !c.IsLeader() {
 		return nil
 	}
@@ -238,7 +237,7 @@ func (c *credential) signedBy(ca *x509.Certificate) bool {
 
 // certify adds this member's current certificates to the ledger. From then on every member
 // refuses its admission certificates.
-func (r *Renewer) certify(ctx context.Context, c TrustCluster, view *ledger.View) error {
+func (r *Renewer) certify(ctx context.Context, c Cluster, view *ledger.View) error {
 	ring := r.ring.Load()
 	if ring.admission {
 		return errors.New("this member has no certificate from the cluster's CAs")

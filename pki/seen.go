@@ -102,7 +102,7 @@ func (s *sightings) unreported(view *ledger.View, now time.Time) []*pb.Sighting 
 
 // reportSightings reports to the cluster which certificates are in use. That is only informational, so
 // nothing waits for it, and the next report repeats a failed one.
-func (r *Renewer) reportSightings(ctx context.Context, c TrustCluster, view *ledger.View) {
+func (r *Renewer) reportSightings(ctx context.Context, c Cluster, view *ledger.View) {
 	if !c.Capable() {
 		return
 	}

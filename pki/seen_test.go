@@ -88,7 +88,7 @@ func TestIssuer_quota(t *testing.T) {
 	members, _ := w.formCluster(2)
 	issue := func(r *Renewer, by ledger.Caller, req *pb.IssueRequest) (*x509.Certificate, error) {
 		req.Csr = pkitest.NewRequest(t, pkitest.NewKey(t))
-		resp, err := r.Issuer().IssueFor(context.Background(), by, req)
+		resp, err := r.Issuer().Issue(context.Background(), by, req)
 		if err != nil {
 			return nil, err
 		}
@@ -138,7 +138,7 @@ func TestIssuer_boundForAll(t *testing.T) {
 	}
 
 	issue := func(by string) error {
-		_, err := members[0].Issuer().IssueFor(context.Background(), ledger.Caller{Name: by}, &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
+		_, err := members[0].Issuer().Issue(context.Background(), ledger.Caller{Name: by}, &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
 		return err
 	}
 
@@ -177,7 +177,7 @@ func TestIssuer_nearlyFullInventory(t *testing.T) {
 
 	issue := func(by ledger.Caller) error {
 		req := &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))}
-		_, err := members[0].Issuer().IssueFor(t.Context(), by, req)
+		_, err := members[0].Issuer().Issue(t.Context(), by, req)
 		return err
 	}
 
@@ -195,7 +195,7 @@ func TestIssuer_beforeTheUpgrade(t *testing.T) {
 	w.log.mu.Unlock()
 
 	issue := func(by ledger.Caller) (*pb.IssueResponse, error) {
-		return members[0].Issuer().IssueFor(context.Background(), by, &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
+		return members[0].Issuer().Issue(context.Background(), by, &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
 	}
 
 	_, err := issue(ledger.Caller{Name: "ci", Within: []*pb.Quota{{Profile: "client", Names: "x", Max: 1}}})

@@ -34,6 +34,12 @@ type Settings interface {
 	// called for every connection once a second.
 	PeerRevoked(presented []*x509.Certificate) error
 	ClientRevoked(presented []*x509.Certificate) error
+	// InUse returns the certificates and CAs whose expiry matters.
+	InUse() []*x509.Certificate
+	// Expiry returns when this member's certificate on each port expires, or the zero time.
+	Expiry() (peer, server time.Time)
+	// CAExpiry returns the same for the CAs of each port.
+	CAExpiry() (peer, client time.Time)
 	// Explain turns an error of a handshake into one for people.
 	Explain(error) error
 }
@@ -42,12 +48,3 @@ var (
 	_ Settings = (*Renewer)(nil)
 	_ Settings = (*filetls.TLS)(nil)
 )
-
-// SessionExpiry returns when a connection must be closed because the remote certificate expires, the
-// zero time if none was presented. Renewer.Expiry covers this member's own certificates.
-func SessionExpiry(cs tls.ConnectionState) time.Time {
-	if len(cs.PeerCertificates) == 0 {
-		return time.Time{}
-	}
-	return cs.PeerCertificates[0].NotAfter
-}

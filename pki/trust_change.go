@@ -21,7 +21,7 @@ const resealDelay = 5 * time.Second
 
 // maintainVault reseals the CA keys if the set of keys that should decrypt them has changed. The leader
 // does it, or another member if the leader does not.
-func (r *Renewer) maintainVault(ctx context.Context, c TrustCluster, view *ledger.View) error {
+func (r *Renewer) maintainVault(ctx context.Context, c Cluster, view *ledger.View) error {
 	ring := r.ring.Load()
 	if ring.keys == nil || !c.Capable() || vault.SameOpeners(ring.trust.GetVault().GetOpeners(), r.resealOpeners(ring.trust, ring.keys, view)) {
 		r.resealNeededSince = time.Time{}
@@ -104,7 +104,7 @@ const maxChangeAttempts = 10
 
 // changeTrust proposes the change that edit makes. It may call edit several times, each time with
 // the present state. Errors: those of edit and of the proposal, ErrNoIssuer.
-func (r *Renewer) changeTrust(ctx context.Context, c TrustCluster, edit func(*trustDraft) error) error {
+func (r *Renewer) changeTrust(ctx context.Context, c Cluster, edit func(*trustDraft) error) error {
 	var err error
 	for range maxChangeAttempts {
 		view := c.Ledger()
@@ -116,7 +116,7 @@ func (r *Renewer) changeTrust(ctx context.Context, c TrustCluster, edit func(*tr
 	return err
 }
 
-func (r *Renewer) changeOnce(ctx context.Context, c TrustCluster, view *ledger.View, edit func(*trustDraft) error) error {
+func (r *Renewer) changeOnce(ctx context.Context, c Cluster, view *ledger.View, edit func(*trustDraft) error) error {
 	t := view.Trust()
 	if t == nil {
 		return fmt.Errorf("%w: the cluster has just formed", ErrNoIssuer)
@@ -165,7 +165,7 @@ type unconfirmedError struct{ error }
 
 func (e unconfirmedError) Unwrap() error { return e.error }
 
-func proposeChange(ctx context.Context, c TrustCluster, cmd []byte) error {
+func proposeChange(ctx context.Context, c Cluster, cmd []byte) error {
 	err := propose(ctx, c.ProposeTrust, cmd)
 	if err == nil {
 		return nil

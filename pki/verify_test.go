@@ -39,7 +39,7 @@ func TestPeers_admissionAndLateMember(t *testing.T) {
 	for _, pair := range [][2]*Renewer{{one, two}, {two, one}, {one, late}} {
 		h := mustHandshake(t, pair[0], pair[1])
 		must(t, pair[1].Refusal(h.Server))
-		if expiry := SessionExpiry(h.Server); !expiry.Equal(pkitest.Start.Add(certificate.AdmissionLifetime)) {
+		if expiry := h.Server.PeerCertificates[0].NotAfter; !expiry.Equal(pkitest.Start.Add(certificate.AdmissionLifetime)) {
 			t.Fatalf("session ends %v", expiry)
 		}
 	}

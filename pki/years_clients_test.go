@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/client/renewal"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/pki/pkitest"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
@@ -124,7 +125,7 @@ func (w *world) issue(c *client) {
 
 func (w *world) sign(r certificate.Request, key crypto.Signer) renewal.Issued {
 	r.CSR = pkitest.NewRequest(w.t, key)
-	resp, err := w.issuer().Issue(w.t.Context(), clientpkg.IssueRequest(r))
+	resp, err := w.issuer().Issue(w.t.Context(), ledger.Caller{}, clientpkg.IssueRequest(r))
 	w.must("issue", err)
 	return renewal.Issued{CertPEM: resp.GetCertificatePem(), CAPEM: resp.GetCaPem()}
 }
@@ -161,7 +162,7 @@ func (w *world) issueOnHost(h *host, c *client) {
 	ca, err := pki.ClientAuthority(h.dataDir, vault.Keychain{Secret: w.secret})
 	w.must("open the CA", err)
 	cert := pkitest.Issue(w.t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: c.user, Lifetime: c.lifetime, Now: time.Now()})
-	w.must("note a certificate", pki.Note(h.dataDir, certificate.ProfileClient, cert.Leaf))
+	w.must("note a certificate", pki.Note(h.dataDir, certificate.ProfileClient, cert.Leaf, nil))
 
 	caPEM, err := pki.ClientCAs(h.dataDir)
 	w.must("read the CAs", err)

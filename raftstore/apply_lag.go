@@ -17,18 +17,14 @@ const applyLagPoll = 2 * time.Millisecond
 // awaitStored waits until the entries up to last may be acknowledged: they are on stable storage, and the Machine
 // is not far behind. If it also waited for later entries, a busy follower would send one response for each sync.
 func (t *Transport) awaitStored(last uint64) error {
-	if t.node == nil {
-		return t.local.Flush(t.done)
-	}
-
-	for t.node.applyLag() > maxApplyLag {
+	for t.node != nil && t.node.applyLag() > maxApplyLag {
 		select {
 		case <-time.After(applyLagPoll):
 		case <-t.done:
 			return errTransportClosed
 		}
 	}
-	return t.node.logs.FlushUpTo(last, t.done)
+	return t.local.Flush(last, t.done)
 }
 
 // applyLag returns about how many bytes of entries are committed and not applied. Uncommitted entries must not

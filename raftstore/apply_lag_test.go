@@ -14,12 +14,12 @@ type pausedMachine struct {
 	resume chan struct{}
 }
 
-func (m *pausedMachine) Command(index, term uint64, data []byte) {
+func (m *pausedMachine) Command(index, term uint64, appended int64, data []byte) {
 	if len(data) > 1<<10 {
 		<-m.resume
 		data = nil
 	}
-	m.toyMachine.Command(index, term, data)
+	m.toyMachine.Command(index, term, appended, data)
 }
 
 func TestTransport_delaysAcknowledgementsWhileApplyLags(t *testing.T) {
@@ -38,7 +38,7 @@ func TestTransport_delaysAcknowledgementsWhileApplyLags(t *testing.T) {
 		testkit.Until(t, "the commit", func() bool { return min(n.raft().CommitIndex(), n.logs.Durable()) >= want })
 	}
 
-	closed := &Transport{node: n, done: make(chan struct{})} // it fails instead of waiting
+	closed := &Transport{node: n, local: localReplica{n.logs, n}, done: make(chan struct{})} // it fails instead of waiting
 	close(closed.done)
 
 	commit(4)

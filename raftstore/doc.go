@@ -4,8 +4,6 @@
 // sees the state file only through the Machine's methods. A Node owns the goroutines listed at
 // the end, and Close waits for all of them.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // # Files
 //
 //	node.go          Node: open, propose, close   machine.go        Machine: what a Node asks of the state

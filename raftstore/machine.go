@@ -7,7 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -16,16 +15,25 @@ import (
 // One goroutine at a time calls Command, Configure and Publish: during Open the caller's,
 // afterwards raft's. Indexes rise, and none comes twice. The calls must not wait for a disk, a
 // network or a client, and must be deterministic. They return no error, because a member that
-// cannot apply a committed entry must stop. A Machine with a method Halted() error may halt instead:
-// it then ignores these calls, and its owner closes the Node.
+// cannot apply a committed entry must stop. The Machine halts instead: it then ignores these calls,
+// and its owner closes the Node.
 type Machine interface {
-	// Command applies one committed command. The Machine may keep data.
-	Command(index, term uint64, data []byte)
+	// Command applies one committed command. The Machine may keep data. appended is when the leader appended
+	// the entry, in nanoseconds since 1970, or 0 if the entry has no time. It is the same on all members.
+	Command(index, term uint64, appended int64, data []byte)
 	// Configure applies a committed membership.
 	Configure(index, term uint64, conf *conclavepb.Configuration)
 	// Publish ends a batch of the calls above. It makes the whole batch visible to readers, and
 	// answers the requests that wait for it.
 	Publish()
+	// Halted returns why the Machine has halted, or nil. Safe for concurrent use.
+	Halted() error
+	// CommitDue writes the queued changes to the state file if they are due. Open calls it between batches, so
+	// that replaying a long log does not keep all changes in memory.
+	CommitDue() error
+	// MayRevoke reports whether a command may revoke the credentials of clients. Raft calls it for each entry
+	// that it appends, while other calls may run.
+	MayRevoke(command []byte) bool
 	// Applied returns the index of the newest published command or membership. Safe for
 	// concurrent use.
 	Applied() uint64
@@ -38,14 +46,6 @@ type Machine interface {
 	// Prepare opens and loads a received state file, while the one in use stays as it is. It may
 	// take minutes. Other calls may run meanwhile.
 	Prepare(path string) (Prepared, error)
-}
-
-// haltError returns why a Machine has halted, or nil.
-func haltError(machine Machine) error {
-	if h, ok := machine.(extension.HaltingMachine); ok {
-		return h.Halted()
-	}
-	return nil
 }
 
 // Synced is the position of a state file in the log. It is an alias, so that a Machine need not
@@ -118,7 +118,7 @@ func (a *applier) ApplyBatch(logs []*raft.Log) []any {
 		a.apply(l)
 	}
 	a.machine.Publish()
-	if haltError(a.machine) != nil { // no read may treat these entries as applied
+	if a.machine.Halted() != nil { // no read may treat these entries as applied
 		a.memberships = nil
 		return make([]any, len(logs))
 	}
@@ -142,11 +142,7 @@ func (a *applier) apply(l *raft.Log) {
 
 	switch l.Type {
 	case raft.LogCommand:
-		if timed, ok := a.machine.(extension.TimedMachine); ok {
-			timed.CommandAt(l.Index, l.Term, unixNanos(l.AppendedAt), l.Data)
-		} else {
-			a.machine.Command(l.Index, l.Term, l.Data)
-		}
+		a.machine.Command(l.Index, l.Term, unixNanos(l.AppendedAt), l.Data)
 	case raft.LogConfiguration:
 		conf, err := decodeConfiguration(raft.DecodeConfiguration(l.Data))
 		if err != nil {

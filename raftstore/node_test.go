@@ -46,7 +46,7 @@ func (p toyPosition) Membership() (uint64, *conclavepb.Configuration) {
 	return p.confIndex, p.conf
 }
 
-func (m *toyMachine) Command(index, term uint64, data []byte) {
+func (m *toyMachine) Command(index, term uint64, _ int64, data []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.at.index = index
@@ -63,6 +63,10 @@ func (m *toyMachine) Configure(index, term uint64, conf *conclavepb.Configuratio
 	defer m.mu.Unlock()
 	m.at = toyPosition{index, term, index, conf}
 }
+
+func (*toyMachine) Halted() error         { return nil }
+func (*toyMachine) CommitDue() error      { return nil }
+func (*toyMachine) MayRevoke([]byte) bool { return false }
 
 func (m *toyMachine) Publish() {
 	m.mu.Lock()
@@ -346,7 +350,7 @@ func TestReadRounds_awaitsMachine(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- r.awaitApplied(context.Background(), 5) }()
 
-	machine.Command(4, 1, nil)
+	machine.Command(4, 1, 0, nil)
 	machine.Publish()
 	r.notifyApplied(4)
 	select {
@@ -355,7 +359,7 @@ func TestReadRounds_awaitsMachine(t *testing.T) {
 	case <-time.After(20 * time.Millisecond):
 	}
 
-	machine.Command(5, 1, nil)
+	machine.Command(5, 1, 0, nil)
 	machine.Publish()
 	r.notifyApplied(5)
 	if err := <-done; err != nil {

@@ -78,7 +78,7 @@ func (p *pullServer) handleOpen(ctx context.Context, from uint64, payload []byte
 
 	n := p.node
 	p.replace(from, nil)
-	if err := errors.Join(n.ctx.Err(), n.guard.err(), haltError(n.cfg.Machine)); err != nil {
+	if err := errors.Join(n.ctx.Err(), n.guard.err(), n.cfg.Machine.Halted()); err != nil {
 		return nil, errors.New("this member is stopping, or needs a repair itself")
 	}
 	if err := n.awaitSynced(ctx, max(req.AtLeast, 1)); err != nil {

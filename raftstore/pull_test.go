@@ -133,10 +133,10 @@ func TestAdopt_refuses(t *testing.T) {
 // haltedMachine has halted at its first command.
 type haltedMachine struct{ Machine }
 
-func (haltedMachine) Command(_, _ uint64, _ []byte) {}
-func (haltedMachine) Publish()                      {}
-func (haltedMachine) Applied() uint64               { return 0 }
-func (haltedMachine) Halted() error                 { return os.ErrInvalid }
+func (haltedMachine) Command(_, _ uint64, _ int64, _ []byte) {}
+func (haltedMachine) Publish()                               {}
+func (haltedMachine) Applied() uint64                        { return 0 }
+func (haltedMachine) Halted() error                          { return os.ErrInvalid }
 
 // A linearizable read waits for this report, and would otherwise miss a committed write.
 func TestSetAside_keepsTheEarlierFileIfStatFails(t *testing.T) {

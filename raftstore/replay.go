@@ -7,7 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
@@ -107,11 +106,8 @@ func (r *replayer) publish() error {
 	r.batch = r.batch[:0]
 	r.bytes = 0
 
-	if err := haltError(r.machine); err != nil {
+	if err := r.machine.Halted(); err != nil {
 		return err
 	}
-	if c, ok := r.machine.(extension.CommittingMachine); ok {
-		return c.CommitDue()
-	}
-	return nil
+	return r.machine.CommitDue()
 }

@@ -1,10 +1,6 @@
 package raftstore
 
-import (
-	"github.com/hashicorp/raft"
-
-	"github.com/conclave-kv/conclave/internal/base/extension"
-)
+import "github.com/hashicorp/raft"
 
 // RevokedAfter reports whether this member's log has an entry after index that may revoke a client's credentials,
 // committed or not. A leader's applied state cannot answer that, because a follower may apply and acknowledge the
@@ -17,21 +13,15 @@ func (n *Node) Applied() uint64 { return n.cfg.Machine.Applied() }
 // revocationLog is the log of an instance of raft. It notes the entries for RevokedAfter before it stores them.
 type revocationLog struct {
 	guardedLog
-	node    *Node
-	machine extension.RevokingMachine
+	node *Node
 }
 
 // trackRevocations wraps the log for a new instance of raft. It does not read the entries that exist already, or
 // that an installed state has replaced: each of them counts as a revocation.
 func (n *Node) trackRevocations(log guardedLog) raft.LogStore {
-	machine, ok := n.cfg.Machine.(extension.RevokingMachine)
-	if !ok {
-		return log
-	}
-
 	_, last, _ := log.Span()
 	n.noteRevocation(max(last, n.Applied()))
-	return revocationLog{log, n, machine}
+	return revocationLog{log, n}
 }
 
 // StoreLog stores one entry.
@@ -40,7 +30,7 @@ func (l revocationLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*r
 // StoreLogs appends entries.
 func (l revocationLog) StoreLogs(entries []*raft.Log) error {
 	for _, entry := range entries {
-		if entry.Type == raft.LogCommand && l.machine.MayRevoke(entry.Data) {
+		if entry.Type == raft.LogCommand && l.node.cfg.Machine.MayRevoke(entry.Data) {
 			l.node.noteRevocation(entry.Index)
 		}
 	}

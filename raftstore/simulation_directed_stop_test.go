@@ -42,7 +42,7 @@ func TestApplier_stopLeavesNoGap(t *testing.T) {
 	close(quit)
 	a.ApplyBatch([]*raft.Log{{Index: 3, Term: 1, Data: []byte("3")}}) // of a log that is durable up to 2
 	disk.release()
-	if err := logs.Flush(nil); err != nil { // the write in progress has ended
+	if err := logs.Flush(4, nil); err != nil { // the write in progress has ended
 		t.Fatal(err)
 	}
 

@@ -295,15 +295,6 @@ func openSim(t testing.TB, d *simDisk) *wal.Log {
 
 func (d *simDisk) Close() error { return nil }
 
-// Set never fails, because raft would end the process with a panic.
-func (d *simDisk) Set(key, value []byte) error {
-	defer d.write("storing " + string(key))()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.stable[string(key)] = slices.Clone(value)
-	return nil
-}
-
 // SetAll stores several settings with one write, as the real files do.
 func (d *simDisk) SetAll(settings []wal.Setting) error {
 	defer d.write("storing " + string(settings[len(settings)-1].Key))()

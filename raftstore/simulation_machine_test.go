@@ -44,7 +44,7 @@ func newSimMachine(run *simRun, state *simState) *simMachine {
 	return m
 }
 
-func (m *simMachine) Command(index, term uint64, data []byte) {
+func (m *simMachine) Command(index, term uint64, _ int64, data []byte) {
 	m.add(simEntry{index: index, term: term, value: string(data)})
 }
 
@@ -65,6 +65,10 @@ func (m *simMachine) add(e simEntry) {
 	m.mu.Unlock()
 	m.run.sim.history.recordApply(m.run, before, e)
 }
+
+func (*simMachine) Halted() error         { return nil }
+func (*simMachine) CommitDue() error      { return nil }
+func (*simMachine) MayRevoke([]byte) bool { return false }
 
 func (m *simMachine) Publish() {
 	m.mu.Lock()

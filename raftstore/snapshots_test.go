@@ -19,7 +19,7 @@ func testSnapshots(m *toyMachine) (snapshotStore, chan struct{}) {
 func syncedToy() *toyMachine {
 	m := &toyMachine{}
 	m.Configure(1, 1, pairMembership())
-	m.Command(2, 1, []byte("2"))
+	m.Command(2, 1, 0, []byte("2"))
 	m.Publish()
 	m.sync()
 	return m
@@ -35,7 +35,7 @@ func TestSnapshotStore_oneTransaction(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	m.Command(3, 2, []byte("3"))
+	m.Command(3, 2, 0, []byte("3"))
 	m.Publish()
 	m.sync()
 

@@ -71,9 +71,9 @@ var (
 type replica interface {
 	// Durable returns the newest index on stable storage.
 	Durable() uint64
-	// Flush waits until all entries stored before the call are on stable storage.
+	// Flush waits until the entries up to last are on stable storage.
 	// It returns an error after a failed write, or when quit is closed.
-	Flush(quit <-chan struct{}) error
+	Flush(last uint64, quit <-chan struct{}) error
 	// Begin returns the index of the first entry of the log, or of the next one if the log is
 	// empty. All entries before it are committed, and on stable storage in the state.
 	Begin() uint64

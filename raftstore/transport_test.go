@@ -447,13 +447,13 @@ func servingTransport(m *Mesh, local replica) *Transport {
 // allDurable is a log that is always on stable storage.
 type allDurable struct{}
 
-func (allDurable) Durable() uint64                  { return math.MaxUint64 }
-func (allDurable) Flush(<-chan struct{}) error      { return nil }
-func (allDurable) SilentLeader() raft.ServerAddress { return "" }
-func (allDurable) Term() uint64                     { return 0 }
-func (allDurable) Begin() uint64                    { return 0 }
-func (allDurable) Voter(wanted string) string       { return wanted }
-func (allDurable) Refused(_, _ uint64)              {}
+func (allDurable) Durable() uint64                     { return math.MaxUint64 }
+func (allDurable) Flush(uint64, <-chan struct{}) error { return nil }
+func (allDurable) SilentLeader() raft.ServerAddress    { return "" }
+func (allDurable) Term() uint64                        { return 0 }
+func (allDurable) Begin() uint64                       { return 0 }
+func (allDurable) Voter(wanted string) string          { return wanted }
+func (allDurable) Refused(_, _ uint64)                 {}
 
 // Over a slow link, a full append takes longer than appendTimeout. If it failed, raft would repeat it forever.
 func TestTransport_largeAppendGetsMoreTime(t *testing.T) {

@@ -1,8 +1,6 @@
 // Package web is the console: static files that show a cluster in a browser. Every member with
 // --enable-console serves them under /console/.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // The files are plain HTML, CSS and JavaScript modules. They call the member's JSON gateway as any other
 // client does, so the console can do nothing that its user could not do with curl.
 //

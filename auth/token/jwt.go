@@ -23,7 +23,7 @@ var (
 )
 
 // JWT signs and verifies tokens with one signature method. They are compatible with etcd's, and have
-// the claims username, revision and exp. See IssueIn for the claim incarnation.
+// the claims username, revision and exp. See Issue for the claim incarnation.
 type JWT struct {
 	method    jwt.SigningMethod
 	signKey   any // nil: verifies only
@@ -123,7 +123,7 @@ func (j *JWT) selfTest() error {
 		}
 		return nil
 	}
-	token, err := j.Issue("x", 1)
+	token, err := j.Issue("", "x", 1)
 	if err == nil {
 		_, _, err = j.Verify(token)
 	}
@@ -143,13 +143,10 @@ func (j *JWT) checkCurve() error {
 }
 
 // Issue returns a signed token for a user at an auth revision. Error: ErrVerifyOnly.
-func (j *JWT) Issue(user string, revision uint64) (string, error) {
-	return j.IssueIn("", user, revision)
-}
-
-// IssueIn is Issue for a token that only one incarnation of a cluster accepts. A restore sets the auth
+//
+// Unless incarnation is empty, only that incarnation of a cluster accepts the token. A restore sets the auth
 // revision back, so the revision alone cannot show that a token is from before a new password.
-func (j *JWT) IssueIn(incarnation, user string, revision uint64) (string, error) {
+func (j *JWT) Issue(incarnation, user string, revision uint64) (string, error) {
 	if j.signKey == nil {
 		return "", ErrVerifyOnly
 	}

@@ -53,10 +53,10 @@ func TestJWT_audience(t *testing.T) {
 		"a part of the name":    {signed("k"), false},
 		"not a name":            {signed(5), false},
 	} {
-		if id, err := withAudience.Identify(c.token); (err == nil) != c.taken {
+		if id, err := withAudience.Identify("", c.token); (err == nil) != c.taken {
 			t.Errorf("%s: %v, %v", name, id, err)
 		}
-		if id, err := withoutAudience.Identify(c.token); (err == nil) != (name != "not a name") {
+		if id, err := withoutAudience.Identify("", c.token); (err == nil) != (name != "not a name") {
 			t.Errorf("%s, without an audience: %v, %v", name, id, err)
 		}
 	}

@@ -65,11 +65,11 @@ func FuzzJWT_forged(tf *testing.F) {
 
 		for _, s := range signers {
 			for _, text := range forged {
-				if id, err := s.Identify(text); err == nil && text != s.good {
+				if id, err := s.Identify("", text); err == nil && text != s.good {
 					t.Errorf("%s accepts %q as %s's token", s.method.Alg(), text, id.User)
 				}
 			}
-			if id, err := s.Identify(s.good); err != nil || id.User != "alice" {
+			if id, err := s.Identify("", s.good); err != nil || id.User != "alice" {
 				t.Errorf("%s: the valid token: %v, %v", s.method.Alg(), id, err)
 			}
 		}

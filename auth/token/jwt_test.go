@@ -69,7 +69,7 @@ func TestJWT_methods(t *testing.T) {
 			t.Errorf("%s: %v", method, err)
 			continue
 		}
-		text, err := signer.Issue("alice", 12)
+		text, err := signer.Issue("", "alice", 12)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -80,7 +80,7 @@ func TestJWT_methods(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := verifyOnly.Issue("alice", 12); !errors.Is(err, ErrVerifyOnly) {
+			if _, err := verifyOnly.Issue("", "alice", 12); !errors.Is(err, ErrVerifyOnly) {
 				t.Errorf("%s signs with a public key: %v", method, err)
 			}
 			verifiers = append(verifiers, verifyOnly)

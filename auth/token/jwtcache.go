@@ -26,12 +26,10 @@ type verifiedToken struct {
 
 func newTokenCache() *tokenCache { return &tokenCache{young: make(map[auth.TokenHash]verifiedToken)} }
 
-// Identify is Verify with a cache, for tokens that come with many requests. The identity is shared:
-// the caller must not change it.
-func (j *JWT) Identify(token string) (*auth.Identity, error) { return j.IdentifyIn("", token) }
-
-// IdentifyIn is Identify for the tokens of IssueIn.
-func (j *JWT) IdentifyIn(incarnation, token string) (*auth.Identity, error) {
+// Identify returns the identity in a token, if its signature is good, it has not expired, and it is not from
+// another incarnation. Its errors never contain the token, so they may be logged. The identity is cached and
+// shared: the caller must not change it.
+func (j *JWT) Identify(incarnation, token string) (*auth.Identity, error) {
 	hash := Hash(token)
 	t := j.cache.find(hash)
 	if t.id == nil {

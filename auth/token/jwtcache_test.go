@@ -18,7 +18,7 @@ func newHMAC(t testing.TB, ttl time.Duration) *JWT {
 
 func issue(t testing.TB, j *JWT, user string) string {
 	t.Helper()
-	text, err := j.Issue(user, 7)
+	text, err := j.Issue("", user, 7)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,18 +30,18 @@ func TestJWT_cache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newHMAC(t, time.Minute)
 		text := issue(t, j, "alice")
-		first, err := j.Identify(text)
+		first, err := j.Identify("", text)
 		if err != nil || first.User != "alice" || first.Revision != 7 {
 			t.Fatal(first, err)
 		}
 
 		j.verifyKey = []byte("another secret") // verifying the token again would now fail
-		if cached, err := j.Identify(text); err != nil || cached != first {
+		if cached, err := j.Identify("", text); err != nil || cached != first {
 			t.Errorf("a cached token: %v, %v", cached, err)
 		}
 
 		for _, forged := range []string{text + "x", text[:len(text)-1], ""} {
-			if id, err := j.Identify(forged); err == nil {
+			if id, err := j.Identify("", forged); err == nil {
 				t.Errorf("%q was accepted as %s's token", forged, id.User)
 			}
 		}
@@ -50,13 +50,13 @@ func TestJWT_cache(t *testing.T) {
 		}
 
 		time.Sleep(time.Minute - time.Nanosecond)
-		if _, err := j.Identify(text); err != nil {
+		if _, err := j.Identify("", text); err != nil {
 			t.Errorf("just before expiry: %v", err)
 		}
 
 		time.Sleep(time.Nanosecond)
 		j.verifyKey = j.signKey
-		if _, err := j.Identify(text); err == nil {
+		if _, err := j.Identify("", text); err == nil {
 			t.Error("an expired token was accepted")
 		}
 		if n := len(j.cache.young) + len(j.cache.old); n != 0 {
@@ -68,12 +68,12 @@ func TestJWT_cache(t *testing.T) {
 // A member's scope changes when its cluster gets an incarnation ID.
 func TestJWT_cacheChecksIncarnation(t *testing.T) {
 	j := newHMAC(t, time.Hour)
-	text, err := j.IssueIn("one", "alice", 7)
+	text, err := j.Issue("one", "alice", 7)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, scope := range []string{"two", "one", "two"} {
-		if _, err := j.IdentifyIn(scope, text); (err == nil) != (scope == "one") {
+		if _, err := j.Identify(scope, text); (err == nil) != (scope == "one") {
 			t.Errorf("in incarnation %s: %v", scope, err)
 		}
 	}
@@ -82,17 +82,17 @@ func TestJWT_cacheChecksIncarnation(t *testing.T) {
 func TestJWT_cacheIsBounded(t *testing.T) {
 	j := newHMAC(t, time.Hour)
 	used := issue(t, j, "used")
-	id, err := j.Identify(used)
+	id, err := j.Identify("", used)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	for i := range 3 * maxCachedTokens {
-		if _, err := j.Identify(issue(t, j, fmt.Sprint(i))); err != nil {
+		if _, err := j.Identify("", issue(t, j, fmt.Sprint(i))); err != nil {
 			t.Fatal(err)
 		}
 		if i%1000 == 0 {
-			if cached, err := j.Identify(used); err != nil || cached != id {
+			if cached, err := j.Identify("", used); err != nil || cached != id {
 				t.Fatalf("a token in use was evicted from the cache: %v, %v", cached, err)
 			}
 		}
@@ -124,7 +124,7 @@ func BenchmarkJWT_identify(b *testing.B) {
 	b.Run("known", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			if _, err := j.Identify(text); err != nil {
+			if _, err := j.Identify("", text); err != nil {
 				b.Fatal(err)
 			}
 		}

@@ -18,7 +18,7 @@ import (
 
 // checkSigner requires that a JWT accepts the tokens that it issues.
 func checkSigner(t *testing.T, j *JWT) {
-	text, err := j.Issue("alice", 7)
+	text, err := j.Issue("", "alice", 7)
 	if errors.Is(err, ErrVerifyOnly) {
 		return
 	}
@@ -106,7 +106,7 @@ func FuzzJWT_signedClaims(tf *testing.F) {
 			t.Fatal(err)
 		}
 
-		id, err := j.Identify(signed + "." + encode(mac))
+		id, err := j.Identify("", signed+"."+encode(mac))
 		if err != nil {
 			if claims == fuzzClaims {
 				t.Error(err)

@@ -74,11 +74,11 @@ func encode[T proto.Message](p *pipeline, kind fsm.Kind, requests ...T) (entry [
 }
 
 func (p *pipeline) store(entry []byte) error {
-	return errors.Join(p.log.StoreLog(&raft.Log{Index: p.index, Term: term, Data: entry, AppendedAt: time.Now()}), p.log.Flush(nil))
+	return errors.Join(p.log.StoreLog(&raft.Log{Index: p.index, Term: term, Data: entry, AppendedAt: time.Now()}), p.log.Flush(p.index, nil))
 }
 
 func (p *pipeline) apply(entry []byte) error {
-	p.machine.CommandAt(p.index, term, time.Now().UnixNano(), entry)
+	p.machine.Command(p.index, term, time.Now().UnixNano(), entry)
 	p.machine.Publish()
 	return errors.Join(p.results.err, p.machine.Halted())
 }

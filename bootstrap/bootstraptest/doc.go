@@ -1,7 +1,5 @@
 // Package bootstraptest tests that a bootstrap.Source keeps its contract. The tests of every
 // source run this suite against real lookups.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // It is for tests only, must not know any particular source, and owns no goroutine.
 package bootstraptest

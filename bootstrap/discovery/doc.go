@@ -1,8 +1,6 @@
 // Package discovery finds the initial members through a registry that all of them can reach, and
 // serves such a registry.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 //   - [URL] is the bootstrap.Source behind --discovery. It speaks etcd's v2 protocol over HTTP,
 //     as discovery.etcd.io and etcd up to 3.6 do.
 //   - [Cluster] is the bootstrap.Source behind --discovery-token. It speaks etcd's v3 protocol;

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/base/registrant"
 )
 
 // registryClient is the registry in which the members of one cluster register, over the v2 or the v3 protocol. Permanent
@@ -106,7 +105,7 @@ func (f finder) lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answ
 	if err != nil {
 		return bootstrap.Answer{}, err
 	}
-	if self, err = f.choose(ctx, list, size, self); err != nil {
+	if self, err = f.choose(list, size, self); err != nil {
 		return bootstrap.Answer{}, err
 	}
 
@@ -133,27 +132,26 @@ func (f finder) lookup(ctx context.Context, self bootstrap.Self) (bootstrap.Answ
 	return f.answer(list, size, value, self)
 }
 
-// choose returns the member that the lookup is for: that of the caller's registrant.Chooser, or else self.
-func (f finder) choose(ctx context.Context, list []registration, size int, self bootstrap.Self) (bootstrap.Self, error) {
-	choose := registrant.ChooserOf(ctx)
-	if choose == nil {
+// choose returns the member that the lookup is for: the result of self.Choose, or else self.
+func (f finder) choose(list []registration, size int, self bootstrap.Self) (bootstrap.Self, error) {
+	if self.Choose == nil {
 		return self, nil
 	}
 
-	state := registrant.Registry{Local: f.local, Size: size, Members: make([]registrant.Member, 0, len(list))}
+	state := bootstrap.Registry{Local: f.local, Size: size, Members: make([]bootstrap.Peer, 0, len(list))}
 	for _, r := range list {
 		p, err := f.parse(r)
 		if err != nil {
 			return self, err
 		}
-		state.Members = append(state.Members, registrant.Member{Name: p.Name, PeerURLs: p.PeerURLs})
+		state.Members = append(state.Members, p)
 	}
 
-	chosen, err := choose(state)
+	chosen, err := self.Choose(state)
 	if err != nil {
 		return self, fmt.Errorf("%s %s: %w", f.flag, f.value, err)
 	}
-	return bootstrap.Self(chosen), nil
+	return chosen, nil
 }
 
 func (f finder) parse(r registration) (bootstrap.Peer, error) {

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/base/registrant"
 )
 
 // lookup makes one lookup at s, whatever host the address names.
@@ -133,13 +132,14 @@ func TestURL_notFoundNamesTheFlag(t *testing.T) {
 func TestURL_chooserComesBeforeTheRegistration(t *testing.T) {
 	s := serve(t)
 	token := s.newToken(t, 2)
-	var seen registrant.Registry
+	var seen bootstrap.Registry
 	lookup := func(m bootstrap.Self, refusal error) (bootstrap.Answer, error) {
-		ctx := registrant.WithChooser(t.Context(), func(r registrant.Registry) (registrant.Member, error) {
+		configured := self(9)
+		configured.Choose = func(r bootstrap.Registry) (bootstrap.Self, error) {
 			seen = r
-			return registrant.Member(m), refusal
-		})
-		return source(t, token).Lookup(ctx, self(9))
+			return m, refusal
+		}
+		return source(t, token).Lookup(t.Context(), configured)
 	}
 
 	notYet := errors.New("not yet")

@@ -1,7 +1,5 @@
 // Package dnssrv finds the initial members through DNS SRV records, and serves such records itself.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 //   - [Resolver] sends DNS queries: to the system's servers and hosts file, or to the one server
 //     of --discovery-srv-server. It also dials, so that every later connection to a peer
 //     resolves names in the same way.

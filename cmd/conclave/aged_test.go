@@ -23,7 +23,7 @@ func cmdAged(ts *testscript.TestScript, neg bool, args []string) {
 	const life = 1000 * time.Hour
 	dir := ts.MkAbs(args[0])
 	issued := time.Now().Add(-life / 5 * 4)
-	ca, err := certificate.InitCADir(dir, "old CA", life, issued)
+	ca, err := certificate.CADir{Path: dir}.Init("old CA", life, issued)
 	ts.Check(err)
 
 	for name, request := range map[string]certificate.Request{
@@ -52,7 +52,7 @@ func cmdExpiredCA(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: expiredca DIR")
 	}
 
-	_, err := certificate.InitCADir(ts.MkAbs(args[0]), "expired CA", time.Hour, time.Now().Add(-2*time.Hour))
+	_, err := certificate.CADir{Path: ts.MkAbs(args[0])}.Init("expired CA", time.Hour, time.Now().Add(-2*time.Hour))
 	ts.Check(err)
 }
 

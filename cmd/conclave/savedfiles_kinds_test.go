@@ -251,7 +251,7 @@ func s3Files(t *testing.T) []inputFile {
 		id.Store("")
 		s, _, err := backup.Find("s3://bucket?region=r&endpoint="+store.URL, keyFile)
 		if err == nil {
-			_, err = backup.List(t.Context(), s)
+			_, err = s.List(t.Context())
 		}
 		if seen := fmt.Sprint(id.Load()); seen != "" {
 			return seen, nil

@@ -13,7 +13,6 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/fullpki"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/filetls"
@@ -171,7 +170,7 @@ func (h *Host) selfSignedFiles(t config.TLSFiles, port string, urls ...config.UR
 }
 
 // PeerTLS returns the TLS settings for requests to other hosts, or nil for plaintext.
-func (h *Host) PeerTLS(plan bootstrap.Plan) (fullpki.Settings, error) {
+func (h *Host) PeerTLS(plan bootstrap.Plan) (pki.Settings, error) {
 	switch builtIn, err := h.UsesBuiltInCA(); {
 	case err != nil:
 		return nil, err

@@ -2,7 +2,6 @@ package host
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -15,7 +14,6 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/autopilot/peerlist"
-	"github.com/conclave-kv/conclave/internal/base/registrant"
 	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
@@ -29,13 +27,14 @@ var ErrOnlyLocalhost = errors.New("not registering, because other hosts cannot r
 // urlFlags is the remedy for ErrOnlyLocalhost.
 const urlFlags = "--name, --initial-advertise-peer-urls, --listen-client-urls and --advertise-client-urls"
 
-// Registering returns a context in which a lookup at a registry is for the name and URLs that this host chooses.
-// It stores them in self.
-func (h *Host) Registering(ctx context.Context, self *bootstrap.Self) context.Context {
+// Registering returns a copy of self with which a lookup at a registry is for the name and URLs that this host
+// chooses. The lookup stores them in self.
+func (h *Host) Registering(self *bootstrap.Self) bootstrap.Self {
 	logged := false
-	return registrant.WithChooser(ctx, func(r registrant.Registry) (registrant.Member, error) {
+	choosing := *self
+	choosing.Choose = func(r bootstrap.Registry) (bootstrap.Self, error) {
 		hostname, _ := os.Hostname() // without one, the name comes from the address
-		g := registration{flags: h.UserConfig, defaults: registrant.Member(h.Self()), hostname: hostname, network: config.LocalNetwork(), registry: r}
+		g := registration{flags: h.UserConfig, defaults: h.Self(), hostname: hostname, network: config.LocalNetwork(), registry: r}
 		chosen, err := g.choose()
 		if err != nil {
 			return chosen, err
@@ -45,13 +44,14 @@ func (h *Host) Registering(ctx context.Context, self *bootstrap.Self) context.Co
 			h.logRegistration(g, chosen)
 			logged = true
 		}
-		*self = bootstrap.Self(chosen)
+		*self = chosen
 		return chosen, nil
-	})
+	}
+	return choosing
 }
 
 // logRegistration logs what the settings do not show.
-func (h *Host) logRegistration(g registration, m registrant.Member) {
+func (h *Host) logRegistration(g registration, m bootstrap.Self) {
 	_, registered := g.registeredAt(m.PeerURLs)
 	fromHost := m.Name != g.defaults.Name || !slices.Equal(m.PeerURLs, g.defaults.PeerURLs)
 	mayBeStray := registered && g.defaultsToLocalhost() && !fromHost && g.expectsOtherHosts()
@@ -110,15 +110,15 @@ func hasPeerURLFlag(c config.Config) bool {
 
 // A registration has the facts from which a host chooses its name and URLs.
 type registration struct {
-	flags    config.Config     // without defaults
-	defaults registrant.Member // the flags, or else "default" on localhost
+	flags    config.Config  // without defaults
+	defaults bootstrap.Self // the flags, or else "default" on localhost
 	hostname string
 	network  config.Network
-	registry registrant.Registry
+	registry bootstrap.Registry
 }
 
 // choose returns the member that this host registers, or has registered.
-func (g registration) choose() (registrant.Member, error) {
+func (g registration) choose() (bootstrap.Self, error) {
 	if g.registry.Local {
 		return g.defaults, nil
 	}
@@ -144,7 +144,7 @@ func (g registration) choose() (registrant.Member, error) {
 
 // checkReachable keeps a localhost that nobody has asked for from taking a seat in a cluster of several hosts.
 func (g registration) checkReachable(remedy string) error {
-	onLoopback := func(m registrant.Member) bool { return config.OnlyLocal(m.PeerURLs) }
+	onLoopback := func(m bootstrap.Peer) bool { return config.OnlyLocal(m.PeerURLs) }
 	oneHost := slices.ContainsFunc(g.registry.Members, onLoopback)
 	if !g.defaultsToLocalhost() || !g.expectsOtherHosts() || oneHost || g.registry.Full() { // the lookup refuses a full one
 		return nil
@@ -162,7 +162,7 @@ func (g registration) expectsOtherHosts() bool { return !g.registry.Local && g.r
 
 // withOwnURLs returns the defaults with URLs at the address of this host. They stay on localhost if that address
 // is unknown, or if they are registered, as versions up to 0.7.0 did.
-func (g registration) withOwnURLs() registrant.Member {
+func (g registration) withOwnURLs() bootstrap.Self {
 	m := g.defaults
 	addr := g.registeredAddr()
 	if earlier, ok := g.registeredAt(m.PeerURLs); addr == "" && ok && earlier.Name == m.Name {
@@ -192,10 +192,10 @@ func (g registration) registeredAddr() string {
 	return ""
 }
 
-func (g registration) registeredAt(peerURLs []string) (registrant.Member, bool) {
-	i := slices.IndexFunc(g.registry.Members, func(m registrant.Member) bool { return slices.Equal(m.PeerURLs, peerURLs) })
+func (g registration) registeredAt(peerURLs []string) (bootstrap.Peer, bool) {
+	i := slices.IndexFunc(g.registry.Members, func(m bootstrap.Peer) bool { return slices.Equal(m.PeerURLs, peerURLs) })
 	if i < 0 {
-		return registrant.Member{}, false
+		return bootstrap.Peer{}, false
 	}
 	return g.registry.Members[i], true
 }
@@ -225,8 +225,8 @@ func (g registration) hostName(peerURLs []string) string {
 }
 
 // checkNameFree refuses a second registration of a name, after which no member could use the registry.
-func (g registration) checkNameFree(m registrant.Member) error {
-	i := slices.IndexFunc(g.registry.Members, func(other registrant.Member) bool { return other.Name == m.Name })
+func (g registration) checkNameFree(m bootstrap.Self) error {
+	i := slices.IndexFunc(g.registry.Members, func(other bootstrap.Peer) bool { return other.Name == m.Name })
 	if _, registered := g.registeredAt(m.PeerURLs); registered || i < 0 || g.registry.Full() {
 		return nil
 	}

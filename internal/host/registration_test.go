@@ -11,7 +11,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/base/registrant"
 	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 )
@@ -104,8 +103,8 @@ func TestRegistration_defaults(t *testing.T) {
 	} {
 		h := registryHost(t, tt.flags)
 		g := registration{
-			flags: h.UserConfig, defaults: registrant.Member(h.Self()), hostname: cmp.Or(tt.hostname, "m1.example.com"),
-			registry: registrant.Registry{Local: tt.local, Size: cmp.Or(tt.size, 3)},
+			flags: h.UserConfig, defaults: h.Self(), hostname: cmp.Or(tt.hostname, "m1.example.com"),
+			registry: bootstrap.Registry{Local: tt.local, Size: cmp.Or(tt.size, 3)},
 		}
 		if tt.unrouted == "" {
 			g.network.DefaultAddr = "10.0.0.1"
@@ -114,7 +113,7 @@ func TestRegistration_defaults(t *testing.T) {
 			g.network.Addrs = append(g.network.Addrs, netip.MustParseAddr(addr))
 		}
 		if member, peerURL, ok := strings.Cut(tt.registered, "="); ok {
-			g.registry.Members = []registrant.Member{{Name: member, PeerURLs: []string{peerURL}}}
+			g.registry.Members = []bootstrap.Peer{{Name: member, PeerURLs: []string{peerURL}}}
 		}
 
 		m, err := g.choose()

@@ -1,7 +1,5 @@
 // Package compressed compresses and decompresses values with Zstandard (RFC 8878).
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // Objects of one kind are similar: each pod repeats the field names, labels and images of
 // other pods. So the values of a group of keys share a dictionary, which is simply a few of these
 // values. The encoder then refers to text in the dictionary instead of writing it again. On

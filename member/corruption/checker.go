@@ -10,7 +10,6 @@ import (
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
@@ -194,10 +193,7 @@ func (c *Checker) checkNewest(ctx context.Context) {
 
 // timeout bounds one comparison.
 func (c *Checker) timeout() time.Duration {
-	if host, ok := c.host.(extension.Sized); ok {
-		return compareTimeout + wait.Reading(host.DatabaseBytes())
-	}
-	return compareTimeout
+	return compareTimeout + wait.Reading(c.host.DatabaseBytes())
 }
 
 // compare asks all members for the hash of their history up to a revision, and raises the alarm

@@ -20,7 +20,8 @@ type slowHost struct {
 	store *kv.Store
 }
 
-func (h *slowHost) Leader() uint64 { return 1 }
+func (h *slowHost) Leader() uint64       { return 1 }
+func (h *slowHost) DatabaseBytes() int64 { return 0 }
 
 func (h *slowHost) View() *fsm.View {
 	time.Sleep(15 * time.Second) // fake time

@@ -4,8 +4,6 @@
 // share. It then gets the alarm CORRUPT and serves no requests about keys. It keeps its vote, because its log
 // is intact. Members whose checksums verify outweigh any number of members without checksums.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // A Converter makes the same comparison, of all replicated state, before a member's state file
 // gets checksums.
 //

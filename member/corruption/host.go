@@ -28,6 +28,8 @@ type Host interface {
 	// Linearize waits until View contains everything that any member acknowledged before the
 	// call.
 	Linearize(ctx context.Context) error
+	// DatabaseBytes returns the bytes in use in the database.
+	DatabaseBytes() int64
 	// HashHistory hashes this member's history up to a revision. It calls rest to pause between steps, and
 	// stops if that returns an error.
 	HashHistory(revision int64, rest func() error) (kv.Hash, error)

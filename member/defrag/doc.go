@@ -2,8 +2,6 @@
 // serves requests. It does so when a user asks, and automatically when it is worth it. Only one
 // member at a time defragments automatically, and only while its disk is not busy.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // The package must not know what the state file contains, or how members communicate.
 //
 // Its Host runs Defragmenter.Run on a goroutine. Run starts one more for each replaced file, to close it

@@ -40,7 +40,7 @@ func fragmentedMachine(t *testing.T) *fsm.Machine {
 		if err != nil {
 			t.Fatal(err)
 		}
-		machine.Command(index, 1, entry)
+		machine.Command(index, 1, 0, entry)
 		machine.Publish()
 		if err := machine.Commit(); err != nil {
 			t.Fatal(err)

@@ -3,8 +3,6 @@
 // what happens if commits are slow. When a
 // lease expires, and the other members confirm that this one still leads, it revokes the lease.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // Package kv replicates a lease's TTL, keys and deadline. The deadline is on a lease clock that only the
 // leader's entries advance, so time without a leader does not count, and a restart loses none.
 //

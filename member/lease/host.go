@@ -16,6 +16,10 @@ type Host interface {
 	Term() (term uint64, changed <-chan struct{})
 	// ConfirmTerm asks the other members whether this one still leads in term.
 	ConfirmTerm(ctx context.Context, term uint64) bool
+	// ConfirmMajority is like ConfirmTerm, but needs only the responses of a majority. It waits for no disk.
+	ConfirmMajority(ctx context.Context, term uint64) bool
+	// FeatureLevel returns the feature level of the cluster.
+	FeatureLevel() uint32
 	// Keys returns this member's newest state of keys and leases.
 	Keys() *kv.View
 	// Frozen reports whether keys may not change. No lease expires then.
@@ -25,30 +29,6 @@ type Host interface {
 	// ReplicateExpiry replicates the expiry of leases. Error: ErrFrozen. It also returns nil if the entry has
 	// no effect because the term is over.
 	ReplicateExpiry(ctx context.Context, term uint64, ids []int64) error
-}
-
-// A FullHost is a Host with the methods that were added after Host was released. A member implements it.
-type FullHost interface {
-	Host
-	// ConfirmMajority is like ConfirmTerm, but needs only the responses of a majority. It waits for no disk.
-	ConfirmMajority(ctx context.Context, term uint64) bool
-	// FeatureLevel returns the feature level of the cluster.
-	FeatureLevel() uint32
-}
-
-// basicHost completes a Host that lacks a method of FullHost. Leases are as safe with it. But they need more
-// entries, and renewals can fail while a disk pauses.
-type basicHost struct{ Host }
-
-func (h basicHost) ConfirmMajority(ctx context.Context, term uint64) bool {
-	return h.ConfirmTerm(ctx, term)
-}
-
-func (h basicHost) FeatureLevel() uint32 {
-	if leveled, ok := h.Host.(interface{ FeatureLevel() uint32 }); ok {
-		return leveled.FeatureLevel()
-	}
-	return 0
 }
 
 // ErrFrozen: leases do not expire while keys are read-only.

@@ -8,14 +8,14 @@ import (
 // majority confirms this member's term for pins. One confirmation serves all renewals that arrived before it was
 // requested, so a paused disk causes few messages however many renewals wait.
 type majority struct {
-	host FullHost
+	host Host
 
 	turn    chan struct{} // holds a value while a caller uses the fields below
 	term    uint64        // of the last confirmation
 	askedAt time.Time     // when that was requested
 }
 
-func newMajority(host FullHost) *majority {
+func newMajority(host Host) *majority {
 	return &majority{host: host, turn: make(chan struct{}, 1)}
 }
 

@@ -32,7 +32,7 @@ type modelEntry struct {
 	done  chan struct{}
 }
 
-// A modelMember is the FullHost of one lessor.
+// A modelMember is the Host of one lessor.
 type modelMember struct {
 	*modelCluster
 	lessor  *Lessor

@@ -2,8 +2,6 @@
 // learners, peer URLs), sends it to the leader, and waits until this member knows the new membership. On the
 // leader, a [Reconciler] makes the changes that package autopilot decides.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // The membership is Raft's configuration. Peer URLs travel in each server's Raft address, and the member
 // table is derived from it. A change names the configuration index that it was based on, so it can be retried
 // safely. Add returns immediately, as in etcd, but the new member votes only once it has caught up, so a

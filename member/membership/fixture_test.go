@@ -87,6 +87,6 @@ func (h *fakeHost) publish(id uint64, name string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.machine.Command(h.index, 1, entry)
+	h.machine.Command(h.index, 1, 0, entry)
 	h.machine.Publish()
 }

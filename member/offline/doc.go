@@ -3,8 +3,6 @@
 // member that survived its cluster (recover), or from those of a stopped etcd (takeover). A Replay applies
 // log entries from a backup to a copy of a snapshot.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // A restored state starts at feature level 1, because its members may be older than the ones that saved it.
 // It starts higher only if its format needs that: at 4 or 5 with compressed values, and at 5 with checksums.
 //

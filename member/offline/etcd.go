@@ -12,9 +12,6 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// ErrEtcdBehind: etcd's log holds requests that are not in its state file.
-var ErrEtcdBehind = errors.New("etcd's WAL contains writes that are not in its database file")
-
 // Etcd is a stopped member of etcd, read from its files. While it is open, etcd cannot start
 // with them.
 type Etcd struct {
@@ -26,22 +23,9 @@ type Etcd struct {
 	table          map[uint64]fsm.Member // the membership while the log is replayed
 }
 
-// OpenEtcd reads the state file and the log of a member of etcd. Errors: ErrEtcdBehind,
-// fsm.ErrInUse, fsm.ErrNotSnapshot, etcdwal.ErrDamaged.
-func OpenEtcd(state, log string) (*Etcd, error) {
-	e, err := ReadEtcd(state, log)
-	if err != nil {
-		return nil, err
-	}
-	p := e.Position
-	if len(p.Pending) > 0 || max(p.LastWrite, p.Change) > p.Index {
-		return nil, errors.Join(fmt.Errorf("%w, which is at entry %d", ErrEtcdBehind, p.Index), e.Close())
-	}
-	return e, nil
-}
-
-// ReadEtcd is OpenEtcd for a caller that compares the Position with those of the other members. It does not
-// return ErrEtcdBehind.
+// ReadEtcd reads the state file and the log of a member of etcd. The state file may lack writes of the log, so the
+// caller compares the Position with those of the other members. Errors: fsm.ErrInUse, fsm.ErrNotSnapshot,
+// etcdwal.ErrDamaged.
 func ReadEtcd(state, log string) (*Etcd, error) {
 	file, err := fsm.OpenEtcdFile(state)
 	if err != nil {
@@ -53,9 +37,6 @@ func ReadEtcd(state, log string) (*Etcd, error) {
 	}
 	return e, nil
 }
-
-// Index returns the position of the state in etcd's log.
-func (e *Etcd) Index() uint64 { return e.file.Index }
 
 // Close closes the files, so that etcd can start again.
 func (e *Etcd) Close() error { return e.file.Close() }

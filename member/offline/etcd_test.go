@@ -50,13 +50,13 @@ func TestEtcd_replaysMembershipChanges(t *testing.T) {
 }
 
 // The samples are from real members. Their database files do not have the membership that etcd itself uses.
-func TestOpenEtcd_membership(t *testing.T) {
+func TestReadEtcd_membership(t *testing.T) {
 	for name, voters := range map[string]int{"3.4-restored": 1, "3.5-promoted": 2, "3.7-refused": 1} {
 		dir := t.TempDir()
 		if out, err := exec.Command("tar", "-xzf", filepath.Join("testdata", "etcd-"+name+".tar.gz"), "-C", dir).CombinedOutput(); err != nil {
 			t.Fatal(err, string(out))
 		}
-		e, err := OpenEtcd(filepath.Join(dir, "snap", "db"), filepath.Join(dir, "wal"))
+		e, err := ReadEtcd(filepath.Join(dir, "snap", "db"), filepath.Join(dir, "wal"))
 		testkit.Must(t, err)
 		testkit.Must(t, e.Close())
 		if len(e.Members) != voters || slices.ContainsFunc(e.Members, func(m fsm.Member) bool { return m.Learner || m.Name == "" || m.ClientURLs == nil || m.ID == 0 }) {

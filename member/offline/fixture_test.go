@@ -104,7 +104,7 @@ func (f files) write(t *testing.T, applied, logged []string, committed uint64) f
 	m.Configure(index, 1, members(1, 2, 3))
 	for _, key := range applied {
 		index++
-		m.Command(index, 1, putEntry(t, index, key))
+		m.Command(index, 1, 0, putEntry(t, index, key))
 	}
 	m.Publish()
 	testkit.Must(t, m.Close())

@@ -151,7 +151,7 @@ func newJobFixture(t *testing.T, shape dataShape) jobFixture {
 
 	apply := func(entry []byte, err error) {
 		testkit.Must(t, err)
-		m.Command(m.Applied()+1, 1, entry)
+		m.Command(m.Applied()+1, 1, 0, entry)
 		m.Publish()
 		m.Hub().Route()
 		testkit.Must(t, m.CommitDue())

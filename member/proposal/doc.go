@@ -2,8 +2,6 @@
 // each batch to the leader, which proposes it as one entry. A request's response is the result of applying it
 // on this member.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // A batch belongs to one term. Its entry names the term that it was proposed for, and every member skips the
 // entry if it ends up in another. So once a later term has begun without the batch, it can safely be proposed
 // again, and the client sees a slow response instead of an unknown outcome. Within a term, the leader

@@ -2,6 +2,7 @@ package proposal
 
 import (
 	"context"
+	"time"
 
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/shares"
@@ -23,6 +24,8 @@ type Host interface {
 	DiskRoom() (left int64, behind bool)
 	// Caller identifies the client of a request. It does not block.
 	Caller(ctx context.Context) shares.Caller
+	// RoundTrip returns the ping time to the other members. Zero means unknown.
+	RoundTrip() time.Duration
 	// Forward sends a message to Proposer.AnswerForward of the leader.
 	Forward(ctx context.Context, leader uint64, message []byte) ([]byte, error)
 }

@@ -3,7 +3,6 @@ package proposal
 import (
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/extension"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
@@ -53,16 +52,18 @@ func (h *linger) deadline(batchesInFlight int) time.Time {
 	return h.clientsDueAt
 }
 
-// checkDistance reads the round trip time once a second, if the host reports one.
+// checkDistance reads the round trip time once a second.
 func (h *linger) checkDistance(host Host, now time.Time) {
-	if pings, ok := host.(extension.RoundTripHost); ok && now.Sub(h.rttCheckedAt) >= time.Second {
-		trip := pings.RoundTrip()
-		if 0 < trip && trip < distantRTT {
-			h.lowRTTAt = now
-		}
-		h.rttCheckedAt = now
-		h.distant = trip > 0 && now.Sub(h.lowRTTAt) > distantAfter
+	if now.Sub(h.rttCheckedAt) < time.Second {
+		return
 	}
+
+	trip := host.RoundTrip()
+	if 0 < trip && trip < distantRTT {
+		h.lowRTTAt = now
+	}
+	h.rttCheckedAt = now
+	h.distant = trip > 0 && now.Sub(h.lowRTTAt) > distantAfter
 }
 
 func (h *linger) recordSent(requests int, now time.Time) {

@@ -38,6 +38,7 @@ type testHost struct{}
 func (testHost) CheckLevel(fsm.Kind) error                            { return nil }
 func (testHost) CompleteResponse(context.Context, *kv.Deferred) error { return nil }
 func (testHost) TimeoutError() error                                  { return ErrTimeout }
+func (testHost) RoundTrip() time.Duration                             { return 0 }
 func (testHost) DiskRoom() (int64, bool)                              { return 1 << 30, false }
 func (testHost) Forward(context.Context, uint64, []byte) ([]byte, error) {
 	return nil, errors.New("alone")

@@ -41,7 +41,7 @@ func stateAfter(t *testing.T, requests ...any) *fsm.View {
 	}
 
 	machine.Configure(1, 1, &conclavepb.Configuration{})
-	machine.Command(2, 1, entry)
+	machine.Command(2, 1, 0, entry)
 	machine.Publish()
 	return machine.View()
 }

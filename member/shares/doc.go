@@ -2,8 +2,6 @@
 // space, for CPU or for response memory), each caller gets an equal share, and a full queue drops the newest
 // request of the heaviest one. While nothing waits, a request is not queued at all.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // Queue and Semaphore implement fair queuing by caller and key prefix. A Reserve keeps capacity for light
 // users. A Limiter enforces the rate limits of the cluster, and a Usage counts requests by caller and prefix.
 //

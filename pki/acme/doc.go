@@ -1,8 +1,6 @@
 // Package acme gets the certificate of a client port from an ACME server (RFC 8555),
 // such as step-ca, Vault or Let's Encrypt, and renews it.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // It must not know the cluster, nor where the certificate is used.
 //
 // Goroutines: Run uses that of its caller. During an order, it also runs a server for the ACME challenges.

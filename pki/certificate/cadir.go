@@ -33,14 +33,6 @@ type CADir struct {
 	Passphrases Passphrases
 }
 
-// InitCADir is CADir.Init for a directory without passphrases.
-func InitCADir(dir, cn string, lifetime time.Duration, now time.Time) (*Authority, error) {
-	return CADir{Path: dir}.Init(cn, lifetime, now)
-}
-
-// OpenCADir is CADir.Open for a directory without passphrases.
-func OpenCADir(dir string) (*Authority, error) { return CADir{Path: dir}.Open() }
-
 // Init creates a self-signed CA: ca.pem, and ca-key.pem with mode 0600. It never replaces an
 // existing CA, or a part of one: then the error wraps fs.ErrExist.
 func (d CADir) Init(cn string, lifetime time.Duration, now time.Time) (*Authority, error) {

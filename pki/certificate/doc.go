@@ -1,7 +1,5 @@
 // Package certificate signs, reads, stores and describes certificates.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 //   - Authority is one CA. The CA, and never the CSR, decides the names, dates and uses of a certificate.
 //   - Request says what to issue. Profile is a certificate's purpose, and Name its holder.
 //   - CADir is a directory with the operator's own CA. Output names the files of one certificate.

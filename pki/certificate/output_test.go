@@ -16,7 +16,7 @@ import (
 
 func TestCADir_roundTrip(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "ca")
-	created, err := certificate.InitCADir(dir, "my CA", certificate.CALifetime, pkitest.Start)
+	created, err := certificate.CADir{Path: dir}.Init("my CA", certificate.CALifetime, pkitest.Start)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,7 +24,7 @@ func TestCADir_roundTrip(t *testing.T) {
 		t.Fatal(info, err)
 	}
 
-	got, err := certificate.OpenCADir(dir)
+	got, err := certificate.CADir{Path: dir}.Open()
 	if err != nil || !got.Certificate().Equal(created.Certificate()) {
 		t.Fatal(err)
 	}
@@ -35,12 +35,12 @@ func TestCADir_roundTrip(t *testing.T) {
 		t.Fatalf("a standalone CA issued a certificate with the URIs %v", cert.URIs)
 	}
 
-	_, err = certificate.InitCADir(dir, "again", certificate.CALifetime, pkitest.Start)
+	_, err = certificate.CADir{Path: dir}.Init("again", certificate.CALifetime, pkitest.Start)
 	pkitest.WantError(t, err, fs.ErrExist, "--dir "+dir)
-	_, err = certificate.InitCADir(t.TempDir(), "", certificate.CALifetime, pkitest.Start)
+	_, err = certificate.CADir{Path: t.TempDir()}.Init("", certificate.CALifetime, pkitest.Start)
 	pkitest.WantError(t, err, nil, "--cn")
 	for _, lifetime := range []time.Duration{0, -time.Hour, 100 * time.Millisecond} {
-		_, err = certificate.InitCADir(t.TempDir(), "x", lifetime, pkitest.Start)
+		_, err = certificate.CADir{Path: t.TempDir()}.Init("x", lifetime, pkitest.Start)
 		pkitest.WantError(t, err, nil, "--lifetime "+lifetime.String())
 	}
 }
@@ -53,7 +53,7 @@ func TestCADir_unfinished(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	_, err := certificate.InitCADir(dir, "x", certificate.CALifetime, pkitest.Start)
+	_, err := certificate.CADir{Path: dir}.Init("x", certificate.CALifetime, pkitest.Start)
 	pkitest.WantError(t, err, fs.ErrExist, "--dir "+dir, key, "unfinished", "remove that file")
 	if got, _ := os.ReadFile(key); string(got) != "key" {
 		t.Fatalf("the key became %q", got)
@@ -62,17 +62,17 @@ func TestCADir_unfinished(t *testing.T) {
 	if err := os.Remove(key); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := certificate.InitCADir(dir, "x", certificate.CALifetime, pkitest.Start); err != nil {
+	if _, err := (certificate.CADir{Path: dir}).Init("x", certificate.CALifetime, pkitest.Start); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func TestOpenCADir_refusals(t *testing.T) {
 	dir := t.TempDir()
-	_, err := certificate.OpenCADir(dir)
+	_, err := certificate.CADir{Path: dir}.Open()
 	pkitest.WantError(t, err, nil, "--ca-dir "+dir, "conclave cert ca init --dir "+dir)
 
-	if _, err := certificate.InitCADir(dir, "x", certificate.CALifetime, pkitest.Start); err != nil {
+	if _, err := (certificate.CADir{Path: dir}).Init("x", certificate.CALifetime, pkitest.Start); err != nil {
 		t.Fatal(err)
 	}
 
@@ -86,7 +86,7 @@ func TestOpenCADir_refusals(t *testing.T) {
 		if err := os.WriteFile(path, []byte("garbage"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err = certificate.OpenCADir(dir)
+		_, err = certificate.CADir{Path: dir}.Open()
 		pkitest.WantError(t, err, nil, "--ca-dir "+dir, name)
 		if err := os.WriteFile(path, good, 0o600); err != nil {
 			t.Fatal(err)
@@ -101,13 +101,13 @@ func TestOpenCADir_refusals(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	_, err = certificate.OpenCADir(dir)
+	_, err = certificate.CADir{Path: dir}.Open()
 	pkitest.WantError(t, err, nil, "does not belong")
 }
 
 func TestOpenCADir_permissions(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := certificate.InitCADir(dir, "x", certificate.CALifetime, pkitest.Start); err != nil {
+	if _, err := (certificate.CADir{Path: dir}).Init("x", certificate.CALifetime, pkitest.Start); err != nil {
 		t.Fatal(err)
 	}
 
@@ -119,7 +119,7 @@ func TestOpenCADir_permissions(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		_, err := certificate.OpenCADir(dir)
+		_, err := certificate.CADir{Path: dir}.Open()
 		if ok && err != nil {
 			t.Errorf("mode %04o: %v", mode, err)
 		}
@@ -202,7 +202,7 @@ func TestOutputPaths_names(t *testing.T) {
 
 func TestOutput_keepsTheCA(t *testing.T) {
 	dir := t.TempDir()
-	ca, err := certificate.InitCADir(dir, "x", certificate.CALifetime, pkitest.Start)
+	ca, err := certificate.CADir{Path: dir}.Init("x", certificate.CALifetime, pkitest.Start)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -210,7 +210,7 @@ func TestOutput_keepsTheCA(t *testing.T) {
 		if err := certificate.OutputPaths(dir, name).Write([]byte("cert"), []byte("key"), certificate.EncodeCertificates(ca.Certificate()), true); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := certificate.OpenCADir(dir); err != nil {
+		if _, err := (certificate.CADir{Path: dir}).Open(); err != nil {
 			t.Fatalf("a certificate of %q has damaged the CA: %v", name, err)
 		}
 	}

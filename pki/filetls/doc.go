@@ -1,8 +1,6 @@
 // Package filetls has the TLS settings of certificates that the operator supplies: in files, by
 // --auto-tls, or from a Source.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 //   - TLS are the settings of a member's two ports. It implements pki.Settings.
 //   - ClientFiles are the TLS flags of client commands.
 //

@@ -2,8 +2,6 @@
 // keys, the certificates of members, the inventory of issued certificates, revocations,
 // join tokens and login rules.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // It works as the other replicated stores do. Open loads it from its buckets. Apply executes one
 // committed command, on a copy of what the command changes. Freeze ends the batch, and returns an
 // immutable View for readers and the Changes for the state file.

@@ -1,7 +1,5 @@
 // Package vault encrypts (seals) and decrypts (opens) the private keys of a cluster's CAs.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 //   - Secret is the cluster secret file: the trust domain, the admission CA and the seal key.
 //   - HostKey is the key of one host, and RecoveryKey one that the operator keeps offline.
 //   - Any key of a Keychain opens the vault, which the cluster replicates.

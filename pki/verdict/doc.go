@@ -1,8 +1,6 @@
 // Package verdict verifies one certificate for `conclave cert verify`: whether it is valid, for what
 // purpose, until when, and how to fix it if it is not.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // Verify uses only its Evidence: the cluster's response, or files with CAs and revocation lists. The
 // package must not query a cluster or read files, so that the same evidence always gives the same
 // result.

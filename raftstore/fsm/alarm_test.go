@@ -22,7 +22,7 @@ func (a *resultSink) Deliver(_, _ uint64, rs []Result) { a.got = append(a.got[:0
 func (a *resultSink) apply(t *testing.T, m *Machine, parts ...any) []Result {
 	t.Helper()
 	m.SetSink(a)
-	m.Command(m.Applied()+1, 2, entryOf(t, 2, 9, parts...))
+	m.Command(m.Applied()+1, 2, 0, entryOf(t, 2, 9, parts...))
 	m.Publish()
 	return slices.Clone(a.got)
 }

@@ -122,7 +122,7 @@ func TestAnchors_outsideTheKeys(t *testing.T) {
 	for i := range hashes {
 		m := openMachine(t, filepath.Join(dir, fmt.Sprint(i)))
 		m.Configure(1, 1, members(1))
-		m.Command(2, 1, entryOf(t, 1, 1, KindPut, &pb.PutRequest{Key: []byte("k"), Value: []byte("v")}))
+		m.Command(2, 1, 0, entryOf(t, 1, 1, KindPut, &pb.PutRequest{Key: []byte("k"), Value: []byte("v")}))
 		m.Publish()
 		if i == 1 {
 			if err := anchor(m, 3, anchorOf(1, 1)); err != nil {

@@ -23,12 +23,9 @@ func (m *Machine) Configure(index, term uint64, conf *conclavepb.Configuration) 
 	m.changed.members = m.members
 }
 
-// Command is CommandAt for an entry without a time.
-func (m *Machine) Command(index, term uint64, data []byte) { m.CommandAt(index, term, 0, data) }
-
-// CommandAt applies one committed entry, which the leader appended at a time in nanoseconds since 1970. The
+// Command applies one committed entry, which the leader appended at a time in nanoseconds since 1970. The
 // caller must not change data afterwards, because the Machine may keep parts of it.
-func (m *Machine) CommandAt(index, term uint64, appended int64, data []byte) {
+func (m *Machine) Command(index, term uint64, appended int64, data []byte) {
 	m.endLargeBatch()
 	m.beginApply()
 	if m.Halted() != nil {

@@ -51,7 +51,7 @@ func (b *authFixture) applyAs(origin Origin, kind Kind, msg proto.Message) Resul
 		b.t.Fatal(err)
 	}
 	b.r.wants[b.next] = true
-	b.m.Command(b.next, 2, data)
+	b.m.Command(b.next, 2, 0, data)
 	b.m.Publish()
 	return b.r.delivered[b.next][0]
 }
@@ -174,7 +174,7 @@ func TestAuthorize_atApply(t *testing.T) {
 
 	b.next++
 	b.r.wants[900] = true
-	b.m.Command(b.next, 2, data)
+	b.m.Command(b.next, 2, 0, data)
 	b.m.Publish()
 	if got := b.r.delivered[900]; got[0].Err != nil || !errors.Is(got[1].Err, auth.ErrOldRevision) {
 		t.Errorf("%+v", got)
@@ -225,7 +225,7 @@ func TestAuthorize_withoutWaitingClient(t *testing.T) {
 			t.Fatal(err)
 		}
 		before := b.m.View().KV.Rev()
-		b.m.Command(b.next, 2, data)
+		b.m.Command(b.next, 2, 0, data)
 		b.m.Publish()
 		if got := b.m.View().KV.Rev() - before; got != want {
 			t.Errorf("alice's put of %s added %d revisions, want %d", key, got, want)
@@ -319,7 +319,7 @@ func TestAuth_batchesAndCrashesDoNotMatter(t *testing.T) {
 				if i == 0 {
 					m.Configure(1, 1, members(1))
 				} else {
-					m.Command(uint64(i+1), 2, entries[i-1])
+					m.Command(uint64(i+1), 2, 0, entries[i-1])
 				}
 				if publish() || i == n {
 					m.Publish()

@@ -19,8 +19,8 @@ func overwriteLargeValues(t *testing.T, m *Machine, from, to uint64) (longest ti
 	t.Helper()
 	value := bytes.Repeat([]byte("v"), 64<<10)
 	for index := from; index <= to; index++ {
-		m.Command(index, 2, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: []byte{byte(index % 8)}, Value: value}))
-		m.Command(index, 2, entryOf(t, 2, index, KindCompact, &pb.CompactionRequest{Revision: m.View().KV.Rev()}))
+		m.Command(index, 2, 0, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: []byte{byte(index % 8)}, Value: value}))
+		m.Command(index, 2, 0, entryOf(t, 2, index, KindCompact, &pb.CompactionRequest{Revision: m.View().KV.Rev()}))
 		m.Publish()
 		m.Prune()
 		start := time.Now()
@@ -140,7 +140,7 @@ func TestBackup_endsForMapping(t *testing.T) {
 		defer close(done)
 		overwriteLargeValues(t, m, 2, 100) // 6 MiB at once in use, beyond the mapping of 2 MiB
 		for index := uint64(101); index < 200; index++ {
-			m.Command(index, 2, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: []byte{byte(index)}, Value: make([]byte, 64<<10)}))
+			m.Command(index, 2, 0, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: []byte{byte(index)}, Value: make([]byte, 64<<10)}))
 			m.Publish()
 			if err := m.Commit(); err != nil {
 				t.Error(err)
@@ -219,7 +219,7 @@ func TestMachine_hashOfAllBuckets(t *testing.T) {
 		m.Publish()
 		for i := range 2500 {
 			index := uint64(i + 2)
-			m.Command(index, 2, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: []byte("k"), Value: []byte{byte(i)}}))
+			m.Command(index, 2, 0, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: []byte("k"), Value: []byte{byte(i)}}))
 			m.Publish()
 			if i%step == 0 && i < 100 {
 				commit(t, m)
@@ -233,14 +233,14 @@ func TestMachine_hashOfAllBuckets(t *testing.T) {
 		}
 		sums = append(sums, sum)
 
-		m.Command(2502, uint64(2+step), AppendHeader(nil, uint64(2+step), 1))
+		m.Command(2502, uint64(2+step), 0, AppendHeader(nil, uint64(2+step), 1))
 		m.Publish()
 		commit(t, m)
 		if later, err := m.Hash(); err != nil || later != sum {
 			t.Errorf("an entry that changes nothing: %x, was %x, %v", later, sum, err)
 		}
 
-		m.Command(2503, 2, entryOf(t, 2, 1, KindPut, &pb.PutRequest{Key: []byte("k")}))
+		m.Command(2503, 2, 0, entryOf(t, 2, 1, KindPut, &pb.PutRequest{Key: []byte("k")}))
 		m.Publish()
 		commit(t, m)
 		if later, err := m.Hash(); err != nil || later == sum {

@@ -47,7 +47,7 @@ func benchFile(b *testing.B) string {
 				b.Fatal(err)
 			}
 		}
-		m.Command(uint64(i+2), 2, data)
+		m.Command(uint64(i+2), 2, 0, data)
 		if i%10_000 == 0 {
 			m.Publish()
 			if err := m.Commit(); err != nil {

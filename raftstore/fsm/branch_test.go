@@ -15,7 +15,7 @@ func TestBranch_firstRequestCounts(t *testing.T) {
 	index := uint64(1)
 	apply := func(requests ...any) {
 		index++
-		m.Command(index, 1, entryOf(t, 1, index, requests...))
+		m.Command(index, 1, 0, entryOf(t, 1, index, requests...))
 		m.Publish()
 	}
 

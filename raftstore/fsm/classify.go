@@ -1,14 +1,10 @@
 package fsm
 
-import "github.com/conclave-kv/conclave/internal/base/extension"
-
 // Quiet reports whether a command has only housekeeping requests, which a cluster also commits
 // while nobody changes anything.
 func Quiet(command []byte) bool {
 	return hasOnly(command, func(kind *kindRow) bool { return kind.quiet })
 }
-
-var _ extension.RevokingMachine = (*Machine)(nil)
 
 // MayRevoke reports whether applying a command may revoke a certificate. It does not depend on the state, and is
 // safe for concurrent use.

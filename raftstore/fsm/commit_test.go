@@ -14,7 +14,7 @@ func TestMachine_failedCommitLeavesNoGap(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	m := openMachine(t, path)
 	put := func(m *Machine, index uint64, size int) {
-		m.Command(index, 2, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", index), Value: make([]byte, size)}))
+		m.Command(index, 2, 0, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: fmt.Appendf(nil, "k%d", index), Value: make([]byte, size)}))
 		m.Publish()
 	}
 

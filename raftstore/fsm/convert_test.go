@@ -36,7 +36,7 @@ func openAtChecksumLevel(t *testing.T, compress bool) *Machine {
 }
 
 func applyNext(m *Machine, entry []byte) {
-	m.Command(m.at.index+1, 2, entry)
+	m.Command(m.at.index+1, 2, 0, entry)
 	m.Publish()
 }
 
@@ -81,7 +81,7 @@ func TestConvert_randomHistories(t *testing.T) {
 
 		applyToBoth := func(entry []byte) {
 			applyNext(m, entry)
-			peer.Command(peer.at.index+1, 2, entry) // in larger batches
+			peer.Command(peer.at.index+1, 2, 0, entry) // in larger batches
 		}
 		applySome := func(n int) {
 			for ; n > 0 && len(entries) > 0; n, entries = n-1, entries[1:] {

@@ -15,7 +15,7 @@ func TestMembers_copies(t *testing.T) {
 	index := uint64(1)
 	apply := func(parts ...any) {
 		index++
-		m.Command(index, 1, entryOf(t, 1, index, parts...))
+		m.Command(index, 1, 0, entryOf(t, 1, index, parts...))
 	}
 	reject := func(member uint64, copied, original string) {
 		apply(KindCopy, &conclavepb.CopyRejection{Member: member, Copy: copied, Original: original})

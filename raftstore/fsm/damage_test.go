@@ -42,7 +42,7 @@ func fileWithAllPageKinds(t *testing.T) (path string) {
 	index := uint64(1)
 	apply := func(parts ...any) {
 		index++
-		m.Command(index, 2, entryOf(t, 2, index, parts...))
+		m.Command(index, 2, 0, entryOf(t, 2, index, parts...))
 	}
 
 	generation, err := ledger.Create(&conclavepb.Generation{
@@ -52,7 +52,7 @@ func fileWithAllPageKinds(t *testing.T) (path string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.Command(index+1, 2, AppendRaw(AppendHeader(nil, 2, 1), KindLedger, Origin{}, generation))
+	m.Command(index+1, 2, 0, AppendRaw(AppendHeader(nil, 2, 1), KindLedger, Origin{}, generation))
 	index++
 	apply(KindAttributes, &conclavepb.Attributes{Member: 2, Name: "two", ClientUrls: []string{"http://two:2379"}},
 		KindClusterVersion, &conclavepb.ClusterVersion{Version: "3.7.0"})
@@ -200,7 +200,7 @@ func TestOpen_damage(t *testing.T) {
 
 		m.file.Load().db.Load().NoSync = true
 		// A state file that opens also accepts writes.
-		m.Command(m.Applied()+1, 9, entryOf(t, 9, 1, KindPut, &pb.PutRequest{Key: []byte("next")}))
+		m.Command(m.Applied()+1, 9, 0, entryOf(t, 9, 1, KindPut, &pb.PutRequest{Key: []byte("next")}))
 		m.Publish()
 		if err := m.Commit(); err != nil {
 			t.Errorf("%s: %v", name, err)

@@ -65,7 +65,7 @@ func assertConsistent(t *testing.T, m *Machine) {
 func compact(t *testing.T, m *Machine) {
 	t.Helper()
 	i := m.Applied() + 1
-	m.Command(i, 2, entryOf(t, 2, i, KindCompact, &pb.CompactionRequest{Revision: m.View().KV.Rev()}))
+	m.Command(i, 2, 0, entryOf(t, 2, i, KindCompact, &pb.CompactionRequest{Revision: m.View().KV.Rev()}))
 	m.Publish()
 	for m.Prune() {
 		continue
@@ -159,7 +159,7 @@ func TestDefragment_randomHistories(t *testing.T) {
 					if next == 0 {
 						m.Configure(1, 1, members(3, 1, 2))
 					} else {
-						m.Command(uint64(next+1), 2, entries[next-1])
+						m.Command(uint64(next+1), 2, 0, entries[next-1])
 					}
 					m.Publish()
 				}
@@ -344,7 +344,7 @@ func TestDefragment_concurrentOperations(t *testing.T) {
 		"write": func() error {
 			time.Sleep(time.Duration(pause.Load()))
 			if i := m.Applied() + 1; i%50 == 0 {
-				m.Command(i, 2, entryOf(t, 2, i, KindCompact, &pb.CompactionRequest{Revision: m.View().KV.Rev() - 20}))
+				m.Command(i, 2, 0, entryOf(t, 2, i, KindCompact, &pb.CompactionRequest{Revision: m.View().KV.Rev() - 20}))
 				m.Publish()
 			} else {
 				putLargeValues(t, m, "k", i, i)

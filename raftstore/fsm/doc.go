@@ -2,8 +2,6 @@
 // requests to the stores (keys, users, certificate ledger, membership), and publishes one
 // immutable View of all of them together. kinds.go lists the kinds of requests, and apply.go dispatches them.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // Applying does not wait for the disk. Each publication puts a change set into a queue. The
 // committer in package member calls Commit, which writes the queue to the state file, together with
 // the position in the log. fsm opens and owns that file. Its layout is etcd's (buckets key, meta,

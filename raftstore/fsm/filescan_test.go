@@ -30,14 +30,14 @@ func copySource(t *testing.T, checksummed, compress bool) (*Machine, string) {
 	t.Cleanup(func() { _ = m.Close() })
 	m.Configure(1, 1, members(1, 2, 3))
 	for i := uint64(2); i <= 1200; i++ {
-		m.Command(i, 2, entryOf(t, 2, i, KindPut, &pb.PutRequest{Key: []byte{'k', byte('a' + i%26)}, Value: bytes.Repeat(object(i), 2)[:300]}))
+		m.Command(i, 2, 0, entryOf(t, 2, i, KindPut, &pb.PutRequest{Key: []byte{'k', byte('a' + i%26)}, Value: bytes.Repeat(object(i), 2)[:300]}))
 		if compress && i%300 == 0 { // so that later values use a dictionary
 			m.Publish()
 			commit(t, m)
 		}
 	}
 
-	m.Command(1201, 2, entryOf(t, 2, 1201, KindLeaseGrant, &pb.LeaseGrantRequest{ID: 7, TTL: 70}))
+	m.Command(1201, 2, 0, entryOf(t, 2, 1201, KindLeaseGrant, &pb.LeaseGrantRequest{ID: 7, TTL: 70}))
 	m.Publish()
 	commit(t, m)
 	return m, path

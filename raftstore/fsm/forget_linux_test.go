@@ -46,7 +46,7 @@ func TestOpen_unmapsPages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.Command(uint64(i+2), 2, data)
+		m.Command(uint64(i+2), 2, 0, data)
 	}
 	m.Publish()
 	if err := m.Close(); err != nil {
@@ -81,7 +81,7 @@ func TestMachine_unmapsPages(t *testing.T) {
 	write := func(bytes int) {
 		for range bytes / value {
 			index++
-			m.Command(index, 2, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: fmt.Append(nil, index), Value: make([]byte, value)}))
+			m.Command(index, 2, 0, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: fmt.Append(nil, index), Value: make([]byte, value)}))
 		}
 		m.Publish()
 		commit(t, m)

@@ -52,7 +52,7 @@ func TestOpen_freelist(t *testing.T) {
 	must(t, err)
 	for range 3 {
 		at, term := m.Synced().Position()
-		m.Command(at+1, term, entryOf(t, term, at+1, KindPut, put("more", strings.Repeat("x", 50_000))))
+		m.Command(at+1, term, 0, entryOf(t, term, at+1, KindPut, put("more", strings.Repeat("x", 50_000))))
 		m.Publish()
 		commit(t, m)
 		checkFreelist(t, m.file.Load().db.Load())

@@ -24,7 +24,7 @@ func withDamagedValue(t *testing.T) string {
 
 	m := openMachine(t, path)
 	m.Configure(1, 1, members(1))
-	m.Command(2, 2, entryOf(t, 2, 1, KindPut, &pb.PutRequest{Key: []byte("a"), Value: value}))
+	m.Command(2, 2, 0, entryOf(t, 2, 1, KindPut, &pb.PutRequest{Key: []byte("a"), Value: value}))
 	m.Publish()
 	err := m.Close()
 
@@ -42,11 +42,11 @@ func applyUpToCompare(t *testing.T, m *Machine) {
 	put := func(key string) *pb.PutRequest { return &pb.PutRequest{Key: []byte(key), Value: []byte("v")} }
 	compare := &pb.TxnRequest{Compare: []*pb.Compare{{Key: []byte("a"), Target: pb.Compare_VALUE, TargetUnion: &pb.Compare_Value{Value: []byte("x")}}}}
 	if m.Applied() < 3 {
-		m.Command(3, 2, entryOf(t, 2, 2, KindPut, put("b")))
+		m.Command(3, 2, 0, entryOf(t, 2, 2, KindPut, put("b")))
 		m.Publish()
 	}
-	m.Command(4, 2, entryOf(t, 2, 3, KindPut, put("c")))
-	m.Command(5, 2, entryOf(t, 2, 4, KindPut, put("d"), KindTxn, compare, KindPut, put("e")))
+	m.Command(4, 2, 0, entryOf(t, 2, 3, KindPut, put("c")))
+	m.Command(5, 2, 0, entryOf(t, 2, 4, KindPut, put("d"), KindTxn, compare, KindPut, put("e")))
 	m.Configure(6, 2, members(1, 2))
 	m.Publish()
 }
@@ -66,7 +66,7 @@ func TestHalt_publishesNothingOfTheBatch(t *testing.T) {
 		t.Fatalf("halted with %v, reported %v", m.Halted(), reported)
 	}
 
-	m.Command(7, 2, entryOf(t, 2, 5, KindPut, &pb.PutRequest{Key: []byte("f")}))
+	m.Command(7, 2, 0, entryOf(t, 2, 5, KindPut, &pb.PutRequest{Key: []byte("f")}))
 	m.Publish()
 	if _, err := m.Snapshot(); err == nil || m.Prune() || m.AwaitBatch() != 3 || m.View().KV.Rev() != 3 {
 		t.Errorf("at index %d and revision %d; snapshot: %v", m.Applied(), m.View().KV.Rev(), err)

@@ -57,7 +57,7 @@ func restrictUsers(tx, laterTx *bbolt.Tx, forked bool) (changes []string, err er
 		changes = append(changes, "users or roles were changed after an earlier restore, so all access that the newest cluster lacks counts as removed")
 	}
 	_, records := users.Freeze()
-	return changes, records.Write(tx)
+	return changes, records.Write(tx, records)
 }
 
 // replaceLedger returns how many revocations it has added.

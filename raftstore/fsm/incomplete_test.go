@@ -21,7 +21,7 @@ func TestMakeBackup_lostValue(t *testing.T) {
 	record, err := m.ReadValue(id, []byte("ke"))
 	must(t, err)
 
-	m.Command(1202, 2, entryOf(t, 2, 1202, KindLost, &conclavepb.ValueRevisions{Revisions: []*conclavepb.ValueRevision{{Id: id, Head: record}}}))
+	m.Command(1202, 2, 0, entryOf(t, 2, 1202, KindLost, &conclavepb.ValueRevisions{Revisions: []*conclavepb.ValueRevision{{Id: id, Head: record}}}))
 	m.Publish()
 	commit(t, m)
 
@@ -73,7 +73,7 @@ func TestImport_compactedLoss(t *testing.T) {
 	id := revisionKey(1100, 0)
 	record, err := m.ReadValue(id, []byte("ki"))
 	must(t, err)
-	m.Command(1202, 2, entryOf(t, 2, 1202, KindLost, &conclavepb.ValueRevisions{Revisions: []*conclavepb.ValueRevision{{Id: id, Head: record}}}))
+	m.Command(1202, 2, 0, entryOf(t, 2, 1202, KindLost, &conclavepb.ValueRevisions{Revisions: []*conclavepb.ValueRevision{{Id: id, Head: record}}}))
 	m.Publish()
 	must(t, m.Close())
 	must(t, editSnapshot(path, func(tx *bbolt.Tx) error {

@@ -38,7 +38,7 @@ func newIndexed(t *testing.T) *indexed {
 
 func (x *indexed) apply(parts ...any) {
 	x.at++
-	x.m.Command(x.at, 2, entryOf(x.t, 2, x.at, parts...))
+	x.m.Command(x.at, 2, 0, entryOf(x.t, 2, x.at, parts...))
 	x.m.Publish()
 }
 

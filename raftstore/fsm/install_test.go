@@ -27,7 +27,7 @@ func putLargeValues(t *testing.T, m *Machine, name string, from, to uint64) {
 			m.Configure(1, 1, members(1, 2, 3))
 			continue
 		}
-		m.Command(i, 2, entryOf(t, 2, i, KindPut, &pb.PutRequest{
+		m.Command(i, 2, 0, entryOf(t, 2, i, KindPut, &pb.PutRequest{
 			Key: fmt.Appendf(nil, "%s%d", name, i%7), Value: bytes.Repeat([]byte{byte(i)}, largeValueSize),
 		}))
 	}

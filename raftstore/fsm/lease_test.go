@@ -27,7 +27,7 @@ func TestLease_deposedLeaderExpiresNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		m.Command(index, term, entry)
+		m.Command(index, term, 0, entry)
 		m.Publish()
 	}
 

@@ -40,10 +40,8 @@ func (m *Machine) CheckPages(throttle func() error) error {
 	return m.read(func(f *stateFile) error { return f.index.checkAll(throttle) })
 }
 
-// pages implements kv.PagesAhead for a stateFile.
+// pages implements kv.Pages for a stateFile.
 type pages stateFile
-
-var _ kv.PagesAhead = (*pages)(nil)
 
 func (p *pages) Check(first, last int64) error {
 	u := p.index.unread.Load()

@@ -25,7 +25,7 @@ func openScattered(t *testing.T) *Machine {
 	t.Cleanup(func() { closeMachine(t, m) })
 	m.Configure(1, 1, members(1))
 	for i := range uint64(20 * scatteredKeys) {
-		m.Command(i+2, 2, entryOf(t, 2, i, KindPut, &pb.PutRequest{Key: fmt.Appendf(nil, "/%02d/%03d", i%20, i/20), Value: make([]byte, 5000)}))
+		m.Command(i+2, 2, 0, entryOf(t, 2, i, KindPut, &pb.PutRequest{Key: fmt.Appendf(nil, "/%02d/%03d", i%20, i/20), Value: make([]byte, 5000)}))
 	}
 	m.Publish()
 	commit(t, m)

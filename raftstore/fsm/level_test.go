@@ -31,7 +31,7 @@ func raiseLevel(t *testing.T, m *Machine, published ...*conclavepb.Attributes) {
 		parts = append(parts, KindAttributes, a)
 	}
 	parts = append(parts, KindFeatureLevel, &conclavepb.FeatureLevel{Level: futureLevel})
-	m.Command(2, 1, entryOf(t, 1, 1, parts...))
+	m.Command(2, 1, 0, entryOf(t, 1, 1, parts...))
 	m.Publish()
 }
 
@@ -95,7 +95,7 @@ func TestMachine_olderStops(t *testing.T) {
 	for name, entry := range map[string]func(){
 		"a level": func() { raiseLevel(t, older, attributes(1, futureLevel), attributes(2, futureLevel)) },
 		"a kind": func() {
-			older.Command(3, 1, entryOf(t, 1, 2, KindReserved, &conclavepb.FeatureLevel{}))
+			older.Command(3, 1, 0, entryOf(t, 1, 2, KindReserved, &conclavepb.FeatureLevel{}))
 		},
 	} {
 		func() {

@@ -149,7 +149,7 @@ func TestMachine_batchesAndCrashesDoNotMatter(t *testing.T) {
 				m.Configure(1, 1, members(3, 1, 2))
 				return
 			}
-			m.Command(uint64(i+1), 2, entries[i-1])
+			m.Command(uint64(i+1), 2, 0, entries[i-1])
 		}
 
 		reference := openMachine(t, filepath.Join(t.TempDir(), "db"))
@@ -250,10 +250,10 @@ func TestMachine_delivery(t *testing.T) {
 
 	put := func(key string) *pb.PutRequest { return &pb.PutRequest{Key: []byte(key), Value: []byte("v")} }
 	m.Configure(1, 1, members(1))
-	m.Command(2, 5, entryOf(t, 5, 0, KindTermOpen, &conclavepb.TermOpen{Member: 1}))
-	m.Command(3, 5, entryOf(t, 5, 10, KindPut, put("a"), KindPut, put("b")))
-	m.Command(4, 5, entryOf(t, 5, 11, KindPut, put("c")))
-	m.Command(5, 5, entryOf(t, 4, 12, KindPut, put("late")))
+	m.Command(2, 5, 0, entryOf(t, 5, 0, KindTermOpen, &conclavepb.TermOpen{Member: 1}))
+	m.Command(3, 5, 0, entryOf(t, 5, 10, KindPut, put("a"), KindPut, put("b")))
+	m.Command(4, 5, 0, entryOf(t, 5, 11, KindPut, put("c")))
+	m.Command(5, 5, 0, entryOf(t, 4, 12, KindPut, put("late")))
 	if len(sink.views) != 0 {
 		t.Fatal("published before Publish")
 	}
@@ -296,7 +296,7 @@ func TestMachine_malformedEntryStops(t *testing.T) {
 				}
 				m.file.Load().db.Load().Close()
 			}()
-			m.Command(1, 1, data)
+			m.Command(1, 1, 0, data)
 		})
 	}
 }
@@ -307,7 +307,7 @@ func TestMembers_persist(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	m := openMachine(t, path)
 	m.Configure(1, 1, members(1, 2, 0xabc))
-	m.Command(2, 1, entryOf(t, 1, 1, KindAttributes, &conclavepb.Attributes{Member: 0xabc, Name: "c", ClientUrls: []string{"http://c:2"}},
+	m.Command(2, 1, 0, entryOf(t, 1, 1, KindAttributes, &conclavepb.Attributes{Member: 0xabc, Name: "c", ClientUrls: []string{"http://c:2"}},
 		KindClusterVersion, &conclavepb.ClusterVersion{Version: "3.7.0"}))
 	m.Configure(3, 1, members(1, 0xabc))
 	m.Publish()

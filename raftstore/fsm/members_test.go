@@ -18,7 +18,7 @@ func TestMembers_lastRemoved(t *testing.T) {
 	index := uint64(0)
 	for _, id := range []uint64{0xf, 2, 9} {
 		m.Configure(index+1, 1, members(1, id))
-		m.Command(index+2, 1, entryOf(t, 1, index+1, KindAttributes, &conclavepb.Attributes{Member: id, Name: "c"}))
+		m.Command(index+2, 1, 0, entryOf(t, 1, index+1, KindAttributes, &conclavepb.Attributes{Member: id, Name: "c"}))
 		m.Configure(index+3, 1, members(1))
 		index += 3
 	}

@@ -48,7 +48,7 @@ func TestMachine_commitsLargeBatchesBetweenEntries(t *testing.T) {
 
 	m.Configure(1, 1, members(1))
 	for index := uint64(2); index <= 11; index++ {
-		m.Command(index, 2, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: []byte("k")}))
+		m.Command(index, 2, 0, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: []byte("k")}))
 	}
 	m.Publish()
 

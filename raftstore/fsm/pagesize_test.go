@@ -21,7 +21,7 @@ func TestPageSize_waste(t *testing.T) {
 
 	m.Configure(1, 1, members(1, 2, 3))
 	for i := range uint64(records) {
-		m.Command(i+2, 2, entryOf(t, 2, i+2, KindPut, put(fmt.Sprintf("key-%05d", i), strings.Repeat("v", size))))
+		m.Command(i+2, 2, 0, entryOf(t, 2, i+2, KindPut, put(fmt.Sprintf("key-%05d", i), strings.Repeat("v", size))))
 		if i%500 == 499 {
 			m.Publish()
 			commit(t, m)

@@ -47,7 +47,7 @@ func TestMakePlain_isEtcdsForm(t *testing.T) {
 	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), true, PackedLevel)
 	putObjects(t, m, 1, 3000)
 	i := m.Applied() + 1
-	m.Command(i, 2, entryOf(t, 2, i, KindPut, &pb.PutRequest{Key: []byte("long"), Value: bytes.Repeat([]byte("long"), 300_000)},
+	m.Command(i, 2, 0, entryOf(t, 2, i, KindPut, &pb.PutRequest{Key: []byte("long"), Value: bytes.Repeat([]byte("long"), 300_000)},
 		KindPut, &pb.PutRequest{Key: bytes.Repeat([]byte("key"), 5000), Value: []byte("v")}, KindLeaseGrant, &pb.LeaseGrantRequest{ID: 7, TTL: 70}))
 	m.Publish()
 	commit(t, m)

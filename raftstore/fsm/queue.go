@@ -53,10 +53,10 @@ type changeSet struct {
 func (c *changeSet) write(tx *bbolt.Tx, values *kv.Compressor, lastAuth *auth.Changes) error {
 	var errs []error
 	if c.keys != nil {
-		errs = append(errs, c.keys.WritePacked(tx, values))
+		errs = append(errs, c.keys.Write(tx, values))
 	}
 	if c.auth != nil {
-		errs = append(errs, c.auth.WriteUpTo(tx, lastAuth))
+		errs = append(errs, c.auth.Write(tx, lastAuth))
 	}
 	if c.ledger != nil {
 		errs = append(errs, c.ledger.Write(tx))

@@ -13,7 +13,7 @@ import (
 // publishPut applies and publishes one put.
 func publishPut(t *testing.T, m *Machine, index uint64, size int) {
 	t.Helper()
-	m.Command(index, 2, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, size)}))
+	m.Command(index, 2, 0, entryOf(t, 2, index, KindPut, &pb.PutRequest{Key: []byte("k"), Value: make([]byte, size)}))
 	m.Publish()
 }
 

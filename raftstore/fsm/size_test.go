@@ -14,7 +14,7 @@ func TestMembers_size(t *testing.T) {
 	index := uint64(1)
 	apply := func(parts ...any) {
 		index++
-		m.Command(index, 1, entryOf(t, 1, index, parts...))
+		m.Command(index, 1, 0, entryOf(t, 1, index, parts...))
 	}
 	wantSize := func(when string, size int) {
 		t.Helper()
@@ -70,8 +70,8 @@ func TestMembers_resized(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "db")
 		m := openMachine(t, path)
 		m.Configure(1, 1, members(1))
-		m.Command(2, 1, entryOf(t, 1, 2, KindAttributes, attributes(1, NewestLevel), KindFeatureLevel, &conclavepb.FeatureLevel{Level: c.level}))
-		m.Command(3, 1, entryOf(t, 1, 3, KindClusterSize, &conclavepb.ClusterSize{Size: 3, Seed: c.seed}))
+		m.Command(2, 1, 0, entryOf(t, 1, 2, KindAttributes, attributes(1, NewestLevel), KindFeatureLevel, &conclavepb.FeatureLevel{Level: c.level}))
+		m.Command(3, 1, 0, entryOf(t, 1, 3, KindClusterSize, &conclavepb.ClusterSize{Size: 3, Seed: c.seed}))
 		m.Publish()
 		closeMachine(t, m)
 

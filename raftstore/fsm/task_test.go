@@ -26,7 +26,7 @@ func applyRequests(t *testing.T, requests []request, size func() int) (answers [
 		requests = requests[n:]
 
 		sink.wants[batch] = true
-		m.Command(1+batch, 2, data)
+		m.Command(1+batch, 2, 0, data)
 		m.Publish()
 		for _, r := range sink.delivered[batch] {
 			answer := fmt.Sprint(r.Response, r.Err)

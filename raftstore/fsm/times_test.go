@@ -20,7 +20,7 @@ const baseTime = 1_800_000_000
 // applyAt applies and publishes an entry whose timestamp is the given number of seconds after baseTime.
 func applyAt(t *testing.T, m *Machine, second int64, parts ...any) {
 	t.Helper()
-	m.CommandAt(m.at.index+1, 2, (baseTime+second)*1e9, entryOf(t, 2, 0, parts...))
+	m.Command(m.at.index+1, 2, (baseTime+second)*1e9, entryOf(t, 2, 0, parts...))
 	m.Publish()
 }
 
@@ -72,7 +72,7 @@ func TestTimes_sameOnAllMembers(t *testing.T) {
 			parts = append(parts, KindCompact, &pb.CompactionRequest{Revision: machines[0].View().KV.Rev() - 400})
 		}
 		for _, m := range machines {
-			m.CommandAt(index, 2, (baseTime+now+offset)*1e9, entryOf(t, 2, 0, parts...))
+			m.Command(index, 2, (baseTime+now+offset)*1e9, entryOf(t, 2, 0, parts...))
 		}
 		machines[0].Publish()
 	}

@@ -48,7 +48,7 @@ func putObjects(t *testing.T, m *Machine, from, to uint64) {
 			m.Configure(1, 1, members(1, 2, 3))
 			continue
 		}
-		m.Command(i, 2, entryOf(t, 2, i, KindPut, &pb.PutRequest{Key: fmt.Appendf(nil, "/registry/pods/%d", i%300), Value: object(i)}))
+		m.Command(i, 2, 0, entryOf(t, 2, i, KindPut, &pb.PutRequest{Key: fmt.Appendf(nil, "/registry/pods/%d", i%300), Value: object(i)}))
 		if i%10 == 0 || i == to {
 			m.Publish()
 			commit(t, m)

@@ -1,8 +1,6 @@
 // Package mesh is the peer transport. Each member dials every other one, and all traffic between them uses
 // these sessions. So a member that is cut off is cut off completely.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // The package must not know raft, elections, the log or the state. It carries payloads, and passes them to
 // the functions in Mesh.Handle and Config.Frames. A Mesh owns the goroutines listed below, and Close waits
 // for all of them.

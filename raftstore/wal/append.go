@@ -245,12 +245,9 @@ func (s *Log) AwaitDurable(index uint64, quit <-chan struct{}) error {
 	return s.await(index, false, quit)
 }
 
-// Flush waits until all entries that were stored before the call are on stable storage or removed. It returns
-// the same errors as AwaitDurable.
-func (s *Log) Flush(quit <-chan struct{}) error { return s.FlushUpTo(s.last.Load(), quit) }
-
-// FlushUpTo is Flush for the entries up to last.
-func (s *Log) FlushUpTo(last uint64, quit <-chan struct{}) error {
+// Flush waits until the entries up to last are on stable storage or removed. It returns the same errors as
+// AwaitDurable.
+func (s *Log) Flush(last uint64, quit <-chan struct{}) error {
 	if s.durable.Load() >= last {
 		return nil
 	}

@@ -38,7 +38,7 @@ func TestLog_groups(t *testing.T) {
 		if err := s.AwaitDurable(1, nil); err != nil || s.Durable() != 1 || time.Since(start) != slowWrite {
 			t.Errorf("%v: %d is durable after %v", err, s.Durable(), time.Since(start))
 		}
-		if err := s.Flush(nil); err != nil || s.Durable() != 100 || b.writes != 2 {
+		if err := s.Flush(s.last.Load(), nil); err != nil || s.Durable() != 100 || b.writes != 2 {
 			t.Errorf("%v: %d is durable after %d writes", err, s.Durable(), b.writes)
 		}
 	})
@@ -78,7 +78,7 @@ func TestLog_waitersOfFailedWrite(t *testing.T) {
 		answers := make(chan error, 3)
 		go func() { answers <- s.AwaitDurable(1, nil) }()
 		go func() { answers <- s.AwaitDurable(9, nil) }()
-		go func() { answers <- s.Flush(nil) }()
+		go func() { answers <- s.Flush(s.last.Load(), nil) }()
 		for range 3 {
 			if err := <-answers; !errors.Is(err, broken) {
 				t.Errorf("a waiter got %v", err)
@@ -109,7 +109,7 @@ func TestLog_tailRemovedInQueue(t *testing.T) {
 		}
 
 		flushed := make(chan error, 1)
-		go func() { flushed <- s.Flush(nil) }()
+		go func() { flushed <- s.Flush(s.last.Load(), nil) }()
 		synctest.Wait()
 
 		must(t, s.DeleteRange(3, 6))
@@ -218,7 +218,7 @@ func TestLog_stuck(t *testing.T) {
 		b := newMemoryDisk()
 		s := openMemory(t, b, true)
 		must(t, s.StoreLogs(entries(1, 3, 1)))
-		must(t, s.Flush(nil))
+		must(t, s.Flush(s.last.Load(), nil))
 
 		b.setHooks(func(string) time.Duration { return time.Hour }, nil)
 		for name, hang := range map[string]func(){
@@ -247,7 +247,7 @@ func TestLog_resetInterrupted(t *testing.T) {
 		b := newMemoryDisk()
 		s := openMemory(t, b, true)
 		must(t, s.StoreLogs(entries(1, 9, 1)))
-		must(t, s.Flush(nil))
+		must(t, s.Flush(s.last.Load(), nil))
 
 		var crashed *memoryDisk
 		b.setHooks(nil, func(o string) error {

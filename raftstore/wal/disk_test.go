@@ -196,11 +196,13 @@ func (b *memoryDisk) DeleteRange(lo, hi uint64) error {
 	})
 }
 
-func (b *memoryDisk) Set(key, value []byte) error {
+func (b *memoryDisk) SetAll(settings []Setting) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.change(opSet, func() error {
-		b.stable[string(key)] = bytes.Clone(value)
+		for _, s := range settings {
+			b.stable[string(s.Key)] = bytes.Clone(s.Value)
+		}
 		return nil
 	})
 }
@@ -215,7 +217,7 @@ func (b *memoryDisk) Get(key []byte) ([]byte, error) {
 func TestMemoryDisk_forgets(t *testing.T) {
 	b := newMemoryDisk()
 	must(t, b.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}}))
-	must(t, b.Set([]byte("k"), []byte("7")))
+	must(t, b.SetAll([]Setting{{[]byte("k"), []byte("7")}}))
 
 	for _, kept := range []bool{false, true} {
 		var next *memoryDisk

@@ -2,8 +2,6 @@
 // Entries that arrive together are written with one write and one sync. Durable returns the
 // newest index on stable storage.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // A log opens with all entries that were durable, or not at all. Opening removes a write that a
 // crash has torn. Any other difference from what was written is an error (ErrCorrupt). Examine then
 // finds what is intact, and Survey.Rewrite writes a new log with the entries that its caller

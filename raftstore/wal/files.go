@@ -312,8 +312,6 @@ func (f *files) removeTail(next uint64) error {
 
 func (f *files) Get(key []byte) ([]byte, error) { return f.list.get(key), nil }
 
-func (f *files) Set(key, value []byte) error { return f.SetAll([]Setting{{key, value}}) }
-
 // SetAll stores settings atomically. There must be at least one.
 func (f *files) SetAll(settings []Setting) error {
 	if f.opts.ReadOnly {

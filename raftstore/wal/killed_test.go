@@ -53,7 +53,7 @@ func TestCheck_killedBeforeSync(t *testing.T) {
 
 			logs := mustOpenSmall(t, dir)
 			reportedDurable := logs.Durable()
-			if err := logs.Flush(nil); err != nil || reportedDurable != 4 {
+			if err := logs.Flush(logs.last.Load(), nil); err != nil || reportedDurable != 4 {
 				t.Fatalf("durable up to %d: %v", reportedDurable, err)
 			}
 

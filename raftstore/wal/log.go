@@ -45,7 +45,8 @@ type Disk interface {
 	DeleteRange(lo, hi uint64) error
 	// Get returns nothing for a key that was never set.
 	Get(key []byte) ([]byte, error)
-	Set(key, value []byte) error
+	// SetAll stores one or more settings atomically.
+	SetAll(settings []Setting) error
 	Close() error
 }
 

@@ -54,7 +54,7 @@ func TestLog_failedWriteStays(t *testing.T) {
 	if err := s.AwaitDurable(2, nil); err == nil || s.Durable() != 1 {
 		t.Errorf("entry 2 counts as durable: %v, %d", err, s.Durable())
 	}
-	if err := s.Flush(nil); err == nil {
+	if err := s.Flush(s.last.Load(), nil); err == nil {
 		t.Error("flushed after a write that failed")
 	}
 

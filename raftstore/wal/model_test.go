@@ -199,7 +199,7 @@ func (m *model) step() {
 		}
 	case 6: // a flush
 		want := m.end()
-		if !m.restartIfCrashed(s.Flush(nil)) && s.Durable() < want {
+		if !m.restartIfCrashed(s.Flush(s.last.Load(), nil)) && s.Durable() < want {
 			m.t.Fatalf("flushed, and %d of %d are durable", s.Durable(), want)
 		}
 	case 7: // a wait for durability

@@ -26,7 +26,7 @@ func TestLog_replacedWhileRead(t *testing.T) {
 	s.cache.limit = 0 // what is durable is read from the disk
 	s.fatal = func(err error) { t.Errorf("fatal error: %v", err) }
 	must(t, s.StoreLogs(entries(1, 9, 1)))
-	must(t, s.Flush(nil))
+	must(t, s.Flush(s.last.Load(), nil))
 
 	b.before = func() { // the reader has seen that the log holds the entry
 		b.before = func() {}

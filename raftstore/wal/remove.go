@@ -196,15 +196,7 @@ const settingSyncs = 2
 // Setting is one value of the stable store.
 type Setting struct{ Key, Value []byte }
 
-// atomicDisk is a Disk that stores several settings with one write, as the files of Open do.
-type atomicDisk interface {
-	SetAll(settings []Setting) error
-}
-
-var _ atomicDisk = (*files)(nil)
-
-// SetAll is Set for several settings. They are stored atomically in a log from Open, and on any Disk with a
-// method SetAll([]Setting) error. Other Disks store them one by one, in order.
+// SetAll is Set for several settings. There must be at least one, and they are stored atomically.
 func (s *Log) SetAll(settings ...Setting) error {
 	s.stableMu.Lock()
 	defer s.stableMu.Unlock()
@@ -220,23 +212,11 @@ func (s *Log) SetAll(settings ...Setting) error {
 	for range settingSyncs {
 		override.BeforeLogSync(s.dir)
 	}
-	err := setAll(s.disk, settings)
+	err := s.disk.SetAll(settings)
 	took := s.watch.end(watchStable)
 	s.recordSync(took / settingSyncs)
 	if err != nil {
 		return s.fail(fmt.Errorf("write raft's settings: %w", err))
-	}
-	return nil
-}
-
-func setAll(disk Disk, settings []Setting) error {
-	if d, ok := disk.(atomicDisk); ok && len(settings) > 1 {
-		return d.SetAll(settings)
-	}
-	for _, s := range settings {
-		if err := disk.Set(s.Key, s.Value); err != nil {
-			return err
-		}
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func TestLog_lowSpace(t *testing.T) {
 		must(t, s.StoreLogs(entries(1, 1, 1)))
 		time.Sleep(2 * spaceCheckInterval)
 		check("the disk hangs", false, 0)
-		must(t, s.Flush(nil))
+		must(t, s.Flush(s.last.Load(), nil))
 		check("the disk recovers", true, 1)
 
 		queryErr = errors.New("no answer")

@@ -17,7 +17,7 @@ const probeName = "." + listName + ".tmp-probe"
 // One call at a time may run.
 func (s *Log) Probe() error {
 	if s.dir == "" { // a Disk without files
-		return s.disk.Set([]byte("Probe"), nil)
+		return s.disk.SetAll([]Setting{{Key: []byte("Probe")}})
 	}
 	override.BeforeLogSync(s.dir)
 	return durable.Probe(filepath.Join(s.dir, probeName))

@@ -66,7 +66,7 @@ func TestAdmission_needsListingAndProof(t *testing.T) {
 // useOwnCA gives each host a peer certificate of the operator's CA, and revokes that of one host.
 func (g *group) useOwnCA(revoked string) {
 	g.t.Helper()
-	ca, err := certificate.InitCADir(g.dir, "own", 1000*time.Hour, time.Now())
+	ca, err := certificate.CADir{Path: g.dir}.Init("own", 1000*time.Hour, time.Now())
 	must(g.t, err)
 
 	for _, m := range g.Members {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
@@ -47,8 +48,8 @@ func TestBackup_sharedAndOwn(t *testing.T) {
 				}
 
 				for _, f := range files {
-					restored := daemon.RestoreConfig{Snapshot: f, DataDir: t.TempDir(), Name: "m", InitialCluster: "m=http://localhost:1", PeerURLs: "http://localhost:1"}
-					if _, err := daemon.Restore(restored); err != nil {
+					restored := datadir.RestoreConfig{Snapshot: f, DataDir: t.TempDir(), Name: "m", InitialCluster: "m=http://localhost:1", PeerURLs: "http://localhost:1"}
+					if _, err := datadir.Restore(restored); err != nil {
 						t.Error(err)
 					}
 				}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/recovery"
 	"github.com/conclave-kv/conclave/internal/host/reset"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
@@ -99,7 +100,7 @@ func TestIncarnation_newForEachCluster(t *testing.T) {
 		}
 
 		c.Stop()
-		mustRecover(t, m, daemon.RecoverOptions{})
+		mustRecover(t, m, recovery.Options{})
 		launchAll(m)
 		expectNewID("recovery")
 	})
@@ -286,7 +287,7 @@ func TestRecover_emptyHostsAreNoVoters(t *testing.T) {
 		destroy(t, c.Members[1])
 		destroy(t, c.Members[2])
 		launchAll(c.Members[1:]...) // without the built-in CA, nothing tells them of the stopped member
-		if _, err := daemon.Recover(t.Context(), survivor.Config(), daemon.RecoverOptions{}, zerolog.Nop()); err != nil {
+		if _, err := recovery.Recover(t.Context(), survivor.Config(), recovery.Options{}, zerolog.Nop()); err != nil {
 			t.Error(err)
 		}
 	})

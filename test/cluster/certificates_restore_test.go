@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -45,12 +45,12 @@ func TestTrust_restoredCluster(t *testing.T) {
 		alice := &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}}}
 		file := saveSnapshot(t, admin)
 
-		restoreCluster := func(newCAs bool) (*testcluster.Cluster, daemon.Restored) {
+		restoreCluster := func(newCAs bool) (*testcluster.Cluster, datadir.Restored) {
 			t.Helper()
 			target := testcluster.New(t, 1, testcluster.Options{Secure: true})
 			target.SecretFile = c.SecretFile
 			m := target.Members[0]
-			r, err := daemon.Restore(daemon.RestoreConfig{
+			r, err := datadir.Restore(datadir.RestoreConfig{
 				Snapshot: file, DataDir: m.Dir, Name: m.Name, InitialCluster: m.Config().InitialCluster,
 				Token: m.Config().InitialClusterToken, PeerURLs: m.PeerURL, NewCAs: newCAs,
 			})

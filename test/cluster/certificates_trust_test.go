@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host/recovery"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
@@ -173,7 +173,7 @@ func TestRecover_takesTheCAsFromTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		mustRecover(t, m, daemon.RecoverOptions{})
+		mustRecover(t, m, recovery.Options{})
 		if _, err := pki.ClientAuthority(m.Dir, vault.Keychain{Recovery: key}); err != nil {
 			t.Error(err)
 		}

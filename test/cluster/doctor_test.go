@@ -14,6 +14,7 @@ import (
 
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/internal/host/probe"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
@@ -28,7 +29,7 @@ func runDoctorFrom(t *testing.T, cfg daemon.Config, elsewhere bool) []doctor.Res
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	e := daemon.Examine(ctx, cfg, elsewhere)
+	e := probe.New(ctx, cfg, elsewhere)
 	return doctor.Run(ctx, doctor.Command, doctor.Patient{Host: e, Elsewhere: elsewhere, Members: e.Members})
 }
 

@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host/recovery"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
@@ -265,7 +266,7 @@ func TestReadmit_afterRecovery(t *testing.T) {
 			destroy(t, m)
 		}
 		survivor.Stop()
-		mustRecover(t, survivor, daemon.RecoverOptions{})
+		mustRecover(t, survivor, recovery.Options{})
 		launchAll(survivor)
 
 		for _, m := range lost {

@@ -19,6 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host/recovery"
 	"github.com/conclave-kv/conclave/internal/host/reset"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/memnet"
@@ -36,9 +37,9 @@ func destroy(t *testing.T, m *testcluster.Member) {
 	}
 }
 
-func mustRecover(t *testing.T, m *testcluster.Member, o daemon.RecoverOptions) daemon.Recovery {
+func mustRecover(t *testing.T, m *testcluster.Member, o recovery.Options) recovery.Result {
 	t.Helper()
-	r, err := daemon.Recover(t.Context(), m.Config(), o, zerolog.Nop())
+	r, err := recovery.Recover(t.Context(), m.Config(), o, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +87,7 @@ func TestRecover_twoOfThreeDisks(t *testing.T) {
 }
 
 func checkRecovered(t *testing.T, m *testcluster.Member, written testproc.Writes) {
-	r := mustRecover(t, m, daemon.RecoverOptions{})
+	r := mustRecover(t, m, recovery.Options{})
 	launchAll(m)
 	cl := client(t, m.ClientURL)
 	put, err := cl.Put(testContext(t), "after", "")
@@ -135,7 +136,7 @@ func TestRecover_refusedWithQuorum(t *testing.T) {
 				m := c.Members[0]
 				for _, available := range []string{"3 of 3", "2 of 3"} {
 					c.Members[0].Stop()
-					_, err := daemon.Recover(t.Context(), m.Config(), daemon.RecoverOptions{}, zerolog.Nop())
+					_, err := recovery.Recover(t.Context(), m.Config(), recovery.Options{}, zerolog.Nop())
 					if err == nil || !strings.Contains(err.Error(), "has not lost its quorum: including this member, "+available) {
 						t.Errorf("%s there: %v", available, err)
 					}
@@ -178,7 +179,7 @@ func TestRecover_namesUnknown(t *testing.T) {
 		{m.Config(), true, "cannot tell whether member"},
 		{withoutDNSFlags, false, "has not lost its quorum: including this member, 3 of 3"},
 	} {
-		_, err := daemon.Recover(t.Context(), step.cfg, daemon.RecoverOptions{SkipDiscovery: step.skip}, zerolog.Nop())
+		_, err := recovery.Recover(t.Context(), step.cfg, recovery.Options{SkipDiscovery: step.skip}, zerolog.Nop())
 		if err == nil || !strings.Contains(err.Error(), step.want) {
 			t.Errorf("got %v, want %q", err, step.want)
 		}
@@ -198,9 +199,9 @@ func TestRecover_newerSurvivor(t *testing.T) {
 
 		older := c.Members[0]
 		newer := c.Members[1]
-		refusal := func(o daemon.RecoverOptions, want ...string) {
+		refusal := func(o recovery.Options, want ...string) {
 			t.Helper()
-			_, err := daemon.Recover(t.Context(), older.Config(), o, zerolog.Nop())
+			_, err := recovery.Recover(t.Context(), older.Config(), o, zerolog.Nop())
 			for _, w := range append(want, "has a newer log") {
 				if err == nil || !strings.Contains(err.Error(), w) {
 					t.Errorf("got %v, want %q", err, w)
@@ -208,11 +209,11 @@ func TestRecover_newerSurvivor(t *testing.T) {
 			}
 		}
 
-		refusal(daemon.RecoverOptions{}, newer.PeerURL, `stop it, and recover on its host instead: run "conclave recover"`)
+		refusal(recovery.Options{}, newer.PeerURL, `stop it, and recover on its host instead: run "conclave recover"`)
 		newer.Stop()
-		refusal(daemon.RecoverOptions{Survivors: []string{newer.Dir}}, newer.Dir)
+		refusal(recovery.Options{Survivors: []string{newer.Dir}}, newer.Dir)
 
-		r := mustRecover(t, newer, daemon.RecoverOptions{Survivors: []string{older.Dir}})
+		r := mustRecover(t, newer, recovery.Options{Survivors: []string{older.Dir}})
 		if r.Whole {
 			t.Error("a recovery from two of five logs is reported as complete")
 		}
@@ -237,7 +238,7 @@ func TestRecover_oldMembersStop(t *testing.T) {
 				putThrough(t, cl, "k", "v")
 
 				c.Stop()
-				r := mustRecover(t, m, daemon.RecoverOptions{})
+				r := mustRecover(t, m, recovery.Options{})
 				if r.ClusterID == r.OldCluster || r.MemberID == r.OldMember {
 					t.Errorf("old IDs: %+v", r)
 				}
@@ -313,7 +314,7 @@ func TestRecover_usersAndLeases(t *testing.T) {
 		}
 
 		c.Stop()
-		mustRecover(t, m, daemon.RecoverOptions{})
+		mustRecover(t, m, recovery.Options{})
 		launchAll(m)
 		// A new leader adds two seconds, which others may have promised. The renewal has replicated the clock.
 		if keptTTL, renewedTTL := remainingTTL(kept), remainingTTL(renewed); keptTTL > ttl-6 || renewedTTL <= ttl-6 {
@@ -346,7 +347,7 @@ func TestRecover_byMistake(t *testing.T) {
 
 		c.Isolate(0)
 		c.Members[0].Stop()
-		mustRecover(t, c.Members[0], daemon.RecoverOptions{})
+		mustRecover(t, c.Members[0], recovery.Options{})
 		launchAll(c.Members[0])
 
 		// Separate the two remaining members, and wait until neither has a leader.
@@ -413,11 +414,11 @@ func TestRecover_wayBack(t *testing.T) {
 		m := c.Members[0]
 
 		errDeclined := errors.New("no")
-		if _, err := daemon.Recover(t.Context(), m.Config(), daemon.RecoverOptions{Confirm: func(daemon.Recovery) error { return errDeclined }}, zerolog.Nop()); !errors.Is(err, errDeclined) {
+		if _, err := recovery.Recover(t.Context(), m.Config(), recovery.Options{Confirm: func(recovery.Result) error { return errDeclined }}, zerolog.Nop()); !errors.Is(err, errDeclined) {
 			t.Fatal(err)
 		}
 
-		r := mustRecover(t, m, daemon.RecoverOptions{})
+		r := mustRecover(t, m, recovery.Options{})
 		m.Dir = r.Kept
 		launchAll(c.Members...)
 	})
@@ -440,7 +441,7 @@ func TestRecover_oldMembersStayStopped(t *testing.T) {
 			}
 		}
 
-		mustRecover(t, survivor, daemon.RecoverOptions{})
+		mustRecover(t, survivor, recovery.Options{})
 		launchAll(survivor)
 		old.Launch()
 		expect(old.AwaitExit(), "was recovered without it")
@@ -448,8 +449,8 @@ func TestRecover_oldMembersStayStopped(t *testing.T) {
 		survivor.Stop()
 		old.Launch()
 		expect(old.AwaitExit(), file)
-		expect(errorOf(daemon.Recover(t.Context(), old.Config(), daemon.RecoverOptions{}, zerolog.Nop())), file)
-		expect(errorOf(daemon.Recover(t.Context(), unaware.Config(), daemon.RecoverOptions{Survivors: []string{old.Dir}}, zerolog.Nop())), file)
+		expect(errorOf(recovery.Recover(t.Context(), old.Config(), recovery.Options{}, zerolog.Nop())), file)
+		expect(errorOf(recovery.Recover(t.Context(), unaware.Config(), recovery.Options{Survivors: []string{old.Dir}}, zerolog.Nop())), file)
 		if text, err := os.ReadFile(file); !strings.Contains(string(text), survivor.PeerURL) {
 			t.Errorf("the file does not name the new cluster: %q, %v", text, err)
 		}
@@ -475,7 +476,7 @@ func TestRecover_survivorHasMoved(t *testing.T) {
 		}
 
 		survivor := c.Members[0]
-		r := mustRecover(t, survivor, daemon.RecoverOptions{})
+		r := mustRecover(t, survivor, recovery.Options{})
 		survivor.PeerURL = "http://127.0.0.1:" + testkit.Ports(t, 1)[0]
 		launchAll(survivor)
 		refused(c.Members[1], "was recovered without it")

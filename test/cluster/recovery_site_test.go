@@ -185,7 +185,7 @@ func (s *site) rotateSecret() string {
 	s.check(err)
 	for _, m := range s.Members {
 		testkit.UntilNoError(s.T, serveTimeout, m.Name+" to know the new secret", func() error {
-			_, err := pki.OpenClientAuthority(m.DataDir, secret)
+			_, err := pki.ClientAuthority(m.DataDir, vault.Keychain{Secret: secret})
 			return err
 		})
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
@@ -85,7 +86,7 @@ func TestRestore_startedByDNS(t *testing.T) {
 	server = publishInDNS(t, c.Members)
 
 	for _, m := range c.Members {
-		_, err := daemon.Restore(daemon.RestoreConfig{
+		_, err := datadir.Restore(datadir.RestoreConfig{
 			Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "new", PeerURLs: dnsPeerURL(m),
 			InitialCluster: "m1=" + dnsPeerURL(c.Members[0]) + ",m2=" + dnsPeerURL(c.Members[1]),
 		})
@@ -174,7 +175,7 @@ func TestRestore_aloneAmongOthers(t *testing.T) {
 			if err := os.RemoveAll(lost.Dir); err != nil {
 				t.Fatal(err)
 			}
-			_, err := daemon.Restore(daemon.RestoreConfig{
+			_, err := datadir.Restore(datadir.RestoreConfig{
 				Snapshot: file, DataDir: lost.Dir, Name: lost.Name, Token: "etcd-cluster",
 				PeerURLs: "http://localhost:2380", InitialCluster: lost.Name + "=http://localhost:2380",
 			})
@@ -215,12 +216,12 @@ func TestRestore_aloneByDNS(t *testing.T) {
 
 	lost := c.Members[2]
 	for _, m := range c.Members {
-		cfg := daemon.RestoreConfig{Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "new", PeerURLs: dnsPeerURL(m), InitialCluster: strings.Join(all, ",")}
+		cfg := datadir.RestoreConfig{Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "new", PeerURLs: dnsPeerURL(m), InitialCluster: strings.Join(all, ",")}
 		if m == lost {
 			cfg.PeerURLs = "http://localhost:2380"
 			cfg.InitialCluster = m.Name + "=http://localhost:2380"
 		}
-		if _, err := daemon.Restore(cfg); err != nil {
+		if _, err := datadir.Restore(cfg); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -236,7 +237,7 @@ func TestRestore_aloneBesideRegistry(t *testing.T) {
 		registry := "http://127.0.0.1:1/token"
 		c := testcluster.New(t, 1, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.InitialCluster, cfg.Discovery = "", registry }})
 		m := c.Members[0]
-		_, err := daemon.Restore(daemon.RestoreConfig{
+		_, err := datadir.Restore(datadir.RestoreConfig{
 			Snapshot: file, DataDir: m.Dir, Name: m.Name, Token: "etcd-cluster", PeerURLs: m.PeerURL, InitialCluster: m.Name + "=" + m.PeerURL,
 		})
 		if err != nil {
@@ -331,7 +332,7 @@ func TestRestore_oneMemberWithoutURLs(t *testing.T) {
 		file := smallSnapshot(t)
 		c := testcluster.New(t, 1, testcluster.Options{Secure: true})
 		m := c.Members[0]
-		_, err := daemon.Restore(daemon.RestoreConfig{
+		_, err := datadir.Restore(datadir.RestoreConfig{
 			Snapshot: file, DataDir: m.Dir, Name: "default", Token: "etcd-cluster",
 			PeerURLs: "http://localhost:2380", InitialCluster: "default=http://localhost:2380",
 		})

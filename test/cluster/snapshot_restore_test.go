@@ -14,7 +14,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
@@ -41,10 +41,10 @@ func saveSnapshot(t *testing.T, client *clientv3.Client) string {
 }
 
 // restore creates a member's data directory from a snapshot.
-func restore(t *testing.T, m *testcluster.Member, file string, bump uint64) daemon.Restored {
+func restore(t *testing.T, m *testcluster.Member, file string, bump uint64) datadir.Restored {
 	t.Helper()
 	cfg := m.Config()
-	r, err := daemon.Restore(daemon.RestoreConfig{
+	r, err := datadir.Restore(datadir.RestoreConfig{
 		Snapshot: file, DataDir: m.Dir, Name: m.Name, InitialCluster: cfg.InitialCluster,
 		Token: cfg.InitialClusterToken, PeerURLs: m.PeerURL, Bump: bump,
 	})

@@ -13,6 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 	hostpkg "github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/internal/host/probe"
+	"github.com/conclave-kv/conclave/internal/host/recovery"
 	startpkg "github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
@@ -81,7 +83,7 @@ func (h *singleHost) deleteMember() { h.check(os.RemoveAll(filepath.Join(h.data,
 
 // restore restores the database of the data directory from, and uses the result.
 func (h *singleHost) restore(from, data, wal string) {
-	_, err := daemon.Restore(daemon.RestoreConfig{
+	_, err := datadir.Restore(datadir.RestoreConfig{
 		Snapshot: datadir.At(from, "").StatePath(), SkipHash: true, NewCAs: true, DataDir: data, WalDir: wal,
 		Name: h.Name, PeerURLs: h.PeerURL, InitialCluster: h.Config().InitialCluster, Token: h.Config().InitialClusterToken,
 	})
@@ -91,7 +93,7 @@ func (h *singleHost) restore(from, data, wal string) {
 }
 
 func (h *singleHost) diagnose() error {
-	return daemon.Examine(h.t.Context(), h.Config(), false).Directory(h.t.Context())
+	return probe.New(h.t.Context(), h.Config(), false).Directory(h.t.Context())
 }
 
 var dataMistakes = map[string]struct {
@@ -151,7 +153,7 @@ func TestInspect_startDoctorAndRecoverNameTheSameCause(t *testing.T) {
 
 				h.Launch()
 				started := h.AwaitExit()
-				_, recovered := daemon.Recover(t.Context(), h.Config(), daemon.RecoverOptions{}, zerolog.Nop())
+				_, recovered := recovery.Recover(t.Context(), h.Config(), recovery.Options{}, zerolog.Nop())
 				for who, err := range map[string]error{"the start": started, "recover": recovered, "the doctor afterwards": h.diagnose()} {
 					if p, _ := errors.AsType[startpkg.Problem](err); p.Error() != diagnosed.Error() {
 						t.Errorf("%s: %v\nthe doctor: %v", who, err, diagnosed)
@@ -189,7 +191,7 @@ func TestInspect_legitimateWork(t *testing.T) {
 				work(h)
 
 				h.check(h.diagnose())
-				_, err := daemon.Examine(t.Context(), h.Config(), false).Membership(t.Context())
+				_, err := probe.New(t.Context(), h.Config(), false).Membership(t.Context())
 				h.check(err)
 				h.runOnce()
 				h.check(h.diagnose())

@@ -115,7 +115,7 @@ func TestAutoTLS_clientCertificates(t *testing.T) {
 func ownCertificate(t *testing.T) func(name string) string {
 	t.Helper()
 	dir := t.TempDir()
-	ca, err := certificate.InitCADir(dir, "own", 1000*time.Hour, time.Now())
+	ca, err := certificate.CADir{Path: dir}.Init("own", 1000*time.Hour, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
@@ -168,7 +168,7 @@ func TestWatches_slowClient(t *testing.T) {
 		if strings.Contains(log.String(), value[:100]) {
 			t.Error("the log has values")
 		}
-		if hidden := string(daemon.WithoutKeys([]byte(log.String()))); strings.Contains(hidden, "key-") || strings.Contains(hidden, `a\\x00`) {
+		if hidden := string(config.WithoutKeys([]byte(log.String()))); strings.Contains(hidden, "key-") || strings.Contains(hidden, `a\\x00`) {
 			t.Error("the redacted log still contains keys")
 		}
 

@@ -66,7 +66,10 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 	if !v.etcd {
 		t.awaitLog("added checksums")
 		var ca *certificate.Authority
-		must(testproc.Poll(*timeout, func() (err error) { ca, err = pki.OpenClientAuthority(t.members[0].DataDir, secret); return err }))
+		must(testproc.Poll(*timeout, func() (err error) {
+			ca, err = pki.ClientAuthority(t.members[0].DataDir, vault.Keychain{Secret: secret})
+			return err
+		}))
 		t.root = clientTLS(ca, func(csr []byte) []byte {
 			return mustValue(ca.Issue(certificate.Request{Profile: certificate.ProfileClient, CN: "root", CSR: csr, Now: time.Now()})).Raw
 		})

@@ -60,34 +60,6 @@ func TestBadDocs_found(t *testing.T) {
 		"member/doc.go: say which goroutines", "web/doc.go: begin the package comment", "internal/x/doc.go with a package comment is missing")
 }
 
-func TestPackages_publicOnesAreNotForUsers(t *testing.T) {
-	report(t, unmarkedPackages(moduleSources(t)))
-}
-
-const partOfTheServer = "This package is part of the conclave server"
-
-// unmarkedPackages lists the importable packages, other than embed, whose comment does not say that they are part of the server.
-func unmarkedPackages(sources []source) (bad []string) {
-	for _, s := range sources {
-		dir := s.dir()
-		importable := s.ast.Name.Name != "main" && !strings.Contains("/"+dir+"/", "/internal/")
-		exempt := dir == "embed" || isUnder("test", dir) || isUnder("bench", dir)
-		if path.Base(s.name) == "doc.go" && importable && !exempt && !strings.Contains(s.ast.Doc.Text(), partOfTheServer) {
-			bad = append(bad, fmt.Sprintf("%s: move the package below internal/, or say %q", s.name, partOfTheServer))
-		}
-	}
-	return bad
-}
-
-func TestUnmarkedPackages_found(t *testing.T) {
-	expect(t, unmarkedPackages(fakeSources(t, map[string]string{
-		"api/doc.go":        "// " + partOfTheServer + ".\npackage api",
-		"kv/doc.go":         "// Package kv keeps keys.\npackage kv",
-		"embed/doc.go":      "// Package embed is for users.\npackage embed",
-		"internal/x/doc.go": "// Package x cannot be imported.\npackage x",
-	})), "kv/doc.go: move the package")
-}
-
 func TestPackages_nameTheirFiles(t *testing.T) { report(t, badFileLists(moduleSources(t))) }
 
 // badFileLists finds the names in the "Files" section of a doc.go that match no file of its package.

@@ -5,7 +5,6 @@ import (
 	"go/ast"
 	"go/token"
 	"maps"
-	"path"
 	"slices"
 	"strconv"
 	"testing"
@@ -39,12 +38,10 @@ func badKinds(sources []source, want map[string]uint32) []string {
 		found := kindsIn(s.ast)
 		for _, name := range slices.Sorted(maps.Keys(found)) {
 			position := s.line(found[name].Pos())
-			if path.Base(s.name) != "deprecated.go" { // that file has old names of other packages' kinds
-				if previous, ok := declared[name]; ok {
-					bad = append(bad, fmt.Sprintf("%s: Kind%s is declared in %s already", position, name, previous))
-				}
-				declared[name] = position
+			if previous, ok := declared[name]; ok {
+				bad = append(bad, fmt.Sprintf("%s: Kind%s is declared in %s already", position, name, previous))
 			}
+			declared[name] = position
 
 			number, err := literal(found[name])
 			if err != nil {
@@ -124,13 +121,12 @@ func literal(value ast.Expr) (uint32, error) {
 
 func TestBadKinds_found(t *testing.T) {
 	expect(t, badKinds(fakeSources(t, map[string]string{
-		"a/a.go":          "package a\n\nconst (\n\tKindOne mesh.Kind = 1 + iota\n\tKindTwo\n)\n",
-		"b/b.go":          "package b\n\nconst (\n\tkindThree mesh.Kind = 4\n\tkindFour mesh.Kind = 4\n\tkindSix mesh.Kind = 6\n)\n",
-		"c/c.go":          "package c\n\nconst kindFour mesh.Kind = 0x4\n",
-		"c/deprecated.go": "package c\n\nconst KindFour mesh.Kind = 5\n",
+		"a/a.go": "package a\n\nconst (\n\tKindOne mesh.Kind = 1 + iota\n\tKindTwo\n)\n",
+		"b/b.go": "package b\n\nconst (\n\tkindThree mesh.Kind = 4\n\tkindFour mesh.Kind = 4\n\tkindSix mesh.Kind = 6\n)\n",
+		"c/c.go": "package c\n\nconst kindFour mesh.Kind = 0x4\n",
 	}), map[string]uint32{"One": 1, "Two": 2, "Three": 3, "Four": 4, "Five": 4}),
 		"a/a.go:4: write the number of KindOne out", "a/a.go:5: write the number of KindTwo out",
 		"b/b.go:6: KindSix is 6", "b/b.go:4: KindThree is 4",
-		"c/c.go:3: KindFour is declared in b/b.go:5 already", "c/deprecated.go:3: KindFour is 5",
+		"c/c.go:3: KindFour is declared in b/b.go:5 already",
 		"nobody declares KindFive", "KindFive and KindFour are both 4")
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/backup/restore"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -44,7 +45,7 @@ func TestRestore_incompleteSRV(t *testing.T) {
 
 	var records []dnssrv.Record
 	for _, member := range m {
-		_, err := daemon.Restore(daemon.RestoreConfig{
+		_, err := datadir.Restore(datadir.RestoreConfig{
 			Snapshot: path, DataDir: member.Dir, Name: member.Name, Token: "new", Bump: restore.Margin,
 			PeerURLs: peerURL(member), InitialCluster: "m1=" + peerURL(m[0]) + ",m2=" + peerURL(m[1]),
 		})

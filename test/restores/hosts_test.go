@@ -15,6 +15,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/backup/restore"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
@@ -129,7 +130,7 @@ func (s *site) wantRefusal(text string, members ...*testcluster.Member) {
 		m.Launch()
 	}
 	for _, m := range members {
-		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), text) || daemon.IsDataDir(m.Dir) {
+		if err := m.AwaitExit(); err == nil || !strings.Contains(err.Error(), text) || datadir.IsDataDir(m.Dir) {
 			s.t.Fatalf("%s exited with %v; want %q and no data", m.Name, err, text)
 		}
 	}
@@ -241,11 +242,11 @@ func TestRestoreFrom_lateStart(t *testing.T) {
 
 		m[1].Launch()
 		m[2].Launch()
-		testkit.Until(t, "both to have restored", func() bool { return daemon.IsDataDir(m[1].Dir) && daemon.IsDataDir(m[2].Dir) })
+		testkit.Until(t, "both to have restored", func() bool { return datadir.IsDataDir(m[1].Dir) && datadir.IsDataDir(m[2].Dir) })
 
 		m[2].Stop()
 		m[0].Launch()
-		testkit.Until(t, "the third to have restored", func() bool { return daemon.IsDataDir(m[0].Dir) })
+		testkit.Until(t, "the third to have restored", func() bool { return datadir.IsDataDir(m[0].Dir) })
 
 		must(t, os.Mkdir(absent, 0o700))
 		m[0].AwaitReady()

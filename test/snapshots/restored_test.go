@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )
 
@@ -33,7 +33,7 @@ func TestRestore_ofRealEtcd(t *testing.T) {
 				c := testcluster.New(t, 1, testcluster.Options{})
 				m := c.Members[0]
 
-				restored, err := daemon.Restore(daemon.RestoreConfig{
+				restored, err := datadir.Restore(datadir.RestoreConfig{
 					Snapshot: file, DataDir: m.Dir, Name: m.Name,
 					InitialCluster: m.Config().InitialCluster, Token: m.Config().InitialClusterToken, PeerURLs: m.PeerURL,
 				})

@@ -1,8 +1,6 @@
 // Package registry is the data of a discovery service: tokens, each for one new cluster, and the
 // members that registered under them.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // It works like every state store here: Open loads it from its bucket, Apply executes one command,
 // and Freeze ends the batch. Freeze returns an immutable View for readers, and the Changes to
 // write. A cluster applies the commands from its log; a standalone service applies them to its own

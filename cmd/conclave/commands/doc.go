@@ -1,8 +1,6 @@
 // Package commands lists the client commands (all.go). Most are grouped by noun in the packages
 // below cmd/conclave/internal. This package has the rest:
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 //   - commands that turn their flags into the options of an engine under internal/, and run it;
 //   - limits, top and the standalone discovery service;
 //   - what needs the whole command tree: completion, and the warnings about ignored flags.

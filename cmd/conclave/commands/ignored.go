@@ -8,11 +8,11 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/globals"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
-	"github.com/conclave-kv/conclave/daemon"
 )
 
 // ReportIgnored makes the command of a line start with a warning for each flag, argument and
@@ -54,7 +54,7 @@ func ignoredInputWarnings(c *cli.Context, path string) (out []string) {
 	if used, ok := usedArguments[path]; ok && c.NArg() > used.count {
 		var extra []string
 		for _, arg := range c.Args().Slice()[used.count:] {
-			extra = append(extra, fmt.Sprintf("argument %q", daemon.HideUsers(arg)))
+			extra = append(extra, fmt.Sprintf("argument %q", bootstrap.HideUsers(arg)))
 		}
 		add(extra, used.why)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/vault"
 )
 
 const (
@@ -50,7 +51,7 @@ var errDevTimeout = errors.New("timed out")
 func (d *dev) awaitAuthority(ctx context.Context) (*certificate.Authority, error) {
 	for {
 		for _, m := range d.state.Members {
-			ca, err := pki.OpenClientAuthority(d.dir.dataPath(m.Name), d.secret)
+			ca, err := pki.ClientAuthority(d.dir.dataPath(m.Name), vault.Keychain{Secret: d.secret})
 			if err == nil {
 				return ca, nil
 			}
@@ -132,7 +133,7 @@ func (d *dev) issue(ca *certificate.Authority) (tls.Certificate, error) {
 		return none, err
 	}
 	for _, m := range d.state.Members { // best effort, for "cert list": one member is enough to record it in the cluster
-		if pki.Note(d.dir.dataPath(m.Name), certificate.ProfileClient, cert) == nil {
+		if pki.Note(d.dir.dataPath(m.Name), certificate.ProfileClient, cert, nil) == nil {
 			break
 		}
 	}

@@ -2,8 +2,6 @@
 // state.go keep its files, cluster.go keeps members running, and clients.go sends them requests.
 // register.go saves a context and serves the console.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // It must not know how a member works; members are processes of the same program.
 //
 // Goroutines: two for each member, which run its process and wait for it, and one for signals. The command

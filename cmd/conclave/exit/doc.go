@@ -2,7 +2,5 @@
 // Users see an error as one line: [Failf] makes it with its code, and [Code] returns the code of
 // any error. [Readable] removes the wording of Go's libraries from its text.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // It must not know any command, and owns no goroutine.
 package exit

@@ -3,7 +3,5 @@
 // the forms that it supports. On a term.Screen, the default format has tables, names and relative
 // times instead.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // It must not know where a result comes from, and owns no goroutine.
 package printing

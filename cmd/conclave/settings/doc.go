@@ -3,8 +3,6 @@
 // supplies the flag, the variable, the file's key and the help. The default comes from the field
 // that the flag is bound to.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // It must not know what the settings do; daemon.Config says which values are valid. It owns no
 // goroutine.
 package settings

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/globals"
 	"github.com/conclave-kv/conclave/cmd/conclave/typed"
@@ -210,7 +211,7 @@ func flagError(flag Flag, value string, err error) error {
 	if flag.Boolean {
 		return exit.Failf(exit.Usage, "invalid boolean value %q for flag -%s: %w", value, flag.Name, err)
 	}
-	return exit.Failf(exit.Usage, "invalid value %q for flag -%s: %w", daemon.HideUsers(value), flag.Name, err)
+	return exit.Failf(exit.Usage, "invalid value %q for flag -%s: %w", bootstrap.HideUsers(value), flag.Name, err)
 }
 
 // configFile returns the file named by --config-file or the environment.
@@ -291,7 +292,7 @@ func (s *Settings) readVariable(environ []string, name string) error {
 		if ns, ok := errors.AsType[*unsupportedError](err); ok {
 			return fmt.Errorf("%s: %w", key, ns)
 		}
-		return fmt.Errorf("invalid value %q for %s: %w", daemon.HideUsers(value), key, err)
+		return fmt.Errorf("invalid value %q for %s: %w", bootstrap.HideUsers(value), key, err)
 	}
 	return nil
 }

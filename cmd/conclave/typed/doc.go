@@ -2,7 +2,5 @@
 // they meant. [FindOdd] finds characters that web pages and word processors put into a flag's
 // value.
 //
-// This package is part of the conclave server; other programs should use package embed or etcd's client.
-//
 // It must not know flags or commands; the caller passes the valid words. It owns no goroutine.
 package typed

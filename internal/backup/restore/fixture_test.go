@@ -86,7 +86,7 @@ func (s *source) apply(second int, kind fsm.Kind, request proto.Message) {
 	index := s.machine.Applied() + 1
 	data, err := fsm.AppendRequest(fsm.AppendHeader(nil, 1, index), kind, fsm.ByMember, request)
 	must(s.t, err)
-	s.machine.CommandAt(index, 1, at(second).UnixNano(), data)
+	s.machine.Command(index, 1, at(second).UnixNano(), data)
 	s.machine.Publish()
 	if s.shipped.Index == 0 {
 		s.shipped = segment.Position{ID: segment.ID{Index: index - 1, Term: 1}, Revision: 1}

@@ -6,11 +6,10 @@ import (
 	"slices"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/internal/base/extension"
 )
 
 // Store gives access to all objects of a backup destination, snapshots included.
-type Store = extension.ObjectStore
+type Store = backup.ObjectStore
 
 // StoreOf returns the objects of a backup destination.
 func StoreOf(s backup.Store) (Store, error) {

@@ -37,6 +37,10 @@ func (keeperMember) Start(context.Context, branch.Record, branch.State) error {
 
 func (keeperMember) Try(context.Context, string, string) error     { return nil }
 func (keeperMember) Tell(context.Context, backup.Good) backup.Good { return backup.Good{} }
+func (keeperMember) Incomplete(string) (bool, error)               { return false, nil }
+func (keeperMember) IsolatedSince(context.Context) time.Time       { return time.Time{} }
+func (keeperMember) AdoptedAt() time.Time                          { return time.Time{} }
+
 func (m keeperMember) Stored(g backup.Good) {
 	m.cluster.withLock(func() { m.cluster.base = g.Name.Index })
 }
@@ -101,7 +105,8 @@ func (l workload) count(t *testing.T, warmUp, span time.Duration) (r requestCoun
 
 		keep, _ := backup.ParseKeep(backup.DefaultKeep)
 		keeper := backup.New(backup.Options{
-			Store: snapshotStore{bucket: w.bucket}, Member: m, Every: time.Hour, Keep: keep, Dir: filepath.Join(w.dir, "keeper"),
+			Store: snapshotStore{bucket: w.bucket}, Member: m, Examiner: m, Continuous: m,
+			Every: time.Hour, Keep: keep, Dir: filepath.Join(w.dir, "keeper"),
 			Cluster: 1, ID: 1, Now: time.Now, Log: zerolog.Nop(), Incarnation: func() string { return incarnation },
 		})
 

@@ -412,9 +412,6 @@ func AsEtcd(c Config) Config {
 	return c
 }
 
-// RunsAsEtcd reports whether c comes from AsEtcd.
-func RunsAsEtcd(c Config) bool { return c.asEtcd }
-
 // RequestTimeout bounds a client request from its proposal to its response.
 func (c Config) RequestTimeout() time.Duration { return member.RequestTimeout(c.ElectionTimeout) }
 

@@ -13,10 +13,10 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
 	"github.com/conclave-kv/conclave/internal/base/logging"
+	"github.com/conclave-kv/conclave/internal/server/jsongateway"
 )
 
 var (
@@ -253,7 +253,7 @@ func (c Config) validateSchemes() error {
 }
 
 func (c Config) validateOrigins() error {
-	if err := api.CheckOrigins(c.CORS); err != nil {
+	if err := jsongateway.CheckOrigins(c.CORS); err != nil {
 		return fmt.Errorf("--cors %s: %w", strings.Join(c.CORS, ","), err)
 	}
 	if err := cmp.Or(checkHosts("host-whitelist", c.HostWhitelist), checkHosts("server-cert-hosts", c.ServerCertHosts)); err != nil {

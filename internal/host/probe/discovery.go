@@ -88,7 +88,7 @@ func (d *dryRun) discoverPeers(ctx context.Context) (doctor.Peers, error) {
 	recorder := &recordingSource{Source: source}
 	self := h.Self()
 
-	plan, err := bootstrap.Resolve(h.Registering(ctx, &self), recorder, self, options)
+	plan, err := bootstrap.Resolve(ctx, recorder, h.Registering(&self), options)
 	if err := h.ListenAsRegistered(self); err != nil {
 		return doctor.Peers{}, err
 	}

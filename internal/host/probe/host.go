@@ -337,7 +337,7 @@ func spaceAt(flag, path string) doctor.Space {
 	return s
 }
 
-// Keys implements doctor.KeyHost.
+// Keys implements doctor.Host.
 func (p *Prober) Keys() (doctor.Keys, error) {
 	h := p.dryRun().host // Peers reports its error
 	out := doctor.Keys{SecretFile: h.Config.ClusterSecretFile, RecoveryKeyFile: h.Config.RecoveryKeyFile, HostKeyFile: config.HostKeyFile(h.Config)}
@@ -374,5 +374,5 @@ func (p *Prober) Keys() (doctor.Keys, error) {
 	return out, err
 }
 
-// Unasked implements doctor.ProbingHost.
+// Unasked implements doctor.Host.
 func (p *Prober) Unasked() error { return p.survey().err }

@@ -30,11 +30,7 @@ type Prober struct {
 	survey    func() survey
 }
 
-var (
-	_ doctor.Host        = (*Prober)(nil)
-	_ doctor.KeyHost     = (*Prober)(nil)
-	_ doctor.ProbingHost = (*Prober)(nil)
-)
+var _ doctor.Host = (*Prober)(nil)
 
 // New returns a Prober, whose requests are canceled with ctx. Set remote if this host is not a member
 // of the cluster, and the settings only lead to the members.

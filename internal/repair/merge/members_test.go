@@ -113,7 +113,7 @@ func build(t testing.TB, p plan) (img image) {
 			apply(entry, b, tx)
 			_, changes = b.Freeze()
 			check(compressor.Begin(tx, true))
-			return changes.WritePacked(tx, compressor)
+			return changes.Write(tx, compressor)
 		}))
 		changes.Done()
 		if entry > p.entries-maxVersions {

@@ -230,7 +230,7 @@ func TestMerge_recordsOfAnotherHistory(t *testing.T) {
 			must(b.Put(&pb.PutRequest{Key: []byte("/other"), Value: []byte("history")}, kv.None))
 		}
 		_, changes := b.Freeze()
-		return changes.Write(tx)
+		return changes.Write(tx, nil)
 	}))
 	check(db.Close())
 
@@ -278,7 +278,7 @@ func TestMerge_valueThatNobodyHas(t *testing.T) {
 		b := store.NewBatch()
 		b.MarkLost(victim.id, repair.ValueDamage(kv.VerifyRecord(victim.id, tx.Bucket(kv.BucketKey).Get(victim.id))).Head)
 		_, changes := b.Freeze()
-		return changes.Write(tx)
+		return changes.Write(tx, nil)
 	}))
 	lost := dump(db)
 	check(db.Close())

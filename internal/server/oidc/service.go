@@ -31,7 +31,7 @@ type Cluster interface {
 // Options connect a Service with its member.
 type Options struct {
 	Cluster Cluster
-	// Issue signs a certificate and records it, as pki.Issuer.IssueFor does.
+	// Issue signs a certificate and records it, as pki.Issuer.Issue does.
 	Issue       func(context.Context, ledger.Caller, *pb.IssueRequest) (*pb.IssueResponse, error)
 	Credentials Credentials
 	Now         func() time.Time // time.Now if nil

@@ -5,13 +5,12 @@ import (
 	"crypto/x509"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/server/fullpki"
 	"github.com/conclave-kv/conclave/pki"
 )
 
 // Settings returns r with the client port replaced by p. The old certificates do not renew themselves, so the
 // result also reports their expiry.
-func (p *Port) Settings(r *pki.Renewer) fullpki.Settings {
+func (p *Port) Settings(r *pki.Renewer) pki.Settings {
 	if p.o.Files == nil {
 		return r
 	}

@@ -54,7 +54,7 @@ func (m *member) open() {
 func (m *member) apply(origin fsm.Origin, kind fsm.Kind, request proto.Message) {
 	entry, err := fsm.AppendRequest(fsm.AppendHeader(nil, 1, 0), kind, origin, request)
 	testkit.Must(m.t, err)
-	m.Command(m.Applied()+1, 1, entry)
+	m.Command(m.Applied()+1, 1, 0, entry)
 	m.Publish()
 }
 

@@ -31,10 +31,10 @@ func (c *Cluster) Authorities() (peer, client *certificate.Authority) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	if peer, err = pki.OpenPeerAuthority(c.Members[0].Dir, secret); err != nil {
+	if peer, err = pki.PeerAuthority(c.Members[0].Dir, vault.Keychain{Secret: secret}); err != nil {
 		c.t.Fatal(err)
 	}
-	if client, err = pki.OpenClientAuthority(c.Members[0].Dir, secret); err != nil {
+	if client, err = pki.ClientAuthority(c.Members[0].Dir, vault.Keychain{Secret: secret}); err != nil {
 		c.t.Fatal(err)
 	}
 	return peer, client

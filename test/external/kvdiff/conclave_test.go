@@ -77,7 +77,7 @@ func (s *conclaveStore) freeze(b *kv.Batch) {
 func (s *conclaveStore) flush() error {
 	err := s.db.Update(func(tx *bbolt.Tx) error {
 		for _, c := range s.queue {
-			if err := c.Write(tx); err != nil {
+			if err := c.Write(tx, nil); err != nil {
 				return err
 			}
 		}

@@ -102,7 +102,7 @@ func (j *certJob) withInventory(dataDir string, catchUpErr error, sign func(cert
 
 		cert, err := certificate.FirstCertificate(signed.certPEM)
 		if err == nil {
-			err = pki.NoteReplacement(dataDir, r.Profile, cert, j.replacedSerial())
+			err = pki.Note(dataDir, r.Profile, cert, j.replacedSerial())
 		}
 		if err != nil {
 			fmt.Fprintf(j.c.App.ErrWriter, "Warning: conclave cert list will not show this certificate, because it cannot be recorded in --data-dir: %v\n"+

@@ -16,9 +16,9 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
-	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -89,7 +89,7 @@ func inspectDataDir(s *session.Session, dir, walDir string) error {
 	if s.CLI.Bool("cluster") {
 		return exit.Failf(exit.BadArgs, "--data-dir (for a stopped member) and --cluster (for running members) are mutually exclusive")
 	}
-	r, err := daemon.Inspect(dir, walDir)
+	r, err := datadir.Inspect(dir, walDir)
 	if err != nil {
 		return err
 	}

@@ -52,10 +52,10 @@ func doctorCommand() *cli.Command {
 // doctorTarget is the host and the cluster that one run of the doctor examines.
 type doctorTarget struct {
 	doctor.Patient
-	settings *settings.Settings  // nil: no server settings
-	host     *daemon.Examination // nil: likewise
-	client   *session.Session    // nil: no endpoints are queried
-	givenSRV probe.SRV           // from the flags, which a session with endpoints ignores
+	settings *settings.Settings // nil: no server settings
+	host     *probe.Prober      // nil: likewise
+	client   *session.Session   // nil: no endpoints are queried
+	givenSRV probe.SRV          // from the flags, which a session with endpoints ignores
 }
 
 func runDoctor(c *cli.Context) error {
@@ -125,7 +125,7 @@ func newDoctorTarget(ctx context.Context, c *cli.Context) (*doctorTarget, error)
 	if server != nil {
 		server.UseDefaultSecret(daemon.DefaultClusterSecretFile)
 		p.settings = server
-		p.host = daemon.Examine(ctx, session.WithSource(server), c.Bool("elsewhere"))
+		p.host = probe.New(ctx, session.WithSource(server), c.Bool("elsewhere"))
 		p.Host = p.host
 		p.Elsewhere = c.Bool("elsewhere")
 		p.Patient.Members = p.host.Members

@@ -14,9 +14,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/base/version"
+	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
 // logTailBytes is how much of each log file a bundle includes.
@@ -89,7 +89,7 @@ func (p *doctorTarget) collect(ctx context.Context, results []doctor.Result) ([]
 	files = append(files, bundleFile{"settings.txt", []byte(p.settings.Config.Public())})
 	for i, path := range p.settings.Config.LogOutputs {
 		if text := logTail(path); len(text) > 0 {
-			files = append(files, bundleFile{fmt.Sprintf("log-%d.txt", i+1), daemon.WithoutKeys(text)})
+			files = append(files, bundleFile{fmt.Sprintf("log-%d.txt", i+1), config.WithoutKeys(text)})
 		}
 	}
 

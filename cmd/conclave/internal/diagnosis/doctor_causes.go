@@ -9,13 +9,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/host/probe"
 )
 
@@ -135,11 +135,11 @@ func (s *doctorScreen) explainNetwork(n hostNetwork) {
 	}
 
 	advertised := strings.Join(own, ",")
-	isRemote := len(own) > 0 && others > 0 && !daemon.OnlyLocal(own)
+	isRemote := len(own) > 0 && others > 0 && !config.OnlyLocal(own)
 	hasSymptom := s.waiting != "" || !doctor.Passed(s.results) // a proxy may forward to localhost
 	switch {
 	case !isRemote || !hasSymptom:
-	case daemon.OnlyLocal(n.listenPeer):
+	case config.OnlyLocal(n.listenPeer):
 		s.causes = append(s.causes, health.Condition{
 			Message:  fmt.Sprintf("This member listens for peers only on localhost (--listen-peer-urls %s), but they connect to %s.", strings.Join(n.listenPeer, ","), advertised),
 			Remedies: []problem.Remedy{problem.Do("unless a proxy forwards to it, set that flag to an address of this host, and restart the member")},
@@ -151,7 +151,7 @@ func (s *doctorScreen) explainNetwork(n hostNetwork) {
 		})
 	}
 
-	if daemon.OnlyLocal(n.listenClient) && !s.hasCondition(health.LocalClientsOnly) {
+	if config.OnlyLocal(n.listenClient) && !s.hasCondition(health.LocalClientsOnly) {
 		s.remarks = append(s.remarks, health.Condition{Message: "with these settings, clients can connect only from this host. For other hosts, " +
 			"set --listen-client-urls and --advertise-client-urls, but only with TLS and authentication, or on a trusted network"})
 	}
@@ -197,7 +197,7 @@ func withListenAdvice(c health.Condition) health.Condition {
 		flag = "--listen-peer-urls"
 		match = refusedPeer().FindStringSubmatch(c.Message)
 	}
-	if match == nil || daemon.OnlyLocal([]string{"http://" + match[1]}) {
+	if match == nil || config.OnlyLocal([]string{"http://" + match[1]}) {
 		return c
 	}
 

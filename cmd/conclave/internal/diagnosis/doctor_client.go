@@ -15,10 +15,10 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/client"
 	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -76,7 +76,7 @@ func memberReports(s *session.Session) func(context.Context) []doctor.Member {
 		for i, m := range others {
 			others[i] = explainUnresolved(m, listed[i], reports)
 			// Several members may share a name on purpose, but localhost is a different host for each.
-			if m.Raft != nil && known[m.Raft.MemberId] && daemon.OnlyLocal(urls[i:i+1]) {
+			if m.Raft != nil && known[m.Raft.MemberId] && config.OnlyLocal(urls[i:i+1]) {
 				others[i].Hides = listed[i].Name
 			} else if m.Raft != nil && m.Raft.MemberId != fmt.Sprintf("%x", listed[i].ID) && !connectedTo(m, listed[i]) {
 				others[i] = doctor.Member{At: m.At, Err: fmt.Sprintf("%s responds there, and is not connected to %s", m.Raft.GetName(), listed[i].Name)}
@@ -203,7 +203,7 @@ func otherEndpoints(s *session.Session, reports []doctor.Member, known map[strin
 	queried := func(url string) bool {
 		_, address, _ := strings.Cut(url, "://")
 		return slices.ContainsFunc(reports, func(m doctor.Member) bool {
-			reachedOtherMember := m.Raft != nil && daemon.OnlyLocal([]string{url}) // a loopback URL reaches the member on this host, not the listed one
+			reachedOtherMember := m.Raft != nil && config.OnlyLocal([]string{url}) // a loopback URL reaches the member on this host, not the listed one
 			return (m.At == url || m.At == address) && !reachedOtherMember
 		})
 	}

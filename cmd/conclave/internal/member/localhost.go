@@ -11,8 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/printing"
-	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
 // warnLocalhost warns if a member was added to a cluster in which some peer URLs are on localhost, and others are not.
@@ -23,7 +23,7 @@ func warnLocalhost(c *cli.Context, members []*pb.Member, added *pb.Member) {
 }
 
 func localhostProblem(members []*pb.Member, added *pb.Member) (p problem.Problem, found bool) {
-	isLocal := func(m *pb.Member) bool { return daemon.OnlyLocal(m.GetPeerURLs()) }
+	isLocal := func(m *pb.Member) bool { return config.OnlyLocal(m.GetPeerURLs()) }
 	i := slices.IndexFunc(members, func(m *pb.Member) bool { return isLocal(m) != isLocal(added) })
 	if i < 0 {
 		return p, false

@@ -14,6 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/internal/host/recovery"
 )
 
 func recoverCommand() *cli.Command {
@@ -58,7 +59,7 @@ func runRecover(c *cli.Context) error {
 	out := session.NotesWriter(c)
 	p := term.NewProgress(c.App.ErrWriter, "copying")
 	stopProgress := sync.OnceFunc(p.Done)
-	options := daemon.RecoverOptions{Survivors: c.StringSlice("survivor"), SkipDiscovery: c.Bool("skip-discovery"), Progress: p.Update, Confirm: func(r daemon.Recovery) error {
+	options := recovery.Options{Survivors: c.StringSlice("survivor"), SkipDiscovery: c.Bool("skip-discovery"), Progress: p.Update, Confirm: func(r recovery.Result) error {
 		stopProgress()
 		printRecoveryPlan(out, r)
 		if c.Bool("yes") {
@@ -69,7 +70,7 @@ func runRecover(c *cli.Context) error {
 
 	daemon.KeepFilesPrivate()
 	cfg := recoverConfig(c, member)
-	r, err := daemon.Recover(c.Context, cfg, options, zerolog.Nop())
+	r, err := recovery.Recover(c.Context, cfg, options, zerolog.Nop())
 	stopProgress()
 	if err != nil {
 		return err
@@ -85,7 +86,7 @@ func runRecover(c *cli.Context) error {
 	})
 }
 
-func confirmRecovery(c *cli.Context, r daemon.Recovery) error {
+func confirmRecovery(c *cli.Context, r recovery.Result) error {
 	condition := "the other members are permanently lost"
 	if r.NewCAs {
 		condition = "this host's clock is right, and no member can start"
@@ -95,7 +96,7 @@ func confirmRecovery(c *cli.Context, r daemon.Recovery) error {
 }
 
 // startAdvice says how to start the recovered member.
-func startAdvice(cfg daemon.Config, r daemon.Recovery) string {
+func startAdvice(cfg daemon.Config, r recovery.Result) string {
 	if !r.NewCAs {
 		return "Start it with its usual settings.\n"
 	}
@@ -133,7 +134,7 @@ func rejoinAdvice(member *daemon.Config) string {
 }
 
 // printRecoveryPlan prints what the new cluster will contain, and what may be missing.
-func printRecoveryPlan(w io.Writer, r daemon.Recovery) {
+func printRecoveryPlan(w io.Writer, r recovery.Result) {
 	fmt.Fprintf(w, "Member %s (%x) of cluster %x has lost its quorum.\n", r.Name, r.OldMember, r.OldCluster)
 	switch {
 	case r.Diverged:

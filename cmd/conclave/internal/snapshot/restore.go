@@ -19,6 +19,7 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/backup/branch"
 	"github.com/conclave-kv/conclave/internal/base/term"
+	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -77,7 +78,7 @@ func runSnapshotRestore(c *cli.Context) error {
 	}
 
 	name := c.String("name")
-	cfg := daemon.RestoreConfig{
+	cfg := datadir.RestoreConfig{
 		DataDir:        dataDir,
 		WalDir:         c.String("wal-dir"),
 		Name:           name,
@@ -132,11 +133,11 @@ func restoreTarget(c *cli.Context) (string, error) {
 	return settings.RestoreDirectory(name, cmdline.DefaultsOf(c.App.Name))
 }
 
-func restoreAndReport(c *cli.Context, cfg daemon.RestoreConfig) error {
+func restoreAndReport(c *cli.Context, cfg datadir.RestoreConfig) error {
 	p := term.NewProgress(c.App.ErrWriter, "restoring")
 	cfg.Progress = p.Update
 	daemon.KeepFilesPrivate()
-	r, err := daemon.Restore(cfg)
+	r, err := datadir.Restore(cfg)
 	p.Done()
 	if err != nil {
 		return err

@@ -8,7 +8,6 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/host/datadir"
 )
 
@@ -17,7 +16,7 @@ const unrecordedAfterRestore = "Certificates that were issued after the backup c
 
 // revocationSources sets the newer revocations of a restore. The command calls done when the
 // restore has finished.
-func revocationSources(c *cli.Context, cfg *daemon.RestoreConfig) (done func(), err error) {
+func revocationSources(c *cli.Context, cfg *datadir.RestoreConfig) (done func(), err error) {
 	for _, flag := range []string{"revocations-from", "crl-file"} {
 		switch {
 		case !c.IsSet(flag):
@@ -45,7 +44,7 @@ func revocationSources(c *cli.Context, cfg *daemon.RestoreConfig) (done func(), 
 }
 
 // printKeptCAs says which credentials a restore with --keep-cas makes valid again.
-func printKeptCAs(c *cli.Context, cfg daemon.RestoreConfig, kept daemon.KeptCAs) {
+func printKeptCAs(c *cli.Context, cfg datadir.RestoreConfig, kept datadir.KeptCAs) {
 	out := session.NotesWriter(c)
 	warn := c.App.ErrWriter
 	switch {

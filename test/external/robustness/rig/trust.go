@@ -60,7 +60,7 @@ func (c *Cluster) createTrust() (err error) {
 
 // loadCA switches to the newest client CA in a member's data directory. It fails if that is in use already.
 func (c *Cluster) loadCA(m *member) error {
-	ca, err := pki.OpenClientAuthority(m.files, c.trust.secret)
+	ca, err := pki.ClientAuthority(m.files, vault.Keychain{Secret: c.trust.secret})
 	if err == nil && !c.trust.use(ca) {
 		err = fmt.Errorf("%s has no new CA", m.Name)
 	}

@@ -1,4 +1,0 @@
-package shares
-
-// Deprecated: use Semaphore.
-type Turn = Semaphore
