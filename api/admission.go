@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/conclave-kv/conclave/api/admission"
+	"github.com/conclave-kv/conclave/api/methods"
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/refusal"
-	"github.com/conclave-kv/conclave/internal/server/admission"
-	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // uncountedHealthChecks is how many health checks an HTTP server runs at a time outside the memory budget.

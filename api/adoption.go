@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/adoption"
+	"github.com/conclave-kv/conclave/pki/adoption"
 )
 
 // adoptionService is conclave's own Adoption service.

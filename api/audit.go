@@ -15,10 +15,10 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/api/admission"
+	"github.com/conclave-kv/conclave/api/methods"
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/server/admission"
-	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/member"
 )
 

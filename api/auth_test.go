@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc/peer"
 
-	"github.com/conclave-kv/conclave/internal/server/admission"
+	"github.com/conclave-kv/conclave/api/admission"
 )
 
 // Logins are throttled by source. All addresses that one client can use count as the same source.

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/server/outbox"
+	"github.com/conclave-kv/conclave/api/outbox"
 	"github.com/conclave-kv/conclave/kv"
 )
 

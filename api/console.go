@@ -3,7 +3,7 @@ package api
 import (
 	"net/http"
 
-	"github.com/conclave-kv/conclave/internal/server/jsongateway"
+	"github.com/conclave-kv/conclave/api/jsongateway"
 )
 
 // consolePath is the path of the console. Its files contain this path too.

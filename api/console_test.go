@@ -16,8 +16,8 @@ import (
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/api/listener"
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/server/listener"
 )
 
 // switchableBackend is a backend whose authentication can be enabled and disabled.

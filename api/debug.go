@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/api/relay"
+	"github.com/conclave-kv/conclave/api/trouble"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/relay"
-	"github.com/conclave-kv/conclave/internal/server/trouble"
 )
 
 var errNotReady = status.Error(codes.Unavailable, "etcdserver: member is not ready; only reports are given (conclave debug raft)")

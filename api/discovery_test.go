@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/server/listener"
+	"github.com/conclave-kv/conclave/api/listener"
 )
 
 // fakeDiscovery serves the paths of a discovery service, and echoes each request.

@@ -12,8 +12,8 @@
 //
 // # Files
 //
-// A connection comes from internal/server/listener to a gRPC server (grpc.go) or an HTTP server
-// (http.go). internal/server/jsongateway turns JSON requests into gRPC calls. Every call then passes through:
+// A connection comes from api/listener to a gRPC server (grpc.go) or an HTTP server
+// (http.go). api/jsongateway turns JSON requests into gRPC calls. Every call then passes through:
 //
 //   - intercept.go: the one interceptor. identify.go: authentication and authorization.
 //     audit.go: the audit record. errors.go: the one table of errors.
@@ -22,8 +22,8 @@
 //     memory of large responses.
 //   - shares.go, usage*.go: usage counters and rate limits.
 //   - its service, which uses one part of the Backend (backend.go): kv.go, lease.go, watch.go,
-//     cluster.go, maintenance.go and auth.go are etcd's, and internal/server/locks serves locks and
-//     elections. While the cluster follows another one, requests go to internal/server/relay.
+//     cluster.go, maintenance.go and auth.go are etcd's, and api/locks serves locks and
+//     elections. While the cluster follows another one, requests go to api/relay.
 //
 // A watch event passes through watch_feed.go (throttling), watch_auth.go and watch.go.
 //

@@ -27,7 +27,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/net/http2"
 
-	"github.com/conclave-kv/conclave/internal/server/listener"
+	"github.com/conclave-kv/conclave/api/listener"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 

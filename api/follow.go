@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
+	"github.com/conclave-kv/conclave/api/methods"
+	"github.com/conclave-kv/conclave/api/relay"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/methods"
-	"github.com/conclave-kv/conclave/internal/server/relay"
 )
 
 // followService is conclave's own Follow service.

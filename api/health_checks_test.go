@@ -8,8 +8,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/conclave-kv/conclave/api/methods"
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // enforcingBackend is a backend that applies the rules of package auth.

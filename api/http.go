@@ -10,11 +10,11 @@ import (
 	"github.com/rs/zerolog"
 	"google.golang.org/grpc"
 
+	"github.com/conclave-kv/conclave/api/admission"
+	"github.com/conclave-kv/conclave/api/listener"
+	"github.com/conclave-kv/conclave/api/profiling"
+	"github.com/conclave-kv/conclave/api/relay"
 	"github.com/conclave-kv/conclave/internal/base/logging"
-	"github.com/conclave-kv/conclave/internal/server/admission"
-	"github.com/conclave-kv/conclave/internal/server/listener"
-	"github.com/conclave-kv/conclave/internal/server/profiling"
-	"github.com/conclave-kv/conclave/internal/server/relay"
 )
 
 const (

@@ -10,12 +10,12 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/conclave-kv/conclave/api/jsongateway"
+	"github.com/conclave-kv/conclave/api/methods"
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
-	"github.com/conclave-kv/conclave/internal/server/jsongateway"
-	"github.com/conclave-kv/conclave/internal/server/methods"
-	"github.com/conclave-kv/conclave/internal/server/oldclients"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/oldclients"
 )
 
 // authenticator authenticates the caller of a call: by its token, or else by the certificate of

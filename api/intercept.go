@@ -16,11 +16,11 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/api/jsongateway"
+	"github.com/conclave-kv/conclave/api/methods"
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/internal/server/jsongateway"
-	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // unknownAPIVersion is counted for clients that name no API version.

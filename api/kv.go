@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/server/relay"
+	"github.com/conclave-kv/conclave/api/relay"
 )
 
 // kvService is etcdserverpb.KV. Errors are translated by the interceptor.

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/conclave-kv/conclave/internal/server/listener"
+	"github.com/conclave-kv/conclave/api/listener"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 

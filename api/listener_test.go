@@ -25,7 +25,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/server/listener"
+	"github.com/conclave-kv/conclave/api/listener"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 

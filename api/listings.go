@@ -7,9 +7,9 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/conclave-kv/conclave/api/jsongateway"
+	"github.com/conclave-kv/conclave/api/methods"
 	"github.com/conclave-kv/conclave/internal/base/budget"
-	"github.com/conclave-kv/conclave/internal/server/jsongateway"
-	"github.com/conclave-kv/conclave/internal/server/methods"
 	"github.com/conclave-kv/conclave/member"
 	"github.com/conclave-kv/conclave/member/shares"
 )

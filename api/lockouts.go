@@ -3,10 +3,10 @@ package api
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/conclave-kv/conclave/api/listener"
+	"github.com/conclave-kv/conclave/api/trouble"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
-	"github.com/conclave-kv/conclave/internal/server/listener"
-	"github.com/conclave-kv/conclave/internal/server/trouble"
 )
 
 // lockoutConditions maps the causes of failed handshakes to the warnings in the cluster's status.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/server/relay"
+	"github.com/conclave-kv/conclave/api/relay"
 )
 
 // maintenanceService is etcdserverpb.Maintenance. It returns Unimplemented for methods that it

@@ -14,10 +14,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/conclave-kv/conclave/api/admission"
+	"github.com/conclave-kv/conclave/api/auditsearch"
+	"github.com/conclave-kv/conclave/api/methods"
 	"github.com/conclave-kv/conclave/audit"
-	"github.com/conclave-kv/conclave/internal/server/admission"
-	"github.com/conclave-kv/conclave/internal/server/auditsearch"
-	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 var updateMethods = flag.Bool("update-methods", false, "rewrite testdata/methods.txt")
@@ -33,7 +33,7 @@ func TestMethods_everyMethodHasARow(t *testing.T) {
 	for name, d := range registeredMethods() {
 		m := methods.Lookup(name)
 		if m.Effect == "" {
-			t.Errorf("%s has no row with an effect in internal/server/methods/table.go", name)
+			t.Errorf("%s has no row with an effect in api/methods/table.go", name)
 			continue
 		}
 		if other := methods.LookupShort(name); other != m {
@@ -44,7 +44,7 @@ func TestMethods_everyMethodHasARow(t *testing.T) {
 		r := audit.Record{Target: m.Target(sampleMessage(t, d.Input(), 3))}
 		needsTarget := m.Effect != methods.Read && fields.Len() > 0 && withoutTarget[methods.ShortName(name)] == ""
 		if needsTarget && describeTarget(r.Target) == "" {
-			t.Errorf("%s is a write without an audit target in internal/server/methods/table.go", name)
+			t.Errorf("%s is a write without an audit target in api/methods/table.go", name)
 		}
 
 		m.AddOutcome(&r, sampleMessage(t, d.Output(), 3))

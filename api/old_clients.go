@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/conclave-kv/conclave/internal/server/listener"
-	"github.com/conclave-kv/conclave/internal/server/methods"
+	"github.com/conclave-kv/conclave/api/listener"
+	"github.com/conclave-kv/conclave/api/methods"
 )
 
 var (

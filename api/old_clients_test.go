@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
+	"github.com/conclave-kv/conclave/api/listener"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/listener"
-	"github.com/conclave-kv/conclave/internal/server/oldclients"
+	"github.com/conclave-kv/conclave/pki/oldclients"
 )
 
 // adoptingIssuer is a CA that has signed none of its callers' certificates.

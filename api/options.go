@@ -14,13 +14,13 @@ import (
 	"github.com/rs/zerolog"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/conclave-kv/conclave/api/listener"
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/certuse"
-	"github.com/conclave-kv/conclave/internal/server/listener"
-	"github.com/conclave-kv/conclave/internal/server/oldclients"
 	"github.com/conclave-kv/conclave/member"
+	"github.com/conclave-kv/conclave/pki/certuse"
+	"github.com/conclave-kv/conclave/pki/oldclients"
 )
 
 // grpcOverhead is by how much a gRPC message may exceed MaxRequestBytes. So a request that is

@@ -12,7 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/conclave-kv/conclave/internal/server/listener"
+	"github.com/conclave-kv/conclave/api/listener"
 )
 
 // ServeRepairing answers on the client ports, until ctx ends, for a member that is repairing its data and

@@ -7,12 +7,12 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/api/grpcserver"
+	"github.com/conclave-kv/conclave/api/methods"
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/refusal"
-	"github.com/conclave-kv/conclave/internal/server/grpcserver"
-	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // requestMemory connects conclave's own gRPC server to the budget.

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc/codes"
 
-	"github.com/conclave-kv/conclave/internal/server/methods"
+	"github.com/conclave-kv/conclave/api/methods"
 )
 
 // readonlyTxn is etcd's name for a transaction that needs no log entry.

@@ -9,10 +9,10 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/api/admission"
+	"github.com/conclave-kv/conclave/api/methods"
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/callercert"
-	"github.com/conclave-kv/conclave/internal/server/admission"
-	"github.com/conclave-kv/conclave/internal/server/methods"
 )
 
 // A connection stays open for up to a second after this member has applied the revocation of its certificate, and a

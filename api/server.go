@@ -14,12 +14,12 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/health"
 
+	"github.com/conclave-kv/conclave/api/admission"
+	"github.com/conclave-kv/conclave/api/grpcserver"
+	"github.com/conclave-kv/conclave/api/jsongateway"
+	"github.com/conclave-kv/conclave/api/listener"
+	"github.com/conclave-kv/conclave/api/relay"
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
-	"github.com/conclave-kv/conclave/internal/server/admission"
-	"github.com/conclave-kv/conclave/internal/server/grpcserver"
-	"github.com/conclave-kv/conclave/internal/server/jsongateway"
-	"github.com/conclave-kv/conclave/internal/server/listener"
-	"github.com/conclave-kv/conclave/internal/server/relay"
 )
 
 // hardStopTimeout is how long handlers may take to notice that their call was canceled.

@@ -8,7 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/conclave-kv/conclave/internal/server/methods"
+	"github.com/conclave-kv/conclave/api/methods"
 	"github.com/conclave-kv/conclave/member/shares"
 )
 

@@ -6,7 +6,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"github.com/conclave-kv/conclave/internal/server/outbox"
+	"github.com/conclave-kv/conclave/api/outbox"
 )
 
 // payloadSize returns how many bytes of keys and values a request or a response has for keys with a

@@ -16,11 +16,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/api/jsongateway"
+	"github.com/conclave-kv/conclave/api/listener"
+	"github.com/conclave-kv/conclave/api/outbox"
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/internal/server/jsongateway"
-	"github.com/conclave-kv/conclave/internal/server/listener"
-	"github.com/conclave-kv/conclave/internal/server/outbox"
 	"github.com/conclave-kv/conclave/kv"
 )
 

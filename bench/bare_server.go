@@ -15,7 +15,7 @@ import (
 	grpcproto "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/conclave-kv/conclave/internal/server/grpcserver"
+	"github.com/conclave-kv/conclave/api/grpcserver"
 )
 
 // bareArguments returns the command line of a member of the bare system. Member m1 leads.

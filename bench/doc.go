@@ -44,7 +44,7 @@
 // The bench starts its subcommands empty-server, bare-server, load and flood itself.
 //
 // The command must not know how conclave works: it only uses command lines, ports and the APIs
-// for clients. Of the server's code it uses only internal/server/grpcserver, for system bare.
+// for clients. Of the server's code it uses only api/grpcserver, for system bare.
 //
 // The command owns one goroutine for each server process, which waits for its end. It also owns one
 // or two for each client of a load, one for each watch, one for each failover attempt, and one

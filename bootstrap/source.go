@@ -1,6 +1,12 @@
 package bootstrap
 
-import "context"
+import (
+	"context"
+	"errors"
+)
+
+// ErrLookupPending is the error of a source that is asked in the background, until a lookup has succeeded or failed.
+var ErrLookupPending = errors.New("discovery has not responded yet")
 
 // MaxPeers is the largest number of initial members that a source may name. Raft clusters have a
 // handful of voters, so a longer list is a mistake. It is refused before any entry is resolved

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/host/notice"
 	"github.com/conclave-kv/conclave/internal/health"
-	"github.com/conclave-kv/conclave/internal/host/config"
-	"github.com/conclave-kv/conclave/internal/host/notice"
 	"github.com/conclave-kv/conclave/pki/acme"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )

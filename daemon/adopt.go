@@ -6,9 +6,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/adoption"
+	"github.com/conclave-kv/conclave/pki/adoption"
 )
 
 // startAdoptionService starts the service on every member, because one without --adopt-ca must report that.

@@ -6,13 +6,13 @@ import (
 	"slices"
 
 	"github.com/conclave-kv/conclave/auth/token"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/oldclients"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/filetls"
+	"github.com/conclave-kv/conclave/pki/oldclients"
 )
 
 // loadOldClients reads the old flags of the client port, if the member may have any. serverHosts are those of the

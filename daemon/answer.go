@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/autopilot/formation"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/repair/rebuild"
+	"github.com/conclave-kv/conclave/bootstrap/formation"
+	"github.com/conclave-kv/conclave/bootstrap/start"
+	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/member"
+	"github.com/conclave-kv/conclave/member/repair/rebuild"
 )
 
 // loadConsent reads the plan to which this host consented as a founder. The other founders may still be

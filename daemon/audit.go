@@ -5,13 +5,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/conclave-kv/conclave/api/auditsearch"
 	"github.com/conclave-kv/conclave/audit"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/config"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
-	"github.com/conclave-kv/conclave/internal/server/auditsearch"
 )
 
 // finalAnchorTimeout bounds how long a stopping member waits until the others have recorded the end of

@@ -11,9 +11,9 @@ import (
 
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/autopilot"
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/member"
+	"github.com/conclave-kv/conclave/member/autopilot"
 )
 
 // watchDiscovery starts the lookups of a member that keeps using discovery after its first start.

@@ -3,7 +3,7 @@ package daemon
 import (
 	"context"
 
-	"github.com/conclave-kv/conclave/internal/backup/branch"
+	"github.com/conclave-kv/conclave/backup/branch"
 	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )

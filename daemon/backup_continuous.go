@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/internal/backup/branch"
-	"github.com/conclave-kv/conclave/internal/backup/restore"
-	"github.com/conclave-kv/conclave/internal/backup/segment"
-	"github.com/conclave-kv/conclave/internal/backup/shipper"
+	"github.com/conclave-kv/conclave/backup/branch"
+	"github.com/conclave-kv/conclave/backup/restore"
+	"github.com/conclave-kv/conclave/backup/segment"
+	"github.com/conclave-kv/conclave/backup/shipper"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/internal/host/config"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/internal/backup/restorable"
-	"github.com/conclave-kv/conclave/internal/backup/shipper"
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/backup/restorable"
+	"github.com/conclave-kv/conclave/backup/shipper"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 

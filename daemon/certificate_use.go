@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/certuse"
+	"github.com/conclave-kv/conclave/pki/certuse"
 )
 
 // trackCertificates creates the tracker, if the member uses the built-in CA.

@@ -1,20 +1,20 @@
 package daemon
 
-import "github.com/conclave-kv/conclave/internal/host/config"
+import "github.com/conclave-kv/conclave/host/config"
 
-// The configuration of a member. See package internal/host/config for the fields.
+// The configuration of a member. See package host/config for the fields.
 type (
 	// Config is the configuration of one process. Start from NewConfig. For its fields, see
 	// [config.Config], or run:
 	//
-	//	go doc github.com/conclave-kv/conclave/internal/host/config.Config
+	//	go doc github.com/conclave-kv/conclave/host/config.Config
 	Config = config.Config
 	// URLs is a sorted list of URLs at which a member listens, or is reached.
 	URLs = config.URLs
 	// TLSFiles are the operator's own certificates for one port. For the fields, see
 	// [config.TLSFiles], or run:
 	//
-	//	go doc github.com/conclave-kv/conclave/internal/host/config.TLSFiles
+	//	go doc github.com/conclave-kv/conclave/host/config.TLSFiles
 	TLSFiles = config.TLSFiles
 	// ACME configures a certificate for the client port from an ACME server.
 	ACME = config.ACME

@@ -4,11 +4,11 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/config"
-	"github.com/conclave-kv/conclave/internal/host/join"
-	"github.com/conclave-kv/conclave/internal/host/recovery"
-	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/bootstrap/start"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/host/join"
+	"github.com/conclave-kv/conclave/host/recovery"
 )
 
 // openDirectory locks the data directory and reads its identity.

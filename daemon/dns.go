@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/mesh"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 const (

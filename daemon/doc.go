@@ -2,13 +2,13 @@
 //
 // It must not know how flags are parsed or output is printed (cmd/conclave), nor what a request
 // means (member and below). It also exports the configuration for package embed, which is
-// implemented in internal/host/config.
+// implemented in host/config.
 //
 // The engines start most goroutines of a process. Run waits for all of them before it returns.
 //
 // # Files
 //
-// A Daemon is the process. It makes one attempt for each decision of internal/host/start, and another one
+// A Daemon is the process. It makes one attempt for each decision of bootstrap/start, and another one
 // after a restore, a repair or a refusal. attempt.start lists the steps of an attempt.
 //
 //	daemon.go attempt.go close.go      New and Run; one attempt; its shutdown

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/conclave-kv/conclave/auth/oidc"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/oidc"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/raftstore/fsm"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/conclave-kv/conclave/internal/host/start"
+	"github.com/conclave-kv/conclave/bootstrap/start"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/raftstore"
 )

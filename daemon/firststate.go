@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/conclave-kv/conclave/auth/wanted"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/datadir"
 )
 
 // prepareFirstState reads the file if this is the first start of a new cluster.

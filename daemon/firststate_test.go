@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/auth/wanted"
-	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/config"
 )
 
 func TestBackups_unavailableStopsOnlyFounders(t *testing.T) {

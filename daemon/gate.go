@@ -9,11 +9,11 @@ import (
 	"sync/atomic"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/internal/storage/copies"
+	"github.com/conclave-kv/conclave/mesh"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/raftstore"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 // A peerGate decides which peers may open a session, and waits until a majority has recorded this member's first

@@ -3,10 +3,10 @@ package daemon
 import (
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/backup/restore"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/backup/restore"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/datadir"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // A member that is not in the plan connects while this one is still in its first start.

@@ -8,12 +8,12 @@ import (
 	"net"
 	"time"
 
+	"github.com/conclave-kv/conclave/api/listener"
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/listener"
+	"github.com/conclave-kv/conclave/mesh"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 // A guest is a host that connects without a certificate in order to obtain one, with a join token or an

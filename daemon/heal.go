@@ -9,10 +9,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/conclave-kv/conclave/audit"
+	"github.com/conclave-kv/conclave/bootstrap/start"
+	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/member"
 )
 

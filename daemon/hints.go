@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/addrcache"
-	"github.com/conclave-kv/conclave/internal/host/notice"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/addrcache"
+	"github.com/conclave-kv/conclave/host/notice"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // addressRetryInterval is the pause after a failed write of the address cache.

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/api/loadhistory"
+	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/loadhistory"
 )
 
 // sampleLoad reads the counters that the history is made of.

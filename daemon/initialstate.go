@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/conclave-kv/conclave/host/datadir"
+	"github.com/conclave-kv/conclave/host/takeover"
 	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
-	"github.com/conclave-kv/conclave/internal/host/takeover"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // newerPeerGrace is how long a first start that has met a newer state keeps looking for the

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/datadir"
 )
 
 // A new initial member that stops because a peer has a newer state discards its identity, so that it

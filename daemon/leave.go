@@ -3,9 +3,9 @@ package daemon
 import (
 	"time"
 
+	"github.com/conclave-kv/conclave/bootstrap/start"
+	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
-	"github.com/conclave-kv/conclave/internal/host/start"
 )
 
 // removalGrace is how long a removed member keeps running, so that it can respond to its last requests, such

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/conclave-kv/conclave/api/listener"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/health"
-	"github.com/conclave-kv/conclave/internal/host/config"
-	"github.com/conclave-kv/conclave/internal/server/listener"
 )
 
 // bind opens all ports. It precedes the first write of a new member, so a port in use leaves no files behind.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/internal/base/logging"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
 	"github.com/conclave-kv/conclave/raftstore"
 )
 

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/conclave-kv/conclave/internal/repair"
-	"github.com/conclave-kv/conclave/internal/repair/merge"
-	"github.com/conclave-kv/conclave/internal/repair/rebuild"
+	"github.com/conclave-kv/conclave/member/repair"
+	"github.com/conclave-kv/conclave/member/repair/merge"
+	"github.com/conclave-kv/conclave/member/repair/rebuild"
 )
 
 // openSalvage prepares to read the intact parts of this member's files. Peers get them once this member

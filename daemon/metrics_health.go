@@ -3,8 +3,8 @@ package daemon
 import (
 	"context"
 
+	"github.com/conclave-kv/conclave/doctor/healthmetrics"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/healthmetrics"
 )
 
 // exportHealth exports the status that conclave status gets from this member, which must be running.

@@ -3,7 +3,7 @@ package daemon
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/conclave-kv/conclave/internal/host/notice"
+	"github.com/conclave-kv/conclave/host/notice"
 )
 
 var (

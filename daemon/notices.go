@@ -6,11 +6,11 @@ import (
 	"slices"
 
 	"github.com/conclave-kv/conclave/bootstrap/dnssrv"
+	"github.com/conclave-kv/conclave/bootstrap/start"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/host/notice"
 	"github.com/conclave-kv/conclave/internal/health"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/config"
-	"github.com/conclave-kv/conclave/internal/host/notice"
-	"github.com/conclave-kv/conclave/internal/host/start"
 )
 
 // addNotice adds a notice to this member's reports, and logs it once. Only a fault is a warning.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testhealth"
 	"github.com/conclave-kv/conclave/pki/acme"

@@ -10,13 +10,13 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"github.com/conclave-kv/conclave/internal/autopilot/formation"
+	"github.com/conclave-kv/conclave/api/loadhistory"
+	"github.com/conclave-kv/conclave/bootstrap/formation"
+	"github.com/conclave-kv/conclave/bootstrap/start"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/datadir"
+	"github.com/conclave-kv/conclave/host/takeover"
 	"github.com/conclave-kv/conclave/internal/base/version"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
-	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/host/takeover"
-	"github.com/conclave-kv/conclave/internal/server/loadhistory"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 

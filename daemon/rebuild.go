@@ -10,12 +10,12 @@ import (
 	"sync/atomic"
 
 	"github.com/conclave-kv/conclave/api"
-	"github.com/conclave-kv/conclave/internal/host/config"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
-	"github.com/conclave-kv/conclave/internal/host/start"
-	"github.com/conclave-kv/conclave/internal/repair/merge"
-	"github.com/conclave-kv/conclave/internal/repair/rebuild"
+	"github.com/conclave-kv/conclave/bootstrap/start"
+	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/internal/storage/repairlog"
+	"github.com/conclave-kv/conclave/member/repair/merge"
+	"github.com/conclave-kv/conclave/member/repair/rebuild"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )

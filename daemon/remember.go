@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/host/datadir"
+	"github.com/conclave-kv/conclave/host/notice"
 	"github.com/conclave-kv/conclave/internal/health"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/config"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
-	"github.com/conclave-kv/conclave/internal/host/notice"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 

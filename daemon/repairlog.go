@@ -2,7 +2,7 @@ package daemon
 
 import (
 	"github.com/conclave-kv/conclave/audit"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/internal/storage/repairlog"
 )
 

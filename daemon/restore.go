@@ -14,13 +14,13 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/backup/restore"
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/backup/restore"
+	"github.com/conclave-kv/conclave/bootstrap/start"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/datadir"
+	"github.com/conclave-kv/conclave/host/join"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
-	"github.com/conclave-kv/conclave/internal/host/join"
-	"github.com/conclave-kv/conclave/internal/host/start"
 )
 
 const (

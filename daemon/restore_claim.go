@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/config"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // checkRestorePeer refuses sessions while this host is empty, and members of the cluster that this

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/host"
 )
 
 // PreviewRestore builds the state of Config.RestoreFrom in a temporary directory, and describes it.

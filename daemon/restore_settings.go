@@ -3,7 +3,7 @@ package daemon
 import (
 	"fmt"
 
-	"github.com/conclave-kv/conclave/internal/backup/restore"
+	"github.com/conclave-kv/conclave/backup/restore"
 	"github.com/conclave-kv/conclave/internal/storage/timeline"
 )
 

@@ -8,17 +8,17 @@ import (
 	"slices"
 
 	"github.com/conclave-kv/conclave/api"
+	"github.com/conclave-kv/conclave/auth/oidc"
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/server/adoption"
-	"github.com/conclave-kv/conclave/internal/server/certuse"
-	"github.com/conclave-kv/conclave/internal/server/oidc"
-	"github.com/conclave-kv/conclave/internal/server/oldclients"
+	"github.com/conclave-kv/conclave/mesh"
 	"github.com/conclave-kv/conclave/pki"
+	"github.com/conclave-kv/conclave/pki/adoption"
 	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/certuse"
 	"github.com/conclave-kv/conclave/pki/ledger"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/pki/oldclients"
 )
 
 // security holds the TLS settings of the peer and client ports, and the services of the built-in CA.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/bootstrap/discovery"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/web"
 )

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/host"
 )
 
 // isSurplus reports whether this member leads, and autopilot has no place for a host that asks to join. A host that

@@ -10,8 +10,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/host/probe"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/internal/host/probe"
 )
 
 // A start that takes long logs what it waits for: first after firstWaitLog, then with growing

@@ -12,16 +12,15 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap"
-	"github.com/conclave-kv/conclave/internal/autopilot"
+	"github.com/conclave-kv/conclave/bootstrap/start"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/health"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/config"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
-	"github.com/conclave-kv/conclave/internal/host/start"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/mesh"
 	"github.com/conclave-kv/conclave/pki/certificate"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 const (
@@ -126,7 +125,7 @@ func (w *watcher) lookUp() bool {
 		return true
 	}
 	answer, err := w.discovered.Latest()
-	if errors.Is(err, autopilot.ErrLookupPending) {
+	if errors.Is(err, bootstrap.ErrLookupPending) {
 		return false
 	}
 	w.reportLookup(len(answer.Peers), err)

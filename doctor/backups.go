@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/backup/restorable"
+	"github.com/conclave-kv/conclave/backup/restorable"
 	"github.com/conclave-kv/conclave/internal/health"
 )
 

@@ -36,7 +36,7 @@ type Config struct {
 	// InitialCluster is filled in afterwards, unless Configure sets it. Of the log settings, only
 	// LogLevel applies. For the fields, see "Settings" in the package documentation, or run:
 	//
-	//	go doc github.com/conclave-kv/conclave/internal/host/config.Config
+	//	go doc github.com/conclave-kv/conclave/host/config.Config
 	Configure func(index int, member *daemon.Config)
 }
 

@@ -22,11 +22,11 @@
 //   - LogLevel: the lowest level that [Config.Log] receives.
 //   - EnablePprof: serves /debug/pprof/ on the client URLs.
 //
-// All fields are documented at [github.com/conclave-kv/conclave/internal/host/config.Config], of
+// All fields are documented at [github.com/conclave-kv/conclave/host/config.Config], of
 // which daemon.Config is an alias:
 //
-//	go doc github.com/conclave-kv/conclave/internal/host/config.Config
-//	go doc github.com/conclave-kv/conclave/internal/host/config.TLSFiles
+//	go doc github.com/conclave-kv/conclave/host/config.Config
+//	go doc github.com/conclave-kv/conclave/host/config.TLSFiles
 //
 // # Temporary clusters
 //

@@ -70,6 +70,6 @@ func TestImports_noDefaultProfiles(t *testing.T) {
 		t.Fatalf("go list printed %q", out)
 	}
 	if slices.Contains(packages, "net/http/pprof") {
-		t.Error("a package imports net/http/pprof, which registers its handlers on http.DefaultServeMux; use internal/server/profiling")
+		t.Error("a package imports net/http/pprof, which registers its handlers on http.DefaultServeMux; use api/profiling")
 	}
 }

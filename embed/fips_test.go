@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/embed"
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 

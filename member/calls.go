@@ -1,6 +1,6 @@
 package member
 
-import "github.com/conclave-kv/conclave/raftstore/mesh"
+import "github.com/conclave-kv/conclave/mesh"
 
 // These are calls between members. The numbers are part of the peer protocol. Other packages define more of
 // them, and a test in test/floorplan lists them all.

@@ -15,9 +15,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/storage/retention"
 	"github.com/conclave-kv/conclave/internal/storage/timeline"
 	"github.com/conclave-kv/conclave/kv"
+	"github.com/conclave-kv/conclave/member/retention"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/corruption"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // Damaged reports whether this member's data differ from a majority's. Such a member answers no

@@ -8,7 +8,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/proposal"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // leaderRetryDelay is the pause before the leader is asked again, unless leadership changes first.

@@ -12,8 +12,8 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/proposal"
 	"github.com/conclave-kv/conclave/member/shares"
+	"github.com/conclave-kv/conclave/mesh"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 // proposalHost is the Member as its proposal.Proposer sees it.

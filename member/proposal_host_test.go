@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // A write travels to the leader and to a majority, so other distant members do not count.

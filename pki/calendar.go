@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/calendar"
+	"github.com/conclave-kv/conclave/pki/calendar"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 )

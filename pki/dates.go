@@ -3,8 +3,8 @@ package pki
 import (
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/calendar"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/calendar"
 )
 
 // StoredTrust returns the CAs that the member of a data directory knows. If there are none, the error wraps

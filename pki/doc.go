@@ -11,7 +11,7 @@
 //   - JoinToken lets its holder get one certificate without the secret. JoinRequest requests it, and
 //     Joins answers. Joins also receives OIDC tokens, which its caller verifies.
 //
-// The CAs come in generations. The newest valid one signs (see internal/base/calendar), and
+// The CAs come in generations. The newest valid one signs (see pki/calendar), and
 // certificates of earlier ones are valid until those
 // are retired. The private keys are in the ledger, encrypted by package vault. After an eviction, the private
 // keys of earlier generations count as compromised. A certificate of those stays valid only if its SHA-256 is

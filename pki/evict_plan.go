@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/storage/localcert"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
+	"github.com/conclave-kv/conclave/pki/localcert"
 )
 
 // planEviction returns an eviction, and its effects on certificates. It returns an error if the request keeps a

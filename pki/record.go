@@ -6,9 +6,9 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/storage/localcert"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
+	"github.com/conclave-kv/conclave/pki/localcert"
 )
 
 // Callers that are not users, as the inventory records them.

@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/storage/localcert"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/internal/wording"
 	"github.com/conclave-kv/conclave/pki/ledger"
+	"github.com/conclave-kv/conclave/pki/localcert"
 )
 
 // status returns the status of a certificate of the cluster's CAs, according to this member's ledger. The

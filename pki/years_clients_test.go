@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	clientpkg "github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/client/renewal"
+	clientpkg "github.com/conclave-kv/conclave/client"
+	"github.com/conclave-kv/conclave/client/renewal"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"

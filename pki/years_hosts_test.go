@@ -10,8 +10,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/base/calendar"
 	"github.com/conclave-kv/conclave/pki"
+	"github.com/conclave-kv/conclave/pki/calendar"
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/conclave-kv/conclave/host/notice"
 	"github.com/conclave-kv/conclave/internal/health"
-	"github.com/conclave-kv/conclave/internal/host/notice"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"

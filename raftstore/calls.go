@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // These are the calls that a Node or a Claims handles. The numbers are part of the peer protocol. Other

@@ -14,7 +14,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // ErrNoAgreement: too few of the planned members have the same plan.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // A peer that has only dialled may still drop the connection when it learns which member

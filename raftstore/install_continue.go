@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // An interrupted install resumes from what the receiver already has. The sender cannot continue with the same

@@ -11,7 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // longElectionTimeout is an election timeout with which the first leader stays, on a busy machine too.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/loglimit"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // raftLogger is the bridge from the library's hclog to zerolog. It logs raft's errors as

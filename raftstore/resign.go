@@ -7,7 +7,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // undeliveredTimeouts is for how many election timeouts no byte of an entry may reach a quorum before the

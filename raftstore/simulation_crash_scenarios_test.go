@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // crashScenario is an operation for TestCrashAtEveryWrite. run begins after crashRun.prepare, and

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 // delayTo delays all frames to a member, and keeps their order.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit/testfuzz"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 var testHeader = raft.RPCHeader{ProtocolVersion: 3, ID: []byte(memberText(1)), Addr: []byte(memberText(1))}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/budget"
 	"github.com/conclave-kv/conclave/internal/base/wait"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
+	"github.com/conclave-kv/conclave/mesh"
 )
 
 const (

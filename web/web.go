@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
+	"github.com/conclave-kv/conclave/internal/kubernetes"
 )
 
 // Path is the console's path on a member.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 )
 
 // ownTable reports whether a list has a table that etcdctl does not have. See differences.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/commands"
-	"github.com/conclave-kv/conclave/cmd/conclave/dev"
-	"github.com/conclave-kv/conclave/cmd/conclave/globals"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/dev"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/globals"
 )
 
 // etcdCommands lists the commands of each of etcd's programs. A command includes its subcommands.

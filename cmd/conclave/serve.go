@@ -15,15 +15,15 @@ import (
 	"google.golang.org/grpc/grpclog"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/commands"
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/base/version"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
 // serve runs one member until it receives a signal or fails. It does not return after a signal: the process is

@@ -10,9 +10,9 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/logging"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/mesh"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 // readyFraction is how much of the leader's log a learner must have to be promoted, as in etcd.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/conclave-kv/conclave/mesh"
 	"github.com/conclave-kv/conclave/raftstore"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 func TestValidate_rejectsInvalidChanges(t *testing.T) {

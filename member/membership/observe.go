@@ -12,7 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/autopilot"
+	"github.com/conclave-kv/conclave/bootstrap"
+	"github.com/conclave-kv/conclave/member/autopilot"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -101,7 +102,7 @@ func (r *Reconciler) discover(c *autopilot.Cluster, members *fsm.Members) {
 	}
 	if err != nil {
 		c.DiscoveryError = err.Error()
-		c.LookupPending = errors.Is(err, autopilot.ErrLookupPending)
+		c.LookupPending = errors.Is(err, bootstrap.ErrLookupPending)
 		return
 	}
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/autopilot"
+	"github.com/conclave-kv/conclave/member/autopilot"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/autopilot"
+	"github.com/conclave-kv/conclave/member/autopilot"
 )
 
 func withAutopilot(t *testing.T, spec string) (*Manager, *fakeHost) {

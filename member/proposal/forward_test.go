@@ -7,8 +7,8 @@ import (
 	"math"
 	"testing"
 
+	"github.com/conclave-kv/conclave/mesh"
 	"github.com/conclave-kv/conclave/raftstore"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 // fakeSender returns the given responses one after the other, and counts the calls.

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/conclave-kv/conclave/internal/base/callercert"
+	"github.com/conclave-kv/conclave/mesh"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
-	"github.com/conclave-kv/conclave/raftstore/mesh"
 )
 
 // errStale means that a batch was not proposed, because the certificate of one of its clients may have been revoked.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/calendar"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/pki/calendar"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 

@@ -15,9 +15,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/conclave-kv/conclave/bootstrap/start"
 	"github.com/conclave-kv/conclave/daemon"
-	peerport "github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/start"
+	peerport "github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/raftstore/fsm"

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/conclave-kv/conclave/bootstrap/formation"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/autopilot/formation"
 )
 
 // restoreFromEmptyStore returns settings with which founders consent to a plan, but find no backup.

@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
-	"github.com/conclave-kv/conclave/internal/host/probe"
+	"github.com/conclave-kv/conclave/host/datadir"
+	"github.com/conclave-kv/conclave/host/probe"
 )
 
 // snapshotVolume copies the data directory of a stopped host. The returned function stops the host and restores the copy.

@@ -18,8 +18,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	oidclogin "github.com/conclave-kv/conclave/internal/client/login"
-	"github.com/conclave-kv/conclave/internal/effect"
+	"github.com/conclave-kv/conclave/auth/effect"
+	oidclogin "github.com/conclave-kv/conclave/client/login"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"

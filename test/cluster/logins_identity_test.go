@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	oidclogin "github.com/conclave-kv/conclave/client/login"
 	"github.com/conclave-kv/conclave/daemon"
-	oidclogin "github.com/conclave-kv/conclave/internal/client/login"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/pki/certificate"

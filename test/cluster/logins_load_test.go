@@ -23,8 +23,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	oidclogin "github.com/conclave-kv/conclave/client/login"
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
-	oidclogin "github.com/conclave-kv/conclave/internal/client/login"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/pki"

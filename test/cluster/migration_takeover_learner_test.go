@@ -18,7 +18,7 @@ func TestTakeOver_beforeTheLearnerStarts(t *testing.T) {
 		for from, to := range map[string]string{
 			"etcd.db.gz": "snap/db", "etcd.wal.gz": "wal/0000000000000000-0000000000000000.wal",
 		} {
-			data := testkit.Gunzip(t, filepath.Join("..", "..", "internal", "host", "datadir", "testdata", from))
+			data := testkit.Gunzip(t, filepath.Join("..", "..", "host", "datadir", "testdata", from))
 			path := filepath.Join(m.Dir, "member", to)
 			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, data, 0o600)); err != nil {
 				t.Fatal(err)

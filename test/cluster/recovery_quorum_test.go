@@ -19,8 +19,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/host/recovery"
-	"github.com/conclave-kv/conclave/internal/host/reset"
+	"github.com/conclave-kv/conclave/host/recovery"
+	"github.com/conclave-kv/conclave/host/reset"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/memnet"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"

@@ -10,12 +10,12 @@ import (
 
 	"github.com/rs/zerolog"
 
+	startpkg "github.com/conclave-kv/conclave/bootstrap/start"
 	"github.com/conclave-kv/conclave/daemon"
-	hostpkg "github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
-	"github.com/conclave-kv/conclave/internal/host/probe"
-	"github.com/conclave-kv/conclave/internal/host/recovery"
-	startpkg "github.com/conclave-kv/conclave/internal/host/start"
+	hostpkg "github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/datadir"
+	"github.com/conclave-kv/conclave/host/probe"
+	"github.com/conclave-kv/conclave/host/recovery"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/daemon"
-	local "github.com/conclave-kv/conclave/internal/host"
+	local "github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 )

@@ -14,10 +14,10 @@ import (
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/internal/base/durable"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/repair/rebuild"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
 	"github.com/conclave-kv/conclave/member/offline"
+	"github.com/conclave-kv/conclave/member/repair/rebuild"
 )
 
 // loseAtEntry returns a stopped member that has given up the value of "account" at a transaction. Its

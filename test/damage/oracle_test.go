@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/client"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 
 	"github.com/conclave-kv/conclave/test/diskdamage"

@@ -41,8 +41,15 @@ func badImports(sources []source) (bad []string) {
 
 		for _, path := range s.imports() {
 			dir, ours := strings.CutPrefix(path, modulePath+"/")
-			allowed := areaOf(dir) == from || floorOf(areaOf(dir)) > floorOf(from)
-			if ours && !s.test && !allowed {
+			if !ours || s.test {
+				continue
+			}
+
+			to := areaOf(dir)
+			switch {
+			case isUnder("internal", from) && !isUnder("internal", to):
+				bad = append(bad, fmt.Sprintf("%s imports %s, but internal holds only leaves: move the package to the folder of its feature", s.name, dir))
+			case to != from && floorOf(to) <= floorOf(from):
 				bad = append(bad, fmt.Sprintf("%s imports %s, which is not on a floor below %s: "+
 					"declare the interface that it needs, and let daemon pass the implementation", s.name, dir, from))
 			}
@@ -113,16 +120,17 @@ func TestPlan_namesExistingPackages(t *testing.T) {
 func TestBadImports_found(t *testing.T) {
 	importing := func(dir string) string { return `package p; import _ "` + modulePath + "/" + dir + `"` }
 	expect(t, badImports(fakeSources(t, map[string]string{
-		"bench/a.go":               importing("internal/testkit"),
-		"internal/repair/up/a.go":  importing("member/offline"),
-		"internal/repair/own/a.go": importing("internal/repair"),
-		"internal/util/a.go":       "package util",
-		"kv/beside.go":             importing("auth"),
-		"kv/beside_test.go":        importing("auth"),
-		"kv/down.go":               importing("internal/base/version"),
-		"member/tool.go":           importing("internal/testkit/testcluster"),
-	})), "internal/repair/up/a.go imports member/offline", "internal/util/a.go is in no area", "kv/beside.go imports auth",
-		"member/tool.go imports internal/testkit/testcluster")
+		"bench/a.go":              importing("internal/testkit"),
+		"internal/storage/x/a.go": importing("kv"),
+		"internal/util/a.go":      "package util",
+		"kv/beside.go":            importing("auth"),
+		"kv/beside_test.go":       importing("auth"),
+		"kv/down.go":              importing("internal/base/version"),
+		"member/repair/own.go":    importing("member/offline"),
+		"member/repair/up.go":     importing("backup"),
+		"member/tool.go":          importing("internal/testkit/testcluster"),
+	})), "internal/storage/x/a.go imports kv, but internal holds only leaves", "internal/util/a.go is in no area", "kv/beside.go imports auth",
+		"member/repair/up.go imports backup", "member/tool.go imports internal/testkit/testcluster")
 }
 
 func TestBadLibraryImports_found(t *testing.T) {

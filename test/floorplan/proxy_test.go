@@ -12,7 +12,7 @@ import (
 func TestClients_ignoreProxyVariables(t *testing.T) { report(t, proxyUsers(moduleSources(t))) }
 
 // loopbackOnly are the packages whose clients connect only to loopback, for which Go uses no proxy.
-var loopbackOnly = map[string]bool{"cmd/conclave/dev": true}
+var loopbackOnly = map[string]bool{"cmd/conclave/internal/dev": true}
 
 // proxyUsers lists the uses of Go's default HTTP client, and the gRPC clients in packages that
 // never disable the proxy. Tests and tools are exempt.

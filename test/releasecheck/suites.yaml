@@ -212,7 +212,7 @@
   group: soak
   about: Formation and autopilot, then consensus, under fault schedules in fake time (1,200 a minute on two cores)
   run: |
-    go test ./internal/autopilot -timeout 0 -run '^TestSimulation$' -schedules $SCHEDULES -first $FIRST
+    go test ./member/autopilot -timeout 0 -run '^TestSimulation$' -schedules $SCHEDULES -first $FIRST
     go test ./raftstore -timeout 0 -run '^TestSimulation$' -schedules $SCHEDULES -first $FIRST
   sizes: {SCHEDULES: 100000, FIRST: 10000}
   check: {lane: low, limit: 20m, sizes: {SCHEDULES: 1000}}
@@ -430,8 +430,8 @@
   run: |
     seaweedfs=$(.ci/tool seaweedfs)
     go test ./backup -timeout 30m -weeks $WEEKS -seaweedfs "$seaweedfs/weed"
-    go test ./internal/backup/shipper -timeout 30m -long -skip "$SHIPPER_SKIP"
-    go test ./internal/backup/branch -run '^TestModel$' -sequences $BRANCH_SEQUENCES
+    go test ./backup/shipper -timeout 30m -long -skip "$SHIPPER_SKIP"
+    go test ./backup/branch -run '^TestModel$' -sequences $BRANCH_SEQUENCES
   sizes: {WEEKS: 20, SHIPPER_SKIP: "", BRANCH_SEQUENCES: 10000}
   # CI runs the two slowest tests of the shipper on a small store.
   check:
@@ -444,7 +444,7 @@
   about: "--restore-from with a real S3 server: lost writes, 100 target times, 1 GiB (needs 30 GiB of disk)"
   run: |
     seaweedfs=$(.ci/tool seaweedfs)
-    go test ./internal/backup/restore -timeout 0 -run '^TestDecide_simulation$' -schedules $SCHEDULES
+    go test ./backup/restore -timeout 0 -run '^TestDecide_simulation$' -schedules $SCHEDULES
     go test ./test/restores -timeout 0 -seaweedfs "$seaweedfs/weed" \
       -targets $RESTORE_TARGETS -faults $RESTORE_FAULTS -state-mib $RESTORE_MIB -changes $RESTORE_CHANGES
   sizes: {SCHEDULES: 100000, RESTORE_TARGETS: 100, RESTORE_FAULTS: 12, RESTORE_MIB: 1024, RESTORE_CHANGES: 360000}
@@ -456,7 +456,7 @@
 - name: reverts
   group: soak
   about: A revert of a million keys is interrupted and resumed
-  run: go test ./internal/client/revert -timeout 0 -run '^TestRevert_resumes$' -keys $REVERT_KEYS
+  run: go test ./client/revert -timeout 0 -run '^TestRevert_resumes$' -keys $REVERT_KEYS
   sizes: {REVERT_KEYS: 1000000}
   check: {lane: low, limit: 15m, sizes: {REVERT_KEYS: 200000}}
 

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/conclave-kv/conclave/backup/branch"
+	"github.com/conclave-kv/conclave/backup/restore"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/backup/branch"
-	"github.com/conclave-kv/conclave/internal/backup/restore"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/testcluster"

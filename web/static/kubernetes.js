@@ -1,6 +1,6 @@
 // Decodes objects as the Kubernetes API server stores them: "k8s\0" and a protobuf envelope with the apiVersion,
 // the kind and the object. Fields that kubernetesfields.js does not list are shown by their numbers.
-// web.go serves that module from the table in internal/pb/kubernetes, which describes its format.
+// web.go serves that module from the table in internal/kubernetes, which describes its format.
 import {encode, textOf} from './api.js';
 import {fromBytes, hidden, spell} from './keyname.js';
 import {kinds, messages} from './kubernetesfields.js';

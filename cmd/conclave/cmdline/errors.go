@@ -3,7 +3,7 @@ package cmdline
 import (
 	"github.com/urfave/cli/v2"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 )
 
 // ErrorText returns an error as the program prints it. etcd's client tools keep Go's wording.

@@ -11,10 +11,10 @@ import (
 	"github.com/urfave/cli/v2"
 	"google.golang.org/grpc/grpclog"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
-	"github.com/conclave-kv/conclave/cmd/conclave/globals"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/globals"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/typed"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
-	"github.com/conclave-kv/conclave/cmd/conclave/typed"
 )
 
 // exemptVariables have the prefix of a flag's variable, but belong to no flag: the API switch

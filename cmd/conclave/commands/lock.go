@@ -9,10 +9,10 @@ import (
 	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/client/keepalive"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/term"
-	"github.com/conclave-kv/conclave/internal/client/keepalive"
 )
 
 const lockDescription = `Waits for the lock and holds it while the command runs or, without a command,

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/host/config"
 )
 
 func TestRead_retentionFollowsTheName(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/host/config"
 )
 
 // noteEmptyDiscovery passes a discovery setting without a value on to the decision of the start.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/globals"
-	"github.com/conclave-kv/conclave/cmd/conclave/typed"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/globals"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/typed"
 	"github.com/conclave-kv/conclave/daemon"
 )
 

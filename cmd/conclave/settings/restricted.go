@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/host/config"
 )
 
 // An unknownRestriction is an unknown key or variable that seems to restrict access.

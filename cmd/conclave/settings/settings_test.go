@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/bootstrap/discovery"
-	"github.com/conclave-kv/conclave/cmd/conclave/globals"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/globals"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
+	"github.com/conclave-kv/conclave/host/datadir"
 )
 
 // flagValues gives every flag that reaches daemon.Config a value other than

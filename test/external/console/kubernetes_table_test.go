@@ -19,7 +19,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
+	"github.com/conclave-kv/conclave/internal/kubernetes"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
@@ -28,7 +28,7 @@ var kubernetesMode = flag.String("kubernetes", "",
 
 const (
 	kubernetesVersion = "v0.37.2"
-	kubernetesTable   = "../../../internal/pb/kubernetes/fields.json"
+	kubernetesTable   = "../../../internal/kubernetes/fields.json"
 )
 
 // kubernetesKinds are the kinds whose fields the table names, by package of k8s.io/api.

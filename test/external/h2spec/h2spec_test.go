@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 
-	"github.com/conclave-kv/conclave/internal/server/grpcserver"
+	"github.com/conclave-kv/conclave/api/grpcserver"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/conclave-kv/conclave/auth/wanted"
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/printing"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 )
 
 // checkNewHashes fails if the planned steps would set the empty password. Hashes that stay cost no time.

@@ -8,9 +8,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/authpb"
 
+	"github.com/conclave-kv/conclave/client/keepalive"
+	"github.com/conclave-kv/conclave/client/revert"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/keys"
-	"github.com/conclave-kv/conclave/internal/client/keepalive"
-	"github.com/conclave-kv/conclave/internal/client/revert"
 )
 
 // An action is a command line, as far as it matters for access.

@@ -12,10 +12,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/auth/effect"
 	"github.com/conclave-kv/conclave/auth/wanted"
-	"github.com/conclave-kv/conclave/cmd/conclave/typed"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/typed"
 	"github.com/conclave-kv/conclave/internal/base/problem"
-	"github.com/conclave-kv/conclave/internal/effect"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 

@@ -9,11 +9,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/auth/effect"
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/cmd/conclave/typed"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/typed"
 	"github.com/conclave-kv/conclave/internal/base/problem"
-	"github.com/conclave-kv/conclave/internal/effect"
 )
 
 // purgeUser is user delete --purge. It deletes the user first, so that nobody can renew a certificate during the

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/conclave-kv/conclave/client/contexts"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/internal/client/contexts"
 )
 
 // hookTimeout bounds the command of --then with --daemon, where it would delay all later renewals.

@@ -9,12 +9,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/client"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/printing"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/cmd/conclave/printing"
-	"github.com/conclave-kv/conclave/cmd/conclave/typed"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/typed"
 	"github.com/conclave-kv/conclave/internal/base/problem"
-	"github.com/conclave-kv/conclave/internal/client"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )

@@ -10,13 +10,13 @@ import (
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/client"
+	"github.com/conclave-kv/conclave/client/contexts"
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/internal/base/joinwire"
-	"github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/client/contexts"
-	"github.com/conclave-kv/conclave/internal/host"
 	"github.com/conclave-kv/conclave/pki"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/printing"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/printing"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/verdict"

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/base/version"
-	"github.com/conclave-kv/conclave/internal/host/config"
 )
 
 // logTailBytes is how much of each log file a bundle includes.

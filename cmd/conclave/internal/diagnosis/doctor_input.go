@@ -16,11 +16,11 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/access"
+	"github.com/conclave-kv/conclave/host/probe"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	"github.com/conclave-kv/conclave/internal/health"
-	"github.com/conclave-kv/conclave/internal/host"
-	"github.com/conclave-kv/conclave/internal/host/access"
-	"github.com/conclave-kv/conclave/internal/host/probe"
 )
 
 // This file has the findings about how the doctor was run: its flags, its working directory and its user.

@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/doctor"
-	"github.com/conclave-kv/conclave/internal/host/probe"
+	"github.com/conclave-kv/conclave/host/probe"
 )
 
 func srvFlags(c *cli.Context) probe.SRV {

@@ -7,9 +7,9 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/conclave-kv/conclave/client"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/internal/base/errcode"
-	"github.com/conclave-kv/conclave/internal/client"
 )
 
 // repairProgress returns what the member at endpoint waits for if it is repairing damaged data, and

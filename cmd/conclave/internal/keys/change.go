@@ -10,12 +10,12 @@ import (
 	"github.com/urfave/cli/v2"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/conclave-kv/conclave/client/edit"
+	"github.com/conclave-kv/conclave/client/revert"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/printing"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/term"
-	"github.com/conclave-kv/conclave/internal/client/edit"
-	"github.com/conclave-kv/conclave/internal/client/revert"
-	"github.com/conclave-kv/conclave/internal/pb/kubernetes"
+	"github.com/conclave-kv/conclave/internal/kubernetes"
 )
 
 // Readable returns text unchanged. It quotes bytes that are not text, and text that looks quoted.

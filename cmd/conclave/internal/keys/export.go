@@ -6,10 +6,10 @@ import (
 	"github.com/urfave/cli/v2"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/conclave-kv/conclave/client/revert"
+	"github.com/conclave-kv/conclave/client/transfer"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/printing"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/cmd/conclave/printing"
-	"github.com/conclave-kv/conclave/internal/client/revert"
-	"github.com/conclave-kv/conclave/internal/client/transfer"
 )
 
 func exportCommand() *cli.Command {

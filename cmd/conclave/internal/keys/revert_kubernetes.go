@@ -9,12 +9,12 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/client/revert"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/printing"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
-	"github.com/conclave-kv/conclave/cmd/conclave/printing"
 	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/base/term"
-	"github.com/conclave-kv/conclave/internal/client/revert"
 )
 
 // namespaceName matches the RFC 1123 labels that Kubernetes accepts.

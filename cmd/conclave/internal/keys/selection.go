@@ -7,8 +7,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
-	"github.com/conclave-kv/conclave/internal/client/revert"
+	"github.com/conclave-kv/conclave/client/revert"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 )
 
 // A Selection is the part of a command line that selects keys. A command and auth explain both read it with the

@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/conclave-kv/conclave/client/revert"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/base/textfile"
-	"github.com/conclave-kv/conclave/internal/client/revert"
 )
 
 // visibleDiff compares two results of valueLines. It quotes the lines in which a reader could miss the difference.

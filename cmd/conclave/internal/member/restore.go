@@ -12,13 +12,13 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/backup"
-	"github.com/conclave-kv/conclave/cmd/conclave/exit"
+	"github.com/conclave-kv/conclave/cmd/conclave/internal/exit"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/host/datadir"
+	"github.com/conclave-kv/conclave/host/reset"
 	"github.com/conclave-kv/conclave/internal/base/term"
-	"github.com/conclave-kv/conclave/internal/host/config"
-	"github.com/conclave-kv/conclave/internal/host/datadir"
-	"github.com/conclave-kv/conclave/internal/host/reset"
 	"github.com/conclave-kv/conclave/internal/storage/timeline"
 )
 

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"github.com/conclave-kv/conclave/internal/effect"
+	"github.com/conclave-kv/conclave/auth/effect"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 

@@ -6,8 +6,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/conclave-kv/conclave/internal/client"
-	"github.com/conclave-kv/conclave/internal/client/contexts"
+	"github.com/conclave-kv/conclave/client"
+	"github.com/conclave-kv/conclave/client/contexts"
 )
 
 // RunningDevContext returns the context of a running development cluster if the session, which may be nil, has

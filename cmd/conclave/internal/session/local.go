@@ -10,7 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/host"
+	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 

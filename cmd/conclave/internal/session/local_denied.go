@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/conclave-kv/conclave/daemon"
+	"github.com/conclave-kv/conclave/host/access"
 	"github.com/conclave-kv/conclave/internal/base/problem"
-	"github.com/conclave-kv/conclave/internal/host/access"
 )
 
 // This file recognizes a command that was run without sudo.

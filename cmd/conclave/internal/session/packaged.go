@@ -12,7 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
-	"github.com/conclave-kv/conclave/internal/host/access"
+	"github.com/conclave-kv/conclave/host/access"
 )
 
 // The files of conclave.service. Only tests change these paths.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/conclave-kv/conclave/internal/host/access"
+	"github.com/conclave-kv/conclave/host/access"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 

@@ -3,7 +3,7 @@ package session
 import (
 	"github.com/conclave-kv/conclave/cmd/conclave/settings"
 	"github.com/conclave-kv/conclave/daemon"
-	"github.com/conclave-kv/conclave/internal/host/config"
+	"github.com/conclave-kv/conclave/host/config"
 )
 
 // WithSource returns a member's configuration, whose remedies then have the flags that find that member.

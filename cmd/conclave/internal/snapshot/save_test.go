@@ -15,7 +15,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
-	"github.com/conclave-kv/conclave/internal/client"
+	"github.com/conclave-kv/conclave/client"
 )
 
 // fakeSnapshotStream is a fake snapshot stream that returns each chunk, and then err.

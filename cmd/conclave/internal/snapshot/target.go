@@ -5,8 +5,8 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/conclave-kv/conclave/client/revert"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/keys"
-	"github.com/conclave-kv/conclave/internal/client/revert"
 	"github.com/conclave-kv/conclave/member/offline"
 )
 

@@ -1,0 +1,109 @@
+package probe
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/conclave-kv/conclave/bootstrap/formation"
+	"github.com/conclave-kv/conclave/bootstrap/start"
+	"github.com/conclave-kv/conclave/doctor"
+	"github.com/conclave-kv/conclave/host"
+)
+
+// evidence gathers what a start would know.
+func (d *dryRun) evidence(ctx context.Context, probe *peerProbe, known doctor.Peers) (ev start.Evidence, err error) {
+	h := d.host
+	if ev, differs := h.RestoredForOthers(d.urlsErr); differs {
+		h.Survey(ctx, probe.client, &ev, host.SurveyOptions{})
+		return ev, nil
+	}
+
+	if !h.Fresh {
+		ev = h.Inspect()
+		ev.Discovery = d.lookUpListed(ctx)
+		if ev.MayHeal() {
+			ev.Rollback = h.InspectRollback(*ev.Record)
+		}
+		h.Survey(ctx, probe.client, &ev, host.AsMember(ev))
+		return ev, d.urlsErr
+	}
+
+	ev = h.Evidence()
+	ev.Settings.Name = known.Name
+	ev.Settings.PeerURLs = known.PeerURLs
+	ev.Discovery = host.DiscoveryFromPlan(h.Config, known.Plan)
+	ev.Dir.Peers = nil
+	if d.removed.Removed != "" {
+		ev.Dir.Content = start.Removed
+		ev.Dir.Member = d.removed.MemberID
+		ev.Dir.Cluster = d.removed.Cluster()
+	}
+	if ev.Record, err = h.Membership(known.Name); err != nil {
+		return ev, err
+	}
+
+	if d.isCandidate() {
+		record, err := formation.Load(ev.Dir.FormationPath)
+		if err != nil {
+			return ev, err
+		}
+		record.Joining = record.Joining || ev.Settings.Existing
+		ev.Ticket = record.Resume("doctor", known.Name, known.PeerURLs).Status(cmp.Or(int(h.Config.ClusterSize), len(known.Members)), nil)
+	}
+
+	h.Survey(ctx, probe.client, &ev, host.SurveyOptions{})
+	return ev, nil
+}
+
+// Evidence returns what a start would know, as far as the survey could gather it. It is not a method, because
+// package daemon exports Prober.
+func Evidence(p *Prober) start.Evidence { return p.survey().evidence }
+
+// Membership implements doctor.Host. It returns what start.Decide says about a start with these settings.
+func (p *Prober) Membership(ctx context.Context) (string, error) {
+	d := p.dryRun()
+	known := d.peers
+	if d.peersErr != nil || len(known.PeerURLs) == 0 || p.remote {
+		return "", d.peersErr
+	}
+	if p.TakesOver() {
+		return fmt.Sprintf("to take over member %x of etcd cluster %x", known.Self, known.ClusterID), nil
+	}
+
+	if err := cmp.Or(p.survey().evidenceErr, p.checkMissedEtcd(ctx)); err != nil {
+		return "", err
+	}
+	if d.host.Fresh {
+		if err := checkFirstBackups(ctx, d.host.Config); err != nil {
+			return "", err
+		}
+	}
+
+	ev := p.survey().evidence
+	if foreign := p.survey().foreign; foreign != "" && !ev.Discovery.Differs {
+		return "", fmt.Errorf("--data-dir %q belongs to cluster %x, but %s: specify this member's own directory; if that is lost, run \"conclave member readmit NAME\" on the cluster and \"conclave reset\" here, and start with --initial-cluster-state existing", d.host.Dir.Path, known.ClusterID, foreign)
+	}
+
+	switch step := p.decide(); {
+	case start.Local(ev).Action == start.Refuse: // Directory reports it
+	case step.Action == start.Heal:
+		return fmt.Sprintf("rolled back; it sets its data aside, and asks autopilot to add it to cluster %x again", known.ClusterID), nil
+	case step.Action == start.Leave && ev.Settings.CanRejoin:
+		return fmt.Sprintf("removed; it asks autopilot to add it to cluster %x again", known.ClusterID), nil
+	case step.Action == start.Join && len(step.Cluster) > 0:
+		return fmt.Sprintf("to join cluster %x as member %x", step.Cluster[0].ClusterID, step.Cluster[0].ListedAs.ID), nil
+	case step.Problem.Cause == start.NoMember, step.Problem.Cause == start.NoPeer: // the check service reports it
+	case step.Action == start.Refuse, len(step.Problem.Remedies) > 0:
+		return "", step.Problem
+	case len(step.Cluster) > 0:
+		return fmt.Sprintf("not a member; it asks autopilot to add it to cluster %x", step.Cluster[0].ClusterID), nil
+	case len(step.Conflicts) > 0:
+		return "", step.Conflicts[0]
+	case step.Action == start.Resume && len(ev.ClusterPeers()) > 0, step.Action == start.Resume && p.survey().running != nil:
+		return fmt.Sprintf("member %x of cluster %x", known.Self, known.ClusterID), nil
+	case d.host.Fresh && !known.Joins:
+		return "", checkFounderBackups(ctx, d.host.Config)
+	}
+	return "", nil
+}

@@ -1,0 +1,151 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/conclave-kv/conclave/backup"
+	"github.com/conclave-kv/conclave/backup/branch"
+	"github.com/conclave-kv/conclave/backup/restore"
+	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/internal/storage/timeline"
+	"github.com/conclave-kv/conclave/pki/validity"
+)
+
+// BackupRequest turns the restore settings into a request for backups.
+func (h *Host) BackupRequest(ctx context.Context) (r restore.Request, err error) {
+	c := h.Config
+	r = restore.Request{Margin: restore.Margin, File: config.RestoreFile(c), KeyFile: c.RestoreKeyFile, KeepCAs: h.keepCAs}
+	r.Request = branch.Request{
+		Selector: c.RestoreIncarnation, To: c.RestoreTo, Copy: c.RestoreCopy, Manual: h.Request.Waits(), Former: h.formerCluster(),
+	}
+
+	if c.RestoreTo != "" {
+		r.Time, r.BadTime = timeline.Parse(c.RestoreTo, h.Now())
+	}
+	if c.RestoreKeyFile != "" {
+		if _, err := os.Stat(c.RestoreKeyFile); err != nil {
+			return r, fmt.Errorf("--restore-key-file: %w", err)
+		}
+	}
+
+	source, err := config.RestoreSource(c)
+	if err != nil {
+		return r, err
+	}
+	r.Stores = []branch.Store{source}
+	if !config.HasBackupStore(c) {
+		return r, nil
+	}
+	destination, err := config.BackupStore(ctx, c)
+	r.Stores = append(r.Stores, destination)
+	return r, err
+}
+
+// ChooseBackups is restore.Choose, but refuses other backups than those that were previewed for a restore request.
+func (h *Host) ChooseBackups(ctx context.Context, r restore.Request) (restore.Plan, error) {
+	plan, err := restore.Choose(ctx, r)
+	if err != nil {
+		return plan, h.WithKeyHint(err)
+	}
+
+	if stored := h.Request; stored.Waits() && stored.Previewed != "" && stored.Previewed != plan.Choice.Selector {
+		return plan, fmt.Errorf("the backups have changed since the restore was requested: the preview showed incarnation %s, and now it would be %s; "+
+			`stop all hosts, and run "conclave restore" again on each`, stored.Previewed, plan.Choice.Selector)
+	}
+	return plan, nil
+}
+
+// WithKeyHint adds the flag to an error about a missing key.
+func (h *Host) WithKeyHint(err error) error {
+	switch {
+	case !errors.Is(err, backup.ErrNoKey):
+		return err
+	case h.Request.Waits():
+		return fmt.Errorf("%w\nAdd --decrypt-key-file FILE to \"conclave restore\"; the file may have several private keys", err)
+	}
+	return fmt.Errorf("%w\nSpecify the private keys with --restore-key-file FILE; the file may have several", err)
+}
+
+// formerCluster returns the cluster in the host record. A start has already refused a host record that is unreadable,
+// and a dry run must also work for a user who may not read it.
+func (h *Host) formerCluster() *branch.Former {
+	r, _ := h.Membership(cmp.Or(h.ID.Name, h.Config.Name))
+	if r == nil {
+		return nil
+	}
+	return &branch.Former{Incarnation: r.Incarnation, Ancestors: r.Ancestors, Empty: r.Empty, Path: r.Path}
+}
+
+// keepCAs keeps the built-in CAs of a backup, unless that could undo revocations without the
+// operator's choice.
+func (h *Host) keepCAs(built restore.Result) (bool, error) {
+	const replace = "pass --restore-cas " + config.RestoreCAsNew + " to replace the CAs, after which all clients need new certificates"
+	const newSecret = "give all hosts a secret from conclave cluster-secret new, and "
+
+	if h.Config.RestoreCAs == config.RestoreCAsNew {
+		if h.HasOtherSecretOf(built.Trust) {
+			return false, errors.New("--cluster-secret-file is not the secret that the cluster had at the end of the backup, so it may have been withdrawn by an eviction or a rotation; " + newSecret + "start again")
+		}
+		return false, nil
+	}
+	if h.Config.RestoreCopy && h.Config.RestoreCAs == "" { // its certificates would be valid in the original
+		return false, nil
+	}
+
+	if err := validity.CheckRestored(built.Trust, h.Now(), replace); err != nil {
+		return false, err
+	}
+	if err := h.CheckSecretDecrypts(built.Trust); err != nil {
+		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s.\n"+
+			"That is the end of the backup, whatever time you restore: it needs the new secret of a rotation before then, and the old secret of a later one.\n"+
+			"If you have a recovery key or a host key instead, use conclave snapshot restore --keep-cas: see docs/recovery.md.\n"+
+			"Only if you have none of these, or if that secret has leaked or a host was evicted after the backup, %s",
+			err, built.KnownUntil(time.UTC), newSecret+replace)
+	}
+	if built.Unknown != "" && h.Config.RestoreCAs != config.RestoreCAsKeep {
+		return false, fmt.Errorf("certificates that were revoked after %s would be valid again, because %s; pass --restore-cas %s to accept that, or %s",
+			built.KnownUntil(time.UTC), built.Unknown, config.RestoreCAsKeep, replace)
+	}
+	return true, nil
+}
+
+// PreviewRestore builds the state that the settings would restore, in a file at path. It contacts no other host, and
+// changes neither the data directory nor the store. If only the choice of CAs is missing, it returns both the
+// result and an error.
+func (h *Host) PreviewRestore(ctx context.Context, path string) (*restore.Result, error) {
+	if err := h.CheckSecretDates(); err != nil { // the hosts could not connect to each other
+		return nil, err
+	}
+
+	request, err := h.BackupRequest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := h.ChooseBackups(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+
+	built, err := plan.Build(ctx, path)
+	if err != nil && built.Trust == nil {
+		return nil, h.WithKeyHint(err)
+	}
+	if err != nil {
+		built.Trust = nil
+	}
+	return &built, err
+}
+
+// DescribeRestore returns what a restore logs, and its preview prints.
+func (h *Host) DescribeRestore(built restore.Result) (facts, warnings []string) {
+	facts, warnings = built.Describe(time.Local)
+	if warning := validity.ClientWarning(built.Trust, h.Now()); built.KeptCAs && warning != "" {
+		warnings = append(warnings, warning)
+	}
+	return facts, warnings
+}
