@@ -109,7 +109,7 @@ func newAttempt(process *Daemon, h *host.Host, from handover) *attempt {
 	a.security, a.gate, a.watcher, a.reporter = &security{attempt: a}, &peerGate{attempt: a}, newWatcher(a), &reporter{attempt: a}
 	a.urlUpdater = &peerURLUpdater{host: h, log: a.log, machine: a.openedMachine.Load, nameOf: a.nameOf}
 	a.restorer = &restorer{host: h, log: a.log, setWaitReason: a.status.setMissing, memberLabel: a.memberLabel, background: a.background}
-	a.backups = &backups{host: h, log: a.log, registry: a.registry, ready: a.ready}
+	a.backups = &backups{host: h}
 	a.repairer = &repairer{attempt: a, unappliedFrom: from.unappliedFrom}
 
 	a.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

@@ -10,6 +10,7 @@ import (
 	"github.com/conclave-kv/conclave/host"
 	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/host/datadir"
+	"github.com/conclave-kv/conclave/internal/base/prom"
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
@@ -154,11 +155,11 @@ func (a *attempt) auditSearch() *auditsearch.Service {
 func (a *attempt) registerAudit() {
 	stats := a.audit.Stats
 	a.registry.MustRegister(
-		counterFunc("conclave_audit_records_total", "Number of records written to the audit log.", func() uint64 { return stats().Written }),
-		counterFunc("conclave_audit_dropped_total", "Number of audit records dropped because the queue was full or a write failed.", func() uint64 { return stats().Dropped }),
-		counterFunc("conclave_audit_write_failures_total", "Number of failed writes to the audit log.", func() uint64 { return stats().Failures }),
-		gaugeFunc("conclave_audit_queue_records", "Number of audit records waiting to be written.", func() float64 { return float64(stats().Waiting) }),
-		gaugeFunc("conclave_audit_anchored_record", "Sequence number of this member's newest audit record that is anchored in the cluster.", func() float64 { return float64(stats().Anchored) }),
+		prom.CounterFunc("conclave_audit_records_total", "Number of records written to the audit log.", func() uint64 { return stats().Written }),
+		prom.CounterFunc("conclave_audit_dropped_total", "Number of audit records dropped because the queue was full or a write failed.", func() uint64 { return stats().Dropped }),
+		prom.CounterFunc("conclave_audit_write_failures_total", "Number of failed writes to the audit log.", func() uint64 { return stats().Failures }),
+		prom.GaugeFunc("conclave_audit_queue_records", "Number of audit records waiting to be written.", func() float64 { return float64(stats().Waiting) }),
+		prom.GaugeFunc("conclave_audit_anchored_record", "Sequence number of this member's newest audit record that is anchored in the cluster.", func() float64 { return float64(stats().Anchored) }),
 	)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/conclave-kv/conclave/audit"
 	"github.com/conclave-kv/conclave/bootstrap"
 	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/internal/base/prom"
 	"github.com/conclave-kv/conclave/member"
 	"github.com/conclave-kv/conclave/member/autopilot"
 )
@@ -46,7 +47,7 @@ func (a *attempt) recordActions() func(autopilot.Action) {
 		actions.WithLabelValues(string(kind))
 	}
 
-	a.registry.MustRegister(actions, gaugeFunc("conclave_autopilot_target_size", "Number of voters that autopilot keeps, or 0 if none is set.",
+	a.registry.MustRegister(actions, prom.GaugeFunc("conclave_autopilot_target_size", "Number of voters that autopilot keeps, or 0 if none is set.",
 		func() float64 { return float64(a.openedMachine.Load().View().Members.Size()) }))
 	a.registry.MustRegister(a.process.healingMetric())
 

@@ -28,5 +28,5 @@
 //	reporter   peerhttp.go answer.go overview.go history.go       HTTP on the peer port, and the console
 //	restorer   restore.go restore_claim.go                        an empty host that restores a backup
 //	repairer   rebuild.go merge.go repairlog.go                   the repair stage for damaged data
-//	backups    backup*.go                                         scheduled and continuous backups
+//	backups    backup.go                                          the settings and the destination of backup/service
 package daemon

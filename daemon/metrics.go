@@ -4,15 +4,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/conclave-kv/conclave/internal/base/descriptors"
+	"github.com/conclave-kv/conclave/internal/base/prom"
 )
-
-func gaugeFunc(name, help string, value func() float64) prometheus.Collector {
-	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
-}
-
-func counterFunc(name, help string, value func() uint64) prometheus.Collector {
-	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
-}
 
 // processMetrics returns etcd's metrics of the process and of its feature gates.
 func processMetrics(c Config) []prometheus.Collector {
@@ -39,8 +32,8 @@ func processMetrics(c Config) []prometheus.Collector {
 
 	return []prometheus.Collector{
 		gates,
-		gaugeFunc("os_fd_used", "The number of used file descriptors.", usedFiles),
-		gaugeFunc("os_fd_limit", "The file descriptor limit.", fileLimit),
+		prom.GaugeFunc("os_fd_used", "The number of used file descriptors.", usedFiles),
+		prom.GaugeFunc("os_fd_limit", "The file descriptor limit.", fileLimit),
 	}
 }
 

@@ -26,18 +26,9 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// Calls between the daemons of members. The numbers are part of the protocol between members.
+// kindJoin asks a member to answer the holder of a join token. The number is part of the protocol between members.
 // Other packages have the other numbers, and a test in test/floorplan checks them all.
-const (
-	// kindBackup tells a member the newest backup, and asks for the one that it knows.
-	kindBackup mesh.Kind = 13
-	// kindJoin asks a member to answer the holder of a join token.
-	kindJoin mesh.Kind = 14
-	// kindSegments tells a member the progress of continuous backup, and asks for what it knows.
-	kindSegments mesh.Kind = 60
-	// kindTakeBackup asks the leader to take a backup now.
-	kindTakeBackup mesh.Kind = 61
-)
+const kindJoin mesh.Kind = 14
 
 func (a *attempt) startMesh(context.Context) error {
 	claims := raftstore.NewClaims()

@@ -66,7 +66,7 @@ var libraryRules = []libraryRule{
 	{"go.etcd.io/etcd/client/pkg/v3", []string{"bootstrap/discovery", "bench/..."},
 		"the server never calls itself through a client"},
 	{"google.golang.org/protobuf", []string{anyPackage}, "messages are protobuf"},
-	{"github.com/prometheus/client_golang", []string{"api", "api/listener", "daemon", "member", "raftstore", "mesh", "raftstore/wal", "pki", "internal/base/prom", "client/proxy", "internal/storage/repairlog", "doctor/healthmetrics"},
+	{"github.com/prometheus/client_golang", []string{"api", "api/listener", "backup/service", "daemon", "member", "raftstore", "mesh", "raftstore/wal", "pki", "internal/base/prom", "client/proxy", "internal/storage/repairlog", "doctor/healthmetrics"},
 		"deterministic packages have no metrics; their callers count"},
 	{"github.com/prometheus/client_model", []string{"api", "raftstore"}, "reports read what a histogram has counted"},
 	{"go.yaml.in/yaml/v3", []string{"cmd/conclave/settings", "auth/wanted", "client/transfer", "internal/kubernetes", "test/releasecheck"},

@@ -1,4 +1,4 @@
-package daemon
+package service
 
 import (
 	"context"
@@ -12,14 +12,14 @@ import (
 const lossPollInterval = 5 * time.Second
 
 // Incomplete reports whether a file of Save lacks values.
-func (backupSource) Incomplete(path string) (bool, error) { return fsm.Incomplete(path) }
+func (source) Incomplete(path string) (bool, error) { return fsm.Incomplete(path) }
 
 // lostValues returns the number of lost values. known is false while a backup would fail because of them:
 // below fsm.IncompleteLevel, or until a compaction has removed their records.
-func (b *backups) lostValues() (n int, known bool) {
-	view := b.source.member.View()
+func (b *Service) lostValues() (n int, known bool) {
+	view := b.Member.View()
 	n = len(view.KV.Lost())
-	return n, view.Level >= fsm.IncompleteLevel && (n > 0 || b.source.machine.CompactedOnDisk() >= view.KV.CompactRev())
+	return n, view.Level >= fsm.IncompleteLevel && (n > 0 || b.Machine.CompactedOnDisk() >= view.KV.CompactRev())
 }
 
 // backUpLosses requests a backup when a value is lost, and when the last lost value is gone. The first is

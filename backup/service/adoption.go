@@ -1,4 +1,4 @@
-package daemon
+package service
 
 import (
 	"context"
@@ -12,15 +12,15 @@ import (
 const adoptionPollInterval = 250 * time.Millisecond
 
 // AdoptedAt returns when the running cluster adopted the built-in CA, or the zero time.
-func (s backupSource) AdoptedAt() time.Time {
-	if g := s.member.View().Ledger.Trust().Adoption(); g != nil {
+func (s source) AdoptedAt() time.Time {
+	if g := s.Member.View().Ledger.Trust().Adoption(); g != nil {
 		return time.Unix(g.GetCreated(), 0)
 	}
 	return time.Time{}
 }
 
 // backUpAdoption requests a backup as soon as the CAs exist. After a restart, the keeper uses AdoptedAt instead.
-func (s backupSource) backUpAdoption(ctx context.Context, keeper *backup.Keeper) {
+func (s source) backUpAdoption(ctx context.Context, keeper *backup.Keeper) {
 	for wait.For(ctx, adoptionPollInterval) {
 		if !s.AdoptedAt().IsZero() {
 			_, _ = keeper.Take(ctx) // the keeper logs a failure, and retries

@@ -1,4 +1,4 @@
-package daemon
+package service
 
 import (
 	"context"
@@ -11,46 +11,44 @@ import (
 	"github.com/conclave-kv/conclave/backup/restore"
 	"github.com/conclave-kv/conclave/backup/segment"
 	"github.com/conclave-kv/conclave/backup/shipper"
-	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
 // newKeeper returns the Keeper of this member. With --backup-continuous it also starts the Shipper.
-func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
-	source := b.source
-	o.Member = source
-	if !config.HasBackupStore(b.host.Config) {
+func (b *Service) newKeeper(o backup.Options) (*backup.Keeper, error) {
+	o.Member = b.source
+	if backup.Command(b.Destination) != "" {
 		return backup.New(o), nil
 	}
 
-	store, err := branch.StoreOf(o.Store, b.host.Config.BackupTo)
+	store, err := branch.StoreOf(o.Store, b.Destination)
 	if err != nil {
 		return nil, err
 	}
 	store.Own = o.Own
 
-	tracking := branch.TrackerOptions{Store: store, Member: source, Cluster: o.Cluster, ID: o.ID, Origin: b.host.Recorded().Origin, Now: o.Now, Log: b.log}
-	if !b.host.Config.BackupContinuous {
+	tracking := branch.TrackerOptions{Store: store, Member: b.source, Cluster: o.Cluster, ID: o.ID, Origin: b.Origin, Now: o.Now, Log: b.Log}
+	if !b.Continuous {
 		o.Examiner = branch.NewTracker(tracking)
 		return backup.New(o), nil
 	}
 
 	entries := &segmentSource{}
 	s := shipper.New(shipper.Options{
-		Store: store, Member: entries, PerMemberStore: o.Own, MaxLoss: config.BackupMaxLoss(b.host.Config), Keep: o.Keep, To: o.To, Keys: o.KeyIDs(),
+		Store: store, Member: entries, PerMemberStore: o.Own, MaxLoss: b.MaxLoss, Keep: o.Keep, To: o.To, Keys: o.KeyIDs(),
 		TrialSpan: min(o.Every/6, 10*time.Minute),
-		Dir:       filepath.Join(filepath.Dir(o.Dir), "segments"), Cluster: o.Cluster, ID: o.ID, Log: b.log,
+		Dir:       filepath.Join(filepath.Dir(o.Dir), "segments"), Cluster: o.Cluster, ID: o.ID, Log: b.Log,
 	})
 	tracking.Resumed = s.WaitResumed
-	entries.trackedSource = trackedSource{source, branch.NewTracker(tracking)}
+	entries.trackedSource = trackedSource{b.source, branch.NewTracker(tracking)}
 	o.Examiner = entries.Tracker
 	o.Continuous = continuousSource{s}
 	entries.keeper = backup.New(o)
 
 	if !o.Own {
-		b.source.mesh.Handle(kindSegments, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
+		b.Mesh.Handle(kindSegments, func(_ context.Context, _ uint64, payload []byte) ([]byte, error) {
 			var p shipper.Progress
 			if _, err := binary.Decode(payload, binary.BigEndian, &p); err != nil {
 				return nil, err
@@ -66,14 +64,13 @@ func (b *backups) newKeeper(o backup.Options) (*backup.Keeper, error) {
 	return entries.keeper, nil
 }
 
-// retainForBackup is raftstore.Config.Retain. Until the Shipper exists, continuous backup keeps the whole log.
-func (b *backups) retainForBackup() uint64 {
-	if s := b.shipper.Load(); s != nil {
-		return s.Retain()
-	} else if b.host.Config.BackupContinuous {
-		return 1
+// Retain returns the first log entry that continuous backup still needs. known is false until that has started.
+func (b *Service) Retain() (index uint64, known bool) {
+	s := b.shipper.Load()
+	if s == nil {
+		return 0, false
 	}
-	return 0
+	return s.Retain(), true
 }
 
 // continuousSource gives a Keeper access to the continuous backup.
@@ -91,7 +88,7 @@ type segmentSource struct {
 }
 
 func (s *segmentSource) Applied() (at segment.Position, incarnation string) {
-	view := s.member.View()
+	view := s.Member.View()
 	if view.Level >= feature.BackupSegments {
 		incarnation = view.BranchID()
 	}
@@ -99,7 +96,7 @@ func (s *segmentSource) Applied() (at segment.Position, incarnation string) {
 }
 
 func (s *segmentSource) Entry(index uint64) (segment.Entry, error) {
-	e, ok, err := s.node.AppliedEntry(index)
+	e, ok, err := s.Node.AppliedEntry(index)
 	if !ok && err == nil {
 		err = shipper.ErrTruncated
 	}
@@ -109,18 +106,18 @@ func (s *segmentSource) Entry(index uint64) (segment.Entry, error) {
 func (*segmentSource) Quiet(e segment.Entry) bool { return e.Type != 0 || fsm.Quiet(e.Data) }
 
 func (s *segmentSource) Base() uint64 {
-	if last := s.keeper.Stats().Last.Name; last.Incarnation == s.member.View().BranchID() {
+	if last := s.keeper.Stats().Last.Name; last.Incarnation == s.Member.View().BranchID() {
 		return last.Index
 	}
 	return 0
 }
 
 func (s *segmentSource) Replay(ctx context.Context, path string, from segment.Reader, segments segment.Run) error {
-	want, err := s.machine.HashKVThrottled(segments.End().Revision, wait.HalfSpeed(ctx)) // before a compaction removes that revision
+	want, err := s.Machine.HashKVThrottled(segments.End().Revision, wait.HalfSpeed(ctx)) // before a compaction removes that revision
 	if err != nil {
 		return err
 	}
-	return s.restores.run(ctx, ofSegments, s.member.View().KV.IndexBytes(), func() error {
+	return s.restores.run(ctx, ofSegments, s.Member.View().KV.IndexBytes(), func() error {
 		return restore.Check(ctx, path, from, segments, want)
 	})
 }

@@ -1,4 +1,4 @@
-package daemon
+package service
 
 import (
 	"cmp"
@@ -12,28 +12,28 @@ import (
 	"github.com/conclave-kv/conclave/backup"
 	"github.com/conclave-kv/conclave/backup/restorable"
 	"github.com/conclave-kv/conclave/backup/shipper"
-	"github.com/conclave-kv/conclave/host/config"
+	"github.com/conclave-kv/conclave/internal/base/prom"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // reportBackups publishes the state of the backups in the member's status and metrics.
-func (b *backups) reportBackups(keeper *backup.Keeper, o backup.Options) {
-	b.source.member.ReportBackups(func() *conclavepb.BackupReport {
+func (b *Service) reportBackups(keeper *backup.Keeper, o backup.Options) {
+	b.Member.ReportBackups(func() *conclavepb.BackupReport {
 		s := keeper.Stats()
 		r := backupReport(s, o)
-		if r.Stored.Command = backup.Command(b.host.Config.BackupTo) != ""; !r.Stored.Command {
-			location, _, _ := strings.Cut(b.host.Config.BackupTo, "?") // hosts may use different endpoints
+		if r.Stored.Command = backup.Command(b.Destination) != ""; !r.Stored.Command {
+			location, _, _ := strings.Cut(b.Destination, "?") // hosts may use different endpoints
 			r.Destination = strings.TrimRight(location, "/")
 		} else {
 			r.Destination = "a command"
-			if b.host.Config.RestoreFrom != "" && !b.host.Request.Waits() {
+			if b.RestoreFromIsSet() {
 				r.Conflict = "--restore-from is still set, and a restore cannot read the newer backups of an exec: destination, " +
 					"so it would bring back the old state: remove --restore-from"
 			}
 		}
 
-		r.Keep = cmp.Or(b.host.Config.BackupKeep, backup.DefaultKeep)
-		r.TestRestoreNotRun = b.source.restores.notRun()
+		r.Keep = b.Keep
+		r.TestRestoreNotRun = b.restores.notRun()
 		r.Continuous = b.continuousReport(s.Last.Name)
 		return r
 	})
@@ -42,11 +42,10 @@ func (b *backups) reportBackups(keeper *backup.Keeper, o backup.Options) {
 }
 
 // reportSetupFailure makes the status and requests for a backup say why there are none.
-func (b *backups) reportSetupFailure(err error) {
-	every := cmp.Or(b.host.Config.BackupEvery, config.DefaultBackupEvery)
-	b.source.member.ReportBackups(func() *conclavepb.BackupReport {
+func (b *Service) reportSetupFailure(err error) {
+	b.Member.ReportBackups(func() *conclavepb.BackupReport {
 		// It knows nothing about a shared store, so it reports only on itself.
-		return backupReport(backup.Stats{Failure: err.Error()}, backup.Options{Every: every, Own: true})
+		return backupReport(backup.Stats{Failure: err.Error()}, backup.Options{Every: b.Every, Own: true})
 	})
 	refuse := func(context.Context) (*conclavepb.TakeBackupResponse, error) { //nolint:unparam // the type of b.take
 		return nil, fmt.Errorf("backup failed: %w", err)
@@ -110,32 +109,32 @@ func restorableMetrics(report func() *conclavepb.RaftReport) prometheus.Collecto
 	}
 }
 
-func (b *backups) registerBackups(k *backup.Keeper, every time.Duration) {
+func (b *Service) registerBackups(k *backup.Keeper, every time.Duration) {
 	stamp := func(at time.Time) float64 {
 		if at.IsZero() {
 			return 0
 		}
 		return float64(time.Now().Add(-time.Since(at)).UnixMilli()) / 1000 // the clock may have been set since
 	}
-	b.registry.MustRegister(
-		gaugeFunc("conclave_backup_interval_seconds", "Configured interval between backups (--backup-every).", every.Seconds),
-		gaugeFunc("conclave_backup_last_success_timestamp_seconds", "Unix time of the newest successful backup known to this member, or 0 if there is none.", func() float64 { return stamp(k.Stats().Last.At) }),
-		gaugeFunc("conclave_backup_last_size_bytes", "Size of the newest successful backup.", func() float64 { return float64(k.Stats().Last.Size) }),
-		gaugeFunc("conclave_backup_last_duration_seconds", "Duration of this member's last successful backup.", func() float64 { return k.Stats().Took.Seconds() }),
-		gaugeFunc("conclave_backup_last_restore_timestamp_seconds", "Unix time of this member's last test restore of a backup, or 0 if there was none.", func() float64 { return stamp(k.Stats().Tried) }),
-		counterFunc("conclave_backup_failures_total", "Number of failed backups on this member. Each is retried.", func() uint64 { return k.Stats().Failures }),
+	b.Registry.MustRegister(
+		prom.GaugeFunc("conclave_backup_interval_seconds", "Configured interval between backups (--backup-every).", every.Seconds),
+		prom.GaugeFunc("conclave_backup_last_success_timestamp_seconds", "Unix time of the newest successful backup known to this member, or 0 if there is none.", func() float64 { return stamp(k.Stats().Last.At) }),
+		prom.GaugeFunc("conclave_backup_last_size_bytes", "Size of the newest successful backup.", func() float64 { return float64(k.Stats().Last.Size) }),
+		prom.GaugeFunc("conclave_backup_last_duration_seconds", "Duration of this member's last successful backup.", func() float64 { return k.Stats().Took.Seconds() }),
+		prom.GaugeFunc("conclave_backup_last_restore_timestamp_seconds", "Unix time of this member's last test restore of a backup, or 0 if there was none.", func() float64 { return stamp(k.Stats().Tried) }),
+		prom.CounterFunc("conclave_backup_failures_total", "Number of failed backups on this member. Each is retried.", func() uint64 { return k.Stats().Failures }),
 	)
 }
 
 // continuousReport returns nil without --backup-continuous. base is the newest snapshot in the store.
-func (b *backups) continuousReport(base backup.Name) *conclavepb.ContinuousReport {
+func (b *Service) continuousReport(base backup.Name) *conclavepb.ContinuousReport {
 	shipping := b.shipper.Load()
 	if shipping == nil {
 		return nil
 	}
 	s := shipping.Stats()
 	r := &conclavepb.ContinuousReport{
-		MaxLossSeconds: config.BackupMaxLoss(b.host.Config).Seconds(), Shipping: s.Shipping, LagSeconds: s.Lag.Seconds(),
+		MaxLossSeconds: b.MaxLoss.Seconds(), Shipping: s.Shipping, LagSeconds: s.Lag.Seconds(),
 		Revision: s.Revision, Failure: s.Failure, UpkeepFailure: s.Upkeep, Damage: s.Damage,
 	}
 	minIndex, _ := shipping.MinIndex()
@@ -146,14 +145,14 @@ func (b *backups) continuousReport(base backup.Name) *conclavepb.ContinuousRepor
 	return r
 }
 
-func (b *backups) registerShipper(s *shipper.Shipper) {
-	b.registry.MustRegister(
-		gaugeFunc("conclave_backup_lag_seconds", "Age of the oldest change that continuous backup cannot restore yet. It is 0 on members that do not ship changes.",
+func (b *Service) registerShipper(s *shipper.Shipper) {
+	b.Registry.MustRegister(
+		prom.GaugeFunc("conclave_backup_lag_seconds", "Age of the oldest change that continuous backup cannot restore yet. It is 0 on members that do not ship changes.",
 			func() float64 { return s.Stats().Lag.Seconds() }),
-		gaugeFunc("conclave_backup_max_loss_seconds", "Configured limit of the lag of continuous backup (--backup-max-loss).",
-			config.BackupMaxLoss(b.host.Config).Seconds),
-		counterFunc("conclave_backup_segments_total", "Number of segments that this member has shipped.", func() uint64 { return s.Stats().Segments }),
-		counterFunc("conclave_backup_segment_failures_total", "Number of failed attempts to ship a segment, and of damaged segments found.", func() uint64 { return s.Stats().Failures }),
-		counterFunc("conclave_backup_gaps_total", "Number of gaps in continuous backup that this member found. Each triggers a snapshot.", func() uint64 { return s.Stats().Gaps }),
+		prom.GaugeFunc("conclave_backup_max_loss_seconds", "Configured limit of the lag of continuous backup (--backup-max-loss).",
+			b.MaxLoss.Seconds),
+		prom.CounterFunc("conclave_backup_segments_total", "Number of segments that this member has shipped.", func() uint64 { return s.Stats().Segments }),
+		prom.CounterFunc("conclave_backup_segment_failures_total", "Number of failed attempts to ship a segment, and of damaged segments found.", func() uint64 { return s.Stats().Failures }),
+		prom.CounterFunc("conclave_backup_gaps_total", "Number of gaps in continuous backup that this member found. Each triggers a snapshot.", func() uint64 { return s.Stats().Gaps }),
 	)
 }

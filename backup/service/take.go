@@ -1,4 +1,4 @@
-package daemon
+package service
 
 import (
 	"context"
@@ -17,8 +17,10 @@ import (
 // takeTimeout bounds how long a client waits for a backup. The backup itself continues.
 const takeTimeout = 12 * time.Hour
 
+type takeFunc = func(context.Context) (*conclavepb.TakeBackupResponse, error)
+
 // serveTake lets clients request a backup. If the members share a store, the leader takes it.
-func (b *backups) serveTake(keeper *backup.Keeper, perMemberStore bool) {
+func (b *Service) serveTake(keeper *backup.Keeper, perMemberStore bool) {
 	takeLocally := func(ctx context.Context) (*conclavepb.TakeBackupResponse, error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -33,7 +35,7 @@ func (b *backups) serveTake(keeper *backup.Keeper, perMemberStore bool) {
 		return &conclavepb.TakeBackupResponse{Name: saved.Name.String(), Revision: saved.Name.Revision, Bytes: saved.Size}, nil
 	}
 
-	b.source.mesh.Handle(kindTakeBackup, func(ctx context.Context, _ uint64, _ []byte) ([]byte, error) {
+	b.Mesh.Handle(kindTakeBackup, func(ctx context.Context, _ uint64, _ []byte) ([]byte, error) {
 		r, err := takeLocally(ctx)
 		if err != nil {
 			return nil, err
@@ -45,15 +47,15 @@ func (b *backups) serveTake(keeper *backup.Keeper, perMemberStore bool) {
 		ctx, cancel := context.WithTimeout(ctx, takeTimeout)
 		defer cancel()
 
-		leader := b.source.member.Leader()
+		leader := b.Member.Leader()
 		switch {
-		case perMemberStore || leader == b.host.ID.MemberID:
+		case perMemberStore || leader == b.ID:
 			return takeLocally(ctx)
 		case leader == 0:
 			return nil, member.ErrNoLeader
 		}
 
-		payload, err := b.source.mesh.Call(ctx, leader, kindTakeBackup, nil)
+		payload, err := b.Mesh.Call(ctx, leader, kindTakeBackup, nil)
 		if callErr, ok := errors.AsType[*mesh.CallError](err); ok && callErr.Code == mesh.CodeNoHandler {
 			return nil, errors.New("the leader is still starting, has no --backup-to, or runs a version that cannot take a backup on request")
 		} else if err != nil {
@@ -65,10 +67,7 @@ func (b *backups) serveTake(keeper *backup.Keeper, perMemberStore bool) {
 	b.take.Store(&take)
 }
 
-// takeHandler returns api.Options.TakeBackup, which is nil without --backup-to.
-func (b *backups) takeHandler() takeFunc {
-	if b.take.Load() == nil {
-		return nil
-	}
-	return func(ctx context.Context) (*conclavepb.TakeBackupResponse, error) { return (*b.take.Load())(ctx) }
+// Take takes a backup now. It requires SetUp to have succeeded, or Retry to have been called.
+func (b *Service) Take(ctx context.Context) (*conclavepb.TakeBackupResponse, error) {
+	return (*b.take.Load())(ctx)
 }
