@@ -141,8 +141,13 @@ func (c *Cluster) Extend() *Member {
 // ChangePeerURL gives a stopped member another peer URL, for its next start.
 func (m *Member) ChangePeerURL() {
 	m.cluster.t.Helper()
-	addr := "127.0.0.1:" + testkit.Ports(m.cluster.t, 1)[0]
-	m.PeerURL = m.cluster.scheme + "://" + addr
+	m.SetPeerURL(m.cluster.scheme + "://127.0.0.1:" + testkit.Ports(m.cluster.t, 1)[0])
+}
+
+// SetPeerURL is ChangePeerURL with a given URL.
+func (m *Member) SetPeerURL(peerURL string) {
+	_, addr, _ := strings.Cut(peerURL, "://")
+	m.PeerURL = peerURL
 	m.cluster.links.register(m.Index, addr)
 }
 

@@ -21,11 +21,14 @@ var (
 // Run runs test in fake time, with a network in memory. The test fails if it leaves a goroutine behind.
 func Run(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
-	now := time.Now()
+	RunAt(t, time.Now(), test) // files get real modification times
+}
 
+// RunAt is Run with a clock that starts at a given time, for stored data that expires.
+func RunAt(t *testing.T, start time.Time, test func(t *testing.T)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		// The clock starts in the year 2000, but files get real modification times.
-		time.Sleep(time.Until(now))
+		time.Sleep(time.Until(start)) // from the year 2000
 
 		network := memnet.New()
 		networks.Store(t.Name(), network)
