@@ -611,6 +611,11 @@
     test/snapshots/build.sh
     go test -tags interop ./test/snapshots -run '^TestRecord_history$' -record
 
+- name: fixtures
+  group: record
+  about: Data of each release that has no fixture yet (Linux; needs unshare, ip and strace)
+  run: go test -tags interop ./test/fixtures -run '^TestRecord_releases$' -timeout 30m -record
+
 - name: lint-kubernetes
   group: other
   about: Run golangci-lint in test/kubernetes
