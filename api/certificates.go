@@ -23,10 +23,10 @@ import (
 
 // Errors that Options.Certificates may wrap.
 var (
-	// ErrCertificateRequest: the request can never be granted in this form.
-	ErrCertificateRequest = errors.New("certificate request refused")
-	// ErrCertificateUnavailable: this member cannot issue certificates at present.
-	ErrCertificateUnavailable = errors.New("certificates are not available here")
+	// errCertificateRequest: the request can never be granted in this form.
+	errCertificateRequest = errors.New("certificate request refused")
+	// errCertificateUnavailable: this member cannot issue certificates at present.
+	errCertificateUnavailable = errors.New("certificates are not available here")
 )
 
 // certificates is the certificate service for clients. It responds only over TLS, even if the
@@ -61,7 +61,7 @@ func (c *certificates) Issue(ctx context.Context, r *conclavepb.IssueRequest) (*
 	})
 }
 
-var errLoginCannotIssue = fmt.Errorf("%w: a certificate that was issued for an OIDC token cannot request certificates or create join tokens", ErrCertificateRequest)
+var errLoginCannotIssue = fmt.Errorf("%w: a certificate that was issued for an OIDC token cannot request certificates or create join tokens", errCertificateRequest)
 
 // callerRevoked reports whether the caller's certificate was revoked. Its connection stays open for up
 // to a second after that, which must not be enough to obtain another credential.
@@ -172,12 +172,12 @@ func callIssuer[Req, Resp any](ctx context.Context, c *certificates, method stri
 func issuerError(err error) error {
 	switch {
 	case errors.Is(err, certificate.ErrRequest), errors.Is(err, pki.ErrPeerProfile), errors.Is(err, ledger.ErrRejected):
-		return errcode.Status(codes.InvalidArgument, fmt.Errorf("%w: %w", ErrCertificateRequest, err))
+		return errcode.Status(codes.InvalidArgument, fmt.Errorf("%w: %w", errCertificateRequest, err))
 	case errors.Is(err, pki.ErrNoIssuer):
-		return errcode.Status(codes.Unavailable, fmt.Errorf("%w: %w", ErrCertificateUnavailable, err))
-	case errors.Is(err, ErrCertificateRequest):
+		return errcode.Status(codes.Unavailable, fmt.Errorf("%w: %w", errCertificateUnavailable, err))
+	case errors.Is(err, errCertificateRequest):
 		return status.Error(codes.InvalidArgument, err.Error())
-	case errors.Is(err, ErrCertificateUnavailable):
+	case errors.Is(err, errCertificateUnavailable):
 		return status.Error(codes.Unavailable, err.Error())
 	}
 	return toGRPC(err)

@@ -88,8 +88,8 @@ func TestIssuerError_status(t *testing.T) {
 		{pki.ErrPeerProfile, codes.InvalidArgument, refused},
 		{ledger.ErrRejected, codes.InvalidArgument, refused},
 		{pki.ErrNoIssuer, codes.Unavailable, unavailable},
-		{ErrCertificateRequest, codes.InvalidArgument, ""},
-		{ErrCertificateUnavailable, codes.Unavailable, ""},
+		{errCertificateRequest, codes.InvalidArgument, ""},
+		{errCertificateUnavailable, codes.Unavailable, ""},
 	} {
 		if got := status.Convert(issuerError(c.err)); got.Code() != c.code || got.Message() != c.prefix+c.err.Error() {
 			t.Errorf("%v: got %v", c.err, got)

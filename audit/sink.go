@@ -16,11 +16,11 @@ import (
 // The values of Options.Output that are not files.
 const (
 	Stdout = "-"
-	Syslog = "syslog"
+	syslog = "syslog"
 )
 
 // IsFile reports whether an output is a file.
-func IsFile(output string) bool { return output != Stdout && output != Syslog && output != "" }
+func IsFile(output string) bool { return output != Stdout && output != syslog && output != "" }
 
 // errNotAuditLog means that the file contains something else.
 var errNotAuditLog = errors.New("the file does not contain audit records; specify another file")
@@ -51,7 +51,7 @@ func openSink(o Options) (sink, logTail, error) {
 	switch o.Output {
 	case Stdout:
 		return streamSink{os.Stdout}, logTail{}, nil
-	case Syslog:
+	case syslog:
 		s, err := dialSyslog()
 		return s, logTail{}, err
 	}
@@ -76,7 +76,7 @@ func Check(output string) error {
 	switch output {
 	case Stdout:
 		return nil
-	case Syslog:
+	case syslog:
 		s, err := dialSyslog()
 		if err != nil {
 			return err

@@ -28,7 +28,7 @@ func quotaOf(right string) *conclavepb.Quota {
 	n, err := strconv.Atoi(words[4])
 	q.Max = uint32(n)
 	inRange := err == nil && 1 <= n && n <= maxQuota
-	if !inRange || right != RightToIssue(q) {
+	if !inRange || right != rightToIssue(q) {
 		return nil
 	}
 
@@ -48,8 +48,8 @@ func quotaOf(right string) *conclavepb.Quota {
 	return q
 }
 
-// RightToIssue returns the privilege with this quota, such as "issue client app-* max 20".
-func RightToIssue(q *conclavepb.Quota) string {
+// rightToIssue returns the privilege with this quota, such as "issue client app-* max 20".
+func rightToIssue(q *conclavepb.Quota) string {
 	return issuePrefix + q.GetProfile() + " " + q.GetNames() + " max " + strconv.Itoa(int(q.GetMax()))
 }
 

@@ -18,7 +18,7 @@ const Renew = "renew"
 const maxLifetime = 90 * 24 * 60 * 60
 
 // Rights are the privileges with a fixed name; the API and the users file call privileges "rights". A
-// role can also have privileges to issue certificates for others (see RightToIssue).
+// role can also have privileges to issue certificates for others (see rightToIssue).
 var Rights = []string{Backup, Renew}
 
 // canRenew reports whether the privilege Renew allows a user this certificate.

@@ -26,7 +26,7 @@ const (
 	revisionVariable = "CONCLAVE_BACKUP_REVISION"
 )
 
-func (command) List(context.Context) ([]Stored, error) { return nil, ErrNoList }
+func (command) List(context.Context) ([]Stored, error) { return nil, errNoList }
 
 // shell returns the program and arguments that run the command. A pipeline must fail if any of its
 // programs does, which needs the option pipefail. Older versions of dash lack it; bash then
@@ -143,8 +143,8 @@ func stopGroup(id int) error {
 	return nil
 }
 
-func (command) Open(context.Context, Name) (io.ReadCloser, error) { return nil, ErrNoList }
-func (command) Delete(context.Context, Name) error                { return ErrNoList }
+func (command) Open(context.Context, Name) (io.ReadCloser, error) { return nil, errNoList }
+func (command) Delete(context.Context, Name) error                { return errNoList }
 
 // outputTail keeps the last maxOutputTail bytes of a command's output, for error messages.
 type outputTail struct {

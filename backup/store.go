@@ -19,8 +19,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/outage"
 )
 
-// ErrNoList is returned for a command as the store: its backups cannot be listed.
-var ErrNoList = errors.New("backups stored by a command cannot be listed")
+// errNoList is returned for a command as the store: its backups cannot be listed.
+var errNoList = errors.New("backups stored by a command cannot be listed")
 
 // errNoSpace means that another backup does not fit.
 var errNoSpace = errors.New("not enough space")
@@ -30,7 +30,7 @@ var errLocked = errors.New("the backup is locked")
 
 // Store keeps backups. It ignores everything else in the same place.
 type Store interface {
-	// List returns the complete backups of all clusters, in any order. Error: ErrNoList.
+	// List returns the complete backups of all clusters, in any order. Error: errNoList.
 	List(context.Context) ([]Stored, error)
 	// Put stores a backup of about size bytes. The backup gets its name only when it is
 	// complete. Put returns nil only after it compared what is stored with what it read.

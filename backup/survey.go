@@ -44,7 +44,7 @@ func (k *Keeper) list(ctx context.Context) (l listing, err error) {
 	}
 	all, err := list(ctx)
 	switch {
-	case errors.Is(err, ErrNoList):
+	case errors.Is(err, errNoList):
 		return l, nil
 	case err != nil:
 		return l, fmt.Errorf("list the backups: %w", withCause(ctx, err))

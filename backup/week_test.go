@@ -171,7 +171,7 @@ func (s *simStore) injectFault(ctx context.Context) error {
 
 func (s *simStore) List(ctx context.Context) (out []Stored, err error) {
 	if s.noList {
-		return nil, ErrNoList
+		return nil, errNoList
 	}
 	if err := s.injectFault(ctx); err != nil {
 		return nil, err

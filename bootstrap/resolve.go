@@ -12,12 +12,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-// DefaultTimeout is how long Resolve waits for the initial members by default: long enough for a
+// defaultTimeout is how long Resolve waits for the initial members by default: long enough for a
 // zone transfer or for a machine that boots.
-const DefaultTimeout = 2 * time.Minute
+const defaultTimeout = 2 * time.Minute
 
-// DefaultBackoff is the default pause between lookups.
-var DefaultBackoff = Backoff{Min: 250 * time.Millisecond, Max: 5 * time.Second}
+// defaultBackoff is the default pause between lookups.
+var defaultBackoff = Backoff{Min: 250 * time.Millisecond, Max: 5 * time.Second}
 
 // Backoff bounds the pause between two lookups: it begins at Min and doubles
 // up to Max. Each pause is drawn from its upper half, so that members started
@@ -29,8 +29,8 @@ type Backoff struct {
 // Options are the settings of Resolve.
 type Options struct {
 	Token   string        // --initial-cluster-token
-	Timeout time.Duration // --discovery-timeout; 0 means DefaultTimeout
-	Backoff Backoff       // zero means DefaultBackoff
+	Timeout time.Duration // --discovery-timeout; 0 means defaultTimeout
+	Backoff Backoff       // zero means defaultBackoff
 	Joining bool          // the cluster runs already, and its own ids will be used
 	// Waiting is called after each incomplete lookup with what is missing. May be nil.
 	Waiting func(missing string)
@@ -42,10 +42,10 @@ type Options struct {
 // time has passed, and ctx's error if ctx ends first. It uses neither the disk nor raft.
 func Resolve(ctx context.Context, src Source, self Self, opts Options) (Plan, error) {
 	if opts.Timeout <= 0 {
-		opts.Timeout = DefaultTimeout
+		opts.Timeout = defaultTimeout
 	}
 	if opts.Backoff.Min <= 0 || opts.Backoff.Max < opts.Backoff.Min {
-		opts.Backoff = DefaultBackoff
+		opts.Backoff = defaultBackoff
 	}
 	if self.Name != "" {
 		if err := CheckName(self.Name); err != nil {

@@ -61,7 +61,7 @@ func TestResolve_backsOff(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		want := DefaultBackoff.Min
+		want := defaultBackoff.Min
 		jittered := false
 		for i := 1; i < len(src.times); i++ {
 			gap := src.times[i].Sub(src.times[i-1])
@@ -69,7 +69,7 @@ func TestResolve_backsOff(t *testing.T) {
 				t.Fatalf("pause %d is %s, want %s to %s", i, gap, want/2, want)
 			}
 			jittered = jittered || gap != want
-			want = min(2*want, DefaultBackoff.Max)
+			want = min(2*want, defaultBackoff.Max)
 		}
 
 		if !jittered || len(src.times) < 100 {

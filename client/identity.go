@@ -34,8 +34,8 @@ type Identity struct {
 	Incarnation string `json:"incarnation,omitempty"`
 }
 
-// Differs reports whether the two are known to be different clusters.
-func (a Identity) Differs(b Identity) bool {
+// differs reports whether the two are known to be different clusters.
+func (a Identity) differs(b Identity) bool {
 	bothKnown := a.Incarnation != "" && b.Incarnation != ""
 	return a.ClusterID != b.ClusterID || (bothKnown && a.Incarnation != b.Incarnation)
 }
@@ -44,7 +44,7 @@ func (a Identity) Differs(b Identity) bool {
 // incarnation ID once, and never loses it.
 func (a Identity) ReplacedBy(b Identity) bool {
 	lostIncarnation := a.Incarnation != "" && b.Incarnation == ""
-	return a.Differs(b) || lostIncarnation
+	return a.differs(b) || lostIncarnation
 }
 
 func (a Identity) String() string {
@@ -129,7 +129,7 @@ func (o *Options) CheckOneCluster(ctx context.Context, endpoints []string) (unkn
 			continue
 		}
 		for j, other := range ids[:i] {
-			if other.ClusterID != 0 && other.Differs(id) {
+			if other.ClusterID != 0 && other.differs(id) {
 				return nil, fmt.Errorf("%s (%v) and %s (%v) belong to different clusters: list the members of only one cluster", endpoints[j], other, endpoints[i], id)
 			}
 		}

@@ -50,8 +50,8 @@ func (h *Host) Secret() (*vault.Secret, error) {
 	return vault.LoadSecret(h.Config.ClusterSecretFile)
 }
 
-// CheckSecretDecrypts returns an error unless the cluster secret decrypts the keys of these CAs.
-func (h *Host) CheckSecretDecrypts(trust *conclavepb.Trust) error {
+// checkSecretDecrypts returns an error unless the cluster secret decrypts the keys of these CAs.
+func (h *Host) checkSecretDecrypts(trust *conclavepb.Trust) error {
 	secret, err := h.Secret()
 	switch {
 	case err != nil:
@@ -63,15 +63,15 @@ func (h *Host) CheckSecretDecrypts(trust *conclavepb.Trust) error {
 	return err
 }
 
-// HasOtherSecretOf reports whether the cluster secret belongs to the cluster of these CAs, but does not
+// hasOtherSecretOf reports whether the cluster secret belongs to the cluster of these CAs, but does not
 // decrypt their keys. It was then replaced, and may have leaked.
-func (h *Host) HasOtherSecretOf(trust *conclavepb.Trust) bool {
+func (h *Host) hasOtherSecretOf(trust *conclavepb.Trust) bool {
 	secret, err := h.Secret()
 	if err != nil || secret == nil {
 		return false
 	}
 	sameCluster := slices.ContainsFunc(trust.GetGenerations(), func(g *conclavepb.Generation) bool { return g.GetTrustDomain() == secret.TrustDomain() })
-	return sameCluster && h.CheckSecretDecrypts(trust) != nil
+	return sameCluster && h.checkSecretDecrypts(trust) != nil
 }
 
 func (h *Host) hasPKI() bool {

@@ -88,7 +88,7 @@ func (h *Host) keepCAs(built restore.Result) (bool, error) {
 	const newSecret = "give all hosts a secret from conclave cluster-secret new, and "
 
 	if h.Config.RestoreCAs == config.RestoreCAsNew {
-		if h.HasOtherSecretOf(built.Trust) {
+		if h.hasOtherSecretOf(built.Trust) {
 			return false, errors.New("--cluster-secret-file is not the secret that the cluster had at the end of the backup, so it may have been withdrawn by an eviction or a rotation; " + newSecret + "start again")
 		}
 		return false, nil
@@ -100,7 +100,7 @@ func (h *Host) keepCAs(built restore.Result) (bool, error) {
 	if err := validity.CheckRestored(built.Trust, h.Now(), replace); err != nil {
 		return false, err
 	}
-	if err := h.CheckSecretDecrypts(built.Trust); err != nil {
+	if err := h.checkSecretDecrypts(built.Trust); err != nil {
 		return false, fmt.Errorf("cannot keep the built-in CAs of the backup: %w; set --cluster-secret-file to the secret that the cluster had at %s.\n"+
 			"That is the end of the backup, whatever time you restore: it needs the new secret of a rotation before then, and the old secret of a later one.\n"+
 			"If you have a recovery key or a host key instead, use conclave snapshot restore --keep-cas: see docs/recovery.md.\n"+

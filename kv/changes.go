@@ -27,9 +27,9 @@ var (
 	metaFinishedComp  = []byte("finishedCompactRev")
 )
 
-// KeyFillPercent is how much of a page of the key bucket is filled. Revisions only grow, so space left
+// keyFillPercent is how much of a page of the key bucket is filled. Revisions only grow, so space left
 // in a page would never be used.
-const KeyFillPercent = 1.0
+const keyFillPercent = 1.0
 
 // none stands for "no compaction". 0 cannot: etcd accepts a compaction at 0.
 const none = -1

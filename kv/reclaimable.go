@@ -18,15 +18,15 @@ const (
 	maxSampleError = 0.02
 )
 
-// Reclaimable returns how many bytes of the file a compaction would free, for each of the ascending revisions.
+// reclaimable returns how many bytes of the file a compaction would free, for each of the ascending revisions.
 // Unused space in pages does not count, so a compaction usually frees more. It reads no values, takes time in
 // proportion to the history, and calls pause between its short transactions. Errors: ErrCorrupt, ErrClosed, those of pause.
-func (v *View) Reclaimable(revisions []int64, pause func() error) ([]int64, error) {
+func (v *View) reclaimable(revisions []int64, pause func() error) ([]int64, error) {
 	bytes, _, err := v.sampleReclaimable(revisions, 1, pause)
 	return bytes, err
 }
 
-// EstimateReclaimable is like Reclaimable, but looks up only a sample of the records. If that is too
+// EstimateReclaimable is like reclaimable, but looks up only a sample of the records. If that is too
 // imprecise, because the records are few or their sizes differ widely, it takes a larger sample, and finally all.
 func (v *View) EstimateReclaimable(revisions []int64, pause func() error) ([]int64, error) {
 	// A sample sparser than the first could miss all of the few large records that fill much of a quota.
@@ -36,7 +36,7 @@ func (v *View) EstimateReclaimable(revisions []int64, pause func() error) ([]int
 			return bytes, err
 		}
 	}
-	return v.Reclaimable(revisions, pause)
+	return v.reclaimable(revisions, pause)
 }
 
 // sampleReclaimable looks up about one in oneIn records. precise reports whether the result is

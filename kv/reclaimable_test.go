@@ -44,7 +44,7 @@ func TestReclaimable_predictsEachCompaction(t *testing.T) {
 	for rev := int64(1); rev <= view.Rev(); rev += 41 {
 		revisions = append(revisions, rev)
 	}
-	predicted, err := view.Reclaimable(revisions, func() error { return nil })
+	predicted, err := view.reclaimable(revisions, func() error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestReclaimable_readsAhead(t *testing.T) {
 	f.settle()
 	pages.ids = nil
 
-	if _, err := view.Reclaimable([]int64{view.Rev()}, func() error { return nil }); err != nil {
+	if _, err := view.reclaimable([]int64{view.Rev()}, func() error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	if replaced := written[:len(written)-1]; !slices.Equal(pages.ids, replaced) {
@@ -121,7 +121,7 @@ func TestEstimateReclaimable_isCloseToExact(t *testing.T) {
 			f.settle()
 
 			noPause := func() error { return nil }
-			exact, err := view.Reclaimable(revisions, noPause)
+			exact, err := view.reclaimable(revisions, noPause)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -152,7 +152,7 @@ func TestEstimateReclaimable_isExactForFewRecords(t *testing.T) {
 		f.settle()
 
 		revisions := []int64{view.Rev()}
-		exact, err := view.Reclaimable(revisions, noPause)
+		exact, err := view.reclaimable(revisions, noPause)
 		if err != nil {
 			t.Fatal(err)
 		}

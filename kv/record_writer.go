@@ -40,7 +40,7 @@ func NewRecordWriter(tx *bbolt.Tx, values *Compressor) (*RecordWriter, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create bucket %s: %w", bucketKey, err)
 	}
-	keys.FillPercent = KeyFillPercent
+	keys.FillPercent = keyFillPercent
 	return &RecordWriter{tx: tx, keys: keys, values: values, checksummed: digest.Enabled(tx), expect: slabBytes}, nil
 }
 

@@ -82,7 +82,7 @@ func (c *Changes) writeRenewals(tx *bbolt.Tx) error {
 	if err != nil {
 		return err
 	}
-	bucket.FillPercent = KeyFillPercent // numbers only grow
+	bucket.FillPercent = keyFillPercent // numbers only grow
 
 	for _, l := range c.lists {
 		if err := digest.Put(tx, bucketRenewals, binary.BigEndian.AppendUint64(nil, l.number), l.encode()); err != nil {

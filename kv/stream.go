@@ -25,8 +25,8 @@ const (
 	Progress             // the consumer has all events up to a revision
 )
 
-// AllWatches is the ID in an update that concerns all watches of a stream.
-const AllWatches = -1
+// allWatches is the ID in an update that concerns all watches of a stream.
+const allWatches = -1
 
 // An Update reaches the consumer of a stream through Next. It concerns one watch, or all.
 type Update struct {
@@ -39,7 +39,7 @@ type Update struct {
 	Events []*Event
 	// Compacted is the compaction that canceled the watch, 0 if none did.
 	Compacted int64
-	// Err is why a watch was refused (then ID is AllWatches), or why it ended.
+	// Err is why a watch was refused (then ID is allWatches), or why it ended.
 	Err error
 	// Ended describes a canceled watch at its end.
 	Ended *WatchReport
@@ -241,7 +241,7 @@ func (s *Stream) Refuse(err error) {
 }
 
 func (s *Stream) refuse(err error) {
-	s.enqueue(Update{Kind: Created, ID: AllWatches, Rev: s.h.newest.Load().rev, Err: err})
+	s.enqueue(Update{Kind: Created, ID: allWatches, Rev: s.h.newest.Load().rev, Err: err})
 }
 
 // enqueue adds a reply. Next returns replies before events. Called with mu held.

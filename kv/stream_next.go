@@ -414,7 +414,7 @@ func (s *Stream) progress() (u Update, ok bool) {
 	s.progressRequests--
 	s.progressRev = rev
 	signal(s.drained)
-	return Update{Kind: Progress, ID: AllWatches, Rev: rev}, true
+	return Update{Kind: Progress, ID: allWatches, Rev: rev}, true
 }
 
 // progressTarget is the revision up to which the consumer must have all events before it gets a progress

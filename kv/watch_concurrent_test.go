@@ -221,7 +221,7 @@ func (c *liveClient) consume() {
 func (c *liveClient) checkUpdate(u Update) {
 	w := c.watches[u.ID]
 	// The watch must be known, except in a creation or an update for all watches.
-	if (w == nil) != (u.Kind == Created || u.ID == AllWatches) {
+	if (w == nil) != (u.Kind == Created || u.ID == allWatches) {
 		c.t.Errorf("%+v, of watch %+v", u, w)
 		return
 	}
@@ -248,7 +248,7 @@ func (c *liveClient) checkUpdate(u Update) {
 		}
 		c.lastRev = max(c.lastRev, w.next-1)
 	case Progress:
-		if u.ID == AllWatches {
+		if u.ID == allWatches {
 			c.progressResponses++
 			if u.Rev < c.lastRev {
 				c.t.Errorf("progress of %d behind %d", u.Rev, c.lastRev)
@@ -256,7 +256,7 @@ func (c *liveClient) checkUpdate(u Update) {
 		}
 
 		for id, w := range c.watches {
-			if u.ID != AllWatches && u.ID != id {
+			if u.ID != allWatches && u.ID != id {
 				continue
 			}
 			if rev, ok := c.nextExpected(w, u.Rev); ok {

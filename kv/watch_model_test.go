@@ -159,7 +159,7 @@ func (r *watchRunner) consume(s *Stream) bool {
 		}
 	case Progress:
 		for _, w := range r.watchers[s] {
-			if u.ID == AllWatches || u.ID == w.id {
+			if u.ID == allWatches || u.ID == w.id {
 				if expected := r.expected(w); w.seen < len(expected) && expected[w.seen].Kv.ModRevision <= u.Rev {
 					r.t.Fatalf("progress %d, but watch %d has not received %v", u.Rev, w.id, expected[w.seen])
 				}

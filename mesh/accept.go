@@ -120,8 +120,8 @@ func (m *Mesh) acceptSession(raw net.Conn) (*session, error) {
 		m.http.serve(&httpConn{Conn: conn, r: s.br, state: s.mainState(state), closed: func() { m.old.remove(raw) }})
 		return nil, errHandedOver
 	}
-	if state != nil && state.NegotiatedProtocol != ALPN {
-		return nil, fmt.Errorf("%q was negotiated, not %s", state.NegotiatedProtocol, ALPN)
+	if state != nil && state.NegotiatedProtocol != alpn {
+		return nil, fmt.Errorf("%q was negotiated, not %s", state.NegotiatedProtocol, alpn)
 	}
 	return s, m.handleHello(s, state)
 }
@@ -210,7 +210,7 @@ func (m *Mesh) acceptTLS(raw net.Conn, cfg *tls.Config) (net.Conn, *tls.Connecti
 func withProtocols(cfg *tls.Config) *tls.Config {
 	cfg = cfg.Clone()
 	cfg.NextProtos = slices.Clone(cfg.NextProtos)
-	for _, name := range []string{ALPN, "http/1.1"} {
+	for _, name := range []string{alpn, "http/1.1"} {
 		if !slices.Contains(cfg.NextProtos, name) {
 			cfg.NextProtos = append(cfg.NextProtos, name)
 		}

@@ -17,7 +17,7 @@ const (
 
 // Call sends a request and returns the response. ErrUnreachable, ErrBusy and
 // ErrTooLarge are definite: nothing was sent. A *CallError is the error that the
-// peer's handler returned. After ErrConnectionLost, ErrClosed or the end of ctx the
+// peer's handler returned. After ErrConnectionLost, errClosed or the end of ctx the
 // outcome is unknown. Without a deadline in ctx it waits 30 seconds.
 func (m *Mesh) Call(ctx context.Context, peer uint64, kind Kind, payload []byte) ([]byte, error) {
 	p := m.Peer(peer)
@@ -51,7 +51,7 @@ func (m *Mesh) Call(ctx context.Context, peer uint64, kind Kind, payload []byte)
 		return nil, ctx.Err()
 	case <-m.ctx.Done():
 		p.Cancel(id)
-		return nil, ErrClosed
+		return nil, errClosed
 	}
 }
 

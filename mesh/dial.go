@@ -239,7 +239,7 @@ func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Conf
 			return nil, handshake{}, err
 		}
 		negotiated := tlsConn.ConnectionState()
-		if negotiated.NegotiatedProtocol != ALPN {
+		if negotiated.NegotiatedProtocol != alpn {
 			return nil, handshake{}, errProtocol
 		}
 		conn = tlsConn
@@ -269,7 +269,7 @@ func (m *Mesh) openSession(ctx context.Context, raw net.Conn, settings *tls.Conf
 
 func clientTLSConfig(settings *tls.Config, addr string) *tls.Config {
 	settings = settings.Clone()
-	settings.NextProtos = append([]string{ALPN}, settings.NextProtos...)
+	settings.NextProtos = append([]string{alpn}, settings.NextProtos...)
 	if settings.ServerName == "" {
 		settings.ServerName = addr
 		if strings.Contains(addr, "/") { // a socket file

@@ -74,7 +74,7 @@ func TestMesh_copyIsRefused(t *testing.T) {
 	if took := time.Since(start); took < 300*time.Millisecond {
 		t.Errorf("believed after %v", took)
 	}
-	if !errors.Is(err, ErrDuplicate) || !errors.Is(err, ErrRefused) {
+	if !errors.Is(err, ErrDuplicate) || !errors.Is(err, errRefused) {
 		t.Errorf("the copy got %v", err)
 	}
 	for _, part := range []string{"member 3", "connected from 127.0.0.1:", "answering at " + peers[3][0], "copy of a data directory"} {

@@ -22,8 +22,8 @@ var (
 	ErrBusy = errors.New("raftstore: too many calls to member in flight")
 	// ErrOtherCluster: the address leads to a member of another cluster.
 	ErrOtherCluster = errors.New("raftstore: member of another cluster")
-	// ErrRefused: one side refused to open a session. See RefusedError.
-	ErrRefused = errors.New("raftstore: session refused")
+	// errRefused: one side refused to open a session. See RefusedError.
+	errRefused = errors.New("raftstore: session refused")
 	// ErrHandshake: the address accepted a connection, but no session was opened. So a process is
 	// running there. The error has the text of its cause, and wraps it.
 	ErrHandshake = errors.New("raftstore: handshake failed")
@@ -36,8 +36,8 @@ var (
 	ErrDuplicate = errors.New("raftstore: two processes run under one member id")
 	// ErrRevoked: the certificate of the refused side was revoked.
 	ErrRevoked = errors.New("raftstore: certificate was revoked")
-	// ErrClosed: the mesh is closed. Unknown outcome for calls in progress.
-	ErrClosed = errors.New("raftstore: mesh is closed")
+	// errClosed: the mesh is closed. Unknown outcome for calls in progress.
+	errClosed = errors.New("raftstore: mesh is closed")
 )
 
 // handshakeError marks its cause as ErrHandshake.
@@ -47,7 +47,7 @@ func (e handshakeError) Unwrap() error        { return e.error }
 func (e handshakeError) Is(target error) bool { return target == ErrHandshake }
 
 // RefusedError says why a session was not opened, and on which side. It
-// matches ErrRefused, and ErrOtherCluster, ErrRemoved, ErrNotMember,
+// matches errRefused, and ErrOtherCluster, ErrRemoved, ErrNotMember,
 // ErrDuplicate or ErrRevoked where that is the reason.
 type RefusedError struct {
 	// ByPeer is true when the other member refused.
@@ -68,7 +68,7 @@ func (e *RefusedError) Error() string {
 
 // Is matches the sentinels.
 func (e *RefusedError) Is(target error) bool {
-	return target == ErrRefused || target == refusalReasons[e.code]
+	return target == errRefused || target == refusalReasons[e.code]
 }
 
 // refusalReasons are the codes that a caller can tell apart.

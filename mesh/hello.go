@@ -17,7 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-var errProtocol = errors.New("the other side does not speak " + ALPN + "; if it is etcd, see docs/replace-etcd.md")
+var errProtocol = errors.New("the other side does not speak " + alpn + "; if it is etcd, see docs/replace-etcd.md")
 
 const (
 	peerProtocol = 1

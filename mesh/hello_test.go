@@ -25,7 +25,7 @@ func TestMesh_otherClusterIsNamed(t *testing.T) {
 
 	want := "the address of member 2 leads to cluster bbb (static list); this is member 1 of cluster aaa (srv example.com)"
 	err := statusOf(a, 2).LastError
-	if !errors.Is(err, ErrOtherCluster) || !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), want) {
+	if !errors.Is(err, ErrOtherCluster) || !errors.Is(err, errRefused) || !strings.Contains(err.Error(), want) {
 		t.Errorf("the dialling side says %v", err)
 	}
 	if err := call(t, a, 2, "x", time.Second); !errors.Is(err, ErrOtherCluster) || !errors.Is(err, ErrUnreachable) {

@@ -61,7 +61,7 @@ func (w *httpServer) isHTTP(first byte, state *tls.ConnectionState) bool {
 	if w.server == nil || first < 'A' || first > 'Z' {
 		return false
 	}
-	return state == nil || state.NegotiatedProtocol != ALPN
+	return state == nil || state.NegotiatedProtocol != alpn
 }
 
 // serve passes conn to the HTTP server, or closes it if the connection limit is reached.

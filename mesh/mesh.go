@@ -14,8 +14,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// ALPN is the TLS application protocol of sessions between members.
-const ALPN = "conclave-peer/1"
+// alpn is the TLS application protocol of sessions between members.
+const alpn = "conclave-peer/1"
 
 const (
 	// closeFlushTimeout is how long a closing Mesh waits for queued frames to be sent.

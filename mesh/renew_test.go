@@ -270,7 +270,7 @@ func TestMesh_peersChange(t *testing.T) {
 	a.SetPeers(map[uint64][]string{2: {elsewhere}})
 	testkit.Until(t, "the new address is dialled, and is another member", func() bool {
 		err := statusOf(a, 2).LastError
-		return err != nil && errors.Is(err, ErrRefused)
+		return err != nil && errors.Is(err, errRefused)
 	})
 	testkit.Until(t, "the change is announced", func() bool {
 		select {

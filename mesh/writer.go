@@ -18,7 +18,7 @@ func (s *session) writeLoop() {
 			return
 		case <-s.mesh.ctx.Done():
 			_ = s.flush() // best effort
-			s.close(ErrClosed)
+			s.close(errClosed)
 			return
 		}
 		if err := s.flush(); err != nil {

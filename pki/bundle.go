@@ -34,7 +34,7 @@ func (r *Renewer) externalCAs() []byte {
 // present. Members never verify anybody with them.
 func (r *Renewer) oldServerCAs() []byte {
 	var anchors []*x509.Certificate
-	for _, a := range r.OldAccess() {
+	for _, a := range r.oldAccess() {
 		for _, der := range a.GetServerCas() {
 			if cert, err := x509.ParseCertificate(der); err == nil && !slices.ContainsFunc(anchors, cert.Equal) {
 				anchors = append(anchors, cert)

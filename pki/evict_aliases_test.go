@@ -239,10 +239,10 @@ func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 
 	r := w.run(o)
 	_, err = r.maintainOnce(t.Context(), w.member(4), w.log.view)
-	pkitest.WantError(t, err, ErrStolenCAs, o.HostKeyFile, "delete that file and start")
+	pkitest.WantError(t, err, errStolenCAs, o.HostKeyFile, "delete that file and start")
 	must(t, Seed(o.DataDir, 4, w.log.view))
 	_, err = NewRenewer(o)
-	pkitest.WantError(t, err, ErrStolenCAs, "delete that file and start")
+	pkitest.WantError(t, err, errStolenCAs, "delete that file and start")
 
 	// A member that has not applied the eviction yet proposes its key.
 	certify := func(id uint64) error {

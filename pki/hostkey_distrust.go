@@ -66,7 +66,7 @@ func (r *Renewer) recordDistrust(previous, ring *keyring) error {
 // adviceNewSecret creates a new trust domain, to which no record of an eviction applies.
 const adviceNewSecret = "generate a secret with `conclave cluster-secret new`, copy it to every member, and restore again with new CAs"
 
-// checkStolenCAs returns an error that wraps ErrStolenCAs if an evicted host may have the keys of
+// checkStolenCAs returns an error that wraps errStolenCAs if an evicted host may have the keys of
 // the newest CAs, or the secret that they accept.
 func (r *Renewer) checkStolenCAs(ring *keyring) error {
 	host := r.host.Load()
@@ -82,17 +82,17 @@ func (r *Renewer) checkStolenCAs(ring *keyring) error {
 
 	switch {
 	case casStolen:
-		return wording.Refuse(ErrStolenCAs, "the CAs in --data-dir %s are from before an eviction that %s records, so the evicted host has their keys: "+
+		return wording.Refuse(errStolenCAs, "the CAs in --data-dir %s are from before an eviction that %s records, so the evicted host has their keys: "+
 			"restore the backup without --keep-cas and start with a secret from after the eviction, or restore with --keep-cas and --revocations-from a newer data directory or snapshot", r.o.DataDir, host.Path())
 	case secretStolen:
-		return wording.Refuse(ErrStolenCAs, "this cluster accepts a cluster secret that an evicted host has, as %s records: %s", host.Path(), adviceNewSecret)
+		return wording.Refuse(errStolenCAs, "this cluster accepts a cluster secret that an evicted host has, as %s records: %s", host.Path(), adviceNewSecret)
 	case unidentified:
-		return wording.Refuse(ErrStolenCAs, "an evicted host may have these CAs or this cluster secret: %s records an eviction in their trust domain, but not the affected keys; %s (no --keep-cas)", host.Path(), adviceNewSecret)
+		return wording.Refuse(errStolenCAs, "an evicted host may have these CAs or this cluster secret: %s records an eviction in their trust domain, but not the affected keys; %s (no --keep-cas)", host.Path(), adviceNewSecret)
 	}
 	return nil
 }
 
-// checkHostKey returns an error that wraps ErrStolenCAs if the host key of this member was evicted.
+// checkHostKey returns an error that wraps errStolenCAs if the host key of this member was evicted.
 func (r *Renewer) checkHostKey(t *pb.Trust) error {
 	remedy := ""
 	// Several evicted members may share this key. The remedy for this member's own eviction takes precedence.
@@ -108,7 +108,7 @@ func (r *Renewer) checkHostKey(t *pb.Trust) error {
 	if remedy == "" {
 		return nil
 	}
-	return wording.Refuse(ErrStolenCAs, "--host-key-file %s is the key of an evicted host, which the cluster never accepts again. "+
+	return wording.Refuse(errStolenCAs, "--host-key-file %s is the key of an evicted host, which the cluster never accepts again. "+
 		"Reinstall this host if it may still be compromised; otherwise %s", r.o.HostKeyFile, remedy)
 }
 
@@ -121,7 +121,7 @@ func (r *Renewer) checkSecret() error {
 	}
 	switch replaced, stolen := host.Marked(r.trustDomain, r.o.Secret.KeyID()); {
 	case stolen:
-		return fmt.Errorf("--cluster-secret-file %s: %w", r.o.SecretFile, wording.Refuse(ErrStolenCAs,
+		return fmt.Errorf("--cluster-secret-file %s: %w", r.o.SecretFile, wording.Refuse(errStolenCAs,
 			"an evicted host has this secret, as %s records. If this is the evicted host, reinstall it without that host key file. "+
 				"Otherwise use the file that `conclave cluster-secret rotate` wrote after the eviction. "+
 				"If there is none, join a running cluster with a join token; for a restored cluster, generate a secret with `conclave cluster-secret new` and copy it to every member", host.Path()))

@@ -395,7 +395,7 @@ func TestJoinToken_file(t *testing.T) {
 	} {
 		path := pkitest.WriteFile(t, "token", []byte(c.text))
 		must(t, os.Chmod(path, c.mode))
-		if _, err := LoadJoinToken(path); !errors.Is(err, ErrJoinTokenFile) || !strings.Contains(err.Error(), c.want) {
+		if _, err := LoadJoinToken(path); !errors.Is(err, errJoinTokenFile) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -29,9 +29,9 @@ import (
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
-// ErrJoinTokenFile is wrapped when the file of --join-token-file cannot be used. The text names
+// errJoinTokenFile is wrapped when the file of --join-token-file cannot be used. The text names
 // the file and says what to do.
-var ErrJoinTokenFile = errors.New("--join-token-file")
+var errJoinTokenFile = errors.New("--join-token-file")
 
 // The file of a join token is a comment and one PEM block with the seed of its key.
 const (
@@ -157,21 +157,21 @@ func (t *JoinToken) Write(path string, expiry time.Time) error {
 }
 
 // LoadJoinToken reads the file of --join-token-file. It refuses a file that everybody can read.
-// Errors wrap ErrJoinTokenFile.
+// Errors wrap errJoinTokenFile.
 func LoadJoinToken(path string) (*JoinToken, error) {
 	text, err := certificate.ReadPrivate(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%w %s: no such file; create a token on the cluster with `conclave join-token create`", ErrJoinTokenFile, path)
+		return nil, fmt.Errorf("%w %s: no such file; create a token on the cluster with `conclave join-token create`", errJoinTokenFile, path)
 	case errors.Is(err, fs.ErrPermission):
-		return nil, fmt.Errorf("%w %s: not readable by this user", ErrJoinTokenFile, path)
+		return nil, fmt.Errorf("%w %s: not readable by this user", errJoinTokenFile, path)
 	case err != nil:
-		return nil, fmt.Errorf("%w %s: %w", ErrJoinTokenFile, path, err)
+		return nil, fmt.Errorf("%w %s: %w", errJoinTokenFile, path, err)
 	}
 
 	t, err := ParseJoinToken(text)
 	if err != nil {
-		return nil, fmt.Errorf("%w %s: %w; copy the file again, or create a new token with `conclave join-token create`", ErrJoinTokenFile, path, err)
+		return nil, fmt.Errorf("%w %s: %w; copy the file again, or create a new token with `conclave join-token create`", errJoinTokenFile, path, err)
 	}
 	return t, nil
 }

@@ -49,9 +49,9 @@ func (r *Renewer) ownOldAccess() *pb.OldAccess {
 	return r.o.OldAccess()
 }
 
-// OldAccess returns how the current members still serve clients from before an adoption, by member ID. It includes
+// oldAccess returns how the current members still serve clients from before an adoption, by member ID. It includes
 // members that are down, and omits those without old flags.
-func (r *Renewer) OldAccess() (list []*pb.OldAccess) {
+func (r *Renewer) oldAccess() (list []*pb.OldAccess) {
 	view := r.view()
 	latest := map[uint64]*pb.OldAccess{}
 	for _, g := range view.Trust().GetGenerations() {
@@ -107,7 +107,7 @@ var oldAccessKinds = []struct {
 // RemainingAccess describes the access from before an adoption, which no revocation, deletion or eviction ends. open
 // says that some of it needs no certificate.
 func (i *Issuer) RemainingAccess() (warnings []string, open bool) {
-	all := i.r.OldAccess()
+	all := i.r.oldAccess()
 	for _, way := range oldAccessKinds {
 		var members []string
 		for _, a := range all {
@@ -140,7 +140,7 @@ func (i *Issuer) remainingAfterEviction(member uint64) []string {
 
 // foreignCertError returns the error for a request to revoke a certificate of another CA.
 func (r *Renewer) foreignCertError(cert *x509.Certificate) error {
-	if slices.ContainsFunc(r.OldAccess(), func(a *pb.OldAccess) bool { return len(a.GetClientCas()) > 0 }) {
+	if slices.ContainsFunc(r.oldAccess(), func(a *pb.OldAccess) bool { return len(a.GetClientCas()) > 0 }) {
 		return wording.Refuse(certificate.ErrForeign, "the built-in CA did not issue the certificate of %s. If the old CA did, "+
 			"it remains valid: list it in --client-crl-file, or remove all old certificate flags; "+
 			"then revoke the user again, because it may have requested new certificates", certificate.Holder(cert))

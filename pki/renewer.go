@@ -19,9 +19,9 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-// ErrStolenCAs ends Renewer.Run. It means that a backup brought back CAs from before an eviction,
+// errStolenCAs ends Renewer.Run. It means that a backup brought back CAs from before an eviction,
 // whose keys the evicted host has, or that this member has the host key of an evicted host.
-var ErrStolenCAs = errors.New("the CAs predate an eviction")
+var errStolenCAs = errors.New("the CAs predate an eviction")
 
 // RenewerOptions configure a Renewer.
 type RenewerOptions struct {

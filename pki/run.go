@@ -43,7 +43,7 @@ func (r *Renewer) Attach(cluster Cluster) { r.cluster.Store(&cluster) }
 // Run maintains the PKI until ctx ends. If this member leads and the cluster has no CAs, it
 // creates them. Then it keeps this member's certificates, its copy of the CAs and its entry in
 // the ledger up to date. It logs failures and tries again. It returns ctx's error, or one that
-// wraps ErrStolenCAs. It must be called once.
+// wraps errStolenCAs. It must be called once.
 func (r *Renewer) Run(ctx context.Context, c Cluster) error {
 	r.Attach(c)
 	var lock mirrorLock
@@ -62,7 +62,7 @@ func (r *Renewer) Run(ctx context.Context, c Cluster) error {
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case errors.Is(err, ErrStolenCAs):
+		case errors.Is(err, errStolenCAs):
 			return err
 		case err != nil:
 			delay := retry.Next()

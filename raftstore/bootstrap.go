@@ -11,8 +11,8 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/wal"
 )
 
-// ErrEmptyLog: the log is empty, and Config.Bootstrap has no first membership.
-var ErrEmptyLog = errors.New("raftstore: the log is empty and no initial membership is configured")
+// errEmptyLog: the log is empty, and Config.Bootstrap has no first membership.
+var errEmptyLog = errors.New("raftstore: the log is empty and no initial membership is configured")
 
 // keyCurrentTerm is the key of raft's term in the stable store.
 var keyCurrentTerm = []byte("CurrentTerm")
@@ -45,7 +45,7 @@ func bootstrap(logs *wal.Log, machine Machine, conf *conclavepb.Configuration, j
 		return nil // the leader fills it
 	}
 	if conf == nil {
-		return ErrEmptyLog
+		return errEmptyLog
 	}
 
 	if err := logs.SetUint64(keyCurrentTerm, firstTerm); err != nil {

@@ -12,16 +12,16 @@ import (
 // These are the calls that a Node or a Claims handles. The numbers are part of the peer protocol. Other
 // packages define more of them, and a test in test/floorplan lists them all.
 const (
-	// KindConfirm asks a voter for its current term.
-	KindConfirm mesh.Kind = 1
-	// KindReadIndex asks the leader for a confirmed read index. The request carries the sender's term.
-	KindReadIndex mesh.Kind = 2
-	// KindClaim asks a peer to record with which data directory a member starts.
-	KindClaim mesh.Kind = 3
-	// KindLevel asks a member for its Progress.
-	KindLevel mesh.Kind = 5
-	// KindHung tells a follower that its leader cannot write or deliver entries.
-	KindHung mesh.Kind = 7
+	// kindConfirm asks a voter for its current term.
+	kindConfirm mesh.Kind = 1
+	// kindReadIndex asks the leader for a confirmed read index. The request carries the sender's term.
+	kindReadIndex mesh.Kind = 2
+	// kindClaim asks a peer to record with which data directory a member starts.
+	kindClaim mesh.Kind = 3
+	// kindLevel asks a member for its Progress.
+	kindLevel mesh.Kind = 5
+	// kindHung tells a follower that its leader cannot write or deliver entries.
+	kindHung mesh.Kind = 7
 	// kindSpace asks the leader whether the voters with free disk space are a quorum.
 	kindSpace mesh.Kind = 54
 	// kindCandidacy tells a voter that the sender will soon ask for votes in a term.
@@ -29,14 +29,14 @@ const (
 )
 
 func (n *Node) registerHandlers() {
-	n.cfg.Mesh.HandleQuickly(KindConfirm, n.handleConfirm)
-	n.cfg.Mesh.HandleQuickly(KindHung, n.handleHung)
-	n.cfg.Mesh.HandleQuickly(KindReadIndex, n.handleReadIndexInline)
-	n.cfg.Mesh.Handle(KindReadIndex, n.handleReadIndex)
+	n.cfg.Mesh.HandleQuickly(kindConfirm, n.handleConfirm)
+	n.cfg.Mesh.HandleQuickly(kindHung, n.handleHung)
+	n.cfg.Mesh.HandleQuickly(kindReadIndex, n.handleReadIndexInline)
+	n.cfg.Mesh.Handle(kindReadIndex, n.handleReadIndex)
 	n.cfg.Mesh.HandleQuickly(kindCandidacy, n.handleCandidacy)
 	n.cfg.Mesh.Handle(kindProbeLog, n.probeHandler(n.logs.Probe))
 	n.cfg.Mesh.Handle(kindProbeState, n.probeHandler(n.probeState))
-	n.cfg.Mesh.Handle(KindLevel, n.handleProgress)
+	n.cfg.Mesh.Handle(kindLevel, n.handleProgress)
 	n.cfg.Mesh.Handle(kindSpace, n.handleSpace)
 	n.cfg.Mesh.Handle(kindLogStatus, n.handleLogStatus)
 	n.cfg.Mesh.Handle(kindLogEntries, n.handleLogEntries)

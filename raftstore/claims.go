@@ -24,12 +24,12 @@ var ErrClaimed = errors.New("member was started with another data directory befo
 // permanent. Claims is safe for concurrent use.
 type Claims struct {
 	mu      sync.Mutex
-	path    string               // empty until Keep is called
+	path    string               // empty until keep is called
 	known   map[uint64]string    // the instance of the data directory, by member ID
 	started func(id uint64) bool // see KnowStarted; may be nil
 }
 
-// NewClaims returns an empty record without a file. Call Keep before any claim.
+// NewClaims returns an empty record without a file. Call keep before any claim.
 func NewClaims() *Claims { return &Claims{known: make(map[uint64]string)} }
 
 // LoadClaims reads the record at path. A missing file is an empty record.
@@ -52,8 +52,8 @@ func LoadClaims(path string) (*Claims, error) {
 	return c, nil
 }
 
-// Keep stores the record at path from now on.
-func (c *Claims) Keep(path string) error {
+// keep stores the record at path from now on.
+func (c *Claims) keep(path string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.path = path
@@ -88,12 +88,12 @@ func claimedError(id uint64) error {
 		"If a majority is refused like this, it has formed a second cluster: stop those members, and keep the data of the one that refuses them (docs/recovery.md)", id, ErrClaimed)
 }
 
-// Claim records, durably, that a member starts with a data directory.
-func (c *Claims) Claim(id uint64, instance string) error { return c.record(id, instance, false) }
+// claim records, durably, that a member starts with a data directory.
+func (c *Claims) claim(id uint64, instance string) error { return c.record(id, instance, false) }
 
-// Note records a start that a majority has already recorded. It ignores KnowStarted, because the
+// note records a start that a majority has already recorded. It ignores KnowStarted, because the
 // member may have become known in other ways since.
-func (c *Claims) Note(id uint64, instance string) error { return c.record(id, instance, true) }
+func (c *Claims) note(id uint64, instance string) error { return c.record(id, instance, true) }
 
 func (c *Claims) record(id uint64, instance string, majorityRecorded bool) error {
 	c.mu.Lock()
@@ -130,9 +130,9 @@ func (c *Claims) store() error {
 // codeClaimed is the code of a claim that was refused with ErrClaimed.
 const codeClaimed = 1
 
-// Serve answers the claims of peers. Call Keep first.
+// Serve answers the claims of peers. Call keep first.
 func (c *Claims) Serve(m *Mesh) {
-	m.Handle(KindClaim, func(_ context.Context, from uint64, payload []byte) ([]byte, error) {
+	m.Handle(kindClaim, func(_ context.Context, from uint64, payload []byte) ([]byte, error) {
 		var claim conclavepb.Claim
 		if err := proto.Unmarshal(payload, &claim); err != nil {
 			return nil, err

@@ -12,17 +12,17 @@ import (
 func TestClaims_firstDirectoryForEver(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "claims.json")
 	c := NewClaims()
-	if err := c.Keep(path); err != nil {
+	if err := c.keep(path); err != nil {
 		t.Fatal(err)
 	}
 
-	if err := c.Claim(7, "first"); err != nil {
+	if err := c.claim(7, "first"); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Claim(7, "first"); err != nil {
+	if err := c.claim(7, "first"); err != nil {
 		t.Fatalf("the same directory again: %v", err)
 	}
-	if err := c.Claim(7, "second"); !errors.Is(err, ErrClaimed) {
+	if err := c.claim(7, "second"); !errors.Is(err, ErrClaimed) {
 		t.Fatalf("another directory: %v", err)
 	}
 
@@ -45,10 +45,10 @@ func TestClaims_startedElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.KnowStarted(func(id uint64) bool { return id == 7 })
-	if err := c.Claim(7, "new"); !errors.Is(err, ErrClaimed) {
+	if err := c.claim(7, "new"); !errors.Is(err, ErrClaimed) {
 		t.Fatalf("got %v", err)
 	}
-	if err := c.Claim(8, "new"); err != nil {
+	if err := c.claim(8, "new"); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -61,13 +61,13 @@ func TestClaims_recordedLate(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.KnowStarted(func(uint64) bool { return true })
-	if err := c.Note(7, "first"); err != nil {
+	if err := c.note(7, "first"); err != nil {
 		t.Fatalf("a start that others have recorded: %v", err)
 	}
 	if err := c.Admit(mesh.Hello{From: 7, Instance: "second"}); !errors.Is(err, ErrClaimed) {
 		t.Fatalf("another directory of that member: %v", err)
 	}
-	if err := c.Note(7, "second"); !errors.Is(err, ErrClaimed) {
+	if err := c.note(7, "second"); !errors.Is(err, ErrClaimed) {
 		t.Fatalf("another directory that others have recorded: %v", err)
 	}
 }
@@ -79,7 +79,7 @@ func TestClaims_notPersisted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Claim(7, "first"); err == nil {
+	if err := c.claim(7, "first"); err == nil {
 		t.Fatal("a claim that could not be written was granted")
 	}
 

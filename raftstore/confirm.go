@@ -16,7 +16,7 @@ import (
 // began. Unlike ReadIndex, it does not wait for the Machine, and so for no disk.
 func (n *Node) ConfirmTerm(ctx context.Context, term uint64) error {
 	if n.guard.err() != nil {
-		return ErrStopped
+		return errStopped
 	}
 	_, err := n.confirmLeadership(ctx, term, 0)
 	return err
@@ -70,7 +70,7 @@ func (n *Node) awaitConfirmations(ctx context.Context, term uint64, others []uin
 	requestUpTo := func(target int) {
 		for ; contacted < len(others) && confirmed+pending < target; contacted++ {
 			id := others[(first+uint64(contacted))%uint64(len(others))]
-			f, err := n.cfg.Mesh.StartCall(id, KindConfirm, encodeConfirm(term), n.cfg.ElectionTimeout, answers)
+			f, err := n.cfg.Mesh.StartCall(id, kindConfirm, encodeConfirm(term), n.cfg.ElectionTimeout, answers)
 			if err == nil {
 				cancels = append(cancels, f)
 				pending++
@@ -103,7 +103,7 @@ func (n *Node) awaitConfirmations(ctx context.Context, term uint64, others []uin
 		case <-timedOut:
 			return errDeposed
 		case <-n.ctx.Done():
-			return ErrStopped
+			return errStopped
 		}
 	}
 

@@ -81,10 +81,10 @@ func (s FirstStart) Agree(ctx context.Context) error {
 		return err
 	}
 
-	if err := s.Claims.Keep(s.ClaimsPath); err != nil {
+	if err := s.Claims.keep(s.ClaimsPath); err != nil {
 		return err
 	}
-	if err := s.Claims.Claim(s.Self, s.Instance); err != nil {
+	if err := s.Claims.claim(s.Self, s.Instance); err != nil {
 		return err
 	}
 	s.Claims.Serve(s.Mesh)
@@ -348,6 +348,6 @@ func (s FirstStart) recordStart(ctx context.Context, needed int) (recorded bool,
 func (s FirstStart) claimAt(ctx context.Context, id uint64, payload []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	_, err := s.Mesh.Call(ctx, id, KindClaim, payload)
+	_, err := s.Mesh.Call(ctx, id, kindClaim, payload)
 	return err
 }

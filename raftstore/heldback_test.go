@@ -43,7 +43,7 @@ func watchHoldsBack(t *testing.T) {
 			return a.InstallSnapshot(peer2, "", &raft.InstallSnapshotRequest{RPCHeader: testHeader, Size: 1}, &raft.InstallSnapshotResponse{}, bytes.NewReader([]byte{1}))
 		},
 	} {
-		if err := send(); !errors.Is(err, ErrHeldBack) {
+		if err := send(); !errors.Is(err, errHeldBack) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -27,8 +27,8 @@ const (
 )
 
 var (
-	// ErrNoSpace: the disk has no room for a second state file.
-	ErrNoSpace    = errors.New("raftstore: not enough disk space for the state of the leader")
+	// errNoSpace: the disk has no room for a second state file.
+	errNoSpace    = errors.New("raftstore: not enough disk space for the state of the leader")
 	errIncomplete = errors.New("raftstore: snapshot is not of the announced size")
 	errChecksum   = errors.New("raftstore: checksum of the snapshot is wrong")
 	errGap        = errors.New("raftstore: chunks of the snapshot are missing")
@@ -94,14 +94,14 @@ func (in *installer) stage(snapshot *incomingSnapshot) (staged *stagedFile, err 
 	return staged, errors.Join(err, file.Close())
 }
 
-// checkSpace returns ErrNoSpace if the disk has no room for a snapshot beside the file in use.
+// checkSpace returns errNoSpace if the disk has no room for a snapshot beside the file in use.
 func checkSpace(dir string, size int64) error {
 	free, err := durable.Free(dir)
 	if err != nil {
 		return fmt.Errorf("free space of %s: %w", dir, err)
 	}
 	if free-size < installReserve {
-		return fmt.Errorf("%w: %s has %d MiB free and needs %d MiB; free up disk space", ErrNoSpace, dir, free>>20, (size+installReserve)>>20)
+		return fmt.Errorf("%w: %s has %d MiB free and needs %d MiB; free up disk space", errNoSpace, dir, free>>20, (size+installReserve)>>20)
 	}
 	return nil
 }

@@ -201,7 +201,7 @@ func TestPR22145_snapshotOfAnySize(t *testing.T) {
 			return content
 		}, errPositionMismatch},
 		"another term":         {func(args *raft.InstallSnapshotRequest, content []byte) []byte { args.LastLogTerm--; return content }, errPositionMismatch},
-		"larger than the disk": {func(args *raft.InstallSnapshotRequest, content []byte) []byte { args.Size = 1 << 60; return content }, ErrNoSpace},
+		"larger than the disk": {func(args *raft.InstallSnapshotRequest, content []byte) []byte { args.Size = 1 << 60; return content }, errNoSpace},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newInstallFixture(t, t.TempDir(), nil)

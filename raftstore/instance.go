@@ -135,10 +135,10 @@ func (n *Node) restart(reason string, between func() error) error {
 	case n.restartSem <- struct{}{}:
 		defer func() { <-n.restartSem }()
 	case <-n.ctx.Done():
-		return ErrStopped
+		return errStopped
 	}
 	if n.ctx.Err() != nil {
-		return ErrStopped
+		return errStopped
 	}
 
 	n.cfg.Log.Info().Str("reason", reason).Msg("restarting raft")
@@ -194,7 +194,7 @@ func (n *Node) raftConfig() *raft.Config {
 
 // onCommit runs on raft's apply goroutine after each batch of entries is published.
 func (n *Node) onCommit(index uint64) {
-	n.cfg.Mesh.PushCommit(index)
+	n.cfg.Mesh.pushCommit(index)
 	n.reads.notifyApplied(index)
 }
 

@@ -83,14 +83,14 @@ func TestClaims_killedBeforeSync(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Claim(7, "one"); err != nil {
+	if err := c.claim(7, "one"); err != nil {
 		t.Fatal(err)
 	}
 	faultdisktest.LosePower(t, disk)
 	if c, err = LoadClaims(path); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Claim(7, "two"); err == nil {
+	if err := c.claim(7, "two"); err == nil {
 		t.Error("two data directories were granted one id")
 	}
 }

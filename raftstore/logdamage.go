@@ -26,7 +26,7 @@ func (n *Node) ScrubLog(pace func(bytes int) error, repair bool) (repaired strin
 	case n.restartSem <- struct{}{}: // so that no install replaces the state meanwhile
 		defer func() { <-n.restartSem }()
 	case <-n.ctx.Done():
-		return "", ErrStopped
+		return "", errStopped
 	}
 
 	synced, _ := n.cfg.Machine.Synced().Position()

@@ -164,7 +164,7 @@ func (n *Node) logHasRemoval() bool {
 // Change changes the membership, and returns the index of the entry once that is committed. prev
 // is the index of the membership for which the change is meant. Only the leader can change the
 // membership. A leader that is one of two voters cannot remove itself, because the other one has
-// to lead first. Change then returns ErrNotLeader. After ErrUnknownOutcome the change may still
+// to lead first. Change then returns ErrNotLeader. After errUnknownOutcome the change may still
 // be made, but not after any other error.
 func (n *Node) Change(ctx context.Context, prev uint64, c Change) (uint64, error) {
 	index, conf := n.Membership()
@@ -198,7 +198,7 @@ func (n *Node) Change(ctx context.Context, prev uint64, c Change) (uint64, error
 	case errors.Is(err, raft.ErrEnqueueTimeout):
 		return 0, ErrMembershipChanged // raft accepts no change while another is in progress
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown), errors.Is(err, raft.ErrAbortedByRestore), ctx.Err() != nil:
-		return 0, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
+		return 0, fmt.Errorf("%w: %w", errUnknownOutcome, err)
 	}
 	// The library has no sentinel error for an old prev, and none for an invalid membership. This
 	// error means an old prev, because the caller has checked the change against the membership at

@@ -12,9 +12,9 @@ import (
 	"github.com/conclave-kv/conclave/mesh"
 )
 
-// ErrHeldBack: this member's watchdog holds back messages of leaders and candidates at present.
+// errHeldBack: this member's watchdog holds back messages of leaders and candidates at present.
 // Nothing was sent.
-var ErrHeldBack = errors.New("raftstore: the disk watchdog is blocking leader and candidate messages")
+var errHeldBack = errors.New("raftstore: the disk watchdog is blocking leader and candidate messages")
 
 // Mesh is a mesh.Mesh that also carries raft's messages. It outlives the instances of raft,
 // which an install ends and starts again.
@@ -86,7 +86,7 @@ func (m *Mesh) Watch(alive func() bool) {
 	m.alive.Store(&alive)
 }
 
-// maySend returns ErrHeldBack if the watchdog blocks a raft message. TimeoutNow is exempt, so that a stalled leader
+// maySend returns errHeldBack if the watchdog blocks a raft message. TimeoutNow is exempt, so that a stalled leader
 // can still transfer leadership.
 func (m *Mesh) maySend(kind mesh.Kind) error {
 	alive := m.alive.Load()
@@ -96,5 +96,5 @@ func (m *Mesh) maySend(kind mesh.Kind) error {
 	if kind == kindAppend {
 		m.heldBack.Inc()
 	}
-	return ErrHeldBack
+	return errHeldBack
 }

@@ -23,13 +23,13 @@ import (
 var (
 	// ErrNotLeader: this member does not lead the term; nothing was proposed.
 	ErrNotLeader = errors.New("raftstore: not the leader of that term")
-	// ErrUnknownOutcome: the proposal may or may not be committed. Once a command of a later
+	// errUnknownOutcome: the proposal may or may not be committed. Once a command of a later
 	// term is applied, its outcome is final.
-	ErrUnknownOutcome = errors.New("raftstore: outcome of the proposal is unknown")
-	// ErrTooLarge: the proposal exceeds MaxEntry; nothing was proposed.
-	ErrTooLarge = mesh.ErrTooLarge
-	// ErrStopped: the node is closed.
-	ErrStopped = errors.New("raftstore: node is stopped")
+	errUnknownOutcome = errors.New("raftstore: outcome of the proposal is unknown")
+	// errTooLarge: the proposal exceeds maxEntry; nothing was proposed.
+	errTooLarge = mesh.ErrTooLarge
+	// errStopped: the node is closed.
+	errStopped = errors.New("raftstore: node is stopped")
 )
 
 // Limits of raft's own batching. Each entry is already a batch of requests, so a few of them
@@ -48,9 +48,9 @@ func commitTimeout(election time.Duration) time.Duration {
 	return max(election/4, minCommitTimeout)
 }
 
-// MaxEntry is the size of the largest proposal in bytes. Entries in the log and frames between
+// maxEntry is the size of the largest proposal in bytes. Entries in the log and frames between
 // members are limited to 64 MiB.
-const MaxEntry = 62 << 20
+const maxEntry = 62 << 20
 
 // DefaultSlowApply is the default of Config.SlowApply, the same as in etcd.
 const DefaultSlowApply = 100 * time.Millisecond
@@ -239,12 +239,12 @@ func open(cfg Config, logs *wal.Log) (*Node, error) {
 }
 
 // Propose proposes data as an entry of the given term, and waits until this member's Machine has
-// applied it. After ErrNotLeader and ErrTooLarge it was definitely not proposed. If ctx ends
+// applied it. After ErrNotLeader and errTooLarge it was definitely not proposed. If ctx ends
 // before raft accepts the entry, the error is ErrNotLeader too. After any other error the
 // outcome is unknown.
 func (n *Node) Propose(ctx context.Context, term uint64, data []byte) error {
-	if len(data) > MaxEntry {
-		return ErrTooLarge
+	if len(data) > maxEntry {
+		return errTooLarge
 	}
 	r := n.raft()
 	if r.State() != raft.Leader || r.CurrentTerm() != term {
@@ -268,13 +268,13 @@ func (n *Node) Propose(ctx context.Context, term uint64, data []byte) error {
 	n.cfg.Mesh.snapshots.pace.recordWrite(began)
 	n.checkStuckTransfer(err)
 	if err == nil && n.cfg.Machine.Applied() < future.Index() {
-		return fmt.Errorf("%w: %w", ErrUnknownOutcome, ErrStopped) // raft was stopped before it was applied
+		return fmt.Errorf("%w: %w", errUnknownOutcome, errStopped) // raft was stopped before it was applied
 	}
 	return proposalError(err)
 }
 
 // proposalError returns ErrNotLeader for errors after which nothing was proposed, and
-// ErrUnknownOutcome for all others.
+// errUnknownOutcome for all others.
 func proposalError(err error) error {
 	switch {
 	case err == nil:
@@ -284,7 +284,7 @@ func proposalError(err error) error {
 		errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return ErrNotLeader
 	default:
-		return fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
+		return fmt.Errorf("%w: %w", errUnknownOutcome, err)
 	}
 }
 

@@ -38,18 +38,18 @@ func TestNode_largestEntry(t *testing.T) {
 	machine := &toyMachine{}
 	n := openSingleNode(t, dir, machine)
 	term := awaitLeadership(t, n)
-	if err := n.Propose(context.Background(), term, make([]byte, MaxEntry+1)); !errors.Is(err, ErrTooLarge) {
+	if err := n.Propose(context.Background(), term, make([]byte, maxEntry+1)); !errors.Is(err, errTooLarge) {
 		t.Fatalf("got %v", err)
 	}
 
-	propose(t, n, term, string(make([]byte, MaxEntry)))
+	propose(t, n, term, string(make([]byte, maxEntry)))
 	propose(t, n, term, "after")
 	n.Close()
 	n.cfg.Mesh.Close()
 
 	restarted := machine.crash()
 	openSingleNode(t, dir, restarted)
-	if got := restarted.all(); len(got) == 0 || len(got[0]) != MaxEntry {
+	if got := restarted.all(); len(got) == 0 || len(got[0]) != maxEntry {
 		t.Fatalf("%d entries after the restart", len(got))
 	}
 }

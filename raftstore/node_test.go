@@ -277,7 +277,7 @@ func TestBootstrap_emptyWithoutMembership(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer logs.Close()
-	if err := bootstrap(logs, &toyMachine{}, nil, false); !errors.Is(err, ErrEmptyLog) {
+	if err := bootstrap(logs, &toyMachine{}, nil, false); !errors.Is(err, errEmptyLog) {
 		t.Fatalf("got %v", err)
 	}
 }

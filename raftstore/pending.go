@@ -33,7 +33,7 @@ func (n *Node) Progress(ctx context.Context, id uint64) (Progress, error) {
 	if id == n.cfg.Self {
 		return n.ownProgress(), nil
 	}
-	answer, err := n.cfg.Mesh.Call(ctx, id, KindLevel, nil)
+	answer, err := n.cfg.Mesh.Call(ctx, id, kindLevel, nil)
 	if err != nil {
 		return Progress{}, err
 	}

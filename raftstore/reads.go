@@ -34,7 +34,7 @@ const gatherMinReads, gatherFirst = 4, 20 * time.Millisecond
 // round.
 func (n *Node) ReadIndex(ctx context.Context) error {
 	if n.guard.err() != nil {
-		return ErrStopped
+		return errStopped
 	}
 	r := n.reads.join()
 	if r == nil {
@@ -86,7 +86,7 @@ func (r *readRounds) join() *readRound {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stopped {
-		return &readRound{done: closedChan, err: ErrStopped}
+		return &readRound{done: closedChan, err: errStopped}
 	}
 	if !r.active {
 		r.active = true
@@ -167,7 +167,7 @@ func (r *readRounds) confirmSingle(ctx context.Context) error {
 		r.running.Done()
 	}
 	if r.node.ctx.Err() != nil {
-		return ErrStopped
+		return errStopped
 	}
 	return err
 }
@@ -205,7 +205,7 @@ func (r *readRounds) run(round *readRound) {
 		began := time.Now()
 		round.err = r.confirmRound(ctx)
 		if r.node.ctx.Err() != nil {
-			round.err = ErrStopped
+			round.err = errStopped
 		}
 		cancel()
 		close(round.done)
@@ -239,7 +239,7 @@ func (r *readRounds) confirmRound(ctx context.Context) error {
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", ctx.Err(), err)
 		case <-r.node.ctx.Done():
-			return ErrStopped
+			return errStopped
 		}
 	}
 }
@@ -257,7 +257,7 @@ func (r *readRounds) confirmedIndex(ctx context.Context, lead Leadership, term u
 	ctx, cancel := context.WithTimeout(ctx, r.node.cfg.ElectionTimeout)
 	defer cancel()
 	defer context.AfterFunc(r.node.ctx, cancel)()
-	answer, err := r.node.cfg.Mesh.Call(ctx, lead.Leader, KindReadIndex, encodeConfirm(term))
+	answer, err := r.node.cfg.Mesh.Call(ctx, lead.Leader, kindReadIndex, encodeConfirm(term))
 	if err != nil {
 		return 0, err
 	}
@@ -286,7 +286,7 @@ func (r *readRounds) awaitApplied(ctx context.Context, index uint64) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-r.node.ctx.Done():
-		return ErrStopped
+		return errStopped
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
 
-// Reads that begin while the node closes, or later, end with ErrStopped or a response. Close
+// Reads that begin while the node closes, or later, end with errStopped or a response. Close
 // waits for all their goroutines.
 func TestNode_readsWhileClosing(t *testing.T) {
 	n := openSingleNode(t, t.TempDir(), &toyMachine{})
@@ -22,7 +22,7 @@ func TestNode_readsWhileClosing(t *testing.T) {
 		readers.Go(func() {
 			for {
 				err := n.ReadIndex(context.Background())
-				if errors.Is(err, ErrStopped) || errors.Is(err, context.Canceled) {
+				if errors.Is(err, errStopped) || errors.Is(err, context.Canceled) {
 					return
 				}
 				if err != nil {

@@ -27,7 +27,7 @@ func (n *Node) resign(reason string) {
 			n.cfg.Log.Warn().Uint64("term", lead.Term).Str("reason", reason).Msg("this member is giving up the leadership")
 		})
 	}
-	n.notifyVoters(KindHung, lead.Term)
+	n.notifyVoters(kindHung, lead.Term)
 }
 
 // notifyVoters sends a term to the other voters, and does not wait for responses.

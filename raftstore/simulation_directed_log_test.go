@@ -30,7 +30,7 @@ func TestNode_followerAcksOnlyDurableEntries(t *testing.T) {
 		s.isolate(others[0].id)
 		others[1].disk.hang()
 		defer others[1].disk.release()
-		if err := lead.tryPropose(term, "x"); !errors.Is(err, ErrUnknownOutcome) {
+		if err := lead.tryPropose(term, "x"); !errors.Is(err, errUnknownOutcome) {
 			t.Fatalf("committed on one disk: %v", err)
 		}
 	})
@@ -43,7 +43,7 @@ func hungLeader(t *testing.T, s *simulation) (lead *simRun, index uint64) {
 	s.awaitApplied(t, s.runs(), "before")
 
 	lead.disk.hang()
-	if err := lead.tryPropose(term, "x"); !errors.Is(err, ErrUnknownOutcome) {
+	if err := lead.tryPropose(term, "x"); !errors.Is(err, errUnknownOutcome) {
 		t.Fatalf("the leader acknowledged what it has in memory only: %v", err)
 	}
 	synctest.Wait()

@@ -149,7 +149,7 @@ func TestNode_requesterConfirmsTerm(t *testing.T) {
 
 		for _, claim := range [][]byte{nil, encodeConfirm(term - 1), encodeConfirm(term + 1)} {
 			if withTimeout(func(ctx context.Context) error {
-				_, err := follower.node.cfg.Mesh.Call(ctx, lead.id, KindReadIndex, claim)
+				_, err := follower.node.cfg.Mesh.Call(ctx, lead.id, kindReadIndex, claim)
 				return err
 			}) == nil {
 				t.Errorf("the term was confirmed by a request with %x", claim)
@@ -158,13 +158,13 @@ func TestNode_requesterConfirmsTerm(t *testing.T) {
 	})
 }
 
-// filterConfirms drops the KindConfirm requests for whose recipient keep returns false.
+// filterConfirms drops the kindConfirm requests for whose recipient keep returns false.
 func (n *faultNet) filterConfirms(keep func(to uint64) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.filter = func(_, to uint64, raw []byte) bool {
 		f, ok := mesh.Peek(raw)
-		return !ok || f.Kind != KindConfirm || keep(to)
+		return !ok || f.Kind != kindConfirm || keep(to)
 	}
 }
 
@@ -207,7 +207,7 @@ func TestNode_readIndexOnlyInTheSameTerm(t *testing.T) {
 	runScenario(t, 3, func(t *testing.T, s *simulation) {
 		lead, term := s.awaitCaughtUp(t)
 		for claim, want := range map[uint64]bool{term: true, term - 1: false} {
-			_, err := s.others(lead)[0].node.cfg.Mesh.Call(context.Background(), lead.id, KindReadIndex, encodeConfirm(claim))
+			_, err := s.others(lead)[0].node.cfg.Mesh.Call(context.Background(), lead.id, kindReadIndex, encodeConfirm(claim))
 			if (err == nil) != want {
 				t.Errorf("asked in term %d of %d: %v", claim, term, err)
 			}

@@ -274,10 +274,10 @@ func (t *Transport) sendCommit(peer uint64, args *raft.AppendEntriesRequest) boo
 	})
 }
 
-// PushCommit sends the commit index to the followers: at once, or within 10 ms to those that can
+// pushCommit sends the commit index to the followers: at once, or within 10 ms to those that can
 // wait (see Config.CommitAwaited). Each gets it only up to the last entry that it has acknowledged.
-// PushCommit never blocks, and does nothing if this member does not lead.
-func (m *Mesh) PushCommit(index uint64) {
+// pushCommit never blocks, and does nothing if this member does not lead.
+func (m *Mesh) pushCommit(index uint64) {
 	if t := m.transport.Load(); t != nil {
 		t.commits.push(index)
 	}

@@ -68,7 +68,7 @@ func (t *Transport) heartbeat(p *mesh.Peer, args *raft.AppendEntriesRequest, res
 }
 
 // seemsAlive reports whether a follower has recently responded. If it has not done so for a while, seemsAlive
-// also asks for its Progress, to which a member responds even while raft's main loop is blocked. KindConfirm would
+// also asks for its Progress, to which a member responds even while raft's main loop is blocked. kindConfirm would
 // not do: its response uses another connection than raft's responses, and would hide that these are lost.
 func (t *Transport) seemsAlive(p *mesh.Peer, term uint64) bool {
 	last := t.contacts.get(p.ID(), term)
@@ -76,7 +76,7 @@ func (t *Transport) seemsAlive(p *mesh.Peer, term uint64) bool {
 	limit := t.timeouts().silence
 
 	if silent > limit/2 {
-		request := mesh.Request{Kind: KindLevel, Encode: func(b []byte) []byte { return b }}
+		request := mesh.Request{Kind: kindLevel, Encode: func(b []byte) []byte { return b }}
 		// If the request cannot be sent, the follower stays silent.
 		_ = t.sendUrgent(p, request, func(a mesh.Answer) { t.contacts.recordTerm(p.ID(), term, a) })
 	}

@@ -28,7 +28,7 @@ func (f *toyFSM) Apply(l *raft.Log) any {
 	defer f.mu.Unlock()
 	f.data = append(f.data, string(l.Data))
 	if f.mesh != nil {
-		f.mesh.PushCommit(l.Index)
+		f.mesh.pushCommit(l.Index)
 	}
 	return nil
 }
@@ -221,7 +221,7 @@ func commitIsPushed(t *testing.T) {
 		}
 
 		start := time.Now()
-		lead.mesh.PushCommit(lead.raft.CommitIndex())
+		lead.mesh.pushCommit(lead.raft.CommitIndex())
 		synctest.Wait()
 		if !caughtUp() || time.Since(start) > 0 {
 			t.Fatalf("entry %d: not pushed at once", i)

@@ -424,7 +424,7 @@ func TestTransport_commitSlotIsOneWay(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	a.mesh.PushCommit(1)
+	a.mesh.pushCommit(1)
 	rpc := receiveRPC(t, b)
 	req := rpc.Command.(*raft.AppendEntriesRequest)
 	if len(req.Entries) != 0 || req.PrevLogEntry != 1 || req.LeaderCommitIndex != 1 || req.Term != 1 || string(req.ID) != memberText(1) {

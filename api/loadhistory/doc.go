@@ -2,7 +2,7 @@
 // full when it opens.
 //
 // A Recorder samples counters that exist anyway, so requests do no work for it. All members sample
-// at the same multiples of Interval on their wall clocks, which lets Merge add up their steps.
+// at the same multiples of interval on their wall clocks, which lets Merge add up their steps.
 //
 // It owns no goroutine: Recorder.Run uses that of its caller.
 package loadhistory

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// Interval is the time between two samples.
-	Interval = 10 * time.Second
+	// interval is the time between two samples.
+	interval = 10 * time.Second
 	// window is how long a step is kept.
 	window = 15 * time.Minute
 	// mergeDelay is how long Merge waits for all members to record a step.
@@ -48,17 +48,17 @@ type Recorder struct {
 	steps []Step // the oldest first
 }
 
-// Run records a step every Interval, until ctx is done.
+// Run records a step every interval, until ctx is done.
 func (r *Recorder) Run(ctx context.Context, sample func() Sample) {
 	last := sample()
 	lastAt := time.Now()
-	// Wake at multiples of Interval, so that the steps of all members line up. Skip a multiple that is less than settle away.
-	for wait.For(ctx, time.Until(time.Now().Add(mergeDelay).Truncate(Interval).Add(Interval))) {
+	// Wake at multiples of interval, so that the steps of all members line up. Skip a multiple that is less than settle away.
+	for wait.For(ctx, time.Until(time.Now().Add(mergeDelay).Truncate(interval).Add(interval))) {
 		s := sample()
 		now := time.Now()
 		seconds := now.Sub(lastAt).Seconds()
 		r.add(Step{
-			End: now.Round(Interval).Unix(), Size: s.Size, InUse: s.InUse,
+			End: now.Round(interval).Unix(), Size: s.Size, InUse: s.InUse,
 			Reads: s.Reads.since(last.Reads, seconds), Writes: s.Writes.since(last.Writes, seconds),
 		})
 		last = s
@@ -101,7 +101,7 @@ func Merge(now time.Time, steps []Step) *conclavepb.History {
 		}
 	}
 
-	h := &conclavepb.History{StepSeconds: int32(Interval / time.Second)}
+	h := &conclavepb.History{StepSeconds: int32(interval / time.Second)}
 	for _, end := range slices.Sorted(maps.Keys(sums)) {
 		s := sums[end]
 		h.Points = append(h.Points, &conclavepb.HistoryPoint{

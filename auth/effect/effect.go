@@ -54,11 +54,11 @@ func Preview(current *State, caller Caller, changes []*pb.AccessChange) ([]*pb.A
 	if err != nil {
 		return nil, err
 	}
-	return Compare(current, after, caller).Findings(), nil
+	return compare(current, after, caller).findings(), nil
 }
 
-// Compare returns the effect of the changes that led from one state to the other.
-func Compare(before, after *State, caller Caller) *Effect {
+// compare returns the effect of the changes that led from one state to the other.
+func compare(before, after *State, caller Caller) *Effect {
 	e := &Effect{before: before, after: after, caller: caller, issuersComplete: true, byRoles: map[string]AccessChange{}}
 
 	all := slices.Concat(before.Auth.Users(), after.Auth.Users())

@@ -35,9 +35,9 @@ type report struct {
 	findings []*pb.AccessFinding
 }
 
-// Findings describes the effect. The texts are in the present tense, so that they suit both a dry run and a real
+// findings describes the effect. The texts are in the present tense, so that they suit both a dry run and a real
 // one, and contain no control characters.
-func (e *Effect) Findings() []*pb.AccessFinding {
+func (e *Effect) findings() []*pb.AccessFinding {
 	r := &report{Effect: e}
 	r.authentication()
 	for _, u := range e.Users {

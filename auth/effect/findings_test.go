@@ -101,7 +101,7 @@ func TestCompare_lockout(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := Compare(s, after, tt.caller).Lockout; got != tt.want {
+		if got := compare(s, after, tt.caller).Lockout; got != tt.want {
 			t.Errorf("%+v, %v: got %d, want %d", tt.caller, tt.changes, got, tt.want)
 		}
 	}

@@ -165,8 +165,8 @@ func TestCompare_agreesWithAuthorize(t *testing.T) {
 		}
 
 		applied++
-		m.Effect = Compare(state, after, asRoot)
-		m.findings = m.Findings()
+		m.Effect = compare(state, after, asRoot)
+		m.findings = m.findings()
 		for _, user := range append(state.Auth.Users(), after.Auth.Users()...) {
 			m.checkUser(user)
 		}

@@ -16,8 +16,8 @@ import (
 const DefaultJWTTTL = 5 * time.Minute
 
 var (
-	// ErrVerifyOnly means that this member has only a public key, and cannot issue tokens.
-	ErrVerifyOnly = errors.New("auth: token signing attempted with verify-only key")
+	// errVerifyOnly means that this member has only a public key, and cannot issue tokens.
+	errVerifyOnly = errors.New("auth: token signing attempted with verify-only key")
 	errNoKey      = errors.New("sign-method requires a key: set priv-key, or pub-key to only verify tokens")
 	errKeyPair    = errors.New("pub-key does not match priv-key")
 )
@@ -35,9 +35,9 @@ type JWT struct {
 	audience string
 }
 
-// NewJWT returns a JWT for a method such as RS256. Keys are in PEM. The HS methods use the bytes of
+// newJWT returns a JWT for a method such as RS256. Keys are in PEM. The HS methods use the bytes of
 // priv as their key. Without priv, the other methods only verify.
-func NewJWT(method string, priv, pub []byte, ttl time.Duration) (*JWT, error) {
+func newJWT(method string, priv, pub []byte, ttl time.Duration) (*JWT, error) {
 	m := jwt.GetSigningMethod(method)
 	if m == nil || m == jwt.SigningMethodNone {
 		return nil, fmt.Errorf("sign-method=%s: supported methods are RS, PS, ES and HS with 256, 384 or 512, and EdDSA", method)
@@ -142,13 +142,13 @@ func (j *JWT) checkCurve() error {
 	return nil
 }
 
-// Issue returns a signed token for a user at an auth revision. Error: ErrVerifyOnly.
+// Issue returns a signed token for a user at an auth revision. Error: errVerifyOnly.
 //
 // Unless incarnation is empty, only that incarnation of a cluster accepts the token. A restore sets the auth
 // revision back, so the revision alone cannot show that a token is from before a new password.
 func (j *JWT) Issue(incarnation, user string, revision uint64) (string, error) {
 	if j.signKey == nil {
-		return "", ErrVerifyOnly
+		return "", errVerifyOnly
 	}
 	claims := jwt.MapClaims{"username": user, "revision": revision, "exp": time.Now().Add(j.ttl).Unix()}
 	if incarnation != "" {

@@ -29,7 +29,7 @@ func FuzzJWT_forged(tf *testing.F) {
 	}
 	var signers []signer
 	for method, key := range map[string][]byte{"HS256": secret, "RS256": rsaPriv, "PS256": rsaPriv, "ES256": ecPriv, "EdDSA": edPriv} {
-		j, err := NewJWT(method, key, nil, 24*time.Hour)
+		j, err := newJWT(method, key, nil, 24*time.Hour)
 		if err != nil {
 			f.Fatal(err)
 		}

@@ -64,7 +64,7 @@ func TestJWT_methods(t *testing.T) {
 		"HS512": func() ([]byte, []byte) { return []byte("a secret of some length"), nil },
 	} {
 		priv, pub := pair()
-		signer, err := NewJWT(method, priv, pub, time.Minute)
+		signer, err := newJWT(method, priv, pub, time.Minute)
 		if err != nil {
 			t.Errorf("%s: %v", method, err)
 			continue
@@ -76,11 +76,11 @@ func TestJWT_methods(t *testing.T) {
 
 		verifiers := []*JWT{signer}
 		if pub != nil {
-			verifyOnly, err := NewJWT(method, nil, pub, time.Minute)
+			verifyOnly, err := newJWT(method, nil, pub, time.Minute)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := verifyOnly.Issue("", "alice", 12); !errors.Is(err, ErrVerifyOnly) {
+			if _, err := verifyOnly.Issue("", "alice", 12); !errors.Is(err, errVerifyOnly) {
 				t.Errorf("%s signs with a public key: %v", method, err)
 			}
 			verifiers = append(verifiers, verifyOnly)
@@ -109,7 +109,7 @@ func TestJWT_methods(t *testing.T) {
 // method, whatever its header says.
 func TestJWT_forged(t *testing.T) {
 	priv, pub := rsaPair(t)
-	j, err := NewJWT("RS256", priv, pub, time.Minute)
+	j, err := newJWT("RS256", priv, pub, time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -206,7 +206,7 @@ func TestParse_options(t *testing.T) {
 		switch {
 		case want == "" && (err != nil || (j == nil) != (value == "simple")):
 			t.Errorf("%s: %v, %v", value, j, err)
-		case want != "" && (!errors.Is(err, ErrOptions) || !strings.Contains(err.Error(), want)):
+		case want != "" && (!errors.Is(err, errOptions) || !strings.Contains(err.Error(), want)):
 			t.Errorf("%s: %v, want %s", value, err, want)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 func newHMAC(t testing.TB, ttl time.Duration) *JWT {
 	t.Helper()
-	j, err := NewJWT("HS256", []byte("a secret of some length"), nil, ttl)
+	j, err := newJWT("HS256", []byte("a secret of some length"), nil, ttl)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestJWT_cacheIsBounded(t *testing.T) {
 // The benchmark measures how long it takes to identify the user of each request.
 func BenchmarkJWT_identify(b *testing.B) {
 	key, _ := rsaPair(b)
-	j, err := NewJWT("RS256", key, nil, time.Hour)
+	j, err := newJWT("RS256", key, nil, time.Hour)
 	if err != nil {
 		b.Fatal(err)
 	}

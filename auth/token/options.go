@@ -10,12 +10,12 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/duration"
 )
 
-// ErrOptions is wrapped when a value of --auth-token is invalid. The text says why.
-var ErrOptions = errors.New("invalid value")
+// errOptions is wrapped when a value of --auth-token is invalid. The text says why.
+var errOptions = errors.New("invalid value")
 
 // Parse parses the value of --auth-token: "simple", for which it returns nil, or
 // "jwt,sign-method=M,priv-key=F,pub-key=F,ttl=D,audience=A". It reads the key files. Error:
-// ErrOptions.
+// errOptions.
 func Parse(value string) (*JWT, error) {
 	kind, optionList, _ := strings.Cut(value, ",")
 	options := make(map[string]string)
@@ -25,10 +25,10 @@ func Parse(value string) (*JWT, error) {
 		}
 		name, v, ok := strings.Cut(part, "=")
 		if !ok || v == "" {
-			return nil, fmt.Errorf("%w: option %q is not name=value", ErrOptions, part)
+			return nil, fmt.Errorf("%w: option %q is not name=value", errOptions, part)
 		}
 		if _, duplicate := options[name]; duplicate {
-			return nil, fmt.Errorf("%w: option %s is specified twice", ErrOptions, name)
+			return nil, fmt.Errorf("%w: option %s is specified twice", errOptions, name)
 		}
 		options[name] = v
 	}
@@ -36,13 +36,13 @@ func Parse(value string) (*JWT, error) {
 	switch kind {
 	case "simple":
 		if optionList != "" {
-			return nil, fmt.Errorf("%w: simple takes no options", ErrOptions)
+			return nil, fmt.Errorf("%w: simple takes no options", errOptions)
 		}
 		return nil, nil
 	case "jwt":
 		return parseJWT(options)
 	}
-	return nil, fmt.Errorf("%w: %q is neither simple nor jwt", ErrOptions, kind)
+	return nil, fmt.Errorf("%w: %q is neither simple nor jwt", errOptions, kind)
 }
 
 func parseJWT(options map[string]string) (*JWT, error) {
@@ -73,13 +73,13 @@ func parseJWT(options map[string]string) (*JWT, error) {
 			err = errors.New("unknown option; valid options are sign-method, priv-key, pub-key, ttl and audience")
 		}
 		if err != nil {
-			return nil, fmt.Errorf("%w: %s=%s: %w", ErrOptions, name, v, err)
+			return nil, fmt.Errorf("%w: %s=%s: %w", errOptions, name, v, err)
 		}
 	}
 
-	j, err := NewJWT(method, priv, pub, ttl)
+	j, err := newJWT(method, priv, pub, ttl)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrOptions, err)
+		return nil, fmt.Errorf("%w: %w", errOptions, err)
 	}
 	if audience != "" {
 		j.setAudience(audience)

@@ -19,7 +19,7 @@ import (
 // checkSigner requires that a JWT accepts the tokens that it issues.
 func checkSigner(t *testing.T, j *JWT) {
 	text, err := j.Issue("", "alice", 7)
-	if errors.Is(err, ErrVerifyOnly) {
+	if errors.Is(err, errVerifyOnly) {
 		return
 	}
 	if user, revision, errVerify := j.Verify(text); err != nil || errVerify != nil || user != "alice" || revision != 7 {
@@ -48,9 +48,9 @@ func FuzzParse_options(tf *testing.F) {
 	f.Fuzz(func(t *testing.T, value string) {
 		// Key files are only read from dir.
 		j, err := Parse(strings.ReplaceAll(strings.ReplaceAll(value, "/", ""), "-key=", "-key="+dir+"/"))
-		// Every error must be ErrOptions, and only "simple" may succeed without a signer.
+		// Every error must be errOptions, and only "simple" may succeed without a signer.
 		switch {
-		case err != nil && !errors.Is(err, ErrOptions), err == nil && j == nil && strings.TrimSuffix(strings.ReplaceAll(value, "/", ""), ",") != "simple":
+		case err != nil && !errors.Is(err, errOptions), err == nil && j == nil && strings.TrimSuffix(strings.ReplaceAll(value, "/", ""), ",") != "simple":
 			t.Errorf("got %v, %v", j, err)
 		case j != nil && j.ttl > time.Minute: // a shorter one may expire during the test
 			checkSigner(t, j)
@@ -72,7 +72,7 @@ func FuzzNewJWT_keyFile(tf *testing.F) {
 		file := pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})
 		for _, method := range []string{"ES256", "EdDSA", "RS256"} {
 			for _, keys := range [][2][]byte{{file, nil}, {nil, file}} {
-				if j, err := NewJWT(method, keys[0], keys[1], time.Hour); err == nil {
+				if j, err := newJWT(method, keys[0], keys[1], time.Hour); err == nil {
 					checkSigner(t, j)
 					signed := base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"`+method+`"}`)) + "." + base64.RawURLEncoding.EncodeToString([]byte(fuzzClaims))
 					// 86 base64 characters are 64 bytes, the size of an ES256 or EdDSA signature.
@@ -91,7 +91,7 @@ const fuzzClaims = `{"username":"alice","revision":7,"exp":99999999999,"aud":["a
 func FuzzJWT_signedClaims(tf *testing.F) {
 	f := testfuzz.New(tf, 300)
 	key := []byte("a secret of some length")
-	j, err := NewJWT("HS256", key, nil, time.Hour)
+	j, err := newJWT("HS256", key, nil, time.Hour)
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -21,7 +21,7 @@ const foreignNote = "the destination also has backups of another cluster or inca
 
 // Check examines the tree on behalf of the running cluster that writes b.
 func (t *Tree) Check(b *Branch) (f Finding) {
-	heads := t.Heads()
+	heads := t.heads()
 	reportedBehind := false
 	f.Superseded = !slices.Contains(heads, b)
 

@@ -87,7 +87,7 @@ func (t *Tree) Choose(r Request) (c Choice, err error) {
 		c.next.Targets = targets[max(len(targets)-maxAncestry, 0):]
 	}
 
-	heads := c.tree.Heads()
+	heads := c.tree.heads()
 	for _, b := range c.tree.filter(func(b *Branch) bool { return c.tree.related(b, c.Head) }) {
 		c.Newest = max(c.Newest, b.End.Revision, b.First)
 		if b != c.Head && slices.Contains(heads, b) {
@@ -157,7 +157,7 @@ func (t *Tree) head(r Request) (*Branch, error) {
 
 	id, _, _ := strings.Cut(r.Selector, ".")
 	b := t.Find(id)
-	heads := t.Heads()
+	heads := t.heads()
 	switch {
 	case t.find((*Branch).restorable) == nil:
 		return nil, t.noBackupsError()
@@ -190,7 +190,7 @@ func (t *Tree) noBackupsError() error {
 // ambiguousError returns an error that lists the candidates: the heads that have backups, the nearest branch with
 // backups before each other head, and extra, unless that is nil.
 func (t *Tree) ambiguousError(extra *Branch, format string, args ...any) error {
-	heads := t.Heads()
+	heads := t.heads()
 	e := &AmbiguousError{}
 	var unrestorable, options strings.Builder
 	for _, b := range slices.Backward(t.Branches) {

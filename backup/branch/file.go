@@ -89,7 +89,7 @@ func (t *Tree) fileHead(f *File, r Request) (*Branch, error) {
 
 	continued := b.End.Revision > f.End.Revision || b.End.Index > f.End.Index
 	var newer strings.Builder
-	for _, head := range t.Heads() {
+	for _, head := range t.heads() {
 		if (head == b && continued) || (head != b && !head.empty()) {
 			fmt.Fprintf(&newer, "\n  %s", t.Describe(head))
 		}

@@ -98,8 +98,8 @@ func (t *Tree) findOrAdd(id string, listing int) *Branch {
 	return b
 }
 
-// Heads returns the branches that no other one supersedes.
-func (t *Tree) Heads() []*Branch {
+// heads returns the branches that no other one supersedes.
+func (t *Tree) heads() []*Branch {
 	return t.filter(func(b *Branch) bool { return t.find(b.supersededBy) == nil })
 }
 

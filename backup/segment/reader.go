@@ -264,11 +264,11 @@ func (c *cursor) open(f frame) ([]Entry, error) {
 	var body io.Reader = bytes.NewReader(f.body())
 	if keys := f.keys(); keys != "" {
 		if c.KeyFile == "" {
-			return nil, fmt.Errorf("it is %w to %s, and no private key was specified", backup.ErrNoKey, DescribeKeys(keys))
+			return nil, fmt.Errorf("it is %w to %s, and no private key was specified", backup.ErrNoKey, describeKeys(keys))
 		}
 		var err error
 		if body, err = backup.Decrypt(bufio.NewReader(body), c.KeyFile); errors.Is(err, backup.ErrNoKey) {
-			return nil, fmt.Errorf("it is %w (it needs the key of %s)", err, DescribeKeys(keys))
+			return nil, fmt.Errorf("it is %w (it needs the key of %s)", err, describeKeys(keys))
 		} else if err != nil {
 			return nil, err
 		}
@@ -323,5 +323,5 @@ func KeyList(keys string) (list []string) {
 	return list
 }
 
-// DescribeKeys returns KeyList as one phrase.
-func DescribeKeys(keys string) string { return strings.Join(KeyList(keys), " or ") }
+// describeKeys returns KeyList as one phrase.
+func describeKeys(keys string) string { return strings.Join(KeyList(keys), " or ") }

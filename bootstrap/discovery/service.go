@@ -24,8 +24,8 @@ import (
 const DefaultTokenTTL = 7 * 24 * time.Hour
 
 const (
-	// KeysPath is where etcd's v2 API has its keys, and a member its tokens.
-	KeysPath = "/v2/keys/"
+	// keysPath is where etcd's v2 API has its keys, and a member its tokens.
+	keysPath = "/v2/keys/"
 
 	defaultSize = 3
 	// maxWait limits how long a client waits for a change. After an empty response etcd's client retries.
@@ -62,7 +62,7 @@ var tokenPath = lazy.Regexp(`^/[0-9a-f]{32}(/|$)`)
 
 // Serves reports whether the path of a request is one that a Service answers.
 func (*Service) Serves(path string) bool {
-	return path == "/new" || strings.HasPrefix(path, KeysPath) || tokenPath().MatchString(path)
+	return path == "/new" || strings.HasPrefix(path, keysPath) || tokenPath().MatchString(path)
 }
 
 // ServeHTTP implements http.Handler.
@@ -74,7 +74,7 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	path := strings.Trim(strings.TrimPrefix(r.URL.Path, strings.TrimSuffix(KeysPath, "/")), "/")
+	path := strings.Trim(strings.TrimPrefix(r.URL.Path, strings.TrimSuffix(keysPath, "/")), "/")
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
 		s.get(w, r, path)

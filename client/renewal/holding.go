@@ -60,8 +60,8 @@ type FileError struct{ error }
 
 func (e *FileError) Unwrap() error { return e.error }
 
-// Read reads the files of a certificate. Its error is a *FileError.
-func Read(paths Paths, passphrases certificate.Passphrases) (*Holding, error) {
+// read reads the files of a certificate. Its error is a *FileError.
+func read(paths Paths, passphrases certificate.Passphrases) (*Holding, error) {
 	certFile, err := readFile(paths.Cert)
 	if err != nil {
 		return nil, &FileError{err}

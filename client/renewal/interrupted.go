@@ -8,10 +8,10 @@ import (
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
 
-// readAfterCrash is Read for a caller that has the lock. A renewal that was killed may have replaced the key, and
+// readAfterCrash is read for a caller that has the lock. A renewal that was killed may have replaced the key, and
 // left the certificate under its temporary name. finished says that it was put in place.
 func (j Job) readAfterCrash() (h *Holding, finished bool, err error) {
-	if h, err = Read(j.Paths, j.Passphrases); err != nil {
+	if h, err = read(j.Paths, j.Passphrases); err != nil {
 		return nil, false, err
 	}
 
@@ -34,7 +34,7 @@ func (j Job) readAfterCrash() (h *Holding, finished bool, err error) {
 	for _, path := range leftovers {
 		_ = os.Remove(path) // the next run tries again
 	}
-	h, err = Read(j.Paths, j.Passphrases)
+	h, err = read(j.Paths, j.Passphrases)
 	return h, finished, err
 }
 

@@ -94,7 +94,7 @@ func TestJob_changesOnlyWhatItAnnounces(t *testing.T) {
 // runUntilKilled leaves what durable.WriteFiles does if it is killed before one of its renames. It returns the files
 // that are replaced.
 func runUntilKilled(t *testing.T, job Job, r *rand.Rand) (replaced []string) {
-	h, err := Read(job.Paths, "")
+	h, err := read(job.Paths, "")
 	testkit.Must(t, err)
 	plan, err := job.Policy.Plan(h)
 	testkit.Must(t, err)
@@ -144,7 +144,7 @@ func checkFiles(t *testing.T, before, after map[string]fileState, announced []st
 }
 
 func checkPair(t *testing.T, d *directory, job Job, result Result) {
-	h, err := Read(job.Paths, "")
+	h, err := read(job.Paths, "")
 	testkit.Must(t, err)
 	testkit.Must(t, h.KeyErr)
 	if !certificate.Matches(h.Leaf, h.Key) || !h.Leaf.Equal(result.Cert) || h.Leaf.Issuer.CommonName != "current" {

@@ -22,7 +22,7 @@ import (
 
 // The limits of one transaction. They fit the default limits of a member; with lower ones, steps are split.
 const (
-	StepKeys  = 128
+	stepKeys  = 128
 	stepBytes = 1 << 20
 )
 
@@ -41,7 +41,7 @@ type Result struct {
 }
 
 // Large reports whether the plan has too many writes for one transaction.
-func (p *Plan) Large() bool { return p.Writes() > StepKeys || len(p.starts) > 0 }
+func (p *Plan) Large() bool { return p.Writes() > stepKeys || len(p.starts) > 0 }
 
 // writer is one call of Apply.
 type writer struct {
@@ -53,7 +53,7 @@ type writer struct {
 // Apply writes the plan, and calls progress with the number of keys that it has finished. The result is
 // valid after an error too.
 func (p *Plan) Apply(ctx context.Context, progress func(done int64)) (Result, error) {
-	w := &writer{plan: p, stepKeys: StepKeys}
+	w := &writer{plan: p, stepKeys: stepKeys}
 	w.Already = p.Already
 	w.Skipped = maps.Clone(p.Skipped)
 	w.Base = p.opts.Preview

@@ -238,7 +238,7 @@ func TestRevert_resumes(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		f := start(t, nil)
 		n := int64(*manyKeys)
-		target := f.fill(*manyKeys, StepKeys, strings.Repeat("v", 100))
+		target := f.fill(*manyKeys, stepKeys, strings.Repeat("v", 100))
 		preview := f.set("k/", clientv3.WithPrefix())
 
 		began := time.Now()
@@ -254,16 +254,16 @@ func TestRevert_resumes(t *testing.T) {
 		}
 
 		r, err := f.plan("k/", target, preview, SkipLeased).Apply(t.Context(), func(int64) {})
-		if !errors.Is(err, rpctypes.ErrNoSpace) || r.Created != 3*StepKeys || r.Missed != 0 {
+		if !errors.Is(err, rpctypes.ErrNoSpace) || r.Created != 3*stepKeys || r.Missed != 0 {
 			t.Fatalf("result %+v, error %v", r, err)
 		}
 
-		if r = f.apply(f.plan("k/", target, preview, SkipLeased)); r.Already != 3*StepKeys || r.Created != n-r.Already {
+		if r = f.apply(f.plan("k/", target, preview, SkipLeased)); r.Already != 3*stepKeys || r.Created != n-r.Already {
 			t.Errorf("resumed with the result %+v", r)
 		}
 		t.Logf("%d keys in %v", n, time.Since(began))
 
-		if p := f.plan("k/", target, f.revision(), SkipLeased); p.Writes() != 0 || f.revision()-preview != (n+StepKeys-1)/StepKeys {
+		if p := f.plan("k/", target, f.revision(), SkipLeased); p.Writes() != 0 || f.revision()-preview != (n+stepKeys-1)/stepKeys {
 			t.Errorf("%+v is left after %d revisions", p.Counts, f.revision()-preview)
 		}
 	})

@@ -16,8 +16,8 @@ import (
 	"github.com/conclave-kv/conclave/internal/health"
 )
 
-// Denied is the code of the errors of Check.
-const Denied problem.Code = "file-permission-denied"
+// denied is the code of the errors of Check.
+const denied problem.Code = "file-permission-denied"
 
 // The permissions, as in a file's mode.
 const (
@@ -267,7 +267,7 @@ func (u User) denial(n requirement, obstacle string, info fs.FileInfo) problem.P
 		verb = "write to"
 	}
 
-	p := problem.New(Denied, "--%s: user %s (%s) cannot %s %s: permission denied, because %s belongs to %s and has mode %04o",
+	p := problem.New(denied, "--%s: user %s (%s) cannot %s %s: permission denied, because %s belongs to %s and has mode %04o",
 		n.flag, name, u.source, verb, n.path, obstacle, nameOf(owner), info.Mode().Perm())
 
 	fix := problem.Do("grant that user access, or set --%s to a path that it can %s", n.flag, verb)

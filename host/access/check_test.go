@@ -67,7 +67,7 @@ func TestCheck_modes(t *testing.T) {
 				return
 			}
 
-			if !problem.Is(err, Denied) || !strings.HasPrefix(err.Error(), "--"+tt.flag) || !strings.Contains(err.Error(), tt.path+" belongs to") {
+			if !problem.Is(err, denied) || !strings.HasPrefix(err.Error(), "--"+tt.flag) || !strings.Contains(err.Error(), tt.path+" belongs to") {
 				t.Fatalf("got %v", err)
 			}
 			if strings.Contains(err.Error(), "chown") && !strings.HasSuffix(tt.flag, "-dir") {
@@ -107,7 +107,7 @@ func TestCheck_groupOfAStoppedMember(t *testing.T) {
 	testhealth.Provoked(t, "file-may-be-denied", health.DirectoryUnusable.From(u.Check(c)))
 
 	testkit.Must(t, os.Chmod("host.key", 0o600))
-	if err := u.Check(c); !problem.Is(err, Denied) {
+	if err := u.Check(c); !problem.Is(err, denied) {
 		t.Errorf("the warning hides a certain denial: %v", err)
 	}
 }
@@ -119,7 +119,7 @@ func TestCheckConfigFile_unreadable(t *testing.T) {
 
 	testkit.Must(t, u.CheckConfigFile(""))
 	testkit.Must(t, u.CheckConfigFile("/etc/passwd"))
-	if err := u.CheckConfigFile("/etc/shadow"); !problem.Is(err, Denied) {
+	if err := u.CheckConfigFile("/etc/shadow"); !problem.Is(err, denied) {
 		t.Errorf("a file in /etc: %v", err)
 	}
 	testhealth.Provoked(t, "file-may-be-denied", health.SettingsInvalid.From(u.CheckConfigFile("private/key")))

@@ -64,6 +64,6 @@ func checkVisible(service unit, path string) error {
 	if setting == "" {
 		return nil
 	}
-	return problem.New(Denied, "conclave.service cannot see %s, because it has %s", path, setting).
+	return problem.New(denied, "conclave.service cannot see %s, because it has %s", path, setting).
 		With(problem.Do("move the backups to a directory that the service can read, such as /var/lib/conclave-restore, and keep their dates"))
 }

@@ -162,7 +162,7 @@ func (d *Dir) checkUnused() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("--data-dir %q: %w", d.Path, err)
 	}
-	if d.HoldsEtcd() {
+	if d.holdsEtcd() {
 		return fmt.Errorf("--data-dir %q contains an etcd member; start conclave on it to take it over", d.Path)
 	}
 	if exists(durable.CopyPath(d.identityPath())) && d.CheckState() == nil {

@@ -25,7 +25,7 @@ type EtcdPreview struct {
 
 // AwaitsTakeOver reports whether the directory has a member of etcd whose files are all in place.
 func (d *Dir) AwaitsTakeOver() bool {
-	return d.NeedsTakeOver() && d.HoldsEtcd() && len(etcdwal.Files(d.WAL)) > 0
+	return d.NeedsTakeOver() && d.holdsEtcd() && len(etcdwal.Files(d.WAL)) > 0
 }
 
 // PreviewEtcd reads a directory that AwaitsTakeOver. It changes nothing.

@@ -39,7 +39,7 @@ func (d *Dir) EtcdFiles() string {
 func (d *Dir) NeedsTakeOver() bool {
 	s := d.takeOverSwap()
 	interrupted := s.committed() && exists(s.oldMember)
-	return interrupted || (!exists(d.identityPath()) && d.HoldsEtcd())
+	return interrupted || (!exists(d.identityPath()) && d.holdsEtcd())
 }
 
 // TakeOver converts the directory of a stopped etcd, or one that `etcdutl snapshot restore` has
@@ -221,9 +221,9 @@ func (d *Dir) undoTakeOver(s swap) error {
 	return s.abort()
 }
 
-// HoldsEtcd reports whether the directory has a member of etcd: a state file, and a log in etcd's
+// holdsEtcd reports whether the directory has a member of etcd: a state file, and a log in etcd's
 // format.
-func (d *Dir) HoldsEtcd() bool {
+func (d *Dir) holdsEtcd() bool {
 	_, err := os.Stat(d.StatePath())
 	return err == nil && len(etcdwal.Files(d.WAL))+len(etcdwal.Files(d.WAL+etcdSuffix)) > 0
 }

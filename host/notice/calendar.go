@@ -33,7 +33,7 @@ func (c CAs) Notices(now time.Time) (all []*Notice) {
 	}
 
 	// Each step hides those after it: retiring the old CAs is bad advice while the newest is about to expire.
-	for _, check := range []func(time.Time) *Notice{c.Outage, c.newestExpiring, c.oldExpiring, c.unfinished} {
+	for _, check := range []func(time.Time) *Notice{c.outage, c.newestExpiring, c.oldExpiring, c.unfinished} {
 		if n := check(now); n != nil {
 			all = append(all, n)
 			break
@@ -54,8 +54,8 @@ func (c CAs) secretExpiring(now time.Time) *Notice {
 	return expiring.Notice()
 }
 
-// Outage returns why no client CA can sign, or nil if one can.
-func (c CAs) Outage(now time.Time) *Notice {
+// outage returns why no client CA can sign, or nil if one can.
+func (c CAs) outage(now time.Time) *Notice {
 	ca := c.Signing(now)
 	switch {
 	case ca.ValidAt(now):

@@ -56,7 +56,7 @@ func Decide(e Evidence) Step {
 	c := e.compare()
 	if i := slices.IndexFunc(e.Peers, func(r Report) bool { return r.Successor }); i >= 0 {
 		reason := fmt.Sprintf("the cluster was recovered without this member, and continues on %s", c.name(e.Peers[i].ID))
-		return Step{Action: Refuse, Reason: reason, Remedy: JoinSuccessor}
+		return Step{Action: Refuse, Reason: reason, Remedy: joinSuccessor}
 	}
 	if i := slices.IndexFunc(e.Peers, e.losesWritesWith); i >= 0 {
 		return c.extraWritesStep(fmt.Sprintf("etcd has committed writes here that are not in the state with which %s was converted", c.name(e.Peers[i].ID)))
@@ -89,7 +89,7 @@ func (e Evidence) force() Step {
 	alone.Members = []Member{{ID: alone.ID}}
 	step := Decide(Evidence{Self: alone})
 	if step.Action == Refuse && (comparison{members: e.Self.Members}).voterCount() > 1 {
-		step.Remedy = ForceEtcd // without the flag, etcd would have no quorum
+		step.Remedy = forceEtcd // without the flag, etcd would have no quorum
 	}
 	return step
 }
@@ -111,13 +111,13 @@ func (e Evidence) joinLate(serving []Report) Step {
 	switch self, listed := Find(serving[0].Members, e.Self.ID); {
 	case slices.ContainsFunc(converted, e.losesWritesWith):
 		reason := fmt.Sprintf("etcd has committed writes here that its starting state (revision %d) lacks", converted[0].Start.Revision)
-		return Step{Action: Refuse, Reason: runs + reason, Remedy: JoinEmpty}
+		return Step{Action: Refuse, Reason: runs + reason, Remedy: joinEmpty}
 	case self.Name != "":
-		return Step{Action: Refuse, Reason: runs + "this member has run in it with another directory", Remedy: Readmit}
+		return Step{Action: Refuse, Reason: runs + "this member has run in it with another directory", Remedy: readmit}
 	case len(converted) == 0 && slices.ContainsFunc(e.Peers, func(r Report) bool { return r.Start != nil }):
 		return Step{Action: Wait, Reason: runs + "its converted members are still starting"}
 	case len(converted) == 0:
-		return Step{Action: Refuse, Reason: runs + "none of its running members was converted from etcd", Remedy: JoinEmpty}
+		return Step{Action: Refuse, Reason: runs + "none of its running members was converted from etcd", Remedy: joinEmpty}
 	case !listed:
 		return removed()
 	}
@@ -132,7 +132,7 @@ func (e Evidence) adopt(start State, members []Member) Step {
 }
 
 func removed() Step {
-	return Step{Action: Refuse, Reason: "this member was removed from its cluster", Remedy: AddAgain}
+	return Step{Action: Refuse, Reason: "this member was removed from its cluster", Remedy: addAgain}
 }
 
 // A comparison relates the reports to the best candidate for the starting state.

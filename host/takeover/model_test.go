@@ -115,7 +115,7 @@ func TestDecide_allSmallClusters(t *testing.T) {
 					if r.Start == nil || *r.Start != *all[0].Start {
 						t.Fatalf("%+v: member %d starts at %+v, and the first at %+v", w, r.ID, r.Start, all[0].Start)
 					}
-				} else if len(refusals) != size || refusals[i].Reason != refusals[0].Reason || refusals[i].Remedy != RestartEtcd {
+				} else if len(refusals) != size || refusals[i].Reason != refusals[0].Reason || refusals[i].Remedy != restartEtcd {
 					t.Fatalf("%+v: refusals %+v", w, refusals)
 				}
 			}

@@ -12,20 +12,20 @@ const withEmptyDir = "with a new, empty --data-dir and --initial-cluster-state e
 
 // The codes of waits and refusals. Each is named after its remedy.
 const (
-	RestartEtcd        problem.Code = "restart-etcd"
-	RollBack           problem.Code = "roll-back"
-	JoinEmpty          problem.Code = "join-empty"
-	Readmit            problem.Code = "readmit"
-	AddAgain           problem.Code = "add-again"
-	JoinSuccessor      problem.Code = "join-successor"
-	ForceEtcd          problem.Code = "force-etcd"
-	StopMinority       problem.Code = "stop-minority"
-	StartOthers        problem.Code = "start-others"
-	StartOthersOrForce problem.Code = "start-others-or-force" // for a minority that knows of no converted member
-	StartOthersOrEtcd  problem.Code = "start-others-or-etcd"  // for a majority that etcd could run with
+	restartEtcd        problem.Code = "restart-etcd"
+	rollBack           problem.Code = "roll-back"
+	joinEmpty          problem.Code = "join-empty"
+	readmit            problem.Code = "readmit"
+	addAgain           problem.Code = "add-again"
+	joinSuccessor      problem.Code = "join-successor"
+	forceEtcd          problem.Code = "force-etcd"
+	stopMinority       problem.Code = "stop-minority"
+	startOthers        problem.Code = "start-others"
+	startOthersOrForce problem.Code = "start-others-or-force" // for a minority that knows of no converted member
+	startOthersOrEtcd  problem.Code = "start-others-or-etcd"  // for a majority that etcd could run with
 )
 
-// AdviceRestartEtcd is the text of the remedy for RestartEtcd.
+// AdviceRestartEtcd is the text of the remedy for restartEtcd.
 const AdviceRestartEtcd = "start etcd on it once more, write a key, and stop it with SIGTERM. " +
 	"In a cluster, first stop the clients and conclave, and do this on all members together"
 
@@ -36,40 +36,40 @@ var (
 
 // remedies maps each code to the instructions for the operator.
 var remedies = map[problem.Code][]problem.Remedy{
-	RestartEtcd: {problem.Do(AdviceRestartEtcd)},
-	RollBack: {
+	restartEtcd: {problem.Do(AdviceRestartEtcd)},
+	rollBack: {
 		problem.Do("no member has served clients as conclave, so stop conclave on all hosts, and roll back each directory that contains " +
 			"member.etcd (docs/replace-etcd.md)"),
 		problem.Then("start etcd on all members, write a key, stop them with SIGTERM, and start conclave again"),
 	},
-	JoinEmpty: {
+	joinEmpty: {
 		problem.Do("keep it, because it may have writes that the cluster lacks, and do not change the other members. " +
 			"To join without those writes, start this member " + withEmptyDir),
 	},
-	Readmit:  {problem.Do("on the cluster").Run("member", "readmit", "NAME"), startEmpty},
-	AddAgain: {problem.Do("on the cluster").Run(addMemberArgs...), startEmpty},
-	JoinSuccessor: {
+	readmit:  {problem.Do("on the cluster").Run("member", "readmit", "NAME"), startEmpty},
+	addAgain: {problem.Do("on the cluster").Run(addMemberArgs...), startEmpty},
+	joinSuccessor: {
 		problem.Do("keep it, because it may have writes that the new cluster lacks. To join without them, on the cluster").Run(addMemberArgs...),
 		startEmpty,
 	},
-	ForceEtcd: {
+	forceEtcd: {
 		problem.Do("if the other members are permanently lost, start etcd on it with --force-new-cluster, which discards " +
 			"the entries that it does not know to be committed"),
 		problem.Then("write a key, stop etcd with SIGTERM, and start conclave without that flag"),
 	},
-	StopMinority: {
+	stopMinority: {
 		problem.Do("keep using it. If you went back to etcd after an earlier takeover, stop that minority, and keep its " +
 			"directories, which may have the writes made with conclave"),
 		problem.Then("start conclave on the majority again, and once it serves, start each member of the minority " + withEmptyDir),
 	},
-	StartOthers: {problem.Do("start conclave on the other members, with their data directories. If those are lost, see docs/etcd.md")},
-	StartOthersOrForce: {
+	startOthers: {problem.Do("start conclave on the other members, with their data directories. If those are lost, see docs/etcd.md")},
+	startOthersOrForce: {
 		problem.Do("start conclave on the other members, with their data directories"),
 		problem.Do("only if a majority of the directories is permanently lost, stop all members, and start the one with the newest data " +
 			"once with --force-new-cluster, which may lose writes"),
 		problem.Then("add each other host").Run(addMemberArgs...),
 	},
-	StartOthersOrEtcd: {
+	startOthersOrEtcd: {
 		problem.Do("start conclave on the other members"),
 		problem.Do("if you cannot, the directory is unchanged: " + AdviceRestartEtcd),
 	},
@@ -90,21 +90,21 @@ func (c comparison) anyConverted() bool { return slices.ContainsFunc(c.all, Repo
 func (c comparison) extraWritesStep(reason string) Step {
 	majorityKnown := c.isMajority(filter(c.all, Report.converted)) || c.isMajority(filter(c.eligible, Report.unconverted))
 	if unreachable := c.missingVoters(c.all); len(unreachable) > 0 && !majorityKnown {
-		return Step{Action: Wait, Reason: fmt.Sprintf("%s; no response from %v", reason, unreachable), Remedy: StartOthers}
+		return Step{Action: Wait, Reason: fmt.Sprintf("%s; no response from %v", reason, unreachable), Remedy: startOthers}
 	}
 	return c.refuse(reason)
 }
 
 // refuse chooses the remedy of a refusal. A cluster has taken no write if a majority of its voters has never run.
 func (c comparison) refuse(reason string) Step {
-	step := Step{Action: Refuse, Reason: reason, Remedy: JoinEmpty}
+	step := Step{Action: Refuse, Reason: reason, Remedy: joinEmpty}
 	unconverted := filter(c.all, Report.unconverted)
 	hasRun := func(r Report) bool { return r.HasRun }
 	switch {
 	case !c.anyConverted():
-		step.Remedy = RestartEtcd
+		step.Remedy = restartEtcd
 	case c.isMajority(unconverted) && !slices.ContainsFunc(c.all, hasRun):
-		step.Remedy = RollBack
+		step.Remedy = rollBack
 	case c.isMajority(filter(c.eligible, Report.unconverted)):
 		var minority []string
 		for _, r := range filter(c.all, Report.converted) {
@@ -112,16 +112,16 @@ func (c comparison) refuse(reason string) Step {
 		}
 		step.Reason += fmt.Sprintf("; a majority of the voters has etcd's data, and only a minority without a quorum is converted (%s)",
 			strings.Join(minority, ", "))
-		step.Remedy = StopMinority
+		step.Remedy = stopMinority
 	}
 	return step
 }
 
 func (c comparison) unreachableRemedy() problem.Code {
 	if c.anyConverted() {
-		return StartOthers
+		return startOthers
 	}
-	return StartOthersOrEtcd
+	return startOthersOrEtcd
 }
 
 // noMajorityStep returns the step for a member that has usable etcd reports from fewer than a majority of the voters.
@@ -136,11 +136,11 @@ func (c comparison) noMajorityStep() Step {
 	}
 	switch {
 	case !c.anyConverted():
-		return Step{Action: Wait, Reason: reason, Remedy: StartOthersOrForce}
+		return Step{Action: Wait, Reason: reason, Remedy: startOthersOrForce}
 	case len(unreachable) == 0:
 		return c.refuse(reason)
 	}
-	return Step{Action: Wait, Reason: reason, Remedy: StartOthers}
+	return Step{Action: Wait, Reason: reason, Remedy: startOthers}
 }
 
 // A Conflict describes two initial members that have different starting states, at least one of them from etcd.

@@ -21,13 +21,13 @@ type Condition struct {
 // Kind returns the declaration. It is empty for a condition that only a newer member knows.
 func (c Condition) Kind() Kind { return kinds[c.Code] }
 
-// Problem returns the condition without its severity.
-func (c Condition) Problem() problem.Problem {
+// problem returns the condition without its severity.
+func (c Condition) problem() problem.Problem {
 	return problem.Problem{Code: c.Code, Message: c.Message, Remedies: c.Remedies}
 }
 
-// Unwrap returns Problem.
-func (c Condition) Unwrap() error { return c.Problem() }
+// Unwrap returns problem.
+func (c Condition) Unwrap() error { return c.problem() }
 
 // Error returns Line without connection flags.
 func (c Condition) Error() string { return c.Line(nil) }

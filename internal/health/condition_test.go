@@ -36,7 +36,7 @@ func TestKind_valuesStayText(t *testing.T) {
 
 func TestKind_fromKeepsRemedies(t *testing.T) {
 	c := example.New(Args{"member": "m1", "zone": "a"})
-	for code, err := range map[problem.Code]error{c.Code: c, PeersUnknown.Code: c.Problem()} {
+	for code, err := range map[problem.Code]error{c.Code: c, PeersUnknown.Code: c.problem()} {
 		got := PeersUnknown.From(fmt.Errorf("before: %w (after)", err))
 		if got.Code != code || got.Message != "before: m1 is down (after)" || len(got.Remedies) != 3 {
 			t.Errorf("got %#v", got)

@@ -17,8 +17,8 @@ import (
 // follows, the length of the group's name as a varint, the name, and the dictionary.
 var Bucket = []byte("conclave_dictionaries")
 
-// ErrDamaged: a compressed value, or a dictionary, cannot be read.
-var ErrDamaged = errors.New("compressed value is damaged")
+// errDamaged: a compressed value, or a dictionary, cannot be read.
+var errDamaged = errors.New("compressed value is damaged")
 
 // maxDictionaries bounds the dictionaries of a file, because each needs an encoder, which takes about
 // 1 MiB of memory.
@@ -46,12 +46,12 @@ func (d *dictionary) encode() []byte {
 
 func decodeDictionary(k, v []byte) (d dictionary, err error) {
 	if len(k) != 4 || len(v) < checksumSize || binary.BigEndian.Uint32(v) != crc32.Checksum(v[checksumSize:], castagnoli) {
-		return d, fmt.Errorf("%w: dictionary %x does not match its checksum", ErrDamaged, k)
+		return d, fmt.Errorf("%w: dictionary %x does not match its checksum", errDamaged, k)
 	}
 
 	groupLen, varintLen := binary.Uvarint(v[checksumSize:])
 	if varintLen <= 0 || groupLen > uint64(len(v)-checksumSize-varintLen) {
-		return d, fmt.Errorf("%w: dictionary %x cannot be decoded", ErrDamaged, k)
+		return d, fmt.Errorf("%w: dictionary %x cannot be decoded", errDamaged, k)
 	}
 	v = bytes.Clone(v[checksumSize+varintLen:])
 	return dictionary{number: binary.BigEndian.Uint32(k), group: string(v[:groupLen]), content: v[groupLen:]}, nil

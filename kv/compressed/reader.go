@@ -16,7 +16,7 @@ const (
 	minBlockBytes = 4
 )
 
-// Length returns the size of a compressed value after decompression. Error: ErrDamaged.
+// Length returns the size of a compressed value after decompression. Error: errDamaged.
 func Length(frame []byte) (int, error) {
 	h, err := headerOf(frame)
 	return int(h.FrameContentSize), err
@@ -25,10 +25,10 @@ func Length(frame []byte) (int, error) {
 // headerOf checks the size that a frame claims to have, since a reader allocates that much.
 func headerOf(frame []byte) (h zstd.Header, err error) {
 	if err := h.Decode(frame); err != nil {
-		return h, fmt.Errorf("%w: %w", ErrDamaged, err)
+		return h, fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	if maxSize := uint64(len(frame)) / minBlockBytes * maxBlockBytes; !h.HasFCS || h.FrameContentSize > min(maxValue, maxSize) {
-		return h, fmt.Errorf("%w: %d bytes cannot hold a value of %d bytes", ErrDamaged, len(frame), h.FrameContentSize)
+		return h, fmt.Errorf("%w: %d bytes cannot hold a value of %d bytes", errDamaged, len(frame), h.FrameContentSize)
 	}
 	return h, nil
 }
@@ -47,7 +47,7 @@ type decoder struct {
 }
 
 // Append appends the decompressed value to dst, whose capacity must suffice; see Length. The
-// transaction is the one in which the value was read. Error: ErrDamaged.
+// transaction is the one in which the value was read. Error: errDamaged.
 func (r *Reader) Append(tx *bbolt.Tx, dst, frame []byte) ([]byte, error) {
 	h, err := headerOf(frame)
 	if err != nil {
@@ -63,12 +63,12 @@ func (r *Reader) Append(tx *bbolt.Tx, dst, frame []byte) ([]byte, error) {
 		err = fmt.Errorf("length is %d bytes, expected %d", len(out)-len(dst), h.FrameContentSize)
 	}
 	if err != nil {
-		return dst, fmt.Errorf("%w: %w", ErrDamaged, err)
+		return dst, fmt.Errorf("%w: %w", errDamaged, err)
 	}
 	return out, nil
 }
 
-// Check returns ErrDamaged if a dictionary of the file is damaged.
+// Check returns errDamaged if a dictionary of the file is damaged.
 func (r *Reader) Check(tx *bbolt.Tx) error {
 	if tx.Bucket(Bucket) == nil {
 		return nil
@@ -97,7 +97,7 @@ func (r *Reader) decoderFor(tx *bbolt.Tx, number uint32) (*decoder, error) {
 		options = append(options, zstd.WithDecoderDictRaw(dict.number, dict.content))
 	}
 	if number != 0 && !d.numbers[number] {
-		return nil, fmt.Errorf("%w: its dictionary %d is missing", ErrDamaged, number)
+		return nil, fmt.Errorf("%w: its dictionary %d is missing", errDamaged, number)
 	}
 
 	if d.Decoder, err = zstd.NewReader(nil, options...); err != nil {

@@ -66,7 +66,7 @@ type Member struct {
 	Stable, Unready, Up, Unlisted time.Duration
 	// Down is the total time that it has been disconnected since it last recovered; see Policy.recovered.
 	Down time.Duration
-	// Terms is how often it became the leader, or failed to, within TermWindow.
+	// Terms is how often it became the leader, or failed to, within termWindow.
 	Terms int
 	// Added: the autopilot of this leader has added it.
 	Added bool

@@ -35,7 +35,7 @@ func count[T comparable](events []event[T], of T) int {
 
 // ObserveLeader records the leader of a term. Every member calls it at each tick.
 func (h *History) ObserveLeader(now time.Time, term, leader uint64) {
-	h.terms = expire(h.terms, now.Add(-TermWindow))
+	h.terms = expire(h.terms, now.Add(-termWindow))
 	h.additions = expire(h.additions, now.Add(-AdditionWindow))
 	if leader != 0 && term != h.term {
 		h.term = term

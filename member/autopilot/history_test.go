@@ -75,9 +75,9 @@ func TestHistory_downTimeOutlastsAFailedStart(t *testing.T) {
 	}
 
 	downAfter(5*time.Second, "v3:down")
-	assertEqual(t, "while it starts", downAfter(DefaultDeadAfter-time.Second, "v3:behind"), 5*time.Second)
+	assertEqual(t, "while it starts", downAfter(defaultDeadAfter-time.Second, "v3:behind"), 5*time.Second)
 	assertEqual(t, "after another crash", downAfter(5*time.Second, "v3:down"), 10*time.Second)
-	assertEqual(t, "connected for long", downAfter(DefaultDeadAfter, "v3:behind"), 0)
+	assertEqual(t, "connected for long", downAfter(defaultDeadAfter, "v3:behind"), 0)
 }
 
 func TestHistory_unlistedNeedsACredibleAnswer(t *testing.T) {
@@ -121,7 +121,7 @@ func TestHistory_actions(t *testing.T) {
 	assertEqual(t, "additions in an earlier term", c.Additions, 1)
 	assertEqual(t, "terms of another leader", c.Members[2].Terms, 1)
 	assertEqual(t, "additions after the window", o.observe(time.Second, spec).Additions, 0)
-	assertEqual(t, "terms after the window", o.observe(TermWindow, spec).Members[2].Terms, 0)
+	assertEqual(t, "terms after the window", o.observe(termWindow, spec).Members[2].Terms, 0)
 }
 
 // A host that autopilot has added may be terminated before its member starts. That member is eventually removed.
@@ -131,7 +131,7 @@ func TestHistory_additionThatNeverStarts(t *testing.T) {
 		o := newObserver(t)
 		c := o.observe(0, spec)
 		o.Record(o.now, Action{Kind: Add, Member: c.Members[3]}, automatic)
-		for range 2 * DefaultDeadAfter / time.Second {
+		for range 2 * defaultDeadAfter / time.Second {
 			c = o.observe(time.Second, spec)
 		}
 		assertEqual(t, "removed", Decide(autopilotPolicy(), c).Kind == Remove, automatic)

@@ -8,17 +8,17 @@ import (
 const (
 	// MaxSize is the largest target size that an operator can set.
 	MaxSize = 9
-	// DefaultDeadAfter is the default of --replace-dead-after with --autopilot.
-	DefaultDeadAfter = time.Minute
+	// defaultDeadAfter is the default of --replace-dead-after with --autopilot.
+	defaultDeadAfter = time.Minute
 	// MaxAdditions is how many members a leader adds at most within AdditionWindow. That also limits
 	// removals: each needs a substitute, a lower target size, or a host that has left.
 	MaxAdditions = 10
 	// AdditionWindow is how long an addition counts.
 	AdditionWindow = 5 * time.Minute
-	// CatchUpLimit is how long a learner may take to catch up while another host waits for its place.
-	CatchUpLimit = time.Hour
-	// TermWindow is how long a term counts against a member that should lead.
-	TermWindow = time.Hour
+	// catchUpLimit is how long a learner may take to catch up while another host waits for its place.
+	catchUpLimit = time.Hour
+	// termWindow is how long a term counts against a member that should lead.
+	termWindow = time.Hour
 )
 
 // Options are the settings of a member with --autopilot.
@@ -65,7 +65,7 @@ func NewPolicy(manage bool, deadAfter, electionTimeout time.Duration, maxLearner
 		p.DepartedAfter = 5 * electionTimeout
 		p.RejoinDelay = 30 * electionTimeout
 		p.Grace = 10 * electionTimeout
-		p.DeadAfter = cmp.Or(deadAfter, max(DefaultDeadAfter, 10*electionTimeout))
+		p.DeadAfter = cmp.Or(deadAfter, max(defaultDeadAfter, 10*electionTimeout))
 	}
 	return p
 }
@@ -87,7 +87,7 @@ func (p Policy) departed(m Member, d time.Duration) bool {
 // stuck reports whether a learner is running, but is not going to be ready.
 func (p Policy) stuck(m Member) bool {
 	staysFull := m.Full && m.Unready >= p.DeadAfter
-	return staysFull || m.Unready >= CatchUpLimit
+	return staysFull || m.Unready >= catchUpLimit
 }
 
 // dead reports whether a substitute may take the place of m.

@@ -85,9 +85,6 @@ func (r *Replay) Revision() int64 { return r.machine.Revision() }
 // BranchID returns the ID in the names of the backups of the snapshot's cluster, or "".
 func (r *Replay) BranchID() string { return r.machine.View().BranchID() }
 
-// Incarnation returns the incarnation ID of the snapshot's cluster, or "".
-func (r *Replay) Incarnation() string { return r.machine.View().Incarnation }
-
 // WrittenAt returns when the current revision was written, or the zero time if that is unknown.
 func (r *Replay) WrittenAt() time.Time {
 	r.machine.Publish()

@@ -22,6 +22,6 @@ type Semaphore = fair.Semaphore
 // At returns the caller for clients without a name at an address. Those in one IPv6 /64 are one caller.
 func At(addr netip.Addr) Caller { return fair.At(addr) }
 
-// PrefixOf returns the part of a key that it is counted for: up to the second slash after the first
+// prefixOf returns the part of a key that it is counted for: up to the second slash after the first
 // byte, such as /registry/pods/. Without a slash there is none.
-func PrefixOf(key []byte) []byte { return fair.PrefixOf(key) }
+func prefixOf(key []byte) []byte { return fair.PrefixOf(key) }

@@ -66,7 +66,7 @@ func (u *Usage) Add(now time.Time, c Caller, key []byte, n Counts) {
 	}
 	callerEntry.add(n)
 
-	prefix := PrefixOf(key)
+	prefix := prefixOf(key)
 	prefixEntry := u.prefixes.load()[string(prefix)] // without an allocation
 	if prefixEntry == nil {
 		prefixEntry = u.prefixes.insert(now, func() string { return string(prefix) })

@@ -13,7 +13,7 @@ func TestPrefixOf(t *testing.T) {
 		"": "", "k": "", "/": "", "/k": "", "a/b": "a/", "/registry/pods/ns/p": "/registry/pods/", "/registry/x": "/registry/",
 		"a/b/c/d": "a/b/", "//x/y": "//x/", "service/pg/leader": "service/pg/",
 	} {
-		if got := string(PrefixOf([]byte(key))); got != want {
+		if got := string(prefixOf([]byte(key))); got != want {
 			t.Errorf("%q is counted for %q, want %q", key, got, want)
 		}
 	}

@@ -6,9 +6,9 @@ import "errors"
 // command changed nothing.
 var ErrRejected = errors.New("refused by the certificate ledger")
 
-// ErrUnknownCommand is wrapped by the result of a command that this version cannot decode. Members of a
+// errUnknownCommand is wrapped by the result of a command that this version cannot decode. Members of a
 // newer version may have applied it, so the caller must stop the process.
-var ErrUnknownCommand = errors.New("unknown certificate ledger command")
+var errUnknownCommand = errors.New("unknown certificate ledger command")
 
 // errCorrupt means that a bucket does not contain what Write wrote.
 var errCorrupt = errors.New("certificate ledger in the state file is damaged")

@@ -67,7 +67,7 @@ func (l *Ledger) Apply(cmd []byte) (changed bool, err error) {
 	case *pb.LedgerCommand_ChangeTrust:
 		return l.changeTrust(k.ChangeTrust, c.GetNow())
 	}
-	return false, ErrUnknownCommand
+	return false, errUnknownCommand
 }
 
 // Freeze ends the batch. The returned View never changes again. The Changes, nil if nothing changed,

@@ -290,7 +290,7 @@ func TestLedger_unknownCommand(t *testing.T) {
 		"empty": nil, "garbage": []byte("\xff\xff garbage"), "later kind": unknownKind,
 		"later field": append(valid, unknownField...), "later field inside": nested, "cut": valid[:len(valid)-1],
 	} {
-		if changed, err := f.l.Apply(cmd); !errors.Is(err, ErrUnknownCommand) || errors.Is(err, ErrRejected) || changed {
+		if changed, err := f.l.Apply(cmd); !errors.Is(err, errUnknownCommand) || errors.Is(err, ErrRejected) || changed {
 			t.Errorf("%s: changed %v, error %v; want ErrUnknownCommand", name, changed, err)
 		}
 	}
@@ -404,7 +404,7 @@ func FuzzApply(tf *testing.F) {
 		l.putRule(rule.GetName(), rule)
 
 		changed, err := l.Apply(cmd)
-		if err != nil && !errors.Is(err, ErrRejected) && (changed || !errors.Is(err, ErrUnknownCommand)) {
+		if err != nil && !errors.Is(err, ErrRejected) && (changed || !errors.Is(err, errUnknownCommand)) {
 			t.Fatalf("changed %v, error %v", changed, err)
 		}
 	})

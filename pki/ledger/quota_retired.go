@@ -9,7 +9,7 @@ import (
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// ProposeWithin proposes the command of RecordWithin for one certificate, such that the certificates of retired CAs do
+// ProposeWithin proposes the command of recordWithin for one certificate, such that the certificates of retired CAs do
 // not count toward the limits. view returns the member's current ledger.
 //
 // When members apply the command, they also count the certificates of retired CAs, although nobody trusts those any
@@ -22,7 +22,7 @@ import (
 // The user can then get one certificate too many. The next request computes its limit again.
 func ProposeWithin(view func() *View, propose func(cmd []byte) error, i *pb.Issued, quotas []*pb.Quota, limit uint32, now int64) error {
 	proposeWith := func(quotas []*pb.Quota, limit uint32) error {
-		cmd, err := RecordWithin([]*pb.Issued{i}, quotas, limit, now)
+		cmd, err := recordWithin([]*pb.Issued{i}, quotas, limit, now)
 		if err != nil {
 			return err
 		}

@@ -65,7 +65,7 @@ func (s *script) command(v *View) ([]byte, error) {
 	}
 
 	r := s.request(v)
-	return RecordWithin(r.GetIssued(), r.GetWithin(), r.GetMost(), s.now)
+	return recordWithin(r.GetIssued(), r.GetWithin(), r.GetMost(), s.now)
 }
 
 // step makes one change, and describes its result.

@@ -26,7 +26,7 @@ func (f *fixture) renew(user string, now int64) error {
 	if err := f.l.current().CheckShare(user, f.l.level, now); err != nil {
 		return err
 	}
-	cmd, err := RecordWithin([]*pb.Issued{requestedBy(user, user, fmt.Sprint(user, "@", now), now+60)}, nil, 10000, now)
+	cmd, err := recordWithin([]*pb.Issued{requestedBy(user, user, fmt.Sprint(user, "@", now), now+60)}, nil, 10000, now)
 	if err == nil {
 		_, err = f.l.Apply(cmd)
 	}

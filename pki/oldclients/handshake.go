@@ -12,8 +12,8 @@ import (
 var errIndirect = errors.New("the client's certificate descends from the built-in CA, but no current CA signed it: " +
 	"issue a new one with conclave cert issue")
 
-// TLS returns the settings of the https URLs. It requires Options.Files.
-func (p *Port) TLS() *tls.Config {
+// tls returns the settings of the https URLs. It requires Options.Files.
+func (p *Port) tls() *tls.Config {
 	c := p.o.Files.ClientServer()
 	c.GetConfigForClient = p.configFor
 	return c

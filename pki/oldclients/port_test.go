@@ -117,7 +117,7 @@ func newFixture(t *testing.T, verifiesClients bool) *fixture {
 func (f *fixture) classify(t *testing.T, cert tls.Certificate) string {
 	client := pkitest.Outsider()
 	client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }
-	h := pkitest.Shake(t, client, f.TLS())
+	h := pkitest.Shake(t, client, f.tls())
 	switch {
 	case h.ServerErr != nil || f.Identify(&h.Server) != nil:
 		return "refused"

@@ -22,7 +22,7 @@ type settings struct {
 	port *Port
 }
 
-func (s settings) ClientServer() *tls.Config { return s.port.TLS() }
+func (s settings) ClientServer() *tls.Config { return s.port.tls() }
 
 func (s settings) ClientRevoked(presented []*x509.Certificate) error {
 	return s.port.Revoked(presented)

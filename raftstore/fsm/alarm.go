@@ -164,14 +164,14 @@ func (a *Alarms) check(kind Kind, txn *pb.TxnRequest) error {
 }
 
 func addsData(kind Kind, txn *pb.TxnRequest) bool {
-	return kind == KindPut || kind == KindLeaseGrant || (kind == KindTxn && Puts(txn))
+	return kind == KindPut || kind == KindLeaseGrant || (kind == KindTxn && puts(txn))
 }
 
-// Puts reports whether a transaction may put a key.
-func Puts(r *pb.TxnRequest) bool {
+// puts reports whether a transaction may put a key.
+func puts(r *pb.TxnRequest) bool {
 	for _, ops := range [2][]*pb.RequestOp{r.Success, r.Failure} {
 		for _, op := range ops {
-			if op.GetRequestPut() != nil || (op.GetRequestTxn() != nil && Puts(op.GetRequestTxn())) {
+			if op.GetRequestPut() != nil || (op.GetRequestTxn() != nil && puts(op.GetRequestTxn())) {
 				return true
 			}
 		}

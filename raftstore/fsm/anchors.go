@@ -104,7 +104,7 @@ func (m *Machine) applyAnchor(index uint64, body []byte) Result {
 	m.decode(index, body, &r)
 	e := Anchor{Member: r.Member, Seq: r.Seq, Time: r.Time, Index: index}
 	if len(r.Hash) != len(e.Hash) {
-		m.fatal(index, fmt.Errorf("%w: the hash of an audit record has %d bytes", ErrMalformed, len(r.Hash)))
+		m.fatal(index, fmt.Errorf("%w: the hash of an audit record has %d bytes", errMalformed, len(r.Hash)))
 	}
 	copy(e.Hash[:], r.Hash)
 

@@ -17,11 +17,11 @@ import (
 )
 
 var (
-	// ErrDefragmenting: the state file is being defragmented already.
-	ErrDefragmenting = errors.New("the state file is being defragmented already")
-	// ErrReplaced: an install has replaced the state that was being defragmented, or is
+	// errDefragmenting: the state file is being defragmented already.
+	errDefragmenting = errors.New("the state file is being defragmented already")
+	// errReplaced: an install has replaced the state that was being defragmented, or is
 	// about to.
-	ErrReplaced = errors.New("another state takes the place of the one that was being defragmented")
+	errReplaced = errors.New("another state takes the place of the one that was being defragmented")
 	// ErrOutrun: more was committed between two steps than may be kept for the new file.
 	ErrOutrun = problem.DefragOutrun.Mark(errors.New("more is being written than defragmenting can follow"))
 )
@@ -52,7 +52,7 @@ var defaultDefrag = defragLimits{bytes: 1 << 20, records: 5000, pendingBytes: 64
 // both files hold the same.
 //
 // An install has priority: while a received state is being prepared or installed, Finish replaces
-// nothing and returns ErrReplaced.
+// nothing and returns errReplaced.
 type Defrag struct {
 	m       *Machine
 	f       *stateFile
@@ -106,7 +106,7 @@ func (k *defragChanges) drain() ([]*changeSet, error) {
 }
 
 // Defragment begins to defragment the state file. The caller makes sure that the disk has room
-// for a second copy of the bytes in use. Errors: ErrDefragmenting, ErrReplaced.
+// for a second copy of the bytes in use. Errors: errDefragmenting, errReplaced.
 func (m *Machine) Defragment() (*Defrag, error) { return m.beginDefrag(false) }
 
 func (m *Machine) beginDefrag(convert bool) (*Defrag, error) {
@@ -131,9 +131,9 @@ func (d *Defrag) prepare() (err error) {
 	case f.commitErr != nil:
 		return f.commitErr
 	case f.closed:
-		return ErrReplaced
+		return errReplaced
 	case f.defragging != nil:
-		return ErrDefragmenting
+		return errDefragmenting
 	}
 
 	d.checksummed = d.checksummed || f.checksummed.Load()
@@ -199,7 +199,7 @@ func (d *Defrag) Size() int64 { return d.size }
 // Step writes the changes committed since the last step to the new file, copies the next piece,
 // and syncs both. It returns how many bytes it copied, and whether there is more to copy. At most
 // 64 MiB, or less with Options.Scale, may be committed between two steps.
-// Errors: ErrReplaced, ErrOutrun, kv.ErrCorrupt. After
+// Errors: errReplaced, ErrOutrun, kv.ErrCorrupt. After
 // an error only Abort may follow.
 func (d *Defrag) Step() (copied int, more bool, err error) {
 	err = boltfile.Guard(func() error {
@@ -207,7 +207,7 @@ func (d *Defrag) Step() (copied int, more bool, err error) {
 		return err
 	})
 	if errors.Is(err, kv.ErrClosed) {
-		err = fmt.Errorf("%w: %w", ErrReplaced, err)
+		err = fmt.Errorf("%w: %w", errReplaced, err)
 	}
 	if err != nil {
 		return 0, false, fmt.Errorf("defragment %s: %w", d.f.path, d.m.noteDamage(d.f, err))
@@ -253,7 +253,7 @@ func (d *Defrag) takeChanges() ([]*changeSet, error) {
 	d.f.commitMu.Lock()
 	defer d.f.commitMu.Unlock()
 	if d.done || d.f.closed || d.m.file.Load() != d.f {
-		return nil, ErrReplaced
+		return nil, errReplaced
 	}
 	return d.drain()
 }
@@ -320,7 +320,7 @@ func (d *Defrag) complete() error {
 	case f.commitErr != nil:
 		return f.commitErr
 	case d.done, f.closed, d.m.file.Load() != f, d.m.preparing > 0, d.m.Halted() != nil:
-		return ErrReplaced
+		return errReplaced
 	case len(d.buckets) > 0:
 		return errors.New("it is not copied yet")
 	}
@@ -368,7 +368,7 @@ func (f *stateFile) checkPath() error {
 		return err
 	}
 	if !os.SameFile(info, f.fileInfo) {
-		return ErrReplaced
+		return errReplaced
 	}
 	return nil
 }

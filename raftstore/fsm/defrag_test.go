@@ -205,7 +205,7 @@ func TestDefragment_oneAtATime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := m.Defragment(); !errors.Is(err, ErrDefragmenting) {
+	if _, err := m.Defragment(); !errors.Is(err, errDefragmenting) {
 		t.Fatalf("a second one: %v", err)
 	}
 	if _, err := d.Finish(); err == nil {
@@ -217,7 +217,7 @@ func TestDefragment_oneAtATime(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, _, err := d.Step(); !errors.Is(err, ErrReplaced) {
+	if _, _, err := d.Step(); !errors.Is(err, errReplaced) {
 		t.Fatalf("a step after the end: %v", err)
 	}
 
@@ -287,7 +287,7 @@ func TestDefragment_installWins(t *testing.T) {
 				t.Fatal(err)
 			}
 			if when == "before the end" {
-				if _, err := d.Finish(); !errors.Is(err, ErrReplaced) {
+				if _, err := d.Finish(); !errors.Is(err, errReplaced) {
 					t.Fatalf("during an install: %v", err)
 				}
 			}
@@ -308,7 +308,7 @@ func TestDefragment_installWins(t *testing.T) {
 			} else {
 				_, err = d.Finish()
 			}
-			if !errors.Is(err, ErrReplaced) {
+			if !errors.Is(err, errReplaced) {
 				t.Fatalf("after an install: %v", err)
 			}
 			if err := d.Abort(); err != nil {

@@ -13,8 +13,8 @@ import (
 // reads it.
 const format = 1
 
-// ErrMalformed: a log entry does not have the form that this program writes.
-var ErrMalformed = errors.New("fsm: malformed log entry")
+// errMalformed: a log entry does not have the form that this program writes.
+var errMalformed = errors.New("fsm: malformed log entry")
 
 // Origin is the caller of a request, as in auth.Identity. User is empty if the caller did not
 // authenticate.
@@ -73,11 +73,11 @@ type request struct {
 
 func decodeEntry(data []byte) (entry, error) {
 	if len(data) == 0 || data[0] != format {
-		return entry{}, fmt.Errorf("%w: unknown format", ErrMalformed)
+		return entry{}, fmt.Errorf("%w: unknown format", errMalformed)
 	}
 	term, n := binary.Uvarint(data[1:])
 	if n <= 0 || len(data) < 1+n+8 {
-		return entry{}, fmt.Errorf("%w: truncated header", ErrMalformed)
+		return entry{}, fmt.Errorf("%w: truncated header", errMalformed)
 	}
 	data = data[1+n:]
 	return entry{term: term, batch: binary.BigEndian.Uint64(data), rest: data[8:]}, nil
@@ -103,7 +103,7 @@ func (e *entry) next() (req request, ok bool, err error) {
 func (e *entry) uvarint() (uint64, error) {
 	v, n := binary.Uvarint(e.rest)
 	if n <= 0 {
-		return 0, fmt.Errorf("%w: truncated number", ErrMalformed)
+		return 0, fmt.Errorf("%w: truncated number", errMalformed)
 	}
 	e.rest = e.rest[n:]
 	return v, nil
@@ -116,7 +116,7 @@ func (e *entry) chunk() ([]byte, error) {
 		return nil, err
 	}
 	if size > uint64(len(e.rest)) {
-		return nil, fmt.Errorf("%w: truncated request", ErrMalformed)
+		return nil, fmt.Errorf("%w: truncated request", errMalformed)
 	}
 	out := e.rest[:size:size]
 	e.rest = e.rest[size:]

@@ -130,7 +130,7 @@ func (m *Machine) applyFollow(index uint64, body []byte) Result {
 		}
 		next.Phase = conclavepb.FollowPhase_FOLLOW_PHASE_ENDED
 	default:
-		m.fatal(index, fmt.Errorf("%w: a step of following that this version does not know", ErrMalformed))
+		m.fatal(index, fmt.Errorf("%w: a step of following that this version does not know", errMalformed))
 	}
 	if err != nil {
 		return Result{Err: err}

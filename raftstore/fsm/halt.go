@@ -113,7 +113,7 @@ func (m *Machine) checkWritable() error {
 }
 
 // CheckFile verifies a state file that is about to replace a damaged one, and returns its position and
-// its cluster's incarnation ID. o.Path is the file. Errors: ErrNotReceived, ErrCorrupt, ErrNewerFormat.
+// its cluster's incarnation ID. o.Path is the file. Errors: errNotReceived, ErrCorrupt, ErrNewerFormat.
 func CheckFile(o Options) (index, term uint64, incarnation string, err error) {
 	if _, err := os.Stat(o.Path); err != nil {
 		return 0, 0, "", err

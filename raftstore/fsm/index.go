@@ -294,7 +294,7 @@ func (m *Machine) IndexDue() bool {
 
 // SaveIndex saves the index of the keys beside the state file, for the next start. name is a random
 // number. SaveIndex calls throttle periodically, and stops if that returns an error. Only one goroutine at a
-// time may call it. Errors: ErrReplaced, that of throttle.
+// time may call it. Errors: errReplaced, that of throttle.
 func (m *Machine) SaveIndex(name uint64, throttle func() error) error {
 	f := m.file.Load()
 	err := f.saveIndex(m, name, throttle)
@@ -354,7 +354,7 @@ func (f *stateFile) putIndex(m *Machine, name uint64, file *os.File, length int6
 	x := &f.index
 	switch {
 	case f.commitErr != nil || f.closed || m.file.Load() != f:
-		return errors.Join(ErrReplaced, f.commitErr)
+		return errors.Join(errReplaced, f.commitErr)
 	case !x.saving:
 		return ErrCopying
 	case int64(len(x.pendingRemovals)) > x.limit:

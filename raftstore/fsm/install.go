@@ -13,8 +13,8 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// ErrNotReceived: a file is not a state file from another member.
-var ErrNotReceived = errors.New("fsm: not the state file of a member")
+// errNotReceived: a file is not a state file from another member.
+var errNotReceived = errors.New("fsm: not the state file of a member")
 
 // Snapshot opens a copy of the state file as of the last Commit. Until the copy is closed, the file
 // grows instead of reusing space. If the file outgrows its mapping meanwhile, WriteTo returns
@@ -67,7 +67,7 @@ func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
 }
 
 // Prepare verifies and loads a state file that another member sent. It does not affect the file in
-// use. The new file may be renamed afterwards. Errors: ErrNotReceived, ErrCorrupt,
+// use. The new file may be renamed afterwards. Errors: errNotReceived, ErrCorrupt,
 // ErrNewerFormat.
 func (m *Machine) Prepare(path string) (interface {
 	Position() (index, term uint64)
@@ -80,7 +80,7 @@ func (m *Machine) Prepare(path string) (interface {
 		return nil, err
 	}
 	if info.Size() == 0 {
-		return nil, fmt.Errorf("%w: %s is empty", ErrNotReceived, path)
+		return nil, fmt.Errorf("%w: %s is empty", errNotReceived, path)
 	}
 
 	m.addPreparing(1)
@@ -93,7 +93,7 @@ func (m *Machine) Prepare(path string) (interface {
 	f, l, err := openFile(path, 0, m.quota, keys, m.maxLevel)
 	if err == nil {
 		if err = f.verifyReceived(); err == nil && l.at.index == 0 {
-			err = fmt.Errorf("%w: %s has no position in the log", ErrNotReceived, path)
+			err = fmt.Errorf("%w: %s has no position in the log", errNotReceived, path)
 		}
 		if err != nil {
 			err = errors.Join(err, f.close())

@@ -33,7 +33,7 @@ type Options struct {
 	PruneApart bool
 	// HashCompactions makes Prune wait for HashCompaction after each compaction.
 	HashCompactions bool
-	// CompressValues makes Commit and Defrag compress values, from feature level PackedLevel on.
+	// CompressValues makes Commit and Defrag compress values, from feature level packedLevel on.
 	// Without it, Defrag makes them plain again. Compressed values can always be read.
 	CompressValues bool
 	// Checksums makes a file without any entries a checksummed one. Set it only if the cluster has

@@ -32,12 +32,12 @@ type ApplyTimes struct {
 	sum     atomic.Uint64 // bits of a float64; one goroutine writes it
 }
 
-// ApplyBound returns the upper bound of a bucket in seconds. The bounds are etcd's, from 0.1 ms on.
-func ApplyBound(bucket int) float64 { return math.Ldexp(0.0001, bucket) }
+// applyBound returns the upper bound of a bucket in seconds. The bounds are etcd's, from 0.1 ms on.
+func applyBound(bucket int) float64 { return math.Ldexp(0.0001, bucket) }
 
 func (t *ApplyTimes) add(n uint32, secondsEach float64) {
 	i := 0
-	for i < applyBuckets && secondsEach > ApplyBound(i) {
+	for i < applyBuckets && secondsEach > applyBound(i) {
 		i++
 	}
 	t.buckets[i].Add(uint64(n))
@@ -50,7 +50,7 @@ func (t *ApplyTimes) Read() (count uint64, sum float64, within map[float64]uint6
 	within = make(map[float64]uint64, applyBuckets)
 	for i := range applyBuckets {
 		count += t.buckets[i].Load()
-		within[ApplyBound(i)] = count
+		within[applyBound(i)] = count
 	}
 	return count + t.buckets[applyBuckets].Load(), math.Float64frombits(t.sum.Load()), within
 }

@@ -32,7 +32,7 @@ func TestStats_apportionsTime(t *testing.T) {
 		{KindPut, false, 4, 100.003, 3}, {KindPut, true, 1, 0.001, 1}, {KindCompact, false, 1, 0.001, 1}, {KindAlarm, false, 1, 0.001, 1}, {KindTxn, false, 0, 0, 0},
 	} {
 		count, sum, within := f.Of(tt.kind, tt.refused).Read()
-		if count != tt.count || math.Abs(sum-tt.sum) > 1e-9 || within[ApplyBound(4)] != tt.fast || within[ApplyBound(2)] != 0 {
+		if count != tt.count || math.Abs(sum-tt.sum) > 1e-9 || within[applyBound(4)] != tt.fast || within[applyBound(2)] != 0 {
 			t.Errorf("kind %d, refused %v: %d in %v s, %v", tt.kind, tt.refused, count, sum, within)
 		}
 	}

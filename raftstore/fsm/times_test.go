@@ -25,7 +25,7 @@ func applyAt(t *testing.T, m *Machine, second int64, parts ...any) {
 }
 
 func toTimesLevel(id uint64) []any {
-	return []any{KindAttributes, attributes(id, TimesLevel), KindFeatureLevel, &conclavepb.FeatureLevel{Level: TimesLevel}}
+	return []any{KindAttributes, attributes(id, timesLevel), KindFeatureLevel, &conclavepb.FeatureLevel{Level: timesLevel}}
 }
 
 // wantTimes checks the seconds after baseTime of the revisions from 2 on; -1 means no time.
@@ -113,7 +113,7 @@ func TestTimes_waitForLevel(t *testing.T) {
 	defer closeMachine(t, m)
 	m.Configure(1, 1, members(1, 2))
 
-	applyAt(t, m, 1, KindAttributes, attributes(2, TimesLevel-1))
+	applyAt(t, m, 1, KindAttributes, attributes(2, timesLevel-1))
 	applyAt(t, m, 2, append(toTimesLevel(1), KindPut, put("k", "v"))...)
 	commit(t, m)
 	must(t, m.file.Load().view(func(tx *bbolt.Tx) error {

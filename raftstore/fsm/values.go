@@ -12,21 +12,21 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// PackedLevel is the lowest feature level at which a state file may have compressed values. The file is
+// packedLevel is the lowest feature level at which a state file may have compressed values. The file is
 // sent to other members, and programs that do not know the level cannot read such values.
-const PackedLevel = feature.CompressedValues
+const packedLevel = feature.CompressedValues
 
 // setImportLevel sets the feature level of a new cluster, if its file has compressed values or checksums.
 // Versions that cannot read those must refuse it from the beginning. It stays below ChecksumLevel, so
 // that the entry which raises it gives the cluster its incarnation ID. before is the level of the
-// cluster that the file came from. A cluster that began at PackedLevel would look like one whose
+// cluster that the file came from. A cluster that began at packedLevel would look like one whose
 // upgrade is not finished, and keep that level.
 func setImportLevel(tx *bbolt.Tx, packed bool, before uint32) error {
 	switch {
 	case digest.Enabled(tx), packed && before >= IncarnationLevel:
 		return writeLevel(tx, IncarnationLevel)
 	case packed:
-		return writeLevel(tx, PackedLevel)
+		return writeLevel(tx, packedLevel)
 	}
 	return nil
 }
@@ -34,7 +34,7 @@ func setImportLevel(tx *bbolt.Tx, packed bool, before uint32) error {
 // compresses reports whether new values of a file are compressed.
 func (f *stateFile) compresses(tx *bbolt.Tx) bool {
 	level := tx.Bucket(bucketConclave).Get(keyLevel)
-	return f.compress && len(level) == 4 && binary.BigEndian.Uint32(level) >= PackedLevel
+	return f.compress && len(level) == 4 && binary.BigEndian.Uint32(level) >= packedLevel
 }
 
 // compressor returns the Compressor for a commit, or nil. The caller holds commitMu.

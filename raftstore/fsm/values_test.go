@@ -98,15 +98,15 @@ func assertSameHashes(t *testing.T, when string, a, b *Machine) {
 func TestCompressValues_amongMembers(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	belowLevel := openWithCompression(t, filepath.Join(dir, "early"), true, PackedLevel-1)
+	belowLevel := openWithCompression(t, filepath.Join(dir, "early"), true, packedLevel-1)
 	putObjects(t, belowLevel, 1, 50)
 	if packed, _, dictionaries := countCompressed(t, belowLevel); packed+dictionaries != 0 {
 		t.Errorf("below the level, %d records are compressed", packed)
 	}
 	closeMachine(t, belowLevel)
 
-	plain := openWithCompression(t, filepath.Join(dir, "a"), false, PackedLevel)
-	compressing := openWithCompression(t, filepath.Join(dir, "b"), true, PackedLevel)
+	plain := openWithCompression(t, filepath.Join(dir, "a"), false, packedLevel)
+	compressing := openWithCompression(t, filepath.Join(dir, "b"), true, packedLevel)
 	for _, m := range []*Machine{plain, compressing} {
 		putObjects(t, m, 1, 900)
 	}
@@ -156,14 +156,14 @@ func TestCompressValues_defragment(t *testing.T) {
 
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
-	reference := openWithCompression(t, filepath.Join(dir, "twin"), false, PackedLevel)
+	reference := openWithCompression(t, filepath.Join(dir, "twin"), false, packedLevel)
 	putObjects(t, reference, 1, 1000)
-	m := openWithCompression(t, path, false, PackedLevel)
+	m := openWithCompression(t, path, false, packedLevel)
 	putObjects(t, m, 1, 1000)
 
 	for _, compress := range []bool{true, true, false} {
 		closeMachine(t, m)
-		m = openWithCompression(t, path, compress, PackedLevel)
+		m = openWithCompression(t, path, compress, packedLevel)
 		m.defrag.records = 300
 		before := m.View()
 
@@ -203,7 +203,7 @@ func TestCompressValues_defragment(t *testing.T) {
 // that cannot read them can join.
 func TestImport_compressedValues(t *testing.T) {
 	dir := t.TempDir()
-	m := openWithCompression(t, filepath.Join(dir, "db"), true, PackedLevel)
+	m := openWithCompression(t, filepath.Join(dir, "db"), true, packedLevel)
 	putObjects(t, m, 1, 900)
 	path := filepath.Join(dir, "snapshot")
 	writeSnapshot(t, m, path)
@@ -225,13 +225,13 @@ func TestImport_compressedValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	restoredMachine := openMachine(t, path)
-	if got, err := restoredMachine.HashKV(0); err != nil || got != hash || restoredMachine.View().Level != PackedLevel {
+	if got, err := restoredMachine.HashKV(0); err != nil || got != hash || restoredMachine.View().Level != packedLevel {
 		t.Errorf("restored at level %d with the hash %+v, %v", restoredMachine.View().Level, got, err)
 	}
 	closeMachine(t, restoredMachine)
 	closeMachine(t, m)
 
-	if _, err := Open(Options{Path: path, Level: PackedLevel - 1, Log: zerolog.Nop()}); !errors.Is(err, ErrNewerFormat) {
+	if _, err := Open(Options{Path: path, Level: packedLevel - 1, Log: zerolog.Nop()}); !errors.Is(err, ErrNewerFormat) {
 		t.Errorf("opening with a version that does not support the level: %v", err)
 	}
 }

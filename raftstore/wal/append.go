@@ -92,7 +92,7 @@ func (s *Log) enqueue(logs []*raft.Log) (wait bool, err error) {
 // checkUsable returns nil while the log can be changed. s.mu is held.
 func (s *Log) checkUsable() error {
 	if s.failed == nil && s.closed {
-		return ErrClosed
+		return errClosed
 	}
 	return s.failed
 }
@@ -305,7 +305,7 @@ func (s *Log) notifyWaiters() {
 		case s.failed != nil:
 			w.result <- s.failed
 		case s.closed && s.drained():
-			w.result <- ErrClosed
+			w.result <- errClosed
 		default:
 			kept = append(kept, w)
 		}

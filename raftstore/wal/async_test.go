@@ -184,14 +184,14 @@ func TestLog_closeWrites(t *testing.T) {
 		late := make(chan error, 1)
 		go func() { late <- s.AwaitDurable(6, nil) }()
 		must(t, s.Close())
-		if err := <-late; !errors.Is(err, ErrClosed) {
+		if err := <-late; !errors.Is(err, errClosed) {
 			t.Errorf("waiting for what nobody stored: %v", err)
 		}
 
 		if last, _ := b.crash(false).LastIndex(); last != 5 {
 			t.Errorf("closed, and the log ends at %d", last)
 		}
-		if err := s.StoreLogs(entries(6, 6, 1)); !errors.Is(err, ErrClosed) {
+		if err := s.StoreLogs(entries(6, 6, 1)); !errors.Is(err, errClosed) {
 			t.Errorf("stored after Close: %v", err)
 		}
 	})

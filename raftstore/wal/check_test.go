@@ -174,7 +174,7 @@ func TestCheck_oldForm(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte("something"), 0o600))
 	}
 	_, err := Open(dir, Options{})
-	if !errors.Is(err, ErrOldFormat) || !strings.Contains(err.Error(), oldListName) {
+	if !errors.Is(err, errOldFormat) || !strings.Contains(err.Error(), oldListName) {
 		t.Errorf("got %v", err)
 	}
 	names, _ := os.ReadDir(dir)

@@ -27,8 +27,8 @@ const (
 	listHeader = "conclave log 1, crc32c %08x\n"
 )
 
-// ErrOldFormat: a build before the first release wrote the log, in a form that is not supported.
-var ErrOldFormat = errors.New("raftstore: the log format is no longer supported")
+// errOldFormat: a build before the first release wrote the log, in a form that is not supported.
+var errOldFormat = errors.New("raftstore: the log format is no longer supported")
 
 // segmentList is the list of segments with raft's settings. It is one small file that is always
 // replaced as a whole. It has a checksum, because a damaged vote could elect two leaders.
@@ -137,7 +137,7 @@ func Files(dir string) (paths []string, err error) {
 // written before the first segment.
 func (m *segmentList) checkNoSegments(dir string) error {
 	if _, err := os.Stat(filepath.Join(dir, oldListName)); err == nil {
-		cause := fmt.Errorf("%w: %s", ErrOldFormat, filepath.Join(dir, oldListName))
+		cause := fmt.Errorf("%w: %s", errOldFormat, filepath.Join(dir, oldListName))
 		return problem.WithRemedies(problem.UnusableLog, cause, problem.Do(WayBack))
 	}
 	segments, err := filepath.Glob(filepath.Join(dir, "*.wal"))

@@ -16,9 +16,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/override"
 )
 
-// ErrClosed: the log was closed before an awaited entry was durable, or before a call that
+// errClosed: the log was closed before an awaited entry was durable, or before a call that
 // changes the log.
-var ErrClosed = errors.New("raftstore: the log is closed")
+var errClosed = errors.New("raftstore: the log is closed")
 
 var (
 	errQuit   = errors.New("raftstore: raft is being stopped")

@@ -205,7 +205,7 @@ func (s *Log) SetAll(settings ...Setting) error {
 	closed := s.closed
 	s.mu.RUnlock()
 	if closed {
-		return ErrClosed
+		return errClosed
 	}
 
 	s.watch.begin(watchStable)

@@ -32,18 +32,18 @@ func NewApp(std Streams, commands []*cli.Command) *cli.App {
 		OnUsageError:    usageError,
 		ExitErrHandler:  func(*cli.Context, error) {},
 	}
-	Tame(app.Commands)
+	tame(app.Commands)
 	return app
 }
 
-// Tame applies NewApp's settings to every command below. Otherwise urfave/cli would treat the
+// tame applies NewApp's settings to every command below. Otherwise urfave/cli would treat the
 // key "help" in `get help` as a command.
-func Tame(cmds []*cli.Command) {
+func tame(cmds []*cli.Command) {
 	for _, c := range cmds {
 		c.HideHelp = true
 		c.HideHelpCommand = true
 		c.OnUsageError = usageError
-		Tame(c.Subcommands)
+		tame(c.Subcommands)
 	}
 }
 

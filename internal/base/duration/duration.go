@@ -13,7 +13,7 @@ import (
 // The units that package time lacks. They have fixed lengths, regardless of the calendar.
 const (
 	Day  = 24 * time.Hour
-	Week = 7 * Day
+	week = 7 * Day
 	Year = 365 * Day
 )
 
@@ -24,7 +24,7 @@ var (
 	partPattern     = lazy.Regexp(`(\d+\.?\d*|\.\d+)(ns|us|µs|μs|ms|s|m|h|d|w|y)`)
 	durationPattern = lazy.Regexp(`^[-+]?(` + partPattern().String() + `)+$`)
 	numberPattern   = lazy.Regexp(`^\d+(\.\d+)?$`)
-	longUnits       = map[string]time.Duration{"d": Day, "w": Week, "y": Year}
+	longUnits       = map[string]time.Duration{"d": Day, "w": week, "y": Year}
 )
 
 // Parse parses a duration such as 500ms, 5m, 30d or 1d12h. Its errors say what is expected, and do

@@ -3,7 +3,7 @@
 //
 // It must not know flags or clusters.
 //
-// Goroutines: ReadSecret and OnSignal own one that waits for signals, Elapsed one that redraws,
+// Goroutines: ReadSecret and onSignal own one that waits for signals, Elapsed one that redraws,
 // and Command.Run one that waits for the child. Each ends with the call, or with the function
 // that the call returns.
 package term

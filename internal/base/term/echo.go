@@ -21,7 +21,7 @@ func disableEcho(f *os.File) (restore func(), err error) {
 	silent.Lflag |= unix.ICANON | unix.ISIG
 
 	show := func() { _ = unix.IoctlSetTermios(fd, setTermios, before) }
-	release := OnSignal(show)
+	release := onSignal(show)
 	if err := unix.IoctlSetTermios(fd, setTermios, &silent); err != nil {
 		release()
 		return nil, err
@@ -33,8 +33,8 @@ func disableEcho(f *os.File) (restore func(), err error) {
 	}, nil
 }
 
-// OnSignal calls do before a signal terminates the process, until release is called.
-func OnSignal(do func()) (release func()) {
+// onSignal calls do before a signal terminates the process, until release is called.
+func onSignal(do func()) (release func()) {
 	signals := make(chan os.Signal, 1)
 	for _, s := range []os.Signal{unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT} {
 		if !signal.Ignored(s) { // as SIGHUP is under nohup

@@ -39,7 +39,7 @@ func UntilQuit(ctx context.Context, in io.Reader) (_ context.Context, restore fu
 		}
 	}
 
-	release := OnSignal(func() { setMode(original) })
+	release := onSignal(func() { setMode(original) })
 	resumed := make(chan os.Signal, 1)
 	signal.Notify(resumed, unix.SIGCONT)
 	setMode(&keyMode)

@@ -52,7 +52,7 @@ func TestProtect_onlyTerminals(t *testing.T) {
 }
 
 func TestWrap_keepsQuotedCommands(t *testing.T) {
-	got := strings.Join(Wrap(`first run "conclave member list" and a 5" disk`, 12), "|")
+	got := strings.Join(wrap(`first run "conclave member list" and a 5" disk`, 12), "|")
 	if want := `first run|"conclave member list"|and a 5"|disk`; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}

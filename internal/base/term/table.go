@@ -102,7 +102,7 @@ func (t *Table) fit(shown []int, limit int) (widths []int, ok bool) {
 		minWidths[n] = widths[n]
 		for _, row := range t.rows {
 			widths[n] = max(widths[n], textWidth(row[i].Value))
-			for _, line := range Wrap(row[i].Value, minWrapWidth) {
+			for _, line := range wrap(row[i].Value, minWrapWidth) {
 				minWidths[n] = max(minWidths[n], textWidth(line))
 			}
 		}
@@ -139,7 +139,7 @@ func (t *Table) printRows(w io.Writer, shown, widths []int) error {
 		cells := make([][]string, len(shown))
 		height := 1
 		for n, i := range shown {
-			cells[n] = Wrap(row[i].Value, widths[n])
+			cells[n] = wrap(row[i].Value, widths[n])
 			height = max(height, len(cells[n]))
 		}
 

@@ -13,7 +13,7 @@ func TempDir() (dir string, remove func(), err error) {
 		return "", nil, err
 	}
 	removeAll := func() { _ = os.RemoveAll(dir) } // a failure must not replace the command's result
-	release := OnSignal(removeAll)
+	release := onSignal(removeAll)
 	closedPipe := make(chan os.Signal, 1)
 	signal.Notify(closedPipe, syscall.SIGPIPE)
 	return dir, func() {

@@ -35,10 +35,10 @@ func textWidth(s string) (n int) {
 	return n
 }
 
-// Wrap breaks text into lines of at most width columns, at spaces and newlines. It never splits a
+// wrap breaks text into lines of at most width columns, at spaces and newlines. It never splits a
 // word or a text in double quotes, so that URLs, IDs and commands can be copied. With a width of 0
 // or less, only newlines break.
-func Wrap(text string, width int) (lines []string) {
+func wrap(text string, width int) (lines []string) {
 	for paragraph := range strings.SplitSeq(text, "\n") {
 		line := ""
 		for i, word := range words(paragraph) {
@@ -80,7 +80,7 @@ func Paragraph(w io.Writer, label, text Text) error {
 		text.Value = escape(text.Value, "\n")
 	}
 	var operands []any
-	for _, line := range Wrap(text.Value, Columns(w)-indent) {
+	for _, line := range wrap(text.Value, Columns(w)-indent) {
 		operands = append(operands, label, text.Color.Text(line), "\n")
 		label = Plain.Text(strings.Repeat(" ", indent))
 	}
@@ -110,10 +110,10 @@ func Fit(text string, width, hang int) string {
 		}
 
 		indent := cmp.Or(textWidth(head), hang)
-		first := Wrap(body, width-textWidth(head))[0]
+		first := wrap(body, width-textWidth(head))[0]
 		out = append(out, head+first)
 		if body = strings.TrimLeft(body[len(first):], " "); body != "" {
-			for _, next := range Wrap(body, width-indent) {
+			for _, next := range wrap(body, width-indent) {
 				out = append(out, strings.Repeat(" ", indent)+next)
 			}
 		}

@@ -126,9 +126,9 @@ func Buckets(tx *bbolt.Tx, fn func(bucket []byte, sum Sum) error) error {
 	return RowsFrom(tx, prefix, prefix, func(name []byte, sum Sum) error { return fn(name[len(prefix):], sum) })
 }
 
-// Compute reads a bucket and returns the digest of its content. It also works in a file without
+// compute reads a bucket and returns the digest of its content. It also works in a file without
 // digests. A missing bucket has the zero Sum.
-func Compute(tx *bbolt.Tx, bucket []byte) (Sum, error) {
+func compute(tx *bbolt.Tx, bucket []byte) (Sum, error) {
 	b := tx.Bucket(bucket)
 	if b == nil {
 		return Sum{}, nil
@@ -163,7 +163,7 @@ func VerifyBucket(tx *bbolt.Tx, bucket []byte) error {
 		return err
 	}
 
-	got, err := Compute(tx, bucket)
+	got, err := compute(tx, bucket)
 	problem := "its records do not match their digest"
 	switch {
 	case err != nil || got == want:
@@ -208,7 +208,7 @@ func Verify(tx *bbolt.Tx) error {
 
 // TotalWithout returns the total of a checksummed file as if a bucket did not exist.
 func TotalWithout(tx *bbolt.Tx, bucket []byte) (Sum, error) {
-	total, err := Total(tx)
+	total, err := total(tx)
 	if err != nil {
 		return Sum{}, err
 	}

@@ -67,7 +67,7 @@ func TestVerify_afterRandomWrites(t *testing.T) {
 		}
 
 		testkit.Must(t, errors.Join(Drop(tx, bucketA), Drop(tx, bucketB)))
-		if total, err := Total(tx); err != nil || total != (Sum{}) {
+		if total, err := total(tx); err != nil || total != (Sum{}) {
 			t.Errorf("the total of an empty file is %v, %v", total, err)
 		}
 	})

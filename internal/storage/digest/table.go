@@ -82,8 +82,8 @@ func rowsOf(tx *bbolt.Tx) (*bbolt.Bucket, error) {
 	return nil, &Error{Detail: "it is missing"}
 }
 
-// Total returns the stored digest of all rows of a checksummed file.
-func Total(tx *bbolt.Tx) (Sum, error) {
+// total returns the stored digest of all rows of a checksummed file.
+func total(tx *bbolt.Tx) (Sum, error) {
 	if b := tx.Bucket(bucketTotal); b != nil {
 		if sum, ok := Decode(b.Get(keyTotal)); ok {
 			return sum, nil
@@ -153,7 +153,7 @@ func Adjust(tx *bbolt.Tx, name []byte, delta Sum) error {
 	if err != nil {
 		return err
 	}
-	total, err := Total(tx)
+	total, err := total(tx)
 	if err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func Adjust(tx *bbolt.Tx, name []byte, delta Sum) error {
 
 // VerifyRows checks the rows of a checksummed file against their total.
 func VerifyRows(tx *bbolt.Tx) error {
-	want, err := Total(tx)
+	want, err := total(tx)
 	if err != nil {
 		return err
 	}

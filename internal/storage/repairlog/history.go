@@ -26,10 +26,10 @@ const (
 )
 
 const (
-	// Limit is how many incidents within Window stop the repairs.
-	Limit = 10
-	// Window is the period in which incidents are counted.
-	Window = 24 * time.Hour
+	// limit is how many incidents within window stop the repairs.
+	limit = 10
+	// window is the period in which incidents are counted.
+	window = 24 * time.Hour
 	// incidentWindow is how long after an incident began further repaired values belong to it.
 	incidentWindow = time.Minute
 	// maxUnaudited bounds the repairs that wait for the audit log.
@@ -39,7 +39,7 @@ const (
 // The reasons why Allow refuses a repair.
 var (
 	ErrDisabled    = errors.New("automatic repair is disabled by --auto-repair=false")
-	ErrDiskFailing = errors.New("the disk is failing")
+	errDiskFailing = errors.New("the disk is failing")
 )
 
 // Repair is one completed repair. Its texts must contain no keys or values.
@@ -98,14 +98,14 @@ func (h *History) contents() contents {
 	return c
 }
 
-// Allow returns nil if a repair may start. Errors: ErrDisabled, ErrDiskFailing.
+// Allow returns nil if a repair may start. Errors: ErrDisabled, errDiskFailing.
 func (h *History) Allow() error {
 	if h.o.Disabled {
 		return ErrDisabled
 	}
 	if s := h.Summary(); s.DiskFailing {
 		return fmt.Errorf("%w: data was repaired %d times in 24 hours, so automatic repair has stopped; replace the disk, or delete %s and restart the member to allow more repairs",
-			ErrDiskFailing, s.Recent, h.o.Path)
+			errDiskFailing, s.Recent, h.o.Path)
 	}
 	return nil
 }
@@ -140,8 +140,8 @@ func (h *History) add(r Repair) {
 	continuesLast := r.Kind == d.Last.Kind && (r.Kind == Values || r.Kind == Lost)
 	if n := len(d.Incidents); n == 0 || !continuesLast || r.Time.Sub(d.Incidents[n-1]) > incidentWindow {
 		d.Incidents = append(d.Incidents, r.Time)
-		if len(d.Incidents) == Limit {
-			h.o.Log.Error().Int("repairs", Limit).Msg("the disk is failing: too many repairs in 24 hours, so automatic repair has stopped; replace the disk")
+		if len(d.Incidents) == limit {
+			h.o.Log.Error().Int("repairs", limit).Msg("the disk is failing: too many repairs in 24 hours, so automatic repair has stopped; replace the disk")
 		}
 	}
 
@@ -183,7 +183,7 @@ func (h *History) Scrubbed() {
 type Summary struct {
 	Scrubbed    time.Time // when the last scrub completed; zero: never
 	Last        Repair    // zero: none
-	Recent      int       // incidents within Window
+	Recent      int       // incidents within window
 	DiskFailing bool
 }
 
@@ -192,12 +192,12 @@ func (h *History) Summary() Summary {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	n := len(h.recent())
-	return Summary{Scrubbed: h.data.Scrubbed, Last: h.data.Last, Recent: n, DiskFailing: n >= Limit}
+	return Summary{Scrubbed: h.data.Scrubbed, Last: h.data.Last, Recent: n, DiskFailing: n >= limit}
 }
 
-// recent returns the incidents within Window, on either side of now: the clock may have been wrong.
+// recent returns the incidents within window, on either side of now: the clock may have been wrong.
 func (h *History) recent() []time.Time {
-	return slices.DeleteFunc(slices.Clone(h.data.Incidents), func(t time.Time) bool { return time.Since(t).Abs() >= Window })
+	return slices.DeleteFunc(slices.Clone(h.data.Incidents), func(t time.Time) bool { return time.Since(t).Abs() >= window })
 }
 
 // save writes the file. A failure must not undo a repair, so it is only logged.

@@ -13,7 +13,7 @@ func TestHistory_limit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{Path: filepath.Join(t.TempDir(), "repairs.json")}
 		h := Open(o)
-		for i := range Limit {
+		for i := range limit {
 			if err := h.Allow(); err != nil {
 				t.Fatalf("after %d incidents: %v", i, err)
 			}
@@ -22,11 +22,11 @@ func TestHistory_limit(t *testing.T) {
 			time.Sleep(time.Hour)
 		}
 
-		if err := Open(o).Allow(); !errors.Is(err, ErrDiskFailing) {
+		if err := Open(o).Allow(); !errors.Is(err, errDiskFailing) {
 			t.Errorf("after a restart: %v", err)
 		}
 
-		time.Sleep(Window - Limit*time.Hour)
+		time.Sleep(window - limit*time.Hour)
 		if err := h.Allow(); err != nil {
 			t.Errorf("a day after the first incident: %v", err)
 		}
@@ -35,11 +35,11 @@ func TestHistory_limit(t *testing.T) {
 
 func TestHistory_limitWithoutAFile(t *testing.T) {
 	var h *History
-	for range Limit {
+	for range limit {
 		h = Open(Options{Path: filepath.Join(t.TempDir(), "missing", "repairs.json"), Previous: h})
 		h.Record(Repair{Kind: State})
 	}
-	if err := h.Allow(); !errors.Is(err, ErrDiskFailing) {
+	if err := h.Allow(); !errors.Is(err, errDiskFailing) {
 		t.Errorf("got %v", err)
 	}
 }

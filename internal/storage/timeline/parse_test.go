@@ -146,8 +146,8 @@ func TestRevision_outcomes(t *testing.T) {
 	for outcome, want := range map[conclavepb.LookupOutcome]error{
 		conclavepb.LookupOutcome_LOOKUP_OUTCOME_FOUND:        nil,
 		conclavepb.LookupOutcome_LOOKUP_OUTCOME_TOO_EARLY:    ErrTooEarly,
-		conclavepb.LookupOutcome_LOOKUP_OUTCOME_UNCERTAIN:    ErrUncertain,
-		conclavepb.LookupOutcome_LOOKUP_OUTCOME_NOT_RECORDED: ErrNotRecorded,
+		conclavepb.LookupOutcome_LOOKUP_OUTCOME_UNCERTAIN:    errUncertain,
+		conclavepb.LookupOutcome_LOOKUP_OUTCOME_NOT_RECORDED: errNotRecorded,
 	} {
 		rev, err := Revision(at, &conclavepb.LookupResponse{Outcome: outcome, Revision: 7, EarliestTime: at.Unix() + 1})
 		if !errors.Is(err, want) || (rev == 7) != (want == nil) {

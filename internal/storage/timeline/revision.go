@@ -12,14 +12,14 @@ import (
 var (
 	// ErrTooEarly means that the revision is compacted, or older than the recorded times.
 	ErrTooEarly = errors.New("the history does not reach back that far")
-	// ErrUncertain means that the revisions around the time have no time.
-	ErrUncertain = errors.New("revisions around that time have no reliable time")
-	// ErrNotRecorded means that there are no times at all.
-	ErrNotRecorded = errors.New("the times of revisions are not recorded")
+	// errUncertain means that the revisions around the time have no time.
+	errUncertain = errors.New("revisions around that time have no reliable time")
+	// errNotRecorded means that there are no times at all.
+	errNotRecorded = errors.New("the times of revisions are not recorded")
 )
 
 // Revision returns the revision from the response to a lookup of at, or says why there is none. Errors:
-// ErrTooEarly, ErrUncertain, ErrNotRecorded.
+// ErrTooEarly, errUncertain, errNotRecorded.
 func Revision(at time.Time, r *conclavepb.LookupResponse) (int64, error) {
 	var err error
 	switch r.GetOutcome() {
@@ -32,9 +32,9 @@ func Revision(at time.Time, r *conclavepb.LookupResponse) (int64, error) {
 		}
 	case conclavepb.LookupOutcome_LOOKUP_OUTCOME_UNCERTAIN:
 		err = fmt.Errorf("%w (%d to %d): a member's clock was wrong, or they were restored or copied from another cluster; specify a revision instead",
-			ErrUncertain, r.GetFirstUntimed(), r.GetLastUntimed())
+			errUncertain, r.GetFirstUntimed(), r.GetLastUntimed())
 	default:
-		err = fmt.Errorf("%w: that requires conclave at feature level 6 (see conclave upgrade status); specify a revision instead", ErrNotRecorded)
+		err = fmt.Errorf("%w: that requires conclave at feature level 6 (see conclave upgrade status); specify a revision instead", errNotRecorded)
 	}
 	return 0, fmt.Errorf("no revision for %s: %w", Format(at), err)
 }

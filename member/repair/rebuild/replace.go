@@ -13,9 +13,9 @@ import (
 // mergedSuffix ends the name of the file that a merge writes.
 const mergedSuffix = ".salvaged"
 
-// Pull replaces the state file with a verified copy of a peer's, at index atLeast or beyond. It returns
+// pull replaces the state file with a verified copy of a peer's, at index atLeast or beyond. It returns
 // where the previous file is kept. The log must be closed and readable; see raftstore.Adopt.
-func (s *Stage) Pull(ctx context.Context, peer, atLeast uint64) (aside string, err error) {
+func (s *Stage) pull(ctx context.Context, peer, atLeast uint64) (aside string, err error) {
 	r, err := raftstore.Fetch(ctx, s.Mesh, peer, atLeast, s.State)
 	if err != nil {
 		return "", err

@@ -259,7 +259,7 @@ func (s *Stage) execute(ctx context.Context, a action) (result repairlog.Repair,
 	case pull:
 		s.setProgress("copying the database from member " + hex(a.peer))
 		result.Source = "member " + hex(a.peer)
-		if result.Aside, err = s.Pull(ctx, a.peer, a.minIndex); err != nil {
+		if result.Aside, err = s.pull(ctx, a.peer, a.minIndex); err != nil {
 			s.failures[a.peer]++
 			err = attemptError{fmt.Errorf("copy the database of member %s: %w", hex(a.peer), err)}
 		}

@@ -44,7 +44,7 @@ func (s *Session) UseLocalMember() error {
 		return err
 	}
 	if err != nil {
-		return fmt.Errorf("cannot authenticate to the member in %s: %w; %s, or use a context", cfg.DataDir, err, UseSudo)
+		return fmt.Errorf("cannot authenticate to the member in %s: %w; %s, or use a context", cfg.DataDir, err, useSudo)
 	}
 
 	s.actAsRoot(urls, secure)

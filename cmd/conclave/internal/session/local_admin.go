@@ -103,7 +103,7 @@ func (s *Session) openLocalAdmin(address string) (*host.Admin, error) {
 	case emptyVariable() != "":
 		return nil, fmt.Errorf("%s is set but empty; give it a value, or unset it", emptyVariable())
 	case err != nil:
-		return nil, fmt.Errorf("%w; %s, or use a context", err, UseSudo)
+		return nil, fmt.Errorf("%w; %s, or use a context", err, useSudo)
 	case !pki.MemberRuns(cfg.DataDir):
 		return nil, fmt.Errorf("no member with the built-in CA is serving from %s; see conclave status. "+
 			"While it is stopped, cert issue works with --data-dir and --cluster-secret-file", cfg.DataDir)

@@ -22,8 +22,8 @@ import (
 // portProbeTimeout bounds each request with which RequiresTLS examines a port.
 const portProbeTimeout = time.Second
 
-// UseSudo is the remedy for a file of the member that the caller may not read.
-const UseSudo = "use sudo, or run the command as the member's user"
+// useSudo is the remedy for a file of the member that the caller may not read.
+const useSudo = "use sudo, or run the command as the member's user"
 
 // Unreadable returns a problem for the first of these files that the caller may not read, or nil. Root gets none,
 // because sudo would not help.
@@ -35,7 +35,7 @@ func Unreadable(paths ...string) *problem.Problem {
 	for _, path := range paths {
 		if access.ReadDenied(path) {
 			p := problem.New("needs-sudo", "user %s cannot read %s: permission denied", currentUser(), path)
-			return new(p.With(problem.Do(UseSudo)).Wrap(fs.ErrPermission))
+			return new(p.With(problem.Do(useSudo)).Wrap(fs.ErrPermission))
 		}
 	}
 	return nil
