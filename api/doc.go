@@ -10,6 +10,12 @@
 // A caller uses it in three steps, so that a port in use is noticed before anything is
 // written: Listen binds the ports, New assembles a Server, and Serve runs until Close.
 //
+// # Subpackages
+//
+// The port is built from sockets (listener), wire protocols (grpcserver, jsongateway), memory for HTTP and
+// grpc-go (admission), and services on top of the member (locks, relay, auditsearch, loadhistory, trouble,
+// profiling). Package methods describes each RPC method.
+//
 // # Files
 //
 // A connection comes from api/listener to a gRPC server (grpc.go) or an HTTP server

@@ -12,6 +12,10 @@
 // A store may hold the backups of several clusters with the same cluster ID. Histories separates
 // them. Retention stays within one history, and nothing may choose among histories for the user.
 //
+// The subpackages add continuous backup and restore: the format of the stored log (segment), writing it
+// (shipper), the tree of histories in a store (branch), replaying it (restore), and what a restore would yield
+// now (restorable). Package service runs all of that for one member.
+//
 // The package must not know what a snapshot contains, nor how to reach a member. Run
 // works in its caller's goroutine, and returns when its context is canceled. Only calls that hang on a
 // mount outlive it, and internal/base/outage bounds their number.

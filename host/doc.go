@@ -4,10 +4,10 @@
 //
 // A start, a recovery and the doctor share this description, so the doctor checks what a start does.
 //
-// Its subpackages hold everything else that happens before a member runs: the settings (config), the
-// data directory (datadir), the choice of a cluster (start), waiting to form or join one (join), recovery
-// after quorum loss (recovery), setting data aside (reset), the decision to convert etcd's data (takeover),
-// the dates of the CAs (validity), and the doctor's view of a host (probe) and of its file permissions (access).
+// Its subpackages hold everything else that happens on a host outside a running member: the settings (config), the
+// data directory (datadir), waiting to form or join a cluster (join), recovery after quorum loss (recovery),
+// setting data aside (reset), the decision to convert etcd's data (takeover), and the doctor's view of a host
+// (probe) and of its file permissions (access).
 //
 // The package must not know the running member. Survey and TakeOver wait for their goroutines, and the caller of
 // ServePeers stops the server.

@@ -11,10 +11,10 @@
 //
 //   - cmdline parses the arguments, and settings turns them into a daemon.Config;
 //   - commands lists the commands, most of which are grouped by noun under internal;
-//   - printing has one file for each output format;
-//   - dev runs the processes of a local cluster;
+//   - internal/printing has one file for each output format;
+//   - internal/dev runs the processes of a local cluster;
 //   - internal/lategc saves short commands a garbage collection;
-//   - exit, typed and globals are shared by all of them.
+//   - internal/exit, internal/typed and internal/globals are shared by all of them.
 //
 // The package must not know about consensus, certificates or storage. The server's goroutines wait for
 // signals, pace the garbage collector, notify systemd's watchdog and print the final error (serve.go).
