@@ -17,6 +17,9 @@
 // keys of earlier generations count as compromised. A certificate of those stays valid only if its SHA-256 is
 // in the ledger.
 //
+// Beside the CA, the subpackages have its adoption by a running cluster (adoption, oldclients), the dates of the
+// CAs (calendar, validity), and which client certificates are in use (certuse).
+//
 // The package must not know raft, the state file, gRPC or the command line. It reaches the cluster through
 // the Cluster interface, and reads the replicated state as a ledger.View. Package certificate implements a
 // single CA and its certificates.
