@@ -166,7 +166,7 @@ func TestCompare_agreesWithAuthorize(t *testing.T) {
 
 		applied++
 		m.Effect = compare(state, after, asRoot)
-		m.findings = m.findings()
+		m.findings = m.Effect.findings()
 		for _, user := range append(state.Auth.Users(), after.Auth.Users()...) {
 			m.checkUser(user)
 		}

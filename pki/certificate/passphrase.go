@@ -55,8 +55,8 @@ func (p Passphrases) decrypt(text []byte) ([]byte, error) {
 	return nil, fmt.Errorf("no passphrase in --key-passphrase-file %s decrypts the key (%w)", p, cmp.Or(textfile.Check(content), err))
 }
 
-// read returns the passphrases to try, at least one, and the file's content. The unmodified lines come first,
-// because EncodeKey encrypts with the first candidate.
+// read returns the passphrases to try, at least one, and the file's content.
+// EncodeKey encrypts with the first one.
 func (p Passphrases) read() (phrases []string, content []byte, err error) {
 	if p == "" {
 		return nil, nil, ErrKeyLocked

@@ -15,7 +15,8 @@ func Secrets(data []byte) []string {
 }
 
 // SecretLines is Secrets for a file with one secret on each line. The exact lines come first, with
-// those that only look empty last among them. count is the number of secrets, 0 for an empty file.
+// those that only look empty last among them. A byte-order mark declares the file to be text, so then its
+// decoded lines precede them. count is the number of secrets, 0 for an empty file.
 func SecretLines(data []byte) (values []string, count int) {
 	var blank []string
 	for line := range bytes.Lines(data) {
@@ -30,11 +31,21 @@ func SecretLines(data []byte) (values []string, count int) {
 	}
 
 	count = max(len(values), min(len(blank), 1))
-	values = append(values, blank...)
+	values = slices.Concat(markedLines(data), values, blank)
 	for line := range strings.SplitSeq(Unchecked(data), "\n") {
 		values = append(values, variants(line)...)
 	}
 	return distinct(values), count
+}
+
+// markedLines returns the lines that do not look empty, if the file is valid text with a byte-order mark.
+func markedLines(data []byte) []string {
+	hasMark := utf16Of(data) != nil || bytes.HasPrefix(data, []byte(byteOrderMark))
+	text, err := Text(data)
+	if !hasMark || err != nil {
+		return nil
+	}
+	return slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return strings.TrimFunc(line, isBlank) == "" })
 }
 
 // withoutUTF16 removes what UTF-16 adds to an empty line.
