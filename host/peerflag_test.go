@@ -20,9 +20,9 @@ func publishedHost(t *testing.T, flag string) (*Host, *dnssrv.Server) {
 	server, err := dnssrv.NewServer("example.com", []dnssrv.Record{
 		{Host: "m1.example.com", Addr: own, Service: "_etcd-server._tcp", Port: 2380},
 		{Host: "alias.example.com", Addr: own, Service: "_etcd-client._tcp", Port: 2379},
-		{Host: "standby.example.com", Addr: own.Next(), Service: "_etcd-server._tcp", Port: 2380},
+		{Host: "standby.example.com", Addr: netip.MustParseAddr("203.0.113.22"), Service: "_etcd-server._tcp", Port: 2380},
 		{Host: "standby.example.com", Service: "_etcd-client._tcp", Port: 2379},
-		{Host: "stray.example.com", Addr: own.Next().Next(), Service: "_etcd-client._tcp", Port: 2379},
+		{Host: "stray.example.com", Addr: netip.MustParseAddr("203.0.113.33"), Service: "_etcd-client._tcp", Port: 2379},
 	}, zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)

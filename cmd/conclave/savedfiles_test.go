@@ -99,8 +99,7 @@ func TestSavedFiles(t *testing.T) {
 	}
 }
 
-// Version 0.2.0 took every byte of a line for the passphrase. Its keys still open, and it can
-// open the keys that are locked now.
+// Version 0.2.0 took every byte of a line for the passphrase. Its keys still open.
 func TestSavedFiles_exactPassphrase(t *testing.T) {
 	key := must(certificate.NewKey())(t)
 	for _, phrase := range []string{"blank ", " \tindented", "\ufeffmarked", "“pässword”\u00a0", "\xef\xe0\xf0", "a\rb", " ", "\xff\xfea\x00b\x00", "a\x00b\x00"} {
@@ -108,9 +107,22 @@ func TestSavedFiles_exactPassphrase(t *testing.T) {
 		if _, err := file.ParseKey(encryptKey(t, key, phrase)); err != nil {
 			t.Errorf("%q: %v", phrase, err)
 		}
+	}
+}
+
+// A new key is locked with every byte of the line, unless a byte-order mark declares the file to be text.
+func TestSavedFiles_passphraseOfNewKey(t *testing.T) {
+	key := must(certificate.NewKey())(t)
+	phrases := map[string]string{"\ufeffmarked \r\n": "marked ", "\xff\xfea\x00b\x00\r\x00\n\x00": "ab"}
+	for _, phrase := range []string{"blank ", " \tindented", "“pässword”\u00a0", "\xef\xe0\xf0", "a\rb", " ", "\xff\xfeodd", "a\x00b\x00"} {
+		phrases[phrase+"\r\n"] = phrase
+	}
+
+	for content, phrase := range phrases {
+		file := certificate.Passphrases(writeTempFile(t, content))
 		block, _ := pem.Decode(must(file.EncodeKey(key))(t))
-		if !decryptsWith(block, strings.TrimPrefix(phrase, "\ufeff")) { // a mark in valid text is not part of a new passphrase
-			t.Errorf("%q: a new key is locked with another passphrase", phrase)
+		if !decryptsWith(block, phrase) {
+			t.Errorf("%q: a new key is locked with another passphrase than %q", content, phrase)
 		}
 	}
 }
