@@ -53,7 +53,7 @@ func TestOldClients_needACertificateToChangeTrust(t *testing.T) {
 			changes := []string{
 				"conclave cert issue root --out second",
 				"conclave join-token create --user app",
-				"conclave recovery-key new --out recovery.key",
+				"conclave recovery-key new --replace --out recovery.key",
 				"conclave cluster-secret rotate --out next.secret",
 				"conclave cert ca rotate",
 			}
