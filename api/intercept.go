@@ -312,11 +312,11 @@ func (s *serverStream) SendMsg(m any) error {
 		return err
 	}
 
+	s.usage.sending(s.ctx, m)
 	err := s.ServerStream.SendMsg(m)
 	if err == nil {
 		s.metrics.msgSent.Inc()
 		s.served.Store(true)
-		s.usage.sent(s.ctx, m)
 	}
 	return err
 }

@@ -102,7 +102,7 @@ type streamUsage struct {
 	meter   *meter
 	caller  shares.Caller
 	request request
-	since   time.Time // when the last part of a response was sent; zero for a watch, which waits for others
+	since   time.Time // when the last part of a response was ready; zero for a watch, which waits for others
 }
 
 // received counts a request on the stream, and delays it if it exceeds a limit.
@@ -124,8 +124,9 @@ func (s *streamUsage) received(ctx context.Context, req any) error {
 	return nil
 }
 
-// sent counts a response on the stream, and charges it to the limits.
-func (s *streamUsage) sent(ctx context.Context, resp any) {
+// sending counts a response on the stream, and charges it to the limits. It is called before the response is sent, so
+// that the client's next request finds the charge.
+func (s *streamUsage) sending(ctx context.Context, resp any) {
 	if s == nil {
 		return
 	}

@@ -159,12 +159,12 @@ func TestStreamUse(t *testing.T) {
 
 	s := &streamUsage{meter: m, caller: shares.Caller{Name: "reader"}}
 	must(t, s.received(t.Context(), &pb.RangeRequest{Key: []byte("ab")}))
-	s.sent(t.Context(), &pb.RangeStreamResponse{RangeResponse: &pb.RangeResponse{Kvs: kvs}})
+	s.sending(t.Context(), &pb.RangeStreamResponse{RangeResponse: &pb.RangeResponse{Kvs: kvs}})
 
 	withToken := metadata.NewIncomingContext(t.Context(), metadata.Pairs(rpctypes.TokenFieldNameGRPC, "token of root"))
 	w := &streamUsage{meter: m, caller: shares.At(netip.IPv6Loopback())}
-	w.sent(withToken, &pb.WatchResponse{Created: true})
-	w.sent(withToken, &pb.WatchResponse{Events: []*mvccpb.Event{{Kv: kvs[0]}}})
+	w.sending(withToken, &pb.WatchResponse{Created: true})
+	w.sending(withToken, &pb.WatchResponse{Events: []*mvccpb.Event{{Kv: kvs[0]}}})
 
 	callers, _ := m.usage.Top()
 	if len(callers) != 2 || callers[0].Of.Name != "reader" || callers[0].Reads != 1 || callers[0].BytesIn != 2 || callers[0].BytesOut != 3 || callers[0].Took <= 0 {
