@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -80,6 +81,21 @@ func (m *Member) raiseLevel() {
 		}
 		return levelRetryDelay, false
 	})
+}
+
+// AwaitLevel returns when the cluster has feature.OldestServed or a higher level. Errors: those of ctx.
+func (m *Member) AwaitLevel(ctx context.Context) error {
+	for {
+		changed := m.Changed()
+		if m.View().Level >= feature.OldestServed {
+			return nil
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
 
 func (m *Member) proposeLevel(level uint32) error {
