@@ -65,7 +65,6 @@ var errorTable = []struct {
 	{member.ErrNoVersion, rpctypes.ErrGRPCClusterVersionUnavailable},
 	{member.ErrMemberNotFound, rpctypes.ErrGRPCMemberNotFound},
 	{member.ErrNotCapable, rpctypes.ErrGRPCNotCapable},
-	{member.ErrFounding, status.Error(codes.FailedPrecondition, "etcdserver: "+member.ErrFounding.Error())},
 	{member.ErrNameUnknown, status.Error(codes.NotFound, "etcdserver: "+member.ErrNameUnknown.Error())},
 	{member.ErrNameDoubled, status.Error(codes.FailedPrecondition, "etcdserver: "+member.ErrNameDoubled.Error())},
 	{member.ErrNoAutopilot, status.Error(codes.FailedPrecondition, "etcdserver: "+member.ErrNoAutopilot.Error())},

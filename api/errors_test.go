@@ -111,7 +111,6 @@ func TestToGRPC_codesAndTexts(t *testing.T) {
 		{member.ErrTooManyRequests, codes.Unknown, "etcdserver: too many requests"},
 		{member.ErrNoSpace, codes.ResourceExhausted, "etcdserver: mvcc: database space exceeded"},
 		{member.ErrMemberNotFound, codes.NotFound, "etcdserver: member not found"},
-		{member.ErrFounding, codes.FailedPrecondition, "etcdserver: " + member.ErrFounding.Error()},
 		{member.ErrNotCapable, codes.FailedPrecondition, "etcdserver: not capable"},
 		{member.ErrMemberExists, codes.FailedPrecondition, "etcdserver: member ID already exist"},
 		{member.ErrPeerURLExists, codes.FailedPrecondition, "etcdserver: Peer URLs already exists"},

@@ -20,8 +20,8 @@ type Name struct {
 	Time      time.Time
 	Revision  int64
 	Encrypted bool
-	// Incarnation is the incarnation ID of the cluster, 32 hexadecimal digits. It is empty below
-	// feature level 5, where the name has the form that version 0.2.0 reads.
+	// Incarnation is the incarnation ID of the cluster, 32 hexadecimal digits. It is empty in
+	// the names from before feature level 5.
 	Incarnation string
 	// Upgraded reports that the same cluster took backups before it had an incarnation ID.
 	Upgraded bool
@@ -32,7 +32,7 @@ type Name struct {
 	// by "_". Like Index, it is set only together with Incarnation.
 	Keys string
 	// Incomplete reports that the snapshot lacks values that the cluster had lost, in current or in
-	// earlier revisions. It is set only from feature level 7, because older versions cannot parse it.
+	// earlier revisions.
 	Incomplete bool
 }
 

@@ -34,7 +34,7 @@ func (a *attempt) startBackups(context.Context) error {
 		ID: a.host.ID.MemberID, Member: a.member, Node: a.node, Machine: a.machine, Mesh: a.mesh,
 		Memory: a.process.memory, Registry: a.registry, Log: a.log,
 
-		Ready: a.ready, StartedAt: a.startedAt, Founding: !a.ranBefore && !a.host.ID.Joining, Adopting: a.host.Adopting(),
+		Ready: a.ready, StartedAt: a.startedAt, Adopting: a.host.Adopting(),
 		Origin: a.host.Recorded().Origin, RequestTimeout: c.RequestTimeout(),
 
 		Destination: c.BackupTo, Every: cmp.Or(c.BackupEvery, config.DefaultBackupEvery), Keep: cmp.Or(c.BackupKeep, backup.DefaultKeep),

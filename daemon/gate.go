@@ -113,8 +113,8 @@ func (g *peerGate) rejoinAdvice() string {
 		"If that cluster has permanently lost its quorum, first run \"conclave recover\" on a member that has its data", g.host.ID.Name, ClusterStateExisting)
 }
 
-// checkIncarnation refuses a peer that has an incarnation ID while this member is still forming its cluster. A
-// cluster gets that ID only after all its members have started, so this host has lost its data.
+// checkIncarnation refuses a peer that shows an incarnation ID while this member is still forming its cluster. A
+// member does not show that ID to a founder that it still awaits, so this host has started before, and has lost its data.
 //
 // After the first start, it refuses members of the cluster that this one was restored from. The mesh cannot
 // recognize them until the restored cluster has its own ID, and with their longer logs they would win

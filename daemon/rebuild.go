@@ -188,9 +188,6 @@ func (rp *repairer) stageOptions() rebuild.Options {
 		Self: rp.host.ID.MemberID, Incarnation: rp.host.ID.Incarnation, Diverged: rp.host.ID.Diverged,
 		Mesh: rp.mesh, History: rp.repairs(), Salvage: rp.salvage.Value, Merge: rp.merge, Logger: rp.log,
 		Initial: rebuild.Membership{Conf: rp.host.ID.Configuration()}, Last: rp.prev.damage.membership, UnappliedFrom: rp.unappliedFrom,
-		RestoreAdvice: rp.host.RestoreAdvice(rp.security.renewer != nil && !rp.host.Adopting()), Checksums: rp.checksumLevel(), Corrupt: rp.corrupt(),
+		RestoreAdvice: rp.host.RestoreAdvice(rp.security.renewer != nil && !rp.host.Adopting()), Corrupt: rp.corrupt(),
 	}
 }
-
-// checksumLevel reports whether this member has ever been at fsm.ChecksumLevel. It needs no state file.
-func (rp *repairer) checksumLevel() bool { return rp.host.Recorded().Format >= datadir.ChecksumFormat }

@@ -20,8 +20,24 @@ func (a *attempt) incarnation() string {
 	return a.host.ID.Incarnation
 }
 
-// persistIncarnation keeps the incarnation ID in the identity, so that the next start can check its
-// peers before the state file is open. It also keeps the directory's format, the rejected copies and
+// awaits reports whether this member's cluster lists a member that has never started.
+func (a *attempt) awaits(id uint64) bool {
+	if m := a.openedMachine.Load(); m != nil && m.View().Incarnation != "" {
+		return slices.Contains(m.View().Members.Awaited(), id)
+	}
+	return slices.Contains(a.host.ID.Awaited, id)
+}
+
+// clusterLevel returns the feature level of this member's cluster, or 0 until the state file is open.
+func (a *attempt) clusterLevel() uint32 {
+	if m := a.openedMachine.Load(); m != nil {
+		return m.View().Level
+	}
+	return 0
+}
+
+// persistIncarnation keeps the incarnation ID and the awaited members in the identity, so that the next start can
+// check its peers before the state file is open. It also keeps the directory's format, the rejected copies and
 // the host's membership up to date.
 func (a *attempt) persistIncarnation() {
 	incarnationRecorded := a.host.Recorded().StateHasIncarnation
@@ -39,6 +55,11 @@ func (a *attempt) persistIncarnation() {
 			savedMembers = nil
 		}
 
+		// First, so that the identity never has the incarnation ID without them.
+		if awaited := view.Members.Awaited(); view.Incarnation != "" && !slices.Equal(awaited, a.host.Recorded().Awaited) {
+			a.host.TryRecord(func(id *datadir.Identity) { id.Awaited = awaited },
+				"cannot record the members that have never started in the data directory; retrying")
+		}
 		if !incarnationRecorded && view.Incarnation != "" {
 			written := a.machine.CommitTwice() == nil // the member gets the same error, and stops
 			a.host.TryRecord(func(id *datadir.Identity) { id.Incarnation, id.StateHasIncarnation = view.Incarnation, written },
@@ -47,7 +68,7 @@ func (a *attempt) persistIncarnation() {
 			savedMembers = nil
 		}
 
-		if view.Level >= fsm.ChecksumLevel && a.host.Recorded().Format < datadir.ChecksumFormat {
+		if view.Served() && a.host.Recorded().Format < datadir.ChecksumFormat {
 			a.host.TryRecord(func(id *datadir.Identity) { id.Format = datadir.ChecksumFormat },
 				"cannot record the new format in the data directory; retrying")
 		}

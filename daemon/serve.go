@@ -114,9 +114,9 @@ func (a *attempt) discovery() api.Discovery {
 // readyPollInterval is how often awaitReady checks again if no event wakes it.
 const readyPollInterval = 10 * time.Second
 
-// awaitReady admits clients once three conditions are met. There is a leader, this member has
-// published its name and URLs and has caught up with the leader, and the client port has its
-// certificate.
+// awaitReady admits clients once four conditions are met. There is a leader, the cluster has a feature level at which
+// this version serves, this member has published its name and URLs and has caught up with the leader, and the client
+// port has its certificate.
 func (a *attempt) awaitReady(ctx context.Context) error {
 	poll := time.Tick(readyPollInterval)
 	for {
@@ -156,7 +156,7 @@ func (a *attempt) awaitReady(ctx context.Context) error {
 	return nil
 }
 
-// knownToCluster reports whether the member table has this member's name.
+// knownToCluster reports whether the cluster can serve, and its member table has this member's name.
 func (a *attempt) knownToCluster() bool {
 	if a.node.Receiving() {
 		a.status.setWaiting("the leader's snapshot to be received and loaded")
@@ -169,6 +169,12 @@ func (a *attempt) knownToCluster() bool {
 	}
 
 	view := a.member.View()
+	if !view.Served() {
+		a.status.setWaiting("the feature level to be raised")
+		a.status.setMissing(a.member.RaiseObstacle())
+		return false
+	}
+
 	self, ok := view.Members.Get(a.host.ID.MemberID)
 	if ok && self.Name == a.host.ID.Name && view.ClusterVersion != "" {
 		return true

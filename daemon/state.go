@@ -54,6 +54,8 @@ func (a *attempt) startMesh(context.Context) error {
 		Instance:        a.host.ID.Instance,
 		Starts:          a.host.ID.Starts,
 		Incarnation:     a.incarnation,
+		Awaits:          a.awaits,
+		ClusterLevel:    a.clusterLevel,
 		Plan:            a.host.ID.Plan().String(),
 		Admit:           a.gate.authorizePeer,
 		Rejected:        a.gate.rejectCopy,
@@ -127,7 +129,7 @@ func (a *attempt) openMachine() (*fsm.Machine, error) {
 		Path: a.host.Dir.StatePath(), Quota: config.StateFileBound(a.host.Config),
 		PruneStep: member.PruneStep(a.host.Config.CompactionBatchLimit), PruneApart: true,
 		Scale:           budget.Scaled,
-		Checksums:       a.repairer.checksumLevel(),
+		Checksums:       true,
 		HashCompactions: true, CompressValues: a.host.Config.CompressValues, Halted: a.fail, Losses: a.repairer.note.Losses, Log: a.log,
 	})
 	if err != nil {
@@ -241,7 +243,7 @@ func (a *attempt) runMember() {
 
 	a.gate.claims.KnowStarted(func(id uint64) bool {
 		m, ok := a.member.View().Members.Get(id)
-		return ok && m.Name != ""
+		return ok && m.Started()
 	})
 }
 
@@ -299,7 +301,6 @@ func (a *attempt) memberConfig() member.Config {
 		Caller:      api.Caller(a.security.certificateUser()),
 
 		First:      a.firstState.Want,
-		Founding:   !a.ranBefore && !a.host.ID.Joining,
 		FirstBatch: rand.Uint64(), // so that batch IDs do not collide between members, or across a restart
 		Fatal:      a.fail,
 		Log:        a.log,

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -56,11 +55,7 @@ func (a *attempt) missingVote() string {
 	}
 
 	view := a.machine.View()
-	target := view.Members.Size()
-	if view.Level < feature.ClusterSize { // the leader uses its flag instead
-		target = int(a.host.Config.ClusterSize)
-	}
-	return missingVote(view.Members.All(), a.host.ID.MemberID, target)
+	return missingVote(view.Members.All(), a.host.ID.MemberID, view.Members.Size())
 }
 
 // missingVote counts the voters as autopilot does, so that no learner waits for a promotion that is not due.

@@ -200,7 +200,7 @@ func corruptAlarm(alarm string, r *conclavepb.RaftReport) health.Condition {
 	return health.CorruptMember.New(args)
 }
 
-// levels finds an unfinished upgrade, and members that have not reported their feature level.
+// levels finds an unfinished upgrade.
 func levels(all []Member) Finding {
 	var highest *conclavepb.UpgradeStatusResponse
 	for _, m := range all {
@@ -216,20 +216,7 @@ func levels(all []Member) Finding {
 	case highest.GetCapable() > highest.GetLevel():
 		f.Add(health.UpgradeUnfinished.New(health.Args{"level": highest.GetLevel(), "supported": highest.GetCapable()}))
 	case highest.GetCapable() == 0:
-		var unreported []string
-		for _, m := range highest.GetMembers() {
-			if m.GetLevel() == 0 && m.GetName() != "" { // one without a name never started
-				unreported = append(unreported, fmt.Sprintf("%s (%x)", m.GetName(), m.GetId()))
-			}
-		}
-		if len(unreported) == 0 {
-			f.Note = fmt.Sprintf("feature level %d; not all members have started yet", highest.GetLevel())
-			if highest.GetLevel() == 1 { // not a failure: this may be the host that is about to start
-				f.Add(health.CannotRevoke.New(nil))
-			}
-			return f
-		}
-		f.Add(health.LevelUnreported.New(health.Args{"members": strings.Join(unreported, ", ")}))
+		f.Note = fmt.Sprintf("feature level %d; not all members have started yet", highest.GetLevel())
 	default:
 		f.Note = fmt.Sprintf("feature level %d", highest.GetLevel())
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // AnchorAudit stores the hash of a record of this member's audit log in the replicated state.
-// seq is the record's number. Errors: ErrNotCapable if a member may not understand the request,
+// seq is the record's number. Errors: ErrNotCapable until the feature level is raised,
 // fsm.ErrAnchorBack, those of a proposal.
 func (m *Member) AnchorAudit(ctx context.Context, seq uint64, hash [32]byte) error {
 	return m.proposeInternal(ctx, fsm.KindAuditAnchor, &conclavepb.AuditAnchor{

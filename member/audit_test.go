@@ -57,16 +57,3 @@ func TestMember_anchorsAudit(t *testing.T) {
 		t.Errorf("the revision went from %d to %d", before, after)
 	}
 }
-
-// Anchors are refused while a member may not understand them.
-func TestMember_anchorsNeedFeatureLevel(t *testing.T) {
-	all := newFixtures(t, 2)
-	all[0].cfg.Level = 1
-	for _, f := range all {
-		f.start(t)
-	}
-	testkit.Until(t, "both have reported their level", func() bool { return all[1].View().Members.Capable() == 1 })
-	if err := all[1].AnchorAudit(testContext(t), 1, [32]byte{}); !errors.Is(err, ErrNotCapable) {
-		t.Errorf("anchored: %v", err)
-	}
-}

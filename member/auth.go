@@ -10,7 +10,6 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/callercert"
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -92,8 +91,6 @@ func (m *Member) origin(ctx context.Context) fsm.Origin {
 		return fsm.ByMember
 	case id == nil:
 		return fsm.Origin{}
-	case v.Level < feature.AuthStamps:
-		return fsm.Origin{User: id.User, AuthRevision: id.Revision}
 	default:
 		return fsm.Origin{User: id.User, AuthRevision: v.Auth.Stamp(id)}
 	}
@@ -118,9 +115,6 @@ func (m *Member) changeAuth(ctx context.Context, kind fsm.Kind, msg proto.Messag
 		return nil, ErrRequestTooLarge
 	}
 	if err := m.authorizeWrite(ctx, kind, msg); err != nil {
-		return nil, err
-	}
-	if err := m.checkFounded(ctx, kind); err != nil {
 		return nil, err
 	}
 
@@ -229,7 +223,7 @@ func (m *Member) UserChangePassword(ctx context.Context, r *pb.AuthUserChangePas
 	return &pb.AuthUserChangePasswordResponse{Header: h}, nil
 }
 
-// UserDelete removes a user. Errors: ErrFounding, those of auth.Store.UserDelete.
+// UserDelete removes a user. Errors: those of auth.Store.UserDelete.
 func (m *Member) UserDelete(ctx context.Context, r *pb.AuthUserDeleteRequest) (*pb.AuthUserDeleteResponse, error) {
 	h, err := m.changeAuth(ctx, fsm.KindUserDelete, r)
 	if err != nil {
@@ -293,7 +287,7 @@ func (m *Member) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRevokeP
 }
 
 // RoleGrantRight grants a role a privilege, as opposed to a permission on keys. Errors: auth.ErrRightUnknown,
-// ErrNotCapable below feature level 4, those of auth.Store.RoleGrantRight.
+// those of auth.Store.RoleGrantRight.
 func (m *Member) RoleGrantRight(ctx context.Context, r *conclavepb.GrantRightRequest) (*conclavepb.GrantRightResponse, error) {
 	if err := m.authorizeWrite(ctx, fsm.KindRoleGrantRight, r); err != nil {
 		return nil, err
@@ -305,29 +299,25 @@ func (m *Member) RoleGrantRight(ctx context.Context, r *conclavepb.GrantRightReq
 	return &conclavepb.GrantRightResponse{}, err
 }
 
-// RoleRevokeRight revokes a privilege from a role. Errors: ErrNotCapable below feature level 4, those of
-// auth.Store.RoleRevokeRight.
+// RoleRevokeRight revokes a privilege from a role. Errors: those of auth.Store.RoleRevokeRight.
 func (m *Member) RoleRevokeRight(ctx context.Context, r *conclavepb.RevokeRightRequest) (*conclavepb.RevokeRightResponse, error) {
 	_, err := m.changeAuth(ctx, fsm.KindRoleRevokeRight, r)
 	return &conclavepb.RevokeRightResponse{}, err
 }
 
-// SetLimit creates a limit, or replaces the one for the same user, role or prefix. Errors: ErrNotCapable
-// below feature level 4, those of auth.Store.SetLimit.
+// SetLimit creates a limit, or replaces the one for the same user, role or prefix. Errors: those of auth.Store.SetLimit.
 func (m *Member) SetLimit(ctx context.Context, r *conclavepb.Limit) (*conclavepb.SetLimitResponse, error) {
 	_, err := m.changeAuth(ctx, fsm.KindLimitSet, r)
 	return &conclavepb.SetLimitResponse{}, err
 }
 
-// RemoveLimit removes a limit. Errors: ErrNotCapable below feature level 4,
-// auth.ErrLimitNotFound.
+// RemoveLimit removes a limit. Errors: auth.ErrLimitNotFound.
 func (m *Member) RemoveLimit(ctx context.Context, r *conclavepb.RemoveLimitRequest) (*conclavepb.RemoveLimitResponse, error) {
 	_, err := m.changeAuth(ctx, fsm.KindLimitRemove, r)
 	return &conclavepb.RemoveLimitResponse{}, err
 }
 
-// ChangeLoginRule sets a login rule that has passed Complete, or removes one. Errors: ErrNotCapable below
-// feature level 7, ledger.ErrRejected.
+// ChangeLoginRule sets a login rule that has passed Complete, or removes one. Errors: ledger.ErrRejected.
 func (m *Member) ChangeLoginRule(ctx context.Context, r *conclavepb.LoginRuleChange) error {
 	_, err := m.changeAuth(ctx, fsm.KindLoginRule, r)
 	return err

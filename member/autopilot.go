@@ -18,7 +18,7 @@ var (
 )
 
 // Resize sets the number of voters that autopilot keeps. Errors: ErrNoAutopilot, ErrBadSize,
-// ErrNotCapable, those of Confirm and of a proposal.
+// those of Confirm and of a proposal.
 func (m *Member) Resize(ctx context.Context, r *conclavepb.ResizeRequest) (*conclavepb.ResizeResponse, error) {
 	if err := m.Confirm(ctx, conclavepb.Membership_Resize_FullMethodName, r); err != nil {
 		return nil, err

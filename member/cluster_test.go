@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -115,7 +114,7 @@ func newFixture(t testing.TB, id uint64, ln net.Listener, conf *conclavepb.Confi
 	}
 	f.peer.SetPeers(peers)
 
-	machine, err := fsm.Open(fsm.Options{Path: filepath.Join(f.dir, "db"), Quota: 64 << 20, PruneApart: true, Log: zerolog.Nop()})
+	machine, err := fsm.Open(fsm.Options{Path: filepath.Join(f.dir, "db"), Quota: 64 << 20, PruneApart: true, Checksums: true, Log: zerolog.Nop()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +176,7 @@ func (f *fixture) start(t testing.TB) {
 	})
 }
 
-// startCluster starts n members and waits until a write succeeds and their files have checksums.
+// startCluster starts n members and waits until a write succeeds and the feature level is raised.
 func startCluster(t testing.TB, n int) []*fixture {
 	t.Helper()
 	return startClusterWith(t, n, func(*Config) {})
@@ -206,9 +205,10 @@ func startAll(t testing.TB, all []*fixture, change func(*Config)) []*fixture {
 			t.Fatal(err)
 		}
 	}
-	// The conversion adds entries, commits and replaces the file, which would disturb tests that observe these.
-	if !slices.ContainsFunc(all, func(f *fixture) bool { return f.level() < fsm.ChecksumLevel }) {
-		awaitChecksums(t, all...)
+	for _, f := range all {
+		if err := f.AwaitLevel(testContext(t)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return all
 }

@@ -101,7 +101,6 @@ func hangCommits(t *testing.T, members int) <-chan error {
 		return nil
 	}
 	for _, f := range all {
-		f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would commit the backlog
 		f.start(t)
 	}
 	t.Cleanup(func() { close(release) })
@@ -136,7 +135,6 @@ func TestMember_delaysWhileTheDiskIsBehind(t *testing.T) {
 	release := sync.OnceFunc(func() { close(diskReady) })
 	for _, f := range all {
 		f.backlogLimit = 1 << 20
-		f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would commit the backlog
 		f.committer.write = func() error { <-diskReady; return f.machine.Commit() }
 		f.start(t)
 	}

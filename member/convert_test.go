@@ -1,6 +1,8 @@
 package member
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,7 +15,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
-	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
 func awaitChecksums(t testing.TB, all ...*fixture) {
@@ -23,6 +24,28 @@ func awaitChecksums(t testing.TB, all ...*fixture) {
 	}
 }
 
+// newLegacyFixtures is newFixtures with state files that have no checksums.
+func newLegacyFixtures(t *testing.T, n int) []*fixture {
+	t.Helper()
+	all := newFixtures(t, n)
+	for _, f := range all {
+		discardFile(t, f)
+		reopen(t, f)
+	}
+	return all
+}
+
+// discardFile closes and removes the state file of a member that has not begun.
+func discardFile(t testing.TB, f *fixture) {
+	t.Helper()
+	if err := errors.Join(f.machine.Close(), os.Remove(filepath.Join(f.dir, "db"))); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// noDiskSpace keeps a member from converting its file.
+func noDiskSpace(string) (int64, error) { return 0, nil }
+
 func anyChecksummed(all []*fixture) bool {
 	return slices.ContainsFunc(all, func(f *fixture) bool { return f.machine.Checksummed() })
 }
@@ -31,7 +54,7 @@ func anyChecksummed(all []*fixture) bool {
 // later.
 func TestConvert_waitsForDiskSpace(t *testing.T) {
 	parallelUnlessShort(t)
-	all := newFixtures(t, 3)
+	all := newLegacyFixtures(t, 3)
 	var free atomic.Int64
 	var log testkit.Buffer
 	full := all[2]
@@ -54,7 +77,7 @@ func TestConvert_waitsForDiskSpace(t *testing.T) {
 func TestConvert_mismatchNeedsAnOperator(t *testing.T) {
 	parallelUnlessShort(t)
 	// An attempt that began before the removal waits for the removed member until the request timeout.
-	all, bad := damagedCluster(t, func(f *fixture) { f.cfg.Level, f.cfg.RequestTimeout = fsm.ChecksumLevel, 7*time.Second })
+	all, bad := damagedCluster(t, func(f *fixture) { f.diskFree, f.cfg.RequestTimeout = nil, 7*time.Second })
 	awaitCorruptAlarm(t, all, bad)
 	if anyChecksummed(all) {
 		t.Fatal("a member converted")
@@ -68,7 +91,7 @@ func TestConvert_mismatchNeedsAnOperator(t *testing.T) {
 
 // The comparison covers the state besides keys. Without a majority the alarm names no member.
 func TestConvert_mismatchWithoutMajority(t *testing.T) {
-	all := newFixtures(t, 2)
+	all := newLegacyFixtures(t, 2)
 	var log testkit.Buffer
 	for i, f := range all {
 		f.cfg.Log = zerolog.New(&log)
@@ -107,7 +130,7 @@ func editFile(t *testing.T, f *fixture, edit func(*bbolt.Tx) error) {
 // Two members without checksums that share the same damage do not outvote the one whose checksums verify.
 func TestCorruption_evidenceBeatsMajority(t *testing.T) {
 	parallelUnlessShort(t)
-	all := newFixtures(t, 3)
+	all := newLegacyFixtures(t, 3)
 	good := all[0]
 	for _, f := range all {
 		if err := f.machine.Close(); err != nil {
@@ -119,7 +142,7 @@ func TestCorruption_evidenceBeatsMajority(t *testing.T) {
 		}
 
 		reopen(t, f)
-		f.cfg.Level = fsm.ChecksumLevel - 1
+		f.diskFree = noDiskSpace
 		f.cfg.CorruptCheckTime = 20 * time.Millisecond
 		f.start(t)
 	}

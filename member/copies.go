@@ -117,7 +117,7 @@ func (m *Member) rejectCopies() {
 func (m *Member) rejectCopy(s sighting) error {
 	members := m.View().Members
 	newcomer := copies.Current(s.starts)
-	if newcomer == "" || m.checkLevel(fsm.KindCopy) != nil || s.rejected(members) {
+	if newcomer == "" || !m.View().Served() || s.rejected(members) {
 		return nil
 	}
 	original := originalOf(members.All(), m.surveyStarts(members.All(), s.id), newcomer)
@@ -208,7 +208,7 @@ func (m *Member) AcceptCopy(ctx context.Context, r *conclavepb.AcceptCopyRequest
 			resp.Lifted++
 		}
 	}
-	if resp.Lifted == 0 { // always so below the feature level of KindCopy
+	if resp.Lifted == 0 {
 		return nil, ErrNoRejection
 	}
 

@@ -12,20 +12,20 @@ import (
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// startAtLevel starts three members, and waits until they are connected and at a feature level.
-func startAtLevel(t *testing.T, level uint32) []*fixture {
+// startConnected starts three members, and waits until they are connected.
+func startConnected(t *testing.T) []*fixture {
 	t.Helper()
-	all := startClusterWith(t, 3, func(c *Config) { c.Level = level })
+	all := startCluster(t, 3)
 	for _, f := range all {
 		testkit.Until(t, "the members are ready", func() bool {
-			return f.View().Level == level && f.startOf(1) != "" && f.startOf(2) != "" && f.startOf(3) != ""
+			return f.startOf(1) != "" && f.startOf(2) != "" && f.startOf(3) != ""
 		})
 	}
 	return all
 }
 
 func TestCopy_rejectedAndAccepted(t *testing.T) {
-	all := startAtLevel(t, fsm.NewestLevel)
+	all := startConnected(t)
 	witness := all[0]
 	var want []copies.Rejection
 	for _, id := range []uint64{2, 1} { // another member's copy, then its own
@@ -54,20 +54,13 @@ func TestCopy_rejectedAndAccepted(t *testing.T) {
 func TestCopy_undecidedIsAConflict(t *testing.T) {
 	parallelUnlessShort(t)
 
-	for name, c := range map[string]struct {
-		level  uint32
-		starts string
-	}{
-		"low level":     {fsm.LevelOf(fsm.KindCopy) - 1, "a,c"},
-		"unknown start": {fsm.NewestLevel, ""},
-		"same start":    {fsm.NewestLevel, "a,o2"},
-	} {
+	for name, starts := range map[string]string{"unknown start": "", "same start": "a,o2"} {
 		t.Run(name, func(t *testing.T) {
-			f := startAtLevel(t, c.level)[0]
-			f.SawCopy(2, c.starts)
-			f.SawCopy(9, c.starts)
+			f := startConnected(t)[0]
+			f.SawCopy(2, starts)
+			f.SawCopy(9, starts)
 
-			if err := f.rejectCopy(sighting{2, c.starts}); err != nil || len(f.View().Members.Copies()) > 0 {
+			if err := f.rejectCopy(sighting{2, starts}); err != nil || len(f.View().Members.Copies()) > 0 {
 				t.Errorf("rejected %v, %v", f.View().Members.Copies(), err)
 			}
 			if ids := f.CopyConflicts(); !slices.Equal(ids, []uint64{2}) {

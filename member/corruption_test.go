@@ -59,7 +59,7 @@ func damageFile(t testing.TB, path, key string) {
 // damagedCluster starts three members. In one of them a value differs by one byte from the start.
 func damagedCluster(t *testing.T, change func(*fixture)) (all []*fixture, bad *fixture) {
 	t.Helper()
-	all = newFixtures(t, 3)
+	all = newLegacyFixtures(t, 3)
 	bad = all[1]
 	for _, f := range all {
 		if err := f.machine.Close(); err != nil {
@@ -71,7 +71,7 @@ func damagedCluster(t *testing.T, change func(*fixture)) (all []*fixture, bad *f
 
 	for _, f := range all {
 		reopen(t, f)
-		f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would find the difference first
+		f.diskFree = noDiskSpace // a conversion would find the difference first
 		change(f)
 		f.start(t)
 	}

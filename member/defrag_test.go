@@ -123,7 +123,6 @@ func TestDefragment_noDiskSpace(t *testing.T) {
 	f := newFixtures(t, 1)[0]
 	f.diskFree = func(string) (int64, error) { return defrag.Margin - 1, nil }
 	f.start(t)
-	awaitChecksums(t, f) // the conversion uses the same file
 
 	err := f.Defragment(testContext(t))
 	if err == nil || !strings.Contains(err.Error(), "must be free") {
@@ -163,7 +162,6 @@ func TestDefragment_inTheBackground(t *testing.T) {
 	for _, f := range all {
 		f.start(t)
 	}
-	awaitChecksums(t, all...) // all members convert at once
 
 	overlaps := 0
 	stop := make(chan struct{})

@@ -23,8 +23,7 @@ func (t Tokens) View(ctx context.Context) (*registry.View, error) {
 }
 
 // Apply replicates a command of the registry, and waits until this member has applied it.
-// Errors: those of the registry, ErrNotCapable if a member may not understand the command, those
-// of a proposal.
+// Errors: those of the registry, those of a proposal.
 func (t Tokens) Apply(ctx context.Context, cmd []byte) error {
 	if callercert.FromContext(ctx) != nil {
 		if err := t.m.confirmCertificate(ctx); err != nil {

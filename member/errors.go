@@ -85,9 +85,6 @@ var (
 	// ErrLevelNotReady: a member does not understand a higher feature level, or has not
 	// published its own yet.
 	ErrLevelNotReady = fsm.ErrLevelNotReady
-	// ErrFounding: a user cannot be deleted yet, because a founding member has not started.
-	ErrFounding = errors.New("cannot delete a user or invalidate its certificates until every founding member has started or been removed; " +
-		"to deny access now, revoke the user's roles")
 	// ErrFollowing: the cluster follows another one, which takes the writes. The request
 	// has no effect.
 	ErrFollowing = fsm.ErrFollowing

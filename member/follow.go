@@ -71,8 +71,8 @@ func (m *Member) followStatus() *conclavepb.FollowStatusResponse {
 }
 
 // FollowStep replicates one step of following another cluster. It returns the status after the
-// step, without the leases. Errors: ErrNotCapable if a member may not understand the step,
-// ErrNotEmpty, ErrFollowsOther, ErrFollowStep, ErrFollowEnded, kv.ErrNoRecord, those of a
+// step, without the leases. Errors: ErrNotEmpty, ErrFollowsOther,
+// ErrFollowStep, ErrFollowEnded, kv.ErrNoRecord, those of a
 // proposal.
 func (m *Member) FollowStep(ctx context.Context, r *conclavepb.FollowStep) (*conclavepb.FollowStatusResponse, error) {
 	if err := m.proposeInternal(ctx, fsm.KindFollow, r); err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/member/lease"
-	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
 // startEmpty starts two members that nobody has written to.
@@ -24,7 +23,7 @@ func startEmpty(t *testing.T) []*fixture {
 		f.start(t)
 	}
 	for _, f := range all {
-		testkit.Until(t, "the level", func() bool { return f.View().Level >= fsm.LevelOf(fsm.KindFollow) })
+		testkit.Until(t, "the level", func() bool { return f.View().Served() })
 	}
 	return all
 }

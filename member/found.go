@@ -6,6 +6,7 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
+	"github.com/conclave-kv/conclave/member/proposal"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -29,7 +30,7 @@ func (m *Member) bootstrapAuth() {
 		switch {
 		case m.cfg.First == nil, m.View().ClusterVersion != "":
 			return 0, true
-		case lead.Leader != m.cfg.ID:
+		case lead.Leader != m.cfg.ID, !m.View().Served():
 			return 0, false
 		case m.proposer.OpenedTerm() < lead.Term, triedTerm == lead.Term:
 			return bootstrapRetryDelay, false
@@ -54,20 +55,15 @@ func (m *Member) proposeInitialState(term uint64) error {
 		return err
 	}
 
-	entry := fsm.AppendHeader(nil, term, 0)
+	var requests []proposal.Request
 	for _, step := range steps {
-		if entry, err = fsm.AppendRequest(entry, kindOf(step.Request), fsm.ByMember, step.Request); err != nil {
-			return err
-		}
+		requests = append(requests, proposal.Request{Kind: kindOf(step.Request), Message: step.Request})
 	}
-	entry, err = fsm.AppendRequest(entry, fsm.KindClusterVersion, fsm.ByMember, &conclavepb.ClusterVersion{Version: version.Cluster})
-	if err != nil {
-		return err
-	}
+	requests = append(requests, proposal.Request{Kind: fsm.KindClusterVersion, Message: &conclavepb.ClusterVersion{Version: version.Cluster}})
 
 	ctx, cancel := m.withTimeout(m.ctx)
 	defer cancel()
-	if err := m.node.Propose(ctx, term, entry); err != nil {
+	if err := m.proposeInTerm(ctx, term, requests); err != nil {
 		return err
 	}
 

@@ -39,8 +39,6 @@ func (h leaseHost) ConfirmMajority(ctx context.Context, term uint64) bool {
 
 func (h leaseHost) Keys() *kv.View { return h.m.View().KV }
 
-func (h leaseHost) FeatureLevel() uint32 { return h.m.View().Level }
-
 func (h leaseHost) Frozen() bool { return h.m.View().Alarms.StopWrites() }
 
 func (h leaseHost) ReplicateClock(ctx context.Context, term uint64, clock int64, renewed []int64) error {

@@ -5,16 +5,10 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
-
-// levelRetryDelay is the pause after a failed proposal of a level, unless the state or the leader
-// changes first.
-const levelRetryDelay = time.Second
 
 // level returns the feature level that this member reports to the cluster.
 func (m *Member) level() uint32 { return cmp.Or(m.cfg.Level, fsm.NewestLevel) }
@@ -28,86 +22,21 @@ func (m *Member) checkLevel(kind fsm.Kind) error {
 	return nil
 }
 
-// foundingWait is how long checkFounded waits for members that are starting right now.
-const foundingWait = 2 * time.Second
-
-// checkFounded refuses to delete a user while a new or restored cluster with CAs waits for its
-// feature level. At the first level the user's certificates would stay valid, and identify a later
-// user of the same name. Error: ErrFounding.
-func (m *Member) checkFounded(ctx context.Context, kind fsm.Kind) error {
-	if kind != fsm.KindUserDelete {
-		return nil
-	}
-	timeout := time.After(foundingWait)
-	for {
-		changed := m.Changed()
-		if view := m.View(); view.Level > fsm.FirstLevel || len(view.Ledger.Trust().GetGenerations()) == 0 {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-timeout:
-			return ErrFounding
-		case <-ctx.Done():
-			return ErrFounding
-		}
-	}
-}
-
-// raiseLevel raises the feature level of a new cluster, as the leader, to the highest one that all initial
-// members support. An existing cluster keeps its level until FinishUpgrade, so that each member can be rolled
-// back to its previous version.
-func (m *Member) raiseLevel() {
-	m.repeatOnChange(func() (retryAfter time.Duration, done bool) {
-		view := m.View()
-		level := view.Members.Capable()
-
-		// Only an imported state that has kept its checksums is at this level without an incarnation ID.
-		imported := view.Level >= fsm.IncarnationLevel && view.Incarnation == ""
-		newCluster := m.cfg.Founding || imported
-		atMaxLevel := level > 0 && level <= view.Level
-
-		// Stop if only FinishUpgrade may raise the level, or if it cannot go higher.
-		if view.Level > fsm.FirstLevel && (!newCluster || atMaxLevel) {
-			return 0, true
-		}
-		// Wait until all members support a higher level and this member is the leader.
-		if level <= view.Level || m.Leader() != m.cfg.ID {
-			return 0, false
-		}
-
-		if err := m.proposeLevel(level); err != nil && m.ctx.Err() == nil {
-			m.cfg.Log.Warn().Err(err).Uint32("feature-level", level).Msg("failed to commit the feature level; retrying")
-		}
-		return levelRetryDelay, false
-	})
-}
-
-// AwaitLevel returns when the cluster has feature.OldestServed or a higher level. Errors: those of ctx.
-func (m *Member) AwaitLevel(ctx context.Context) error {
-	for {
-		changed := m.Changed()
-		if m.View().Level >= feature.OldestServed {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
-}
-
 func (m *Member) proposeLevel(level uint32) error {
-	req := &conclavepb.FeatureLevel{Level: level}
-	if level >= fsm.IncarnationLevel {
-		req.Incarnation = newIncarnation()
-	}
-	err := m.proposeInternal(m.ctx, fsm.KindFeatureLevel, req)
+	err := m.proposeInternal(m.ctx, fsm.KindFeatureLevel, levelRequest(level))
 	if err == nil {
-		m.cfg.Log.Info().Uint32("feature-level", level).Msg("raised the feature level")
+		m.logRaised(level)
 	}
 	return err
+}
+
+func (m *Member) logRaised(level uint32) {
+	m.cfg.Log.Info().Uint32("feature-level", level).Msg("raised the feature level")
+}
+
+// levelRequest returns the request for a level. The cluster keeps its incarnation ID, if it has one already.
+func levelRequest(level uint32) *conclavepb.FeatureLevel {
+	return &conclavepb.FeatureLevel{Level: level, Incarnation: newIncarnation()}
 }
 
 // newIncarnation returns 32 random hexadecimal digits.

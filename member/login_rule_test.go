@@ -10,8 +10,6 @@ import (
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testkit"
-	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
 const loginRulesFile = `version: 1
@@ -24,9 +22,8 @@ login-rules:
 `
 
 // startWithLoginRule starts a member, and applies loginRulesFile.
-func startWithLoginRule(t *testing.T, level uint32) (*fixture, error) {
-	m := startClusterWith(t, 1, func(c *Config) { c.Level = level })[0]
-	testkit.Until(t, "the feature level", func() bool { return m.View().Level == level })
+func startWithLoginRule(t *testing.T) (*fixture, error) {
+	m := startCluster(t, 1)[0]
 	want, err := wanted.Parse([]byte(loginRulesFile))
 	if err != nil {
 		t.Fatal(err)
@@ -35,21 +32,10 @@ func startWithLoginRule(t *testing.T, level uint32) (*fixture, error) {
 	return m, err
 }
 
-func TestLoginRule_needsFeatureLevel(t *testing.T) {
-	parallelUnlessShort(t)
-	m, err := startWithLoginRule(t, ledger.LoginLevel-1)
-	if !errors.Is(err, ErrNotCapable) || len(m.AuthView().Users()) > 0 {
-		t.Errorf("a file: %v; it has added the users %q", err, m.AuthView().Users())
-	}
-	if err := m.ChangeLoginRule(testContext(t), &conclavepb.LoginRuleChange{Remove: "app", Now: 1}); !errors.Is(err, ErrNotCapable) {
-		t.Errorf("a request: %v", err)
-	}
-}
-
 // The request of a login gains nothing if, after its arrival, its rule is suspended or authentication is disabled.
 func TestAuthorize_userRequired(t *testing.T) {
 	parallelUnlessShort(t)
-	m, err := startWithLoginRule(t, ledger.LoginLevel)
+	m, err := startWithLoginRule(t)
 	if err != nil || m.View().Ledger.LoginRule("app") == nil {
 		t.Fatalf("the rule was not set: %v", err)
 	}

@@ -128,11 +128,8 @@ type Config struct {
 	// all initial members.
 	First *wanted.State
 	// Level is the feature level that the member reports to the cluster. Zero means
-	// fsm.NewestLevel. Tests set a lower one, and the same in the Machine.
+	// fsm.NewestLevel. Tests set a higher one, and the same in the Machine.
 	Level uint32
-	// Founding reports that this is the first start of a founding member. A restored cluster may
-	// begin above the first feature level, and is still a new one.
-	Founding bool
 	// FirstBatch is the first batch id of this process. It is random, so that it is almost
 	// certainly far from the ids of other members, and from those of this member before a
 	// restart.
@@ -334,6 +331,18 @@ func (m *Member) proposeInternal(ctx context.Context, kind fsm.Kind, msg proto.M
 	return err
 }
 
+// proposeInTerm proposes requests of this member as the leader, in one entry that is valid only in the given term. It
+// returns when the entry is applied. Errors: those of raftstore.Node.Propose.
+func (m *Member) proposeInTerm(ctx context.Context, term uint64, requests []proposal.Request) (err error) {
+	entry := fsm.AppendHeader(nil, term, 0)
+	for _, r := range requests {
+		if entry, err = fsm.AppendRequest(entry, r.Kind, fsm.ByMember, r.Message); err != nil {
+			return err
+		}
+	}
+	return m.node.Propose(ctx, term, entry)
+}
+
 // OpenTerm makes the command that opens a leader's term.
 func OpenTerm(self, term uint64) []byte {
 	entry, err := fsm.AppendRequest(fsm.AppendHeader(nil, term, 0), fsm.KindTermOpen, fsm.ByMember, &conclavepb.TermOpen{Member: self})
@@ -392,18 +401,22 @@ func (m *Member) repeatOnChange(do func() (retryAfter time.Duration, done bool))
 func (m *Member) publishOnce() (done bool, err error) {
 	view := m.View()
 	self, _ := view.Members.Get(m.cfg.ID)
-	if self.Name != m.cfg.Name || !slices.Equal(self.ClientURLs, m.cfg.ClientURLs) || self.Level != m.level() {
-		return false, m.proposeInternal(m.ctx, fsm.KindAttributes, &conclavepb.Attributes{
-			Member: m.cfg.ID, Name: m.cfg.Name, ClientUrls: m.cfg.ClientURLs, Level: m.level(),
-		})
+	switch {
+	case self.Name != m.cfg.Name, !slices.Equal(self.ClientURLs, m.cfg.ClientURLs), self.Level != m.level():
+		return false, m.proposeInternal(m.ctx, fsm.KindAttributes, m.attributes())
+	case !view.Served(): // raiseTarget takes the cluster version as proof that the cluster has served
+		return false, nil
+	case view.ClusterVersion != "":
+		return true, nil
+	case m.Leader() == m.cfg.ID && m.cfg.First == nil: // otherwise bootstrapAuth does it
+		return false, m.proposeInternal(m.ctx, fsm.KindClusterVersion, &conclavepb.ClusterVersion{Version: version.Cluster})
 	}
-	if view.ClusterVersion == "" {
-		if m.Leader() == m.cfg.ID && m.cfg.First == nil { // otherwise bootstrapAuth does it
-			err = m.proposeInternal(m.ctx, fsm.KindClusterVersion, &conclavepb.ClusterVersion{Version: version.Cluster})
-		}
-		return false, err
-	}
-	return true, nil
+	return false, nil
+}
+
+// attributes returns what this member publishes about itself.
+func (m *Member) attributes() *conclavepb.Attributes {
+	return &conclavepb.Attributes{Member: m.cfg.ID, Name: m.cfg.Name, ClientUrls: m.cfg.ClientURLs, Level: m.level()}
 }
 
 // Header returns a response header of this member with a revision.

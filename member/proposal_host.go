@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/member/proposal"
@@ -39,8 +38,14 @@ func (h proposalHost) Forward(ctx context.Context, leader uint64, message []byte
 // handleForward responds to a forwarded batch only if it fails. The follower learns of a success by applying
 // the entry, and ends the call then. A response would only wake both members once more.
 func (m *Member) handleForward(ctx context.Context, from uint64, payload []byte) ([]byte, error) {
+	if !m.View().Served() { // see raiseAsLeader
+		if err := m.AwaitLevel(ctx); err != nil {
+			return nil, err
+		}
+	}
+
 	resp, err := m.proposer.AnswerForward(ctx, from, payload)
-	if err == nil && m.View().Level >= feature.SilentForwards {
+	if err == nil {
 		return nil, wait.ErrNoResponse
 	}
 	return resp, err

@@ -12,7 +12,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/member/proposal"
@@ -79,47 +78,36 @@ func TestMember_forwardedTwiceAppliedOnce(t *testing.T) {
 	}
 }
 
-// The leader responds to a successful forward only while the cluster may have members of earlier versions.
-// It always responds to a refused one.
+// The leader responds only to a forward that it refuses.
 func TestMember_forwardResponse(t *testing.T) {
 	parallelUnlessShort(t)
-	for _, level := range []uint32{feature.SilentForwards - 1, feature.SilentForwards} {
-		all := startAll(t, newFixturesWith(t, 2, steadyElection), func(c *Config) { c.Level = level })
-		leader, follower := leaderAndFollower(t, all)
-		testkit.Until(t, "the level is raised", func() bool { return leader.View().Level == level })
+	leader, follower := leaderAndFollower(t, startSteadyCluster(t, 2))
 
-		forward := func(term uint64) chan mesh.Answer {
-			entry, err := fsm.AppendRequest(fsm.AppendHeader(nil, term, 1), fsm.KindPut, fsm.Origin{}, &pb.PutRequest{Key: []byte("k")})
-			if err != nil {
-				t.Fatal(err)
-			}
-			payload, err := proto.Marshal(&conclavepb.Forward{Term: term, Batch: 1, Payload: entry})
-			if err != nil {
-				t.Fatal(err)
-			}
-			answers := make(chan mesh.Answer, 1)
-			if _, err := follower.peer.StartCall(leader.ID(), kindForward, payload, time.Minute, answers); err != nil {
-				t.Fatal(err)
-			}
-			return answers
+	forward := func(term uint64) chan mesh.Answer {
+		entry, err := fsm.AppendRequest(fsm.AppendHeader(nil, term, 1), fsm.KindPut, fsm.Origin{}, &pb.PutRequest{Key: []byte("k")})
+		if err != nil {
+			t.Fatal(err)
 		}
+		payload, err := proto.Marshal(&conclavepb.Forward{Term: term, Batch: 1, Payload: entry})
+		if err != nil {
+			t.Fatal(err)
+		}
+		answers := make(chan mesh.Answer, 1)
+		if _, err := follower.peer.StartCall(leader.ID(), kindForward, payload, time.Minute, answers); err != nil {
+			t.Fatal(err)
+		}
+		return answers
+	}
 
-		accepted := forward(leader.node.Term())
-		testkit.Until(t, "the batch is applied", func() bool { return timesWritten(t, follower, "k") == 1 })
-		if a := <-forward(leader.node.Term() + 1); !proposal.NotDelivered(a.Err) {
-			t.Errorf("level %d: a forward for another term: %v", level, a.Err)
-		}
-
-		if level < feature.SilentForwards {
-			testkit.Until(t, "the leader responds", func() bool { return len(accepted) == 1 })
-		}
-		select {
-		case a := <-accepted:
-			if level == feature.SilentForwards || a.Err != nil {
-				t.Errorf("level %d: got a response, with error %v", level, a.Err)
-			}
-		default:
-		}
+	accepted := forward(leader.node.Term())
+	testkit.Until(t, "the batch is applied", func() bool { return timesWritten(t, follower, "k") == 1 })
+	if a := <-forward(leader.node.Term() + 1); !proposal.NotDelivered(a.Err) {
+		t.Errorf("a forward for another term: %v", a.Err)
+	}
+	select {
+	case a := <-accepted:
+		t.Errorf("got a response, with error %v", a.Err)
+	default:
 	}
 }
 

@@ -1,34 +1,13 @@
 package member
 
 import (
-	"errors"
 	"sync"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testkit"
-	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
-
-// Limits are refused while a member may not understand them.
-func TestMember_limitsNeedFeatureLevel(t *testing.T) {
-	all := newFixtures(t, 2)
-	all[0].cfg.Level = 3
-	for _, f := range all {
-		f.start(t)
-	}
-	testkit.Until(t, "the level of both", func() bool { return all[1].View().Level == 3 })
-	subject := &conclavepb.LimitSubject{Of: &conclavepb.LimitSubject_Prefix{}}
-	if _, err := all[1].SetLimit(testContext(t), &conclavepb.Limit{Subject: subject, Reads: 1}); !errors.Is(err, ErrNotCapable) {
-		t.Errorf("set: %v", err)
-	}
-	if _, err := all[1].RemoveLimit(testContext(t), &conclavepb.RemoveLimitRequest{Subject: subject}); !errors.Is(err, ErrNotCapable) {
-		t.Errorf("removed: %v", err)
-	}
-}
 
 // While the disk cannot keep up with one client, the writes of another one are accepted.
 func TestMember_slowDiskSparesOtherCallers(t *testing.T) {
@@ -36,7 +15,6 @@ func TestMember_slowDiskSparesOtherCallers(t *testing.T) {
 	diskReleased := make(chan struct{})
 	release := sync.OnceFunc(func() { close(diskReleased) })
 	f.backlogLimit = 4 << 20
-	f.cfg.Level = fsm.ChecksumLevel - 1 // a conversion would commit the backlog
 	f.committer.write = func() error { <-diskReleased; return f.machine.Commit() }
 	f.start(t)
 	t.Cleanup(release)

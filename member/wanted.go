@@ -108,8 +108,7 @@ func (m *Member) Apply(ctx context.Context, spec *wanted.State, prune, dryRun bo
 		return nil, err
 	}
 	for _, step := range steps {
-		kind := kindOf(step.Request)
-		if err := cmp.Or(m.checkLevel(kind), m.checkFounded(ctx, kind)); err != nil {
+		if err := m.checkLevel(kindOf(step.Request)); err != nil {
 			return nil, fmt.Errorf("%s: %w", step.Text, err) // before any is taken
 		}
 	}

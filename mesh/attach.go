@@ -22,6 +22,7 @@ func (m *Mesh) attach(s *session, h handshake, inbound bool) error {
 	s.skew = h.skew
 	s.incarnation = h.incarnation
 	s.starts = h.starts
+	s.level = h.level
 	if h.bulk {
 		s.peer = m.Peer(h.from)
 		if s.peer == nil {
@@ -83,6 +84,7 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 
 	p.instance = s.instance
 	p.starts = s.starts
+	p.level = s.level
 	p.skew = s.skew
 	wasDisconnected := p.connectedSince.IsZero()
 	if wasDisconnected {

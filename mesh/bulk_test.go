@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
 	"net/netip"
 	"strings"
@@ -310,20 +309,4 @@ func TestBulk_followsTheHint(t *testing.T) {
 	first := newHintCluster(t).start(t)
 	testkit.Until(t, "connected", func() bool { return statusOf(first, 3).Outbound })
 	awaitBulk(t, outboundTo(first, 3))
-}
-
-func TestBulk_olderPeerHasOneConnection(t *testing.T) {
-	a, url := tcpMesh(t, 1, func(c *Config) { c.Times.Silence = time.Hour })
-	conn := stuckPeer(t, url, 2)
-	if _, known := a.Peer(2).BulkProgress(); known {
-		t.Error("progress is known")
-	}
-
-	entries := Request{Kind: FrameKinds, Lane: Bulk, Encode: func(b []byte) []byte { return fmt.Append(b, "entries") }}
-	if _, err := a.Peer(2).Request(entries, make(chan Answer, 1)); err != nil { // without a timeout, it cannot wait
-		t.Fatal(err)
-	}
-	if f, err := readFrame(newFrameReader(conn)); err != nil || string(f.Payload) != "entries" {
-		t.Errorf("received %q, %v", f.Payload, err)
-	}
 }

@@ -18,9 +18,9 @@ import (
 type Hello struct {
 	From     uint64
 	Instance string
-	// Incarnation identifies its cluster. It is empty if the other end knows none.
+	// Incarnation identifies its cluster. It is empty if the other end knows none, or still awaits this member.
 	Incarnation string
-	// Starts is its Config.Starts. It is empty for versions up to 0.3.0.
+	// Starts is its Config.Starts.
 	Starts string
 }
 
@@ -36,6 +36,12 @@ type Config struct {
 	// with different IDs refuse each other, even if their cluster IDs are equal. It must not
 	// block. Nil: always unknown.
 	Incarnation func() string
+	// Awaits reports whether the cluster lists a member that has never started. That member is not shown the
+	// incarnation ID, which it would take as proof that it has lost its data. It must not block. Nil: none is awaited.
+	Awaits func(id uint64) bool
+	// ClusterLevel returns the feature level of the cluster, or 0 while it is unknown. A peer that does not support it
+	// is refused. It must not block. Nil: always unknown.
+	ClusterLevel func() uint32
 	// Plan says in one line which cluster this is. It is shown to a member
 	// of another cluster, on both sides. At most 1 KiB is sent.
 	Plan string

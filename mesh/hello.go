@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -42,6 +43,7 @@ type handshake struct {
 
 	incarnation string // of the other side; empty if it knew none
 	starts      string // of the other side
+	level       peerLevel
 
 	pair uint64 // see session.pair
 	bulk bool   // it is the bulk connection of that pair
@@ -102,8 +104,8 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 	err := writeHello(s.conn, &conclavepb.PeerHello{
 		Protocol: peerProtocol, ClusterId: m.cfg.ClusterID, From: m.cfg.Self, To: peer,
 		Instance: m.cfg.Instance, UnixNanos: sentAt.UnixNano(), Plan: sanitize(m.cfg.Plan),
-		Nonce: m.nonce, Renews: renews, Incarnation: m.incarnation(), Starts: m.cfg.Starts,
-		Pair: pair, Bulk: s.isBulk(),
+		Nonce: m.nonce, Renews: renews, Incarnation: m.incarnationFor(peer), Starts: m.cfg.Starts,
+		Pair: pair, Bulk: s.isBulk(), Level: feature.NewestLevel,
 	})
 	if err != nil {
 		return handshake{}, err
@@ -139,13 +141,17 @@ func (m *Mesh) sendHello(s *session, state *tls.ConnectionState, p *Peer) (hands
 		return handshake{}, refuse(conclavepb.PeerRefusal_OTHER_MEMBER,
 			"the address of member %x leads to member %x", peer, reply.MemberId)
 	}
+	level := levelOf(reply.Level, reply.Pair)
+	if err := m.checkLevel(peer, level); err != nil {
+		return handshake{}, err
+	}
 	if err := m.authorize(remote); err != nil {
 		return handshake{}, err
 	}
 
 	h := handshake{
 		from: peer, instance: reply.Instance, nonce: reply.Nonce, renews: renews, pair: reply.Pair, bulk: s.isBulk(),
-		skew: time.Unix(0, reply.UnixNanos).Sub(sentAt.Add(halfRTT)), incarnation: reply.Incarnation, starts: reply.Starts,
+		skew: time.Unix(0, reply.UnixNanos).Sub(sentAt.Add(halfRTT)), incarnation: reply.Incarnation, starts: reply.Starts, level: level,
 	}
 	if reply.Expires != 0 { // by the other side's clock
 		h.localExpiry = time.Now().Add(time.Duration(reply.Expires - reply.UnixNanos))
@@ -163,6 +169,7 @@ func (m *Mesh) receiveHello(br *bufio.Reader, state *tls.ConnectionState) (hands
 	h := handshake{
 		from: hello.From, instance: hello.Instance, nonce: hello.Nonce, renews: hello.Renews, incarnation: hello.Incarnation,
 		skew: time.Until(time.Unix(0, hello.UnixNanos)), starts: hello.Starts, pair: hello.Pair, bulk: hello.Bulk,
+		level: levelOf(hello.Level, hello.Pair),
 	}
 
 	if hello.From == m.cfg.Self && hello.ClusterId == m.cfg.ClusterID {
@@ -193,6 +200,9 @@ func (m *Mesh) receiveHello(br *bufio.Reader, state *tls.ConnectionState) (hands
 	if err := m.checkRejected(h.hello()); err != nil {
 		return h, err
 	}
+	if err := m.checkLevel(hello.From, h.level); err != nil {
+		return h, err
+	}
 	return h, m.authorize(h.hello())
 }
 
@@ -201,7 +211,7 @@ func (m *Mesh) replyToHello(w io.Writer, h handshake, refused *RefusedError) err
 	msg := &conclavepb.PeerHelloReply{
 		Protocol: peerProtocol, ClusterId: m.cfg.ClusterID, MemberId: m.cfg.Self,
 		Instance: m.cfg.Instance, UnixNanos: time.Now().UnixNano(), Plan: sanitize(m.cfg.Plan),
-		Nonce: m.nonce, Incarnation: m.incarnation(), Starts: m.cfg.Starts, Pair: h.pair,
+		Nonce: m.nonce, Incarnation: m.incarnationFor(h.from), Starts: m.cfg.Starts, Pair: h.pair, Level: feature.NewestLevel,
 	}
 	if !h.peerExpiry.IsZero() {
 		msg.Expires = h.peerExpiry.UnixNano()
@@ -259,6 +269,14 @@ func (m *Mesh) incarnation() string {
 		return ""
 	}
 	return m.cfg.Incarnation()
+}
+
+// incarnationFor returns the incarnation ID that a hello shows to a peer.
+func (m *Mesh) incarnationFor(peer uint64) string {
+	if m.cfg.Awaits != nil && m.cfg.Awaits(peer) {
+		return ""
+	}
+	return m.incarnation()
 }
 
 // checkIncarnation refuses a member of another cluster that has the same cluster ID.

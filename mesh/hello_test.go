@@ -99,6 +99,7 @@ func TestMesh_refusalCodes(t *testing.T) {
 		{&conclavepb.PeerHello{Protocol: 1, ClusterId: 7, From: 2, To: 1, Plan: "a\x1b[2Jb"}, conclavepb.PeerRefusal_OTHER_CLUSTER, "member 2 belongs to cluster 7 (a?[2Jb)"},
 		{&conclavepb.PeerHello{Protocol: 1, ClusterId: 0xc1, From: 2, To: 5}, conclavepb.PeerRefusal_OTHER_MEMBER, "this is member 1, not 5"},
 		{&conclavepb.PeerHello{Protocol: 1, ClusterId: 0xc1, From: 1, To: 1}, conclavepb.PeerRefusal_DUPLICATE, "own id"},
+		{&conclavepb.PeerHello{Protocol: 1, ClusterId: 0xc1, From: 2, To: 1}, conclavepb.PeerRefusal_PROTOCOL, "member 2 runs version 0.5.0 or older"},
 	} {
 		reply := sendHello(t, url, c.hello)
 		if reply.Refusal.GetCode() != c.code || !strings.Contains(reply.Refusal.GetText(), c.text) || reply.ClusterId != 0xc1 {
@@ -198,7 +199,7 @@ func TestMesh_callersAreBounded(t *testing.T) {
 	a, url := tcpMesh(t, 1, nil)
 	a.SetPeers(map[uint64][]string{2: {"http://127.0.0.1:1"}})
 	for id := range uint64(MaxPeers + 50) {
-		reply := sendHello(t, url, &conclavepb.PeerHello{Protocol: 1, ClusterId: 0xc1, From: 100 + id, To: 1, Instance: "x"})
+		reply := sendHello(t, url, &conclavepb.PeerHello{Protocol: 1, ClusterId: 0xc1, From: 100 + id, To: 1, Instance: "x", Pair: 1})
 		if reply.Refusal != nil && !strings.Contains(reply.Refusal.Text, "too many members") {
 			t.Fatal(reply.Refusal)
 		}

@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"encoding/binary"
 	"maps"
 	"slices"
@@ -49,8 +50,8 @@ func (s *session) keepalive(now time.Time) {
 		s.close(err)
 		return
 	}
-	// This member may have learned its incarnation ID after the hello.
-	if err := s.mesh.checkIncarnation(s.peer.id, s.incarnation); err != nil {
+	// This member may have learned its incarnation ID or the cluster's level after the hello.
+	if err := cmp.Or(s.mesh.checkIncarnation(s.peer.id, s.incarnation), s.mesh.checkLevel(s.peer.id, s.level)); err != nil {
 		s.close(err)
 		return
 	}

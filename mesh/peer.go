@@ -40,6 +40,7 @@ type Peer struct {
 	progress       time.Time // see BulkProgress
 	instance       string
 	starts         string
+	level          peerLevel
 	connectedSince time.Time
 	// duplicateSince is the time at which the peer began to refuse this process because of another
 	// one under its id; zero: it does not.
@@ -289,7 +290,7 @@ func (p *Peer) status() PeerStatus {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	status := PeerStatus{
-		ID: p.id, URLs: slices.Clone(p.urls), Instance: p.instance, Starts: p.starts,
+		ID: p.id, URLs: slices.Clone(p.urls), Instance: p.instance, Starts: p.starts, Level: p.level.highest, StatesLevel: p.level.stated,
 		Inbound: p.in != nil, Outbound: p.out != nil, Addr: p.addrLocked(),
 		Since: p.connectedSince, LastError: p.lastErr, RTT: p.rtt, Skew: p.skew,
 	}

@@ -333,7 +333,7 @@ func stuckPeer(t *testing.T, url string, id uint64) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	if err := writeHello(conn, &conclavepb.PeerHello{Protocol: peerProtocol, ClusterId: 0xc1, From: id, To: 1, Instance: "stuck"}); err != nil {
+	if err := writeHello(conn, &conclavepb.PeerHello{Protocol: peerProtocol, ClusterId: 0xc1, From: id, To: 1, Instance: "stuck", Pair: 1}); err != nil {
 		t.Fatal(err)
 	}
 	var reply conclavepb.PeerHelloReply

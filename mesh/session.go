@@ -49,6 +49,7 @@ type session struct {
 	skew      time.Duration
 
 	incarnation, starts string // in the peer's hello
+	level               peerLevel
 
 	pair      uint64      // shared by a control connection and its bulk connection; 0 if the peer has none
 	bulk      bulkSlot    // of a control connection

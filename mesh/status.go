@@ -16,6 +16,10 @@ type PeerStatus struct {
 	Instance string
 	// Starts is the Config.Starts of the process that last had a session.
 	Starts string
+	// Level is the highest feature level that this process supports; 0 before the first session. StatesLevel is
+	// false for the previous release, whose hello has no level.
+	Level       uint32
+	StatesLevel bool
 	// Inbound: it has a connection to us. Outbound: we have one to it.
 	Inbound, Outbound bool
 	// Addr is the address at which it was dialled or, without a connection to it,

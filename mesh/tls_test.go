@@ -204,7 +204,7 @@ func TestMesh_sessionNeedsItsProtocol(t *testing.T) {
 	}
 	defer conn.Close()
 
-	hello := &conclavepb.PeerHello{Protocol: peerProtocol, ClusterId: 0xc1, From: 2, To: 1}
+	hello := &conclavepb.PeerHello{Protocol: peerProtocol, ClusterId: 0xc1, From: 2, To: 1, Pair: 1}
 	if err := writeHello(conn, hello); err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@
 // up to 0.3.0 did not record (infer.go). Choose selects the branch for a restore (choose.go), and Check tells
 // a running cluster whether a restore would select its branch (check.go). New, Choose and Check are pure
 // functions. A Tracker keeps a running cluster's record in the store (tracker.go), and starts a new branch
-// after a rollback (rollback.go). The record is also replicated state (from feature level 7), so any leader
+// after a rollback (rollback.go). The record is also replicated state, so any leader
 // can store it again, and disks that are rolled back return to the branch that they belong to.
 //
 // The package must not know what a backup contains. It owns no goroutine.

@@ -48,7 +48,7 @@ func (m Mark) exceeds(o Mark) bool {
 }
 
 // A Record says where a branch came from. The store has it as a small unencrypted object, whose content never
-// changes. From feature level 7 on it is also replicated state, so any leader can store it again, and a
+// changes. It is also replicated state, so any leader can store it again, and a
 // rollback of the disks returns the cluster to the branch that those disks belong to.
 type Record struct {
 	// ID is empty until a new cluster has its incarnation ID.

@@ -69,11 +69,6 @@ func (t *Tracker) checkRollback(ctx context.Context, snapshots []backup.Stored) 
 	}
 
 	s := t.o.Member.State()
-	if !s.CanRecord { // then only the lower revision of the next snapshot separates the branches
-		t.baseline = nil
-		return nil
-	}
-
 	var names []backup.Name
 	for _, b := range snapshots {
 		names = append(names, b.Name)
@@ -126,11 +121,8 @@ var ErrRolledBack = errors.New(`the backups have changes that this cluster lacks
 // Error: ErrRolledBack.
 func (t *Tracker) Fork(ctx context.Context, id string) error {
 	s := t.o.Member.State()
-	switch {
-	case s.ID != id:
+	if s.ID != id {
 		return nil
-	case !s.CanRecord:
-		return ErrRolledBack
 	}
 
 	parent := ParseRecord(s.Record)

@@ -16,12 +16,10 @@ import (
 
 // State describes a member's own branch.
 type State struct {
-	// ID is that of the branch, empty while the cluster has no incarnation ID.
+	// ID is that of the branch.
 	ID string
-	// Record is the branch's record as text, or empty. CanRecord says whether the feature level allows a
-	// record.
-	Record    string
-	CanRecord bool
+	// Record is the branch's record as text, or empty.
+	Record string
 	// Index and Revision are those of the last applied entry.
 	Index    uint64
 	Revision int64
@@ -91,7 +89,7 @@ const livenessInterval = 10 * time.Minute
 // last is the newest one that the cluster has verified. conflict and note are those of a Finding, and due
 // requests a snapshot now. After an error, the caller must not store a snapshot.
 func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last backup.Name) (conflict, note string, due bool, err error) {
-	if s := t.o.Member.State(); s.Record == "" && s.CanRecord && t.o.Origin != nil {
+	if s := t.o.Member.State(); s.Record == "" && t.o.Origin != nil {
 		r := *t.o.Origin
 		r.ID = s.ID
 		if err := t.o.Member.Start(ctx, r, s); err != nil {
@@ -111,7 +109,7 @@ func (t *Tracker) Examine(ctx context.Context, snapshots []backup.Stored, last b
 	// If the cluster changed its destination between two rollbacks, the store may have a child of this branch,
 	// but not the branch itself.
 	forked := tree.find(func(b *Branch) bool { return b.Cause == Rollback && b.Parent == s.ID }) != nil
-	if forked && tree.Find(s.ID) == nil && s.CanRecord {
+	if forked && tree.Find(s.ID) == nil {
 		if err := t.Fork(ctx, s.ID); err != nil {
 			return "", "", false, err
 		}

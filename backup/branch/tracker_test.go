@@ -1,7 +1,6 @@
 package branch
 
 import (
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -65,14 +64,6 @@ func TestTracker_rollback(t *testing.T) {
 		rolledBack.change(false)
 		rolledBackTwice := w.start(saved, 0)
 		wantConflict(t, rolledBackTwice, "rolled back", rolledBack.ID)
-	}
-}
-
-func TestTracker_forkBelowLevel7(t *testing.T) {
-	c := newSimulation(t, true).newCluster(0)
-	c.CanRecord = false
-	if err := c.tracker.Fork(t.Context(), c.ID); !errors.Is(err, ErrRolledBack) || c.Record != "" {
-		t.Errorf("%v; record %q", err, c.Record)
 	}
 }
 

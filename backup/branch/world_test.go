@@ -64,7 +64,7 @@ type cluster struct {
 
 // newCluster starts a new, empty cluster.
 func (w *simulation) newCluster(to int) *cluster {
-	c := w.start(diskState{State: State{ID: w.newID(), CanRecord: true, Index: 3, Revision: 1}, cluster: 1}, to)
+	c := w.start(diskState{State: State{ID: w.newID(), Index: 3, Revision: 1}, cluster: 1}, to)
 	c.snapshot()
 	return c
 }
@@ -148,7 +148,7 @@ func (w *simulation) recovered(d diskState) diskState {
 	parent.ID = d.ID
 	first := d.Revision + RevisionBump
 	d.origin = new(parent.Child(Recovery, d.cluster, Mark{d.Index, d.Revision, w.now()}, first))
-	d.State = State{ID: w.newID(), CanRecord: true, Index: 3, Revision: first}
+	d.State = State{ID: w.newID(), Index: 3, Revision: first}
 	d.cluster = uint64(w.ids + 100)
 	return d
 }
@@ -195,7 +195,7 @@ func (w *simulation) restored(tree *Tree, r Request) (diskState, Claim, error) {
 
 	first := c.Newest + RevisionBump
 	d.origin = new(c.Record(source, fork, first, w.now()))
-	d.State = State{ID: w.newID(), CanRecord: true, Index: 3, Revision: first}
+	d.State = State{ID: w.newID(), Index: 3, Revision: first}
 	return d, Claim{Predecessor: source.ID, Revision: first, To: r.To, At: d.origin.At}, nil
 }
 

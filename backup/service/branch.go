@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/conclave-kv/conclave/backup/branch"
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
@@ -23,8 +22,7 @@ func (s source) Sync(ctx context.Context) error {
 func (s source) State() branch.State {
 	view := s.Member.View()
 	return branch.State{
-		ID: view.BranchID(), Record: view.Branch.Record, CanRecord: view.Level >= feature.BackupBranches,
-		Index: view.Applied, Revision: view.KV.Rev(),
+		ID: view.BranchID(), Record: view.Branch.Record, Index: view.Applied, Revision: view.KV.Rev(),
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/conclave-kv/conclave/backup/restore"
 	"github.com/conclave-kv/conclave/backup/segment"
 	"github.com/conclave-kv/conclave/backup/shipper"
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -89,10 +88,7 @@ type segmentSource struct {
 
 func (s *segmentSource) Applied() (at segment.Position, incarnation string) {
 	view := s.Member.View()
-	if view.Level >= feature.BackupSegments {
-		incarnation = view.BranchID()
-	}
-	return segment.Position{ID: segment.ID{Index: view.Applied, Term: view.Term}, Revision: view.KV.Rev()}, incarnation
+	return segment.Position{ID: segment.ID{Index: view.Applied, Term: view.Term}, Revision: view.KV.Rev()}, view.BranchID()
 }
 
 func (s *segmentSource) Entry(index uint64) (segment.Entry, error) {

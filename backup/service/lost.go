@@ -14,12 +14,12 @@ const lossPollInterval = 5 * time.Second
 // Incomplete reports whether a file of Save lacks values.
 func (source) Incomplete(path string) (bool, error) { return fsm.Incomplete(path) }
 
-// lostValues returns the number of lost values. known is false while a backup would fail because of them:
-// below fsm.IncompleteLevel, or until a compaction has removed their records.
+// lostValues returns the number of lost values. known is false while a backup would fail because of them,
+// which is until a compaction has removed their records.
 func (b *Service) lostValues() (n int, known bool) {
 	view := b.Member.View()
 	n = len(view.KV.Lost())
-	return n, view.Level >= fsm.IncompleteLevel && (n > 0 || b.Machine.CompactedOnDisk() >= view.KV.CompactRev())
+	return n, n > 0 || b.Machine.CompactedOnDisk() >= view.KV.CompactRev()
 }
 
 // backUpLosses requests a backup when a value is lost, and when the last lost value is gone. The first is

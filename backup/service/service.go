@@ -47,7 +47,6 @@ type Options struct {
 
 	Ready          <-chan struct{} // closed once clients are served
 	StartedAt      time.Time       // when the member started
-	Founding       bool            // this is the first start of a founding member
 	Adopting       bool            // the cluster is about to adopt the built-in CA
 	Origin         *branch.Record  // the restore or recovery that created the member, or nil
 	RequestTimeout time.Duration
@@ -154,27 +153,8 @@ func (b *Service) runBackups(ctx context.Context, run func(context.Context)) {
 	b.tasks.Go(func() {
 		select {
 		case <-b.Ready:
-			b.awaitIncarnation(ctx)
 			run(ctx)
 		case <-ctx.Done():
 		}
 	})
-}
-
-// incarnationTimeout bounds how long the first backup of a new cluster waits for its incarnation ID.
-const incarnationTimeout = 5 * time.Second
-
-// awaitIncarnation waits until a new cluster has committed its incarnation ID, which it does as soon as all
-// founding members have started. After a timeout, the backup is taken without the ID.
-func (b *Service) awaitIncarnation(ctx context.Context) {
-	if b.Member.View().Level > fsm.FirstLevel && !b.Founding {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, incarnationTimeout)
-	defer cancel()
-	for b.Member.View().Incarnation == "" {
-		if !wait.For(ctx, 10*time.Millisecond) {
-			return
-		}
-	}
 }

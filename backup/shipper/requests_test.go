@@ -28,7 +28,7 @@ type keeperMember struct {
 
 func (m keeperMember) State() branch.State {
 	at, id := m.Applied()
-	return branch.State{ID: id, Record: m.record, CanRecord: true, Index: at.Index, Revision: at.Revision}
+	return branch.State{ID: id, Record: m.record, Index: at.Index, Revision: at.Revision}
 }
 
 func (keeperMember) Start(context.Context, branch.Record, branch.State) error {

@@ -16,8 +16,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/wait"
 )
 
-var errLevel = errors.New(`continuous backup requires feature level 6: upgrade all members, then run "conclave upgrade finish"`)
-
 // step ships the entries that are due, if there are any.
 func (s *Shipper) step(ctx context.Context) error {
 	if _, t := s.state(); !t.resumed {
@@ -157,10 +155,6 @@ func (s *Shipper) noteBase() {
 // resume finds the position from which this member continues. If a running member knows it, the
 // cluster cannot have been rolled back, and the store is not asked.
 func (s *Shipper) resume(ctx context.Context) error {
-	if _, incarnation := s.o.Member.Applied(); incarnation == "" {
-		return errLevel
-	}
-
 	if !s.o.PerMemberStore {
 		ctx, cancel := context.WithTimeout(ctx, s.o.MaxLoss/4) // the previous leader may be down
 		s.exchange(ctx)

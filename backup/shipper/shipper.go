@@ -23,8 +23,7 @@ var ErrTruncated = errors.New("the log entry was truncated")
 type Member interface {
 	// Leads reports whether this member is the leader. The channel is closed when that may have changed.
 	Leads() (bool, <-chan struct{})
-	// Applied returns the position of the member's state, and the ID in the names of its backups. That
-	// is empty while the feature level does not allow segments.
+	// Applied returns the position of the member's state, and the ID in the names of its backups.
 	Applied() (at segment.Position, incarnation string)
 	// Fork gives the cluster's backups a new ID, because those with this one have entries that the
 	// cluster never committed.

@@ -130,7 +130,7 @@ type Directory struct {
 // Cluster identifies a cluster.
 type Cluster struct {
 	ClusterID uint64 `json:"cluster_id,omitempty"`
-	// Incarnation is empty until all founders have started, and below feature level 5.
+	// Incarnation is empty until the first leader has raised the feature level.
 	Incarnation string `json:"incarnation,omitempty"`
 	// Ancestors are the incarnations that it replaces, by a restore or a recovery.
 	Ancestors []string `json:"ancestors,omitempty"`
@@ -206,7 +206,6 @@ type Peer struct {
 }
 
 // Answer is the status that a host reports on its peer port. It is part of the protocol between hosts.
-// Versions up to 0.3.0 send only Status, the IDs, Members, Removed and Waiting.
 type Answer struct {
 	formation.Status
 	// Record is the host record of a host without data.

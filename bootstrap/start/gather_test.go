@@ -50,7 +50,7 @@ func (w *world) local(h *host) start.Evidence {
 		return e
 	}
 
-	e.Dir.Cluster = w.identity(d.cluster, d.log.complete)
+	e.Dir.Cluster = w.identity(d.cluster, d.log.identified)
 	e.Dir.Member = uint64(d.member)
 	e.Dir.Starts = text(d.clone)
 	e.Dir.Copies = d.log.copies()
@@ -229,7 +229,7 @@ func (w *world) queryPeers(e *start.Evidence, requester uint8) {
 func (w *world) memberAnswer(h *host) start.Answer {
 	d := h.disk
 	a := start.Answer{
-		Status: h.memberStatus(), Cluster: w.identity(d.cluster, d.log.complete), Member: uint64(d.member), Members: d.log.members(),
+		Status: h.memberStatus(), Cluster: w.identity(d.cluster, d.log.identified), Member: uint64(d.member), Members: d.log.members(),
 		HasRun: true, Serving: h.hasLeader, QuorumAt: d.quorumAt.createdAt().Add(time.Second), Starts: text(d.clone), Copies: d.log.copies(),
 	}
 	for _, c := range w.clusters[d.cluster].recovered.addresses() {
@@ -259,9 +259,9 @@ func (w *world) status(h *host) formation.Status {
 	return r.Status(clusterSize, h.proposal.toPlan())
 }
 
-func (w *world) identity(c clusterRef, complete bool) start.Cluster {
+func (w *world) identity(c clusterRef, identified bool) start.Cluster {
 	id := start.Cluster{ClusterID: uint64(w.clusters[c].id)}
-	if complete {
+	if identified {
 		id.Incarnation = text(c)
 	}
 	for _, ancestor := range w.clusters[c].ancestors.addresses() {
@@ -285,7 +285,7 @@ func (w *world) recordOf(h *host) *start.Record {
 	if h.record.cluster == 0 {
 		return nil
 	}
-	r := &start.Record{Cluster: w.identity(h.record.cluster, h.record.complete), Path: "membership.json"}
+	r := &start.Record{Cluster: w.identity(h.record.cluster, h.record.identified), Path: "membership.json"}
 	r.DataDir = text(h.record.path)
 	r.Instance = instanceOf(h.record.cluster, h.record.member)
 	r.StartCount = uint64(h.record.starts)

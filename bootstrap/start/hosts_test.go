@@ -106,6 +106,10 @@ func (w *world) resume(h *host) {
 	if h.disk.rejected { // the operator accepts no copy
 		w.violate(copyRuns)
 	}
+	if h.disk.neverStarted {
+		w.checkGate(h)
+		h.disk.neverStarted = false
+	}
 	h.setPhase(running)
 	w.saveRecord(h)
 }
@@ -223,7 +227,7 @@ func (w *world) firstStart(h *host) {
 	var strangers set // the planned addresses at which another cluster objects
 	for p := range w.all() {
 		switch {
-		case p.phase == running && !p.disk.log.complete && set(w.clusters[p.disk.cluster].id) == h.founders:
+		case p.phase == running && !p.disk.log.shows(uint8(h.addr)) && set(w.clusters[p.disk.cluster].id) == h.founders:
 			agreed = append(agreed, p)
 			begun = p // if it has moved, it dials this host
 		case !h.founders.has(p.addr):
@@ -241,7 +245,8 @@ func (w *world) firstStart(h *host) {
 	switch {
 	case strangers != 0, len(agreed) < h.founders.size() && h.needsAll, 2*len(agreed) <= h.founders.size():
 	case begun != nil:
-		if s := begun.disk.log.slotOf(uint8(h.addr)); s != nil && !s.started {
+		if s := begun.disk.log.slotOf(uint8(h.addr)); s != nil {
+			w.checkFirstStart(*s)
 			w.becomeMember(h, begun.disk.cluster, s.member, begun.disk.log)
 		}
 	default:
@@ -262,7 +267,7 @@ func (w *world) create(h *host, agreed []*host) {
 		}
 
 		if r := p.record; r.cluster != 0 {
-			c.ancestors |= w.lineage(r.cluster, r.complete)
+			c.ancestors |= w.lineage(r.cluster, r.identified)
 		}
 	}
 	if h.restores() {
@@ -277,8 +282,8 @@ func (w *world) create(h *host, agreed []*host) {
 }
 
 // lineage is start.Cluster.Lineage.
-func (w *world) lineage(c clusterRef, complete bool) set {
-	if complete {
+func (w *world) lineage(c clusterRef, identified bool) set {
+	if identified {
 		return w.clusters[c].ancestors | setOf(c)
 	}
 	return w.clusters[c].ancestors
@@ -414,14 +419,15 @@ func (w *world) campaign(leader *host) {
 		}
 	}
 
-	log.complete = log.complete || log.findSlot(func(s memberSlot) bool { return s.voter && !s.started }) == nil
+	log.identified = true
+	allStarted := log.findSlot(func(s memberSlot) bool { return s.voter && !s.started }) == nil
 	if log == leader.disk.log {
 		log.index-- // the followers only catch up
 	}
 	w.commit(c, log)
 
 	for p := range w.all() {
-		if p.hasLeader && p.disk.cluster == c && log.complete {
+		if p.hasLeader && p.disk.cluster == c && allStarted {
 			p.ticket = ticket{} // no founder needs its consent any more
 		}
 		if s := log.slotOf(p.disk.member); p.runs(c) && !p.hasLeader && s != nil && w.follower(leader, *s) != nil {
@@ -429,7 +435,7 @@ func (w *world) campaign(leader *host) {
 		}
 	}
 
-	if !w.clusters[c].foreign && log.complete {
+	if !w.clusters[c].foreign {
 		w.backup = max(w.backup, c)
 	}
 }
@@ -456,7 +462,7 @@ func (w *world) recover(h *host, withFlag bool) start.Step {
 	old := h.disk.cluster
 	// A founded cluster's ID is the set of its founders' addresses. This ID lies above all of those.
 	c := w.addCluster(cluster{
-		id: 1<<(maxAddress+1) + uint16(w.newest), ancestors: w.lineage(old, h.disk.log.complete), recovered: w.clusters[old].recovered | setOf(old),
+		id: 1<<(maxAddress+1) + uint16(w.newest), ancestors: w.lineage(old, h.disk.log.identified), recovered: w.clusters[old].recovered | setOf(old),
 	})
 	w.becomeMember(h, c, uint8(h.addr), firstLog(setOf(h.addr)))
 	h.setPhase(booting)

@@ -33,6 +33,8 @@ const (
 	healedUnsafely
 	sharedRecord
 	needlessStep
+	lateFounderRefused
+	startedTwice
 )
 
 func (v violation) String() string {
@@ -60,6 +62,8 @@ func (v violation) String() string {
 		healedUnsafely:         "a host has set data aside that its cluster may need",
 		sharedRecord:           "a second cluster on a host is not told that it shares the host record",
 		needlessStep:           "legitimate work needs an operator's step that it should not need",
+		lateFounderRefused:     "a founder that has never started is refused",
+		startedTwice:           "a founder that has lost its data starts again under its member ID",
 	}[v]
 }
 
@@ -142,6 +146,13 @@ func (w *world) checkCreation(founders []*host, restore bool) {
 		w.exempt(undiscoverable)
 	default:
 		w.exempt(noEvidence)
+	}
+}
+
+// checkFirstStart is called before an empty founder takes its slot in a cluster that has formed.
+func (w *world) checkFirstStart(s memberSlot) {
+	if s.started {
+		w.violate(startedTwice)
 	}
 }
 

@@ -251,7 +251,7 @@ func resume(e Evidence) Step {
 	if split := e.splitBrain(); split != nil { // the advice for unlisted voters would publish the wrong half
 		return Step{Action: Resume, Conflicts: slices.Concat(split, e.otherClusters())}
 	}
-	return Step{Action: Resume, Conflicts: slices.Concat(e.accidentalStandalone(), e.otherClusters(), e.duplicateMembers(), e.unlistedVoters())}
+	return Step{Action: Resume, Conflicts: slices.Concat(e.accidentalStandalone(), e.otherClusters(), e.leftFromRestore(), e.duplicateMembers(), e.unlistedVoters())}
 }
 
 // splitBrain reports hosts that serve under this cluster's identity, although neither side lists the other as members.
@@ -338,6 +338,26 @@ func (e Evidence) listedClusterProblem(members []Peer) Problem {
 	return p.or(UnlistHosts, "only if that cluster has not replaced this one, remove those hosts from discovery").
 		orJoinAgain(e, "if this cluster was restored there, stop this member. To move it there", e.addCommand()).
 		then("keep the old data, which may have writes that the restored cluster lacks")
+}
+
+// leftFromRestore reports a member without a leader whose peers serve a cluster that was restored from its own. That
+// cluster does not wait for a founder, so it serves although this host was left out of the restore.
+func (e Evidence) leftFromRestore() []Problem {
+	restored, found := find(e.Peers, func(p Peer) bool {
+		reportedOtherwise := e.inDiscovery(p) || len(p.Recovered.From) > 0
+		return p.Serving && e.inMembership(p) && slices.Contains(p.Ancestors, e.Dir.Cluster.Incarnation) && !reportedOtherwise
+	})
+	if !found || e.hasLeader() {
+		return nil
+	}
+
+	command := e.addCommand()
+	if i := slices.IndexFunc(restored.Members, func(m bootstrap.Member) bool { return slices.ContainsFunc(m.PeerURLs, e.isSelf) }); i >= 0 {
+		command = readmitCommand(fmt.Sprintf("%x", restored.Members[i].ID)) // it has no name yet
+	}
+	return []Problem{newProblem(OtherCluster, "this member's cluster was restored without it, and serves at %s", restored.URL).withPeers(restored).
+		orJoinAgain(e, "stop this member. To move it there", command).
+		then("keep the old data, which may have writes that the restored cluster lacks")}
 }
 
 // duplicateMembers reports the members that have two running processes, if the cluster cannot stop either process.

@@ -22,6 +22,8 @@ type scenario struct {
 	formed bool
 	// recovered: the last host was then recovered while the others were down, and they have met it since.
 	recovered bool
+	// beginning says whether, and why, the last host is down and has never been a member of the cluster.
+	beginning beginning
 	// volumes: volumeEvents happen too.
 	volumes bool
 	// requests: requestEvents happen too.
@@ -37,6 +39,10 @@ var scenarios = []scenario{
 	{name: "autopilot at the first start", autopilot: true, hosts: 3, events: 2},
 	{name: "static list", hosts: 3, formed: true, events: 3},
 	{name: "static list at the first start", hosts: 3, events: 2},
+	{name: "a late founder", hosts: 3, formed: true, beginning: lateEmpty, events: 3},
+	{name: "a late founder after a takeover", hosts: 3, formed: true, beginning: lateConverted, events: 2},
+	{name: "a late founder after snapshot restore", hosts: 3, formed: true, beginning: lateRestored, events: 2},
+	{name: "a member from before snapshot restore", hosts: 3, formed: true, beginning: lastNotRestored, events: 2},
 	{name: "autopilot after a recovery", autopilot: true, hosts: 3, formed: true, recovered: true, events: 2},
 	{name: "static list after a recovery", hosts: 3, formed: true, recovered: true, events: 2},
 	{name: "autopilot with volumes", autopilot: true, hosts: 3, formed: true, volumes: true, events: 2},
@@ -60,6 +66,9 @@ func TestModel(t *testing.T) {
 			t.Parallel()
 			checkTasks(t, s, 2+*extraEvents)
 		})
+	}
+	for name, b := range map[string]beginning{"no data": lateEmpty, "a takeover": lateConverted, "snapshot restore": lateRestored} {
+		t.Run("the last founder starts with "+name, func(t *testing.T) { checkLateFounder(t, b) })
 	}
 
 	for _, s := range scenarios {
@@ -107,7 +116,10 @@ func (s scenario) firstState() world {
 		w.listed |= setOf(w.addHost(w.unusedAddress()).addr)
 	}
 
-	if s.formed {
+	switch {
+	case s.beginning != withAllFounders:
+		w.beginWithoutLast(s.beginning)
+	case s.formed:
 		w.settle(forward, map[world]bool{})
 	}
 

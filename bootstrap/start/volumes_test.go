@@ -81,7 +81,7 @@ func (w *world) applyMistake(h *host, e *start.Evidence) {
 
 // hasCurrentData reports whether a host starts with the data that has written its record.
 func (w *world) hasCurrentData(h *host) bool {
-	intact := w.hasData(h) && h.disk.log.complete && h.mistake == 0
+	intact := w.hasData(h) && h.disk.log.identified && h.mistake == 0
 	return intact && h.record.describes(h.disk)
 }
 
@@ -144,7 +144,7 @@ func (w *world) removeMember(h *host) {
 // reuseHost replaces a machine with one that was reset, and still has the record of a deleted cluster.
 func (w *world) reuseHost(h *host) {
 	*h = host{addr: h.addr, phase: booting, restore: h.restore, tickets: h.tickets}
-	h.record = record{cluster: w.addCluster(cluster{id: 1}), complete: true}
+	h.record = record{cluster: w.addCluster(cluster{id: 1}), identified: true}
 }
 
 // shareHost starts the only founder of a second cluster beside a member, on other ports. That must work with its own
@@ -183,7 +183,7 @@ func (w *world) saveRecord(h *host) {
 			knowsSnapshot: slices.Contains(next.Former, instanceOf(h.snapshot.cluster, h.snapshot.member)),
 		}
 	}
-	h.record.complete = d.log.complete
+	h.record.identified = d.log.identified
 	h.record.peers = d.peers()
 }
 

@@ -132,6 +132,7 @@ type disk struct {
 	path, starts uint8
 	outdated     bool // it was rolled back, and no operator has accepted that
 	rejected     bool // it knows that it is a copy
+	neverStarted bool // it was restored or converted, and has not passed its first start
 }
 
 // replica is the replicated state.
@@ -139,9 +140,9 @@ type replica struct {
 	index  uint8
 	slots  [clusterSize]memberSlot
 	nextID uint8
-	// complete: all founders have started, so the cluster has an incarnation ID.
-	complete bool
-	rejected [3]rejection
+	// identified: a leader has raised the feature level, so the cluster has an incarnation ID.
+	identified bool
+	rejected   [3]rejection
 }
 
 // A memberSlot is one entry of the membership.
@@ -155,9 +156,9 @@ type memberSlot struct {
 type rejection struct{ member, clone, original uint8 }
 
 type record struct {
-	cluster  clusterRef // 0: there is no record
-	complete bool
-	peers    set
+	cluster    clusterRef // 0: there is no record
+	identified bool
+	peers      set
 	// member, path and starts are those of the disk that wrote the record.
 	member, path, starts uint8
 	knowsSnapshot        bool // host.snapshot is among the former instances

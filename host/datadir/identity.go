@@ -38,6 +38,8 @@ type Identity struct {
 	Incarnation string `json:"incarnation,omitempty"`
 	// StateHasIncarnation: the ID has reached the state file, and not only the log.
 	StateHasIncarnation bool `json:"state_has_incarnation,omitempty"`
+	// Awaited is a copy of the IDs of the members that have never started, for a start at which the state is not open yet.
+	Awaited []uint64 `json:"awaited,omitempty"`
 	// Predecessor is the incarnation ID of the snapshot that the member was restored from, if it had one.
 	Predecessor string `json:"predecessor,omitempty"`
 	// Ancestors are the incarnations that its cluster replaces, as far as they are known.

@@ -16,6 +16,7 @@ import (
 	"github.com/conclave-kv/conclave/backup/branch"
 	"github.com/conclave-kv/conclave/backup/restore"
 	"github.com/conclave-kv/conclave/internal/base/durable"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 	"github.com/conclave-kv/conclave/raftstore/wal"
@@ -32,11 +33,11 @@ type Restoration struct {
 // ByAgreement reports whether the member was restored by --restore-from. r may be nil.
 func (r *Restoration) ByAgreement() bool { return r != nil && r.Agreed != nil }
 
-// level returns fsm.ImportOptions.Level. Hosts that agree on a restore run this version. The cluster
-// must not wait for a missing one, because it cannot revoke certificates or ship changes until then.
+// level returns fsm.ImportOptions.Level. It is the same as in the previous release, so that hosts of both versions
+// build the same state, and can restore together.
 func (r *Restoration) level() uint32 {
 	if r.ByAgreement() {
-		return fsm.NewestLevel
+		return feature.OldestServed
 	}
 	return 0
 }

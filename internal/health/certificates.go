@@ -155,13 +155,6 @@ var (
 			do("then renew again to remove the old CA from their ca.pem"),
 		},
 	})
-	CannotRevoke = declare(Kind{
-		Code:     "cannot-revoke",
-		Severity: Note,
-		Label:    "Revocation",
-		Message:  "the built-in CA cannot revoke or rotate yet",
-		Remedies: remedies{do("start or remove each founding member that has never started")},
-	})
 	LoginRuleOwnerless = declare(Kind{
 		Code:     "login-rule-ownerless",
 		Severity: Degraded,

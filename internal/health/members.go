@@ -153,13 +153,6 @@ var (
 		Message:  "feature level {level} is active and all members support {supported}",
 		Remedies: remedies{do("once you no longer need to roll back to the previous version").Run("upgrade", "finish")},
 	})
-	LevelUnreported = declare(Kind{
-		Code:     "level-unreported",
-		Severity: Failure,
-		Label:    "Upgrade",
-		Message:  "not all members have reported their feature level",
-		Remedies: remedies{do("start {members} with this version")},
-	})
 	NoSource = declare(Kind{
 		Code:     "no-source",
 		Severity: Unavailable,

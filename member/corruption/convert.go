@@ -46,7 +46,7 @@ type ConvertHost interface {
 	Convert(ctx context.Context, accept func(*fsm.Defrag) error) error
 }
 
-// A Converter adds checksums to this member's state file, from fsm.ChecksumLevel on. Checksums must
+// A Converter adds checksums to this member's state file, if it is from etcd or an old version. Checksums must
 // not certify old damage. So the checksummed copy replaces the file only if it matches the files of all
 // voters at the same position in the log, or that of one voter whose checksums verify.
 //
@@ -85,7 +85,7 @@ func (c *Converter) Run(ctx context.Context) {
 
 func (c *Converter) due() bool {
 	view := c.host.View()
-	return view.Level >= fsm.ChecksumLevel && !c.machine.Checksummed() && !view.Following.Copying()
+	return view.Served() && !c.machine.Checksummed() && !view.Following.Copying()
 }
 
 // Pending says what the conversion waits for, or returns "" if the file is checksummed. The text names no
@@ -94,8 +94,6 @@ func (c *Converter) Pending() string {
 	switch view, failure := c.host.View(), c.failure.Load(); {
 	case c.machine.Checksummed():
 		return ""
-	case view.Level < fsm.ChecksumLevel:
-		return pendingLevel(view.Members.All())
 	case view.Following.Copying():
 		return "waiting for the initial copy of the source cluster"
 	case failure == nil:
@@ -105,19 +103,6 @@ func (c *Converter) Pending() string {
 	default:
 		return (*failure).Error()
 	}
-}
-
-// pendingLevel says what keeps a cluster below fsm.ChecksumLevel.
-func pendingLevel(members []fsm.Member) string {
-	for _, e := range members {
-		switch {
-		case e.Level == 0:
-			return fmt.Sprintf("start member %s with this version, or remove it", label(e))
-		case e.Level < fsm.ChecksumLevel:
-			return fmt.Sprintf(`upgrade member %s, then run "conclave upgrade finish"`, label(e))
-		}
-	}
-	return `run "conclave upgrade finish"`
 }
 
 func label(e fsm.Member) string { return cmp.Or(e.Name, fmt.Sprintf("%x", e.ID)) }

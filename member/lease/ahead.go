@@ -15,7 +15,7 @@ const (
 func (l *Lessor) extendAhead(clock int64) (ids []int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.byDeadline) > maxAhead || !l.upgraded() {
+	if len(l.byDeadline) > maxAhead {
 		return nil
 	}
 

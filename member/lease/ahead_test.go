@@ -4,13 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/kv"
 )
-
-type upgradedHost struct{ testHost }
-
-func (upgradedHost) FeatureLevel() uint32 { return feature.RareLeaseEntries }
 
 // newRenewedLessor returns a lessor whose leases were all granted at 0, and renewed at one second.
 func newRenewedLessor(t *testing.T, count int, ttl int64) *testLessor {
@@ -19,7 +14,6 @@ func newRenewedLessor(t *testing.T, count int, ttl int64) *testLessor {
 		leases[i] = kv.Lease{ID: int64(i + 1), TTL: ttl, Deadline: ttl * 1000}
 	}
 	l := newTestLessor(0, leases...)
-	l.host = upgradedHost{}
 
 	l.advance(time.Second)
 	for _, lease := range leases {

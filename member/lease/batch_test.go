@@ -13,7 +13,7 @@ import (
 // newAgedGroup starts a group with leases of an hour, whose next renewals each need an entry.
 func newAgedGroup(t *testing.T, leases int64) *group {
 	t.Helper()
-	g := newGroupWithLeader(t, 7)
+	g := newGroupWithLeader(t)
 	for id := range leases {
 		g.grant(t, id, time.Hour)
 	}

@@ -13,10 +13,9 @@ import (
 )
 
 // newGroupWithLeader starts a group without leases, in which member 0 leads term 1.
-func newGroupWithLeader(t *testing.T, level uint32) *group {
+func newGroupWithLeader(t *testing.T) *group {
 	t.Helper()
 	g := newGroup(t, 0)
-	g.level = level
 	g.lead(0)
 	synctest.Wait()
 	return g
@@ -57,8 +56,8 @@ type holder struct {
 }
 
 // check fails if the lease would expire early or late, whether the leader stays or is replaced now. It assumes that
-// later leaders extend the remaining time by at most 1/share.
-func (h holder) check(t *testing.T, g *group, id int64, share time.Duration) (exists bool) {
+// later leaders extend the remaining time by at most a twentieth.
+func (h holder) check(t *testing.T, g *group, id int64) (exists bool) {
 	t.Helper()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -74,7 +73,7 @@ func (h holder) check(t *testing.T, g *group, id int64, share time.Duration) (ex
 	if earliest := time.Since(h.sent) + remaining; earliest < h.ttl-time.Millisecond {
 		t.Fatalf("a lease of %v can expire after %v", h.ttl, earliest)
 	}
-	if latest := age + remaining + remaining/share + tickInterval; exists && latest > h.ttl*5/4+4*time.Second {
+	if latest := age + remaining + remaining/20 + tickInterval; exists && latest > h.ttl*5/4+4*time.Second {
 		t.Fatalf("if the leader changes %v after the renewal, a lease of %v can last %v", age, h.ttl, latest)
 	}
 	if exists && age > h.ttl+tickInterval+4*commitTime {
@@ -84,48 +83,46 @@ func (h holder) check(t *testing.T, g *group, id int64, share time.Duration) (ex
 }
 
 // The bound holds wherever a random sequence of grants and renewals is cut off by the worst leader changes.
-// TestLessor_expiresWhileLeadershipMoves checks the share of today's leaders. That of 0.3.0 is a quarter.
+// TestLessor_expiresWhileLeadershipMoves checks the share by which a new leader extends a lease.
 func TestLessor_boundAtEveryMoment(t *testing.T) {
-	for level, share := range map[uint32]time.Duration{6: 4, 7: 20} {
-		for seed, ttls := range [][]int{{2, 3, 5}, {10}, {7, 12, 20}, {60}, {2, 10, 600}, {3600, 3600, 30, 2}} {
-			t.Run(fmt.Sprint("level ", level, " seed ", seed), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					g := newGroupWithLeader(t, level)
-					rnd := rand.New(rand.NewPCG(uint64(seed), 0))
-					holders := map[int64]holder{}
-					for n := range int64(25) {
-						// Renew a random lease if it is still alive, or else grant a new one.
-						id := rnd.Int64N(n + 1)
-						sent := time.Now()
-						h, found := holders[id]
-						if found && time.Since(h.sent) < h.ttl {
+	for seed, ttls := range [][]int{{2, 3, 5}, {10}, {7, 12, 20}, {60}, {2, 10, 600}, {3600, 3600, 30, 2}} {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := newGroupWithLeader(t)
+				rnd := rand.New(rand.NewPCG(uint64(seed), 0))
+				holders := map[int64]holder{}
+				for n := range int64(25) {
+					// Renew a random lease if it is still alive, or else grant a new one.
+					id := rnd.Int64N(n + 1)
+					sent := time.Now()
+					h, found := holders[id]
+					if found && time.Since(h.sent) < h.ttl {
+						g.keepAlive(t, id, h.ttl)
+					} else {
+						id = n
+						h.ttl = time.Duration(ttls[rnd.IntN(len(ttls))]) * time.Second
+						g.grant(t, id, h.ttl)
+						if rnd.IntN(2) == 0 { // as etcd's client does
 							g.keepAlive(t, id, h.ttl)
-						} else {
-							id = n
-							h.ttl = time.Duration(ttls[rnd.IntN(len(ttls))]) * time.Second
-							g.grant(t, id, h.ttl)
-							if rnd.IntN(2) == 0 { // as etcd's client does
-								g.keepAlive(t, id, h.ttl)
-							}
-						}
-						holders[id] = holder{h.ttl, sent, time.Now()}
-
-						// Let a random time pass in growing steps, and check all leases after each step.
-						for range rnd.IntN(200) {
-							time.Sleep(47*time.Millisecond + min(time.Since(sent)/30, 5*time.Second))
-							for id, h := range holders {
-								if !h.check(t, g, id, share) {
-									delete(holders, id)
-								}
-							}
-							if rnd.IntN(100) == 0 || len(holders) == 0 {
-								break
-							}
 						}
 					}
-				})
+					holders[id] = holder{h.ttl, sent, time.Now()}
+
+					// Let a random time pass in growing steps, and check all leases after each step.
+					for range rnd.IntN(200) {
+						time.Sleep(47*time.Millisecond + min(time.Since(sent)/30, 5*time.Second))
+						for id, h := range holders {
+							if !h.check(t, g, id) {
+								delete(holders, id)
+							}
+						}
+						if rnd.IntN(100) == 0 || len(holders) == 0 {
+							break
+						}
+					}
+				}
 			})
-		}
+		})
 	}
 }
 
@@ -140,7 +137,7 @@ func TestLessor_boundOfMixedTTLs(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(c.ttl), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := newGroupWithLeader(t, 7)
+				g := newGroupWithLeader(t)
 				g.grant(t, 1, 9_000_000_000*time.Second)
 				time.Sleep(100 * time.Second)
 
@@ -167,7 +164,7 @@ func TestLessor_boundOfMixedTTLs(t *testing.T) {
 
 func TestLessor_entriesOfALongLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGroupWithLeader(t, 7)
+		g := newGroupWithLeader(t)
 		g.grant(t, testLeaseID, time.Hour)
 		<-g.expired
 		if n := g.entryCount(); n > 70 {
@@ -180,7 +177,7 @@ func TestLessor_entriesOfALongLease(t *testing.T) {
 func TestLessor_entriesOfKeptLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const ttl, leases = 10 * time.Second, 30
-		g := newGroupWithLeader(t, 7)
+		g := newGroupWithLeader(t)
 		before := 0
 
 		for round := range 12 {

@@ -17,8 +17,7 @@
 //     late, but no deadline is ahead by then.
 //   - The time since the last entry of each later term: at most 1/20 of the time that the term replicated.
 //
-// The sum is 1.25 × TTL + 3.85 s. A leader of 0.3.0 loses up to 1/4 instead of 1/20, which leaves 1.25 s for
-// the second item. So below feature level 7, there is an entry each second, and no deadline is ahead.
+// The sum is 1.25 × TTL + 3.85 s.
 //
 // The package must not know how members communicate or how entries are replicated. Its Host does that.
 //

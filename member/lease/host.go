@@ -18,8 +18,6 @@ type Host interface {
 	ConfirmTerm(ctx context.Context, term uint64) bool
 	// ConfirmMajority is like ConfirmTerm, but needs only the responses of a majority. It waits for no disk.
 	ConfirmMajority(ctx context.Context, term uint64) bool
-	// FeatureLevel returns the feature level of the cluster.
-	FeatureLevel() uint32
 	// Keys returns this member's newest state of keys and leases.
 	Keys() *kv.View
 	// Frozen reports whether keys may not change. No lease expires then.

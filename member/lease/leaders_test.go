@@ -27,7 +27,6 @@ const (
 // A group is three lessors that share a store and lead in turn. It runs in a synctest bubble.
 type group struct {
 	lessors     []*Lessor
-	level       uint32        // set it before the first term
 	diskLatency time.Duration // disk latency added to each commit; set it before the first term, or under mu
 	partitioned atomic.Bool   // no term is confirmed
 
@@ -81,7 +80,7 @@ func runLessor(t *testing.T, l *Lessor) {
 // newGroup starts a group without a leader, and with one lease unless ttl is 0.
 func newGroup(t *testing.T, ttl time.Duration) *group {
 	t.Helper()
-	g := &group{level: 7, leader: -1, store: openStore(t), changed: make(chan struct{}), expired: make(chan struct{})}
+	g := &group{leader: -1, store: openStore(t), changed: make(chan struct{}), expired: make(chan struct{})}
 	if ttl > 0 {
 		b := g.store.NewBatch()
 		if err := b.Grant(testLeaseID, int64(ttl/time.Second)); err != nil {
@@ -182,8 +181,6 @@ type groupHost struct {
 
 func (h groupHost) Keys() *kv.View { return h.store.View() }
 func (h groupHost) Frozen() bool   { return false }
-
-func (h groupHost) FeatureLevel() uint32 { return h.level }
 
 func (h groupHost) Term() (uint64, <-chan struct{}) {
 	h.mu.Lock()

@@ -134,9 +134,8 @@ func (c *modelCluster) propose(ctx context.Context, term uint64, apply func(*kv.
 	}
 }
 
-func (m *modelMember) Keys() *kv.View       { return m.store.View() }
-func (m *modelMember) Frozen() bool         { return false }
-func (m *modelMember) FeatureLevel() uint32 { return 9 }
+func (m *modelMember) Keys() *kv.View { return m.store.View() }
+func (m *modelMember) Frozen() bool   { return false }
 
 func (m *modelMember) Term() (uint64, <-chan struct{}) {
 	m.mu.Lock()

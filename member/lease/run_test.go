@@ -21,7 +21,6 @@ func (h testHost) ConfirmTerm(context.Context, uint64) bool { return h.confirm =
 func (h testHost) ConfirmMajority(ctx context.Context, term uint64) bool {
 	return h.ConfirmTerm(ctx, term)
 }
-func (h testHost) FeatureLevel() uint32                                         { return 0 }
 func (h testHost) Keys() *kv.View                                               { return nil }
 func (h testHost) Frozen() bool                                                 { return false }
 func (h testHost) ReplicateClock(context.Context, uint64, int64, []int64) error { return nil }

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/logging"
+	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/member/autopilot"
 	"github.com/conclave-kv/conclave/raftstore"
@@ -43,29 +43,9 @@ func (m *Manager) electionTimeout() time.Duration { return cmp.Or(m.cfg.Election
 // Reconcile implements --autopilot, --replace-dead-after and --leader-priority. It runs until ctx ends.
 func (m *Manager) Reconcile(ctx context.Context) {
 	r := m.NewReconciler()
-	m.repeat(ctx, r.policy.Tick, func() { r.Step(ctx, time.Now()) })
-}
-
-// repeat calls step once per period, until ctx ends. It also calls step at once, and whenever the feature
-// level changes, so that a new cluster does not serve for a period without its target size.
-func (m *Manager) repeat(ctx context.Context, period time.Duration, step func()) {
-	tick := time.NewTicker(period)
-	defer tick.Stop()
-
-	var level uint32
-	for ctx.Err() == nil {
-		changed := m.host.Changed()
-		if current := m.host.View().Level; current != level {
-			level = current
-			step()
-		}
-
-		select {
-		case <-tick.C:
-			step()
-		case <-changed:
-		case <-ctx.Done():
-		}
+	r.Step(ctx, time.Now()) // at once, so that a new cluster does not serve for a tick without its target size
+	for range wait.Every(ctx, r.policy.Tick) {
+		r.Step(ctx, time.Now())
 	}
 }
 
@@ -125,13 +105,6 @@ func (r *Reconciler) size(ctx context.Context, view *fsm.View, index uint64, sea
 		return seats, nil
 	case view.Members.Size() > 0:
 		return view.Members.Size(), nil
-	}
-
-	if view.Level < feature.ClusterSize {
-		if o.Seed < seats { // the number of voters cannot be the target, because it falls with each removal
-			return 0, errors.New(`autopilot is paused until the feature level supports a target size: once all members have started with this version, run "conclave upgrade finish"`)
-		}
-		return o.Seed, nil
 	}
 
 	if err := r.m.cfg.ProposeSize(ctx, &conclavepb.ClusterSize{Size: uint32(max(o.Seed, seats)), Seed: true}); err != nil {

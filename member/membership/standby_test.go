@@ -151,14 +151,3 @@ func TestReconciler_sizeAfterARemoval(t *testing.T) {
 		}
 	}
 }
-
-// Below the feature level of the target size, only a flag that removes nobody can take its place.
-func TestReconciler_provisionalSize(t *testing.T) {
-	m, h := withAutopilot(t, "VVV")
-	for seed, want := range map[int]int{0: 0, 1: 0, 3: 3, 5: 5} {
-		m.cfg.Autopilot.Seed = seed
-		if got, err := m.NewReconciler().size(t.Context(), h.View(), 1, 3); got != want || (err != nil) != (want == 0) {
-			t.Errorf("--cluster-size %d: size %d, %v; want %d", seed, got, err, want)
-		}
-	}
-}

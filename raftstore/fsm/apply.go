@@ -6,7 +6,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/bootstrap/discovery/registry"
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -94,8 +93,7 @@ func (m *Machine) apply(index uint64, t *task, wantResults bool) Result {
 	case KindAttributes:
 		var a conclavepb.Attributes
 		m.decode(index, req.body, &a)
-		m.members = m.members.publish(&a)
-		m.changed.members = m.members
+		return m.applyAttributes(&a)
 	case KindClusterVersion:
 		var v conclavepb.ClusterVersion
 		m.decode(index, req.body, &v)
@@ -152,7 +150,7 @@ func (m *Machine) beginBatch() {
 	if m.batch == nil {
 		m.batch = m.file.Load().keys.NewBatch()
 	}
-	if m.level >= feature.WatchResume { // at any time, because a repair may have dropped the summary
+	if !m.rules().noWatchResume { // at any time, because a repair may have dropped the summary
 		m.batch.EnableResume()
 	}
 }

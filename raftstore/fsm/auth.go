@@ -7,7 +7,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
@@ -91,12 +90,11 @@ func authOp[Req, Resp any, PReq interface {
 }
 
 // deleteUser deletes a user, and also detaches the user's certificates from the name. Otherwise
-// they would identify a user who is added later under the same name. Members of earlier versions
-// do not do that, so it begins with feature.Trust.
+// they would identify a user who is added later under the same name.
 func deleteUser(m *Machine, index uint64, req *request) Result {
 	remove := func(s *auth.Store, r *pb.AuthUserDeleteRequest) error {
 		err := s.UserDelete(r)
-		if err == nil && m.level >= feature.Trust {
+		if err == nil && !m.rules().deletionKeepsCertificates {
 			m.ledger.SetLevel(m.level)
 			m.ledger.DeleteUser(r.GetName())
 		}

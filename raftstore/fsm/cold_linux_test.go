@@ -51,7 +51,7 @@ func countMajorFaults(t *testing.T, m *Machine, read func() error) int64 {
 
 // Readers of all records do not wait for the disk at each page.
 func TestMachine_readsAhead(t *testing.T) {
-	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), false, packedLevel)
+	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), false)
 	defer closeMachine(t, m)
 	putObjects(t, m, 1, 3000)
 

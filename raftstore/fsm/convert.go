@@ -8,14 +8,9 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/conclave-kv/conclave/internal/base/durable"
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
-
-// ChecksumLevel is the lowest feature level at which a state file may be checksummed. Programs that
-// do not know the level cannot read such a file.
-const ChecksumLevel = feature.Checksums
 
 // Checksummed reports whether the state file in use is checksummed. Safe for concurrent use.
 func (m *Machine) Checksummed() bool { return m.file.Load().checksummed.Load() }
@@ -42,11 +37,8 @@ func (f *stateFile) recreateChecksummed(quota int64) error {
 
 // Convert begins a defragmentation whose new file is checksummed. A legacy file may have damage that
 // nobody has noticed, so the caller compares Defrag.Fingerprint with other members before Finish.
-// Errors: ErrLevelNotReady, and those of Defragment.
+// Errors: those of Defragment.
 func (m *Machine) Convert() (*Defrag, error) {
-	if m.View().Level < ChecksumLevel {
-		return nil, ErrLevelNotReady
-	}
 	// Older programs must find the level in the file, so that they refuse it.
 	if err := m.commitApplied(); err != nil {
 		return nil, err

@@ -25,13 +25,13 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// openAtChecksumLevel opens a machine of one member at ChecksumLevel. Its file is a legacy one.
-func openAtChecksumLevel(t *testing.T, compress bool) *Machine {
+// openLegacy opens a machine of one member at the newest level. Its file is a legacy one.
+func openLegacy(t *testing.T, compress bool) *Machine {
 	t.Helper()
-	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), compress, FirstLevel)
+	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), compress)
 	t.Cleanup(func() { _ = m.Close() })
 	m.Configure(1, 1, members(1))
-	applyNext(m, entryOf(t, 2, 0, KindAttributes, attributes(1, ChecksumLevel), KindFeatureLevel, &conclavepb.FeatureLevel{Level: ChecksumLevel}))
+	applyNext(m, entryOf(t, 2, 0, KindAttributes, attributes(1, NewestLevel), KindFeatureLevel, &conclavepb.FeatureLevel{Level: NewestLevel}))
 	return m
 }
 
@@ -71,8 +71,8 @@ func TestConvert_randomHistories(t *testing.T) {
 		entries := slices.Concat(randomHistory(t, rng, 300), authHistory(t, rng, 100))
 		rng.Shuffle(len(entries), func(i, j int) { entries[i], entries[j] = entries[j], entries[i] })
 
-		m := openAtChecksumLevel(t, seed == 1)
-		peer := openAtChecksumLevel(t, false)
+		m := openLegacy(t, seed == 1)
+		peer := openLegacy(t, false)
 		m.defrag.records = 40
 		peer.file.Load().eagerFingerprintBytes = 0
 		if seed == 2 {
@@ -130,12 +130,9 @@ func TestConvert_randomHistories(t *testing.T) {
 	}
 }
 
-func TestConvert_needsTheLevel(t *testing.T) {
+func TestDefragment_addsNoChecksums(t *testing.T) {
 	m := openMachine(t, filepath.Join(t.TempDir(), "db"))
 	defer closeMachine(t, m)
-	if _, err := m.Convert(); !errors.Is(err, ErrLevelNotReady) {
-		t.Errorf("got %v", err)
-	}
 	if mustDefragment(t, m, func() {}); m.Checksummed() {
 		t.Error("a defragmentation added checksums")
 	}
@@ -144,7 +141,7 @@ func TestConvert_needsTheLevel(t *testing.T) {
 // newChecksummedMachine returns a machine with a checksummed file that has leases, a user and several pages of keys.
 func newChecksummedMachine(t *testing.T) *Machine {
 	t.Helper()
-	m := openAtChecksumLevel(t, false)
+	m := openLegacy(t, false)
 	applyNext(m, entryOf(t, 2, 0, KindUserAdd, &pb.AuthUserAddRequest{Name: "alice"}))
 	for i := range int64(300) {
 		applyNext(m, entryOf(t, 2, 0, KindLeaseGrant, &pb.LeaseGrantRequest{ID: i + 1, TTL: 60}, KindPut, put(fmt.Sprint("k", i), "value")))

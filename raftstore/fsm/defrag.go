@@ -165,7 +165,7 @@ func (d *Defrag) create() (err error) {
 }
 
 func (d *Defrag) createBuckets(from, to *bbolt.Tx) error {
-	if d.f.compresses(from) {
+	if d.f.compress {
 		d.compressor = kv.NewCompressor()
 	}
 	if d.checksummed {

@@ -26,7 +26,7 @@ func copySource(t *testing.T, checksummed, compress bool) (*Machine, string) {
 		}
 	}
 
-	m := openWithCompression(t, path, compress, packedLevel)
+	m := openWithCompression(t, path, compress)
 	t.Cleanup(func() { _ = m.Close() })
 	m.Configure(1, 1, members(1, 2, 3))
 	for i := uint64(2); i <= 1200; i++ {
@@ -226,7 +226,7 @@ func TestImport_erasesUnusedPages(t *testing.T) {
 // checkReceived offers a file to a healthy member, which must not mistake the file's damage for its own.
 func checkReceived(t *testing.T, path string, accepted bool) {
 	t.Helper()
-	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), false, packedLevel)
+	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), false)
 	defer closeMachine(t, m)
 	reports := 0
 	m.kvOptions.OnDamage = new(func(*kv.Damage) { reports++ })

@@ -9,7 +9,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
@@ -43,7 +42,7 @@ type Following struct {
 	Newest int64  // newest known revision of the source; not in the state file
 
 	// Incarnation is the source's incarnation ID. It is empty if the source had none when
-	// following began, or if this cluster was below IncarnationLevel.
+	// following began, or if this cluster had none.
 	Incarnation string
 
 	main      int64 // the last record of the copy in progress
@@ -159,7 +158,7 @@ func (m *Machine) setFollowing(next Following) {
 // followBegin makes an empty cluster follow another one.
 func (m *Machine) followBegin(source uint64, r *conclavepb.FollowBegin) error {
 	incarnation := ""
-	if m.level >= IncarnationLevel { // below it, other members may not know the field
+	if !m.rules().noIncarnations {
 		incarnation = r.GetIncarnation()
 	}
 
@@ -249,7 +248,7 @@ func (m *Machine) followFeed(f *Following, r *conclavepb.FollowFeed) error {
 func (m *Machine) followUsers(r *conclavepb.FollowUsers) error {
 	before := m.auth.Current().Users()
 	err := m.auth.Import(r)
-	if err != nil || m.level < feature.FollowedDeletions {
+	if err != nil || m.rules().followedDeletionKeepsCertificates {
 		return err
 	}
 	m.ledger.SetLevel(m.level)

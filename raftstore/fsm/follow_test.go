@@ -14,7 +14,6 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/kv"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -289,7 +288,7 @@ func TestFollow_deletedUser(t *testing.T) {
 		Generation: &conclavepb.Generation{Number: 1, TrustDomain: "td", PeerCa: b, PeerCaCross: b, ClientCa: b, SealedPeerKey: b, SealedClientKey: b, Created: 1},
 	}}}
 
-	for level, want := range map[uint32]ledger.Status{feature.FollowedDeletions - 1: ledger.Valid, feature.FollowedDeletions: ledger.UserDeleted} {
+	for level, want := range map[uint32]ledger.Status{6: ledger.Valid, 7: ledger.UserDeleted} {
 		f := newFollower(t, filepath.Join(t.TempDir(), "db"))
 		if err := errors.Join(f.ask(KindAttributes, attributes(1, level)), f.ask(KindFeatureLevel, &conclavepb.FeatureLevel{Level: level}), f.ask(KindLedger, cas)); err != nil {
 			t.Fatal(err)

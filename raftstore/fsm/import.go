@@ -49,8 +49,7 @@ type ImportOptions struct {
 	// NewCAs makes the new cluster create its own CAs. Otherwise it keeps those of the
 	// snapshot, and the clients' certificates stay valid.
 	NewCAs bool
-	// Level is the feature level that each member counts as understanding until it has published its
-	// own. With 0, the new cluster stays at FirstLevel until all members have started.
+	// Level is the feature level that each member counts as understanding until it has published its own.
 	Level uint32
 }
 
@@ -183,11 +182,19 @@ func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
 	for i := range members.list {
 		members.list[i].Level = o.Level
 	}
-	packed := tx.Bucket(kv.BucketDictionaries) != nil
 	return errors.Join(
-		createBuckets(tx), setImportLevel(tx, packed, oldLevel), ledger.CreateBuckets(tx), ledger.ForgetMembers(tx), auth.ForgetTokens(tx), registry.Forget(tx),
+		createBuckets(tx), setImportLevel(tx, oldLevel), ledger.CreateBuckets(tx), ledger.ForgetMembers(tx), auth.ForgetTokens(tx), registry.Forget(tx),
 		suspendTimes(tx), o.bump(tx), pruneAlarms(tx, members), members.write(tx), at.write(tx),
 	)
+}
+
+// setImportLevel stores the first feature level of the new cluster. before is the level of the snapshot.
+func setImportLevel(tx *bbolt.Tx, before uint32) error {
+	compressed := tx.Bucket(kv.BucketDictionaries) != nil
+	if level := importLevel(digest.Enabled(tx), compressed, before); level != FirstLevel {
+		return writeLevel(tx, level)
+	}
+	return nil
 }
 
 // bump raises the revision as etcd's restore tool does: it adds an empty record, and schedules a

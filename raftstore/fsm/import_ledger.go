@@ -85,7 +85,7 @@ func checkAdopted(tx, newer *bbolt.Tx) error {
 // keepHostKeys calls ledger.KeepHostKeys if the ledger's cluster had the feature level for that. level is the
 // snapshot's. A ledger with an adoption may be from a later state, and always had the level.
 func keepHostKeys(tx *bbolt.Tx, level uint32) error {
-	if level < ledger.HostKeyLevel {
+	if rulesAt(level).noHostKeys {
 		l, err := ledger.Open(tx)
 		if err != nil || l.View().Trust().Adoption() == nil {
 			return err

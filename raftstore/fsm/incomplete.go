@@ -3,25 +3,16 @@ package fsm
 import (
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// IncompleteLevel is the lowest feature level at which a backup may lack values. Older programs would
-// not recognize such a backup, and could expire the last complete one.
-const IncompleteLevel = feature.IncompleteBackups
-
-// incomplete reports whether a file has lost values, at a feature level that allows a backup without them.
+// incomplete reports whether a file has lost values.
 func incomplete(tx *bbolt.Tx) (bool, error) {
 	lost, err := kv.LostIn(tx)
-	if len(lost) == 0 {
-		return false, err
-	}
-	level, err := loadLevel(tx, NewestLevel)
-	return level >= IncompleteLevel, err
+	return len(lost) > 0, err
 }
 
-// MakeBackup is MakeNative, except that from IncompleteLevel on it accepts lost values. The copy then keeps
+// MakeBackup is MakeNative, except that it accepts lost values. The copy then keeps
 // its checksums and placeholders, so that no program can mistake a lost value for an empty one.
 func (b *Backup) MakeBackup(throttle func() error) error {
 	form := formNative

@@ -25,12 +25,6 @@ func TestMakeBackup_lostValue(t *testing.T) {
 	m.Publish()
 	commit(t, m)
 
-	update(func(tx *bbolt.Tx) error { return writeLevel(tx, IncompleteLevel-1) })
-	if _, err := readBackup(m, (*Backup).MakeBackup); !errors.Is(err, kv.ErrLost) {
-		t.Errorf("a backup that older members would not recognize: %v", err)
-	}
-
-	update(func(tx *bbolt.Tx) error { return writeLevel(tx, IncompleteLevel) })
 	for _, forClient := range []func(*Backup, func() error) error{(*Backup).MakePlain, (*Backup).MakeNative} {
 		if _, err := readBackup(m, forClient); !errors.Is(err, kv.ErrLost) {
 			t.Errorf("a client's snapshot: %v", err)

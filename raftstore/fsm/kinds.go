@@ -100,58 +100,64 @@ type kindRow struct {
 	data bool
 }
 
+// The levels of the released kinds.
+const (
+	anyLevel = feature.FirstLevel
+	served   = feature.OldestServed
+)
+
 // kinds has a row for each kind. A kind without a row cannot be proposed.
 var kinds = [math.MaxUint8 + 1]kindRow{
 	// Keys and leases.
-	KindPut:         {level: feature.FirstLevel, method: pb.KV_Put_FullMethodName, etcdName: "Put", followed: true, data: true},
-	KindDeleteRange: {level: feature.FirstLevel, method: pb.KV_DeleteRange_FullMethodName, etcdName: "DeleteRange", followed: true, data: true},
-	KindTxn:         {level: feature.FirstLevel, method: pb.KV_Txn_FullMethodName, etcdName: "Txn", followed: true, data: true},
-	KindCompact:     {level: feature.FirstLevel, method: pb.KV_Compact_FullMethodName, etcdName: "Compaction", followed: true, quiet: true},
-	KindLeaseGrant:  {level: feature.FirstLevel, method: pb.Lease_LeaseGrant_FullMethodName, etcdName: "LeaseGrant", followed: true, data: true},
-	KindLeaseRevoke: {level: feature.FirstLevel, method: pb.Lease_LeaseRevoke_FullMethodName, etcdName: "LeaseRevoke", followed: true, data: true},
-	KindLeaseClock:  {level: feature.FirstLevel, followed: true, quiet: true},
-	KindLeaseExpire: {level: feature.FirstLevel, followed: true, data: true},
+	KindPut:         {level: anyLevel, method: pb.KV_Put_FullMethodName, etcdName: "Put", followed: true, data: true},
+	KindDeleteRange: {level: anyLevel, method: pb.KV_DeleteRange_FullMethodName, etcdName: "DeleteRange", followed: true, data: true},
+	KindTxn:         {level: anyLevel, method: pb.KV_Txn_FullMethodName, etcdName: "Txn", followed: true, data: true},
+	KindCompact:     {level: anyLevel, method: pb.KV_Compact_FullMethodName, etcdName: "Compaction", followed: true, quiet: true},
+	KindLeaseGrant:  {level: anyLevel, method: pb.Lease_LeaseGrant_FullMethodName, etcdName: "LeaseGrant", followed: true, data: true},
+	KindLeaseRevoke: {level: anyLevel, method: pb.Lease_LeaseRevoke_FullMethodName, etcdName: "LeaseRevoke", followed: true, data: true},
+	KindLeaseClock:  {level: anyLevel, followed: true, quiet: true},
+	KindLeaseExpire: {level: anyLevel, followed: true, data: true},
 
 	// Users, roles and tokens.
-	KindAuthEnable:           {level: feature.FirstLevel, method: pb.Auth_AuthEnable_FullMethodName, etcdName: "AuthEnable", followed: true},
-	KindAuthDisable:          {level: feature.FirstLevel, method: pb.Auth_AuthDisable_FullMethodName, etcdName: "AuthDisable", followed: true},
-	KindUserAdd:              {level: feature.FirstLevel, method: pb.Auth_UserAdd_FullMethodName, etcdName: "AuthUserAdd", followed: true},
-	KindUserDelete:           {level: feature.FirstLevel, method: pb.Auth_UserDelete_FullMethodName, etcdName: "AuthUserDelete", followed: true},
-	KindUserChangePassword:   {level: feature.FirstLevel, method: pb.Auth_UserChangePassword_FullMethodName, etcdName: "AuthUserChangePassword", followed: true},
-	KindUserGrantRole:        {level: feature.FirstLevel, method: pb.Auth_UserGrantRole_FullMethodName, etcdName: "AuthUserGrantRole", followed: true},
-	KindUserRevokeRole:       {level: feature.FirstLevel, method: pb.Auth_UserRevokeRole_FullMethodName, etcdName: "AuthUserRevokeRole", followed: true},
-	KindRoleAdd:              {level: feature.FirstLevel, method: pb.Auth_RoleAdd_FullMethodName, etcdName: "AuthRoleAdd", followed: true},
-	KindRoleDelete:           {level: feature.FirstLevel, method: pb.Auth_RoleDelete_FullMethodName, etcdName: "AuthRoleDelete", followed: true},
-	KindRoleGrantPermission:  {level: feature.FirstLevel, method: pb.Auth_RoleGrantPermission_FullMethodName, etcdName: "AuthRoleGrantPermission", followed: true},
-	KindRoleRevokePermission: {level: feature.FirstLevel, method: pb.Auth_RoleRevokePermission_FullMethodName, etcdName: "AuthRoleRevokePermission", followed: true},
-	KindRoleGrantRight:       {level: feature.Rights, method: conclavepb.Access_GrantRight_FullMethodName, followed: true},
-	KindRoleRevokeRight:      {level: feature.Rights, method: conclavepb.Access_RevokeRight_FullMethodName, followed: true},
-	KindLimitSet:             {level: feature.Limits, method: conclavepb.Shares_SetLimit_FullMethodName, followed: true},
-	KindLimitRemove:          {level: feature.Limits, method: conclavepb.Shares_RemoveLimit_FullMethodName, followed: true},
-	KindLoginRule:            {level: feature.Logins, method: conclavepb.PKI_SetLoginRule_FullMethodName, followed: true},
-	KindTokenIssue:           {level: feature.FirstLevel, etcdName: "Authenticate", quiet: true},
-	KindTokenRenew:           {level: feature.FirstLevel, quiet: true},
+	KindAuthEnable:           {level: anyLevel, method: pb.Auth_AuthEnable_FullMethodName, etcdName: "AuthEnable", followed: true},
+	KindAuthDisable:          {level: anyLevel, method: pb.Auth_AuthDisable_FullMethodName, etcdName: "AuthDisable", followed: true},
+	KindUserAdd:              {level: anyLevel, method: pb.Auth_UserAdd_FullMethodName, etcdName: "AuthUserAdd", followed: true},
+	KindUserDelete:           {level: anyLevel, method: pb.Auth_UserDelete_FullMethodName, etcdName: "AuthUserDelete", followed: true},
+	KindUserChangePassword:   {level: anyLevel, method: pb.Auth_UserChangePassword_FullMethodName, etcdName: "AuthUserChangePassword", followed: true},
+	KindUserGrantRole:        {level: anyLevel, method: pb.Auth_UserGrantRole_FullMethodName, etcdName: "AuthUserGrantRole", followed: true},
+	KindUserRevokeRole:       {level: anyLevel, method: pb.Auth_UserRevokeRole_FullMethodName, etcdName: "AuthUserRevokeRole", followed: true},
+	KindRoleAdd:              {level: anyLevel, method: pb.Auth_RoleAdd_FullMethodName, etcdName: "AuthRoleAdd", followed: true},
+	KindRoleDelete:           {level: anyLevel, method: pb.Auth_RoleDelete_FullMethodName, etcdName: "AuthRoleDelete", followed: true},
+	KindRoleGrantPermission:  {level: anyLevel, method: pb.Auth_RoleGrantPermission_FullMethodName, etcdName: "AuthRoleGrantPermission", followed: true},
+	KindRoleRevokePermission: {level: anyLevel, method: pb.Auth_RoleRevokePermission_FullMethodName, etcdName: "AuthRoleRevokePermission", followed: true},
+	KindRoleGrantRight:       {level: served, method: conclavepb.Access_GrantRight_FullMethodName, followed: true},
+	KindRoleRevokeRight:      {level: served, method: conclavepb.Access_RevokeRight_FullMethodName, followed: true},
+	KindLimitSet:             {level: served, method: conclavepb.Shares_SetLimit_FullMethodName, followed: true},
+	KindLimitRemove:          {level: served, method: conclavepb.Shares_RemoveLimit_FullMethodName, followed: true},
+	KindLoginRule:            {level: served, method: conclavepb.PKI_SetLoginRule_FullMethodName, followed: true},
+	KindTokenIssue:           {level: anyLevel, etcdName: "Authenticate", quiet: true},
+	KindTokenRenew:           {level: anyLevel, quiet: true},
 
 	// The cluster and its members.
-	KindTermOpen:       {level: feature.FirstLevel, quiet: true},
-	KindAttributes:     {level: feature.FirstLevel, etcdName: "ClusterMemberAttrSet", quiet: true},
-	KindClusterVersion: {level: feature.FirstLevel, etcdName: "ClusterVersionSet", quiet: true},
-	KindFeatureLevel:   {level: feature.FirstLevel},
-	KindDowngrade:      {level: feature.FirstLevel, method: pb.Maintenance_Downgrade_FullMethodName, etcdName: "DowngradeInfoSet"},
-	KindAlarm:          {level: feature.FirstLevel, method: pb.Maintenance_Alarm_FullMethodName, etcdName: "Alarm"},
-	KindOwnAlarm:       {level: feature.FirstLevel},
-	KindClusterSize:    {level: feature.ClusterSize, quiet: true},
-	KindCopy:           {level: feature.RejectedCopies, quiet: true},
-	KindCompare:        {level: feature.Checksums, quiet: true},
-	KindLost:           {level: feature.Checksums},
+	KindTermOpen:       {level: anyLevel, quiet: true},
+	KindAttributes:     {level: anyLevel, etcdName: "ClusterMemberAttrSet", quiet: true},
+	KindClusterVersion: {level: anyLevel, etcdName: "ClusterVersionSet", quiet: true},
+	KindFeatureLevel:   {level: anyLevel},
+	KindDowngrade:      {level: anyLevel, method: pb.Maintenance_Downgrade_FullMethodName, etcdName: "DowngradeInfoSet"},
+	KindAlarm:          {level: anyLevel, method: pb.Maintenance_Alarm_FullMethodName, etcdName: "Alarm"},
+	KindOwnAlarm:       {level: anyLevel},
+	KindClusterSize:    {level: served, quiet: true},
+	KindCopy:           {level: served, quiet: true},
+	KindCompare:        {level: served, quiet: true},
+	KindLost:           {level: served},
 
 	// Certificates, audit, discovery, following and backups.
-	KindLedger:      {level: feature.FirstLevel},
-	KindTrust:       {level: feature.Trust},
-	KindAuditAnchor: {level: feature.AuditAnchors, quiet: true},
-	KindDiscovery:   {level: feature.Discovery},
-	KindFollow:      {level: feature.Following},
-	KindBranch:      {level: feature.BackupBranches, quiet: true},
+	KindLedger:      {level: anyLevel},
+	KindTrust:       {level: served},
+	KindAuditAnchor: {level: served, quiet: true},
+	KindDiscovery:   {level: served},
+	KindFollow:      {level: served},
+	KindBranch:      {level: served, quiet: true},
 }
 
 // LevelOf returns the lowest feature level at which a kind may be proposed. For an unknown kind, that is above

@@ -25,6 +25,9 @@ var ErrLevelNotReady = errors.New("fsm: not all members understand that feature 
 
 var keyLevel = []byte("level")
 
+// Served reports whether the cluster has a feature level at which this program serves.
+func (v *View) Served() bool { return v.Level >= feature.OldestServed }
+
 // Capable returns the highest level that all members understand, learners included. It returns 0
 // while a member has not published its level.
 func (m *Members) Capable() uint32 {
@@ -56,11 +59,11 @@ func (m *Machine) applyLevel(index uint64, body []byte) Result {
 
 	m.level = r.Level
 	m.changed.level = r.Level
-	if m.level >= IncarnationLevel && m.incarnation == "" {
+	if !m.rules().noIncarnations && m.incarnation == "" {
 		m.incarnation = r.Incarnation
 		m.changed.incarnation = r.Incarnation
 	}
-	if m.level >= feature.WatchResume {
+	if !m.rules().noWatchResume {
 		m.beginBatch() // watches can resume from this revision on
 	}
 	return Result{}
@@ -86,11 +89,8 @@ func loadLevel(tx *bbolt.Tx, newest uint32) (uint32, error) {
 	return level, nil
 }
 
-// IncarnationLevel is the lowest feature level at which a cluster has an incarnation ID. The entry
-// that raises the level carries the ID. Import removes it with the level, so a restored or
-// recovered cluster gets a new one.
-const IncarnationLevel = feature.Incarnations
-
+// keyIncarnation has the cluster's incarnation ID, which the entry that raises the level carries. Import removes
+// both, so a restored or recovered cluster gets a new one.
 var keyIncarnation = []byte("incarnation")
 
 // loadIncarnation returns the incarnation ID in a state file or snapshot, or "" if it has none.

@@ -21,8 +21,8 @@ func setLoginRule(user string, allowRoot bool) *conclavepb.LoginRuleChange {
 
 func TestLoginRule_checkedWhenApplied(t *testing.T) {
 	b := newAuthFixture(t)
-	b.mustApply(KindAttributes, attributes(1, ledger.LoginLevel))
-	b.mustApply(KindFeatureLevel, &conclavepb.FeatureLevel{Level: ledger.LoginLevel})
+	b.mustApply(KindAttributes, attributes(1, NewestLevel))
+	b.mustApply(KindFeatureLevel, &conclavepb.FeatureLevel{Level: NewestLevel})
 	b.setUp()
 
 	for user, want := range map[string]string{"nobody": "does not exist", auth.Root: "allow-root"} {

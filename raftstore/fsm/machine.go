@@ -33,14 +33,14 @@ type Options struct {
 	PruneApart bool
 	// HashCompactions makes Prune wait for HashCompaction after each compaction.
 	HashCompactions bool
-	// CompressValues makes Commit and Defrag compress values, from feature level packedLevel on.
+	// CompressValues makes Commit and Defrag compress values.
 	// Without it, Defrag makes them plain again. Compressed values can always be read.
 	CompressValues bool
-	// Checksums makes a file without any entries a checksummed one. Set it only if the cluster has
-	// reached ChecksumLevel. All of its content then comes from the log, and needs no comparison.
+	// Checksums makes a file without any entries a checksummed one. All of its content then comes from
+	// the log, and needs no comparison.
 	Checksums bool
 	// Level is the highest feature level that the Machine accepts. Zero means NewestLevel.
-	// Tests set a lower one.
+	// Tests set a higher one.
 	Level uint32
 	// Scale returns the size of a queue or cache in bytes, given its size with ample memory. Nil leaves the
 	// sizes unchanged.

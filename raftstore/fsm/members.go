@@ -23,8 +23,11 @@ type Member struct {
 	ClientURLs []string
 	Learner    bool
 	Pending    bool   // added as a voter, but has no vote yet
-	Level      uint32 // the highest feature level it understands; 0 until it has published it
+	Level      uint32 // the highest feature level it understands; 0 until that is published
 }
+
+// Started reports whether the member has ever run as a part of the cluster.
+func (e Member) Started() bool { return e.Name != "" }
 
 // Members is the immutable member table, sorted by id.
 type Members struct {
@@ -52,6 +55,16 @@ func (m *Members) Get(id uint64) (Member, bool) {
 		return Member{}, false
 	}
 	return m.list[i], true
+}
+
+// Awaited returns the IDs of the members that have never started.
+func (m *Members) Awaited() (ids []uint64) {
+	for _, e := range m.list {
+		if !e.Started() {
+			ids = append(ids, e.ID)
+		}
+	}
+	return ids
 }
 
 // Removed reports whether the member with an id was removed. The id is never used again.
@@ -95,6 +108,14 @@ func (m *Members) configure(index uint64, conf *conclavepb.Configuration) *Membe
 	}
 	next.copies = slices.DeleteFunc(slices.Clone(m.copies), func(r copies.Rejection) bool { return next.Removed(r.Member) })
 	return next
+}
+
+// applyAttributes stores what a member has published. The response has the attributes that it replaces.
+func (m *Machine) applyAttributes(a *conclavepb.Attributes) Result {
+	old, _ := m.members.Get(a.Member)
+	m.members = m.members.publish(a)
+	m.changed.members = m.members
+	return Result{Response: &conclavepb.Attributes{Member: old.ID, Name: old.Name, ClientUrls: old.ClientURLs, Level: old.Level}}
 }
 
 // publish returns the table after a member has published its name, client URLs and level. It

@@ -44,7 +44,7 @@ func plainSnapshot(t *testing.T, m *Machine) (path string) {
 // all buckets, and in whole pages that bbolt can change.
 func TestMakePlain_isEtcdsForm(t *testing.T) {
 	t.Parallel()
-	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), true, packedLevel)
+	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), true)
 	putObjects(t, m, 1, 3000)
 	i := m.Applied() + 1
 	m.Command(i, 2, 0, entryOf(t, 2, i, KindPut, &pb.PutRequest{Key: []byte("long"), Value: bytes.Repeat([]byte("long"), 300_000)},
@@ -115,7 +115,7 @@ func mutateRandomly(t *testing.T, db *bbolt.DB) {
 
 // The limits for slow readers hold for a plain copy, too, while it is measured and while it is read.
 func TestMakePlain_canEnd(t *testing.T) {
-	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), true, packedLevel)
+	m := openWithCompression(t, filepath.Join(t.TempDir(), "db"), true)
 	putObjects(t, m, 1, 2000)
 
 	b, err := m.Backup()

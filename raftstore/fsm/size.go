@@ -5,7 +5,6 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
@@ -14,7 +13,7 @@ import (
 // cluster may have other hosts.
 var keySize = []byte("cluster_size")
 
-// keySizeOrigin has the sizeOrigin of a size that was set at feature.SizeOrigins or later.
+// keySizeOrigin has the sizeOrigin of the size, unless rules.noSizeOrigin applied.
 var keySizeOrigin = []byte("cluster_size_origin")
 
 // sizeOrigin says what has set the target size. The numbers are stored.
@@ -47,7 +46,7 @@ func (m *Machine) applySize(index uint64, body []byte) {
 	}
 	size := targetSize{voters: int(r.Size)}
 	switch {
-	case m.level < feature.SizeOrigins:
+	case m.rules().noSizeOrigin:
 	case r.Seed:
 		size.origin = sizeSeeded
 	default:

@@ -4,7 +4,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -63,9 +62,9 @@ func TestMembers_resized(t *testing.T) {
 		level                uint32
 		seed, resized, known bool
 	}{
-		{level: feature.SizeOrigins - 1},
-		{level: feature.SizeOrigins, seed: true, known: true},
-		{level: feature.SizeOrigins, resized: true, known: true},
+		{level: 7},
+		{level: 8, seed: true, known: true},
+		{level: 8, resized: true, known: true},
 	} {
 		path := filepath.Join(t.TempDir(), "db")
 		m := openMachine(t, path)

@@ -3,16 +3,12 @@ package fsm
 import (
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 	"github.com/conclave-kv/conclave/internal/storage/timeline"
 	"github.com/conclave-kv/conclave/kv"
 )
-
-// timesLevel is the lowest feature level at which the times of revisions are recorded.
-const timesLevel = feature.RevisionTimes
 
 // bucketTimes exists once a time is recorded. Package timeline defines its records.
 var bucketTimes = []byte("conclave_times")
@@ -36,7 +32,7 @@ func (s *Snapshot) LookupTimes(r *conclavepb.LookupRequest, now int64) (resp *co
 
 // recordsTimes reports whether new revisions get a time. Those that are copied from a followed cluster do not,
 // because they may have been written there long before.
-func (m *Machine) recordsTimes() bool { return m.level >= timesLevel && m.following.Ended() }
+func (m *Machine) recordsTimes() bool { return !m.rules().noTimes && m.following.Ended() }
 
 // Revision returns the revision after the applied entries, published or not. Only the goroutine
 // that applies may call it.
@@ -57,7 +53,7 @@ func (m *Machine) revisions() (compacted, current int64) {
 // recordTime updates the index after an entry. wasTimed and prevRevision describe the state before the entry. It
 // runs for each entry, so that the index does not depend on how a member groups entries.
 func (m *Machine) recordTime(wasTimed bool, prevRevision, second int64) {
-	if m.level < timesLevel {
+	if m.rules().noTimes {
 		return
 	}
 
@@ -104,7 +100,7 @@ func loadTimes(tx *bbolt.Tx) (*timeline.Index, error) {
 }
 
 // suspendTimes marks all later revisions of an imported state as having no time. The new cluster begins
-// below timesLevel, and would otherwise attribute them to the snapshot's last second.
+// at a level without times, and would otherwise attribute them to the snapshot's last second.
 func suspendTimes(tx *bbolt.Tx) error {
 	times, err := loadTimes(tx)
 	if err != nil {

@@ -15,6 +15,9 @@ import (
 	"github.com/conclave-kv/conclave/internal/storage/digest"
 )
 
+// timesLevel is the first feature level at which revisions have times.
+const timesLevel = 6
+
 const baseTime = 1_800_000_000
 
 // applyAt applies and publishes an entry whose timestamp is the given number of seconds after baseTime.

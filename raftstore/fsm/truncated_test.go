@@ -124,7 +124,7 @@ func commitLargeValues(t *testing.T, m *Machine) error {
 // Each use of a file that is truncated while it is mapped reports damage, and the file can still be closed.
 func TestMachine_truncatedWhileOpen(t *testing.T) {
 	for _, checksummed := range []bool{false, true} {
-		m := openAtChecksumLevel(t, false)
+		m := openLegacy(t, false)
 		if checksummed {
 			mustFinishDefrag(t, startConversion(t, m, func() {}))
 		}

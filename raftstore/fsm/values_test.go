@@ -17,14 +17,11 @@ import (
 	"github.com/conclave-kv/conclave/kv"
 )
 
-// openWithCompression opens a machine at a feature level, which compresses values or not.
-func openWithCompression(t *testing.T, path string, compress bool, level uint32) *Machine {
+// openWithCompression opens a machine that compresses values or not.
+func openWithCompression(t *testing.T, path string, compress bool) *Machine {
 	t.Helper()
 	m, err := Open(Options{Path: path, Quota: 64 << 20, CompressValues: compress, Log: zerolog.Nop()})
 	if err != nil {
-		t.Fatal(err)
-	}
-	if err := m.file.Load().db.Load().Update(func(tx *bbolt.Tx) error { return writeLevel(tx, level) }); err != nil {
 		t.Fatal(err)
 	}
 	return m
@@ -93,20 +90,13 @@ func assertSameHashes(t *testing.T, when string, a, b *Machine) {
 	}
 }
 
-// Values are compressed from feature level 4 on, and only by members that are told to. All members
+// Values are compressed only by members that are told to. All members
 // have the same hashes, and take over each other's files.
 func TestCompressValues_amongMembers(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	belowLevel := openWithCompression(t, filepath.Join(dir, "early"), true, packedLevel-1)
-	putObjects(t, belowLevel, 1, 50)
-	if packed, _, dictionaries := countCompressed(t, belowLevel); packed+dictionaries != 0 {
-		t.Errorf("below the level, %d records are compressed", packed)
-	}
-	closeMachine(t, belowLevel)
-
-	plain := openWithCompression(t, filepath.Join(dir, "a"), false, packedLevel)
-	compressing := openWithCompression(t, filepath.Join(dir, "b"), true, packedLevel)
+	plain := openWithCompression(t, filepath.Join(dir, "a"), false)
+	compressing := openWithCompression(t, filepath.Join(dir, "b"), true)
 	for _, m := range []*Machine{plain, compressing} {
 		putObjects(t, m, 1, 900)
 	}
@@ -156,14 +146,14 @@ func TestCompressValues_defragment(t *testing.T) {
 
 	dir := t.TempDir()
 	path := filepath.Join(dir, "db")
-	reference := openWithCompression(t, filepath.Join(dir, "twin"), false, packedLevel)
+	reference := openWithCompression(t, filepath.Join(dir, "twin"), false)
 	putObjects(t, reference, 1, 1000)
-	m := openWithCompression(t, path, false, packedLevel)
+	m := openWithCompression(t, path, false)
 	putObjects(t, m, 1, 1000)
 
 	for _, compress := range []bool{true, true, false} {
 		closeMachine(t, m)
-		m = openWithCompression(t, path, compress, packedLevel)
+		m = openWithCompression(t, path, compress)
 		m.defrag.records = 300
 		before := m.View()
 
@@ -203,7 +193,7 @@ func TestCompressValues_defragment(t *testing.T) {
 // that cannot read them can join.
 func TestImport_compressedValues(t *testing.T) {
 	dir := t.TempDir()
-	m := openWithCompression(t, filepath.Join(dir, "db"), true, packedLevel)
+	m := openWithCompression(t, filepath.Join(dir, "db"), true)
 	putObjects(t, m, 1, 900)
 	path := filepath.Join(dir, "snapshot")
 	writeSnapshot(t, m, path)
@@ -225,13 +215,13 @@ func TestImport_compressedValues(t *testing.T) {
 		t.Fatal(err)
 	}
 	restoredMachine := openMachine(t, path)
-	if got, err := restoredMachine.HashKV(0); err != nil || got != hash || restoredMachine.View().Level != packedLevel {
+	if got, err := restoredMachine.HashKV(0); err != nil || got != hash || restoredMachine.View().Level != 4 {
 		t.Errorf("restored at level %d with the hash %+v, %v", restoredMachine.View().Level, got, err)
 	}
 	closeMachine(t, restoredMachine)
 	closeMachine(t, m)
 
-	if _, err := Open(Options{Path: path, Level: packedLevel - 1, Log: zerolog.Nop()}); !errors.Is(err, ErrNewerFormat) {
+	if _, err := Open(Options{Path: path, Level: 3, Log: zerolog.Nop()}); !errors.Is(err, ErrNewerFormat) {
 		t.Errorf("opening with a version that does not support the level: %v", err)
 	}
 }

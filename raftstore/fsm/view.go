@@ -29,7 +29,7 @@ type View struct {
 	// Level is the active feature level. Members do not propose kinds above it.
 	Level uint32
 	// Incarnation identifies this cluster: unlike the cluster ID, it is random, and changes with a
-	// restore or a recovery. It is empty below IncarnationLevel.
+	// restore or a recovery. It is empty until the feature level is first raised.
 	Incarnation string
 	Branch      Branch
 	// Applied and Term are those of the newest entry contained.

@@ -31,7 +31,9 @@ var (
 )
 
 var actions = []action{
-	{name: "form", weight: 4, targets: []string{"1", "3", "3", "3", "3", "3", "previous", "previous-level"}, do: (*world).form,
+	{name: "form", weight: 4, targets: []string{"1", "3", "3", "3", "3", "3", "previous"}, do: (*world).form,
+		precondition: func(m *model, _ string) bool { return m.size() == 0 }},
+	{name: "form-with-late-founder", weight: 4, do: (*world).formWithLateFounder,
 		precondition: func(m *model, _ string) bool { return m.size() == 0 }},
 	{name: "form-by-adoption", weight: 1, targets: []string{"plaintext", "auto-tls"}, do: (*world).formByAdoption,
 		precondition: func(m *model, _ string) bool { return m.size() == 0 }},
@@ -181,6 +183,11 @@ var actions = []action{
 		precondition: func(m *model, _ string) bool { return m.backup != nil && m.upgraded && m.quorum() }},
 	{name: "restore-keep-cas", weight: 10, restoresQuorum: true, targets: []string{"1", "3"}, do: (*world).restoreWithSecret,
 		precondition: func(m *model, _ string) bool { return m.mayKeepCAs() && m.backup.secret != "" }},
+	{name: "restore-with-late-founder", weight: 10, do: (*world).restoreWithLateFounder,
+		precondition: func(m *model, _ string) bool {
+			unchanged := m.mayKeepCAs() && !m.backup.diverged && m.backup.secret != "" && m.backup.secret == m.secret
+			return unchanged && !m.autopilot && m.size() == 3 && m.allUp() && !m.hosts[3].member
+		}},
 	{name: "restore-on-same-hosts", weight: 6, restoresQuorum: true, do: (*world).restoreWithHostKeys,
 		precondition: func(m *model, _ string) bool { return m.mayKeepCAs() && len(m.backupHosts()) > 0 }},
 	{name: "restore-with-recovery-key", weight: 70, restoresQuorum: true, do: (*world).restoreWithRecoveryKey,

@@ -26,19 +26,29 @@ roles:
   - {name: app, rights: [renew], permissions: [{access: readwrite, prefix: ` + keyPrefix + `}]}
 `
 
-// form creates a cluster of one or three members, or of three that run a release: see setup.releases.
+// form creates a cluster of one or three members, or of three that run the previous release.
 func (w *world) form(kind string) {
 	founders := w.hosts[:3]
 	if kind == "1" {
 		founders = w.hosts[:1]
 	}
-
-	w.createHosts()
-	w.previousBinary = w.releases[kind]
 	for _, h := range founders {
-		h.previousRelease = strings.HasPrefix(kind, "previous")
+		h.previousRelease = kind == "previous"
 	}
 
+	w.prepareFounders(founders)
+	for _, h := range founders {
+		w.start(h)
+	}
+
+	w.writers.start(w.hosts)
+	w.settle()
+	w.addUsers()
+}
+
+// prepareFounders gives the hosts of a new cluster their addresses, their secret and their flags.
+func (w *world) prepareFounders(founders []*host) {
+	w.createHosts()
 	w.upgraded = !w.mixedVersions()
 	w.ca = w.newID()
 	w.secret = w.newSecret()
@@ -48,12 +58,7 @@ func (w *world) form(kind string) {
 		h.member = true
 		h.data = intact
 		h.setInitialCluster(founders, "new")
-		w.start(h)
 	}
-
-	w.writers.start(w.hosts)
-	w.settle()
-	w.addUsers()
 }
 
 func (w *world) createHosts() {

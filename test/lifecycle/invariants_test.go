@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -136,7 +137,7 @@ func (w *world) checkAllVoters(c *client, h *host) (uint64, error) {
 func (w *world) checkLevelRaised(c *client, h *host) error {
 	var status struct{ Level, Capable int }
 	err := c.call(h, "conclave/upgrade/status", struct{}{}, &status)
-	raisePending := status.Level == 1 || (w.upgraded && status.Level != status.Capable)
+	raisePending := status.Level < feature.OldestServed || (w.upgraded && status.Level != status.Capable)
 	if err == nil && raisePending {
 		err = fmt.Errorf("%s is at feature level %d of %d", h.name, status.Level, status.Capable)
 	}

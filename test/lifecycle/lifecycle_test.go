@@ -13,7 +13,6 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/internal/testkit/released"
-	"github.com/conclave-kv/conclave/raftstore/fsm"
 	"github.com/conclave-kv/conclave/test/testissuer"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
@@ -46,6 +45,8 @@ var regressions = map[string]string{
 	"snapshotFiles":            "form 1; back-up; issue alice; back-up; restore-from-directory keep; restore-from-file new",
 	"evictOneOfTwo":            "form 1; add m2; issue-offline alice@m2; evict m2; retire-ca; new-recovery-key",
 	"damageAndBlankHosts":      "form 3; damage keys@m1; damage vote@m2; rotate-secret; wipe-all-but m3; start-outsiders",
+	"lateFounder":              "form-with-late-founder; wipe-host m3; start-outsider m3; readmit m3",
+	"lateFounderAfterRestore":  "form 3; back-up; restore-with-late-founder; wipe m3; start-outsider m3",
 	"recoverAdvice":            "form 1; enable-backups; add m2; wipe m1; recover; follow-recover-advice m1; restore-from",
 	"lateCertificateAndClones": "form 3; stop m3; issue-offline alice@m3; revoke-user alice; start m3; clone-two m1; stop m1; start-clones; accept-copy m1",
 }
@@ -71,6 +72,7 @@ var longRegressions = map[string]string{
 	"forgottenFlag":          "form-with-autopilot; replace-host m3; renumber-all; recover-outsider m3; wipe-all-but m1; recover-without-flag pass; grow m2",
 	"formerData":             "form 3; return-former-directory m2; back-up; restore-then-former-database",
 	"formerUser":             "form 3; delete-user-unseen alice; enable-logins bob; delete-user-unseen bob",
+	"lateFounders":           "form-with-late-founder; back-up; restore-with-late-founder; wipe-host m3; start-outsider m3; readmit m3",
 	"loginsAndBackups":       "form 1; enable-backups; enable-logins alice; add-rule bob; copy-disks; remove-rule bob; roll-back-disks; follow-conflict; narrow-rule alice; drill declared; restore-from",
 	"loginsAndEviction":      "form 3; enable-logins alice; rotate-ca; add-rule bob; evict m1; narrow-rule bob; evict m2; retire-ca; widen-rule bob; delete-user alice; add-rule alice",
 	"loginsAndRestores":      "form 1; back-up; enable-logins alice; restore-with-revocations; back-up; rotate-ca; remove-rule alice; restore-with-revocations; add-rule alice; back-up; restore 1",
@@ -91,13 +93,12 @@ var longRegressions = map[string]string{
 	"reusedHosts":            "form 3; reset-and-rejoin m1; delete-member-directory m2; fail-restore m3; reuse-host m1; second-cluster m2; reset m3; reset m2; recover",
 	"reusedWithAutopilot":    "form-with-autopilot; reset-and-rejoin m1; delete-member-directory m2; fail-restore m3; reuse-host m1; second-cluster m2",
 	"reusedWithoutSecret":    "form 3; forget-secret; roll-back-all-but-paused m1; readmit m1; reset-and-rejoin m1; reuse-host m3",
-	"rotationDuringUpgrade":  "form previous-level; upgrade m3; rotate-ca",
+	"rotationDuringUpgrade":  "form previous; upgrade m3; rotate-ca",
 	"snapshotsAndBackups":    "form 1; issue alice; back-up; enable-backups; revoke alice; restore-from-directory keep; back-up; restore-from-file keep; restore-from",
 	"snapshotsOfTwoClusters": "form 1; back-up; restore-from-file keep; back-up; restore 3; back-up; restore-from-directory keep",
 	"snapshotsWithAutopilot": "form-with-autopilot; back-up; restore-from-directory keep; evict m2; restore-from-file new",
 	"survivorReboots":        "form-with-autopilot; grow m4; stop m3; wipe m1; wipe m2; wipe-host m4; start-outsiders; watch-outsiders; start m3; recover",
 	"upgrade":                "form previous; upgrade m1; downgrade m1; upgrade m2; upgrade m3; upgrade m1; finish-upgrade",
-	"upgradeLevel":           "form previous-level; upgrade m1; upgrade m2; upgrade m3; finish-upgrade",
 	"volumes":                "form 3; move-directory m1; foreign-database m2; foreign-log m3; roll-back-volume m1; renumber-all; reset m2",
 	"volumesWithAutopilot":   "form-with-autopilot; move-directory m1; foreign-database m2; foreign-log m3; roll-back-volume m1",
 	"wipedFounder":           "form 1; add m2; stop m2; wipe m1; start-outsider m1; watch-outsiders; start m2; recover",
@@ -127,17 +128,7 @@ func newSetup(t *testing.T) setup {
 	t.Helper()
 	s := setup{binary: testproc.Binary(t), timeout: *timeout, issuer: testissuer.New(t)}
 	if *sequences > 0 || *replayText != "" || testkit.Long() || testing.Short() { // plainRegressions do not need it
-		// The latest release may have the newest level, and then finish-upgrade changes nothing.
-		// Only the fixed seeds accept that, to save the build of a second release.
-		previousLevel := released.Below(fsm.NewestLevel)
-		if *sequences == 0 && *replayText == "" && !slices.Contains(released.Selected(), previousLevel) {
-			previousLevel = released.Latest
-		}
-
-		s.releases = map[string]string{
-			"previous":       released.Latest.Binary(t),
-			"previous-level": previousLevel.Binary(t),
-		}
+		s.previousBinary = released.Latest.Binary(t)
 	}
 	return s
 }

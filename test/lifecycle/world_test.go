@@ -25,22 +25,21 @@ import (
 type world struct {
 	model
 	setup
-	dir            string
-	previousBinary string // the release that formed the cluster, if one did
-	admin          *cert  // the operator's certificate
-	writers        writers
-	transcript     []string
-	listed         string  // what discovery returns
-	extras         []*host // clones, neighbors and drills
-	neighborAdmin  *cert
+	dir           string
+	admin         *cert // the operator's certificate
+	writers       writers
+	transcript    []string
+	listed        string  // what discovery returns
+	extras        []*host // clones, neighbors and drills
+	neighborAdmin *cert
 }
 
 // setup is what all sequences of a test share.
 type setup struct {
-	binary   string
-	releases map[string]string // released binaries, by the target of the action "form"
-	timeout  time.Duration     // for each expected event
-	issuer   *testissuer.Issuer
+	binary         string
+	previousBinary string        // of the previous release
+	timeout        time.Duration // for each expected event
+	issuer         *testissuer.Issuer
 }
 
 // runtime is the part of a host that is not in the model.

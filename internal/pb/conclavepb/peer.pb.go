@@ -128,14 +128,17 @@ type PeerHello struct {
 	// The dialling process still holds an open connection, whose place this one
 	// takes: what travels on that one is not lost.
 	Renews bool `protobuf:"varint,9,opt,name=renews,proto3" json:"renews,omitempty"`
-	// The incarnation ID of the dialling member's cluster; empty while it knows none.
+	// The incarnation ID of the dialling member's cluster. It is empty while that member knows none,
+	// and for a member that has never started.
 	Incarnation string `protobuf:"bytes,10,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// The latest start IDs of its data directory, comma-separated and oldest first; empty up to 0.3.0.
+	// The latest start IDs of its data directory, comma-separated and oldest first.
 	Starts string `protobuf:"bytes,11,opt,name=starts,proto3" json:"starts,omitempty"`
 	// Random ID that a control connection shares with its bulk connection; 0 up to 0.5.0.
 	Pair uint64 `protobuf:"fixed64,12,opt,name=pair,proto3" json:"pair,omitempty"`
 	// This is the bulk connection of that pair. Set only after a reply has confirmed the pair.
-	Bulk          bool `protobuf:"varint,13,opt,name=bulk,proto3" json:"bulk,omitempty"`
+	Bulk bool `protobuf:"varint,13,opt,name=bulk,proto3" json:"bulk,omitempty"`
+	// The highest feature level that the dialling member supports; 0 up to 0.8.0.
+	Level         uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -261,6 +264,13 @@ func (x *PeerHello) GetBulk() bool {
 	return false
 }
 
+func (x *PeerHello) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
 // PeerHelloReply is the answer; without a refusal the session is open.
 type PeerHelloReply struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -279,8 +289,10 @@ type PeerHelloReply struct {
 	// As in PeerHello.
 	Incarnation string `protobuf:"bytes,10,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Starts      string `protobuf:"bytes,11,opt,name=starts,proto3" json:"starts,omitempty"`
-	// The pair of the hello; 0 up to 0.5.0, which accepts no bulk connections.
-	Pair          uint64 `protobuf:"fixed64,12,opt,name=pair,proto3" json:"pair,omitempty"`
+	// The pair of the hello; 0 up to 0.5.0.
+	Pair uint64 `protobuf:"fixed64,12,opt,name=pair,proto3" json:"pair,omitempty"`
+	// As in PeerHello.
+	Level         uint32 `protobuf:"varint,13,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -395,6 +407,13 @@ func (x *PeerHelloReply) GetStarts() string {
 func (x *PeerHelloReply) GetPair() uint64 {
 	if x != nil {
 		return x.Pair
+	}
+	return 0
+}
+
+func (x *PeerHelloReply) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
 	}
 	return 0
 }
@@ -1410,7 +1429,7 @@ var File_peer_proto protoreflect.FileDescriptor
 const file_peer_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"peer.proto\x12\x10conclave.peer.v1\"\xc9\x02\n" +
+	"peer.proto\x12\x10conclave.peer.v1\"\xdf\x02\n" +
 	"\tPeerHello\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12\x1d\n" +
 	"\n" +
@@ -1427,7 +1446,8 @@ const file_peer_proto_rawDesc = "" +
 	" \x01(\tR\vincarnation\x12\x16\n" +
 	"\x06starts\x18\v \x01(\tR\x06starts\x12\x12\n" +
 	"\x04pair\x18\f \x01(\x06R\x04pair\x12\x12\n" +
-	"\x04bulk\x18\r \x01(\bR\x04bulk\"\xee\x02\n" +
+	"\x04bulk\x18\r \x01(\bR\x04bulk\x12\x14\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\"\x84\x03\n" +
 	"\x0ePeerHelloReply\x127\n" +
 	"\arefusal\x18\x01 \x01(\v2\x1d.conclave.peer.v1.PeerRefusalR\arefusal\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\x1d\n" +
@@ -1443,7 +1463,8 @@ const file_peer_proto_rawDesc = "" +
 	"\vincarnation\x18\n" +
 	" \x01(\tR\vincarnation\x12\x16\n" +
 	"\x06starts\x18\v \x01(\tR\x06starts\x12\x12\n" +
-	"\x04pair\x18\f \x01(\x06R\x04pair\"\x8f\x02\n" +
+	"\x04pair\x18\f \x01(\x06R\x04pair\x12\x14\n" +
+	"\x05level\x18\r \x01(\rR\x05level\"\x8f\x02\n" +
 	"\vPeerRefusal\x126\n" +
 	"\x04code\x18\x01 \x01(\x0e2\".conclave.peer.v1.PeerRefusal.CodeR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\"\xb3\x01\n" +

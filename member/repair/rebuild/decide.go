@@ -29,7 +29,6 @@ type facts struct {
 	replayable bool   // the log has all entries
 	mayMerge   bool   // a merge may still succeed
 	removed    bool   // a member says that this one was removed
-	checksums  bool   // see Options
 	// graceElapsed: the others have had time to connect.
 	graceElapsed bool
 	// membersKnown: peers has every other member, because the state file's membership is known.
@@ -85,7 +84,7 @@ func decide(f facts) action {
 	}
 
 	source, found := f.source(f.minIndex)
-	downgrade := found && f.downgrades(source)
+	downgrade := found && source.downgrades()
 	untried := found && source.failures == 0
 	preferReplay := f.replayable && downgrade
 	mergeDue := f.mayMerge && source.failures%mergeEvery == 0
@@ -116,10 +115,10 @@ func decide(f facts) action {
 func decideEntry(f facts, doneWaiting bool) action {
 	e := f.entry
 	source, found := f.source(max(f.minIndex, e.index))
-	preferred := source.failures == 0 && !f.downgrades(source)
+	preferred := source.failures == 0 && !source.downgrades()
 
 	switch {
-	case found && f.downgrades(source) && !doneWaiting:
+	case found && source.downgrades() && !doneWaiting:
 		return action{kind: await, reason: "waiting for a member with checksums to connect"}
 	case found && (preferred || !f.replayable):
 		return action{kind: pull, peer: source.id, minIndex: max(f.minIndex, e.index)}
@@ -159,9 +158,9 @@ func (f facts) allStuck() bool {
 // mergeEvery is the number of failed pulls from each source between two attempts to merge.
 const mergeEvery = 3
 
-// downgrades reports whether the state of p lacks checksums that the log or another member may provide.
+// downgrades reports whether the state of p lacks checksums, which the log or another member may provide.
 // It is the last choice, but must remain one: p may need this member to add its own checksums.
-func (f facts) downgrades(p peer) bool { return f.checksums && !p.Checksums }
+func (p peer) downgrades() bool { return !p.Checksums }
 
 // source returns the best member from which to pull a state at index or beyond. It prefers checksums, and
 // avoids the leader.

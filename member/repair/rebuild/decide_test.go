@@ -3,7 +3,7 @@ package rebuild
 import "testing"
 
 func healthy(id, applied uint64) peer {
-	return peer{id: id, state: running, status: status{Running: true, Applied: applied}}
+	return peer{id: id, state: running, status: status{Running: true, Applied: applied, Checksums: true}}
 }
 
 func leading(p peer) peer { p.Leader = true; return p }
@@ -38,8 +38,8 @@ func checkDecisions(t *testing.T, cases map[string]decision) {
 
 func TestDecide_keepsChecksums(t *testing.T) {
 	legacy := healthy(2, 30)
+	legacy.Checksums = false
 	converted := leading(healthy(3, 20))
-	converted.Checksums = true
 	cases := map[string]decision{
 		"a member with checksums": {facts{peers: []peer{legacy, converted}}, action{kind: pull, peer: 3}},
 		"the log":                 {facts{replayable: true, graceElapsed: true, peers: []peer{legacy}}, action{kind: replay}},
@@ -48,7 +48,6 @@ func TestDecide_keepsChecksums(t *testing.T) {
 	}
 	for _, entry := range []*entryFacts{nil, {}} {
 		for name, c := range cases {
-			c.facts.checksums = true
 			c.facts.entry = entry
 			cases[name] = c
 		}

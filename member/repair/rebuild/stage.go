@@ -47,8 +47,6 @@ type Options struct {
 	Incarnation string
 	// RestoreAdvice is the advice for making a new single-member cluster from State.
 	RestoreAdvice string
-	// Checksums: the cluster has reached fsm.ChecksumLevel, so a state from the log has checksums.
-	Checksums bool
 	// Corrupt: the member has the CORRUPT alarm, and supplies no values.
 	Corrupt bool
 	// Diverged: the member has stopped with raftstore.ErrDiverged. A damaged log may not say so.
@@ -147,7 +145,6 @@ func (s *Stage) Run(ctx context.Context) error {
 		result, err := s.round(ctx, facts{
 			minIndex: s.log.After, replayable: s.log.After == 0 && s.log.Last > 0, mayMerge: !s.mergeExhausted, removed: removed,
 			graceElapsed: time.Since(begun) > connectGrace, membersKnown: s.membersKnown, peers: peers, valueOnly: repair.ValueDamage(s.Cause) != nil,
-			checksums: s.Checksums,
 		})
 
 		pause := roundInterval
