@@ -46,7 +46,7 @@ func (h adoptionHost) Describe() *conclavepb.MemberAdoption {
 
 func (h adoptionHost) Cluster() adoption.Cluster {
 	view := h.member.View()
-	c := adoption.Cluster{Leader: h.member.Leader(), Level: view.Level}
+	c := adoption.Cluster{Leader: h.member.Leader()}
 	for _, m := range view.Members.All() {
 		_, certified := view.Ledger.Certified(m.ID)
 		c.Members = append(c.Members, adoption.Member{
@@ -57,6 +57,9 @@ func (h adoptionHost) Cluster() adoption.Cluster {
 }
 
 func (h adoptionHost) Sync(ctx context.Context) error {
+	if err := h.member.AwaitLevel(ctx); err != nil {
+		return err
+	}
 	_, err := h.member.MemberList(ctx, true)
 	return err
 }

@@ -63,6 +63,9 @@ func (sec *security) oldAccess() *conclavepb.OldAccess {
 	if sec.oldClients == nil && sec.host.KeepsPlaintext() { // a new member learns of the adoption after its start
 		return sec.newOldClients(nil, nil).Access()
 	}
+	if sec.oldClientsHeld.Load() && reopensAccess(sec.member.View().Ledger) {
+		return nil // the port rejects old clients until the ledger has a record
+	}
 	return sec.oldClients.Access()
 }
 

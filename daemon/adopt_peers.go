@@ -83,6 +83,14 @@ func (sec *security) closeOldPeers() error {
 	return nil
 }
 
+// checkOldFlags checks the flags of an adoption against the database, before any entry is applied to it.
+func (sec *security) checkOldFlags(view *fsm.View) error {
+	if err := sec.checkUnusedCAs(view); err != nil {
+		return err
+	}
+	return sec.holdOldClients(view)
+}
+
 // checkUnusedCAs refuses an adoption by a cluster whose database has CAs from a restore. This member would use them
 // at once, and lose its peers.
 func (sec *security) checkUnusedCAs(view *fsm.View) error {
@@ -111,7 +119,7 @@ func (sec *security) finishAdoption(ctx context.Context) {
 		}
 	}
 
-	// The transport is still open only if version 0.4.0 or older has converted the other members.
+	// The transport is still open only if the CAs came without an adoption: from a restore, or from an old log.
 	if err := sec.closeOldPeers(); err != nil {
 		sec.fail(err)
 		return

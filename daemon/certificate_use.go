@@ -71,7 +71,6 @@ func (i trackedIssuer) RetireCA(ctx context.Context, req *pb.RetireCARequest) (*
 // annotate adds a warning to trust if the use is incomplete.
 func (i trackedIssuer) annotate(ctx context.Context, records []*pb.CertificateRecord, trust *pb.TrustResponse) {
 	if silent := i.uses.Annotate(ctx, records); len(silent) > 0 {
-		trust.Warnings = append(trust.Warnings, "cannot tell which certificates are connected to "+strings.Join(silent, ", ")+
-			" (unreachable, or version 0.5.0 or older)")
+		trust.Warnings = append(trust.Warnings, "cannot tell which certificates are connected to "+strings.Join(silent, ", ")+" (unreachable)")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/conclave-kv/conclave/api"
 	"github.com/conclave-kv/conclave/auth/oidc"
@@ -32,9 +33,10 @@ type security struct {
 	joins    *pki.Joins    // nil without the built-in CA
 	logins   *oidc.Service // nil without the built-in CA
 
-	uses       *certuse.Tracker // nil without the built-in CA
-	adoption   *adoption.Service
-	oldClients *oldclients.Port // nil: the member serves no old clients
+	uses           *certuse.Tracker // nil without the built-in CA
+	adoption       *adoption.Service
+	oldClients     *oldclients.Port // nil: the member serves no old clients
+	oldClientsHeld atomic.Bool      // see holdOldClients
 }
 
 // loadCertificates builds the TLS settings of both ports. It uses the built-in CA if there is a cluster
@@ -157,18 +159,42 @@ func (sec *security) startRenewal() {
 	}
 	sec.renewing = true
 	sec.renewer.Attach(pkiCluster{sec.attempt})
-	sec.background(sec.uses.Run)
 	sec.wg.Go(func() {
-		if err := sec.renewer.Run(sec.ctx, pkiCluster{sec.attempt}); err != nil && sec.ctx.Err() == nil {
+		if err := sec.runRenewer(sec.ctx); err != nil && sec.ctx.Err() == nil {
 			sec.fail(err)
 		}
 	})
+}
+
+// runRenewer runs the renewer and the tracker once the cluster has the feature level. Until then the renewer only
+// follows the ledger: without current certificates, this member might never reach the peers that the raise needs.
+func (sec *security) runRenewer(ctx context.Context) error {
+	cluster := pkiCluster{sec.attempt}
+	belowLevel, raised := context.WithCancel(ctx)
+	defer raised()
+	sec.wg.Go(func() {
+		if sec.member.AwaitLevel(belowLevel) == nil {
+			raised()
+		}
+	})
+
+	err := sec.renewer.Follow(belowLevel, cluster)
+	if !errors.Is(err, context.Canceled) || ctx.Err() != nil {
+		return err
+	}
+
+	sec.background(sec.uses.Run)
+	return sec.renewer.Run(ctx, cluster)
 }
 
 func (sec *security) awaitCertificate(ctx context.Context) error {
 	r := sec.renewer
 	if r == nil {
 		return nil
+	}
+
+	if err := sec.releaseOldClients(); err != nil {
+		return err
 	}
 
 	sec.startRenewal()
@@ -194,17 +220,14 @@ type pkiCluster struct{ *attempt }
 
 func (c pkiCluster) Ledger() *ledger.View     { return c.member.View().Ledger }
 func (c pkiCluster) Changed() <-chan struct{} { return c.member.Changed() }
-func (c pkiCluster) Level() uint32            { return c.member.View().Level }
 func (c pkiCluster) IsLeader() bool           { return c.member.Leader() == c.host.ID.MemberID }
 
+// Propose waits for the feature level, because the peer port takes join requests before the member serves clients.
 func (c pkiCluster) Propose(ctx context.Context, cmd []byte) error {
+	if err := c.member.AwaitLevel(ctx); err != nil {
+		return err
+	}
 	return c.member.ProposeLedger(ctx, cmd)
-}
-
-func (c pkiCluster) Capable() bool { return c.member.TrustCapable() }
-
-func (c pkiCluster) ProposeTrust(ctx context.Context, cmd []byte) error {
-	return c.member.ProposeTrust(ctx, cmd)
 }
 
 func (c pkiCluster) CheckLoginRule(r *conclavepb.LoginRule) error {

@@ -165,7 +165,7 @@ func (a *attempt) openState(context.Context) error {
 	if err := a.resolveFirstState(clusterFormed); err != nil {
 		return errors.Join(err, machine.Close())
 	}
-	if err := a.security.checkUnusedCAs(machine.View()); err != nil {
+	if err := a.security.checkOldFlags(machine.View()); err != nil {
 		return errors.Join(err, machine.Close())
 	}
 

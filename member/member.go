@@ -311,17 +311,6 @@ func (m *Member) ProposeLedger(ctx context.Context, cmd []byte) error {
 	return m.proposer.ProposeEncoded(ctx, fsm.KindLedger, cmd)
 }
 
-// TrustCapable reports whether all members understand the commands of ProposeTrust.
-func (m *Member) TrustCapable() bool { return m.checkLevel(fsm.KindTrust) == nil }
-
-// ProposeTrust is ProposeLedger for the commands of later versions. Error:
-// ErrNotCapable while an older member may not understand them.
-func (m *Member) ProposeTrust(ctx context.Context, cmd []byte) error {
-	ctx, cancel := m.withTimeout(ctx)
-	defer cancel()
-	return m.proposer.ProposeEncoded(ctx, fsm.KindTrust, cmd)
-}
-
 // proposeInternal proposes a request on behalf of this member, and waits up to the request timeout until it is
 // applied. It returns ErrNotCapable if the feature level does not allow the kind.
 func (m *Member) proposeInternal(ctx context.Context, kind fsm.Kind, msg proto.Message) error {

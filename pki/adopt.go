@@ -47,7 +47,7 @@ func (r *Renewer) proposeFirst(ctx context.Context, c Cluster, g *pb.Generation)
 	if err != nil {
 		return err
 	}
-	if err := propose(ctx, c.Propose, cmd); err != nil {
+	if err := propose(ctx, c, cmd); err != nil {
 		return fmt.Errorf("replicate the cluster's CAs: %w", err)
 	}
 	r.o.Log.Info().Str("trust-domain", r.trustDomain).Uint64("generation", g.GetNumber()).

@@ -26,7 +26,7 @@ const (
 	memberPollInterval = 10 * time.Millisecond
 )
 
-// ErrMemberStopped means that no member runs in a data directory, or one of version 0.2.0 or earlier.
+// ErrMemberStopped means that no member runs in a data directory.
 var ErrMemberStopped = errors.New("the member is not running, or runs an earlier version")
 
 // CatchUp waits until a data directory knows every revocation and CA that the cluster had committed before
@@ -118,7 +118,7 @@ func barrier(ctx context.Context, c Cluster) error {
 	if err != nil {
 		return err
 	}
-	return propose(ctx, c.Propose, cmd)
+	return propose(ctx, c, cmd)
 }
 
 // serveCommands writes the revocations to the data directory, responds to CatchUp and RotateOnHost, and records
@@ -154,21 +154,18 @@ func (r *Renewer) serveCommands(ctx context.Context, c Cluster) error {
 	return r.recordNotes(ctx, c)
 }
 
-// awaitWork is awaitLedger that also returns when a command has left a file for this member, or when the feature
-// level differs from level.
-func (r *Renewer) awaitWork(
-	ctx context.Context, c Cluster, seen *ledger.View, wasCapable bool, level uint32, timeout time.Duration,
-) {
+// awaitWork is awaitLedger that also returns when a command has left a file for this member.
+func (r *Renewer) awaitWork(ctx context.Context, c Cluster, seen *ledger.View, timeout time.Duration) {
 	if r.o.ReadOnly {
-		awaitLedger(ctx, c, seen, wasCapable, timeout)
+		awaitLedger(ctx, c, seen, timeout)
 		return
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for {
-		awaitLedger(ctx, c, seen, wasCapable, r.notePoll)
-		changed := c.Ledger() != seen || c.Capable() != wasCapable || c.Level() != level
+		awaitLedger(ctx, c, seen, r.notePoll)
+		changed := c.Ledger() != seen
 		if ctx.Err() != nil || changed || len(mirrorFiles(r.o.DataDir, mirrorCatchUp, mirrorNote, mirrorRotate)) > 0 {
 			return
 		}

@@ -19,25 +19,12 @@ type Cluster interface {
 	Changed() <-chan struct{}
 	// IsLeader reports whether this member believes that it is the leader.
 	IsLeader() bool
-	// Level returns the feature level that this member has applied.
-	Level() uint32
 	// Propose proposes a ledger command, waits until this member has applied it, and returns its
 	// answer: nil, or an error that wraps ledger.ErrRejected if the command was refused.
 	Propose(ctx context.Context, cmd []byte) error
-	// Capable reports whether all members understand the commands that need feature level 4: host keys,
-	// imported CAs, revocations and join tokens. A member of an earlier version stops at a command with an
-	// unknown field.
-	Capable() bool
-	// ProposeTrust is Propose for the commands that need Capable. Until then it refuses them.
-	ProposeTrust(ctx context.Context, cmd []byte) error
 	// CheckLoginRule returns an error if a rule does not apply at present, such as while authentication is disabled.
 	CheckLoginRule(*pb.LoginRule) error
 }
-
-// storesOrigins reports whether all members understand the commands of ledger.OriginLevel.
-func storesOrigins(c Cluster) bool { return hasLevel(c, ledger.OriginLevel) }
-
-func hasLevel(c Cluster, level uint32) bool { return c.Level() >= level }
 
 // errJustFormed is the error of the certificate service before Attach.
 var errJustFormed = fmt.Errorf("%w: the cluster has just formed; ask another member", ErrNoIssuer)

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 	"go.etcd.io/bbolt"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -42,16 +43,15 @@ func (c *clock) advance(d time.Duration) {
 
 // fakeLog is the replicated ledger of a cluster. Proposals succeed unless the test injects an error.
 type fakeLog struct {
-	mu            sync.Mutex
-	l             *ledger.Ledger
-	view          *ledger.View
-	changed       chan struct{}
-	leader        uint64
-	err           error // if set, proposals fail with it
-	mixedVersions bool  // simulates a cluster with a member of an earlier version
-	level         uint32
-	proposals     int
-	applied       []*ledger.Changes
+	mu        sync.Mutex
+	l         *ledger.Ledger
+	view      *ledger.View
+	changed   chan struct{}
+	leader    uint64
+	err       error  // if set, proposals fail with it
+	level     uint32 // see newTestEnvWithoutHostKeys
+	proposals int
+	applied   []*ledger.Changes
 }
 
 // newFakeLog returns an empty ledger, or the one that a restore creates from the given changes.
@@ -61,7 +61,7 @@ func newFakeLog(t testing.TB, restored ...*ledger.Changes) *fakeLog {
 	must(t, err)
 	defer db.Close()
 
-	a := &fakeLog{changed: make(chan struct{}), leader: 1, level: ledger.OriginLevel}
+	a := &fakeLog{changed: make(chan struct{}), leader: 1, level: feature.OldestServed}
 	if len(restored) > 0 {
 		if err := db.Update(func(tx *bbolt.Tx) error {
 			err := ledger.CreateBuckets(tx)
@@ -115,6 +115,9 @@ func (s fakeMember) Propose(_ context.Context, cmd []byte) error {
 		return s.err
 	}
 
+	if s.level == levelWithoutHostKeys {
+		cmd = withoutHostKeys(cmd)
+	}
 	s.l.SetLevel(s.level)
 	changed, err := s.l.Apply(cmd)
 	view, changes := s.l.Freeze()
@@ -126,23 +129,6 @@ func (s fakeMember) Propose(_ context.Context, cmd []byte) error {
 	}
 	return err
 }
-
-func (s fakeMember) Capable() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return !s.mixedVersions
-}
-
-func (s fakeMember) Level() uint32 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.mixedVersions {
-		return 2
-	}
-	return s.level
-}
-
-func (s fakeMember) ProposeTrust(ctx context.Context, cmd []byte) error { return s.Propose(ctx, cmd) }
 
 func (fakeMember) CheckLoginRule(*pb.LoginRule) error { return errors.New("the cluster has no users") }
 

@@ -25,7 +25,7 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 		return nil, problem.EvictsItself.Explain(err, "member %x cannot evict itself", id)
 	}
 
-	if attached := i.r.cluster.Load(); attached != nil && (*attached).Capable() {
+	if attached := i.r.cluster.Load(); attached != nil {
 		if err := i.r.recordNotes(ctx, *attached); err != nil { // what was issued here a moment ago counts too
 			return nil, err
 		}
@@ -38,9 +38,8 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 	var resp *pb.EvictResponse
 	c, err := i.change(ctx, func(d *trustDraft) (err error) {
 		m, ok := d.view.Certified(id)
-		hasOrigins := storesOrigins(*i.r.cluster.Load())
 		if !ok {
-			if err := i.r.checkUncertified(d.view, req, hasOrigins); err != nil {
+			if err := i.r.checkUncertified(d.view, req); err != nil {
 				return err
 			}
 		}
@@ -62,12 +61,14 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 
 		d.change.Distrust = true
 		d.change.Evict = id
+		d.change.Eviction = eviction
+		d.change.Generation.Evicted = eviction.GetAliases()
 		d.change.Generation.PeerCaCross = nil
 
 		i.r.closeAdmission(d)
 		openers := append([]*pb.Opener{}, i.r.openers(d.trust, d.keys, d.view)...) // nil would mean all of them
 		d.openers = slices.DeleteFunc(openers, func(o *pb.Opener) bool { return o.GetMember() == id })
-		return i.r.addEviction(ctx, d, eviction)
+		return nil
 	})
 	if err != nil && err != errUnconfirmed { //nolint:errorlint // it is returned as it is
 		return nil, err
@@ -88,38 +89,13 @@ func (i *Issuer) Evict(ctx context.Context, req *pb.EvictRequest) (*pb.EvictResp
 	return resp, nil
 }
 
-// addEviction adds as much of an eviction to a draft as the feature level allows.
-func (r *Renewer) addEviction(ctx context.Context, d *trustDraft, e *pb.Eviction) error {
-	c := *r.cluster.Load()
-	if hasLevel(c, ledger.HostKeyLevel) {
-		d.change.Eviction = e
-		d.change.Generation.Evicted = e.GetAliases()
-		return nil
-	}
-
-	if storesOrigins(c) {
-		d.change.Eviction = &pb.Eviction{Host: e.GetHost(), Keep: e.GetKeep(), Others: e.GetOthers()}
-	}
-
-	// The change erases the member's host key. A second call recognizes its earlier IDs by these revocations.
-	for _, a := range e.GetAliases() {
-		if m, _ := d.view.Certified(a.GetMember()); len(m.GetSerial()) > 0 && m.GetId() != e.GetHost().GetMember() {
-			if err := r.proposeRevoke(ctx, c, revocationOf(&pb.Issued{Serial: m.GetSerial(), NotAfter: m.GetNotAfter()})); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // checkUncertified decides on the eviction of a member that never started in this cluster. After a
 // restore, a recovery or a readmission, its host may have the CA keys nevertheless. The request has
 // a name if the ID is or was in the member list; any other ID must appear in the inventory.
-func (r *Renewer) checkUncertified(view *ledger.View, req *pb.EvictRequest, hasOrigins bool) error {
+func (r *Renewer) checkUncertified(view *ledger.View, req *pb.EvictRequest) error {
 	id := req.GetMember()
 	name, recorded := recordedHost(view, id)
-	unknownHost := !recorded && req.GetName() == ""
-	if !hasOrigins || unknownHost {
+	if !recorded && req.GetName() == "" {
 		err := fmt.Errorf("%w: no certificate names member %x: see conclave member list", certificate.ErrRequest, id)
 		return problem.EvictsUnknown.Explain(err, "eviction refused: no certificate names member %x", id)
 	}
@@ -147,8 +123,8 @@ func recordedHost(view *ledger.View, id uint64) (name string, recorded bool) {
 	return name, recorded
 }
 
-// revokeExposed revokes the certificates of an evicted host one by one. From ledger.HostKeyLevel on,
-// the eviction itself has done that. It repeats until no renewal was committed in between.
+// revokeExposed revokes the certificates of an evicted host that an earlier eviction kept or missed.
+// It repeats until no renewal was committed in between.
 func (r *Renewer) revokeExposed(ctx context.Context, c Cluster, e *pb.Eviction) error {
 	for revokedAny := true; revokedAny; {
 		revokedAny = false

@@ -65,8 +65,8 @@ func (r *Renewer) hostKeys(view *ledger.View, id uint64) (keys []string) {
 		}
 	}
 
-	// Below ledger.HostKeyLevel, an eviction erases the member's key without recording it. Instead,
-	// addEviction revokes the certificates of the host's earlier IDs, whose records keep the key.
+	// An eviction below feature level 7 erased the member's key without recording it. Instead,
+	// it revoked the certificates of the host's earlier IDs, whose records keep the key.
 	if member.GetEvicted() && len(keys) == 0 {
 		keys = r.unusedKeysOfRevokedMembers(view)
 	}

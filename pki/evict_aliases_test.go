@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protopath"
+	"google.golang.org/protobuf/reflect/protorange"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -19,10 +22,44 @@ import (
 	"github.com/conclave-kv/conclave/pki/vault"
 )
 
-func newTestEnvAt(t *testing.T, level uint32) *testEnv {
+// levelWithoutHostKeys is the last feature level at which origins and evictions named no host keys.
+const levelWithoutHostKeys = 6
+
+// newTestEnvWithoutHostKeys returns a cluster whose ledger stores what that of version 0.3.0 did, until its level is raised.
+func newTestEnvWithoutHostKeys(t *testing.T) *testEnv {
 	w := newTestEnv(t)
-	w.log.level = level
+	w.log.level = levelWithoutHostKeys
 	return w
+}
+
+// withoutHostKeys returns a command as version 0.3.0 would have proposed it.
+func withoutHostKeys(cmd []byte) []byte {
+	var c pb.LedgerCommand
+	if err := proto.Unmarshal(cmd, &c); err != nil {
+		panic(err)
+	}
+
+	_ = protorange.Range(c.ProtoReflect(), func(path protopath.Values) error {
+		message, ok := path.Index(-1).Value.Interface().(protoreflect.Message)
+		if !ok {
+			return nil
+		}
+		switch m := message.Interface().(type) {
+		case *pb.Host:
+			m.Key = ""
+		case *pb.Eviction:
+			m.Aliases = nil
+		case *pb.Generation:
+			m.Evicted = nil
+		}
+		return nil
+	})
+
+	cmd, err := proto.Marshal(&c)
+	if err != nil {
+		panic(err)
+	}
+	return cmd
 }
 
 // rejoin removes a host's member, and returns the options of a new one with the same host key.
@@ -46,41 +83,37 @@ func evict(t *testing.T, by *Renewer, req *pb.EvictRequest) *pb.EvictResponse {
 
 func TestEvict_earlierIDsOfTheHost(t *testing.T) {
 	t.Parallel()
-	for level := uint32(4); level <= ledger.HostKeyLevel; level++ {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			w := newTestEnvAt(t, level)
-			m := w.startHosts(3)
-			safe := issueOffline(t, m[1], "admin", 0)
-			stolen := issueOffline(t, m[2], "app", 0)
-			own := issueOffline(t, m[2], "root", 0)
-			w.settle(m...)
-			renewed := requestWith(t, m[0], stolen, "app")
+	w := newTestEnv(t)
+	m := w.startHosts(3)
+	safe := issueOffline(t, m[1], "admin", 0)
+	stolen := issueOffline(t, m[2], "app", 0)
+	own := issueOffline(t, m[2], "root", 0)
+	w.settle(m...)
+	renewed := requestWith(t, m[0], stolen, "app")
 
-			w.join(w.run(w.rejoin(m[2], 4)))
-			w.mu.Lock()
-			delete(w.members, 2) // a removed member with another key is not an alias
-			w.mu.Unlock()
+	w.join(w.run(w.rejoin(m[2], 4)))
+	w.mu.Lock()
+	delete(w.members, 2) // a removed member with another key is not an alias
+	w.mu.Unlock()
 
-			_, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3})
-			pkitest.WantError(t, err, certificate.ErrRequest, "run conclave member evict 4")
-			// The command keeps its own certificate at first, and revokes it in a second request.
-			wantSerials(t, "revoked", evict(t, m[0], &pb.EvictRequest{Member: 4, Caller: own.Raw, Keep: []string{serialOf(own)}}).GetRevoked(), stolen, renewed)
-			wantStatus(t, m[0], ledger.Revoked, "of the earlier ID", stolen, renewed, m[2].ring.Load().peer.leaf(), m[2].ring.Load().server.leaf())
-			wantStatus(t, m[0], ledger.Valid, "kept", own)
-			evict(t, m[0], &pb.EvictRequest{Member: 4, Caller: own.Raw, RevokeOwn: true})
-			wantStatus(t, m[0], ledger.Revoked, "no longer kept", own)
-			wantStatus(t, m[0], ledger.Valid, "of another host", safe)
+	_, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3})
+	pkitest.WantError(t, err, certificate.ErrRequest, "run conclave member evict 4")
+	// The command keeps its own certificate at first, and revokes it in a second request.
+	wantSerials(t, "revoked", evict(t, m[0], &pb.EvictRequest{Member: 4, Caller: own.Raw, Keep: []string{serialOf(own)}}).GetRevoked(), stolen, renewed)
+	wantStatus(t, m[0], ledger.Revoked, "of the earlier ID", stolen, renewed, m[2].ring.Load().peer.leaf(), m[2].ring.Load().server.leaf())
+	wantStatus(t, m[0], ledger.Valid, "kept", own)
+	evict(t, m[0], &pb.EvictRequest{Member: 4, Caller: own.Raw, RevokeOwn: true})
+	wantStatus(t, m[0], ledger.Revoked, "no longer kept", own)
+	wantStatus(t, m[0], ledger.Valid, "of another host", safe)
 
-			if got := w.log.view.KeyEvicted(m[2].recipient()); got != (level == ledger.HostKeyLevel) {
-				t.Errorf("the key is recorded as evicted: %v", got)
-			}
-		})
+	if !w.log.view.KeyEvicted(m[2].recipient()) {
+		t.Error("the key is not recorded as evicted")
 	}
 }
 
 func TestEvict_earlierKeyOfTheHost(t *testing.T) {
 	t.Parallel()
-	w := newTestEnvAt(t, ledger.HostKeyLevel)
+	w := newTestEnv(t)
 	m := w.startHosts(3)
 	safe := issueOffline(t, m[1], "admin", 0)
 	stolen := issueOffline(t, m[2], "root", 0)
@@ -103,7 +136,7 @@ func TestEvict_earlierKeyOfTheHost(t *testing.T) {
 
 func TestEvict_earlierKeyThatIssuedNothing(t *testing.T) {
 	t.Parallel()
-	w := newTestEnvAt(t, ledger.HostKeyLevel)
+	w := newTestEnv(t)
 	m := w.startHosts(3)
 
 	o := m[2].o
@@ -116,14 +149,16 @@ func TestEvict_earlierKeyThatIssuedNothing(t *testing.T) {
 	}
 }
 
-func TestEvict_interruptedBelowTheLevel(t *testing.T) {
+func TestEvict_interruptedUnderAnOldVersion(t *testing.T) {
 	t.Parallel()
-	w := newTestEnvAt(t, ledger.HostKeyLevel-1)
+	w := newTestEnvWithoutHostKeys(t)
 	m := w.startHosts(3)
 	stolen := issueOffline(t, m[2], "root", 0)
 	w.settle(m...)
 	w.join(w.run(w.rejoin(m[2], 4)))
 
+	// That version first revoked the certificate of the earlier ID.
+	revoke(t, m[0], &pb.RevokeRequest{Serial: serialOf(m[2].ring.Load().peer.leaf())})
 	hook := &proposalHook{fakeMember: w.member(1), before: func() {
 		if len(w.log.view.Generations()) > 1 {
 			w.log.fail(context.DeadlineExceeded)
@@ -136,6 +171,7 @@ func TestEvict_interruptedBelowTheLevel(t *testing.T) {
 	pkitest.WantError(t, err, context.DeadlineExceeded, "run the command again")
 
 	hook.before = nil
+	w.log.level = feature.OldestServed
 	w.log.fail(nil)
 	evict(t, m[0], &pb.EvictRequest{Member: 4})
 	wantStatus(t, m[0], ledger.Revoked, "of the earlier ID", stolen)
@@ -144,9 +180,10 @@ func TestEvict_interruptedBelowTheLevel(t *testing.T) {
 // A restore changes the IDs and drops the members' host keys from the ledger.
 func TestEvict_identityBeforeARestore(t *testing.T) {
 	t.Parallel()
-	for _, level := range []uint32{ledger.HostKeyLevel - 1, ledger.HostKeyLevel} {
+	for _, level := range []uint32{levelWithoutHostKeys, feature.OldestServed} {
 		t.Run(fmt.Sprint("backup at level ", level), func(t *testing.T) {
-			w := newTestEnvAt(t, level)
+			w := newTestEnv(t)
+			w.log.level = level
 			hosts := w.startHosts(3)
 			own := issueOffline(t, hosts[0], "root", 0)
 			ofOtherHost := issueOffline(t, hosts[0], "admin", 0)
@@ -155,7 +192,6 @@ func TestEvict_identityBeforeARestore(t *testing.T) {
 			stolen := []*x509.Certificate{first, requestWith(t, hosts[2], own, "bob"), requestWith(t, hosts[0], first, "app")}
 
 			m := w.restoreOn(hosts...)
-			w.log.level = ledger.HostKeyLevel
 			w.join(m[0])
 			w.join(m[1])
 			w.join(m[2])
@@ -166,7 +202,7 @@ func TestEvict_identityBeforeARestore(t *testing.T) {
 			wantStatus(t, m[0], ledger.Valid, "the caller's", own)
 
 			want := ledger.Valid
-			if level < ledger.HostKeyLevel {
+			if level == levelWithoutHostKeys {
 				want = ledger.Revoked // nothing says that it is not from the evicted host
 			}
 			wantStatus(t, m[0], want, "of another host", ofOtherHost)
@@ -176,13 +212,12 @@ func TestEvict_identityBeforeARestore(t *testing.T) {
 
 func TestEvict_renewalsOfAnUnidentifiedHost(t *testing.T) {
 	t.Parallel()
-	w := newTestEnvAt(t, ledger.HostKeyLevel-1)
+	w := newTestEnvWithoutHostKeys(t)
 	hosts := w.startHosts(2)
 	cert := issueOffline(t, hosts[1], "app", 0)
 	w.settle(hosts...)
 
 	m := w.restoreOn(hosts...)
-	w.log.level = ledger.HostKeyLevel
 	w.join(m[0])
 	w.join(m[1])
 
@@ -198,14 +233,13 @@ func TestEvict_renewalsOfAnUnidentifiedHost(t *testing.T) {
 
 func TestEvict_keyOfAHostLeftOutOfARestore(t *testing.T) {
 	t.Parallel()
-	w := newTestEnvAt(t, ledger.HostKeyLevel)
+	w := newTestEnv(t)
 	hosts := w.startHosts(3)
 	issueOffline(t, hosts[1], "app", 0)
 	issueOffline(t, hosts[2], "app", 0)
 	w.settle(hosts...)
 
 	m := w.restoreOn(hosts[:2]...)
-	w.log.level = ledger.HostKeyLevel
 	w.join(m[0])
 	w.join(m[1])
 	w.settle(m...)
@@ -219,7 +253,7 @@ func TestEvict_keyOfAHostLeftOutOfARestore(t *testing.T) {
 
 func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 	t.Parallel()
-	w := newTestEnvAt(t, ledger.HostKeyLevel)
+	w := newTestEnv(t)
 	hosts := w.startHosts(3)
 	key := hosts[2].recipient()
 	evict(t, hosts[0], &pb.EvictRequest{Member: 3})
@@ -250,13 +284,14 @@ func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 		must(t, err)
 		return w.member(id).Propose(t.Context(), cmd)
 	}
-	if err := certify(4); err != nil { // as on members of earlier versions
+	w.log.level = levelWithoutHostKeys
+	if err := certify(4); err != nil { // as in an old log
 		t.Errorf("below the level: %v", err)
 	}
 
+	w.log.level = feature.OldestServed
 	w.settle(m[0])
 	w.wantOpens("below the level", hosts, true, true, false)
-	w.log.level = ledger.HostKeyLevel
 	pkitest.WantError(t, certify(5), ledger.ErrRejected, "evicted host")
 
 	must(t, os.Remove(o.HostKeyFile))
@@ -266,7 +301,7 @@ func TestEvict_keyIsNeverAcceptedAgain(t *testing.T) {
 // The host joins again after the eviction was planned, and before it is committed.
 func TestEvict_hostThatJoinsMeanwhile(t *testing.T) {
 	t.Parallel()
-	w := newTestEnvAt(t, ledger.HostKeyLevel)
+	w := newTestEnv(t)
 	m := w.startHosts(3)
 	rejoined := w.run(w.rejoin(m[2], 4))
 	var c Cluster = &proposalHook{fakeMember: w.member(1), before: func() { w.join(rejoined) }}
@@ -275,45 +310,15 @@ func TestEvict_hostThatJoinsMeanwhile(t *testing.T) {
 	wantStatus(t, m[0], ledger.Revoked, "of the new member", rejoined.ring.Load().peer.leaf())
 }
 
-// Members of earlier versions stop at an entry with a field that they do not know.
-func TestEvict_noHostKeysInEntriesBelowTheLevel(t *testing.T) {
-	w := newTestEnvAt(t, ledger.HostKeyLevel)
-	m := w.startHosts(3)
-	keyed := issueOffline(t, m[1], "root", 0)
-	w.settle(m...)
-
-	w.log.level = ledger.HostKeyLevel - 1 // as after a restore
-	hook := &proposalHook{fakeMember: w.member(1)}
-	var c Cluster = hook
-	m[0].cluster.Store(&c)
-
-	renewed := w.log.view.Record(requestWith(t, m[0], keyed, "root").SerialNumber.Bytes()).GetOrigin()
-	if renewed.GetHost().GetKey() != "" || renewed.GetFirst().GetKey() != "" || renewed.GetFirst().GetMember() != 2 {
-		t.Errorf("origin %v", renewed)
-	}
-
-	evict(t, m[0], &pb.EvictRequest{Member: 3})
-	if i := slices.IndexFunc(hook.changes, func(c *pb.ChangeTrust) bool { return c.GetEviction() != nil }); i < 0 {
-		t.Error("no eviction was proposed")
-	} else if c := hook.changes[i]; len(c.GetEviction().GetAliases())+len(c.GetGeneration().GetEvicted()) > 0 {
-		t.Errorf("proposed %v", c.GetEviction())
-	}
-}
-
-// proposalHook records the changes of trust that a member proposes, and calls before ahead of each.
+// proposalHook calls before ahead of each proposal.
 type proposalHook struct {
 	fakeMember
-	before  func()
-	changes []*pb.ChangeTrust
+	before func()
 }
 
-func (h *proposalHook) ProposeTrust(ctx context.Context, cmd []byte) error {
-	var c pb.LedgerCommand
-	if err := proto.Unmarshal(cmd, &c); err != nil {
-		return err
-	}
-	if h.changes = append(h.changes, c.GetChangeTrust()); h.before != nil {
+func (h *proposalHook) Propose(ctx context.Context, cmd []byte) error {
+	if h.before != nil {
 		h.before()
 	}
-	return h.fakeMember.ProposeTrust(ctx, cmd)
+	return h.fakeMember.Propose(ctx, cmd)
 }

@@ -104,7 +104,7 @@ func (r *Renewer) recordKeptCaller(ctx context.Context, c Cluster, req *pb.Evict
 	if !r.Names(cert) {
 		return fmt.Errorf("%w: --keep %x: this certificate was revoked, or its user was deleted", certificate.ErrRequest, cert.SerialNumber)
 	}
-	return r.proposeRecords(ctx, c, []*pb.Issued{record(c, cert, certificate.ProfileClient, g.generation, bySecret)})
+	return r.proposeRecords(ctx, c, []*pb.Issued{record(cert, certificate.ProfileClient, g.generation, bySecret)})
 }
 
 // inventoryBySerial indexes the inventory by serial number, in the text form that requests use.

@@ -38,36 +38,35 @@ func serialOf(c *x509.Certificate) string { return c.SerialNumber.Text(16) }
 
 func TestEvict_revokesOfflineCertificatesAndRenewals(t *testing.T) {
 	t.Parallel()
-	atBothLevels(t, func(t *testing.T, w *testEnv) {
-		m := w.startHosts(3)
-		admin := issueOffline(t, m[0], "admin", 0)
-		stolen := issueOffline(t, m[2], "root", 0)
-		kept := issueOffline(t, m[2], "app", 0)
-		w.settle(m...)
+	w := newTestEnv(t)
+	m := w.startHosts(3)
+	admin := issueOffline(t, m[0], "admin", 0)
+	stolen := issueOffline(t, m[2], "root", 0)
+	kept := issueOffline(t, m[2], "app", 0)
+	w.settle(m...)
 
-		renewed := requestWith(t, m[0], requestWith(t, m[1], stolen, "root"), "root")
-		keptRenewed := requestWith(t, m[0], kept, "app")
-		unreported := []*x509.Certificate{issueOffline(t, m[1], "late", time.Hour), issueOffline(t, m[2], "late", 0)}
+	renewed := requestWith(t, m[0], requestWith(t, m[1], stolen, "root"), "root")
+	keptRenewed := requestWith(t, m[0], kept, "app")
+	unreported := []*x509.Certificate{issueOffline(t, m[1], "late", time.Hour), issueOffline(t, m[2], "late", 0)}
 
-		resp := evictThirdMember(t, m, &pb.EvictRequest{Caller: admin.Raw, Keep: []string{serialOf(kept)}})
-		wantSerials(t, "stay valid", resp.GetRenew(), admin, kept, keptRenewed)
-		if list := resp.GetRevoked(); len(list) != 3 || !slices.ContainsFunc(list, func(c *pb.CertificateRecord) bool {
-			return c.GetSerial() == serialOf(stolen) && c.GetIssuedOn().GetMember() == 3 && c.GetBy() == bySecret
-		}) {
-			t.Errorf("revoked: %v", list)
-		}
+	resp := evictThirdMember(t, m, &pb.EvictRequest{Caller: admin.Raw, Keep: []string{serialOf(kept)}})
+	wantSerials(t, "stay valid", resp.GetRenew(), admin, kept, keptRenewed)
+	if list := resp.GetRevoked(); len(list) != 3 || !slices.ContainsFunc(list, func(c *pb.CertificateRecord) bool {
+		return c.GetSerial() == serialOf(stolen) && c.GetIssuedOn().GetMember() == 3 && c.GetBy() == bySecret
+	}) {
+		t.Errorf("revoked: %v", list)
+	}
 
-		w.settle(m[:2]...)
-		if err := m[2].recordNotes(t.Context(), w.member(3)); err != nil { // before its connections close
-			t.Fatal(err)
-		}
-		wantStatus(t, m[0], ledger.Revoked, "from the evicted host", stolen, renewed)
-		wantStatus(t, m[0], ledger.Revoked, "reported after the eviction", unreported...)
+	w.settle(m[:2]...)
+	if err := m[2].recordNotes(t.Context(), w.member(3)); err != nil { // before its connections close
+		t.Fatal(err)
+	}
+	wantStatus(t, m[0], ledger.Revoked, "from the evicted host", stolen, renewed)
+	wantStatus(t, m[0], ledger.Revoked, "reported after the eviction", unreported...)
 
-		fresh := issueOffline(t, m[1], "root", 0)
-		w.settle(m[:2]...)
-		wantStatus(t, m[0], ledger.Valid, "kept, or from another host", admin, kept, keptRenewed, fresh)
-	})
+	fresh := issueOffline(t, m[1], "root", 0)
+	w.settle(m[:2]...)
+	wantStatus(t, m[0], ledger.Valid, "kept, or from another host", admin, kept, keptRenewed, fresh)
 }
 
 func TestEvict_followsRequests(t *testing.T) {
@@ -122,30 +121,29 @@ func TestEvict_followsRenewalsBeyondTheInventory(t *testing.T) {
 func TestEvict_ownCertificate(t *testing.T) {
 	t.Parallel()
 	for _, reported := range []bool{true, false} {
-		atBothLevels(t, func(t *testing.T, w *testEnv) {
-			m := w.startHosts(3)
-			own := issueOffline(t, m[2], "root", 0)
-			if reported {
-				w.settle(m...)
-			}
+		w := newTestEnv(t)
+		m := w.startHosts(3)
+		own := issueOffline(t, m[2], "root", 0)
+		if reported {
+			w.settle(m...)
+		}
 
-			_, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true, Caller: own.Raw})
-			pkitest.WantError(t, err, certificate.ErrRequest, serialOf(own), "--keep")
-			_, err = m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true, Keep: []string{"abc"}})
-			pkitest.WantError(t, err, certificate.ErrRequest, "--keep abc")
-			if len(w.log.view.Generations()) != 1 {
-				t.Fatal("a refused eviction replaced the CAs")
-			}
+		_, err := m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true, Caller: own.Raw})
+		pkitest.WantError(t, err, certificate.ErrRequest, serialOf(own), "--keep")
+		_, err = m[0].Issuer().Evict(t.Context(), &pb.EvictRequest{Member: 3, Confirmed: true, Keep: []string{"abc"}})
+		pkitest.WantError(t, err, certificate.ErrRequest, "--keep abc")
+		if len(w.log.view.Generations()) != 1 {
+			t.Fatal("a refused eviction replaced the CAs")
+		}
 
-			evictThirdMember(t, m, &pb.EvictRequest{Caller: own.Raw, Keep: []string{serialOf(own)}})
-			w.settle(m[:2]...)
-			wantStatus(t, m[0], ledger.Valid, "kept", own)
+		evictThirdMember(t, m, &pb.EvictRequest{Caller: own.Raw, Keep: []string{serialOf(own)}})
+		w.settle(m[:2]...)
+		wantStatus(t, m[0], ledger.Valid, "kept", own)
 
-			if resp := evictThirdMember(t, m, &pb.EvictRequest{Caller: own.Raw, RevokeOwn: true}); resp.GetOwn() != serialOf(own) {
-				t.Errorf("own certificate: %q", resp.GetOwn())
-			}
-			wantStatus(t, m[0], ledger.Revoked, "no longer kept", own)
-		})
+		if resp := evictThirdMember(t, m, &pb.EvictRequest{Caller: own.Raw, RevokeOwn: true}); resp.GetOwn() != serialOf(own) {
+			t.Errorf("own certificate: %q", resp.GetOwn())
+		}
+		wantStatus(t, m[0], ledger.Revoked, "no longer kept", own)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/pki/ledger"
 )
 
@@ -17,7 +16,6 @@ type FakeLog = fakeLog
 // RestoreLog returns the ledger that a restore of a backup creates. Without a backup, it is empty.
 func RestoreLog(t testing.TB, backup []*ledger.Changes) *FakeLog {
 	log := newFakeLog(t, backup...)
-	log.level = feature.Replacements
 	log.applied = slices.Clone(backup)
 	return log
 }

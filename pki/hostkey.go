@@ -25,9 +25,9 @@ func (r *Renewer) loadHostKey() error {
 
 // ensureHostKey creates the host key once all members support host keys. If the file cannot be
 // written, the member continues with the cluster secret.
-func (r *Renewer) ensureHostKey(c Cluster) {
+func (r *Renewer) ensureHostKey() {
 	mayCreate := r.o.HostKeyFile != "" && !r.o.ReadOnly && !r.hostKeyFailed
-	if r.host.Load() != nil || !mayCreate || !c.Capable() {
+	if r.host.Load() != nil || !mayCreate {
 		return
 	}
 

@@ -2,7 +2,6 @@ package pki
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -71,23 +70,6 @@ func TestHostKey_ofAFormerHostOpensNoNewKeys(t *testing.T) {
 	}
 	w.settle(m[0])
 	w.wantOpens("after a rotation", hosts, true, false, false)
-}
-
-// A restored cluster has the lowest feature level until all of its members have started.
-func TestHostKey_noneRegisteredForARotation(t *testing.T) {
-	t.Parallel()
-	w := newTestEnv(t)
-	hosts := w.startHosts(2)
-	if _, err := hosts[0].Issuer().ForgetSecret(t.Context(), nil); err != nil {
-		t.Fatal(err)
-	}
-
-	m := w.restoreOn(hosts...)
-	w.log.mixedVersions = true
-	w.join(m[0])
-	if _, err := m[0].Issuer().RotateCA(t.Context(), nil); err == nil || !strings.Contains(err.Error(), "start all founding members") {
-		t.Errorf("got %v, want the advice to start the other member", err)
-	}
 }
 
 func TestHostKey_shownWhenItOpensTheVault(t *testing.T) {

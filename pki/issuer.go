@@ -101,7 +101,7 @@ func (i *Issuer) signWith(ctx context.Context, ring *keyring, c Cluster, r certi
 		}
 	}
 	if by.Limited {
-		if err := c.Ledger().CheckShare(truncateName(by.Name), c.Level(), r.Now.Unix()); err != nil {
+		if err := c.Ledger().CheckShare(truncateName(by.Name), r.Now.Unix()); err != nil {
 			return nil, err
 		}
 	}
@@ -139,20 +139,12 @@ func addToInventory(ctx context.Context, c Cluster, i *pb.Issued, by ledger.Call
 		return fmt.Errorf("enter the certificate into the inventory: %w", err)
 	}
 
-	var cmd []byte
-	var err error
-	switch {
-	case by.Rule != nil:
-		i.Login = by.Login
-		cmd, err = ledger.RecordLogin(i, by.Rule, now)
-	case c.Capable():
+	if by.Rule == nil {
 		return ledger.ProposeWithin(c.Ledger, submit, i, by.Within, maxPerCaller, now)
-	case len(by.Within) > 0: // the privilege is never valid without its quota
-		err := fmt.Errorf("%w: the cluster cannot bound their number yet: run conclave upgrade finish", ErrNoIssuer)
-		return problem.QuotasUnsupported.Mark(err)
-	default:
-		cmd, err = ledger.Record([]*pb.Issued{i}, now)
 	}
+
+	i.Login = by.Login
+	cmd, err := ledger.RecordLogin(i, by.Rule, now)
 	if err != nil {
 		return err
 	}

@@ -275,7 +275,7 @@ func (j *Joins) handle(ctx context.Context, req *pb.JoinRequest) *pb.JoinRespons
 	if t.GetUsed() == 0 {
 		cmd, err := ledger.UseToken(use, now.Unix())
 		if err == nil {
-			err = (*cluster).ProposeTrust(ctx, cmd)
+			err = (*cluster).Propose(ctx, cmd)
 		}
 		if errors.Is(err, ledger.ErrRejected) {
 			return deny("%s", tokenRefusal((*cluster).Ledger().Token(use.GetId()), err, now))

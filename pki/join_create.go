@@ -26,7 +26,7 @@ const (
 )
 
 // CreateJoinToken registers a new token with the cluster. Errors wrap ErrRequest or ErrNoIssuer,
-// or are those of Cluster.ProposeTrust.
+// or are those of Cluster.Propose.
 func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenResponse, error) {
 	cluster := i.r.cluster.Load()
 	ring := i.r.ring.Load()
@@ -47,9 +47,7 @@ func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReq
 		Id: ledger.TokenID(req.GetKey()), Key: req.GetKey(), User: req.GetUser(),
 		Created: now.Unix(), NotAfter: now.Add(lifetime).Unix(), By: strings.ToValidUTF8(req.GetBy()[:min(len(req.GetBy()), maxTokenCreator)], ""),
 	}
-	if storesOrigins(*cluster) {
-		token.BySerial = i.r.parentOf((*cluster).Ledger(), req.GetBySerial())
-	}
+	token.BySerial = i.r.parentOf((*cluster).Ledger(), req.GetBySerial())
 	if err := i.r.setHolder(token, req, members); err != nil {
 		return nil, fmt.Errorf("%w: %w", certificate.ErrRequest, err)
 	}
@@ -58,7 +56,7 @@ func (i *Issuer) CreateJoinToken(ctx context.Context, req *pb.CreateJoinTokenReq
 	if err != nil {
 		return nil, err
 	}
-	if err := (*cluster).ProposeTrust(ctx, cmd); err != nil {
+	if err := (*cluster).Propose(ctx, cmd); err != nil {
 		return nil, fmt.Errorf("enter the join token into the ledger: %w", err)
 	}
 
@@ -148,7 +146,7 @@ func (i *Issuer) RevokeJoinToken(ctx context.Context, req *pb.RevokeJoinTokenReq
 		return nil, err
 	}
 
-	err = (*cluster).ProposeTrust(ctx, cmd)
+	err = (*cluster).Propose(ctx, cmd)
 	switch {
 	case errors.Is(err, ledger.ErrTokenUnknown):
 		return nil, fmt.Errorf("%w: there is no join token %s: see conclave join-token list", certificate.ErrRequest, hex.EncodeToString(req.GetId()))

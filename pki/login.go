@@ -34,8 +34,6 @@ func (j *Joins) serveLogin(ctx context.Context, conn net.Conn, req *pb.JoinReque
 	case len(req.GetCheck()) > 0:
 		cas := bundle(j.r.current().known, j.r.externalCAs())
 		return &pb.JoinResponse{Current: j.r.isCurrent(req.GetCheck()), Issued: &pb.IssueResponse{CaPem: cas}}
-	case !hasLevel(*cluster, ledger.LoginLevel): // the leader may not know logins
-		return denyLocally("logins require feature level %d: see conclave upgrade status", ledger.LoginLevel)
 	}
 
 	remote := conn.RemoteAddr()

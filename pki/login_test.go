@@ -39,7 +39,6 @@ func (s memberWithUsers) CheckLoginRule(*pb.LoginRule) error { return s.fixture.
 
 func newLoginFixture(t *testing.T, n uint64) *loginFixture {
 	b := &loginFixture{joinCluster: newJoinCluster(t, n)}
-	b.log.level = ledger.LoginLevel
 	for i, r := range b.members {
 		var c Cluster = memberWithUsers{b.member(r.o.Member), b}
 		r.cluster.Store(&c)
@@ -276,8 +275,6 @@ func TestLogin_notServed(t *testing.T) {
 
 	refused(&pb.JoinRequest{IdToken: "pod", Member: true}, true, "peer port")
 	refused(&pb.JoinRequest{IdToken: "pod", Member: true}, false, "client port")
-	b.log.level--
-	refused(&pb.JoinRequest{IdToken: "pod"}, false, "feature level 7")
 }
 
 // Logins and join tokens cannot use up each other's slots.

@@ -36,13 +36,12 @@ func Note(dataDir string, p certificate.Profile, cert *x509.Certificate, replace
 	if signer == nil {
 		return certificate.ForeignError(cert, m.GetGeneration().GetTrustDomain())
 	}
-	b, err := proto.Marshal(fullRecord(cert, p, signer.generation, bySecret))
+	b, err := proto.Marshal(record(cert, p, signer.generation, bySecret))
 	if err != nil {
 		return err
 	}
 
-	// The replaced certificate and the generation are in the name, because a member of an earlier version proposes
-	// the content unchanged, and an unknown field would stop the cluster.
+	// The replaced certificate and the generation are in the name, where members of every version look for them.
 	serials := cert.SerialNumber.Text(16)
 	if len(replaces) > 0 {
 		serials += "_" + hex.EncodeToString(replaces)
@@ -131,10 +130,8 @@ func (r *Renewer) recordNotes(ctx context.Context, c Cluster) error {
 
 	paths = paths[:min(len(paths), maxNotes)]
 	list, err := r.readNotes(c, paths)
-	if err == nil && storesOrigins(c) {
+	if err == nil {
 		err = r.proposeRecords(ctx, c, list)
-	} else if err == nil {
-		err = r.recordWithoutOrigins(ctx, c, list)
 	}
 	if errors.Is(err, ledger.ErrRejected) {
 		r.o.Log.Warn().Err(err).Msg("certificates issued offline on this host could not be recorded in the inventory")
@@ -153,7 +150,7 @@ func (r *Renewer) recordNotes(ctx context.Context, c Cluster) error {
 
 // readNotes returns the records of notes, with their origins.
 func (r *Renewer) readNotes(c Cluster, paths []string) (list []*pb.Issued, err error) {
-	host := r.ownHost(c)
+	host := r.ownHost()
 	for _, path := range paths {
 		b, err := durable.ReadChecked(path)
 		if errors.Is(err, fs.ErrNotExist) { // a concurrent call has removed it
@@ -173,7 +170,7 @@ func (r *Renewer) readNotes(c Cluster, paths []string) (list []*pb.Issued, err e
 
 		_, replaced, _ := strings.Cut(serials, "_")
 		if serial, err := hex.DecodeString(replaced); err == nil {
-			i.Replaces = replacedSerial(c, serial)
+			i.Replaces = c.Ledger().Record(serial).GetSerial()
 		}
 		list = append(list, i)
 	}
@@ -185,7 +182,7 @@ func (r *Renewer) proposeRecords(ctx context.Context, c Cluster, list []*pb.Issu
 	if err != nil {
 		return err
 	}
-	return propose(ctx, c.Propose, cmd)
+	return propose(ctx, c, cmd)
 }
 
 // notesTime returns the time for a command that records notes. While the clock may be wrong, that is a time at which
@@ -207,54 +204,4 @@ func (r *Renewer) notesTime(view *ledger.View) int64 {
 		at = min(at, token.GetNotAfter())
 	}
 	return max(at, 1)
-}
-
-// recordWithoutOrigins records notes below ledger.OriginLevel, where the ledger accepts every record.
-// So this member checks them against the revocations: before it proposes them, and again afterwards,
-// since a revocation may have been committed in between.
-func (r *Renewer) recordWithoutOrigins(ctx context.Context, c Cluster, notes []*pb.Issued) error {
-	if err := barrier(ctx, c); err != nil {
-		return err
-	}
-
-	before := c.Ledger()
-	var list []*pb.Issued
-	for _, note := range notes {
-		i := proto.CloneOf(note)
-		i.Origin, i.By = nil, ledger.ByOfflineOn(note.GetOrigin().GetHost())
-		if !c.Capable() {
-			i.Sha256 = nil
-			i.By = ""
-			i.At = 0
-		}
-		// No command marks a single certificate as UserDeleted. It keeps that status if it stays out of the inventory.
-		if before.OfflineStatus(note, note.GetOrigin().GetKnownGeneration()) != ledger.UserDeleted {
-			list = append(list, i)
-		}
-	}
-
-	revokeLate := func() error {
-		view := c.Ledger()
-		for _, note := range notes {
-			serial := note.GetSerial()
-			status := view.OfflineStatus(note, note.GetOrigin().GetKnownGeneration())
-			missed := status == ledger.Revoked || (status == ledger.UserDeleted && view.Record(serial) != nil)
-			// An eviction spares what was recorded before it, and the revocation of a user does not.
-			spared := before.Record(serial) != nil && view.Distrusts(note)
-			if missed && !spared && view.Revoked()[string(serial)] == nil {
-				if err := r.proposeRevoke(ctx, c, revocationOf(note)); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	}
-
-	if err := revokeLate(); err != nil {
-		return err
-	}
-	if err := r.proposeRecords(ctx, c, list); err != nil {
-		return err
-	}
-	return revokeLate()
 }

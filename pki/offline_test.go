@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -13,7 +14,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -28,22 +28,6 @@ func issueOffline(t *testing.T, r *Renewer, user string, skew time.Duration) *x5
 	cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: user, Now: r.o.Now().Add(skew)}).Leaf
 	must(t, Note(r.o.DataDir, certificate.ProfileClient, cert, nil))
 	return cert
-}
-
-// atBothLevels runs a test before and after the upgrade to ledger.OriginLevel is finished.
-func atBothLevels(t *testing.T, test func(t *testing.T, w *testEnv)) {
-	for _, level := range []uint32{ledger.OriginLevel - 1, ledger.OriginLevel} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			w := newTestEnv(t)
-			w.log.level = level
-			test(t, w)
-			for _, i := range w.log.view.Issued() {
-				if level < ledger.OriginLevel && i.GetOrigin() != nil {
-					t.Errorf("a record has a field that stops earlier versions: %v", i)
-				}
-			}
-		})
-	}
 }
 
 func (w *testEnv) deleteUser(user string) {
@@ -63,48 +47,42 @@ func wantStatus(t *testing.T, r *Renewer, want ledger.Status, description string
 
 func TestOffline_reportedAfterTheRevocation(t *testing.T) {
 	t.Parallel()
-	atBothLevels(t, func(t *testing.T, w *testEnv) {
-		m, _ := w.formCluster(2)
-		w.clock.advance(2 * time.Hour)
+	w := newTestEnv(t)
+	m, _ := w.formCluster(2)
+	w.clock.advance(2 * time.Hour)
 
-		for round := range 3 { // from the second on, the revocation finds nothing in the inventory
-			before := []*x509.Certificate{issueOffline(t, m[1], "root", -time.Hour), issueOffline(t, m[1], "root", time.Hour)}
-			bobs := issueOffline(t, m[1], "bob", 0)
-			revoke(t, m[0], &pb.RevokeRequest{User: "root"})
-			w.join(m[1])
-			wantStatus(t, m[0], ledger.Revoked, fmt.Sprint("issued before revocation ", round), before...)
-			wantStatus(t, m[0], ledger.Valid, "another user's", bobs)
-			if w.log.view.Revoked()[string(before[0].SerialNumber.Bytes())].GetAt() == 0 {
-				t.Error("the revocation lists lack the certificate")
-			}
-		}
-
-		after := issueOffline(t, m[1], "root", -time.Hour)
-		revoke(t, m[0], &pb.RevokeRequest{User: "bob"})
+	for round := range 3 { // from the second on, the revocation finds nothing in the inventory
+		before := []*x509.Certificate{issueOffline(t, m[1], "root", -time.Hour), issueOffline(t, m[1], "root", time.Hour)}
+		bobs := issueOffline(t, m[1], "bob", 0)
+		revoke(t, m[0], &pb.RevokeRequest{User: "root"})
 		w.join(m[1])
-		wantStatus(t, m[0], ledger.Valid, "issued after the revocation", after)
-	})
+		wantStatus(t, m[0], ledger.Revoked, fmt.Sprint("issued before revocation ", round), before...)
+		wantStatus(t, m[0], ledger.Valid, "another user's", bobs)
+		if w.log.view.Revoked()[string(before[0].SerialNumber.Bytes())].GetAt() == 0 {
+			t.Error("the revocation lists lack the certificate")
+		}
+	}
+
+	after := issueOffline(t, m[1], "root", -time.Hour)
+	revoke(t, m[0], &pb.RevokeRequest{User: "bob"})
+	w.join(m[1])
+	wantStatus(t, m[0], ledger.Valid, "issued after the revocation", after)
 }
 
 func TestOffline_userDeletedAndCreatedAgain(t *testing.T) {
 	t.Parallel()
-	atBothLevels(t, func(t *testing.T, w *testEnv) {
-		m, _ := w.formCluster(2)
-		rounds := 2
-		if w.log.level < ledger.OriginLevel {
-			rounds = 1 // earlier versions keep no trace of a second deletion
-		}
-		for range rounds {
-			before := issueOffline(t, m[1], "alice", 0)
-			w.deleteUser("alice")
-			w.join(m[1])
-			wantStatus(t, m[0], ledger.UserDeleted, "issued before the deletion", before)
-		}
-
-		after := issueOffline(t, m[1], "alice", 0)
+	w := newTestEnv(t)
+	m, _ := w.formCluster(2)
+	for range 2 {
+		before := issueOffline(t, m[1], "alice", 0)
+		w.deleteUser("alice")
 		w.join(m[1])
-		wantStatus(t, m[0], ledger.Valid, "issued after the deletion", after)
-	})
+		wantStatus(t, m[0], ledger.UserDeleted, "issued before the deletion", before)
+	}
+
+	after := issueOffline(t, m[1], "alice", 0)
+	w.join(m[1])
+	wantStatus(t, m[0], ledger.Valid, "issued after the deletion", after)
 }
 
 // racingMember commits a revocation right before the first proposal that contains a subject.
@@ -124,41 +102,39 @@ func (s *racingMember) Propose(ctx context.Context, cmd []byte) error {
 
 func TestOffline_revocationOvertakesTheReport(t *testing.T) {
 	t.Parallel()
-	atBothLevels(t, func(t *testing.T, w *testEnv) {
-		m, _ := w.formCluster(2)
-		cert := issueOffline(t, m[1], "mallory", 0)
-		c := &racingMember{w.member(2), "mallory", func() { revoke(t, m[0], &pb.RevokeRequest{User: "mallory"}) }}
-		if err := m[1].recordNotes(t.Context(), c); err != nil || c.first != nil {
-			t.Fatalf("error %v, or no revocation", err)
-		}
-		wantStatus(t, m[0], ledger.Revoked, "reported during the revocation", cert)
-	})
+	w := newTestEnv(t)
+	m, _ := w.formCluster(2)
+	cert := issueOffline(t, m[1], "mallory", 0)
+	c := &racingMember{w.member(2), "mallory", func() { revoke(t, m[0], &pb.RevokeRequest{User: "mallory"}) }}
+	if err := m[1].recordNotes(t.Context(), c); err != nil || c.first != nil {
+		t.Fatalf("error %v, or no revocation", err)
+	}
+	wantStatus(t, m[0], ledger.Revoked, "reported during the revocation", cert)
 }
 
 // Notes of version 0.2.0 have no generation, and a restore can lose the history that one refers to.
 func TestOffline_notesWithoutAUsableGeneration(t *testing.T) {
 	t.Parallel()
-	atBothLevels(t, func(t *testing.T, w *testEnv) {
-		m, dirs := w.formCluster(1)
-		for _, suffix := range []string{"", ".99"} {
-			alice := issueOffline(t, m[0], "alice", 0)
-			bob := issueOffline(t, m[0], "bob", 0)
+	w := newTestEnv(t)
+	m, dirs := w.formCluster(1)
+	for _, suffix := range []string{"", ".99"} {
+		alice := issueOffline(t, m[0], "alice", 0)
+		bob := issueOffline(t, m[0], "bob", 0)
 
-			for _, path := range mirrorFiles(dirs[0], mirrorNote) {
-				b, err := os.ReadFile(path)
-				note := new(pb.Issued)
-				if err := errors.Join(err, proto.Unmarshal(b, note)); err != nil || note.GetOrigin() != nil {
-					t.Fatalf("a note that would stop a member of version 0.2.0: %v, %v", note, err)
-				}
-				must(t, os.Rename(path, path[:strings.LastIndex(path, ".")]+suffix))
+		for _, path := range mirrorFiles(dirs[0], mirrorNote) {
+			b, err := os.ReadFile(path)
+			note := new(pb.Issued)
+			if err := errors.Join(err, proto.Unmarshal(b, note)); err != nil || note.GetOrigin() != nil {
+				t.Fatalf("a note that would stop a member of version 0.2.0: %v, %v", note, err)
 			}
-
-			revoke(t, m[0], &pb.RevokeRequest{User: "alice"})
-			w.join(m[0])
-			wantStatus(t, m[0], ledger.Revoked, "revoked user", alice)
-			wantStatus(t, m[0], ledger.Valid, "other user", bob)
+			must(t, os.Rename(path, path[:strings.LastIndex(path, ".")]+suffix))
 		}
-	})
+
+		revoke(t, m[0], &pb.RevokeRequest{User: "alice"})
+		w.join(m[0])
+		wantStatus(t, m[0], ledger.Revoked, "revoked user", alice)
+		wantStatus(t, m[0], ledger.Valid, "other user", bob)
+	}
 }
 
 func TestOffline_notesSurviveARecovery(t *testing.T) {
@@ -262,24 +238,21 @@ func wantSerials(t *testing.T, description string, list []*pb.CertificateRecord,
 	}
 }
 
-// A member of version 0.5.0 stops at a record with an unknown field.
-func TestReplaces_byLevel(t *testing.T) {
+func TestOffline_recordsTheReplacedCertificate(t *testing.T) {
 	t.Parallel()
-	for _, level := range []uint32{feature.Replacements - 1, feature.Replacements} {
-		w := newTestEnvAt(t, level)
-		m, _ := w.formCluster(1)
-		old := issueOffline(t, m[0], "web", 0).SerialNumber.Bytes()
-		w.join(m[0])
+	w := newTestEnv(t)
+	m, _ := w.formCluster(1)
+	old := issueOffline(t, m[0], "web", 0).SerialNumber.Bytes()
+	w.join(m[0])
 
-		ca, err := ClientAuthority(m[0].o.DataDir, m[0].keychain())
-		must(t, err)
-		cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "web", Now: w.clock.now()}).Leaf
-		must(t, Note(m[0].o.DataDir, certificate.ProfileClient, cert, old))
-		w.join(m[0])
+	ca, err := ClientAuthority(m[0].o.DataDir, m[0].keychain())
+	must(t, err)
+	cert := pkitest.Issue(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: "web", Now: w.clock.now()}).Leaf
+	must(t, Note(m[0].o.DataDir, certificate.ProfileClient, cert, old))
+	w.join(m[0])
 
-		record := w.log.view.Record(cert.SerialNumber.Bytes())
-		if stored := len(record.GetReplaces()) > 0; record == nil || stored != (level == feature.Replacements) {
-			t.Errorf("level %d: %v", level, record)
-		}
+	record := w.log.view.Record(cert.SerialNumber.Bytes())
+	if !bytes.Equal(record.GetReplaces(), old) {
+		t.Errorf("the record is %v, want it to replace %x", record, old)
 	}
 }

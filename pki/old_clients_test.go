@@ -2,11 +2,9 @@ package pki
 
 import (
 	"bytes"
-	"context"
 	"os"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/pkitest"
@@ -15,7 +13,6 @@ import (
 // Member 1 has no old flags, and learns from the ledger of those of member 2.
 func TestOldAccess_followsTheFlagsOfOtherMembers(t *testing.T) {
 	w := newTestEnv(t)
-	w.log.level = feature.Adoption
 	oldCA := pkitest.NewCompany(t, "old").Cert
 	old := &pb.OldAccess{Member: 2, HttpUrls: []string{"http://m2"}, ClientCas: []string{"old"}, ServerCas: [][]byte{oldCA.Raw}}
 	first := w.start(1, t.TempDir())
@@ -64,29 +61,4 @@ func TestOldAccess_followsTheFlagsOfOtherMembers(t *testing.T) {
 	if !Adopted(first.o.DataDir) {
 		t.Error("the data directory has no record of the adoption")
 	}
-}
-
-// A member of an earlier version stops at an unknown field.
-func TestOldAccess_waitsForItsLevel(t *testing.T) {
-	w := newTestEnv(t)
-	r := w.start(1, t.TempDir())
-	r.o.OldAccess = func() *pb.OldAccess { return &pb.OldAccess{Member: 1, Anonymous: true} }
-	for _, level := range []uint32{feature.Adoption - 1, feature.Adoption} {
-		w.log.level = level
-		w.join(r)
-		if m, _ := r.view().Certified(1); m.GetOldAccess().GetAnonymous() != (level == feature.Adoption) {
-			t.Errorf("level %d: %v", level, m)
-		}
-	}
-}
-
-func TestAwaitWork_returnsAtANewLevel(t *testing.T) {
-	w := newTestEnv(t)
-	w.log.level = feature.Adoption
-	r := w.start(1, t.TempDir())
-	c := w.member(1)
-	ctx, cancel := context.WithTimeout(t.Context(), maxCheckInterval)
-	defer cancel()
-	r.awaitWork(ctx, c, c.Ledger(), c.Capable(), feature.Adoption-1, 2*maxCheckInterval)
-	must(t, ctx.Err())
 }

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -21,25 +20,14 @@ const (
 // 1970.
 func issuedAt(cert *x509.Certificate) int64 { return cert.NotBefore.Add(certificate.Backdate).Unix() }
 
-// fullRecord returns the inventory's record of a certificate. by is the caller who requested it.
-func fullRecord(cert *x509.Certificate, p certificate.Profile, generation uint64, by string) *pb.Issued {
+// record returns the inventory's record of a certificate. by is the caller who requested it.
+func record(cert *x509.Certificate, p certificate.Profile, generation uint64, by string) *pb.Issued {
 	n, _ := certificate.NameOf(cert) // the zero Name has no member
 	sum := sha256.Sum256(cert.Raw)
 	return &pb.Issued{
 		Serial: cert.SerialNumber.Bytes(), Profile: string(p), Subject: cert.Subject.CommonName, Member: n.Member,
 		NotAfter: cert.NotAfter.Unix(), Generation: generation, Sha256: sum[:], By: by, At: issuedAt(cert),
 	}
-}
-
-// record is fullRecord without the fields that some member of the cluster does not support.
-func record(c Cluster, cert *x509.Certificate, p certificate.Profile, generation uint64, by string) *pb.Issued {
-	i := fullRecord(cert, p, generation, by)
-	if !c.Capable() {
-		i.Sha256 = nil
-		i.By = ""
-		i.At = 0
-	}
-	return i
 }
 
 // hostOf returns a member with the name that it has in the member table.
@@ -54,11 +42,9 @@ func (r *Renewer) hostOf(id uint64) *pb.Host {
 }
 
 // ownHost returns this member's host, as the origin of a certificate.
-func (r *Renewer) ownHost(c Cluster) *pb.Host {
+func (r *Renewer) ownHost() *pb.Host {
 	host := r.hostOf(r.o.Member)
-	if hasLevel(c, ledger.HostKeyLevel) {
-		host.Key = r.recipient()
-	}
+	host.Key = r.recipient()
 	return host
 }
 
@@ -73,21 +59,9 @@ func (r *Renewer) parentOf(view *ledger.View, caller []byte) []byte {
 
 // signedRecord is record for a certificate that this member signed for a caller.
 func (r *Renewer) signedRecord(c Cluster, cert *x509.Certificate, p certificate.Profile, generation uint64, by ledger.Caller) *pb.Issued {
-	i := record(c, cert, p, generation, truncateName(by.Name))
-	i.Replaces = replacedSerial(c, by.Replaces)
-	if storesOrigins(c) {
-		i.Origin = c.Ledger().OriginOf(i, r.ownHost(c), r.parentOf(c.Ledger(), by.Serial))
-		if first := i.GetOrigin().GetFirst(); first != nil && !hasLevel(c, ledger.HostKeyLevel) { // a restore lowers the level
-			i.Origin.First = &pb.Host{Member: first.GetMember(), Name: first.GetName()}
-		}
-	}
+	i := record(cert, p, generation, truncateName(by.Name))
+	view := c.Ledger()
+	i.Replaces = view.Record(by.Replaces).GetSerial()
+	i.Origin = view.OriginOf(i, r.ownHost(), r.parentOf(view, by.Serial))
 	return i
-}
-
-// replacedSerial returns the value for Issued.Replaces: serial if the inventory has it and can store it, or nil.
-func replacedSerial(c Cluster, serial []byte) []byte {
-	if !hasLevel(c, feature.Replacements) {
-		return nil
-	}
-	return c.Ledger().Record(serial).GetSerial()
 }

@@ -2,7 +2,6 @@ package pki
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/x509"
 	"fmt"
 	"math/big"
@@ -15,7 +14,7 @@ import (
 )
 
 // Revoke revokes certificates. Errors wrap ErrRequest or ErrNoIssuer, or are those of
-// Cluster.ProposeTrust.
+// Cluster.Propose.
 func (i *Issuer) Revoke(ctx context.Context, req *pb.RevokeRequest) (*pb.RevokeResponse, error) {
 	cluster := i.r.cluster.Load()
 	if cluster == nil {
@@ -28,11 +27,6 @@ func (i *Issuer) Revoke(ctx context.Context, req *pb.RevokeRequest) (*pb.RevokeR
 		return nil, fmt.Errorf("%w: %w", certificate.ErrRequest, err)
 	}
 
-	if marker := before.Marker(revocation.GetUser(), rand.Text()); marker != nil && !storesOrigins(*cluster) {
-		if err := i.r.proposeRevoke(ctx, *cluster, marker); err != nil {
-			return nil, err
-		}
-	}
 	if err := i.r.proposeRevoke(ctx, *cluster, revocation); err != nil {
 		return nil, err
 	}
@@ -64,7 +58,7 @@ func (r *Renewer) proposeRevoke(ctx context.Context, c Cluster, revocation *pb.R
 	if err != nil {
 		return err
 	}
-	if err := propose(ctx, c.ProposeTrust, cmd); err != nil {
+	if err := propose(ctx, c, cmd); err != nil {
 		return fmt.Errorf("enter the revocation into the ledger: %w", err)
 	}
 	return nil

@@ -12,7 +12,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
@@ -48,41 +47,68 @@ func (r *Renewer) Run(ctx context.Context, c Cluster) error {
 	r.Attach(c)
 	var lock mirrorLock
 	defer lock.release()
-	retry := wait.Backoff{Min: minBackoff, Max: maxBackoff}
 
-	for {
+	return r.repeat(ctx, func() error {
 		seen := c.Ledger()
-		wasCapable := c.Capable()
-		level := c.Level()
 		if seen.Trust() != nil && !r.o.ReadOnly {
 			lock.hold(r.o.DataDir)
 		}
 
 		next, err := r.maintainOnce(ctx, c, seen)
+		if err != nil {
+			return err
+		}
+		r.awaitWork(ctx, c, seen, next)
+		return nil
+	})
+}
+
+// Follow is the part of Run that proposes nothing: it keeps this member's copy of the CAs and its certificates up to
+// date, which the member may need to reach its peers at all. It returns the errors of Run, and must have returned
+// before Run is called.
+func (r *Renewer) Follow(ctx context.Context, c Cluster) error {
+	return r.repeat(ctx, func() error {
+		seen := c.Ledger()
+		if seen.Trust() != nil {
+			if err := r.followTrust(seen); err != nil {
+				return err
+			}
+			if err := r.renew(); err != nil {
+				return err
+			}
+		}
+
+		awaitLedger(ctx, c, seen, maxCheckInterval)
+		return nil
+	})
+}
+
+// repeat calls step until ctx ends or the CAs turn out to be stolen. It pauses after any other failure.
+func (r *Renewer) repeat(ctx context.Context, step func() error) error {
+	retry := wait.Backoff{Min: minBackoff, Max: maxBackoff}
+	for ctx.Err() == nil {
+		err := step()
 		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
+		case err == nil:
+			retry.Reset()
 		case errors.Is(err, errStolenCAs):
 			return err
-		case err != nil:
+		case ctx.Err() == nil:
 			delay := retry.Next()
 			r.o.Log.Warn().Err(err).Dur("retry-in", delay).Msg("cannot update the certificates of this member; retrying")
 			wait.For(ctx, delay+rand.N(delay/4))
-		default:
-			retry.Reset()
-			r.awaitWork(ctx, c, seen, wasCapable, level, next)
 		}
 	}
+	return ctx.Err()
 }
 
-// awaitLedger returns when the ledger differs from seen, when Capable differs from wasCapable, or
-// after timeout.
-func awaitLedger(ctx context.Context, c Cluster, seen *ledger.View, wasCapable bool, timeout time.Duration) {
+// awaitLedger returns when the ledger differs from seen, or after timeout.
+func awaitLedger(ctx context.Context, c Cluster, seen *ledger.View, timeout time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for ctx.Err() == nil {
 		changed := c.Changed()
-		if c.Ledger() != seen || c.Capable() != wasCapable {
+		if c.Ledger() != seen {
 			return
 		}
 		select {
@@ -99,18 +125,12 @@ func awaitLedger(ctx context.Context, c Cluster, seen *ledger.View, wasCapable b
 
 // maintainOnce brings everything up to date once, and returns the delay until the next run.
 func (r *Renewer) maintainOnce(ctx context.Context, c Cluster, view *ledger.View) (time.Duration, error) {
-	trust := view.Trust()
-	if trust == nil {
+	if view.Trust() == nil {
 		return formPollInterval, r.form(ctx, c)
 	}
 
-	r.ensureHostKey(c)
-	if m, _ := view.Certified(r.o.Member); !m.GetEvicted() { // an evicted member exits when it learns of its removal
-		if err := r.checkHostKey(trust); err != nil {
-			return 0, err
-		}
-	}
-	if err := r.adopt(trust); err != nil {
+	r.ensureHostKey()
+	if err := r.followTrust(view); err != nil {
 		return 0, err
 	}
 
@@ -147,6 +167,16 @@ func (r *Renewer) maintainOnce(ctx context.Context, c Cluster, view *ledger.View
 	return delay, renewErr
 }
 
+// followTrust starts to use the CAs of the ledger, unless this host's key was evicted.
+func (r *Renewer) followTrust(view *ledger.View) error {
+	if m, _ := view.Certified(r.o.Member); !m.GetEvicted() { // an evicted member exits when it learns of its removal
+		if err := r.checkHostKey(view.Trust()); err != nil {
+			return err
+		}
+	}
+	return r.adopt(view.Trust())
+}
+
 // form proposes the first generation if this member leads. After a restore that kept the CAs it
 // proposes those again, so that clients' certificates stay valid.
 func (r *Renewer) form(ctx context.Context, c Cluster) error {
@@ -168,7 +198,7 @@ func (r *Renewer) form(ctx context.Context, c Cluster) error {
 		return fmt.Errorf("create the cluster's CAs: %w", err)
 	}
 
-	if restored := r.ring.Load().cas; restored != nil && c.Capable() {
+	if restored := r.ring.Load().cas; restored != nil {
 		g.ClientCaIssuers = rawOf(restored.client.Issuers())
 	}
 	return r.proposeFirst(ctx, c, g)
@@ -251,15 +281,10 @@ func (r *Renewer) certify(ctx context.Context, c Cluster, view *ledger.View) err
 	peer := ring.peer.leaf()
 	server := ring.server.leaf()
 	m, ok := view.Certified(r.o.Member)
-	recorded := ok && bytes.Equal(m.GetSerial(), peer.SerialNumber.Bytes())
-	if recorded && c.Capable() { // the ledger then also has the certificate's hash, and the host key
-		recorded = view.InInventory(peer.SerialNumber.Bytes(), peer.Raw) && m.GetHostKey() == r.recipient()
-	}
+	recorded := ok && bytes.Equal(m.GetSerial(), peer.SerialNumber.Bytes()) &&
+		view.InInventory(peer.SerialNumber.Bytes(), peer.Raw) && m.GetHostKey() == r.recipient()
 
-	var oldAccess *pb.OldAccess
-	if hasLevel(c, feature.Adoption) {
-		oldAccess = r.ownOldAccess()
-	}
+	oldAccess := r.ownOldAccess()
 	if recorded && proto.Equal(m.GetOldAccess(), oldAccess) {
 		r.signalCertified()
 		return nil
@@ -267,20 +292,17 @@ func (r *Renewer) certify(ctx context.Context, c Cluster, view *ledger.View) err
 
 	m = &pb.CertifiedMember{
 		Id: r.o.Member, Generation: ring.signerOf(peer).generation, Serial: peer.SerialNumber.Bytes(), NotAfter: peer.NotAfter.Unix(),
-		OldAccess: oldAccess,
-	}
-	if c.Capable() {
-		m.HostKey = r.recipient()
+		HostKey: r.recipient(), OldAccess: oldAccess,
 	}
 
 	cmd, err := ledger.Certify(m, []*pb.Issued{
-		record(c, peer, certificate.ProfilePeer, m.GetGeneration(), bySelf),
-		record(c, server, certificate.ProfileServer, ring.signerOf(server).generation, bySelf),
+		record(peer, certificate.ProfilePeer, m.GetGeneration(), bySelf),
+		record(server, certificate.ProfileServer, ring.signerOf(server).generation, bySelf),
 	}, pruneAt)
 	if err != nil {
 		return err
 	}
-	if err := propose(ctx, c.Propose, cmd); err != nil {
+	if err := propose(ctx, c, cmd); err != nil {
 		return fmt.Errorf("record this member's certificate in the inventory: %w", err)
 	}
 
@@ -295,9 +317,9 @@ func (r *Renewer) signalCertified() {
 	}
 }
 
-// propose proposes a command within proposeTimeout. send is Propose or ProposeTrust of the cluster.
-func propose(ctx context.Context, send func(context.Context, []byte) error, cmd []byte) error {
+// propose proposes a command within proposeTimeout.
+func propose(ctx context.Context, c Cluster, cmd []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	return send(ctx, cmd)
+	return c.Propose(ctx, cmd)
 }

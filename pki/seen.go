@@ -103,10 +103,6 @@ func (s *sightings) unreported(view *ledger.View, now time.Time) []*pb.Sighting 
 // reportSightings reports to the cluster which certificates are in use. That is only informational, so
 // nothing waits for it, and the next report repeats a failed one.
 func (r *Renewer) reportSightings(ctx context.Context, c Cluster, view *ledger.View) {
-	if !c.Capable() {
-		return
-	}
-
 	now := r.o.Now()
 	if ring := r.ring.Load(); !ring.admission && ring.peer != nil && ring.server != nil {
 		r.seen.record(ring.peer.leaf(), now) // presented by this member, not to it
@@ -120,7 +116,7 @@ func (r *Renewer) reportSightings(ctx context.Context, c Cluster, view *ledger.V
 
 	cmd, err := ledger.See(list)
 	if err == nil {
-		err = propose(ctx, c.ProposeTrust, cmd)
+		err = propose(ctx, c, cmd)
 	}
 	if err != nil {
 		r.o.Log.Debug().Err(err).Msg("cannot report which certificates are in use")

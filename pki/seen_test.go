@@ -64,24 +64,6 @@ func TestSeen_onAnyMember(t *testing.T) {
 	}
 }
 
-func TestSeen_waitsForTheUpgrade(t *testing.T) {
-	w := newTestEnv(t)
-	members, _ := w.formCluster(1)
-	w.log.mu.Lock()
-	w.log.mixedVersions = true
-	w.log.mu.Unlock()
-
-	before := w.log.proposals
-	c := w.member(1)
-	for range 3 {
-		w.clock.advance(reportInterval)
-		members[0].reportSightings(context.Background(), c, c.Ledger())
-	}
-	if w.log.proposals != before {
-		t.Error("a member of an earlier version would have stopped")
-	}
-}
-
 // The inventory records the requester, and a quota applies across all members.
 func TestIssuer_quota(t *testing.T) {
 	w := newTestEnv(t)
@@ -150,62 +132,5 @@ func TestIssuer_boundForAll(t *testing.T) {
 	w.clock.advance(2 * time.Hour)
 	if err := issue("busy"); err != nil {
 		t.Errorf("after they have expired: %v", err)
-	}
-}
-
-// Below feature level 8, only the check before the log limits expired certificates.
-func TestIssuer_nearlyFullInventory(t *testing.T) {
-	w := newTestEnv(t)
-	members, _ := w.formCluster(1)
-	now := pkitest.Start.Unix()
-
-	// Nearly fill the inventory with expired certificates of the caller "busy".
-	w.log.mu.Lock()
-	for n := 0; n < 60_000; {
-		var list []*pb.Issued
-		for ; len(list) < 50; n++ {
-			list = append(list, &pb.Issued{
-				Serial: fmt.Append(nil, n), Profile: "client", Subject: "x", NotAfter: now - 1, Generation: 1, By: "busy",
-			})
-		}
-		cmd, err := ledger.Record(list, now)
-		must(t, err)
-		_, err = w.log.l.Apply(cmd) // in one batch, since each batch copies the inventory
-		must(t, err)
-	}
-	w.log.mu.Unlock()
-
-	issue := func(by ledger.Caller) error {
-		req := &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))}
-		_, err := members[0].Issuer().Issue(t.Context(), by, req)
-		return err
-	}
-
-	must(t, issue(ledger.Caller{Name: "other", Limited: true}))
-	pkitest.WantError(t, issue(ledger.Caller{Name: "busy", Limited: true}), ledger.ErrRejected, "upgrade finish")
-	must(t, issue(ledger.Caller{Name: "busy"}))
-}
-
-// Until all members support them, the log has no new fields, and requests that depend on a quota are refused.
-func TestIssuer_beforeTheUpgrade(t *testing.T) {
-	w := newTestEnv(t)
-	members, _ := w.formCluster(1)
-	w.log.mu.Lock()
-	w.log.mixedVersions = true
-	w.log.mu.Unlock()
-
-	issue := func(by ledger.Caller) (*pb.IssueResponse, error) {
-		return members[0].Issuer().Issue(context.Background(), by, &pb.IssueRequest{Profile: "client", Cn: "x", Csr: pkitest.NewRequest(t, pkitest.NewKey(t))})
-	}
-
-	_, err := issue(ledger.Caller{Name: "ci", Within: []*pb.Quota{{Profile: "client", Names: "x", Max: 1}}})
-	pkitest.WantError(t, err, ErrNoIssuer, "conclave upgrade finish")
-
-	resp, err := issue(ledger.Caller{Name: "root"})
-	must(t, err)
-	cert, err := certificate.FirstCertificate(resp.GetCertificatePem())
-	must(t, err)
-	if got := recordOf(t, members[0], cert); got.GetBy() != "" || got.GetIssued() != 0 || got.GetWatched() {
-		t.Errorf("an earlier version would stop at %v", got)
 	}
 }

@@ -23,7 +23,7 @@ const resealDelay = 5 * time.Second
 // does it, or another member if the leader does not.
 func (r *Renewer) maintainVault(ctx context.Context, c Cluster, view *ledger.View) error {
 	ring := r.ring.Load()
-	if ring.keys == nil || !c.Capable() || vault.SameOpeners(ring.trust.GetVault().GetOpeners(), r.resealOpeners(ring.trust, ring.keys, view)) {
+	if ring.keys == nil || vault.SameOpeners(ring.trust.GetVault().GetOpeners(), r.resealOpeners(ring.trust, ring.keys, view)) {
 		r.resealNeededSince = time.Time{}
 		return nil
 	}
@@ -111,7 +111,7 @@ func (r *Renewer) changeTrust(ctx context.Context, c Cluster, edit func(*trustDr
 		if err = r.changeOnce(ctx, c, view, edit); !errors.Is(err, ledger.ErrConflict) {
 			return err
 		}
-		awaitLedger(ctx, c, view, c.Capable(), time.Second)
+		awaitLedger(ctx, c, view, time.Second)
 	}
 	return err
 }
@@ -166,7 +166,7 @@ type unconfirmedError struct{ error }
 func (e unconfirmedError) Unwrap() error { return e.error }
 
 func proposeChange(ctx context.Context, c Cluster, cmd []byte) error {
-	err := propose(ctx, c.ProposeTrust, cmd)
+	err := propose(ctx, c, cmd)
 	if err == nil {
 		return nil
 	}

@@ -8,8 +8,6 @@ var (
 		Label:    "Adoption",
 		Message:  "{progress}",
 		Remedies: remedies{
-			do("the adoption requires feature level {level}: upgrade all members, then finish the upgrade").
-				Run("upgrade", "finish"),
 			do("to {step}").Run("cert", "ca", "adopt"),
 		},
 	})

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/mesh"
 	"github.com/conclave-kv/conclave/pki/pkitest"
@@ -42,7 +41,7 @@ type fakeHost struct {
 }
 
 func newFakeCluster(t *testing.T) *fakeCluster {
-	c := &fakeCluster{t: t, secret: pkitest.NewSecret(t), state: Cluster{Leader: 1, Level: feature.Adoption}, before: func(string) {}}
+	c := &fakeCluster{t: t, secret: pkitest.NewSecret(t), state: Cluster{Leader: 1}, before: func(string) {}}
 	for id := uint64(1); id <= 3; id++ {
 		h := &fakeHost{c: c, id: id, secret: c.secret, phase: pb.MemberAdoption_PENDING}
 		h.start()

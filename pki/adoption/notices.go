@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/health"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -55,14 +54,10 @@ func (s *Service) progress() health.Condition {
 		text += "; the adoption has begun and cannot be undone"
 	}
 
-	args := health.Args{"progress": text, "level": "", "step": ""}
-	switch {
-	case len(missing) > 0:
+	args := health.Args{"progress": text, "step": "create the CAs"}
+	if len(missing) > 0 {
 		args["progress"] = text + "; waiting for " + strings.Join(missing, ", ") + " to run with --adopt-ca and the same cluster secret"
-	case c.Level < feature.Adoption:
-		args["level"] = feature.Adoption
-	default:
-		args["step"] = "create the CAs"
+		args["step"] = ""
 	}
 	return health.AdoptionUnfinished.New(args)
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/mesh"
 )
 
 const (
@@ -66,10 +65,7 @@ func (s *Service) runOnLeader(ctx context.Context, proof []byte) error {
 		return errNotLeader
 	}
 
-	_, err := s.call(ctx, leader, kindAdopt, proof)
-	if hasCode(err, mesh.CodeNoHandler) {
-		return refuse("%s", levelTooLow)
-	} else if err != nil {
+	if _, err := s.call(ctx, leader, kindAdopt, proof); err != nil {
 		return err
 	}
 	return s.host.Sync(ctx)

@@ -39,7 +39,6 @@ func TestAdopt_refusalChangesNothing(t *testing.T) {
 		change func(*fakeCluster)
 		want   string
 	}{
-		"level":          {func(c *fakeCluster) { c.state.Level-- }, "upgrade finish"},
 		"down":           {func(c *fakeCluster) { c.hosts[2].down = true }, "m3 did not report"},
 		"never started":  {func(c *fakeCluster) { c.hosts[2].down = true }, "once with only the old flags"},
 		"no flag":        {func(c *fakeCluster) { c.hosts[2].phase = pb.MemberAdoption_NONE }, "m3 does not run with"},
@@ -212,9 +211,6 @@ func TestNotices_nameTheNextStep(t *testing.T) {
 		c.hosts[2].unproved = true
 		expectNotice(pb.NoticeAdoption, "2 of 3 members are ready; waiting for m3")
 		c.hosts[2].unproved = false
-		c.state.Level--
-		expectNotice(pb.NoticeAdoption, "upgrade finish")
-		c.state.Level++
 		expectNotice(pb.NoticeAdoption, "cert ca adopt")
 		testhealth.Provoked(t, "adoption", testhealth.Of(c.hosts[0].Notices()...)...)
 

@@ -47,7 +47,6 @@ type Host interface {
 // Cluster is the replicated state, as one member knows it.
 type Cluster struct {
 	Leader  uint64
-	Level   uint32
 	Members []Member
 }
 

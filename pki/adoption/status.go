@@ -8,9 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/mesh"
 )
 
 const (
@@ -21,7 +19,6 @@ const (
 	readyTimeout = 4 * time.Second
 
 	notPrepared = "does not run with --adopt-ca: restart it with that flag and the cluster secret, beside its present flags"
-	levelTooLow = `the adoption requires feature level 8: upgrade all members, then run "conclave upgrade finish"`
 )
 
 // Status queries every member. It needs no quorum.
@@ -38,16 +35,12 @@ func (s *Service) status(ctx context.Context, c Cluster) *pb.AdoptionStatus {
 	defer cancel()
 
 	reports := collect(c.Members, func(member uint64) (*pb.MemberAdoption, error) {
-		report, err := s.call(ctx, member, kindAdoptionReport, nil)
-		if hasCode(err, mesh.CodeNoHandler) { // an older version
-			return new(pb.MemberAdoption), nil
-		}
-		return report, err
+		return s.call(ctx, member, kindAdoptionReport, nil)
 	})
 
 	status := &pb.AdoptionStatus{Members: reports, Adopted: s.adopted()}
 	if !status.Adopted {
-		status.Obstacles = obstacles(c.Level, reports)
+		status.Obstacles = obstacles(reports)
 	}
 	return status
 }
@@ -87,11 +80,7 @@ func (s *Service) report() *pb.MemberAdoption {
 }
 
 // obstacles returns why the members cannot close their old peer transport yet, each reason with its remedy.
-func obstacles(clusterLevel uint32, reports []*pb.MemberAdoption) (found []string) {
-	if clusterLevel < feature.Adoption {
-		found = append(found, levelTooLow)
-	}
-
+func obstacles(reports []*pb.MemberAdoption) (found []string) {
 	var prepared []*pb.MemberAdoption
 	for _, m := range reports {
 		switch {

@@ -6,9 +6,6 @@
 // metrics need only these two sources, because their readers combine all members. A list also queries the other
 // members for their connections.
 //
-// Below feature level 9 the ledger has only the time of the last connection, which is also all that a member of
-// version 0.5.0 reports.
-//
 // The package must not know sockets or how certificates are issued. Tracker.Run uses its caller's goroutine, and
 // Tracker.Annotate waits for one goroutine per peer.
 package certuse

@@ -47,14 +47,3 @@ func TestRule_cases(t *testing.T) {
 		}
 	}
 }
-
-// A member of version 0.5.0 stops at a command with an unknown field.
-func TestRecordable_byLevel(t *testing.T) {
-	u := use{lastSeen: 3, handshake: 2, successor: 1}
-	if got := u.recordable(8); got != (use{lastSeen: 3}) {
-		t.Errorf("level 8: %+v", got)
-	}
-	if got := u.recordable(9); got != u {
-		t.Errorf("level 9: %+v", got)
-	}
-}

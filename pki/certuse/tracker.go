@@ -9,7 +9,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/ledger"
@@ -27,8 +26,7 @@ const (
 // Cluster is the running member.
 type Cluster interface {
 	Ledger() *ledger.View
-	Level() uint32
-	ProposeTrust(ctx context.Context, cmd []byte) error
+	Propose(ctx context.Context, cmd []byte) error
 	// OtherMembers returns the names of the other members that have ever started, by ID.
 	OtherMembers() map[uint64]string
 }
@@ -169,27 +167,18 @@ func (t *Tracker) record(ctx context.Context) error {
 
 	ctx, cancel := context.WithTimeout(ctx, recordInterval)
 	defer cancel()
-	return t.o.Cluster.ProposeTrust(ctx, cmd)
+	return t.o.Cluster.Propose(ctx, cmd)
 }
 
 // unrecorded returns the uses on this member that change the facts in the ledger.
 func (t *Tracker) unrecorded() (list []*pb.Sighting) {
 	histories := t.histories()
 	for serial, u := range t.local() {
-		u = u.recordable(t.o.Cluster.Level())
 		if h := histories[serial]; h != nil && h.facts(h.recorded()) != h.facts(h.recorded().merge(u)) {
 			list = append(list, u.sighting(serial))
 		}
 	}
 	return list
-}
-
-// recordable returns the part of u that all members at a feature level can apply.
-func (u use) recordable(level uint32) use {
-	if level < feature.Handshakes {
-		return use{lastSeen: u.lastSeen}
-	}
-	return u
 }
 
 func (u use) sighting(serial string) *pb.Sighting {

@@ -23,7 +23,7 @@ const (
 	// maxRevoked bounds the revoked certificates that have not expired.
 	maxRevoked = 1 << 16
 	// keptRevoked is how many revocations the ledger holds before it drops those of expired
-	// certificates, from OriginLevel on.
+	// certificates.
 	keptRevoked = 1 << 13
 	// maxInventoryOnly bounds the users whose certificates are valid only if they are in the inventory. A new
 	// one replaces the oldest.

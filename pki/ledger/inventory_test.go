@@ -10,7 +10,6 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/testkit"
 )
@@ -62,7 +61,7 @@ func allowedByScan(v *View, r *pb.RecordIssued, now int64) bool {
 
 func TestInventory_indexMatchesScan(t *testing.T) {
 	t.Parallel()
-	for _, level := range []uint32{OriginLevel - 1, feature.InventoryTrimming} {
+	for _, level := range []uint32{originLevel - 1, trimmingLevel} {
 		f := openAtLevel(t, level)
 		s := newScript(uint64(level))
 		for n := range 1500 {
@@ -93,7 +92,7 @@ func TestInventory_indexMatchesScan(t *testing.T) {
 
 func TestSameRevocations_matchesRevocations(t *testing.T) {
 	t.Parallel()
-	f := openAtLevel(t, feature.InventoryTrimming)
+	f := openAtLevel(t, trimmingLevel)
 	s := newScript(1)
 	unchanged := 0
 
@@ -122,7 +121,7 @@ func TestSameRevocations_matchesRevocations(t *testing.T) {
 
 func TestRecord_doesNotCopyInventory(t *testing.T) {
 	cost := func(records int) uint64 {
-		f := openAtLevel(t, feature.InventoryTrimming)
+		f := openAtLevel(t, trimmingLevel)
 		f.fill("app", records, 9000)
 		return testkit.AllocatedBy(func() {
 			for now := range int64(50) {
@@ -141,7 +140,7 @@ func TestRecord_doesNotCopyInventory(t *testing.T) {
 func TestRecord_doesNotReadInventory(t *testing.T) {
 	t.Parallel()
 	const now = 2 * grace
-	f := openAtLevel(t, feature.InventoryTrimming)
+	f := openAtLevel(t, trimmingLevel)
 	for n := range 4 {
 		f.fill(fmt.Sprint("other-", n), maxUnexpired/4, now+100)
 	}

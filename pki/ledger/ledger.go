@@ -5,7 +5,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -20,20 +19,8 @@ type Ledger struct {
 	draft   *View    // a copy of view with this batch's changes; nil: none yet
 	owned   owned    // which maps of draft are copies already
 	changes *Changes // what this batch changed; nil: nothing
-	level   uint32   // see SetLevel
+	rules   rules    // see SetLevel
 }
-
-// OriginLevel is the feature level from which the ledger stores where certificates were issued, and
-// starts a new revocation generation at every revocation or deletion of a user.
-const OriginLevel = feature.CertificateOrigins
-
-// HostKeyLevel is the feature level from which origins and evictions name host keys, and an evicted
-// key is rejected.
-const HostKeyLevel = feature.HostKeyEviction
-
-// SetLevel sets the cluster's feature level for the commands that follow. Below OriginLevel they have
-// exactly the effect that they have on members of earlier versions.
-func (l *Ledger) SetLevel(level uint32) { l.level = level }
 
 // owned says which maps of a draft are copies already, and may be changed.
 type owned struct{ members, revoked, inventoryOnly, tokens, rules bool }
@@ -140,11 +127,11 @@ func (l *Ledger) certify(c *pb.CertifyMember, now int64) (bool, error) {
 		err := reject("member %x was thrown out", c.GetMember().GetId())
 		return false, problem.Evicted.Explain(err, "member %x was evicted", c.GetMember().GetId())
 	}
-	if l.level >= HostKeyLevel && cur.KeyEvicted(c.GetMember().GetHostKey()) {
+	if !l.rules.ignoreHostKeys && cur.KeyEvicted(c.GetMember().GetHostKey()) {
 		return false, reject("member %x has the host key of an evicted host", c.GetMember().GetId())
 	}
 
-	if old := cur.members[c.GetMember().GetId()]; l.level >= HostKeyLevel && old.GetHostKey() != c.GetMember().GetHostKey() {
+	if old := cur.members[c.GetMember().GetId()]; !l.rules.ignoreHostKeys && old.GetHostKey() != c.GetMember().GetHostKey() {
 		if i := cur.withHostKey(old); i != nil { // so that an eviction finds the replaced key
 			l.putIssued(i)
 		}

@@ -8,15 +8,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 // A certificate from a login is valid only while it is in the inventory. So the ledger can replace one by
 // dropping its record, and no number of logins can fill the list of revocations.
-
-// LoginLevel is the feature level from which the ledger has login rules.
-const LoginLevel = feature.Logins
 
 const maxLoginRules = 1024
 

@@ -23,7 +23,6 @@ func ruleOf(name string, limit uint32) *pb.LoginRule {
 
 func openWithRules(t *testing.T, rules ...*pb.LoginRule) *fixture {
 	f := open(t)
-	f.l.SetLevel(LoginLevel)
 	f.apply(Create(generation(1, "x")))
 	for _, r := range rules {
 		f.change(&pb.LoginRuleChange{Set: r})
@@ -324,7 +323,6 @@ func loginHistory(t *testing.T, commitEvery int) *View {
 		if step%commitEvery == 0 {
 			f.commit()
 			f.l = f.load()
-			f.l.SetLevel(LoginLevel)
 		}
 	}
 	return f.commit()

@@ -27,17 +27,6 @@ func (v *View) RevocationGeneration() (generation uint64) {
 	return generation
 }
 
-// Marker returns a revocation that starts a new generation for a user who was revoked before, or nil
-// if revoking the user does that anyway. It is for clusters below OriginLevel: earlier versions store
-// it as the revocation of a user who cannot exist. unique must differ for each call.
-func (v *View) Marker(user, unique string) *pb.Revoke {
-	if v == nil || v.inventoryOnly[user] == nil || v.inventoryOnly[user].GetNameless() {
-		return nil
-	}
-	name := user + separator + unique
-	return &pb.Revoke{User: name[:min(len(name), maxName)]}
-}
-
 // forgetsUsers reports whether entries of revoked users may have been dropped to make room. Any user
 // may then be one of them.
 func (v *View) forgetsUsers() bool { return len(v.inventoryOnly) >= maxInventoryOnly }

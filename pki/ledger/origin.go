@@ -1,7 +1,6 @@
 package ledger
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,19 +13,13 @@ import (
 // ByOffline is Issued.By of a certificate that was signed with a member's data directory.
 const ByOffline = "the cluster secret"
 
-// byOfflineOn starts Issued.By of such a certificate below OriginLevel, where a record has no other
+// byOfflineOn starts Issued.By of such a certificate from below originLevel, where a record had no other
 // field for the host.
 const byOfflineOn = ByOffline + " on member "
 
-// ByOfflineOn returns Issued.By for a certificate that was issued offline on a host, for clusters
-// below OriginLevel.
-func ByOfflineOn(h *pb.Host) string {
-	return fmt.Sprintf("%s%x %s", byOfflineOn, h.GetMember(), h.GetName())
-}
-
 // HostName shortens the name of a member to what a Host may contain.
 func HostName(name string) string {
-	const most = 200 // bytes, so that ByOfflineOn fits maxName
+	const most = 200 // bytes
 	return strings.ToValidUTF8(name[:min(len(name), most)], "")
 }
 
@@ -153,7 +146,7 @@ func (t *tracer) trace(i *pb.Issued) Exposure {
 		return HostUnknown
 	case offline:
 		return NotExposed
-	case origin == nil && namesUser(i, i.GetBy()): // a renewal below OriginLevel, of any certificate of its user
+	case origin == nil && namesUser(i, i.GetBy()): // a renewal below originLevel, of any certificate of its user
 		return t.users[i.GetSubject()]
 	case parent != nil:
 		return t.exposure(parent)

@@ -122,7 +122,7 @@ func (l *Ledger) revoke(r *pb.Revoke, now int64) (bool, error) {
 	if user != "" {
 		changed = l.requireInventory(user, false) || changed
 		changed = l.revokeTokens(l.matchTokenUser(user), now) || changed
-	} else if l.level >= OriginLevel {
+	} else if !l.rules.revokeMembersByRecord {
 		changed = l.requireInventory(memberKey(r.GetMember()), false) || changed
 	}
 	return changed, nil
@@ -161,7 +161,7 @@ func (l *Ledger) subjectOf(user string) string {
 	inTrustDomain := func(u *url.URL) bool {
 		return slices.ContainsFunc(l.current().trust.GetGenerations(), func(g *pb.Generation) bool { return g.GetTrustDomain() == u.Host })
 	}
-	if u, err := url.Parse(user); err == nil && u.Scheme == "conclave" && l.level >= LoginLevel && inTrustDomain(u) {
+	if u, err := url.Parse(user); err == nil && u.Scheme == "conclave" && !l.rules.literalUserNames && inTrustDomain(u) {
 		if subject, ok := strings.CutPrefix(u.Path, "/user/"); ok && subject != "" {
 			return subject
 		}
@@ -198,12 +198,12 @@ func (l *Ledger) markRevoked(serial []byte, notAfter, at int64, nameless bool) b
 
 // requireInventory makes a user's certificates invalid unless they are in the inventory. Others may
 // exist: with the cluster secret one can issue certificates that the cluster never hears of.
-// It starts a new revocation generation; below OriginLevel, only if the user's entry changes.
+// It starts a new revocation generation.
 func (l *Ledger) requireInventory(user string, nameless bool) bool {
 	old, exists := l.current().inventoryOnly[user]
 	stricter := old.GetNameless() && !nameless
 	if exists && !stricter {
-		if l.level < OriginLevel {
+		if l.rules.oneGenerationPerUser {
 			return false
 		}
 		nameless = old.GetNameless()
@@ -220,7 +220,7 @@ func (l *Ledger) requireInventory(user string, nameless bool) bool {
 			oldest = n
 		}
 	}
-	if len(d.inventoryOnly) >= maxInventoryOnly && (!exists || l.level < OriginLevel) {
+	if len(d.inventoryOnly) >= maxInventoryOnly && (!exists || l.rules.replaceOldestUser) {
 		delete(d.inventoryOnly, oldest.GetUser())
 		l.changes.inventoryOnly[oldest.GetUser()] = nil
 	}
@@ -232,7 +232,7 @@ func (l *Ledger) requireInventory(user string, nameless bool) bool {
 }
 
 // dropRevoked removes revoked certificates that expired more than grace before now, and returns
-// the earliest expiry among those that did not. From OriginLevel on it removes only as many as
+// the earliest expiry among those that did not. It removes only as many as
 // exceed keptRevoked, the oldest first: now is the clock of one member, and if that is ahead, the
 // others would accept the certificates again.
 func (l *Ledger) dropRevoked(now int64) (earliest int64, dropped bool) {
@@ -246,7 +246,7 @@ func (l *Ledger) dropRevoked(now int64) (earliest int64, dropped bool) {
 		}
 	}
 
-	if l.level >= OriginLevel {
+	if !l.rules.dropExpiredRevocations {
 		slices.SortFunc(expired, func(a, b *pb.Revoked) int {
 			return cmp.Or(cmp.Compare(a.GetNotAfter(), b.GetNotAfter()), bytes.Compare(a.GetSerial(), b.GetSerial()))
 		})
@@ -268,7 +268,7 @@ func (l *Ledger) dropRevocation(serial string) {
 
 // hasSurplus reports whether dropRevoked has revocations to remove that it kept earlier.
 func (l *Ledger) hasSurplus(now int64) bool {
-	if l.level < OriginLevel || len(l.current().revoked) <= keptRevoked {
+	if l.rules.dropExpiredRevocations || len(l.current().revoked) <= keptRevoked {
 		return false
 	}
 	for _, r := range l.current().revoked {

@@ -62,7 +62,7 @@ func TestRevoke_userNamedByURI(t *testing.T) {
 	const uri = "conclave://td/user/alice"
 	for user, want := range map[string]Status{uri: Revoked, "alice": Revoked, "conclave://typo/user/alice": Valid} {
 		f := open(t)
-		f.l.SetLevel(LoginLevel)
+		f.l.SetLevel(userURILevel)
 		f.apply(Create(generation(1, "x")))
 		f.apply(Record([]*pb.Issued{certOf("alice", "a1"), certOf(uri, "a2")}, 1000))
 		f.apply(Revoke(&pb.Revoke{User: user}, 1000))

@@ -1,7 +1,5 @@
 package ledger
 
-import "github.com/conclave-kv/conclave/internal/base/feature"
-
 const (
 	// The inventory is nearly full with nearlyFull records. If there are login rules, it is also nearly full
 	// with nearlyFullForLogins records that are not from logins.
@@ -12,8 +10,6 @@ const (
 	maxUnexpired = 30_000
 	// smallShare replaces maxUnexpired while unexpired certificates nearly fill the inventory.
 	smallShare = 256
-	// untrimmedShare bounds all records of one caller in a nearly full inventory, below feature.InventoryTrimming.
-	untrimmedShare = 10_000
 )
 
 // occupancy counts records of the inventory.
@@ -33,13 +29,12 @@ func (v *View) nearlyFullWith(o occupancy) bool {
 }
 
 // CheckShare returns an error that wraps ErrRejected if another certificate for a caller would take space that
-// others need. It covers what quotas do not: revoked certificates, several callers together, and an inventory that
-// is not trimmed at this feature level. It runs before the log, so concurrent requests can exceed its limits.
-func (v *View) CheckShare(caller string, level uint32, now int64) error {
+// others need. It covers what quotas do not: revoked certificates, and several callers together.
+// It runs before the log, so concurrent requests can exceed its limits.
+func (v *View) CheckShare(caller string, now int64) error {
 	if v.orEmpty().issued.len() < maxUnexpired {
 		return nil
 	}
-	stored := v.occupancyAt(now-grace, caller) // the next command drops the others
 	unexpired := v.occupancyAt(now, caller)
 	switch {
 	case unexpired.own >= maxUnexpired:
@@ -48,9 +43,6 @@ func (v *View) CheckShare(caller string, level uint32, now int64) error {
 	case v.nearlyFullWith(unexpired) && unexpired.own >= smallShare:
 		return reject("the inventory is nearly full, and %q has requested %d certificates that have not expired: "+
 			"wait until some expire, or ask an administrator to issue the certificate", caller, unexpired.own)
-	case level < feature.InventoryTrimming && v.nearlyFullWith(stored) && stored.own >= untrimmedShare:
-		return reject("the inventory is nearly full, and %q has requested %d of its certificates: "+
-			"to drop expired ones sooner, run conclave upgrade finish", caller, stored.own)
 	}
 	return nil
 }

@@ -66,7 +66,7 @@ func ForgetMembers(tx *bbolt.Tx) error {
 }
 
 // KeepHostKeys copies the host key of each member to the record of its certificate, where it outlasts
-// ForgetMembers. An eviction of the former ID finds it there. The state must have had HostKeyLevel.
+// ForgetMembers. An eviction of the former ID finds it there. The state must be from hostKeyLevel or later.
 func KeepHostKeys(tx *bbolt.Tx) error {
 	l, err := Open(tx)
 	if err != nil {

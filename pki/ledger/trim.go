@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -49,7 +48,7 @@ func (v *View) excess(now int64) int {
 
 // trim drops records if there are too many, and reports whether it did.
 func (l *Ledger) trim(now int64) bool {
-	if l.level < feature.InventoryTrimming {
+	if l.rules.neverTrim {
 		return false
 	}
 	excess := l.current().excess(now)

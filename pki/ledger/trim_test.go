@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -23,7 +22,7 @@ func (f *fixture) fill(user string, n int, notAfter int64) {
 
 // renew requests a certificate for a minute, as a member does for a user without the role root.
 func (f *fixture) renew(user string, now int64) error {
-	if err := f.l.current().CheckShare(user, f.l.level, now); err != nil {
+	if err := f.l.current().CheckShare(user, now); err != nil {
 		return err
 	}
 	cmd, err := recordWithin([]*pb.Issued{requestedBy(user, user, fmt.Sprint(user, "@", now), now+60)}, nil, 10000, now)
@@ -43,7 +42,7 @@ func (f *fixture) mustRenew(user string, now int64) {
 // An application gets more short-lived certificates in an hour than the inventory holds.
 func TestTrim_shortCertificatesStopNobody(t *testing.T) {
 	t.Parallel()
-	f := openAtLevel(t, feature.InventoryTrimming)
+	f := openAtLevel(t, trimmingLevel)
 	f.fill("quiet", 1, 900)
 	f.fill("app", 1, 90_000)
 
@@ -69,9 +68,9 @@ func TestTrim_keepsEverything(t *testing.T) {
 		level          uint32
 		valid, expired int
 	}{
-		"at the previous level": {feature.InventoryTrimming - 1, 0, trimThreshold},
-		"in a small inventory":  {feature.InventoryTrimming, 0, trimThreshold - 1},
-		"if few have expired":   {feature.InventoryTrimming, trimThreshold, keptExpired - 1},
+		"at the previous level": {trimmingLevel - 1, 0, trimThreshold},
+		"in a small inventory":  {trimmingLevel, 0, trimThreshold - 1},
+		"if few have expired":   {trimmingLevel, trimThreshold, keptExpired - 1},
 	} {
 		f := openAtLevel(t, c.level)
 		f.fill("other", c.valid, 9000)
@@ -86,7 +85,7 @@ func TestTrim_keepsEverything(t *testing.T) {
 // The clock of the member that trims may be ahead, so no dropped certificate may become valid again.
 func TestTrim_revokedStaysRevoked(t *testing.T) {
 	t.Parallel()
-	f := openAtLevel(t, feature.InventoryTrimming)
+	f := openAtLevel(t, trimmingLevel)
 	f.fill("app", 2, 1100)
 	f.fill("app", trimThreshold, 1200)
 
@@ -117,7 +116,7 @@ func TestTrim_keepsLineage(t *testing.T) {
 	other := &pb.Host{Member: 8}
 
 	flood := func() *fixture {
-		f := openAtLevel(t, feature.InventoryTrimming)
+		f := openAtLevel(t, trimmingLevel)
 		var parent []byte
 		for _, i := range []*pb.Issued{
 			requestedBy(ByOffline, "ci", "offline", 100), requestedBy("ci", "app", "obtained", 200),

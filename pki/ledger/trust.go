@@ -29,7 +29,7 @@ func (v *View) Trust() *pb.Trust {
 	return v.trust
 }
 
-// KeyEvicted reports whether a public host key belongs to a host that was evicted at HostKeyLevel or later.
+// KeyEvicted reports whether a public host key belongs to a host that was evicted at hostKeyLevel or later.
 func (v *View) KeyEvicted(recipient string) bool {
 	return recipient != "" && slices.ContainsFunc(v.Trust().GetGenerations(), func(g *pb.Generation) bool {
 		return slices.ContainsFunc(g.GetEvicted(), func(h *pb.Host) bool { return h.GetKey() == recipient })
@@ -69,14 +69,14 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 	}
 
 	m := l.current().members[c.GetEvict()]
-	if m == nil && c.GetEviction() != nil { // it never started; only from OriginLevel on
+	if m == nil && c.GetEviction() != nil { // it never started; only from originLevel on
 		m = &pb.CertifiedMember{Id: c.GetEvict()}
 	}
 	if m != nil {
 		l.markEvicted(m)
 	}
 	for _, m := range draft.Members() { // earlier IDs, and any that the host got since the eviction was planned
-		if l.level >= HostKeyLevel && draft.KeyEvicted(m.GetHostKey()) {
+		if !l.rules.ignoreHostKeys && draft.KeyEvicted(m.GetHostKey()) {
 			l.markEvicted(m)
 		}
 	}

@@ -18,9 +18,9 @@ const maxClientCAs = 16
 
 func isSecure(u url.URL) bool { return u.Scheme == "https" || u.Scheme == "unixs" }
 
-// usesFiles reports whether any listener uses the old certificates.
-func (p *Port) usesFiles() bool {
-	return p.o.Files != nil && slices.ContainsFunc(slices.Concat(p.o.ClientURLs, p.o.AuxiliaryURLs), isSecure)
+// UsesFiles reports whether any listener uses the old certificates. p may be nil.
+func (p *Port) UsesFiles() bool {
+	return p != nil && p.o.Files != nil && slices.ContainsFunc(slices.Concat(p.o.ClientURLs, p.o.AuxiliaryURLs), isSecure)
 }
 
 // admitsAnonymous reports whether a port without an old client CA serves TLS clients that have no certificate. The
@@ -61,7 +61,7 @@ func (p *Port) Access() *pb.OldAccess {
 			a.HttpUrls = append(a.HttpUrls, u.String())
 		}
 	}
-	if !p.usesFiles() {
+	if !p.UsesFiles() {
 		if len(a.HttpUrls) == 0 {
 			return nil
 		}

@@ -11,10 +11,8 @@ import (
 )
 
 const (
-	warnUnrecorded = "the old certificate flags take effect only at feature level 8, so their clients are rejected: " +
-		`renew the ca.pem of the other clients through this member, then run "conclave upgrade finish". ` +
-		"Certificates of the old CA then work again, even for users that you have revoked"
-	warnAutoTLS = "the adoption replaces the certificate of --auto-tls. Clients that skip verification keep working; " +
+	warnUnrecorded = "the cluster has not recorded the old certificate flags of this member yet, so their clients are rejected"
+	warnAutoTLS    = "the adoption replaces the certificate of --auto-tls. Clients that skip verification keep working; " +
 		"a client that pins that certificate must skip verification until it has the new ca.pem"
 	warnNoSNI = "the old server certificate has no IP address, so the adoption locks out clients that verify it but send no " +
 		"server name (SNI), such as HAProxy, nginx, and Java with a host name that has no dot. " +
@@ -32,7 +30,7 @@ const (
 // Warnings returns the reasons why clients may be unable to connect to this member, now or at a later step.
 func (p *Port) Warnings() (warnings []string) {
 	switch {
-	case !p.usesFiles():
+	case !p.UsesFiles():
 		return nil
 	case p.unrecorded():
 		return []string{warnUnrecorded}
