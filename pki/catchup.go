@@ -27,7 +27,7 @@ const (
 )
 
 // ErrMemberStopped means that no member runs in a data directory.
-var ErrMemberStopped = errors.New("the member is not running, or runs an earlier version")
+var ErrMemberStopped = errors.New("the member is not running")
 
 // CatchUp waits until a data directory knows every revocation and CA that the cluster had committed before
 // the call. Call it before opening the directory's CA, so that a new certificate is not mistaken for one from

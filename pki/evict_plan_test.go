@@ -153,7 +153,7 @@ func TestEvict_certificatesOfUnknownHosts(t *testing.T) {
 	m := w.startHosts(3)
 	issueLegacy := func(user, by string) *x509.Certificate {
 		cert := pkitest.Issue(t, m[0].ring.Load().cas.client, certificate.Request{Profile: certificate.ProfileClient, CN: user}).Leaf
-		if err := m[0].proposeRecords(t.Context(), w.member(1), []*pb.Issued{record(w.member(1), cert, certificate.ProfileClient, 1, by)}); err != nil {
+		if err := m[0].proposeRecords(t.Context(), w.member(1), []*pb.Issued{record(cert, certificate.ProfileClient, 1, by)}); err != nil {
 			t.Fatal(err)
 		}
 		return cert

@@ -201,7 +201,7 @@ func (j *Joins) forwardTo(ctx context.Context, member uint64, req *pb.JoinReques
 	if b, err = j.o.Ask(ctx, member, b); err == nil {
 		err = proto.Unmarshal(b, resp)
 	}
-	if err != nil { // earlier versions do not support the request
+	if err != nil {
 		return denyLocally("member %x did not respond: %v", member, err)
 	}
 	return resp

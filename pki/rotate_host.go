@@ -73,7 +73,7 @@ func RotateOnHost(ctx context.Context, dataDir string, k vault.Keychain, req *pb
 		return nil, err
 	}
 	if awaitRemoval(ctx, dataDir, []string{path}) != nil {
-		return nil, adviseOnUnknown(fmt.Errorf("%w: the member did not respond (check its log, and upgrade it if it runs version 0.6.0 or older)", ErrOutcomeUnknown))
+		return nil, adviseOnUnknown(fmt.Errorf("%w: the member did not respond (check its log)", ErrOutcomeUnknown))
 	}
 	return readRotationResult(resultPath(path))
 }

@@ -138,6 +138,7 @@ func RemoveLoginRules(tx *bbolt.Tx, selected func(*pb.LoginRule) bool) error {
 		return err
 	}
 
+	l.rules = restoreRules
 	for _, r := range l.current().LoginRules() {
 		if selected(r) {
 			l.putRule(r.GetName(), nil)

@@ -31,8 +31,8 @@ func (v *View) RevocationGeneration() (generation uint64) {
 // may then be one of them.
 func (v *View) forgetsUsers() bool { return len(v.inventoryOnly) >= maxInventoryOnly }
 
-// Distrusts reports whether a certificate was signed by a CA from before an eviction.
-func (v *View) Distrusts(i *pb.Issued) bool {
+// distrusts reports whether a certificate was signed by a CA from before an eviction.
+func (v *View) distrusts(i *pb.Issued) bool {
 	all := v.trust.GetGenerations()
 	n := i.GetGeneration()
 	return n > 0 && n <= uint64(len(all)) && all[n-1].GetDistrusted() != 0
@@ -41,7 +41,7 @@ func (v *View) Distrusts(i *pb.Issued) bool {
 // OfflineStatus returns the status with which a certificate that was issued offline enters the
 // inventory. known is the revocation generation that its data directory knew.
 func (v *View) OfflineStatus(i *pb.Issued, known uint64) Status {
-	if v.Distrusts(i) {
+	if v.distrusts(i) {
 		return Revoked
 	}
 

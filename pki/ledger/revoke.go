@@ -77,7 +77,7 @@ func (v *View) isException(i *pb.Issued) bool {
 	if i == nil || i.GetLogin() != nil {
 		return false
 	}
-	return v.inventoryOnly[i.GetSubject()] != nil || v.Distrusts(i)
+	return v.inventoryOnly[i.GetSubject()] != nil || v.distrusts(i)
 }
 
 // SameRevocations reports whether Revocations is known to have the same results for both views. It takes

@@ -39,5 +39,9 @@ func rulesAt(level uint32) rules {
 	}
 }
 
+// restoreRules apply to the changes that a restore makes outside the log. Each initial member makes them on its own,
+// so they must have the same result in every version.
+var restoreRules = rulesAt(0)
+
 // SetLevel sets the cluster's feature level for the commands that follow.
 func (l *Ledger) SetLevel(level uint32) { l.rules = rulesAt(level) }

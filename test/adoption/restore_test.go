@@ -117,3 +117,23 @@ func TestRestore_unusedCAsDoNotStrandMember(t *testing.T) {
 		c.awaitReady()
 	})
 }
+
+// A restored cluster starts at a low feature level, like one that an old version converted without an adoption.
+func TestRestore_adoptedClusterKeepsOldClients(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, ownCertificates, 1)
+	h := c.hosts[0]
+	c.start(h)
+	c.startTraffic()
+	c.prepare(h)
+	c.adopt()
+	c.asOldClient("conclave snapshot save adopted.db")
+	c.traffic.stop()
+
+	h.process.Stop()
+	c.asNewClient("rm -r m1/data")
+	c.asNewClient(fmt.Sprintf("conclave snapshot restore adopted.db --keep-cas --name m1 --data-dir m1/data "+
+		"--initial-cluster m1=%s --initial-advertise-peer-urls %[1]s", h.peerURL("https")))
+	c.start(h)
+	c.await("to accept an old certificate", c.oldCredentials("app"), get)
+}

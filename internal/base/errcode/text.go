@@ -45,7 +45,6 @@ var legacyPhrases = []phrase{
 	{"takes only one that a root has certified", problem.CAIsRoot},
 	{"signs for clients and servers already", problem.CAIsActive},
 	{"seconds: use 1 to 315360000", problem.BadLifetime},
-	{"cannot bound their number yet", problem.QuotasUnsupported},
 	{"issued that have not ended", problem.CertificateQuota},
 	{"follows is not whole yet", problem.FollowCopying},
 	{"only an empty cluster can follow", problem.FollowNotEmpty},

@@ -32,7 +32,6 @@ const (
 	CAIsRoot          Code = "ca-is-root"
 	CAIsActive        Code = "ca-is-active"
 	BadLifetime       Code = "bad-lifetime"
-	QuotasUnsupported Code = "quotas-unsupported"
 	CertificateQuota  Code = "certificate-quota"
 	FollowCopying     Code = "follow-copying"
 	FollowNotEmpty    Code = "follow-not-empty"

@@ -142,7 +142,7 @@ func backUpCAs(ctx context.Context, s *session.Session, cl *clientv3.Client, rea
 func explainAdoption(err error) error {
 	switch status.Code(err) {
 	case codes.Unimplemented:
-		return errors.New("the endpoint is etcd, a proxy or an older version: upgrade all members, and connect to one of them")
+		return errors.New("the endpoint is etcd or a proxy: connect to a member of conclave")
 	case codes.FailedPrecondition, codes.Aborted:
 		return errors.New(status.Convert(err).Message())
 	default:

@@ -32,7 +32,7 @@ func certListCommand() *cli.Command {
 		Action: withoutArgs(func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 			r, err := pb.NewPKIClient(cl.ActiveConnection()).List(ctx, &pb.ListRequest{}, client.WaitForReady)
 			if err != nil {
-				return withoutPKI(err)
+				return ExplainError(err)
 			}
 
 			if s.CLI.IsSet("cn") {
@@ -175,7 +175,7 @@ func certCRLCommand() *cli.Command {
 			return session.WithClient(c, func(ctx context.Context, _ *session.Session, cl *clientv3.Client) error {
 				r, err := pb.NewPKIClient(cl.ActiveConnection()).RevocationList(ctx, &pb.RevocationListRequest{}, client.WaitForReady)
 				if err != nil {
-					return withoutPKI(err)
+					return ExplainError(err)
 				}
 
 				if asJSON {
@@ -188,8 +188,8 @@ func certCRLCommand() *cli.Command {
 	}
 }
 
-// withoutPKI explains the error of a member that has no built-in CA.
-func withoutPKI(err error) error {
+// ExplainError explains the error of a member that has no built-in CA.
+func ExplainError(err error) error {
 	if status.Code(err) == codes.Unimplemented {
 		return effect.ErrNoCA
 	}

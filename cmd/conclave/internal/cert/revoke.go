@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/auth/effect"
@@ -183,12 +182,4 @@ func certificateText(r *pb.CertificateRecord) string {
 		return "not in the inventory"
 	}
 	return fmt.Sprintf("%s certificate of %q", r.GetProfile(), r.GetSubject())
-}
-
-// ExplainError adds the remedy to an error of the certificate service.
-func ExplainError(err error) error {
-	if errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable) {
-		return session.ErrFeatureLevel
-	}
-	return withoutPKI(err)
 }

@@ -137,7 +137,7 @@ func queryCluster(s *session.Session, text []byte, e *verdict.Evidence) error {
 	return s.WithClient(func(ctx context.Context, _ *session.Session, cl *clientv3.Client) error {
 		e.Cluster, err = pb.NewPKIClient(cl.ActiveConnection()).Verify(ctx, &pb.VerifyRequest{Certificate: cert.Raw}, client.WaitForReady)
 		if status.Code(err) == codes.Unimplemented {
-			return fmt.Errorf("%w; to verify offline, pass --cacert FILE without --endpoints and --cert", withoutPKI(err))
+			return fmt.Errorf("%w; to verify offline, pass --cacert FILE without --endpoints and --cert", ExplainError(err))
 		}
 		return client.StripStatus(err)
 	})

@@ -38,8 +38,6 @@ var serverProblems = []problem.Problem{
 		problem.Then("retire the old CAs").Run("cert", "ca", "retire")),
 	problem.New(problem.BadLifetime, "--lifetime must be between one second and ten years").With(
 		problem.Do("use --lifetime 10y or less")),
-	problem.New(problem.QuotasUnsupported, "certificate quotas require a higher feature level").With(
-		problem.Do("to see what the level waits for").Run("upgrade", "status")),
 	problem.New(problem.CertificateQuota, "the quota of valid certificates is used up").With(
 		problem.Do("wait until one expires, or ask an administrator to find one that was replaced or is unused").Run("cert", "list"),
 		problem.Then("revoke it by its serial number").Run("cert", "revoke", "--only", "SERIAL")),
