@@ -10,7 +10,6 @@ import (
 
 	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/internal/base/durable"
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/ledger"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
@@ -33,7 +32,7 @@ func (sec *security) holdOldClients(view *fsm.View) error {
 		return sec.removeHold()
 	}
 
-	if view.Level >= feature.OldestServed {
+	if view.Served() {
 		_, err := os.Stat(sec.holdPath())
 		sec.oldClientsHeld.Store(!errors.Is(err, fs.ErrNotExist))
 		return nil

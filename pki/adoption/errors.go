@@ -20,9 +20,7 @@ func refuse(format string, args ...any) error {
 }
 
 // IsRefusal reports whether an error of Adopt needs the operator's attention before another attempt.
-func IsRefusal(err error) bool { return hasCode(err, codeRefused) }
-
-func hasCode(err error, code uint32) bool {
+func IsRefusal(err error) bool {
 	failed, ok := errors.AsType[*mesh.CallError](err)
-	return ok && failed.Code == code
+	return ok && failed.Code == codeRefused
 }

@@ -106,9 +106,6 @@ func (h *fakeHost) Call(ctx context.Context, id uint64, kind mesh.Kind, payload 
 	if err := to.step("receive", noop); err != nil {
 		return nil, err
 	}
-	if to.handlers[kind] == nil {
-		return nil, &mesh.CallError{Code: mesh.CodeNoHandler}
-	}
 	response, err := to.handlers[kind](ctx, h.id, payload)
 	return response, to.step("respond", func() error { return err })
 }

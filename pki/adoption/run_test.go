@@ -43,8 +43,6 @@ func TestAdopt_refusalChangesNothing(t *testing.T) {
 		"never started":  {func(c *fakeCluster) { c.hosts[2].down = true }, "once with only the old flags"},
 		"no flag":        {func(c *fakeCluster) { c.hosts[2].phase = pb.MemberAdoption_NONE }, "m3 does not run with"},
 		"leader no flag": {func(c *fakeCluster) { c.hosts[0].phase = pb.MemberAdoption_NONE }, "1 does not run with"},
-		"old version":    {func(c *fakeCluster) { c.hosts[2].handlers = nil }, "m3 does not run with"},
-		"old leader":     {func(c *fakeCluster) { c.hosts[0].handlers = nil }, "upgrade all members"},
 		"other secret":   {func(c *fakeCluster) { c.hosts[2].secret = otherSecret }, "m3 has trust domain " + otherSecret.TrustDomain()},
 		"wrong proof":    {func(c *fakeCluster) { c.hosts[0].secret = otherSecret }, "does not prove"},
 		"only claimed":   {func(c *fakeCluster) { c.hosts[2].unproved = true }, "m1 and m3 have not proved"},

@@ -11,7 +11,6 @@ import (
 // A member whose clock is ahead must not make the others forget a revocation.
 func TestRevoke_survivesAClockThatIsAhead(t *testing.T) {
 	f := open(t)
-	f.l.SetLevel(originLevel)
 	f.apply(Create(generation(1, "x")))
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("a1"), NotAfter: 9000}}, 1000))
 	f.apply(Record(nil, 9000+2*grace))
@@ -19,7 +18,6 @@ func TestRevoke_survivesAClockThatIsAhead(t *testing.T) {
 		t.Fatal("the revocation was dropped")
 	}
 
-	f.l.SetLevel(originLevel)
 	for n := range keptRevoked {
 		f.l.markRevoked(fmt.Append(nil, n), 9001, 1000, false)
 	}

@@ -62,7 +62,6 @@ func TestRevoke_userNamedByURI(t *testing.T) {
 	const uri = "conclave://td/user/alice"
 	for user, want := range map[string]Status{uri: Revoked, "alice": Revoked, "conclave://typo/user/alice": Valid} {
 		f := open(t)
-		f.l.SetLevel(userURILevel)
 		f.apply(Create(generation(1, "x")))
 		f.apply(Record([]*pb.Issued{certOf("alice", "a1"), certOf(uri, "a2")}, 1000))
 		f.apply(Revoke(&pb.Revoke{User: user}, 1000))
@@ -116,6 +115,7 @@ func TestDisown_deletedUser(t *testing.T) {
 
 func TestRevoke_keptAfterExpiry(t *testing.T) {
 	f := open(t)
+	f.l.SetLevel(originLevel - 1)
 	f.apply(Create(generation(1, "x")))
 	f.apply(Revoke(&pb.Revoke{Certificate: &pb.Revoked{Serial: []byte("a"), NotAfter: 2000}}, 1000))
 	f.apply(Record(nil, 2000+grace))
