@@ -79,16 +79,16 @@ func TestInterop_userAccessWithOtherServers(t *testing.T) {
 		expect(t, run, "--user root:secret user delete web --purge", true, "no user, certificate or join token")
 	})
 
-	t.Run("0.7.0", func(t *testing.T) {
+	t.Run("latest release", func(t *testing.T) {
 		t.Parallel()
 		c := testproc.NewCluster(t, 1)
 		c.Secret = filepath.Join(c.Dir, "cluster.secret")
 		testproc.Run(t, c.Dir, "conclave", "cluster-secret", "new", "--out", c.Secret)
 		m := c.Members[0]
-		c.Program = released.Named("0.7.0").Binary(t)
+		c.Program = released.Latest.Binary(t)
 		c.Launch()
 		c.AwaitReady()
-		m.Retry("checksums active", "conclave", "status")
+		m.Retry("nothing to finish", c.Program, "upgrade", "status")
 
 		testproc.Run(t, c.Dir, "conclave", "cert", "issue", "root", "--data-dir", m.DataDir, "--cluster-secret-file", c.Secret)
 		run := func(args ...string) (string, error) {

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/testkit/released"
@@ -37,21 +36,15 @@ func TestPlay(t *testing.T) {
 }
 `
 
-// buildReleased compiles a release's log with the scripts of this package, and returns the binary.
-func buildReleased(t *testing.T, r released.Release) string {
+// buildReleased compiles the latest release's log with the scripts of this package, and returns the binary.
+func buildReleased(t *testing.T) string {
 	t.Helper()
 	scripts, err := os.ReadFile("script_test.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	files := map[string]string{"script_test.go": string(scripts), "play_test.go": releasedDriver}
-	if r != released.First {
-		return r.TestBinary(t, "raftstore/wal", files)
-	}
-	for name, text := range files { // in 0.1.0 the log is part of raftstore
-		files[name] = strings.Replace(text, "package wal", "package raftstore", 1)
-	}
-	return r.TestBinary(t, "raftstore", files)
+	return released.Latest.TestBinary(t, "raftstore/wal", files)
 }
 
 // playReleased plays a script with the released version, which is killed at its end or
@@ -76,10 +69,8 @@ func playReleased(t *testing.T, program, dir, script string, killed bool) string
 
 // The released version and the current one alternate on one log, with crashes in between that tear the
 // last write. Each reads what the other wrote.
-func TestReleased_takesTurns(t *testing.T) { released.Each(t, takeTurns) }
-
-func takeTurns(t *testing.T, r released.Release) {
-	program := buildReleased(t, r)
+func TestReleased_takesTurns(t *testing.T) {
+	program := buildReleased(t)
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 2))

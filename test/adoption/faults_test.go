@@ -9,7 +9,6 @@ import (
 	"time"
 
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
-	"github.com/conclave-kv/conclave/internal/testkit/released"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -196,58 +195,4 @@ func TestGoingBack_onlyBeforeTheCommand(t *testing.T) {
 		c.start(h)
 		c.checkTraffic()
 	})
-}
-
-// adoptionLevel is the feature level that an adoption needs.
-const adoptionLevel = 8
-
-func TestUpgrade_mustBeFinished(t *testing.T) {
-	skipUnlessInSuite(t)
-	t.Parallel()
-	forEachTransport(t, func(t *testing.T, old transport) {
-		c := newCluster(t, old, 3)
-		previous := released.Below(adoptionLevel).Binary(t)
-		c.program = previous
-		c.start(c.hosts...)
-		c.startTraffic()
-		c.asOldClient(previous + " upgrade finish")
-		c.program = testproc.Binary(t)
-		c.prepare(c.hosts...)
-		c.expectAdoptionRefused("upgrade finish", c.adoptCommand())
-
-		c.program = previous
-		c.restart(original, c.hosts[0])
-		c.program = testproc.Binary(t)
-		c.prepare(c.hosts[0])
-		c.asOldClient("conclave upgrade finish")
-		c.adopt()
-	})
-}
-
-// Version 0.4.0 converts a cluster whose members get a secret in place of their certificates.
-func TestUpgrade_convertedClusterKeepsRunning(t *testing.T) {
-	skipUnlessInSuite(t)
-	t.Parallel()
-
-	c := newCluster(t, ownCertificates, 3)
-	c.program = released.Below(adoptionLevel).Binary(t)
-	c.start(c.hosts...)
-
-	kill(c.hosts...)
-	for _, h := range c.hosts {
-		c.installSecret(h)
-		h.stage = secured
-		c.launch(h)
-	}
-
-	for _, user := range []string{"root", "app"} {
-		c.asNewClient("conclave cert issue --data-dir m1/data --cluster-secret-file cluster.secret --out " + user + " " + user)
-	}
-	c.clientsMigrated = true
-	c.startTraffic()
-	c.checkTraffic()
-
-	c.program = testproc.Binary(t)
-	c.restart(secured, c.hosts...)
-	c.checkTraffic()
 }

@@ -48,14 +48,8 @@ func TestAuth_backupPrivilege(t *testing.T) {
 		}
 		grant := &conclavepb.GrantRightRequest{Role: "savers", Right: "backup"}
 		access := conclavepb.NewAccessClient(root.ActiveConnection())
-		for { // until the new cluster has committed its feature level
-			_, err := access.GrantRight(ctx, grant)
-			if err == nil {
-				break
-			}
-			if !errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable) {
-				t.Fatal(err)
-			}
+		if _, err := access.GrantRight(ctx, grant); err != nil {
+			t.Fatal(err)
 		}
 
 		for _, member := range members {

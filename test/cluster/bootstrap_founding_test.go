@@ -32,15 +32,6 @@ func incarnationOf(t *testing.T, c *testcluster.Cluster, m *testcluster.Member) 
 	return id
 }
 
-// awaitFeatureLevel waits until all members have the feature level of a new cluster, which brings the
-// incarnation ID. Members serve clients before that, but refuse newer kinds of requests.
-func awaitFeatureLevel(t *testing.T, c *testcluster.Cluster) {
-	t.Helper()
-	for _, m := range c.Members {
-		incarnationOf(t, c, m)
-	}
-}
-
 // wantNoCluster fails if a member becomes ready, or exits with an error that lacks want.
 func wantNoCluster(t *testing.T, m *testcluster.Member, want string) {
 	t.Helper()
@@ -249,12 +240,10 @@ func TestFounding_otherIncarnationIsRefused(t *testing.T) {
 	})
 }
 
-// A restored cluster has no incarnation ID while one of its hosts is missing.
+// A learner from before a restore is refused, although one of the restored hosts is missing.
 func TestFounding_predecessorIsRefused(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		var log testkit.Buffer
-		c := testcluster.Start(t, 3, testcluster.Options{Log: &log})
-		incarnationOf(t, c, c.Members[0])
+		c := testcluster.Start(t, 3, testcluster.Options{})
 		learner := addLearner(t, c)
 		file := saveSnapshot(t, client(t, c.Members[0].ClientURL))
 
@@ -268,7 +257,7 @@ func TestFounding_predecessorIsRefused(t *testing.T) {
 		launchAll(c.Members[:2]...)
 
 		learner.Launch()
-		testkit.Until(t, "the refusal", func() bool { return strings.Contains(log.String(), "is left from before the restore") })
+		wantNoCluster(t, learner, "was restored or formed again")
 		putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
 	})
 }

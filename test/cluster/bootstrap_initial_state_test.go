@@ -249,7 +249,6 @@ func TestFirstState_refusesBadFiles(t *testing.T) {
 func TestApply_runningCluster(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
-		awaitFeatureLevel(t, c)
 		text, err := os.ReadFile(writeFirstState(t, ""))
 		if err != nil {
 			t.Fatal(err)

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
-	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
 const servesSecurely = "serving client traffic securely"
@@ -182,11 +181,14 @@ func TestNamespacesRoot_discoveryURLWithoutSecretRegistersNothing(t *testing.T) 
 	}
 }
 
-func TestNamespacesRoot_discoveryURLKeepsReleasedMemberOnLocalhost(t *testing.T) {
+// Up to 0.7.0, these were the default URLs of a member with a discovery URL.
+func TestNamespacesRoot_discoveryURLKeepsMemberOnLocalhost(t *testing.T) {
 	w := newRegistryLAN(t, 1)
 	w.shareSecret()
 	h := w.hosts[0]
-	procs := w.serve(released.Named("0.7.0").Binary(t))
+	procs := w.serve(conclave,
+		"--listen-peer-urls", "https://localhost:2380", "--initial-advertise-peer-urls", "https://localhost:2380",
+		"--listen-client-urls", "https://localhost:2379", "--advertise-client-urls", "https://localhost:2379")
 
 	w.endpoint = "https://localhost:2379"
 	w.restartAndRestore(procs, func(when string) {

@@ -95,7 +95,6 @@ func TestTrust_companyRoot(t *testing.T) {
 				cfg.InitialClusterState = daemon.ClusterStateNew
 			}
 		}})
-		awaitFeatureLevel(t, c)
 
 		// Rotate to a client CA that the company root has signed.
 		own, root := companyCA(t)

@@ -130,7 +130,6 @@ func TestRevoked_seriesDoesNotBlockWrites(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		const latency = 50 * time.Millisecond
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-		awaitFeatureLevel(t, c)
 		leader := c.Members[c.AwaitLeader()]
 		distant := c.Members[(leader.Index+1)%3]
 		c.SetLinks(memnet.Link{Latency: 5 * time.Millisecond})
@@ -167,7 +166,6 @@ func TestRevoked_discoveryOnLaggingMember(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true, Configure: func(_ int, cfg *daemon.Config) {
 			cfg.EnableDiscovery = true
 		}})
-		awaitFeatureLevel(t, c)
 		leader := c.Members[c.AwaitLeader()]
 		lagging := c.Members[(leader.Index+1)%3]
 		authority := conclavepb.NewPKIClient(clientWith(t, c.ClientTLS("root"), leader.ClientURL).ActiveConnection())
@@ -217,7 +215,6 @@ func newLaggingScenario(t *testing.T, way revocationWay, member int, authOn bool
 		size = 5
 	}
 	c := testcluster.Start(t, size, testcluster.Options{Secure: true})
-	awaitFeatureLevel(t, c)
 	c.SetLinks(memnet.Link{Latency: time.Millisecond})
 
 	s := &laggingScenario{t: t, c: c, way: way, lagging: c.Members[member], suspectTLS: c.ClientTLS("suspect")}

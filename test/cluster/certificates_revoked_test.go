@@ -57,7 +57,6 @@ func TestRevoked_rejectedByEveryListener(t *testing.T) {
 				cfg.ListenClientHTTPURLs = daemon.MustParseURLs("https://127.0.0.1:" + httpPort[0])
 			}
 		}})
-		awaitFeatureLevel(t, c)
 		alice := c.ClientTLS("alice")
 		bob := c.ClientTLS("bob")
 
@@ -129,7 +128,6 @@ func handshakeAgain(t *testing.T, addr string, cfg *tls.Config) error {
 func TestRevoked_memberRejoins(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-		awaitFeatureLevel(t, c)
 		admin := secureClient(t, c, "root")
 		admin.SetEndpoints(c.Members[0].ClientURL) // this member keeps running
 		authority := conclavepb.NewPKIClient(admin.ActiveConnection())

@@ -29,7 +29,6 @@ type certUseFixture struct {
 
 func newCertUseFixture(t *testing.T) certUseFixture {
 	c := testcluster.Start(t, 3, testcluster.Options{Secure: true})
-	time.Sleep(5 * time.Second) // for the newest feature level
 	return certUseFixture{c, t, c.ClientTLS("root")}
 }
 

@@ -51,7 +51,6 @@ func TestNodeClient_quietWatchesSurviveCompactionsAndRestarts(t *testing.T) {
 	c := testproc.NewCluster(t, 3)
 	c.Launch(retention)
 	c.AwaitReady()
-	c.Members[0].Retry("is active", testproc.Binary(t), "upgrade", "finish") // the first write must not precede the level
 
 	// With one endpoint, each watch resumes on a member that has restarted.
 	member := c.Members[0]

@@ -25,7 +25,7 @@ func TestOperatorRoot_commandsOfThePages(t *testing.T) {
 		t.Fatal(err)
 	}
 	newLAN(t, 4).run(t, "operator", "$0/bin", "DOCS="+filepath.Join(root, "docs"), "UNITS="+filepath.Join(root, "deploy", "systemd"),
-		"RELEASED="+released.Selected()[0].Binary(t), "TODAYS="+conclave, "SYSTEMCTL="+self)
+		"RELEASED="+released.Latest.Binary(t), "TODAYS="+conclave, "SYSTEMCTL="+self)
 }
 
 // The other commands on the pages do what the pages say.

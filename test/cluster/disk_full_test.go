@@ -103,7 +103,6 @@ func TestDiskRoot_fullMinorityExitsAndReturns(t *testing.T) {
 	g.AwaitReady()
 	full := g.AwaitLeader()
 	others := g.Others(full)
-	awaitSettledDisk(t, full)
 
 	filler := leaveFree(t, dirs[full], 0)
 	load := g.StartLoad(10*time.Millisecond, others...)

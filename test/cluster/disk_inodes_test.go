@@ -41,7 +41,6 @@ func TestDiskRoot_inodesRunOut(t *testing.T) {
 	}
 	g.Launch()
 	g.AwaitReady()
-	awaitSettledDisk(t, m)
 
 	leaveInodes(t, other, 80)
 	m.Retry("of 1000 inodes free", conclave, "status")

@@ -4,7 +4,6 @@ package cluster_test
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -81,24 +80,6 @@ func TestDiskRoot_startOnAFullDisk(t *testing.T) {
 	}
 }
 
-// awaitSettledDisk waits until a new member has converted its database and closed the replaced file. Before
-// that, a disk that was filled gets free space again.
-func awaitSettledDisk(t *testing.T, m *member) {
-	t.Helper()
-	awaitChecksums(m)
-	dir := fmt.Sprintf("/proc/%d/fd", m.Proc.Pid())
-	testkit.UntilNoError(t, serveTimeout, m.Name+" to close its deleted files", func() error {
-		fds, err := os.ReadDir(dir)
-		for _, fd := range fds {
-			path, _ := os.Readlink(filepath.Join(dir, fd.Name())) // it may be closed by now
-			if strings.HasPrefix(path, m.DataDir) && strings.HasSuffix(path, " (deleted)") {
-				return fmt.Errorf("%s is open", path)
-			}
-		}
-		return err
-	})
-}
-
 // A running member whose disk is full cannot store the term of an election. It exits with one line.
 func TestDiskRoot_electionOnAFullDisk(t *testing.T) {
 	t.Parallel()
@@ -113,7 +94,6 @@ func TestDiskRoot_electionOnAFullDisk(t *testing.T) {
 	leader := g.AwaitLeader()
 	for _, m := range g.Members {
 		if m != leader {
-			awaitSettledDisk(t, m)
 			leaveFree(t, dirs[m], 0)
 		}
 	}

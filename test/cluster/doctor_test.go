@@ -34,7 +34,7 @@ func runDoctorFrom(t *testing.T, cfg daemon.Config, elsewhere bool) []doctor.Res
 }
 
 // awaitDoctorHealthy reruns the doctor until it finds no problem, and returns those results. A new cluster needs a moment to
-// raise its feature level.
+// record its host keys.
 func awaitDoctorHealthy(t *testing.T, cfg daemon.Config, elsewhere bool) (results []doctor.Result) {
 	t.Helper()
 	testkit.UntilNoError(t, time.Minute, "a report without problems", func() error {

@@ -112,7 +112,7 @@ func (s *stageKiller) round(l *testproc.Load, round int) {
 }
 
 // restart starts killed members, which must delete the copy of an interrupted defragmentation. The
-// name does not identify that copy: a member that has no checksums yet creates a new one at once.
+// name does not identify that copy: a member may create a new one at once.
 func (s *stageKiller) restart(killed []*member) {
 	copies := map[*member]*os.File{}
 	for _, m := range killed {

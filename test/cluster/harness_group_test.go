@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
@@ -122,5 +123,22 @@ func wantSameMemberList(g *group) {
 		if text != first || len(list.Members) != len(g.Members) {
 			g.T.Errorf("%s says %s\nothers say %s", m.Name, text, first)
 		}
+	}
+}
+
+// awaitChecksums waits until the members' databases have checksums.
+func awaitChecksums(members ...*member) {
+	for _, m := range members {
+		debug := conclavepb.NewDebugClient(m.Client().ActiveConnection())
+		m.Proc.Await(serveTimeout, "to have checksums", func() error {
+			ctx, cancel := context.WithTimeout(m.Cluster.T.Context(), 3*time.Second)
+			defer cancel()
+
+			report, err := debug.Raft(ctx, &conclavepb.RaftReportRequest{})
+			if err == nil && !report.GetIntegrity().GetChecksums() {
+				err = fmt.Errorf("checksums are pending: %s", report.GetIntegrity().GetChecksumsPending())
+			}
+			return err
+		})
 	}
 }

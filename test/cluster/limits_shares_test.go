@@ -2,14 +2,12 @@ package cluster_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -69,13 +67,8 @@ func TestLimits_onACluster(t *testing.T) {
 		}
 
 		shares := conclavepb.NewSharesClient(root.ActiveConnection())
-		testkit.Until(t, "a limit to be set, once the feature level is committed", func() bool {
-			_, err := shares.SetLimit(testContext(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1})
-			if err != nil && !errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable) {
-				t.Fatal(err)
-			}
-			return err == nil
-		})
+		_, err := shares.SetLimit(testContext(t), &conclavepb.Limit{Subject: limitOf("ci"), Writes: 1})
+		testkit.Must(t, err)
 
 		check := func(m *testcluster.Member) {
 			t.Helper()
@@ -186,10 +179,8 @@ func TestRestore_keepsLimits(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{})
 		cl := client(t, c.Endpoints()...)
 		limit := &conclavepb.Limit{Subject: limitOf("ci"), Reads: 7}
-		testkit.Until(t, "a limit to be set, once the feature level is committed", func() bool {
-			_, err := conclavepb.NewSharesClient(cl.ActiveConnection()).SetLimit(testContext(t), limit)
-			return err == nil
-		})
+		_, err := conclavepb.NewSharesClient(cl.ActiveConnection()).SetLimit(testContext(t), limit)
+		testkit.Must(t, err)
 
 		file := saveSnapshot(t, cl)
 		restored := testcluster.New(t, 1, testcluster.Options{})

@@ -94,13 +94,9 @@ func (f *loginFixture) token(subject string) oidclogin.Source {
 	return oidclogin.Source{File: f.file(f.issuer.Token(map[string]any{"sub": subject}))}
 }
 
-// setRule repeats the request until a new cluster has raised its feature level.
 func (f *loginFixture) setRule(rule *conclavepb.LoginRule) {
 	f.t.Helper()
-	testkit.UntilNoError(f.t, time.Minute, "a login rule", func() error {
-		_, err := f.pki.SetLoginRule(testContext(f.t), &conclavepb.SetLoginRuleRequest{Rule: rule})
-		return err
-	})
+	f.must(f.pki.SetLoginRule(testContext(f.t), &conclavepb.SetLoginRuleRequest{Rule: rule}))
 }
 
 // catchUp waits until the follower has applied all changes.

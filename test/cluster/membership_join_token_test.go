@@ -152,7 +152,6 @@ func TestJoinToken_interrupted(t *testing.T) {
 				cfg.InitialClusterState = daemon.ClusterStateNew
 			}
 		}})
-		awaitFeatureLevel(t, c)
 
 		cl := secureClient(t, c, "root")
 		m := c.Extend()

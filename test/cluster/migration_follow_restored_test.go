@@ -49,7 +49,6 @@ func TestFollow_restoredEtcd(t *testing.T) {
 
 	for g := range copiers {
 		testkit.UntilNoError(t, time.Minute, "the copy", func() error { return kept(g) })
-		awaitChecksums(g.Members...)
 	}
 
 	etcd.Proc.Kill()

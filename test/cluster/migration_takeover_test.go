@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
 // Stopped etcd members restart as conclave members with the same directories and flags. History, leases, users and
@@ -158,35 +156,35 @@ func laggingEtcd(t *testing.T) *group {
 	return g
 }
 
-// A member with an older database fetches the newest one, also from a released version. The two form a quorum,
-// and the third member joins later.
+// A member with an older database fetches the newest one. The two form a quorum at the newest feature level.
+// The third member joins later, also after they have restarted.
 func TestTakeOver_differentStates(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"current", "released"} {
-		t.Run(version, func(t *testing.T) {
+	for name, restart := range map[string]bool{"first run": false, "after a restart": true} {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			release := released.Below(8) // the last one that reports no position
-			if version == "released" {
-				release.SkipUnlessSelected(t)
-			}
-
 			g := laggingEtcd(t)
 			older := g.Members[0]
 			newest := g.Members[1]
 			late := g.Members[2]
-			current := g.Program
-			if version == "released" {
-				g.Program = release.Binary(t)
-			}
 
 			newest.Launch()
-			g.Program = current
 			older.Launch().AwaitOutput(serveTimeout, "fetches the database")
 			older.AwaitReady()
 			older.Run(conclave, "put", "key2", "since")
+			older.Run(conclave, "role", "add", "savers")
+			older.Run(conclave, "role", "grant-right", "savers", "backup")
 
+			if restart {
+				for _, m := range g.Others(late) {
+					m.Proc.Stop()
+					m.Launch()
+					m.AwaitReady()
+				}
+			}
 			late.Launch()
 			g.AwaitReady()
+			awaitChecksums(g.Members...)
 
 			stopAll(g)
 			g.Launch()

@@ -28,7 +28,7 @@ func newSite(t *testing.T, n int) *site {
 		s.installSecret(m, s.Secret)
 		s.boot(m, "--cluster-secret-file", secretOf(m))
 	}
-	s.awaitHostKeys() // until the feature level is raised, a certificate does not record its host
+	s.awaitHostKeys() // until then, a certificate does not record its host
 
 	s.issue("root", "--cluster-secret-file", s.Secret)
 	s.retry("root", "put", "k", "v")

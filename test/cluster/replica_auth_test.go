@@ -78,7 +78,6 @@ func TestReplica_password(t *testing.T) {
 func TestReplica_certificate(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Configure: serveAsLearner})
-		awaitFeatureLevel(t, c)
 		m := addLearner(t, c)
 		root := clientWith(t, c.ClientTLS("root"), c.Members[0].ClientURL)
 		setUpUsers(t, root)

@@ -12,34 +12,32 @@ import (
 // A replica needs nothing new from the leader.
 func TestReplica_releasedLeader(t *testing.T) {
 	t.Parallel()
-	released.Each(t, func(t *testing.T, r released.Release) {
-		g := newGroup(t, 1, false)
-		g.Program = r.Binary(t)
-		g.Launch()
-		g.AwaitReady()
+	g := newGroup(t, 1, false)
+	g.Program = released.Latest.Binary(t)
+	g.Launch()
+	g.AwaitReady()
 
-		leader := g.Members[0]
-		m := g.Add()
-		voter := leader.Client()
-		retryChange(t, "add a learner", func(ctx context.Context) error {
-			return errorOf(voter.MemberAddAsLearner(ctx, []string{m.PeerURL()}))
-		})
-
-		g.Program = conclave
-		m.Launch("--initial-cluster-state", "existing", "--serve-as-learner")
-		m.AwaitReady()
-		for _, command := range [][]string{{"endpoint", "health"}, {"get", "k"}} {
-			if out, err := m.Ctl(conclave, command...); err != nil {
-				t.Errorf("%v: %v %s", command, err, out)
-			}
-		}
-
-		setUpUsers(t, voter)
-		root := userClient(t, "root", leader.ClientURL())
-		alice := userClient(t, "alice", m.ClientURL())
-		checkPermissionsEnforced(t, root, alice)
-
-		leader.Proc.Stop()
-		wantReadsFail(t, alice, "a/1")
+	leader := g.Members[0]
+	m := g.Add()
+	voter := leader.Client()
+	retryChange(t, "add a learner", func(ctx context.Context) error {
+		return errorOf(voter.MemberAddAsLearner(ctx, []string{m.PeerURL()}))
 	})
+
+	g.Program = conclave
+	m.Launch("--initial-cluster-state", "existing", "--serve-as-learner")
+	m.AwaitReady()
+	for _, command := range [][]string{{"endpoint", "health"}, {"get", "k"}} {
+		if out, err := m.Ctl(conclave, command...); err != nil {
+			t.Errorf("%v: %v %s", command, err, out)
+		}
+	}
+
+	setUpUsers(t, voter)
+	root := userClient(t, "root", leader.ClientURL())
+	alice := userClient(t, "alice", m.ClientURL())
+	checkPermissionsEnforced(t, root, alice)
+
+	leader.Proc.Stop()
+	wantReadsFail(t, alice, "a/1")
 }

@@ -59,21 +59,15 @@ func TestRestart_databaseOfAnotherCluster(t *testing.T) {
 	})
 }
 
-// A cluster has no incarnation ID until all founders have started.
+// Up to 0.8.0, a cluster has no incarnation ID until all founders have started.
 func TestRestart_foreignDatabaseWithoutIncarnation(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
-		halfFounded := func() *testcluster.Member {
-			c := testcluster.New(t, 3, testcluster.Options{})
-			c.Members[0].Launch()
-			c.Members[1].Launch()
-			c.Members[0].AwaitReady()
-			c.Members[1].AwaitReady()
-			c.Stop()
-			return c.Members[0]
-		}
+		other := testcluster.Start(t, 1, testcluster.Options{}).Members[0]
+		m := testcluster.Start(t, 1, testcluster.Options{}).Members[0]
+		other.Stop()
+		m.Stop()
 
-		other := halfFounded()
-		m := halfFounded()
+		rewriteIdentity(t, m, `"incarnation": "\w+",\s*"state_has_incarnation": true,`, "")
 		if err := os.Rename(datadir.At(other.Dir, "").StatePath(), datadir.At(m.Dir, "").StatePath()); err != nil {
 			t.Fatal(err)
 		}

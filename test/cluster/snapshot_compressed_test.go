@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
 // Members with and without value compression run in one cluster. Their snapshots in etcd's format are saved by
@@ -24,7 +22,6 @@ func TestSnapshot_compressedValues(t *testing.T) {
 	from.AwaitReady()
 
 	compressing := from.Members[0]
-	compressing.Retry(fmt.Sprint("Feature level ", fsm.NewestLevel), conclave, "upgrade", "status")
 	client := from.Members[1].Client()
 	for i := range 600 {
 		value := strings.Repeat(fmt.Sprintf(`{"containerPort":%d,"protocol":"TCP","name":"port-%x"}`, i, i*7919), 5+i%60)

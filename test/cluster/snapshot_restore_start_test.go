@@ -98,7 +98,7 @@ func TestRestore_startedByDNS(t *testing.T) {
 	for round := range 3 {
 		for _, m := range c.Members {
 			if round == 2 { // as earlier versions left it
-				forgetClientURLs(t, m)
+				rewriteIdentity(t, m, `(?s)"client_urls": \[.*?\]`, `"client_urls": null`)
 			}
 			m.Launch()
 		}
@@ -112,19 +112,19 @@ func TestRestore_startedByDNS(t *testing.T) {
 	}
 }
 
-// forgetClientURLs takes a member's client URLs out of its data directory.
-func forgetClientURLs(t *testing.T, m *testcluster.Member) {
+// rewriteIdentity replaces a pattern in the identity of a stopped member.
+func rewriteIdentity(t *testing.T, m *testcluster.Member, pattern, replacement string) {
 	t.Helper()
 	path := filepath.Join(m.Dir, "member", "identity.json")
 	raw, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	stripped := regexp.MustCompile(`(?s)"client_urls": \[.*?\]`).ReplaceAll(raw, []byte(`"client_urls": null`))
-	if bytes.Equal(stripped, raw) {
-		t.Fatalf("no client URLs in %s", raw)
+	rewritten := regexp.MustCompile(pattern).ReplaceAll(raw, []byte(replacement))
+	if bytes.Equal(rewritten, raw) {
+		t.Fatalf("%s does not match %s", pattern, raw)
 	}
-	if err := durable.WriteFile(path, stripped, 0o600); err != nil {
+	if err := durable.WriteFile(path, rewritten, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -18,7 +18,6 @@ import (
 func TestStatus_lockedOutClients(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true})
-		awaitFeatureLevel(t, c)
 		m := c.Members[0]
 		root := secureClient(t, c, "root")
 

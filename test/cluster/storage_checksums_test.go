@@ -18,7 +18,6 @@ func TestRebuild_keepsChecksums(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		log := new(testkit.Buffer)
 		c := testcluster.Start(t, 3, testcluster.Options{Log: log})
-		testkit.Until(t, "checksums", func() bool { return log.Count("added checksums") == 3 })
 		putThrough(t, client(t, c.Members[0].ClientURL), "k", "v")
 
 		c.Stop()
@@ -38,22 +37,8 @@ func TestRebuild_keepsChecksums(t *testing.T) {
 			}
 		}
 
-		if n := log.Count("added checksums"); n != 3 {
-			t.Errorf("%d databases were rebuilt without checksums", n-3)
-		}
-	})
-}
-
-// A cluster without checksums reports why they are still pending.
-func TestChecksums_pending(t *testing.T) {
-	testcluster.Run(t, func(t *testing.T) {
-		c := testcluster.New(t, 3, testcluster.Options{Configure: func(_ int, cfg *daemon.Config) { cfg.InitialCorruptCheck = false }})
-		for _, m := range c.Members[:2] {
-			m.Launch()
-		}
-		c.Members[0].AwaitReady()
-		if r := integrityOf(t, client(t, c.Members[0].ClientURL)); r.GetChecksums() || !strings.HasPrefix(r.GetChecksumsPending(), "start member") {
-			t.Errorf("got %v", r)
+		if n := log.Count("added checksums"); n > 0 {
+			t.Errorf("%d databases were created without checksums", n)
 		}
 	})
 }

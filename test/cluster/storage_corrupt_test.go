@@ -80,7 +80,6 @@ func TestCorrupt_foundAndRebuilt(t *testing.T) {
 	}
 	id := status.Header.MemberId
 	corrupt.AwaitReady()
-	awaitChecksums(g.Members...)
 	corrupt.Proc.Stop()
 	corruptValue(t, corrupt)
 

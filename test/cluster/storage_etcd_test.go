@@ -210,7 +210,6 @@ func TestDataDirectory_startsEtcd(t *testing.T) {
 		}
 	}
 
-	ours.AwaitOutput(serveTimeout, "added checksums to the database")
 	mustRun(t, s.Home, conclave, "--endpoints", s.Client().Endpoints()[0], "snapshot", "save", "ours.db")
 	ours.Stop()
 

@@ -18,7 +18,6 @@ func TestMerge_allMembersDamaged(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		log := new(testkit.Buffer)
 		c := testcluster.Start(t, 3, testcluster.Options{Configure: shortLog, Log: log})
-		testkit.Until(t, "checksums", func() bool { return log.Count("added checksums to the database") == 3 })
 
 		cli := client(t, c.Members[0].ClientURL)
 		const keys = 30

@@ -37,8 +37,6 @@ func shortLog(_ int, cfg *daemon.Config) { cfg.SnapshotCount, cfg.SnapshotCatchU
 // writeUntilTruncated writes until every member has applied the earlier entries, and dropped them from its log.
 func writeUntilTruncated(t *testing.T, c *testcluster.Cluster, log *testkit.Buffer, put func(key string) error) {
 	t.Helper()
-	testkit.Until(t, "checksums", func() bool { return log.Count("added checksums to the database") >= len(c.Members) })
-
 	var written uint64
 	for _, m := range c.Members {
 		written = max(written, raftReportOf(t, client(t, m.ClientURL)).GetLog().GetLastIndex())

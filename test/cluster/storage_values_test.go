@@ -32,7 +32,6 @@ func startWithValues(t *testing.T, n int, configure func(*daemon.Config), keys .
 		shortLog(i, cfg)
 		configure(cfg)
 	}})
-	testkit.Until(t, "checksums", func() bool { return log.Count("added checksums") == n })
 
 	cli := client(t, c.Members[0].ClientURL)
 	for _, key := range keys {

@@ -17,15 +17,7 @@ import (
 // that store, and restores it without a flag, before and after it has recorded a branch there.
 func TestReleased_continuousBackup(t *testing.T) {
 	t.Parallel()
-	released.Each(t, func(t *testing.T, r released.Release) {
-		if r.Level >= 6 { // continuous backup exists since 0.3.0
-			continueReleasedBackup(t, r)
-		}
-	})
-}
-
-func continueReleasedBackup(t *testing.T, r released.Release) {
-	old := r.Binary(t)
+	old := released.Latest.Binary(t)
 	g := newGroup(t, 1, false)
 	m := g.Members[0]
 	store := filepath.Join(g.Dir, "backups")

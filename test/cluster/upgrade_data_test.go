@@ -18,19 +18,11 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// A cluster of a release uses everything that feature levels 3 and 4 store. All of it
+// A cluster of the latest release stores compressed values, privileges, limits, tokens and keys. All of it
 // survives a rolling upgrade, a rollback, `upgrade finish`, and a restore of the release's backup.
-func TestReleased_dataOfLevels3And4(t *testing.T) {
+func TestReleased_keepsData(t *testing.T) {
 	t.Parallel()
-	released.Each(t, func(t *testing.T, r released.Release) {
-		if r.Level >= 4 {
-			dataOfLevels3And4(t, r)
-		}
-	})
-}
-
-func dataOfLevels3And4(t *testing.T, r released.Release) {
-	old := r.Binary(t)
+	old := released.Latest.Binary(t)
 	c := newReleasedCluster(t, old)
 	c.populate()
 	backups := c.takeBackup()
@@ -39,9 +31,9 @@ func dataOfLevels3And4(t *testing.T, r released.Release) {
 
 	c.restart(conclave, c.Members[0])
 	c.verify("with one upgraded member")
-	if out, err := c.Members[0].Ctl(conclave, "upgrade", "finish"); c.level() != r.Level {
+	if out, err := c.Members[0].Ctl(conclave, "upgrade", "finish"); c.level() != released.Latest.Level {
 		t.Fatalf("the feature level rose although members of the release remain: %v %s", err, out)
-	} else if err == nil && r.Level < fsm.NewestLevel {
+	} else if err == nil && released.Latest.Level < fsm.NewestLevel {
 		t.Errorf("upgrade finish succeeded although members of the release remain: %s", out)
 	}
 	c.restart(conclave, c.Members[1:]...)
@@ -63,9 +55,6 @@ func dataOfLevels3And4(t *testing.T, r released.Release) {
 		}
 		return nil
 	})
-	if r.Level < fsm.ChecksumLevel {
-		awaitChecksums(c.Members...)
-	}
 	c.redeem(conclave, "erin")
 	stopAll(c.group)
 	c.restart(conclave, c.Members...)
@@ -113,7 +102,7 @@ func newReleasedCluster(t *testing.T, old string) *releasedCluster {
 
 	testkit.UntilNoError(t, serveTimeout, "a key for each host", func() error {
 		out, err := c.Members[0].Ctl(old, "cert", "ca", "status")
-		if err == nil && strings.Count(out, "its host has a key of its own")+strings.Count(out, "has a host key") != len(c.Members) {
+		if err == nil && strings.Count(out, "has a host key") != len(c.Members) {
 			err = fmt.Errorf("%s", out)
 		}
 		return err

@@ -21,18 +21,7 @@ import (
 // Each command line explains errors, and reports health, with either server.
 func TestReleased_explainsErrors(t *testing.T) {
 	t.Parallel()
-	for _, r := range []released.Release{released.Below(errorDetailsLevel), released.Latest} {
-		t.Run(r.Version, func(t *testing.T) {
-			r.SkipUnlessSelected(t)
-			explainsErrors(t, r.Binary(t))
-		})
-	}
-}
-
-// errorDetailsLevel is the feature level of the first release whose errors have details.
-const errorDetailsLevel = 9
-
-func explainsErrors(t *testing.T, old string) {
+	old := released.Latest.Binary(t)
 	g := newGroup(t, 1, true)
 	m := g.Members[0]
 	cases := []struct{ command, before, now, obscure string }{

@@ -49,10 +49,10 @@ func asRootOf(m *member, program string, args ...string) []string {
 }
 
 // formWithExpiredCA runs a release in the past, with a company's CA that has expired by now.
-func formWithExpiredCA(t *testing.T, g *group, r released.Release) {
+func formWithExpiredCA(t *testing.T, g *group) {
 	t.Helper()
 	const age = 200 * 24 * time.Hour
-	old := testproc.ShiftClock(t, r.Binary(t), -age)
+	old := testproc.ShiftClock(t, released.Latest.Binary(t), -age)
 	g.Program = old
 	g.Launch()
 
@@ -77,18 +77,8 @@ func formWithExpiredCA(t *testing.T, g *group, r released.Release) {
 // Members whose client CA has expired start, and the command that they log replaces it.
 func TestReleased_expiredClientCAIsReplacedOnAHost(t *testing.T) {
 	t.Parallel()
-	unaware := released.Named("0.6.0") // the last release that does not prepare for a CA's expiry
-	for _, r := range []released.Release{unaware, released.Latest} {
-		t.Run(r.Version, func(t *testing.T) {
-			r.SkipUnlessSelected(t)
-			replaceExpiredCA(t, r)
-		})
-	}
-}
-
-func replaceExpiredCA(t *testing.T, r released.Release) {
 	g := newGroup(t, 3, true)
-	formWithExpiredCA(t, g, r)
+	formWithExpiredCA(t, g)
 
 	g.Program = conclave
 	for _, m := range g.Members {
@@ -127,7 +117,7 @@ func replaceExpiredCA(t *testing.T, r released.Release) {
 	testproc.Run(t, g.Dir, asRootOf(m, conclave, "cert", "ca", "retire", "--yes")...)
 	testproc.Run(t, g.Dir, issue...) // waits until the data directory has the retirement
 	m.Proc.Stop()
-	g.Program = r.Binary(t)
+	g.Program = released.Latest.Binary(t)
 	m.Launch()
 	testproc.Retry(t, g.Dir, "kept", asRootOf(m, conclave, "get", "k")...)
 }

@@ -14,18 +14,13 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/conclave-kv/conclave/internal/testkit/released"
-	"github.com/conclave-kv/conclave/raftstore/fsm"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
-// The commands of "Roll back" in docs/upgrade.md return a cluster to each release after the upgrade was finished.
+// The commands of "Roll back" in docs/upgrade.md return a cluster to the latest release after the upgrade was finished.
 func TestReleased_backAfterFinish(t *testing.T) {
 	t.Parallel()
-	released.Each(t, backAfterFinish)
-}
-
-func backAfterFinish(t *testing.T, r released.Release) {
-	old := r.Binary(t)
+	old := released.Latest.Binary(t)
 	g := newGroup(t, 3, true)
 	g.Program = old
 	g.Launch()
@@ -41,7 +36,7 @@ func backAfterFinish(t *testing.T, r released.Release) {
 	}
 
 	first.Retry("OK", conclave, "put", "flag", "saved")
-	awaitUpgradedMembers(first, r)
+	awaitUpgradedMembers(first)
 	first.Run(conclave, "snapshot", "save", "before-finish.db")
 	first.Retry("is active", conclave, "upgrade", "finish")
 	first.Retry("revoked", conclave, "cert", "revoke", "--user", "mallory")
@@ -55,7 +50,7 @@ func backAfterFinish(t *testing.T, r released.Release) {
 		m.Proc.Stop()
 	}
 	for _, m := range g.Members {
-		testproc.Run(t, g.Dir, "sh", "-exc", rollbackScript(t, m, r))
+		testproc.Run(t, g.Dir, "sh", "-exc", rollbackScript(t, m))
 	}
 
 	g.Program = old
@@ -69,16 +64,13 @@ func backAfterFinish(t *testing.T, r released.Release) {
 	}
 	out, err := testproc.Try(g.Dir, "", conclave, "--endpoints", first.ClientURL(),
 		"--cacert", "ca.pem", "--cert", "mallory.pem", "--key", "mallory-key.pem", "get", "flag")
-	if rejected, want := err != nil, unknownRestoreFlags[r.Version] == ""; rejected != want {
-		t.Errorf("the revoked certificate is rejected: %t, want %t: %v %s", rejected, want, err, out)
+	if err == nil {
+		t.Errorf("the revoked certificate is accepted: %s", out)
 	}
 }
 
-// unknownRestoreFlags are the flags that docs/upgrade.md says to omit, by version.
-var unknownRestoreFlags = map[string]string{"0.1.0": "--keep-cas --crl-file crl.pem", "0.2.0": "--crl-file crl.pem"}
-
 // rollbackScript returns the code blocks of "Roll back" with the paths and addresses of a member.
-func rollbackScript(t *testing.T, m *member, r released.Release) string {
+func rollbackScript(t *testing.T, m *member) string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/upgrade.md")
 	if err != nil {
@@ -89,47 +81,15 @@ func rollbackScript(t *testing.T, m *member, r released.Release) string {
 
 	var script strings.Builder
 	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
-		script.WriteString(strings.Replace(block[1], unknownRestoreFlags[r.Version], "", 1))
+		script.WriteString(block[1])
 	}
 
 	return strings.NewReplacer(
 		"conclave reset", conclave+" reset "+strings.Join(m.Flags(), " "),
-		"old/conclave", r.Binary(t),
+		"old/conclave", released.Latest.Binary(t),
 		"/var/lib/conclave", m.DataDir,
 		"--name m1", "--name "+m.Name,
 		"m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380", m.Cluster.InitialCluster(),
 		"https://10.0.0.1:2380", m.PeerURL(),
 	).Replace(script.String())
-}
-
-// Autopilot adds a host of the previous version only until the upgrade is finished.
-func TestReleased_autopilotChecksLevel(t *testing.T) {
-	t.Parallel()
-	r := released.Below(fsm.NewestLevel)
-	r.SkipUnlessSelected(t)
-
-	g := newGroup(t, 1, true)
-	launch := func(m *member, program string, flags ...string) *testproc.Program {
-		g.Program = program
-		return m.Launch(append(flags, "--autopilot", "--max-learners", "2")...)
-	}
-
-	first := g.Members[0]
-	launch(first, r.Binary(t))
-	first.Retry("nothing to finish", r.Binary(t), "upgrade", "status")
-	first.Proc.Stop()
-
-	early := g.Add()
-	late := g.Add()
-	launch(first, conclave)
-	launch(early, r.Binary(t), "--initial-cluster-state", "existing")
-	early.AwaitReady()
-	early.Proc.Stop()
-	launch(early, conclave)
-	first.Retry("the upgrade is finished", conclave, "upgrade", "finish")
-
-	launch(late, r.Binary(t), "--initial-cluster-state", "existing").AwaitOutput(serveTimeout, "upgrade conclave on this host")
-	late.Proc.Stop()
-	launch(late, conclave, "--initial-cluster-state", "existing")
-	late.AwaitReady()
 }

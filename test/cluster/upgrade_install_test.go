@@ -10,15 +10,10 @@ import (
 	"github.com/conclave-kv/conclave/internal/testkit/released"
 )
 
-// A member that has fallen too far behind gets a snapshot from a leader of another version. Members of 0.1.0
-// cannot resume a transfer.
+// A member that has fallen too far behind gets a snapshot from a leader of another version.
 func TestReleased_installs(t *testing.T) {
 	t.Parallel()
-	released.Each(t, installAcrossVersions)
-}
-
-func installAcrossVersions(t *testing.T, r released.Release) {
-	old := r.Binary(t)
+	old := released.Latest.Binary(t)
 	for name, c := range map[string]struct{ sender, receiver string }{
 		"from released to today's": {old, conclave},
 		"from today's to released": {conclave, old},
@@ -49,8 +44,7 @@ func installAcrossVersions(t *testing.T, r released.Release) {
 			g.Program = c.receiver
 			lagging.Launch(shortLogFlags...)
 			lagging.AwaitReady()
-			if logs := lagging.Proc.Output(); !strings.Contains(logs, "installed a snapshot from the leader") &&
-				!strings.Contains(logs, "installed a state from the leader") { // as released versions log it
+			if !strings.Contains(lagging.Proc.Output(), "installed a snapshot from the leader") {
 				t.Error("the member caught up without a snapshot install, so the test proves nothing")
 			}
 

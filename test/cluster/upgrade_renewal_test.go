@@ -13,15 +13,15 @@ import (
 // A renewal with the directory of a released member works, and does not revive a revoked certificate.
 func TestReleased_confirmsRenewals(t *testing.T) {
 	t.Parallel()
-	released.Each(t, func(t *testing.T, r released.Release) { confirmsRenewals(t, r.Binary(t), r.Level >= 4) })
+	confirmsRenewals(t, released.Latest.Binary(t))
 }
 
 func TestRenewed_onlyWithQuorum(t *testing.T) {
 	t.Parallel()
-	confirmsRenewals(t, conclave, true)
+	confirmsRenewals(t, conclave)
 }
 
-func confirmsRenewals(t *testing.T, program string, canRevoke bool) {
+func confirmsRenewals(t *testing.T, program string) {
 	g := newGroup(t, 3, true)
 	g.Program = program
 	g.Launch()
@@ -48,9 +48,6 @@ func confirmsRenewals(t *testing.T, program string, canRevoke bool) {
 	expectRenewed("alice")
 	last.Proc.Stop()
 	expectRefused("alice", "no member with a quorum")
-	if !canRevoke {
-		return
-	}
 
 	first.Retry("revoked", conclave, "cert", "revoke", "mallory/mallory.pem")
 	expectRefused("mallory", "no member with a quorum")

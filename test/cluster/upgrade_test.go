@@ -4,6 +4,7 @@ package cluster_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,14 +15,10 @@ import (
 )
 
 // A cluster of a released version goes through a rolling upgrade, a rolling rollback and a final upgrade, all
-// under write load.
+// under write load. No write fails.
 func TestReleased_upgradeAndBack(t *testing.T) {
 	t.Parallel()
-	released.Each(t, upgradeAndBack)
-}
-
-func upgradeAndBack(t *testing.T, r released.Release) {
-	old := r.Binary(t)
+	old := released.Latest.Binary(t)
 	g := newGroup(t, 3, true)
 	g.Program = old
 	g.Launch()
@@ -42,15 +39,15 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 		}
 		g.Members[0].Retry("Healthy: 3 of 3 members", conclave, "status")
 	}
+	if failures := writes.Failures(); len(failures) > 0 {
+		t.Errorf("writes failed during the rolling restarts: %v", failures)
+	}
 
-	awaitUpgradedMembers(g.Members[1], r)
+	awaitUpgradedMembers(g.Members[1])
 	if out, err := g.Members[2].Ctl(conclave, "upgrade", "finish"); err != nil || !strings.Contains(out, fmt.Sprintf("level %d is active", fsm.NewestLevel)) {
 		t.Errorf("upgrade finish: %v %s", err, out)
 	}
 	g.Members[1].Retry("nothing to finish", conclave, "upgrade", "status")
-	if r.Level < fsm.ChecksumLevel {
-		awaitChecksums(g.Members...) // under load
-	}
 	hostKeysAndNewCAs(t, g)
 
 	writes.Stop()
@@ -62,7 +59,7 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 	m := g.Members[0]
 	m.Proc.Stop()
 	g.Program = old
-	if r.Level == fsm.NewestLevel { // no new level was activated, so a rollback is still possible
+	if released.Latest.Level == fsm.NewestLevel { // no new level was activated, so a rollback is still possible
 		m.Launch()
 		m.AwaitReady()
 		acked.Verify(t, m.Name, m.Client())
@@ -80,21 +77,14 @@ func upgradeAndBack(t *testing.T, r released.Release) {
 }
 
 // awaitUpgradedMembers waits until m reports that all members support the newest feature level, in a
-// cluster that r formed.
-func awaitUpgradedMembers(m *member, r released.Release) {
+// cluster that the latest release formed.
+func awaitUpgradedMembers(m *member) {
 	m.Cluster.T.Helper()
 	want := fmt.Sprintf("all members support level %d", fsm.NewestLevel)
-	if r.Level == fsm.NewestLevel {
+	if released.Latest.Level == fsm.NewestLevel {
 		want = "nothing to finish"
 	}
-	m.Retry(fmt.Sprintf("level %d is active: %s", r.Level, want), conclave, "upgrade", "status")
-}
-
-// awaitChecksums waits until the members' current processes have added checksums to their databases.
-func awaitChecksums(members ...*member) {
-	for _, m := range members {
-		m.Proc.AwaitOutput(serveTimeout, "added checksums to the database")
-	}
+	m.Retry(fmt.Sprintf("level %d is active: %s", released.Latest.Level, want), conclave, "upgrade", "status")
 }
 
 // hostKeysAndNewCAs checks that the hosts of a cluster got keys of their own, and that CAs of the released version
@@ -121,16 +111,58 @@ func hostKeysAndNewCAs(t *testing.T, g *group) {
 	})
 }
 
+// The latest release stays at the first feature level until its last initial member starts. One upgraded member
+// raises the level, and that member can still join, with either version.
+func TestReleased_lastFounderNeverStarted(t *testing.T) {
+	t.Parallel()
+	old := released.Latest.Binary(t)
+	for name, test := range map[string]struct {
+		leaderFirst bool
+		lateProgram string
+	}{
+		"follower first, then a current founder":  {false, conclave},
+		"follower first, then a released founder": {false, old},
+		"leader first, then a current founder":    {true, conclave},
+		"leader first, then a released founder":   {true, old},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := newGroup(t, 3, true)
+			running, late := g.Members[:2], g.Members[2]
+			g.Program = old
+			for _, m := range running {
+				m.Launch()
+			}
+			running[0].Retry("Feature level 1 is active", old, "upgrade", "status")
+			running[0].Retry("OK", old, "put", "key", "before")
+
+			order := slices.Clone(running)
+			if leads := g.AwaitLeader() == order[0]; leads != test.leaderFirst {
+				slices.Reverse(order)
+			}
+			g.Program = conclave
+			for _, m := range order {
+				m.Proc.Stop()
+				m.Launch()
+				m.AwaitReady()
+				m.Retry(fmt.Sprintf("level %d is active", released.Latest.Level), conclave, "upgrade", "status")
+			}
+
+			g.Program = test.lateProgram
+			late.Launch()
+			late.Retry("before", conclave, "get", "key")
+			late.Retry("Healthy: 3 of 3 members", conclave, "status")
+			awaitChecksums(g.Members...)
+			wantSameMemberList(g)
+		})
+	}
+}
+
 // Only one member of a released version survives. The current version recovers a cluster from it, and an old
 // member that was merely down exits when it restarts.
 func TestReleased_recovered(t *testing.T) {
 	t.Parallel()
-	released.Each(t, recoverReleased)
-}
-
-func recoverReleased(t *testing.T, r released.Release) {
 	g := newGroup(t, 3, true)
-	g.Program = r.Binary(t)
+	g.Program = released.Latest.Binary(t)
 	g.Launch()
 	g.AwaitReady()
 
@@ -154,9 +186,6 @@ func recoverReleased(t *testing.T, r released.Release) {
 	g.Program = conclave
 	survivor.Launch()
 	survivor.AwaitReady()
-	if r.Level < fsm.ChecksumLevel {
-		awaitChecksums(survivor)
-	}
 
 	if revision := acked.Verify(t, survivor.Name, survivor.Client()); revision < highest+1e9 {
 		t.Errorf("clients that saw revision %d are given %d", highest, revision)

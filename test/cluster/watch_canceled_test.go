@@ -220,7 +220,6 @@ func TestWatches_revokedCertificate(t *testing.T) {
 	testcluster.Run(t, func(t *testing.T) {
 		var log testkit.Buffer
 		c := testcluster.Start(t, 1, testcluster.Options{Secure: true, Log: &log})
-		awaitFeatureLevel(t, c)
 		alice := secureClient(t, c, "alice")
 		root := secureClient(t, c, "root")
 

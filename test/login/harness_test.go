@@ -138,7 +138,7 @@ func launchCluster(t *testing.T, members *testproc.Cluster, flags ...string) *cl
 	}
 
 	write(t, c.root.dir, "users.yaml", users)
-	c.root.retry("conclave upgrade finish && conclave apply -f users.yaml")
+	c.root.retry("conclave apply -f users.yaml")
 	return c
 }
 

@@ -1,13 +1,10 @@
 package login
 
 import (
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/conclave-kv/conclave/internal/testkit"
-	"github.com/conclave-kv/conclave/internal/testkit/released"
 	"github.com/conclave-kv/conclave/test/testissuer"
 	"github.com/conclave-kv/conclave/test/testproc"
 )
@@ -23,54 +20,6 @@ func (s *shell) expectOutput(want, script string) {
 	if out := s.run("exec 2>&1; " + script); !strings.Contains(out, want) {
 		s.t.Errorf("%s: want %q, got:\n%s", script, want, out)
 	}
-}
-
-// Version 0.4.0 stored rules without an owner.
-func TestOwner_storedRule(t *testing.T) {
-	testkit.SkipUnlessLong(t)
-	old := released.All[slices.IndexFunc(released.All, func(r released.Release) bool { return r.Version == "0.4.0" })]
-	old.SkipUnlessSelected(t)
-
-	issuer := testissuer.New(t)
-	members := testproc.NewCluster(t, 1)
-	members.Program = old.Binary(t)
-	c := launchCluster(t, members)
-	m := members.Members[0]
-
-	setRule := " login-rule set ci --user app --audience conclave --issuer " + github + " --key-url " + issuer.URL + "/keys" +
-		" --ca-file " + write(t, c.root.dir, "issuer.pem", issuer.CA) + " ref=main"
-	c.root.expectFailure(noOwner, "conclave"+setRule)
-	c.root.run(old.Binary(t) + setRule)
-
-	token := issuer.Token(map[string]any{"iss": github, "ref": "main", "repository_id": "1"})
-	c.root.run(c.login(write(t, c.root.dir, "token", token), "job"))
-	c.root.run("conclave snapshot save backup.db")
-
-	put := "conclave --cert job/app.pem --key job/app-key.pem put /app/k v"
-	restart := func() {
-		t.Helper()
-		c.Launch()
-		c.root.retry(put)
-		c.expectRefused(token, noOwner)
-		c.root.expectFailure("login-rule remove NAME", "conclave doctor --command-timeout 20s")
-		c.root.expectOutput(`login rule "ci": `+noOwner, "conclave login-rule list")
-	}
-
-	c.Kill()
-	c.Program = ""
-	restart()
-	c.root.expectFailure(noOwner, old.Binary(t)+setRule)
-
-	c.Kill()
-	m.DataDir = filepath.Join(m.Home, "restored")
-	c.root.run("conclave snapshot restore backup.db --keep-cas --data-dir " + m.DataDir + " --name " + m.Name +
-		" --initial-cluster " + c.InitialCluster() + " --initial-advertise-peer-urls " + m.PeerURL())
-	restart()
-
-	c.root.expectOutput("revoked 1 certificate", "conclave login-rule remove ci")
-	c.root.expectFailure("Error", put)
-	c.root.run("conclave" + setRule + " repository_id=1; " + c.login("token", "owned"))
-	c.root.expectOutput("ok       login-rules", "conclave doctor --command-timeout 20s || true")
 }
 
 func TestRules_refusalsAndWarnings(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -20,67 +19,8 @@ type Release struct {
 	Level   int // the highest feature level that it supports
 }
 
-var (
-	// All lists the releases, oldest first.
-	All = []Release{
-		{Version: "0.1.0", Commit: "5e86dc9", Level: 2},
-		{Version: "0.2.0", Commit: "16bd07f", Level: 4},
-		{Version: "0.3.0", Commit: "95359ce", Level: 6},
-		{Version: "0.4.0", Commit: "e61e0356", Level: 7},
-		{Version: "0.5.0", Commit: "2297e398", Level: 8},
-		{Version: "0.6.0", Commit: "48031f6d", Level: 9},
-		{Version: "0.7.0", Commit: "d8c70951", Level: 9},
-		{Version: "0.8.0", Commit: "35f86c06", Level: 9},
-	}
-	// First is the oldest release.
-	First = All[0]
-	// Latest is the newest release.
-	Latest = All[len(All)-1]
-)
-
-// Named returns the release with a version, which must be in All.
-func Named(version string) Release {
-	return All[slices.IndexFunc(All, func(r Release) bool { return r.Version == version })]
-}
-
-// Below returns the newest release that does not support a feature level, which must be above First.Level.
-func Below(level int) Release {
-	newest := First
-	for _, r := range All {
-		if r.Level < level {
-			newest = r
-		}
-	}
-	return newest
-}
-
-// Selected returns the releases that this run tests, oldest first. Each one takes up to a minute to
-// compile, so that is only the latest, unless TEST_SLOW is set, as in the release check.
-func Selected() []Release {
-	if os.Getenv("TEST_SLOW") == "" {
-		return []Release{Latest}
-	}
-	return All
-}
-
-// SkipUnlessSelected leaves a test of an older release to the release check.
-func (r Release) SkipUnlessSelected(t testing.TB) {
-	t.Helper()
-	if r != Latest {
-		testkit.SkipSlow(t, "builds the older release "+r.Version)
-	}
-}
-
-// Each runs test as a parallel subtest for every selected release, and skips the others.
-func Each(t *testing.T, test func(*testing.T, Release)) {
-	for _, r := range All {
-		t.Run(r.Version, func(t *testing.T) {
-			r.SkipUnlessSelected(t)
-			t.Parallel()
-			test(t, r)
-		})
-	}
-}
+// Latest is the newest release. It is the only one whose members can run beside current ones.
+var Latest = Release{Version: "0.8.0", Commit: "35f86c06", Level: 9}
 
 // Check returns an error if the repository lacks the release's commit, as a shallow clone does.
 func (r Release) Check() error {
@@ -106,8 +46,8 @@ func (r Release) Extract(dir string) error {
 	return os.Remove(archive)
 }
 
-// Source returns a temporary directory with the release's source tree. Without the commit it skips the test.
-func (r Release) Source(t testing.TB) string {
+// source returns a temporary directory with the release's source tree. Without the commit it skips the test.
+func (r Release) source(t testing.TB) string {
 	t.Helper()
 	r.require(t)
 	dir := t.TempDir()
@@ -124,9 +64,9 @@ func (r Release) require(t testing.TB) {
 	}
 }
 
-// Unoptimized saves a third of the time to compile a release. It does not apply to dependencies,
+// unoptimized saves a third of the time to compile a release. It does not apply to dependencies,
 // so that builds with the same versions of them share the build cache.
-const Unoptimized = "-gcflags=github.com/conclave-kv/conclave/...=-N -l -dwarf=false"
+const unoptimized = "-gcflags=github.com/conclave-kv/conclave/...=-N -l -dwarf=false"
 
 // building makes parallel tests wait for one build instead of starting their own.
 var building sync.Mutex
@@ -150,7 +90,7 @@ func (r Release) Binary(t testing.TB) string {
 
 	// The rename keeps other processes from running an incomplete file.
 	partial := fmt.Sprintf("%s.%d", path, os.Getpid())
-	if _, err := run(r.Source(t), "go", "build", "-race=false", Unoptimized, "-trimpath", "-o", partial, "./cmd/conclave"); err != nil {
+	if _, err := run(r.source(t), "go", "build", "-race=false", unoptimized, "-trimpath", "-o", partial, "./cmd/conclave"); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(partial, path); err != nil {
@@ -163,14 +103,14 @@ func (r Release) Binary(t testing.TB) string {
 // files, keyed by name, and returns the path of the test binary.
 func (r Release) TestBinary(t testing.TB, pkg string, files map[string]string) string {
 	t.Helper()
-	dir := filepath.Join(r.Source(t), pkg)
+	dir := filepath.Join(r.source(t), pkg)
 	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	path := filepath.Join(dir, "released.test")
-	if _, err := run(dir, "go", "test", "-race=false", Unoptimized, "-trimpath", "-vet=off", "-c", "-o", path); err != nil {
+	if _, err := run(dir, "go", "test", "-race=false", unoptimized, "-trimpath", "-vet=off", "-c", "-o", path); err != nil {
 		t.Fatal(err)
 	}
 	return path

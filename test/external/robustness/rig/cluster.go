@@ -140,17 +140,14 @@ func (c *Cluster) start(ctx context.Context) error {
 	return awaitServing(ctx, c.slots...)
 }
 
-const addedChecksums = "added checksums to the database"
-
 // awaitFormed waits until a new conclave cluster has its CAs and all of its features.
 func (c *Cluster) awaitFormed(ctx context.Context) error {
 	m := c.slots[0]
 	if err := await(ctx, "the CAs", func(context.Context) error { return errors.Join(m.exited(), c.loadCA(m)) }); err != nil {
 		return err
 	}
-	if !c.o.Fault.released {
-		return awaitOutput(ctx, addedChecksums, c.slots...)
-	}
+
+	// The latest release serves clients before it has raised its level.
 	return await(ctx, "the feature level", func(ctx context.Context) error {
 		status, err := conclavepb.NewUpgradeClient(m.conn).Status(ctx, &conclavepb.UpgradeStatusRequest{})
 		if err == nil && status.GetLevel() != status.GetCapable() {
