@@ -172,7 +172,6 @@ func TestErrors_onlyOurOwnHaveADetail(t *testing.T) {
 	wantDetail(t, toGRPC(fmt.Errorf("copy: %w", fsm.ErrOutrun)), problem.DefragOutrun)
 }
 
-// wantDetail also checks that the text alone, as an older member sends it, has the same code.
 func wantDetail(t *testing.T, err error, want problem.Code) {
 	t.Helper()
 	details := status.Convert(err).Details()
@@ -182,9 +181,7 @@ func wantDetail(t *testing.T, err error, want problem.Code) {
 	if want == "" {
 		return
 	}
-	for _, got := range []problem.Code{errcode.Of(err), errcode.OfText(err.Error())} {
-		if got != want {
-			t.Errorf("%v has the code %q, want %q", err, got, want)
-		}
+	if got := errcode.Of(err); got != want {
+		t.Errorf("%v has the code %q, want %q", err, got, want)
 	}
 }

@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -41,8 +40,7 @@ type Good struct {
 	Name Name
 	Size int64
 	At   time.Time // when its snapshot was asked for, by this process's monotonic clock
-	// Settings is a digest of the encryption keys and of the command that it was stored with. It
-	// is empty if a member of version 0.2.0 reported the backup.
+	// Settings is a digest of the encryption keys and of the command that it was stored with.
 	Settings string
 }
 
@@ -159,8 +157,7 @@ func (k *Keeper) Heard(g Good) Good {
 	defer k.mu.Unlock()
 	switch last := &k.stats.Last; {
 	case g.Name == k.missing:
-	case g.Name == last.Name: // an echo; version 0.2.0 drops the settings from it
-		last.Settings = cmp.Or(last.Settings, g.Settings)
+	case g.Name == last.Name: // an echo, whose age omits the time in transit
 	case g.At.After(last.At):
 		*last = g
 		wait.Signal(k.newer)

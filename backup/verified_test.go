@@ -57,36 +57,6 @@ func TestKeeper_restart(t *testing.T) {
 	}
 }
 
-// oldPeer is a leader whose peer echoes the last backup as version 0.2.0 does: without the settings,
-// and with an age that omits the time in transit.
-type oldPeer struct{ *permanentLeader }
-
-func (p oldPeer) Tell(_ context.Context, g Good) Good {
-	if !g.At.IsZero() {
-		p.peerNewest = Good{Name: g.Name, At: g.At.Add(time.Millisecond)}
-	}
-	return p.peerNewest
-}
-
-func TestKeeper_echoOfOldMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		store := &simStore{files: map[Name]string{}}
-		o := soleLeader(t, store, "")
-		o.Member = oldPeer{o.Member.(*permanentLeader)}
-
-		k := New(o)
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		go k.Run(ctx)
-		time.Sleep(time.Minute)
-
-		k.Heard(o.Member.Tell(ctx, k.Stats().Last))
-		if remaining := k.untilDue(); remaining <= 0 {
-			t.Errorf("the echoed report triggered a backup: %+v", k.Stats())
-		}
-	})
-}
-
 // verifyFailingStore is a store that saves a backup and then returns an error, as if reading it back had failed.
 type verifyFailingStore struct{ *simStore }
 

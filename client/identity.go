@@ -30,7 +30,7 @@ const (
 // cluster with the same flags has the same one.
 type Identity struct {
 	ClusterID uint64 `json:"clusterID,string"`
-	// Incarnation is empty for etcd, and for conclave below feature level 5.
+	// Incarnation is empty for etcd.
 	Incarnation string `json:"incarnation,omitempty"`
 }
 

@@ -17,7 +17,7 @@ import (
 // Lookup maps a time to a revision, or revisions to times.
 type Lookup func(context.Context, *conclavepb.LookupRequest) (*conclavepb.LookupResponse, error)
 
-// Timeline returns the Lookup of a cluster. For etcd and older versions it responds that no times are recorded.
+// Timeline returns the Lookup of a cluster. For etcd, it responds that no times are recorded.
 func Timeline(cl *clientv3.Client) Lookup {
 	return func(ctx context.Context, r *conclavepb.LookupRequest) (*conclavepb.LookupResponse, error) {
 		resp, err := conclavepb.NewTimelineClient(cl.ActiveConnection()).Lookup(ctx, r, WaitForReady)

@@ -32,7 +32,7 @@ func (rep *reporter) clusterHistory(ctx context.Context) *conclavepb.History {
 	return loadhistory.Merge(time.Now(), slices.Concat(steps...))
 }
 
-// fetchHistory returns a member's history, nil if it does not respond or runs an older version.
+// fetchHistory returns a member's history, nil if it does not respond.
 func fetchHistory(ctx context.Context, client *host.Client, urls []string) []loadhistory.Step {
 	for _, u := range urls {
 		var steps []loadhistory.Step

@@ -8,9 +8,6 @@ import (
 )
 
 // emptyStatus returns the first status of a host that restores, with the settings that all hosts must share.
-//
-// Version 0.3.0 takes the earliest reading of any --restore-to. It adds its time zone to the settings unless
-// the time is relative or in RFC 3339, so it never restores with this version if the readings could differ.
 func (r *restorer) emptyStatus() *restore.Status {
 	c := r.host.Config
 	_, relative := timeline.Ago(c.RestoreTo)

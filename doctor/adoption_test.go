@@ -17,7 +17,7 @@ func TestAdoption_notices(t *testing.T) {
 	} {
 		post := func(r *conclavepb.RaftReport) {
 			r.Name = "m" + r.MemberId
-			r.Notices = []*conclavepb.Notice{{Code: code, Message: "text"}}
+			r.Notices = []*conclavepb.Notice{noticeOf(code, "text", false)}
 		}
 
 		o := newTestCluster()

@@ -82,7 +82,7 @@ func targetSize(r *conclavepb.RaftReport) string {
 	if size := r.GetAutopilot().GetSize(); size > 0 {
 		return fmt.Sprintf("target size %d", size)
 	}
-	return "no target size is stored yet, as just after a start or below feature level 6"
+	return "no target size is stored yet, as just after a start"
 }
 
 // addAutopilot adds what autopilot is doing, its standbys, and how hosts can join without a secret. Members

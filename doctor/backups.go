@@ -48,8 +48,6 @@ func describePoint(p *restorable.Point) string {
 	switch {
 	case p.Confirmation == restorable.ByCommand:
 		return text + "; a command's backups cannot be confirmed"
-	case p.Confirmation == restorable.OldVersion:
-		return text + "; versions up to 0.3.0 do not confirm backups"
 	case p.Confirmed < 0:
 		return text + "; not confirmed yet"
 	}
@@ -61,7 +59,7 @@ func lastSnapshot(all []Member) (f Finding) {
 	sinceSnapshot := time.Duration(math.MaxInt64)
 	savedRecently := false
 	for _, m := range all {
-		if s := m.Raft.GetUnsavedSeconds(); s > 0 { // older versions do not report it
+		if s := m.Raft.GetUnsavedSeconds(); s > 0 { // 0 if the member sent no report
 			sinceSnapshot = min(sinceSnapshot, inSeconds(s))
 			savedRecently = savedRecently || (!m.Raft.NeverSaved && s <= maxSnapshotAge.Seconds())
 		}

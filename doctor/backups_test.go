@@ -20,8 +20,8 @@ func TestBackups_verifiedOrNot(t *testing.T) {
 		plant                  func(i int, r *report)
 		problem, skipped, note string
 	}{
-		"healthy":       {plant: func(i int, r *report) { r.Backup.AgeSeconds, r.Backup.Newest = float64(10+i), r.Name }, note: "newest snapshot: m1"},
-		"none yet":      {plant: func(_ int, r *report) { r.Backup.AgeSeconds = -1 }, skipped: "no stored backup"},
+		"healthy":       {plant: func(i int, r *report) { r.Backup.Stored.AgeSeconds, r.Backup.Stored.Name = float64(10+i), r.Name }, note: "newest snapshot: m1"},
+		"none yet":      {plant: func(_ int, r *report) { r.Backup.Stored = &conclavepb.StoredBackup{} }, skipped: "no stored backup"},
 		"never saved":   {plant: func(_ int, r *report) { r.Backup, r.NeverSaved = nil, true }, skipped: "no snapshot has been saved"},
 		"one was saved": {plant: func(i int, r *report) { r.Backup, r.NeverSaved = nil, i > 0 }},
 		"retention":     {plant: func(_ int, r *report) { r.Backup.RetentionFailure = "locked" }, problem: "cannot delete old backups: locked"},
@@ -57,7 +57,7 @@ func TestBackups_verifiedOrNot(t *testing.T) {
 		for i, m := range all {
 			m.Raft.Ready = true
 			m.Raft.UnsavedSeconds = 60
-			m.Raft.Backup = &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: 7, Newest: "b"}
+			m.Raft.Backup = hourlyBackups(7)
 			tt.plant(i, m.Raft)
 		}
 
@@ -80,7 +80,6 @@ func TestBackups_doctorAndStatusAgree(t *testing.T) {
 		"unconfirmed": {func(r *report) { r.Backup.Stored.ConfirmedSeconds = new(360.0) }, Unknown, Unknown, Unknown, point + "confirmed 6 minutes ago"},
 		"new leader":  {func(r *report) { r.Backup.Stored.ConfirmedSeconds, r.LeaderSeconds = nil, 1 }, Skipped, Healthy, Unknown, point + "not confirmed yet"},
 		"command":     {func(r *report) { r.Backup.Stored.Command = true }, OK, Healthy, OK, point + "a command's backups cannot be confirmed"},
-		"0.3.0":       {func(r *report) { r.Backup.Stored = nil }, OK, Healthy, OK, "restorable to 10 minutes ago; versions up to 0.3.0 do not confirm backups"},
 		"conflict":    {func(r *report) { r.Backup.Conflict = "rolled back" }, Failed, Degraded, Warning, point + "confirmed 40 seconds ago"},
 		"incomplete":  {func(r *report) { r.Backup.Stored.Incomplete = true }, Failed, Degraded, Warning, point + "confirmed 40 seconds ago"},
 		"emptied":     {func(r *report) { r.Backup.Stored.Name = "" }, Failed, Degraded, Warning, "no stored backup is known"},
@@ -110,4 +109,10 @@ func TestBackups_doctorAndStatusAgree(t *testing.T) {
 			t.Errorf("%s: the status is %s, with %v", name, status.Health, line)
 		}
 	}
+}
+
+// hourlyBackups returns the report of a member whose newest snapshot, b, is age seconds old and was just confirmed.
+func hourlyBackups(age float64) *conclavepb.BackupReport {
+	stored := &conclavepb.StoredBackup{Name: "b", AgeSeconds: age, ConfirmedSeconds: new(1.0)}
+	return &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: age, Newest: "b", Stored: stored}
 }

@@ -95,29 +95,30 @@ func TestRun_membersFaults(t *testing.T) {
 		{"backups of the leader fail", func(all []Member) []Member {
 			for _, m := range all {
 				m.Raft.UnsavedSeconds = 9000
-				m.Raft.Backup = &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: 1800, Newest: "b"}
+				m.Raft.Backup = hourlyBackups(1800)
 			}
 			all[1].Raft.Backup.Failure = "the bucket is gone"
 			return all
 		}, "last-snapshot", []string{"backups on m2 are failing", "(b) is 30m0s old", "the bucket is gone"}},
 		{"backups are late", func(all []Member) []Member {
 			for i, m := range all {
-				m.Raft.Backup = &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: 7200 + 60*float64(i), Newest: "b"}
+				m.Raft.Backup = hourlyBackups(7200 + 60*float64(i))
 			}
 			return all
 		}, "last-snapshot", []string{"known to m1", "2h0m0s old", "--backup-every 1h0m0s"}},
 		{"one member has no backups of its own", func(all []Member) []Member {
 			for i, m := range all {
 				m.Raft.UnsavedSeconds = 9000
-				// The ages are 60, 30 and -1, which means that m3 has no backup.
-				m.Raft.Backup = &conclavepb.BackupReport{EverySeconds: 3600, Own: true, AgeSeconds: float64(60 - 61*i/2), Newest: "b"}
+				m.Raft.Backup = hourlyBackups(float64(60 - 30*i))
+				m.Raft.Backup.Own = true
 			}
+			all[2].Raft.Backup.Stored = &conclavepb.StoredBackup{}
 			return all
 		}, "last-snapshot", []string{"known to m3", "2h30m0s old"}},
 		{"backups are made, and no snapshots saved", func(all []Member) []Member {
 			for _, m := range all {
 				m.Raft.UnsavedSeconds = 9 * 24 * 3600
-				m.Raft.Backup = &conclavepb.BackupReport{EverySeconds: 3600, AgeSeconds: 7, Newest: "b"}
+				m.Raft.Backup = hourlyBackups(7)
 			}
 			return all
 		}, "", nil},

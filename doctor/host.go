@@ -130,7 +130,7 @@ type Answer struct {
 	Overdue bool
 	// Member is the member's report about itself, nil if there is none.
 	Member *Member
-	// NoReport is why a serving member sent none, unless it is an etcd or an older version.
+	// NoReport is why a serving member sent none, unless it runs etcd.
 	NoReport string
 }
 

@@ -6,16 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/conclave-kv/conclave/internal/base/lazy"
 	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
 func memberDisks(all []Member) Finding {
 	f := noticesOf("member-disks")(all)
-	if names := oldMembersRejectingWrites(all); len(names) > 0 {
-		f.Add(health.OldMembersRejectWrites.New(health.Args{"members": strings.Join(names, ", ")}))
-	}
 	for _, m := range all {
 		disk := m.Raft.GetDisk()
 		if disk.GetFreeBytes() > 0 && disk.GetFreeBytes() < minFreeBytes {
@@ -100,26 +96,4 @@ func spaceAlarm(alarm string, all []Member) health.Condition {
 		return health.NoSpaceOnDisk.New(health.Args{"id": id, "member": all[i].label(), "members": strings.Join(missingForSpace(all), ", ")})
 	}
 	return health.NoSpaceInQuota.New(health.Args{"id": id, "unmeasured": ""})
-}
-
-// oldDiskRule matches the versions that reject writes while the disk of any voter is full.
-var oldDiskRule = lazy.Regexp(`^0\.[1-5]\.`)
-
-// oldMembersRejectingWrites names the members of those versions if a newer voter is full, which raises no alarm.
-func oldMembersRejectingWrites(all []Member) (names []string) {
-	var newer []Member
-	for _, m := range all {
-		if oldDiskRule().MatchString(m.Figures.GetVersion()) {
-			names = append(names, m.label())
-		} else {
-			newer = append(newer, m)
-		}
-	}
-
-	for _, voter := range votersOf(newestReport(all)) {
-		if lacksSpace(reportsOf(newer), voter.GetId()) {
-			return names
-		}
-	}
-	return nil
 }

@@ -45,23 +45,3 @@ func TestFullDisk_adviceDependsOnTheOtherVoters(t *testing.T) {
 		}
 	}
 }
-
-func TestFullDisk_namesOldMembersThatRejectWrites(t *testing.T) {
-	full := func(s *fixture) { s.m2.Disk.FreeBytes = 1 }
-	upgraded := func(count int) scenario {
-		return func(s *fixture) {
-			for _, m := range s.members[:count] {
-				m.Figures.Version = "0.6.0"
-			}
-		}
-	}
-
-	testhealth.Provoked(t, "old-members-reject-writes", conditionsFor(t, both(full, upgraded(2)))...)
-	for _, harmless := range []scenario{upgraded(2), both(full, upgraded(3))} {
-		for _, c := range conditionsFor(t, harmless) {
-			if c.Code == health.OldMembersRejectWrites.Code {
-				t.Errorf("unexpected condition: %s", c.Message)
-			}
-		}
-	}
-}

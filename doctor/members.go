@@ -15,18 +15,17 @@ import (
 // Member is the report of one running member about itself and the others. It needs no quorum.
 type Member struct {
 	At   string                 `json:"at,omitempty"` // the URL it was asked at
-	Raft *conclavepb.RaftReport `json:"raft"`         // nil: it did not answer, or is older
+	Raft *conclavepb.RaftReport `json:"raft"`         // nil: it did not answer, or runs etcd
 	// Levels are the feature levels as it knows them, nil where unknown.
 	Levels *conclavepb.UpgradeStatusResponse `json:"levels,omitempty"`
-	// NoLevels is why the request for them failed, unless it runs an older version.
+	// NoLevels is why the request for them failed.
 	NoLevels string `json:"-"`
-	// Figures are for the console; nil if the member runs an older version.
+	// Figures are for the console; nil if the member sent none.
 	Figures *conclavepb.MemberFigures `json:"figures,omitempty"`
-	// Err is why the member does not respond. If Raft is nil without an error, it runs etcd or an older
-	// version.
+	// Err is why the member does not respond. If Raft is nil without an error, it runs etcd.
 	Err     string `json:"error,omitempty"`
 	Advised bool   `json:"-"` // Err says what to do
-	// NoReport is why a serving member sent no report, unless it runs etcd or an older version.
+	// NoReport is why a serving member sent no report, unless it runs etcd.
 	NoReport string `json:"no_report,omitempty"`
 	// Endings are the certificates of the member and of the caller that expire soon, one line
 	// each, which says what to do.
@@ -77,7 +76,7 @@ func endpoints(all []Member) (f Finding) {
 
 	f.Note = fmt.Sprintf("%d queried, all responded", len(all))
 	if withoutDetails > 0 {
-		f.Note += fmt.Sprintf("; %d run etcd or an older version and report no details", withoutDetails)
+		f.Note += fmt.Sprintf("; %d run etcd and report no details", withoutDetails)
 	}
 	return f
 }
@@ -180,7 +179,7 @@ func memberClocks(all []Member) (f Finding) {
 	return f
 }
 
-// hasFreeSpaceStat reports whether a member has reported its free space. Versions up to 0.5.0 omit it during a write.
+// hasFreeSpaceStat reports whether a member has reported its free space. During a write, 0 means not measured.
 func hasFreeSpaceStat(disk *conclavepb.RaftDisk) bool {
 	return disk != nil && (disk.GetFreeBytes() > 0 || disk.GetStuckSeconds() == 0)
 }
@@ -240,8 +239,8 @@ func levelsError(all []Member) string {
 // maxContactSeconds is how recently a follower must have heard from a leader for that leader to count.
 const maxContactSeconds = 10
 
-// leader checks whether there is a quorum. Members of older versions do not report about
-// themselves, and count if others are connected to them.
+// leader checks whether there is a quorum. Members that sent no report
+// count if others are connected to them.
 func leader(all []Member) (f Finding) {
 	servers := map[string]*conclavepb.RaftServer{}
 	reachable := reachableMembers(all)

@@ -25,8 +25,9 @@ func TestMemory_statusAndDoctor(t *testing.T) {
 		report.Name = "m2"
 		report.Memory = &conclavepb.RaftMemory{Keys: c.keys, DataBytes: c.data, LimitBytes: c.limit}
 
-		problems := memoryUsage([]Member{{Raft: report}}).Problems
-		o.Overview.Findings = append(o.Overview.Findings, &conclavepb.OverviewFinding{Check: "memory", Problems: problems})
+		found := memoryUsage([]Member{{Raft: report}})
+		problems := found.Problems
+		o.addFinding("memory", "", found.Conditions...)
 		status := Summarize(o.Observation)
 		warning := ""
 		for _, d := range status.GetDetails() {

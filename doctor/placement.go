@@ -84,7 +84,7 @@ func zones(all []Member) (f Finding) {
 }
 
 // nodes notes a Kubernetes node whose loss would cost the quorum. Unlike zones, nodes are reported without the
-// operator's choice, so neither a laptop's single node nor an older member may change the exit code.
+// operator's choice, so neither a laptop's single node nor a member that reports none may change the exit code.
 func nodes(all []Member) (f Finding) {
 	p := placementOf(all, (*conclavepb.RaftReport).GetKubernetesNode)
 	switch {
@@ -101,7 +101,7 @@ func nodes(all []Member) (f Finding) {
 	switch {
 	case len(f.Conditions) > 0:
 	case len(p.unknown) > 0:
-		f.Skipped = "the node of " + strings.Join(p.unknown, ", ") + " is unknown (an older version, or no response)"
+		f.Skipped = "the node of " + strings.Join(p.unknown, ", ") + " is unknown (not reported, or no response)"
 	default:
 		f.Note = fmt.Sprintf("%d nodes; %s", len(p.votersIn), effectOfLoss(all))
 	}

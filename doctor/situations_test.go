@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/base/problem"
+	"github.com/conclave-kv/conclave/internal/health"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -127,9 +129,19 @@ func withAlarm(alarm string) scenario {
 }
 
 func withNotice(code string, fault bool) scenario {
-	return everyReport(func(r *pb.RaftReport) {
-		r.Notices = append(r.Notices, &pb.Notice{Code: code, Message: "about " + code, Fault: fault})
-	})
+	return everyReport(func(r *pb.RaftReport) { r.Notices = append(r.Notices, noticeOf(code, "about "+code, fault)) })
+}
+
+// noticeOf returns a notice without remedies. Unless it is a fault, it is a note or a failure, as its kind declares.
+func noticeOf(code, message string, fault bool) *pb.Notice {
+	c := health.Condition{Code: problem.Code(code), Severity: health.Note, Message: message}
+	switch {
+	case fault:
+		c.Severity = health.Degraded
+	case c.Kind().Severity == health.Failure:
+		c.Severity = health.Failure
+	}
+	return c.Notice()
 }
 
 func withTargetSize(size uint32) scenario {

@@ -55,28 +55,24 @@ func (s *statusBuilder) finding(check string) *conclavepb.OverviewFinding {
 }
 
 // result returns the outcome of a check. It uses the server's finding if possible, and otherwise runs the
-// check locally: a starting member sends no findings, and version 0.2.0 sends problems without a severity.
-func (s *statusBuilder) result(check Check) Result {
-	f := s.finding(check.Name)
-	r := Result{State: f.GetState(), Note: f.GetNote()}
-
-	hasConditions := f != nil && len(f.GetConditions()) >= len(f.GetProblems())
-	switch {
-	case hasConditions:
+// check locally, because a starting member sends no findings.
+func (s *statusBuilder) result(check Check) (r Result) {
+	if f := s.finding(check.Name); f != nil {
+		r = Result{State: f.GetState(), Note: f.GetNote()}
 		for _, c := range f.GetConditions() {
 			r.Conditions = append(r.Conditions, health.FromProto(c))
 		}
-	case check.Name == "feature-level": // cannot run locally: the overview lacks the feature levels
-		for _, text := range f.GetProblems() {
-			r.Add(health.UpgradeUnfinished.Text(text))
-		}
-	default:
-		var members []Member
-		for _, m := range s.Overview.GetMembers() {
-			members = append(members, Member{Raft: m.GetRaft(), Figures: m.GetFigures()})
-		}
-		r.setFinding(check.Members(members))
+		return r
 	}
+	if check.Name == "feature-level" { // cannot run locally: the overview lacks the feature levels
+		return r
+	}
+
+	var members []Member
+	for _, m := range s.Overview.GetMembers() {
+		members = append(members, Member{Raft: m.GetRaft(), Figures: m.GetFigures()})
+	}
+	r.setFinding(check.Members(members))
 	return r
 }
 

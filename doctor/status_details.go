@@ -20,7 +20,7 @@ const (
 // expiryWarning is the remaining validity below which a certificate gets a warning.
 const expiryWarning = 7 * 24 * time.Hour
 
-// notReported is the text of a detail that etcd and older versions do not have.
+// notReported is the text of a detail that etcd does not have.
 const notReported = "not reported by the members"
 
 // addDetail adds a line. Its name for programs is the label in lower case, with hyphens.
@@ -135,7 +135,7 @@ func (s *statusBuilder) addSavedSnapshot() {
 	const label = "Backup"
 	var saved []float64
 	for _, r := range s.reports {
-		if r.GetCas() != nil && !r.GetNeverSaved() { // 0.2.0 has neither field
+		if r.GetCas() != nil && !r.GetNeverSaved() {
 			saved = append(saved, r.GetUnsavedSeconds())
 		}
 	}
@@ -145,10 +145,8 @@ func (s *statusBuilder) addSavedSnapshot() {
 		state = Warning
 	}
 	switch {
-	case s.newest.GetCas() == nil && s.newest.GetUnsavedSeconds() == 0:
+	case s.newest.GetCas() == nil: // etcd, or a member that is starting
 		s.addDetail(label, Unknown, notReported)
-	case s.newest.GetCas() == nil: // 0.2.0 reports its start like a snapshot
-		s.addDetail(label, Unknown, "no --backup-to; this version does not report snapshots")
 	case len(saved) > 0:
 		age := inSeconds(slices.Min(saved))
 		s.addDetail(label, state, "snapshot saved "+approxDuration(age)+" ago").Time = timestamp(s.Now.Add(-age))
@@ -198,11 +196,11 @@ func (s *statusBuilder) addFollowing() {
 }
 
 // addAuthentication says if authentication is disabled. That is not a warning, because many clusters rely on
-// client certificates alone. An older member does not report it, so the newest report may not tell.
+// client certificates alone.
 func (s *statusBuilder) addAuthentication() {
 	var latest *conclavepb.RaftReport
 	for _, r := range s.reports {
-		if r.AuthDisabled != nil && r.GetReady() && r.GetAppliedIndex() >= latest.GetAppliedIndex() {
+		if r.GetReady() && r.GetAppliedIndex() >= latest.GetAppliedIndex() {
 			latest = r
 		}
 	}

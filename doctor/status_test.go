@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/conclave-kv/conclave/internal/health"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -47,8 +48,13 @@ func (o *testCluster) each(change func(*conclavepb.RaftReport)) {
 	}
 }
 
-func (o *testCluster) addFinding(check, state string, problems ...string) {
-	o.Overview.Findings = append(o.Overview.Findings, &conclavepb.OverviewFinding{Check: check, State: state, Problems: problems})
+func (o *testCluster) addFinding(check, state string, conditions ...health.Condition) {
+	f := &conclavepb.OverviewFinding{Check: check, State: state}
+	for _, c := range conditions {
+		f.Problems = append(f.Problems, c.Error())
+		f.Conditions = append(f.Conditions, c.Proto())
+	}
+	o.Overview.Findings = append(o.Overview.Findings, f)
 }
 
 func TestSummarize_health(t *testing.T) {
@@ -69,7 +75,7 @@ func TestSummarize_health(t *testing.T) {
 		{"follower down", func(o *testCluster) {
 			o.stop("3")
 			o.addFinding("quota", Unknown)
-			o.addFinding("endpoints", Failed, "x")
+			o.addFinding("endpoints", Failed, health.EndpointDown.Text("x"))
 		}, oneLost, "member-unreachable"},
 		{"leader just died", func(o *testCluster) { o.stop("1") }, noLeader, "no-leader member-unreachable"},
 		{"leader resigned", func(o *testCluster) { o.member("1").Raft.Leader = "" }, noLeader, "no-leader"},
@@ -123,13 +129,9 @@ func TestSummarize_health(t *testing.T) {
 		{"no connection to the source", func(o *testCluster) {
 			o.each(func(r *conclavepb.RaftReport) { r.Follows, r.FollowError = "a:1", "x" })
 		}, "Unavailable: writes fail, the source cluster is not connected", "no-source follow follow follow"},
-		{"failed check of version 0.2.0", func(o *testCluster) {
-			o.member("2").Figures = &conclavepb.MemberFigures{InUse: 99, Quota: 100}
-			o.addFinding("quota", Failed, "x")
-		}, troubled, "quota"},
 		{"check that could not run", func(o *testCluster) { o.addFinding("quota", Unknown) }, "Unknown: 3 of 3 members, tolerates 1 failure", "quota"},
-		{"unfinished upgrade", func(o *testCluster) { o.addFinding("feature-level", Failed, "x") }, fine, ""},
-		{"no backups", func(o *testCluster) { o.addFinding("last-snapshot", Failed, "x") }, fine, ""},
+		{"unfinished upgrade", func(o *testCluster) { o.addFinding("feature-level", Failed, health.UpgradeUnfinished.Text("x")) }, fine, ""},
+		{"no backups", func(o *testCluster) { o.addFinding("last-snapshot", Failed, health.SnapshotOverdue.Text("x")) }, fine, ""},
 		{"failing backups", func(o *testCluster) {
 			o.member("1").Raft.Backup = &conclavepb.BackupReport{Own: true, Failure: "x"}
 		}, troubled, "last-snapshot"},
@@ -169,7 +171,7 @@ func TestSummarize_details(t *testing.T) {
 		{func(o *testCluster) { o.member("3").Raft.NeverSaved = false }, "backup ok: snapshot saved 60 seconds ago"},
 		{func(o *testCluster) {
 			o.each(func(r *conclavepb.RaftReport) { r.Cas, r.NeverSaved = nil, false })
-		}, "backup unknown: no --backup-to; this version does not report snapshots"},
+		}, "backup unknown: " + notReported},
 		{func(o *testCluster) {
 			o.member("1").Raft.Backup = &conclavepb.BackupReport{Continuous: &conclavepb.ContinuousReport{Shipping: true, MaxLossSeconds: 5, NeedsSnapshot: true}}
 		}, "backup-lag warning: 0s; waiting for a snapshot"},
@@ -198,7 +200,7 @@ func TestSummarize_details(t *testing.T) {
 }
 
 func TestStatus_saysThatAuthenticationIsDisabled(t *testing.T) {
-	disabled := func(s *fixture) { s.m1.AuthDisabled = new(true) }
+	disabled := everyReport(func(r *conclavepb.RaftReport) { r.AuthDisabled = new(true) })
 	ahead := func(s *fixture) { s.m2.AppliedIndex++ }
 	enabled := func(s *fixture) { s.m2.AuthDisabled = new(false) }
 
@@ -206,10 +208,8 @@ func TestStatus_saysThatAuthenticationIsDisabled(t *testing.T) {
 		change scenario
 		state  string
 	}{
-		"disabled":                 {disabled, None},
-		"an older member is ahead": {both(disabled, ahead), None},
-		"enabled since":            {both(disabled, both(ahead, enabled)), ""},
-		"only older members":       {ahead, ""},
+		"disabled":      {disabled, None},
+		"enabled since": {both(disabled, both(ahead, enabled)), ""},
 	} {
 		f := factsOf(t, c.change)
 		if state := f["status.details.authentication.state"]; state != c.state || f["status.health"] != Healthy {

@@ -127,7 +127,7 @@ func (p Patient) markIncomplete(ctx context.Context, members []Member, f Finding
 	case !slices.ContainsFunc(votersOf(newestReport(members)), reported):
 		f.Unknown = cmp.Or(f.Unknown, "not checked on "+strings.Join(names, ", ")+": a learner does not list the members; set --endpoints to a voter")
 	default:
-		f.addNote("skipped " + strings.Join(names, ", ") + " (not started, or an older version)")
+		f.addNote("skipped " + strings.Join(names, ", ") + " (not started)")
 	}
 	return f
 }

@@ -31,7 +31,7 @@ const (
 	// ReportTimeout bounds the requests of the doctor and the console to one peer URL. It is the result of
 	// ReportTimeoutAt for a round-trip time of 300 ms.
 	ReportTimeout = 2500 * time.Millisecond
-	// MinReportTimeout is the result of ReportTimeoutAt for a fast link. Versions up to 0.5.0 never wait longer.
+	// MinReportTimeout is the result of ReportTimeoutAt for a fast link.
 	MinReportTimeout = time.Second
 	// MaxParallelRequests bounds the number of URLs that the doctor and the console query at the same time.
 	MaxParallelRequests = 16

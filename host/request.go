@@ -22,7 +22,6 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/formation"
 	"github.com/conclave-kv/conclave/bootstrap/start"
 	"github.com/conclave-kv/conclave/host/config"
-	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/member/autopilot"
 	"github.com/conclave-kv/conclave/pki/certificate"
 )
@@ -57,16 +56,13 @@ type Join struct {
 	HostKey string `json:"host_key,omitempty"`
 	// Refused is the member ID under which the cluster rejected this host's last start, or 0.
 	Refused uint64 `json:"refused,omitempty"`
-	// Level is the highest feature level that it supports. It is 0 for versions up to 0.4.0.
+	// Level is the highest feature level that it supports.
 	Level uint32 `json:"level,omitempty"`
 }
 
-// unreportedLevel is the highest feature level that a host without Join.Level can support.
-const unreportedLevel = feature.LevelInJoins - 1
-
 // CheckLevel returns an error if the host could not apply the log of a cluster at the given feature level.
 func (j Join) CheckLevel(level uint32) error {
-	if max(j.Level, unreportedLevel) < level {
+	if j.Level < level {
 		return fmt.Errorf("its version does not support feature level %d; upgrade conclave on this host", level)
 	}
 	return nil
@@ -162,7 +158,7 @@ func (c *Client) query(ctx context.Context, p *start.Peer, req Request) (Reply, 
 		return reply, nil
 	}
 
-	// Fall back to /members: etcd, and conclave before 0.3.0, do not serve StatusPath.
+	// Fall back to /members: etcd does not serve StatusPath.
 	p.Answer = start.Answer{}
 	if reply, err = c.Get(ctx, p.URL, "/members"); err != nil {
 		return reply, err

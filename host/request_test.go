@@ -117,7 +117,7 @@ func TestAsk_roundTrip(t *testing.T) {
 	}
 }
 
-func TestAsk_earlierVersions(t *testing.T) {
+func TestAsk_fallsBackToMembers(t *testing.T) {
 	type facts struct {
 		members                   int
 		hasRun, founding, removed bool
@@ -129,7 +129,7 @@ func TestAsk_earlierVersions(t *testing.T) {
 		handler http.HandlerFunc
 		want    facts
 	}{
-		"0.3.0": {
+		"no fallback": {
 			respond(StatusPath, http.StatusOK, `{"phase":"member","cluster_id":31,"incarnation":"i","members":[{"ID":2}],"removed":true}`),
 			facts{members: 1, removed: true, incarnation: "i"},
 		},

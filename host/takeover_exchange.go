@@ -17,7 +17,6 @@ import (
 	"github.com/conclave-kv/conclave/bootstrap/formation"
 	"github.com/conclave-kv/conclave/bootstrap/start"
 	"github.com/conclave-kv/conclave/host/config"
-	"github.com/conclave-kv/conclave/host/datadir"
 	"github.com/conclave-kv/conclave/host/takeover"
 )
 
@@ -172,7 +171,7 @@ func (x *exchange) survey(ctx context.Context, sawEtcd bool) (reports []takeover
 // port that connects but does not respond may be a proxy for a stopped member, so it counts only after etcd was seen.
 func (x *exchange) fetchReport(ctx context.Context, u string, sawEtcd bool) (report takeover.Report, etcd string) {
 	var none takeover.Report
-	responds, ok := x.client.getJSON(ctx, u, TakeoverPath, &report)
+	ok := x.client.getJSON(ctx, u, TakeoverPath, &report)
 	cluster := x.report.Load().Cluster
 	if ok && report.Cluster == cluster {
 		return report, ""
@@ -193,26 +192,16 @@ func (x *exchange) fetchReport(ctx context.Context, u string, sawEtcd bool) (rep
 		return takeover.Report{Cluster: cluster, ID: x.peers[u], Successor: true}, ""
 	case p.Directory == "" && !x.client.runsConclave(ctx, u):
 		return none, u + " runs etcd"
-	case responds: // otherwise it has only just started, and reports in the next round
-		return x.legacyReport(ctx, p), ""
 	}
 	return none, ""
 }
 
-// legacyReport returns the report for a member of version 0.4.0 or older, which serves none.
-func (x *exchange) legacyReport(ctx context.Context, p start.Peer) takeover.Report {
-	r := takeover.Report{Cluster: p.ClusterID, ID: x.peers[p.URL], Start: datadir.StartingState(p.Directory), HasRun: !p.Founding}
-	_, listed := x.client.getJSON(ctx, p.URL, "/members", &r.Members)
-	r.Serving = p.Serving && listed
-	return r
-}
-
-// getJSON requests a path, and decodes the response into v.
-func (c *Client) getJSON(ctx context.Context, peerURL, path string, v any) (responds, ok bool) {
+// getJSON requests a path, and reports whether it could decode the response into v.
+func (c *Client) getJSON(ctx context.Context, peerURL, path string, v any) bool {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	reply, err := c.Get(ctx, peerURL, path)
-	return err == nil, err == nil && reply.Code == http.StatusOK && json.Unmarshal(reply.Body, v) == nil
+	return err == nil && reply.Code == http.StatusOK && json.Unmarshal(reply.Body, v) == nil
 }
 
 func (c *Client) runsConclave(ctx context.Context, peerURL string) bool {

@@ -171,14 +171,14 @@ func (p *Peer) addRemembered(hints []netip.Addr) []netip.Addr {
 
 // locate asks this peer for the address of another one. The result is invalid if it has none.
 func (p *Peer) locate(ctx context.Context, id uint64) netip.Addr {
-	s := p.route()
-	if s == nil || s.noHints.Load() {
+	if p.route() == nil {
 		return netip.Addr{}
 	}
 	answer, err := p.mesh.Call(ctx, p.id, kindLocate, binary.BigEndian.AppendUint64(nil, id))
-	if call, ok := errors.AsType[*CallError](err); ok && call.Code == CodeNoHandler {
-		s.noHints.Store(true) // versions up to 0.4.0 count each such call as a failure
+	if err != nil {
+		return netip.Addr{}
 	}
+
 	ip, _ := netip.AddrFromSlice(answer)
 	return ip
 }

@@ -166,17 +166,6 @@ func TestHints_ignoreLoopback(t *testing.T) {
 	}
 }
 
-func TestHints_olderMemberIsNotAskedAgain(t *testing.T) {
-	w := newHintCluster(t)
-	var requests atomic.Int32
-	w.members[2].HandleQuickly(kindLocate, func(uint64, []byte) ([]byte, bool) {
-		requests.Add(1)
-		return nil, false
-	})
-	w.start(t)
-	testkit.Until(t, "rounds pass without a request", func() bool { return requests.Load() > 0 && w.nameDials.Load() > requests.Load()+3 })
-}
-
 // withoutDNS resolves no name, and remembers each peer at the loopback address.
 func withoutDNS(c *Config) {
 	settings := c.ClientTLS

@@ -56,8 +56,7 @@ type session struct {
 	control   *session    // of a bulk connection; otherwise nil
 	reportDue atomic.Bool // reportProgress is scheduled
 
-	hint    Hint        // zero unless it was dialed at a hinted address
-	noHints atomic.Bool // the peer does not know kindLocate
+	hint Hint // zero unless it was dialed at a hinted address
 
 	done        chan struct{} // closed by close
 	queueClosed chan struct{} // closed once the queue takes nothing more

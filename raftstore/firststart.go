@@ -100,8 +100,7 @@ func (s FirstStart) Agree(ctx context.Context) error {
 
 // TellAll asks the remaining members to record the start too, until all have answered or ctx
 // ends. If this member later loses its data directory, any of them notices. A refusal changes
-// nothing, because the majority has decided. A peer of version 0.1.0 refuses as soon as it has
-// heard of this member in another way.
+// nothing, because the majority has decided.
 func (s FirstStart) TellAll(ctx context.Context) {
 	payload, err := s.encodeClaim(true)
 	if err != nil {

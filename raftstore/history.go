@@ -142,7 +142,7 @@ func (h termHistory) toProto() []*conclavepb.RaftTermSpan {
 }
 
 // offeredHistory returns the history in a request to install a snapshot. It includes the snapshot's
-// last entry, which is all that versions up to 0.2.0 send.
+// last entry.
 func offeredHistory(payload []byte) (termHistory, error) {
 	var msg conclavepb.RaftSnapshot
 	if err := unmarshal(payload, &msg); err != nil {

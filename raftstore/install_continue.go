@@ -24,8 +24,7 @@ import (
 // Frames of kindSnapshotCompare have the id of the install, an offset, and the hashes of the
 // pieces from there on. The answer has one byte for each of them: 1 if the receiver has the same
 // piece. A frame without hashes asks how many bytes the receiver has (uint64), and how many chunks
-// it takes without an answer (uint32). Members of version 0.1.0 refuse these frames, and get the
-// whole file.
+// it takes without an answer (uint32).
 const (
 	compareHeaderLen = 16 // id of the install, offset
 	maxCompareChunks = 16 // most hashes of a frame; the sender keeps so many chunks in memory
@@ -49,7 +48,7 @@ type snapshotChunk struct {
 func (s *outgoingSnapshot) queryPartialSize() error {
 	answer, err := s.compare(nil)
 	if refused := (*mesh.CallError)(nil); errors.As(err, &refused) {
-		return nil // an earlier version, or sendChunks fails for the same reason
+		return nil // sendChunks fails for the same reason
 	}
 	if err == nil && len(answer) >= 12 { // a uint64 and a uint32
 		s.partialSize = binary.BigEndian.Uint64(answer)

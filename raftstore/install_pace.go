@@ -109,7 +109,7 @@ func (p *installPacer) reserve(n int) time.Duration {
 func (p *installPacer) maxInFlight(limit int) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return min(max(p.lastSent/2/chunkBytes, legacyMaxInFlight), limit)
+	return min(max(p.lastSent/2/chunkBytes, minInFlightChunks), limit)
 }
 
 // adapt sets the rate for the next round.

@@ -207,8 +207,7 @@ func (n *Node) lacksSpace(count spaceCount) bool {
 	return !n.leaderReportsSpace()
 }
 
-// leaderReportsSpace asks the leader, which may reach voters that this member does not. Leaders up to
-// version 0.5.0 reject the request.
+// leaderReportsSpace asks the leader, which may reach voters that this member does not.
 func (n *Node) leaderReportsSpace() bool {
 	leader := n.leadership().Leader
 	if leader == 0 || leader == n.cfg.Self {

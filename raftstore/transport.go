@@ -15,15 +15,14 @@ import (
 
 // Kinds of frames that carry raft's messages.
 const (
-	kindAppend        mesh.Kind = 0x1000000
-	kindCommit        mesh.Kind = 0x1000001
-	kindVote          mesh.Kind = 0x1000002
-	kindPreVote       mesh.Kind = 0x1000003
-	kindTimeoutNow    mesh.Kind = 0x1000004
-	kindSnapshot      mesh.Kind = 0x1000005
-	kindSnapshotChunk mesh.Kind = 0x1000006
-	kindSnapshotEnd   mesh.Kind = 0x1000007
-	// kindSnapshotCompare is refused by members of version 0.1.0.
+	kindAppend          mesh.Kind = 0x1000000
+	kindCommit          mesh.Kind = 0x1000001
+	kindVote            mesh.Kind = 0x1000002
+	kindPreVote         mesh.Kind = 0x1000003
+	kindTimeoutNow      mesh.Kind = 0x1000004
+	kindSnapshot        mesh.Kind = 0x1000005
+	kindSnapshotChunk   mesh.Kind = 0x1000006
+	kindSnapshotEnd     mesh.Kind = 0x1000007
 	kindSnapshotCompare mesh.Kind = 0x1000008
 )
 

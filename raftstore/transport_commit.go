@@ -132,7 +132,7 @@ func (c *commitPusher) recordSent(id uint64, args *raft.AppendEntriesRequest) {
 }
 
 // recordResponse records up to which entry a follower's answer to an append acknowledges the log.
-// canWait is the answer's commit_can_wait, which members before version 0.3.0 never set.
+// canWait is the answer's commit_can_wait.
 func (c *commitPusher) recordResponse(id uint64, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, canWait bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -25,8 +25,8 @@ import (
 //     state takes longer than any fixed timeout.
 const (
 	chunkBytes        = 256 << 10
-	legacyMaxInFlight = 4  // chunks in flight to members of version 0.1.0
-	maxInFlightChunks = 32 // chunks in flight to later versions: 160 MiB/s with a round trip of 50 ms
+	minInFlightChunks = 4  // at the start, and on a slow network
+	maxInFlightChunks = 32 // 160 MiB/s with a round trip of 50 ms
 	chunkHeaderLen    = 16 // id of the install, offset
 	endFrameLen       = 12 // id of the install, checksum
 	// snapshotStallTimeout is how long either side waits for a sign of life from the other.
@@ -72,7 +72,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, args
 	}
 
 	end := t.mesh.snapshots.out.begin(p.String())
-	s := &outgoingSnapshot{transport: t, peer: p, data: io.LimitReader(data, args.Size), sum: crc32.New(castagnoli), maxInFlight: legacyMaxInFlight}
+	s := &outgoingSnapshot{transport: t, peer: p, data: io.LimitReader(data, args.Size), sum: crc32.New(castagnoli), maxInFlight: minInFlightChunks}
 	s.progress = newProgress(t.mesh.cfg.Log, "sending a snapshot", p.ID(), args.Size)
 	err = s.install(body, resp)
 	end(err == nil && resp.Success)

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"errors"
 	"path/filepath"
 	"time"
 
@@ -64,14 +63,9 @@ func (n *Node) probeOthers(ctx context.Context, kind mesh.Kind) diskProbe {
 	return result
 }
 
-// probePeer returns how long a peer took for a write. Members up to version 0.5.0 do not know the call. Their
-// disks are assumed to work, so that a hung leader is also replaced during an upgrade.
+// probePeer returns how long a peer took for a write.
 func (n *Node) probePeer(ctx context.Context, id uint64, kind mesh.Kind) (time.Duration, error) {
 	payload, err := n.cfg.Mesh.Call(ctx, id, kind, nil)
-	if refusal, ok := errors.AsType[*mesh.CallError](err); ok && refusal.Code == mesh.CodeNoHandler {
-		_, err := n.Progress(ctx, id) // fails if the peer lacks the handler because it is still starting
-		return 0, err
-	}
 	if err != nil {
 		return 0, err
 	}

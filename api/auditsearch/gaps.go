@@ -9,7 +9,7 @@ import (
 // The reasons for a gap. Scripts read them.
 const (
 	gapUnreachable = "unreachable"
-	gapOldVersion  = "old_version"
+	gapOldVersion  = "old_version" // the member has no handler for searches yet
 	gapRemoved     = "removed"
 	gapRestored    = "restored"
 	gapNoLog       = "no_log"
@@ -23,13 +23,12 @@ const (
 	gapCrash       = "crash"
 	gapTruncated   = "truncated"
 
-	gapReads        = "reads_not_logged"
-	gapReadsUnknown = "reads_unknown"
+	gapReads = "reads_not_logged"
 )
 
 var gapTexts = map[string]string{
 	gapUnreachable: "did not respond, so its records are missing",
-	gapOldVersion:  "was not searched: it runs version 0.5.0 or older, or is still starting",
+	gapOldVersion:  "was not searched: it is still starting",
 	gapRemoved:     "was removed from the cluster; any log that it wrote is on its host",
 	gapRestored:    "was restored or recovered, so records of the previous cluster may be missing, or show changes that were undone",
 	gapNoLog:       "has no readable audit log: that requires --audit-log FILE, and an --audit-level other than none",
@@ -43,8 +42,7 @@ var gapTexts = map[string]string{
 	gapCrash:       "did not record a clean shutdown, and may have lost its last records",
 	gapTruncated:   "has truncated records, which are listed as uncertain",
 
-	gapReads:        "did not log reads for some or all of this period: that requires --audit-level all",
-	gapReadsUnknown: "runs version 0.6.0, which does not report whether it logged reads: that requires --audit-level all",
+	gapReads: "did not log reads for some or all of this period: that requires --audit-level all",
 }
 
 // gap sums up what one member lacks for one reason.

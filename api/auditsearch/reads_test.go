@@ -1,7 +1,6 @@
 package auditsearch
 
 import (
-	"context"
 	"path/filepath"
 	"testing"
 	"time"
@@ -9,7 +8,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/conclave-kv/conclave/audit"
-	"github.com/conclave-kv/conclave/mesh"
 )
 
 func TestReads_currentLevel(t *testing.T) {
@@ -37,7 +35,7 @@ func TestReads_currentLevel(t *testing.T) {
 
 		c.query.Limit = 10
 		src := source{ID: 1}
-		New(Options{Self: 1, Log: log, Peers: oldPeers{}}).fetchPage(t.Context(), c.query, &src)
+		New(Options{Self: 1, Log: log, Peers: startingPeers{}}).fetchPage(t.Context(), c.query, &src)
 		if got := reasons(src.At); got != c.want {
 			t.Errorf("%+v: gaps %q", c, got)
 		}
@@ -72,27 +70,6 @@ func TestReads_earlierLevel(t *testing.T) {
 		s.readFiles([]string{hourlyLog(t, c.lines)})
 		if got := reasons(s.pos); got != c.want {
 			t.Errorf("%s: gaps %q, want %q", name, got, c.want)
-		}
-	}
-}
-
-// uncheckedPeers respond as members of version 0.6.0 do.
-type uncheckedPeers struct{ oldPeers }
-
-func (uncheckedPeers) Call(context.Context, uint64, mesh.Kind, []byte) ([]byte, error) {
-	return []byte(`{"Hits":[{},{}],"End":{"File":1,"Done":true}}`), nil
-}
-
-func TestReads_memberCannotTell(t *testing.T) {
-	service := New(Options{Self: 1, Peers: uncheckedPeers{}})
-	for method, want := range map[string]string{"KV/Range": gapReadsUnknown, "KV/Put": ""} {
-		for _, limit := range []int{1, 2} {
-			sources := []source{{ID: 2}}
-			service.fetchPage(t.Context(), query{Method: method}, &sources[0])
-			merge(sources, limit)
-			if got := reasons(sources[0].At); got != want {
-				t.Errorf("%s, limit %d: gaps %q, want %q", method, limit, got, want)
-			}
 		}
 	}
 }

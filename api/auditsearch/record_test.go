@@ -45,11 +45,3 @@ func TestMatch_byOutcome(t *testing.T) {
 		}
 	}
 }
-
-func TestAmendOld_previews(t *testing.T) {
-	p := page{Hits: []hit{{Line: `{"decision":"allowed","rpc":"PKI/Evict"}`}, {Line: `{"decision":"allowed","rpc":"KV/Put"}`}}}
-	p.amendOld(query{Kinds: Kinds})
-	if p.Hits[0].Uncertain == "" || p.Hits[1].Uncertain != "" {
-		t.Errorf("only the eviction must be uncertain: %+v", p.Hits)
-	}
-}

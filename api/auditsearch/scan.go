@@ -69,25 +69,8 @@ type hit struct {
 type page struct {
 	Hits []hit
 	End  position
-	// ChecksReads is set if the member reports unlogged reads as a gap. Version 0.6.0 does not.
+	// ChecksReads is always set. Without it, version 0.8.0 assumes that the member does not report unlogged reads.
 	ChecksReads bool `json:",omitempty"`
-}
-
-// amendOld adds what a member of version 0.6.0 does not report.
-func (p *page) amendOld(q query) {
-	if q.isForReads() {
-		p.addGap(gap{Reason: gapReadsUnknown})
-	}
-	if len(q.Kinds) == 0 {
-		return // no effect is claimed
-	}
-
-	for i, h := range p.Hits {
-		var r record
-		if json.Unmarshal([]byte(h.Line), &r) == nil && r.mayBePreview() {
-			p.Hits[i].Uncertain = uncertainPreview
-		}
-	}
 }
 
 // addGap adds a gap to each position from which the search can continue.

@@ -238,18 +238,18 @@ func TestMerge_waitsForSlowerSource(t *testing.T) {
 	}
 }
 
-// oldPeers simulates members of an older version, which have no handler for the search call.
-type oldPeers struct{}
+// startingPeers simulates members that are starting, which have no handler for the search call yet.
+type startingPeers struct{}
 
-func (oldPeers) Handle(mesh.Kind, mesh.Handler) {}
+func (startingPeers) Handle(mesh.Kind, mesh.Handler) {}
 
-func (oldPeers) Call(context.Context, uint64, mesh.Kind, []byte) ([]byte, error) {
+func (startingPeers) Call(context.Context, uint64, mesh.Kind, []byte) ([]byte, error) {
 	return nil, &mesh.CallError{Code: mesh.CodeNoHandler}
 }
 
-func TestFill_oldMember(t *testing.T) {
+func TestFill_startingMember(t *testing.T) {
 	src := source{ID: 2}
-	New(Options{Self: 1, Peers: oldPeers{}}).fetchPage(t.Context(), query{}, &src)
+	New(Options{Self: 1, Peers: startingPeers{}}).fetchPage(t.Context(), query{}, &src)
 	if got := reasons(src.At); got != gapOldVersion {
 		t.Errorf("gaps %q", got)
 	}

@@ -188,9 +188,6 @@ func (s *Service) fetchPage(ctx context.Context, q query, src *source) {
 	case err != nil:
 		src.At = src.At.abandoned(gapUnreachable, "")
 	default:
-		if !p.ChecksReads {
-			p.amendOld(q)
-		}
 		src.hits = p.Hits
 		src.At = p.End
 	}

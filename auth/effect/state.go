@@ -11,7 +11,7 @@ import (
 )
 
 // ErrNoCA is State.NoInventory of a server that has neither certificates nor login rules.
-var ErrNoCA = errors.New("this member does not use the built-in CA (--cluster-secret-file), or runs an older version; " +
+var ErrNoCA = errors.New("this member does not use the built-in CA (--cluster-secret-file); " +
 	`to enable it with --adopt-ca and conclave cert ca adopt, see "Secure a running cluster"`)
 
 // State is everything that decides who has access. It is immutable once it is filled in.

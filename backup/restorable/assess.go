@@ -2,7 +2,6 @@ package restorable
 
 import (
 	"cmp"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -32,7 +31,6 @@ type Assessment struct {
 
 // Point is the newest state that can be restored from a store.
 type Point struct {
-	// Revision is 0 if the member does not report it.
 	Revision int64
 	// Age is the period whose writes a restore would lose.
 	Age time.Duration
@@ -46,11 +44,10 @@ type Confirmation int
 
 // The values of Confirmation.
 const (
-	Recent     Confirmation = iota
-	Pending                 // the leader has just changed
-	Overdue                 // an Unconfirmed problem
-	ByCommand               // an exec: store cannot be listed
-	OldVersion              // the member does not confirm its backups
+	Recent    Confirmation = iota
+	Pending                // the leader has just changed
+	Overdue                // an Unconfirmed problem
+	ByCommand              // an exec: store cannot be listed
 )
 
 // TakesBackups reports whether it is a member's turn to store backups and to confirm them.
@@ -58,7 +55,7 @@ func TakesBackups(r *conclavepb.RaftReport) bool {
 	return r.GetBackup() != nil && (r.Backup.Own || r.Leader == r.MemberId)
 }
 
-// Assess is a pure function of the reports of the members that responded, which may run any version.
+// Assess is a pure function of the reports of the members that responded.
 func Assess(reports []*conclavepb.RaftReport) (a Assessment) {
 	var sharing []*conclavepb.RaftReport
 	for _, r := range reports {
@@ -95,31 +92,19 @@ func authoritativeReport(sharing []*conclavepb.RaftReport) *conclavepb.RaftRepor
 	if i := slices.IndexFunc(sharing, TakesBackups); i >= 0 {
 		leader := sharing[i]
 		established := seconds(leader.LeaderSeconds) > handoverGrace
-		if established || newestStored(leader).Name != "" {
+		if established || leader.Backup.GetStored().GetName() != "" {
 			return leader
 		}
 	}
 
 	// Otherwise use the report with the newest snapshot. Reports without one sort last.
 	return slices.MinFunc(sharing, func(a, b *conclavepb.RaftReport) int {
-		x, y := newestStored(a), newestStored(b)
-		if x.Name == "" || y.Name == "" {
-			return len(y.Name) - len(x.Name)
+		x, y := a.Backup.GetStored(), b.Backup.GetStored()
+		if x.GetName() == "" || y.GetName() == "" {
+			return len(y.GetName()) - len(x.GetName())
 		}
 		return cmp.Compare(x.AgeSeconds, y.AgeSeconds)
 	})
-}
-
-// newestStored returns the newest snapshot that a member knows in the store. Its name is empty if there is none.
-func newestStored(r *conclavepb.RaftReport) *conclavepb.StoredBackup {
-	switch b := r.Backup; {
-	case b.Stored != nil:
-		return b.Stored
-	case b.AgeSeconds < 0 || filepath.IsAbs(b.Newest): // a path is a file that the store did not accept
-		return &conclavepb.StoredBackup{}
-	default:
-		return &conclavepb.StoredBackup{Name: b.Newest, AgeSeconds: b.AgeSeconds}
-	}
 }
 
 // addStore assesses the store that a report describes.
@@ -129,7 +114,7 @@ func (a *Assessment) addStore(r *conclavepb.RaftReport) {
 	if p == nil {
 		return
 	}
-	a.note("newest snapshot: " + newestStored(r).Name)
+	a.note("newest snapshot: " + r.Backup.GetStored().GetName())
 	if a.Point == nil || p.Age < a.Point.Age {
 		a.Point = p
 	}
@@ -137,9 +122,9 @@ func (a *Assessment) addStore(r *conclavepb.RaftReport) {
 
 // pointOf returns the newest snapshot in a member's store, or the end of the segments that continue it.
 func pointOf(r *conclavepb.RaftReport) *Point {
-	s := newestStored(r)
+	s := r.Backup.GetStored()
 	c := r.Backup.Continuous
-	if s.Name == "" {
+	if s.GetName() == "" {
 		return nil
 	}
 
@@ -154,8 +139,6 @@ func pointOf(r *conclavepb.RaftReport) *Point {
 	}
 
 	switch {
-	case r.Backup.Stored == nil:
-		p.Confirmation = OldVersion
 	case s.Command:
 		p.Confirmation = ByCommand
 	case p.Confirmed >= 0 && p.Confirmed <= confirmationTTL:

@@ -27,7 +27,7 @@ func cluster() (all []*report) {
 func summary(a Assessment) string {
 	text := "none"
 	if p := a.Point; p != nil {
-		text = fmt.Sprintf("r%d %v %s", p.Revision, p.Age, []string{"recent", "pending", "overdue", "command", "old"}[p.Confirmation])
+		text = fmt.Sprintf("r%d %v %s", p.Revision, p.Age, []string{"recent", "pending", "overdue", "command"}[p.Confirmation])
 	}
 	for _, p := range a.problems {
 		text += ", " + string(p.kind)
@@ -64,7 +64,6 @@ func TestAssess_pointAndProblems(t *testing.T) {
 		stale       = leader(func(r *report) { r.Backup.Stored.ConfirmedSeconds = new(301.0) })
 		forgotten   = leader(func(r *report) { r.Backup.Stored.Name, r.Backup.AgeSeconds = "", -1 })
 		leaderless  = each(func(r *report) { r.Leader = "" })
-		old         = each(func(r *report) { r.Backup.Stored = nil })
 		own         = each(func(r *report) { r.Backup.Own, r.Backup.Stored.ConfirmedSeconds = true, new(40.0) })
 		waiting     = leader(func(r *report) { r.Backup.Failure, r.Backup.Newest, r.Backup.AgeSeconds = "down", "/data/b2", 5 })
 	)
@@ -102,11 +101,6 @@ func TestAssess_pointAndProblems(t *testing.T) {
 		{"own stores", []change{own, func(all []*report) { all[1].Backup.Stored.Revision, all[1].Backup.Stored.AgeSeconds = 8, 60 }}, "r8 1m0s recent"},
 		{"an own store does not depend on elections", []change{own, stale, elected}, "r7 10m0s recent, unconfirmed"},
 		{"an own store is empty", []change{own, forgotten}, "r7 10m0s recent, missing"},
-
-		{"0.2.0", []change{old}, "r0 10m0s old"},
-		{"0.2.0 with a snapshot that waits", []change{old, waiting}, "none, failing"},
-		{"0.3.0 ships", []change{old, ships(&continuous{Revision: 9, LagSeconds: 2})}, "r9 2s old"},
-		{"0.3.0 leads", []change{leader(func(r *report) { r.Backup.Stored = nil })}, "r0 10m0s old"},
 	} {
 		all := cluster()
 		for _, change := range tt.changes {

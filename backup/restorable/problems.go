@@ -112,14 +112,14 @@ func (a *Assessment) addFaults(r *conclavepb.RaftReport) {
 // addStoreFaults adds what is wrong with the content of a member's store. p may be nil.
 func (a *Assessment) addStoreFaults(r *conclavepb.RaftReport, p *Point) {
 	b := r.Backup
-	s := newestStored(r)
-	age := s.AgeSeconds
+	s := b.GetStored()
+	age := s.GetAgeSeconds()
 	if p == nil {
 		age = r.UnsavedSeconds
 	}
 
 	switch {
-	case p == nil && s.ConfirmedSeconds != nil:
+	case p == nil && s != nil && s.ConfirmedSeconds != nil:
 		a.add(Missing, health.BackupMissing.New(health.Args{"member": name(r)}))
 	case b.Failure == "" && age > b.EverySeconds:
 		a.add(Late, health.BackupLate.New(health.Args{
@@ -130,7 +130,7 @@ func (a *Assessment) addStoreFaults(r *conclavepb.RaftReport, p *Point) {
 		}))
 	}
 
-	if s.Incomplete {
+	if s.GetIncomplete() {
 		a.add(Incomplete, health.BackupIncomplete.New(health.Args{"member": name(r), "backup": s.Name}))
 	}
 	if p != nil && p.Confirmation == Overdue {

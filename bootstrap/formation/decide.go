@@ -53,7 +53,7 @@ type Status struct {
 	// Plan is its proposal, the plan that it has consented to, or, if it is Joining, Record.Abandoned.
 	Plan      Plan `json:"plan,omitempty"`
 	Consented bool `json:"consented,omitempty"`
-	// Revocable and Withdrawn are as in Record. Versions up to 0.4.0 send neither.
+	// Revocable and Withdrawn are as in Record.
 	Revocable bool         `json:"revocable,omitempty"`
 	Withdrawn []Withdrawal `json:"withdrawn,omitempty"`
 	// Formed: its cluster is running, and is not waiting for the receiver as a founding member. It is not

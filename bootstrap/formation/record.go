@@ -18,9 +18,6 @@ type Record struct {
 	// Joining: the host has found a cluster, and never forms one.
 	Joining bool `json:"joining,omitempty"`
 
-	// Versions up to 0.4.0 drop the remaining fields before they form a cluster. That is safe: without them, a
-	// consent is final, and a host that has withdrawn only joins.
-
 	// Revocable: the host has not created a member for Consent. The absence of a member does not prove that,
 	// because its files may have been deleted.
 	Revocable bool `json:"revocable,omitempty"`

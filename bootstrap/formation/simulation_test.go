@@ -40,8 +40,7 @@ func TestSimulation(t *testing.T) {
 		"crash before consent", "crash after consent", "crash before withdrawal", "crash after withdrawal",
 		"crash before release", "crash after release", "crash before commit", "crash after commit",
 		"crash before resume", "crash after resume", "founder gives up", "plan is void", "withdrawn beside a member",
-		"emptied disk", "deleted member", "0.4.0 after a withdrawal", "0.4.0 after a revocable consent",
-		"member of 0.4.0", "corrected attempt", "member after a plan was given up",
+		"emptied disk", "deleted member", "corrected attempt", "member after a plan was given up",
 	} {
 		if counts[event] == 0 && *simSchedules >= 1000 {
 			t.Errorf("%q did not occur", event)
@@ -66,7 +65,6 @@ type simulation struct {
 
 type simHost struct {
 	address string
-	legacy  bool // it runs 0.4.0
 	// unreachable: nobody reaches it. hidden: discovery does not list it.
 	unreachable, unlisted bool
 
@@ -88,15 +86,15 @@ type process struct {
 func (w *simulation) run() {
 	w.size = []int{1, 2, 3, 3, 3, 3, 4, 5}[w.rand.IntN(8)]
 	w.disks = w.size + w.rand.IntN(w.size)
-	// A correctable schedule loses no data and runs no old version, so it must form a cluster once the faults stop.
+	// A correctable schedule loses no data, so it must form a cluster once the faults stop.
 	correctable := w.oneIn(3)
 	for range w.disks {
-		w.hosts = append(w.hosts, &simHost{address: w.newID(), legacy: !correctable && w.oneIn(12)})
+		w.hosts = append(w.hosts, &simHost{address: w.newID()})
 	}
 
 	faults := []func(*simHost){w.move, w.swapAddresses, w.moveAll, w.crash, w.isolate, w.hide, w.heal, w.heal}
 	if !correctable {
-		faults = append(faults, w.wipeDisk, w.deleteMembers, w.switchVersion)
+		faults = append(faults, w.wipeDisk, w.deleteMembers)
 	}
 
 	w.faulty = true
@@ -174,15 +172,8 @@ func (w *simulation) start(h *simHost) {
 		return
 	}
 
-	resume := Record.Resume
-	if h.legacy {
-		resume = legacyResume
-		w.countIf(old.Abandoned != nil, "0.4.0 after a withdrawal")
-		w.countIf(old.Revocable, "0.4.0 after a revocable consent")
-	}
-
 	w.beginRound(h)
-	w.store(h, resume(old, w.newID(), h.address, []string{h.address}), "resume")
+	w.store(h, old.Resume(w.newID(), h.address, []string{h.address}), "resume")
 }
 
 func (w *simulation) beginRound(h *simHost) {
@@ -210,15 +201,8 @@ func (w *simulation) queryPeer(h, peer *simHost) {
 var actionNames = map[Action]string{Consent: "consent", Release: "release", Join: "join", Withdraw: "withdrawal"}
 
 func (w *simulation) decide(h *simHost) {
-	decide := Decide
-	apply := Record.Apply
-	if h.legacy {
-		decide = legacyDecide
-		apply = legacyApply
-	}
-
 	self := h.record.Status(w.size, h.proposal)
-	d := decide(self, h.view)
+	d := Decide(self, h.view)
 	w.beginRound(h)
 
 	w.countIf(self.Withdrawing() && self.Plan.Equal(w.formedPlan), "withdrawn beside a member")
@@ -228,7 +212,7 @@ func (w *simulation) decide(h *simHost) {
 	}
 
 	h.proposal = d.Plan
-	switch next, changed := apply(h.record, d); {
+	switch next, changed := h.record.Apply(d); {
 	case changed:
 		w.countIf(h.founder && d.Action == Withdraw, "founder gives up")
 		h.founder = false
@@ -250,7 +234,7 @@ func (w *simulation) createMember(h *simHost, plan Plan) {
 	if w.failing || !w.majority(agrees) {
 		return
 	}
-	if !h.legacy && !w.store(h, h.record.Commit(), "commit") {
+	if !w.store(h, h.record.Commit(), "commit") {
 		return
 	}
 
@@ -259,7 +243,6 @@ func (w *simulation) createMember(h *simHost, plan Plan) {
 	}
 	w.formedPlan = plan
 	h.member = true
-	w.countIf(h.legacy, "member of 0.4.0")
 	w.countIf(len(w.abandoned) > 0, "member after a plan was given up")
 }
 
@@ -323,8 +306,6 @@ func (w *simulation) swapAddresses(h *simHost) {
 	h.process, other.process = nil, nil
 	h.address, other.address = other.address, h.address
 }
-
-func (w *simulation) switchVersion(h *simHost) { h.process, h.legacy = nil, !h.legacy }
 
 // wipeDisk wipes a host's disk, unless there would then have been enough disks for two disjoint clusters.
 func (w *simulation) wipeDisk(h *simHost) {

@@ -29,8 +29,7 @@ func TestClusterError_remedies(t *testing.T) {
 		err  error
 		want string
 	}{
-		{rpctypes.ErrGRPCNotCapable, `feature level of new:2379 is too low to follow another cluster: run "conclave upgrade finish"`},
-		{status.Error(codes.Unimplemented, "unknown service"), `upgrade all its members, and run "conclave upgrade finish"`},
+		{status.Error(codes.Unimplemented, "unknown service"), "it is not conclave"},
 		{rpctypes.ErrGRPCPermissionDenied, "--user must be root"},
 		{rpctypes.ErrGRPCNoSpace, "--quota-backend-bytes"},
 	} {

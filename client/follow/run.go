@@ -210,9 +210,7 @@ func (r *replicator) clusterError(err error) error {
 	case st.Code() == codes.Aborted:
 		return errStateChanged
 	case st.Code() == codes.Unimplemented:
-		return fmt.Errorf("%s runs a version that cannot follow another cluster: upgrade all its members, and run \"conclave upgrade finish\"", to)
-	case code == errcode.NotCapable:
-		return fmt.Errorf("the feature level of %s is too low to follow another cluster: run \"conclave upgrade finish\" after all its members are upgraded", to)
+		return fmt.Errorf("%s cannot follow another cluster, because it is not conclave: specify a new conclave cluster with --endpoints", to)
 	case code == problem.FollowNotEmpty:
 		return fmt.Errorf("%s is not empty, and only an empty cluster can follow another one: specify a new cluster with --endpoints", to)
 	case code == problem.FollowsOther:

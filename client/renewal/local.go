@@ -100,8 +100,7 @@ func (d DataDir) Sign(ctx context.Context, p Plan) (Issued, error) {
 
 // confirm returns the error of verify for a certificate. It fails unless the member has a quorum.
 //
-// It prefers the client port, because a member before 0.4.0 does not write the revocations to its directory, and
-// leaves outdated ones there after a rollback.
+// It prefers the client port, because the revocations in the directory can be outdated.
 func (d DataDir) confirm(ctx context.Context, h *Holding, cert *x509.Certificate) error {
 	rootErr := d.AsRoot(verifyCall(cert))
 	if isDefinitive(rootErr) {

@@ -63,7 +63,6 @@ func verify(ctx context.Context, cl *clientv3.Client, cert *x509.Certificate) (v
 	case resp.GetNameless():
 		return v, certificate.ErrRevoked
 	case resp.GetRefusal() == "", resp.GetOnlyRetired():
-	case signer.GetRetired() && listedAsValid(ctx, cluster, cert): // versions before 0.4.0 do not set only_retired
 	default:
 		return v, certificate.ErrRevoked
 	}
@@ -76,15 +75,6 @@ func verify(ctx context.Context, cl *clientv3.Client, cert *x509.Certificate) (v
 func FromOldCA(ctx context.Context, cl *clientv3.Client, cert *x509.Certificate) (bool, error) {
 	v, err := verify(ctx, cl, cert)
 	return v.rotated, err
-}
-
-// listedAsValid reports whether the inventory has a certificate, and no revocation of it.
-func listedAsValid(ctx context.Context, cluster pb.PKIClient, cert *x509.Certificate) bool {
-	list, _ := cluster.List(ctx, &pb.ListRequest{}, client.WaitForReady) // without the list, the member's refusal stands
-	return slices.ContainsFunc(list.GetCertificates(), func(r *pb.CertificateRecord) bool {
-		same := r.GetSerial() == cert.SerialNumber.Text(16) && r.GetSubject() == cert.Subject.CommonName
-		return same && r.GetRevoked() == 0 && !r.GetNameless()
-	})
 }
 
 // checkRights returns an error that wraps ErrDenied if no role of the caller allows a request. Unlike an

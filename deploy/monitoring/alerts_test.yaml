@@ -43,7 +43,7 @@ tests:
       - {series: 'up{job="conclave", instance="m2"}', values: 1x1700}
       - {series: 'up{job="conclave", instance="m3"}', values: 0x1700}
       - {series: 'etcd_server_has_leader{job="conclave", instance="m1"}', values: 0x1700}
-      - {series: 'etcd_server_leader_changes_seen_total{job="conclave", instance="m1"}', values: 0+1x1700}
+      - {series: 'conclave_unplanned_elections_total{job="conclave", instance="m1"}', values: 0+1x1700}
       - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="conclave", instance="m1", le="0.256"}', values: 0+1x1700}
       - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="conclave", instance="m1", le="0.512"}', values: 0+60x1700}
       - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="conclave", instance="m1", le="+Inf"}', values: 0+60x1700}
@@ -238,6 +238,7 @@ tests:
       - {series: 'up{job="conclave", namespace="kv", instance="m3"}', values: 1x10 stale}
       - {series: 'up{job="conclave", namespace="other", instance="other/m1"}', values: 1x500}
       - {series: 'conclave_cluster_member_unreachable{job="conclave", namespace="kv", instance="m1", member_id="c3"}', values: 0x10 1x49 stale}
+      - {series: 'conclave_cluster_voter_down{job="conclave", namespace="kv", instance="m1", member_id="c3"}', values: 0x10 1x49 stale}
       - {series: 'conclave_cluster_failures_tolerated{job="conclave", namespace="kv", instance="m1"}', values: 1x10 0x49 stale}
       - {series: 'conclave_cluster_conditions{job="conclave", namespace="kv", instance="m1", code="member-unreachable", severity="degraded"}', values: _x11 1x49 stale}
     promql_expr_test:

@@ -18,20 +18,6 @@ tests:
     promql_expr_test:
       - {expr: 'group(max_over_time(ALERTS{alertname="ConclaveQuorumAtRisk"}[1h]))', eval_time: 20m, exp_samples: []}
 
-  - name: a standby of three voters of version 0.7.0 stops
-    interval: 1m
-    input_series:
-      - {series: 'up{job="conclave", instance="m1"}', values: 1x20}
-      - {series: 'up{job="conclave", instance="m2"}', values: 1x20}
-      - {series: 'up{job="conclave", instance="m3"}', values: 1x20}
-      - {series: 'up{job="conclave", instance="standby"}', values: 1x4 0x15}
-      - {series: 'conclave_cluster_failures_tolerated{job="conclave", instance="m1"}', values: 1x20}
-      - {series: 'conclave_cluster_health{job="conclave", instance="m1", state="degraded"}', values: 0x4 1x15}
-      - {series: 'conclave_cluster_health{job="conclave", instance="m1", state="healthy"}', values: 1x4 0x15}
-      - {series: 'conclave_cluster_member_unreachable{job="conclave", instance="m1", member_id="d"}', values: 0x4 1x15}
-    promql_expr_test:
-      - {expr: 'group(max_over_time(ALERTS{alertname="ConclaveQuorumAtRisk"}[1h]))', eval_time: 20m, exp_samples: []}
-
   - name: a standby of one voter stops
     interval: 1m
     input_series:
@@ -60,19 +46,6 @@ tests:
       - {series: 'conclave_cluster_voter_down{job="conclave", instance="m1", member_id="c"}', values: 0x4 1x15}
     promql_expr_test:
       - {expr: 'group(max_over_time(ALERTS{alertname="ConclaveQuorumAtRisk", alertstate="firing"}[1h]))', eval_time: 6m, exp_samples: []}
-      - {expr: 'group(max_over_time(ALERTS{alertname="ConclaveQuorumAtRisk", alertstate="firing"}[1h]))', eval_time: 7m, exp_samples: [{labels: '{}', value: 1}]}
-
-  - name: one of three voters of version 0.7.0 stops
-    interval: 1m
-    input_series:
-      - {series: 'up{job="conclave", instance="m1"}', values: 1x20}
-      - {series: 'up{job="conclave", instance="m2"}', values: 1x20}
-      - {series: 'up{job="conclave", instance="m3"}', values: 1x4 0x15}
-      - {series: 'conclave_cluster_failures_tolerated{job="conclave", instance="m1"}', values: 1x4 0x15}
-      - {series: 'conclave_cluster_health{job="conclave", instance="m1", state="degraded"}', values: 0x4 1x15}
-      - {series: 'conclave_cluster_health{job="conclave", instance="m1", state="healthy"}', values: 1x4 0x15}
-      - {series: 'conclave_cluster_member_unreachable{job="conclave", instance="m1", member_id="c"}', values: 0x4 1x15}
-    promql_expr_test:
       - {expr: 'group(max_over_time(ALERTS{alertname="ConclaveQuorumAtRisk", alertstate="firing"}[1h]))', eval_time: 7m, exp_samples: [{labels: '{}', value: 1}]}
 
   - name: two of three voters stop
@@ -148,14 +121,6 @@ tests:
     promql_expr_test:
       - {expr: 'group(max_over_time(ALERTS{alertname="ConclaveLeaderChanges"}[1h]))', eval_time: 8m, exp_samples: []}
       - {expr: 'group(max_over_time(ALERTS{alertname="ConclaveLeaderChanges", alertstate="firing"}[1h]))', eval_time: 14m, exp_samples: [{labels: '{}', value: 1}]}
-
-  - name: members of version 0.7.0 count all changes of the leader
-    interval: 1m
-    input_series:
-      - {series: 'up{job="conclave", instance="m1"}', values: 1x20}
-      - {series: 'etcd_server_leader_changes_seen_total{job="conclave", instance="m1"}', values: 1 2 3 4 5 5x15}
-    promql_expr_test:
-      - {expr: 'group(max_over_time(ALERTS{alertname="ConclaveLeaderChanges", alertstate="firing"}[1h]))', eval_time: 10m, exp_samples: [{labels: '{}', value: 1}]}
 
   - name: a crashing member looks healthy at every other scrape
     interval: 1m

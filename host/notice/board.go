@@ -12,7 +12,7 @@ import (
 // A Notice is a condition in a member's report.
 type Notice = conclavepb.Notice
 
-// withCode returns a notice whose code differs from that of its condition, because version 0.5.0 sent that one.
+// withCode returns a notice whose code differs from that of its condition, because programs read that code in reports.
 func withCode(code problem.Code, c health.Condition) *Notice {
 	n := c.Notice()
 	n.Code = string(code)

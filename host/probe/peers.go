@@ -275,8 +275,8 @@ func (a *peerProbe) probe(parent context.Context, answer *doctor.Answer) *bootst
 	return &running
 }
 
-// fetchReport adds the report of a serving member to its response, or why there is none. An etcd and
-// older versions do not know the path.
+// fetchReport adds the report of a serving member to its response, or why there is none. etcd does
+// not know the path.
 func (a *peerProbe) fetchReport(ctx context.Context, answer *doctor.Answer) {
 	report := &doctor.Member{At: answer.URL}
 	switch reply, err := a.client.Get(ctx, answer.URL, host.ReportPath); {

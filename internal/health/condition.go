@@ -101,18 +101,5 @@ func (c Condition) Notice() *conclavepb.Notice {
 	return &conclavepb.Notice{Code: string(c.Code), Message: c.Error(), Fault: c.Severity.LowersHealth(), Condition: c.Proto()}
 }
 
-// FromNotice is the reverse of Condition.Notice. It also accepts the notices of version 0.5.0, which have only text.
-func FromNotice(n *conclavepb.Notice) Condition {
-	if n.GetCondition() != nil {
-		return FromProto(n.GetCondition())
-	}
-
-	c := Condition{Code: problem.Code(n.GetCode()), Severity: Note, Message: n.GetMessage()}
-	switch {
-	case n.GetFault():
-		c.Severity = Degraded
-	case c.Kind().Severity == Failure:
-		c.Severity = Failure
-	}
-	return c
-}
+// FromNotice is the reverse of Condition.Notice.
+func FromNotice(n *conclavepb.Notice) Condition { return FromProto(n.GetCondition()) }

@@ -34,12 +34,6 @@ var (
 		Message:  "the disk of {flag} has {free} of {total} inodes free; without one, the member exits at the next election and cannot start",
 		Remedies: remedies{freeInodes},
 	})
-	OldMembersRejectWrites = declare(Kind{
-		Code:     "old-members-reject-writes",
-		Severity: Degraded,
-		Message:  "writes through {members} fail: versions up to 0.5.0 reject them while any voter's disk is nearly full",
-		Remedies: remedies{do("free space on that disk before you continue the upgrade")},
-	})
 	DiskSlow = declare(Kind{
 		Code:     "disk-slow",
 		Severity: Warning,

@@ -73,7 +73,7 @@ function showHealth(status) {
   health.title = headline;
 
   const kind = healthKind(word);
-  const warnings = status && warningBadge(conditionsOf(status, session));
+  const warnings = status && warningBadge(conditionsOf(status));
   const badges = h('span', null, badge(kind, statusIcon(kind), 'Cluster ' + word), warnings);
   if (!badges.isEqualNode(health.firstChild)) show(health, badges); // a replacement could swallow a click
 }

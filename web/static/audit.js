@@ -19,13 +19,12 @@ const methods = {
   'Auth/Authenticate': 'password logins', 'conclave-join/': 'OIDC logins and join tokens', 'LoginRule': 'login rules', 'Auth/': 'users and roles',
   'Lease/': 'leases', 'PKI/': 'certificates', 'Cluster/': 'members', 'Maintenance/': 'maintenance',
 };
-// Up to version 0.5.0, links and members know the kinds only by these methods.
+// Links that were saved from version 0.5.0 or older name the kinds by these methods.
 const methodOfKinds = {'put,delete': 'KV/', put: 'KV/Put', delete: 'KV/DeleteRange', access: 'Auth/'};
 const times = {'': 'at any time', 3600: 'in the last hour', 86400: 'in the last day', 604800: 'in the last week'};
 const decisions = {'': 'any result', allowed: 'allowed', denied: 'denied', failed: 'failed'};
 const aboutLimits = 'For changes to the permissions of a role, search for the role. ' +
   'Certificates issued with the cluster secret are not in the audit log; see conclave cert list.';
-const oldReads = 'A member runs version 0.6.0, which does not report whether it logged reads.';
 
 // changesOf lists the changes of a transaction that match the search, or else its operations, without the branch that did not run.
 function changesOf(r, changes) {
@@ -66,32 +65,12 @@ function row(match, members) {
   return [h('tr', null, h('td', null, more), cells.map((c, i) => h('td', {'data-head': head[i + 1]}, c))), full];
 }
 
-// search returns one page. A member of version 0.5.0 or older can search only its own log.
-async function search(filters, cursor, signal, session) {
-  try {
-    return await call('conclave/audit/search', {...filters, cursor}, {signal});
-  } catch (e) {
-    if (e.status !== 404) throw e;
-  }
-
-  const {kinds, about: _, ...supported} = filters;
-  const r = await call('conclave/audit/records', {...supported, method: methodOfKinds[kinds] ?? filters.method, before: cursor}, {signal});
-  await session.known;
-  return {
-    matches: (r.records ?? []).map(record => ({record, member: session.member || 'this member'})),
-    next: Number(r.next ?? 0) ? r.next : undefined,
-    gaps: [{message: 'The responding member runs version 0.5.0 or older. It searched only its own log, by method instead of effect, and not by affected name.'}],
-  };
-}
-
-const isAboutReads = gap => gap.reason === 'reads_not_logged' || gap.reason === 'reads_unknown';
+const isAboutReads = gap => gap.reason === 'reads_not_logged';
 
 // hints says where the filters cover less than they may seem to.
-function hints({about: name, method, decision, key, scope}, {gaps = []}, members) {
-  const includesReads = !(method in methodOfKinds) && decision !== 'denied';
+function hints({about: name, key, scope}) {
   return [
     name !== '' && aboutLimits,
-    includesReads && !gaps.some(isAboutReads) && members.some(m => m.figures?.version?.startsWith('0.6.')) && oldReads,
     key !== '' && 'Deletions by a lease cannot be found by key.',
     key.includes('*') && '* is not a wildcard, and matches only a literal *.',
     key.endsWith('/') && scope === 'key' && `This covers only the key itself. For all keys that begin with it, select "${scopes.below}".`,
@@ -151,8 +130,8 @@ export function open(main, params, session) {
     try {
       if (!cursor) filters = readFilters();
       for (let found = 0, requests = 0; found < page && requests < maxRequests; requests++) {
-        const r = await search(filters, cursor, signal, session), matches = r.matches ?? [];
-        await session.known; // the names and versions of members
+        const r = await call('conclave/audit/search', {...filters, cursor}, {signal}), matches = r.matches ?? [];
+        await session.known; // the names of members
         if (signal.aborted) return;
 
         if (!cursor) show(rows);
@@ -162,7 +141,7 @@ export function open(main, params, session) {
 
         older.hidden = !next;
         sheet.hidden = rows.childElementCount === 0;
-        show(told, summary(r, sheet.hidden), hints(place, r, session.members));
+        show(told, summary(r, sheet.hidden), hints(place));
         if (!next) break;
       }
 

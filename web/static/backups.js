@@ -20,9 +20,9 @@ function drawNone(members) {
 
 const takesBackups = ({id, raft}) => raft.backup.own || raft.leader === id;
 
-// ageOf returns the age of a member's newest stored snapshot in seconds, or Infinity. Versions up to 0.3.0 lack stored.
+// ageOf returns the age of a member's newest stored snapshot in seconds, or Infinity.
 function ageOf({raft: {backup}}) {
-  const {name, age_seconds: age = 0} = backup.stored ?? {...backup, name: backup.newest};
+  const {name, age_seconds: age = 0} = backup.stored;
   return name ? age : Infinity;
 }
 

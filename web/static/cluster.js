@@ -33,8 +33,7 @@ export function open(main, params, session) {
     const {status, history, findings = []} = overview;
     const name = session.cluster === session.id ? title : session.cluster;
     update(header, [pageHeader(name, ['Cluster ID ', h('code', null, session.id)])]);
-    if (!status) throw new Error('This member runs an older version, which does not report its status. Run `conclave doctor`.');
-    const conditions = conditionsOf(status, session);
+    const conditions = conditionsOf(status);
     const remark = hasProblems(conditions) ? warningBadge(conditions) : 'No problems found.';
     update(health, [healthBanner(status, remark)]);
     update(rows, conditions.map(c => conditionRow(c, session)));

@@ -29,20 +29,14 @@ const isAuthentication = detail => detail.name === 'authentication';
 // hasRow reports whether a detail of the status is among its conditions.
 export const hasRow = detail => Boolean(detail.condition) || isAuthentication(detail);
 
-// lacksAuthentication asks the session if no member reports the state of authentication, as up to version 0.6.0.
-function lacksAuthentication(details, session) {
-  const reported = session.members.some(m => m.raft?.auth_disabled !== undefined);
-  return reported ? details.some(isAuthentication) : session.auth === false;
-}
-
 // conditionsOf returns the conditions of a status, the most severe first. Those that affect clients list them.
-export function conditionsOf({reasons = [], client_trouble: troubles = [], details = []}, session) {
+export function conditionsOf({reasons = [], client_trouble: troubles = [], details = []}) {
   const all = [
-    ...reasons.map(r => r.condition ?? {code: r.code, severity: r.health, message: r.message}), // up to 0.5.0, only text
+    ...reasons.map(r => r.condition),
     ...troubles.map(t => ({...t.condition, clients: t.clients ?? []})),
     ...details.flatMap(d => d.condition ?? []),
   ];
-  if (lacksAuthentication(details, session)) all.push(authenticationDisabled);
+  if (details.some(isAuthentication)) all.push(authenticationDisabled);
 
   const rank = condition => severities.indexOf(severityOf(condition));
   return all.sort((a, b) => rank(a) - rank(b));

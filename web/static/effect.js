@@ -29,8 +29,7 @@ export function preview(...changes) {
     findings = response.findings.sort((a, b) => rank(a) - rank(b));
     show(element, h('p', {class: 'hint'}, 'If you make this change:'), list(findings));
   }).catch(e => {
-    const older = e.status === 404 || e.status === 501;
-    show(element, notice('warn', 'Cannot preview this change: ' + (older ? 'the member runs an older version.' : e.message)));
+    show(element, notice('warn', 'Cannot preview this change: ' + e.message));
   });
   const followUp = () => {
     const open = findings.filter(f => f.commands && f.kind !== 'lockout');

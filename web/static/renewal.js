@@ -3,7 +3,7 @@ import {call} from './api.js';
 import {now as clock} from './clock.js';
 
 const now = () => clock() / 1000;
-const lifetimeOf = (c, days) => Number(c.issued ?? 0) ? c.not_after - c.issued : days * 86400; // older members omit issued
+const lifetimeOf = (c, days) => Number(c.issued ?? 0) ? c.not_after - c.issued : days * 86400; // the oldest records lack issued
 
 export const expired = c => Number(c.not_after) <= now();
 
@@ -12,7 +12,7 @@ export const revoked = c => Boolean(c.revoked || c.nameless && c.login_rule);
 export const valid = c => !revoked(c) && !c.rejected && !expired(c);
 
 // due tells whether a client's certificate needs attention. The members decide that if they can see its use. For
-// a server's certificate, or from an older member, only the dates are known.
+// a server's certificate, only the dates are known.
 export function due(c) {
   if (c.use) return Boolean(c.needs_attention);
   return !c.login_rule && !Number(c.member) && valid(c) && c.not_after - now() < lifetimeOf(c, 90) * 0.3;

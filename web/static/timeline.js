@@ -74,6 +74,6 @@ export async function revisionAt(text) {
     case 'LOOKUP_OUTCOME_UNCERTAIN':
       throw new Error(`Revisions ${r.first_untimed} to ${r.last_untimed} have no reliable time. Choose a revision instead.`);
     default:
-      throw new Error('The cluster records times from feature level 6 on. Choose a revision instead.');
+      throw new Error('The cluster has recorded no times yet. Choose a revision instead.');
   }
 }

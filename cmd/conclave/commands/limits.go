@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -110,13 +109,10 @@ func changeLimit(c *cli.Context, change func(context.Context, conclavepb.SharesC
 	})
 }
 
-// explainLimitsError explains the error of a member or cluster that does not support limits.
+// explainLimitsError explains the error of a server that does not support limits.
 func explainLimitsError(err error) error {
-	switch {
-	case status.Code(err) == codes.Unimplemented:
-		return errors.New("the member does not support limits: it is not conclave, or runs an older version; upgrade it, or specify a newer member with --endpoints")
-	case errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable):
-		return session.ErrFeatureLevel
+	if status.Code(err) == codes.Unimplemented {
+		return errors.New("the endpoint does not support limits: it is not conclave")
 	}
 	return client.StripStatus(err)
 }

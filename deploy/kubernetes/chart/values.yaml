@@ -10,7 +10,7 @@ fullnameOverride: ""
 replicas: 3
 
 # With autopilot, a member that has lost its volume rejoins automatically. true, false or auto.
-# auto enables it when Helm creates the cluster with an image whose tag is version 0.3.0 or newer, and
+# auto enables it when Helm creates the cluster with an image whose tag is a version, and
 # keeps the release's setting in an upgrade. With "helm template" and Argo CD, auto means false.
 autopilot: auto
 

@@ -67,9 +67,6 @@ func Find(err error) *problem.Fixed {
 			return &problem.Fixed{Err: text, Code: problem.Code(code), Message: info.GetMetadata()[messageKey]}
 		}
 	}
-	if code := firstIn(st.Message(), legacyPhrases); code != "" {
-		return &problem.Fixed{Err: text, Code: code}
-	}
 	return nil
 }
 

@@ -34,20 +34,20 @@ func TestOf_prefersTheDetail(t *testing.T) {
 	for err, want := range map[error]problem.Code{
 		nil:                          "",
 		errors.New("something else"): "",
-		New(problem.ValueLost, codes.DataLoss, `key "was thrown out"`): problem.ValueLost,
-		status.Error(codes.InvalidArgument, "member 1 was thrown out"): problem.Evicted,
-		rpctypes.ErrGRPCNotCapable:                                     NotCapable,
-		rpctypes.ErrGRPCNotSupportedForLearner:                         IsLearner,
-		rpctypes.ErrTooManyLearners:                                    TooManyLearners,
-		rpctypes.ErrPermissionDenied:                                   PermissionDenied,
-		rpctypes.ErrPermissionNotGranted:                               NotGranted,
-		rpctypes.ErrInvalidAuthToken:                                   InvalidToken,
-		rpctypes.ErrUserEmpty:                                          NoUser,
-		rpctypes.ErrAuthNotEnabled:                                     AuthDisabled,
-		rpctypes.ErrNoSpace:                                            NoSpace,
-		rpctypes.ErrUnhealthy:                                          Unhealthy,
-		rpctypes.ErrTooManyRequests:                                    TooManyRequests,
-		rpctypes.ErrNoLeader:                                           NoLeader,
+		New(problem.ValueLost, codes.DataLoss, `key "too many requests"`): problem.ValueLost,
+		errors.New("etcdserver: data is damaged on this member"):          problem.DataDamaged,
+		rpctypes.ErrGRPCNotCapable:                                        NotCapable,
+		rpctypes.ErrGRPCNotSupportedForLearner:                            IsLearner,
+		rpctypes.ErrTooManyLearners:                                       TooManyLearners,
+		rpctypes.ErrPermissionDenied:                                      PermissionDenied,
+		rpctypes.ErrPermissionNotGranted:                                  NotGranted,
+		rpctypes.ErrInvalidAuthToken:                                      InvalidToken,
+		rpctypes.ErrUserEmpty:                                             NoUser,
+		rpctypes.ErrAuthNotEnabled:                                        AuthDisabled,
+		rpctypes.ErrNoSpace:                                               NoSpace,
+		rpctypes.ErrUnhealthy:                                             Unhealthy,
+		rpctypes.ErrTooManyRequests:                                       TooManyRequests,
+		rpctypes.ErrNoLeader:                                              NoLeader,
 	} {
 		if got := Of(err); got != want {
 			t.Errorf("%v has the code %q, want %q", err, got, want)
@@ -60,8 +60,13 @@ func TestReasons_areInTheReference(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range legacyPhrases {
-		info := status.Convert(New(p.code, codes.Unknown, p.text)).Details()[0].(*errdetails.ErrorInfo)
+	for _, code := range []problem.Code{
+		problem.EvictsItself, problem.Evicted, problem.EvictsUnknown, problem.NothingToRetire, problem.CAExpiresSoon,
+		problem.CAIsRoot, problem.CAIsActive, problem.BadLifetime, problem.CertificateQuota, problem.FollowCopying,
+		problem.FollowNotEmpty, problem.FollowsOther, problem.FollowEnded, problem.NotReplicated, problem.DefragOutrun,
+		problem.ValueLost, problem.DataDamaged,
+	} {
+		info := status.Convert(New(code, codes.Unknown, "text")).Details()[0].(*errdetails.ErrorInfo)
 		if !strings.Contains(string(page), "| `"+info.GetReason()+"` |") {
 			t.Errorf("the page lacks %s", info.GetReason())
 		}

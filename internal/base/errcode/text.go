@@ -35,23 +35,11 @@ type phrase struct {
 	code problem.Code
 }
 
-// legacyPhrases are the errors that members up to 0.5.0 send without a detail. A new error needs no row.
-var legacyPhrases = []phrase{
-	{"was asked to throw out itself", problem.EvictsItself},
-	{"was thrown out", problem.Evicted},
-	{"eviction refused: no certificate names member", problem.EvictsUnknown}, // the prefix is the command's: a revocation gets the same text
-	{"and nothing to retire", problem.NothingToRetire},
-	{"or one above it, ends at", problem.CAExpiresSoon},
-	{"takes only one that a root has certified", problem.CAIsRoot},
-	{"signs for clients and servers already", problem.CAIsActive},
-	{"seconds: use 1 to 315360000", problem.BadLifetime},
+// reasonPhrases are conclave's errors that can also arrive without a gRPC status, and so without a detail: as the
+// reason of a canceled watch, or as the refusal of a login.
+var reasonPhrases = []phrase{
 	{"issued that have not ended", problem.CertificateQuota},
 	{"follows is not whole yet", problem.FollowCopying},
-	{"only an empty cluster can follow", problem.FollowNotEmpty},
-	{"follows another one than that", problem.FollowsOther},
-	{"has taken the place of the one that it followed", problem.FollowEnded},
-	{"is not in force here yet", problem.NotReplicated},
-	{"than defragmenting can follow", problem.DefragOutrun},
 	{"no member has an intact copy", problem.ValueLost},
 	{"is damaged on this member", problem.DataDamaged},
 }
@@ -80,7 +68,7 @@ var etcdPhrases = []phrase{
 
 // OfText returns the code of an error that exists only as text, such as the reason of a canceled watch, or "".
 func OfText(text string) problem.Code {
-	return cmp.Or(firstIn(text, legacyPhrases), firstIn(text, etcdPhrases))
+	return cmp.Or(firstIn(text, reasonPhrases), firstIn(text, etcdPhrases))
 }
 
 func firstIn(text string, phrases []phrase) problem.Code {
@@ -113,13 +101,12 @@ func RequiresLogin(body string) bool {
 	return strings.Contains(body, "user name is empty") || strings.HasPrefix(body, "CommonName of client")
 }
 
-// IsPeerTimeout reports whether the error in a member's overview says that a peer did not respond in time, also in
-// the words of 0.2.0.
+// IsPeerTimeout reports whether the error in a member's overview says that a peer did not respond in time.
 func IsPeerTimeout(text string) bool {
-	return strings.HasPrefix(text, "no response within ") || strings.HasPrefix(text, "no answer within ")
+	return strings.HasPrefix(text, "no response within ")
 }
 
-// These patterns find commands in the prose of older members, and of errors that are not a problem.Problem.
+// These patterns find commands in the prose of errors that are not a problem.Problem.
 var (
 	commandMention = lazy.Regexp(`\bconclave(?: [a-z][a-z-]*){1,3}"?`)
 	// noFlagsCommand matches the commands that do not connect, that messages send to another host, or that are only named.

@@ -107,32 +107,26 @@ type RaftReport struct {
 	// The endpoints of the cluster that this one follows. Empty: none.
 	Follows string `protobuf:"bytes,70,opt,name=follows,proto3" json:"follows,omitempty"`
 	// Why this member cannot serve clients while it follows, with the remedy. Empty: it can.
-	FollowError string `protobuf:"bytes,71,opt,name=follow_error,json=followError,proto3" json:"follow_error,omitempty"`
-	// Version 0.2.0 leaves it out.
-	Cas *CAReport `protobuf:"bytes,80,opt,name=cas,proto3" json:"cas,omitempty"`
-	// A CORRUPT alarm makes this member reject writes. Version 0.2.0 leaves it out.
-	Corrupt bool `protobuf:"varint,81,opt,name=corrupt,proto3" json:"corrupt,omitempty"`
-	// Version 0.2.0 leaves it out.
+	FollowError string    `protobuf:"bytes,71,opt,name=follow_error,json=followError,proto3" json:"follow_error,omitempty"`
+	Cas         *CAReport `protobuf:"bytes,80,opt,name=cas,proto3" json:"cas,omitempty"`
+	// A CORRUPT alarm makes this member reject writes.
+	Corrupt   bool             `protobuf:"varint,81,opt,name=corrupt,proto3" json:"corrupt,omitempty"`
 	Integrity *IntegrityReport `protobuf:"bytes,90,opt,name=integrity,proto3" json:"integrity,omitempty"`
 	// Its --zone and --leader-priority.
 	Zone           string `protobuf:"bytes,100,opt,name=zone,proto3" json:"zone,omitempty"`
 	LeaderPriority int64  `protobuf:"varint,101,opt,name=leader_priority,json=leaderPriority,proto3" json:"leader_priority,omitempty"`
 	// Absent without --autopilot.
 	Autopilot *AutopilotReport `protobuf:"bytes,102,opt,name=autopilot,proto3" json:"autopilot,omitempty"`
-	// Versions up to 0.3.0 leave it out.
-	Conflicts []*Conflict `protobuf:"bytes,103,rep,name=conflicts,proto3" json:"conflicts,omitempty"`
-	// The incarnation ID of its cluster, if it has one. Versions up to 0.3.0 leave it out.
+	Conflicts []*Conflict      `protobuf:"bytes,103,rep,name=conflicts,proto3" json:"conflicts,omitempty"`
+	// The incarnation ID of its cluster, if it has one.
 	Incarnation string `protobuf:"bytes,104,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// How many login rules have a shared issuer and name no owner. Any user can read a report, so it has no names.
-	// Versions up to 0.4.0 leave it out.
-	OwnerlessLoginRules *uint32 `protobuf:"varint,105,opt,name=ownerless_login_rules,json=ownerlessLoginRules,proto3,oneof" json:"ownerless_login_rules,omitempty"`
-	// Versions up to 0.4.0 leave it out.
-	Notices []*Notice `protobuf:"bytes,106,rep,name=notices,proto3" json:"notices,omitempty"`
-	// Versions up to 0.5.0 leave it out.
-	ClientTrouble []*ClientTrouble `protobuf:"bytes,107,rep,name=client_trouble,json=clientTrouble,proto3" json:"client_trouble,omitempty"`
-	// The Kubernetes node of its pod, if known. Versions up to 0.5.0 leave it out.
+	OwnerlessLoginRules *uint32          `protobuf:"varint,105,opt,name=ownerless_login_rules,json=ownerlessLoginRules,proto3,oneof" json:"ownerless_login_rules,omitempty"`
+	Notices             []*Notice        `protobuf:"bytes,106,rep,name=notices,proto3" json:"notices,omitempty"`
+	ClientTrouble       []*ClientTrouble `protobuf:"bytes,107,rep,name=client_trouble,json=clientTrouble,proto3" json:"client_trouble,omitempty"`
+	// The Kubernetes node of its pod, if known.
 	KubernetesNode string `protobuf:"bytes,120,opt,name=kubernetes_node,json=kubernetesNode,proto3" json:"kubernetes_node,omitempty"`
-	// Authentication is disabled. Versions up to 0.6.0 leave it out.
+	// Authentication is disabled.
 	AuthDisabled  *bool `protobuf:"varint,121,opt,name=auth_disabled,json=authDisabled,proto3,oneof" json:"auth_disabled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -471,7 +465,7 @@ type Notice struct {
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
 	// It degrades the cluster. Otherwise it is a note, which changes neither health nor exit codes.
 	Fault bool `protobuf:"varint,3,opt,name=fault,proto3" json:"fault,omitempty"`
-	// The same as data. Versions up to 0.5.0 leave it out.
+	// The same as data.
 	Condition     *Condition `protobuf:"bytes,4,opt,name=condition,proto3" json:"condition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -696,7 +690,7 @@ type Conflict struct {
 	Cause string `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
 	// The reason and the remedy.
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	// The same as data. Versions up to 0.5.0 leave it out.
+	// The same as data.
 	Condition     *Condition `protobuf:"bytes,3,opt,name=condition,proto3" json:"condition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1144,20 +1138,18 @@ type BackupReport struct {
 	Conflict string `protobuf:"bytes,7,opt,name=conflict,proto3" json:"conflict,omitempty"`
 	// Set if the store has backups of any other cluster or incarnation.
 	Others string `protobuf:"bytes,8,opt,name=others,proto3" json:"others,omitempty"`
-	// The public keys that this member encrypts to, separated by commas, or "none". Version 0.2.0
-	// leaves it empty.
+	// The public keys that this member encrypts to, separated by commas, or "none".
 	EncryptedTo string `protobuf:"bytes,9,opt,name=encrypted_to,json=encryptedTo,proto3" json:"encrypted_to,omitempty"`
 	// Set if the store keeps expired backups, because of versions or locks.
 	RetentionWarning string `protobuf:"bytes,10,opt,name=retention_warning,json=retentionWarning,proto3" json:"retention_warning,omitempty"`
 	// Set if the member has --backup-continuous.
 	Continuous *ContinuousReport `protobuf:"bytes,11,opt,name=continuous,proto3" json:"continuous,omitempty"`
-	// Versions up to 0.3.0 leave it out.
-	Stored *StoredBackup `protobuf:"bytes,12,opt,name=stored,proto3" json:"stored,omitempty"`
-	// The directory or the URL in --backup-to. Versions up to 0.3.0 leave out this field and the next.
+	Stored     *StoredBackup     `protobuf:"bytes,12,opt,name=stored,proto3" json:"stored,omitempty"`
+	// The directory or the URL in --backup-to.
 	Destination string `protobuf:"bytes,13,opt,name=destination,proto3" json:"destination,omitempty"`
 	// Its --backup-keep.
 	Keep string `protobuf:"bytes,14,opt,name=keep,proto3" json:"keep,omitempty"`
-	// Why the last test restore of this member was not run, if it was not. Versions up to 0.6.0 leave it out.
+	// Why the last test restore of this member was not run, if it was not.
 	TestRestoreNotRun string `protobuf:"bytes,15,opt,name=test_restore_not_run,json=testRestoreNotRun,proto3" json:"test_restore_not_run,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -1311,7 +1303,7 @@ type StoredBackup struct {
 	ConfirmedSeconds *float64 `protobuf:"fixed64,5,opt,name=confirmed_seconds,json=confirmedSeconds,proto3,oneof" json:"confirmed_seconds,omitempty"`
 	// The store is a command, so its backups cannot be listed.
 	Command bool `protobuf:"varint,6,opt,name=command,proto3" json:"command,omitempty"`
-	// The size of the file. 0 if that is unknown, and from versions up to 0.7.0.
+	// The size of the file. 0 if that is unknown.
 	SizeBytes     int64 `protobuf:"varint,7,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1412,8 +1404,7 @@ type ContinuousReport struct {
 	UpkeepFailure string `protobuf:"bytes,6,opt,name=upkeep_failure,json=upkeepFailure,proto3" json:"upkeep_failure,omitempty"`
 	// Set if the last check, or a merge since then, found a damaged segment.
 	Damage string `protobuf:"bytes,7,opt,name=damage,proto3" json:"damage,omitempty"`
-	// How long ago a listing last showed all segments after the newest snapshot. Versions up to
-	// 0.3.0 leave out this field and the next.
+	// How long ago a listing last showed all segments after the newest snapshot.
 	ConfirmedSeconds float64 `protobuf:"fixed64,8,opt,name=confirmed_seconds,json=confirmedSeconds,proto3" json:"confirmed_seconds,omitempty"`
 	// The shipped changes cannot be restored until a new snapshot is stored.
 	NeedsSnapshot bool `protobuf:"varint,9,opt,name=needs_snapshot,json=needsSnapshot,proto3" json:"needs_snapshot,omitempty"`
@@ -1745,7 +1736,6 @@ type RaftPeer struct {
 	// The newest entry it acknowledged to this leader in this term.
 	AckedIndex uint64 `protobuf:"varint,8,opt,name=acked_index,json=ackedIndex,proto3" json:"acked_index,omitempty"`
 	// For how long this leader has waited for it to acknowledge the next committed entry.
-	// Versions up to 0.5.0 leave it out.
 	BehindSeconds float64 `protobuf:"fixed64,9,opt,name=behind_seconds,json=behindSeconds,proto3" json:"behind_seconds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -78,9 +78,9 @@ type OverviewResponse struct {
 	// The name by which operators know the cluster, as the member that answers was started:
 	// its --initial-cluster-token, or the domain of --discovery-srv. Empty: neither was given.
 	ClusterName string `protobuf:"bytes,4,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
-	// The summary of members and findings. Version 0.2.0 leaves it out.
+	// The summary of members and findings.
 	Status *ClusterStatus `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`
-	// Only on request. Version 0.2.0 leaves it out.
+	// Only on request.
 	History       *History `protobuf:"bytes,6,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -183,7 +183,7 @@ type ClusterStatus struct {
 	Details []*StatusDetail `protobuf:"bytes,12,rep,name=details,proto3" json:"details,omitempty"`
 	// Unlike cluster_id, it differs between any two clusters. Empty if it is unknown.
 	Incarnation string `protobuf:"bytes,13,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	// One entry for each cause. It never changes health. Members of versions up to 0.5.0 contribute nothing.
+	// One entry for each cause. It never changes health.
 	ClientTrouble []*ClientTrouble `protobuf:"bytes,14,rep,name=client_trouble,json=clientTrouble,proto3" json:"client_trouble,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -326,7 +326,7 @@ type StatusReason struct {
 	Health string `protobuf:"bytes,2,opt,name=health,proto3" json:"health,omitempty"`
 	// What is wrong, and what to do.
 	Message string `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
-	// The same as data. Versions up to 0.5.0 leave it out.
+	// The same as data.
 	Condition     *Condition `protobuf:"bytes,4,opt,name=condition,proto3" json:"condition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -566,7 +566,7 @@ type StatusDetail struct {
 	State string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	// The time that text refers to, if any.
 	Time string `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
-	// The condition that text describes, if any. Versions up to 0.5.0 leave it out.
+	// The condition that text describes, if any.
 	Condition     *Condition `protobuf:"bytes,6,opt,name=condition,proto3" json:"condition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -805,7 +805,7 @@ type OverviewMember struct {
 	// Why it gives no answer; empty: it does.
 	Error string      `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
 	Raft  *RaftReport `protobuf:"bytes,6,opt,name=raft,proto3" json:"raft,omitempty"`
-	// Not there: it runs an older program.
+	// Absent if it has sent none.
 	Figures       *MemberFigures `protobuf:"bytes,7,opt,name=figures,proto3" json:"figures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1014,7 +1014,7 @@ type OverviewFinding struct {
 	// A line each that ends with what to do.
 	Problems []string `protobuf:"bytes,4,rep,name=problems,proto3" json:"problems,omitempty"`
 	Note     string   `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
-	// The problems, warnings and notes as data. Versions up to 0.5.0 leave them out.
+	// The problems, warnings and notes as data.
 	Conditions    []*Condition `protobuf:"bytes,6,rep,name=conditions,proto3" json:"conditions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1360,7 +1360,7 @@ type BackupNews struct {
 	Bytes int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// How long ago its snapshot was asked for. Clocks may differ.
 	AgeSeconds float64 `protobuf:"fixed64,3,opt,name=age_seconds,json=ageSeconds,proto3" json:"age_seconds,omitempty"`
-	// A digest of the keys and the command that it was stored with. Version 0.2.0 leaves it empty.
+	// A digest of the keys and the command that it was stored with.
 	Settings      string `protobuf:"bytes,4,opt,name=settings,proto3" json:"settings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

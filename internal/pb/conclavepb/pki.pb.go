@@ -2937,7 +2937,7 @@ func (x *RevokeResponse) GetWarnings() []string {
 
 type ListRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Lists only the certificates that need attention. Versions up to 0.5.0 ignore it.
+	// Lists only the certificates that need attention.
 	NeedsAttention bool `protobuf:"varint,1,opt,name=needs_attention,json=needsAttention,proto3" json:"needs_attention,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -3068,7 +3068,7 @@ type CertificateRecord struct {
 	// The login rule under which it was issued; empty for none.
 	LoginRule string `protobuf:"bytes,16,opt,name=login_rule,json=loginRule,proto3" json:"login_rule,omitempty"`
 	// connected, used, replaced, unused or unknown. This and the next two are set only for client
-	// certificates, by List, Trust and an unconfirmed RetireCA, and not by versions up to 0.5.0.
+	// certificates, by List, Trust and an unconfirmed RetireCA.
 	Use string `protobuf:"bytes,17,opt,name=use,proto3" json:"use,omitempty"`
 	// Its holder has obtained a newer one with it, or has logged in again.
 	Renewed bool `protobuf:"varint,18,opt,name=renewed,proto3" json:"renewed,omitempty"`

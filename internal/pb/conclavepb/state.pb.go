@@ -679,7 +679,7 @@ type Forward struct {
 	Payload []byte                 `protobuf:"bytes,3,opt,name=payload,proto3" json:"payload,omitempty"`
 	// The index that the sender had applied when it checked the certificates of
 	// the batch's clients. The leader refuses the batch if its log may revoke one
-	// after that. Zero asks for no comparison. Versions up to 0.7.0 ignore it.
+	// after that. Zero asks for no comparison.
 	CheckedAt     uint64 `protobuf:"varint,4,opt,name=checked_at,json=checkedAt,proto3" json:"checked_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -912,7 +912,7 @@ type Level struct {
 	CommitIndex uint64                 `protobuf:"varint,3,opt,name=commit_index,json=commitIndex,proto3" json:"commit_index,omitempty"`
 	Applied     uint64                 `protobuf:"varint,4,opt,name=applied,proto3" json:"applied,omitempty"`
 	LowSpace    bool                   `protobuf:"varint,5,opt,name=low_space,json=lowSpace,proto3" json:"low_space,omitempty"` // its disk is nearly full
-	// Its --zone and --leader-priority. Version 0.2.0 leaves them out.
+	// Its --zone and --leader-priority.
 	Zone           string `protobuf:"bytes,6,opt,name=zone,proto3" json:"zone,omitempty"`
 	LeaderPriority int64  `protobuf:"varint,7,opt,name=leader_priority,json=leaderPriority,proto3" json:"leader_priority,omitempty"`
 	unknownFields  protoimpl.UnknownFields
@@ -1007,8 +1007,7 @@ type MemberChange struct {
 	PeerUrls []string               `protobuf:"bytes,3,rep,name=peer_urls,json=peerUrls,proto3" json:"peer_urls,omitempty"`
 	// Index of the membership that the asking member looked at.
 	Prev uint64 `protobuf:"varint,4,opt,name=prev,proto3" json:"prev,omitempty"`
-	// Of REMOVE: only while the leader is not connected with the member. An older
-	// leader does not look.
+	// Of REMOVE: only while the leader is not connected with the member.
 	Absent        bool `protobuf:"varint,5,opt,name=absent,proto3" json:"absent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -35,7 +35,7 @@ const (
 	LookupOutcome_LOOKUP_OUTCOME_TOO_EARLY LookupOutcome = 2
 	// Revisions without a time may have been written before or after the time.
 	LookupOutcome_LOOKUP_OUTCOME_UNCERTAIN LookupOutcome = 3
-	// No times are recorded. The cluster records them from feature level 6 on.
+	// No times are recorded yet.
 	LookupOutcome_LOOKUP_OUTCOME_NOT_RECORDED LookupOutcome = 4
 )
 

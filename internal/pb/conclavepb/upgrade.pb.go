@@ -109,7 +109,6 @@ type UpgradeStatusResponse struct {
 	// Empty below level 5.
 	Incarnation string `protobuf:"bytes,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	// The ID in the names of its backups. It differs from the incarnation ID after a rollback.
-	// Versions up to 0.3.0 leave it out.
 	BackupBranch  string `protobuf:"bytes,5,opt,name=backup_branch,json=backupBranch,proto3" json:"backup_branch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

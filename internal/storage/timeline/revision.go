@@ -34,7 +34,7 @@ func Revision(at time.Time, r *conclavepb.LookupResponse) (int64, error) {
 		err = fmt.Errorf("%w (%d to %d): a member's clock was wrong, or they were restored or copied from another cluster; specify a revision instead",
 			errUncertain, r.GetFirstUntimed(), r.GetLastUntimed())
 	default:
-		err = fmt.Errorf("%w: that requires conclave at feature level 6 (see conclave upgrade status); specify a revision instead", errNotRecorded)
+		err = fmt.Errorf("%w: specify a revision instead", errNotRecorded)
 	}
 	return 0, fmt.Errorf("no revision for %s: %w", Format(at), err)
 }

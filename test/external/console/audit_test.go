@@ -81,15 +81,3 @@ func TestAuditLog_sentences(t *testing.T) {
 		}
 	}
 }
-
-func TestAuditLog_noteOnOldVersion(t *testing.T) {
-	m := launchMembers(t, 1, "http", func(int) []string { return []string{"--audit-log", filepath.Join(t.TempDir(), "audit.log")} })[0].awaitReady()
-	for version, want := range map[string]bool{"0.6.0": true, "0.7.0": false} {
-		p := openWithOverview(t, m, "overview.members[0].figures.version = '"+version+"'")
-		p.click("link", "^audit log$")
-		p.awaitText("searched m1")
-		if text := p.text(); strings.Contains(text, "0.6.0") != want {
-			t.Errorf("with a member of version %s, the page shows:\n%s", version, text)
-		}
-	}
-}

@@ -113,11 +113,12 @@ func TestConditions_lockouts(t *testing.T) {
 func TestConditions_severities(t *testing.T) {
 	const markup = `<img src=x onerror=alert(1)>`
 	expiring := health.CAExpiring.New(health.Args{"generation": 1, "time": "2036-01-01T00:00:00Z"})
+	lagging := health.Condition{Code: "member-lagging", Severity: health.Degraded, Message: "m1 is lagging"}
 	future := health.Condition{Code: "from-a-newer-member", Severity: "new-severity", Message: markup}
 	status := &conclavepb.ClusterStatus{
 		Health:   "degraded",
 		Headline: "Degraded: 1 of 1 member, tolerates no failures",
-		Reasons:  []*conclavepb.StatusReason{{Code: "member-lagging", Health: "degraded", Message: "m1 is lagging, in the words of 0.5.0"}},
+		Reasons:  []*conclavepb.StatusReason{lagging.Reason("")},
 		Details: []*conclavepb.StatusDetail{
 			{Condition: health.AutoRepairOff.New(nil).Proto()},
 			{Condition: expiring.Proto()},
@@ -149,24 +150,18 @@ func TestConditions_severities(t *testing.T) {
 	p.assertNoErrors()
 }
 
-// Disabled authentication is one warning, also with members that do not report it.
+// Disabled authentication is one warning.
 func TestConditions_authentication(t *testing.T) {
 	m := launchMembers(t, 1, "http", nil)[0].awaitReady()
-	for _, script := range []string{
-		"",
-		// The response of version 0.6.0.
-		`for (const m of overview.members) delete m.raft.auth_disabled;
-		overview.status.details = overview.status.details.filter(d => d.name !== 'authentication')`,
-	} {
-		p := openWithOverview(t, m, script)
-		p.awaitElementText(".cluster-health", "Cluster healthy 1 warning")
-		p.awaitElementText(".condition.warn a", "View users and roles")
-		p.awaitText(m.url+" user add root", m.url+" auth enable")
-		if n := eval[int](p, `document.body.innerText.match(/disabled/g).length`); n != 1 {
-			t.Errorf("the page says %d times that authentication is disabled:\n%s", n, p.text())
-		}
-		p.assertNoErrors()
+	p := openWithOverview(t, m, "")
+
+	p.awaitElementText(".cluster-health", "Cluster healthy 1 warning")
+	p.awaitElementText(".condition.warn a", "View users and roles")
+	p.awaitText(m.url+" user add root", m.url+" auth enable")
+	if n := eval[int](p, `document.body.innerText.match(/disabled/g).length`); n != 1 {
+		t.Errorf("the page says %d times that authentication is disabled:\n%s", n, p.text())
 	}
+	p.assertNoErrors()
 }
 
 // The table of links names only conditions and pages that exist, and gives no condition two links.

@@ -72,14 +72,14 @@ func TestEffect_sameAsDryRun(t *testing.T) {
 	p.awaitDryRunOutput(m, "role revoke-permission readers --prefix /config/")
 	p.click("button", "^cancel$")
 
-	// An older member has no preview. The change is still possible.
+	// If the preview fails, the change is still possible.
 	eval[bool](p, `{
 		const real = fetch;
 		fetch = async (url, init) => url.endsWith('/preview') ? new Response('', {status: 404}) : real(url, init);
 		true }`)
 	p.click("button", "edit roles of alice")
 	p.click("checkbox", "readers")
-	p.awaitText("the member runs an older version")
+	p.awaitText("cannot preview this change")
 	p.submit()
 	p.awaitText("changed the roles of alice")
 	p.assertNoErrors()

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http/httptest"
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -28,15 +27,9 @@ func TestChart_autopilot(t *testing.T) {
 	}
 
 	on := check("an installation", nil, true)
-	off := check("an installation of an old image", tag("v0.2.0-rc1"), false)
-	check("an installation of an unknown image", tag("latest"), false)
+	off := check("an installation of an unknown image", tag("latest"), false)
 
 	check("an upgrade without autopilot", nil, false, off)
 	check("an upgrade with autopilot", tag("latest"), true, on)
-	check("a downgrade", tag("0.2.0"), false, on)
 	check("an opt-out", values{"autopilot": false}, false, on)
-
-	if _, err := render(t, values{"autopilot": true, "image": values{"tag": "0.2.0"}}); err == nil || !strings.Contains(err.Error(), "does not support it") {
-		t.Errorf("autopilot with an old image: %v", err)
-	}
 }

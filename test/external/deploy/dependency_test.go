@@ -243,14 +243,14 @@ func TestGuards_chart(t *testing.T) {
 	}
 }
 
-// Without the naming values, all names and selectors are those of chart 0.3.0, also under an alias.
+// Without the naming values, all names and selectors are those of chart 0.8.0, also under an alias.
 func TestChart_keepsReleasedNames(t *testing.T) {
 	t.Parallel()
 	released := t.TempDir()
-	mustRun(t, "sh", "-c", `git -C ../../.. archive 95359ceb:deploy/kubernetes/chart | tar -x -C "$0"`, released)
+	mustRun(t, "sh", "-c", `git -C ../../.. archive 35f86c06:deploy/kubernetes/chart | tar -x -C "$0"`, released)
 
 	v := values{"etcd": values{
-		"clientSecret": "c", "image": values{"tag": "0.3.0"}, "serviceAccount": values{"create": true}, "backup": values{"schedules": values{"daily": "@daily"}},
+		"clientSecret": "c", "image": values{"tag": "0.8.0"}, "serviceAccount": values{"create": true}, "backup": values{"schedules": values{"daily": "@daily"}},
 		"jobs": values{"resources": values{"requests": values{"cpu": "1"}}}, // the name of a Job has a hash of its pod
 	}}
 
@@ -267,6 +267,6 @@ func TestChart_keepsReleasedNames(t *testing.T) {
 	}
 
 	if got, want := names(chartDir), names(released); !slices.Equal(got, want) || len(want) == 0 {
-		t.Errorf("now:\n%s\nin 0.3.0:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+		t.Errorf("now:\n%s\nin 0.8.0:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 }

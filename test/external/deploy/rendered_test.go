@@ -120,8 +120,6 @@ func TestChart_previousAccess(t *testing.T) {
 		"an older chart":               {untrackedUsers, "", values{}, revokes},
 		"an older chart, a new prefix": {untrackedUsers, "", values{"prefix": "/a/"}, refuses},
 		"an older chart, prune=true":   {untrackedUsers, "", values{"prefix": "/a/", "prune": true}, prunes},
-		"an older image":               {tracked, "0.4.0", values{}, keeps},
-		"an older image, a new prefix": {tracked, "0.4.0", values{"prefix": "/a/"}, refuses},
 	} {
 		c.auth["enabled"] = true
 		data := values{"users.yaml": base64.StdEncoding.EncodeToString([]byte(c.before))}
@@ -137,22 +135,19 @@ func TestChart_previousAccess(t *testing.T) {
 	}
 }
 
-// A member rejects a flag that it does not know, and a flag together with its variable.
-func TestChart_newerSettings(t *testing.T) {
+// A member rejects a flag together with its variable.
+func TestChart_shutdownDelay(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		values    values
-		delay, ca bool
+		values   values
+		variable bool
 	}{
-		{values{}, true, true},
-		{values{"image": values{"tag": "0.4.0"}}, false, false},
-		{values{"image": values{"tag": "0.4.0-arm64"}}, false, false},
-		{values{"image": values{"tag": "v0.4.0-90-g1234abc"}}, true, true}, // git describe of a later commit
-		{values{"extraArgs": []any{"--shutdown-delay=15s"}}, false, true},
+		{values{}, true},
+		{values{"extraArgs": []any{"--shutdown-delay=15s"}}, false},
 	} {
 		c.values["auth"] = values{"enabled": true}
 		member := encode(t, upgrade(t, c.values).set.raw)
-		if strings.Contains(member, "CONCLAVE_SHUTDOWN_DELAY") != c.delay || strings.Contains(member, "--sni-ca-file") != c.ca {
+		if strings.Contains(member, "CONCLAVE_SHUTDOWN_DELAY") != c.variable || !strings.Contains(member, "--sni-ca-file") {
 			t.Errorf("%v: %s", c.values, member)
 		}
 	}
@@ -160,13 +155,10 @@ func TestChart_newerSettings(t *testing.T) {
 
 func TestChart_schedulesProtectSnapshots(t *testing.T) {
 	t.Parallel()
-	for tag, want := range map[string]string{"": "save, --protect=daily.db, /backup/daily.db]", "0.4.0": "save, /backup/daily.db]"} {
-		got, err := render(t, values{
-			"auth": values{"enabled": true}, "image": values{"tag": tag}, "backup": values{"schedules": values{"daily": "@daily"}},
-		})
-		if err != nil || !strings.Contains(got, want) {
-			t.Errorf("image.tag=%s: %v; no %s in:\n%s", tag, err, want, got)
-		}
+	const want = "save, --protect=daily.db, /backup/daily.db]"
+	got, err := render(t, values{"auth": values{"enabled": true}, "backup": values{"schedules": values{"daily": "@daily"}}})
+	if err != nil || !strings.Contains(got, want) {
+		t.Errorf("%v; no %s in:\n%s", err, want, got)
 	}
 }
 

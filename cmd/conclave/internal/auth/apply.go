@@ -150,26 +150,19 @@ func sendFile(s *session.Session, cl *clientv3.Client, r *conclavepb.AccessApply
 	defer cancel()
 	resp, err := conclavepb.NewAccessClient(cl.ActiveConnection()).Apply(ctx, r, client.WaitForReady)
 
-	const remedy = "upgrade it, or select a newer one with --endpoints"
 	switch st := status.Convert(err); {
 	case st.Code() == codes.Unimplemented:
-		return nil, errors.New("this member does not support apply: " + remedy)
-	case st.Code() == codes.InvalidArgument && strings.Contains(st.Message(), keepUnsupported):
-		return nil, errors.New(`this member does not support "password: keep": ` + remedy)
+		return nil, errors.New("the endpoint does not support apply: it is not conclave")
 	case st.Code() == codes.InvalidArgument && strings.HasSuffix(st.Message(), undeclaredUnsupported):
-		return nil, fmt.Errorf("%s, which this member requires: %s", st.Message(), remedy)
+		return nil, fmt.Errorf("%s, which this member requires: upgrade it, or select a newer one with --endpoints", st.Message())
 	case st.Code() == codes.InvalidArgument && strings.HasPrefix(st.Message(), wanted.ErrInvalid.Error()):
 		return nil, exit.With(exit.InvalidInput, client.StripStatus(err))
 	}
 	return resp, client.StripStatus(err)
 }
 
-const (
-	// keepUnsupported is how members up to 0.5.0 refuse password: keep.
-	keepUnsupported = "plaintext passwords are not accepted"
-	// undeclaredUnsupported is how members up to 0.8.0 refuse a role that the file uses, but does not declare.
-	undeclaredUnsupported = "is not defined under roles"
-)
+// undeclaredUnsupported is how version 0.8.0 refuses a role that the file uses, but does not declare.
+const undeclaredUnsupported = "is not defined under roles"
 
 // sendFile returns the member's steps.
 func (a *applyJob) sendFile(dryRun bool) ([]string, error) {

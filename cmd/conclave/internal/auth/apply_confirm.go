@@ -10,16 +10,11 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-// disablesAuthentication recognizes that step in a member's plan. The second text is that of version 0.2.0.
-func disablesAuthentication(step string) bool {
-	return step == "disable authentication" || step == "switch authentication off"
-}
-
 // prompt returns the question to ask before the planned steps, or "" if they need none. It reads the member's
 // plan, so that it asks about authentication even if the review has failed.
 func (a *applyJob) prompt(planned []string) string {
 	const disabling = `The file has "authentication: off", but authentication is enabled. To keep it enabled, write "authentication: on".` + "\n"
-	disables := slices.ContainsFunc(planned, disablesAuthentication)
+	disables := slices.Contains(planned, "disable authentication")
 	irreversible := slices.ContainsFunc(a.review.effect, (*conclavepb.AccessFinding).GetIrreversible)
 
 	switch {
@@ -44,7 +39,7 @@ func (a *applyJob) confirm(planned []string) (asked bool, err error) {
 	keyboard := c.App.Reader
 	screen := c.App.ErrWriter
 	pipedByPerson := c.String("file") == "-" && term.IsTerminal(screen)
-	if pipedByPerson && slices.ContainsFunc(planned, disablesAuthentication) {
+	if pipedByPerson && slices.Contains(planned, "disable authentication") {
 		if tty, err := os.Open("/dev/tty"); err == nil {
 			defer tty.Close() //nolint:errcheck // it is only read
 			keyboard = tty

@@ -136,7 +136,7 @@ func canceledWatches(s *session.Session, cl *clientv3.Client) string {
 	}
 	if len(uncounted) > 0 {
 		slices.Sort(uncounted)
-		text += fmt.Sprintf("open watches on %s were not counted: no response, or an older version\n", strings.Join(uncounted, ", "))
+		text += fmt.Sprintf("open watches on %s were not counted: no response\n", strings.Join(uncounted, ", "))
 	}
 	return text
 }

@@ -72,18 +72,9 @@ func verifyExport(s *session.Session, cl *clientv3.Client, file []byte) (problem
 	if err != nil {
 		return []string{term.Escapef("it cannot be verified: %s", err.Error())}
 	}
-	return exportDifferences(planned.GetSteps())
-}
 
-// exportDifferences describes the steps that show a difference between an exported file and the cluster.
-func exportDifferences(steps []string) (problems []string) {
-	// Versions up to 0.5.0 plan this even if the users already have the role, which works without being added.
-	const addRootRole = `add role "root"`
-
-	for _, step := range steps {
-		if step != addRootRole {
-			problems = append(problems, term.Escapef("applying it would %s", step))
-		}
+	for _, step := range planned.GetSteps() {
+		problems = append(problems, term.Escapef("applying it would %s", step))
 	}
 	return problems
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -26,7 +25,7 @@ import (
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-var errNoRights = errors.New("this server does not support rights (it is etcd or an older conclave): upgrade the member, or select a newer one with --endpoints")
+var errNoRights = errors.New("this server does not support rights: it is not conclave")
 
 func runRoleGrantRight(c *cli.Context) error {
 	role, right := roleAndRight(c)
@@ -66,8 +65,6 @@ func changeRight(c *cli.Context, request proto.Message, successFormat string, se
 			switch {
 			case status.Code(err) == codes.Unimplemented:
 				return errNoRights
-			case errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable):
-				return session.ErrFeatureLevel
 			case err != nil:
 				return client.StripStatus(err)
 			}

@@ -154,7 +154,7 @@ func runUserPasswd(c *cli.Context) error {
 	if err != nil {
 		return exit.With(exit.BadArgs, err)
 	}
-	if isEmptyPassword(password) && !c.Bool("dry-run") { // members up to 0.6.0 would accept it
+	if isEmptyPassword(password) && !c.Bool("dry-run") { // etcd would accept it
 		return exit.With(exit.BadArgs, errors.New("the new password is empty; the old one stays valid"))
 	}
 

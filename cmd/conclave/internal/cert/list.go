@@ -116,7 +116,7 @@ func certificateRows(list []*pb.CertificateRecord) [][]string {
 // certificateStatus says why the members do not accept a certificate as issued, "" if they do. short is
 // the status for a terminal, in a word or two.
 func certificateStatus(r *pb.CertificateRecord, now time.Time) (reason string, short term.Text) {
-	// Only the dates are known for a server's certificate, or from an older member.
+	// Only the dates are known for a server's certificate.
 	onlyDates := r.GetUse() == "" && r.GetIssued() != 0
 	renewedByHolder := r.GetLoginRule() == "" && r.GetMember() == 0
 
@@ -188,7 +188,11 @@ func certCRLCommand() *cli.Command {
 	}
 }
 
+<<<<<<< HEAD
 // ExplainError explains the error of a member that has no built-in CA.
+=======
+// ExplainError explains an error of the certificate service, which a member without the built-in CA lacks.
+>>>>>>> 7b12e9b3 (all: drop the code for members, servers and images older than 0.8.0)
 func ExplainError(err error) error {
 	if status.Code(err) == codes.Unimplemented {
 		return effect.ErrNoCA

@@ -130,7 +130,7 @@ func auditAnchors(s *session.Session, cl *clientv3.Client, member string) ([]aud
 	defer cancel()
 	r, err := conclavepb.NewAuditClient(cl.ActiveConnection()).Anchors(ctx, &conclavepb.AnchorsRequest{Member: id}, client.WaitForReady)
 	if status.Code(err) == codes.Unimplemented {
-		return nil, errors.New("the endpoint does not store audit anchors: it is not conclave, or runs an older version")
+		return nil, errors.New("the endpoint does not store audit anchors: it is not conclave")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("fetch the audit anchors of member %s: %w", member, client.StripStatus(err))

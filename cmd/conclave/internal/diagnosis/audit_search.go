@@ -162,26 +162,14 @@ func auditPeriod(c *cli.Context) (since, until int64, err error) {
 	return since, until, nil
 }
 
-// searchAuditPage requests one page. If an endpoint is too old for that, it tries each of the others.
+// searchAuditPage requests one page.
 func searchAuditPage(s *session.Session, cl *clientv3.Client, r *conclavepb.AuditSearchRequest) (*conclavepb.AuditSearchResponse, error) {
 	ctx, cancel := context.WithTimeout(s.CLI.Context, s.CommandTimeout+auditsearch.MemberTimeout)
 	defer cancel()
 
 	page, err := conclavepb.NewAuditClient(cl.ActiveConnection()).Search(ctx, r, client.WaitForReady)
-	if status.Code(err) != codes.Unimplemented {
-		return page, client.StripStatus(err)
+	if status.Code(err) == codes.Unimplemented {
+		return nil, errors.New("the endpoint cannot search the audit logs: it is not conclave")
 	}
-
-	for _, endpoint := range cl.Endpoints() {
-		conn, err := cl.Dial(endpoint)
-		if err != nil {
-			continue
-		}
-		page, err := conclavepb.NewAuditClient(conn).Search(ctx, r)
-		conn.Close()
-		if code := status.Code(err); code != codes.Unimplemented && code != codes.Unavailable {
-			return page, client.StripStatus(err)
-		}
-	}
-	return nil, errors.New("no endpoint can search the audit logs: set --endpoints to a member that is newer than conclave 0.5.0")
+	return page, client.StripStatus(err)
 }

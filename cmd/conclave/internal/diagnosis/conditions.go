@@ -35,13 +35,13 @@ func hasCommand(c health.Condition) bool {
 
 // conditionLine returns a condition as one line, with the connection flags.
 func conditionLine(app *cli.App, c health.Condition) string {
-	if len(c.Remedies) == 0 { // older members and plain errors have their advice in the text
+	if len(c.Remedies) == 0 { // plain errors have their advice in the text
 		return session.Advice(app, c.Message)
 	}
 	return c.Line(session.Connection(app))
 }
 
-// conditionFromProto returns a condition of a status. Older members send only its line.
+// conditionFromProto returns a condition of a status. Most details have only a line.
 func conditionFromProto(c *conclavepb.Condition, line string) health.Condition {
 	if c == nil {
 		return health.Condition{Message: line}

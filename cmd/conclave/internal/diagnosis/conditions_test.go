@@ -29,14 +29,14 @@ func wantInOrder(t *testing.T, output string, parts ...string) {
 
 func TestPrintStatus_conditions(t *testing.T) {
 	s := &conclavepb.ClusterStatus{
-		Reasons: []*conclavepb.StatusReason{notStarted.Reason(""), {Message: "from an older member"}},
+		Reasons: []*conclavepb.StatusReason{notStarted.Reason(""), {Message: "without a condition"}},
 		Members: []*conclavepb.MemberStatus{{Name: "m1"}},
 		Details: []*conclavepb.StatusDetail{{Label: "Warning", Condition: sharedKey.Proto()}},
 	}
 
 	var out strings.Builder
 	testkit.Must(t, printStatus(&out, nil, s, nil))
-	wantInOrder(t, out.String(), "\n      conclave member remove 'a b'\n", "  - from an older member\n", "the same host key", "MEMBER")
+	wantInOrder(t, out.String(), "\n      conclave member remove 'a b'\n", "  - without a condition\n", "the same host key", "MEMBER")
 }
 
 func TestDoctorReport_warningBesideAFailure(t *testing.T) {

@@ -118,7 +118,7 @@ func describeFailure(err error) (text string, advised bool) {
 	}
 	switch status.Code(err) {
 	case codes.Unimplemented:
-		return "the endpoint does not support this report: it is not conclave, or runs an older version", false
+		return "the endpoint does not support this report: it is not conclave", false
 	case codes.Unavailable:
 		return status.Convert(err).Message(), false
 	}

@@ -150,10 +150,10 @@ func queryAll(s *session.Session, endpoints []string) []doctor.Member {
 			return m
 		}
 
-		_ = s.At(s.CLI.Context, ep, func(ctx context.Context, cl *clientv3.Client) error { // an older member has no levels
+		_ = s.At(s.CLI.Context, ep, func(ctx context.Context, cl *clientv3.Client) error {
 			levels, err := conclavepb.NewUpgradeClient(cl.ActiveConnection()).Status(ctx, &conclavepb.UpgradeStatusRequest{})
 			m.Levels = levels
-			if err != nil && grpcstatus.Code(err) != codes.Unimplemented {
+			if err != nil {
 				m.NoLevels = err.Error()
 			}
 			return err
@@ -163,7 +163,7 @@ func queryAll(s *session.Session, endpoints []string) []doctor.Member {
 }
 
 // reportFailure returns failure if a member that serves clients should have sent a report,
-// and "" for an etcd or an older version. These close the connection for reports, so it asks
+// and "" for etcd, which closes the connection for reports, so it asks
 // again over an ordinary one.
 func reportFailure(s *session.Session, endpoint, failure string) string {
 	err := s.At(s.CLI.Context, endpoint, func(ctx context.Context, cl *clientv3.Client) error {

@@ -11,8 +11,6 @@ import (
 	"unicode"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
-	grpcstatus "google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/client"
 	"github.com/conclave-kv/conclave/doctor"
@@ -32,7 +30,7 @@ const (
 	maxUncheckedNames = 20
 )
 
-// checkPasswords queries the first member that supports the check. The order is fixed, because a member
+// checkPasswords queries the first serving voter. The order is fixed, because a member
 // continues where its last scan stopped.
 func (p *doctorTarget) checkPasswords(ctx context.Context, reports []doctor.Member) doctor.Result {
 	serving := slices.DeleteFunc(slices.Clone(reports), func(m doctor.Member) bool { return !isServingVoter(m.Raft) })
@@ -46,15 +44,7 @@ func (p *doctorTarget) checkPasswords(ctx context.Context, reports []doctor.Memb
 		return passwordsUnchecked(doctor.Skipped, "it requires --endpoints or --context, and a user with the role root")
 	}
 
-	var resp *conclavepb.EmptyPasswordsResponse
-	var err error
-	for _, m := range serving {
-		resp, err = p.queryPasswords(ctx, m.At)
-		if grpcstatus.Code(err) != codes.Unimplemented {
-			break
-		}
-	}
-	return passwordResult(resp, err)
+	return passwordResult(p.queryPasswords(ctx, serving[0].At))
 }
 
 func isServingVoter(r *conclavepb.RaftReport) bool {
@@ -81,8 +71,6 @@ func passwordResult(resp *conclavepb.EmptyPasswordsResponse, err error) doctor.R
 		return passwordsUnchecked(doctor.Skipped, withoutAuthentication)
 	case errors.Is(cause, rpctypes.ErrPermissionDenied), errors.Is(cause, rpctypes.ErrUserEmpty), errors.Is(cause, rpctypes.ErrUserNotFound):
 		return passwordsUnchecked(doctor.Skipped, "it requires a user with the role root")
-	case grpcstatus.Code(err) == codes.Unimplemented:
-		return passwordsUnchecked(doctor.Skipped, "it requires a member that is newer than version 0.6.0")
 	case err != nil:
 		return passwordsUnchecked(doctor.Unknown, client.StripStatus(err).Error())
 	}

@@ -7,8 +7,6 @@ import (
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
-	grpcstatus "google.golang.org/grpc/status"
 
 	"github.com/conclave-kv/conclave/doctor"
 	"github.com/conclave-kv/conclave/internal/health"
@@ -32,7 +30,6 @@ func TestPasswordResult_saysWhatWasNotChecked(t *testing.T) {
 		{resp: &response{Remaining: slices.Repeat([]string{"c"}, 25)}, state: doctor.Skipped, text: `"c" and 5 more`},
 		{err: rpctypes.ErrGRPCPermissionDenied, state: doctor.Skipped, text: "role root"},
 		{err: rpctypes.ErrGRPCAuthNotEnabled, state: doctor.Skipped, text: "disabled"},
-		{err: grpcstatus.Error(codes.Unimplemented, ""), state: doctor.Skipped, text: "0.6.0"},
 		{err: context.DeadlineExceeded, state: doctor.Unknown, text: "deadline"},
 	} {
 		r := passwordResult(c.resp, c.err)

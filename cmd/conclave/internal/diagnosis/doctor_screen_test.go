@@ -69,7 +69,7 @@ func TestShowResults_onlyWhatNeedsAttention(t *testing.T) {
 	s := doctorScreen{waiting: "waiting for m2", results: []doctor.Result{
 		{Check: "peers", State: doctor.OK, Note: "3 members"},
 		passwordsUnchecked(doctor.Skipped, withoutAuthentication),
-		{Check: "quota", State: doctor.OK, Note: "1% used\nskipped m3 (not started, or an older version)"},
+		{Check: "quota", State: doctor.OK, Note: "1% used\nskipped m3 (not started)"},
 		passwordsUnchecked(doctor.Skipped, "it requires root"),
 		noted,
 	}}
@@ -77,7 +77,7 @@ func TestShowResults_onlyWhatNeedsAttention(t *testing.T) {
 	const want = `This host is waiting for m2.
 
 note     quota
-  - skipped m3 (not started, or an older version)
+  - skipped m3 (not started)
 
 note     set-aside
   - db.damaged was left

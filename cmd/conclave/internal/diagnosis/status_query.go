@@ -151,10 +151,8 @@ func statusAt(ctx context.Context, s *connections, endpoint string) (*conclavepb
 	})
 
 	switch {
-	case overview.GetStatus() != nil:
+	case err == nil:
 		return overview.GetStatus(), nil
-	case err == nil: // version 0.2.0
-		return doctor.Summarize(doctor.Observation{Overview: overview, Now: time.Now()}), nil
 	case grpcstatus.Code(err) == codes.Unimplemented:
 		return etcdStatus(ctx, s, endpoint)
 	case isLoginFailure(err) && client.IsUnavailable(err):

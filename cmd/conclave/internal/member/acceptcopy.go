@@ -32,7 +32,7 @@ func runMemberAcceptCopy(c *cli.Context) error {
 	return withMember(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client, id uint64) error {
 		r, err := conclavepb.NewMembershipClient(cl.ActiveConnection()).AcceptCopy(ctx, &conclavepb.AcceptCopyRequest{Member: id}, client.WaitForReady)
 		if status.Code(err) == codes.Unimplemented {
-			return errors.New("the member runs a version that records no copies, so there is no rejection to lift")
+			return errors.New("the endpoint is not conclave and records no copies, so there is no rejection to lift")
 		} else if err != nil {
 			return fmt.Errorf("cannot accept a copy of member %s: %w", c.Args().First(), client.StripStatus(err))
 		}

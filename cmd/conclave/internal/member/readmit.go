@@ -34,7 +34,8 @@ func memberReadmitCommand() *cli.Command {
 
 func runMemberReadmit(c *cli.Context) error {
 	err := session.WithClient(c, func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
-		target, name := resolveReadmit(ctx, cl, c.Args().First())
+		target := c.Args().First()
+		name := readmitName(ctx, cl, target)
 		r, err := conclavepb.NewMembershipClient(cl.ActiveConnection()).Readmit(ctx, &conclavepb.ReadmitRequest{Name: target}, client.WaitForReady)
 		if err != nil {
 			return explainReadmit(ctx, cl, target, err)
@@ -60,34 +61,31 @@ func runMemberReadmit(c *cli.Context) error {
 	return err
 }
 
-// resolveReadmit returns how to identify a member in the request, and its name for the output. It replaces
-// an ID by the member's name if that is unique, because version 0.2.0 accepts only names.
-func resolveReadmit(ctx context.Context, cl *clientv3.Client, arg string) (target, name string) {
+// readmitName returns the name for the output of the member that an argument identifies, or a placeholder.
+func readmitName(ctx context.Context, cl *clientv3.Client, arg string) string {
 	id, err := strconv.ParseUint(arg, 16, 64)
 	if err != nil {
-		return arg, arg
+		return arg
 	}
 	list, err := cl.MemberList(ctx, clientv3.WithSerializable())
 	if err != nil {
-		return arg, arg // the request fails too
+		return arg // the request fails too
 	}
 
-	nameCounts := map[string]int{}
+	name := ""
 	for _, m := range list.Members {
-		nameCounts[m.GetName()]++
+		if m.GetName() == arg {
+			return arg
+		}
 		if m.GetID() == id {
 			name = m.GetName()
 		}
 	}
 
-	tooShortForID := name == "" && len(arg) < minIDDigits
-	switch {
-	case nameCounts[arg] > 0 || tooShortForID:
-		return arg, arg
-	case name != "" && nameCounts[name] == 1:
-		return name, name
+	if name == "" && len(arg) < minIDDigits {
+		return arg
 	}
-	return arg, cmp.Or(name, "NAME")
+	return cmp.Or(name, "NAME")
 }
 
 // minIDDigits is the length from which on a hexadecimal argument that matches no member counts as an ID.
@@ -111,7 +109,7 @@ func explainReadmit(ctx context.Context, cl *clientv3.Client, name string, err e
 	code := status.Code(err)
 	switch code {
 	case codes.Unimplemented:
-		return errors.New("the member runs version 0.1.0, which does not support readmission: specify a newer member with --endpoints, or use conclave member remove and conclave member add")
+		return errors.New("the endpoint does not support readmission, because it is not conclave: use conclave member remove and conclave member add")
 	case codes.Unavailable, codes.DeadlineExceeded:
 		return fmt.Errorf("%w; %s", client.StripStatus(err), readmitNeedsQuorum)
 	case codes.NotFound, codes.FailedPrecondition:

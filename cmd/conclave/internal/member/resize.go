@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/urfave/cli/v2"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -81,10 +80,8 @@ func resize(ctx context.Context, cl *clientv3.Client, size int) (*conclavepb.Res
 	switch code := status.Code(err); {
 	case err == nil:
 		return r, nil
-	case errors.Is(rpctypes.Error(err), rpctypes.ErrNotCapable):
-		return nil, errors.New("the cluster's feature level does not support a target size: check conclave upgrade status, and run conclave upgrade finish")
 	case code == codes.Unimplemented:
-		return nil, errors.New("the member runs a version without autopilot: upgrade it, or use conclave member add and conclave member remove")
+		return nil, errors.New("the endpoint has no autopilot, because it is not conclave: use conclave member add and conclave member remove")
 	case code == codes.FailedPrecondition:
 		return nil, fmt.Errorf("%w: restart all members with it, or use conclave member add and conclave member remove", client.StripStatus(err))
 	}

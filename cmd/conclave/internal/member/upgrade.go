@@ -45,7 +45,7 @@ func upgradeAction(name string, call func(context.Context, conclavepb.UpgradeCli
 	return session.WithArgs(0, "upgrade "+name+" command accepts no arguments", func(ctx context.Context, s *session.Session, cl *clientv3.Client) error {
 		r, err := call(ctx, conclavepb.NewUpgradeClient(cl.ActiveConnection()))
 		if status.Code(err) == codes.Unimplemented {
-			return errors.New("the member runs version 0.1.0, which does not support this command: upgrade it first, or specify a newer member with --endpoints")
+			return errors.New("the endpoint has no feature levels: it is not conclave")
 		}
 		if err != nil {
 			return client.StripStatus(err)

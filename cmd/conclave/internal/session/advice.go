@@ -77,7 +77,7 @@ func CommandLine(app *cli.App, args ...string) string {
 }
 
 // Advice adds the connection flags of an application's last session to the commands in prose that was written
-// elsewhere, such as by an older member. For new text, use a problem.Remedy or CommandLine.
+// elsewhere, such as by a member. For new text, use a problem.Remedy or CommandLine.
 func Advice(app *cli.App, message string) string {
 	connection := Connection(app)
 	if len(connection) == 0 {

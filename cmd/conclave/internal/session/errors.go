@@ -13,14 +13,6 @@ import (
 	"github.com/conclave-kv/conclave/internal/base/term"
 )
 
-// ErrFeatureLevel explains the server's "not capable" error.
-var ErrFeatureLevel error = problem.New(errcode.NotCapable, "the cluster does not support this yet").With(raiseFeatureLevel...)
-
-var raiseFeatureLevel = []problem.Remedy{
-	problem.Do("if the cluster is new or restored, start all of its founding members, or remove those that are permanently lost"),
-	problem.Do("otherwise, after all members run this version").Run("upgrade", "finish"),
-}
-
 // serverProblems has the remedies for the errors of servers. A message replaces the server's text, unless the
 // server has sent a more specific one.
 var serverProblems = []problem.Problem{
@@ -49,16 +41,13 @@ var serverProblems = []problem.Problem{
 	problem.New(problem.DefragOutrun, "defragmentation cannot keep up with the write rate").With(
 		problem.Do("retry when there are fewer writes")),
 
-	remedies(problem.EvictsUnknown,
-		problem.Do("check the ID").Run("member", "list"),
-		problem.Do("evicting a member that never started requires feature level 5; if it is still listed, remove it").Run("member", "remove", "ID"),
-		problem.Then("see what the level waits for").Run("upgrade", "status")),
+	remedies(problem.EvictsUnknown, problem.Do("check the ID").Run("member", "list")),
 	remedies(problem.ValueLost,
 		problem.Do("read it from a backup").RunOnHost("conclave", "snapshot", "get", "FILE", "KEY"),
 		problem.Then("put or delete the key (docs/damage.md)"),
 		problem.Do("to list the lost keys").Run("doctor")),
 	remedies(problem.DataDamaged, problem.Do("retry, or use another endpoint; if the error persists").Run("doctor")),
-	remedies(errcode.NotCapable, raiseFeatureLevel...),
+	remedies(errcode.NotCapable, problem.Do("after all members run this version").Run("upgrade", "finish")),
 	remedies(errcode.IsLearner, problem.Do("this member is a learner; set --endpoints to a voter")),
 	remedies(errcode.TooManyLearners, problem.Do("promote or remove a learner, or raise --max-learners on all voters")),
 }

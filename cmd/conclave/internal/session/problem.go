@@ -22,7 +22,7 @@ func PrintProblem(w io.Writer, app *cli.App, label string, p problem.Problem) {
 func FormatProblem(w io.Writer, app *cli.App, label, remedyLabel string, p problem.Problem) string {
 	var out strings.Builder
 	if p.Message != "" {
-		fmt.Fprintln(&out, wrapMessage(w, label, Advice(app, p.Message))) // it may quote an older member
+		fmt.Fprintln(&out, wrapMessage(w, label, Advice(app, p.Message))) // it may quote a member
 	}
 
 	indent := strings.Repeat(" ", len(remedyLabel)+2)

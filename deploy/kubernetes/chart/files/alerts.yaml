@@ -57,9 +57,9 @@ groups:
           )
           unless on (job, namespace) (max_over_time(conclave:member_up[2m]) == 0 and conclave:member_up offset 2m == 0)
 
-      # 1 for a voter that is down in the view of all members. Those of version 0.7.0 do not tell voters from learners.
+      # 1 for a voter that is down in the view of all members.
       - record: conclave:voter_down
-        expr: min by (job, namespace, member_id) (conclave_cluster_voter_down or conclave_cluster_member_unreachable)
+        expr: min by (job, namespace, member_id) (conclave_cluster_voter_down)
 
       # The members confirm that they have a quorum, and no target suggests a second cluster.
       - record: conclave:has_quorum
@@ -113,15 +113,8 @@ groups:
           summary: "{{ $labels.instance }} has no leader and cannot serve writes or linearizable reads"
           description: Run `conclave debug raft --cluster` and check the lines labeled "problems".
 
-      # The second part is for members of version 0.7.0, which also count planned changes.
       - alert: ConclaveLeaderChanges
-        expr: |
-          sum by (job, namespace) (increase(conclave_unplanned_elections_total[15m])) >= 3
-          or max by (job, namespace) (
-            increase(etcd_server_leader_changes_seen_total[15m]) > 3
-            and on (job, instance) conclave:member
-            unless on (job, instance) last_over_time(conclave_unplanned_elections_total[15m])
-          )
+        expr: sum by (job, namespace) (increase(conclave_unplanned_elections_total[15m])) >= 3
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -44,14 +44,14 @@ roles:
 
 {{/*
 Fails if the application's access changes, and the Job cannot revoke the previous access: an older chart has not
-tracked it, or the image is older. The arguments are the top context, and the previous and the new users file.
+tracked it. The arguments are the top context, and the previous and the new users file.
 */}}
 {{- define "conclave.checkAccessChange" -}}
 {{- $top := index . 0 -}}
 {{- $before := index . 1 -}}
 {{- $trackingRole := `  - name: "chart:.*\n.*\n` -}}
 {{- $changed := ne (regexReplaceAll $trackingRole $before "") (regexReplaceAll $trackingRole (index . 2) "") -}}
-{{- $revocable := and (regexMatch $trackingRole $before) (not (include "conclave.olderImage" $top)) -}}
+{{- $revocable := regexMatch $trackingRole $before -}}
 {{- $remains := and (contains "\nroles:" $before) (not $revocable) -}}
 {{- if and $changed $remains (not (kindIs "bool" $top.Values.auth.prune)) -}}
   {{- fail "auth.user or auth.prefix has changed: first upgrade the chart and its image with the previous values. Or set auth.prune=true to delete the previous access and every user that the chart did not create, or auth.prune=false to keep them" -}}
@@ -110,9 +110,9 @@ The spec of the Job that applies the users file. Unless auth.prune is true, what
 {{- $args := list "apply" "--file=/etc/conclave-users/users.yaml" }}
 {{- if eq (toString .Values.auth.prune) "true" }}
 {{- $args = append $args "--prune" }}
-{{- else if not (or (kindIs "bool" .Values.auth.prune) (include "conclave.olderImage" .)) }}
+{{- else if not (kindIs "bool" .Values.auth.prune) }}
 {{- $args = append $args "--prune-tracked=chart:" }}
-{{- else if not (regexMatch `^v?0\.[0-8](\.\d+)?($|@|-[a-z])` (.Values.image.tag | default "")) }}
+{{- else if not (regexMatch `^v?0\.8(\.\d+)?($|@|-[a-z])` (.Values.image.tag | default "")) }}
 {{- $args = append $args "--keep-extra" }}
 {{- end }}
 {{- include "conclave.usersJob" (list . 10 $args) }}

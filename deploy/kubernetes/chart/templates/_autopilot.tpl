@@ -1,24 +1,21 @@
 {{/*
 Not empty if the members run with --autopilot. With "auto", an existing release keeps what its
-ConfigMap records. A new cluster gets autopilot if its image is known to support it. helm template cannot
+ConfigMap records. A new cluster gets autopilot if its image tag is a version. helm template cannot
 tell the two apart, because every lookup is empty, so it leaves autopilot off.
 */}}
 {{- define "conclave.autopilot" -}}
 {{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
-{{- $old := regexMatch `^v?0\.[0-2]($|\D)` $tag -}}
 {{- $fits := le (int .Values.replicas) 9 -}}
 {{- $on := .Values.autopilot -}}
 {{- if not (kindIs "bool" $on) -}}
   {{- with lookup "v1" "ConfigMap" .Release.Namespace (include "conclave.fullname" .) -}}
-    {{- $on = and (not $old) (dig "metadata" "annotations" "conclave/autopilot" "" .) -}}
+    {{- $on = dig "metadata" "annotations" "conclave/autopilot" "" . -}}
   {{- else -}}
     {{- $new := not (lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.fullname" .)) -}}
-    {{- $on = and $new $fits (not $old) (regexMatch `^v?\d+\.\d+` $tag) (include "conclave.connected" .) -}}
+    {{- $on = and $new $fits (regexMatch `^v?\d+\.\d+` $tag) (include "conclave.connected" .) -}}
   {{- end -}}
 {{- end -}}
 {{- if not $on -}}
-{{- else if $old -}}
-  {{- fail (printf "autopilot: the image %s does not support it: use version 0.3.0 or newer, or set autopilot=false" $tag) -}}
 {{- else if not $fits -}}
   {{- fail "replicas: autopilot supports up to 9 members: use fewer, or set autopilot=false" -}}
 {{- else -}}

@@ -28,11 +28,6 @@
 {{ .Values.updateStrategy | default "RollingUpdate" }}
 {{- end }}
 
-{{/* Not empty if image.tag selects version 0.4 or older, which would reject the flags that were added later. */}}
-{{- define "conclave.olderImage" -}}
-{{- if regexMatch `^v?0\.[0-4](\.\d+)?($|@|-[a-z])` (.Values.image.tag | default "") }}true{{ end -}}
-{{- end }}
-
 {{/* The instance is the full name, so that no selector matches the pods of a parent chart or of another cluster. */}}
 {{- define "conclave.selector" -}}
 app.kubernetes.io/name: conclave

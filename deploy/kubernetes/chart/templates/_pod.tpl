@@ -65,9 +65,7 @@ spec:
         {{- if eq $auth "tls" }}
         - --sni-cert-file=/etc/conclave-server/tls.crt
         - --sni-key-file=/etc/conclave-server/tls.key
-        {{- if not (include "conclave.olderImage" .) }}
         - --sni-ca-file=/etc/conclave-server/ca.crt
-        {{- end }}
         {{- end }}
         {{- if $login }}
         - --login-key-url=https://kubernetes.default.svc/openid/v1/jwks
@@ -102,7 +100,7 @@ spec:
         - name: {{ . }} # for conclave status
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
         {{- end }}
-        {{- if not (or (include "conclave.olderImage" .) (include "conclave.setsFlag" (list . "shutdown-delay"))) }}
+        {{- if not (include "conclave.setsFlag" (list . "shutdown-delay")) }}
         # A deleted pod serves until the Service has dropped it.
         - name: CONCLAVE_SHUTDOWN_DELAY
           value: 5s

@@ -12,7 +12,7 @@ restore-key-file: "{{ if $restore.keySecret }}/etc/conclave-restore/backup.key{{
 {{/*
 A member's args and env for a restore. A rolling update replaces only one pod of a cluster that cannot start, so the
 values come from the ConfigMap, which the other pods read again when their containers restart. The exceptions are
-values that Kubernetes must expand, flags that the user also sets, and images that may lack a flag.
+values that Kubernetes must expand, and flags that the user also sets.
 */}}
 {{- define "conclave.restoreSettings" -}}
 {{- $args := list -}}
@@ -20,7 +20,7 @@ values that Kubernetes must expand, flags that the user also sets, and images th
 {{- $flags := include "conclave.restoreFlags" . -}}
 {{- if (.Values.restore | default dict).from -}}
   {{- range $flag, $value := fromYaml $flags -}}
-    {{- if not (or (contains "$(" $value) (include "conclave.setsFlag" (list $ $flag)) (include "conclave.olderImage" $)) -}}
+    {{- if not (or (contains "$(" $value) (include "conclave.setsFlag" (list $ $flag))) -}}
       {{- $variable := print "CHART_" (upper $flag | replace "-" "_") -}}
       {{- $key := dict "name" (include "conclave.fullname" $) "key" $flag -}}
       {{- $env = append $env (dict "name" $variable "valueFrom" (dict "configMapKeyRef" $key)) -}}

@@ -39,11 +39,7 @@ spec:
       backoffLimit: 3
       template:
         {{- include "conclave.jobPod" (list $ "conclave-backup" "backup" "Never") | nindent 8 }}
-              {{- if include "conclave.olderImage" $ }}
-              args: [snapshot, save, /backup/{{ $name }}.db]
-              {{- else }}
               args: [snapshot, save, --protect={{ $name }}.db, /backup/{{ $name }}.db]
-              {{- end }}
               {{- include "conclave.client" (list $ $certificate) | nindent 14 }}
                 - {name: backup, mountPath: /backup}
           {{- include "conclave.clientVolumes" (list $ $certificate) | nindent 10 }}

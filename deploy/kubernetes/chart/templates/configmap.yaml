@@ -16,7 +16,5 @@ data:
   # Members with autopilot read the size, and others read the list.
   cluster-size: {{ int .Values.replicas | quote }}
   initial-cluster: {{ include "conclave.members" . }}
-  {{- if not (include "conclave.olderImage" .) }}
   # Only pods that were created with the chart's restore.from read these. They can outlive that value.
   {{- include "conclave.restoreFlags" . | nindent 2 }}
-  {{- end }}

@@ -16,9 +16,7 @@
 {{- /* The built-in CA exists only once the cluster has formed, too late for the pods of the same release. */}}
 {{- $peers := printf "%s.%s" (include "conclave.peers" .) (include "conclave.domain" .) }}
 {{- $hosts := without (include "conclave.certHosts" . | splitList ",") $peers }}
-{{- if not (include "conclave.olderImage" .) }}{{/* without --sni-ca-file, ca.pem would no longer verify these */}}
 {{- $hosts = concat $hosts (list $peers (print "*." $peers) "localhost") | uniq }}
-{{- end }}
 {{- $names := list }}
 {{- range $hosts }}{{ if not (regexMatch `^[0-9.]+$|:` .) }}{{ $names = append $names . }}{{ end }}{{ end }}
 {{- $ca := genCAWithKey (printf "%s CA" $name) 3650 (genPrivateKey "ecdsa") }}
