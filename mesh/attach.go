@@ -78,9 +78,7 @@ func (p *Peer) attach(s *session) (duplicates []*session, err error) {
 	slot := p.slot(s)
 	old := *slot
 	*slot = s
-	if s.pair != 0 {
-		s.bulk = emptyBulkSlot()
-	}
+	s.bulk = emptyBulkSlot()
 
 	p.instance = s.instance
 	p.starts = s.starts

@@ -16,8 +16,7 @@ const bulkWait = 2 * time.Second
 
 var errNoControl = refuse(conclavepb.PeerRefusal_CLOSING, "the control connection of this bulk connection is closed")
 
-// bulkSlot holds the bulk connection of a control connection. Peer.mu guards it. It stays zero if the peer's
-// version has no bulk connections.
+// bulkSlot holds the bulk connection of a control connection. Peer.mu guards it.
 type bulkSlot struct {
 	session  *session
 	filled   chan struct{} // closed when session is set
@@ -113,7 +112,7 @@ func (p *Peer) attachBulk(s *session) error {
 }
 
 func (s *session) belongsTo(control *session) bool {
-	named := s.pair != 0 && s.pair == control.pair
+	named := s.pair == control.pair
 	sameProcess := s.peer == control.peer && s.nonce == control.nonce
 	return named && sameProcess && s.old == control.old
 }

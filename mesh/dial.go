@@ -157,9 +157,7 @@ func (m *Mesh) dialControl(ctx context.Context, p *Peer, plan dialPlan) (*sessio
 	}
 
 	m.wg.Go(s.run)
-	if s.pair != 0 {
-		m.wg.Go(func() { s.dialBulkLoop(plan.via) })
-	}
+	m.wg.Go(func() { s.dialBulkLoop(plan.via) })
 	return s, nil
 }
 

@@ -25,8 +25,7 @@
 // A bulk connection passes the same checks as any other, in its hello and at each ping. It must also have the
 // process and the transport of its control connection, and is replaced and closed with it. If it breaks
 // alone, pending requests fail and it is dialed again, but PeerStatus does not change. Frames wait two
-// seconds for it, and then use the control connection. So do all frames to versions up to 0.5.0, whose hello
-// offers no bulk connection.
+// seconds for it, and then use the control connection.
 //
 // # Slow is not dead
 //

@@ -46,7 +46,7 @@ const (
 	framePing
 	framePong
 	frameEnd      // nothing follows: another connection has taken over
-	frameProgress // data has arrived on the bulk connection of the pair in id; unknown up to 0.5.0
+	frameProgress // data has arrived on the bulk connection of the pair in id
 	frameLast     = frameProgress
 )
 

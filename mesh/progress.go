@@ -8,8 +8,8 @@ const progressDelay = 100 * time.Millisecond
 
 // BulkProgress returns when the peer last reported that it had received more bytes of this member's Bulk
 // frames, or zero if it never has. It reports about every 100 ms while bytes arrive, also in the middle of
-// a frame. known is false if no reports can be expected: the peer is not connected, runs version 0.5.0 or
-// earlier, or has had no bulk connection for two seconds.
+// a frame. known is false if no reports can be expected: the peer is not connected, or has
+// had no bulk connection for two seconds.
 func (p *Peer) BulkProgress() (at time.Time, known bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -51,7 +51,7 @@ type session struct {
 	incarnation, starts string // in the peer's hello
 	level               peerLevel
 
-	pair      uint64      // shared by a control connection and its bulk connection; 0 if the peer has none
+	pair      uint64      // shared by a control connection and its bulk connection
 	bulk      bulkSlot    // of a control connection
 	control   *session    // of a bulk connection; otherwise nil
 	reportDue atomic.Bool // reportProgress is scheduled
