@@ -188,11 +188,7 @@ func certCRLCommand() *cli.Command {
 	}
 }
 
-<<<<<<< HEAD
 // ExplainError explains the error of a member that has no built-in CA.
-=======
-// ExplainError explains an error of the certificate service, which a member without the built-in CA lacks.
->>>>>>> 7b12e9b3 (all: drop the code for members, servers and images older than 0.8.0)
 func ExplainError(err error) error {
 	if status.Code(err) == codes.Unimplemented {
 		return effect.ErrNoCA
