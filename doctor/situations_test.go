@@ -273,8 +273,6 @@ var scenarios = map[string]scenario{
 	"backup on only one": withBackup(func(b *pb.BackupReport) { b.Own = false }),
 
 	"upgrade":            atLevels(&pb.UpgradeStatusResponse{Level: 1, Capable: 2}),
-	"level unreported":   atLevels(&pb.UpgradeStatusResponse{Level: 1, Members: []*pb.MemberLevel{{Id: 3, Name: "m3"}}}),
-	"first level":        atLevels(&pb.UpgradeStatusResponse{Level: 1}),
 	"level unknown":      both(atLevels(nil), func(s *fixture) { s.members[0].NoLevels = "timeout" }),
 	"autopilot":          withTargetSize(3),
 	"below target":       withTargetSize(5),

@@ -16,7 +16,7 @@ func (m *Member) level() uint32 { return cmp.Or(m.cfg.Level, fsm.NewestLevel) }
 // checkLevel refuses kinds of requests that some member of the cluster may not understand,
 // because a member that finds an unknown kind in its log has to stop. Error: ErrNotCapable.
 func (m *Member) checkLevel(kind fsm.Kind) error {
-	if level := fsm.LevelOf(kind); level > fsm.FirstLevel && level > m.View().Level {
+	if fsm.LevelOf(kind) > m.View().Level {
 		return ErrNotCapable
 	}
 	return nil

@@ -191,7 +191,7 @@ func (o ImportOptions) rewrite(tx *bbolt.Tx) error {
 // setImportLevel stores the first feature level of the new cluster. before is the level of the snapshot.
 func setImportLevel(tx *bbolt.Tx, before uint32) error {
 	compressed := tx.Bucket(kv.BucketDictionaries) != nil
-	if level := importLevel(digest.Enabled(tx), compressed, before); level != FirstLevel {
+	if level := importLevel(digest.Enabled(tx), compressed, before); level != 0 {
 		return writeLevel(tx, level)
 	}
 	return nil

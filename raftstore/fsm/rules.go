@@ -1,7 +1,5 @@
 package fsm
 
-import "github.com/conclave-kv/conclave/internal/base/feature"
-
 // rules lists the ways in which entries had another effect at an earlier feature level. Old logs and continuous
 // backups are replayed at their own levels, and must give the same state as when they were written. So a rule is
 // never removed or changed. The zero value is today's behavior.
@@ -38,7 +36,7 @@ func rulesAt(level uint32) rules {
 // rules returns the rules for the next request.
 func (m *Machine) rules() rules { return rulesAt(m.level) }
 
-// importLevel returns the level at which an imported state begins: the first one that allowed its checksums or its
+// importLevel returns the level to store in an imported state, or 0 for none. It is the first one that allowed its checksums or its
 // compressed values, and at most 5, so that the entry which raises it gives the cluster an incarnation ID. before is
 // the level of the snapshot. The result is a part of Imported.Origin, on which all founders must agree, whichever
 // version has restored them.
@@ -49,5 +47,5 @@ func importLevel(checksummed, compressed bool, before uint32) uint32 {
 	case compressed:
 		return 4
 	}
-	return feature.FirstLevel
+	return 0
 }
