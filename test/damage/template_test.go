@@ -64,7 +64,6 @@ func newTemplate(ctx context.Context, v variant, binary, dir string) *template {
 	}
 
 	if !v.etcd {
-		t.awaitLog("added checksums")
 		var ca *certificate.Authority
 		must(testproc.Poll(*timeout, func() (err error) {
 			ca, err = pki.ClientAuthority(t.members[0].DataDir, vault.Keychain{Secret: secret})

@@ -21,7 +21,7 @@ func followGuide(t *testing.T, name string) terminals {
 	c.Launch("--audit-log", filepath.Join(c.Dir, "audit.log"))
 	c.AwaitReady()
 	m := c.Members[0]
-	m.Retry("checksums active", testproc.Binary(t), "status") // the cluster has reached its feature level
+	m.Retry("checksums active", testproc.Binary(t), "status")
 
 	// Commands find their host's member only at the default port, so this host needs a context.
 	onHost := "conclave cert issue root --save-context local --data-dir " + m.DataDir + " --cluster-secret-file " + c.Secret
