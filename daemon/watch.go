@@ -314,7 +314,7 @@ func (w *watcher) conflicts() (all []*conclavepb.Conflict) {
 		case <-time.After(lookupWait):
 		}
 	}
-	for _, p := range problemsOf(w.decision.Load().Step) {
+	for _, p := range slices.Concat(w.versionProblems(), problemsOf(w.decision.Load().Step)) {
 		all = append(all, &conclavepb.Conflict{Cause: string(p.Cause), Message: p.Error(), Condition: health.MemberConflict.From(p).Proto()})
 	}
 	return all

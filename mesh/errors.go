@@ -22,6 +22,8 @@ var (
 	ErrBusy = errors.New("raftstore: too many calls to member in flight")
 	// ErrOtherCluster: the address leads to a member of another cluster.
 	ErrOtherCluster = errors.New("raftstore: member of another cluster")
+	// ErrVersion: the versions of the two members cannot run together.
+	ErrVersion = errors.New("raftstore: member of an unsupported version")
 	// errRefused: one side refused to open a session. See RefusedError.
 	errRefused = errors.New("raftstore: session refused")
 	// ErrHandshake: the address accepted a connection, but no session was opened. So a process is
@@ -73,6 +75,7 @@ func (e *RefusedError) Is(target error) bool {
 
 // refusalReasons are the codes that a caller can tell apart.
 var refusalReasons = map[conclavepb.PeerRefusal_Code]error{
+	conclavepb.PeerRefusal_PROTOCOL:      ErrVersion,
 	conclavepb.PeerRefusal_OTHER_CLUSTER: ErrOtherCluster,
 	conclavepb.PeerRefusal_REMOVED:       ErrRemoved,
 	conclavepb.PeerRefusal_NOT_MEMBER:    ErrNotMember,

@@ -27,7 +27,8 @@ func (m *Mesh) checkLevel(peer uint64, theirs peerLevel) error {
 	if theirs.highest < feature.OldestServed {
 		return refuse(conclavepb.PeerRefusal_PROTOCOL,
 			"member %x runs version 0.5.0 or older, which cannot run beside the version of member %x: "+
-				"stop all members, copy their data directories, and start all of them with the newer version", peer, m.cfg.Self)
+				"stop all members, copy their data directories, and only then start all of them with the newer version. "+
+				"Once a majority runs it, the old version can no longer read their data", peer, m.cfg.Self)
 	}
 	if m.cfg.ClusterLevel == nil {
 		return nil

@@ -221,7 +221,7 @@ func stopIfMisplaced(e Evidence) Step {
 	}
 	return newProblem(OtherCluster, "--data-dir %q belongs to cluster %x, but its peers belong to a different cluster (%s)", e.Dir.Path, e.Dir.Cluster.ClusterID, strings.Join(r.ClusterMismatches, "; ")).
 		or(FixSettings, "if those hosts have started without their data, stop them, and mount their volumes; otherwise specify this member's own directory").
-		orJoinAgain(e, "to move this host to their cluster", e.addCommand()).
+		orJoinAgain(e, "to move this host to their cluster", e.moveCommand()).
 		then("keep the old data, which may have writes that their cluster lacks").refuse()
 }
 
@@ -336,7 +336,7 @@ func (e Evidence) listedClusterProblem(members []Peer) Problem {
 	}
 
 	return p.or(UnlistHosts, "only if that cluster has not replaced this one, remove those hosts from discovery").
-		orJoinAgain(e, "if this cluster was restored there, stop this member. To move it there", e.addCommand()).
+		orJoinAgain(e, "if this cluster was restored there, stop this member. To move it there", e.moveCommand()).
 		then("keep the old data, which may have writes that the restored cluster lacks")
 }
 
@@ -351,12 +351,8 @@ func (e Evidence) leftFromRestore() []Problem {
 		return nil
 	}
 
-	command := e.addCommand()
-	if i := slices.IndexFunc(restored.Members, func(m bootstrap.Member) bool { return slices.ContainsFunc(m.PeerURLs, e.isSelf) }); i >= 0 {
-		command = readmitCommand(fmt.Sprintf("%x", restored.Members[i].ID)) // it has no name yet
-	}
 	return []Problem{newProblem(OtherCluster, "this member's cluster was restored without it, and serves at %s", restored.URL).withPeers(restored).
-		orJoinAgain(e, "stop this member. To move it there", command).
+		orJoinAgain(e, "stop this member. To move it there", e.moveCommand()).
 		then("keep the old data, which may have writes that the restored cluster lacks")}
 }
 

@@ -3,6 +3,7 @@ package start
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/conclave-kv/conclave/internal/base/problem"
@@ -76,6 +77,19 @@ func (p Problem) restoreInPlace(e Evidence, initialCluster string) Problem {
 
 func (e Evidence) addCommand() []string {
 	return []string{"member", "add", cmp.Or(e.Settings.Name, "NAME"), "--peer-urls=" + cmp.Or(strings.Join(e.Settings.PeerURLs, ","), "URL")}
+}
+
+// moveCommand returns the command that lets this host into the other cluster among its peers. A restored cluster may list
+// the host already, as a founder that has not started, and so has no name.
+func (e Evidence) moveCommand() []string {
+	for _, p := range e.Peers {
+		for _, m := range p.Members {
+			if !p.Is(e.Dir.Cluster) && slices.ContainsFunc(m.PeerURLs, e.isSelf) {
+				return readmitCommand(strconv.FormatUint(m.ID, 16))
+			}
+		}
+	}
+	return e.addCommand()
 }
 
 func readmitCommand(name string) []string {

@@ -48,6 +48,7 @@ const (
 	Rejected      Cause = "rejected"        // the other hosts do not accept the member's certificate
 	Superseded    Cause = "superseded"      // the cluster was recovered without the member
 	Copy          Cause = "copy"            // another process runs as the same member
+	OtherVersion  Cause = "other-version"   // a member runs a version that the others do not accept
 	Unlisted      Cause = "unlisted-voter"  // discovery omits a voter
 	NoDiscovery   Cause = "no-discovery"    // discovery fails, or its flag is missing or empty
 	HasQuorum     Cause = "has-quorum"      // the cluster needs no recovery

@@ -76,7 +76,7 @@ var (
 	MemberConflict = declare(Kind{
 		Code:     "member-conflict",
 		Severity: Degraded,
-		Message:  "a member has found another cluster in discovery, an unlisted voter, or a copy of a member",
+		Message:  "a member has found another cluster in discovery, an unlisted voter, a copy of a member, or a member whose version is too old",
 		Remedies: remedies{asReported},
 	})
 	MemberClock = declare(Kind{

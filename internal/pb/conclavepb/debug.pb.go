@@ -686,7 +686,7 @@ func (x *Condition) GetRemedies() []*Condition_Remedy {
 // keeps running.
 type Conflict struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its kind, such as other-cluster, unlisted-voter, superseded or copy.
+	// Its kind, such as other-cluster, unlisted-voter, superseded, copy or other-version.
 	Cause string `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
 	// The reason and the remedy.
 	Message string `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
