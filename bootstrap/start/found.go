@@ -166,6 +166,8 @@ func (e Evidence) formationProblem(d formation.Decision, view formation.View) Pr
 			then("start them again")
 		if len(e.records()) > 0 || e.Settings.Restore { // a cluster has served
 			p = p.orRestore("if all disks of the former cluster are lost")
+		} else { // a majority may have served without this host
+			p = p.orRestore("if the others had formed the cluster, and all its disks are lost")
 		}
 	case len(joining) > 0:
 		p = p.withPeers(joining...).or(RestoreBackup, "hosts that only join cannot form or restore a cluster: see the log at %s", describe(joining))

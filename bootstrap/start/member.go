@@ -345,7 +345,7 @@ func (e Evidence) listedClusterProblem(members []Peer) Problem {
 func (e Evidence) leftFromRestore() []Problem {
 	restored, found := find(e.Peers, func(p Peer) bool {
 		reportedOtherwise := e.inDiscovery(p) || len(p.Recovered.From) > 0
-		return p.Serving && e.inMembership(p) && slices.Contains(p.Ancestors, e.Dir.Cluster.Incarnation) && !reportedOtherwise
+		return p.Serving && slices.Contains(p.Ancestors, e.Dir.Cluster.Incarnation) && !reportedOtherwise
 	})
 	if !found || e.hasLeader() {
 		return nil

@@ -39,7 +39,7 @@ var scenarios = []scenario{
 	{name: "autopilot at the first start", autopilot: true, hosts: 3, events: 2},
 	{name: "static list", hosts: 3, formed: true, events: 3},
 	{name: "static list at the first start", hosts: 3, events: 2},
-	{name: "a late founder", hosts: 3, formed: true, beginning: lateEmpty, events: 3},
+	{name: "a late founder", hosts: 3, formed: true, beginning: lateEmpty, events: 2},
 	{name: "a late founder after a takeover", hosts: 3, formed: true, beginning: lateConverted, events: 2},
 	{name: "a late founder after snapshot restore", hosts: 3, formed: true, beginning: lateRestored, events: 2},
 	{name: "a member from before snapshot restore", hosts: 3, formed: true, beginning: lastNotRestored, events: 2},

@@ -85,8 +85,11 @@ func readmitName(ctx context.Context, cl *clientv3.Client, arg string) string {
 	if name == "" && len(arg) < minIDDigits {
 		return arg
 	}
-	return cmp.Or(name, "NAME")
+	return cmp.Or(name, unknownName)
 }
+
+// unknownName stands for the name of a member that has never started.
+const unknownName = "NAME"
 
 // minIDDigits is the length from which on a hexadecimal argument that matches no member counts as an ID.
 const minIDDigits = 12
@@ -98,11 +101,15 @@ func readmittedText(name string, r *conclavepb.ReadmitResponse, members string) 
 	if r.GetRemoved() != 0 {
 		removed = fmt.Sprintf("Member %x was removed permanently. ", r.GetRemoved())
 	}
-	return fmt.Sprintf("%s%s may join once as member %x, at %s. If its host still has data, run conclave reset there. Start it with these flags:\n"+
+	placeholder := ""
+	if name == unknownName {
+		placeholder = ", and the host's --name in place of " + unknownName
+	}
+	return fmt.Sprintf("%s%s may join once as member %x, at %s. If its host still has data, run conclave reset there. Start it with these flags%s:\n"+
 		"  --initial-cluster-state existing --initial-cluster %s\n"+
 		"They replace --discovery and --discovery-token, so the host then needs --name and its URLs too.\n"+
 		"With --discovery-srv, --discovery-dns or --discovery-exec, omit --initial-cluster.\n",
-		removed, name, r.GetAdded(), strings.Join(r.GetPeerUrls(), ","), members)
+		removed, name, r.GetAdded(), strings.Join(r.GetPeerUrls(), ","), placeholder, members)
 }
 
 func explainReadmit(ctx context.Context, cl *clientv3.Client, name string, err error) error {
