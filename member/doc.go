@@ -40,8 +40,7 @@
 //   - repairer: replaces damaged values with copies from other members
 //   - scrubber: verifies the state file and the log
 //   - publisher: publishes this member's name and client URLs
-//   - founder: gives a new cluster its first users and roles
-//   - feature-level: raises the feature level until the cluster can serve
+//   - opener: raises the feature level, and gives a new cluster its first users and roles
 //   - reconciler: makes the membership changes and leadership transfers that package autopilot decides
 //   - copy-check: asks the members about a second process under one ID, and proposes its rejection
 package member

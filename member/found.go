@@ -1,73 +1,100 @@
 package member
 
 import (
-	"errors"
 	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/member/proposal"
-	"github.com/conclave-kv/conclave/raftstore"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
 
-// bootstrapRetryDelay is the pause before the next attempt of bootstrapAuth.
-const bootstrapRetryDelay = 50 * time.Millisecond
+// openRetryDelay is the pause between two attempts of openCluster, unless the state or the leader changes first.
+const openRetryDelay = time.Second
 
-// bootstrapAuth creates the users and roles of Config.First in a new cluster, as the leader.
-//
-// They are in one entry together with the cluster version. Every member waits for that version
-// before it serves requests. So the users and roles exist completely or not at all, even if a
-// member dies meanwhile, and no client can have changed anything before.
-//
-// The entry is valid only in its leader's term. A later leader checks the state after its own
-// term has begun. By then the entry either was applied or never will be. Within a term the
-// leader proposes the entry again only if raft has definitely not accepted it.
-func (m *Member) bootstrapAuth() {
-	triedTerm := uint64(0) // 0: no proposal can be in the log
+// isOpen reports whether a cluster has what every member waits for before it admits clients: a feature level at
+// which it serves, and the cluster version.
+func isOpen(view *fsm.View) bool { return view.Served() && view.ClusterVersion != "" }
+
+// openCluster runs until the cluster is open.
+func (m *Member) openCluster() {
 	m.repeatOnChange(func() (retryAfter time.Duration, done bool) {
+		var err error
 		lead, _ := m.node.Leadership()
-		switch {
-		case m.cfg.First == nil, m.View().ClusterVersion != "":
+		switch view := m.View(); {
+		case isOpen(view):
 			return 0, true
-		case lead.Leader != m.cfg.ID, !m.View().Served():
-			return 0, false
-		case m.proposer.OpenedTerm() < lead.Term, triedTerm == lead.Term:
-			return bootstrapRetryDelay, false
+		case lead.Leader == m.cfg.ID:
+			err = m.openAsLeader(lead.Term)
+		case m.mayRaiseAsFollower(view):
+			err = m.raiseAsFollower()
 		}
 
-		triedTerm = lead.Term
-		err := m.proposeInitialState(lead.Term)
-		if errors.Is(err, raftstore.ErrNotLeader) {
-			triedTerm = 0
-		}
 		if err != nil && m.ctx.Err() == nil {
-			m.cfg.Log.Warn().Err(err).Msg("the initial users and roles from --first-state are not committed yet")
+			m.cfg.Log.Warn().Err(err).Msg("failed to commit the feature level or the initial state; retrying")
 		}
-		return bootstrapRetryDelay, false
+		return openRetryDelay, false
 	})
 }
 
-// proposeInitialState proposes that entry for a term in which this member leads.
-func (m *Member) proposeInitialState(term uint64) error {
-	steps, err := m.plan(m.ctx, m.cfg.First, false)
-	if err != nil {
+// openAsLeader raises the feature level, and gives a new cluster the users and roles of Config.First and its cluster
+// version. All of that is one entry. So the users exist completely or not at all, even if a member dies meanwhile,
+// and no client can have changed anything before.
+//
+// The entry is valid only in the given term. A later leader reads the state after its own term has begun, and by
+// then the entry either was applied or never will be.
+func (m *Member) openAsLeader(term uint64) error {
+	if err := m.linearizeWithTimeout(m.ctx); err != nil {
 		return err
+	}
+	before := m.View()
+	if isOpen(before) {
+		return nil
 	}
 
 	var requests []proposal.Request
-	for _, step := range steps {
-		requests = append(requests, proposal.Request{Kind: kindOf(step.Request), Message: step.Request})
+	if !before.Served() {
+		requests = m.raiseRequests(before)
 	}
-	requests = append(requests, proposal.Request{Kind: fsm.KindClusterVersion, Message: &conclavepb.ClusterVersion{Version: version.Cluster}})
+	if before.ClusterVersion == "" {
+		founding, err := m.foundingRequests()
+		if err != nil {
+			return err
+		}
+		requests = append(requests, founding...)
+	}
 
-	ctx, cancel := m.withTimeout(m.ctx)
-	defer cancel()
-	if err := m.proposeInTerm(ctx, term, requests); err != nil {
+	// Without a timeout, no second entry follows while the outcome of this one is unknown.
+	if err := m.proposeInTerm(m.ctx, term, requests); err != nil {
 		return err
 	}
-
-	m.cfg.Log.Info().Int("users", len(m.cfg.First.Users)).Int("roles", len(m.cfg.First.Roles)).Bool("authentication", m.cfg.First.Authentication).
-		Msg("applied the initial users and roles from --first-state")
+	m.logOpening(before, m.View())
 	return nil
+}
+
+// foundingRequests returns the requests that begin a new or restored cluster.
+func (m *Member) foundingRequests() ([]proposal.Request, error) {
+	var requests []proposal.Request
+	if m.cfg.First != nil {
+		steps, err := m.plan(m.ctx, m.cfg.First, false)
+		if err != nil {
+			return nil, err
+		}
+		for _, step := range steps {
+			requests = append(requests, proposal.Request{Kind: kindOf(step.Request), Message: step.Request})
+		}
+	}
+
+	clusterVersion := &conclavepb.ClusterVersion{Version: version.Cluster}
+	return append(requests, proposal.Request{Kind: fsm.KindClusterVersion, Message: clusterVersion}), nil
+}
+
+func (m *Member) logOpening(before, after *fsm.View) {
+	if after.Level > before.Level {
+		m.logRaised(after.Level)
+	}
+	if first := m.cfg.First; first != nil && before.ClusterVersion == "" {
+		m.cfg.Log.Info().Int("users", len(first.Users)).Int("roles", len(first.Roles)).Bool("authentication", first.Authentication).
+			Msg("applied the initial users and roles")
+	}
 }

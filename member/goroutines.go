@@ -34,8 +34,7 @@ func (m *Member) goroutines() []goroutine {
 		{"repairer", func() { m.repairer.Run(m.ctx) }},
 		{"scrubber", func() { m.scrubber.Run(m.ctx) }},
 		{"publisher", m.publishSelf},
-		{"founder", m.bootstrapAuth},
-		{"feature-level", m.raiseLevel},
+		{"opener", m.openCluster},
 		{"reconciler", m.reconcile},
 		{"copy-check", m.rejectCopies},
 	}

@@ -18,7 +18,6 @@ import (
 	"github.com/conclave-kv/conclave/auth/token"
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/internal/base/budget"
-	"github.com/conclave-kv/conclave/internal/base/version"
 	"github.com/conclave-kv/conclave/internal/base/wait"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/repairlog"
@@ -345,9 +344,7 @@ func OpenTerm(self, term uint64) []byte {
 // first.
 const publishRetryDelay = time.Second
 
-// publishSelf publishes this member's name, client URLs and feature level to the cluster. If
-// this member leads, it also proposes the cluster version. It repeats both until they are
-// done.
+// publishSelf publishes this member's name, client URLs and feature level to the cluster, until that is done.
 func (m *Member) publishSelf() {
 	m.repeatOnChange(func() (retryAfter time.Duration, done bool) {
 		done, err := m.publishOnce()
@@ -390,17 +387,10 @@ func (m *Member) repeatOnChange(do func() (retryAfter time.Duration, done bool))
 func (m *Member) publishOnce() (done bool, err error) {
 	view := m.View()
 	self, _ := view.Members.Get(m.cfg.ID)
-	switch {
-	case self.Name != m.cfg.Name, !slices.Equal(self.ClientURLs, m.cfg.ClientURLs), self.Level != m.level():
+	if self.Name != m.cfg.Name || !slices.Equal(self.ClientURLs, m.cfg.ClientURLs) || self.Level != m.level() {
 		return false, m.proposeInternal(m.ctx, fsm.KindAttributes, m.attributes())
-	case !view.Served(): // raiseTarget takes the cluster version as proof that the cluster has served
-		return false, nil
-	case view.ClusterVersion != "":
-		return true, nil
-	case m.Leader() == m.cfg.ID && m.cfg.First == nil: // otherwise bootstrapAuth does it
-		return false, m.proposeInternal(m.ctx, fsm.KindClusterVersion, &conclavepb.ClusterVersion{Version: version.Cluster})
 	}
-	return false, nil
+	return isOpen(view), nil // until then, another member may vouch for this one
 }
 
 // attributes returns what this member publishes about itself.

@@ -38,7 +38,7 @@ func (h proposalHost) Forward(ctx context.Context, leader uint64, message []byte
 // handleForward responds to a forwarded batch only if it fails. The follower learns of a success by applying
 // the entry, and ends the call then. A response would only wake both members once more.
 func (m *Member) handleForward(ctx context.Context, from uint64, payload []byte) ([]byte, error) {
-	if !m.View().Served() { // see raiseAsLeader
+	if !m.View().Served() { // see raiseRequests
 		if err := m.AwaitLevel(ctx); err != nil {
 			return nil, err
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
@@ -20,9 +19,6 @@ import (
 //
 // A level takes effect only if the member table says that all members support it. An absent member cannot say so
 // itself, so the raise says it on that member's behalf. If it returns with an older version, the mesh refuses it.
-
-// raiseRetryDelay is the pause between two attempts, unless the state or the leader changes first.
-const raiseRetryDelay = time.Second
 
 // AwaitLevel returns when the cluster has feature.OldestServed or a higher level. Errors: those of ctx.
 func (m *Member) AwaitLevel(ctx context.Context) error {
@@ -39,40 +35,11 @@ func (m *Member) AwaitLevel(ctx context.Context) error {
 	}
 }
 
-// raiseLevel runs until the cluster has feature.OldestServed or a higher level.
-func (m *Member) raiseLevel() {
-	m.repeatOnChange(func() (retryAfter time.Duration, done bool) {
-		if m.View().Served() {
-			return 0, true
-		}
-
-		var err error
-		switch lead, _ := m.node.Leadership(); {
-		case lead.Leader == m.cfg.ID:
-			err = m.raiseAsLeader(lead.Term)
-		case m.followsPreviousRelease() && m.RaiseObstacle() == "":
-			err = m.raiseAsFollower()
-		}
-		if err != nil && m.ctx.Err() == nil {
-			m.cfg.Log.Warn().Err(err).Msg("failed to raise the feature level; retrying")
-		}
-		return raiseRetryDelay, false
-	})
-}
-
-// raiseAsLeader raises the level with one entry, which is valid only in the given term.
+// raiseRequests returns the requests with which the leader raises the level of a cluster that does not serve yet.
 //
-// The entry repeats the names and URLs of other members. They cannot have changed since they were read, because the
-// read covers all earlier terms, and handleForward accepts nothing in this term until the level is raised.
-func (m *Member) raiseAsLeader(term uint64) error {
-	if err := m.linearizeWithTimeout(m.ctx); err != nil {
-		return err
-	}
-	view := m.View()
-	if view.Served() {
-		return nil
-	}
-
+// They repeat the names and URLs of other members. Those cannot change before the entry is appended, because view
+// has all earlier terms, and handleForward accepts nothing in this term until the level is raised.
+func (m *Member) raiseRequests(view *fsm.View) []proposal.Request {
 	level := raiseTarget(view, m.mesh.Peers(), m.level())
 	requests := []proposal.Request{{Kind: fsm.KindAttributes, Message: m.attributes()}}
 	for _, e := range view.Members.All() {
@@ -81,17 +48,7 @@ func (m *Member) raiseAsLeader(term uint64) error {
 			requests = append(requests, proposal.Request{Kind: fsm.KindAttributes, Message: vouched})
 		}
 	}
-	requests = append(requests, proposal.Request{Kind: fsm.KindFeatureLevel, Message: levelRequest(level)})
-
-	// Without a timeout, no second entry follows while the outcome of this one is unknown.
-	if err := m.proposeInTerm(m.ctx, term, requests); err != nil {
-		return err
-	}
-	if m.View().Level < level { // a member was added meanwhile
-		return ErrLevelNotReady
-	}
-	m.logRaised(level)
-	return nil
+	return append(requests, proposal.Request{Kind: fsm.KindFeatureLevel, Message: levelRequest(level)})
 }
 
 // raiseTarget returns the level for a cluster that is below feature.OldestServed. A cluster that has served stops
@@ -133,6 +90,12 @@ func (m *Member) RaiseObstacle() string {
 		}
 	}
 	return ""
+}
+
+// mayRaiseAsFollower reports whether this member has to raise the level, and can. It lets the leader commit the first
+// state of a new cluster before, because a member that restarts takes an incarnation ID as proof of that.
+func (m *Member) mayRaiseAsFollower(view *fsm.View) bool {
+	return !view.Served() && view.ClusterVersion != "" && m.followsPreviousRelease() && m.RaiseObstacle() == ""
 }
 
 // raiseAsFollower raises the level under a leader of the previous release. It vouches only for members that have never
