@@ -46,8 +46,8 @@ func (r Release) Extract(dir string) error {
 	return os.Remove(archive)
 }
 
-// source returns a temporary directory with the release's source tree. Without the commit it skips the test.
-func (r Release) source(t testing.TB) string {
+// Source returns a temporary directory with the release's source tree. Without the commit it skips the test.
+func (r Release) Source(t testing.TB) string {
 	t.Helper()
 	r.require(t)
 	dir := t.TempDir()
@@ -90,7 +90,7 @@ func (r Release) Binary(t testing.TB) string {
 
 	// The rename keeps other processes from running an incomplete file.
 	partial := fmt.Sprintf("%s.%d", path, os.Getpid())
-	if _, err := run(r.source(t), "go", "build", "-race=false", unoptimized, "-trimpath", "-o", partial, "./cmd/conclave"); err != nil {
+	if _, err := run(r.Source(t), "go", "build", "-race=false", unoptimized, "-trimpath", "-o", partial, "./cmd/conclave"); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(partial, path); err != nil {
@@ -103,7 +103,7 @@ func (r Release) Binary(t testing.TB) string {
 // files, keyed by name, and returns the path of the test binary.
 func (r Release) TestBinary(t testing.TB, pkg string, files map[string]string) string {
 	t.Helper()
-	dir := filepath.Join(r.source(t), pkg)
+	dir := filepath.Join(r.Source(t), pkg)
 	for name, text := range files {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
