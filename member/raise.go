@@ -52,7 +52,7 @@ func (m *Member) raiseRequests(view *fsm.View) []proposal.Request {
 }
 
 // raiseTarget returns the level for a cluster that is below feature.OldestServed. A cluster that has served stops
-// there, so that its members can go back to the previous release. A new, restored or recovered one goes on to newest,
+// there, so that its members can go back to the previous release. A new, restored or recovered one continues to newest,
 // unless one of its members is known to run the previous release.
 func raiseTarget(view *fsm.View, peers []mesh.PeerStatus, newest uint32) uint32 {
 	hasServed := view.ClusterVersion != ""
