@@ -196,11 +196,14 @@ func (s *Store) UserChangePassword(r *pb.AuthUserChangePasswordRequest) error {
 	if u == nil {
 		return ErrUserNotFound
 	}
+	return s.setPassword(*u, r.GetHashedPassword())
+}
 
-	next := *u
+// setPassword stores a copy of a user with a password's hash, which is in base64.
+func (s *Store) setPassword(next User, encodedHash string) error {
 	next.password = nil
-	if u.HasPassword() {
-		hash, err := base64.StdEncoding.DecodeString(r.GetHashedPassword())
+	if next.HasPassword() {
+		hash, err := base64.StdEncoding.DecodeString(encodedHash)
 		if err != nil {
 			return ErrNoPassword
 		}

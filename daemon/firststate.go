@@ -6,6 +6,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth/wanted"
 	"github.com/conclave-kv/conclave/host"
+	"github.com/conclave-kv/conclave/host/config"
 	"github.com/conclave-kv/conclave/host/datadir"
 )
 
@@ -26,24 +27,59 @@ func (a *attempt) prepareFirstState() (err error) {
 	return nil
 }
 
+// beginsClosed reports whether this member's cluster begins, or began, with wanted.Closed: it is founded empty with the
+// built-in CA, and without a first state of its own. The instance ID does not record that, so that founders of the
+// previous release accept this one.
+func (a *attempt) beginsClosed() bool {
+	foundedEmpty := !a.host.ID.Joining && datadir.Origin(a.host.ID.Instance) == ""
+	return foundedEmpty && a.security.renewer != nil && !a.host.Adopting()
+}
+
+// checkRootCertificate refuses to found a closed cluster in which nobody could act as root.
+func (a *attempt) checkRootCertificate() error {
+	if !a.host.FormsCluster() || a.step.Late || !a.beginsClosed() {
+		return nil
+	}
+
+	c := a.host.Config
+	var obstacle string
+	switch _, hasTLS := config.FirstSecure(c.ListenClientURLs); {
+	case !hasTLS:
+		obstacle = "--listen-client-urls has no https URL"
+	case c.ClientCertUser == "uri", c.ClientCertUser == "dns":
+		obstacle = "--client-cert-user is " + c.ClientCertUser
+	default:
+		return nil
+	}
+	return fmt.Errorf("refusing to form a new cluster that nobody could administer: it begins with authentication enabled and the user root, "+
+		"but no certificate can name root, because %s. Change that setting, or pass --first-state to all initial members, with a file that "+
+		"gives root a password or has \"authentication: off\"", obstacle)
+}
+
 // checkFirstLogin refuses a first state in which root needs a client certificate, if the port accepts none,
 // and one with login rules that no member could serve.
 func (a *attempt) checkFirstLogin() error {
-	if a.firstState.Want != nil && len(a.firstState.Want.LoginRules) > 0 && a.security.renewer == nil {
+	if a.firstState.Want == nil {
+		return a.checkRootCertificate()
+	}
+	if len(a.firstState.Want.LoginRules) > 0 && a.security.renewer == nil {
 		return fmt.Errorf("--first-state %q: login-rules require the built-in CA (--cluster-secret-file)", a.host.Config.FirstState)
 	}
-	if a.firstState.Want == nil || a.security.certificateUser() != nil || !a.firstState.Want.NeedsCertificates() {
+	if a.security.certificateUser() != nil || !a.firstState.Want.NeedsCertificates() {
 		return nil
 	}
 	return fmt.Errorf("--first-state %q: %w", a.host.Config.FirstState, wanted.ErrRootCertificate)
 }
 
-// resolveFirstState decides whether the member must begin its cluster with the file. If the flag
+// resolveFirstState decides with which users the member must begin its cluster. If the flag
 // has no effect, it logs one line.
 func (a *attempt) resolveFirstState(formed bool) (err error) {
 	digest := datadir.FirstStateDigest(a.host.ID.Instance)
 	if digest == "" || formed {
 		a.firstState = host.FirstState{}
+		if !formed && a.beginsClosed() {
+			a.firstState.Want = wanted.Closed()
+		}
 		if a.host.Config.FirstState != "" {
 			a.log.Info().Str("first-state", a.host.Config.FirstState).
 				Msg("ignoring --first-state: the cluster is already initialized; use conclave apply to apply the file")

@@ -181,7 +181,7 @@ func (a *attempt) knownToCluster() bool {
 	}
 
 	if a.firstState.Want != nil && view.ClusterVersion == "" {
-		a.status.setWaiting("the cluster to apply --first-state")
+		a.status.setWaiting("the cluster to create its initial users")
 		return false
 	}
 	a.status.setWaiting("this member's name and URLs to be published")

@@ -63,6 +63,7 @@ func (m *Member) plan(ctx context.Context, spec *wanted.State, prune bool) ([]wa
 	view := m.View()
 	hashed := *spec
 	hashed.Users = slices.Clone(spec.Users)
+	hashed.RootCanBeSetUp = view.RootCanBeSetUp()
 	for i, u := range spec.Users {
 		if u.Password == "" {
 			continue

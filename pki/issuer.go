@@ -140,7 +140,11 @@ func addToInventory(ctx context.Context, c Cluster, i *pb.Issued, by ledger.Call
 	}
 
 	if by.Rule == nil {
-		return ledger.ProposeWithin(c.Ledger, submit, i, by.Within, maxPerCaller, now)
+		cmd, err := ledger.RecordWithin([]*pb.Issued{i}, by.Within, maxPerCaller, now)
+		if err != nil {
+			return err
+		}
+		return submit(cmd)
 	}
 
 	i.Login = by.Login

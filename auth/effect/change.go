@@ -61,6 +61,9 @@ func (s *State) apply(store *auth.Store, change *pb.AccessChange) error {
 	case *pb.AccessChange_AuthDisable:
 		return store.Disable(c.AuthDisable)
 	case *pb.AccessChange_UserAdd:
+		if s.NoInventory == nil && store.Current().IsRootWithoutPassword(c.UserAdd.GetName()) {
+			return store.AddRootAgain(c.UserAdd)
+		}
 		return store.UserAdd(c.UserAdd)
 	case *pb.AccessChange_UserDelete:
 		return s.deleteUser(store, c.UserDelete)

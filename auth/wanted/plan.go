@@ -122,7 +122,7 @@ func (p *planner) roles() []Role {
 	limited := slices.ContainsFunc(p.want.Limits, func(l *conclavepb.Limit) bool { // setting it requires the role
 		return l.GetSubject().GetRole() == root
 	})
-	needed := granted || limited
+	needed := (granted && !p.want.withoutRootRole) || limited
 	if named || !needed {
 		return p.want.Roles
 	}
@@ -185,6 +185,9 @@ func (p *planner) addUsers() error {
 			currentRoles = existing.Roles()
 		case existing == nil:
 			p.addUser(u)
+		case u.Name == root && u.Hash != "" && p.want.RootCanBeSetUp:
+			currentRoles = existing.Roles()
+			p.addStep(&pb.AuthUserChangePasswordRequest{Name: root, HashedPassword: encode(u.Hash)}, "give user %q a password; its certificates stay valid", root)
 		case existing.HasPassword() != (u.Hash != ""):
 			if u.Name == root && p.current.Enabled() {
 				return ErrRootLogin

@@ -28,6 +28,17 @@ type State struct {
 	Exact bool
 
 	undeclaredRoles []roleRef // those that the file refers to, and so must exist
+
+	// RootCanBeSetUp is not a part of the file. It says that the cluster's root has no password, and can get one.
+	RootCanBeSetUp bool
+	// withoutRootRole leaves it to a program for etcd to add the role root, which a user can have without that.
+	withoutRootRole bool
+}
+
+// Closed returns the state with which a new cluster begins if it has the built-in CA: authentication is on, and the only
+// user is root, who logs in by certificate.
+func Closed() *State {
+	return &State{Authentication: true, Users: []User{{Name: root, Roles: []string{root}}}, withoutRootRole: true}
 }
 
 // User is one user that should exist.

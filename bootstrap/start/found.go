@@ -17,7 +17,7 @@ const adviceReplaceFounders = "add empty hosts in their place, or restart the re
 
 // respectSilence keeps hosts from replacing a cluster whose data may be on a host that does not respond.
 func respectSilence(e Evidence) Step {
-	if slices.ContainsFunc(e.Peers, func(p Peer) bool { return e.awaitedBy(p) && !p.Founding }) {
+	if e.isLateFounder() {
 		return Step{} // the other founders have passed this rule, and have formed the cluster
 	}
 
@@ -56,6 +56,11 @@ func respectSilence(e Evidence) Step {
 		or(StartHosts, "start those hosts, and list them in discovery").
 		orRestore("if all disks of that cluster are permanently lost")
 	return e.orForget(p, records).wait(0)
+}
+
+// isLateFounder reports whether a cluster that has formed awaits this host.
+func (e Evidence) isLateFounder() bool {
+	return slices.ContainsFunc(e.Peers, func(p Peer) bool { return e.awaitedBy(p) && !p.Founding })
 }
 
 // unusedDirectory returns the problem of a host without data whose host record names a directory that has a member.
@@ -127,7 +132,7 @@ func addressBits(peerURL string) int {
 func found(e Evidence) Step {
 	s := e.Settings
 	autoWithStaticList := s.Auto && !s.NeedsConsent
-	step := Step{Action: Form, NeedsAll: e.Record != nil || autoWithStaticList}
+	step := Step{Action: Form, NeedsAll: e.Record != nil || autoWithStaticList, Late: e.isLateFounder()}
 	if s.Restore {
 		step.Action = Restore
 	}

@@ -141,6 +141,8 @@ type Step struct {
 	Formation formation.Decision
 	// NeedsAll: Found needs every planned member, and not only a majority.
 	NeedsAll bool
+	// Late is set with Form if the other founders have formed the cluster already.
+	Late bool
 	// RejectedAs is the start ID under which the cluster has rejected this copy, or "". RejectedBy are the
 	// cluster's members, which a later start must ask.
 	RejectedAs string

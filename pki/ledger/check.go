@@ -199,7 +199,7 @@ func (l *Ledger) checkRevoke(r *pb.Revoke, now int64) error {
 		return reject("user of %d bytes, 1 to %d are possible", len(r.GetUser()), maxName)
 	case cert != nil && cert.GetNameless(): // such a certificate still connects, but identifies no user
 		return reject("only the deletion of a user takes names from certificates")
-	case len(l.current().revoked) >= maxRevoked:
+	case len(l.Current().revoked) >= maxRevoked:
 		return reject("%d certificates are revoked; wait until some have ended", maxRevoked)
 	case cert != nil:
 		return checkSerialAndExpiry(cert.GetSerial(), cert.GetNotAfter())

@@ -26,13 +26,13 @@ func Certify(m *pb.CertifiedMember, issued []*pb.Issued, now int64) ([]byte, err
 
 // Record returns the command that adds certificates to the inventory. now is in seconds since 1970.
 func Record(issued []*pb.Issued, now int64) ([]byte, error) {
-	return recordWithin(issued, nil, 0, now)
+	return RecordWithin(issued, nil, 0, now)
 }
 
-// recordWithin is Record with the limits of the user who issues the certificates. The command is
+// RecordWithin is Record with the limits of the user who issues the certificates. The command is
 // rejected if all of the quotas are exhausted, or if the user would have more than limit valid
 // certificates. Empty quotas and a limit of 0 restrict nothing. It needs feature level 4.
-func recordWithin(issued []*pb.Issued, quotas []*pb.Quota, limit uint32, now int64) ([]byte, error) {
+func RecordWithin(issued []*pb.Issued, quotas []*pb.Quota, limit uint32, now int64) ([]byte, error) {
 	return encode(&pb.LedgerCommand{Now: now, Kind: &pb.LedgerCommand_RecordIssued{
 		RecordIssued: &pb.RecordIssued{Issued: issued, Within: quotas, Most: limit},
 	}})

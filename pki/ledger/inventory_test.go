@@ -66,11 +66,11 @@ func TestInventory_indexMatchesScan(t *testing.T) {
 		s := newScript(uint64(level))
 		for n := range 1500 {
 			result := s.step(f)
-			v := f.l.current()
+			v := f.l.Current()
 			r := s.request(v)
 			checkGroups(t, v, r.GetIssued()[0].GetBy(), s.now)
 			checkGroups(t, f.l.View(), r.GetIssued()[0].GetBy(), s.now-grace)
-			if err := v.checkQuotas(r, s.now); (err == nil) != allowedByScan(v, r, s.now) {
+			if err := v.checkQuotas(r, s.now, rules{countRetired: true}); (err == nil) != allowedByScan(v, r, s.now) {
 				t.Fatalf("after step %d (%s), a scan contradicts the result %v for %v", n, result, err, r)
 			}
 
@@ -144,17 +144,17 @@ func TestRecord_doesNotReadInventory(t *testing.T) {
 	for n := range 4 {
 		f.fill(fmt.Sprint("other-", n), maxUnexpired/4, now+100)
 	}
-	for _, i := range f.l.current().Issued() {
+	for _, i := range f.l.Current().Issued() {
 		i.By = "app"
 	}
 	f.mustRenew("app", now)
 
-	for _, i := range f.l.current().Issued()[1:] {
+	for _, i := range f.l.Current().Issued()[1:] {
 		i.NotAfter = 1
 	}
 	f.fill("expired", 1, 1)
 	f.mustRenew("app", now+1)
-	if got, want := f.l.current().issued.len(), maxUnexpired+2; got != want {
+	if got, want := f.l.Current().issued.len(), maxUnexpired+2; got != want {
 		t.Errorf("%d records after dropping an expired one, want %d", got, want)
 	}
 }

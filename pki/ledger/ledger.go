@@ -75,8 +75,8 @@ func (l *Ledger) Freeze() (*View, *Changes) {
 	return l.view, changes
 }
 
-// current returns the state including the changes of this batch so far.
-func (l *Ledger) current() *View {
+// Current returns the state including the changes of this batch so far.
+func (l *Ledger) Current() *View {
 	if l.draft != nil {
 		return l.draft
 	}
@@ -99,7 +99,7 @@ func (l *Ledger) create(g *pb.Generation) (bool, error) {
 		return false, err
 	}
 
-	generations := uint64(len(l.current().trust.GetGenerations()))
+	generations := uint64(len(l.Current().trust.GetGenerations()))
 	switch {
 	case g.GetNumber() != 1:
 		return false, reject("CA generation %d, only 1 can be created", g.GetNumber())
@@ -115,7 +115,7 @@ func (l *Ledger) create(g *pb.Generation) (bool, error) {
 // certify replaces the certificate of a member. The order of the log decides which of two is the
 // latest.
 func (l *Ledger) certify(c *pb.CertifyMember, now int64) (bool, error) {
-	cur := l.current()
+	cur := l.Current()
 	if err := checkMember(c.GetMember(), len(cur.trust.GetGenerations())); err != nil {
 		return false, err
 	}
@@ -152,7 +152,7 @@ func (l *Ledger) certify(c *pb.CertifyMember, now int64) (bool, error) {
 // record adds all certificates of a command to the inventory, or none.
 func (l *Ledger) record(r *pb.RecordIssued, now int64) (bool, error) {
 	list := r.GetIssued()
-	if err := checkIssued(list, len(l.current().trust.GetGenerations())); err != nil {
+	if err := checkIssued(list, len(l.Current().trust.GetGenerations())); err != nil {
 		return false, err
 	}
 
@@ -165,11 +165,11 @@ func (l *Ledger) record(r *pb.RecordIssued, now int64) (bool, error) {
 	if hasLimits(r) && len(r.GetWithin()) <= maxQuotas {
 		dropped = l.trim(now) || dropped
 	}
-	if count := l.current().issued.len(); count+len(list) > maxIssued {
+	if count := l.Current().issued.len(); count+len(list) > maxIssued {
 		// Dropped records stay dropped: every member has dropped the same.
 		return dropped, reject("inventory is full with %d certificates; wait until some have expired", count)
 	}
-	if err := l.current().checkQuotas(r, now); err != nil {
+	if err := l.Current().checkQuotas(r, now, l.rules); err != nil {
 		return dropped, err
 	}
 
@@ -183,7 +183,7 @@ func (l *Ledger) record(r *pb.RecordIssued, now int64) (bool, error) {
 func (l *Ledger) addIssued(list []*pb.Issued) bool {
 	added := false
 	for _, cert := range list {
-		existing := l.current().Record(cert.GetSerial())
+		existing := l.Current().Record(cert.GetSerial())
 		addsHash := len(existing.GetSha256()) == 0 && len(cert.GetSha256()) > 0
 		if existing != nil && !addsHash {
 			continue
@@ -203,7 +203,7 @@ func (l *Ledger) addIssued(list []*pb.Issued) bool {
 // dropExpired removes records that expired more than grace before now.
 func (l *Ledger) dropExpired(now int64) bool {
 	droppedTokens := l.dropTokens(now)
-	noneExpired := l.current().earliestExpiry >= now-grace
+	noneExpired := l.Current().earliestExpiry >= now-grace
 	if now <= grace || (noneExpired && !l.hasSurplus(now)) {
 		return droppedTokens
 	}

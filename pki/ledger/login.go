@@ -51,13 +51,13 @@ func (v *View) LoginRuleStatus(now int64) (list []*pb.LoginRuleStatus) {
 func (l *Ledger) ChangeLoginRule(c *pb.LoginRuleChange) error {
 	next := c.GetSet()
 	name := cmp.Or(c.GetSet().GetName(), c.GetRemove())
-	old := l.current().rules[name]
+	old := l.Current().rules[name]
 	switch {
 	case c.GetNow() <= 0:
 		return reject("change of a login rule without a time")
 	case old == nil && (next == nil || name == ""):
 		return reject("login rule %.70q does not exist: see conclave login-rule list", name)
-	case old == nil && len(l.current().rules) >= maxLoginRules:
+	case old == nil && len(l.Current().rules) >= maxLoginRules:
 		return reject("the cluster has reached its limit of %d login rules", maxLoginRules)
 	}
 
@@ -71,7 +71,7 @@ func (l *Ledger) ChangeLoginRule(c *pb.LoginRuleChange) error {
 
 // revokeLogins revokes the certificates of a rule. now is 0 if the time is not known.
 func (l *Ledger) revokeLogins(rule string, now int64) {
-	for _, i := range l.current().issued.all() {
+	for _, i := range l.Current().issued.all() {
 		if i.GetLogin().GetRule() == rule {
 			l.markRevoked(i.GetSerial(), i.GetNotAfter(), cmp.Or(now, i.GetAt()), false)
 		}
@@ -200,7 +200,7 @@ func loginToEvict(list []*pb.Issued, login *pb.Login) *pb.Issued {
 
 // recordLogin adds the certificate of a login, and drops the expired ones of earlier logins.
 func (l *Ledger) recordLogin(r *pb.RecordIssued, now int64) (bool, error) {
-	v := l.current()
+	v := l.Current()
 	rule := r.GetLoginRule()
 	switch {
 	case len(r.GetIssued()) != 1 || r.GetIssued()[0].GetLogin().GetRule() != rule.GetName():

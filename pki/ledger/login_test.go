@@ -58,7 +58,7 @@ func (f *fixture) tryLogin(r *pb.LoginRule, serial string, now int64) error {
 func (f *fixture) login(rule string, serials ...string) {
 	f.t.Helper()
 	for _, serial := range serials {
-		if err := f.tryLogin(f.l.current().LoginRule(rule), serial, 1000); err != nil {
+		if err := f.tryLogin(f.l.Current().LoginRule(rule), serial, 1000); err != nil {
 			f.t.Fatalf("%s: %v", serial, err)
 		}
 	}
@@ -247,7 +247,7 @@ func TestRecordLogin_reserve(t *testing.T) {
 	f.login("full", "loop/1", "loop/2")
 	f.login("other", "a/1")
 	wantRejected(t, f.tryLogin(other, "b/1", 1000), "reserved for administrators and members")
-	if v := f.l.current(); v.issued.len() != pb.LoginCapacity || v.Record([]byte("loop/1")) != nil {
+	if v := f.l.Current(); v.issued.len() != pb.LoginCapacity || v.Record([]byte("loop/1")) != nil {
 		t.Fatalf("%d records; the replaced one is %v", v.issued.len(), v.Record([]byte("loop/1")))
 	}
 
@@ -255,7 +255,7 @@ func TestRecordLogin_reserve(t *testing.T) {
 	f.change(&pb.LoginRuleChange{Remove: "full"})
 	f.login("other", "b/1")
 	f.change(&pb.LoginRuleChange{Remove: "other"})
-	if v := f.l.current(); v.issued.len() != pb.LoginCapacity || len(v.revoked) != pb.LoginCapacity {
+	if v := f.l.Current(); v.issued.len() != pb.LoginCapacity || len(v.revoked) != pb.LoginCapacity {
 		t.Fatalf("%d records and %d revocations", v.issued.len(), len(v.revoked))
 	}
 	if pb.LoginCapacity > min(maxIssued, maxRevoked)/4*3 {
@@ -284,7 +284,7 @@ func loginHistory(t *testing.T, commitEvery int) *View {
 	for step := range 600 {
 		now := int64(1000 + 200*step)
 		name := fmt.Sprint("r", random.IntN(2))
-		rule := f.l.current().LoginRule(name)
+		rule := f.l.Current().LoginRule(name)
 		limit := uint32(3 + random.IntN(4))
 		switch action := random.IntN(50); {
 		case rule == nil, action == 0:
@@ -305,7 +305,7 @@ func loginHistory(t *testing.T, commitEvery int) *View {
 			}
 		}
 
-		valid := validSerials(f.l.current())
+		valid := validSerials(f.l.Current())
 		for _, i := range newest {
 			if i.GetNotAfter() >= now && !slices.Contains(valid, string(i.GetSerial())) {
 				t.Fatalf("step %d: %s, the newest certificate of its caller, is not valid", step, i.GetSerial())
@@ -314,7 +314,7 @@ func loginHistory(t *testing.T, commitEvery int) *View {
 		if slices.ContainsFunc(withdrawn, func(serial string) bool { return slices.Contains(valid, serial) }) {
 			t.Fatalf("step %d: one of %q has outlasted its rule", step, valid)
 		}
-		for _, s := range f.l.current().LoginRuleStatus(now) {
+		for _, s := range f.l.Current().LoginRuleStatus(now) {
 			if s.GetCertificates() > s.GetRule().GetMaxCertificates() {
 				t.Fatalf("step %d: above the limit: %v", step, s)
 			}
@@ -383,7 +383,7 @@ func TestReplace_toleratesReplacedLogins(t *testing.T) {
 	}
 
 	later.login("app", "a/3")
-	later.l.dropLogin(later.l.current().Record([]byte("a/1"))) // as in a full inventory
+	later.l.dropLogin(later.l.Current().Record([]byte("a/1"))) // as in a full inventory
 	if err := replaceWith(earlier, later); err != nil {
 		t.Fatal(err)
 	}

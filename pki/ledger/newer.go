@@ -139,7 +139,7 @@ func RemoveLoginRules(tx *bbolt.Tx, selected func(*pb.LoginRule) bool) error {
 	}
 
 	l.rules = restoreRules
-	for _, r := range l.current().LoginRules() {
+	for _, r := range l.Current().LoginRules() {
 		if selected(r) {
 			l.putRule(r.GetName(), nil)
 			l.revokeLogins(r.GetName(), 0)

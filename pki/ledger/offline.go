@@ -79,7 +79,7 @@ func (v *View) OfflineStatus(i *pb.Issued, known uint64) Status {
 // revocation, a deletion or an eviction would have included if the cluster had known of them.
 func (l *Ledger) revokeLate(list []*pb.Issued, now int64) {
 	for _, i := range list {
-		v := l.current()
+		v := l.Current()
 		origin := i.GetOrigin()
 		status := Valid
 		switch {

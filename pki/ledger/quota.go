@@ -54,7 +54,7 @@ func (v *View) belowLimits(r *pb.RecordIssued, now int64) bool {
 
 // checkQuotas rejects a command if its caller would then have more valid certificates than allowed. The limit
 // can be exact only here, since the log orders the requests to all members.
-func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
+func (v *View) checkQuotas(r *pb.RecordIssued, now int64, rules rules) error {
 	if len(r.GetWithin()) > maxQuotas {
 		return reject("%d quotas in one command, %d are possible", len(r.GetWithin()), maxQuotas)
 	}
@@ -62,8 +62,12 @@ func (v *View) checkQuotas(r *pb.RecordIssued, now int64) error {
 		return nil
 	}
 
-	all := func(*pb.Issued) bool { return true } // also those of retired CAs; see ProposeWithin
-	return v.usageFor(r.GetIssued()[0].GetBy(), r.GetWithin(), now, all).check(r)
+	counts := func(i *pb.Issued) bool { return rules.countRetired || !v.fromRetiredCA(i) }
+	return v.usageFor(r.GetIssued()[0].GetBy(), r.GetWithin(), now, counts).check(r)
+}
+
+func (v *View) fromRetiredCA(i *pb.Issued) bool {
+	return v.trust.GetGenerations()[i.GetGeneration()-1].GetRetired() != 0
 }
 
 // check returns an error if a command would exceed its limits.

@@ -30,7 +30,7 @@ func TestQuota_countsValidCertificates(t *testing.T) {
 	f.apply(Create(generation(1, "x")))
 	apps := []*pb.Quota{{Profile: "client", Names: "app-*", Max: 2}}
 	recordCmd := func(serial string, now int64) ([]byte, error) {
-		return recordWithin([]*pb.Issued{requestedBy("ci", "app-1", serial, 9000)}, apps, 0, now)
+		return RecordWithin([]*pb.Issued{requestedBy("ci", "app-1", serial, 9000)}, apps, 0, now)
 	}
 
 	f.apply(Record([]*pb.Issued{requestedBy("other", "app-1", "o", 9000), requestedBy("ci", "db", "d", 9000), requestedBy("ci", "app-2", "soon", 2000)}, 1000))
@@ -57,9 +57,9 @@ func TestQuota_another(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 	quotas := []*pb.Quota{{Profile: "client", Names: "app-*", Max: 1}, {Profile: "client", Names: "app-db", Max: 2}}
-	f.apply(recordWithin([]*pb.Issued{requestedBy("ci", "app-db", "a", 9000)}, quotas, 0, 1000))
-	f.apply(recordWithin([]*pb.Issued{requestedBy("ci", "app-db", "b", 9000)}, quotas, 0, 1000))
-	cmd, err := recordWithin([]*pb.Issued{requestedBy("ci", "app-db", "c", 9000)}, quotas, 0, 1000)
+	f.apply(RecordWithin([]*pb.Issued{requestedBy("ci", "app-db", "a", 9000)}, quotas, 0, 1000))
+	f.apply(RecordWithin([]*pb.Issued{requestedBy("ci", "app-db", "b", 9000)}, quotas, 0, 1000))
+	cmd, err := RecordWithin([]*pb.Issued{requestedBy("ci", "app-db", "c", 9000)}, quotas, 0, 1000)
 	f.wantRejected(cmd, err, "its right is for 1")
 	f.commit()
 }
@@ -68,11 +68,11 @@ func TestQuota_ofAll(t *testing.T) {
 	f := open(t)
 	f.apply(Create(generation(1, "x")))
 	for n := range 3 {
-		f.apply(recordWithin([]*pb.Issued{requestedBy("ci", "x", fmt.Sprint(n), 9000)}, nil, 3, 1000))
+		f.apply(RecordWithin([]*pb.Issued{requestedBy("ci", "x", fmt.Sprint(n), 9000)}, nil, 3, 1000))
 	}
-	cmd, err := recordWithin([]*pb.Issued{requestedBy("ci", "y", "more", 9000)}, nil, 3, 1000)
+	cmd, err := RecordWithin([]*pb.Issued{requestedBy("ci", "y", "more", 9000)}, nil, 3, 1000)
 	f.wantRejected(cmd, err, `"ci" had 3 certificates issued that have not ended, and 3 are possible`)
-	f.apply(recordWithin([]*pb.Issued{requestedBy("other", "y", "more", 9000)}, nil, 3, 1000))
+	f.apply(RecordWithin([]*pb.Issued{requestedBy("other", "y", "more", 9000)}, nil, 3, 1000))
 	f.commit()
 }
 

@@ -65,7 +65,7 @@ func (s *script) command(v *View) ([]byte, error) {
 	}
 
 	r := s.request(v)
-	return recordWithin(r.GetIssued(), r.GetWithin(), r.GetMost(), s.now)
+	return RecordWithin(r.GetIssued(), r.GetWithin(), r.GetMost(), s.now)
 }
 
 // step makes one change, and describes its result.
@@ -76,7 +76,7 @@ func (s *script) step(f *fixture) string {
 	if s.IntN(100) == 0 {
 		return fmt.Sprint(f.l.DeleteUser(s.user()))
 	}
-	cmd, err := s.command(f.l.current())
+	cmd, err := s.command(f.l.Current())
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -112,7 +112,7 @@ func (l *Ledger) revoke(r *pb.Revoke, now int64) (bool, error) {
 	}
 
 	user := l.subjectOf(r.GetUser())
-	for serial, i := range l.current().issued.all() {
+	for serial, i := range l.Current().issued.all() {
 		belongsToMember := i.GetMember() == r.GetMember() && i.GetMember() != 0
 		if belongsToMember || l.logsInAs(i, user) {
 			changed = l.markRevoked([]byte(serial), i.GetNotAfter(), now, false) || changed
@@ -131,19 +131,19 @@ func (l *Ledger) revoke(r *pb.Revoke, now int64) (bool, error) {
 // DeleteUser marks the certificates of a deleted user as UserDeleted, so that they do not authenticate a
 // later user of the same name, and removes the user's login rules.
 func (l *Ledger) DeleteUser(user string) (changed bool) {
-	for _, r := range l.current().LoginRules() {
+	for _, r := range l.Current().LoginRules() {
 		if r.GetUser() == user {
 			l.putRule(r.GetName(), nil)
 			changed = true
 		}
 	}
 
-	if len(l.current().trust.GetGenerations()) == 0 {
+	if len(l.Current().trust.GetGenerations()) == 0 {
 		return changed
 	}
 
 	subject := l.subjectOf(user)
-	for serial, i := range l.current().issued.all() {
+	for serial, i := range l.Current().issued.all() {
 		if l.logsInAs(i, subject) {
 			changed = l.markRevoked([]byte(serial), i.GetNotAfter(), 0, true) || changed
 		}
@@ -159,7 +159,7 @@ func (l *Ledger) subjectOf(user string) string {
 		return user
 	}
 	inTrustDomain := func(u *url.URL) bool {
-		return slices.ContainsFunc(l.current().trust.GetGenerations(), func(g *pb.Generation) bool { return g.GetTrustDomain() == u.Host })
+		return slices.ContainsFunc(l.Current().trust.GetGenerations(), func(g *pb.Generation) bool { return g.GetTrustDomain() == u.Host })
 	}
 	if u, err := url.Parse(user); err == nil && u.Scheme == "conclave" && !l.rules.literalUserNames && inTrustDomain(u) {
 		if subject, ok := strings.CutPrefix(u.Path, "/user/"); ok && subject != "" {
@@ -182,7 +182,7 @@ func namesUser(i *pb.Issued, user string) bool {
 // markRevoked marks a certificate as Revoked or, with nameless, as UserDeleted. A revoked one stays
 // revoked.
 func (l *Ledger) markRevoked(serial []byte, notAfter, at int64, nameless bool) bool {
-	old, exists := l.current().revoked[string(serial)]
+	old, exists := l.Current().revoked[string(serial)]
 	stricter := old.GetNameless() && !nameless
 	if exists && !stricter {
 		return false
@@ -200,7 +200,7 @@ func (l *Ledger) markRevoked(serial []byte, notAfter, at int64, nameless bool) b
 // exist: with the cluster secret one can issue certificates that the cluster never hears of.
 // It starts a new revocation generation.
 func (l *Ledger) requireInventory(user string, nameless bool) bool {
-	old, exists := l.current().inventoryOnly[user]
+	old, exists := l.Current().inventoryOnly[user]
 	stricter := old.GetNameless() && !nameless
 	if exists && !stricter {
 		if l.rules.oneGenerationPerUser {
@@ -238,7 +238,7 @@ func (l *Ledger) requireInventory(user string, nameless bool) bool {
 func (l *Ledger) dropRevoked(now int64) (earliest int64, dropped bool) {
 	earliest = math.MaxInt64
 	var expired []*pb.Revoked
-	for _, r := range l.current().revoked {
+	for _, r := range l.Current().revoked {
 		if r.GetNotAfter() >= now-grace {
 			earliest = min(earliest, r.GetNotAfter())
 		} else {
@@ -250,7 +250,7 @@ func (l *Ledger) dropRevoked(now int64) (earliest int64, dropped bool) {
 		slices.SortFunc(expired, func(a, b *pb.Revoked) int {
 			return cmp.Or(cmp.Compare(a.GetNotAfter(), b.GetNotAfter()), bytes.Compare(a.GetSerial(), b.GetSerial()))
 		})
-		expired = expired[:min(len(expired), max(len(l.current().revoked)-keptRevoked, 0))]
+		expired = expired[:min(len(expired), max(len(l.Current().revoked)-keptRevoked, 0))]
 	}
 
 	for _, r := range expired {
@@ -268,10 +268,10 @@ func (l *Ledger) dropRevocation(serial string) {
 
 // hasSurplus reports whether dropRevoked has revocations to remove that it kept earlier.
 func (l *Ledger) hasSurplus(now int64) bool {
-	if l.rules.dropExpiredRevocations || len(l.current().revoked) <= keptRevoked {
+	if l.rules.dropExpiredRevocations || len(l.Current().revoked) <= keptRevoked {
 		return false
 	}
-	for _, r := range l.current().revoked {
+	for _, r := range l.Current().revoked {
 		if r.GetNotAfter() < now-grace {
 			return true
 		}

@@ -1,5 +1,7 @@
 package ledger
 
+import "github.com/conclave-kv/conclave/internal/base/feature"
+
 // The feature levels at which the effect of a command changed. Released values never change.
 const (
 	originLevel   = 5
@@ -25,6 +27,8 @@ type rules struct {
 	literalUserNames bool
 	// neverTrim: a large inventory does not drop expired certificates early.
 	neverTrim bool
+	// countRetired: certificates of retired CAs count toward the quotas of their caller.
+	countRetired bool
 }
 
 func rulesAt(level uint32) rules {
@@ -36,6 +40,7 @@ func rulesAt(level uint32) rules {
 		ignoreHostKeys:         level < hostKeyLevel,
 		literalUserNames:       level < userURILevel,
 		neverTrim:              level < trimmingLevel,
+		countRetired:           level < feature.RetiredQuotas,
 	}
 }
 

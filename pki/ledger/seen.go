@@ -22,7 +22,7 @@ func (l *Ledger) recordSightings(list []*pb.Sighting) (changed bool, err error) 
 		return false, reject("%d certificates seen in one command, %d are possible", len(list), MaxSightings)
 	}
 	for _, s := range list {
-		have := l.current().Record(s.GetSerial())
+		have := l.Current().Record(s.GetSerial())
 		if have == nil {
 			continue
 		}

@@ -29,14 +29,14 @@ func TestRecordLogin_sameWithoutTally(t *testing.T) {
 			}
 		}
 
-		if all := with.l.current().droppable(rule.GetName(), now); all.newest > 0 && all.valid == nil && all.expired == nil {
+		if all := with.l.Current().droppable(rule.GetName(), now); all.newest > 0 && all.valid == nil && all.expired == nil {
 			quick++
 		}
 
 		without.l.openDraft().tally = nil
 		errWith := with.tryLogin(rule, serial, now)
 		errWithout := without.tryLogin(rule, serial, now)
-		if (errWith == nil) != (errWithout == nil) || with.l.current().Digest() != without.l.current().Digest() {
+		if (errWith == nil) != (errWithout == nil) || with.l.Current().Digest() != without.l.Current().Digest() {
 			t.Fatalf("login %d gives different states, and the errors %v and %v", n, errWith, errWithout)
 		}
 	}

@@ -131,7 +131,7 @@ func (l *Ledger) createToken(t *pb.JoinToken, now int64) (bool, error) {
 		return false, err
 	}
 
-	switch cur := l.current(); {
+	switch cur := l.Current(); {
 	case len(cur.trust.GetGenerations()) == 0:
 		return false, reject("the cluster has no certificate authorities yet")
 	case proto.Equal(cur.Token(t.GetId()), t): // proposed twice
@@ -176,7 +176,7 @@ func checkToken(t *pb.JoinToken, now int64) error {
 
 // evictUnusableToken removes the token that expires first among those that cannot be used any more.
 func (l *Ledger) evictUnusableToken(now int64) bool {
-	for _, t := range l.current().Tokens() {
+	for _, t := range l.Current().Tokens() {
 		if t.GetRevoked() != 0 || t.GetUsed() != 0 || t.GetNotAfter() <= now {
 			l.dropToken(string(t.GetId()))
 			return true
@@ -192,7 +192,7 @@ func (l *Ledger) useToken(u *pb.JoinTokenUse, now int64) (bool, error) {
 		return false, reject("join token used with a hash of %d bytes", len(u.GetKey()))
 	}
 
-	t, err := l.current().UsableToken(u, now)
+	t, err := l.Current().UsableToken(u, now)
 	switch {
 	case err != nil:
 		return false, fmt.Errorf("%w: %w", ErrRejected, err)
@@ -208,7 +208,7 @@ func (l *Ledger) useToken(u *pb.JoinTokenUse, now int64) (bool, error) {
 }
 
 func (l *Ledger) revokeToken(id []byte, now int64) (bool, error) {
-	t := l.current().Token(id)
+	t := l.Current().Token(id)
 	if t == nil {
 		return false, fmt.Errorf("%w: %w", ErrRejected, ErrTokenUnknown)
 	}
@@ -217,7 +217,7 @@ func (l *Ledger) revokeToken(id []byte, now int64) (bool, error) {
 
 // revokeTokens revokes the tokens for which matches returns true. now is 0 if the command has no time.
 func (l *Ledger) revokeTokens(matches func(*pb.JoinToken) bool, now int64) (changed bool) {
-	for _, t := range l.current().Tokens() {
+	for _, t := range l.Current().Tokens() {
 		if matches(t) && t.GetRevoked() == 0 {
 			revoked := proto.CloneOf(t)
 			revoked.Revoked = cmp.Or(now, t.GetCreated())
@@ -235,7 +235,7 @@ func (l *Ledger) matchTokenUser(user string) func(*pb.JoinToken) bool {
 
 // dropTokens removes tokens that expired more than grace before now.
 func (l *Ledger) dropTokens(now int64) (dropped bool) {
-	for id, t := range l.current().tokens {
+	for id, t := range l.Current().tokens {
 		if t.GetNotAfter() < now-grace {
 			l.dropToken(id)
 			dropped = true

@@ -51,13 +51,13 @@ func (l *Ledger) trim(now int64) bool {
 	if l.rules.neverTrim {
 		return false
 	}
-	excess := l.current().excess(now)
+	excess := l.Current().excess(now)
 	if excess < 0 {
 		return false
 	}
 
 	parents := map[string][]byte{}
-	for _, i := range l.current().trimOrder(now)[:excess+trimBatch] {
+	for _, i := range l.Current().trimOrder(now)[:excess+trimBatch] {
 		parents[string(i.GetSerial())] = i.GetOrigin().GetParent()
 		l.dropEarly(i)
 	}
@@ -94,7 +94,7 @@ func (v *View) trimOrder(now int64) []*pb.Issued {
 // certificate may not have expired by the clocks of other members.
 func (l *Ledger) dropEarly(i *pb.Issued) {
 	l.dropIssued(i)
-	d := l.current()
+	d := l.Current()
 	serial := string(i.GetSerial())
 	revocation := d.revoked[serial]
 	user := d.inventoryOnly[i.GetSubject()]

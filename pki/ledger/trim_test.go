@@ -22,10 +22,10 @@ func (f *fixture) fill(user string, n int, notAfter int64) {
 
 // renew requests a certificate for a minute, as a member does for a user without the role root.
 func (f *fixture) renew(user string, now int64) error {
-	if err := f.l.current().CheckShare(user, now); err != nil {
+	if err := f.l.Current().CheckShare(user, now); err != nil {
 		return err
 	}
-	cmd, err := recordWithin([]*pb.Issued{requestedBy(user, user, fmt.Sprint(user, "@", now), now+60)}, nil, 10000, now)
+	cmd, err := RecordWithin([]*pb.Issued{requestedBy(user, user, fmt.Sprint(user, "@", now), now+60)}, nil, 10000, now)
 	if err == nil {
 		_, err = f.l.Apply(cmd)
 	}
@@ -49,7 +49,7 @@ func TestTrim_shortCertificatesStopNobody(t *testing.T) {
 	for now := int64(1000); now < 2400; now += 100 {
 		f.fill("app", 5000, now+60)
 		f.mustRenew("app", now)
-		if n := f.l.current().issued.len(); n > trimThreshold {
+		if n := f.l.Current().issued.len(); n > trimThreshold {
 			t.Fatalf("%d records at %d", n, now)
 		}
 	}
@@ -57,7 +57,7 @@ func TestTrim_shortCertificatesStopNobody(t *testing.T) {
 	f.login("web", "pod/1")
 	f.mustRenew("other", 2400)
 	for _, serial := range []string{"quiet/900/0", "app/90000/0", "app/2360/0"} {
-		if f.l.current().Record([]byte(serial)) == nil {
+		if f.l.Current().Record([]byte(serial)) == nil {
 			t.Errorf("%s was dropped", serial)
 		}
 	}
@@ -76,7 +76,7 @@ func TestTrim_keepsEverything(t *testing.T) {
 		f.fill("other", c.valid, 9000)
 		f.fill("app", c.expired, 900)
 		f.mustRenew("app", 1000)
-		if got, want := f.l.current().issued.len(), c.valid+c.expired+1; got != want {
+		if got, want := f.l.Current().issued.len(), c.valid+c.expired+1; got != want {
 			t.Errorf("%s: %d records, want %d", name, got, want)
 		}
 	}
@@ -93,7 +93,7 @@ func TestTrim_revokedStaysRevoked(t *testing.T) {
 	f.l.DeleteUser("app")
 	f.mustRenew("other", 2000)
 
-	v := f.l.current()
+	v := f.l.Current()
 	for serial, want := range map[string]Status{"app/1100/0": Revoked, "app/1100/1": UserDeleted} {
 		if got := v.Status([]byte(serial), "app"); got != want || v.Record([]byte(serial)) != nil {
 			t.Errorf("%s has status %d, want %d and no record", serial, got, want)
@@ -104,7 +104,7 @@ func TestTrim_revokedStaysRevoked(t *testing.T) {
 	}
 
 	f.apply(Revoke(&pb.Revoke{User: "app"}, 1000))
-	if got := f.l.current().Status([]byte("app/1100/1"), "app"); got != Revoked {
+	if got := f.l.Current().Status([]byte("app/1100/1"), "app"); got != Revoked {
 		t.Errorf("a dropped certificate has status %d after its user was revoked", got)
 	}
 }
@@ -145,7 +145,7 @@ func TestTrim_keepsLineage(t *testing.T) {
 		t.Error("an eviction spares the certificate")
 	}
 
-	if flood().l.current().Digest() != v.Digest() {
+	if flood().l.Current().Digest() != v.Digest() {
 		t.Error("the same commands have different results")
 	}
 }

@@ -38,7 +38,7 @@ func (v *View) KeyEvicted(recipient string) bool {
 
 // changeTrust makes all changes of the command, or none.
 func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
-	current := l.current().trust
+	current := l.Current().trust
 	if err := checkTrust(c, current, now); err != nil {
 		return false, err
 	}
@@ -68,7 +68,7 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 		l.revokeTokens(func(*pb.JoinToken) bool { return true }, now) // the evicted host may have created some
 	}
 
-	m := l.current().members[c.GetEvict()]
+	m := l.Current().members[c.GetEvict()]
 	if m == nil && c.GetEviction() != nil { // it never started; only from originLevel on
 		m = &pb.CertifiedMember{Id: c.GetEvict()}
 	}
@@ -83,8 +83,8 @@ func (l *Ledger) changeTrust(c *pb.ChangeTrust, now int64) (bool, error) {
 
 	// Revoke the certificates that the eviction marks as exposed.
 	if e := c.GetEviction(); e != nil {
-		for serial := range l.current().Exposed(e) {
-			l.markRevoked([]byte(serial), l.current().Record([]byte(serial)).GetNotAfter(), now, false)
+		for serial := range l.Current().Exposed(e) {
+			l.markRevoked([]byte(serial), l.Current().Record([]byte(serial)).GetNotAfter(), now, false)
 		}
 	}
 	return true, nil

@@ -51,9 +51,9 @@ func (m *Machine) leases() auth.Leases {
 var authOps = map[Kind]func(*Machine, uint64, *request) Result{
 	KindAuthEnable:           authOp[pb.AuthEnableRequest, pb.AuthEnableResponse]((*auth.Store).Enable),
 	KindAuthDisable:          authOp[pb.AuthDisableRequest, pb.AuthDisableResponse]((*auth.Store).Disable),
-	KindUserAdd:              authOp[pb.AuthUserAddRequest, pb.AuthUserAddResponse]((*auth.Store).UserAdd),
+	KindUserAdd:              addUser,
 	KindUserDelete:           deleteUser,
-	KindUserChangePassword:   authOp[pb.AuthUserChangePasswordRequest, pb.AuthUserChangePasswordResponse]((*auth.Store).UserChangePassword),
+	KindUserChangePassword:   changePassword,
 	KindUserGrantRole:        authOp[pb.AuthUserGrantRoleRequest, pb.AuthUserGrantRoleResponse]((*auth.Store).UserGrantRole),
 	KindUserRevokeRole:       authOp[pb.AuthUserRevokeRoleRequest, pb.AuthUserRevokeRoleResponse]((*auth.Store).UserRevokeRole),
 	KindRoleAdd:              authOp[pb.AuthRoleAddRequest, pb.AuthRoleAddResponse]((*auth.Store).RoleAdd),
@@ -87,6 +87,34 @@ func authOp[Req, Resp any, PReq interface {
 		}
 		return Result{Response: new(Resp)}
 	}
+}
+
+// RootCanBeSetUp reports whether the user root may be added again, or be given its first password.
+func (v *View) RootCanBeSetUp() bool { return canSetUp(auth.Root, rulesAt(v.Level), v.Auth, v.Ledger) }
+
+func canSetUp(user string, r rules, users *auth.View, certificates *ledger.View) bool {
+	return !r.noRootSetUp && users.IsRootWithoutPassword(user) && certificates.Trust() != nil
+}
+
+// addUser and changePassword apply the requests of etcd, and let them set up root.
+func addUser(m *Machine, index uint64, req *request) Result {
+	add := func(s *auth.Store, r *pb.AuthUserAddRequest) error {
+		if canSetUp(r.GetName(), m.rules(), s.Current(), m.ledger.Current()) {
+			return s.AddRootAgain(r)
+		}
+		return s.UserAdd(r)
+	}
+	return authOp[pb.AuthUserAddRequest, pb.AuthUserAddResponse](add)(m, index, req)
+}
+
+func changePassword(m *Machine, index uint64, req *request) Result {
+	change := func(s *auth.Store, r *pb.AuthUserChangePasswordRequest) error {
+		if canSetUp(r.GetName(), m.rules(), s.Current(), m.ledger.Current()) {
+			return s.GiveRootPassword(r)
+		}
+		return s.UserChangePassword(r)
+	}
+	return authOp[pb.AuthUserChangePasswordRequest, pb.AuthUserChangePasswordResponse](change)(m, index, req)
 }
 
 // deleteUser deletes a user, and also detaches the user's certificates from the name. Otherwise

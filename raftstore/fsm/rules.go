@@ -1,5 +1,7 @@
 package fsm
 
+import "github.com/conclave-kv/conclave/internal/base/feature"
+
 // rules lists the ways in which entries had another effect at an earlier feature level. Old logs and continuous
 // backups are replayed at their own levels, and must give the same state as when they were written. So a rule is
 // never removed or changed. The zero value is today's behavior.
@@ -18,6 +20,8 @@ type rules struct {
 	noSizeOrigin bool
 	// noWatchResume: pruned deletions are not added to the file's summary; see kv/resume.go.
 	noWatchResume bool
+	// noRootSetUp: a user root without a password is like any other user.
+	noRootSetUp bool
 }
 
 // rulesAt returns the rules of a feature level.
@@ -30,6 +34,7 @@ func rulesAt(level uint32) rules {
 		noHostKeys:                        level < 7,
 		noSizeOrigin:                      level < 8,
 		noWatchResume:                     level < 9,
+		noRootSetUp:                       level < feature.RootSetUp,
 	}
 }
 

@@ -6,5 +6,16 @@ const (
 	// OldestServed is the level of the previous release. Below it, a member only applies entries, until one raises the level.
 	OldestServed = 9
 	// NewestLevel is the highest level that this program supports.
-	NewestLevel = 9
+	NewestLevel = 10
+)
+
+// Level 10.
+const (
+	// AdminRights: roles can have the rights operate and audit.
+	AdminRights = 10
+	// RootSetUp: with the built-in CA, a user root without a password can be added again or get one, and does not
+	// keep its cluster from following another.
+	RootSetUp = 10
+	// RetiredQuotas: certificates of retired CAs count toward no quota.
+	RetiredQuotas = 10
 )

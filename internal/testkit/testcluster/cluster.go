@@ -37,8 +37,11 @@ type Options struct {
 	// ElectionTimeout is the product's default in fake time, and 4 seconds in real time. The first
 	// election, and the one after a leader stops, do not wait for it.
 	ElectionTimeout time.Duration
-	// Secure gives the members one cluster secret and https URLs.
+	// Secure gives the members one cluster secret and https URLs. The cluster begins without users, and with
+	// authentication off, unless Closed is set or Configure sets a first state.
 	Secure bool
+	// Closed leaves a Secure cluster its default first state: authentication is on, and root is the only user.
+	Closed bool
 	// AutoTLS gives them self-signed certificates and https URLs.
 	AutoTLS bool
 	// Log receives the log of all members, if it is set. It must be safe for concurrent use.
@@ -51,14 +54,15 @@ type Cluster struct {
 	// SecretFile is the members' --cluster-secret-file, "" without Secure.
 	SecretFile string
 
-	opts    Options
-	t       testing.TB
-	network *memnet.Network // nil in real time
-	links   *links
-	log     testkit.Buffer
-	dir     string
-	scheme  string
-	created int // members so far, those dropped included
+	opts      Options
+	t         testing.TB
+	network   *memnet.Network // nil in real time
+	links     *links
+	log       testkit.Buffer
+	dir       string
+	scheme    string
+	openState string // the default of --first-state, or ""
+	created   int    // members so far, those dropped included
 }
 
 // Member is one member, running or not.
@@ -97,6 +101,9 @@ func New(t testing.TB, n int, opts Options) *Cluster {
 	if opts.Secure {
 		scheme = "https"
 		c.SecretFile = newSecretFile(t, filepath.Join(dir, "cluster.secret"))
+	}
+	if opts.Secure && !opts.Closed {
+		c.openState = testkit.WriteOpenState(t, dir)
 	}
 	if opts.AutoTLS {
 		scheme = "https"
@@ -284,6 +291,9 @@ func (m *Member) Config() daemon.Config {
 
 	if m.cluster.opts.Configure != nil {
 		m.cluster.opts.Configure(m.Index, &cfg)
+	}
+	if cfg.FirstState == "" && cfg.RootPassword == "" {
+		cfg.FirstState = m.cluster.openState
 	}
 	return cfg
 }

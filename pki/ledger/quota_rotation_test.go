@@ -6,11 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/problem"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
-func TestProposeWithin_ignoresRetiredCAs(t *testing.T) {
+func TestQuota_ignoresRetiredCAs(t *testing.T) {
 	apps := func(limit uint32) []*pb.Quota { return []*pb.Quota{{Profile: "client", Names: "app-*", Max: limit}} }
 	for name, c := range map[string]struct {
 		quotas []*pb.Quota
@@ -35,11 +36,11 @@ func TestProposeWithin_ignoresRetiredCAs(t *testing.T) {
 			issue := func(serial string) error {
 				i := requestedBy("ci", "app-1", serial, 9000)
 				i.Generation = 2
-				apply := func(cmd []byte) error {
-					_, err := f.l.Apply(cmd)
-					return err
+				cmd, err := RecordWithin([]*pb.Issued{i}, c.quotas, c.limit, 2000)
+				if err == nil {
+					_, err = f.l.Apply(cmd)
 				}
-				return ProposeWithin(f.commit, apply, i, c.quotas, c.limit, 2000)
+				return err
 			}
 
 			f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(1), Admission: &pb.Admission{Ca: []byte("ca")}, Generation: nextGeneration(2)}, 1000))
@@ -48,6 +49,12 @@ func TestProposeWithin_ignoresRetiredCAs(t *testing.T) {
 			}
 
 			f.apply(Change(&pb.ChangeTrust{Vault: vaultOf(2), Retire: 1}, 1000))
+			f.l.SetLevel(feature.RetiredQuotas - 1)
+			if err := issue("at the previous level"); !errors.Is(err, ErrRejected) {
+				t.Fatalf("an old entry has another effect than before: %v", err)
+			}
+
+			f.l.SetLevel(feature.RetiredQuotas)
 			if err := errors.Join(issue("a"), issue("b")); err != nil {
 				t.Fatal(err)
 			}
@@ -56,17 +63,5 @@ func TestProposeWithin_ignoresRetiredCAs(t *testing.T) {
 				t.Errorf("%v, want %q", err, c.want)
 			}
 		})
-	}
-}
-
-// The cost of a certificate must not grow with the number that its caller has.
-func TestProposeWithin_readsNoRecordsBelowTheLimits(t *testing.T) {
-	view := func() *View {
-		t.Error("the inventory was read")
-		return nil
-	}
-	accept := func([]byte) error { return nil }
-	if err := ProposeWithin(view, accept, requestedBy("ci", "app-1", "a", 9000), nil, 2, 2000); err != nil {
-		t.Error(err)
 	}
 }
