@@ -206,7 +206,7 @@ func (c *Cluster) AwaitLeader(among ...*Member) (leader *Member) {
 }
 
 // Certificate returns the directory of the clients' certificate, with admin.pem, admin-key.pem and
-// ca.pem. Unless Admin is set, it issues one as soon as a member has the CAs.
+// ca.pem. Unless Admin is set, it issues one for the user root as soon as a member has the CAs.
 func (c *Cluster) Certificate() string {
 	c.T.Helper()
 	if c.Admin != "" {
@@ -220,13 +220,16 @@ func (c *Cluster) Certificate() string {
 			// Until the member has written this file, starting the command would only waste time.
 			_, absent := os.Stat(filepath.Join(m.DataDir, "pki", "client-ca.pem"))
 			if m.Proc != nil && absent == nil && err != nil {
-				_, err = Try(c.Dir, "", Binary(c.T), "cert", "issue", "--profile", "client", "--cn", "admin",
+				_, err = Try(c.Dir, "", Binary(c.T), "cert", "issue", "--profile", "client", "--cn", "root",
 					"--cluster-secret-file", c.Secret, "--data-dir", m.DataDir, "--out", dir)
 			}
 		}
 		return err
 	})
 
+	for _, suffix := range []string{".pem", "-key.pem"} {
+		testkit.Must(c.T, os.Rename(filepath.Join(dir, "root"+suffix), filepath.Join(dir, "admin"+suffix)))
+	}
 	c.Admin = dir
 	return dir
 }
