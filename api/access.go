@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -24,7 +25,7 @@ type accessService struct {
 	certificates *certificates // nil without the built-in CA
 }
 
-// Check returns the user that the caller authenticates as.
+// Check returns the user that the caller authenticates as, and that user's rights.
 func (s *accessService) Check(ctx context.Context, _ *conclavepb.AccessCheckRequest) (*conclavepb.AccessCheckResponse, error) {
 	authCtx, err := s.authn.authenticateLongLived(ctx)
 	if err != nil { // an invalid token; the call was accepted because Check is open to all
@@ -34,7 +35,14 @@ func (s *accessService) Check(ctx context.Context, _ *conclavepb.AccessCheckRequ
 	if id == nil {
 		return &conclavepb.AccessCheckResponse{}, nil
 	}
-	return &conclavepb.AccessCheckResponse{User: id.User, Token: hasToken(ctx), Exists: s.authn.backend.AuthView().User(id.User) != nil}, nil
+
+	resp := &conclavepb.AccessCheckResponse{User: id.User, Token: hasToken(ctx)}
+	if user := s.authn.backend.AuthView().User(id.User); user != nil {
+		resp.Exists = true
+		resp.Root = slices.Contains(user.Roles(), auth.Root)
+		resp.Rights = user.Rights()
+	}
+	return resp, nil
 }
 
 // Watches returns how many watches would end if authentication were enabled.

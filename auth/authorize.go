@@ -45,23 +45,21 @@ func Authorize(v *View, id *Identity, method string, req any, leases Leases) err
 		return ErrPermissionDenied
 	case id.Revision < u.identity.Revision, id.stampedBefore(u):
 		return ErrOldRevision
-	case u.root:
-		return nil
-	case r.level == rootOnly && !r.delegatedTo(u):
-		return ErrPermissionDenied
-	case r.check == nil:
-		return nil
-	}
-
-	if !r.check(access{view: v, user: u, leases: leases}, req) {
+	case !r.allows(access{view: v, user: u, leases: leases}, req):
 		return ErrPermissionDenied
 	}
 	return nil
 }
 
-// delegatedTo reports whether a privilege may let a user without the role root call an administrator's method.
-func (r *rule) delegatedTo(u *User) bool {
-	return r.anyPrivilege || (r.privilege != "" && slices.Contains(u.privileges, r.privilege))
+// allows reports whether the rule allows a request of an authenticated user.
+func (r *rule) allows(a access, req any) bool {
+	switch {
+	case a.user.root, slices.ContainsFunc(r.privileges, a.user.has):
+		return true
+	case r.check != nil:
+		return r.check(a, req)
+	}
+	return r.level != rootOnly
 }
 
 // Reauthorize decides whether a stream that Authorize allowed earlier may continue. It uses the user's
@@ -205,6 +203,13 @@ func (a access) canListLeases(*pb.LeaseLeasesRequest) bool {
 		return ok
 	})
 	return ok
+}
+
+// canUseAlarms reports whether the user may list or change alarms. Raising one stops all writes, and
+// disarming CORRUPT lets a member serve damaged data, so both are left to root.
+func (a access) canUseAlarms(r *pb.AlarmRequest) bool {
+	disarmsNoSpace := r.GetAction() == pb.AlarmRequest_DEACTIVATE && r.GetAlarm() == pb.AlarmType_NOSPACE
+	return r.GetAction() == pb.AlarmRequest_GET || (disarmsNoSpace && a.user.has(Operate))
 }
 
 // namedRequest is implemented by the requests of the services Lock and Election that write or read

@@ -13,18 +13,31 @@ const Backup = "backup"
 // Renew is the privilege to renew one's own certificate, for at most 90 days each time.
 const Renew = "renew"
 
+// Operate is the privilege to diagnose and maintain the members. Audit is the privilege to see who may do
+// what, and who did what. Both show the names of keys and users. Neither may allow a request that reads or
+// changes a value, returns a password hash or a credential, or sends data to a new place.
+const (
+	Operate = "operate"
+	Audit   = "audit"
+)
+
 // maxLifetime is the longest lifetime, in seconds, of a certificate that a user without the role root
 // issues.
 const maxLifetime = 90 * 24 * 60 * 60
 
 // Rights are the privileges with a fixed name; the API and the users file call privileges "rights". A
 // role can also have privileges to issue certificates for others (see rightToIssue).
-var Rights = []string{Backup, Renew}
+var Rights = []string{Audit, Backup, Operate, Renew}
+
+// Rights returns the privileges of the user's roles, sorted. The caller must not change the result.
+func (u *User) Rights() []string { return u.privileges }
+
+func (u *User) has(privilege string) bool { return slices.Contains(u.privileges, privilege) }
 
 // canRenew reports whether the privilege Renew allows a user this certificate.
 func (u *User) canRenew(r *conclavepb.IssueRequest) bool {
 	ownCertificate := r.GetProfile() == "client" && r.GetCn() == u.name
-	return ownCertificate && slices.Contains(u.privileges, Renew) && r.GetLifetimeSeconds() <= maxLifetime
+	return ownCertificate && u.has(Renew) && r.GetLifetimeSeconds() <= maxLifetime
 }
 
 // CheckRight returns ErrRightUnknown if no privilege has this name. It must be called before the change

@@ -14,17 +14,16 @@ type accessLevel uint8
 const (
 	public   accessLevel = iota + 1 // also without a user
 	anyUser                         // any user that exists
-	rootOnly                        // only users with the role root
+	rootOnly                        // only root, unless the rule makes an exception
 )
 
 // A rule says who may call a method while authentication is on.
 type rule struct {
 	level accessLevel
-	check func(a access, req any) bool // for a user other than root; nil allows every request
-	// privilege lets its holders call an administrator's method, "" for none. With anyPrivilege, may decides
-	// by all privileges of the user.
-	privilege    string
-	anyPrivilege bool
+	// privileges each let their holders make every request of the method.
+	privileges []string
+	// check decides about the requests of all other users but root. If it is nil, level alone decides.
+	check func(a access, req any) bool
 	// onState means that a request is authorized on the same state that serves it: when a member reads it, or
 	// applies the change. Other requests are authorized when they arrive.
 	onState bool
@@ -74,15 +73,13 @@ var rules = map[string]rule{
 	conclavepb.Membership_Resize_FullMethodName:     {level: rootOnly},
 	conclavepb.Membership_AcceptCopy_FullMethodName: {level: rootOnly},
 
-	pb.Maintenance_Alarm_FullMethodName: {level: anyUser, check: typedCheck(func(_ access, r *pb.AlarmRequest) bool {
-		return r.GetAction() == pb.AlarmRequest_GET
-	})},
+	pb.Maintenance_Alarm_FullMethodName:      {level: anyUser, check: typedCheck(access.canUseAlarms)},
 	pb.Maintenance_Status_FullMethodName:     {level: anyUser},
-	pb.Maintenance_Defragment_FullMethodName: {level: rootOnly},
+	pb.Maintenance_Defragment_FullMethodName: {level: rootOnly, privileges: []string{Operate}},
 	pb.Maintenance_Hash_FullMethodName:       {level: rootOnly},
 	pb.Maintenance_HashKV_FullMethodName:     {level: rootOnly},
-	pb.Maintenance_Snapshot_FullMethodName:   {level: rootOnly, privilege: Backup},
-	pb.Maintenance_MoveLeader_FullMethodName: {level: rootOnly},
+	pb.Maintenance_Snapshot_FullMethodName:   {level: rootOnly, privileges: []string{Backup}},
+	pb.Maintenance_MoveLeader_FullMethodName: {level: rootOnly, privileges: []string{Operate}},
 	pb.Maintenance_Downgrade_FullMethodName:  {level: rootOnly},
 
 	pb.Auth_AuthStatus_FullMethodName:           {level: public},
@@ -90,20 +87,20 @@ var rules = map[string]rule{
 	pb.Auth_AuthEnable_FullMethodName:           {level: rootOnly, onState: true},
 	pb.Auth_AuthDisable_FullMethodName:          {level: rootOnly, onState: true},
 	pb.Auth_UserAdd_FullMethodName:              {level: rootOnly, onState: true},
-	pb.Auth_UserList_FullMethodName:             {level: rootOnly, onState: true},
+	pb.Auth_UserList_FullMethodName:             {level: rootOnly, privileges: []string{Audit}, onState: true},
 	pb.Auth_UserDelete_FullMethodName:           {level: rootOnly, onState: true},
 	pb.Auth_UserChangePassword_FullMethodName:   {level: rootOnly, onState: true},
 	pb.Auth_UserGrantRole_FullMethodName:        {level: rootOnly, onState: true},
 	pb.Auth_UserRevokeRole_FullMethodName:       {level: rootOnly, onState: true},
 	pb.Auth_RoleAdd_FullMethodName:              {level: rootOnly, onState: true},
-	pb.Auth_RoleList_FullMethodName:             {level: rootOnly, onState: true},
+	pb.Auth_RoleList_FullMethodName:             {level: rootOnly, privileges: []string{Audit}, onState: true},
 	pb.Auth_RoleDelete_FullMethodName:           {level: rootOnly, onState: true},
 	pb.Auth_RoleGrantPermission_FullMethodName:  {level: rootOnly, onState: true},
 	pb.Auth_RoleRevokePermission_FullMethodName: {level: rootOnly, onState: true},
-	pb.Auth_UserGet_FullMethodName: {level: anyUser, check: typedCheck(func(a access, r *pb.AuthUserGetRequest) bool {
+	pb.Auth_UserGet_FullMethodName: {level: anyUser, privileges: []string{Audit}, check: typedCheck(func(a access, r *pb.AuthUserGetRequest) bool {
 		return r.GetName() == a.user.name
 	}), onState: true},
-	pb.Auth_RoleGet_FullMethodName: {level: anyUser, check: typedCheck(func(a access, r *pb.AuthRoleGetRequest) bool {
+	pb.Auth_RoleGet_FullMethodName: {level: anyUser, privileges: []string{Audit}, check: typedCheck(func(a access, r *pb.AuthRoleGetRequest) bool {
 		return slices.Contains(a.user.roles, r.GetRole())
 	}), onState: true},
 
@@ -121,17 +118,17 @@ var rules = map[string]rule{
 	"/v3electionpb.Election/Resign":   {level: anyUser},
 
 	// A user who can issue any certificate can act as any user.
-	conclavepb.PKI_Issue_FullMethodName:  {level: rootOnly, anyPrivilege: true, check: typedCheck(access.canIssue)},
+	conclavepb.PKI_Issue_FullMethodName:  {level: rootOnly, check: typedCheck(access.canIssue)},
 	conclavepb.PKI_Revoke_FullMethodName: {level: rootOnly},
-	conclavepb.PKI_List_FullMethodName:   {level: rootOnly},
+	conclavepb.PKI_List_FullMethodName:   {level: rootOnly, privileges: []string{Audit}},
 	// The same holds for join tokens.
 	conclavepb.PKI_CreateJoinToken_FullMethodName: {level: rootOnly},
-	conclavepb.PKI_ListJoinTokens_FullMethodName:  {level: rootOnly},
+	conclavepb.PKI_ListJoinTokens_FullMethodName:  {level: rootOnly, privileges: []string{Audit}},
 	conclavepb.PKI_RevokeJoinToken_FullMethodName: {level: rootOnly},
 	// And for login rules.
 	conclavepb.PKI_SetLoginRule_FullMethodName:    {level: rootOnly},
 	conclavepb.PKI_RemoveLoginRule_FullMethodName: {level: rootOnly},
-	conclavepb.PKI_ListLoginRules_FullMethodName:  {level: rootOnly},
+	conclavepb.PKI_ListLoginRules_FullMethodName:  {level: rootOnly, privileges: []string{Audit}},
 	conclavepb.PKI_ExplainLogin_FullMethodName:    {level: rootOnly},
 
 	conclavepb.PKI_Trust_FullMethodName:          {level: rootOnly},
@@ -152,10 +149,10 @@ var rules = map[string]rule{
 	conclavepb.PKI_Verify_FullMethodName: {level: anyUser},
 
 	conclavepb.Debug_Raft_FullMethodName:     {level: anyUser},
-	conclavepb.Debug_Watches_FullMethodName:  {level: rootOnly}, // it shows keys and user names
+	conclavepb.Debug_Watches_FullMethodName:  {level: rootOnly, privileges: []string{Operate}}, // it shows keys and user names
 	conclavepb.Overview_Show_FullMethodName:  {level: anyUser},
 	conclavepb.Access_Check_FullMethodName:   {level: public}, // reveals only the caller's own access
-	conclavepb.Access_List_FullMethodName:    {level: rootOnly},
+	conclavepb.Access_List_FullMethodName:    {level: rootOnly, privileges: []string{Audit}},
 	conclavepb.Access_Watches_FullMethodName: {level: rootOnly},
 	conclavepb.Access_Preview_FullMethodName: {level: rootOnly},
 	conclavepb.Access_Apply_FullMethodName:   {level: rootOnly},
@@ -167,22 +164,23 @@ var rules = map[string]rule{
 
 	conclavepb.Shares_SetLimit_FullMethodName:    {level: rootOnly, onState: true},
 	conclavepb.Shares_RemoveLimit_FullMethodName: {level: rootOnly, onState: true},
-	conclavepb.Shares_ListLimits_FullMethodName:  {level: rootOnly},
+	conclavepb.Shares_ListLimits_FullMethodName:  {level: rootOnly, privileges: []string{Audit}},
 	// The response shows every user's activity, including keys.
-	conclavepb.Shares_Usage_FullMethodName: {level: rootOnly},
+	conclavepb.Shares_Usage_FullMethodName: {level: rootOnly, privileges: []string{Operate}},
 
 	// The caller learns what all clients write.
 	conclavepb.Relay_Serve_FullMethodName: {level: rootOnly},
 	// The response shows how many requests each member receives.
 	conclavepb.Audit_Anchors_FullMethodName: {level: rootOnly},
 	// The response shows every user's activity, including keys.
-	conclavepb.Audit_Records_FullMethodName: {level: rootOnly},
-	conclavepb.Audit_Search_FullMethodName:  {level: rootOnly},
+	conclavepb.Audit_Records_FullMethodName: {level: rootOnly, privileges: []string{Audit}},
+	conclavepb.Audit_Search_FullMethodName:  {level: rootOnly, privileges: []string{Audit}},
 
 	// The response shows when revisions were written, and nothing about their keys.
 	conclavepb.Timeline_Lookup_FullMethodName: {level: anyUser},
 
-	conclavepb.Backups_Take_FullMethodName: {level: rootOnly, privilege: Backup},
+	// The snapshot goes to the member's own --backup-to, and not to the caller.
+	conclavepb.Backups_Take_FullMethodName: {level: rootOnly, privileges: []string{Backup, Operate}},
 
 	conclavepb.Upgrade_Status_FullMethodName: {level: anyUser},
 	conclavepb.Upgrade_Finish_FullMethodName: {level: rootOnly},

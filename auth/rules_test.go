@@ -33,7 +33,7 @@ func TestRules_everyMethodHasOne(t *testing.T) {
 	}
 
 	for method, r := range rules {
-		unreachableCheck := r.check != nil && r.level != anyUser && r.privilege == "" && !r.anyPrivilege
+		unreachableCheck := r.check != nil && r.level == public
 		if r.level == 0 || unreachableCheck {
 			t.Errorf("%s: %+v", method, r)
 		}

@@ -121,7 +121,7 @@ func (m *Machine) applyAlarm(index uint64, req *request) Result {
 	m.decode(index, req.body, &r)
 	own := req.kind == KindOwnAlarm
 	if !own {
-		if err := m.authorize(req, &r); err != nil {
+		if err := m.authorizeAlarm(req, &r); err != nil {
 			return Result{Err: err}
 		}
 	}
@@ -150,6 +150,14 @@ func (m *Machine) applyAlarm(index uint64, req *request) Result {
 		m.changed.alarms = m.alarms
 	}
 	return Result{Response: resp}
+}
+
+// authorizeAlarm is authorize for a user's request about alarms.
+func (m *Machine) authorizeAlarm(req *request, r *pb.AlarmRequest) error {
+	if m.rules().onlyRootDisarms && r.Action == pb.AlarmRequest_DEACTIVATE {
+		return m.authorize(req, nil) // without a request to check, only root is authorized
+	}
+	return m.authorize(req, r)
 }
 
 // check refuses a request to the key-value store that a raised alarm forbids.

@@ -22,6 +22,8 @@ type rules struct {
 	noWatchResume bool
 	// noRootSetUp: a user root without a password is like any other user.
 	noRootSetUp bool
+	// onlyRootDisarms: the right operate, which a role can have from a followed cluster, disarms no alarm.
+	onlyRootDisarms bool
 }
 
 // rulesAt returns the rules of a feature level.
@@ -35,6 +37,7 @@ func rulesAt(level uint32) rules {
 		noSizeOrigin:                      level < 8,
 		noWatchResume:                     level < 9,
 		noRootSetUp:                       level < feature.RootSetUp,
+		onlyRootDisarms:                   level < feature.AdminRights,
 	}
 }
 

@@ -69,7 +69,11 @@ type AccessCheckResponse struct {
 	// By a token, and not by a certificate.
 	Token bool `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
 	// There is such a user.
-	Exists        bool `protobuf:"varint,3,opt,name=exists,proto3" json:"exists,omitempty"`
+	Exists bool `protobuf:"varint,3,opt,name=exists,proto3" json:"exists,omitempty"`
+	// The user has the role root, which allows everything.
+	Root bool `protobuf:"varint,4,opt,name=root,proto3" json:"root,omitempty"`
+	// The rights of the user's roles, sorted.
+	Rights        []string `protobuf:"bytes,5,rep,name=rights,proto3" json:"rights,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -123,6 +127,20 @@ func (x *AccessCheckResponse) GetExists() bool {
 		return x.Exists
 	}
 	return false
+}
+
+func (x *AccessCheckResponse) GetRoot() bool {
+	if x != nil {
+		return x.Root
+	}
+	return false
+}
+
+func (x *AccessCheckResponse) GetRights() []string {
+	if x != nil {
+		return x.Rights
+	}
+	return nil
 }
 
 type AccessListRequest struct {
@@ -1470,11 +1488,13 @@ var File_access_proto protoreflect.FileDescriptor
 const file_access_proto_rawDesc = "" +
 	"\n" +
 	"\faccess.proto\x12\x12conclave.access.v1\x1a\x1fetcd/api/etcdserverpb/rpc.proto\x1a\x1cgoogle/api/annotations.proto\x1a\tpki.proto\"\x14\n" +
-	"\x12AccessCheckRequest\"W\n" +
+	"\x12AccessCheckRequest\"\x83\x01\n" +
 	"\x13AccessCheckResponse\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\bR\x05token\x12\x16\n" +
-	"\x06exists\x18\x03 \x01(\bR\x06exists\"\x13\n" +
+	"\x06exists\x18\x03 \x01(\bR\x06exists\x12\x12\n" +
+	"\x04root\x18\x04 \x01(\bR\x04root\x12\x16\n" +
+	"\x06rights\x18\x05 \x03(\tR\x06rights\"\x13\n" +
 	"\x11AccessListRequest\"\x9a\x01\n" +
 	"\x12AccessListResponse\x124\n" +
 	"\x05users\x18\x01 \x03(\v2\x1e.conclave.access.v1.AccessUserR\x05users\x124\n" +

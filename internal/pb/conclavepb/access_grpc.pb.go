@@ -40,7 +40,8 @@ const (
 type AccessClient interface {
 	// Check says who the caller is, to anybody, also while authentication is off.
 	Check(ctx context.Context, in *AccessCheckRequest, opts ...grpc.CallOption) (*AccessCheckResponse, error)
-	// List returns all users and roles, for administrators where authentication is on.
+	// List returns all users and roles. Where authentication is on, it is for administrators and
+	// users with the right audit.
 	List(ctx context.Context, in *AccessListRequest, opts ...grpc.CallOption) (*AccessListResponse, error)
 	// EmptyPasswords returns the users whose password is empty, for administrators. It fails while
 	// authentication is off. It works for a few seconds, and the next call continues with the rest.
@@ -157,7 +158,8 @@ func (c *accessClient) RevokeRight(ctx context.Context, in *RevokeRightRequest, 
 type AccessServer interface {
 	// Check says who the caller is, to anybody, also while authentication is off.
 	Check(context.Context, *AccessCheckRequest) (*AccessCheckResponse, error)
-	// List returns all users and roles, for administrators where authentication is on.
+	// List returns all users and roles. Where authentication is on, it is for administrators and
+	// users with the right audit.
 	List(context.Context, *AccessListRequest) (*AccessListResponse, error)
 	// EmptyPasswords returns the users whose password is empty, for administrators. It fails while
 	// authentication is off. It works for a few seconds, and the next call continues with the rest.
