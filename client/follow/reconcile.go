@@ -258,6 +258,9 @@ func (r *reconciler) syncUsers(ctx context.Context, st *conclavepb.FollowStatusR
 	callCtx, cancel := r.withTimeout(ctx)
 	defer cancel()
 
+	// Below feature level 10, the state has no auth revision, and the cluster takes the source's as its own.
+	copied := cmp.Or(st.GetState().GetAuthRevision(), st.GetAuthRevision())
+
 	auth, err := r.source.AuthStatus(callCtx)
 	switch noAuthStatus := status.Code(err) == codes.Unimplemented || errcode.Of(err) == errcode.UnknownMethod; {
 	case noAuthStatus && !atCutover && time.Now().Before(r.usersDue):
@@ -269,7 +272,7 @@ func (r *reconciler) syncUsers(ctx context.Context, st *conclavepb.FollowStatusR
 		}
 	case err != nil:
 		return r.sourceError(err)
-	case max(auth.AuthRevision, 1) == st.GetAuthRevision() && auth.Enabled == st.GetAuthEnabled():
+	case max(auth.AuthRevision, 1) == copied && auth.Enabled == st.GetAuthEnabled():
 		return nil
 	}
 

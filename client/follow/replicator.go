@@ -24,7 +24,8 @@ import (
 type Options struct {
 	Source client.Options
 	// Cluster is the new cluster. Without a login of its own it uses that of Source, because it
-	// gets the source's users.
+	// gets the source's users. If it rejects that login, as a new cluster with the built-in CA does,
+	// the client certificate alone identifies the replicator.
 	Cluster        client.Options
 	Stdout, Stderr io.Writer // for progress, and for warnings
 	JSON           bool      // progress is printed as one JSON object per line
@@ -72,6 +73,9 @@ func newReplicator(o Options) *replicator {
 		stderr:   o.Stderr,
 	}
 	r.from.DialOptions = slices.Concat(r.from.DialOptions, tagRequests())
+
+	hasCertificate := r.to.TLS.Cert != "" || r.to.LocalTLS != nil
+	r.to.LoginOptional = r.to.Auth == nil && hasCertificate
 	r.to.Auth = cmp.Or(r.to.Auth, r.from.Auth)
 	for _, c := range []*source.Cluster{&r.from, &r.to} {
 		if c.Auth != nil {

@@ -218,7 +218,7 @@ func (r *replicator) clusterError(err error) error {
 	case code == problem.FollowEnded:
 		return errCutOver
 	case st.Code() == codes.PermissionDenied, isDenied(err), errors.Is(rpctypes.Error(err), rpctypes.ErrUserEmpty):
-		return fmt.Errorf("%s: %w: --user must be root, or another user with the root role (without --user, the user of --cert applies); once the copy has started, the source's users and passwords apply", to, client.StripStatus(err))
+		return fmt.Errorf("%s: %w: --user must be root, or another user with the root role (without --user, the user of --cert applies, and a new cluster with the built-in CA needs root's certificate); once the copy has started, the source's users and passwords apply", to, client.StripStatus(err))
 	}
 	return err
 }

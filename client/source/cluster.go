@@ -7,9 +7,13 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/client"
 )
 
@@ -25,6 +29,9 @@ type Cluster struct {
 	// Name is "source" or "destination", and FlagPrefix begins the names of the cluster's own
 	// flags. Both are empty for the cluster that the global flags configure.
 	Name, FlagPrefix string
+	// LoginOptional applies to the destination. If that rejects the login, Connect clears Auth, and relies on
+	// the client certificate.
+	LoginOptional bool
 }
 
 // String returns the endpoints, for messages.
@@ -58,6 +65,10 @@ func Connect(ctx context.Context, from, to *Cluster, do func(source, dest *clien
 	defer source.Close()
 
 	dest, err := to.ConnectReady(ctx)
+	if to.LoginOptional && isLoginRejected(err) {
+		to.Auth = nil
+		dest, err = to.ConnectReady(ctx)
+	}
 	if err != nil {
 		return to.Wrap(err)
 	}
@@ -69,6 +80,13 @@ func Connect(ctx context.Context, from, to *Cluster, do func(source, dest *clien
 		}
 	}
 	return do(source, dest)
+}
+
+// errNoPassword is a server's error for the login of a user without a password. etcd's client has no variable for it.
+var errNoPassword = status.Error(codes.Unknown, auth.ErrNoPassword.Error())
+
+func isLoginRejected(err error) bool {
+	return errors.Is(err, rpctypes.ErrAuthFailed) || errors.Is(err, errNoPassword)
 }
 
 // LogIn renews the auth token of a connection. etcd's client has no method for that, but it logs in

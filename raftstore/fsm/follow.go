@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/internal/storage/boltfile"
 	"github.com/conclave-kv/conclave/internal/storage/digest"
@@ -20,7 +21,7 @@ var (
 	// only be changed there. The request has no effect.
 	ErrFollowing = errors.New("this cluster follows another one, which takes the writes")
 	// ErrNotEmpty: only a cluster without keys, leases, users and roles can begin to
-	// follow another one.
+	// follow another one. The user root with which a cluster begins does not count.
 	ErrNotEmpty = errors.New("only an empty cluster can follow another one")
 	// ErrFollowsOther: the cluster follows another cluster than the request names.
 	ErrFollowsOther = errors.New("this cluster follows another one than that")
@@ -44,6 +45,10 @@ type Following struct {
 	// Incarnation is the source's incarnation ID. It is empty if the source had none when
 	// following began, or if this cluster had none.
 	Incarnation string
+
+	// authRevision is the source's, as of the last copy of its users. This cluster's own can be higher, because
+	// adding root has raised it.
+	authRevision uint64
 
 	main      int64 // the last record of the copy in progress
 	sub       uint32
@@ -77,7 +82,10 @@ func (f *Following) State() *conclavepb.FollowState {
 	if f == nil {
 		return nil
 	}
-	return &conclavepb.FollowState{Source: f.Source, Name: f.Name, Phase: f.Phase, Copy: f.Copy, Main: f.main, Sub: f.sub, Then: f.nextPhase, Incarnation: f.Incarnation}
+	return &conclavepb.FollowState{
+		Source: f.Source, Name: f.Name, Incarnation: f.Incarnation, AuthRevision: f.authRevision,
+		Phase: f.Phase, Copy: f.Copy, Main: f.main, Sub: f.sub, Then: f.nextPhase,
+	}
 }
 
 // checkFollowing refuses changes of keys, leases, users and roles while this cluster follows
@@ -120,7 +128,7 @@ func (m *Machine) applyFollow(index uint64, body []byte) Result {
 	case *conclavepb.FollowStep_Copied:
 		err = m.followCopied(&next, s.Copied)
 	case *conclavepb.FollowStep_Users:
-		err = m.followUsers(s.Users)
+		err = m.followUsers(&next, s.Users)
 	case *conclavepb.FollowStep_Switch:
 		err = next.transition(conclavepb.FollowPhase_FOLLOW_PHASE_LEVEL, conclavepb.FollowPhase_FOLLOW_PHASE_SWITCHING, s.Switch.GetBack())
 	case *conclavepb.FollowStep_End:
@@ -174,7 +182,7 @@ func (m *Machine) followBegin(source uint64, r *conclavepb.FollowBegin) error {
 	}
 
 	m.beginBatch()
-	if users := m.auth.Current(); m.batch.Rev() > 1 || m.batch.LeaseCount() > 0 || len(users.Users())+len(users.Roles()) > 0 {
+	if m.batch.Rev() > 1 || m.batch.LeaseCount() > 0 || m.hasOwnUsers() {
 		return ErrNotEmpty
 	}
 	m.setFollowing(Following{
@@ -182,6 +190,13 @@ func (m *Machine) followBegin(source uint64, r *conclavepb.FollowBegin) error {
 		Phase: conclavepb.FollowPhase_FOLLOW_PHASE_COPYING, main: m.batch.Rev(), sub: kv.WholeRevision, nextPhase: conclavepb.FollowPhase_FOLLOW_PHASE_LEVEL,
 	})
 	return nil
+}
+
+// hasOwnUsers reports whether the cluster has users or roles other than the root that a new cluster begins with.
+func (m *Machine) hasOwnUsers() bool {
+	users := m.auth.Current()
+	isOwn := func(name string) bool { return !canSetUp(name, m.rules(), users, m.ledger.Current()) }
+	return len(users.Roles()) > 0 || slices.ContainsFunc(users.Users(), isOwn)
 }
 
 // followCopy begins a copy. It replaces one that another process has begun.
@@ -245,15 +260,25 @@ func (m *Machine) followFeed(f *Following, r *conclavepb.FollowFeed) error {
 }
 
 // followUsers replaces the users and roles. It invalidates the certificates of removed users, as deleteUser does.
-func (m *Machine) followUsers(r *conclavepb.FollowUsers) error {
+// Root's stay valid, because the replicator connects with one, and the source may have no such user.
+func (m *Machine) followUsers(f *Following, r *conclavepb.FollowUsers) error {
 	before := m.auth.Current().Users()
-	err := m.auth.Import(r)
-	if err != nil || m.rules().followedDeletionKeepsCertificates {
+	if err := m.auth.Import(r); err != nil {
 		return err
 	}
+
+	rules := m.rules()
+	if !rules.noRootSetUp {
+		f.authRevision = max(r.GetRevision(), 1) // a source that never had users stores none, and reports 1
+	}
+	if rules.followedDeletionKeepsCertificates {
+		return nil
+	}
+
 	m.ledger.SetLevel(m.level)
 	for _, name := range before {
-		if m.auth.Current().User(name) == nil {
+		keepsCertificates := name == auth.Root && !rules.noRootSetUp
+		if m.auth.Current().User(name) == nil && !keepsCertificates {
 			m.ledger.DeleteUser(name)
 		}
 	}
@@ -313,6 +338,7 @@ func loadFollowing(tx *bbolt.Tx) (*Following, error) {
 		return nil, boltfile.Damagef("cannot decode the replication state")
 	}
 	return &Following{
-		Source: s.GetSource(), Incarnation: s.GetIncarnation(), Name: s.GetName(), Phase: s.GetPhase(), Copy: s.GetCopy(), main: s.GetMain(), sub: s.GetSub(), nextPhase: s.GetThen(),
+		Source: s.GetSource(), Incarnation: s.GetIncarnation(), Name: s.GetName(), authRevision: s.GetAuthRevision(),
+		Phase: s.GetPhase(), Copy: s.GetCopy(), main: s.GetMain(), sub: s.GetSub(), nextPhase: s.GetThen(),
 	}, nil
 }

@@ -272,28 +272,37 @@ func TestFollow_users(t *testing.T) {
 	f.Close()
 }
 
-// The certificates of a user whom the source has deleted must not identify a later user of that name.
-func TestFollow_deletedUser(t *testing.T) {
-	users := func(names ...string) *conclavepb.FollowStep {
-		r := new(conclavepb.FollowUsers)
-		for _, name := range names {
-			user, _ := proto.Marshal(&authpb.User{Name: []byte(name)})
-			r.Users = append(r.Users, user)
-		}
-		return &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Users{Users: r}}
+// usersStep returns the step that copies a source with these users.
+func usersStep(names ...string) *conclavepb.FollowStep {
+	r := new(conclavepb.FollowUsers)
+	for _, name := range names {
+		user, _ := proto.Marshal(&authpb.User{Name: []byte(name)})
+		r.Users = append(r.Users, user)
 	}
+	return &conclavepb.FollowStep{Step: &conclavepb.FollowStep_Users{Users: r}}
+}
 
+// newFollowerWithCA is newFollower for a cluster with the built-in CA, at a feature level.
+func newFollowerWithCA(t *testing.T, path string, level uint32) *follower {
+	t.Helper()
 	b := []byte("x")
 	cas := &conclavepb.LedgerCommand{Kind: &conclavepb.LedgerCommand_CreateGeneration{CreateGeneration: &conclavepb.CreateGeneration{
 		Generation: &conclavepb.Generation{Number: 1, TrustDomain: "td", PeerCa: b, PeerCaCross: b, ClientCa: b, SealedPeerKey: b, SealedClientKey: b, Created: 1},
 	}}}
 
+	f := newFollower(t, path)
+	if err := errors.Join(f.ask(KindAttributes, attributes(1, level)), f.ask(KindFeatureLevel, &conclavepb.FeatureLevel{Level: level}), f.ask(KindLedger, cas)); err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+// The certificates of a user whom the source has deleted must not identify a later user of that name.
+func TestFollow_deletedUser(t *testing.T) {
+	b := []byte("x")
 	for level, want := range map[uint32]ledger.Status{6: ledger.Valid, 7: ledger.UserDeleted} {
-		f := newFollower(t, filepath.Join(t.TempDir(), "db"))
-		if err := errors.Join(f.ask(KindAttributes, attributes(1, level)), f.ask(KindFeatureLevel, &conclavepb.FeatureLevel{Level: level}), f.ask(KindLedger, cas)); err != nil {
-			t.Fatal(err)
-		}
-		f.mustStep(beginStep, users("amy", "bob"), users("bob"), users("amy", "bob"))
+		f := newFollowerWithCA(t, filepath.Join(t.TempDir(), "db"), level)
+		f.mustStep(beginStep, usersStep("amy", "bob"), usersStep("bob"), usersStep("amy", "bob"))
 		if v := f.View().Ledger; v.Status(b, "amy") != want || v.Status(b, "bob") != ledger.Valid {
 			t.Errorf("level %d: amy's certificate has status %v, bob's %v", level, v.Status(b, "amy"), v.Status(b, "bob"))
 		}

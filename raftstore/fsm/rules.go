@@ -20,7 +20,8 @@ type rules struct {
 	noSizeOrigin bool
 	// noWatchResume: pruned deletions are not added to the file's summary; see kv/resume.go.
 	noWatchResume bool
-	// noRootSetUp: a user root without a password is like any other user.
+	// noRootSetUp: a user root without a password is like any other user. It keeps its cluster from following
+	// another one, and loses its certificates if that one has no root. The source's auth revision is not recorded.
 	noRootSetUp bool
 	// onlyRootDisarms: the right operate, which a role can have from a followed cluster, disarms no alarm.
 	onlyRootDisarms bool

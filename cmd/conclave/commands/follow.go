@@ -23,6 +23,9 @@ and replicates each change until the cutover: keys with their history, leases, u
 and roles. Clients can move to the new cluster one by one in the meantime; their
 writes are forwarded to the source. --source-user must have the root role.
 
+A new cluster with the built-in CA counts as empty. Connect to it with a certificate
+for root, which stays valid. It gets the source's authentication setting too.
+
 The command retries while a cluster is unavailable, and resumes after a restart. It
 compares both clusters whenever it connects to the source, and exits if the source
 was restored or replaced.

@@ -240,7 +240,10 @@ type FollowState struct {
 	Then FollowPhase `protobuf:"varint,7,opt,name=then,proto3,enum=conclave.follow.v1.FollowPhase" json:"then,omitempty"`
 	// The incarnation ID of the cluster that is followed. Empty if it has none, and
 	// below feature level 5.
-	Incarnation   string `protobuf:"bytes,8,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Incarnation string `protobuf:"bytes,8,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// The auth revision of the cluster that is followed, as of the last copy of its
+	// users. 0 before that copy, and below feature level 10.
+	AuthRevision  uint64 `protobuf:"varint,9,opt,name=auth_revision,json=authRevision,proto3" json:"auth_revision,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -329,6 +332,13 @@ func (x *FollowState) GetIncarnation() string {
 		return x.Incarnation
 	}
 	return ""
+}
+
+func (x *FollowState) GetAuthRevision() uint64 {
+	if x != nil {
+		return x.AuthRevision
+	}
+	return 0
 }
 
 type FollowStep struct {
@@ -1191,7 +1201,7 @@ const file_follow_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x05 \x01(\x04R\tclusterId\x12\x16\n" +
 	"\x06leases\x18\x06 \x03(\x03R\x06leases\x12!\n" +
-	"\fauth_enabled\x18\a \x01(\bR\vauthEnabled\"\x81\x02\n" +
+	"\fauth_enabled\x18\a \x01(\bR\vauthEnabled\"\xa6\x02\n" +
 	"\vFollowState\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\x04R\x06source\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x125\n" +
@@ -1200,7 +1210,8 @@ const file_follow_proto_rawDesc = "" +
 	"\x04main\x18\x05 \x01(\x03R\x04main\x12\x10\n" +
 	"\x03sub\x18\x06 \x01(\rR\x03sub\x123\n" +
 	"\x04then\x18\a \x01(\x0e2\x1f.conclave.follow.v1.FollowPhaseR\x04then\x12 \n" +
-	"\vincarnation\x18\b \x01(\tR\vincarnation\"\xb5\x03\n" +
+	"\vincarnation\x18\b \x01(\tR\vincarnation\x12#\n" +
+	"\rauth_revision\x18\t \x01(\x04R\fauthRevision\"\xb5\x03\n" +
 	"\n" +
 	"FollowStep\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\x04R\x06source\x127\n" +
