@@ -3,6 +3,8 @@ package embed_test
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -15,9 +17,16 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/conclave-kv/conclave/daemon"
 	"github.com/conclave-kv/conclave/embed"
 	"github.com/conclave-kv/conclave/internal/testkit"
+	"github.com/conclave-kv/conclave/internal/testkit/testcluster"
+	"github.com/conclave-kv/conclave/pki"
+	"github.com/conclave-kv/conclave/pki/certificate"
+	"github.com/conclave-kv/conclave/pki/vault"
 )
 
 func testContext(t *testing.T) context.Context {
@@ -116,6 +125,32 @@ func TestStart_failureLeavesNothing(t *testing.T) {
 		t.Errorf("left behind: %v, %v", left, err)
 	}
 	awaitGoroutines(t, before)
+}
+
+// With a cluster secret, only root's certificate gives access to a new cluster.
+func TestStart_closedWithClusterSecret(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	cfg := embed.Config{Dir: t.TempDir(), Configure: newSecret(t, dir)}
+	c := start(t, cfg)
+
+	secret, err := vault.LoadSecret(filepath.Join(dir, "secret"))
+	testkit.Must(t, err)
+	ca, err := pki.ClientAuthority(filepath.Join(cfg.Dir, "m1"), vault.Keychain{Secret: secret})
+	testkit.Must(t, err)
+	roots := x509.NewCertPool()
+	roots.AddCert(ca.Certificate())
+
+	for user, want := range map[string]error{"root": nil, "app": rpctypes.ErrPermissionDenied} {
+		cert := testcluster.IssueCert(t, ca, certificate.Request{Profile: certificate.ProfileClient, CN: user})
+		config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots, Certificates: []tls.Certificate{cert}}
+		client, err := testcluster.NewClient(t, clientv3.Config{Endpoints: c.Endpoints(), TLS: config})
+		testkit.Must(t, err)
+
+		if _, err := client.Put(testContext(t), "k", "v"); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", user, err, want)
+		}
+	}
 }
 
 // The host records of one cluster keep members with other data directories from forming a second one.

@@ -16,8 +16,10 @@
 //     Port 0 selects a free port.
 //   - ClientTLS, PeerTLS: your own certificates, as [daemon.TLSFiles].
 //   - ClusterSecretFile: enables the built-in CA. It requires https URLs, and clients then need a
-//     certificate from "conclave cert issue". For a test, your own certificates are simpler.
-//   - RootPassword: enables authentication in a new cluster.
+//     certificate from "conclave cert issue". A new cluster begins with authentication enabled, and
+//     with the user root, who logs in by certificate. For a test, your own certificates are simpler.
+//   - RootPassword: gives root a password in a new cluster, and enables authentication there.
+//   - FirstState: a file with the users of a new cluster, and with its authentication setting.
 //   - QuotaBackendBytes, MaxRequestBytes, MaxTxnOps: limits of the database and of requests.
 //   - LogLevel: the lowest level that [Config.Log] receives.
 //   - EnablePprof: serves /debug/pprof/ on the client URLs.

@@ -1,6 +1,6 @@
 # A cluster of three members on one machine, with automatic mutual TLS:
 #   docker compose up --wait
-# Issue an administrator's certificate (client certificate, key and CA in one file):
+# A new cluster has one user, root. Issue its certificate (client certificate, key and CA in one file):
 #   umask 077
 #   docker compose exec -T m1 conclave cert issue root --out - >client.pem
 #   conclave --endpoints https://localhost:2379 --cacert client.pem --cert client.pem --key client.pem put greeting hello

@@ -1,4 +1,4 @@
-# Prometheus configuration for a cluster. It uses a client certificate:
+# Prometheus configuration for a cluster. It uses a client certificate, whose name needs no user:
 #   conclave cert issue --profile client --cn prometheus --lifetime 8760h ...
 # If members have --listen-metrics-urls=http://..., use that port instead, without
 # scheme and tls_config.

@@ -12,7 +12,7 @@ import (
 
 const production = "docs/production.md"
 
-// followGuide starts a member, enables authentication as the production guide does, and runs a page's commands.
+// followGuide starts a member, connects as root as the production guide does, and runs a page's commands.
 func followGuide(t *testing.T, name string) terminals {
 	t.Helper()
 	c := testproc.NewCluster(t, 1)
@@ -28,7 +28,7 @@ func followGuide(t *testing.T, name string) terminals {
 	ts := terminals{t, t.TempDir()}
 	ts.run(
 		step{who: "root@m1", command: onHost, output: anyOutput},
-		step{command: strings.Replace(blockWith(t, production, "auth enable"), "ssh m1 sudo", "XDG_CONFIG_HOME=$PWD/terminal-root@m1", 1), output: anyOutput},
+		step{command: strings.Replace(blockWith(t, production, "--save-context prod"), "ssh m1 sudo", "XDG_CONFIG_HOME=$PWD/terminal-root@m1", 1), output: anyOutput},
 	)
 
 	// TestSystemd_productionGuide covers what needs root, systemd or GNU install.

@@ -20,7 +20,7 @@ func TestReadme_clusterCommandsAreRun(t *testing.T) {
 	if first < 0 {
 		t.Fatal("README.md does not create a cluster secret")
 	}
-	for _, line := range append(all[first:], "conclave user add root --role root --join-token -") { // that one follows ssh
+	for _, line := range append(all[first:], "conclave join-token create --user root --out -") { // that one follows ssh
 		if !strings.Contains(string(script), "$readme '"+line+"'") {
 			t.Errorf("readme.sh does not run: %s", line)
 		}

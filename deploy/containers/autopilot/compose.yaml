@@ -1,7 +1,7 @@
 # One service, scaled to three. The replicas find each other by the service's name, with automatic mutual TLS.
 # Only the first start needs the empty variable; without it, empty replicas restore the backup:
 #   RESTORE_FROM= docker compose up --wait
-# Issue an administrator's certificate (client certificate, key and CA in one file):
+# A new cluster has one user, root. Issue its certificate (client certificate, key and CA in one file):
 #   umask 077
 #   docker compose exec -T conclave conclave cert issue root --out - >client.pem
 #   conclave --endpoints "https://$(docker compose port conclave 2379)" --cacert client.pem --cert client.pem --key client.pem put greeting hello

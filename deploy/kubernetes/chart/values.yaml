@@ -41,7 +41,8 @@ serviceAccountLogin: false
 
 # Password mode, for applications that have only a URL, a user and a password: see docs/kubernetes-passwords.md.
 auth:
-  # Starts a new cluster with authentication enabled, and admits clients without a certificate.
+  # Starts a new cluster with passwords for root and the user below, and admits clients without a
+  # certificate. Otherwise it has authentication too, but its only user is root, who needs a certificate.
   enabled: false
   # The application's user, which can read and write the keys with this prefix (empty: all keys).
   # The user root can do everything, and logs in with root-password.

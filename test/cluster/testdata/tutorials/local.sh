@@ -16,7 +16,7 @@ done
 
 # Authentication is off. The notice goes to standard error, and nothing is left behind.
 logged=$(wc -l <"$HOSTS/infra0.log")
-admin infra0 user add root --no-password
+admin infra0 auth disable
 admin infra0 role add app
 [ "$(on infra0 conclave user list)" = root ]
 [[ $(on infra0 conclave member list -w json) == '{'*'}' ]]

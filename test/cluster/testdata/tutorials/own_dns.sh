@@ -16,5 +16,5 @@ for host in infra0 infra1 infra2; do
 	cat "$HOSTS/hub/cluster.secret" | on $host install -m 600 /dev/stdin /etc/conclave/cluster.secret
 	start $host conclave --discovery-srv example.com --data-dir /var/lib/conclave
 done
-again on infra0 conclave cert issue --profile client --cn admin --cluster-secret-file /etc/conclave/cluster.secret --data-dir /var/lib/conclave
-works infra0 --discovery-srv example.com --cacert ca.pem --cert admin.pem --key admin-key.pem
+again on infra0 conclave cert issue --profile client --cn root --cluster-secret-file /etc/conclave/cluster.secret --data-dir /var/lib/conclave
+works infra0 --discovery-srv example.com --cacert ca.pem --cert root.pem --key root-key.pem

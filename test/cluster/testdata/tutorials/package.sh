@@ -31,8 +31,8 @@ done
 for n in 0 1 2; do
 	start infra$n systemctl start conclave
 done
-again on infra0 conclave cert issue --profile client --cn admin --out /root --cluster-secret-file /etc/conclave/cluster.secret --data-dir /var/lib/conclave
-tls="--cacert /root/ca.pem --cert /root/admin.pem --key /root/admin-key.pem"
+again on infra0 conclave cert issue --profile client --cn root --out /root --cluster-secret-file /etc/conclave/cluster.secret --data-dir /var/lib/conclave
+tls="--cacert /root/ca.pem --cert /root/root.pem --key /root/root-key.pem"
 again on infra0 conclave --discovery-srv example.com $tls endpoint health --cluster | expect infra0.example.com infra1.example.com infra2.example.com
 on infra0 conclave --discovery-srv example.com $tls put greeting hello
 fails on infra1 conclave --endpoints https://infra1.example.com:2379 --command-timeout 2s get greeting >/dev/null

@@ -42,6 +42,7 @@ write infra0 variables <<-'EOF'
 EOF
 
 # certificates.md and ca.md
+on infra0 conclave user add alice --no-password
 typed infra0 certificates.md "conclave cert issue alice --out alice"
 typed infra0 certificates.md 'conclave cert show alice.pem' alice.pem=alice/alice.pem | expect CN=alice
 typed infra0 issue-certificates.md 'conclave user add web --readwrite /app/ --read /shared/ --cert-out web' web=bob

@@ -1,5 +1,5 @@
 # The README's cluster on three hosts, with every command as it is printed and no variables: then a laptop (hub),
-# the fourth host, and authentication. DOCS has the pages.
+# the fourth host, and an application. DOCS has the pages.
 . ./bed.sh
 
 readme=../README.md
@@ -22,7 +22,7 @@ done
 healthy() { typed "$1" $readme 'conclave status' | expect 'Healthy: 3 of 3 members'; }
 again healthy infra0
 again typed infra1 operations.md 'conclave doctor' | expect 'ok       endpoints'
-typed infra0 $readme 'conclave user add root --role root --join-token -' | # as over ssh
+typed infra0 $readme 'conclave join-token create --user root --out -' | # as over ssh
 	typed hub $readme 'conclave cert request --join-token-file - --save-context prod'
 again healthy hub
 typed hub $readme 'conclave put greeting hello' | expect OK
@@ -40,7 +40,6 @@ client() { on infra0 conclave --command-timeout $patience "$@"; }
 joined() { client member list | expect ', started, m4, '; }
 again joined
 
-typed hub $readme 'conclave --context prod auth enable'
 typed hub $readme 'conclave --context prod user add web --readwrite /web/ --cert-out web' | expect 'certificate of "web"'
 client put greeting again | expect OK
 again typed infra1 $readme 'conclave status' | expect '4 of 4 members'

@@ -117,7 +117,7 @@ func (p production) addAddresses() {
 func (p production) startWithBackups() {
 	bucket := p.createBucket()
 	p.formCluster()
-	p.enableAuthentication()
+	p.connectAsRoot()
 	p.backUp(bucket)
 	p.startWriter()
 }

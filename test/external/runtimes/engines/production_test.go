@@ -45,7 +45,7 @@ func TestSystemd_productionGuide(t *testing.T) {
 	p.addSettings(p.block("discovery-srv:"))
 	p.formCluster()
 
-	p.enableAuthentication()
+	p.connectAsRoot()
 	p.renewFromTimer()
 	p.backUp(bucket)
 	if metrics := p.workstation.Run(p.block("issue prometheus")); !strings.Contains(metrics, "etcd_server_has_leader 1") {
@@ -117,8 +117,8 @@ func (p production) formCluster() {
 	p.addSettings(p.block("initial-cluster-state:"))
 }
 
-func (p production) enableAuthentication() {
-	overSSH, local, _ := strings.Cut(p.block("auth enable", "ssh m1 sudo ", ""), "|")
+func (p production) connectAsRoot() {
+	overSSH, local, _ := strings.Cut(p.block("--save-context prod", "ssh m1 sudo ", ""), "|")
 	p.members[0].Run(overSSH + ">/share/pipe")
 	p.workstation.Run("exec </share/pipe; rm /share/pipe" + local)
 	expect(p.t, p.workstation, "conclave put greeting hello", "OK")

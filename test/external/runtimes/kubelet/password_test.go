@@ -117,7 +117,7 @@ func dependency(r *release) {
 	s.expectFailure("kubectl delete secret conclave; helm install shop ./shop", "the Secret conclave is missing")
 }
 
-// Password mode over the data of a cluster without authentication serves nobody, until the documented commands have
+// Password mode over the data of a cluster without passwords serves nobody, until the documented commands have
 // run. The cluster then scales over HTTP, and is restored. The user's Secrets stay as they are.
 func plaintext(r *release) {
 	s := newShop(r)
