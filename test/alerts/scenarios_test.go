@@ -188,6 +188,7 @@ func expireCA(c *cluster) (repair func()) {
 	onHost := func(args ...string) {
 		testproc.Retry(c.t, c.Dir, "", slices.Concat([]string{c.Program}, args, []string{"--data-dir", m.DataDir, "--cluster-secret-file", c.Secret})...)
 	}
+	m.Run(c.Program, "user", "add", "admin", "--role", "root", "--no-password")
 	renewAdmin := func() { onHost("cert", "issue", "admin", "--out", c.Admin, "--force") }
 
 	c.run(c.Program, "cert", "ca", "init", "--dir", "company", "--csr")

@@ -117,13 +117,13 @@ func (c *cluster) addMember(s system, machine *slowhost.Host) {
 
 func (c *cluster) issueCredentials() {
 	m := c.members[0]
-	testproc.Retry(c.t, c.dir, "", m.Program, "cert", "issue", "--profile", "client", "--cn", "client",
+	testproc.Retry(c.t, c.dir, "", m.Program, "cert", "issue", "--profile", "client", "--cn", "root",
 		"--cluster-secret-file", c.secretFile(), "--data-dir", m.DataDir, "--out", c.dir)
 
 	c.credentials = &clientv3.SecureConfig{
 		Cacert: filepath.Join(c.dir, "ca.pem"),
-		Cert:   filepath.Join(c.dir, "client.pem"),
-		Key:    filepath.Join(c.dir, "client-key.pem"),
+		Cert:   filepath.Join(c.dir, "root.pem"),
+		Key:    filepath.Join(c.dir, "root-key.pem"),
 	}
 }
 

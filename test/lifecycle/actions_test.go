@@ -31,7 +31,7 @@ var (
 )
 
 var actions = []action{
-	{name: "form", weight: 4, targets: []string{"1", "3", "3", "3", "3", "3", "previous"}, do: (*world).form,
+	{name: "form", weight: 4, targets: []string{"1", "3", "3", "3", "open", "open", "previous"}, do: (*world).form,
 		precondition: func(m *model, _ string) bool { return m.size() == 0 }},
 	{name: "form-with-late-founder", weight: 4, do: (*world).formWithLateFounder,
 		precondition: func(m *model, _ string) bool { return m.size() == 0 }},
@@ -153,7 +153,7 @@ var actions = []action{
 	{name: "revoke-user", weight: 3, targets: users, do: (*world).revokeUser, precondition: ifValidCert},
 	{name: "delete-user", weight: 10, targets: users[:2], do: (*world).deleteUser, precondition: ifValidCert},
 	{name: "delete-user-unseen", weight: 3, targets: users[:2], do: (*world).deleteUserUnseen, precondition: ifQuorum},
-	{name: "enable-auth", weight: 3, allowsMixedVersions: true, do: (*world).enableAuth,
+	{name: "enable-auth", weight: 12, allowsMixedVersions: true, do: (*world).enableAuth,
 		precondition: func(m *model, _ string) bool { return m.quorum() && !m.auth }},
 
 	// Login rules.

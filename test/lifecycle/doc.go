@@ -19,6 +19,8 @@
 //     and its certificates stay so, unless a restore or a recovery announced otherwise.
 //  11. --restore-from gives exactly the state of a snapshot file, or of the newest one in a directory, at a
 //     raised revision. It asks before it discards newer backups or keeps the CAs.
+//  12. A cluster that is formed with the built-in CA begins with authentication on, unless --first-state
+//     turns it off or the previous release forms it. One that adopts the CA keeps its setting.
 //
 // A sequence that violates an invariant is shrunk, and printed both as steps for -replay and as
 // shell commands.

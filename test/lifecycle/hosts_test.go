@@ -16,8 +16,9 @@ import (
 	"github.com/conclave-kv/conclave/test/testproc"
 )
 
+// usersFile takes the setting of authentication.
 const usersFile = `version: 1
-authentication: off
+authentication: %s
 users:
   - {name: root, certificate: true, roles: [root]}
   - {name: alice, certificate: true, roles: [app]}
@@ -26,7 +27,13 @@ roles:
   - {name: app, rights: [renew], permissions: [{access: readwrite, prefix: ` + keyPrefix + `}]}
 `
 
-// form creates a cluster of one or three members, or of three that run the previous release.
+// openState is the first state of a cluster that begins with authentication off.
+const openState = `version: 1
+authentication: off
+`
+
+// form creates a cluster of one or three members, which begins with authentication on. The kinds "open" and
+// "previous" have three members and begin with it off: by --first-state, or because they run the previous release.
 func (w *world) form(kind string) {
 	founders := w.hosts[:3]
 	if kind == "1" {
@@ -37,8 +44,14 @@ func (w *world) form(kind string) {
 	}
 
 	w.prepareFounders(founders)
+	var flags []string
+	if kind == "open" {
+		w.writeFile("open.yaml", openState)
+		flags = []string{"--first-state", "open.yaml"}
+		w.auth = false
+	}
 	for _, h := range founders {
-		w.start(h)
+		w.start(h, flags...)
 	}
 
 	w.writers.start(w.hosts)
@@ -50,6 +63,7 @@ func (w *world) form(kind string) {
 func (w *world) prepareFounders(founders []*host) {
 	w.createHosts()
 	w.upgraded = !w.mixedVersions()
+	w.auth = !w.mixedVersions()
 	w.ca = w.newID()
 	w.secret = w.newSecret()
 
@@ -68,9 +82,15 @@ func (w *world) createHosts() {
 	w.sh("mkdir -p %s/etc", strings.Join(hostNames, "/etc "))
 }
 
+// addUsers keeps the setting of authentication with which the cluster has begun.
 func (w *world) addUsers() {
-	must(os.WriteFile(w.path("users.yaml"), []byte(usersFile), 0o600))
-	w.record("cat >users.yaml <<EOF\n%sEOF", usersFile)
+	w.await(w.checkAuthentication)
+
+	setting := "off"
+	if w.auth {
+		setting = "on"
+	}
+	w.writeFile("users.yaml", fmt.Sprintf(usersFile, setting))
 	w.ctl("", "apply", "-f", "users.yaml")
 }
 

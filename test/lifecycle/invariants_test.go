@@ -34,6 +34,7 @@ const (
 	backupsKept    invariant = "the backups of a branch that was left behind stay untouched"
 	asksToChoose   invariant = "a restore asks if and only if no branch continues all others"
 	exactState     invariant = "--restore-from gives the state of a snapshot file, at a raised revision"
+	beginsClosed   invariant = "a cluster begins with authentication on if and only if that is its default"
 	testError      invariant = "the test itself works"
 )
 
@@ -140,6 +141,16 @@ func (w *world) checkLevelRaised(c *client, h *host) error {
 	raisePending := status.Level < feature.OldestServed || (w.upgraded && status.Level != status.Capable)
 	if err == nil && raisePending {
 		err = fmt.Errorf("%s is at feature level %d of %d", h.name, status.Level, status.Capable)
+	}
+	return err
+}
+
+// checkAuthentication returns an error if h does not respond. A setting other than the model's is a violation.
+func (w *world) checkAuthentication(h *host) error {
+	var status struct{ Enabled bool }
+	err := w.writers.client.Load().call(h, "auth/status", struct{}{}, &status)
+	if err == nil && status.Enabled != w.auth {
+		fail(beginsClosed, "%s has authentication enabled: %t, want %t", h.name, status.Enabled, w.auth)
 	}
 	return err
 }

@@ -99,6 +99,11 @@ func (w *world) exists(name string) bool {
 	return err == nil
 }
 
+func (w *world) writeFile(name, text string) {
+	must(os.WriteFile(w.path(name), []byte(text), 0o600))
+	w.record("cat >%s <<EOF\n%sEOF", name, text)
+}
+
 // jsonField returns a value from the object at the start of a file, or "" if it has none.
 func (w *world) jsonField(file, name string) string {
 	text, err := os.ReadFile(w.path(file))

@@ -54,6 +54,7 @@ func builtInCA(c *cell) {
 	text, err := secret.Encode()
 	c.must(err)
 	c.fileFlag("cluster-secret-file", text)
+	c.flags["first-state"] = testkit.WriteOpenState(c.t, c.home) // the cell's client has no certificate
 	c.listenForPeers("https")
 
 	hostKey := filepath.Join(c.directory("etc"), "host.key")
