@@ -31,17 +31,30 @@ func (b *bench) startRecommended(ctx context.Context, k *cluster) error {
 	if k.root, err = certsOf(k.dir, rootUser); err != nil {
 		return err
 	}
-	if k.certs, err = certsOf(k.dir, plainUser); err != nil {
+
+	// conclave admits only root until the other user exists.
+	if err := k.reconnectAs(rootUser); err != nil {
+		return err
+	}
+	if err := k.enableAuth(ctx); err != nil {
+		return err
+	}
+	return k.reconnectAs(plainUser)
+}
+
+// reconnectAs gives the cluster's clients, and its connections to the members, the certificate of a user.
+func (k *cluster) reconnectAs(user string) (err error) {
+	if k.certs, err = certsOf(k.dir, user); err != nil {
 		return err
 	}
 
 	for _, m := range k.members {
-		m.conn.Close() // it was prepared before the cluster had certificates
+		m.conn.Close()
 		if err := k.dial(m); err != nil {
 			return err
 		}
 	}
-	return k.enableAuth(ctx)
+	return nil
 }
 
 // startWithHTTPPorts starts etcd, and writes its clients' certificates to k.dir. Without a
