@@ -103,6 +103,7 @@ var errorTable = []struct {
 	{auth.ErrPermissionNotGiven, rpctypes.ErrGRPCPermissionNotGiven},
 	{auth.ErrPermissionNotGranted, rpctypes.ErrGRPCPermissionNotGranted},
 	{auth.ErrRightUnknown, status.Error(codes.InvalidArgument, "etcdserver: "+auth.ErrRightUnknown.Error())},
+	{auth.ErrRightNeedsUpgrade, status.Error(codes.FailedPrecondition, "etcdserver: "+auth.ErrRightNeedsUpgrade.Error())},
 	{auth.ErrRightNotGranted, status.Error(codes.FailedPrecondition, "etcdserver: "+auth.ErrRightNotGranted.Error())},
 	{auth.ErrLimitEmpty, status.Error(codes.InvalidArgument, "etcdserver: "+auth.ErrLimitEmpty.Error())},
 	{auth.ErrLimitNotFound, status.Error(codes.NotFound, "etcdserver: "+auth.ErrLimitNotFound.Error())},

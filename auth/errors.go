@@ -25,8 +25,10 @@ var (
 	ErrPermissionNotGiven = errors.New("permission not given")
 	// ErrPermissionNotGranted: the role has no permission on exactly that range.
 	ErrPermissionNotGranted = errors.New("permission is not granted to the role")
-	// ErrRightUnknown: no privilege has that name.
+	// ErrRightUnknown: no privilege has that name. Its text is published, and therefore lacks Operate and Audit.
 	ErrRightUnknown = errors.New("there is no such right; a role can have backup, renew, issue client NAMES max NUMBER, or issue server HOSTS max NUMBER")
+	// ErrRightNeedsUpgrade: the cluster's feature level is below feature.AdminRights.
+	ErrRightNeedsUpgrade = errors.New(`the rights operate and audit require feature level 10; upgrade all members, then run "conclave upgrade finish"`)
 	// ErrRightNotGranted: the role does not have the privilege.
 	ErrRightNotGranted = errors.New("right is not granted to the role")
 	// ErrLimitEmpty: a limit has no rate, or no subject.

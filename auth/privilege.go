@@ -3,6 +3,8 @@ package auth
 import (
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -29,8 +31,8 @@ const maxLifetime = 90 * 24 * 60 * 60
 // role can also have privileges to issue certificates for others (see rightToIssue).
 var Rights = []string{Audit, Backup, Operate, Renew}
 
-// Rights returns the privileges of the user's roles, sorted. The caller must not change the result.
-func (u *User) Rights() []string { return u.privileges }
+// Rights returns the privileges of the user's roles, sorted.
+func (u *User) Rights() []string { return slices.Compact(slices.Sorted(slices.Values(u.privileges))) }
 
 func (u *User) has(privilege string) bool { return slices.Contains(u.privileges, privilege) }
 
@@ -48,6 +50,13 @@ func CheckRight(name string) error {
 		return ErrRightUnknown
 	}
 	return nil
+}
+
+// GrantsAdminRight reports whether a request grants Operate or Audit. Below feature.AdminRights, a member of the
+// previous release would store the privilege but not honor it, so the request must not be proposed.
+func GrantsAdminRight(request proto.Message) bool {
+	r, _ := request.(*conclavepb.GrantRightRequest)
+	return r.GetRight() == Operate || r.GetRight() == Audit
 }
 
 // RoleGrantRight grants a role a privilege, which replaces one to issue the same certificates with

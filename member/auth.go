@@ -10,6 +10,7 @@ import (
 
 	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/internal/base/callercert"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 	"github.com/conclave-kv/conclave/raftstore/fsm"
 )
@@ -287,7 +288,7 @@ func (m *Member) RoleRevokePermission(ctx context.Context, r *pb.AuthRoleRevokeP
 }
 
 // RoleGrantRight grants a role a privilege, as opposed to a permission on keys. Errors: auth.ErrRightUnknown,
-// those of auth.Store.RoleGrantRight.
+// auth.ErrRightNeedsUpgrade, those of a read and of auth.Store.RoleGrantRight.
 func (m *Member) RoleGrantRight(ctx context.Context, r *conclavepb.GrantRightRequest) (*conclavepb.GrantRightResponse, error) {
 	if err := m.authorizeWrite(ctx, fsm.KindRoleGrantRight, r); err != nil {
 		return nil, err
@@ -295,8 +296,27 @@ func (m *Member) RoleGrantRight(ctx context.Context, r *conclavepb.GrantRightReq
 	if err := auth.CheckRight(r.GetRight()); err != nil {
 		return nil, err
 	}
+
+	if checkRightLevel(r, m.View().Level) != nil {
+		// Another member may have just finished the upgrade.
+		if err := m.linearizeWithTimeout(ctx); err != nil {
+			return nil, err
+		}
+		if err := checkRightLevel(r, m.View().Level); err != nil {
+			return nil, err
+		}
+	}
+
 	_, err := m.changeAuth(ctx, fsm.KindRoleGrantRight, r)
 	return &conclavepb.GrantRightResponse{}, err
+}
+
+// checkRightLevel refuses a request that grants a right which a feature level lacks. It accepts other kinds of requests.
+func checkRightLevel(request proto.Message, level uint32) error {
+	if auth.GrantsAdminRight(request) && level < feature.AdminRights {
+		return auth.ErrRightNeedsUpgrade
+	}
+	return nil
 }
 
 // RoleRevokeRight revokes a privilege from a role. Errors: those of auth.Store.RoleRevokeRight.

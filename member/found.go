@@ -53,11 +53,13 @@ func (m *Member) openAsLeader(term uint64) error {
 	}
 
 	var requests []proposal.Request
+	level := before.Level
 	if !before.Served() {
-		requests = m.raiseRequests(before)
+		level = raiseTarget(before, m.mesh.Peers(), m.level())
+		requests = m.raiseRequests(before, level)
 	}
 	if before.ClusterVersion == "" {
-		founding, err := m.foundingRequests()
+		founding, err := m.foundingRequests(level)
 		if err != nil {
 			return err
 		}
@@ -72,11 +74,11 @@ func (m *Member) openAsLeader(term uint64) error {
 	return nil
 }
 
-// foundingRequests returns the requests that begin a new or restored cluster.
-func (m *Member) foundingRequests() ([]proposal.Request, error) {
+// foundingRequests returns the requests that begin a new or restored cluster at a feature level.
+func (m *Member) foundingRequests(level uint32) ([]proposal.Request, error) {
 	var requests []proposal.Request
 	if m.cfg.First != nil {
-		steps, err := m.plan(m.ctx, m.cfg.First, false)
+		steps, err := m.plan(m.ctx, m.cfg.First, false, level)
 		if err != nil {
 			return nil, err
 		}

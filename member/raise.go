@@ -39,8 +39,7 @@ func (m *Member) AwaitLevel(ctx context.Context) error {
 //
 // They repeat the names and URLs of other members. Those cannot change before the entry is appended, because view
 // has all earlier terms, and handleForward accepts nothing in this term until the level is raised.
-func (m *Member) raiseRequests(view *fsm.View) []proposal.Request {
-	level := raiseTarget(view, m.mesh.Peers(), m.level())
+func (m *Member) raiseRequests(view *fsm.View, level uint32) []proposal.Request {
 	requests := []proposal.Request{{Kind: fsm.KindAttributes, Message: m.attributes()}}
 	for _, e := range view.Members.All() {
 		if e.ID != m.cfg.ID && e.Level < level {

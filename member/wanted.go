@@ -58,8 +58,8 @@ func kindOf(request proto.Message) fsm.Kind {
 }
 
 // plan hashes the passwords of a spec, and returns its steps. An unchanged password keeps its hash, so that
-// the user's tokens stay valid.
-func (m *Member) plan(ctx context.Context, spec *wanted.State, prune bool) ([]wanted.Step, error) {
+// the user's tokens stay valid. level is the feature level at which the steps will be applied.
+func (m *Member) plan(ctx context.Context, spec *wanted.State, prune bool, level uint32) ([]wanted.Step, error) {
 	view := m.View()
 	hashed := *spec
 	hashed.Users = slices.Clone(spec.Users)
@@ -79,6 +79,11 @@ func (m *Member) plan(ctx context.Context, spec *wanted.State, prune bool) ([]wa
 	if err != nil {
 		return nil, err
 	}
+	for _, step := range steps {
+		if err := checkRightLevel(step.Request, level); err != nil {
+			return nil, fmt.Errorf("%s: %w", step.Text, err)
+		}
+	}
 	return wanted.WithLoginRules(steps, view.Ledger.LoginRules(), spec, prune, time.Now().Unix()), nil
 }
 
@@ -97,14 +102,14 @@ func (m *Member) hashUnlessSame(ctx context.Context, u *auth.User, password stri
 
 // Apply changes the users and roles to match a spec, and returns the steps that this took. With dryRun it
 // only returns the steps. The caller is authorized once, at the beginning, so a step may revoke its
-// permissions without stopping the rest. Errors: those of wanted.Plan, of auth.Authorize and of a proposal.
-// After an error, the returned steps stay in effect.
+// permissions without stopping the rest. Errors: auth.ErrRightNeedsUpgrade, those of wanted.Plan, of
+// auth.Authorize and of a proposal. After an error, the returned steps stay in effect.
 func (m *Member) Apply(ctx context.Context, spec *wanted.State, prune, dryRun bool) (done []string, err error) {
 	if err := m.Confirm(ctx, conclavepb.Access_Apply_FullMethodName, nil); err != nil {
 		return nil, err
 	}
 
-	steps, err := m.plan(ctx, spec, prune)
+	steps, err := m.plan(ctx, spec, prune, m.View().Level)
 	if err != nil {
 		return nil, err
 	}

@@ -162,24 +162,31 @@ func (p principal) evaluate(q Query) Holder {
 		return p.issue(q.Certificate)
 	case q.Right == auth.Renew:
 		return p.issue(&pb.IssueRequest{Profile: "client", Cn: p.name})
-	case q.Right == auth.Backup:
-		return p.backup()
+	case q.Right != "":
+		return p.right(q.Right)
 	}
 
 	h := p.keys(q)
 	if !q.Write && h.Extent != ExtentAll {
-		backup := p.backup()
+		backup := p.right(auth.Backup)
 		h.BySnapshot = backup.Extent == ExtentAll
 		h.Grants = append(h.Grants, backup.Grants...)
 	}
 	return h
 }
 
-func (p principal) backup() Holder {
-	if !p.may(etcd.Maintenance_Snapshot_FullMethodName, &etcd.SnapshotRequest{}) {
+// typicalMethods has, for each right that does not depend on the request, a method that no other right allows.
+var typicalMethods = map[string]string{
+	auth.Audit:   pb.Access_List_FullMethodName,
+	auth.Backup:  etcd.Maintenance_Snapshot_FullMethodName,
+	auth.Operate: etcd.Maintenance_Defragment_FullMethodName,
+}
+
+func (p principal) right(name string) Holder {
+	if !p.may(typicalMethods[name], nil) {
 		return Holder{User: p.name, Extent: ExtentNone}
 	}
-	grants := p.grants(func(g Grant) bool { return g.Right == auth.Backup })
+	grants := p.grants(func(g Grant) bool { return g.Right == name })
 	return Holder{User: p.name, Extent: ExtentAll, Grants: grants}
 }
 

@@ -28,7 +28,7 @@ func topCommand() *cli.Command {
 		Name:  "top",
 		Usage: "Show cluster-wide request rates by user, role or prefix",
 		Description: "On a terminal, the display refreshes until you press q. Each member tracks its 256 busiest clients and prefixes.\n" +
-			"If authentication is enabled, this command requires the root role.",
+			"If authentication is enabled, this command requires the root role or the right operate.",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "by", Value: "user", Usage: "group by user, role or prefix; anonymous clients are listed by address"},
 			&cli.DurationFlag{Name: "interval", Value: 2 * time.Second, Usage: "sampling interval"},

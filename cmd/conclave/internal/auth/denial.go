@@ -52,7 +52,7 @@ func DenialRemedies(line cmdline.Line) []problem.Remedy {
 	case a.needs.condition != "":
 		hint += "; " + a.command + " requires " + a.needs.condition
 	case !a.needs.anyone:
-		hint += "; " + a.command + " requires the root role"
+		hint += "; " + a.command + " requires " + a.needs.rootOrRight()
 	default:
 		hint += "; check that the user exists"
 	}

@@ -79,12 +79,13 @@ func explainCommand() *cli.Command {
 	return &cli.Command{
 		Name: "explain", Usage: "Explain whether a user is allowed an operation, and by which role", ArgsUsage: "<command> [argument...]",
 		Description: "Explains a command with its arguments, such as put KEY VALUE, get KEY [ENDKEY], lock NAME or member add. It also explains\n" +
-			"the rights backup and renew, and issuing certificates (issue client NAME or issue server HOST).\n" +
+			"the rights audit, backup, operate and renew, and issuing certificates (issue client NAME or issue server HOST).\n" +
 			"To ask about a put of any key with a prefix, use put --prefix PREFIX. A denial shows the user's nearest permission.\n" +
 			"Of the explained command's flags, only those below are accepted.\n" +
 			"Without --user, shows who the caller is and how it is identified, and explains the caller's access.\n" +
 			"Exits with 1 if access is denied. Uses the current permissions of the roles, whether or not authentication is enabled.\n" +
-			"While it is enabled, users can query only themselves, and root (by certificate or CONCLAVE_USER=root:password) anyone.",
+			"While it is enabled, users can query only themselves. Root (by certificate or CONCLAVE_USER=root:password)\n" +
+			"and users with the right audit can query anyone.",
 		Action: runAuthExplain,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "user", Usage: "user to explain (default: the caller)"},

@@ -23,7 +23,7 @@ type question struct {
 }
 
 var errExplainUsage = errors.New("auth explain command requires a command, such as get KEY [ENDKEY] or member add, " +
-	"or one of: backup, renew, issue client NAME, issue server HOST")
+	"or one of: audit, backup, operate, renew, issue client NAME, issue server HOST")
 
 // parseQuestion parses the operation to explain.
 func parseQuestion(c *cli.Context) (question, error) {
@@ -87,22 +87,32 @@ func parseAction(c *cli.Context) (action, error) {
 // explainGet is the question about user get NAME or role get NAME.
 func (a action) explainGet(r userRoles, user string) (text string, allowed bool) {
 	name := a.args[0]
-	switch _, root := r[auth.Root]; {
-	case root:
-		return term.Escapef("allowed: user %s may run %s %s\n\tby role root\n", user, a.command, name), true
-	case a.needs.owns(r, user, name):
+	if _, root := r[auth.Root]; !root && a.needs.owns(r, user, name) {
 		return term.Escapef("allowed: user %s may run %s %s, which shows its own access\n", user, a.command, name), true
 	}
-	return term.Escapef("denied: user %s may not run %s %s, which requires the root role\n", user, a.command, name), false
+	return a.explainAdministrative(r, user, a.command+" "+name)
 }
 
-// explainCommand is the question about a command that requires either the role root or nothing.
+// explainCommand is the question about a command whose arguments do not matter.
 func (a action) explainCommand(r userRoles, user string) (text string, allowed bool) {
-	switch _, root := r[auth.Root]; {
-	case a.needs.anyone:
+	if a.needs.anyone {
 		return term.Escapef("allowed: user %s may run %s, as may any user\n", user, a.command), true
-	case root:
-		return term.Escapef("allowed: user %s may run %s\n\tby role root\n", user, a.command), true
 	}
-	return term.Escapef("denied: user %s may not run %s, which requires the root role\n", user, a.command), false
+	return a.explainAdministrative(r, user, a.command)
+}
+
+// explainAdministrative is the question about a command line that requires the role root, or a right in its place.
+func (a action) explainAdministrative(r userRoles, user, line string) (text string, allowed bool) {
+	if _, root := r[auth.Root]; root {
+		return term.Escapef("allowed: user %s may run %s\n\tby role root\n", user, line), true
+	}
+
+	for _, role := range r.names() {
+		for _, right := range rightsOf(r[role]) {
+			if slices.Contains(a.needs.delegated, right) {
+				return term.Escapef("allowed: user %s may run %s\n\tby role %s: right %s%s\n", user, line, role, right, a.needs.caveat), true
+			}
+		}
+	}
+	return term.Escapef("denied: user %s may not run %s, which requires %s\n", user, line, a.needs.rootOrRight()), false
 }

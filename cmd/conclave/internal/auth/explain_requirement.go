@@ -26,6 +26,10 @@ type requirement struct {
 	// certificate returns the one that the command requests. A right to issue it is enough, too.
 	certificate func(user string) *conclavepb.IssueRequest
 
+	// delegated are the rights that each allow the command in place of the root role, within the limit of caveat.
+	delegated []string
+	caveat    string
+
 	// condition describes the access, if the command line does not determine it.
 	condition string
 	// owns reports whether the argument names something that the user may see without the root role.
@@ -53,8 +57,28 @@ var requirements = map[string]requirement{
 	"register": {access: authpb.READWRITE, keys: orRange(firstKey)},
 
 	"snapshot save": {right: auth.Backup},
-	"snapshot take": {right: auth.Backup},
 	"cert renew":    {right: auth.Renew, certificate: ownCertificate},
+
+	"alarm disarm":  {delegated: []string{auth.Operate}, caveat: " (only for NOSPACE)"},
+	"debug watches": {delegated: []string{auth.Operate}},
+	"defrag":        {delegated: []string{auth.Operate}},
+	"move-leader":   {delegated: []string{auth.Operate}},
+	"snapshot take": {delegated: []string{auth.Backup, auth.Operate}},
+	"top":           {delegated: []string{auth.Operate}},
+
+	"audit search":    {delegated: []string{auth.Audit}},
+	"auth export":     {delegated: []string{auth.Audit}},
+	"auth who-can":    {delegated: []string{auth.Audit}},
+	"cert list":       {delegated: []string{auth.Audit}},
+	"join-token list": {delegated: []string{auth.Audit}},
+	"limits list":     {delegated: []string{auth.Audit}},
+	"login-rule list": {delegated: []string{auth.Audit}},
+	"role list":       {delegated: []string{auth.Audit}},
+	"user list":       {delegated: []string{auth.Audit}},
+
+	"user get":     {delegated: []string{auth.Audit}, condition: "the root role or the right audit, except for the caller's own user", owns: isOwnUser},
+	"role get":     {delegated: []string{auth.Audit}, condition: "the root role or the right audit, except for the caller's own roles", owns: isOwnRole},
+	"auth explain": {condition: "the root role or the right audit, except for the caller's own user"},
 
 	"txn":              {condition: "permission for each key in its comparisons and in both branches", keysInRequest: true},
 	"lease revoke":     {condition: "write permission on all keys of the lease"},
@@ -64,9 +88,6 @@ var requirements = map[string]requirement{
 	"make-mirror":      {condition: "read permission on the prefix in the source, and read and write permission in the destination"},
 	"check perf":       {condition: "read and write permission on its --prefix"},
 	"check datascale":  {condition: "read and write permission on its --prefix"},
-	"user get":         {condition: "the root role, except for the caller's own user", owns: isOwnUser},
-	"role get":         {condition: "the root role, except for the caller's own roles", owns: isOwnRole},
-	"auth explain":     {condition: "the root role, except for the caller's own user"},
 	"cert issue": {
 		condition:  "a right to issue the certificate",
 		askInstead: "the result depends on the certificate: ask about issue client NAME or issue server HOST",
@@ -114,6 +135,14 @@ func requirementOf(path []string) requirement {
 		return r
 	}
 	return requirements[path[0]]
+}
+
+// rootOrRight describes who may run an administrative command.
+func (r requirement) rootOrRight() string {
+	if len(r.delegated) == 0 {
+		return "the root role"
+	}
+	return "the root role or the right " + strings.Join(r.delegated, " or ") + r.caveat
 }
 
 func ownCertificate(user string) *conclavepb.IssueRequest {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -26,22 +27,18 @@ func exportCommand() *cli.Command {
 		Name:  "export",
 		Usage: "Print the users, roles, limits and login rules as a file for apply",
 		Description: "Applying the file changes nothing. It contains no secrets: a user with a password has \"password: keep\".\n" +
-			"If the format cannot express something, prints the rest, lists what is missing, and exits with 1.",
+			"If the format cannot express something, prints the rest, lists what is missing, and exits with 1.\n" +
+			"Requires the role root or the right audit.",
 		Action: session.WithArgs(0, "auth export command does not accept any arguments", runAuthExport),
 	}
 }
 
 func runAuthExport(_ context.Context, s *session.Session, cl *clientv3.Client) error {
-	current, err := preview.State(s, cl)
+	file, omitted, err := exportFile(s, cl)
 	if err != nil {
 		return err
 	}
-	limits, err := listLimits(s, cl)
-	if err != nil {
-		return fmt.Errorf("cannot list the rate limits: %w", err)
-	}
 
-	file, omitted := current.Export(limits)
 	problems := []string{}
 	for _, item := range omitted {
 		problems = append(problems, term.Escapef("it omits %s", item))
@@ -62,6 +59,21 @@ func runAuthExport(_ context.Context, s *session.Session, cl *clientv3.Client) e
 	return errors.New(inexact + ":\n  " + strings.Join(problems, "\n  "))
 }
 
+// exportFile returns the cluster's users file, and what that cannot express.
+func exportFile(s *session.Session, cl *clientv3.Client) (file string, omitted []string, err error) {
+	current, err := preview.State(s, cl)
+	if err != nil {
+		return "", nil, err
+	}
+	limits, err := listLimits(s, cl)
+	if err != nil {
+		return "", nil, fmt.Errorf("cannot list the rate limits: %w", err)
+	}
+
+	file, omitted = current.Export(limits)
+	return file, omitted, nil
+}
+
 // verifyExport asks the member for the steps of a file. That also reveals a change during the export.
 func verifyExport(s *session.Session, cl *clientv3.Client, file []byte) (problems []string) {
 	if _, err := wanted.Parse(file); err != nil {
@@ -69,6 +81,9 @@ func verifyExport(s *session.Session, cl *clientv3.Client, file []byte) (problem
 	}
 
 	planned, err := sendFile(s, cl, &conclavepb.AccessApplyRequest{File: file, DryRun: true})
+	if errors.Is(err, rpctypes.ErrPermissionDenied) {
+		return verifyUnchanged(s, cl, string(file))
+	}
 	if err != nil {
 		return []string{term.Escapef("it cannot be verified: %s", err.Error())}
 	}
@@ -77,6 +92,18 @@ func verifyExport(s *session.Session, cl *clientv3.Client, file []byte) (problem
 		problems = append(problems, term.Escapef("applying it would %s", step))
 	}
 	return problems
+}
+
+// verifyUnchanged is verifyExport for a user with the right audit. Even a dry run of apply is only for root,
+// because it tells whether a password is correct.
+func verifyUnchanged(s *session.Session, cl *clientv3.Client, file string) (problems []string) {
+	switch again, _, err := exportFile(s, cl); {
+	case err != nil:
+		return []string{term.Escapef("it cannot be verified: %s", err.Error())}
+	case again != file:
+		return []string{"the cluster changed during the export"}
+	}
+	return nil
 }
 
 // listLimits returns the rate limits. A server that does not support them has none.

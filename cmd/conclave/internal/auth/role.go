@@ -41,13 +41,16 @@ func roleCommand() *cli.Command {
 				Action: runRoleGrant, Description: "The permission type is read, write or readwrite.", Flags: permissionFlags},
 			{Name: "revoke-permission", Usage: "Revoke a role's permission on a key or range", ArgsUsage: "<role name> <key> [endkey]",
 				Action: runRoleRevoke, Flags: permissionFlags},
-			{Name: "grant-right", Usage: "Grant a role the right to back up, or to renew or issue certificates", ArgsUsage: "<role name> <right>",
+			{Name: "grant-right", Usage: "Grant a role a right, such as operate, audit or backup", ArgsUsage: "<role name> <right>",
 				Flags: []cli.Flag{preview.Flag()}, Action: runRoleGrantRight,
-				Description: "  backup                             save snapshots, which contain all keys and all password hashes\n" +
+				Description: "  operate                            run doctor, top, debug, defrag, move-leader and snapshot take, and disarm NOSPACE\n" +
+					"  audit                              read users, roles, limits, certificates, join tokens, login rules and the audit log\n" +
+					"  backup                             save snapshots, which contain all keys and all password hashes\n" +
 					"  renew                              renew the user's own certificate\n" +
 					"  issue client 'app-*' max 20        issue certificates for matching users who have no more access than the requester\n" +
 					"  issue server '*.example.com' max 5 issue certificates for matching hosts, except those of members\n" +
-					"max limits the number of valid certificates that each user can have issued."},
+					"max limits the number of valid certificates that each user can have issued.\n" +
+					"operate and audit show the names of keys and users, but no values, password hashes or credentials."},
 			{Name: "revoke-right", Usage: "Revoke a right from a role", ArgsUsage: "<role name> <right>",
 				Flags: []cli.Flag{preview.Flag()}, Action: runRoleRevokeRight},
 		},

@@ -55,8 +55,8 @@ func changeRight(c *cli.Context, request proto.Message, successFormat string, se
 	if auth.CheckRight(right) != nil && auth.CheckRight(role) == nil {
 		return exit.Failf(exit.BadArgs, "%q is not a right: the role comes first, as in: role %s ROLE %s", right, c.Command.Name, role)
 	}
-	if err := auth.CheckRight(right); err != nil {
-		return exit.With(exit.BadArgs, fmt.Errorf("%q: %w", right, err))
+	if err := checkRight(right); err != nil {
+		return exit.With(exit.BadArgs, err)
 	}
 
 	return session.WithClient(c, func(_ context.Context, s *session.Session, cl *clientv3.Client) error {
@@ -77,6 +77,15 @@ func changeRight(c *cli.Context, request proto.Message, successFormat string, se
 	})
 }
 
+// checkRight refuses an unknown right, and lists the valid ones.
+func checkRight(right string) error {
+	if auth.CheckRight(right) == nil {
+		return nil
+	}
+	return fmt.Errorf("%q: there is no such right; a role can have %s, issue client NAMES max NUMBER, or issue server HOSTS max NUMBER",
+		right, strings.Join(auth.Rights, ", "))
+}
+
 // rightsOf returns the rights that a role has besides its permissions.
 func rightsOf(role *clientv3.AuthRoleGetResponse) []string {
 	if role == nil {
@@ -87,7 +96,12 @@ func rightsOf(role *clientv3.AuthRoleGetResponse) []string {
 }
 
 // rightActions describes what each right allows.
-var rightActions = map[string]string{auth.Backup: "save snapshots", auth.Renew: "renew its certificate"}
+var rightActions = map[string]string{
+	auth.Audit:   "review access and search the audit log",
+	auth.Backup:  "save snapshots",
+	auth.Operate: "diagnose and maintain the members",
+	auth.Renew:   "renew its certificate",
+}
 
 // explainRight says what gives a user a right, or that nothing does.
 func (r userRoles) explainRight(user, right string) (text string, allowed bool) {

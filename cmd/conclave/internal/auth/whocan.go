@@ -24,12 +24,12 @@ func whoCanCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "who-can",
 		Usage:     "List the users who can read or write a key, or have a right",
-		ArgsUsage: "<read|write|backup|renew|issue> [key]",
+		ArgsUsage: "<read|write|audit|backup|operate|renew|issue> [key]",
 		Description: "Shows the roles and permissions that allow it, and who can obtain each user's certificate through a right or a login rule.\n" +
 			"Also shows who obtained a certificate or join token that is still valid, as far as conclave cert list can trace it.\n" +
 			"Users with the role root can obtain any certificate, and are not repeated under each user.\n" +
-			"Ask about read KEY (or get, watch), write KEY (or put, del), backup, renew, issue client NAME or issue server HOST.\n" +
-			"Requires the role root. Exits with 1 if the answer is incomplete.",
+			"Ask about read KEY (or get, watch), write KEY (or put, del), audit, backup, operate, renew, issue client NAME or issue server HOST.\n" +
+			"Requires the role root or the right audit. Exits with 1 if the answer is incomplete.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "prefix", Usage: "keys with the given prefix; shows whether a user has access to all or some"},
 		},
@@ -83,7 +83,7 @@ func parseWhoCan(c *cli.Context) (q effect.Query, err error) {
 	}
 	switch {
 	case q.Certificate == nil && q.Right == "":
-		return q, errors.New("auth who-can command requires one of: read KEY, write KEY, backup, renew, issue client NAME, issue server HOST")
+		return q, errors.New("auth who-can command requires one of: read KEY, write KEY, audit, backup, operate, renew, issue client NAME, issue server HOST")
 	case c.Bool("prefix"):
 		return q, errors.New("--prefix applies only to read and write")
 	case strings.Contains(q.Certificate.GetCn(), "*"):
@@ -100,6 +100,8 @@ func questionText(q effect.Query) string {
 		return "take and save snapshots"
 	case q.Right == auth.Renew:
 		return "renew their own certificates"
+	case q.Right != "":
+		return rightActions[q.Right]
 	}
 	return keyAccess{key: string(q.Key), end: string(q.End), write: q.Write}.String()
 }

@@ -28,7 +28,7 @@ func auditSearchCommand() *cli.Command {
 		Usage:     "Show who changed keys, access or the cluster",
 		ArgsUsage: "[key]",
 		Description: "Searches the audit logs of all members, and lists the changes, newest first. For a key, it finds puts and deletes,\n" +
-			"also by transactions, range deletes and imports. With authentication, it requires the root role.\n" +
+			"also by transactions, range deletes and imports. With authentication, it requires the root role or the right audit.\n" +
 			"If records may be missing, as when a member is down, it says which, and the exit code is 1.\n" +
 			"Deletions by an expired or revoked lease cannot be found by key; --kind lease lists the revocations.\n" +
 			"--about a user omits changes to the permissions of its roles, and a login rule's change to another user: search\n" +

@@ -17,7 +17,7 @@ func debugWatchesCommand() *cli.Command {
 		Name:  "watches",
 		Usage: "List watches whose clients are lagging",
 		Description: "Each endpoint lists up to 500 of its own watches, sorted by lag, largest first.\n" +
-			"If authentication is enabled, this command requires the root role.",
+			"If authentication is enabled, this command requires the root role or the right operate.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "cluster", Usage: "use all endpoints from the cluster member list"},
 			&cli.BoolFlag{Name: "all", Usage: "also list watches that are not lagging"},

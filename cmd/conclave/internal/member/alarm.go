@@ -20,7 +20,7 @@ func alarmCommand() *cli.Command {
 			})},
 			{Name: "disarm", Usage: "Disarm all alarms", Action: alarmAction("disarm", func(ctx context.Context, cl *clientv3.Client) (*clientv3.AlarmResponse, error) {
 				return cl.AlarmDisarm(ctx, &clientv3.AlarmMember{})
-			}), Description: "Prints the alarms that were disarmed. An alarm that a member raised because it was out of space clears\nautomatically when space is available; a manually raised alarm stays until it is disarmed."},
+			}), Description: "Prints the alarms that were disarmed. An alarm that a member raised because it was out of space clears\nautomatically when space is available; a manually raised alarm stays until it is disarmed.\nThe right operate allows disarming NOSPACE. Other alarms require the root role."},
 		},
 	}
 }

@@ -2,6 +2,7 @@ package preview
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,9 +11,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/conclave-kv/conclave/auth"
 	"github.com/conclave-kv/conclave/auth/effect"
 	"github.com/conclave-kv/conclave/cmd/conclave/cmdline"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	pb "github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -45,6 +48,10 @@ func Of(requests ...proto.Message) Change { return Change{Requests: requests} }
 // Run prints the effect of the change if --dry-run is set. Otherwise it calls do, which gets a whole
 // --command-timeout to make the change, and then warns about surprises.
 func (c Change) Run(s *session.Session, cl *clientv3.Client, do func(context.Context) error) error {
+	if err := c.checkLevel(s, cl); err != nil {
+		return err
+	}
+
 	if s.CLI.Bool("dry-run") {
 		findings, err := c.Findings(s, cl)
 		if err != nil {
@@ -74,6 +81,26 @@ func (c Change) Run(s *session.Session, cl *clientv3.Client, do func(context.Con
 	}
 	Warn(s, slices.DeleteFunc(findings, func(f *pb.AccessFinding) bool { return slices.Contains(c.Reported, f.GetKind()) }))
 	Warn(s, c.Extra)
+	return nil
+}
+
+// checkLevel refuses a right that the cluster cannot grant yet. A member would do so only after the earlier
+// requests of the change, and one of the previous release would not say why.
+func (c Change) checkLevel(s *session.Session, cl *clientv3.Client) error {
+	if !slices.ContainsFunc(c.Requests, auth.GrantsAdminRight) {
+		return nil
+	}
+
+	upgrade := pb.NewUpgradeClient(cl.ActiveConnection())
+	status, err := call(s.CLI.Context, source{s: s, cl: cl}, upgrade.Status, &pb.UpgradeStatusRequest{})
+	switch {
+	case errors.Is(err, errors.ErrUnsupported): // the server has no rights at all, which the command reports
+		return nil
+	case err != nil:
+		return err
+	case status.GetLevel() < feature.AdminRights:
+		return auth.ErrRightNeedsUpgrade
+	}
 	return nil
 }
 
