@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/conclave-kv/conclave/auth"
+	"github.com/conclave-kv/conclave/internal/base/feature"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
 
@@ -86,6 +87,25 @@ func (b *authFixture) setUp() {
 		b.mustApply(KindUserGrantRole, &pb.AuthUserGrantRoleRequest{User: user, Role: prefix})
 	}
 	b.mustApply(KindAuthEnable, &pb.AuthEnableRequest{})
+}
+
+// A role can have the right operate from a followed cluster at any level. The previous release ignores it, and all
+// members must apply the entry alike.
+func TestAuthorize_operateDisarmsFromItsLevel(t *testing.T) {
+	for level, want := range map[uint32]error{feature.AdminRights - 1: auth.ErrPermissionDenied, feature.AdminRights: nil} {
+		b := newAuthFixture(t)
+		b.setUp()
+		b.m.level = level
+		b.mustApply(KindRoleGrantRight, &conclavepb.GrantRightRequest{Role: "a", Right: auth.Operate})
+		b.mustApply(KindAlarm, alarmRequest(raise, alarmNoSpace, 1))
+
+		r := b.applyAs(b.origin("alice"), KindAlarm, alarmRequest(disarm, alarmNoSpace, 1))
+		disarmed := len(b.m.View().Alarms.All()) == 0
+		if !errors.Is(r.Err, want) || disarmed != (want == nil) {
+			t.Errorf("level %d: error %v, want %v; disarmed: %t", level, r.Err, want, disarmed)
+		}
+		b.mustApply(KindAlarm, alarmRequest(disarm, alarmNoSpace, 1))
+	}
 }
 
 // A refused request changes nothing, even if parts of it would be allowed.
