@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/urfave/cli/v2"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -18,6 +17,7 @@ import (
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/preview"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/printing"
 	"github.com/conclave-kv/conclave/cmd/conclave/internal/session"
+	"github.com/conclave-kv/conclave/internal/base/errcode"
 	"github.com/conclave-kv/conclave/internal/base/term"
 	"github.com/conclave-kv/conclave/internal/pb/conclavepb"
 )
@@ -81,7 +81,7 @@ func verifyExport(s *session.Session, cl *clientv3.Client, file []byte) (problem
 	}
 
 	planned, err := sendFile(s, cl, &conclavepb.AccessApplyRequest{File: file, DryRun: true})
-	if errors.Is(err, rpctypes.ErrPermissionDenied) {
+	if errcode.Of(err) == errcode.PermissionDenied {
 		return verifyUnchanged(s, cl, string(file))
 	}
 	if err != nil {
