@@ -45,7 +45,7 @@ func TestParse_refuses(t *testing.T) {
 		{"truncated hash", fileHeader + "users:\n- name: a\n  password-hash: " + hash[:59] + "\n", "line 5: password-hash is not a bcrypt hash"},
 		{"invalid hash", fileHeader + "users:\n- name: a\n  password-hash: " + hash[:59] + "!\n", "line 5: password-hash is not a bcrypt hash"},
 		{"user's role twice", fileHeader + "users:\n- {name: a, certificate: true, roles: [root, root]}\n", `line 4: the user has the role "root" twice`},
-		{"unknown right", fileHeader + "roles:\n- name: a\n  rights: [restore]\n", `line 5: unknown right "restore"; a role can have the rights backup`},
+		{"unknown right", fileHeader + "roles:\n- name: a\n  rights: [restore]\n", `line 5: unknown right "restore"; a role can have the rights audit, backup`},
 		{"right twice", fileHeader + "roles:\n- name: a\n  rights: [backup, backup]\n", `line 5: the role has the right "backup" twice`},
 		{"two numbers", fileHeader + "roles:\n- name: a\n  rights: [issue client x max 1, issue client x max 2]\n", `line 5: the role has the right "issue client x max 2" twice, with different limits`},
 		{"rights of root", fileHeader + "roles:\n- name: root\n  rights: [backup]\n", "the role root already has full access"},
